@@ -18,13 +18,18 @@ floor_divide(int64_t number, int64_t divisor)
 }
 
 /* Days from 1970-01-01 to the first day of a month, 0 to 12, where 12 is the next January. */
-static int64_t
+static inline int64_t
 month_start(int64_t year, int month)
 {
     static const int before[] = {0, 31, 59, 90, 120, 151, 181, 212, 243, 273, 304, 334, 365};
     enum { LEAP_DAYS_BEFORE_1970 = 477 };
     int64_t last = month > 1 ? year : year - 1; /* the last year whose February is over */
 
+    if ((uint64_t)last <= UINT16_MAX) { /* unsigned division is much cheaper */
+        const uint32_t leap_days = (uint32_t)last / 4 - (uint32_t)last / 100 + (uint32_t)last / 400;
+
+        return 365 * (year - 1970) + before[month] + leap_days - LEAP_DAYS_BEFORE_1970;
+    }
     return 365 * (year - 1970) + before[month] + floor_divide(last, 4) - floor_divide(last, 100) +
            floor_divide(last, 400) - LEAP_DAYS_BEFORE_1970;
 }
@@ -265,7 +270,7 @@ zone_take(struct scan *scan, int *offset_minutes_out)
     return offset_take(scan, offset_minutes_out);
 }
 
-static bool
+static __attribute__((noinline)) bool
 datetime_take(struct scan *scan, enum ftk_date_order order, int64_t *microseconds_out,
               bool *zoned_out)
 {
@@ -340,7 +345,7 @@ iso_read(const char *text, size_t size, int64_t *microseconds_out)
     return true;
 }
 
-bool
+__attribute__((flatten)) bool
 ftk_datetime_parse(const char *text, size_t size, enum ftk_date_order order,
                    int64_t *microseconds_out)
 {

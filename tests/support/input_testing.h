@@ -15,6 +15,7 @@ struct input_result {
     uint64_t count;
     bool western; /* some bytes were read as Windows-1252 */
     uint64_t sum; /* over the ids and the contents of the records, in their order */
+    uint64_t notes_sum;
 };
 
 static inline uint64_t
@@ -59,6 +60,9 @@ out:
     utils_input_close(input);
     fclose(out);
     result.western = strstr(written, "Windows-1252") != NULL;
+    if (strstr(written, "note: ") != NULL)
+        result.notes_sum =
+            ftk_checksum(strstr(written, "note: "), strlen(strstr(written, "note: ")), 0);
     free(written);
     close(fd);
     return result;

@@ -13,12 +13,13 @@
 
 #include "ftk/number.h"
 #include "utils/formats/kiln_value.h"
-#include "utils/input/input_internal.h"
+#include "utils/input/input_runs.h"
 
 enum {
     CHUNK_BYTES = 512 << 10, /* about a millisecond of parsing */
     CHUNK_BYTES_MIN = 16 << 10,
     AHEAD_BYTES_MAX = 8 << 20,  /* of text; only very long records reach it */
+    PREFETCH_ROWS = 8,
     ROWS_MAX = 8192,            /* records in memory for each chunk */
     KEPT_BYTES_MAX = 4 << 20,   /* a larger buffer is released after its chunk */
     KEPT_RECORD_MAX = 2 << 10,  /* and so is the record of a longer text */
@@ -209,25 +210,59 @@ offset_of(const struct input_chunk *chunk, const char *at)
     return (size_t)(at - (const char *)chunk->text.bytes);
 }
 
-/* Give the chunk an empty record to fill. */
+/* Give the next rows empty records to fill. */
 static ftk_status
-row_prepare(struct input_chunk *chunk)
+rows_prepare(struct input_chunk *chunk, size_t count)
 {
     const struct input_row empty = {.record = NULL};
-    struct input_row *row;
     ftk_status rc = FTK_OK;
 
-    if (chunk->row_count == chunk->rows.size / sizeof(empty)) {
+    while (chunk->rows.size / sizeof(empty) < chunk->row_count + count) {
         ftk_buffer_add(&chunk->rows, &empty, sizeof(empty));
         FTK_TRY(ftk_buffer_status(&chunk->rows));
     }
-    row = row_at(chunk, chunk->row_count);
-    if (chunk->row_count + 2 < chunk->rows.size / sizeof(empty))
-        FTK_PREFETCH(row[2].record);
-    if (row->record == NULL)
-        FTK_TRY(kiln_record_new(&row->record));
-    kiln_record_clear(row->record);
-    chunk->record = row->record;
+    for (size_t i = chunk->row_count; i < chunk->row_count + count; i++) {
+        struct input_row *row = row_at(chunk, i);
+
+        if (i + PREFETCH_ROWS < chunk->rows.size / sizeof(empty))
+            FTK_PREFETCH(row[PREFETCH_ROWS].record);
+        if (row->record == NULL)
+            FTK_TRY(kiln_record_new(&row->record));
+        kiln_record_clear(row->record);
+    }
+out:
+    return rc;
+}
+
+/* Parse runs until a row is not plain, or the chunk is full.  Afterwards `singles` rows should be
+ * parsed one by one: several if the attempt was in vain. */
+static ftk_status
+runs_parse(struct input_chunk *chunk, struct input_run *run, bool surveys, size_t *singles_out)
+{
+    enum { SINGLES_AFTER_MISS = 16 };
+    ftk_status rc = FTK_OK;
+
+    *singles_out = run->width > 0 ? SINGLES_AFTER_MISS : SIZE_MAX;
+    while (run->width > 0) {
+        const size_t left = surveys ? SIZE_MAX : ROWS_MAX - chunk->row_count;
+
+        if (input__run_split(run, left < INPUT_RUN_ROWS_MAX ? left : INPUT_RUN_ROWS_MAX) == 0)
+            break;
+        FTK_TRY(surveys ? input__run_survey(run) : rows_prepare(chunk, run->row_count));
+        if (!surveys)
+            input__run_convert(run, row_at(chunk, chunk->row_count));
+        if (run->row_count == 0)
+            break;
+        for (size_t i = 0; !surveys && i < run->row_count; i++) {
+            struct input_row *row = row_at(chunk, chunk->row_count++);
+
+            row->id = 0;
+            row->offset = offset_of(chunk, input__run_row(run, i));
+        }
+        chunk->records += run->row_count;
+        chunk->at = input__run_row(run, run->row_count);
+        *singles_out = 1;
+    }
 out:
     return rc;
 }
@@ -239,15 +274,24 @@ records_parse(struct input_chunk *chunk, bool surveys)
 {
     const struct utils_input *input = chunk->input;
     const char *before = chunk->at, *valid = (const char *)chunk->text.bytes + chunk->valid_size;
+    struct input_run run;
+    size_t singles = 0;
     ftk_status rc = FTK_OK;
 
     chunk->record = NULL;
     chunk->error.status = FTK_OK;
-    while (surveys || chunk->row_count < ROWS_MAX) {
+    input__run_init(&run, chunk);
+    for (;; singles--) {
+        if (singles == 0)
+            rc = runs_parse(chunk, &run, surveys, &singles);
         before = chunk->fault = chunk->at;
+        if (rc != FTK_OK || (!surveys && chunk->row_count == ROWS_MAX))
+            break;
         chunk->id = 0;
-        if (!surveys)
-            FTK_TRY(row_prepare(chunk));
+        if (!surveys) {
+            FTK_TRY(rows_prepare(chunk, 1));
+            chunk->record = row_at(chunk, chunk->row_count)->record;
+        }
         rc = input->format == INPUT_CSV ? input__csv_record(chunk) : input__json_record(chunk);
         if (FTK_UNLIKELY(valid < chunk->end) && (chunk->at > valid || chunk->fault >= valid)) {
             chunk->fault = valid;
@@ -637,11 +681,11 @@ utils_input_next(struct utils_input *input, kiln_txn *txn, const kiln_record **r
         chunk = &input->chunks[input->current];
     }
     row = row_at(chunk, chunk->rows_given++);
-    if (chunk->row_count - chunk->rows_given > 8) { /* another processor has written them */
+    if (chunk->row_count - chunk->rows_given > 2 * PREFETCH_ROWS) { /* another processor has written them */
         kiln_walk ahead;
 
-        FTK_PREFETCH(row[8].record);
-        kiln_walk_begin(&ahead, row[3].record); /* prefetches its contents */
+        FTK_PREFETCH(row[2 * PREFETCH_ROWS].record);
+        kiln_walk_begin(&ahead, row[PREFETCH_ROWS].record); /* prefetches its contents */
     }
     *record_out = row->record;
     *id_out = row->id;

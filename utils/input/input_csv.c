@@ -49,9 +49,7 @@ blocks_cut(const struct input_dialect *dialect, const char *at, const char *end)
                                                  dialect->separator);
         uint64_t row_ends;
 
-        inside = quotes ^ inside >> 63;
-        for (int shift = 1; shift < 64; shift *= 2)
-            inside ^= inside << shift;
+        inside = input__block_parity(quotes ^ inside >> 63);
         if ((quotes & inside & ~(marks << 1 | may_open)) != 0)
             break;
         may_open = marks >> 63;
@@ -326,35 +324,10 @@ cell_observe(struct input_chunk *chunk, struct input_field *field, const struct 
         input->options.decimal == 0 && input->options.date_format == NULL) {
         allowed = input__dump_readings(cell->text, field->evidence.readings, &chunk->scratch);
         value = cell->text;
-    } else if (value.size == 0 || (input__is_numeric(&field->evidence, allowed) && !cell->escaped &&
-                                   input__numeral_observe(&field->evidence, value))) {
+    } else if (value.size == 0) {
         return;
     }
     input__observe(chunk, field, value, allowed);
-}
-
-/* As input__append for an int or a double, with a shortcut for a numeral in padded text. */
-FTK_INLINE ftk_status
-number_append(struct input_chunk *chunk, struct input_field *field, struct ftk_text value)
-{
-    struct input_numeral numeral;
-    double real;
-
-    if (FTK_UNLIKELY(
-            !input__numeral_scan(value, field->style == FTK_DECIMAL_COMMA ? ',' : '.', &numeral)))
-        return input__append(chunk, field, value);
-    if (field->type == KILN_INT && numeral.places == 0 && numeral.digits <= INT64_MAX)
-        return kiln_record_int(chunk->record, field->field,
-                               (int64_t)numeral.digits * (1 - 2 * numeral.negative));
-    if (field->type == KILN_INT || (numeral.places == 0 && numeral.digits > INPUT_EXACT_MAX))
-        return input__append(chunk, field, value);
-    if (FTK_UNLIKELY(chunk->input->sampled)) { /* the survey may not have seen this cell */
-        field->evidence.saw |= INPUT_SAW_TEXT;
-        field->evidence.spellings[field->style == FTK_DECIMAL_COMMA] |=
-            input__numeral_spelling(&numeral, value);
-    }
-    real = input__quotient(numeral.digits, numeral.places);
-    return kiln_record_double(chunk->record, field->field, real * (1 - 2 * numeral.negative));
 }
 
 FTK_INLINE ftk_status
@@ -389,10 +362,18 @@ cell_read(struct input_chunk *chunk, uint32_t index, const struct input_cell *ce
         return kiln_record_text(chunk->record, field->field, value.bytes, value.size);
     if (value.size == 0 && field->type != KILN_TEXT && field->type != KILN_BYTES)
         return FTK_OK;
-    if ((field->type == KILN_INT || field->type == KILN_DOUBLE) && field->field != 0 &&
-        !cell->escaped)
-        return number_append(chunk, field, value);
     return input__append(chunk, field, value);
+}
+
+ftk_status
+input__csv_cell(struct input_chunk *chunk, uint32_t index, struct ftk_text written)
+{
+    const char *stop = written.bytes + written.size;
+    struct input_cell cell = {.start = NULL};
+    const char *end = cell_take(&chunk->input->dialect, written.bytes, stop, chunk->end, &cell);
+
+    FTK_ASSERT(end == stop);
+    return cell.text.size > 0 || cell.quoted ? cell_read(chunk, index, &cell) : FTK_OK;
 }
 
 static ftk_status

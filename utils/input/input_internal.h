@@ -374,6 +374,8 @@ struct ftk_text input__cell_text(const struct input_dialect *dialect, const stru
                                  struct ftk_buffer *buffer);
 /* The size of the whole records at the start of `text`. */
 size_t input__csv_cut(const struct input_dialect *dialect, struct ftk_text text);
+/* Parse one well-formed cell of the field `index`, given with its quotes and blanks. */
+ftk_status input__csv_cell(struct input_chunk *chunk, uint32_t index, struct ftk_text written);
 /* Parse one record.  chunk->start is NULL afterwards if the chunk had no more. */
 ftk_status input__csv_record(struct input_chunk *chunk);
 

@@ -49,6 +49,29 @@ input__block_find(const char *at, char a, char b, char c)
     return found;
 }
 
+/* Bit i is the parity of bits 0 to i.  For quotes, it tells which bytes are inside a pair. */
+static inline uint64_t
+input__block_parity(uint64_t bits)
+{
+    for (int shift = 1; shift < 64; shift *= 2)
+        bits ^= bits << shift;
+    return bits;
+}
+
+/* ---- booleans -------------------------------------------------------------------------------- */
+
+/* "true" or "false", in any case. */
+static inline bool
+input__is_bool(struct ftk_text value)
+{
+    static const char words[2][5] = {"true", "fals"};
+    const uint8_t *bytes = (const uint8_t *)value.bytes;
+
+    return value.size - 4 <= 1 && (bytes[value.size - 1] | 0x20) == 'e' &&
+           (ftk_get_le32(bytes) | 0x20202020) ==
+               ftk_get_le32((const uint8_t *)words[value.size - 4]);
+}
+
 /* ---- numerals -------------------------------------------------------------------------------- */
 
 enum {
@@ -87,7 +110,7 @@ input__digits_take(const char *at, const char *end, uint64_t *digits)
         uint64_t word = ftk_get_le64((const uint8_t *)at) ^ INPUT_ONES * '0';
         const uint64_t others = ((word + INPUT_ONES * (0x80 - 10)) | word) & INPUT_ONES * 0x80;
 
-        count = others != 0 ? (unsigned)__builtin_ctzll(others) / 8 : 8;
+        count = ((unsigned)__builtin_ctzll(others >> 7 | UINT64_C(1) << 63) + 1) / 8;
         word = word << (32 - 4 * count) << (32 - 4 * count); /* the digits, after zeros */
         word = (word * (10 << 8 | 1) >> 8) & UINT64_C(0x00ff00ff00ff00ff);
         word = (word * (100 << 16 | 1) >> 16) & UINT64_C(0x0000ffff0000ffff);
@@ -97,7 +120,8 @@ input__digits_take(const char *at, const char *end, uint64_t *digits)
     return at;
 }
 
-/* Whether all of the value is a numeral.  Eight bytes after it must be readable. */
+/* Whether all of the value is a numeral.  Eight bytes after it must be readable.  Without a mark
+ * it must be whole. */
 FTK_INLINE bool
 input__numeral_scan(struct ftk_text value, char mark, struct input_numeral *numeral)
 {
@@ -107,7 +131,7 @@ input__numeral_scan(struct ftk_text value, char mark, struct input_numeral *nume
     *numeral = (struct input_numeral){.negative = first != value.bytes};
     at = input__digits_take(first, end, &numeral->digits);
     numeral->whole = (size_t)(at - first);
-    if (at + 1 < end && *at == mark) {
+    if (mark != 0 && at + 1 < end && *at == mark) {
         numeral->places = (size_t)(end - at) - 1;
         at = input__digits_take(at + 1, end, &numeral->digits);
     }

@@ -142,14 +142,25 @@ FTK_INLINE uint32_t
 numeral_spelling(const struct input_numeral *numeral, struct ftk_text value)
 {
     const char *first = value.bytes + numeral->negative, *point = first + numeral->whole;
-    uint32_t spelling = (numeral->whole > 3) * UNGROUPED;
+    const uint32_t spelling = (numeral->whole > 3) * UNGROUPED;
+    const bool small = *first == '0';
 
     if (numeral->places == 0)
-        return spelling | WHOLE | (numeral->negative & (numeral->digits == 0)) * UNUSUAL;
-    spelling |= fraction_spelling(point, value.bytes + value.size) | (*first == '0') * ZERO_MARK;
-    if (numeral->places > 4)
-        spelling |= (numeral->digits < input__power_of_ten(numeral->places - 4)) * TINY_PLAIN;
-    return spelling;
+        return spelling | WHOLE | (numeral->negative & small) * UNUSUAL;
+    return spelling | fraction_spelling(point, value.bytes + value.size) | small * ZERO_MARK |
+           (small & (numeral->places > 4) & (memcmp(point + 1, "0000", 4) == 0)) * TINY_PLAIN;
+}
+
+/* Whether a numeral keeps the readings, and has no more digits than a double. */
+FTK_NOINLINE bool
+long_numeral_fits(struct ftk_text value, char mark, uint32_t readings)
+{
+    struct input_numeral numeral;
+
+    return input__numeral_scan(value, mark, &numeral) &&
+           numeral.digits <= (numeral.places > 0                      ? INPUT_DIGITS_18 - 1
+                              : (readings & INPUT_AS_ANY_DOUBLE) != 0 ? INPUT_EXACT_MAX
+                                                                      : INT64_MAX);
 }
 
 uint32_t
@@ -161,22 +172,22 @@ input__numeral_spelling(const struct input_numeral *numeral, struct ftk_text val
 bool
 input__numeral_observe(struct input_evidence *evidence, struct ftk_text value)
 {
+    enum { EXACT_DIGITS = 15 };
     const uint32_t readings = evidence->readings;
     const uint32_t points = INPUT_AS_DOUBLE(FTK_DECIMAL_PLAIN) | INPUT_AS_DOUBLE(FTK_DECIMAL_POINT);
     const bool comma = readings == INPUT_AS_DOUBLE(FTK_DECIMAL_COMMA);
+    const char mark = comma ? ',' : '.';
     struct input_numeral numeral;
     uint32_t spelling;
 
     FTK_DEBUG_ASSERT(input__is_numeric(evidence, INPUT_AS_ANYTHING));
-    if (!input__numeral_scan(value, comma ? ',' : '.', &numeral) ||
-        (evidence->saw & INPUT_SAW_DIGITS) == 0)
+    if (!input__numeral_scan(value, mark, &numeral) || (evidence->saw & INPUT_SAW_DIGITS) == 0 ||
+        (numeral.whole + numeral.places > EXACT_DIGITS && !long_numeral_fits(value, mark, readings)))
         return false;
     spelling = numeral_spelling(&numeral, value);
     if (numeral.places == 0) {
-        if (numeral.digits > ((readings & INPUT_AS_ANY_DOUBLE) != 0 ? INPUT_EXACT_MAX : INT64_MAX))
-            return false;
         evidence->spellings[!comma] |= spelling;
-    } else if ((!comma && (readings & ~points) != 0) || numeral.digits >= INPUT_DIGITS_18 ||
+    } else if ((!comma && (readings & ~points) != 0) ||
                ((evidence->saw & INPUT_SAW_FRACTION) == 0 && (spelling & ONE_ZERO) == 0)) {
         return false;
     }
@@ -191,7 +202,7 @@ input__plain_number_observe(struct input_evidence *evidence, struct ftk_text val
 {
     uint8_t padded[INPUT_NUMERAL_DIGITS_MAX + 2 + INPUT_PADDING] = {0};
 
-    if (value.size + INPUT_PADDING > sizeof(padded))
+    if (value.size > sizeof(padded) - INPUT_PADDING)
         return false;
     ftk_short_copy(padded, value.bytes, value.size);
     return input__numeral_observe(evidence, (struct ftk_text){(const char *)padded, value.size});

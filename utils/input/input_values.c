@@ -129,17 +129,6 @@ is_word(struct ftk_text value, const char *word)
     return value.size == strlen(word) && strncasecmp(value.bytes, word, value.size) == 0;
 }
 
-static inline bool
-is_bool(struct ftk_text value)
-{
-    static const char words[2][5] = {"true", "fals"}; /* which of them it is causes no branch */
-    const uint8_t *bytes = (const uint8_t *)value.bytes;
-
-    return value.size - 4 <= 1 && (bytes[value.size - 1] | 0x20) == 'e' &&
-           (ftk_get_le32(bytes) | 0x20202020) ==
-               ftk_get_le32((const uint8_t *)words[value.size - 4]);
-}
-
 static bool
 is_nan_or_infinity(struct ftk_text value)
 {
@@ -319,7 +308,7 @@ input__readings(const struct utils_input *input, struct ftk_text value, uint32_t
 
     if ((wanted & INPUT_AS_ANY_NUMBER) != 0)
         readings |= number_readings(value, input->format != INPUT_CSV, wanted, saw);
-    if ((wanted & INPUT_AS_BOOL) != 0 && is_bool(value))
+    if ((wanted & INPUT_AS_BOOL) != 0 && input__is_bool(value))
         readings |= INPUT_AS_BOOL;
     if ((wanted & INPUT_AS_ANY_DATE) != 0)
         readings |= date_readings(&input->dates, value);
@@ -400,7 +389,7 @@ input__convert(const struct utils_input *input, struct input_field *field, struc
     }
     if (field->type == KILN_DATETIME)
         return date_read(&input->dates, field, value, &item_out->integer);
-    if (field->type == KILN_BOOL && is_bool(value)) {
+    if (field->type == KILN_BOOL && input__is_bool(value)) {
         item_out->integer = value.size == 4;
         return true;
     }

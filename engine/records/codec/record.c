@@ -66,6 +66,8 @@ contents_prefetch(const struct kiln_record *record)
         FTK_PREFETCH(record->body);
         FTK_PREFETCH(record->body + LINE_BYTES);
     }
+    if (record->item_count * sizeof(*record->items) > 2 * LINE_BYTES)
+        FTK_PREFETCH((const uint8_t *)record->items + 2 * LINE_BYTES);
 }
 
 void

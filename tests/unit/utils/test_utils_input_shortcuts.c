@@ -215,6 +215,83 @@ blocks_give_the_cells_of_single_bytes(void)
     ftk_buffer_release(&text);
 }
 
+static void
+typed_cell_add(struct ftk_buffer *text, size_t kind, size_t odds)
+{
+    static const char *const strays[] = {
+        "",     "NA",   "-999", " 5",  "5 ",   "\"\"", "\" 7\"", "007",   "1e3", "-0", "2.50",
+        "TRUE", "x\"y", "1,2",  "\"a", "a\rb", "\xff", "\"1\"x", "total", "\n",  "\n,,,\n"};
+    const bool quoted = below(10) == 0;
+    char number[TEXT_MAX];
+
+    if (below(odds) == 0) {
+        ftk_buffer_printf(text, "%s", strays[below(below(8) == 0 ? 21 : 12)]);
+        return;
+    }
+    ftk_buffer_printf(text, "%s", quoted ? "\"" : "");
+    if (kind == 0)
+        ftk_buffer_printf(text, "%d", (int)below(2000) - 1000);
+    else if (kind == 1)
+        ftk_buffer_printf(text, "%.*f", (int)below(18), ((double)below(20000) - 999) / 7);
+    else if (kind == 2)
+        ftk_buffer_printf(text, "2024-%02zu-%02zu 10:00:00", 1 + below(12), 1 + below(28));
+    else if (kind == 3)
+        ftk_buffer_printf(text, "%s", below(2) == 0 ? "true" : "false");
+    else if (kind == 4)
+        ftk_buffer_printf(text, "%s", number_make(number, '.').bytes);
+    else
+        ftk_buffer_printf(text, "w\u00f6rd%zu%s", below(50), quoted ? ",\n\"\"" : "");
+    ftk_buffer_printf(text, "%s", quoted ? "\"" : "");
+}
+
+/* The separator or a lone line end may also be among the values, so some texts are refused. */
+static void
+runs_give_the_records_notes_and_errors_of_single_rows(void)
+{
+    static const char *const types[] = {NULL, NULL, NULL, "a:int,b:int", "c:double,d:any"};
+    struct ftk_buffer text = {0};
+    size_t loaded = 0, noted = 0;
+
+    ftk_random_seed(&randomness, test_seed());
+    for (size_t round = 0; round < 1000; round++) {
+        const size_t kinds[] = {below(2), below(4), below(6), below(6)}, odds = 20 << below(8);
+        struct utils_input_options options = {.csv = true,
+                                              .infer = round % 7 != 0,
+                                              .create = true,
+                                              .separator = ',',
+                                              .escape = UTILS_INPUT_ESCAPE_DOUBLE,
+                                              .skip_given = true,
+                                              .types = types[below(5)],
+                                              .nulls = below(3) == 0 ? "NA,-999" : NULL,
+                                              .keep_spaces = below(4) == 0,
+                                              .short_rows = below(2) == 0,
+                                              .chunk_bytes = 300 + below(5000)};
+        struct input_result results[2];
+
+        ftk_buffer_clear(&text);
+        ftk_buffer_printf(&text, "a,b,c,d\n");
+        for (size_t cell = 0; cell < 400; cell++) {
+            typed_cell_add(&text, kinds[cell % 4], odds);
+            ftk_buffer_printf(&text, "%s", cell % 4 < 3 ? "," : round % 3 == 0 ? "\r\n" : "\n");
+        }
+        for (size_t i = 0; i < 2; i++) {
+            kiln_txn *txn = transfer_fuzz_begin();
+
+            options.comment = i == 0 ? "" : "#";
+            results[i] = input_read_all(txn, text.bytes, text.size, &options);
+            kiln_txn_abort(txn);
+        }
+        REQUIRE_MSG(results[0].count == results[1].count && results[0].sum == results[1].sum &&
+                        results[0].notes_sum == results[1].notes_sum &&
+                        strcmp(results[0].error, results[1].error) == 0,
+                    "round %zu: %s / %s", round, results[0].error, results[1].error);
+        loaded += results[0].status == FTK_OK;
+        noted += results[0].notes_sum != 0;
+    }
+    CHECK(loaded > 200 && loaded < 900 && noted > 100);
+    ftk_buffer_release(&text);
+}
+
 struct stages {
     pthread_t caller;
     uint64_t next, numbers[INPUT_RING_SLOTS_MAX], squares[INPUT_RING_SLOTS_MAX];
@@ -274,4 +351,5 @@ the_ring_keeps_order_and_its_limit(void)
 TEST_MAIN("utils_input_shortcuts", TEST(numerals_are_the_numbers_of_strtod),
           TEST(long_numerals_round_to_even), TEST(a_numeral_leaves_the_evidence_of_any_number),
           TEST(iso_dates_are_read_like_others), TEST(blocks_give_the_cells_of_single_bytes),
+          TEST(runs_give_the_records_notes_and_errors_of_single_rows),
           TEST(the_ring_keeps_order_and_its_limit))

@@ -1,0 +1,368 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/input/input_runs.c -- see input_runs.h. */
+#include "utils/input/input_runs.h"
+
+#include <string.h>
+
+enum {
+    KIND_BLANK = 1,
+    KIND_QUOTE = 2,
+    KIND_NULL = 4,    /* a word of --null starts with it */
+    KIND_FILLER = 8,  /* a row without values may have it */
+    KIND_SPECIAL = 16 /* a row that starts with it is not plain */
+};
+enum { RUN_BYTES_MAX = 1 << 20, BYTE_ORDER_MARK_START = 0xef };
+
+static const uint32_t *
+columns_of(const struct utils_input *input)
+{
+    return (const uint32_t *)(const void *)input->columns.bytes;
+}
+
+/* Each column must have an ordinary field of its own, because a field's evidence depends on the
+ * order of its values. */
+static size_t
+width_choose(const struct input_chunk *chunk)
+{
+    const struct utils_input *input = chunk->input;
+    const struct input_dialect *dialect = &input->dialect;
+    const uint32_t *columns = columns_of(input), *order = (const void *)input->order.bytes;
+    const size_t width = input->columns.size / sizeof(*columns);
+
+    if (input->format != INPUT_CSV || input__is_irregular(dialect) || input->dumped ||
+        dialect->line_end != '\n' || dialect->separator == ' ' ||
+        dialect->separator == dialect->quote || width < 2 || width > INPUT_RUN_CELLS_MAX / 2)
+        return 0;
+    for (size_t i = 0; i < width; i++) {
+        const struct input_field *field = input__field(&chunk->fields, columns[i]);
+
+        if (order[i] != i || (i > 0 && columns[i] <= columns[i - 1]) ||
+            field->kind != INPUT_KEY_FIELD || field->type == KILN_GROUP)
+            return 0;
+    }
+    return width;
+}
+
+void
+input__run_init(struct input_run *run, struct input_chunk *chunk)
+{
+    const struct input_dialect *dialect = &chunk->input->dialect;
+    uint8_t *kinds = run->kinds;
+
+    run->chunk = chunk;
+    run->width = width_choose(chunk);
+    if (run->width == 0)
+        return;
+    run->limit = (const char *)chunk->text.bytes + chunk->valid_size;
+    while (chunk->last && run->limit > chunk->at && (uint8_t)run->limit[-1] <= '\r')
+        run->limit--; /* the last row may have totals */
+    memset(kinds, 0, sizeof(run->kinds));
+    kinds[' '] = kinds['\t'] = KIND_BLANK | KIND_FILLER;
+    kinds['\r'] = KIND_FILLER;
+    kinds['#'] = kinds[BYTE_ORDER_MARK_START] = KIND_SPECIAL;
+    kinds[(uint8_t)dialect->separator] |= KIND_FILLER;
+    if (dialect->quote != UTILS_INPUT_NO_QUOTE)
+        kinds[(uint8_t)dialect->quote] = KIND_QUOTE | KIND_FILLER;
+    for (const char *word = chunk->input->options.nulls; word != NULL; word = strchr(word, ',')) {
+        word += *word == ',';
+        kinds[(uint8_t)*word] |= KIND_NULL;
+    }
+}
+
+/* ---- splitting ------------------------------------------------------------------------------- */
+
+/* The state between two blocks.  Each mask has what the last byte was, as its bit 0. */
+struct blocks {
+    const char *at, *limit;
+    char separator, quote;
+    uint64_t inside, mark, closer, cr;
+};
+
+/* The separators and LFs of the next block that are outside of quotes.  A misplaced quote or CR
+ * ends the blocks. */
+FTK_INLINE uint64_t
+block_take(struct blocks *blocks)
+{
+    const char *at = blocks->at, separator = blocks->separator, quote = blocks->quote;
+    const uint64_t lfs = input__block_find(at, '\n', '\n', '\n');
+    const uint64_t stops = lfs | input__block_find(at, separator, separator, separator);
+    const uint64_t quotes =
+        quote != UTILS_INPUT_NO_QUOTE ? input__block_find(at, quote, quote, quote) : 0;
+    const uint64_t inside = input__block_parity(quotes ^ blocks->inside);
+    const uint64_t crs = input__block_find(at, '\r', '\r', '\r') & ~inside;
+    const uint64_t marks = stops | quotes, closers = quotes & ~inside;
+    const uint64_t faults = (quotes & inside & ~(marks << 1 | blocks->mark)) |
+                            ((closers << 1 | blocks->closer) & ~(marks | crs)) |
+                            ((crs << 1 | blocks->cr) & ~lfs);
+
+    blocks->at = faults == 0 ? at + INPUT_BLOCK_BYTES : blocks->limit;
+    blocks->inside = inside >> 63;
+    blocks->mark = marks >> 63;
+    blocks->closer = closers >> 63;
+    blocks->cr = crs >> 63;
+    return stops & ~inside & (faults - 1) & ~faults;
+}
+
+/* Of a row that is well-formed and has the right number of cells. */
+static inline bool
+row_is_plain(const struct input_run *run, const char *start)
+{
+    const uint8_t *at = (const uint8_t *)start;
+
+    if ((run->kinds[*at] & KIND_SPECIAL) != 0)
+        return false;
+    while ((run->kinds[*at] & KIND_FILLER) != 0)
+        at++;
+    return *at != '\n';
+}
+
+size_t
+input__run_split(struct input_run *run, size_t rows_max)
+{
+    const struct utils_input *input = run->chunk->input;
+    const char *text = run->chunk->at;
+    const size_t width = run->width;
+    struct blocks blocks = {text, run->limit, input->dialect.separator, input->dialect.quote,
+                            .mark = 1};
+    int32_t *to = run->stops, offset = 0;
+    uint64_t stops = 0;
+
+    FTK_ASSERT(width > 0 && rows_max <= INPUT_RUN_ROWS_MAX);
+    if (blocks.limit - text > RUN_BYTES_MAX)
+        blocks.limit = text + RUN_BYTES_MAX;
+    if (rows_max * width > INPUT_RUN_CELLS_MAX)
+        rows_max = INPUT_RUN_CELLS_MAX / width;
+    run->text = text;
+    *to++ = -1;
+    for (run->row_count = 0; run->row_count < rows_max; run->row_count++) {
+        const int32_t before = to[-1], *end = to + width;
+
+        do {
+            while (stops == 0) {
+                if (blocks.limit - blocks.at < INPUT_BLOCK_BYTES)
+                    return run->row_count;
+                offset = (int32_t)(blocks.at - text);
+                stops = block_take(&blocks);
+            }
+            *to++ = offset + __builtin_ctzll(stops);
+            stops &= stops - 1;
+        } while (text[to[-1]] != '\n' && to < end);
+        if (to < end || text[to[-1]] != '\n' || !row_is_plain(run, text + (before + 1)) ||
+            (uint64_t)(to[-1] - before) > input->options.record_bytes_max)
+            break;
+    }
+    return run->row_count;
+}
+
+/* ---- cells ----------------------------------------------------------------------------------- */
+
+/* A cell as it is written. */
+FTK_INLINE struct ftk_text
+cell_at(const char *text, const int32_t *stops, bool last)
+{
+    const char *start = text + (stops[0] + 1), *end = text + stops[1];
+
+    if (last)
+        end -= end[-1] == '\r';
+    return (struct ftk_text){start, (size_t)(end - start)};
+}
+
+/* Remove the quotes of a cell that is not empty.  Returns whether the rest is certainly the value:
+ * it is not empty or null, and has no blank at an edge and no escape. */
+FTK_INLINE bool
+cell_unwrap(const struct input_run *run, struct ftk_text *cell)
+{
+    const uint8_t *bytes = (const uint8_t *)cell->bytes, *kinds = run->kinds;
+    const size_t size = cell->size;
+
+    if (FTK_LIKELY(((kinds[bytes[0]] & (KIND_BLANK | KIND_QUOTE | KIND_NULL)) |
+                    (kinds[bytes[size - 1]] & KIND_BLANK)) == 0))
+        return true;
+    if ((kinds[bytes[0]] & KIND_QUOTE) == 0 || size == 2 ||
+        (kinds[bytes[1]] & (KIND_BLANK | KIND_NULL)) != 0 ||
+        (kinds[bytes[size - 2]] & KIND_BLANK) != 0 ||
+        memchr(bytes + 1, bytes[0], size - 2) != NULL ||
+        (run->chunk->input->dialect.separator == '\t' && memchr(bytes, '\t', size) != NULL))
+        return false;
+    *cell = (struct ftk_text){cell->bytes + 1, size - 2};
+    return true;
+}
+
+/* ---- the survey ------------------------------------------------------------------------------ */
+
+/* Count a date or a boolean in a field that has had nothing else.  Returns whether it was one. */
+FTK_INLINE bool
+alike_observe(const struct utils_input *input, struct input_evidence *evidence,
+              struct ftk_text value)
+{
+    int64_t time;
+
+    if (evidence->readings == INPUT_AS_BOOL
+            ? !input__is_bool(value)
+            : evidence->readings != INPUT_AS_ANY_DATE || input->dates.pattern != NULL ||
+                  value.size < 8 ||
+                  !ftk_datetime_parse(value.bytes, value.size, input->dates.order, &time))
+        return false;
+    input__spelling_observe(evidence, value, evidence->readings);
+    evidence->judged++;
+    evidence->typed++;
+    return true;
+}
+
+static ftk_status
+column_survey(const struct input_run *run, size_t column)
+{
+    struct input_chunk *chunk = run->chunk;
+    const struct utils_input *input = chunk->input;
+    const uint32_t index = columns_of(input)[column], allowed = input->readings;
+    struct input_field *field = input__field(&chunk->fields, index);
+    struct input_evidence *evidence = &field->evidence;
+    const size_t width = run->width, row_count = run->row_count;
+    const int32_t *stops = run->stops + column;
+    ftk_status rc = FTK_OK;
+
+    for (size_t row = 0; row < row_count; row++, stops += width) {
+        struct ftk_text value = cell_at(run->text, stops, column + 1 == width);
+
+        if (value.size == 0)
+            continue;
+        if (FTK_UNLIKELY(!cell_unwrap(run, &value))) {
+            chunk->start = input__run_row(run, row);
+            FTK_TRY(input__csv_cell(chunk, index, value));
+        } else if (evidence->skips > 0) {
+            evidence->skips--;
+        } else if (input__is_numeric(evidence, allowed) ? !input__numeral_observe(evidence, value)
+                                                        : !alike_observe(input, evidence, value)) {
+            chunk->start = input__run_row(run, row);
+            evidence->saw |= INPUT_SAW_TEXT; /* the shortcuts apply only after a first value */
+            input__classify(chunk, field, value, allowed);
+        }
+    }
+out:
+    return rc;
+}
+
+ftk_status
+input__run_survey(struct input_run *run)
+{
+    ftk_status rc = FTK_OK;
+
+    FTK_ASSERT(run->chunk->record == NULL);
+    for (size_t column = 0; column < run->width && rc == FTK_OK; column++)
+        rc = column_survey(run, column);
+    return rc;
+}
+
+/* ---- the conversion -------------------------------------------------------------------------- */
+
+FTK_INLINE bool
+double_append(const struct input_chunk *chunk, struct input_field *field, struct ftk_text value,
+              kiln_record *record)
+{
+    const bool comma = field->style == FTK_DECIMAL_COMMA;
+    struct input_numeral numeral;
+
+    if (!input__numeral_scan(value, comma ? ',' : '.', &numeral) ||
+        (numeral.digits > INPUT_EXACT_MAX && numeral.places == 0))
+        return false;
+    if (chunk->input->sampled) { /* the survey may not have seen this cell */
+        field->evidence.saw |= INPUT_SAW_TEXT;
+        field->evidence.spellings[comma] |= input__numeral_spelling(&numeral, value);
+    }
+    return kiln_record_double(record, field->field,
+                              input__quotient(numeral.digits, numeral.places) *
+                                  (1 - 2 * numeral.negative)) == KILN_OK;
+}
+
+/* Append a value in its usual form.  `type` is the field's, or 0.  Returns whether it did. */
+FTK_INLINE bool
+value_append(const struct input_chunk *chunk, struct input_field *field, kiln_type type,
+             struct ftk_text value, kiln_record *record)
+{
+    struct input_numeral numeral;
+    int64_t time;
+
+    switch ((int)type) {
+    case KILN_TEXT:
+        return kiln_record_text(record, field->field, value.bytes, value.size) == KILN_OK;
+    case KILN_INT:
+        return input__numeral_scan(value, 0, &numeral) && numeral.digits <= INT64_MAX &&
+               kiln_record_int(record, field->field,
+                               (int64_t)numeral.digits * (1 - 2 * numeral.negative)) == KILN_OK;
+    case KILN_DOUBLE: return double_append(chunk, field, value, record);
+    case KILN_BOOL:
+        return input__is_bool(value) &&
+               kiln_record_bool(record, field->field, value.size == 4) == KILN_OK;
+    case KILN_DATETIME:
+        return ftk_datetime_parse(value.bytes, value.size, field->order, &time) &&
+               kiln_record_datetime(record, field->field, time) == KILN_OK;
+    default: return false;
+    }
+}
+
+/* A cell that fails leaves no trace, because its row will be parsed again in its turn. */
+FTK_NOINLINE bool
+cell_convert(struct input_chunk *chunk, uint32_t index, struct ftk_text cell,
+             const struct input_row *row)
+{
+    struct input_evidence *evidence = &input__field(&chunk->fields, index)->evidence;
+    const uint32_t saw = evidence->saw;
+
+    chunk->record = row->record;
+    if (input__csv_cell(chunk, index, cell) == FTK_OK)
+        return true;
+    evidence->saw = saw;
+    return false;
+}
+
+/* Returns the count of rows before the first error.  `type` is a constant, so each has a loop. */
+FTK_INLINE size_t
+cells_convert(const struct input_run *run, size_t column, kiln_type type,
+              const struct input_row *rows)
+{
+    struct input_chunk *chunk = run->chunk;
+    const uint32_t index = columns_of(chunk->input)[column];
+    struct input_field *field = input__field(&chunk->fields, index);
+    const size_t width = run->width, row_count = run->row_count;
+    const int32_t *stops = run->stops + column;
+
+    for (size_t row = 0; row < row_count; row++, stops += width) {
+        const struct ftk_text cell = cell_at(run->text, stops, column + 1 == width);
+        struct ftk_text value = cell;
+
+        if (cell.size > 0 &&
+            FTK_UNLIKELY(!cell_unwrap(run, &value) ||
+                         !value_append(chunk, field, type, value, rows[row].record)) &&
+            !cell_convert(chunk, index, cell, &rows[row]))
+            return row;
+    }
+    return row_count;
+}
+
+static size_t
+column_convert(const struct input_run *run, size_t column, const struct input_row *rows)
+{
+    const struct utils_input *input = run->chunk->input;
+    const struct input_field *field = input__field(&run->chunk->fields, columns_of(input)[column]);
+    const struct input_dates *dates = &input->dates;
+
+    switch (field->field != 0 ? (int)field->type : 0) {
+    case KILN_TEXT: return cells_convert(run, column, KILN_TEXT, rows);
+    case KILN_INT: return cells_convert(run, column, KILN_INT, rows);
+    case KILN_DOUBLE: return cells_convert(run, column, KILN_DOUBLE, rows);
+    case KILN_BOOL: return cells_convert(run, column, KILN_BOOL, rows);
+    case KILN_DATETIME:
+        if (dates->pattern == NULL && !dates->serial && dates->unit_digits == 0)
+            return cells_convert(run, column, KILN_DATETIME, rows);
+        break;
+    default: break;
+    }
+    return cells_convert(run, column, 0, rows);
+}
+
+void
+input__run_convert(struct input_run *run, const struct input_row *rows)
+{
+    for (size_t column = 0; column < run->width; column++)
+        run->row_count = column_convert(run, column, rows);
+}
