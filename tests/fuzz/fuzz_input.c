@@ -41,6 +41,10 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         {.infer = true, .orient = UTILS_INPUT_ORIENT_SPLIT},
         {.orient = UTILS_INPUT_ORIENT_VALUES},
         {.member = "a.b"},
+        {.csv = true, .escape = UTILS_INPUT_ESCAPE_POSTGRES, .fields = "a,b:bytes,c:bool"},
+        {.infer = true, .csv = true, .escape = UTILS_INPUT_ESCAPE_POSTGRES},
+        {.infer = true, .csv = true, .escape = UTILS_INPUT_ESCAPE_MYSQL, .no_header = true},
+        {.csv = true, .escape = UTILS_INPUT_ESCAPE_MYSQL, .separator = ',', .quote = '"'},
     };
     struct utils_input_options options;
     struct input_result whole, cut;

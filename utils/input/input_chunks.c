@@ -32,7 +32,9 @@ enum {
 struct input_place
 input__advance(struct input_place place, struct ftk_text text, char line_end)
 {
-    enum { COUNTED_BYTES = 240 }; /* their count fits a byte, so the loop uses vector instructions */
+    enum {
+        COUNTED_BYTES = 240
+    }; /* their count fits a byte, so the loop uses vector instructions */
     const char *at = text.bytes, *end = at + text.size;
     const char *last = text.size > 0 ? memrchr(at, line_end, text.size) : NULL;
 
@@ -325,6 +327,7 @@ chunk_parse(void *context, size_t slot)
         return;
     chunk->valid_size = ftk_utf8_prefix(text.bytes, text.size);
     chunk->span = input__advance((struct input_place){1, 1}, text, chunk->input->dialect.line_end);
+    input__escapes_observe(chunk, text);
     records_parse(chunk, chunk->surveys);
 }
 

@@ -19,6 +19,11 @@ quote_opens(const struct input_dialect *dialect, const char *text, const char *a
 {
     while (dialect->trim && at > text && is_blank(dialect, at[-1]))
         at--;
+    while (dialect->marks && at - text >= 3 && memcmp(at - 3, "\xef\xbb\xbf", 3) == 0) {
+        at -= 3;
+        if (at > text && at[-1] == dialect->separator) /* a mark is skipped only before a row */
+            return false;
+    }
     return at == text || at[-1] == dialect->separator || at[-1] == '\n' || at[-1] == '\r';
 }
 
@@ -44,9 +49,9 @@ blocks_cut(const struct input_dialect *dialect, const char *at, const char *end)
     for (; end - at >= INPUT_BLOCK_BYTES; at += INPUT_BLOCK_BYTES) {
         const uint64_t quotes = input__block_find(at, quote, quote, quote);
         const uint64_t line_ends = input__block_find(at, line_end, line_end, line_end);
-        const uint64_t marks = quotes | line_ends |
-                               input__block_find(at, dialect->separator, dialect->separator,
-                                                 dialect->separator);
+        const uint64_t marks =
+            quotes | line_ends |
+            input__block_find(at, dialect->separator, dialect->separator, dialect->separator);
         uint64_t row_ends;
 
         inside = input__block_parity(quotes ^ inside >> 63);
@@ -157,6 +162,11 @@ split_refuse(struct input_split *split, enum input_cause cause)
         return FTK_FAIL(FTK_INVALID,
                         "the cell continues after its closing quotation mark; use --escape "
                         "backslash if inner marks are written \\\", or else --escape none");
+    if (cause == INPUT_CAUSE_AFTER_END)
+        return FTK_FAIL(FTK_INVALID, "more data follows this end marker; load one table at a time, "
+                                     "as pg_dump --data-only --table NAME writes it");
+    if (cause == INPUT_CAUSE_BACKSLASH)
+        return FTK_FAIL(FTK_INVALID, "the input is truncated after a backslash");
     FTK_ASSERT(cause == INPUT_CAUSE_CR);
     return FTK_FAIL(FTK_INVALID, "a CR in a cell needs quotation marks; --escape none keeps it");
 }
@@ -228,17 +238,13 @@ input__cell_text(const struct input_dialect *dialect, const struct input_cell *c
         return cell->text;
     ftk_buffer_clear(buffer);
     to = (char *)ftk_buffer_reserve(buffer, cell->text.size);
-    for (size_t i = 0; to != NULL && i < cell->text.size; i++) {
-        const char *at = cell->text.bytes + i;
-
-        if (FTK_UNLIKELY(*at == '\\') && dialect->escape == UTILS_INPUT_ESCAPE_BACKSLASH &&
-            i + 1 < cell->text.size &&
-            (at[1] == dialect->quote || at[1] == dialect->separator || at[1] == '\\' ||
-             at[1] == '\n' || at[1] == '\r'))
-            at = cell->text.bytes + ++i;
-        else
-            i += *at == dialect->quote && cell->quoted;
-        to[size++] = *at;
+    for (const char *at = cell->text.bytes, *end = at + cell->text.size; to != NULL && at < end;) {
+        if (FTK_UNLIKELY(*at == '\\') && input__has_backslashes(dialect) && at + 1 < end) {
+            to[size++] = input__escape_take(dialect, &at, end);
+        } else {
+            to[size++] = *at;
+            at += 1 + (*at == dialect->quote && cell->quoted);
+        }
     }
     return (struct ftk_text){to != NULL ? to : "", size};
 }
@@ -278,9 +284,13 @@ row_is_skipped(struct input_chunk *chunk, const struct input_split *split)
     bool exact = chunk->input->dumped || !chunk->input->options.infer;
 
     if (split->comment) {
-        input__event(chunk, INPUT_EVENT_COMMENT, chunk->start);
+        input__event(chunk, *chunk->start == '\\' ? INPUT_EVENT_COPY_END : INPUT_EVENT_COMMENT,
+                     chunk->start);
         return true;
     }
+    if (input__is_copy(&chunk->input->dialect)) /* only an empty line among wider rows is none */
+        return split->capacity > 1 && split->count == 1 && split->filled == 0 &&
+               split->cells[0].quoted;
     if (split->capacity == 1 && split->count == 1 && (exact || split->cells[0].quoted))
         return false;
     if (split->count == 1 && !split->cells[0].quoted)
@@ -341,9 +351,14 @@ cell_read(struct input_chunk *chunk, uint32_t index, const struct input_cell *ce
         value = input__cell_text(&input->dialect, cell, &chunk->unescaped);
         if (chunk->unescaped.failed)
             return ftk_buffer_status(&chunk->unescaped);
+        if (input__is_copy(&input->dialect) &&
+            ftk_utf8_prefix(value.bytes, value.size) < value.size)
+            return FTK_FAIL(FTK_INVALID, "the escapes in the cell give bytes that are not UTF-8");
     }
     if (input->options.nulls != NULL && input__is_null(input, value))
         return FTK_OK;
+    if (FTK_UNLIKELY(input->dialect.escape == UTILS_INPUT_ESCAPE_POSTGRES))
+        value = input__copy_value(field->type, value);
     if (FTK_UNLIKELY(field->kind == INPUT_KEY_ID))
         return value.size > 0 ? utils_id_read(value.bytes, value.size, &chunk->id) : FTK_OK;
     if (FTK_UNLIKELY(cell->quoted || !input->dialect.trim) &&
@@ -412,6 +427,34 @@ out:
     return rc;
 }
 
+/* Split the next row that is a record.  chunk->start is NULL if the chunk has none. */
+FTK_INLINE ftk_status
+row_find(struct input_chunk *chunk, struct input_split *split)
+{
+    const struct utils_input *input = chunk->input;
+    const struct input_dialect *dialect = &input->dialect;
+    ftk_status rc = FTK_OK;
+
+    for (bool skipped = true; rc == FTK_OK && skipped;) {
+        split->at += dialect->line_end == '\r' && *split->at == '\n'; /* a CR LF was cut */
+        split->at = input__marks_skip(dialect, split->at, chunk->end);
+        chunk->start = split->at < chunk->end ? split->at : NULL;
+        rc = chunk->start != NULL ? input__csv_split(dialect, chunk->end, split) : FTK_OK;
+        chunk->at = chunk->fault = split->at;
+        if (rc != FTK_OK || chunk->start == NULL)
+            break;
+        skipped =
+            FTK_UNLIKELY(split->filled == 0 || split->count == 1) && row_is_skipped(chunk, split);
+        if (!skipped && FTK_UNLIKELY(input__may_be_name(&input->repeats, split->cells[0].text)))
+            rc = input__header_match(chunk, split, &skipped);
+    }
+    chunk->cause = split->cause;
+    if (FTK_UNLIKELY(chunk->start == NULL) && dialect->script && chunk->last &&
+        chunk->events[INPUT_EVENT_COPY_END] == NULL)
+        return FTK_FAIL(FTK_INVALID, "the dump is truncated: the end marker \\. is missing");
+    return rc;
+}
+
 ftk_status
 input__csv_record(struct input_chunk *chunk)
 {
@@ -427,14 +470,7 @@ input__csv_record(struct input_chunk *chunk)
         ftk_buffer_reserve(&chunk->cells, cells_bytes) == NULL)
         return ftk_buffer_status(&chunk->cells);
     split.cells = (struct input_cell *)(void *)chunk->cells.bytes;
-    do {
-        split.at += input->dialect.line_end == '\r' && *split.at == '\n'; /* a CR LF was cut */
-        chunk->start = split.at < chunk->end ? split.at : NULL;
-        rc = chunk->start != NULL ? input__csv_split(&input->dialect, chunk->end, &split) : FTK_OK;
-        chunk->at = chunk->fault = split.at;
-    } while (rc == FTK_OK && chunk->start != NULL &&
-             FTK_UNLIKELY(split.filled == 0 || split.count == 1) && row_is_skipped(chunk, &split));
-    chunk->cause = split.cause;
+    rc = row_find(chunk, &split);
     if (rc != FTK_OK || chunk->start == NULL)
         return rc;
     if (split.surplus ? !input->options.long_rows

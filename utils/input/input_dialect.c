@@ -437,6 +437,7 @@ titles_skip(struct input_head *head, bool has_header)
         likely_header_keep(input, &trial);
     input__skip(input, (size_t)(trial.rows[count].start - text.bytes));
     text = (struct ftk_text){trial.rows[0].start, strcspn(trial.rows[0].start, "\r\n")};
+    input->repeats.titled |= count > 0;
     if (count > 0)
         ftk_buffer_printf(&input->notes,
                           "the header is line %" PRIu64 ", and \"%s\" is skipped as a title; "
@@ -467,10 +468,16 @@ input__csv_begin(struct utils_input *input)
 {
     const struct utils_input_options *options = &input->options;
     struct input_head head = {.input = input};
-    char separator = separator_line_take(input);
-    struct ftk_text text;
+    struct ftk_text text = input__pending(input);
+    char separator;
     ftk_status rc;
 
+    input->dialect.marks = true;
+    input__skip(input,
+                (size_t)(input__marks_skip(&input->dialect, text.bytes, text.bytes + text.size) -
+                         text.bytes));
+    separator = separator_line_take(input);
+    input->repeats.titled = separator != 0 || options->skip > 1;
     FTK_TRY(head_extend(input));
     text = input__pending(input);
     input->head_comment = input__comment_prefix(text);
@@ -487,12 +494,16 @@ input__csv_begin(struct utils_input *input)
         &head.cells, (head.split.capacity + 1) * sizeof(struct input_cell));
     FTK_TRY(ftk_buffer_status(&head.cells));
     if (options->fields != NULL)
-        FTK_TRY(input__list_read(&head));
+        FTK_TRY(input__list_read(&head, (struct ftk_text){options->fields, strlen(options->fields)},
+                                 false));
+    FTK_TRY(input__copy_begin(&head));
     if (options->separator != 0)
         separator = options->separator;
-    FTK_TRY(separator_choose(&head, separator, input->columns.size / sizeof(uint32_t)));
-    FTK_TRY(ftk_buffer_status(&input->gutters));
-    titles_skip(&head, options->fields == NULL && !options->no_header);
+    if (!input__is_copy(&input->dialect)) { /* every line of COPY text is a row */
+        FTK_TRY(separator_choose(&head, separator, input->columns.size / sizeof(uint32_t)));
+        FTK_TRY(ftk_buffer_status(&input->gutters));
+        titles_skip(&head, options->fields == NULL && !options->no_header);
+    }
     FTK_TRY(input__header_read(&head));
     if (options->comment != input->source.given.comment)
         input->dialect.comment_width = input->columns.size / sizeof(uint32_t);

@@ -17,7 +17,7 @@
 
 #include "utils/input/input_internal.h"
 
-enum { ROUNDS_MAX = 8, CHANGES_MAX = 8, ADVICE_MAX = 100 };
+enum { ROUNDS_MAX = 8, CHANGES_MAX = 10, ADVICE_MAX = 100 };
 
 struct change {
     struct input_attempt attempt;
@@ -59,6 +59,8 @@ input__failure_keep(struct utils_input *input, enum input_cause cause, struct ft
 
     input->failure =
         (struct input_failure){.cause = cause, .line = line, .comment = input__comment_prefix(row)};
+    input->failure.end_marker = row.size >= 2 && memcmp(row.bytes, "\\.", 2) == 0 &&
+                                (row.size == 2 || row.bytes[2] == '\r' || row.bytes[2] == '\n');
     input->failure.backslash = cause == INPUT_CAUSE_AFTER_QUOTE; /* the cell may span lines */
     for (size_t i = 1; i < row.size && i < ROW_BYTES_MAX; i++) {
         char c = row.bytes[i];
@@ -118,12 +120,34 @@ quotes_propose(struct search *search)
     }
 }
 
+/* MySQL writes a line end in a cell after a backslash, so the rest looks like a short row. */
+static void
+mysql_propose(struct search *search)
+{
+    const struct utils_input *input = search->input;
+    struct change *change;
+
+    if (input->event_lines[INPUT_EVENT_MYSQL_ESCAPE] == 0 || input->dialect.gap != 0 ||
+        input->event_lines[INPUT_EVENT_PLAIN_BACKSLASH] != 0)
+        return;
+    change = change_add(search, "--escape mysql");
+    change->attempt.options.escape = UTILS_INPUT_ESCAPE_MYSQL;
+    change->must_pass = true;
+    if (input->dialect.separator == '\t')
+        return;
+    change->attempt.options.separator = input->dialect.separator;
+    change->attempt.options.quote = '"';
+    snprintf(change->advice, sizeof(change->advice), "--escape mysql --separator '%c' --quote '\"'",
+             input->dialect.separator);
+}
+
 static void
 widths_propose(struct search *search)
 {
     const struct utils_input *input = search->input;
     struct change *change;
 
+    mysql_propose(search);
     if (input->likely_skip > 0 && search->failure.line <= input->likely_skip + 1) {
         change = change_add(search, "");
         snprintf(change->advice, sizeof(change->advice), "--skip %" PRIu64, input->likely_skip);
@@ -154,6 +178,19 @@ csv_propose(struct search *search)
     const struct input_failure *failure = &search->failure;
     const char *comment = failure->comment != NULL ? failure->comment : input->head_comment;
 
+    if (input__is_copy(&input->dialect)) {
+        if (failure->cause == INPUT_CAUSE_SHORT_ROW || failure->cause == INPUT_CAUSE_LONG_ROW)
+            widths_propose(search);
+        return;
+    }
+    if (failure->end_marker && input->dialect.separator == '\t') {
+        struct change *change = change_add(
+            search,
+            input->source.given.escape == UTILS_INPUT_ESCAPE_DETECT ? "" : "--escape postgres");
+
+        change->attempt.options.escape = UTILS_INPUT_ESCAPE_POSTGRES;
+        change->attempt.options.quote = input->source.given.quote;
+    }
     if (comment != NULL && search->kept.options.comment == NULL)
         change_add(search, "")->attempt.options.comment = comment;
     if (failure->backslash && search->kept.options.escape == input->source.given.escape &&
@@ -233,7 +270,7 @@ doubts_propose(struct search *search)
         change->attempt.options.encoding = FTK_ENCODING_MIXED;
         change->must_pass = true;
     } else if (input->format == INPUT_CSV && options->comment == NULL && !input->dumped &&
-               comments_were_read(input)) {
+               !input__is_copy(&input->dialect) && comments_were_read(input)) {
         change = change_add(search, "");
         change->attempt.options.comment = "#";
         change->must_pass = true;
@@ -255,7 +292,7 @@ changes_propose(struct search *search, ftk_status status)
     else if (cause != INPUT_CAUSE_NONE && cause != INPUT_CAUSE_DECODER)
         csv_propose(search);
     else if (cause == INPUT_CAUSE_NONE && search->input->head_comment != NULL &&
-             search->kept.options.comment == NULL)
+             !input__is_copy(&search->input->dialect) && search->kept.options.comment == NULL)
         change_add(search, "")->attempt.options.comment = search->input->head_comment;
 }
 

@@ -190,12 +190,12 @@ out:
 }
 
 ftk_status
-input__list_read(struct input_head *head)
+input__list_read(struct input_head *head, struct ftk_text list, bool spaced)
 {
     static const char padding[INPUT_PADDING];
     struct ftk_buffer padded = {0};
-    struct input_dialect dialect = {.separator = ',', .quote = '"', .line_end = '\n'};
-    struct ftk_text list = {head->input->options.fields, strlen(head->input->options.fields)};
+    struct input_dialect dialect = {
+        .separator = ',', .quote = '"', .line_end = '\n', .trim = spaced};
     struct input_place place = {1, 1};
     ftk_status rc;
 
@@ -209,7 +209,7 @@ input__list_read(struct input_head *head)
     FTK_TRY(columns_add(head, &dialect, &place));
 out:
     ftk_buffer_release(&padded);
-    return utils_error_at(rc, "--fields");
+    return utils_error_at(rc, spaced ? "the columns of COPY" : "--fields");
 }
 
 /* Pass over the line that underlines the header in the output of psql, sqlite3 and others. */
@@ -255,6 +255,7 @@ listed_header_skip(struct input_head *head)
                       "line %" PRIu64 " repeats --fields, and is skipped as a "
                       "header; --skip 0 loads it\n",
                       place.line);
+    ftk_buffer_add(&input->repeats.text, text.bytes, (size_t)(head->split.at - text.bytes));
     input__skip(input, (size_t)(head->split.at - text.bytes));
     rule_skip(input);
 }
@@ -278,8 +279,9 @@ trim_choose(struct input_head *head)
     }
     input->dumped |= typed;
     input->header_spaced = spaced || input->dialect.gap != 0;
-    input->dialect.trim =
-        !input->options.keep_spaces && !input->dumped && (input->options.infer || spaced);
+    input->dialect.trim = !input->options.keep_spaces && !input->dumped &&
+                          !input__is_copy(&input->dialect) && (input->options.infer || spaced);
+    input->dialect.marks &= !input->dumped || input->decoder.marked;
 }
 
 static void
@@ -350,6 +352,9 @@ header_read(struct input_head *head)
     if (input->options.no_header)
         goto out;
     header_notes(head);
+    input->repeats.titled |= input->options.skip > 0;
+    ftk_buffer_clear(&input->repeats.text);
+    ftk_buffer_add(&input->repeats.text, row.bytes, row.size);
     input__skip(input, row.size);
     rule_skip(input);
 out:
@@ -407,10 +412,11 @@ input__header_read(struct input_head *head)
     struct utils_input *input = head->input;
     ftk_status rc;
 
-    if (input->options.fields != NULL)
-        listed_header_skip(head);
-    else
+    if (input->options.fields == NULL && !input->dialect.script)
         FTK_TRY(header_read(head));
+    else if (!input->dialect.script)
+        listed_header_skip(head);
+    FTK_TRY(input__header_keep(head));
     if (input->options.long_rows)
         FTK_TRY(surplus_add(head));
     rc = order_choose(input);

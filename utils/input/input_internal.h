@@ -38,7 +38,9 @@ enum input_cause {
     INPUT_CAUSE_LONG_ROW,
     INPUT_CAUSE_NOT_UTF8,
     INPUT_CAUSE_DECODER,
-    INPUT_CAUSE_ID, /* "$id" or "$version" is no number */
+    INPUT_CAUSE_ID,        /* "$id" or "$version" is no number */
+    INPUT_CAUSE_AFTER_END, /* of COPY text */
+    INPUT_CAUSE_BACKSLASH, /* the last character of COPY text */
 };
 
 /* Things in the input that get a note, with the line on which each first occurs. */
@@ -51,6 +53,12 @@ enum input_event {
     INPUT_EVENT_LONG_ROW,
     INPUT_EVENT_NEXT_ARRAY,
     INPUT_EVENT_KEY_CHANGED,
+    INPUT_EVENT_HEADER, /* repeated, and skipped */
+    INPUT_EVENT_HEADER_LOADED,
+    INPUT_EVENT_COPY_END,
+    INPUT_EVENT_ESCAPE,          /* a backslash that COPY or MySQL could have written is kept */
+    INPUT_EVENT_MYSQL_ESCAPE,    /* one that only MySQL writes */
+    INPUT_EVENT_PLAIN_BACKSLASH, /* one that neither writes */
     INPUT_EVENT_COUNT
 };
 
@@ -333,6 +341,9 @@ struct input_gutter {
 struct input_dialect {
     char separator, quote, line_end;
     bool trim;
+    bool marks;  /* a byte order mark at the start of a row is skipped */
+    bool crlf;   /* MySQL's rows end in CR LF; otherwise a CR is part of a cell */
+    bool script; /* pg_dump has written SQL around the rows */
 
     /* With any of these, input_irregular.c splits the rows. */
     enum utils_input_escape escape;
@@ -342,6 +353,28 @@ struct input_dialect {
     const struct input_gutter *gutters;
     size_t gutter_count;
 };
+
+static inline bool
+input__is_copy(const struct input_dialect *dialect)
+{
+    return dialect->escape >= UTILS_INPUT_ESCAPE_POSTGRES;
+}
+
+static inline bool
+input__has_backslashes(const struct input_dialect *dialect)
+{
+    return dialect->escape == UTILS_INPUT_ESCAPE_BACKSLASH || input__is_copy(dialect);
+}
+
+/* Pass over the byte order marks with which joined files start. */
+static inline const char *
+input__marks_skip(const struct input_dialect *dialect, const char *at, const char *end)
+{
+    while (FTK_UNLIKELY(*at == '\xef') && end - at >= 3 && at[1] == '\xbb' && at[2] == '\xbf' &&
+           dialect->marks)
+        at += 3;
+    return at;
+}
 
 static inline bool
 input__is_irregular(const struct input_dialect *dialect)
@@ -407,10 +440,55 @@ bool input__is_typed(const struct utils_input *input, struct ftk_text value);
 bool input__spaces_detect(struct input_head *head, bool given);
 /* The same, but only for columns that are aligned under the first line. */
 bool input__aligned_detect(struct input_head *head);
-/* Add the columns of --fields. */
-ftk_status input__list_read(struct input_head *head);
+/* Add the columns of a list such as that of --fields. */
+ftk_status input__list_read(struct input_head *head, struct ftk_text list, bool spaced);
 /* Consume the header, if there is one, and complete the columns. */
 ftk_status input__header_read(struct input_head *head);
+
+/* ---- COPY text (input_copy.c) ---------------------------------------------------------------- */
+
+/* Set the dialect if the options name COPY text, or if pg_dump has written the input.  Of the
+ * latter, consume the SQL and add the columns. */
+ftk_status input__copy_begin(struct input_head *head);
+/* The character that the backslash at *at stands for.  *at moves past the sequence. */
+char input__escape_take(const struct input_dialect *dialect, const char **at, const char *end);
+/* Whether the row is PostgreSQL's end marker, and whether no more data follows that. */
+bool input__is_end_marker(const struct input_dialect *dialect, const char *at, const char *end);
+bool input__end_marker_is_last(const struct input_dialect *dialect, struct ftk_text rest);
+/* PostgreSQL's spelling of a value of this type, as the conversion reads it. */
+struct ftk_text input__copy_value(kiln_type type, struct ftk_text value);
+/* Record the events that show whether backslashes, which another dialect keeps, are escapes. */
+void input__escapes_observe(struct input_chunk *chunk, struct ftk_text text);
+void input__escapes_note(const struct utils_input *input, FILE *out);
+
+/* ---- joined files (input_joined.c) ----------------------------------------------------------- */
+
+/* The header, for recognizing it in a later row. */
+struct input_repeats {
+    struct ftk_buffer text, cells; /* of struct input_cell, which point into the text */
+    size_t count;
+    bool typed;         /* the table has numbers, dates or booleans, so a row of names is no data */
+    bool titled;        /* lines above the header were skipped */
+    uint64_t sizes[32]; /* a filter: for each name, a bit for its size in the slot of its start */
+};
+
+static inline size_t
+input__name_slot(struct ftk_text name)
+{
+    return name.size > 0 ? (uint8_t)name.bytes[0] % 32 : 0;
+}
+
+static inline bool
+input__may_be_name(const struct input_repeats *repeats, struct ftk_text cell)
+{
+    return (repeats->sizes[input__name_slot(cell)] >> cell.size % 64 & 1) != 0;
+}
+
+/* Complete input->repeats from its text, once the pending text starts with the first row. */
+ftk_status input__header_keep(struct input_head *head);
+/* Whether to skip the row in hand as a header.  Returns FTK_INVALID if that would not be enough. */
+ftk_status input__header_match(struct input_chunk *chunk, const struct input_split *split,
+                               bool *skipped_out);
 
 /* ---- JSON (input_json.c, input_json_tokens.c) ------------------------------------------------ */
 
@@ -513,6 +591,7 @@ struct input_failure {
     uint64_t line;
     const char *comment;  /* the usual comment prefix that the row has, or NULL */
     bool backslash;       /* one may escape a quote, a separator or the row's end */
+    bool end_marker;      /* the row is that of COPY */
     const char *encoding; /* the most likely one */
     bool encoding_is_clear;
 };
@@ -556,6 +635,7 @@ struct utils_input {
     size_t columns_min;        /* later ones have no name and may be missing */
     uint32_t surplus_field;    /* for --long-rows */
     struct ftk_buffer gutters; /* of the dialect */
+    struct input_repeats repeats;
     bool header_spaced;
     bool dumped;  /* kiln wrote the CSV, so cells are taken as they are */
     bool sampled; /* the survey has not seen all of the input */

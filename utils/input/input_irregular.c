@@ -50,13 +50,18 @@ input__is_rule(struct ftk_text line)
 
 /* ---- cells ----------------------------------------------------------------------------------- */
 
-/* Without escapes, a CR that no line end follows is an ordinary character. */
+/* Without escapes, and in MySQL's text, a CR that no line end follows is an ordinary character. */
 static bool
 ends_row(const struct scan *scan, const char *at)
 {
-    if (at < scan->end && *at == '\r' && scan->dialect->line_end == '\n' &&
-        scan->dialect->escape == UTILS_INPUT_ESCAPE_NONE)
-        return at + 1 == scan->end || at[1] == '\n' || at[1] == '\r';
+    const struct input_dialect *dialect = scan->dialect;
+
+    if (at < scan->end && *at == '\r' && dialect->line_end == '\n') {
+        if (dialect->escape == UTILS_INPUT_ESCAPE_NONE)
+            return at + 1 == scan->end || at[1] == '\n' || at[1] == '\r';
+        if (dialect->escape == UTILS_INPUT_ESCAPE_MYSQL)
+            return dialect->crlf && (at + 1 == scan->end || at[1] == '\n');
+    }
     return at == scan->end || *at == '\n' || *at == '\r';
 }
 
@@ -85,8 +90,7 @@ blanks_skip(const struct scan *scan, const char *at)
 static bool
 is_escape(const struct scan *scan, const char *at)
 {
-    return *at == '\\' && scan->dialect->escape == UTILS_INPUT_ESCAPE_BACKSLASH &&
-           at + 1 < scan->end;
+    return *at == '\\' && input__has_backslashes(scan->dialect) && at + 1 < scan->end;
 }
 
 /* The first quote from `at` on that is not escaped, or NULL. */
@@ -166,6 +170,11 @@ cell_take(const struct scan *scan, const char *at, struct input_cell *cell)
     for (last = at; dialect->trim && last > first && is_blank(last[-1]);)
         last--;
     cell->text = (struct ftk_text){first, (size_t)(last - first)};
+    if (input__is_copy(dialect)) { /* an empty cell is an empty text, and \N is no value */
+        cell->quoted = last == first;
+        if (last - first == 2 && first[0] == '\\' && first[1] == 'N')
+            *cell = (struct input_cell){.text = {first, 0}, .start = first};
+    }
     return at;
 }
 
@@ -186,6 +195,17 @@ split_clear(struct input_split *split)
     split->count = split->filled = 0;
     split->surplus = split->comment = false;
     split->cause = INPUT_CAUSE_NONE;
+}
+
+/* Whether the text ends with a backslash that escapes nothing, in a row that starts at `at`. */
+static bool
+ends_in_backslash(const char *at, const char *end)
+{
+    const char *run = end;
+
+    while (run > at && run[-1] == '\\')
+        run--;
+    return (end - run) % 2 != 0;
 }
 
 static bool
@@ -210,6 +230,11 @@ cells_split(const struct scan *scan, struct input_split *split)
         cell_add(split, &cell);
         if (ends_row(scan, at))
             break;
+    }
+    if (at == scan->end && input__is_copy(dialect) && !scan->open &&
+        ends_in_backslash(split->at, at)) {
+        split->cause = INPUT_CAUSE_BACKSLASH;
+        return false;
     }
     if (input__line(dialect, at, scan->end, &at).size > 0) {
         split->cause = INPUT_CAUSE_CR;
@@ -275,6 +300,21 @@ is_comment(const struct input_dialect *dialect, struct ftk_text line, struct inp
     return !cells_split(&scan, split) || split->count != dialect->comment_width;
 }
 
+/* The end marker of COPY and all text after it are one row, which is skipped as a comment is. */
+static bool
+end_split(const struct scan *scan, struct input_split *split)
+{
+    const struct ftk_text rest = {split->at + 2, (size_t)(scan->end - split->at) - 2};
+
+    split_clear(split);
+    split->comment = input__end_marker_is_last(scan->dialect, rest);
+    if (split->comment)
+        split->at = scan->end;
+    else
+        split->cause = INPUT_CAUSE_AFTER_END;
+    return split->comment;
+}
+
 static bool
 row_split(const struct scan *scan, struct input_split *split)
 {
@@ -282,6 +322,8 @@ row_split(const struct scan *scan, struct input_split *split)
     const char *start = split->at, *next = start;
     struct ftk_text line = {start, 0};
 
+    if (input__is_end_marker(dialect, start, scan->end))
+        return end_split(scan, split);
     if (dialect->gutter_count > 0 ||
         (dialect->comment != NULL && start < scan->end && *start == *dialect->comment))
         line = input__line(dialect, start, scan->end, &next);
@@ -310,7 +352,7 @@ row_is_complete(const struct input_dialect *dialect, struct ftk_text text)
     const char *last = text.bytes + text.size - 1;
 
     return *last == dialect->line_end &&
-           (dialect->escape != UTILS_INPUT_ESCAPE_BACKSLASH || text.size == 1 || last[-1] != '\\');
+           (!input__has_backslashes(dialect) || !ends_in_backslash(text.bytes, last));
 }
 
 size_t
@@ -321,10 +363,14 @@ input__irregular_cut(const struct input_dialect *dialect, struct ftk_text text)
     struct input_split split = {.cells = &cell, .at = cut};
 
     while (split.at < end) {
-        bool good;
+        bool good, marker;
 
         split.at += dialect->line_end == '\r' && *split.at == '\n';
+        split.at = input__marks_skip(dialect, split.at, end);
+        marker = input__is_end_marker(dialect, split.at, end);
         good = row_split(&(struct scan){dialect, end, true}, &split);
+        if (marker) /* the parser must see it together with what follows */
+            return good ? (size_t)(cut - text.bytes) : text.size;
         if (!good && split.cause == INPUT_CAUSE_UNCLOSED)
             break;
         if (!good) /* let the parser report it */

@@ -654,7 +654,9 @@ input__json_record(struct input_chunk *chunk)
     chunk->start = NULL;
     if (array)
         FTK_TRY(element_seek(chunk, &parser.json, &more));
-    first = ftk_json_peek(&parser.json);
+    while ((first = ftk_json_peek(&parser.json)) == '\xef' && !array &&
+           memcmp(parser.json.at, "\xef\xbb\xbf", 3) == 0)
+        parser.json.at += 3; /* the byte order mark of a joined file */
     if (!more || (!array && parser.json.at == chunk->end))
         goto out;
     chunk->start = parser.json.at;

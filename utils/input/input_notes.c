@@ -279,7 +279,11 @@ guess_notes(const struct utils_input *input, FILE *out)
                 strcmp(used->encoding, FTK_ENCODING_MIXED) == 0
                     ? "UTF-8 with stray bytes, which are"
                     : "not UTF-8, and is");
-    if (used->escape != given->escape)
+    if (used->escape != given->escape && input__is_copy(&input->dialect))
+        fputs("note: the input ends with \\. and is read as the text of PostgreSQL's COPY, as with "
+              "--escape postgres\n",
+              out);
+    else if (used->escape != given->escape)
         fputs(used->escape == UTILS_INPUT_ESCAPE_BACKSLASH
                   ? "note: a backslash is read as escaping a quotation mark, a separator, a line "
                     "end or a backslash, as with --escape backslash\n"
@@ -317,13 +321,18 @@ event_notes(const struct utils_input *input, FILE *out)
         [INPUT_EVENT_END_MARK] = "has only zero bytes or Ctrl-Z, and is skipped",
         [INPUT_EVENT_LONG_ROW] = "is the first with more cells than there are columns",
         [INPUT_EVENT_NEXT_ARRAY] = "starts another array, and the records of all arrays are loaded",
+        [INPUT_EVENT_HEADER] = "repeats the header, as joined files do, and such lines are skipped",
+        [INPUT_EVENT_HEADER_LOADED] =
+            "has only the names of the header, and is loaded as a record; "
+            "if files were joined, name them instead",
         [INPUT_EVENT_KEY_CHANGED] = "has a key that is empty, too long or has control characters, "
                                     "and queries know its field by a changed name"};
 
     for (size_t i = 0; i < INPUT_EVENT_COUNT; i++)
         if (input->event_lines[i] != 0 && texts[i] != NULL &&
             (i != INPUT_EVENT_COMMENT_LOADED ||
-             (input->options.infer && !input->dumped && input->options.comment == NULL)))
+             (input->options.infer && !input->dumped && input->options.comment == NULL &&
+              !input__is_copy(&input->dialect))))
             fprintf(out, "note: %s %" PRIu64 " %s\n", utils_input_line_unit(input),
                     input->event_lines[i], texts[i]);
 }
@@ -400,6 +409,7 @@ utils_input_notes(const struct utils_input *input, FILE *out)
         fprintf(out, "note: %.*s\n", (int)(end - notes - (ptrdiff_t)at), notes + at);
     }
     event_notes(input, out);
+    input__escapes_note(input, out);
     second_header_note(input, out);
     for (uint32_t i = 0; i < input__field_count(&input->fields); i++) {
         const struct input_field *field = input__field(&input->fields, i);

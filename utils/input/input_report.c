@@ -17,6 +17,8 @@ format_name(const struct utils_input *input)
 
     if (input->reshape.active)
         return orients[input->reshape.orient];
+    if (input__is_copy(&input->dialect))
+        return input->dialect.escape == UTILS_INPUT_ESCAPE_MYSQL ? "MySQL text" : "COPY text";
     if (input->format == INPUT_CSV)
         return input->dialect.separator == '\t' ? "TSV" : "CSV";
     return input->format == INPUT_JSON_ARRAY ? "JSON array" : "JSON objects";

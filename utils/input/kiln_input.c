@@ -131,7 +131,10 @@ lines_skip(struct utils_input *input)
         struct ftk_text text = input__pending(input);
         const char *end = memchr(text.bytes, input->dialect.line_end, text.size);
 
-        input__skip(input, end != NULL ? (size_t)(end - text.bytes) + 1 : text.size);
+        text.size = end != NULL ? (size_t)(end - text.bytes) + 1 : text.size;
+        ftk_buffer_clear(&input->repeats.text); /* the header, if the columns have other names */
+        ftk_buffer_add(&input->repeats.text, text.bytes, text.size);
+        input__skip(input, text.size);
         if (input__pending(input).size < INPUT_HEAD_BYTES / 2)
             FTK_TRY(input__fill(input, INPUT_HEAD_BYTES, false));
     }
@@ -160,6 +163,8 @@ state_release(struct utils_input *input)
     ftk_decoder_release(&input->decoder);
     input__reshape_release(&input->reshape);
     ftk_buffer_release(&input->gutters);
+    ftk_buffer_release(&input->repeats.text);
+    ftk_buffer_release(&input->repeats.cells);
     ftk_buffer_release(&input->pending);
     ftk_buffer_release(&input->columns);
     ftk_buffer_release(&input->order);

@@ -105,7 +105,7 @@ form_take(const struct utils_call *call, struct utils_input_options *options)
     const char *comment = call->values[UTILS_COMMENT];
     int escape, orient;
 
-    if (!word_take(call, UTILS_ESCAPE, "double backslash none", &escape) ||
+    if (!word_take(call, UTILS_ESCAPE, "double backslash none postgres mysql", &escape) ||
         !word_take(call, UTILS_ORIENT, "records index columns split values table", &orient))
         return false;
     if (orient > UTILS_INPUT_ORIENT_VALUES) {

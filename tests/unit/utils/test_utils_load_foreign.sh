@@ -103,4 +103,4 @@ rocks dump --hex --from=0xFF >in.txt
 run 0 load db nothing --create
 prints out.txt 0
 
-[ "$faults" -eq 0 ]
+exit $((faults > 0))

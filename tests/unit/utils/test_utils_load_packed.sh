@@ -130,4 +130,4 @@ refused f 'unpacks to more than the limit'
 rm pack/README.txt
 refused zeros.zst 'limit'
 
-[ "$faults" -eq 0 ]
+exit $((faults > 0))
