@@ -8,6 +8,7 @@
 # and libraries that come from Debian packages.  Environment: CC.
 set -eu -o pipefail
 raft=$(realpath -m "$2")
+top=$(realpath "$(dirname "$0")/..")
 cd "$1"
 export LC_ALL=C
 unset LD_LIBRARY_PATH LD_PRELOAD
@@ -32,14 +33,14 @@ package_of() {
     { dpkg-query -S "$file" || dpkg-query -S "${file#/usr}"; } 2>/dev/null | sed -n '$s/: .*//p'
 }
 
-# library_add SONAME
+# library_add SONAME [FILE] -- FILE is bundled in place of the system's library
 library_add() {
     local source package
     # shellcheck disable=SC2086 # CC may be several words
     source=$(${CC:-gcc} -print-file-name="$1")
     [ -f "$source" ] || fail "this system lacks $1"
     package=$(package_of "$source") || fail "no Debian package owns $source, so its licence is unknown"
-    install -m 755 "$source" "kiln-$1"
+    install -m 755 "${2:-$source}" "kiln-$1"
     install -m 644 "/usr/share/doc/${package%:*}/copyright" "licenses/${package%:*}.txt"
     dpkg-query -W -f "kiln-$1: \${Package}.txt; source package \${source:Package} \${source:Version}\n" \
         "$package" >>licenses/INDEX.txt
@@ -59,6 +60,22 @@ file_redirect() {
     # An RPATH, unlike a RUNPATH, comes before LD_LIBRARY_PATH.
     # shellcheck disable=SC2016 # the loader expands it
     patchelf --force-rpath --set-rpath '$ORIGIN' "$1"
+}
+
+# Debian's libarchive brings libxml2 and ICU, which are large, and needs a newer glibc than kiln does.
+# The functions that the commands call need neither, so they are linked from its static library.
+archive_add() {
+    local name=libarchive.so.13 functions needed
+    functions=$(sed -n 's/^ *F(\(archive_[a-z_]*\)).*/-Wl,-u,\1/p' "$top/utils/formats/kiln_archive.c")
+    # shellcheck disable=SC2086 # CC and the lists are several words
+    if needed=$(patchelf --print-needed "$(${CC:-gcc} -print-file-name=$name)" | sed 's/^/-l:/') &&
+        ${CC:-gcc} -shared -s -o $name $functions -Wl,-Bsymbolic,-z,defs,--as-needed -l:libarchive.a $needed; then
+        library_add $name $name
+        rm $name
+        echo "kiln-$name has only the part of its library that kiln uses." >>licenses/INDEX.txt
+    else
+        library_add $name
+    fi
 }
 
 raft_licence_add() {
@@ -86,6 +103,7 @@ done
 for name in "${loaded_later[@]}"; do
     [ -e "kiln-$name" ] || library_add "$name"
 done
+[ ! -e kiln ] || archive_add
 [ ! -e kilnd ] || raft_licence_add
 for file in /usr/share/common-licenses/*; do
     if grep -qF "$file" licenses/*.txt; then install -m 644 "$file" licenses/; fi

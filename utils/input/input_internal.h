@@ -467,15 +467,15 @@ void input__escapes_note(const struct utils_input *input, FILE *out);
 struct input_repeats {
     struct ftk_buffer text, cells; /* of struct input_cell, which point into the text */
     size_t count;
-    bool typed;         /* the table has numbers, dates or booleans, so a row of names is no data */
-    bool titled;        /* lines above the header were skipped */
-    uint64_t sizes[32]; /* a filter: for each name, a bit for its size in the slot of its start */
+    bool typed;  /* the table has numbers, dates or booleans, so a row of names is no data */
+    bool titled; /* lines above the header were skipped */
+    uint64_t sizes[256]; /* a filter: for each name, a bit for its size in the slot of its start */
 };
 
 static inline size_t
 input__name_slot(struct ftk_text name)
 {
-    return name.size > 0 ? (uint8_t)name.bytes[0] % 32 : 0;
+    return name.size > 0 ? (uint8_t)name.bytes[0] | 0x20u : 0;
 }
 
 static inline bool

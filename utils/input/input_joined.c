@@ -39,6 +39,21 @@ rows_are_typed(struct input_head *head, const struct input_cell *names, size_t c
     return false;
 }
 
+/* input_runs.c asks for a cell without any blanks, quotes and separators at its edges. */
+static void
+filter_add(struct utils_input *input, struct ftk_text name)
+{
+    const char edges[] = {' ', '\t', '\r', input->dialect.separator, input->dialect.quote};
+    struct ftk_text bare = name;
+
+    while (bare.size > 0 && memchr(edges, bare.bytes[bare.size - 1], sizeof(edges)) != NULL)
+        bare.size--;
+    while (bare.size > 0 && memchr(edges, bare.bytes[0], sizeof(edges)) != NULL)
+        bare = (struct ftk_text){bare.bytes + 1, bare.size - 1};
+    input->repeats.sizes[input__name_slot(name)] |= UINT64_C(1) << name.size % 64;
+    input->repeats.sizes[input__name_slot(bare)] |= UINT64_C(1) << bare.size % 64;
+}
+
 ftk_status
 input__header_keep(struct input_head *head)
 {
@@ -65,8 +80,7 @@ input__header_keep(struct input_head *head)
     repeats->count = split.count;
     repeats->typed = rows_are_typed(head, split.cells, split.count);
     for (size_t i = 0; i < split.count; i++)
-        repeats->sizes[input__name_slot(split.cells[i].text)] |= UINT64_C(1)
-                                                                 << split.cells[i].text.size % 64;
+        filter_add(input, split.cells[i].text);
 out:
     return rc;
 }

@@ -116,6 +116,24 @@ row_is_plain(const struct input_run *run, const char *start)
     return *at != '\n';
 }
 
+/* Whether a row may repeat the header, by its first two cells.  `stops` are those around them. */
+FTK_INLINE bool
+row_may_be_header(const struct input_run *run, const int32_t *stops)
+{
+    for (size_t i = 0; i < 2; i++) {
+        const char *first = run->text + (stops[i] + 1), *end = run->text + stops[i + 1];
+
+        while (first < end && (run->kinds[(uint8_t)*first] & KIND_FILLER) != 0)
+            first++;
+        while (first < end && (run->kinds[(uint8_t)end[-1]] & KIND_FILLER) != 0)
+            end--;
+        if (!input__may_be_name(&run->chunk->input->repeats,
+                                (struct ftk_text){first, (size_t)(end - first)}))
+            return false;
+    }
+    return true;
+}
+
 size_t
 input__run_split(struct input_run *run, size_t rows_max)
 {
@@ -148,6 +166,7 @@ input__run_split(struct input_run *run, size_t rows_max)
             stops &= stops - 1;
         } while (text[to[-1]] != '\n' && to < end);
         if (to < end || text[to[-1]] != '\n' || !row_is_plain(run, text + (before + 1)) ||
+            row_may_be_header(run, to - width - 1) ||
             (uint64_t)(to[-1] - before) > input->options.record_bytes_max)
             break;
     }

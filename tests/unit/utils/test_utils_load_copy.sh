@@ -99,7 +99,7 @@ refused 'sep=;\nitem;n\ntea;9\nsep=;\nitem;n\njam;20\n' 'a title above it'
 printf 'item,n\ntea,9\n' | iconv -t UTF-16 >part
 cat part part >f
 gives '' '{"item":"tea","n":9}{"item":"tea","n":9}' 'repeats the header'
-for _ in 1 2 3; do echo id,n; seq -f '%g,1' 30000; done >in.txt
+for header in 'id," n"' '"ID"," n"' 'id," n"'$'\r'; do echo "$header"; seq -f '%g,1' 30000; done >in.txt
 for arguments in - '--csv --create'; do
     # shellcheck disable=SC2086
     run 0 record load db "long${arguments:1:1}" $arguments --durability lazy
