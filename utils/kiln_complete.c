@@ -63,7 +63,7 @@ collections_add(kiln_txn *txn, struct utils_choices *choices)
 {
     char name[KILN_COLLECTION_NAME_MAX + 1];
 
-    for (kiln_coll coll = 0; kiln_coll_next(txn, coll, name, sizeof(name), &coll) == KILN_OK;)
+    for (kiln_coll coll = 0; utils_coll_next(txn, coll, name, sizeof(name), &coll) == KILN_OK;)
         name_add(choices, name);
 }
 

@@ -153,7 +153,7 @@ obstacle(const struct utils_call *call, const struct utils_words *words)
         return "a transaction is open; commit or abort it first";
     if ((flags & UTILS_ONLY_IN_TXN) != 0 && !in_txn)
         return "no transaction is open; see begin";
-    if ((flags & UTILS_NAMES_INPUT) != 0 && call->argument_count == call->command->arguments_max) {
+    if ((flags & UTILS_NAMES_INPUT) != 0 && call->argument_count > call->command->arguments_min) {
         file = call->arguments[call->argument_count - 1];
         flags &= ~(uint32_t)UTILS_READS_INPUT;
     }

@@ -77,11 +77,12 @@ const struct utils_command utils_commands[] = {
            "| snapshot",
      utils_record_dump, READS},
     {"record load",
-     "DIR CONTAINER [FILE] [--dry-run] [--type LIST] [--create] [--csv] [--compress] ...",
-     "Load a CSV or JSON file, or standard input, and print the number of records.", 2, 3,
+     "DIR CONTAINER [FILE ...] [--dry-run] [--type LIST] [--create] [--csv] [--compress] ...",
+     "Load files, folders, patterns or standard input, and print the number of records.", 2, INT_MAX,
      LOCAL "json create insert batch csv fields separator progress durability threads | dry-run "
            "encoding type null decimal date-format skip no-header quote keep-spaces short-rows "
-           "member max-record new-ids | comment escape long-rows orient | compress",
+           "member max-record new-ids | comment escape long-rows orient | compress "
+           "| restart allow-changes",
      utils_record_load, UTILS_READS_INPUT | UTILS_NAMES_INPUT | WRITES},
     {"index search", "DIR INDEX " VALUES " [--reverse] [--after TOKEN] [--keys] " FORM,
      "Print the records that match the leading parts of an index, and a range on the next.", 2,

@@ -599,7 +599,7 @@ utils_coll_next(kiln_txn *txn, kiln_coll after, char *name, size_t name_size, ki
 {
     kiln_status status = kiln_coll_next(txn, after, name, name_size, coll_out);
 
-    if (status == KILN_OK && utils_coll_is_reserved(name))
+    while (status == KILN_OK && (utils_coll_is_reserved(name) || strcmp(name, UTILS_LOADS) == 0))
         status = kiln_coll_next(txn, *coll_out, name, name_size, coll_out);
     return status;
 }

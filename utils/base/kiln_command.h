@@ -53,7 +53,7 @@ enum { /* utils_command.flags */
        UTILS_ONLY_IN_TXN = 8,
        UTILS_READS_INPUT = 16,
        UTILS_OWNS_TERMINAL = 32, /* its output goes through no guard (kiln_terminal.h) */
-       UTILS_NAMES_INPUT = 64,   /* its optional last argument is a file to read instead */
+       UTILS_NAMES_INPUT = 64,   /* its optional arguments are files to read instead */
        UTILS_ONLY_READS = 128,   /* it stores no data; UTILS_SERVED_READ implies that */
        /* With an address in place of DIR: */
        UTILS_SERVED_READ = 1 << 16,   /* kilnd runs it; it must open no file (kiln_serve.h) */
@@ -226,9 +226,11 @@ void utils_txn_abort(struct utils_session *session);
 kiln_status utils_batch_commit(struct utils_session *session, uint64_t count);
 uint64_t utils_batch_resumed(const struct utils_session *session);
 
+#define UTILS_LOADS "kiln.loads" /* the collection with the progress of loads of records */
+
 /* In kilnd, the collection of request ids is reserved. */
 bool utils_coll_is_reserved(const char *name);
-/* As kiln_coll_next, but it skips a reserved collection. */
+/* As kiln_coll_next, but it skips a reserved collection and UTILS_LOADS. */
 kiln_status utils_coll_next(kiln_txn *txn, kiln_coll after, char *name, size_t name_size,
                             kiln_coll *coll_out);
 

@@ -362,7 +362,7 @@ cell_read(struct input_chunk *chunk, uint32_t index, const struct input_cell *ce
     if (FTK_UNLIKELY(field->kind == INPUT_KEY_ID))
         return value.size > 0 ? utils_id_read(value.bytes, value.size, &chunk->id) : FTK_OK;
     if (FTK_UNLIKELY(cell->quoted || !input->dialect.trim) &&
-        (chunk->record == NULL || field->type != KILN_TEXT))
+        (chunk->record == NULL || (field->type != KILN_TEXT && !field->widened)))
         value = blanks_trim(value);
     /* A typed dump writes the texts and groups of such a column as JSON. */
     if (FTK_UNLIKELY(field->type == KILN_ANY) && input->dumped && field->declared && value.size > 0)

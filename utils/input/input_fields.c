@@ -295,6 +295,62 @@ out:
 
 /* ---- values ---------------------------------------------------------------------------------- */
 
+/* Whether an option would make the cell fit.  Widening would store it as text instead. */
+static bool
+awaits_option(const struct input_field *field, struct ftk_text value)
+{
+    struct ftk_decimal number;
+    int64_t time;
+
+    if (field->type == KILN_DATETIME)
+        return ftk_datetime_parse(value.bytes, value.size, FTK_DATE_DAY_FIRST, &time) ||
+               ftk_datetime_parse(value.bytes, value.size, FTK_DATE_MONTH_FIRST, &time) ||
+               ftk_decimal_scan(value, FTK_DECIMAL_PLAIN, &number);
+    return field->type != KILN_BOOL && !ftk_decimal_scan(value, field->style, &number) &&
+           (ftk_decimal_scan(value, FTK_DECIMAL_COMMA, &number) ||
+            ftk_decimal_scan(value, FTK_DECIMAL_POINT, &number));
+}
+
+static bool
+convert_as(struct input_chunk *chunk, struct input_field *field, kiln_type type,
+           struct ftk_text value, kiln_item *item_out)
+{
+    bool fits;
+
+    field->type = type; /* the chunk has its own copy of the field */
+    fits = input__convert(chunk->input, field, value, &chunk->scratch, item_out);
+    field->type = KILN_ANY;
+    return fits;
+}
+
+/* A cell that fits the earlier type gets it, so a value does not depend on when the field was
+ * widened.  Any other becomes a number if that is exact, and otherwise text. */
+static ftk_status
+widened_append(struct input_chunk *chunk, struct input_field *field, struct ftk_text cell)
+{
+    struct ftk_text value = cell;
+    uint32_t saw = 0, readings;
+    kiln_item item;
+
+    while (value.size > 0 && value.bytes[value.size - 1] == ' ')
+        value.size--;
+    while (value.size > 0 && value.bytes[0] == ' ')
+        value = (struct ftk_text){value.bytes + 1, value.size - 1};
+    if (value.size == 0 && field->base != KILN_TEXT)
+        return FTK_OK;
+    if (field->base != KILN_TEXT && convert_as(chunk, field, field->base, value, &item))
+        return utils_value_append(chunk->record, field->field, &item);
+    readings = input__readings(chunk->input, value, INPUT_AS_NUMBER(field->style), &saw);
+    if (field->base != KILN_TEXT && readings != 0 &&
+        convert_as(chunk, field,
+                   (readings & INPUT_AS_INT(field->style)) != 0 ? KILN_INT : KILN_DOUBLE, value,
+                   &item))
+        return utils_value_append(chunk->record, field->field, &item);
+    if (chunk->scratch.failed)
+        return ftk_buffer_status(&chunk->scratch);
+    return kiln_record_text(chunk->record, field->field, cell.bytes, cell.size);
+}
+
 ftk_status
 input__append(struct input_chunk *chunk, struct input_field *field, struct ftk_text value)
 {
@@ -307,6 +363,8 @@ input__append(struct input_chunk *chunk, struct input_field *field, struct ftk_t
     if (field->type == KILN_GROUP)
         return FTK_FAIL(FTK_INVALID, "field '%.60s' is of type group, which holds only objects",
                         input__field_name(&chunk->fields, field));
+    if (FTK_UNLIKELY(field->widened))
+        return widened_append(chunk, field, value);
     if (input__convert(chunk->input, field, value, &chunk->scratch, &item)) {
         if (FTK_UNLIKELY(chunk->input->sampled) && field->type == KILN_DOUBLE && field->column) {
             field->evidence.saw |= INPUT_SAW_TEXT; /* the survey may not have seen this cell */
@@ -316,5 +374,9 @@ input__append(struct input_chunk *chunk, struct input_field *field, struct ftk_t
     }
     if (chunk->scratch.failed)
         return ftk_buffer_status(&chunk->scratch);
+    if (field->widens && field->column && !awaits_option(field, value)) {
+        field->evidence.saw |= INPUT_SAW_MISFIT;
+        return FTK_ANSWER(FTK_WOULDBLOCK, "the field must be widened");
+    }
     return input__misfit(chunk->input, field, input__field_name(&chunk->fields, field), value);
 }

@@ -145,6 +145,8 @@ struct input_field {
     bool column;      /* of CSV */
     bool required;    /* bind it even if it has no value */
     bool defined;     /* by this load */
+    bool widened;     /* a column of type any, whose cells try the type `base` first */
+    kiln_type base;
     enum ftk_decimal_style style;
     enum ftk_date_order order;
 
@@ -561,6 +563,14 @@ kiln_type input__type_infer(const struct utils_input *input, const struct input_
 /* Whether numbers such as 1.234 could also have a point that groups digits. */
 bool input__point_is_doubtful(const struct utils_input *input, const struct input_field *field);
 ftk_status input__types_declare(struct utils_input *input);
+/* Call `each` for the entries of a list NAME:TYPE,..., which may be NULL. */
+ftk_status input__types_each(const char *list,
+                             ftk_status (*each)(void *context, struct ftk_text name,
+                                                struct ftk_text type_name),
+                             void *context);
+struct input_columns;
+/* Add the fields that have values, with the types that hold them. */
+ftk_status input__fields_describe(const struct utils_input *input, struct input_columns *columns);
 /* Bind every field that has a value and is not bound yet. */
 ftk_status input__fields_bind(struct utils_input *input, kiln_txn *txn);
 
@@ -582,6 +592,7 @@ const char *input__shape_options(char options[INPUT_QUOTED_MAX + 32],
 struct input_attempt {
     struct utils_input_options options;
     bool plain_ids;      /* "$id" and "$version" are ordinary fields */
+    bool surveyed;       /* the caller has the outcome of an earlier survey */
     uint64_t unfit_line; /* if not 0, this line has shown that blanks do not separate cells */
 };
 
@@ -598,6 +609,9 @@ struct input_failure {
 
 /* Start the decoder again at the first byte. */
 ftk_status input__decoder_open(struct utils_input *input);
+/* As utils_input_open, but it reads nothing (kiln_input.c). */
+ftk_status input__create(int fd, const struct utils_input_options *options,
+                         struct utils_input **input_out);
 /* Start again from the first byte, and run the survey (kiln_input.c). */
 ftk_status input__attempt(struct utils_input *input, const struct input_attempt *attempt);
 /* Run attempts until one reads the input, or no guess is left (input_guess.c). */
@@ -643,6 +657,7 @@ struct utils_input {
     /* The rest belongs to the caller's thread. */
     _Alignas(128) struct input_fields fields;
     bool first_format; /* the dictionary must stay in format 1, so no field gets the type any */
+    const struct input_columns *merged; /* of all files of the load, or NULL */
     kiln_container container;
     kiln_type default_type;  /* of --type "*:TYPE", or 0 */
     struct ftk_buffer notes; /* of detection: lines of text */

@@ -9,6 +9,7 @@
 
 #include "utils/formats/kiln_value.h"
 #include "utils/input/input_internal.h"
+#include "utils/input/input_source.h"
 
 const char *
 input__quote(char quoted[INPUT_QUOTED_MAX], const char *word, const char *suffix)
@@ -153,6 +154,8 @@ text_note(const struct utils_input *input, const struct input_field *field, cons
     uint32_t strings = ~evidence->strings_excluded & INPUT_AS_NUMBER(FTK_DECIMAL_PLAIN);
 
     if (inferred != KILN_TEXT && !field->json) {
+        if (input_columns_type(input->merged, name, NULL) == KILN_TEXT)
+            return; /* the note is on the file that makes it text */
         if (field->defined)
             fprintf(out,
                     "note: '%s' is loaded as text; --type %s, or naming the file instead "
@@ -166,7 +169,7 @@ text_note(const struct utils_input *input, const struct input_field *field, cons
     } else if (field->json) {
         fprintf(out, "note: '%s' is stored as JSON text, because the field is declared as text\n",
                 name);
-    } else if (evidence->judged == 0 || !field->defined) {
+    } else if (evidence->judged == 0 || (!field->defined && input->merged == NULL)) {
         return;
     } else if ((evidence->readings & INPUT_AS_ANY_DATE) != 0) {
         fprintf(out,
@@ -228,7 +231,7 @@ field_notes(const struct utils_input *input, const struct input_field *field, FI
     bool number = field->type == KILN_INT || field->type == KILN_DOUBLE;
     char quoted[INPUT_QUOTED_MAX];
 
-    if (field->declared && field->field == 0 && !field->column)
+    if (field->declared && field->field == 0 && !field->column && !input->options.several)
         fprintf(out, "note: --type names '%s', which has no value in the input\n", name);
     if (field->field == 0)
         return;
@@ -252,6 +255,11 @@ field_notes(const struct utils_input *input, const struct input_field *field, FI
                 name);
     if (field->declared)
         return;
+    if (field->widened && (evidence->saw & INPUT_SAW_MISFIT) != 0)
+        fprintf(out,
+                "note: '%s' was inferred as %s, and is widened to any, because a cell does not "
+                "fit; each value keeps its own type\n",
+                name, utils_type_name(field->base));
     loss_notes(input, field, name, out);
     if (field->type == KILN_TEXT)
         text_note(input, field, name, out);

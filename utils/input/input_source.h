@@ -24,8 +24,9 @@
 /* ---- columns (input_columns.c) --------------------------------------------------------------- */
 
 #define INPUT_HOLDS(type) (1u << (type))
+#define INPUT_HOLDS_ALL UINT32_MAX /* of a column without values; it is text if no file has any */
 
-/* What one file knows about a column, or about a nested key, that has values. */
+/* What one file knows about a column, or about a nested key. */
 struct input_column {
     const char *name; /* of the field in the dictionary */
     /* INPUT_HOLDS of each type into which the reader can convert all values without changing one.
@@ -41,12 +42,20 @@ struct input_column {
 /* The columns of any number of files, merged by name. */
 struct input_columns;
 
+ftk_status input_columns_new(struct input_columns **columns_out);
+void input_columns_free(struct input_columns *columns); /* NULL is fine */
+
 /* The column is copied.  Returns FTK_INVALID if two files declare different types for it. */
 ftk_status input_columns_add(struct input_columns *columns, const struct input_column *column);
 /* The narrowest type that holds the column in all files, or else KILN_ANY.  It is 0 if `columns` is
  * NULL or lacks the name.  merged_out may be NULL. */
 kiln_type input_columns_type(const struct input_columns *columns, const char *name,
                              struct input_column *merged_out);
+/* Append the columns to a buffer, in a form that is stored; and add the columns of such bytes. */
+void input_columns_write(const struct input_columns *columns, struct ftk_buffer *out);
+ftk_status input_columns_read(struct input_columns *columns, struct ftk_span written);
+/* Returns FTK_INVALID if the list of --type, which may be NULL, names a column that is missing. */
+ftk_status input_columns_check(struct input_columns *columns, const char *declarations);
 
 /* ---- sources --------------------------------------------------------------------------------- */
 

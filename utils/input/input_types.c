@@ -2,9 +2,11 @@
 /* utils/input/input_types.c -- from the evidence of the survey to fields of the dictionary. */
 #include <string.h>
 
+#include "engine/records/store/records_probe.h"
 #include "kiln_frontend.h"
 #include "utils/formats/kiln_value.h"
 #include "utils/input/input_internal.h"
+#include "utils/input/input_source.h"
 
 enum {
     SAW_SCALAR = INPUT_SAW_TEXT | INPUT_SAW_LITERAL,
@@ -15,8 +17,9 @@ enum {
 
 /* One NAME:TYPE of --type. */
 static ftk_status
-type_declare(struct utils_input *input, struct ftk_text name, struct ftk_text type_name)
+type_declare(void *context, struct ftk_text name, struct ftk_text type_name)
 {
+    struct utils_input *input = context;
     bool json = type_name.size == 4 && memcmp(type_name.bytes, "json", 4) == 0;
     kiln_type type = json ? KILN_TEXT : utils_type_find(type_name.bytes, type_name.size);
     char shown[INPUT_SHOWN_MAX], fitted[KILN_NAME_MAX + 1];
@@ -35,7 +38,9 @@ type_declare(struct utils_input *input, struct ftk_text name, struct ftk_text ty
     }
     name = ftk_json_key_fit(name, fitted);
     if (input->format == INPUT_CSV && !input__field_find(&input->fields, name, &index))
-        return FTK_FAIL(FTK_INVALID, "there is no column \"%s\"", input__show(shown, name));
+        return input->options.several
+                   ? FTK_OK
+                   : FTK_FAIL(FTK_INVALID, "there is no column \"%s\"", input__show(shown, name));
     FTK_TRY(input__field_add(&input->fields, name, &index));
     field = input__field(&input->fields, index);
     if (field->kind != INPUT_KEY_FIELD)
@@ -51,9 +56,12 @@ out:
 /* A name may contain commas and colons, so an entry ends at the first comma after a colon and a
  * word without spaces. */
 ftk_status
-input__types_declare(struct utils_input *input)
+input__types_each(const char *list,
+                  ftk_status (*each)(void *context, struct ftk_text name,
+                                     struct ftk_text type_name),
+                  void *context)
 {
-    const char *at = input->options.types, *colon, *end;
+    const char *at = list, *colon, *end;
     ftk_status rc = FTK_OK;
 
     for (; at != NULL; at = *end != 0 ? end + 1 : NULL) {
@@ -64,11 +72,17 @@ input__types_declare(struct utils_input *input)
             colon = strchr(colon + 1, ':');
         end = strchrnul(colon, ',');
         colon = memrchr(at, ':', (size_t)(end - at));
-        FTK_TRY(type_declare(input, (struct ftk_text){at, (size_t)(colon - at)},
-                             (struct ftk_text){colon + 1, (size_t)(end - colon) - 1}));
+        FTK_TRY(each(context, (struct ftk_text){at, (size_t)(colon - at)},
+                     (struct ftk_text){colon + 1, (size_t)(end - colon) - 1}));
     }
 out:
     return utils_error_at(rc, "--type");
+}
+
+ftk_status
+input__types_declare(struct utils_input *input)
+{
+    return input__types_each(input->options.types, type_declare, input);
 }
 
 /* ---- inference ------------------------------------------------------------------------------- */
@@ -148,6 +162,100 @@ input__type_infer(const struct utils_input *input, const struct input_field *fie
     return KILN_TEXT;
 }
 
+/* ---- several files --------------------------------------------------------------------------- */
+
+static bool
+has_values(const struct input_field *field)
+{
+    return (field->evidence.saw & (field->column ? SAW_VALUE & ~INPUT_SAW_EMPTY : SAW_VALUE)) != 0;
+}
+
+/* Add the other types that hold the values of a field whose own type is int or text. */
+static void
+alternatives_add(const struct utils_input *input, const struct input_field *field,
+                 struct input_column *column)
+{
+    const enum ftk_decimal_style style = style_infer(input, field);
+    const uint32_t readings = field->evidence.readings;
+    /* A mark that may group digits is settled only by a file with the same convention. */
+    const uint32_t usual =
+        INPUT_AS_NUMBER(input->dialect.separator == ';' ? FTK_DECIMAL_COMMA : FTK_DECIMAL_POINT);
+
+    if (style != FTK_DECIMAL_STYLE_COUNT && (readings & INPUT_AS_DOUBLE(style)) != 0 &&
+        !input__point_is_doubtful(input, field)) {
+        column->holds |= INPUT_HOLDS(KILN_DOUBLE);
+    } else if ((column->holds & INPUT_HOLDS(KILN_INT)) == 0 && (readings & usual) != 0) {
+        column->doubtful |= INPUT_HOLDS(KILN_DOUBLE);
+        column->excluded |= INPUT_AS_ANY_NUMBER & ~usual;
+    }
+    if ((readings & INPUT_AS_DATE) != 0)
+        column->holds |= INPUT_HOLDS(KILN_DATETIME);
+    else if ((readings & INPUT_AS_ANY_DATE) != 0)
+        column->doubtful |= INPUT_HOLDS(KILN_DATETIME);
+    column->holds |= column->doubtful;
+}
+
+static struct input_column
+field_describe(const struct utils_input *input, const struct input_field *field)
+{
+    const struct input_evidence *evidence = &field->evidence;
+    const kiln_type own = input__type_infer(input, field);
+    struct input_column column = {.name = input__field_name(&input->fields, field),
+                                  .holds = INPUT_HOLDS(own),
+                                  .excluded = INPUT_AS_ANYTHING & ~evidence->readings};
+
+    column.declared = field->declared || (input->default_type != 0 && own != KILN_GROUP);
+    if (column.declared) {
+        column.holds = INPUT_HOLDS(field->declared ? field->type : input->default_type);
+    } else if (!has_values(field)) {
+        column.holds = INPUT_HOLDS_ALL;
+    } else if (own != KILN_GROUP && own != KILN_ANY && evidence->tag == 0) {
+        if ((evidence->saw & INPUT_SAW_LITERAL) == 0) /* cells and strings are text already */
+            column.holds |= INPUT_HOLDS(KILN_TEXT);
+        if ((own == KILN_INT || own == KILN_TEXT) && evidence->judged > 0)
+            alternatives_add(input, field, &column);
+    }
+    return column;
+}
+
+ftk_status
+input__fields_describe(const struct utils_input *input, struct input_columns *columns)
+{
+    ftk_status rc = FTK_OK;
+
+    for (uint32_t i = 0; i < input__field_count(&input->fields) && rc == FTK_OK; i++) {
+        const struct input_field *field = input__field(&input->fields, i);
+
+        if (field->kind == INPUT_KEY_FIELD &&
+            (field->declared || field->required || has_values(field))) {
+            const struct input_column column = field_describe(input, field);
+
+            rc = input_columns_add(columns, &column);
+        }
+    }
+    return rc;
+}
+
+/* The type that all files of the load give a field, or 0.  The field adopts their declaration, and
+ * their readings if its own leave a doubt. */
+static kiln_type
+merged_adopt(const struct utils_input *input, struct input_field *field)
+{
+    struct input_column merged;
+    const kiln_type type =
+        input_columns_type(input->merged, input__field_name(&input->fields, field), &merged);
+
+    if (type != 0 && type != KILN_ANY && type != KILN_TEXT &&
+        (field->evidence.readings & ~merged.excluded) != 0 &&
+        input__type_infer(input, field) == KILN_TEXT)
+        field->evidence.readings &= ~merged.excluded;
+    if (merged.declared && !field->declared) {
+        field->declared = true;
+        field->type = type;
+    }
+    return type == KILN_ANY && input->first_format ? KILN_TEXT : type;
+}
+
 /* ---- binding --------------------------------------------------------------------------------- */
 
 /* Whether a field that exists with another type than the inferred one suits the values. */
@@ -162,6 +270,8 @@ type_suits(const struct utils_input *input, const struct input_field *field, kil
     bool suits = true;
     kiln_item item;
 
+    if (inferred != input__type_infer(input, field) && input->merged != NULL)
+        return false; /* another file needs the wider type */
     if (type == KILN_ANY || inferred == KILN_ANY)
         return type == KILN_ANY && input->format != INPUT_CSV;
     if (type == KILN_GROUP)
@@ -226,19 +336,33 @@ field_resolve(struct utils_input *input, kiln_txn *txn, struct input_field *fiel
     return FTK_OK;
 }
 
-/* Decide how a bound field takes JSON values.  A text field that cannot be widened takes objects
- * and nested arrays as their JSON text. */
+static bool
+is_scalar(kiln_type type)
+{
+    return type == KILN_INT || type == KILN_DOUBLE || type == KILN_BOOL || type == KILN_DATETIME;
+}
+
+/* Decide how a bound field takes values that do not fit.  A text field that cannot be widened takes
+ * objects and nested arrays as their JSON text. */
 static ftk_status
 field_adapt(const struct utils_input *input, kiln_txn *txn, struct input_field *field)
 {
     const uint32_t saw = field->evidence.saw;
     kiln_field_info info = {.size = sizeof(info)};
     ftk_status rc = kiln_field_describe(txn, field->field, &info);
+    const bool inferred = (info.flags & KILN_FIELD_INFERRED) != 0 && !field->declared;
 
-    field->widens = (info.flags & KILN_FIELD_INFERRED) != 0 && input->options.create &&
-                    !input->first_format && !field->declared && !field->column &&
+    field->widens = inferred && input->options.create && !input->first_format &&
                     (field->type != KILN_DATETIME || input->options.date_format == NULL) &&
-                    input->options.decimal == 0;
+                    (field->column ? is_scalar(field->type) : input->options.decimal == 0);
+    if (field->column && field->type == KILN_ANY && !field->declared) {
+        field->base = records_probe_base(txn, field->field);
+        field->widened = is_scalar(field->base);
+        if (!field->widened && input_columns_type(input->merged, info.name, NULL) == KILN_ANY) {
+            field->widened = true;
+            field->base = input__type_infer(input, field);
+        }
+    }
     field->text_cells = field->type == KILN_ANY && info.container != 0 && !field->declared;
     field->json |= field->type == KILN_TEXT && !field->widens && input->options.infer &&
                    ((saw & INPUT_SAW_NESTED_ARRAY) != 0 ||
@@ -258,6 +382,8 @@ field_widen(kiln_txn *txn, struct input_field *field)
                                          &info.field);
     FTK_ASSERT(rc != FTK_OK || info.field == field->field);
     field->dates = field->type == KILN_DATETIME;
+    field->widened = field->column;
+    field->base = field->type;
     field->type = KILN_ANY;
     field->widens = false;
     return input__fail_at(rc, field->place);
@@ -277,8 +403,9 @@ starts_as_int(const struct utils_input *input, const struct input_field *field)
 static ftk_status
 field_bind(struct utils_input *input, kiln_txn *txn, struct input_field *field)
 {
+    const kiln_type merged = merged_adopt(input, field);
     enum ftk_decimal_style style = style_infer(input, field);
-    kiln_type wanted = input__type_infer(input, field);
+    kiln_type wanted = merged != 0 ? merged : input__type_infer(input, field);
     char shown[INPUT_SHOWN_MAX];
     ftk_status rc;
 
@@ -310,10 +437,12 @@ input__fields_bind(struct utils_input *input, kiln_txn *txn)
 
     for (uint32_t i = 0; i < input__field_count(&input->fields) && rc == FTK_OK; i++) {
         struct input_field *field = input__field(&input->fields, i);
-        uint32_t values = field->column ? SAW_VALUE & ~INPUT_SAW_EMPTY : SAW_VALUE;
+        const bool elsewhere =
+            field->column &&
+            input_columns_type(input->merged, input__field_name(&input->fields, field), NULL) != 0;
 
         if (field->field == 0 && field->kind == INPUT_KEY_FIELD &&
-            (field->required || (field->evidence.saw & values) != 0))
+            (field->required || has_values(field) || elsewhere))
             rc = field_bind(input, txn, field);
         else if (field->widens && (field->evidence.saw & INPUT_SAW_MISFIT) != 0)
             rc = field_widen(txn, field);

@@ -224,18 +224,18 @@ input__attempt(struct utils_input *input, const struct input_attempt *attempt)
     FTK_TRY(is_csv(input) ? input__csv_begin(input) : input__json_begin(input));
     FTK_TRY(ftk_buffer_status(&input->notes));
     FTK_TRY(input__types_declare(input));
-    FTK_TRY(input__survey(input));
+    if (!attempt->surveyed)
+        FTK_TRY(input__survey(input));
     FTK_TRY(input__rewind(input));
 out:
     return rc;
 }
 
 ftk_status
-utils_input_open(int fd, const struct utils_input_options *options, struct utils_input **input_out)
+input__create(int fd, const struct utils_input_options *options, struct utils_input **input_out)
 {
     struct utils_input *input = aligned_alloc(_Alignof(struct utils_input), sizeof(*input));
     struct input_source *source;
-    ftk_status rc;
 
     *input_out = input;
     if (input == NULL)
@@ -253,8 +253,18 @@ utils_input_open(int fd, const struct utils_input_options *options, struct utils
         source->given.batch = 0;
     else if (options->infer)
         source->replay.size_max = REPLAY_BYTES_MAX;
-    rc = input__guess(input);
-    input->source.replay.size_max = 0;
+    return FTK_OK;
+}
+
+ftk_status
+utils_input_open(int fd, const struct utils_input_options *options, struct utils_input **input_out)
+{
+    ftk_status rc = input__create(fd, options, input_out);
+
+    if (rc != FTK_OK)
+        return rc;
+    rc = input__guess(*input_out);
+    (*input_out)->source.replay.size_max = 0;
     return rc;
 }
 

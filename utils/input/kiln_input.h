@@ -7,8 +7,8 @@
  *     utils_input_next    converts the records, in the order of the input
  *
  * The survey reads all of a regular file, so a type holds for the last row too.  Of a pipe it reads
- * the start, and a later value that does not fit is an error.  docs/reference/transfer.md has the
- * rules.
+ * the start, and a later value that does not fit widens an inferred type.
+ * docs/reference/transfer.md has the rules.
  */
 #ifndef UTILS_KILN_INPUT_H
 #define UTILS_KILN_INPUT_H
@@ -47,6 +47,7 @@ struct utils_input_options {
     bool infer;
     bool csv;
     bool create;      /* define the fields that the dictionary lacks */
+    bool several;     /* the load has other files, which may have the columns that `types` names */
     const char *name; /* of the file, whose extension is a hint; may be NULL */
     /* If not NULL, read this member of the input.  Otherwise a second member is an error. */
     struct input_members *members;

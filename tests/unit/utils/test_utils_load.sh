@@ -185,13 +185,19 @@ large() { printf "$1"; head -c 65M /dev/zero | tr '\0' x; printf "$2"; }
 large '{"$id":1,"a":"' '"}\n' | "$kiln" record load none c - --dry-run >out.txt 2>err.txt ||
     fault "$(cat err.txt)"
 
-# ---- a type that changes late: a file is read right, and a pipe is refused whole
+# ---- a type that changes late: a file is read right, and a pipe widens its field
 late() { echo n,pad; yes "1,$(printf '%0999d' 0)" | head -n 18000; echo 1.5,x; }
 late >f
 run 0 record load late c f --dry-run
 says out.txt 'n: double'
-late | "$kiln" record load late c - --dry-run 2>err.txt >out.txt && fault "a late 1.5 became an int"
-says err.txt "0 records are committed: line 18002, column 1: field 'n' is of type int, inferred from"
+late | "$kiln" record load late c - 2>err.txt >out.txt || fault "$(cat err.txt)"
+says err.txt "'n' was inferred as int, and is widened to any"
+run 0 record get late c 18000 18001
+says out.txt '"n":1,'
+says out.txt '"n":1.5,'
+late | "$kiln" record load none c - --type n:int --dry-run 2>err.txt >out.txt &&
+    fault "a late 1.5 became an int"
+says err.txt "0 records are committed: line 18002, column 1: field 'n' is of type int"
 
 # ---- a batch of a pipe is committed before more arrives; a field may appear later
 mkfifo pipe

@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/records/store/records_probe.h -- what the command's loader needs beyond the public API. */
+#ifndef ENGINE_RECORDS_PROBE_H
+#define ENGINE_RECORDS_PROBE_H
+
+#include "kiln.h"
+
+/* A hash of the record's fields and values.  It is the same in every process and on every machine. */
+uint64_t records_probe_hash(const kiln_record *record, uint64_t seed);
+
+/* The type that a field had before it was widened, or else its type.  It is KILN_TEXT for a field
+ * that was defined as KILN_ANY, and 0 after an error. */
+kiln_type records_probe_base(kiln_txn *txn, kiln_field field);
+
+#endif

@@ -1,0 +1,157 @@
+#!/bin/bash
+# SPDX-License-Identifier: Apache-2.0
+# kiln record load: several files, folders and patterns; types over all files; widening.
+# shellcheck disable=SC2016,SC2059
+set -u
+# shellcheck source=tests/unit/utils/utils_testing.sh
+. "$KILN_SRC/tests/unit/utils/utils_testing.sh"
+
+# session_gives RECORDS LINE... -- these lines of a shell leave the records in the container c
+session_gives() {
+    local wanted=$1 got
+    shift
+    printf '%s\n' "$@" 'record dump c' | "$kiln" shell --memory >out.txt 2>notes.txt
+    got=$(grep '^{' out.txt | sed -E 's/"\$id":[0-9]+,?//; s/\{"\$datetime":"([0-9-]+)T[^}]*\}/@\1/g' |
+        tr -d '\n')
+    [ "$got" = "$wanted" ] || fault "$*: $got, not $wanted: $(cat notes.txt)"
+}
+
+# together FIRST SECOND RECORDS OPTION... -- two files, as formats of printf, in one load
+together() {
+    printf "$1" >first
+    printf "$2" >second
+    session_gives "$3" "record load c first second ${*:4}"
+}
+
+# apart FIRST SECOND RECORDS -- the same in two loads
+apart() {
+    printf "$1" >first
+    printf "$2" >second
+    session_gives "$3" 'record load c first' 'record load c second'
+}
+
+# ---- columns are matched by name, and a type holds for all files
+together 'a,b\n1,x\n' 'b,c,a\ny,true,2\n' '{"a":1,"b":"x"}{"b":"y","c":true,"a":2}'
+together 'a,b\n1,x\n' 'a,b\n2.5,y\n' '{"a":1.0,"b":"x"}{"a":2.5,"b":"y"}'
+says notes.txt 'files      2'
+together 'a,b\n12,x\n' 'a,b\n007,y\n' '{"a":"12","b":"x"}{"a":"007","b":"y"}'
+together 'a,b\n1.10,x\n' 'a,b\nNA,y\n' '{"a":"1.10","b":"x"}{"a":"NA","b":"y"}'
+together 'a,b\n9007199254740993,x\n' 'a,b\n0.5,y\n' \
+    '{"a":"9007199254740993","b":"x"}{"a":"0.5","b":"y"}'
+together 'a,b\n,x\n' 'a,b\n3,y\n' '{"b":"x"}{"a":3,"b":"y"}'
+together 'a,b\n"",x\n' 'a,b\nt,y\n' '{"a":"","b":"x"}{"a":"t","b":"y"}'
+together 'a,b\n' 'a,b\n3,y\n' '{"a":3,"b":"y"}'
+together '' 'a,b\n3,y\n' '{"a":3,"b":"y"}'
+together 'a;b\n3,5;x\n' 'a,b\n2.5,y\n' '{"a":3.5,"b":"x"}{"a":2.5,"b":"y"}'
+together 'a;b\n3,500;x\n' 'a;b\n2,5;y\n' '{"a":3.5,"b":"x"}{"a":2.5,"b":"y"}'
+together 'a;b\n3,500;x\n' 'a,b\n2.5,y\n' '{"a":"3,500","b":"x"}{"a":"2.5","b":"y"}'
+together 'd,n\n01/02/2024,1\n' 'd,n\n13/02/2024,2\n' '{"d":@2024-02-01,"n":1}{"d":@2024-02-13,"n":2}'
+together 'd,n\n01/02/2024,1\n' 'd,n\n2024-02-13,2\n' '{"d":"01/02/2024","n":1}{"d":"2024-02-13","n":2}'
+together 'a,b\n\351,1\n' 'a,b\n\303\251,2\n' '{"a":"é","b":1}{"a":"é","b":2}'
+says notes.txt 'note: first: the input is not UTF-8'
+together '#x y\na,b\n1,"p\\"q"\n' 'a,b\n2,r\n' '{"a":1,"b":"p\"q"}{"a":2,"b":"r"}'
+
+# ---- formats mix
+together 'a,b\n1,x\n' '{"a":2.5,"g":{"h":1}}\n' '{"a":1.0,"b":"x"}{"a":2.5,"g":{"h":1}}'
+together 'a,b\n1,x\n' '[{"a":"two"}]' '{"a":"1","b":"x"}{"a":"two"}'
+together '{"a":1}\n' 'a,b\n007,x\n12,y\n' '{"a":1}{"a":"007","b":"x"}{"a":"12","b":"y"}'
+together '{"a":true}\n' 'a,b\n2024-02-13,x\n' '{"a":true}{"a":@2024-02-13,"b":"x"}'
+together '{"a":1}\n' '{"a":{"b":2}}\n' '{"a":1}{"a":{"b":2}}'
+printf 'a|b\n1|2\n' >bars.csv
+printf '{"a":3}\n' | gzip >lines.jsonl.gz
+session_gives '{"a":1,"b":2}{"a":3}' "record load c bars.csv lines.jsonl.gz --separator '|'"
+
+# ---- declared types
+together 'a,b\n1,2\n' 'b,c\n3,4\n' '{"a":"1","b":2}{"b":3,"c":4}' --type a:text
+together 'a,b\n1,2\n' 'a:text,b\n3,4\n' '{"a":"1","b":2}{"a":"3","b":4}'
+run 1 record load none c first second --type z:int
+says err.txt 'no file has a column "z"'
+printf 'a:int,b\n1,2\n' >first
+run 1 record load none c first second
+says err.txt "second: 0 records are committed: column 'a' is declared as text, and as int"
+[ ! -e none ] || fault "a load that has failed in its survey has created a database"
+
+# ---- a later load widens an inferred field, and changes no value
+apart 'a,b\n10,x\n' 'a,b\n10.5,y\n11,z\n' '{"a":10,"b":"x"}{"a":10.5,"b":"y"}{"a":11,"b":"z"}'
+says notes.txt "'a' was inferred as int, and is widened to any"
+apart 'a,b\n1,x\n' 'a,b\n007,y\n" p ",z\n99999999999999999999,w\n2,v\n' \
+    '{"a":1,"b":"x"}{"a":"007","b":"y"}{"a":" p ","b":"z"}{"a":"99999999999999999999","b":"w"}{"a":2,"b":"v"}'
+apart 'a;b\n1;x\n' 'a;b\n2,5;y\n' '{"a":1,"b":"x"}{"a":2.5,"b":"y"}'
+apart 'a,b\ntrue,x\n' 'a,b\nmaybe,y\nfalse,z\n' '{"a":true,"b":"x"}{"a":"maybe","b":"y"}{"a":false,"b":"z"}'
+printf 'd,n\n2024-02-13,1\n' >dated
+printf 'd,n\nsoon,2\n' >vague
+session_gives '{"d":@2024-02-13,"n":1}{"d":"soon","n":2}{"d":@2024-02-13,"n":1}' \
+    'record load c dated' 'record load c vague' 'record load c dated'
+apart 'd,n\n2024-02-13,1\n' 'd,n\n01/02/2024,2\n' ''
+says notes.txt '--date-format dmy or mdy'
+printf 'a,b\n10,x\n' >first
+printf 'a,b\n10.5,y\n' >second
+session_gives '' 'record load c first --type a:int' 'record load c second'
+says notes.txt "line 2, column 1: field 'a' is of type int"
+session_gives '{"a":10,"b":"x"}{"a":10.5,"b":"y"}' 'record load c first' 'index define i c a' \
+    'record load c second' 'index count i --from 10 --to 11'
+grep -qx 2 out.txt || fault "the index of a widened field: $(cat out.txt)"
+printf 'a,b\n007,y\n' >second
+session_gives '{"a":10,"b":"x"}{"a":10.5,"b":"y"}{"a":"007","b":"y"}' 'record load c first' \
+    "record put c '{\"a\":10.5,\"b\":\"y\"}' --create" 'record load c second'
+
+# ---- folders and patterns
+mkdir -p data/2024 data/2025/deep data/.cache data/_temporary empty
+for name in 2024/b 2024/a 2025/deep/c 2025/B z .cache/x _temporary/y .hidden; do
+    printf 'name,n\n%s,1\n' "$name" >"data/$name.csv"
+done
+: >data/_SUCCESS
+echo 'not data' | tee data/README.md >data/z.csv.crc
+ln -s .. data/2025/up
+names() { printf '{"name":"%s","n":1}' "$@"; }
+session_gives "$(names 2024/a 2024/b 2025/B 2025/deep/c z)" 'record load c data'
+says notes.txt 'data/README.md'
+session_gives "$(names 2024/a 2024/b 2025/B)" "record load c 'data/202?/*.csv'"
+session_gives "$(names z 2024/a 2024/b 2025/B 2025/deep/c)" "record load c '$PWD/data/**/*.csv'"
+session_gives "$(names z 2024/b 2024/a)" "record load c data/z.csv data/2024/b.csv 'data/2024/*'"
+says notes.txt 'named twice'
+session_gives "$(names .hidden z)" 'record load c data/.hidden.csv data/z.csv'
+cp data/z.csv 'odd[1].csv'
+session_gives "$(names z)" "record load c 'odd[1].csv'"
+run 0 record load data/inner.db c data/z.csv
+run 0 record load data/inner.db d data --json
+prints out.txt '{"count": 5}'
+rm -r data/inner.db
+run 1 record load none c 'data/*.tsv'
+says err.txt 'data/*.tsv: no file matches the pattern'
+run 1 record load none c empty
+says err.txt 'empty: the folder has no data file'
+run 1 record load none c data/z.csv absent.csv
+says err.txt 'absent.csv: No such file'
+run 1 record load none c data/z.csv -
+run 1 record load none c data/z.csv /dev/null
+says err.txt 'load it alone'
+run 0 record load none c first lines.jsonl.gz dated --dry-run
+says out.txt 'field      d: datetime'
+says out.txt 'records    3'
+run 0 record load none c first dated --dry-run --json
+says out.txt '"b": "text", "d": "datetime", "n": "int"}, "files": 2, "count": 2'
+
+# ---- a damaged file is found before any record is stored
+seq 50000 | sed '1i n' | gzip | head -c 30000 >cut.csv.gz
+run 1 record load none c first cut.csv.gz
+says err.txt 'cut.csv.gz: 0 records are committed'
+printf 'a,b\n1,2\n3,4,5\n' >long.csv
+run 1 record load none c first long.csv
+says err.txt 'long.csv: 0 records are committed: line 3, column 5'
+says err.txt 'correct the file or leave it out, and repeat the command'
+[ ! -e none ] || fault "a failed load has created a database"
+
+# ---- many files need few descriptors
+mkdir many
+for i in $(seq 1500); do printf 'n,k%d\n%d,x\n' $((i % 7)) "$i" >"many/$i.csv"; done
+(ulimit -n 40 && "$kiln" record load many.db c many --progress >out.txt 2>err.txt) ||
+    fault "1,500 files: $(tail -c 300 err.txt)"
+tr '\r' '\n' <err.txt >lines.txt
+grep -Eq '^ *[0-9]+ % of .*, [0-9]+ of 1500 files, [0-9]+ records, .* left$' lines.txt ||
+    fault "the progress line: $(tail -n 3 lines.txt)"
+says lines.txt '1500 of 1500 files, 1500 records'
+run 0 sql many.db 'SELECT count(*) AS c, sum(n) AS s FROM c' --json
+prints out.txt '{"c":1500,"s":1125750}'
+
+exit $((faults > 0))

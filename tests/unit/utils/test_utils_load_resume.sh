@@ -1,0 +1,172 @@
+#!/bin/bash
+# SPDX-License-Identifier: Apache-2.0
+# kiln record load: what the same command does after an error, a change of its files, or its end.
+set -u
+# shellcheck source=tests/unit/utils/utils_testing.sh
+. "$KILN_SRC/tests/unit/utils/utils_testing.sh"
+
+# rows FIRST LAST -- a file; the text of a row has a line end
+rows() { echo n,t; seq "$1" "$2" | sed 's/.*/&,"a\nb"/'; }
+
+# holds COUNT [DATABASE [CONTAINER]] -- the numbers from 1 to COUNT, once each
+holds() {
+    local got
+    got=$("$kiln" sql "${2:-db}" "SELECT count(*) AS a, count(DISTINCT n) AS b, max(n) AS c FROM ${3:-c}" --json)
+    [ "$got" = "{\"a\":$1,\"b\":$1,\"c\":$1}" ] || fault "line ${BASH_LINENO[0]}: $got, not $1"
+}
+
+# fails WORDS ARGUMENT... -- a load into db, whose last line says so
+fails() {
+    "$kiln" record load db c "${@:2}" >out.txt 2>all.txt && fault "line ${BASH_LINENO[0]}: it loads"
+    tail -n 1 all.txt >err.txt
+    says err.txt "$1"
+}
+
+# Leave an unfinished load: a.csv and six rows of b.csv.  A trigger stops it, and no input is bad.
+interrupt() {
+    rm -rf db in
+    mkdir in
+    rows 1 10 >in/a.csv
+    rows 11 20 >in/b.csv
+    rows 21 30 >in/c.csv
+    run 0 sql db --create "CREATE TABLE c(n INTEGER, t TEXT);
+        CREATE TRIGGER stop BEFORE INSERT ON c WHEN new.n = 19 BEGIN SELECT RAISE(ABORT, 'no'); END"
+    fails 'in/b.csv: 16 records are committed: line 18' in --batch 4
+    run 0 sql db 'DROP TRIGGER stop'
+    holds 16
+}
+
+# ---- the same command continues, and after the end it stores nothing
+interrupt
+run 0 record load db c in
+prints out.txt 14
+says err.txt 'continuing after 16 records; 1 of 3 files are already loaded'
+holds 30
+run 0 record load db c in
+prints out.txt 0
+says err.txt 'all files are already loaded, with 30 records; --restart'
+run 0 record load db c "$PWD/in/c.csv" in/../in/a.csv
+holds 30
+
+# ---- the marks are not listed or exported, and travel with a backup
+run 0 list db
+grep -q loads out.txt && fault "the marks are listed: $(cat out.txt)"
+"$kiln" export db | grep -aq kiln.loads && fault "the marks are exported"
+run 0 check db
+interrupt
+run 0 backup db saved
+run 0 restore restored saved
+run 0 record load restored c in
+holds 30 restored
+
+# ---- added, touched, moved and copied files
+rows 31 35 >in/0.csv
+touch in/a.csv in/b.csv
+run 0 record load db c in
+says err.txt '1 are new'
+holds 35
+mv in moved
+run 0 record load db c moved
+cp -r moved in
+rm -r moved
+run 0 record load db c in
+mv in/a.csv in/renamed.csv
+run 0 record load db c in
+holds 35
+mkdir next
+rows 36 45 >next/c.csv # the name and the size of a file that is gone
+rm in/c.csv
+run 0 record load db c next
+holds 45
+
+# ---- changed files
+interrupt
+sed -i 's/^3,/4,/' in/a.csv
+fails 'in/a.csv: 16 records are committed: the file or the options have changed' in
+rows 1 10 >in/a.csv
+rows 31 32 | sed 1d >>in/a.csv
+fails 'in/a.csv: ' in
+says err.txt 'has changed since 10 of its records were stored'
+holds 16
+run 0 record load db c in --allow-changes
+holds 32
+cp -p in/c.csv before
+sed 's/^25,/52,/' before >in/c.csv
+touch -r before in/c.csv
+fails 'in/c.csv: ' in
+holds 32
+
+# ---- a file with an error may be corrected after its stored records, or left out
+interrupt
+sed -i 's/^19,.*/19,"longer/' in/b.csv
+run 0 record load db c in
+holds 30
+interrupt
+sed -i 's/^11,.*/11,"longer/' in/b.csv
+fails 'its first 6 records are not those that are stored' in
+holds 16
+rm in/b.csv
+run 0 record load db c in
+says err.txt 'b.csv is missing; 6 of its records are stored'
+
+# ---- a missing file
+interrupt
+mv in/c.csv .
+fails 'c.csv: the file belongs to the unfinished load and is missing' in
+rm in/a.csv
+run 0 record load db c in --allow-changes
+says err.txt 'a.csv is missing; all 10 of its records are stored'
+holds 20
+
+# ---- other options must give the same first records
+interrupt
+fails 'in/b.csv: 16 records are committed: the file or the options' in --null 12
+run 0 record load db c in --null NA
+holds 30
+
+# ---- starting over
+interrupt
+run 0 sql db 'DELETE FROM c'
+run 0 record load db c in
+says err.txt 'starts over'
+holds 30
+run 0 sql db 'DROP TABLE c'
+run 0 record load db c in/a.csv
+run 0 record load db c in/b.csv in/c.csv
+holds 30
+run 0 sql db 'DELETE FROM c'
+run 0 record load db c in/a.csv
+run 0 record load db c in/b.csv in/c.csv
+holds 30
+run 0 sql db 'DELETE FROM c WHERE n > 20'
+run 0 record load db c 'in/c.*' --restart
+holds 30
+run 0 sql db 'ALTER TABLE c RENAME TO d'
+run 0 record load db d in/b.csv in/c.csv
+holds 30 db d
+run 0 record load db c in
+holds 30
+
+# ---- one file in batches continues too, but a second load stores it again
+for form in csv jsonl; do
+    rm -rf db
+    one() { if [ $form = csv ]; then rows 1 20; else seq 20 | sed 's/.*/{"n":&}/'; fi; }
+    one | sed 's/^15,/1.5,/; s/:15}/:1.5}/' >one.$form
+    fails '12 records are committed' one.$form --batch 4 --type n:int
+    says err.txt 'repeat the command'
+    fails '12 records are committed' one.$form --batch 4 --type n:int
+    one >one.$form
+    run 0 record load db c one.$form --batch 4 --type n:int
+    holds 20
+    run 0 record load db c one.$form --batch 4 --type n:int
+    prints out.txt 20
+done
+# After an error, a file of the same name that has only the remaining rows is a new one.
+rm -rf db
+rows 1 20 | sed 's/^15,/1.5,/' >one.csv
+fails '12 records are committed' one.csv --batch 4 --type n:int
+rows 13 20 >one.csv
+run 0 record load db c one.csv --batch 4
+holds 20
+
+exit $((faults > 0))

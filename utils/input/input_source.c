@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/input/input_source.c -- the list of sources, and the choice of one for a file. */
+#include "utils/input/input_source.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+/* The first that recognizes a file reads it. */
+static const struct input_source_ops *const sources[] = {&input_text_source};
+
+/* Copy the first bytes of a pipe, and leave them in it.  It waits for the first write. */
+static ssize_t
+pipe_peek(int fd, uint8_t *head, size_t size)
+{
+    ssize_t got = -1;
+    int copy[2];
+
+    if (pipe2(copy, O_CLOEXEC) != 0)
+        return -1;
+    got = tee(fd, copy[1], size, 0);
+    if (got > 0)
+        got = read(copy[0], head, (size_t)got);
+    close(copy[0]);
+    close(copy[1]);
+    return got;
+}
+
+const struct input_source_ops *
+input_source_find(int fd, const char *name)
+{
+    const off_t start = lseek(fd, 0, SEEK_CUR);
+    uint8_t head[INPUT_MAGIC_BYTES];
+    ssize_t size =
+        start >= 0 ? pread(fd, head, sizeof(head), start) : pipe_peek(fd, head, sizeof(head));
+
+    if (size < 0 && errno == EINVAL)
+        size = recv(fd, head, sizeof(head), MSG_PEEK);
+    for (size_t i = 0; i < sizeof(sources) / sizeof(sources[0]); i++)
+        if (sources[i]->recognizes(name, (struct ftk_span){head, size > 0 ? (size_t)size : 0}))
+            return sources[i];
+    return &input_text_source;
+}

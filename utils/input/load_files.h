@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/input/load_files.h -- from the arguments of `kiln record load` to a list of files. */
+#ifndef UTILS_LOAD_FILES_H
+#define UTILS_LOAD_FILES_H
+
+#include "utils/base/kiln_command.h"
+
+/* Whether the command names more than one input, a folder or a pattern. */
+bool load_names_several(const struct utils_call *call);
+
+struct load_finder {
+    /* `path` is borrowed.  An error ends the search. */
+    ftk_status (*found)(void *context, const char *path);
+    void *context;
+    uint64_t ignored; /* files in folders that hold no data, apart from hidden ones and markers */
+    char first_ignored[256];
+};
+
+/*
+ * Report the regular files that one argument names.  A folder stands for the data files at any depth
+ * below it.  A name that does not exist is a pattern as in the shell, where a component "**" stands
+ * for any number of folders.  The files of one folder come in the order of the bytes of their names.
+ *
+ * Returns FTK_NOTFOUND if there is no such file, FTK_INVALID for a pipe or a device, or FTK_IO.
+ * The message starts with the path.
+ */
+ftk_status load_files_find(struct load_finder *finder, const char *argument);
+
+#endif

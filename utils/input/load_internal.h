@@ -1,0 +1,143 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/input/load_internal.h -- what the files of the loader share; README.md has the terms. */
+#ifndef UTILS_LOAD_INTERNAL_H
+#define UTILS_LOAD_INTERNAL_H
+
+#include <sys/stat.h>
+
+#include "utils/base/kiln_command.h"
+#include "utils/base/kiln_gain.h"
+#include "utils/input/load_marks.h"
+
+struct load_file {
+    char *path; /* as the user names it; NULL: standard input without a file argument */
+    char *real; /* NULL unless the load is resumable */
+    struct load_key key;
+    struct load_stamp stamp; /* when the load began */
+
+    /* The mark as the database must have it, or zero.  That of a moved file has another key. */
+    struct load_mark mark;
+    struct load_key mark_key;
+    bool marked;
+    bool verifies;   /* the stored records must first be compared with the file's */
+    bool may_differ; /* if they differ, it is another file, and is loaded from its start */
+
+    bool unsaved;                    /* the database lacks its survey, which may be pending */
+    struct ftk_buffer columns, memo; /* of the survey, while it is unsaved or the file is open */
+};
+
+/* The progress line. */
+struct load_meter {
+    bool wanted, storing;
+    int percent; /* -1: no line is open */
+    uint64_t shown_ns;
+    uint64_t bytes_total, bytes_before, bytes_done; /* before: of the files that are through */
+    uint64_t start_bytes, start_ns;                 /* from which the rate is measured */
+    size_t files_done;
+};
+
+struct load {
+    struct utils_call call; /* a copy: naming a file implies --create */
+    struct utils_input_options options;
+    bool dry_run;
+    bool resumable; /* it writes marks */
+    uint64_t options_hash, id;
+
+    struct load_file *files;
+    size_t file_count;
+    struct input_columns *columns; /* NULL unless options.several */
+
+    struct load_file *file; /* that an error concerns, or NULL */
+    int fd;                 /* -1: none is open */
+    const struct input_source_ops *source;
+    void *reader;
+    struct input_position position; /* in `file` */
+    uint64_t digest;
+    struct load_file *unfinished; /* the last commit has fallen into this file */
+
+    struct utils_session session; /* its `db` is NULL until the load needs one */
+    int reported;                 /* if not 0, the exit status of an error that has been reported */
+    kiln_container container;
+    struct input_table *table; /* NULL unless CREATE TABLE has declared the container */
+    uint64_t done, committed;  /* records of this run */
+    uint64_t earlier;          /* records of these files that earlier runs have committed */
+    uint64_t batch, batch_ns;  /* the size of the open batch (0: no limit), and when it began */
+
+    struct load_meter meter;
+    struct ftk_buffer report, notes; /* lines of text */
+    size_t report_shown, note_count;
+    uint64_t report_hash;
+    json_t *report_json;
+    struct utils_gain gain;
+    bool may_suggest; /* compression: it is off, and a person is likely to read the notes */
+};
+
+static inline const char *
+load__container_name(const struct load *load)
+{
+    return load->call.arguments[1];
+}
+
+static inline bool
+load__is_done(const struct load_file *file)
+{
+    return (file->mark.flags & LOAD_MARK_DONE) != 0;
+}
+
+/* ---- the files and their readers (load_survey.c) ---- */
+
+struct load_stamp load__stamp_of(const struct stat *info);
+/* List the files of the command line, and decide whether the load is resumable. */
+ftk_status load__files_list(struct load *load);
+/* Survey the files that need it.  The reader of a single file stays open. */
+ftk_status load__survey(struct load *load);
+/* Write the unsaved surveys of the first `count` files into their marks. */
+ftk_status load__surveys_save(struct load *load, size_t count);
+/* Open load->file, with its memo. */
+ftk_status load__reader_open(struct load *load);
+void load__reader_close(struct load *load);
+/* Returns FTK_IO if the open file has been written to since the load began. */
+ftk_status load__file_check(const struct load *load);
+
+/* ---- resuming (load_resume.c) ---- */
+
+/* Compare the files with the marks, and add the columns of the surveys that are still valid. */
+ftk_status load__resume(struct load *load);
+/* Read the file's mark again.  Returns FTK_CONFLICT if another load has advanced it. */
+ftk_status load__mark_check(const struct load *load, const struct load_file *file,
+                            struct load_mark_tail *tail_out);
+/* Write the file's mark, with its survey, at the position and with the flags that it has. */
+ftk_status load__mark_write(struct load *load, struct load_file *file);
+/* Delete the file's mark, so that it is loaded from its start. */
+ftk_status load__mark_forget(struct load *load, struct load_file *file);
+/* After an error, record that the user may correct the files in hand.  It keeps the last error. */
+void load__stop_record(struct load *load);
+
+/* ---- transactions and records (load_store.c) ---- */
+
+/* Whether load__begin would find a database instead of creating one. */
+bool load__database_exists(const struct load *load);
+/* Begin a transaction, and open the database if that is the first.  It may set load->reported. */
+ftk_status load__begin(struct load *load);
+ftk_status load__commit(struct load *load);
+/* Store the records of all files, and commit. */
+ftk_status load__store(struct load *load);
+
+/* ---- what the user sees (load_messages.c) ---- */
+
+void load__meter_begin(struct load *load, bool storing);
+/* For utils_input_options.progress. */
+ftk_status load__meter_show(void *context, uint64_t done, uint64_t total);
+/* Count a file as through. */
+void load__meter_pass(struct load *load, const struct load_file *file);
+void load__meter_end(struct load *load);
+/* Write a line "note: ..." at once. */
+void load__note(struct load *load, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Take the report of the bound reader, or its notes.  The first report is shown at once. */
+ftk_status load__report_take(struct load *load);
+ftk_status load__notes_take(struct load *load);
+/* Print what is left of the report, the answer and the notes.  Both return an exit status. */
+int load__succeed(struct load *load);
+int load__fail(struct load *load, ftk_status status);
+
+#endif

@@ -1,0 +1,74 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * utils/input/load_marks.h -- how far each file has been loaded.
+ *
+ * A *mark* is one pair of the collection UTILS_LOADS.  A load writes it in the transaction that
+ * stores the file's records, so the two cannot disagree.  docs/reference/format.md has the layout.
+ */
+#ifndef UTILS_LOAD_MARKS_H
+#define UTILS_LOAD_MARKS_H
+
+#include "utils/input/input_source.h"
+
+enum {
+    LOAD_KEY_BYTES = 16,
+    LOAD_SURVEY_BYTES_MAX = 56 << 10, /* with a path, a mark stays below 64 KiB */
+};
+
+/* A hash of a file's real path. */
+struct load_key {
+    uint8_t bytes[LOAD_KEY_BYTES];
+};
+
+/* What the file system says about a file.  With an equal stamp, it is taken as unchanged. */
+struct load_stamp {
+    uint64_t size, modified_ns, changed_ns, inode;
+};
+
+enum {
+    LOAD_MARK_DONE = 1,    /* all of its records are stored */
+    LOAD_MARK_STOPPED = 2, /* a load has ended with an error in it, so the user may correct it */
+    LOAD_MARK_KEPT = 4,    /* it belongs to a load of several files, and outlasts that load */
+    LOAD_MARK_FLAGS = 7,
+};
+
+struct load_mark {
+    uint8_t flags;
+    kiln_container container; /* 0: it did not exist yet, or its number is not known */
+    uint64_t load;            /* equal for the files that were loaded together */
+    uint64_t options;         /* a hash of those that decide how the file is read */
+    struct load_stamp stamp;
+    struct input_position position;
+    uint64_t digest;  /* of the records before the position */
+    uint64_t id_last; /* of the container, when the mark was written */
+};
+
+/* The parts of a mark whose size varies.  Those that are read are borrowed from the transaction. */
+struct load_mark_tail {
+    struct ftk_span path;          /* the real one */
+    struct ftk_span columns, memo; /* of the survey; no columns: it was not kept */
+};
+
+struct load_key load_key_of(const char *real_path);
+
+/* These return the errors of the database, and FTK_VERSION for a mark that is malformed. */
+
+/* *found_out is false, and the mark is zero, if there is none. */
+ftk_status load_mark_get(kiln_txn *txn, const char *container, const struct load_key *key,
+                         struct load_mark *mark_out, struct load_mark_tail *tail_out,
+                         bool *found_out);
+ftk_status load_mark_put(kiln_txn *txn, const char *container, const struct load_key *key,
+                         const struct load_mark *mark, const struct load_mark_tail *tail);
+/* A missing mark is no error. */
+ftk_status load_mark_delete(kiln_txn *txn, const char *container, const struct load_key *key);
+
+/* `visit` gets the marks of all containers.  It may change or delete the one that it gets, which
+ * invalidates the tail. */
+ftk_status load_marks_each(kiln_txn *txn,
+                           ftk_status (*visit)(void *context, const char *container,
+                                               const struct load_key *key,
+                                               const struct load_mark *mark,
+                                               const struct load_mark_tail *tail),
+                           void *context);
+
+#endif

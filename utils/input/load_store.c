@@ -1,0 +1,354 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/input/load_store.c -- from the readers into the container, in batches with their marks. */
+#include <inttypes.h>
+#include <limits.h>
+#include <unistd.h>
+
+#include "engine/records/store/records_probe.h"
+#include "ftk/clock.h"
+#include "utils/formats/kiln_value.h"
+#include "utils/input/input_table.h"
+#include "utils/input/load_internal.h"
+#include "utils/mirror/kiln_mirror.h"
+
+/* Without --batch, the batches of several files double in size, because a commit has a fixed cost.
+ * One that takes long ends early, which bounds the work that a kill wastes. */
+enum { BATCH_FIRST = 1 << 16, BATCH_MAX = 1 << 20, BATCH_MS_MAX = 10000, CLOCK_STRIDE = 1024 };
+
+/* ---- transactions ---------------------------------------------------------------------------- */
+
+bool
+load__database_exists(const struct load *load)
+{
+    char data[PATH_MAX];
+
+    snprintf(data, sizeof(data), "%s/data.kdb", load->call.arguments[0]);
+    return load->call.shell != NULL || load->call.mirror != NULL || access(data, F_OK) == 0;
+}
+
+/* A dry run defines its fields in a transaction that it aborts.  It creates no database. */
+ftk_status
+load__begin(struct load *load)
+{
+    kiln_options options = KILN_OPTIONS_INIT;
+    struct utils_session *session = &load->session;
+    ftk_status rc;
+
+    if (session->db != NULL)
+        return utils_txn_begin(session);
+    if (load->dry_run && load->options.create && !load__database_exists(load)) {
+        options.flags = KILN_CREATE | KILN_MEMORY | KILN_MANUAL_TASKS;
+        *session = (struct utils_session){.kind = KILN_WRITE};
+        rc = kiln_open("dry-run", &options, &session->db);
+        if (rc != FTK_OK)
+            return utils_error_at(rc, "--dry-run");
+        return utils_txn_begin(session);
+    }
+    load__meter_end(load);
+    load->reported = utils_begin_database(&load->call, KILN_WRITE, session);
+    if (load->reported == UTILS_OK)
+        return FTK_OK;
+    *session = (struct utils_session){0};
+    return FTK_FAIL(FTK_STATE, "the database cannot be opened");
+}
+
+ftk_status
+load__commit(struct load *load)
+{
+    const ftk_status rc = utils_batch_commit(&load->session, load->done);
+
+    if (rc == FTK_FAILED && load->done > load->committed)
+        return utils_error_at(rc, "the next %" PRIu64 " are either all committed or all absent",
+                              load->done - load->committed);
+    if (rc == FTK_OK)
+        load->committed = load->done;
+    return rc;
+}
+
+/* Write the position in the open file into its mark. */
+static ftk_status
+mark_advance(struct load *load, bool done)
+{
+    struct load_mark *mark = &load->file->mark;
+    const char *unit;
+    ftk_status rc;
+
+    FTK_ASSERT(load->position.rows >= mark->position.rows && !load->file->verifies);
+    FTK_TRY(load__file_check(load));
+    mark->flags = done ? mark->flags | LOAD_MARK_DONE : mark->flags & ~LOAD_MARK_DONE;
+    mark->position.rows = load->position.rows;
+    mark->position.hint = done ? 0 : load->source->place(load->reader, &unit);
+    mark->digest = load->digest;
+    if (load->session.mirror == NULL)
+        FTK_TRY(kiln_container_id_last(load->session.txn, load->container, &mark->id_last));
+    rc = load__mark_write(load, load->file);
+out:
+    return rc;
+}
+
+/* End the transaction after a record, and begin the next. */
+static ftk_status
+batch_commit(struct load *load)
+{
+    struct load_mark_tail tail;
+    ftk_status rc;
+
+    FTK_TRY(input_table_use(load->table, NULL));
+    if (load->resumable)
+        FTK_TRY(mark_advance(load, false));
+    FTK_TRY(load__commit(load));
+    load->unfinished = load->file;
+    if (!utils_given(&load->call, UTILS_BATCH) && load->batch < BATCH_MAX)
+        load->batch *= 2;
+    load->batch_ns = ftk_clock_ns();
+    FTK_TRY(load__begin(load));
+    if (load->resumable)
+        FTK_TRY(load__mark_check(load, load->file, &tail));
+    rc = input_table_use(load->table, load->session.txn);
+out:
+    return rc;
+}
+
+static bool
+batch_is_full(const struct load *load)
+{
+    if (load->batch == 0)
+        return false;
+    return load->done - load->committed >= load->batch ||
+           (load->done % CLOCK_STRIDE == 0 && !utils_given(&load->call, UTILS_BATCH) &&
+            ftk_clock_ns() - load->batch_ns >= BATCH_MS_MAX * UINT64_C(1000000));
+}
+
+/* ---- records --------------------------------------------------------------------------------- */
+
+static ftk_status
+record_store(const struct load *load, const kiln_record *record, uint64_t id)
+{
+    bool insert = utils_given(&load->call, UTILS_INSERT);
+
+    if (load->session.mirror != NULL)
+        return utils_mirror_record_load(&load->session, load->container, record, id, insert);
+    if (load->table != NULL)
+        return input_table_store(load->table, record, id, !insert);
+    if (id == 0 || insert)
+        return kiln_record_add(load->session.txn, load->container, record, &id);
+    return kiln_record_upsert(load->session.txn, load->container, id, record, NULL);
+}
+
+FTK_INLINE ftk_status
+record_next(struct load *load, const kiln_record **record_out, uint64_t *id_out)
+{
+    const ftk_status rc = load->source->next(load->reader, load->session.txn, record_out, id_out);
+
+    if (rc != FTK_OK || *record_out == NULL)
+        return rc;
+    load->position.rows++;
+    if (load->resumable)
+        load->digest = records_probe_hash(*record_out, load->digest + *id_out);
+    return FTK_OK;
+}
+
+static ftk_status
+records_store(struct load *load)
+{
+    const uint64_t resumed = utils_batch_resumed(&load->session);
+    const kiln_record *record;
+    const char *unit;
+    uint64_t id;
+    ftk_status rc;
+
+    while ((rc = record_next(load, &record, &id)) == FTK_OK && record != NULL) {
+        load->done++;
+        if (load->may_suggest)
+            utils_gain_add(&load->gain, record);
+        if (load->dry_run)
+            continue;
+        if (load->done <= resumed) {
+            load->committed = load->done;
+            continue;
+        }
+        rc = record_store(load, record, utils_given(&load->call, UTILS_NEW_IDS) ? 0 : id);
+        if (load->session.mirror != NULL && utils_mirror_load_failed(load->session.mirror))
+            break;
+        if (rc != FTK_OK) {
+            id = load->source->place(load->reader, &unit);
+            FTK_TRY(utils_error_at(rc, "%s %" PRIu64, unit, id));
+        }
+        if (batch_is_full(load))
+            FTK_TRY(batch_commit(load));
+    }
+out:
+    return rc;
+}
+
+/* Pass over the records that the mark counts.  *same_out: the file still starts with them. */
+static ftk_status
+records_skip(struct load *load, bool *same_out)
+{
+    const struct load_file *file = load->file;
+    const struct load_mark *mark = &file->mark;
+    const kiln_record *record = NULL;
+    uint64_t id;
+    ftk_status rc = FTK_OK;
+
+    *same_out = false;
+    if (!file->verifies && mark->position.rows > 0 && load->source->skip != NULL)
+        FTK_TRY(load->source->skip(load->reader, mark->position, &load->position.rows));
+    FTK_ASSERT(load->position.rows <= mark->position.rows);
+    while (load->position.rows < mark->position.rows) {
+        FTK_TRY(record_next(load, &record, &id));
+        if (record == NULL)
+            goto out;
+    }
+    if (!file->verifies)
+        load->digest = mark->digest;
+    *same_out = load->digest == mark->digest;
+    if (*same_out && load__is_done(file) && file->may_differ) {
+        FTK_TRY(record_next(load, &record, &id));
+        *same_out = record == NULL;
+    }
+out:
+    return rc;
+}
+
+/* ---- files ----------------------------------------------------------------------------------- */
+
+static ftk_status
+file_open(struct load *load)
+{
+    struct load_file *file = load->file;
+    struct load_mark_tail tail;
+    ftk_status rc = FTK_OK;
+
+    if (load->resumable)
+        FTK_TRY(load__mark_check(load, file, &tail));
+    if (load->resumable && !file->unsaved) {
+        ftk_buffer_add(&file->columns, tail.columns.bytes, tail.columns.size);
+        ftk_buffer_add(&file->memo, tail.memo.bytes, tail.memo.size);
+        FTK_TRY(ftk_buffer_status(&file->columns));
+        FTK_TRY(ftk_buffer_status(&file->memo));
+        file->unsaved = true;
+    }
+    if (load->reader == NULL)
+        FTK_TRY(load__reader_open(load));
+    load->position = (struct input_position){0};
+    load->digest = 0;
+    FTK_TRY(load->source->bind(load->reader, load->session.txn, load->container, load->columns));
+    rc = load__report_take(load);
+out:
+    return rc;
+}
+
+/* Open the file at its first record that is not stored. */
+static ftk_status
+file_continue(struct load *load)
+{
+    struct load_file *file = load->file;
+    const uint64_t stored = file->mark.position.rows;
+    bool same;
+    ftk_status rc;
+
+    FTK_TRY(file_open(load));
+    FTK_TRY(records_skip(load, &same));
+    if (!same && !file->may_differ)
+        FTK_TRY(FTK_FAIL(FTK_CONFLICT,
+                         "the file or the options have changed, and its first %" PRIu64 " records "
+                         "are not those that are stored; undo that, leave the file out, or load it "
+                         "again with --restart",
+                         stored));
+    if (!same) {
+        load__note(load,
+                   "%s differs from the file whose %" PRIu64 " records are stored, and is "
+                   "loaded from its start",
+                   file->path, stored);
+        load->earlier -= stored;
+        load__reader_close(load);
+        FTK_TRY(load__mark_forget(load, file));
+        FTK_TRY(file_open(load));
+    } else if (file->verifies && !load__is_done(file)) {
+        load__note(load,
+                   "%s or the options have changed, but its first %" PRIu64 " records are "
+                   "those that are stored",
+                   file->path, stored);
+    }
+    file->verifies = false;
+    if (load->done == 0) { /* skipping is faster than storing */
+        load->meter.start_bytes = load->meter.bytes_done;
+        load->meter.start_ns = ftk_clock_ns();
+    }
+out:
+    return rc;
+}
+
+static ftk_status
+file_store(struct load *load)
+{
+    struct load_file *file = load->file;
+    ftk_status rc;
+
+    FTK_TRY(file_continue(load));
+    FTK_TRY(records_store(load));
+    /* A single file that has fitted into one batch needs no mark. */
+    if (load->resumable &&
+        (load->options.several || file->marked || (file->mark.flags & LOAD_MARK_KEPT) != 0))
+        FTK_TRY(mark_advance(load, true));
+    FTK_TRY(load__notes_take(load));
+    load__reader_close(load);
+    ftk_buffer_release(&file->columns);
+    ftk_buffer_release(&file->memo);
+    load__meter_pass(load, file);
+out:
+    return rc;
+}
+
+static ftk_status
+compression_prepare(struct load *load)
+{
+    kiln_compression_info info = KILN_COMPRESSION_INFO_INIT;
+    kiln_txn *txn = load->session.txn;
+    ftk_status rc;
+
+    if (utils_given(&load->call, UTILS_COMPRESS)) /* its first use changes the data format */
+        return load->dry_run ? FTK_OK
+                             : kiln_container_compress(txn, load->container, KILN_COMPRESS_ON);
+    rc = kiln_container_compression(txn, load->container, KILN_MEASURE_NONE, &info);
+    load->may_suggest = !info.enabled && !utils_given(&load->call, UTILS_JSON) &&
+                        (load->options.infer || utils_is_terminal(STDERR_FILENO));
+    return rc;
+}
+
+ftk_status
+load__store(struct load *load)
+{
+    const char *name = load__container_name(load);
+    ftk_status rc;
+
+    FTK_TRY(load__begin(load));
+    FTK_TRY((load->options.create ? kiln_container_define : kiln_container_find)(
+        load->session.txn, name, &load->container));
+    FTK_TRY(compression_prepare(load));
+    if (load->resumable && load->options.several)
+        FTK_TRY(load__surveys_save(load, load->file_count));
+    FTK_TRY(input_table_open(load->session.db, load->session.txn, name, &load->table));
+    load->batch = utils_given(&load->call, UTILS_BATCH) ? load->call.batch
+                  : load->options.several               ? BATCH_FIRST
+                                                        : 0;
+    load->batch_ns = ftk_clock_ns();
+    load__meter_begin(load, true);
+    for (size_t i = 0; i < load->file_count; i++) {
+        if (load__is_done(&load->files[i]) && !load->files[i].verifies)
+            continue;
+        load->file = &load->files[i];
+        FTK_TRY(file_store(load));
+    }
+    if (load->options.several) /* an error of the commit may concern any file of the batch */
+        load->file = NULL;
+    FTK_TRY(input_table_use(load->table, NULL));
+    if (!load->dry_run)
+        rc = load__commit(load);
+out:
+    load__meter_end(load);
+    input_table_close(load->table);
+    load->table = NULL;
+    return rc;
+}
