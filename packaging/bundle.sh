@@ -31,7 +31,7 @@ probe=$(mktemp)
 trap 'rm -f "$probe"' EXIT
 missing=
 if links_with -lc; then
-    for flag in $(variable LIBS_PROGRAM) $(variable LIBS_AS_NEEDED); do
+    for flag in $(variable LIBS_PROGRAM) $(variable LIBS_AS_NEEDED) -larchive; do
         case $flag in -l*) links_with "$flag" || missing="$missing lib${flag#-l}" ;; esac
     done
     missing=${missing:+ the development files of$missing}

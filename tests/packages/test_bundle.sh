@@ -23,6 +23,9 @@ for file in bundle/kiln-*; do
 done
 env -i bundle/server --version
 env -i bundle/kiln put --create db capitals Norway Oslo
+printf 'Peru\tLima\n' | xz | env -i LD_DEBUG=libs bundle/kiln load db capitals 2>loaded.txt
+grep -q 'calling init: .*/kiln-libarchive' loaded.txt || fault "the bundled libarchive is not used"
+if compgen -G 'bundle/kiln-libicu*'; then fault "ICU is bundled"; fi
 
 if BUNDLE_PYTHON=1 PYTHON_INCLUDE=$PWD env -u MAKEFLAGS sh "$KILN_SRC/packaging/bundle.sh" refused \
     2>refused.txt; then

@@ -211,6 +211,9 @@ utils_foreign_line(struct utils_foreign *dump, struct ftk_line line,
 
     FTK_ASSERT(dump->state != UTILS_FOREIGN_NONE);
     *item_out = (struct utils_foreign_item){.database = false};
+    while (!(in_data && dump->printable) && line.size > 1 && line.text[line.size - 1] == ' ' &&
+           !starts_with(line, "database="))
+        line.text[--line.size] = 0;
     if (in_data)
         return data_line(dump, line, item_out);
     if (is_blank(line))

@@ -64,18 +64,31 @@ out:
     return rc;
 }
 
-/* Whether every line end that is not escaped is a CR LF. */
-static bool
-lines_end_in_crlf(struct ftk_text text)
+/* The number of rows that have this line end, and as many separators as the first. */
+static size_t
+even_rows_count(struct ftk_text text, char separator, bool crlf)
 {
-    bool found = false;
+    size_t rows = 0, width = 0, count = 0;
 
-    for (size_t i = 0; i < text.size; i += 1 + (text.bytes[i] == '\\')) {
-        if (text.bytes[i] == '\n' && (i == 0 || text.bytes[i - 1] != '\r'))
-            return false;
-        found |= text.bytes[i] == '\n';
+    for (const char *at = text.bytes; at < text.bytes + text.size; at += 1 + (*at == '\\')) {
+        count += *at == separator;
+        if (crlf ? at[0] != '\r' || at[1] != '\n' : *at != '\n')
+            continue;
+        width = rows == 0 ? count : width;
+        rows += count == width;
+        count = 0;
     }
-    return found;
+    return rows;
+}
+
+/* MySQL escapes only the first character of its line end.  With LF a cell may end in a plain CR,
+ * and with CR LF it may have a plain LF.  Rows end in CR LF unless LF finds more of them. */
+static bool
+rows_end_in_crlf(struct ftk_text text, char separator)
+{
+    size_t rows = even_rows_count(text, separator, true);
+
+    return rows > 0 && rows >= even_rows_count(text, separator, false);
 }
 
 ftk_status
@@ -101,7 +114,7 @@ input__copy_begin(struct input_head *head)
     dialect->marks = input->decoder.marked;
     if (memchr(text.bytes, '\n', text.size) != NULL)
         dialect->line_end = '\n';
-    dialect->crlf = dialect->escape == UTILS_INPUT_ESCAPE_MYSQL && lines_end_in_crlf(text);
+    dialect->crlf = dialect->escape == UTILS_INPUT_ESCAPE_MYSQL && rows_end_in_crlf(text, dialect->separator);
     if (rc == FTK_OK && options->separator == UTILS_INPUT_SPACES)
         rc = FTK_FAIL(FTK_INVALID, "--escape postgres and mysql need one character as --separator");
     return rc;
@@ -223,8 +236,12 @@ input__escapes_note(const struct utils_input *input, FILE *out)
         fputs("note: the first row is read as the header; if the export has none, name the "
               "columns with --fields\n",
               out);
+    if (input__is_copy(dialect) && input->columns.size == sizeof(uint32_t) &&
+        input->options.separator == 0 &&
+        strpbrk(input__field_name(&input->fields, input__field(&input->fields, 0)), ",;|") != NULL)
+        fputs("note: the input has no tabs, and is read as one column; see --separator\n", out);
     if (dialect->crlf)
-        fputs("note: every row ends in CR LF, so the CR is no part of its last cell\n", out);
+        fputs("note: rows are read as ending in CR LF, so the CR is no part of the last cell\n", out);
     if (lines[INPUT_EVENT_ESCAPE] == 0 || lines[INPUT_EVENT_PLAIN_BACKSLASH] != 0 ||
         dialect->gap != 0)
         return;
@@ -235,5 +252,5 @@ input__escapes_note(const struct utils_input *input, FILE *out)
             "\\n or \\N; if %s wrote the input, use --escape %s%s%s\n",
             lines[INPUT_EVENT_ESCAPE], mysql ? "MySQL" : "PostgreSQL's COPY or MySQL",
             mysql ? "mysql" : "postgres", separator,
-            input->header_quoted && dialect->quote == '"' ? " --quote '\"'" : "");
+            (input->header_quoted || (mysql && separator[0] != 0)) && dialect->quote == '"' ? " --quote '\"'" : "");
 }

@@ -288,9 +288,9 @@ row_is_skipped(struct input_chunk *chunk, const struct input_split *split)
                      chunk->start);
         return true;
     }
-    if (input__is_copy(&chunk->input->dialect)) /* only an empty line among wider rows is none */
-        return split->capacity > 1 && split->count == 1 && split->filled == 0 &&
-               split->cells[0].quoted;
+    if (input__is_copy(&chunk->input->dialect)) /* only a blank line among wider rows is none */
+        return split->capacity > 1 && split->count == 1 &&
+               strspn(chunk->start, " \r\n") >= (size_t)(split->at - chunk->start);
     if (split->capacity == 1 && split->count == 1 && (exact || split->cells[0].quoted))
         return false;
     if (split->count == 1 && !split->cells[0].quoted)

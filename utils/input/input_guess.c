@@ -132,6 +132,8 @@ mysql_propose(struct search *search)
         return;
     change = change_add(search, "--escape mysql");
     change->attempt.options.escape = UTILS_INPUT_ESCAPE_MYSQL;
+    change->attempt.options.quote = input->source.given.quote;
+    change->attempt.options.comment = input->source.given.comment;
     change->must_pass = true;
     if (input->dialect.separator == '\t')
         return;
@@ -205,10 +207,12 @@ csv_propose(struct search *search)
         change->attempt.unfit_line = failure->line;
         change->must_pass = true;
     }
-    if (failure->cause == INPUT_CAUSE_SHORT_ROW || failure->cause == INPUT_CAUSE_LONG_ROW)
+    if (failure->cause == INPUT_CAUSE_SHORT_ROW || failure->cause == INPUT_CAUSE_LONG_ROW) {
         widths_propose(search);
-    else
+    } else {
         quotes_propose(search);
+        mysql_propose(search);
+    }
 }
 
 static void

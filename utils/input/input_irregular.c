@@ -60,9 +60,9 @@ ends_row(const struct scan *scan, const char *at)
         if (dialect->escape == UTILS_INPUT_ESCAPE_NONE)
             return at + 1 == scan->end || at[1] == '\n' || at[1] == '\r';
         if (dialect->escape == UTILS_INPUT_ESCAPE_MYSQL)
-            return dialect->crlf && (at + 1 == scan->end || at[1] == '\n');
+            return dialect->crlf && at + 1 < scan->end && at[1] == '\n';
     }
-    return at == scan->end || *at == '\n' || *at == '\r';
+    return at == scan->end || (*at == '\n' && !dialect->crlf) || *at == '\r';
 }
 
 static bool
@@ -351,7 +351,9 @@ row_is_complete(const struct input_dialect *dialect, struct ftk_text text)
 {
     const char *last = text.bytes + text.size - 1;
 
-    return *last == dialect->line_end &&
+    if (dialect->crlf && (text.size == 1 || *--last != '\r'))
+        return false;
+    return text.bytes[text.size - 1] == dialect->line_end &&
            (!input__has_backslashes(dialect) || !ends_in_backslash(text.bytes, last));
 }
 

@@ -32,12 +32,13 @@ pg='--escape postgres --fields n,t'
 gives '1\ta\\nb\\tc\\\\n\\r\\b\\f\\v\n' '{"n":1,"t":"a\nb\tc\\n\r\b\f\u000B"}' '' "$pg"
 gives '1\t\\101\\x41\\xg\\303\\251\\q\\0121\n' '{"n":1,"t":"AAxgéq\n1"}' '' "$pg"
 gives '1\t\\N\n\\N\t\n\\N\t\\N\n2\t\\\\N\n' '{"n":1}{"t":""}{}{"n":2,"t":"\\N"}' '' "$pg"
-gives '1\t "a\n2\t"b" \r\n\n' '{"n":1,"t":" \"a"}{"n":2,"t":"\"b\" "}' '' "$pg"
+gives '1\t "a\n2\t"b" \r\n \n\n' '{"n":1,"t":" \"a"}{"n":2,"t":"\"b\" "}' '' "$pg"
 gives '# a,b\n\n\\N\n\\\\.\n\357\273\277x\n\\.\n' \
     '{"t":"# a,b"}{"t":""}{}{"t":"\\."}'$'{"t":"\357\273\277x"}' '' '--escape postgres --fields t'
 gives '1|a\\|b\n' '{"n":1,"t":"a|b"}' '' "$pg --separator |"
 gives 't\t\\\\x00ff\nf\t\\\\x\n' '{"b":true,"x":{"$bytes":"00ff"}}{"b":false,"x":{"$bytes":""}}' '' \
     '--escape postgres --fields b:bool,x:bytes'
+gives 'a;b\nx;y\n' '{"a;b":"x;y"}' 'see --separator' '--escape postgres'
 gives 'a\tb\nx\ty\n' '{"a":"x","b":"y"}' 'first row is read as the header' '--escape postgres'
 gives 'n\tt\n1\ta\\nb\n\\.\n' '{"n":1,"t":"a\nb"}' 'as with --escape postgres'
 # shellcheck disable=SC2086
@@ -59,7 +60,7 @@ refused '--\n-- PostgreSQL database dump\n--\n\nINSERT INTO t VALUES (1);\n' 'wi
 my='--escape mysql --fields n,t'
 gives '1\ta\\\nb\\\tc\\\\\n2\t\\012\\Z\\f\\n\n\\N\tx\ry\r\n' \
     '{"n":1,"t":"a\nb\tc\\"}{"n":2,"t":"\u000012\u001Af\n"}{"t":"x\ry\r"}' '' "$my"
-gives '1\ta\r\n2\tb\\\nc\r\n' '{"n":1,"t":"a"}{"n":2,"t":"b\nc"}' 'CR LF' "$my"
+gives '1\ta\\\r\r\n2\tb\nc\r\n' '{"n":1,"t":"a\r"}{"n":2,"t":"b\nc"}' 'CR LF' "$my"
 gives '1,"a,\\"b\\\n"\n2,\\N\n3,""\n' '{"n":1,"t":"a,\"b\n"}{"n":2}{"n":3,"t":""}' '' \
     "$my --separator , --quote '\"'"
 
