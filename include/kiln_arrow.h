@@ -149,6 +149,11 @@ KILN_API kiln_status kiln_arrow_store(kiln_arrow_reader *reader, kiln_txn *txn,
 KILN_API kiln_status kiln_arrow_values(kiln_arrow_reader *reader, kiln_txn *txn,
                                        const kiln_arrow_rows *rows, const kiln_item **values_out);
 
+/* ---- writing a stream ------------------------------------------------------------------------ */
+
+/* The address of a struct arrow_out_calls (engine/arrow/arrow_out.h) of this build. */
+KILN_API const void *kiln_arrow_out_calls(void);
+
 #ifdef __cplusplus
 }
 #endif

@@ -8,7 +8,7 @@
  *
  *      arrow_out_new(&options, &result);
  *      arrow_out_columns(result, ...);         for SQL rows, or to select fields
- *      arrow_out_remember(result, types);      optional
+ *      arrow_out_recall(result, txn, source);  optional
  *      arrow_out_rows(result, ...);            or _record, _container, _json; repeatedly
  *      arrow_out_finish(result);
  *      arrow_out_stream(result, &stream);
@@ -27,10 +27,9 @@
 
 #include "ftk/status.h"
 #include "kiln.h"
+#include "kiln_arrow.h"
 #include "kiln_query.h"
 
-struct ArrowArrayStream;
-struct ArrowSchema;
 struct arrow_out;
 
 #define ARROW_OUT_ID "$id" /* the column of record ids */
@@ -47,18 +46,23 @@ ftk_status arrow_out_new(const struct arrow_out_options *options, struct arrow_o
 void arrow_out_release(struct arrow_out *result); /* NULL is fine */
 
 /*
- * Fix the columns, before any row.  A record's other fields are then left out.  `declared` has the
- * types of kiln_sql_column_type, and is NULL for records.  Everything is copied.
+ * Fix the columns, before any row.  `declared` has the types of kiln_sql_column_type, and is NULL
+ * for records.  A record's other fields are then left out, and ARROW_OUT_ID names its id.
+ * Everything is copied.
  */
 ftk_status arrow_out_columns(struct arrow_out *result, const char *const *names,
                              const char *const *declared, size_t count);
 
 /*
- * Prefer the types of a text from arrow_types_write.  Call it after arrow_out_columns and before any
- * row, once for each container that the rows come from.  A column gets its remembered type only if
- * all its values convert exactly.  Lines that cannot be read are ignored.
+ * Prefer the types of a text from arrow_types_write.  Call it after arrow_out_columns and
+ * before any row, once for each container that the rows come from.  A column gets its remembered
+ * type only if all its values convert exactly.  Lines that cannot be read are ignored.
  */
 ftk_status arrow_out_remember(struct arrow_out *result, kiln_slice types);
+
+/* Likewise with the stored types of a container.  For a result of SQL, `source` is the statement
+ * instead, and the types are those of each container that it names. */
+ftk_status arrow_out_recall(struct arrow_out *result, kiln_txn *txn, const char *source);
 
 /* Add rows of SQL values, as kiln_rows.values has them.  A value may be of any scalar kiln_type. */
 ftk_status arrow_out_rows(struct arrow_out *result, const kiln_datum *values, size_t row_count);
@@ -88,11 +92,12 @@ ftk_status arrow_out_stream(struct arrow_out *result, struct ArrowArrayStream *s
  */
 ftk_status arrow_types_write(const struct ArrowSchema *schema, kiln_slice earlier, char **text_out);
 
-/* The functions above, for a binding: libkiln exports only kiln_arrow_out_calls.  The message of a
+/* Some of these functions, for a binding: libkiln exports only kiln_arrow_out_calls.  The message of a
  * failure is in kiln_error_last. */
 /* clang-format off */
 #define ARROW_OUT_FUNCTIONS(X) \
-    X(new) X(release) X(columns) X(remember) X(rows) X(container) X(json) X(finish) X(stream)
+    X(new) X(release) X(columns) X(remember) X(recall) X(rows) X(container) X(json) \
+    X(finish) X(stream)
 #define ARROW_OUT_MEMBER(name) __typeof__(arrow_out_##name) *name;
 struct arrow_out_calls {
     ARROW_OUT_FUNCTIONS(ARROW_OUT_MEMBER)

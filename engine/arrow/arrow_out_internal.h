@@ -1,0 +1,211 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/arrow/arrow_out_internal.h -- the columns and batches of an outgoing result.
+ *
+ * The *nodes* form a tree: the root is a struct whose members are the columns, and a list has one
+ * element node.  A *part* holds the values of one node in one batch.  Parts do not depend on the
+ * final type of their node, so a type can widen without a change to earlier batches:
+ *
+ *   - A part has one kind byte and one 64-bit word for each value, also for a null.
+ *   - A part that is shorter than its parent's ends with nulls.  So a member can appear late.
+ *   - A member that turns out to repeat is *wrapped* in a list.  Earlier batches follow when they
+ *     are prepared for reading.
+ *
+ * For the texts "ab", null and "c":    kinds  TEXT 0 TEXT    words  0 2 2 3    data  abc
+ */
+#ifndef ENGINE_ARROW_OUT_INTERNAL_H
+#define ENGINE_ARROW_OUT_INTERNAL_H
+
+#include <stdatomic.h>
+#include <string.h>
+
+#include "engine/arrow/arrow_out.h"
+#include "ftk/buffer.h"
+#include "ftk/temp_space.h"
+#include "ftk/text.h"
+
+/* The kind of a value is 0 for a null, a kiln_type, or one of these. */
+enum {
+    ARROW_KIND_LIST = 8,
+    ARROW_KIND_DIGITS = 9 /* a number that is stored as text.  Its word is an offset in `data`,
+                             where it has the form of its node's target */
+};
+
+enum {
+    ARROW_OUT_DEPTH_MAX = 60,    /* pyarrow imports 64 levels */
+    ARROW_OUT_NODES_MAX = 16384, /* keys that are data would otherwise use all memory */
+    ARROW_DECIMAL_BYTES_MAX = 32
+};
+
+struct arrow_part {
+    uint8_t *kinds; /* [count] */
+    int64_t *words; /* [1 + count], after a 0: values, or the ends of texts and lists */
+    size_t count, capacity, null_count;
+    struct ftk_buffer data;
+};
+
+/* How a remembered type differs from the natural one of its values. */
+enum arrow_conversion {
+    ARROW_TO_NOTHING, /* no type is remembered, or none that can be written */
+    ARROW_TO_SAME,
+    ARROW_TO_BOOL,
+    ARROW_TO_SIGNED,
+    ARROW_TO_UNSIGNED,
+    ARROW_TO_FLOAT,
+    ARROW_TO_DECIMAL,
+    ARROW_TO_TIMESTAMP, /* and dates */
+    ARROW_TO_DURATION,
+    ARROW_TO_TIME,
+    ARROW_TO_FIXED,
+    ARROW_TO_OFFSETS, /* of 32 bits */
+    ARROW_TO_MAP
+};
+
+struct arrow_target {
+    enum arrow_conversion conversion;
+    uint8_t kind;   /* of the values that a load stores for this type */
+    uint32_t bytes; /* of a converted value */
+    int precision, scale;
+    int64_t unit_ns;
+    int64_t multiple; /* every value must be a multiple of so many units */
+};
+
+/* What a text in a column of SQL stands for. */
+enum arrow_reading { ARROW_READS_TEXT, ARROW_READS_DATETIME, ARROW_READS_JSON };
+
+struct arrow_node {
+    struct arrow_part part; /* in the batch that is being built */
+    uint8_t kind;           /* 0: only nulls so far.  KILN_DOUBLE: integers too */
+    uint16_t kinds_seen;    /* a bit for each */
+    enum arrow_reading reading;
+    bool is_element;
+    bool is_expression; /* a column of SQL that has no declared type */
+    bool is_remembered; /* only the remembered types have named it so far */
+    bool has_inexact;   /* it has an integer that no double equals */
+    bool has_nulls;
+    bool has_misfit; /* it has a value that `target` cannot hold */
+    uint32_t number; /* the index of its parts */
+    uint32_t depth;
+    kiln_field field;     /* that has last led to it; may be 0 */
+    size_t wrapped;       /* a list that has no parts in so many batches: they have its element's */
+    uint64_t value_count; /* in the sealed batches, without nulls */
+    char *name;
+    char *format; /* remembered or declared; may be NULL.  The final one after arrow_out_finish */
+    struct arrow_target target;
+    struct arrow_node *parent, *element;
+    struct arrow_node **members;
+    uint32_t member_count, member_next; /* the latter is where a search begins */
+};
+
+struct arrow_batch {
+    atomic_uint references;
+    size_t index, row_count;
+    uint32_t part_count;
+    struct arrow_part *parts; /* by the numbers of the nodes */
+    uint64_t offset, size;    /* in the temporary file; size 0: it is in memory */
+};
+
+struct arrow_out {
+    atomic_uint references;
+    struct arrow_out_options options;
+    struct arrow_node *root, *id_column;
+    struct arrow_node **nodes; /* [ARROW_OUT_NODES_MAX] */
+    uint32_t node_count;
+    bool is_fixed, is_sql, is_finished;
+    bool has_twins; /* two fixed columns have one name */
+    uint64_t row_count;
+    size_t batch_bytes; /* of texts and list elements in the batch that is being built */
+    size_t kept_bytes;  /* of the batches in memory */
+    struct arrow_batch **batches;
+    size_t batch_count, batch_capacity;
+    struct ftk_buffer json, string, scratch; /* for arrow_out_json.c */
+    struct ftk_file *file;
+    struct ftk_cipher *cipher;
+    struct ftk_temp_claim claim;
+    uint64_t file_size;
+};
+
+/* ---- arrow_out_nodes.c ----------------------------------------------------------------------- */
+
+ftk_status arrow__node_new(struct arrow_out *result, struct arrow_node *parent,
+                           struct ftk_text name, struct arrow_node **node_out);
+void arrow__node_free(struct arrow_node *node);
+ftk_status arrow__member_add(struct arrow_out *result, struct arrow_node *parent,
+                             struct ftk_text name, struct arrow_node **node_out);
+struct arrow_node *arrow__member_find(struct arrow_node *parent, struct ftk_text name);
+/* Find or add a member.  *node_out is NULL for a field that is not among the fixed columns. */
+ftk_status arrow__member_get(struct arrow_out *result, struct arrow_node *parent,
+                             struct ftk_text name, struct arrow_node **node_out);
+ftk_status arrow__element_get(struct arrow_out *result, struct arrow_node *list,
+                              struct arrow_node **node_out);
+
+/* Fail with FTK_CONSTRAINT, and a message that names the node's column. */
+ftk_status arrow__column_refuse(const struct arrow_node *node, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+
+ftk_status arrow__part_reserve(struct arrow_part *part, size_t count); /* in all */
+ftk_status arrow__part_pad(struct arrow_part *part, size_t count);     /* with nulls, up to it */
+void arrow__part_release(struct arrow_part *part);
+
+/* Append a value to a node.  A struct or a list is empty at first. */
+ftk_status arrow__push(struct arrow_out *result, struct arrow_node *node, const kiln_datum *value);
+/* Likewise for a number in JSON's form. */
+ftk_status arrow__push_number(struct arrow_out *result, struct arrow_node *node,
+                              struct ftk_text text);
+
+/* Find the node that takes the next value of a member, in the last value of its parent.  That is
+ * the member itself, or its element if the member repeats.  An element takes its values itself. */
+ftk_status arrow__occurrence(struct arrow_out *result, struct arrow_node *node,
+                             struct arrow_node **taker_out);
+/* Begin an array in a member or an element.  *element_out takes its values. */
+ftk_status arrow__array_begin(struct arrow_out *result, struct arrow_node *node,
+                              struct arrow_node **element_out);
+
+/* Give a sealed batch a part of full length for every node.  The tree must be final. */
+ftk_status arrow__batch_prepare(const struct arrow_out *result, struct arrow_batch *batch);
+
+/* ---- arrow_out.c, arrow_out_json.c, arrow_out_spill.c ---------------------------------------- */
+
+/* Around the values of one row.  `id` is for the column of ids. */
+ftk_status arrow__row_begin(struct arrow_out *result, uint64_t id);
+ftk_status arrow__row_end(struct arrow_out *result);
+void arrow__batch_release(struct arrow_batch *batch); /* NULL is fine */
+
+/* Add the value of a column of SQL from its JSON text.  A text that is no array or object stays. */
+ftk_status arrow__push_json(struct arrow_out *result, struct arrow_node *node,
+                            const kiln_datum *text);
+
+/* Move a batch's parts to the temporary file; and read them into a new batch, on any thread. */
+ftk_status arrow__batch_spill(struct arrow_out *result, struct arrow_batch *batch);
+ftk_status arrow__batch_load(const struct arrow_out *result, const struct arrow_batch *spilled,
+                             struct arrow_batch **batch_out);
+
+/* ---- arrow_out_types.c ----------------------------------------------------------------------- */
+
+/* Set the node's format and target.  `format` is copied. */
+ftk_status arrow__format_set(struct arrow_node *node, struct ftk_text format);
+/* Whether the target holds every value of the part exactly. */
+bool arrow__part_fits(const struct arrow_target *target, const struct arrow_part *part);
+/* Write the values of a part that fits: target->bytes for each, and zeros for a null. */
+void arrow__part_convert(const struct arrow_target *target, const struct arrow_part *part,
+                         uint8_t *values_out);
+/* Convert the digits of a number for a decimal or unsigned target.  False: they do not fit. */
+bool arrow__digits_convert(const struct arrow_target *target, struct ftk_text text,
+                           uint8_t value_out[ARROW_DECIMAL_BYTES_MAX]);
+
+static inline double
+arrow__word_double(int64_t word)
+{
+    double real;
+
+    memcpy(&real, &word, sizeof(real));
+    return real;
+}
+
+static inline bool
+arrow__is_exact_double(int64_t integer)
+{
+    return (double)integer < 0x1p63 && (int64_t)(double)integer == integer;
+}
+
+#endif

@@ -1,0 +1,180 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/arrow/arrow_out_records.c -- records as the rows of an outgoing result. */
+#include "engine/arrow/arrow_out_internal.h"
+#include "engine/records/codec/record.h"
+
+/* Where the items of one group go. */
+struct level {
+    struct arrow_node *group; /* NULL: they are left out */
+    struct arrow_node *array; /* the element of the innermost open array; may be NULL */
+    uint32_t array_count;     /* open arrays */
+    bool has_key;
+    struct ftk_text key; /* of the next value or array, from a mark */
+};
+
+struct walk {
+    struct arrow_out *result;
+    kiln_txn *txn;
+    const kiln_record *record;
+    struct level levels[KILN_RECORD_DEPTH_MAX + 1];
+};
+
+static ftk_status
+member_of_field(const struct walk *walk, struct arrow_node *group, kiln_field field,
+                struct arrow_node **node_out)
+{
+    char name[KILN_NAME_MAX + 1];
+    ftk_status rc;
+
+    for (uint32_t left = group->member_count, at = group->member_next; left > 0; left--, at++) {
+        at = at < group->member_count ? at : 0;
+        if (group->members[at]->field == field) {
+            group->member_next = at + 1;
+            *node_out = group->members[at];
+            return FTK_OK;
+        }
+    }
+    FTK_TRY(kiln_field_name(walk->txn, field, name, sizeof(name)));
+    FTK_TRY(
+        arrow__member_get(walk->result, group, (struct ftk_text){name, strlen(name)}, node_out));
+    if (*node_out != NULL)
+        (*node_out)->field = field;
+out:
+    return rc;
+}
+
+/* The node of the item with this field.  It is NULL if the item is left out. */
+static ftk_status
+node_find(const struct walk *walk, struct level *level, kiln_field field,
+          struct arrow_node **node_out)
+{
+    const bool has_key = level->has_key;
+
+    level->has_key = false;
+    *node_out = level->array;
+    if (level->group == NULL || level->array_count > 0)
+        return FTK_OK;
+    if (has_key)
+        return arrow__member_get(walk->result, level->group, level->key, node_out);
+    return field != 0 ? member_of_field(walk, level->group, field, node_out) : FTK_OK;
+}
+
+static ftk_status
+mark_add(struct walk *walk, struct level *level, uint32_t index)
+{
+    const unsigned mark = record_item_mark(walk->record, index);
+    struct arrow_node *node;
+    ftk_status rc = FTK_OK;
+
+    if (mark == KILN_MARK_KEY && level->array_count == 0) {
+        const struct ftk_span key = record_mark_text(walk->record, index);
+        level->key = (struct ftk_text){(const char *)key.bytes, key.size};
+        level->has_key = true;
+    } else if (mark == KILN_MARK_CLOSE && level->array_count > 0) {
+        level->array =
+            --level->array_count > 0 && level->array != NULL ? level->array->parent : NULL;
+    } else if (mark == KILN_MARK_OPEN || mark == KILN_MARK_NULL) {
+        FTK_TRY(node_find(walk, level, record_item_owner(walk->record, index), &node));
+        level->array_count += mark == KILN_MARK_OPEN;
+        if (node != NULL && mark == KILN_MARK_OPEN)
+            rc = arrow__array_begin(walk->result, node, &level->array);
+        else if (node != NULL && node->is_element)
+            rc = arrow__push(walk->result, node, &(kiln_datum){0});
+    }
+out:
+    return rc;
+}
+
+/* The digits of an integer that the double at this index may have rounded; or an empty text. */
+static struct ftk_text
+literal_after(const kiln_record *record, uint32_t index)
+{
+    if (!record->marked || index + 1 == record->item_count ||
+        record_item_mark(record, index + 1) != KILN_MARK_LITERAL ||
+        record_item_double(record, &record->items[index]) == 0)
+        return (struct ftk_text){0};
+    const struct ftk_span text = record_mark_text(record, index + 1);
+    return (struct ftk_text){(const char *)text.bytes, text.size};
+}
+
+static ftk_status
+value_add(struct walk *walk, struct level *level, uint32_t index)
+{
+    const kiln_record *record = walk->record;
+    const struct record_item *item = &record->items[index];
+    kiln_datum value = {.type = item->type};
+    struct ftk_text literal = {0};
+    struct arrow_node *node;
+    ftk_status rc;
+
+    FTK_TRY(node_find(walk, level, item->field, &node));
+    if (node != NULL)
+        FTK_TRY(arrow__occurrence(walk->result, node, &node));
+    if (item->type == KILN_GROUP)
+        level[1] = (struct level){.group = node};
+    if (node == NULL)
+        goto out;
+    if (item->type == KILN_TEXT || item->type == KILN_BYTES) {
+        value.size = item->bytes;
+        value.data = record->body + item->offset;
+    } else if (item->type == KILN_DOUBLE) {
+        value.real = record_item_double(record, item);
+        literal = literal_after(record, index);
+    } else if (item->type != KILN_GROUP) {
+        value.integer = item->type == KILN_BOOL ? item->bytes : record_item_int(record, item);
+    }
+    rc = literal.size > 0 ? arrow__push_number(walk->result, node, literal)
+                          : arrow__push(walk->result, node, &value);
+out:
+    return rc;
+}
+
+ftk_status
+arrow_out_record(struct arrow_out *result, kiln_txn *txn, const kiln_record *record, uint64_t id)
+{
+    struct walk walk; /* a level is set by its group */
+    ftk_status rc;
+
+    FTK_ASSERT(!result->is_sql && record->depth == 0);
+    walk.result = result;
+    walk.txn = txn;
+    walk.record = record;
+    walk.levels[0] = (struct level){.group = result->root};
+    FTK_TRY(arrow__row_begin(result, id));
+    for (uint32_t i = 0; i < record->item_count; i++) {
+        struct level *level = &walk.levels[record->items[i].depth];
+        FTK_TRY(record->items[i].field == 0 ? mark_add(&walk, level, i)
+                                            : value_add(&walk, level, i));
+    }
+    rc = arrow__row_end(result);
+out:
+    return rc;
+}
+
+ftk_status
+arrow_out_container(struct arrow_out *result, kiln_txn *txn, kiln_container container,
+                    uint64_t count_max, uint64_t *id_inout)
+{
+    kiln_record_cursor *cursor = NULL;
+    kiln_record *record = NULL;
+    uint64_t id = 0;
+    ftk_status rc;
+
+    FTK_TRY(kiln_record_new(&record));
+    FTK_TRY(kiln_record_cursor_open(txn, container, *id_inout, &cursor));
+    for (; count_max > 0; count_max--) {
+        rc = kiln_record_cursor_next(cursor, &id, record);
+        if (rc == KILN_NOTFOUND) {
+            *id_inout = 0;
+            rc = FTK_OK;
+            break;
+        }
+        FTK_TRY(rc);
+        FTK_TRY(arrow_out_record(result, txn, record, id));
+        *id_inout = id + 1;
+    }
+out:
+    kiln_record_cursor_close(cursor);
+    kiln_record_free(record);
+    return rc;
+}
