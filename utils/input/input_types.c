@@ -437,12 +437,9 @@ input__fields_bind(struct utils_input *input, kiln_txn *txn)
 
     for (uint32_t i = 0; i < input__field_count(&input->fields) && rc == FTK_OK; i++) {
         struct input_field *field = input__field(&input->fields, i);
-        const bool elsewhere =
-            field->column &&
-            input_columns_type(input->merged, input__field_name(&input->fields, field), NULL) != 0;
 
         if (field->field == 0 && field->kind == INPUT_KEY_FIELD &&
-            (field->required || has_values(field) || elsewhere))
+            (field->required || has_values(field)))
             rc = field_bind(input, txn, field);
         else if (field->widens && (field->evidence.saw & INPUT_SAW_MISFIT) != 0)
             rc = field_widen(txn, field);

@@ -171,6 +171,8 @@ single_unmark(struct load *load)
         (void)kiln_checkpoint(load->session.db); /* closing reports what fails */
     FTK_TRY(load__begin(load));
     FTK_TRY(load__mark_forget(load, file));
+    if (load->session.mirror == NULL)
+        FTK_TRY(load_marks_prune(load->session.txn));
     rc = load__commit(load);
 out:
     return rc;

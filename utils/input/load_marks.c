@@ -149,6 +149,20 @@ load_mark_delete(kiln_txn *txn, const char *container, const struct load_key *ke
 }
 
 ftk_status
+load_marks_prune(kiln_txn *txn)
+{
+    uint64_t count;
+    kiln_coll coll;
+    ftk_status rc = kiln_coll_open(txn, UTILS_LOADS, 0, &coll);
+
+    if (rc == FTK_OK)
+        rc = kiln_coll_count(txn, coll, &count);
+    if (rc == FTK_OK && count == 0)
+        rc = kiln_coll_drop(txn, coll);
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+ftk_status
 load_marks_each(kiln_txn *txn,
                 ftk_status (*visit)(void *context, const char *container,
                                     const struct load_key *key, const struct load_mark *mark,

@@ -53,6 +53,9 @@ struct load_key load_key_of(const char *real_path);
 
 /* These return the errors of the database, and FTK_VERSION for a mark that is malformed. */
 
+/* Drop the collection if it has no mark. */
+ftk_status load_marks_prune(kiln_txn *txn);
+
 /* *found_out is false, and the mark is zero, if there is none. */
 ftk_status load_mark_get(kiln_txn *txn, const char *container, const struct load_key *key,
                          struct load_mark *mark_out, struct load_mark_tail *tail_out,

@@ -53,7 +53,7 @@ load__mark_check(const struct load *load, const struct load_file *file,
 
     if (rc == FTK_OK && (stored.position.rows != file->mark.position.rows ||
                          ((stored.flags ^ file->mark.flags) & LOAD_MARK_DONE) != 0))
-        return FTK_FAIL(FTK_CONFLICT, "another load is storing the same file; let it end");
+        return FTK_FAIL(FTK_CONFLICT, "another load is storing the same file, and continues this one");
     if (memcmp(&stored.stamp, &file->stamp, sizeof(stored.stamp)) != 0 ||
         stored.options != load->options_hash)
         tail_out->memo.size = 0;

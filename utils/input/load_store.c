@@ -321,11 +321,14 @@ ftk_status
 load__store(struct load *load)
 {
     const char *name = load__container_name(load);
+    const kiln_container resumed = load->container;
     ftk_status rc;
 
     FTK_TRY(load__begin(load));
     FTK_TRY((load->options.create ? kiln_container_define : kiln_container_find)(
         load->session.txn, name, &load->container));
+    if (load->earlier > 0 && load->container != resumed && load->session.mirror == NULL)
+        FTK_TRY(FTK_FAIL(FTK_STATE, "the container has been dropped during the load"));
     FTK_TRY(compression_prepare(load));
     if (load->resumable && load->options.several)
         FTK_TRY(load__surveys_save(load, load->file_count));
