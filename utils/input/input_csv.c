@@ -38,30 +38,39 @@ quote_close(char quote, const char *at, const char *end, bool *escaped_out)
     return at;
 }
 
-/* The end of the last row in the blocks before the first quote that is an ordinary character.  In
- * them, a byte is inside a quoted cell if an odd number of quotes precedes it. */
+/* The end of the last row in the whole blocks of the text.  A byte is inside a quoted cell if an
+ * odd number of quotes precedes it.  If some quote is an ordinary character, the result is `text`. */
 static const char *
-blocks_cut(const struct input_dialect *dialect, const char *at, const char *end)
+blocks_cut(const struct input_dialect *dialect, const char *text, const char *end)
 {
-    const char quote = dialect->quote, line_end = dialect->line_end, *cut = at;
-    uint64_t inside = 0, may_open = 1;
+    const char quote = dialect->quote, separator = dialect->separator, line_end = dialect->line_end;
+    const char *at = text;
+    uint64_t inside = 0; /* bit 0: at `at` */
 
     for (; end - at >= INPUT_BLOCK_BYTES; at += INPUT_BLOCK_BYTES) {
         const uint64_t quotes = input__block_find(at, quote, quote, quote);
-        const uint64_t line_ends = input__block_find(at, line_end, line_end, line_end);
-        const uint64_t marks =
-            quotes | line_ends |
-            input__block_find(at, dialect->separator, dialect->separator, dialect->separator);
-        uint64_t row_ends;
+        uint64_t may_open;
 
-        inside = input__block_parity(quotes ^ inside >> 63);
-        if ((quotes & inside & ~(marks << 1 | may_open)) != 0)
-            break;
-        may_open = marks >> 63;
-        row_ends = line_ends & ~inside;
-        cut = row_ends != 0 ? at + 64 - __builtin_clzll(row_ends | 1) : cut;
+        if (quotes == 0)
+            continue;
+        may_open = at > text ? input__block_find(at - 1, quote, separator, line_end)
+                             : input__block_find(at, quote, separator, line_end) << 1 | 1;
+        inside = input__block_parity(quotes ^ inside);
+        if ((quotes & inside & ~may_open) != 0)
+            return text;
+        inside >>= 63;
     }
-    return cut;
+    while (at > text) {
+        uint64_t parity, row_ends;
+
+        at -= INPUT_BLOCK_BYTES;
+        parity = input__block_parity(input__block_find(at, quote, quote, quote));
+        inside ^= parity >> 63;
+        row_ends = input__block_find(at, line_end, line_end, line_end) & ~(parity ^ (0 - inside));
+        if (row_ends != 0)
+            return at + INPUT_BLOCK_BYTES - __builtin_clzll(row_ends);
+    }
+    return text;
 }
 
 size_t

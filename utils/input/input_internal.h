@@ -194,12 +194,14 @@ input__is_numeric(const struct input_evidence *evidence, uint32_t allowed)
 {
     return evidence->readings != 0 && (evidence->readings & ~(allowed & INPUT_AS_ANY_NUMBER)) == 0;
 }
-/* The survey's shortcut for a numeral in a numeric field whose readings it cannot change.  Returns
- * whether the value was one, and has been counted.  The first form needs padded text. */
-bool input__numeral_observe(struct input_evidence *evidence, struct ftk_text value);
+/* The survey's shortcut for a numeric field: count numerals that cannot change its readings, and
+ * pass over empty values.  Returns how many values it took.  They need INPUT_NUMERAL_PADDING. */
+size_t input__numerals_observe(struct input_evidence *evidence, const struct ftk_text *values,
+                               size_t count);
+/* The same for one value without padding. */
 bool input__plain_number_observe(struct input_evidence *evidence, struct ftk_text value);
 /* What a numeral adds to evidence.spellings. */
-uint32_t input__numeral_spelling(const struct input_numeral *numeral, struct ftk_text value);
+uint32_t input__numeral_spelling(const struct input_numeral *numeral);
 void input__spelling_merge(struct input_evidence *to, const struct input_evidence *from);
 /* Whether two different cells of a bound field may have become the same value. */
 bool input__spellings_collide(const struct input_field *field);

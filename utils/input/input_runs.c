@@ -2,6 +2,7 @@
 /* utils/input/input_runs.c -- see input_runs.h. */
 #include "utils/input/input_runs.h"
 
+#include <ctype.h>
 #include <string.h>
 
 enum {
@@ -56,6 +57,7 @@ input__run_init(struct input_run *run, struct input_chunk *chunk)
     run->limit = (const char *)chunk->text.bytes + chunk->valid_size;
     while (chunk->last && run->limit > chunk->at && (uint8_t)run->limit[-1] <= '\r')
         run->limit--; /* the last row may have totals */
+    run->numeric_nulls = false;
     memset(kinds, 0, sizeof(run->kinds));
     kinds[' '] = kinds['\t'] = KIND_BLANK | KIND_FILLER;
     kinds['\r'] = KIND_FILLER;
@@ -66,41 +68,53 @@ input__run_init(struct input_run *run, struct input_chunk *chunk)
     for (const char *word = chunk->input->options.nulls; word != NULL; word = strchr(word, ',')) {
         word += *word == ',';
         kinds[(uint8_t)*word] |= KIND_NULL;
+        run->numeric_nulls |= isdigit((uint8_t)word[*word == '-']) != 0;
     }
 }
 
 /* ---- splitting ------------------------------------------------------------------------------- */
 
-/* The state between two blocks.  Each mask has what the last byte was, as its bit 0. */
+/* The state between two blocks. */
 struct blocks {
-    const char *at, *limit;
-    char separator, quote;
-    uint64_t inside, mark, closer, cr;
+    const char *text, *at, *limit;
+    char separator, quote; /* without quoting, `quote` is CR */
+    uint64_t inside, closer, cr; /* 1 if the last byte was inside quotes, closed them, or was a CR */
 };
 
-/* The separators and LFs of the next block that are outside of quotes.  A misplaced quote or CR
- * ends the blocks. */
+/* Keep those of a block's stops that are outside of quotes.  A misplaced quote or CR ends the
+ * blocks. */
 FTK_INLINE uint64_t
-block_take(struct blocks *blocks)
+stops_filter(struct blocks *blocks, const char *at, uint64_t stops, uint64_t specials)
 {
-    const char *at = blocks->at, separator = blocks->separator, quote = blocks->quote;
-    const uint64_t lfs = input__block_find(at, '\n', '\n', '\n');
-    const uint64_t stops = lfs | input__block_find(at, separator, separator, separator);
-    const uint64_t quotes =
-        quote != UTILS_INPUT_NO_QUOTE ? input__block_find(at, quote, quote, quote) : 0;
+    const uint64_t all_crs = input__block_find(at, '\r', '\r', '\r'), quotes = specials & ~all_crs;
     const uint64_t inside = input__block_parity(quotes ^ blocks->inside);
-    const uint64_t crs = input__block_find(at, '\r', '\r', '\r') & ~inside;
-    const uint64_t marks = stops | quotes, closers = quotes & ~inside;
-    const uint64_t faults = (quotes & inside & ~(marks << 1 | blocks->mark)) |
-                            ((closers << 1 | blocks->closer) & ~(marks | crs)) |
-                            ((crs << 1 | blocks->cr) & ~lfs);
+    const uint64_t crs = all_crs & ~inside, marks = stops | quotes, closers = quotes & ~inside;
+    const bool marked = at == blocks->text || (at[-1] == blocks->separator) | (at[-1] == '\n');
+    uint64_t faults = (quotes & inside & ~(marks << 1 | marked | blocks->closer)) |
+                      ((closers << 1 | blocks->closer) & ~(marks | crs));
 
-    blocks->at = faults == 0 ? at + INPUT_BLOCK_BYTES : blocks->limit;
+    if ((crs | blocks->cr) != 0)
+        faults |= (crs << 1 | blocks->cr) & ~input__block_find(at, '\n', '\n', '\n');
+    if (faults != 0)
+        blocks->at = blocks->limit;
     blocks->inside = inside >> 63;
-    blocks->mark = marks >> 63;
     blocks->closer = closers >> 63;
     blocks->cr = crs >> 63;
     return stops & ~inside & (faults - 1) & ~faults;
+}
+
+/* The separators and LFs of the next block that end cells. */
+FTK_INLINE uint64_t
+block_take(struct blocks *blocks)
+{
+    const char *at = blocks->at;
+    const uint64_t stops = input__block_find(at, blocks->separator, '\n', '\n');
+    const uint64_t specials = input__block_find(at, blocks->quote, '\r', '\r');
+
+    blocks->at += INPUT_BLOCK_BYTES;
+    return (specials | blocks->inside | blocks->closer | blocks->cr) == 0
+               ? stops
+               : stops_filter(blocks, at, stops, specials);
 }
 
 /* Of a row that is well-formed and has the right number of cells. */
@@ -140,12 +154,17 @@ input__run_split(struct input_run *run, size_t rows_max)
     const struct utils_input *input = run->chunk->input;
     const char *text = run->chunk->at;
     const size_t width = run->width;
-    struct blocks blocks = {text, run->limit, input->dialect.separator, input->dialect.quote,
-                            .mark = 1};
+    struct blocks blocks = {.text = text,
+                            .at = text,
+                            .limit = run->limit,
+                            .separator = input->dialect.separator,
+                            .quote = input->dialect.quote};
     int32_t *to = run->stops, offset = 0;
     uint64_t stops = 0;
 
     FTK_ASSERT(width > 0 && rows_max <= INPUT_RUN_ROWS_MAX);
+    if (blocks.quote == UTILS_INPUT_NO_QUOTE)
+        blocks.quote = '\r';
     if (blocks.limit - text > RUN_BYTES_MAX)
         blocks.limit = text + RUN_BYTES_MAX;
     if (rows_max * width > INPUT_RUN_CELLS_MAX)
@@ -157,7 +176,7 @@ input__run_split(struct input_run *run, size_t rows_max)
 
         do {
             while (stops == 0) {
-                if (blocks.limit - blocks.at < INPUT_BLOCK_BYTES)
+                if (blocks.limit - blocks.at < INPUT_BLOCK_BYTES + INPUT_NUMERAL_PADDING)
                     return run->row_count;
                 offset = (int32_t)(blocks.at - text);
                 stops = block_take(&blocks);
@@ -175,15 +194,18 @@ input__run_split(struct input_run *run, size_t rows_max)
 
 /* ---- cells ----------------------------------------------------------------------------------- */
 
-/* A cell as it is written. */
-FTK_INLINE struct ftk_text
-cell_at(const char *text, const int32_t *stops, bool last)
+/* The cells of a column as they are written. */
+static void
+cells_gather(const struct input_run *run, size_t column, struct ftk_text *cells)
 {
-    const char *start = text + (stops[0] + 1), *end = text + stops[1];
+    const char *text = run->text + 1;
+    const int32_t *stops = run->stops + column;
+    const size_t width = run->width, count = run->row_count;
 
-    if (last)
-        end -= end[-1] == '\r';
-    return (struct ftk_text){start, (size_t)(end - start)};
+    for (size_t row = 0; row < count; row++, stops += width)
+        cells[row] = (struct ftk_text){text + stops[0], (size_t)(stops[1] - stops[0] - 1)};
+    for (size_t row = 0; column + 1 == width && row < count; row++)
+        cells[row].size -= (cells[row].bytes + cells[row].size)[-1] == '\r';
 }
 
 /* Remove the quotes of a cell that is not empty.  Returns whether the rest is certainly the value:
@@ -236,12 +258,16 @@ column_survey(const struct input_run *run, size_t column)
     const uint32_t index = columns_of(input)[column], allowed = input->readings;
     struct input_field *field = input__field(&chunk->fields, index);
     struct input_evidence *evidence = &field->evidence;
-    const size_t width = run->width, row_count = run->row_count;
-    const int32_t *stops = run->stops + column;
+    const size_t count = run->row_count;
+    struct ftk_text cells[INPUT_RUN_ROWS_MAX];
+    size_t row = 0;
     ftk_status rc = FTK_OK;
 
-    for (size_t row = 0; row < row_count; row++, stops += width) {
-        struct ftk_text value = cell_at(run->text, stops, column + 1 == width);
+    cells_gather(run, column, cells);
+    if (input__is_numeric(evidence, allowed) && !run->numeric_nulls)
+        row = input__numerals_observe(evidence, cells, count);
+    for (; row < count; row++) {
+        struct ftk_text value = cells[row];
 
         if (value.size == 0)
             continue;
@@ -250,8 +276,9 @@ column_survey(const struct input_run *run, size_t column)
             FTK_TRY(input__csv_cell(chunk, index, value));
         } else if (evidence->skips > 0) {
             evidence->skips--;
-        } else if (input__is_numeric(evidence, allowed) ? !input__numeral_observe(evidence, value)
-                                                        : !alike_observe(input, evidence, value)) {
+        } else if (input__is_numeric(evidence, allowed)
+                       ? input__numerals_observe(evidence, &value, 1) == 0
+                       : !alike_observe(input, evidence, value)) {
             chunk->start = input__run_row(run, row);
             evidence->saw |= INPUT_SAW_TEXT; /* the shortcuts apply only after a first value */
             input__classify(chunk, field, value, allowed);
@@ -280,17 +307,36 @@ double_append(const struct input_chunk *chunk, struct input_field *field, struct
 {
     const bool comma = field->style == FTK_DECIMAL_COMMA;
     struct input_numeral numeral;
+    uint64_t digits;
 
-    if (!input__numeral_scan(value, comma ? ',' : '.', &numeral) ||
-        (numeral.digits > INPUT_EXACT_MAX && numeral.places == 0))
+    if (!input__numeral_scan(value, comma ? ',' : '.', &numeral))
         return false;
-    if (chunk->input->sampled) { /* the survey may not have seen this cell */
+    digits = input__numeral_digits(&numeral);
+    if (digits > INPUT_EXACT_MAX && numeral.places == 0)
+        return false;
+    if (FTK_UNLIKELY(chunk->input->sampled)) { /* the survey may not have seen this cell */
+        const struct input_numeral copy = numeral;
+
         field->evidence.saw |= INPUT_SAW_TEXT;
-        field->evidence.spellings[comma] |= input__numeral_spelling(&numeral, value);
+        field->evidence.spellings[comma] |= input__numeral_spelling(&copy);
     }
     return kiln_record_double(record, field->field,
-                              input__quotient(numeral.digits, numeral.places) *
+                              input__quotient(digits, numeral.places) *
                                   (1 - 2 * numeral.negative)) == KILN_OK;
+}
+
+FTK_INLINE bool
+int_append(const struct input_field *field, struct ftk_text value, kiln_record *record)
+{
+    struct input_numeral numeral;
+    uint64_t digits;
+
+    if (!input__numeral_scan(value, 0, &numeral))
+        return false;
+    digits = input__numeral_digits(&numeral);
+    return digits <= INT64_MAX &&
+           kiln_record_int(record, field->field, (int64_t)digits * (1 - 2 * numeral.negative)) ==
+               KILN_OK;
 }
 
 /* Append a value in its usual form.  `type` is the field's, or 0.  Returns whether it did. */
@@ -298,16 +344,12 @@ FTK_INLINE bool
 value_append(const struct input_chunk *chunk, struct input_field *field, kiln_type type,
              struct ftk_text value, kiln_record *record)
 {
-    struct input_numeral numeral;
     int64_t time;
 
     switch ((int)type) {
     case KILN_TEXT:
         return kiln_record_text(record, field->field, value.bytes, value.size) == KILN_OK;
-    case KILN_INT:
-        return input__numeral_scan(value, 0, &numeral) && numeral.digits <= INT64_MAX &&
-               kiln_record_int(record, field->field,
-                               (int64_t)numeral.digits * (1 - 2 * numeral.negative)) == KILN_OK;
+    case KILN_INT: return int_append(field, value, record);
     case KILN_DOUBLE: return double_append(chunk, field, value, record);
     case KILN_BOOL:
         return input__is_bool(value) &&
@@ -342,20 +384,25 @@ cells_convert(const struct input_run *run, size_t column, kiln_type type,
     struct input_chunk *chunk = run->chunk;
     const uint32_t index = columns_of(chunk->input)[column];
     struct input_field *field = input__field(&chunk->fields, index);
-    const size_t width = run->width, row_count = run->row_count;
-    const int32_t *stops = run->stops + column;
+    const bool bare = (type == KILN_INT || type == KILN_DOUBLE) && !run->numeric_nulls;
+    const size_t count = run->row_count;
+    struct ftk_text cells[INPUT_RUN_ROWS_MAX];
+    size_t row = 0;
 
-    for (size_t row = 0; row < row_count; row++, stops += width) {
-        const struct ftk_text cell = cell_at(run->text, stops, column + 1 == width);
-        struct ftk_text value = cell;
+    cells_gather(run, column, cells);
+    while (bare && row < count &&
+           (cells[row].size == 0 || value_append(chunk, field, type, cells[row], rows[row].record)))
+        row++;
+    for (; row < count; row++) {
+        struct ftk_text value = cells[row];
 
-        if (cell.size > 0 &&
+        if (value.size > 0 &&
             FTK_UNLIKELY(!cell_unwrap(run, &value) ||
                          !value_append(chunk, field, type, value, rows[row].record)) &&
-            !cell_convert(chunk, index, cell, &rows[row]))
-            return row;
+            !cell_convert(chunk, index, cells[row], &rows[row]))
+            break;
     }
-    return row_count;
+    return row;
 }
 
 static size_t

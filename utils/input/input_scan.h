@@ -17,11 +17,16 @@
 #include "ftk/status.h"
 #include "ftk/text.h"
 
-#define INPUT_ONES UINT64_C(0x0101010101010101)
-
 /* ---- blocks ---------------------------------------------------------------------------------- */
 
 enum { INPUT_BLOCK_BYTES = 64 };
+
+/* Eight bytes that are 0 or 1, as bits. */
+static inline uint64_t
+input__flags_pack(const uint8_t *flags)
+{
+    return ftk_get_le64(flags) * UINT64_C(0x0102040810204080) >> 56;
+}
 
 /* Bit i is set if at[i] is one of the three characters.  A whole block must be readable. */
 FTK_INLINE uint64_t
@@ -43,8 +48,8 @@ input__block_find(const char *at, char a, char b, char c)
 
     for (int i = 0; i < INPUT_BLOCK_BYTES; i++)
         equal[i] = (uint8_t)((at[i] == a) | (at[i] == b) | (at[i] == c));
-    for (int i = 0; i < INPUT_BLOCK_BYTES; i += 8) /* the product has the 8 flags in its top byte */
-        found |= ftk_get_le64(equal + i) * UINT64_C(0x0102040810204080) >> 56 << i;
+    for (int i = 0; i < INPUT_BLOCK_BYTES; i += 8)
+        found |= input__flags_pack(equal + i) << i;
 #endif
     return found;
 }
@@ -76,6 +81,7 @@ input__is_bool(struct ftk_text value)
 
 enum {
     INPUT_NUMERAL_DIGITS_MAX = 19, /* 10^19 < 2^64 */
+    INPUT_NUMERAL_PADDING = 16,    /* readable bytes after a value that is scanned */
     INPUT_PLACES_MAX = 22,         /* 10^22 is the largest exact power of ten in a double */
 };
 #define INPUT_EXACT_MAX (UINT64_C(1) << 53)          /* a double holds every integer up to it */
@@ -83,60 +89,84 @@ enum {
 
 /* A number in its usual form, such as 12, -3 or 0.25: no plus, needless zero, group or exponent. */
 struct input_numeral {
-    uint64_t digits;     /* without the decimal mark */
-    size_t whole, places; /* the counts of digits before and after the mark */
+    const char *first;    /* digit */
+    size_t whole, places; /* the counts of digits before and after the decimal mark */
     bool negative;
 };
 
-static inline uint64_t
-input__power_of_ten(size_t exponent)
+/* Bit i is set unless at[i] is a digit, for 16 bytes. */
+FTK_INLINE uint32_t
+input__others_find(const char *at)
 {
-    static const uint64_t powers[INPUT_NUMERAL_DIGITS_MAX] = {
-        (uint64_t)1e0,  (uint64_t)1e1,  (uint64_t)1e2,  (uint64_t)1e3,  (uint64_t)1e4,
-        (uint64_t)1e5,  (uint64_t)1e6,  (uint64_t)1e7,  (uint64_t)1e8,  (uint64_t)1e9,
-        (uint64_t)1e10, (uint64_t)1e11, (uint64_t)1e12, (uint64_t)1e13, (uint64_t)1e14,
-        (uint64_t)1e15, (uint64_t)1e16, (uint64_t)1e17, (uint64_t)1e18};
+#ifdef __SSE2__
+    const __m128i bytes = _mm_loadu_si128((const __m128i *)(const void *)at);
 
-    return powers[exponent];
+    return (uint32_t)_mm_movemask_epi8(
+        _mm_adds_epu8(_mm_xor_si128(bytes, _mm_set1_epi8('0')), _mm_set1_epi8(0x80 - 10)));
+#else
+    uint8_t flags[16];
+
+    for (int i = 0; i < 16; i++)
+        flags[i] = (uint8_t)(at[i] - '0') > 9;
+    return (uint32_t)(input__flags_pack(flags) | input__flags_pack(flags + 8) << 8);
+#endif
 }
 
-/* Append the digits at `at` to *digits, and return their end.  That may lie past `end`. */
-FTK_INLINE const char *
-input__digits_take(const char *at, const char *end, uint64_t *digits)
-{
-    unsigned count;
-
-    do {
-        uint64_t word = ftk_get_le64((const uint8_t *)at) ^ INPUT_ONES * '0';
-        const uint64_t others = ((word + INPUT_ONES * (0x80 - 10)) | word) & INPUT_ONES * 0x80;
-
-        count = ((unsigned)__builtin_ctzll(others >> 7 | UINT64_C(1) << 63) + 1) / 8;
-        word = word << (32 - 4 * count) << (32 - 4 * count); /* the digits, after zeros */
-        word = (word * (10 << 8 | 1) >> 8) & UINT64_C(0x00ff00ff00ff00ff);
-        word = (word * (100 << 16 | 1) >> 16) & UINT64_C(0x0000ffff0000ffff);
-        *digits = *digits * input__power_of_ten(count) + (word * (UINT64_C(10000) << 32 | 1) >> 32);
-        at += count;
-    } while (count == 8 && at < end);
-    return at;
-}
-
-/* Whether all of the value is a numeral.  Eight bytes after it must be readable.  Without a mark
- * it must be whole. */
+/* Whether all of the value is a numeral.  If `mark` is 0, it must be whole. */
 FTK_INLINE bool
 input__numeral_scan(struct ftk_text value, char mark, struct input_numeral *numeral)
 {
-    const char *first = value.bytes + (*value.bytes == '-'), *end = value.bytes + value.size;
-    const char *at;
+    const bool negative = *value.bytes == '-';
+    const char *first = value.bytes + negative;
+    const size_t size = value.size - negative;
+    uint32_t others = input__others_find(first);
+    size_t whole;
 
-    *numeral = (struct input_numeral){.negative = first != value.bytes};
-    at = input__digits_take(first, end, &numeral->digits);
-    numeral->whole = (size_t)(at - first);
-    if (mark != 0 && at + 1 < end && *at == mark) {
-        numeral->places = (size_t)(end - at) - 1;
-        at = input__digits_take(at + 1, end, &numeral->digits);
+    if (size > 16) {
+        if (size > INPUT_NUMERAL_DIGITS_MAX + 1)
+            return false;
+        others |= input__others_find(first + 16) << 16;
     }
-    return (at == end) & (numeral->whole > 0) & ((*first != '0') | (numeral->whole == 1)) &
-           (numeral->whole + numeral->places <= INPUT_NUMERAL_DIGITS_MAX);
+    others |= UINT32_C(1) << size;
+    whole = (size_t)__builtin_ctz(others);
+    *numeral = (struct input_numeral){first, whole, 0, negative};
+    if (FTK_UNLIKELY(whole - 1 >= INPUT_NUMERAL_DIGITS_MAX || ((*first == '0') & (whole > 1))))
+        return false;
+    if (whole == size)
+        return true;
+    numeral->places = size - whole - 1;
+    return mark != 0 && first[whole] == mark && numeral->places > 0 &&
+           (size_t)__builtin_ctz(others & (others - 1)) == size;
+}
+
+/* Append one or more digits to a number. */
+FTK_INLINE uint64_t
+input__digits_append(uint64_t number, const char *at, size_t count)
+{
+    static const uint32_t powers[] = {1, 10, 100, 1000, 10000, 100000, 1000000, 10000000, 100000000};
+
+    for (;; at += 8, count -= 8) {
+        const size_t taken = count < 8 ? count : 8;
+        uint64_t word = ftk_get_le64((const uint8_t *)at) << (64 - 8 * taken);
+
+        word = (word & UINT64_C(0x0f0f0f0f0f0f0f0f)) * (10 << 8 | 1) >> 8;
+        word = (word & UINT64_C(0x00ff00ff00ff00ff)) * (100 << 16 | 1) >> 16;
+        word = (word & UINT64_C(0x0000ffff0000ffff)) * (UINT64_C(10000) << 32 | 1) >> 32;
+        number = number * powers[taken] + word;
+        if (count <= 8)
+            return number;
+    }
+}
+
+/* All digits, without the sign and the mark. */
+FTK_INLINE uint64_t
+input__numeral_digits(const struct input_numeral *numeral)
+{
+    const uint64_t whole = input__digits_append(0, numeral->first, numeral->whole);
+
+    return numeral->places == 0
+               ? whole
+               : input__digits_append(whole, numeral->first + numeral->whole + 1, numeral->places);
 }
 
 #endif

@@ -139,73 +139,97 @@ input__spelling_observe(struct input_evidence *evidence, struct ftk_text value, 
 }
 
 FTK_INLINE uint32_t
-numeral_spelling(const struct input_numeral *numeral, struct ftk_text value)
+numeral_spelling(const struct input_numeral *numeral)
 {
-    const char *first = value.bytes + numeral->negative, *point = first + numeral->whole;
+    const char *point = numeral->first + numeral->whole;
     const uint32_t spelling = (numeral->whole > 3) * UNGROUPED;
-    const bool small = *first == '0';
+    const bool small = *numeral->first == '0';
 
     if (numeral->places == 0)
         return spelling | WHOLE | (numeral->negative & small) * UNUSUAL;
-    return spelling | fraction_spelling(point, value.bytes + value.size) | small * ZERO_MARK |
-           (small & (numeral->places > 4) & (memcmp(point + 1, "0000", 4) == 0)) * TINY_PLAIN;
+    return spelling | fraction_spelling(point, point + 1 + numeral->places) | small * ZERO_MARK |
+           (memcmp(numeral->first + 2, "0000", 4) == 0 && small && numeral->places > 4 ? TINY_PLAIN
+                                                                                       : 0);
+}
+
+uint32_t
+input__numeral_spelling(const struct input_numeral *numeral)
+{
+    return numeral_spelling(numeral);
 }
 
 /* Whether a numeral keeps the readings, and has no more digits than a double. */
 FTK_NOINLINE bool
-long_numeral_fits(struct ftk_text value, char mark, uint32_t readings)
+long_numeral_fits(struct input_numeral numeral, uint32_t readings)
 {
-    struct input_numeral numeral;
-
-    return input__numeral_scan(value, mark, &numeral) &&
-           numeral.digits <= (numeral.places > 0                      ? INPUT_DIGITS_18 - 1
-                              : (readings & INPUT_AS_ANY_DOUBLE) != 0 ? INPUT_EXACT_MAX
-                                                                      : INT64_MAX);
+    return input__numeral_digits(&numeral) <= (numeral.places > 0 ? INPUT_DIGITS_18 - 1
+                                               : (readings & INPUT_AS_ANY_DOUBLE) != 0
+                                                   ? INPUT_EXACT_MAX
+                                                   : INT64_MAX);
 }
 
-uint32_t
-input__numeral_spelling(const struct input_numeral *numeral, struct ftk_text value)
-{
-    return numeral_spelling(numeral, value);
-}
-
-bool
-input__numeral_observe(struct input_evidence *evidence, struct ftk_text value)
+/* `mark` is 0 if a fraction would change the readings. */
+FTK_INLINE size_t
+numerals_observe(struct input_evidence *evidence, const struct ftk_text *values, size_t count,
+                 char mark)
 {
     enum { EXACT_DIGITS = 15 };
-    const uint32_t readings = evidence->readings;
+    const uint32_t harmless = (evidence->saw & INPUT_SAW_FRACTION) != 0 ? PLACES : WHOLE | ONE_ZERO;
+    uint32_t spellings = 0;
+    size_t taken = 0, empty = 0;
+
+    for (struct input_numeral numeral; taken < count; taken++) {
+        uint32_t spelling;
+
+        if (!input__numeral_scan(values[taken], mark, &numeral)) {
+            if (values[taken].size > 0)
+                break;
+            empty++;
+            continue;
+        }
+        spelling = numeral_spelling(&numeral);
+        if (FTK_UNLIKELY(numeral.whole + numeral.places > EXACT_DIGITS) &&
+            (!long_numeral_fits(numeral, evidence->readings) ||
+             (harmless != PLACES && numeral.places > 1)))
+            break;
+        if (mark != 0 && (spelling & harmless) == 0)
+            break;
+        spellings |= spelling;
+    }
+    evidence->spellings[mark == ','] |= spellings;
+    if (mark == 0)
+        evidence->spellings[1] |= spellings;
+    evidence->judged += taken - empty;
+    evidence->typed += taken - empty;
+    return taken;
+}
+
+size_t
+input__numerals_observe(struct input_evidence *evidence, const struct ftk_text *values,
+                        size_t count)
+{
     const uint32_t points = INPUT_AS_DOUBLE(FTK_DECIMAL_PLAIN) | INPUT_AS_DOUBLE(FTK_DECIMAL_POINT);
-    const bool comma = readings == INPUT_AS_DOUBLE(FTK_DECIMAL_COMMA);
-    const char mark = comma ? ',' : '.';
-    struct input_numeral numeral;
-    uint32_t spelling;
 
     FTK_DEBUG_ASSERT(input__is_numeric(evidence, INPUT_AS_ANYTHING));
-    if (!input__numeral_scan(value, mark, &numeral) || (evidence->saw & INPUT_SAW_DIGITS) == 0 ||
-        (numeral.whole + numeral.places > EXACT_DIGITS && !long_numeral_fits(value, mark, readings)))
-        return false;
-    spelling = numeral_spelling(&numeral, value);
-    if (numeral.places == 0) {
-        evidence->spellings[!comma] |= spelling;
-    } else if ((!comma && (readings & ~points) != 0) ||
-               ((evidence->saw & INPUT_SAW_FRACTION) == 0 && (spelling & ONE_ZERO) == 0)) {
-        return false;
-    }
-    evidence->spellings[comma] |= spelling;
-    evidence->judged++;
-    evidence->typed++;
-    return true;
+    if ((evidence->saw & INPUT_SAW_DIGITS) == 0)
+        return 0;
+    if ((evidence->readings & ~points) == 0)
+        return numerals_observe(evidence, values, count, '.');
+    if (evidence->readings == INPUT_AS_DOUBLE(FTK_DECIMAL_COMMA))
+        return numerals_observe(evidence, values, count, ',');
+    return numerals_observe(evidence, values, count, 0);
 }
 
 bool
 input__plain_number_observe(struct input_evidence *evidence, struct ftk_text value)
 {
-    uint8_t padded[INPUT_NUMERAL_DIGITS_MAX + 2 + INPUT_PADDING] = {0};
+    uint8_t padded[INPUT_NUMERAL_DIGITS_MAX + 2 + INPUT_NUMERAL_PADDING] = {0};
 
-    if (value.size > sizeof(padded) - INPUT_PADDING)
+    if (value.size == 0 || value.size > sizeof(padded) - INPUT_NUMERAL_PADDING)
         return false;
     ftk_short_copy(padded, value.bytes, value.size);
-    return input__numeral_observe(evidence, (struct ftk_text){(const char *)padded, value.size});
+    value.bytes = (const char *)padded;
+    return input__numerals_observe(evidence, &value, 1) == 1;
 }
 
 void

@@ -60,10 +60,11 @@ numerals_are_the_numbers_of_strtod(void)
             continue;
         found++;
         REQUIRE_MSG(ftk_decimal_scan(value, FTK_DECIMAL_PLAIN, &number) && !number.padded &&
-                        number.digits == numeral.digits && number.negative == numeral.negative &&
+                        number.digits == input__numeral_digits(&numeral) &&
+                        number.negative == numeral.negative &&
                         number.exponent == -(int)numeral.places,
                     "%s", text);
-        REQUIRE_MSG(input__quotient(numeral.digits, numeral.places) ==
+        REQUIRE_MSG(input__quotient(number.digits, numeral.places) ==
                         strtod(text + numeral.negative, NULL),
                     "%s", text);
     }
@@ -74,6 +75,8 @@ numerals_are_the_numbers_of_strtod(void)
 static void
 long_numerals_round_to_even(void)
 {
+    static const uint64_t fives[] = {1, 5, 25, 125, 625};
+
     ftk_random_seed(&randomness, test_seed());
     for (int i = 0; i < 100000; i++) {
         const size_t places = i % 2 == 0 ? 1 + below(4) : below(INPUT_PLACES_MAX + 1);
@@ -81,8 +84,7 @@ long_numerals_round_to_even(void)
         char text[TEXT_MAX];
 
         if (i % 2 == 0)
-            digits = (digits >> 11 | INPUT_EXACT_MAX | 1) * (input__power_of_ten(places) >> places) +
-                     below(3) - 1;
+            digits = (digits >> 11 | INPUT_EXACT_MAX | 1) * fives[places] + below(3) - 1;
         snprintf(text, sizeof(text), "%" PRIu64 "e-%zu", digits, places);
         REQUIRE_MSG(input__quotient(digits, places) == strtod(text, NULL), "%s", text);
     }
@@ -113,7 +115,7 @@ a_numeral_leaves_the_evidence_of_any_number(void)
         general_observe(&general, number_make(first, one_of("..,")));
         shortcut = general;
         if (!input__is_numeric(&general, INPUT_AS_ANYTHING) ||
-            !input__numeral_observe(&shortcut, value))
+            !input__plain_number_observe(&shortcut, value))
             continue;
         found++;
         general_observe(&general, value);
