@@ -251,7 +251,7 @@ class Transaction {
             while (found(c.coll_next(this.#session.handle(), last.read('u32'), name.address,
                 name.size, last.address)))
                 names.push(textAt(name.address));
-            return names;
+            return names.filter((each) => each !== 'kiln.loads'); // the command's progress
         });
     }
 

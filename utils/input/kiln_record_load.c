@@ -156,8 +156,8 @@ options_take(struct load *load, const char *path)
 
 /*
  * A second load of a single file stores it again, so its mark must go.  Until it has, the same
- * command stores nothing.  The slow part of closing the database therefore comes first, which leaves
- * little time for a kill between the deletion and the exit.
+ * command stores nothing.  The slow part of closing the database therefore comes first, which
+ * leaves little time for a kill between the deletion and the exit.
  */
 static ftk_status
 single_unmark(struct load *load)

@@ -17,9 +17,9 @@ struct load_finder {
 };
 
 /*
- * Report the regular files that one argument names.  A folder stands for the data files at any depth
- * below it.  A name that does not exist is a pattern as in the shell, where a component "**" stands
- * for any number of folders.  The files of one folder come in the order of the bytes of their names.
+ * Report the regular files that one argument names.  A folder stands for the data files at any
+ * depth below it.  A name that does not exist is a pattern as in the shell, where a component "**"
+ * stands for any number of folders.  The entries of a folder are sorted as by strcmp.
  *
  * Returns FTK_NOTFOUND if there is no such file, FTK_INVALID for a pipe or a device, or FTK_IO.
  * The message starts with the path.

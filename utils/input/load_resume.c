@@ -53,7 +53,7 @@ load__mark_check(const struct load *load, const struct load_file *file,
 
     if (rc == FTK_OK && (stored.position.rows != file->mark.position.rows ||
                          ((stored.flags ^ file->mark.flags) & LOAD_MARK_DONE) != 0))
-        return FTK_FAIL(FTK_CONFLICT, "another load is storing the same file, and continues this one");
+        return FTK_FAIL(FTK_CONFLICT, "another load is storing the same file, and continues");
     if (memcmp(&stored.stamp, &file->stamp, sizeof(stored.stamp)) != 0 ||
         stored.options != load->options_hash)
         tail_out->memo.size = 0;
@@ -387,7 +387,7 @@ file_resume(struct load *load, struct load_file *file)
     else if (file->mark.position.rows > 0)
         FTK_TRY(change_check(load, file));
     else if (load__is_done(file)) /* it was empty */
-        return load__mark_forget(load, file);
+        FTK_TRY(load__mark_forget(load, file));
     FTK_TRY(load__mark_check(load, file, &tail));
     file->unsaved |= tail.columns.size == 0 && !load__is_done(file);
     if (!file->unsaved && load->columns != NULL)

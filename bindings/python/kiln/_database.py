@@ -639,7 +639,7 @@ class Transaction:
         buffer = ct.create_string_buffer(c.KILN_COLLECTION_NAME_MAX + 1)
         while found(lib.kiln_coll_next(self._txn, coll.value, buffer, len(buffer), ct.byref(coll))):
             names.append(decode(buffer.value))
-        return names
+        return [name for name in names if name != "kiln.loads"]  # the command's progress
 
     @reading
     def _each(self, function: Any, prototype: Any, kind: Any) -> list[Any]:

@@ -5,7 +5,7 @@
 
 #include "kiln.h"
 
-/* A hash of the record's fields and values.  It is the same in every process and on every machine. */
+/* A hash of the record's fields and values.  It is the same on every machine. */
 uint64_t records_probe_hash(const kiln_record *record, uint64_t seed);
 
 /* The type that a field had before it was widened, or else its type.  It is KILN_TEXT for a field
