@@ -47,6 +47,9 @@ ftk_status batch_sql_record_write(const kiln_record *record, struct ftk_buffer *
 /* The inverse.  Afterwards `items` has them as an array.  errors: FTK_CORRUPT, FTK_NOMEM. */
 ftk_status batch_sql_record_read(struct ftk_span bytes, struct ftk_buffer *items,
                                  kiln_record *record);
+/* The same for an array of items.  Those that are read borrow their data from `bytes`. */
+void batch_sql_items_write(const kiln_item *items, size_t count, struct ftk_buffer *bytes);
+ftk_status batch_sql_items_read(struct ftk_span bytes, struct ftk_buffer *items_out);
 /* The digest of a set of records is the sum of these. */
 uint64_t batch_sql_digest(uint64_t id, struct ftk_span record);
 /* Give an empty database the dictionary of a schema, with the same numbers. */

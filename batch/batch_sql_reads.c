@@ -37,22 +37,45 @@ has_data(uint32_t type)
     return type == KILN_TEXT || type == KILN_BYTES;
 }
 
-static void
-item_write(const kiln_item *item, struct ftk_buffer *bytes)
+static bool
+has_span(const kiln_item *item)
 {
-    uint64_t bits = (uint64_t)item->integer;
+    return has_data(item->type) || (item->type == KILN_MARK && item->integer >= KILN_MARK_KEY);
+}
 
-    ftk_buffer_varint(bytes, item->field);
-    ftk_buffer_u8(bytes, (uint8_t)item->type);
-    ftk_buffer_u8(bytes, (uint8_t)item->depth);
-    if (item->type == KILN_DOUBLE)
-        memcpy(&bits, &item->real, sizeof(bits));
-    if (item->type == KILN_BOOL || item->type == KILN_MARK)
-        ftk_buffer_u8(bytes, (uint8_t)bits);
-    else if (!has_data(item->type) && item->type != KILN_GROUP)
-        ftk_buffer_u64(bytes, bits);
-    if (has_data(item->type) || (item->type == KILN_MARK && bits >= KILN_MARK_KEY))
-        partition_span_put(bytes, (struct ftk_span){item->data.data, item->data.size});
+void
+batch_sql_items_write(const kiln_item *items, size_t count, struct ftk_buffer *bytes)
+{
+    size_t size = FTK_VARINT_MAX + count * (2 * FTK_VARINT_MAX + 3);
+    uint8_t *at;
+
+    for (size_t i = 0; i < count; i++)
+        size += has_span(&items[i]) ? items[i].data.size : 0;
+    if ((at = ftk_buffer_reserve(bytes, size)) == NULL)
+        return;
+    at = ftk_varint_put(at, count);
+    for (const kiln_item *item = items; item < items + count; item++) {
+        uint64_t bits = (uint64_t)item->integer;
+
+        at = ftk_varint_put(at, item->field);
+        *at++ = (uint8_t)item->type;
+        *at++ = (uint8_t)item->depth;
+        if (item->type == KILN_DOUBLE)
+            memcpy(&bits, &item->real, sizeof(bits));
+        if (item->type == KILN_BOOL || item->type == KILN_MARK) {
+            *at++ = (uint8_t)bits;
+        } else if (!has_data(item->type) && item->type != KILN_GROUP) {
+            ftk_put_le64(at, bits);
+            at += sizeof(bits);
+        }
+        if (has_span(item)) {
+            at = ftk_varint_put(at, item->data.size);
+            if (item->data.size > 0)
+                memcpy(at, item->data.data, item->data.size);
+            at += item->data.size;
+        }
+    }
+    bytes->size = (size_t)(at - bytes->bytes);
 }
 
 static kiln_item
@@ -68,7 +91,7 @@ item_read(struct ftk_reader *reader)
         item.integer = (int64_t)ftk_reader_u64(reader);
     if (item.type == KILN_DOUBLE)
         memcpy(&item.real, &item.integer, sizeof(item.real));
-    if (has_data(item.type) || (item.type == KILN_MARK && item.integer >= KILN_MARK_KEY)) {
+    if (has_span(&item)) {
         struct ftk_span data = partition_span_get(reader);
 
         item.data = (kiln_slice){data.bytes, data.size};
@@ -90,22 +113,19 @@ batch_sql_record_write(const kiln_record *record, struct ftk_buffer *items,
     FTK_TRY(ftk_buffer_status(items));
     FTK_TRY(kiln_record_items_marked(record, array, count, &count));
     items->size = count * sizeof(*array);
-    ftk_buffer_varint(bytes, count);
-    for (size_t i = 0; i < count; i++)
-        item_write(&array[i], bytes);
+    batch_sql_items_write(array, count, bytes);
     rc = ftk_buffer_status(bytes);
 out:
     return rc;
 }
 
 ftk_status
-batch_sql_record_read(struct ftk_span bytes, struct ftk_buffer *items, kiln_record *record)
+batch_sql_items_read(struct ftk_span bytes, struct ftk_buffer *items)
 {
     struct ftk_reader reader = {.left = bytes};
     uint64_t count = ftk_reader_varint(&reader);
 
     ftk_buffer_clear(items);
-    kiln_record_clear(record);
     for (uint64_t i = 0; i < count && !reader.failed; i++) {
         kiln_item item = item_read(&reader);
 
@@ -113,9 +133,18 @@ batch_sql_record_read(struct ftk_span bytes, struct ftk_buffer *items, kiln_reco
     }
     if (!ftk_reader_ended(&reader))
         return FTK_FAIL(FTK_CORRUPT, "a partition has sent a malformed record");
-    if (items->failed || count == 0)
-        return ftk_buffer_status(items);
-    return kiln_record_append(record, (const void *)items->bytes, count);
+    return ftk_buffer_status(items);
+}
+
+ftk_status
+batch_sql_record_read(struct ftk_span bytes, struct ftk_buffer *items, kiln_record *record)
+{
+    ftk_status rc = batch_sql_items_read(bytes, items);
+
+    kiln_record_clear(record);
+    if (rc != FTK_OK || items->size == 0)
+        return rc;
+    return kiln_record_append(record, (const void *)items->bytes, items->size / sizeof(kiln_item));
 }
 
 uint64_t

@@ -83,12 +83,14 @@ out:
 static ftk_status
 field_define(kiln_txn *txn, const struct partition_field *field, const char *name)
 {
+    const uint32_t flags = (field->container != 0 ? KILN_FIELD_LOCAL : 0) |
+                           (field->inferred ? KILN_FIELD_INFERRED : 0);
     kiln_field number;
     ftk_status rc;
 
     FTK_TRY(dict_number_next_set(txn, DICT_NUMBERED_FIELD, field->number));
-    FTK_TRY(kiln_container_field_define(txn, field->container, name, (kiln_type)field->type,
-                                        field->container != 0 ? KILN_FIELD_LOCAL : 0, &number));
+    FTK_TRY(kiln_container_field_define(txn, field->container, name, (kiln_type)field->type, flags,
+                                        &number));
     rc = number_check(field->name, number, field->number);
 out:
     return rc;
@@ -225,6 +227,28 @@ out:
     return rc;
 }
 
+/* The engine builds the indexes on such a field again. */
+static ftk_status
+fields_widen(kiln_txn *txn, const struct decoded *from, const struct partition_schema *to)
+{
+    ftk_status rc = FTK_OK;
+
+    for (const struct partition_field *field = to->fields; field < to->fields + to->field_count;
+         field++) {
+        const struct partition_field *old = partition_field_of(&from->current, field->number);
+        kiln_field number;
+
+        if (field->type != PARTITION_ANY ||
+            (old != NULL ? old->type == PARTITION_ANY : !is_concealed(from, field->number)))
+            continue;
+        FTK_TRY(kiln_container_field_define(txn, field->container, field->name, KILN_ANY,
+                                            KILN_FIELD_WIDEN, &number));
+        FTK_TRY(number_check(field->name, number, field->number));
+    }
+out:
+    return rc;
+}
+
 /* A copy that has missed the pending state of a fill, as a revived one may, does all of it now. */
 static ftk_status
 fields_define(kiln_txn *txn, const struct decoded *from, const struct partition_schema *to,
@@ -286,6 +310,7 @@ difference_apply(kiln_txn *txn, const struct decoded *from, const struct partiti
     FTK_TRY(fields_drop(txn, from, to));
     FTK_TRY(renames_apply(txn, from, to, true));
     FTK_TRY(renames_apply(txn, from, to, false));
+    FTK_TRY(fields_widen(txn, from, to));
     for (uint32_t i = 0; i < to->container_count; i++) {
         const struct partition_container *container = &to->containers[i];
         const struct partition_container *old =

@@ -8,6 +8,7 @@
 #include "batch/batch_internal.h"
 #include "batch/schema_change.h"
 #include "batch/schema_fill.h"
+#include "protocol/partitions/partition_claim.h"
 #include "sql/sql_partitions.h"
 
 enum { ACTION, CONTAINER, KEY, VALUE }; /* the arguments */
@@ -99,6 +100,42 @@ out:
     return rc;
 }
 
+/* Partition keys and claims are hashes of stored values, so their fields keep their types. */
+static ftk_status
+field_widen(const struct schema_columns_edit *edit, const struct ftk_span *arguments)
+{
+    struct partition_schema *schema = edit->schema;
+    const struct partition_container *container =
+        partition_container_find(schema, arguments[CONTAINER]);
+    const struct partition_field *field;
+    uint64_t number;
+    ftk_status rc;
+
+    FTK_TRY(batch__number(arguments[KEY], "a field's number", PARTITION_SCHEMA_FIELD_MAX, &number));
+    field = partition_field_of(schema, (uint32_t)number);
+    if (container == NULL || field == NULL || number > edit->current->field_last ||
+        (field->container != 0 && field->container != container->id))
+        FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "the container has no field with this number"));
+    if (field->type == PARTITION_ANY)
+        goto out;
+    for (uint32_t i = 0; i < schema->container_count; i++)
+        if (schema->containers[i].key == number || schema->containers[i].id_field == number)
+            FTK_TRY(FTK_FAIL(FTK_INVALID,
+                             "it is the partition key of '%.80s', which keeps its type",
+                             schema->containers[i].name));
+    for (uint32_t i = 0; i < schema->index_count; i++)
+        if (partition_index_is_global(schema, &schema->indexes[i]) &&
+            schema_index_uses(&schema->indexes[i], field->number))
+            FTK_TRY(FTK_FAIL(FTK_INVALID,
+                             "the unique index '%.80s' has it without the partition key; drop the "
+                             "index, and define it again after the load",
+                             schema->indexes[i].name));
+    schema->fields[field - schema->fields].type = PARTITION_ANY;
+    rc = revision_raise(edit, container->id);
+out:
+    return rc;
+}
+
 /* The engine gives numbers in ascending order, so the fields that preparing defines come first. */
 static ftk_status
 field_fill(const struct schema_columns_edit *edit, const struct ftk_span *arguments)
@@ -132,7 +169,8 @@ bool
 schema_columns_is_action(struct ftk_span word)
 {
     return batch__is_word(word, "TABLE") || batch__is_word(word, "FIELD") ||
-           batch__is_word(word, "FILL") || batch__is_word(word, "COLUMNS");
+           batch__is_word(word, "FILL") || batch__is_word(word, "COLUMNS") ||
+           batch__is_word(word, "WIDEN");
 }
 
 ftk_status
@@ -144,6 +182,8 @@ schema_columns_run(const struct schema_columns_edit *edit, const struct ftk_span
         return field_rename(edit, arguments);
     if (batch__is_word(arguments[ACTION], "FILL"))
         return field_fill(edit, arguments);
+    if (batch__is_word(arguments[ACTION], "WIDEN"))
+        return field_widen(edit, arguments);
     return FTK_OK; /* COLUMNS only shows that the node has these actions */
 }
 

@@ -30,6 +30,32 @@ out:
 }
 
 ftk_status
+client_parts_send(kiln_client *client, const kiln_client_call *options,
+                  const struct partition_map *map, struct client_request *requests, size_t count)
+{
+    struct client_call call;
+    uint32_t pinned;
+    ftk_status rc;
+
+    FTK_TRY(client__call_begin(client, options, &call, &pinned));
+    FTK_TRY(client__map_take(&call, UINT64_MAX));
+    for (struct client_request *request = requests; request < requests + count; request++) {
+        request->command = CLIENT_TXN;
+        request->writes = true;
+        request->generation = partition_map_generation(map, request->partition);
+        request->retired = call.map->partition_count != map->partition_count;
+    }
+    rc = call.map->partition_count == map->partition_count
+             ? client_send(&call, requests, count)
+             : FTK_FAIL(FTK_STATE, "the partitions of the database keep changing");
+    if (call.outdated)
+        client__map_expire(client);
+    client__map_release(&call);
+out:
+    return rc;
+}
+
+ftk_status
 client_schema_send(kiln_client *client, const kiln_client_batch *batch,
                    const kiln_client_call *options, kiln_reply **reply_out)
 {

@@ -10,6 +10,12 @@
 ftk_status client_map_fetch(kiln_client *client, const kiln_client_call *options,
                             struct partition_map *map_out);
 
+/* Send transactions that write, each to one partition of `map`, as client_send does.  A request is
+ * `retired` if a partition has been split since; it is never divided.  Free the replies. */
+ftk_status client_parts_send(kiln_client *client, const kiln_client_call *options,
+                             const struct partition_map *map, struct client_request *requests,
+                             size_t count);
+
 /* Add the internal operation SQLSCHEMA (docs/reference/wire.md).  Only client_schema_send runs that
  * batch. */
 void client_batch_sql_schema(kiln_client_batch *batch, const char *action,

@@ -4,8 +4,8 @@
  * ALTER TABLE.  Bytes: docs/reference/wire.md.
  *
  * - A column's *fill* is the value that it got in the rows which existed when it was added.
- * - A table's *revision* is that of the last schema change which renamed the table, or renamed or
- *   dropped one of its columns.
+ * - A table's *revision* is that of the last schema change which renamed the table, or renamed,
+ *   dropped or widened one of its columns.
  *
  * Both are texts of the schema, of a kind that SQL ignores.  So a client that does not know them
  * still reads the schema, and sees from its stamp that it has changed.

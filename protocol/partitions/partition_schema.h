@@ -60,6 +60,7 @@ struct partition_field {
     uint32_t number;    /* the same in all partitions */
     uint32_t container; /* the id of the container that it is local to; 0: it is shared */
     enum partition_type type;
+    bool inferred; /* it is not stored; a load sets it for its mirror */
 };
 
 struct partition_index_part {

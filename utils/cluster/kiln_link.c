@@ -17,6 +17,7 @@
 #include "utils/base/kiln_diversion.h"
 #include "utils/base/kiln_spool.h"
 #include "utils/base/kiln_terminal.h"
+#include "utils/cluster/kiln_relay.h"
 #include "utils/cluster/kiln_remote.h"
 #include "utils/mirror/kiln_mirror.h"
 
@@ -52,6 +53,7 @@ struct errand {
     bool in_doubt;  /* an attempt may have changed the database */
     bool printed;   /* to standard output, so the command cannot start again */
     int result;
+    struct ftk_buffer *captured; /* NULL, or two buffers that get the output and the messages */
 };
 
 /* ---- input ---- */
@@ -103,13 +105,22 @@ out:
     return rc;
 }
 
+static bool
+names_input(const struct utils_call *call)
+{
+    return (call->command->flags & UTILS_NAMES_INPUT) != 0 &&
+           (call->command->run == utils_record_load
+                ? call->argument_count > 2
+                : call->argument_count == call->command->arguments_max);
+}
+
 /* The file that the command reads, "-" for standard input, or NULL. */
 static const char *
 input_name(const struct utils_call *call)
 {
     uint32_t flags = call->command->flags;
 
-    if ((flags & UTILS_NAMES_INPUT) != 0 && call->argument_count == call->command->arguments_max)
+    if (names_input(call))
         return call->arguments[call->argument_count - 1];
     if (call->command->run == utils_import && isatty(STDIN_FILENO))
         return NULL; /* it refuses a terminal */
@@ -170,6 +181,11 @@ reply_print(struct errand *errand, const kiln_reply *reply)
     for (size_t i = 2; i < reply->count && !ferror(stdout); i += 2) {
         bool output = reply->elements[i].integer == STDOUT_FILENO;
 
+        if (errand->captured != NULL) {
+            ftk_buffer_add(&errand->captured[!output], reply->elements[i + 1].data,
+                           reply->elements[i + 1].size);
+            continue;
+        }
         if (!output)
             fflush(stdout);
         fwrite(reply->elements[i + 1].data, 1, reply->elements[i + 1].size,
@@ -245,6 +261,8 @@ command_send(struct errand *errand)
     for (int i = 0; i < errand->word_count; i++, word += strlen(word) + 1)
         words[i] = word;
     errand->has_begun = false;
+    for (int i = 0; errand->captured != NULL && i < 2; i++)
+        ftk_buffer_clear(&errand->captured[i]);
     rc = converse(errand, (struct client_words){.texts = words});
     errand->in_doubt |= errand->writes && (client_channel_is_in_doubt(channel) ||
                                            (errand->has_begun && channel->outcome == ROUTE_UNSENT));
@@ -504,16 +522,20 @@ needs_writer(const struct utils_call *call, const struct utils_link *link)
     return (call->command->flags & UTILS_SERVED_WRITE) != 0 && !utils_given(call, UTILS_READ_ONLY);
 }
 
+static bool
+creates_database(const struct utils_call *call)
+{
+    return (utils_given(call, UTILS_CREATE) || names_input(call)) && call->shell == NULL &&
+           !utils_given(call, UTILS_DRY_RUN);
+}
+
 static int
 served_run(const struct utils_call *call, struct utils_link *link, const char *address)
 {
-    bool names_file = (call->command->flags & UTILS_NAMES_INPUT) != 0 &&
-                      call->argument_count == call->command->arguments_max;
     struct errand errand = {.call = call,
                             .link = link,
                             .writes = needs_writer(call, link),
-                            .creates = (utils_given(call, UTILS_CREATE) || names_file) &&
-                                       call->shell == NULL && !utils_given(call, UTILS_DRY_RUN)};
+                            .creates = creates_database(call)};
     int result = input_open(&errand);
 
     if (result == UTILS_OK) {
@@ -526,6 +548,31 @@ served_run(const struct utils_call *call, struct utils_link *link, const char *a
     return result;
 }
 
+ftk_status
+utils_link_ask(struct utils_link *link, const struct utils_call *call, FILE *input,
+               struct ftk_buffer output[2], int *result_out)
+{
+    struct errand errand = {.call = call,
+                            .link = link,
+                            .writes = needs_writer(call, link),
+                            .creates = creates_database(call),
+                            .input = input,
+                            .captured = output};
+    ftk_status rc;
+
+    head_add(&errand, call->shell != NULL ? call->shell->dir : call->arguments[0]);
+    command_add(&errand);
+    if ((rc = ftk_buffer_status(&errand.words)) == FTK_OK)
+        rc = attempts(&errand);
+    ftk_buffer_release(&errand.words);
+    *result_out = errand.result;
+    if (rc == FTK_OK && link->partitioned)
+        return FTK_FAIL(FTK_STATE, "the database was replaced by a partitioned one");
+    if (rc != FTK_OK && errand.in_doubt)
+        return FTK_FAIL(FTK_IN_DOUBT, "%s", ftk_error_last()->text);
+    return rc != FTK_OK ? rc : ftk_buffer_status(&output[0]);
+}
+
 /* The map must be known before any input is consumed.  A shell knows it from the start. */
 static int
 command_run(const struct utils_call *call, struct utils_link *link)
@@ -536,7 +583,8 @@ command_run(const struct utils_call *call, struct utils_link *link)
 
     if (call->shell == NULL && input_name(call) != NULL)
         result = errand_run(&probe, address);
-    if (result == UTILS_OK && !link->partitioned)
+    if (result == UTILS_OK && !link->partitioned &&
+        !(call->command->run == utils_record_load && utils_relay_try(call, link, &result)))
         result = served_run(call, link, address);
     if (result == UTILS_OK && link->partitioned) {
         struct utils_call own = *call;

@@ -10,6 +10,7 @@
 #ifndef UTILS_KILN_LINK_H
 #define UTILS_KILN_LINK_H
 
+#include "ftk/buffer.h"
 #include "utils/base/kiln_command.h"
 
 enum utils_link_txn {
@@ -39,5 +40,11 @@ int utils_link_run_with(const struct utils_call *call, const struct utils_link_i
 
 /* The nodes encrypt their files, or none has answered the question. */
 bool utils_link_is_encrypted(struct utils_link *link);
+
+/* Run a command on the leader of a database without partitions, with `input` unless it is NULL.
+ * The buffers get its standard output and error.  It prints nothing.  errors: those of the
+ * connection; FTK_IN_DOUBT if the command may have changed the database. */
+ftk_status utils_link_ask(struct utils_link *link, const struct utils_call *call, FILE *input,
+                          struct ftk_buffer output[2], int *result_out);
 
 #endif

@@ -27,18 +27,25 @@ pipe_peek(int fd, uint8_t *head, size_t size)
     return got;
 }
 
+struct ftk_span
+input_source_peek(int fd, uint8_t *head, size_t capacity)
+{
+    const off_t start = lseek(fd, 0, SEEK_CUR);
+    ssize_t size = start >= 0 ? pread(fd, head, capacity, start) : pipe_peek(fd, head, capacity);
+
+    if (size < 0 && errno == EINVAL)
+        size = recv(fd, head, capacity, MSG_PEEK);
+    return (struct ftk_span){head, size > 0 ? (size_t)size : 0};
+}
+
 const struct input_source_ops *
 input_source_find(int fd, const char *name)
 {
-    const off_t start = lseek(fd, 0, SEEK_CUR);
-    uint8_t head[INPUT_MAGIC_BYTES];
-    ssize_t size =
-        start >= 0 ? pread(fd, head, sizeof(head), start) : pipe_peek(fd, head, sizeof(head));
+    uint8_t bytes[INPUT_MAGIC_BYTES];
+    const struct ftk_span head = input_source_peek(fd, bytes, sizeof(bytes));
 
-    if (size < 0 && errno == EINVAL)
-        size = recv(fd, head, sizeof(head), MSG_PEEK);
     for (size_t i = 0; i < sizeof(sources) / sizeof(sources[0]); i++)
-        if (sources[i]->recognizes(name, (struct ftk_span){head, size > 0 ? (size_t)size : 0}))
+        if (sources[i]->recognizes(name, head))
             return sources[i];
     return &input_text_source;
 }

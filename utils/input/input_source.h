@@ -119,5 +119,7 @@ extern const struct input_source_ops input_text_source;
 /* The source of the file at the descriptor's position.  It consumes nothing, also of a pipe.
  * input_source.c has the list of sources. */
 const struct input_source_ops *input_source_find(int fd, const char *name);
+/* Copy the first bytes at the descriptor's position into `head`, without consuming them. */
+struct ftk_span input_source_peek(int fd, uint8_t *head, size_t capacity);
 
 #endif

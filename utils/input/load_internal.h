@@ -113,6 +113,14 @@ ftk_status load__mark_forget(struct load *load, struct load_file *file);
 /* After an error, record that the user may correct the files in hand.  It keeps the last error. */
 void load__stop_record(struct load *load);
 
+/* ---- loads through a mirror (load_places.c) ---- */
+
+/* Tell the mirror, if there is one, that the open file's records follow from load->position on. */
+ftk_status load__place_begin(const struct load *load);
+/* Call it before a file's mark moves to `to` or, with NULL, is deleted. */
+ftk_status load__place_move(const struct load *load, const struct load_key *from,
+                            const struct load_key *to);
+
 /* ---- transactions and records (load_store.c) ---- */
 
 /* Whether load__begin would find a database instead of creating one. */

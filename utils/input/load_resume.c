@@ -89,7 +89,10 @@ ftk_status
 load__mark_forget(struct load *load, struct load_file *file)
 {
     const bool own = memcmp(&file->mark_key, &file->key, sizeof(file->key)) == 0;
+    const ftk_status rc = load__place_move(load, &file->key, NULL);
 
+    if (rc != FTK_OK)
+        return rc;
     file->mark = (struct load_mark){.flags = own ? file->mark.flags & LOAD_MARK_KEPT : 0};
     file->mark_key = file->key;
     file->marked = file->verifies = file->may_differ = false;
@@ -382,6 +385,8 @@ file_resume(struct load *load, struct load_file *file)
     if (utils_given(&load->call, UTILS_RESTART) ||
         (!load->options.several && load__is_done(file) && (file->mark.flags & LOAD_MARK_KEPT) != 0))
         return load__mark_forget(load, file);
+    if (moved)
+        FTK_TRY(load__place_move(load, &file->mark_key, &file->key));
     if (!touched && (load__is_done(file) || file->mark.options == load->options_hash))
         file->unsaved = false;
     else if (file->mark.position.rows > 0)

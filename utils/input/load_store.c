@@ -67,7 +67,7 @@ load__commit(struct load *load)
 
 /* Write the position in the open file into its mark. */
 static ftk_status
-mark_advance(struct load *load, bool done)
+mark_advance(struct load *load, bool done, bool has_hint)
 {
     struct load_mark *mark = &load->file->mark;
     const char *unit;
@@ -77,7 +77,7 @@ mark_advance(struct load *load, bool done)
     FTK_TRY(load__file_check(load));
     mark->flags = done ? mark->flags | LOAD_MARK_DONE : mark->flags & ~LOAD_MARK_DONE;
     mark->position.rows = load->position.rows;
-    mark->position.hint = done ? 0 : load->source->place(load->reader, &unit);
+    mark->position.hint = has_hint ? load->source->place(load->reader, &unit) : 0;
     mark->digest = load->digest;
     if (load->session.mirror == NULL)
         FTK_TRY(kiln_container_id_last(load->session.txn, load->container, &mark->id_last));
@@ -95,7 +95,7 @@ batch_commit(struct load *load)
 
     FTK_TRY(input_table_use(load->table, NULL));
     if (load->resumable)
-        FTK_TRY(mark_advance(load, false));
+        FTK_TRY(mark_advance(load, false, true));
     FTK_TRY(load__commit(load));
     load->unfinished = load->file;
     if (!utils_given(&load->call, UTILS_BATCH) && load->batch < BATCH_MAX)
@@ -126,10 +126,15 @@ record_store(const struct load *load, const kiln_record *record, uint64_t id)
 {
     bool insert = utils_given(&load->call, UTILS_INSERT);
 
+    if (load->table != NULL) {
+        const ftk_status rc = input_table_store(load->table, record, id, !insert);
+
+        return rc != FTK_OK || load->session.mirror == NULL
+                   ? rc
+                   : utils_mirror_row_load(&load->session, load->container, record, id, insert);
+    }
     if (load->session.mirror != NULL)
         return utils_mirror_record_load(&load->session, load->container, record, id, insert);
-    if (load->table != NULL)
-        return input_table_store(load->table, record, id, !insert);
     if (id == 0 || insert)
         return kiln_record_add(load->session.txn, load->container, record, &id);
     return kiln_record_upsert(load->session.txn, load->container, id, record, NULL);
@@ -154,10 +159,11 @@ records_store(struct load *load)
     const uint64_t resumed = utils_batch_resumed(&load->session);
     const kiln_record *record;
     const char *unit;
-    uint64_t id;
+    uint64_t id, digest = load->digest; /* before the record in hand */
     ftk_status rc;
 
-    while ((rc = record_next(load, &record, &id)) == FTK_OK && record != NULL) {
+    for (; (rc = record_next(load, &record, &id)) == FTK_OK && record != NULL;
+         digest = load->digest) {
         load->done++;
         if (load->may_suggest)
             utils_gain_add(&load->gain, record);
@@ -171,6 +177,8 @@ records_store(struct load *load)
         if (load->session.mirror != NULL && utils_mirror_load_failed(load->session.mirror))
             break;
         if (rc != FTK_OK) {
+            load->position.rows--;
+            load->digest = digest;
             id = load->source->place(load->reader, &unit);
             FTK_TRY(utils_error_at(rc, "%s %" PRIu64, unit, id));
         }
@@ -192,7 +200,8 @@ records_skip(struct load *load, bool *same_out)
     ftk_status rc = FTK_OK;
 
     *same_out = false;
-    if (!file->verifies && mark->position.rows > 0 && load->source->skip != NULL)
+    if (!file->verifies && mark->position.rows > 0 && mark->position.hint != 0 &&
+        load->source->skip != NULL)
         FTK_TRY(load->source->skip(load->reader, mark->position, &load->position.rows));
     FTK_ASSERT(load->position.rows <= mark->position.rows);
     while (load->position.rows < mark->position.rows) {
@@ -280,6 +289,20 @@ out:
     return rc;
 }
 
+/* Partitions keep the records before a bad one.  The mark must count them too, or the user could
+ * not correct the file.  It keeps the last error. */
+static void
+stop_commit(struct load *load)
+{
+    const struct ftk_error error = *ftk_error_last();
+
+    if (!utils_mirror_load_failed(load->session.mirror) && load->session.txn != NULL &&
+        load->position.rows > load->file->mark.position.rows &&
+        input_table_use(load->table, NULL) == FTK_OK && mark_advance(load, false, false) == FTK_OK)
+        (void)load__commit(load);
+    ftk_error_set(&error);
+}
+
 static ftk_status
 file_store(struct load *load)
 {
@@ -287,11 +310,17 @@ file_store(struct load *load)
     ftk_status rc;
 
     FTK_TRY(file_continue(load));
-    FTK_TRY(records_store(load));
+    FTK_TRY(load__place_begin(load));
+    rc = records_store(load);
+    if (rc != FTK_OK && load->resumable && utils_mirror_stores_early(load->session.mirror))
+        stop_commit(load);
+    FTK_TRY(rc);
     /* A single file that has fitted into one batch needs no mark. */
     if (load->resumable &&
         (load->options.several || file->marked || (file->mark.flags & LOAD_MARK_KEPT) != 0))
-        FTK_TRY(mark_advance(load, true));
+        FTK_TRY(mark_advance(load, true, false));
+    if (load->session.mirror != NULL)
+        FTK_TRY(utils_mirror_load_place(&load->session, NULL));
     FTK_TRY(load__notes_take(load));
     load__reader_close(load);
     ftk_buffer_release(&file->columns);
@@ -332,6 +361,10 @@ load__store(struct load *load)
     FTK_TRY(compression_prepare(load));
     if (load->resumable && load->options.several)
         FTK_TRY(load__surveys_save(load, load->file_count));
+    if (load->resumable && utils_mirror_stores_early(load->session.mirror)) {
+        FTK_TRY(load__commit(load)); /* so that no file has records without a mark */
+        FTK_TRY(load__begin(load));
+    }
     FTK_TRY(input_table_open(load->session.db, load->session.txn, name, &load->table));
     load->batch = utils_given(&load->call, UTILS_BATCH) ? load->call.batch
                   : load->options.several               ? BATCH_FIRST

@@ -10,6 +10,7 @@
 #include "ftk/clock.h"
 #include "utils/input/load_files.h"
 #include "utils/input/load_internal.h"
+#include "utils/mirror/kiln_mirror.h"
 
 /* Surveys are saved after so much work, which a kill then does not waste, or so much memory. */
 enum { UNSAVED_MS_MAX = 2000, UNSAVED_INPUT_BYTES_MAX = 256 << 20, UNSAVED_BYTES_MAX = 4 << 20 };
@@ -124,9 +125,11 @@ load__files_list(struct load *load)
     struct load_finder finder = {.found = file_add, .context = load};
     ftk_status rc = FTK_OK;
 
-    load->resumable = !load->dry_run &&
-                      (load->options.several || (utils_given(call, UTILS_BATCH) &&
-                                                 is_named(load, path) && is_lasting_file(path)));
+    load->resumable =
+        !load->dry_run &&
+        (load->options.several ||
+         ((utils_given(call, UTILS_BATCH) || utils_mirror_stores_early(call->mirror)) &&
+          is_named(load, path) && is_lasting_file(path)));
     if (!load->options.several)
         return file_add(load, path);
     for (int i = 2; i < call->argument_count; i++)

@@ -51,7 +51,7 @@ struct mirror {
     kiln_client_session *session; /* of SQL that writes */
     kiln_client_loader *loader;
     uint64_t queued, committed; /* items of a load */
-    bool load_failed;
+    bool load_failed, load_settled;
     bool compresses;        /* --compress of a load of keys has been sent */
     kiln_container loading; /* the container of the last loaded record */
     char loading_name[KILN_NAME_MAX + 1];
@@ -60,6 +60,25 @@ struct mirror {
     uint32_t loading_slot; /* of the last checked record's partition key */
     bool dates_noted;      /* the user knows that a date-time has lost its spelling */
     struct ftk_buffer items, text;
+    uint64_t stamp;          /* of the mirror's dictionary when it was last sent */
+    struct ftk_buffer types; /* by field: the type that the database has, or 0 */
+    kiln_record *row;        /* of a table */
+
+    /* A resumable load into partitions. */
+    struct mirror_rounds *rounds;
+    uint32_t progress_tag;                    /* the container's id; 0: not known yet */
+    struct ftk_buffer head_open, heads_ended; /* keys and values; the next commit deletes those */
+    bool had_heads;                           /* when the command began */
+
+    /* A load into a replicated database. */
+    const struct utils_relay *relay;
+    uint64_t relayed_count; /* of the container's records when the command began */
+    FILE *shipment;
+    uint64_t shipped; /* its records */
+    const char *place_name;
+    uint64_t place_row;
+    bool place_sent;
+
     struct ftk_buffer tables; /* struct mirror_table */
 };
 
@@ -140,6 +159,8 @@ bool mirror__is_declared(const struct mirror *mirror, const char *container);
  * The database does not change.  errors: FTK_UNSUPPORTED (it cannot have a definition). */
 ftk_status mirror__tables_plan(struct mirror *mirror, kiln_txn *txn,
                                const struct ftk_buffer *containers);
+/* errors: FTK_UNSUPPORTED (the table has a trigger). */
+ftk_status mirror__triggers_refuse(const struct mirror *mirror, const char *table);
 /* NULL: the container is not such a table. */
 const struct mirror_table *mirror__table(const struct mirror *mirror, kiln_container container);
 /* Add the operations for the imported SQL definitions to mirror->batch, and count them. */
@@ -177,13 +198,63 @@ ftk_status mirror__pages_visit(struct mirror *mirror, const char *container, uin
                                ftk_status (*visit)(void *context, const kiln_reply *page),
                                void *context);
 
-/* ---- mirror_load.c, mirror_export.c, mirror_import.c ---- */
+/* ---- mirror_load.c ---- */
 
+ftk_status mirror__load_fetch(struct mirror *mirror, kiln_txn *txn);
 ftk_status mirror__load_flush(struct mirror *mirror);
 ftk_status mirror__load_send(struct mirror *mirror, kiln_txn *txn);
 /* Check that the database can take a record with this id, or with any if it is 0. */
 ftk_status mirror__record_check(struct mirror *mirror, kiln_txn *txn, kiln_container container,
                                 const kiln_record *record, uint64_t id);
+
+/* ---- mirror_rounds.c, mirror_progress.c ---- */
+
+struct mirror_file;
+enum mirror_row { MIRROR_ROW_NONE, MIRROR_ROW_LOAD, MIRROR_ROW_ADD, MIRROR_ROW_PUT };
+
+/* End the current file, and begin `file` unless it is NULL.  Its head is appended to `head`. */
+ftk_status mirror__rounds_file(struct mirror *mirror, const struct mirror_file *file,
+                               struct ftk_buffer *head);
+/* Queue the file's next row, which mirror__record_check has seen.  `bytes` are the record as the
+ * operation has it.  MIRROR_ROW_NONE only counts a row. */
+ftk_status mirror__rounds_add(struct mirror *mirror, enum mirror_row kind, uint64_t id,
+                              struct ftk_span bytes);
+ftk_status mirror__rounds_flush(struct mirror *mirror);
+void mirror__rounds_close(struct mirror *mirror);
+
+/* Give the mirror a progress row that the database has or, with NULL bytes, lacks. */
+ftk_status mirror__progress_keep(kiln_txn *txn, struct ftk_span key, struct ftk_span value);
+/* Write the changes of progress rows since the last call, as struct utils_change. */
+ftk_status mirror__progress_changes(kiln_txn *txn, struct ftk_buffer *changes);
+ftk_status mirror__progress_fetch(struct mirror *mirror, kiln_txn *txn);
+ftk_status mirror__progress_place(struct mirror *mirror, kiln_txn *txn,
+                                  const struct utils_place *place);
+/* Call it once all queued rows have committed. */
+ftk_status mirror__progress_send(struct mirror *mirror, kiln_txn *txn);
+
+/* ---- mirror_guesses.c, mirror_relay.c ---- */
+
+ftk_status mirror__type_note(struct mirror *mirror, kiln_field field, kiln_type type);
+kiln_type mirror__type_known(const struct mirror *mirror, kiln_field field);
+/* Add a record with these fields (kiln_field) to a container of the mirror. */
+ftk_status mirror__fields_use(kiln_txn *txn, kiln_container container,
+                              const struct ftk_buffer *fields);
+/* Call the first before mirror->schema is copied to the mirror, and the second afterwards. */
+ftk_status mirror__guesses_fetch(struct mirror *mirror);
+ftk_status mirror__guesses_use(struct mirror *mirror, kiln_txn *txn);
+/* After mirror__schema_send: store the new guesses, and widen what the mirror has widened. */
+ftk_status mirror__guesses_send(struct mirror *mirror, kiln_txn *txn);
+/* The commit of `field define`, after which the field's type is no guess. */
+ftk_status mirror__field_declare(struct mirror *mirror, kiln_txn *txn);
+
+ftk_status mirror__relay_fetch(struct mirror *mirror, kiln_txn *txn);
+void mirror__relay_place(struct mirror *mirror, const struct utils_place *place);
+/* Add the record in mirror->items to the shipment. */
+ftk_status mirror__relay_record(struct mirror *mirror, kiln_txn *txn, uint64_t id, bool insert);
+void mirror__relay_discard(struct mirror *mirror); /* the shipment that has not been sent */
+ftk_status mirror__relay_send(struct mirror *mirror, kiln_txn *txn);
+
+/* ---- mirror_export.c, mirror_import.c ---- */
 
 ftk_status mirror__all_fetch(struct mirror *mirror, kiln_txn *txn);
 ftk_status mirror__all_send(struct mirror *mirror, kiln_txn *txn);

@@ -6,7 +6,9 @@
  * before it is queued, and the loader is flushed at intervals.
  */
 #include <inttypes.h>
+#include <strings.h>
 
+#include "batch/batch_sql.h"
 #include "kiln_frontend.h"
 #include "utils/formats/kiln_record_json.h"
 #include "utils/mirror/mirror_internal.h"
@@ -25,10 +27,15 @@ mirror__load_flush(struct mirror *mirror)
 {
     ftk_status rc = FTK_OK;
 
+    if (mirror->relay != NULL) /* only a commit sends a shipment */
+        return rc;
+    if (mirror->rounds != NULL)
+        FTK_TRY(mirror__rounds_flush(mirror));
     if (mirror->loader != NULL)
         rc = loader_status(mirror, kiln_client_loader_flush(mirror->loader));
     if (rc == FTK_OK)
         mirror->committed = mirror->queued;
+out:
     return rc;
 }
 
@@ -55,6 +62,12 @@ utils_mirror_load_failed(const struct utils_mirror *base)
     return base != NULL && mirror__of_const(base)->load_failed;
 }
 
+bool
+utils_mirror_stores_early(const struct utils_mirror *base)
+{
+    return base != NULL && mirror__of_const(base)->relay == NULL;
+}
+
 uint64_t
 utils_mirror_load_settle(struct utils_mirror *base, uint64_t *committed_out)
 {
@@ -63,8 +76,73 @@ utils_mirror_load_settle(struct utils_mirror *base, uint64_t *committed_out)
 
     (void)mirror__load_flush(mirror); /* the counts show its outcome */
     ftk_error_set(&error);
+    mirror->load_settled = true;
+    ftk_buffer_clear(&mirror->heads_ended); /* their progress rows are rolled back */
+    mirror__relay_discard(mirror);
     *committed_out = mirror->committed;
     return mirror->queued - mirror->committed;
+}
+
+ftk_status
+mirror__load_fetch(struct mirror *mirror, kiln_txn *txn)
+{
+    ftk_status rc;
+
+    FTK_TRY(mirror__triggers_refuse(mirror, mirror->call->arguments[1]));
+    FTK_TRY(mirror__guesses_use(mirror, txn));
+    rc = mirror__progress_fetch(mirror, txn);
+out:
+    return rc;
+}
+
+/* Send what the loader has defined or widened since the last call. */
+static ftk_status
+definitions_send(struct mirror *mirror, kiln_txn *txn)
+{
+    uint64_t stamp;
+    ftk_status rc = kiln_dictionary_stamp(txn, &stamp);
+
+    if (rc != FTK_OK || stamp == mirror->stamp || mirror->call->command->run != utils_record_load)
+        return rc;
+    FTK_TRY(mirror__schema_send(mirror, txn));
+    FTK_TRY(mirror__guesses_send(mirror, txn));
+    mirror->stamp = stamp;
+out:
+    return rc;
+}
+
+ftk_status
+utils_mirror_load_place(const struct utils_session *session, const struct utils_place *place)
+{
+    struct mirror *mirror = mirror__of(session->mirror);
+    ftk_status rc = FTK_OK;
+
+    if (mirror->relay != NULL)
+        mirror__relay_place(mirror, place);
+    else if (place != NULL)
+        rc = definitions_send(mirror, session->txn);
+    if (mirror->relay == NULL && rc == FTK_OK)
+        rc = mirror__progress_place(mirror, session->txn, place);
+    return rc;
+}
+
+/* Progress rows wait until the loader has defined the container. */
+static ftk_status
+records_send(struct mirror *mirror, kiln_txn *txn)
+{
+    ftk_status rc;
+
+    if (kiln_container_find(txn, mirror->call->arguments[1], &(kiln_container){0}) != KILN_OK)
+        return FTK_OK;
+    if (mirror->relay != NULL)
+        return mirror__relay_send(mirror, txn);
+    if (!mirror->load_settled) {
+        FTK_TRY(mirror__load_flush(mirror));
+        FTK_TRY(definitions_send(mirror, txn));
+    }
+    rc = mirror__progress_send(mirror, txn);
+out:
+    return rc;
 }
 
 /* A load of nothing still creates its collection or container. */
@@ -72,20 +150,19 @@ ftk_status
 mirror__load_send(struct mirror *mirror, kiln_txn *txn)
 {
     const char *name = mirror->call->arguments[1];
-    bool of_records = mirror->call->command->run == utils_record_load;
-    ftk_status rc = FTK_OK;
+    ftk_status rc;
 
-    if (mirror->queued > 0)
-        rc = mirror__load_flush(mirror);
-    else if (of_records)
-        rc = mirror__schema_send(mirror, txn);
-    else if (mirror__row(mirror, "collections", name) == NULL)
-        rc = mirror__collection_create(mirror, name);
-    if (rc != FTK_OK || of_records || mirror->compresses ||
-        !utils_given(mirror->call, UTILS_COMPRESS))
-        return rc;
+    if (mirror->call->command->run == utils_record_load)
+        return records_send(mirror, txn);
+    FTK_TRY(mirror__load_flush(mirror));
+    if (mirror->queued == 0 && mirror__row(mirror, "collections", name) == NULL)
+        FTK_TRY(mirror__collection_create(mirror, name));
+    if (mirror->compresses || !utils_given(mirror->call, UTILS_COMPRESS))
+        goto out;
     mirror->compresses = true;
-    return mirror__compress_send(mirror, txn);
+    rc = mirror__compress_send(mirror, txn);
+out:
+    return rc;
 }
 
 ftk_status
@@ -148,12 +225,6 @@ container_take(struct mirror *mirror, kiln_txn *txn, kiln_container container)
     mirror->loading_key = 0;
     FTK_TRY(
         kiln_container_name(txn, container, mirror->loading_name, sizeof(mirror->loading_name)));
-    if (mirror->call->command->run == utils_record_load &&
-        mirror__is_declared(mirror, mirror->loading_name))
-        FTK_TRY(FTK_FAIL(FTK_UNSUPPORTED,
-                         "a load into a partitioned database cannot apply the constraints, "
-                         "defaults and triggers of table %.64s; use INSERT",
-                         mirror->loading_name));
     FTK_TRY(mirror__key_name(mirror, txn, mirror->loading_name, key));
     if (key[0] != 0 &&
         kiln_container_field_find(txn, container, key, &mirror->loading_key, NULL) != KILN_OK)
@@ -251,41 +322,130 @@ out:
     return rc;
 }
 
+/* Queue the record in mirror->items, as a row of a round or as an item of the client's loader. */
+static ftk_status
+record_queue(struct mirror *mirror, kiln_txn *txn, uint64_t id, bool insert)
+{
+    const size_t count = mirror->items.size / sizeof(kiln_item);
+    const struct ftk_span name = mirror__text(mirror->loading_name);
+    enum mirror_row kind = id != 0 && !insert ? MIRROR_ROW_PUT : MIRROR_ROW_LOAD;
+    kiln_item *items = (void *)mirror->items.bytes;
+    char number[MIRROR_NUMBER_BYTES];
+    ftk_status rc = FTK_OK;
+
+    for (size_t i = 0; i < count && kind == MIRROR_ROW_LOAD; i++)
+        if (items[i].type == KILN_MARK) /* LOAD takes no marks */
+            kind = MIRROR_ROW_ADD;
+    if (kind != MIRROR_ROW_LOAD) {
+        FTK_TRY(json_write(mirror, txn, kind == MIRROR_ROW_ADD ? id : 0));
+    } else {
+        for (size_t i = 0; i < count; i++)
+            items[i].field = client_mirror_field_number(&mirror->copy, items[i].field);
+        ftk_buffer_clear(&mirror->text);
+        ftk_buffer_varint(&mirror->text, id);
+        batch_sql_items_write(items, count, &mirror->text);
+        FTK_TRY(ftk_buffer_status(&mirror->text));
+    }
+    const struct ftk_span bytes = ftk_buffer_span(&mirror->text);
+
+    if (mirror->head_open.size > 0)
+        return mirror__rounds_add(mirror, kind, id, bytes);
+    if (kind == MIRROR_ROW_PUT)
+        MIRROR_ADD(mirror, mirror__text("PUT"), name, mirror__number(number, id), bytes);
+    else
+        MIRROR_ADD(mirror, mirror__text(kind == MIRROR_ROW_ADD ? "ADD" : "LOAD"), name, bytes);
+    rc = item_queue(mirror);
+out:
+    return rc;
+}
+
 ftk_status
 utils_mirror_record_load(const struct utils_session *session, kiln_container container,
                          const kiln_record *record, uint64_t id, bool insert)
 {
     struct mirror *mirror = mirror__of(session->mirror);
-    char number[MIRROR_NUMBER_BYTES];
-    bool marked = false;
-    kiln_item *items;
-    size_t count;
     ftk_status rc;
 
+    if (mirror->relay != NULL) {
+        FTK_TRY(items_take(mirror, record));
+        rc = mirror__relay_record(mirror, session->txn, id, insert);
+        goto out;
+    }
     FTK_TRY(mirror__record_check(mirror, session->txn, container, record, id));
-    if (mirror->queued == 0 && !mirror->base.changed)
-        FTK_TRY(mirror__schema_send(mirror, session->txn));
-    items = (void *)mirror->items.bytes;
-    count = mirror->items.size / sizeof(*items);
-    for (size_t i = 0; i < count; i++) {
-        marked |= items[i].type == KILN_MARK;
-        if (items[i].field != 0 && client_mirror_field_number(&mirror->copy, items[i].field) == 0)
-            FTK_TRY(mirror__schema_send(mirror, session->txn));
-    }
-    if (id != 0 && !insert) {
-        FTK_TRY(json_write(mirror, session->txn, 0));
-        MIRROR_ADD(mirror, mirror__text("PUT"), mirror__text(mirror->loading_name),
-                   mirror__number(number, id), ftk_buffer_span(&mirror->text));
-    } else if (marked) { /* LOAD takes no marks */
-        FTK_TRY(json_write(mirror, session->txn, id));
-        MIRROR_ADD(mirror, mirror__text("ADD"), mirror__text(mirror->loading_name),
-                   ftk_buffer_span(&mirror->text));
-    } else {
-        for (size_t i = 0; i < count; i++)
-            items[i].field = client_mirror_field_number(&mirror->copy, items[i].field);
-        (void)kiln_client_batch_load(mirror->batch, mirror->loading_name, id, items, count);
-    }
-    rc = item_queue(mirror);
+    FTK_TRY(definitions_send(mirror, session->txn));
+    rc = record_queue(mirror, session->txn, id, insert);
 out:
+    return rc;
+}
+
+/* ---- rows of tables ---- */
+
+/* Does the record give this column a value?  SQL matches names in any case. */
+static bool
+has_column(kiln_txn *txn, const kiln_record *record, const struct partition_field *column)
+{
+    char name[KILN_NAME_MAX + 1];
+    kiln_walk walk;
+    kiln_item item;
+
+    if (kiln_record_find(record, column->number, 0, &item) == KILN_OK)
+        return true;
+    for (kiln_walk_begin(&walk, record); kiln_walk_next(&walk, &item) == KILN_OK;)
+        if (item.depth == 0 && kiln_field_name(txn, item.field, name, sizeof(name)) == KILN_OK &&
+            strcasecmp(name, column->name) == 0)
+            return true;
+    return false;
+}
+
+/* An INTEGER PRIMARY KEY gives the id of mirror->row.  One that the mirror has generated is
+ * removed, so that the partition chooses it. */
+static ftk_status
+key_adapt(struct mirror *mirror, kiln_txn *txn, kiln_field field, const kiln_record *given,
+          uint64_t *id_inout)
+{
+    const kiln_step path = {field, KILN_EVERY};
+    const kiln_edit edit = {.kind = KILN_EDIT_REMOVE, .path_count = 1, .path = &path};
+    kiln_item key;
+
+    if (*id_inout == 0 && !has_column(txn, given, partition_field_of(&mirror->schema, field)))
+        return kiln_record_edit(mirror->row, &edit, 1);
+    if (kiln_record_find(mirror->row, field, 0, &key) != KILN_OK ||
+        (*id_inout = partition_id_of_key(key.integer)) == 0)
+        return FTK_FAIL(FTK_CONSTRAINT, "in a partitioned database, an INTEGER PRIMARY KEY lies "
+                                        "between -2^62 and 2^62");
+    return FTK_OK;
+}
+
+/* The mirror's table has applied its defaults, types and constraints, and is emptied again.  The
+ * partitions check the unique indexes. */
+ftk_status
+utils_mirror_row_load(const struct utils_session *session, kiln_container container,
+                      const kiln_record *record, uint64_t id, bool insert)
+{
+    struct mirror *mirror = mirror__of(session->mirror);
+    const struct partition_container *table = partition_container_of(&mirror->schema, container);
+    kiln_record_cursor *cursor = NULL;
+    uint64_t stored = 0;
+    ftk_status rc;
+
+    FTK_ASSERT(table != NULL && mirror->relay == NULL);
+    if (mirror->row == NULL)
+        FTK_TRY(kiln_record_new(&mirror->row));
+    FTK_TRY(kiln_record_cursor_open(session->txn, container, 0, &cursor));
+    rc = kiln_record_cursor_next(cursor, &stored, mirror->row);
+    if (rc == FTK_NOTFOUND) { /* by ON CONFLICT IGNORE */
+        rc = mirror->head_open.size > 0
+                 ? mirror__rounds_add(mirror, MIRROR_ROW_NONE, 0, mirror__text(""))
+                 : FTK_OK;
+        goto out;
+    }
+    FTK_TRY(rc);
+    insert |= id == 0;
+    if (table->id_field != 0)
+        FTK_TRY(key_adapt(mirror, session->txn, table->id_field, record, &id));
+    FTK_TRY(utils_mirror_record_load(session, container, mirror->row, id, insert));
+    rc = kiln_record_delete(session->txn, container, stored);
+out:
+    kiln_record_cursor_close(cursor);
     return rc;
 }

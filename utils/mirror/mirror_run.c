@@ -20,6 +20,7 @@ enum {
     TEXTS = CLIENT_MIRROR_TEXTS,
     LISTING = 8,  /* it has all collections, which takes a request to every partition */
     ON_DISK = 16, /* it holds a whole database */
+    GUESSES = 32, /* it knows which types were inferred */
     SCHEMA = FIELDS | INDEXES,
     ALL = SCHEMA | LISTING,
 };
@@ -44,14 +45,14 @@ static const struct plan {
     {"record patch", FIELDS, mirror__records_fetch, mirror__records_send},
     {"record delete", FIELDS, mirror__records_fetch, mirror__records_send},
     {"record dump", ALL, NULL, NULL},
-    {"record load", SCHEMA, NULL, mirror__load_send},
+    {"record load", SCHEMA | TEXTS | GUESSES, mirror__load_fetch, mirror__load_send},
     {"index search", SCHEMA, NULL, NULL},
     {"index count", SCHEMA, NULL, NULL},
     {"sql", 0, NULL, NULL},
     {"container define", SCHEMA, NULL, mirror__schema_send},
     {"container drop", SCHEMA, NULL, mirror__drop_send},
     {"compress", FIELDS | LISTING, NULL, mirror__compress_send},
-    {"field define", SCHEMA, NULL, mirror__schema_send},
+    {"field define", SCHEMA, NULL, mirror__field_declare},
     {"index define", SCHEMA, NULL, mirror__schema_send},
     {"index drop", SCHEMA, NULL, mirror__drop_send},
     {"index status", ALL, NULL, NULL},
@@ -138,6 +139,8 @@ mirror_fill(struct mirror *mirror, const struct plan *plan, const char *dir)
     }
     if (plan->flags & FIELDS) {
         FTK_TRY(mirror__schema_fetch(mirror));
+        if (plan->flags & GUESSES)
+            FTK_TRY(mirror__guesses_fetch(mirror));
         FTK_TRY(client_mirror_fill(&mirror->copy, txn, plan->flags & (SCHEMA | TEXTS)));
     }
     if (plan->fetch != NULL)
@@ -152,9 +155,13 @@ out:
 static void
 mirror_release(struct mirror *mirror)
 {
-    struct ftk_buffer *buffers[] = {&mirror->defined, &mirror->key,  &mirror->ids,
-                                    &mirror->items,   &mirror->text, &mirror->tables};
+    struct ftk_buffer *buffers[] = {&mirror->defined, &mirror->key,       &mirror->ids,
+                                    &mirror->items,   &mirror->text,      &mirror->tables,
+                                    &mirror->types,   &mirror->head_open, &mirror->heads_ended};
 
+    mirror__rounds_close(mirror);
+    mirror__relay_discard(mirror);
+    kiln_record_free(mirror->row);
     client_snapshot_release(&mirror->snapshot);
     kiln_client_session_close(mirror->session);
     kiln_client_loader_close(mirror->loader);
@@ -219,7 +226,9 @@ attempts(const struct utils_call *call, const struct plan *plan, kiln_client *cl
          const char *database, const char *dir)
 {
     bool reads = plan->send == NULL;
-    bool depends = plan->fetch != NULL || call->command->run == utils_sql; /* on what it reads */
+    /* It depends on what it reads.  A load does too, but has printed and committed by then. */
+    bool depends = (plan->fetch != NULL && call->command->run != utils_record_load) ||
+                   call->command->run == utils_sql;
 
     for (uint64_t count = 1;; count++) {
         struct mirror mirror = {.base.commit = changes_send,
@@ -291,4 +300,14 @@ utils_mirror_run(const struct utils_call *call, struct kiln_client *client, cons
     }
     return plan->flags & ON_DISK ? on_disk_run(call, plan, client, database)
                                  : attempts(call, plan, client, database, NULL);
+}
+
+int
+utils_mirror_relay_run(const struct utils_call *call, const struct utils_relay *relay)
+{
+    static const struct plan plan = {"record load", 0, mirror__relay_fetch, mirror__load_send};
+    struct mirror mirror = {
+        .base.commit = changes_send, .call = call, .send = plan.send, .relay = relay};
+
+    return attempt(&mirror, &plan, NULL);
 }

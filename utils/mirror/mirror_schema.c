@@ -74,6 +74,8 @@ utils_mirror_count(const struct utils_mirror *base, const char *name, bool is_co
     const kiln_reply *row =
         mirror__row(mirror__of_const(base), is_container ? "containers" : "collections", name);
 
+    if (mirror__of_const(base)->relay != NULL)
+        return mirror__of_const(base)->relayed_count;
     return (uint64_t)member_of(row, is_container ? "records" : "keys")->integer;
 }
 

@@ -67,6 +67,23 @@ is_of_kind(struct ftk_span key, const char *kind)
     return key.size >= strlen(kind) && memcmp(key.bytes, kind, strlen(kind)) == 0;
 }
 
+ftk_status
+mirror__triggers_refuse(const struct mirror *mirror, const char *table)
+{
+    for (uint32_t i = 0; i < mirror->schema.text_count; i++) {
+        const struct partition_text *text = &mirror->schema.texts[i];
+        const struct ftk_span owner = object_part(text->value, OBJECT_OWNER);
+
+        if (is_of_kind(text->key, SQL_TEXT_OBJECT "trigger/") && owner.size == strlen(table) &&
+            sqlite3_strnicmp((const char *)owner.bytes, table, (int)owner.size) == 0)
+            return FTK_FAIL(FTK_UNSUPPORTED,
+                            "a load into a partitioned database cannot run the triggers of table "
+                            "%.64s; drop them for the load, or use INSERT",
+                            table);
+    }
+    return FTK_OK;
+}
+
 /* Visit the objects that only the mirror has.  A counter is omitted, because a table with
  * AUTOINCREMENT is not imported as such. */
 static ftk_status

@@ -1,0 +1,182 @@
+#!/bin/bash
+# SPDX-License-Identifier: Apache-2.0
+# Loads of many files into a replicated database, into partitions, and into a directory that another
+# process owns.  No row is lost or doubled by errors, kills, splits or a second command.
+set -u
+# shellcheck source=/dev/null
+. "$(dirname "$(realpath "$0")")/support/nodes.sh"
+kiln=$KILN_BUILD/bin/kiln
+declare -a pids # of nodes.sh
+mkdir tmp data && export TMPDIR=$PWD/tmp
+
+node_start 0 --new
+node_start 1
+node_start 2
+nodes_join 0 1 2
+nodes=kiln://$(address 0),$(address 1),$(address 2)
+whole=$nodes/whole parts=$nodes/parts
+"$kiln" cluster create "$(address 0)" parts --partitions 3 >create.log 2>&1 || fail "create"
+
+run() { "$kiln" "$@" >out.log 2>err.log || fail "kiln $*"; }
+refused() { # TEXT ARGUMENT...
+    "$kiln" "${@:2}" >out.log 2>err.log && fail "kiln ${*:2} succeeds"
+    has_logged err "$1" || fail "kiln ${*:2} does not say: $1"
+}
+gives() { # DATABASE SQL ROWS
+    run sql "$1" "$2" --csv
+    [ "$(tail -n +2 out.log | tr -d '\r' | paste -sd ' ')" = "$3" ] || fail "$1: $2: not $3"
+}
+
+# The rows are numbered from 1.  Only the last files have fractions.
+files=6 each=5000 total=30000
+for ((i = 0; i < files; i++)); do
+    seq $((i * each + 1)) $(((i + 1) * each)) | awk -v i=$i '
+        NR == 1 && i != 2 { print i % 2 ? "n,amount,word" : "word,n,amount" }
+        i == 2 { printf "{\"n\":%d,\"amount\":1,\"word\":\"w%d\",\"none\":null}\n", $1, $1; next }
+        { amount = i < 4 ? 1 : 0.5; print i % 2 ? $1 "," amount ",w" $1 : "w" $1 "," $1 "," amount }
+    ' >data/$i.csv
+done
+mv data/2.csv data/2.jsonl && gzip data/3.csv
+is_exact() { # DATABASE CONTAINER
+    gives "$1" "SELECT count(*), count(DISTINCT n), sum(n), CAST(sum(amount) AS INT),
+                       sum(word = 'w' || n) FROM $2" \
+        "$total,$total,$((total * (total + 1) / 2)),25000,$total"
+}
+has_at_least() { # DATABASE CONTAINER COUNT
+    local count
+    count=$("$kiln" count "$1" "$2" 2>count.log) && [ "$count" -ge "$3" ]
+}
+
+# ---- every kind of database ----
+
+mkfifo lines
+"$kiln" shell owned --create >shell.log 2>&1 <lines &
+owner=$!
+exec 3>lines
+printf 'put c k held --create\nget c k\n' >&3
+soon has_logged shell held
+
+for db in owned "$whole" "$parts"; do
+    run record load "$db" plain data/* --create
+    is_exact "$db" plain
+    run record load "$db" plain data
+    is_exact "$db" plain
+    run record load "$db" plain 'data/[01].csv' --restart
+    gives "$db" 'SELECT count(*) FROM plain' $((total + 2 * each))
+    run container drop "$db" plain
+    run record load "$db" plain data
+    is_exact "$db" plain
+    run list "$db"
+    has_logged out kiln.loads && fail "$db lists the progress"
+
+    # The command is killed twice.
+    for least in 3000 15000; do
+        "$kiln" record load "$db" killed data --batch 700 >load.log 2>&1 &
+        soon has_at_least "$db" killed $least
+        { kill -9 $! && wait $!; } 2>/dev/null
+    done
+    run record load "$db" killed data --batch 1100
+    is_exact "$db" killed
+
+    # Of two equal commands, one may give up.
+    run container define "$db" twice
+    "$kiln" record load "$db" twice data --batch 2000 >first.log 2>&1 &
+    "$kiln" record load "$db" twice data --batch 3000 >second.log 2>&1
+    wait $!
+    run record load "$db" twice data
+    is_exact "$db" twice
+done
+exec 3>&-
+wait $owner || fail "the owner has failed"
+
+# ---- types ----
+
+printf 'item,price,stock\ntea,10,1\njam,20,2\n' >jan.csv
+printf 'item,price,stock\ntea,10.5,3\n' >feb.csv
+printf 'item,price,stock\ntea,1,many\n' >mar.csv
+printf 'item,price,stock\n' >none.csv
+for db in "$whole" "$parts"; do
+    run record load "$db" sales jan.csv none.csv
+    run index define "$db" by_price sales price
+    run record load "$db" sales feb.csv none.csv
+    gives "$db" 'SELECT sum(price) FROM sales' 40.5
+    gives "$db" 'SELECT price FROM sales WHERE price > 10 ORDER BY price' '10.5 20'
+    run field define "$db" stock:int
+    refused stock record load "$db" sales mar.csv none.csv
+    gives "$db" 'SELECT count(*) FROM sales' 3
+done
+{ echo late && seq 300 && echo 0.5; } | run record load "$parts" piped - --batch 100 || exit 1
+gives "$parts" 'SELECT sum(late) FROM piped' 45150.5
+printf 'code\n1\n' >code1.csv && printf 'code\n1.5\n' >code2.csv
+run record load "$parts" codes code1.csv
+run index define "$parts" one_code codes code --unique
+refused "cannot widen field 'code': the unique index 'one_code'" record load "$parts" codes code2.csv
+
+# ---- tables ----
+
+printf 'id,name\n1,a\n2,b\n' >t1.csv && printf 'name,age\nc,3\n' >t2.csv
+printf 'name,age\nd,-1\n' >t3.csv && printf 'name\na\n' >t4.csv
+for db in "$whole" "$parts"; do
+    run sql "$db" 'CREATE TABLE t(id INTEGER PRIMARY KEY, name TEXT UNIQUE NOT NULL,
+                                  age INT DEFAULT 7 CHECK (age >= 0))'
+    run record load "$db" t t1.csv t2.csv
+    gives "$db" 'SELECT name, age, id > 2 FROM t ORDER BY name' 'a,7,0 b,7,0 c,3,1'
+    refused CHECK record load "$db" t t3.csv t1.csv
+    has_logged err t3.csv || fail "the error names no file"
+    refused name record load "$db" t t4.csv t1.csv
+    gives "$db" 'SELECT count(*) FROM t' 3
+    run sql "$db" 'CREATE TABLE u(id INT, name TEXT, age INT); CREATE TABLE seen(name TEXT);
+                   CREATE TRIGGER note AFTER INSERT ON u BEGIN INSERT INTO seen VALUES (new.name); END'
+done
+run record load "$whole" u t1.csv t2.csv
+gives "$whole" 'SELECT name FROM seen' 'a b c'
+refused 'triggers of table u' record load "$parts" u t1.csv t2.csv
+
+# ---- partitions that are ahead of the others ----
+
+# A stored record conflicts with row 7000, so one part of that round fails and the others commit.
+stop_halfway() { # CONTAINER
+    run index define "$parts" "one_$1" "$1" n --unique
+    run record put "$parts" "$1" '{"n":7000}'
+    refused "one_$1" record load "$parts" "$1" data
+    run sql "$parts" "DELETE FROM $1 WHERE n = 7000 AND word IS NULL"
+    has_at_least "$parts" "$1" $((each + 1)) || fail "no partition is ahead"
+}
+partitions_are() { [ "$("$kiln" stat "$parts.$(($1 - 1))" 2>split.log | wc -l)" -gt 0 ]; }
+run container define "$parts" keyed --partition-key n
+run container define "$parts" spread
+run container define "$parts" emptied --partition-key n
+run container define "$parts" redone --partition-key n
+for container in keyed spread emptied redone; do stop_halfway $container; done
+run cluster split "$(address 0)" parts.1
+soon partitions_are 4
+for container in keyed spread; do
+    run record load "$parts" $container data
+    is_exact "$parts" $container
+done
+run sql "$parts" 'DELETE FROM emptied'
+run record load "$parts" emptied data
+is_exact "$parts" emptied
+
+# The rows that some partitions have are known only by their numbers.
+sed -i '2{h;d};$G' data/1.csv
+refused --restart record load "$parts" redone data
+run sql "$parts" "DELETE FROM redone WHERE n > $each"
+run record load "$parts" redone data/1.csv --restart
+gives "$parts" "SELECT count(*) FROM redone WHERE n > $each" $each
+
+# ---- a split and the loss of a node during a load ----
+
+loads=()
+for db in "$whole" "$parts"; do
+    "$kiln" record load "$db" busy data --batch 150 --timeout 60s >"busy-${db##*/}.log" 2>&1 &
+    loads+=($!)
+    soon has_at_least "$db" busy 1000
+done
+run cluster split "$(address 0)" parts.0
+{ kill -9 "${pids[0]}" && wait "${pids[0]}"; } 2>/dev/null
+unset 'pids[0]'
+for load in "${loads[@]}"; do wait "$load" || fail "a load has not survived"; done
+is_exact "$whole" busy
+is_exact "$parts" busy
+[ -z "$(ls tmp)" ] || fail "temporary files remain"

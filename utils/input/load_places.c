@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/input/load_places.c -- tells a mirror which file and row the next records come from. */
+#include <errno.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "ftk/checksum.h"
+#include "utils/base/kiln_terminal.h"
+#include "utils/input/load_internal.h"
+#include "utils/mirror/kiln_mirror.h"
+
+enum { KEY_BYTES_MAX = KILN_NAME_MAX + 1 + LOAD_KEY_BYTES, PIECE_BYTES = 64 << 10 };
+
+/* The key of a mark in the collection UTILS_LOADS. */
+static kiln_slice
+key_write(const struct load *load, const struct load_key *key, uint8_t bytes[KEY_BYTES_MAX])
+{
+    const size_t size = strnlen(load__container_name(load), KILN_NAME_MAX);
+
+    if (key == NULL)
+        return (kiln_slice){NULL, 0};
+    memcpy(bytes, load__container_name(load), size);
+    bytes[size] = 0;
+    memcpy(bytes + size + 1, key->bytes, LOAD_KEY_BYTES);
+    return (kiln_slice){bytes, size + 1 + LOAD_KEY_BYTES};
+}
+
+/* A checksum of the contents, unlike a stamp, also holds for a copy of the file. */
+static ftk_status
+file_checksum(int fd, uint64_t *checksum_out)
+{
+    uint8_t piece[PIECE_BYTES];
+    ssize_t size;
+    ftk_status rc = FTK_OK;
+
+    *checksum_out = 0;
+    for (off_t at = 0; rc == FTK_OK && (size = pread(fd, piece, sizeof(piece), at)) != 0;
+         at += size) {
+        if (size < 0)
+            return FTK_FAIL(FTK_IO, "%s", strerror(errno));
+        *checksum_out = ftk_checksum(piece, (size_t)size, *checksum_out);
+        rc = utils_interrupt_status();
+    }
+    return rc;
+}
+
+ftk_status
+load__place_move(const struct load *load, const struct load_key *from, const struct load_key *to)
+{
+    uint8_t keys[2][KEY_BYTES_MAX];
+
+    if (load->session.mirror == NULL)
+        return FTK_OK;
+    return utils_mirror_load_move(&load->session, key_write(load, from, keys[0]),
+                                  key_write(load, to, keys[1]));
+}
+
+ftk_status
+load__place_begin(const struct load *load)
+{
+    const bool stores_early = utils_mirror_stores_early(load->session.mirror);
+    uint8_t key[KEY_BYTES_MAX], identity[16] = {0};
+    uint64_t checksum = 0;
+    ftk_status rc;
+
+    if (load->session.mirror == NULL || (stores_early && !load->resumable))
+        return FTK_OK;
+    if (utils_given(&load->call, UTILS_RESTART)) /* a single file may have had no mark */
+        FTK_TRY(load__place_move(load, &load->file->key, NULL));
+    if (stores_early)
+        FTK_TRY(file_checksum(load->fd, &checksum));
+    ftk_put_le64(identity, checksum);
+    ftk_put_le64(identity + 8, load->options_hash);
+    rc = utils_mirror_load_place(
+        &load->session,
+        &(struct utils_place){.key = key_write(load, &load->file->key, key),
+                              .identity = {identity, sizeof(identity)},
+                              .row = load->position.rows,
+                              .name = load->options.several ? load->file->path : NULL,
+                              .may_differ = load->batch == 0});
+out:
+    return rc;
+}
