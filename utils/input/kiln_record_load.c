@@ -156,8 +156,8 @@ options_take(struct load *load, const char *path)
 
 /*
  * A second load of a single file stores it again, so its mark must go.  Until it has, the same
- * command stores nothing.  The slow part of closing the database therefore comes first, which
- * leaves little time for a kill between the deletion and the exit.
+ * command stores nothing.  The slow part of closing the database and the answer therefore come
+ * first: a load that is killed before it has printed its answer can be repeated.
  */
 static ftk_status
 single_unmark(struct load *load)
@@ -165,10 +165,11 @@ single_unmark(struct load *load)
     struct load_file *file = load->files;
     ftk_status rc;
 
-    if (!file->marked || (file->mark.flags & LOAD_MARK_KEPT) != 0)
-        return FTK_OK;
     if (!load->session.db_lent)
         (void)kiln_checkpoint(load->session.db); /* closing reports what fails */
+    load->reported = load__succeed(load);
+    if (load->reported != UTILS_OK)
+        return FTK_FAIL(FTK_IO, "the answer cannot be written");
     FTK_TRY(load__begin(load));
     FTK_TRY(load__mark_forget(load, file));
     if (load->session.mirror == NULL)
@@ -182,6 +183,7 @@ static int
 load_run(struct load *load)
 {
     ftk_status rc = load__files_list(load);
+    bool unmarks = false;
     int result;
 
     if (rc != FTK_OK && load->file == NULL)
@@ -193,13 +195,16 @@ load_run(struct load *load)
     utils_txn_abort(&load->session);
     if (!load->dry_run)
         utils_compression_finish_or_warn(&load->call, &load->session);
-    rc = single_unmark(load);
+    unmarks = !load->options.several && load->files->marked &&
+              (load->files->mark.flags & LOAD_MARK_KEPT) == 0;
+    if (unmarks)
+        rc = single_unmark(load);
 out:
     result = rc != FTK_OK ? load__fail(load, rc) : UTILS_OK;
     utils_txn_abort(&load->session);
     if (load->session.db != NULL)
         result = utils_end(&load->call, &load->session, result);
-    return result == UTILS_OK ? load__succeed(load) : result;
+    return result == UTILS_OK && !unmarks ? load__succeed(load) : result;
 }
 
 static void

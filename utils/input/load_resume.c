@@ -429,6 +429,7 @@ static ftk_status
 files_resume(struct resume *resume)
 {
     struct load *load = resume->load;
+    const struct load_file *edited = NULL; /* the first, among the files without records */
     size_t done = 0, added = 0;
     bool unfinished = false;
     ftk_status rc = FTK_OK;
@@ -438,6 +439,9 @@ files_resume(struct resume *resume)
 
         if (!file->marked && !utils_given(&load->call, UTILS_RESTART))
             moved_find(resume, file);
+        if (edited == NULL && file->marked && file->mark.position.rows == 0 &&
+            file->mark.stamp.modified_ns != file->stamp.modified_ns)
+            edited = file;
         if (file->marked)
             FTK_TRY(file_resume(load, file));
         if (file->marked && file->mark.load != 0 && !unfinished)
@@ -452,6 +456,8 @@ files_resume(struct resume *resume)
         FTK_TRY(strays_check(resume, load->earlier > 0, unfinished));
     if (load->earlier > 0)
         resume_note(load, done, added);
+    if (load->earlier > 0 && edited != NULL)
+        load__note(load, "%s has changed before any of its records was stored", edited->path);
 out:
     return rc;
 }

@@ -62,7 +62,9 @@ holds 30 restored
 # ---- added, touched, moved and copied files
 rows 31 35 >in/0.csv
 touch in/a.csv in/b.csv
+echo >>in/c.csv
 run 0 record load db c in
+says err.txt 'in/c.csv has changed before any of its records was stored'
 says err.txt '1 are new'
 holds 35
 mv in moved
@@ -74,7 +76,7 @@ mv in/a.csv in/renamed.csv
 run 0 record load db c in
 holds 35
 mkdir next
-rows 36 45 >next/c.csv # the name and the size of a file that is gone
+{ rows 36 45; echo; } >next/c.csv # the name and the size of a file that is gone
 rm in/c.csv
 run 0 record load db c next
 holds 45
@@ -108,6 +110,18 @@ holds 16
 rm in/b.csv
 run 0 record load db c in
 says err.txt 'b.csv is missing; 6 of its records are stored'
+
+# ---- records that were stored before their field was widened still match their file
+rm -rf db
+rows 1 5 >first.csv
+rows 6 7 >second.csv
+run 0 record load db c first.csv second.csv
+printf 'n,t\n7.5,x\n' >third.csv
+run 0 record load db c first.csv second.csv third.csv
+says err.txt "third.csv: 'n' was inferred as int"
+touch first.csv
+run 0 record load db c first.csv second.csv third.csv
+prints out.txt 0
 
 # ---- a missing file
 interrupt
@@ -158,6 +172,9 @@ for form in csv jsonl; do
     one >one.$form
     run 0 record load db c one.$form --batch 4 --type n:int
     holds 20
+    "$kiln" record load db c one.$form --batch 4 --type n:int >/dev/full 2>err.txt
+    run 0 record load db c one.$form --batch 4 --type n:int # the answer was lost
+    prints out.txt 0
     run 0 record load db c one.$form --batch 4 --type n:int
     prints out.txt 20
 done
