@@ -9,7 +9,6 @@
 #include <string.h>
 #include <strings.h>
 
-#include "ftk/bytes_short.h"
 #include "utils/input/input_internal.h"
 
 enum {
@@ -227,7 +226,7 @@ input__plain_number_observe(struct input_evidence *evidence, struct ftk_text val
 
     if (value.size == 0 || value.size > sizeof(padded) - INPUT_NUMERAL_PADDING)
         return false;
-    ftk_short_copy(padded, value.bytes, value.size);
+    memcpy(padded, value.bytes, value.size);
     value.bytes = (const char *)padded;
     return input__numerals_observe(evidence, &value, 1) == 1;
 }
