@@ -12,7 +12,8 @@ environment_isolate() {
     for name in $(compgen -e); do
         case $name in
         NODE_EXTRA_CA_CERTS) ;; # also for the registry
-        KILN_LIBRARY | KILN_ICU_PLUGIN | KILN_HISTORY | KILN_MANUAL_TASKS | KILN_USER | \
+        KILN_PARQUET_PLUGIN | KILN_WHEEL_PYTHON | \
+            KILN_LIBRARY | KILN_ICU_PLUGIN | KILN_HISTORY | KILN_MANUAL_TASKS | KILN_USER | \
             KILN_PASSWORD | KILN_PASSWORD_FILE | KILN_KEY_FILE | KILN_PASSPHRASE_FILE | KILN_TLS_* | \
             NOTIFY_SOCKET | PYTHON* | MYPY* | PYTEST_* | DJANGO_* | SQLALCHEMY_* | GUNICORN_* | \
             GEVENT_* | VIRTUAL_ENV | NODE_* | SQLITE_* | REDISCLI_* | OPENSSL_* | CMAKE_* | CURL_HOME | \

@@ -19,6 +19,10 @@ checks+=',-bugprone-sizeof-expression'
 
 # The atomic operations of a schedule build need GCC; FTK_SCHEDULE_QUIET keeps the plain ones.
 case $file in
+parquet/*.cc)
+    [ -n "${ARROW_PREFIX:-}" ] || { echo "lint: no clang-tidy on $file without ARROW_PREFIX"; exit 0; }
+    set -- -std=c++20 -isystem "$ARROW_PREFIX/include" "$@"
+    ;;
 *.cc) set -- -std=c++17 "$@" ;;
 ftk/schedule* | tests/schedules/*) set -- -std=c11 "$@" -DFTK_SCHEDULE=1 -DFTK_SCHEDULE_QUIET ;;
 *) set -- -std=c11 "$@" ;;

@@ -7,6 +7,7 @@ import sys
 
 for number in (signal.SIGPIPE, signal.SIGXFSZ):  # Python ignores them, and exec would keep that
     signal.signal(number, signal.SIG_DFL)
+os.environ["KILN_WHEEL_PYTHON"] = sys.executable  # its pyarrow reads and writes Parquet
 name = os.path.basename(os.path.realpath(__file__))
 for folder in sys.path:
     program = os.path.join(folder, "kiln", name)

@@ -10,6 +10,7 @@
 #include "utils/cluster/kiln_link.h"
 #include "utils/cluster/kiln_node_dir.h"
 #include "utils/cluster/kiln_remote_backup.h"
+#include "utils/formats/kiln_columnar.h"
 #include "utils/kiln_table.h"
 
 bool
@@ -281,6 +282,8 @@ utils_call_run(const struct utils_call *call)
     }
     if (utils_given(call, UTILS_HELP))
         utils_help_write(stdout, call->command, call->shell != NULL);
+    else if (utils_is_columnar(call) && !utils_is_served(call))
+        result = utils_columnar_run(call, command_route);
     else
         result = command_route(call);
     result = output_finish(call, result);

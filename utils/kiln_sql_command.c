@@ -13,13 +13,14 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "ftk/mem.h"
 #include "ftk/text_decode.h"
 #include "sql/sql_classify.h"
 #include "sql/sql_common.h"
 #include "utils/base/kiln_address.h"
 #include "utils/base/kiln_sql_options.h"
 #include "utils/cluster/kiln_link.h"
-#include "utils/formats/kiln_output.h"
+#include "utils/formats/kiln_columnar.h"
 #include "utils/mirror/kiln_mirror.h"
 
 enum {
@@ -46,6 +47,7 @@ struct script {
     bool in_block;
     bool saves; /* the script has set a savepoint outside BEGIN */
     struct utils_output output;
+    struct arrow_out *result; /* for --parquet and --arrow; it is printed last */
     struct ftk_buffer input, values, out;
 };
 
@@ -197,9 +199,31 @@ out:
     return rc;
 }
 
+/* The columns have their names.  Without `types`, none is declared. */
+static ftk_status
+rows_begin(struct script *script, const char *const *types)
+{
+    const char **none = NULL;
+    ftk_status rc;
+
+    if (script->output.form != UTILS_FORM_COLUMNAR)
+        return utils_output_begin(&script->output, &script->out);
+    if (script->result != NULL)
+        return FTK_FAIL(FTK_INVALID, "a file holds the rows of only one statement");
+    FTK_TRY(FTK_NEW_ARRAY(&none, utils_output_count(&script->output)));
+    rc = utils_columnar_begin(&script->output, types != NULL ? types : none, &script->result);
+    if (rc == FTK_OK && script->txn != NULL)
+        rc = arrow_out_recall(script->result, script->txn, script->text);
+out:
+    ftk_free((void *)none);
+    return rc;
+}
+
 static ftk_status
 row_print(struct script *script, const kiln_sql_statement *statement, const kiln_datum *row)
 {
+    if (script->result != NULL)
+        return arrow_out_rows(script->result, row, 1);
     for (uint32_t i = 0; i < kiln_sql_column_count(statement); i++)
         item_add(script, i, &row[i], kiln_sql_column_type(statement, i));
     return items_print(script);
@@ -208,6 +232,7 @@ row_print(struct script *script, const kiln_sql_statement *statement, const kiln
 static ftk_status
 rows_print(struct script *script, kiln_sql_statement *statement)
 {
+    const char **types = NULL;
     const kiln_datum *row;
     kiln_status status = kiln_sql_step(statement, &row);
     ftk_status rc = FTK_OK;
@@ -217,9 +242,12 @@ rows_print(struct script *script, kiln_sql_statement *statement)
         return sql_status(script, status);
     if (kiln_sql_column_count(statement) == 0)
         return FTK_OK;
-    for (uint32_t i = 0; i < kiln_sql_column_count(statement); i++)
+    FTK_TRY(FTK_NEW_ARRAY(&types, kiln_sql_column_count(statement)));
+    for (uint32_t i = 0; i < kiln_sql_column_count(statement); i++) {
+        types[i] = kiln_sql_column_type(statement, i);
         FTK_TRY(utils_output_name(&script->output, kiln_sql_column_name(statement, i)));
-    FTK_TRY(utils_output_begin(&script->output, &script->out));
+    }
+    FTK_TRY(rows_begin(script, types));
     for (; status == KILN_OK; status = kiln_sql_step(statement, &row))
         FTK_TRY(row_print(script, statement, row));
     if (status != KILN_NOTFOUND)
@@ -227,6 +255,7 @@ rows_print(struct script *script, kiln_sql_statement *statement)
     FTK_TRY(utils_output_end(&script->output, &script->out));
     rc = out_flush(script);
 out:
+    ftk_free((void *)types);
     return rc;
 }
 
@@ -251,20 +280,22 @@ mirror_column(void *context, const char *name)
 }
 
 static ftk_status
-mirror_begin(struct script *script)
+mirror_begin(struct script *script, const char *const *types)
 {
     bool begun = script->begun;
 
     script->begun = true;
-    return begun ? FTK_OK : utils_output_begin(&script->output, &script->out);
+    return begun ? FTK_OK : rows_begin(script, types);
 }
 
 static ftk_status
 mirror_row(void *context, const kiln_datum *row, const char *const *types, size_t count)
 {
     struct script *script = context;
-    ftk_status rc = mirror_begin(script);
+    ftk_status rc = mirror_begin(script, types);
 
+    if (rc == FTK_OK && script->result != NULL)
+        return arrow_out_rows(script->result, row, 1);
     for (size_t i = 0; i < count; i++)
         item_add(script, i, &row[i], types[i]);
     return rc != FTK_OK ? rc : items_print(script);
@@ -281,7 +312,7 @@ mirror_statement_run(struct script *script, kiln_slice text)
     utils_output_forget(&script->output);
     FTK_TRY(utils_mirror_sql(script->call->mirror, text, &rows));
     if (script->output.columns.size > 0)
-        FTK_TRY(mirror_begin(script));
+        FTK_TRY(mirror_begin(script, NULL));
     FTK_TRY(utils_output_end(&script->output, &script->out));
     rc = out_flush(script);
 out:
@@ -429,6 +460,10 @@ statements_run(struct script *script)
     if (script->taken < positional_count(script))
         return utils_complain(script->call, "there are %zu parameters, but %zu values",
                               script->taken, positional_count(script));
+    if (script->output.form == UTILS_FORM_COLUMNAR && script->result == NULL)
+        return utils_complain(script->call, "no statement returns rows for the file");
+    if (script->result != NULL && arrow_out_finish(script->result) != FTK_OK)
+        return utils_complain(script->call, "%s", ftk_error_last()->text);
     utils_output_warn(script->call, &script->output);
     if (fflush(stdout) != 0)
         return utils_complain(script->call, "standard output: %s", strerror(errno));
@@ -516,7 +551,7 @@ local_run(struct script *script, bool writes)
     bool done = false;
     int result = UTILS_OK;
 
-    if (writes && call->shell == NULL && call->argument_count == 2 &&
+    if (writes && call->shell == NULL && call->argument_count == 2 && !utils_is_columnar(call) &&
         !utils_given(call, UTILS_CREATE) && sql_text_is_conditional(script->text))
         result = reader_try(script, &done);
     if (result != UTILS_OK || done)
@@ -676,6 +711,10 @@ utils_sql(const struct utils_call *call)
         else
             result = remote ? remote_run(&script, writes) : local_run(&script, writes);
     }
+    if (result == UTILS_OK && script.result != NULL &&
+        utils_columnar_print(script.result) != FTK_OK)
+        result = utils_complain(call, "%s", ftk_error_last()->text);
+    arrow_out_release(script.result);
     json_decref(script.parameters);
     utils_output_release(&script.output);
     ftk_buffer_release(&script.values);

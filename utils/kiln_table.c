@@ -72,17 +72,17 @@ const struct utils_command utils_commands[] = {
     {"record delete", "DIR CONTAINER ID ...", "Delete these records atomically.", 3, INT_MAX, LOCAL,
      utils_record_delete, WRITES},
     {"record dump", "DIR CONTAINER " FORM,
-     "Print all records as JSON lines, as CSV, or on a terminal as a table.", 2, 2,
+     "Print all records as JSON lines, CSV, Parquet or Arrow, or on a terminal as a table.", 2, 2,
      LOCAL "fields csv separator types progress threads | limit json human escape-formulas "
-           "| snapshot",
+           "| snapshot || parquet arrow",
      utils_record_dump, READS},
     {"record load",
      "DIR CONTAINER [FILE ...] [--dry-run] [--type LIST] [--create] [--csv] [--compress] ...",
-     "Load files, folders, patterns or standard input, and print the number of records.", 2, INT_MAX,
+     "Load files, folders or standard input, and print the number of records.", 2, INT_MAX,
      LOCAL "json create insert batch csv fields separator progress durability threads | dry-run "
            "encoding type null decimal date-format skip no-header quote keep-spaces short-rows "
            "member max-record new-ids | comment escape long-rows orient | compress "
-           "| restart allow-changes",
+           "|| restart allow-changes",
      utils_record_load, UTILS_READS_INPUT | UTILS_NAMES_INPUT | WRITES},
     {"index search", "DIR INDEX " VALUES " [--reverse] [--after TOKEN] [--keys] " FORM,
      "Print the records that match the leading parts of an index, and a range on the next.", 2,
@@ -95,7 +95,8 @@ const struct utils_command utils_commands[] = {
      LOCAL "from to through prefix estimate json | snapshot", utils_index_count, READS},
     {"sql", "DIR [TEXT [VALUE ...]] [--parameters JSON] [--create] [--json | --human | --csv ...]",
      "Run SQL statements, or those of standard input, as one transaction.", 1, INT_MAX,
-     LOCAL "parameters create read-only json human csv separator escape-formulas | snapshot",
+     LOCAL "parameters create read-only json human csv separator escape-formulas | snapshot "
+           "|| parquet arrow",
      utils_sql, UTILS_TAKES_ADDRESS | WRITES},
 
     {.name = "Schema"},

@@ -63,6 +63,8 @@ option_group(const struct utils_command *command, int option)
         if (size == strlen(name) && memcmp(at, name, size) == 0)
             return is_of_secret(option) ? SECRET_GROUP : group;
         group += *at == '|';
+        if (at[0] == '|' && at[1] == '|')
+            group += SECRET_GROUP;
         at += size;
     }
     return -1;

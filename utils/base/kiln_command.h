@@ -70,7 +70,8 @@ struct utils_command {
     /* Their names, with blanks between; every command takes "help".  A "|" starts a group of later
      * options.  An abbreviation means an option of the first group that has a match, so adding
      * options in a new group keeps the abbreviations that a release accepted.  The word
-     * "secret" stands for the options of kiln_secret.h, in a group after all others. */
+     * "secret" stands for the options of kiln_secret.h, in a group after all others except
+     * those that follow a "||". */
     const char *options;
     int (*run)(const struct utils_call *call);
     uint32_t flags;

@@ -13,6 +13,7 @@ UTILS_OPTION(ALL, "all", NULL, "print every field by its name (the default excep
 UTILS_OPTION(ALLOW_CHANGES, "allow-changes", NULL,
              "continue a load although a file is missing or has changed after its stored records")
 UTILS_OPTION(ARCHIVE, "archive", "DIR", "directory of archived log segments")
+UTILS_OPTION(ARROW, "arrow", NULL, "output as an Arrow file (Feather 2)")
 UTILS_OPTION(ASK_NEW_PASSPHRASE, "ask-new-passphrase", NULL,
              "ask for the new passphrase at the terminal")
 UTILS_OPTION(ASK_PASSPHRASE, "ask-passphrase", NULL, "ask for the passphrase at the terminal")
@@ -84,6 +85,7 @@ UTILS_OPTION(ORIENT, "orient", "FORM",
 UTILS_OPTION(PAGE_SIZE, "page-size", "SIZE",
              "page size of the new database, 4K to 64K (as the source)")
 UTILS_OPTION(PARAMETERS, "parameters", "JSON", "values of SQL parameters, as an array or an object")
+UTILS_OPTION(PARQUET, "parquet", NULL, "output as a Parquet file")
 UTILS_OPTION(PARTITION_KEY, "partition-key", "FIELD",
              "the field, NAME[:TYPE], that decides a record's partition")
 UTILS_OPTION(PARTITIONS, "partitions", "N", "spread the database over this many partitions")

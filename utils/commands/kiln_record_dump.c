@@ -3,9 +3,11 @@
 #include "utils/base/kiln_command.h"
 #include "utils/base/kiln_progress.h"
 #include "utils/base/kiln_terminal.h"
-#include "utils/formats/kiln_output.h"
+#include "utils/formats/kiln_columnar.h"
 #include "utils/formats/kiln_spans.h"
 #include "utils/mirror/kiln_mirror.h"
+
+enum { PROGRESS_RECORDS = 4096 };
 
 struct dump {
     /* One for each thread, since writing a row changes it; apart in the processor's cache. */
@@ -20,6 +22,7 @@ struct dump {
     uint64_t done, total; /* records, for the progress */
     uint64_t limit, left; /* records; a dump with a limit has one thread */
     bool measuring, limit_reached;
+    struct arrow_out *result; /* for --parquet and --arrow, which have one thread too */
 };
 
 static ftk_status
@@ -32,6 +35,12 @@ record_visit(void *context, const struct utils_met *met, struct ftk_buffer *out)
     if (dump->limit != UINT64_MAX && dump->left-- == 0) {
         dump->limit_reached = true;
         return FTK_ANSWER(FTK_CANCELED, "the limit is reached");
+    }
+    if (dump->result != NULL) {
+        if (dump->total > 0 && ++dump->done % PROGRESS_RECORDS == 0)
+            utils_progress_show(&dump->progress, dump->done, dump->total);
+        rc = arrow_out_record(dump->result, met->txn, met->record, met->id);
+        return rc != FTK_OK ? rc : utils_interrupt_status();
     }
     if (!dump->measuring)
         return utils_output_record(output, met->txn, met->record, met->id, out);
@@ -47,7 +56,7 @@ lines_print(void *context, struct ftk_span bytes, uint64_t count)
 
     if (bytes.size > 0)
         fwrite(bytes.bytes, 1, bytes.size, stdout);
-    if (dump->total > 0)
+    if (dump->total > 0 && dump->result == NULL)
         utils_progress_show(&dump->progress, dump->done += count, dump->total);
     return ferror(stdout) ? FTK_ANSWER(FTK_IO, "cannot write the output")
                           : utils_interrupt_status();
@@ -56,8 +65,8 @@ lines_print(void *context, struct ftk_span bytes, uint64_t count)
 static ftk_status
 records_visit(struct dump *dump, bool measuring)
 {
-    bool serial =
-        measuring || dump->limit != UINT64_MAX || dump->of[0].output.form == UTILS_FORM_TABLE;
+    bool serial = measuring || dump->limit != UINT64_MAX || dump->result != NULL ||
+                  dump->of[0].output.form == UTILS_FORM_TABLE;
     const struct utils_spans spans = {dump->session.db, serial ? 1 : dump->threads, record_visit,
                                       lines_print, dump};
     ftk_status rc;
@@ -72,6 +81,35 @@ records_visit(struct dump *dump, bool measuring)
 }
 
 static ftk_status
+total_count(struct dump *dump)
+{
+    ftk_status rc = FTK_OK;
+
+    if (utils_given(dump->call, UTILS_PROGRESS) && dump->session.mirror != NULL)
+        dump->total = utils_mirror_count(dump->session.mirror, dump->call->arguments[1], true);
+    else if (utils_given(dump->call, UTILS_PROGRESS))
+        rc = kiln_container_count(dump->session.txn, dump->container, &dump->total);
+    dump->total = dump->total < dump->limit ? dump->total : dump->limit;
+    return rc;
+}
+
+static ftk_status
+columnar_dump(struct dump *dump)
+{
+    ftk_status rc;
+
+    FTK_TRY(utils_columnar_begin(&dump->of[0].output, NULL, &dump->result));
+    FTK_TRY(arrow_out_recall(dump->result, dump->session.txn, dump->call->arguments[1]));
+    FTK_TRY(total_count(dump));
+    FTK_TRY(records_visit(dump, false));
+    FTK_TRY(arrow_out_finish(dump->result));
+    rc = utils_columnar_print(dump->result);
+out:
+    arrow_out_release(dump->result);
+    return rc;
+}
+
+static ftk_status
 dump_run(struct dump *dump)
 {
     struct utils_output *output = &dump->of[0].output;
@@ -83,17 +121,17 @@ dump_run(struct dump *dump)
     FTK_TRY(kiln_container_find(txn, dump->call->arguments[1], &dump->container));
     if (list != NULL)
         FTK_TRY(utils_output_select(output, txn, dump->container, list));
+    if (output->form == UTILS_FORM_COLUMNAR) {
+        rc = columnar_dump(dump);
+        goto out;
+    }
     if (utils_output_needs_measuring(output))
         FTK_TRY(records_visit(dump, true));
     FTK_TRY(utils_output_begin(output, &text));
     FTK_TRY(lines_print(dump, ftk_buffer_span(&text), 0));
     for (size_t i = 1; i <= UTILS_SPAN_THREADS_MAX; i++)
         FTK_TRY(utils_output_copy(&dump->of[i].output, output));
-    if (utils_given(dump->call, UTILS_PROGRESS) && dump->session.mirror != NULL)
-        dump->total = utils_mirror_count(dump->session.mirror, dump->call->arguments[1], true);
-    else if (utils_given(dump->call, UTILS_PROGRESS))
-        FTK_TRY(kiln_container_count(txn, dump->container, &dump->total));
-    dump->total = dump->total < dump->limit ? dump->total : dump->limit;
+    FTK_TRY(total_count(dump));
     FTK_TRY(records_visit(dump, false));
     ftk_buffer_clear(&text);
     FTK_TRY(utils_output_end(output, &text));

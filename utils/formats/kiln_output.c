@@ -41,15 +41,20 @@ utils_output_options(const struct utils_call *call, struct utils_output *output)
     const char *separator = call->values[UTILS_SEPARATOR], *fault = NULL;
     bool csv = utils_given(call, UTILS_CSV), json = utils_given(call, UTILS_JSON);
     bool human = utils_given(call, UTILS_HUMAN);
+    int columnar = utils_given(call, UTILS_PARQUET) + utils_given(call, UTILS_ARROW);
 
     *output = (struct utils_output){.types = utils_given(call, UTILS_TYPES),
                                     .escape_formulas = utils_given(call, UTILS_ESCAPE_FORMULAS)};
     if (csv)
         output->form = UTILS_FORM_CSV;
+    else if (columnar > 0)
+        output->form = UTILS_FORM_COLUMNAR;
     else if (human || (!json && utils_is_terminal(STDOUT_FILENO)))
         output->form = UTILS_FORM_TABLE;
     if (csv + json + human > 1)
         fault = "specify only one of --csv, --json and --human";
+    else if (csv + json + human + columnar > 1)
+        fault = "specify only one of --parquet, --arrow, --csv, --json and --human";
     else if (!csv && (separator != NULL || output->types || output->escape_formulas))
         fault = "--separator, --types and --escape-formulas need --csv";
     if (separator == NULL || strcmp(separator, "tab") == 0)
@@ -306,6 +311,18 @@ utils_output_select(struct utils_output *output, kiln_txn *txn, kiln_container c
     } while (*list++ == ',');
 out:
     return utils_error_at(rc, "--fields");
+}
+
+size_t
+utils_output_count(const struct utils_output *output)
+{
+    return column_count(output);
+}
+
+const char *
+utils_output_key(const struct utils_output *output, size_t index)
+{
+    return column_at(output, index + 1)->key;
 }
 
 /* ---- the values of a row --------------------------------------------------------------------- */
@@ -608,17 +625,18 @@ utils_output_forget(struct utils_output *output)
     ftk_buffer_clear(&output->grid.widths);
 }
 
-/* The members of a JSON object must differ, so a repeated name gets its column's number. */
+/* Names must differ in JSON and in Parquet, so a repeated one gets its column's number. */
 ftk_status
 utils_output_name(struct utils_output *output, const char *name)
 {
+    const bool is_unique = output->form == UTILS_FORM_JSON || output->form == UTILS_FORM_COLUMNAR;
     int size = (int)ftk_utf8_prefix(name, strnlen(name, KILN_NAME_MAX));
     struct column column = {.type = 0};
 
     snprintf(column.key, sizeof(column.key), "%.*s", size, name);
     size = (int)ftk_utf8_prefix(name, strnlen(name, KILN_NAME_MAX / 2));
     for (uint32_t number = (uint32_t)column_count(output) + 1;
-         output->form == UTILS_FORM_JSON && column_named(output, column.key) != 0; number++)
+         is_unique && column_named(output, column.key) != 0; number++)
         snprintf(column.key, sizeof(column.key), "%.*s:%" PRIu32, size, name, number);
     ftk_buffer_add(&output->columns, &column, sizeof(column));
     return ftk_buffer_status(&output->columns);

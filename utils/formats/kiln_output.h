@@ -15,7 +15,8 @@
 #include "utils/base/kiln_command.h"
 #include "utils/formats/kiln_grid.h"
 
-enum utils_form { UTILS_FORM_JSON, UTILS_FORM_CSV, UTILS_FORM_TABLE };
+/* With the last, this module only keeps the list of columns; kiln_columnar.h takes the rows. */
+enum utils_form { UTILS_FORM_JSON, UTILS_FORM_CSV, UTILS_FORM_TABLE, UTILS_FORM_COLUMNAR };
 
 /* Start with all zero but the settings; release it after use. */
 struct utils_output {
@@ -48,6 +49,10 @@ ftk_status utils_output_copy(struct utils_output *to, const struct utils_output 
  */
 ftk_status utils_output_select(struct utils_output *output, kiln_txn *txn, kiln_container container,
                                const char *list);
+
+/* The columns, and the name of one as a JSON key. */
+size_t utils_output_count(const struct utils_output *output);
+const char *utils_output_key(const struct utils_output *output, size_t index);
 
 static inline bool
 utils_output_needs_measuring(const struct utils_output *output)

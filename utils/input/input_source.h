@@ -115,6 +115,8 @@ struct input_source_ops {
 
 /* CSV and JSON.  It takes every file that no other source recognizes. */
 extern const struct input_source_ops input_text_source;
+/* Parquet and Arrow files. */
+extern const struct input_source_ops input_arrow_source;
 
 /* The source of the file at the descriptor's position.  It consumes nothing, also of a pipe.
  * input_source.c has the list of sources. */

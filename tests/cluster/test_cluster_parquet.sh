@@ -1,0 +1,33 @@
+#!/bin/bash
+# SPDX-License-Identifier: Apache-2.0
+# Replicated and partitioned databases load and write Parquet as a directory does.
+set -u
+# shellcheck source=tests/unit/parquet/parquet_testing.sh
+. "$KILN_SRC/tests/unit/parquet/parquet_testing.sh"
+# shellcheck source=/dev/null
+. "$(dirname "$(realpath "$0")")/support/nodes.sh"
+kiln=$KILN_BUILD/bin/kiln
+
+KILN_PARQUET_PLUGIN=/nonexistent node_start 0 --new # only the client needs the plug-in
+"$kiln" cluster create "$(address 0)" parts --partitions 3 --copies 1 >create.log 2>&1 || fail create
+"$python" - <<'END' || fail "write the files"
+import pyarrow as pa, pyarrow.parquet as pq
+table = pa.table({"n": range(5000), "word": [None if n % 3 else f"w{n}" for n in range(5000)],
+                  "year": [2024 + n % 2 for n in range(5000)]})
+pq.write_table(table, "expected.parquet")
+pq.write_to_dataset(table, "data", ["year"])
+END
+
+for name in whole parts; do
+    url=kiln://$(address 0)/$name
+    "$kiln" record load "$url" t data --create >load.log 2>&1 || fail "load $name: $(cat load.log)"
+    "$kiln" record dump "$url" t --parquet >"dump-$name.parquet" || fail "dump $name"
+    "$kiln" sql "$url" 'SELECT * FROM t' --parquet >"sql-$name.parquet" || fail "sql $name"
+done
+"$python" - dump-*.parquet sql-*.parquet <<'END' || fail "the files differ"
+import sys, pyarrow.parquet as pq
+expected = pq.read_table("expected.parquet")
+for name in sys.argv[1:]:
+    table = pq.read_table(name, columns=expected.column_names).sort_by("n")
+    assert table.to_pydict() == expected.to_pydict(), name
+END
