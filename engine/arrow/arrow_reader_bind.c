@@ -5,7 +5,9 @@
  * A field that the container already uses keeps its type until a value needs a wider one.  So a
  * column of nulls widens nothing.
  */
+#include "engine/arrow/arrow_out.h"
 #include "engine/arrow/arrow_reader_internal.h"
+#include "ftk/mem.h"
 
 /* A column and a member may have the same name, and then have the same field. */
 static void
@@ -62,6 +64,29 @@ out:
     return rc;
 }
 
+/* Store the Arrow types of the columns, for exports.  Those of earlier loads count only while the
+ * container has records. */
+static ftk_status
+types_remember(const struct ArrowSchema *schema, kiln_txn *txn, kiln_container container,
+               const char *name)
+{
+    kiln_slice earlier = {0};
+    char *text = NULL;
+    uint64_t count;
+    kiln_coll coll;
+    ftk_status rc;
+
+    FTK_TRY(kiln_container_count(txn, container, &count));
+    FTK_TRY(kiln_coll_open(txn, ARROW_TYPES_COLLECTION, KILN_COLL_CREATE, &coll));
+    if (count > 0 && (rc = kiln_get(txn, coll, name, strlen(name), &earlier)) != FTK_NOTFOUND)
+        FTK_TRY(rc);
+    FTK_TRY(arrow_types_write(schema, earlier, &text));
+    rc = kiln_put(txn, coll, name, strlen(name), text, strlen(text), 0);
+out:
+    ftk_free(text);
+    return rc;
+}
+
 ftk_status
 arrow__bind(struct arrow_layout *layout, kiln_txn *txn, kiln_container container, bool defines)
 {
@@ -78,6 +103,7 @@ arrow__bind(struct arrow_layout *layout, kiln_txn *txn, kiln_container container
             FTK_TRY(FTK_FAIL(FTK_INVALID, "field '%.64s' has a number, but no type", field->name));
         FTK_ASSERT(field->field != 0 || field->natural == 0);
     }
+    rc = types_remember(&layout->schema, txn, container, name);
 out:
     return rc;
 }

@@ -94,14 +94,19 @@ def reworded(error: Error, before: str = "", after: str = "") -> Error:
 @contextlib.contextmanager
 def scratch(reader: Reader, name: str, type_of: Callable[[c.kiln_arrow_field], int],
             remembered: bytes | None) -> Iterator["Transaction"]:
-    """Bind the reader to a scratch database.  Its values get these types, or are refused."""
+    """Bind the reader to a scratch database.  Its values get these types, or are refused.
+
+    Its collection TYPES then has the reader's Arrow types, merged with the `remembered` ones.
+    """
     from ._database import open  # that module imports this one
     with open() as database, database.write() as transaction:
         container = transaction.container(name, create=True)
         for field in reader.fields:
             field.field = container._dictionary.define(field.name.decode(), Type.ANY)[0]
             field.type, field.is_declared = type_of(field), True
-        transaction.collection(TYPES, create=True)[name.encode()] = remembered or b""
+        if remembered:
+            transaction.collection(TYPES, create=True)[name.encode()] = remembered
+            container.add({})  # the types of an empty container would be replaced
         check(lib.kiln_arrow_bind(reader.pointer, transaction._txn, container._number))
         yield transaction
 
@@ -178,7 +183,8 @@ def _rows_insert(container: "Container", reader: Reader, insert: Insert, txn: ct
 def _table_load(container: "Container", reader: Reader) -> int:
     transaction, name = container._transaction, container.name
     insert = Insert(reader, name, transaction.sql(COLUMNS, [name]))
-    with scratch(reader, name, insert.type_of, stored(transaction, TYPES, name)) as own:
+    remembered = stored(transaction, TYPES, name) if len(container) else None
+    with scratch(reader, name, insert.type_of, remembered) as own:
         count = _rows_insert(container, reader, insert, own._txn)
         transaction.collection(TYPES, create=True)[name.encode()] = stored(own, TYPES, name) or b""
     return count

@@ -13,7 +13,7 @@ from . import _native as c
 from ._arrow_load import (COLUMNS, DECLARATIONS, TYPES, Insert, Reader, load, reworded, scratch,
                           stored)
 from ._batch import Batch
-from ._client_calls import check
+from ._client_calls import ask, check
 from ._database import Database, Transaction
 from ._dictionary import Type
 from ._handles import DbHandle
@@ -69,6 +69,10 @@ class _Load:
         check(lib.kiln_client_is_table(self.native, as_name(self.name), ct.byref(declared)))
         return declared.value
 
+    def _remembered(self) -> bytes | None:
+        is_empty = self.client.count(self.name) == 0
+        return None if is_empty else self.client.key_get(TYPES, self.name.encode())
+
     def _remember(self, own: Transaction) -> None:
         self.client.key_put(TYPES, self.name.encode(), stored(own, TYPES, self.name) or b"")
 
@@ -79,10 +83,9 @@ class _Load:
         call.flags |= c.KILN_CLIENT_WRITE
 
         def run(text: bytes, values: int | None = None, count: int = 0) -> None:
-            check(lib.kiln_client_session_sql(session, text, values, count, None))
+            ask(lib.kiln_client_session_sql, session, text, values, count)
 
-        with scratch(reader, self.name, insert.type_of,
-                     self.client.key_get(TYPES, self.name.encode())) as own:
+        with scratch(reader, self.name, insert.type_of, self._remembered()) as own:
             try:
                 check(lib.kiln_client_session_open(self.native, ct.byref(call), ct.byref(session)))
                 for setting in client_text(self.client._settings, insert.text.encode())[0]:
@@ -146,8 +149,7 @@ class _Load:
         self._fields_read()
         if self.is_partitioned:
             self._fields_define()
-        with scratch(reader, self.name, self._type_of,
-                     self.client.key_get(TYPES, self.name.encode())) as own:
+        with scratch(reader, self.name, self._type_of, self._remembered()) as own:
             self._remember(own)
             numbers = (c.kiln_item * (1 + max((each.field for each in reader.fields), default=0)))()
             records = c.kiln_client_records(
