@@ -154,28 +154,38 @@ double_put(struct json_out *out, double number)
         json__put(out, text, json__double_format(text, number));
 }
 
+/* snprintf would take a third of the time of a scan in SQL that returns one date-time a row. */
+static inline void
+digits_write(int number, int count, char *text_out)
+{
+    for (unsigned rest = (unsigned)number; count-- > 0; rest /= 10)
+        text_out[count] = (char)('0' + rest % 10);
+}
+
 static void
 datetime_put(struct json_out *out, int64_t microseconds)
 {
     int64_t fraction = microseconds % MICROSECONDS;
     int64_t seconds = microseconds / MICROSECONDS - (fraction < 0);
+    char text[] = "0000-00-00T00:00:00.000000Z";
     struct tm civil;
-    char text[80];
 
     if (seconds < SECONDS_FIRST || seconds >= SECONDS_END) {
         int_put(out, microseconds);
         return;
     }
     ftk_utc_civil(seconds, &civil);
-    snprintf(text, sizeof(text), "%04d-%02d-%02dT%02d:%02d:%02d", civil.tm_year + 1900,
-             civil.tm_mon + 1, civil.tm_mday, civil.tm_hour, civil.tm_min, civil.tm_sec);
-    json__puts(out, text);
-    if (fraction != 0) {
-        snprintf(text, sizeof(text), ".%06d",
-                 (int)(fraction < 0 ? fraction + MICROSECONDS : fraction));
-        json__puts(out, text);
-    }
-    json__puts(out, "Z");
+    digits_write(civil.tm_year + 1900, 4, text);
+    digits_write(civil.tm_mon + 1, 2, text + 5);
+    digits_write(civil.tm_mday, 2, text + 8);
+    digits_write(civil.tm_hour, 2, text + 11);
+    digits_write(civil.tm_min, 2, text + 14);
+    digits_write(civil.tm_sec, 2, text + 17);
+    if (fraction != 0)
+        digits_write((int)(fraction < 0 ? fraction + MICROSECONDS : fraction), 6, text + 20);
+    else
+        text[19] = 'Z';
+    json__put(out, text, fraction != 0 ? sizeof(text) - 1 : 20);
 }
 
 void
