@@ -278,28 +278,6 @@ arrow__row_end(struct arrow_out *result)
 
 /* ---- rows of SQL ----------------------------------------------------------------------------- */
 
-/* The usual value, which has the type of those before it. */
-FTK_INLINE bool
-value_append(struct arrow_out *result, struct arrow_node *column, const kiln_datum *value)
-{
-    struct arrow_part *part = &column->part;
-    int64_t word = value->integer;
-
-    if (value->type != column->kind || value->type == 0 || part->count == part->capacity)
-        return false;
-    if (value->type == KILN_TEXT || value->type == KILN_BYTES) {
-        if (column->reading != ARROW_READS_TEXT || value->size == 0 ||
-            value->size > part->data.capacity - part->data.size)
-            return false;
-        memcpy(part->data.bytes + part->data.size, value->data, value->size);
-        result->batch_bytes += value->size;
-        word = (int64_t)(part->data.size += value->size);
-    }
-    part->kinds[part->count] = (uint8_t)value->type;
-    part->words[++part->count] = word;
-    return true;
-}
-
 static ftk_status
 value_add(struct arrow_out *result, struct arrow_node *column, const kiln_datum *value)
 {
@@ -313,6 +291,8 @@ value_add(struct arrow_out *result, struct arrow_node *column, const kiln_datum 
     if (value->type == KILN_TEXT && column->reading == ARROW_READS_DATETIME &&
         ftk_datetime_parse(value->data, value->size, FTK_DATE_UNAMBIGUOUS, &time.integer))
         value = &time;
+    if (value == &time && arrow__append(result, column, value))
+        return FTK_OK;
     if (value->type != 0)
         FTK_TRY(arrow__occurrence(result, column, &taker));
     rc = arrow__push(result, taker, value);
@@ -331,7 +311,7 @@ arrow_out_rows(struct arrow_out *result, const kiln_datum *values, size_t row_co
     for (size_t row = 0; row < row_count; row++) {
         FTK_TRY(arrow__row_begin(result, 0));
         for (uint32_t i = 0; i < width; i++, values++)
-            if (!value_append(result, columns[i], values))
+            if (!arrow__append(result, columns[i], values))
                 FTK_TRY(value_add(result, columns[i], values));
         FTK_TRY(arrow__row_end(result));
     }

@@ -164,6 +164,29 @@ ftk_status arrow__array_begin(struct arrow_out *result, struct arrow_node *node,
 /* Give a sealed batch a part of full length for every node.  The tree must be final. */
 ftk_status arrow__batch_prepare(const struct arrow_out *result, struct arrow_batch *batch);
 
+/* Append the usual scalar to a member: it has the type of those before it, and there is space for
+ * it.  Otherwise this returns false, and does nothing. */
+FTK_INLINE bool
+arrow__append(struct arrow_out *result, struct arrow_node *column, const kiln_datum *value)
+{
+    struct arrow_part *part = &column->part;
+    int64_t word = value->integer;
+
+    if (value->type != column->kind || value->type == 0 || part->count == part->capacity)
+        return false;
+    if (value->type == KILN_TEXT || value->type == KILN_BYTES) {
+        if (column->reading != ARROW_READS_TEXT || value->size == 0 ||
+            value->size > part->data.capacity - part->data.size)
+            return false;
+        memcpy(part->data.bytes + part->data.size, value->data, value->size);
+        result->batch_bytes += value->size;
+        word = (int64_t)(part->data.size += value->size);
+    }
+    part->kinds[part->count] = (uint8_t)value->type;
+    part->words[++part->count] = word;
+    return true;
+}
+
 /* ---- arrow_out.c, arrow_out_json.c, arrow_out_spill.c ---------------------------------------- */
 
 /* Around the values of one row.  `id` is for the column of ids. */

@@ -97,12 +97,25 @@ literal_after(const kiln_record *record, uint32_t index)
     return (struct ftk_text){(const char *)text.bytes, text.size};
 }
 
+FTK_INLINE kiln_datum
+datum_of(const kiln_record *record, const struct record_item *item)
+{
+    switch (item->type) {
+    case KILN_TEXT:
+    case KILN_BYTES:
+        return (kiln_datum){item->type, item->bytes, .data = record->body + item->offset};
+    case KILN_DOUBLE: return (kiln_datum){KILN_DOUBLE, .real = record_item_double(record, item)};
+    case KILN_INT:
+    case KILN_DATETIME: return (kiln_datum){item->type, .integer = record_item_int(record, item)};
+    default: return (kiln_datum){item->type, .integer = item->type == KILN_BOOL && item->bytes > 0};
+    }
+}
+
 static ftk_status
 value_add(struct walk *walk, struct level *level, uint32_t index)
 {
-    const kiln_record *record = walk->record;
-    const struct record_item *item = &record->items[index];
-    kiln_datum value = {.type = item->type};
+    const struct record_item *item = &walk->record->items[index];
+    const kiln_datum value = datum_of(walk->record, item);
     struct ftk_text literal = {0};
     struct arrow_node *node;
     ftk_status rc;
@@ -112,21 +125,40 @@ value_add(struct walk *walk, struct level *level, uint32_t index)
         FTK_TRY(arrow__occurrence(walk->result, node, &node));
     if (item->type == KILN_GROUP)
         level[1] = (struct level){.group = node};
-    if (node == NULL)
-        goto out;
-    if (item->type == KILN_TEXT || item->type == KILN_BYTES) {
-        value.size = item->bytes;
-        value.data = record->body + item->offset;
-    } else if (item->type == KILN_DOUBLE) {
-        value.real = record_item_double(record, item);
-        literal = literal_after(record, index);
-    } else if (item->type != KILN_GROUP) {
-        value.integer = item->type == KILN_BOOL ? item->bytes : record_item_int(record, item);
-    }
-    rc = literal.size > 0 ? arrow__push_number(walk->result, node, literal)
-                          : arrow__push(walk->result, node, &value);
+    if (item->type == KILN_DOUBLE)
+        literal = literal_after(walk->record, index);
+    if (node != NULL)
+        rc = literal.size > 0 ? arrow__push_number(walk->result, node, literal)
+                              : arrow__push(walk->result, node, &value);
 out:
     return rc;
+}
+
+/* Add the leading items that are single scalars in the order of the columns, and count them. */
+static uint32_t
+scalars_append(struct arrow_out *result, const kiln_record *record)
+{
+    struct arrow_node *const *column = result->root->members;
+    const size_t row = result->root->part.count - 1;
+    uint32_t count = 0;
+
+    if (record->marked)
+        return 0;
+    for (uint32_t left = result->root->member_count; left > 0 && count < record->item_count;
+         left--, column++) {
+        const struct record_item *item = &record->items[count];
+
+        if ((*column)->field != item->field)
+            continue;
+        const kiln_datum value = datum_of(record, item);
+        FTK_DEBUG_ASSERT((*column)->part.count <= row);
+        if (item->type == KILN_GROUP ||
+            ((*column)->part.count < row && arrow__part_pad(&(*column)->part, row) != FTK_OK) ||
+            !arrow__append(result, *column, &value))
+            break;
+        count++;
+    }
+    return count;
 }
 
 ftk_status
@@ -141,7 +173,7 @@ arrow_out_record(struct arrow_out *result, kiln_txn *txn, const kiln_record *rec
     walk.record = record;
     walk.levels[0] = (struct level){.group = result->root};
     FTK_TRY(arrow__row_begin(result, id));
-    for (uint32_t i = 0; i < record->item_count; i++) {
+    for (uint32_t i = scalars_append(result, record); i < record->item_count; i++) {
         struct level *level = &walk.levels[record->items[i].depth];
         FTK_TRY(record->items[i].field == 0 ? mark_add(&walk, level, i)
                                             : value_add(&walk, level, i));

@@ -345,7 +345,7 @@ static void
 remembered_types_apply_only_if_exact(void)
 {
     column_check("INT", "c\ta", VALUES(INT(-128), INT(127)), "a=c {a:-128} {a:127}");
-    column_check("INT", "c\ta", VALUES(INT(1), INT(2), INT(128)), "a=l {a:1} {a:2} {a:128}");
+    column_check("INT", "c\ta", VALUES(INT(1), INT(128), INT(2)), "a=l {a:1} {a:128} {a:2}");
     column_check("INT", "I\ta", VALUES(INT(-1)), "a=l {a:-1}");
     column_check(NULL, "tDs\ta", VALUES(INT(0)), "a=l {a:0}");
     column_check("INT", "tDs\ta", VALUES(INT(-2000000)), "a=tDs {a:-2}");
