@@ -3,7 +3,7 @@
 #include "accelerator.h"
 
 /* Increase it, here and in kiln/_accelerate.py, when either side needs a change in the other. */
-#define INTERFACE_VERSION 4
+#define INTERFACE_VERSION 5
 
 #define NAME_TEXT(name) #name,
 #define FUNCTION_ENTRY(name) {#name, offsetof(struct library, name)},
@@ -173,7 +173,8 @@ accelerator_exec(PyObject *module)
                                                    [TYPE_PLACE] = &place_spec,
                                                    [TYPE_SESSION] = &session_spec,
                                                    [TYPE_QUERY] = &query_spec,
-                                                   [TYPE_CURSOR] = &cursor_spec};
+                                                   [TYPE_CURSOR] = &cursor_spec,
+                                                   [TYPE_EXPORT] = &export_spec};
     struct state *state = PyModule_GetState(module);
 
     for (size_t i = 0; i < NAME_COUNT; i++) {

@@ -26,6 +26,7 @@
 #include <string.h>
 
 #include "kiln.h"
+#include "kiln_arrow.h"
 #include "kiln_client.h"
 #include "kiln_collections.h"
 #include "kiln_runtime.h"
@@ -36,7 +37,7 @@
     X(kiln_put) X(kiln_get) X(kiln_delete) X(kiln_value_size) X(kiln_txn_begin) X(kiln_txn_id) \
     X(kiln_txn_abort) X(kiln_cursor_first) X(kiln_cursor_last) X(kiln_cursor_next) \
     X(kiln_cursor_prev) X(kiln_cursor_seek) X(kiln_cursor_seek_before) X(kiln_cursor_item) \
-    X(kiln_interrupt_set)
+    X(kiln_interrupt_set) X(kiln_error_last) X(kiln_arrow_out_calls)
 #define CLIENT_FUNCTIONS(X) \
     X(kiln_client_batch_new) X(kiln_client_batch_words) X(kiln_client_batch_free) \
     X(kiln_client_reply_free) X(kiln_client_sql_open) X(kiln_client_sql_next) \
@@ -83,7 +84,15 @@ enum name { NAMES(NAME_INDEX) NAME_COUNT };
 enum import { IMPORTS(IMPORT_INDEX) IMPORT_COUNT };
 /* clang-format on */
 
-enum type { TYPE_TXN_FIELDS, TYPE_PLACE, TYPE_SESSION, TYPE_QUERY, TYPE_CURSOR, TYPE_COUNT };
+enum type {
+    TYPE_TXN_FIELDS,
+    TYPE_PLACE,
+    TYPE_SESSION,
+    TYPE_QUERY,
+    TYPE_CURSOR,
+    TYPE_EXPORT,
+    TYPE_COUNT
+};
 
 struct state {
     PyObject *types[TYPE_COUNT];
@@ -142,7 +151,7 @@ void exception_raise(PyObject *exception);
 
 /* ---- the other files ------------------------------------------------------------------------- */
 
-extern PyType_Spec txn_fields_spec, place_spec, session_spec, query_spec, cursor_spec;
+extern PyType_Spec txn_fields_spec, place_spec, session_spec, query_spec, cursor_spec, export_spec;
 extern PyMethodDef key_functions[], value_functions[], session_functions[], connection_functions[];
 extern PyMethodDef client_functions[], remote_functions[], finalizer_functions[];
 

@@ -30,6 +30,8 @@ cursor_reset(struct cursor *cursor)
         result_clear(&cursor->result);
     reference_set(&cursor->description, NULL);
     reference_set(&cursor->converters, NULL);
+    reference_set(&cursor->described, NULL);
+    reference_set(&cursor->exported, NULL);
     reference_set(&cursor->rowcount, Py_NewRef(cursor->state->minus_one));
     return true;
 }
@@ -129,6 +131,7 @@ cursor_execute(PyObject *self, PyObject *const *args, Py_ssize_t count)
     PyObject *given = count == 2 ? args[1] : cursor->state->no_arguments;
     bool ok = cursor->session != NULL ? execute_local(cursor, args[0], given)
                                       : execute_remote(cursor, args[0], given);
+    reference_set(&cursor->text, Py_NewRef(args[0]));
     return ok ? Py_NewRef(self) : NULL;
 }
 
@@ -232,6 +235,33 @@ cursor_executescript(PyObject *self, PyObject *script)
               succeeded(CALL_METHOD(cursor->state, cursor->connection, _run_script, script, NULL));
 
     return ok ? Py_NewRef(self) : NULL;
+}
+
+/* ---- Arrow (kiln/_dbapi_cursor.py) ----------------------------------------------------------- */
+
+/* Take whether to compile the text again for the columns' declared types.  Returns those, or None. */
+static PyObject *
+cursor_declared(PyObject *self, PyObject *compiles)
+{
+    struct cursor *cursor = (struct cursor *)self;
+
+    if (!cursor_check(cursor))
+        return NULL;
+    if (cursor->session == NULL || cursor->text == NULL || compiles != Py_True)
+        return NONE;
+    PyObject *session = Py_NewRef(&cursor->session->base), *text = Py_NewRef(cursor->text);
+    PyObject *types = statement_types((struct session *)session, text);
+    Py_DECREF(session);
+    Py_DECREF(text);
+    return types;
+}
+
+static PyObject *
+cursor_drain(PyObject *self, PyObject *export)
+{
+    struct cursor *cursor = (struct cursor *)self;
+
+    return cursor_check(cursor) && result_export(&cursor->result, export) ? NONE : NULL;
 }
 
 /* ---- the type -------------------------------------------------------------------------------- */
@@ -382,6 +412,8 @@ static PyMethodDef cursor_methods[] = {
      "fetchmany($self, size=None)\n--\n\nThe next `size` rows, by default `arraysize`."},
     {"fetchall", cursor_fetchall, METH_NOARGS, "fetchall($self)\n--\n\nThe remaining rows."},
     {"close", cursor_close, METH_NOARGS, "close($self)\n--\n\nDiscard the remaining rows."},
+    {"_declared", cursor_declared, METH_O, NULL},
+    {"_drain", cursor_drain, METH_O, NULL},
     {"setinputsizes", cursor_ignore, METH_O, "setinputsizes($self, sizes, /)\n--\n\n" IGNORED},
     {"setoutputsize", cursor_ignore, METH_VARARGS,
      "setoutputsize($self, size, column=None, /)\n--\n\n" IGNORED},
@@ -394,6 +426,9 @@ static PyMemberDef cursor_members[] = {
     {"rowcount", T_OBJECT, offsetof(struct cursor, rowcount), 0, NULL},
     {"lastrowid", T_OBJECT, offsetof(struct cursor, lastrowid), 0, NULL},
     {"arraysize", T_OBJECT, offsetof(struct cursor, arraysize), 0, NULL},
+    {"_text", T_OBJECT, offsetof(struct cursor, text), READONLY, NULL},
+    {"_described", T_OBJECT, offsetof(struct cursor, described), READONLY, NULL},
+    {"_exported", T_OBJECT, offsetof(struct cursor, exported), 0, NULL},
     {"__dictoffset__", T_PYSSIZET, offsetof(struct cursor, dict), READONLY, NULL},
     {"__weaklistoffset__", T_PYSSIZET, offsetof(struct cursor, weak_references), READONLY, NULL},
     {NULL, 0, 0, 0, NULL},

@@ -7,7 +7,7 @@ enum { QUERY_BATCH_ROWS = 1024 };
 struct query {
     PyObject base;
     struct result result;
-    PyObject *columns;
+    PyObject *columns, *types;
     long long changes, last_id;
 };
 
@@ -18,9 +18,10 @@ query_run(struct call *call, struct query *query, struct result *result,
     struct statement *statement = result->statement;
 
     if (!statement_run(call, statement, parameters, row_max, result) ||
-        !statement_columns_update(statement, false))
+        !statement_columns_update(statement, true))
         return false;
     query->columns = Py_NewRef(statement->names);
+    query->types = Py_NewRef(statement->types);
     query->changes = (long long)lib.kiln_sql_changes(statement->compiled);
     query->last_id = query->changes != 0 ? lib.kiln_sql_last_id(call->session->sql) : 0;
     return true;
@@ -111,8 +112,8 @@ items_run(struct call *call, struct statement *statement, const kiln_item *items
     for (size_t i = 0; i < sets.count; i++) {
         kiln_datum *value = &sets.values[i];
 
-        *value = (kiln_datum){items[i].type, (uint32_t)items[i].data.size,
-                              .integer = items[i].integer};
+        *value =
+            (kiln_datum){items[i].type, (uint32_t)items[i].data.size, .integer = items[i].integer};
         if (value->type == KILN_DOUBLE)
             value->real = items[i].real;
         else if (value->type == KILN_TEXT || value->type == KILN_BYTES)
@@ -155,6 +156,12 @@ query_fetch(PyObject *self, PyObject *unused)
 }
 
 static PyObject *
+query_drain(PyObject *self, PyObject *export)
+{
+    return result_export(&((struct query *)self)->result, export) ? NONE : NULL;
+}
+
+static PyObject *
 query_close(PyObject *self, PyObject *unused)
 {
     (void)unused;
@@ -187,18 +194,21 @@ query_dealloc(PyObject *self)
     PyObject_GC_UnTrack(self);
     result_free(&query->result);
     Py_XDECREF(query->columns);
+    Py_XDECREF(query->types);
     PyObject_GC_Del(self);
     Py_DECREF(type);
 }
 
 static PyMethodDef query_methods[] = {
     {"fetch", query_fetch, METH_NOARGS, NULL},
+    {"drain", query_drain, METH_O, NULL},
     {"close", query_close, METH_NOARGS, NULL},
     {NULL, NULL, 0, NULL},
 };
 
 static PyMemberDef query_members[] = {
     {"columns", T_OBJECT_EX, offsetof(struct query, columns), READONLY, NULL},
+    {"types", T_OBJECT_EX, offsetof(struct query, types), READONLY, NULL},
     {"changes", T_LONGLONG, offsetof(struct query, changes), READONLY, NULL},
     {"last_id", T_LONGLONG, offsetof(struct query, last_id), READONLY, NULL},
     {NULL, 0, 0, 0, NULL},

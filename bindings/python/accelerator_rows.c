@@ -41,6 +41,7 @@ cursor_describe(struct cursor *cursor, PyObject *described)
     if (converters == NULL)
         return false;
     reference_set(&cursor->converters, converters);
+    reference_set(&cursor->described, Py_NewRef(described));
     reference_set(&cursor->description, Py_NewRef(description));
     return true;
 }

@@ -244,6 +244,20 @@ int result_refill(struct result *result, uint32_t row_max);
 /* The buffered rows, as a new list.  The buffer is empty afterwards. */
 PyObject *result_take(struct result *result);
 
+/* Move all remaining rows into an Export.  The result is empty afterwards, also after an error. */
+bool result_export(struct result *result, PyObject *export);
+
+/* The declared types of a text's columns, as a tuple of str.  It does not run the statement. */
+PyObject *statement_types(struct session *session, PyObject *text);
+
+/* ---- accelerator_export.c -------------------------------------------------------------------- */
+
+size_t export_width(PyObject *self);
+/* It needs no GIL.  Pass its status to export_check, on the same thread. */
+kiln_status export_add_data(PyObject *self, const kiln_datum *values, size_t row_count);
+bool export_check(PyObject *self, kiln_status status);
+PyObject *export_add_tuples(PyObject *self, PyObject *rows);
+
 /* ---- accelerator_functions.c, accelerator_query.c -------------------------------------------- */
 
 PyObject *session_create_function(PyObject *self, PyObject *args);
@@ -253,7 +267,7 @@ PyObject *session_query(PyObject *self, PyObject *const *args, Py_ssize_t count)
 
 /* ---- accelerator_cursor.c, accelerator_connection.c ------------------------------------------ */
 
-enum { CURSOR_REFERENCE_COUNT = 10 };
+enum { CURSOR_REFERENCE_COUNT = 13 };
 
 struct cursor {
     PyObject base;
@@ -265,6 +279,7 @@ struct cursor {
             PyObject *connection, *description, *row_factory, *rowcount, *lastrowid, *arraysize;
             PyObject *converters; /* a tuple with a function or None for each column; or None */
             PyObject *stand_in, *stand_in_for; /* the import's result, and its argument */
+            PyObject *text, *described, *exported; /* of the last execute(), for Arrow */
             PyObject *dict;
         };
         PyObject *references[CURSOR_REFERENCE_COUNT];

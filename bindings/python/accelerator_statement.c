@@ -708,3 +708,78 @@ result_take(struct result *result)
         reference_set(&rows, PyList_GetSlice(rows, next, PY_SSIZE_T_MAX));
     return rows;
 }
+
+/* ---- Arrow ----------------------------------------------------------------------------------- */
+
+PyObject *
+statement_types(struct session *session, PyObject *text)
+{
+    struct statement *statement = NULL;
+    PyObject *types = NULL;
+    struct call call;
+
+    if (!call_enter(&call, session))
+        return NULL;
+    if (statement_acquire(session, &call, text, &statement) && statement != NULL)
+        types = texts_new(statement->compiled, lib.kiln_sql_column_count(statement->compiled),
+                          lib.kiln_sql_column_type, NULL);
+    statement_release(session, statement);
+    if (!call_leave(&call))
+        reference_set(&types, NULL);
+    return types != NULL || PyErr_Occurred() != NULL ? types : NONE;
+}
+
+/* One call adds some batches, and creates no Python object for them. */
+static bool
+export_step(struct result *result, PyObject *export)
+{
+    enum { STEP_BATCHES = 64, BATCH_ROWS = 256 };
+    kiln_status status = KILN_OK, added = KILN_OK;
+    kiln_rows batch = {0};
+    struct call call;
+
+    if (!call_enter(&call, result->session))
+        return false;
+    struct statement *statement = result->statement;
+    /* While this thread has waited, another one may have read ahead. */
+    if (statement != NULL && statement->is_running && result->rows == NULL) {
+        assert(lib.kiln_sql_column_count(statement->compiled) == export_width(export));
+        statement->fetched = FETCHED_MAX;
+        call_detach(&call);
+        for (int i = 0; i < STEP_BATCHES && status == KILN_OK && added == KILN_OK && !batch.last;
+             i++) {
+            status = lib.kiln_sql_next(statement->compiled, BATCH_ROWS, &batch);
+            added = export_add_data(export, batch.values, batch.count);
+        }
+        call_attach(&call);
+        running_set(call.session, statement, status == KILN_OK && !batch.last);
+        if (call_check(&call, status))
+            (void)export_check(export, added);
+    }
+    if (statement != NULL && !statement->is_running)
+        result_detach(result);
+    return call_leave(&call) && session_signals_check(result->session);
+}
+
+bool
+result_export(struct result *result, PyObject *export)
+{
+    struct result own = {0}; /* a callback or another thread may use the cursor meanwhile */
+    bool ok = true;
+
+    result_move(&own, result);
+    if (own.statement != NULL && (size_t)Py_SIZE(own.statement->names) != export_width(export))
+        ok = succeeded(PyErr_Format(PyExc_ValueError, "the result has changed its columns"));
+    while (ok && (own.rows != NULL || own.statement != NULL)) {
+        PyObject *rows = result_take(&own);
+        ok = rows != NULL && succeeded(export_add_tuples(export, rows)) &&
+             (own.statement == NULL || export_step(&own, export));
+        Py_XDECREF(rows);
+    }
+    if (ok && own.error != NULL) {
+        exception_raise(Py_NewRef(own.error));
+        ok = false;
+    }
+    result_free(&own);
+    return ok;
+}

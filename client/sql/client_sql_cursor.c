@@ -17,6 +17,7 @@ struct kiln_client_cursor {
     char *node;
     kiln_reply *first; /* the open reads one page, so early errors are the open's everywhere */
     bool ended;        /* no further page can be read */
+    bool describes;    /* CLIENT_SQL_DESCRIBES */
 
     /* The source of the rows is one of these. */
     struct client_sql *sql;
@@ -66,6 +67,25 @@ whole_rows(const kiln_client_cursor *cursor, struct resp_out out)
 }
 
 static ftk_status
+types_write(const kiln_client_cursor *cursor, struct resp_out out)
+{
+    const kiln_sql_statement *local =
+        cursor->local != NULL ? client_sql_local_statement(cursor->local) : NULL;
+    uint32_t count = local != NULL         ? kiln_sql_column_count(local)
+                     : cursor->sql != NULL ? (uint32_t)sqlite3_column_count(cursor->sql->original)
+                                           : 0;
+
+    resp_text(out, "types");
+    resp_array(out, count);
+    for (uint32_t i = 0; i < count; i++) {
+        const char *type =
+            local != NULL ? kiln_sql_column_type(local, i) : client_cursor_type(cursor, i);
+        resp_text(out, type != NULL ? type : "");
+    }
+    return ftk_buffer_status(out.buffer);
+}
+
+static ftk_status
 page_read(kiln_client_cursor *cursor, kiln_reply **page_out)
 {
     struct ftk_buffer bytes = {0};
@@ -74,8 +94,9 @@ page_read(kiln_client_cursor *cursor, kiln_reply **page_out)
     ftk_status rc;
 
     cursor->ended = true;
-    resp_map(out, 7);
-    FTK_TRY(cursor->sql != NULL     ? client_sql_rows(cursor->sql, PAGE_BYTES, out, &more)
+    resp_map(out, cursor->describes ? 6 : 7);
+    FTK_TRY(cursor->describes       ? types_write(cursor, out)
+            : cursor->sql != NULL   ? client_sql_rows(cursor->sql, PAGE_BYTES, out, &more)
             : cursor->local != NULL ? client_sql_local_rows(cursor->local, PAGE_BYTES, out, &more)
                                     : whole_rows(cursor, out));
     batch_sql_number(out, "more", more);
@@ -220,7 +241,7 @@ remote_open(kiln_client_cursor *cursor, const struct client_sql_arguments *argum
     for (uint64_t round = 0;; round++) {
         if (call->map->partitioned || round > 0)
             FTK_TRY(client__map_take(call, round > 0 ? 0 : CLIENT_SCHEMA_AGE_MS));
-        if (!call->map->partitioned) {
+        if (!call->map->partitioned && !cursor->describes) {
             rc = whole_open(cursor, arguments, PARTITION_NONE);
             if (rc != FTK_TOOBIG && !client_request_expired(call, rc))
                 break;
@@ -229,7 +250,8 @@ remote_open(kiln_client_cursor *cursor, const struct client_sql_arguments *argum
         call->outdated = false;
         rc = steps_open(cursor, arguments);
         if (rc != FTK_OK && call->needs_workspace)
-            return whole_open(cursor, arguments, PARTITION_NONE);
+            return cursor->describes ? page_read(cursor, &cursor->first)
+                                     : whole_open(cursor, arguments, PARTITION_NONE);
         if (rc == FTK_OK || round == ROUNDS_MAX ||
             !(call->outdated || (round == 0 && call->map->partitioned && client_map_may_cause(rc))))
             break;
@@ -316,6 +338,7 @@ kiln_client_sql_open(kiln_client *client, const char *text, const kiln_item *par
     FTK_TRY(statements_check(text, &options, count));
     FTK_TRY(client_sql_arguments_build(text, parameters, count, options.names, &arguments));
     cursor->reading.call = &cursor->call;
+    cursor->describes = (options.flags & CLIENT_SQL_DESCRIBES) != 0;
     cursor->timeout_ms = options.timeout_ms != 0 ? options.timeout_ms : client->timeout_ms;
     if (cursor->call.node != NULL)
         FTK_TRY(ftk_strdup(cursor->call.node, &cursor->node));

@@ -169,6 +169,7 @@ ftk_status client_sql_local_start(struct client_sql_local *local, struct ftk_spa
                                   struct ftk_reader *values);
 ftk_status client_sql_local_rows(struct client_sql_local *local, size_t bytes, struct resp_out out,
                                  bool *more_out);
+const kiln_sql_statement *client_sql_local_statement(const struct client_sql_local *local);
 /* The last statement has ended without an error, so the session may serve another call. */
 void client_sql_local_finish(struct client_sql_local *local);
 void client_sql_local_close(struct client_sql_local *local); /* a paused one, or NULL */

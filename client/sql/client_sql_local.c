@@ -220,6 +220,12 @@ out:
     return rc;
 }
 
+const kiln_sql_statement *
+client_sql_local_statement(const struct client_sql_local *local)
+{
+    return local->statement;
+}
+
 void
 client_sql_local_finish(struct client_sql_local *local)
 {

@@ -4,7 +4,7 @@ import contextlib
 import ctypes as ct
 import os
 import threading
-from collections.abc import Iterator, Sequence
+from collections.abc import Generator, Iterator, Sequence
 from functools import partial
 from typing import Any, NamedTuple
 
@@ -13,6 +13,7 @@ from ._arrow_load import ArrowData, opened
 from ._arrow_send import send
 from ._batch import Batch, Word, as_word
 from ._client_calls import ask, check, native_batch, transact
+from ._client_export import QueryRows
 from ._client_handles import Handle, Owner
 from ._client_sql import run_sql
 from ._collections import Pair, _bounds
@@ -287,13 +288,13 @@ class Client:
             if sum(len(value) for _, value in pairs) < _SMALL_PAGE_BYTES:
                 limit = min(2 * limit, _PAGE)
 
-    def _pages(self, name: str, *arguments: Word) -> Iterator[Any]:
+    def _pages(self, name: str, *arguments: Word) -> Generator[bytes, None, None]:
         position, snapshot = b"", self._call.flags & c.KILN_CLIENT_SNAPSHOT
         limit = _SNAPSHOT_ROWS if snapshot else _PAGE
         while True:
             position, rows = self.split(Batch().operation(name, *arguments, limit, position))[0]
             _check_whole(not (snapshot and position))
-            yield from (from_json(row) for row in rows)
+            yield from rows
             if not position:
                 return
 
@@ -303,15 +304,17 @@ class Client:
 
         In a word index a value is one key.  To search for a pattern, use query() with "match".
         """
-        return self._pages("SEARCH", index, *(to_json(part or {}) for part in (equal, low, high)))
+        rows = self._pages("SEARCH", index, *(to_json(part or {}) for part in (equal, low, high)))
+        return (from_json(row) for row in rows)
 
     def query(self, container: str, *, where: Sequence[Any] | None = None,
               select: Sequence[str] = (), order: Sequence[str] = (),
-              group: Sequence[str] = ()) -> Iterator[Any]:
+              group: Sequence[str] = ()) -> QueryRows:
         """Records, or with `select` lists of values.  See QUERY in docs/reference/commands.md."""
         members = {"where": where, "select": select, "order": order, "group": group}
-        return self._pages("QUERY", container,
+        rows = self._pages("QUERY", container,
                            to_json({name: value for name, value in members.items() if value}))
+        return QueryRows(rows, self._handle, self._call, container, select)
 
     def sql(self, text: str, parameters: Parameters = ()) -> Rows:
         """Run SQL in a transaction of its own, as Database.sql() does.

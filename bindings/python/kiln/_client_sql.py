@@ -8,7 +8,9 @@ from typing import Any
 from . import _native as c
 from ._accelerate import accelerator
 from ._client_calls import ask, check, load_client, reply_error
+from ._client_export import declare
 from ._client_handles import Handle, Owner
+from ._export import Export
 from ._library import address, as_name, lib
 from ._sql import (TOKEN, Parameters, Row, Rows, _row_class, check_parameters, encode, parameter,
                    writes)
@@ -51,7 +53,7 @@ class _Cursor:
                 handle.pointer.value, cursor.value = cursor.value, None
                 if client.handle.canceled:  # before the handle was its child
                     handle.end(client.handle.ended)
-            return Rows(self, self._rows(page))
+            return Rows(self, self._rows(page), (declare, client.handle, call, text, values))
         finally:
             if cursor:
                 lib.kiln_client_sql_close(cursor)
@@ -73,6 +75,19 @@ class _Cursor:
             self.close()
         return rows
 
+    def drain(self, export: Export) -> None:
+        def add_page(cursor: ct.c_void_p) -> bool:
+            page = ct.c_void_p()
+            try:
+                check(lib.kiln_client_sql_next(cursor, ct.byref(page)))
+                return export.add_page(page)
+            finally:
+                lib.kiln_client_reply_free(page)
+
+        assert self._handle is not None
+        while not self.done:
+            self.done = not self._handle.call(add_page)
+
     def close(self) -> None:
         if self._handle is not None:
             self._handle.close()
@@ -87,6 +102,7 @@ def run_sql(client: Owner, settings: Settings, options: c.kiln_client_call, text
         names = _names(text, parameters)
         array = (ct.c_char_p * (len(names) + 1))(*(as_name(name) for name in names))
         call.names, parameters = ct.addressof(array), [parameters[name] for name in names]
+        vars(call)["kept"] = array  # a conversion to Arrow uses the call again
     if client.handle.database is not None and writes(text):
         client.handle.database.prepare_to_write()
     repeated, lasting = client_text(settings, encoded)

@@ -13,12 +13,18 @@ from typing import TYPE_CHECKING, Any, Self
 
 from ._accelerate import accelerated, accelerator
 from ._dbapi_remote import RemoteSession, prepare_cached
+from ._dbapi_session import parse, translated
+from ._export import Export, Exports, Once, declared_types, kiln_error
 from ._finalizer import finalized
+from ._library import Error
 
 if TYPE_CHECKING:
     from .dbapi import Connection
 
 Description = tuple[tuple[str, None, None, None, None, None, None], ...]
+# A cursor's description; the names under which each column looks for its converter; and the
+# declared types, which a connection in this process supplies only for PARSE_DECLTYPES.
+Described = tuple[Description | None, tuple[tuple[str, ...], ...] | None, tuple[str, ...]]
 
 _TYPE_IN_NAME, _FIRST_WORD = re.compile(r"\[([^][]*)]"), re.compile(r"[^ (]*")
 _casts = threading.local()
@@ -34,17 +40,15 @@ def _converter_keys(name: str, declared: str) -> tuple[str, ...]:
 
 
 @functools.lru_cache(maxsize=512)
-def describe(names: tuple[str, ...], types: tuple[str, ...],
-             detect: int) -> tuple[Description | None, tuple[tuple[str, ...], ...] | None]:
-    """A cursor's description, and the names under which each column looks for its converter."""
+def describe(names: tuple[str, ...], types: tuple[str, ...], detect: int) -> Described:
     if not (detect and names):
-        return _description(names) or None, None
+        return _description(names) or None, None, types
     by_name = bool(detect & sqlite3.PARSE_COLNAMES)
     keys = tuple(_converter_keys(name if by_name else "",
                                  types[at] if detect & sqlite3.PARSE_DECLTYPES else "")
                  for at, name in enumerate(names))
     return _description(name.partition("[")[0].removesuffix(" ") if by_name and "[" in name
-                        else name for name in names), keys
+                        else name for name in names), keys, types
 
 
 def _float_text(value: float) -> bytes:
@@ -108,7 +112,7 @@ def _restored(kind: type[Row], names: tuple[str, ...], values: tuple[Any, ...]) 
 
 
 @accelerated
-class Cursor:
+class Cursor(Exports):
     """As sqlite3.Cursor.  It is written in C (accelerator_cursor.c); this declares its types."""
     connection: "Connection"
     description: Description | None
@@ -116,6 +120,9 @@ class Cursor:
     rowcount: int
     lastrowid: int | None
     arraysize: int
+    _text: str
+    _described: Described | None
+    _exported: Once | None
 
     def __init__(self, connection: "Connection") -> None: ...
     def execute(self, sql: str, parameters: Any = (), /) -> Self: ...
@@ -129,6 +136,48 @@ class Cursor:
     def close(self) -> None: ...
     def setinputsizes(self, sizes: object, /) -> None: ...
     def setoutputsize(self, size: object, column: object = None, /) -> None: ...
+    def fetch_arrow_table(self) -> Any: ...
+    def fetch_df(self) -> Any: ...
+    def fetch_polars(self) -> Any: ...
+    def _declared(self, compiles: bool, /) -> tuple[str, ...] | None: ...
+    def _drain(self, export: Export, /) -> None: ...
+
+
+def _export_error(status: int, message: str) -> Exception:
+    return translated(kiln_error(status, message))
+
+
+def _export(cursor: Cursor) -> Export:
+    """Only the first call uses the connection, so later ones may come from any thread."""
+    def fill(export: Export) -> None:
+        session = cursor.connection._current()
+        assert described is not None and described[0] is not None
+        names = tuple(column[0] for column in described[0])
+        export.columns(names, declared_types(names, declared or described[2]))
+        session.recall(export, text)
+        cursor._drain(export)
+
+    described, text = cursor._described, cursor._text
+    if (once := cursor._exported) is None:
+        has_rows = described is not None and described[0] is not None
+        declared = cursor._declared(has_rows and parse(text).verb != "PRAGMA")
+        if not has_rows:
+            raise sqlite3.ProgrammingError("cannot convert to Arrow: the cursor has no result")
+        new = Once()
+        once = cursor._exported = cursor._exported or new
+    else:
+        declared = None
+    try:
+        return once.get(fill, _export_error)
+    except Error as error:
+        raise translated(error) from None
+
+
+for _name, _method in {
+        "_export": _export, "__arrow_c_stream__": Exports.__arrow_c_stream__, "df": Exports.df,
+        "pl": Exports.pl, "to_arrow_table": Exports.to_arrow_table, "fetch_df": Exports.df,
+        "fetch_polars": Exports.pl, "fetch_arrow_table": Exports.to_arrow_table}.items():
+    setattr(Cursor, _name, _method)
 
 
 accelerator.bind_dbapi({

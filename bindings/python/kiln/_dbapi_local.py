@@ -19,6 +19,7 @@ from . import _database
 from . import _native as c
 from ._database import Database
 from ._dbapi_session import failure, translated
+from ._export import Export
 from ._finalizer import finalized
 from ._handles import DbHandle
 from ._library import Error, as_name, as_path, lib, milliseconds
@@ -164,6 +165,9 @@ class LocalSession:
 
     def interrupt(self) -> None:
         self.handle.interrupt()
+
+    def recall(self, export: Export, text: str) -> None:
+        self.handle.db.call(export.recall, text, False)
 
     def set_progress(self, handler: Callable[[], object] | None, steps: int) -> None:
         self.handle.set_progress(self._callbacks, handler, steps)

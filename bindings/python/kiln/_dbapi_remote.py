@@ -14,8 +14,10 @@ from . import _native as c
 from ._accelerate import accelerator
 from ._client import connect
 from ._client_calls import _failure, check, load_client
+from ._client_export import recall
 from ._client_handles import Handle, Owner
 from ._dbapi_session import InDoubtError, failure, parse, translated
+from ._export import Export
 from ._library import CanceledError, Error, NotFoundError, interrupts, lib, milliseconds, sized
 from ._sql import TOKEN
 
@@ -129,7 +131,7 @@ class RemoteSession:
                      timeout_ms=max(1, milliseconds(timeout)))
         with connect(address, **credentials) as client:
             self._handle = Handle("connection", lib.kiln_client_session_close, client._handle)
-            self._owner = Owner(self._handle, client._owner)
+            self._owner, self._client = Owner(self._handle, client._owner), client._handle
 
             def open_session(session: ct.c_void_p) -> None:
                 check(lib.kiln_client_session_open(client._handle.pointer, ct.byref(call),
@@ -145,6 +147,13 @@ class RemoteSession:
 
     def close(self) -> None:
         self._handle.close()
+
+    def recall(self, export: Export, text: str) -> None:
+        """The session keeps its client, but that is closed for other calls."""
+        def run(function: Callable[..., object], *arguments: object) -> object:
+            return self._handle.call(lambda _: function(self._client.pointer, *arguments))
+
+        recall(run, sized(c.kiln_client_call), export, text)
 
     def interrupt(self) -> None:
         self._interrupted.set()

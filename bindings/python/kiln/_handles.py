@@ -89,6 +89,7 @@ class TxnHandle(TxnFields):
         self.loops: dict[Child, int] = {}  # over records, with their container; 0: any
         self.scans: dict[Child, Callable[[int, list[bytes]], bool]] = {}  # will it meet these keys?
         self.changes = 0  # grows whenever what an iterator has read ahead may be stale
+        self.changes_at_end = -1
 
     def create_lock(self) -> None:
         self.lock = threading.RLock()
@@ -122,6 +123,8 @@ class TxnHandle(TxnFields):
                     self.busy = 0
             try:
                 self.busy = me
+                if self.pointer:
+                    self.changes_at_end = self.changes
                 self.changes += 1
                 if commit and self.pointer and not self.is_taken:
                     return self.commit_pointer()

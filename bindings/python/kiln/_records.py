@@ -10,7 +10,8 @@ from . import _native as c
 from ._arrow_load import ArrowData, load, opened
 from ._collections import batches
 from ._compression import Compression, compression_mode, measure
-from ._dictionary import Items, Record, Values, fitting, has_value
+from ._dictionary import Dictionary, Items, Record, Values, fitting, has_value
+from ._export import ContainerExports
 from ._handles import Child, reading, writing
 from ._library import InvalidError, TooBigError, as_name, check, found, lib, number, sized, unsigned
 
@@ -95,7 +96,7 @@ class Patch:
         return self._add(c.KILN_EDIT_INCREMENT, path, delta)
 
 
-class Container(MutableMapping[int, Record]):
+class Container(MutableMapping[int, Record], ContainerExports):
     """A container as one transaction sees it: a mapping of ids to records, in the order of ids.
 
     A record is given as a mapping of names to str, int, float, bool, bytes, datetime with a time
@@ -104,6 +105,8 @@ class Container(MutableMapping[int, Record]):
     value of another type widens that field, also if the record is then refused.
     Iterators see what the transaction changes while they run.
     """
+    _txn: ct.c_void_p
+    _dictionary: Dictionary
 
     def __init__(self, transaction: "Transaction", container: int, name: str) -> None:
         self._transaction, self._handle = transaction, transaction._handle

@@ -9,6 +9,7 @@ from typing import Any, Literal
 
 from . import _native as c
 from ._accelerate import accelerated, accelerator
+from ._export import Export
 from ._library import lib
 
 MISUSE = -1  # the `code` of an error that the accelerator has found itself
@@ -29,12 +30,16 @@ def load_sql() -> ct.CDLL:
 class Query:
     """One run of a statement.  Collecting it ends the run."""
     columns: tuple[str, ...]
+    types: tuple[str, ...]  # as declared, or empty
     changes: int
     last_id: int
     done: bool  # it holds no snapshot any more
 
     def fetch(self) -> list[tuple[Any, ...]]:
         """The next batch of rows."""
+
+    def drain(self, export: Export, /) -> None:
+        """Move the remaining rows into the export."""
 
     def close(self) -> None:
         """Discard the remaining rows."""

@@ -13,12 +13,14 @@ import functools
 import operator
 import re
 import struct
+import types
 from collections.abc import Generator, Iterator, Mapping, Sequence
 from datetime import date, datetime
 from typing import Any, ClassVar, Protocol, Self
 
 from . import _library
 from . import _native as c
+from ._export import Export, Exports, Once
 from ._finalizer import finalized
 from ._handles import Child, DbHandle, TxnHandle, reading
 from ._library import (CanceledError, Error, InvalidError, ReadOnlyError, StateError, as_bytes,
@@ -238,6 +240,7 @@ class _Run:
     """One statement.  It keeps its transaction from the garbage collector."""
     _lease: _Lease | None = None
     columns: tuple[str, ...] = ()
+    types: tuple[str, ...] = ()
     changes, last_id, done = 0, 0, False
 
     def __init__(self, transaction: Any, owns: bool) -> None:
@@ -262,12 +265,15 @@ class _Run:
                 session.settings = state.settings.current
         query = lease.query = session.query(statements[-1][0].decode(), parameters)
         self.columns, self.changes, self.last_id = query.columns, query.changes, query.last_id
+        self.types = query.types
         return self._batch()
 
-    def _batch(self) -> list[Row]:
+    def _batch(self, export: Export | None = None) -> list[Row]:
         lease = self._lease
         if lease is None or lease.session is None or lease.query is None:
             raise StateError("the statement has ended: it was closed, or its reader was renewed")
+        if export is not None:
+            lease.query.drain(export)
         rows, self.done = _fetch(lease.query), lease.query.done
         if self.done:
             if self._handle.write:  # this checks the deferred foreign keys
@@ -289,6 +295,9 @@ class _Run:
         elif self._lease in self._handle.leases and not self._handle.is_taken:
             self.release()
 
+    def drain(self, export: Export) -> None:
+        self.batch(export)
+
     def next(self) -> list[Row]:
         """A batch.  The last one, or an error, ends the run."""
         try:
@@ -308,6 +317,7 @@ class _LoneRun:
 
     def __init__(self, database: Any, session: _Session, query: Query) -> None:
         self._database, self._query, self.columns = database, query, query.columns
+        self.types = query.types
         self._sessions = [session]  # the thread that pops it returns it to the pool
 
     def close(self) -> None:
@@ -318,6 +328,12 @@ class _LoneRun:
     def __del__(self) -> None:
         if hasattr(self, "_sessions"):  # a signal can interrupt __init__
             self.close()
+
+    def drain(self, export: Export) -> None:
+        self._database._handle.call(lambda _: self._query.drain(export))
+        if not self._sessions:
+            raise StateError("the statement has ended: it was closed")
+        self.done = True
 
     def next(self) -> list[Row]:
         try:
@@ -342,25 +358,49 @@ class Statement(Protocol):
 
     def close(self) -> None: ...
 
+    def drain(self, export: Export) -> None:
+        """Add the rows that have not been fetched.  The caller closes the statement."""
 
-def _rows(run: Any, batch: list[Row]) -> Generator[Row, None, None]:
-    """A statement that is not done has the method next(), which returns a batch."""
-    yield from batch
+
+# A function that declares a statement's columns for Arrow, and its arguments after the Export.
+Origin = tuple[Any, ...]
+
+
+def _declare(export: Export, run: Any, handle: TxnHandle | DbHandle, text: str) -> None:
+    """An open transaction may have remembered types of its own."""
+    export.columns(run.columns, run.types)
+    if isinstance(handle, TxnHandle) and handle.pointer:
+        _recall(types.SimpleNamespace(_handle=handle), export, text)
+    else:
+        (handle.db if isinstance(handle, TxnHandle) else handle).call(export.recall, text, False)
+
+
+@reading
+def _recall(holder: Any, export: Export, text: str) -> None:
+    export.recall(holder._handle.pointer, text, True)
+
+
+def _rows(run: Any, batch: list[Iterator[Row]]) -> Generator[Row, None, None]:
+    """A statement that is not done has the method next().  batch[0] has the rest of its last rows."""
+    yield from batch[0]
     while not run.done:
-        yield from run.next()
+        batch[0] = iter(run.next())
+        yield from batch[0]
 
 
-class Rows:
-    """The result of sql(): an iterator of Row, which pandas.DataFrame() accepts.
+class Rows(Exports):
+    """The result of sql(): an iterator of Row, and an Arrow stream of the remaining rows.
 
     `columns` has the names.  `changes` counts the rows that were inserted, updated or deleted, and
     after an INSERT `last_id` is the key of the last one.
     """
+    _once: Once | None = None
+    _is_closed = False
 
-    def __init__(self, run: Statement, batch: list[Row]) -> None:
-        self._run = run
+    def __init__(self, run: Statement, batch: list[Row], origin: Origin) -> None:
+        self._run, self._origin, self._batch = run, origin, [iter(batch)]
         self.columns, self.changes, self.last_id = list(run.columns), run.changes, run.last_id
-        self._rows = _rows(run, batch)
+        self._rows = _rows(run, self._batch)
 
     def __iter__(self) -> Iterator[Row]:
         return self._rows
@@ -372,6 +412,22 @@ class Rows:
         """Discard the remaining rows, and release the snapshot that they hold."""
         self._rows.close()
         self._run.close()
+        self._is_closed = True
+
+    def _fill(self, export: Export) -> None:
+        has_ended = getattr(self._rows, "gi_frame") is None
+        if self._is_closed or (has_ended and not self._run.done):
+            raise StateError("cannot convert the rows to Arrow: they are closed, or have failed")
+        with contextlib.closing(self):
+            declare, *arguments = self._origin
+            declare(export, self._run, *arguments)
+            export.add_tuples(list(self._batch[0]))
+            if not self._run.done:
+                self._run.drain(export)
+
+    def _export(self) -> Export:
+        once: Once = self._once or vars(self).setdefault("_once", Once())
+        return once.get(self._fill)
 
     def __enter__(self) -> Self:
         return self
@@ -384,7 +440,7 @@ def _learn_names(transaction: Any) -> None:
     run = _Run(transaction, owns=False)
     try:
         batch = run.start([(b"PRAGMA table_list", c.KILN_SQL_READS)], (), is_main=True)
-        transaction._handle.db.sql.set_names(row[:2] for row in _rows(run, batch))
+        transaction._handle.db.sql.set_names(row[:2] for row in _rows(run, [iter(batch)]))
     finally:
         run.close()
 
@@ -438,7 +494,7 @@ def run_simple(transaction: Any, text: str, parameters: Parameters) -> Rows | No
     finally:
         if parsed.writes:
             transaction._jump()
-    rows = Rows(query, _fetch(query))
+    rows = Rows(query, _fetch(query), (_declare, transaction._handle, text))
     if rows.last_id and not _inserts(text):
         rows.last_id = 0
     return rows
@@ -466,9 +522,9 @@ def run_query(database: Any, text: str, parameters: Parameters) -> Rows | None:
             return None
         raise
     if not query.done:
-        return Rows(_LoneRun(database, session, query), _fetch(query))
+        return Rows(_LoneRun(database, session, query), _fetch(query), (_declare, db, text))
     session.give_back()
-    return Rows(query, _fetch(query))
+    return Rows(query, _fetch(query), (_declare, db, text))
 
 
 def run_sql(transaction: Any, text: str, parameters: Parameters, owns: bool) -> Rows:
@@ -508,4 +564,4 @@ def run_sql(transaction: Any, text: str, parameters: Parameters, owns: bool) -> 
         raise
     if run.last_id and not _inserts(text):
         run.last_id = 0
-    return Rows(run, batch)
+    return Rows(run, batch, (_declare, handle, text))
