@@ -196,23 +196,26 @@ head_is_enough(const struct ftk_buffer *head)
            (head->size >= SIGNATURE_BYTES_MAX && memchr(head->bytes, 0, head->size) == NULL);
 }
 
+const struct ftk_unpack_format *
+ftk_unpack_detect(const struct ftk_unpack_format *const *formats, struct ftk_span head)
+{
+    if (gzip_detect(head))
+        return &gzip_format;
+    while (formats != NULL && *formats != NULL && !(*formats)->detect(head))
+        formats++;
+    return formats != NULL ? *formats : NULL;
+}
+
 /* The format of the top layer's bytes, or NULL if they are plain. */
 static ftk_status
 format_detect(struct ftk_unpacker *unpacker, const struct ftk_unpack_format **format_out)
 {
     struct ftk_unpack_layer *top = &unpacker->layers[unpacker->depth];
-    const struct ftk_unpack_format *const *format = unpacker->options.formats;
     ftk_status rc = FTK_OK;
 
-    *format_out = NULL;
-    while (!top->ended && !head_is_enough(&top->head))
-        FTK_TRY(layer_produce(top, &top->head, BLOCK_BYTES));
-    if (gzip_detect(ftk_buffer_span(&top->head)))
-        *format_out = &gzip_format;
-    for (; *format_out == NULL && format != NULL && *format != NULL; format++)
-        if ((*format)->detect(ftk_buffer_span(&top->head)))
-            *format_out = *format;
-out:
+    while (rc == FTK_OK && !top->ended && !head_is_enough(&top->head))
+        rc = layer_produce(top, &top->head, BLOCK_BYTES);
+    *format_out = ftk_unpack_detect(unpacker->options.formats, ftk_buffer_span(&top->head));
     return rc;
 }
 
@@ -252,16 +255,15 @@ is_listed(const char *word, size_t size, const char *const *list)
 }
 
 static bool
-is_data_name(const char *path)
+is_documentation(const char *name)
 {
-    static const char *const stems[] = {"readme", "license",   "licence",  "copying",
-                                        "notice", "changelog", "citation", NULL};
+    static const char *const stems[] = {"readme",    "license",  "licence", "copying",    "notice",
+                                        "changelog", "citation", "md5sums", "sha256sums", NULL};
     static const char *const endings[] = {".md", ".rst", ".pdf", ".html", ".md5", ".sha256", NULL};
-    const char *slash = strrchr(path, '/'), *name = slash != NULL ? slash + 1 : path;
     const char *ending = strrchr(name, '.');
 
-    return name[0] != '.' && !is_listed(name, strcspn(name, "."), stems) &&
-           (ending == NULL || !is_listed(ending, strlen(ending), endings));
+    return is_listed(name, strcspn(name, "."), stems) ||
+           (ending != NULL && is_listed(ending, strlen(ending), endings));
 }
 
 /* Keep the end of a name, without what a terminal would act on. */
@@ -284,6 +286,25 @@ name_keep(char kept[FTK_UNPACK_NAME_MAX + 1], const char *name)
         }
     }
     *kept = 0;
+}
+
+/* Whether a file is neither hidden nor documentation.  The latter is added to the list. */
+static bool
+name_is_data(struct ftk_unpacker *unpacker, const char *path)
+{
+    const char *slash = strrchr(path, '/'), *name = slash != NULL ? slash + 1 : path;
+    char kept[FTK_UNPACK_NAME_MAX + 1], *list = unpacker->left_out;
+    size_t used = strlen(list);
+    bool fits;
+
+    if (name[0] == '.' || !is_documentation(name))
+        return name[0] != '.';
+    name_keep(kept, name);
+    fits = used + strlen(kept) + sizeof(", , ...") <= sizeof(unpacker->left_out);
+    if (used < 3 || strcmp(list + used - 3, "...") != 0)
+        snprintf(list + used, sizeof(unpacker->left_out) - used, "%s%s", used > 0 ? ", " : "",
+                 fits ? kept : "...");
+    return false;
 }
 
 /* Read an archive's current file to its end.  That verifies it, and counts it against the limit. */
@@ -318,7 +339,7 @@ file_next(struct ftk_unpacker *unpacker, bool in_file)
             continue;
         }
         top->ended = false;
-        if (!is_data_name(name))
+        if (!name_is_data(unpacker, name))
             continue;
         name_keep(unpacker->member.name, name);
         FTK_TRY(layer_produce(top, &top->head, BLOCK_BYTES));

@@ -23,6 +23,7 @@
 enum {
     FTK_UNPACK_DEPTH_MAX = 6, /* layers above the descriptor */
     FTK_UNPACK_NAME_MAX = 100,
+    FTK_UNPACK_LIST_BYTES = 256,
     FTK_UNPACK_HEAD_BYTES = 512, /* a format is detected from so many, or from a line of text */
     /* A layer may produce the allowance, plus the ratio times the bytes read from the descriptor.
      * The highest ratio of deflate is 1,032, so the limit never refuses a gzip file. */
@@ -53,6 +54,10 @@ struct ftk_unpack_format {
     void (*close)(struct ftk_unpack_layer *layer); /* also after a failed open */
 };
 
+/* The format that starts with these bytes, or NULL.  `formats` is as in the options. */
+const struct ftk_unpack_format *ftk_unpack_detect(const struct ftk_unpack_format *const *formats,
+                                                  struct ftk_span head);
+
 /* For a format: append up to `size` bytes of the layer below.  It appends none only at the end. */
 ftk_status ftk_unpack_below(struct ftk_unpack_layer *layer, struct ftk_buffer *out, size_t size);
 
@@ -73,10 +78,11 @@ struct ftk_unpack_options {
 
 /* Callers read the members before the empty line.  Any one thread at a time may use it. */
 struct ftk_unpacker {
-    struct ftk_unpack_member member; /* the current one */
-    uint64_t member_count;           /* so far, with the current one */
-    bool begun;                      /* the current member has been read from, or passed */
-    uint64_t bytes_read;             /* from the descriptor */
+    struct ftk_unpack_member member;      /* the current one */
+    uint64_t member_count;                /* so far, with the current one */
+    bool begun;                           /* the current member has been read from, or passed */
+    uint64_t bytes_read;                  /* from the descriptor */
+    char left_out[FTK_UNPACK_LIST_BYTES]; /* the names of documentation so far, as many as fit */
 
     struct ftk_unpack_options options;
     struct ftk_unpack_layer layers[FTK_UNPACK_DEPTH_MAX + 1];

@@ -37,6 +37,13 @@ index_ahead(const struct ftk_unpacker *unpacker)
     return unpacker->member_count - (unpacker->member_count > 0 && !unpacker->begun);
 }
 
+static bool
+is_further(const struct ftk_unpacker *a, const struct ftk_unpacker *b)
+{
+    return a->member_count != b->member_count ? a->member_count > b->member_count
+                                              : a->bytes_read > b->bytes_read;
+}
+
 /* The unpacker that is nearest before the member, or else a slot for a new one. */
 static struct ftk_unpacker **
 slot_choose(struct input_members *members, uint64_t index)
@@ -44,14 +51,14 @@ slot_choose(struct input_members *members, uint64_t index)
     struct ftk_unpacker **slots = members->unpackers, **best = NULL, **spare = &slots[0];
 
     for (struct ftk_unpacker **slot = slots; slot < slots + INPUT_UNPACKERS_MAX; slot++) {
-        if (*slot != NULL && index == 0 && index_ahead(*slot) > 0) { /* a new pass begins */
+        if (*slot != NULL && index == 0 && index_ahead(*slot) > 0 &&
+            ((*slot)->member_count > 1 || (*slot)->member.archive == NULL)) { /* a new pass */
             ftk_unpack_close(*slot);
             *slot = NULL;
         }
         if (*slot == NULL)
             spare = slot;
-        else if (index_ahead(*slot) <= index &&
-                 (best == NULL || index_ahead(*slot) > index_ahead(*best)))
+        else if (index_ahead(*slot) <= index && (best == NULL || is_further(*slot, *best)))
             best = slot;
     }
     if (best != NULL)
@@ -69,12 +76,9 @@ input_members_seek(struct input_members *members, uint64_t index,
         members->options.offset < 0 ? &members->unpackers[0] : slot_choose(members, index);
     ftk_status rc = *slot == NULL ? ftk_unpack_open(&members->options, slot) : FTK_OK;
 
-    *unpacker_out = NULL;
+    *unpacker_out = *slot;
     while (rc == FTK_OK && (*slot)->member_count <= index)
         rc = ftk_unpack_next(*slot);
-    if (rc != FTK_OK)
-        return rc;
-    FTK_ASSERT((*slot)->member_count == index + 1);
-    *unpacker_out = *slot;
-    return FTK_OK;
+    FTK_ASSERT(rc != FTK_OK || (*slot)->member_count == index + 1);
+    return rc;
 }

@@ -27,7 +27,7 @@ void input_members_release(struct input_members *members);
  * An unpacker at the start of a member, borrowed until the next call.  For a pipe the index must
  * not decrease, and a member that was begun is not started again.
  *
- * Returns the errors of ftk_unpack_next, with FTK_NOTFOUND after the last member.
+ * Returns the errors of ftk_unpack_next, with FTK_NOTFOUND and an unpacker after the last member.
  */
 ftk_status input_members_seek(struct input_members *members, uint64_t index,
                               struct ftk_unpacker **unpacker_out);

@@ -277,9 +277,6 @@ guess_notes(const struct utils_input *input, FILE *out)
 {
     const struct utils_input_options *given = &input->source.given, *used = &input->options;
 
-    if (input->decoder.member.archive != NULL && given->members == NULL)
-        fprintf(out, "note: the input is a %s archive, and its one data file is loaded: %s\n",
-                input->decoder.member.archive, input->decoder.member.name);
     if (used->encoding != given->encoding)
         fprintf(out,
                 "note: the input is %s read as Windows-1252; if letters look wrong, name its "

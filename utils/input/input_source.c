@@ -8,7 +8,8 @@
 #include <unistd.h>
 
 /* The first that recognizes a file reads it. */
-static const struct input_source_ops *const sources[] = {&input_arrow_source, &input_text_source};
+static const struct input_source_ops *const sources[] = {&input_packed_source, &input_arrow_source,
+                                                         &input_text_source};
 
 /* Copy the first bytes of a pipe, and leave them in it.  It waits for the first write. */
 static ssize_t

@@ -65,7 +65,7 @@ struct input_position {
     uint64_t hint; /* the source's own, such as a line number */
 };
 
-enum { INPUT_MAGIC_BYTES = 16 };
+enum { INPUT_MAGIC_BYTES = 512 }; /* tar is known by the checksum of its first block */
 
 /* The functions return the errors of kiln_input.h.  An optional one may be NULL. */
 struct input_source_ops {
@@ -115,6 +115,8 @@ struct input_source_ops {
 
 /* CSV and JSON.  It takes every file that no other source recognizes. */
 extern const struct input_source_ops input_text_source;
+/* The same, compressed or in an archive. */
+extern const struct input_source_ops input_packed_source;
 /* Parquet and Arrow files. */
 extern const struct input_source_ops input_arrow_source;
 

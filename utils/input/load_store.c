@@ -321,6 +321,8 @@ file_store(struct load *load)
         FTK_TRY(mark_advance(load, true, false));
     if (load->session.mirror != NULL)
         FTK_TRY(utils_mirror_load_place(&load->session, NULL));
+    if (load->source == &input_packed_source) /* later members of an archive add fields */
+        FTK_TRY(load__report_take(load));
     FTK_TRY(load__notes_take(load));
     load__reader_close(load);
     ftk_buffer_release(&file->columns);

@@ -186,7 +186,7 @@ tar -cf f pack/README
 refused '' 'has no data file'
 cp pack/deep/stock.csv pack/more.csv
 tar -cf f pack
-refused '' 'has several files'
+records_are "$two$two" ''
 
 # ---- columns that become text, and cells that become equal
 { echo n; yes NA | head -n 50; printf '5\n-\n'; } >f

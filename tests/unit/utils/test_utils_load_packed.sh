@@ -100,6 +100,74 @@ zip -q a.zip a.csv
 cat a.zip a.zip >f
 refused f 'its directory'
 
+# ---- archives with several
+mkdir many
+printf 'item,n\ntea,1\n' >many/1.csv
+printf '\357\273\277n;item\r\n2;rice\r\n' | gzip >many/2.csv.gz
+printf '{"item":"jam","kg":true}\n' >many/3.jsonl
+echo 'who,year' >many/citation.csv
+three=$one'{"n":2,"item":"rice"}{"item":"jam","kg":true}'
+zip -q many.zip many/*
+tar -cf many.tar many/*
+zstd -q many.tar
+tar -cf nested.tar many.zip
+tar -cf - many/1.csv >joined.tar
+tar -cf - many/[23]* >>joined.tar
+for archive in joined.tar many.zip many.tar many.tar.zst nested.tar; do
+    loads $archive "$three"
+    says err.txt 'its 3 data files are loaded'
+    says err.txt 'field      kg: bool'
+done
+says err.txt 'left out as documentation: citation.csv'
+run 0 record load none c many.zip --dry-run --json --type kg:text
+says out.txt '"kg": "text"'
+zip -qX f2.zip many/[13]*
+never_shorter f2.zip 2 4 3
+tar -b 1 -cf f many/[13]*
+truncate -s -512 f # one block of zeros is an end
+never_shorter f 2 512 32
+printf 'k\tv\n' | tee k1 >k2
+tar -cf in.txt k1 k2
+run 1 load keys.db many --create
+says err.txt 'several files, such as k1 and k2'
+: >in.txt
+
+printf 'n\n2.5\n' >many/4.csv
+zip -q wide.zip many/[14]*
+run 0 record load wide.db c wide.zip
+says err.txt 'field      n: double'
+run 1 record load none c wide.zip --dry-run --type lb:text
+says err.txt 'no file has a column "lb"'
+run 0 record load mixed.db c many.zip many/4.csv many.tar.zst
+prints out.txt 7
+says err.txt 'field      n: double'
+printf 'n,m\n1\n' >many/4.csv
+zip -q bad.zip many/[14]*
+refused bad.zip 'many/4.csv: line 2'
+
+# A load that has stopped continues inside the archive.
+mkdir parts
+for part in 1 2 3; do { echo n; seq $((part * 10)) $((part * 10 + 4)); } >parts/$part.csv; done
+tar -cf - parts/* | xz >parts.txz
+printf 'n\n22\n' >in.txt
+run 0 record load resumed.db c -
+run 0 index define resumed.db by_n c n --unique
+"$kiln" record load resumed.db c parts.txz --batch 2 2>err.txt
+says err.txt '6 records are committed'
+run 0 record delete resumed.db c 1
+run 0 record load resumed.db c parts.txz --batch 2
+run 0 sql resumed.db 'SELECT count(*) AS n, sum(n) AS total FROM c' --json
+prints out.txt '{"n":15,"total":330}'
+
+# The work grows with the size of an archive, not with the square of its members.
+if [ -r /proc/self/io ]; then
+    for part in {1..40}; do { echo n; head -c 300000 /dev/zero | tr '\0' x; echo; } >"parts/$part.csv"; done
+    tar -cf f parts
+    bytes=$("$kiln" record load none c f --dry-run >out.txt 2>err.txt; sed -n 's/^rchar: //p' /proc/$BASHPID/io)
+    says out.txt 'records    40'
+    [ "$bytes" -lt $((5 * $(wc -c <f))) ] || fault "$bytes bytes are read for $(wc -c <f)"
+fi
+
 # ---- a name is never a path
 python3 - <<'END'
 import io, os, tarfile
