@@ -42,7 +42,7 @@ UTILS_OPTION(DURABILITY, "durability", "LEVEL", "commit durability: full, os or 
 UTILS_OPTION(ENCODING, "encoding", "NAME", "input encoding, by its iconv name (detected, or UTF-8)")
 UTILS_OPTION(ERASE, "erase", NULL, "also erase deleted data from the files")
 UTILS_OPTION(ESCAPE, "escape", "STYLE",
-             "of a quote in a cell: double, backslash or none (detected)")
+             "double, backslash or none (detected); postgres or mysql")
 UTILS_OPTION(ESCAPE_FORMULAS, "escape-formulas", NULL,
              "put ' before a text that a spreadsheet would run as a formula")
 UTILS_OPTION(ESTIMATE, "estimate", NULL, "estimate from a few pages instead of reading every leaf")
