@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "engine/txn/db_sink.h"
+#include "engine/txn/txn_spill.h"
 #include "engine/txn/txn_state.h"
 #include "ftk/mem.h"
 
@@ -10,6 +11,7 @@ enum {
     PREPARE_PAGES_FEW = 32,
     PREPARE_PAGES = 256, /* at a time, */
     PREPARE_PART = 32,   /* but no more than this part of the cache */
+    SPILL_EARLY_BYTES = 8 << 20,
     SPILL_PAGES_MIN =
         8, /* one operation's pages, or so: written out when even these are too many */
 };
@@ -99,6 +101,23 @@ spill(kiln_txn *txn)
     return rc == FTK_OK ? FTK_OK : db_fail_if_final(txn->db, rc);
 }
 
+void
+txn_spill_early(kiln_txn *txn)
+{
+    FTK_ASSERT(txn->write);
+    txn->writer.spills_early = true;
+}
+
+/* Other puts may change a page again, which would then be written twice. */
+static bool
+spills_early(const kiln_txn *txn)
+{
+    const struct txn_writer *writer = &txn->writer;
+
+    return writer->spills_early && !txn->db->overlay &&
+           writer->appends >= writer->op_count - writer->op_count / 8;
+}
+
 /* When they are more than this writer's share of the cache, or when what `pages` more leave of it
  * is not enough for everyone who reads: twice the share is all that the other writers leave. */
 static ftk_status
@@ -110,6 +129,8 @@ spill_if_large(kiln_txn *txn, uint32_t pages)
 
     if (is_confined(txn))
         return confinement_check(txn);
+    if (!read_only && spills_early(txn) && part > SPILL_EARLY_BYTES)
+        part = SPILL_EARLY_BYTES;
     due = part / txn->db->page_bytes;
     if (due < SPILL_PAGES_MIN)
         due = SPILL_PAGES_MIN;

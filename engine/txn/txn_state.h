@@ -167,6 +167,7 @@ struct txn_writer {
     struct space_extents going;       /* runs of the large value that is about to be retired */
     _Atomic uint64_t spill_pages;     /* made, or clean and changed again, since the last look */
     _Atomic uint64_t spill_due;       /* so many of them call for a look */
+    bool spills_early;                /* see txn_spill.h */
     bool spill_left;                  /* some from before it may be dirty still */
 
     uint8_t *ops; /* log operations not yet appended */

@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "engine/records/store/records_probe.h"
+#include "engine/txn/txn_spill.h"
 #include "ftk/clock.h"
 #include "utils/formats/kiln_value.h"
 #include "utils/input/input_table.h"
@@ -371,6 +372,8 @@ load__store(struct load *load)
     load->batch = utils_given(&load->call, UTILS_BATCH) ? load->call.batch
                   : load->options.several               ? BATCH_FIRST
                                                         : 0;
+    if (load->batch == 0 && !load->session.db_lent && load->session.mirror == NULL)
+        txn_spill_early(load->session.txn); /* the close follows this one transaction */
     load->batch_ns = ftk_clock_ns();
     load__meter_begin(load, true);
     for (size_t i = 0; i < load->file_count; i++) {
