@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "ftk/number.h"
+#include "kiln_frontend.h"
 #include "utils/formats/kiln_value.h"
 #include "utils/input/input_runs.h"
 
@@ -19,6 +20,7 @@ enum {
     CHUNK_BYTES = 512 << 10, /* about a millisecond of parsing */
     CHUNK_BYTES_MIN = 16 << 10,
     AHEAD_BYTES_MAX = 8 << 20,  /* of text; only very long records reach it */
+    SLOT_BYTES = 4 << 20,       /* about what a chunk and its records take */
     PREFETCH_ROWS = 8,
     ROWS_MAX = 8192,            /* records in memory for each chunk */
     KEPT_BYTES_MAX = 4 << 20,   /* a larger buffer is released after its chunk */
@@ -418,17 +420,16 @@ static void
 chunks_start(struct utils_input *input, bool surveys)
 {
     const size_t threads = input->options.batch == 0 ? input->options.threads : 1;
-    struct input_ring_options options = {.slot_count = threads < 2 ? 1 : 2 * threads,
+    const size_t slots = kiln_buffer_limit(INPUT_RING_SLOTS_MAX * (size_t)SLOT_BYTES) / SLOT_BYTES;
+    struct input_ring_options options = {.slot_count = threads < 2 ? 1 : slots > 2 ? slots : 2,
                                          .ahead_bytes_max = AHEAD_BYTES_MAX,
                                          .caller_reads = input->source.fd_start < 0 || input->keeps,
                                          .read = chunk_read,
                                          .parse = chunk_parse,
                                          .context = input};
 
-    if (options.slot_count > INPUT_RING_SLOTS_MAX)
-        options.slot_count = INPUT_RING_SLOTS_MAX;
-    if (options.slot_count > 1)
-        options.thread_count = (threads < options.slot_count ? threads : options.slot_count) - 1;
+    /* The writer often waits for the disk, so it does not count as one of the threads. */
+    options.thread_count = threads < options.slot_count ? threads : options.slot_count - 1;
     input->chunk_bytes =
         input->options.chunk_bytes != 0 ? input->options.chunk_bytes : 4 * (size_t)CHUNK_BYTES_MIN;
     input__ring_start(&input->ring, &options);

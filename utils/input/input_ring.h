@@ -6,7 +6,7 @@
  *     submit -> read (one slot at a time, in order) -> parse (any number at once) -> wait
  *
  * The caller submits a slot, and owns it again when input__ring_wait returns it.  While the caller
- * waits, it runs stages itself.  So N processors need N - 1 threads, and none is required.
+ * waits, it runs stages itself.  So it works with any number of threads, or with none.
  */
 #ifndef UTILS_INPUT_RING_H
 #define UTILS_INPUT_RING_H

@@ -342,6 +342,7 @@ the_ring_keeps_order_and_its_limit(void)
             CHECK_EQ(stages.squares[input__ring_wait(&ring)], i * i);
             CHECK(stages.reads <= i + 1 + options.ahead_bytes_max / 10);
             input__ring_submit(&ring);
+            ftk_thread_yield();
         }
         while (!options.caller_reads && options.thread_count > 0 && stages.reads < 42)
             ftk_thread_yield(); /* the threads read while the caller is busy */
