@@ -277,6 +277,7 @@ class Client(_Resource):
     where = _awaitable(_client.Client.where)
     transact = _awaitable(_client.Client.transact)
     split = _awaitable(_client.Client.split)
+    load = _awaitable(_client.Client.load)
     add = _awaitable(_client.Client.add)
     put = _awaitable(_client.Client.put)
     patch = _awaitable(_client.Client.patch)
