@@ -14,10 +14,11 @@ enum {
     SHARED_WRITES = 8,     /* writes are sequential if this many share each copied leaf */
     BASE_CACHE_PART = 8,   /* a smaller collection gets layers only if its writes miss the cache */
     BASE_PAGES_MIN = 16,   /* and only if it has this many pages */
-    WASTED_PAGES_MAX = 2048,     /* the waste needed is half the collection's pages, up to this */
-    INDEX_BASE_BYTES = 16 << 20, /* an index of this size may get layers in any cache */
-    INDEX_RESHAPED_PART = 8,     /* if its reshaped leaves exceed this part of the written bytes */
-    SCATTERED_LEAVES = 32,       /* reshaped, before values in slabs start layers */
+    WASTED_PAGES_MAX = 2048,      /* the waste needed is half the collection's pages, up to this */
+    INDEX_BASE_BYTES = 16 << 20,  /* an index of this size may get layers in any cache */
+    INDEX_RESHAPED_PART = 8,      /* if its reshaped leaves exceed this part of the written bytes */
+    INDEX_LOAD_BYTES = 128 << 10, /* for so many bytes in a row: a few splits prove nothing */
+    SCATTERED_LEAVES = 32,        /* reshaped, before values in slabs start layers */
     DB_LAYERS_MAX = 1024, /* no further collection gets any: the merge thread visits them all */
     SAVING_NS_MIN = 1000, /* the least saving that is assumed for a write */
 
@@ -363,7 +364,8 @@ is_index_load(const kiln_txn *txn, const struct tree *tree, const struct writes 
         usage->unread_bytes = 0;
     else
         usage->unread_bytes += writes->bytes;
-    return usage->unread_bytes > 0 && usage->unread_bytes >= txn->db->merger.tick_bytes;
+    return usage->unread_bytes >= INDEX_LOAD_BYTES &&
+           usage->unread_bytes >= txn->db->merger.tick_bytes;
 }
 
 /* New keys with values in slabs arrive between old ones, and the database exceeds the cache.  Only

@@ -361,7 +361,10 @@ put_together(struct batch *batch, size_t i)
     batch->repacks = done >= TREE_WEAVE_MIN;
     if (done == 0 && here >= TREE_WEAVE_MIN)
         done = tree_weave(batch->txn, batch->tree, &batch->path, all.puts, here);
-    for (uint32_t k = 0; k < done; k++)
+    if (batch->ascends) /* then no key was left out, and they are in their order */
+        txn_log_puts(batch->txn, batch->tree->id, batch->keys + batch->order[i].index,
+                     batch->values + batch->order[i].index, done);
+    for (uint32_t k = 0; k < done && !batch->ascends; k++)
         txn_log_put(batch->txn, batch->tree->id, all.puts[k].key, all.puts[k].key_size,
                     all.puts[k].value.data, all.puts[k].value.size);
     return done > 0 ? all.at[done - 1] + 1 - i : 0;
@@ -754,7 +757,7 @@ tree_put_many(kiln_txn *txn, struct tree *tree, const kiln_slice *keys, const ki
 {
     const struct logged_batch all = {keys, values, count, flags};
     struct tree_walk *walk = txn_walk(txn, tree);
-    const uint32_t read = walk->read;
+    const uint32_t read = walk->read, reshaped = walk->reshaped;
     uint64_t bytes = 0;
     ftk_status rc;
 
@@ -766,7 +769,9 @@ tree_put_many(kiln_txn *txn, struct tree *tree, const kiln_slice *keys, const ki
     for (size_t i = 0; i < count; i++)
         bytes += keys[i].size + values[i].size;
     bytes += count * layers_weight(0, &(struct node_value){0});
-    walk->copied += walk->read - read; /* a batch reads only leaves that it changes */
+    /* A batch reads only leaves that it changes.  But a dense pass through an index reads far ahead
+     * of its keys and wastes nothing, so there only the leaves count that it has reshaped. */
+    walk->copied += tree_is_index(tree) ? walk->reshaped - reshaped : walk->read - read;
     layers_note_write(txn, tree, walk, count, bytes);
     return FTK_OK;
 }

@@ -32,6 +32,7 @@ enum {
      * several leaves, one for so many bytes of a page. */
     PUTS_PART = 8,
     PUT_BYTES = 256,
+    DENSE_PERCENT = 250, /* of the new keys: the most entries that a dense batch spans */
     LEAVES_MAX = BEHIND_MAX + TREE_REPACK_LEAVES,
     PARTS_MAX = 3 * LEAVES_MAX,
 };
@@ -337,6 +338,19 @@ parent_change(kiln_txn *txn, struct tree *tree, struct tree_path *path, const st
     }
 }
 
+/* The new keys have few old ones between them.  Layers would gain nothing for an index that takes
+ * such keys, because their merge would rewrite all of it. */
+static bool
+is_dense(const kiln_txn *txn, const struct tree_path *path, const struct plan *plan)
+{
+    uint32_t before = path->pos[path->depth - 1]; /* entries before the first new one */
+
+    for (uint32_t i = 0; plan->first + i < path->pos[path->depth - 2]; i++)
+        before += node_count(cache_address(txn->fast, plan->leaf[i]));
+    FTK_ASSERT(plan->pack.passed >= before + plan->puts);
+    return plan->pack.passed - before <= plan->puts * DENSE_PERCENT / 100;
+}
+
 uint32_t
 tree_repack(kiln_txn *txn, struct tree *tree, struct tree_path *path,
             const struct tree_repack *repack)
@@ -356,7 +370,8 @@ tree_repack(kiln_txn *txn, struct tree *tree, struct tree_path *path,
         return 0;
     walk->leaf = plan.first > 0 ? page_ref_id(node_child(parent.page, plan.first - 1)) : 0;
     walk->down = false;
-    walk->reshaped += plan.leaves;
+    if (!tree_is_index(tree) || !is_dense(txn, path, &plan))
+        walk->reshaped += plan.leaves;
     next_prefetch(txn, parent, &plan, repack->leaves);
     tree_own_parents(txn, tree, path);
     walk_through(txn, tree, path, &plan);

@@ -590,6 +590,52 @@ an_index_is_unsorted_only_until_it_is_read(void)
     OK(kiln_cache_limit(limit));
 }
 
+/* Add `count` records whose values ascend by `step`.  Returns true if the index then has layers. */
+static bool
+pass_add(kiln_db *db, uint64_t step, uint64_t count)
+{
+    kiln_record *record;
+    bool layered = false;
+
+    REQUIRE_OK(kiln_record_new(&record));
+    for (uint64_t i = 0; i < count;) {
+        kiln_txn *txn = engine_begin(db, KILN_WRITE);
+        uint8_t bytes[SHORT_BYTES] = {0};
+        struct tree *tree;
+
+        for (const uint64_t end = i + 100; i < end; i++) {
+            ftk_put_be64(bytes, i * step);
+            kiln_record_clear(record);
+            OK(kiln_record_bytes(record, model.field, bytes, 12));
+            OK(kiln_record_add(txn, model.container, record, NULL));
+        }
+        OK(kiln_records_flush(txn));
+        REQUIRE_OK(txn_tree(txn, model.coll, &tree));
+        layered |= tree->layers != NULL;
+        OK(kiln_txn_commit(txn));
+    }
+    kiln_record_free(record);
+    return layered;
+}
+
+/* The index exceeds the cache, so each later pass reads ahead. */
+static void
+only_a_sparse_pass_in_key_order_starts_layers(void)
+{
+    enum { RECORDS = 300000 };
+    const uint64_t limit = cache_limit();
+    struct simdisk *disk;
+    kiln_db *db;
+
+    OK(kiln_cache_limit(8 << 20));
+    db = model_begin(&disk, 0);
+    CHECK(!pass_add(db, 1, RECORDS));
+    CHECK(!pass_add(db, 1, RECORDS));
+    CHECK(pass_add(db, 5, RECORDS / 5));
+    engine_end(disk, db);
+    OK(kiln_cache_limit(limit));
+}
+
 /* Under the real policy, the index gets layers at once.  They are full at 4 MiB. */
 static kiln_db *
 large_begin(struct simdisk **disk_out, uint32_t records)
@@ -794,6 +840,7 @@ TEST_MAIN("engine_unsorted", TEST(forced_unsorted_layers_match_the_model_across_
           TEST(a_secondary_and_a_restore_have_all_keys), TEST(a_malformed_chunk_is_reported),
           TEST(chunks_are_sorted_as_by_comparison),
           TEST(an_index_is_unsorted_only_until_it_is_read),
+          TEST(only_a_sparse_pass_in_key_order_starts_layers),
           TEST(an_unsorted_index_is_dropped_on_a_full_disk),
           TEST(records_with_unsorted_keys_are_deleted_on_a_full_disk),
           TEST(concurrent_readers_share_one_sort), TEST(the_merge_threads_sort_one_layer_at_a_time),
