@@ -4,6 +4,7 @@
  * transaction. */
 #include <stdlib.h>
 
+#include "cache/cache.h"
 #include "ftk/mem.h"
 #include "tests/support/record_testing.h"
 
@@ -77,6 +78,32 @@ changes_gather_in_bounded_memory(void)
     records_close(db);
 }
 
+/* Each of these buffers may take a quarter of the cache, in arrays that double. */
+static void
+buffers_follow_a_small_cache(void)
+{
+    enum { RECORDS = 300, VALUES = 2000, CACHE = 8 * MIB };
+    const uint64_t limit = cache_limit();
+    kiln_db *db = records_open();
+    kiln_txn *txn = records_begin(db, KILN_WRITE);
+    struct people people = people_define(txn);
+    kiln_record *record = numbers_record(people.age, VALUES);
+    uint64_t start = ftk_mem_bytes();
+
+    OK(kiln_cache_limit(CACHE));
+    (void)index_on(txn, "loaded", people.container, &people.age, 1, 0);
+    for (unsigned i = 0; i < RECORDS; i++) {
+        OK(kiln_record_add(txn, people.container, record, NULL));
+        REQUIRE(heap_since(start) < CACHE);
+    }
+    (void)index_on(txn, "built", people.container, &people.age, 1, 0);
+    CHECK(heap_since(start) < CACHE);
+    kiln_record_free(record);
+    kiln_txn_abort(txn);
+    records_close(db);
+    OK(kiln_cache_limit(limit));
+}
+
 /* Each kept the buffers of its fullest time until the transaction ended. */
 static void
 containers_one_after_the_other_share_memory(void)
@@ -132,4 +159,4 @@ a_large_record_leaves_little_behind(void)
 
 TEST_MAIN("record_heap", TEST(an_index_is_built_in_bounded_memory),
           TEST(changes_gather_in_bounded_memory), TEST(containers_one_after_the_other_share_memory),
-          TEST(a_large_record_leaves_little_behind))
+          TEST(buffers_follow_a_small_cache), TEST(a_large_record_leaves_little_behind))
