@@ -21,19 +21,29 @@ is_in_order(const kiln_slice *keys, const struct batch_item *a, const struct bat
     return order < 0 || (order == 0 && a->index < b->index);
 }
 
+static bool
+keys_ascend(const kiln_slice *keys, size_t count)
+{
+    size_t i = 1;
+
+    if (count > 0 && keys[0].size == 8) /* as the ids of records are */
+        while (i < count && keys[i].size == 8 &&
+               ftk_get_be64(keys[i - 1].data) < ftk_get_be64(keys[i].data))
+            i++;
+    while (i < count &&
+           ftk_short_below(keys[i - 1].data, keys[i - 1].size, keys[i].data, keys[i].size))
+        i++;
+    return i >= count;
+}
+
 bool
 batch_sort(const kiln_slice *keys, size_t count, struct batch_item *items,
            struct batch_item *scratch)
 {
-    size_t ascending = 1;
-
     FTK_ASSERT(count <= UINT32_MAX);
     for (size_t i = 0; i < count; i++)
         items[i] = (struct batch_item){.head = i, .index = i};
-    while (ascending < count && ftk_short_below(keys[ascending - 1].data, keys[ascending - 1].size,
-                                                keys[ascending].data, keys[ascending].size))
-        ascending++;
-    if (ascending >= count)
+    if (keys_ascend(keys, count))
         return true;
     ftk_key_sort(items, scratch, count, heads_load, keys);
     for (size_t i = 1; i < count; i++)

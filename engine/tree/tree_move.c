@@ -291,7 +291,7 @@ leaf_search(struct search *search)
     struct tree_move_key next = {0};
     struct tree_path path;
     uint64_t leaf;
-    bool more, full;
+    bool more, full = false;
     ftk_status rc = tree_move_descend(txn, search->tree, &move->next, &path);
 
     if (rc != FTK_OK)
@@ -301,7 +301,8 @@ leaf_search(struct search *search)
     more = leaf_next(search, &path, &next);
     cache_pin(txn->fast, leaf);
     txn_leave(txn);
-    rc = values_search(search, tree_node(txn, leaf), path.pos[path.depth - 1], &full);
+    if ((search->tree->flags & CATALOG_ALL_SMALL) == 0)
+        rc = values_search(search, tree_node(txn, leaf), path.pos[path.depth - 1], &full);
     cache_unpin(txn->fast, leaf);
     if (rc != FTK_OK || full)
         return rc;

@@ -127,7 +127,8 @@ keycode_int_put(uint8_t *to, int64_t value)
         *to = (uint8_t)(KEYCODE_INT_DIRECT - count);
     }
     FTK_DEBUG_ASSERT(count >= 1 && count < KEYCODE_INT_BYTES_MAX);
-    return be_put(to + 1, (uint64_t)value, count);
+    ftk_put_be64(to + 1, (uint64_t)value << (64 - 8 * count));
+    return to + 1 + count;
 }
 
 const uint8_t *

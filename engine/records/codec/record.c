@@ -83,6 +83,20 @@ kiln_record_clear(kiln_record *record)
     }
 }
 
+/* One store, because records_run.c soon loads these members as one word. */
+static inline void
+item_kind_set(struct record_item *item, kiln_field field, kiln_type type, uint32_t depth)
+{
+    static_assert(offsetof(struct record_item, depth) == 5, "the layout of that word");
+#if __BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__
+    const uint64_t word = field | (uint64_t)type << 32 | (uint64_t)(uint8_t)depth << 40;
+
+    memcpy(item, &word, sizeof(word));
+#else
+    *item = (struct record_item){.field = field, .type = (uint8_t)type, .depth = (uint8_t)depth};
+#endif
+}
+
 /* ---- room ------------------------------------------------------------------------------------ */
 
 ftk_status
@@ -193,10 +207,7 @@ append(struct kiln_record *record, kiln_field field, kiln_type type, const void 
     }
     FTK_ASSERT((size_t)(to - record->body) + data_bytes <= record->body_capacity);
     item = &record->items[record->item_count++];
-    item->field = field;
-    item->type = (uint8_t)type;
-    item->depth = (uint8_t)record->depth;
-    item->boxed = item->reserved = 0;
+    item_kind_set(item, field, type, record->depth);
     item->offset = (uint32_t)(to - record->body);
     item->bytes = (uint32_t)data_bytes;
     ftk_short_copy(to, data, data_bytes);
@@ -251,12 +262,11 @@ append_short(struct kiln_record *record, kiln_field field, kiln_type type, size_
 {
     const size_t at = record->body_bytes;
     uint8_t *to = record->body + at;
+    struct record_item *item = &record->items[record->item_count++];
 
-    record->items[record->item_count++] = (struct record_item){.field = field,
-                                                               .type = (uint8_t)type,
-                                                               .depth = (uint8_t)record->depth,
-                                                               .offset = (uint32_t)at + 1,
-                                                               .bytes = (uint32_t)data_bytes};
+    item_kind_set(item, field, type, record->depth);
+    item->offset = (uint32_t)at + 1;
+    item->bytes = (uint32_t)data_bytes;
     record->body_bytes = at + 1 + data_bytes;
     return head_put(to, field, (unsigned)data_bytes);
 }

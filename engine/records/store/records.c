@@ -172,10 +172,6 @@ batches_cut(struct records_txn *state, const struct index_plan *plan)
         index_batch_cut(&state->batches[plan->uses[i].index->position]);
 }
 
-/* What needs no sort gains nothing from a large buffer.  A small one stays in the processor's
- * cache, and its reuse takes no page faults. */
-enum { GATHER_BYTES_MAX = 256 << 10 };
-
 static bool
 batch_ascends(const struct index_batch *batch)
 {
@@ -214,7 +210,7 @@ gather_begin(struct records_txn *state, const struct dict_container *container)
     if (!state->gathers[container->position].used)
         records_use(state, container);
     state->changes++;
-    if (FTK_UNLIKELY(state->gathers[container->position].bodies_bytes >= GATHER_BYTES_MAX) &&
+    if (state->gathers[container->position].bodies_bytes >= RECORDS_GATHER_BYTES_MAX &&
         state->pending_bytes < state->pending_bytes_max)
         return sorted_flush(state, container);
     return FTK_UNLIKELY(state->pending_bytes >= state->pending_bytes_max) ? records_flush(state)
@@ -401,8 +397,9 @@ add_body(struct records_txn *state, const struct dict_container *container,
     return rc;
 }
 
-ftk_status
-records_add(struct records_txn *state, const struct dict_container *container,
+/* The general path of records_add. */
+static ftk_status
+checked_add(struct records_txn *state, const struct dict_container *container,
             const struct kiln_record *record, const uint64_t *restored, uint64_t *id_inout)
 {
     struct record_gather *gather = &state->gathers[container->position];
@@ -443,25 +440,51 @@ records_add(struct records_txn *state, const struct dict_container *container,
     }
     *id_inout = id;
     batches_count(state, plan);
+    records_run_learn(state, container, record);
 out:
     return rc;
+}
+
+ftk_status
+records_add(struct records_txn *state, const struct dict_container *container,
+            const struct kiln_record *record, const uint64_t *restored, uint64_t *id_inout)
+{
+    if ((restored == NULL || *restored == 0) &&
+        records_run_add(state, container->number, record, id_inout))
+        return FTK_OK;
+    return checked_add(state, container, record, restored, id_inout);
+}
+
+FTK_NOINLINE kiln_status
+entered_add(kiln_txn *txn, kiln_container container, const kiln_record *record, uint64_t *id_inout)
+{
+    const struct dict_container *found;
+    struct records_txn *state;
+    ftk_status rc;
+
+    FTK_TRY(record_closed_check(record));
+    FTK_TRY(records_enter_write(txn, &state));
+    FTK_TRY(records_container(state, container, &found));
+    FTK_TRY(checked_add(state, found, record, NULL, id_inout));
+out:
+    return extension_answer(txn, rc);
 }
 
 kiln_status
 kiln_record_add(kiln_txn *txn, kiln_container container, const kiln_record *record,
                 uint64_t *id_inout)
 {
-    const struct dict_container *found;
-    struct records_txn *state;
+    const struct extension_txn seen = txn != NULL ? extension_txn(txn) : (struct extension_txn){0};
+    struct records_txn *state = txn != NULL ? *seen.state : NULL;
     uint64_t id = 0;
-    ftk_status rc;
 
-    FTK_TRY(record_closed_check(record));
-    FTK_TRY(records_enter_write(txn, &state));
-    FTK_TRY(records_container(state, container, &found));
-    FTK_TRY(records_add(state, found, record, NULL, id_inout != NULL ? id_inout : &id));
-out:
-    return extension_answer(txn, rc);
+    if (id_inout == NULL)
+        id_inout = &id;
+    /* A record with an open group has an item that no run knows. */
+    if (state != NULL && record != NULL && state->snapshot_id == seen.snapshot_id &&
+        extension_check_write(txn) == FTK_OK && records_run_add(state, container, record, id_inout))
+        return KILN_OK;
+    return entered_add(txn, container, record, id_inout);
 }
 
 /* ---- update, delete -------------------------------------------------------------------------- */

@@ -27,6 +27,7 @@
 #include "engine/records/codec/record_parts.h"
 #include "engine/records/dict/dict.h"
 #include "engine/records/store/index_keys.h"
+#include "engine/records/store/records_run.h"
 #include "ftk/status.h"
 #include "ftk/thread.h"
 #include "kiln.h"
@@ -43,6 +44,9 @@ enum { RECORDS_GATHERED_BYTES = 12 + 2 * sizeof(kiln_slice) };
 #define RECORDS_WHOLE_BYTES_MAX 32768u
 /* A body larger than this is put at once. */
 #define RECORDS_GATHER_BODY_MAX 65536u
+/* What needs no sort gains nothing from a large buffer.  A small one stays in the processor's
+ * cache, and its reuse takes no page faults. */
+enum { RECORDS_GATHER_BYTES_MAX = 256 << 10 };
 
 /* New records of one container, ascending by id, all ids above those in the tree. */
 struct record_gather {
@@ -131,6 +135,7 @@ struct records_txn {
     struct index_sorter sorter;
     kiln_slice *slices; /* 2 * slice_capacity: keys, values */
     size_t slice_capacity;
+    struct records_run run;
 };
 
 /*
