@@ -142,7 +142,14 @@ parquet_open(const std::shared_ptr<arrow::io::RandomAccessFile> &input, int64_t 
     columns.set_coerce_int96_timestamp_unit(arrow::TimeUnit::MICRO);
     ARROW_RETURN_NOT_OK(builder.Open(input, pages));
     ARROW_RETURN_NOT_OK(builder.properties(columns)->Build(&state->parquet));
-    *rows_out = state->parquet->parquet_reader()->metadata()->num_rows();
+    const auto metadata = state->parquet->parquet_reader()->metadata();
+
+    for (int i = 0; i < metadata->num_columns(); i++)
+        if (metadata->schema()->Column(i)->logical_type()->is_interval()) /* it would be bytes */
+            return in_column(metadata->schema()->GetColumnRoot(i)->name(),
+                             Status::Invalid("kiln has no type for INTERVAL; cast it to a number "
+                                             "or a text"));
+    *rows_out = metadata->num_rows();
     return state->parquet->GetSchema(&state->schema);
 }
 

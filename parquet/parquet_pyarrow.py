@@ -85,6 +85,10 @@ class Backend:
             self.parquet = pq.ParquetFile(
                 pa.OSFile(path.decode()), buffer_size=READ_BYTES, pre_buffer=False,
                 page_checksum_verification=True, coerce_int96_timestamp_unit="us")
+            for column in self.parquet.schema:
+                if column.converted_type == "INTERVAL":  # pyarrow would return its bytes
+                    raise ValueError(f'column "{column.path}": kiln has no type for INTERVAL; '
+                                     "cast it to a number or a text")
             schema, rows_out[0] = self.parquet.schema_arrow, self.parquet.metadata.num_rows
         elif form == FILE:
             file = pa.ipc.open_file(pa.OSFile(path.decode()), options=options)
@@ -179,4 +183,5 @@ def main() -> None:
     host.parquet_host_run((c_void_p * len(addresses))(*addresses))
 
 
-main()
+if __name__ == "__main__":
+    main()

@@ -3,6 +3,7 @@
 #include "utils/formats/kiln_columnar.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -89,7 +90,8 @@ utils_columnar_run(const struct utils_call *call, int (*run)(const struct utils_
         utils_complain(call, "%s writes a binary file; redirect the output with > FILE", option);
         return UTILS_USAGE;
     }
-    fflush(stdout);
+    if (fflush(stdout) != 0 || fcntl(STDOUT_FILENO, F_GETFD) < 0)
+        return utils_complain(call, "standard output: %s", strerror(errno));
     if ((rc = writing_begin(call, &writing, &file)) != FTK_OK) {
         utils_plugin_stop(&writing.plugin, false);
         return utils_fail(call, rc, option);

@@ -25,7 +25,7 @@ foreign_refuse(struct ftk_text text)
         {"7z\xbc\xaf", "a 7-Zip archive; unpack it first"},
         {"%PDF-", "a PDF document, not CSV or JSON"},
         {"version https://git-lfs", "a Git LFS pointer; fetch the file with git lfs pull"},
-        {"PAR1\x15", "a Parquet file; export it as CSV or JSON"},
+        {"PAR1\x15", "a Parquet file; unpack it first"},
         {"SQLite format 3", "an SQLite database; export a table as CSV or JSON"},
         {"<?xml", "XML, not CSV or JSON"},
         {"<!DOCTYPE", "HTML, not CSV or JSON"},

@@ -177,6 +177,10 @@ class Reading(Case):
         load("a.parquet")
         self.assertEqual(dumped().cast(table.schema), table)
 
+    def test_an_interval_is_refused(self):
+        duckdb.sql("SELECT INTERVAL 1 DAY AS pause").write_parquet("a.parquet")
+        self.assertRegex(refused("a.parquet"), '"pause".*INTERVAL')
+
     def test_a_load_continues_inside_a_row_group(self):
         table = numbered(3000)
         for name in ("a.parquet", "a.arrow"):

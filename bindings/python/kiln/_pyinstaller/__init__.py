@@ -21,7 +21,8 @@ def modules() -> list[str]:
     """The package's modules.  Some are imported at their first use, by name, or from C."""
     found = [f"kiln.{each.name}" for each in pkgutil.iter_modules([_PACKAGE])]
     found += [f"kiln.django.{each.name}" for each in pkgutil.iter_modules([f"{_PACKAGE}/django"])]
-    unwanted = re.compile(r"kiln\.(_pyinstaller|_sqlalchemy_provision|_accelerator|(lib)?kiln.*)")
+    unwanted = re.compile(r"kiln\.(_pyinstaller|_sqlalchemy_provision|_accelerator|parquet_pyarrow"
+                          r"|(lib)?kiln.*)")
     return [name for name in found if not unwanted.fullmatch(name)]
 
 
