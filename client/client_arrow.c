@@ -12,7 +12,8 @@ enum {
 };
 
 kiln_status
-kiln_client_db_use(kiln_client *client, uint32_t *timeout_ms_inout, kiln_db **db_out, void **use_out)
+kiln_client_db_use(kiln_client *client, uint32_t *timeout_ms_inout, kiln_db **db_out,
+                   void **use_out)
 {
     struct client_directory *directory = NULL;
     ftk_status rc;
@@ -23,7 +24,8 @@ kiln_client_db_use(kiln_client *client, uint32_t *timeout_ms_inout, kiln_db **db
         *timeout_ms_inout = client->timeout_ms;
     FTK_TRY(client__process_check(client));
     if (client->path != NULL)
-        rc = client__directory_use(client, client__now_ms() + *timeout_ms_inout, &directory, db_out);
+        rc =
+            client__directory_use(client, client__now_ms() + *timeout_ms_inout, &directory, db_out);
 out:
     *use_out = directory;
     return client__leave(rc);
@@ -49,8 +51,8 @@ items_translate(kiln_client_records *records, kiln_item *items, size_t count)
     bool is_loadable = count <= LOAD_ITEMS_MAX;
 
     for (kiln_item *item = items; item < items + count; item++) {
-        const kiln_item *known = item->field < records->field_count ? &records->fields[item->field]
-                                                                    : NULL;
+        const kiln_item *known =
+            item->field < records->field_count ? &records->fields[item->field] : NULL;
 
         if (item->type == KILN_MARK) {
             is_loadable = false;
@@ -99,13 +101,15 @@ record_add(struct sending *sending, const kiln_record *record, uint64_t id)
     is_loadable = items_translate(sending->records, items, count);
     if (!is_loadable) {
         FTK_TRY(json_write(sending, record, id, &bytes));
-        bytes += 2 * (3 * (size_t)CLIENT_WORD_BYTES + strlen(container)); /* also of the next LOAD */
+        bytes +=
+            2 * (3 * (size_t)CLIENT_WORD_BYTES + strlen(container)); /* also of the next LOAD */
     }
     if (sending->bytes > 0 && sending->bytes + bytes > BATCH_BYTES_FULL)
         FTK_TRY(FTK_ANSWER(FTK_TRUNCATED, "the batch is full"));
     sending->bytes += bytes;
-    rc = is_loadable ? kiln_client_batch_load(sending->batch, container, id, items, count)
-                     : kiln_client_batch_add(sending->batch, container, (char *)sending->json.bytes);
+    rc = is_loadable
+             ? kiln_client_batch_load(sending->batch, container, id, items, count)
+             : kiln_client_batch_add(sending->batch, container, (char *)sending->json.bytes);
 out:
     return rc;
 }

@@ -46,7 +46,7 @@ struct run {
         struct kiln_record records[RUN_ROWS_MAX];
         const kiln_record *pointers[RUN_ROWS_MAX];
         uint64_t ids[RUN_ROWS_MAX];
-    } *memory;
+    } * memory;
     size_t used; /* records that the last conversion has written */
 };
 
@@ -112,7 +112,8 @@ batch_pull(kiln_arrow_reader *reader, struct batch **batch_out)
         FTK_TRY(FTK_NEW(&batch));
         reader->single.release = NULL;
         if (reader->stream.release != NULL)
-            FTK_TRY(stream_status(&reader->stream, reader->stream.get_next(&reader->stream, &array)));
+            FTK_TRY(
+                stream_status(&reader->stream, reader->stream.get_next(&reader->stream, &array)));
         if (array.release == NULL)
             goto out;
         batch->array = array;
@@ -273,7 +274,7 @@ head_advance(kiln_arrow_reader *reader)
     if (reader->returned == 0)
         return NULL;
     FTK_ASSERT(reader->head < reader->tail && run->converted == reader->returned);
-    fitting = run->converted * (RUN_BYTES_MAX / 4 * 3) / (run->bytes + 1) + 1;
+    fitting = run->converted * RUN_BYTES_MAX * 3 / 4 / (run->bytes + 1) + 1;
     reader->run_rows = fitting < RUN_ROWS_MAX ? fitting : RUN_ROWS_MAX;
     run->row += (int64_t)run->converted;
     run->count -= run->converted;
@@ -502,7 +503,8 @@ kiln_arrow_store(kiln_arrow_reader *reader, kiln_txn *txn, uint64_t *count_out)
 
     *count_out = 0;
     while ((rc = kiln_arrow_next(reader, txn, &rows)) == FTK_OK && rows.count > 0) {
-        rc = kiln_record_add_many(txn, reader->container, rows.records, rows.count, rows.ids, &done);
+        rc =
+            kiln_record_add_many(txn, reader->container, rows.records, rows.count, rows.ids, &done);
         *count_out += done;
         if (rc != FTK_OK)
             return arrow__at_row(rc, rows.first + done);

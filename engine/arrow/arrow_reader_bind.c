@@ -54,7 +54,8 @@ name_bind(struct arrow_layout *layout, kiln_txn *txn, kiln_container container, 
     if (rc != FTK_OK && (rc != FTK_NOTFOUND || !defines))
         return rc;
     if (defines && wanted != 0 && type != wanted && type != KILN_ANY) {
-        rc = kiln_container_field_define(txn, container, name, wanted, KILN_FIELD_INFERRED, &defined);
+        rc = kiln_container_field_define(txn, container, name, wanted, KILN_FIELD_INFERRED,
+                                         &defined);
         found = rc == FTK_OK ? defined : found;
         FTK_TRY(rc == FTK_EXISTS ? FTK_OK : rc);
     }

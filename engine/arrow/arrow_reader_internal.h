@@ -82,8 +82,12 @@ arrow__integer(const void *buffer, int64_t at, int32_t width, bool is_unsigned)
 
     switch (width) {
     case 8: memcpy(&word.i64, bytes, 8); return word.i64;
-    case 4: memcpy(&word.i32, bytes, 4); return is_unsigned ? (uint32_t)word.i32 : (int64_t)word.i32;
-    case 2: memcpy(&word.i16, bytes, 2); return is_unsigned ? (uint16_t)word.i16 : (int64_t)word.i16;
+    case 4:
+        memcpy(&word.i32, bytes, 4);
+        return is_unsigned ? (uint32_t)word.i32 : (int64_t)word.i32;
+    case 2:
+        memcpy(&word.i16, bytes, 2);
+        return is_unsigned ? (uint16_t)word.i16 : (int64_t)word.i16;
     default: return is_unsigned ? *bytes : (int64_t)(int8_t)*bytes;
     }
 }

@@ -20,7 +20,8 @@ buffers_are_sound(const struct arrow_node *node, const struct ArrowArray *array)
     const enum arrow_kind kind = node->kind;
     const bool has_three =
         kind == ARROW_IN_STRING || kind == ARROW_IN_VIEW || kind == ARROW_IN_LIST_VIEW;
-    const int64_t count = kind == ARROW_IN_STRUCT || kind == ARROW_IN_FIXED_LIST ? 1 : 2 + has_three;
+    const int64_t count =
+        kind == ARROW_IN_STRUCT || kind == ARROW_IN_FIXED_LIST ? 1 : 2 + has_three;
 
     if (kind == ARROW_IN_NULL || kind == ARROW_IN_RUNS)
         return true;
@@ -47,7 +48,8 @@ arrow__array_check(const struct arrow_node *node, const struct ArrowArray *array
         !buffers_are_sound(node, array))
         return arrow__refuse(node, FTK_INVALID, "the array does not match its type");
     if (array->length > 0 && (node->kind == ARROW_IN_STRUCT || node->kind == ARROW_IN_FIXED_LIST))
-        needed = (array->offset + array->length) * (node->kind == ARROW_IN_STRUCT ? 1 : node->width);
+        needed =
+            (array->offset + array->length) * (node->kind == ARROW_IN_STRUCT ? 1 : node->width);
     for (size_t i = 0; i < node->child_count; i++) {
         const struct ArrowArray *child = is_dictionary ? array->dictionary : array->children[i];
 
@@ -106,7 +108,8 @@ cell_decode(struct arrow_cell *cell)
     while (cell->node->kind >= ARROW_IN_DICTIONARY && !is_null(cell)) {
         const struct arrow_node *node = cell->node;
         const bool is_runs = node->kind == ARROW_IN_RUNS;
-        const struct ArrowArray *values = is_runs ? cell->array->children[1] : cell->array->dictionary;
+        const struct ArrowArray *values =
+            is_runs ? cell->array->children[1] : cell->array->dictionary;
         const int64_t index = is_runs ? run_find(cell)
                                       : arrow__integer(cell->array->buffers[1], cell->at,
                                                        node->width, node->is_unsigned);
@@ -135,12 +138,12 @@ misfit_refuse(const struct arrow_node *node, kiln_datum value, struct arrow_targ
         target->narrow = node->field;
     if (value.type == KILN_INT || value.type == KILN_DOUBLE)
         (void)kiln_item_to_text(&item, shown, sizeof(shown), &size); /* a number fits */
-    return arrow__refuse(node, FTK_CONSTRAINT,
-                         "the field is declared as %s, and cannot hold %s unchanged; cast or rename "
-                         "the column",
-                         names[node->field->type],
-                         value.type == KILN_TEXT && node->type != KILN_TEXT ? "so many digits"
-                                                                            : shown);
+    return arrow__refuse(
+        node, FTK_CONSTRAINT,
+        "the field is declared as %s, and cannot hold %s unchanged; cast or rename "
+        "the column",
+        names[node->field->type],
+        value.type == KILN_TEXT && node->type != KILN_TEXT ? "so many digits" : shown);
 }
 
 /* After an error of a record, whose own message has only the field's number. */
@@ -192,8 +195,8 @@ static ftk_status
 id_take(const struct arrow_cell *cell, struct arrow_target *target)
 {
     const struct arrow_node *node = cell->node;
-    const int64_t id = arrow__integer(cell->array->buffers[1], cell->at, node->width,
-                                      node->is_unsigned);
+    const int64_t id =
+        arrow__integer(cell->array->buffers[1], cell->at, node->width, node->is_unsigned);
 
     if (id == 0 || (id < 0 && !node->is_unsigned))
         return arrow__refuse(node, FTK_INVALID, "a record id is at least 1, and not %" PRId64, id);
@@ -248,15 +251,16 @@ list_range(const struct arrow_cell *cell, int64_t *start_out, int64_t *end_out)
     const void **buffers = cell->array->buffers;
     const int32_t width = cell->node->width;
     const bool is_fixed = cell->node->kind == ARROW_IN_FIXED_LIST;
-    const int64_t start = is_fixed ? cell->at * width
-                                   : arrow__integer(buffers[1], cell->at, width, false);
+    const int64_t start =
+        is_fixed ? cell->at * width : arrow__integer(buffers[1], cell->at, width, false);
     int64_t end = -1;
 
     if (is_fixed)
         end = start + width;
     else if (cell->node->kind == ARROW_IN_LIST)
         end = arrow__integer(buffers[1], cell->at + 1, width, false);
-    else if (__builtin_add_overflow(start, arrow__integer(buffers[2], cell->at, width, false), &end))
+    else if (__builtin_add_overflow(start, arrow__integer(buffers[2], cell->at, width, false),
+                                    &end))
         end = -1;
     *start_out = start;
     *end_out = end;

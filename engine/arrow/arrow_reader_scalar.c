@@ -232,12 +232,11 @@ microseconds_read(const struct arrow_node *node, int64_t ticks, char *text, kiln
     else if (ns == 0)
         *value_out = (kiln_datum){node->type, .integer = microseconds};
     else
-        return arrow__refuse(node, FTK_CONSTRAINT,
-                             "%" PRId64 " would lose its nanoseconds, because kiln keeps "
-                             "microseconds; round the column, or %s",
-                             ticks,
-                             node->type == KILN_INT ? "cast it to int64"
-                                                    : "declare the field as text");
+        return arrow__refuse(
+            node, FTK_CONSTRAINT,
+            "%" PRId64 " would lose its nanoseconds, because kiln keeps "
+            "microseconds; round the column, or %s",
+            ticks, node->type == KILN_INT ? "cast it to int64" : "declare the field as text");
     return FTK_OK;
 }
 

@@ -355,7 +355,8 @@ field_assign(struct arrow_layout *layout, struct arrow_node *node, bool is_colum
         layout->field_count++;
     }
     if (node->type != 0)
-        field->natural = field->natural == 0 || field->natural == node->type ? node->type : KILN_ANY;
+        field->natural =
+            field->natural == 0 || field->natural == node->type ? node->type : KILN_ANY;
     field->is_wide |= node->is_wide;
     for (;; node = &node->children[node->child_count - 1]) {
         const bool is_encoding = node->kind >= ARROW_IN_DICTIONARY;

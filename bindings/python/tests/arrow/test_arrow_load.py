@@ -167,7 +167,7 @@ class Types(Loading):
                 pandas.DataFrame({"c": pandas.Categorical(["x", None]), "none": [None, None]}),
                 polars.DataFrame({"c": ["x", None], "none": [None, None]},
                                  schema_overrides={"c": polars.Categorical}),
-                duckdb.sql("SELECT c::ENUM('x') AS c, NULL AS n FROM (VALUES ('x'), (NULL)) t(c)"))):
+                duckdb.sql("SELECT c::ENUM('x') AS c, NULL n FROM (VALUES ('x'), (NULL)) t(c)"))):
             self.load(data, f"e{number}")
             self.assertEqual(self.records(f"e{number}"), [{"c": "x"}, {}])
 

@@ -228,8 +228,8 @@ rows_keep_their_order_and_errors_their_place(void)
         char expected[64];
         kiln_field field;
 
-        adopt(table, column_new("pad", width > 1 ? "w:1500" : "w:1", count, 2,
-                                pool_take(count * width)));
+        adopt(table,
+              column_new("pad", width > 1 ? "w:1500" : "w:1", count, 2, pool_take(count * width)));
         /* Another container uses the shared field, so widening can give a new number. */
         OK(kiln_container_field_define(load.txn, 0, "n", KILN_INT,
                                        is_declared ? 0 : KILN_FIELD_INFERRED, &field));
@@ -243,13 +243,16 @@ rows_keep_their_order_and_errors_their_place(void)
         load.source.fails = round % 7 == 6;
         load.threads = 1 + round % 4;
         load.flags = round / 4 % 2 * KILN_ARROW_PREFETCH;
-        STATUS(load_run(&load), is_declared ? KILN_CONSTRAINT : load.source.fails ? KILN_IO : KILN_OK);
+        STATUS(load_run(&load), is_declared         ? KILN_CONSTRAINT
+                                : load.source.fails ? KILN_IO
+                                                    : KILN_OK);
         snprintf(expected, sizeof(expected), "row %" PRIu64 ": %s", load.count + 1,
                  is_declared ? "column 'n' (uint64)" : "cannot read the Arrow data: the file is");
         if (is_declared || load.source.fails)
             CHECK_HAS(kiln_error_last()->text, expected);
         REQUIRE_EQ(load.count, is_declared ? wide : count);
-        for (int64_t row = 0; row < (int64_t)load.count; row += row == wide - 1 || width == 1 ? 1 : 7) {
+        for (int64_t row = 0; row < (int64_t)load.count;
+             row += row == wide - 1 || width == 1 ? 1 : 7) {
             snprintf(expected, sizeof(expected), "{\"n\":%" PRId64 ",", row);
             if (!CHECK_HAS(row_json(&load, row),
                            row == wide ? "{\"n\":\"18446744073709551615\"," : expected))
@@ -271,7 +274,8 @@ faulty_load(void *context)
         return rc;
     rc = load_run(load);
     ftk_fault_disarm();
-    CHECK(rc == FTK_NOMEM || (rc == FTK_OK && (int64_t)load->count == load->source.table->array.length));
+    CHECK(rc == FTK_NOMEM ||
+          (rc == FTK_OK && (int64_t)load->count == load->source.table->array.length));
     OK(kiln_savepoint_rollback(load->txn));
     return rc;
 }
@@ -418,7 +422,8 @@ column_draw(struct ftk_random *random, const char *name, int64_t length, int dep
     const int64_t offset = ftk_random_below(random, 10), end = offset + length;
     const size_t kind = ftk_random_below(random, depth < 4 ? 7 : 3);
     int32_t *numbers = pool_take((end + 1) * sizeof(*numbers));
-    struct column *column = column_new(name, formats[kind], length, "\2\3\0\1\2\1\2"[kind], numbers);
+    struct column *column =
+        column_new(name, formats[kind], length, "\2\3\0\1\2\1\2"[kind], numbers);
     uint8_t *validity = pool_take((end + 7) / 8);
 
     column->numbers = numbers;
@@ -436,8 +441,8 @@ column_draw(struct ftk_random *random, const char *name, int64_t length, int dep
     if (is_format(column, "I"))
         encode(column, column_draw(random, "", 4, depth + 1));
     if (is_format(column, "+l") || is_format(column, "+w:2"))
-        adopt(column, column_draw(random, "", is_format(column, "+l") ? numbers[end] : 2 * end,
-                                  depth + 1));
+        adopt(column,
+              column_draw(random, "", is_format(column, "+l") ? numbers[end] : 2 * end, depth + 1));
     for (size_t i = 0; is_format(column, "+s") && i < CHILDREN_MAX; i++)
         adopt(column, column_draw(random, names[i], end, depth + 1));
     return column;
