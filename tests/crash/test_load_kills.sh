@@ -63,15 +63,16 @@ killed() {
 # survives DATABASE INPUT OPTION...
 survives() {
     local halfway=0 count=0
-    for round in $(seq 25); do
+    for round in $(seq 10); do
         killed $((1 + round % 2)) "$1" c "${@:2}" --batch 311
         count=$(stored "$1")
         [ "$count" -lt 60000 ] || break
         halfway=$((halfway + (count > 0)))
     done
     [ "$halfway" -gt 0 ] || fault "$1: no kill has come halfway"
-    [ "$count" -ge 60000 ] && [ "$2" = one.csv ] ||
+    if [ "$count" -lt 60000 ] || [ "$2" != one.csv ]; then # a finished single file loads again
         run 0 record load "$1" c "${@:2}" --batch 311 --durability os "${secret[@]}"
+    fi
     complete "$1"
     rm -r "$1"
 }

@@ -297,8 +297,7 @@ is_bad_input(ftk_status status)
 static const char *
 remedy(const struct load *load, ftk_status status, uint64_t committed)
 {
-    if (!load->resumable || (!load->options.several && committed == 0) ||
-        status == FTK_CONFLICT)
+    if (!load->resumable || (!load->options.several && committed == 0) || status == FTK_CONFLICT)
         return "";
     if (!is_bad_input(status))
         return "; the same command continues the load";

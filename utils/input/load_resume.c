@@ -469,6 +469,7 @@ load__resume(struct load *load)
     const struct stray *stray;
     ftk_status rc = FTK_OK;
 
+    FTK_ASSERT(load->file_count > 0);
     load->id = ftk_checksum(&load->files[0].key, sizeof(struct load_key), ftk_clock_ns()) | 1;
     for (size_t i = 0; i < load->file_count; i++)
         load->files[i].unsaved = true;
