@@ -360,15 +360,23 @@ run_delete(struct batch_step *step)
     return FTK_OK;
 }
 
+/* Field numbers and sizes mostly have one byte. */
+static inline uint64_t
+varint_read(struct ftk_reader *reader)
+{
+    return reader->left.size > 0 && reader->left.bytes[0] < 0x80 ? ftk_reader_u8(reader)
+                                                                 : ftk_reader_varint(reader);
+}
+
 static ftk_status
 item_decode(struct ftk_reader *reader, kiln_item *item)
 {
-    uint64_t field = ftk_reader_varint(reader), bits;
+    uint64_t field = varint_read(reader), bits;
     uint8_t type = ftk_reader_u8(reader), depth = ftk_reader_u8(reader);
 
     *item = (kiln_item){.field = (kiln_field)field, .type = (kiln_type)type, .depth = depth};
     if (type == KILN_TEXT || type == KILN_BYTES) {
-        struct ftk_span data = ftk_reader_span(reader, ftk_reader_varint(reader));
+        struct ftk_span data = ftk_reader_span(reader, varint_read(reader));
 
         item->data = (kiln_slice){data.bytes, data.size};
     } else if (type == KILN_BOOL) {
@@ -394,7 +402,7 @@ run_load(struct batch_step *step)
     if (step->rules.count > 0)
         FTK_TRY(batch_sql_id_last(step, &last));
     for (; reader.left.size > 0; added++) {
-        uint64_t id = ftk_reader_varint(&reader), count = ftk_reader_varint(&reader);
+        uint64_t id = varint_read(&reader), count = varint_read(&reader);
         kiln_item *items;
 
         if (reader.failed || count > reader.left.size || count > ITEMS_MAX)

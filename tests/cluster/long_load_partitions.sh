@@ -34,7 +34,8 @@ done
 
 count=0 checksum=0
 for ((partition = 0; partition < partitions; partition++)); do
-    "$kiln" copy "$db.$partition" copy >copy.log 2>&1 || fail "the copy of partition $partition"
+    "$kiln" backup "$db.$partition" - 2>backup.log | "$kiln" restore copy - >copy.log 2>&1 ||
+        fail "the copy of partition $partition"
     read -r part_count part_checksum < <("$generator" stored copy orders) || fail "reading it"
     count=$((count + part_count)) checksum=$((checksum + 0x$part_checksum))
     rm -r copy

@@ -173,10 +173,13 @@ mirror__schema_send(struct mirror *mirror, kiln_txn *txn)
                                                              &mirror->options, &reply))
                           : mirror__transact(mirror, &reply));
     FTK_TRY(mirror__array_check(reply, count));
-    for (size_t i = 0; i < count; i++)
-        if (fields[i] != 0)
-            FTK_TRY(client_mirror_field_note(&mirror->copy, fields[i],
-                                             (uint32_t)reply->elements[i].integer));
+    for (size_t i = 0; i < count; i++) {
+        if (fields[i] == 0)
+            continue;
+        mirror->renumbers |= fields[i] != reply->elements[i].integer;
+        FTK_TRY(client_mirror_field_note(&mirror->copy, fields[i],
+                                         (uint32_t)reply->elements[i].integer));
+    }
 out:
     kiln_client_batch_clear(mirror->batch);
     kiln_client_reply_free(reply);

@@ -339,7 +339,7 @@ record_queue(struct mirror *mirror, kiln_txn *txn, uint64_t id, bool insert)
     if (kind != MIRROR_ROW_LOAD) {
         FTK_TRY(json_write(mirror, txn, kind == MIRROR_ROW_ADD ? id : 0));
     } else {
-        for (size_t i = 0; i < count; i++)
+        for (size_t i = 0; i < count && mirror->renumbers; i++)
             items[i].field = client_mirror_field_number(&mirror->copy, items[i].field);
         ftk_buffer_clear(&mirror->text);
         ftk_buffer_varint(&mirror->text, id);
