@@ -112,6 +112,7 @@ help:
 	@echo '  bench-cluster       compare a cluster with etcd and Redis; BENCH_ARGS=--help'
 	@echo '  bench-across        transactions across partitions, against PostgreSQL; BENCH_ARGS=--help'
 	@echo '  big                 load COUNT ($(COUNT)) records and write a report'
+	@echo '  load-directory      load KILN_LOAD_ROWS from 200 files with kills, and verify; also load-partitions'
 	@echo '  figures             regenerate the published tables and chart; FIGURES selects some'
 
 -include $(shell find $(BUILD)/obj $(BUILD)/examples -name '*.d' 2>/dev/null)

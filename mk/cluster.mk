@@ -48,3 +48,11 @@ uninstall: uninstall-cluster
 uninstall-cluster:
 	rm -f $(foreach file,libkiln-cluster.a libkiln-cluster.so $(CLUSTER_SONAME) \
 	    $(notdir $(CLUSTER_SHARED)) pkgconfig/kiln-cluster.pc,'$(DESTDIR)$(LIBDIR)/$(file)')
+
+# The verified loads with kills, with their output: make load-partitions KILN_LOAD_ROWS=50000000
+.PHONY: load-directory load-partitions
+load-directory load-partitions: load-%:
+	@$(MAKE) --no-print-directory $(PAR) $(BUILD)/bin/kiln kilnd $(LOADBENCH_DATA) parquet-if-possible
+	@mkdir -p $(BUILD)/tmp && work=$$(mktemp -d '$(abspath $(BUILD))/tmp/load-XXXXXX') && \
+	trap 'rm -rf "$$work"' EXIT && cd "$$work" && \
+	KILN_SRC='$(CURDIR)' KILN_BUILD='$(abspath $(BUILD))' bash '$(CURDIR)/tests/cluster/long_load_$*.sh'

@@ -32,10 +32,11 @@ for node in 0 1 2; do
         "directory $(du -sm $node 2>/dev/null | cut -f1) MiB"
 done
 
+"$kiln" backup "$db" set --timeout 120s >backup.log 2>&1 || fail "the backup"
+nodes_kill
 count=0 checksum=0
 for ((partition = 0; partition < partitions; partition++)); do
-    "$kiln" backup "$db.$partition" - 2>backup.log | "$kiln" restore copy - >copy.log 2>&1 ||
-        fail "the copy of partition $partition"
+    "$kiln" restore copy "set/$partition.backup" >copy.log 2>&1 || fail "restoring $partition"
     read -r part_count part_checksum < <("$generator" stored copy orders) || fail "reading it"
     count=$((count + part_count)) checksum=$((checksum + 0x$part_checksum))
     rm -r copy

@@ -77,17 +77,30 @@ for db in owned "$whole" "$parts"; do
     done
     run record load "$db" killed data --batch 1100
     is_exact "$db" killed
-
-    # Of two equal commands, one may give up.
-    run container define "$db" twice
-    "$kiln" record load "$db" twice data --batch 2000 >first.log 2>&1 &
-    "$kiln" record load "$db" twice data --batch 3000 >second.log 2>&1
-    wait $!
-    run record load "$db" twice data
-    is_exact "$db" twice
 done
 exec 3>&-
 wait $owner || fail "the owner has failed"
+
+for db in "$whole" "$parts"; do
+    # A paused command has no effect once another has taken over.
+    "$kiln" record load "$db" twice data --batch 700 >paused.log 2>&1 &
+    soon has_at_least "$db" twice 1000
+    kill -STOP $!
+    "$kiln" record load "$db" twice data >out.log 2>err.log ||
+        run record load "$db" twice data # a request of the first was still in flight
+    kill -CONT $!
+    wait $! || has_logged paused 'another command is loading' || fail "the paused command's error"
+    is_exact "$db" twice
+
+    # The records before a bad one are stored once, and the user can correct the file.
+    rm -rf fixed && cp -r data fixed && sed -i '3000s/,1,/,one,/' fixed/1.csv
+    run container define "$db" fixed
+    run field define "$db" --container fixed amount:double
+    refused 'fixed/1.csv' record load "$db" fixed fixed --batch 2000
+    cp data/1.csv fixed/1.csv
+    run record load "$db" fixed fixed
+    is_exact "$db" fixed
+done
 
 # ---- types ----
 
@@ -150,10 +163,12 @@ run container define "$parts" redone --partition-key n
 for container in keyed spread emptied redone; do stop_halfway $container; done
 run cluster split "$(address 0)" parts.1
 soon partitions_are 4
-for container in keyed spread; do
-    run record load "$parts" $container data
-    is_exact "$parts" $container
-done
+run record load "$parts" keyed data
+is_exact "$parts" keyed
+mv data moved
+run record load "$parts" spread moved
+is_exact "$parts" spread
+mv moved data
 run sql "$parts" 'DELETE FROM emptied'
 run record load "$parts" emptied data
 is_exact "$parts" emptied

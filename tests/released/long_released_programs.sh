@@ -5,7 +5,8 @@
 # leader is upgraded.  A partitioned database serves both releases' clients during a rolling upgrade.
 #
 # The release is built from the git history, unless KILN_RELEASE_TREE names a built checkout of it.
-# KILN_RELEASE names a later release, to which only the first three parts apply, and sql_upgrade.
+# KILN_RELEASE names a later release, to which only the first three parts apply, sql_upgrade
+# and file_loads.
 # Arguments select some of the parts: libraries, old_clients, new_clients, half_upgraded,
 # rolling_upgrade, older_nodes.
 # shellcheck disable=SC2317,SC2034 # parts are called by name, and nodes.sh reads $kilnd
@@ -210,6 +211,24 @@ sql_upgrade() {
     KILN_RELEASE_TREE=$old KILN_LIBRARY=$KILN_BUILD/lib/libkiln-cluster.so \
         PYTHONPATH=$KILN_SRC/bindings/python \
         python3 -B "$KILN_SRC/tests/cluster/support/sql_upgrade.py" "$KILN_BUILD/bin"
+}
+
+# The release's node refuses by name what it cannot load, and its partitions take several files.
+file_loads() {
+    local at
+    program=$old/build/bin/kilnd node_start 0 --new
+    at=kiln://$(address 0)
+    must "$kiln" cluster create "$(address 0)" parts --partitions 2
+    printf 'a\n1\n' | tee one.csv two.csv | gzip >one.csv.gz
+    printf 'a\n1.5\n' >wide.csv
+    must "$kiln" record load "$at/whole" c one.csv.gz --batch 1
+    says 'earlier release.*VERSION' "$kiln" record load "$at/whole" c one.csv two.csv || fail "relay"
+    must "$kiln" record load "$at/parts" c one.csv two.csv
+    says 'cannot widen.*VERSION' "$kiln" record load "$at/parts" c wide.csv || fail "widening"
+    node_stop 0
+    node_start 0
+    must "$kiln" record load "$at/parts" c wide.csv
+    says ':3.5}' "$old/build/bin/kiln" sql "$at/parts" 'SELECT sum(a) FROM c' || fail "the old client"
 }
 
 older_nodes() {

@@ -113,6 +113,29 @@ shipment_store(void *context, FILE *shipment)
     return ask(context, &load_store_command, shipment);
 }
 
+/* The last batch of a killed command may still be committing.  An empty shipment waits for it, so
+ * that the description includes it.  Its result does not matter: the container may be missing. */
+static ftk_status
+writers_wait(struct relay *relay)
+{
+    char end[5] = {UTILS_PACKET_END};
+    struct utils_call call = *relay->call;
+    FILE *input;
+    int result;
+    ftk_status rc;
+
+    if (utils_given(&call, UTILS_DRY_RUN))
+        return FTK_OK;
+    if ((input = fmemopen(end, sizeof(end), "r")) == NULL)
+        return FTK_FAIL(FTK_NOMEM, "out of memory for a request");
+    call.command = &load_store_command;
+    call.argument_count = 2;
+    call.values[UTILS_CREATE] = call.values[UTILS_COMPRESS] = NULL;
+    rc = utils_link_ask(relay->link, &call, input, relay->output, &result);
+    (void)fclose(input);
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
 bool
 utils_relay_try(const struct utils_call *call, struct utils_link *link, int *result_out)
 {
@@ -124,7 +147,8 @@ utils_relay_try(const struct utils_call *call, struct utils_link *link, int *res
 
     if (reader == NODE)
         return false;
-    rc = ask(&relay, &load_describe_command, NULL);
+    if ((rc = writers_wait(&relay)) == FTK_OK)
+        rc = ask(&relay, &load_describe_command, NULL);
     description = relay.output[0];
     relay.output[0] = (struct ftk_buffer){0};
     if (relay.is_unknown && reader == CLIENT_IF_POSSIBLE) {

@@ -225,6 +225,12 @@ mirror__progress_fetch(struct mirror *mirror, kiln_txn *txn)
         return rc;
     mirror->progress_tag = container->id;
     FTK_TRY(mirror__ledger_open(&ledger, mirror->client, &mirror->options));
+    if (!utils_given(mirror->call, UTILS_DRY_RUN)) {
+        /* A killed command's last request may still be committing.  This write waits for it. */
+        mirror__ledger_add(&ledger, "KEYDELETE", mirror__text(tag_write(mirror, 'p', tag)),
+                           (struct ftk_span){0});
+        FTK_TRY(mirror__ledger_run(&ledger, NULL));
+    }
     FTK_TRY(mirror__ledger_read(&ledger, tag_write(mirror, 'h', tag), &heads));
     FTK_TRY(mirror__ledger_read(&ledger, tag_write(mirror, 'p', tag), &rows));
     for (reader = (struct ftk_reader){.left = ftk_buffer_span(&rows)}; reader.left.size > 0;) {
