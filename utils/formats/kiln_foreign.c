@@ -8,6 +8,7 @@
 #include "utils/base/kiln_text.h"
 
 #define LDB_END "Keys in range: "
+enum { LMDB_HANDLE_BYTES = 48 };
 
 static bool
 starts_with(struct ftk_line line, const char *words)
@@ -130,6 +131,7 @@ data_line(struct utils_foreign *dump, struct ftk_line line, struct utils_foreign
     if (!is_key) {
         item->key = (kiln_slice){dump->key.bytes, dump->key.size};
         item->value = (kiln_slice){bytes, size};
+        dump->handles += size == LMDB_HANDLE_BYTES;
         dump->count++;
         goto out;
     }
@@ -248,6 +250,10 @@ utils_foreign_notes(const struct utils_foreign *dump, FILE *out)
     if (dump->state == UTILS_FOREIGN_LDB_SCAN)
         fputs("note: ldb scan writes no end marker, so missing lines are not noticed; ldb dump "
               "--hex writes one\n",
+              out);
+    if (dump->lmdb && dump->database[0] == 0 && dump->count > 0 && dump->handles == dump->count)
+        fputs("note: if these keys are the names of LMDB's databases, their contents need "
+              "mdb_dump -a\n",
               out);
     if (dump->escaped)
         fputs("note: text such as \\0a is read as one byte, but some versions of mdb_dump -p write "

@@ -39,6 +39,7 @@ struct utils_foreign {
 
     bool printable, lmdb;    /* from the header: format=print; LMDB's own lines */
     bool escaped, reordered; /* for notes */
+    uint64_t handles;        /* values of the size of what LMDB stores for a named database */
     struct ftk_buffer key;
 };
 

@@ -50,6 +50,9 @@ says err.txt 'has no name'
 lmdb_fill named first small.txt
 lmdb_fill named second bytes.txt dupsort=1
 lmdb_fill named third /dev/null
+mdb_dump named >in.txt
+run 0 load db names --create
+says err.txt "the names of LMDB's databases"
 mdb_dump -p -s first named >in.txt
 run 0 load db printed --create
 holds printed small.txt
