@@ -42,20 +42,22 @@ ftk_utc_seconds(const struct tm *civil)
     return ((days * 24 + civil->tm_hour) * 60 + civil->tm_min) * 60 + civil->tm_sec;
 }
 
+/* Here a year begins in March, so its leap day is its last, and five months have 153 days. */
 void
 ftk_utc_civil(int64_t seconds, struct tm *civil_out)
 {
-    int64_t days = floor_divide(seconds, DAY_SECONDS);
-    int64_t year = 1971 + floor_divide(days * CYCLE_YEARS, CYCLE_DAYS); /* at most 2 too late */
-    int rest = (int)(seconds - days * DAY_SECONDS), month = 11;
+    enum { DAYS_TO_1970 = 719468 }; /* from 0000-03-01 */
+    const int64_t days = floor_divide(seconds, DAY_SECONDS);
+    const int64_t cycle = floor_divide(days + DAYS_TO_1970, CYCLE_DAYS);
+    const uint32_t in_cycle = (uint32_t)(days + DAYS_TO_1970 - cycle * CYCLE_DAYS);
+    const uint32_t year = (in_cycle - in_cycle / 1460 + in_cycle / 36524 - in_cycle / 146096) / 365;
+    const uint32_t in_year = in_cycle - (365 * year + year / 4 - year / 100);
+    const uint32_t month = (5 * in_year + 2) / 153;
+    const int rest = (int)(seconds - days * DAY_SECONDS);
 
-    while (month_start(year, 0) > days)
-        year--;
-    while (month > 0 && month_start(year, month) > days)
-        month--;
-    *civil_out = (struct tm){.tm_year = (int)(year - 1900),
-                             .tm_mon = month,
-                             .tm_mday = (int)(days - month_start(year, month)) + 1,
+    *civil_out = (struct tm){.tm_year = (int)(cycle * CYCLE_YEARS + year + (month >= 10) - 1900),
+                             .tm_mon = (int)(month + 2) % 12,
+                             .tm_mday = (int)(in_year - (153 * month + 2) / 5) + 1,
                              .tm_hour = rest / 3600,
                              .tm_min = rest / 60 % 60,
                              .tm_sec = rest % 60};
