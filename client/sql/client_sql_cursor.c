@@ -249,9 +249,10 @@ remote_open(kiln_client_cursor *cursor, const struct client_sql_arguments *argum
         }
         call->outdated = false;
         rc = steps_open(cursor, arguments);
+        if (cursor->describes && rc == FTK_TOOBIG) /* SQLite in the client has declined it */
+            return page_read(cursor, &cursor->first);
         if (rc != FTK_OK && call->needs_workspace)
-            return cursor->describes ? page_read(cursor, &cursor->first)
-                                     : whole_open(cursor, arguments, PARTITION_NONE);
+            return whole_open(cursor, arguments, PARTITION_NONE);
         if (rc == FTK_OK || round == ROUNDS_MAX ||
             !(call->outdated || (round == 0 && call->map->partitioned && client_map_may_cause(rc))))
             break;

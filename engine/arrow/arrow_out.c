@@ -113,7 +113,7 @@ column_declare(struct arrow_out *result, struct arrow_node *column, const char *
 
     for (size_t i = 0; given != NULL && given[i] != 0 && i < KILN_NAME_MAX; i++)
         declared[i] = (char)(given[i] >= 'a' && given[i] <= 'z' ? given[i] - 'a' + 'A' : given[i]);
-    column->is_expression = declared[0] == 0;
+    column->is_declared = declared[0] != 0;
     bool is_array = strstr(declared, " ARRAY") != NULL || strstr(declared, "[]") != NULL;
     const char *format = declared_format(declared, is_array);
     if (is_array) {

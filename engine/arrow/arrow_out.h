@@ -61,7 +61,8 @@ ftk_status arrow_out_columns(struct arrow_out *result, const char *const *names,
 ftk_status arrow_out_remember(struct arrow_out *result, kiln_slice types);
 
 /* Likewise with the stored types of a container.  For a result of SQL, `source` is the statement
- * instead, and the types are those of each container that it names. */
+ * instead, and the types are those of each container that it names.  Its expressions take none.
+ * With `txn` NULL the call only notes those, and arrow_out_remember may follow. */
 ftk_status arrow_out_recall(struct arrow_out *result, kiln_txn *txn, const char *source);
 
 /* Add rows of SQL values, as kiln_rows.values has them.  A value may be of any scalar kiln_type. */

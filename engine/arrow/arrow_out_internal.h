@@ -79,9 +79,9 @@ struct arrow_node {
     uint16_t kinds_seen;    /* a bit for each */
     enum arrow_reading reading;
     bool is_element;
-    bool is_expression; /* a column of SQL that has no declared type */
-    bool is_remembered; /* only the remembered types have named it so far */
-    bool has_inexact;   /* it has an integer that no double equals */
+    bool is_declared, is_expression; /* of a column of SQL */
+    bool is_remembered;              /* only the remembered types have named it so far */
+    bool has_inexact;                /* it has an integer that no double equals */
     bool has_nulls;
     bool has_misfit; /* it has a value that `target` cannot hold */
     uint32_t number; /* the index of its parts */

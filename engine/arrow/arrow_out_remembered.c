@@ -128,14 +128,12 @@ out:
 
 /* ---- reading --------------------------------------------------------------------------------- */
 
-/* A column of SQL takes a remembered type only if SQL's own type for it agrees.  An expression may
- * merely have the name of a field.  But a field with wide numbers has no declared type either. */
+/* A column of SQL takes a remembered type only if its declared one has the same shape. */
 static bool
 sql_agrees(const struct arrow_node *column, const struct arrow_target *target)
 {
-    if (column->is_expression)
-        return target->conversion == ARROW_TO_DECIMAL ||
-               (target->conversion == ARROW_TO_UNSIGNED && target->bytes == sizeof(uint64_t));
+    if (column->is_expression || column->format == NULL)
+        return !column->is_expression;
     if (column->target.kind == ARROW_KIND_LIST)
         return target->kind == ARROW_KIND_LIST;
     return column->reading == ARROW_READS_JSON ||
@@ -159,6 +157,8 @@ format_apply(const struct arrow_out *result, struct arrow_node *node, struct ftk
     ftk_free(before.format);
     if (result->is_sql && node->depth == 1 && node->target.kind == KILN_DATETIME)
         node->reading = ARROW_READS_DATETIME;
+    if (result->is_sql && node->depth == 1 && node->format[0] == '+')
+        node->reading = ARROW_READS_JSON;
     return FTK_OK;
 }
 
@@ -223,13 +223,46 @@ is_word_byte(char byte)
            ((byte | 0x20) >= 'a' && (byte | 0x20) <= 'z');
 }
 
-static bool
-sql_mentions(const char *sql, kiln_slice name)
+/* The next place, from `at` on, where the text has this word in any case; or NULL. */
+static const char *
+word_find(const char *sql, const char *at, kiln_slice word)
 {
-    for (const char *at = sql; *at != 0; at++)
-        if ((at == sql || !is_word_byte(at[-1])) && strnlen(at, name.size) == name.size &&
-            strncasecmp(at, name.data, name.size) == 0 && !is_word_byte(at[name.size]))
+    for (; *at != 0; at++)
+        if ((at == sql || !is_word_byte(at[-1])) && strnlen(at, word.size) == word.size &&
+            strncasecmp(at, word.data, word.size) == 0 && !is_word_byte(at[word.size]))
+            return at;
+    return NULL;
+}
+
+static const char *
+blanks_skip_back(const char *sql, const char *end)
+{
+    while (end > sql && strchr(" \t\r\n\"'`[]", end[-1]) != NULL)
+        end--;
+    return end;
+}
+
+static bool
+ends_with_word(const char *sql, const char *end, kiln_slice word)
+{
+    return (size_t)(end - sql) >= word.size &&
+           word_find(sql, end - word.size, word) == end - word.size;
+}
+
+/* A field of mixed types has no declared type, and neither has an expression.  But an expression
+ * has the name of a field only as its alias, as in CAST(price AS TEXT) AS price. */
+static bool
+is_alias(const char *sql, const char *name)
+{
+    const kiln_slice word = {name, strlen(name)};
+
+    for (const char *at = sql; (at = word_find(sql, at, word)) != NULL; at++) {
+        const char *end = blanks_skip_back(sql, at);
+        if (ends_with_word(sql, end, (kiln_slice){"AS", 2})
+                ? !ends_with_word(sql, blanks_skip_back(sql, end - 2), word)
+                : end > sql && end[-1] == ')')
             return true;
+    }
     return false;
 }
 
@@ -241,6 +274,12 @@ arrow_out_recall(struct arrow_out *result, kiln_txn *txn, const char *source)
     kiln_coll coll;
     ftk_status rc;
 
+    for (uint32_t i = 0; result->is_sql && i < result->root->member_count; i++) {
+        struct arrow_node *column = result->root->members[i];
+        column->is_expression = !column->is_declared && is_alias(source, column->name);
+    }
+    if (txn == NULL)
+        return FTK_OK;
     FTK_TRY(kiln_coll_open(txn, ARROW_TYPES_COLLECTION, 0, &coll));
     if (!result->is_sql) {
         FTK_TRY(kiln_get(txn, coll, source, strlen(source), &types));
@@ -250,7 +289,7 @@ arrow_out_recall(struct arrow_out *result, kiln_txn *txn, const char *source)
     FTK_TRY(kiln_cursor_open(txn, coll, 0, &cursor));
     while ((rc = kiln_cursor_next(cursor)) == KILN_OK) {
         FTK_TRY(kiln_cursor_item(cursor, &name, &types));
-        if (sql_mentions(source, name))
+        if (word_find(source, source, name) != NULL)
             FTK_TRY(arrow_out_remember(result, types));
     }
 out:

@@ -42,6 +42,7 @@ def _remembered(run: Run, call: c.kiln_client_call, low: bytes,
 
 def recall(run: Run, call: c.kiln_client_call, export: Export, text: str) -> None:
     """As arrow_out_recall for SQL."""
+    export.recall(ct.c_void_p(), text, True)
     for name, types in _remembered(run, call, b"-", b"+"):
         word = rb"(?<![\w\x80-\xff])" + re.escape(name) + rb"(?![\w\x80-\xff])"
         if re.search(word, text.encode(), re.IGNORECASE):

@@ -39,8 +39,8 @@ def kiln_error(status: int, message: str) -> Error:
 
 
 def declared_types(names: tuple[str, ...], types: tuple[str, ...]) -> tuple[str, ...]:
-    """If the types are not known, each column counts as a field of some type."""
-    return types if len(types) == len(names) else ("?",) * len(names)
+    """There are none if they are not known."""
+    return types if len(types) == len(names) else ("",) * len(names)
 
 
 class Once:

@@ -347,7 +347,7 @@ remembered_types_apply_only_if_exact(void)
     column_check("INT", "c\ta", VALUES(INT(-128), INT(127)), "a=c {a:-128} {a:127}");
     column_check("INT", "c\ta", VALUES(INT(1), INT(128), INT(2)), "a=l {a:1} {a:128} {a:2}");
     column_check("INT", "I\ta", VALUES(INT(-1)), "a=l {a:-1}");
-    column_check(NULL, "tDs\ta", VALUES(INT(0)), "a=l {a:0}");
+    column_check(NULL, "+l\ta\nc\ta\t", VALUES(WORD("[1]")), "a=+l<item=c> {a:[1]}");
     column_check("INT", "tDs\ta", VALUES(INT(-2000000)), "a=tDs {a:-2}");
     column_check("INT", "tDn\ta", VALUES(INT(INT64_MAX)), "a=l {a:9223372036854775807}");
     column_check("REAL", "f\ta", VALUES(REAL(0.5), NONE), "a=f {a:0.5} {}");
@@ -371,6 +371,32 @@ remembered_types_apply_only_if_exact(void)
                  "a=w:2 {} {a:'ab'}");
     column_check("INT", "d:\ta\nd:99,1\ta\nw:\ta\nt\ta\n\t\n+l\ta\t\t\nx", VALUES(INT(1)),
                  "a=l {a:1}");
+}
+
+static void
+sql_recalls_the_types_of_fields_that_it_names(void)
+{
+    static const char *const cases[][2] = {{"SELECT a FROM t", "a=c"},
+                                           {"SELECT \"T\".\"a\" AS \"a\" FROM \"T\"", "a=c"},
+                                           {"SELECT a FROM tt", "a=n"},
+                                           {"SELECT CAST(a AS TEXT) as [a] FROM t", "a=n"},
+                                           {"SELECT max(a) a FROM t", "a=n"}};
+    kiln_db *db;
+    kiln_txn *txn = records_store(TEXTS(NULL), &db);
+    kiln_coll coll;
+
+    REQUIRE_OK(kiln_coll_open(txn, ARROW_TYPES_COLLECTION, KILN_CREATE, &coll));
+    REQUIRE_OK(kiln_put(txn, coll, "t", 1, "c\ta\n", 4, 0));
+    for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
+        struct arrow_out *result;
+
+        REQUIRE_OK(arrow_out_new(&(struct arrow_out_options){0}, &result));
+        REQUIRE_OK(arrow_out_columns(result, TEXTS("a"), TEXTS(NULL), 1));
+        REQUIRE_OK(arrow_out_recall(result, txn, cases[i][0]));
+        outcome_check(result_show(result), cases[i][1]);
+    }
+    kiln_txn_abort(txn);
+    REQUIRE_OK(kiln_close(db));
 }
 
 static void
@@ -590,7 +616,7 @@ every_failure_is_reported(void)
 TEST_MAIN("arrow_out", TEST(values_have_their_natural_types), TEST(a_type_may_widen_in_any_batch),
           TEST(what_no_type_holds_is_refused_by_name), TEST(declared_types_are_kept),
           TEST(remembered_types_apply_only_if_exact), TEST(remembered_columns_keep_their_shape),
-          TEST(the_types_of_loads_are_merged), TEST(fields_and_ids_can_be_selected),
-          TEST(random_records_keep_their_values), TEST(batches_and_memory_are_bounded),
-          TEST(a_child_outlives_its_array_stream_and_result),
+          TEST(sql_recalls_the_types_of_fields_that_it_names), TEST(the_types_of_loads_are_merged),
+          TEST(fields_and_ids_can_be_selected), TEST(random_records_keep_their_values),
+          TEST(batches_and_memory_are_bounded), TEST(a_child_outlives_its_array_stream_and_result),
           TEST(too_many_or_too_deep_fields_are_refused), TEST(every_failure_is_reported))
