@@ -105,6 +105,7 @@ help:
 	@echo '  bench-tpcc          TPC-C from Python with one and four processes, against sqlite3'
 	@echo '  bench-servers       DB-API programs on a cluster, against PostgreSQL; BENCH_ARGS=--help'
 	@echo '  bench-load          files into a container, against DuckDB; ARROW_PREFIX, EARLIER_BUILD'
+	@echo '  bench-arrow         a pandas DataFrame in and out, against DuckDB; ARROW_PREFIX=DIR'
 	@echo '  bench-schema        DDL and introspection among 300 and 5,000 tables, against sqlite3'
 	@echo '  bench-django        the tests of Django, against sqlite3; DJANGO_SOURCE=DIR, BENCH_ARGS=--short'
 	@echo '  bench-sharing       several processes on one database, beside SQLite and LMDB'

@@ -13,3 +13,13 @@ bench-load-programs:
 	@mkdir -p '$(BUILD)/tmp'
 bench-load: bench-load-programs
 	@$(PYBENCH) tests/bench/load/loadbench.py $(BENCH_ARGS)
+
+# pandas in and out, against DuckDB: tests/bench/arrow/README.md.
+.PHONY: bench-arrow
+bench-arrow: BENCH_PYTHON = '$(ARROW_PREFIX)/bin/python'
+bench-arrow:
+	@test -n '$(ARROW_PREFIX)' || { echo 'set ARROW_PREFIX: see tests/bench/arrow/README.md'; exit 2; }
+	@$(MAKE) --no-print-directory deps
+	@$(MAKE) --no-print-directory $(PAR) $(BUILD)/lib/libkiln.so sql python
+	@mkdir -p '$(BUILD)/tmp'
+	@$(PYBENCH) tests/bench/arrow/arrowbench.py $(BENCH_ARGS)

@@ -57,6 +57,8 @@ def resolve(word: str, build: Path) -> str:
     if word == "DJANGO_SOURCE":
         return os.path.abspath(os.environ.get(word, word))
     first, _, rest = word.partition("/")
+    if first == "ARROW_PREFIX":
+        return os.path.abspath(os.path.join(os.environ.get(first) or first, rest))
     return str(build / rest) if first == "build" else str(ROOT / word) if first == "tests" else word
 
 

@@ -241,6 +241,15 @@ SECTIONS = {
              name: line(f"connect on ... {name} # # # #",
                         lambda own, peer, median, worst: [short(1e6 / own), lead(1 / worst)])
              for name in ("get", "prepared SELECT by key")}}),
+    "arrow": Section(
+        ["ARROW_PREFIX/bin/python -B tests/bench/arrow/arrowbench.py"],
+        {f"CPU time, {texts} of texts|kiln|DuckDB|lead": {
+            title: line(f"{frame} {name} kiln # s DuckDB # s", SECONDS) for name, title in (
+                ("load", "from pandas into a new database"), ("load-memory", "the same in memory"),
+                ("container", "a container into pandas"), ("query", "a query into pandas"),
+                ("cursor", "a DB-API cursor into pandas"))}
+         for frame, texts in (("texts", "three columns"), ("numbers", "one column"))},
+        rounds=3),
     "django": Section(
         ["tests/bench/schema/djangobench.py DJANGO_SOURCE"],
         {"CPU time|kiln|`sqlite3`|lead": {
@@ -412,7 +421,7 @@ SECTIONS = {
                 line(f"{name}: median # ms, worst #", "{0:.0f} ms, at worst {1:.0f} ms")
                 for name in ("idle", "export", "backup"))}}),
 }
-ONLY_IF_NAMED = {"django", "largest", "billions", "billions-random"}
+ONLY_IF_NAMED = {"arrow", "django", "largest", "billions", "billions-random"}
 
 
 class Headline(NamedTuple):
