@@ -420,9 +420,10 @@ resume_note(struct load *load, size_t done, size_t added)
                    load->earlier);
     else
         load__note(load,
-                   "continuing after %" PRIu64 " records; %zu of %zu files are already loaded, and "
-                   "%zu are new",
-                   load->earlier, done, load->file_count, added);
+                   "continuing after %" PRIu64 " records; %zu of %zu files are already loaded",
+                   load->earlier, done, load->file_count);
+    if (added > 0)
+        load__note(load, "%zu of the files %s new", added, added == 1 ? "is" : "are");
 }
 
 static ftk_status

@@ -277,7 +277,7 @@ file_continue(struct load *load)
         FTK_TRY(file_open(load));
     } else if (file->verifies && !load__is_done(file)) {
         load__note(load,
-                   "%s or the options have changed, but its first %" PRIu64 " records are "
+                   "%s has changed or has other options, but its first %" PRIu64 " records are "
                    "those that are stored",
                    file->path, stored);
     }

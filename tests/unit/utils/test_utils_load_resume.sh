@@ -65,7 +65,7 @@ touch in/a.csv in/b.csv
 echo >>in/c.csv
 run 0 record load db c in
 says err.txt 'in/c.csv has changed before any of its records was stored'
-says err.txt '1 are new'
+says err.txt '1 of the files is new'
 holds 35
 mv in moved
 run 0 record load db c moved
