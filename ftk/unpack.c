@@ -3,6 +3,7 @@
 #include "ftk/unpack.h"
 
 #include <errno.h>
+#include <poll.h>
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
@@ -14,6 +15,7 @@
 
 enum {
     BLOCK_BYTES = 64 << 10,
+    WAIT_MS = 50, /* between two checks for a cancellation */
     READ_BYTES_MAX = 1 << 30,
     SIGNATURE_BYTES_MAX = 10,     /* of all formats but tar */
     GZIP_WINDOW = 16 + MAX_WBITS, /* zlib's way to ask for a gzip header */
@@ -21,14 +23,33 @@ enum {
 
 /* ---- reading a layer ------------------------------------------------------------------------- */
 
+/* Wait until a read does not block.  Returns false if the wait is canceled. */
+static bool
+descriptor_wait(struct ftk_unpacker *unpacker)
+{
+    struct pollfd wanted = {.fd = unpacker->options.fd, .events = POLLIN};
+
+    while (!unpacker->canceled && !unpacker->options.interrupted()) {
+        int ready = poll(&wanted, 1, WAIT_MS);
+
+        if (ready > 0 || (ready < 0 && errno != EINTR))
+            return true;
+    }
+    return false;
+}
+
 static ftk_status
 descriptor_read(struct ftk_unpacker *unpacker, uint8_t *to, size_t size, size_t *count_out)
 {
     const struct ftk_unpack_options *options = &unpacker->options;
     off_t offset = options->offset + (off_t)unpacker->bytes_read;
-    ssize_t count =
-        options->offset < 0 ? read(options->fd, to, size) : pread(options->fd, to, size, offset);
+    ssize_t count;
 
+    if (options->offset < 0 && options->interrupted != NULL && unpacker->depth > 0 &&
+        !descriptor_wait(unpacker))
+        return FTK_FAIL(FTK_CANCELED, "interrupted");
+    count =
+        options->offset < 0 ? read(options->fd, to, size) : pread(options->fd, to, size, offset);
     if (count < 0)
         return FTK_FAIL_OS(errno == EINTR ? FTK_CANCELED : FTK_IO, errno,
                            "the input cannot be read: %s", strerror(errno));
@@ -444,6 +465,12 @@ ftk_unpack_close(struct ftk_unpacker *unpacker)
         layer_pop(unpacker);
     ftk_buffer_release(&unpacker->layers[0].head);
     ftk_free(unpacker);
+}
+
+void
+ftk_unpack_cancel(struct ftk_unpacker *unpacker)
+{
+    unpacker->canceled = true;
 }
 
 ftk_status

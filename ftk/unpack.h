@@ -16,6 +16,7 @@
 #ifndef FTK_UNPACK_H
 #define FTK_UNPACK_H
 
+#include <stdatomic.h>
 #include <sys/types.h>
 
 #include "ftk/buffer.h"
@@ -74,6 +75,8 @@ struct ftk_unpack_options {
     const struct ftk_unpack_format *const
         *formats; /* besides gzip; it ends with NULL, or is NULL */
     bool several; /* otherwise a second member is an error at the end of the first */
+    /* If not NULL, a wait for packed bytes of a pipe ends when it returns true, on any thread. */
+    bool (*interrupted)(void);
 };
 
 /* Callers read the members before the empty line.  Any one thread at a time may use it. */
@@ -88,6 +91,7 @@ struct ftk_unpacker {
     struct ftk_unpack_layer layers[FTK_UNPACK_DEPTH_MAX + 1];
     size_t depth;
     bool exhausted;
+    atomic_bool canceled;
     struct ftk_error error; /* every later call returns it again */
 };
 
@@ -95,6 +99,9 @@ struct ftk_unpacker {
 ftk_status ftk_unpack_open(const struct ftk_unpack_options *options,
                            struct ftk_unpacker **unpacker_out);
 void ftk_unpack_close(struct ftk_unpacker *unpacker); /* NULL is fine */
+
+/* End the present and all later waits as options.interrupted does.  Any thread may call it. */
+void ftk_unpack_cancel(struct ftk_unpacker *unpacker);
 
 /*
  * Move to the next member.

@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "utils/base/kiln_terminal.h"
 #include "utils/formats/kiln_archive.h"
 
 void
@@ -13,8 +14,11 @@ input_members_init(struct input_members *members, int fd, bool several)
     off_t start = lseek(fd, 0, SEEK_CUR);
     struct stat info;
 
-    *members = (struct input_members){
-        .options = {.fd = fd, .offset = -1, .formats = utils_archive_formats, .several = several}};
+    *members = (struct input_members){.options = {.fd = fd,
+                                                  .offset = -1,
+                                                  .formats = utils_archive_formats,
+                                                  .several = several,
+                                                  .interrupted = utils_interrupted}};
     if (start >= 0 && fstat(fd, &info) == 0 && S_ISREG(info.st_mode)) {
         members->options.offset = start;
         members->bytes = info.st_size > start ? (uint64_t)(info.st_size - start) : 0;
