@@ -122,7 +122,7 @@ batch_pull(kiln_arrow_reader *reader, struct batch **batch_out)
         reader->rows_pulled += (uint64_t)array.length;
     } while (batch->array.length == 0);
     *batch_out = batch;
-    return FTK_OK;
+    batch = NULL;
 out:
     batch_free(batch);
     return rc != FTK_OK ? arrow__at_row(rc, reader->rows_pulled) : FTK_OK;
@@ -420,11 +420,12 @@ kiln_arrow_open(const kiln_arrow_input *input, kiln_arrow_reader **reader_out)
     ftk_cond_init(&reader->work);
     ftk_cond_init(&reader->progress);
     *reader_out = reader;
-    return KILN_OK;
 out:
-    ftk_error_copy(&error, rc); /* the producer may be kiln too */
-    input_release(&own);
-    ftk_error_set(&error);
+    if (rc != FTK_OK) {
+        ftk_error_copy(&error, rc); /* the producer may be kiln too */
+        input_release(&own);
+        ftk_error_set(&error);
+    }
     return rc;
 }
 

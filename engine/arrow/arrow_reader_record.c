@@ -266,7 +266,10 @@ list_range(const struct arrow_cell *cell, int64_t *start_out, int64_t *end_out)
     *end_out = end;
     if (start < 0 || end < start || end > cell->array->children[0]->length)
         return arrow__refuse(cell->node, FTK_INVALID, "the offsets lie outside the elements");
-    return appended(cell->node, end - start > RECORD_ITEMS_MAX ? FTK_TOOBIG : FTK_OK);
+    if (end - start > RECORD_ITEMS_MAX)
+        return arrow__refuse(cell->node, FTK_TOOBIG, "a list exceeds the limit of %u elements",
+                             RECORD_ITEMS_MAX);
+    return FTK_OK;
 }
 
 /* Two or more elements, none of them a null or a list, need no marks. */
