@@ -114,6 +114,7 @@ def targets(names: list[str], build: Path) -> list[str]:
     found = set()
     for section in (SECTIONS[name] for name in names if name in SECTIONS):
         found |= {"all", *(f"{build}/tests/bench/cluster/{c}" for c in section.clients.split())}
+        found |= {f"{build}/tests/bench/{program}" for program in section.programs.split()}
         for program in (Path(command.split()[0]) for command in section.commands):
             if program.name in ("peerbench", "storagebench"):
                 found.add(program.name)

@@ -19,6 +19,8 @@ class Section(NamedTuple):
     clients: str = ""
     # The benchmark's own number of rounds, for the README.  A command's --rounds overrides it.
     rounds: int = 1
+    # Other programs in build/tests/bench that the commands start.
+    programs: str = ""
 
 
 BENCH = "build/tests/bench/"
@@ -157,6 +159,12 @@ SECTIONS = {
                 ("CSV, rows/s", "CSV", r"(?:\S+ ){3}#", rates),
                 ("JSON lines, rows/s", "JSON lines", r"(?:\S+ ){3}#", rates),
                 ("CSV, peak memory", "CSV", r"(?:\S+ ){4}#", amounts("MiB")))}}),
+    "file-loads": Section(
+        ["tests/bench/load/loadbench.py"],
+        {"rows/s|kiln|DuckDB|lead": {
+            title: line(f"{title} #/s DuckDB #/s", rates) for title in (
+                "CSV", "CSV with zstd", "Parquet, two indexes first",
+                "Parquet, two indexes afterwards")}}, rounds=3, programs="load/loadbench_data"),
     "sql": Section(
         [BENCH + "sql/sqlbench tests/bench/sql DIR"],
         {"for each second of CPU time|kiln|SQLite|lead": {
@@ -421,7 +429,7 @@ SECTIONS = {
                 line(f"{name}: median # ms, worst #", "{0:.0f} ms, at worst {1:.0f} ms")
                 for name in ("idle", "export", "backup"))}}),
 }
-ONLY_IF_NAMED = {"arrow", "django", "largest", "billions", "billions-random"}
+ONLY_IF_NAMED = {"arrow", "file-loads", "django", "largest", "billions", "billions-random"}
 
 
 class Headline(NamedTuple):
