@@ -9,8 +9,27 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "ftk/mem_limit.h"
 #include "utils/base/kiln_secret.h"
 #include "utils/kiln_table.h"
+
+/* jemalloc's options.  By default it keeps the address space that it has once used, in an arena for
+ * each thread, and `ulimit -d` and `-v` count all of that. */
+extern const char *malloc_conf;
+__attribute__((visibility("default"))) const char *malloc_conf;
+
+static void
+allocator_configure(void)
+{
+    enum { LIMIT_BYTES_MAX = 1 << 30 }; /* above it that waste is small, and speed counts more */
+
+    if (ftk_machine_mappable_bytes() <= LIMIT_BYTES_MAX)
+        malloc_conf = "retain:false,narenas:1,dirty_decay_ms:0,muzzy_decay_ms:0";
+}
+
+/* It runs before the constructors of all libraries, which may allocate. */
+__attribute__((used, section(".preinit_array"))) static void (*const before_libraries)(void) =
+    allocator_configure;
 
 int
 main(int argc, char **argv)
