@@ -26,6 +26,8 @@
 
 enum { MEMORY_RECORDS = 16 }; /* the plug-in may allocate so many times --max-record */
 
+static const size_t PREFETCH_ROWS = 8;
+
 struct reader {
     struct utils_input_options options;
     int fd;
@@ -510,6 +512,10 @@ arrow_next(void *context, kiln_txn *txn, const kiln_record **record_out, uint64_
     *id_out = 0;
     if (rc != FTK_OK || reader->rows.count == 0)
         return rc;
+    if (reader->rows.count - reader->taken > 2 * PREFETCH_ROWS) { /* another processor wrote them */
+        FTK_PREFETCH(reader->rows.records[reader->taken + 2 * PREFETCH_ROWS]);
+        kiln_walk_begin(NULL, reader->rows.records[reader->taken + PREFETCH_ROWS]);
+    }
     *record_out = reader->rows.records[reader->taken];
     *id_out = reader->rows.ids[reader->taken++];
     return FTK_OK;

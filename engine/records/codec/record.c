@@ -578,7 +578,7 @@ record_head_get(const uint8_t *from, const uint8_t *end, struct record_item *ite
 }
 
 /* Does the payload fit the type? */
-static bool
+FTK_INLINE bool
 payload_is_good(const uint8_t *payload, uint32_t bytes, unsigned type, bool group)
 {
     switch (type) {

@@ -7,6 +7,8 @@
 #include "engine/records/search/index_cursor.h"
 #include "engine/records/store/records_state.h"
 
+static const size_t PREFETCH_RECORDS = 8;
+
 /* With id 0, or one that no record has, it is added. */
 static ftk_status
 upsert(struct records_txn *state, const struct dict_container *container,
@@ -156,6 +158,10 @@ kiln_record_add_many(kiln_txn *txn, kiln_container container, const kiln_record 
     for (; done < count; done++) {
         const struct kiln_record *record = records[done];
         uint64_t id = 0;
+        if (count - done > 2 * PREFETCH_RECORDS) { /* another processor may have written them */
+            FTK_PREFETCH(records[done + 2 * PREFETCH_RECORDS]);
+            kiln_walk_begin(NULL, records[done + PREFETCH_RECORDS]); /* prefetches its contents */
+        }
         FTK_TRY(record_closed_check(record));
         FTK_TRY(
             records_add(state, found, record, NULL, ids_inout != NULL ? &ids_inout[done] : &id));
