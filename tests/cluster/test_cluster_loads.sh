@@ -144,6 +144,10 @@ done
 run record load "$whole" u t1.csv t2.csv
 gives "$whole" 'SELECT name FROM seen' 'a b c'
 refused 'triggers of table u' record load "$parts" u t1.csv t2.csv
+run sql "$parts" 'CREATE TABLE r(k TEXT PRIMARY KEY DEFAULT (hex(randomblob(8))), name TEXT)'
+refused "the partition key 'k' has only its default" record load "$parts" r t4.csv
+run record load "$parts" r - < <(cat t4.csv)
+gives "$parts" 'SELECT length(k), name FROM r' 16,a
 
 # ---- partitions that are ahead of the others ----
 

@@ -301,6 +301,9 @@ remedy(const struct load *load, ftk_status status, uint64_t committed)
         return "";
     if (!is_bad_input(status))
         return "; the same command continues the load";
+    if (utils_mirror_load_failed(load->session.mirror) && load->batch != 0)
+        return "; some partitions are ahead, so keep the files as they are, remove the cause from "
+               "the database, and repeat the command";
     if (load->options.several && load->file != NULL)
         return "; to continue, correct the file or leave it out, and repeat the command";
     return "; to continue, correct the input and repeat the command";

@@ -348,8 +348,10 @@ record_queue(struct mirror *mirror, kiln_txn *txn, uint64_t id, bool insert)
     }
     const struct ftk_span bytes = ftk_buffer_span(&mirror->text);
 
-    if (mirror->head_open.size > 0)
-        return mirror__rounds_add(mirror, kind, id, bytes);
+    if (mirror->head_open.size > 0) {
+        rc = mirror__rounds_add(mirror, kind, id, bytes);
+        goto out;
+    }
     if (kind == MIRROR_ROW_PUT)
         MIRROR_ADD(mirror, mirror__text("PUT"), name, mirror__number(number, id), bytes);
     else
@@ -440,6 +442,13 @@ utils_mirror_row_load(const struct utils_session *session, kiln_container contai
         goto out;
     }
     FTK_TRY(rc);
+    /* A default may differ between runs, and the row would then be in two partitions. */
+    if (table->key != 0 && mirror->head_open.size > 0 &&
+        !has_column(session->txn, record, partition_field_of(&mirror->schema, table->key)))
+        FTK_TRY(FTK_FAIL(FTK_UNSUPPORTED,
+                         "the partition key '%.64s' has only its default, so the load could not "
+                         "continue after a kill; add that column, or load from a pipe",
+                         partition_field_of(&mirror->schema, table->key)->name));
     insert |= id == 0;
     if (table->id_field != 0)
         FTK_TRY(key_adapt(mirror, session->txn, table->id_field, record, &id));

@@ -3,8 +3,8 @@
  * utils/mirror/mirror_rounds.c -- sends the rows of a resumable load to the partitions.
  *
  * A *round* is a run of consecutive rows of one file.  Each partition gets its rows and its new
- * tally (mirror_tallies.h) in one transaction, its *part*.  A thread sends one round while the loader
- * fills the next.  After a split, the thread claims the tallies again and divides the round again.
+ * tally (mirror_tallies.h) in one transaction, its *part*.  A thread sends one round while the
+ * loader fills the next.  After a split, it claims the tallies again and divides the round again.
  */
 #include "ftk/mem.h"
 #include "ftk/thread.h"
@@ -289,8 +289,8 @@ mirror__rounds_add(struct mirror *mirror, enum mirror_row kind, uint64_t id, str
     FTK_ASSERT(round->tallies != NULL);
     if (*part_cost + cost > rounds->part_bytes || round->rows.size > ROUND_BYTES)
         FTK_TRY(filling_end(mirror));
-    if ((at = ftk_buffer_reserve(&round->rows, sizeof(row) + row.size)) == NULL)
-        return ftk_buffer_status(&round->rows);
+    at = ftk_buffer_reserve(&round->rows, sizeof(row) + row.size);
+    FTK_TRY(ftk_buffer_status(&round->rows));
     memcpy(at, &row, sizeof(row));
     if (kind == MIRROR_ROW_PUT)
         (void)mirror__number((char *)at + sizeof(row), id);

@@ -238,8 +238,8 @@ out:
     return rc;
 }
 
-/* A run that finishes a file deletes the head before the tallies.  So if the head still exists after
- * the claim, no tally was missing for that reason. */
+/* A run that finishes a file deletes the head before the tallies.  So if the head still exists
+ * after the claim, no tally was missing for that reason. */
 static ftk_status
 claim(struct mirror_tallies *tallies, bool is_new)
 {
