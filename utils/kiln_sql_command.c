@@ -204,6 +204,7 @@ static ftk_status
 rows_begin(struct script *script, const char *const *types)
 {
     const char **none = NULL;
+    kiln_txn *mirrored = NULL;
     ftk_status rc;
 
     if (script->output.form != UTILS_FORM_COLUMNAR)
@@ -212,9 +213,12 @@ rows_begin(struct script *script, const char *const *types)
         return FTK_FAIL(FTK_INVALID, "a file holds the rows of only one statement");
     FTK_TRY(FTK_NEW_ARRAY(&none, utils_output_count(&script->output)));
     rc = utils_columnar_begin(&script->output, types != NULL ? types : none, &script->result);
-    if (rc == FTK_OK && script->txn != NULL)
-        rc = arrow_out_recall(script->result, script->txn, script->text);
+    if (rc == FTK_OK && script->call->mirror != NULL)
+        rc = kiln_txn_begin(script->call->mirror->db, KILN_READ, &mirrored);
+    if (rc == FTK_OK)
+        rc = arrow_out_recall(script->result, mirrored ? mirrored : script->txn, script->text);
 out:
+    kiln_txn_abort(mirrored);
     ftk_free((void *)none);
     return rc;
 }

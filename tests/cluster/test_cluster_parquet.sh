@@ -13,7 +13,8 @@ KILN_PARQUET_PLUGIN=/nonexistent node_start 0 --new # only the client needs the 
 "$python" - <<'END' || fail "write the files"
 import pyarrow as pa, pyarrow.parquet as pq
 table = pa.table({"n": range(5000), "word": [None if n % 3 else f"w{n}" for n in range(5000)],
-                  "year": [2024 + n % 2 for n in range(5000)]})
+                  "year": [2024 + n % 2 for n in range(5000)],
+                  "day": pa.array(range(5000), pa.date32())})
 pq.write_table(table, "expected.parquet")
 pq.write_to_dataset(table, "data", ["year"])
 END

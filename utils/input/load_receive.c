@@ -7,6 +7,7 @@
 
 #include "batch/batch_sql.h"
 #include "utils/base/kiln_terminal.h"
+#include "utils/formats/kiln_columnar.h"
 #include "utils/formats/kiln_shipment.h"
 #include "utils/formats/kiln_value.h"
 #include "utils/input/input_table.h"
@@ -249,6 +250,17 @@ changes_store(struct receiver *receiver, struct ftk_reader *reader)
 }
 
 static ftk_status
+types_store(struct receiver *receiver, struct ftk_span types)
+{
+    const char *name = receiver->call->arguments[1];
+    kiln_txn *txn = receiver->session.txn;
+    kiln_coll coll;
+    const kiln_status rc = kiln_coll_open(txn, ARROW_TYPES_COLLECTION, KILN_COLL_CREATE, &coll);
+
+    return rc == KILN_OK ? kiln_put(txn, coll, name, strlen(name), types.bytes, types.size, 0) : rc;
+}
+
+static ftk_status
 packet_store(struct receiver *receiver, enum utils_packet kind)
 {
     struct ftk_reader reader = {.left = ftk_buffer_span(&receiver->packet)};
@@ -257,6 +269,7 @@ packet_store(struct receiver *receiver, enum utils_packet kind)
     switch (kind) {
     case UTILS_PACKET_FIELD: return field_store(receiver, &reader);
     case UTILS_PACKET_CHANGE: return changes_store(receiver, &reader);
+    case UTILS_PACKET_TYPES: return types_store(receiver, reader.left);
     case UTILS_PACKET_PLACE:
         receiver->row = ftk_reader_u64(&reader);
         if (reader.failed)

@@ -107,6 +107,13 @@ mirror__slice(const kiln_reply *reply)
     return (kiln_slice){reply->data, reply->size};
 }
 
+/* ---- mirror_arrow.c ---- */
+
+ftk_status mirror__arrow_fetch(struct mirror *mirror, kiln_txn *txn);
+/* Move the types that the last file has left in the mirror to mirror->text. */
+ftk_status mirror__arrow_take(struct mirror *mirror, kiln_txn *txn);
+ftk_status mirror__arrow_send(struct mirror *mirror, kiln_txn *txn);
+
 /* ---- mirror_requests.c ---- */
 
 /* Add one operation to mirror->batch.  An error is returned when the batch runs. */

@@ -139,6 +139,7 @@ records_send(struct mirror *mirror, kiln_txn *txn)
     if (!mirror->load_settled) {
         FTK_TRY(mirror__load_flush(mirror));
         FTK_TRY(definitions_send(mirror, txn));
+        FTK_TRY(mirror__arrow_send(mirror, txn));
     }
     rc = mirror__progress_send(mirror, txn);
 out:

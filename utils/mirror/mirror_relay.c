@@ -251,6 +251,9 @@ mirror__relay_send(struct mirror *mirror, kiln_txn *txn)
     ftk_status rc;
 
     FTK_TRY(shipment_prepare(mirror, txn));
+    FTK_TRY(mirror__arrow_take(mirror, txn));
+    if (mirror->text.size > 0)
+        FTK_TRY(packet_write(mirror, UTILS_PACKET_TYPES));
     FTK_TRY(mirror__progress_changes(txn, &mirror->text));
     if (mirror->text.size > 0)
         FTK_TRY(packet_write(mirror, UTILS_PACKET_CHANGE));
