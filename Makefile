@@ -64,6 +64,7 @@ help:
 	@echo 'Build and install:'
 	@echo '  all                 libraries and programs, in $(BUILD); V=1 shows the commands'
 	@echo '  deps                install the Debian packages that the build needs'
+	@echo '  parquet             the plug-in for Parquet; installs Apache Arrow from conda-forge in ARROW_PREFIX'
 	@echo '  install, uninstall  set PREFIX ($(PREFIX)), DESTDIR, PYTHONDIR'
 	@echo '  wheel, npm, deb     packages, in $(PACKAGES)'
 	@echo '  docs                the manual as a site with search, in $(BUILD)/docs/site'

@@ -321,7 +321,7 @@ class Writing(Case):
                                   ("DELETE FROM t", "no statement returns rows"),
                                   ("SELECT * FROM t; SELECT absent", "absent")):
                 done = run("sql", "db", text, option, status=1)
-                self.assertIn(problem, done.stderr.decode())
+                self.assertRegex(done.stderr.decode(), rf"\A.*{problem}.*\n\Z")
                 self.assertRaises(pa.ArrowInvalid, read, io.BytesIO(done.stdout))
             with open("out", "wb") as file:
                 done = run("record", "dump", "db", "t", option, status=1, stdout=file,
@@ -329,6 +329,18 @@ class Writing(Case):
             self.assertRegex(done.stderr.decode(), r"\A.*the file is incomplete\n\Z")
             self.assertRaises(pa.ArrowInvalid, read, "out")
         self.assertEqual(len(stored()), 20000)
+
+    def test_a_killed_command_leaves_no_shorter_table(self):
+        text = ("WITH RECURSIVE c(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c WHERE n < 3000) "
+                "SELECT zeroblob(10000) FROM c")
+        run("container", "define", "db", "t", "--create")
+        words = [KILN, "sql", "db", text, "--arrow"]
+        with subprocess.Popen(words, stdout=subprocess.PIPE) as child:
+            data = child.stdout.read(1 << 20)
+            child.kill()
+            data += child.stdout.read()
+        rows = len(pa.ipc.open_file(data).read_all()) if data.endswith(b"ARROW1") else None
+        self.assertIn(rows, (None, 3000))
 
     def test_the_shell_redirects(self):
         pq.write_table(numbered(3), "in.parquet")
