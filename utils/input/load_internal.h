@@ -11,7 +11,7 @@
 
 struct load_file {
     char *path; /* as the user names it; NULL: standard input without a file argument */
-    char *real; /* NULL unless the load is resumable */
+    char *real; /* NULL unless it is a regular file */
     struct load_key key;
     struct load_stamp stamp; /* when the load began */
 
@@ -103,6 +103,9 @@ ftk_status load__file_check(const struct load *load);
 
 /* Compare the files with the marks, and add the columns of the surveys that are still valid. */
 ftk_status load__resume(struct load *load);
+/* In the first transaction of a load that is not resumable: make it resumable if a load of several
+ * files has left its file unfinished.  It may commit, and begin another transaction. */
+ftk_status load__resume_alone(struct load *load);
 /* Read the file's mark again.  Returns FTK_CONFLICT if another load has advanced it. */
 ftk_status load__mark_check(const struct load *load, const struct load_file *file,
                             struct load_mark_tail *tail_out);

@@ -490,3 +490,25 @@ out:
     free((void *)resume.sorted);
     return rc;
 }
+
+ftk_status
+load__resume_alone(struct load *load)
+{
+    struct load_mark_tail tail;
+    struct load_mark mark;
+    bool found;
+    ftk_status rc;
+
+    if (load->resumable || load->dry_run || load->files->real == NULL)
+        return FTK_OK;
+    FTK_TRY(load_mark_get(load->session.txn, load__container_name(load), &load->files->key, &mark,
+                          &tail, &found));
+    if ((mark.flags & (LOAD_MARK_KEPT | LOAD_MARK_DONE)) != LOAD_MARK_KEPT)
+        goto out;
+    load->resumable = true;
+    utils_txn_abort(&load->session);
+    FTK_TRY(load__resume(load));
+    rc = load__begin(load);
+out:
+    return rc;
+}

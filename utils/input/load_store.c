@@ -353,10 +353,12 @@ ftk_status
 load__store(struct load *load)
 {
     const char *name = load__container_name(load);
-    const kiln_container resumed = load->container;
+    kiln_container resumed;
     ftk_status rc;
 
     FTK_TRY(load__begin(load));
+    FTK_TRY(load__resume_alone(load));
+    resumed = load->container;
     FTK_TRY((load->options.create ? kiln_container_define : kiln_container_find)(
         load->session.txn, name, &load->container));
     if (load->earlier > 0 && load->container != resumed && load->session.mirror == NULL)

@@ -28,6 +28,24 @@ load__stamp_of(const struct stat *info)
         (uint64_t)info->st_ctim.tv_sec * second + (uint64_t)info->st_ctim.tv_nsec, info->st_ino};
 }
 
+static bool
+is_named(const struct load *load, const char *path)
+{
+    return path != NULL && strcmp(path, "-") != 0 && !utils_is_served(&load->call);
+}
+
+/* /dev/stdin may be a regular file that has no name. */
+static bool
+is_lasting_file(const char *path)
+{
+    char *real = realpath(path, NULL);
+    struct stat info;
+    const bool lasting = real != NULL && stat(real, &info) == 0 && S_ISREG(info.st_mode);
+
+    free(real);
+    return lasting;
+}
+
 static ftk_status
 file_add(void *context, const char *path)
 {
@@ -45,7 +63,8 @@ file_add(void *context, const char *path)
     *load->file = (struct load_file){.path = path != NULL ? strdup(path) : NULL};
     if (path != NULL && load->file->path == NULL)
         return FTK_FAIL(FTK_NOMEM, "out of memory for the list of files");
-    if (path != NULL && (load->resumable || load->options.several)) {
+    if (path != NULL &&
+        (load->options.several || (is_named(load, path) && is_lasting_file(path)))) {
         load->file->real = realpath(path, NULL);
         if (load->file->real == NULL || stat(path, &info) != 0)
             return FTK_FAIL(FTK_IO, "%s", strerror(errno));
@@ -97,24 +116,6 @@ repeats_remove(struct load *load)
     }
     load->file_count = kept;
     return FTK_OK;
-}
-
-static bool
-is_named(const struct load *load, const char *path)
-{
-    return path != NULL && strcmp(path, "-") != 0 && !utils_is_served(&load->call);
-}
-
-/* /dev/stdin may be a regular file that has no name. */
-static bool
-is_lasting_file(const char *path)
-{
-    char *real = realpath(path, NULL);
-    struct stat info;
-    const bool lasting = real != NULL && stat(real, &info) == 0 && S_ISREG(info.st_mode);
-
-    free(real);
-    return lasting;
 }
 
 ftk_status

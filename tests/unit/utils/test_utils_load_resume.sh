@@ -123,6 +123,29 @@ touch first.csv
 run 0 record load db c first.csv second.csv third.csv
 prints out.txt 0
 
+# ---- an unfinished file that is loaded alone is continued, and then counts as loaded
+interrupt
+run 0 record load db c in/b.csv
+prints out.txt 4
+run 0 record load db c in/c.csv
+run 0 record load db c in
+holds 30
+run 0 record load db c in/b.csv
+prints out.txt 10
+
+# ---- a long survey is kept although a later file is malformed
+rm -rf db
+mkdir wide
+{ seq -f 'column %g' -s, 400; seq -s, 400; } >wide/z.csv
+for i in $(seq 200); do cp wide/z.csv "wide/$i.csv"; done
+seq -s, 401 >>wide/z.csv
+fails 'wide/z.csv: 0 records are committed: line 3' wide
+cp wide/1.csv wide/z.csv
+run 0 record load db c wide --progress
+prints out.txt 201
+surveyed=$(tr '\r' '\n' <err.txt | sed -n 's/^checking.*, \([0-9]*\) of 201 files.*/\1/p' | head -n 1)
+[ "$surveyed" -gt 50 ] || fault "the second survey starts after $surveyed files"
+
 # ---- a missing file
 interrupt
 mv in/c.csv .
