@@ -108,10 +108,15 @@ class _Load:
                       for field in fields if field["container"] == owner}
 
     def _fields_define(self) -> None:
-        """Partitions cannot widen a field, so a new one gets a type for all possible values."""
+        """FIELD declares a type, so a new field gets one for all possible values.
+
+        Without partitions, ADD infers the type from the first value, and can widen it later.  But
+        a list needs its field before that, because it may be empty.
+        """
+        lists = {field.name for field in self.reader.fields if field.is_repeated}
         wanted: dict[bytes, Type] = {}
         for field in self.reader.fields:
-            if field.natural:
+            if field.natural and (self.is_partitioned or field.name in lists):
                 kind = Type.ANY if field.is_wide else Type(field.natural)
                 wanted[field.name] = kind if wanted.get(field.name, kind) == kind else Type.ANY
         new = Batch()
@@ -147,8 +152,7 @@ class _Load:
         reader, batch = self.reader, ct.c_void_p()
         self.client.transact(Batch().define_container(self.name))
         self._fields_read()
-        if self.is_partitioned:
-            self._fields_define()
+        self._fields_define()
         with scratch(reader, self.name, self._type_of, self._remembered()) as own:
             self._remember(own)
             numbers = (c.kiln_item * (1 + max((each.field for each in reader.fields), default=0)))()

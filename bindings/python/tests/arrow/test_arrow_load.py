@@ -321,6 +321,13 @@ class Clients(OneNode):
                 client.load("t", pa.table({"c": [2.5]}))
                 self.assertEqual(list(client.query("t")), [{"c": 1}, {"c": 2.5}])
 
+    def test_an_empty_list_comes_first(self):
+        for client in self.clients():
+            for name, value, text in (("t", 1, "[1]"), ("other", "x", '["x"]')):
+                client.load(name, pa.table({"n": [1, 2], "c": [[], [value]]}))
+                self.assertEqual(list(client.sql(f"SELECT n, c FROM {name} ORDER BY n")),
+                                 [(1, "[]"), (2, text)])
+
     def test_tables(self):
         for client in self.clients():
             check_table(self, client.sql, lambda data: client.load("t", data))
