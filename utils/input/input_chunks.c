@@ -414,16 +414,17 @@ chunk_submit(struct utils_input *input, struct input_chunk *chunk, bool surveys)
     input__ring_submit(&input->ring);
 }
 
-/* The caller reads a pipe itself, and also a sample, which it ends.  A pipe that is loaded in
- * batches is not read ahead. */
+/* The caller reads a plain pipe itself, and also a sample, which it ends.  A wait for a packed pipe
+ * can be canceled.  A pipe that is loaded in batches is not read ahead. */
 static void
 chunks_start(struct utils_input *input, bool surveys)
 {
     const size_t threads = input->options.batch == 0 ? input->options.threads : 1;
     const size_t slots = kiln_buffer_limit(INPUT_RING_SLOTS_MAX * (size_t)SLOT_BYTES) / SLOT_BYTES;
+    const bool blocks = input->source.fd_start < 0 && input->decoder.member.formats[0] == 0;
     struct input_ring_options options = {.slot_count = threads < 2 ? 1 : slots > 2 ? slots : 2,
                                          .ahead_bytes_max = AHEAD_BYTES_MAX,
-                                         .caller_reads = input->source.fd_start < 0 || input->keeps,
+                                         .caller_reads = blocks || input->keeps,
                                          .read = chunk_read,
                                          .parse = chunk_parse,
                                          .context = input};
