@@ -214,7 +214,7 @@ input__csv_split(const struct input_dialect *dialect, const char *end, struct in
             if (at == NULL)
                 return split_refuse(split, INPUT_CAUSE_UNCLOSED);
             size = cell->text.size;
-            if (at - block >= INPUT_BLOCK_BYTES)
+            if (at < block || at - block >= INPUT_BLOCK_BYTES)
                 stops = stops_find(separator, block = at, end);
             stops &= ~UINT64_C(1) << (at - block);
         }
