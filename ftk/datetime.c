@@ -336,7 +336,8 @@ iso_read(const char *text, size_t size, int64_t *microseconds_out)
         struct scan scan = {text + SECOND_BYTES, text + size, NULL};
 
         if ((mark_take(&scan, ".") && !fraction_take(&scan, &fraction)) ||
-            (scan.at < scan.end && !mark_take(&scan, "Z") && !offset_take(&scan, &offset_minutes)) ||
+            (scan.at < scan.end && !mark_take(&scan, "Z") &&
+             !offset_take(&scan, &offset_minutes)) ||
             scan.at != scan.end)
             return false;
     }

@@ -19,14 +19,15 @@
 enum {
     CHUNK_BYTES = 512 << 10, /* about a millisecond of parsing */
     CHUNK_BYTES_MIN = 16 << 10,
-    AHEAD_BYTES_MAX = 8 << 20,  /* of text; only very long records reach it */
-    SLOT_BYTES = 4 << 20,       /* about what a chunk and its records take */
+    AHEAD_BYTES_MAX = 8 << 20, /* of text; only very long records reach it */
+    SLOT_BYTES = 4 << 20,      /* about what a chunk and its records take */
     PREFETCH_ROWS = 8,
-    ROWS_MAX = 8192,            /* records in memory for each chunk */
-    KEPT_BYTES_MAX = 4 << 20,   /* a larger buffer is released after its chunk */
-    KEPT_RECORD_MAX = 2 << 10,  /* and so is the record of a longer text */
-    SAMPLE_BYTES = 16 << 20,    /* of a pipe, from which types are inferred */
-    NOTE_SAMPLE_BYTES = 1 << 20 /* where the survey only serves notes */
+    PREFETCH_ROWS_FAR = 2 * PREFETCH_ROWS, /* for a record, before its contents */
+    ROWS_MAX = 8192,                       /* records in memory for each chunk */
+    KEPT_BYTES_MAX = 4 << 20,              /* a larger buffer is released after its chunk */
+    KEPT_RECORD_MAX = 2 << 10,             /* and so is the record of a longer text */
+    SAMPLE_BYTES = 16 << 20,               /* of a pipe, from which types are inferred */
+    NOTE_SAMPLE_BYTES = 1 << 20            /* where the survey only serves notes */
 };
 
 /* ---- places and errors ----------------------------------------------------------------------- */
@@ -277,7 +278,7 @@ static void
 records_parse(struct input_chunk *chunk, bool surveys)
 {
     const struct utils_input *input = chunk->input;
-    const char *before = chunk->at, *valid = (const char *)chunk->text.bytes + chunk->valid_size;
+    const char *before, *valid = (const char *)chunk->text.bytes + chunk->valid_size;
     struct input_run run;
     size_t singles = 0;
     ftk_status rc = FTK_OK;
@@ -422,7 +423,9 @@ chunks_start(struct utils_input *input, bool surveys)
     const size_t threads = input->options.batch == 0 ? input->options.threads : 1;
     const size_t slots = kiln_buffer_limit(INPUT_RING_SLOTS_MAX * (size_t)SLOT_BYTES) / SLOT_BYTES;
     const bool blocks = input->source.fd_start < 0 && input->decoder.member.formats[0] == 0;
-    struct input_ring_options options = {.slot_count = threads < 2 ? 1 : slots > 2 ? slots : 2,
+    struct input_ring_options options = {.slot_count = threads < 2 ? 1
+                                                       : slots > 2 ? slots
+                                                                   : 2,
                                          .ahead_bytes_max = AHEAD_BYTES_MAX,
                                          .caller_reads = blocks || input->keeps,
                                          .read = chunk_read,
@@ -686,10 +689,10 @@ utils_input_next(struct utils_input *input, kiln_txn *txn, const kiln_record **r
         chunk = &input->chunks[input->current];
     }
     row = row_at(chunk, chunk->rows_given++);
-    if (chunk->row_count - chunk->rows_given > 2 * PREFETCH_ROWS) { /* another processor has written them */
+    if (chunk->row_count - chunk->rows_given > PREFETCH_ROWS_FAR) { /* another thread wrote them */
         kiln_walk ahead;
 
-        FTK_PREFETCH(row[2 * PREFETCH_ROWS].record);
+        FTK_PREFETCH(row[PREFETCH_ROWS_FAR].record);
         kiln_walk_begin(&ahead, row[PREFETCH_ROWS].record); /* prefetches its contents */
     }
     *record_out = row->record;

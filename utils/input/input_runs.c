@@ -78,7 +78,8 @@ input__run_init(struct input_run *run, struct input_chunk *chunk)
 struct blocks {
     const char *text, *at, *limit;
     char separator, quote; /* without quoting, `quote` is CR */
-    uint64_t inside, closer, cr; /* 1 if the last byte was inside quotes, closed them, or was a CR */
+    uint64_t inside, closer,
+        cr; /* 1 if the last byte was inside quotes, closed them, or was a CR */
 };
 
 /* Keep those of a block's stops that are outside of quotes.  A misplaced quote or CR ends the

@@ -18,11 +18,11 @@ enum { INPUT_RUN_ROWS_MAX = 32, INPUT_RUN_CELLS_MAX = 2048 };
 
 struct input_run {
     struct input_chunk *chunk;
-    const char *limit;   /* no run passes it */
-    size_t width;        /* columns; 0 if the input has no runs */
-    uint8_t kinds[256];  /* of each byte, at the edge of a cell */
-    bool numeric_nulls;  /* a word of --null may be a numeral */
-    const char *text;    /* of the first row */
+    const char *limit;  /* no run passes it */
+    size_t width;       /* columns; 0 if the input has no runs */
+    uint8_t kinds[256]; /* of each byte, at the edge of a cell */
+    bool numeric_nulls; /* a word of --null may be a numeral */
+    const char *text;   /* of the first row */
     size_t row_count;
     /* Cell i of the run lies between the separators or line ends at stops[i] and stops[i + 1]. */
     int32_t stops[INPUT_RUN_CELLS_MAX + 1];

@@ -143,7 +143,8 @@ input__numeral_scan(struct ftk_text value, char mark, struct input_numeral *nume
 FTK_INLINE uint64_t
 input__digits_append(uint64_t number, const char *at, size_t count)
 {
-    static const uint32_t powers[] = {1, 10, 100, 1000, 10000, 100000, 1000000, 10000000, 100000000};
+    static const uint32_t powers[] = {1,      10,      100,      1000,     10000,
+                                      100000, 1000000, 10000000, 100000000};
 
     for (;; at += 8, count -= 8) {
         const size_t taken = count < 8 ? count : 8;

@@ -24,9 +24,9 @@ is_digit(char c)
     return c >= '0' && c <= '9';
 }
 
-static const double powers[INPUT_PLACES_MAX + 1] = {
-    1e0,  1e1,  1e2,  1e3,  1e4,  1e5,  1e6,  1e7,  1e8,  1e9,  1e10, 1e11,
-    1e12, 1e13, 1e14, 1e15, 1e16, 1e17, 1e18, 1e19, 1e20, 1e21, 1e22};
+static const double powers[INPUT_PLACES_MAX + 1] = {1e0,  1e1,  1e2,  1e3,  1e4,  1e5,  1e6,  1e7,
+                                                    1e8,  1e9,  1e10, 1e11, 1e12, 1e13, 1e14, 1e15,
+                                                    1e16, 1e17, 1e18, 1e19, 1e20, 1e21, 1e22};
 
 /* One operation on two exact doubles rounds correctly (Clinger, 1990). */
 static inline bool
@@ -164,7 +164,8 @@ number_readings(struct ftk_text value, bool json, uint32_t wanted, uint32_t *saw
             found |= INPUT_AS_DOUBLE(FTK_DECIMAL_PLAIN);
         *saw |= INPUT_SAW_DIGITS | (fits ? 0 : INPUT_SAW_FRACTION);
         if (number.digits >= INPUT_DIGITS_18 && !number.whole &&
-            (number.truncated || number.digits % (number.digits >= 10 * INPUT_DIGITS_18 ? 100 : 10) != 0))
+            (number.truncated ||
+             number.digits % (number.digits >= 10 * INPUT_DIGITS_18 ? 100 : 10) != 0))
             *saw |= INPUT_SAW_LONG_DECIMAL;
         *saw |= found == 0 ? INPUT_SAW_CODE : 0;
         readings |= found << 2 * style;

@@ -63,7 +63,7 @@ def kiln_load(kiln: str, case: Case, path: str, summary: str) -> Run:
     commands = [["record", "load", "db", "orders", path, "--create"]]
     if case.indexes == "first":
         commands = [["container", "define", "db", "orders", "--create"],
-                    *(["field", "define", "db", f"{name}:{kind}"] for name, kind in indexed.items()),
+                    *(["field", "define", "db", ":".join(pair)] for pair in indexed.items()),
                     *indexes, *commands]
     else:
         commands += indexes

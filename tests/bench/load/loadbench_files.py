@@ -52,7 +52,8 @@ def file_write(path: Path, seed: int, first: int, count: int) -> None:
 
 
 def expected(seed: int, count: int) -> str:
-    return subprocess.check_output([DATA, "expected", str(seed), "0", str(count)], text=True).strip()
+    command = [DATA, "expected", str(seed), "0", str(count)]
+    return subprocess.check_output(command, text=True).strip()
 
 
 def main() -> None:

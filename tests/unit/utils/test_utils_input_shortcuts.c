@@ -176,8 +176,13 @@ row_add(struct ftk_buffer *text)
             if (c == '"' && form < 3)
                 ftk_buffer_u8(text, '"');
         }
-        ftk_buffer_printf(text, "%s%s", form < 2 ? "\"" : form == 2 ? "\" " : "",
-                          column < 2 ? "," : below(2) == 0 ? "\n" : "\r\n");
+        ftk_buffer_printf(text, "%s%s",
+                          form < 2    ? "\""
+                          : form == 2 ? "\" "
+                                      : "",
+                          column < 2      ? ","
+                          : below(2) == 0 ? "\n"
+                                          : "\r\n");
     }
 }
 
@@ -221,7 +226,7 @@ static void
 typed_cell_add(struct ftk_buffer *text, size_t kind, size_t odds)
 {
     static const char *const strays[] = {
-        "",     "NA",   "-999", " 5",  "5 ",   "\"\"", "\" 7\"", "007",   "1e3", "-0", "2.50",
+        "",     "NA",   "-999", " 5",  "5 ",   "\"\"", "\" 7\"", "007",   "1e3", "-0",     "2.50",
         "TRUE", "x\"y", "1,2",  "\"a", "a\rb", "\xff", "\"1\"x", "total", "\n",  "\n,,,\n"};
     const bool quoted = below(10) == 0;
     char number[TEXT_MAX];

@@ -3,7 +3,7 @@
 #include "engine/txn/txn_spill.h"
 #include "tests/unit/engine/engine_testing.h"
 
-enum { KEYS = 200000, VALUE_BYTES = 100, MIB = 1 << 20 };
+enum { KEYS = 200000, VALUE_BYTES = 100, SOME_BYTES = 10 << 20, ALL_BYTES = KEYS * VALUE_BYTES };
 
 static void
 keys_put(kiln_txn *txn, kiln_coll coll, uint64_t stride)
@@ -53,9 +53,9 @@ load(bool advises, uint64_t stride)
 static void
 only_advised_appends_are_written_early(void)
 {
-    CHECK(load(true, 1) < 10 * MIB);
-    CHECK(load(false, 1) > 19 * MIB);
-    CHECK(load(true, 7919) > 19 * MIB);
+    CHECK(load(true, 1) < SOME_BYTES);
+    CHECK(load(false, 1) > ALL_BYTES);
+    CHECK(load(true, 7919) > ALL_BYTES);
 }
 
 TEST_MAIN("engine_spill_early", TEST(only_advised_appends_are_written_early))
