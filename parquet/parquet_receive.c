@@ -20,12 +20,9 @@ struct parse {
     struct ftk_reader reader;
 };
 
-static ftk_status
-malformed(void)
-{
-    return FTK_FAIL(FTK_VERSION, "the plug-in and the command do not understand each other; "
-                                 "install both from the same release");
-}
+#define MALFORMED                                                                                  \
+    FTK_FAIL(FTK_VERSION, "the plug-in and the command do not understand each other; "             \
+                          "install both from the same release")
 
 static ftk_status
 bytes_receive(int socket, ftk_status (*interrupted)(void), struct iovec to, int *descriptor_inout)
@@ -67,12 +64,12 @@ parquet_message_receive(int socket, ftk_status (*interrupted)(void),
     FTK_TRY(
         bytes_receive(socket, interrupted, (struct iovec){&header, sizeof(header)}, &descriptor));
     if (header.magic != PARQUET_MAGIC || header.size > SIZE_MAX / 2)
-        FTK_TRY(malformed());
+        FTK_TRY(MALFORMED);
     FTK_TRY(ftk_alloc(sizeof(*message) + header.size, (void **)&message));
     FTK_TRY(bytes_receive(socket, interrupted, (struct iovec){message->body, header.size},
                           &descriptor));
     if (header.kind == PARQUET_ERROR && (header.size == 0 || message->body[0] == FTK_OK))
-        FTK_TRY(malformed());
+        FTK_TRY(MALFORMED);
     if (header.kind == PARQUET_ERROR)
         FTK_TRY(FTK_FAIL(message->body[0], "%.*s", (int)header.size - 1, message->body + 1));
     atomic_init(&message->references, 1);
@@ -126,7 +123,7 @@ node_create(struct parse *parse, int64_t children, int64_t buffers, size_t struc
     ftk_status rc;
 
     if (parse->reader.failed || (uint64_t)children > count_max || (uint64_t)buffers > count_max)
-        return malformed();
+        return MALFORMED;
     rc = ftk_zalloc(sizeof(struct node) + (children + 1) * struct_size +
                         (children + buffers) * sizeof(void *),
                     (void **)node_out);
@@ -172,12 +169,12 @@ static ftk_status
 schema_take(struct parse *parse, int depth, struct ArrowSchema *schema)
 {
     struct ArrowSchema *inner;
-    struct node *node;
+    struct node *node = NULL;
     bool has_dictionary;
     ftk_status rc;
 
     if (depth == PARQUET_DEPTH_MAX)
-        return malformed();
+        return MALFORMED;
     schema->flags = number_take(parse);
     schema->n_children = number_take(parse);
     has_dictionary = number_take(parse) != 0;
@@ -185,6 +182,7 @@ schema_take(struct parse *parse, int depth, struct ArrowSchema *schema)
     schema->name = bytes_take(parse);
     schema->metadata = bytes_take(parse);
     FTK_TRY(node_create(parse, schema->n_children, 0, sizeof(*schema), &node));
+    FTK_ASSERT(node != NULL);
     inner = (void *)(node + 1);
     schema->private_data = node;
     schema->release = schema_release;
@@ -201,12 +199,12 @@ static ftk_status
 array_take(struct parse *parse, int depth, struct ArrowArray *array)
 {
     struct ArrowArray *inner;
-    struct node *node;
+    struct node *node = NULL;
     bool has_dictionary;
     ftk_status rc;
 
     if (depth == PARQUET_DEPTH_MAX)
-        return malformed();
+        return MALFORMED;
     array->length = number_take(parse);
     array->null_count = number_take(parse);
     array->offset = number_take(parse);
@@ -214,6 +212,7 @@ array_take(struct parse *parse, int depth, struct ArrowArray *array)
     array->n_children = number_take(parse);
     has_dictionary = number_take(parse) != 0;
     FTK_TRY(node_create(parse, array->n_children, array->n_buffers, sizeof(*array), &node));
+    FTK_ASSERT(node != NULL);
     inner = (void *)(node + 1);
     array->private_data = node;
     array->release = array_release;
@@ -246,7 +245,7 @@ parquet_schema_take(struct parquet_message *message, struct ArrowSchema *schema_
     *schema_out = (struct ArrowSchema){0};
     *rows_out = (uint64_t)number_take(&parse);
     rc = schema_take(&parse, 0, schema_out);
-    return rc == FTK_OK && !ftk_reader_ended(&parse.reader) ? malformed() : rc;
+    return rc == FTK_OK && !ftk_reader_ended(&parse.reader) ? MALFORMED : rc;
 }
 
 ftk_status
@@ -257,5 +256,5 @@ parquet_batch_take(struct parquet_message *message, struct ArrowArray *batch_out
 
     *batch_out = (struct ArrowArray){0};
     rc = array_take(&parse, 0, batch_out);
-    return rc == FTK_OK && !ftk_reader_ended(&parse.reader) ? malformed() : rc;
+    return rc == FTK_OK && !ftk_reader_ended(&parse.reader) ? MALFORMED : rc;
 }

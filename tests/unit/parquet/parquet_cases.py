@@ -117,7 +117,8 @@ class Reading(Case):
             "text": long,
             "view": pa.array(long, pa.string_view()),
             "flag": [None if n % 3 == 0 else n % 2 == 0 for n in range(count)],
-            "nested": [[{"k": k, "on": k % 2 == 0} for k in range(2 + n % 3)] for n in range(count)],
+            "nested": [[{"k": k, "on": k % 2 == 0} for k in range(2 + n % 3)]
+                       for n in range(count)],
             "pair": pa.array([[n, -n] for n in range(count)], pa.list_(pa.int16(), 2)),
             "window": pa.array([[n, n + 1] for n in range(count)], pa.list_view(pa.int32())),
             "kind": pa.array([f"k{n % 9}" for n in range(count)]).dictionary_encode(),
