@@ -21,6 +21,13 @@ read_once(const uint8_t *data, size_t size, const struct utils_input_options *op
     return result;
 }
 
+/* A byte order mark is skipped in UTF-8 with stray bytes, but is text in Windows-1252. */
+static bool
+has_mark(const uint8_t *data, size_t size)
+{
+    return memmem(data, size, "\xef\xbb\xbf", 3) != NULL;
+}
+
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -61,6 +68,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (strstr(whole.error, "not UTF-8") == NULL && strstr(cut.error, "not UTF-8") == NULL)
         FTK_ASSERT((whole.status == FTK_OK) == (cut.status == FTK_OK));
     if (whole.status == FTK_OK && cut.status == FTK_OK)
-        FTK_ASSERT(whole.count == cut.count && (whole.sum == cut.sum || whole.western));
+        FTK_ASSERT((whole.count == cut.count && whole.sum == cut.sum) ||
+                   (whole.western && (whole.count == cut.count || has_mark(data, size))));
     return 0;
 }

@@ -114,7 +114,8 @@ input__copy_begin(struct input_head *head)
     dialect->marks = input->decoder.marked;
     if (memchr(text.bytes, '\n', text.size) != NULL)
         dialect->line_end = '\n';
-    dialect->crlf = dialect->escape == UTILS_INPUT_ESCAPE_MYSQL && rows_end_in_crlf(text, dialect->separator);
+    dialect->crlf =
+        dialect->escape == UTILS_INPUT_ESCAPE_MYSQL && rows_end_in_crlf(text, dialect->separator);
     if (rc == FTK_OK && options->separator == UTILS_INPUT_SPACES)
         rc = FTK_FAIL(FTK_INVALID, "--escape postgres and mysql need one character as --separator");
     return rc;
@@ -241,7 +242,8 @@ input__escapes_note(const struct utils_input *input, FILE *out)
         strpbrk(input__field_name(&input->fields, input__field(&input->fields, 0)), ",;|") != NULL)
         fputs("note: the input has no tabs, and is read as one column; see --separator\n", out);
     if (dialect->crlf)
-        fputs("note: rows are read as ending in CR LF, so the CR is no part of the last cell\n", out);
+        fputs("note: rows are read as ending in CR LF, so the CR is no part of the last cell\n",
+              out);
     if (lines[INPUT_EVENT_ESCAPE] == 0 || lines[INPUT_EVENT_PLAIN_BACKSLASH] != 0 ||
         dialect->gap != 0)
         return;
@@ -252,5 +254,7 @@ input__escapes_note(const struct utils_input *input, FILE *out)
             "\\n or \\N; if %s wrote the input, use --escape %s%s%s\n",
             lines[INPUT_EVENT_ESCAPE], mysql ? "MySQL" : "PostgreSQL's COPY or MySQL",
             mysql ? "mysql" : "postgres", separator,
-            (input->header_quoted || (mysql && separator[0] != 0)) && dialect->quote == '"' ? " --quote '\"'" : "");
+            (input->header_quoted || (mysql && separator[0] != 0)) && dialect->quote == '"'
+                ? " --quote '\"'"
+                : "");
 }

@@ -361,13 +361,11 @@ member_advance(struct packed *packed, kiln_txn *txn)
     FTK_TRY(member_finish(packed));
     rc = member_seek(packed, packed->options.member_index + 1);
     packed->ended = rc == FTK_NOTFOUND;
-    if (packed->ended)
-        return FTK_OK;
     FTK_TRY(rc);
     FTK_TRY(member_open(packed, string_take(&packed->memos)));
     rc = member_status(packed, text->bind(packed->reader, txn, packed->container, packed->columns));
 out:
-    return rc;
+    return packed->ended ? FTK_OK : rc;
 }
 
 static ftk_status
