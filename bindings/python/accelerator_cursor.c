@@ -239,7 +239,7 @@ cursor_executescript(PyObject *self, PyObject *script)
 
 /* ---- Arrow (kiln/_dbapi_cursor.py) ----------------------------------------------------------- */
 
-/* Take whether to compile the text again for the columns' declared types.  Returns those, or None. */
+/* Take whether to compile the text again for its declared types.  Returns those, or None. */
 static PyObject *
 cursor_declared(PyObject *self, PyObject *compiles)
 {

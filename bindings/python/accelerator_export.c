@@ -82,7 +82,8 @@ export_columns(PyObject *self, PyObject *args)
     const char **texts = PyMem_Calloc(2 * count + 1, sizeof(*texts));
     bool ok = texts != NULL || succeeded(PyErr_NoMemory());
     for (size_t i = 0; ok && i < (types != Py_None ? 2 * count : count); i++) {
-        PyObject *text = PyTuple_GetItem(i < count ? names : types, (Py_ssize_t)(i % count));
+        PyObject *text = i < count ? PyTuple_GetItem(names, (Py_ssize_t)i)
+                                   : PyTuple_GetItem(types, (Py_ssize_t)(i - count));
         ok = text != NULL && (texts[i] = PyUnicode_AsUTF8AndSize(text, NULL)) != NULL;
     }
     ok = ok && export_check(self, arrow->columns(export->result, texts,

@@ -87,14 +87,14 @@ ftk_status arrow_out_finish(struct arrow_out *result);
 ftk_status arrow_out_stream(struct arrow_out *result, struct ArrowArrayStream *stream_out);
 
 /*
- * Describe the types of a schema that is being loaded, for ARROW_TYPES_COLLECTION.  `earlier` is the
- * container's stored text, whose other columns are kept; it may be empty.  *text_out ends with a
- * zero, and is owned: free it with ftk_free.  errors: FTK_NOMEM.
+ * Describe the types of a schema that is being loaded, for ARROW_TYPES_COLLECTION.  `earlier` is
+ * the container's stored text, whose other columns are kept; it may be empty.  *text_out ends with
+ * a zero, and is owned: free it with ftk_free.  errors: FTK_NOMEM.
  */
 ftk_status arrow_types_write(const struct ArrowSchema *schema, kiln_slice earlier, char **text_out);
 
-/* Some of these functions, for a binding: libkiln exports only kiln_arrow_out_calls.  The message of a
- * failure is in kiln_error_last. */
+/* Some of these functions, for a binding: libkiln exports only kiln_arrow_out_calls.  The message
+ * of a failure is in kiln_error_last. */
 /* clang-format off */
 #define ARROW_OUT_FUNCTIONS(X) \
     X(new) X(release) X(columns) X(remember) X(recall) X(rows) X(container) X(json) \

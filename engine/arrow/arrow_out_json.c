@@ -238,7 +238,7 @@ parser_begin(struct parser *parser, struct arrow_out *result, kiln_slice text)
     ftk_buffer_add(&result->json, text.data, text.size);
     ftk_buffer_add(&result->json, padding, sizeof(padding));
     if (result->json.failed)
-        return ftk_buffer_status(&result->json);
+        return ftk_failed(ftk_buffer_status(&result->json));
     parser->scan.at = (const char *)result->json.bytes;
     parser->scan.end = parser->scan.at + text.size;
     return FTK_OK;

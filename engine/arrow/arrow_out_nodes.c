@@ -59,9 +59,9 @@ arrow__node_new(struct arrow_out *result, struct arrow_node *parent, struct ftk_
 
     *node_out = NULL;
     if (parent != NULL && parent->depth >= ARROW_OUT_DEPTH_MAX)
-        return size_refuse(parent, "levels", ARROW_OUT_DEPTH_MAX);
+        return ftk_failed(size_refuse(parent, "levels", ARROW_OUT_DEPTH_MAX));
     if (parent != NULL && result->node_count == ARROW_OUT_NODES_MAX)
-        return size_refuse(parent, "distinct fields", ARROW_OUT_NODES_MAX);
+        return ftk_failed(size_refuse(parent, "distinct fields", ARROW_OUT_NODES_MAX));
     FTK_TRY(FTK_NEW(&node));
     node->number = result->node_count++;
     result->nodes[node->number] = node;

@@ -20,7 +20,7 @@ TYPES_COLLECTION = "kiln.arrow"  # engine/arrow/arrow_out.h
 
 @accelerated
 class Export:
-    """A result for Arrow (accelerator_export.c).  engine/arrow/arrow_out.h has the order of calls."""
+    """A result for Arrow (accelerator_export.c).  arrow_out.h has the order of calls."""
 
     def __init__(self, error_new: Callable[[int, str], Exception], /) -> None: ...
     def columns(self, names: tuple[str, ...], declared: tuple[str, ...] | None, /) -> None: ...

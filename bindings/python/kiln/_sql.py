@@ -381,7 +381,7 @@ def _recall(holder: Any, export: Export, text: str) -> None:
 
 
 def _rows(run: Any, batch: list[Iterator[Row]]) -> Generator[Row, None, None]:
-    """A statement that is not done has the method next().  batch[0] has the rest of its last rows."""
+    """A statement that is not done has the method next().  batch[0] has the unread rows."""
     yield from batch[0]
     while not run.done:
         batch[0] = iter(run.next())

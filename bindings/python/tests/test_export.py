@@ -16,7 +16,8 @@ NUMBERS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE 
 class Array(ct.Structure):
     _fields_ = [*((name, ct.c_int64) for name in ("length", "nulls", "offset", "buffer_count",
                                                   "child_count")),
-                ("buffers", ct.POINTER(ct.POINTER(ct.c_int64))), ("children", ct.POINTER(ct.c_void_p)),
+                ("buffers", ct.POINTER(ct.POINTER(ct.c_int64))),
+                ("children", ct.POINTER(ct.c_void_p)),
                 ("dictionary", ct.c_void_p), ("release", RELEASE), ("private", ct.c_void_p)]
 
 
@@ -66,6 +67,7 @@ class Streams(Case):
     def test_a_missing_library_is_named_and_consumes_no_row(self):
         rows = self.db.sql("SELECT 1")
         with mock.patch.dict(sys.modules, pyarrow=None, polars=None, pandas=None):
-            for method, name in (rows.to_arrow_table, "pyarrow"), (rows.pl, "polars"), (rows.df, "pandas"):
+            for method, name in ((rows.to_arrow_table, "pyarrow"), (rows.pl, "polars"),
+                                 (rows.df, "pandas")):
                 self.assertRaisesRegex(ModuleNotFoundError, f"needs the package {name}", method)
         self.assertEqual(list(rows), [(1,)])

@@ -153,7 +153,8 @@ class RoundTrips(Tables):
         self.assertEqual(polars.DataFrame(rows).to_dicts(), table.to_pylist())
         self.assertEqual(duckdb.sql("SELECT * FROM rows").to_arrow_table().to_pylist(),
                          table.to_pylist())
-        self.assertEqual(self.db.sql("SELECT CAST(price AS TEXT) AS price FROM t").df().price[0], "1.1")
+        cast = self.db.sql("SELECT CAST(price AS TEXT) AS price FROM t")
+        self.assertEqual(cast.df().price[0], "1.1")
         frame = rows.df()
         self.assertEqual(pa.table(frame).to_pylist(), table.to_pylist())
         self.assertNotIn("object", [str(kind) for kind in frame.dtypes])
@@ -203,19 +204,20 @@ class Results(Tables):
             "n": pa.int64(), "x": pa.float64(), "s": pa.large_string(), "b": pa.large_binary(),
             "f": pa.bool_(), "at": pa.timestamp("us", "UTC"), "l": pa.list_(pa.large_string())})
         for run in (self.db.sql, self.connection.execute):
-            run("CREATE TABLE t(n INT, x REAL, s TEXT, b BLOB, f BOOLEAN, at INSTANT, l TEXT ARRAY)")
+            run("CREATE TABLE t(n INT, x REAL, s TEXT, b BLOB, f BOOL, at INSTANT, l TEXT ARRAY)")
             run("""INSERT INTO t VALUES (1, 2, 's', x'00', 1, '2024-02-29 12:30', '["a"]')""")
         expected = pa.table([[1], [2], ["s"], [b"\0"], [True], [NOON], [["a"]]], schema)
         for run in self.runners():
             self.assertSame(run("SELECT * FROM t"), expected)
             self.assertSame(run("SELECT * FROM t WHERE n > ?; -- none", [5]), expected[:0])
-            self.assertEqual(list(run("SELECT n, n, 1 + n FROM t WHERE 0").df()), ["n", "n", "1 + n"])
+            self.assertEqual(list(run("SELECT n, n, 1+n FROM t WHERE 0").df()), ["n", "n", "1+n"])
 
     def test_a_type_that_changes_late(self):
         for run in self.runners():
             table = pa.table(run(NUMBERS.format(70_000, "iif(i < 70000, i, 0.5) AS a, "
                                                         "iif(i < 70000, NULL, 'x') AS b")))
-            self.assertEqual(table[-2:].to_pylist(), [{"a": 69999, "b": None}, {"a": 0.5, "b": "x"}])
+            self.assertEqual(table[-2:].to_pylist(),
+                             [{"a": 69999, "b": None}, {"a": 0.5, "b": "x"}])
             self.assertEqual([len(batch) for batch in table.to_batches()], [65536, 4464])
 
     def test_refusals_name_the_column_and_are_final(self):
@@ -265,7 +267,8 @@ class Results(Tables):
     def test_a_cursor_has_the_rows_of_its_last_statement(self):
         cursor = self.connection.cursor()
         cursor.execute("CREATE TABLE t(f BOOLEAN)")
-        self.assertEqual(cursor.execute("INSERT INTO t VALUES (1) RETURNING 5 AS a").fetch_df().a[0], 5)
+        cursor.execute("INSERT INTO t VALUES (1) RETURNING 5 AS a")
+        self.assertEqual(cursor.fetch_df().a[0], 5)
         self.assertEqual(cursor.execute("SELECT f FROM t").fetch_polars().rows(), [(True,)])
         self.assertEqual(cursor.execute("PRAGMA user_version").fetch_arrow_table().shape, (1, 1))
 
