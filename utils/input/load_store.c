@@ -7,6 +7,7 @@
 #include "engine/records/store/records_probe.h"
 #include "engine/txn/txn_spill.h"
 #include "ftk/clock.h"
+#include "utils/base/kiln_terminal.h"
 #include "utils/formats/kiln_value.h"
 #include "utils/input/input_table.h"
 #include "utils/input/load_internal.h"
