@@ -181,7 +181,7 @@ input__escape_take(const struct input_dialect *dialect, const char **at, const c
         value = byte_take(at, end, 16, 2);
         return *at > first + 1 ? value : 'x';
     }
-    letter = memchr(letters, *first, strlen(letters));
+    letter = *first != 0 ? strchr(letters, *first) : NULL;
     return letter != NULL ? values[letter - letters] : *first;
 }
 
@@ -216,7 +216,7 @@ input__escapes_observe(struct input_chunk *chunk, struct ftk_text text)
             continue;
         if (at[1] == '0' || at[1] == '\t' || at[1] == '\n' || at[1] == '"')
             input__event(chunk, INPUT_EVENT_MYSQL_ESCAPE, at);
-        if (memchr(escapes, at[1], strlen(escapes)) != NULL ||
+        if ((at[1] != 0 && strchr(escapes, at[1]) != NULL) ||
             (at[1] == '.' && (at == text.bytes || at[-1] == '\n') && at[2] <= '\r'))
             input__event(chunk, INPUT_EVENT_ESCAPE, at);
         else if (at[1] != dialect->separator && strchr("\\bnrtfv0\"\t\r\n", at[1]) == NULL)

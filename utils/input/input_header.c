@@ -332,7 +332,7 @@ header_read(struct input_head *head)
     size_t valid;
     ftk_status rc;
 
-    if (text.size == 0)
+    if (text.size == 0 || input__is_end_marker(&dialect, text.bytes, text.bytes + text.size))
         return FTK_FAIL(FTK_INVALID, "the line that names the columns is missing");
     dialect.trim = !input->options.keep_spaces;
     dialect.comment = NULL;

@@ -48,6 +48,8 @@ gives 'n\tt\n1\ta\\nb\n\\.\n' '{"n":1,"t":"a\nb"}' 'as with --escape postgres'
     refused '1\t\\377\n' 'line 1, column 3: the escapes in the cell give bytes that are not UTF-8' $pg
     refused '1\ta\n2\n' 'the row has 1 cells' $pg
 }
+gives '\\.\n' '' '' "$pg"
+refused '\\.\n' 'the line that names the columns is missing' --escape postgres
 
 before='--\n-- PostgreSQL database dump\n--\n\nSET x = 0;\n\nCOPY public."t (1)" (n, "A, ""b""") FROM stdin;\n'
 gives "$before"'1\ta\\tb\n2\t\\N\n\\.\n\nSELECT 1;\n' '{"n":1,"A, \"b\"":"a\tb"}{"n":2}' ''

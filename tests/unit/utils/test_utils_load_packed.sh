@@ -1,6 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 # kiln record load: compressed files and archives, their damage, and the limits on unpacking.
+# shellcheck disable=SC2016
 set -u
 # shellcheck source=tests/unit/utils/utils_testing.sh
 . "$KILN_SRC/tests/unit/utils/utils_testing.sh"
