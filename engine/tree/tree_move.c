@@ -8,6 +8,8 @@ enum {
     SEEN_PAGES = 2048, /* by one search: it pins a snapshot, and cannot be canceled */
     KEYS_MIN = 16,     /* of a step, before it gives way to a writer who waits */
     CACHE_PART = 16,   /* no more of the cache is read before it is needed */
+    AHEAD_PARENTS = 8,
+    AHEAD_CACHE_BYTES_MIN = AHEAD_PARENTS / 2 * TREE_MOVE_BYTES * CACHE_PART,
     SCATTERED_MIN = 4, /* values of a leaf that are out of order, before it is rewritten */
     ORDERED_PAGES = 2, /* a larger value gains little from lying next to its neighbours */
 };
@@ -132,6 +134,39 @@ ahead_note(struct search *search, struct node parent, uint32_t pos)
     }
 }
 
+/* The search goes on under the parent at `pos`.  Start to read the parents after it, and the leaves
+ * that the search will visit under the next few. */
+static void
+parents_prefetch(struct search *search, struct node above, uint32_t pos)
+{
+    kiln_txn *txn = search->txn;
+    const uint32_t end = node_count(above.page);
+    uint64_t *ids = search->ahead;
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < AHEAD_PARENTS && pos + i < end && count < search->pages_max; i++) {
+        const struct page_ref ref = node_child(above.page, pos + i);
+        const uint64_t id = page_ref_id(ref);
+
+        if (id < txn->fast->pages_max && cache_is_absent(txn->fast, id))
+            ids[count++] = id;
+        if (i >= AHEAD_PARENTS / 2 || !tree_is_resident(txn, id) ||
+            !tree_page_fits(cache_address(txn->fast, id), ref, 1))
+            continue;
+
+        const uint8_t *parent = cache_address(txn->fast, id);
+
+        for (uint32_t k = 0; k < node_count(parent) && count < search->pages_max; k++) {
+            const uint64_t leaf = page_ref_id(node_child(parent, k));
+
+            if ((k == 0 || leaf_is_wanted(search, leaf)) && leaf < txn->fast->pages_max &&
+                cache_is_absent(txn->fast, leaf))
+                ids[count++] = leaf;
+        }
+    }
+    cache_prefetch(txn->cache, ids, count, 0);
+}
+
 /* The key of the next leaf that is wanted, or is the first of its parent.  False: there is none. */
 static bool
 leaf_next(struct search *search, const struct tree_path *path, struct tree_move_key *key_out)
@@ -145,6 +180,8 @@ leaf_next(struct search *search, const struct tree_path *path, struct tree_move_
                 continue;
             if (of_leaves)
                 ahead_note(search, node, pos);
+            else if (d + 3 == path->depth && cache_limit() >= AHEAD_CACHE_BYTES_MIN)
+                parents_prefetch(search, node, pos);
             key_out->size = node_key(node, pos, key_out->bytes);
             return true;
         }
