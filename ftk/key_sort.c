@@ -55,8 +55,8 @@ digit_sort(struct ftk_sort_item *items, struct ftk_sort_item *spare, size_t coun
     return most;
 }
 
-/* Bring each item within INSERTED_MAX places of its final one.  Each level takes at least five bits,
- * which bounds the recursion. */
+/* Bring each item within INSERTED_MAX places of its final one.  Each level takes at least five
+ * bits, which bounds the recursion. */
 static void
 radix_sort(struct ftk_sort_item *items, struct ftk_sort_item *spare, size_t count,
            uint64_t difference)
@@ -101,7 +101,7 @@ continues(uint64_t head)
     return (head & 255) > FTK_SORT_HEAD_BYTES;
 }
 
-/* Load the heads, from the first byte on in which the keys may differ.  Returns heads_difference. */
+/* Load the heads, from the first byte in which the keys may differ.  Returns heads_difference. */
 static uint64_t
 heads_load(const struct sort *sort, struct ftk_sort_item *items, size_t count, size_t *skip_inout)
 {

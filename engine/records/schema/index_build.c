@@ -2,8 +2,8 @@
 /*
  * engine/records/schema/index_build.c -- entries of records that are there already.
  *
- * Memory is bounded: changes are gathered up to kiln_buffer_limit, sorted and put, so a large index
- * is built from few long ascending runs.
+ * Memory is bounded: changes are gathered up to a limit, sorted and put, so a large index is
+ * built from few long ascending runs.
  */
 #include <string.h>
 
@@ -79,7 +79,7 @@ build_container(struct build *build, const struct dict_container *container,
 {
     build->container = container;
     build->use = use;
-    build->batch_bytes_max = kiln_buffer_limit(BUILD_BYTES);
+    build->batch_bytes_max = index_sort_bytes_max(BUILD_BYTES);
     return records_each(build->state, container, build_each, build);
 }
 

@@ -178,6 +178,9 @@ index_batch_bytes(const struct index_batch *batch)
 {
     return batch->keys_bytes + (size_t)batch->count * INDEX_CHANGE_BYTES;
 }
+/* The bytes of changes to sort at a time: as kiln_buffer_limit, but a small cache alone does not
+ * lower it below 16 MiB.  Smaller batches would give even a small index layers. */
+size_t index_sort_bytes_max(size_t wanted);
 void index_sorter_release(struct index_sorter *sorter);
 ftk_status index_sort(struct index_sorter *sorter, const struct index_batch *batch,
                       const struct ftk_sort_item **order_out, uint32_t *count_out);

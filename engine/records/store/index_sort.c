@@ -6,6 +6,17 @@
 #include "engine/records/store/index_keys.h"
 #include "ftk/bytes_short.h"
 #include "ftk/mem.h"
+#include "ftk/mem_limit.h"
+
+size_t
+index_sort_bytes_max(size_t wanted)
+{
+    enum { BYTES_MIN = 16 << 20 };
+    const size_t bytes = kiln_buffer_limit(wanted);
+    const size_t least = ftk_machine_buffer_bytes(wanted < BYTES_MIN ? wanted : BYTES_MIN, 0);
+
+    return bytes > least ? bytes : least;
+}
 
 void
 index_sorter_release(struct index_sorter *sorter)

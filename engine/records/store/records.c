@@ -189,8 +189,13 @@ FTK_NOINLINE ftk_status
 sorted_flush(struct records_txn *state, const struct dict_container *container)
 {
     const struct index_plan *plan = dict_plan_of(state->dict, container);
+    const struct record_gather *gather = &state->gathers[container->position];
+    const size_t applied = gather->bodies_bytes + (size_t)gather->count * RECORDS_GATHERED_BYTES;
     ftk_status rc = records_flush_container(state, container);
 
+    /* These records stay in the count, but no longer take any of a lowered limit. */
+    if (rc == FTK_OK && state->pending_bytes_max + applied <= RECORDS_PENDING_BYTES_MAX)
+        state->pending_bytes_max += applied;
     for (uint32_t u = 0; u < plan->use_count && rc == FTK_OK; u++) {
         const struct dict_index *index = plan->uses[u].index;
         struct index_batch *batch = &state->batches[index->position];

@@ -92,6 +92,7 @@ records_flush(struct records_txn *state)
     }
     FTK_ASSERT(state->dict == dict); /* applying defines nothing */
     state->pending_bytes = 0;
+    state->pending_bytes_max = index_sort_bytes_max(RECORDS_PENDING_BYTES_MAX);
     /* Each container and index keeps its buffers for the next time; together they are bounded. */
     if (records_memory(state) > 2 * state->pending_bytes_max)
         records_memory_release(state);

@@ -238,7 +238,7 @@ records_use(struct records_txn *state, const struct dict_container *container)
     FTK_ASSERT(state->idle_bytes >= gather_bytes(gather));
     gather->container = container;
     gather->used = true;
-    state->pending_bytes_max = kiln_buffer_limit(RECORDS_PENDING_BYTES_MAX);
+    state->pending_bytes_max = index_sort_bytes_max(RECORDS_PENDING_BYTES_MAX);
     state->idle_bytes -= gather_bytes(gather);
     state->used[state->used_count++] = container->position;
     batches_use(state, dict_plan_of(state->dict, container));

@@ -33,7 +33,7 @@
 #include "kiln.h"
 
 /* Gathered bytes that make a flush, all that it takes to apply them included: enough to sort well,
- * little beside the page cache.  kiln_buffer_limit may lower it. */
+ * little beside the page cache.  index_sort_bytes_max may lower it. */
 #define RECORDS_PENDING_BYTES_MAX (32u << 20)
 /* Of these, what a record takes beside its body: its key, its end, and two slices for the call. */
 enum { RECORDS_GATHERED_BYTES = 12 + 2 * sizeof(kiln_slice) };
@@ -119,7 +119,7 @@ struct records_txn {
     uint32_t batch_capacity;
     uint32_t *batches_used; /* batch_capacity: the positions of the indexes of used containers */
     uint32_t batches_used_count;
-    size_t pending_bytes_max; /* set by records_use */
+    size_t pending_bytes_max; /* set by records_use, and by each flush */
     size_t pending_bytes; /* gathered, all together */
     uint64_t read_id;     /* the record that was read last */
     uint64_t entries_flushed; /* changes of indexes, in this transaction */

@@ -100,7 +100,7 @@ build_take(struct job *job, struct records_txn *state, const struct dict_contain
                 : index_keys_push(&job->keys, &state->scan, use, container->number, id, 0));
     *full_out = job->keys.count >= job->run_keys ||
                 job->keys.keys_bytes + (size_t)job->keys.count * RUN_KEY_BYTES >=
-                    kiln_buffer_limit(RUN_BYTES);
+                    index_sort_bytes_max(RUN_BYTES);
 out:
     return rc;
 }
