@@ -118,6 +118,17 @@ spills_early(const kiln_txn *txn)
            writer->appends >= writer->op_count - writer->op_count / 8;
 }
 
+/* New pages take the frames of those that are written now, which saves clearing fresh memory. */
+static void
+appended_evict(kiln_txn *txn)
+{
+    const struct space_extents *born = &txn->writer.born.list;
+
+    for (size_t i = born->count; i-- > 0 && born->items[i].birth == txn->writer.birth;)
+        cache_dead(txn->cache, space_extent_page(born->items[i]),
+                   space_extent_count(born->items[i]));
+}
+
 /* When they are more than this writer's share of the cache, or when what `pages` more leave of it
  * is not enough for everyone who reads: twice the share is all that the other writers leave. */
 static ftk_status
@@ -139,8 +150,11 @@ spill_if_large(kiln_txn *txn, uint32_t pages)
         (spill_pages(&txn->writer) == 0 ||
          (spill_pages(&txn->writer) + pages) * txn->db->page_bytes <= 2 * part))
         return FTK_OK;
-    if (!read_only && cache_dirty_bytes(txn->cache) >= part)
+    if (!read_only && cache_dirty_bytes(txn->cache) >= part) {
+        if (spills_early(txn))
+            appended_evict(txn);
         return spill(txn);
+    }
     rc = in_place_end(txn); /* so that the pages of a window never count twice */
     if (rc != FTK_OK)
         return rc;
