@@ -49,7 +49,7 @@ struct arrow_node {
     int32_t width;  /* bytes of a value, offset or index; elements of a fixed list */
     int32_t scale;  /* of a decimal */
     int64_t unit_ns;
-    bool is_unsigned, is_wide;
+    bool is_unsigned;
     kiln_arrow_field *field; /* NULL for the root and for "$id" */
     const char *column, *name;
     size_t child_count;

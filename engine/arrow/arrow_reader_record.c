@@ -142,8 +142,7 @@ misfit_refuse(const struct arrow_node *node, kiln_datum value, struct arrow_targ
         node, FTK_CONSTRAINT,
         "the field is declared as %s, and cannot hold %s unchanged; cast or rename "
         "the column",
-        names[node->field->type],
-        value.type == KILN_TEXT && node->type != KILN_TEXT ? "so many digits" : shown);
+        names[node->field->type], shown);
 }
 
 /* After an error of a record, whose own message has only the field's number. */

@@ -26,6 +26,12 @@ wants_text(const struct arrow_node *node)
     return node->field->type == KILN_TEXT && node->field->is_declared;
 }
 
+static bool
+may_round(const struct arrow_node *node)
+{
+    return node->field->type == KILN_DOUBLE && node->field->may_round;
+}
+
 /* ---- numbers --------------------------------------------------------------------------------- */
 
 static double
@@ -147,12 +153,37 @@ decimal_read(const struct arrow_cell *cell, char *text)
         return text_of(text, size);
     if (node->scale <= 0 && kiln_item_from_text(KILN_INT, text, size, scientific, &item) == KILN_OK)
         return (kiln_datum){KILN_INT, .integer = item.integer};
-    if (node->scale <= 0 || significant > DOUBLE_DIGITS)
+    if ((node->scale <= 0 || significant > DOUBLE_DIGITS) && !may_round(node))
         return text_of(text, size);
     /* Without a decimal mark, the locale does not matter. */
-    snprintf(scientific, sizeof(scientific), "%s%se-%d", is_negative ? "-" : "", digits,
-             (int)node->scale);
+    snprintf(scientific, sizeof(scientific), "%s%se%d", is_negative ? "-" : "", digits,
+             -(int)node->scale);
     return (kiln_datum){KILN_DOUBLE, .real = strtod(scientific, NULL)};
+}
+
+/* A number that neither an int nor a double holds arrives as its digits.  In a field with numbers,
+ * such a text would compare and sort wrongly, so only a field that is declared as text takes it. */
+FTK_NOINLINE ftk_status
+digits_check(const struct arrow_node *node, const char *digits)
+{
+    if (wants_text(node))
+        return FTK_OK;
+    return arrow__refuse(node, FTK_CONSTRAINT,
+                         "%s has more digits than %s holds; cast the column to text or double, or "
+                         "give the command --type NAME:text or NAME:double",
+                         digits, node->type == KILN_INT ? "an int" : "a double");
+}
+
+FTK_NOINLINE ftk_status
+large_unsigned_read(const struct arrow_node *node, uint64_t number, char *text,
+                    kiln_datum *value_out)
+{
+    if (may_round(node)) {
+        *value_out = (kiln_datum){KILN_DOUBLE, .real = (double)number};
+        return FTK_OK;
+    }
+    *value_out = text_of(text, (size_t)snprintf(text, ARROW_TEXT_BYTES, "%" PRIu64, number));
+    return digits_check(node, text);
 }
 
 /* ---- times ----------------------------------------------------------------------------------- */
@@ -301,8 +332,9 @@ value_convert(const struct arrow_node *node, char *text, kiln_datum *value)
     const kiln_item item = {.type = from, .integer = value->integer, .real = value->real};
     size_t size;
 
-    if (from == KILN_INT && to == KILN_DOUBLE && (double)item.integer < 0x1p63 &&
-        (int64_t)(double)item.integer == item.integer)
+    if (from == KILN_INT && to == KILN_DOUBLE &&
+        (may_round(node) ||
+         ((double)item.integer < 0x1p63 && (int64_t)(double)item.integer == item.integer)))
         *value = (kiln_datum){to, .real = (double)item.integer};
     if (!node->field->is_declared)
         return;
@@ -335,6 +367,8 @@ arrow__scalar(const struct arrow_cell *cell, char text[ARROW_TEXT_BYTES], kiln_d
     case ARROW_IN_DECIMAL:
         if (wants_text(node) || !decimal_is_short(cell, value_out))
             *value_out = decimal_read(cell, text);
+        if (value_out->type == KILN_TEXT)
+            rc = digits_check(node, text);
         break;
     case ARROW_IN_STRING: rc = string_read(cell, value_out); break;
     case ARROW_IN_VIEW: rc = view_read(cell, value_out); break;
@@ -348,8 +382,7 @@ arrow__scalar(const struct arrow_cell *cell, char text[ARROW_TEXT_BYTES], kiln_d
         else if (node->unit_ns != 0)
             rc = microseconds_read(node, integer, text, value_out);
         else if (node->is_unsigned && integer < 0)
-            *value_out = text_of(
-                text, (size_t)snprintf(text, ARROW_TEXT_BYTES, "%" PRIu64, (uint64_t)integer));
+            rc = large_unsigned_read(node, (uint64_t)integer, text, value_out);
         else
             *value_out = (kiln_datum){node->type,
                                       .integer = node->type == KILN_BOOL ? integer != 0 : integer};

@@ -136,7 +136,6 @@ parameters_take(struct arrow_node *node, const char *text)
     node->scale = (int32_t)numbers[1];
     node->width = (int32_t)(numbers[2] / 8);
     node->type = node->scale > 0 ? KILN_DOUBLE : KILN_INT;
-    node->is_wide = node->scale > 0 ? numbers[0] > 15 : numbers[0] - numbers[1] > 18;
     return numbers[2] == 32 || numbers[2] == 64 || numbers[2] == 128 || numbers[2] == 256;
 }
 
@@ -159,7 +158,6 @@ format_take(struct arrow_node *node, const char *format)
         node->width = row->width;
         node->unit_ns = row->unit_ns;
         node->is_unsigned = row->kind == ARROW_IN_UNSIGNED;
-        node->is_wide = node->is_unsigned && row->width == 8;
         snprintf(node->type_name, sizeof(node->type_name), "%s", row->name);
         if (!has_parameters || parameters_take(node, format + size))
             return FTK_OK;
@@ -287,10 +285,8 @@ children_build(struct arrow_node *node, const struct ArrowSchema *schema, struct
     }
     if (node->kind == ARROW_IN_RUNS && node->children[0].kind != ARROW_IN_SIGNED)
         FTK_TRY(arrow__refuse(node, FTK_INVALID, "the ends of its runs are not integers"));
-    if (!is_struct) {
+    if (!is_struct)
         node->type = node->children[count - 1].type;
-        node->is_wide = node->children[count - 1].is_wide;
-    }
 out:
     return rc;
 }
@@ -357,7 +353,6 @@ field_assign(struct arrow_layout *layout, struct arrow_node *node, bool is_colum
     if (node->type != 0)
         field->natural =
             field->natural == 0 || field->natural == node->type ? node->type : KILN_ANY;
-    field->is_wide |= node->is_wide;
     for (;; node = &node->children[node->child_count - 1]) {
         const bool is_encoding = node->kind >= ARROW_IN_DICTIONARY;
 

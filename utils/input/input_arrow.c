@@ -198,6 +198,7 @@ converter_open(struct reader *reader)
         fields[i].field = reader->fields[i].field;
         fields[i].type = reader->fields[i].type;
         fields[i].is_declared = reader->fields[i].is_declared;
+        fields[i].may_round = reader->fields[i].may_round;
     }
     kiln_arrow_close(reader->converter);
     reader->converter = converter;
@@ -327,6 +328,7 @@ field_bind(const struct reader *reader, kiln_txn *txn, const struct input_column
                          utils_type_name(info.type), utils_type_name(wanted)));
     field->field = found;
     field->type = info.type;
+    field->may_round = merged.declared;
     field->is_declared =
         merged.declared || !reader->options.create || (info.flags & KILN_FIELD_INFERRED) == 0;
 out:
@@ -545,6 +547,24 @@ arrow_report(const void *context, FILE *out)
     }
 }
 
+static void
+arrow_notes(const void *context, FILE *out)
+{
+    const struct reader *reader = context;
+
+    for (size_t i = 0; i < reader->field_count; i++) {
+        const kiln_arrow_field *field = &reader->fields[i];
+        struct input_column own;
+
+        if (field->type == KILN_ANY && field->is_column && field->natural != 0 &&
+            column_describe(reader, field, &own) == FTK_OK && !own.declared)
+            fprintf(out,
+                    "note: '%s' has %s values here, but its field is of type any, in which only "
+                    "numbers compare across types; --type in the first load gives it one type\n",
+                    field->name, utils_type_name(field->natural));
+    }
+}
+
 static json_t *
 arrow_report_json(const void *context)
 {
@@ -568,4 +588,5 @@ const struct input_source_ops input_arrow_source = {.recognizes = arrow_recogniz
                                                     .place = arrow_place,
                                                     .skip = arrow_skip,
                                                     .report = arrow_report,
+                                                    .notes = arrow_notes,
                                                     .report_json = arrow_report_json};

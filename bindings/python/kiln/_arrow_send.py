@@ -117,7 +117,7 @@ class _Load:
         wanted: dict[bytes, Type] = {}
         for field in self.reader.fields:
             if field.natural and (self.is_partitioned or field.name in lists):
-                kind = Type.ANY if field.is_wide else Type(field.natural)
+                kind = Type(field.natural)
                 wanted[field.name] = kind if wanted.get(field.name, kind) == kind else Type.ANY
         new = Batch()
         for name, kind in wanted.items():

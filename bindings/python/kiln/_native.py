@@ -154,7 +154,7 @@ class kiln_arrow_field(ct.Structure):
         ("natural", ct.c_int),
         ("is_column", ct.c_bool),
         ("is_repeated", ct.c_bool),
-        ("is_wide", ct.c_bool),
+        ("may_round", ct.c_bool),
         ("is_declared", ct.c_bool),
         ("field", ct.c_uint32),
         ("type", ct.c_int),

@@ -33,12 +33,17 @@ SEED = int(os.environ.get("KILN_TEST_SEED", "1"))
 
 
 def integers(bits, signed):
-    low, high = (-1 << bits - 1, (1 << bits - 1) - 1) if signed else (0, (1 << bits) - 1)
+    low, high = (-1 << bits - 1, (1 << bits - 1) - 1) if signed else (0, (1 << min(bits, 63)) - 1)
     return lambda r: r.choice([low, high, 1, r.randint(low, high)])
 
 
 def decimals(digits, scale):
-    return lambda r: Decimal(f"{r.choice('+-')}{r.randrange(10 ** r.randint(1, digits))}e{-scale}")
+    """A double holds 15 digits, wherever they stand."""
+    def make(r):
+        count = r.randint(1, min(digits, 15))
+        shift = r.randint(0, (digits if scale > 0 else min(digits, 15)) - count)
+        return Decimal(f"{r.choice('+-')}{r.randrange(10 ** count)}e{shift - scale}")
+    return make
 
 
 def words(r):

@@ -41,7 +41,7 @@ COLUMNS = [
     same([True, None, False] * 4, pa.bool_()),
     *(same([-1 << bits - 1, None, (1 << bits - 1) - 1], f"int{bits}") for bits in (8, 16, 32, 64)),
     *(same([0, None, (1 << bits) - 1], f"uint{bits}") for bits in (8, 16, 32)),
-    (pa.array([(1 << 63) - 1, (1 << 64) - 1], pa.uint64()), [(1 << 63) - 1, str((1 << 64) - 1)]),
+    same([(1 << 63) - 1, 0], pa.uint64()),
     *(same([1.0, None, -0.0, 2.0 ** -24, -65504.0, math.inf, math.nan], f"float{bits}")
       for bits in (16, 32, 64)),
     *(same(WORDS, kind) for kind in (pa.string(), pa.large_string(), pa.string_view())),
@@ -51,12 +51,9 @@ COLUMNS = [
     (pa.array(WORDS * 2).dictionary_encode(null_encoding="encode"), WORDS * 2),
     (pa.RunEndEncodedArray.from_arrays([2, 3, 6], ["a", None, "b"]), ["a", "a", None, *"bbb"]),
     decimals(["0.10", "-19.99", "0"], pa.decimal32(7, 2), [0.1, -19.99, 0.0]),
-    decimals(["9999999999999.99", "99999999999999.99"], pa.decimal64(18, 2),
-             [9999999999999.99, "99999999999999.99"]),
-    decimals(["1234.5", "-0.000000000000000001", "-0.123456789012345678"], pa.decimal128(38, 18),
-             [1234.5, -1e-18, "-0.123456789012345678"]),
-    decimals([str(-1 << 63), str(1 << 63), "-" + "9" * 76], pa.decimal256(76, 0),
-             [-1 << 63, str(1 << 63), "-" + "9" * 76]),
+    decimals(["9999999999999.99"], pa.decimal64(18, 2), [9999999999999.99]),
+    decimals(["1234.5", "-0.000000000000000001"], pa.decimal128(38, 18), [1234.5, -1e-18]),
+    decimals([str(-1 << 63)], pa.decimal256(76, 0), [-1 << 63]),
     decimals(["12e3", "0"], pa.decimal128(5, -3), [12000, 0]),
     *((pa.array([day.date() for day in DAYS], kind), DAYS) for kind in (pa.date32(), pa.date64())),
     *(same([NOON, None, DAYS[0]], pa.timestamp(unit, zone))
@@ -75,6 +72,14 @@ COLUMNS = [
     (pa.array([[("k", 1), ("", None)], [], None], pa.map_(pa.string(), pa.int8())),
      [[{"key": "k", "value": 1}, {"key": ""}], [], None]),
 ]
+
+# Numbers that neither an int nor a double holds.
+LONG = [pa.array([1, (1 << 64) - 1], pa.uint64()),
+        pa.array([Decimal(1), Decimal("99999999999999.99")], pa.decimal64(18, 2)),
+        pa.array([Decimal(1), Decimal("-0.123456789012345678")], pa.decimal128(38, 18)),
+        pa.array([Decimal(1), Decimal(1 << 63)], pa.decimal128(20, 0)),
+        pa.array([Decimal(1), Decimal("-" + "9" * 76)], pa.decimal256(76, 0)),
+        pa.array([[1], [2, 1 << 63]], pa.list_(pa.uint64()))]
 
 
 def plain(value):
@@ -118,9 +123,17 @@ class Types(Loading):
         for scale in (1, 9, 22, 23, 38):
             values = [Decimal(f"{self.random.randrange(-10 ** digits, 10 ** digits)}"
                               f"e{self.random.randint(0, 37 - digits) - scale}")
-                      for digits in range(1, 38) for _ in range(20)]
+                      for digits in range(1, 16) for _ in range(20)]
             self.load(pa.table({"c": pa.array(values, pa.decimal128(38, scale))}), str(scale))
             self.assertEqual([Decimal(str(each["c"])) for each in self.records(str(scale))], values)
+
+    def test_a_text_field_keeps_long_numbers(self):
+        with self.db.write() as txn:
+            table = pa.table({f"c{number}": array for number, array in enumerate(LONG)})
+            for name in table.column_names:
+                txn.define_field(name, str)
+            txn.container("t", create=True).load(table)
+            self.assertEqual(pa.table(txn.container("t")), table)
 
     def test_refusals_name_the_column_and_its_type(self):
         bad_text = pa.Array.from_buffers(pa.string(), 2, pa.array([b"ok", b"\xff"]).buffers())
@@ -190,7 +203,7 @@ class Fields(Loading):
                 txn.define_field(name, kind)
         self.load(pa.table({"i": [2.0], "d": [3], "s": pa.array([-1], pa.timestamp("ns"))}))
         for columns in ({"i": [2.5]}, {"i": ["1"]}, {"i": [math.nan]}, {"d": [(1 << 53) + 1]},
-                        {"d": [Decimal("0.12345678901234567")]}, {"s": [{"a": 1}]}):
+                        {"s": [{"a": 1}]}):
             with self.assertRaisesRegex(kiln.ConstraintError, "row 1: column.*declared"):
                 self.load(pa.table(columns))
         self.assertEqual(plain(self.records()),
@@ -295,6 +308,14 @@ class Clients(OneNode):
                 for number, (array, expected) in enumerate(COLUMNS):
                     self.assertEqual(plain([each.get(f"c{number}") for each in records]),
                                      plain((expected * size)[:size]), array.type)
+
+    def test_a_long_number_never_becomes_a_text_among_numbers(self):
+        for client in self.clients():
+            client.sql("CREATE TABLE untyped(c)")
+            for number, array in enumerate(LONG):
+                for name in (f"t{number}", "untyped"):
+                    with self.assertRaisesRegex(kiln.ConstraintError, "row 2.*'c'.*digits.*cast"):
+                        client.load(name, pa.table({"c": array}))
 
     def test_many_rows_and_a_failure(self):
         for client in self.clients():

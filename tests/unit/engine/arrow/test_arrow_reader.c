@@ -202,15 +202,32 @@ row_json(const struct load *load, uint64_t row)
 
 /* ---- threads --------------------------------------------------------------------------------- */
 
-/* The numbers from 0, except that one is beyond an int. */
+/* The numbers from 0, except that one is beyond a double's precision. */
 static struct column *
 numbers_new(int64_t count, int64_t wide)
 {
     uint64_t *numbers = pool_take(count * sizeof(*numbers));
 
     for (int64_t i = 0; i < count; i++)
-        numbers[i] = i == wide ? UINT64_MAX : (uint64_t)i;
+        numbers[i] = i == wide ? INT64_MAX : (uint64_t)i;
     return column_new("n", "L", count, 2, numbers);
+}
+
+/* The container uses "n" as a double, which holds all of those numbers but one. */
+static kiln_field
+doubles_expect(const struct load *load, bool is_declared)
+{
+    kiln_record *record;
+    kiln_field field;
+    uint64_t id;
+
+    OK(kiln_container_field_define(load->txn, 0, "n", KILN_DOUBLE,
+                                   is_declared ? 0 : KILN_FIELD_INFERRED, &field));
+    OK(kiln_record_new(&record));
+    OK(kiln_record_double(record, field, 0.5));
+    OK(kiln_record_add(load->txn, load->container, record, &id));
+    kiln_record_free(record);
+    return field;
 }
 
 static void
@@ -231,8 +248,7 @@ rows_keep_their_order_and_errors_their_place(void)
         adopt(table,
               column_new("pad", width > 1 ? "w:1500" : "w:1", count, 2, pool_take(count * width)));
         /* Another container uses the shared field, so widening can give a new number. */
-        OK(kiln_container_field_define(load.txn, 0, "n", KILN_INT,
-                                       is_declared ? 0 : KILN_FIELD_INFERRED, &field));
+        field = doubles_expect(&load, is_declared);
         if (!is_declared) {
             kiln_container other;
 
@@ -253,9 +269,10 @@ rows_keep_their_order_and_errors_their_place(void)
         REQUIRE_EQ(load.count, is_declared ? wide : count);
         for (int64_t row = 0; row < (int64_t)load.count;
              row += row == wide - 1 || width == 1 ? 1 : 7) {
-            snprintf(expected, sizeof(expected), "{\"n\":%" PRId64 ",", row);
+            snprintf(expected, sizeof(expected), "{\"n\":%" PRId64 "%s", row,
+                     row < wide ? ".0," : "");
             if (!CHECK_HAS(row_json(&load, row),
-                           row == wide ? "{\"n\":\"18446744073709551615\"," : expected))
+                           row == wide ? "9223372036854775807" : expected))
                 break;
         }
         kiln_txn_abort(load.txn);
@@ -286,6 +303,7 @@ shortages_release_everything(void)
     kiln_db *db = records_open();
     struct load load = load_begin(db, table_of(numbers_new(9, 5)));
 
+    (void)doubles_expect(&load, false);
     load.source.step = 4;
     (void)test_each_fault(FTK_FAULT_ALLOC, faulty_load, &load);
     load.source = (struct source){table_of(numbers_new(5000, -1)), .step = 3000};
@@ -324,10 +342,11 @@ scalars_are_exact_or_refused(void)
         {"e", {0xc100}, FTK_OK, ":-2.5}"},
         {"d:9,2,32", {-1999}, FTK_OK, ":-19.99}"},
         {"d:38,2", {999999999999999}, FTK_OK, ":9999999999999.99}"},
-        {"d:38,2", {9999999999999999}, FTK_OK, ":\"99999999999999.99\"}"},
+        {"d:38,2", {9999999999999999}, FTK_CONSTRAINT, " 99999999999999.99 has more digits"},
         {"d:38,30", {-15, -1}, FTK_OK, ":-1.5e-29}"},
-        {"d:38,0", {5, 1}, FTK_OK, ":\"18446744073709551621\"}"},
-        {"d:76,21,256", {-1, -2, -1, -1}, FTK_OK, ":\"-0.018446744073709551617\"}"},
+        {"d:38,0", {5, 1}, FTK_CONSTRAINT, " 18446744073709551621 has more digits than an int"},
+        {"L", {-1}, FTK_CONSTRAINT, "'c' (uint64): 18446744073709551615 has more digits"},
+        {"d:76,21,256", {-1, -2, -1, -1}, FTK_CONSTRAINT, " -0.018446744073709551617 has more"},
         {"d:3,-2", {12}, FTK_OK, ":1200}"},
         {"tdD", {-1}, FTK_OK, "1969-12-31T00:00:00Z"},
         {"tsn:Asia/Tokyo", {-1000}, FTK_OK, "1969-12-31T23:59:59.999999Z"},
