@@ -159,6 +159,33 @@ class Reading(Case):
         load("a.parquet", "--type", "code:text")
         self.assertEqual(stored(), [{"code": "7", "size": 1.0}, {"code": "8", "size": 2.5}])
 
+    def test_long_numbers_need_a_declared_type(self):
+        table = pa.table({"u": pa.array([(1 << 62) + 1, 10**19, (1 << 63) + 5], pa.uint64()),
+                          "d": [decimal.Decimal(text) for text in
+                                ("1.5", "-12345678901234567.891", "100000000000000000.123")]})
+        pq.write_table(table, "a.parquet")
+        self.assertRegex(refused("a.parquet"), r"row 2: column 'u'.*--type NAME:text")
+        self.assertRegex(refused("a.parquet", "--type", "u:text,d:any"), "row 2: column 'd'")
+        load("a.parquet", "--type", "u:text,d:text")
+        self.assertEqual(dumped(), table)
+        shutil.rmtree("db")
+        load("a.parquet", "--type", "u:double,d:double")
+        self.assertEqual(stored(), [{key: float(value) for key, value in row.items()}
+                                    for row in table.to_pylist()])
+
+    def test_booleans_of_postgresql_meet_those_of_parquet(self):
+        pq.write_table(pa.table({"paid": [True]}), "a.parquet")
+        Path("b.sql").write_text("COPY t (paid) FROM stdin;\nf\nt\n\\.\n")
+        load("a.parquet", "b.sql")
+        self.assertEqual(dumped(), pa.table({"paid": [True, False, True]}))
+
+    def test_a_column_of_several_types_gets_a_note(self):
+        pq.write_table(pa.table({"code": [7], "n": [1]}), "a.parquet")
+        pq.write_table(pa.table({"code": ["8"], "n": [2.5]}), "b.parquet")
+        notes = run("record", "load", "db", "t", "a.parquet", "b.parquet").stderr.decode()
+        self.assertRegex(notes, "note: a.parquet: 'code' has int values.*any.*--type")
+        self.assertNotIn("'n' has", notes)
+
     def test_folders_are_columns(self):
         table = pa.table({"n": [1, 2, 3], "year": [2024, 2025, None], "month": ["01", "10", "10"],
                           "city": ["São/Paulo", "a=b c", "x"],
