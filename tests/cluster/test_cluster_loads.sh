@@ -178,7 +178,7 @@ run record load "$parts" emptied data
 is_exact "$parts" emptied
 
 # The rows that some partitions have are known only by their numbers.
-sed -i '2{h;d};$G' data/1.csv
+sed -i "2{h;d};\$G" data/1.csv
 refused --restart record load "$parts" redone data
 run sql "$parts" "DELETE FROM redone WHERE n > $each"
 run record load "$parts" redone data/1.csv --restart

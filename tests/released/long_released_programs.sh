@@ -218,7 +218,7 @@ file_loads() {
     local at
     program=$old/build/bin/kilnd node_start 0 --new
     at=kiln://$(address 0)
-    must "$kiln" cluster create "$(address 0)" parts --partitions 2
+    must "$kiln" cluster create "$(address 0)" parts --partitions 2 --copies 1
     printf 'a\n1\n' | tee one.csv two.csv | gzip >one.csv.gz
     printf 'a\n1.5\n' >wide.csv
     must "$kiln" record load "$at/whole" c one.csv.gz --batch 1

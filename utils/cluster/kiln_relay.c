@@ -30,14 +30,14 @@ static enum reader
 format_reader(int fd, const char *name)
 {
     uint8_t bytes[HEAD_BYTES];
-    const struct ftk_span head = input_source_peek(fd, bytes, sizeof(bytes));
+    const struct ftk_unpack_format *format =
+        ftk_unpack_detect(utils_archive_formats, input_source_peek(fd, bytes, sizeof(bytes)));
 
-    if (input_source_find(fd, name) != &input_text_source)
-        return CLIENT;
-    for (const struct ftk_unpack_format *const *at = utils_archive_formats; *at != NULL; at++)
-        if ((*at)->detect(head))
-            return strcmp((*at)->name, "tar") == 0 ? CLIENT_IF_POSSIBLE : CLIENT;
-    return head.size >= 2 && memcmp(bytes, "\x1f\x8b", 2) == 0 ? CLIENT_IF_POSSIBLE : NODE;
+    if (format == NULL)
+        return input_source_find(fd, name) == &input_text_source ? NODE : CLIENT;
+    return strcmp(format->name, "gzip") == 0 || strcmp(format->name, "tar") == 0
+               ? CLIENT_IF_POSSIBLE
+               : CLIENT;
 }
 
 /* A named pipe is not opened here, because closing it would end its writer. */

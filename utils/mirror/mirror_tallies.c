@@ -285,7 +285,7 @@ out:
 static bool
 has_identity(struct ftk_span head, const struct utils_place *place)
 {
-    return head.size == NAME_BYTES + place->identity.size &&
+    return head.bytes != NULL && head.size == NAME_BYTES + place->identity.size &&
            memcmp(head.bytes + NAME_BYTES, place->identity.data, place->identity.size) == 0;
 }
 
