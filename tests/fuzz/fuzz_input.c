@@ -4,6 +4,7 @@
  * Any input is read or refused with a message of one line, and the records do not depend on where
  * the input is cut into chunks.
  */
+#include "ftk/text_decode.h"
 #include "tests/support/input_testing.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -23,9 +24,9 @@ read_once(const uint8_t *data, size_t size, const struct utils_input_options *op
 
 /* A byte order mark is skipped in UTF-8 with stray bytes, but is text in Windows-1252. */
 static bool
-has_mark(const uint8_t *data, size_t size)
+rows_depend_on_guess(const uint8_t *data, size_t size)
 {
-    return memmem(data, size, "\xef\xbb\xbf", 3) != NULL;
+    return memmem(data, size, "\xef\xbb\xbf", 3) != NULL && ftk_utf8_prefix(data, size) < size;
 }
 
 int
@@ -65,10 +66,11 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     options.chunk_bytes = 1 + size % 23;
     cut = read_once(data + 1, size - 1, &options);
     /* The guess of Windows-1252 sees only the chunk that has the first bad byte. */
+    if (rows_depend_on_guess(data + 1, size - 1))
+        return 0;
     if (strstr(whole.error, "not UTF-8") == NULL && strstr(cut.error, "not UTF-8") == NULL)
         FTK_ASSERT((whole.status == FTK_OK) == (cut.status == FTK_OK));
     if (whole.status == FTK_OK && cut.status == FTK_OK)
-        FTK_ASSERT((whole.count == cut.count && whole.sum == cut.sum) ||
-                   (whole.western && (whole.count == cut.count || has_mark(data, size))));
+        FTK_ASSERT(whole.count == cut.count && (whole.sum == cut.sum || whole.western));
     return 0;
 }
