@@ -51,9 +51,9 @@ $(PARQUET_HOST): $(PARQUET_HOST_OBJ) $(BUILD)/internal/libkiln.a
 	$(call say,LD,$@)
 	$(Q)$(CC) -shared -o $@ $^ $(LDFLAGS_ALL) -Wl,--exclude-libs,ALL
 
-# A wheel contains both, and an npm package neither.
+# A wheel contains it, and an npm package does not.
 .PHONY: bundle-parquet
-bundle: $(if $(BUNDLE_PYTHON),bundle-parquet)
+bundle: | $(if $(BUNDLE_PYTHON),bundle-parquet)
 bundle-parquet: $(PARQUET_HOST)
 	$(Q)install -D -s -m 755 -t '$(BUNDLE_DIR)' $<
 
