@@ -39,7 +39,7 @@ quote_close(char quote, const char *at, const char *end, bool *escaped_out)
 }
 
 /* The end of the last row in the whole blocks of the text.  A byte is inside a quoted cell if an
- * odd number of quotes precedes it.  If some quote is an ordinary character, the result is `text`. */
+ * odd number of quotes precedes it.  If a quote is an ordinary character, the result is `text`. */
 static const char *
 blocks_cut(const struct input_dialect *dialect, const char *text, const char *end)
 {
@@ -118,6 +118,13 @@ stops_find(char separator, const char *at, const char *end)
 {
     return FTK_LIKELY(end - at >= INPUT_BLOCK_BYTES) ? input__block_find(at, separator, '\n', '\r')
                                                      : last_stops_find(separator, at, end);
+}
+
+static inline bool
+may_have_blanks(struct ftk_text text)
+{
+    return text.size > 0 &&
+           ((uint8_t)text.bytes[0] <= ' ' || (uint8_t)text.bytes[text.size - 1] <= ' ');
 }
 
 /* Read a cell that may have quotes or blanks around it.  `stop` is the first stop from `at` on.
@@ -207,8 +214,7 @@ input__csv_split(const struct input_dialect *dialect, const char *end, struct in
         stops &= stops - 1;
         size = (size_t)(at - start);
         *cell = (struct input_cell){.text = {start, size}, .start = start};
-        if (FTK_UNLIKELY(*start == quote ||
-                         (size > 0 && ((uint8_t)*start <= ' ' || (uint8_t)at[-1] <= ' ')))) {
+        if (FTK_UNLIKELY(*start == quote || may_have_blanks(cell->text))) {
             split->at = start;
             at = cell_take(dialect, start, at, end, cell);
             if (at == NULL)

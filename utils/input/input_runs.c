@@ -232,13 +232,15 @@ cell_unwrap(const struct input_run *run, struct ftk_text *cell)
 
 /* ---- the survey ------------------------------------------------------------------------------ */
 
-/* Count a date or a boolean in a field that has had nothing else.  Returns whether it was one. */
+/* Count a number, date or boolean in a field that has had nothing else.  Returns false if not. */
 FTK_INLINE bool
 alike_observe(const struct utils_input *input, struct input_evidence *evidence,
               struct ftk_text value)
 {
     int64_t time;
 
+    if (input__is_numeric(evidence, input->readings))
+        return input__numerals_observe(evidence, &value, 1) == 1;
     if (evidence->readings == INPUT_AS_BOOL
             ? !input__is_bool(value)
             : evidence->readings != INPUT_AS_ANY_DATE || input->dates.pattern != NULL ||
@@ -277,9 +279,7 @@ column_survey(const struct input_run *run, size_t column)
             FTK_TRY(input__csv_cell(chunk, index, value));
         } else if (evidence->skips > 0) {
             evidence->skips--;
-        } else if (input__is_numeric(evidence, allowed)
-                       ? input__numerals_observe(evidence, &value, 1) == 0
-                       : !alike_observe(input, evidence, value)) {
+        } else if (!alike_observe(input, evidence, value)) {
             chunk->start = input__run_row(run, row);
             evidence->saw |= INPUT_SAW_TEXT; /* the shortcuts apply only after a first value */
             input__classify(chunk, field, value, allowed);
