@@ -102,6 +102,17 @@ for db in "$whole" "$parts"; do
     is_exact "$db" fixed
 done
 
+# The command and the database give a new field different numbers, because one was dropped.
+mkdir renumbered && printf 'first,second\n1,2\n' >renumbered/1.csv
+run field define "$whole" dropped:int
+run field drop "$whole" dropped
+run record load "$whole" renumbered renumbered
+cp -r renumbered copied && rm -r renumbered
+run record load "$whole" renumbered copied
+gives "$whole" 'SELECT count(*) FROM renumbered' 1
+sed -i 's/first,second/second,first/' copied/1.csv
+refused 'are not those that are stored' record load "$whole" renumbered copied
+
 # ---- types ----
 
 printf 'item,price,stock\ntea,10,1\njam,20,2\n' >jan.csv

@@ -3,6 +3,7 @@
 #include "utils/base/kiln_command.h"
 
 #include <errno.h>
+#include <fnmatch.h>
 #include <getopt.h>
 #include <limits.h>
 #include <stdarg.h>
@@ -596,12 +597,45 @@ utils_coll_is_reserved(const char *name)
     return utils_thread != NULL && strcmp(name, "kiln.requests") == 0;
 }
 
+/* Whether a key has one of the forms that loads write, in a directory or in a partition. */
+static bool
+is_load_key(kiln_slice key)
+{
+    enum { MARK_HASH_BYTES = 16 };
+    char start[32] = "";
+
+    if (strnlen(key.data, key.size) + 1 + MARK_HASH_BYTES == key.size)
+        return true;
+    memcpy(start, key.data, key.size < sizeof(start) ? key.size : sizeof(start) - 1);
+    return fnmatch("{[0-9]*}[ghp]*", start, 0) == 0 ||
+           (start[0] == 't' && strspn(start + 1, "0123456789abcdef") == 16 && start[17] == '/');
+}
+
+/* A user's own collection may have the same name. */
+static bool
+holds_loads(kiln_txn *txn, kiln_coll coll, const char *name)
+{
+    kiln_cursor *cursor = NULL;
+    kiln_slice key;
+    kiln_status rc;
+
+    if (strcmp(name, UTILS_LOADS) != 0 || kiln_cursor_open(txn, coll, 0, &cursor) != KILN_OK)
+        return false;
+    if ((rc = kiln_cursor_first(cursor)) == KILN_OK)
+        rc = kiln_cursor_item(cursor, &key, NULL);
+
+    const bool holds = rc == KILN_NOTFOUND || (rc == KILN_OK && is_load_key(key));
+
+    kiln_cursor_close(cursor);
+    return holds;
+}
+
 kiln_status
 utils_coll_next(kiln_txn *txn, kiln_coll after, char *name, size_t name_size, kiln_coll *coll_out)
 {
     kiln_status status = kiln_coll_next(txn, after, name, name_size, coll_out);
 
-    while (status == KILN_OK && (utils_coll_is_reserved(name) || strcmp(name, UTILS_LOADS) == 0))
+    while (status == KILN_OK && (utils_coll_is_reserved(name) || holds_loads(txn, *coll_out, name)))
         status = kiln_coll_next(txn, *coll_out, name, name_size, coll_out);
     return status;
 }

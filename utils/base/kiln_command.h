@@ -231,7 +231,7 @@ uint64_t utils_batch_resumed(const struct utils_session *session);
 
 /* In kilnd, the collection of request ids is reserved. */
 bool utils_coll_is_reserved(const char *name);
-/* As kiln_coll_next, but it skips a reserved collection and UTILS_LOADS. */
+/* As kiln_coll_next, but it skips a reserved collection and the progress of loads. */
 kiln_status utils_coll_next(kiln_txn *txn, kiln_coll after, char *name, size_t name_size,
                             kiln_coll *coll_out);
 

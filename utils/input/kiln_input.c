@@ -41,19 +41,26 @@ foreign_refuse(struct ftk_text text)
     return FTK_OK;
 }
 
-bool
-input__has_extension(const struct utils_input *input, const char *extension)
+size_t
+utils_input_plain_name_size(const char *name)
 {
     static const char *const packed[] = {".gz", ".zst", ".xz", ".bz2"};
-    const char *name = input->decoder.member.archive != NULL ? input->decoder.member.name
-                       : input->options.name != NULL         ? input->options.name
-                                                             : "";
     const char *ending = strrchr(name, '.');
-    size_t size = strlen(name), wanted = strlen(extension);
 
     for (size_t i = 0; ending != NULL && i < sizeof(packed) / sizeof(packed[0]); i++)
         if (strcmp(ending, packed[i]) == 0)
-            size -= strlen(ending);
+            return (size_t)(ending - name);
+    return strlen(name);
+}
+
+bool
+input__has_extension(const struct utils_input *input, const char *extension)
+{
+    const char *name = input->decoder.member.archive != NULL ? input->decoder.member.name
+                       : input->options.name != NULL         ? input->options.name
+                                                             : "";
+    const size_t size = utils_input_plain_name_size(name), wanted = strlen(extension);
+
     return size >= wanted && strncasecmp(name + size - wanted, extension, wanted) == 0;
 }
 

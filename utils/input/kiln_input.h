@@ -115,4 +115,7 @@ json_t *utils_input_report_json(const struct utils_input *input);
 /* Write one line, starting with "note: ", for each decision that the user may want to change. */
 void utils_input_notes(const struct utils_input *input, FILE *out);
 
+/* The size of a file's name without an ending such as ".gz". */
+size_t utils_input_plain_name_size(const char *name);
+
 #endif

@@ -29,7 +29,8 @@ enum {
     LOAD_MARK_DONE = 1,    /* all of its records are stored */
     LOAD_MARK_STOPPED = 2, /* a load has ended with an error in it, so the user may correct it */
     LOAD_MARK_KEPT = 4,    /* it belongs to a load of several files, and outlasts that load */
-    LOAD_MARK_FLAGS = 7,
+    LOAD_MARK_NAMED = 8,   /* its digest has the names of the fields, not their numbers */
+    LOAD_MARK_FLAGS = 15,
 };
 
 struct load_mark {

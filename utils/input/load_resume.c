@@ -10,7 +10,7 @@
  *     another size                          refuses, or verifies if a change is expected
  *
  * A *stray* is a mark of the container whose file the command does not name.  If that file is gone,
- * a named file without a mark may be the same one, moved.
+ * a named file without a mark may be the same one, moved or with another compression.
  */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -274,20 +274,24 @@ stray_at(const struct resume *resume, size_t index)
                : NULL;
 }
 
-/* How likely the file is the stray's; 0: not at all.  A copy keeps the end of its path. */
+/* How likely the file is the stray's; 0: not at all.  A copy keeps the end of its path, apart
+ * from the ending of its compression. */
 static size_t
 likeness(const struct load_file *file, const struct stray *stray)
 {
+    const bool resized = stray->mark.stamp.size != file->stamp.size;
     const char *a = file->real, *b = stray->path;
     size_t a_size, b_size, slashes = 0;
 
-    if (!stray->gone || stray->taken || stray->mark.stamp.size != file->stamp.size)
+    if (!stray->gone || stray->taken)
         return 0;
-    if (stray->mark.stamp.inode == file->stamp.inode &&
+    if (!resized && stray->mark.stamp.inode == file->stamp.inode &&
         stray->mark.stamp.modified_ns == file->stamp.modified_ns)
         return SIZE_MAX;
-    a_size = strlen(a);
-    b_size = strlen(b);
+    a_size = utils_input_plain_name_size(a);
+    b_size = utils_input_plain_name_size(b);
+    if (resized && strcmp(a + a_size, b + b_size) == 0)
+        return 0;
     while (a_size > 0 && b_size > 0 && a[--a_size] == b[--b_size])
         slashes += a[a_size] == '/';
     return slashes;
@@ -354,7 +358,7 @@ out:
 
 /* A file that has records in the database, and whose stamp or options are not the mark's. */
 static ftk_status
-change_check(struct load *load, struct load_file *file)
+change_check(struct load *load, struct load_file *file, bool moved)
 {
     const bool stopped = (file->mark.flags & LOAD_MARK_STOPPED) != 0;
     const bool resized = file->mark.stamp.size != file->stamp.size;
@@ -365,7 +369,7 @@ change_check(struct load *load, struct load_file *file)
     file->may_differ |= !load->options.several && stopped;
     file->verifies = true;
     file->unsaved = resized || !load__is_done(file);
-    if (resized && !stopped && !utils_given(&load->call, UTILS_ALLOW_CHANGES))
+    if (resized && !stopped && !moved && !utils_given(&load->call, UTILS_ALLOW_CHANGES))
         return FTK_FAIL(FTK_CONFLICT,
                         "the file has changed since %" PRIu64 " of its records were stored; if it "
                         "still starts with those, --allow-changes loads the rest; otherwise leave "
@@ -390,7 +394,7 @@ file_resume(struct load *load, struct load_file *file)
     if (!touched && (load__is_done(file) || file->mark.options == load->options_hash))
         file->unsaved = false;
     else if (file->mark.position.rows > 0)
-        FTK_TRY(change_check(load, file));
+        FTK_TRY(change_check(load, file, moved));
     else if (load__is_done(file)) /* it was empty */
         FTK_TRY(load__mark_forget(load, file));
     FTK_TRY(load__mark_check(load, file, &tail));

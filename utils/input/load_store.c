@@ -150,8 +150,12 @@ record_next(struct load *load, const kiln_record **record_out, uint64_t *id_out)
     if (rc != FTK_OK || *record_out == NULL)
         return rc;
     load->position.rows++;
-    if (load->resumable)
-        load->digest = records_probe_hash(*record_out, load->digest + *id_out);
+    if (!load->resumable)
+        return FTK_OK;
+    load->digest += *id_out;
+    if ((load->file->mark.flags & LOAD_MARK_NAMED) != 0)
+        return records_probe_hash_named(load->session.txn, *record_out, &load->digest);
+    load->digest = records_probe_hash(*record_out, load->digest);
     return FTK_OK;
 }
 
@@ -244,6 +248,9 @@ file_open(struct load *load)
         FTK_TRY(load__reader_open(load));
     load->position = (struct input_position){0};
     load->digest = 0;
+    /* A mirror numbers a new field itself, and the next run may get another number. */
+    if (load->session.mirror != NULL && file->mark.position.rows == 0)
+        file->mark.flags |= LOAD_MARK_NAMED;
     FTK_TRY(load->source->bind(load->reader, load->session.txn, load->container, load->columns));
     rc = load__report_take(load);
 out:

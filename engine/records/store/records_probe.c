@@ -2,6 +2,8 @@
 /* engine/records/store/records_probe.c -- see records_probe.h. */
 #include "engine/records/store/records_probe.h"
 
+#include <string.h>
+
 #include "engine/records/store/records_state.h"
 #include "ftk/checksum.h"
 
@@ -9,6 +11,29 @@ uint64_t
 records_probe_hash(const kiln_record *record, uint64_t seed)
 {
     return ftk_checksum(record->body, record->body_bytes, seed);
+}
+
+kiln_status
+records_probe_hash_named(kiln_txn *txn, const kiln_record *record, uint64_t *hash_inout)
+{
+    struct records_txn *state;
+    uint64_t hash = *hash_inout + record->item_count;
+    ftk_status rc;
+
+    FTK_TRY(records_enter(txn, &state));
+    for (uint32_t i = 0; i < record->item_count; i++) {
+        const struct record_item *item = &record->items[i];
+        const char *name = dict_field_name(state->dict, item->field);
+
+        hash += (uint64_t)item->depth << 8 | item->type;
+        if (name != NULL)
+            hash = ftk_checksum(name, strlen(name), hash);
+        if (item->type != KILN_GROUP)
+            hash = ftk_checksum(record->body + item->offset, item->bytes, hash);
+    }
+    *hash_inout = hash;
+out:
+    return extension_answer(txn, rc);
 }
 
 kiln_type

@@ -7,6 +7,9 @@
 
 /* A hash of the record's fields and values.  It is the same on every machine. */
 uint64_t records_probe_hash(const kiln_record *record, uint64_t seed);
+/* A slower hash that has the names of the fields in place of their numbers. */
+kiln_status records_probe_hash_named(kiln_txn *txn, const kiln_record *record,
+                                     uint64_t *hash_inout);
 
 /* The type that a field had before it was widened, or else its type.  It is KILN_TEXT for a field
  * that was defined as KILN_ANY, and 0 after an error. */

@@ -59,6 +59,14 @@ run 0 restore restored saved
 run 0 record load restored c in
 holds 30 restored
 
+# ---- a user's own collection of that name is listed and exported, and no load changes it
+run 0 put own kiln.loads tonnes 12 --create
+run 0 list own
+says out.txt kiln.loads
+"$kiln" export own | grep -aq kiln.loads || fault "the user's collection is not exported"
+"$kiln" record load own c in >out.txt 2>err.txt && fault "marks are added to the user's collection"
+says err.txt 'drop or rename that collection'
+
 # ---- added, touched, moved and copied files
 rows 31 35 >in/0.csv
 touch in/a.csv in/b.csv
@@ -80,6 +88,22 @@ mkdir next
 rm in/c.csv
 run 0 record load db c next
 holds 45
+
+# ---- files that are compressed or uncompressed after their load
+interrupt
+gzip in/a.csv in/b.csv
+run 0 record load db c in
+holds 30
+gunzip in/a.csv.gz
+mkdir in/old
+gzip <in/c.csv >in/old/c.csv.gz
+rm in/c.csv
+run 0 record load db c in
+prints out.txt 0
+rows 31 40 | gzip >in/a.csv.gz # only the name of a file that is gone
+rm in/a.csv
+run 0 record load db c in
+holds 40
 
 # ---- changed files
 interrupt
