@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """The shared library, its errors, and the conversion of arguments."""
+import contextlib
 import ctypes as ct
+import importlib
 import math
 import operator
 import os
@@ -19,6 +21,16 @@ Struct = TypeVar("Struct", bound=ct.Structure)
 FOREVER = 0xFFFFFFFF  # milliseconds
 EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 _SONAME = f"libkiln.so.{c.KILN_VERSION_MAJOR}"
+
+
+def share_openssl() -> None:
+    """Load Python's OpenSSL before kiln loads the system's.
+
+    A process has only the one that is loaded first.  kiln runs with any of version 3, but the
+    packages of an environment such as conda's need theirs, and would fail to import.
+    """
+    with contextlib.suppress(ImportError):
+        importlib.import_module("_ssl")
 
 
 class Library(ct.CDLL):
@@ -40,6 +52,8 @@ class Library(ct.CDLL):
         """Add the functions of a library such as "libkiln-sql", from the folder of libkiln."""
         file = _SONAME.replace("libkiln", sibling)
         beside = os.path.join(library_folder, file)
+        if sibling != "libkiln-sql":
+            share_openssl()
         try:
             self.declare(ct.CDLL(beside if os.path.exists(beside) else file),
                          (name for name in c.OPTIONAL if _sibling_of(name) == sibling))

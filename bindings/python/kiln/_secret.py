@@ -7,7 +7,8 @@ from collections.abc import Callable, Iterator
 from typing import Any, Self
 
 from . import _native as c
-from ._library import Bytes, InvalidError, Path, address, as_bytes, as_path, lib, sized
+from ._library import (Bytes, InvalidError, Path, address, as_bytes, as_path, lib, share_openssl,
+                       sized)
 
 
 def _checked_key(key: Bytes) -> bytes:
@@ -54,6 +55,7 @@ class Secret:
         else:
             raise TypeError("Secret() takes exactly one of key_file, key and passphrase")
         self._fallback = checked_secret(fallback)
+        share_openssl()
 
     def __repr__(self) -> str:
         shown = repr(os.fsdecode(self._bytes())) if self._kind == "key_file" else "..."

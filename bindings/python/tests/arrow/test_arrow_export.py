@@ -7,6 +7,8 @@ import os
 import random
 import re
 import signal
+import subprocess
+import sys
 import tracemalloc
 import unittest
 from concurrent.futures import ThreadPoolExecutor
@@ -181,6 +183,12 @@ class RoundTrips(Tables):
         with contextlib.redirect_stdout(io.StringIO()) as output:
             exec(program, {})
         self.assertEqual(output.getvalue(), expected)
+
+    def test_pyarrow_can_be_imported_after_kiln_has_needed_openssl(self):
+        for opening in ("kiln.connect('plain.db'); db.create()",
+                        "kiln.open('secret.db', secret=kiln.Secret(key=bytes(range(32))))"):
+            program = f"import kiln; db = {opening}; db.sql('SELECT 1').to_arrow_table()"
+            subprocess.run([sys.executable, "-c", program], check=True, timeout=120)
 
     def test_a_remembered_type_never_changes_a_value(self):
         with self.db.write() as txn:
