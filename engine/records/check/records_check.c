@@ -33,7 +33,7 @@ struct check {
     const struct dict_container *container;
     struct index_batch *batches; /* by index position: keys that must be there */
     size_t gathered;             /* their bytes */
-    size_t gathered_max;
+    size_t bytes_max;            /* of those */
     uint64_t *expected;          /* by index position: entries that must be there */
     const struct dict_index *index;
     const struct ftk_sort_item *order;
@@ -146,7 +146,7 @@ record_check(struct check *check, uint64_t id, const struct kiln_record *record)
                                                       &batch->traits, &batch->traits_stored));
     }
     /* A record's equal keys are one entry: they lie in the same batch and are counted once. */
-    for (uint32_t i = 0; i < state->dict->index_count && check->gathered >= check->gathered_max; i++)
+    for (uint32_t i = 0; i < state->dict->index_count && check->gathered >= check->bytes_max; i++)
         if (rc == FTK_OK && state->dict->indexes[i] != NULL)
             rc = batch_check(check, state->dict->indexes[i]);
 out:
@@ -318,7 +318,7 @@ built_each(void *context, uint64_t id, const struct kiln_record *record)
     check->gathered -= index_batch_bytes(batch);
     rc = index_keys_push(batch, &state->scan, use, check->container->number, id, 0);
     check->gathered += index_batch_bytes(batch);
-    if (rc == FTK_OK && check->gathered >= check->gathered_max)
+    if (rc == FTK_OK && check->gathered >= check->bytes_max)
         rc = batch_check(check, check->index);
 out:
     return rc;
@@ -478,7 +478,7 @@ out:
 ftk_status
 records_check(kiln_txn *read_txn, const struct extension_check_calls *calls)
 {
-    struct check check = {.calls = calls, .gathered_max = kiln_buffer_limit(CHECK_BYTES)};
+    struct check check = {.calls = calls, .bytes_max = kiln_buffer_limit(CHECK_BYTES)};
     ftk_status rc;
 
     rc = records_enter(read_txn, &check.state);

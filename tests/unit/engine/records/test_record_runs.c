@@ -163,6 +163,7 @@ a_definition_or_a_rollback_ends_a_run(void)
     begin();
     (void)run_start();
     index = index_on(the.txn, "by_age", the.people.container, &the.people.age, 1, 0);
+    OK(kiln_record_delete(the.txn, the.people.container, 1));
     OK(add(NULL));
     id = run_start();
     OK(kiln_savepoint(the.txn));
@@ -171,7 +172,7 @@ a_definition_or_a_rollback_ends_a_run(void)
     OK(add(&next));
     CHECK_EQ(next, id + RUN + 2); /* ids are not given twice */
     OK(kiln_index_count(the.txn, index, &count));
-    CHECK_EQ(count, id + 1);
+    CHECK_EQ(count, id);
     OK(kiln_container_set_defaults(the.txn, the.people.container, the.record));
     person_fill(the.record, &the.people, "Ada", "Byron", -1);
     for (int i = 0; i < RUN; i++) {
