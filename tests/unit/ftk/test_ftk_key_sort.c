@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The sort of byte keys: order, stability and the work that it takes, for many shapes of keys. */
-#include <stdlib.h>
 #include <string.h>
 
 #include "ftk/buffer.h"
 #include "ftk/key_sort.h"
 #include "ftk/random.h"
 #include "tests/support/test.h"
+
+enum { COUNT_MAX = 5000 };
 
 static uint64_t heads_loaded;
 
@@ -27,10 +28,9 @@ heads_load(const void *context, struct ftk_sort_item *items, size_t count, size_
 static void
 sort_check(const struct ftk_span *keys, size_t count)
 {
-    struct ftk_sort_item *items = calloc(2 * count + 1, sizeof(*items));
+    static struct ftk_sort_item items[2 * COUNT_MAX];
     uint64_t bytes = 0;
 
-    REQUIRE(items != NULL);
     for (size_t i = 0; i < count; i++) {
         items[i].index = i;
         bytes += keys[i].size;
@@ -47,14 +47,13 @@ sort_check(const struct ftk_span *keys, size_t count)
         REQUIRE(order < 0 ||
                 (items[i - 1].index < items[i].index && items[i - 1].head == items[i].head));
     }
-    free(items);
 }
 
 /* Keys have a common prefix, and then few different bytes, so many are equal or end in zeros. */
 static void
 random_keys_are_sorted_and_equal_ones_keep_their_order(void)
 {
-    enum { ROUNDS = 600, COUNT_MAX = 5000, KEY_MAX = 48 };
+    enum { ROUNDS = 600, KEY_MAX = 48 };
     static uint8_t bytes[COUNT_MAX][KEY_MAX];
     static struct ftk_span keys[COUNT_MAX];
     struct ftk_random random = test_random();
@@ -80,14 +79,12 @@ static void
 very_long_keys_need_little_stack(void)
 {
     enum { COUNT = 20, BYTES = 4 << 20 };
-    uint8_t *bytes = calloc(1, BYTES);
+    static uint8_t bytes[BYTES];
     struct ftk_span keys[COUNT];
 
-    REQUIRE(bytes != NULL);
     for (size_t i = 0; i < COUNT; i++)
         keys[i] = (struct ftk_span){bytes, BYTES - i * 7 % 11 * 1000};
     sort_check(keys, COUNT);
-    free(bytes);
 }
 
 TEST_MAIN("ftk_key_sort", TEST(random_keys_are_sorted_and_equal_ones_keep_their_order),
