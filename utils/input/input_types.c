@@ -2,7 +2,7 @@
 /* utils/input/input_types.c -- from the evidence of the survey to fields of the dictionary. */
 #include <string.h>
 
-#include "engine/records/store/records_probe.h"
+#include "engine/records/store/records_loader.h"
 #include "kiln_frontend.h"
 #include "utils/formats/kiln_value.h"
 #include "utils/input/input_internal.h"
@@ -356,7 +356,7 @@ field_adapt(const struct utils_input *input, kiln_txn *txn, struct input_field *
                     (field->type != KILN_DATETIME || input->options.date_format == NULL) &&
                     (field->column ? is_scalar(field->type) : input->options.decimal == 0);
     if (field->column && field->type == KILN_ANY && !field->declared) {
-        field->base = records_probe_base(txn, field->field);
+        field->base = records_loader_base(txn, field->field);
         field->widened = is_scalar(field->base);
         if (!field->widened && input_columns_type(input->merged, info.name, NULL) == KILN_ANY) {
             field->widened = true;

@@ -4,7 +4,7 @@
 #include <limits.h>
 #include <unistd.h>
 
-#include "engine/records/store/records_probe.h"
+#include "engine/records/store/records_loader.h"
 #include "engine/txn/txn_spill.h"
 #include "ftk/clock.h"
 #include "utils/base/kiln_terminal.h"
@@ -154,8 +154,8 @@ record_next(struct load *load, const kiln_record **record_out, uint64_t *id_out)
         return FTK_OK;
     load->digest += *id_out;
     if ((load->file->mark.flags & LOAD_MARK_NAMED) != 0)
-        return records_probe_hash_named(load->session.txn, *record_out, &load->digest);
-    load->digest = records_probe_hash(*record_out, load->digest);
+        return records_loader_hash_named(load->session.txn, *record_out, &load->digest);
+    load->digest = records_loader_hash(*record_out, load->digest);
     return FTK_OK;
 }
 

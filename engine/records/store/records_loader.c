@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine/records/store/records_probe.c -- see records_probe.h. */
-#include "engine/records/store/records_probe.h"
+/* engine/records/store/records_loader.c -- see records_loader.h. */
+#include "engine/records/store/records_loader.h"
 
 #include <string.h>
 
@@ -8,13 +8,13 @@
 #include "ftk/checksum.h"
 
 uint64_t
-records_probe_hash(const kiln_record *record, uint64_t seed)
+records_loader_hash(const kiln_record *record, uint64_t seed)
 {
     return ftk_checksum(record->body, record->body_bytes, seed);
 }
 
 kiln_status
-records_probe_hash_named(kiln_txn *txn, const kiln_record *record, uint64_t *hash_inout)
+records_loader_hash_named(kiln_txn *txn, const kiln_record *record, uint64_t *hash_inout)
 {
     struct records_txn *state;
     uint64_t hash = *hash_inout + record->item_count;
@@ -37,7 +37,7 @@ out:
 }
 
 kiln_type
-records_probe_base(kiln_txn *txn, kiln_field field)
+records_loader_base(kiln_txn *txn, kiln_field field)
 {
     struct records_txn *state;
     const ftk_status rc = records_enter(txn, &state);
