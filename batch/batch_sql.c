@@ -11,6 +11,7 @@
 
 #include "batch/batch_internal.h"
 #include "batch/batch_sql_connection.h"
+#include "ftk/interrupt.h"
 #include "ftk/mem.h"
 #include "protocol/partitions/partition_page.h"
 #include "sql/sql_classify.h"
@@ -207,6 +208,21 @@ batch_sql_row_write(struct resp_out out, const kiln_datum *row, uint32_t width)
         batch_sql_value_write(out, &row[i]);
 }
 
+kiln_status
+batch_sql_step(kiln_sql_statement *statement, const kiln_datum **row_out)
+{
+    struct ftk_interrupt own;
+    kiln_status status;
+
+    if (kiln_sql_column_count(statement) > 0)
+        return kiln_sql_step(statement, row_out);
+    own = ftk_interrupt_set(NULL, NULL);
+    ftk_interrupt_set(own.interrupted, own.context);
+    status = kiln_sql_step(statement, row_out);
+    ftk_interrupt_set(own.interrupted, own.context);
+    return status;
+}
+
 static ftk_status
 result_write(struct script *script, kiln_sql_statement *statement, struct resp_out out)
 {
@@ -215,7 +231,7 @@ result_write(struct script *script, kiln_sql_statement *statement, struct resp_o
     kiln_status status;
 
     ftk_buffer_clear(&script->rows);
-    for (; (status = kiln_sql_step(statement, &row)) == KILN_OK; count++) {
+    for (; (status = batch_sql_step(statement, &row)) == KILN_OK; count++) {
         batch_sql_row_write((struct resp_out){&script->rows, out.resp3}, row,
                             kiln_sql_column_count(statement));
         if (out.buffer->size + script->rows.size > BATCH_REPLY_MAX)

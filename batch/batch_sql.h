@@ -16,6 +16,8 @@ enum { BATCH_SQL_RANGE_AFTER = 'r' };
 ftk_status batch_sql_value_read(struct ftk_span type, struct ftk_span value, kiln_datum *datum);
 void batch_sql_value_write(struct resp_out out, const kiln_datum *value);
 void batch_sql_row_write(struct resp_out out, const kiln_datum *row, uint32_t width);
+/* kiln_sql_step, but a change of the schema does not remove the thread's interrupt callback. */
+kiln_status batch_sql_step(kiln_sql_statement *statement, const kiln_datum **row_out);
 ftk_status batch_sql_too_big(void); /* the error of a reply above BATCH_REPLY_MAX */
 
 /* Write the array of a text's results.  `run` writes that of one statement; its error ends the text

@@ -101,7 +101,7 @@ rows_write(struct run *run)
     const kiln_datum *row;
     kiln_status status;
 
-    while ((status = kiln_sql_step(compiled, &row)) == KILN_OK) {
+    while ((status = batch_sql_step(compiled, &row)) == KILN_OK) {
         size_t size = session->rows.size;
 
         run->row_count++;

@@ -201,7 +201,7 @@ client_sql_local_rows(struct client_sql_local *local, size_t bytes, struct resp_
     uint64_t count = 0;
     ftk_status rc = FTK_OK;
 
-    for (; rows.size < bytes && (rc = kiln_sql_step(statement, &row)) == KILN_OK; count++) {
+    for (; rows.size < bytes && (rc = batch_sql_step(statement, &row)) == KILN_OK; count++) {
         size_t start = rows.size;
 
         resp_array((struct resp_out){&rows, true}, kiln_sql_column_count(statement));

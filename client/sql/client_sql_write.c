@@ -51,7 +51,7 @@ rows_take(struct client_workspace *workspace, kiln_sql_statement *statement,
     kiln_status status;
     ftk_status rc = FTK_OK;
 
-    for (; (status = kiln_sql_step(statement, &row)) == KILN_OK; result->row_count++) {
+    for (; (status = batch_sql_step(statement, &row)) == KILN_OK; result->row_count++) {
         size_t start = result->rows.size;
 
         resp_array((struct resp_out){&result->rows, true}, kiln_sql_column_count(statement));

@@ -9,6 +9,7 @@
 
 #include "client/client.h"
 #include "ftk/clock.h"
+#include "ftk/interrupt.h"
 #include "ftk/thread.h"
 #include "kiln_client.h"
 #include "kiln_runtime.h"
@@ -289,6 +290,23 @@ interrupt(void *count)
 }
 
 static void
+a_change_of_the_schema_keeps_the_interrupt_callback(void)
+{
+    kiln_client *client = created("db");
+    kiln_client_cursor *cursor;
+    int count = 0;
+
+    kiln_interrupt_set(interrupt, &count);
+    CHECK(kiln_client_sql_open(client, "CREATE TEMP TABLE t(a)", NULL, 0, NULL, &cursor) !=
+          KILN_OK);
+    CHECK(ftk_interrupt_is_set());
+    MUST(kiln_client_sql(client, "CREATE TABLE t(a)", NULL, 0, NULL, NULL));
+    CHECK(ftk_interrupt_is_set());
+    kiln_interrupt_set(NULL, NULL);
+    kiln_client_close(client);
+}
+
+static void
 a_call_can_be_interrupted_and_delays_a_drop(void)
 {
     const kiln_client_options options = {.size = sizeof(options), .timeout_ms = 20};
@@ -501,6 +519,7 @@ TEST_MAIN("client_local", TEST(a_mistyped_address_is_no_directory),
           TEST(a_closed_client_lives_until_its_last_cursor_closes),
           TEST(a_large_row_may_follow_others_in_a_page), TEST(only_the_timeout_limits_a_call),
           TEST(a_late_write_has_no_effect), TEST(threads_open_create_drop_and_close_together),
+          TEST(a_change_of_the_schema_keeps_the_interrupt_callback),
           TEST(a_call_can_be_interrupted_and_delays_a_drop), TEST(the_timeout_ends_waits_and_work),
           TEST(a_write_is_synced_or_in_doubt), TEST(the_two_last_errors_stay_apart),
           TEST(a_forked_child_cannot_use_the_parents_database),
