@@ -16,6 +16,9 @@
  */
 #include "cache/cache_internal.h"
 #include "ftk/clock.h"
+#ifdef FTK_SCHEDULE
+#include "ftk/schedule_internal.h"
+#endif
 
 enum {
     PAUSE_PART = 2,
@@ -23,28 +26,44 @@ enum {
     BURSTS = 8,             /* after the last miss */
 };
 
-static _Thread_local bool in_background;
-static _Thread_local struct cache__yield thread_yield; /* of its read-ahead */
+struct local {
+    bool in_background;
+    struct cache__yield yield; /* of its read-ahead */
+};
+
+/* The calling thread's.  The threads of a schedule share one thread of the system. */
+static struct local *
+local(void)
+{
+    static _Thread_local struct local own;
+
+#ifdef FTK_SCHEDULE
+    _Static_assert(sizeof(own) <= sizeof(ftk__schedule_self()->local), "enlarge it");
+    if (ftk__schedule_self() != NULL)
+        return (struct local *)(void *)ftk__schedule_self()->local;
+#endif
+    return &own;
+}
 
 bool
 cache_thread_background(bool background)
 {
-    const bool before = in_background;
+    const bool before = local()->in_background;
 
-    in_background = background;
+    local()->in_background = background;
     return before;
 }
 
 struct cache__yield *
 cache__thread_yield(void)
 {
-    return in_background ? &thread_yield : NULL;
+    return local()->in_background ? &local()->yield : NULL;
 }
 
 void
 cache__reader_waits(struct cache *cache)
 {
-    if (!in_background)
+    if (!local()->in_background)
         atomic_fetch_add_explicit(&cache->reader_waits, 1, memory_order_relaxed);
 }
 
