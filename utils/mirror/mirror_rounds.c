@@ -248,8 +248,11 @@ filling_end(struct mirror *mirror)
     struct ftk_buffer spare;
     ftk_status rc;
 
-    if (rounds->filling.count == 0 || (rc = sending_end(mirror)) != FTK_OK)
-        return rounds->filling.count == 0 ? FTK_OK : rc;
+    if (rounds->filling.count == 0)
+        return FTK_OK;
+    rc = sending_end(mirror);
+    if (rc != FTK_OK)
+        return rc;
     spare = rounds->sending.rows;
     ftk_buffer_clear(&spare);
     rounds->sending = rounds->filling;
