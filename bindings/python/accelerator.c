@@ -169,12 +169,10 @@ static int
 accelerator_exec(PyObject *module)
 {
     static const char *const texts[] = {NAMES(NAME_TEXT)};
-    static PyType_Spec *const specs[TYPE_COUNT] = {[TYPE_TXN_FIELDS] = &txn_fields_spec,
-                                                   [TYPE_PLACE] = &place_spec,
-                                                   [TYPE_SESSION] = &session_spec,
-                                                   [TYPE_QUERY] = &query_spec,
-                                                   [TYPE_CURSOR] = &cursor_spec,
-                                                   [TYPE_EXPORT] = &export_spec};
+    static PyType_Spec *const specs[TYPE_COUNT] = {
+        [TYPE_TXN_FIELDS] = &txn_fields_spec, [TYPE_PLACE] = &place_spec,
+        [TYPE_SESSION] = &session_spec,       [TYPE_QUERY] = &query_spec,
+        [TYPE_CURSOR] = &cursor_spec,         [TYPE_EXPORT] = &export_spec};
     struct state *state = PyModule_GetState(module);
 
     for (size_t i = 0; i < NAME_COUNT; i++) {

@@ -278,7 +278,7 @@ struct cursor {
         struct {
             PyObject *connection, *description, *row_factory, *rowcount, *lastrowid, *arraysize;
             PyObject *converters; /* a tuple with a function or None for each column; or None */
-            PyObject *stand_in, *stand_in_for; /* the import's result, and its argument */
+            PyObject *stand_in, *stand_in_for;     /* the import's result, and its argument */
             PyObject *text, *described, *exported; /* of the last execute(), for Arrow */
             PyObject *dict;
         };

@@ -43,7 +43,7 @@ struct mirror {
     struct client_mirror copy; /* of that schema */
     struct ftk_buffer
         defined;         /* kiln_field: what each operation of a schema change defines, or 0 */
-    bool renumbers; /* the database has given some field another number than the mirror */
+    bool renumbers;      /* the database has given some field another number than the mirror */
     kiln_reply *listing; /* the reply to SCHEMA, if the command needs it */
 
     kiln_reply *fetched; /* one element for each key or id that the command names */

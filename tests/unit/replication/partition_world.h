@@ -283,8 +283,9 @@ map_build(const char *added)
                                                {"shops", 2, 0, false, 0, 0, 0},
                                                {"empty", 3, 0, false, 0, 0, 0},
                                                {added, 4, 0, false, 0, 0, 0}};
-    struct partition_field fields[] = {
-        {"shop", 1, 0, PARTITION_TEXT}, {"n", 2, 0, PARTITION_INT}, {"late", 13, 0, PARTITION_INT}};
+    struct partition_field fields[] = {{"shop", 1, 0, PARTITION_TEXT, false},
+                                       {"n", 2, 0, PARTITION_INT, false},
+                                       {"late", 13, 0, PARTITION_INT, false}};
     struct partition_index index = {"by_shop", 4, 1, .part_count = 2,
                                     .parts = {{.transform = "", .field = 1},
                                               {.transform = "", .descending = true, .field = 2}}};
