@@ -16,9 +16,6 @@
  */
 #include "cache/cache_internal.h"
 #include "ftk/clock.h"
-#ifdef FTK_SCHEDULE
-#include "ftk/schedule_internal.h"
-#endif
 
 enum {
     PAUSE_PART = 2,
@@ -38,9 +35,8 @@ local(void)
     static _Thread_local struct local own;
 
 #ifdef FTK_SCHEDULE
-    _Static_assert(sizeof(own) <= sizeof(ftk__schedule_self()->local), "enlarge it");
-    if (ftk__schedule_self() != NULL)
-        return (struct local *)(void *)ftk__schedule_self()->local;
+    if (ftk_schedule_local(sizeof(own)) != NULL)
+        return ftk_schedule_local(sizeof(own));
 #endif
     return &own;
 }

@@ -129,6 +129,13 @@ ftk_schedule_point(struct ftk_site *site)
     ftk__schedule_step();
 }
 
+void *
+ftk_schedule_local(uint32_t bytes)
+{
+    FTK_ASSERT(bytes <= sizeof(run.self->local));
+    return run.self != NULL ? run.self->local : NULL;
+}
+
 void
 ftk_schedule_explore(bool on)
 {

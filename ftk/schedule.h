@@ -78,6 +78,9 @@ void ftk_schedule_run(const struct ftk_schedule_options *options, void (*body)(v
 /* Off, as at the start of a schedule: a thread goes on until it waits.  On: the seed decides. */
 void ftk_schedule_explore(bool on);
 
+/* The running thread's own bytes, zero at its start, for one user.  NULL outside a schedule. */
+void *ftk_schedule_local(uint32_t bytes);
+
 /* Where each thread is, on stderr. */
 void ftk_schedule_report(void);
 

@@ -41,7 +41,7 @@ struct ftk_schedule_thread {
     struct ftk_error error; /* the thread's slot while another runs */
     unsigned number;
     bool joined;
-    _Alignas(8) uint8_t local[32]; /* for cache_yield.c, in place of thread-local storage */
+    _Alignas(8) uint8_t local[32]; /* see ftk_schedule_local */
 };
 
 /* The thread that runs; NULL outside a schedule, where there is only one. */

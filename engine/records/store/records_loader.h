@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine/records/store/records_loader.h -- what the command's loader needs beyond the public API. */
+/* engine/records/store/records_loader.h -- what the loader needs beyond the public API. */
 #ifndef ENGINE_RECORDS_LOADER_H
 #define ENGINE_RECORDS_LOADER_H
 

@@ -36,7 +36,7 @@ prints out.txt '{"n":1}'
 KILN_PARQUET_PLUGIN=$PWD/absent run 1 record load db t some.data
 says err.txt 'cannot start the plug-in'
 printf '#!/bin/sh\nkill -BUS $$\n' >crashing
-printf '#!/bin/sh\necho "these bytes are no message" >&0; cat\n' >babbling
+printf '#!/bin/sh\necho "these bytes are no message" >&0; cat 2>&-\n' >babbling
 chmod +x crashing babbling
 KILN_PARQUET_PLUGIN=$PWD/crashing run 1 record load db t some.data
 says err.txt 'has ended by signal'
