@@ -77,8 +77,8 @@ mirror__triggers_refuse(const struct mirror *mirror, const char *table)
         if (is_of_kind(text->key, SQL_TEXT_OBJECT "trigger/") && owner.size == strlen(table) &&
             sqlite3_strnicmp((const char *)owner.bytes, table, (int)owner.size) == 0)
             return FTK_FAIL(FTK_UNSUPPORTED,
-                            "a load into a partitioned database cannot apply the constraints of "
-                            "table %.64s, because it has triggers; drop them for the load, or use "
+                            "a load into a partitioned database cannot apply the constraints and "
+                            "triggers of table %.64s; drop the triggers for the load, or use "
                             "INSERT",
                             table);
     }
