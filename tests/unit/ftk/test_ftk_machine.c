@@ -100,18 +100,18 @@ the_default_cache_is_a_quarter_of_what_is_usable(void)
 static void
 a_buffer_takes_a_part_of_what_the_cache_leaves(void)
 {
-    enum { MIB = 1 << 20 };
+    const size_t mib = 1 << 20;
     struct rlimit before;
 
     REQUIRE_EQ(getrlimit(RLIMIT_DATA, &before), 0);
     if (TEST_SLOWDOWN > 1) /* a sanitizer has mapped terabytes */
         return;
-    REQUIRE_EQ(setrlimit(RLIMIT_DATA, &(struct rlimit){160 * MIB, before.rlim_max}), 0);
-    REQUIRE_EQ(ftk_machine_usable_bytes(), 160 * MIB);
+    REQUIRE_EQ(setrlimit(RLIMIT_DATA, &(struct rlimit){160 * mib, before.rlim_max}), 0);
+    REQUIRE_EQ(ftk_machine_usable_bytes(), 160 * mib);
     REQUIRE_EQ(setrlimit(RLIMIT_DATA, &before), 0);
-    CHECK_EQ(ftk_machine_buffer_bytes(64 * MIB, 40 * MIB), 10 * MIB);
-    CHECK_EQ(ftk_machine_buffer_bytes(64 * MIB, 1024 * MIB), 64 * MIB / 12);
-    CHECK_EQ(ftk_machine_buffer_bytes(1000, 40 * MIB), 1000);
+    CHECK_EQ(ftk_machine_buffer_bytes(64 * mib, 40 * mib), 10 * mib);
+    CHECK_EQ(ftk_machine_buffer_bytes(64 * mib, 1024 * mib), 64 * mib / 12);
+    CHECK_EQ(ftk_machine_buffer_bytes(1000, 40 * mib), 1000);
 }
 
 TEST_MAIN("ftk_machine", TEST(the_smallest_limit_of_v2_ancestors_counts),
