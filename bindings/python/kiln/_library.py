@@ -28,7 +28,10 @@ def share_openssl() -> None:
 
     A process has only the one that is loaded first.  kiln runs with any of version 3, but the
     packages of an environment such as conda's need theirs, and would fail to import.
+    A wheel's own copy has another name, so it is in nobody's way.
     """
+    if os.path.exists(os.path.join(os.path.dirname(__file__), "kiln-libcrypto.so.3")):
+        return
     with contextlib.suppress(ImportError):
         importlib.import_module("_ssl")
 
