@@ -24,7 +24,7 @@ $(NODE_ADDON_OBJ): POINTS := -idirafter '$(NODE_INCLUDE)'
 $(NODE_ADDON): $(NODE_ADDON_OBJ)
 	@mkdir -p $(@D)
 	$(call say,LD,$@)
-	$(Q)$(CC) -shared -Wl,-z,nodelete -o $@ $^ $(LDFLAGS_ALL) -ldl
+	$(Q)$(CC) -shared -Wl,-z,nodelete -Wl,-soname,$(@F) -o $@ $^ $(LDFLAGS_ALL) -ldl
 
 # An npm package contains it, and a wheel does not.
 ifdef BUNDLE_NODE
