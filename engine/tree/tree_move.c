@@ -134,8 +134,8 @@ ahead_note(struct search *search, struct node parent, uint32_t pos)
     }
 }
 
-/* The search goes on under the parent at `pos`.  Start to read the parents after it, and the leaves
- * that the search will visit under the next few. */
+/* The search continues under the parent at `pos`.  Start to read the parents after it, and the
+ * leaves that the search will visit under the next few. */
 static void
 parents_prefetch(struct search *search, struct node above, uint32_t pos)
 {

@@ -240,7 +240,7 @@ out:
 }
 
 /* Parse runs until a row is not plain, or the chunk is full.  Afterwards `singles` rows should be
- * parsed one by one: several if the attempt was in vain. */
+ * parsed one by one: several if the attempt has failed. */
 static ftk_status
 runs_parse(struct input_chunk *chunk, struct input_run *run, bool surveys, size_t *singles_out)
 {

@@ -69,7 +69,7 @@ gives '1\ta\\\r\r\n2\tb\nc\r\n' '{"n":1,"t":"a\r"}{"n":2,"t":"b\nc"}' 'CR LF' "$
 gives '1,"a,\\"b\\\n"\n2,\\N\n3,""\n' '{"n":1,"t":"a,\"b\n"}{"n":2}{"n":3,"t":""}' '' \
     "$my --separator , --quote '\"'"
 
-# ---- other dialects keep backslashes, and tell of those that look like escapes
+# ---- other dialects keep backslashes, and report those that look like escapes
 gives 'n\tt\n1\ta\\nb\n' '{"n":1,"t":"a\\nb"}' 'line 2 has a backslash that is kept'
 gives '' '{"n":1,"t":"a\\nb"}' 'use --escape postgres' '--escape backslash'
 gives 'n|t\n1|\\N\n' '{"n":1,"t":"\\N"}' "use --escape postgres --separator '|'"
