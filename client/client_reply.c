@@ -45,7 +45,7 @@ static ftk_status
 error_status(const char *text, const char **message_out)
 {
     *message_out = text;
-    for (ftk_status status = FTK_NOTFOUND; status <= FTK_BAD_SECRET; status++) {
+    for (ftk_status status = FTK_NOTFOUND; status <= FTK_GAP; status++) {
         size_t size = strlen(code_of(status));
 
         if (resp_code_is(client__text(text), code_of(status)) && text[size] == ' ') {

@@ -36,7 +36,8 @@
     X(CONFLICT, 21, "the expected value or version does not match")                                \
     X(NOT_LEADER, 22, "this node is not the leader")                                               \
     X(IN_DOUBT, 23, "the outcome of the commit is unknown")                                        \
-    X(BAD_SECRET, 24, "the encryption key or passphrase is wrong or missing")
+    X(BAD_SECRET, 24, "the encryption key or passphrase is wrong or missing")                      \
+    X(GAP, 25, "the changes after this position are not all available")
 
 #define FTK_STATUS_ENUM(name, number, text) FTK_##name = number,
 enum { FTK_STATUS_MAP(FTK_STATUS_ENUM) };

@@ -88,7 +88,8 @@ typedef enum kiln_status {
     KILN_CONFLICT = 21,    /* what was to be replaced is not what the caller expected */
     KILN_NOT_LEADER = 22,  /* a replicated database takes writes on another node: kiln_cluster.h */
     KILN_IN_DOUBT = 23,    /* a replicated commit may or may not take effect: kiln_cluster.h */
-    KILN_BAD_SECRET = 24   /* the key or passphrase is wrong or missing: kiln_encryption.h */
+    KILN_BAD_SECRET = 24,  /* the key or passphrase is wrong or missing: kiln_encryption.h */
+    KILN_GAP = 25          /* the changes after a position are not all available: kiln_feed.h */
 } kiln_status;
 
 KILN_API const char *kiln_status_text(kiln_status status); /* static, never NULL */
