@@ -37,6 +37,7 @@ extern "C" {
 typedef struct kiln_client kiln_client;
 typedef struct kiln_client_batch kiln_client_batch;
 typedef struct kiln_client_cursor kiln_client_cursor;
+typedef struct kiln_client_feed kiln_client_feed;
 typedef struct kiln_client_loader kiln_client_loader;
 typedef struct kiln_client_session kiln_client_session;
 
@@ -341,6 +342,40 @@ KILN_API kiln_status kiln_client_loader_add(kiln_client_loader *loader,
 KILN_API kiln_status kiln_client_loader_flush(kiln_client_loader *loader);
 /* Free the loader without flushing it.  NULL is fine. */
 KILN_API void kiln_client_loader_close(kiln_client_loader *loader);
+
+/* ---- the change feed ------------------------------------------------------------------------- */
+
+struct kiln_change; /* these two are in kiln_feed.h */
+struct kiln_feed_options;
+
+/*
+ * Open a reader, as kiln_feed_open does.  Records are always JSON.  The operations FEED, KEYFEED and
+ * FEEDKEEP change the settings.  A reader keeps its client, and is for one thread at a time.  It
+ * continues through a change of leader.  On partitions, the order holds for each record and key.
+ *
+ * `call` holds for all the reader's requests.  It may have KILN_CLIENT_STALE, and then `node`.
+ *
+ * errors: those of kiln_feed_open and of any call; KILN_VERSION (the node runs an earlier release).
+ */
+KILN_API kiln_status kiln_client_feed_open(kiln_client *client,
+                                           const struct kiln_feed_options *options,
+                                           const kiln_client_call *call,
+                                           kiln_client_feed **feed_out);
+/*
+ * The next change, which is borrowed until the reader's next call.  The call waits up to timeout_ms
+ * for a change; 0: only check; 0xffffffff: forever.  Finding a node may take the call's timeout in
+ * addition.  After an error the reader keeps its position, and can be called again.
+ *
+ * errors: those of kiln_feed_next, and
+ *   KILN_TIMEOUT   the database has no further change yet
+ *   KILN_IO        no node has served the reader within the call's timeout
+ *   KILN_CANCELED  the callback of kiln_interrupt_set, which runs every 50 ms, ended the call
+ */
+KILN_API kiln_status kiln_client_feed_next(kiln_client_feed *feed, uint32_t timeout_ms,
+                                           const struct kiln_change **change_out);
+/* As kiln_feed_position.  Without partitions, the two kinds of reader accept each other's. */
+KILN_API const char *kiln_client_feed_position(kiln_client_feed *feed);
+KILN_API void kiln_client_feed_close(kiln_client_feed *feed); /* NULL is fine */
 
 /* ---- internal: for the bindings' loads of Arrow data ----------------------------------------- */
 

@@ -87,6 +87,9 @@ enum { BATCH_ARITY_MAX = 6 };
     X(VERSIONS, 1, SCHEMA, BATCH_WRITES | BATCH_CONTAINER)                                         \
     X(COMPRESS, 2, SCHEMA, BATCH_WRITES | BATCH_CONTAINER)                                         \
     X(KEYCOMPRESS, 2, SCHEMA, BATCH_WRITES)                                                        \
+    X(FEED, 2, SCHEMA, BATCH_WRITES | BATCH_CONTAINER)                                             \
+    X(KEYFEED, 2, SCHEMA, BATCH_WRITES)                                                            \
+    X(FEEDKEEP, 2, SCHEMA, BATCH_REMOVES)                                                          \
     X(PARTITIONKEY, 2, SCHEMA, BATCH_WRITES | BATCH_CONTAINER)                                     \
     X(FIELD, 2, SCHEMA, BATCH_WRITES)                                                              \
     X(LOCALFIELD, 3, SCHEMA, BATCH_WRITES | BATCH_CONTAINER)                                       \
@@ -96,6 +99,7 @@ enum { BATCH_ARITY_MAX = 6 };
     X(BUILDUNIQUE, 3, SCHEMA, BATCH_WRITES | BATCH_CONTAINER)                                      \
     X(DROPCONTAINER, 1, SCHEMA, BATCH_REMOVES | BATCH_CONTAINER)                                   \
     X(DROPINDEX, 1, SCHEMA, BATCH_REMOVES)                                                         \
+    X(CHANGES, 5, CLIENT, 0)                                                                       \
     X(PAGE, 3, CLIENT, 0)                                                                          \
     X(SQLSCHEMA, 4, CLIENT, BATCH_WRITES)                                                          \
     X(SQLTABLE, 3, CLIENT, 0)                                                                      \
