@@ -12,7 +12,7 @@
 #include "kiln_feed.h"
 
 enum {
-    CLIENT_FEED_WORDS = 6,      /* of a request */
+    CLIENT_FEED_WORDS = 7,      /* of a request */
     CLIENT_FEED_WAIT_MS = 1000, /* the longest that one request waits on a node */
 };
 
@@ -26,6 +26,7 @@ struct client_feed_query {
 
 /* All zero: it begins, as the query's flags say. */
 struct client_feed_cursor {
+    struct partition_share share; /* it reads only these records and keys; all zero: all */
     /* After the last returned change with KILN_CHANGE_LAST.  It is text with a terminating zero, or
      * empty until the first page has arrived. */
     struct ftk_buffer position;
@@ -40,7 +41,7 @@ struct client_feed_cursor {
     struct ftk_reader changes; /* of `page`, that have not been returned */
     uint64_t page_checksum;    /* while a page arrives in pieces */
     bool is_partial, has_page;
-    char numbers[3][24];
+    char numbers[4][24];
 };
 
 /* Make an empty cursor continue after `position`.  errors: FTK_NOMEM. */
