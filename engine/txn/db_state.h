@@ -90,6 +90,11 @@ struct db_worker {
     struct ftk_error error;
     void *job;      /* the extension's, from step to step; set inside the writer's turn */
     bool job_stale; /* the job predates a change of leader; guarded by the writer lock */
+
+    /* Timed duties: engine/maintain/timed.h. */
+    struct ftk_job timer; /* opened under the mutex */
+    _Atomic bool timed;   /* the last look has found a duty */
+    uint32_t timed_turn;  /* counts their steps */
 };
 
 /* The merging of layers: engine/tree/layers_policy.c and engine/maintain/merger.h. */

@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/db/extension_timed.h -- timed duties: background work that the passing of time causes.
+ *
+ * While a database has such a duty, its writer looks once a second whether work is due, and then
+ * does it as a task (engine/maintain/timed.h).  The transaction that gives a database a duty calls
+ * extension_tasks_wake.
+ */
+#ifndef ENGINE_EXTENSION_TIMED_H
+#define ENGINE_EXTENSION_TIMED_H
+
+#include "engine/db/extension.h"
+
+enum timed_state {
+    TIMED_NONE,  /* the database does not have this duty */
+    TIMED_WAITS, /* it has, and nothing is due */
+    TIMED_DUE
+};
+
+struct timed_duty {
+    /* False: the state is TIMED_NONE.  Each open calls it, so it costs one lookup at most. */
+    bool (*may_exist)(kiln_txn *read_txn);
+    ftk_status (*look)(kiln_txn *read_txn, enum timed_state *state_out);
+    /* Do some of what is due, in one transaction of extension_step_write, for as long as
+     * extension_step_more allows.  `turn` grows with each call. */
+    ftk_status (*step)(kiln_db *db, struct extension_step *step, uint32_t turn);
+};
+
+extern const struct timed_duty timed_expiry;
+
+#endif
