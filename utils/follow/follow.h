@@ -1,0 +1,110 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * utils/follow/follow.h -- the interface between continuous backup and the kinds of database.
+ *
+ * A source provides bases and log, and its restorer takes them back.  The common code treats both
+ * as opaque bytes.  README.md defines the terms.
+ */
+#ifndef UTILS_FOLLOW_H
+#define UTILS_FOLLOW_H
+
+#include "ftk/buffer.h"
+#include "utils/base/kiln_command.h"
+
+enum follow_kind { FOLLOW_DIRECTORY = 1, FOLLOW_REPLICATED = 2, FOLLOW_PARTITIONED = 3 };
+
+enum {
+    FOLLOW_READ_BYTES = 8 << 20,      /* a source stops adding log at about this size, */
+    FOLLOW_READ_BYTES_MAX = 64 << 20, /* and never exceeds this one */
+};
+
+/*
+ * A place in a source's log.  `order` never decreases along the log, and `detail` is the source's.
+ * The log that a base at position P needs begins in the last piece whose first `order` is below
+ * P's, or in the piece that begins at exactly P.
+ */
+struct follow_position {
+    uint64_t order, detail;
+};
+
+/* ---- backup ---------------------------------------------------------------------------------- */
+
+struct follow_read {
+    struct follow_position from; /* a base's position, or the `to` of an earlier read */
+    struct ftk_buffer *bytes;    /* the source appends the log to it; nothing if there is none */
+    struct follow_position to;   /* out; preset to `from` */
+    bool more;                   /* out: the source stopped for the size limit */
+};
+
+/* How far the copy lags.  Times are of the wall clock. */
+struct follow_status {
+    bool positioned;                 /* false: the next base will set the position */
+    struct follow_position position; /* the store has the log up to here */
+    uint64_t current_ns; /* a restore has every commit before this time; 0: there is no base yet */
+    uint64_t gaps;       /* since the follower started */
+    const char *error;   /* of the last attempt; empty if it succeeded */
+};
+
+struct follow_base; /* the upload of one base */
+
+/* Call it once, before the first write.  The base holds no commit later than `time_ns`. */
+ftk_status follow_base_begin(struct follow_base *base, struct follow_position position,
+                             uint64_t time_ns);
+ftk_status follow_base_write(struct follow_base *base, const void *bytes, size_t size);
+/* Poll it during waits.  A write then returns FTK_CANCELED. */
+bool follow_base_is_canceled(const struct follow_base *base);
+
+/* A source embeds this as its first member.  The loop retries after every error except
+ * FTK_FOREIGN (this is another database now), FTK_BAD_SECRET and FTK_UNSUPPORTED. */
+struct follow_source {
+    enum follow_kind kind;
+    uint8_t identity[16];
+    uint64_t place; /* tells apart copies that have one identity; 0 if there are none */
+    /* Write one base.  It runs on its own thread, concurrently with `read` and `report`. */
+    ftk_status (*base)(struct follow_source *source, struct follow_base *base);
+    /* Read the log up to its present end, without waiting.  Returns FTK_GAP if the log does not
+     * continue at `from`.  NULL: the source has no log, and gets a base every --every. */
+    ftk_status (*read)(struct follow_source *source, struct follow_read *read);
+    /* Called before the first base, and then about once a second.  The source keeps its log from
+     * the position on, and publishes the lag. */
+    ftk_status (*report)(struct follow_source *source, const struct follow_status *status);
+    void (*close)(struct follow_source *source);
+};
+
+/* The database is call->arguments[0].  These report their errors, and return an exit status. */
+int follow_directory_open(const struct utils_call *call, struct follow_source **source_out);
+/* Run `kiln backup` into the prefix call->arguments[1]: one base, or with --follow until a signal.
+ * The source is moved. */
+int follow_run(const struct utils_call *call, struct follow_source *source);
+
+/* ---- restore --------------------------------------------------------------------------------- */
+
+struct follow_fetch; /* the download of one base and its log */
+
+/* The next bytes of the base; *size_out is 0 at its end. */
+ftk_status follow_fetch_base(struct follow_fetch *fetch, void *bytes_out, size_t capacity,
+                             size_t *size_out);
+/*
+ * The bytes of the next read of the source, verified and in order.  They are borrowed until the
+ * next call, and empty at the end.  The first may begin before the base's position, and the last
+ * may continue past the target.  errors: FTK_CORRUPT (a piece is missing or damaged), the store's.
+ */
+ftk_status follow_fetch_log(struct follow_fetch *fetch, struct ftk_span *bytes_out);
+
+/* The common code has checked that the fetched log covers a target time. */
+struct follow_restore {
+    const struct utils_call *call;
+    const char *destination; /* a directory or an address; NULL: only verify */
+    bool dry_run;
+    uint32_t target; /* as in kiln_restore_options */
+    uint64_t target_value;
+    struct follow_position position; /* of the base */
+    uint64_t base_ns;
+    struct follow_fetch *fetch;
+    kiln_restore_report report; /* out: at least txn_id, txn_ns, commits and log_bytes */
+};
+
+/* A restorer.  Errors are not reported.  The destination is a directory. */
+ftk_status follow_directory_restore(struct follow_restore *restore);
+
+#endif
