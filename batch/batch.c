@@ -62,6 +62,7 @@ batch_check(struct batch *batch, struct resp_out out)
         batch->writes |= operation->writes;
         batch->is_strict |= operation->scope <= BATCH_BY_ID || operation->id == BATCH_OP_ACROSS;
         batch->adds |= batch_operation_adds(operation);
+        batch->may_wait = operation->id == BATCH_OP_CHANGES && batch->count == 1 + operation->arity;
         if (operation->id == BATCH_OP_AFTER && batch->arguments[n].size > 0 &&
             resp_number(batch->arguments[n], &token) && token > (int64_t)batch->after)
             batch->after = (uint64_t)token;
@@ -260,8 +261,9 @@ operations_run(const struct batch *batch, struct batch_step *step)
     step->unreplicated = batch->unreplicated;
     step->deadline_ns = 0;
     batch__stop_begin(step, batch);
-    return batch__stop_end(step, batch->is_sql ? batch__sql_run(batch, step)
-                                               : operations_run_all(batch, step));
+    return batch__stop_end(step, batch->run != NULL ? batch->run(step)
+                                 : batch->is_sql    ? batch__sql_run(batch, step)
+                                                    : operations_run_all(batch, step));
 }
 
 static ftk_status

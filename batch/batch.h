@@ -32,6 +32,13 @@ struct batch_turn {
     atomic_bool yields;   /* the starter sets it: the run is to begin no further batch */
 };
 
+/* A read of the change feed has found nothing new.  The caller may wait for a commit, and run the
+ * batch again instead of delivering its reply. */
+struct batch_idle {
+    uint32_t wait_ms; /* that the batch allows; 0: deliver the reply */
+    uint64_t seen_id; /* for kiln_commit_wait */
+};
+
 /* Memory that one batch can leave to the next.  All zero is empty. */
 struct batch_scratch {
     kiln_record *records[3];
@@ -39,6 +46,8 @@ struct batch_scratch {
 };
 
 void batch_scratch_release(struct batch_scratch *scratch);
+
+struct batch_step;
 
 /* All spans are borrowed. */
 struct batch {
@@ -57,6 +66,8 @@ struct batch {
     bool is_strict;          /* likewise: it has ACROSS, or names a record or key */
     bool prepares, decides;  /* likewise: it ends with PREPARE; with DECIDE */
     bool finishes;           /* likewise: it settles a prepared part, so nothing may delay it */
+    bool may_wait;           /* likewise: its only operation is CHANGES */
+    struct batch_idle *idle; /* such a batch sets it; may be NULL */
 
     /* For a partition, whose prepared parts hold locks. */
     bool stale;       /* it only reads, and ignores the locks */
@@ -79,6 +90,8 @@ struct batch {
     uint64_t deadline_ms;
     bool unreplicated;             /* the database has one copy, whose readers see every commit */
     struct batch_scratch *scratch; /* for batch_run of a reading batch; may be NULL */
+    /* A batch that the node itself makes may have this instead of arguments. */
+    ftk_status (*run)(struct batch_step *step);
 
     /* Another thread may set these flags, to stop the batch.  Each may be NULL. */
     const atomic_bool *canceled; /* no client waits for the reply; a short write still commits */

@@ -69,8 +69,9 @@ struct client_request {
      * kiln_client_reply_free.  It is NULL only if client_send returns FTK_NOMEM. */
     kiln_reply *reply;
 
-    uint32_t generation; /* of the partition; 0: as in the call's map */
-    bool retired;        /* the error means that the partition was split, and it had no effect */
+    uint32_t generation;  /* of the partition; 0: as in the call's map */
+    uint32_t patience_ms; /* for which the node may wait before it replies */
+    bool retired;         /* the error means that the partition was split, and it had no effect */
 };
 
 /*

@@ -590,7 +590,8 @@ client_send(struct client_call *call, struct client_request *requests, size_t co
                                       .partition = request->partition,
                                       .generation = request->generation,
                                       .part = {.writes = request->writes},
-                                      .deadline_ms = call->deadline_ms};
+                                      .deadline_ms = call->deadline_ms,
+                                      .patience_ms = request->patience_ms};
         client__part_words(&jobs[i].part, request->arguments, request->count);
         for (size_t n = 0;
              has_operations && n < request->count &&

@@ -12,7 +12,7 @@
 #include "kiln_feed.h"
 
 enum {
-    CLIENT_FEED_WORDS = 7,      /* of a request */
+    CLIENT_FEED_WORDS = 4,      /* of a request */
     CLIENT_FEED_WAIT_MS = 1000, /* the longest that one request waits on a node */
 };
 
@@ -37,12 +37,14 @@ struct client_feed_cursor {
 
     /* Private. */
     struct ftk_buffer resume; /* where the next page begins */
-    struct ftk_buffer page;
+    struct ftk_buffer page, page_end;
     struct ftk_reader changes; /* of `page`, that have not been returned */
-    uint64_t page_checksum;    /* while a page arrives in pieces */
-    bool is_partial, has_page;
-    char numbers[4][24];
+    uint64_t page_checksum;    /* not 0: the page is arriving in pieces */
+    uint8_t request[32];
 };
+
+/* Will kiln_client_feed_next return without a request? */
+bool client_feed_is_buffered(const kiln_client_feed *feed);
 
 /* Make an empty cursor continue after `position`.  errors: FTK_NOMEM. */
 ftk_status client_feed_cursor_set(struct client_feed_cursor *cursor, struct ftk_span position);
@@ -53,9 +55,9 @@ void client_feed_cursor_release(struct client_feed_cursor *cursor);
 
 /* The request for the next page, of about `bytes`.  The cursor must have no change left.  `stale`
  * is that of the call that sends it.  The words borrow from the query and the cursor. */
-void client_feed_cursor_ask(const struct client_feed_query *query, struct client_feed_cursor *cursor,
-                            bool stale, uint32_t bytes, uint32_t wait_ms,
-                            struct ftk_span words_out[CLIENT_FEED_WORDS]);
+void client_feed_cursor_ask(const struct client_feed_query *query,
+                            struct client_feed_cursor *cursor, bool stale, uint32_t bytes,
+                            uint32_t wait_ms, struct ftk_span words_out[CLIENT_FEED_WORDS]);
 /* Take the reply of that batch, which may be an error or NULL.  After an error the cursor can ask
  * again.  errors: those of the reply, FTK_VERSION, FTK_CORRUPT, FTK_NOMEM. */
 ftk_status client_feed_cursor_take(const struct client_feed_query *query,

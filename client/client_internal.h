@@ -79,6 +79,7 @@ struct kiln_client {
     unsigned forks; /* client__forks at the open */
     atomic_bool interrupted;
     atomic_uint references; /* the program's, and one for each cursor */
+    atomic_uint waits;      /* requests that may be waiting on a node (client_feed.h) */
     /* A database in this process has one of these. */
     kiln_db *attached;
     char *path;          /* absolute */
@@ -272,8 +273,9 @@ struct client_job {
     uint32_t generation; /* of the partition; 0: as in the call's map */
     struct client_part part;
     uint64_t deadline_ms;
-    bool any_node; /* with CLIENT_CLUSTER: it is a read that every node serves */
-    bool drops;    /* with CLIENT_ALTER: it drops a container or an index */
+    uint32_t patience_ms; /* as in struct client_request */
+    bool any_node;        /* with CLIENT_CLUSTER: it is a read that every node serves */
+    bool drops;           /* with CLIENT_ALTER: it drops a container or an index */
 
     bool done;
     kiln_reply *reply; /* owned; NULL when done: out of memory */

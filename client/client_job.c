@@ -44,6 +44,7 @@ client__job_begin(struct client_exchange *exchange, struct client_job *job)
     else if (job->any_node || (in_partition && call->stale))
         kind = ROUTE_STALE_READ;
     route_begin(&job->route, kind, client__now_ms(), (uint32_t)ftk_random_next(&client->random));
+    job->route.patience_ms = job->patience_ms;
     /* The cluster's leader has the newest map.  A write that cannot be repeated probes first. */
     if (job->any_node && client->cluster.leader != ROUTE_NO_NODE &&
         client->suspect_ms[client->cluster.leader] <= job->route.start_ms)

@@ -42,6 +42,33 @@ out:
     return rc;
 }
 
+/* Run a read of the change feed until it finds something, or its wait ends. */
+static ftk_status
+waiting_run(struct batch *batch, kiln_db *db, struct resp_out out)
+{
+    const uint64_t start_ms = client__now_ms();
+    struct batch_idle idle;
+    ftk_status rc;
+
+    batch->idle = &idle;
+    do {
+        uint64_t waited_ms;
+
+        idle.wait_ms = 0;
+        ftk_buffer_clear(out.buffer);
+        batch_run(batch, db, out);
+        waited_ms = client__now_ms() - start_ms;
+        rc = waited_ms < idle.wait_ms
+                 ? kiln_commit_wait(db, idle.seen_id, idle.wait_ms - (uint32_t)waited_ms, NULL)
+                 : FTK_TIMEOUT;
+    } while (rc == FTK_OK);
+    batch->idle = NULL;
+    if (rc == FTK_TIMEOUT)
+        return FTK_OK;
+    ftk_buffer_clear(out.buffer);
+    return rc;
+}
+
 /* An error reply of the batch is not an error of this function. */
 static ftk_status
 request_run(const struct client_call *call, struct batch *batch, struct resp_out out)
@@ -62,7 +89,10 @@ request_run(const struct client_call *call, struct batch *batch, struct resp_out
         FTK_TRY(FTK_FAIL(FTK_INVALID, "a database in this process has no node to read from"));
     if (!batch->writes && readers != NULL)
         FTK_TRY(replica_await(call, batch, db, readers));
-    batch_run(batch, db, out);
+    if (batch->may_wait)
+        rc = waiting_run(batch, db, out);
+    else
+        batch_run(batch, db, out);
 out:
     client__directory_release(directory);
     return rc;

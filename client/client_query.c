@@ -359,11 +359,19 @@ schema_row_write(const struct namesakes *same, struct resp_out out)
         const char *name = worst->elements[n].data;
         kiln_reply value = worst->elements[n + 1];
 
-        if (strcmp(name, "keys") == 0 || strncmp(name, "records", strlen("records")) == 0) {
+        if (strcmp(name, "keys") == 0 || strncmp(name, "records", strlen("records")) == 0 ||
+            strcmp(name, "changes") == 0 || strcmp(name, "bytes") == 0) {
             value.integer = 0;
             for (size_t i = 0; i < same->count; i++)
                 value.integer +=
                     n + 1 < same->rows[i]->count ? same->rows[i]->elements[n + 1].integer : 0;
+        }
+        for (size_t i = 0; strcmp(name, "oldest_ms") == 0 && i < same->count; i++) {
+            const kiln_reply *time = client_reply_find(same->rows[i], name);
+
+            if (time != NULL && time->integer > 0 &&
+                (value.integer == 0 || time->integer < value.integer))
+                value.integer = time->integer;
         }
         resp_text(out, name);
         client_reply_write(&value, out);

@@ -99,7 +99,7 @@ enum { BATCH_ARITY_MAX = 6 };
     X(BUILDUNIQUE, 3, SCHEMA, BATCH_WRITES | BATCH_CONTAINER)                                      \
     X(DROPCONTAINER, 1, SCHEMA, BATCH_REMOVES | BATCH_CONTAINER)                                   \
     X(DROPINDEX, 1, SCHEMA, BATCH_REMOVES)                                                         \
-    X(CHANGES, 6, CLIENT, 0)                                                                       \
+    X(CHANGES, 3, CLIENT, 0)                                                                       \
     X(PAGE, 3, CLIENT, 0)                                                                          \
     X(SQLSCHEMA, 4, CLIENT, BATCH_WRITES)                                                          \
     X(SQLTABLE, 3, CLIENT, 0)                                                                      \

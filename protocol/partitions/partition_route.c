@@ -140,7 +140,7 @@ stale_next(const struct route_state *route, const struct route_view *view)
     uint64_t due_ms = route->pause_ms;
 
     if (route->count > 0)
-        due_ms = later(due_ms, route->attempts[route->count - 1].start_ms +
+        due_ms = later(due_ms, route->attempts[route->count - 1].start_ms + route->patience_ms +
                                    ((uint64_t)view->hedge_ms << (3 * (route->count - 1))));
     return attempt_add(route, view, false, due_ms);
 }
@@ -172,7 +172,8 @@ route_next(const struct route_state *route, const struct route_view *view)
         return (struct route_step){ROUTE_CANCEL, request->node, 0};
     /* A leader that answers other requests is slow, not silent. */
     if (view->suspect_ms[request->node] <= view->now_ms)
-        due_ms = later(due_ms, later(request->start_ms, group->confirmed_ms) + SILENCE_MS);
+        due_ms = later(due_ms, later(request->start_ms + route->patience_ms, group->confirmed_ms) +
+                                   SILENCE_MS);
     return attempt_add(route, view, true, due_ms);
 }
 

@@ -59,7 +59,8 @@ struct route_attempt {
 struct route_state {
     enum route_kind kind;
     bool wants_map;
-    bool in_doubt; /* an attempt that has ended may have taken effect, or may still do so */
+    bool in_doubt;        /* an attempt that has ended may have taken effect, or may still do so */
+    uint32_t patience_ms; /* for the caller to set: a node may delay its reply for so long */
     uint32_t failures;
     uint32_t cursor;             /* the index of the next copy to try */
     uint32_t hint;               /* a node that another has named as the leader, to be tried next */

@@ -11,6 +11,7 @@
 #include "ftk/mem.h"
 #include "replication/server/server_internal.h"
 #include "replication/server/server_snapshot.h"
+#include "replication/server/server_wait.h"
 
 enum {
     /* A unit of work is a command or a KiB, about a microsecond; a visit with its send is 16.  Two
@@ -515,7 +516,7 @@ drivers_turn(struct server *server)
 uint64_t
 server_turn(struct server *server)
 {
-    uint64_t due_ms, runs_due_ms, drivers_due_ms, holds_due_ms;
+    uint64_t due_ms, runs_due_ms, drivers_due_ms, holds_due_ms, waits_due_ms;
 
     server->now_ms = server->options.host.now_ms(server->options.host.context);
     ready_all(server, &server->retrying);
@@ -538,6 +539,8 @@ server_turn(struct server *server)
     server__drops_submit(server);
     if (server->submitted)
         due_ms = turn_node(server);
+    waits_due_ms = server__waits_turn(server);
+    due_ms = waits_due_ms < due_ms ? waits_due_ms : due_ms;
     trim_scratch(&server->arguments);
     trim_scratch(&server->reply);
     trim_scratch(&server->output);
@@ -631,6 +634,7 @@ server_close(struct server *server)
     ftk_buffer_release(&server->drop.bytes);
     ftk_buffer_release(&server->drops);
     ftk_buffer_release(&server->batch_queues);
+    ftk_buffer_release(&server->waits);
     ftk_buffer_release(&server->arguments);
     ftk_buffer_release(&server->piece);
     ftk_buffer_release(&server->reply);

@@ -15,6 +15,7 @@
 
 #include "batch/batch_stage.h"
 #include "replication/server/server_snapshot.h"
+#include "replication/server/server_wait.h"
 
 enum {
     CHANGE_MS = 30000,       /* for a change of the catalog */
@@ -40,6 +41,8 @@ struct hosted {
     struct batch batch;
     kiln_db *db;
     const struct server_host *host;
+    struct batch_idle idle; /* these two are for a batch that may wait */
+    struct server_wait wait;
     /* Of the run that it leads. */
     struct batch *rest; /* the first batch that has not run */
     atomic_bool full;   /* as in struct batch */
@@ -470,6 +473,9 @@ hosted_done(struct node_job *job)
     struct hosted *hosted = (struct hosted *)(void *)job;
     struct batch *rest = hosted->rest;
 
+    if (hosted->idle.wait_ms > 0 &&
+        server__wait_begin(hosted->call->session->server, &hosted->wait, hosted->idle.wait_ms))
+        return;
     if (hosted->batch.writes)
         run_end(hosted->call->session->server, hosted);
     for (struct batch *batch = &hosted->batch, *next; batch != rest; batch = next) {
@@ -485,6 +491,11 @@ hosted_start(struct call *call)
     struct hosted *hosted = (struct hosted *)(void *)call->bytes.bytes;
     ftk_status rc = host->database(host->context, call->request.group, &hosted->db);
 
+    if (hosted->batch.idle != NULL) {
+        server__wait_mark(call->session->server, &hosted->wait);
+        ftk_buffer_release(hosted->batch.out.buffer);
+        hosted->idle.wait_ms = 0;
+    }
     if (hosted->batch.partition_count > 0)
         hosted->batch.journal =
             commit_driver_journal(&call->session->server->commits, call->request.group);
@@ -873,6 +884,10 @@ server__batch(struct command *command)
     hosted->call = call;
     hosted->host = &server->options.host;
     hosted->batch.out = reply_of(call);
+    if (hosted->batch.may_wait && hosted->batch.snapshot == NULL) {
+        hosted->batch.idle = &hosted->idle;
+        hosted->wait = (struct server_wait){.call = call, .run = hosted_start, .end = hosted_end};
+    }
     call->request = (struct node_request){
         .kind = NODE_READ, .group = target.group, .done = barrier_done, .client = command->session};
     if (hosted->batch.writes) {

@@ -249,6 +249,7 @@ struct server {
     uint64_t task_bytes[TASK_KINDS];
     uint8_t doubted[1021];          /* by a user's hash: sessions that may have gone (rule 19) */
     struct ftk_buffer batch_queues; /* of struct batch_queue */
+    struct ftk_buffer waits;        /* of pointers to struct server_wait */
     struct server_access access;
     struct backup_stream *streams; /* backups and restores */
     struct hold *holds;            /* these two are of server_snapshot.h */
