@@ -13,6 +13,7 @@
 
 #include "ftk/clock.h"
 #include "ftk/mem.h"
+#include "rfl/rfl_hold.h"
 #include "rfl/rfl_internal.h"
 
 #define SYNC_RETRY_NS 100000000u
@@ -187,7 +188,7 @@ leaving_begin(struct rfl_log *log)
 {
     struct rfl__segment *s = log->oldest;
 
-    if (log->archiving && log->archive == NULL)
+    if ((log->archiving && log->archive == NULL) || rfl__hold_keeps(log, s))
         return NULL;
     if (log->failed || s == log->buffers[log->active].segment || s->lsn_end > log->lsn_release ||
         s->lsn_end > log->lsn_durable || s->dirty || s->readers > 0 || s->users > 0)
@@ -290,6 +291,7 @@ rfl__recycle(struct rfl_log *log)
 void
 rfl__recycle_wait(struct rfl_log *log, uint64_t lsn)
 {
+    rfl__hold_yield(log, lsn);
     for (bool used = true; used;) {
         while (log->recycling && log->oldest->lsn_end <= lsn)
             ftk_cond_wait(&log->recycled, &log->mutex);
@@ -450,6 +452,7 @@ rfl_release(struct rfl_log *log, uint64_t lsn)
 
     if (log->read_only)
         return FTK_FAIL(FTK_READONLY, "%s: the log is open read-only", log->dir);
+    rfl_hold_refresh(log);
     ftk_mutex_lock(&log->mutex);
     if (log->failed)
         rc = rfl__failed(log);

@@ -21,6 +21,7 @@
 
 #include "ftk/clock.h"
 #include "ftk/spin.h"
+#include "rfl/rfl_hold.h"
 #include "rfl/rfl_internal.h"
 #include "rfl/rfl_unpark.h"
 
@@ -629,7 +630,9 @@ rfl_commit(struct rfl_log *log, uint64_t lsn_end, enum rfl_durability durability
     ftk_mutex_lock(&log->mutex);
     rc = log->failed ? rfl__failed(log) : FTK_OK;
     if (log->background && log->lazy_deadline_ns == 0) {
-        log->lazy_deadline_ns = ftk_clock_ns() + log->lazy_ns;
+        const bool hurries = log->lazy_ns > RFL_HELD_LAZY_NS && rfl_is_held(log);
+
+        log->lazy_deadline_ns = ftk_clock_ns() + (hurries ? RFL_HELD_LAZY_NS : log->lazy_ns);
         rfl__flusher_wake(log);
     }
     ftk_mutex_unlock(&log->mutex);

@@ -31,6 +31,7 @@
 #define RFL_BUFFER_BYTES_MIN ((1u << 20) + (64u << 10)) /* RFL_BODY_MAX, headers, a tail block */
 #define RFL_SPARE_SEGMENTS_DEFAULT 2u
 #define RFL_LAZY_MS_DEFAULT 100u
+#define RFL_HELD_LAZY_NS 500000000u /* the longest with a hold: a follower sees only written log */
 /* The smallest usual segment.  Each next one doubles it, up to rfl__bytes_max. */
 #define RFL_SEGMENT_BYTES_FIRST (4u << 20)
 /* Segments ready beyond the open one that, on a full disk, only rfl_append_reserved may use. */
@@ -167,6 +168,13 @@ struct rfl_log {
     uint64_t lsn_release;      /* the owner needs nothing below */
     uint64_t lsn_anchor;       /* of the last rfl_anchor that synced one segment alone */
     bool released;             /* rfl_release was called since open */
+
+    struct { /* README.md, invariant 19 */
+        _Atomic bool exists;
+        bool running; /* its follower is */
+        uint64_t lsn, bytes_max;
+        uint64_t lsn_yielded; /* it keeps no segment below */
+    } hold;
 
     /* Appending. */
     struct rfl__buffer buffers[2];
@@ -445,6 +453,14 @@ ftk_status rfl__watermark_check(struct rfl_log *log, uint64_t lsn_end, bool acce
  * synced; the flusher writes and syncs what is due, and leaves a failure in log->error. */
 ftk_status rfl__watermark_raise(struct rfl_log *log, uint64_t lsn_synced);
 void rfl__watermark_sync(struct rfl_log *log);
+
+/* ---- rfl_hold.c; both with the mutex ---- */
+
+/* Does the follower still need this segment, and may it keep it?  Later ones then stay too. */
+bool rfl__hold_keeps(const struct rfl_log *log, const struct rfl__segment *segment);
+/* The segments below lsn must leave now.  A running follower gets a few seconds to copy them,
+ * during which the mutex is dropped. */
+void rfl__hold_yield(struct rfl_log *log, uint64_t lsn);
 
 /* ---- rfl_background.c ---- */
 

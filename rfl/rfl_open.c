@@ -21,6 +21,7 @@
 
 #include "ftk/clock.h"
 #include "ftk/mem.h"
+#include "rfl/rfl_hold.h"
 #include "rfl/rfl_internal.h"
 #include "rfl/rfl_peek.h"
 
@@ -692,6 +693,7 @@ rfl_open(const struct rfl_options *options, bool create, uint64_t lsn_start,
             FTK_TRY(covered_remove(log, lsn_start));
         FTK_TRY(writable_begin(log, &end));
         FTK_TRY(watermark_begin(log, &end));
+        rfl_hold_refresh(log);
         FTK_TRY(rfl__threads_start(log));
     }
     ftk_mutex_lock(&log->mutex); /* the threads are there */

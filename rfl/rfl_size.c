@@ -3,6 +3,7 @@
 #include "rfl/rfl_size.h"
 
 #include "ftk/clock.h"
+#include "rfl/rfl_hold.h"
 #include "rfl/rfl_internal.h"
 
 enum {
@@ -126,7 +127,7 @@ rfl_shrink(struct rfl_log *log, uint64_t bytes, uint64_t *lsn_out)
     *lsn_out = 0;
     FTK_ASSERT(!log->read_only);
     bytes = bytes_rounded(bytes);
-    if (log->archiving || bytes >= log->segment_bytes || !disk_has_room(log))
+    if (log->archiving || rfl_is_held(log) || bytes >= log->segment_bytes || !disk_has_room(log))
         return FTK_OK;
     rfl__threads_stop(log);
     if (log->failed) /* the keeper may have left a segment that the list lacks */
@@ -182,7 +183,8 @@ rfl_trim_prepare(struct rfl_log *log, uint64_t bytes, uint64_t *lsn_out)
     FTK_ASSERT(!log->read_only);
     bytes = trimmed_bytes(log, bytes);
     rfl_stats(log, &stats);
-    if (log->archiving || stats.bytes_on_disk <= SURPLUS_TIMES * bytes || !disk_has_room(log))
+    if (log->archiving || rfl_is_held(log) || stats.bytes_on_disk <= SURPLUS_TIMES * bytes ||
+        !disk_has_room(log))
         return FTK_OK;
     ftk_mutex_lock(&log->mutex);
     preparing_take(log);

@@ -3,6 +3,7 @@
 #include "rfl/rfl_suspend.h"
 
 #include "ftk/unlock.h"
+#include "rfl/rfl_hold.h"
 #include "rfl/rfl_internal.h"
 
 bool
@@ -41,6 +42,7 @@ rfl_resume(struct rfl_log *log)
     FTK_ASSERT(log->suspended);
     if (rc != FTK_OK)
         return rc;
+    rfl_hold_refresh(log);
     ftk_job_resume(&log->flusher);
     ftk_job_resume(&log->keeper);
     ftk_mutex_lock(&log->mutex);

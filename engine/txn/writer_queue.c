@@ -31,6 +31,7 @@
 #include "ftk/interrupt.h"
 #include "ftk/process.h"
 #include "ftk/spin.h"
+#include "rfl/rfl_hold.h"
 
 enum {
     WAIT_NS = 1000000,
@@ -81,6 +82,8 @@ interrupt_poll(void *db)
 ftk_status
 db_checkpoint_interruptible(kiln_db *db, bool forced)
 {
+    if (db->log != NULL && !db->read_only) /* a new follower announces itself with a checkpoint */
+        rfl_hold_refresh(db->log);
     return checkpointer_run_polling(db->checkpointer, forced,
                                     is_interruptible(db) ? interrupt_poll : NULL, db);
 }
