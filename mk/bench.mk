@@ -185,6 +185,17 @@ bench-across:
 	@$(MAKE) --no-print-directory $(PAR) all $(ACROSSBENCH) $(if $(NO_PEERS),,$(ACROSSBENCH)_postgres)
 	@python3 -B tests/bench/cluster/acrossbench.py --build '$(BUILD)' $(BENCH_ARGS)
 
+# Readers of the change feed, compared with etcd's watch: the same README.
+WATCHBENCH := $(BUILD)/tests/bench/cluster/watchbench
+build-tests: $(if $(KILN_TEST_LONG),$(WATCHBENCH))
+$(WATCHBENCH): $(call obj,tests/bench/cluster/watchbench_etcd)
+.PHONY: bench-watch
+bench-watch:
+	@$(MAKE) --no-print-directory deps
+	@$(if $(NO_PEERS),,sh tests/bench/cluster/clusterbench_peers.sh)
+	@$(MAKE) --no-print-directory $(PAR) $(BUILD)/bin/kiln kilnd $(WATCHBENCH)
+	@python3 -B tests/bench/cluster/watchbench.py --build '$(BUILD)' $(BENCH_ARGS)
+
 .PHONY: bench-split
 bench-split:
 	@$(MAKE) --no-print-directory deps

@@ -412,6 +412,12 @@ SECTIONS = {
             "hot records: the slowest thread against the mean, and the longest commit":
                 line("the slowest .* mean # ... the longest commit #", "{0:.2f}, {1:,.0f} ms||")}},
         "acrossbench acrossbench_postgres"),
+    "watch": Section(
+        [CLUSTER + "watchbench.py --build build"],
+        {"changes/s to 16 readers of three nodes|kiln|etcd|lead": {
+            what: line(f"{what} #/s etcd #/s", rates)
+            for what in ("commits of one put", "commits of 100 puts", "a backlog")}},
+        "watchbench", rounds=2),
     "split": Section(
         [CLUSTER + "splitbench.py --build build"],
         {"|time|commits/s before|relative: meanwhile|relative: just after|longest commit|"
