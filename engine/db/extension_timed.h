@@ -28,4 +28,8 @@ struct timed_duty {
 
 extern const struct timed_duty timed_expiry;
 
+/* The step's transaction changes data that programs see, so it counts like one of theirs. */
+void extension_step_alters(struct extension_step *step);
+void extension_step_warn(const struct extension_step *step, const char *text); /* into the log */
+
 #endif

@@ -11,6 +11,7 @@
 #include "engine/db/txn.h"
 #include "engine/maintain/compact.h"
 #include "engine/maintain/merger.h"
+#include "engine/maintain/timed.h"
 #include "engine/tree/layers_unsorted.h"
 #include "engine/txn/db_share.h"
 #include "engine/txn/db_sink.h"
@@ -139,6 +140,18 @@ extension_step_may_add(const struct extension_step *step)
                                  "delete data or add disk space");
 }
 
+void
+extension_step_alters(struct extension_step *step)
+{
+    step->db->upkeep = false;
+}
+
+void
+extension_step_warn(const struct extension_step *step, const char *text)
+{
+    ftk_log(&step->db->log_to, FTK_LOG_WARNING, "%s: %s", step->db->path, text);
+}
+
 bool
 extension_tasks_run_here(kiln_db *db)
 {
@@ -165,7 +178,7 @@ const struct compress_worker compress_worker = {extension_tasks_wake, step_write
 
 /* The extension's tasks come first, because a query may be waiting for an index. */
 static ftk_status
-step_run(struct extension_step *step, uint32_t work, bool *more_out)
+task_step(struct extension_step *step, uint32_t work, bool *more_out)
 {
     kiln_db *db = step->db;
     ftk_status rc = db_extension_records.step(db, step, work, &db->worker.job, more_out);
@@ -177,6 +190,61 @@ step_run(struct extension_step *step, uint32_t work, bool *more_out)
         return rc;
     compress_tasks_rescan(db); /* a caller relies on the answer that no task is left */
     return compress_step(db, step, &step->skipped, more_out);
+}
+
+/* Timed duties and tasks alternate, so that neither waits for the end of the other. */
+static ftk_status
+step_run(struct extension_step *step, uint32_t work, bool *more_out)
+{
+    kiln_db *db = step->db;
+    ftk_status rc = FTK_OK;
+
+    *more_out = false;
+    if (atomic_load(&db->worker.timed) && !db->worker.was_timed)
+        rc = timed_step(db, step, more_out);
+    db->worker.was_timed = *more_out;
+    if (!*more_out)
+        rc = task_step(step, work, more_out);
+    if (rc != FTK_OK || *more_out || db->unnamed)
+        return rc;
+    step->given = 0;
+    return timed_step(db, step, more_out);
+}
+
+/* ---- the timer ------------------------------------------------------------------------------- */
+
+static ftk_status wake(kiln_db *db);
+
+static uint64_t
+timer_run(void *context)
+{
+    kiln_db *db = context;
+    const uint64_t begun_ns = ftk_clock_ns();
+
+    if (!atomic_load(&db->worker.timed) || atomic_load(&db->failed) != FTK_OK)
+        return 0;
+    if (extension_tasks_run_here(db) && timed_look(db) != TIMED_WAITS) {
+        ftk_mutex_lock(&db->worker.mutex);
+        (void)wake(db); /* after an error the next look tries again */
+        ftk_mutex_unlock(&db->worker.mutex);
+    }
+    return timed_next_ns(begun_ns);
+}
+
+/* The mutex is held. */
+static void
+timer_set(kiln_db *db, uint64_t due_ns)
+{
+    struct db_worker *worker = &db->worker;
+
+    if (!atomic_load(&worker->timed) || atomic_load(&worker->ending))
+        return;
+    if (worker->timer.run != NULL ||
+        ftk_job_open(&worker->timer, "kiln-timed", FTK_JOB_POLLING, timer_run, db) == FTK_OK)
+        ftk_job_wake_at(&worker->timer, due_ns);
+    else
+        ftk_log(&db->log_to, FTK_LOG_WARNING, "%s: expiry and trimming are paused: %s", db->path,
+                ftk_error_last()->text);
 }
 
 /* ---- the thread ------------------------------------------------------------------------------ */
@@ -244,6 +312,7 @@ run(void *context)
     }
     worker->wanted |= more;
     worker->running = false;
+    timer_set(db, timed_next_ns(ftk_clock_ns()));
     ftk_cond_broadcast(&worker->changed);
     ftk_mutex_unlock(&worker->mutex);
 }
@@ -457,9 +526,11 @@ worker_begin(kiln_db *db)
         return;
     if (txn_begin_published(db, &txn) == FTK_OK) {
         some = db_extension_records.may_have_tasks(txn) || compress_may_have_tasks(txn);
+        atomic_store(&db->worker.timed, !db->unnamed && timed_may_exist(txn));
         txn_abort(txn);
     }
     ftk_mutex_lock(&db->worker.mutex);
+    timer_set(db, ftk_clock_ns());
     some = some && wake(db) != FTK_OK;
     ftk_mutex_unlock(&db->worker.mutex);
     if (some)
@@ -481,6 +552,7 @@ worker_stop(kiln_db *db)
     ftk_cond_broadcast(&worker->changed);
     ftk_mutex_unlock(&worker->mutex);
     db_writer_wake_worker(db);
+    ftk_job_close(&worker->timer);
     ftk_thread_join(&worker->thread);
 }
 
@@ -493,6 +565,7 @@ worker_resume(kiln_db *db)
     ftk_mutex_lock(&worker->mutex);
     FTK_ASSERT(!worker->running);
     atomic_store(&worker->ending, false);
+    timer_set(db, ftk_clock_ns());
     if (worker->wanted)
         (void)wake(db); /* else the next task, or who waits for one, starts it */
     ftk_mutex_unlock(&worker->mutex);
@@ -507,8 +580,9 @@ worker_catch_up(kiln_db *db)
     ftk_status rc = FTK_OK;
 
     compress_stores_place(db);
-    if (!worker_has_thread(db) || !worker->wanted || db->sink != NULL || db->memory_disk != NULL ||
-        atomic_load(&db->failed) != FTK_OK)
+    if (!worker_has_thread(db) || db->sink != NULL || db->memory_disk != NULL ||
+        atomic_load(&db->failed) != FTK_OK ||
+        (!worker->wanted && (!atomic_load(&worker->timed) || timed_look(db) != TIMED_DUE)))
         return;
     FTK_ASSERT(!worker->running && !worker->busy);
     if (worker->job != NULL) /* its run may be too long to finish */

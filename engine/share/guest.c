@@ -444,6 +444,18 @@ last_tidy(struct guest *guest)
     ftk_error_set(&before);
 }
 
+/* An owner's close does some due work, so that it is done even if every process is short. */
+static void
+timed_finish(struct guest *guest)
+{
+    const struct ftk_error before = *ftk_error_last();
+
+    if ((!atomic_load(&guest->attached) || !ring_is_attached_elsewhere(&guest->ring)) &&
+        guest_timed_lacks_owner(guest))
+        (void)ownership_acquire(guest);
+    ftk_error_set(&before);
+}
+
 ftk_status
 guest_close(struct guest *guest)
 {
@@ -457,6 +469,8 @@ guest_close(struct guest *guest)
     ownership_settle(guest);
     if (!ownership_is_held(guest))
         rc = guest_sync(guest);
+    if (rc == FTK_OK && !ownership_is_held(guest))
+        timed_finish(guest);
     if (rc == FTK_OK && !ownership_is_held(guest))
         last_tidy(guest);
     if (ownership_is_held(guest))

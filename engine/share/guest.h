@@ -107,6 +107,8 @@ struct guest {
     bool duty_seen;       /* by the keeper's last run */
     uint64_t duty_ns;     /* it takes over for no duty before this time */
     uint64_t searched_ns; /* `built_ns` of the last view in which it has looked for tasks */
+    _Atomic bool timed;   /* that view may have a timed duty */
+    uint64_t timed_ns;    /* it looks for due work again at this time */
 };
 
 static inline struct view *
@@ -155,6 +157,8 @@ ftk_status guest_keeper_open(struct guest *guest);
 void guest_keeper_start(struct guest *guest);
 /* The last owner has died or failed, and has left commits that are not durable. */
 bool guest_has_legacy(const struct guest *guest);
+/* A timed duty is due, and no process is the owner.  The caller holds no lock. */
+bool guest_timed_lacks_owner(struct guest *guest);
 void guest_lease_defend(struct guest *guest);
 /* FTK_FAILED once a writer that does not see this guest's marks has opened the database. */
 ftk_status guest_displacement_check(const struct guest *guest);

@@ -215,7 +215,7 @@ needs_keeper(struct guest *guest)
     ftk_mutex_lock(&guest->mutex);
     has_tasks = guest_tasks_lack_owner(guest);
     ftk_mutex_unlock(&guest->mutex);
-    return has_tasks;
+    return has_tasks || atomic_load(&guest->timed);
 }
 
 ftk_status

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/share/guest_keeper.c -- kiln-guest, the periodic job of a handle with KILN_SHARED. */
-#include "engine/db/extension.h"
+#include "engine/maintain/timed.h"
 #include "engine/share/guest_alone.h"
 #include "engine/share/ownership.h"
 #include "ftk/clock.h"
@@ -133,16 +133,54 @@ guest_tasks_lack_owner(struct guest *guest)
     if (guest->handle->read_only || (guest->handle->options.flags & KILN_MANUAL_TASKS))
         return false;
     if (atomic_load(&guest->attached))
-        return atomic_load(&guest->ring.shared->has_tasks) != 0 &&
+        return (atomic_load(&guest->ring.shared->has_tasks) & RING_LEFT_TASKS) != 0 &&
                atomic_load(&guest->ring.shared->owner) == 0;
     if (view == NULL || view->built_ns == guest->searched_ns ||
         txn_begin_published(view->db, &txn) != FTK_OK)
         return false;
     some = db_extension_records.may_have_tasks(txn);
+    atomic_store(&guest->timed, timed_may_exist(txn));
     txn_abort(txn);
     if (!some)
         guest->searched_ns = view->built_ns;
     return some;
+}
+
+bool
+guest_timed_lacks_owner(struct guest *guest)
+{
+    const bool may_exist =
+        atomic_load(&guest->attached)
+            ? (atomic_load(&guest->ring.shared->has_tasks) & RING_LEFT_TIMED) != 0 &&
+                  atomic_load(&guest->ring.shared->owner) == 0
+            : atomic_load(&guest->timed);
+    kiln_db *db;
+
+    if (!may_exist || guest->handle->read_only ||
+        (guest->handle->options.flags & KILN_MANUAL_TASKS) != 0 ||
+        guest_enter(guest->handle, false, &db) != FTK_OK)
+        return false;
+
+    const bool is_due = timed_look(db) == TIMED_DUE;
+
+    guest_leave(db);
+    return is_due;
+}
+
+/* The new owner's timer looks at once.  An owner that finds nothing more to do leaves again. */
+static void
+timed_serve(struct guest *guest)
+{
+    const uint64_t begun_ns = ftk_clock_ns();
+
+    if (begun_ns < guest->timed_ns)
+        return;
+
+    const bool is_due = guest_timed_lacks_owner(guest);
+
+    guest->timed_ns = timed_next_ns(begun_ns);
+    if (is_due && ownership_acquire(guest) != FTK_OK)
+        guest->timed_ns = ftk_clock_ns() + DUTY_PAUSE_NS;
 }
 
 /* A duty must be seen twice, so that a guest which is writing can take over first. */
@@ -180,6 +218,8 @@ keeper_run(void *context)
     ftk_mutex_unlock(&guest->mutex);
     if (writes && !ownership_is_held(guest))
         duty_serve(guest, has_tasks);
+    if (writes && !ownership_is_held(guest))
+        timed_serve(guest);
     memory_part_review(&guest->memory, guest->handle->lock_file, ownership_is_held(guest));
     return ftk_job_next_tick(review_ns != 0 ? review_ns : KEEPER_NS);
 }

@@ -3,6 +3,7 @@
 #include "engine/share/hosting.h"
 
 #include "engine/db/extension.h"
+#include "engine/maintain/timed.h"
 #include "engine/maintain/worker.h"
 #include "engine/open/log_place.h"
 #include "engine/recovery/early.h"
@@ -348,13 +349,16 @@ tasks_bequeath(struct host *host)
 {
     kiln_db *db = host->db;
     bool some = worker_has_thread(db) && db->worker.wanted;
+    bool timed = true;
     kiln_txn *txn;
 
-    if (!some && txn_begin_published(db, &txn) == FTK_OK) {
-        some = db_extension_records.may_have_tasks(txn);
+    if (txn_begin_published(db, &txn) == FTK_OK) {
+        some = some || db_extension_records.may_have_tasks(txn);
+        timed = timed_may_exist(txn);
         txn_abort(txn);
     }
-    atomic_store(&host->ring.shared->has_tasks, some);
+    atomic_store(&host->ring.shared->has_tasks,
+                 (some ? RING_LEFT_TASKS : 0u) | (timed ? RING_LEFT_TIMED : 0u));
 }
 
 /* The jobs and the tasks are stopped.  Commits that remain in the ring wait for the next owner. */

@@ -63,6 +63,8 @@ struct ring_verdict {
     _Atomic uint64_t status;
 };
 
+enum { RING_LEFT_TASKS = 1, RING_LEFT_TIMED = 2 }; /* ring_shared.has_tasks */
+
 struct ring_shared {
     struct ring_label label;
     _Atomic uint32_t admits;         /* 1: a process may attach */
@@ -75,7 +77,7 @@ struct ring_shared {
     _Atomic uint64_t settled;        /* db_environment.settled */
     _Atomic uint64_t vacant_ns;      /* when the last owner gave way */
     _Atomic uint64_t doubted;        /* the last commit that was reported as unknown; 0: none */
-    _Atomic uint32_t has_tasks;      /* it has left some */
+    _Atomic uint32_t has_tasks;      /* it has left tasks, or timed duties */
     _Atomic uint64_t checkpoint;     /* the snapshot of the last one, */
     _Atomic uint64_t checkpoint_lsn; /* and its LSN */
     _Atomic uint64_t checkpoint_sequence; /* its last commit */

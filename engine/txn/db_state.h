@@ -94,6 +94,7 @@ struct db_worker {
     /* Timed duties: engine/maintain/timed.h. */
     struct ftk_job timer; /* opened under the mutex */
     _Atomic bool timed;   /* the last look has found a duty */
+    bool was_timed;       /* the last step began with one */
     uint32_t timed_turn;  /* counts their steps */
 };
 

@@ -17,6 +17,7 @@
 
 #include "engine/records/check/records_check.h"
 #include "engine/records/codec/keycode.h"
+#include "engine/records/expiry/expiry.h"
 #include "engine/records/schema/records_schema.h"
 #include "engine/records/store/task.h"
 #include "ftk/bytes.h"
@@ -358,6 +359,7 @@ tasks_check(struct check *check)
     ftk_status rc;
 
     FTK_TRY(finding_of(check, kiln_tasks_count(check->state->txn, &count)));
+    FTK_TRY(finding_of(check, expiry_check(check->state)));
     for (uint32_t i = 0; i < dict->index_count; i++)
         if (dict->indexes[i] != NULL && dict->indexes[i]->state != DICT_INDEX_READY)
             FTK_TRY(finding_of(check, build_check(check, dict->indexes[i])));

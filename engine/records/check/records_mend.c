@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "engine/records/check/records_check.h"
+#include "engine/records/expiry/expiry.h"
 #include "engine/records/schema/records_schema.h"
 #include "engine/records/store/task.h"
 #include "ftk/bytes.h"
@@ -385,6 +386,7 @@ records_mend(kiln_txn *txn, const struct extension_mend_calls *calls)
         FTK_TRY(index_mend(&mend, index));
         FTK_TRY(records_enter_write(txn, &mend.state));
     }
+    FTK_TRY(expiry_mend(mend.state, calls));
     rc = sweep_restart(mend.state, calls->lost);
 out:
     record_release(&mend.record);

@@ -5,6 +5,7 @@
 
 #include "engine/records/codec/first_layouts.h"
 #include "engine/records/dict/index_condition.h"
+#include "engine/records/expiry/expiry.h"
 #include "engine/records/schema/records_schema.h"
 #include "engine/records/store/task.h"
 
@@ -273,6 +274,8 @@ kiln_index_restrict(kiln_txn *txn, kiln_index index, const kiln_index_test *test
     model.tests = tests;
     model.test_count = test_count;
     FTK_TRY(index_condition_check(state->dict, &model));
+    if (test_count > 0)
+        FTK_TRY(expiry_index_release(state, index));
     if (found->keys == DICT_KEYS_UNAVAILABLE)
         rc = index_stale_fail(found);
     else if (!dict_index_is_usable(found) || !index_conditions_equal(found, &model))
@@ -339,6 +342,8 @@ kiln_index_drop(kiln_txn *txn, kiln_index index)
     struct records_txn *state;
     ftk_status rc = records_enter_write(txn, &state);
 
+    if (rc == FTK_OK)
+        rc = expiry_index_release(state, index);
     if (rc == FTK_OK)
         rc = dict_index_drop(state, index);
     return extension_answer(txn, rc);

@@ -1,0 +1,257 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/records/expiry/expiry_due.c -- finds the records that are due.
+ *
+ * A value is due if it is a time at or before the *cutoff*, which is now minus the delay.  Each form
+ * of a time has its own range of the index, and every entry in a range is checked.
+ */
+#include <math.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "engine/records/expiry/expiry_internal.h"
+#include "ftk/datetime.h"
+
+/* The Julian days of the years 0 to 9999, and of 1970.  As seconds they would be due at once. */
+#define JULIAN_MIN 1721059.5
+#define JULIAN_MAX 5373484.5
+#define JULIAN_1970 2440587.5
+#define DAY_SECONDS INT64_C(86400)
+
+/* Texts with different zones are not in the order of their times.  So a scan ends only after this
+ * many that are not due. */
+enum { EARLY_MAX = 1024 };
+
+struct scan {
+    kiln_txn *txn;
+    const struct dict_index *index;
+    int64_t cutoff_us;
+    struct expiry_list *list;
+};
+
+enum verdict { NO_TIME, EARLY, DUE };
+
+static int64_t
+seconds_of(int64_t us)
+{
+    return us / EXPIRY_SECOND - (us % EXPIRY_SECOND < 0);
+}
+
+static bool
+text_time(kiln_slice text, int64_t *us_out)
+{
+    const char *at = text.data;
+    uint64_t ns;
+
+    if (text.size < 10 || text.size > 64 || at[0] < '0' || at[0] > '9' || at[4] != '-' ||
+        at[7] != '-')
+        return false;
+    if (ftk_datetime_parse(at, text.size, FTK_DATE_UNAMBIGUOUS, us_out))
+        return true;
+    if (!ftk_instant_parse(at, text.size, &ns))
+        return false;
+    *us_out = (int64_t)(ns / 1000);
+    return true;
+}
+
+static enum verdict
+verdict_of(const kiln_item *value, uint8_t field_type, int64_t cutoff_us)
+{
+    int64_t us = value->integer;
+
+    if (value->type == KILN_INT || value->type == KILN_DOUBLE) {
+        double seconds = value->type == KILN_INT ? (double)value->integer : value->real;
+
+        if (field_type != KILN_INT && seconds >= JULIAN_MIN && seconds <= JULIAN_MAX)
+            seconds = (seconds - JULIAN_1970) * DAY_SECONDS;
+        return seconds <= (double)cutoff_us / EXPIRY_SECOND ? DUE : EARLY;
+    }
+    if (value->type != KILN_DATETIME && (value->type != KILN_TEXT || !text_time(value->data, &us)))
+        return NO_TIME;
+    return us <= cutoff_us ? DUE : EARLY;
+}
+
+/* The bounds are inclusive. */
+static ftk_status
+range_scan(const struct scan *scan, kiln_item low, kiln_item high)
+{
+    const kiln_index_range range = {
+        .size = sizeof(range), .low = &low, .high = &high, .low_count = 1, .high_count = 1};
+    const struct dict_part *part = &scan->index->parts[0];
+    struct expiry_list *list = scan->list;
+    kiln_index_cursor *cursor = NULL;
+    ftk_status rc;
+
+    FTK_TRY(kiln_index_cursor_open_range(scan->txn, scan->index->number, &range, &cursor));
+    for (uint32_t early = 0; list->count < list->capacity && early < EARLY_MAX;) {
+        kiln_item value;
+        uint64_t id;
+
+        FTK_TRY((part->flags & KILN_DESCENDING) != 0
+                    ? kiln_index_cursor_prev(cursor, &id, NULL, &value, 1)
+                    : kiln_index_cursor_next(cursor, &id, NULL, &value, 1));
+
+        const enum verdict verdict = verdict_of(&value, part->type, scan->cutoff_us);
+
+        early += verdict == EARLY;
+        if (verdict == DUE)
+            list->ids[list->count++] = id;
+    }
+out:
+    kiln_index_cursor_close(cursor);
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+static ftk_status
+integers_scan(const struct scan *scan, kiln_type type, int64_t high)
+{
+    return range_scan(scan, (kiln_item){.type = type, .integer = INT64_MIN},
+                      (kiln_item){.type = type, .integer = high});
+}
+
+static ftk_status
+numbers_scan(const struct scan *scan)
+{
+    const double seconds = (double)scan->cutoff_us / EXPIRY_SECOND;
+    const double ranges[][2] = {{-INFINITY, seconds < JULIAN_MIN ? seconds : JULIAN_MIN},
+                                {JULIAN_MIN, JULIAN_1970 + seconds / DAY_SECONDS},
+                                {JULIAN_MAX, seconds}};
+    ftk_status rc = FTK_OK;
+
+    for (size_t i = 0; i < sizeof(ranges) / sizeof(*ranges) && rc == FTK_OK; i++)
+        rc = range_scan(scan, (kiln_item){.type = KILN_DOUBLE, .real = ranges[i][0]},
+                        (kiln_item){.type = KILN_DOUBLE, .real = ranges[i][1]});
+    return rc;
+}
+
+static kiln_item
+day_text(int64_t seconds, const char *suffix, char text_out[48])
+{
+    struct tm day;
+
+    ftk_utc_civil(seconds, &day);
+    const int size = snprintf(text_out, 48, "%04d-%02d-%02d%s", day.tm_year + 1900, day.tm_mon + 1,
+                              day.tm_mday, suffix);
+    return (kiln_item){.type = KILN_TEXT, .data = {text_out, (size_t)size}};
+}
+
+/* Within a day, the texts with a space before the time precede those with a T.  A zone can put a
+ * due time on the next day. */
+static ftk_status
+texts_scan(const struct scan *scan)
+{
+    const int64_t seconds = seconds_of(scan->cutoff_us);
+    char texts[2][48];
+    const kiln_item middle = day_text(seconds, "T", texts[0]);
+    const ftk_status rc =
+        range_scan(scan, (kiln_item){.type = KILN_TEXT, .data = {"0", 1}}, middle);
+
+    if (rc != FTK_OK)
+        return rc;
+    return range_scan(scan, middle, day_text(seconds + 2 * DAY_SECONDS, "", texts[1]));
+}
+
+static int
+id_order(const void *left, const void *right)
+{
+    const uint64_t a = *(const uint64_t *)left, b = *(const uint64_t *)right;
+
+    return (a > b) - (a < b);
+}
+
+static int64_t
+cutoff_of(const struct expiry_setting *setting, int64_t now_us)
+{
+    FTK_ASSERT(now_us >= 0 && setting->after_seconds <= KILN_EXPIRY_SECONDS_MAX);
+    return now_us - (int64_t)setting->after_seconds * EXPIRY_SECOND;
+}
+
+ftk_status
+expiry__list(kiln_txn *txn, const struct expiry_setting *setting, int64_t now_us,
+             struct expiry_list *list)
+{
+    struct scan scan = {.txn = txn, .cutoff_us = cutoff_of(setting, now_us), .list = list};
+    struct records_txn *state;
+    size_t kept = 0;
+    ftk_status rc;
+
+    list->count = 0;
+    FTK_TRY(records_enter(txn, &state));
+    if ((scan.index = expiry__index(state->dict, setting)) == NULL)
+        goto out;
+
+    const uint8_t type = scan.index->parts[0].type;
+
+    if (type == KILN_DATETIME || type == KILN_ANY)
+        FTK_TRY(integers_scan(&scan, KILN_DATETIME, scan.cutoff_us));
+    if (type == KILN_INT)
+        FTK_TRY(integers_scan(&scan, KILN_INT, seconds_of(scan.cutoff_us)));
+    if (type == KILN_DOUBLE || type == KILN_ANY)
+        FTK_TRY(numbers_scan(&scan));
+    if (type == KILN_TEXT || type == KILN_ANY)
+        FTK_TRY(texts_scan(&scan));
+    qsort(list->ids, list->count, sizeof(*list->ids), id_order);
+    for (size_t i = 0; i < list->count; i++)
+        if (kept == 0 || list->ids[i] != list->ids[kept - 1])
+            list->ids[kept++] = list->ids[i];
+out:
+    list->count = kept;
+    return rc;
+}
+
+ftk_status
+expiry__is_due(kiln_txn *txn, const struct expiry_setting *setting, int64_t now_us, uint64_t id,
+               kiln_record *scratch, bool *due_out)
+{
+    const int64_t cutoff_us = cutoff_of(setting, now_us);
+    struct records_txn *state;
+    kiln_item value;
+    ftk_status rc;
+
+    *due_out = false;
+    FTK_TRY(records_enter(txn, &state));
+    FTK_TRY(kiln_record_get_fields(txn, setting->container, id, &setting->field, 1, scratch));
+    for (uint32_t nth = 0; !*due_out; nth++) {
+        FTK_TRY(kiln_record_find(scratch, setting->field, nth, &value));
+        *due_out = verdict_of(&value, state->dict->types.types[value.field], cutoff_us) == DUE;
+    }
+out:
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+/* ---- for a caller that deletes ---- */
+
+ftk_status
+expiry_due_list(kiln_txn *txn, kiln_container container, uint64_t *ids_out, size_t capacity,
+                size_t *count_out)
+{
+    struct expiry_list list = {.ids = ids_out, .capacity = capacity};
+    struct expiry_setting setting;
+    struct expiry_clock clock;
+    ftk_status rc;
+
+    FTK_TRY(expiry__setting_get(txn, container, &setting));
+    FTK_TRY(expiry__clock_read(txn, &clock));
+    rc = expiry__list(txn, &setting, expiry__now_us(&clock), &list);
+out:
+    *count_out = list.count;
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+ftk_status
+expiry_is_due(kiln_txn *txn, kiln_container container, uint64_t id, bool *due_out)
+{
+    struct expiry_setting setting;
+    struct expiry_clock clock;
+    struct kiln_record record;
+    ftk_status rc;
+
+    *due_out = false;
+    record_init(&record);
+    FTK_TRY(expiry__setting_get(txn, container, &setting));
+    FTK_TRY(expiry__clock_read(txn, &clock));
+    rc = expiry__is_due(txn, &setting, expiry__now_us(&clock), id, &record, due_out);
+out:
+    record_release(&record);
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}

@@ -1,0 +1,155 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/records/expiry/expiry_duty.c -- the timed duty that deletes due records.
+ *
+ * A step lists due records and fetches their pages in a reader, so that the writer lock is not held
+ * for that.  The writer then checks each record again, because it may have changed.
+ */
+#include "engine/db/extension_timed.h"
+#include "engine/records/expiry/expiry_internal.h"
+
+enum { LIST_MAX = 1024, DELETES_AT_ONCE = 16 };
+
+struct work {
+    struct expiry_clock clock;
+    kiln_container container; /* of the list */
+    struct expiry_list list;
+    uint64_t reader_id;
+};
+
+static bool
+may_exist(kiln_txn *read_txn)
+{
+    kiln_coll coll;
+
+    return expiry__open(read_txn, 0, &coll) != FTK_NOTFOUND;
+}
+
+/* List the due records of the first container that has some, apart from the first `skipped`. */
+static ftk_status
+work_find(kiln_txn *txn, uint64_t skipped, struct work *work)
+{
+    struct expiry_setting setting = {0};
+    ftk_status rc = FTK_OK;
+
+    for (uint64_t i = 0; work->list.count == 0; i++) {
+        FTK_TRY(expiry__setting_next(txn, &setting));
+        work->container = setting.container;
+        if (i >= skipped && !setting.delegated)
+            FTK_TRY(expiry__list(txn, &setting, expiry__now_us(&work->clock), &work->list));
+    }
+out:
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+static ftk_status
+look(kiln_txn *read_txn, enum timed_state *state_out)
+{
+    uint64_t id;
+    struct work work = {.list = {&id, 1, 0}};
+    ftk_status rc = FTK_OK;
+
+    *state_out = TIMED_NONE;
+    if (!may_exist(read_txn))
+        goto out;
+    FTK_TRY(expiry__clock_read(read_txn, &work.clock));
+    if (!work.clock.stale)
+        FTK_TRY(work_find(read_txn, 0, &work));
+    *state_out = work.clock.stale || work.list.count > 0 ? TIMED_DUE : TIMED_WAITS;
+out:
+    return rc;
+}
+
+/* The containers take turns, so that one with a long backlog does not delay the others. */
+static ftk_status
+work_prepare(kiln_db *db, uint32_t turn, struct work *work)
+{
+    kiln_txn *txn = NULL;
+    uint64_t count;
+    ftk_status rc;
+
+    FTK_TRY(kiln_txn_begin(db, KILN_READ, &txn));
+    work->reader_id = kiln_txn_id(txn);
+    FTK_TRY(expiry__clock_read(txn, &work->clock));
+    FTK_TRY(expiry__setting_count(txn, &count));
+    if (count > 1)
+        FTK_TRY(work_find(txn, turn % count, work));
+    FTK_TRY(work_find(txn, 0, work));
+    if (work->list.count > 0)
+        rc = kiln_record_prefetch(txn, work->container, work->list.ids, work->list.count);
+out:
+    kiln_txn_abort(txn);
+    return rc;
+}
+
+static ftk_status
+records_expire(kiln_txn *txn, struct extension_step *step, const struct work *work)
+{
+    const struct expiry_list *list = &work->list;
+    struct expiry_setting setting;
+    struct kiln_record record;
+    size_t deleted = 0;
+    bool due;
+    ftk_status rc;
+
+    record_init(&record);
+    FTK_TRY(expiry__setting_get(txn, work->container, &setting));
+    for (size_t i = 0, allowed = 0; i < list->count && !setting.delegated; i++, allowed--) {
+        if (allowed == 0 && (allowed = extension_step_more(step, DELETES_AT_ONCE)) == 0)
+            break;
+        FTK_TRY(expiry__is_due(txn, &setting, expiry__now_us(&work->clock), list->ids[i], &record,
+                               &due));
+        if (due)
+            FTK_TRY(kiln_record_delete(txn, work->container, list->ids[i]));
+        deleted += due;
+    }
+    if (deleted > 0)
+        extension_step_alters(step);
+    else if (kiln_txn_continues(txn, work->reader_id) == KILN_OK) /* or it would never end */
+        rc = FTK_FAIL(FTK_CORRUPT, "expiry: the index of container %u disagrees with record %llu",
+                      work->container, (unsigned long long)list->ids[0]);
+out:
+    record_release(&record);
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+static ftk_status
+clock_refresh(kiln_txn *txn, struct extension_step *step)
+{
+    struct expiry_clock clock;
+    ftk_status rc = expiry__clock_read(txn, &clock);
+
+    if (rc != FTK_OK || !clock.stale || !may_exist(txn))
+        return rc;
+    if (clock.jumped && expiry__lag_seconds(&clock) > 0) {
+        (void)FTK_FAIL(FTK_STATE,
+                       "the system clock is %llu seconds later than expected, so expiry catches up "
+                       "only gradually; if the clock is right, run kiln expire --accept-clock",
+                       (unsigned long long)expiry__lag_seconds(&clock));
+        extension_step_warn(step, ftk_error_last()->text);
+    }
+    return expiry__clock_store(txn, &clock);
+}
+
+/* The commit is as durable as the program's, because a reader of the feed may act on it. */
+static ftk_status
+step_do(kiln_db *db, struct extension_step *step, uint32_t turn)
+{
+    uint64_t ids[LIST_MAX];
+    struct work work = {.list = {ids, LIST_MAX, 0}};
+    kiln_txn *txn = NULL;
+    ftk_status rc;
+
+    FTK_TRY(work_prepare(db, turn, &work));
+    FTK_TRY(extension_step_write(step, true, &txn));
+    FTK_TRY(clock_refresh(txn, step));
+    if (work.list.count > 0)
+        FTK_TRY(records_expire(txn, step, &work));
+    rc = kiln_txn_commit(txn);
+    txn = NULL;
+out:
+    kiln_txn_abort(txn);
+    return rc;
+}
+
+const struct timed_duty timed_expiry = {may_exist, look, step_do};

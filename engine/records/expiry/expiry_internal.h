@@ -1,0 +1,81 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/records/expiry/expiry_internal.h -- shared by the files of this folder. */
+#ifndef ENGINE_EXPIRY_INTERNAL_H
+#define ENGINE_EXPIRY_INTERNAL_H
+
+#include "engine/records/expiry/expiry.h"
+#include "engine/records/expiry/expiry_delegate.h"
+#include "engine/records/expiry/expiry_format.h"
+
+#define EXPIRY_SECOND INT64_C(1000000)
+
+/* ---- expiry_rows.c.  A read returns FTK_NOTFOUND if there is no such row. ---- */
+
+struct expiry_setting {
+    kiln_container container;
+    kiln_field field;
+    uint64_t after_seconds;
+    bool delegated;
+};
+
+ftk_status expiry__open(kiln_txn *txn, uint32_t flags, kiln_coll *coll_out);
+ftk_status expiry__row_get(kiln_txn *txn, uint32_t number, void *row_out, size_t size);
+ftk_status expiry__row_put(kiln_txn *txn, uint32_t number, const void *row, size_t size);
+ftk_status expiry__setting_get(kiln_txn *txn, kiln_container container,
+                               struct expiry_setting *setting_out);
+/* The setting after that of setting_inout->container.  FTK_CORRUPT advances that member too. */
+ftk_status expiry__setting_next(kiln_txn *txn, struct expiry_setting *setting_inout);
+ftk_status expiry__setting_put(kiln_txn *txn, const struct expiry_setting *setting);
+ftk_status expiry__setting_count(kiln_txn *txn, uint64_t *count_out);
+
+/* ---- expiry_settings.c ---- */
+
+/* The index that finds the due records; NULL: none is ready. */
+const struct dict_index *expiry__index(const struct dict *dict,
+                                       const struct expiry_setting *setting);
+
+/* ---- expiry_clock.c ---- */
+
+struct expiry_clock {
+    int64_t time_us, wall_us, boot_us, held_us; /* as in the row */
+    uint64_t boot_id;
+    bool jumped; /* since the row was stored */
+    bool stale;  /* the row should be stored again */
+};
+
+/* The clock at this moment.  Without a row it is the system's. */
+ftk_status expiry__clock_read(kiln_txn *txn, struct expiry_clock *clock_out);
+ftk_status expiry__clock_store(kiln_txn *txn, const struct expiry_clock *clock);
+
+/* The time that decides what is due.  It is never ahead of the system clock. */
+static inline int64_t
+expiry__now_us(const struct expiry_clock *clock)
+{
+    return clock->time_us < clock->wall_us ? clock->time_us : clock->wall_us;
+}
+
+static inline uint64_t
+expiry__lag_seconds(const struct expiry_clock *clock)
+{
+    return (uint64_t)((clock->wall_us - expiry__now_us(clock)) / EXPIRY_SECOND);
+}
+
+/* ---- expiry_due.c ---- */
+
+struct expiry_list {
+    uint64_t *ids;
+    size_t capacity, count;
+};
+
+/* As expiry_due_list and expiry_is_due, at a given time.  `scratch` is any record. */
+ftk_status expiry__list(kiln_txn *txn, const struct expiry_setting *setting, int64_t now_us,
+                        struct expiry_list *list);
+ftk_status expiry__is_due(kiln_txn *txn, const struct expiry_setting *setting, int64_t now_us,
+                          uint64_t id, kiln_record *scratch, bool *due_out);
+
+/* ---- expiry_sql.c ---- */
+
+/* FTK_STATE if SQL has a DELETE trigger on this table, or a foreign key that refers to it. */
+ftk_status expiry__sql_check(kiln_txn *txn, const char *table);
+
+#endif

@@ -1,0 +1,252 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/records/expiry/expiry_settings.c -- turns expiry on and off, and guards its index. */
+#include <stdio.h>
+#include <string.h>
+
+#include "engine/records/expiry/expiry_internal.h"
+
+/* ---- the index ---- */
+
+static bool
+index_fits(const struct dict_index *index, const struct expiry_setting *setting)
+{
+    return index->container == setting->container && index->test_count == 0 &&
+           index->parts[0].field == setting->field && index->parts[0].path_count == 0 &&
+           index->parts[0].transform == NULL;
+}
+
+enum index_need { INDEX_DEFINED, INDEX_SOUND, INDEX_READY };
+
+static const struct dict_index *
+index_find(const struct dict *dict, const struct expiry_setting *setting, enum index_need need,
+           kiln_index except)
+{
+    uint32_t positions[INDEX_PLAN_USES_MAX];
+    const uint32_t count = dict_indexes_over(dict, setting->container, positions);
+
+    for (uint32_t i = 0; i < count && i < INDEX_PLAN_USES_MAX; i++) {
+        const struct dict_index *index = dict->indexes[positions[i]];
+
+        if (index->number != except && index_fits(index, setting) &&
+            (need != INDEX_SOUND || index->state != DICT_INDEX_FAILED) &&
+            (need != INDEX_READY || dict_index_is_usable(index)))
+            return index;
+    }
+    return NULL;
+}
+
+const struct dict_index *
+expiry__index(const struct dict *dict, const struct expiry_setting *setting)
+{
+    return index_find(dict, setting, INDEX_READY, 0);
+}
+
+ftk_status
+expiry_index_release(struct records_txn *state, kiln_index index)
+{
+    const struct dict_index *found = dict_index_of(state->dict, index);
+    struct expiry_setting setting;
+    ftk_status rc;
+
+    if (found == NULL)
+        return FTK_OK;
+    rc = expiry__setting_get(state->txn, found->container, &setting);
+    if (rc == FTK_OK && index_fits(found, &setting) &&
+        index_find(state->dict, &setting, INDEX_SOUND, index) == NULL)
+        return FTK_FAIL(FTK_STATE, "the expiry of '%s' needs index '%s': turn expiry off first",
+                        dict_container_of(state->dict, found->container)->name, found->name);
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+/* ---- on and off ---- */
+
+struct change {
+    struct records_txn *state;
+    struct expiry_setting setting;
+};
+
+static ftk_status
+setting_check(struct records_txn *state, const struct expiry_setting *setting, const char *name)
+{
+    const char *field = dict_field_name(state->dict, setting->field);
+
+    if (field == NULL)
+        return FTK_FAIL(FTK_NOTFOUND, "there is no field %u", setting->field);
+
+    const uint8_t type = state->dict->types.types[setting->field];
+
+    if (type == KILN_BOOL || type == KILN_BYTES || type == KILN_GROUP)
+        return FTK_FAIL(FTK_INVALID, "cannot expire by field '%s': type %s cannot hold a time",
+                        field, dict_type_name(type));
+    if (setting->after_seconds > KILN_EXPIRY_SECONDS_MAX)
+        return FTK_FAIL(FTK_INVALID, "the delay of expiry must be from 0 to 1,000 years");
+    if (index_find(state->dict, setting, INDEX_SOUND, 0) == NULL)
+        return FTK_FAIL(FTK_STATE,
+                        "cannot expire '%s': create an index of it that begins with '%s', is not "
+                        "partial, and has no collation on that field",
+                        name, field);
+    return expiry__sql_check(state->txn, name);
+}
+
+static ftk_status
+setting_store(kiln_txn *txn, const struct change *change)
+{
+    struct expiry_clock clock;
+    ftk_status rc;
+
+    FTK_TRY(dict_format_require(txn, change->state->dict_coll, DICT_FORMAT));
+    FTK_TRY(expiry__clock_read(txn, &clock));
+    FTK_TRY(expiry__setting_put(txn, &change->setting));
+    FTK_TRY(expiry__clock_store(txn, &clock));
+    rc = extension_tasks_wake(txn);
+out:
+    return rc;
+}
+
+/* It is a definition, so that the dictionary's version shows the change. */
+static ftk_status
+setting_define(kiln_txn *txn, void *context)
+{
+    const struct change *change = context;
+    const bool removes = change->setting.field == 0;
+    ftk_status rc;
+
+    if (removes)
+        extension_removes(txn, true);
+    FTK_TRY(records_dict_change(change->state));
+    rc = removes ? expiry_remove(txn, change->setting.container) : setting_store(txn, change);
+    rc = records_dict_changed(change->state, rc);
+out:
+    if (removes)
+        extension_removes(txn, false);
+    return rc;
+}
+
+static ftk_status
+setting_set(kiln_txn *txn, struct expiry_setting setting)
+{
+    struct change change = {.setting = setting};
+    const struct dict_container *container;
+    struct expiry_setting old;
+    ftk_status rc;
+
+    FTK_TRY(records_enter_write(txn, &change.state));
+    FTK_TRY(records_container(change.state, setting.container, &container));
+    if (setting.field != 0)
+        FTK_TRY(setting_check(change.state, &setting, container->name));
+    rc = expiry__setting_get(txn, setting.container, &old);
+    if (rc == FTK_NOTFOUND && setting.field == 0)
+        rc = FTK_OK;
+    else if (rc != FTK_OK || old.field != setting.field ||
+             old.after_seconds != setting.after_seconds || old.delegated != setting.delegated)
+        rc = records_define(change.state, setting_define, &change);
+out:
+    return extension_answer(txn, rc);
+}
+
+kiln_status
+kiln_container_expire(kiln_txn *txn, kiln_container container, kiln_field field,
+                      uint64_t after_seconds)
+{
+    return setting_set(txn, (struct expiry_setting){container, field, after_seconds, false});
+}
+
+ftk_status
+expiry_delegate(kiln_txn *txn, kiln_container container, kiln_field field, uint64_t after_seconds)
+{
+    return setting_set(txn, (struct expiry_setting){container, field, after_seconds, true});
+}
+
+kiln_status
+kiln_container_expiry(kiln_txn *txn, kiln_container container, kiln_expiry_info *info_inout)
+{
+    kiln_expiry_info info = KILN_EXPIRY_INFO_INIT;
+    const struct dict_container *found;
+    struct expiry_setting setting;
+    struct expiry_clock clock;
+    struct records_txn *state;
+    ftk_status rc;
+
+    FTK_TRY(records_enter(txn, &state));
+    if (info_inout == NULL || info_inout->size < sizeof(info))
+        FTK_TRY(
+            FTK_FAIL(FTK_INVALID, "initialize the kiln_expiry_info with KILN_EXPIRY_INFO_INIT"));
+    if (container != 0)
+        FTK_TRY(records_container(state, container, &found));
+    FTK_TRY(expiry__setting_count(txn, &info.containers));
+    if (info.containers > 0) {
+        FTK_TRY(expiry__clock_read(txn, &clock));
+        info.lag_seconds = expiry__lag_seconds(&clock);
+    }
+    rc = expiry__setting_get(txn, container, &setting);
+    FTK_TRY(rc == FTK_NOTFOUND ? FTK_OK : rc);
+
+    const struct dict_index *index =
+        setting.field != 0 ? expiry__index(state->dict, &setting) : NULL;
+
+    info.size = info_inout->size;
+    info.field = setting.field;
+    info.after_seconds = setting.after_seconds;
+    info.index = index != NULL ? index->number : 0;
+    *info_inout = info;
+out:
+    return extension_answer(txn, rc);
+}
+
+/* ---- check and rescue ---- */
+
+/* The next setting, which must have its index. */
+static ftk_status
+setting_next_check(struct records_txn *state, struct expiry_setting *setting_inout)
+{
+    const ftk_status rc = expiry__setting_next(state->txn, setting_inout);
+
+    if (rc == FTK_OK && index_find(state->dict, setting_inout, INDEX_DEFINED, 0) == NULL)
+        return FTK_FAIL(FTK_CORRUPT, "expiry: container %u or its index is missing",
+                        setting_inout->container);
+    return rc;
+}
+
+ftk_status
+expiry_check(struct records_txn *state)
+{
+    struct expiry_setting setting = {0};
+    struct expiry_clock clock;
+    ftk_status rc = expiry__clock_read(state->txn, &clock);
+
+    while (rc == FTK_OK)
+        rc = setting_next_check(state, &setting);
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+ftk_status
+expiry_mend(struct records_txn *state, const struct extension_mend_calls *calls)
+{
+    char text[FTK_ERROR_TEXT_MAX + 32];
+    struct expiry_setting setting = {0};
+    struct expiry_clock clock;
+    kiln_coll coll;
+    ftk_status rc;
+
+    FTK_TRY(expiry__open(state->txn, 0, &coll));
+    rc = expiry__clock_read(state->txn, &clock);
+    if (rc == FTK_CORRUPT)
+        rc = expiry__clock_store(state->txn, &clock);
+    while (rc == FTK_OK) {
+        const kiln_container before = setting.container;
+
+        rc = setting_next_check(state, &setting);
+        if (rc == FTK_OK)
+            rc = dict_format_require(state->txn, state->dict_coll, DICT_FORMAT);
+        if (rc != FTK_CORRUPT)
+            continue;
+        snprintf(text, sizeof(text), "turned off: %s", ftk_error_last()->text);
+        calls->loss(calls->context, &(kiln_loss){.kind = KILN_LOSS_DEFINITION, .text = text});
+        if (setting.container != before)
+            rc = expiry_remove(state->txn, setting.container);
+        else
+            rc = extension_coll_drop(state->txn, coll);
+    }
+out:
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}

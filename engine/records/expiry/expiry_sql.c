@@ -1,0 +1,159 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/records/expiry/expiry_sql.c -- refuses expiry where a delete would have to run SQL.
+ *
+ * The duty deletes records directly, so it fires no trigger and obeys no foreign key.  Expiry can be
+ * turned on without the SQL library, so this file reads the stored statements itself
+ * (docs/reference/format.md).  SQLite has already accepted them, so it only needs their tokens.
+ */
+#include <string.h>
+
+#include "engine/records/expiry/expiry_internal.h"
+
+struct tokens {
+    const char *at, *end;
+    char text[KILN_NAME_MAX + 2]; /* of the last one, without quotes; truncated if it is longer */
+    bool quoted;
+};
+
+static char
+lower(char c)
+{
+    return (char)(c >= 'A' && c <= 'Z' ? c + ('a' - 'A') : c);
+}
+
+static bool
+is_same_name(const char *a, const char *b)
+{
+    while (*a != '\0' && lower(*a) == lower(*b))
+        a++, b++;
+    return lower(*a) == lower(*b);
+}
+
+static bool
+is_word_byte(char c)
+{
+    return (lower(c) >= 'a' && lower(c) <= 'z') || (c >= '0' && c <= '9') || c == '_' || c == '$' ||
+           (uint8_t)c >= 0x80;
+}
+
+static bool
+skip(struct tokens *tokens, const char *text)
+{
+    const size_t size = strlen(text);
+    const bool found =
+        (size_t)(tokens->end - tokens->at) >= size && memcmp(tokens->at, text, size) == 0;
+
+    tokens->at += found ? size : 0;
+    return found;
+}
+
+/* Advance to the next word or quoted text, past comments and punctuation. */
+static bool
+token_next(struct tokens *tokens)
+{
+    size_t size = 0;
+
+    while (tokens->at < tokens->end && !is_word_byte(*tokens->at) &&
+           memchr("'\"`[", *tokens->at, 4) == NULL) {
+        const char *close = skip(tokens, "--") ? "\n" : skip(tokens, "/*") ? "*/" : NULL;
+
+        tokens->at += close == NULL;
+        while (close != NULL && tokens->at < tokens->end && !skip(tokens, close))
+            tokens->at++;
+    }
+    if (tokens->at == tokens->end)
+        return false;
+    tokens->quoted = !is_word_byte(*tokens->at);
+
+    const char quote[2] = {(char)(*tokens->at == '[' ? ']' : *tokens->at)};
+
+    for (tokens->at += tokens->quoted; tokens->at < tokens->end; tokens->at++) {
+        if (!tokens->quoted && !is_word_byte(*tokens->at))
+            break;
+        if (tokens->quoted && skip(tokens, quote) &&
+            (tokens->at == tokens->end || *tokens->at != *quote || *quote == ']'))
+            break;
+        if (size < sizeof(tokens->text) - 1)
+            tokens->text[size++] = *tokens->at;
+    }
+    tokens->text[size] = '\0';
+    return true;
+}
+
+static bool
+is_keyword(const struct tokens *tokens, const char *keyword)
+{
+    return !tokens->quoted && is_same_name(tokens->text, keyword);
+}
+
+/* A row of kiln.sql has a CREATE TABLE statement. */
+static ftk_status
+table_check(kiln_slice key, struct tokens *tokens, const char *table)
+{
+    while (token_next(tokens))
+        if (is_keyword(tokens, "REFERENCES") && token_next(tokens) &&
+            is_same_name(tokens->text, table))
+            return FTK_FAIL(FTK_STATE,
+                            "'%.80s' cannot have both expiry and a foreign key that refers to it "
+                            "(in '%.*s'), because expiry does not enforce foreign keys",
+                            table, key.size < 80 ? (int)key.size : 80, (const char *)key.data);
+    return FTK_OK;
+}
+
+/* A trigger's row of kiln.schema has a number, its name, its table's name and its statement. */
+static ftk_status
+trigger_check(kiln_slice key, struct tokens *tokens, const char *table)
+{
+    const char *texts[3];
+
+    if (key.size < 8 || memcmp(key.data, "trigger/", 8) != 0)
+        return FTK_OK;
+    for (size_t i = 0; i < 3; i++) {
+        const char *zero = memchr(tokens->at, '\0', (size_t)(tokens->end - tokens->at));
+
+        if (zero == NULL)
+            return FTK_OK;
+        texts[i] = tokens->at;
+        tokens->at = zero + 1;
+    }
+    while (is_same_name(texts[2], table) && token_next(tokens) && !is_keyword(tokens, "ON"))
+        if (is_keyword(tokens, "DELETE"))
+            return FTK_FAIL(FTK_STATE,
+                            "'%.80s' cannot have both expiry and the DELETE trigger '%.80s', "
+                            "because expiry fires no triggers",
+                            table, texts[1]);
+    return FTK_OK;
+}
+
+static ftk_status
+rows_check(kiln_txn *txn, const char *collection,
+           ftk_status (*check)(kiln_slice key, struct tokens *tokens, const char *table),
+           const char *table)
+{
+    kiln_cursor *cursor = NULL;
+    kiln_slice key, value;
+    kiln_coll coll;
+    ftk_status rc;
+
+    FTK_TRY(kiln_coll_open(txn, collection, 0, &coll));
+    FTK_TRY(kiln_cursor_open(txn, coll, 0, &cursor));
+    for (rc = kiln_cursor_first(cursor); rc == FTK_OK; rc = kiln_cursor_next(cursor)) {
+        FTK_TRY(kiln_cursor_item(cursor, &key, &value));
+        const char *text = value.size > 0 ? value.data : "";
+        struct tokens tokens = {.at = text, .end = text + value.size};
+
+        FTK_TRY(check(key, &tokens, table));
+    }
+out:
+    kiln_cursor_close(cursor);
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+ftk_status
+expiry__sql_check(kiln_txn *txn, const char *table)
+{
+    const ftk_status rc = rows_check(txn, "kiln.sql", table_check, table);
+
+    return rc != FTK_OK ? rc : rows_check(txn, "kiln.schema", trigger_check, table);
+}
