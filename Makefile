@@ -49,6 +49,7 @@ include mk/sql.mk
 include mk/client.mk
 include mk/icu.mk
 include mk/parquet.mk
+include mk/objects.mk
 include mk/python.mk
 include mk/node.mk
 include mk/deps.mk
@@ -65,6 +66,7 @@ help:
 	@echo '  all                 libraries and programs, in $(BUILD); V=1 shows the commands'
 	@echo '  deps                install the Debian packages that the build needs'
 	@echo '  parquet             the plug-in for Parquet; installs Apache Arrow from conda-forge in ARROW_PREFIX'
+	@echo '  seaweed             install SeaweedFS, the S3 server of the tests, from conda-forge in SEAWEED_PREFIX'
 	@echo '  install, uninstall  set PREFIX ($(PREFIX)), DESTDIR, PYTHONDIR'
 	@echo '  wheel, npm, deb     packages, in $(PACKAGES)'
 	@echo '  docs                the manual as a site with search, in $(BUILD)/docs/site'

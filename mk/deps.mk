@@ -1,10 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 # mk/deps.mk -- the Debian packages that the build and the tests need.
 
+# Any variant of libcurl has the headers, and their packages conflict.
 DEPS_BUILD := gcc g++ make binutils libc6-dev pkg-config libaio-dev libjemalloc-dev libxxhash-dev \
               zlib1g-dev libncurses-dev libcunit1-dev libbenchmark-dev libuv1-dev \
               libjansson-dev libutf8proc-dev libicu-dev libedit-dev libssl-dev libsqlite3-dev \
-              libmicrohttpd-dev libzstd-dev libpcre2-dev libpython3-dev libarchive-dev
+              libmicrohttpd-dev libzstd-dev libpcre2-dev libpython3-dev libarchive-dev libexpat1-dev \
+              $(if $(wildcard /usr/include/*/curl/curl.h),,libcurl4-openssl-dev)
 # Debian packages npm separately.  Other builds of nodejs include it, and conflict with that package.
 DEPS_NODE  := nodejs $(if $(wildcard $(addsuffix /npm,$(subst :, ,$(PATH)))),,npm)
 DEPS_DOCS  := mkdocs mkdocs-material python3-pymdownx mandoc $(DEPS_NODE)

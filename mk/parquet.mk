@@ -29,7 +29,7 @@ parquet-if-possible: $(if $(HAS_ARROW),$(PARQUET_PLUGIN) $(PARQUET_HOST))
 	@:
 parquet: parquet-if-possible
 ifeq ($(HAS_ARROW),)
-	@sh mk/arrow_install.sh '$(or $(ARROW_PREFIX),$(BUILD)/arrow)' $(ARROW_PACKAGES)
+	@sh mk/conda_install.sh '$(or $(ARROW_PREFIX),$(BUILD)/arrow)' $(ARROW_PACKAGES)
 	@$(MAKE) --no-print-directory parquet-if-possible ARROW_PREFIX='$(or $(ARROW_PREFIX),$(BUILD)/arrow)'
 endif
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* utils/objects/objects.c -- see objects.h: the part that is the same for S3 and a folder. */
+#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
@@ -25,7 +26,7 @@ objects__check_canceled(const struct objects *store)
 ftk_status
 objects_open(const char *target, const struct objects_options *options, struct objects **store_out)
 {
-    const struct objects_kind *kind = &objects__folder;
+    const struct objects_kind *kind = objects_is_url(target) ? &objects__s3 : &objects__folder;
     struct objects *store = NULL;
     ftk_status rc;
 
@@ -57,15 +58,20 @@ objects_close(struct objects *store)
     ftk_free(store);
 }
 
+bool
+objects__name_is_valid(const char *name)
+{
+    size_t size = strspn(name, OBJECTS_NAME_CHARACTERS "/");
+
+    return size > 0 && name[size] == '\0' && size <= OBJECTS_NAME_BYTES_MAX && name[0] != '.' &&
+           name[0] != '/' && name[size - 1] != '/' && !strstr(name, "/.") && !strstr(name, "//");
+}
+
 /* A name can come from a listing, so a wrong one is bad input. */
 static ftk_status
 name_check(const struct objects *store, const char *name)
 {
-    size_t size =
-        strspn(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-/");
-
-    if (size == 0 || name[size] != '\0' || size > OBJECTS_NAME_BYTES_MAX || name[0] == '.' ||
-        name[0] == '/' || name[size - 1] == '/' || strstr(name, "/.") || strstr(name, "//"))
+    if (!objects__name_is_valid(name))
         return FTK_FAIL(FTK_INVALID, "'%.100s' is not a valid object name", name);
     return objects__check_canceled(store);
 }
@@ -85,6 +91,30 @@ objects_discard_unfinished(struct objects *store, const char *prefix)
 }
 
 /* ---- listing --------------------------------------------------------------------------------- */
+
+static int
+name_compare(const void *a, const void *b)
+{
+    return strcmp(*(char *const *)a, *(char *const *)b);
+}
+
+ftk_status
+objects__names_sort(const struct ftk_buffer *entries, size_t count, size_t extra_bytes,
+                    char ***names_out)
+{
+    size_t offset = 0;
+    ftk_status rc;
+
+    FTK_TRY(FTK_NEW_ARRAY(names_out, count + 1));
+    for (size_t i = 0; i < count; i++) {
+        (*names_out)[i] = (char *)entries->bytes + offset;
+        offset += strlen((*names_out)[i]) + 1 + extra_bytes;
+    }
+    FTK_ASSERT(offset == entries->size);
+    qsort(*names_out, count, sizeof(**names_out), name_compare);
+out:
+    return rc;
+}
 
 struct counted {
     const struct objects_listing *listing;

@@ -137,12 +137,6 @@ out:
 
 /* ---- listing --------------------------------------------------------------------------------- */
 
-static int
-name_compare(const void *a, const void *b)
-{
-    return strcmp(*(char *const *)a, *(char *const *)b);
-}
-
 /* Collect the paths in a directory, each with a final zero.  The path of a directory ends with '/',
  * so that it sorts as the names in it do.  `path` is such a path, or empty. */
 static ftk_status
@@ -189,10 +183,7 @@ directory_list(struct objects *store, int top, const char *path,
 
     FTK_TRY(objects__check_canceled(store));
     FTK_TRY(entries_read(store, top, path, &paths, &count));
-    FTK_TRY(FTK_NEW_ARRAY(&sorted, count + 1));
-    for (size_t i = 0, offset = 0; i < count; offset += strlen(sorted[i++]) + 1)
-        sorted[i] = (char *)paths.bytes + offset;
-    qsort(sorted, count, sizeof(*sorted), name_compare);
+    FTK_TRY(objects__names_sort(&paths, count, 0, &sorted));
     for (size_t i = 0; i < count && rc == FTK_OK; i++) {
         const char *name = sorted[i];
         size_t size = strlen(name);

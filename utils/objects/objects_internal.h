@@ -36,7 +36,7 @@ struct objects_kind {
     ftk_status (*discard_unfinished)(struct objects *store, const char *prefix);
     ftk_status (*writer_open)(struct objects_writer *writer);
     ftk_status (*write)(struct objects_writer *writer, struct ftk_span bytes);
-    /* Appends `last` first. */
+    /* `last` is the whole object if nothing was written, and empty otherwise. */
     ftk_status (*finish)(struct objects_writer *writer, struct ftk_span last);
     void (*writer_close)(struct objects_writer *writer);
     ftk_status (*reader_open)(struct objects_reader *reader); /* sets the size */
@@ -48,6 +48,13 @@ struct objects_kind {
 
 extern const struct objects_kind objects__folder, objects__s3;
 
+#define OBJECTS_NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
+
+bool objects__name_is_valid(const char *name);
+/* Each entry is a name, its zero and `extra_bytes`.  The result is an owned, sorted array of
+ * pointers to the names. */
+ftk_status objects__names_sort(const struct ftk_buffer *entries, size_t count, size_t extra_bytes,
+                               char ***names_out);
 /* Returns FTK_OK or FTK_CANCELED. */
 ftk_status objects__check_canceled(const struct objects *store);
 

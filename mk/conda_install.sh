@@ -1,6 +1,6 @@
 #!/bin/sh
 # SPDX-License-Identifier: Apache-2.0
-# mk/arrow_install.sh DIR PACKAGE... -- install these packages of conda-forge in the environment DIR.
+# mk/conda_install.sh DIR PACKAGE... -- install these packages of conda-forge in the environment DIR.
 set -eu
 prefix=$(realpath -m "$1")
 shift
@@ -9,7 +9,7 @@ action=create
 if [ -d "$prefix/conda-meta" ]; then
     action=install
 elif [ -n "$(ls -A "$prefix" 2>/dev/null)" ]; then
-    echo "$prefix has no libparquet, and is neither empty nor a conda environment." >&2
+    echo "$prefix lacks $1, and is neither empty nor a conda environment." >&2
     exit 1
 fi
 for tool in micromamba mamba conda; do
@@ -18,6 +18,7 @@ for tool in micromamba mamba conda; do
             --channel conda-forge "$@"
     fi
 done
-echo "Apache Arrow comes from conda-forge, so this needs micromamba, mamba or conda in PATH." >&2
-echo "Or install libparquet 21 or later with its headers, where pkg-config finds it." >&2
+echo "$1 comes from conda-forge, so this needs micromamba, mamba or conda in PATH." >&2
+[ "$1" != libparquet ] ||
+    echo "Or install libparquet 21 or later with its headers, where pkg-config finds it." >&2
 exit 1

@@ -1,0 +1,525 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * utils/objects/s3_request.c -- one S3 request through libcurl, which signs it, and its retries.
+ *
+ * An attempt is one HTTP exchange.  It succeeds only if the reply has the form that S3 gives it:
+ * a proxy can answer 200 with a page of its own, and S3 can answer 200 with an error.
+ */
+#include <ctype.h>
+#include <curl/curl.h>
+#include <dlfcn.h>
+#include <openssl/evp.h>
+#include <string.h>
+
+#include "ftk/clock.h"
+#include "ftk/mem.h"
+#include "ftk/random.h"
+#include "utils/objects/s3_internal.h"
+
+enum {
+    CURL_VERSION_MIN = 0x075700, /* 7.87 signs the given x-amz-content-sha256 */
+    POLL_MS = 100,
+    PROGRESS_BYTES = 1024, /* a transfer that moves less in `stall_ms` has stalled */
+    SLOW_FACTOR = 3,
+    CLEANUP_MS = 2000,
+    BACKOFF_MS_MIN = 50,
+    BACKOFF_MS_MAX = 2000,
+    ADJUSTMENTS_MAX = 3, /* changes of the region or credentials in one request */
+    SECRET_PART_BYTES = 8,
+};
+#define MS UINT64_C(1000000)
+
+/* ---- the library ----------------------------------------------------------------------------- */
+
+#define FUNCTIONS(F)                                                                               \
+    F(easy_cleanup)                                                                                \
+    F(easy_getinfo)                                                                                \
+    F(easy_header)                                                                                 \
+    F(easy_init)                                                                                   \
+    F(easy_reset)                                                                                  \
+    F(easy_setopt)                                                                                 \
+    F(easy_strerror)                                                                               \
+    F(global_init)                                                                                 \
+    F(multi_add_handle)                                                                            \
+    F(multi_cleanup)                                                                               \
+    F(multi_info_read)                                                                             \
+    F(multi_init)                                                                                  \
+    F(multi_perform)                                                                               \
+    F(multi_poll)                                                                                  \
+    F(multi_remove_handle)                                                                         \
+    F(slist_append)                                                                                \
+    F(slist_free_all)                                                                              \
+    F(version_info)
+#define MEMBER(name) __typeof__(curl_##name) *(name);
+#define FIND(name)                                                                                 \
+    lib.name = (__typeof__(lib.name))dlsym(library, "curl_" #name);                                \
+    complete &= lib.name != NULL;
+
+static struct {
+    FUNCTIONS(MEMBER)
+    bool loaded;
+} lib;
+
+static void
+library_load(void)
+{
+    void *library = dlopen("libcurl.so.4", RTLD_NOW | RTLD_LOCAL);
+    bool complete = true;
+
+    if (library == NULL && (library = dlopen("libcurl-gnutls.so.4", RTLD_NOW | RTLD_LOCAL)) == NULL)
+        return;
+    FUNCTIONS(FIND)
+    lib.loaded = complete && lib.global_init(CURL_GLOBAL_DEFAULT) == CURLE_OK &&
+                 lib.version_info(CURLVERSION_NOW)->version_num >= CURL_VERSION_MIN;
+}
+
+ftk_status
+s3_curl_load(void)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+
+    pthread_once(&once, library_load);
+    if (!lib.loaded)
+        return FTK_FAIL(
+            FTK_UNSUPPORTED,
+            "S3 needs libcurl.so.4, version 7.87 or later; install the package libcurl4");
+    return FTK_OK;
+}
+
+/* ---- connections ----------------------------------------------------------------------------- */
+
+/* One request uses it at a time.  The multi handle keeps the socket open between requests. */
+struct s3_connection {
+    struct s3_connection *next;
+    CURLM *multi;
+    CURL *easy;
+    struct s3_settings settings;          /* those of the current attempt */
+    char sha256[2 * 32 + 1], md5[24 + 1]; /* of the body; md5 is empty if it is not sent */
+    char failure[CURL_ERROR_SIZE];
+};
+
+static void
+connection_close(struct s3_connection *connection)
+{
+    lib.easy_cleanup(connection->easy);
+    lib.multi_cleanup(connection->multi);
+    ftk_free(connection);
+}
+
+static ftk_status
+connection_take(struct s3_store *store, struct s3_connection **connection_out)
+{
+    struct s3_connection *connection;
+    ftk_status rc = FTK_OK;
+
+    *connection_out = NULL;
+    ftk_mutex_lock(&store->mutex);
+    if ((connection = store->idle) != NULL)
+        store->idle = connection->next;
+    ftk_mutex_unlock(&store->mutex);
+    if (connection == NULL) {
+        FTK_TRY(FTK_NEW(&connection));
+        connection->multi = lib.multi_init();
+        connection->easy = lib.easy_init();
+    }
+    if (connection->multi != NULL && connection->easy != NULL) {
+        *connection_out = connection;
+    } else {
+        connection_close(connection);
+        rc = FTK_FAIL(FTK_NOMEM, "out of memory or descriptors for a connection to S3");
+    }
+out:
+    return rc;
+}
+
+void
+s3_connections_close(struct s3_store *store)
+{
+    for (struct s3_connection *connection; (connection = store->idle) != NULL;) {
+        store->idle = connection->next;
+        connection_close(connection);
+    }
+}
+
+/* ---- building a request ---------------------------------------------------------------------- */
+
+/* The canonical encoding of Signature Version 4.  `plain` lists the marks that stay as they are. */
+static void
+encoded_add(struct ftk_buffer *url, const char *text, const char *plain)
+{
+    for (const unsigned char *at = (const unsigned char *)text; *at != '\0'; at++)
+        ftk_buffer_printf(url, (*at < 0x80 && isalnum(*at)) || strchr(plain, *at) ? "%c" : "%%%02X",
+                          *at);
+}
+
+void
+s3_query_add(struct s3_request *request, const char *name, const char *value)
+{
+    ftk_buffer_printf(&request->query, "%c%s=", request->query.size > 0 ? '&' : '?', name);
+    encoded_add(&request->query, value, "-._~");
+}
+
+void
+s3_request_release(struct s3_request *request)
+{
+    ftk_buffer_release(&request->query);
+    ftk_buffer_release(&request->reply);
+    ftk_buffer_release(&request->elements);
+}
+
+/* The signature covers the SHA-256.  Some servers compare only the MD5 with the body, and a bucket
+ * with Object Lock requires it.  OpenSSL has no MD5 in FIPS mode. */
+static ftk_status
+body_hash(struct s3_connection *connection, const struct s3_request *request)
+{
+    struct ftk_span body = request->body;
+    unsigned char digest[32];
+
+    if (!EVP_Digest(body.bytes, body.size, digest, NULL, EVP_sha256(), NULL))
+        return FTK_FAIL(FTK_NOMEM, "OpenSSL cannot compute a SHA-256");
+    for (size_t i = 0; i < sizeof(digest); i++)
+        snprintf(connection->sha256 + 2 * i, 3, "%02x", digest[i]);
+    connection->md5[0] = '\0';
+    if (strcmp(request->method, "PUT") == 0 &&
+        EVP_Digest(body.bytes, body.size, digest, NULL, EVP_md5(), NULL))
+        EVP_EncodeBlock((unsigned char *)connection->md5, digest, 16);
+    return FTK_OK;
+}
+
+/* An empty value adds nothing.  Returns false if memory is short. */
+static bool
+header_add(struct curl_slist **headers, const char *start, const char *value)
+{
+    struct ftk_buffer line = {0};
+    struct curl_slist *longer;
+
+    if (value == NULL || value[0] == '\0')
+        return true;
+    ftk_buffer_printf(&line, "%s%s", start, value);
+    longer = line.failed ? NULL : lib.slist_append(*headers, (const char *)line.bytes);
+    *headers = longer != NULL ? longer : *headers;
+    ftk_buffer_release(&line);
+    return longer != NULL;
+}
+
+static size_t
+reply_add(char *bytes, size_t one, size_t size, void *context)
+{
+    struct ftk_buffer *reply = context;
+
+    FTK_ASSERT(one == 1);
+    if (size > S3_RANGE_BYTES - reply->size)
+        return 0;
+    ftk_buffer_add(reply, bytes, size);
+    return reply->failed ? 0 : size;
+}
+
+static ftk_status
+attempt_prepare(const struct s3_store *store, struct s3_connection *connection,
+                struct s3_request *request, struct curl_slist **headers)
+{
+    const struct s3_settings *settings = &connection->settings;
+    struct ftk_buffer url = {0};
+    char signing[128];
+    bool ok;
+
+    s3_bucket_url(settings, store->bucket, &url);
+    ftk_buffer_printf(&url, "/");
+    if (request->name != NULL) {
+        encoded_add(&url, store->prefix, "-._~/");
+        encoded_add(&url, request->name, "-._~/");
+    }
+    ftk_buffer_add(&url, request->query.bytes, request->query.size);
+    ftk_buffer_u8(&url, 0);
+    snprintf(signing, sizeof(signing), "aws:amz:%s:s3", settings->region);
+    ok = !url.failed && !request->query.failed && header_add(headers, "", request->header) &&
+         header_add(headers, "Content-MD5: ", connection->md5) &&
+         header_add(headers, "x-amz-content-sha256: ", connection->sha256) &&
+         header_add(headers, "x-amz-security-token: ", settings->token);
+    lib.easy_reset(connection->easy);
+#define SET(option, value) (ok = ok && lib.easy_setopt(connection->easy, option, value) == CURLE_OK)
+    if (request->method[0] == 'P') {
+        ok = ok && header_add(headers, "Content-Type: ", "application/octet-stream");
+        SET(CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)request->body.size);
+        SET(CURLOPT_POSTFIELDS, request->body.size > 0 ? (const char *)request->body.bytes : "");
+    }
+    if (settings->ca_bundle[0] != '\0') {
+        SET(CURLOPT_CAINFO, settings->ca_bundle);
+        (void)lib.easy_setopt(connection->easy, CURLOPT_CAPATH, (char *)NULL);
+    }
+    SET(CURLOPT_URL, (const char *)url.bytes);
+    SET(CURLOPT_CUSTOMREQUEST, request->method);
+    SET(CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
+    SET(CURLOPT_HTTPHEADER, *headers);
+    SET(CURLOPT_USERAGENT, "kiln");
+    SET(CURLOPT_AWS_SIGV4, signing);
+    SET(CURLOPT_USERNAME, settings->key_id);
+    SET(CURLOPT_PASSWORD, settings->secret);
+    SET(CURLOPT_NOSIGNAL, 1L);
+    SET(CURLOPT_BUFFERSIZE, 256L << 10);
+    SET(CURLOPT_ERRORBUFFER, connection->failure);
+    SET(CURLOPT_WRITEFUNCTION, reply_add);
+    SET(CURLOPT_WRITEDATA, &request->reply);
+#undef SET
+    ftk_buffer_release(&url);
+    return ok ? FTK_OK : FTK_FAIL(FTK_NOMEM, "libcurl cannot prepare a signed request");
+}
+
+/* ---- one attempt ----------------------------------------------------------------------------- */
+
+/* Run the transfer until it ends, stalls or is canceled. */
+static CURLcode
+transfer(const struct s3_store *store, struct s3_connection *connection,
+         const struct s3_request *request)
+{
+    uint64_t limit_ms = (uint64_t)store->base.options.stall_ms * (request->slow ? SLOW_FACTOR : 1);
+    uint64_t moved_ns = ftk_clock_ns();
+    curl_off_t moved = 0, sent = 0;
+    int running;
+
+    if (request->cleanup && limit_ms > CLEANUP_MS)
+        limit_ms = CLEANUP_MS;
+    while (lib.multi_perform(connection->multi, &running) == CURLM_OK) {
+        const CURLMsg *message = lib.multi_info_read(connection->multi, &running);
+
+        if (message != NULL)
+            return message->data.result;
+        if (!request->cleanup && objects__check_canceled(&store->base) != FTK_OK)
+            return CURLE_ABORTED_BY_CALLBACK;
+        lib.easy_getinfo(connection->easy, CURLINFO_SIZE_UPLOAD_T, &sent);
+        sent += (curl_off_t)request->reply.size;
+        if (sent - moved >= (request->slow ? 1 : PROGRESS_BYTES)) {
+            moved = sent;
+            moved_ns = ftk_clock_ns();
+        } else if (ftk_clock_ns() - moved_ns > limit_ms * MS) {
+            snprintf(connection->failure, sizeof(connection->failure),
+                     "the transfer stalled for %.1f s", (double)limit_ms / 1000);
+            return CURLE_OPERATION_TIMEDOUT;
+        }
+        if (lib.multi_poll(connection->multi, NULL, 0, POLL_MS, NULL) != CURLM_OK)
+            break;
+    }
+    return CURLE_OUT_OF_MEMORY;
+}
+
+static void
+header_get(CURL *easy, const char *name, char value_out[S3_HEADER_BYTES])
+{
+    struct curl_header *header;
+    bool found = lib.easy_header(easy, name, 0, CURLH_HEADER, -1, &header) == CURLHE_OK;
+
+    snprintf(value_out, S3_HEADER_BYTES, "%s", found ? header->value : "");
+}
+
+/* Whether the text contains a short credential, or SECRET_PART_BYTES of a longer one. */
+static bool
+reveals(const char *text, const char *credential)
+{
+    size_t size = strlen(credential), part = size < SECRET_PART_BYTES ? size : SECRET_PART_BYTES;
+
+    for (size_t i = 0; part > 0 && i + part <= size; i++)
+        if (memmem(text, strlen(text), credential + i, part) != NULL)
+            return true;
+    return false;
+}
+
+/* Text from the server, as one line, if it is safe to print.  Some errors quote the request. */
+static void
+printable_add(struct ftk_buffer *line, const char *text, const struct s3_settings *settings)
+{
+    char part[128];
+
+    snprintf(part, sizeof(part), "%s", text != NULL ? text : "");
+    for (char *at = part; *at != '\0'; at++)
+        *at = *at >= ' ' && *at <= '~' ? *at : ' ';
+    if (part[0] != '\0' && !reveals(part, settings->key_id) && !reveals(part, settings->secret) &&
+        !reveals(part, settings->token))
+        ftk_buffer_printf(line, ": %s", part);
+}
+
+static bool
+is_among(const char *code, const char *list)
+{
+    char word[80];
+
+    snprintf(word, sizeof(word), " %s ", code);
+    return strstr(list, word) != NULL;
+}
+
+/* FTK_IO means that another attempt may succeed. */
+static ftk_status
+reply_status(const struct s3_request *request, CURLcode result)
+{
+    long status = request->status;
+
+    if (result == CURLE_ABORTED_BY_CALLBACK)
+        return FTK_CANCELED;
+    if (result == CURLE_OUT_OF_MEMORY || request->reply.failed)
+        return FTK_NOMEM;
+    if (result == CURLE_PEER_FAILED_VERIFICATION || result == CURLE_SSL_CACERT_BADFILE ||
+        result == CURLE_URL_MALFORMAT)
+        return FTK_INVALID;
+    if (request->ranged && status == 206 && request->reply.size >= PROGRESS_BYTES)
+        return FTK_OK;
+    if (result != CURLE_OK)
+        return FTK_IO;
+    if (is_among(request->code, " NoSuchKey NoSuchUpload "))
+        return FTK_NOTFOUND;
+    if (status == 507 || is_among(request->code, " QuotaExceeded XMinioAdminBucketQuotaExceeded "))
+        return FTK_NOSPACE;
+    if (status == 408 || status == 429 || (status >= 500 && status != 501) ||
+        is_among(request->code, " BadDigest ConditionalRequestConflict IncompleteBody "
+                                "OperationAborted RequestTimeout XAmzContentSHA256Mismatch "))
+        return FTK_IO;
+    if (status >= 300)
+        return FTK_INVALID;
+    if (request->code[0] != '\0')
+        return FTK_IO;
+    if (request->root != NULL)
+        return s3_xml_find(&request->elements, request->root) != NULL ? FTK_OK : FTK_IO;
+    if (request->ranged && status == 206)
+        return request->reply.size > 0 ? FTK_OK : FTK_IO;
+    return request->etag[0] != '\0' || (request->method[0] == 'D' && request->reply.size == 0)
+               ? FTK_OK
+               : FTK_IO;
+}
+
+static ftk_status
+attempt_fail(const struct s3_store *store, const struct s3_connection *connection,
+             const struct s3_request *request, CURLcode result, ftk_status rc)
+{
+    const struct s3_settings *settings = &connection->settings;
+    struct ftk_buffer cause = {0};
+
+    if (rc == FTK_CANCELED)
+        return FTK_FAIL(rc, "interrupted");
+    if (result != CURLE_OK) {
+        printable_add(&cause, connection->failure, settings);
+        if (cause.size == 0)
+            ftk_buffer_printf(&cause, ": %s", lib.easy_strerror(result));
+    } else {
+        ftk_buffer_printf(&cause, ": HTTP %ld", request->status);
+        printable_add(&cause, request->code, settings);
+        printable_add(&cause, s3_xml_find(&request->elements, "/Error/Message"), settings);
+        if (request->code[0] == '\0' && request->status < 500)
+            ftk_buffer_printf(&cause, ", which is not a reply of S3; check the endpoint");
+    }
+    rc = FTK_FAIL(rc, "cannot %s s3://%s/%.80s%s%s", request->verb, store->bucket, store->prefix,
+                  request->name != NULL ? request->name : "",
+                  cause.failed ? "" : (const char *)cause.bytes);
+    ftk_buffer_release(&cause);
+    return rc;
+}
+
+static ftk_status
+attempt(struct s3_store *store, struct s3_connection *connection, struct s3_request *request)
+{
+    CURL *easy = connection->easy;
+    struct curl_slist *headers = NULL;
+    const char *code;
+    CURLcode result = CURLE_OUT_OF_MEMORY;
+    ftk_status rc;
+
+    ftk_mutex_lock(&store->mutex);
+    connection->settings = store->settings;
+    ftk_mutex_unlock(&store->mutex);
+    ftk_buffer_clear(&request->reply);
+    ftk_buffer_clear(&request->elements);
+    request->status = 0;
+    connection->failure[0] = '\0';
+    FTK_TRY(attempt_prepare(store, connection, request, &headers));
+    if (lib.multi_add_handle(connection->multi, easy) == CURLM_OK)
+        result = transfer(store, connection, request);
+    lib.easy_getinfo(easy, CURLINFO_RESPONSE_CODE, &request->status);
+    header_get(easy, "ETag", request->etag);
+    header_get(easy, "Content-Range", request->range);
+    header_get(easy, "x-amz-bucket-region", request->region);
+    header_get(easy, S3_UPLOAD_MARK, request->upload_mark);
+    lib.multi_remove_handle(connection->multi, easy);
+    if (request->reply.size > 0 && (!request->ranged || request->status >= 300) &&
+        s3_xml_parse(ftk_buffer_span(&request->reply), &request->elements) == FTK_NOMEM)
+        result = CURLE_OUT_OF_MEMORY;
+    code = s3_xml_find(&request->elements, "/Error/Code");
+    snprintf(request->code, sizeof(request->code), "%s", code != NULL ? code : "");
+    if ((rc = reply_status(request, result)) != FTK_OK)
+        rc = attempt_fail(store, connection, request, result, rc);
+out:
+    lib.slist_free_all(headers);
+    return rc;
+}
+
+/* ---- retries --------------------------------------------------------------------------------- */
+
+/* After a refusal, adopt the region that the server names, and credentials that were renewed in
+ * their file.  Returns whether the settings differ from those of the attempt. */
+static bool
+settings_adjust(struct s3_store *store, const struct s3_settings *used,
+                const struct s3_request *request)
+{
+    const char *region = s3_xml_find(&request->elements, "/Error/Region");
+    struct s3_settings *now = &store->settings, fresh;
+    struct ftk_error error = *ftk_error_last();
+    bool readable = s3_settings_read(true, &fresh) == FTK_OK, changed;
+
+    ftk_error_set(&error);
+    region = region != NULL ? region : request->region;
+    ftk_mutex_lock(&store->mutex);
+    if (s3_region_is_valid(region))
+        memcpy(now->region, region, strlen(region) + 1);
+    if (readable) {
+        memcpy(now->key_id, fresh.key_id, sizeof(now->key_id));
+        memcpy(now->secret, fresh.secret, sizeof(now->secret));
+        memcpy(now->token, fresh.token, sizeof(now->token));
+    }
+    changed = memcmp(now, used, sizeof(*now)) != 0;
+    ftk_mutex_unlock(&store->mutex);
+    return changed;
+}
+
+/* Sleep between half and all of `ms`, so that many clients do not retry together. */
+static ftk_status
+backoff(const struct s3_store *store, uint64_t ms)
+{
+    uint64_t random;
+    ftk_status rc = FTK_OK;
+
+    ftk_random_system(&random, sizeof(random));
+    for (uint64_t left = ms - random % (ms / 2), step; left > 0 && rc == FTK_OK; left -= step) {
+        step = left < POLL_MS ? left : POLL_MS;
+        ftk_clock_sleep_ns(step * MS);
+        rc = objects__check_canceled(&store->base);
+    }
+    return rc;
+}
+
+ftk_status
+s3_send(struct s3_store *store, struct s3_request *request)
+{
+    uint64_t pause_ms = BACKOFF_MS_MIN, deadline_ns = 0;
+    struct s3_connection *connection;
+    ftk_status rc;
+
+    FTK_TRY(connection_take(store, &connection));
+    FTK_TRY(body_hash(connection, request));
+    for (int adjustments = 0; (rc = attempt(store, connection, request)) != FTK_OK;) {
+        if (request->cleanup)
+            break;
+        if (rc == FTK_INVALID && request->status <= 403 && adjustments++ < ADJUSTMENTS_MAX &&
+            settings_adjust(store, &connection->settings, request))
+            continue;
+        if (deadline_ns == 0)
+            deadline_ns = ftk_clock_ns() + store->base.options.retry_ms * MS;
+        if (rc != FTK_IO || ftk_clock_ns() + pause_ms * MS > deadline_ns)
+            break;
+        FTK_TRY(backoff(store, pause_ms));
+        pause_ms = 2 * pause_ms < BACKOFF_MS_MAX ? 2 * pause_ms : BACKOFF_MS_MAX;
+    }
+out:
+    if (connection != NULL) {
+        ftk_mutex_lock(&store->mutex);
+        connection->next = store->idle;
+        store->idle = connection;
+        ftk_mutex_unlock(&store->mutex);
+    }
+    return rc;
+}
