@@ -5,7 +5,8 @@
 
 #include "engine/open/open.h"
 
-/* environment may be NULL.  path NULL: kiln_backup_verify. */
+/* environment may be NULL.  If it has a filling, the `replay` of that replaces the log's.
+ * path NULL: kiln_backup_verify. */
 ftk_status backup_restore(const char *path, const kiln_restore_options *options,
                           const struct db_environment *environment,
                           kiln_restore_report *report_out);

@@ -168,8 +168,11 @@ static ftk_status
 fill_replay(void *context, kiln_db *db)
 {
     struct restore *restore = context;
+    const struct db_filling *callers = restore->environment.filling;
     ftk_status rc;
 
+    if (callers != NULL)
+        return callers->replay(callers->context, db);
     if (restore->report->commits == 0)
         return FTK_OK;
     db->restored_log = rfl_view_log(restore->view, restore->lsn_end);

@@ -61,11 +61,12 @@ changes__txn_begin(struct changes *changes)
     rc = changes->replay == NULL ? recovery_stream_open(changes->db, &changes->replay) : FTK_OK;
     if (rc == FTK_OK)
         rc = lock_status(txn_begin_unlogged(changes->db, lock_wait_ms(changes), &changes->txn));
-    if (rc == FTK_OK) {
-        changes->applied = changes->txn->snapshot.applied;
+    if (rc != FTK_OK)
+        return rc;
+    changes->applied = changes->txn->snapshot.applied;
+    if (changes->db->sink != NULL) /* in a restore, the transaction has begun its window */
         window_begin(changes->txn, true);
-    }
-    return rc;
+    return FTK_OK;
 }
 
 ftk_status

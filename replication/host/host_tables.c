@@ -83,6 +83,13 @@ host_wall_ms(void *context)
     return ftk_clock_wall_ns() / 1000000;
 }
 
+static uint64_t
+host_wall_ns(void *context)
+{
+    (void)context;
+    return ftk_clock_wall_ns();
+}
+
 static void
 host_submit(void *context, enum node_lane lane, struct node_job *job)
 {
@@ -199,6 +206,7 @@ host__node_host(struct host *host)
     return (struct node_host){.context = host,
                               .now_ms = host_now_ms,
                               .wall_ms = host_wall_ms,
+                              .wall_ns = host_wall_ns,
                               .submit = host_submit,
                               .dial = host_dial,
                               .send = host_send,

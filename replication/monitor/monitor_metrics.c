@@ -62,6 +62,9 @@ static const struct metric database_metrics[] = {
     {"database_leaderless_partitions", "leaderless", "Partitions without a known leader.", 0},
     {"database_degraded_partitions", "degraded", "Partitions with a voter down or lagging.", 0},
     {"database_moves_left", "moves_left", "Copies that the plan has yet to move.", 0},
+    {"backup_lag_seconds", "backup_lag_ms", "Age of the state in the continuous backup.", 1e3},
+    {"backup_lag_bytes", "backup_lag_bytes", "Log that the continuous backup lacks.", 0},
+    {"backup_failing", "backup_failing", "1 if its last attempt failed.", 0},
 };
 
 static const struct metric partition_metrics[] = {
@@ -136,8 +139,11 @@ sample_write(struct ftk_buffer *text, const struct metric *metric, const struct 
     ftk_buffer_printf(text, "kiln_%s", metric->name);
     if (labels->size > 0)
         ftk_buffer_printf(text, "{%.*s}", (int)labels->size, (const char *)labels->bytes);
-    ftk_buffer_printf(text, " %" JSON_INTEGER_FORMAT "\n",
-                      json_is_true(value) ? 1 : json_integer_value(value));
+    if (metric->divisor > 0)
+        ftk_buffer_printf(text, " %.15g\n", (double)json_integer_value(value) / metric->divisor);
+    else
+        ftk_buffer_printf(text, " %" JSON_INTEGER_FORMAT "\n",
+                          json_is_true(value) ? 1 : json_integer_value(value));
 }
 
 static void

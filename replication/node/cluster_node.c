@@ -421,6 +421,7 @@ node_close(struct node *node)
     servings_close(node);
     log_close(node);
     catalog_close(node);
+    ftk_free(node->tail_reports);
     for (uint32_t i = 0; node->groups != NULL && i < node->options.groups; i++)
         group_release(&node->groups[i]);
     ftk_buffer_release(&node->scratch);

@@ -75,6 +75,7 @@ struct node_host {
     void *context;
     uint64_t (*now_ms)(void *context);  /* never goes back */
     uint64_t (*wall_ms)(void *context); /* since 1970; it may jump */
+    uint64_t (*wall_ns)(void *context); /* the same, for continuous backups; may be NULL */
     void (*submit)(void *context, enum node_lane lane, struct node_job *job);
     /* Begin to connect; never NULL.  Bytes that are sent meanwhile wait; a failure is told by
      * node_link_closed. */

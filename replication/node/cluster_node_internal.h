@@ -240,6 +240,7 @@ struct group_database {
     uint64_t saved_at;        /* node.appended when a checkpoint last had all that is applied */
     uint64_t trimmed;         /* the sum of the applied and checkpointed indexes at the last trim */
     uint64_t full_ms;         /* until then it counts as full, because a writer has lacked space */
+    uint64_t hold_ms;         /* until then it keeps its log for continuous backups */
     struct loan_report loans; /* of the last turn */
 };
 
@@ -441,6 +442,9 @@ struct node {
         uint64_t hash, at_ms;
     } complaints[COMPLAINTS_MAX];
     uint32_t complaint_next;
+
+    struct tail_report *tail_reports; /* node_tail.h */
+    size_t tail_report_count;
 
     struct serving *servings;
     uint64_t serve_us; /* the rate allows the next chunk at this time */
@@ -692,6 +696,13 @@ uint64_t apply_last(const struct group *group); /* the last entry that the next 
 bool apply_ended(struct job *job, bool changed);
 void checkpoint_turn(struct node *node);
 void release_turn(struct group *group);
+
+/* node_tail.c */
+uint64_t tail_time_ns(const struct group *group); /* for a new entry */
+void tail_resume(struct group *group);            /* at a start */
+/* The entries from `first` on have arrived in a frame with this commit index. */
+void tail_note_late(struct group *group, uint64_t first, uint64_t commit);
+uint64_t tail_release_max(const struct group *group); /* NEVER: no backup needs its log */
 
 /* group_snapshot.c */
 ftk_status fetch_open(struct group *group); /* at a start */

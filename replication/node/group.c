@@ -136,7 +136,7 @@ entry_append(struct group *group, struct rfl_entry entry, const struct members *
     struct node *node = group->node;
     struct group_log *log = &group->log;
     struct group_entry kept = {.term = entry.term,
-
+                               .time_ns = tail_time_ns(group),
                                .type = entry.type,
                                .size = (uint32_t)entry.bytes.size};
 
@@ -394,6 +394,7 @@ append_receive(struct group *group, const struct frame *frame, struct consensus_
 {
     const size_t queued = group->node->gathering.count;
     const bool same_term = consensus_term(group->consensus) == frame->term;
+    const uint64_t first_new = same_term ? group->log.last + 1 : frame->index + 1;
     struct members members;
     ftk_status rc;
 
@@ -403,6 +404,7 @@ append_receive(struct group *group, const struct frame *frame, struct consensus_
     FTK_TRY(message_receive(group, frame, &message));
     if (group_leader(group) == message.peer && consensus_term(group->consensus) == frame->term) {
         group->keep = frame->keep;
+        tail_note_late(group, first_new, frame->commit);
         if (frame->flags & FRAME_CURRENT)
             reads_note_commit(group, frame->commit);
         quiet_appended(group, frame, message.peer);

@@ -31,6 +31,8 @@ struct group_entry {
     struct payload *payload; /* NULL: it is on the disk only */
     enum machine_entry_type type;
     uint32_t size;
+    uint64_t time_ns; /* when this node received it, or read it at a start; 0: not needed */
+    bool is_late;     /* it may have been committed before that time */
 };
 
 struct group_configuration {

@@ -157,8 +157,11 @@ entry_recover(struct group *group, uint64_t index, uint64_t term_max)
 {
     struct rfl_entry found =
         rfl_stream_describe(group->node->options.streams, group->stream, index);
-    struct group_entry entry = {
-        .term = found.term, .type = found.type, .size = (uint32_t)found.bytes.size};
+    struct group_entry entry = {.term = found.term,
+                                .type = found.type,
+                                .size = (uint32_t)found.bytes.size,
+                                .time_ns = tail_time_ns(group),
+                                .is_late = true};
     struct payload *note = NULL;
     struct members members;
     ftk_status rc = FTK_OK;
@@ -276,9 +279,11 @@ group_open_database(struct group *group, bool fresh)
     struct ballot ballot = {.term = partition_first_term(group)};
     ftk_status rc = FTK_OK;
 
-    if (!fresh)
+    if (!fresh) {
+        tail_resume(group);
         rc = log_recover(group, &ballot);
-    else
+    } else {
         group->save_write = record_queue(group, RFL_RESET, ballot);
+    }
     return rc == FTK_OK ? group_resume(group, ballot, false) : rc;
 }

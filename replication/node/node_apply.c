@@ -4,8 +4,8 @@
  * the entries that the log can then let go.
  *
  * Entries are applied when they are committed and on this node's disk, those of all groups in one
- * job.  They leave the log when a checkpoint has them and every member does; or, when the log is
- * beyond its budget or the disk stays full, whether every member does or not.
+ * job.  They leave the log when a checkpoint has them and every member and continuous backup
+ * does; or, when the log is beyond its budget or the disk stays full, whether they do or not.
  */
 #include <inttypes.h>
 
@@ -378,12 +378,12 @@ cache_trim(struct group *group)
 
 /* A few old entries of a quiet group would keep all segments that busy groups fill after them. */
 static bool
-holds_log_back(struct group *group, uint64_t safe)
+holds_log_back(struct group *group, uint64_t keep, uint64_t safe)
 {
     struct node *node = group->node;
     uint64_t budgets = servings_oldest(group) != NEVER ? SERVING_BUDGETS : 1;
 
-    if (group->log.base == group->log.last || (safe > group->log.base && group->keep >= safe))
+    if (group->log.base == group->log.last || (safe > group->log.base && keep >= safe))
         group->held_since = node->appended;
     return node->catalog.size > 0 &&
            (node->appended - group->held_since) / budgets > node->log_budget;
@@ -409,8 +409,8 @@ release_turn(struct group *group)
     struct group_log *log = &group->log;
     uint64_t budget = node->log_budget / node->options.groups;
     uint64_t safe = min_u64(group->checkpointed, min_u64(group->commit, group->durable));
-    uint64_t weight, index = group->keep;
-    bool holds_back = holds_log_back(group, safe);
+    uint64_t weight, index = min_u64(group->keep, tail_release_max(group));
+    bool holds_back = holds_log_back(group, index, safe);
 
     cache_trim(group);
     if (!node__lacks_room(node))

@@ -12,10 +12,12 @@
 #include "ftk/mem.h"
 #include "replication/database/databases.h"
 #include "replication/server/server_snapshot.h"
+#include "replication/server/server_tail.h"
 
 enum {
     STREAMS_AIM = 4, /* beyond them, only a user who has no stream gets one */
     STREAMS_MAX = 8,
+    LOG_READS_MAX = 32, /* they are short, and are counted apart */
     CHUNK_BYTES = 512 << 10,
     COMPRESSION_THREADS = 2,
     IDLE_MS = 60000,   /* a backup pins a checkpoint, and a restore holds disk space */
@@ -47,6 +49,10 @@ struct backup_stream {
     uint32_t pin_group;
 
     struct ftk_buffer request; /* of SEAL or UNSEAL, which are streams of one command */
+
+    bool reads_log; /* it is a KILN.BACKUP LOG, likewise; `busy` also covers its barrier */
+    struct node_request barrier;
+    struct tail_read log;
 
     struct catalog_database entry;
     struct changes_import *import;
@@ -84,6 +90,8 @@ stream_free(struct backup_stream *stream)
     *place = stream->next;
     ftk_buffer_release(&stream->chunk);
     ftk_buffer_release(&stream->request);
+    machine_reply_release(&stream->barrier.reply);
+    server__tail_release(&stream->log);
     ftk_free(stream);
 }
 
@@ -156,24 +164,27 @@ stream_of(const struct session *session)
     return stream;
 }
 
+enum stream_kind { STREAM_BACKUP, STREAM_RESTORE, STREAM_LOG };
+
 /* These two write the error when they return NULL. */
 static struct backup_stream *
-stream_new(struct command *command, struct ftk_span scope, bool restores)
+stream_new(struct command *command, struct ftk_span scope, enum stream_kind kind)
 {
+    const bool reads_log = kind == STREAM_LOG;
     struct server *server = command->server;
     struct backup_stream *stream = NULL;
     uint64_t user = server__owner(command->session, 0, false).user;
     size_t count = 0, own = 0;
 
     for (const struct backup_stream *other = server->streams; other != NULL; other = other->next) {
-        count++;
-        own += other->user == user;
+        count += other->reads_log == reads_log;
+        own += other->reads_log == reads_log && other->user == user;
     }
     if (server->options.host.databases == NULL)
         resp_error(command->out, "ERR this node hosts no databases");
     else if (stream_of(command->session) != NULL)
         resp_error(command->out, "STATE this connection already has a backup or a restore");
-    else if (count >= (own > 0 ? STREAMS_AIM : STREAMS_MAX))
+    else if (count >= (reads_log ? LOG_READS_MAX : own > 0 ? STREAMS_AIM : STREAMS_MAX))
         resp_error(command->out, "TRYAGAIN The node already runs %zu backups and restores", count);
     else if (FTK_NEW(&stream) != FTK_OK)
         resp_error(command->out, "NOMEM out of memory for the stream");
@@ -184,7 +195,8 @@ stream_new(struct command *command, struct ftk_span scope, bool restores)
                                      .server = server,
                                      .session = command->session,
                                      .user = user,
-                                     .restores = restores,
+                                     .restores = kind == STREAM_RESTORE,
+                                     .reads_log = reads_log,
                                      .active_ms = server->now_ms};
     FTK_ASSERT(scope.size < sizeof(stream->scope));
     memcpy(stream->scope, scope.bytes, scope.size);
@@ -313,7 +325,7 @@ backup_begin(struct command *command, uint32_t group, struct ftk_span scope, siz
         resp_error(command->out, "CONFLICT this node no longer has the snapshot");
         return;
     }
-    if ((stream = stream_new(command, scope, false)) == NULL)
+    if ((stream = stream_new(command, scope, STREAM_BACKUP)) == NULL)
         return;
     stream->pin_set = pin_set;
     stream->pin_group = group;
@@ -376,6 +388,62 @@ server__backup_next(struct command *command)
     stream->session = NULL;
 }
 
+/* ---- KILN.BACKUP LOG ---- */
+
+static void
+barrier_done(struct node_request *barrier)
+{
+    job_done(
+        (struct node_job *)(void *)((char *)barrier - offsetof(struct backup_stream, barrier)));
+}
+
+static ftk_status
+log_step(struct backup_stream *stream)
+{
+    return server__tail_read(&stream->log);
+}
+
+/* The barrier ensures that the reply has every commit that returned before the command. */
+static void
+log_begin(struct command *command)
+{
+    struct backup_stream *stream;
+    struct tail_read read = {0};
+
+    if (!server__tail_parse(command, &read) ||
+        (stream = stream_new(command, command->arguments[2].bytes, STREAM_LOG)) == NULL)
+        return;
+    stream->log = read;
+    stream->barrier = (struct node_request){
+        .kind = NODE_READ, .group = read.group, .relays = true, .done = barrier_done};
+    command->server->submitted = true;
+    command->again = stream->busy = node_submit(command->server->options.node, &stream->barrier);
+    if (stream->busy)
+        return;
+    resp_error(command->out, "TRYAGAIN The node is busy");
+    stream->session = NULL;
+}
+
+void
+server__backup_log(struct command *command)
+{
+    struct backup_stream *stream = stream_of(command->session);
+
+    if (stream == NULL || !stream->reads_log) {
+        log_begin(command);
+        return;
+    }
+    if (stream->busy)
+        command->again = true;
+    else if (stream->barrier.outcome != NODE_DONE)
+        server__not_leader(command->server, command->out, stream->log.group);
+    else if ((stream->issued || server__tail_choose(command, &stream->log)) &&
+             job_await(command, stream, log_step))
+        server__tail_reply(command, &stream->log);
+    if (!command->again)
+        stream->session = NULL;
+}
+
 /* ---- the manifest of a backup set ---- */
 
 static ftk_status
@@ -403,7 +471,7 @@ manifest_serve(struct command *command, ftk_status (*step)(struct backup_stream 
     if (stream == NULL || !stream->issued) {
         if (!server__database_name(command, 2, scope) ||
             !server__database_name(command, command->count - 2, name) ||
-            (stream = stream_new(command, users_span(scope), false)) == NULL)
+            (stream = stream_new(command, users_span(scope), STREAM_BACKUP)) == NULL)
             return;
         memcpy(stream->entry.name, name, sizeof(name));
         ftk_buffer_add(&stream->request, request.bytes, request.size);
@@ -456,7 +524,7 @@ partition_begin(struct command *command)
     struct target target;
 
     if (!server__resolve(command, 2, &target) || partition_admit(command, target.group) == NULL ||
-        (stream = stream_new(command, users_span(target.name.database), true)) == NULL)
+        (stream = stream_new(command, users_span(target.name.database), STREAM_RESTORE)) == NULL)
         return;
     stream->group = target.group;
     stream->copy.share = layout_share(target.layout, target.name.partition);
@@ -482,7 +550,7 @@ server__restore_begin(struct command *command)
         layout_find(node_layout(server->options.node), entry.name) != NULL) {
         resp_error(command->out, "EXISTS database %s already exists", entry.name);
     } else if (server__may_add(command, 1) &&
-               (stream = stream_new(command, users_span(entry.name), true)) != NULL) {
+               (stream = stream_new(command, users_span(entry.name), STREAM_RESTORE)) != NULL) {
         stream->entry = entry;
         stream->entry.nonce = ftk_random_next(&server->random) | 1;
         resp_status(command->out, "OK");

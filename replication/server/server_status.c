@@ -4,6 +4,7 @@
 
 #include "ftk/json.h"
 #include "replication/node/node_overview.h"
+#include "replication/node/node_tail.h"
 #include "replication/server/server_internal.h"
 
 enum {
@@ -21,6 +22,7 @@ struct survey {
     const struct overview *overview;
     const struct members *members;
     uint32_t self;
+    uint64_t wall_ns;
     bool known;                                    /* the overview is not stale */
     struct tally tallies[MEMBERS_CLUSTER_MAX + 1]; /* of members->at; the last of former members */
     uint32_t leaderless, degraded, moves_left;     /* of the database at hand */
@@ -103,13 +105,33 @@ placed_json(struct survey *survey, const struct layout_database *database, uint3
     return json;
 }
 
+/* These members exist only while a continuous backup is known. */
+static void
+backup_add(const struct survey *survey, uint32_t id, json_t **json)
+{
+    uint64_t bytes;
+    const struct tail_report *report = node_tail_lag(survey->node, id, &bytes);
+    uint64_t lag_ns;
+
+    if (report == NULL)
+        return;
+    lag_ns = survey->wall_ns > report->stored_ns ? survey->wall_ns - report->stored_ns : 0;
+    ftk_json_set(json, "backup_lag_ms", number_if(report->stored_ns != 0, lag_ns / 1000000));
+    ftk_json_set(json, "backup_lag_bytes", number_if(report->index != 0, bytes));
+    ftk_json_set(json, "backup_failing", json_boolean(report->problem[0] != 0));
+    ftk_json_set(json, "backup_error", ftk_json_text(report->problem));
+}
+
 static json_t *
 database_json(const struct survey *survey, const char *name, uint32_t id, json_t *partitions)
 {
-    return json_pack("{ss,sI,so,so,sI,so}", "name", name, "generation", (json_int_t)id,
-                     "leaderless", number_if(survey->known, survey->leaderless), "degraded",
-                     number_if(survey->known, survey->degraded), "moves_left",
-                     (json_int_t)survey->moves_left, "partitions", partitions);
+    json_t *json = json_pack("{ss,sI,so,so,sI,so}", "name", name, "generation", (json_int_t)id,
+                             "leaderless", number_if(survey->known, survey->leaderless), "degraded",
+                             number_if(survey->known, survey->degraded), "moves_left",
+                             (json_int_t)survey->moves_left, "partitions", partitions);
+
+    backup_add(survey, id, &json);
+    return json;
 }
 
 static json_t *
@@ -287,6 +309,7 @@ status_json(struct server *server, struct session *session, const char *only)
     node_group_status(node, 1, &first);
     survey.members = first.members;
     survey.self = own.id;
+    survey.wall_ns = server->options.host.wall_us(server->options.host.context) * 1000;
     survey.known = survey.overview->age_ms <= STALE_MS;
     for (uint32_t i = 0; i < layout->database_count; i++)
         database_list(&databases, partitioned_json(&survey, &layout->databases[i]), session, only);

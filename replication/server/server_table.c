@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "replication/server/server_snapshot.h"
+#include "replication/server/server_tail.h"
 
 enum {
     MATCH_STEPS_MAX = 512 << 10, /* a step is a byte of a pattern against one of a name: 5 ns */
@@ -259,11 +260,15 @@ static const struct local_command commands[] = {
      NEEDS_LOGIN},
     {"kiln.backup|database", -3, MANAGING, server__backup_database, NULL,
      "Begin a backup of a database: NAME [LEVEL N] [URGENT] [SINCE MANIFEST]", NEEDS_ADMIN},
+    {"kiln.backup|log", -3, MANAGING, server__backup_log, NULL,
+     "Internal: return a database's log after a position: NAME [INDEX CHECK]", NEEDS_ADMIN},
     {"kiln.backup|next", 2, MANAGING, server__backup_next, NULL,
      "Return the next bytes of the backup; none at its end", NEEDS_LOGIN},
     {"kiln.backup|redis", -2, MANAGING, server__backup_redis, NULL,
      "Begin a backup of the Redis data and users: [LEVEL N] [URGENT] [SINCE MANIFEST]",
      NEEDS_CLUSTER_ADMIN},
+    {"kiln.backup|report", -4, MANAGING, server__backup_report, NULL,
+     "Internal: say how far a continuous backup is: NAME OFF|BACKUP INDEX TIME ERROR", NEEDS_ADMIN},
     {"kiln.backup|seal", 4, MANAGING | LOCAL_LARGE, server__backup_seal, NULL,
      "Internal: encrypt the manifest of a partitioned database: NAME REQUEST", NEEDS_ADMIN},
     {"kiln.backup|help", 2, ALWAYS, help, NULL, "List the subcommands", NEEDS_LOGIN},

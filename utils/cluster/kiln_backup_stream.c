@@ -78,7 +78,8 @@ utils_stream_receive(struct utils_stream *stream, int descriptor)
         while (channel->in_flight < (stream->rate > 0 ? 1 : BACKUP_WINDOW))
             client_channel_add(channel, CLIENT_WORDS("KILN.BACKUP", "NEXT"));
         FTK_TRY(client_channel_receive(channel, KILN_REPLY_BYTES));
-        FTK_TRY(ftk_descriptor_write(descriptor, channel->reply->data, channel->reply->size));
+        if (descriptor >= 0)
+            FTK_TRY(ftk_descriptor_write(descriptor, channel->reply->data, channel->reply->size));
         FTK_TRY(chunk_count(stream, client_reply_span(channel->reply)));
         FTK_TRY(rate_keep(stream, begun_ns));
     } while (channel->reply->size > 0);

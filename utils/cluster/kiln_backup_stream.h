@@ -32,6 +32,7 @@ uint64_t utils_stream_reply_ms(const struct utils_call *call);
  * The channel's reply is the node's lag. */
 ftk_status utils_stream_backup_begin(struct utils_stream *stream, const char *name,
                                      struct ftk_span since);
+/* With the descriptor -1, only `moved` gets the bytes. */
 ftk_status utils_stream_receive(struct utils_stream *stream, int descriptor);
 
 /* After KILN.RESTORE BEGIN: send a backup of `db` with these flags, or if `db` is NULL the file.

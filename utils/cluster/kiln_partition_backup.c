@@ -318,7 +318,7 @@ set_create(struct backup *backup, const char *path)
 /* ---- the command ---- */
 
 static ftk_status
-backup_run(struct backup *backup)
+backup_run(struct backup *backup, const char *path)
 {
     const struct utils_call *call = backup->jobs.call;
     const struct partition_map *map = backup->jobs.map;
@@ -340,10 +340,41 @@ backup_run(struct backup *backup)
                              backup->base.path));
         set->since = backup->base.id;
     }
-    FTK_TRY(set_create(backup, call->arguments[1]));
+    FTK_TRY(set_create(backup, path));
     if (!set->sealed)
         utils_set_unsealed_warn(call, set);
 out:
+    return rc;
+}
+
+static struct backup
+backup_begin(struct utils_remote *remote, const struct partition_map *map,
+             const struct utils_stream *stream)
+{
+    return (struct backup){.jobs = {.call = stream->call, .remote = remote, .map = map},
+                           .level = stream->level,
+                           .rate = stream->rate};
+}
+
+static void
+backup_release(struct backup *backup)
+{
+    struct ftk_error cause = *ftk_error_last();
+
+    client_snapshot_release(&backup->snapshot);
+    utils_set_release(&backup->set);
+    utils_set_release(&backup->base);
+    ftk_error_set(&cause);
+}
+
+ftk_status
+utils_partitions_save(struct utils_remote *remote, const struct partition_map *map,
+                      const struct utils_stream *stream, const char *path)
+{
+    struct backup backup = backup_begin(remote, map, stream);
+    ftk_status rc = backup_run(&backup, path);
+
+    backup_release(&backup);
     return rc;
 }
 
@@ -352,18 +383,15 @@ utils_partitions_backup(struct utils_remote *remote, const struct partition_map 
                         const struct utils_stream *stream)
 {
     const struct utils_call *call = stream->call;
-    struct backup backup = {.jobs = {.call = call, .remote = remote, .map = map},
-                            .level = stream->level,
-                            .rate = stream->rate};
+    struct backup backup = backup_begin(remote, map, stream);
     int result;
 
     if (strcmp(call->arguments[1], "-") == 0)
         return utils_usage_fault(call, "the backup of a partitioned database is a directory, and "
                                        "cannot go to standard output");
-    result = backup_run(&backup) == FTK_OK ? utils_set_show(call, &backup.set)
-                                           : utils_complain(call, "%s", ftk_error_last()->text);
-    client_snapshot_release(&backup.snapshot);
-    utils_set_release(&backup.set);
-    utils_set_release(&backup.base);
+    result = backup_run(&backup, call->arguments[1]) == FTK_OK
+                 ? utils_set_show(call, &backup.set)
+                 : utils_complain(call, "%s", ftk_error_last()->text);
+    backup_release(&backup);
     return result;
 }

@@ -16,6 +16,9 @@ struct utils_stream;
 /* Of a partitioned database.  The stream has only the call, the level and the rate. */
 int utils_partitions_backup(struct utils_remote *remote, const struct partition_map *map,
                             const struct utils_stream *stream);
+/* The same to this path.  It prints no result, and reports no error. */
+ftk_status utils_partitions_save(struct utils_remote *remote, const struct partition_map *map,
+                                 const struct utils_stream *stream, const char *path);
 int utils_partitions_restore(const struct utils_call *call, struct utils_remote *remote);
 
 ftk_status utils_name_sync(const char *path); /* sync the directory that holds it */
