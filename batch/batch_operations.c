@@ -4,6 +4,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "batch/batch_expiry.h"
 #include "batch/batch_internal.h"
 #include "batch/batch_reserve.h"
 #include "batch/batch_stage.h"
@@ -719,6 +720,8 @@ out:
 /* ---- running an operation ---- */
 
 static const batch_runner record_runners[BATCH_OPS] = {
+    [BATCH_OP_EXPIRE] = batch__expire_run,
+    [BATCH_OP_ACCEPTCLOCK] = batch__accept_clock_run,
     [BATCH_OP_GET] = run_get,
     [BATCH_OP_ADD] = run_add,
     [BATCH_OP_PUT] = run_put,

@@ -90,6 +90,8 @@ enum { BATCH_ARITY_MAX = 6 };
     X(FEED, 2, SCHEMA, BATCH_WRITES | BATCH_CONTAINER)                                             \
     X(KEYFEED, 2, SCHEMA, BATCH_WRITES)                                                            \
     X(FEEDKEEP, 2, SCHEMA, BATCH_REMOVES)                                                          \
+    X(EXPIRE, 3, SCHEMA, BATCH_WRITES | BATCH_CONTAINER)                                           \
+    X(ACCEPTCLOCK, 0, RANGE, BATCH_REMOVES)                                                        \
     X(PARTITIONKEY, 2, SCHEMA, BATCH_WRITES | BATCH_CONTAINER)                                     \
     X(FIELD, 2, SCHEMA, BATCH_WRITES)                                                              \
     X(LOCALFIELD, 3, SCHEMA, BATCH_WRITES | BATCH_CONTAINER)                                       \

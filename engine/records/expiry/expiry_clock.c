@@ -37,8 +37,8 @@ least(int64_t a, int64_t b)
     return a < b ? a : b;
 }
 
-static struct expiry_clock
-clock_of_system(void)
+struct expiry_clock
+expiry__clock_of_system(void)
 {
     const struct ftk_boot_time boot = ftk_boot_time();
     const int64_t wall_us = (int64_t)(ftk_clock_wall_ns() / 1000);
@@ -102,7 +102,7 @@ expiry__clock_read(kiln_txn *txn, struct expiry_clock *clock_out)
     struct expiry_clock row;
     const ftk_status rc = clock_row_read(txn, &row);
 
-    *clock_out = clock_of_system();
+    *clock_out = expiry__clock_of_system();
     if (rc == FTK_OK)
         clock_advance(&row, clock_out);
     return rc == FTK_NOTFOUND ? FTK_OK : rc;
@@ -129,7 +129,7 @@ expiry__clock_store(kiln_txn *txn, const struct expiry_clock *clock)
 kiln_status
 kiln_expiry_accept_clock(kiln_txn *txn)
 {
-    const struct expiry_clock clock = clock_of_system();
+    const struct expiry_clock clock = expiry__clock_of_system();
     struct records_txn *state;
     kiln_coll coll;
     ftk_status rc;

@@ -11,7 +11,8 @@
 #include "ftk/status.h"
 #include "kiln_expiry.h"
 
-/* As kiln_container_expire, but delegated. */
+/* As kiln_container_expire, but delegated.  The clock survives if one transaction turns all expiry
+ * off and on again. */
 ftk_status expiry_delegate(kiln_txn *txn, kiln_container container, kiln_field field,
                            uint64_t after_seconds);
 /* The ids of up to `capacity` due records, ascending and distinct.  They are the oldest ones.  A
@@ -23,5 +24,9 @@ ftk_status expiry_due_list(kiln_txn *txn, kiln_container container, uint64_t *id
 ftk_status expiry_is_due(kiln_txn *txn, kiln_container container, uint64_t id, bool *due_out);
 /* Give `to` the expiry clock of `from`, if that has one: a successor continues its source's. */
 ftk_status expiry_clock_copy(kiln_txn *from, kiln_txn *to);
+/* FTK_STATE if this stored text of SQL rules out expiry for the table.  It is a row of kiln.sql if
+ * `is_declaration`, and otherwise of kiln.schema. */
+ftk_status expiry_sql_row_check(bool is_declaration, kiln_slice key, kiln_slice value,
+                                const char *table);
 
 #endif

@@ -45,12 +45,12 @@ out:
 static ftk_status
 look(kiln_txn *read_txn, enum timed_state *state_out)
 {
-    uint64_t id;
+    uint64_t id, count;
     struct work work = {.list = {&id, 1, 0}};
-    ftk_status rc = FTK_OK;
+    ftk_status rc = expiry__setting_count(read_txn, &count);
 
     *state_out = TIMED_NONE;
-    if (!may_exist(read_txn))
+    if (rc != FTK_OK || count == 0)
         goto out;
     FTK_TRY(expiry__clock_read(read_txn, &work.clock));
     if (!work.clock.stale)

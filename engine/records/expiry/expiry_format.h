@@ -2,7 +2,7 @@
 /*
  * engine/records/expiry/expiry_format.h -- the stored rows of expiry.
  *
- * The collection exists while some container has expiry.  A key is a container's number (big-endian,
+ * The collection is created for the first container with expiry.  A key is a container's number (big-endian,
  * 4 bytes) for its setting, or 0 for the clock.  Numbers in rows are little-endian.
  *
  *    Setting row:

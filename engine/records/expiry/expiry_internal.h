@@ -26,6 +26,7 @@ ftk_status expiry__setting_get(kiln_txn *txn, kiln_container container,
 /* The setting after that of setting_inout->container.  FTK_CORRUPT advances that member too. */
 ftk_status expiry__setting_next(kiln_txn *txn, struct expiry_setting *setting_inout);
 ftk_status expiry__setting_put(kiln_txn *txn, const struct expiry_setting *setting);
+ftk_status expiry__setting_remove(kiln_txn *txn, kiln_container container, bool keeps_clock);
 ftk_status expiry__setting_count(kiln_txn *txn, uint64_t *count_out);
 
 /* ---- expiry_settings.c ---- */
@@ -45,6 +46,7 @@ struct expiry_clock {
 
 /* The clock at this moment.  Without a row it is the system's. */
 ftk_status expiry__clock_read(kiln_txn *txn, struct expiry_clock *clock_out);
+struct expiry_clock expiry__clock_of_system(void);
 ftk_status expiry__clock_store(kiln_txn *txn, const struct expiry_clock *clock);
 
 /* The time that decides what is due.  It is never ahead of the system clock. */

@@ -112,7 +112,7 @@ expiry__setting_count(kiln_txn *txn, uint64_t *count_out)
 }
 
 ftk_status
-expiry_remove(kiln_txn *txn, kiln_container container)
+expiry__setting_remove(kiln_txn *txn, kiln_container container, bool keeps_clock)
 {
     uint8_t key[4];
     uint64_t count;
@@ -123,8 +123,14 @@ expiry_remove(kiln_txn *txn, kiln_container container)
     FTK_TRY(expiry__open(txn, 0, &coll));
     FTK_TRY(extension_delete(txn, coll, (kiln_slice){key, sizeof(key)}));
     FTK_TRY(expiry__setting_count(txn, &count));
-    if (count == 0)
+    if (count == 0 && !keeps_clock)
         rc = extension_coll_drop(txn, coll);
 out:
     return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+ftk_status
+expiry_remove(kiln_txn *txn, kiln_container container)
+{
+    return expiry__setting_remove(txn, container, false);
 }

@@ -92,10 +92,14 @@ static ftk_status
 setting_store(kiln_txn *txn, const struct change *change)
 {
     struct expiry_clock clock;
+    uint64_t count;
     ftk_status rc;
 
     FTK_TRY(dict_format_require(txn, change->state->dict_coll, DICT_FORMAT));
     FTK_TRY(expiry__clock_read(txn, &clock));
+    FTK_TRY(expiry__setting_count(txn, &count));
+    if (count == 0 && clock.stale) /* a row that an earlier transaction has kept */
+        clock = expiry__clock_of_system();
     FTK_TRY(expiry__setting_put(txn, &change->setting));
     FTK_TRY(expiry__clock_store(txn, &clock));
     rc = extension_tasks_wake(txn);
@@ -108,13 +112,19 @@ static ftk_status
 setting_define(kiln_txn *txn, void *context)
 {
     const struct change *change = context;
-    const bool removes = change->setting.field == 0;
+    const struct expiry_setting *setting = &change->setting;
+    const bool removes = setting->field == 0;
+    struct expiry_clock clock;
     ftk_status rc;
 
+    if (removes && setting->delegated && expiry__clock_read(txn, &clock) == FTK_OK &&
+        (rc = expiry__clock_store(txn, &clock)) != FTK_OK)
+        return rc;
     if (removes)
         extension_removes(txn, true);
     FTK_TRY(records_dict_change(change->state));
-    rc = removes ? expiry_remove(txn, change->setting.container) : setting_store(txn, change);
+    rc = removes ? expiry__setting_remove(txn, setting->container, setting->delegated)
+                 : setting_store(txn, change);
     rc = records_dict_changed(change->state, rc);
 out:
     if (removes)

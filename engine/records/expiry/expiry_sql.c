@@ -126,24 +126,28 @@ trigger_check(kiln_slice key, struct tokens *tokens, const char *table)
     return FTK_OK;
 }
 
+ftk_status
+expiry_sql_row_check(bool is_declaration, kiln_slice key, kiln_slice value, const char *table)
+{
+    const char *text = value.size > 0 ? value.data : "";
+    struct tokens tokens = {.at = text, .end = text + value.size};
+
+    return is_declaration ? table_check(key, &tokens, table) : trigger_check(key, &tokens, table);
+}
+
 static ftk_status
-rows_check(kiln_txn *txn, const char *collection,
-           ftk_status (*check)(kiln_slice key, struct tokens *tokens, const char *table),
-           const char *table)
+rows_check(kiln_txn *txn, bool is_declaration, const char *table)
 {
     kiln_cursor *cursor = NULL;
     kiln_slice key, value;
     kiln_coll coll;
     ftk_status rc;
 
-    FTK_TRY(kiln_coll_open(txn, collection, 0, &coll));
+    FTK_TRY(kiln_coll_open(txn, is_declaration ? "kiln.sql" : "kiln.schema", 0, &coll));
     FTK_TRY(kiln_cursor_open(txn, coll, 0, &cursor));
     for (rc = kiln_cursor_first(cursor); rc == FTK_OK; rc = kiln_cursor_next(cursor)) {
         FTK_TRY(kiln_cursor_item(cursor, &key, &value));
-        const char *text = value.size > 0 ? value.data : "";
-        struct tokens tokens = {.at = text, .end = text + value.size};
-
-        FTK_TRY(check(key, &tokens, table));
+        FTK_TRY(expiry_sql_row_check(is_declaration, key, value, table));
     }
 out:
     kiln_cursor_close(cursor);
@@ -153,7 +157,7 @@ out:
 ftk_status
 expiry__sql_check(kiln_txn *txn, const char *table)
 {
-    const ftk_status rc = rows_check(txn, "kiln.sql", table_check, table);
+    const ftk_status rc = rows_check(txn, true, table);
 
-    return rc != FTK_OK ? rc : rows_check(txn, "kiln.schema", trigger_check, table);
+    return rc != FTK_OK ? rc : rows_check(txn, false, table);
 }

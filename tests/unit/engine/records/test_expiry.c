@@ -460,6 +460,25 @@ a_jump_is_held_and_then_followed_slowly(void)
 }
 
 static void
+a_partition_keeps_its_hold_when_it_redefines(void)
+{
+    struct shop shop = hourly_open();
+
+    wall += YEAR;
+    for (int round = 0; round < 3; round++) {
+        kiln_txn *txn = records_begin(shop.db, KILN_WRITE);
+
+        OK(expiry_delegate(txn, shop.container, 0, 0));
+        if (round != 1)
+            OK(expiry_delegate(txn, shop.container, shop.at, 0));
+        OK(kiln_txn_commit(txn));
+        CHECK_EQ(info_of(&shop).lag_seconds, round == 0 ? YEAR : 0);
+        pass(10 * MINUTE);
+    }
+    records_close(shop.db);
+}
+
+static void
 a_clock_that_returns_ends_the_hold(void)
 {
     struct shop shop = hourly_open();
@@ -611,7 +630,9 @@ TEST_MAIN("expiry", TEST(records_go_at_their_time), TEST(every_form_of_a_time_co
           TEST(later_texts_do_not_hide_due_ones), TEST(containers_take_turns),
           TEST(a_delete_conflicts_with_an_earlier_reader), TEST(the_setting_needs_its_index),
           TEST(delegated_expiry_only_lists), TEST(a_bad_row_is_reported),
-          TEST(a_jump_is_held_and_then_followed_slowly), TEST(a_clock_that_returns_ends_the_hold),
-          TEST(the_guard_spans_opens_and_boots), TEST(one_open_in_each_boot_keeps_up),
-          TEST(the_thread_deletes_on_time), TEST(a_short_open_deletes),
-          TEST(a_guest_deletes_without_an_owner), TEST(a_renewed_record_stays))
+          TEST(a_jump_is_held_and_then_followed_slowly),
+          TEST(a_partition_keeps_its_hold_when_it_redefines),
+          TEST(a_clock_that_returns_ends_the_hold), TEST(the_guard_spans_opens_and_boots),
+          TEST(one_open_in_each_boot_keeps_up), TEST(the_thread_deletes_on_time),
+          TEST(a_short_open_deletes), TEST(a_guest_deletes_without_an_owner),
+          TEST(a_renewed_record_stays))
