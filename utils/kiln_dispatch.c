@@ -10,6 +10,7 @@
 #include "utils/cluster/kiln_link.h"
 #include "utils/cluster/kiln_node_dir.h"
 #include "utils/cluster/kiln_remote_backup.h"
+#include "utils/follow/follow.h"
 #include "utils/formats/kiln_columnar.h"
 #include "utils/kiln_table.h"
 
@@ -236,6 +237,8 @@ command_route(const struct utils_call *call)
                       ? call->shell->link != NULL && (takes_dir || served)
                       : takes_dir && call->argument_count > 0 && utils_is_url(call->arguments[0]);
 
+    if (follow_takes(call))
+        return follow_command(call);
     if (command->run == utils_backup_info && utils_is_set(call->arguments[0]))
         return utils_set_info(call);
     if (command->run == utils_backup_verify && utils_is_set(call->arguments[0]))

@@ -8,6 +8,7 @@
 
 #include "utils/cluster/kiln_placement.h"
 #include "utils/cluster/kiln_security.h"
+#include "utils/follow/follow.h"
 
 #define LOCAL "cache rfl-dir stale timeout wait secret "
 #define NEW_SECRET "new-key-file new-passphrase-file ask-new-passphrase "
@@ -156,15 +157,18 @@ const struct utils_command utils_commands[] = {
     {.name = "Backups"},
     {"backup",
      "DIR FILE [--since FILE] [--compress | --level N] [--threads N] [--rate SIZE] [--urgent] "
-     "[--progress] [--json]",
-     "Back up a database, even while it is in use, to a new file (-: standard output).", 2, 2,
-     LOCAL "since compress level threads rate urgent progress json", utils_backup,
+     "[--follow] [--keep TIME] [--progress] [--json]",
+     "Back up a database in use to a new file (-: standard output), a folder or s3://BUCKET/PREFIX.",
+     2, 2, LOCAL "since compress level threads rate urgent progress json || follow keep every hold",
+     utils_backup,
      UTILS_NOT_IN_TXN | UTILS_TAKES_ADDRESS | UTILS_MAY_CONNECT},
-    {"backup info", "FILE [--json]", "Print the manifest of a backup.", 1, 1, "json",
+    {"backup info", "FILE [--json]", "Print the manifest of a backup, or the times that a continuous one restores.", 1, 1, "json",
      utils_backup_info, 0},
     {"backup prune", "FILE --archive DIR [--dry-run] [--json]",
      "Remove the archived segments that no restore from this backup or a later one needs.", 1, 1,
      "archive dry-run json", utils_backup_prune, 0},
+    {"backup unfollow", "DIR", "Stop keeping log for a continuous backup that is no longer used.", 1,
+     1, "", follow_unfollow, UTILS_NOT_IN_SHELL | UTILS_TAKES_ADDRESS},
     {"backup verify", "FILE ... [--archive DIR] [--lost-log DIR] [--progress] [--json]",
      "Verify backups and log, and report what can be restored from them.", 1, INT_MAX,
      "archive lost-log progress json secret", utils_backup_verify, UTILS_ONLY_READS},

@@ -46,12 +46,16 @@ UTILS_OPTION(ESCAPE, "escape", "STYLE",
 UTILS_OPTION(ESCAPE_FORMULAS, "escape-formulas", NULL,
              "put ' before a text that a spreadsheet would run as a formula")
 UTILS_OPTION(ESTIMATE, "estimate", NULL, "estimate from a few pages instead of reading every leaf")
+UTILS_OPTION(EVERY, "every", "TIME",
+             "take a base at least this often (half of --keep, at most 1d; partitions 1h)")
 UTILS_OPTION(FIELDS, "fields", "LIST",
              "only these fields, NAME[:TYPE],...; a load then reads no header")
 UTILS_OPTION(FILE, "file", "FILE", "read the value from this file (-: standard input)")
+UTILS_OPTION(FOLLOW, "follow", NULL, "keep running, and send each new commit within about a second")
 UTILS_OPTION(FROM, "from", "KEY", "only keys greater than or equal to this one")
 UTILS_OPTION(HELP, "help", NULL, "print this help; also -h")
 UTILS_OPTION(HEX, "hex", NULL, "keys and values are hexadecimal, two digits a byte")
+UTILS_OPTION(HOLD, "hold", "SIZE", "the most log that the database keeps for a late backup (1G)")
 UTILS_OPTION(HUMAN, "human", NULL,
              "print an aligned table or a summary (the default on a terminal)")
 UTILS_OPTION(ID, "id", NULL, "the key is a record id")
@@ -60,6 +64,7 @@ UTILS_OPTION(IF_VERSION, "if-version", "N", "only if the record has this version
 UTILS_OPTION(INSERT, "insert", NULL, "fail if the key or id already exists")
 UTILS_OPTION(INTERVAL, "interval", "TIME", "time between samples (1s)")
 UTILS_OPTION(JSON, "json", NULL, "output as JSON")
+UTILS_OPTION(KEEP, "keep", "TIME", "keep this much history, such as 12h or 7d")
 UTILS_OPTION(KEEP_GOING, "keep-going", NULL, "continue a script after a command fails")
 UTILS_OPTION(KEEP_SPACES, "keep-spaces", NULL, "do not trim the spaces around cells")
 UTILS_OPTION(KEY_FILE, "key-file", "FILE", "the key of an encrypted database ($KILN_KEY_FILE)")

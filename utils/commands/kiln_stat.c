@@ -15,6 +15,7 @@
 #include "utils/base/kiln_gain.h"
 #include "utils/base/kiln_streams.h"
 #include "utils/base/kiln_text.h"
+#include "utils/follow/follow.h"
 
 struct sheet {
     json_t *all;
@@ -344,6 +345,33 @@ wants_summary(const struct utils_call *call)
     return utils_given(call, UTILS_HUMAN) || utils_is_terminal(STDOUT_FILENO);
 }
 
+/* Owned; NULL if the database has no continuous backup.  A served command opens no file. */
+static json_t *
+backup_lag(const struct utils_call *call)
+{
+    if (utils_is_served(call) || call->mirror != NULL)
+        return NULL;
+    return follow_directory_lag(call->arguments[0]);
+}
+
+static void
+lag_write(json_t *lag)
+{
+    const char *error = json_string_value(json_object_get(lag, "error"));
+    char seconds[FTK_NUMBER_TEXT_MAX], bytes[FTK_NUMBER_TEXT_MAX];
+
+    printf("%-12s%s and %s behind%s", "backup",
+           ftk_seconds_text(seconds, json_real_value(json_object_get(lag, "lag_seconds"))),
+           ftk_bytes_text(bytes, (uint64_t)json_integer_value(json_object_get(lag, "lag_bytes"))),
+           json_integer_value(json_object_get(lag, "running")) != 0 ? "" : "; not running");
+    if (error != NULL && *error != 0) {
+        fputs("; ", stdout);
+        utils_write_escaped(stdout, error, strlen(error));
+    }
+    putchar('\n');
+    json_decref(lag);
+}
+
 static int
 stat_database(const struct utils_call *call)
 {
@@ -353,6 +381,7 @@ stat_database(const struct utils_call *call)
                              ? sample_of_shell(call, &sample)
                              : sample_alone(call, &sample);
     bool of_owner = false;
+    json_t *lag;
 
     if (status == KILN_INUSE) {
         status = utils_sample_take(call, &sample);
@@ -364,13 +393,18 @@ stat_database(const struct utils_call *call)
     }
     if (status != KILN_OK)
         return utils_fail(call, status, call->arguments[0]);
+    lag = backup_lag(call);
     if (wants_summary(call)) {
         utils_summary_write(&sample, of_owner);
+        if (lag != NULL)
+            lag_write(lag);
         return UTILS_OK;
     }
     sheet = sheet_begin(call);
     sample_add(&sheet, &sample, of_owner);
     compression_add(&sheet, &sample.compression);
+    if (lag != NULL)
+        add(&sheet, sheet.all, "backup", lag);
     return sheet_end(call, &sheet, JSON_INDENT(1));
 }
 

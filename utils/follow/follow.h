@@ -98,6 +98,7 @@ struct follow_restore {
     bool dry_run;
     uint32_t target; /* as in kiln_restore_options */
     uint64_t target_value;
+    uint8_t identity[16];            /* of the prefix */
     struct follow_position position; /* of the base */
     uint64_t base_ns;
     struct follow_fetch *fetch;
@@ -106,5 +107,21 @@ struct follow_restore {
 
 /* A restorer.  Errors are not reported.  The destination is a directory. */
 ftk_status follow_directory_restore(struct follow_restore *restore);
+
+/* ---- commands -------------------------------------------------------------------------------- */
+
+/* Is this a backup, info, verify or restore whose backup is a prefix? */
+bool follow_takes(const struct utils_call *call);
+int follow_command(const struct utils_call *call);
+int follow_unfollow(const struct utils_call *call); /* kiln backup unfollow */
+
+int follow_info(const struct utils_call *call, const char *target, bool verifies);
+int follow_restore_run(const struct utils_call *call, const char *target);
+int follow_directory_unfollow(const struct utils_call *call);
+/* Give the restore to the restorer of this kind and destination. */
+ftk_status follow_restorer_run(enum follow_kind kind, struct follow_restore *restore);
+
+/* For kiln stat: the lag of a directory's backup.  Owned; NULL if it has none. */
+json_t *follow_directory_lag(const char *path);
 
 #endif

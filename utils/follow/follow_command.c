@@ -1,0 +1,78 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/follow/follow_command.c -- recognizes a prefix, checks the options, and chooses the source
+ * or the restorer. */
+#include <string.h>
+
+#include "utils/base/kiln_address.h"
+#include "utils/follow/follow_layout.h"
+
+bool
+follow_takes(const struct utils_call *call)
+{
+    int (*const run)(const struct utils_call *) = call->command->run;
+
+    if (run == utils_backup)
+        return utils_given(call, UTILS_FOLLOW) || utils_given(call, UTILS_KEEP) ||
+               utils_given(call, UTILS_EVERY) || utils_given(call, UTILS_HOLD) ||
+               follow_is_prefix(call->arguments[1]);
+    if (run == utils_backup_info || run == utils_backup_verify)
+        return follow_is_prefix(call->arguments[0]);
+    return run == utils_restore && follow_is_prefix(call->arguments[1]);
+}
+
+ftk_status
+follow_restorer_run(enum follow_kind kind, struct follow_restore *restore)
+{
+    if (kind != FOLLOW_DIRECTORY ||
+        (restore->destination != NULL && utils_is_url(restore->destination)))
+        return FTK_FAIL(FTK_UNSUPPORTED, "this restore needs a directory");
+    return follow_directory_restore(restore);
+}
+
+static int
+backup_run(const struct utils_call *call)
+{
+    const bool follows = utils_given(call, UTILS_FOLLOW);
+    const char *target = call->arguments[1];
+    struct follow_source *source = NULL;
+    int result;
+
+    if (!follows && (utils_given(call, UTILS_EVERY) || utils_given(call, UTILS_HOLD)))
+        return utils_usage_fault(call, "--every and --hold need --follow");
+    if (utils_given(call, UTILS_SINCE) || strcmp(target, "-") == 0)
+        return utils_usage_fault(call, "a bucket or a folder takes full backups only, and neither "
+                                       "--since nor standard output can be combined with it");
+    if (!objects_is_url(target) && strstr(target, "://") != NULL)
+        return utils_usage_fault(call, "the target must be s3://BUCKET/PREFIX or a folder");
+    if (call->shell != NULL)
+        return utils_usage_fault(call, "a backup to a bucket or a folder cannot run in the shell");
+    if (utils_is_url(call->arguments[0]))
+        result = utils_usage_fault(call, "this backup needs a directory");
+    else
+        result = follow_directory_open(call, &source);
+    return result == UTILS_OK ? follow_run(call, source) : result;
+}
+
+int
+follow_command(const struct utils_call *call)
+{
+    const bool restores = call->command->run == utils_restore;
+
+    if (call->command->run == utils_backup)
+        return backup_run(call);
+    if (call->argument_count > (restores ? 2 : 1) || utils_given(call, UTILS_ARCHIVE) ||
+        utils_given(call, UTILS_LOST_LOG))
+        return utils_usage_fault(call, "a continuous backup has its own log; give no other backup, "
+                                       "--archive or --lost-log");
+    if (restores)
+        return follow_restore_run(call, call->arguments[1]);
+    return follow_info(call, call->arguments[0], call->command->run == utils_backup_verify);
+}
+
+int
+follow_unfollow(const struct utils_call *call)
+{
+    if (utils_is_url(call->arguments[0]))
+        return utils_usage_fault(call, "this command needs a directory");
+    return follow_directory_unfollow(call);
+}

@@ -1,0 +1,199 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/follow/follow_fetch.c -- see utils/follow/follow_fetch.h. */
+#include "utils/follow/follow_fetch.h"
+
+#include "utils/base/kiln_terminal.h"
+
+/* A commit is read a little after its time, and a cluster's leader has another clock. */
+#define LATE_NS (5 * FOLLOW_SECOND)
+#define READ_NS (FOLLOW_SECOND / 10) /* a read ends about this long after its piece's time */
+
+void
+follow_fetch_begin(struct follow_fetch *fetch)
+{
+    ftk_mutex_init(&fetch->mutex);
+    ftk_cond_init(&fetch->changed);
+    fetch->ended = fetch->base.first == 0;
+}
+
+void
+follow_fetch_end(struct follow_fetch *fetch)
+{
+    ftk_mutex_lock(&fetch->mutex);
+    fetch->closing = true;
+    ftk_cond_broadcast(&fetch->changed);
+    ftk_mutex_unlock(&fetch->mutex);
+    for (size_t i = 0; i < FOLLOW_FETCH_THREADS; i++) {
+        ftk_thread_join(&fetch->slots[i].thread);
+        ftk_buffer_release(&fetch->slots[i].object);
+    }
+    objects_reader_close(fetch->reader);
+    ftk_cond_release(&fetch->changed);
+    ftk_mutex_release(&fetch->mutex);
+}
+
+ftk_status
+follow_fetch_base(struct follow_fetch *fetch, void *bytes_out, size_t capacity, size_t *size_out)
+{
+    char name[FOLLOW_NAME_BYTES];
+    ftk_status rc;
+
+    *size_out = 0;
+    FTK_TRY(utils_interrupt_status());
+    if (fetch->reader == NULL)
+        FTK_TRY(objects_reader_open(fetch->prefix->store, follow_base_name(name, &fetch->base),
+                                    &fetch->reader));
+    rc = objects_read(fetch->reader, bytes_out, capacity, size_out);
+out:
+    if (rc != FTK_OK)
+        ftk_error_copy(&fetch->error, rc);
+    return rc;
+}
+
+static void
+slot_run(void *context)
+{
+    struct follow_slot *slot = context;
+    struct follow_fetch *fetch = slot->fetch;
+
+    ftk_mutex_lock(&fetch->mutex);
+    while (!fetch->closing) {
+        const uint64_t number = slot->number;
+
+        if (slot->ready || number == 0) {
+            ftk_cond_wait(&fetch->changed, &fetch->mutex);
+            continue;
+        }
+        ftk_mutex_unlock(&fetch->mutex);
+        slot->error.status = follow_piece_get(fetch->prefix, number, &slot->object, &slot->piece);
+        if (slot->error.status != FTK_OK)
+            ftk_error_copy(&slot->error, slot->error.status);
+        ftk_mutex_lock(&fetch->mutex);
+        slot->ready = true;
+        ftk_cond_broadcast(&fetch->changed);
+    }
+    ftk_mutex_unlock(&fetch->mutex);
+}
+
+/* Wait for this piece.  The window ahead of it grows with the pieces read so far. */
+static ftk_status
+slot_await(struct follow_fetch *fetch, uint64_t number, struct follow_slot **slot_out)
+{
+    const uint64_t window = 2 + number - fetch->base.first;
+    ftk_status rc = FTK_OK;
+
+    ftk_mutex_lock(&fetch->mutex);
+    for (uint64_t i = 0; i < window && i < FOLLOW_FETCH_THREADS; i++) {
+        struct follow_slot *slot = &fetch->slots[(number + i) % FOLLOW_FETCH_THREADS];
+
+        if (slot->number == number + i || (fetch->last != 0 && number + i > fetch->last))
+            continue;
+        FTK_ASSERT(slot->number == 0 || (slot->ready && slot->number < number));
+        slot->fetch = fetch;
+        slot->number = number + i;
+        slot->ready = false;
+        if (!slot->thread.running)
+            FTK_TRY(ftk_thread_start(&slot->thread, "follow-fetch", slot_run, slot));
+    }
+    ftk_cond_broadcast(&fetch->changed);
+    *slot_out = &fetch->slots[number % FOLLOW_FETCH_THREADS];
+    while (!(*slot_out)->ready)
+        ftk_cond_wait(&fetch->changed, &fetch->mutex);
+    rc = (*slot_out)->error.status;
+    if (rc != FTK_OK)
+        ftk_error_set(&(*slot_out)->error);
+out:
+    ftk_mutex_unlock(&fetch->mutex);
+    return rc;
+}
+
+static ftk_status
+piece_seen(void *context, uint64_t number, uint64_t bytes)
+{
+    (void)context, (void)number, (void)bytes;
+    return FTK_ANSWER(FTK_EXISTS, "the log continues");
+}
+
+/* README.md, invariant 6.  A running follower may have stored the piece since it was asked for. */
+static ftk_status
+absence_check(const struct follow_fetch *fetch, uint64_t number)
+{
+    struct follow_piece piece;
+    ftk_status rc = FTK_EXISTS;
+
+    if (number > fetch->base.first)
+        rc = follow_pieces_list(fetch->prefix, number + 1, FOLLOW_FETCH_THREADS, piece_seen, NULL);
+    if (rc == FTK_EXISTS)
+        rc = follow_piece_get(fetch->prefix, number, NULL, &piece);
+    return rc == FTK_NOTFOUND ? FTK_CORRUPT : rc;
+}
+
+static bool
+is_covered(const struct follow_fetch *fetch)
+{
+    return fetch->complete_ns / 1000 >= fetch->target_ns / 1000 ||
+           fetch->base.time_ns / 1000 == fetch->target_ns / 1000;
+}
+
+/* Sets `ended`, or returns the next piece's log. */
+static ftk_status
+piece_next(struct follow_fetch *fetch, struct ftk_span *bytes_out)
+{
+    const struct follow_piece *previous = &fetch->previous;
+    const uint64_t number = previous->number != 0 ? previous->number + 1 : fetch->base.first;
+    struct follow_slot *slot = NULL;
+    char name[FOLLOW_NAME_BYTES];
+    ftk_status rc = slot_await(fetch, number, &slot);
+
+    fetch->ended = true;
+    if (rc != FTK_OK)
+        return rc == FTK_NOTFOUND ? absence_check(fetch, number) : rc;
+    fetch->met_gap = previous->number != 0 && slot->piece.chain == number;
+    if (fetch->met_gap || (fetch->cuts && ((slot->piece.flags & FOLLOW_PARTIAL) != 0
+                                               ? slot->object.size > FOLLOW_PIECE_HEADER
+                                               : slot->piece.time_ns + READ_NS > fetch->target_ns)))
+        return FTK_OK;
+    if (previous->number != 0 && (slot->piece.chain != previous->chain ||
+                                  !follow_position_equal(slot->piece.from, previous->to)))
+        return FTK_FAIL(FTK_CORRUPT, "the object %s does not continue the one before it",
+                        follow_piece_name(name, number));
+    fetch->previous = slot->piece;
+    fetch->complete_ns = slot->piece.time_ns;
+    fetch->ended = number == fetch->last ||
+                   (fetch->target_ns != 0 && fetch->complete_ns > fetch->target_ns + LATE_NS);
+    *bytes_out = (struct ftk_span){slot->object.bytes + FOLLOW_PIECE_HEADER,
+                                   slot->object.size - FOLLOW_PIECE_HEADER};
+    return FTK_OK;
+}
+
+ftk_status
+follow_fetch_log(struct follow_fetch *fetch, struct ftk_span *bytes_out)
+{
+    char time[FOLLOW_TIME_BYTES];
+    ftk_status rc = FTK_OK;
+
+    *bytes_out = (struct ftk_span){0};
+    while (rc == FTK_OK && !fetch->ended && bytes_out->size == 0)
+        if ((rc = utils_interrupt_status()) == FTK_OK)
+            rc = piece_next(fetch, bytes_out);
+    if (rc == FTK_CORRUPT && (fetch->is_lenient || (fetch->target_ns != 0 && is_covered(fetch))))
+        rc = FTK_OK;
+    if (bytes_out->size > 0 || fetch->base.first == 0 ||
+        (rc == FTK_OK && (fetch->cuts || is_covered(fetch))))
+        return rc;
+    follow_time_text(time, fetch->complete_ns > fetch->base.time_ns ? fetch->complete_ns
+                                                                    : fetch->base.time_ns);
+    if (rc == FTK_CORRUPT) {
+        const struct ftk_error cause = *ftk_error_last();
+
+        rc = FTK_FAIL(rc, "%.100s; the log before it reaches --to-time %s", cause.text, time);
+    } else if (rc == FTK_OK && fetch->met_gap) {
+        rc = FTK_FAIL(FTK_GAP, "the time lies in a gap of the backup, which begins at %s; kiln "
+                               "backup info shows the times that can be restored", time);
+    } else if (rc == FTK_OK) {
+        rc = FTK_FAIL(FTK_NOTFOUND, "the backup ends at %s, and later commits may be missing; omit "
+                                    "--to-time to restore all that it has", time);
+    }
+    ftk_error_copy(&fetch->error, rc);
+    return rc;
+}

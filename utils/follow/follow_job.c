@@ -1,0 +1,264 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/follow/follow_job.c -- see utils/follow/follow_job.h. */
+#include "utils/follow/follow_job.h"
+
+#include "ftk/clock.h"
+#include "ftk/mem.h"
+#include "utils/base/kiln_terminal.h"
+
+#define POLL_NS (FOLLOW_SECOND / 10)
+
+enum { PRUNE_PIECES = 1000 }; /* listed at a time: one request */
+
+bool
+follow_base_is_canceled(const struct follow_base *base)
+{
+    return base->canceled || utils_interrupted();
+}
+
+static ftk_status
+cancel_check(const struct follow_base *job)
+{
+    return follow_base_is_canceled(job) ? FTK_FAIL(FTK_CANCELED, "interrupted") : FTK_OK;
+}
+
+/* ---- a base ---------------------------------------------------------------------------------- */
+
+/* The loop may have sent log past the base's position, for example of a long transaction. */
+static ftk_status
+first_piece_find(struct follow_base *job)
+{
+    struct follow_entry *entry = &job->entry;
+    struct follow_piece piece;
+    ftk_status rc;
+
+    ftk_mutex_lock(&job->mutex);
+    job->waits = true;
+    ftk_cond_broadcast(&job->changed);
+    while (job->waits && !follow_base_is_canceled(job))
+        (void)ftk_cond_wait_until(&job->changed, &job->mutex, ftk_clock_ns() + POLL_NS);
+    job->waits = false;
+    entry->first = job->answer;
+    ftk_mutex_unlock(&job->mutex);
+    for (;; entry->first--) {
+        FTK_TRY(cancel_check(job));
+        FTK_TRY(follow_piece_get(&job->prefix, entry->first, NULL, &piece));
+        if (piece.from.order < entry->position.order ||
+            follow_position_equal(piece.from, entry->position))
+            break;
+        if (piece.number == piece.chain)
+            FTK_TRY(FTK_FAIL(FTK_STATE, "the base is older than the log that was sent"));
+    }
+out:
+    return rc;
+}
+
+ftk_status
+follow_base_begin(struct follow_base *base, struct follow_position position, uint64_t time_ns)
+{
+    const struct follow_catalog *catalog = &base->catalog;
+    char name[FOLLOW_NAME_BYTES];
+    ftk_status rc;
+
+    FTK_ASSERT(base->writer == NULL);
+    base->entry = (struct follow_entry){
+        .number = catalog->count > 0 ? catalog->bases[catalog->count - 1].number + 1 : 1,
+        .time_ns = time_ns,
+        .position = position};
+    if (base->source->read != NULL)
+        FTK_TRY(first_piece_find(base));
+    rc = objects_writer_open(base->prefix.store, follow_base_name(name, &base->entry),
+                             &base->writer);
+out:
+    if (rc != FTK_OK)
+        ftk_error_copy(&base->error, rc);
+    return rc;
+}
+
+ftk_status
+follow_base_write(struct follow_base *base, const void *bytes, size_t size)
+{
+    ftk_status rc;
+
+    FTK_ASSERT(base->writer != NULL);
+    FTK_TRY(cancel_check(base));
+    FTK_TRY(objects_write(base->writer, bytes, size));
+    base->entry.bytes += size;
+out:
+    if (rc != FTK_OK) /* the engine replaces the message of a callback */
+        ftk_error_copy(&base->error, rc);
+    return rc;
+}
+
+static ftk_status
+base_take(struct follow_base *job)
+{
+    ftk_status rc;
+
+    if (!job->has_tidied && job->source->report != NULL) /* it needs a right of its own */
+        (void)objects_discard_unfinished(job->prefix.store, "bases/");
+    job->has_tidied = true;
+    FTK_TRY(job->source->base(job->source, job));
+    FTK_ASSERT(job->writer != NULL);
+    FTK_TRY(cancel_check(job));
+    FTK_TRY(objects_writer_finish(job->writer));
+    job->stored = true;
+out:
+    objects_writer_close(job->writer);
+    job->writer = NULL;
+    return rc;
+}
+
+/* ---- pruning --------------------------------------------------------------------------------- */
+
+struct pruning {
+    struct follow_base *job;
+    uint64_t first_kept, next;
+};
+
+static ftk_status
+piece_prune(void *context, uint64_t number, uint64_t bytes)
+{
+    struct pruning *pruning = context;
+    char name[FOLLOW_NAME_BYTES];
+
+    (void)bytes;
+    if (number >= pruning->first_kept)
+        return FTK_ANSWER(FTK_EXISTS, "the remaining pieces are needed");
+    if (follow_base_is_canceled(pruning->job))
+        return cancel_check(pruning->job);
+    pruning->next = number + 1;
+    return objects_delete(pruning->job->prefix.store, follow_piece_name(name, number));
+}
+
+/* README.md, invariant 5. */
+static ftk_status
+prune(struct follow_base *job)
+{
+    const struct follow_entry *bases = job->catalog.bases;
+    const uint64_t now_ns = ftk_clock_wall_ns();
+    struct pruning pruning = {.job = job, .first_kept = UINT64_MAX, .next = 1};
+    char name[FOLLOW_NAME_BYTES];
+    size_t i = 0;
+    ftk_status rc = FTK_OK;
+
+    for (; i + 1 < job->catalog.count && bases[i + 1].time_ns + job->keep_ns <= now_ns; i++)
+        FTK_TRY(objects_delete(job->prefix.store, follow_base_name(name, &bases[i])));
+    for (; i < job->catalog.count; i++)
+        if (bases[i].first != 0 && bases[i].first < pruning.first_kept)
+            pruning.first_kept = bases[i].first;
+    for (uint64_t first = 0; pruning.first_kept != UINT64_MAX && first != pruning.next;) {
+        first = pruning.next;
+        FTK_TRY(follow_pieces_list(&job->prefix, first, PRUNE_PIECES, piece_prune, &pruning));
+    }
+out:
+    return rc == FTK_EXISTS ? FTK_OK : rc;
+}
+
+/* ---- the thread ------------------------------------------------------------------------------ */
+
+static void
+job_run(void *context)
+{
+    struct follow_base *job = context;
+    ftk_status rc;
+
+    FTK_TRY(follow_prefix_claim(&job->prefix)); /* the prefix may have been emptied */
+    FTK_TRY(follow_bases_list(&job->prefix, &job->catalog));
+    if (job->takes_base) {
+        FTK_TRY(base_take(job));
+        FTK_TRY(follow_bases_list(&job->prefix, &job->catalog));
+    }
+    if (job->keep_ns != 0)
+        rc = prune(job);
+out:
+    if (rc != FTK_OK && job->error.status == FTK_OK)
+        ftk_error_copy(&job->error, rc);
+    ftk_mutex_lock(&job->mutex);
+    job->ended = true;
+    ftk_cond_broadcast(&job->changed);
+    ftk_mutex_unlock(&job->mutex);
+}
+
+static bool
+store_canceled(void *context)
+{
+    return follow_base_is_canceled(context);
+}
+
+ftk_status
+follow_job_open(struct follow_base *job, const char *target)
+{
+    const struct objects_options options = {
+        .create = true, .canceled = store_canceled, .context = job};
+
+    ftk_mutex_init(&job->mutex);
+    ftk_cond_init(&job->changed);
+    return objects_open(target, &options, &job->prefix.store);
+}
+
+void
+follow_job_close(struct follow_base *job)
+{
+    job->canceled = true;
+    ftk_thread_join(&job->thread);
+    objects_close(job->prefix.store);
+    ftk_free(job->catalog.bases);
+    ftk_cond_release(&job->changed);
+    ftk_mutex_release(&job->mutex);
+}
+
+ftk_status
+follow_job_start(struct follow_base *job, bool takes_base)
+{
+    FTK_ASSERT(!job->thread.running && !job->waits && !job->ended);
+    job->takes_base = takes_base;
+    job->stored = job->canceled = false;
+    job->error.status = FTK_OK;
+    return ftk_thread_start(&job->thread, "follow-base", job_run, job);
+}
+
+bool
+follow_job_waits(struct follow_base *job)
+{
+    ftk_mutex_lock(&job->mutex);
+    const bool waits = job->waits && !job->canceled;
+    ftk_mutex_unlock(&job->mutex);
+    return waits;
+}
+
+void
+follow_job_answer(struct follow_base *job, uint64_t newest_piece)
+{
+    FTK_ASSERT(newest_piece != 0);
+    ftk_mutex_lock(&job->mutex);
+    job->answer = newest_piece;
+    job->waits = false;
+    ftk_cond_broadcast(&job->changed);
+    ftk_mutex_unlock(&job->mutex);
+}
+
+bool
+follow_job_reap(struct follow_base *job)
+{
+    ftk_mutex_lock(&job->mutex);
+    const bool ended = job->ended;
+    job->ended = false;
+    ftk_mutex_unlock(&job->mutex);
+    if (ended)
+        ftk_thread_join(&job->thread);
+    return ended;
+}
+
+void
+follow_job_sleep(struct follow_base *job, uint64_t deadline_ns)
+{
+    uint64_t now_ns;
+
+    ftk_mutex_lock(&job->mutex);
+    while (!(job->waits && !job->canceled) && !job->ended && !utils_interrupted() &&
+           (now_ns = ftk_clock_ns()) < deadline_ns)
+        (void)ftk_cond_wait_until(&job->changed, &job->mutex,
+                                  deadline_ns - now_ns < POLL_NS ? deadline_ns : now_ns + POLL_NS);
+    ftk_mutex_unlock(&job->mutex);
+}

@@ -1,0 +1,50 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * utils/follow/follow_job.h -- the work that takes long: uploading a base, and pruning.  It runs on
+ * its own thread, so that the loop continues to send log.
+ *
+ * A base's name contains the piece in which its log begins.  So the job publishes the base's
+ * position and waits.  The loop makes sure that a chain reaches the base, and answers with the
+ * newest piece.
+ */
+#ifndef UTILS_FOLLOW_JOB_H
+#define UTILS_FOLLOW_JOB_H
+
+#include "ftk/thread.h"
+#include "utils/follow/follow_layout.h"
+
+struct follow_base {
+    /* Constant. */
+    struct follow_source *source;
+    struct follow_prefix prefix; /* with a store of its own, which `canceled` interrupts */
+    uint64_t keep_ns;            /* 0: nothing is pruned */
+
+    /* The job's while its thread runs, and otherwise the loop's. */
+    struct ftk_thread thread;
+    bool takes_base, has_tidied;
+    struct follow_catalog catalog;
+    struct follow_entry entry; /* the loop may read it while `waits` is set */
+    struct objects_writer *writer;
+    bool stored;            /* the base is complete, even if pruning then failed */
+    struct ftk_error error; /* FTK_OK if the job succeeded */
+
+    _Atomic bool canceled;
+    struct ftk_mutex mutex; /* guards the following */
+    struct ftk_cond changed;
+    bool waits, ended;
+    uint64_t answer;
+};
+
+ftk_status follow_job_open(struct follow_base *job, const char *target);
+void follow_job_close(struct follow_base *job); /* cancels a running job */
+
+/* Take a base if `takes_base`, read the catalog again, and prune. */
+ftk_status follow_job_start(struct follow_base *job, bool takes_base);
+bool follow_job_waits(struct follow_base *job);
+void follow_job_answer(struct follow_base *job, uint64_t newest_piece);
+/* Returns true once for each job, when it has ended. */
+bool follow_job_reap(struct follow_base *job);
+/* Sleep until the monotonic clock has this time, the job needs the loop, or a signal arrives. */
+void follow_job_sleep(struct follow_base *job, uint64_t deadline_ns);
+
+#endif

@@ -1,0 +1,391 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/follow/follow_restore.c -- kiln restore, backup info and backup verify of a prefix. */
+#include <inttypes.h>
+#include <string.h>
+
+#include "ftk/json.h"
+#include "ftk/mem.h"
+#include "utils/base/kiln_backup_options.h"
+#include "utils/base/kiln_terminal.h"
+#include "utils/base/kiln_text.h"
+#include "utils/follow/follow_fetch.h"
+
+struct backup {
+    const struct utils_call *call;
+    struct follow_prefix prefix;
+    struct follow_catalog catalog;
+    struct follow_fetch fetch;
+};
+
+static bool
+store_canceled(void *context)
+{
+    (void)context;
+    return utils_interrupted();
+}
+
+static ftk_status
+backup_open(struct backup *backup, const char *target)
+{
+    ftk_status rc;
+
+    if (backup->call->shell == NULL)
+        utils_endings_catch();
+    FTK_TRY(objects_open(target, &(struct objects_options){.canceled = store_canceled},
+                         &backup->prefix.store));
+    FTK_TRY(follow_prefix_read(&backup->prefix));
+    FTK_TRY(follow_bases_list(&backup->prefix, &backup->catalog));
+    if (backup->catalog.count == 0)
+        rc = FTK_FAIL(FTK_NOTFOUND, "the backup has no complete base yet");
+out:
+    return rc;
+}
+
+static void
+backup_close(struct backup *backup)
+{
+    objects_close(backup->prefix.store);
+    ftk_free(backup->catalog.bases);
+}
+
+/* Restore from the base and the limits that backup->fetch has. */
+static ftk_status
+restorer_call(struct backup *backup, struct follow_restore *restore)
+{
+    struct follow_fetch *fetch = &backup->fetch;
+    char name[FOLLOW_NAME_BYTES];
+    struct ftk_error error;
+    ftk_status rc;
+
+    fetch->prefix = &backup->prefix;
+    restore->call = backup->call;
+    restore->fetch = fetch;
+    restore->position = fetch->base.position;
+    restore->base_ns = fetch->base.time_ns;
+    memcpy(restore->identity, backup->prefix.identity, sizeof(restore->identity));
+    kiln_restore_report_init(&restore->report);
+    follow_fetch_begin(fetch);
+    rc = follow_restorer_run(backup->prefix.kind, restore);
+    if (rc != FTK_OK)
+        ftk_error_copy(&error, rc);
+    follow_fetch_end(fetch);
+    if (rc == FTK_OK)
+        return rc;
+    if (fetch->error.status != FTK_OK)
+        error = fetch->error;
+    else if (rc == FTK_CORRUPT)
+        return FTK_FAIL(rc, "%.70s: %.120s; without that object, the previous base is used",
+                        follow_base_name(name, &fetch->base), error.text);
+    ftk_error_set(&error);
+    return error.status;
+}
+
+/* ---- restore --------------------------------------------------------------------------------- */
+
+static ftk_status
+base_is_later(const struct backup *backup, const struct follow_entry *base,
+              const struct follow_restore *restore, bool *later_out)
+{
+    struct follow_fetch fetch = {.prefix = &backup->prefix, .base = *base};
+    kiln_backup_info info = {.size = sizeof(info)};
+    uint8_t manifest[KILN_BACKUP_MANIFEST_BYTES];
+    size_t size;
+    ftk_status rc = FTK_OK;
+
+    *later_out = restore->target == KILN_RESTORE_TIME &&
+                 base->time_ns / 1000 > restore->target_value / 1000;
+    if (restore->target != KILN_RESTORE_TXN)
+        return rc;
+    if (backup->prefix.kind == FOLLOW_PARTITIONED)
+        return FTK_FAIL(FTK_INVALID, "partitions have no common transaction; use --to-time");
+    FTK_TRY(follow_fetch_base(&fetch, manifest, sizeof(manifest), &size));
+    FTK_TRY(kiln_backup_info_decode(manifest, size, &info));
+    *later_out = info.txn_id > restore->target_value;
+out:
+    objects_reader_close(fetch.reader);
+    return rc;
+}
+
+static ftk_status
+base_choose(struct backup *backup, const struct follow_restore *restore)
+{
+    char time[FOLLOW_TIME_BYTES];
+    bool later;
+    ftk_status rc;
+
+    for (size_t i = backup->catalog.count; i-- > 0;) {
+        backup->fetch.base = backup->catalog.bases[i];
+        FTK_TRY(base_is_later(backup, &backup->fetch.base, restore, &later));
+        if (!later)
+            goto out;
+    }
+    rc = FTK_FAIL(FTK_NOTFOUND, "the target is before the oldest base, which is of %s",
+                  follow_time_text(time, backup->fetch.base.time_ns));
+out:
+    return rc;
+}
+
+/* A writer records times only once it has noticed the hold.  The pieces' times then decide. */
+static bool
+lacks_times(const struct backup *backup, const struct follow_restore *restore, ftk_status status)
+{
+    const kiln_restore_report *report = &restore->report;
+
+    return status == FTK_NOTFOUND && backup->fetch.error.status == FTK_OK &&
+           restore->target == KILN_RESTORE_TIME && backup->prefix.kind == FOLLOW_DIRECTORY &&
+           report->first_ns <= restore->target_value && report->last_txn_id > report->txn_id;
+}
+
+static int
+restore_show(const struct backup *backup, const struct follow_restore *restore)
+{
+    const struct utils_call *call = backup->call;
+    const struct follow_fetch *fetch = &backup->fetch;
+    const kiln_restore_report *report = &restore->report;
+    const bool latest = restore->target == KILN_RESTORE_LATEST && !fetch->cuts;
+    const bool gap = latest && fetch->met_gap, logged = fetch->complete_ns != 0;
+    char name[FOLLOW_NAME_BYTES], time[FOLLOW_TIME_BYTES], complete[FOLLOW_TIME_BYTES];
+
+    follow_base_name(name, &fetch->base);
+    follow_time_text(time, report->txn_ns);
+    follow_time_text(complete, logged ? fetch->complete_ns : fetch->base.time_ns);
+    if (gap)
+        utils_complain(call, "warning: the backup has a gap after %s, and no base after the gap; "
+                             "later commits are missing", complete);
+    if (fetch->cuts || (restore->target == KILN_RESTORE_TIME && fetch->base.first == 0))
+        utils_complain(call, "note: %s, so this is the state of %s",
+                       fetch->cuts ? "the commits at that time have no timestamps"
+                                   : "the last base before that time has no log", complete);
+    if (report->clock_back_ns > 0 || report->clock_jump_ns > 0)
+        utils_complain(call, "warning: the writer's clock was changed, so commit times may be "
+                             "wrong; --to-txn is exact");
+    if (utils_given(call, UTILS_JSON))
+        return utils_json_print(
+            call, json_pack("{sb ss so so so so ss sb}", "ok", true, "base", name, "txn_id",
+                            ftk_json_count(report->txn_id), "time",
+                            ftk_json_text(report->txn_ns != 0 ? time : NULL), "commits",
+                            ftk_json_count(report->commits), "log_bytes",
+                            ftk_json_count(report->log_bytes), "complete_time", complete, "gap", gap));
+    printf("%-9s ", restore->dry_run ? "verified:" : "restored:");
+    if (backup->prefix.kind != FOLLOW_PARTITIONED)
+        printf("transaction %" PRIu64 " at %s, with %" PRIu64 " commit%s after ", report->txn_id,
+               report->txn_ns != 0 ? time : "an unknown time", report->commits,
+               report->commits == 1 ? "" : "s");
+    printf("base %" PRIu64 " of %s\n", fetch->base.number,
+           follow_time_text(time, fetch->base.time_ns));
+    if (latest)
+        printf("note:     the backup ends at %s\n", complete);
+    return UTILS_OK;
+}
+
+int
+follow_restore_run(const struct utils_call *call, const char *target)
+{
+    struct follow_restore restore = {.destination = call->arguments[0],
+                                     .dry_run = utils_given(call, UTILS_DRY_RUN)};
+    kiln_restore_options options = KILN_RESTORE_OPTIONS_INIT;
+    struct backup backup = {.call = call};
+    int result = utils_restore_target_take(call, &options);
+    ftk_status rc;
+
+    if (result != UTILS_OK)
+        return result;
+    restore.target = options.target;
+    restore.target_value = options.target_value;
+    FTK_TRY(backup_open(&backup, target));
+    FTK_TRY(base_choose(&backup, &restore));
+    backup.fetch.target_ns = restore.target == KILN_RESTORE_TIME ? restore.target_value : 0;
+    backup.fetch.is_lenient = restore.target == KILN_RESTORE_TXN;
+    rc = restorer_call(&backup, &restore);
+    if (lacks_times(&backup, &restore, rc)) {
+        const struct follow_entry base = backup.fetch.base;
+
+        backup.fetch =
+            (struct follow_fetch){.base = base, .target_ns = restore.target_value, .cuts = true};
+        restore.target = KILN_RESTORE_LATEST;
+        restore.target_value = 0;
+        rc = restorer_call(&backup, &restore);
+    }
+out:
+    result = rc == FTK_OK ? restore_show(&backup, &restore) : utils_fail(call, rc, "not restored");
+    backup_close(&backup);
+    return result;
+}
+
+/* ---- info and verify ------------------------------------------------------------------------- */
+
+struct survey {
+    struct backup *backup;
+    struct ftk_buffer runs; /* of pairs of numbers: the first and last of consecutive pieces */
+    uint64_t pieces, log_bytes;
+    json_t *ranges; /* the oldest first */
+    bool has_faults, ends_in_gap;
+};
+
+static ftk_status
+piece_note(void *context, uint64_t number, uint64_t bytes)
+{
+    struct survey *survey = context;
+    struct ftk_buffer *runs = &survey->runs;
+
+    survey->pieces++;
+    survey->log_bytes += bytes;
+    if (runs->size > 0 && ftk_get_le64(runs->bytes + runs->size - 8) == number - 1)
+        runs->size -= 8;
+    else
+        ftk_buffer_u64(runs, number);
+    ftk_buffer_u64(runs, number);
+    return ftk_buffer_status(runs);
+}
+
+static void
+fault_tell(struct survey *survey, ftk_status status)
+{
+    survey->has_faults = true;
+    (void)utils_fail(survey->backup->call, status, "a restore may fail");
+}
+
+/* The last intact piece that a restore from this base reaches; number 0: there is none.  A chain's
+ * pieces are consecutive, so each look at a later chain leads to the piece before its first. */
+static ftk_status
+end_find(struct survey *survey, const struct follow_entry *base, struct follow_piece *end_out)
+{
+    struct ftk_reader runs = {.left = ftk_buffer_span(&survey->runs)};
+    uint64_t first = 0, last = 0;
+    char name[FOLLOW_NAME_BYTES];
+    ftk_status rc;
+
+    *end_out = (struct follow_piece){0};
+    while (runs.left.size > 0 && last < base->first) {
+        first = ftk_reader_u64(&runs);
+        last = ftk_reader_u64(&runs);
+    }
+    if (base->first == 0)
+        return FTK_OK;
+    if (base->first < first || base->first > last) /* its own piece is missing */
+        last = base->first - 1;
+    if (last < base->first || runs.left.size > 0)
+        fault_tell(survey,
+                   FTK_FAIL(FTK_CORRUPT, "the object %s is missing", follow_piece_name(name, last + 1)));
+    while (last >= base->first) {
+        rc = follow_piece_get(&survey->backup->prefix, last, NULL, end_out);
+        if (rc == FTK_CORRUPT)
+            fault_tell(survey, rc);
+        else if (rc != FTK_OK || end_out->chain <= base->first)
+            return rc;
+        last = rc == FTK_OK ? end_out->chain - 1 : last - 1;
+    }
+    *end_out = (struct follow_piece){0};
+    return FTK_OK;
+}
+
+/* A range begins at a base, and includes the later bases that its log reaches. */
+static ftk_status
+ranges_find(struct survey *survey)
+{
+    const struct follow_catalog *catalog = &survey->backup->catalog;
+    char from[FOLLOW_TIME_BYTES], to[FOLLOW_TIME_BYTES];
+    struct follow_piece end = {0};
+    ftk_status rc = FTK_OK;
+
+    for (size_t i = 0; i < catalog->count;) {
+        const struct follow_entry *base = &catalog->bases[i];
+        uint64_t to_ns;
+
+        FTK_TRY(end_find(survey, base, &end));
+        do
+            to_ns = catalog->bases[i++].time_ns;
+        while (i < catalog->count && end.number != 0 && catalog->bases[i].first <= end.number);
+        follow_time_text(from, base->time_ns);
+        follow_time_text(to, end.time_ns > to_ns ? end.time_ns : to_ns);
+        if (json_array_append_new(survey->ranges, json_pack("{ss ss}", "from", from, "to", to)) != 0)
+            FTK_TRY(FTK_FAIL(FTK_NOMEM, "out of memory"));
+    }
+    survey->ends_in_gap = survey->runs.size > 0 &&
+                          ftk_get_le64(survey->runs.bytes + survey->runs.size - 8) > end.number;
+out:
+    return rc;
+}
+
+/* Each base with its log up to the next base, so that every object is read. */
+static ftk_status
+bases_verify(struct survey *survey)
+{
+    struct backup *backup = survey->backup;
+    const struct follow_catalog *catalog = &backup->catalog;
+
+    for (size_t i = 0; i < catalog->count; i++) {
+        const uint64_t next = i + 1 < catalog->count ? catalog->bases[i + 1].first : 0;
+        struct follow_restore restore = {.dry_run = true};
+        ftk_status rc;
+
+        backup->fetch = (struct follow_fetch){.base = catalog->bases[i],
+                                              .last = next >= catalog->bases[i].first ? next : 0};
+        rc = restorer_call(backup, &restore);
+        if (rc == FTK_CORRUPT || rc == FTK_FOREIGN || rc == FTK_NOTFOUND)
+            fault_tell(survey, rc);
+        else if (rc != FTK_OK)
+            return rc;
+    }
+    return FTK_OK;
+}
+
+static int
+survey_show(const struct survey *survey, bool verifies)
+{
+    const struct backup *backup = survey->backup;
+    const size_t count = json_array_size(survey->ranges);
+    const bool logged = survey->pieces > 0;
+    const uint64_t gaps = (logged ? count - 1 : 0) + survey->ends_in_gap;
+    char identity[2 * sizeof(backup->prefix.identity) + 1], bytes[FTK_NUMBER_TEXT_MAX];
+    uint64_t base_bytes = 0;
+
+    identity[utils_put_hex(identity, backup->prefix.identity, sizeof(backup->prefix.identity))] = 0;
+    for (size_t i = 0; i < backup->catalog.count; i++)
+        base_bytes += backup->catalog.bases[i].bytes;
+    if (utils_given(backup->call, UTILS_JSON))
+        return utils_json_print(
+            backup->call,
+            json_pack("{sb ss so so so so sO so}", "ok", !survey->has_faults, "identity", identity,
+                      "bases", ftk_json_count(backup->catalog.count), "base_bytes",
+                      ftk_json_count(base_bytes), "pieces", ftk_json_count(survey->pieces),
+                      "log_bytes", ftk_json_count(survey->log_bytes), "ranges", survey->ranges,
+                      "gaps", ftk_json_count(gaps)));
+    printf("database: %s\n", identity);
+    printf("bases:    %zu, %s\n", backup->catalog.count, ftk_bytes_text(bytes, base_bytes));
+    printf("log:      %" PRIu64 " pieces, %s\n", survey->pieces,
+           ftk_bytes_text(bytes, survey->log_bytes));
+    for (size_t i = 0; i < count; i++) {
+        const json_t *range = json_array_get(survey->ranges, i);
+        const char *to = json_string_value(json_object_get(range, "to"));
+
+        printf("restores: %s to %s\n", json_string_value(json_object_get(range, "from")), to);
+        if (logged && (i + 1 < count || survey->ends_in_gap))
+            printf("gap:      after %s%s\n", to, i + 1 < count ? "" : ", with no later base");
+    }
+    if (verifies && !survey->has_faults)
+        puts("verified: every base and its log");
+    return UTILS_OK;
+}
+
+int
+follow_info(const struct utils_call *call, const char *target, bool verifies)
+{
+    struct backup backup = {.call = call};
+    struct survey survey = {.backup = &backup, .ranges = json_array()};
+    ftk_status rc;
+    int result;
+
+    FTK_TRY(backup_open(&backup, target));
+    FTK_TRY(follow_pieces_list(&backup.prefix, 1, 0, piece_note, &survey));
+    FTK_TRY(ranges_find(&survey));
+    if (verifies)
+        rc = bases_verify(&survey);
+out:
+    result = rc == FTK_OK ? survey_show(&survey, verifies)
+                          : utils_fail(call, rc, verifies ? "not verified" : "not read");
+    json_decref(survey.ranges);
+    ftk_buffer_release(&survey.runs);
+    backup_close(&backup);
+    return result == UTILS_OK && survey.has_faults ? UTILS_FAILED : result;
+}
