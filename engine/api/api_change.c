@@ -60,6 +60,20 @@ change_end(kiln_txn *txn, struct change *change, ftk_status rc)
 
 /* ---- append, overwrite ----------------------------------------------------------------------- */
 
+struct splicing {
+    const struct value_splice *splice;
+    uint64_t *size_out;
+};
+
+static ftk_status
+splice_run(kiln_txn *txn, struct tree *tree, void *context)
+{
+    const struct splicing *splicing = context;
+
+    return (tree_is_compressed(tree) ? compress_splice : value_splice)(txn, tree, *splicing->splice,
+                                                                       splicing->size_out);
+}
+
 static kiln_status
 splice_call(kiln_txn *txn, kiln_coll coll, struct value_splice splice, uint64_t *size_out)
 {
@@ -70,8 +84,8 @@ splice_call(kiln_txn *txn, kiln_coll coll, struct value_splice splice, uint64_t 
     FTK_TRY(change_begin(txn, coll, splice.key, &change));
     FTK_TRY(values_take(txn, &change, &splice.bytes, 1));
     splice.key = change.key;
-    rc = (tree_is_compressed(change.tree) ? compress_splice : value_splice)(txn, change.tree,
-                                                                            splice, &size);
+    rc = api_key_change(txn, change.tree, change.key,
+                        (struct feed_operation){splice_run, &(struct splicing){&splice, &size}});
 out:
     if (size_out != NULL)
         *size_out = size;
@@ -102,6 +116,16 @@ kiln_value_overwrite(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_
 
 /* ---- compare and swap ------------------------------------------------------------------------ */
 
+/* The context is the key, the expected value and the desired one. */
+static ftk_status
+swap_run(kiln_txn *txn, struct tree *tree, void *context)
+{
+    const kiln_slice *swap = context;
+
+    return (tree_is_compressed(tree) ? compress_swap : value_swap)(txn, tree, swap[0], swap[1],
+                                                                   swap[2]);
+}
+
 kiln_status
 kiln_compare_swap(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size,
                   const kiln_slice *expected, const kiln_slice *desired)
@@ -114,20 +138,36 @@ kiln_compare_swap(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_siz
 
     FTK_TRY(change_begin(txn, coll, (kiln_slice){key, key_size}, &change));
     FTK_TRY(values_take(txn, &change, values, 2));
-    rc = (tree_is_compressed(change.tree) ? compress_swap : value_swap)(
-        txn, change.tree, change.key, values[0], values[1]);
+    rc = api_key_change(
+        txn, change.tree, change.key,
+        (struct feed_operation){swap_run, (kiln_slice[]){change.key, values[0], values[1]}});
 out:
     return change_end(txn, &change, rc);
 }
 
 /* ---- merge ----------------------------------------------------------------------------------- */
 
+struct merging {
+    kiln_slice key;
+    const struct value_merger *merger;
+};
+
+static ftk_status
+merge_run(kiln_txn *txn, struct tree *tree, void *context)
+{
+    const struct merging *merging = context;
+
+    return (tree_is_compressed(tree) ? compress_merge : value_merge)(txn, tree, merging->key,
+                                                                     merging->merger);
+}
+
 static ftk_status
 change_merge(kiln_txn *txn, const struct change *change, const struct value_merger *merger)
 {
-    if (tree_is_compressed(change->tree))
-        return compress_merge(txn, change->tree, change->key, merger);
-    return value_merge(txn, change->tree, change->key, merger);
+    struct merging merging = {change->key, merger};
+
+    return api_key_change(txn, change->tree, change->key,
+                          (struct feed_operation){merge_run, &merging});
 }
 
 struct program_merge {

@@ -8,6 +8,7 @@
 #include "engine/db/coll.h"
 #include "engine/db/coll_write.h"
 #include "engine/db/extension.h"
+#include "engine/db/feed_hooks.h"
 #include "engine/db/txn.h"
 #include "engine/recovery/early.h"
 #include "engine/share/guest_get.h"
@@ -38,9 +39,24 @@ api_write_answer(kiln_txn *txn, ftk_status rc)
 }
 
 ftk_status
+api_key_change(kiln_txn *txn, struct tree *tree, kiln_slice key, struct feed_operation operation)
+{
+    return tree_is_source(tree) ? feed_hooks.key_change(txn, tree, key, operation)
+                                : operation.run(txn, tree, operation.context);
+}
+
+ftk_status
 api_key_check(const void *key, size_t size)
 {
     return check_key(key, size);
+}
+
+static ftk_status
+rename_run(kiln_txn *txn, struct tree *tree, void *context)
+{
+    const kiln_slice *name = context;
+
+    return coll_rename(txn, tree->id, name->data, name->size);
 }
 
 kiln_status
@@ -48,6 +64,8 @@ kiln_coll_rename(kiln_txn *txn, kiln_coll coll, const char *name)
 {
     size_t size = name == NULL ? 0 : strnlen(name, KILN_COLLECTION_NAME_MAX + 1);
     char copy[KILN_COLLECTION_NAME_MAX]; /* it may have been lent */
+    kiln_slice wanted = {copy, size};
+    kiln_coll owner = 0;
     struct tree *tree;
     ftk_status rc;
 
@@ -55,9 +73,20 @@ kiln_coll_rename(kiln_txn *txn, kiln_coll coll, const char *name)
         return write_answer(txn, FTK_FAIL(FTK_INVALID, "invalid collection name"));
     memcpy(copy, name, size);
     FTK_TRY(write_begin(txn, coll, PROGRAM, &tree));
-    rc = coll_rename(txn, coll, copy, size);
+    if (tree_is_source(tree))
+        FTK_TRY(coll_find(txn, copy, size, &owner));
+    rc = tree_is_source(tree) && owner == 0
+             ? feed_hooks.coll_rename(txn, tree, (struct feed_operation){rename_run, &wanted})
+             : rename_run(txn, tree, &wanted);
 out:
     return write_answer(txn, rc);
+}
+
+static ftk_status
+clear_run(kiln_txn *txn, struct tree *tree, void *context)
+{
+    (void)context;
+    return logged_clear(txn, tree);
 }
 
 kiln_status
@@ -67,7 +96,10 @@ kiln_coll_clear(kiln_txn *txn, kiln_coll coll)
     ftk_status rc;
 
     FTK_TRY(write_begin(txn, coll, PROGRAM, &tree));
-    rc = logged_clear(txn, tree);
+    rc = tree_is_source(tree)
+             ? feed_hooks.range_delete(txn, tree, (kiln_slice){NULL, 0}, (kiln_slice){NULL, 0},
+                                       (struct feed_operation){clear_run, NULL})
+             : logged_clear(txn, tree);
 out:
     return write_answer(txn, rc);
 }
@@ -359,6 +391,22 @@ out:
 
 /* ---- values from a callback ------------------------------------------------------------------ */
 
+struct streaming {
+    kiln_slice key;
+    uint64_t size;
+    const struct value_source *source;
+};
+
+static ftk_status
+stream_run(kiln_txn *txn, struct tree *tree, void *context)
+{
+    const struct streaming *put = context;
+
+    if (tree_is_compressed(tree))
+        return compress_put_streamed(txn, tree, put->key, put->size, put->source);
+    return logged_put_large(txn, tree, put->key, put->size, put->source, KILN_PUT_REPLACE);
+}
+
 kiln_status
 kiln_value_write(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size, uint64_t size,
                  int (*read)(void *context, void *buffer, size_t buffer_size), void *context)
@@ -377,13 +425,10 @@ kiln_value_write(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size
                          (unsigned long long)size));
     if (read == NULL && size > 0)
         FTK_TRY(FTK_FAIL(FTK_INVALID, "value_write: the read callback is NULL"));
-    if (tree_is_compressed(tree)) {
-        rc = compress_put_streamed(txn, tree, (kiln_slice){key, key_size}, size, &source);
-        goto out;
-    }
-    if (value_is_large(txn->db, key_size, size)) {
-        rc = logged_put_large(txn, tree, (kiln_slice){key, key_size}, size, &source,
-                              KILN_PUT_REPLACE);
+    if (tree_is_compressed(tree) || value_is_large(txn->db, key_size, size)) {
+        struct streaming put = {{key, key_size}, size, &source};
+
+        rc = api_key_change(txn, tree, put.key, (struct feed_operation){stream_run, &put});
         goto out;
     }
     FTK_TRY(ftk_alloc(size + 1, (void **)&small));
@@ -474,8 +519,12 @@ kiln_bulk_end(kiln_bulk *bulk)
     rc = txn_check_idle(txn);
     if (rc != FTK_OK)
         return txn_answer(txn, rc); /* it is still there */
+    struct tree *tree = bulk_tree(bulk);
+
     rc = txn_check_write(txn);
     bulk_end(bulk);
+    if (rc == FTK_OK && tree_is_source(tree))
+        rc = feed_hooks.bulk_built(txn, tree);
     return txn_answer(txn, rc);
 }
 

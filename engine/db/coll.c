@@ -264,7 +264,58 @@ coll_compressed_set(kiln_txn *txn, struct tree *tree, bool compressed)
     FTK_TRY(txn_log_reserve(txn, log_op_bytes(OP_COLL_COMPRESS, 0, 0)));
     tree->flags = (tree->flags & (uint8_t)~CATALOG_COMPRESSED) | flag;
     tree->dirty = true;
-    txn_log_coll_compress(txn, tree->id, flag);
+    txn_log_coll_flags(txn, OP_COLL_COMPRESS, tree->id, flag);
+out:
+    return rc;
+}
+
+/* A release without feeds would write without recording, so a feed raises the data format. */
+static ftk_status
+header_mark_feed(kiln_txn *txn)
+{
+    kiln_db *db = txn->db;
+    ftk_status rc;
+
+    atomic_store(&db->slabs.used, true);
+    if (db->log == NULL || db->read_only || db->unnamed || txn->writer.reserve)
+        return FTK_OK;
+    rc = in_place_end(txn);
+    return rc != FTK_OK ? rc : checkpointer_run(db->checkpointer, true);
+}
+
+ftk_status
+coll_feed_set(kiln_txn *txn, struct tree *tree, uint8_t flags)
+{
+    const uint8_t both = CATALOG_FEED | CATALOG_FEED_OLD;
+    ftk_status rc;
+
+    if ((flags != 0 && flags != CATALOG_FEED && flags != both) || (tree->flags & CATALOG_KEYS_ONLY))
+        return FTK_FAIL(FTK_CORRUPT, "invalid change feed mode %#x for collection %u", flags,
+                        tree->id);
+    FTK_TRY(in_place_end(txn));
+    FTK_TRY(txn_log_reserve(txn, log_op_bytes(OP_COLL_FEED, 0, 0)));
+    tree->flags = (tree->flags & (uint8_t)~both) | flags;
+    tree->dirty = true;
+    txn_log_coll_flags(txn, OP_COLL_FEED, tree->id, flags);
+out:
+    return rc;
+}
+
+ftk_status
+coll_name_read(kiln_txn *txn, kiln_coll coll, char name_out[KILN_COLLECTION_NAME_MAX],
+               size_t *size_out)
+{
+    uint8_t key[5], entry[CATALOG_ENTRY_MAX];
+    uint32_t size = 0;
+    ftk_status rc;
+
+    *size_out = 0;
+    number_key(coll, key);
+    FTK_TRY(catalog_get(txn, key, sizeof(key), entry, &size));
+    if (size <= CATALOG_NAME)
+        FTK_TRY(FTK_FAIL(FTK_CORRUPT, "catalog entry of collection %u has no name", coll));
+    *size_out = size - CATALOG_NAME;
+    memcpy(name_out, entry + CATALOG_NAME, *size_out);
 out:
     return rc;
 }
@@ -278,12 +329,13 @@ coll_create_numbered(kiln_txn *txn, kiln_coll coll, uint8_t flags, const void *n
     FTK_ASSERT(coll > 0 && name_size > 0 && name_size <= KILN_COLLECTION_NAME_MAX);
     if (flags & CATALOG_COMPRESSED) /* a copy, whose header is written with its contents */
         atomic_store(&txn->db->compression.used, true);
-    return txn_statement(txn, create, &wanted);
+    const ftk_status rc = coll_name_is_feed(name, name_size) ? header_mark_feed(txn) : FTK_OK;
+
+    return rc != FTK_OK ? rc : txn_statement(txn, create, &wanted);
 }
 
-/* *coll_out 0: there is none. */
-static ftk_status
-name_find(kiln_txn *txn, const void *name, size_t name_size, kiln_coll *coll_out)
+ftk_status
+coll_find(kiln_txn *txn, const void *name, size_t name_size, kiln_coll *coll_out)
 {
     uint8_t name_key[NAME_KEY_MAX], value[CATALOG_ENTRY_MAX];
     uint32_t size = 0;
@@ -323,7 +375,7 @@ coll_open_internal(kiln_txn *txn, const void *name, size_t name_size, uint32_t f
     if (name_size == 0 || name_size > KILN_COLLECTION_NAME_MAX)
         return FTK_FAIL(FTK_INVALID, "a collection name must have 1 to %d bytes",
                         KILN_COLLECTION_NAME_MAX);
-    rc = name_find(txn, name, name_size, &found);
+    rc = coll_find(txn, name, name_size, &found);
     if (rc != FTK_OK)
         return rc;
     if (found != 0 && (flags & KILN_COLL_EXCLUSIVE))
@@ -620,7 +672,7 @@ coll_rename(kiln_txn *txn, kiln_coll coll, const void *name, size_t name_size)
     ftk_status rc;
 
     FTK_ASSERT(name_size > 0 && name_size <= KILN_COLLECTION_NAME_MAX);
-    FTK_TRY(name_find(txn, name, name_size, &found));
+    FTK_TRY(coll_find(txn, name, name_size, &found));
     if (found == 0)
         rc = txn_statement(txn, rename_entries, &wanted);
     else if (found != coll)

@@ -3,6 +3,8 @@
 #ifndef ENGINE_COLL_H
 #define ENGINE_COLL_H
 
+#include <string.h>
+
 #include "engine/db/extension.h"
 #include "engine/tree/tree.h"
 
@@ -29,6 +31,25 @@ ftk_status coll_drop(kiln_txn *txn, kiln_coll coll);
 ftk_status coll_rename(kiln_txn *txn, kiln_coll coll, const void *name, size_t name_size);
 /* Set or clear CATALOG_COMPRESSED, and log that.  The first use marks the header. */
 ftk_status coll_compressed_set(kiln_txn *txn, struct tree *tree, bool compressed);
+/* Set CATALOG_FEED and CATALOG_FEED_OLD to `flags`, and log that. */
+ftk_status coll_feed_set(kiln_txn *txn, struct tree *tree, uint8_t flags);
+/* Its changes go to the change feed (engine/db/feed_hooks.h). */
+static inline bool
+tree_is_source(const struct tree *tree)
+{
+    return FTK_UNLIKELY((tree->flags & CATALOG_FEED) != 0);
+}
+static inline bool
+coll_name_is_feed(const void *name, size_t name_size)
+{
+    return name_size == sizeof(FEED_COLLECTION) - 1 &&
+           memcmp(name, FEED_COLLECTION, name_size) == 0;
+}
+/* *coll_out 0: no collection has this name. */
+ftk_status coll_find(kiln_txn *txn, const void *name, size_t name_size, kiln_coll *coll_out);
+/* The name has no terminator. */
+ftk_status coll_name_read(kiln_txn *txn, kiln_coll coll, char name_out[KILN_COLLECTION_NAME_MAX],
+                          size_t *size_out);
 /* The cursor's transaction was renewed (cursor.renewed): its tree is read again. */
 ftk_status coll_cursor_ready(kiln_cursor *cursor);
 ftk_status coll_write_entries(kiln_txn *txn); /* at commit: dirty trees into the catalog */

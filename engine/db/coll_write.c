@@ -5,7 +5,22 @@
 #include "engine/db/api_lent.h"
 #include "engine/db/compress_hooks.h"
 #include "engine/db/extension.h"
+#include "engine/db/feed_hooks.h"
 #include "engine/tree/layers_unsorted.h"
+
+/* The records layer passes the changes of a container to the feed itself. */
+static inline bool
+feeds(const struct tree *tree)
+{
+    return tree_is_source(tree) && !tree->reserved;
+}
+
+static ftk_status
+drop_run(kiln_txn *txn, struct tree *tree, void *context)
+{
+    (void)context;
+    return (tree_is_compressed(tree) ? compress_hooks.drop : coll_drop)(txn, tree->id);
+}
 
 static kiln_status
 drop(kiln_txn *txn, kiln_coll coll, enum writer writer)
@@ -14,7 +29,8 @@ drop(kiln_txn *txn, kiln_coll coll, enum writer writer)
     ftk_status rc = write_begin(txn, coll, writer, &tree);
 
     if (rc == FTK_OK)
-        rc = tree_is_compressed(tree) ? compress_hooks.drop(txn, coll) : coll_drop(txn, coll);
+        rc = feeds(tree) ? feed_hooks.coll_drop(txn, tree, (struct feed_operation){drop_run, NULL})
+                         : drop_run(txn, tree, NULL);
     return write_answer(txn, rc);
 }
 
@@ -42,6 +58,21 @@ goes_with_gathered(kiln_txn *txn, kiln_coll coll, kiln_slice key, kiln_slice val
            tree_gathers(txn, txn->writer.gathered);
 }
 
+/* A put whose value is compressed, or recorded, or both. */
+static inline bool
+is_special(const struct tree *tree)
+{
+    return FTK_UNLIKELY((tree->flags & (CATALOG_COMPRESSED | CATALOG_FEED)) != 0);
+}
+
+static ftk_status
+special_put(kiln_txn *txn, struct tree *tree, kiln_slice key, kiln_slice value, uint32_t flags)
+{
+    return (feeds(tree)                ? feed_hooks.put
+            : tree_is_compressed(tree) ? compress_hooks.put
+                                       : logged_put)(txn, tree, key, value, flags);
+}
+
 static inline kiln_status
 put(kiln_txn *txn, kiln_coll coll, kiln_slice key, kiln_slice value, uint32_t flags,
     enum writer writer)
@@ -50,9 +81,8 @@ put(kiln_txn *txn, kiln_coll coll, kiln_slice key, kiln_slice value, uint32_t fl
     ftk_status rc;
 
     if (FTK_UNLIKELY(tree != NULL) && goes_with_gathered(txn, coll, key, value, flags))
-        return write_answer(txn, tree_is_compressed(tree)
-                                     ? compress_hooks.put(txn, tree, key, value, flags)
-                                     : tree_gather_put(txn, tree, key, value));
+        return write_answer(txn, is_special(tree) ? special_put(txn, tree, key, value, flags)
+                                                  : tree_gather_put(txn, tree, key, value));
     if (txn_is_deferred(txn) && flags == KILN_PUT_REPLACE &&
         txn_deferred_put(txn, coll, (kiln_slice[]){key}, (kiln_slice[]){value}, 1))
         return KILN_OK;
@@ -64,8 +94,8 @@ put(kiln_txn *txn, kiln_coll coll, kiln_slice key, kiln_slice value, uint32_t fl
     if (FTK_UNLIKELY(flags > KILN_PUT_UPDATE || (value.data == NULL && value.size > 0)))
         return write_answer(
             txn, FTK_FAIL(FTK_INVALID, "put: invalid flags %#x, or the value is NULL", flags));
-    if (tree_is_compressed(tree))
-        return write_answer(txn, compress_hooks.put(txn, tree, key, value, flags));
+    if (is_special(tree))
+        return write_answer(txn, special_put(txn, tree, key, value, flags));
     return write_answer(txn, logged_put(txn, tree, key, value, flags));
 }
 
@@ -118,7 +148,7 @@ delete_key(kiln_txn *txn, kiln_coll coll, kiln_slice key, enum writer writer)
     FTK_TRY(write_begin(txn, coll, writer, &tree));
     FTK_TRY(check_key(key.data, key.size));
     tree->shrunk = true;
-    rc = logged_delete(txn, tree, key);
+    rc = feeds(tree) ? feed_hooks.delete_key(txn, tree, key) : logged_delete(txn, tree, key);
 out:
     return write_answer(txn, rc);
 }
@@ -168,8 +198,9 @@ put_many(kiln_txn *txn, kiln_coll coll, struct logged_batch *batch, enum writer 
     FTK_DEBUG_ASSERT(check_batch(batch) == FTK_OK && !api_any_lent(txn, &lent, batch->count));
     batch->keys = lent.keys;
     batch->values = lent.values;
-    rc = tree_is_compressed(tree) ? compress_hooks.put_many(txn, tree, batch, &done)
-                                  : logged_put_many(txn, tree, batch, &done);
+    rc = feeds(tree)                ? feed_hooks.put_many(txn, tree, batch, &done)
+         : tree_is_compressed(tree) ? compress_hooks.put_many(txn, tree, batch, &done)
+                                    : logged_put_many(txn, tree, batch, &done);
     FTK_ASSERT(rc == FTK_OK ? done == batch->count : done <= batch->count);
     if (done_out != NULL)
         *done_out = done;
@@ -239,7 +270,8 @@ delete_many(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys, size_t count,
     FTK_DEBUG_ASSERT(check_keys(keys, count) == FTK_OK && !api_any_lent(txn, &lent, count));
     tree->shrunk = true;
     if (count > 0)
-        rc = tree_delete_many(txn, tree, lent.keys, count, &deleted);
+        rc = (feeds(tree) ? feed_hooks.delete_many : tree_delete_many)(txn, tree, lent.keys, count,
+                                                                       &deleted);
     FTK_ASSERT(deleted <= count);
 out:
     api_lent_free(&lent);
@@ -259,13 +291,15 @@ kiln_status
 kiln_delete_blind(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys, size_t count)
 {
     struct api_lent lent = {.keys = keys};
+    uint64_t deleted = 0;
     struct tree *tree;
     ftk_status rc;
 
     FTK_TRY(write_begin(txn, coll, PROGRAM, &tree));
     FTK_TRY(check_keys(keys, count));
     FTK_TRY(api_lent_copy(txn, &lent, count));
-    rc = layers_delete_blind(txn, tree, lent.keys, count);
+    rc = feeds(tree) ? feed_hooks.delete_many(txn, tree, lent.keys, count, &deleted)
+                     : layers_delete_blind(txn, tree, lent.keys, count);
 out:
     api_lent_free(&lent);
     return write_answer(txn, rc);
@@ -277,24 +311,41 @@ extension_delete_many(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys, siz
     return delete_many(txn, coll, keys, count, EXTENSION, NULL);
 }
 
+struct range_deletion {
+    struct range range;
+    uint64_t deleted;
+};
+
+static ftk_status
+range_run(kiln_txn *txn, struct tree *tree, void *context)
+{
+    struct range_deletion *deletion = context;
+
+    return logged_delete_range(txn, tree, deletion->range.low, deletion->range.high,
+                               &deletion->deleted);
+}
+
 static kiln_status
 delete_range(kiln_txn *txn, kiln_coll coll, const kiln_slice *low, const kiln_slice *high,
              enum writer writer, uint64_t *deleted_out)
 {
-    uint64_t deleted = 0;
-    struct range range;
+    struct range_deletion deletion;
+    struct range *const range = &deletion.range;
     struct tree *tree;
     ftk_status rc;
 
-    FTK_TRY(range_read(low, high, &range));
+    deletion.deleted = 0;
+    FTK_TRY(range_read(low, high, range));
     FTK_TRY(write_begin(txn, coll, writer, &tree));
     tree->shrunk = true;
-    if (!range.empty)
-        rc = logged_delete_range(txn, tree, range.low, range.high, &deleted);
-    FTK_ASSERT(rc == FTK_OK || deleted == 0);
+    if (!range->empty)
+        rc = feeds(tree) ? feed_hooks.range_delete(txn, tree, range->low, range->high,
+                                                   (struct feed_operation){range_run, &deletion})
+                         : range_run(txn, tree, &deletion);
+    FTK_ASSERT(rc == FTK_OK || deletion.deleted == 0);
 out:
     if (deleted_out != NULL)
-        *deleted_out = deleted;
+        *deleted_out = deletion.deleted;
     return write_answer(txn, rc);
 }
 

@@ -8,6 +8,7 @@
  *    and those of all commits before as durable as they promised.
  * 2. A page dead in transaction T is looked at for reuse only when T is published.
  */
+#include "engine/db/feed_hooks.h"
 #include "engine/db/recovery_time.h"
 #include "engine/db/trees.h"
 #include "engine/db/txn_internal.h"
@@ -138,6 +139,8 @@ commit_prepare(kiln_txn *txn)
         FTK_TRY(txn_savepoint_release(txn));
     if (txn->extension != NULL)
         FTK_TRY(db_extension_records.before_commit(txn));
+    if (FTK_UNLIKELY(txn->writer.feed.now.open))
+        FTK_TRY(feed_hooks.commit(txn));
     FTK_TRY(txn_check_ended(txn));
     do {
         FTK_TRY(coll_write_entries(txn));

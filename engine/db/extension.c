@@ -198,7 +198,7 @@ coll_offer(void *context, kiln_coll coll, const struct tree *tree, const uint8_t
     char copy[KILN_COLLECTION_NAME_MAX + 1] = "";
 
     if (!tree->reserved || name_size > KILN_COLLECTION_NAME_MAX ||
-        extension_name_is_engines(name, name_size))
+        extension_name_is_engines(name, name_size) || coll_name_is_feed(name, name_size))
         return FTK_OK;
     memcpy(copy, name, name_size);
     return walk->each(walk->context, coll, copy);

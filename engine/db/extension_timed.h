@@ -26,7 +26,7 @@ struct timed_duty {
     ftk_status (*step)(kiln_db *db, struct extension_step *step, uint32_t turn);
 };
 
-extern const struct timed_duty timed_expiry;
+extern const struct timed_duty timed_expiry, timed_feed;
 
 /* The step's transaction changes data that programs see, so it counts like one of theirs. */
 void extension_step_alters(struct extension_step *step);

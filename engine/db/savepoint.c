@@ -56,7 +56,8 @@ scope_begin(kiln_txn *txn)
     FTK_ASSERT(writer->savepoint_count <= writer->savepoint_capacity);
     *savepoint = (struct txn_savepoint){.trees_before = writer->before_count,
                                         .catalog = txn->catalog,
-                                        .applied = txn->snapshot.applied};
+                                        .applied = txn->snapshot.applied,
+                                        .feed = writer->feed.now};
     txn_scope_begin(txn, &savepoint->pages);
     txn->tree_last = NULL;
 }
@@ -82,6 +83,7 @@ scope_take_back(kiln_txn *txn)
     txn->catalog = savepoint->catalog;
     txn->catalog.changes = changes;
     txn->snapshot.applied = savepoint->applied;
+    writer->feed.now = savepoint->feed;
     txn->refusal = TXN_FIT; /* what ended it has been undone */
     trees_restore(txn, savepoint);
     writer->savepoint_count--;

@@ -42,6 +42,7 @@ writer_release(struct txn_writer *writer)
     ftk_free(writer->batch_memory);
     ftk_free(writer->gather);
     ftk_free(writer->ops);
+    ftk_free(writer->feed.bytes);
     memset(writer, 0, sizeof(*writer));
 }
 
@@ -141,6 +142,10 @@ txn_idle(kiln_txn *txn)
         txn->writer.batch_memory = NULL;
         txn->writer.batch_bytes = 0;
     }
+    if (FTK_UNLIKELY(txn->writer.feed.capacity > BATCH_KEPT)) {
+        ftk_free(txn->writer.feed.bytes);
+        txn->writer.feed = (struct txn_feed){0};
+    }
     atomic_store(&txn->slot->snapshot, 0);
     if (FTK_UNLIKELY(txn->early.counted))
         early_forget(txn);
@@ -174,6 +179,8 @@ writer_start(struct txn_writer *writer, uint64_t birth)
     writer->fragments = writer->op_count = writer->spliced_bytes = 0;
     writer->savepoint_count = 0;
     writer->scope_born = 0;
+    if (FTK_UNLIKELY(writer->feed.now.size != 0))
+        writer->feed.now = (struct feed_mark){0};
 }
 
 static void

@@ -49,7 +49,7 @@ plain_tree(kiln_txn *txn, kiln_coll coll)
 
     FTK_ASSERT(txn_is_deferred(txn));
     if (txn->early.catalog == NULL || txn_tree(txn->early.catalog, coll, &tree) != FTK_OK ||
-        tree->reserved ||
+        tree->reserved || tree_is_source(tree) ||
         (tree->flags & (CATALOG_KEYS_ONLY | CATALOG_U64_KEYS | CATALOG_COMPRESSED)) != 0)
         return NULL;
     return tree;

@@ -13,6 +13,7 @@
 
 #include "engine/compress/compress.h"
 #include "engine/db/extension.h"
+#include "engine/db/feed_hooks.h"
 #include "engine/db/txn.h"
 #include "engine/tree/layers.h"
 #include "engine/tree/slab.h"
@@ -473,7 +474,9 @@ kiln_check(kiln_db *db, const kiln_check_options *options)
     FTK_TRY(check_slabs(&check));
     check_space(&check);
     check.done = space.pages_live; /* also those that no tree reaches */
-    if ((known.flags & KILN_CHECK_PAGES) == 0 && (rc = compress_check(check.txn, &calls)) == FTK_OK)
+    if ((known.flags & KILN_CHECK_PAGES) == 0 &&
+        (rc = compress_check(check.txn, &calls)) == FTK_OK &&
+        (rc = feed_hooks.check(check.txn, &calls)) == FTK_OK)
         rc = db_extension_records.check(check.txn, &calls);
     if (rc == FTK_CORRUPT) /* counted */
         rc = FTK_OK;

@@ -2,6 +2,7 @@
 /* engine/maintain/erase.c -- kiln_erase: engine/maintain/README.md, "Erasing". */
 #include "engine/compress/compress.h"
 #include "engine/db/early_hooks.h"
+#include "engine/db/feed_hooks.h"
 #include "engine/db/txn.h"
 #include "engine/maintain/compact.h"
 #include "engine/maintain/merger.h"
@@ -135,6 +136,7 @@ contents_purge(struct erasure *erasure)
         FTK_TRY(dictionaries_replace(db));
         FTK_TRY(extension_tasks_await(db, UINT32_MAX, tasks_look, erasure));
     }
+    FTK_TRY(feed_hooks.purge(db));
     rc = merger_settle(db, settle_progress, erasure);
 out:
     return rc;

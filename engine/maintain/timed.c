@@ -8,7 +8,7 @@
 #define PERIOD_NS UINT64_C(1000000000)
 enum { PAUSE_TIMES = 50 }; /* invariant 3 */
 
-static const struct timed_duty *const duties[] = {&timed_expiry};
+static const struct timed_duty *const duties[] = {&timed_expiry, &timed_feed};
 enum { DUTY_COUNT = sizeof(duties) / sizeof(duties[0]) };
 
 bool

@@ -206,7 +206,7 @@ enum {
     HEADER_LOG_PLACE = 4, /* log_dir says where the log is */
     HEADER_ENCRYPTED = 8,
     HEADER_COMPRESSED = 16, /* a collection has been compressed; it is never cleared */
-    HEADER_SLABS = 32,      /* a value has been stored in a slab; it is never cleared */
+    HEADER_SLABS = 32,      /* a slab or a change feed has been stored; it is never cleared */
     HEADER_FLAGS_KNOWN = HEADER_EXTERNAL_LOG | HEADER_ARCHIVING | HEADER_LOG_PLACE |
                          HEADER_ENCRYPTED | HEADER_COMPRESSED | HEADER_SLABS,
     HEADER_LOG_DIR_MAX = 1024,
@@ -295,11 +295,13 @@ enum {
  * OFFSET SIZE FIELD   MEANING
  *      0    8 root    page_ref, 0: empty
  *      8    1 height  levels, at most TREE_HEIGHT_MAX; 0: empty
- *      9    1 flags   CATALOG_KEYS_ONLY, CATALOG_U64_KEYS, CATALOG_ALL_SMALL, CATALOG_COMPRESSED
+ *      9    1 flags   CATALOG_KEYS_ONLY, CATALOG_U64_KEYS, CATALOG_ALL_SMALL, CATALOG_COMPRESSED,
+ *                     CATALOG_FEED, CATALOG_FEED_OLD
  *     10    8 keys    number of keys
  *     18      name    the rest
  */
 enum { TREE_HEIGHT_MAX = 24, SLAB_TABLE_KEY = 's' };
+#define FEED_COLLECTION "\001feed" /* engine/feed/feed_format.h */
 enum {
     CATALOG_ROOT = 0,
     CATALOG_HEIGHT = 8,
@@ -312,7 +314,9 @@ enum {
     CATALOG_U64_KEYS = 2,
     CATALOG_ALL_SMALL = 4,   /* no value is large; without it some may be */
     CATALOG_COMPRESSED = 16, /* it has a state row (compress_format.h); never in a layer row */
-    CATALOG_FLAGS_KNOWN = 7 | CATALOG_COMPRESSED,
+    CATALOG_FEED = 32,       /* it is a source of the change feed; never in a layer row */
+    CATALOG_FEED_OLD = 64,   /* with that: the feed gets old values too */
+    CATALOG_FLAGS_KNOWN = 7 | CATALOG_COMPRESSED | CATALOG_FEED | CATALOG_FEED_OLD,
     CATALOG_LAYERED = 8, /* only in an entry: its tree is empty, and layer rows have the keys */
 };
 
@@ -395,6 +399,7 @@ enum log_kind { LOG_FRAGMENT = 1, LOG_COMMIT = 2 };
  *   OP_COLL_RENAME  varint collection, varint name size, name
  *   OP_DELETE_BLIND as OP_DELETE, but the key may be absent
  *   OP_COLL_COMPRESS varint collection, 1 byte: CATALOG_COMPRESSED to set that flag, 0 to clear it
+ *   OP_COLL_FEED    varint collection, 1 byte: its new CATALOG_FEED and CATALOG_FEED_OLD
  * The last operations of a commit, while the database archives its log; they change nothing:
  *   OP_NUMBER       varint number of its snapshot, where that is above the one in front of the body
  *   OP_TIME         varint nanoseconds since 1970-01-01 UTC; 0 says nothing.  The last one is the
@@ -418,6 +423,7 @@ enum log_op {
     OP_COLL_RENAME = 13,
     OP_DELETE_BLIND = 14,
     OP_COLL_COMPRESS = 15,
+    OP_COLL_FEED = 16,
     OP_TIME = 20,
     OP_NUMBER = 21,
 };

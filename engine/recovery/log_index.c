@@ -184,6 +184,7 @@ op_add(struct log_index *index, const struct log_operation *op, struct entry ent
         if (op->op == OP_ROLLBACK)
             pop_to(index, savepoint - 1);
         break;
+    case OP_COLL_FEED:
     case OP_TIME:
     case OP_NUMBER:
     case OP_CHUNK: break;

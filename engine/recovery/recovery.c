@@ -200,6 +200,19 @@ out:
 }
 
 static ftk_status
+op_feed(struct replay *replay, const struct log_operation *op)
+{
+    struct tree *tree;
+    ftk_status rc;
+
+    FTK_TRY(apply_gathered(replay));
+    FTK_TRY(txn_tree(replay->txn, op->coll, &tree));
+    rc = coll_feed_set(replay->txn, tree, op->flags);
+out:
+    return rc;
+}
+
+static ftk_status
 op_splice(struct replay *replay, const struct log_operation *op, uint64_t lsn)
 {
     struct value_splice splice = {.key = {op->key, op->key_size},
@@ -360,6 +373,7 @@ apply_op(struct replay *replay, const struct log_operation *op, uint64_t lsn)
     case OP_DELETE_RANGE: return op_delete_range(replay, op, lsn);
     case OP_SPLICE: return op_splice(replay, op, lsn);
     case OP_COLL_COMPRESS: return op_compress(replay, op, lsn);
+    case OP_COLL_FEED: return op_feed(replay, op);
     case OP_COLL_RENAME: return op_rename(replay, op, lsn);
     }
     return malformed(lsn, "unknown operation"); /* the decoder knows no other */

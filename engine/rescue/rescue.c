@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "engine/compress/compress.h"
+#include "engine/db/feed_hooks.h"
 #include "engine/db/layer_rows.h"
 #include "engine/rescue/rescue_older.h"
 #include "engine/txn/db_sink.h"
@@ -25,6 +26,11 @@ loss_tell(void *context, const kiln_loss *loss)
         told.name = "";
     if (extension_name_is_engines(told.name, strlen(told.name))) /* compress_mend reports more */
         told = (kiln_loss){.size = sizeof(told), .name = "", .text = told.text};
+    if (coll_name_is_feed(told.name, strlen(told.name)))
+        told = (kiln_loss){.size = sizeof(told),
+                           .kind = told.kind,
+                           .name = "",
+                           .text = "a part of the change feed; its readers must begin again"};
     if (told.name[0] == COLL_RESERVED_NAME_BYTE)
         db_extension_records.loss_explain(&told);
     rescue->result.losses += told.kind != KILN_LOSS_NONE;
@@ -179,6 +185,7 @@ stages_run(struct rescue *rescue, const char *new_path)
     FTK_TRY(rescue__older_review(rescue));
     calls.lost = rescue->result.losses > 0;
     FTK_TRY(db_extension_records.mend(rescue->draft.txn, &calls));
+    FTK_TRY(feed_hooks.mend(rescue->draft.txn, rescue->result.losses > 0));
     FTK_TRY(draft_commit(&rescue->draft));
     FTK_TRY(layer_rows_count(rescue->draft.txn, &layer_rows));
     rescue->result.collections = (rescue->draft.txn->catalog.keys - layer_rows) / 2;

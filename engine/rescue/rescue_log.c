@@ -227,11 +227,13 @@ op_rename(struct replay *replay, const struct log_operation *op)
 }
 
 static ftk_status
-op_compress(struct replay *replay, const struct log_operation *op)
+op_flags(struct replay *replay, const struct log_operation *op)
 {
     struct tree *tree;
     ftk_status rc = tree_get_for(replay, op, true, &tree);
 
+    if (rc == FTK_OK && op->op == OP_COLL_FEED)
+        return coll_feed_set(replay->rescue->draft.txn, tree, op->flags);
     return rc != FTK_OK ? rc : coll_compressed_set(replay->rescue->draft.txn, tree, op->flags != 0);
 }
 
@@ -249,7 +251,8 @@ op_apply(struct replay *replay, const struct log_operation *op)
     case OP_CHUNK: return FTK_OK; /* of a value that is not wanted */
     case OP_COLL_CREATE: return op_create(replay, op);
     case OP_COLL_RENAME: return op_rename(replay, op);
-    case OP_COLL_COMPRESS: return op_compress(replay, op);
+    case OP_COLL_COMPRESS:
+    case OP_COLL_FEED: return op_flags(replay, op);
     case OP_COLL_DROP: return coll_drop(txn, op->coll);
     case OP_COLL_CLEAR:
     case OP_DELETE_RANGE: return op_range(replay, op);

@@ -127,7 +127,7 @@ void
 layer_init(const struct tree *tree, struct layer *layer)
 {
     const uint8_t flags[LAYER_TREES] = {
-        [LAYER_PUTS] = tree->flags & (uint8_t)~CATALOG_COMPRESSED,
+        [LAYER_PUTS] = tree->flags & (CATALOG_KEYS_ONLY | CATALOG_U64_KEYS | CATALOG_ALL_SMALL),
         [LAYER_DELETES] = CATALOG_KEYS_ONLY,
         [LAYER_FILTER] = 0,
     };

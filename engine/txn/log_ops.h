@@ -45,7 +45,8 @@ log_op_parts(enum log_op op)
     case OP_SPLICE:
         return LOG_PART_COLL | LOG_PART_KEY | LOG_PART_SIZE | LOG_PART_VALUE | LOG_PART_OFFSET;
     case OP_COLL_RENAME: return LOG_PART_COLL | LOG_PART_KEY;
-    case OP_COLL_COMPRESS: return LOG_PART_COLL | LOG_PART_FLAGS;
+    case OP_COLL_COMPRESS:
+    case OP_COLL_FEED: return LOG_PART_COLL | LOG_PART_FLAGS;
     case OP_TIME: return LOG_PART_SIZE;
     case OP_NUMBER: return LOG_PART_SIZE;
     }

@@ -257,11 +257,10 @@ txn_log_coll_rename(kiln_txn *txn, kiln_coll coll, const void *name, size_t name
 }
 
 void
-txn_log_coll_compress(kiln_txn *txn, kiln_coll coll, uint8_t flags)
+txn_log_coll_flags(kiln_txn *txn, enum log_op op, kiln_coll coll, uint8_t flags)
 {
     txn->writer.alters = true;
-    op_add(&txn->writer,
-           &(struct log_operation){.op = OP_COLL_COMPRESS, .coll = coll, .flags = flags});
+    op_add(&txn->writer, &(struct log_operation){.op = op, .coll = coll, .flags = flags});
 }
 
 void

@@ -18,6 +18,7 @@
 #include "engine/txn/lent.h"
 #include "engine/txn/log_ops.h"
 #include "engine/txn/txn_born.h"
+#include "engine/txn/txn_feed.h"
 
 /* A collection's tree as this transaction sees it. */
 struct tree {
@@ -109,6 +110,7 @@ struct txn_savepoint {
     size_t trees_before; /* how many there were */
     struct tree catalog;
     uint64_t applied;
+    struct feed_mark feed;
 };
 
 /* Of a reader alone. */
@@ -193,6 +195,8 @@ struct txn_writer {
     bool checks_unique;   /* it puts keys into a unique index, or searches it for duplicates */
     bool reshaped;        /* its commit has added or merged layers, */
     int64_t layers_added; /* and changed their number by this */
+
+    struct txn_feed feed;
 };
 
 /* For a transaction that began during a background replay (engine/recovery/early.h), and for a
@@ -508,7 +512,7 @@ void txn_log_delete_range(kiln_txn *txn, kiln_coll coll, kiln_slice low, kiln_sl
 void txn_log_coll_create(kiln_txn *txn, kiln_coll coll, uint8_t flags, const void *name,
                          size_t name_size);
 void txn_log_coll_rename(kiln_txn *txn, kiln_coll coll, const void *name, size_t name_size);
-void txn_log_coll_compress(kiln_txn *txn, kiln_coll coll, uint8_t flags);
+void txn_log_coll_flags(kiln_txn *txn, enum log_op op, kiln_coll coll, uint8_t flags);
 void txn_log_coll(kiln_txn *txn, enum log_op op, kiln_coll coll);
 void txn_log_op(kiln_txn *txn, enum log_op op);
 void txn_log_large(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size,

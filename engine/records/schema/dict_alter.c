@@ -55,6 +55,16 @@ dict_index_state_set(struct records_txn *state, kiln_index number, uint8_t index
 
 /* ---- names ----------------------------------------------------------------------------------- */
 
+/* Before a field is renamed or dropped: the change feed reports that to its readers. */
+static ftk_status
+field_announce(const struct records_txn *state, kiln_field field)
+{
+    const kiln_container number = dict_field_container(state->dict, field);
+    const struct dict_container *container = dict_container_of(state->dict, number);
+
+    return feed_hooks.fields_changed(state->txn, container != NULL ? container->coll : 0, number);
+}
+
 static ftk_status
 name_alter(kiln_txn *txn, void *context)
 {
@@ -66,9 +76,12 @@ name_alter(kiln_txn *txn, void *context)
     FTK_ASSERT(state->txn == txn);
     FTK_TRY(records_dict_change(state));
     if (wanted->kind == DICT_KIND_FIELD) {
+        FTK_TRY(field_announce(state, number));
         FTK_TRY(dict_rename_field(state->dict, number, wanted->name));
         rc = dict_field_row_write(state, number, false);
     } else {
+        FTK_TRY(feed_hooks.container_renamed(txn, dict_container_of(state->dict, number)->coll,
+                                             number));
         FTK_TRY(dict_rename_container(state->dict, number, wanted->name));
         rc = dict_container_row_write(state, number, wanted->name);
     }
@@ -143,6 +156,7 @@ field_drop(kiln_txn *txn, void *context)
 
     FTK_ASSERT(state->txn == txn);
     FTK_TRY(records_dict_change(state));
+    FTK_TRY(field_announce(state, wanted->number));
     FTK_TRY(task_plan(state, TASK_KIND_SWEEP, 0, 0, &task));
     if (task.total > 0)
         FTK_TRY(task_add(state, &task));

@@ -400,6 +400,7 @@ container_drop(kiln_txn *txn, void *context)
             continue;
         FTK_TRY(index_remove(state, index));
     }
+    FTK_TRY(feed_hooks.mode_set(txn, container->coll, number, KILN_FEED_OFF));
     FTK_TRY(records_settings_drop(state, container));
     FTK_TRY(dict_local_fields_drop(state, number));
     rc = row_drop(state, DICT_KIND_CONTAINER, number, container->coll);

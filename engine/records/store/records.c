@@ -212,10 +212,18 @@ sorted_flush(struct records_txn *state, const struct dict_container *container)
 static ftk_status
 gather_begin(struct records_txn *state, const struct dict_container *container)
 {
-    if (!state->gathers[container->position].used)
+    struct record_gather *gather = &state->gathers[container->position];
+
+    if (!gather->used || !gather->feed_known) {
+        const ftk_status rc = feed_hooks.mode_read(state->txn, container->coll, &gather->feed);
+
+        if (rc != FTK_OK)
+            return rc;
         records_use(state, container);
+        gather->feed_known = true;
+    }
     state->changes++;
-    if (state->gathers[container->position].bodies_bytes >= RECORDS_GATHER_BYTES_MAX &&
+    if (gather->bodies_bytes >= RECORDS_GATHER_BYTES_MAX &&
         state->pending_bytes < state->pending_bytes_max)
         return sorted_flush(state, container);
     return FTK_UNLIKELY(state->pending_bytes >= state->pending_bytes_max) ? records_flush(state)
@@ -435,6 +443,11 @@ checked_add(struct records_txn *state, const struct dict_container *container,
             FTK_TRY(records_version_gone(state, container, &version));
         FTK_TRY(records_version_next(container, version, &version));
     }
+    if (records_feeds(state, container))
+        FTK_TRY(records_feed_stage(
+            state, container,
+            (struct feed_record){.type = KILN_CHANGE_INSERT, .id = id, .version = version},
+            record));
     batches_mark(state, plan);
     rc = batches_push(state, &state->scan, container, id, 0);
     if (rc == FTK_OK)
@@ -443,6 +456,8 @@ checked_add(struct records_txn *state, const struct dict_container *container,
         batches_cut(state, plan);
         goto out;
     }
+    if (records_feeds(state, container))
+        feed_hooks.keep(state->txn);
     *id_inout = id;
     batches_count(state, plan);
     records_run_learn(state, container, record);
@@ -586,6 +601,11 @@ records_replace(struct records_txn *state, const struct dict_container *containe
 
     FTK_TRY(dict_record_scope_check(state->dict, container->number, record));
     FTK_TRY(record_scan(state, container, &record));
+    if (records_feeds(state, container))
+        FTK_TRY(records_feed_stage(
+            state, container,
+            (struct feed_record){.type = KILN_CHANGE_UPDATE, .id = id, .version = version},
+            record));
     if (keys_are_kept(dict_plan_of(state->dict, container), &state->record_old, record)) {
         rc = records_write(state, container, id, record, &state->record_old.stored, version);
         goto out;
@@ -596,6 +616,8 @@ records_replace(struct records_txn *state, const struct dict_container *containe
         rc = records_write(state, container, id, record, &state->record_old.stored, version);
     rc = records_indexes_end(state, container, rc);
 out:
+    if (rc == FTK_OK && records_feeds(state, container))
+        feed_hooks.keep(state->txn);
     return rc;
 }
 
@@ -689,11 +711,16 @@ remove_record(struct records_txn *state, const struct dict_container *container,
         FTK_TRY(keep_high(state, container, gather));
     if (container->versions)
         FTK_TRY(records_version_retire(state, container, old->version));
+    if (records_feeds(state, container))
+        FTK_TRY(records_feed_stage(
+            state, container, (struct feed_record){.type = KILN_CHANGE_DELETE, .id = id}, NULL));
     batches_mark(state, plan);
     rc = batches_push(state, &state->scan_old, container, id, INDEX_CHANGE_DELETE);
     if (rc == FTK_OK)
         rc = records_write(state, container, id, NULL, old, 0);
     rc = records_indexes_end(state, container, rc);
+    if (rc == FTK_OK && records_feeds(state, container))
+        feed_hooks.keep(state->txn);
 out:
     return rc;
 }

@@ -52,6 +52,8 @@ collections_clear(kiln_txn *txn, void *context)
     kiln_coll parts;
     ftk_status rc;
 
+    if (records_feeds(clearing->state, clearing->container))
+        FTK_TRY(records_feed_clear(clearing->state, clearing->container));
     FTK_TRY(extension_delete_range(txn, clearing->container->coll,
                                    &(kiln_slice){first_key, sizeof(first_key)}, NULL, NULL));
     FTK_TRY(records_parts_coll(clearing->state, clearing->container, false, &parts));

@@ -648,8 +648,11 @@ kiln_record_patch(kiln_txn *txn, kiln_container container, uint64_t id, const ki
     if (count > 0) {
         FTK_TRY(records_version_next(patch.container, old->version, &version));
         FTK_TRY(records_computed_check(patch.state, container));
-        FTK_TRY(old->in_parts && !edits_are_unusual(&patch) ? parts_patch(&patch, version)
-                                                            : whole_patch(&patch, version));
+        /* The change feed needs the whole record. */
+        FTK_TRY(old->in_parts && !edits_are_unusual(&patch) &&
+                        !records_feeds(patch.state, patch.container)
+                    ? parts_patch(&patch, version)
+                    : whole_patch(&patch, version));
     }
     if (version_inout != NULL)
         *version_inout = version;

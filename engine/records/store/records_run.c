@@ -246,6 +246,13 @@ records_run_add(struct records_txn *state, kiln_container container,
         state->pending_bytes >= state->pending_bytes_max || !items_find(run, record, items) ||
         !keys_write(run, record, items, id))
         return false;
+    if (FTK_UNLIKELY(gather->feed != KILN_FEED_OFF)) {
+        const struct feed_record change = {.type = KILN_CHANGE_INSERT, .id = id};
+
+        if (records_feed_stage(state, gather->container, change, record) != FTK_OK)
+            return false; /* the general path reports it */
+        feed_hooks.keep(state->txn);
+    }
     state->pending_bytes += keys_keep(run) + size + RECORDS_GATHERED_BYTES;
     run->changes = ++state->changes;
     if (*id_inout == 0)

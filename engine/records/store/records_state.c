@@ -238,6 +238,7 @@ records_use(struct records_txn *state, const struct dict_container *container)
     FTK_ASSERT(state->idle_bytes >= gather_bytes(gather));
     gather->container = container;
     gather->used = true;
+    gather->feed_known = false;
     state->pending_bytes_max = index_sort_bytes_max(RECORDS_PENDING_BYTES_MAX);
     state->idle_bytes -= gather_bytes(gather);
     state->used[state->used_count++] = container->position;

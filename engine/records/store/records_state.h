@@ -23,6 +23,7 @@
 #include <stdint.h>
 
 #include "engine/db/extension.h"
+#include "engine/db/feed_hooks.h"
 #include "engine/records/codec/record.h"
 #include "engine/records/codec/record_parts.h"
 #include "engine/records/dict/dict.h"
@@ -53,6 +54,8 @@ struct record_gather {
     bool used; /* by this transaction: its position is in used of records_txn */
     const struct dict_container *container; /* of state->dict, when it is used */
     bool known;                             /* high and kept are */
+    bool feed_known;                        /* feed is */
+    uint32_t feed;                          /* the container's KILN_FEED_OFF, _ON or _OLD */
     uint64_t high;                          /* the highest id that a record has or had */
     uint64_t given; /* the last id that kiln chose in this transaction; 0: none */
     uint64_t floor; /* ids up to this were chosen by kiln, be it in vain */
@@ -281,6 +284,21 @@ ftk_status records_indexes_end(struct records_txn *state, const struct dict_cont
                                ftk_status rc);
 /* records_patch.c: false when they cannot change the index's entries, nor offend it. */
 bool records_edits_touch(const struct records_edits *edits, const struct dict_index *index);
+
+/* records_feed.c, for a container whose gather has a feed. */
+/* Stage a change, of which the caller sets the type, id and version.  state->record_old has what it
+ * replaces.  feed_hooks.keep follows once it is made. */
+ftk_status records_feed_stage(struct records_txn *state, const struct dict_container *container,
+                              struct feed_record change, const struct kiln_record *record);
+/* Inside a statement, with nothing gathered: record a delete of each record. */
+ftk_status records_feed_clear(struct records_txn *state, const struct dict_container *container);
+
+/* After a call that begins a change of the container. */
+static inline bool
+records_feeds(const struct records_txn *state, const struct dict_container *container)
+{
+    return FTK_UNLIKELY(state->gathers[container->position].feed != KILN_FEED_OFF);
+}
 
 /* records_any.c */
 /* Before a record of the container is added or changed.  errors: FTK_CONSTRAINT. */
