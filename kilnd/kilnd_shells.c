@@ -142,6 +142,8 @@ command_run(struct server_shell *shell, int *exit_status_out)
     FTK_TRY(ftk_zalloc((shell->request.count + 1) * sizeof(char *), (void **)&request.words));
     for (int i = 0; i < request.count; i++, word += strlen(word) + 1)
         request.words[i] = word;
+    if (word < (char *)shell->request.bytes.bytes + shell->request.bytes.size)
+        request.backup_lag = word;
     rc = utils_serve(&shell->state, &request, exit_status_out);
 out:
     kilnd_input_end(&shell->input);

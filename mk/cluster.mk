@@ -56,3 +56,10 @@ load-directory load-partitions: load-%:
 	@mkdir -p $(BUILD)/tmp && work=$$(mktemp -d '$(abspath $(BUILD))/tmp/load-XXXXXX') && \
 	trap 'rm -rf "$$work"' EXIT && cd "$$work" && \
 	KILN_SRC='$(CURDIR)' KILN_BUILD='$(abspath $(BUILD))' bash '$(CURDIR)/tests/cluster/long_load_$*.sh'
+
+# What a continuous backup costs a replicated database, and how much a restore lacks.
+.PHONY: bench-follow-cluster
+bench-follow-cluster: $(BUILD)/bin/kiln kilnd
+	@directory=$$(mktemp -d '$(abspath $(BUILD))/followbench.XXXXXX') || exit; \
+	(cd "$$directory" && python3 -B '$(CURDIR)/tests/bench/cluster/followbench_cluster.py' \
+	    '$(abspath $(BUILD))/bin'); rc=$$?; rm -rf "$$directory"; exit $$rc

@@ -414,7 +414,10 @@ utils_serve(struct utils_shell *shell, const struct utils_request *request, int 
 {
     static const struct utils_call no_options;
     struct run run = {
-        .service = {.may_write = request->writes, .begin = service_begin, .commit = service_commit},
+        .service = {.may_write = request->writes,
+                    .backup_lag = request->backup_lag,
+                    .begin = service_begin,
+                    .commit = service_commit},
         .request = request,
         .shell = shell,
         .outlets = {{&run, STDOUT_FILENO}, {&run, STDERR_FILENO}}};

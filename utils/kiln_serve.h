@@ -28,6 +28,7 @@ struct utils_request {
     int count;
     bool writes;
     FILE *input; /* a regular file, or an empty one */
+    const char *backup_lag; /* see struct utils_service */
     atomic_bool *canceled;
     /* `adding` is set while a command that may add data runs, and `full` refuses such a command.
      * To stop one, the caller sets `full`, and then `canceled` if it finds `adding` set. */

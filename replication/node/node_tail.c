@@ -23,6 +23,7 @@ ftk_status
 node_tail_report(struct node *node, const struct tail_report *report)
 {
     struct tail_report *place = NULL, *oldest = NULL;
+    uint64_t stored_ns = report->stored_ns;
     uint32_t count = 0;
     ftk_status rc = FTK_OK;
 
@@ -35,6 +36,8 @@ node_tail_report(struct node *node, const struct tail_report *report)
         oldest = oldest == NULL || other->heard_ms < oldest->heard_ms ? other : oldest;
     }
     FTK_ASSERT(count <= REPORTS_MAX);
+    if (place != NULL && stored_ns == 0) /* it has restarted, and cannot reach its store yet */
+        stored_ns = place->stored_ns;
     if (place == NULL && count == REPORTS_MAX)
         place = oldest;
     if (place == NULL) {
@@ -43,6 +46,7 @@ node_tail_report(struct node *node, const struct tail_report *report)
         place = &node->tail_reports[node->tail_report_count++];
     }
     *place = *report;
+    place->stored_ns = stored_ns;
     place->heard_ms = node->now_ms;
 out:
     return rc;

@@ -17,7 +17,7 @@ struct tail_report {
     uint32_t database;                /* its id; it may be partitioned */
     uint64_t backup;                  /* tells the backups of one database apart */
     uint64_t index;                   /* the last entry that is stored; 0: it needs no log */
-    uint64_t stored_ns;               /* the backup has every commit up to this time */
+    uint64_t stored_ns;               /* the backup has every commit up to this time; 0: unknown */
     char problem[TAIL_PROBLEM_BYTES]; /* its last error, or empty */
     uint64_t heard_ms;                /* the node sets it */
 };

@@ -10,7 +10,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "replication/server/server_partitions.h"
+#include "replication/server/server_tail.h"
 
 enum { REPLY_MS = 1000 }; /* so that the client can distinguish a slow command from a dead node */
 
@@ -142,6 +142,8 @@ request_build(struct command *command, struct shell_request *request)
         }
         ftk_buffer_u8(&request->bytes, 0);
     }
+    if (request->kind == SHELL_READ)
+        server__tail_lag_add(command->server, command->session->shell.group, &request->bytes);
     if (request->bytes.failed)
         resp_error(command->out, "NOMEM out of memory for the request");
     return !request->bytes.failed;

@@ -20,7 +20,7 @@ enum shell_kind { SHELL_INPUT, SHELL_READ, SHELL_WRITE };
 struct shell_request {
     enum shell_kind kind;
     struct ftk_buffer bytes; /* the input, or else words that each end with a zero byte */
-    size_t count;            /* of the words */
+    size_t count;            /* of the words; one more may follow, with the lag of a backup */
     uint8_t client[64];      /* with `sequence`, the request id */
     size_t client_size;      /* 0: there is none */
     uint64_t sequence;

@@ -83,6 +83,8 @@ struct utils_service {
     bool may_write;
     bool owns_txn;    /* the shell's transaction is the server's, not the user's */
     uint64_t resumed; /* items that earlier attempts of a load have committed */
+    /* For kiln stat, as JSON; NULL if the database has no continuous backup. */
+    const char *backup_lag;
     /* Both leave a new write transaction in the shell.  `count` includes the resumed items. */
     ftk_status (*begin)(struct utils_service *service);
     ftk_status (*commit)(struct utils_service *service, uint64_t count);

@@ -4,6 +4,8 @@
 #include <string.h>
 
 #include "utils/base/kiln_address.h"
+#include "utils/cluster/kiln_staging.h"
+#include "utils/follow/follow_cluster.h"
 #include "utils/follow/follow_layout.h"
 
 bool
@@ -25,7 +27,9 @@ follow_restorer_run(enum follow_kind kind, struct follow_restore *restore)
 {
     if (kind != FOLLOW_DIRECTORY ||
         (restore->destination != NULL && utils_is_url(restore->destination)))
-        return FTK_FAIL(FTK_UNSUPPORTED, "this restore needs a directory");
+        return follow_cluster_restore(kind, restore);
+    if (utils_conversion_given(restore->call) || utils_given(restore->call, UTILS_COPIES))
+        return FTK_FAIL(FTK_INVALID, "only a restore to an address converts, or takes --copies");
     return follow_directory_restore(restore);
 }
 
@@ -47,7 +51,7 @@ backup_run(const struct utils_call *call)
     if (call->shell != NULL)
         return utils_usage_fault(call, "a backup to a bucket or a folder cannot run in the shell");
     if (utils_is_url(call->arguments[0]))
-        result = utils_usage_fault(call, "this backup needs a directory");
+        result = follow_cluster_open(call, &source);
     else
         result = follow_directory_open(call, &source);
     return result == UTILS_OK ? follow_run(call, source) : result;
@@ -73,6 +77,6 @@ int
 follow_unfollow(const struct utils_call *call)
 {
     if (utils_is_url(call->arguments[0]))
-        return utils_usage_fault(call, "this command needs a directory");
+        return follow_cluster_unfollow(call);
     return follow_directory_unfollow(call);
 }

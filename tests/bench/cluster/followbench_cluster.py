@@ -1,0 +1,71 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What `kiln backup --follow` costs the writers of a replicated database, and what a loss of all
+hosts costs the backup.  Three nodes, the writers and the backup's folder share this machine.
+
+usage: followbench_cluster.py BIN_DIR, in an empty directory
+"""
+import atexit
+import datetime
+import json
+import os
+import random
+import subprocess
+import sys
+import time
+
+sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)) + "/../../cluster/support")
+from restarting_nodes import Cluster, Node, kiln  # noqa: E402
+from served_nodes import BIN, soon  # noqa: E402
+
+ROUNDS, SECONDS, WRITERS = 3, 3, 16
+
+
+def spawn(*words):
+    process = subprocess.Popen([str(word) for word in words], stdout=subprocess.DEVNULL)
+    atexit.register(process.kill)
+    return process
+
+
+def rate(cluster):
+    """Commits a second."""
+    begun, first = time.monotonic(), cluster.ask("KILN.TXN", "shop", "TOKEN")[0]
+    time.sleep(SECONDS)
+    return (cluster.ask("KILN.TXN", "shop", "TOKEN")[0] - first) / (time.monotonic() - begun)
+
+
+def is_current(node):
+    lag_ms = json.loads(node.ask("KILN.DB", "STATUS", "shop"))["databases"][0].get("backup_lag_ms")
+    return lag_ms is not None and lag_ms < 1500
+
+
+def measure(name):
+    """Returns the rates without and with the backup, and the seconds that a restore lacks."""
+    cluster = Cluster(Node(name + "a", new=True))
+    for suffix in "bc":
+        cluster.add(Node(name + suffix))
+    cluster.manage("create", "shop")
+    cluster.ask("KILN.TXN", "shop", "TOKEN")
+    leader = next(node for node in cluster.nodes
+                  if isinstance(node.ask("KILN.BACKUP", "LOG", "shop"), list))
+    load = spawn("redis-benchmark", "-p", leader.port, "-c", WRITERS, "-n", 10 ** 9, "-r", 10000,
+                 "-q", "KILN.TXN", "shop", "KEYPUT", "c", "__rand_int__", "v" * 100)
+    time.sleep(1)
+    alone = rate(cluster)
+    follower = spawn(BIN + "/kiln", "backup", cluster.url("shop"), name, "--follow")
+    soon(lambda: is_current(leader))
+    followed = rate(cluster)
+    time.sleep(random.random())
+    lost = time.time()
+    for process in [follower, load] + [node.process for node in cluster.nodes]:
+        process.kill()
+    last = json.loads(kiln("restore", name + ".db", name, "--json"))["time"]
+    return alone, followed, lost - datetime.datetime.fromisoformat(last).timestamp()
+
+
+results = [measure(f"round{n}") for n in range(ROUNDS)]
+alone, followed, _ = min(results, key=lambda result: result[1] / result[0])
+print(f"replicated, {WRITERS} writers: {alone:.0f} commits/s alone, {followed:.0f} with --follow, "
+      f"ratio {followed / alone:.2f} (worst of {ROUNDS}; "
+      f"all: {' '.join(f'{b / a:.2f}' for a, b, _ in results)})")
+print(f"replicated, all hosts lost: the restore lacks {max(r[2] for r in results):.2f} s "
+      f"(worst of {ROUNDS})")
