@@ -31,7 +31,7 @@ tail_load(kiln_txn *txn)
     kiln_coll coll;
     ftk_status rc;
 
-    FTK_TRY(feed_find(txn, &coll, NULL));
+    FTK_TRY(feed_locate(txn, &coll, NULL));
     if (coll == 0)
         FTK_TRY(feed_ensure(txn, &coll, &settings));
     FTK_TRY(feed_rows_open(txn, coll, &rows));

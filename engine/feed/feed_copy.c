@@ -43,8 +43,8 @@ feed_copy(kiln_txn *from, kiln_txn *to, size_t bytes_max, bool *done_out)
 
     *done_out = false;
     FTK_TRY(txn_check_write(to));
-    FTK_TRY(feed_find(from, &original, NULL));
-    FTK_TRY(feed_find(to, &coll, NULL));
+    FTK_TRY(feed_locate(from, &original, NULL));
+    FTK_TRY(feed_locate(to, &coll, NULL));
     *done_out = original == 0;
     if (original == 0)
         goto out;
@@ -99,10 +99,10 @@ feed_adopt(kiln_txn *from, kiln_txn *to)
     kiln_coll coll;
     ftk_status rc;
 
-    FTK_TRY(feed_find(from, &coll, &settings));
+    FTK_TRY(feed_locate(from, &coll, &settings));
     if (coll == 0)
         goto out;
-    FTK_TRY(feed_find(to, &coll, NULL));
+    FTK_TRY(feed_locate(to, &coll, NULL));
     FTK_ASSERT(coll != 0);
     FTK_TRY(feed_settings_write(to, coll, &settings));
     FTK_TRY(coll_each(from, source_adopt, to));

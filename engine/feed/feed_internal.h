@@ -34,7 +34,7 @@ struct feed_rows {
 };
 
 /* *coll_out 0: the database has no feed.  settings_out may be NULL; it gets the defaults then. */
-ftk_status feed_find(kiln_txn *txn, kiln_coll *coll_out, struct feed_settings *settings_out);
+ftk_status feed_locate(kiln_txn *txn, kiln_coll *coll_out, struct feed_settings *settings_out);
 /* The same, but a missing feed is created. */
 ftk_status feed_ensure(kiln_txn *txn, kiln_coll *coll_out, struct feed_settings *settings_out);
 ftk_status feed_settings_write(kiln_txn *txn, kiln_coll coll, const struct feed_settings *settings);

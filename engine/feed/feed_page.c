@@ -551,7 +551,7 @@ feed_page_read(kiln_txn *txn, const struct feed_request *request, struct feed_pa
     page_clear(page);
     reading.state->flags = request->options->flags;
     FTK_TRY(sources_resolve(&reading));
-    FTK_TRY(feed_find(txn, &coll, &settings));
+    FTK_TRY(feed_locate(txn, &coll, &settings));
     FTK_TRY(settings.identity != 0 ? feed_rows_open(txn, coll, &reading.rows) : feed_damaged(0));
     FTK_TRY(position_find(&reading, settings.identity));
     reading.state->end = reading.state->start;

@@ -119,7 +119,7 @@ out:
 }
 
 ftk_status
-feed_find(kiln_txn *txn, kiln_coll *coll_out, struct feed_settings *settings_out)
+feed_locate(kiln_txn *txn, kiln_coll *coll_out, struct feed_settings *settings_out)
 {
     ftk_status rc = coll_find(txn, FEED_COLLECTION, sizeof(FEED_COLLECTION) - 1, coll_out);
 
@@ -153,14 +153,14 @@ out:
 ftk_status
 feed_ensure(kiln_txn *txn, kiln_coll *coll_out, struct feed_settings *settings_out)
 {
-    ftk_status rc = feed_find(txn, coll_out, settings_out);
+    ftk_status rc = feed_locate(txn, coll_out, settings_out);
 
     if (rc == FTK_OK && *coll_out != 0 && settings_out->identity == 0)
         rc = feed_damaged(0);
     if (rc != FTK_OK || *coll_out != 0)
         return rc;
     rc = txn_statement(txn, create, settings_out);
-    return rc != FTK_OK ? rc : feed_find(txn, coll_out, NULL);
+    return rc != FTK_OK ? rc : feed_locate(txn, coll_out, NULL);
 }
 
 /* ---- reading --------------------------------------------------------------------------------- */

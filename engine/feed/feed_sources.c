@@ -175,7 +175,8 @@ container_note(kiln_txn *txn, uint8_t kind, kiln_coll coll, kiln_container conta
 {
     struct feed_settings settings = {0};
     uint32_t mode = KILN_FEED_OFF;
-    ftk_status rc = coll != 0 ? feed_mode_read(txn, coll, &mode) : feed_find(txn, &coll, &settings);
+    ftk_status rc =
+        coll != 0 ? feed_mode_read(txn, coll, &mode) : feed_locate(txn, &coll, &settings);
 
     if (rc != FTK_OK || (mode == KILN_FEED_OFF && settings.sources == 0))
         return rc;
@@ -223,7 +224,7 @@ kiln_feed_keep(kiln_txn *txn, uint64_t seconds, uint64_t bytes)
     if (txn == NULL)
         return FTK_FAIL(FTK_INVALID, "transaction is NULL");
     FTK_TRY(txn_check_write(txn));
-    FTK_TRY(feed_find(txn, &coll, &present));
+    FTK_TRY(feed_locate(txn, &coll, &present));
     struct feed_settings wanted = {.seconds = seconds != 0 ? seconds : present.seconds,
                                    .bytes = bytes != 0 ? bytes : present.bytes};
 
@@ -278,7 +279,7 @@ kiln_feed_describe(kiln_txn *txn, kiln_container container, kiln_coll coll,
     }
     if (coll != 0)
         FTK_TRY(feed_mode_read(txn, coll, &info.mode));
-    FTK_TRY(feed_find(txn, &coll, &settings));
+    FTK_TRY(feed_locate(txn, &coll, &settings));
     info.sources = settings.sources;
     info.keep_seconds = settings.seconds;
     info.keep_bytes = settings.bytes;

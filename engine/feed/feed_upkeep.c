@@ -103,7 +103,7 @@ duty_may_exist(kiln_txn *txn)
 {
     kiln_coll coll;
 
-    return feed_find(txn, &coll, NULL) != FTK_OK || coll != 0;
+    return feed_locate(txn, &coll, NULL) != FTK_OK || coll != 0;
 }
 
 /* Only age counts here.  So a commit above the limit of size stays until the next one. */
@@ -111,7 +111,7 @@ static ftk_status
 idle_floor_find(kiln_txn *txn, kiln_coll *coll_out, struct feed_row *floor_out)
 {
     struct feed_settings settings;
-    ftk_status rc = feed_find(txn, coll_out, &settings);
+    ftk_status rc = feed_locate(txn, coll_out, &settings);
 
     floor_out->end = 0;
     settings.bytes = UINT64_MAX;
@@ -172,7 +172,7 @@ feed_purge(kiln_db *db)
     ftk_status rc;
 
     FTK_TRY(txn_begin(db, KILN_READ, KILN_DURABILITY_DEFAULT, 0, &txn));
-    FTK_TRY(feed_find(txn, &coll, NULL));
+    FTK_TRY(feed_locate(txn, &coll, NULL));
     if (coll == 0)
         goto out;
     txn_abort(txn);
@@ -226,7 +226,7 @@ feed_check(kiln_txn *txn, const struct extension_check_calls *calls)
     kiln_coll coll;
     ftk_status rc;
 
-    FTK_TRY(feed_find(txn, &coll, &settings));
+    FTK_TRY(feed_locate(txn, &coll, &settings));
     if (settings.identity == 0) /* there is none, or it is still being copied */
         goto out;
     FTK_TRY(feed_rows_open(txn, coll, &rows));
@@ -267,7 +267,7 @@ feed_mend(kiln_txn *txn, bool lost)
     struct feed_settings old, settings;
     uint32_t sources = 0;
     kiln_coll coll;
-    ftk_status rc = feed_find(txn, &coll, &old);
+    ftk_status rc = feed_locate(txn, &coll, &old);
 
     FTK_TRY(rc == FTK_CORRUPT ? FTK_OK : rc);
     if (!lost)
