@@ -9,7 +9,7 @@ faults=0
 headers="engine/page/page_format.h engine/records/codec/records_format.h rfl/rfl_format.h"
 headers="$headers engine/monitor/monitor_format.h rfl/streams_format.h"
 headers="$headers ftk/lease_format.h engine/backup/backup_format.h engine/page/compress_format.h"
-headers="$headers engine/page/slab_format.h engine/maintain/packing_format.h"
+headers="$headers engine/page/slab_format.h engine/maintain/packing_format.h engine/feed/feed_format.h"
 
 # Constants that are not bytes on disk.
 absent='RECORD_ITEM_HEAD_MAX|DICT_ROW_BYTES_MAX|DICT_COLLECTION_BYTES|PAGE_ID_MAX|RFL_DURABLE_UNKNOWN'

@@ -274,6 +274,17 @@ SECTIONS = {
          "relative to the oldest": {
              "a file, with direct I/O": waiters(0),
              "a simulated device with slow outliers": waiters(1)}}),
+    "feed": Section(
+        [BENCH + "feed/feedbench DIR"],
+        {"rows/s|with a feed|without|relative": {
+            title: line(f"{title}: # /s without a feed # /s", rates)
+            for style in ("commits of 1000 rows", "single commits", "single commits without a sync")
+            for kind in ("ascending keys", "random keys", "records", "SQL")
+            for title in (f"{kind}, {size} bytes, {style}" for size in (100, 1100))},
+         "from a commit to a reader in another process|median|p99": {
+            f"{how} a sync": line(f"commit to a reader .* {how} a sync: median # us p99 #",
+                                  "{0:.0f} µs|{1:.0f} µs") for how in ("without", "with")}},
+        rounds=3),
     "maintenance": Section(
         [BENCH + "usable/usable_" + command for command in (
             "backup 512 --full", "compact --size 1G --scattered", "background_index 1000000",
