@@ -2,6 +2,7 @@
 /* batch/batch_schema.c -- a batch's operations that define and list the schema. */
 #include <string.h>
 
+#include "batch/batch_feed.h"
 #include "batch/batch_internal.h"
 #include "protocol/partitions/partition_schema.h"
 
@@ -218,6 +219,7 @@ struct listing {
     struct resp_out out; /* to `rows` */
     uint64_t count;
     ftk_status status;
+    bool has_feed; /* some source has one */
 };
 
 static void
@@ -275,6 +277,17 @@ key_member(struct listing *listing, kiln_container container)
     text_member(listing, "partition_key", key != 0 ? name : NULL);
 }
 
+/* The mode of a source's feed; NULL: it is off. */
+static const char *
+feed_mode(struct listing *listing, kiln_container container, kiln_coll coll)
+{
+    kiln_feed_info feed = KILN_FEED_INFO_INIT;
+
+    if (listing->status == FTK_OK && listing->has_feed)
+        listing->status = kiln_feed_describe(listing->step->txn, container, coll, &feed);
+    return feed.mode == KILN_FEED_OFF ? NULL : feed.mode == KILN_FEED_OLD ? "old" : "on";
+}
+
 static int
 container_row(void *context, const kiln_container_info *info)
 {
@@ -283,18 +296,22 @@ container_row(void *context, const kiln_container_info *info)
     kiln_compression_info compression = KILN_COMPRESSION_INFO_INIT;
     kiln_txn *txn = listing->step->txn;
     uint64_t count = 0;
+    const char *feed;
 
     listing->status = kiln_container_count(txn, info->container, &count);
     if (listing->status == FTK_OK)
         listing->status =
             kiln_container_compression(txn, info->container, KILN_MEASURE_NONE, &compression);
-    row_begin(listing, info->name, (partitioned ? 3 : 2) + compression.enabled);
+    feed = feed_mode(listing, info->container, 0);
+    row_begin(listing, info->name, (partitioned ? 3 : 2) + compression.enabled + (feed != NULL));
     number_member(listing, "records", count);
     number_member(listing, "versions", (info->flags & KILN_CONTAINER_VERSIONS) != 0);
     if (partitioned)
         key_member(listing, info->container);
     if (compression.enabled)
         number_member(listing, "compressed", 1);
+    if (feed != NULL)
+        text_member(listing, "feed", feed);
     return row_end(listing);
 }
 
@@ -365,16 +382,20 @@ collection_rows(struct listing *listing)
     while ((rc = kiln_coll_next(txn, coll, name, sizeof(name), &coll)) == FTK_OK) {
         kiln_compression_info compression = KILN_COMPRESSION_INFO_INIT;
         uint64_t count = 0;
+        const char *feed;
 
         if (batch__is_reserved(listing->step, name))
             continue;
         listing->status = kiln_coll_count(txn, coll, &count);
         if (listing->status == FTK_OK)
             listing->status = kiln_coll_compression(txn, coll, KILN_MEASURE_NONE, &compression);
-        row_begin(listing, name, 1 + compression.enabled);
+        feed = feed_mode(listing, 0, coll);
+        row_begin(listing, name, 1 + compression.enabled + (feed != NULL));
         number_member(listing, "keys", count);
         if (compression.enabled)
             number_member(listing, "compressed", 1);
+        if (feed != NULL)
+            text_member(listing, "feed", feed);
         if (row_end(listing))
             break;
     }
@@ -394,18 +415,39 @@ list_end(struct listing *listing, const char *name, ftk_status status)
     return status;
 }
 
+/* It is a list, because a client merges each entry of the partitions' replies as one. */
+static ftk_status
+feed_list(struct listing *listing, const kiln_feed_info *feed)
+{
+    row_begin(listing, "feed", 5);
+    number_member(listing, "keep_seconds", feed->keep_seconds);
+    number_member(listing, "keep_bytes", feed->keep_bytes);
+    number_member(listing, "changes", feed->changes);
+    number_member(listing, "bytes", feed->bytes);
+    number_member(listing, "oldest_ms", feed->oldest_ns / 1000000);
+    return list_end(listing, "feed", FTK_OK);
+}
+
 static ftk_status
 run_schema(struct batch_step *step)
 {
     struct listing listing = {.step = step, .out = {&listing.rows, step->out.resp3}};
+    kiln_feed_info feed = KILN_FEED_INFO_INIT;
+    bool shows_feed;
     ftk_status rc;
 
-    resp_map(step->out, 4);
+    FTK_TRY(kiln_feed_describe(step->txn, 0, 0, &feed));
+    listing.has_feed = feed.sources > 0;
+    shows_feed = listing.has_feed || feed.keep_seconds != BATCH_FEED_SECONDS ||
+                 feed.keep_bytes != BATCH_FEED_BYTES;
+    resp_map(step->out, 4 + shows_feed);
     FTK_TRY(list_end(&listing, "collections", collection_rows(&listing)));
     FTK_TRY(
         list_end(&listing, "containers", kiln_container_each(step->txn, container_row, &listing)));
     FTK_TRY(list_end(&listing, "fields", kiln_field_each(step->txn, field_row, &listing)));
-    rc = list_end(&listing, "indexes", kiln_index_each(step->txn, index_row, &listing));
+    FTK_TRY(list_end(&listing, "indexes", kiln_index_each(step->txn, index_row, &listing)));
+    if (shows_feed)
+        rc = feed_list(&listing, &feed);
 out:
     ftk_buffer_release(&listing.rows);
     return rc;
@@ -416,6 +458,10 @@ const batch_runner batch__schema_runners[BATCH_OPS] = {
     [BATCH_OP_VERSIONS] = run_versions,
     [BATCH_OP_COMPRESS] = batch__compress_run,
     [BATCH_OP_KEYCOMPRESS] = batch__key_compress_run,
+    [BATCH_OP_FEED] = batch__feed_run,
+    [BATCH_OP_KEYFEED] = batch__key_feed_run,
+    [BATCH_OP_FEEDKEEP] = batch__feed_keep_run,
+    [BATCH_OP_CHANGES] = batch__changes_run,
     [BATCH_OP_PARTITIONKEY] = run_partition_key,
     [BATCH_OP_FIELD] = run_field,
     [BATCH_OP_LOCALFIELD] = run_local_field,

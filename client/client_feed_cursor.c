@@ -143,10 +143,17 @@ client_feed_cursor_take(const struct client_feed_query *query, struct client_fee
                         "cannot read the feed: the node may run a release without "
                         "change feeds, so upgrade every node (%.100s)",
                         reply->data);
+    /* An embedded follower cannot ask the leader, so it waits for its own copy. */
+    if (cursor->has_lagged && client__reply_is(reply, "NOT_LEADER")) {
+        cursor->needs_leader = cursor->has_more = cursor->has_lagged = false;
+        cursor->is_idle = true;
+        return FTK_OK;
+    }
     FTK_TRY(client_reply_status(reply));
     if ((elements = elements_find(reply)) == NULL)
         FTK_TRY(FTK_FAIL(FTK_CORRUPT, "the reply is not a page of the feed"));
     cursor->needs_leader = elements[FEED_WIRE_STATE].integer == FEED_WIRE_LAGS;
+    cursor->has_lagged = cursor->needs_leader;
     cursor->has_more = true;
     cursor->is_idle = false;
     if (cursor->needs_leader ||

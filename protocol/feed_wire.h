@@ -47,7 +47,7 @@ enum {
 enum feed_wire_state {
     FEED_WIRE_CURRENT, /* the page reaches the copy's newest commit */
     FEED_WIRE_MORE,
-    FEED_WIRE_LAGS, /* the copy has not reached the position; the page is empty */
+    FEED_WIRE_LAGS, /* the copy lacks the position or a source; the page is empty */
 };
 
 /* A page is a sequence of these.  The spans are borrowed, and a zero follows each. */
