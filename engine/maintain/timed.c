@@ -12,12 +12,12 @@ static const struct timed_duty *const duties[] = {&timed_expiry, &timed_feed};
 enum { DUTY_COUNT = sizeof(duties) / sizeof(duties[0]) };
 
 bool
-timed_may_exist(kiln_txn *read_txn)
+timed_may_exist(kiln_txn *txn)
 {
     bool exists = false;
 
     for (size_t i = 0; i < DUTY_COUNT && !exists; i++)
-        exists = duties[i]->may_exist(read_txn);
+        exists = duties[i]->may_exist(txn);
     return exists;
 }
 
@@ -34,9 +34,10 @@ duties_look(kiln_db *db, uint32_t *duty_inout, enum timed_state *state_out)
         enum timed_state state = TIMED_NONE;
 
         *duty_inout = (first + i) % DUTY_COUNT;
-        if (duties[*duty_inout]->may_exist(txn))
-            FTK_TRY(duties[*duty_inout]->look(txn, &state));
-        *state_out = state > *state_out ? state : *state_out;
+        if (!duties[*duty_inout]->may_exist(txn))
+            continue;
+        FTK_TRY(duties[*duty_inout]->look(txn, &state));
+        *state_out = state == TIMED_DUE ? TIMED_DUE : TIMED_WAITS;
     }
 out:
     if (txn != NULL)
@@ -72,6 +73,5 @@ timed_step(kiln_db *db, struct extension_step *step, bool *worked_out)
     *worked_out = rc != FTK_OK || state == TIMED_DUE;
     if (rc != FTK_OK)
         return rc;
-    atomic_store(&db->worker.timed, state != TIMED_NONE);
     return state == TIMED_DUE ? duties[duty]->step(db, step, turn / DUTY_COUNT) : FTK_OK;
 }

@@ -15,13 +15,13 @@
 #include "engine/db/extension_timed.h"
 #include "engine/txn/db_state.h"
 
-bool timed_may_exist(kiln_txn *read_txn);
+bool timed_may_exist(kiln_txn *txn);
 /* The most urgent state of all duties, in the published snapshot.  An error counts as TIMED_DUE, so
  * that the step meets and reports it. */
 enum timed_state timed_look(kiln_db *db);
 /* When to look again, after a look that began at this time. */
 uint64_t timed_next_ns(uint64_t begun_ns);
-/* Do a step of a duty that is due, if there is one.  It sets db->worker.timed. */
+/* Do a step of a duty that is due, if there is one.  */
 ftk_status timed_step(kiln_db *db, struct extension_step *step, bool *worked_out);
 
 #endif

@@ -78,8 +78,11 @@ extension_step_write(struct extension_step *step, bool durable, kiln_txn **txn_o
     struct db_sink *sink = step->db->sink;
     ftk_status rc = step_begin(step, durable, txn_out);
 
-    if (rc == FTK_OK)
+    if (rc == FTK_OK) {
         step->db->upkeep = true;
+        /* A reader would miss a duty whose commit is not published yet. */
+        atomic_store(&worker->timed, !step->db->unnamed && timed_may_exist(*txn_out));
+    }
     if (rc == FTK_OK && sink != NULL && sink->job_lost) {
         if (worker->job != NULL)
             db_extension_records.job_end(worker->job);
@@ -205,7 +208,7 @@ step_run(struct extension_step *step, uint32_t work, bool *more_out)
     db->worker.was_timed = *more_out;
     if (!*more_out)
         rc = task_step(step, work, more_out);
-    if (rc != FTK_OK || *more_out || db->unnamed)
+    if (rc != FTK_OK || *more_out || !atomic_load(&db->worker.timed))
         return rc;
     step->given = 0;
     return timed_step(db, step, more_out);
@@ -552,8 +555,8 @@ worker_stop(kiln_db *db)
     ftk_cond_broadcast(&worker->changed);
     ftk_mutex_unlock(&worker->mutex);
     db_writer_wake_worker(db);
-    ftk_job_close(&worker->timer);
     ftk_thread_join(&worker->thread);
+    ftk_job_close(&worker->timer);
 }
 
 void

@@ -562,6 +562,32 @@ the_thread_deletes_on_time(void)
     records_close(shop.db);
 }
 
+/* Such a commit releases the writer lock, and is published only after its sync. */
+static void
+a_durable_commit_starts_the_timer(void)
+{
+    struct shop shop = shop_open(0, KILN_DATETIME, 0);
+    kiln_txn_options options = KILN_TXN_OPTIONS_INIT;
+
+    options.kind = KILN_WRITE;
+    options.durability = KILN_FULL;
+    for (int round = 0; round < 3; round++) {
+        kiln_txn *txn = records_begin(shop.db, KILN_WRITE);
+
+        OK(kiln_container_expire(txn, shop.container, 0, 0));
+        OK(kiln_txn_commit(txn));
+        add(&shop, instant(0));
+        OK(kiln_close(shop.db));
+        shop.db = open_with(0);
+        OK(kiln_txn_begin_with(shop.db, &options, &txn));
+        OK(kiln_container_expire(txn, shop.container, shop.at, 0));
+        ftk_clock_sleep_ns(20000000); /* the thread queues for the lock */
+        OK(kiln_txn_commit(txn));
+        await_count(&shop, 0);
+    }
+    records_close(shop.db);
+}
+
 static void
 a_short_open_deletes(void)
 {
@@ -634,5 +660,5 @@ TEST_MAIN("expiry", TEST(records_go_at_their_time), TEST(every_form_of_a_time_co
           TEST(a_partition_keeps_its_hold_when_it_redefines),
           TEST(a_clock_that_returns_ends_the_hold), TEST(the_guard_spans_opens_and_boots),
           TEST(one_open_in_each_boot_keeps_up), TEST(the_thread_deletes_on_time),
-          TEST(a_short_open_deletes), TEST(a_guest_deletes_without_an_owner),
-          TEST(a_renewed_record_stays))
+          TEST(a_durable_commit_starts_the_timer), TEST(a_short_open_deletes),
+          TEST(a_guest_deletes_without_an_owner), TEST(a_renewed_record_stays))
