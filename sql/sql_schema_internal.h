@@ -251,4 +251,9 @@ int sql_parent_column(const struct sql_table *parent, const char *name, uint32_t
 /* Frees the table's rows of sqlite_master. */
 void sql_entries_free(struct sql_table *table);
 
+/* sql_expiry.c.  `action` is the word EXPIRE of an ALTER TABLE. */
+kiln_status sql_expiry_alter(struct sql_table *table, struct sql_token action);
+/* After a definition: KILN_STATE if a table with expiry has got a DELETE trigger or a child. */
+kiln_status sql_expiry_check(kiln_sql *sql);
+
 #endif

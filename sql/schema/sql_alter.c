@@ -6,6 +6,7 @@
  * local field is renamed or dropped in the dictionary alone.  Other containers may use a shared
  * field, and groups may contain any field, so in those cases the records are rewritten instead.
  */
+#include "kiln_expiry.h"
 #include "sql/remote/sql_remote_alter.h"
 #include "sql/schema/sql_indexes.h"
 #include "sql/sql_schema_internal.h"
@@ -136,14 +137,23 @@ static kiln_status
 field_move(struct move *move)
 {
     kiln_sql *sql = move->table->sql;
+    const kiln_container container = move->table->container;
+    kiln_expiry_info expiry = KILN_EXPIRY_INFO_INIT;
     kiln_status rc;
 
     SQL_TRY(indexes_collect(move));
+    SQL_KILN(sql, kiln_container_expiry(sql->txn, container, &expiry));
+    if (expiry.field != 0) /* its index may be among those that move */
+        SQL_KILN(sql, kiln_container_expire(sql->txn, container, 0, 0));
     for (uint32_t i = 0; i < move->index_count; i++)
         SQL_KILN(sql, kiln_index_drop(sql->txn, move->indexes[i].index));
     SQL_TRY(records_move(move));
     for (uint32_t i = 0; i < move->index_count; i++)
         SQL_TRY(index_move(move, &move->indexes[i]));
+    if (expiry.field != 0)
+        SQL_KILN(sql, kiln_container_expire(sql->txn, container,
+                                            expiry.field == move->from ? move->to : expiry.field,
+                                            expiry.after_seconds));
 out:
     sqlite3_free(move->indexes);
     return rc;

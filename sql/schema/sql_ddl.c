@@ -395,6 +395,8 @@ dictionary_change(const struct ddl *ddl)
         return sql_fail(sql, KILN_INVALID, "no such table: %s", ddl->table);
     if (ddl->action == CREATE_INDEX)
         return index_create(ddl, table);
+    if (ddl->action == ALTER_TABLE && sql_token_is(ddl->rest, "EXPIRE"))
+        return sql_expiry_alter(table, ddl->rest);
     if (ddl->action == ALTER_TABLE) {
         bool done;
         kiln_status rc = sql_compression_alter(table, ddl->rest, &done);
@@ -442,6 +444,8 @@ ddl_run(void *context)
     if (rc == KILN_INVALID)
         sql_suggest(sql, ddl->text);
     SQL_TRY(rc);
+    if (ddl->action == CREATE_TABLE || ddl->action == ALTER_TABLE || ddl->action == CREATE_OBJECT)
+        SQL_TRY(sql_expiry_check(sql));
     SQL_TRY(dictionary_touch(sql, stamp));
     sql->stamp_known = false; /* a declaration may have changed after the last sync */
     rc = sql_refresh(sql);
