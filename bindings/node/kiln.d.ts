@@ -264,6 +264,8 @@ export interface Transaction {
         Container<R>;
     index<R extends object = Fields>(name: string, options?: Shape): Index<R>;
     collections(): string[];
+    /** Declares that the system clock is right, so that expiry follows its jump at once. */
+    acceptClock(): void;
     /** The sum over all collections and containers that are compressed or being converted. */
     compression(options?: {exact?: boolean}): Compression;
     /** Gives fields their types before a first value does. */
@@ -358,6 +360,13 @@ export type IndexPart =
 
 /** A `version` is the one that the record must have, else KILN_CONFLICT: see keepVersions. */
 export interface Container<R extends object = Fields> extends Iterable<[Integer, R]>, Compressible {
+    /**
+     * Deletes each record some seconds after the time in an indexed field; null stops that.  The
+     * time is a Date, an ISO 8601 text, or seconds since 1970 (not the milliseconds of Date.now()).
+     */
+    expire(field: string | null, options?: {afterSeconds?: Integer}): void;
+    /** `lagSeconds`: the system clock has jumped, and expiry is this far behind it. */
+    expiry(): {field: string; afterSeconds: number; lagSeconds: number} | undefined;
     /** Returns the id, which kiln chooses unless it is given. */
     add(record: R, id?: Integer): Integer;
     /** Reads all before it adds the first.  Those before one that fails stay. */
@@ -562,6 +571,10 @@ export class Batch {
     defineContainer(name: string): this;
     defineField(name: string, type: FieldType): this;
     partitionKey(container: string, field: string): this;
+    /** As Container.expire.  It is a schema change. */
+    expire(container: string, field: string | null, options?: {afterSeconds?: Integer}): this;
+    /** As Transaction.acceptClock.  The result says whether expiry was behind the clock. */
+    acceptClock(): this;
     /** As Compressible.compress, for a container and for a collection. */
     compress(container: string, enabled?: boolean, options?: {retrain?: boolean}): this;
     keyCompress(collection: string, enabled?: boolean, options?: {retrain?: boolean}): this;

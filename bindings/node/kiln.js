@@ -259,6 +259,10 @@ class Transaction {
         return measure((...parameters) => c.coll_compression(this.#session.handle(), 0, ...parameters), options);
     }
 
+    acceptClock() {
+        check(c.expiry_accept_clock(this.#session.handle()));
+    }
+
     defineFields(types) {
         for (const [name, type] of Object.entries(types))
             this.#access.fields.define(name, typeNamed(type));

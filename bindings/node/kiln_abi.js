@@ -83,6 +83,7 @@ const declarations = {
         archive_waiting archive_failures layers merges merged_bytes encrypted`,
     kiln_compression_info: `u64 size u32 enabled pending
         u64 plain_bytes stored_bytes dictionary_bytes plain_space_bytes stored_space_bytes`,
+    kiln_expiry_info: 'u64 size u32 field index u64 after_seconds containers lag_seconds',
     kiln_event: 'u64 size u32 kind status ptr text name',
     kiln_restore_options: `u64 size u32 flags target u64 target_value ptr paths u64 count
         ptr read progress context i32 descriptor ptr archive_dir lost_rfl_dir rfl_dir secret`,
@@ -130,6 +131,8 @@ const prototypes = {
     container_define: 'u32 ptr ptr ptr', container_find: 'u32 ptr ptr ptr',
     container_drop: 'u32 ptr u32', container_count: 'u32 ptr u32 ptr',
     coll_compress: 'u32 ptr u32 u32', coll_compression: 'u32 ptr u32 u32 ptr',
+    container_expire: 'u32 ptr u32 u32 u64', container_expiry: 'u32 ptr u32 ptr',
+    expiry_accept_clock: 'u32 ptr',
     container_compress: 'u32 ptr u32 u32', container_compression: 'u32 ptr u32 u32 ptr',
     container_keep_versions: 'u32 ptr u32 u64',
     record_new: 'u32 ptr', record_free: 'void ptr', record_clear: 'void ptr',

@@ -87,6 +87,13 @@ class Batch {
     keyCompress(name, ...mode) { return append(this, nothing, 'KEYCOMPRESS', name, compressionMode(...mode)); }
     across() { return append(this, nothing, 'ACROSS'); }
 
+    expire(container, field, options = {}) {
+        const {afterSeconds = 0} = known(options, ['afterSeconds']);
+        return append(this, nothing, 'EXPIRE', container, field === null ? '' : field, afterSeconds);
+    }
+
+    acceptClock() { return append(this, Boolean, 'ACCEPTCLOCK'); }
+
     increment(container, id, field, amount = 1, options = {}) {
         const {minimum} = known(options, ['minimum']);
         return append(this, exact, 'INCREMENT', container, id, field, signed(amount, 'amount'),

@@ -451,6 +451,21 @@ class Container {
         return measure((...parameters) => this.#call(c.container_compression, ...parameters), options);
     }
 
+    expire(field, options = {}) {
+        const {afterSeconds = 0} = known(options, ['afterSeconds']);
+        check(this.#call(c.container_expire, field === null ? 0 : this.#fields.need(field).number,
+            integer(afterSeconds, 'afterSeconds')));
+    }
+
+    expiry() {
+        const {field, afterSeconds, lagSeconds} = scope((memory) => {
+            const info = memory.sized('kiln_expiry_info');
+            check(this.#call(c.container_expiry, info.address));
+            return info.numbers();
+        });
+        return field === 0 ? undefined : {field: this.#fields.numbered(field).name, afterSeconds, lagSeconds};
+    }
+
     add(object, id = 0) {
         integer(id, 'an id');
         return scope((memory) =>

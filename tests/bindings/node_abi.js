@@ -9,6 +9,7 @@ const {version} = require('../../bindings/node/package.json');
 // An integer may differ in its sign only as an enumeration, whose sign is the compiler's choice.
 console.log(`#include <kiln_client.h>
 #include <kiln_cluster.h>
+#include <kiln_expiry.h>
 #include <kiln_frontend.h>
 #include <kiln_sql.h>
 #include <type_traits>

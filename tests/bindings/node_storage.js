@@ -119,6 +119,33 @@ test('collections and containers are compressed, and report their ratio', async 
     db.close();
 });
 
+test('records expire', async () => {
+    const db = kiln.open(pathOf('expiring'), {create: true});
+    const expiry = () => db.read((txn) => txn.container('r').expiry());
+    db.write((txn) => {
+        const records = txn.container('r', {create: true});
+        records.addMany([{at: new Date(Date.now() - 120000)}, {at: new Date()}]);
+        assert.throws(() => records.expire('at'), {code: 'KILN_STATE'});
+        txn.sql('CREATE INDEX by_at ON r(at)');
+        assert.throws(() => records.expire(), TypeError);
+        records.expire('at', {afterSeconds: 100});
+        txn.acceptClock();
+    });
+    assert.deepEqual(expiry(), {field: 'at', afterSeconds: 100, lagSeconds: 0});
+    const count = () => db.read((txn) => txn.container('r').count());
+    for (let tries = 0; tries < 3000 && count() > 1; tries++)
+        await pause(10);
+    assert.equal(count(), 1);
+    const client = kiln.connect(db);
+    await client.transact(new kiln.Batch().expire('r', 'at', {afterSeconds: 500}));
+    assert.equal(expiry().afterSeconds, 500);
+    assert.deepEqual(await client.transact(new kiln.Batch().acceptClock()), [false]);
+    await client.transact(new kiln.Batch().expire('r', null));
+    assert.equal(expiry(), undefined);
+    await client.close();
+    db.close();
+});
+
 test('erase() and VACUUM remove deleted data', async () => {
     const db = kiln.open(pathOf('erased'), {create: true});
     const holds = () => readFileSync(`${pathOf('erased')}/data.kdb`).includes('forget me');

@@ -25,6 +25,7 @@ from ._compression import Compression
 from ._database import Database, Durability, Transaction, cache_limit, open, remove
 from ._dictionary import Group, Record, Type
 from ._events import Event, EventKind
+from ._expiry import Expiry
 from ._indexes import Entry, Index, IndexInfo, IndexState, Page, Part, Range
 from ._keys import Descending, KeyFormat, Unsigned
 from ._library import (BadSecretError, CanceledError, ConflictError, ConstraintError, CorruptError,
@@ -41,10 +42,10 @@ __all__ = [
     "BackupInfo", "BadSecretError", "Batch", "CanceledError", "Client", "Collection", "Compression",
     "ConflictError", "ConstraintError", "Container", "CorruptError", "Cursor", "Database",
     "Descending", "DiskError", "Durability", "Entry", "Error", "Event", "EventKind", "ExistsError",
-    "FailedError", "ForeignError", "Group", "GroupInfo", "InDoubtError", "InUseError", "Index",
-    "IndexInfo", "IndexState", "InvalidError", "KeyFormat", "Loader", "Loss", "LossKind", "Member",
-    "NoMemoryError", "NoSpaceError", "Node", "NotFoundError", "NotLeaderError", "Page", "Part",
-    "Patch", "Place", "Range", "ReadOnlyError", "Record", "ReplicatedDatabase",
+    "Expiry", "FailedError", "ForeignError", "Group", "GroupInfo", "InDoubtError", "InUseError",
+    "Index", "IndexInfo", "IndexState", "InvalidError", "KeyFormat", "Loader", "Loss", "LossKind",
+    "Member", "NoMemoryError", "NoSpaceError", "Node", "NotFoundError", "NotLeaderError", "Page",
+    "Part", "Patch", "Place", "Range", "ReadOnlyError", "Record", "ReplicatedDatabase",
     "ReplicatedTransaction", "RestoreReport", "Row", "Rows", "Secret", "StateError",
     "TimedOutError", "Token", "TooBigError", "Transaction", "Type", "Unsigned", "UnsupportedError",
     "VersionError", "backup_info", "cache_limit", "connect", "open", "open_node", "prune_archive",

@@ -1,11 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """Batches of operations for a Client."""
 from collections.abc import Callable
+from datetime import timedelta
 from operator import index
 from typing import Any
 
 from ._compression import compression_mode
 from ._dictionary import Type, Values, as_type
+from ._expiry import delay_seconds
 from ._json import from_json, to_json
 from ._library import Bytes, as_bytes, unsigned
 
@@ -14,7 +16,7 @@ Word = str | int | Bytes
 _WRITES = frozenset(b"ADD PUT PATCH UNSET DELETE KEYPUT KEYDELETE CONTAINER FIELD INDEX UNIQUE "
                     b"LOAD KEYDELETERANGE VERSIONS PARTITIONKEY LOCALFIELD BUILDINDEX BUILDUNIQUE "
                     b"DROPCONTAINER DROPINDEX DROPCOLLECTION INCREMENT COMPRESS "
-                    b"KEYCOMPRESS".split())
+                    b"EXPIRE ACCEPTCLOCK KEYCOMPRESS".split())
 
 _MODES = "OFF", "ON", "RETRAIN"  # by KILN_COMPRESS_*
 
@@ -135,6 +137,15 @@ class Batch:
         """None.  The same for a collection."""
         return self._add(_nothing, "KEYCOMPRESS", collection,
                          _MODES[compression_mode(enabled, retrain)])
+
+    def expire(self, container: str, field: str | None, *, after: int | timedelta = 0) -> "Batch":
+        """None.  It is a schema change, and acts as Container.expire()."""
+        return self._add(_nothing, "EXPIRE", container, "" if field is None else field,
+                         delay_seconds(after))
+
+    def accept_clock(self) -> "Batch":
+        """Whether expiry was behind the clock.  It acts as Transaction.accept_clock()."""
+        return self._add(bool, "ACCEPTCLOCK")
 
     def define_index(self, container: str, name: str, *fields: str,
                      unique: bool = False) -> "Batch":

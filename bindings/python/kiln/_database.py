@@ -632,6 +632,11 @@ class Transaction:
         """The sum over all collections and containers that are compressed or being converted."""
         return measure(lib.kiln_coll_compression, self._txn, 0, exact)
 
+    @writing
+    def accept_clock(self) -> None:
+        """Declare that the system clock is right, so that expiry follows its jump at once."""
+        check(lib.kiln_expiry_accept_clock(self._txn))
+
     @reading
     def collections(self) -> list[str]:
         """The names of all collections."""

@@ -389,6 +389,17 @@ class kiln_event(ct.Structure):
     ]
 
 
+class kiln_expiry_info(ct.Structure):
+    _fields_ = [
+        ("size", ct.c_size_t),
+        ("field", ct.c_uint32),
+        ("index", ct.c_uint32),
+        ("after_seconds", ct.c_uint64),
+        ("containers", ct.c_uint64),
+        ("lag_seconds", ct.c_uint64),
+    ]
+
+
 class kiln_field_info(ct.Structure):
     _fields_ = [
         ("size", ct.c_size_t),
@@ -923,6 +934,8 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_container_describe": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p]),
     "kiln_container_drop": (ct.c_int, [ct.c_void_p, ct.c_uint32]),
     "kiln_container_each": (ct.c_int, [ct.c_void_p, kiln_container_each_each, ct.c_void_p]),
+    "kiln_container_expire": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint32, ct.c_uint64]),
+    "kiln_container_expiry": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p]),
     "kiln_container_field_define": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_char_p, ct.c_int,
         ct.c_uint32, ct.c_void_p]),
     "kiln_container_field_find": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_char_p, ct.c_void_p,
@@ -949,6 +962,7 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
         ct.c_void_p]),
     "kiln_erase": (ct.c_int, [ct.c_void_p, kiln_erase_progress, ct.c_void_p]),
     "kiln_error_last": (ct.c_void_p, []),
+    "kiln_expiry_accept_clock": (ct.c_int, [ct.c_void_p]),
     "kiln_field_describe": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p]),
     "kiln_field_drop": (ct.c_int, [ct.c_void_p, ct.c_uint32]),
     "kiln_field_each": (ct.c_int, [ct.c_void_p, kiln_field_each_each, ct.c_void_p]),

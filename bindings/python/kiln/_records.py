@@ -4,6 +4,7 @@ import ctypes as ct
 import operator
 from collections.abc import (ItemsView, Iterable, Iterator, Mapping, MutableMapping, Sequence,
                              ValuesView)
+from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Self, TypeVar, overload
 
 from . import _native as c
@@ -11,6 +12,7 @@ from ._arrow_load import ArrowData, load, opened
 from ._collections import batches
 from ._compression import Compression, compression_mode, measure
 from ._dictionary import Dictionary, Items, Record, Values, fitting, has_value
+from ._expiry import Expiry, delay_seconds
 from ._export import ContainerExports
 from ._handles import Child, reading, writing
 from ._library import InvalidError, TooBigError, as_name, check, found, lib, number, sized, unsigned
@@ -369,6 +371,22 @@ class Container(MutableMapping[int, Record], ContainerExports):
     def compression(self, *, exact: bool = False) -> Compression:
         """The setting and the ratio, from a sample or with `exact` from all records."""
         return measure(lib.kiln_container_compression, self._txn, self._number, exact)
+
+    @writing
+    def expire(self, field: str | None, *, after: int | timedelta = 0) -> None:
+        """Delete each record `after` seconds after the time in an indexed field.  None: stop."""
+        which = 0 if field is None else self._dictionary.find(field)[0]
+        check(lib.kiln_container_expire(self._txn, self._number, which, delay_seconds(after)))
+
+    @reading
+    def expiry(self) -> Expiry | None:
+        """What expire() has set."""
+        info = sized(c.kiln_expiry_info)
+        check(lib.kiln_container_expiry(self._txn, self._number, ct.byref(info)))
+        if info.field == 0:
+            return None
+        return Expiry(self._dictionary.name(info.field), timedelta(seconds=info.after_seconds),
+                      timedelta(seconds=info.lag_seconds))
 
     @writing
     def set_defaults(self, values: Values) -> None:

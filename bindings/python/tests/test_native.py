@@ -20,6 +20,7 @@ PROGRAM = r"""
 #include <kiln_arrow.h>
 #include <kiln_client.h>
 #include <kiln_cluster.h>
+#include <kiln_expiry.h>
 #include <kiln_frontend.h>
 #include <kiln_sql.h>
 #include <iostream>

@@ -1,0 +1,109 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Expiry through the package, SQL and the client."""
+import time
+from datetime import datetime, timedelta, timezone
+
+import kiln
+from kiln import Batch
+from support import Case
+from test_cluster import free_addresses
+from test_dbapi import TIMEOUT, start_kilnd
+
+HOUR = timedelta(hours=1)
+
+
+def expiry_of(db, name):
+    with db.read() as txn:
+        return txn.container(name).expiry()
+
+
+class Expiry(Case):
+    def await_rows(self, db, table, wanted):
+        deadline = time.monotonic() + TIMEOUT
+        while (found := [row[0] for row in db.sql(f"SELECT n FROM {table} ORDER BY n")]) != wanted:
+            self.assertLess(time.monotonic(), deadline, found)
+            time.sleep(0.05)
+
+    def test_container(self):
+        db = self.enterContext(kiln.open("db"))
+        now = datetime.now(timezone.utc)
+        with db.write() as txn:
+            records = txn.container("r", create=True)
+            records.compress()
+            records.keep_versions()
+            records.add_many([{"n": 1, "at": now - 2 * HOUR, "text": "x" * 100000},
+                              {"n": 2, "at": now}, {"n": 3}])
+            self.assertRaisesRegex(kiln.StateError, "index", records.expire, "at")
+            txn.sql("CREATE INDEX by_at ON r(at)")
+            self.assertRaises(kiln.NotFoundError, records.expire, "other")
+            self.assertRaises(OverflowError, records.expire, "at", after=-HOUR)
+            self.assertRaises(kiln.InvalidError, records.expire, "at", after=HOUR / 7)
+            records.expire("at", after=HOUR)
+            txn.accept_clock()
+        self.assertEqual(expiry_of(db, "r"), kiln.Expiry("at", HOUR))
+        self.await_rows(db, "r", [2, 3])
+        db.sql("ALTER TABLE r RENAME COLUMN at TO seen")
+        self.assertEqual(expiry_of(db, "r"), kiln.Expiry("seen", HOUR))
+        with db.write() as txn:
+            txn.container("r").expire(None)
+        self.assertIsNone(expiry_of(db, "r"))
+
+    def test_column_types(self):
+        db = self.enterContext(kiln.open("db"))
+        forms = [("DATETIME", "datetime"), ("TIMESTAMP", "unixepoch"), ("TEXT", "datetime"),
+                 ("INTEGER", "unixepoch"), ("REAL", "julianday"), ("INSTANT", "datetime"),
+                 ("", "julianday")]
+        for i, (kind, form) in enumerate(forms):
+            db.sql(f"""CREATE TABLE t{i}(n INTEGER PRIMARY KEY, at {kind});
+                CREATE INDEX by_at{i} ON t{i}(at);
+                INSERT INTO t{i} VALUES (1, {form}('now', '-121 minutes')),
+                    (2, {form}('now', '-110 minutes')), (3, NULL);
+                ALTER TABLE t{i} EXPIRE "AT" AFTER 2 hours""")
+        for i in range(len(forms)):
+            self.await_rows(db, f"t{i}", [2, 3])
+        db.sql("ALTER TABLE t0 RENAME TO u; ALTER TABLE u RENAME at TO seen; REINDEX")
+        self.assertEqual(expiry_of(db, "u"), kiln.Expiry("seen", 2 * HOUR))
+        for text in ("DROP INDEX by_at0", "ALTER TABLE u DROP seen", "ALTER TABLE u EXPIRE",
+                     "ALTER TABLE u EXPIRE other", "ALTER TABLE u EXPIRE seen AFTER -1",
+                     "ALTER TABLE u EXPIRE seen AFTER 1.5", "ALTER TABLE u EXPIRE seen AFTER",
+                     "ALTER TABLE u EXPIRE seen AFTER 1 MONTH",
+                     "ALTER TABLE u EXPIRE seen AFTER 99999999999999 DAYS"):
+            with self.subTest(text):
+                self.assertRaises(kiln.Error, db.sql, text)
+        self.assertEqual(expiry_of(db, "u"), kiln.Expiry("seen", 2 * HOUR))
+        db.sql("ALTER TABLE u EXPIRE OFF; DROP INDEX by_at0; DROP TABLE t1")
+
+    def test_triggers_and_foreign_keys(self):
+        db = self.enterContext(kiln.open("db"))
+        db.sql("""CREATE TABLE "a""b"(n INTEGER PRIMARY KEY, at INTEGER, x REFERENCES other);
+            CREATE INDEX by_at ON "a""b"(at); CREATE TABLE other(n INTEGER PRIMARY KEY);
+            CREATE TABLE quiet(s DEFAULT 'REFERENCES [a"b]' /* REFERENCES [a"b] */);
+            CREATE TRIGGER "delete" AFTER INSERT ON "a""b" BEGIN DELETE FROM other; END""")
+        for define, undo in (
+                ('CREATE TABLE c(p REFERENCES/**/"A""B"(n) ON DELETE CASCADE)', "DROP TABLE c"),
+                ('ALTER TABLE quiet ADD p REFERENCES [a"b]', "ALTER TABLE quiet DROP p"),
+                ('CREATE TRIGGER g BEFORE DELETE ON `a"b` BEGIN SELECT 1; END', "DROP TRIGGER g")):
+            with self.subTest(define):
+                db.sql(define)
+                with self.assertRaisesRegex(kiln.Error, "both expiry"), db.write() as txn:
+                    txn.container('a"b').expire("at")
+                db.sql(f'{undo}; ALTER TABLE "a""b" EXPIRE at')
+                self.assertRaisesRegex(kiln.Error, "both expiry", db.sql, define)
+                db.sql('ALTER TABLE "a""b" EXPIRE OFF')
+
+    def test_client(self):
+        address, peer = free_addresses(2)
+        self.addCleanup(self.enterContext(start_kilnd("node", address, peer, "--new")).kill)
+        for target in "db", f"kiln://{address}/one":
+            with self.subTest(target), kiln.connect(target, timeout=TIMEOUT) as client:
+                client.create()
+                client.sql("CREATE TABLE t(n, at INTEGER); CREATE INDEX by_at ON t(at)")
+                client.sql("INSERT INTO t VALUES (1, unixepoch() - 9000), (2, unixepoch() - 99), "
+                           "(3, unixepoch() + 9000)")
+                client.transact(Batch().expire("t", "at", after=HOUR))
+                self.await_rows(client, "t", [2, 3])
+                client.sql("ALTER TABLE t EXPIRE at")
+                self.await_rows(client, "t", [3])
+                self.assertEqual(client.transact(Batch().accept_clock()), [False])
+                client.transact(Batch().expire("t", None))
+                client.sql("DROP INDEX by_at")
