@@ -30,7 +30,7 @@ static const struct unit size_units[] = {
     {"tib", 1ull << 40},
 };
 static const struct unit time_units[] = {
-    {"", 1000}, {"ms", 1}, {"s", 1000}, {"m", 60000}, {"h", 3600000},
+    {"", 1000}, {"ms", 1}, {"s", 1000}, {"m", 60000}, {"h", 3600000}, {"d", 86400000},
 };
 
 #define UNITS(table) table, sizeof(table) / sizeof(*(table))

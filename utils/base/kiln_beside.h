@@ -6,6 +6,7 @@
 #ifndef UTILS_KILN_BESIDE_H
 #define UTILS_KILN_BESIDE_H
 
+#include "kiln_expiry.h"
 #include "utils/base/kiln_command.h"
 
 /* How the command line wants the database opened, with these flags besides. */
@@ -36,6 +37,7 @@ struct utils_sample {
     kiln_report report;
     kiln_stat stat;
     kiln_compression_info compression; /* only kiln stat sets it */
+    kiln_expiry_info expiry;           /* likewise */
     bool fresh;                        /* it has answered; else this is its status page */
 };
 /* errors, not reported: those of kiln_report_read. */

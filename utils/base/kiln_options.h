@@ -7,8 +7,10 @@
  */
 UTILS_OPTION(ABOVE, "above", "SIZE",
              "split each partition that grows beyond this size; 0 ends that")
+UTILS_OPTION(ACCEPT_CLOCK, "accept-clock", NULL, "let expiry follow a jump of the clock at once")
 UTILS_OPTION(ACCEPT_LOSS, "accept-loss", NULL, "proceed even if commits may be lost")
-UTILS_OPTION(AFTER, "after", "TOKEN", "continue a search that --limit stopped")
+UTILS_OPTION(AFTER, "after", "VALUE",
+             "continue a search that --limit stopped; the delay of expiry, such as 30d")
 UTILS_OPTION(ALL, "all", NULL, "print every field by its name (the default except on a terminal)")
 UTILS_OPTION(ALLOW_CHANGES, "allow-changes", NULL,
              "continue a load although a file is missing or has changed after its stored records")
@@ -83,8 +85,9 @@ UTILS_OPTION(NEW_KEY_FILE, "new-key-file", "FILE", "encrypt with the key in this
 UTILS_OPTION(NEW_PASSPHRASE_FILE, "new-passphrase-file", "FILE",
              "encrypt with the passphrase in this file")
 UTILS_OPTION(NO_HEADER, "no-header", NULL, "the first row is data; the fields are column1, ...")
+UTILS_OPTION(NOW, "now", NULL, "delete the records that are due, and wait for that")
 UTILS_OPTION(NULL, "null", "WORDS", "values that mean null, such as NA,NULL")
-UTILS_OPTION(OFF, "off", NULL, "store the values uncompressed again")
+UTILS_OPTION(OFF, "off", NULL, "turn compression or expiry off")
 UTILS_OPTION(ORIENT, "orient", "FORM",
              "JSON form: records, index, columns, split, table or values (detected)")
 UTILS_OPTION(PAGE_SIZE, "page-size", "SIZE",

@@ -5,6 +5,7 @@
  * The stream depends on what the database holds and on the order of its definitions, on nothing
  * else: the export of a database that was imported is the same again, byte for byte.
  */
+#include "kiln_expiry.h"
 #include "utils/commands/kiln_export.h"
 #include "utils/base/kiln_terminal.h"
 
@@ -403,6 +404,23 @@ index_write(struct export *export, kiln_index index)
     return step(export, 1);
 }
 
+static ftk_status
+expiry_write(struct export *export, kiln_container container)
+{
+    kiln_expiry_info info = KILN_EXPIRY_INFO_INIT;
+    char name[KILN_NAME_MAX + 1];
+    ftk_status rc = kiln_container_expiry(export->txn, container, &info);
+
+    if (rc != FTK_OK || info.field == 0)
+        return rc;
+    FTK_TRY(kiln_container_name(export->txn, container, name, sizeof(name)));
+    entry_begin(export, EXPORT_EXPIRY, name);
+    number_write(export, field_place(export, info.field));
+    number_write(export, info.after_seconds);
+out:
+    return rc;
+}
+
 static int
 transforms_note(void *version, const kiln_index_info *info)
 {
@@ -442,6 +460,7 @@ utils_export_write(kiln_txn *txn, FILE *out, struct utils_progress *progress, ki
 {
     struct export export = {.txn = txn, .progress = progress};
     kiln_compression_info compression = KILN_COMPRESSION_INFO_INIT;
+    kiln_expiry_info expiry = KILN_EXPIRY_INFO_INIT;
     uint32_t version, format;
     bool has_local;
     ftk_status rc;
@@ -459,6 +478,8 @@ utils_export_write(kiln_txn *txn, FILE *out, struct utils_progress *progress, ki
     version = format > 1 ? EXPORT_VERSION_ANY : version;
     FTK_TRY(kiln_coll_compression(txn, 0, KILN_MEASURE_NONE, &compression));
     version = compression.enabled ? EXPORT_VERSION_COMPRESSION : version;
+    FTK_TRY(kiln_container_expiry(txn, 0, &expiry));
+    version = expiry.containers > 0 ? EXPORT_VERSION_SETTINGS : version;
     utils_frames_write_begin(&export.frames, out, version);
     number_write(&export, export.total);
     FTK_TRY(export.frames.status);
@@ -466,6 +487,7 @@ utils_export_write(kiln_txn *txn, FILE *out, struct utils_progress *progress, ki
     FTK_TRY(collections_visit(&export, collection_write));
     FTK_TRY(numbers_visit(&export, &export.numbers.containers, container_write));
     FTK_TRY(numbers_visit(&export, &export.numbers.indexes, index_write));
+    FTK_TRY(numbers_visit(&export, &export.numbers.containers, expiry_write));
     if (export.done != export.total)
         FTK_TRY(FTK_FAIL(FTK_CORRUPT,
                          "the database counts %llu pairs, records and indexes, but contains %llu",

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "kiln_frontend.h"
+#include "kiln_expiry.h"
 #include "utils/base/kiln_command.h"
 #include "utils/base/kiln_gain.h"
 #include "utils/base/kiln_room.h"
@@ -404,6 +405,27 @@ out:
     return rc;
 }
 
+static ftk_status
+expiry_read(struct import *import, const char *name)
+{
+    const kiln_field field = known_read(import, &import->fields).number;
+    const uint64_t seconds = number_read(import, KILN_EXPIRY_SECONDS_MAX);
+    const struct known *all = (const void *)import->containers.bytes;
+    kiln_container container;
+    bool is_imported = false;
+    ftk_status rc;
+
+    FTK_TRY(import->frames.status);
+    FTK_TRY(kiln_container_find(import->txn, name, &container));
+    for (size_t i = 0; i < import->containers.size / sizeof(*all); i++)
+        is_imported |= all[i].number == container;
+    if (!is_imported || import->frames.version < EXPORT_VERSION_SETTINGS)
+        return utils_frames_malformed(&import->frames, "an entry for expiry is out of place");
+    rc = kiln_container_expire(import->txn, container, field, seconds);
+out:
+    return rc;
+}
+
 /* ---- the least room that a stream takes ------------------------------------------------------ */
 
 /* Pass over a string; returns its size, or 0 unless all of it is there. */
@@ -510,6 +532,7 @@ static ftk_status (*const entry_readers[])(struct import *import, const char *na
     [EXPORT_COLLECTION] = collection_read,
     [EXPORT_CONTAINER] = container_read,
     [EXPORT_INDEX] = index_read,
+    [EXPORT_EXPIRY] = expiry_read,
 };
 
 static_assert(KILN_COLLECTION_NAME_MAX == KILN_NAME_MAX, "one buffer holds either name");

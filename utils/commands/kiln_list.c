@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "ftk/json.h"
+#include "kiln_expiry.h"
 #include "utils/base/kiln_command.h"
 #include "utils/base/kiln_names.h"
 #include "utils/base/kiln_text.h"
@@ -112,6 +113,23 @@ out:
 }
 
 static ftk_status
+expiry_add(struct list *list, kiln_container container, json_t **object)
+{
+    kiln_expiry_info info = KILN_EXPIRY_INFO_INIT;
+    char field[KILN_NAME_MAX + 1];
+    ftk_status rc = kiln_container_expiry(list->txn, container, &info);
+
+    if (rc != FTK_OK || info.field == 0)
+        return rc;
+    FTK_TRY(kiln_field_name(list->txn, info.field, field, sizeof(field)));
+    ftk_buffer_printf(&list->about, ", expires %" PRIu64 " s after %s", info.after_seconds, field);
+    ftk_json_set(object, "expiry_field", json_string(field));
+    ftk_json_set(object, "expiry_seconds", ftk_json_count(info.after_seconds));
+out:
+    return rc;
+}
+
+static ftk_status
 container_list(struct list *list, kiln_container container)
 {
     kiln_container_info info = {.size = sizeof(info)};
@@ -152,7 +170,11 @@ container_list(struct list *list, kiln_container container)
         ftk_buffer_printf(&list->about, ", partition key %s", key);
         ftk_json_set(&row.object, "partition_key", json_string(key));
     }
-    rc = row_add(list, &row);
+    rc = expiry_add(list, container, &row.object);
+    if (rc == FTK_OK)
+        rc = row_add(list, &row);
+    else
+        json_decref(row.object);
 out:
     json_decref(defaults);
     ftk_buffer_release(&text);

@@ -161,6 +161,18 @@ compression_add(struct sheet *sheet, const kiln_compression_info *info)
     add(sheet, object, "ratio", json_real(utils_compression_ratio(info)));
 }
 
+static void
+expiry_add(struct sheet *sheet, const kiln_expiry_info *info)
+{
+    json_t *object;
+
+    if (info->containers == 0)
+        return;
+    object = add(sheet, sheet->all, "expiry", json_object());
+    NUMBER_ADD(object, info, containers);
+    NUMBER_ADD(object, info, lag_seconds);
+}
+
 /* ---- writing --------------------------------------------------------------------------------- */
 
 static bool
@@ -246,9 +258,10 @@ utils_sample_write_json(const struct utils_call *call, const struct utils_sample
 
 /* The other statistics matter most when pages are damaged, so an error is only a warning. */
 static void
-compression_sample(const struct utils_call *call, kiln_db *db, kiln_txn *txn,
-                   kiln_compression_info *info_out)
+contents_sample(const struct utils_call *call, kiln_db *db, kiln_txn *txn,
+                struct utils_sample *sample)
 {
+    kiln_compression_info *info_out = &sample->compression;
     kiln_txn *own = NULL;
     kiln_status status = txn == NULL ? kiln_txn_begin(db, KILN_READ, &own) : KILN_OK;
 
@@ -259,21 +272,25 @@ compression_sample(const struct utils_call *call, kiln_db *db, kiln_txn *txn,
         (void)utils_fail(call, status, "the statistics of compression and layers may be missing");
         kiln_compression_info_init(info_out);
     }
+    kiln_expiry_info_init(&sample->expiry);
+    if (status == KILN_OK) /* kiln check reports a damaged dictionary */
+        (void)kiln_container_expiry(txn != NULL ? txn : own, 0, &sample->expiry);
     kiln_txn_abort(own);
 }
 
 /* The owner reports no sizes of values.  They come from its last checkpoint, unless that would
  * need a secret which was not given. */
 static void
-compression_beside(const struct utils_call *call, struct utils_sample *sample)
+contents_beside(const struct utils_call *call, struct utils_sample *sample)
 {
     kiln_db *db;
 
     kiln_compression_info_init(&sample->compression);
+    kiln_expiry_info_init(&sample->expiry);
     if (call->shell != NULL && call->shell->db != NULL) {
-        compression_sample(call, call->shell->db, call->shell->txn, &sample->compression);
+        contents_sample(call, call->shell->db, call->shell->txn, sample);
     } else if (utils_open_at_once(call, KILN_SECONDARY, &db) == KILN_OK) {
-        compression_sample(call, db, NULL, &sample->compression);
+        contents_sample(call, db, NULL, sample);
         (void)kiln_close(db); /* it has written nothing */
     }
 }
@@ -291,7 +308,7 @@ sample_by_open(const struct utils_call *call, uint32_t flags, struct utils_sampl
         return status;
     status = kiln_report_get(db, &sample->report, &sample->stat);
     if (status == KILN_OK)
-        compression_sample(call, db, NULL, &sample->compression);
+        contents_sample(call, db, NULL, sample);
     (void)kiln_close(db); /* it has written nothing */
     return status;
 }
@@ -333,7 +350,7 @@ sample_of_shell(const struct utils_call *call, struct utils_sample *sample)
         return KILN_INUSE;
     kiln_report_init(&sample->report);
     kiln_stat_init(&sample->stat);
-    compression_sample(call, shell->db, shell->txn, &sample->compression);
+    contents_sample(call, shell->db, shell->txn, sample);
     return kiln_report_get(shell->db, &sample->report, &sample->stat);
 }
 
@@ -389,7 +406,7 @@ stat_database(const struct utils_call *call)
         if (status == KILN_NOTFOUND || (status == KILN_OK && !of_owner))
             status = sample_without_page(call, &sample);
         else if (of_owner)
-            compression_beside(call, &sample);
+            contents_beside(call, &sample);
     }
     if (status != KILN_OK)
         return utils_fail(call, status, call->arguments[0]);
@@ -403,6 +420,7 @@ stat_database(const struct utils_call *call)
     sheet = sheet_begin(call);
     sample_add(&sheet, &sample, of_owner);
     compression_add(&sheet, &sample.compression);
+    expiry_add(&sheet, &sample.expiry);
     if (lag != NULL)
         add(&sheet, sheet.all, "backup", lag);
     return sheet_end(call, &sheet, JSON_INDENT(1));

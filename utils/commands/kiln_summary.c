@@ -167,5 +167,12 @@ utils_summary_write(const struct utils_sample *sample, bool of_owner)
     compression_write(&sample->compression);
     if (of_owner)
         owner_write(sample);
+    if (sample->expiry.lag_seconds > 0) {
+        line_begin("expiry");
+        printf("%" PRIu64
+               " s behind the system clock, which has jumped; if the clock is right, run "
+               "kiln expire --accept-clock\n",
+               sample->expiry.lag_seconds);
+    }
     troubles_write(&sample->report, &sample->stat);
 }

@@ -10,7 +10,7 @@
  *      OFFSET SIZE FIELD      MEANING
  *      0      8    magic      "kilnexpt"
  *      8      4    version    1; 2 with local fields, 3 with transforms, 4 for dictionary format 2,
- *                             5 with compression
+ *                             5 with compression, 6 with settings
  *      12     4    reserved   zero
  *
  *    A frame:
@@ -41,6 +41,8 @@
  *                     of parts; for each: varint flags (1 descending, 2 required; from version 3
  *                     on 4 transformed), varint length of the path, so many varint fields, varint
  *                     field, and if it is transformed string name of the transform
+ *      5 expiry       from version 6 on, after the indexes: string name of a container, varint
+ *                     field, varint delay in seconds
  *
  * 3. Items: for each a varint field and its value; then a varint 0.
  *
@@ -77,7 +79,8 @@
 #define EXPORT_VERSION_TRANSFORMS 3u
 #define EXPORT_VERSION_ANY 4u
 #define EXPORT_VERSION_COMPRESSION 5u
-#define EXPORT_VERSION 5u /* the newest; a writer uses the lowest that holds the database */
+#define EXPORT_VERSION_SETTINGS 6u
+#define EXPORT_VERSION 6u /* the newest; a writer uses the lowest that holds the database */
 /* Small enough to be summed and copied while it is in the processor's cache. */
 #define EXPORT_FRAME_BYTES_MAX (256u << 10)
 
@@ -101,7 +104,8 @@ enum { /* frozen */
        EXPORT_FIELD = 1,
        EXPORT_COLLECTION = 2,
        EXPORT_CONTAINER = 3,
-       EXPORT_INDEX = 4
+       EXPORT_INDEX = 4,
+       EXPORT_EXPIRY = 5
 };
 enum { EXPORT_FIELD_COMPUTED = 16, EXPORT_FIELD_INFERRED = 32 };      /* frozen */
 enum { EXPORT_PART_TRANSFORMED = 4 };                                 /* frozen */

@@ -1,0 +1,122 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/commands/kiln_expire.c -- see kiln_expire.h. */
+#include "utils/commands/kiln_expire.h"
+
+#include <inttypes.h>
+
+#include "kiln_expiry.h"
+#include "utils/base/kiln_terminal.h"
+
+struct listing {
+    kiln_txn *txn;
+    kiln_container only; /* 0: all that have expiry */
+    ftk_status status;
+};
+
+static int
+setting_print(void *context, const kiln_container_info *container)
+{
+    struct listing *listing = context;
+    kiln_expiry_info info = KILN_EXPIRY_INFO_INIT;
+    char field[KILN_NAME_MAX + 1];
+
+    if (listing->only != 0 && listing->only != container->container)
+        return 0;
+    listing->status = kiln_container_expiry(listing->txn, container->container, &info);
+    if (listing->status == FTK_OK && info.field != 0)
+        listing->status = kiln_field_name(listing->txn, info.field, field, sizeof(field));
+    if (listing->status == FTK_OK && info.field != 0)
+        printf("%s\t%s\t%" PRIu64 "s%s\n", container->name, field, info.after_seconds,
+               info.index == 0 ? "\twaits for its index" : "");
+    return listing->status != FTK_OK;
+}
+
+static ftk_status
+settings_print(const struct utils_call *call, kiln_txn *txn, kiln_container container)
+{
+    struct listing listing = {txn, container, FTK_OK};
+    kiln_expiry_info info = KILN_EXPIRY_INFO_INIT;
+    ftk_status rc = kiln_container_each(txn, setting_print, &listing);
+
+    FTK_TRY(listing.status != FTK_OK ? listing.status : rc);
+    FTK_TRY(kiln_container_expiry(txn, 0, &info));
+    if (info.lag_seconds > 0)
+        utils_complain(call,
+                       "warning: expiry is %" PRIu64 " seconds behind the system clock, which has "
+                       "jumped; if the clock is right, use --accept-clock",
+                       info.lag_seconds);
+out:
+    return rc;
+}
+
+/* If another process is the owner, it does the work, and the first step finds none. */
+static ftk_status
+due_delete(kiln_db *db)
+{
+    ftk_status rc = FTK_OK;
+
+    for (bool more = true; more;) {
+        FTK_TRY(kiln_tasks_step(db, 0, &more));
+        FTK_TRY(utils_interrupt_status());
+    }
+out:
+    return rc;
+}
+
+static const char *
+usage_fault(const struct utils_call *call)
+{
+    if (utils_given(call, UTILS_OFF) && call->argument_count != 2)
+        return "--off needs a container, and takes no field";
+    if (utils_given(call, UTILS_AFTER) && call->argument_count != 3)
+        return "--after needs a container and a field";
+    if ((utils_given(call, UTILS_ACCEPT_CLOCK) || utils_given(call, UTILS_NOW)) &&
+        call->argument_count != 1)
+        return "--accept-clock and --now apply to the whole database, and take no container";
+    return NULL;
+}
+
+int
+utils_expire(const struct utils_call *call)
+{
+    static const struct ftk_number_rule rule = {FTK_NUMBER_TIME, 0, KILN_EXPIRY_SECONDS_MAX * 1000};
+    const bool sets = call->argument_count == 3 || utils_given(call, UTILS_OFF);
+    const bool accepts = utils_given(call, UTILS_ACCEPT_CLOCK);
+    const bool writes = sets || accepts || utils_given(call, UTILS_NOW);
+    const char *what = call->arguments[0];
+    struct utils_session session;
+    kiln_field field = 0;
+    uint64_t after_ms = 0;
+    ftk_status rc = FTK_OK;
+    int result;
+
+    if (usage_fault(call) != NULL)
+        return utils_usage_fault(call, usage_fault(call));
+    if (!utils_number(call, UTILS_AFTER, rule, &after_ms))
+        return UTILS_USAGE;
+    if (after_ms % 1000 != 0)
+        return utils_usage_fault(call, "--after takes whole seconds");
+    result = utils_begin_database(call, writes ? KILN_WRITE : KILN_READ, &session);
+    if (result != UTILS_OK)
+        return result;
+    if (call->argument_count > 1)
+        FTK_TRY(kiln_container_find(session.txn, call->arguments[1], &session.container));
+    if (!writes) {
+        rc = settings_print(call, session.txn, session.container);
+        goto out;
+    }
+    if (call->argument_count > 2)
+        FTK_TRY(kiln_container_field_find(session.txn, session.container, call->arguments[2],
+                                          &field, &(kiln_type){0}));
+    if (sets)
+        FTK_TRY(kiln_container_expire(session.txn, session.container, field, after_ms / 1000));
+    if (accepts)
+        FTK_TRY(kiln_expiry_accept_clock(session.txn));
+    FTK_TRY(utils_txn_commit(&session));
+    what = "not all due records are deleted; continue with --now";
+    if (!utils_given(call, UTILS_BACKGROUND) && !utils_given(call, UTILS_OFF) && !session.db_lent &&
+        session.mirror == NULL)
+        rc = due_delete(session.db);
+out:
+    return utils_end(call, &session, rc == FTK_OK ? UTILS_OK : utils_fail(call, rc, what));
+}
