@@ -377,6 +377,26 @@ KILN_API kiln_status kiln_client_feed_next(kiln_client_feed *feed, uint32_t time
 KILN_API const char *kiln_client_feed_position(kiln_client_feed *feed);
 KILN_API void kiln_client_feed_close(kiln_client_feed *feed); /* NULL is fine */
 
+/* ---- internal: for the bindings' readers of the change feed ---------------------------------- */
+
+/* Internal.  As kiln_client_feed_open.  A name is that of a container or a collection.  If there
+ * are both, it means those whose feed is on. */
+KILN_API kiln_status kiln_client_watch_open(kiln_client *client, const char *const *names,
+                                            size_t count, uint32_t flags, const char *position,
+                                            const kiln_client_call *call,
+                                            kiln_client_feed **feed_out);
+/*
+ * Internal.  Wait as kiln_client_feed_next does, and return the changes that have arrived as one
+ * blob.  Another thread cancels the wait by setting *stop; `stop` may be NULL.
+ *
+ * An entry has 32 bits each of type and flags, and 64 bits each of id, time and five sizes, all
+ * little-endian.  The source's name, the key, the value, the old value and the position follow.
+ * Each size is 1 too high, or 0 if that part is absent.  A timeout gives one entry of type 0, with
+ * only a position.  After KILN_NOMEM changes may be lost, so close the reader.
+ */
+KILN_API kiln_status kiln_client_watch_page(kiln_client_feed *feed, uint32_t timeout_ms,
+                                            const uint32_t *stop, kiln_reply **page_out);
+
 /* ---- internal: for the bindings' loads of Arrow data ----------------------------------------- */
 
 /* Internal.  Borrow the database of a client in this process until kiln_client_db_release.  For a
