@@ -29,10 +29,11 @@ struct feed_page_state;
 
 /* All zero is an empty page.  It keeps its memory from one read to the next. */
 struct feed_page {
-    size_t count; /* of changes */
-    bool more;    /* the transaction has more to read; `count` may be 0 all the same */
-    bool inside;  /* it ends inside a commit, of which at least one more change is to come */
-    bool ahead;   /* the position is past the end of this copy's feed; the page is empty */
+    size_t count;      /* of changes */
+    bool more;         /* the transaction has more to read; `count` may be 0 all the same */
+    bool inside;       /* it ends inside a commit, of which at least one more change is to come */
+    bool ahead;        /* the position is past the end of this copy's feed; the page is empty */
+    bool of_secondary; /* so `ahead` may only mean that the copy lags */
     struct feed_page_state *state;
 };
 

@@ -27,26 +27,24 @@ tail_load(kiln_txn *txn)
 {
     struct feed_mark *now = &txn->writer.feed.now;
     struct feed_settings settings;
-    struct feed_rows rows = {0};
+    struct feed_row last;
     kiln_coll coll;
     ftk_status rc;
 
     FTK_TRY(feed_locate(txn, &coll, NULL));
     if (coll == 0)
         FTK_TRY(feed_ensure(txn, &coll, &settings));
-    FTK_TRY(feed_rows_open(txn, coll, &rows));
-    FTK_TRY(feed_rows_last(&rows));
-    if (rows.row.flags != FEED_ROW_LAST)
-        FTK_TRY(feed_damaged(rows.row.end));
+    FTK_TRY(feed_tail_read(txn, coll, &last));
+    if (last.flags != FEED_ROW_LAST)
+        FTK_TRY(feed_damaged(last.end));
     now->coll = coll;
-    now->start = now->end = rows.row.end;
-    now->changes = rows.row.changes;
-    now->shift = rows.row.shift;
+    now->start = now->end = last.end;
+    now->changes = last.changes;
+    now->shift = last.shift;
     now->nonce = feed_nonce(txn);
     now->time_ns = ftk_clock_wall_ns();
-    now->trims |= now->time_ns / 1000000000 != rows.row.time_ns / 1000000000;
+    now->trims |= now->time_ns / 1000000000 != last.time_ns / 1000000000;
 out:
-    feed_rows_close(&rows);
     return rc;
 }
 

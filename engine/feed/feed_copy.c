@@ -2,21 +2,6 @@
 /* engine/feed/feed_copy.c -- copies a feed into another database, for the split of a partition. */
 #include "engine/feed/feed_internal.h"
 
-/* The offset that the copy has reached; 0: it has no row. */
-static ftk_status
-copy_end(kiln_txn *to, kiln_coll coll, struct feed_row *last_out)
-{
-    struct feed_rows rows;
-    ftk_status rc;
-
-    FTK_TRY(feed_rows_open(to, coll, &rows));
-    FTK_TRY(feed_rows_last(&rows));
-    *last_out = rows.row;
-out:
-    feed_rows_close(&rows);
-    return rc;
-}
-
 /* Empty the copy, and give it the floor that `rows` is at. */
 static ftk_status
 copy_restart(kiln_txn *to, const struct feed_rows *rows, kiln_coll *coll_out)
@@ -50,7 +35,7 @@ feed_copy(kiln_txn *from, kiln_txn *to, size_t bytes_max, bool *done_out)
         goto out;
     FTK_ASSERT(!to->writer.feed.now.open);
     if (coll != 0)
-        FTK_TRY(copy_end(to, coll, &last));
+        FTK_TRY(feed_tail_read(to, coll, &last));
     FTK_TRY(feed_rows_open(from, original, &rows));
     rc = feed_rows_seek(&rows, last.end);
     if (rc == FTK_NOTFOUND ||

@@ -46,6 +46,8 @@ ftk_status feed_row_put(kiln_txn *txn, kiln_coll coll, uint64_t end, kiln_slice 
 /* Write a row without its payload. */
 ftk_status feed_floor_put(kiln_txn *txn, kiln_coll coll, const struct feed_row *row);
 
+/* Read the header of the last row. */
+ftk_status feed_tail_read(kiln_txn *txn, kiln_coll coll, struct feed_row *row_out);
 ftk_status feed_rows_open(kiln_txn *txn, kiln_coll coll, struct feed_rows *rows);
 /* Go to the first row that ends at `offset` or later; 0 finds the floor.  errors: FTK_NOTFOUND. */
 ftk_status feed_rows_seek(struct feed_rows *rows, uint64_t offset);

@@ -550,6 +550,7 @@ feed_page_read(kiln_txn *txn, const struct feed_request *request, struct feed_pa
     reading.state = page->state;
     page_clear(page);
     reading.state->flags = request->options->flags;
+    page->of_secondary = txn->db->handle->secondary != NULL;
     FTK_TRY(sources_resolve(&reading));
     FTK_TRY(feed_locate(txn, &coll, &settings));
     FTK_TRY(settings.identity != 0 ? feed_rows_open(txn, coll, &reading.rows) : feed_damaged(0));

@@ -52,7 +52,7 @@ page_read(kiln_feed *feed, size_t bytes_max)
     rc = feed_page_read(txn, &request, &feed->page);
     feed->seen_id = kiln_txn_id(txn);
     /* A replica or a secondary may only lag. */
-    if (rc == FTK_OK && feed->page.ahead && feed->db->sink == NULL && feed->db->secondary == NULL)
+    if (rc == FTK_OK && feed->page.ahead && feed->db->sink == NULL && !feed->page.of_secondary)
         rc = FTK_FAIL(FTK_GAP, "the change feed cannot continue from this position: its commit was "
                                "undone by a restore or a crash; begin again with a snapshot");
     if (rc == FTK_OK && feed->page.count == 0)

@@ -2,6 +2,7 @@
 /* engine/feed/feed_rows.c -- the feed's collection: its settings, and its rows. */
 #include "engine/feed/feed_internal.h"
 #include "engine/tree/cursor.h"
+#include "engine/tree/tree_move.h"
 #include "ftk/clock.h"
 #include "ftk/random.h"
 
@@ -183,6 +184,21 @@ feed_rows_close(struct feed_rows *rows)
     rows->cursor = NULL;
 }
 
+static ftk_status
+header_get(uint64_t end, const uint8_t *header, struct feed_row *row_out)
+{
+    *row_out = (struct feed_row){.end = end,
+                                 .flags = header[FEED_ROW_FLAGS],
+                                 .shift = header[FEED_ROW_SHIFT],
+                                 .nonce = ftk_get_le64(header) >> 16,
+                                 .time_ns = ftk_get_le64(header + FEED_ROW_TIME),
+                                 .changes = ftk_get_le64(header + FEED_ROW_CHANGES)};
+    if (end == 0 || end > INT64_MAX || row_out->flags > FEED_ROW_CONTINUED ||
+        row_out->shift > FEED_SHIFT_MAX)
+        return feed_damaged(end);
+    return FTK_OK;
+}
+
 /* Decode the header of the cursor's row.  If `loads`, the payload is read too. */
 static ftk_status
 row_read(struct feed_rows *rows, bool loads)
@@ -208,16 +224,8 @@ row_read(struct feed_rows *rows, bool loads)
         FTK_TRY(value_read(rows->txn, entry.value, 0, room, size));
         bytes = room;
     }
-    rows->row = (struct feed_row){.end = end,
-                                  .flags = bytes[FEED_ROW_FLAGS],
-                                  .shift = bytes[FEED_ROW_SHIFT],
-                                  .nonce = ftk_get_le64(bytes) >> 16,
-                                  .time_ns = ftk_get_le64(bytes + FEED_ROW_TIME),
-                                  .changes = ftk_get_le64(bytes + FEED_ROW_CHANGES)};
     rows->left = (struct ftk_span){bytes + FEED_ROW_HEADER_BYTES, size - FEED_ROW_HEADER_BYTES};
-    if (end == 0 || end > INT64_MAX || rows->row.flags > FEED_ROW_CONTINUED ||
-        rows->row.shift > FEED_SHIFT_MAX)
-        rc = feed_damaged(end);
+    rc = header_get(end, bytes, &rows->row);
 out:
     return rc;
 }
@@ -257,5 +265,33 @@ feed_rows_next(struct feed_rows *rows)
     if (rc == FTK_OK && (rows->row.end != before.end + rows->size ||
                          (continues && rows->row.nonce != before.nonce)))
         return feed_damaged(before.end);
+    return rc;
+}
+
+/* It avoids a cursor, which would keep a short transaction from changing leaves in place. */
+ftk_status
+feed_tail_read(kiln_txn *txn, kiln_coll coll, struct feed_row *row_out)
+{
+    uint8_t header[FEED_ROW_HEADER_BYTES];
+    struct tree_look look = {.buffer = header, .buffer_size = sizeof(header)};
+    struct feed_rows rows = {0};
+    struct tree_move_key key;
+    struct tree *tree;
+    ftk_status rc;
+
+    FTK_TRY(txn_tree(txn, coll, &tree));
+    if (tree->layers != NULL) {
+        FTK_TRY(feed_rows_open(txn, coll, &rows));
+        rc = feed_rows_last(&rows);
+        *row_out = rows.row;
+        goto out;
+    }
+    FTK_TRY(tree_move_last(txn, tree, &key));
+    if (key.size == 8)
+        FTK_TRY(tree_value_read(txn, tree, (kiln_slice){key.bytes, key.size}, &look));
+    rc = look.copied == sizeof(header) ? header_get(ftk_get_be64(key.bytes), header, row_out)
+                                       : feed_damaged(0);
+out:
+    feed_rows_close(&rows);
     return rc;
 }

@@ -166,7 +166,7 @@ const struct timed_duty timed_feed = {duty_may_exist, duty_look, duty_step};
 ftk_status
 feed_purge(kiln_db *db)
 {
-    struct feed_rows rows = {0};
+    struct feed_row last;
     kiln_txn *txn = NULL;
     kiln_coll coll;
     ftk_status rc;
@@ -178,14 +178,11 @@ feed_purge(kiln_db *db)
     txn_abort(txn);
     txn = NULL;
     FTK_TRY(txn_begin(db, KILN_WRITE, KILN_DURABILITY_DEFAULT, UINT32_MAX, &txn));
-    FTK_TRY(feed_rows_open(txn, coll, &rows));
-    FTK_TRY(feed_rows_last(&rows));
-    feed_rows_close(&rows);
-    FTK_TRY(floor_raise(txn, coll, &rows.row));
+    FTK_TRY(feed_tail_read(txn, coll, &last));
+    FTK_TRY(floor_raise(txn, coll, &last));
     rc = txn_commit(txn);
     txn = NULL;
 out:
-    feed_rows_close(&rows);
     if (txn != NULL)
         txn_abort(txn);
     return rc;

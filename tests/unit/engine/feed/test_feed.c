@@ -263,16 +263,21 @@ changed_field_is_reported_and_its_sweep_is_not(void)
 static void
 another_history_is_a_gap(void)
 {
-    kiln_db *db = sources_open(0, KILN_FEED_ON), *copy, *other = open_at("other", KILN_CREATE);
+    kiln_db *db = sources_open(0, KILN_FEED_ON), *copy, *other;
     position_text common, later;
 
     position_now(db, common);
+    OK(kiln_checkpoint(db));
     OK(kiln_copy(db, test_path("copy"), NULL));
     put_commit(db, "a", "1");
     position_now(db, later);
     copy = open_at("copy", 0);
     CHECK(atomic_load(&copy->slabs.used));
     CHECK_STR(changes_after(copy, 0, later), "gap");
+    other = open_at("db", KILN_SECONDARY); /* it only lags */
+    CHECK_STR(changes_after(other, 0, later), "");
+    OK(kiln_close(other));
+    other = open_at("other", KILN_CREATE);
     put_commit(copy, "a", "2"); /* its feed has the same length again */
     CHECK_STR(changes_after(copy, 0, later), "gap");
     CHECK_STR(changes_after(copy, 0, common), "Pa=>2. ");
