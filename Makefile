@@ -41,6 +41,7 @@ include mk/campaigns.mk
 include mk/bench.mk
 include mk/bench_load.mk
 include mk/bench_schema.mk
+include mk/bench_feed.mk
 include mk/bench_ycsb.mk
 include mk/lint.mk
 include mk/install.mk
@@ -50,6 +51,7 @@ include mk/client.mk
 include mk/icu.mk
 include mk/parquet.mk
 include mk/objects.mk
+include mk/follow.mk
 include mk/python.mk
 include mk/node.mk
 include mk/deps.mk
@@ -112,6 +114,8 @@ help:
 	@echo '  bench-schema        DDL and introspection among 300 and 5,000 tables, against sqlite3'
 	@echo '  bench-django        the tests of Django, against sqlite3; DJANGO_SOURCE=DIR, BENCH_ARGS=--short'
 	@echo '  bench-sharing       several processes on one database, beside SQLite and LMDB'
+	@echo '  bench-feed          loads with a change feed against none'
+	@echo '  bench-follow        a writer during a continuous backup, and what a lost host costs; BENCH_ARGS=--help'
 	@echo '  bench-storage       compression and encryption, beside RocksDB and SQLCipher; BENCH_ARGS=--help'
 	@echo '  bench-cluster       compare a cluster with etcd and Redis; BENCH_ARGS=--help'
 	@echo '  bench-across        transactions across partitions, against PostgreSQL; BENCH_ARGS=--help'

@@ -20,6 +20,7 @@
 #include "engine/txn/txn_state.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
+#include "rfl/rfl_hold.h"
 
 enum {
     OPS_STREAM_BYTES = 512 << 10, /* append a fragment when so much has gathered */
@@ -48,7 +49,14 @@ append_somehow(kiln_txn *txn, enum log_kind kind, const struct rfl_part *parts, 
     return rc;
 }
 
-/* What a restore needs to stop at a commit.  Only a log that is archived pays for the time. */
+/* Only a log that is archived, or held for a continuous backup, pays for the time of commits. */
+static bool
+has_times(const kiln_db *db)
+{
+    return db->archiving || rfl_is_held(db->log);
+}
+
+/* What a restore needs to stop at a commit. */
 static size_t
 stamp_put(kiln_txn *txn, uint64_t wall_ns, uint8_t stamp[STAMP_BYTES])
 {
@@ -58,7 +66,7 @@ stamp_put(kiln_txn *txn, uint64_t wall_ns, uint8_t stamp[STAMP_BYTES])
 
     if (id != txn->writer.birth_first) /* the kiln_txn_id of its readers */
         to = log_op_encode(to, &(struct log_operation){.op = OP_NUMBER, .value_size = id});
-    if (!db->archiving)
+    if (!has_times(db))
         return (size_t)(to - stamp);
 
     const uint64_t steady_ns = ftk_clock_ns();
@@ -85,7 +93,7 @@ ops_append(kiln_txn *txn, enum log_kind kind, uint64_t *lsn_end_out)
 
     if (wall_ns > atomic_load_explicit(&txn->db->commit_wall_ns, memory_order_relaxed))
         atomic_store_explicit(&txn->db->commit_wall_ns, wall_ns, memory_order_release);
-    if (kind == LOG_COMMIT && (txn->db->archiving || txn->snapshot.sequence != 0)) {
+    if (kind == LOG_COMMIT && (has_times(txn->db) || txn->snapshot.sequence != 0)) {
         parts[count] = (struct rfl_part){stamp, stamp_put(txn, wall_ns, stamp)};
         count += parts[count].size > 0;
     }

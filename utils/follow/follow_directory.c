@@ -7,9 +7,11 @@
  * the files by their path again, because the directory may have been replaced by a copy.
  */
 #include <errno.h>
+#include <libgen.h>
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "engine/open/durable_pin.h"
 #include "engine/open/format1.h"
@@ -159,9 +161,14 @@ directory_base(struct follow_source *source, struct follow_base *base)
     else if (utils_open_reading(call, &db) != UTILS_OK)
         FTK_TRY(FTK_FAIL(FTK_STATE, "the database cannot be opened"));
     rc = kiln_backup(db, &options, NULL);
+    if (rc == FTK_STATE && !taking.begun && !(options.flags & KILN_BACKUP_NO_CHECKPOINT)) {
+        (void)kiln_close(db); /* recent commits are only in the log, so a writer must recover */
+        FTK_TRY(utils_open_at_once(call, KILN_SHARED, &db));
+        rc = kiln_backup(db, &options, NULL);
+    }
 out:
     error = *ftk_error_last();
-    (void)kiln_close(db); /* it has written nothing */
+    (void)kiln_close(db); /* it has committed nothing */
     ftk_error_set(&error);
     return rc;
 }
@@ -243,9 +250,27 @@ static void
 directory_close(struct follow_source *source)
 {
     struct directory *directory = (struct directory *)source;
+    struct ftk_file *file = directory->hold_file;
+    uint64_t size;
 
-    ftk_file_close(directory->hold_file);
+    if (file != NULL && ftk_file_size(file, &size) == FTK_OK && size == 0) /* it was refused */
+        (void)unlink(file->path);
+    ftk_file_close(file);
     ftk_free(directory);
+}
+
+/* The target need not exist yet. */
+static bool
+is_inside(const char *target, const char *folder)
+{
+    char parent[PATH_MAX], path[PATH_MAX];
+    const size_t size = strlen(folder);
+
+    snprintf(parent, sizeof(parent), "%s", target);
+    if (objects_is_url(target) ||
+        (realpath(target, path) == NULL && realpath(dirname(parent), path) == NULL))
+        return false;
+    return strncmp(path, folder, size) == 0 && (path[size] == 0 || path[size] == '/');
 }
 
 static ftk_status
@@ -260,6 +285,8 @@ following_begin(struct directory *directory, const struct files *files)
 
     if (realpath(call->arguments[0], path) == NULL)
         return FTK_FAIL(FTK_IO, "cannot resolve the path: %s", strerror(errno));
+    if (is_inside(call->arguments[1], path))
+        return FTK_FAIL(FTK_INVALID, "the backup cannot lie inside the database's directory");
     directory->source.place = ftk_checksum(path, strlen(path), 0);
     /* A wrong secret shows now, and not at the next base. */
     FTK_TRY(utils_open_at_once(call, KILN_SECONDARY, &db));
@@ -283,6 +310,7 @@ follow_directory_open(const struct utils_call *call, struct follow_source **sour
     uint64_t hold_bytes = UINT64_C(1) << 30;
     struct directory *directory = NULL;
     struct files files;
+    int result;
     ftk_status rc;
 
     *source_out = NULL;
@@ -306,10 +334,11 @@ follow_directory_open(const struct utils_call *call, struct follow_source **sour
         FTK_TRY(following_begin(directory, &files));
     *source_out = &directory->source;
 out:
+    result = rc == FTK_OK ? UTILS_OK : utils_fail(call, rc, call->arguments[0]);
     files_close(&files);
     if (rc != FTK_OK && directory != NULL)
         directory_close(&directory->source);
-    return rc == FTK_OK ? UTILS_OK : utils_fail(call, rc, call->arguments[0]);
+    return result;
 }
 
 int

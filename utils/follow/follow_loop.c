@@ -423,30 +423,15 @@ out:
 
 /* ---- the command ----------------------------------------------------------------------------- */
 
-/* As utils_number for a time, and "d" means days. */
 static bool
 duration_take(const struct utils_call *call, enum utils_option option, uint64_t *ns_inout)
 {
-    const struct ftk_number_rule rule = {FTK_NUMBER_TIME, 1, UINT64_C(100) * 366 * 86400000};
-    const size_t size = utils_given(call, option) ? strlen(call->values[option]) : 0;
-    char text[FTK_NUMBER_TEXT_MAX], words[FTK_NUMBER_ERROR_MAX];
-    uint64_t ms = 0, times = 1;
+    const struct ftk_number_rule rule = {FTK_NUMBER_TIME, 1000, UINT64_C(36500) * 86400000};
+    uint64_t ms = *ns_inout / 1000000;
+    const bool good = utils_number(call, option, rule, &ms);
 
-    if (!utils_given(call, option))
-        return true;
-    snprintf(text, sizeof(text), "%s", call->values[option]);
-    if (size > 0 && size < sizeof(text) && (text[size - 1] == 'd' || text[size - 1] == 'D')) {
-        text[size - 1] = 'h';
-        times = 24;
-    }
-    if (size >= sizeof(text) || !ftk_number_parse(&rule, text, &ms, words) ||
-        ms * times < 1000 || ms * times > rule.max) {
-        utils_complain(call, "--%s takes a time from 1s to 100 years, such as 90m, 12h or 7d",
-                       utils_options[option].name);
-        return false;
-    }
-    *ns_inout = ms * times * 1000000;
-    return true;
+    *ns_inout = ms * 1000000;
+    return good;
 }
 
 /* After a signal, a follower still has a few seconds for its last pieces. */

@@ -133,7 +133,7 @@ lacks_times(const struct backup *backup, const struct follow_restore *restore, f
 
     return status == FTK_NOTFOUND && backup->fetch.error.status == FTK_OK &&
            restore->target == KILN_RESTORE_TIME && backup->prefix.kind == FOLLOW_DIRECTORY &&
-           report->first_ns <= restore->target_value && report->last_txn_id > report->txn_id;
+           report->first_ns <= restore->target_value && report->last_txn_id != report->txn_id;
 }
 
 static int

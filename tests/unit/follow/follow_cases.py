@@ -1,0 +1,401 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Continuous backup of a directory into a folder.  The cases mostly wait, so they run concurrently."""
+import concurrent.futures
+import contextlib
+import json
+import os
+import pathlib
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+import traceback
+
+from follow_testing import KILN, Follower, Writer, count_of, kiln, now, until
+
+CASES = []
+
+
+def case(function):
+    CASES.append(function)
+
+
+class Place(contextlib.ExitStack):
+    def __init__(self):
+        super().__init__()
+        self.home = pathlib.Path(self.enter_context(tempfile.TemporaryDirectory()))
+        self.db, self.vault, self.copy = (self.home / name for name in ("db", "vault", "copy"))
+
+    def writer(self, *options, path=None):
+        writer = Writer(path or self.db, *options)
+        self.callback(writer.kill)
+        return writer
+
+    def follower(self, *options, path=None):
+        follower = Follower(path or self.db, self.vault, *options)
+        self.callback(follower.close)
+        return follower
+
+    def begin(self, *options, writer=("os",)):
+        writer = self.writer(*writer)
+        writer("write", 10, 100)
+        follower = self.follower(*options).says("stored base")
+        follower.catch_up()
+        return writer, follower
+
+    def restored(self, *options, secret=()):
+        self.report = json.loads(kiln("restore", self.copy, self.vault, "--json", *options, *secret))
+        kiln("check", self.copy, *secret)
+        count = count_of(self.copy, *secret)
+        shutil.rmtree(self.copy)
+        assert not list(self.home.glob("kiln-log-*"))
+        return count
+
+    def refused(self, *options, status=1):
+        text = kiln("restore", self.copy, self.vault, *options, status=status)
+        assert not (self.copy / "data.kdb").exists() and not list(self.home.glob("kiln-log-*"))
+        return text
+
+    def info(self):
+        return json.loads(kiln("backup", "verify", self.vault, "--json"))
+
+    def objects(self, folder):
+        return sorted(path for path in (self.vault / folder).iterdir() if not path.name.startswith("."))
+
+    def log_bytes(self):
+        return sum(path.stat().st_size for path in (self.db / "rfl").glob("*.rfl"))
+
+
+@case
+def every_time_and_transaction_is_restored(place):
+    writer, follower = place.begin()
+    marks = [(now(), writer.count)]
+    for step in range(6):
+        writer("write", 300, 8000 if step % 2 else 20)
+        marks.append((now(), writer.count))
+        writer("checkpoint")
+    follower.catch_up()
+    assert "gap" not in follower.stop()
+    for moment, count in marks:
+        assert place.restored("--to-time", moment) == count
+    assert place.restored("--to-time", marks[3][0]) == place.restored("--to-txn", place.report["txn_id"])
+    assert place.restored() == writer.count and not place.report["gap"]
+    (only,) = place.info()["ranges"]
+    assert (place.restored("--to-time", only["from"]), place.restored("--to-time", only["to"])) == (10, writer.count)
+    assert "before the oldest base" in place.refused("--to-time", "2001-03-01T12:00Z")
+    assert "the backup ends at " + only["to"] in place.refused("--to-time", now())
+    kiln("restore", place.copy, place.vault, "--dry-run")
+    assert not place.copy.exists()
+
+
+@case
+def both_processes_restart_without_a_gap(place):
+    writer, follower = place.begin()
+    for step, options in enumerate((["lazy"], ["os", "shared"], ["full", "quiet"], ["os"])):
+        follower.kill()
+        writer("write", 500, 8000)
+        writer("checkpoint")
+        writer.close() if step % 2 else writer.kill()
+        writer = place.writer(*options)
+        follower = place.follower()
+        writer("write", 5, 100)
+        follower.catch_up()
+    writer.close()
+    follower.stop()
+    assert place.restored() == writer.count
+    assert (place.info()["bases"], place.info()["gaps"]) == (1, 0)
+
+
+@case
+def sharing_processes_and_a_crashed_database(place):
+    writer = place.writer("os", "shared", f"log={place.home / 'elsewhere'}")
+    writer("write", 50, 100)
+    writer.kill()
+    follower = place.follower().says("stored base")
+    follower.catch_up()
+    crashed = now()
+    writers = [place.writer("os", "shared") for _ in range(2)]
+    for step in range(6):
+        writers[step % 2]("write", 200, 2000)
+    writers[0].kill()
+    writers[1]("write", 10, 100)
+    follower.catch_up()
+    assert place.restored() == 1260 and place.restored("--to-time", crashed) == 50
+
+
+@case
+def an_owner_that_cannot_be_asked_is_restored_by_pieces(place):
+    writer, follower = place.begin(writer=("os", "quiet"))
+    writer("write", 5, 100)
+    follower.catch_up()
+    time.sleep(2.5)
+    moment = now()
+    writer("write", 5, 100)
+    follower.stop()
+    assert place.restored("--to-time", moment) == 15
+
+
+@case
+def lazy_commits_are_sent_soon(place):
+    writer, follower = place.begin(writer=("lazy", "lazy_ms=3600000"))
+    writer("write", 5, 100)
+    until(lambda: place.restored() == 15)
+
+
+@case
+def a_dead_follower_costs_no_more_than_its_limit(place):
+    writer, follower = place.begin("--hold", "4m")
+    follower.kill()
+    for _ in range(12):
+        writer("write", 500, 8000)
+        writer("checkpoint")
+    first = place.objects("bases")[0].name
+    until(lambda: not (place.db / "rfl/0000000000000001.rfl").exists())
+    lag = follower.lag()
+    assert lag["running"] == 0 and lag["lag_bytes"] > 48e6 and lag["lag_seconds"] > 0
+    assert "not running" in kiln("stat", place.db, "--human")
+    in_gap = now()
+    follower = place.follower("--rate", "1k").says("gap in the backup")
+    until(lambda: json.loads(kiln("backup", "info", place.vault, "--json"))["gaps"] == 1)
+    assert "before a base" in follower.stop(1)
+    assert place.restored() == 10 and place.report["gap"]
+    place.follower().says("stored base").stop()
+    assert place.restored() == writer.count and first not in place.report["base"]
+    assert "lies in a gap" in place.refused("--to-time", in_gap)
+    assert len(place.info()["ranges"]) == 2
+
+
+@case
+def the_hold_is_removed_on_request_and_with_the_database(place):
+    writer, follower = place.begin()
+    assert "already running" in kiln("backup", "unfollow", place.db, status=1)
+    assert "already running" in place.follower().ends(1)
+    follower.stop()
+    writer("write", 1000, 8000)
+    writer("checkpoint")
+    first = place.db / "rfl/0000000000000001.rfl"
+    assert first.exists()
+    kiln("backup", "unfollow", place.db)
+    writer("write", 1, 100)
+    writer("checkpoint")
+    until(lambda: not first.exists())
+    assert follower.lag() == {}
+
+
+@case
+def pruning_keeps_every_time_within_keep(place):
+    writer, follower = place.begin("--keep", "4s", "--every", "1s")
+    marks = []
+    while not marks or place.objects("bases")[0].name < "0000000004":
+        writer("write", 20, 100)
+        marks.append((time.time(), now(), writer.count))
+        time.sleep(0.3)
+    follower.stop()
+    stopped = time.time()
+    for seconds, moment, count in marks:
+        assert seconds < stopped - 4 or place.restored("--to-time", moment) == count
+    assert place.objects("log")[0].name > "000000000001" and place.info()["gaps"] == 0
+
+
+@case
+def a_base_during_a_long_transaction_finds_its_log(place):
+    writer, follower = place.begin("--every", "2s")
+    writer("begin", 3000)
+    follower.says("stored base", follower.text().count("stored base") + 2)
+    writer("abort")
+    writer("write", 5, 100)
+    follower.stop()
+    assert place.restored() == 15 and place.info()["gaps"] == 0
+
+
+@case
+def a_missing_or_damaged_object_is_reported(place):
+    writer, follower = place.begin()
+    before = now()
+    for _ in range(3):
+        follower.catch_up()
+        writer("write", 20, 100)
+    follower.stop()
+    piece = [path for path in place.objects("log") if path.stat().st_size > 1000][1]
+    (base,) = place.objects("bases")
+    for path in (piece, base):
+        whole = path.read_bytes()
+        for fault in (whole[:-1], whole[:900] + bytes([whole[900] ^ 1]) + whole[901:], b"", None)[:3 + (path == piece)]:
+            path.unlink() if fault is None else path.write_bytes(fault)
+            assert path.name in place.refused()
+            assert path.name in kiln("backup", "verify", place.vault, status=1)
+            assert path == base or place.restored("--to-time", before) == 10
+        path.write_bytes(whole)
+    piece.unlink()
+    place.follower().says("stored base").stop()
+    assert place.restored() == 70
+
+
+@case
+def a_prefix_belongs_to_one_database(place):
+    writer, follower = place.begin()
+    follower.stop()
+    kiln("restore", place.copy, place.vault)
+    stored = place.objects("log")
+    assert "another database" in place.follower(path=place.copy).ends(1)
+    assert "another database" in kiln("backup", place.copy, place.vault, status=1)
+    assert "add --follow" in kiln("backup", place.db, place.vault, status=1)
+    (place.vault / "kiln-backup").unlink()
+    assert "unknown database" in place.follower(path=place.copy).ends(1)
+    assert place.objects("log") == stored and "backup" not in json.loads(kiln("stat", place.copy, "--json"))
+
+
+@case
+def a_copy_is_refused_and_one_that_is_put_back_starts_again(place):
+    writer, follower = place.begin()
+    writer.close()
+    follower.catch_up()
+    twin = place.home / "twin"
+    shutil.copytree(place.db, twin)
+    assert "another copy" in place.follower(path=twin).ends(1)
+    for path, commits in ((place.db, 7), (twin, 30)):
+        writer = place.writer("os", path=path)
+        writer("write", commits, 100)
+        writer.close()
+    follower.catch_up()
+    moment = now()
+    follower.stop()
+    assert "another copy" in place.follower(path=twin).ends(1)
+    follower = place.follower()
+    follower.catch_up()
+    follower.process.send_signal(signal.SIGSTOP)
+    shutil.rmtree(place.db)
+    twin.rename(place.db)
+    follower.process.send_signal(signal.SIGCONT)
+    follower.says("another history").says("stored base").stop()
+    assert (place.restored(), place.restored("--to-time", moment)) == (40, 17)
+
+
+@case
+def a_second_writer_of_the_prefix_ends_the_follower(place):
+    writer, follower = place.begin()
+    writer.close()
+    follower.stop()
+    twin = place.home / "twin"
+    shutil.copytree(place.db, twin)
+    follower = place.follower()
+    follower.catch_up()
+    follower.process.send_signal(signal.SIGSTOP)
+    for path in place.objects("log")[::-1]:  # to the twin, the prefix looks stopped
+        if path.read_bytes()[20] & 2:
+            break
+        path.unlink()
+    writer, rival = place.writer("os", path=twin), place.follower(path=twin)
+    for _ in range(5):
+        writer("write", 1, 100)
+        rival.catch_up()
+    rival.stop()
+    follower.process.send_signal(signal.SIGCONT)
+    assert "another copy" in follower.ends(1)
+    assert place.restored() == 15
+
+
+@case
+def a_failing_store_is_shown_and_outlasted(place):
+    writer, follower = place.begin()
+    follower.process.send_signal(signal.SIGSTOP)
+    (place.vault / "log").rename(place.home / "away")
+    (place.vault / "log").write_text("")
+    follower.process.send_signal(signal.SIGCONT)
+    writer("write", 1000, 8000)
+    writer("checkpoint")
+    until(lambda: follower.lag()["error"] and follower.lag()["lag_bytes"] > 8e6)
+    follower.process.send_signal(signal.SIGSTOP)
+    (place.vault / "log").unlink()
+    (place.home / "away").rename(place.vault / "log")
+    follower.process.send_signal(signal.SIGCONT)
+    follower.says("working again").catch_up()
+    assert place.restored() == writer.count and place.info()["gaps"] == 0
+
+
+@case
+def an_encrypted_database_sends_no_plain_bytes(place):
+    secret = ("--key-file", str(place.home / "key"))
+    (place.home / "key").write_bytes(os.urandom(32))
+    writer, follower = place.begin(*secret, writer=("os", f"key={secret[1]}"))
+    writer("write", 50, 100)
+    moment = now()
+    writer("write", 50, 100)
+    follower.stop()
+    assert not any(b"." * 20 in path.read_bytes() for path in place.objects("log") + place.objects("bases"))
+    assert place.restored("--to-time", moment, secret=secret) == 60
+    place.refused(status=7)
+    place.follower().ends(7)
+    kiln("backup", "info", place.vault)
+
+
+@case
+def erasing_and_archiving_do_not_depend_on_the_follower(place):
+    (place.home / "archive").mkdir()
+    writer, follower = place.begin(writer=("os", f"archive={place.home / 'archive'}"))
+    for verb in ("archive", "erase"):
+        writer("write", 5, 100)
+        writer(verb)
+    follower.catch_up()
+    assert place.restored() == 20
+    follower.kill()
+    writer("write", 5, 100)
+    old = set((place.db / "rfl").glob("*.rfl"))
+    writer("erase")
+    assert not any(path.exists() for path in old)
+    place.follower().says("gap in the backup").says("stored base").stop()
+    assert place.restored() == 25
+
+
+@case
+def single_bases_use_the_same_layout(place):
+    writer = place.writer("os")
+    moments = []
+    for _ in range(2):
+        writer("write", 10, 100)
+        kiln("backup", place.db, place.vault, "--keep", "1d", "--compress")
+        moments.append(now())
+    writer("write", 10, 100)
+    assert [place.restored("--to-time", moment) for moment in moments] == [10, 20]
+    assert place.info()["gaps"] == 0 and not (place.db / "rfl/rfl.hold").exists()
+    writer.kill()
+    kiln("backup", place.db, place.vault)
+    assert place.restored() == 30
+
+
+@case
+def wrong_command_lines_change_nothing(place):
+    place.writer().close()
+    for options in (["--every", "1h"], ["--follow", "--keep", "0"], ["--follow", "--keep", "7w"],
+                    ["--follow", "--hold", "x"], ["--follow", "--since", "x"]):
+        kiln("backup", place.db, place.vault, *options, status=2)
+    kiln("backup", place.db, "-", "--follow", status=2)
+    kiln("backup", place.home / "none", place.vault, "--follow", status=1)
+    assert "inside" in kiln("backup", place.db, place.db / "rfl", "--follow", status=1)
+    assert not place.vault.exists() and "backup" not in json.loads(kiln("stat", place.db, "--json"))
+
+
+@case
+def the_golden_prefix_is_restored(place):
+    place.vault = pathlib.Path(os.environ["KILN_SRC"], "tests/golden/follow1")
+    ranges = place.info()["ranges"]
+    assert place.restored() == 20 and place.restored("--to-time", ranges[0]["from"]) == 10
+    subprocess.run([KILN, "backup", "info", place.vault], check=True, stdout=subprocess.DEVNULL)
+
+
+def run(function):
+    try:
+        with Place() as place:
+            function(place)
+    except Exception:
+        print(f"FAIL {function.__name__}\n{traceback.format_exc()}", flush=True)
+        return False
+    return True
+
+
+if __name__ == "__main__":
+    names = sys.argv[1:] or os.environ.get("FOLLOW_CASES", "").split()
+    with concurrent.futures.ThreadPoolExecutor(5) as pool:
+        sys.exit(not all(list(pool.map(run, [each for each in CASES if not names or each.__name__ in names]))))
