@@ -4,6 +4,7 @@
 
 #include "batch/batch_feed.h"
 #include "batch/batch_internal.h"
+#include "kiln_expiry.h"
 #include "protocol/partitions/partition_schema.h"
 
 /* ---- containers and fields ---- */
@@ -295,6 +296,8 @@ container_row(void *context, const kiln_container_info *info)
     bool partitioned = listing->step->rules.count > 0;
     kiln_compression_info compression = KILN_COMPRESSION_INFO_INIT;
     kiln_txn *txn = listing->step->txn;
+    kiln_expiry_info expiry = KILN_EXPIRY_INFO_INIT;
+    char field[KILN_NAME_MAX + 1] = "";
     uint64_t count = 0;
     const char *feed;
 
@@ -302,8 +305,14 @@ container_row(void *context, const kiln_container_info *info)
     if (listing->status == FTK_OK)
         listing->status =
             kiln_container_compression(txn, info->container, KILN_MEASURE_NONE, &compression);
+    if (listing->status == FTK_OK)
+        listing->status = kiln_container_expiry(txn, info->container, &expiry);
+    if (expiry.field != 0)
+        listing->status = kiln_field_name(txn, expiry.field, field, sizeof(field));
     feed = feed_mode(listing, info->container, 0);
-    row_begin(listing, info->name, (partitioned ? 3 : 2) + compression.enabled + (feed != NULL));
+    row_begin(listing, info->name,
+              (partitioned ? 3 : 2) + compression.enabled + (feed != NULL) +
+                  3 * (expiry.field != 0));
     number_member(listing, "records", count);
     number_member(listing, "versions", (info->flags & KILN_CONTAINER_VERSIONS) != 0);
     if (partitioned)
@@ -312,6 +321,11 @@ container_row(void *context, const kiln_container_info *info)
         number_member(listing, "compressed", 1);
     if (feed != NULL)
         text_member(listing, "feed", feed);
+    if (expiry.field != 0) {
+        text_member(listing, "expiry_field", field);
+        number_member(listing, "expiry_seconds", expiry.after_seconds);
+        number_member(listing, "expiry_lag", expiry.lag_seconds);
+    }
     return row_end(listing);
 }
 

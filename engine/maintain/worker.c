@@ -37,6 +37,7 @@ struct extension_step {
     uint64_t asked;       /* db_writer_asked at the end of the turn before */
     uint64_t waited_ns;   /* for the last turn */
     uint64_t turn_ns;     /* when it began; 0: this step had none */
+    uint64_t left_ns;     /* if later, when its work ended; the commit may wait without the lock */
     kiln_coll skipped;    /* of compress_step; the thread keeps it for its next step */
 };
 
@@ -147,6 +148,7 @@ void
 extension_step_alters(struct extension_step *step)
 {
     step->db->upkeep = false;
+    step->left_ns = step->paced ? ftk_clock_ns() : 0;
 }
 
 void
@@ -261,7 +263,7 @@ pause_after(struct extension_step *step)
     if (step->turn_ns == 0)
         return 0;
     step->asked = db_writer_asked(step->db);
-    owed_ns = ftk_clock_ns() - step->turn_ns;
+    owed_ns = (step->left_ns > step->turn_ns ? step->left_ns : ftk_clock_ns()) - step->turn_ns;
     owed_ns = (owed_ns < SLICE_NS_MAX ? owed_ns : SLICE_NS_MAX) * (WORKER_SHARE - 1);
     return step->asked == before || owed_ns < step->waited_ns ? 0 : owed_ns - step->waited_ns;
 }

@@ -103,6 +103,7 @@ records_expire(kiln_txn *txn, struct extension_step *step, const struct work *wo
             FTK_TRY(kiln_record_delete(txn, work->container, list->ids[i]));
         deleted += due;
     }
+    FTK_TRY(kiln_records_flush(txn));
     if (deleted > 0)
         extension_step_alters(step);
     else if (kiln_txn_continues(txn, work->reader_id) == KILN_OK) /* or it would never end */

@@ -2,6 +2,7 @@
 /* engine/records/schema/dict_define.c -- fields and containers: define, find, drop. */
 #include <string.h>
 
+#include "engine/records/expiry/expiry.h"
 #include "engine/records/schema/records_schema.h"
 #include "engine/records/store/task.h"
 #include "ftk/bytes.h"
@@ -402,6 +403,7 @@ container_drop(kiln_txn *txn, void *context)
     }
     FTK_TRY(feed_hooks.mode_set(txn, container->coll, number, KILN_FEED_OFF));
     FTK_TRY(records_settings_drop(state, container));
+    FTK_TRY(expiry_remove(txn, number));
     FTK_TRY(dict_local_fields_drop(state, number));
     rc = row_drop(state, DICT_KIND_CONTAINER, number, container->coll);
     if (rc == FTK_OK)

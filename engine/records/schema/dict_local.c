@@ -7,7 +7,6 @@
  */
 #include <string.h>
 
-#include "engine/records/expiry/expiry.h"
 #include "engine/records/schema/records_schema.h"
 
 /* ---- is a field in use? ---------------------------------------------------------------------- */
@@ -254,9 +253,8 @@ ftk_status
 dict_local_fields_drop(struct records_txn *state, uint32_t container)
 {
     struct dict *dict = state->dict;
-    ftk_status rc = expiry_remove(state->txn, container); /* it may name such a field */
+    ftk_status rc = FTK_OK;
 
-    FTK_TRY(rc);
     for (uint32_t field = 1; field < dict->types.count && dict->local_count > 0; field++) {
         if (dict_field_container(dict, field) != container)
             continue;
