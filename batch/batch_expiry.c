@@ -8,6 +8,9 @@
 ftk_status
 batch__expire_seconds(struct ftk_span word, uint64_t *seconds_out)
 {
+    *seconds_out = 0;
+    if (batch__is_word(word, "0"))
+        return FTK_OK;
     return batch__number(word, "a delay in seconds", KILN_EXPIRY_SECONDS_MAX, seconds_out);
 }
 

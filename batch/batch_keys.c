@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "batch/batch_internal.h"
+#include "kiln_feed.h"
 
 _Static_assert(KILN_COLLECTION_NAME_MAX == KILN_NAME_MAX, "batch__name checks both");
 
@@ -302,18 +303,24 @@ run_reverse_range(struct batch_step *step)
     return range_list(step, true);
 }
 
+/* A collection with a feed is a part of a partitioned database's schema, so it is only emptied. */
 static ftk_status
 run_drop(struct batch_step *step)
 {
+    kiln_feed_info feed = KILN_FEED_INFO_INIT;
     kiln_coll coll;
     ftk_status rc = collection_take(step, 0, &coll);
     uint64_t existed = coll != 0;
 
-    if (rc == FTK_OK && coll != 0)
-        rc = kiln_coll_drop(step->txn, coll);
+    if (existed && step->rules.count > 0)
+        rc = kiln_feed_describe(step->txn, 0, coll, &feed);
+    if (rc == FTK_OK && existed)
+        rc = feed.mode != KILN_FEED_OFF ? kiln_delete_range(step->txn, coll, NULL, NULL, NULL)
+                                        : kiln_coll_drop(step->txn, coll);
     if (existed)
-        batch__note(step,
-                    (struct batch_note){.kind = BATCH_NOTE_DROP, .collection = step->arguments[0]});
+        batch__note(step, (struct batch_note){.kind = feed.mode != KILN_FEED_OFF ? BATCH_NOTE_RANGE
+                                                                                 : BATCH_NOTE_DROP,
+                                              .collection = step->arguments[0]});
     return batch__number_reply(step, rc, &existed);
 }
 

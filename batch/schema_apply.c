@@ -12,6 +12,8 @@
 #include "batch/schema_change.h"
 #include "batch/schema_columns.h"
 #include "batch/schema_fill.h"
+#include "batch/schema_settings.h"
+#include "batch/split_internal.h"
 #include "engine/records/schema/dict_numbers.h"
 #include "protocol/partitions/partition_claim.h"
 
@@ -340,6 +342,20 @@ batch_sql_schema_define(kiln_txn *txn, const struct partition_schema *schema)
     return difference_apply(txn, &(const struct decoded){0}, schema, BUILD_NOW);
 }
 
+/* A new collection gets the compression of the stored schema, so the difference follows. */
+static ftk_status
+change_apply(kiln_txn *txn, const struct decoded *from, struct schema_settings to, enum build build)
+{
+    ftk_status rc;
+
+    FTK_TRY(schema_settings_end(txn, &from->current, to));
+    FTK_TRY(difference_apply(txn, from, to.schema, build));
+    FTK_TRY(schema_settings_begin(txn, to));
+    rc = schema_compression_apply(txn, &from->current, to.schema);
+out:
+    return rc;
+}
+
 /* ---- preparing ---- */
 
 static ftk_status
@@ -387,14 +403,15 @@ static ftk_status
 prepare(kiln_txn *txn, const struct decoded *wanted)
 {
     const struct decoded from = {.current = wanted->current};
+    const struct schema_settings settings = {
+        .schema = &wanted->pending, .pending = &from.pending, .is_trial = true};
     char name[TEMPORARY_BYTES];
     ftk_status rc;
 
     FTK_ASSERT(wanted->state.pending.size > 0);
     FTK_TRY(keys_check(txn, wanted));
     FTK_TRY(kiln_savepoint(txn));
-    FTK_TRY(difference_apply(txn, &from, &wanted->pending, BUILD_NEVER));
-    FTK_TRY(schema_compression_apply(txn, &wanted->current, &wanted->pending));
+    FTK_TRY(change_apply(txn, &from, settings, BUILD_NEVER));
     FTK_TRY(kiln_savepoint_rollback(txn));
     for (uint32_t i = 0; i < wanted->pending.index_count; i++)
         if (schema_change_builds(&wanted->current, &wanted->pending.indexes[i]))
@@ -479,6 +496,7 @@ static ftk_status
 state_advance(kiln_txn *txn, struct ftk_span state, bool *waits_out)
 {
     struct decoded stored = {0}, wanted = {0};
+    struct schema_settings settings = {.schema = &wanted.current, .pending = &wanted.pending};
     struct ftk_buffer bytes = {0};
     kiln_slice row;
     kiln_coll coll;
@@ -496,9 +514,12 @@ state_advance(kiln_txn *txn, struct ftk_span state, bool *waits_out)
     FTK_TRY(batch__locks_drain(txn, coll, disturbs_parts(&stored, &wanted), waits_out));
     if (*waits_out)
         goto out;
-    FTK_TRY(difference_apply(txn, &stored, &wanted.current,
-                             wanted.state.restoring ? BUILD_NOW : BUILD_AS_DEFINED));
-    FTK_TRY(schema_compression_apply(txn, &stored.current, &wanted.current));
+    rc = kiln_get(txn, coll, SPLIT_PROGRESS_KEY, strlen(SPLIT_PROGRESS_KEY), &row);
+    settings.is_filling = rc == FTK_OK;
+    settings.is_restoring = wanted.state.restoring;
+    FTK_TRY(rc == FTK_NOTFOUND ? FTK_OK : rc);
+    FTK_TRY(change_apply(txn, &stored, settings,
+                         wanted.state.restoring ? BUILD_NOW : BUILD_AS_DEFINED));
     if (wanted.state.pending.size > 0)
         FTK_TRY(prepare(txn, &wanted));
     FTK_TRY(schema_texts_apply(txn, coll, &stored.current, &wanted.current));

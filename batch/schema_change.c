@@ -14,6 +14,7 @@
 #include "batch/batch_internal.h"
 #include "batch/schema_columns.h"
 #include "batch/schema_fill.h"
+#include "batch/schema_settings.h"
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
 #include "ftk/text.h"
@@ -25,9 +26,13 @@ _Static_assert(PARTITION_SCHEMA_NAME_MAX == KILN_NAME_MAX &&
                    (int)PARTITION_ANY == (int)KILN_ANY,
                "partition_schema.h repeats the limits of kiln.h");
 
+_Static_assert(PARTITION_SETTING_BYTES_MAX >= KILN_NAME_MAX + 1 + SCHEMA_COLUMNS_BYTES_MAX,
+               "no operation needs more of edit.names than a setting");
+
 enum { OPERATIONS_MAX = 1024 }; /* of one change; it is validated on the loop */
 
 struct edit {
+    enum batch_operation_id operation;
     struct partition_schema schema;
     const struct ftk_span *arguments;      /* of the operation, without its name */
     struct partition_container *container; /* that the first argument names */
@@ -431,6 +436,14 @@ edit_sql(struct edit *edit)
     return schema_change_sql(edit->current, edit->arguments, &edit->schema);
 }
 
+static ftk_status
+edit_setting(struct edit *edit)
+{
+    return schema_setting_edit(&edit->schema, edit->operation,
+                               edit->container != NULL ? edit->container->id : 0, edit->arguments,
+                               &edit->names);
+}
+
 /* ---- a change ---- */
 
 static const struct {
@@ -441,6 +454,10 @@ static const struct {
     {"VERSIONS", edit_versions},
     {"COMPRESS", edit_compress},
     {"KEYCOMPRESS", edit_key_compress},
+    {"FEED", edit_setting},
+    {"KEYFEED", edit_setting},
+    {"FEEDKEEP", edit_setting},
+    {"EXPIRE", edit_setting},
     {"PARTITIONKEY", edit_partition_key},
     {"FIELD", edit_field},
     {"LOCALFIELD", edit_local_field},
@@ -465,6 +482,8 @@ operation_run(struct edit *edit, const struct batch_operation *operation)
         row++;
     if (row == sizeof(edits) / sizeof(edits[0]))
         return FTK_FAIL(FTK_INVALID, "a schema change cannot include other operations");
+    edit->operation = operation->id;
+    edit->container = NULL;
     if (operation->flags & BATCH_CONTAINER) {
         FTK_TRY(batch__name(edit->arguments[0], name));
         if ((container = partition_container_find(&edit->schema, edit->arguments[0])) == NULL)
@@ -481,8 +500,7 @@ operations_run(struct edit *edit, const struct batch *batch)
 {
     size_t names = batch->count < OPERATIONS_MAX ? batch->count : OPERATIONS_MAX;
 
-    if (ftk_buffer_reserve(&edit->names,
-                           (names + 1) * (KILN_NAME_MAX + 1 + SCHEMA_COLUMNS_BYTES_MAX)) == NULL)
+    if (ftk_buffer_reserve(&edit->names, (names + 1) * PARTITION_SETTING_BYTES_MAX) == NULL)
         return ftk_buffer_status(&edit->names);
     for (size_t n = 0, number = 1; n < batch->count; number++) {
         const struct batch_operation *operation = batch_operation_find(batch->arguments[n]);
@@ -547,7 +565,7 @@ needs_preparing(const struct partition_schema *current, const struct partition_s
         if (schema_change_freezes(current, pending, &current->containers[i]))
             return true;
     return schema_compression_begins(current, pending) || schema_columns_differ(current, pending) ||
-           schema_fill_last(current, pending) != 0;
+           schema_fill_last(current, pending) != 0 || schema_settings_may_fail(current, pending);
 }
 
 /* Write the state after `state`, in which the change `request` has ended. */
@@ -588,6 +606,7 @@ schema_change_begin(const struct partition_schema_state *state, const struct bat
     FTK_ASSERT(edit.schema.field_last >= current.field_last);
     FTK_TRY(uniqueness_check(&edit.schema));
     FTK_TRY(schema_columns_check(&current, &edit.schema));
+    FTK_TRY(schema_settings_check(&edit.schema));
     partition_schema_write(&edit.schema, &bytes);
     FTK_TRY(ftk_buffer_status(&bytes));
     if (bytes.size > PARTITION_SCHEMA_BYTES_MAX)

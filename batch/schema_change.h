@@ -46,7 +46,7 @@ uint64_t schema_change_losses(const struct partition_schema_state *state);
 /* Does the encoded state `next` bring what an earlier release lacks?  That is the database's first
  * field of type any, its first global index, or its first use of compression. */
 bool schema_change_needs_upgrade(const struct partition_schema_state *state, struct ftk_span next);
-/* Does it bring the database's first fill or revision of a table (partition_columns.h)? */
+/* Does it bring the database's first fill, revision of a table or setting (partition_columns.h)? */
 bool schema_change_needs_columns(const struct partition_schema_state *state, struct ftk_span next);
 /* Write the reply of a committed change, as KILN.TXN would. */
 ftk_status schema_change_reply(const struct partition_schema_state *state,

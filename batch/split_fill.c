@@ -13,6 +13,9 @@
  * Nothing is copied unless `deleted` has reached the last note.  So the successor's records are
  * always a subset of one state of the source, and a unique value that has moved from one record to
  * another never appears twice.
+ *
+ * After the scan, each step also copies the source's change feed, whole.  The successor's own feeds
+ * stay off until it is complete, so the copied records add no change to it.
  */
 #include <string.h>
 
@@ -20,9 +23,9 @@
 #include "batch/schema_change.h"
 #include "batch/schema_fill.h"
 #include "batch/split_internal.h"
+#include "engine/feed/feed.h"
+#include "engine/records/expiry/expiry_delegate.h"
 #include "ftk/mem.h"
-
-#define PROGRESS_KEY "fill"
 
 enum {
     STEP_BYTES = 1 << 20, /* that end the copying for notes; that a step scans at least */
@@ -31,7 +34,8 @@ enum {
     /* The scan reads so many more bytes for each one copied for notes.  The source has grown by
      * about two, one for each successor, so the scan gains on a writer that appends. */
     SCAN_GAIN = 4,
-    SEEN_COUNT = 4093, /* a prime, because a share's ids have one remainder */
+    FEED_BYTES = 4 << 20, /* that a step copies of the change feed */
+    SEEN_COUNT = 4093,    /* a prime, because a share's ids have one remainder */
 };
 
 /* A record that the current cursor has handled in this step.  Its other notes change nothing,
@@ -45,6 +49,7 @@ struct progress {
     uint64_t sequence; /* of the source's snapshot; another leader may have an older copy */
     uint64_t deleted, added;
     bool scanned;
+    bool lacks_feed;              /* it has scanned, and the last step left a part of the feed */
     struct partition_position at; /* of the scan, and later in the request ids */
 };
 
@@ -84,7 +89,8 @@ progress_load(struct step *step)
 {
     struct progress *progress = &step->progress;
     struct ftk_reader row;
-    ftk_status rc = row_load(step->copier.to, step->rules, PROGRESS_KEY, &step->row);
+    uint8_t phase;
+    ftk_status rc = row_load(step->copier.to, step->rules, SPLIT_PROGRESS_KEY, &step->row);
 
     if (rc != FTK_OK || step->row.size == 0)
         return rc;
@@ -92,7 +98,9 @@ progress_load(struct step *step)
     progress->sequence = ftk_reader_u64(&row);
     progress->deleted = ftk_reader_u64(&row);
     progress->added = ftk_reader_u64(&row);
-    progress->scanned = ftk_reader_u8(&row) != 0;
+    phase = ftk_reader_u8(&row);
+    progress->scanned = phase != 0;
+    progress->lacks_feed = phase == 2;
     progress->at.container = ftk_reader_u32(&row);
     progress->at.id = ftk_reader_u64(&row);
     progress->at.coll = ftk_reader_u32(&row);
@@ -115,14 +123,14 @@ progress_store(struct step *step)
     ftk_buffer_u64(row, progress->sequence);
     ftk_buffer_u64(row, progress->deleted);
     ftk_buffer_u64(row, progress->added);
-    ftk_buffer_u8(row, progress->scanned);
+    ftk_buffer_u8(row, progress->lacks_feed ? 2 : progress->scanned);
     ftk_buffer_u32(row, progress->at.container);
     ftk_buffer_u64(row, progress->at.id);
     ftk_buffer_u32(row, progress->at.coll);
     ftk_buffer_add(row, progress->at.key, progress->at.key_size);
     FTK_TRY(ftk_buffer_status(row));
-    rc = kiln_put(step->copier.to, step->rules, PROGRESS_KEY, strlen(PROGRESS_KEY), row->bytes,
-                  row->size, 0);
+    rc = kiln_put(step->copier.to, step->rules, SPLIT_PROGRESS_KEY, strlen(SPLIT_PROGRESS_KEY),
+                  row->bytes, row->size, 0);
 out:
     return rc;
 }
@@ -289,6 +297,7 @@ fill_end(struct step *step)
     ftk_status rc;
 
     FTK_ASSERT(step->source.order.seals && step->progress.added == step->source.notes);
+    FTK_ASSERT(!step->progress.lacks_feed);
     copier->share = (struct partition_share){1, 0};
     if ((rc = partition_copy_keys(copier, BATCH_REQUESTS, &step->progress.at)) != FTK_NOTFOUND)
         return rc;
@@ -297,12 +306,14 @@ fill_end(struct step *step)
     if (step->fill->keeps_number)
         FTK_TRY(decisions_copy(step));
     FTK_TRY(batch__backfill_inherit(copier->from, copier->to));
+    FTK_TRY(feed_adopt(copier->from, copier->to));
+    FTK_TRY(expiry_clock_copy(copier->from, copier->to));
     FTK_TRY(batch__locks_load(copier->from, step->notes, &locks));
     FTK_ASSERT(locks.parts.size == 0);
     FTK_TRY(batch__locks_store(copier->to, step->rules,
                                &(struct batch_locks){.serial = locks.serial, .is_filled = true}));
     step->fill->progress = SPLIT_COMPLETE;
-    rc = kiln_delete(copier->to, step->rules, PROGRESS_KEY, strlen(PROGRESS_KEY));
+    rc = kiln_delete(copier->to, step->rules, SPLIT_PROGRESS_KEY, strlen(SPLIT_PROGRESS_KEY));
 out:
     batch__locks_release(&locks);
     return rc == FTK_NOTFOUND ? FTK_OK : rc;
@@ -333,6 +344,7 @@ work_do(struct step *step)
     struct progress *progress = &step->progress;
     const uint64_t last = step->source.notes;
     struct split_fill *fill = step->fill;
+    bool has_feed;
     ftk_status rc = FTK_OK;
 
     fill->source_changed = progress->deleted < last;
@@ -353,9 +365,11 @@ work_do(struct step *step)
             goto out;
         progress->scanned = true;
         progress->at = (struct partition_position){0};
-        rc = FTK_OK;
     }
-    if (step->source.order.seals)
+    FTK_TRY(feed_copy(copier->from, copier->to, FEED_BYTES, &has_feed));
+    if ((progress->lacks_feed = !has_feed))
+        fill->progress = SPLIT_CATCHES_UP;
+    else if (step->source.order.seals)
         rc = progress->added == last ? fill_end(step) : FTK_OK;
     else if (progress->added == last)
         fill->progress = SPLIT_FOLLOWS;
@@ -389,7 +403,8 @@ step_run(struct step *step, bool *commits_out)
         goto out;
     FTK_ASSERT(step->progress.deleted <= step->source.notes);
     *commits_out = sequence > step->progress.sequence || !step->progress.scanned ||
-                   step->progress.added < step->source.notes || step->source.order.seals;
+                   step->progress.lacks_feed || step->progress.added < step->source.notes ||
+                   step->source.order.seals;
     step->progress.sequence = sequence;
     FTK_TRY(work_do(step));
     if (step->fill->progress != SPLIT_COMPLETE)

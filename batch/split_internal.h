@@ -7,6 +7,8 @@
 #include "batch/batch_internal.h"
 #include "batch/split.h"
 
+#define SPLIT_PROGRESS_KEY "fill" /* a successor has this row until it is filled */
+
 enum { SPLIT_NOTE_KEY_BYTES = 12 };
 
 struct split_source {

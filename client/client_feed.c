@@ -8,6 +8,7 @@
  */
 #include "client/client_feed.h"
 
+#include "client/client_feed_shares.h"
 #include "ftk/clock.h"
 #include "ftk/interrupt.h"
 #include "ftk/mem.h"
@@ -27,6 +28,7 @@ struct kiln_client_feed {
     char *node; /* options.node */
     struct client_feed_query query;
     struct client_feed_cursor cursor;
+    struct client_shares *shares; /* in place of the cursor, for a partitioned database */
     kiln_change change;
 };
 
@@ -132,8 +134,11 @@ feed_fetch(kiln_client_feed *feed, uint32_t bytes, uint32_t wait_ms)
         ftk_status rc = call_begin(feed, wait_ms, &call);
 
         if (rc == FTK_OK && call.map->partitioned)
-            rc = FTK_FAIL(FTK_UNSUPPORTED, "a partitioned database has no change feed");
-        if (rc == FTK_OK)
+            rc = bytes > 0
+                     ? FTK_FAIL(FTK_GAP, "the database was replaced with a partitioned one")
+                     : client_shares_open(&feed->query, &call,
+                                          (const char *)feed->cursor.position.bytes, &feed->shares);
+        else if (rc == FTK_OK)
             rc = page_fetch(feed, &call, bytes, wait_ms);
         client__map_release(&call);
         if (call.outdated)
@@ -181,7 +186,29 @@ out:
 bool
 client_feed_is_buffered(const kiln_client_feed *feed)
 {
-    return feed->cursor.changes.left.size > 0;
+    return feed->shares != NULL ? client_shares_is_buffered(feed->shares)
+                                : feed->cursor.changes.left.size > 0;
+}
+
+/* *found_out: feed->change is the next change. */
+static ftk_status
+change_fetch(kiln_client_feed *feed, uint32_t wait_ms, bool *found_out)
+{
+    struct client_call call;
+    uint32_t pinned;
+    ftk_status rc;
+
+    *found_out = false;
+    if (feed->shares == NULL) {
+        FTK_TRY(feed_fetch(feed, PAGE_BYTES, wait_ms));
+        *found_out = client_feed_cursor_next(&feed->query, &feed->cursor, &feed->change);
+        goto out;
+    }
+    FTK_TRY(client__call_begin(feed->client, &feed->options, &call, &pinned));
+    call.deadline_ms += wait_ms;
+    rc = client_shares_next(feed->shares, &call, wait_ms, &feed->change, found_out);
+out:
+    return rc;
 }
 
 /* Fetch pages until one has a change, or a node confirms after `until_ms` that there is none. */
@@ -192,9 +219,9 @@ change_await(kiln_client_feed *feed, uint64_t until_ms)
 
     for (;;) {
         const uint64_t left_ms = until_ms > now_ms ? until_ms - now_ms : 0, start_ms = now_ms;
-        ftk_status rc =
-            feed_fetch(feed, PAGE_BYTES,
-                       left_ms < CLIENT_FEED_WAIT_MS ? (uint32_t)left_ms : CLIENT_FEED_WAIT_MS);
+        bool found;
+        ftk_status rc = change_fetch(
+            feed, left_ms < CLIENT_FEED_WAIT_MS ? (uint32_t)left_ms : CLIENT_FEED_WAIT_MS, &found);
         uint64_t next_ms;
 
         if (rc == FTK_TIMEOUT) {
@@ -202,7 +229,7 @@ change_await(kiln_client_feed *feed, uint64_t until_ms)
 
             return FTK_FAIL(FTK_IO, "cannot read the feed: %.230s", cause.text);
         }
-        if (rc != FTK_OK || client_feed_cursor_next(&feed->query, &feed->cursor, &feed->change))
+        if (rc != FTK_OK || found)
             return rc;
         now_ms = client__now_ms();
         if (now_ms >= until_ms && !feed->cursor.has_more)
@@ -224,7 +251,8 @@ kiln_client_feed_next(kiln_client_feed *feed, uint32_t timeout_ms, const kiln_ch
     ftk_status rc;
 
     *change_out = &feed->change;
-    if (client_feed_cursor_next(&feed->query, &feed->cursor, &feed->change))
+    if (feed->shares != NULL ? client_shares_ready(feed->shares, &feed->change)
+                             : client_feed_cursor_next(&feed->query, &feed->cursor, &feed->change))
         return KILN_OK;
     client__enter();
     rc = change_await(feed, timeout_ms == UINT32_MAX ? UINT64_MAX : client__now_ms() + timeout_ms);
@@ -236,7 +264,8 @@ kiln_client_feed_next(kiln_client_feed *feed, uint32_t timeout_ms, const kiln_ch
 const char *
 kiln_client_feed_position(kiln_client_feed *feed)
 {
-    return (const char *)feed->cursor.position.bytes;
+    return feed->shares != NULL ? client_shares_position(feed->shares)
+                                : (const char *)feed->cursor.position.bytes;
 }
 
 void
@@ -244,6 +273,7 @@ kiln_client_feed_close(kiln_client_feed *feed)
 {
     if (feed == NULL)
         return;
+    client_shares_close(feed->shares);
     client_feed_cursor_release(&feed->cursor);
     ftk_buffer_release(&feed->query.sources);
     ftk_free((void *)feed->query.names);

@@ -2,6 +2,7 @@
 /* client/client_mirror.c -- see client_mirror.h. */
 #include "client/client_mirror.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -9,6 +10,9 @@
 #include "client/client.h"
 #include "ftk/mem.h"
 #include "ftk/random.h"
+#include "kiln_expiry.h"
+#include "kiln_feed.h"
+#include "protocol/partitions/partition_settings.h"
 #include "sql/sql_partitions.h"
 
 static kiln_status
@@ -100,6 +104,28 @@ out:
     return rc;
 }
 
+/* A mirror runs no background task, so its records never expire. */
+static ftk_status
+settings_store(const struct client_mirror *mirror, kiln_txn *txn)
+{
+    struct partition_setting setting;
+    const uint64_t *values = setting.values;
+    kiln_coll coll;
+    ftk_status rc = FTK_OK;
+
+    for (uint32_t at = 0; rc == FTK_OK && partition_setting_next(mirror->schema, &at, &setting);) {
+        if (setting.kind == PARTITION_SETTING_KEEP)
+            rc = kiln_feed_keep(txn, values[0], values[1]);
+        else if (setting.kind == PARTITION_SETTING_FEED)
+            rc = kiln_container_feed(txn, setting.container, (uint32_t)values[0]);
+        else if (setting.kind == PARTITION_SETTING_EXPIRY)
+            rc = kiln_container_expire(txn, setting.container, (kiln_field)values[0], values[1]);
+        else if ((rc = kiln_coll_open(txn, setting.collection, KILN_COLL_CREATE, &coll)) == FTK_OK)
+            rc = kiln_coll_feed(txn, coll, (uint32_t)values[0]);
+    }
+    return rc;
+}
+
 ftk_status
 client_mirror_fill(const struct client_mirror *mirror, kiln_txn *txn, unsigned parts)
 {
@@ -116,7 +142,9 @@ client_mirror_fill(const struct client_mirror *mirror, kiln_txn *txn, unsigned p
         if (part.containers[i].compression != 0)
             FTK_TRY(kiln_container_compress(txn, part.containers[i].id, KILN_COMPRESS_ON));
     if (parts & CLIENT_MIRROR_TEXTS)
-        rc = texts_store(all, txn);
+        FTK_TRY(texts_store(all, txn));
+    if (parts & CLIENT_MIRROR_SETTINGS)
+        rc = settings_store(mirror, txn);
 out:
     ftk_free(part.containers);
     ftk_free(part.fields);
@@ -274,6 +302,45 @@ out:
     return rc;
 }
 
+static bool
+setting_differs(const struct client_mirror *mirror, struct partition_setting setting)
+{
+    struct partition_setting old = {.kind = setting.kind, .container = setting.container};
+
+    if (container_of(mirror, setting.container) != NULL)
+        (void)partition_setting_load(mirror->schema, &old);
+    return (setting.values[0] != 0 || mirror->has_settings) &&
+           memcmp(old.values, setting.values, sizeof(old.values)) != 0;
+}
+
+static ftk_status
+settings_add(const struct difference *difference, uint32_t container)
+{
+    static const char *const modes[] = {"OFF", "ON", "OLD"};
+    char name[KILN_NAME_MAX + 1], field[KILN_NAME_MAX + 1] = "", seconds[24];
+    kiln_expiry_info expiry = KILN_EXPIRY_INFO_INIT;
+    kiln_feed_info feed = KILN_FEED_INFO_INIT;
+    ftk_status rc;
+
+    FTK_TRY(kiln_container_name(difference->txn, container, name, sizeof(name)));
+    FTK_TRY(kiln_feed_describe(difference->txn, container, 0, &feed));
+    FTK_TRY(kiln_container_expiry(difference->txn, container, &expiry));
+    if (expiry.field != 0)
+        FTK_TRY(kiln_field_name(difference->txn, expiry.field, field, sizeof(field)));
+    snprintf(seconds, sizeof(seconds), "%" PRIu64, expiry.after_seconds);
+    if (setting_differs(
+            difference->mirror,
+            (struct partition_setting){PARTITION_SETTING_FEED, container, "", {feed.mode}}))
+        OPERATION_ADD(difference, 0, "FEED", name, modes[feed.mode]);
+    if (setting_differs(
+            difference->mirror,
+            (struct partition_setting){
+                PARTITION_SETTING_EXPIRY, container, "", {expiry.field, expiry.after_seconds}}))
+        OPERATION_ADD(difference, 0, "EXPIRE", name, field, seconds);
+out:
+    return rc;
+}
+
 static int
 container_note(void *context, const kiln_container_info *info)
 {
@@ -345,6 +412,11 @@ ftk_status
 client_mirror_indexes_add(const struct client_mirror *mirror, kiln_txn *txn, const char *again)
 {
     struct difference difference = {mirror, txn, .again = again};
+    ftk_status rc =
+        numbers_add(&difference, kiln_index_each(txn, index_note, &difference), index_add);
 
-    return numbers_add(&difference, kiln_index_each(txn, index_note, &difference), index_add);
+    return rc != FTK_OK
+               ? rc
+               : numbers_add(&difference, kiln_container_each(txn, container_note, &difference),
+                             settings_add);
 }

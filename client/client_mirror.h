@@ -21,6 +21,7 @@ struct client_mirror {
     void (*add)(void *context, const struct ftk_span *words, size_t count, kiln_field field);
     bool builds_in_background; /* new indexes are sent as BUILDINDEX or BUILDUNIQUE */
     struct ftk_buffer numbers; /* uint32_t, by field: those of client_mirror_field_note */
+    bool has_settings; /* it was filled with them, so one that it lacks has been turned off */
 };
 
 /* Open an empty mirror in `dir`, or with NULL in memory.  With `conceals`, its files have a random
@@ -34,7 +35,8 @@ void client_mirror_release(struct client_mirror *mirror);
 enum {
     CLIENT_MIRROR_FIELDS = 1, /* with the containers */
     CLIENT_MIRROR_INDEXES = 2,
-    CLIENT_MIRROR_TEXTS = 4, /* SQL's definitions, in the collections that a directory has */
+    CLIENT_MIRROR_TEXTS = 4,    /* SQL's definitions, in the collections that a directory has */
+    CLIENT_MIRROR_SETTINGS = 8, /* feeds and expiry; they need the containers and indexes */
 };
 
 /* Define those `parts` of the schema that the mirror lacks.  It may be called again with a newer
@@ -52,7 +54,8 @@ ftk_status client_mirror_field_note(struct client_mirror *mirror, kiln_field fie
 /* These pass operations to `add`.  errors: FTK_UNSUPPORTED (partitions cannot have a definition).
  * The first adds the new containers and fields, and the changed settings of containers. */
 ftk_status client_mirror_fields_add(const struct client_mirror *mirror, kiln_txn *txn);
-/* Add the new indexes, and the one called `again` unless that is NULL. */
+/* Add the new indexes, and the one called `again` unless that is NULL.  Then add the changed feeds
+ * and expiry of containers. */
 ftk_status client_mirror_indexes_add(const struct client_mirror *mirror, kiln_txn *txn,
                                      const char *again);
 

@@ -122,7 +122,8 @@ numbers_add(struct change *change, struct ftk_buffer *numbers,
 static ftk_status
 definitions_add(struct change *change)
 {
-    const struct client_mirror mirror = {change->schema, change, .add = operation_add};
+    const struct client_mirror mirror = {change->schema, change, .add = operation_add,
+                                         .has_settings = true};
     ftk_status rc;
 
     FTK_TRY(client_mirror_fields_add(&mirror, change->txn));

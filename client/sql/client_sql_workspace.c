@@ -295,7 +295,8 @@ database_open(struct client_workspace *workspace, uint64_t version)
     FTK_TRY(client_mirror_open(NULL, true, MEMORY_BYTES_MAX, &workspace->db));
     FTK_TRY(kiln_txn_begin(workspace->db, KILN_WRITE, &txn));
     FTK_TRY(client_mirror_fill(&(struct client_mirror){.schema = &workspace->schema}, txn,
-                               CLIENT_MIRROR_FIELDS | CLIENT_MIRROR_INDEXES | CLIENT_MIRROR_TEXTS));
+                               CLIENT_MIRROR_FIELDS | CLIENT_MIRROR_INDEXES | CLIENT_MIRROR_TEXTS |
+                                   CLIENT_MIRROR_SETTINGS));
     FTK_TRY(kiln_coll_open(txn, MARKS, KILN_COLL_CREATE, &workspace->marks));
     rc = kiln_txn_commit(txn);
     txn = NULL;

@@ -6,6 +6,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "protocol/partitions/partition_settings.h"
+
 #define PREFIX "ocolumn/"
 
 struct ftk_span
@@ -19,10 +21,16 @@ partition_columns_key(enum partition_columns_kind kind, uint32_t number,
     return (struct ftk_span){(const uint8_t *)key, (size_t)size};
 }
 
+static bool
+begins_with(struct ftk_span key, const char *prefix)
+{
+    return key.size >= strlen(prefix) && memcmp(key.bytes, prefix, strlen(prefix)) == 0;
+}
+
 bool
 partition_columns_is_key(struct ftk_span key)
 {
-    return key.size >= strlen(PREFIX) && memcmp(key.bytes, PREFIX, strlen(PREFIX)) == 0;
+    return begins_with(key, PREFIX) || begins_with(key, PARTITION_SETTING_PREFIX);
 }
 
 bool

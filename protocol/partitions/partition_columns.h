@@ -24,8 +24,9 @@ enum partition_columns_kind { PARTITION_FILL, PARTITION_REVISION };
 /* The key of a fill, by the field's number; or of a revision, by the container's id. */
 struct ftk_span partition_columns_key(enum partition_columns_kind kind, uint32_t number,
                                       char key[PARTITION_COLUMNS_KEY_BYTES]);
+/* Is it that of a fill, a revision or a setting (partition_settings.h)?  No client sets those. */
 bool partition_columns_is_key(struct ftk_span key);
-/* Has the schema any fill or revision?  Only nodes of this release can apply it then. */
+/* Has the schema any such text?  Only nodes of this release can apply it then. */
 bool partition_columns_any(const struct partition_schema *schema);
 
 /* A record, as SQLREAD returns one.  It is empty if the field has no fill. */

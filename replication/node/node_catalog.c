@@ -541,7 +541,8 @@ catalog_support_check(struct node *node, uint32_t version)
 {
     const struct members *members = group_members(node->groups);
     const char *what =
-        version == FRAME_VERSION_COLUMNS ? "renamed, dropped and filled columns in partitions"
+        version == FRAME_VERSION_COLUMNS
+            ? "feeds, expiry, and renamed, dropped and filled columns in partitions"
         : version == FRAME_VERSION_ANY
             ? "splits, and global unique indexes, compression and fields of type any in partitions,"
         : version == CATALOG_VERSION_PARTITIONS ? "partitions and zones"

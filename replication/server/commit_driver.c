@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "batch/batch_stage.h"
+#include "batch/schema_settings.h"
 #include "ftk/mem.h"
 #include "replication/server/server_partitions.h"
 
@@ -16,6 +17,9 @@ enum {
     DEFER_MS = 20, /* that a committed part may wait for a run of batches */
     INHERITED_MS = 100, /* until the home is asked about the parts of an earlier term */
     RENEWAL_MS = 2000,  /* that a home leaves a renewed part undecided */
+    EXPIRY_MS = 1000,   /* between looks for due records */
+    EXPIRY_REST = 6,    /* while more are due, writers get so many times as long as a job took */
+    WARNING_MS = 60000, /* between warnings that expiry fails */
     RENEWALS_MAX = 1 << 16,
     DEFERRED_MAX = 256,
     NOTES_MAX = 64,
@@ -51,9 +55,15 @@ struct commit_task {
     uint64_t deferred_ms;          /* when they get a job of their own */
     struct ftk_buffer renewals;    /* of struct renewal, the oldest first */
     struct batch_journal *journal; /* of this term; may be NULL */
+    uint64_t epoch;                /* of the catalog when `has_expiry` was set */
+    bool has_expiry;
+    uint64_t expiry_ms; /* when the next job may expire records, or when the running one began */
+    uint64_t warning_ms;
 
     bool busy; /* a job has the fields below */
     bool looks, has_stage;
+    bool expires, has_more_due;
+    struct ftk_error expiry_error;
     kiln_db *db;
     struct batch place;  /* it has only the partition and the time */
     struct notes served; /* the job replaces them with its answers */
@@ -121,6 +131,9 @@ job_run(struct node_job *job)
         task->status = batch_pending_list(txn, &task->parts);
     kiln_txn_abort(txn);
     task->has_stage = task->looks && batch_stages_sweep(&task->place, task->db);
+    if (task->expires && (task->expiry_error.status =
+                              batch_expire(&task->place, task->db, &task->has_more_due)) != FTK_OK)
+        ftk_error_copy(&task->expiry_error, task->expiry_error.status);
     (void)kiln_close(task->db); /* it only releases the handle */
 }
 
@@ -159,6 +172,24 @@ old_parts_ask(struct commit_task *task, const struct layout_database *database)
 }
 
 static void
+expiry_done(struct commit_task *task, const struct layout_database *database)
+{
+    const struct server_options *options = task->driver->options;
+    const uint64_t now_ms = options->host.now_ms(options->host.context);
+    const uint64_t rest_ms = EXPIRY_REST * (now_ms - task->expiry_ms);
+    const ftk_status status = task->expiry_error.status;
+
+    task->expiry_ms = now_ms + (task->has_more_due && rest_ms < EXPIRY_MS ? rest_ms : EXPIRY_MS);
+    if (status == FTK_OK || status == FTK_NOT_LEADER || database == NULL ||
+        now_ms < task->warning_ms)
+        return;
+    task->warning_ms = now_ms + WARNING_MS;
+    ftk_log(options->log, FTK_LOG_WARNING,
+            "partition %s.%" PRIu32 " cannot delete its due records, and retries: %s",
+            database->name, task->place.partition, task->expiry_error.text);
+}
+
+static void
 job_done(struct node_job *job)
 {
     struct commit_task *task = (struct commit_task *)(void *)job;
@@ -179,6 +210,8 @@ job_done(struct node_job *job)
     if (task->looks)
         old_parts_ask(task, database);
     task->watches |= task->has_stage;
+    if (task->expires)
+        expiry_done(task, database);
     if (task->problem[0] != 0 && database != NULL)
         ftk_log(driver->options->log, FTK_LOG_WARNING,
                 "partition %s.%" PRIu32 " cannot finish a committed transaction, and retries: %s",
@@ -202,6 +235,8 @@ job_start(struct commit_task *task, bool looks)
     task->db = NULL;
     if (looks)
         task->look_ms = task->driver->now_ms + LOOK_MS;
+    if (task->expires)
+        task->expiry_ms = task->driver->now_ms;
     task->place.wall_us = host->wall_us(host->context);
     task->place.journal = batch_journal_hold(task->journal);
     FTK_TRY(host->database(host->context, task->group, &task->db));
@@ -212,6 +247,7 @@ job_start(struct commit_task *task, bool looks)
 out:
     if (rc == FTK_OK)
         return;
+    task->expiry_ms += task->expires ? EXPIRY_MS : 0;
     (void)kiln_close(task->db);
     ftk_buffer_release(&task->finishing);
     batch_journal_release(task->place.journal);
@@ -224,6 +260,7 @@ partition_advance(struct commit_driver *driver, const struct layout_database *da
                   uint32_t partition, struct commit_task ***place_inout)
 {
     const uint32_t group = layout_group(database, partition);
+    const uint64_t epoch = catalog_epoch(node_catalog(driver->options->node));
     struct commit_task **place = *place_inout;
     struct commit_task *task =
         *place != NULL && (*place)->group == group ? *place : task_find(driver, group);
@@ -254,13 +291,19 @@ partition_advance(struct commit_driver *driver, const struct layout_database *da
         return;
     server__batch_place(&task->place, database, partition);
     looks = task->watches && driver->now_ms >= task->look_ms;
-    if (looks || task->received.count > 0 ||
+    if (task->epoch != epoch)
+        task->has_expiry = partition_settings_expire(ftk_buffer_span(&database->schema));
+    task->epoch = epoch;
+    task->expires = task->has_expiry && driver->now_ms >= task->expiry_ms;
+    if (looks || task->expires || task->received.count > 0 ||
         (task->deferred.size > 0 && driver->now_ms >= task->deferred_ms))
         job_start(task, looks);
     if (task->deferred.size > 0)
         due_at(driver, task->deferred_ms);
     if (task->watches && !task->busy)
         due_at(driver, task->look_ms);
+    if (task->has_expiry && !task->busy)
+        due_at(driver, task->expiry_ms);
 }
 
 static void

@@ -10,6 +10,7 @@
  * takes them along, a reader arrives, or 20 ms have passed.  A change of leader loses those
  * reports, so the new leader asks about the parts that it finds after only 100 ms.
  * Each look also removes abandoned stages, and the looks continue while the partition has a stage.
+ * The leader also deletes the partition's due records, if its database has expiry.
  * All calls are made on the node's loop.
  */
 #ifndef REPLICATION_COMMIT_DRIVER_H

@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* utils/mirror/mirror_alter.c -- sends the mirror's new definitions to the database. */
+#include <inttypes.h>
+
+#include "kiln_feed.h"
 #include "utils/base/kiln_names.h"
+#include "utils/base/kiln_terminal.h"
 #include "utils/formats/kiln_value.h"
 #include "utils/mirror/mirror_internal.h"
 
@@ -41,19 +45,28 @@ defaults_refuse(struct alter *alter, kiln_container container)
                     info.name);
 }
 
-/* The compressed collections of an import. */
+/* The compression and feeds of an import's collections, and the limits of its feed. */
 static ftk_status
 collections_add(struct alter *alter)
 {
     kiln_compression_info compression = KILN_COMPRESSION_INFO_INIT;
-    char name[KILN_COLLECTION_NAME_MAX + 1];
+    char name[KILN_COLLECTION_NAME_MAX + 1], limits[2][24];
+    kiln_feed_info feed = KILN_FEED_INFO_INIT;
     kiln_coll coll = 0;
     ftk_status rc;
 
+    FTK_TRY(kiln_feed_describe(alter->txn, 0, 0, &feed));
+    snprintf(limits[0], sizeof(limits[0]), "%" PRIu64, feed.keep_seconds);
+    snprintf(limits[1], sizeof(limits[1]), "%" PRIu64, feed.keep_bytes);
+    if (feed.sources > 0)
+        operation_add(alter, "FEEDKEEP", limits[0], limits[1]);
     while ((rc = kiln_coll_next(alter->txn, coll, name, sizeof(name), &coll)) == FTK_OK) {
         FTK_TRY(kiln_coll_compression(alter->txn, coll, KILN_MEASURE_NONE, &compression));
         if (compression.enabled)
             operation_add(alter, "KEYCOMPRESS", name, "ON");
+        FTK_TRY(kiln_feed_describe(alter->txn, 0, coll, &feed));
+        if (feed.mode != KILN_FEED_OFF)
+            operation_add(alter, "KEYFEED", name, feed.mode == KILN_FEED_OLD ? "OLD" : "ON");
     }
 out:
     return rc == FTK_NOTFOUND ? FTK_OK : rc;
@@ -198,6 +211,39 @@ mirror__drop_send(struct mirror *mirror, kiln_txn *txn)
     MIRROR_ADD(mirror, mirror__text(of_index ? "DROPINDEX" : "DROPCONTAINER"),
                mirror__text(mirror->call->arguments[1]));
     rc = mirror__transact(mirror, &reply);
+    kiln_client_reply_free(reply);
+    return rc;
+}
+
+ftk_status
+mirror__expiry_fetch(struct mirror *mirror, kiln_txn *txn)
+{
+    const kiln_reply *rows;
+    kiln_reply *reply = NULL;
+    int64_t lag_seconds = 0;
+    ftk_status rc = FTK_OK;
+
+    (void)txn;
+    if (mirror->call->argument_count > 1)
+        return rc;
+    if (utils_given(mirror->call, UTILS_ACCEPT_CLOCK)) {
+        MIRROR_ADD(mirror, mirror__text("ACCEPTCLOCK"));
+        FTK_TRY(mirror__split(mirror, &reply));
+    }
+    FTK_TRY(mirror__listing_fetch(mirror));
+    rows = mirror__list(mirror, "containers");
+    for (size_t i = 0; i < rows->count && lag_seconds == 0; i++) {
+        const kiln_reply *lag = client_reply_find(&rows->elements[i], "expiry_lag");
+
+        lag_seconds = lag != NULL ? lag->integer : 0;
+    }
+    if (lag_seconds > 0)
+        utils_complain(mirror->call,
+                       "warning: the expiry of a partition is %" PRId64
+                       " seconds behind the system "
+                       "clock, which has jumped; if the clock is right, use --accept-clock",
+                       lag_seconds);
+out:
     kiln_client_reply_free(reply);
     return rc;
 }

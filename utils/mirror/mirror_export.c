@@ -186,7 +186,7 @@ contents_fetch(struct fetch *fetch)
         FTK_TRY(container_fetch(fetch, name));
     }
     FTK_TRY(mirror__key_names_store(fetch->mirror, txn));
-    rc = client_mirror_fill(copy, txn, CLIENT_MIRROR_INDEXES);
+    rc = client_mirror_fill(copy, txn, CLIENT_MIRROR_INDEXES | CLIENT_MIRROR_SETTINGS);
 out:
     utils_numbers_release(&numbers);
     return rc;

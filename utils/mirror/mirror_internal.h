@@ -180,6 +180,8 @@ ftk_status mirror__tables_add(struct mirror *mirror, kiln_txn *txn, size_t *coun
 ftk_status mirror__schema_send(struct mirror *mirror, kiln_txn *txn);
 ftk_status mirror__drop_send(struct mirror *mirror, kiln_txn *txn);
 /* Give the collection or container of the second argument the mode that the options name. */
+/* Accept the clock, or warn if the expiry of a partition lags. */
+ftk_status mirror__expiry_fetch(struct mirror *mirror, kiln_txn *txn);
 ftk_status mirror__compress_send(struct mirror *mirror, kiln_txn *txn);
 /* Add an operation of a schema change to mirror->batch.  It is client_mirror.add. */
 void mirror__definition_add(void *mirror, const struct ftk_span *words, size_t count,

@@ -18,9 +18,10 @@ enum {
     FIELDS = CLIENT_MIRROR_FIELDS,
     INDEXES = CLIENT_MIRROR_INDEXES, /* all as if they were built */
     TEXTS = CLIENT_MIRROR_TEXTS,
-    LISTING = 8,  /* it has all collections, which takes a request to every partition */
-    ON_DISK = 16, /* it holds a whole database */
-    GUESSES = 32, /* it knows which types were inferred */
+    SETTINGS = CLIENT_MIRROR_SETTINGS,
+    LISTING = 16, /* it has all collections, which takes a request to every partition */
+    ON_DISK = 32, /* it holds a whole database */
+    GUESSES = 64, /* it knows which types were inferred */
     SCHEMA = FIELDS | INDEXES,
     ALL = SCHEMA | LISTING,
 };
@@ -31,7 +32,7 @@ static const struct plan {
     ftk_status (*fetch)(struct mirror *mirror, kiln_txn *txn); /* before the command runs */
     ftk_status (*send)(struct mirror *mirror, kiln_txn *txn);  /* when it commits a change */
 } plans[] = {
-    {"list", ALL, NULL, NULL},
+    {"list", ALL | SETTINGS, NULL, NULL},
     {"get", 0, mirror__key_fetch, NULL},
     {"put", 0, mirror__key_fetch, mirror__key_send},
     {"delete", 0, mirror__key_fetch, mirror__key_send},
@@ -52,6 +53,7 @@ static const struct plan {
     {"container define", SCHEMA, NULL, mirror__schema_send},
     {"container drop", SCHEMA, NULL, mirror__drop_send},
     {"compress", FIELDS | LISTING, NULL, mirror__compress_send},
+    {"expire", SCHEMA | SETTINGS, mirror__expiry_fetch, mirror__schema_send},
     {"field define", SCHEMA, NULL, mirror__field_declare},
     {"index define", SCHEMA, NULL, mirror__schema_send},
     {"index drop", SCHEMA, NULL, mirror__drop_send},
@@ -89,6 +91,7 @@ static const struct {
      "a partitioned database cannot restart a build; drop the index and define it again"},
     {"container define", UTILS_DEFAULTS,
      "a partitioned database has no defaults; put the values into each record"},
+    {"expire", UTILS_NOW, "the leaders of the partitions delete due records by themselves"},
     {"load", UTILS_INSERT,
      "a load into a partitioned database cannot check for existing keys; omit --insert, or use "
      "kiln put --insert"},
@@ -125,9 +128,13 @@ mirror_fill(struct mirror *mirror, const struct plan *plan, const char *dir)
     kiln_txn *txn = NULL;
     ftk_status rc;
 
-    mirror->copy = (struct client_mirror){
-        &mirror->schema, mirror, mirror__awaits_import, mirror__definition_add,
-        .builds_in_background = utils_given(mirror->call, UTILS_BACKGROUND)};
+    mirror->copy =
+        (struct client_mirror){&mirror->schema,
+                               mirror,
+                               mirror__awaits_import,
+                               mirror__definition_add,
+                               .builds_in_background = utils_given(mirror->call, UTILS_BACKGROUND),
+                               .has_settings = (plan->flags & SETTINGS) != 0};
     FTK_TRY(kiln_client_batch_new(&mirror->batch));
     FTK_TRY(client_mirror_open(dir, mirror->call->conceals, 0, &mirror->base.db));
     FTK_TRY(kiln_txn_begin(mirror->base.db, KILN_WRITE, &txn));
@@ -141,7 +148,7 @@ mirror_fill(struct mirror *mirror, const struct plan *plan, const char *dir)
         FTK_TRY(mirror__schema_fetch(mirror));
         if (plan->flags & GUESSES)
             FTK_TRY(mirror__guesses_fetch(mirror));
-        FTK_TRY(client_mirror_fill(&mirror->copy, txn, plan->flags & (SCHEMA | TEXTS)));
+        FTK_TRY(client_mirror_fill(&mirror->copy, txn, plan->flags & (SCHEMA | TEXTS | SETTINGS)));
     }
     if (plan->fetch != NULL)
         FTK_TRY(plan->fetch(mirror, txn));
