@@ -81,6 +81,8 @@ out:
 
 /* ---- reading ---- */
 
+enum { CHANGE_BYTES_GUESS = 256, REPLY_HEAD_BYTES = 128 };
+
 struct reading {
     struct batch_step *step;
     struct feed_wire_request request;
@@ -201,11 +203,14 @@ page_reply(struct reading *reading)
     const struct ftk_span bytes = ftk_buffer_span(&reading->bytes);
     const size_t offset = reading->request.offset < bytes.size ? reading->request.offset : 0;
     const size_t left = bytes.size - offset;
+    const size_t piece_size = left < FEED_WIRE_PIECE_BYTES ? left : FEED_WIRE_PIECE_BYTES;
     const size_t size = page->ahead ? 0 : feed_page_position(page, page->count, reading->position);
+    const bool lags = page->ahead && !page->of_secondary; /* a secondary has no leader to ask */
     const struct batch_step *step = reading->step;
 
+    (void)ftk_buffer_reserve(step->out.buffer, REPLY_HEAD_BYTES + 2 * size + piece_size);
     resp_array(step->out, FEED_WIRE_ELEMENTS);
-    resp_integer(step->out, page->ahead  ? FEED_WIRE_LAGS
+    resp_integer(step->out, lags         ? FEED_WIRE_LAGS
                             : page->more ? FEED_WIRE_MORE
                                          : FEED_WIRE_CURRENT);
     resp_integer(step->out, (int64_t)bytes.size);
@@ -213,9 +218,8 @@ page_reply(struct reading *reading)
                                 ? (int64_t)(ftk_checksum(bytes.bytes, bytes.size, 0) >> 1 | 1)
                                 : 0);
     resp_bulk(step->out, reading->position, page->inside ? 0 : size);
-    resp_bulk(step->out, reading->position, size);
-    resp_bulk(step->out, left > 0 ? (const void *)(bytes.bytes + offset) : "",
-              left < FEED_WIRE_PIECE_BYTES ? left : FEED_WIRE_PIECE_BYTES);
+    resp_text(step->out, page->ahead ? reading->start : reading->position);
+    resp_bulk(step->out, left > 0 ? (const void *)(bytes.bytes + offset) : "", piece_size);
     if (step->batch->idle != NULL &&
         (page->ahead ||
          (page->count == 0 && !page->more && strcmp(reading->position, reading->start) == 0)))
@@ -251,9 +255,11 @@ batch__changes_run(struct batch_step *step)
         rc = FTK_OK;
     }
     FTK_TRY(rc);
-    if (reading->page.ahead && !is_stale)
+    if (reading->page.ahead && !is_stale && !reading->page.of_secondary)
         FTK_TRY(FTK_FAIL(FTK_GAP, "the position is past the end of the feed, so it belongs to "
                                   "another database or history; begin again with a snapshot"));
+    /* A guess, which saves most of the copies of a growing buffer. */
+    (void)ftk_buffer_reserve(&reading->bytes, reading->page.count * CHANGE_BYTES_GUESS);
     for (size_t i = 0; i < reading->page.count; i++)
         FTK_TRY(change_add(reading, i));
     FTK_TRY(ftk_buffer_status(&reading->bytes));

@@ -34,6 +34,7 @@ struct client_feed_cursor {
     bool has_more;     /* the next request need not wait, and must be sent before a timeout */
     bool is_idle;      /* the last reply had nothing new, not even a position */
     bool needs_leader; /* the copy lags, or the position is wrong; do not send a stale request */
+    bool is_busy;      /* the last page had many changes, of several commits */
 
     /* Private. */
     struct ftk_buffer resume; /* where the next page begins */

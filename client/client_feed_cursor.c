@@ -3,6 +3,8 @@
 #include "client/client_feed.h"
 #include "protocol/feed_wire.h"
 
+enum { BUSY_CHANGES = 16 };
+
 /* The buffer keeps a terminating zero, which its size does not count. */
 static ftk_status
 text_set(struct ftk_buffer *text, struct ftk_span value)
@@ -87,7 +89,7 @@ page_accept(const struct client_feed_query *query, struct client_feed_cursor *cu
             const kiln_reply *elements)
 {
     struct ftk_reader page = {.left = ftk_buffer_span(&cursor->page)};
-    size_t longest = elements[FEED_WIRE_POSITION].size;
+    size_t longest = elements[FEED_WIRE_POSITION].size, commits = 0, changes = 0;
     struct ftk_buffer resume = {0};
     struct feed_wire_change change;
     ftk_status rc;
@@ -96,6 +98,8 @@ page_accept(const struct client_feed_query *query, struct client_feed_cursor *cu
         page.failed |= change.source > query->count ||
                        (change.source == 0) != (change.type == KILN_CHANGE_READY) ||
                        (change.position.size > 0) != ((change.flags & KILN_CHANGE_LAST) != 0);
+        commits += change.position.size > 0;
+        changes++;
         longest = change.position.size > longest ? change.position.size : longest;
     }
     if (page.failed)
@@ -113,6 +117,7 @@ page_accept(const struct client_feed_query *query, struct client_feed_cursor *cu
     ftk_buffer_release(&cursor->resume);
     cursor->resume = resume;
     resume = (struct ftk_buffer){0};
+    cursor->is_busy = commits > 1 && changes >= BUSY_CHANGES;
     cursor->changes = (struct ftk_reader){.left = ftk_buffer_span(&cursor->page)};
 out:
     ftk_buffer_release(&resume);
@@ -138,6 +143,7 @@ client_feed_cursor_take(const struct client_feed_query *query, struct client_fee
     ftk_status rc;
 
     cursor->page_checksum = 0;
+    cursor->is_busy = false;
     if (client__reply_is(reply, "ERR"))
         return FTK_FAIL(FTK_VERSION,
                         "cannot read the feed: the node may run a release without "

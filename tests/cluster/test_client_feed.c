@@ -386,6 +386,40 @@ both_kinds_of_reader_share_positions(void)
     CHECK_OK(kiln_close(db));
 }
 
+/* A secondary has only the writer's last checkpoint. */
+static void
+a_secondary_waits_for_its_refresh(void)
+{
+    kiln_options options = {
+        .size = sizeof(options), .flags = KILN_CREATE, .checkpoint_ms = UINT32_MAX};
+    kiln_client_feed *feed, *lagging;
+    kiln_client *writer;
+    kiln_db *db, *secondary;
+
+    REQUIRE_OK(kiln_open(test_path("shop.db"), &options, &db));
+    MUST(kiln_client_attach(db, NULL, &client));
+    MUST(run("CONTAINER p FEED p ON KEYFEED k ON"));
+    REQUIRE_OK(kiln_checkpoint(db));
+    options.flags = KILN_SECONDARY;
+    REQUIRE_OK(kiln_open(test_path("shop.db"), &options, &secondary));
+    MUST(run("KEYPUT k a 1"));
+    feed = feed_of(0, NULL);
+    MUST(run("KEYPUT k b 2"));
+    writer = client;
+    MUST(kiln_client_attach(secondary, NULL, &client));
+    lagging = feed_of(0, kiln_client_feed_position(feed));
+    CHECK_STR(drain(lagging), "");
+    REQUIRE_OK(kiln_checkpoint(db));
+    REQUIRE_OK(kiln_refresh(secondary));
+    CHECK_STR(drain(lagging), "put k:b=2;");
+    kiln_client_feed_close(lagging);
+    kiln_client_feed_close(feed);
+    kiln_client_close(writer);
+    client_end();
+    CHECK_OK(kiln_close(secondary));
+    CHECK_OK(kiln_close(db));
+}
+
 /* ---- waiting on a node ---- */
 
 static redisContext *
@@ -682,10 +716,55 @@ a_reply_that_is_no_page_is_an_error(void)
     CHECK_STATUS(TAKE(PAGE("38", CHANGE("\1"))), KILN_CORRUPT);
 }
 
+/* Give the cursor one of the two pieces of a page whose only value is filled with `byte`. */
+static void
+piece_take(const struct client_feed_query *query, struct client_feed_cursor *cursor, char byte)
+{
+    static uint8_t value[FEED_WIRE_PIECE_BYTES];
+    struct ftk_buffer page = {0}, bytes = {0};
+    const struct resp_out out = {&bytes, true};
+    struct ftk_span words[CLIENT_FEED_WORDS];
+    struct feed_wire_request request;
+    kiln_reply *parsed;
+
+    client_feed_cursor_ask(query, cursor, false, 1, 0, words);
+    REQUIRE_OK(feed_wire_request_read(words[CLIENT_FEED_WORDS - 1], &request));
+    memset(value, byte, sizeof(value));
+    feed_wire_change_add(&page, &(struct feed_wire_change){.type = KILN_CHANGE_PUT,
+                                                           .source = 1,
+                                                           .value = {value, sizeof(value)}});
+    ftk_buffer_printf(&bytes, "*1\r\n*6\r\n:0\r\n:%zu\r\n:%d\r\n$0\r\n\r\n$1\r\nx\r\n", page.size,
+                      byte);
+    resp_bulk(out, page.bytes + request.offset,
+              request.offset == 0 ? sizeof(value) : page.size - request.offset);
+    REQUIRE_OK(client_reply_parse(ftk_buffer_span(&bytes), &parsed));
+    CHECK_OK(client_feed_cursor_take(query, cursor, parsed));
+    kiln_client_reply_free(parsed);
+    ftk_buffer_release(&bytes);
+    ftk_buffer_release(&page);
+}
+
+static void
+pieces_of_different_pages_are_not_joined(void)
+{
+    const struct client_feed_query query = {.count = 1, .names = (const char *[]){"k"}};
+    struct client_feed_cursor cursor = {0};
+    kiln_change change;
+
+    for (const char *byte = "abb"; *byte != 0; byte++) {
+        piece_take(&query, &cursor, *byte);
+        REQUIRE(cursor.has_more && !client_feed_cursor_next(&query, &cursor, &change));
+    }
+    piece_take(&query, &cursor, 'b');
+    REQUIRE(client_feed_cursor_next(&query, &cursor, &change));
+    CHECK_EQ(strspn(change.value.data, "b"), FEED_WIRE_PIECE_BYTES);
+    client_feed_cursor_release(&cursor);
+}
+
 TEST_MAIN("client_feed", TEST(a_directory), TEST(a_replicated_database),
-          TEST(both_kinds_of_reader_share_positions),
+          TEST(both_kinds_of_reader_share_positions), TEST(a_secondary_waits_for_its_refresh),
           TEST(a_bounded_number_of_readers_wait_without_threads),
           TEST(waiting_readers_leave_connections_to_other_calls),
           TEST(reading_needs_the_right_also_during_a_wait),
           TEST(readers_continue_through_failovers), TEST(an_embedded_follower_waits_for_its_copy),
-          TEST(a_reply_that_is_no_page_is_an_error))
+          TEST(a_reply_that_is_no_page_is_an_error), TEST(pieces_of_different_pages_are_not_joined))
