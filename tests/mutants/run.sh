@@ -41,6 +41,7 @@ run_tests() {
     [ "$1" = short ] || size=(KILN_TEST_SIZES= "KILN_CRASH_STATES=${KILN_CRASH_STATES:-4000}")
     for test in "${@:2}"; do
         case $test in
+        tests/unit/objects/*.sh) targets+=(build/tests/unit/objects/objects_tool) paths+=("$test") ;;
         *.sh) targets+=(all) paths+=("$test") ;; # a script may use any program or library
         *) targets+=("build/$test") paths+=("build/$test") ;;
         esac

@@ -20,11 +20,16 @@ import time
 BUCKET = "backups"
 KEY_ID = "KILNTESTKEYID0000001"
 SECRET = "w7Qz/invented+for/loopback+0nly9XvTq4Lm2"
+OPTIONS = """-logtostderr server -dir=data -ip=127.0.0.1 -ip.bind=127.0.0.1 -master.telemetry=false
+    -master.raftHashicorp -master.volumeSizeLimitMB=1024 -volume.max=100 -volume.minFreeSpace=0
+    -filer.localSocket=filer.sock -s3 -s3.config=s3.json -s3.localSocket=s3.sock -s3.port.iceberg=0
+    -s3.domainName=localhost"""
 
 
 def weed_path():
     """The program of SeaweedFS, or None."""
-    return shutil.which(os.path.join(os.environ.get("SEAWEED_PREFIX", "."), "bin/weed")) or shutil.which("weed")
+    return shutil.which(os.path.join(os.environ.get("SEAWEED_PREFIX", "."),
+                                     "bin/weed")) or shutil.which("weed")
 
 
 def require_weed():
@@ -35,9 +40,14 @@ def require_weed():
 
 def environment(url, home, **changes):
     """Variables with no settings of the user.  A change to None removes the variable."""
-    result = {name: value for name, value in os.environ.items()
-              if not name.startswith("AWS_") and not name.lower().endswith("_proxy")}
-    result.update(HOME=os.path.abspath(home), AWS_ENDPOINT_URL=url, AWS_ACCESS_KEY_ID=KEY_ID,
+    result = {
+        name: value
+        for name, value in os.environ.items()
+        if not name.startswith("AWS_") and not name.lower().endswith("_proxy")
+    }
+    result.update(HOME=os.path.abspath(home),
+                  AWS_ENDPOINT_URL=url,
+                  AWS_ACCESS_KEY_ID=KEY_ID,
                   AWS_SECRET_ACCESS_KEY=SECRET)
     result.update(changes)
     return {name: value for name, value in result.items() if value is not None}
@@ -63,51 +73,80 @@ class Seaweed:
 
     def __init__(self, folder):
         self.folder = os.path.abspath(os.path.join(folder, "seaweed"))
+        self.sockets = []
         os.makedirs(self.folder)
         with open(os.path.join(self.folder, "s3.json"), "w") as file:
-            json.dump({"identities": [{"name": "test", "actions": ["Admin", "Read", "Write", "List"],
-                                       "credentials": [{"accessKey": KEY_ID, "secretKey": SECRET}]}]}, file)
-        parts = ("s3", "master", "volume", "filer")
-        names = [f"-{part}.port{kind}" for part in parts for kind in ("", ".grpc")]
-        ports = free_ports(len(names))
-        self.port = ports[0]
-        self.sockets = [f"/tmp/seaweedfs-{part}-grpc-{port}.sock" for part, port in zip(parts, ports[1::2])]
-        self.url = f"http://127.0.0.1:{self.port}"
-        with open(os.path.join(self.folder, "log"), "w") as log:
-            self.process = subprocess.Popen(
-                [weed_path(), "-logtostderr", "server", "-dir=.", "-ip=127.0.0.1", "-ip.bind=127.0.0.1",
-                 "-master.telemetry=false", "-master.raftHashicorp", "-master.volumeSizeLimitMB=1024",
-                 "-volume.max=100", "-volume.minFreeSpace=0", "-filer.localSocket=filer.sock", "-s3",
-                 "-s3.config=s3.json", "-s3.localSocket=s3.sock", "-s3.port.iceberg=0", "-s3.domainName=localhost",
-                 *(f"{name}={port}" for name, port in zip(names, ports))],
-                cwd=self.folder, env={"HOME": self.folder, "TMPDIR": self.folder}, stdin=subprocess.DEVNULL,
-                stdout=log, stderr=log)
+            json.dump(
+                {
+                    "identities": [{
+                        "name": "test",
+                        "actions": ["Admin", "Read", "Write", "List"],
+                        "credentials": [{
+                            "accessKey": KEY_ID,
+                            "secretKey": SECRET
+                        }]
+                    }]
+                }, file)
+        with open(os.path.join(self.folder, "master.toml"), "w") as file:
+            file.write("[master.volume_growth]\ncopy_1 = 1\n")
         try:
-            self.wait()
+            if not any(self.start() for _ in range(5)):  # another process can take a port first
+                raise RuntimeError("SeaweedFS did not start:\n" + self.log()[-3000:])
+            self.fill()
         except BaseException:
             self.close()
             raise
 
-    def curl(self, method, path, body=b""):
-        """A signed request by the curl command.  Returns the status and the body."""
-        done = subprocess.run(
-            ["curl", "-q", "-s", "--noproxy", "*", "-m", "60", "-w", "%{http_code}", "-X", method,
-             "--aws-sigv4", "aws:amz:us-east-1:s3", "-u", f"{KEY_ID}:{SECRET}",
-             "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD",
-             *(["-H", "Content-Type: application/octet-stream", "--data-binary", "@-"] if body else []),
-             self.url + path], input=body, stdout=subprocess.PIPE, check=False)
-        return int(done.stdout[-3:]), done.stdout[:-3]
+    def log(self):
+        with open(os.path.join(self.folder, "log")) as log:
+            return log.read()
 
-    def wait(self):
+    def start(self):
+        """Returns whether the server listens."""
+        parts = ("s3", "master", "volume", "filer")
+        names = [f"-{part}.port{kind}" for part in parts for kind in ("", ".grpc")]
+        ports = free_ports(len(names))
+        self.port = ports[0]
+        self.url = f"http://127.0.0.1:{self.port}"
+        self.sockets += map("/tmp/seaweedfs-{}-grpc-{}.sock".format, parts, ports[1::2])
+        command = [weed_path(), *OPTIONS.split(), *map("{}={}".format, names, ports)]
+        shutil.rmtree(os.path.join(self.folder, "data"), ignore_errors=True)
+        os.mkdir(os.path.join(self.folder, "data"))
+        with open(os.path.join(self.folder, "log"), "w") as log:
+            self.process = subprocess.Popen(command, cwd=self.folder, stdin=subprocess.DEVNULL,
+                                            env={"HOME": self.folder, "TMPDIR": self.folder},
+                                            stdout=log, stderr=log)
         deadline = time.monotonic() + 200
         while self.process.poll() is None and time.monotonic() < deadline:
-            if self.curl("PUT", f"/{BUCKET}")[0] in (200, 409) and \
-                    self.curl("PUT", f"/{BUCKET}/ready", b"ready")[0] == 200:
-                self.curl("DELETE", f"/{BUCKET}/ready")
-                return
-            time.sleep(0.3)
-        with open(os.path.join(self.folder, "log")) as log:
-            raise RuntimeError("SeaweedFS did not start:\n" + log.read()[-3000:])
+            if f"at http port {self.port}" in self.log():
+                return True
+            time.sleep(0.1)
+        self.process.kill()
+        self.process.wait()
+        return False
+
+    def curl(self, method, path, body=b""):
+        """A signed request by the curl command.  Returns the status and the body."""
+        done = subprocess.run([
+            "curl", "-q", "-s", "--noproxy", "*", "-m", "60", "-w", "%{http_code}", "-X", method,
+            "--aws-sigv4", "aws:amz:us-east-1:s3", "-u", f"{KEY_ID}:{SECRET}", "-H",
+            "x-amz-content-sha256: UNSIGNED-PAYLOAD",
+            *(["-H", "Content-Type: application/octet-stream", "--data-binary", "@-"]
+              if body else []), self.url + path
+        ],
+                              input=body,
+                              stdout=subprocess.PIPE,
+                              check=False)
+        return int(done.stdout[-3:]), done.stdout[:-3]
+
+    def fill(self):
+        """A new server takes one write at once, and then blocks the next for about 15 s."""
+        for path, body in (("", b""), ("/ready", b"1"), ("/ready", b"2")):
+            deadline = time.monotonic() + 200
+            while self.curl("PUT", f"/{BUCKET}{path}", body)[0] not in (200, 409):
+                assert self.process.poll() is None and time.monotonic() < deadline, self.log()
+                time.sleep(0.3)
+        self.curl("DELETE", f"/{BUCKET}/ready")
 
     def close(self):
         self.process.kill()
@@ -206,7 +245,7 @@ class Proxy(http.server.ThreadingHTTPServer):
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
             context.load_cert_chain(certificate)
             self.socket = context.wrap_socket(self.socket, server_side=True)
-        threading.Thread(target=self.serve_forever, args=(0.02,), daemon=True).start()
+        threading.Thread(target=self.serve_forever, args=(0.02, ), daemon=True).start()
 
     def handle_error(self, request, client_address):
         """Clients give up and are killed."""

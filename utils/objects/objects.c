@@ -233,8 +233,9 @@ objects_put_new(struct objects *store, const char *name, struct ftk_span bytes)
     if (rc == FTK_NOTFOUND)
         rc = FTK_FAIL(FTK_IO, "%s/%s was deleted while it was being created", store->target, name);
     else if (rc == FTK_TOOBIG ||
-             (rc == FTK_OK && (stored.size != bytes.size ||
-                               (bytes.size > 0 && memcmp(stored.bytes, bytes.bytes, bytes.size)))))
+             (rc == FTK_OK &&
+              (stored.size != bytes.size ||
+               (bytes.size > 0 && memcmp(stored.bytes, bytes.bytes, bytes.size) != 0))))
         rc = FTK_FAIL(FTK_EXISTS, "%s/%s already exists", store->target, name);
     ftk_buffer_release(&stored);
     return rc;

@@ -8,7 +8,10 @@
 #include <ctype.h>
 #include <curl/curl.h>
 #include <dlfcn.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <openssl/evp.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "ftk/clock.h"
@@ -21,6 +24,8 @@ enum {
     POLL_MS = 100,
     PROGRESS_BYTES = 1024, /* a transfer that moves less in `stall_ms` has stalled */
     SLOW_FACTOR = 3,
+    UNSENT_BYTES_MAX = 128 << 10,
+    FORWARD_BYTES_PER_MS = 512, /* a proxy may take a whole body at once, and forward it slowly */
     CLEANUP_MS = 2000,
     BACKOFF_MS_MIN = 50,
     BACKOFF_MS_MAX = 2000,
@@ -214,6 +219,16 @@ reply_add(char *bytes, size_t one, size_t size, void *context)
     return reply->failed ? 0 : size;
 }
 
+/* Bytes count as sent once the kernel has them.  On a slow link, a full buffer would take so long
+ * to drain that the transfer would seem to have stalled. */
+static int
+socket_prepare(void *context, curl_socket_t socket, curlsocktype purpose)
+{
+    (void)context, (void)purpose;
+    (void)setsockopt(socket, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &(int){UNSENT_BYTES_MAX}, sizeof(int));
+    return CURL_SOCKOPT_OK;
+}
+
 static ftk_status
 attempt_prepare(const struct s3_store *store, struct s3_connection *connection,
                 struct s3_request *request, struct curl_slist **headers)
@@ -256,6 +271,7 @@ attempt_prepare(const struct s3_store *store, struct s3_connection *connection,
     SET(CURLOPT_USERNAME, settings->key_id);
     SET(CURLOPT_PASSWORD, settings->secret);
     SET(CURLOPT_NOSIGNAL, 1L);
+    SET(CURLOPT_SOCKOPTFUNCTION, socket_prepare);
     SET(CURLOPT_BUFFERSIZE, 256L << 10);
     SET(CURLOPT_ERRORBUFFER, connection->failure);
     SET(CURLOPT_WRITEFUNCTION, reply_add);
@@ -273,7 +289,7 @@ transfer(const struct s3_store *store, struct s3_connection *connection,
          const struct s3_request *request)
 {
     uint64_t limit_ms = (uint64_t)store->base.options.stall_ms * (request->slow ? SLOW_FACTOR : 1);
-    uint64_t moved_ns = ftk_clock_ns();
+    uint64_t moved_ns = ftk_clock_ns(), extra_ms = 0;
     curl_off_t moved = 0, sent = 0;
     int running;
 
@@ -287,13 +303,15 @@ transfer(const struct s3_store *store, struct s3_connection *connection,
         if (!request->cleanup && objects__check_canceled(&store->base) != FTK_OK)
             return CURLE_ABORTED_BY_CALLBACK;
         lib.easy_getinfo(connection->easy, CURLINFO_SIZE_UPLOAD_T, &sent);
+        if (!request->cleanup && (size_t)sent == request->body.size)
+            extra_ms = request->body.size / FORWARD_BYTES_PER_MS;
         sent += (curl_off_t)request->reply.size;
         if (sent - moved >= (request->slow ? 1 : PROGRESS_BYTES)) {
             moved = sent;
             moved_ns = ftk_clock_ns();
-        } else if (ftk_clock_ns() - moved_ns > limit_ms * MS) {
+        } else if (ftk_clock_ns() - moved_ns > (limit_ms + extra_ms) * MS) {
             snprintf(connection->failure, sizeof(connection->failure),
-                     "the transfer stalled for %.1f s", (double)limit_ms / 1000);
+                     "the transfer stalled for %.1f s", (double)(limit_ms + extra_ms) / 1000);
             return CURLE_OPERATION_TIMEDOUT;
         }
         if (lib.multi_poll(connection->multi, NULL, 0, POLL_MS, NULL) != CURLM_OK)

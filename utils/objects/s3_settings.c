@@ -6,8 +6,8 @@
  * the credentials always come from one place.  No message quotes a value.
  */
 #include <ctype.h>
-#include <errno.h>
 #include <pwd.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -142,6 +142,49 @@ file_read(const char *variable_name, const char *usual, bool again, struct ftk_b
     return ftk_text_file_read(path, FILE_BYTES_MAX, text_out);
 }
 
+/* The credentials file overrides the config file. */
+static struct value
+profile_setting(const struct section sections[2], const char *group, const char *key)
+{
+    return either(setting(&sections[0], group, key), setting(&sections[1], group, key));
+}
+
+struct keys {
+    struct value id, secret, token;
+};
+
+static ftk_status
+keys_find(const struct section sections[2], struct keys *keys_out)
+{
+    static const char *const others[] = {"role_arn", "sso_session", "sso_start_url",
+                                         "credential_process"};
+    struct value id = variable("AWS_ACCESS_KEY_ID"), secret = variable("AWS_SECRET_ACCESS_KEY");
+    struct value token = variable("AWS_SESSION_TOKEN"), profile = sections[0].name;
+    bool from_files = id.text == NULL && secret.text == NULL;
+
+    for (size_t i = 0; i < 2 && id.text == NULL && secret.text == NULL; i++) {
+        id = setting(&sections[i], NULL, "aws_access_key_id");
+        secret = setting(&sections[i], NULL, "aws_secret_access_key");
+        token = setting(&sections[i], NULL, "aws_session_token");
+    }
+    /* The AWS CLI prefers a role to the profile's keys, and the keys to the other sources. */
+    for (size_t i = 0; from_files && i < (id.text != NULL ? 1 : sizeof(others) / sizeof(*others));
+         i++)
+        if (profile_setting(sections, NULL, others[i]).text != NULL)
+            return FTK_FAIL(FTK_INVALID,
+                            "the AWS profile '%.*s' uses %s, which is not supported; give it keys, "
+                            "such as those from `aws configure export-credentials`",
+                            (int)profile.size, profile.text, others[i]);
+    if (id.text == NULL || secret.text == NULL)
+        return FTK_FAIL(FTK_INVALID,
+                        "the S3 credentials are %s: set AWS_ACCESS_KEY_ID and "
+                        "AWS_SECRET_ACCESS_KEY, or add the profile '%.*s' to ~/.aws/credentials",
+                        id.text == secret.text ? "missing" : "incomplete", (int)profile.size,
+                        profile.text);
+    *keys_out = (struct keys){id, secret, token};
+    return FTK_OK;
+}
+
 /* Control characters could end a header line. */
 static ftk_status
 value_copy(struct value value, const char *what, char *text_out, size_t capacity)
@@ -156,44 +199,6 @@ value_copy(struct value value, const char *what, char *text_out, size_t capacity
     text_out[value.size] = '\0';
     return FTK_OK;
 }
-#define COPY(value, what, field) FTK_TRY(value_copy(value, what, field, sizeof(field)))
-
-static ftk_status
-credentials_read(const struct section sections[2], struct s3_settings *settings)
-{
-    static const char *const others[] = {"role_arn", "sso_session", "sso_start_url",
-                                         "credential_process"};
-    struct value id = variable("AWS_ACCESS_KEY_ID"), secret = variable("AWS_SECRET_ACCESS_KEY");
-    struct value token = variable("AWS_SESSION_TOKEN"), profile = sections[0].name;
-    bool from_files = id.text == NULL && secret.text == NULL;
-    ftk_status rc;
-
-    for (size_t i = 0; i < 2 && id.text == NULL && secret.text == NULL; i++) {
-        id = setting(&sections[i], NULL, "aws_access_key_id");
-        secret = setting(&sections[i], NULL, "aws_secret_access_key");
-        token = setting(&sections[i], NULL, "aws_session_token");
-    }
-    /* The AWS CLI prefers a role to the profile's keys, and the keys to the other sources. */
-    for (size_t i = 0; from_files && i < (id.text != NULL ? 1 : sizeof(others) / sizeof(*others));
-         i++)
-        if (either(setting(&sections[0], NULL, others[i]), setting(&sections[1], NULL, others[i]))
-                .text != NULL)
-            return FTK_FAIL(FTK_INVALID,
-                            "the AWS profile '%.*s' uses %s, which is not supported; give it keys, "
-                            "such as those from `aws configure export-credentials`",
-                            (int)profile.size, profile.text, others[i]);
-    if (id.text == NULL || secret.text == NULL)
-        return FTK_FAIL(FTK_INVALID,
-                        "the S3 credentials are %s: set AWS_ACCESS_KEY_ID and "
-                        "AWS_SECRET_ACCESS_KEY, or add the profile '%.*s' to ~/.aws/credentials",
-                        id.text == secret.text ? "missing" : "incomplete", (int)profile.size,
-                        profile.text);
-    COPY(id, "access key id", settings->key_id);
-    COPY(secret, "secret access key", settings->secret);
-    COPY(token, "session token", settings->token);
-out:
-    return rc;
-}
 
 bool
 s3_region_is_valid(const char *region)
@@ -203,27 +208,31 @@ s3_region_is_valid(const char *region)
     return size > 0 && size < sizeof(((struct s3_settings *)NULL)->region) && region[size] == '\0';
 }
 
+#define COPY(value, what, field) FTK_TRY(value_copy(value, what, field, sizeof(field)))
+
 static ftk_status
-server_read(const struct section *config, struct s3_settings *settings)
+server_read(const struct section sections[2], struct s3_settings *settings)
 {
-    struct section services = {config->file, "services ", setting(config, NULL, "services")};
+    struct section services = {sections[1].file, "services ",
+                               profile_setting(sections, NULL, "services")};
     struct value region = either(variable("AWS_REGION"), variable("AWS_DEFAULT_REGION"));
     struct value url = either(variable("AWS_ENDPOINT_URL_S3"), variable("AWS_ENDPOINT_URL"));
     const char *endpoint = settings->endpoint;
     ftk_status rc;
 
-    region =
-        either(either(region, setting(config, NULL, "region")), (struct value){"us-east-1", 9});
-    url = either(
-        either(url, setting(&services, "s3", "endpoint_url")),
-        either(setting(config, "s3", "endpoint_url"), setting(config, NULL, "endpoint_url")));
+    region = either(either(region, profile_setting(sections, NULL, "region")),
+                    (struct value){"us-east-1", 9});
+    url = either(either(url, setting(&services, "s3", "endpoint_url")),
+                 either(profile_setting(sections, "s3", "endpoint_url"),
+                        profile_setting(sections, NULL, "endpoint_url")));
     while (url.size > 1 && url.text[url.size - 1] == '/')
         url.size--;
     COPY(region, "region", settings->region);
     COPY(url, "endpoint", settings->endpoint);
-    COPY(either(variable("AWS_CA_BUNDLE"), setting(config, NULL, "ca_bundle")), "CA bundle",
-         settings->ca_bundle);
-    COPY(setting(config, "s3", "addressing_style"), "addressing style", settings->addressing);
+    COPY(either(variable("AWS_CA_BUNDLE"), profile_setting(sections, NULL, "ca_bundle")),
+         "CA bundle", settings->ca_bundle);
+    COPY(profile_setting(sections, "s3", "addressing_style"), "addressing style",
+         settings->addressing);
     if (!s3_region_is_valid(settings->region))
         rc = FTK_FAIL(FTK_INVALID, "the S3 region may contain only letters, digits, '-' and '_'");
     else if (endpoint[0] != '\0' &&
@@ -243,15 +252,17 @@ s3_settings_read(bool again, struct s3_settings *settings_out)
                                   (struct value){"default", 7});
     const struct section sections[2] = {{&credentials, "", profile},
                                         {&config, "profile ", profile}};
-    ftk_status rc = FTK_OK;
+    struct keys keys = {0};
+    ftk_status rc;
 
     memset(settings_out, 0, sizeof(*settings_out));
-    if (variable("AWS_ACCESS_KEY_ID").text == NULL)
-        FTK_TRY(
-            file_read("AWS_SHARED_CREDENTIALS_FILE", "~/.aws/credentials", again, &credentials));
+    FTK_TRY(file_read("AWS_SHARED_CREDENTIALS_FILE", "~/.aws/credentials", again, &credentials));
     FTK_TRY(file_read("AWS_CONFIG_FILE", "~/.aws/config", again, &config));
-    FTK_TRY(credentials_read(sections, settings_out));
-    FTK_TRY(server_read(&sections[1], settings_out));
+    FTK_TRY(keys_find(sections, &keys));
+    COPY(keys.id, "access key id", settings_out->key_id);
+    COPY(keys.secret, "secret access key", settings_out->secret);
+    COPY(keys.token, "session token", settings_out->token);
+    FTK_TRY(server_read(sections, settings_out));
 out:
     ftk_buffer_release(&credentials);
     ftk_buffer_release(&config);

@@ -3,6 +3,7 @@
 #include <dlfcn.h>
 #include <expat.h>
 #include <limits.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "utils/objects/s3_internal.h"

@@ -23,10 +23,16 @@ class Failure(Exception):
 
 
 class Store:
+
     def __init__(self, case, target, env, stall_ms=60000, retry_ms=60000):
         self.file = case.home / f"bytes-{id(self)}"
-        self.process = subprocess.Popen([TOOL, target, str(stall_ms), str(retry_ms)], env=env, text=True,
-                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE, restore_signals=False)
+        self.process = subprocess.Popen(
+            [TOOL, target, str(stall_ms), str(retry_ms)],
+            env=env,
+            text=True,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            restore_signals=False)
         case.addCleanup(self.end)
         self.result()
 
@@ -69,6 +75,7 @@ class Store:
 
 
 class Case(unittest.TestCase):
+
     def setUp(self):
         folder = tempfile.TemporaryDirectory(dir=".")
         self.addCleanup(folder.cleanup)
@@ -84,6 +91,7 @@ class Case(unittest.TestCase):
 
 
 class Contract:
+
     def test_put_get_delete(self):
         store = self.open()
         with self.fails("NOTFOUND"):
@@ -120,7 +128,10 @@ class Contract:
             store("put", name, name.encode())
         for prefix in ("", "a", "a/", "a/2", "a/2/", "a/2/x", "c"):
             for after in ("", "a", "a-b", "a/", "a/1", "a/2", "a/2/x", "a0", "z"):
-                expected = [f"{name} {len(name)}" for name in names if name.startswith(prefix) and name > after]
+                expected = [
+                    f"{name} {len(name)}" for name in names
+                    if name.startswith(prefix) and name > after
+                ]
                 with self.subTest(prefix=prefix, after=after):
                     self.assertEqual(store("list", prefix, after), expected)
         self.assertEqual(store("list", "a/", "", 2), ["a/1 3", "a/2/x 5"])
@@ -140,7 +151,8 @@ class Contract:
         for size in (0, PART, PART + 1, len(LARGE)):
             store.stream("base", LARGE[:size])
             store("reader", "base")
-            self.assertTrue(store.read(7) + store.read(PART) + store.read(2 * PART) == LARGE[:size], size)
+            self.assertTrue(
+                store.read(7) + store.read(PART) + store.read(2 * PART) == LARGE[:size], size)
             self.assertEqual(store.read(1), b"")
             store("close")
         self.assertEqual(self.unfinished(), 0)
@@ -160,6 +172,7 @@ class Contract:
 
 
 class Folder(Case, Contract):
+
     def open(self):
         return Store(self, self.home / "copy", {})
 
@@ -177,7 +190,7 @@ class Folder(Case, Contract):
     def test_a_missing_folder_is_not_an_empty_one(self):
         store = self.open()
         (self.home / "copy").rmdir()
-        for call in (("put", "a", b""), ("list",), ("get", "a", b""), ("delete", "a")):
+        for call in (("put", "a", b""), ("list", ), ("get", "a", b""), ("delete", "a")):
             with self.fails("IO"):
                 store(*call)
 
@@ -198,38 +211,63 @@ class Settings(Case):
 
     def test_urls(self):
         self.assertEqual(self.open()("url"), ["https://shop.s3.us-east-1.amazonaws.com"])
-        self.assertEqual(self.open("s3://a.b", AWS_REGION="cn-north-1")("url"),
-                         ["https://s3.cn-north-1.amazonaws.com.cn/a.b"])
-        self.write("config", "[default]\r\nregion = eu-west-1\r\ns3 =\r\n  addressing_style = path\r\n"
-                             "[profile a]\n  endpoint_url=http://a.localhost/\n  services = mine\n"
-                             "[services mine]\nsts =\n  endpoint_url = http://sts.localhost\n"
-                             "[profile b]\nservices = other\nendpoint_url = http://b.localhost\n"
-                             "[services other]\ns3 =\n  # note\n  endpoint_url = http://s3.localhost\n")
+        self.assertEqual(
+            self.open("s3://a.b", AWS_REGION="cn-north-1")("url"),
+            ["https://s3.cn-north-1.amazonaws.com.cn/a.b"])
+        self.write(
+            "config", "[default]\r\nregion = eu-west-1\r\ns3 =\r\n  addressing_style = path\r\n"
+            "[profile a]\n  endpoint_url=http://a.localhost/\n  services = mine\n"
+            "[services mine]\nsts =\n  endpoint_url = http://sts.localhost\n"
+            "[profile b]\nservices = other\nendpoint_url = http://b.localhost\n"
+            "[services other]\ns3 =\n  # note\n  endpoint_url = http://s3.localhost\n")
         self.assertEqual(self.open()("url"), ["https://s3.eu-west-1.amazonaws.com/shop"])
         self.assertEqual(self.open(AWS_PROFILE="a")("url"), ["http://a.localhost/shop"])
         self.assertEqual(self.open(AWS_PROFILE="b")("url"), ["http://s3.localhost/shop"])
-        self.assertEqual(self.open(AWS_PROFILE="b", AWS_ENDPOINT_URL="http://c.localhost",
-                                   AWS_ENDPOINT_URL_S3="http://d.localhost")("url"), ["http://d.localhost/shop"])
+        self.assertEqual(
+            self.open(AWS_PROFILE="b",
+                      AWS_ENDPOINT_URL="http://c.localhost",
+                      AWS_ENDPOINT_URL_S3="http://d.localhost")("url"), ["http://d.localhost/shop"])
+
+    def test_the_credentials_file_overrides_the_config_file(self):
+        self.write("config", "[default]\nendpoint_url = http://a.localhost")
+        self.write("credentials", "[default]\nendpoint_url = http://b.localhost")
+        self.assertEqual(self.open()("url"), ["http://b.localhost/shop"])
 
     def test_bad_input_is_refused_without_its_credentials(self):
-        for target in ("s3://", "s3:///a", f"s3://{KEY_ID}:{SECRET}@shop/a", "s3://shop/a//b", "s3://shop/../b",
-                       "s3://shop/a\nb", b"s3://shop/\xff", "s3://shop/" + "a" * 800, f"gs://{KEY_ID}@shop"):
+        for target in ("s3://", "s3:///a", f"s3://{KEY_ID}:{SECRET}@shop/a", "s3://shop/a//b",
+                       "s3://shop/../b", "s3://shop/a\nb", b"s3://shop/\xff",
+                       "s3://shop/" + "a" * 800, f"gs://{KEY_ID}@shop"):
             with self.fails("INVALID"):
                 self.open(target)
-        for changes in ({"AWS_ENDPOINT_URL": f"http://{KEY_ID}:{SECRET}@localhost"}, {"AWS_REGION": "a/b"},
-                        {"AWS_ENDPOINT_URL": "file:///tmp"}, {"AWS_SESSION_TOKEN": TOKEN + "\r\nA: b"},
-                        {"AWS_SESSION_TOKEN": TOKEN * 20}, {"AWS_SECRET_ACCESS_KEY": None},
-                        {"AWS_ACCESS_KEY_ID": None, "AWS_SECRET_ACCESS_KEY": ""}):
+        for changes in ({
+                "AWS_ENDPOINT_URL": f"http://{KEY_ID}:{SECRET}@localhost"
+        }, {
+                "AWS_REGION": "a/b"
+        }, {
+                "AWS_ENDPOINT_URL": "file:///tmp"
+        }, {
+                "AWS_SESSION_TOKEN": TOKEN + "\r\nA: b"
+        }, {
+                "AWS_SESSION_TOKEN": TOKEN * 20
+        }, {
+                "AWS_SECRET_ACCESS_KEY": None
+        }, {
+                "AWS_ACCESS_KEY_ID": None,
+                "AWS_SECRET_ACCESS_KEY": ""
+        }):
             with self.fails("INVALID"):
                 self.open(**changes)
 
     def test_a_role_is_not_replaced_by_its_keys(self):
-        self.write("config", f"[default]\nrole_arn = a\naws_access_key_id={KEY_ID}\naws_secret_access_key={SECRET}")
+        self.write(
+            "config",
+            f"[default]\nrole_arn = a\naws_access_key_id={KEY_ID}\naws_secret_access_key={SECRET}")
         with self.fails("INVALID.*role_arn"):
             self.open(AWS_ACCESS_KEY_ID=None, AWS_SECRET_ACCESS_KEY=None)
 
 
 class S3(Case, Contract):
+
     @classmethod
     def setUpClass(cls):
         cls.server = cls.enterClassContext(s3_server.Seaweed("."))
@@ -243,7 +281,8 @@ class S3(Case, Contract):
         return Store(self, target or f"s3://{BUCKET}/{self.prefix}", env, stall_ms, retry_ms)
 
     def unfinished(self):
-        return self.server.curl("GET", f"/{BUCKET}/?prefix={self.prefix}%2F&uploads=")[1].count(b"<Upload>")
+        return self.server.curl(
+            "GET", f"/{BUCKET}/?prefix={self.prefix}%2F&uploads=")[1].count(b"<Upload>")
 
     def fail_once(self, fault):
         """The fault meets the first attempt of every request."""
@@ -254,12 +293,14 @@ class S3(Case, Contract):
             first = key not in seen
             seen.add(key)
             return fault if first else None
+
         self.proxy.fault = choose
 
     def test_each_request_survives_each_fault(self):
-        faults = ("drop", "lose", "cut", "damage", error(503, "SlowDown"), error(200, "InternalError"),
-                  error(409, "ConditionalRequestConflict"), error(400, "RequestTimeout"), (502, {}, b"<html>"),
-                  (200, {}, b"<html>Welcome</html>"))
+        faults = ("drop", "lose", "cut", "damage", error(503, "SlowDown"),
+                  error(200, "InternalError"), error(409, "ConditionalRequestConflict"),
+                  error(400,
+                        "RequestTimeout"), (502, {}, b"<html>"), (200, {}, b"<html>Welcome</html>"))
         data = LARGE[:PART + 5000]
         for number, fault in enumerate(faults):
             with self.subTest(fault):
@@ -298,6 +339,7 @@ class S3(Case, Contract):
                 return None
             store.process.send_signal(signal.SIGUSR1)
             return "stall"
+
         self.proxy.fault = cancel
         with self.fails("CANCELED"):
             store.stream("base", LARGE)
@@ -335,6 +377,7 @@ class S3(Case, Contract):
             if completed:
                 request.forward()
             return error(404, "NoSuchUpload")
+
         self.proxy.fault = forget
         completed = False
         with self.fails("IO.*discarded"):
@@ -343,12 +386,14 @@ class S3(Case, Contract):
         store.stream("base", LARGE[1:PART + 2])
 
     def test_a_server_without_conditional_puts(self):
+
         def ignore(request):
             del request.headers["If-None-Match"]
             return (200, {"ETag": "a"}, b"") if request.command == "PUT" else None
 
         def refuse(request):
             return error(501, "NotImplemented") if request.headers["If-None-Match"] else None
+
         self.open()("put", "owner", b"first")
         for self.proxy.fault in (ignore, refuse):
             store = self.open()
@@ -368,8 +413,10 @@ class S3(Case, Contract):
         entry = f"<Contents><Key>{self.prefix}/a</Key><Size>1</Size></Contents>"
         end, more = "<IsTruncated>false</IsTruncated>", "<IsTruncated>true</IsTruncated>"
         for text in (entry, entry + more, more + "<NextContinuationToken>a</NextContinuationToken>",
-                     entry.replace("1<", "x<") + end, entry.replace(self.prefix, "other") + end, "<a>" + end):
-            self.proxy.fault = lambda request: (200, {}, f"<ListBucketResult>{text}</ListBucketResult>".encode())
+                     entry.replace("1<", "x<") + end, entry.replace(self.prefix, "other") + end,
+                     "<a>" + end):
+            self.proxy.fault = lambda request: (200, {
+            }, f"<ListBucketResult>{text}</ListBucketResult>".encode())
             with self.fails("IO"):
                 store("list")
 
@@ -387,7 +434,9 @@ class S3(Case, Contract):
                 store("put_new", "a/b", prefix.encode())
                 self.assertEqual(store.get("a/b"), prefix.encode())
                 self.assertEqual(store("list", "a", "a/a"), [f"a/b {len(prefix.encode())}"])
-        self.assertEqual(self.open(f"s3://{BUCKET}")("list", f"{self.prefix}/p/q/"), [f"{self.prefix}/p/q/a/b 3"])
+        self.assertEqual(
+            self.open(f"s3://{BUCKET}")("list", f"{self.prefix}/p/q/"),
+            [f"{self.prefix}/p/q/a/b 3"])
 
     def test_errors_reveal_no_credentials(self):
         with self.fails("INVALID.*SignatureDoesNotMatch"):
@@ -395,29 +444,36 @@ class S3(Case, Contract):
         self.assertEqual(len(self.proxy.requests), 1)
         store = self.open(AWS_SESSION_TOKEN=TOKEN)
         for secret in (KEY_ID, SECRET, TOKEN):
-            self.proxy.fault = lambda request: error(403, secret, f"<Message>bad {secret[:15]}</Message>")
+            self.proxy.fault = lambda request: error(403, secret,
+                                                     f"<Message>bad {secret[:15]}</Message>")
             with self.fails("INVALID.*403"):
                 store("list")
 
     def test_renewed_credentials_are_read(self):
+
         def expire(request):
             self.assertIn("x-amz-security-token", request.headers["Authorization"])
             self.assertEqual(request.headers["x-amz-security-token"], TOKEN)
             return error(400, "ExpiredToken")
-        self.write("credentials", "[default]\naws_access_key_id = a\naws_secret_access_key = b\n[mine]\n"
-                                  f"aws_access_key_id = old\naws_secret_access_key = old\naws_session_token = {TOKEN}")
+
+        self.write(
+            "credentials", "[default]\naws_access_key_id = a\naws_secret_access_key = b\n[mine]\n"
+            f"aws_access_key_id = old\naws_secret_access_key = old\naws_session_token = {TOKEN}")
         store = self.open(AWS_ACCESS_KEY_ID=None, AWS_SECRET_ACCESS_KEY=None, AWS_PROFILE="mine")
-        self.proxy.fault = lambda request: expire(request) if "=old/" in request.headers["Authorization"] else None
+        self.proxy.fault = lambda request: expire(request) if "=old/" in request.headers[
+            "Authorization"] else None
         with self.fails("INVALID.*ExpiredToken"):
             store("list")
-        self.write("credentials", f"[mine]\naws_access_key_id = {KEY_ID}\naws_secret_access_key = {SECRET}\n")
+        self.write("credentials",
+                   f"[mine]\naws_access_key_id = {KEY_ID}\naws_secret_access_key = {SECRET}\n")
         store("put", "a", b"a")
 
     def test_the_region_of_the_bucket_is_adopted(self):
         for refusal in (error(301, "PermanentRedirect", x_amz_bucket_region="eu-west-3"),
                         error(400, "AuthorizationHeaderMalformed", "<Region>eu-west-3</Region>")):
             self.proxy.requests.clear()
-            self.proxy.fault = lambda request: None if "/eu-west-3/" in request.headers["Authorization"] else refusal
+            self.proxy.fault = lambda request: None if "/eu-west-3/" in request.headers[
+                "Authorization"] else refusal
             store = self.open()
             store("put", "a", b"a")
             store("put", "a", b"a")
@@ -433,9 +489,13 @@ class S3(Case, Contract):
 
     def test_tls(self):
         pem = str(self.home / "server.pem")
-        subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
-                        "-subj", "/CN=test", "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", pem, "-out", pem],
-                       check=True, capture_output=True)
+        subprocess.run([
+            "openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256",
+            "-nodes", "-subj", "/CN=test", "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", pem,
+            "-out", pem
+        ],
+                       check=True,
+                       capture_output=True)
         self.proxy = self.enterContext(Proxy(self.server.port, pem))
         with self.fails("INVALID.*certificate"):
             self.open()("list")
