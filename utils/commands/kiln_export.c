@@ -5,7 +5,6 @@
  * The stream depends on what the database holds and on the order of its definitions, on nothing
  * else: the export of a database that was imported is the same again, byte for byte.
  */
-#include "kiln_expiry.h"
 #include "utils/commands/kiln_export.h"
 #include "utils/base/kiln_terminal.h"
 
@@ -14,6 +13,8 @@
 #include <unistd.h>
 
 #include "ftk/mem.h"
+#include "kiln_expiry.h"
+#include "kiln_feed.h"
 #include "kiln_frontend.h"
 #include "utils/base/kiln_command.h"
 #include "utils/base/kiln_names.h"
@@ -421,6 +422,35 @@ out:
     return rc;
 }
 
+/* Of the collection, or else of the container. */
+static ftk_status
+feed_write(struct export *export, kiln_container container, kiln_coll coll, const char *name)
+{
+    kiln_feed_info info = KILN_FEED_INFO_INIT;
+    ftk_status rc = kiln_feed_describe(export->txn, container, coll, &info);
+
+    if (rc == FTK_OK && info.mode != KILN_FEED_OFF) {
+        entry_begin(export, coll != 0 ? EXPORT_KEY_FEED : EXPORT_RECORD_FEED, name);
+        number_write(export, info.mode);
+    }
+    return rc;
+}
+
+static ftk_status
+key_feed_write(struct export *export, kiln_coll coll, const char *name)
+{
+    return feed_write(export, 0, coll, name);
+}
+
+static ftk_status
+record_feed_write(struct export *export, kiln_container container)
+{
+    char name[KILN_NAME_MAX + 1];
+    ftk_status rc = kiln_container_name(export->txn, container, name, sizeof(name));
+
+    return rc != FTK_OK ? rc : feed_write(export, container, 0, name);
+}
+
 static int
 transforms_note(void *version, const kiln_index_info *info)
 {
@@ -454,6 +484,20 @@ numbers_visit(struct export *export, const struct ftk_buffer *numbers,
 
 /* ---- all ------------------------------------------------------------------------------------- */
 
+/* They follow the data, so that an import does not record it. */
+static ftk_status
+feeds_write(struct export *export, const kiln_feed_info *info)
+{
+    ftk_status rc;
+
+    entry_begin(export, EXPORT_FEED_LIMITS, "feed");
+    number_write(export, info->keep_seconds);
+    number_write(export, info->keep_bytes);
+    rc = collections_visit(export, key_feed_write);
+    return rc != FTK_OK ? rc
+                        : numbers_visit(export, &export->numbers.containers, record_feed_write);
+}
+
 ftk_status
 utils_export_write(kiln_txn *txn, FILE *out, struct utils_progress *progress, kiln_db *db,
                    size_t threads)
@@ -461,6 +505,7 @@ utils_export_write(kiln_txn *txn, FILE *out, struct utils_progress *progress, ki
     struct export export = {.txn = txn, .progress = progress};
     kiln_compression_info compression = KILN_COMPRESSION_INFO_INIT;
     kiln_expiry_info expiry = KILN_EXPIRY_INFO_INIT;
+    kiln_feed_info feed = KILN_FEED_INFO_INIT;
     uint32_t version, format;
     bool has_local;
     ftk_status rc;
@@ -479,7 +524,8 @@ utils_export_write(kiln_txn *txn, FILE *out, struct utils_progress *progress, ki
     FTK_TRY(kiln_coll_compression(txn, 0, KILN_MEASURE_NONE, &compression));
     version = compression.enabled ? EXPORT_VERSION_COMPRESSION : version;
     FTK_TRY(kiln_container_expiry(txn, 0, &expiry));
-    version = expiry.containers > 0 ? EXPORT_VERSION_SETTINGS : version;
+    FTK_TRY(kiln_feed_describe(txn, 0, 0, &feed));
+    version = expiry.containers > 0 || feed.sources > 0 ? EXPORT_VERSION_SETTINGS : version;
     utils_frames_write_begin(&export.frames, out, version);
     number_write(&export, export.total);
     FTK_TRY(export.frames.status);
@@ -488,6 +534,8 @@ utils_export_write(kiln_txn *txn, FILE *out, struct utils_progress *progress, ki
     FTK_TRY(numbers_visit(&export, &export.numbers.containers, container_write));
     FTK_TRY(numbers_visit(&export, &export.numbers.indexes, index_write));
     FTK_TRY(numbers_visit(&export, &export.numbers.containers, expiry_write));
+    if (feed.sources > 0)
+        FTK_TRY(feeds_write(&export, &feed));
     if (export.done != export.total)
         FTK_TRY(FTK_FAIL(FTK_CORRUPT,
                          "the database counts %llu pairs, records and indexes, but contains %llu",

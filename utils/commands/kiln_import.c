@@ -9,8 +9,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "kiln_frontend.h"
 #include "kiln_expiry.h"
+#include "kiln_feed.h"
+#include "kiln_frontend.h"
 #include "utils/base/kiln_command.h"
 #include "utils/base/kiln_gain.h"
 #include "utils/base/kiln_room.h"
@@ -426,6 +427,60 @@ out:
     return rc;
 }
 
+static ftk_status
+feed_entry_check(struct import *import)
+{
+    if (import->frames.version < EXPORT_VERSION_SETTINGS)
+        return utils_frames_malformed(&import->frames, "an entry for a feed is out of place");
+    return import->frames.status;
+}
+
+static ftk_status
+key_feed_read(struct import *import, const char *name)
+{
+    const uint32_t mode = (uint32_t)number_read(import, KILN_FEED_OLD);
+    kiln_coll coll;
+    ftk_status rc;
+
+    FTK_TRY(feed_entry_check(import));
+    FTK_TRY(kiln_coll_open(import->txn, name, 0, &coll));
+    rc = kiln_coll_feed(import->txn, coll, mode);
+out:
+    return rc;
+}
+
+static ftk_status
+record_feed_read(struct import *import, const char *name)
+{
+    const uint32_t mode = (uint32_t)number_read(import, KILN_FEED_OLD);
+    kiln_container container;
+    ftk_status rc;
+
+    FTK_TRY(feed_entry_check(import));
+    FTK_TRY(kiln_container_find(import->txn, name, &container));
+    rc = kiln_container_feed(import->txn, container, mode);
+out:
+    return rc;
+}
+
+/* A database that has sources of its own keeps its limits. */
+static ftk_status
+feed_limits_read(struct import *import, const char *name)
+{
+    const uint64_t seconds = number_read(import, UINT64_MAX);
+    const uint64_t bytes = number_read(import, UINT64_MAX);
+    kiln_feed_info info = KILN_FEED_INFO_INIT;
+    ftk_status rc;
+
+    (void)name;
+    FTK_TRY(feed_entry_check(import));
+    FTK_TRY(kiln_feed_describe(import->txn, 0, 0, &info));
+    if (info.sources == 0)
+        rc = kiln_feed_keep(import->txn, seconds, bytes);
+out:
+    return rc;
+}
+
 /* ---- the least room that a stream takes ------------------------------------------------------ */
 
 /* Pass over a string; returns its size, or 0 unless all of it is there. */
@@ -533,6 +588,9 @@ static ftk_status (*const entry_readers[])(struct import *import, const char *na
     [EXPORT_CONTAINER] = container_read,
     [EXPORT_INDEX] = index_read,
     [EXPORT_EXPIRY] = expiry_read,
+    [EXPORT_KEY_FEED] = key_feed_read,
+    [EXPORT_RECORD_FEED] = record_feed_read,
+    [EXPORT_FEED_LIMITS] = feed_limits_read,
 };
 
 static_assert(KILN_COLLECTION_NAME_MAX == KILN_NAME_MAX, "one buffer holds either name");

@@ -43,6 +43,10 @@
  *                     field, and if it is transformed string name of the transform
  *      5 expiry       from version 6 on, after the indexes: string name of a container, varint
  *                     field, varint delay in seconds
+ *      6 key feed     from version 6 on, after the data: string name of a collection, varint mode
+ *                     of its change feed (1 on, 2 with old values)
+ *      7 record feed  the same for a container
+ *      8 feed limits  before those: string "feed", varint seconds, varint bytes
  *
  * 3. Items: for each a varint field and its value; then a varint 0.
  *
@@ -105,7 +109,10 @@ enum { /* frozen */
        EXPORT_COLLECTION = 2,
        EXPORT_CONTAINER = 3,
        EXPORT_INDEX = 4,
-       EXPORT_EXPIRY = 5
+       EXPORT_EXPIRY = 5,
+       EXPORT_KEY_FEED = 6,
+       EXPORT_RECORD_FEED = 7,
+       EXPORT_FEED_LIMITS = 8
 };
 enum { EXPORT_FIELD_COMPUTED = 16, EXPORT_FIELD_INFERRED = 32 };      /* frozen */
 enum { EXPORT_PART_TRANSFORMED = 4 };                                 /* frozen */

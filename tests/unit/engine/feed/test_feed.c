@@ -93,7 +93,7 @@ changes_after(kiln_db *db, uint32_t flags, const char *position)
     while (rc == KILN_OK && (rc = kiln_feed_next(feed, 0, &change)) == KILN_OK && size < 300)
         size += (size_t)snprintf(
             text + size, 100, "%c%.*s=%.*s>%.*s%s ", " IUDPSR"[change->type],
-            (int)change -> key.size, change->key.size > 0 ? (const char *)change->key.data : "",
+            (int)change->key.size, change->key.size > 0 ? (const char *)change->key.data : "",
             (int)change->old_value.size,
             change->old_value.size > 0 ? (const char *)change->old_value.data : "",
             (int)change->value.size, change->value.size > 0 ? (const char *)change->value.data : "",
