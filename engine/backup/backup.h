@@ -10,6 +10,8 @@
 ftk_status backup_restore(const char *path, const kiln_restore_options *options,
                           const struct db_environment *environment,
                           kiln_restore_report *report_out);
+/* The kiln_txn_applied of a backup, from its first bytes.  errors: as kiln_backup_info_decode. */
+ftk_status backup_applied(struct ftk_span head, uint64_t *applied_out);
 struct durable_pin;
 /* As kiln_backup, of a checkpoint that the caller has pinned.  `db` is not a guest. */
 ftk_status backup_pinned(kiln_db *db, const kiln_backup_options *options,

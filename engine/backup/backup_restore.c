@@ -250,6 +250,16 @@ out:
     return rc;
 }
 
+ftk_status
+backup_applied(struct ftk_span head, uint64_t *applied_out)
+{
+    struct backup_manifest manifest;
+    ftk_status rc = backup__manifest_decode(head.bytes, head.size, "the backup", &manifest);
+
+    *applied_out = rc == FTK_OK ? manifest.header.snapshot.applied : 0;
+    return rc;
+}
+
 static ftk_status
 restore_reported(const char *path, const kiln_restore_options *options,
                  kiln_restore_report *report_inout)

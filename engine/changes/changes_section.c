@@ -236,12 +236,28 @@ entry_trim(struct reading *reading, struct section_entry *entry)
         entry->bytes.size = 0;
         return FTK_OK;
     }
-    if (sequence > reading->sequence + 1)
+    if (sequence == 0 || sequence > reading->sequence + 1)
         return FTK_FAIL(FTK_CORRUPT,
                         "the backup ends with commit %" PRIu64 ", but its log begins with %" PRIu64,
                         reading->sequence, sequence);
     reading->section.bytes[entry->bytes.bytes - reading->section.bytes] = version;
     reading->cursor = (struct changes_cursor){.term = entry->term, .sequence = sequence - 1};
+    return FTK_OK;
+}
+
+/* In place of applying it. */
+static ftk_status
+entry_count(struct reading *reading, struct ftk_span entry)
+{
+    uint64_t first, next;
+
+    if (entry.size == 0)
+        return FTK_OK;
+    if (!section_entry_sequences(entry, &first, &next) || next < first || first == 0 ||
+        (first != reading->cursor.sequence + 1 &&
+         (first <= reading->cursor.sequence || first > reading->sequence + 1)))
+        return damage(reading, "has a commit out of sequence");
+    reading->cursor.sequence = next - 1;
     return FTK_OK;
 }
 
@@ -255,11 +271,11 @@ entry_apply(struct reading *reading, struct section_entry entry)
         reading->ended = true;
         return FTK_OK;
     }
-    if (reading->changes.db == NULL)
-        return FTK_OK;
     if (!reading->begun)
         FTK_TRY(entry_trim(reading, &entry));
-    FTK_TRY(changes_apply(&reading->changes, &reading->cursor, entry.term, entry.bytes));
+    FTK_TRY(reading->changes.db != NULL
+                ? changes_apply(&reading->changes, &reading->cursor, entry.term, entry.bytes)
+                : entry_count(reading, entry.bytes));
     if (reading->cursor.sequence > reading->sequence) {
         reading->report.commits += reading->cursor.sequence - reading->sequence;
         reading->report.txn_ns = entry.time_ns;
@@ -312,7 +328,7 @@ log_apply(void *context, kiln_db *db)
 
     changes->db = db;
     ftk_mutex_init(&changes->mutex);
-    reading->sequence = changes_published(changes);
+    FTK_ASSERT(changes_published(changes) == reading->sequence);
     rc = log_read(reading);
     changes_rewind(changes); /* a transaction whose commit lies past the end */
     FTK_ASSERT(rc != FTK_OK || changes_published(changes) == reading->sequence);
@@ -337,16 +353,17 @@ section_restore(const char *path, const kiln_restore_options *options, struct se
                options->lost_rfl_dir == NULL);
     kiln_restore_report_init(report_out);
     log->unsure_ns = 0;
+    FTK_TRY(backup_applied(log->manifest, &reading.sequence));
     FTK_TRY(secret_hold(options->secret, &reading.secret));
     FTK_TRY(backup_restore(path, options, &environment, report_out));
     if (reading.changes.db == NULL)
         FTK_TRY(log_read(&reading));
     report_out->commits = reading.report.commits;
     report_out->log_bytes = reading.report.log_bytes;
-    if (reading.report.commits > 0) {
+    if (reading.report.txn_id != 0)
         report_out->txn_id = report_out->last_txn_id = reading.report.txn_id;
+    if (reading.report.commits > 0)
         report_out->txn_ns = report_out->last_ns = reading.report.txn_ns;
-    }
 out:
     secret_held_release(reading.secret);
     ftk_buffer_release(&reading.section);

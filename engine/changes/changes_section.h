@@ -43,6 +43,7 @@ bool section_entry_sequences(struct ftk_span entry, uint64_t *first_out, uint64_
 /* The sections that follow a backup.  They may begin before it, and inside a transaction. */
 struct section_log {
     uint8_t identity[SECTION_IDENTITY_BYTES];
+    struct ftk_span manifest; /* the first bytes of the backup */
     /* The next bytes, as kiln_restore_options.read. */
     ftk_status (*read)(void *context, void *buffer, size_t size, size_t *read_out);
     void *context;

@@ -94,6 +94,7 @@ memory_restore(const char *path, struct ftk_span base, struct ftk_span sections,
     options.read = base_give;
     options.context = &base_reader;
     options.secret = secret;
+    log->manifest = base;
     log->read = memory_read;
     log->context = &log_reader;
     rc = section_restore(path, &options, log, report_out);

@@ -106,6 +106,7 @@ replicated_restore(struct follow_restore *restore)
     options.context = &input;
     options.rfl_dir = call->values[UTILS_RFL_DIR];
     FTK_TRY(secret_choose(call, &input, &both, &options.secret));
+    log.manifest = input.base.left;
     rc = section_restore(restore->destination, &options, &log, &restore->report);
     if (rc == FTK_BAD_SECRET && options.secret != NULL && input.has_log)
         rc = FTK_FAIL(rc, "the cluster's key was changed after the base; give the later one too, "

@@ -17,7 +17,7 @@ sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)) + "/../../cluster/
 from restarting_nodes import Cluster, Node, kiln  # noqa: E402
 from served_nodes import BIN, soon  # noqa: E402
 
-ROUNDS, SECONDS, WRITERS = 3, 3, 16
+ROUNDS, SECONDS, WRITERS = 3, 2, 16
 
 
 def spawn(*words):
@@ -38,6 +38,12 @@ def is_current(node):
     return lag_ms is not None and lag_ms < 1500
 
 
+def follow(cluster, leader, prefix):
+    follower = spawn(BIN + "/kiln", "backup", cluster.url("shop"), prefix, "--follow")
+    soon(lambda: is_current(leader))
+    return follower
+
+
 def measure(name):
     """Returns the rates without and with the backup, and the seconds that a restore lacks."""
     cluster = Cluster(Node(name + "a", new=True))
@@ -51,10 +57,13 @@ def measure(name):
                  "-q", "KILN.TXN", "shop", "KEYPUT", "c", "__rand_int__", "v" * 100)
     time.sleep(1)
     alone = rate(cluster)
-    follower = spawn(BIN + "/kiln", "backup", cluster.url("shop"), name, "--follow")
-    soon(lambda: is_current(leader))
-    followed = rate(cluster)
-    time.sleep(random.random())
+    follower = follow(cluster, leader, name)
+    followed = (rate(cluster) + rate(cluster)) / 2
+    follower.terminate()
+    follower.wait()
+    alone = (alone + rate(cluster)) / 2  # before and after, which cancels a drift
+    follower = follow(cluster, leader, name)
+    time.sleep(1 + random.random())
     lost = time.time()
     for process in [follower, load] + [node.process for node in cluster.nodes]:
         process.kill()

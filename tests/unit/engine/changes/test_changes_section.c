@@ -137,6 +137,9 @@ each_time_gives_whole_transactions(void)
     }
     CHECK_EQ(report.commits, 3);
     CHECK_EQ(report.txn_ns, 80);
+    REQUIRE_OK(restore(NULL, NULL));
+    CHECK_EQ(report.commits, 3);
+    CHECK_EQ(report.txn_ns, 80);
     end();
 }
 
@@ -148,7 +151,7 @@ log_may_begin_inside_a_transaction_of_the_base(void)
     restore_gives("abcd", NULL);
     ftk_buffer_clear(&sections);
     sections_add(3, ENTRIES, NULL);
-    CHECK_STATUS(restore(test_path("restored"), NULL), FTK_CORRUPT);
+    restore_fails(FTK_CORRUPT, NULL);
     end();
 }
 
@@ -157,7 +160,7 @@ missing_damaged_and_foreign_sections_are_refused(void)
 {
     begin(NULL);
     sections_add(1, 2, NULL);
-    sections_add(5, ENTRIES, NULL);
+    sections_add(6, ENTRIES, NULL); /* no commit is missing, so only the indexes show it */
     restore_fails(FTK_CORRUPT, NULL);
     ftk_buffer_clear(&sections);
     sections_add(1, ENTRIES, NULL);
