@@ -18,6 +18,7 @@ enum {
     PAGE_BYTES = 256 << 10,
     POLL_MS = 20, /* between requests that were not allowed to wait */
     SKIP_MS = 2,  /* between requests that find only the commits of other sources */
+    GATHER_MS = 10,
     WAITS_SHARE = 8,
     FEED_FLAGS = KILN_FEED_SNAPSHOT | KILN_FEED_WITH_OLD,
 };
@@ -29,6 +30,7 @@ struct kiln_client_feed {
     struct client_feed_query query;
     struct client_feed_cursor cursor;
     struct client_shares *shares; /* in place of the cursor, for a partitioned database */
+    uint64_t page_ms;             /* when its last page arrived */
     kiln_change change;
 };
 
@@ -121,6 +123,7 @@ page_fetch(kiln_client_feed *feed, struct client_call *call, uint32_t bytes, uin
     if (waits)
         client_feed_wait_end(feed->client);
     rc = client_feed_cursor_take(&feed->query, &feed->cursor, request.reply);
+    feed->page_ms = client__now_ms();
     kiln_client_reply_free(request.reply);
     return rc;
 }
@@ -211,11 +214,25 @@ out:
     return rc;
 }
 
+/* A request costs a node more than a small commit does.  So a reader that keeps up with a high rate
+ * of commits lets some accumulate.  Returns the time. */
+static uint64_t
+commits_gather(kiln_client_feed *feed, uint64_t until_ms)
+{
+    const uint64_t now_ms = client__now_ms(), due_ms = feed->page_ms + GATHER_MS;
+
+    if (!feed->cursor.is_busy || feed->cursor.has_more || now_ms >= due_ms || until_ms < due_ms ||
+        client__is_local(feed->client))
+        return now_ms;
+    ftk_clock_sleep_ns((due_ms - now_ms) * 1000000);
+    return due_ms;
+}
+
 /* Fetch pages until one has a change, or a node confirms after `until_ms` that there is none. */
 static ftk_status
 change_await(kiln_client_feed *feed, uint64_t until_ms)
 {
-    uint64_t now_ms = client__now_ms();
+    uint64_t now_ms = commits_gather(feed, until_ms);
 
     for (;;) {
         const uint64_t left_ms = until_ms > now_ms ? until_ms - now_ms : 0, start_ms = now_ms;

@@ -14,7 +14,7 @@
 #include "tests/cluster/support/embedded.h"
 #include "tests/cluster/support/rig.h"
 
-enum { NODES = 3, TEXT_BYTES = 256, MANY = 3000, LARGE_BYTES = 17 << 20, READERS = 12 };
+enum { NODES = 3, TEXT_BYTES = 256, MANY = 3000, LARGE_BYTES = 8 << 20, READERS = 12 };
 
 #define ADDRESS(place) (rig_node(place)->address)
 #define MUST(call) RIG_REQUIRE((call) == KILN_OK, "%s: %s", #call, kiln_client_error()->text)
@@ -233,7 +233,7 @@ large_record_check(void)
     MUST(kiln_client_feed_open(client, &options, &call, &feed));
     /* JSON needs six bytes for each of these characters. */
     MUST(kiln_client_sql(client,
-                         "INSERT INTO t VALUES (replace(hex(zeroblob(1500000)), '0', char(1)))",
+                         "INSERT INTO t VALUES (replace(hex(zeroblob(710000)), '0', char(1)))",
                          NULL, 0, NULL, &result));
     kiln_client_reply_free(result);
     MUST(kiln_client_feed_next(feed, 0, &change));

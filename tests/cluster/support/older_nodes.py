@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Compression and the nodes of the release in KILN_RELEASE_TREE, which cannot read it."""
+"""Compression and change feeds, and the nodes of the older release in KILN_RELEASE_TREE."""
+import ctypes
 import glob
 import os
 import subprocess
@@ -53,6 +54,33 @@ def check_a_mixed_cluster_restores_only_uncompressed_backups():
 def check_an_older_leader_adds_a_current_node():
     cluster = Cluster(OlderNode("founder", new=True))
     cluster.add(Node("newer"))
+    cluster.stop()
+
+
+def feed_open_status(url):
+    library, size = ctypes.CDLL(BIN + "/../lib/libkiln-client.so"), ctypes.c_uint64
+    library.kiln_client_status_name.restype = ctypes.c_char_p
+    client, feed, names = ctypes.c_void_p(), ctypes.c_void_p(), (ctypes.c_char_p * 1)(b"k")
+    options = (size * 7)(56, 0, 0, 0, ctypes.addressof(names), 1, 0)  # kiln_feed_options
+    assert library.kiln_client_open(url.encode(), None, ctypes.byref(client)) == 0
+    status = library.kiln_client_feed_open(client, options, None, ctypes.byref(feed))
+    library.kiln_client_feed_close(feed)
+    library.kiln_client_close(client)
+    return library.kiln_client_status_name(status).decode()
+
+
+def check_a_feed_needs_current_nodes():
+    cluster = Cluster(OlderNode("unfed", new=True))
+    cluster.manage("create", "shop")
+    assert feed_open_status(cluster.url("shop")) == "VERSION"
+    cluster.stop()
+    cluster = Cluster(Node("feeder", new=True))
+    cluster.add(OlderNode("member"))
+    for name, options in (("shop", ()), ("parts", ("--partitions", 2, "--copies", 2))):
+        cluster.manage("create", name, *options)
+        kiln("cluster", "transfer", cluster.addresses(), 1)
+        for words in (("KEYFEED", "k", "ON"), ("FEEDKEEP", 60, 0)):
+            expect(cluster.ask("KILN.TXN", name, *words), "VERSION")
     cluster.stop()
 
 
