@@ -683,15 +683,17 @@ kiln_status sql_references_release(struct sql_table *table);
  * With `checks`, each must satisfy NOT NULL and CHECK. */
 kiln_status sql_records_rewrite(struct sql_table *table, int added, bool checks);
 
-/* ---- sql_compression.c ----------------------------------------------------------------------- */
+/* ---- sql_settings.c -------------------------------------------------------------------------- */
 
-/* A CREATE TABLE statement without CONSTRAINT compressed.  *text_out is NULL if it has none. */
-kiln_status sql_compression_take(kiln_sql *sql, const char *text, char **text_out);
-kiln_status sql_compression_set(const struct sql_table *table, bool compresses);
-/* Runs an ALTER TABLE, if it adds or drops the constraint. */
-kiln_status sql_compression_alter(struct sql_table *table, struct sql_token action, bool *done_out);
-/* Adds the constraint to a CREATE TABLE statement from sqlite3_malloc, if the table has it. */
-kiln_status sql_compression_show(const struct sql_table *table, char **text_inout);
+/* A CREATE TABLE statement without the constraints that stand for settings, such as CONSTRAINT
+ * compressed.  *text_out is NULL if it has none.  *clauses_out is for sql_settings_apply. */
+kiln_status sql_settings_take(kiln_sql *sql, const char *text, char **text_out,
+                              uint32_t *clauses_out);
+kiln_status sql_settings_apply(const struct sql_table *table, uint32_t clauses);
+/* Runs an ALTER TABLE, if it adds or drops such a constraint. */
+kiln_status sql_settings_alter(struct sql_table *table, struct sql_token action, bool *done_out);
+/* Adds the table's settings to a CREATE TABLE statement from sqlite3_malloc. */
+kiln_status sql_settings_show(const struct sql_table *table, char **text_inout);
 
 /* ---- sql_remote.c; without a remote, these do nothing ----------------------------------------- */
 

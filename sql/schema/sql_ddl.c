@@ -232,14 +232,14 @@ table_create(kiln_sql *sql, const char *text)
     struct sql_table table = {.sql = sql};
     struct sql_definition *definition;
     char *shortened = NULL;
+    uint32_t clauses;
     kiln_status rc;
 
-    SQL_TRY(sql_compression_take(sql, text, &shortened));
+    SQL_TRY(sql_settings_take(sql, text, &shortened, &clauses));
     SQL_TRY(sql_definition_read(sql, shortened != NULL ? shortened : text, false, &definition));
     SQL_TRY(sql_table_describe(&table, definition));
     SQL_TRY(table_define(&table));
-    if (shortened != NULL)
-        rc = sql_compression_set(&table, true);
+    rc = sql_settings_apply(&table, clauses);
 out:
     sqlite3_free(shortened);
     sql_table_unload(&table);
@@ -399,7 +399,7 @@ dictionary_change(const struct ddl *ddl)
         return sql_expiry_alter(table, ddl->rest);
     if (ddl->action == ALTER_TABLE) {
         bool done;
-        kiln_status rc = sql_compression_alter(table, ddl->rest, &done);
+        kiln_status rc = sql_settings_alter(table, ddl->rest, &done);
         return rc != KILN_OK || done ? rc : sql_alter(table, ddl->text, ddl->rest);
     }
     return table_drop(table);

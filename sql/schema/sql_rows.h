@@ -55,7 +55,7 @@ struct sql_listing {
 };
 
 /* The rows of sqlite_master depend only on the schema, so they serve until that changes.  The
- * exception is a table's compression, which sql_master_text adds to the last value of a row. */
+ * exception is a table's settings, which sql_master_text adds to the last value of a row. */
 kiln_status sql_master_fill(struct sql_scan *scan);
 kiln_status sql_master_text(kiln_sql *sql, const kiln_datum *row, sqlite3_context *context);
 

@@ -57,7 +57,7 @@ row_add(struct sql_scan *scan, const struct entry *entry)
     if (entry->table != NULL && (scan->used >> last & 1) != 0)
         SQL_TRY(table_text(entry->table, &text));
     if (text != NULL && last != MASTER_WIDTH - 1)
-        SQL_TRY(sql_compression_show(entry->table, &text));
+        SQL_TRY(sql_settings_show(entry->table, &text));
     texts[last] = text != NULL ? text : entry->text;
     for (uint32_t i = 0; i <= last; i++)
         row[i] = sql_text_datum(i < 2 || (scan->used >> i & 1) != 0 ? texts[i] : NULL);
@@ -348,7 +348,7 @@ sql_master_text(kiln_sql *sql, const kiln_datum *row, sqlite3_context *context)
     char *text = sqlite3_mprintf("%.*s", (int)stored->size, (const char *)stored->data);
     kiln_status rc = text != NULL ? sql_read(sql) : sql_no_memory(sql);
     if (rc == KILN_OK)
-        rc = sql_compression_show(table, &text);
+        rc = sql_settings_show(table, &text);
     sqlite3_result_text(context, text, -1, sqlite3_free);
     return rc == KILN_NOTFOUND ? sql->status = KILN_OK : rc;
 }
