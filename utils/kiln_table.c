@@ -135,6 +135,15 @@ const struct utils_command utils_commands[] = {
     {"index resume", "DIR INDEX", "Resume a paused index build, or restart a failed one.", 2, 2,
      LOCAL, utils_alter, WRITES},
 
+    {.name = "Changes"},
+    {"feed", "DIR [COLLECTION|CONTAINER on|old|off] [--keep TIME] [--keep-bytes SIZE] [--json]",
+     "Turn the change feed on or off and set its limits, or print its settings and size.", 1, 3,
+     LOCAL "keep keep-bytes create json", utils_feed, UTILS_NOT_IN_SHELL | UTILS_TAKES_ADDRESS},
+    {"watch", "DIR COLLECTION|CONTAINER ... [--from POSITION | --snapshot] [--old] [--once]",
+     "Print the committed changes as JSON lines, and wait for more.", 2, INT_MAX,
+     LOCAL "from snapshot old once hex", utils_watch,
+     UTILS_NOT_IN_SHELL | UTILS_TAKES_ADDRESS | UTILS_ONLY_READS},
+
     {.name = "Transfer"},
     {"dump", "DIR COLLECTION [--hex]", "Print all keys and values in the format that load reads.",
      2, 2, LOCAL "hex | help snapshot", utils_dump, READS},

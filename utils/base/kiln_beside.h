@@ -7,6 +7,7 @@
 #define UTILS_KILN_BESIDE_H
 
 #include "kiln_expiry.h"
+#include "kiln_feed.h"
 #include "utils/base/kiln_command.h"
 
 /* How the command line wants the database opened, with these flags besides. */
@@ -38,6 +39,7 @@ struct utils_sample {
     kiln_stat stat;
     kiln_compression_info compression; /* only kiln stat sets it */
     kiln_expiry_info expiry;           /* likewise */
+    kiln_feed_info feed;               /* the same */
     bool fresh;                        /* it has answered; else this is its status page */
 };
 /* errors, not reported: those of kiln_report_read. */

@@ -28,6 +28,7 @@ enum utils_exit {
     UTILS_LEADERLESS = 5, /* a cluster has no leader */
     UTILS_LOSSES = 6,     /* a rescue has made its database, and something is lost */
     UTILS_BAD_SECRET = 7, /* the key or passphrase is wrong or missing; nothing was changed */
+    UTILS_GAP = 8,        /* the change feed no longer has the changes after a position */
 };
 
 enum utils_option {
@@ -292,6 +293,8 @@ int utils_drop(const struct utils_call *call);
 int utils_sql(const struct utils_call *call);
 int utils_compact(const struct utils_call *call);
 int utils_compress(const struct utils_call *call);
+int utils_feed(const struct utils_call *call);
+int utils_watch(const struct utils_call *call);
 int utils_settle(const struct utils_call *call);
 int utils_backup(const struct utils_call *call);
 int utils_backup_info(const struct utils_call *call);

@@ -6,6 +6,7 @@
 
 #include "ftk/json.h"
 #include "kiln_expiry.h"
+#include "kiln_feed.h"
 #include "utils/base/kiln_command.h"
 #include "utils/base/kiln_names.h"
 #include "utils/base/kiln_text.h"
@@ -91,6 +92,22 @@ row_add(struct list *list, const struct row *row)
     return rc;
 }
 
+/* Only where a feed is on.  In plain output, a collection keeps its two columns. */
+static void
+feed_add(struct list *list, kiln_container container, struct row *row)
+{
+    kiln_feed_info info = KILN_FEED_INFO_INIT;
+
+    if (kiln_feed_describe(list->txn, container, container != 0 ? 0 : row->coll, &info) != KILN_OK ||
+        info.mode == KILN_FEED_OFF)
+        return; /* a damaged feed must not hide the list; kiln check reports it */
+    const char *mode = info.mode == KILN_FEED_OLD ? "old" : "on";
+
+    ftk_json_set(&row->object, "feed", json_string(mode));
+    if (container != 0 || list->human)
+        ftk_buffer_printf(&list->about, "%sfeed %s", container != 0 ? ", " : "", mode);
+}
+
 static ftk_status
 collections_list(struct list *list)
 {
@@ -104,6 +121,7 @@ collections_list(struct list *list)
             row.count = utils_mirror_count(list->mirror, name, false);
         row.object =
             json_pack("{so so}", "name", ftk_json_text(name), "keys", ftk_json_count(row.count));
+        feed_add(list, 0, &row);
         FTK_TRY(row_add(list, &row));
     }
     if (rc == FTK_NOTFOUND)
@@ -170,6 +188,7 @@ container_list(struct list *list, kiln_container container)
         ftk_buffer_printf(&list->about, ", partition key %s", key);
         ftk_json_set(&row.object, "partition_key", json_string(key));
     }
+    feed_add(list, container, &row);
     rc = expiry_add(list, container, &row.object);
     if (rc == FTK_OK)
         rc = row_add(list, &row);

@@ -173,6 +173,22 @@ expiry_add(struct sheet *sheet, const kiln_expiry_info *info)
     NUMBER_ADD(object, info, lag_seconds);
 }
 
+static void
+feed_add(struct sheet *sheet, const kiln_feed_info *info)
+{
+    json_t *object;
+
+    if (info->sources == 0)
+        return;
+    object = add(sheet, sheet->all, "feed", json_object());
+    NUMBER_ADD(object, info, sources);
+    NUMBER_ADD(object, info, changes);
+    number_add(sheet, object, "stored_bytes", info->bytes);
+    number_add(sheet, object, "oldest_wall_ns", info->oldest_ns);
+    NUMBER_ADD(object, info, keep_seconds);
+    NUMBER_ADD(object, info, keep_bytes);
+}
+
 /* ---- writing --------------------------------------------------------------------------------- */
 
 static bool
@@ -275,6 +291,9 @@ contents_sample(const struct utils_call *call, kiln_db *db, kiln_txn *txn,
     kiln_expiry_info_init(&sample->expiry);
     if (status == KILN_OK) /* kiln check reports a damaged dictionary */
         (void)kiln_container_expiry(txn != NULL ? txn : own, 0, &sample->expiry);
+    kiln_feed_info_init(&sample->feed);
+    if (status == KILN_OK) /* and a damaged feed */
+        (void)kiln_feed_describe(txn != NULL ? txn : own, 0, 0, &sample->feed);
     kiln_txn_abort(own);
 }
 
@@ -287,6 +306,7 @@ contents_beside(const struct utils_call *call, struct utils_sample *sample)
 
     kiln_compression_info_init(&sample->compression);
     kiln_expiry_info_init(&sample->expiry);
+    kiln_feed_info_init(&sample->feed);
     if (call->shell != NULL && call->shell->db != NULL) {
         contents_sample(call, call->shell->db, call->shell->txn, sample);
     } else if (utils_open_at_once(call, KILN_SECONDARY, &db) == KILN_OK) {
@@ -366,6 +386,8 @@ wants_summary(const struct utils_call *call)
 static json_t *
 backup_lag(const struct utils_call *call)
 {
+    if (utils_is_served(call) && call->shell->service->backup_lag != NULL)
+        return json_loads(call->shell->service->backup_lag, 0, NULL);
     if (utils_is_served(call) || call->mirror != NULL)
         return NULL;
     return follow_directory_lag(call->arguments[0]);
@@ -421,6 +443,7 @@ stat_database(const struct utils_call *call)
     sample_add(&sheet, &sample, of_owner);
     compression_add(&sheet, &sample.compression);
     expiry_add(&sheet, &sample.expiry);
+    feed_add(&sheet, &sample.feed);
     if (lag != NULL)
         add(&sheet, sheet.all, "backup", lag);
     return sheet_end(call, &sheet, JSON_INDENT(1));

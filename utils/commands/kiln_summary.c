@@ -72,6 +72,20 @@ compression_write(const kiln_compression_info *info)
 }
 
 static void
+feed_write(const kiln_feed_info *info)
+{
+    char a[FTK_NUMBER_TEXT_MAX], b[FTK_NUMBER_TEXT_MAX], c[FTK_NUMBER_TEXT_MAX];
+
+    if (info->sources == 0)
+        return;
+    line_begin("change feed");
+    printf("%s changes in %s", ftk_count_text(a, info->changes), ftk_bytes_text(b, info->bytes));
+    if (info->oldest_ns != 0)
+        printf("; the oldest was %s ago", utils_age_text(c, info->oldest_ns));
+    putchar('\n');
+}
+
+static void
 readers_write(const kiln_report *report, const kiln_stat *stat)
 {
     char text[FTK_NUMBER_TEXT_MAX];
@@ -165,6 +179,7 @@ utils_summary_write(const struct utils_sample *sample, bool of_owner)
 {
     files_write(&sample->report, &sample->stat);
     compression_write(&sample->compression);
+    feed_write(&sample->feed);
     if (of_owner)
         owner_write(sample);
     if (sample->expiry.lag_seconds > 0) {
