@@ -74,10 +74,8 @@ entry_add(struct ftk_buffer *page, const kiln_change *change, const char *positi
 {
     const kiln_slice parts[] = {
         text_slice(change->container != NULL ? change->container : change->collection),
-        change->collection != NULL
-            ? (kiln_slice){change->key.size > 0 ? change->key.data : "", change->key.size}
-            : (kiln_slice){0},
-        change->value, change->old_value, text_slice(position)};
+        change->collection != NULL ? change->key : (kiln_slice){0}, change->value,
+        change->old_value, text_slice(position)};
 
     ftk_buffer_u32(page, change->type);
     ftk_buffer_u32(page, change->flags);

@@ -208,6 +208,9 @@ export interface Database {
     waitForCommit(seen: Integer, options?: {timeoutMs?: number; signal?: AbortSignal}):
         Promise<void>;
 
+    /** As Client.watch.  On a node it reads this copy, which may lag behind the leader. */
+    watch(sources: string | string[], options?: WatchOptions): Watching;
+
     /** Finds the outcome of a replicated commit, on any member.  False: it never will. */
     tookEffect(token: Token, options?: {timeoutMs?: number}): Promise<boolean>;
 
@@ -266,6 +269,7 @@ export interface Transaction {
     collections(): string[];
     /** Declares that the system clock is right, so that expiry follows its jump at once. */
     acceptClock(): void;
+    feedKeep(limits: FeedLimits): void;
     /** The sum over all collections and containers that are compressed or being converted. */
     compression(options?: {exact?: boolean}): Compression;
     /** Gives fields their types before a first value does. */
@@ -303,6 +307,67 @@ export interface Compression {
     ratio: number;
 }
 
+export interface FeedSource {
+    /** Turns the change feed on (the default) or off.  With `old` it also keeps the values that are replaced. */
+    feed(enabled?: boolean, options?: {old?: boolean}): void;
+}
+
+/** The oldest commits leave the change feed beyond either limit.  One that is omitted stays as it is. */
+export interface FeedLimits {
+    seconds?: Integer;
+    bytes?: Integer;
+}
+
+/** One committed change.  A member that does not apply is undefined. */
+export interface Change {
+    /**
+     * A record has `insert`, `update` and `delete`, and a key has `put` and `delete`.  `schema` follows
+     * the renaming or dropping of a field, and `ready` the snapshot.
+     */
+    op: 'insert' | 'update' | 'delete' | 'put' | 'schema' | 'ready';
+    /** The name of the container or collection. */
+    source?: string;
+    id?: Integer;
+    key?: Buffer;
+    /** A whole record, or a key's value. */
+    value?: Fields | Buffer;
+    old?: Fields | Buffer;
+    /** It is an item of the snapshot. */
+    snapshot: boolean;
+    /** Of the commit, since 1970; 0 in the snapshot. */
+    timeNs: bigint;
+    /** It ends a commit or a part of the snapshot, and has a `position`. */
+    last: boolean;
+    position?: string;
+}
+
+export interface WatchOptions {
+    /** Continues after it.  KILN_GAP if the feed no longer has the changes from there. */
+    position?: string;
+    /** Without a position, begins with the present contents instead of the next commit. */
+    snapshot?: boolean;
+    /** Also returns the values that were replaced, which the feeds must keep. */
+    old?: boolean;
+    /** Ends the iteration after this time without a change; it can be continued.  0 ends it at the present. */
+    waitMs?: number;
+    /** Closes the watcher.  The iteration throws the signal's reason. */
+    signal?: AbortSignal;
+}
+
+/**
+ * A wait has a thread of its own, and keeps the process alive.  Leaving a `for await` loop early closes
+ * the watcher.  Once its client or database is closed, it throws KILN_STATE.
+ */
+export interface Watcher extends AsyncIterableIterator<Change> {
+    /** After the last commit that was returned completely.  The end of `waitMs` also moves it past other sources. */
+    readonly position: string;
+    /** Ends the iteration, also one that is waiting. */
+    close(): Promise<void>;
+}
+
+/** Without a position or a snapshot, the watcher gets every commit that is made after this has resolved. */
+export type Watching = Promise<Watcher> & AsyncIterable<Change>;
+
 export interface Compressible {
     /**
      * Turns compression on (the default) or off.  A task converts the existing values after the
@@ -313,7 +378,7 @@ export interface Compressible {
     compression(options?: {exact?: boolean}): Compression;
 }
 
-export interface Collection extends Iterable<[Buffer, Buffer]>, Compressible {
+export interface Collection extends Iterable<[Buffer, Buffer]>, Compressible, FeedSource {
     get(key: Bytes): Buffer | undefined;
     has(key: Bytes): boolean;
     put(key: Bytes, value: Bytes): void;
@@ -359,7 +424,7 @@ export type IndexPart =
         transform?: Transform};
 
 /** A `version` is the one that the record must have, else KILN_CONFLICT: see keepVersions. */
-export interface Container<R extends object = Fields> extends Iterable<[Integer, R]>, Compressible {
+export interface Container<R extends object = Fields> extends Iterable<[Integer, R]>, Compressible, FeedSource {
     /**
      * Deletes each record some seconds after the time in an indexed field; null stops that.  The
      * time is a Date, an ISO 8601 text, or seconds since 1970 (not the milliseconds of Date.now()).
@@ -578,6 +643,10 @@ export class Batch {
     /** As Compressible.compress, for a container and for a collection. */
     compress(container: string, enabled?: boolean, options?: {retrain?: boolean}): this;
     keyCompress(collection: string, enabled?: boolean, options?: {retrain?: boolean}): this;
+    /** As FeedSource.feed, for a container and for a collection. */
+    feed(container: string, enabled?: boolean, options?: {old?: boolean}): this;
+    keyFeed(collection: string, enabled?: boolean, options?: {old?: boolean}): this;
+    feedKeep(limits: FeedLimits): this;
     /** A field is written as "home.city", "-age" (descending) or "name:fold". */
     defineIndex(container: string, name: string, fields: string[], options?: {unique?: boolean}): this;
 }
@@ -642,6 +711,8 @@ export interface Client {
     sql<R = Record<string, ClientValue>>(text: string, parameters?: SqlParameters,
         options?: CallOptions & IntegerOptions): ClientRows<R>;
     prepare<R = SqlRow>(text: string, options?: CallOptions & IntegerOptions): ClientStatement<R>;
+    /** The committed changes of containers and collections whose feed is on. */
+    watch(sources: string | string[], options?: WatchOptions & Omit<CallOptions, 'snapshot'>): Watching;
     /** Waits for the calls in progress. */
     close(): Promise<void>;
 }

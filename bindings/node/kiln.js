@@ -13,6 +13,7 @@ const {waitForCommit} = require('./kiln_commit_wait.js');
 const {ClusterNode} = require('./kiln_cluster.js');
 const {runScope, runAsyncScope, enclosingTransaction, guardNesting} = require('./kiln_nesting.js');
 const {Collection} = require('./kiln_collections.js');
+const {feedLimits} = require('./kiln_feed.js');
 const {measure} = require('./kiln_compression.js');
 const {Fields, Container, Index} = require('./kiln_records.js');
 const {sqlWrites, sqlIsConditional, sqlIsSingle, sqlSettings, sqlAll, sqlEach, sqlReadAsync, sqlWriteAsync} =
@@ -261,6 +262,11 @@ class Transaction {
 
     acceptClock() {
         check(c.expiry_accept_clock(this.#session.handle()));
+    }
+
+    feedKeep(limits) {
+        const numbers = feedLimits(limits);
+        check(c.feed_keep(this.#session.handle(), ...numbers));
     }
 
     defineFields(types) {
@@ -520,6 +526,10 @@ class Database {
     async waitForCommit(seen, options = {}) {
         await waitForCommit(this.#connection, seen, known(options, ['timeoutMs', 'signal']));
         this.#connection.handle(); // using `this` keeps the database from the garbage collector
+    }
+
+    watch(sources, options = {}) {
+        return Client.watchAttached(this.#connection, this, sources, options);
     }
 
     checkpoint() {

@@ -32,6 +32,7 @@ const constants = {
     SQL_EMPTY: 0, SQL_READONLY: 1, SQL_SQLITE_TYPES: 4,
     CLIENT_STALE: 1, CLIENT_WRITE: 4, CLIENT_SNAPSHOT: 8,
     COMPRESS_OFF: 0, COMPRESS_ON: 1, COMPRESS_RETRAIN: 2, MEASURE_SAMPLE: 1, MEASURE_ALL: 2,
+    FEED_OFF: 0, FEED_ON: 1, FEED_OLD: 2, FEED_SNAPSHOT: 1, FEED_WITH_OLD: 2, CHANGE_SNAPSHOT: 2, NOMEM: 4,
     LOG_ERROR: 0, LOG_WARNING: 1, LOG_INFO: 2,
 };
 
@@ -134,6 +135,7 @@ const prototypes = {
     container_expire: 'u32 ptr u32 u32 u64', container_expiry: 'u32 ptr u32 ptr',
     expiry_accept_clock: 'u32 ptr',
     container_compress: 'u32 ptr u32 u32', container_compression: 'u32 ptr u32 u32 ptr',
+    coll_feed: 'u32 ptr u32 u32', container_feed: 'u32 ptr u32 u32', feed_keep: 'u32 ptr u64 u64',
     container_keep_versions: 'u32 ptr u32 u64',
     record_new: 'u32 ptr', record_free: 'void ptr', record_clear: 'void ptr',
     record_append: 'u32 ptr ptr u64', record_items_marked: 'u32 ptr ptr u64 ptr',

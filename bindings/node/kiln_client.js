@@ -8,6 +8,8 @@ const {exact, integersOf} = require('./kiln_values.js');
 const {SqlText, plainParameters} = require('./kiln_sql_shared.js');
 const {Link, OPERATIONS} = require('./kiln_client_link.js');
 const {compressionMode} = require('./kiln_compression.js');
+const {feedMode, feedLimits} = require('./kiln_feed.js');
+const {openWatcher, iterable, WATCH_OPTIONS} = require('./kiln_watch.js');
 const {plainSecret} = require('./kiln_secret.js');
 const {Rows, ClientStatement} = require('./kiln_client_sql.js');
 const {toJson, conditionToJson, recordFromJson, rowFromJson, asBuffer, asText} =
@@ -85,6 +87,9 @@ class Batch {
 
     compress(container, ...mode) { return append(this, nothing, 'COMPRESS', container, compressionMode(...mode)); }
     keyCompress(name, ...mode) { return append(this, nothing, 'KEYCOMPRESS', name, compressionMode(...mode)); }
+    feed(container, ...mode) { return append(this, nothing, 'FEED', container, feedMode(...mode)); }
+    keyFeed(collection, ...mode) { return append(this, nothing, 'KEYFEED', collection, feedMode(...mode)); }
+    feedKeep(limits) { return append(this, nothing, 'FEEDKEEP', ...feedLimits(limits)); }
     across() { return append(this, nothing, 'ACROSS'); }
 
     expire(container, field, options = {}) {
@@ -243,6 +248,28 @@ class Client {
 
     prepare(text, options = {}) {
         return new ClientStatement(this.#link, new SqlText(text), this.#sqlSettings(options));
+    }
+
+    async #watch(sources, options, after) {
+        const {stale, timeoutMs = 0} = known(options, [...WATCH_OPTIONS, 'stale', 'timeoutMs']);
+        return openWatcher(this.#link, this.#int, sources, options, callOptions({stale, timeoutMs}), after);
+    }
+
+    watch(sources, options = {}) {
+        return iterable(this.#watch(sources, options));
+    }
+
+    // Database.watch: the watcher has a client of its own, which reads this copy.
+    static watchAttached(connection, database, sources, options) {
+        return iterable((async () => {
+            const client = new Client(connection, {}, database), close = () => client.close();
+            try {
+                return await client.#watch(sources, {...known(options, WATCH_OPTIONS), stale: true}, close);
+            } catch (error) {
+                await close();
+                throw error;
+            }
+        })());
     }
 
     async load(batches, options = {}) {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The owner of a client's handle and of its cursors and loaders, and the queues of its calls.
+// The owner of a client's handle and of its cursors, loaders and feeds, and the queues of its calls.
 // @ts-check
 'use strict';
 
@@ -29,7 +29,7 @@ const {ClientState} = require('./kiln_sql_state.js');
 
 const OPERATIONS = Object.freeze({
     OPEN: 0, ATTACH: 1, CLOSE: 2, CREATE: 3, DROP: 4, PARTITIONS: 5, WHERE: 6, TRANSACT: 7, SPLIT: 8, SQL_OPEN: 9,
-    SQL_NEXT: 10, LOADER_OPEN: 11, LOADER_ADD: 12, LOADER_FLUSH: 13,
+    SQL_NEXT: 10, LOADER_OPEN: 11, LOADER_ADD: 12, LOADER_FLUSH: 13, WATCH_OPEN: 14, WATCH_PAGE: 15, WATCH_STOP: 16,
 });
 const ATTEMPT_MS = 3; // the time limit of a read on the event loop
 const TURN_MS = 1; // after this time, the results of such reads wait for a turn of the event loop
@@ -113,7 +113,7 @@ function nativeOptions(memory, {timeoutMs, texts, secret}) {
     return options.address;
 }
 
-// The native side of a client (rule 1).  No handle is closed while a call is in flight (rule 5).
+// The native side of a client (rule 1).  Only a feed is closed while a call is in flight (rule 5).
 class Link {
     /** @type {Set<Link>} */
     static open = new Set();
@@ -132,6 +132,8 @@ class Link {
     #handles = new Set();
     /** @type {Set<Promise<unknown>>} */
     #pending = new Set();
+    /** @type {Map<Handle, Promise<unknown>>} */
+    #waits = new Map();
     /** @type {Promise<void> | undefined} */
     #closing;
 
@@ -238,8 +240,36 @@ class Link {
         return promise;
     }
 
+    /**
+     * Waits for a page of a feed.  It may last for ever, so it is in no queue, and a close cancels it.
+     * @param {Handle} handle  @param {number} timeoutMs  @returns {Promise<Uint8Array>}
+     */
+    async wait(handle, timeoutMs) {
+        this.#requireOpen();
+        if (!this.#handles.has(handle))
+            throw new KilnError(K.STATE, 'the watcher has failed; watch again from its position');
+        const page = onThread({operation: OPERATIONS.WATCH_PAGE, options: {timeoutMs}}, handle.address);
+        this.#waits.set(handle, page);
+        try {
+            return await page;
+        } catch (error) {
+            this.#requireOpen();
+            throw error;
+        } finally {
+            this.#waits.delete(handle);
+        }
+    }
+
+    /** Cancels the wait of a feed.  @param {Handle} handle */
+    stop(handle) {
+        if (this.#handles.has(handle))
+            addon.client(OPERATIONS.WATCH_STOP, handle.address, 0, 0, []);
+    }
+
     // Frees the handles on this thread.  No call may be in flight.
     release() {
+        for (const handle of this.#waits.keys())
+            this.stop(handle);
         for (const handle of [...this.#handles].reverse())
             handle.close();
         this.#connection?.clients.delete(this);
@@ -248,7 +278,9 @@ class Link {
 
     // Closing a directory writes a checkpoint, so a thread does it.
     async #close() {
-        await Promise.allSettled(this.#pending);
+        for (const handle of this.#waits.keys())
+            this.stop(handle);
+        await Promise.allSettled([...this.#pending, ...this.#waits.values()]);
         const self = this.#self;
         if (!this.#connection && self !== undefined && this.#handles.delete(self)) {
             for (const handle of this.#handles)

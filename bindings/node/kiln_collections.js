@@ -6,6 +6,7 @@ const {c, K, scope, check, unless, found, integer, known, isUint8Array, wellForm
     require('./kiln_native.js');
 const {addon, gotten} = require('./kiln_addon.js');
 const {nativeMode, measure} = require('./kiln_compression.js');
+const {nativeFeedMode} = require('./kiln_feed.js');
 
 const GET_BYTES_FIRST = 1 << 16, GET_BYTES_MAX = 1 << 28; // of the buffer of getMany
 const BOUNDS = ['start', 'end', 'prefix'];
@@ -94,6 +95,10 @@ class Collection {
         const answer = memory.word();
         check(this.#call(call, ...parameters, answer.address));
         return answer;
+    }
+
+    feed(enabled, options) {
+        check(this.#call(c.coll_feed, nativeFeedMode(enabled, options)));
     }
 
     compress(enabled, options) {

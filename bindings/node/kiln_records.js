@@ -7,6 +7,7 @@ const {c, K, Block, KilnError, scope, copyOf, textAt, check, unless, found, inte
     isUint8Array, wellFormed} = require('./kiln_native.js');
 const {addon} = require('./kiln_addon.js');
 const {nativeMode, measure} = require('./kiln_compression.js');
+const {nativeFeedMode} = require('./kiln_feed.js');
 const {begun, listOf} = require('./kiln_collections.js');
 const {typeNamed, typeOf, itemOf, valueOf, itemArray, conversionOf} = require('./kiln_values.js');
 
@@ -441,6 +442,10 @@ class Container {
         const word = memory.word(initial);
         check(this.#call(call, ...parameters, word.address));
         return word.read('u64');
+    }
+
+    feed(enabled, options) {
+        check(this.#call(c.container_feed, nativeFeedMode(enabled, options)));
     }
 
     compress(enabled, options) {

@@ -10,6 +10,7 @@ const {version} = require('../../bindings/node/package.json');
 console.log(`#include <kiln_client.h>
 #include <kiln_cluster.h>
 #include <kiln_expiry.h>
+#include <kiln_feed.h>
 #include <kiln_frontend.h>
 #include <kiln_sql.h>
 #include <type_traits>

@@ -16,6 +16,7 @@ cases node_client.js
 cases node_targets.js
 cases node_attached.js
 cases node_sharing.js
+cases node_watch.js
 cases node_storage.js
 one_case run_node "$here/node_model.js"
 
@@ -31,7 +32,7 @@ one_case typed readme.ts
 # The examples, except the one that needs a second machine.
 examples_run() {
     { sed 's/^import /const /; /^main();/d' readme.ts &&
-        echo 'main().then(query).then(prepared).then(watch).then(vault).then(compatible).then(() => orders());'; } >readme.js &&
+        echo 'main().then(query).then(prepared).then(watch).then(vault).then(compatible).then(() => orders()).then(follow);'; } >readme.js &&
         run_node readme.js >readme.txt && grep -qxF '[{"visits":2}]' readme.txt && grep -qx 'tea 1' readme.txt
 }
 one_case examples_run

@@ -49,7 +49,8 @@
     X(kiln_client_loader_flush) X(kiln_client_loader_open) X(kiln_client_open) \
     X(kiln_client_partitions) X(kiln_client_reply_free) X(kiln_client_split) \
     X(kiln_client_sql_close) X(kiln_client_sql_next) X(kiln_client_sql_open) \
-    X(kiln_client_transact) X(kiln_client_where)
+    X(kiln_client_transact) X(kiln_client_where) X(kiln_client_feed_close) \
+    X(kiln_client_feed_position) X(kiln_client_watch_open) X(kiln_client_watch_page)
 
 struct addon_library {
 #define ADDON_MEMBER(name) __typeof__(name) *(name);

@@ -6,8 +6,8 @@
  * JavaScript limits their number.  libuv's pool would not do, because a call may wait for a commit
  * that needs that pool.
  *
- * The addon lists the clients, cursors and loaders that are open, and closes them if JavaScript
- * cannot.  A cursor or loader is newer than its client, so it closes first.
+ * The addon lists the clients, cursors, loaders and feeds that are open, and closes them if
+ * JavaScript cannot.  The others are newer than their client, so they close first.
  */
 #include <pthread.h>
 #include <signal.h>
@@ -16,30 +16,34 @@
 
 #include "bindings/node/addon/addon.h"
 
-enum operation {              /* its handle, and its values */
-                 OPEN,        /* none; the target, the address of the options */
-                 ATTACH,      /* none; the addresses of the database and of the options */
-                 CLOSE,       /* any */
-                 CREATE,      /* a client; partitions, copies */
-                 DROP,        /* a client */
-                 PARTITIONS,  /* a client */
-                 WHERE,       /* a client; a key or null, an id */
-                 TRANSACT,    /* a client; words */
-                 SPLIT,       /* a client; words */
-                 SQL_OPEN,    /* a client; the text, has it names?, any names, parameters */
-                 SQL_NEXT,    /* a cursor */
-                 LOADER_OPEN, /* a client */
-                 LOADER_ADD,  /* a loader; words */
-                 LOADER_FLUSH /* a loader */
+enum operation {               /* its handle, and its values */
+                 OPEN,         /* none; the target, the address of the options */
+                 ATTACH,       /* none; the addresses of the database and of the options */
+                 CLOSE,        /* any */
+                 CREATE,       /* a client; partitions, copies */
+                 DROP,         /* a client */
+                 PARTITIONS,   /* a client */
+                 WHERE,        /* a client; a key or null, an id */
+                 TRANSACT,     /* a client; words */
+                 SPLIT,        /* a client; words */
+                 SQL_OPEN,     /* a client; the text, has it names?, any names, parameters */
+                 SQL_NEXT,     /* a cursor */
+                 LOADER_OPEN,  /* a client */
+                 LOADER_ADD,   /* a loader; words */
+                 LOADER_FLUSH, /* a loader */
+                 WATCH_OPEN,   /* a client; flags, the position, names */
+                 WATCH_PAGE,   /* a feed */
+                 WATCH_STOP    /* a feed, whose job it cancels */
 };
 enum { SHORT_ARRAY_MAX = 64 };
 enum { STACK_BYTES = 8 << 20 }; /* SQLite's recursion needs as much as in a main thread */
 
 struct handle {
     struct addon_link link; /* first */
-    kiln_client *client;    /* one of these three */
+    kiln_client *client;    /* one of these four */
     kiln_client_cursor *cursor;
     kiln_client_loader *loader;
+    kiln_client_feed *feed;
 };
 
 struct job {
@@ -52,6 +56,7 @@ struct job {
     napi_ref callback;
     pthread_t thread;
     bool is_joined;
+    atomic_bool is_stopped;
 
     kiln_status status;
     int os_errno;
@@ -68,6 +73,7 @@ handle_close(const struct addon_library *lib, struct handle *handle)
 {
     lib->kiln_client_sql_close(handle->cursor);
     lib->kiln_client_loader_close(handle->loader);
+    lib->kiln_client_feed_close(handle->feed);
     lib->kiln_client_close(handle->client);
     *handle = (struct handle){0};
 }
@@ -140,6 +146,24 @@ sql_open(struct job *job)
 }
 
 static kiln_status
+watch_open(struct job *job)
+{
+    const kiln_datum *values = job->values.datums;
+    size_t count = job->values.count - 2;
+    const char **names = (const char **)malloc((count + 1) * sizeof(*names));
+
+    if (names == NULL)
+        return KILN_NOMEM;
+    for (size_t i = 0; i < count; i++)
+        names[i] = values[2 + i].data;
+    kiln_status status = job->addon->lib.kiln_client_watch_open(
+        job->handle.client, names, count, (uint32_t)values[0].integer, values[1].data,
+        &job->options, &job->opened.feed);
+    free((void *)names);
+    return status;
+}
+
+static kiln_status
 operation_run(struct job *job, kiln_client_batch **batch_out)
 {
     const struct addon_library *lib = &job->addon->lib;
@@ -166,6 +190,11 @@ operation_run(struct job *job, kiln_client_batch **batch_out)
     case LOADER_OPEN:
         return lib->kiln_client_loader_open(client, &job->options, &job->opened.loader);
     case LOADER_FLUSH: return lib->kiln_client_loader_flush(job->handle.loader);
+    case WATCH_OPEN: return watch_open(job);
+    case WATCH_PAGE:
+        return lib->kiln_client_watch_page(job->handle.feed, job->options.timeout_ms, NULL,
+                                           &job->reply);
+    case WATCH_STOP: return KILN_OK;
     default: return batch_run(job, batch_out);
     }
 }
@@ -188,9 +217,11 @@ job_run(struct job *job)
 }
 
 static int
-is_stopping(void *addon)
+is_stopping(void *context)
 {
-    return atomic_load(&((struct addon *)addon)->stopping);
+    struct job *job = context;
+
+    return atomic_load(&job->addon->stopping) || atomic_load(&job->is_stopped);
 }
 
 static void *
@@ -199,7 +230,7 @@ thread_main(void *context)
     struct job *job = context;
 
     pthread_setname_np(pthread_self(), "kiln-client");
-    job->addon->lib.kiln_interrupt_set(is_stopping, job->addon);
+    job->addon->lib.kiln_interrupt_set(is_stopping, job);
     job_run(job);
     napi_call_threadsafe_function(job->addon->finished, job, napi_tsfn_nonblocking);
     return NULL;
@@ -258,7 +289,8 @@ opened_adopt(struct job *job)
 {
     struct handle *handle = NULL;
 
-    if (job->opened.client != NULL || job->opened.cursor != NULL || job->opened.loader != NULL) {
+    if (job->opened.client != NULL || job->opened.cursor != NULL || job->opened.loader != NULL ||
+        job->opened.feed != NULL) {
         if ((handle = malloc(sizeof(*handle))) == NULL)
             return addon_no_memory(job->addon);
         *handle = job->opened;
@@ -295,6 +327,13 @@ job_result(struct job *job)
         return addon_throw(addon, addon->error_of, job->status, job->message, job->os_errno);
     if (job->operation == SQL_OPEN || job->operation == SQL_NEXT)
         return page_convert(job);
+    if (job->operation == WATCH_OPEN) {
+        napi_value position =
+            addon_text(addon->env, addon->lib.kiln_client_feed_position(job->opened.feed));
+        napi_value parts[] = {opened_adopt(job), position};
+
+        return parts[0] != NULL ? addon_call(addon, addon->pack, 2, parts) : NULL;
+    }
     if (job->operation == PARTITIONS)
         return addon_number(addon->env, job->count);
     return job->reply != NULL ? reply_convert(addon, job->reply, false) : opened_adopt(job);
@@ -355,6 +394,21 @@ jobs_stop(void *context)
     atomic_store(&addon->stopping, true);
     for (struct addon_link *at = addon->jobs.next; at != &addon->jobs; at = at->next)
         job_join((struct job *)at);
+}
+
+/* A feed may wait for ever, so it is the one handle that closes during a call. */
+static void
+feed_stop(struct addon *addon, const kiln_client_feed *feed, bool joins)
+{
+    for (struct addon_link *at = addon->jobs.next; at != &addon->jobs; at = at->next) {
+        struct job *job = (struct job *)at;
+
+        if (job->operation != WATCH_PAGE || job->handle.feed != feed)
+            continue;
+        atomic_store(&job->is_stopped, true);
+        if (joins)
+            job_join(job);
+    }
 }
 
 /* Cleanup hooks run in reverse order, so the threads end before Node closes `finished`. */
@@ -419,6 +473,8 @@ js_client(napi_env env, napi_callback_info info)
         job_free(job);
         return NULL;
     }
+    if (job->handle.feed != NULL && operation != WATCH_PAGE)
+        feed_stop(addon, job->handle.feed, operation == CLOSE);
     /* A close cannot fail, so it runs here if it gets no thread. */
     if (type != napi_function || !job_start(job, argv[5])) {
         if (type != napi_function || operation == CLOSE) {

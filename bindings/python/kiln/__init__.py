@@ -29,27 +29,28 @@ from ._expiry import Expiry
 from ._indexes import Entry, Index, IndexInfo, IndexState, Page, Part, Range
 from ._keys import Descending, KeyFormat, Unsigned
 from ._library import (BadSecretError, CanceledError, ConflictError, ConstraintError, CorruptError,
-                       DiskError, Error, ExistsError, FailedError, ForeignError, InDoubtError,
-                       InUseError, InvalidError, NoMemoryError, NoSpaceError, NotFoundError,
-                       NotLeaderError, ReadOnlyError, StateError, TimedOutError, TooBigError,
-                       UnsupportedError, VersionError)
+                       DiskError, Error, ExistsError, FailedError, ForeignError, GapError,
+                       InDoubtError, InUseError, InvalidError, NoMemoryError, NoSpaceError,
+                       NotFoundError, NotLeaderError, ReadOnlyError, StateError, TimedOutError,
+                       TooBigError, UnsupportedError, VersionError)
 from ._records import Container, Patch
 from ._rescue import Loss, LossKind, rescue
 from ._secret import Secret
 from ._sql import Row, Rows
+from ._watch import Change, Watcher
 
 __all__ = [
-    "BackupInfo", "BadSecretError", "Batch", "CanceledError", "Client", "Collection", "Compression",
-    "ConflictError", "ConstraintError", "Container", "CorruptError", "Cursor", "Database",
-    "Descending", "DiskError", "Durability", "Entry", "Error", "Event", "EventKind", "ExistsError",
-    "Expiry", "FailedError", "ForeignError", "Group", "GroupInfo", "InDoubtError", "InUseError",
-    "Index", "IndexInfo", "IndexState", "InvalidError", "KeyFormat", "Loader", "Loss", "LossKind",
-    "Member", "NoMemoryError", "NoSpaceError", "Node", "NotFoundError", "NotLeaderError", "Page",
-    "Part", "Patch", "Place", "Range", "ReadOnlyError", "Record", "ReplicatedDatabase",
-    "ReplicatedTransaction", "RestoreReport", "Row", "Rows", "Secret", "StateError",
-    "TimedOutError", "Token", "TooBigError", "Transaction", "Type", "Unsigned", "UnsupportedError",
-    "VersionError", "backup_info", "cache_limit", "connect", "open", "open_node", "prune_archive",
-    "remove", "rescue", "restore", "verify_backup",
+    "BackupInfo", "BadSecretError", "Batch", "CanceledError", "Change", "Client", "Collection",
+    "Compression", "ConflictError", "ConstraintError", "Container", "CorruptError", "Cursor",
+    "Database", "Descending", "DiskError", "Durability", "Entry", "Error", "Event", "EventKind",
+    "ExistsError", "Expiry", "FailedError", "ForeignError", "GapError", "Group", "GroupInfo",
+    "InDoubtError", "InUseError", "Index", "IndexInfo", "IndexState", "InvalidError", "KeyFormat",
+    "Loader", "Loss", "LossKind", "Member", "NoMemoryError", "NoSpaceError", "Node",
+    "NotFoundError", "NotLeaderError", "Page", "Part", "Patch", "Place", "Range", "ReadOnlyError",
+    "Record", "ReplicatedDatabase", "ReplicatedTransaction", "RestoreReport", "Row", "Rows",
+    "Secret", "StateError", "TimedOutError", "Token", "TooBigError", "Transaction", "Type",
+    "Unsigned", "UnsupportedError", "VersionError", "Watcher", "backup_info", "cache_limit",
+    "connect", "open", "open_node", "prune_archive", "remove", "rescue", "restore", "verify_backup",
 ]
 __version__ = _library.decode(_library.lib.kiln_version())
 

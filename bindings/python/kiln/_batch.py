@@ -8,6 +8,7 @@ from typing import Any
 from ._compression import compression_mode
 from ._dictionary import Type, Values, as_type
 from ._expiry import delay_seconds
+from ._feed import MODES, feed_limits, feed_mode
 from ._json import from_json, to_json
 from ._library import Bytes, as_bytes, unsigned
 
@@ -16,7 +17,7 @@ Word = str | int | Bytes
 _WRITES = frozenset(b"ADD PUT PATCH UNSET DELETE KEYPUT KEYDELETE CONTAINER FIELD INDEX UNIQUE "
                     b"LOAD KEYDELETERANGE VERSIONS PARTITIONKEY LOCALFIELD BUILDINDEX BUILDUNIQUE "
                     b"DROPCONTAINER DROPINDEX DROPCOLLECTION INCREMENT COMPRESS "
-                    b"EXPIRE ACCEPTCLOCK KEYCOMPRESS".split())
+                    b"EXPIRE ACCEPTCLOCK KEYCOMPRESS FEED KEYFEED FEEDKEEP".split())
 
 _MODES = "OFF", "ON", "RETRAIN"  # by KILN_COMPRESS_*
 
@@ -146,6 +147,18 @@ class Batch:
     def accept_clock(self) -> "Batch":
         """Whether expiry was behind the clock.  It acts as Transaction.accept_clock()."""
         return self._add(bool, "ACCEPTCLOCK")
+
+    def feed(self, container: str, enabled: bool = True, *, old: bool = False) -> "Batch":
+        """None.  It is a schema change, and acts as Container.feed()."""
+        return self._add(_nothing, "FEED", container, MODES[feed_mode(enabled, old)])
+
+    def key_feed(self, collection: str, enabled: bool = True, *, old: bool = False) -> "Batch":
+        """None.  The same for a collection."""
+        return self._add(_nothing, "KEYFEED", collection, MODES[feed_mode(enabled, old)])
+
+    def feed_keep(self, age: float | timedelta | None = None, size: int | None = None) -> "Batch":
+        """None.  It is a schema change, and acts as Transaction.feed_keep()."""
+        return self._add(_nothing, "FEEDKEEP", *feed_limits(age, size))
 
     def define_index(self, container: str, name: str, *fields: str,
                      unique: bool = False) -> "Batch":

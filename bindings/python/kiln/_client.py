@@ -26,6 +26,7 @@ from ._library import (Bytes, Error, ExistsError, InvalidError, NotFoundError, P
 from ._secret import Secret, native_secret
 from ._sql import Parameters, Rows
 from ._sql_state import Settings
+from ._watch import Watcher
 
 _PAGE = 1000  # rows
 _SNAPSHOT_ROWS = 100000  # the longest page: a snapshot lasts for one call
@@ -127,8 +128,12 @@ class Client:
             self._settings)
 
     def close(self) -> None:
-        """Calls in progress, loaders and SQL iterators finish first.  A Database stays open."""
+        """Calls in progress, loaders and SQL iterators finish first.  A Database stays open.
+
+        Its watchers end with a StateError.
+        """
         self._handle.close()
+        self._handle.end_watchers()
 
     def __enter__(self) -> "Client":
         return self
@@ -324,6 +329,17 @@ class Client:
         another statement lasts for the call.
         """
         return run_sql(self._owner, self._settings, self._call, text, parameters)
+
+    def watch(self, *sources: str, position: str | None = None, snapshot: bool = False,
+              old: bool = False, wait: float | None = None) -> Watcher:
+        """Iterate over the committed changes of containers and collections whose feed is on.
+
+        position: continue after it.  GapError if the feed no longer has the changes from there.
+        snapshot: without a position, begin with the present contents instead of the next commit.
+        old: also return the values that were replaced, which the feeds must keep.
+        wait: end the iteration after so many seconds without a change.  0 ends it at the present.
+        """
+        return Watcher(self._owner, self._call, sources, position, snapshot, old, wait)
 
 
 def connect(url: Path | Database, *, timeout: float = 30, user: str | None = None,

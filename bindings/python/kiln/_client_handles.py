@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The lifetimes of native clients, and of their SQL cursors and loaders.
+"""The lifetimes of native clients, and of their SQL cursors, loaders and watchers.
 
 1. A handle is freed once it is closed, no call uses it, and its children have been freed.  So an
    iterator or a loader keeps working after Client.close().
@@ -40,6 +40,7 @@ class Handle:
         self.in_process: bool = parent.in_process if parent else in_process
         self.ended = ""  # why calls are refused
         self.canceled = False
+        self.stop: ct.c_uint32 | None = None  # of a watcher: setting it ends the wait
         self._free: Callable[[ct.c_void_p], object] | None = free
         self._calls: dict[object, int] = {}  # the thread of each
         self._children: set[Handle] = set()
@@ -102,9 +103,17 @@ class Handle:
     def end(self, reason: str) -> None:
         """Close it with its children, and cancel their calls.  The last of those frees it."""
         self.ended, self.canceled = self.ended or reason, True
+        if self.stop is not None:
+            self.stop.value = 1
         for child in list(self._children):
             child.end(reason)
         self._settle()
+
+    def end_watchers(self) -> None:
+        """They would never finish."""
+        for child in list(self._children):
+            if child.stop is not None:
+                child.end(self.ended)
 
     def _settle(self) -> None:
         if not self.ended or self._calls or self._children:

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, BinaryIO, NoReturn, Self, TypeVar, overlo
 from . import _native as c
 from ._accelerate import accelerated, accelerator
 from ._compression import Compression, compression_mode, measure
+from ._feed import feed_mode
 from ._finalizer import finalized
 from ._handles import Child, TxnHandle, reading, writing
 from ._library import (Bytes, Callbacks, InvalidError, Slice, StateError, address, as_bytes,
@@ -248,6 +249,11 @@ class Collection(MutableMapping[bytes, bytes]):
         stat = sized(c.kiln_coll_stat)
         check(lib.kiln_coll_stat_get(self._txn, self._coll, ct.byref(stat)))
         return members(stat)
+
+    @writing
+    def feed(self, enabled: bool = True, *, old: bool = False) -> None:
+        """Turn the change feed on or off.  old: it also keeps the values that are replaced."""
+        check(lib.kiln_coll_feed(self._txn, self._coll, feed_mode(enabled, old)))
 
     @writing
     def compress(self, enabled: bool = True, *, retrain: bool = False) -> None:

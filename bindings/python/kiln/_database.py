@@ -9,8 +9,9 @@ import os
 import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
+from datetime import timedelta
 from types import BuiltinFunctionType
-from typing import Any, BinaryIO, Self
+from typing import TYPE_CHECKING, Any, BinaryIO, Self
 
 from . import _native as c
 from ._backup import BackupInfo, write_backup
@@ -21,6 +22,7 @@ from ._conditional import is_conditional
 from ._dictionary import Dictionary, Type, as_type, by_name
 from ._events import Event, Inbox
 from ._exit import watch_forked_child
+from ._feed import feed_limits
 from ._finalizer import finalized
 from ._handles import GREENLET_POLL, DbHandle, TxnHandle, databases, reading, writing
 from ._indexes import Index, Part
@@ -31,6 +33,9 @@ from ._records import Container
 from ._secret import Secret, native_secret
 from ._sql import Parameters, Rows, run_query, run_simple, run_sql, writes
 from ._vacuum import AFTER_VACUUM, VACUUM
+
+if TYPE_CHECKING:
+    from ._watch import Watcher
 
 _SLICE_MS = 200  # a wait looks so often for signals and for the close
 
@@ -391,6 +396,16 @@ class Database:
         """
         wait_for_commit(self._handle, seen, timeout)
 
+    def watch(self, *sources: str, position: str | None = None, snapshot: bool = False,
+              old: bool = False, wait: float | None = None) -> "Watcher":
+        """As Client.watch().  On a node it reads this copy, which may lag behind the leader."""
+        from ._client import connect  # that module imports this one
+        client = connect(self).options(stale=True)
+        try:
+            return client.watch(*sources, position=position, snapshot=snapshot, old=old, wait=wait)
+        finally:
+            client._handle.close()  # it is freed with the watcher
+
     def wait_for_index(self, name: str, *, timeout: float | None = None,
                        progress: Progress | None = None) -> None:
         """Wait until an index that is built in the background is ready, or raise its failure."""
@@ -636,6 +651,11 @@ class Transaction:
     def accept_clock(self) -> None:
         """Declare that the system clock is right, so that expiry follows its jump at once."""
         check(lib.kiln_expiry_accept_clock(self._txn))
+
+    @writing
+    def feed_keep(self, age: float | timedelta | None = None, size: int | None = None) -> None:
+        """Limit the change feed to an age in seconds, and a size in bytes.  None keeps a limit."""
+        check(lib.kiln_feed_keep(self._txn, *feed_limits(age, size)))
 
     @reading
     def collections(self) -> list[str]:

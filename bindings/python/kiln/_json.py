@@ -13,6 +13,7 @@ from ._dictionary import Group, Record
 from ._library import TooBigError, as_datetime, check, lib, microseconds
 
 _SPECIAL = {"id", "version", "int", "double", "bytes", "datetime", "items"}
+_decode = json.JSONDecoder().raw_decode  # the library writes no surrounding spaces
 _DEPTH_MAX = 260  # more than a record or a query may have; it stops a value that contains itself
 
 
@@ -87,10 +88,11 @@ def _value(json_value: Any) -> Any:
 
 
 def from_json(text: bytes | None) -> Any:
-    members = None if text is None else json.loads(text)
+    members = None if text is None else _decode(text.decode(errors="surrogatepass"))[0]
     if not isinstance(members, dict) or "$id" not in members:
         return _value(members)
     id, version = members.pop("$id"), members.pop("$version", 0)
-    record = Record(_value(members))
+    is_flat = text is not None and text.count(b"{") == 1 and b'"$$' not in text
+    record = Record(members if is_flat else _value(members))
     record.id, record.version = int(id), int(version)
     return record

@@ -222,6 +222,11 @@ class BadSecretError(Error):
     status = c.KILN_BAD_SECRET
 
 
+class GapError(Error):
+    """The change feed no longer has all changes after the position.  Begin with a snapshot."""
+    status = c.KILN_GAP
+
+
 _ERRORS = {kind.status: kind for kind in Error.__subclasses__()}
 
 

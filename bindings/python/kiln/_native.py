@@ -13,6 +13,13 @@ KILN_BAD_SECRET = 24
 KILN_BOOL = 4
 KILN_BYTES = 5
 KILN_CANCELED = 16
+KILN_CHANGE_DELETE = 3
+KILN_CHANGE_INSERT = 1
+KILN_CHANGE_PUT = 4
+KILN_CHANGE_READY = 6
+KILN_CHANGE_SCHEMA = 5
+KILN_CHANGE_SNAPSHOT = 2
+KILN_CHANGE_UPDATE = 2
 KILN_CHECK_PAGES = 1
 KILN_CLIENT_PARTITION = 2
 KILN_CLIENT_SNAPSHOT = 8
@@ -56,11 +63,17 @@ KILN_EVERY = 0xfffffffe
 KILN_EXCLUSIVE = 2
 KILN_EXISTS = 2
 KILN_FAILED = 15
+KILN_FEED_OFF = 0
+KILN_FEED_OLD = 2
+KILN_FEED_ON = 1
+KILN_FEED_SNAPSHOT = 1
+KILN_FEED_WITH_OLD = 2
 KILN_FIELD_INFERRED = 2
 KILN_FIELD_LOCAL = 1
 KILN_FIELD_WIDEN = 8
 KILN_FOREIGN = 9
 KILN_FULL = 1
+KILN_GAP = 25
 KILN_GROUP = 7
 KILN_HIGH_EXCLUSIVE = 2
 KILN_INDEX_BUILDING = 1
@@ -894,6 +907,8 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_client_db_use": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p, ct.c_void_p]),
     "kiln_client_drop": (ct.c_int, [ct.c_void_p]),
     "kiln_client_error": (ct.c_void_p, []),
+    "kiln_client_feed_close": (None, [ct.c_void_p]),
+    "kiln_client_feed_position": (ct.c_char_p, [ct.c_void_p]),
     "kiln_client_is_table": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_void_p]),
     "kiln_client_loader_add": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
     "kiln_client_loader_close": (None, [ct.c_void_p]),
@@ -910,6 +925,9 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_client_sql_close": (None, [ct.c_void_p]),
     "kiln_client_sql_next": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
     "kiln_client_transact": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p, ct.c_void_p]),
+    "kiln_client_watch_open": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_size_t, ct.c_uint32,
+        ct.c_char_p, ct.c_void_p, ct.c_void_p]),
+    "kiln_client_watch_page": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_void_p]),
     "kiln_client_where": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_size_t, ct.c_uint64,
         ct.c_void_p]),
     "kiln_close": (ct.c_int, [ct.c_void_p]),
@@ -918,6 +936,7 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_coll_compression": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint32, ct.c_void_p]),
     "kiln_coll_count": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p]),
     "kiln_coll_drop": (ct.c_int, [ct.c_void_p, ct.c_uint32]),
+    "kiln_coll_feed": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint32]),
     "kiln_coll_next": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t, ct.c_void_p]),
     "kiln_coll_open": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_uint32, ct.c_void_p]),
     "kiln_coll_rename": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_char_p]),
@@ -936,6 +955,7 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_container_each": (ct.c_int, [ct.c_void_p, kiln_container_each_each, ct.c_void_p]),
     "kiln_container_expire": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint32, ct.c_uint64]),
     "kiln_container_expiry": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p]),
+    "kiln_container_feed": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint32]),
     "kiln_container_field_define": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_char_p, ct.c_int,
         ct.c_uint32, ct.c_void_p]),
     "kiln_container_field_find": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_char_p, ct.c_void_p,
@@ -963,6 +983,7 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_erase": (ct.c_int, [ct.c_void_p, kiln_erase_progress, ct.c_void_p]),
     "kiln_error_last": (ct.c_void_p, []),
     "kiln_expiry_accept_clock": (ct.c_int, [ct.c_void_p]),
+    "kiln_feed_keep": (ct.c_int, [ct.c_void_p, ct.c_uint64, ct.c_uint64]),
     "kiln_field_describe": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p]),
     "kiln_field_drop": (ct.c_int, [ct.c_void_p, ct.c_uint32]),
     "kiln_field_each": (ct.c_int, [ct.c_void_p, kiln_field_each_each, ct.c_void_p]),
@@ -1118,14 +1139,16 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
 OPTIONAL = {"kiln_client_attach", "kiln_client_batch_clear", "kiln_client_batch_free",
     "kiln_client_batch_new", "kiln_client_batch_records", "kiln_client_batch_words",
     "kiln_client_close", "kiln_client_create", "kiln_client_db_release", "kiln_client_db_use",
-    "kiln_client_drop", "kiln_client_error", "kiln_client_is_table", "kiln_client_loader_add",
-    "kiln_client_loader_close", "kiln_client_loader_flush", "kiln_client_loader_open",
-    "kiln_client_open", "kiln_client_partitions", "kiln_client_reply_free",
-    "kiln_client_session_close", "kiln_client_session_open", "kiln_client_session_sql",
-    "kiln_client_split", "kiln_client_sql_close", "kiln_client_sql_next", "kiln_client_transact",
-    "kiln_client_where", "kiln_node_add", "kiln_node_add_read_replica", "kiln_node_close",
-    "kiln_node_db", "kiln_node_db_drop", "kiln_node_db_import", "kiln_node_db_next",
-    "kiln_node_db_restore", "kiln_node_demote", "kiln_node_info", "kiln_node_lead",
-    "kiln_node_members", "kiln_node_open", "kiln_node_promote", "kiln_node_reload",
-    "kiln_node_remove", "kiln_sql_classify", "kiln_sql_text_writes", "kiln_token_wait",
-    "kiln_txn_begin_after", "kiln_txn_begin_linearizable", "kiln_txn_commit_token"}
+    "kiln_client_drop", "kiln_client_error", "kiln_client_feed_close", "kiln_client_feed_position",
+    "kiln_client_is_table", "kiln_client_loader_add", "kiln_client_loader_close",
+    "kiln_client_loader_flush", "kiln_client_loader_open", "kiln_client_open",
+    "kiln_client_partitions", "kiln_client_reply_free", "kiln_client_session_close",
+    "kiln_client_session_open", "kiln_client_session_sql", "kiln_client_split",
+    "kiln_client_sql_close", "kiln_client_sql_next", "kiln_client_transact",
+    "kiln_client_watch_open", "kiln_client_watch_page", "kiln_client_where", "kiln_node_add",
+    "kiln_node_add_read_replica", "kiln_node_close", "kiln_node_db", "kiln_node_db_drop",
+    "kiln_node_db_import", "kiln_node_db_next", "kiln_node_db_restore", "kiln_node_demote",
+    "kiln_node_info", "kiln_node_lead", "kiln_node_members", "kiln_node_open", "kiln_node_promote",
+    "kiln_node_reload", "kiln_node_remove", "kiln_sql_classify", "kiln_sql_text_writes",
+    "kiln_token_wait", "kiln_txn_begin_after", "kiln_txn_begin_linearizable",
+    "kiln_txn_commit_token"}

@@ -14,6 +14,7 @@ from ._compression import Compression, compression_mode, measure
 from ._dictionary import Dictionary, Items, Record, Values, fitting, has_value
 from ._expiry import Expiry, delay_seconds
 from ._export import ContainerExports
+from ._feed import feed_mode
 from ._handles import Child, reading, writing
 from ._library import InvalidError, TooBigError, as_name, check, found, lib, number, sized, unsigned
 
@@ -357,6 +358,11 @@ class Container(MutableMapping[int, Record], ContainerExports):
         info = sized(c.kiln_container_info)
         check(lib.kiln_container_describe(self._txn, self._number, ct.byref(info)))
         return bool(info.flags & c.KILN_CONTAINER_VERSIONS)
+
+    @writing
+    def feed(self, enabled: bool = True, *, old: bool = False) -> None:
+        """Turn the change feed on or off.  old: it also keeps the values that are replaced."""
+        check(lib.kiln_container_feed(self._txn, self._number, feed_mode(enabled, old)))
 
     @writing
     def compress(self, enabled: bool = True, *, retrain: bool = False) -> None:

@@ -12,6 +12,7 @@ a write may still commit; it commits completely or not at all.
 """
 import asyncio
 import contextlib
+import ctypes as ct
 import functools
 import threading
 import time
@@ -20,14 +21,14 @@ from collections.abc import AsyncIterator, Callable, Coroutine, Generator, Itera
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar
 
-from . import _client, _sql
+from . import _client, _sql, _watch
 from ._client_handles import Handle, canceled_by
 from ._commit_wait import has_changed, timed_out, watch
 from ._database import Database
 from ._handles import DbHandle
 from ._library import StateError, milliseconds
 
-__all__ = ["Client", "Loader", "Results", "Rows", "connect", "wait_for_commit"]
+__all__ = ["Client", "Loader", "Results", "Rows", "Watcher", "connect", "wait_for_commit"]
 
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
@@ -229,6 +230,72 @@ class Rows(Results[_sql.Row]):
         return self
 
 
+class Watcher(_Resource):
+    """As kiln.Watcher.  Canceling a task that waits for a change loses none."""
+    _sync: _watch.Watcher
+
+    def __init__(self) -> None:
+        self._lock = asyncio.Lock()
+
+    async def _start(self, workers: _Workers, watch: Callable[[], _watch.Watcher]) -> "Watcher":
+        def start() -> None:
+            self._sync = watch()
+
+        def abandon() -> None:
+            if hasattr(self, "_sync"):
+                self._sync.close()
+
+        await workers.run(start, abandon)
+        return self
+
+    @property
+    def position(self) -> str:
+        """As that of kiln.Watcher."""
+        return self._sync.position
+
+    async def _fill(self) -> None:
+        """A wait has no end, so it must neither occupy the client's threads nor delay the exit."""
+        def job(filled: Future[None]) -> None:
+            try:
+                self._sync._fill(stop)
+                filled.set_result(None)
+            except Exception as error:
+                filled.set_exception(error)
+            finally:
+                del filled  # it refers to the exception, whose traceback refers to this frame
+
+        stop, future = ct.c_uint32(), Future[None]()
+        future.set_running_or_notify_cancel()
+        threading.Thread(target=job, args=(future,), name="kiln-aio-watch", daemon=True).start()
+        try:
+            await asyncio.wrap_future(future)
+        finally:
+            stop.value = 1
+            del future
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> _watch.Change:
+        async with self._lock:
+            if self._sync._must_fill():
+                await self._fill()
+            if (change := self._sync._take()) is None:
+                raise StopAsyncIteration
+            return change
+
+    async def close(self) -> None:
+        """End the iteration, also in a task that is waiting."""
+        self._sync.close()
+
+
+class _Watching(_Opening[Watcher]):
+    async def __aiter__(self) -> AsyncIterator[_watch.Change]:
+        async with self as watcher:
+            async for change in watcher:
+                yield change
+
+
 class Loader(_Resource):
     """As kiln.Loader.  Leaving an `async with` block flushes it, unless the block raises."""
     _sync: _client.Loader
@@ -301,6 +368,12 @@ class Client(_Resource):
     def sql(self, text: str, parameters: _sql.Parameters = ()) -> _Query:
         """As kiln.Client.sql().  `await`, `async with` or `async for` runs the statement."""
         return _Query(Rows(self._workers)._start(lambda: self._sync.sql(text, parameters)))
+
+    def watch(self, *sources: str, position: str | None = None, snapshot: bool = False,
+              old: bool = False, wait: float | None = None) -> _Watching:
+        """As kiln.Client.watch().  It begins at the `await`, `async with` or `async for`."""
+        return _Watching(Watcher()._start(self._workers, lambda: self._sync.watch(
+            *sources, position=position, snapshot=snapshot, old=old, wait=wait)))
 
     def loader(self) -> _Opening[Loader]:
         """Begin a bulk load, with `await` or `async with`."""

@@ -21,6 +21,7 @@ PROGRAM = r"""
 #include <kiln_client.h>
 #include <kiln_cluster.h>
 #include <kiln_expiry.h>
+#include <kiln_feed.h>
 #include <kiln_frontend.h>
 #include <kiln_sql.h>
 #include <iostream>
