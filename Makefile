@@ -39,6 +39,7 @@ include mk/engine.mk
 include mk/test.mk
 include mk/campaigns.mk
 include mk/bench.mk
+include mk/bench_expiry.mk
 include mk/bench_load.mk
 include mk/bench_schema.mk
 include mk/bench_feed.mk
@@ -114,6 +115,7 @@ help:
 	@echo '  bench-schema        DDL and introspection among 300 and 5,000 tables, against sqlite3'
 	@echo '  bench-django        the tests of Django, against sqlite3; DJANGO_SOURCE=DIR, BENCH_ARGS=--short'
 	@echo '  bench-sharing       several processes on one database, beside SQLite and LMDB'
+	@echo '  bench-expiry        a writer while a million records expire; BENCH_ARGS=100000 for fewer'
 	@echo '  bench-feed          loads with a change feed against none'
 	@echo '  bench-follow        a writer during a continuous backup, and what a lost host costs; BENCH_ARGS=--help'
 	@echo '  bench-storage       compression and encryption, beside RocksDB and SQLCipher; BENCH_ARGS=--help'

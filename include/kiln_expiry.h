@@ -22,7 +22,8 @@ extern "C" {
 
 /*
  * Let the records of a container expire `after_seconds` after the time in `field`, as a part of the
- * transaction.  Field 0 turns expiry off.  After the first use, earlier releases refuse the records.
+ * transaction.  Field 0 turns expiry off.  After the first use, earlier releases refuse the
+ * records.
  *
  * A time is a KILN_DATETIME, a number of seconds since 1970, or an ISO 8601 text.  A record without
  * a time never expires, and one with several expires by the earliest.  The container needs an index

@@ -421,7 +421,7 @@ expiry_read(struct import *import, const char *name)
     for (size_t i = 0; i < import->containers.size / sizeof(*all); i++)
         is_imported |= all[i].number == container;
     if (!is_imported || import->frames.version < EXPORT_VERSION_SETTINGS)
-        return utils_frames_malformed(&import->frames, "an entry for expiry is out of place");
+        FTK_TRY(utils_frames_malformed(&import->frames, "an entry for expiry is out of place"));
     rc = kiln_container_expire(import->txn, container, field, seconds);
 out:
     return rc;

@@ -102,8 +102,13 @@ class Expiry(Case):
                            "(3, unixepoch() + 9000)")
                 client.transact(Batch().expire("t", "at", after=HOUR))
                 self.await_rows(client, "t", [2, 3])
-                client.sql("ALTER TABLE t EXPIRE at")
+                (row,), = (schema["containers"]
+                           for schema in client.split(Batch().operation("SCHEMA")))
+                self.assertEqual([row[f"expiry_{name}"] for name in ("field", "seconds", "lag")],
+                                 [b"at", 3600, 0])
+                client.transact(Batch().expire("t", "at"))
                 self.await_rows(client, "t", [3])
+                client.sql("ALTER TABLE t EXPIRE at AFTER 1 DAY")
                 self.assertEqual(client.transact(Batch().accept_clock()), [False])
                 client.transact(Batch().expire("t", None))
                 client.sql("DROP INDEX by_at")

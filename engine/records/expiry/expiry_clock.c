@@ -4,8 +4,8 @@
  * not move.
  *
  * The stored row is one reading of three clocks.  The guarded time of a later moment is the row's,
- * plus the time that has provably elapsed.  If the system clock is within the tolerance of that, the
- * two are set equal.  Otherwise the guarded time *lags*, or leads:
+ * plus the time that has provably elapsed.  If the system clock is within the tolerance of that,
+ * the two are set equal.  Otherwise the guarded time *lags*, or leads:
  *
  *     system   ____/------------------------------
  *                  |                      ./

@@ -2,8 +2,8 @@
 /*
  * engine/records/expiry/expiry_due.c -- finds the records that are due.
  *
- * A value is due if it is a time at or before the *cutoff*, which is now minus the delay.  Each form
- * of a time has its own range of the index, and every entry in a range is checked.
+ * A value is due if it is a time at or before the *cutoff*, which is now minus the delay.  Each
+ * form of a time has its own range of the index, and every entry in a range is checked.
  */
 #include <math.h>
 #include <stdio.h>

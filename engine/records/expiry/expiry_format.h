@@ -2,8 +2,8 @@
 /*
  * engine/records/expiry/expiry_format.h -- the stored rows of expiry.
  *
- * The collection is created for the first container with expiry.  A key is a container's number (big-endian,
- * 4 bytes) for its setting, or 0 for the clock.  Numbers in rows are little-endian.
+ * The collection is created for the first container with expiry.  A key is a container's number
+ * (big-endian, 4 bytes) for its setting, or 0 for the clock.  Numbers in rows are little-endian.
  *
  *    Setting row:
  *      0   1  form           EXPIRY_ROW_FORM

@@ -285,6 +285,14 @@ SECTIONS = {
             f"{how} a sync": line(f"commit to a reader .* {how} a sync: median # us p99 #",
                                   "{0:.0f} µs|{1:.0f} µs") for how in ("without", "with")}},
         rounds=3),
+    "expiry": Section(
+        [BENCH + "expiry/expirybench DIR"],
+        {"the writer|expiry takes|its records/s meanwhile|alone|relative": {
+            "none": line("no writer expiry takes # s", "{0:.1f} s|||"),
+            **{what: line(f"{what} expiry takes # s writer #/s alone #/s ratio #",
+                          "{0:.0f} s|{1:,.0f}|{2:,.0f}|{3:.2f}")
+               for what in ("durable commits of one record", "lazy commits of one record",
+                            "durable commits of 100 records")}}}),
     "maintenance": Section(
         [BENCH + "usable/usable_" + command for command in (
             "backup 512 --full", "compact --size 1G --scattered", "background_index 1000000",
