@@ -5,6 +5,8 @@
 #include "engine/open/suspend.h"
 #include "engine/txn/db_share.h"
 
+static _Thread_local bool announced;
+
 struct ftk_file *
 passing_announce(const char *path)
 {
@@ -17,5 +19,19 @@ passing_announce(const char *path)
         (void)ftk_file_mark(lock, PASSING_MARK, true);
     }
     ftk_dir_close(dir);
+    announced = true;
     return lock;
+}
+
+void
+passing_end(struct ftk_file *notice)
+{
+    announced = false;
+    ftk_file_close(notice);
+}
+
+bool
+passing_is_own(void)
+{
+    return announced;
 }

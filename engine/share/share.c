@@ -8,6 +8,7 @@
 #include "engine/monitor/monitor_client.h"
 #include "engine/open/monitor_door.h"
 #include "engine/open/open.h"
+#include "engine/open/passing.h"
 #include "engine/open/suspend.h"
 #include "engine/share/guest.h"
 #include "ftk/clock.h"
@@ -164,7 +165,7 @@ share_open(const char *path, const kiln_options *options, kiln_db **db_out)
     if (may_share && (options->flags & KILN_SHARED))
         return guest_open(path, options, db_out);
     rc = exclusive_open(path, options, db_out);
-    if (rc == FTK_INUSE && may_share && !ftk_lease_refused())
+    if (rc == FTK_INUSE && may_share && !ftk_lease_refused() && !passing_is_own())
         rc = open_after_passing(path, options, db_out);
     if (rc != FTK_INUSE || !may_share || ftk_lease_refused())
         return rc;

@@ -264,7 +264,7 @@ archive_sample(const struct utils_call *call, kiln_db *db, struct utils_sample *
     if (status == KILN_OK)
         status = kiln_report_get(reader, &sample->report, &sample->stat);
     (void)kiln_close(reader); /* it has written nothing */
-    ftk_file_close(notice);
+    passing_end(notice);
     if (status == KILN_INUSE)
         return utils_sample_take(call, sample) == KILN_OK && sample->report.alive;
     return status == KILN_OK;

@@ -340,7 +340,7 @@ sample_alone(const struct utils_call *call, struct utils_sample *sample)
     struct ftk_file *notice = passing_announce(call->arguments[0]);
     const kiln_status status = sample_by_open(call, KILN_OPEN_READONLY, sample);
 
-    ftk_file_close(notice);
+    passing_end(notice);
     return status;
 }
 

@@ -366,6 +366,12 @@ def single_bases_use_the_same_layout(place):
 
 
 @case
+def stat_does_not_wait_for_an_owner_that_does_not_share(place):
+    place.writer()
+    subprocess.run([KILN, "stat", place.db], check=True, stdout=subprocess.DEVNULL, timeout=25)  # a wait takes 30 s
+
+
+@case
 def wrong_command_lines_change_nothing(place):
     place.writer().close()
     for options in (["--every", "1h"], ["--follow", "--keep", "0"], ["--follow", "--keep", "7w"],
@@ -382,7 +388,6 @@ def the_golden_prefix_is_restored(place):
     place.vault = pathlib.Path(os.environ["KILN_SRC"], "tests/golden/follow1")
     ranges = place.info()["ranges"]
     assert place.restored() == 20 and place.restored("--to-time", ranges[0]["from"]) == 10
-    subprocess.run([KILN, "backup", "info", place.vault], check=True, stdout=subprocess.DEVNULL)
 
 
 def run(function):

@@ -82,7 +82,7 @@ a_writer_waits_for_a_passing_reader(void)
     job_start(&job, db, 1, 1, 8);
     usleep(200000);
     MUST(kiln_close(reader));
-    ftk_file_close(notice);
+    passing_end(notice);
     CHECK_EQ(job_join(&job), KILN_OK);
     MUST(kiln_close(db));
     files_check(1, 1);
