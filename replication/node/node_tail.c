@@ -13,10 +13,6 @@ enum {
     READ_AIM = 4 << 20,
 };
 
-#define EACH_REPORT(node, report)                                                                  \
-    for (struct tail_report *report = (node)->tail_reports;                                        \
-         report != NULL && report < (node)->tail_reports + (node)->tail_report_count; report++)
-
 /* ---- reports ---- */
 
 ftk_status
@@ -27,8 +23,9 @@ node_tail_report(struct node *node, const struct tail_report *report)
     uint32_t count = 0;
     ftk_status rc = FTK_OK;
 
-    EACH_REPORT(node, other)
-    {
+    for (size_t i = 0; i < node->tail_report_count; i++) {
+        struct tail_report *other = &node->tail_reports[i];
+
         if (other->database != report->database)
             continue;
         count++;
@@ -57,8 +54,9 @@ node_tail_forget(struct node *node, uint32_t database)
 {
     size_t kept = 0;
 
-    EACH_REPORT(node, report)
-    {
+    for (size_t i = 0; i < node->tail_report_count; i++) {
+        const struct tail_report *report = &node->tail_reports[i];
+
         if (report->database != database)
             node->tail_reports[kept++] = *report;
     }
@@ -82,8 +80,9 @@ node_tail_lag(const struct node *node, uint32_t database, uint64_t *bytes_out)
     const struct group *group;
 
     *bytes_out = 0;
-    EACH_REPORT(node, report)
-    {
+    for (size_t i = 0; i < node->tail_report_count; i++) {
+        const struct tail_report *report = &node->tail_reports[i];
+
         if (report->database == database && (worst == NULL || report->stored_ns < worst->stored_ns))
             worst = report;
     }
@@ -128,8 +127,9 @@ tail_release_max(const struct group *group)
     const struct node *node = group->node;
     uint64_t index = node->now_ms < group->database.hold_ms ? group->log.base : NEVER;
 
-    EACH_REPORT(node, report)
-    {
+    for (size_t i = 0; i < node->tail_report_count; i++) {
+        const struct tail_report *report = &node->tail_reports[i];
+
         if (report->database == group->id && report->index != 0 &&
             report->index >= group->log.base && node->now_ms < report->heard_ms + HOLD_MS)
             index = min_u64(index, report->index - 1);
