@@ -77,9 +77,7 @@ position_parse(struct client_shares *shares, const char *text)
     uint16_t owners[PARTITION_SLOTS_MAX];
     ftk_status rc = FTK_OK;
 
-    if (*text++ != 'P')
-        return FTK_FAIL(FTK_GAP, "the position is not that of a partitioned database");
-    while (*text == ',') {
+    for (text++; *text == ',';) {
         char *mark;
         const unsigned long modulus = strtoul(text + 1, &mark, 10);
         const unsigned long remainder = *mark == '.' ? strtoul(mark + 1, &mark, 10) : modulus;
@@ -379,7 +377,6 @@ ftk_status
 client_shares_open(const struct client_feed_query *query, struct client_call *call,
                    const char *position, struct client_shares **shares_out)
 {
-    const bool begins = position == NULL || position[0] == 0;
     struct client_shares *shares = NULL;
     kiln_change unused;
     bool found = false;
@@ -390,10 +387,14 @@ client_shares_open(const struct client_feed_query *query, struct client_call *ca
     shares->call.client = call->client;
     shares->exchange.call = &shares->call;
     FTK_TRY(map_renew(shares, call));
-    for (uint32_t n = 0; begins && n < call->map->partition_count; n++)
+    if (position[0] == 'P')
+        FTK_TRY(position_parse(shares, position));
+    /* A partition can tell whether any other text is malformed, or from another database. */
+    for (uint32_t n = 0; position[0] != 'P' && n < call->map->partition_count; n++) {
         FTK_TRY(share_add(shares, partition_map_share(call->map, n),
                           (query->flags & KILN_FEED_SNAPSHOT) != 0));
-    FTK_TRY(begins ? FTK_OK : position_parse(shares, position));
+        FTK_TRY(client_feed_cursor_set(&shares->at[n]->cursor, client__text(position)));
+    }
     rc = round_run(shares, call, 0, 0, &unused, &found);
     FTK_ASSERT(!found);
 out:

@@ -13,7 +13,7 @@
 
 struct client_shares;
 
-/* `call` has a map.  `query` is borrowed until the close.  Without a position, it fixes one in every
+/* `call` has a map.  `query` is borrowed until the close.  If `position` is empty, it fixes one in every
  * partition.  errors: as kiln_client_feed_open. */
 ftk_status client_shares_open(const struct client_feed_query *query, struct client_call *call,
                               const char *position, struct client_shares **shares_out);
