@@ -10,3 +10,7 @@ bench-follow: seaweed
 	@$(MAKE) --no-print-directory $(PAR) $(BUILD)/bin/kiln $(FOLLOW_WRITER)
 	@mkdir -p '$(BUILD)/tmp'
 	@$(PYBENCH) tests/bench/follow/followbench.py $(BENCH_ARGS)
+
+# What `make figures` builds for that benchmark.
+.PHONY: $(BUILD)/tests/bench/follow/programs
+$(BUILD)/tests/bench/follow/programs: seaweed $(FOLLOW_WRITER)

@@ -540,7 +540,8 @@ sync_lead(struct rfl_log *log, uint64_t anchor)
     }
     while (file_count > 0) {
         file_count--;
-        ftk_file_hint(files[file_count], FTK_HINT_DONTNEED, 0, 0);
+        if (!rfl_is_held(log)) /* a follower is about to read it */
+            ftk_file_hint(files[file_count], FTK_HINT_DONTNEED, 0, 0);
         ftk_file_close(files[file_count]);
     }
     return rc;

@@ -316,8 +316,9 @@ base_is_due(const struct loop *loop)
 static bool
 is_final(const struct loop *loop, ftk_status status)
 {
-    return status == FTK_FOREIGN || status == FTK_BAD_SECRET || status == FTK_UNSUPPORTED ||
-           status == FTK_VERSION || (status == FTK_INVALID && !loop->was_attached);
+    if (status == FTK_BAD_SECRET) /* after a key change, the log still extends the last base */
+        return !is_restorable(loop);
+    return status == FTK_FOREIGN || status == FTK_UNSUPPORTED || status == FTK_VERSION || (status == FTK_INVALID && !loop->was_attached);
 }
 
 static ftk_status

@@ -293,6 +293,13 @@ SECTIONS = {
                           "{0:.0f} s|{1:,.0f}|{2:,.0f}|{3:.2f}")
                for what in ("durable commits of one record", "lazy commits of one record",
                             "durable commits of 100 records")}}}),
+    "follow": Section(
+        ["tests/bench/follow/followbench.py"],
+        {"commits/s|with a continuous backup|without|relative|loss": {
+            title: line(f"{level} #/s alone #/s # loss # s", "{0}|{1}|{2:lead}|{3:.1f} s")
+            for level, title in (("full", "durable"), ("os", "to the operating system"),
+                                 ("lazy", "lazy"))}},
+        rounds=3, programs="follow/programs"),
     "maintenance": Section(
         [BENCH + "usable/usable_" + command for command in (
             "backup 512 --full", "compact --size 1G --scattered", "background_index 1000000",

@@ -329,6 +329,14 @@ def an_encrypted_database_sends_no_plain_bytes(place):
     place.refused(status=7)
     place.follower().ends(7)
     kiln("backup", "info", place.vault)
+    writer.close()
+    follower = place.follower(*secret, "--every", "1s").says("stored base")
+    (place.home / "new").write_bytes(os.urandom(32))
+    kiln("key", "change", place.db, *secret, "--new-key-file", place.home / "new")
+    follower.says("retrying")
+    place.writer("os", f"key={place.home / 'new'}")("write", 5, 100)
+    follower.stop()
+    assert place.restored(secret=secret) == 115
 
 
 @case
@@ -402,5 +410,5 @@ def run(function):
 
 if __name__ == "__main__":
     names = sys.argv[1:] or os.environ.get("FOLLOW_CASES", "").split()
-    with concurrent.futures.ThreadPoolExecutor(5) as pool:
+    with concurrent.futures.ThreadPoolExecutor(8) as pool:
         sys.exit(not all(list(pool.map(run, [each for each in CASES if not names or each.__name__ in names]))))
