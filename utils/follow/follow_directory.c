@@ -69,8 +69,10 @@ files_open(const char *path, const uint8_t *identity, bool wants_log, struct fil
         const struct ftk_error error = *ftk_error_last();
 
         if (format1_header_read(files->data, &files->header) == FTK_OK)
-            FTK_TRY(FTK_FAIL(FTK_UNSUPPORTED, "%.100s has data format 1; open it for writing once, "
-                                              "which upgrades it", path));
+            FTK_TRY(FTK_FAIL(FTK_UNSUPPORTED,
+                             "%.100s has data format 1; open it for writing once, "
+                             "which upgrades it",
+                             path));
         ftk_error_set(&error);
         if (rc == FTK_FOREIGN && identity != NULL) /* a copy that is being put back */
             rc = FTK_FAIL(FTK_CORRUPT, "%s", error.text);
@@ -80,8 +82,10 @@ files_open(const char *path, const uint8_t *identity, bool wants_log, struct fil
         FTK_TRY(FTK_FAIL(FTK_FOREIGN, "%.100s is another database now; back it up to a new prefix",
                          path));
     if (wants_log && (files->header.flags & HEADER_EXTERNAL_LOG))
-        FTK_TRY(FTK_FAIL(FTK_UNSUPPORTED, "%.100s has no log of its own; for a replica, give its "
-                                          "kiln:// address", path));
+        FTK_TRY(FTK_FAIL(FTK_UNSUPPORTED,
+                         "%.100s has no log of its own; for a replica, give its "
+                         "kiln:// address",
+                         path));
     if (wants_log)
         rc = ftk_dir_open_in(dir, *log_dir != 0 ? log_dir : LOG_DIR, &files->log);
 out:
@@ -377,8 +381,8 @@ follow_directory_lag(const char *path)
     lag = json_pack("{so so sf so so so}", "target", ftk_json_text(hold.target), "running",
                     ftk_json_count(running), "lag_seconds",
                     now_ns > hold.current_ns ? (double)(now_ns - hold.current_ns) / 1e9 : 0.0,
-                    "lag_bytes", ftk_json_count(end.lsn > hold.lsn ? end.lsn - hold.lsn : 0), "gaps",
-                    ftk_json_count(hold.gaps), "error", ftk_json_text(hold.error));
+                    "lag_bytes", ftk_json_count(end.lsn > hold.lsn ? end.lsn - hold.lsn : 0),
+                    "gaps", ftk_json_count(hold.gaps), "error", ftk_json_text(hold.error));
 out:
     files_close(&files);
     return lag;

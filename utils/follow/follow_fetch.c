@@ -188,11 +188,15 @@ follow_fetch_log(struct follow_fetch *fetch, struct ftk_span *bytes_out)
 
         rc = FTK_FAIL(rc, "%.100s; the log before it reaches --to-time %s", cause.text, time);
     } else if (rc == FTK_OK && fetch->met_gap) {
-        rc = FTK_FAIL(FTK_GAP, "the time lies in a gap of the backup, which begins at %s; kiln "
-                               "backup info shows the times that can be restored", time);
+        rc = FTK_FAIL(FTK_GAP,
+                      "the time lies in a gap of the backup, which begins at %s; kiln "
+                      "backup info shows the times that can be restored",
+                      time);
     } else if (rc == FTK_OK) {
-        rc = FTK_FAIL(FTK_NOTFOUND, "the backup ends at %s, and later commits may be missing; omit "
-                                    "--to-time to restore all that it has", time);
+        rc = FTK_FAIL(FTK_NOTFOUND,
+                      "the backup ends at %s, and later commits may be missing; omit "
+                      "--to-time to restore all that it has",
+                      time);
     }
     ftk_error_copy(&fetch->error, rc);
     return rc;

@@ -88,8 +88,8 @@ follow_prefix_claim(const struct follow_prefix *prefix)
             FTK_TRY(FTK_FAIL(FTK_FOREIGN, "the prefix has bases of an unknown database, because "
                                           "its object " MARKER_NAME " is missing; use another"));
         rc = objects_put_new(prefix->store, MARKER_NAME, marker_encode(prefix, text));
-    } else if (rc == FTK_OK && (found.kind != prefix->kind ||
-                                memcmp(found.identity, prefix->identity, 16) != 0)) {
+    } else if (rc == FTK_OK &&
+               (found.kind != prefix->kind || memcmp(found.identity, prefix->identity, 16) != 0)) {
         rc = FTK_EXISTS;
     }
     if (rc == FTK_EXISTS)
@@ -213,9 +213,9 @@ follow_piece_decode(const struct follow_prefix *prefix, uint64_t number, struct 
     const uint64_t checksum = ftk_reader_u64(&reader);
     const uint32_t version = ftk_reader_u32(&reader);
     struct follow_piece piece = {.flags = ftk_reader_u32(&reader)};
-    uint64_t *const fields[] = {&piece.number,   &piece.chain,     &piece.from.order,
+    uint64_t *const fields[] = {&piece.number,      &piece.chain,    &piece.from.order,
                                 &piece.from.detail, &piece.to.order, &piece.to.detail,
-                                &piece.time_ns,  &piece.place};
+                                &piece.time_ns,     &piece.place};
     char name[FOLLOW_NAME_BYTES];
 
     *piece_out = (struct follow_piece){0};
@@ -275,12 +275,12 @@ follow_pieces_list(const struct follow_prefix *prefix, uint64_t first, uint64_t 
                    void *context)
 {
     char after[FOLLOW_NAME_BYTES];
-    const struct objects_listing listing = {
-        .prefix = "log/",
-        .after = first > 1 ? follow_piece_name(after, first - 1) : NULL,
-        .count_max = count_max,
-        .each = piece_note,
-        .context = &(struct piece_listing){each, context}};
+    const struct objects_listing listing = {.prefix = "log/",
+                                            .after = first > 1 ? follow_piece_name(after, first - 1)
+                                                               : NULL,
+                                            .count_max = count_max,
+                                            .each = piece_note,
+                                            .context = &(struct piece_listing){each, context}};
 
     return objects_list(prefix->store, &listing);
 }

@@ -88,8 +88,9 @@ newest_base_note(struct loop *loop, const struct follow_catalog *catalog)
 static ftk_status
 rival_refusal(void)
 {
-    return FTK_FAIL(FTK_FOREIGN, "another copy of this database is backed up to this prefix, or was "
-                                 "a moment ago; each copy needs its own prefix");
+    return FTK_FAIL(FTK_FOREIGN,
+                    "another copy of this database is backed up to this prefix, or was "
+                    "a moment ago; each copy needs its own prefix");
 }
 
 /* Is the tip so young that another follower, which did not stop, may still be running? */
@@ -187,7 +188,8 @@ piece_make(struct loop *loop, bool base_waits, uint64_t *time_out)
         next->time_ns = read.more ? loop->tip.time_ns : time_ns;
         next->flags = read.more ? FOLLOW_PARTIAL : loop->stop_ns != 0 ? FOLLOW_STOPPED : 0;
         wanted |= loop->object.size > FOLLOW_PIECE_HEADER || next->flags != 0 ||
-                  (loop->tip.flags & FOLLOW_PARTIAL) != 0 || !follow_position_equal(read.from, read.to) || ftk_clock_ns() >= loop->idle_due_ns;
+                  (loop->tip.flags & FOLLOW_PARTIAL) != 0 ||
+                  !follow_position_equal(read.from, read.to) || ftk_clock_ns() >= loop->idle_due_ns;
         *time_out = read.more ? 0 : time_ns;
     } else if (base_waits) { /* a chain begins with an empty piece */
         read.from = read.to = loop->job.entry.position;
@@ -306,7 +308,8 @@ base_is_due(const struct loop *loop)
 {
     const uint64_t now_ns = ftk_clock_wall_ns(), time_ns = loop->base.time_ns;
 
-    if (!is_restorable(loop) || (loop->weight > WEIGHT_BYTES_MIN && loop->weight > loop->base.bytes))
+    if (!is_restorable(loop) ||
+        (loop->weight > WEIGHT_BYTES_MIN && loop->weight > loop->base.bytes))
         return true;
     return (now_ns > time_ns ? now_ns - time_ns : time_ns - now_ns) >= loop->every_ns;
 }
@@ -318,7 +321,8 @@ is_final(const struct loop *loop, ftk_status status)
 {
     if (status == FTK_BAD_SECRET) /* after a key change, the log still extends the last base */
         return !is_restorable(loop);
-    return status == FTK_FOREIGN || status == FTK_UNSUPPORTED || status == FTK_VERSION || (status == FTK_INVALID && !loop->was_attached);
+    return status == FTK_FOREIGN || status == FTK_UNSUPPORTED || status == FTK_VERSION ||
+           (status == FTK_INVALID && !loop->was_attached);
 }
 
 static ftk_status

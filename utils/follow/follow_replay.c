@@ -139,8 +139,9 @@ follow_directory_restore(struct follow_restore *restore)
         options.target = restore->target;
         options.target_value = restore->target_value;
     }
-    rc = restore->destination != NULL ? kiln_restore(restore->destination, &options, &restore->report)
-                                      : kiln_backup_verify(&options, &restore->report);
+    rc = restore->destination != NULL
+             ? kiln_restore(restore->destination, &options, &restore->report)
+             : kiln_backup_verify(&options, &restore->report);
     utils_progress_end(&replay.progress);
 out:
     if (replay.log.dir != NULL) {

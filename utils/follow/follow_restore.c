@@ -92,8 +92,8 @@ base_is_later(const struct backup *backup, const struct follow_entry *base,
     size_t size;
     ftk_status rc = FTK_OK;
 
-    *later_out = restore->target == KILN_RESTORE_TIME &&
-                 base->time_ns / 1000 > restore->target_value / 1000;
+    *later_out =
+        restore->target == KILN_RESTORE_TIME && base->time_ns / 1000 > restore->target_value / 1000;
     if (restore->target != KILN_RESTORE_TXN)
         return rc;
     if (backup->prefix.kind == FOLLOW_PARTITIONED)
@@ -150,22 +150,26 @@ restore_show(const struct backup *backup, const struct follow_restore *restore)
     follow_time_text(time, report->txn_ns);
     follow_time_text(complete, logged ? fetch->complete_ns : fetch->base.time_ns);
     if (gap)
-        utils_complain(call, "warning: the backup has a gap after %s, and no base after the gap; "
-                             "later commits are missing", complete);
+        utils_complain(call,
+                       "warning: the backup has a gap after %s, and no base after the gap; "
+                       "later commits are missing",
+                       complete);
     if (fetch->cuts || (restore->target == KILN_RESTORE_TIME && fetch->base.first == 0))
         utils_complain(call, "note: %s, so this is the state of %s",
                        fetch->cuts ? "the commits at that time have no timestamps"
-                                   : "the last base before that time has no log", complete);
+                                   : "the last base before that time has no log",
+                       complete);
     if (report->clock_back_ns > 0 || report->clock_jump_ns > 0)
         utils_complain(call, "warning: the writer's clock was changed, so commit times may be "
                              "wrong; --to-txn is exact");
     if (utils_given(call, UTILS_JSON))
-        return utils_json_print(
-            call, json_pack("{sb ss so so so so ss sb}", "ok", true, "base", name, "txn_id",
-                            ftk_json_count(report->txn_id), "time",
-                            ftk_json_text(report->txn_ns != 0 ? time : NULL), "commits",
-                            ftk_json_count(report->commits), "log_bytes",
-                            ftk_json_count(report->log_bytes), "complete_time", complete, "gap", gap));
+        return utils_json_print(call,
+                                json_pack("{sb ss so so so so ss sb}", "ok", true, "base", name,
+                                          "txn_id", ftk_json_count(report->txn_id), "time",
+                                          ftk_json_text(report->txn_ns != 0 ? time : NULL),
+                                          "commits", ftk_json_count(report->commits), "log_bytes",
+                                          ftk_json_count(report->log_bytes), "complete_time",
+                                          complete, "gap", gap));
     printf("%-9s ", restore->dry_run ? "verified:" : "restored:");
     if (backup->prefix.kind != FOLLOW_PARTITIONED)
         printf("transaction %" PRIu64 " at %s, with %" PRIu64 " commit%s after ", report->txn_id,
@@ -265,8 +269,8 @@ end_find(struct survey *survey, const struct follow_entry *base, struct follow_p
     if (base->first < first || base->first > last) /* its own piece is missing */
         last = base->first - 1;
     if (last < base->first || runs.left.size > 0)
-        fault_tell(survey,
-                   FTK_FAIL(FTK_CORRUPT, "the object %s is missing", follow_piece_name(name, last + 1)));
+        fault_tell(survey, FTK_FAIL(FTK_CORRUPT, "the object %s is missing",
+                                    follow_piece_name(name, last + 1)));
     while (last >= base->first) {
         rc = follow_piece_get(&survey->backup->prefix, last, NULL, end_out);
         if (rc == FTK_CORRUPT)
@@ -298,7 +302,8 @@ ranges_find(struct survey *survey)
         while (i < catalog->count && end.number != 0 && catalog->bases[i].first <= end.number);
         follow_time_text(from, base->time_ns);
         follow_time_text(to, end.time_ns > to_ns ? end.time_ns : to_ns);
-        if (json_array_append_new(survey->ranges, json_pack("{ss ss}", "from", from, "to", to)) != 0)
+        if (json_array_append_new(survey->ranges, json_pack("{ss ss}", "from", from, "to", to)) !=
+            0)
             FTK_TRY(FTK_FAIL(FTK_NOMEM, "out of memory"));
     }
     survey->ends_in_gap = survey->runs.size > 0 &&
