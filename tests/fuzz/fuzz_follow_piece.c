@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/fuzz/fuzz_follow_piece.c -- a piece of a continuous backup: any bytes are refused, or become
- * segments and advance the position.  Input: the piece.  Its log is tried whatever its checksum is.
+ * tests/fuzz/fuzz_follow_piece.c -- a piece of a continuous backup: any bytes are refused, or
+ * become segments and advance the position.  Input: the piece.  Its log is tried even if its
+ * checksum is wrong.
  */
 #include <stdlib.h>
 

@@ -54,7 +54,8 @@ UTILS_OPTION(FIELDS, "fields", "LIST",
              "only these fields, NAME[:TYPE],...; a load then reads no header")
 UTILS_OPTION(FILE, "file", "FILE", "read the value from this file (-: standard input)")
 UTILS_OPTION(FOLLOW, "follow", NULL, "keep running, and send each new commit within about a second")
-UTILS_OPTION(FROM, "from", "KEY", "only keys from this one on; for watch, changes after this position")
+UTILS_OPTION(FROM, "from", "KEY",
+             "only keys from this one on; for watch, changes after this position")
 UTILS_OPTION(HELP, "help", NULL, "print this help; also -h")
 UTILS_OPTION(HEX, "hex", NULL, "keys and values are hexadecimal, two digits a byte")
 UTILS_OPTION(HOLD, "hold", "SIZE", "the most log that the database keeps for a late backup (1G)")
@@ -121,7 +122,7 @@ UTILS_OPTION(SEPARATOR, "separator", "CHAR",
 UTILS_OPTION(SHORT_ROWS, "short-rows", NULL, "accept rows that lack their last cells")
 UTILS_OPTION(SINCE, "since", "FILE", "incremental: only the pages changed since this backup")
 UTILS_OPTION(SKIP, "skip", "N", "skip this many lines first (detected title rows)")
-UTILS_OPTION(SNAPSHOT, "snapshot", NULL, 
+UTILS_OPTION(SNAPSHOT, "snapshot", NULL,
              "read all partitions at one instant; for watch, begin with the contents")
 UTILS_OPTION(STALE, "stale", NULL, "read the last checkpoint without contacting the writer")
 UTILS_OPTION(THREADS, "threads", "N", "threads that compress (4) or convert records (one per CPU)")

@@ -237,7 +237,10 @@ directory_report(struct follow_source *source, const struct follow_status *statu
     struct files files;
     ftk_status rc;
 
-    hold->lsn = status->positioned ? status->position.order : 0;
+    if (status->positioned)
+        hold->lsn = status->position.order;
+    else if (status->gaps > 0 || *status->error == 0) /* otherwise the store was not reached yet */
+        hold->lsn = 0;
     hold->gaps = status->gaps;
     if (status->current_ns != 0)
         hold->current_ns = status->current_ns;
@@ -298,8 +301,10 @@ following_begin(struct directory *directory, const struct files *files)
     snprintf(directory->hold.target, sizeof(directory->hold.target), "%s", call->arguments[1]);
     directory->hold.current_ns = ftk_clock_wall_ns();
     if (rfl_hold_read(files->log, files->header.identity, &before, &running) == FTK_OK &&
-        strcmp(before.target, directory->hold.target) == 0)
+        strcmp(before.target, directory->hold.target) == 0) {
+        directory->hold.lsn = before.lsn;
         directory->hold.current_ns = before.current_ns;
+    }
 out:
     if (db != NULL)
         (void)kiln_close(db); /* it has written nothing */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * utils/follow/follow_fetch.h -- downloads a base and its log for a restorer.  Several threads fetch
- * the pieces ahead, because most are small and a request's latency would dominate.
+ * utils/follow/follow_fetch.h -- downloads a base and its log for a restorer.  Several threads
+ * fetch the pieces ahead, because most are small and a request's latency would dominate.
  */
 #ifndef UTILS_FOLLOW_FETCH_H
 #define UTILS_FOLLOW_FETCH_H

@@ -2,7 +2,8 @@
 /*
  * tests/unit/follow/follow_writer.c -- an application that knows nothing of its backup.
  *
- *   follow_writer DIR [full|os|lazy] [shared] [quiet] [archive=DIR] [key=FILE] [log=DIR] [lazy_ms=N]
+ *   follow_writer DIR [full|os|lazy] [shared] [quiet] [archive=DIR] [key=FILE]
+ *                 [log=DIR] [lazy_ms=N]
  *
  * Commit number N puts "N TIME" under the key "count", and N with padding under N modulo 1,000, in
  * the collection "c".  So the count determines the whole state.  Each line of input is a command,

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/rfl/test_rfl_hold.c -- a follower holds and copies the log (README.md, invariant 19). */
+/* tests/unit/rfl/test_rfl_hold.c -- a follower holds and copies the log: invariant 19. */
 #include "rfl/rfl_hold.h"
 #include "rfl/rfl_tail.h"
 #include "rfl/rfl_view.h"
