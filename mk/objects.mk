@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# mk/objects.mk -- the S3 server and the program that the tests of the object store use.
+# mk/objects.mk -- the S3 server and the programs that the tests of object stores use.
 
 # A conda environment with SeaweedFS.  Without it, tests take `weed` from PATH or are skipped.
 SEAWEED_PREFIX ?= $(BUILD)/seaweed
@@ -13,3 +13,6 @@ seaweed:
 
 OBJECTS_TOOL := $(BUILD)/tests/unit/objects/objects_tool
 build-tests $(addsuffix .run,$(wildcard tests/unit/objects/test_*.sh)): $(OBJECTS_TOOL)
+
+FOLLOW_KILLS := $(addsuffix .run,$(wildcard tests/crash/*_follow_kills*.sh))
+build-tests $(FOLLOW_KILLS): $(BUILD)/tests/crash/follow_writer $(BUILD)/bin/kiln
