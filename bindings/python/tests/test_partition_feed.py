@@ -1,12 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The feed and expiry of a partitioned database, on one kilnd."""
+"""The feed and expiry of a partitioned database, on kilnd processes."""
 import subprocess
 import threading
 import time
 
 import kiln
 from kiln import Batch
-from nodes import PROGRAMS, OneNode
+from nodes import PROGRAMS, Nodes, OneNode
 
 NEVER = 9000000000
 
@@ -176,5 +176,37 @@ class PartitionFeed(OneNode):
         sql(trigger)
         self.assertRaisesRegex(kiln.StateError, "trigger", client.transact,
                                Batch().operation("EXPIRE", "t", "at", 0))
+        sql("INSERT INTO t VALUES (2, 2)")
+        sql("ALTER TABLE t ADD COLUMN state TEXT DEFAULT 'new'")
+        self.assertRaises(kiln.GapError, next, watcher)
+        self.assertEqual(next(self.enterContext(client.watch("t", snapshot=True))).value["state"],
+                         "new")
         sql("ALTER TABLE t DROP CONSTRAINT change_feed")
         self.assertRaises(kiln.StateError, client.watch, "t")
+
+
+class Failures(Nodes):
+    def test_a_partition_that_is_down_delays_no_other(self):
+        self.client.create(partitions=3, copies=1)
+        self.client.transact(Batch().operation("KEYFEED", "keys", "ON"))
+        homes = {self.client.where(key).nodes[0]: key for key in (b"%d" % n for n in range(99))}
+        watcher = self.enterContext(self.client.options(timeout=3).watch("keys", wait=0))
+        self.client.key_put("keys", homes[self.addresses[2]], b"")
+        self.nodes[2].kill()
+        self.nodes[2].wait()
+        self.client.key_put("keys", homes[self.addresses[0]], b"")
+        self.assertEqual(next(watcher).key, homes[self.addresses[0]])
+        self.assertRaisesRegex(kiln.DiskError, "partition bank", next, watcher)
+        self.start(2)
+        with self.client.watch("keys", position=watcher.position, wait=0) as again:
+            self.assertEqual([change.key for change in again], [homes[self.addresses[2]]])
+        self.assertEqual([change.key for change in watcher], [homes[self.addresses[2]]])
+
+    def test_a_new_leader_deletes_the_due_records(self):
+        self.client.create(partitions=3, copies=3)
+        self.client.transact(Batch().define_container("t").define_field("at", int)
+                             .define_index("t", "by_at", "at").operation("EXPIRE", "t", "at", 3))
+        for id in range(1, 10):
+            self.client.put("t", id, {"at": int(time.time())})
+        self.nodes[self.addresses.index(self.client.where(id=1).nodes[0])].kill()
+        self.eventually(lambda: self.client.count("t") == 0)
