@@ -11,6 +11,7 @@
 
 #include "replication/machine/request.h"
 #include "replication/node/node_overview.h"
+#include "replication/node/node_tail.h"
 #include "tests/cluster/support/manual_host.h"
 #include "tests/support/test.h"
 
@@ -143,6 +144,44 @@ node_member_status(const struct node *node, uint32_t id)
     (void)node;
     (void)id;
     return (struct node_member_status){0};
+}
+
+/* It has no databases, and so no continuous backups. */
+ftk_status
+node_tail_report(struct node *node, const struct tail_report *report)
+{
+    (void)node, (void)report;
+    return FTK_UNSUPPORTED;
+}
+
+void
+node_tail_forget(struct node *node, uint32_t database)
+{
+    (void)node, (void)database;
+}
+
+const struct tail_report *
+node_tail_lag(const struct node *node, uint32_t database, uint64_t *bytes_out)
+{
+    (void)node, (void)database;
+    *bytes_out = 0;
+    return NULL;
+}
+
+ftk_status
+node_tail_choose(struct node *node, uint32_t group, uint64_t after, struct tail *tail_out)
+{
+    (void)node, (void)group, (void)after, (void)tail_out;
+    return FTK_UNSUPPORTED;
+}
+
+ftk_status
+node_tail_read(const struct tail *tail,
+               ftk_status (*each)(void *context, uint64_t index, struct ftk_span bytes),
+               void *context)
+{
+    (void)tail, (void)each, (void)context;
+    return FTK_UNSUPPORTED;
 }
 
 bool
