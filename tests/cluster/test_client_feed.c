@@ -423,15 +423,21 @@ a_secondary_waits_for_its_refresh(void)
 /* ---- waiting on a node ---- */
 
 static redisContext *
-waiter_start(const char *position, const char *user)
+waiter_connect(const char *greeting)
 {
-    struct ftk_buffer request = {0};
     redisContext *connection;
-    int done = 0;
 
     RIG_REQUIRE_OK(redis_connect(RIG_PATIENCE_MS, ADDRESS(0), &connection));
-    if (user != NULL)
-        freeReplyObject(redisCommand(connection, "AUTH %s secret2", user));
+    freeReplyObject(redisCommand(connection, greeting, NULL));
+    return connection;
+}
+
+static redisContext *
+waiter_start(redisContext *connection, const char *position)
+{
+    struct ftk_buffer request = {0};
+    int done = 0;
+
     feed_wire_request_add(
         &request, &(struct feed_wire_request){.bytes = 4096, .wait_ms = FEED_WIRE_WAIT_MS_MAX});
     redisAppendCommand(connection, "KILN.TXN shop CHANGES %b %s %b", "kk", (size_t)3, position,
@@ -475,10 +481,13 @@ a_bounded_number_of_readers_wait_without_threads(void)
     MUST(run("CONTAINER p FEED p ON KEYFEED k ON"));
     feed = feed_of(0, NULL);
     for (size_t i = 0; i <= SERVER_WAITS_MAX; i++) {
-        waiters[i] = waiter_start(kiln_client_feed_position(feed), NULL);
+        waiters[i] = waiter_connect("PING");
         polls[i] = (struct pollfd){waiters[i]->fd, POLLIN, 0};
     }
+    for (size_t i = 0; i <= SERVER_WAITS_MAX; i++)
+        (void)waiter_start(waiters[i], kiln_client_feed_position(feed));
     CHECK(poll(polls, SERVER_WAITS_MAX + 1, RIG_PATIENCE_MS) > 0);
+    CHECK_EQ(polls[0].revents, 0);
     MUST(run("KEYPUT unwatched a 1"));
     MUST(run("KEYPUT k a 1"));
     for (size_t i = 0; i <= SERVER_WAITS_MAX; i++) {
@@ -491,7 +500,7 @@ a_bounded_number_of_readers_wait_without_threads(void)
 
     /* A node stops in good order although a reader waits. */
     CHECK_STR(drain(feed), "put k:a=1;");
-    waiters[0] = waiter_start(kiln_client_feed_position(feed), NULL);
+    waiters[0] = waiter_start(waiter_connect("PING"), kiln_client_feed_position(feed));
     CHECK_STR(drain(feed), "");
     CHECK_EQ(rig_stop(0), 0);
     CHECK(waiter_end(waiters[0]) <= 0);
@@ -553,7 +562,7 @@ reading_needs_the_right_also_during_a_wait(void)
     CHECK_STATUS(run("FEED p OFF"), KILN_INVALID);
     CHECK_STATUS(run("FEEDKEEP 1 1"), KILN_INVALID);
     feed = feed_of(0, NULL);
-    waiter = waiter_start(kiln_client_feed_position(feed), "reader");
+    waiter = waiter_start(waiter_connect("AUTH reader secret2"), kiln_client_feed_position(feed));
     CHECK_STR(drain(feed), "");
     RIG_SHELL(0, "%s $KILN cluster user grant %s reader shop=none", root, ADDRESS(0));
     RIG_SHELL(0, "redis-cli -p %s --user root --pass secret1 KILN.TXN shop KEYPUT k a 1",

@@ -27,6 +27,7 @@ struct link {
     uint64_t revision; /* at which a watch begins; 0: now */
     struct ftk_buffer output, message, received;
     size_t taken; /* of `received` */
+    char input_bytes[256 << 10];
 };
 
 static void
@@ -65,7 +66,7 @@ link_connect(struct link *link)
     (void)setsockopt(link->fd, SOL_SOCKET, SO_RCVTIMEO, &(struct timeval){60, 0},
                      sizeof(struct timeval));
     link->input = fdopen(link->fd, "r");
-    (void)setvbuf(link->input, malloc(256 << 10), _IOFBF, 256 << 10);
+    (void)setvbuf(link->input, link->input_bytes, _IOFBF, sizeof(link->input_bytes));
     link->stream = UINT32_MAX; /* the first is 1 */
     ftk_buffer_printf(&link->output, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
     frame_add(link, SETTINGS, 0, 0, (struct ftk_span){settings, sizeof(settings)});
