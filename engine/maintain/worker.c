@@ -79,6 +79,7 @@ extension_step_write(struct extension_step *step, bool durable, kiln_txn **txn_o
     struct db_sink *sink = step->db->sink;
     ftk_status rc = step_begin(step, durable, txn_out);
 
+    step->given = 0; /* it gets the step's whole work, because an earlier one may have failed */
     if (rc == FTK_OK) {
         step->db->upkeep = true;
         /* A reader would miss a duty whose commit is not published yet. */
@@ -170,15 +171,7 @@ extension_job(kiln_txn *txn)
     return &txn->db->worker.job;
 }
 
-/* Each transaction gets the step's whole work, because an earlier one may have failed. */
-static ftk_status
-step_write_afresh(struct extension_step *step, bool durable, kiln_txn **txn_out)
-{
-    step->given = 0;
-    return extension_step_write(step, durable, txn_out);
-}
-
-const struct compress_worker compress_worker = {extension_tasks_wake, step_write_afresh,
+const struct compress_worker compress_worker = {extension_tasks_wake, extension_step_write,
                                                 extension_step_more, extension_step_is_closing};
 
 /* The extension's tasks come first, because a query may be waiting for an index. */
@@ -212,7 +205,6 @@ step_run(struct extension_step *step, uint32_t work, bool *more_out)
         rc = task_step(step, work, more_out);
     if (rc != FTK_OK || *more_out || !atomic_load(&db->worker.timed))
         return rc;
-    step->given = 0;
     return timed_step(db, step, more_out);
 }
 

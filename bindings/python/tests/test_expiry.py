@@ -2,9 +2,11 @@
 """Expiry through the package, SQL and the client."""
 import time
 from datetime import datetime, timedelta, timezone
+from itertools import islice
 
 import kiln
 from kiln import Batch
+from nodes import Nodes
 from support import Case
 from test_cluster import free_addresses
 from test_dbapi import TIMEOUT, start_kilnd
@@ -112,3 +114,20 @@ class Expiry(Case):
                 self.assertEqual(client.transact(Batch().accept_clock()), [False])
                 client.transact(Batch().expire("t", None))
                 client.sql("DROP INDEX by_at")
+
+
+class Failover(Nodes):
+    def test_a_new_leader_continues_and_the_feed_shows_each_delete(self):
+        client = self.client
+        client.create()
+        client.sql("CREATE TABLE t(n INTEGER PRIMARY KEY, at); CREATE INDEX by_at ON t(at); "
+                   "ALTER TABLE t EXPIRE at")
+        client.transact(Batch().feed("t"))
+        with client.watch("t", wait=TIMEOUT) as watcher:
+            client.sql("INSERT INTO t VALUES (1, 0), (2, unixepoch() + 2), (3, NULL)")
+            self.assertEqual([(change.op, change.id) for change in islice(watcher, 4)],
+                             [("insert", 1), ("insert", 2), ("insert", 3), ("delete", 1)])
+            self.nodes[self.addresses.index(client.where(b"k").nodes[0])].kill()
+            change = next(watcher)
+            self.assertEqual((change.op, change.id), ("delete", 2))
+        self.assertEqual([row[0] for row in client.sql("SELECT n FROM t")], [3])

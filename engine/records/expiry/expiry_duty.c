@@ -134,22 +134,34 @@ clock_refresh(kiln_txn *txn, struct extension_step *step)
 
 /* The commit is as durable as the program's, because a reader of the feed may act on it. */
 static ftk_status
-step_do(kiln_db *db, struct extension_step *step, uint32_t turn)
+work_commit(struct extension_step *step, const struct work *work)
 {
-    uint64_t ids[LIST_MAX];
-    struct work work = {.list = {ids, LIST_MAX, 0}};
     kiln_txn *txn = NULL;
     ftk_status rc;
 
-    FTK_TRY(work_prepare(db, turn, &work));
     FTK_TRY(extension_step_write(step, true, &txn));
     FTK_TRY(clock_refresh(txn, step));
-    if (work.list.count > 0)
-        FTK_TRY(records_expire(txn, step, &work));
+    if (work->list.count > 0)
+        FTK_TRY(records_expire(txn, step, work));
     rc = kiln_txn_commit(txn);
     txn = NULL;
 out:
     kiln_txn_abort(txn);
+    return rc;
+}
+
+/* The reserve of a full disk may suffice only for a small transaction. */
+static ftk_status
+step_do(kiln_db *db, struct extension_step *step, uint32_t turn)
+{
+    uint64_t ids[LIST_MAX];
+    struct work work = {.list = {ids, LIST_MAX, 0}};
+    ftk_status rc = work_prepare(db, turn, &work);
+
+    if (rc != FTK_OK)
+        return rc;
+    while ((rc = work_commit(step, &work)) == FTK_NOSPACE && work.list.count > 1)
+        work.list.count = (work.list.count + 3) / 4;
     return rc;
 }
 

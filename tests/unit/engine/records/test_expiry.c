@@ -3,12 +3,14 @@
 #include <stdio.h>
 #include <time.h>
 
+#include "engine/open/open.h"
 #include "engine/records/expiry/expiry_delegate.h"
 #include "engine/records/expiry/expiry_format.h"
 #include "ftk/boot_clock.h"
 #include "ftk/clock.h"
 #include "kiln_frontend.h"
 #include "tests/support/record_testing.h"
+#include "tests/support/simdisk.h"
 
 enum { MINUTE = 60, HOUR = 3600, DAY = 86400, YEAR = 365 * DAY };
 #define START INT64_C(1772366400) /* 2026-03-01 12:00:00 UTC */
@@ -170,7 +172,7 @@ left(const struct shop *shop)
     bool more = true;
 
     for (int i = 0; more; i++) {
-        REQUIRE(i < 1000);
+        REQUIRE(i < 100000);
         OK(kiln_tasks_step(shop->db, 0, &more));
     }
     return count(shop);
@@ -393,6 +395,7 @@ a_bad_row_is_reported(void)
 {
     struct shop shop = shop_open(KILN_MANUAL_TASKS, KILN_DATETIME, 0);
     kiln_check_options options = KILN_CHECK_OPTIONS_INIT;
+    kiln_rescue_result result = KILN_RESCUE_RESULT_INIT;
     uint8_t row[sizeof(struct expiry_clock_row)];
     kiln_coll coll;
     bool more;
@@ -412,12 +415,63 @@ a_bad_row_is_reported(void)
         STATUS(kiln_tasks_step(shop.db, 0, &more), KILN_CORRUPT);
         CHECK_EQ(count(&shop), 1);
     }
+    OK(kiln_close(shop.db));
+    OK(kiln_rescue(test_path("db"), test_path("rescued"), NULL, &result));
+    CHECK_EQ(result.losses, 1);
+    OK(kiln_open(test_path("rescued"), NULL, &shop.db));
+    CHECK_EQ(info_of(&shop).containers, 0);
+    records_close(shop.db);
+    shop.db = open_with(KILN_MANUAL_TASKS);
 
     kiln_txn *txn = records_begin(shop.db, KILN_WRITE);
 
     OK(kiln_container_expire(txn, shop.container, 0, 0));
     OK(kiln_txn_commit(txn));
     records_close(shop.db);
+}
+
+static void
+a_full_disk_is_emptied(void)
+{
+    struct shop shop = shop_open(KILN_MANUAL_TASKS, KILN_DATETIME, 0);
+    struct simdisk *disk = simdisk_new(NULL);
+    const struct db_environment environment = {.disk = simdisk_disk(disk), .manual = true};
+    kiln_options options = KILN_OPTIONS_INIT;
+    kiln_status status = KILN_OK;
+    kiln_record *record;
+
+    OK(kiln_close(shop.db));
+    options.flags = KILN_CREATE;
+    options.rfl_segment_bytes = 2 << 20;
+    OK(db_open("/db", &options, &environment, &shop.db));
+    container_define(&shop, "sessions", KILN_DATETIME, 0, 0);
+    simdisk_capacity(disk, 20 << 20); /* enough for the log to have a spare segment */
+    OK(kiln_record_new(&record));
+    for (uint64_t n = 0; status == KILN_OK;) {
+        static const char zeros[800];
+        kiln_txn *txn = records_begin(shop.db, KILN_WRITE);
+        kiln_field padding;
+
+        OK(kiln_field_define(txn, "padding", KILN_BYTES, &padding));
+        for (int i = 0; i < 100 && status == KILN_OK; i++) {
+            kiln_record_clear(record);
+            OK(kiln_record_bytes(record, padding, zeros, sizeof(zeros)));
+            OK(kiln_record_datetime(record, shop.at,
+                                    instant(wall + 1).integer + (int64_t)(n++ * 7919 % 1000003)));
+            status = kiln_record_add(txn, shop.container, record, &(uint64_t){0});
+        }
+        if (status == KILN_OK)
+            status = kiln_txn_commit(txn);
+        else
+            kiln_txn_abort(txn);
+    }
+    kiln_record_free(record);
+    STATUS(status, KILN_NOSPACE);
+    pass(HOUR);
+    CHECK_EQ(left(&shop), 0);
+    add(&shop, instant(wall + 1));
+    records_close(shop.db);
+    simdisk_free(disk);
 }
 
 /* ---- the clock guard ---- */
@@ -656,7 +710,7 @@ TEST_MAIN("expiry", TEST(records_go_at_their_time), TEST(every_form_of_a_time_co
           TEST(later_texts_do_not_hide_due_ones), TEST(containers_take_turns),
           TEST(a_delete_conflicts_with_an_earlier_reader), TEST(the_setting_needs_its_index),
           TEST(delegated_expiry_only_lists), TEST(a_bad_row_is_reported),
-          TEST(a_jump_is_held_and_then_followed_slowly),
+          TEST(a_full_disk_is_emptied), TEST(a_jump_is_held_and_then_followed_slowly),
           TEST(a_partition_keeps_its_hold_when_it_redefines),
           TEST(a_clock_that_returns_ends_the_hold), TEST(the_guard_spans_opens_and_boots),
           TEST(one_open_in_each_boot_keeps_up), TEST(the_thread_deletes_on_time),
