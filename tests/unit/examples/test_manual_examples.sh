@@ -55,7 +55,7 @@ expect console docs/operating/encrypting.md
 
 # A sanitized library cannot be loaded by a plain interpreter.
 if [ -z "${KILN_SANITIZE:-}" ]; then
-    for page in docs/tasks/{keys,using-records,searching-text,using-partitions}.md; do
+    for page in docs/tasks/{keys,using-records,searching-text,using-partitions,following}.md; do
         expect python "$page"
     done
     # Debian's Python has the ORMs.
