@@ -49,10 +49,8 @@ static int
 target_open(const struct utils_call *call, enum access access, struct target *target)
 {
     const char *place = call->arguments[0];
-    const uint32_t flags = access != WRITES                  ? KILN_OPEN_READONLY
-                           : utils_given(call, UTILS_CREATE) ? KILN_CREATE
-                                                             : 0;
-    const kiln_options options = utils_open_options(call, KILN_SHARED | flags);
+    const uint32_t create = access == WRITES && utils_given(call, UTILS_CREATE) ? KILN_CREATE : 0;
+    kiln_options options = utils_open_options(call, KILN_SHARED | create);
     kiln_status status = KILN_OK;
     int result;
 
@@ -69,6 +67,12 @@ target_open(const struct utils_call *call, enum access access, struct target *ta
     }
     if (access == WRITES && utils_given(call, UTILS_WAIT))
         target->options.timeout_ms = call->wait_ms > 0 ? (uint32_t)call->wait_ms : 1;
+    /* A read-only open would poll for commits.  This one may own the files for a long time, so it
+     * must do an owner's work. */
+    if (access == FOLLOWS) {
+        options.flags &= ~(uint32_t)KILN_MANUAL_TASKS;
+        options.checkpoint_ms = 0;
+    }
     if (access != READS_ONCE)
         status = utils_open(call, place, &options, &target->db);
     else if ((result = utils_open_reading(call, &target->db)) != UTILS_OK)
