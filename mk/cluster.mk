@@ -61,5 +61,5 @@ load-directory load-partitions: load-%:
 .PHONY: bench-follow-cluster
 bench-follow-cluster: $(BUILD)/bin/kiln kilnd
 	@directory=$$(mktemp -d '$(abspath $(BUILD))/followbench.XXXXXX') || exit; \
-	(cd "$$directory" && python3 -B '$(CURDIR)/tests/bench/cluster/followbench_cluster.py' \
-	    '$(abspath $(BUILD))/bin'); rc=$$?; rm -rf "$$directory"; exit $$rc
+	python3 -B tests/bench/cluster/followbench_cluster.py '$(BUILD)/bin' "$$directory"; \
+	rc=$$?; rm -rf "$$directory"; exit $$rc

@@ -2,7 +2,7 @@
 """What `kiln backup --follow` costs the writers of a replicated database, and what a loss of all
 hosts costs the backup.  Three nodes, the writers and the backup's folder share this machine.
 
-usage: followbench_cluster.py BIN_DIR, in an empty directory
+usage: followbench_cluster.py BIN_DIR EMPTY_DIR
 """
 import atexit
 import datetime
@@ -14,6 +14,7 @@ import sys
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)) + "/../../cluster/support")
+sys.argv[1] = os.path.abspath(sys.argv[1])
 from restarting_nodes import Cluster, Node, kiln  # noqa: E402
 from served_nodes import BIN, soon  # noqa: E402
 
@@ -26,11 +27,11 @@ def spawn(*words):
     return process
 
 
-def rate(cluster):
-    """Commits a second."""
-    begun, first = time.monotonic(), cluster.ask("KILN.TXN", "shop", "TOKEN")[0]
+def rate(leader):
+    """Transactions a second.  The node commits several together, so its sequence is no measure."""
+    begun, first = time.monotonic(), leader.info("total_commands_processed")
     time.sleep(SECONDS)
-    return (cluster.ask("KILN.TXN", "shop", "TOKEN")[0] - first) / (time.monotonic() - begun)
+    return (leader.info("total_commands_processed") - first) / (time.monotonic() - begun)
 
 
 def is_current(node):
@@ -56,12 +57,12 @@ def measure(name):
     load = spawn("redis-benchmark", "-p", leader.port, "-c", WRITERS, "-n", 10 ** 9, "-r", 10000,
                  "-q", "KILN.TXN", "shop", "KEYPUT", "c", "__rand_int__", "v" * 100)
     time.sleep(1)
-    alone = rate(cluster)
+    alone = rate(leader)
     follower = follow(cluster, leader, name)
-    followed = (rate(cluster) + rate(cluster)) / 2
+    followed = (rate(leader) + rate(leader)) / 2
     follower.terminate()
     follower.wait()
-    alone = (alone + rate(cluster)) / 2  # before and after, which cancels a drift
+    alone = (alone + rate(leader)) / 2  # before and after, which cancels a drift
     follower = follow(cluster, leader, name)
     time.sleep(1 + random.random())
     lost = time.time()
@@ -71,10 +72,8 @@ def measure(name):
     return alone, followed, lost - datetime.datetime.fromisoformat(last).timestamp()
 
 
+os.chdir(sys.argv[2])
 results = [measure(f"round{n}") for n in range(ROUNDS)]
 alone, followed, _ = min(results, key=lambda result: result[1] / result[0])
-print(f"replicated, {WRITERS} writers: {alone:.0f} commits/s alone, {followed:.0f} with --follow, "
-      f"ratio {followed / alone:.2f} (worst of {ROUNDS}; "
-      f"all: {' '.join(f'{b / a:.2f}' for a, b, _ in results)})")
-print(f"replicated, all hosts lost: the restore lacks {max(r[2] for r in results):.2f} s "
-      f"(worst of {ROUNDS})")
+print(f"replicated {followed:.0f}/s alone {alone:.0f}/s {followed / alone:.2f} "
+      f"loss {max(result[2] for result in results):.2f} s")

@@ -294,11 +294,11 @@ SECTIONS = {
                for what in ("durable commits of one record", "lazy commits of one record",
                             "durable commits of 100 records")}}}),
     "follow": Section(
-        ["tests/bench/follow/followbench.py"],
+        ["tests/bench/follow/followbench.py", CLUSTER + "followbench_cluster.py build/bin DIR"],
         {"commits/s|with a continuous backup|without|relative|loss": {
             title: line(f"{level} #/s alone #/s # loss # s", "{0}|{1}|{2:lead}|{3:.1f} s")
             for level, title in (("full", "durable"), ("os", "to the operating system"),
-                                 ("lazy", "lazy"))}},
+                                 ("lazy", "lazy"), ("replicated", "replicated, 16 clients"))}},
         rounds=3, programs="follow/programs"),
     "maintenance": Section(
         [BENCH + "usable/usable_" + command for command in (
