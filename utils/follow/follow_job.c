@@ -213,7 +213,8 @@ follow_job_start(struct follow_base *job, bool takes_base)
 {
     FTK_ASSERT(!job->thread.running && !job->waits && !job->ended);
     job->takes_base = takes_base;
-    job->stored = job->canceled = false;
+    job->stored = false;
+    job->canceled = false;
     job->error.status = FTK_OK;
     return ftk_thread_start(&job->thread, "follow-base", job_run, job);
 }

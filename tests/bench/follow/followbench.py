@@ -1,10 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """A writer during `kiln backup --follow`, and the commits that a lost host costs.
 
-One thread commits two small puts at a time.  Its rate with a follower is compared with its rate without one, in
-alternating runs.  Then both processes are killed at a random moment, and the loss is the time from the last
-restored commit to the kill.  The worst round is printed.  The S3 server runs on this machine, and shares its
-processors and disk with the writer.
+One thread commits two small puts at a time. Its rate with a follower is compared with its rate
+without one, in alternating runs. Then both processes are killed at a random moment, and the loss is
+the time from the last restored commit to the kill. The worst round is printed. The S3 server runs
+on this machine, and shares its processors and disk with the writer.
 """
 import argparse
 import contextlib
@@ -23,7 +23,8 @@ from follow_testing import Follower, Writer, count_of, kiln  # noqa: E402
 
 def rate_of(writer, options):
     before, begun = writer.count, time.monotonic()
-    return (writer("run", int(options.seconds * 1000), options.bytes) - before) / (time.monotonic() - begun)
+    after = writer("run", int(options.seconds * 1000), options.bytes)
+    return (after - before) / (time.monotonic() - begun)
 
 
 def one_round(level, home, target, env, options):
@@ -56,7 +57,7 @@ def one_round(level, home, target, env, options):
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=float, default=2, help="of each run")
     parser.add_argument("--bytes", type=int, default=100, help="of a value")
@@ -72,11 +73,13 @@ def main():
             prefix = f"s3://{s3_server.BUCKET}"
         print("commits   followed      alone  ratio (asked: 0.9)  loss (asked: 2 s)")
         for level in options.levels.split(","):
-            rounds = [one_round(level, home, f"{prefix}/{level}{n}", env, options) for n in range(options.rounds)]
+            rounds = [one_round(level, home, f"{prefix}/{level}{n}", env, options)
+                      for n in range(options.rounds)]
             followed, without, _ = min(rounds, key=lambda each: each[0] / each[1])
-            print(f"{level:5} {followed:10,.0f}/s  alone {without:10,.0f}/s  {followed / without:.2f}  "
-                  f"loss {max(each[2] for each in rounds):.2f} s  "
-                  f"(all rounds: {' '.join(f'{each[0] / each[1]:.2f}' for each in rounds)})", flush=True)
+            ratios = " ".join(f"{each[0] / each[1]:.2f}" for each in rounds)
+            print(f"{level:5} {followed:10,.0f}/s  alone {without:10,.0f}/s  "
+                  f"{followed / without:.2f}  loss {max(each[2] for each in rounds):.2f} s  "
+                  f"(all rounds: {ratios})", flush=True)
 
 
 if __name__ == "__main__":

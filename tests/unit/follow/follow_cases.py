@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Continuous backup of a directory into a folder.  The cases mostly wait, so they run concurrently."""
+"""Continuous backup of a directory into a folder.  The cases mostly wait, so they overlap."""
 import concurrent.futures
 import contextlib
 import json
@@ -46,7 +46,8 @@ class Place(contextlib.ExitStack):
         return writer, follower
 
     def restored(self, *options, secret=()):
-        self.report = json.loads(kiln("restore", self.copy, self.vault, "--json", *options, *secret))
+        text = kiln("restore", self.copy, self.vault, "--json", *options, *secret)
+        self.report = json.loads(text)
         kiln("check", self.copy, *secret)
         count = count_of(self.copy, *secret)
         shutil.rmtree(self.copy)
@@ -62,7 +63,8 @@ class Place(contextlib.ExitStack):
         return json.loads(kiln("backup", "verify", self.vault, "--json"))
 
     def objects(self, folder):
-        return sorted(path for path in (self.vault / folder).iterdir() if not path.name.startswith("."))
+        return sorted(path for path in (self.vault / folder).iterdir()
+                      if not path.name.startswith("."))
 
     def log_bytes(self):
         return sum(path.stat().st_size for path in (self.db / "rfl").glob("*.rfl"))
@@ -80,10 +82,12 @@ def every_time_and_transaction_is_restored(place):
     assert "gap" not in follower.stop()
     for moment, count in marks:
         assert place.restored("--to-time", moment) == count
-    assert place.restored("--to-time", marks[3][0]) == place.restored("--to-txn", place.report["txn_id"])
+    assert place.restored("--to-time", marks[3][0]) == \
+        place.restored("--to-txn", place.report["txn_id"])
     assert place.restored() == writer.count and not place.report["gap"]
     (only,) = place.info()["ranges"]
-    assert (place.restored("--to-time", only["from"]), place.restored("--to-time", only["to"])) == (10, writer.count)
+    assert place.restored("--to-time", only["from"]) == 10
+    assert place.restored("--to-time", only["to"]) == writer.count
     assert "before the oldest base" in place.refused("--to-time", "2001-03-01T12:00Z")
     assert "the backup ends at " + only["to"] in place.refused("--to-time", now())
     kiln("restore", place.copy, place.vault, "--dry-run")
@@ -222,7 +226,8 @@ def a_missing_or_damaged_object_is_reported(place):
     (base,) = place.objects("bases")
     for path in (piece, base):
         whole = path.read_bytes()
-        for fault in (whole[:-1], whole[:900] + bytes([whole[900] ^ 1]) + whole[901:], b"", None)[:3 + (path == piece)]:
+        flipped = whole[:900] + bytes([whole[900] ^ 1]) + whole[901:]
+        for fault in [whole[:-1], flipped, b""] + [None] * (path == piece):
             path.unlink() if fault is None else path.write_bytes(fault)
             assert path.name in place.refused()
             assert path.name in kiln("backup", "verify", place.vault, status=1)
@@ -244,7 +249,8 @@ def a_prefix_belongs_to_one_database(place):
     assert "add --follow" in kiln("backup", place.db, place.vault, status=1)
     (place.vault / "kiln-backup").unlink()
     assert "unknown database" in place.follower(path=place.copy).ends(1)
-    assert place.objects("log") == stored and "backup" not in json.loads(kiln("stat", place.copy, "--json"))
+    assert place.objects("log") == stored
+    assert "backup" not in json.loads(kiln("stat", place.copy, "--json"))
 
 
 @case
@@ -324,7 +330,8 @@ def an_encrypted_database_sends_no_plain_bytes(place):
     moment = now()
     writer("write", 50, 100)
     follower.stop()
-    assert not any(b"." * 20 in path.read_bytes() for path in place.objects("log") + place.objects("bases"))
+    assert not any(b"." * 20 in path.read_bytes()
+                   for path in place.objects("log") + place.objects("bases"))
     assert place.restored("--to-time", moment, secret=secret) == 60
     place.refused(status=7)
     place.follower().ends(7)
@@ -375,8 +382,8 @@ def single_bases_use_the_same_layout(place):
 
 @case
 def stat_does_not_wait_for_an_owner_that_does_not_share(place):
-    place.writer()
-    subprocess.run([KILN, "stat", place.db], check=True, stdout=subprocess.DEVNULL, timeout=25)  # a wait takes 30 s
+    place.writer()  # such a wait takes 30 s
+    subprocess.run([KILN, "stat", place.db], check=True, stdout=subprocess.DEVNULL, timeout=25)
 
 
 @case
@@ -409,6 +416,7 @@ def run(function):
 
 
 if __name__ == "__main__":
-    names = sys.argv[1:] or os.environ.get("FOLLOW_CASES", "").split()
+    names = sys.argv[1:]
     with concurrent.futures.ThreadPoolExecutor(8) as pool:
-        sys.exit(not all(list(pool.map(run, [each for each in CASES if not names or each.__name__ in names]))))
+        chosen = [each for each in CASES if not names or each.__name__ in names]
+        sys.exit(not all(list(pool.map(run, chosen))))

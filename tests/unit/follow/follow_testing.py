@@ -18,7 +18,8 @@ def now():
 
 def kiln(*words, status=0, env=None):
     """Standard output, or with another status standard error."""
-    done = subprocess.run([KILN, *map(str, words)], capture_output=True, text=True, env=env, timeout=120)
+    done = subprocess.run([KILN, *map(str, words)], capture_output=True, text=True, env=env,
+                          timeout=120)
     assert done.returncode == status, (words, done.returncode, done.stdout[-2000:], done.stderr)
     return done.stderr if status else done.stdout
 
@@ -42,7 +43,8 @@ def count_of(path, *options):
 
 class Writer:
     def __init__(self, path, *options):
-        self.process = subprocess.Popen([WRITER, path, *options], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+        self.process = subprocess.Popen([WRITER, path, *options], stdin=subprocess.PIPE,
+                                        stdout=subprocess.PIPE,
                                         text=True)
         self.count = self.reply()
 
@@ -70,9 +72,10 @@ class Writer:
 class Follower:
     def __init__(self, path, target, *options, env=None):
         self.path = path
-        self.secret = options[options.index("--key-file"):][:2] if "--key-file" in options else ()
+        self.secret = options[:2] if "--key-file" in options else ()
         self.output = tempfile.NamedTemporaryFile("a+")
-        self.process = subprocess.Popen([KILN, "backup", path, target, "--follow", *options], env=env,
+        self.process = subprocess.Popen([KILN, "backup", path, target, "--follow", *options],
+                                        env=env,
                                         stdout=self.output, stderr=self.output)
 
     def text(self):
@@ -98,7 +101,8 @@ class Follower:
         def is_current():
             assert self.process.poll() is None, self.text()
             asked, lag = time.time(), self.lag()
-            return lag.get("running") and asked - lag["lag_seconds"] > begun and lag["lag_bytes"] == 0
+            return (lag.get("running") and asked - lag["lag_seconds"] > begun
+                    and lag["lag_bytes"] == 0)
         until(is_current)
 
     def stop(self, status=0):

@@ -72,14 +72,15 @@ the_hold_keeps_log_up_to_its_limit(void)
     life_begin(&life);
     append(&life, 1, 100);
     REQUIRE_OK(copy(&life));
-    hold_set(&life, 5 * RFL_SEGMENT_BYTES_MIN);
+    hold_set(&life, UINT64_C(5) * RFL_SEGMENT_BYTES_MIN);
     for (int segments = 4; segments <= 6; segments += 2) {
         append(&life, (uint64_t)segments * SEGMENT_RECORDS, RECORD_BYTES);
         REQUIRE_OK(rfl_release(life.log, life.lsn));
         CHECK_EQ(copy(&life), segments == 4 ? FTK_OK : FTK_GAP);
-        hold_set(&life, 5 * RFL_SEGMENT_BYTES_MIN);
+        hold_set(&life, UINT64_C(5) * RFL_SEGMENT_BYTES_MIN);
     }
-    append(&life, 2 * SEGMENT_RECORDS, RECORD_BYTES); /* a position that is gone holds nothing */
+    append(&life, UINT64_C(2) * SEGMENT_RECORDS,
+           RECORD_BYTES); /* a position that is gone holds nothing */
     hold_set(&life, UINT64_MAX);
     REQUIRE_OK(rfl_release(life.log, life.lsn));
     CHECK(life.log->oldest->lsn_end > life.lsn);
@@ -92,7 +93,7 @@ a_full_disk_overrides_the_hold(void)
     struct life life;
 
     life_begin(&life);
-    simdisk_capacity(life.disk, 8 * RFL_SEGMENT_BYTES_MIN);
+    simdisk_capacity(life.disk, UINT64_C(8) * RFL_SEGMENT_BYTES_MIN);
     append(&life, 1, 100);
     REQUIRE_OK(copy(&life));
     hold_set(&life, UINT64_MAX);
