@@ -139,7 +139,6 @@ objects_list(struct objects *store, const struct objects_listing *listing)
     struct objects_listing inner = *listing;
     ftk_status rc;
 
-    FTK_ASSERT(!listing->shallow || listing->after == NULL);
     inner.prefix = listing->prefix != NULL ? listing->prefix : "";
     inner.after = listing->after != NULL ? listing->after : "";
     inner.each = counted_each;
@@ -260,12 +259,6 @@ objects_reader_open(struct objects *store, const char *name, struct objects_read
 out:
     objects_reader_close(reader);
     return rc;
-}
-
-uint64_t
-objects_reader_size(const struct objects_reader *reader)
-{
-    return reader->size;
 }
 
 ftk_status

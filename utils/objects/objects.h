@@ -68,9 +68,6 @@ ftk_status objects_delete(struct objects *store, const char *name);
 struct objects_listing {
     const char *prefix; /* only names that begin with this text; NULL: all */
     const char *after;  /* only names that sort after this text; NULL: all */
-    /* Report all names with a '/' after the prefix as one entry, which ends with that '/' and has
-     * size 0.  `after` must be NULL. */
-    bool shallow;
     uint64_t count_max; /* stop after this many entries; 0: no limit */
     /* May call the store.  Any status except FTK_OK ends the listing, which returns it. */
     ftk_status (*each)(void *context, const char *name, uint64_t size);
@@ -100,7 +97,6 @@ ftk_status objects_discard_unfinished(struct objects *store, const char *prefix)
 /* Read an object of any size from its start.  Returns FTK_NOTFOUND. */
 ftk_status objects_reader_open(struct objects *store, const char *name,
                                struct objects_reader **reader_out);
-uint64_t objects_reader_size(const struct objects_reader *reader);
 /* Fills `bytes_out`, except at the end of the object.  A broken transfer is resumed.  Returns
  * FTK_CONFLICT or FTK_NOTFOUND if the object was replaced or deleted and cannot be read further. */
 ftk_status objects_read(struct objects_reader *reader, void *bytes_out, size_t capacity,

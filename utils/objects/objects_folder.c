@@ -199,8 +199,7 @@ directory_list(struct objects *store, int top, const char *path,
                 rc = os_fail(store, "list", name);
         } else if (strncmp(name, listing->prefix, size < prefix_size ? size : prefix_size) == 0 &&
                    strncmp(name, listing->after, size) >= 0) {
-            rc = listing->shallow && size > prefix_size ? listing->each(listing->context, name, 0)
-                                                        : directory_list(store, top, name, listing);
+            rc = directory_list(store, top, name, listing);
         }
     }
 out:

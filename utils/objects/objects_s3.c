@@ -170,20 +170,17 @@ page_take(const struct s3_store *store, const struct ftk_buffer *page,
     const char *key = NULL, *size = NULL, *name;
 
     for (struct s3_element element = {0}; s3_xml_next(page, &element);) {
-        bool folder = strcmp(element.path, "/ListBucketResult/CommonPrefixes/Prefix") == 0;
-
-        if (folder || strcmp(element.path, "/ListBucketResult/Contents/Key") == 0)
+        if (strcmp(element.path, "/ListBucketResult/Contents/Key") == 0)
             key = element.text;
         if (strcmp(element.path, "/ListBucketResult/Contents/Size") == 0)
             size = element.text;
-        if (!folder && strcmp(element.path, "/ListBucketResult/Contents") != 0)
+        if (strcmp(element.path, "/ListBucketResult/Contents") != 0)
             continue;
-        size = folder ? "0" : size;
         name = name_of(store, key, listing->prefix);
         if (name == NULL || size == NULL || size[0] == '\0' || size[strspn(size, "0123456789")])
             return malformed(&store->base, "listing");
         /* Consoles mark a folder with an object whose key ends with '/'. */
-        if (strcmp(name, listing->after) > 0 && (folder || name[strlen(name) - 1] != '/')) {
+        if (strcmp(name, listing->after) > 0 && name[strlen(name) - 1] != '/') {
             ftk_buffer_add(entries, name, strlen(name) + 1);
             ftk_buffer_u64(entries, strtoull(size, NULL, 10));
             ++*count;
@@ -208,8 +205,6 @@ pages_read(struct s3_store *store, const struct objects_listing *listing,
         ftk_buffer_clear(&request.query);
         if (token.size > 0)
             s3_query_add(&request, "continuation-token", (const char *)token.bytes);
-        if (listing->shallow)
-            s3_query_add(&request, "delimiter", "/");
         s3_query_add(&request, "list-type", "2");
         key_add(&request, "prefix", store, listing->prefix);
         if (token.size == 0)

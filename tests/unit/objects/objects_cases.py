@@ -135,8 +135,6 @@ class Contract:
                 with self.subTest(prefix=prefix, after=after):
                     self.assertEqual(store("list", prefix, after), expected)
         self.assertEqual(store("list", "a/", "", 2), ["a/1 3", "a/2/x 5"])
-        self.assertEqual(store("shallow"), ["a-b 3", "a.c 3", "a/ 0", "a0 2", "b 1"])
-        self.assertEqual(store("shallow", "a/"), ["a/1 3", "a/2/ 0", "a/3 3"])
 
     def test_threads_and_a_long_listing(self):
         store = self.open()

@@ -106,8 +106,8 @@ static ftk_status
 call(const char *verb, char *a, const char *b, const char *c)
 {
     size_t number = strtoull(c, NULL, 10);
-    struct objects_listing listing = {a, b[0] != '\0' ? b : NULL, .shallow = verb[0] == 's',
-                                      .count_max = number, .each = entry_print};
+    struct objects_listing listing = {a, b[0] != '\0' ? b : NULL, .count_max = number,
+                                      .each = entry_print};
 
 #define CALL(name, expression)                                                                     \
     if (strcmp(verb, name) == 0)                                                                   \
@@ -117,7 +117,6 @@ call(const char *verb, char *a, const char *b, const char *c)
     CALL("get", file_save(b, objects_get(store, a, number, &bytes)));
     CALL("delete", objects_delete(store, a));
     CALL("list", objects_list(store, &listing));
-    CALL("shallow", objects_list(store, &listing));
     CALL("discard", objects_discard_unfinished(store, a));
     CALL("writer", objects_writer_open(store, a, &writer));
     CALL("write", (file_load(b), objects_write(writer, bytes.bytes, bytes.size)));
