@@ -96,9 +96,10 @@ row_add(struct list *list, const struct row *row)
 static void
 feed_add(struct list *list, kiln_container container, struct row *row)
 {
+    const kiln_coll coll = container != 0 ? 0 : row->coll;
     kiln_feed_info info = KILN_FEED_INFO_INIT;
 
-    if (kiln_feed_describe(list->txn, container, container != 0 ? 0 : row->coll, &info) != KILN_OK ||
+    if (kiln_feed_describe(list->txn, container, coll, &info) != KILN_OK ||
         info.mode == KILN_FEED_OFF)
         return; /* a damaged feed must not hide the list; kiln check reports it */
     const char *mode = info.mode == KILN_FEED_OLD ? "old" : "on";

@@ -53,8 +53,10 @@ def _entries(page: bytes) -> Iterator[Change | str]:
     while at < len(page):
         kind, flags, id, time_ns, *sizes = _ENTRY.unpack_from(page, at)
         at += _ENTRY.size
-        source, key, value, old, position = [page[at:(at := at + size - 1)] if size else None
-                                             for size in sizes]
+        parts: list[bytes | None] = []
+        for size in sizes:
+            parts.append(page[at:(at := at + size - 1)] if size else None)
+        source, key, value, old, position = parts
         if not kind:
             yield decode(position)
             continue

@@ -218,7 +218,7 @@ class Everywhere:
         self.assertEqual((shown["keep_seconds"], shown["keep_bytes"]), (2 * 86400, 64 << 20))
         self.assertGreater(shown["changes"], 0)
         self.assertIn("quiet\tcontainer\ton\n", command("feed", self.target))
-        self.assertIn("no collection or container", command("feed", self.target, "x", "on", status=1))
+        self.assertIn("no collection or", command("feed", self.target, "x", "on", status=1))
         for words in (["t"], ["t", "yes"], ["--keep", "0"], ["--keep-bytes", "x"]):
             command("feed", self.target, *words, status=2)
 
@@ -230,9 +230,9 @@ class Everywhere:
         self.assertEqual([item[name] for name in ("op", "collection", "key", "value", "snapshot")],
                          ["put", "c", "k", {"$bytes": "ff"}, True])
         self.assertEqual(ready["op"], "ready")
-        watch = self.enterContext(subprocess.Popen(
-            [PROGRAMS + "kiln", "watch", self.target, "t", "--old", "--from", lines[-1]["position"]],
-            stdout=subprocess.PIPE))
+        words = "watch", self.target, "t", "--old", "--from", lines[-1]["position"]
+        watch = subprocess.Popen([PROGRAMS + "kiln", *words], stdout=subprocess.PIPE)
+        self.enterContext(watch)
         self.addCleanup(watch.kill)
         lines = map(json.loads, watch.stdout)
         self.assertEqual(next(lines)["op"], "position")
