@@ -349,9 +349,9 @@ struct kiln_change; /* these two are in kiln_feed.h */
 struct kiln_feed_options;
 
 /*
- * Open a reader, as kiln_feed_open does.  Records are always JSON.  The operations FEED, KEYFEED and
- * FEEDKEEP change the settings.  A reader keeps its client, and is for one thread at a time.  It
- * continues through a change of leader.  On partitions, the order holds for each record and key.
+ * Open a reader, as kiln_feed_open does.  Records are always JSON.  The operations FEED, KEYFEED
+ * and FEEDKEEP change the settings.  A reader keeps its client, and is for one thread at a time.
+ * It continues through a change of leader.  On partitions, the order holds for each record and key.
  *
  * `call` holds for all the reader's requests.  It may have KILN_CLIENT_STALE, and then `node`.
  *
