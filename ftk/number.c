@@ -30,6 +30,9 @@ static const struct unit size_units[] = {
     {"tib", 1ull << 40},
 };
 static const struct unit time_units[] = {
+    {"", 1000}, {"ms", 1}, {"s", 1000}, {"m", 60000}, {"h", 3600000},
+};
+static const struct unit age_units[] = {
     {"", 1000}, {"ms", 1}, {"s", 1000}, {"m", 60000}, {"h", 3600000}, {"d", 86400000},
 };
 
@@ -44,6 +47,7 @@ static const struct kind {
     [FTK_NUMBER_COUNT] = {UNITS(count_units), "a count such as 500k, 10m or 2b"},
     [FTK_NUMBER_SIZE] = {UNITS(size_units), "a size such as 500k, 64m or 8G"},
     [FTK_NUMBER_TIME] = {UNITS(time_units), "a time such as 60, 0.5 or 200ms"},
+    [FTK_NUMBER_AGE] = {UNITS(age_units), "a time such as 90m, 12h or 30d"},
 };
 
 /* whole + fraction/scale, times the unit's factor; false: the result is not whole, or too big. */
@@ -108,6 +112,7 @@ kind_text(enum ftk_number_kind kind, char buffer[FTK_NUMBER_TEXT_MAX], uint64_t 
 {
     switch (kind) {
     case FTK_NUMBER_SIZE: return ftk_bytes_text(buffer, number);
+    case FTK_NUMBER_AGE:
     case FTK_NUMBER_TIME: return ftk_seconds_text(buffer, (double)number / 1e3);
     default: return ftk_count_text(buffer, number);
     }

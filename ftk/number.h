@@ -7,8 +7,8 @@
  *
  *     count   k = 10^3, m = 10^6, b or g = 10^9, t = 10^12
  *     size    k, m, g, t = 2^10, 2^20, 2^30, 2^40 bytes; also kib, mib, gib, tib
- *     time    s (also if no unit is given), ms, m = 60 s, h = 3600 s, d = 24 h; the result is
- *             milliseconds
+ *     time    s (also if no unit is given), ms, m = 60 s, h = 3600 s; the result is milliseconds
+ *     age     the same, and d = 24 h
  *
  * There are no signs, spaces, separators, exponents or other bases.  The result is at most
  * 2^63 - 1.
@@ -24,6 +24,7 @@ enum ftk_number_kind {
     FTK_NUMBER_COUNT,
     FTK_NUMBER_SIZE,
     FTK_NUMBER_TIME,
+    FTK_NUMBER_AGE,
 };
 
 /* What is accepted: a number of this kind, min <= number <= max. */

@@ -207,7 +207,7 @@ feed_print(const struct utils_call *call, const kiln_reply *schema)
 int
 utils_feed(const struct utils_call *call)
 {
-    static const struct ftk_number_rule age = {FTK_NUMBER_TIME, 1000, INT64_MAX};
+    static const struct ftk_number_rule age = {FTK_NUMBER_AGE, 1000, INT64_MAX};
     static const struct ftk_number_rule size = {FTK_NUMBER_SIZE, 1, INT64_MAX};
     const char *mode = call->argument_count == 3 ? call->arguments[2] : "";
     uint64_t limits[2] = {0, 0};

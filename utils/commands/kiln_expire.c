@@ -79,7 +79,7 @@ usage_fault(const struct utils_call *call)
 int
 utils_expire(const struct utils_call *call)
 {
-    static const struct ftk_number_rule rule = {FTK_NUMBER_TIME, 0, KILN_EXPIRY_SECONDS_MAX * 1000};
+    static const struct ftk_number_rule rule = {FTK_NUMBER_AGE, 0, KILN_EXPIRY_SECONDS_MAX * 1000};
     const bool sets = call->argument_count == 3 || utils_given(call, UTILS_OFF);
     const bool accepts = utils_given(call, UTILS_ACCEPT_CLOCK);
     const bool writes = sets || accepts || utils_given(call, UTILS_NOW);

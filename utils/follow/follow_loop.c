@@ -431,7 +431,7 @@ out:
 static bool
 duration_take(const struct utils_call *call, enum utils_option option, uint64_t *ns_inout)
 {
-    const struct ftk_number_rule rule = {FTK_NUMBER_TIME, 1000, UINT64_C(36500) * 86400000};
+    const struct ftk_number_rule rule = {FTK_NUMBER_AGE, 1000, UINT64_C(36500) * 86400000};
     uint64_t ms = *ns_inout / 1000000;
     const bool good = utils_number(call, option, rule, &ms);
 
