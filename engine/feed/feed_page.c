@@ -184,20 +184,20 @@ record_add(struct reading *reading, uint64_t id, struct feed_value *value_out)
     const struct kiln_record *record = &reading->state->record;
     struct ftk_buffer *bytes = &reading->state->bytes;
     size_t size = 2 * record->body_bytes + 256;
-    ftk_status rc = FTK_TRUNCATED;
+    ftk_status rc;
 
     *value_out = (struct feed_value){true, record->stored.version, bytes->size, record->body_bytes};
     if ((reading->state->flags & KILN_FEED_JSON) == 0) {
         ftk_buffer_add(bytes, record->body, record->body_bytes);
         return ftk_buffer_status(bytes);
     }
-    while (rc == FTK_TRUNCATED) {
+    do {
         char *room = (char *)ftk_buffer_reserve(bytes, size + 1);
 
         rc = room == NULL
                  ? ftk_buffer_status(bytes)
                  : (ftk_status)kiln_record_to_json(reading->txn, record, id, room, size + 1, &size);
-    }
+    } while (rc == FTK_TRUNCATED);
     value_out->size = size;
     bytes->size += rc == FTK_OK ? size + 1 : 0;
     return rc;

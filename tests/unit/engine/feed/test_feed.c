@@ -83,6 +83,7 @@ position_now(kiln_db *db, position_text position)
 static const char *
 changes_after(kiln_db *db, uint32_t flags, const char *position)
 {
+    static const char letters[] = " IUDPSR";
     static char text[400];
     const kiln_feed_options options = sources_options(flags | KILN_FEED_JSON, position);
     const kiln_change *change;
@@ -92,9 +93,8 @@ changes_after(kiln_db *db, uint32_t flags, const char *position)
 
     while (rc == KILN_OK && (rc = kiln_feed_next(feed, 0, &change)) == KILN_OK && size < 300)
         size += (size_t)snprintf(
-            text + size, 100, "%c%.*s=%.*s>%.*s%s ", " IUDPSR"[change->type],
-            (int)change->key.size, change->key.size > 0 ? (const char *)change->key.data : "",
-            (int)change->old_value.size,
+            text + size, 100, "%c%.*s=%.*s>%.*s%s ", letters[change->type], (int)change->key.size,
+            change->key.size > 0 ? (const char *)change->key.data : "", (int)change->old_value.size,
             change->old_value.size > 0 ? (const char *)change->old_value.data : "",
             (int)change->value.size, change->value.size > 0 ? (const char *)change->value.data : "",
             change->flags & KILN_CHANGE_LAST ? "." : "");

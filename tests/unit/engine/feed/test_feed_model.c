@@ -3,6 +3,7 @@
  * tests/unit/engine/feed/test_feed_model.c -- a mirror that is built only from the feed equals the
  * database, after random writes of every kind, some of which fail.
  */
+#include "tests/support/forced_encryption.h"
 #include "tests/support/forced_layers.h"
 #include "tests/unit/engine/feed/feed_testing.h"
 
@@ -274,13 +275,15 @@ static void
 world_define(struct world *world, uint64_t round)
 {
     const kiln_options memory = engine_options(KILN_CREATE | KILN_MEMORY);
+    kiln_options options = engine_options(KILN_CREATE);
     kiln_index_options index = KILN_INDEX_OPTIONS_INIT;
     kiln_index number;
     kiln_txn *txn;
 
     OK(kiln_open(NULL, &memory, &world->mirror));
     world->disk = simdisk_new(&(struct simdisk_options){.seed = round});
-    world->db = engine_open(world->disk, KILN_CREATE);
+    options.page_bytes = round % 5 == 4 ? 4096 : 0;
+    OK(engine_try_open(world->disk, &options, &world->db));
     world->flags = KILN_FEED_SNAPSHOT | KILN_FEED_JSON | (round % 3 == 0 ? KILN_FEED_WITH_OLD : 0);
     sources_set(world->db, round % 3 == 0 ? KILN_FEED_OLD : KILN_FEED_ON);
     txn = engine_begin(world->db, KILN_WRITE);
@@ -316,6 +319,7 @@ mirror_equals_the_database(void)
         struct world world = {.random = test_random()};
 
         (void)test_layers_choose(round, test_seed());
+        (void)test_encryption_choose(round);
         world_define(&world, round);
         for (int step = 0; step < 60; step++) {
             transaction_run(&world, record);
@@ -337,6 +341,7 @@ mirror_equals_the_database(void)
         engine_end(world.disk, world.db);
     }
     test_layers_reset();
+    test_encryption_reset();
     kiln_record_free(record);
 }
 

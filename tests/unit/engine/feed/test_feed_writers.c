@@ -21,15 +21,16 @@ open_at(const char *name)
 static const char *
 changes_of(kiln_feed *feed)
 {
+    static const char letters[] = " IUDPSR";
     static char text[600];
     const kiln_change *change;
     size_t size = 0;
 
     for (text[0] = 0; size < 500 && kiln_feed_next(feed, 0, &change) == KILN_OK;)
-        size += (size_t)snprintf(text + size, 100, "%c%d%s%s ", " IUDPSR"[change->type],
-                                 (int)change -> id,
-                                 change -> value.size > 0 ? strstr(change->value.data, ",\"p") : "",
-                                 change->flags & KILN_CHANGE_LAST ? "." : "");
+        size +=
+            (size_t)snprintf(text + size, 100, "%c%d%s%s ", letters[change->type], (int)change->id,
+                             change->value.size > 0 ? strstr(change->value.data, ",\"p") : "",
+                             change->flags & KILN_CHANGE_LAST ? "." : "");
     return text;
 }
 
