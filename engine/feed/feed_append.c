@@ -275,7 +275,7 @@ feed_record_stage(kiln_txn *txn, const struct feed_record *record)
                (record->body.data == NULL) == (record->type == KILN_CHANGE_DELETE));
     FTK_TRY(feed_stage(txn, kind | (has_old ? FEED_WITH_OLD : 0),
                        (struct feed_source){0, record->container}, (kiln_slice){NULL, 0},
-                       FTK_VARINT_MAX + 2 * VALUE_HEAD_BYTES_MAX + record->body.size +
+                       FTK_VARINT_MAX + (size_t)2 * VALUE_HEAD_BYTES_MAX + record->body.size +
                            record->old_body.size,
                        &to));
     to = ftk_varint_put(to, record->id);

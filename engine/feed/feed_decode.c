@@ -197,8 +197,9 @@ feed_position_parse(const char *text, struct feed_position *position_out)
     const size_t size = strspn(text, "0123456789abcdef");
     const size_t plain = PLAIN_CHARS + CHECKSUM_CHARS, scanning = plain + SCAN_CHARS;
     const char *at = text;
-    bool valid = text[size] == '\0' && size % 2 == 0 &&
-                 (size == plain || (size >= scanning && size <= scanning + 2 * KILN_KEY_MAX));
+    bool valid =
+        text[size] == '\0' && size % 2 == 0 &&
+        (size == plain || (size >= scanning && size <= scanning + (size_t)2 * KILN_KEY_MAX));
 
     if (valid) {
         const char *checksum = text + size - CHECKSUM_CHARS;

@@ -55,7 +55,13 @@ ftk_status feed_rows_last(struct feed_rows *rows);
 /* Go to the next row, and load its payload.  errors: FTK_NOTFOUND. */
 ftk_status feed_rows_next(struct feed_rows *rows);
 void feed_rows_close(struct feed_rows *rows);
-ftk_status feed_damaged(uint64_t offset);
+
+static inline ftk_status
+feed_damaged(uint64_t offset)
+{
+    return FTK_FAIL(FTK_CORRUPT, "the change feed is malformed at offset %llu",
+                    (unsigned long long)offset);
+}
 
 /* ---- feed_append.c ---- */
 

@@ -213,7 +213,7 @@ write_stage(kiln_txn *txn, const struct tree *tree, const struct write *write, u
 
     FTK_TRY(feed_stage(txn, FEED_WRITE | (with_old ? FEED_WITH_OLD : 0),
                        (struct feed_source){tree->id, 0}, write->key,
-                       2 * FTK_VARINT_MAX + old_measure + write->value.size, &to));
+                       (size_t)2 * FTK_VARINT_MAX + old_measure + write->value.size, &to));
     if (with_old)
         to = ftk_varint_put(to, old_measure);
     if (old_measure > 1) {
@@ -304,7 +304,7 @@ chunk_count(const struct logged_batch *batch, size_t room)
     size_t count = 0;
 
     for (size_t bytes = 0; count < batch->count; count++) {
-        bytes += 1 + 2 * FTK_VARINT_MAX + keys[count].size + batch->values[count].size;
+        bytes += 1 + (size_t)2 * FTK_VARINT_MAX + keys[count].size + batch->values[count].size;
         if (bytes > room ||
             (count > 0 && !ftk_short_below(keys[count - 1].data, keys[count - 1].size,
                                            keys[count].data, keys[count].size)))

@@ -35,7 +35,7 @@ page_pass(kiln_feed *feed)
     (void)kiln_feed_position(feed);
     (void)feed_page_position(&feed->page, feed->page.count, feed->next);
     if (!feed->page.inside)
-        strcpy(feed->position, feed->next);
+        memcpy(feed->position, feed->next, strlen(feed->next) + 1);
     feed->options.position = feed->next;
 }
 

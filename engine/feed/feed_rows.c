@@ -8,13 +8,6 @@
 
 enum { SECONDS_DEFAULT = 24 * 3600, BYTES_DEFAULT = 1 << 30 };
 
-ftk_status
-feed_damaged(uint64_t offset)
-{
-    return FTK_FAIL(FTK_CORRUPT, "the change feed is malformed at offset %llu",
-                    (unsigned long long)offset);
-}
-
 /* ---- writing --------------------------------------------------------------------------------- */
 
 ftk_status

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tests/cluster/test_cluster_feed.c -- embedded nodes write to a change feed, and read it. */
-#include <string.h>
+#include <stdio.h>
 
 #include "kiln_feed.h"
 #include "tests/cluster/support/embedded.h"
@@ -51,7 +51,8 @@ followers_record_and_a_position_is_valid_on_every_node(void)
     options.collections = (const char *[]){"k"};
     options.collection_count = 1;
     REQUIRE_OK(kiln_feed_open(embedded[1].db, &options, &feed));
-    options.position = strcpy(position, kiln_feed_position(feed));
+    options.position = position;
+    (void)snprintf(position, sizeof(position), "%s", kiln_feed_position(feed));
     kiln_feed_close(feed);
     for (uint32_t number = 1; number <= COMMITS; number++)
         number_put(embedded[number % NODES].db, number);
@@ -62,7 +63,7 @@ followers_record_and_a_position_is_valid_on_every_node(void)
         REQUIRE_OK(kiln_feed_next(feed, PATIENCE_MS, &change));
         CHECK_MEM(change->value.data, &number, sizeof(number));
         CHECK_MEM(change->old_value.data, &before, sizeof(before));
-        strcpy(position, kiln_feed_position(feed));
+        (void)snprintf(position, sizeof(position), "%s", kiln_feed_position(feed));
         kiln_feed_close(feed);
     }
     embedded_close();

@@ -75,7 +75,7 @@ position_now(kiln_db *db, position_text position)
 {
     kiln_feed *feed = reader_open(db, 0, NULL);
 
-    strcpy(position, kiln_feed_position(feed));
+    (void)snprintf(position, FEED_POSITION_BYTES_MAX, "%s", kiln_feed_position(feed));
     kiln_feed_close(feed);
 }
 
@@ -98,7 +98,10 @@ changes_after(kiln_db *db, uint32_t flags, const char *position)
             change->old_value.size > 0 ? (const char *)change->old_value.data : "",
             (int)change->value.size, change->value.size > 0 ? (const char *)change->value.data : "",
             change->flags & KILN_CHANGE_LAST ? "." : "");
-    strcpy(text + size, rc == KILN_TIMEOUT ? "" : rc == KILN_GAP ? "gap" : "error");
+    (void)snprintf(text + size, 10, "%s",
+                   rc == KILN_TIMEOUT ? ""
+                   : rc == KILN_GAP   ? "gap"
+                                      : "error");
     kiln_feed_close(feed);
     return text;
 }
@@ -114,7 +117,7 @@ changes_come_in_order_with_commit_ends(void)
     kiln_item item;
     kiln_txn *txn;
 
-    strcpy(start, kiln_feed_position(feed));
+    (void)snprintf(start, FEED_POSITION_BYTES_MAX, "%s", kiln_feed_position(feed));
     put_commit(db, "a", "1");
     txn = engine_begin(db, KILN_WRITE);
     OK(engine_put(txn, engine_coll(txn, "k"), "a", "2"));
@@ -150,7 +153,7 @@ huge_commit_ends_at_the_last_change_of_the_reader(void)
     const kiln_change *change;
     position_text start;
 
-    strcpy(start, kiln_feed_position(feed));
+    (void)snprintf(start, FEED_POSITION_BYTES_MAX, "%s", kiln_feed_position(feed));
     OK(kiln_coll_feed(txn, engine_coll(txn, "other"), KILN_FEED_ON));
     OK(engine_series(txn, engine_coll(txn, "k"), 0, 2000, 500));
     OK(engine_series(txn, engine_coll(txn, "other"), 0, 2000, 500));
@@ -161,7 +164,7 @@ huge_commit_ends_at_the_last_change_of_the_reader(void)
         OK(kiln_feed_next(feed, 0, &change));
         REQUIRE(ftk_get_be64(change->key.data) == i && change->flags == (i == 1999));
     }
-    strcpy(start, kiln_feed_position(feed));
+    (void)snprintf(start, FEED_POSITION_BYTES_MAX, "%s", kiln_feed_position(feed));
     series_commit(db, "other", 1, 8);
     STATUS(kiln_feed_next(feed, 0, &change), KILN_TIMEOUT);
     CHECK(strcmp(start, kiln_feed_position(feed)) != 0);
@@ -191,7 +194,7 @@ bad_arguments_are_refused(void)
     options = sources_options(0, position);
     STATUS(kiln_feed_open(db, &options, &feed), KILN_INVALID);
     feed = reader_open(db, KILN_FEED_SNAPSHOT, NULL);
-    strcpy(position, kiln_feed_position(feed));
+    (void)snprintf(position, FEED_POSITION_BYTES_MAX, "%s", kiln_feed_position(feed));
     kiln_feed_close(feed);
     options.container_count = 0;
     STATUS(kiln_feed_open(db, &options, &feed), KILN_INVALID);

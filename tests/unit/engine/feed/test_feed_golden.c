@@ -37,7 +37,7 @@ golden_make(const char *directory)
     sources_set(db, KILN_FEED_ON);
     kiln_feed *feed = reader_open(db, 0, NULL);
 
-    strcpy(position, kiln_feed_position(feed));
+    (void)snprintf(position, FEED_POSITION_BYTES_MAX, "%s", kiln_feed_position(feed));
     kiln_feed_close(feed);
     txn = engine_begin(db, KILN_WRITE);
     OK(kiln_feed_keep(txn, UINT64_MAX, 0));

@@ -242,7 +242,7 @@ page_apply(struct world *world)
 static void
 mirror_compare(struct world *world, kiln_record *record)
 {
-    static char json[3 * NOISE_BYTES];
+    static char json[(size_t)3 * NOISE_BYTES];
     kiln_txn *txn = engine_begin(world->db, KILN_READ);
     kiln_txn *copy = engine_begin(world->mirror, KILN_WRITE);
     kiln_record_cursor *cursor;
