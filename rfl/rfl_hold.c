@@ -100,6 +100,10 @@ rfl_hold_refresh(struct rfl_log *log)
         log->hold.bytes_max = hold.bytes_max < free_bytes ? hold.bytes_max : free_bytes;
         log->hold.running = running;
         atomic_store_explicit(&log->hold.exists, rc == FTK_OK, memory_order_relaxed);
+        if (rc == FTK_OK && log->lazy_deadline_ns > ftk_clock_ns() + RFL_HELD_LAZY_NS) {
+            log->lazy_deadline_ns = ftk_clock_ns(); /* it was set before the hold was known */
+            rfl__flusher_wake(log);
+        }
         ftk_mutex_unlock(&log->mutex);
     }
     ftk_error_set(&before);

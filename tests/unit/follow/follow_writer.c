@@ -112,6 +112,7 @@ option_take(char *word, kiln_options *options, kiln_secret *secret)
         options->rfl_dir = text;
     } else {
         options->lazy_ms = (uint32_t)strtoul(text, NULL, 10);
+        options->checkpoint_ms = UINT32_MAX; /* a checkpoint would write lazy commits too */
     }
 }
 
