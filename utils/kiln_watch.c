@@ -227,7 +227,7 @@ utils_feed(const struct utils_call *call)
     result = target_open(call, sets ? WRITES : READS_ONCE, &target);
     if (result == UTILS_OK)
         result = words_run(&target, 1, (const char *const[]){"SCHEMA"}, &reply);
-    if (result == UTILS_OK)
+    if (reply != NULL && result == UTILS_OK)
         result =
             sets ? feed_set(&target, reply->elements, limits) : feed_print(call, reply->elements);
     kiln_client_reply_free(reply);

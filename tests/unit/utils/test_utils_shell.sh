@@ -128,6 +128,7 @@ checkpoint
 compact
 settle
 compress c
+expire
 sql 'SELECT count(*) FROM p'
 backup all.backup
 backup info all.backup
