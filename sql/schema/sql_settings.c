@@ -11,7 +11,7 @@
 
 /* Of two clauses for the feed, the later one in this list holds. */
 enum clause { COMPRESSED, FEED, FEED_OLD, NONE };
-static const char *const names[NONE] = {"compressed", "change_feed", "change_feed_old"};
+static const char *const names[] = {"compressed", "change_feed", "change_feed_old", ""};
 
 static enum clause
 clause_named(struct sql_token at)
