@@ -191,7 +191,7 @@ static bool
 slices_equal(kiln_slice a, kiln_slice b)
 {
     return (a.data == NULL) == (b.data == NULL) && a.size == b.size &&
-           (a.size == 0 || memcmp(a.data, b.data, a.size) == 0);
+           (a.data == NULL || b.data == NULL || memcmp(a.data, b.data, a.size) == 0);
 }
 
 static void
