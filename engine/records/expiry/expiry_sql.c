@@ -55,7 +55,7 @@ token_next(struct tokens *tokens)
     size_t size = 0;
 
     while (tokens->at < tokens->end && !is_word_byte(*tokens->at) &&
-           memchr("'\"`[", *tokens->at, 4) == NULL) {
+           (*tokens->at == '\0' || strchr("'\"`[", *tokens->at) == NULL)) {
         const char *close = skip(tokens, "--") ? "\n" : skip(tokens, "/*") ? "*/" : NULL;
 
         tokens->at += close == NULL;

@@ -62,7 +62,7 @@ run 0 index drop db by_at
 mkdir -p old/rfl
 gunzip <"$golden/expiry1/data.kdb.gz" >old/data.kdb
 for segment in "$golden"/expiry1/*.rfl.gz; do
-    gunzip <"$segment" >"old/rfl/$(basename "$segment" .gz)"
+    gunzip -c "$segment" >"old/rfl/$(basename "$segment" .gz)"
 done
 run 0 export old
 cmp -s out.txt "$golden/exports/version6" || fault "the bytes of export format 6 have changed"

@@ -12,7 +12,10 @@
 #include "tests/support/record_testing.h"
 #include "tests/support/simdisk.h"
 
-enum { MINUTE = 60, HOUR = 3600, DAY = 86400, YEAR = 365 * DAY };
+#define MINUTE INT64_C(60)
+#define HOUR (60 * MINUTE)
+#define DAY (24 * HOUR)
+#define YEAR (365 * DAY)
 #define START INT64_C(1772366400) /* 2026-03-01 12:00:00 UTC */
 
 /* ---- the clocks: the wall and the boot clock stand still until a test moves them ---- */
@@ -575,7 +578,7 @@ the_guard_spans_opens_and_boots(void)
     CHECK_EQ(info_of(&shop).lag_seconds, 0);
     for (int i = 0; i < 2; i++) {
         reboot(10 * YEAR);
-        uptime = 20 * (int64_t)YEAR;
+        uptime = 20 * YEAR;
         CHECK_EQ(left(&shop), 203);
     }
     records_close(shop.db);
