@@ -83,7 +83,7 @@ static ftk_status
 clock_row_read(kiln_txn *txn, struct expiry_clock *clock_out)
 {
     struct expiry_clock_row row = {0};
-    const ftk_status rc = expiry__row_get(txn, 0, &row, sizeof(row));
+    const ftk_status rc = expiry_row_get(txn, 0, &row, sizeof(row));
     const uint64_t times[] = {ftk_get_le64(row.time_us), ftk_get_le64(row.wall_us),
                               ftk_get_le64(row.boot_us), ftk_get_le64(row.held_us)};
 
@@ -121,7 +121,7 @@ expiry__clock_store(kiln_txn *txn, const struct expiry_clock *clock)
     ftk_put_le64(row.boot_us, (uint64_t)clock->boot_us);
     ftk_put_le64(row.held_us, (uint64_t)clock->held_us);
     extension_removes(txn, true);
-    rc = expiry__row_put(txn, 0, &row, sizeof(row));
+    rc = expiry_row_put(txn, 0, &row, sizeof(row));
     extension_removes(txn, false);
     return rc;
 }
@@ -135,7 +135,7 @@ kiln_expiry_accept_clock(kiln_txn *txn)
     ftk_status rc;
 
     FTK_TRY(records_enter_write(txn, &state));
-    FTK_TRY(expiry__open(txn, 0, &coll));
+    FTK_TRY(expiry_open(txn, 0, &coll));
     rc = expiry__clock_store(txn, &clock);
 out:
     return extension_answer(txn, rc == FTK_NOTFOUND ? FTK_OK : rc);
@@ -149,7 +149,7 @@ expiry_clock_copy(kiln_txn *from, kiln_txn *to)
     ftk_status rc;
 
     FTK_TRY(clock_row_read(from, &row));
-    FTK_TRY(expiry__open(to, 0, &coll));
+    FTK_TRY(expiry_open(to, 0, &coll));
     rc = expiry__clock_store(to, &row);
 out:
     return rc == FTK_NOTFOUND ? FTK_OK : rc;

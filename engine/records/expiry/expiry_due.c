@@ -177,7 +177,7 @@ expiry__list(kiln_txn *txn, const struct expiry_setting *setting, int64_t now_us
 
     list->count = 0;
     FTK_TRY(records_enter(txn, &state));
-    if ((scan.index = expiry__index(state->dict, setting)) == NULL)
+    if ((scan.index = expiry_index(state->dict, setting)) == NULL)
         goto out;
 
     const uint8_t type = scan.index->parts[0].type;
@@ -230,7 +230,7 @@ expiry_due_list(kiln_txn *txn, kiln_container container, uint64_t *ids_out, size
     struct expiry_clock clock;
     ftk_status rc;
 
-    FTK_TRY(expiry__setting_get(txn, container, &setting));
+    FTK_TRY(expiry_setting_get(txn, container, &setting));
     FTK_TRY(expiry__clock_read(txn, &clock));
     rc = expiry__list(txn, &setting, expiry__now_us(&clock), &list);
 out:
@@ -248,7 +248,7 @@ expiry_is_due(kiln_txn *txn, kiln_container container, uint64_t id, bool *due_ou
 
     *due_out = false;
     record_init(&record);
-    FTK_TRY(expiry__setting_get(txn, container, &setting));
+    FTK_TRY(expiry_setting_get(txn, container, &setting));
     FTK_TRY(expiry__clock_read(txn, &clock));
     rc = expiry__is_due(txn, &setting, expiry__now_us(&clock), id, &record, due_out);
 out:

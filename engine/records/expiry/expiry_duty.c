@@ -22,7 +22,7 @@ may_exist(kiln_txn *read_txn)
 {
     kiln_coll coll;
 
-    return expiry__open(read_txn, 0, &coll) != FTK_NOTFOUND;
+    return expiry_open(read_txn, 0, &coll) != FTK_NOTFOUND;
 }
 
 /* List the due records of the first container that has some, apart from the first `skipped`. */
@@ -33,7 +33,7 @@ work_find(kiln_txn *txn, uint64_t skipped, struct work *work)
     ftk_status rc = FTK_OK;
 
     for (uint64_t i = 0; work->list.count == 0; i++) {
-        FTK_TRY(expiry__setting_next(txn, &setting));
+        FTK_TRY(expiry_setting_next(txn, &setting));
         work->container = setting.container;
         if (i >= skipped && !setting.delegated)
             FTK_TRY(expiry__list(txn, &setting, expiry__now_us(&work->clock), &work->list));
@@ -47,7 +47,7 @@ look(kiln_txn *read_txn, enum timed_state *state_out)
 {
     uint64_t id, count;
     struct work work = {.list = {&id, 1, 0}};
-    ftk_status rc = expiry__setting_count(read_txn, &count);
+    ftk_status rc = expiry_setting_count(read_txn, &count);
 
     *state_out = TIMED_NONE;
     if (rc != FTK_OK || count == 0)
@@ -71,7 +71,7 @@ work_prepare(kiln_db *db, uint32_t turn, struct work *work)
     FTK_TRY(kiln_txn_begin(db, KILN_READ, &txn));
     work->reader_id = kiln_txn_id(txn);
     FTK_TRY(expiry__clock_read(txn, &work->clock));
-    FTK_TRY(expiry__setting_count(txn, &count));
+    FTK_TRY(expiry_setting_count(txn, &count));
     if (count > 1)
         FTK_TRY(work_find(txn, turn % count, work));
     FTK_TRY(work_find(txn, 0, work));
@@ -93,7 +93,7 @@ records_expire(kiln_txn *txn, struct extension_step *step, const struct work *wo
     ftk_status rc;
 
     record_init(&record);
-    FTK_TRY(expiry__setting_get(txn, work->container, &setting));
+    FTK_TRY(expiry_setting_get(txn, work->container, &setting));
     for (size_t i = 0, allowed = 0; i < list->count && !setting.delegated; i++, allowed--) {
         if (allowed == 0 && (allowed = extension_step_more(step, DELETES_AT_ONCE)) == 0)
             break;

@@ -5,35 +5,9 @@
 
 #include "engine/records/expiry/expiry.h"
 #include "engine/records/expiry/expiry_delegate.h"
-#include "engine/records/expiry/expiry_format.h"
+#include "engine/records/store/expiry_rows.h"
 
 #define EXPIRY_SECOND INT64_C(1000000)
-
-/* ---- expiry_rows.c.  A read returns FTK_NOTFOUND if there is no such row. ---- */
-
-struct expiry_setting {
-    kiln_container container;
-    kiln_field field;
-    uint64_t after_seconds;
-    bool delegated;
-};
-
-ftk_status expiry__open(kiln_txn *txn, uint32_t flags, kiln_coll *coll_out);
-ftk_status expiry__row_get(kiln_txn *txn, uint32_t number, void *row_out, size_t size);
-ftk_status expiry__row_put(kiln_txn *txn, uint32_t number, const void *row, size_t size);
-ftk_status expiry__setting_get(kiln_txn *txn, kiln_container container,
-                               struct expiry_setting *setting_out);
-/* The setting after that of setting_inout->container.  FTK_CORRUPT advances that member too. */
-ftk_status expiry__setting_next(kiln_txn *txn, struct expiry_setting *setting_inout);
-ftk_status expiry__setting_put(kiln_txn *txn, const struct expiry_setting *setting);
-ftk_status expiry__setting_remove(kiln_txn *txn, kiln_container container, bool keeps_clock);
-ftk_status expiry__setting_count(kiln_txn *txn, uint64_t *count_out);
-
-/* ---- expiry_settings.c ---- */
-
-/* The index that finds the due records; NULL: none is ready. */
-const struct dict_index *expiry__index(const struct dict *dict,
-                                       const struct expiry_setting *setting);
 
 /* ---- expiry_clock.c ---- */
 

@@ -5,59 +5,6 @@
 
 #include "engine/records/expiry/expiry_internal.h"
 
-/* ---- the index ---- */
-
-static bool
-index_fits(const struct dict_index *index, const struct expiry_setting *setting)
-{
-    return index->container == setting->container && index->test_count == 0 &&
-           index->parts[0].field == setting->field && index->parts[0].path_count == 0 &&
-           index->parts[0].transform == NULL;
-}
-
-enum index_need { INDEX_DEFINED, INDEX_SOUND, INDEX_READY };
-
-static const struct dict_index *
-index_find(const struct dict *dict, const struct expiry_setting *setting, enum index_need need,
-           kiln_index except)
-{
-    uint32_t positions[INDEX_PLAN_USES_MAX];
-    const uint32_t count = dict_indexes_over(dict, setting->container, positions);
-
-    for (uint32_t i = 0; i < count && i < INDEX_PLAN_USES_MAX; i++) {
-        const struct dict_index *index = dict->indexes[positions[i]];
-
-        if (index->number != except && index_fits(index, setting) &&
-            (need != INDEX_SOUND || index->state != DICT_INDEX_FAILED) &&
-            (need != INDEX_READY || dict_index_is_usable(index)))
-            return index;
-    }
-    return NULL;
-}
-
-const struct dict_index *
-expiry__index(const struct dict *dict, const struct expiry_setting *setting)
-{
-    return index_find(dict, setting, INDEX_READY, 0);
-}
-
-ftk_status
-expiry_index_release(struct records_txn *state, kiln_index index)
-{
-    const struct dict_index *found = dict_index_of(state->dict, index);
-    struct expiry_setting setting;
-    ftk_status rc;
-
-    if (found == NULL)
-        return FTK_OK;
-    rc = expiry__setting_get(state->txn, found->container, &setting);
-    if (rc == FTK_OK && index_fits(found, &setting) &&
-        index_find(state->dict, &setting, INDEX_SOUND, index) == NULL)
-        return FTK_FAIL(FTK_STATE, "the expiry of '%s' needs index '%s': turn expiry off first",
-                        dict_container_of(state->dict, found->container)->name, found->name);
-    return rc == FTK_NOTFOUND ? FTK_OK : rc;
-}
-
 /* ---- on and off ---- */
 
 struct change {
@@ -80,7 +27,7 @@ setting_check(struct records_txn *state, const struct expiry_setting *setting, c
                         field, dict_type_name(type));
     if (setting->after_seconds > KILN_EXPIRY_SECONDS_MAX)
         return FTK_FAIL(FTK_INVALID, "the delay of expiry must be from 0 to 1,000 years");
-    if (index_find(state->dict, setting, INDEX_SOUND, 0) == NULL)
+    if (expiry_index_find(state->dict, setting, INDEX_SOUND, 0) == NULL)
         return FTK_FAIL(FTK_STATE,
                         "cannot expire '%s': create an index of it that begins with '%s', is not "
                         "partial, and has no collation on that field",
@@ -97,10 +44,10 @@ setting_store(kiln_txn *txn, const struct change *change)
 
     FTK_TRY(dict_format_require(txn, change->state->dict_coll, DICT_FORMAT));
     FTK_TRY(expiry__clock_read(txn, &clock));
-    FTK_TRY(expiry__setting_count(txn, &count));
+    FTK_TRY(expiry_setting_count(txn, &count));
     if (count == 0 && clock.stale) /* a row that an earlier transaction has kept */
         clock = expiry__clock_of_system();
-    FTK_TRY(expiry__setting_put(txn, &change->setting));
+    FTK_TRY(expiry_setting_put(txn, &change->setting));
     FTK_TRY(expiry__clock_store(txn, &clock));
     rc = extension_tasks_wake(txn);
 out:
@@ -123,7 +70,7 @@ setting_define(kiln_txn *txn, void *context)
     if (removes)
         extension_removes(txn, true);
     FTK_TRY(records_dict_change(change->state));
-    rc = removes ? expiry__setting_remove(txn, setting->container, setting->delegated)
+    rc = removes ? expiry_setting_remove(txn, setting->container, setting->delegated)
                  : setting_store(txn, change);
     rc = records_dict_changed(change->state, rc);
 out:
@@ -144,7 +91,7 @@ setting_set(kiln_txn *txn, struct expiry_setting setting)
     FTK_TRY(records_container(change.state, setting.container, &container));
     if (setting.field != 0)
         FTK_TRY(setting_check(change.state, &setting, container->name));
-    rc = expiry__setting_get(txn, setting.container, &old);
+    rc = expiry_setting_get(txn, setting.container, &old);
     if (rc == FTK_NOTFOUND && setting.field == 0)
         rc = FTK_OK;
     else if (rc != FTK_OK || old.field != setting.field ||
@@ -183,16 +130,16 @@ kiln_container_expiry(kiln_txn *txn, kiln_container container, kiln_expiry_info 
             FTK_FAIL(FTK_INVALID, "initialize the kiln_expiry_info with KILN_EXPIRY_INFO_INIT"));
     if (container != 0)
         FTK_TRY(records_container(state, container, &found));
-    FTK_TRY(expiry__setting_count(txn, &info.containers));
+    FTK_TRY(expiry_setting_count(txn, &info.containers));
     if (info.containers > 0) {
         FTK_TRY(expiry__clock_read(txn, &clock));
         info.lag_seconds = expiry__lag_seconds(&clock);
     }
-    rc = expiry__setting_get(txn, container, &setting);
+    rc = expiry_setting_get(txn, container, &setting);
     FTK_TRY(rc == FTK_NOTFOUND ? FTK_OK : rc);
 
     const struct dict_index *index =
-        setting.field != 0 ? expiry__index(state->dict, &setting) : NULL;
+        setting.field != 0 ? expiry_index(state->dict, &setting) : NULL;
 
     info.size = info_inout->size;
     info.field = setting.field;
@@ -209,9 +156,9 @@ out:
 static ftk_status
 setting_next_check(struct records_txn *state, struct expiry_setting *setting_inout)
 {
-    const ftk_status rc = expiry__setting_next(state->txn, setting_inout);
+    const ftk_status rc = expiry_setting_next(state->txn, setting_inout);
 
-    if (rc == FTK_OK && index_find(state->dict, setting_inout, INDEX_DEFINED, 0) == NULL)
+    if (rc == FTK_OK && expiry_index_find(state->dict, setting_inout, INDEX_DEFINED, 0) == NULL)
         return FTK_FAIL(FTK_CORRUPT, "expiry: container %u or its index is missing",
                         setting_inout->container);
     return rc;
@@ -238,7 +185,7 @@ expiry_mend(struct records_txn *state, const struct extension_mend_calls *calls)
     kiln_coll coll;
     ftk_status rc;
 
-    FTK_TRY(expiry__open(state->txn, 0, &coll));
+    FTK_TRY(expiry_open(state->txn, 0, &coll));
     rc = expiry__clock_read(state->txn, &clock);
     if (rc == FTK_CORRUPT)
         rc = expiry__clock_store(state->txn, &clock);

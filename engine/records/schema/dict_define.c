@@ -2,7 +2,7 @@
 /* engine/records/schema/dict_define.c -- fields and containers: define, find, drop. */
 #include <string.h>
 
-#include "engine/records/expiry/expiry.h"
+#include "engine/records/store/expiry_rows.h"
 #include "engine/records/schema/records_schema.h"
 #include "engine/records/store/task.h"
 #include "ftk/bytes.h"

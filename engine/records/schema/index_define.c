@@ -5,7 +5,7 @@
 
 #include "engine/records/codec/first_layouts.h"
 #include "engine/records/dict/index_condition.h"
-#include "engine/records/expiry/expiry.h"
+#include "engine/records/store/expiry_rows.h"
 #include "engine/records/schema/records_schema.h"
 #include "engine/records/store/task.h"
 

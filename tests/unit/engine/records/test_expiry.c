@@ -4,8 +4,8 @@
 #include <time.h>
 
 #include "engine/open/open.h"
+#include "engine/records/codec/expiry_format.h"
 #include "engine/records/expiry/expiry_delegate.h"
-#include "engine/records/expiry/expiry_format.h"
 #include "ftk/boot_clock.h"
 #include "ftk/clock.h"
 #include "kiln_frontend.h"

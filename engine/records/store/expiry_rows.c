@@ -1,19 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine/records/expiry/expiry_rows.c -- reads and writes the rows of expiry_format.h. */
+/* engine/records/store/expiry_rows.c -- see expiry_rows.h. */
+#include "engine/records/store/expiry_rows.h"
+
 #include <string.h>
 
-#include "engine/records/expiry/expiry_internal.h"
 #include "ftk/bytes.h"
 
 ftk_status
-expiry__open(kiln_txn *txn, uint32_t flags, kiln_coll *coll_out)
+expiry_open(kiln_txn *txn, uint32_t flags, kiln_coll *coll_out)
 {
     return coll_open_internal(txn, EXPIRY_COLLECTION, sizeof(EXPIRY_COLLECTION) - 1, flags,
                               coll_out);
 }
 
 ftk_status
-expiry__row_get(kiln_txn *txn, uint32_t number, void *row_out, size_t size)
+expiry_row_get(kiln_txn *txn, uint32_t number, void *row_out, size_t size)
 {
     struct extension_peek peek;
     uint8_t key[4];
@@ -22,7 +23,7 @@ expiry__row_get(kiln_txn *txn, uint32_t number, void *row_out, size_t size)
     ftk_status rc;
 
     ftk_put_be32(key, number);
-    FTK_TRY(expiry__open(txn, 0, &coll));
+    FTK_TRY(expiry_open(txn, 0, &coll));
     rc = extension_peek(txn, coll, (kiln_slice){key, sizeof(key)}, &peek);
     if (rc == FTK_OK) {
         is_good = peek.value.size == size && *(const uint8_t *)peek.value.data == EXPIRY_ROW_FORM;
@@ -37,11 +38,11 @@ out:
 }
 
 ftk_status
-expiry__row_put(kiln_txn *txn, uint32_t number, const void *row, size_t size)
+expiry_row_put(kiln_txn *txn, uint32_t number, const void *row, size_t size)
 {
     uint8_t key[4];
     kiln_coll coll;
-    ftk_status rc = expiry__open(txn, KILN_COLL_CREATE, &coll);
+    ftk_status rc = expiry_open(txn, KILN_COLL_CREATE, &coll);
 
     ftk_put_be32(key, number);
     if (rc != FTK_OK)
@@ -50,10 +51,10 @@ expiry__row_put(kiln_txn *txn, uint32_t number, const void *row, size_t size)
 }
 
 ftk_status
-expiry__setting_get(kiln_txn *txn, kiln_container container, struct expiry_setting *setting_out)
+expiry_setting_get(kiln_txn *txn, kiln_container container, struct expiry_setting *setting_out)
 {
     struct expiry_setting_row row = {0};
-    ftk_status rc = container != 0 ? expiry__row_get(txn, container, &row, sizeof(row))
+    ftk_status rc = container != 0 ? expiry_row_get(txn, container, &row, sizeof(row))
                                    : FTK_ANSWER(FTK_NOTFOUND, "there is no container 0");
 
     *setting_out = (struct expiry_setting){container, ftk_get_le32(row.field),
@@ -65,7 +66,7 @@ expiry__setting_get(kiln_txn *txn, kiln_container container, struct expiry_setti
 }
 
 ftk_status
-expiry__setting_next(kiln_txn *txn, struct expiry_setting *setting_inout)
+expiry_setting_next(kiln_txn *txn, struct expiry_setting *setting_inout)
 {
     kiln_cursor *cursor = NULL;
     uint8_t after[5] = {0};
@@ -74,20 +75,20 @@ expiry__setting_next(kiln_txn *txn, struct expiry_setting *setting_inout)
     ftk_status rc;
 
     ftk_put_be32(after, setting_inout->container);
-    FTK_TRY(expiry__open(txn, 0, &coll));
+    FTK_TRY(expiry_open(txn, 0, &coll));
     FTK_TRY(kiln_cursor_open(txn, coll, 0, &cursor));
     FTK_TRY(kiln_cursor_seek(cursor, after, sizeof(after)));
     FTK_TRY(kiln_cursor_item(cursor, &key, &value));
     if (key.size != 4 || ftk_get_be32(key.data) <= setting_inout->container)
         FTK_TRY(FTK_FAIL(FTK_CORRUPT, "expiry: a key is malformed or out of order"));
-    rc = expiry__setting_get(txn, ftk_get_be32(key.data), setting_inout);
+    rc = expiry_setting_get(txn, ftk_get_be32(key.data), setting_inout);
 out:
     kiln_cursor_close(cursor);
     return rc;
 }
 
 ftk_status
-expiry__setting_put(kiln_txn *txn, const struct expiry_setting *setting)
+expiry_setting_put(kiln_txn *txn, const struct expiry_setting *setting)
 {
     struct expiry_setting_row row = {.form = EXPIRY_ROW_FORM,
                                      .flags = setting->delegated ? EXPIRY_DELEGATED : 0};
@@ -95,15 +96,15 @@ expiry__setting_put(kiln_txn *txn, const struct expiry_setting *setting)
     FTK_ASSERT(setting->container != 0 && setting->field != 0);
     ftk_put_le32(row.field, setting->field);
     ftk_put_le64(row.after_seconds, setting->after_seconds);
-    return expiry__row_put(txn, setting->container, &row, sizeof(row));
+    return expiry_row_put(txn, setting->container, &row, sizeof(row));
 }
 
 ftk_status
-expiry__setting_count(kiln_txn *txn, uint64_t *count_out)
+expiry_setting_count(kiln_txn *txn, uint64_t *count_out)
 {
     static const uint8_t first[4] = {0, 0, 0, 1};
     kiln_coll coll;
-    ftk_status rc = expiry__open(txn, 0, &coll);
+    ftk_status rc = expiry_open(txn, 0, &coll);
 
     *count_out = 0;
     if (rc == FTK_OK)
@@ -112,7 +113,7 @@ expiry__setting_count(kiln_txn *txn, uint64_t *count_out)
 }
 
 ftk_status
-expiry__setting_remove(kiln_txn *txn, kiln_container container, bool keeps_clock)
+expiry_setting_remove(kiln_txn *txn, kiln_container container, bool keeps_clock)
 {
     uint8_t key[4];
     uint64_t count;
@@ -120,9 +121,9 @@ expiry__setting_remove(kiln_txn *txn, kiln_container container, bool keeps_clock
     ftk_status rc;
 
     ftk_put_be32(key, container);
-    FTK_TRY(expiry__open(txn, 0, &coll));
+    FTK_TRY(expiry_open(txn, 0, &coll));
     FTK_TRY(extension_delete(txn, coll, (kiln_slice){key, sizeof(key)}));
-    FTK_TRY(expiry__setting_count(txn, &count));
+    FTK_TRY(expiry_setting_count(txn, &count));
     if (count == 0 && !keeps_clock)
         rc = extension_coll_drop(txn, coll);
 out:
@@ -132,5 +133,56 @@ out:
 ftk_status
 expiry_remove(kiln_txn *txn, kiln_container container)
 {
-    return expiry__setting_remove(txn, container, false);
+    return expiry_setting_remove(txn, container, false);
+}
+
+/* ---- the index ---- */
+
+static bool
+index_fits(const struct dict_index *index, const struct expiry_setting *setting)
+{
+    return index->container == setting->container && index->test_count == 0 &&
+           index->parts[0].field == setting->field && index->parts[0].path_count == 0 &&
+           index->parts[0].transform == NULL;
+}
+
+const struct dict_index *
+expiry_index_find(const struct dict *dict, const struct expiry_setting *setting,
+                  enum index_need need, kiln_index except)
+{
+    uint32_t positions[INDEX_PLAN_USES_MAX];
+    const uint32_t count = dict_indexes_over(dict, setting->container, positions);
+
+    for (uint32_t i = 0; i < count && i < INDEX_PLAN_USES_MAX; i++) {
+        const struct dict_index *index = dict->indexes[positions[i]];
+
+        if (index->number != except && index_fits(index, setting) &&
+            (need != INDEX_SOUND || index->state != DICT_INDEX_FAILED) &&
+            (need != INDEX_READY || dict_index_is_usable(index)))
+            return index;
+    }
+    return NULL;
+}
+
+const struct dict_index *
+expiry_index(const struct dict *dict, const struct expiry_setting *setting)
+{
+    return expiry_index_find(dict, setting, INDEX_READY, 0);
+}
+
+ftk_status
+expiry_index_release(struct records_txn *state, kiln_index index)
+{
+    const struct dict_index *found = dict_index_of(state->dict, index);
+    struct expiry_setting setting;
+    ftk_status rc;
+
+    if (found == NULL)
+        return FTK_OK;
+    rc = expiry_setting_get(state->txn, found->container, &setting);
+    if (rc == FTK_OK && index_fits(found, &setting) &&
+        expiry_index_find(state->dict, &setting, INDEX_SOUND, index) == NULL)
+        return FTK_FAIL(FTK_STATE, "the expiry of '%s' needs index '%s': turn expiry off first",
+                        dict_container_of(state->dict, found->container)->name, found->name);
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
 }

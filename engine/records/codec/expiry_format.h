@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/records/expiry/expiry_format.h -- the stored rows of expiry.
+ * engine/records/codec/expiry_format.h -- the stored rows of expiry.
  *
  * The collection is created for the first container with expiry.  A key is a container's number
  * (big-endian, 4 bytes) for its setting, or 0 for the clock.  Numbers in rows are little-endian.
