@@ -6,7 +6,7 @@
  *                                   written           size
  *
  * A savepoint only remembers struct feed_mark.  Rows that are written in its scope vanish with a
- * rollback, so the buffer keeps the bytes that it had at the innermost savepoint.
+ * rollback, so the buffer keeps the bytes that were in no row when each open savepoint was set.
  */
 #include "engine/feed/feed_internal.h"
 #include "ftk/bytes_short.h"
@@ -81,6 +81,30 @@ row_append(kiln_txn *txn, size_t size, uint8_t flags)
     return FTK_OK;
 }
 
+/* Move the bytes that a rollback needs to the front of the buffer, and return their end.  The
+ * ranges of the savepoints ascend, and may overlap. */
+static size_t
+buffer_compact(struct txn_writer *writer)
+{
+    size_t end = FEED_ROW_HEADER_BYTES, dropped = 0; /* `end` counts the dropped bytes too */
+
+    for (size_t i = 0; i < writer->savepoint_count; i++) {
+        struct feed_mark *mark = &writer->savepoints[i].feed;
+        const size_t start = mark->written > end ? mark->written : end;
+
+        if (!mark->open)
+            continue;
+        FTK_ASSERT(start <= mark->size && mark->size <= writer->feed.now.size);
+        dropped += start - end;
+        end = mark->size;
+        if (dropped > 0)
+            memmove(writer->feed.bytes + start - dropped, writer->feed.bytes + start, end - start);
+        mark->written -= dropped;
+        mark->size -= dropped;
+    }
+    return end - dropped;
+}
+
 /* Write all buffered bytes.  After an error the rest stays buffered. */
 static ftk_status
 flush(kiln_txn *txn, uint8_t flags)
@@ -90,7 +114,6 @@ flush(kiln_txn *txn, uint8_t flags)
     /* Only values that fit a leaf may use the last pages of a full disk. */
     const size_t most =
         (now->adds ? FEED_ROW_BYTES_MAX : txn->db->inline_max - 8) - FEED_ROW_HEADER_BYTES;
-    size_t kept = FEED_ROW_HEADER_BYTES;
     ftk_status rc = FTK_OK;
 
     if (now->coll == 0)
@@ -98,10 +121,8 @@ flush(kiln_txn *txn, uint8_t flags)
     while (now->size - now->written > most)
         FTK_TRY(row_append(txn, most, FEED_ROW_CONTINUED));
     FTK_TRY(row_append(txn, now->size - now->written, flags));
-    if (writer->savepoint_count > 0 && writer->savepoints[writer->savepoint_count - 1].feed.open)
-        kept = writer->savepoints[writer->savepoint_count - 1].feed.size;
-    FTK_ASSERT(kept <= now->size && now->written == now->size);
-    now->written = now->size = kept;
+    FTK_ASSERT(now->written == now->size);
+    now->written = now->size = buffer_compact(writer);
     if (flags != FEED_ROW_CONTINUED)
         now->source = 0;
 out:

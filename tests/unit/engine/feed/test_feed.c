@@ -172,6 +172,39 @@ huge_commit_ends_at_the_last_change_of_the_reader(void)
     OK(kiln_close(db));
 }
 
+/* SQL sets a savepoint for each statement, so every flush happens in the scope of one. */
+static void
+savepoints_do_not_grow_the_buffer(void)
+{
+    enum { COUNT = 6000 };
+    kiln_db *db = sources_open(0, KILN_FEED_ON);
+    kiln_feed *feed = reader_open(db, 0, NULL);
+    kiln_txn *txn = engine_begin(db, KILN_WRITE);
+    const kiln_coll coll = engine_coll(txn, "k");
+    const kiln_change *change;
+
+    for (uint64_t i = 0; i < COUNT; i++) {
+        if (i == COUNT / 2) /* it stays until the commit */
+            OK(kiln_savepoint(txn));
+        OK(kiln_savepoint(txn));
+        OK(engine_series(txn, coll, i, i + 1, 500));
+        if (i % 100 == 0) { /* the rollback needs the bytes that two flushes have moved */
+            OK(kiln_savepoint(txn));
+            OK(engine_series(txn, coll, COUNT, COUNT + 600, 500));
+            OK(kiln_savepoint_rollback(txn));
+        }
+        OK(kiln_savepoint_release(txn));
+    }
+    CHECK(txn->writer.feed.capacity < 700000);
+    OK(kiln_txn_commit(txn));
+    for (uint64_t i = 0; i < COUNT; i++) {
+        OK(kiln_feed_next(feed, 0, &change));
+        REQUIRE(ftk_get_be64(change->key.data) == i && change->flags == (i == COUNT - 1));
+    }
+    kiln_feed_close(feed);
+    OK(kiln_close(db));
+}
+
 static void
 bad_arguments_are_refused(void)
 {
@@ -527,7 +560,7 @@ copied_feed_keeps_positions(void)
 
 TEST_MAIN("feed", TEST(changes_come_in_order_with_commit_ends),
           TEST(huge_commit_ends_at_the_last_change_of_the_reader), TEST(bad_arguments_are_refused),
-          TEST(source_that_was_off_or_replaced_is_a_gap),
+          TEST(savepoints_do_not_grow_the_buffer), TEST(source_that_was_off_or_replaced_is_a_gap),
           TEST(changed_field_is_reported_and_its_sweep_is_not), TEST(another_history_is_a_gap),
           TEST(size_limit_trims_and_a_late_reader_gets_a_gap),
           TEST(age_limit_trims_also_without_writers), TEST(guests_record_and_read),
