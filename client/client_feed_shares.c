@@ -247,38 +247,45 @@ out:
 
 /* ---- reading ---- */
 
+/* Only the last share to complete its snapshot reports that.  If the next change of another is
+ * KILN_CHANGE_READY, drop it and return true. */
 static bool
-any_copies(const struct client_shares *shares)
+early_ready_drop(const struct client_shares *shares, struct share *share)
 {
+    struct ftk_reader changes = share->cursor.changes;
+    struct feed_wire_change next;
+    bool others_copy = false;
+    kiln_change dropped;
+
+    if (!share->copies || !feed_wire_change_next(&changes, &next) || next.type != KILN_CHANGE_READY)
+        return false;
     for (uint32_t i = 0; i < shares->count; i++)
-        if (shares->at[i]->copies)
-            return true;
-    return false;
+        others_copy |= shares->at[i] != share && shares->at[i]->copies;
+    if (!others_copy)
+        return false;
+    share->copies = false;
+    return client_feed_cursor_next(shares->query, &share->cursor, &dropped);
 }
 
 bool
 client_shares_is_buffered(const struct client_shares *shares)
 {
-    struct ftk_reader changes = shares->at[shares->turn]->cursor.changes;
-    struct feed_wire_change change;
-
-    return feed_wire_change_next(&changes, &change) && change.type != KILN_CHANGE_READY;
+    return shares->at[shares->turn]->cursor.changes.left.size > 0;
 }
 
-/* Only the last share to complete its snapshot reports that. */
 bool
 client_shares_ready(struct client_shares *shares, kiln_change *change_out)
 {
     struct share *share = shares->at[shares->turn];
 
-    while (!share->asks && client_feed_cursor_next(shares->query, &share->cursor, change_out)) {
-        if (change_out->type != KILN_CHANGE_READY)
-            return true;
+    (void)early_ready_drop(shares, share);
+    if (!client_feed_cursor_next(shares->query, &share->cursor, change_out))
+        return false;
+    if (change_out->type == KILN_CHANGE_READY)
         share->copies = false;
-        if (!any_copies(shares))
-            return true;
-    }
-    return false;
+    if (early_ready_drop(shares, share)) /* the position has moved past this change */
+        change_out->flags |= KILN_CHANGE_LAST;
+    return true;
 }
 
 /* Give each share a turn, starting after the last that had one.  A share that is inside a commit

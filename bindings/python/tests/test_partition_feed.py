@@ -98,6 +98,15 @@ class PartitionFeed(OneNode):
         self.assertEqual(sorted(change.id or int(change.key) for change in seen[:-1]),
                          sorted(2 * list(range(1, 1001))))
 
+    def test_each_share_of_a_snapshot_ends_with_a_position(self):
+        client = self.shop(3)
+        for id in range(1, 7):
+            client.put("t", id, {"n": id})
+        seen = list(self.watch(client, snapshot=True))
+        self.assertEqual([change.last for change in seen], 2 * [False, True] + [False, False, True])
+        rest = list(self.watch(client, position=seen[1].position))
+        self.assertEqual(sorted(change.id for change in seen[:2] + rest[:-1]), list(range(1, 7)))
+
     def test_the_positions_of_other_databases_are_refused(self):
         client, plain = self.shop(2), self.shop(0, self.url + "0")
         client.put("t", 1, {"n": 1})
@@ -178,7 +187,9 @@ class PartitionFeed(OneNode):
                                Batch().operation("EXPIRE", "t", "at", 0))
         sql("INSERT INTO t VALUES (2, 2)")
         sql("ALTER TABLE t ADD COLUMN state TEXT DEFAULT 'new'")
-        self.assertRaises(kiln.GapError, next, watcher)
+        with self.assertRaises(kiln.GapError):  # a request in flight may have got the insert
+            self.assertEqual(next(watcher).op, "insert")
+            next(watcher)
         self.assertEqual(next(self.enterContext(client.watch("t", snapshot=True))).value["state"],
                          "new")
         sql("ALTER TABLE t DROP CONSTRAINT change_feed")
