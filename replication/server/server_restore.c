@@ -25,7 +25,7 @@ state_write(struct ftk_span backup, enum restore_revision revision, struct ftk_b
 {
     struct partition_schema_state state = {
         .revision = revision,
-        .version = revision == RESTORE_COPYING ? RESTORE_COPYING : RESTORE_INDEXING,
+        .version = revision, /* the last state too changes a partition: it turns the feeds on */
         .restoring = revision != RESTORE_DONE};
     struct partition_schema schema;
     struct ftk_buffer current = {0};
