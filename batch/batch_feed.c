@@ -3,7 +3,6 @@
 #include "batch/batch_feed.h"
 
 #include "batch/batch_internal.h"
-#include "batch/schema_fill.h"
 #include "engine/feed/feed.h"
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
@@ -89,8 +88,7 @@ struct reading {
     kiln_feed_options options;
     struct ftk_buffer names; /* of pointers into the first argument */
     struct feed_page page;
-    struct ftk_buffer bytes;    /* the page as it is sent */
-    struct ftk_buffer texts[2]; /* a record and its old value, as JSON */
+    struct ftk_buffer bytes; /* the page as it is sent */
     char start[FEED_POSITION_BYTES_MAX], position[FEED_POSITION_BYTES_MAX];
 };
 
@@ -126,6 +124,7 @@ options_take(struct reading *reading, struct ftk_span sources, struct ftk_span p
     options->flags = reading->request.flags & (KILN_FEED_SNAPSHOT | KILN_FEED_WITH_OLD);
     if ((reading->request.flags & ~(options->flags | FEED_WIRE_STALE)) != 0)
         FTK_TRY(FTK_FAIL(FTK_INVALID, "the request for a page of the feed has unknown flags"));
+    options->flags |= KILN_FEED_JSON;
     options->containers = (const char *const *)(const void *)reading->names.bytes;
     options->collections = options->containers + options->container_count;
     options->position = reading->start;
@@ -142,27 +141,6 @@ share_keeps(void *context, uint32_t source, uint64_t id, kiln_slice key)
                ? partition_share_has_id(reading->request.share, id)
                : partition_share_has_key(reading->request.share,
                                          (struct ftk_span){key.data, key.size});
-}
-
-/* Unlike the record of a GET, it may have any size.  An error would stop the reader for good. */
-static ftk_status
-json_make(struct batch_step *step, const kiln_record *record, uint64_t id, struct ftk_buffer *text,
-          struct ftk_span *json_out)
-{
-    kiln_record *own = step->records[0];
-    size_t size = text->capacity > 0 ? text->capacity - 1 : 1023;
-    ftk_status rc;
-
-    step->records[0] = (kiln_record *)(uintptr_t)record; /* NOLINT(performance-no-int-to-ptr) */
-    rc = batch_fill_conceal(step);
-    step->records[0] = own;
-    for (bool is_short = rc == FTK_OK; is_short; is_short = rc == FTK_TRUNCATED) {
-        if (ftk_buffer_reserve(text, size + 1) == NULL)
-            return ftk_buffer_status(text);
-        rc = kiln_record_to_json(step->txn, record, id, (char *)text->bytes, size + 1, &size);
-    }
-    *json_out = (struct ftk_span){text->bytes, size};
-    return rc;
 }
 
 static ftk_status
@@ -182,11 +160,6 @@ change_add(struct reading *reading, size_t index)
                                      .key = {change.key.data, change.key.size},
                                      .value = {change.value.data, change.value.size},
                                      .old_value = {change.old_value.data, change.old_value.size}};
-    if (change.record != NULL)
-        FTK_TRY(json_make(reading->step, change.record, change.id, reading->texts, &wire.value));
-    if (change.old_record != NULL)
-        FTK_TRY(json_make(reading->step, change.old_record, change.id, reading->texts + 1,
-                          &wire.old_value));
     if (change.flags & KILN_CHANGE_LAST)
         wire.position =
             (struct ftk_span){(const uint8_t *)reading->position,
@@ -217,6 +190,7 @@ page_reply(struct reading *reading)
     resp_integer(step->out, bytes.size > FEED_WIRE_PIECE_BYTES
                                 ? (int64_t)(ftk_checksum(bytes.bytes, bytes.size, 0) >> 1 | 1)
                                 : 0);
+    resp_integer(step->out, (int64_t)page->scanned_at);
     resp_bulk(step->out, reading->position, page->inside ? 0 : size);
     resp_text(step->out, page->ahead ? reading->start : reading->position);
     resp_bulk(step->out, left > 0 ? (const void *)(bytes.bytes + offset) : "", piece_size);
@@ -244,6 +218,7 @@ batch__changes_run(struct batch_step *step)
         step->txn,
         &(struct feed_request){.options = &reading->options,
                                .bytes_max = reading->request.bytes,
+                               .scanned_at = reading->request.pin,
                                .keeps = reading->request.share.modulus > 1 ? share_keeps : NULL,
                                .context = reading},
         &reading->page);
@@ -268,8 +243,6 @@ out:
     feed_page_release(&reading->page);
     ftk_buffer_release(&reading->names);
     ftk_buffer_release(&reading->bytes);
-    ftk_buffer_release(&reading->texts[0]);
-    ftk_buffer_release(&reading->texts[1]);
     ftk_free(reading);
     return rc;
 }

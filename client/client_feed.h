@@ -41,8 +41,9 @@ struct client_feed_cursor {
     struct ftk_buffer page, page_end;
     struct ftk_reader changes; /* of `page`, that have not been returned */
     uint64_t page_checksum;    /* not 0: the page is arriving in pieces */
+    uint64_t page_pin;         /* of that page */
     bool has_lagged;           /* the last page was of a copy that lags */
-    uint8_t request[32];
+    uint8_t request[40];
 };
 
 /* Will kiln_client_feed_next return without a request? */

@@ -61,7 +61,8 @@ client_feed_cursor_ask(const struct client_feed_query *query, struct client_feed
                                               .bytes = bytes,
                                               .wait_ms = wait_ms,
                                               .share = cursor->share,
-                                              .offset = cursor->page.size});
+                                              .offset = cursor->page.size,
+                                              .pin = cursor->page.size > 0 ? cursor->page_pin : 0});
     FTK_ASSERT(request.bytes == cursor->request); /* it never grows */
     words_out[0] = client__text("CHANGES");
     words_out[1] = ftk_buffer_span(&query->sources);
@@ -172,6 +173,7 @@ client_feed_cursor_take(const struct client_feed_query *query, struct client_fee
         if (piece->size != FEED_WIRE_PIECE_BYTES || elements[FEED_WIRE_CHECKSUM].integer == 0)
             FTK_TRY(FTK_FAIL(FTK_CORRUPT, "a page of the feed is truncated"));
         cursor->page_checksum = (uint64_t)elements[FEED_WIRE_CHECKSUM].integer;
+        cursor->page_pin = (uint64_t)elements[FEED_WIRE_PIN].integer;
         goto out;
     }
     FTK_TRY(page_accept(query, cursor, elements));

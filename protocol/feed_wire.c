@@ -16,6 +16,7 @@ feed_wire_request_add(struct ftk_buffer *bytes, const struct feed_wire_request *
     ftk_buffer_u32(bytes, request->share.modulus);
     ftk_buffer_u32(bytes, request->share.remainder);
     ftk_buffer_u64(bytes, request->offset);
+    ftk_buffer_u64(bytes, request->pin);
 }
 
 ftk_status
@@ -29,6 +30,7 @@ feed_wire_request_read(struct ftk_span bytes, struct feed_wire_request *request)
     request->share.modulus = ftk_reader_u32(&reader);
     request->share.remainder = ftk_reader_u32(&reader);
     request->offset = ftk_reader_u64(&reader);
+    request->pin = ftk_reader_u64(&reader);
     if (!ftk_reader_ended(&reader) || request->bytes > FEED_WIRE_PAGE_BYTES_MAX ||
         request->wait_ms > FEED_WIRE_WAIT_MS_MAX ||
         (request->share.remainder > 0 && request->share.remainder >= request->share.modulus))

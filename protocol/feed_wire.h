@@ -27,17 +27,19 @@ struct feed_wire_request {
     uint32_t wait_ms;
     struct partition_share share; /* all zero: all records and keys */
     uint64_t offset;              /* of the piece in the page */
+    uint64_t pin;                 /* FEED_WIRE_PIN of the previous piece; 0 for the first */
 };
 
 void feed_wire_request_add(struct ftk_buffer *bytes, const struct feed_wire_request *request);
 /* errors: FTK_INVALID. */
 ftk_status feed_wire_request_read(struct ftk_span bytes, struct feed_wire_request *request_out);
 
-/* The elements of the reply.  The first three are integers. */
+/* The elements of the reply.  The first four are integers. */
 enum {
     FEED_WIRE_STATE,
     FEED_WIRE_SIZE,     /* of the whole page */
     FEED_WIRE_CHECKSUM, /* likewise; 0 if the piece is the whole page */
+    FEED_WIRE_PIN,      /* lets the node build the same page again, despite later commits */
     FEED_WIRE_POSITION, /* after the page's last complete commit */
     FEED_WIRE_RESUME,   /* the position of the next request, which may lie inside a commit */
     FEED_WIRE_PIECE,

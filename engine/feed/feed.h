@@ -20,6 +20,9 @@ struct feed_request {
     /* The page ends after about so many bytes.  It may have a block of the feed (128 KiB) and a
      * change more.  0: only resolve the sources and the position. */
     size_t bytes_max;
+    /* Not 0: read an earlier page again, which had this `scanned_at`.  Later commits are left out,
+     * but the scan sees them.  So the new page is valid only if it equals the earlier one. */
+    uint64_t scanned_at;
     /* NULL, or the filter.  A record has an id and no key; a key has id 0. */
     bool (*keeps)(void *context, uint32_t source, uint64_t id, kiln_slice key);
     void *context;
@@ -29,11 +32,12 @@ struct feed_page_state;
 
 /* All zero is an empty page.  It keeps its memory from one read to the next. */
 struct feed_page {
-    size_t count;      /* of changes */
-    bool more;         /* the transaction has more to read; `count` may be 0 all the same */
-    bool inside;       /* it ends inside a commit, of which at least one more change is to come */
-    bool ahead;        /* the position is past the end of this copy's feed; the page is empty */
-    bool of_secondary; /* so `ahead` may only mean that the copy lags */
+    size_t count;        /* of changes */
+    bool more;           /* the transaction has more to read; `count` may be 0 all the same */
+    bool inside;         /* it ends inside a commit, of which at least one more change is to come */
+    bool ahead;          /* the position is past the end of this copy's feed; the page is empty */
+    bool of_secondary;   /* so `ahead` may only mean that the copy lags */
+    uint64_t scanned_at; /* if it has items of a snapshot: the feed's offset at their scan */
     struct feed_page_state *state;
 };
 

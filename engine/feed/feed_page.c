@@ -342,11 +342,12 @@ follow(struct reading *reading)
     struct feed_position *end = &reading->state->end;
     const struct feed_row *row = &reading->rows.row;
     const bool began_inside = row->flags != FEED_ROW_LAST;
+    const uint64_t until = reading->request->scanned_at;
     size_t commit_first = 0;
     bool stops = false;
-    ftk_status rc;
+    ftk_status rc = FTK_OK;
 
-    while ((rc = feed_rows_next(&reading->rows)) == FTK_OK) {
+    while (row->end != until && (rc = feed_rows_next(&reading->rows)) == FTK_OK) {
         if (!stops)
             FTK_TRY(block_read(reading, is_full(reading)));
         page->more = stops || page->inside;
@@ -368,10 +369,9 @@ follow(struct reading *reading)
                 (end->offset - reading->state->start.offset) / SKIPPED_PART >=
                     reading->request->bytes_max;
     }
-    if (rc == FTK_NOTFOUND) {
+    if (rc == FTK_NOTFOUND)
         rc = FTK_OK;
-        page->more = began_inside && end->scans;
-    }
+    page->more |= began_inside && end->scans;
     FTK_ASSERT(rc != FTK_OK || !page->inside || page->count > commit_first);
 out:
     return rc;
@@ -379,16 +379,15 @@ out:
 
 /* ---- the snapshot ---------------------------------------------------------------------------- */
 
-/* Add the cursor's item, whose key is the scan place. */
 static ftk_status
-item_add(struct reading *reading, const struct source *source, kiln_cursor *cursor)
+item_add(struct reading *reading, const struct source *source, kiln_cursor *cursor, kiln_slice key)
 {
     struct feed_page_state *state = reading->state;
     struct entry entry = {.type = source->container != NULL ? KILN_CHANGE_INSERT : KILN_CHANGE_PUT,
                           .flags = KILN_CHANGE_SNAPSHOT,
                           .source = state->end.source,
                           .key_at = state->bytes.size};
-    kiln_slice key = {state->end.key, state->end.key_size}, value;
+    kiln_slice value;
     uint64_t size;
     ftk_status rc = FTK_OK;
 
@@ -426,6 +425,31 @@ out:
     return rc;
 }
 
+/* Add the cursor's item, and advance the scan place to it.  An item that fills a page must begin a
+ * scan, so that changes of its neighbours do not alter a page that is read again.  *fits_out is
+ * false if it is left to the next page. */
+static ftk_status
+item_take(struct reading *reading, kiln_cursor *cursor, kiln_slice key, bool *fits_out)
+{
+    struct feed_page_state *state = reading->state;
+    struct feed_position *place = &state->end;
+    const size_t count = reading->page->count, size = state->bytes.size;
+    uint8_t copy[KILN_KEY_MAX];
+    ftk_status rc;
+
+    key.data = memcpy(copy, key.data, key.size);
+    FTK_TRY(item_add(reading, source_at(state, place->source), cursor, key));
+    *fits_out = count == state->scanned || state->bytes.size - size < reading->request->bytes_max;
+    if (*fits_out) {
+        memcpy(place->key, key.data, key.size);
+        place->key_size = key.size;
+    } else {
+        reading->page->count = count;
+    }
+out:
+    return rc;
+}
+
 /* Scan the present source after the scan place.  errors: FTK_NOTFOUND at its end. */
 static ftk_status
 source_scan(struct reading *reading, size_t *visits_inout)
@@ -434,6 +458,7 @@ source_scan(struct reading *reading, size_t *visits_inout)
     const struct source *source = source_at(reading->state, place->source);
     kiln_cursor *cursor = NULL;
     kiln_slice key;
+    bool fits;
     ftk_status rc;
 
     FTK_TRY(kiln_cursor_open(reading->txn, source->coll, KILN_CURSOR_SCAN, &cursor));
@@ -447,9 +472,9 @@ source_scan(struct reading *reading, size_t *visits_inout)
         if (*visits_inout > 0 && (is_full(reading) || *visits_inout > reading->request->bytes_max))
             break;
         ++*visits_inout;
-        memcpy(place->key, key.data, key.size);
-        place->key_size = key.size;
-        FTK_TRY(item_add(reading, source, cursor));
+        FTK_TRY(item_take(reading, cursor, key, &fits));
+        if (!fits)
+            break;
     }
 out:
     kiln_cursor_close(cursor);
@@ -472,9 +497,11 @@ scan(struct reading *reading)
             break;
         }
     }
-    page->more = place->scans;
-    if (rc == FTK_OK && page->count > reading->state->scanned)
+    page->more = place->scans || reading->request->scanned_at != 0;
+    if (rc == FTK_OK && page->count > reading->state->scanned) {
         entry_at(page, page->count - 1)->flags |= KILN_CHANGE_LAST;
+        page->scanned_at = place->offset;
+    }
     return rc;
 }
 

@@ -233,7 +233,8 @@ large_record_check(void)
     MUST(kiln_client_feed_open(client, &options, &call, &feed));
     /* JSON needs six bytes for each of these characters. */
     MUST(kiln_client_sql(client,
-                         "INSERT INTO t VALUES (replace(hex(zeroblob(710000)), '0', char(1)))",
+                         "INSERT INTO t(rowid, v) VALUES (2, replace(hex(zeroblob(710000)), '0', "
+                         "char(1)))",
                          NULL, 0, NULL, &result));
     kiln_client_reply_free(result);
     MUST(kiln_client_feed_next(feed, 0, &change));
@@ -241,6 +242,45 @@ large_record_check(void)
     CHECK_HAS((const char *)change->value.data + change->value.size - 8, "\\u0001\"}");
     CHECK_STR(drain(feed), "");
     kiln_client_feed_close(feed);
+}
+
+/* A snapshot gets that record too, although its neighbour changes between any two requests. */
+static void
+large_item_check(void)
+{
+    const struct client_feed_query query = {.flags = KILN_FEED_SNAPSHOT,
+                                            .sources = {.bytes = (uint8_t[]){"ct"}, .size = 3},
+                                            .names = (const char *[]){"t"},
+                                            .container_count = 1,
+                                            .count = 1};
+    struct client_feed_cursor cursor = {0};
+    kiln_change change = {0};
+    int large = 0;
+
+    for (int n = 0; change.type != KILN_CHANGE_READY; n++) {
+        struct ftk_span words[CLIENT_FEED_WORDS];
+        struct client_request request = {
+            .command = CLIENT_TXN, .arguments = words, .count = CLIENT_FEED_WORDS};
+        struct client_call sending;
+        uint32_t pinned;
+        kiln_reply *result;
+
+        RIG_REQUIRE(n < 6, "the snapshot does not advance");
+        MUST(kiln_client_sql(client, "REPLACE INTO t(rowid, v) VALUES (1, random())", NULL, 0, NULL,
+                             &result));
+        kiln_client_reply_free(result);
+        client_feed_cursor_ask(&query, &cursor, false, 1 << 18, 0, words);
+        MUST(client__call_begin(client, &call, &sending, &pinned));
+        MUST(client__map_take(&sending, UINT64_MAX));
+        (void)client_send(&sending, &request, 1);
+        client__map_release(&sending);
+        MUST(client_feed_cursor_take(&query, &cursor, request.reply));
+        kiln_client_reply_free(request.reply);
+        while (client_feed_cursor_next(&query, &cursor, &change))
+            large += change.value.size > LARGE_BYTES;
+    }
+    CHECK(large == 1 && cursor.has_more); /* the commits since the first piece */
+    client_feed_cursor_release(&cursor);
 }
 
 static int
@@ -307,6 +347,7 @@ program_run(const char *target)
     changes_check();
     large_commit_check();
     large_record_check();
+    large_item_check();
     wait_check();
 
     /* A position of the database's earlier life is past the end of the new feed. */
@@ -712,7 +753,7 @@ take(const char *bytes, size_t size)
 
 #define TAKE(text) take(text, sizeof(text) - 1)
 #define PAGE(size, bytes)                                                                          \
-    "*1\r\n*6\r\n:0\r\n:" size "\r\n:0\r\n$1\r\nx\r\n$1\r\nx\r\n$19\r\n" bytes "\r\n"
+    "*1\r\n*7\r\n:0\r\n:" size "\r\n:0\r\n:0\r\n$1\r\nx\r\n$1\r\nx\r\n$19\r\n" bytes "\r\n"
 #define CHANGE(source) "\3\0" source "\0\0\0\0\0\0\0\0\0\0\0\1\0\0\0\0"
 
 static void
@@ -742,8 +783,8 @@ piece_take(const struct client_feed_query *query, struct client_feed_cursor *cur
     feed_wire_change_add(&page, &(struct feed_wire_change){.type = KILN_CHANGE_PUT,
                                                            .source = 1,
                                                            .value = {value, sizeof(value)}});
-    ftk_buffer_printf(&bytes, "*1\r\n*6\r\n:0\r\n:%zu\r\n:%d\r\n$0\r\n\r\n$1\r\nx\r\n", page.size,
-                      byte);
+    ftk_buffer_printf(&bytes, "*1\r\n*7\r\n:0\r\n:%zu\r\n:%d\r\n:0\r\n$0\r\n\r\n$1\r\nx\r\n",
+                      page.size, byte);
     resp_bulk(out, page.bytes + request.offset,
               request.offset == 0 ? sizeof(value) : page.size - request.offset);
     REQUIRE_OK(client_reply_parse(ftk_buffer_span(&bytes), &parsed));

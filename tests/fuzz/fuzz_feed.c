@@ -34,7 +34,8 @@ page_try(kiln_txn *txn, uint32_t flags, const char *position)
     char text[FEED_POSITION_BYTES_MAX];
     struct feed_page page = {0};
     kiln_change change;
-    kiln_status rc = feed_page_read(txn, &(struct feed_request){&options, 4096, NULL, NULL}, &page);
+    kiln_status rc =
+        feed_page_read(txn, &(struct feed_request){.options = &options, .bytes_max = 4096}, &page);
 
     for (size_t i = 0; rc == KILN_OK && i < page.count; i++) {
         rc = feed_page_change(&page, i, &change, NULL);

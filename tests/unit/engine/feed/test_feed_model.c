@@ -219,7 +219,7 @@ static bool
 page_apply(struct world *world)
 {
     const kiln_feed_options options = sources_options(world->flags, world->position);
-    const struct feed_request request = {&options, 1 + below(world, 30000), NULL, NULL};
+    const struct feed_request request = {.options = &options, .bytes_max = 1 + below(world, 30000)};
     kiln_txn *txn = engine_begin(world->db, KILN_READ);
     kiln_change change = {.flags = KILN_CHANGE_LAST};
 
