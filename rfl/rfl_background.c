@@ -449,6 +449,7 @@ ftk_status
 rfl_release(struct rfl_log *log, uint64_t lsn)
 {
     ftk_status rc = FTK_OK;
+    bool at_once;
 
     if (log->read_only)
         return FTK_FAIL(FTK_READONLY, "%s: the log is open read-only", log->dir);
@@ -462,10 +463,14 @@ rfl_release(struct rfl_log *log, uint64_t lsn)
         log->lsn_release = lsn;
     log->released = true;
     cover(log);
+    /* On a full disk, the caller is about to retry an allocation in the space of the held log. */
+    at_once = rfl_is_held(log) && log->hold.bytes_max < log->segment_bytes && !log->archiving;
+    while (at_once && log->recycling)
+        ftk_cond_wait(&log->recycled, &log->mutex);
+    if (rc == FTK_OK && (at_once || !log->background))
+        recycle_below(log, UINT64_MAX, false);
     if (log->background)
         rfl__keeper_wake(log);
-    else if (rc == FTK_OK)
-        recycle_below(log, UINT64_MAX, false);
     ftk_mutex_unlock(&log->mutex);
     return rc;
 }

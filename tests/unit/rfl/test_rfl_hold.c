@@ -105,6 +105,27 @@ a_full_disk_overrides_the_hold(void)
     life_end(&life);
 }
 
+/* The engine retries an allocation as soon as its checkpoint has returned. */
+static void
+a_release_on_a_full_disk_does_not_leave_the_work_to_the_keeper(void)
+{
+    struct life life;
+
+    life_begin(&life);
+    hold_set(&life, UINT64_MAX);
+    append(&life, UINT64_C(6) * SEGMENT_RECORDS, RECORD_BYTES);
+    REQUIRE_OK(rfl_close(life.log));
+    struct rfl_options options = testing_options(simdisk_disk(life.disk), "/log");
+    options.background = true;
+    REQUIRE_OK(rfl_open(&options, false, 0, &life.log));
+    append(&life, 1, 100);
+    ftk_job_stop(&life.log->keeper);
+    simdisk_capacity(life.disk, simdisk_used(life.disk));
+    REQUIRE_OK(rfl_release(life.log, life.lsn));
+    CHECK(life.log->oldest->lsn_end > life.lsn);
+    life_end(&life);
+}
+
 static void
 damage_and_another_history_are_gaps(void)
 {
@@ -190,5 +211,7 @@ a_copy_starts_and_ends_anywhere_near_a_segment_end(void)
 }
 
 TEST_MAIN("rfl_hold", TEST(the_hold_keeps_log_up_to_its_limit),
-          TEST(a_full_disk_overrides_the_hold), TEST(damage_and_another_history_are_gaps),
+          TEST(a_full_disk_overrides_the_hold),
+          TEST(a_release_on_a_full_disk_does_not_leave_the_work_to_the_keeper),
+          TEST(damage_and_another_history_are_gaps),
           TEST(a_copy_starts_and_ends_anywhere_near_a_segment_end))
