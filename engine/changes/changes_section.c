@@ -120,6 +120,7 @@ struct reading {
     struct ftk_buffer section;
     uint64_t last; /* of the previous section; 0: there was none */
     bool ended;
+    uint64_t passed_ns; /* of the first entry after the target; later ones are only checked */
 
     struct changes changes; /* only what applying needs; db NULL: nothing is applied */
     struct changes_cursor cursor;
@@ -266,9 +267,14 @@ entry_apply(struct reading *reading, struct section_entry entry)
 {
     ftk_status rc = FTK_OK;
 
+    if (reading->passed_ns != 0) {
+        if (entry.bytes.size > 0 && entry.time_ns <= reading->log->until_ns)
+            reading->report.clock_back_ns = reading->passed_ns - entry.time_ns;
+        return FTK_OK;
+    }
     if (entry.bytes.size > 0 && entry.time_ns > reading->log->until_ns) {
         reading->log->unsure_ns = entry.is_late ? entry.time_ns : 0;
-        reading->ended = true;
+        reading->passed_ns = entry.time_ns;
         return FTK_OK;
     }
     if (!reading->begun)
@@ -293,7 +299,7 @@ body_apply(struct reading *reading, struct ftk_span body)
     struct ftk_reader reader = {.left = body};
     ftk_status rc = FTK_OK;
 
-    for (; rc == FTK_OK && !reading->ended && (reader.left.size > 0 || index != last); index++) {
+    for (; rc == FTK_OK && (reader.left.size > 0 || index != last); index++) {
         struct section_entry entry = {.term = ftk_reader_varint(&reader)};
         uint8_t late;
 
@@ -311,11 +317,12 @@ static ftk_status
 log_read(struct reading *reading)
 {
     struct ftk_span body;
-    ftk_status rc = FTK_OK;
+    ftk_status rc;
 
-    while (rc == FTK_OK && !reading->ended && (rc = section_next(reading, &body)) == FTK_OK)
-        rc = reading->ended ? FTK_OK : body_apply(reading, body);
-    return rc;
+    while ((rc = section_next(reading, &body)) == FTK_OK && !reading->ended)
+        if ((rc = body_apply(reading, body)) != FTK_OK)
+            return rc;
+    return reading->passed_ns != 0 ? FTK_OK : rc; /* the target does not need that section */
 }
 
 /* The database has the backup's pages, and no name yet. */
@@ -359,6 +366,7 @@ section_restore(const char *path, const kiln_restore_options *options, struct se
     if (reading.changes.db == NULL)
         FTK_TRY(log_read(&reading));
     report_out->commits = reading.report.commits;
+    report_out->clock_back_ns = reading.report.clock_back_ns;
     report_out->log_bytes = reading.report.log_bytes;
     if (reading.report.txn_id != 0)
         report_out->txn_id = report_out->last_txn_id = reading.report.txn_id;

@@ -81,7 +81,7 @@ int follow_run(const struct utils_call *call, struct follow_source *source);
 
 struct follow_fetch; /* the download of one base and its log */
 
-/* The next bytes of the base; *size_out is 0 at its end. */
+/* The next bytes of the base.  They fill the buffer, except at the end. */
 ftk_status follow_fetch_base(struct follow_fetch *fetch, void *bytes_out, size_t capacity,
                              size_t *size_out);
 /*

@@ -16,6 +16,14 @@ follow_base_is_canceled(const struct follow_base *base)
     return base->canceled || utils_interrupted();
 }
 
+ftk_status
+follow_rival_refusal(void)
+{
+    return FTK_FAIL(FTK_FOREIGN,
+                    "another copy of this database is backed up to this prefix, or was "
+                    "a moment ago; each copy needs its own prefix");
+}
+
 static ftk_status
 cancel_check(const struct follow_base *job)
 {
@@ -40,8 +48,10 @@ first_piece_find(struct follow_base *job)
     job->waits = false;
     entry->first = job->answer;
     ftk_mutex_unlock(&job->mutex);
+    FTK_TRY(cancel_check(job));
+    if (job->catalog.count > 0 && job->catalog.bases[job->catalog.count - 1].first > entry->first)
+        FTK_TRY(follow_rival_refusal()); /* it has pruned the numbers that this follower uses */
     for (;; entry->first--) {
-        FTK_TRY(cancel_check(job));
         FTK_TRY(follow_piece_get(&job->prefix, entry->first, NULL, &piece));
         if (piece.from.order < entry->position.order ||
             follow_position_equal(piece.from, entry->position))
@@ -137,12 +147,16 @@ prune(struct follow_base *job)
 {
     const struct follow_entry *bases = job->catalog.bases;
     const uint64_t now_ns = ftk_clock_wall_ns();
+    const uint64_t since_ns = now_ns > job->keep_ns ? now_ns - job->keep_ns : 0;
+    const struct follow_entry *needed = follow_base_at(&job->catalog, since_ns);
     struct pruning pruning = {.job = job, .first_kept = UINT64_MAX, .next = 1};
     char name[FOLLOW_NAME_BYTES];
     size_t i = 0;
     ftk_status rc = FTK_OK;
 
-    for (; i + 1 < job->catalog.count && bases[i + 1].time_ns + job->keep_ns <= now_ns; i++)
+    for (; needed != NULL && &bases[i] < needed &&
+           (bases[i].time_ns <= since_ns || bases[i].time_ns > now_ns);
+         i++)
         FTK_TRY(objects_delete(job->prefix.store, follow_base_name(name, &bases[i])));
     for (; i < job->catalog.count; i++)
         if (bases[i].first != 0 && bases[i].first < pruning.first_kept)

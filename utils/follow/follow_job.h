@@ -35,6 +35,8 @@ struct follow_base {
     uint64_t answer;
 };
 
+ftk_status follow_rival_refusal(void); /* FTK_FOREIGN: another follower uses the prefix */
+
 ftk_status follow_job_open(struct follow_base *job, const char *target);
 void follow_job_close(struct follow_base *job); /* cancels a running job */
 

@@ -165,6 +165,22 @@ follow_bases_list(const struct follow_prefix *prefix, struct follow_catalog *cat
     return FTK_OK;
 }
 
+const struct follow_entry *
+follow_base_at(const struct follow_catalog *catalog, uint64_t time_ns)
+{
+    const struct follow_entry *best = NULL;
+
+    for (size_t i = 0; i < catalog->count; i++) {
+        const struct follow_entry *base = &catalog->bases[i];
+
+        /* Times are printed in microseconds. */
+        if (base->time_ns / 1000 <= time_ns / 1000 &&
+            (best == NULL || base->time_ns >= best->time_ns))
+            best = base;
+    }
+    return best;
+}
+
 /* ---- pieces ---------------------------------------------------------------------------------- */
 
 const char *

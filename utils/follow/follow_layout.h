@@ -42,6 +42,9 @@ struct follow_catalog {
 const char *follow_base_name(char name_out[FOLLOW_NAME_BYTES], const struct follow_entry *base);
 /* Replace the catalog.  After an error it is unchanged. */
 ftk_status follow_bases_list(const struct follow_prefix *prefix, struct follow_catalog *catalog);
+/* The base with the latest time up to `time_ns`, or NULL.  A base whose clock was wrong, in either
+ * direction, is therefore passed over. */
+const struct follow_entry *follow_base_at(const struct follow_catalog *catalog, uint64_t time_ns);
 
 enum {
     FOLLOW_PARTIAL = 1, /* the source had more, so `time_ns` is that of an earlier piece */

@@ -15,6 +15,7 @@
 #define ROUND_NS FOLLOW_SECOND
 #define PAUSE_NS_MAX (60 * FOLLOW_SECOND) /* between idle pieces, failed jobs, and prunings */
 #define STOP_NS (5 * FOLLOW_SECOND)       /* for the last pieces, after a signal */
+#define SET_BACK_NS (5 * FOLLOW_SECOND)   /* a larger step back of the clock causes a base */
 #define HOUR_NS (3600 * FOLLOW_SECOND)
 
 enum {
@@ -38,6 +39,7 @@ struct loop {
     struct follow_entry base;    /* the newest; number 0: there is none */
     uint64_t weight;             /* of the log after that base */
     uint64_t weight_begun;       /* the part of it that the running base replaces */
+    uint64_t base_ns, job_ns;    /* when those bases began, by this process's wall clock */
     bool has_hole;               /* a piece of that log is missing */
 
     struct ftk_buffer object; /* of `next`; not empty while its put has not succeeded */
@@ -82,15 +84,11 @@ piece_note(void *context, uint64_t number, uint64_t bytes)
 static void
 newest_base_note(struct loop *loop, const struct follow_catalog *catalog)
 {
-    loop->base = catalog->count > 0 ? catalog->bases[catalog->count - 1] : (struct follow_entry){0};
-}
+    const uint64_t before = loop->base.number;
 
-static ftk_status
-rival_refusal(void)
-{
-    return FTK_FAIL(FTK_FOREIGN,
-                    "another copy of this database is backed up to this prefix, or was "
-                    "a moment ago; each copy needs its own prefix");
+    loop->base = catalog->count > 0 ? catalog->bases[catalog->count - 1] : (struct follow_entry){0};
+    if (loop->base.number != before)
+        loop->base_ns = loop->base.time_ns;
 }
 
 /* Is the tip so young that another follower, which did not stop, may still be running? */
@@ -145,7 +143,7 @@ attach(struct loop *loop)
         goto out;
     if (loop->positioned && loop->tip.place != loop->source->place &&
         tip_is_live(loop, 2 * PAUSE_NS_MAX))
-        FTK_TRY(rival_refusal());
+        FTK_TRY(follow_rival_refusal());
     if (is_restorable(loop))
         loop->status.current_ns = loop->source->read ? loop->tip.time_ns : loop->base.time_ns;
     loop->attached = loop->was_attached = true;
@@ -162,7 +160,7 @@ static ftk_status
 gap_accept(struct loop *loop)
 {
     if (!loop->owns_tip && (loop->collided || loop->tip.place != loop->source->place))
-        return rival_refusal();
+        return follow_rival_refusal();
     gap_tell(loop);
     if (tip_is_live(loop, 5 * ROUND_NS)) /* a running rival takes the next number meanwhile */
         loop->job_due_ns = ftk_clock_ns() + 2 * ROUND_NS;
@@ -226,6 +224,9 @@ piece_put(struct loop *loop)
         loop->attached = false;
         return FTK_OK;
     }
+    /* A restore ends at the first piece after its target, so it must begin past a later one. */
+    if (loop->next.time_ns != 0 && loop->next.time_ns + SET_BACK_NS < loop->tip.time_ns)
+        loop->base_ns = loop->job_ns = 0;
     loop->tip = loop->next;
     loop->owns_tip = loop->positioned = true;
     loop->weight += size + PIECE_WEIGHT;
@@ -284,6 +285,7 @@ job_finish(struct loop *loop)
 
     if (job->stored) {
         loop->base = job->entry;
+        loop->base_ns = loop->job_ns;
         loop->weight -= loop->weight_begun < loop->weight ? loop->weight_begun : loop->weight;
         loop->has_hole = false;
         if (is_restorable(loop))
@@ -306,7 +308,7 @@ job_finish(struct loop *loop)
 static bool
 base_is_due(const struct loop *loop)
 {
-    const uint64_t now_ns = ftk_clock_wall_ns(), time_ns = loop->base.time_ns;
+    const uint64_t now_ns = ftk_clock_wall_ns(), time_ns = loop->base_ns;
 
     if (!is_restorable(loop) ||
         (loop->weight > WEIGHT_BYTES_MIN && loop->weight > loop->base.bytes))
@@ -369,6 +371,7 @@ round_run(struct loop *loop)
     if (rc != FTK_OK || !loop->attached || loop->job.thread.running || loop->stop_ns != 0 ||
         ftk_clock_ns() < loop->job_due_ns)
         return FTK_OK;
+    loop->job_ns = ftk_clock_wall_ns();
     if (base_is_due(loop) || ftk_clock_ns() >= loop->prune_due_ns)
         rc = follow_job_start(&loop->job, base_is_due(loop));
     return rc;

@@ -83,24 +83,19 @@ restorer_call(struct backup *backup, struct follow_restore *restore)
 /* ---- restore --------------------------------------------------------------------------------- */
 
 static ftk_status
-base_is_later(const struct backup *backup, const struct follow_entry *base,
-              const struct follow_restore *restore, bool *later_out)
+base_txn_read(const struct backup *backup, const struct follow_entry *base, uint64_t *txn_id_out)
 {
     struct follow_fetch fetch = {.prefix = &backup->prefix, .base = *base};
     kiln_backup_info info = {.size = sizeof(info)};
     uint8_t manifest[KILN_BACKUP_MANIFEST_BYTES];
     size_t size;
-    ftk_status rc = FTK_OK;
+    ftk_status rc;
 
-    *later_out =
-        restore->target == KILN_RESTORE_TIME && base->time_ns / 1000 > restore->target_value / 1000;
-    if (restore->target != KILN_RESTORE_TXN)
-        return rc;
     if (backup->prefix.kind == FOLLOW_PARTITIONED)
         return FTK_FAIL(FTK_INVALID, "partitions have no common transaction; use --to-time");
     FTK_TRY(follow_fetch_base(&fetch, manifest, sizeof(manifest), &size));
     FTK_TRY(kiln_backup_info_decode(manifest, size, &info));
-    *later_out = info.txn_id > restore->target_value;
+    *txn_id_out = info.txn_id;
 out:
     objects_reader_close(fetch.reader);
     return rc;
@@ -109,18 +104,24 @@ out:
 static ftk_status
 base_choose(struct backup *backup, const struct follow_restore *restore)
 {
+    const struct follow_catalog *catalog = &backup->catalog;
+    const struct follow_entry *base = &catalog->bases[catalog->count - 1];
     char time[FOLLOW_TIME_BYTES];
-    bool later;
-    ftk_status rc;
+    uint64_t txn_id = 0;
+    ftk_status rc = FTK_OK;
 
-    for (size_t i = backup->catalog.count; i-- > 0;) {
-        backup->fetch.base = backup->catalog.bases[i];
-        FTK_TRY(base_is_later(backup, &backup->fetch.base, restore, &later));
-        if (!later)
-            goto out;
+    if (restore->target == KILN_RESTORE_TIME)
+        base = follow_base_at(catalog, restore->target_value);
+    while (restore->target == KILN_RESTORE_TXN && base != NULL) {
+        FTK_TRY(base_txn_read(backup, base, &txn_id));
+        if (txn_id <= restore->target_value)
+            break;
+        base = base > catalog->bases ? base - 1 : NULL;
     }
-    rc = FTK_FAIL(FTK_NOTFOUND, "the target is before the oldest base, which is of %s",
-                  follow_time_text(time, backup->fetch.base.time_ns));
+    if (base == NULL)
+        FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "the target is before the oldest base, which is of %s",
+                         follow_time_text(time, catalog->bases[0].time_ns)));
+    backup->fetch.base = *base;
 out:
     return rc;
 }
@@ -160,8 +161,9 @@ restore_show(const struct backup *backup, const struct follow_restore *restore)
                                    : "the last base before that time has no log",
                        complete);
     if (report->clock_back_ns > 0 || report->clock_jump_ns > 0)
-        utils_complain(call, "warning: the writer's clock was changed, so commit times may be "
-                             "wrong; --to-txn is exact");
+        utils_complain(call,
+                       "warning: the writer's clock was changed, so commit times may be wrong%s",
+                       backup->prefix.kind == FOLLOW_DIRECTORY ? "; --to-txn is exact" : "");
     if (utils_given(call, UTILS_JSON))
         return utils_json_print(call,
                                 json_pack("{sb ss so so so so ss sb}", "ok", true, "base", name,

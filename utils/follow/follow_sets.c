@@ -71,6 +71,8 @@ set_pack(const char *path, struct follow_base *base)
     for (uint32_t n = 0; n < set.count; n++) {
         FTK_TRY(utils_set_head(&set, n, head));
         FTK_TRY(kiln_backup_info_decode(head, sizeof(head), &info));
+        if (info.checkpoint_ns > info.begun_ns) /* the node's clock was once ahead */
+            info.checkpoint_ns = info.begun_ns;
         time_ns = info.checkpoint_ns > time_ns ? info.checkpoint_ns : time_ns;
     }
     FTK_TRY(follow_base_begin(base, (struct follow_position){0}, time_ns));
@@ -134,13 +136,11 @@ out:
 static ftk_status
 bytes_fetch(struct follow_fetch *fetch, uint8_t *bytes_out, size_t size)
 {
-    ftk_status rc = FTK_OK;
+    size_t fetched;
+    const ftk_status rc = follow_fetch_base(fetch, bytes_out, size, &fetched);
 
-    for (size_t done = 0, part = 0; rc == FTK_OK && done < size; done += part) {
-        rc = follow_fetch_base(fetch, bytes_out + done, size - done, &part);
-        if (rc == FTK_OK && part == 0)
-            rc = FTK_FAIL(FTK_CORRUPT, "the backup set is truncated");
-    }
+    if (rc == FTK_OK && fetched < size)
+        return FTK_FAIL(FTK_CORRUPT, "the backup set is truncated");
     return rc;
 }
 

@@ -69,12 +69,13 @@ def at(moment):
 
 
 class Follower:
-    def __init__(self, cluster, prefix, *options, name="shop"):
+    def __init__(self, cluster, prefix, *options, name="shop", waits=True):
         self.cluster, self.prefix, self.name = cluster, prefix, name
         os.makedirs(prefix, exist_ok=True)
         self.words = [BIN + "/kiln", "backup", cluster.url(name), prefix, "--follow", *options]
         self.start()
-        self.catch_up()
+        if waits:
+            self.catch_up()
 
     def start(self):
         with open(self.prefix + ".log", "ab") as log:
@@ -221,6 +222,54 @@ def every_node_keeps_a_bounded_tail():
     assert restored("tail") == 106
     expect(kiln("restore", "bad", "tail", *at(inside), status=1), "gap")
     follower.stop()
+    cluster.stop()
+
+
+def a_node_had_a_wrong_clock():
+    """The time of its checkpoints stays a year ahead after the clock is corrected."""
+    subprocess.run(["cc", "-D_GNU_SOURCE", "-shared", "-fPIC", "-o", "sick.so",
+                    os.environ["KILN_SRC"] + "/tests/cluster/preload/sick_host.c"], check=True)
+    usual = dict(ENVIRONMENT)
+    ENVIRONMENT.update(LD_PRELOAD=os.path.abspath("sick.so"),
+                       ASAN_OPTIONS=os.getenv("ASAN_OPTIONS", "") + ":verify_asan_link_order=0")
+    cluster = cluster_of("clock", 1)
+    ENVIRONMENT.clear()
+    ENVIRONMENT.update(usual)
+    cluster.manage("create", "parts", "--partitions", 2, "--copies", 1)
+    put(cluster, 1)
+    follower = Follower(cluster, "clock")
+    with open("clock-ahead", "w"):
+        put(cluster, 2)
+        kiln("put", cluster.url("parts"), "c", "first", "1", "--create")
+        ahead = Follower(cluster, "ahead", waits=False)
+        soon(lambda: "stored base" in ahead.log())
+        time.sleep(1)
+        ahead.stop()
+    os.unlink("clock-ahead")
+    put(cluster, 3)
+    moment = time.time()
+    follower.stop()
+    expect(kiln("restore", "clock.db", "clock", *at(moment)), "clock was changed")
+    assert len(os.listdir("ahead/bases")) == 1
+    for name in ("shop", "parts"):
+        kiln("backup", cluster.url(name), "clock-" + name, "--keep", "1d")
+        kiln("restore", cluster.url(name + "2"), "clock-" + name, *at(time.time()))
+    cluster.stop()
+
+
+def a_cluster_prefix_is_pruned():
+    cluster = cluster_of("keep", 1)
+    follower = Follower(cluster, "keep", "--keep", "3s", "--every", "1s")
+    moments = []
+    while min(os.listdir("keep/bases")) < "0000000003":
+        put(cluster, len(moments) + 1)
+        moments.append(time.time())
+        time.sleep(0.5)
+    follower.stop()
+    stopped = time.time()
+    for n, moment in enumerate(moments):
+        assert moment < stopped - 3 or restored("keep", *at(moment)) == n + 1
+    kiln("backup", "verify", "keep")
     cluster.stop()
 
 
@@ -376,7 +425,8 @@ def the_golden_set_is_restored():
 
 
 run([leaders_and_followers_are_killed, the_log_carries_every_kind_of_change,
-     every_node_keeps_a_bounded_tail, a_replaced_log_is_not_continued,
+     every_node_keeps_a_bounded_tail, a_node_had_a_wrong_clock, a_cluster_prefix_is_pruned,
+     a_replaced_log_is_not_continued,
      lag_is_shown_and_needs_rights, an_encrypted_cluster_sends_encrypted_bytes,
      partitions_get_sets_on_a_schedule, a_directory_is_restored_to_an_address,
      the_golden_set_is_restored])

@@ -27,14 +27,27 @@ class Place(contextlib.ExitStack):
         super().__init__()
         self.home = pathlib.Path(self.enter_context(tempfile.TemporaryDirectory()))
         self.db, self.vault, self.copy = (self.home / name for name in ("db", "vault", "copy"))
+        self.env = None
 
     def writer(self, *options, path=None):
         writer = Writer(path or self.db, *options)
         self.callback(writer.kill)
         return writer
 
+    def shift(self, hours):
+        """Shift the clock of the followers that start after the first call."""
+        if self.env is None:
+            library = self.home / "shifted.so"
+            subprocess.run(["cc", "-D_GNU_SOURCE", "-shared", "-fPIC", "-o", library,
+                            pathlib.Path(__file__).with_name("shifted_clock.c")], check=True)
+            self.env = dict(os.environ, LD_PRELOAD=str(library),
+                            CLOCK_SHIFT=str(self.home / "shift"),
+                            ASAN_OPTIONS=os.getenv("ASAN_OPTIONS", "") + ":verify_asan_link_order=0")
+        (self.home / "shift.new").write_bytes(bytes(1000 + hours))
+        (self.home / "shift.new").rename(self.home / "shift")
+
     def follower(self, *options, path=None):
-        follower = Follower(path or self.db, self.vault, *options)
+        follower = Follower(path or self.db, self.vault, *options, env=self.env)
         self.callback(follower.close)
         return follower
 
@@ -201,6 +214,64 @@ def pruning_keeps_every_time_within_keep(place):
     for seconds, moment, count in marks:
         assert seconds < stopped - 4 or place.restored("--to-time", moment) == count
     assert place.objects("log")[0].name > "000000000001" and place.info()["gaps"] == 0
+
+
+@case
+def a_base_with_a_wrong_time_misleads_neither_pruning_nor_a_restore(place):
+    writer, marks = place.writer("os"), []
+    for hours, keep in ((-50, "9d"), (0, "9d"), (-900, "1d"), (900, "90d"), (0, "1d")):
+        place.shift(hours)
+        writer("write", 10, 100)
+        kiln("backup", place.db, place.vault, "--keep", keep, env=place.env)
+        marks.append(now())
+    assert [place.restored("--to-time", marks[n]) for n in (1, 4)] == [20, 50]
+    place.shift(30)
+    kiln("backup", place.db, place.vault, "--keep", "1d", env=place.env)
+    assert [int(path.name[:10]) for path in place.objects("bases")] == [5, 6]
+
+
+@case
+def a_clock_that_was_ahead_does_not_end_the_log(place):
+    place.shift(0)
+    writer, follower = place.begin()
+    for hours in (1, 0):
+        place.shift(hours)
+        pieces = len(place.objects("log"))
+        until(lambda: writer("write", 1, 100) and len(place.objects("log")) > pieces + 2)
+    until(lambda: writer("write", 1, 100) and
+          (len(place.objects("bases")) > 1 or len(place.objects("log")) > pieces + 20))
+    writer("write", 5, 100)
+    moment = now()
+    follower.stop()
+    assert place.restored("--to-time", moment) == writer.count
+
+
+@case
+def a_follower_that_was_overtaken_stores_no_base(place):
+    """The numbers of its next pieces are free again, because its rival has pruned them."""
+    writer, follower = place.begin("--every", "3s")
+    writer.close()
+    follower.stop()
+    twin = place.home / "twin"
+    shutil.copytree(place.db, twin)
+    stopped = place.objects("log")[-1]
+    follower = place.follower("--every", "3s")
+    follower.catch_up()
+    follower.process.send_signal(signal.SIGSTOP)
+    for path in place.objects("log") + place.objects("bases")[1:]:
+        if path.parent.name == "bases" or path > stopped:
+            path.unlink()
+    writer = place.writer("os", path=twin)
+    rival = place.follower("--keep", "1s", "--every", "1s", path=twin)
+    until(lambda: writer("write", 1, 100) and
+          int(place.objects("log")[0].name) > int(stopped.name) + 8)
+    rival.stop()
+    bases = place.objects("bases")
+    place.writer("os")("write", 1, 100)
+    follower.process.send_signal(signal.SIGCONT)
+    until(lambda: follower.process.poll() is not None or place.objects("bases") != bases)
+    assert place.restored() == writer.count
+    assert "another copy" in follower.ends(1)
 
 
 @case
