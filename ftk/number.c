@@ -47,7 +47,7 @@ static const struct kind {
     [FTK_NUMBER_COUNT] = {UNITS(count_units), "a count such as 500k, 10m or 2b"},
     [FTK_NUMBER_SIZE] = {UNITS(size_units), "a size such as 500k, 64m or 8G"},
     [FTK_NUMBER_TIME] = {UNITS(time_units), "a time such as 60, 0.5 or 200ms"},
-    [FTK_NUMBER_AGE] = {UNITS(age_units), "a time such as 90m, 12h or 30d"},
+    [FTK_NUMBER_AGE] = {UNITS(age_units), "a time with a unit, such as 90m, 12h or 30d"},
 };
 
 /* whole + fraction/scale, times the unit's factor; false: the result is not whole, or too big. */
@@ -99,6 +99,9 @@ number_read(const struct kind *kind, const char *text, uint64_t *number_out)
     uint64_t whole, fraction, fraction_scale;
 
     if (!digits_take(&text, &whole, &fraction, &fraction_scale))
+        return false;
+    /* An age decides what is deleted, so "7" and "6M" must not pass for seconds and minutes. */
+    if (kind->units == age_units && (*text == 0 ? whole != 0 || fraction != 0 : *text == 'M'))
         return false;
     for (size_t i = 0; i < kind->unit_count; i++) {
         if (strcasecmp(text, kind->units[i].suffix) == 0)

@@ -8,7 +8,7 @@
  *     count   k = 10^3, m = 10^6, b or g = 10^9, t = 10^12
  *     size    k, m, g, t = 2^10, 2^20, 2^30, 2^40 bytes; also kib, mib, gib, tib
  *     time    s (also if no unit is given), ms, m = 60 s, h = 3600 s; the result is milliseconds
- *     age     the same, and d = 24 h
+ *     age     the same, and d = 24 h; only 0 may lack a unit, and a capital M is refused
  *
  * There are no signs, spaces, separators, exponents or other bases.  The result is at most
  * 2^63 - 1.

@@ -81,6 +81,20 @@ times_take_units(void)
 }
 
 static void
+ages_need_a_clear_unit(void)
+{
+    const struct ftk_number_rule rule = {FTK_NUMBER_AGE, 0, INT64_MAX};
+    uint64_t number;
+
+    CHECK_EQ(number_of(FTK_NUMBER_AGE, "0"), 0);
+    CHECK_EQ(number_of(FTK_NUMBER_AGE, "6m"), 360000);
+    CHECK_EQ(number_of(FTK_NUMBER_AGE, "2D"), 172800000);
+    CHECK(!ftk_number_parse(&rule, "7", &number, error));
+    CHECK(!ftk_number_parse(&rule, "0.5", &number, error));
+    CHECK(!ftk_number_parse(&rule, "6M", &number, error));
+}
+
+static void
 what_is_no_number_is_refused(void)
 {
     static const char *const wrong[] = {
@@ -167,5 +181,5 @@ texts_for_people_read_well(void)
 }
 
 TEST_MAIN("ftk_number", TEST(counts_take_decimal_suffixes), TEST(sizes_take_binary_suffixes),
-          TEST(times_take_units), TEST(what_is_no_number_is_refused),
+          TEST(times_take_units), TEST(ages_need_a_clear_unit), TEST(what_is_no_number_is_refused),
           TEST(a_refusal_says_what_would_do), TEST(texts_for_people_read_well))
