@@ -21,6 +21,7 @@
 #include "utils/base/kiln_secret.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/base/kiln_text.h"
+#include "utils/follow/follow.h"
 
 /* ---- kiln key create ---- */
 
@@ -115,9 +116,16 @@ utils_key_change(const struct utils_call *call)
     if (status == KILN_OK)
         status = kiln_secret_change(session.db, secret);
     result = utils_end_with(call, &session, status);
-    if (result == UTILS_OK)
-        printf("%s: it now opens only with the new %s; earlier backups need the old secret\n", dir,
-               secret->passphrase != NULL ? "passphrase" : "key");
+    if (result != UTILS_OK)
+        return result;
+    printf("%s: it now opens only with the new %s; earlier backups need the old secret\n", dir,
+           secret->passphrase != NULL ? "passphrase" : "key");
+    json_t *lag = follow_directory_lag(dir);
+
+    if (lag != NULL)
+        utils_complain(call, "warning: the continuous backup needs the old secret for new commits "
+                             "too; restart it with the new secret and a new prefix");
+    json_decref(lag);
     return result;
 }
 

@@ -16,10 +16,11 @@ follow_takes(const struct utils_call *call)
     if (run == utils_backup)
         return utils_given(call, UTILS_FOLLOW) || utils_given(call, UTILS_KEEP) ||
                utils_given(call, UTILS_EVERY) || utils_given(call, UTILS_HOLD) ||
-               follow_is_prefix(call->arguments[1]);
+               follow_is_prefix(call->arguments[1]) || objects_is_url(call->arguments[0]);
     if (run == utils_backup_info || run == utils_backup_verify)
         return follow_is_prefix(call->arguments[0]);
-    return run == utils_restore && follow_is_prefix(call->arguments[1]);
+    return run == utils_restore &&
+           (follow_is_prefix(call->arguments[1]) || objects_is_url(call->arguments[0]));
 }
 
 ftk_status
@@ -62,6 +63,8 @@ follow_command(const struct utils_call *call)
 {
     const bool restores = call->command->run == utils_restore;
 
+    if ((restores || call->command->run == utils_backup) && objects_is_url(call->arguments[0]))
+        return utils_usage_fault(call, "the database comes first, and the bucket comes second");
     if (call->command->run == utils_backup)
         return backup_run(call);
     if (call->argument_count > (restores ? 2 : 1) || utils_given(call, UTILS_ARCHIVE) ||

@@ -281,20 +281,28 @@ is_inside(const char *target, const char *folder)
 }
 
 static ftk_status
-following_begin(struct directory *directory, const struct files *files)
+place_take(struct directory *directory)
 {
     const struct utils_call *call = directory->call;
     char path[PATH_MAX];
-    struct rfl_hold before;
-    kiln_db *db = NULL;
-    bool running;
-    ftk_status rc;
 
     if (realpath(call->arguments[0], path) == NULL)
         return FTK_FAIL(FTK_IO, "cannot resolve the path: %s", strerror(errno));
     if (is_inside(call->arguments[1], path))
         return FTK_FAIL(FTK_INVALID, "the backup cannot lie inside the database's directory");
     directory->source.place = ftk_checksum(path, strlen(path), 0);
+    return FTK_OK;
+}
+
+static ftk_status
+following_begin(struct directory *directory, const struct files *files)
+{
+    const struct utils_call *call = directory->call;
+    struct rfl_hold before;
+    kiln_db *db = NULL;
+    bool running;
+    ftk_status rc;
+
     /* A wrong secret shows now, and not at the next base. */
     FTK_TRY(utils_open_at_once(call, KILN_SECONDARY, &db));
     FTK_TRY(hold_lock(files, &directory->hold_file));
@@ -339,6 +347,7 @@ follow_directory_open(const struct utils_call *call, struct follow_source **sour
                                     .hold.bytes_max = hold_bytes};
     memcpy(directory->source.identity, files.header.identity, sizeof(files.header.identity));
     memcpy(directory->tail.identity, files.header.identity, sizeof(files.header.identity));
+    FTK_TRY(place_take(directory));
     if (follows)
         FTK_TRY(following_begin(directory, &files));
     *source_out = &directory->source;

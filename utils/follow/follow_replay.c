@@ -15,7 +15,7 @@
 #include "utils/base/kiln_progress.h"
 #include "utils/base/kiln_secret.h"
 #include "utils/base/kiln_terminal.h"
-#include "utils/follow/follow.h"
+#include "utils/follow/follow_layout.h"
 
 struct replay {
     struct follow_restore *restore;
@@ -143,6 +143,13 @@ follow_directory_restore(struct follow_restore *restore)
              ? kiln_restore(restore->destination, &options, &restore->report)
              : kiln_backup_verify(&options, &restore->report);
     utils_progress_end(&replay.progress);
+    if (rc == FTK_BAD_SECRET && options.secret != NULL) {
+        const struct ftk_error cause = *ftk_error_last();
+        char time[FOLLOW_TIME_BYTES];
+
+        rc = FTK_FAIL(rc, "the base needs the secret that the database had at %s: %.120s",
+                      follow_time_text(time, restore->base_ns), cause.text);
+    }
 out:
     if (replay.log.dir != NULL) {
         const struct ftk_error error = *ftk_error_last();

@@ -44,8 +44,8 @@ os_fail(const struct objects *store, const char *operation, const char *name)
     int cause = errno;
     ftk_status rc = ftk_status_of_errno(cause);
 
-    return FTK_FAIL_OS(rc == FTK_NOSPACE || rc == FTK_NOMEM ? rc : FTK_IO, cause, "cannot %s %s/%s",
-                       operation, store->target, name);
+    return FTK_FAIL_OS(rc == FTK_NOSPACE || rc == FTK_NOMEM ? rc : FTK_IO, cause,
+                       "cannot %s %s/%s: %s", operation, store->target, name, strerror(cause));
 }
 
 static void
