@@ -15,4 +15,4 @@ OBJECTS_TOOL := $(BUILD)/tests/unit/objects/objects_tool
 build-tests $(addsuffix .run,$(wildcard tests/unit/objects/test_*.sh)): $(OBJECTS_TOOL)
 
 FOLLOW_KILLS := $(addsuffix .run,$(wildcard tests/crash/*_follow_kills*.sh))
-build-tests $(FOLLOW_KILLS): $(BUILD)/tests/crash/follow_writer $(BUILD)/bin/kiln
+build-tests $(FOLLOW_KILLS): $(BUILD)/tests/crash/follow_victim $(BUILD)/bin/kiln

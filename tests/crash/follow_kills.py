@@ -23,7 +23,7 @@ import time
 import s3_server
 
 KILN = os.path.join(os.environ["KILN_BUILD"], "bin/kiln")
-WRITER = os.path.join(os.environ["KILN_BUILD"], "tests/crash/follow_writer")
+WRITER = os.path.join(os.environ["KILN_BUILD"], "tests/crash/follow_victim")
 FAULTS = ("drop", "lose", "lose", "late", "late", "cut", s3_server.error(503, "SlowDown"),
           s3_server.error(200, "InternalError"), (200, {}, b"<html>Welcome</html>"))
 LAZY_NS = 10**9  # a lazy commit reaches the log in the background

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/crash/follow_writer.c -- the application of follow_kills.py.  It knows nothing of backups.
+ * tests/crash/follow_victim.c -- the application of follow_kills.py.  It knows nothing of backups.
  *
- *     follow_writer DIR                       check the database, and print its state
- *     follow_writer DIR JOURNAL SEED SHARED   commit until SIGTERM
+ *     follow_victim DIR                       check the database, and print its state
+ *     follow_victim DIR JOURNAL SEED SHARED   commit until SIGTERM
  *
  * A state is the sum of the checksums of all items.  Each commit leads to a state that is new.
  * The journal gets "begin STATE PARENT NS" before a commit, and "done STATE LAZY NS" after it.
@@ -36,7 +36,7 @@ found(kiln_status status)
 {
     if (status == KILN_OK || status == KILN_NOTFOUND)
         return status == KILN_OK;
-    fprintf(stderr, "follow_writer: %s\n", kiln_error_last()->text);
+    fprintf(stderr, "follow_victim: %s\n", kiln_error_last()->text);
     exit(1);
 }
 
