@@ -254,7 +254,7 @@ fuzz_node(struct ftk_span input)
     struct rfl_streams_options log = {
         .disk = simdisk_disk(disk), .dir = "log", .segment_bytes = 2 << 20};
     struct host host = {.now_ms = 1000, .input.left = input};
-    struct node_options options = {.host = {&host, host_now, host_now, host_submit, host_dial,
+    struct node_options options = {.host = {&host, host_now, host_now, NULL, host_submit, host_dial,
                                             host_send, host_queued, host_close, NULL, NULL},
                                    .found = true,
                                    .peer_address = "peer:1",
