@@ -62,12 +62,10 @@ secret_choose(const struct utils_call *call, struct input *input, kiln_secret *b
               const kiln_secret **secret_out)
 {
     kiln_backup_info info = {.size = sizeof(info)};
-    size_t size = 0;
+    size_t size;
     ftk_status rc;
 
-    for (size_t part = 1; part > 0 && size < sizeof(input->manifest); size += part)
-        FTK_TRY(follow_fetch_base(input->fetch, input->manifest + size,
-                                  sizeof(input->manifest) - size, &part));
+    FTK_TRY(follow_fetch_base(input->fetch, input->manifest, sizeof(input->manifest), &size));
     input->base.left = (struct ftk_span){input->manifest, size};
     FTK_TRY(kiln_backup_info_decode(input->manifest, size, &info));
     FTK_TRY(utils_secret_of_backup(call, &info, secret_out));
@@ -195,8 +193,6 @@ follow_cluster_restore(enum follow_kind kind, struct follow_restore *restore)
     ftk_status rc;
 
     FTK_ASSERT(kind != FOLLOW_DIRECTORY || to_address);
-    if (kind != FOLLOW_DIRECTORY && restore->target == KILN_RESTORE_TXN)
-        return FTK_FAIL(FTK_INVALID, "each replica numbers its own transactions; use --to-time");
     if (to_address &&
         (utils_given(restore->call, UTILS_RFL_DIR) || utils_given(restore->call, UTILS_JSON)))
         return FTK_FAIL(FTK_INVALID, "--rfl-dir and --json need a directory, not an address");

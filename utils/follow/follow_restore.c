@@ -91,8 +91,8 @@ base_txn_read(const struct backup *backup, const struct follow_entry *base, uint
     size_t size;
     ftk_status rc;
 
-    if (backup->prefix.kind == FOLLOW_PARTITIONED)
-        return FTK_FAIL(FTK_INVALID, "partitions have no common transaction; use --to-time");
+    if (backup->prefix.kind != FOLLOW_DIRECTORY)
+        return FTK_FAIL(FTK_INVALID, "each replica numbers its own transactions; use --to-time");
     FTK_TRY(follow_fetch_base(&fetch, manifest, sizeof(manifest), &size));
     FTK_TRY(kiln_backup_info_decode(manifest, size, &info));
     *txn_id_out = info.txn_id;
@@ -110,6 +110,7 @@ base_choose(struct backup *backup, const struct follow_restore *restore)
     uint64_t txn_id = 0;
     ftk_status rc = FTK_OK;
 
+    FTK_ASSERT(catalog->bases != NULL && catalog->count > 0);
     if (restore->target == KILN_RESTORE_TIME)
         base = follow_base_at(catalog, restore->target_value);
     while (restore->target == KILN_RESTORE_TXN && base != NULL) {
@@ -173,8 +174,10 @@ restore_show(const struct backup *backup, const struct follow_restore *restore)
                                           ftk_json_count(report->log_bytes), "complete_time",
                                           complete, "gap", gap));
     printf("%-9s ", restore->dry_run ? "verified:" : "restored:");
+    if (backup->prefix.kind == FOLLOW_DIRECTORY)
+        printf("transaction %" PRIu64 " at ", report->txn_id);
     if (backup->prefix.kind != FOLLOW_PARTITIONED)
-        printf("transaction %" PRIu64 " at %s, with %" PRIu64 " commit%s after ", report->txn_id,
+        printf("%s, with %" PRIu64 " commit%s after ",
                report->txn_ns != 0 ? time : "an unknown time", report->commits,
                report->commits == 1 ? "" : "s");
     printf("base %" PRIu64 " of %s\n", fetch->base.number,

@@ -162,7 +162,7 @@ def leaders_and_followers_are_killed():
     kiln("restore", cluster.url("copy"), "kills", *at(moments[0]))
     assert last_of(cluster.url("copy")) == restored("kills", *at(moments[0]))
     kiln("backup", "verify", "kills")
-    expect(kiln("restore", "bad", "kills", "--to-txn", 5, status=1), "--to-time")
+    expect(kiln("restore", "bad", "kills", "--to-txn", 5, status=1), "each replica")
     assert os.listdir("tmp") == []
     cluster.stop()
 

@@ -40,9 +40,9 @@ class Place(contextlib.ExitStack):
             library = self.home / "shifted.so"
             subprocess.run(["cc", "-D_GNU_SOURCE", "-shared", "-fPIC", "-o", library,
                             pathlib.Path(__file__).with_name("shifted_clock.c")], check=True)
-            self.env = dict(os.environ, LD_PRELOAD=str(library),
-                            CLOCK_SHIFT=str(self.home / "shift"),
-                            ASAN_OPTIONS=os.getenv("ASAN_OPTIONS", "") + ":verify_asan_link_order=0")
+            sanitizer = os.getenv("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"
+            self.env = dict(os.environ, LD_PRELOAD=str(library), ASAN_OPTIONS=sanitizer,
+                            CLOCK_SHIFT=str(self.home / "shift"))
         (self.home / "shift.new").write_bytes(bytes(1000 + hours))
         (self.home / "shift.new").rename(self.home / "shift")
 
