@@ -68,6 +68,9 @@ struct follow_source {
     /* Called before the first base, and then about once a second.  The source keeps its log from
      * the position on, and publishes the lag. */
     ftk_status (*report)(struct follow_source *source, const struct follow_status *status);
+    /* Does the base with this manifest have another secret than the database had at the last
+     * read?  May be NULL. */
+    bool (*secret_differs)(const struct follow_source *source, const uint8_t *manifest);
     void (*close)(struct follow_source *source);
 };
 

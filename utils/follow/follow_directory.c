@@ -13,6 +13,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "engine/backup/backup_format.h"
 #include "engine/open/durable_pin.h"
 #include "engine/open/format1.h"
 #include "engine/open/log_place.h"
@@ -43,6 +44,7 @@ struct directory {
     struct rfl_tail tail;
     struct ftk_file *hold_file; /* locked, so that there is one follower */
     struct rfl_hold hold;
+    uint8_t envelope[ENVELOPE_BYTES]; /* the encrypted data key, as of the last read */
 };
 
 static void
@@ -177,6 +179,16 @@ out:
     return rc;
 }
 
+static bool
+directory_secret_differs(const struct follow_source *source, const uint8_t *manifest)
+{
+    struct header header;
+
+    return header_block_decode(manifest + MANIFEST_HEADER, &header) == FTK_OK &&
+           memcmp(header.envelope, ((const struct directory *)source)->envelope, ENVELOPE_BYTES) !=
+               0;
+}
+
 /* ---- the log and its hold -------------------------------------------------------------------- */
 
 static ftk_status
@@ -192,6 +204,7 @@ directory_read(struct follow_source *source, struct follow_read *read)
     tail->lsn = read->from.order;
     tail->salt = (uint32_t)read->from.detail;
     FTK_TRY(files_open(directory->call->arguments[0], source->identity, true, &files));
+    memcpy(directory->envelope, files.header.envelope, ENVELOPE_BYTES);
     FTK_TRY(rfl_tail_read(tail, files.log, files.header.snapshot.lsn, FOLLOW_READ_BYTES,
                           read->bytes, &read->more));
     read->to = (struct follow_position){tail->lsn, tail->salt};
@@ -348,6 +361,9 @@ follow_directory_open(const struct utils_call *call, struct follow_source **sour
     memcpy(directory->source.identity, files.header.identity, sizeof(files.header.identity));
     memcpy(directory->tail.identity, files.header.identity, sizeof(files.header.identity));
     FTK_TRY(place_take(directory));
+    memcpy(directory->envelope, files.header.envelope, ENVELOPE_BYTES);
+    if (files.header.flags & HEADER_ENCRYPTED)
+        directory->source.secret_differs = directory_secret_differs;
     if (follows)
         FTK_TRY(following_begin(directory, &files));
     *source_out = &directory->source;

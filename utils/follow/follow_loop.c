@@ -41,6 +41,8 @@ struct loop {
     uint64_t weight_begun;       /* the part of it that the running base replaces */
     uint64_t base_ns, job_ns;    /* when those bases began, by this process's wall clock */
     bool has_hole;               /* a piece of that log is missing */
+    uint8_t manifest[KILN_BACKUP_MANIFEST_BYTES]; /* only if the source has `secret_differs` */
+    uint64_t manifest_number;                     /* of its base */
 
     struct ftk_buffer object; /* of `next`; not empty while its put has not succeeded */
     struct follow_piece next;
@@ -304,13 +306,34 @@ job_finish(struct loop *loop)
         now_ns + (quarter_ns != 0 && quarter_ns < PAUSE_NS_MAX ? quarter_ns : PAUSE_NS_MAX);
 }
 
+/* A restore needs the secret of its base, which the operator may discard after a key change.  After
+ * an error, the next round reads the manifest again. */
+static bool
+secret_has_changed(struct loop *loop)
+{
+    struct objects_reader *reader = NULL;
+    char name[FOLLOW_NAME_BYTES];
+    size_t size;
+
+    if (loop->source->secret_differs == NULL)
+        return false;
+    if (loop->manifest_number != loop->base.number &&
+        objects_reader_open(loop->prefix.store, follow_base_name(name, &loop->base), &reader) ==
+            FTK_OK &&
+        objects_read(reader, loop->manifest, sizeof(loop->manifest), &size) == FTK_OK)
+        loop->manifest_number = loop->base.number;
+    objects_reader_close(reader);
+    return loop->manifest_number == loop->base.number &&
+           loop->source->secret_differs(loop->source, loop->manifest);
+}
+
 /* A restore never replays much more log than the base's size, or a day's. */
 static bool
-base_is_due(const struct loop *loop)
+base_is_due(struct loop *loop)
 {
     const uint64_t now_ns = ftk_clock_wall_ns(), time_ns = loop->base_ns;
 
-    if (!is_restorable(loop) ||
+    if (!is_restorable(loop) || secret_has_changed(loop) ||
         (loop->weight > WEIGHT_BYTES_MIN && loop->weight > loop->base.bytes))
         return true;
     return (now_ns > time_ns ? now_ns - time_ns : time_ns - now_ns) >= loop->every_ns;

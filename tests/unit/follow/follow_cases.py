@@ -408,12 +408,19 @@ def an_encrypted_database_sends_no_plain_bytes(place):
     place.follower().ends(7)
     kiln("backup", "info", place.vault)
     writer.close()
-    follower = place.follower(*secret, "--every", "1s").says("stored base")
+    follower = place.follower(*secret)
+    follower.catch_up()
     (place.home / "new").write_bytes(os.urandom(32))
     kiln("key", "change", place.db, *secret, "--new-key-file", place.home / "new")
     follower.says("retrying")
     place.writer("os", f"key={place.home / 'new'}")("write", 5, 100)
     follower.stop()
+    assert place.restored(secret=secret) == 115
+    secret = ("--key-file", str(place.home / "new"))
+    follower = place.follower(*secret).says("stored base")
+    follower.catch_up()
+    follower.catch_up()
+    assert follower.stop().count("stored base") == 1 and len(place.objects("bases")) == 2
     assert place.restored(secret=secret) == 115
 
 
