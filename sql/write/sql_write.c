@@ -6,6 +6,7 @@
  * atomic by itself.  All checks therefore come first, followed by one call of kiln.  A row that
  * needs more, such as triggers, is *guarded* by a kiln savepoint.
  */
+#include "kiln_feed.h"
 #include "sql/sql_write_internal.h"
 
 enum { POLL_RECORDS = 1024 };
@@ -54,7 +55,29 @@ out:
     return rc;
 }
 
-/* If the delete fails after the add, two records have one key, and the commit fails too. */
+/* Store the row under another id than its predecessor's.  A reader of the change feed must get the
+ * delete first, or it would see two rows with one unique key.  That order needs a savepoint.  The
+ * other does not: if the delete fails after the add, the commit fails on the duplicate key. */
+static kiln_status
+record_move(struct sql_row *row, uint64_t previous)
+{
+    kiln_txn *txn = row->sql->txn;
+    kiln_container container = row->table->container;
+    kiln_feed_info feed = KILN_FEED_INFO_INIT;
+    kiln_status rc;
+
+    SQL_TRY(kiln_feed_describe(txn, container, 0, &feed));
+    if (feed.mode != KILN_FEED_OFF) {
+        SQL_TRY(sql_row_guard(row));
+        SQL_TRY(kiln_record_delete(txn, container, previous));
+    }
+    SQL_TRY(kiln_record_add(txn, container, row->record, &row->id));
+    if (feed.mode == KILN_FEED_OFF)
+        rc = kiln_record_delete(txn, container, previous);
+out:
+    return rc;
+}
+
 static kiln_status
 record_store(struct sql_row *row)
 {
@@ -74,9 +97,10 @@ record_store(struct sql_row *row)
         rc = kiln_record_replace(txn, table->container, row->id, row->old, row->record);
     else if (previous != 0 && previous == row->id)
         rc = kiln_record_update(txn, table->container, row->id, row->record);
-    else if ((rc = kiln_record_add(txn, table->container, row->record, &row->id)) == KILN_OK &&
-             previous != 0)
-        rc = kiln_record_delete(txn, table->container, previous);
+    else if (previous != 0)
+        rc = record_move(row, previous);
+    else
+        rc = kiln_record_add(txn, table->container, row->record, &row->id);
     kiln_txn_computes(txn, false);
     int64_t key = table->key_column >= 0 ? row->key : (int64_t)row->id;
     if (previous != 0 && (previous != row->id || row->key != row->old_key))
