@@ -4,6 +4,7 @@
  *
  * Both work through a client, so a directory, replicas and partitions take one path.
  */
+#include <poll.h>
 #include <strings.h>
 
 #include "ftk/interrupt.h"
@@ -331,6 +332,15 @@ change_print(struct watch *watch, const kiln_change *change)
     return ftk_buffer_status(line);
 }
 
+/* Has the next command of the pipeline ended?  A write would show that only at the next change. */
+static bool
+output_is_closed(void)
+{
+    struct pollfd output = {.fd = fileno(stdout)};
+
+    return poll(&output, 1, 0) == 1 && (output.revents & (POLLERR | POLLHUP)) != 0;
+}
+
 /* It ends early when the output has failed, which is reported when the program ends. */
 static ftk_status
 changes_print(struct watch *watch, bool once)
@@ -351,7 +361,7 @@ changes_print(struct watch *watch, bool once)
             rc = strcmp(position, (const char *)watch->position.bytes) != 0
                      ? change_print(watch, &progress)
                      : FTK_OK;
-            if (once)
+            if (once || output_is_closed())
                 break;
         }
     }
@@ -365,19 +375,22 @@ utils_watch(const struct utils_call *call)
     const uint32_t flags = (utils_given(call, UTILS_SNAPSHOT) ? KILN_FEED_SNAPSHOT : 0) |
                            (utils_given(call, UTILS_OLD) ? KILN_FEED_WITH_OLD : 0);
     struct watch watch = {.hex = utils_given(call, UTILS_HEX)};
+    const char *from = call->values[UTILS_FROM];
     struct target target;
-    int result = target_open(call, once ? READS_ONCE : FOLLOWS, &target);
     ftk_status rc;
+    int result;
 
+    if (from != NULL && from[0] == 0 && !utils_given(call, UTILS_SNAPSHOT))
+        return utils_usage_fault(call, "the position is empty; add --snapshot to begin again");
+    result = target_open(call, once ? READS_ONCE : FOLLOWS, &target);
     if (result != UTILS_OK)
         return target_close(&target, result);
     if (!once) /* a signal is then the usual end, and no error */
         utils_endings_catch();
     const struct ftk_interrupt outer = ftk_interrupt_set(utils_interrupt_poll, NULL);
-    rc = kiln_client_watch_open(target.remote.channel.client,
-                                (const char *const *)call->arguments + 1,
-                                (size_t)call->argument_count - 1, flags, call->values[UTILS_FROM],
-                                &target.options, &watch.feed);
+    rc = kiln_client_watch_open(
+        target.remote.channel.client, (const char *const *)call->arguments + 1,
+        (size_t)call->argument_count - 1, flags, from, &target.options, &watch.feed);
     rc = rc == FTK_OK ? changes_print(&watch, once) : error_take(rc);
     (void)ftk_interrupt_set(outer.interrupted, outer.context);
     if (rc != FTK_OK && !utils_interrupted())

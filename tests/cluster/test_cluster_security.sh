@@ -92,6 +92,8 @@ prints private as reader 0 kiln.db list && fail "the list names a database witho
 kiln_as writer put "$url" c k v --create >put.log 2>&1 || fail "put"
 expect v kiln_as reader get "$url" c k
 expect 'needs the write right on shop' kiln_as reader put "$url" c k w
+kiln_as reader expire "$url" || fail "a reader cannot list the settings of expiry"
+expect 'needs the write right on shop' kiln_as reader expire "$url" --accept-clock
 expect NOPERM as reader 0 kiln.txn shop container c2
 # Any node may lead a database, and a follower runs KILN.SHELL READ only after READONLY.
 shell_read() { printf '%s\n' readonly "kiln.shell read $1 $url -1 0 $2"; } # DATABASE COMMAND

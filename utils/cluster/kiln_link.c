@@ -512,6 +512,15 @@ utils_link_txn(const struct utils_link *link)
     return link->txn;
 }
 
+/* kiln expire without a field or an action prints the settings. */
+static bool
+lists_expiry(const struct utils_call *call)
+{
+    return strcmp(call->command->name, "expire") == 0 && call->argument_count < 3 &&
+           !utils_given(call, UTILS_OFF) && !utils_given(call, UTILS_NOW) &&
+           !utils_given(call, UTILS_ACCEPT_CLOCK);
+}
+
 static bool
 needs_writer(const struct utils_call *call, const struct utils_link *link)
 {
@@ -519,7 +528,8 @@ needs_writer(const struct utils_call *call, const struct utils_link *link)
         return false;
     if (link->txn != UTILS_LINK_IDLE)
         return link->txn == UTILS_LINK_WRITING;
-    return (call->command->flags & UTILS_SERVED_WRITE) != 0 && !utils_given(call, UTILS_READ_ONLY);
+    return (call->command->flags & UTILS_SERVED_WRITE) != 0 &&
+           !utils_given(call, UTILS_READ_ONLY) && !lists_expiry(call);
 }
 
 static bool

@@ -296,7 +296,10 @@ class Slice(c.kiln_slice):
 
 
 def as_name(name: str) -> bytes:
-    encoded = str.encode(name, errors="surrogateescape")
+    try:
+        encoded = str.encode(name, errors="surrogateescape")
+    except TypeError:
+        raise TypeError(f"a name must be a str, not {type(name).__name__}") from None
     if b"\0" in encoded:
         raise InvalidError(f"the name {name!r} must not contain a zero byte")
     return encoded

@@ -207,6 +207,41 @@ class Everywhere:
         self.assertRaisesRegex(kiln.Error, "change_feed applies to a whole table", self.client.sql,
                                "CREATE TABLE q(n INTEGER CONSTRAINT change_feed)")
 
+    def test_sql_deletes_a_row_before_it_inserts_the_successor(self):
+        self.client.sql("CREATE TABLE s(token TEXT PRIMARY KEY, n, CONSTRAINT change_feed_old)")
+        self.client.sql("INSERT INTO s VALUES ('a', 1)")
+        texts = ["REPLACE INTO s VALUES ('a', 2)", "INSERT OR REPLACE INTO s VALUES ('a', 3)"]
+        if not getattr(self, "partitions", 0):  # there, a rowid names the partition
+            texts.append("UPDATE s SET rowid = 9, n = 4")
+        cache = {"a": 1}
+        with (contextlib.closing(kiln.dbapi.connect(self.target)) as connection,
+              self.client.watch("s", old=True, wait=0) as watcher):
+            for n, text in enumerate(texts, 2):
+                connection.execute(text)
+                connection.commit()
+                for change in watcher:
+                    if change.old is not None:
+                        del cache[change.old["token"]]
+                    if change.value is not None:
+                        cache[change.value["token"]] = change.value["n"]
+                self.assertEqual(cache, {"a": n}, text)
+
+    def test_errors_name_the_mistake(self):
+        self.assertRaisesRegex(TypeError, "must be a str, not list", self.client.watch, ["t"])
+        self.assertNotIn("CHANGES", command("watch", self.target, "quiet", status=1))
+        words = "watch", self.target, "t", "--once", "--from", ""
+        self.assertIn("is empty", command(*words, status=2))
+        self.assertIn("ready", command(*words, "--snapshot"))
+
+    def test_command_watch_ends_with_its_pipeline(self):
+        words = PROGRAMS + "kiln", "watch", self.target, "t"
+        watch = subprocess.Popen(words, stdout=subprocess.PIPE)
+        self.enterContext(watch)
+        self.addCleanup(watch.kill)
+        watch.stdout.readline()
+        watch.stdout.close()
+        self.assertIn(watch.wait(60), (0, -signal.SIGPIPE))
+
     def test_command_feed(self):
         command("feed", self.target, "quiet", "on", "--keep", "2d", "--keep-bytes", "64m")
         command("feed", self.target, "t", "off")
@@ -256,6 +291,19 @@ class Directory(Everywhere, Case):
         self.client = self.enterContext(kiln.connect(self.target))
         self.client.create()
         self.prepare()
+
+    def test_a_row_stays_if_its_successor_is_refused(self):
+        self.client.sql("CREATE TABLE s(token TEXT PRIMARY KEY, body TEXT, CONSTRAINT change_feed);"
+                        "INSERT INTO s VALUES ('a', 'short')")
+        command("index", "define", self.target, "by_word", "s", "body:words")
+        too_many_words = " ".join(f"w{n}" for n in range(100_001))
+        with (contextlib.closing(kiln.dbapi.connect(self.target)) as connection,
+              self.client.watch("s", wait=0) as watcher):
+            self.assertRaises(kiln.dbapi.Error, connection.execute,
+                              "REPLACE INTO s VALUES ('a', ?)", [too_many_words])
+            connection.commit()
+            self.assertEqual(connection.execute("SELECT * FROM s").fetchall(), [("a", "short")])
+            self.assertEqual(list(watcher), [])
 
     def test_list_and_stat(self):
         self.client.put("t", 1, {"n": 1})
