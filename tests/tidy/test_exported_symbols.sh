@@ -28,6 +28,7 @@ if [ -n "$sources" ]; then
     shared=$KILN_BUILD/lib/libkiln.so
     [ -f "$shared" ] || { echo "$shared is not there"; exit 1; }
     for library in "$KILN_BUILD"/lib/libkiln*.so; do
+        [[ $library != *-parquet-host.so ]] || continue # only the plug-in's process loads it
         for name in $(foreign_names "$library"); do
             echo "$library shows $name"
             faults=1
