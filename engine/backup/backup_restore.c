@@ -210,8 +210,9 @@ database_make(struct restore *restore)
 
     environment.filling = &filling;
     environment.keys = &restore->chain.keys;
+    /* A task could change the restored state: expiry deletes records, and the feed is trimmed. */
     options.flags = KILN_CREATE | KILN_EXCLUSIVE | KILN_NO_WARM | KILN_NO_COMPACT |
-                    (old->flags & HEADER_EXTERNAL_LOG ? KILN_EXTERNAL_LOG : 0u);
+                    KILN_MANUAL_TASKS | (old->flags & HEADER_EXTERNAL_LOG ? KILN_EXTERNAL_LOG : 0u);
     options.page_bytes = old->page_bytes;
     options.rfl_dir = restore->options.rfl_dir;
     options.checkpoint_ms = UINT32_MAX;
