@@ -6,7 +6,8 @@
 #include "ftk/clock.h"
 
 #define PERIOD_NS UINT64_C(1000000000)
-enum { PAUSE_TIMES = 50 }; /* invariant 3 */
+#define PAUSE_NS_MAX (30 * PERIOD_NS) /* a look also seems long if the process was stopped in it */
+enum { PAUSE_TIMES = 50 };            /* invariant 3 */
 
 static const struct timed_duty *const duties[] = {&timed_expiry, &timed_feed};
 enum { DUTY_COUNT = sizeof(duties) / sizeof(duties[0]) };
@@ -57,7 +58,9 @@ timed_look(kiln_db *db)
 uint64_t
 timed_next_ns(uint64_t begun_ns)
 {
-    const uint64_t now_ns = ftk_clock_ns(), pause_ns = (now_ns - begun_ns) * PAUSE_TIMES;
+    const uint64_t now_ns = ftk_clock_ns(), look_ns = now_ns - begun_ns;
+    const uint64_t pause_ns =
+        look_ns < PAUSE_NS_MAX / PAUSE_TIMES ? look_ns * PAUSE_TIMES : PAUSE_NS_MAX;
 
     return pause_ns > PERIOD_NS ? now_ns + pause_ns : ftk_job_next_tick(PERIOD_NS);
 }

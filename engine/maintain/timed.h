@@ -7,7 +7,7 @@
  *
  * 1. A database without a duty has no timer.
  * 2. A look that finds nothing due takes no writer lock.
- * 3. The timer's looks take at most a fiftieth of the time.
+ * 3. The timer's looks take at most a fiftieth of the time, but it never pauses for over 30 s.
  */
 #ifndef ENGINE_TIMED_H
 #define ENGINE_TIMED_H

@@ -271,6 +271,31 @@ pause_for(struct db_worker *worker, uint64_t ns)
         ;
 }
 
+/* Pause after an error.  The timed duties continue, because they may free the space that a task
+ * needs.  The mutex is held. */
+static void
+retry_await(struct extension_step *step, uint64_t ns)
+{
+    struct db_worker *worker = &step->db->worker;
+    const uint64_t deadline_ns = ftk_clock_ns() + ns;
+    uint64_t now_ns;
+
+    while ((now_ns = ftk_clock_ns()) < deadline_ns && !atomic_load(&worker->ending)) {
+        uint64_t pause_ns = deadline_ns - now_ns;
+        bool worked = false;
+
+        ftk_mutex_unlock(&worker->mutex);
+        step->turn_ns = step->given = 0;
+        if (atomic_load(&worker->timed) && timed_step(step->db, step, &worked) == FTK_OK) {
+            const uint64_t wanted_ns = worked ? pause_after(step) : timed_next_ns(now_ns) - now_ns;
+
+            pause_ns = wanted_ns < pause_ns ? wanted_ns : pause_ns;
+        }
+        ftk_mutex_lock(&worker->mutex);
+        pause_for(worker, pause_ns);
+    }
+}
+
 static void
 run(void *context)
 {
@@ -305,7 +330,10 @@ run(void *context)
             retry_ns -= retry_ns / 16; /* slowly: the steps before the one that fails succeed */
         }
         more |= rc != FTK_OK;
-        pause_for(worker, rc == FTK_FAILED ? 0 : pause_ns);
+        if (rc == FTK_OK)
+            pause_for(worker, pause_ns);
+        else if (rc != FTK_FAILED)
+            retry_await(&step, pause_ns);
     }
     worker->wanted |= more;
     worker->running = false;
