@@ -55,12 +55,12 @@ static void
 clock_advance(const struct expiry_clock *row, struct expiry_clock *now)
 {
     const bool same_boot = now->boot_id == row->boot_id && now->boot_us >= row->boot_us;
-    const bool differed = row->time_us != row->wall_us;
+    const bool differed = row->time_us != row->wall_us, lagged = row->time_us < row->wall_us;
     const int64_t moved = now->wall_us - row->wall_us;
     int64_t elapsed = now->boot_us - row->boot_us;
 
     if (!same_boot)
-        elapsed = moved >= 0 && moved <= (differed ? BOOT_GAP_US : TOLERANCE_US) ? moved : 0;
+        elapsed = moved >= 0 && moved <= (lagged ? BOOT_GAP_US : TOLERANCE_US) ? moved : 0;
     now->jumped = llabs(moved - elapsed) > TOLERANCE_US;
 
     const int64_t gap = now->wall_us - (row->time_us + elapsed);
@@ -108,11 +108,12 @@ expiry__clock_read(kiln_txn *txn, struct expiry_clock *clock_out)
     return rc == FTK_NOTFOUND ? FTK_OK : rc;
 }
 
-/* It succeeds on a full disk, as the deletes that follow it do. */
 ftk_status
 expiry__clock_store(kiln_txn *txn, const struct expiry_clock *clock)
 {
     struct expiry_clock_row row = {.form = EXPIRY_ROW_FORM};
+    uint64_t count;
+    kiln_coll coll;
     ftk_status rc;
 
     ftk_put_le64(row.time_us, (uint64_t)clock->time_us);
@@ -120,8 +121,23 @@ expiry__clock_store(kiln_txn *txn, const struct expiry_clock *clock)
     ftk_put_le64(row.boot_id, clock->boot_id);
     ftk_put_le64(row.boot_us, (uint64_t)clock->boot_us);
     ftk_put_le64(row.held_us, (uint64_t)clock->held_us);
+    FTK_TRY(expiry_open(txn, 0, &coll));
+    FTK_TRY(expiry_setting_count(txn, &count));
+    if (count == 0 && expiry__lag_seconds(clock) == 0)
+        rc = extension_coll_drop(txn, coll);
+    else
+        rc = expiry_row_put(txn, 0, &row, sizeof(row));
+out:
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+ftk_status
+expiry__clock_update(kiln_txn *txn, const struct expiry_clock *clock)
+{
     extension_removes(txn, true);
-    rc = expiry_row_put(txn, 0, &row, sizeof(row));
+
+    const ftk_status rc = expiry__clock_store(txn, clock);
+
     extension_removes(txn, false);
     return rc;
 }
@@ -131,26 +147,16 @@ kiln_expiry_accept_clock(kiln_txn *txn)
 {
     const struct expiry_clock clock = expiry__clock_of_system();
     struct records_txn *state;
-    kiln_coll coll;
-    ftk_status rc;
+    const ftk_status rc = records_enter_write(txn, &state);
 
-    FTK_TRY(records_enter_write(txn, &state));
-    FTK_TRY(expiry_open(txn, 0, &coll));
-    rc = expiry__clock_store(txn, &clock);
-out:
-    return extension_answer(txn, rc == FTK_NOTFOUND ? FTK_OK : rc);
+    return extension_answer(txn, rc != FTK_OK ? rc : expiry__clock_update(txn, &clock));
 }
 
 ftk_status
 expiry_clock_copy(kiln_txn *from, kiln_txn *to)
 {
     struct expiry_clock row;
-    kiln_coll coll;
-    ftk_status rc;
+    const ftk_status rc = clock_row_read(from, &row);
 
-    FTK_TRY(clock_row_read(from, &row));
-    FTK_TRY(expiry_open(to, 0, &coll));
-    rc = expiry__clock_store(to, &row);
-out:
-    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+    return rc == FTK_OK ? expiry__clock_store(to, &row) : rc == FTK_NOTFOUND ? FTK_OK : rc;
 }

@@ -11,8 +11,7 @@
 #include "ftk/status.h"
 #include "kiln_expiry.h"
 
-/* As kiln_container_expire, but delegated.  The clock survives if one transaction turns all expiry
- * off and on again. */
+/* As kiln_container_expire, but delegated. */
 ftk_status expiry_delegate(kiln_txn *txn, kiln_container container, kiln_field field,
                            uint64_t after_seconds);
 /* The ids of up to `capacity` due records, ascending and distinct.  They are the oldest ones.  A

@@ -37,21 +37,26 @@ seconds_of(int64_t us)
     return us / EXPIRY_SECOND - (us % EXPIRY_SECOND < 0);
 }
 
+/* The digits of a fraction after the sixth are ignored, because the parser refuses them. */
 static bool
 text_time(kiln_slice text, int64_t *us_out)
 {
     const char *at = text.data;
-    uint64_t ns;
+    char kept[64];
+    size_t size = 0, digits = 0;
 
-    if (text.size < 10 || text.size > 64 || at[0] < '0' || at[0] > '9' || at[4] != '-' ||
+    if (text.size < 10 || text.size > sizeof(kept) || at[0] < '0' || at[0] > '9' || at[4] != '-' ||
         at[7] != '-')
         return false;
-    if (ftk_datetime_parse(at, text.size, FTK_DATE_UNAMBIGUOUS, us_out))
-        return true;
-    if (!ftk_instant_parse(at, text.size, &ns))
-        return false;
-    *us_out = (int64_t)(ns / 1000);
-    return true;
+    for (size_t i = 0; i < text.size; i++) {
+        const bool is_in_fraction =
+            at[i] >= '0' && at[i] <= '9' && i > 0 && (digits > 0 || at[i - 1] == '.');
+
+        digits = is_in_fraction ? digits + 1 : 0;
+        if (digits <= 6)
+            kept[size++] = at[i];
+    }
+    return ftk_datetime_parse(kept, size, FTK_DATE_UNAMBIGUOUS, us_out);
 }
 
 static enum verdict

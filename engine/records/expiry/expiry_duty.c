@@ -45,13 +45,10 @@ out:
 static ftk_status
 look(kiln_txn *read_txn, enum timed_state *state_out)
 {
-    uint64_t id, count;
+    uint64_t id;
     struct work work = {.list = {&id, 1, 0}};
-    ftk_status rc = expiry_setting_count(read_txn, &count);
+    ftk_status rc;
 
-    *state_out = TIMED_NONE;
-    if (rc != FTK_OK || count == 0)
-        goto out;
     FTK_TRY(expiry__clock_read(read_txn, &work.clock));
     if (!work.clock.stale)
         FTK_TRY(work_find(read_txn, 0, &work));
@@ -120,7 +117,7 @@ clock_refresh(kiln_txn *txn, struct extension_step *step)
     struct expiry_clock clock;
     ftk_status rc = expiry__clock_read(txn, &clock);
 
-    if (rc != FTK_OK || !clock.stale || !may_exist(txn))
+    if (rc != FTK_OK || !clock.stale)
         return rc;
     if (clock.jumped && expiry__lag_seconds(&clock) > 0) {
         (void)FTK_FAIL(FTK_STATE,
@@ -129,7 +126,7 @@ clock_refresh(kiln_txn *txn, struct extension_step *step)
                        (unsigned long long)expiry__lag_seconds(&clock));
         extension_step_warn(step, ftk_error_last()->text);
     }
-    return expiry__clock_store(txn, &clock);
+    return expiry__clock_update(txn, &clock);
 }
 
 /* The commit is as durable as the program's, because a reader of the feed may act on it. */

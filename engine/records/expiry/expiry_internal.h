@@ -21,7 +21,11 @@ struct expiry_clock {
 /* The clock at this moment.  Without a row it is the system's. */
 ftk_status expiry__clock_read(kiln_txn *txn, struct expiry_clock *clock_out);
 struct expiry_clock expiry__clock_of_system(void);
+/* Without a setting only a lag is worth storing, and otherwise it drops the collection.  It does
+ * nothing if there is no collection. */
 ftk_status expiry__clock_store(kiln_txn *txn, const struct expiry_clock *clock);
+/* The same, but it succeeds on a full disk, as the deletes that follow it do. */
+ftk_status expiry__clock_update(kiln_txn *txn, const struct expiry_clock *clock);
 
 /* The time that decides what is due.  It is never ahead of the system clock. */
 static inline int64_t

@@ -39,17 +39,27 @@ static ftk_status
 setting_store(kiln_txn *txn, const struct change *change)
 {
     struct expiry_clock clock;
-    uint64_t count;
     ftk_status rc;
 
     FTK_TRY(dict_format_require(txn, change->state->dict_coll, DICT_FORMAT));
     FTK_TRY(expiry__clock_read(txn, &clock));
-    FTK_TRY(expiry_setting_count(txn, &count));
-    if (count == 0 && clock.stale) /* a row that an earlier transaction has kept */
-        clock = expiry__clock_of_system();
     FTK_TRY(expiry_setting_put(txn, &change->setting));
     FTK_TRY(expiry__clock_store(txn, &clock));
     rc = extension_tasks_wake(txn);
+out:
+    return rc;
+}
+
+static ftk_status
+setting_remove(kiln_txn *txn, kiln_container container)
+{
+    struct expiry_clock clock;
+    ftk_status rc;
+
+    FTK_TRY(expiry_remove(txn, container));
+    rc = expiry__clock_read(txn, &clock);
+    if (rc == FTK_OK || rc == FTK_CORRUPT) /* a damaged row is replaced */
+        rc = expiry__clock_store(txn, &clock);
 out:
     return rc;
 }
@@ -61,17 +71,12 @@ setting_define(kiln_txn *txn, void *context)
     const struct change *change = context;
     const struct expiry_setting *setting = &change->setting;
     const bool removes = setting->field == 0;
-    struct expiry_clock clock;
     ftk_status rc;
 
-    if (removes && setting->delegated && expiry__clock_read(txn, &clock) == FTK_OK &&
-        (rc = expiry__clock_store(txn, &clock)) != FTK_OK)
-        return rc;
     if (removes)
         extension_removes(txn, true);
     FTK_TRY(records_dict_change(change->state));
-    rc = removes ? expiry_setting_remove(txn, setting->container, setting->delegated)
-                 : setting_store(txn, change);
+    rc = removes ? setting_remove(txn, setting->container) : setting_store(txn, change);
     rc = records_dict_changed(change->state, rc);
 out:
     if (removes)
@@ -186,6 +191,7 @@ expiry_mend(struct records_txn *state, const struct extension_mend_calls *calls)
     ftk_status rc;
 
     FTK_TRY(expiry_open(state->txn, 0, &coll));
+    FTK_TRY(dict_format_require(state->txn, state->dict_coll, DICT_FORMAT));
     rc = expiry__clock_read(state->txn, &clock);
     if (rc == FTK_CORRUPT)
         rc = expiry__clock_store(state->txn, &clock);
@@ -193,8 +199,6 @@ expiry_mend(struct records_txn *state, const struct extension_mend_calls *calls)
         const kiln_container before = setting.container;
 
         rc = setting_next_check(state, &setting);
-        if (rc == FTK_OK)
-            rc = dict_format_require(state->txn, state->dict_coll, DICT_FORMAT);
         if (rc != FTK_CORRUPT)
             continue;
         snprintf(text, sizeof(text), "turned off: %s", ftk_error_last()->text);

@@ -113,27 +113,16 @@ expiry_setting_count(kiln_txn *txn, uint64_t *count_out)
 }
 
 ftk_status
-expiry_setting_remove(kiln_txn *txn, kiln_container container, bool keeps_clock)
-{
-    uint8_t key[4];
-    uint64_t count;
-    kiln_coll coll;
-    ftk_status rc;
-
-    ftk_put_be32(key, container);
-    FTK_TRY(expiry_open(txn, 0, &coll));
-    FTK_TRY(extension_delete(txn, coll, (kiln_slice){key, sizeof(key)}));
-    FTK_TRY(expiry_setting_count(txn, &count));
-    if (count == 0 && !keeps_clock)
-        rc = extension_coll_drop(txn, coll);
-out:
-    return rc == FTK_NOTFOUND ? FTK_OK : rc;
-}
-
-ftk_status
 expiry_remove(kiln_txn *txn, kiln_container container)
 {
-    return expiry_setting_remove(txn, container, false);
+    uint8_t key[4];
+    kiln_coll coll;
+    ftk_status rc = expiry_open(txn, 0, &coll);
+
+    ftk_put_be32(key, container);
+    if (rc == FTK_OK)
+        rc = extension_delete(txn, coll, (kiln_slice){key, sizeof(key)});
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
 }
 
 /* ---- the index ---- */

@@ -25,7 +25,6 @@ ftk_status expiry_setting_get(kiln_txn *txn, kiln_container container,
 /* The setting after that of setting_inout->container.  FTK_CORRUPT advances that member too. */
 ftk_status expiry_setting_next(kiln_txn *txn, struct expiry_setting *setting_inout);
 ftk_status expiry_setting_put(kiln_txn *txn, const struct expiry_setting *setting);
-ftk_status expiry_setting_remove(kiln_txn *txn, kiln_container container, bool keeps_clock);
 ftk_status expiry_setting_count(kiln_txn *txn, uint64_t *count_out);
 
 enum index_need { INDEX_DEFINED, INDEX_SOUND /* its build has not failed */, INDEX_READY };
@@ -40,7 +39,7 @@ const struct dict_index *expiry_index(const struct dict *dict,
 
 /* Before an index is dropped or made partial.  errors: FTK_STATE (expiry needs it). */
 ftk_status expiry_index_release(struct records_txn *state, kiln_index index);
-/* Remove a container's setting, if it has one. */
+/* Remove a container's setting, if it has one.  The clock's row stays. */
 ftk_status expiry_remove(kiln_txn *txn, kiln_container container);
 
 #endif

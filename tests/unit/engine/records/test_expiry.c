@@ -3,11 +3,13 @@
 #include <stdio.h>
 #include <time.h>
 
+#include "engine/maintain/timed.h"
 #include "engine/open/open.h"
 #include "engine/records/codec/expiry_format.h"
 #include "engine/records/expiry/expiry_delegate.h"
 #include "ftk/boot_clock.h"
 #include "ftk/clock.h"
+#include "kiln_backup.h"
 #include "kiln_frontend.h"
 #include "tests/support/record_testing.h"
 #include "tests/support/simdisk.h"
@@ -239,6 +241,7 @@ every_form_of_a_time_counts(void)
                                          real(2461101.0 + 59.5 / DAY),
                                          text_item("2026-03-01 12:01:00"),
                                          text_item("2026-03-01T12:01Z"),
+                                         text_item("2026-03-01 12:00:59.1234567"),
                                          text_item("2026-03-01T12:00:59.999999999Z"),
                                          text_item("2026-03-02T02:01:00+14:00"),
                                          text_item("2026-03-01 00:01:00-12:00")};
@@ -516,21 +519,64 @@ a_jump_is_held_and_then_followed_slowly(void)
     records_close(shop.db);
 }
 
+static bool
+has_collection(const struct shop *shop)
+{
+    kiln_txn *txn = records_begin(shop->db, KILN_READ);
+    const kiln_status status =
+        coll_open_internal(txn, EXPIRY_COLLECTION, strlen(EXPIRY_COLLECTION), 0, &(kiln_coll){0});
+
+    kiln_txn_abort(txn);
+    return status == KILN_OK;
+}
+
 static void
-a_partition_keeps_its_hold_when_it_redefines(void)
+expire_by(const struct shop *shop, kiln_field field)
+{
+    kiln_txn *txn = records_begin(shop->db, KILN_WRITE);
+
+    OK(kiln_container_expire(txn, shop->container, field, 0));
+    OK(kiln_txn_commit(txn));
+}
+
+/* A migration does that, and so does SQL when it renames or drops a column. */
+static void
+the_lag_survives_turning_expiry_off_and_on(void)
 {
     struct shop shop = hourly_open();
 
-    wall += YEAR;
-    for (int round = 0; round < 3; round++) {
-        kiln_txn *txn = records_begin(shop.db, KILN_WRITE);
+    wall += DAY;
+    expire_by(&shop, 0);
+    pass(10 * MINUTE);
+    CHECK_EQ(left(&shop), 240);
+    expire_by(&shop, shop.at);
+    CHECK_EQ(left(&shop), 240);
+    CHECK_EQ(info_of(&shop).lag_seconds, DAY);
+    expire_by(&shop, 0);
+    pass(HOUR); /* the lag ends, and then nothing of expiry remains */
+    CHECK_EQ(left(&shop), 240);
+    CHECK(!has_collection(&shop));
+    expire_by(&shop, shop.at);
+    expire_by(&shop, 0);
+    CHECK(!has_collection(&shop));
+    records_close(shop.db);
+}
 
-        OK(expiry_delegate(txn, shop.container, 0, 0));
-        if (round != 1)
-            OK(expiry_delegate(txn, shop.container, shop.at, 0));
-        OK(kiln_txn_commit(txn));
-        CHECK_EQ(info_of(&shop).lag_seconds, round == 0 ? YEAR : 0);
-        pass(10 * MINUTE);
+/* Leadership alternates between a node whose clock is right and one that is five days ahead. */
+static void
+a_node_that_is_ahead_is_never_believed(void)
+{
+    struct shop shop = hourly_open();
+
+    reboot(5 * DAY);
+    CHECK_EQ(left(&shop), 240);
+    pass(20 * MINUTE); /* it catches up by five hours */
+    CHECK_EQ(left(&shop), 235);
+    for (int round = 0; round < 2; round++) {
+        reboot(-5 * DAY);
+        CHECK_EQ(left(&shop), 235);
+        reboot(5 * DAY);
+        CHECK_EQ(left(&shop), 235);
     }
     records_close(shop.db);
 }
@@ -662,6 +708,82 @@ a_short_open_deletes(void)
 }
 
 static void
+a_restore_deletes_nothing(void)
+{
+    struct shop shop = shop_open(KILN_MANUAL_TASKS, KILN_DATETIME, 0);
+    kiln_backup_options backup = KILN_BACKUP_OPTIONS_INIT;
+    kiln_restore_options restore = KILN_RESTORE_OPTIONS_INIT;
+    kiln_options reading = KILN_OPTIONS_INIT;
+
+    add_many(&shop, 100, (kiln_item[]){instant(wall + 5)}, 1);
+    backup.path = test_path("backup");
+    OK(kiln_backup(shop.db, &backup, NULL));
+    records_close(shop.db);
+    pass(5);
+    restore.paths = &backup.path;
+    restore.count = 1;
+    OK(kiln_restore(test_path("restored"), &restore, NULL));
+    reading.flags = KILN_OPEN_READONLY;
+    OK(kiln_open(test_path("restored"), &reading, &shop.db));
+    CHECK_EQ(count(&shop), 100);
+    records_close(shop.db);
+}
+
+/* The build of an index has filled the disk.  Its retries must not set the pace of expiry. */
+static void
+a_blocked_task_does_not_block_expiry(void)
+{
+    static const char zeros[900];
+    struct shop shop = shop_open(KILN_MANUAL_TASKS, KILN_DATETIME, 0);
+    struct simdisk *disk = simdisk_new(NULL);
+    const struct db_environment environment = {.disk = simdisk_disk(disk)};
+    kiln_options options = KILN_OPTIONS_INIT;
+    kiln_index_part part = {0};
+    kiln_index_options index = {sizeof(index), "large", 0, &part, 1, KILN_BACKGROUND};
+    kiln_record *record;
+
+    OK(kiln_close(shop.db));
+    options.flags = KILN_CREATE;
+    options.rfl_segment_bytes = 2 << 20;
+    OK(db_open("/db", &options, &environment, &shop.db));
+    container_define(&shop, "sessions", KILN_DATETIME, 0, 0);
+    add_many(&shop, 20000, (kiln_item[]){instant(wall + 1)}, 1);
+
+    kiln_txn *txn = records_begin(shop.db, KILN_WRITE);
+
+    OK(kiln_container_define(txn, "large", &index.container));
+    OK(kiln_field_define(txn, "padding", KILN_BYTES, &part.field));
+    OK(kiln_record_new(&record));
+    OK(kiln_record_bytes(record, part.field, zeros, sizeof(zeros)));
+    for (int i = 0; i < 20000; i++)
+        OK(kiln_record_add(txn, index.container, record, &(uint64_t){0}));
+    kiln_record_free(record);
+    OK(kiln_txn_commit(txn));
+    OK(kiln_close(shop.db));
+    OK(db_open("/db", &options, &environment, &shop.db));
+    simdisk_capacity(disk, simdisk_used(disk) + (8 << 20));
+    txn = records_begin(shop.db, KILN_WRITE);
+    OK(kiln_index_define(txn, &index, &(kiln_index){0}));
+    OK(kiln_txn_commit(txn));
+    STATUS(kiln_tasks_wait(shop.db, UINT32_MAX), KILN_NOSPACE);
+    pass(1);
+    await_count(&shop, 0);
+    simdisk_capacity(disk, 0);
+    OK(kiln_close(shop.db));
+    simdisk_free(disk);
+}
+
+/* The process was stopped for an hour in the middle of a look. */
+static void
+a_slow_look_does_not_stall_the_timer(void)
+{
+    const uint64_t second_ns = 1000000000, begun_ns = ftk_clock_ns() - HOUR * second_ns;
+    const uint64_t next_ns = timed_next_ns(begun_ns);
+
+    CHECK(next_ns <= ftk_clock_ns() + MINUTE * second_ns);
+}
+
+static void
 a_guest_deletes_without_an_owner(void)
 {
     struct shop shop = shop_open(KILN_SHARED, KILN_DATETIME, 0), other = shop;
@@ -714,7 +836,9 @@ TEST_MAIN("expiry", TEST(records_go_at_their_time), TEST(every_form_of_a_time_co
           TEST(a_delete_conflicts_with_an_earlier_reader), TEST(the_setting_needs_its_index),
           TEST(delegated_expiry_only_lists), TEST(a_bad_row_is_reported),
           TEST(a_full_disk_is_emptied), TEST(a_jump_is_held_and_then_followed_slowly),
-          TEST(a_partition_keeps_its_hold_when_it_redefines),
+          TEST(the_lag_survives_turning_expiry_off_and_on),
+          TEST(a_node_that_is_ahead_is_never_believed), TEST(a_restore_deletes_nothing),
+          TEST(a_blocked_task_does_not_block_expiry), TEST(a_slow_look_does_not_stall_the_timer),
           TEST(a_clock_that_returns_ends_the_hold), TEST(the_guard_spans_opens_and_boots),
           TEST(one_open_in_each_boot_keeps_up), TEST(the_thread_deletes_on_time),
           TEST(a_durable_commit_starts_the_timer), TEST(a_short_open_deletes),
