@@ -4,17 +4,33 @@
  *
  * A step lists due records and fetches their pages in a reader, so that the writer lock is not held
  * for that.  The writer then checks each record again, because it may have changed.
+ *
+ * A backlog is listed in *runs*, which several steps delete in the order of their ids.  In the order
+ * of their times, nearly every delete would copy a leaf, and a checkpoint would write it.
  */
+#include <string.h>
+
 #include "engine/db/extension_timed.h"
 #include "engine/records/expiry/expiry_internal.h"
+#include "ftk/mem.h"
 
-enum { LIST_MAX = 1024, DELETES_AT_ONCE = 16 };
+enum { LIST_MAX = 1024, RUN_MAX = 256 * 1024, DELETES_AT_ONCE = 16 };
+
+struct expiry_run {
+    kiln_container container;
+    uint32_t turn;      /* of its last use */
+    uint64_t reader_id; /* that has listed it */
+    size_t count, done;
+    uint64_t ids[RUN_MAX];
+};
 
 struct work {
     struct expiry_clock clock;
     kiln_container container; /* of the list */
     struct expiry_list list;
     uint64_t reader_id;
+    size_t checked;          /* entries of the list, by the last writer */
+    struct expiry_run **run; /* if the list is a part of that run; otherwise NULL */
 };
 
 static bool
@@ -57,6 +73,62 @@ out:
     return rc;
 }
 
+static void
+run_end(struct expiry_run **run)
+{
+    ftk_free(*run);
+    *run = NULL;
+}
+
+static ftk_status
+run_begin(kiln_txn *txn, const struct work *work, struct expiry_run *run)
+{
+    struct expiry_list list = {run->ids, RUN_MAX, 0};
+    struct expiry_setting setting;
+    ftk_status rc;
+
+    FTK_TRY(expiry_setting_get(txn, work->container, &setting));
+    rc = expiry__list(txn, &setting, expiry__now_us(&work->clock), &list);
+out:
+    run->container = work->container;
+    run->reader_id = work->reader_id;
+    run->count = list.count;
+    run->done = 0;
+    return rc;
+}
+
+/* Replace a full list with the next part of a run.  One container has a run at a time, and loses it
+ * when it misses its turn among `containers`.  A run is optional, so its errors are ignored. */
+static void
+run_use(kiln_txn *txn, uint32_t turn, uint64_t containers, struct work *work)
+{
+    struct records_txn *state;
+
+    if (records_enter(txn, &state) != FTK_OK)
+        return;
+    struct expiry_run **slot = expiry_run_slot(state);
+
+    if (*slot != NULL && turn - (*slot)->turn > containers)
+        run_end(slot);
+    if (*slot == NULL && work->list.count == LIST_MAX &&
+        ftk_alloc(sizeof(**slot), (void **)slot) == FTK_OK && run_begin(txn, work, *slot) != FTK_OK)
+        run_end(slot);
+    struct expiry_run *run = *slot;
+
+    if (run == NULL || run->container != work->container)
+        return;
+    if (work->list.count < LIST_MAX) {
+        run_end(slot);
+        return;
+    }
+    FTK_ASSERT(run->done < run->count);
+    run->turn = turn;
+    work->list.count = run->count - run->done < LIST_MAX ? run->count - run->done : LIST_MAX;
+    memcpy(work->list.ids, run->ids + run->done, work->list.count * sizeof(*run->ids));
+    work->reader_id = run->reader_id;
+    work->run = slot;
+}
+
 /* The containers take turns, so that one with a long backlog does not delay the others. */
 static ftk_status
 work_prepare(kiln_db *db, uint32_t turn, struct work *work)
@@ -72,6 +144,7 @@ work_prepare(kiln_db *db, uint32_t turn, struct work *work)
     if (count > 1)
         FTK_TRY(work_find(txn, turn % count, work));
     FTK_TRY(work_find(txn, 0, work));
+    run_use(txn, turn, count, work);
     if (work->list.count > 0)
         rc = kiln_record_prefetch(txn, work->container, work->list.ids, work->list.count);
 out:
@@ -80,7 +153,7 @@ out:
 }
 
 static ftk_status
-records_expire(kiln_txn *txn, struct extension_step *step, const struct work *work)
+records_expire(kiln_txn *txn, struct extension_step *step, struct work *work)
 {
     const struct expiry_list *list = &work->list;
     struct expiry_setting setting;
@@ -99,6 +172,7 @@ records_expire(kiln_txn *txn, struct extension_step *step, const struct work *wo
         if (due)
             FTK_TRY(kiln_record_delete(txn, work->container, list->ids[i]));
         deleted += due;
+        work->checked = i + 1;
     }
     FTK_TRY(kiln_records_flush(txn));
     if (deleted > 0)
@@ -131,7 +205,7 @@ clock_refresh(kiln_txn *txn, struct extension_step *step)
 
 /* The commit is as durable as the program's, because a reader of the feed may act on it. */
 static ftk_status
-work_commit(struct extension_step *step, const struct work *work)
+work_commit(struct extension_step *step, struct work *work)
 {
     kiln_txn *txn = NULL;
     ftk_status rc;
@@ -159,6 +233,11 @@ step_do(kiln_db *db, struct extension_step *step, uint32_t turn)
         return rc;
     while ((rc = work_commit(step, &work)) == FTK_NOSPACE && work.list.count > 1)
         work.list.count = (work.list.count + 3) / 4;
+    if (work.run != NULL) {
+        (*work.run)->done += work.checked;
+        if (rc != FTK_OK || (*work.run)->done == (*work.run)->count)
+            run_end(work.run);
+    }
     return rc;
 }
 

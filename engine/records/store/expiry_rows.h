@@ -42,4 +42,7 @@ ftk_status expiry_index_release(struct records_txn *state, kiln_index index);
 /* Remove a container's setting, if it has one.  The clock's row stays. */
 ftk_status expiry_remove(kiln_txn *txn, kiln_container container);
 
+/* The duty keeps one allocation here between its steps.  Steps never overlap, so it has no lock. */
+struct expiry_run **expiry_run_slot(const struct records_txn *state);
+
 #endif

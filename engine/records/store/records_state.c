@@ -12,6 +12,7 @@
  */
 #include <string.h>
 
+#include "engine/records/store/expiry_rows.h"
 #include "engine/records/store/task.h"
 #include "ftk/bytes.h"
 #include "ftk/mem.h"
@@ -50,6 +51,7 @@ struct records_db {
     bool coll_known;
     kiln_coll dict_coll;
     _Atomic(struct records_txn *) spare; /* an ended transaction's state with its memory */
+    struct expiry_run *expiry_run;
 };
 
 /* ---- life ------------------------------------------------------------------------------------ */
@@ -141,9 +143,16 @@ records_db_end(void *db_state)
     for (int i = 0; i < DICTS; i++)
         dict_release(db->dicts[i]);
     ftk_free(db->given);
+    ftk_free(db->expiry_run);
     state_free(atomic_load_explicit(&db->spare, memory_order_acquire));
     ftk_mutex_release(&db->mutex);
     ftk_free(db);
+}
+
+struct expiry_run **
+expiry_run_slot(const struct records_txn *state)
+{
+    return &state->db->expiry_run;
 }
 
 static size_t

@@ -287,6 +287,39 @@ later_texts_do_not_hide_due_ones(void)
     records_close(shop.db);
 }
 
+/* Times fall as ids rise, so the first deletes tell the two orders apart. */
+static void
+a_backlog_goes_in_the_order_of_ids(void)
+{
+    struct shop shop = shop_open(KILN_MANUAL_TASKS, KILN_DATETIME, 0);
+    kiln_txn *txn;
+    kiln_record *record;
+    bool more;
+
+    for (int age = 1; age <= 3; age++)
+        add_many(&shop, 2000, (kiln_item[]){instant(START - age)}, 1);
+    for (int i = 0; i < 3; i++)
+        OK(kiln_tasks_step(shop.db, 100, &more));
+    const uint64_t deleted = 6000 - count(&shop);
+
+    REQUIRE(deleted >= 100 && deleted <= 300);
+    OK(kiln_record_new(&record));
+    txn = records_begin(shop.db, KILN_WRITE);
+    CHECK_EQ(kiln_record_get(txn, shop.container, deleted, record), KILN_NOTFOUND);
+    OK(kiln_record_get(txn, shop.container, deleted + 1, record));
+
+    /* The run has listed these records already. */
+    for (uint64_t id = deleted + 1; id <= 1500; id++)
+        OK(kiln_record_delete(txn, shop.container, id));
+    kiln_record_clear(record);
+    OK(kiln_record_datetime(record, shop.at, instant(START + DAY).integer));
+    OK(kiln_record_update(txn, shop.container, 1600, record));
+    OK(kiln_txn_commit(txn));
+    kiln_record_free(record);
+    CHECK_EQ(left(&shop), 1);
+    records_close(shop.db);
+}
+
 static void
 containers_take_turns(void)
 {
@@ -842,4 +875,5 @@ TEST_MAIN("expiry", TEST(records_go_at_their_time), TEST(every_form_of_a_time_co
           TEST(a_clock_that_returns_ends_the_hold), TEST(the_guard_spans_opens_and_boots),
           TEST(one_open_in_each_boot_keeps_up), TEST(the_thread_deletes_on_time),
           TEST(a_durable_commit_starts_the_timer), TEST(a_short_open_deletes),
-          TEST(a_guest_deletes_without_an_owner), TEST(a_renewed_record_stays))
+          TEST(a_guest_deletes_without_an_owner), TEST(a_renewed_record_stays),
+          TEST(a_backlog_goes_in_the_order_of_ids))
