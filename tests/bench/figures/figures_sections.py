@@ -290,7 +290,7 @@ SECTIONS = {
         {"the writer|expiry takes|its records/s meanwhile|alone|relative": {
             "none": line("no writer expiry takes # s", "{0:.1f} s|||"),
             **{what: line(f"{what} expiry takes # s writer #/s alone #/s ratio #",
-                          "{0:.0f} s|{1:,.0f}|{2:,.0f}|{3:.2f}")
+                          "{0:.0f} s|{1}|{2}|{3:lead}")
                for what in ("durable commits of one record", "lazy commits of one record",
                             "durable commits of 100 records")}}}),
     "follow": Section(
