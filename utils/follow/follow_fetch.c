@@ -187,7 +187,8 @@ follow_fetch_log(struct follow_fetch *fetch, struct ftk_span *bytes_out)
         const struct ftk_error cause = *ftk_error_last();
 
         rc = FTK_FAIL(rc, "%.100s; the log before it reaches --to-time %s", cause.text, time);
-    } else if (rc == FTK_OK && fetch->met_gap) {
+    } else if (rc == FTK_OK && (fetch->met_gap || (fetch->has_later_base &&
+                                                   (fetch->previous.flags & FOLLOW_PARTIAL)))) {
         rc = FTK_FAIL(FTK_GAP,
                       "the time lies in a gap of the backup, which begins at %s; kiln "
                       "backup info shows the times that can be restored",

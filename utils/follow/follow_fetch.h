@@ -29,6 +29,7 @@ struct follow_fetch {
     uint64_t target_ns; /* the log must be complete up to this time; 0: all that there is */
     bool cuts;          /* end the log before the first piece that may pass target_ns */
     bool is_lenient;    /* a bad piece only ends the log, because the restorer proves its target */
+    bool has_later_base;
 
     uint64_t complete_ns;   /* the log that was returned has every commit before this time */
     bool met_gap;           /* a later chain follows it */

@@ -123,6 +123,7 @@ base_choose(struct backup *backup, const struct follow_restore *restore)
         FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "the target is before the oldest base, which is of %s",
                          follow_time_text(time, catalog->bases[0].time_ns)));
     backup->fetch.base = *base;
+    backup->fetch.has_later_base = base < &catalog->bases[catalog->count - 1];
 out:
     return rc;
 }
@@ -288,6 +289,14 @@ end_find(struct survey *survey, const struct follow_entry *base, struct follow_p
     return FTK_OK;
 }
 
+/* A follower with a backlog stores a base before the log has reached that base's time. */
+static bool
+log_reaches(const struct follow_piece *end, const struct follow_entry *base)
+{
+    return end->number != 0 && base->first <= end->number &&
+           ((end->flags & FOLLOW_PARTIAL) == 0 || base->time_ns <= end->time_ns);
+}
+
 /* A range begins at a base, and includes the later bases that its log reaches. */
 static ftk_status
 ranges_find(struct survey *survey)
@@ -304,7 +313,7 @@ ranges_find(struct survey *survey)
         FTK_TRY(end_find(survey, base, &end));
         do
             to_ns = catalog->bases[i++].time_ns;
-        while (i < catalog->count && end.number != 0 && catalog->bases[i].first <= end.number);
+        while (i < catalog->count && log_reaches(&end, &catalog->bases[i]));
         follow_time_text(from, base->time_ns);
         follow_time_text(to, end.time_ns > to_ns ? end.time_ns : to_ns);
         if (json_array_append_new(survey->ranges, json_pack("{ss ss}", "from", from, "to", to)) !=

@@ -477,6 +477,30 @@ def wrong_command_lines_change_nothing(place):
 
 
 @case
+def a_base_ahead_of_the_log_begins_a_range(place):
+    """A follower with a backlog has stored a base, and died before its log reached that base."""
+    writer, follower = place.begin()
+    follower.stop()
+    backlog = len(place.objects("log")) + 1
+    writer("write", 1500, 8000)
+    between = now()
+    writer("write", 10, 100)
+    follower = place.follower("--every", "1s").says("stored base")
+    follower.catch_up()
+    follower.stop()
+    _, second, *later = place.objects("bases")
+    for path in later + place.objects("log")[backlog:]:
+        path.unlink()
+    words = second.name.split("-")
+    second.rename(second.with_name("-".join([*words[:2], str(backlog), *words[3:]])))
+    first, last = place.info()["ranges"]
+    assert first["to"] < between < last["from"]
+    assert "gap" in place.refused("--to-time", between)
+    assert place.restored("--to-time", first["to"]) == 10
+    assert place.restored("--to-time", last["to"]) == place.restored() == writer.count
+
+
+@case
 def the_golden_prefix_is_restored(place):
     place.vault = pathlib.Path(os.environ["KILN_SRC"], "tests/golden/follow1")
     ranges = place.info()["ranges"]
