@@ -501,6 +501,7 @@ follow_run(const struct utils_call *call, struct follow_source *source)
         goto out;
     if (call->shell == NULL)
         utils_endings_catch();
+    ftk_thread_expect_callbacks(); /* the client and libcurl need large stacks too */
     rc = follow_job_open(&loop.job, call->arguments[1]);
     if (rc == FTK_OK)
         rc = objects_open(call->arguments[1], &options, &loop.prefix.store);
