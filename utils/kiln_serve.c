@@ -413,14 +413,13 @@ ftk_status
 utils_serve(struct utils_shell *shell, const struct utils_request *request, int *exit_status_out)
 {
     static const struct utils_call no_options;
-    struct run run = {
-        .service = {.may_write = request->writes,
-                    .backup_lag = request->backup_lag,
-                    .begin = service_begin,
-                    .commit = service_commit},
-        .request = request,
-        .shell = shell,
-        .outlets = {{&run, STDOUT_FILENO}, {&run, STDERR_FILENO}}};
+    struct run run = {.service = {.may_write = request->writes,
+                                  .backup_lag = request->backup_lag,
+                                  .begin = service_begin,
+                                  .commit = service_commit},
+                      .request = request,
+                      .shell = shell,
+                      .outlets = {{&run, STDOUT_FILENO}, {&run, STDERR_FILENO}}};
     struct utils_thread thread = {.streams = {request->input}, .interrupted = request->canceled};
     ftk_status rc;
 

@@ -27,7 +27,7 @@ struct utils_request {
     char **words;
     int count;
     bool writes;
-    FILE *input; /* a regular file, or an empty one */
+    FILE *input;            /* a regular file, or an empty one */
     const char *backup_lag; /* see struct utils_service */
     atomic_bool *canceled;
     /* `adding` is set while a command that may add data runs, and `full` refuses such a command.

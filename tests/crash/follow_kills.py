@@ -123,7 +123,8 @@ class Campaign:
         shutil.rmtree("copy")
         self.counts["restores"] += 1
         print(end=".", flush=True)  # the runner ends a test that is silent for long
-        complete_ns = time_parse(json.loads(done.stdout)["complete_time"])
+        complete = json.loads(done.stdout)["complete_time"]
+        complete_ns = time_parse(complete) if complete else 0
         if at_ns:
             assert Journal().begun.get(state, 0) <= at_ns, f"{state} is after {time_text(at_ns)}"
         is_exact = at_ns and "so this is the state of" not in done.stderr
@@ -139,7 +140,7 @@ class Campaign:
     def times_check(self, count):
         """Call it while no follower runs, so that nothing is pruned meanwhile."""
         ranges = [(time_parse(one["from"]), time_parse(one["to"])) for one in self.info()["ranges"]]
-        for _ in range(count):
+        for _ in range(count if ranges else 0):
             first, last = self.random.choice(ranges)
             at_ns = self.random.randint(first, last)
             state, error = self.restore(at_ns)
@@ -197,7 +198,8 @@ class Campaign:
     def reaches(self, ns):
         assert self.follower.poll() is None, "the follower has ended"
         done = self.kiln("backup", "info", self.target)
-        return done.returncode == 0 and time_parse(json.loads(done.stdout)["ranges"][-1]["to"]) > ns
+        ranges = json.loads(done.stdout)["ranges"] if done.returncode == 0 else []
+        return bool(ranges) and time_parse(ranges[-1]["to"]) > ns
 
     def catch_up(self):
         self.outage_end = self.share = 0

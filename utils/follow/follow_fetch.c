@@ -132,7 +132,8 @@ static bool
 is_covered(const struct follow_fetch *fetch)
 {
     return fetch->complete_ns / 1000 >= fetch->target_ns / 1000 ||
-           fetch->base.time_ns / 1000 == fetch->target_ns / 1000;
+           (follow_base_is_current(fetch->prefix, &fetch->base) &&
+            fetch->base.time_ns / 1000 == fetch->target_ns / 1000);
 }
 
 /* Sets `ended`, or returns the next piece's log. */
@@ -181,8 +182,11 @@ follow_fetch_log(struct follow_fetch *fetch, struct ftk_span *bytes_out)
     if (bytes_out->size > 0 || fetch->base.first == 0 ||
         (rc == FTK_OK && (fetch->cuts || is_covered(fetch))))
         return rc;
-    follow_time_text(time, fetch->complete_ns > fetch->base.time_ns ? fetch->complete_ns
-                                                                    : fetch->base.time_ns);
+    const bool by_log =
+        fetch->complete_ns > fetch->base.time_ns ||
+        (fetch->complete_ns != 0 && !follow_base_is_current(fetch->prefix, &fetch->base));
+
+    follow_time_text(time, by_log ? fetch->complete_ns : fetch->base.time_ns);
     if (rc == FTK_CORRUPT) {
         const struct ftk_error cause = *ftk_error_last();
 

@@ -34,6 +34,13 @@ struct follow_entry {
     uint64_t bytes;
 };
 
+/* Has the base every commit before its time?  A followed directory's is an earlier checkpoint. */
+static inline bool
+follow_base_is_current(const struct follow_prefix *prefix, const struct follow_entry *base)
+{
+    return prefix->kind != FOLLOW_DIRECTORY || base->first == 0;
+}
+
 struct follow_catalog {
     struct follow_entry *bases; /* the oldest first; owned, free with ftk_free */
     size_t count;

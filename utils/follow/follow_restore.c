@@ -147,11 +147,13 @@ restore_show(const struct backup *backup, const struct follow_restore *restore)
     const kiln_restore_report *report = &restore->report;
     const bool latest = restore->target == KILN_RESTORE_LATEST && !fetch->cuts;
     const bool gap = latest && fetch->met_gap, logged = fetch->complete_ns != 0;
-    char name[FOLLOW_NAME_BYTES], time[FOLLOW_TIME_BYTES], complete[FOLLOW_TIME_BYTES];
+    const bool is_known = logged || follow_base_is_current(&backup->prefix, &fetch->base);
+    char name[FOLLOW_NAME_BYTES], time[FOLLOW_TIME_BYTES], complete[2 * FOLLOW_TIME_BYTES];
 
     follow_base_name(name, &fetch->base);
+    snprintf(complete, sizeof(complete), "%s%s", is_known ? "" : "a time before ",
+             follow_time_text(time, logged ? fetch->complete_ns : fetch->base.time_ns));
     follow_time_text(time, report->txn_ns);
-    follow_time_text(complete, logged ? fetch->complete_ns : fetch->base.time_ns);
     if (gap)
         utils_complain(call,
                        "warning: the backup has a gap after %s, and no base after the gap; "
@@ -168,12 +170,12 @@ restore_show(const struct backup *backup, const struct follow_restore *restore)
                        backup->prefix.kind == FOLLOW_DIRECTORY ? "; --to-txn is exact" : "");
     if (utils_given(call, UTILS_JSON))
         return utils_json_print(call,
-                                json_pack("{sb ss so so so so ss sb}", "ok", true, "base", name,
+                                json_pack("{sb ss so so so so so sb}", "ok", true, "base", name,
                                           "txn_id", ftk_json_count(report->txn_id), "time",
                                           ftk_json_text(report->txn_ns != 0 ? time : NULL),
                                           "commits", ftk_json_count(report->commits), "log_bytes",
                                           ftk_json_count(report->log_bytes), "complete_time",
-                                          complete, "gap", gap));
+                                          ftk_json_text(is_known ? complete : NULL), "gap", gap));
     printf("%-9s ", restore->dry_run ? "verified:" : "restored:");
     if (backup->prefix.kind == FOLLOW_DIRECTORY)
         printf("transaction %" PRIu64 " at ", report->txn_id);
@@ -303,7 +305,8 @@ ranges_find(struct survey *survey)
 {
     const struct follow_catalog *catalog = &survey->backup->catalog;
     char from[FOLLOW_TIME_BYTES], to[FOLLOW_TIME_BYTES];
-    struct follow_piece end = {0};
+    struct follow_piece end;
+    uint64_t reached = 0;
     ftk_status rc = FTK_OK;
 
     for (size_t i = 0; i < catalog->count;) {
@@ -311,6 +314,11 @@ ranges_find(struct survey *survey)
         uint64_t to_ns;
 
         FTK_TRY(end_find(survey, base, &end));
+        if (!follow_base_is_current(&survey->backup->prefix, base) && !log_reaches(&end, base)) {
+            i++;
+            continue;
+        }
+        reached = end.number;
         do
             to_ns = catalog->bases[i++].time_ns;
         while (i < catalog->count && log_reaches(&end, &catalog->bases[i]));
@@ -320,8 +328,8 @@ ranges_find(struct survey *survey)
             0)
             FTK_TRY(FTK_FAIL(FTK_NOMEM, "out of memory"));
     }
-    survey->ends_in_gap = survey->runs.size > 0 &&
-                          ftk_get_le64(survey->runs.bytes + survey->runs.size - 8) > end.number;
+    survey->ends_in_gap = survey->runs.size > 0 && json_array_size(survey->ranges) > 0 &&
+                          ftk_get_le64(survey->runs.bytes + survey->runs.size - 8) > reached;
 out:
     return rc;
 }
@@ -355,7 +363,7 @@ survey_show(const struct survey *survey, bool verifies)
     const struct backup *backup = survey->backup;
     const size_t count = json_array_size(survey->ranges);
     const bool logged = survey->pieces > 0;
-    const uint64_t gaps = (logged ? count - 1 : 0) + survey->ends_in_gap;
+    const uint64_t gaps = (logged && count > 0 ? count - 1 : 0) + survey->ends_in_gap;
     char identity[2 * sizeof(backup->prefix.identity) + 1], bytes[FTK_NUMBER_TEXT_MAX];
     uint64_t base_bytes = 0;
 
@@ -380,8 +388,11 @@ survey_show(const struct survey *survey, bool verifies)
 
         printf("restores: %s to %s\n", json_string_value(json_object_get(range, "from")), to);
         if (logged && (i + 1 < count || survey->ends_in_gap))
-            printf("gap:      after %s%s\n", to, i + 1 < count ? "" : ", with no later base");
+            printf("gap:      after %s%s\n", to,
+                   i + 1 < count ? "" : ", with no later base that its log has reached");
     }
+    if (count == 0)
+        puts("restores: only without --to-time, because the log has reached no base");
     if (verifies && !survey->has_faults)
         puts("verified: every base and its log");
     return UTILS_OK;

@@ -477,7 +477,7 @@ def wrong_command_lines_change_nothing(place):
 
 
 @case
-def a_base_ahead_of_the_log_begins_a_range(place):
+def a_base_ahead_of_the_log_proves_no_time(place):
     """A follower with a backlog has stored a base, and died before its log reached that base."""
     writer, follower = place.begin()
     follower.stop()
@@ -493,11 +493,12 @@ def a_base_ahead_of_the_log_begins_a_range(place):
         path.unlink()
     words = second.name.split("-")
     second.rename(second.with_name("-".join([*words[:2], str(backlog), *words[3:]])))
-    first, last = place.info()["ranges"]
-    assert first["to"] < between < last["from"]
-    assert "gap" in place.refused("--to-time", between)
-    assert place.restored("--to-time", first["to"]) == 10
-    assert place.restored("--to-time", last["to"]) == place.restored() == writer.count
+    (only,) = place.info()["ranges"]
+    assert only["to"] < between and "gap" in place.refused("--to-time", between)
+    assert place.restored("--to-time", only["to"]) == 10
+    begun = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(int(words[1][:-9])))
+    assert "ends at " + only["to"] in place.refused("--to-time", f"{begun}.{words[1][-9:]}Z")
+    assert place.restored() == writer.count and place.report["complete_time"] == only["to"]
 
 
 @case
