@@ -5,8 +5,8 @@
  * A step lists due records and fetches their pages in a reader, so that the writer lock is not held
  * for that.  The writer then checks each record again, because it may have changed.
  *
- * A backlog is listed in *runs*, which several steps delete in the order of their ids.  In the order
- * of their times, nearly every delete would copy a leaf, and a checkpoint would write it.
+ * A backlog is listed in *runs*, which several steps delete in the order of their ids.  In the
+ * order of their times, nearly every delete would copy a leaf, and a checkpoint would write it.
  */
 #include <string.h>
 
