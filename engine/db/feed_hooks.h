@@ -45,7 +45,7 @@ struct feed_hooks {
     ftk_status (*commit)(kiln_txn *);
     ftk_status (*purge)(kiln_db *);
     ftk_status (*check)(kiln_txn *, const struct extension_check_calls *);
-    ftk_status (*mend)(kiln_txn *, bool);
+    ftk_status (*repair)(kiln_txn *, bool);
 };
 extern const struct feed_hooks feed_hooks;
 

@@ -127,7 +127,7 @@ ftk_status feed_trim(kiln_txn *txn, uint64_t limit, uint64_t end, uint8_t *shift
 ftk_status feed_purge(kiln_db *db);
 ftk_status feed_check(kiln_txn *txn, const struct extension_check_calls *calls);
 /* At the end of a rescue.  If something is `lost`, the feed starts again, empty. */
-ftk_status feed_mend(kiln_txn *txn, bool lost);
+ftk_status feed_repair(kiln_txn *txn, bool lost);
 
 /* ---- feed_decode.c ---- */
 

@@ -310,4 +310,4 @@ const struct feed_hooks feed_hooks = {.put = feed_put,
                                       .commit = feed_commit,
                                       .purge = feed_purge,
                                       .check = feed_check,
-                                      .mend = feed_mend};
+                                      .repair = feed_repair};

@@ -259,7 +259,7 @@ step_ignore(void *context, uint64_t count)
 }
 
 ftk_status
-feed_mend(kiln_txn *txn, bool lost)
+feed_repair(kiln_txn *txn, bool lost)
 {
     struct feed_settings old, settings;
     uint32_t sources = 0;

@@ -185,7 +185,7 @@ stages_run(struct rescue *rescue, const char *new_path)
     FTK_TRY(rescue__older_review(rescue));
     calls.lost = rescue->result.losses > 0;
     FTK_TRY(db_extension_records.mend(rescue->draft.txn, &calls));
-    FTK_TRY(feed_hooks.mend(rescue->draft.txn, rescue->result.losses > 0));
+    FTK_TRY(feed_hooks.repair(rescue->draft.txn, rescue->result.losses > 0));
     FTK_TRY(draft_commit(&rescue->draft));
     FTK_TRY(layer_rows_count(rescue->draft.txn, &layer_rows));
     rescue->result.collections = (rescue->draft.txn->catalog.keys - layer_rows) / 2;

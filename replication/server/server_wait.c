@@ -2,7 +2,7 @@
 /* replication/server/server_wait.c -- see server_wait.h. */
 #include "replication/server/server_wait.h"
 
-/* After a run in vain, so that a busy container without a feed costs each reader few runs. */
+/* The pause after a read that found no change.  It limits the reads that other commits cause. */
 enum { PAUSE_MS = 3 };
 
 struct replica {

@@ -386,7 +386,7 @@ records_mend(kiln_txn *txn, const struct extension_mend_calls *calls)
         FTK_TRY(index_mend(&mend, index));
         FTK_TRY(records_enter_write(txn, &mend.state));
     }
-    FTK_TRY(expiry_mend(mend.state, calls));
+    FTK_TRY(expiry_repair(mend.state, calls));
     rc = sweep_restart(mend.state, calls->lost);
 out:
     record_release(&mend.record);

@@ -8,6 +8,6 @@
 /* errors: FTK_CORRUPT (a row is malformed, or lacks its container or index). */
 ftk_status expiry_check(struct records_txn *state);
 /* After a rescue: remove the rows that fail that check, and report each. */
-ftk_status expiry_mend(struct records_txn *state, const struct extension_mend_calls *calls);
+ftk_status expiry_repair(struct records_txn *state, const struct extension_mend_calls *calls);
 
 #endif

@@ -182,7 +182,7 @@ expiry_check(struct records_txn *state)
 }
 
 ftk_status
-expiry_mend(struct records_txn *state, const struct extension_mend_calls *calls)
+expiry_repair(struct records_txn *state, const struct extension_mend_calls *calls)
 {
     char text[FTK_ERROR_TEXT_MAX + 32];
     struct expiry_setting setting = {0};
