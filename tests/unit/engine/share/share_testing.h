@@ -112,6 +112,18 @@ is_owner(kiln_db *db)
     return db->guest == NULL || ownership_is_held(db->guest);
 }
 
+/* is_owner is false as soon as a handle begins to leave, while the ring still names it. */
+static inline bool
+has_left(kiln_db *db)
+{
+    ftk_mutex_lock(&db->guest->takeover);
+
+    const bool owns = is_owner(db);
+
+    ftk_mutex_unlock(&db->guest->takeover);
+    return !owns;
+}
+
 /* The database that works for a handle which is the owner, or a dormant owner. */
 static inline kiln_db *
 owner_db(kiln_db *db)

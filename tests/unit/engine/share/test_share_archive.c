@@ -167,7 +167,7 @@ an_erase_goes_to_the_process_with_the_callback(void)
 
         if (number == 7)
             ownership_ask(plain->guest);
-        AWAIT(!is_owner(db));
+        AWAIT(has_left(db));
         STORE(owner_become(plain), 1, number);
         MUST(kiln_erase(number == 6 ? plain : db, NULL, NULL));
         CHECK(is_owner(db) && segments_in(archive) > before);
@@ -259,7 +259,7 @@ a_point_in_time_is_restored_across_handovers(void)
     dbs[1] = open_with(KILN_SHARED);
     backup_take(dbs[1]);
     for (uint64_t i = 1; i <= ROUNDS; i++) {
-        AWAIT(!is_owner(dbs[0]) && !is_owner(dbs[1]));
+        AWAIT(has_left(dbs[0]) && has_left(dbs[1]));
         MUST(store_try(dbs[i % 2], 1, i, LARGE_BYTES / 2, KILN_OS));
         usleep(20000); /* commits have the time of a coarse clock */
         middle_ns = i == MIDDLE ? ftk_clock_wall_ns() : middle_ns;

@@ -74,7 +74,7 @@ turn_pass(enum test_sharing sharing)
 
     if (sharing != TEST_HANDOVERS)
         return;
-    AWAIT(!is_owner(db) && !is_owner(peer));
+    AWAIT(has_left(db) && has_left(peer));
     db = peer;
     peer = last;
 }

@@ -322,7 +322,7 @@ after_dormancy(void)
     keys_store(dbs[0]);
     keys_check(dbs[2], 0);
     key = database_fill(dbs[0]);
-    AWAIT(!is_owner(dbs[0]));
+    AWAIT(has_left(dbs[0]));
     ballast_fill();
     turns_take(dbs, key);
 }
