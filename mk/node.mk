@@ -42,6 +42,13 @@ uninstall: uninstall-node
 uninstall-node:
 	rm -f '$(DESTDIR)$(LIBDIR)/$(notdir $(NODE_ADDON))'
 
+# better-sqlite3 is compiled together with the tests.  After a failure, its test tries again and reports it.
+.PHONY: node-peers
+node-peers:
+	@mkdir -p '$(BUILD)'
+	-$(Q)KILN_SRC='$(CURDIR)' KILN_BUILD='$(abspath $(BUILD))' bash -c '. tests/support/node_tools.sh; \
+	    ! node_runs_peers || { node_tools_install && node_peers_install node-peers -O0; }'
+
 .PHONY: bench-node
 bench-node: $(NODE_ADDON) $(patsubst %,$(BUILD)/lib/%.so,libkiln libkiln-sql libkiln-client)
 	@KILN_SRC='$(CURDIR)' KILN_BUILD='$(abspath $(BUILD))' bash tests/bench/node/nodebench.sh $(BENCH_ARGS)

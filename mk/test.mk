@@ -85,7 +85,7 @@ test:
 	@$(MAKE) --no-print-directory deps
 	@sh mk/deps.sh $(DEPS_TEST)
 	@$(MAKE) --no-print-directory seaweed || echo "Without SeaweedFS, the tests of S3 are skipped."
-	@rc=0; $(MAKE) --no-print-directory -k $(PAR) build-tests || rc=$$?; \
+	@rc=0; $(MAKE) --no-print-directory -k $(PAR) $(if $(findstring thread,$(SANITIZE)),,node-peers) build-tests || rc=$$?; \
 	KILN_TEST_SIZES=$(if $(KILN_TEST_LONG),,mk/test_sizes.txt) \
 	KILN_BUILD_RC=$$rc $(RUN_ENV) KILN_TEST_JOBS=$$(($(TEST_JOBS) * 3)) mk/run_tests.sh $(TESTS) \
 	    $(filter-out $(APPLICATIONS),$(EXAMPLES)) $(SHELL_TESTS) $(MORE_TESTS)

@@ -8,7 +8,8 @@
 static void
 seeds_are_strictly_serializable_and_their_snapshots_balance(void)
 {
-    CHECK(sim_bank_campaign(sim_plan_bank, 1, getenv("KILN_TEST_LONG") != NULL ? 5000 : 100));
+    CHECK(sim_bank_campaign(sim_plan_bank, 1,
+                            getenv("KILN_TEST_LONG") != NULL ? 5000 : test_rounds(100)));
 }
 
 static void

@@ -29,7 +29,7 @@ static void
 every_row_has_the_default_of_every_column(void)
 {
     const struct sim_columns_totals *columns = &sim_columns_totals;
-    const uint64_t seeds = getenv("KILN_TEST_LONG") != NULL ? 2000 : 30;
+    const uint64_t seeds = getenv("KILN_TEST_LONG") != NULL ? 2000 : test_rounds(30);
     struct sim_totals totals = {0};
 
     for (uint64_t seed = 1; seed <= seeds; seed++) {

@@ -10,7 +10,7 @@
 static void
 seeds_have_strictly_serializable_histories_and_equal_replicas(void)
 {
-    CHECK(sim_database_campaign(1, getenv("KILN_TEST_LONG") != NULL ? 10000 : 60));
+    CHECK(sim_database_campaign(1, getenv("KILN_TEST_LONG") != NULL ? 10000 : test_rounds(60)));
 }
 
 static void

@@ -343,7 +343,7 @@ plan_with(uint64_t seed, void (*play)(struct sim *sim))
 static void
 seeds_keep_statements_serializable(void)
 {
-    const uint64_t seeds = getenv("KILN_TEST_LONG") != NULL ? 1000 : 30;
+    const uint64_t seeds = getenv("KILN_TEST_LONG") != NULL ? 1000 : test_rounds(30);
     const char *only = getenv("KILN_SIM_SEEDS");
     struct sim_totals totals = {0};
 

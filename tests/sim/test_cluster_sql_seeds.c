@@ -8,7 +8,8 @@
 static void
 replayed_and_staged_transactions_are_strictly_serializable(void)
 {
-    CHECK(sim_clerks_campaign(sim_plan_clerks, 1, getenv("KILN_TEST_LONG") != NULL ? 1000 : 20));
+    CHECK(sim_clerks_campaign(sim_plan_clerks, 1,
+                              getenv("KILN_TEST_LONG") != NULL ? 1000 : test_rounds(20)));
 }
 
 /* Half of their statements return the balance, which a replay alone cannot repeat. */

@@ -34,6 +34,11 @@ peer_build() {
         >build.log 2>&1 || { tail -20 build.log; return 1; }
 }
 
+# better-sqlite3 12 needs Node 20.
+node_runs_peers() {
+    [ "$(node -p 'parseInt(process.versions.node)')" -ge 20 ]
+}
+
 # node_peers_install NAME FLAGS -- installs node_peers.json in $KILN_BUILD/NAME, and adds it to
 # NODE_PATH.  FLAGS follow better-sqlite3's own: with -O0 it compiles in a fraction of the time.
 node_peers_install() {
