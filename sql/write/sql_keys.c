@@ -119,7 +119,7 @@ sql_key_field(kiln_txn *txn, const char *partition, kiln_container container, ki
     if (table.declaration != NULL)
         rc = declared_key_find(&table, field_out);
 out:
-    sqlite3_free(table.declaration);
+    sql_table_unload(&table);
     return rc;
 }
 

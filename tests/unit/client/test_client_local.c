@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The rules of clients whose database is in the process. */
+#include <sqlite3.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -387,6 +388,27 @@ a_late_write_has_no_effect(void)
     kiln_client_close(client);
 }
 
+/* Each batch reads the table's definition, to find its INTEGER PRIMARY KEY. */
+static void
+batches_on_a_sql_table_keep_no_memory(void)
+{
+    const char *const words[] = {"ADD", "t", "{}"};
+    kiln_client *client = created("db");
+    kiln_client_batch *batch;
+    sqlite3_int64 before = 0;
+
+    MUST(kiln_client_sql(client, "CREATE TABLE t(id INTEGER PRIMARY KEY)", NULL, 0, NULL, NULL));
+    MUST(kiln_client_batch_new(&batch));
+    MUST(kiln_client_batch_words(batch, 3, words, NULL));
+    for (unsigned round = 0; round < ROUNDS; round++) {
+        MUST(kiln_client_transact(client, batch, NULL, NULL));
+        before = round == 0 ? sqlite3_memory_used() : before;
+    }
+    CHECK_EQ(sqlite3_memory_used(), before);
+    kiln_client_batch_free(batch);
+    kiln_client_close(client);
+}
+
 static void
 the_timeout_ends_waits_and_work(void)
 {
@@ -518,7 +540,8 @@ TEST_MAIN("client_local", TEST(a_mistyped_address_is_no_directory),
           TEST(a_drop_removes_only_its_own_database), TEST(a_drop_ends_the_open_cursors),
           TEST(a_closed_client_lives_until_its_last_cursor_closes),
           TEST(a_large_row_may_follow_others_in_a_page), TEST(only_the_timeout_limits_a_call),
-          TEST(a_late_write_has_no_effect), TEST(threads_open_create_drop_and_close_together),
+          TEST(a_late_write_has_no_effect), TEST(batches_on_a_sql_table_keep_no_memory),
+          TEST(threads_open_create_drop_and_close_together),
           TEST(a_change_of_the_schema_keeps_the_interrupt_callback),
           TEST(a_call_can_be_interrupted_and_delays_a_drop), TEST(the_timeout_ends_waits_and_work),
           TEST(a_write_is_synced_or_in_doubt), TEST(the_two_last_errors_stay_apart),
