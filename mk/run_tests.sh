@@ -64,6 +64,7 @@ run_one() {
     size_of "$test"
     # Most simulations have one thread and nothing to race, so TSan runs a tenth of their rounds.
     case ${KILN_SANITIZE:-}:$name in
+    *:tests/sim/test_cluster_*_seeds) ;; # with fewer seeds, they would not reach every event
     *thread*:tests/crash/* | *thread*:tests/fuzz/* | *thread*:tests/sim/test_cluster_*) divisor=$((divisor * 10)) ;;
     esac
     export KILN_TEST_DIVISOR=$divisor KILN_TEST_SKIP=$skip
