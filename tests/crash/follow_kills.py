@@ -128,7 +128,7 @@ class Campaign:
         if at_ns:
             assert Journal().begun.get(state, 0) <= at_ns, f"{state} is after {time_text(at_ns)}"
         is_exact = at_ns and "so this is the state of" not in done.stderr
-        self.counts["inexact"] += bool(at_ns and not is_exact)
+        self.counts["exact" if is_exact else "inexact"] += bool(at_ns)
         self.restores.append((state, at_ns if is_exact else complete_ns))
         return state, None
 
@@ -232,7 +232,10 @@ class Campaign:
         assert s3_server.SECRET not in text and s3_server.KEY_ID not in text
         gaps = self.info("verify")["gaps"]
         reported = len({line for line in text.splitlines() if "gap in the backup" in line})
-        assert self.counts["inexact"] <= self.counts["restores"] // 3, "commits lack their times"
+        # Commits around a forced gap have no times.  In a short campaign that may be most of them.
+        assert self.counts["exact"] > 0, "no commit has its time"
+        assert kills < 60 or self.counts["inexact"] <= self.counts["restores"] // 3, \
+            "commits lack their times"
         assert gaps <= reported and reported > 0, (gaps, reported)
         faults = sum(fault is not None for *_, fault in self.proxy.requests) if self.proxy else 0
         print(dict(self.counts, gaps=gaps, commits=len(journal.done), faults=faults))
