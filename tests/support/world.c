@@ -497,7 +497,15 @@ world_check(struct world *world, const char *how)
                 ftk_error_last()->text);
     if (world->txn == NULL &&
         world->peer == NULL) { /* the accounts are whole between transactions */
+        const bool has_threads = !world->db->manual && !world->db->read_only;
+
+        if (has_threads) /* a background task changes the map under the writer lock */
+            REQUIRE_OK(db_writer_lock_inside(world->db));
+
         const char *fault = space_check(world->db->space);
+
+        if (has_threads)
+            db_writer_unlock(world->db);
         REQUIRE_MSG(fault == NULL, "%s: space map: %s", how, fault);
     }
 }

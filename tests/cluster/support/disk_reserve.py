@@ -96,9 +96,12 @@ def additions_are_refused_and_deletes_work():
 def a_large_delete_on_partitions_says_how_to_proceed():
     client.change("KILN.DB", "CREATE", "bulk", "PARTITIONS", 1, "COPIES", 1)
     bulk, t = f"kiln://{node.address}/bulk", "t" * 60  # each deletion has the table's name
+    # In one statement, a build with a sanitizer would exceed the time limit.
     for text in (f"CREATE TABLE {t}(id INTEGER PRIMARY KEY, email TEXT UNIQUE)",
-                 f"{ENDLESS} INSERT INTO {t} SELECT i, i FROM n LIMIT 30000"):
-        assert kiln("sql", bulk, text)[0] == 0, text
+                 *(f"{ENDLESS} INSERT INTO {t} SELECT i, i FROM n LIMIT 3000 OFFSET {done}"
+                   for done in range(0, 30000, 3000))):
+        status, output = kiln("sql", bulk, text)
+        assert status == 0, output
     leave_free(100)
     soon(lambda: "OOM" in client.ask("KILN.TXN", "bulk", *PUT)[:4])
     expect(kiln("sql", bulk, f"DELETE FROM {t}")[1], "delete at most 1,000 rows in each")
