@@ -68,7 +68,9 @@ open_as(const char *path, const kiln_options *options, bool may_bind, kiln_db **
         rc = may_bind ? binding_open(open_waiting, path, &known, db_out)
                       : open_waiting(path, &known, db_out);
     if (rc == FTK_OK) {
-        (*db_out)->caller_layout = (uint8_t)api_caller_layout(options);
+        /* The timer of expiry may already read it.  Its result is the same with every layout. */
+        __atomic_store_n(&(*db_out)->caller_layout, (uint8_t)api_caller_layout(options),
+                         __ATOMIC_RELAXED);
         if ((*db_out)->guest == NULL)
             db_monitor.begin(*db_out);
     }

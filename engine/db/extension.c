@@ -127,7 +127,7 @@ extension_statement(kiln_txn *txn, ftk_status (*change)(kiln_txn *txn, void *con
 enum caller_layout
 extension_layout(const kiln_txn *txn)
 {
-    return (enum caller_layout)txn->db->handle->caller_layout;
+    return (enum caller_layout)__atomic_load_n(&txn->db->handle->caller_layout, __ATOMIC_RELAXED);
 }
 
 void
