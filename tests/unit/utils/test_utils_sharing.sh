@@ -168,7 +168,7 @@ app_stop
 
 # ---- a shared application that is stopped in a write is named, and no command waits for ever
 app_start shared
-app begin uncommitted commit begin open
+app begin uncommitted commit begin pending
 kill -STOP "$application"
 for _ in $(seq 1000); do
     grep -q '^State:.T' "/proc/$application/status" && break
