@@ -152,7 +152,7 @@ static void
 generation_decode(struct ftk_reader *reader, struct compress_state *state)
 {
     uint8_t bytes[STATE_TRAIN_KEYS - STATE_GENERATION] = {0};
-    const uint8_t *drift = bytes + STATE_DRIFT - STATE_GENERATION;
+    const uint8_t *drift = bytes + (STATE_DRIFT - STATE_GENERATION);
 
     ftk_reader_copy(reader, bytes, sizeof(bytes));
     state->generation = ftk_get_le32(bytes) & GENERATION_MASK;
