@@ -38,6 +38,7 @@ include mk/build.mk
 include mk/engine.mk
 include mk/test.mk
 include mk/campaigns.mk
+include mk/aarch64.mk
 include mk/bench.mk
 include mk/bench_expiry.mk
 include mk/bench_load.mk
@@ -82,6 +83,7 @@ help:
 	@echo '  test-long           all suites at full size, with a new seed'
 	@echo '  NAME.run            one test, such as tests/unit/ftk/test_ftk_base.run'
 	@echo '  test-node           only the tests of the Node binding'
+	@echo '  test-aarch64        the unit tests of the engine and SQL under qemu; AARCH64_TESTS selects some'
 	@echo '  test-packages       install and run each kind of package; WAYS selects some'
 	@echo '  asan, tsan          the tests under ASan and UBSan; under TSan'
 	@echo '  coverage            line coverage of the tests'
