@@ -240,20 +240,24 @@ commit_wait(kiln_db *db, const struct txn_receipt *receipt, bool published)
 }
 
 /*
- * Nothing changed, so nothing is logged.  But a writer begins with the newest snapshot, whose
- * promise may not hold yet: what this one says of it counts when readers could have seen it, too.
+ * Nothing changed, so nothing is logged.  But a writer begins with the newest snapshot, which may
+ * not be durable or published yet.  It is both when this returns, so that no later read sees less.
  */
 static ftk_status
 commit_nothing(kiln_txn *txn)
 {
     kiln_db *db = txn->db;
     struct db_promise promise = db->promise; /* nobody adds to it before the turn is given up */
+    const struct db_snapshot seen = db->newest;
     ftk_status rc = FTK_OK;
 
     txn_drop(txn);
     if (db->log != NULL)
         rc = promises_wait(db, &promise, KILN_LAZY);
-    return rc == FTK_OK ? FTK_OK : promise_failed(db, rc);
+    if (rc != FTK_OK)
+        return promise_failed(db, rc);
+    db_publish(db, &seen);
+    return FTK_OK;
 }
 
 /* The commit record into the log; with an open window as durable as it is to be. */

@@ -5,6 +5,7 @@
  */
 #include <errno.h>
 
+#include "engine/db/txn.h"
 #include "tests/unit/engine/engine_testing.h"
 
 static struct simdisk *disk;
@@ -444,11 +445,33 @@ pages_are_used_again_beside_many_readers(void)
     engine_end(disk, db);
 }
 
+/* The first writer stands for a thread that has released the writer lock, and then lost its CPU. */
+static void
+reader_sees_what_a_commit_without_changes_has_read(void)
+{
+    struct txn_receipt receipt;
+    kiln_slice value;
+
+    begin();
+    OK(kiln_txn_commit(txn));
+    txn = engine_begin(db, KILN_WRITE);
+    OK(engine_put(txn, coll, "a", "1"));
+    REQUIRE_OK(txn_commit_submit(txn, &receipt));
+    txn = engine_begin(db, KILN_WRITE);
+    OK(kiln_get(txn, coll, "a", 1, &value));
+    OK(kiln_txn_commit(txn));
+    txn = engine_begin(db, KILN_READ);
+    OK(kiln_get(txn, coll, "a", 1, &value));
+    OK(txn_receipt_wait(db, &receipt));
+    end();
+}
+
 TEST_MAIN("engine_txn", TEST(readers_cost_writers_little),
           TEST(pages_are_used_again_beside_many_readers),
           TEST(savepoints_nest_and_roll_back_what_came_after_them),
           TEST(collection_made_behind_a_savepoint_goes_with_it),
           TEST(commit_releases_open_savepoints),
+          TEST(reader_sees_what_a_commit_without_changes_has_read),
           TEST(failed_sync_is_final_until_the_database_is_opened_again),
           TEST(failed_checkpoint_is_final_and_loses_nothing),
           TEST(wrong_calls_are_refused_and_change_nothing),
