@@ -76,8 +76,8 @@ json_guess(kiln_sql *sql, sqlite3_value **argv, char **json_out)
         rc = KILN_NOTFOUND;
     else if (sqlite3_column_int(row, 1) != 0)
         rc = sql_fail(sql, KILN_UNSUPPORTED,
-                      "a join or subquery over partitions cannot compare this JSON with column "
-                      "%s.%s; compare its fields",
+                      "a join, subquery or HAVING over partitions cannot compare this JSON with "
+                      "column %s.%s; compare its fields",
                       sqlite3_value_text(argv[TABLE]), sqlite3_value_text(argv[COLUMN]));
     else if (sqlite3_column_type(row, 0) != SQLITE_NULL)
         rc = sql_copy(sql, (const char *)sqlite3_column_text(row, 0), json_out);

@@ -246,13 +246,18 @@ select_check(void)
         sql_valid(text("SELECT %s, %s FROM items i%s", call_pick(), call_pick(), where), true);
         break;
     case 4: sql_valid(text("SELECT DISTINCT %s, %s FROM items i%s", a, b, where), false); break;
-    case 5:
+    case 5: {
+        const char *c = call_pick();
+        /* Over partitions, HAVING refuses to compare an array of texts with a number. */
+        const char *having = strstr(c, "(tags)") != NULL ? "" : " HAVING c > 1 OR k IS NULL";
+
         sql_valid(text("SELECT %s AS k, %s c, %s FROM items i%s GROUP BY %s%s ORDER BY %s%s, 1%s",
-                       a, call_pick(), call_pick(), where, PICK("1", "k", a),
-                       PICK("", " HAVING count(*) > 2", " HAVING c > 1 OR k IS NULL"),
-                       PICK("c", "3", "sum(x)"), PICK("", " DESC"), limit_pick()),
+                       a, c, call_pick(), where, PICK("1", "k", a),
+                       PICK("", " HAVING count(*) > 2", having), PICK("c", "3", "sum(x)"),
+                       PICK("", " DESC"), limit_pick()),
                   true);
         break;
+    }
     default:
         sql_valid(text("SELECT lower(name), %s FROM items i%s GROUP BY name COLLATE nocase, %s",
                        call_pick(), where, a),
