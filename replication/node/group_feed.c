@@ -152,15 +152,21 @@ feed_answered(struct group *group, uint32_t id, const struct frame *appended)
     feed->beat = true;
 }
 
+/* An empty copy ignores a snapshot below the floor, which moves and splits raise.  But a new leader
+ * may need the voter to commit the floor, and cannot have a checkpoint there before. */
+static bool
+offer_needs_floor(const struct group *group, const struct feed *feed)
+{
+    const uint64_t floor = group_is_partition(group) ? group->partition.layout->floor_index : 0;
+
+    return group->checkpointed < floor && (group->commit >= floor || !feed->voter);
+}
+
 /* A snapshot is the last checkpoint.  A new one costs less than sending and applying a long log. */
 static bool
 offer_waits(const struct group *group, const struct feed *feed)
 {
-    if (feed->lacks_base && revival_needs_checkpoint(group))
-        return true;
-    /* An empty copy ignores a snapshot below the floor, which a split raises too. */
-    if (feed->lacks_base && group_is_partition(group) &&
-        group->checkpointed < group->partition.layout->floor_index)
+    if (feed->lacks_base && (revival_needs_checkpoint(group) || offer_needs_floor(group, feed)))
         return true;
     return group_is_partition(group) && feed->lacks_base &&
            group->database.checkpoint_ms < feed->lacks_ms &&

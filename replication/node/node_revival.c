@@ -182,8 +182,7 @@ bool
 revival_needs_checkpoint(const struct group *group)
 {
     return group_is_partition(group) && revivals_of(group) > 0 &&
-           (group->checkpointed < group->partition.layout->floor_index ||
-            layout_revivals(group_log_term(&group->log, group->checkpointed)) < revivals_of(group));
+           layout_revivals(group_log_term(&group->log, group->checkpointed)) < revivals_of(group);
 }
 
 bool

@@ -26,16 +26,19 @@ __wrap_sql_clock_leave(struct sql_clock *clock) /* NOLINT */
 }
 
 static void
-every_row_has_the_default_of_every_column(void)
+seeds_give_every_row_the_default_of_every_column(void)
 {
     const struct sim_columns_totals *columns = &sim_columns_totals;
     const uint64_t seeds = getenv("KILN_TEST_LONG") != NULL ? 2000 : test_rounds(30);
+    const char *only = getenv("KILN_SIM_SEEDS");
     struct sim_totals totals = {0};
 
     for (uint64_t seed = 1; seed <= seeds; seed++) {
-        struct sim_plan plan = sim_plan_columns(seed);
+        struct sim_plan plan = sim_plan_columns(only != NULL ? strtoull(only, NULL, 10) : seed);
 
         REQUIRE(sim_run(&plan, &totals));
+        if (only != NULL)
+            return;
     }
     printf("%" PRIu64 " columns added, %" PRIu64 " renamed, %" PRIu64 " dropped; %" PRIu64
            " writes, %" PRIu64 " splits\n",
@@ -45,4 +48,4 @@ every_row_has_the_default_of_every_column(void)
     CHECK(columns->writes >= seeds && columns->values > 0 && totals.counters[SIM_BANK_SPLITS] > 0);
 }
 
-TEST_MAIN("cluster_column_seeds", TEST(every_row_has_the_default_of_every_column))
+TEST_MAIN("cluster_column_seeds", TEST(seeds_give_every_row_the_default_of_every_column))
