@@ -215,7 +215,7 @@ operand(char name, bool joins)
 
 /* A query with one column for each name. */
 static void
-query(const char *names, const char *rest)
+query(const char *names, const char *rest, bool collates)
 {
     bool nested = below(6) == 0;
 
@@ -224,7 +224,8 @@ query(const char *names, const char *rest)
         bool called = !is_own(*name) && below(6) == 0;
         both("%s%s", name > names ? ", " : "", called ? "coalesce(" : "");
         partner("q", *name);
-        both("%s%s", collation(*name), called ? ", NULL)" : "");
+        const char *collate = collation(*name);
+        both("%s%s", collates ? collate : "", called ? ", NULL)" : "");
     }
     both(" FROM t%u q WHERE q.k %s%u%s%s)", below(2),
          rest[0] == '=' ? "= " : "% 4 = ", rest[0] == '=' ? 1 + below(ROWS) : below(4),
@@ -246,8 +247,11 @@ row_comparison(char name, bool joins)
 
     both("(x.%c, x.%c)", names[0], names[1]);
     if (form == 0 || form == 4) {
-        both("%s", form == 0 ? relation() : ONE_OF(" IN ", " NOT IN "));
-        query(names, form == 0 ? "=" : "");
+        const char *op = form == 0 ? relation() : ONE_OF(" IN ", " NOT IN ");
+
+        both("%s", op);
+        /* In an equality of rows, SQLite obeys the query's COLLATE only in some plans. */
+        query(names, form == 0 ? "=" : "", form != 0 || strpbrk(op, "<>!N") != NULL);
         return;
     }
     both("%s(", form == 3 ? " IN (VALUES " : relation());
@@ -293,7 +297,7 @@ comparison(bool joins)
     } else if (form < 10) {
         subject(name);
         both("%s", ONE_OF(" IN ", " IN ", " NOT IN "));
-        query((const char[]){name, '\0'}, below(4) == 0 ? "c" : "");
+        query((const char[]){name, '\0'}, below(4) == 0 ? "c" : "", true);
     } else if (form < 12) {
         subject(name);
         both("%s", ONE_OF(" IN (", " NOT IN ("));
