@@ -520,6 +520,12 @@ outcome_may_come(struct changes *changes, uint64_t *deadline_ns_inout)
     return ftk_clock_ns() < *deadline_ns_inout;
 }
 
+static bool
+is_refused(const struct ftk_error *refusal)
+{
+    return refusal != NULL && refusal->status != FTK_OK;
+}
+
 ftk_status
 borrower__outcome(struct changes *changes, uint64_t term, uint64_t sequence,
                   const struct ftk_error *refusal)
@@ -531,11 +537,11 @@ borrower__outcome(struct changes *changes, uint64_t term, uint64_t sequence,
         ftk_mutex_unlock(&changes->mutex);
         rc = changes->options.outcome(changes->options.context, term, sequence, SLICE_MS);
         ftk_mutex_lock(&changes->mutex);
-        if (refusal != NULL && refusal->status != FTK_OK) {
-            ftk_error_set(refusal); /* the sequence may belong to another commit by now */
-            return refusal->status;
-        }
-    } while (rc == FTK_TIMEOUT && outcome_may_come(changes, &deadline_ns));
+    } while (rc == FTK_TIMEOUT && !is_refused(refusal) && outcome_may_come(changes, &deadline_ns));
+    if (is_refused(refusal)) {
+        ftk_error_set(refusal); /* the sequence may belong to another commit by now */
+        return refusal->status;
+    }
     if (rc == FTK_NOTFOUND)
         return loan_ended();
     if (rc != FTK_OK)
