@@ -298,6 +298,8 @@ partition_advance(struct commit_driver *driver, const struct layout_database *da
     if (looks || task->expires || task->received.count > 0 ||
         (task->deferred.size > 0 && driver->now_ms >= task->deferred_ms))
         job_start(task, looks);
+    /* The look cannot see a part whose commit is still in doubt. */
+    task->watches |= looks && status.applied.index < status.last;
     if (task->deferred.size > 0)
         due_at(driver, task->deferred_ms);
     if (task->watches && !task->busy)

@@ -80,8 +80,8 @@ sql_run(struct sim_teller *teller, int64_t *value_out, const char *format, ...)
     FTK_ASSERT(client__call_begin(teller->client, NULL, &call, &pinned) == FTK_OK);
     rc = (kiln_status)client_run(&call, CLIENT_RUN_SQL, pinned,
                                  (struct ftk_span[]){client__text(text)}, 1, &reply);
-    SIM_TRACE(teller->process.sim, NULL, "teller %u: %s returns %s", teller->process.number, text,
-              kiln_client_status_name(rc));
+    SIM_TRACE(teller->process.sim, NULL, "teller %u: %s returns %s %s", teller->process.number,
+              text, kiln_client_status_name(rc), rc != KILN_OK ? ftk_error_last()->text : "");
     if (rc == KILN_OK && value_out != NULL &&
         (rows = client_reply_find(reply->elements, "rows"))->count > 0)
         *value_out = rows->elements->elements->integer;
