@@ -6,6 +6,7 @@
  * records by its length bytes; recovery must end with a status, and a database that it opens is
  * sound.
  */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -23,8 +24,19 @@ static uint64_t lsn_start;
 static void
 must(bool held)
 {
-    if (!held)
-        abort();
+    if (held)
+        return;
+    (void)fprintf(stderr, "last error: %s\n", ftk_error_last()->text);
+    abort();
+}
+
+/* A log holds compression's rows as plain puts, so a forged one can make them disagree. */
+static void
+finding_judge(void *context, const char *text)
+{
+    *(bool *)context = true;
+    (void)fprintf(stderr, "%s\n", text);
+    must(strstr(text, "compress") != NULL);
 }
 
 static ftk_status
@@ -93,6 +105,9 @@ write_log(struct simdisk *disk, const uint8_t *data, size_t size)
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
+    bool found = false;
+    const kiln_check_options check = {
+        .size = sizeof(check), .finding = finding_judge, .context = &found};
     struct simdisk *disk;
     kiln_db *db = NULL;
 
@@ -101,7 +116,9 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     disk = simdisk_clone(whole, 1);
     write_log(disk, data, size);
     if (open_on(disk, 0, &db) == FTK_OK) {
-        must(kiln_check(db, NULL) == KILN_OK);
+        const kiln_status checked = kiln_check(db, &check);
+
+        must(checked == (found ? KILN_CORRUPT : KILN_OK));
         must(kiln_close(db) == KILN_OK);
     }
     simdisk_free(disk);
