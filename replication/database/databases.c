@@ -499,6 +499,22 @@ database_found_seeded(struct database *database, const struct catalog_database *
     return rc == FTK_NOTFOUND && database->changes == NULL && entry->nonce != 0 ? FTK_OK : rc;
 }
 
+/* A failure removes the directory that it has created, because the node may drop the database
+ * before it tries again. */
+static ftk_status
+database_found_empty(struct database *database, const struct catalog_database *entry)
+{
+    struct ftk_dir *dir = NULL;
+    const bool is_new =
+        ftk_dir_open(database->set->options.place.disk, database->path, &dir) == FTK_NOTFOUND;
+    ftk_status rc;
+
+    ftk_dir_close(dir);
+    rc = database_found(database, entry);
+    database->dropped = rc != FTK_OK && is_new;
+    return rc;
+}
+
 static ftk_status
 database_load(struct database *database, const struct catalog_database *entry, bool founds)
 {
@@ -507,7 +523,7 @@ database_load(struct database *database, const struct catalog_database *entry, b
     FTK_TRY(position_load(database));
     if (database->at.index == 0) {
         if (founds)
-            rc = (entry->seeded ? database_found_seeded : database_found)(database, entry);
+            rc = (entry->seeded ? database_found_seeded : database_found_empty)(database, entry);
         goto out;
     }
     FTK_TRY(database__engine_open(database, false));
