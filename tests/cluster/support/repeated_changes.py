@@ -6,11 +6,11 @@ TOO_OLD = "-STATE the request id is too old"
 
 
 def txn(text):
-    return client.ask("KILN.TXN", "shop", *text.split())
+    return client.insist("KILN.TXN", "shop", *text.split())
 
 
 def once(name, sequence, text, command=("KILN.DB", "ALTER")):
-    return client.ask("KILN.ONCE", name, sequence, *command, "shop", *text.split())
+    return client.insist("KILN.ONCE", name, sequence, *command, "shop", *text.split())
 
 
 def forget_outcomes(prefix):

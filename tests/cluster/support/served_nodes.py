@@ -58,13 +58,18 @@ class Client:
     def ask(self, *words):
         return self.send(*words).read()
 
-    def change(self, *words):
-        """A change of the catalog, which must succeed."""
+    def insist(self, *words):
+        """Like ask, but it repeats a request that the node cannot serve yet."""
         for _ in range(3000):
-            reply = str(self.ask(*words))
-            if not reply.startswith(("-TRYAGAIN", "-CLUSTERDOWN")):
+            reply = self.ask(*words)
+            if not str(reply).startswith(("-TRYAGAIN", "-CLUSTERDOWN")):
                 break
             time.sleep(0.02)
+        return reply
+
+    def change(self, *words):
+        """A change of the catalog, which must succeed."""
+        reply = str(self.insist(*words))
         assert reply == "OK" or reply.isdigit(), (words, reply)
 
     def shell(self, kind, database, *words):
