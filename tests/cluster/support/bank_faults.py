@@ -88,6 +88,7 @@ def backup_finish(bank, begin, process):
     if process.returncode != 0:
         print("a backup is repeated:", output.strip())
         TALLY["backups repeated"] += 1
+        soon("the restarted nodes listen", lambda: all(map(status, ZONES)))
         begin, process = backup_start(bank)
         succeed(process)
     return begin, time.monotonic()
