@@ -394,6 +394,7 @@ question_put(void *context)
     const struct question *question = context;
     struct client_channel *channel = question->channel;
     uint64_t long_ms = channel->reply_ms;
+    struct ftk_error cause;
     ftk_status rc;
 
     channel->reply_ms = 0;
@@ -402,9 +403,12 @@ question_put(void *context)
     if (rc != FTK_OK && (channel->reply == NULL || client_channel_may_retry(channel)))
         return rc;
     rc = client_channel_call(channel, question->words, question->type);
-    if (client_channel_is_in_doubt(channel) && !question->repeatable)
-        channel->outcome = ROUTE_ERROR;
-    return rc;
+    if (!client_channel_is_in_doubt(channel) || question->repeatable)
+        return rc;
+    channel->outcome = ROUTE_ERROR;
+    ftk_error_copy(&cause, rc);
+    return FTK_FAIL(rc, "%.190s; the request may have run, so check before you repeat it",
+                    cause.text);
 }
 
 static ftk_status

@@ -78,6 +78,9 @@ def check_leader_commands():
         expect(kiln(1, b"DROP", [lost], "cluster", "drop", FIRST, "a")[1], [FIRST])
         expect(len(kiln(0, b"REBALANCE", [lost], "cluster", "rebalance", FIRST)[1]), 2)
         expect(kiln(1, b"KILN.USER", [lost], "cluster", "user", "list", FIRST)[1], [FIRST])
+    # A second split would divide the half again, so the user must learn that the first may stand.
+    said, sent = kiln(1, b"SPLIT", [DIE], "cluster", "split", FIRST, "a.0")
+    assert "may have run" in said and sent == [FIRST], (said, sent)
     # Only the code of an error counts.
     expect(kiln(1, b"CREATE", [b"-STATE no TRYAGAIN\r\n"], "cluster", "create", FIRST, "a")[1],
            [FIRST])
