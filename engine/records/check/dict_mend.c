@@ -148,24 +148,34 @@ out:
     return rc;
 }
 
-/* A record with a version would be malformed in a container that keeps none. */
+/* A record with a version would be malformed in a container that keeps none.  The settings may be
+ * missing, or be older ones that a hole in a layer has uncovered. */
 static ftk_status
 versions_keep(struct mend *mend, uint32_t container)
 {
-    struct dict_settings_row row = {DICT_ROW_FORM, DICT_SETTINGS_VERSIONS};
-    uint8_t key[5];
+    const struct dict_settings_row head = {DICT_ROW_FORM, DICT_SETTINGS_VERSIONS};
+    uint8_t key[5], row[sizeof(head) + KILN_DEFAULTS_BYTES_MAX];
+    size_t size = 0;
     ftk_status rc;
 
     if (mend->versioned == container)
         return FTK_OK;
     mend->versioned = container;
     dict_key_put(key, DICT_KIND_SETTINGS, container);
-    rc = extension_put(mend->txn, mend->coll, (kiln_slice){key, sizeof(key)},
-                       (kiln_slice){&row, sizeof(row)}, KILN_PUT_INSERT);
-    if (rc == FTK_OK)
-        tell(mend, (kiln_loss){.kind = KILN_LOSS_DEFINITION, .container = container},
-             "its settings are lost: it keeps versions, and has no defaults");
-    return rc == FTK_EXISTS ? FTK_OK : rc;
+    rc = kiln_value_read(mend->txn, mend->coll, key, sizeof(key), 0, row, sizeof(row), &size);
+    if (rc != FTK_OK && rc != FTK_NOTFOUND)
+        return rc;
+    if (size >= sizeof(head) && memcmp(row, &head, sizeof(head)) == 0)
+        return FTK_OK;
+    memcpy(row, &head, sizeof(head));
+    size = size > sizeof(head) ? size : sizeof(head);
+    FTK_TRY(extension_put(mend->txn, mend->coll, (kiln_slice){key, sizeof(key)},
+                          (kiln_slice){row, size}, KILN_PUT_REPLACE));
+    tell(mend, (kiln_loss){.kind = KILN_LOSS_DEFINITION, .container = container},
+         "its settings are lost: it keeps versions, and has %s defaults",
+         size > sizeof(head) ? "earlier" : "no");
+out:
+    return rc;
 }
 
 /* A made-up field gets the type KILN_ANY if its items do not all fit bytes, or all a group. */

@@ -5,6 +5,7 @@
  * tasks do not trust their progress.
  */
 #include "engine/compress/compress_internal.h"
+#include "engine/records/codec/record.h"
 #include "engine/records/store/task.h"
 #include "engine/tree/layers_testing.h"
 #include "tests/unit/engine/rescue/rescue_testing.h"
@@ -387,6 +388,39 @@ a_record_gets_no_parts_of_two_versions(void)
     engine_end(disk, db);
 }
 
+/* The lost leaf uncovers settings with defaults, from before the container kept versions. */
+static void
+older_settings_lose_no_record_with_a_version(void)
+{
+    const uint8_t key[5] = {DICT_KIND_SETTINGS, [4] = 1};
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = engine_open(disk, KILN_CREATE);
+    kiln_txn *txn = engine_begin(db, KILN_WRITE);
+    kiln_record *record;
+
+    record_put(txn, 1, 1, 'a');
+    OK(kiln_record_new(&record));
+    OK(kiln_record_text(record, 1, "default", 7));
+    OK(kiln_container_set_defaults(txn, 1, record));
+    OK(kiln_txn_commit(txn));
+    txn = engine_begin(db, KILN_WRITE);
+    layer_add(txn, DICT_COLLECTION);
+    OK(kiln_container_keep_versions(txn, 1, 0));
+    record_put(txn, 2, 1, 'b');
+    OK(kiln_txn_commit(txn));
+    OK(kiln_checkpoint(db));
+    db = rescue_without(disk, db, leaf_of(db, DICT_COLLECTION, (kiln_slice){key, sizeof(key)}));
+    OK(kiln_check(db, NULL));
+    txn = engine_begin(db, KILN_READ);
+    OK(kiln_record_get(txn, 1, 2, record));
+    CHECK(kiln_record_version(record) > 0);
+    OK(kiln_container_defaults(txn, 1, record));
+    CHECK_EQ(record->item_count, 1);
+    kiln_record_free(record);
+    kiln_txn_abort(txn);
+    engine_end(disk, db);
+}
+
 /* FTK_NOTFOUND: there is no sweep. */
 static ftk_status
 sweep_read(kiln_db *db, struct task *task_out)
@@ -440,4 +474,5 @@ TEST_MAIN("rescue_older", TEST(a_conversion_in_either_direction_invents_nothing)
           TEST(a_collection_without_conversions_keeps_its_values), TEST(a_pass_starts_again),
           TEST(a_state_row_is_not_taken_for_a_tagged_value),
           TEST(the_log_does_not_append_to_an_older_value),
-          TEST(a_record_gets_no_parts_of_two_versions), TEST(the_sweep_starts_again))
+          TEST(a_record_gets_no_parts_of_two_versions),
+          TEST(older_settings_lose_no_record_with_a_version), TEST(the_sweep_starts_again))
