@@ -37,6 +37,7 @@ struct mend {
     bool unusual;   /* something needs DICT_FORMAT_ANY */
     uint32_t state_count;
     uint32_t versioned; /* the container that was last seen to keep versions */
+    uint8_t renamed[5]; /* the row that last gave up its name */
     struct kiln_record record;
 };
 
@@ -82,22 +83,25 @@ row_exists(const struct mend *mend, int kind, uint32_t number, bool *there_out)
     return rc == FTK_NOTFOUND ? FTK_OK : rc;
 }
 
-/* A row that ends with the length of its name and that name, which is made up here.  The version
+/* `head` ends with the length of the name, which is made up here and precedes `owner`.  The version
  * in it keeps it apart from those that an earlier rescue has given. */
 static ftk_status
-row_make_up(const struct mend *mend, int kind, uint32_t number, kiln_slice head, char name_out[64])
+row_make_up(const struct mend *mend, int kind, uint32_t number, kiln_slice head, kiln_slice owner,
+            char name_out[64])
 {
-    uint8_t key[5], row[8 + 64];
+    uint8_t key[5], row[8 + 64 + DICT_FIELD_OWNER_BYTES];
     size_t size = (size_t)snprintf(name_out, 64, "lost+found.%u.%llu", number,
                                    (unsigned long long)mend->version);
 
-    FTK_ASSERT(head.size > 1 && head.size <= 8);
+    FTK_ASSERT(head.size > 1 && head.size <= 8 && owner.size <= DICT_FIELD_OWNER_BYTES);
     memcpy(row, head.data, head.size);
     row[head.size - 1] = (uint8_t)size;
     memcpy(row + head.size, name_out, size);
+    if (owner.size > 0)
+        memcpy(row + head.size + size, owner.data, owner.size);
     dict_key_put(key, kind, number);
     return extension_put(mend->txn, mend->coll, (kiln_slice){key, sizeof(key)},
-                         (kiln_slice){row, head.size + size}, KILN_PUT_REPLACE);
+                         (kiln_slice){row, head.size + size + owner.size}, KILN_PUT_REPLACE);
 }
 
 /* ---- fields ---------------------------------------------------------------------------------- */
@@ -137,7 +141,8 @@ field_make_up(struct mend *mend, uint32_t field, kiln_type type)
     if (type == KILN_ANY)
         row.type |= KILN_BYTES << DICT_FIELD_BASE_SHIFT;
     mend->unusual |= type == KILN_ANY;
-    FTK_TRY(row_make_up(mend, DICT_KIND_FIELD, field, (kiln_slice){&row, sizeof(row)}, name));
+    FTK_TRY(row_make_up(mend, DICT_KIND_FIELD, field, (kiln_slice){&row, sizeof(row)},
+                        (kiln_slice){0}, name));
     FTK_TRY(field_note(mend, field, (uint8_t)type));
     tell(mend, (kiln_loss){.kind = KILN_LOSS_DEFINITION},
          "the definition of field %u is lost: it is now '%s', of %s", field, name,
@@ -280,7 +285,8 @@ container_adopt(struct mend *mend, uint32_t number)
     FTK_TRY(row_exists(mend, DICT_KIND_CONTAINER, number, &there));
     if (there)
         goto out;
-    FTK_TRY(row_make_up(mend, DICT_KIND_CONTAINER, number, (kiln_slice){&row, sizeof(row)}, name));
+    FTK_TRY(row_make_up(mend, DICT_KIND_CONTAINER, number, (kiln_slice){&row, sizeof(row)},
+                        (kiln_slice){0}, name));
     FTK_TRY(dict_coll_open(mend->txn, 'c', number, KILN_COLL_CREATE, &coll)); /* of parts alone */
     next_raise(&mend->container_next, number);
     tell(mend, (kiln_loss){.kind = KILN_LOSS_DEFINITION, .container = number},
@@ -411,6 +417,89 @@ out:
     return rc;
 }
 
+/* ---- names ----------------------------------------------------------------------------------- */
+
+/* The row of a container or field. */
+struct named_row {
+    uint8_t bytes[sizeof(struct dict_field_row) + UINT8_MAX + DICT_FIELD_OWNER_BYTES];
+    size_t size, head_size; /* the head ends with the length of the name */
+};
+
+/* FTK_NOTFOUND: the row is missing, malformed or without a name. */
+static ftk_status
+named_row_read(const struct mend *mend, const uint8_t key[5], struct named_row *row)
+{
+    ftk_status rc = kiln_value_read(mend->txn, mend->coll, key, 5, 0, row->bytes,
+                                    sizeof(row->bytes), &row->size);
+
+    row->head_size = key[0] == DICT_KIND_FIELD ? sizeof(struct dict_field_row)
+                                               : sizeof(struct dict_container_row);
+    if (rc != FTK_OK || row->size <= row->head_size)
+        return rc != FTK_OK ? rc : FTK_NOTFOUND;
+    const size_t name_end = row->head_size + row->bytes[row->head_size - 1];
+
+    return row->size == name_end || row->size == name_end + DICT_FIELD_OWNER_BYTES ? FTK_OK
+                                                                                   : FTK_NOTFOUND;
+}
+
+/* The first row of the same kind with the same name and owner.  FTK_NOTFOUND: none precedes it. */
+static ftk_status
+twin_find(const struct mend *mend, const uint8_t key[5], uint8_t twin_out[5],
+          struct named_row *twin)
+{
+    kiln_cursor *cursor = NULL;
+    struct named_row row;
+    kiln_slice found;
+    ftk_status rc;
+
+    FTK_TRY(named_row_read(mend, key, &row));
+    FTK_TRY(kiln_cursor_open(mend->txn, mend->coll, 0, &cursor));
+    for (rc = kiln_cursor_first(cursor); rc == FTK_OK; rc = kiln_cursor_next(cursor)) {
+        const size_t start = row.head_size - 1;
+
+        FTK_TRY(kiln_cursor_item(cursor, &found, NULL));
+        if (found.size != 5 || memcmp(found.data, key, 1) != 0 || memcmp(found.data, key, 5) >= 0)
+            continue;
+        memcpy(twin_out, found.data, 5);
+        rc = named_row_read(mend, twin_out, twin);
+        if (rc == FTK_OK ? twin->size == row.size &&
+                               memcmp(twin->bytes + start, row.bytes + start, row.size - start) == 0
+                         : rc != FTK_NOTFOUND)
+            break;
+    }
+out:
+    kiln_cursor_close(cursor);
+    return rc;
+}
+
+/* A hole in a layer can uncover a dropped container or field whose name has been given again.  The
+ * one with the lower number gives the name up.  FTK_NOTFOUND: that is not the row's fault. */
+static ftk_status
+twin_rename(struct mend *mend, const uint8_t key[5])
+{
+    const bool is_field = key[0] == DICT_KIND_FIELD;
+    struct named_row twin;
+    uint8_t twin_key[5];
+    char name[64];
+    ftk_status rc = is_field || key[0] == DICT_KIND_CONTAINER
+                        ? twin_find(mend, key, twin_key, &twin)
+                        : FTK_NOTFOUND;
+
+    if (rc != FTK_OK || memcmp(twin_key, mend->renamed, sizeof(twin_key)) == 0)
+        return rc != FTK_OK ? rc : FTK_NOTFOUND;
+    memcpy(mend->renamed, twin_key, sizeof(twin_key));
+    const uint32_t number = ftk_get_be32(twin_key + 1);
+    const size_t name_size = twin.bytes[twin.head_size - 1], name_end = twin.head_size + name_size;
+
+    FTK_TRY(row_make_up(mend, key[0], number, (kiln_slice){twin.bytes, twin.head_size},
+                        (kiln_slice){twin.bytes + name_end, twin.size - name_end}, name));
+    tell(mend, (kiln_loss){.kind = KILN_LOSS_DEFINITION, .container = is_field ? 0 : number},
+         "an earlier %s '%.*s' has come back: it is now '%s'", is_field ? "field" : "container",
+         (int)name_size, (const char *)twin.bytes + twin.head_size, name);
+out:
+    return rc;
+}
+
 /* ---- indexes --------------------------------------------------------------------------------- */
 
 /* Settings lose their defaults first: the records need what they say of versions. */
@@ -458,10 +547,10 @@ indexes_sift(struct mend *mend)
     uint8_t key[5];
     ftk_status rc;
 
-    while ((rc = dict_load_or_blame(mend->txn, mend->coll, key, &dict)) == FTK_CORRUPT &&
-           key[0] > DICT_KIND_FIELD) {
+    while ((rc = dict_load_or_blame(mend->txn, mend->coll, key, &dict)) == FTK_CORRUPT) {
         snprintf(why, sizeof(why), "%s", ftk_error_last()->text);
-        FTK_TRY(row_drop(mend, key, why));
+        rc = key[0] > DICT_KIND_FIELD ? row_drop(mend, key, why) : twin_rename(mend, key);
+        FTK_TRY(rc == FTK_NOTFOUND ? FTK_FAIL(FTK_CORRUPT, "%.250s", why) : rc);
     }
     for (uint32_t i = 0; rc == FTK_OK && i < dict->index_count; i++) {
         const struct dict_index *index = dict->indexes[i];

@@ -421,6 +421,44 @@ older_settings_lose_no_record_with_a_version(void)
     engine_end(disk, db);
 }
 
+/* The container or the field is dropped in one layer, and its name is given again in the next. */
+static void
+a_dropped_definition_comes_back_under_another_name(void)
+{
+    for (uint32_t round = 0; round < 2; round++) {
+        const uint8_t key[5] = {DICT_KIND_FIELD, [4] = 2}; /* in the leaf with the drop */
+        struct simdisk *disk = simdisk_new(NULL);
+        kiln_db *db = engine_open(disk, KILN_CREATE);
+        kiln_txn *txn = engine_begin(db, KILN_WRITE);
+        kiln_container container;
+        kiln_record *record;
+        kiln_field field;
+
+        record_put(txn, 1, 1, 'a');
+        OK(kiln_txn_commit(txn));
+        txn = engine_begin(db, KILN_WRITE);
+        layer_add(txn, DICT_COLLECTION);
+        OK(round == 0 ? kiln_container_drop(txn, 1) : kiln_field_drop(txn, 1));
+        OK(kiln_field_define(txn, "marker", KILN_TEXT, &field));
+        layer_add(txn, DICT_COLLECTION);
+        record_put(txn, 2, 1, 'b');
+        OK(kiln_txn_commit(txn));
+        OK(kiln_checkpoint(db));
+        db = rescue_without(disk, db, leaf_of(db, DICT_COLLECTION, (kiln_slice){key, sizeof(key)}));
+        OK(kiln_check(db, NULL));
+        txn = engine_begin(db, KILN_WRITE);
+        OK(kiln_container_define(txn, "records", &container));
+        OK(kiln_field_define(txn, "text", KILN_TEXT, &field));
+        CHECK(container == 2 - round && field == 1 + 2 * round);
+        OK(kiln_record_new(&record));
+        OK(kiln_record_get(txn, container, 2, record));
+        CHECK_EQ(record->item_count, 1);
+        kiln_record_free(record);
+        kiln_txn_abort(txn);
+        engine_end(disk, db);
+    }
+}
+
 /* FTK_NOTFOUND: there is no sweep. */
 static ftk_status
 sweep_read(kiln_db *db, struct task *task_out)
@@ -475,4 +513,5 @@ TEST_MAIN("rescue_older", TEST(a_conversion_in_either_direction_invents_nothing)
           TEST(a_state_row_is_not_taken_for_a_tagged_value),
           TEST(the_log_does_not_append_to_an_older_value),
           TEST(a_record_gets_no_parts_of_two_versions),
-          TEST(older_settings_lose_no_record_with_a_version), TEST(the_sweep_starts_again))
+          TEST(older_settings_lose_no_record_with_a_version),
+          TEST(a_dropped_definition_comes_back_under_another_name), TEST(the_sweep_starts_again))
