@@ -46,7 +46,8 @@ mkdir "$work/include" "$work/obj"
 for name in libaio.h xxhash.h utf8proc.h zlib.h zconf.h zstd.h zstd_errors.h zdict.h \
     linux asm-generic "$arch/asm" uv.h uv jansson.h \
     jansson_config.h hiredis curses.h ncurses.h ncurses_dll.h unctrl.h term.h histedit.h editline \
-    archive.h archive_entry.h jemalloc microhttpd.h sqlite3.h sqlite3ext.h; do
+    archive.h archive_entry.h "$arch/curl" expat.h expat_external.h jemalloc microhttpd.h \
+    sqlite3.h sqlite3ext.h; do
     ln -s "/usr/include/$name" "$work/include/"
 done
 cp -rs /usr/include/openssl "/usr/include/$arch/openssl" "$work/include/"

@@ -283,7 +283,8 @@ mirror__rounds_add(struct mirror *mirror, enum mirror_row kind, uint64_t id, str
                            : id != 0                ? id
                                                     : (round->first + round->count) / SPREAD_ROWS;
     const size_t start = kind == MIRROR_ROW_PUT ? MIRROR_NUMBER_BYTES : 0;
-    const struct row row = {(uint32_t)(start + bytes.size), (uint16_t)(place % slots), kind};
+    const struct row row = {(uint32_t)(start + bytes.size), (uint16_t)(place % slots),
+                            (uint16_t)kind};
     const size_t cost = row.size + (kind != MIRROR_ROW_LOAD ? OPERATION_BYTES : 0);
     size_t *part_cost = &rounds->costs[partition_map_of_id(&mirror->map, row.slot)];
     uint8_t *at;
