@@ -240,7 +240,9 @@ struct kiln_sql {
     sqlite3_stmt *stepped; /* NULL for DDL */
     uint64_t deadline_ns;  /* 0: none */
     atomic_bool interrupted;
-    char savepoint[SQL_NAME_BYTES]; /* the one that has begun the transaction; else empty */
+    char (*savepoints)[SQL_NAME_BYTES]; /* none, unless the first has begun the transaction */
+    uint32_t savepoint_count, savepoint_capacity;
+    bool savepoint_begins; /* the running statement is outside a transaction */
 
     kiln_status status;
     int code;      /* SQLite's extended code; 0: it follows from the status */
@@ -408,6 +410,12 @@ kiln_status sql_temp_store_check(kiln_sql *sql);
 /* errors: KILN_UNSUPPORTED (only SQLCipher would obey it). */
 kiln_status sql_cipher_pragma_check(kiln_sql *sql, const char *name);
 kiln_status sql_attach_key_check(kiln_sql *sql, const char *text);
+
+/* ---- sql_savepoints.c ------------------------------------------------------------------------ */
+
+/* Before SAVEPOINT, RELEASE or ROLLBACK TO runs, and after it has succeeded. */
+kiln_status sql_savepoint_prepare(kiln_sql *sql, const char *text, bool *commits_out);
+void sql_savepoint_note(kiln_sql *sql, const char *text);
 
 /* ---- sql_transaction.c ----------------------------------------------------------------------- */
 

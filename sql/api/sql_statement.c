@@ -35,7 +35,7 @@ struct kiln_sql_statement {
     bool is_query, changes_rows, bound;
     bool may_convert;     /* a parameter is compared with a BOOLEAN, and is not converted ... */
     bool converts;        /* ... until a run has given it 'true' or 'false' */
-    bool names_savepoint; /* it is SAVEPOINT or RELEASE */
+    bool names_savepoint; /* it is SAVEPOINT, RELEASE or ROLLBACK TO */
     uint32_t parameter_count;
     uint64_t generation; /* of the schema that a query was compiled for */
     uint64_t deadline_ns, result_bytes, changes;
@@ -269,8 +269,9 @@ kiln_sql_prepare(kiln_sql *sql, const char *text, size_t text_size, size_t *used
     SQL_TRY(sql_queries_check(sql, statement->text, false));
     SQL_TRY(sql_pragma_route(sql, &statement->text, &sets));
     statement->kind = sets ? SETTING : kind_of(statement->text);
-    statement->names_savepoint = sql_token_is(sql_token_at(statement->text), "SAVEPOINT") ||
-                                 sql_token_is(sql_token_at(statement->text), "RELEASE");
+    const struct sql_token verb = sql_token_at(statement->text);
+    statement->names_savepoint = sql_token_is(verb, "SAVEPOINT") || sql_token_is(verb, "RELEASE") ||
+                                 (sql_token_is(verb, "ROLLBACK") && statement->kind != END);
     if (statement->kind != DDL && !sets)
         SQL_TRY(statement_compile(statement));
     if (statement->kind == DDL)
@@ -460,26 +461,6 @@ out:
     return rc;
 }
 
-/* Is it the RELEASE of a savepoint that has begun the transaction?  False if the name is used
- * twice. */
-static bool
-savepoint_commits(const kiln_sql_statement *statement)
-{
-    kiln_sql *sql = statement->sql;
-    struct sql_token verb = sql_token_at(statement->text), name = sql_token_after(verb);
-
-    if (sql_token_after(name).kind != SQL_END)
-        name = sql_token_after(name);
-    bool is_first = sql->savepoint[0] != '\0' && sql_token_names(name, sql->savepoint);
-    if (sql_token_is(verb, "RELEASE"))
-        return is_first;
-    if (sqlite3_get_autocommit(sql->sqlite))
-        (void)sql_token_name(name, sql->savepoint);
-    else if (is_first)
-        sql->savepoint[0] = '\0';
-    return false;
-}
-
 /* For a run that was expected to be direct, or whose statement is new. */
 static kiln_status
 arguments_bind(const kiln_sql_statement *statement)
@@ -533,7 +514,7 @@ run_begin(kiln_sql_statement *statement)
     statement->deadline_ns = time_ns != 0 ? sql_now_ns() + time_ns : 0;
     statement->result_bytes = statement->changes = 0;
     if (sql->external) { /* the program may have changed anything */
-        sql->savepoint[0] = '\0';
+        sql->savepoint_count = 0;
         sql->epoch += (sql->options.flags & SQL_SOLE_WRITER) == 0;
         SQL_TRY(sql_external_begin(sql));
     }
@@ -548,9 +529,11 @@ run_begin(kiln_sql_statement *statement)
     }
     if (statement->is_query && statement->generation != sql->generation)
         SQL_TRY(query_renew(statement));
-    if (statement->names_savepoint
-            ? savepoint_commits(statement)
-            : statement->kind == END && !sql_token_is(sql_token_at(statement->text), "ROLLBACK"))
+    bool commits =
+        statement->kind == END && !sql_token_is(sql_token_at(statement->text), "ROLLBACK");
+    if (statement->names_savepoint)
+        SQL_TRY(sql_savepoint_prepare(sql, statement->text, &commits));
+    if (commits)
         rc = sql_deferred_check(sql); /* as in SQLite, a failure leaves the transaction open */
 out:
     return rc;
@@ -590,7 +573,7 @@ begin_finish(kiln_sql_statement *statement)
     kiln_status rc = KILN_OK;
 
     sql->no_base = true;
-    sql->savepoint[0] = '\0';
+    sql->savepoint_count = 0;
     if (statement->kind == BEGIN_IMMEDIATE) {
         SQL_TRY(sql_join(sql));
         rc = sql_writer_begin(sql);
@@ -616,6 +599,8 @@ run_end(kiln_sql_statement *statement, int code, bool was_joined)
     /* After a RELEASE whose commit has failed, SQLite stays inside an empty transaction. */
     if (rc != KILN_OK && statement->names_savepoint && was_joined && !sql->joined)
         (void)sqlite3_exec(sql->sqlite, "ROLLBACK", NULL, NULL, NULL);
+    if (rc == KILN_OK && statement->names_savepoint)
+        sql_savepoint_note(sql, statement->text);
     if (rc == KILN_OK && (statement->kind == BEGIN || statement->kind == BEGIN_IMMEDIATE))
         rc = begin_finish(statement);
     if (rc == KILN_INVALID) /* it may have been compiled again */

@@ -1,0 +1,64 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * sql/api/sql_savepoints.c -- the names of the savepoints in a transaction that SAVEPOINT has begun.
+ *
+ * Releasing the first one commits.  Deferred keys must be checked before SQLite runs that, because
+ * a failure within its commit would end the transaction.  SQLite tells a table no names.
+ */
+#include "sql/sql_internal.h"
+
+static struct sql_token
+name_of(const char *text)
+{
+    struct sql_token name = sql_token_at(text);
+
+    while (sql_token_after(name).kind != SQL_END)
+        name = sql_token_after(name);
+    return name;
+}
+
+/* How many savepoints there are up to the newest one that the statement names; 0: none. */
+static uint32_t
+depth_of(const kiln_sql *sql, const char *text)
+{
+    const struct sql_token name = name_of(text);
+    uint32_t depth = sql->savepoint_count;
+
+    while (depth > 0 && !sql_token_names(name, sql->savepoints[depth - 1]))
+        depth--;
+    return depth;
+}
+
+kiln_status
+sql_savepoint_prepare(kiln_sql *sql, const char *text, bool *commits_out)
+{
+    const struct sql_token verb = sql_token_at(text);
+
+    sql->savepoint_begins = sqlite3_get_autocommit(sql->sqlite) != 0;
+    if (sql->savepoint_begins)
+        sql->savepoint_count = 0;
+    *commits_out = sql_token_is(verb, "RELEASE") && depth_of(sql, text) == 1;
+    if (!sql_token_is(verb, "SAVEPOINT") || (!sql->savepoint_begins && sql->savepoint_count == 0))
+        return KILN_OK;
+    return sql_grow(sql, &sql->savepoints, sizeof(*sql->savepoints), sql->savepoint_count,
+                    &sql->savepoint_capacity);
+}
+
+void
+sql_savepoint_note(kiln_sql *sql, const char *text)
+{
+    const struct sql_token verb = sql_token_at(text);
+
+    if (!sql_token_is(verb, "SAVEPOINT")) {
+        const uint32_t depth = depth_of(sql, text);
+
+        if (depth > 0)
+            sql->savepoint_count = depth - sql_token_is(verb, "RELEASE");
+    } else if (sql->savepoint_begins || sql->savepoint_count > 0) {
+        SQL_ASSERT(sql->savepoint_count < sql->savepoint_capacity);
+        char *name = sql->savepoints[sql->savepoint_count++];
+
+        if (!sql_token_name(name_of(text), name)) /* too long: the commit checks the keys */
+            name[0] = '\0';
+    }
+}
