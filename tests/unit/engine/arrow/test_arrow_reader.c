@@ -270,7 +270,7 @@ rows_keep_their_order_and_errors_their_place(void)
         for (int64_t row = 0; row < (int64_t)load.count;
              row += row == wide - 1 || width == 1 ? 1 : 7) {
             snprintf(expected, sizeof(expected), "{\"n\":%" PRId64 "%s", row,
-                     row < wide ? ".0," : "");
+                     row < wide ? ".0," : ",");
             if (!CHECK_HAS(row_json(&load, row), row == wide ? "9223372036854775807" : expected))
                 break;
         }
