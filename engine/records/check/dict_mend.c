@@ -434,12 +434,15 @@ named_row_read(const struct mend *mend, const uint8_t key[5], struct named_row *
 
     row->head_size = key[0] == DICT_KIND_FIELD ? sizeof(struct dict_field_row)
                                                : sizeof(struct dict_container_row);
-    if (rc != FTK_OK || row->size <= row->head_size)
-        return rc != FTK_OK ? rc : FTK_NOTFOUND;
-    const size_t name_end = row->head_size + row->bytes[row->head_size - 1];
+    if (rc != FTK_OK)
+        return rc;
+    if (row->size > row->head_size) {
+        const size_t name_end = row->head_size + row->bytes[row->head_size - 1];
 
-    return row->size == name_end || row->size == name_end + DICT_FIELD_OWNER_BYTES ? FTK_OK
-                                                                                   : FTK_NOTFOUND;
+        if (row->size == name_end || row->size == name_end + DICT_FIELD_OWNER_BYTES)
+            return FTK_OK;
+    }
+    return FTK_ANSWER(FTK_NOTFOUND, "the row has no name");
 }
 
 /* The first row of the same kind with the same name and owner.  FTK_NOTFOUND: none precedes it. */
@@ -481,12 +484,14 @@ twin_rename(struct mend *mend, const uint8_t key[5])
     struct named_row twin;
     uint8_t twin_key[5];
     char name[64];
-    ftk_status rc = is_field || key[0] == DICT_KIND_CONTAINER
-                        ? twin_find(mend, key, twin_key, &twin)
-                        : FTK_NOTFOUND;
+    ftk_status rc;
 
-    if (rc != FTK_OK || memcmp(twin_key, mend->renamed, sizeof(twin_key)) == 0)
-        return rc != FTK_OK ? rc : FTK_NOTFOUND;
+    if (!is_field && key[0] != DICT_KIND_CONTAINER)
+        return FTK_ANSWER(FTK_NOTFOUND, "the row has no name");
+    if ((rc = twin_find(mend, key, twin_key, &twin)) != FTK_OK)
+        return rc;
+    if (memcmp(twin_key, mend->renamed, sizeof(twin_key)) == 0)
+        return FTK_ANSWER(FTK_NOTFOUND, "the new name is taken too");
     memcpy(mend->renamed, twin_key, sizeof(twin_key));
     const uint32_t number = ftk_get_be32(twin_key + 1);
     const size_t name_size = twin.bytes[twin.head_size - 1], name_end = twin.head_size + name_size;
