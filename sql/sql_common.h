@@ -126,7 +126,8 @@ enum {
     /* The ON of an outer join has <>, IS NOT, LIKE, GLOB or MATCH.  SQLite offers that to the outer
      * table too, whose rows must all stay. */
     SQL_HAZARD_OUTER_JOIN = 2,
-    SQL_HAZARDS = 3
+    SQL_HAZARDS = 3,
+    SQL_HAZARD_RANDOM = 4 /* a random call; it needs a probe, and keeps no condition from a table */
 };
 /* Those of the hazards `sought` that the text may have. */
 uint32_t sql_text_hazards(const char *text, uint32_t sought);
@@ -139,9 +140,20 @@ bool sql_text_calls_random(const char *text);
 /* Does a condition compare this column, or with NULL any column, with a random operand?  With
  * `is_list`, only a condition counts that SQLite may present as an IN. */
 bool sql_text_draws_for(const char *text, const char *column, bool is_list);
-#define SQL_DRAW_REFUSAL                                                                           \
-    "cannot search the index on column %.64s with a random value; draw the value once, with a "    \
-    "parameter or a (SELECT ...) that uses no outer column"
+#define SQL_DRAW_REMEDY                                                                            \
+    "with a random value; draw the value once, with a parameter or a (SELECT ...) that uses no "   \
+    "outer column"
+#define SQL_DRAW_REFUSAL "cannot search the index on column %.64s " SQL_DRAW_REMEDY
+
+/* ---- sql_draws.c ----------------------------------------------------------------------------- */
+
+enum sql_probe { SQL_PROBE_NONE, SQL_PROBE_CHECKS, SQL_PROBE_OMITS };
+/* What xBestIndex sets `omit` to, for a condition that it takes. */
+bool sql_probe_omits(enum sql_probe probe, bool is_exact, bool has_index);
+/* Does the statement draw an operand more or less often than it would with native tables?  Sets
+ * *probe while SQLite compiles.  Returns a code of SQLite. */
+int sql_draws_probe(sqlite3_stmt *statement, enum sql_probe *probe, bool *found_out);
+#define SQL_PROBE_REFUSAL "cannot compare a column in this statement " SQL_DRAW_REMEDY
 
 /* ---- sql_parameters.c ------------------------------------------------------------------------ */
 

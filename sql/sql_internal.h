@@ -192,7 +192,6 @@ struct kiln_sql {
     bool has_native_names;      /* a temporary or attached object may hide a table */
     bool has_attached;          /* a database has been attached */
     bool has_row_in_views;      /* a view has had a row value before IN */
-    bool has_random_views;      /* a view has called a random function */
     uint32_t view_hazards;      /* those that any view has had */
     uint64_t join_keys;         /* grows with each equality that a plan may use for a join */
     uint64_t converting_plans;  /* grows with each plan that reads a column that converts */
@@ -217,6 +216,7 @@ struct kiln_sql {
     uint32_t depth;              /* of nested writes */
     int64_t changes, total_changes;
     const char *compiling; /* the text that SQLite is compiling; NULL: unknown */
+    enum sql_probe probe;
 
     /* sql_index_use.c */
     uint64_t templates[SQL_TEMPLATES_MAX]; /* of the expression indexes that the session has met */

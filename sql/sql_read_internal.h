@@ -157,6 +157,9 @@ uint32_t sql_condition_terms(uint8_t op, kiln_path path, uint32_t parameter, kil
 uint32_t sql_condition_hazards(kiln_type type, const struct sql_condition *condition);
 /* sql_text_draws_for for a statement with its views. */
 bool sql_statement_draws_for(kiln_sql *sql, const char *text, const char *column, bool is_list);
+/* Refuses the running statements if a probe finds a random operand.  `is_seen`: xBestIndex had the
+ * text when they were compiled. */
+kiln_status sql_running_draws_check(kiln_sql *sql, bool is_seen);
 /* sql_text_hazards for a statement with its views.  With NULL, for all that are running. */
 uint32_t sql_statement_hazards(kiln_sql *sql, const char *text, uint32_t sought);
 
@@ -180,9 +183,11 @@ enum {
     SQL_PLAN_JOINS = 16,    /* it may be the inner loop of a join on equality */
     SQL_PLAN_GROUP_BY = 32, /* the order is that of a GROUP BY, whatever provides it */
     SQL_PLAN_REFUSED = 64,  /* SQLite would compare a date-time column as a plain text */
-    /* With these two, xBestIndex has not seen the statement, so xFilter must inspect it. */
+    /* With these three, xBestIndex has not seen the statement, so xFilter must inspect it. */
     SQL_PLAN_CONVERTS = 128, /* it reads a boolean or JSON */
-    SQL_PLAN_DOUBTS = 256    /* a condition is open to a hazard */
+    SQL_PLAN_DOUBTS = 256,   /* a condition is open to a hazard */
+    SQL_PLAN_MAY_DRAW = 512, /* a condition would be wrong with a random operand */
+    SQL_PLAN_DRAWS = 1024    /* likewise, but xBestIndex has seen that the statement may have one */
 };
 
 /* The byte before the code of a plan, in the text that one compiled statement owns.  After the

@@ -115,6 +115,7 @@ struct client_sql {
     bool has_random;                                    /* likewise */
     bool needs_catalog; /* they name an index or a schema, which this connection lacks */
     uint32_t hazards;   /* of sql_text_hazards */
+    enum sql_probe draw_probe;
     uint32_t cursor_count;
 };
 

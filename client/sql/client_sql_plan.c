@@ -73,17 +73,20 @@ random_condition_add(struct scan *scan, sqlite3_index_info *info, int number)
     const bool is_list = sqlite3_vtab_in(info, number, -1);
     const bool is_exact = (type == KILN_INT || type == KILN_DOUBLE) && !is_search(op) && !is_list &&
                           (is_key || knows_indexes);
+    const bool has_index = is_key || client_sql_has_index(table, (uint32_t)column);
     sqlite3_value *value;
 
     if (!has_operand(op) || sqlite3_vtab_rhs_value(info, number, &value) == SQLITE_OK)
         return condition_add(scan, info, number);
     if (client_sql_draws_for(table->sql, name, is_list)) {
-        if (!is_key && knows_indexes && !client_sql_has_index(table, (uint32_t)column))
+        if (knows_indexes && !has_index)
             return FTK_OK;
         if (!is_exact)
             return FTK_FAIL(FTK_UNSUPPORTED, SQL_DRAW_REFUSAL, name);
     }
-    info->aConstraintUsage[number].omit = scan->conditions[scan->count].exact = is_exact;
+    scan->conditions[scan->count].exact = is_exact;
+    info->aConstraintUsage[number].omit =
+        sql_probe_omits(table->sql->draw_probe, is_exact, has_index);
     return condition_add(scan, info, number);
 }
 

@@ -281,6 +281,7 @@ comparisons_correct(struct client_sql *sql)
 static ftk_status
 running_compile(struct client_sql *sql, bool fully)
 {
+    bool draws = false;
     ftk_status rc;
 
     FTK_TRY(comparisons_correct(sql));
@@ -302,6 +303,10 @@ running_compile(struct client_sql *sql, bool fully)
     if (sql->corrected != NULL)
         FTK_TRY(
             checked(sql, sqlite3_prepare_v2(sql->sqlite, sql->corrected, -1, &sql->running, NULL)));
+    if (sql->has_random)
+        FTK_TRY(checked(sql, sql_draws_probe(sql->running, &sql->draw_probe, &draws)));
+    if (draws)
+        FTK_TRY(FTK_FAIL(FTK_UNSUPPORTED, SQL_PROBE_REFUSAL));
     rc = checked(sql, client_sql_bind(sql->running, ftk_buffer_span(&sql->values)));
 out:
     return rc;

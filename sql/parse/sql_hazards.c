@@ -142,6 +142,8 @@ sql_text_hazards(const char *text, uint32_t sought)
     if ((sought & SQL_HAZARD_OUTER_JOIN) != 0 && sqlite3_libversion_number() < SQLITE_KEEPS_ON &&
         sql_contains(text, "JOIN") && has_outer_condition(text))
         found |= SQL_HAZARD_OUTER_JOIN;
+    if ((sought & SQL_HAZARD_RANDOM) != 0 && sql_text_calls_random(text))
+        found |= SQL_HAZARD_RANDOM;
     return found;
 }
 
@@ -173,6 +175,7 @@ running_hazards(kiln_sql *sql, uint32_t sought)
         "SELECT sql FROM main.sqlite_master WHERE type IN ('view', "
         "'trigger') UNION ALL SELECT sql FROM sqlite_temp_master WHERE type "
         "IN ('view', 'trigger')";
+    static const char attached[] = "SELECT 1 FROM pragma_database_list WHERE seq > 1";
     sqlite3_stmt *at = NULL;
     uint32_t found = 0;
 
@@ -185,6 +188,10 @@ running_hazards(kiln_sql *sql, uint32_t sought)
         found |= text != NULL ? sql_text_hazards(text, sought) : sought;
     }
     sqlite3_finalize(at);
+    /* So may a view of an attached database. */
+    if ((sought & ~found & SQL_HAZARD_RANDOM) != 0 &&
+        (sql->owns_sqlite ? sql->has_attached : sql_ask(sql, attached) != 0))
+        found |= SQL_HAZARD_RANDOM;
     return code == SQLITE_DONE ? found : sought;
 }
 
@@ -201,9 +208,31 @@ sql_statement_hazards(kiln_sql *sql, const char *text, uint32_t sought)
 bool
 sql_statement_draws_for(kiln_sql *sql, const char *text, const char *column, bool is_list)
 {
-    for (uint32_t i = 0; i < sql->object_count && sql->has_random_views; i++)
+    for (uint32_t i = 0; i < sql->object_count && (sql->view_hazards & SQL_HAZARD_RANDOM) != 0; i++)
         if (sql->objects[i]->type == SQL_VIEW &&
             sql_text_draws_for(sql->objects[i]->text, column, is_list) && sql_names_view(sql, text))
             return true;
     return sql_text_draws_for(text, column, is_list);
+}
+
+kiln_status
+sql_running_draws_check(kiln_sql *sql, bool is_seen)
+{
+    const char *outer = sql->compiling;
+    sqlite3_stmt *at = NULL;
+    bool found = false;
+
+    while (!found && (at = sqlite3_next_stmt(sql->sqlite, at)) != NULL) {
+        if (!sqlite3_stmt_busy(at))
+            continue;
+        sql->compiling = is_seen ? sqlite3_sql(at) : NULL;
+        int code = sql_draws_probe(at, &sql->probe, &found);
+        sql->compiling = outer;
+        /* Another statement may have been left open across a change of the schema. */
+        if (code != SQLITE_OK && code != SQLITE_ERROR)
+            return sql_sqlite(sql, sql->sqlite, code);
+        sql->status = KILN_OK;
+        sql->reported = false;
+    }
+    return found ? sql_fail(sql, KILN_UNSUPPORTED, SQL_PROBE_REFUSAL) : KILN_OK;
 }

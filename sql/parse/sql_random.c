@@ -9,7 +9,8 @@
  *   - evaluated by the table alone, if the table can do so exactly;
  *   - refused otherwise.
  *
- * xBestIndex does not see operands, so this file reads the statement's tokens.
+ * xBestIndex does not see operands, so this file reads the statement's tokens.  sql_draws.c finds
+ * the operands that they hide.
  */
 #include "sql/sql_common.h"
 

@@ -460,8 +460,10 @@ cursor_close(sqlite3_vtab_cursor *base)
     return SQLITE_OK;
 }
 
-/* For a plan whose xBestIndex has not seen the statement.  A pushed condition checks its own value,
- * so only further parameters need an inspection in each run. */
+enum { PLAN_INSPECTED = SQL_PLAN_CONVERTS | SQL_PLAN_DOUBTS | SQL_PLAN_MAY_DRAW | SQL_PLAN_DRAWS };
+
+/* Checks what xBestIndex could not see.  A pushed condition checks its own value, so only further
+ * parameters need an inspection in each run. */
 static kiln_status
 statement_inspect(struct cursor *cursor, char *inspection)
 {
@@ -480,11 +482,20 @@ statement_inspect(struct cursor *cursor, char *inspection)
     for (uint32_t i = 0; first && i < choice->condition_count; i++) {
         kiln_type type = sql_type_of(plan->table, choice->conditions[i].column);
         pushed += type == KILN_BOOL && !choice->conditions[i].literal;
-        sought |= sql_condition_hazards(type, &choice->conditions[i]);
+        if ((choice->flags & SQL_PLAN_DOUBTS) != 0)
+            sought |= sql_condition_hazards(type, &choice->conditions[i]);
+    }
+    if (first && (choice->flags & (SQL_PLAN_MAY_DRAW | SQL_PLAN_DRAWS)) != 0)
+        sought |= SQL_HAZARD_RANDOM;
+    uint32_t found = sought != 0 ? sql_statement_hazards(sql, NULL, sought) : 0;
+    if ((found & SQL_HAZARD_RANDOM) != 0) {
+        kiln_status rc = sql_running_draws_check(sql, (choice->flags & SQL_PLAN_DRAWS) != 0);
+        if (rc != KILN_OK)
+            return rc;
     }
     if (first)
         *inspection = (char)(SQL_STATEMENT_SEEN | (parameters > pushed ? SQL_STATEMENT_BINDS : 0) |
-                             (sought != 0 ? sql_statement_hazards(sql, NULL, sought) : 0));
+                             (found & SQL_HAZARDS));
     SQL_ASSERT((*inspection & SQL_STATEMENT_SEEN) != 0);
     cursor->hazards = (uint32_t)*inspection & SQL_HAZARDS;
     return KILN_OK;
@@ -504,7 +515,7 @@ cursor_filter(sqlite3_vtab_cursor *base, int code_offset, const char *text, int 
         plan_leave(cursor);
         SQL_TRY(sql_plan_take(((struct sql_vtab *)base->pVtab)->table, code, &cursor->plan));
         cursor->hazards = 0;
-        if ((cursor->plan->choice.flags & (SQL_PLAN_CONVERTS | SQL_PLAN_DOUBTS)) != 0)
+        if ((cursor->plan->choice.flags & PLAN_INSPECTED) != 0)
             SQL_TRY(statement_inspect(cursor, (char *)(uintptr_t)code - 1));
         cursor->code = code;
     }

@@ -475,15 +475,27 @@ has_index(const struct sql_table *table, int column)
            table->columns[column].in_index;
 }
 
+/* Refuses a random operand that the text shows, and has xFilter look for any other. */
 static kiln_status
-draws_check(const struct offer *offer)
+draws_check(struct offer *offer)
 {
+    kiln_sql *sql = offer->table->sql;
+    const char *text = sql_text_compiled(sql);
+    bool doubts = false;
+
     for (uint32_t i = 0; i < offer->choice.condition_count; i++) {
         const struct sql_condition *condition = &offer->choice.conditions[i];
         if (!condition->exact && is_drawn(offer, condition))
-            return sql_fail(offer->table->sql, KILN_UNSUPPORTED, SQL_DRAW_REFUSAL,
+            return sql_fail(sql, KILN_UNSUPPORTED, SQL_DRAW_REFUSAL,
                             name_of(offer->table, condition->column));
+        doubts |= !condition->literal && relation_has_value(condition->relation) &&
+                  !(condition->exact && has_index(offer->table, condition->column));
     }
+    if (doubts && text == NULL)
+        offer->choice.flags |= SQL_PLAN_MAY_DRAW;
+    else if (doubts && (sql->has_temp_names || sql->has_attached ||
+                        sql_statement_hazards(sql, text, SQL_HAZARD_RANDOM) != 0))
+        offer->choice.flags |= SQL_PLAN_DRAWS;
     return KILN_OK;
 }
 
@@ -554,7 +566,8 @@ conditions_choose(struct offer *offer)
         SQL_ASSERT(!condition->exact || !(condition->folded || condition->guarded ||
                                           condition->casts)); /* invariant 5 */
         info->aConstraintUsage[offer->constraints[i]].argvIndex = (int)i + 1;
-        info->aConstraintUsage[offer->constraints[i]].omit = condition->exact;
+        info->aConstraintUsage[offer->constraints[i]].omit = sql_probe_omits(
+            offer->table->sql->probe, condition->exact, has_index(offer->table, condition->column));
         if (condition->relation == SQLITE_INDEX_CONSTRAINT_EQ && condition->exact &&
             (condition->column == SQL_ROWID || offer->table->columns[condition->column].unique))
             info->idxFlags |= SQLITE_INDEX_SCAN_UNIQUE;

@@ -165,8 +165,7 @@ object_list(kiln_sql *sql, struct sql_object *object)
     if (object->type == SQL_VIEW) {
         sql->has_views = true;
         sql->has_row_in_views |= sql_has_row_in(object->text, NULL);
-        sql->has_random_views |= sql_text_calls_random(object->text);
-        sql->view_hazards |= sql_text_hazards(object->text, SQL_HAZARDS);
+        sql->view_hazards |= sql_text_hazards(object->text, SQL_HAZARDS | SQL_HAZARD_RANDOM);
     }
 }
 
