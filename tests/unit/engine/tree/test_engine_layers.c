@@ -672,8 +672,8 @@ deletes_work_on_a_full_disk(void)
         txn = engine_begin(db, KILN_WRITE);
         for (uint32_t i = 0; i < 500 && rc == KILN_OK; i++)
             rc = model_put(txn, draw(model.keys), KILN_PUT_REPLACE);
-        if (rc != KILN_OK) /* so that the commit may use the reserve */
-            txn->writer.grows = false;
+        /* The commit may use the reserve, because even puts that fit can take the last page. */
+        txn->writer.grows = false;
         OK(kiln_txn_commit(txn));
     }
     STATUS(rc, KILN_NOSPACE);
