@@ -138,6 +138,7 @@ struct feed {
     uint64_t sent;  /* the entries up to here are on their way */
     bool probing;   /* it is not known whether it has `sent`: no entries go until it says so */
     bool lacks_base, full, behind, stalled, cramped;
+    bool is_empty;     /* its log has neither an entry nor a snapshot */
     uint64_t lacks_ms; /* since when it lacks the base */
     bool outrun;       /* the log was compacted past its snapshot, and it has not caught up since */
     bool quiet;        /* it has been told that the group is quiet */

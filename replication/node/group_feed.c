@@ -128,6 +128,7 @@ feed_answered(struct group *group, uint32_t id, const struct frame *appended)
     feed->stalled = appended->flags & FRAME_STALLED;
     feed->behind = appended->flags & FRAME_BEHIND;
     feed->cramped = appended->flags & FRAME_CRAMPED;
+    feed->is_empty = appended->index == 0;
     if (appended->rejected == 0) {
         feed->match = max_u64(feed->match, appended->index);
         feed->outrun &= feed->match < group->beat_commit;
@@ -152,14 +153,14 @@ feed_answered(struct group *group, uint32_t id, const struct frame *appended)
     feed->beat = true;
 }
 
-/* An empty copy ignores a snapshot below the floor, which moves and splits raise.  But a new leader
- * may need the voter to commit the floor, and cannot have a checkpoint there before. */
+/* An empty copy ignores a snapshot below the floor, which moves and splits raise.  Any other copy
+ * must not wait: the leader may need it for the commit without which it cannot have a checkpoint. */
 static bool
 offer_needs_floor(const struct group *group, const struct feed *feed)
 {
     const uint64_t floor = group_is_partition(group) ? group->partition.layout->floor_index : 0;
 
-    return group->checkpointed < floor && (group->commit >= floor || !feed->voter);
+    return group->checkpointed < floor && feed->is_empty;
 }
 
 /* A snapshot is the last checkpoint.  A new one costs less than sending and applying a long log. */
