@@ -154,7 +154,7 @@ feed_answered(struct group *group, uint32_t id, const struct frame *appended)
 }
 
 /* An empty copy ignores a snapshot below the floor, which moves and splits raise.  Any other copy
- * must not wait: the leader may need it for the commit without which it cannot have a checkpoint. */
+ * must not wait: the leader may need it for a commit, and cannot have a checkpoint before that. */
 static bool
 offer_needs_floor(const struct group *group, const struct feed *feed)
 {
