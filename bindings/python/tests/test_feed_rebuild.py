@@ -129,22 +129,21 @@ class Cluster(Rebuild, Nodes):
     @contextlib.contextmanager
     def splitting(self, name):
         """The cluster continues a split by itself, also if the command loses its node."""
-        wanted = self.partitions() + (1 if "." in name else self.partitions())
+        wanted = self.partitions + (1 if "." in name else self.partitions)
         with subprocess.Popen([PROGRAMS + "kiln", "cluster", "split", ",".join(self.addresses[:3]),
                                name], stdout=subprocess.DEVNULL, stderr=subprocess.PIPE) as command:
             yield
             said = command.stderr.read()
-        if b"may have run" in said or b"UNKNOWN" in said:  # a fault has hit the request itself
-            end = time.monotonic() + 120
-            while self.partitions() < wanted and time.monotonic() < end:
-                time.sleep(0.2)
-        else:
-            self.assertEqual((command.returncode, self.partitions()), (0, wanted), said)
+        end = time.monotonic() + 120
+        while self.partitions < wanted and time.monotonic() < end:
+            # The map is one node's view, and a node that has just started is behind.
+            with kiln.connect(self.url, timeout=120) as client:
+                self.partitions = max(self.partitions, client.partitions())
+            time.sleep(0.05)
+        self.assertLessEqual(self.partitions, wanted, said)
+        if b"may have run" not in said and b"UNKNOWN" not in said:  # no fault has hit the request
+            self.assertEqual((command.returncode, self.partitions), (0, wanted), said)
         self.faults += 1
-
-    def partitions(self):
-        with kiln.connect(self.url, timeout=120) as client:
-            return client.partitions()
 
     def test_failovers(self):
         self.client.create()
@@ -154,6 +153,7 @@ class Cluster(Rebuild, Nodes):
         self.end()
 
     def test_splits(self):
+        self.partitions = 1
         self.client.create(partitions=1, copies=3)
         self.begin()
         with self.splitting("bank"):  # the follower has only begun
@@ -164,7 +164,7 @@ class Cluster(Rebuild, Nodes):
                 pass
         self.actor_start("follower")
         for n in range(ROUNDS):
-            with self.splitting(f"bank.{self.random.randrange(1, self.partitions())}"
+            with self.splitting(f"bank.{self.random.randrange(1, self.partitions)}"
                                 if n > 0 else "bank.1"):
                 self.round()
         self.end()
