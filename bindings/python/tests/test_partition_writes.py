@@ -6,6 +6,7 @@ import random
 import socket
 import sqlite3
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import kiln
@@ -18,6 +19,7 @@ CREATE TABLE items(id INTEGER PRIMARY KEY, price INTEGER, n INTEGER CHECK (n >= 
 CREATE TABLE orders(id INTEGER PRIMARY KEY, who INTEGER CONSTRAINT partition_key NOT NULL,
                     item INTEGER REFERENCES items, seen INTEGER);
 """
+TURN_SECONDS = 1
 TAKE = "UPDATE items SET n = n - 1 WHERE id = 1 AND n > 0"
 COUNTING = "WITH c(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM c LIMIT {})"
 
@@ -86,18 +88,30 @@ class PartitionWrites(OneNode):
                 db.execute("INSERT INTO orders(who, item) VALUES (?, 1)", [who])
             return left > 0
 
+        def buy_once(order, who, db):
+            for _ in range(100):
+                began = time.monotonic()
+                try:
+                    with db:
+                        return order(db, who)
+                except kiln.dbapi.RetryError as error:
+                    conflicts.append(error)
+                finally:
+                    seconds.append(time.monotonic() - began)
+            raise conflicts[-1]
+
         def buy(order, who, db):
-            bought = 0
-            for _ in range(5):
-                with db:
-                    bought += order(db, who)
-            return bought
+            return sum(buy_once(order, who, db) for _ in range(5))
 
         clients = [self.connect() for _ in range(16)]
         for order in counting, reading, returning:
             with self.subTest(order.__name__), ThreadPoolExecutor(16) as pool:
+                conflicts, seconds = [], []
                 self.stock(60)
                 self.assertEqual(sum(pool.map(buy, [order] * 16, range(16), clients)), 60)
+                # On a busy machine, a transaction can outlast its turn and meet the next one.
+                if max(seconds) < TURN_SECONDS:
+                    self.assertEqual(conflicts, [])
                 self.assertEqual(self.rows("SELECT n, (SELECT count(*) FROM orders) FROM items"),
                                  [(0, 60)])
         self.assertEqual(self.rows("SELECT seen FROM orders ORDER BY 1"), [(n,) for n in range(60)])
