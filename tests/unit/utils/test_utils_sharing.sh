@@ -95,12 +95,16 @@ run 0 put --create db c app zero
 # ---- commands write and read, whether or not the application has asked to share
 for mode in plain shared; do
     app_start $mode
+    began_us=${EPOCHREALTIME/./}
     app begin $mode commit
     run 0 get db c app
     prints out.txt $mode
     [ ! -s err.txt ] || fault "a read warns: $(cat err.txt)"
     run 0 get db c app --stale # so the read has caused no checkpoint
-    [ "$(cat out.txt)" != $mode ] || fault "a read has caused a checkpoint"
+    # A shared owner writes one by itself when it has been idle for half a second.
+    if [ $mode = plain ] || ((${EPOCHREALTIME/./} - began_us < 500000)); then
+        [ "$(cat out.txt)" != $mode ] || fault "a read has caused a checkpoint"
+    fi
     run 0 sql db "CREATE TABLE $mode(n INT UNIQUE); INSERT INTO $mode VALUES (0)"
     pids=()
     for n in 1 2 3 4; do
