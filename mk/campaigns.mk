@@ -107,12 +107,17 @@ schedules:
 	done; rm -rf "$$work"; exit $$rc
 
 # Each mutant of tests/mutants is put into a copy of the tree, and a test must catch it.
+# Every mutant is compiled and linked, which is much quicker at -O1 and without debug information.
 MUTANTS ?=
+MUTANTS_OPT ?= -O1
 .PHONY: mutants
 mutants:
 	@$(MAKE) --no-print-directory deps
-	@$(MAKE) --no-print-directory $(PAR) build-tests
-	@KILN_BUILD='$(BUILD)' KILN_CC='$(CC)' KILN_JOBS='$(JOBS)' bash tests/mutants/run.sh $(MUTANTS)
+	@sh mk/deps.sh $(DEPS_TEST)
+	@$(MAKE) --no-print-directory seaweed || echo "Without SeaweedFS, the mutants of S3 survive."
+	@$(MAKE) --no-print-directory $(PAR) build-tests BUILD='$(BUILD)/mutants' OPT='$(MUTANTS_OPT)'
+	@KILN_BUILD='$(BUILD)/mutants' OPT='$(MUTANTS_OPT)' KILN_CC='$(CC)' KILN_JOBS=$$(($(JOBS) * 2)) \
+	    bash tests/mutants/run.sh $(MUTANTS)
 
 # Lines reached by the tests, by file.
 .PHONY: coverage

@@ -47,6 +47,7 @@ cases() {
     if [ "${bad:-0}" -eq 0 ] && { [ "$status" -ne 0 ] || [ "${good:-0}" -eq 0 ]; }; then
         failed=$((failed + 1))
     fi
+    [ "$failed" -eq 0 ] || [ -z "${KILN_TEST_FAIL_FAST:-}" ] || exit 1
 }
 
 # The row of a CUnit summary, from which mk/run_tests.sh counts: total, run, passed, failed, inactive.

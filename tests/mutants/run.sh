@@ -2,11 +2,12 @@
 # SPDX-License-Identifier: Apache-2.0
 # tests/mutants/run.sh [MUTANT...] -- each mutant is caught by one of the tests that it names.
 #
-# Each worker copies the tree below $KILN_BUILD/mutants with what is built of it.  For each mutant the
+# Each worker copies the tree below $KILN_BUILD/run with what is built of it.  For each mutant the
 # copy is changed, and the tests that it names run until one fails, crashes or stalls: first at their
 # size in `make test`, then at full size.  At the end, each test that caught a mutant must pass at the
 # same size on the unchanged tree.
-# The last line is a summary; $KILN_BUILD/mutants/table.md says which test caught which mutant.
+# The last line is a summary; $KILN_BUILD/run/table.md says which test caught which mutant, and
+# $KILN_BUILD/run/logs has that test's output.
 # Environment: KILN_BUILD (default build), KILN_JOBS (workers, default 2), KILN_CRASH_STATES (default
 # 4000 at full size), KILN_MUTANT_SECONDS (that a test may go without progress, default 120).
 # Exit code: 0 when every mutant is caught and the control passes.
@@ -15,7 +16,7 @@ KILN_SRC=${KILN_SRC:-$(cd "$(dirname "$0")/../.." && pwd)}
 KILN_BUILD=$(cd "${KILN_BUILD:-$KILN_SRC/build}" && pwd) || exit 2
 KILN_SRC=$(cd "$KILN_SRC" && pwd) || exit 2
 [ $# -gt 0 ] || set -- "$KILN_SRC"/tests/mutants/*.mutant
-work=$KILN_BUILD/mutants
+work=$KILN_BUILD/run
 jobs=${KILN_JOBS:-2}
 began=$SECONDS
 export KILN_TEST_TIMEOUT=${KILN_MUTANT_SECONDS:-120} KILN_TEST_FAIL_FAST=1
@@ -28,7 +29,7 @@ copy_tree() {
     for part in "$KILN_SRC"/*; do
         [[ ${part##*/} == build* || $KILN_BUILD/ == "$part"/* ]] || cp -a "$part" "$copy/" || return
     done
-    for part in obj internal libraft flags sources; do
+    for part in obj internal libraft flags arrow_flags sources; do
         [ ! -e "$KILN_BUILD/$part" ] || cp -a "$KILN_BUILD/$part" "$copy/build/" || return
     done
     find "$copy/build" -name '*.d' -exec sed -i 's|^[^ ]*/obj/|build/obj/|' {} +
@@ -42,13 +43,14 @@ run_tests() {
     for test in "${@:2}"; do
         case $test in
         tests/unit/objects/*.sh) targets+=(build/tests/unit/objects/objects_tool) paths+=("$test") ;;
+        tests/unit/follow/*.sh) targets+=(all build/tests/unit/follow/follow_writer) paths+=("$test") ;;
         *.sh) targets+=(all) paths+=("$test") ;; # a script may use any program or library
         *) targets+=("build/$test") paths+=("build/$test") ;;
         esac
     done
-    env -u MAKEFLAGS -u MAKELEVEL make -C "$copy" -s -j"$jobs" BUILD=build CC="${KILN_CC:-gcc}" \
+    env -u MAKEFLAGS -u MAKELEVEL make -C "$copy" -r -s -j"$jobs" BUILD=build CC="${KILN_CC:-gcc}" \
         "${targets[@]}" >"$copy.log" 2>&1 || return 2
-    env -C "$copy" "${size[@]}" KILN_BUILD=build KILN_TEST_JOBS=$((jobs * 2)) \
+    env -C "$copy" "${size[@]}" KILN_BUILD=build KILN_TEST_JOBS="$jobs" \
         bash mk/run_tests.sh "${paths[@]}" >"$copy.log" 2>&1
     # The exit code would also count a test that `make test` leaves out.
     ! grep -aq '^FAIL  tests/' "$copy.log"
@@ -85,6 +87,7 @@ try() {
         ;;
     *) printf '%-32s does not build\n%s\n' "$name" "$(tail -n 20 "$copy.log")" ;;
     esac
+    cp "$copy.log" "$work/logs/$name.txt"
     # The restored file has a new time, so make rebuilds everything that contains the mutant.
     cp "$copy.file" "$copy/$file" || exit 2
 }
@@ -112,7 +115,7 @@ control() {
     return $status
 }
 
-rm -rf "$work" && mkdir -p "$work/claimed" && touch "$work/rows" "$work/catchers" || exit 2
+rm -rf "$work" && mkdir -p "$work/claimed" "$work/logs" && touch "$work/rows" "$work/catchers" || exit 2
 for ((index = 0; index < jobs && index < $#; index++)); do
     copy=$work/tree.$index
     worker "$@" &

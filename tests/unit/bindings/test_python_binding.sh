@@ -15,7 +15,8 @@ case ${KILN_SANITIZE:-} in
 '')
     # The check reads no installed package or stub, and no configuration file.  It has no cache,
     # because mypy 1.0 reports an unused "type: ignore" only when it first reads a file.
-    [ -n "${KILN_TEST_MODULE:-}" ] ||
+    # A mutant must be caught by its behaviour, not by its types.
+    [ -n "${KILN_TEST_MODULE:-}${KILN_TEST_FAIL_FAST:-}" ] ||
         mypy --strict --no-site-packages --config-file= --cache-dir /dev/null "$package/kiln" || exit 1
     ;;
 *address*)
@@ -33,4 +34,5 @@ modules=$(for module in $(basename -s .py "$package"/tests/test_*.py); do
 done)
 modules=${KILN_TEST_MODULE:-$modules}
 # shellcheck disable=SC2086
-PYTHONPATH=$package:$package/tests exec "$python" -X faulthandler -m unittest $modules
+PYTHONPATH=$package:$package/tests exec "$python" -X faulthandler -m unittest \
+    ${KILN_TEST_FAIL_FAST:+--failfast} $modules

@@ -8,6 +8,7 @@ faults=0
 fault() {
     echo "FAULT: $*"
     faults=$((faults + 1))
+    [ -z "${KILN_TEST_FAIL_FAST:-}" ] || exit 1
 }
 
 # run STATUS ARGUMENT... -- run kiln with in.txt as input; output in out.txt, err.txt
