@@ -67,12 +67,22 @@ find_catcher() {
     done
 }
 
+# restore FILE -- undoes a mutant without compiling.  The source gets its old time back.  What was
+# made from it is copied again and has a new time, so make relinks everything that had the mutant.
+restore() {
+    local made
+    cp -p "$copy.file" "$copy/$1" || return
+    while read -r made; do
+        cp "$KILN_BUILD/$made" "$copy/build/$made" || return
+    done < <(cd "$copy/build" && find obj internal/kiln.words -type f ! -name '*.d' -newer "$copy.began")
+}
+
 # try MUTANT NAME -- prints the result, and records a caught mutant in rows and catchers
 try() {
     local mutant=$1 name=$2 start=$SECONDS fit file tests catcher how
     fit=$(perl "$KILN_SRC/tests/mutants/mutant.pl" check "$copy" "$mutant") || return
     { read -r file && read -r tests; } <<<"$fit"
-    cp "$copy/$file" "$copy.file" || exit 2
+    cp -p "$copy/$file" "$copy.file" && touch "$copy.began" || exit 2
     perl "$KILN_SRC/tests/mutants/mutant.pl" apply "$copy" "$mutant" >/dev/null || return
     # shellcheck disable=SC2086 # words on purpose
     find_catcher $tests
@@ -88,8 +98,7 @@ try() {
     *) printf '%-32s does not build\n%s\n' "$name" "$(tail -n 20 "$copy.log")" ;;
     esac
     cp "$copy.log" "$work/logs/$name.txt"
-    # The restored file has a new time, so make rebuilds everything that contains the mutant.
-    cp "$copy.file" "$copy/$file" || exit 2
+    restore "$file" || exit 2
 }
 
 # worker MUTANT... -- tries those that no other worker has claimed
