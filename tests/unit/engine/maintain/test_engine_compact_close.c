@@ -108,6 +108,30 @@ filling_a_small_part_does_not_enlarge_the_file(void)
     simdisk_free(disk);
 }
 
+static uint64_t
+percent_with_few_loose_leaves(uint32_t flags)
+{
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = roomy_open(disk, flags);
+    kiln_txn *txn = engine_begin(db, KILN_WRITE);
+
+    OK(engine_series(txn, engine_coll(txn, "ascending"), 0, KEYS, VALUE_BYTES));
+    OK(kiln_txn_commit(txn));
+    keys_put(db, KEYS / 10);
+    OK(kiln_checkpoint(db));
+
+    const uint64_t percent = percent_after_close(disk, db);
+    simdisk_free(disk);
+    return percent;
+}
+
+/* This gap is too small to be closed for its own sake. */
+static void
+a_small_gap_is_closed_after_a_fill(void)
+{
+    CHECK(percent_with_few_loose_leaves(0) < percent_with_few_loose_leaves(KILN_NO_COMPACT));
+}
+
 static void
 a_close_rewrites_nothing_that_a_secondary_holds(void)
 {
@@ -181,6 +205,7 @@ a_full_disk_does_not_fail_that_close(void)
 TEST_MAIN("engine_compact_close", TEST(a_close_packs_a_random_load_and_later_updates),
           TEST(a_short_open_does_not_pay_for_an_earlier_one),
           TEST(filling_a_small_part_does_not_enlarge_the_file),
+          TEST(a_small_gap_is_closed_after_a_fill),
           TEST(a_close_rewrites_nothing_that_a_secondary_holds),
           TEST(a_power_cut_during_that_close_loses_nothing),
           TEST(a_full_disk_does_not_fail_that_close))
