@@ -6,6 +6,7 @@
  * detected, or leave every value as the last commit wrote it.
  */
 #include "engine/backup/backup_internal.h"
+#include "engine/page/value_page.h"
 #include "rfl/rfl_format.h"
 #include "tests/unit/engine/open/encryption_testing.h"
 
@@ -261,4 +262,66 @@ every_change_is_detected_or_harmless(void)
     simdisk_free(sample.disk);
 }
 
-TEST_MAIN("tampering", TEST(every_change_is_detected_or_harmless))
+/* Returns whether the read of the value detects a change. */
+static bool
+run_read_fails(struct simdisk *disk, const uint8_t *value, size_t size)
+{
+    kiln_db *db = NULL;
+    kiln_coll coll;
+    kiln_slice got;
+    bool fails = false;
+
+    if (secret_open_at(disk, "/db", KILN_OPEN_READONLY | KILN_NO_WARM, &first_secret, &db) !=
+        FTK_OK)
+        return false;
+    kiln_txn *txn = engine_begin(db, KILN_READ);
+    if (kiln_coll_open(txn, MARKER, 0, &coll) == KILN_OK) {
+        fails = kiln_get(txn, coll, "k", 1, &got) == KILN_CORRUPT;
+        REQUIRE(fails || (got.size == size && memcmp(got.data, value, size) == 0));
+    }
+    kiln_txn_abort(txn);
+    db_abandon(db);
+    return fails;
+}
+
+/* A value that fills its pages gets a run instead of a slab. */
+static void
+an_older_page_of_a_run_is_detected(void)
+{
+    enum { RUN_PAGES = 8 };
+    static uint8_t value[RUN_PAGES * PAGE];
+    const size_t size = (size_t)RUN_PAGES * value_page_bytes(PAGE);
+    struct simdisk *disk = simdisk_new(NULL), *older[VERSIONS];
+    kiln_db *db = secret_open(disk, KILN_CREATE | KILN_NO_WARM, &first_secret);
+    struct space_stats space;
+    uint8_t page[PAGE];
+    unsigned detected = 0;
+
+    for (uint64_t version = 0; version < VERSIONS; version++) {
+        kiln_txn *txn = engine_begin(db, KILN_WRITE);
+
+        older[version] = simdisk_clone(disk, version);
+        value_make(0, version, value, size);
+        OK(kiln_put(txn, engine_coll(txn, MARKER), "k", 1, value, size, KILN_PUT_REPLACE));
+        OK(kiln_txn_commit(txn));
+        OK(kiln_checkpoint(db));
+    }
+    space_stats(db->space, &space);
+    db_abandon(db);
+    for (size_t version = 0; version < VERSIONS; version++) {
+        for (uint64_t at = HEADER_REGION_BYTES; at < space.pages_end * PAGE; at += PAGE) {
+            struct simdisk *changed = simdisk_clone(disk, at);
+
+            if (simdisk_peek(older[version], DATA, at, page, PAGE) &&
+                simdisk_poke(changed, DATA, at, page, PAGE))
+                detected += run_read_fails(changed, value, size);
+            simdisk_free(changed);
+        }
+        simdisk_free(older[version]);
+    }
+    CHECK(detected >= RUN_PAGES);
+    simdisk_free(disk);
+}
+
+TEST_MAIN("tampering", TEST(every_change_is_detected_or_harmless),
+          TEST(an_older_page_of_a_run_is_detected))

@@ -124,6 +124,7 @@ a_guest_is_served_without_the_socket(void)
     owner = open_with(KILN_CREATE);
     MUST(kiln_close(open_guest(0)));
     idle_await(owner, 1);
+    EVENTUALLY(process_threads() < SHARED_THREADS); /* the worker could still be the host's */
     INSIST(unlink(file_path("data.kdb.socket")) == 0);
     guest = open_guest(0);
     both_write(guest, owner);
