@@ -8,6 +8,7 @@
 
 #include "kiln_json.h"
 #include "kiln_monitor.h"
+#include "kiln_schema.h"
 #include "tests/unit/sql/sql_testing.h"
 
 #define NUMBERS(count) "WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < " #count ") "
@@ -371,6 +372,32 @@ nulls_do_not_turn_an_order_into_a_scan(void)
     finish();
 }
 
+/* Unlike an index of SQL, this one has no entry for a record without the field. */
+static void
+an_order_includes_the_records_that_its_index_lacks(void)
+{
+    kiln_index_part part = {0};
+    kiln_index_options options = {
+        .size = sizeof(options), .name = "sparse", .parts = &part, .part_count = 1};
+    kiln_index index;
+    kiln_type type;
+    kiln_txn *txn;
+
+    posts_create();
+    same("DROP INDEX by_at; UPDATE posts SET at = NULL WHERE id IN (3, 15000, 20001)");
+    REQUIRE_EQ(kiln_txn_begin(db, KILN_WRITE, &txn), KILN_OK);
+    REQUIRE_EQ(kiln_container_find(txn, "posts", &options.container), KILN_OK);
+    REQUIRE_EQ(kiln_container_field_find(txn, options.container, "at", &part.field, &type),
+               KILN_OK);
+    REQUIRE_EQ(kiln_index_define(txn, &options, &index), KILN_OK);
+    REQUIRE_EQ(kiln_txn_commit(txn), KILN_OK);
+    nulls_check();
+    same("UPDATE posts SET at = NULL WHERE id %% 5 = 0"); /* too many for a list */
+    nulls_check();
+    cheap("SELECT at FROM posts ORDER BY at LIMIT 10");
+    finish();
+}
+
 /* Even the first search reads only the entries that it needs. */
 static void
 is_null_uses_an_index(void)
@@ -729,7 +756,8 @@ TEST_MAIN("sql_plans", TEST(joins_use_equalities_that_follow_from_others),
           TEST(groups_are_hashed_in_any_order_of_their_keys),
           TEST(expression_indexes_serve_joins_and_views),
           TEST(an_expression_index_changes_no_result),
-          TEST(a_statement_outlives_its_expression_index), TEST(is_null_uses_an_index),
+          TEST(a_statement_outlives_its_expression_index),
+          TEST(an_order_includes_the_records_that_its_index_lacks), TEST(is_null_uses_an_index),
           TEST(exists_reads_no_column), TEST(ascending_keys_are_still_checked_for_duplicates),
           TEST(a_row_value_compares_each_column_by_its_own_rules),
           TEST(the_programs_connection_refuses_a_row_value_that_would_lose_rows),

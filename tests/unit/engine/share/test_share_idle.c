@@ -218,10 +218,8 @@ a_commit_without_a_descriptor_for_the_log_fails_alone(void)
 }
 
 static void
-a_commit_that_cannot_reach_the_log_fails_alone(void)
+commit_without_log_try(kiln_db *owner)
 {
-    kiln_db *owner = parked_owner(KILN_FULL);
-
     if (owner == NULL)
         return;
     INSIST(rename(file_path("rfl"), test_path("elsewhere")) == 0);
@@ -229,6 +227,19 @@ a_commit_that_cannot_reach_the_log_fails_alone(void)
     ERROR_HAS("cannot be opened again");
     INSIST(rename(test_path("elsewhere"), file_path("rfl")) == 0);
     owner_has_survived(owner);
+}
+
+/* A dormant owner already fails when it resumes. */
+static void
+a_commit_that_cannot_reach_the_log_fails_alone(void)
+{
+    commit_without_log_try(parked_owner(KILN_FULL));
+}
+
+static void
+an_append_that_cannot_reach_the_log_fails_alone(void)
+{
+    commit_without_log_try(parked_owner(KILN_OS));
 }
 
 static void
@@ -256,4 +267,5 @@ TEST_MAIN("share_idle", TEST(many_databases_share_their_threads),
           TEST(no_duty_is_lost_while_no_thread_can_start),
           TEST(a_commit_without_a_descriptor_for_the_log_fails_alone),
           TEST(a_commit_that_cannot_reach_the_log_fails_alone),
+          TEST(an_append_that_cannot_reach_the_log_fails_alone),
           TEST(syncs_wait_until_the_log_can_be_reached))

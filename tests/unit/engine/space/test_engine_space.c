@@ -731,16 +731,17 @@ pages_are_taken_while_the_file_grows(void)
 
 enum { REWRITTEN_LEAVES = 9000 };
 
-/* The order is scattered, so that the dead pages do not form a few long extents. */
+/* The order is scattered, so that the dead pages do not form a few long extents.  Each value
+ * fills a page, and so is not put into a slab. */
 static void
 leaves_rewrite(void)
 {
-    static uint8_t value[3000];
+    static uint8_t value[4080];
     char key[16];
 
     value[0]++;
     for (unsigned i = 0; i < REWRITTEN_LEAVES; i++) {
-        snprintf(key, sizeof key, "%08u", i * 4099 % REWRITTEN_LEAVES);
+        snprintf(key, sizeof key, "%08u", i * (4099 + 30u * value[0]) % REWRITTEN_LEAVES);
         OK(kiln_put(txn, coll, key, 8, value, sizeof value, 0));
     }
     OK(kiln_txn_commit(txn));
