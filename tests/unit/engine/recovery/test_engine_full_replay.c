@@ -57,6 +57,7 @@ killed_and_opened(uint64_t keys, const char *how)
     txn = engine_begin(db, KILN_READ);
     OK(kiln_coll_count(txn, engine_coll(txn, "c"), &found));
     CHECK_EQ(found, keys);
+    CHECK_MSG(db->recovered_txns > 0, "%s: nothing was replayed", how);
     kiln_txn_abort(txn);
     engine_check(db);
     simdisk_capacity(left, 0);
@@ -176,7 +177,12 @@ batches_are_replayed_as_batches(void)
 static uint64_t
 begin_with_some(kiln_txn **txn_out, kiln_coll *coll_out)
 {
+    kiln_options options = engine_options(0);
+
     begin();
+    OK(kiln_close(db));
+    options.rfl_bytes_max = options.recovery_ms = 1u << 30; /* no checkpoint follows the commit */
+    REQUIRE_OK(engine_try_open(disk, &options, &db));
     *txn_out = engine_begin(db, KILN_WRITE);
     *coll_out = engine_coll(*txn_out, "c");
     return put_until_full(*txn_out, *coll_out, 0, 100);

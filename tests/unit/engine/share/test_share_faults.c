@@ -253,6 +253,8 @@ a_deleted_ring_causes_no_stale_read(void)
     STORE(guest, 1, 1);
     INSIST(unlink(file_path(RING_FILE)) == 0);
     MUST(kiln_close(owner));
+    GIVES(open_try(0, &owner), KILN_FAILED); /* an open with KILN_SHARED need not become owner */
+    ERROR_HAS(RING_FILE);
     if (open_try(KILN_SHARED, &owner) == KILN_OK) {
         STORE(owner, 1, 2);
         if (kiln_txn_begin(guest, KILN_READ, &txn) == KILN_OK) {
