@@ -217,17 +217,17 @@ so_many_conflicts_that_the_whole_index_is_judged(void)
         }
     }
     STATUS(kiln_records_flush(txn), FTK_EXISTS);
-    for (uint64_t id = first; id < first + MANY - 1; id++)
+    for (uint64_t id = first + 1; id < first + MANY; id++)
         OK(kiln_record_delete(txn, people.container, id));
-    STATUS(kiln_records_flush(txn), FTK_EXISTS); /* one is left */
+    STATUS(kiln_records_flush(txn), FTK_EXISTS); /* the oldest is left */
     for (unsigned i = 0; i < 2; i++) {
         OK(kiln_savepoint(txn));
-        OK(kiln_record_delete(txn, people.container, first + MANY - 1));
+        OK(kiln_record_delete(txn, people.container, first));
         OK(kiln_records_flush(txn));
         OK(kiln_savepoint_rollback(txn)); /* and is back */
         STATUS(kiln_records_flush(txn), FTK_EXISTS);
     }
-    OK(kiln_record_delete(txn, people.container, first + MANY - 1));
+    OK(kiln_record_delete(txn, people.container, first));
     OK(kiln_txn_commit(txn));
     kiln_record_free(record);
     records_close(db);
