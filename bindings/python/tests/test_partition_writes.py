@@ -218,13 +218,17 @@ class PartitionWrites(OneNode):
                     other.execute("UPDATE items SET n = n + 1")
 
         slow = f"({COUNTING.format(100000)} SELECT max(i) + n FROM c)"
+        update = f"UPDATE orders SET seen = (SELECT {slow} FROM items)"
+        began = time.monotonic()
+        self.client.sql(update)
+        # Conflicts count as the cause only if there is time for several attempts.
+        timeout = max(3, 10 * (time.monotonic() - began))
         with ThreadPoolExecutor(1) as pool:
             pool.submit(disturb)
             try:
                 with self.assertRaisesRegex(kiln.Error, "kept changing what it had read"):
                     for _ in range(100):  # an attempt can be lucky
-                        self.client.options(timeout=3).sql(
-                            f"UPDATE orders SET seen = (SELECT {slow} FROM items)")
+                        self.client.options(timeout=timeout).sql(update)
             finally:
                 done.set()
 
