@@ -71,8 +71,8 @@ fuzz:
 	@sh mk/deps.sh clang $(DEPS_FUZZ)
 	@$(MAKE) --no-print-directory $(PAR) fuzzers BUILD='$(BUILD)/fuzz' CC=clang \
 	    SANITIZE=fuzzer-no-link,address,undefined
-	@FUZZ_SECONDS=$(FUZZ_SECONDS) KILN_BUILD='$(BUILD)/fuzz' mk/run_fuzzers.sh \
-	    $(patsubst $(BUILD)/%,$(BUILD)/fuzz/%,$(FUZZERS))
+	@echo $(patsubst $(BUILD)/%,$(BUILD)/fuzz/%,$(FUZZERS)) | \
+	    FUZZ_SECONDS=$(FUZZ_SECONDS) KILN_BUILD='$(BUILD)/fuzz' xargs -n 1 -P $(JOBS) mk/run_fuzzers.sh
 
 # Many threads while memory, descriptors, threads and reads are refused by chance, for so long.
 SHORTAGE_SECONDS ?= 600
