@@ -13,7 +13,7 @@
 #
 # Environment:
 #   KILN_BUILD         the build directory (default build); tests get it as an absolute path
-#   KILN_TEST_JOBS     tests at a time (default 2; make test: three per core, as many tests sleep)
+#   KILN_TEST_JOBS     tests at a time (default 2; make test: up to three per core)
 #   KILN_TEST_TIMEOUT  seconds that a test may go without progress (default 300)
 #   KILN_SEED          the seed of every random test (default 1)
 #   KILN_TEST_SIZES    a file like mk/test_sizes.txt: which tests are shortened, and start first

@@ -79,6 +79,9 @@ SLOW_TIMEOUT ?= 2400
 TEST_TIMEOUT ?= $(if $(SANITIZE),$(SLOW_TIMEOUT),300)
 TEST_WRAP    ?= $(if $(findstring thread,$(SANITIZE)),$(shell setarch -R true 2>/dev/null && echo setarch -R))
 
+# Many tests sleep, so three share a core.  Under TSan they would then exceed a node's time limits.
+TESTS_AT_ONCE = $$(($(TEST_JOBS) * 3 / $(if $(findstring thread,$(SANITIZE)),2,1)))
+
 # A part that does not build fails the run, and the rest is tested all the same.
 .PHONY: test
 test:
@@ -87,7 +90,7 @@ test:
 	@$(MAKE) --no-print-directory seaweed || echo "Without SeaweedFS, the tests of S3 are skipped."
 	@rc=0; $(MAKE) --no-print-directory -k $(PAR) $(if $(findstring thread,$(SANITIZE)),,node-peers) build-tests || rc=$$?; \
 	KILN_TEST_SIZES=$(if $(KILN_TEST_LONG),,mk/test_sizes.txt) \
-	KILN_BUILD_RC=$$rc $(RUN_ENV) KILN_TEST_JOBS=$$(($(TEST_JOBS) * 3)) mk/run_tests.sh $(TESTS) \
+	KILN_BUILD_RC=$$rc $(RUN_ENV) KILN_TEST_JOBS=$(TESTS_AT_ONCE) mk/run_tests.sh $(TESTS) \
 	    $(filter-out $(APPLICATIONS),$(EXAMPLES)) $(SHELL_TESTS) $(MORE_TESTS)
 
 # Every test at its full size and with a new seed, then the scripts that are too slow for `make test`.

@@ -22,8 +22,14 @@ refused() { # TEXT ARGUMENT...
     "$kiln" "${@:2}" >out.log 2>err.log && fail "kiln ${*:2} succeeds"
     has_logged err "$1" || fail "kiln ${*:2} does not say: $1"
 }
+# A node has five seconds to sample a container's columns, which a sanitized build can exceed.
+answers_in_time() { # DATABASE SQL
+    "$kiln" sql "$1" "$2" --csv >out.log 2>err.log && return
+    [ -n "${KILN_SANITIZE:-}" ] && has_logged err 'exceeds the time limit' && return 1
+    fail "kiln sql $*"
+}
 gives() { # DATABASE SQL ROWS
-    run sql "$1" "$2" --csv
+    soon answers_in_time "$1" "$2"
     [ "$(tail -n +2 out.log | tr -d '\r' | paste -sd ' ')" = "$3" ] || fail "$1: $2: not $3"
 }
 

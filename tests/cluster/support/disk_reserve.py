@@ -104,7 +104,8 @@ def a_large_delete_on_partitions_says_how_to_proceed():
         assert status == 0, output
     leave_free(100)
     soon(lambda: "OOM" in client.ask("KILN.TXN", "bulk", *PUT)[:4])
-    expect(kiln("sql", bulk, f"DELETE FROM {t}")[1], "delete at most 1,000 rows in each")
+    expect(kiln("sql", bulk, f"DELETE FROM {t}", "--timeout", "100s")[1],
+           "delete at most 1,000 rows in each")
     for where in "id <= 1000", f"id IN (SELECT id FROM {t} LIMIT 1000)":
         status, output = kiln("sql", bulk, f"DELETE FROM {t} WHERE {where}")
         assert status == 0, output
