@@ -334,21 +334,22 @@ a_rollback_behind_a_shortage_brings_back_what_can_be_used(void)
     kiln_db *db = records_open();
     kiln_txn *txn = records_begin(db, KILN_WRITE);
     struct people people = people_define(txn);
-    kiln_status rc = KILN_NOMEM;
     kiln_container found;
     unsigned failed = 0;
+    bool injected = true;
 
     options.flags = KILN_NO_DIRECT_IO;
     OK(kiln_txn_commit(txn));
-    for (uint64_t after = 1; rc != KILN_OK; after++) {
+    /* A success does not end the loop, because a background thread may have taken the fault. */
+    for (uint64_t after = 1; injected; after++) {
         OK(kiln_close(db)); /* no state with room is left over */
         OK(kiln_open(test_path("db"), &options, &db));
         txn = records_begin(db, KILN_WRITE);
         OK(kiln_savepoint(txn));
         ftk_fault_arm(FTK_FAULT_ALLOC, after, 1);
-        rc = kiln_container_find(txn, "people", &found);
+        failed += kiln_container_find(txn, "people", &found) != KILN_OK;
+        injected = ftk_fault_hits(FTK_FAULT_ALLOC) > 0;
         ftk_fault_disarm();
-        failed += rc != KILN_OK;
         OK(kiln_savepoint_rollback(txn));
         (void)person_add(txn, &people, "Ada", "Lovelace", 36);
         OK(kiln_txn_commit(txn));
