@@ -13,6 +13,17 @@ is_set(const atomic_bool *flag)
     return flag != NULL && *flag;
 }
 
+/* The callback may call kiln.  Such a call must not poll this batch, which would call it again. */
+static bool
+caller_interrupts(const struct batch_stop *stop)
+{
+    const struct ftk_interrupt own = ftk_interrupt_set(NULL, NULL);
+    const int interrupted = stop->outer.interrupted(stop->outer.context);
+
+    ftk_interrupt_set(own.interrupted, own.context);
+    return interrupted != 0;
+}
+
 /* The batch runs on its caller's thread, whose interrupt callback it has replaced. */
 static void
 caller_check(struct batch_stop *stop)
@@ -24,8 +35,7 @@ caller_check(struct batch_stop *stop)
         stop->poll_ms = now_ms + FTK_INTERRUPT_POLL_NS / 2000000;
     if (now_ms > stop->deadline_ms)
         stop->cause = BATCH_LATE;
-    else if (polls && stop->outer.interrupted != NULL &&
-             stop->outer.interrupted(stop->outer.context) != 0)
+    else if (polls && caller_interrupts(stop))
         stop->cause = BATCH_INTERRUPTED;
 }
 
@@ -71,9 +81,13 @@ is_stopped(void *step)
 void
 batch__stop_begin(struct batch_step *step, const struct batch *batch)
 {
+    /* Never poll if there is no callback, or if the callback itself runs this batch. */
+    const uint64_t poll_ms = ftk_interrupt_is_set() ? 0 : UINT64_MAX;
+
     step->stop = (struct batch_stop){batch->canceled, batch->revoked, step->stop.full,
                                      .deadline_ms = batch->deadline_ms,
                                      .outer = ftk_interrupt_set(is_stopped, step)};
+    step->stop.poll_ms = poll_ms;
 }
 
 ftk_status

@@ -310,7 +310,7 @@ a_change_of_the_schema_keeps_the_interrupt_callback(void)
 static void
 a_call_can_be_interrupted_and_delays_a_drop(void)
 {
-    const kiln_client_options options = {.size = sizeof(options), .timeout_ms = 20};
+    const kiln_client_options options = {.size = sizeof(options), .timeout_ms = 300};
     kiln_client *client = created("db"), *dropper;
     int count = 0;
 
@@ -325,6 +325,40 @@ a_call_can_be_interrupted_and_delays_a_drop(void)
     kiln_interrupt_set(NULL, NULL);
     MUST(key_use(dropper, "1", &(kiln_client_call){.size = sizeof(brief), .timeout_ms = 60000}));
     kiln_client_close(dropper);
+    kiln_client_close(client);
+}
+
+struct nesting {
+    kiln_client *client; /* its timeout is longer than the time between two polls */
+    int count;
+};
+
+static int
+query_and_interrupt(void *context)
+{
+    struct nesting *nesting = context;
+
+    if (++nesting->count == 1)
+        CHECK_STATUS(kiln_client_sql(nesting->client, ENDLESS, NULL, 0, NULL, NULL), KILN_TIMEOUT);
+    return 1;
+}
+
+static void
+a_call_in_the_interrupt_callback_does_not_poll_it(void)
+{
+    const kiln_client_options options = {.size = sizeof(options), .timeout_ms = 300};
+    kiln_client *client = created("db");
+    struct nesting nesting = {0};
+
+    MUST(kiln_client_open(test_path("db"), &options, &nesting.client));
+    kiln_interrupt_set(query_and_interrupt, &nesting);
+    CHECK_STATUS(kiln_client_sql(client, ENDLESS, NULL, 0, NULL, NULL), KILN_CANCELED);
+    CHECK_EQ(nesting.count, 1);
+    nesting.count = 0;
+    CHECK_STATUS(ftk_interrupt_check(), FTK_CANCELED); /* as a wait in the engine polls it */
+    CHECK_EQ(nesting.count, 1);
+    kiln_interrupt_set(NULL, NULL);
+    kiln_client_close(nesting.client);
     kiln_client_close(client);
 }
 
@@ -543,7 +577,9 @@ TEST_MAIN("client_local", TEST(a_mistyped_address_is_no_directory),
           TEST(a_late_write_has_no_effect), TEST(batches_on_a_sql_table_keep_no_memory),
           TEST(threads_open_create_drop_and_close_together),
           TEST(a_change_of_the_schema_keeps_the_interrupt_callback),
-          TEST(a_call_can_be_interrupted_and_delays_a_drop), TEST(the_timeout_ends_waits_and_work),
-          TEST(a_write_is_synced_or_in_doubt), TEST(the_two_last_errors_stay_apart),
+          TEST(a_call_can_be_interrupted_and_delays_a_drop),
+          TEST(a_call_in_the_interrupt_callback_does_not_poll_it),
+          TEST(the_timeout_ends_waits_and_work), TEST(a_write_is_synced_or_in_doubt),
+          TEST(the_two_last_errors_stay_apart),
           TEST(a_forked_child_cannot_use_the_parents_database),
           TEST(a_read_survives_each_failed_allocation))
