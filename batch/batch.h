@@ -236,7 +236,7 @@ struct batch_stop {
     enum { BATCH_RUNS, BATCH_CANCELED, BATCH_FULL, BATCH_LATE, BATCH_INTERRUPTED } cause;
     uint64_t deadline_ms;       /* 0: none */
     struct ftk_interrupt outer; /* the thread's callback before the batch */
-    uint64_t poll_ms;           /* when a batch with a deadline calls it next; 0: not set yet */
+    uint64_t poll_ms;           /* with a deadline, its next call; 0: not set; UINT64_MAX: never */
 };
 
 /* The INTEGER PRIMARY KEY of the container that was last written (schema_sql.c). */
