@@ -53,6 +53,11 @@ size_of() {
     rank=$((rank + 1)) divisor=1 skip=
 }
 
+# children_cpu -- prints the CPU seconds of the processes that this runner has waited for
+children_cpu() {
+    awk -v hertz="$(getconf CLK_TCK)" '{ printf "%.1f", ($16 + $17) / hertz }' /proc/$$/stat
+}
+
 # run_one DIR TEST -- leaves DIR/output and DIR/result ("passed failed"), prints one line
 run_one() {
     local dir=$1 test=$2 name output status start passed failed why found total command watcher
@@ -110,7 +115,7 @@ run_one() {
     echo "$passed $failed" >"$dir/result"
     {
         if [ "$failed" -eq 0 ]; then
-            printf 'ok    %-56s %4d %5d s\n' "$name" "$passed" $((SECONDS - start))
+            printf 'ok    %-56s %4d %5d s %6s s of CPU\n' "$name" "$passed" $((SECONDS - start)) "$(children_cpu)"
         else
             printf 'FAIL  %-56s %4d passed, %d failed, %d s%s\n' "$name" "$passed" "$failed" \
                 $((SECONDS - start)) "${why:+ ($why)}"
