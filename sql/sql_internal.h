@@ -643,6 +643,16 @@ kiln_status sql_transform_find(kiln_sql *sql, const char *collation, uint32_t *t
 /* ---- sql_json.c ------------------------------------------------------------------------------ */
 
 kiln_status sql_items_get(kiln_sql *sql, const kiln_record *record, struct sql_items *list);
+/* Replaces the contents of a record with the items. */
+kiln_status sql_items_put(kiln_sql *sql, const struct sql_items *list, kiln_record *record);
+/*
+ * A member without a value, such as "tags":[], defines no field.  If it was stored before its field
+ * existed, it is *unbound*: its marks have field 0, and only its key names it.  This gives such
+ * members of a path their field, in a list from sql_items_get.  It removes one whose group also has
+ * the field itself, because JSON output leaves that one out.
+ */
+kiln_status sql_items_bind(kiln_sql *sql, struct sql_items *list, kiln_path path,
+                           bool *changed_out);
 /* All occurrences of a path in a record, each at depth 0 and followed by its contents. */
 kiln_status sql_occurrences(kiln_sql *sql, const kiln_record *record, kiln_path path,
                             struct sql_items *found);

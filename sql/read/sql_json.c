@@ -23,39 +23,123 @@ sql_items_get(kiln_sql *sql, const kiln_record *record, struct sql_items *list)
     return sql_kiln(sql, rc);
 }
 
-/* With `marks`, the result also has those of the field itself, except for its keys. */
-static kiln_status
-path_items(kiln_sql *sql, const kiln_record *record, kiln_path path, bool marks,
-           struct sql_items *found)
+kiln_status
+sql_items_put(kiln_sql *sql, const struct sql_items *list, kiln_record *record)
 {
-    bool after_key = false;
-    uint32_t matched = 0; /* so many fields of the path lead to the current item */
-    kiln_status rc = sql_items_get(sql, record, found);
-    size_t count = found->count;
+    kiln_record *built = NULL; /* the items may point into `record` */
+    kiln_status rc = kiln_record_new(&built);
 
-    found->count = 0;
+    rc = rc != KILN_OK ? rc : kiln_record_append(built, list->items, list->count);
+    rc = sql_kiln(sql, rc != KILN_OK ? rc : kiln_record_copy(record, built));
+    kiln_record_free(built);
+    return rc;
+}
+
+/* How many fields of the path lead to an item, if `matched` led to the one before it? */
+static uint32_t
+path_follow(kiln_path path, uint32_t matched, const kiln_item *item)
+{
+    if (matched > item->depth)
+        matched = item->depth;
+    return matched +
+           (matched == item->depth && matched < path.count && path.fields[matched] == item->field);
+}
+
+/* Does the group or record that contains the item at `at` have a member with this field? */
+static bool
+has_sibling(const struct sql_items *list, size_t at, kiln_field field)
+{
+    const uint32_t depth = list->items[at].depth;
+
+    while (at > 0 && list->items[at - 1].depth >= depth)
+        at--;
+    for (; at < list->count && list->items[at].depth >= depth; at++)
+        if (list->items[at].depth == depth && list->items[at].field == field)
+            return true;
+    return false;
+}
+
+/* A LITERAL after the key means that the key is no field's name. */
+static bool
+key_names(const struct sql_items *list, size_t at, const char *name)
+{
+    const kiln_item *key = &list->items[at];
+
+    return key->data.size == strlen(name) && memcmp(key->data.data, name, key->data.size) == 0 &&
+           at + 1 < list->count && key[1].integer != KILN_MARK_LITERAL;
+}
+
+kiln_status
+sql_items_bind(kiln_sql *sql, struct sql_items *list, kiln_path path, bool *changed_out)
+{
+    enum { KEEP, BIND, REMOVE } action = KEEP; /* for the marks of the current member */
+    const kiln_field field = path.count > 0 ? path.fields[path.count - 1] : 0;
+    char name[KILN_NAME_MAX + 1] = "";
+    uint32_t matched = 0;
+    size_t kept = 0;
+    kiln_status rc = KILN_OK;
+
+    *changed_out = false;
+    for (size_t i = 0; i < list->count && field != 0; i++) {
+        kiln_item *item = &list->items[i];
+
+        matched = path_follow(path, matched, item);
+        if (item->field != 0 || item->depth != path.count - 1 || matched != item->depth) {
+            action = KEEP;
+        } else if (item->integer == KILN_MARK_KEY) {
+            if (name[0] == '\0')
+                SQL_KILN(sql, kiln_field_name(sql->txn, field, name, sizeof(name)));
+            action = !key_names(list, i, name) ? KEEP : has_sibling(list, i, field) ? REMOVE : BIND;
+        }
+        if (action == KEEP)
+            continue;
+        SQL_ASSERT(item->type == KILN_MARK);
+        if (action == BIND && item->integer != KILN_MARK_KEY)
+            item->field = field;
+        else
+            item->type = 0;
+        *changed_out = true;
+    }
+    if (!*changed_out)
+        goto out;
+    for (size_t i = 0; i < list->count; i++)
+        if (list->items[i].type != 0)
+            list->items[kept++] = list->items[i];
+    list->count = kept;
+out:
+    return rc;
+}
+
+/* Keeps the items of a path.  With `marks`, that includes the field's own, except for its keys. */
+static void
+path_select(struct sql_items *list, kiln_path path, bool marks)
+{
+    const size_t count = list->count;
+    bool after_key = false;
+    uint32_t matched = 0;
+
+    list->count = 0;
     for (size_t i = 0; i < count; i++) {
-        kiln_item item = found->items[i];
-        if (matched > item.depth)
-            matched = item.depth;
-        if (matched == item.depth && matched < path.count && path.fields[matched] == item.field)
-            matched++;
+        kiln_item item = list->items[i];
+        matched = path_follow(path, matched, &item);
         bool own_mark = item.type == KILN_MARK && item.depth == path.count - 1;
         bool is_key = own_mark && (item.integer == KILN_MARK_KEY ||
                                    (after_key && item.integer == KILN_MARK_LITERAL));
         after_key = is_key;
         if (matched == path.count && (!own_mark || (marks && !is_key))) {
             item.depth -= path.count - 1;
-            found->items[found->count++] = item;
+            list->items[list->count++] = item;
         }
     }
-    return rc;
 }
 
 kiln_status
 sql_occurrences(kiln_sql *sql, const kiln_record *record, kiln_path path, struct sql_items *found)
 {
-    return path_items(sql, record, path, false, found);
+    kiln_status rc = sql_items_get(sql, record, found);
+
+    path_select(found, path, false);
+    return rc;
 }
 
 /* Is there an occurrence or an array?  Nulls alone are SQL's NULL. */
@@ -123,14 +207,19 @@ sql_json_of_column(kiln_sql *sql, const struct sql_column *column, const kiln_re
                    char **json_out)
 {
     kiln_path path = {.fields = column->path, .count = column->path_count};
-    kiln_status rc = path_items(sql, record, path, true, &sql->found);
+    struct sql_items *list = &sql->found;
+    bool changed;
+    kiln_status rc;
 
     *json_out = NULL;
-    if (rc == KILN_OK)
-        rc = overflow_check(sql, column);
-    if (rc != KILN_OK || !has_value(&sql->found))
-        return rc;
-    return sql_json_write(sql, sql->found.items, sql->found.count, column->repeated, json_out);
+    SQL_TRY(overflow_check(sql, column));
+    SQL_TRY(sql_items_get(sql, record, list));
+    SQL_TRY(sql_items_bind(sql, list, path, &changed));
+    path_select(list, path, true);
+    if (has_value(list))
+        rc = sql_json_write(sql, list->items, list->count, column->repeated, json_out);
+out:
+    return rc;
 }
 
 /*
@@ -161,15 +250,10 @@ part_settle(const struct sql_table *table, kiln_field field, bool declared, bool
             list->items[kept++] = *item;
     }
     if (kept < list->count || renamed) {
-        kiln_record *settled = NULL;
-
         list->count = kept;
         if (renamed)
             SQL_TRY(sql_members_mark(table, list));
-        rc = kiln_record_new(&settled);
-        rc = rc != KILN_OK ? rc : kiln_record_append(settled, list->items, list->count);
-        rc = sql_kiln(sql, rc != KILN_OK ? rc : kiln_record_copy(sql->part, settled));
-        kiln_record_free(settled);
+        rc = sql_items_put(sql, list, sql->part);
     }
 out:
     return rc;

@@ -30,10 +30,11 @@ record_move(const struct move *move)
     struct sql_items *list = &sql->found;
     bool inside = false;
     size_t kept = 0;
-    bool found = false;
+    bool found = false, changed;
     kiln_status rc;
 
     SQL_TRY(sql_items_get(sql, sql->record, list));
+    SQL_TRY(sql_items_bind(sql, list, (kiln_path){.fields = &move->from, .count = 1}, &changed));
     for (size_t i = 0; i < list->count; i++) {
         kiln_item item = list->items[i];
         inside = item.depth == 0 ? item.field == move->from : inside;

@@ -163,6 +163,23 @@ sql_items_are_identical(const kiln_item *a, const kiln_item *b)
            (a->data.size == 0 || memcmp(a->data.data, b->data.data, a->data.size) == 0);
 }
 
+/* An edit finds members by their field, so it would leave an unbound one in the record. */
+static kiln_status
+column_bind(struct sql_row *row, const struct sql_column *column)
+{
+    kiln_path path = {.fields = column->path, .count = column->path_count};
+    kiln_sql *sql = row->sql;
+    bool changed;
+    kiln_status rc;
+
+    SQL_TRY(sql_items_get(sql, row->record, &sql->found));
+    SQL_TRY(sql_items_bind(sql, &sql->found, path, &changed));
+    if (changed)
+        rc = sql_items_put(sql, &sql->found, row->record);
+out:
+    return rc;
+}
+
 /* Replaces all occurrences of the column with an item or with the fields of `values`.  With
  * neither, it removes them. */
 static kiln_status
@@ -176,10 +193,14 @@ column_replace(struct sql_row *row, const struct sql_column *column, const kiln_
                       .items = item,
                       .item_count = item != NULL,
                       .record = values};
+    kiln_status rc =
+        sql_column_is_json(column) && !row->appends ? column_bind(row, column) : KILN_OK;
 
+    if (rc != KILN_OK)
+        return rc;
     for (uint32_t i = 0; i < column->path_count; i++)
         steps[i] = (kiln_step){column->path[i], i + 1 == column->path_count ? KILN_EVERY : 0};
-    kiln_status rc = kiln_record_edit(row->record, &edit, 1);
+    rc = kiln_record_edit(row->record, &edit, 1);
     return rc == KILN_NOTFOUND && edit.kind == KILN_EDIT_REMOVE ? KILN_OK : sql_kiln(row->sql, rc);
 }
 
@@ -470,17 +491,21 @@ sql_record_value(const struct sql_table *table, const kiln_record *record, int n
     kiln_status rc = KILN_OK;
 
     *value_out = (kiln_datum){0};
-    if (column->path_count == 0 || kiln_record_find(record, column->path[0], 0, &item) != KILN_OK)
+    if (column->path_count == 0 || column->path[0] == 0)
         return KILN_OK;
-    if (column->path_count > 1 && !sql_column_is_json(column)) {
-        rc = sql_occurrences(sql, record, sql_path_of(table, number), &sql->found);
-        if (rc != KILN_OK || sql->found.count == 0)
-            return rc;
-        item = sql->found.items[0];
-    }
-    if (!sql_column_is_json(column) && item.type != KILN_GROUP) {
-        *value_out = sql_datum_of_item(&item);
-        return KILN_OK;
+    if (!sql_column_is_json(column)) { /* an empty array is JSON without an occurrence */
+        if (kiln_record_find(record, column->path[0], 0, &item) != KILN_OK)
+            return KILN_OK;
+        if (column->path_count > 1) {
+            rc = sql_occurrences(sql, record, sql_path_of(table, number), &sql->found);
+            if (rc != KILN_OK || sql->found.count == 0)
+                return rc;
+            item = sql->found.items[0];
+        }
+        if (item.type != KILN_GROUP) {
+            *value_out = sql_datum_of_item(&item);
+            return KILN_OK;
+        }
     }
     rc = sql_json_of_column(sql, column, record, &json);
     *value_out = sql_text_datum(json);

@@ -191,6 +191,27 @@ class PartitionSql(OneNode):
         ]:
             self.assertEqual(result(self.client, text), result(directory, text), text)
 
+    def test_an_empty_array_may_be_older_than_its_field(self):
+        directory = self.enterContext(kiln.connect("directory"))
+        directory.create()
+        for client in directory, self.client:
+            def rows(text):
+                return [tuple(row) for row in client.sql(text)]
+
+            client.transact(Batch().define_container("t"))
+            client.put("t", 1, {"n": 1, "tags": []})
+            client.put("t", 2, {"n": 2, "text": "x" * 100000, "tags": []})  # read by its fields
+            client.put("t", 3, {"n": 3, "tags": []})
+            client.put("t", 4, {"n": 4, "tags": []})
+            client.put("t", 5, {"n": 5, "tags": ["x"]})
+            self.assertEqual(rows("SELECT tags FROM t ORDER BY n"), [("[]",)] * 4 + [('["x"]',)])
+            self.assertEqual(rows("UPDATE t SET n = n + 0 WHERE n = 1 RETURNING tags"), [("[]",)])
+            client.sql("UPDATE t SET tags = NULL WHERE n = 3")
+            client.sql("UPDATE t SET tags = '[null]' WHERE n = 4")
+            self.assertEqual(rows("SELECT n FROM t WHERE tags IS NULL"), [(3,)])
+            self.assertEqual([dict(client.get("t", id)) for id in (1, 3, 4)],
+                             [{"n": 1, "tags": []}, {"n": 3}, {"n": 4, "tags": [None]}])
+
     def test_a_key_is_its_record_id_and_finds_one_partition(self):
         self.client.sql(SCHEMA)
         self.client.sql("INSERT INTO users(id, email) VALUES (17, 'a'), (0, 'b'), (-5, 'c')")

@@ -215,6 +215,7 @@ struct field_list {
     uint32_t count;
 };
 
+/* Field 0 is a member that was stored before its field existed, so it may be a listed one. */
 static bool
 is_listed(const void *context, kiln_field field)
 {
@@ -223,7 +224,7 @@ is_listed(const void *context, kiln_field field)
     for (uint32_t i = 0; list->fields != NULL && i < list->count; i++)
         if (list->fields[i] == field)
             return true;
-    return list->fields == NULL;
+    return list->fields == NULL || field == 0;
 }
 
 kiln_status
