@@ -427,6 +427,8 @@ sql_master_redirect(kiln_sql *sql, const char *text, char **text_out)
     if (!sql_contains(text, "sqlite_"))
         return KILN_OK;
     SQL_TRY(sql_sources_find(sql, text, &sources));
+    if (sources.count == 0)
+        goto out;
     for (const struct sql_source *at = sources.items; at < sources.items + sources.count; at++) {
         if (!is_redirected(at))
             continue;
