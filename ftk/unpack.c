@@ -3,10 +3,11 @@
 #include "ftk/unpack.h"
 
 #include <errno.h>
+#include <fnmatch.h>
+#include <limits.h>
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
-#include <strings.h>
 #include <unistd.h>
 #include <zlib.h>
 
@@ -249,7 +250,8 @@ layer_push(struct ftk_unpacker *unpacker, const struct ftk_unpack_format *format
         return FTK_FAIL(FTK_INVALID, "the input is packed more than the limit of %d times",
                         FTK_UNPACK_DEPTH_MAX);
     layer = &unpacker->layers[++unpacker->depth];
-    *layer = (struct ftk_unpack_layer){format, .unpacker = unpacker, .produced = layer->produced};
+    *layer = (struct ftk_unpack_layer){format, .unpacker = unpacker, .produced = layer->produced,
+                                       .path_size = unpacker->path.size};
     return format->open(layer);
 }
 
@@ -266,25 +268,35 @@ layer_pop(struct ftk_unpacker *unpacker)
 
 /* ---- members --------------------------------------------------------------------------------- */
 
+/* Whether the name matches one of the patterns, which `list` separates by spaces. */
 static bool
-is_listed(const char *word, size_t size, const char *const *list)
+is_listed(const char *name, const char *list)
 {
-    for (; *list != NULL; list++)
-        if (strlen(*list) == size && strncasecmp(word, *list, size) == 0)
+    char pattern[32];
+
+    for (size_t size; *list != 0; list += size + (list[size] != 0)) {
+        size = strcspn(list, " ");
+        FTK_ASSERT(size < sizeof(pattern));
+        *(char *)mempcpy(pattern, list, size) = 0;
+        if (fnmatch(pattern, name, FNM_CASEFOLD) == 0)
             return true;
+    }
     return false;
 }
 
-static bool
-is_documentation(const char *name)
+enum ftk_name_kind
+ftk_name_kind(const char *name)
 {
-    static const char *const stems[] = {"readme",    "license",  "licence", "copying",    "notice",
-                                        "changelog", "citation", "md5sums", "sha256sums", NULL};
-    static const char *const endings[] = {".md", ".rst", ".pdf", ".html", ".md5", ".sha256", NULL};
-    const char *ending = strrchr(name, '.');
-
-    return is_listed(name, strcspn(name, "."), stems) ||
-           (ending != NULL && is_listed(ending, strlen(ending), endings));
+    if (is_listed(name, ".* _SUCCESS _metadata _common_metadata _temporary _started_* _committed_* "
+                        "*.crc *_$folder$ __MACOSX"))
+        return FTK_NAME_MARKER;
+    if ((name[0] == '_' && strchr(name, '=') == NULL) ||
+        is_listed(name, "README README.* CITATION CITATION.* LICEN[CS]E LICEN[CS]E.txt NOTICE "
+                        "NOTICE.txt COPYING COPYING.* CHANGELOG CHANGELOG.txt *.md *.rst *.pdf "
+                        "*.html *SUMS MD5SUMS.* SHA*SUMS.* *.md5 *.sha1 *.sha256 *.sha512 *~ *.tmp "
+                        "*.crdownload *.part *.partial Thumbs.db desktop.ini"))
+        return FTK_NAME_OTHER;
+    return FTK_NAME_DATA;
 }
 
 /* Keep the end of a name, without what a terminal would act on. */
@@ -309,23 +321,40 @@ name_keep(char kept[FTK_UNPACK_NAME_MAX + 1], const char *name)
     *kept = 0;
 }
 
-/* Whether a file is neither hidden nor documentation.  The latter is added to the list. */
-static bool
-name_is_data(struct ftk_unpacker *unpacker, const char *path)
+static void
+left_out_add(struct ftk_unpacker *unpacker, const char *name)
 {
-    const char *slash = strrchr(path, '/'), *name = slash != NULL ? slash + 1 : path;
     char kept[FTK_UNPACK_NAME_MAX + 1], *list = unpacker->left_out;
     size_t used = strlen(list);
     bool fits;
 
-    if (name[0] == '.' || !is_documentation(name))
-        return name[0] != '.';
     name_keep(kept, name);
     fits = used + strlen(kept) + sizeof(", , ...") <= sizeof(unpacker->left_out);
     if (used < 3 || strcmp(list + used - 3, "...") != 0)
         snprintf(list + used, sizeof(unpacker->left_out) - used, "%s%s", used > 0 ? ", " : "",
                  fits ? kept : "...");
-    return false;
+}
+
+/* As in a search of folders, the first name of the path that is no data decides. */
+static ftk_status
+path_check(struct ftk_unpacker *unpacker, const char *path, bool *data_out)
+{
+    enum ftk_name_kind kind = FTK_NAME_DATA;
+    char name[NAME_MAX + 1];
+
+    for (size_t size; *path != 0 && kind == FTK_NAME_DATA; path += size + (path[size] != 0)) {
+        size = strcspn(path, "/");
+        snprintf(name, sizeof(name), "%.*s", (int)size, path);
+        if (strcmp(name, FTK_DELTA_LOG) == 0)
+            return FTK_FAIL(FTK_INVALID, FTK_DELTA_PROBLEM "; unpack the archive, and export the "
+                                                           "table or load each current file alone");
+        if (strcmp(name, ".") != 0 && strcmp(name, "..") != 0)
+            kind = ftk_name_kind(name);
+    }
+    if (kind == FTK_NAME_OTHER)
+        left_out_add(unpacker, name);
+    *data_out = kind == FTK_NAME_DATA;
+    return FTK_OK;
 }
 
 /* Read an archive's current file to its end.  That verifies it, and counts it against the limit. */
@@ -350,6 +379,7 @@ file_next(struct ftk_unpacker *unpacker, bool in_file)
     for (; unpacker->depth > 0; in_file = true) {
         struct ftk_unpack_layer *top = &unpacker->layers[unpacker->depth];
         const char *name = NULL;
+        bool data;
 
         if (top->format->next != NULL) {
             FTK_TRY(in_file ? file_drain(top) : FTK_OK);
@@ -360,12 +390,17 @@ file_next(struct ftk_unpacker *unpacker, bool in_file)
             continue;
         }
         top->ended = false;
-        if (!name_is_data(unpacker, name))
+        FTK_TRY(path_check(unpacker, name, &data));
+        if (!data)
             continue;
+        unpacker->path.size = top->path_size;
+        ftk_buffer_printf(&unpacker->path, "%s%s", top->path_size > 0 ? "/" : "", name);
+        FTK_TRY(ftk_buffer_status(&unpacker->path));
         name_keep(unpacker->member.name, name);
         FTK_TRY(layer_produce(top, &top->head, BLOCK_BYTES));
         if (!top->ended)
             goto out;
+        unpacker->has_empty = true;
     }
     unpacker->exhausted = unpacker->begun = true;
 out:
@@ -409,8 +444,16 @@ member_next(struct ftk_unpacker *unpacker)
         if (format->next != NULL)
             FTK_TRY(file_next(unpacker, false));
     }
-    if (rc == FTK_OK && unpacker->member_count == 0)
-        rc = FTK_FAIL(FTK_INVALID, "the archive has no data file");
+    if (rc != FTK_OK || unpacker->member_count > 0)
+        goto out;
+    if (!unpacker->has_empty)
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "the archive has no data file, by the names in it; to load "
+                                      "one anyway, unpack it and name it"));
+    FTK_ASSERT(unpacker->depth == 0); /* the rest of the descriptor is the empty member */
+    ftk_buffer_clear(&unpacker->layers[0].head);
+    unpacker->layers[0].ended = true;
+    unpacker->member_count = 1;
+    unpacker->exhausted = unpacker->begun = false;
 out:
     return rc;
 }
@@ -464,6 +507,7 @@ ftk_unpack_close(struct ftk_unpacker *unpacker)
     while (unpacker->depth > 0)
         layer_pop(unpacker);
     ftk_buffer_release(&unpacker->layers[0].head);
+    ftk_buffer_release(&unpacker->path);
     ftk_free(unpacker);
 }
 
@@ -480,6 +524,12 @@ ftk_unpack_next(struct ftk_unpacker *unpacker)
     ftk_status rc = status_keep(unpacker, usable ? member_next(unpacker) : FTK_OK);
 
     return rc == FTK_OK && unpacker->exhausted ? FTK_ANSWER(FTK_NOTFOUND, "no more members") : rc;
+}
+
+struct ftk_span
+ftk_unpack_peek(const struct ftk_unpacker *unpacker)
+{
+    return ftk_buffer_span(&unpacker->layers[unpacker->depth].head);
 }
 
 ftk_status

@@ -7,9 +7,9 @@
  *
  *     descriptor -> zstd -> tar -> gzip -> the bytes of the member 2025/a.csv.gz
  *
- * A member is a data file of an archive: a regular file that is not empty, hidden, a licence or
- * other documentation.  Input without an archive is one member without a name.  Nothing is written
- * to disk, so names serve only in messages and as a hint at the format.
+ * A member is a file of an archive that is not empty, and whose path has only names of the kind
+ * FTK_NAME_DATA.  Input without an archive is one member without a name, and so is an archive whose
+ * data files are all empty.  Nothing is written to disk, so no name is used as a path.
  *
  * The library knows gzip.  A program passes other formats in, with the libraries that they need.
  */
@@ -32,6 +32,18 @@ enum {
     FTK_UNPACK_RATIO_MAX = 1100,
 };
 
+/* What the name of a file or a folder says about it, in an archive and on disk alike. */
+enum ftk_name_kind {
+    FTK_NAME_DATA,
+    FTK_NAME_MARKER, /* it is hidden, or the writer of a data set has left it, as _SUCCESS */
+    FTK_NAME_OTHER,  /* documentation, a checksum or a temporary file; the user gets a note */
+};
+
+enum ftk_name_kind ftk_name_kind(const char *name);
+
+#define FTK_DELTA_LOG "_delta_log"
+#define FTK_DELTA_PROBLEM "a Delta Lake table also keeps deleted rows in its files"
+
 struct ftk_unpack_layer {
     const struct ftk_unpack_format *format; /* NULL: the descriptor */
     void *state;                            /* of the format */
@@ -40,6 +52,7 @@ struct ftk_unpack_layer {
     struct ftk_buffer head; /* was read to detect the next layer, and is returned first */
     bool ended;
     uint64_t produced; /* by all layers that have had this depth */
+    size_t path_size;  /* of the file that holds this layer */
 };
 
 /* A function returns FTK_INVALID for damaged or truncated data, and no call follows an error. */
@@ -85,12 +98,14 @@ struct ftk_unpacker {
     uint64_t member_count;                /* so far, with the current one */
     bool begun;                           /* the current member has been read from, or passed */
     uint64_t bytes_read;                  /* from the descriptor */
-    char left_out[FTK_UNPACK_LIST_BYTES]; /* the names of documentation so far, as many as fit */
+    char left_out[FTK_UNPACK_LIST_BYTES]; /* the names of FTK_NAME_OTHER so far, as many as fit */
+    /* The member's whole path, after those of the archives around it.  It is a string, or empty. */
+    struct ftk_buffer path;
 
     struct ftk_unpack_options options;
     struct ftk_unpack_layer layers[FTK_UNPACK_DEPTH_MAX + 1];
     size_t depth;
-    bool exhausted;
+    bool exhausted, has_empty;
     atomic_bool canceled;
     struct ftk_error error; /* every later call returns it again */
 };
@@ -108,12 +123,16 @@ void ftk_unpack_cancel(struct ftk_unpacker *unpacker);
  *
  * Returns:
  *   FTK_NOTFOUND     the last member has been passed, and the input is complete
- *   FTK_INVALID      the data is damaged or truncated, exceeds a limit above, or has no member
+ *   FTK_INVALID      the data is damaged or truncated, exceeds a limit above, has no data file, or
+ *                    is a Delta Lake table
  *   FTK_UNSUPPORTED  the library for a format cannot be loaded
  *   FTK_CANCELED     a signal interrupted the read
  *   FTK_IO, FTK_NOMEM
  */
 ftk_status ftk_unpack_next(struct ftk_unpacker *unpacker);
+
+/* The first bytes of a member that is not begun, borrowed until the next call. */
+struct ftk_span ftk_unpack_peek(const struct ftk_unpacker *unpacker);
 
 /* Append up to `size` bytes of the current member.  It appends none only at the member's end.  Of
  * plain text and gzip it returns what the descriptor has ready.  Errors are as above. */

@@ -6,6 +6,7 @@
  * every step.  libarchive accepts some incomplete input, and the checks at the end of a layer
  * refuse it:
  *
+ *     streams it takes an error before the first byte for the format "empty"
  *     bzip2   it stops at a later stream whose signature is damaged or truncated
  *     tar     it takes the end of the input between two files for the end of the archive
  *     zip     it passes over a file whose signature is damaged, and reads no central directory
@@ -52,6 +53,7 @@ enum {
     F(archive_read_next_header)                                                                    \
     F(archive_read_open)                                                                           \
     F(archive_read_set_format_option)                                                              \
+    F(archive_read_support_format_empty)                                                           \
     F(archive_read_support_format_raw)                                                             \
     F(archive_read_support_format_tar)                                                             \
     F(archive_read_support_format_zip_streamable)
@@ -266,9 +268,12 @@ stream_open(struct ftk_unpack_layer *layer)
     ftk_status rc;
 
     FTK_TRY(reader_new(layer, &reader));
-    if (lib.archive_read_support_format_raw(reader->archive) != ARCHIVE_OK)
+    if (lib.archive_read_support_format_raw(reader->archive) != ARCHIVE_OK ||
+        lib.archive_read_support_format_empty(reader->archive) != ARCHIVE_OK)
         FTK_TRY(reader_fail(reader, NULL));
     FTK_TRY(reader_start(reader, lib.archive_read_append_filter(reader->archive, filter)));
+    if (lib.archive_error_string(reader->archive) != NULL)
+        FTK_TRY(reader_fail(reader, NULL));
     FTK_TRY(reader_next(reader, &name));
 out:
     return rc;
@@ -278,8 +283,11 @@ static ftk_status
 stream_read(struct ftk_unpack_layer *layer, uint8_t *to, size_t size, size_t *count_out)
 {
     struct reader *reader = layer->state;
-    ftk_status rc = reader_read(layer, to, size, count_out);
+    ftk_status rc = FTK_OK;
 
+    *count_out = 0;
+    if (reader->file_count > 0) /* an empty stream has no file */
+        rc = reader_read(layer, to, size, count_out);
     if (rc == FTK_OK && *count_out == 0 &&
         (!reader->input_ended ||
          (uint64_t)lib.archive_filter_bytes(reader->archive, -1) != reader->input_bytes))

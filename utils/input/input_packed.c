@@ -81,6 +81,13 @@ member_seek(struct packed *packed, uint64_t index)
     packed->member = unpacker->member;
     packed->options.member_index = index;
     packed->several |= index > 0;
+    /* The plug-in reads a descriptor, and needs the end of a Parquet file first. */
+    if (input_arrow_source.recognizes(packed->member.name, ftk_unpack_peek(unpacker)))
+        return member_status(packed, FTK_FAIL(FTK_INVALID,
+                                              "a Parquet or Arrow file cannot be read %s; unpack "
+                                              "it first, and load the result",
+                                              packed->member.archive != NULL ? "inside an archive"
+                                                                             : "while compressed"));
     return FTK_OK;
 }
 
@@ -273,8 +280,11 @@ packed_notes(const void *reader, FILE *out)
         fprintf(out, NOTE "the input is a %s archive, and its one data file is loaded: %s\n",
                 packed->member.archive, packed->member.name);
     if (packed->left_out[0] != 0)
-        fprintf(out, NOTE "these files of the archive are left out as documentation: %s\n",
-                packed->left_out);
+        fprintf(
+            out,
+            NOTE
+            "these files of the archive are skipped as temporary, or left out as documentation: %s; unpack a file to load it\n",
+            packed->left_out);
     if (!packed->several)
         text->notes(packed->reader, out);
     else if (packed->notes.size > 0)

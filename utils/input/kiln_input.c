@@ -25,7 +25,8 @@ foreign_refuse(struct ftk_text text)
         {"7z\xbc\xaf", "a 7-Zip archive; unpack it first"},
         {"%PDF-", "a PDF document, not CSV or JSON"},
         {"version https://git-lfs", "a Git LFS pointer; fetch the file with git lfs pull"},
-        {"PAR1\x15", "a Parquet file; unpack it first"},
+        {"PAR1\x15", "a Parquet file; name it instead of piping it"},
+        {"Obj\x01", "an Avro file; convert it to Parquet or JSON"},
         {"SQLite format 3", "an SQLite database; export a table as CSV or JSON"},
         {"<?xml", "XML, not CSV or JSON"},
         {"<!DOCTYPE", "HTML, not CSV or JSON"},
@@ -69,6 +70,8 @@ is_csv(const struct utils_input *input)
 {
     const char *at = input__pending(input).bytes;
 
+    if (input->options.several && input__pending(input).size == 0) /* a part without rows */
+        return false;
     if (input->options.csv || !input->options.infer)
         return input->options.csv;
     if (input->options.member != NULL || input->options.orient != UTILS_INPUT_ORIENT_DETECT ||

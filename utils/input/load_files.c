@@ -9,6 +9,9 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
+
+#include "ftk/unpack.h"
 
 enum { SHOWN_PATH_MAX = 150 };
 
@@ -56,52 +59,38 @@ path_fail(ftk_status status, const char *path, const char *problem)
 
 /* ---- names that hold no data ----------------------------------------------------------------- */
 
-static bool
-matches_any(const char *name, const char *const *patterns)
+size_t
+load_folder_size(const char *path)
 {
-    for (; *patterns != NULL; patterns++)
-        if (fnmatch(*patterns, name, FNM_CASEFOLD) == 0)
+    const char *slash = strrchr(path, '/');
+
+    return slash != NULL ? (size_t)(slash - path) + 1 : 0;
+}
+
+bool
+load_is_in_delta_table(const char *real)
+{
+    char log[PATH_MAX + sizeof(FTK_DELTA_LOG)];
+
+    if (strstr(real, "/" FTK_DELTA_LOG "/") != NULL) /* the log itself is plain JSON */
+        return false;
+    for (const char *at = real; (at = strchr(at, '/')) != NULL; at++) {
+        snprintf(log, sizeof(log), "%.*s/" FTK_DELTA_LOG, (int)(at - real), real);
+        if (access(log, F_OK) == 0)
             return true;
+    }
     return false;
 }
 
-/* What writers of data sets leave in their folders. */
+/* Whether a file or a folder is skipped because of the last name in its path. */
 static bool
-is_marker(const char *name)
+is_left_out(struct load_finder *finder, const char *path)
 {
-    static const char *const patterns[] = {
-        ".*",           "_SUCCESS", "_metadata",  "_common_metadata", "_temporary", "_started_*",
-        "_committed_*", "*.crc",    "*_$folder$", "__MACOSX",         NULL};
+    const enum ftk_name_kind kind = ftk_name_kind(path + load_folder_size(path));
 
-    return matches_any(name, patterns);
-}
-
-/* Documentation, checksums and unfinished files.  The user hears of these. */
-static bool
-is_no_data(const char *name)
-{
-    static const char *const patterns[] = {
-        "README",    "README.txt",  "LICEN[CS]E", "LICEN[CS]E.txt", "NOTICE", "NOTICE.txt",
-        "COPYING",   "*.md",        "*SUMS",      "*.md5",          "*.sha1", "*.sha256",
-        "*.sha512",  "*~",          "*.tmp",      "*.crdownload",   "*.part", "*.partial",
-        "Thumbs.db", "desktop.ini", NULL};
-
-    return (name[0] == '_' && strchr(name, '=') == NULL) || matches_any(name, patterns);
-}
-
-/* Whether search->path, whose last component is `name`, is left out of a folder. */
-static bool
-is_left_out(struct search *search, const char *name)
-{
-    struct load_finder *finder = search->finder;
-
-    if (is_marker(name))
-        return true;
-    if (!is_no_data(name))
-        return false;
-    if (finder->ignored++ == 0)
-        snprintf(finder->first_ignored, sizeof(finder->first_ignored), "%.255s", search->path);
-    return true;
+    if (kind == FTK_NAME_OTHER && finder->ignored++ == 0)
+        snprintf(finder->first_ignored, sizeof(finder->first_ignored), "%.255s", path);
+    return kind != FTK_NAME_DATA;
 }
 
 /* ---- folders --------------------------------------------------------------------------------- */
@@ -152,12 +141,13 @@ entry_visit(struct search *search, const char *name, const char *pattern,
 
     snprintf(component, sizeof(component), "%.*s", (int)size, pattern);
     if (size == 0 || strcmp(component, "**") == 0)
-        return is_marker(name) || (size == 0 ? is_left_out(search, name) : is_no_data(name))
+        return (size == 0 ? is_left_out(search->finder, search->path)
+                          : ftk_name_kind(name) != FTK_NAME_DATA)
                    ? FTK_OK
                    : path_visit(search, pattern, folder);
+    /* A pattern such as *.tmp asks for the files that others skip. */
     if (fnmatch(component, name, FNM_PERIOD) != 0 ||
-        (strchr("*?[", component[0]) != NULL && component[size - 1] == '*' &&
-         is_left_out(search, name)))
+        (ftk_name_kind(component) == FTK_NAME_DATA && is_left_out(search->finder, search->path)))
         return FTK_OK;
     return path_visit(search, rest, folder);
 }
@@ -203,10 +193,6 @@ pattern_visit(struct search *search, const char *pattern, const struct ancestor 
     }
     if (folder_has(search, "data.kdb")) /* a database, such as the one that is being loaded */
         goto out;
-    if (size == 0 && folder_has(search, "_delta_log"))
-        FTK_TRY(path_fail(FTK_INVALID, search->path,
-                          "a Delta Lake table also keeps deleted rows in its files; export the "
-                          "table, or name the files"));
     if (size == 2 && strncmp(pattern, "**", 2) == 0) {
         FTK_TRY(pattern_visit(search, rest, folder));
         if (*rest == 0)
@@ -243,8 +229,8 @@ path_visit(struct search *search, const char *pattern, const struct ancestor *pa
     return search->finder->found(search->finder->context, search->path);
 }
 
-ftk_status
-load_files_find(struct load_finder *finder, const char *argument)
+static ftk_status
+argument_visit(struct load_finder *finder, const char *argument)
 {
     struct search search = {.finder = finder};
     const bool pattern = is_pattern(argument);
@@ -262,5 +248,51 @@ load_files_find(struct load_finder *finder, const char *argument)
     if (rc == FTK_OK && search.count == 0)
         rc = path_fail(FTK_NOTFOUND, argument,
                        pattern ? "no file matches the pattern" : "the folder has no data file");
+    return rc;
+}
+
+/* The number of leading arguments that lie in one folder.  *all_out: they are what the shell gives
+ * for a star there, and one of them is data. */
+static int
+run_measure(char *const *arguments, int count, bool *all_out)
+{
+    const size_t size = load_folder_size(arguments[0]);
+    char folder[PATH_MAX];
+    int run = 0, data = 0, visible = 0;
+    DIR *entries;
+
+    for (; run < count && load_folder_size(arguments[run]) == size &&
+           strncmp(arguments[run], arguments[0], size) == 0;
+         run++)
+        data += ftk_name_kind(arguments[run] + size) == FTK_NAME_DATA;
+    snprintf(folder, sizeof(folder), "%.*s.", (int)size, arguments[0]);
+    if (data > 0 && data < run && (entries = opendir(folder)) != NULL) {
+        for (const struct dirent *entry; (entry = readdir(entries)) != NULL;)
+            visible += entry->d_name[0] != '.';
+        closedir(entries);
+    }
+    *all_out = visible == run;
+    return run;
+}
+
+/* The shell may have expanded a pattern.  It matches no hidden name, so the user has named those. */
+ftk_status
+load_files_find(struct load_finder *finder, char *const *arguments, int count)
+{
+    bool all = false, found = false;
+    ftk_status rc = FTK_OK;
+
+    for (int i = 0, run_end = 0; i < count && rc == FTK_OK; i++) {
+        const char *name = arguments[i] + load_folder_size(arguments[i]);
+
+        if (i == run_end)
+            run_end += run_measure(arguments + i, count - i, &all);
+        if (name[0] != '.' && (all || ftk_name_kind(name) == FTK_NAME_MARKER) &&
+            (found || i + 1 < count) && access(arguments[i], F_OK) == 0 &&
+            is_left_out(finder, arguments[i]))
+            continue;
+        found = true;
+        rc = argument_visit(finder, arguments[i]);
+    }
     return rc;
 }

@@ -12,18 +12,23 @@ struct load_finder {
     /* `path` is borrowed.  An error ends the search. */
     ftk_status (*found)(void *context, const char *path);
     void *context;
-    uint64_t ignored; /* files in folders that hold no data, apart from hidden ones and markers */
+    uint64_t ignored; /* names of the kind FTK_NAME_OTHER */
     char first_ignored[256];
 };
 
 /*
- * Report the regular files that one argument names.  A folder stands for the data files at any
+ * Report the regular files that the arguments name.  A folder stands for the data files at any
  * depth below it.  A name that does not exist is a pattern as in the shell, where a component "**"
  * stands for any number of folders.  The entries of a folder are sorted as by strcmp.
  *
- * Returns FTK_NOTFOUND if there is no such file, FTK_INVALID for a pipe or a device, or FTK_IO.
+ * Returns FTK_NOTFOUND if an argument has no file, FTK_INVALID for a pipe or a device, or FTK_IO.
  * The message starts with the path.
  */
-ftk_status load_files_find(struct load_finder *finder, const char *argument);
+ftk_status load_files_find(struct load_finder *finder, char *const *arguments, int count);
+
+/* Whether a folder above this real path has the log of a Delta Lake table. */
+bool load_is_in_delta_table(const char *real);
+/* The size of the path up to its last slash, and with it. */
+size_t load_folder_size(const char *path);
 
 #endif

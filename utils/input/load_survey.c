@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "ftk/clock.h"
+#include "ftk/unpack.h"
 #include "utils/input/load_files.h"
 #include "utils/input/load_internal.h"
 #include "utils/mirror/kiln_mirror.h"
@@ -46,6 +47,24 @@ is_lasting_file(const char *path)
     return lasting;
 }
 
+/* Several names may come from a pattern, which also matches the files that the table has replaced. */
+static ftk_status
+delta_check(struct load *load, const struct load_file *file)
+{
+    const size_t size = file->real != NULL ? load_folder_size(file->real) : 0;
+
+    if (size == 0 || (file > load->files && strncmp(file->real, file[-1].real, size) == 0) ||
+        !load_is_in_delta_table(file->real))
+        return FTK_OK;
+    if (load->options.several)
+        return FTK_FAIL(FTK_INVALID,
+                        "%.120s: " FTK_DELTA_PROBLEM
+                        "; export the table, or load each current file alone",
+                        file->path);
+    load__note(load, FTK_DELTA_PROBLEM ", and all rows of %s are loaded", file->path);
+    return FTK_OK;
+}
+
 static ftk_status
 file_add(void *context, const char *path)
 {
@@ -72,7 +91,7 @@ file_add(void *context, const char *path)
         load->file->stamp = load__stamp_of(&info);
     }
     load->file = NULL;
-    return FTK_OK;
+    return delta_check(load, &files[count]);
 }
 
 static int
@@ -133,10 +152,10 @@ load__files_list(struct load *load)
           is_named(load, path) && is_lasting_file(path)));
     if (!load->options.several)
         return file_add(load, path);
-    for (int i = 2; i < call->argument_count; i++)
-        FTK_TRY(load_files_find(&finder, call->arguments[i]));
+    FTK_TRY(load_files_find(&finder, call->arguments + 2, call->argument_count - 2));
     if (finder.ignored > 0)
-        load__note(load, "%s and %" PRIu64 " more are not taken for data; name a file to load it",
+        load__note(load,
+                   "%s and %" PRIu64 " more are not taken for data; load a file alone to store it",
                    finder.first_ignored, finder.ignored - 1);
     FTK_TRY(repeats_remove(load));
     rc = input_columns_new(&load->columns);

@@ -132,6 +132,37 @@ says out.txt 'records    3'
 run 0 record load none c first dated --dry-run --json
 says out.txt '"b": "text", "d": "datetime", "n": "int"}, "files": 2, "count": 2'
 
+# ---- the same files are skipped in a folder, by a pattern and in an archive
+mkdir -p job/_temporary/0 job/.git job/_k=1
+for name in part-0.csv license.csv _k=1/part-1.csv _SUCCESS _committed_7 part-0.csv.crc .hidden.csv \
+    _temporary/0/part-2.csv .git/part-3.csv README.txt CHANGELOG paper.pdf part-4.csv.tmp _notes.csv; do
+    printf 'name,n\n%s,1\n' "$name" >"job/$name"
+done
+tar -cf job.tar ./job
+for files in job "'job/*'" "'job/**/*.csv'" "$(echo job/*)" job.tar; do
+    eval "run 0 record load none c $files --dry-run"
+    says out.txt 'records    3'
+    grep -q 'note:.*\(CHANGELOG\|_notes\)' err.txt || fault "$files: no note on skipped files"
+done
+session_gives "$(names part-0.csv)" "record load c 'job/part*'"
+session_gives "$(names part-0.csv)" 'record load c job/part-0.csv job/part-0.csv.crc'
+session_gives "$(names part-4.csv.tmp _notes.csv)" "record load c 'job/*.tmp' 'job/_n*'"
+session_gives "$(names _notes.csv license.csv)" 'record load c job/_notes.csv job/license.csv'
+
+# ---- no list of files bypasses the refusal of a Delta Lake table
+mkdir -p delta/_delta_log delta/k=1
+echo '{"remove":1}' >delta/_delta_log/0.json
+cp data/z.csv delta/k=1/old.csv
+cp data/z.csv delta/k=1/new.csv
+tar -cf delta.tar delta
+for files in delta delta/k=1 "'delta/*/*.csv'" "'**/k=1/*'" 'delta/*' 'delta/k=1/*.csv' delta.tar; do
+    eval "run 1 record load none c $files"
+    says err.txt 'a Delta Lake table'
+    says err.txt 'load each current file alone'
+done
+session_gives "$(names z)" 'record load c delta/k=1/new.csv'
+says notes.txt 'note: a Delta Lake table'
+
 # ---- a damaged file is found before any record is stored
 seq 50000 | sed '1i n' | gzip | head -c 30000 >cut.csv.gz
 run 1 record load none c first cut.csv.gz

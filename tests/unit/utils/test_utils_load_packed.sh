@@ -64,6 +64,16 @@ for tool in zstd xz bzip2 gzip; do
     tar -cf - a.csv | $tool >f
     loads f "$one"
     says err.txt "CSV, tar, $tool"
+    $tool </dev/null >empty
+    loads empty ''
+    run 0 record load none c empty first --dry-run --separator ,
+    says out.txt 'records    1'
+    head -c -1 empty >f
+    refused f "the $tool data is"
+    cat empty rest.txt >f
+    refused f "the $tool data is"
+    printf 'PAR1\25\0' | $tool >f
+    refused f 'a Parquet or Arrow file cannot be read while compressed; unpack it first'
     printf 'k\tv\n' | $tool >in.txt
     run 0 load keys.db "$tool" --create
     prints out.txt 1
@@ -97,6 +107,13 @@ zip -q -nw sheet.xlsx '[Content_Types].xml' a.csv
 refused sheet.xlsx 'a spreadsheet'
 zip -q about.zip pack/README.txt
 refused about.zip 'has no data file'
+zip -q empty.zip pack/empty.csv
+loads empty.zip ''
+for start in 'PAR1\25' 'ARROW1\0\0' '\377\377\377\377'; do
+    printf '%b\n1\n' "${start//\\/\\0}" >binary
+    tar -cf f a.csv binary
+    refused f 'binary: a Parquet or Arrow file cannot be read inside an archive'
+done
 zip -q a.zip a.csv
 cat a.zip a.zip >f
 refused f 'its directory'
