@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
+#include <xxhash.h>
 #include <zlib.h>
 
 #include "ftk/mem.h"
@@ -21,6 +22,57 @@ enum {
     SIGNATURE_BYTES_MAX = 10,     /* of all formats but tar */
     GZIP_WINDOW = 16 + MAX_WBITS, /* zlib's way to ask for a gzip header */
 };
+
+/* As in checksum.c. */
+XXH_errorcode XXH3_64bits_update_dispatch(XXH3_state_t *state, const void *memory, size_t size)
+    __attribute__((weak, visibility("default")));
+
+/* ---- the content ----------------------------------------------------------------------------- */
+
+/* Hash the next bytes of the content. */
+static void
+content_add(struct ftk_unpacker *unpacker, const uint8_t *bytes, size_t size)
+{
+    struct ftk_content *content = unpacker->options.content;
+    const uint64_t head_bytes = unpacker->options.head_bytes;
+
+    if (content->hash != 0) /* another unpacker has been faster */
+        return;
+    for (size_t count; size > 0; bytes += count, size -= count) {
+        const uint64_t missing = head_bytes - unpacker->hashed_bytes; /* wraps past the head */
+
+        count = missing > 0 && missing < size ? (size_t)missing : size;
+        (void)(XXH3_64bits_update_dispatch != NULL
+                   ? XXH3_64bits_update_dispatch
+                   : XXH3_64bits_update)(unpacker->hasher, bytes, count);
+        unpacker->hashed_bytes += count;
+        if (unpacker->hashed_bytes == head_bytes)
+            content->head = XXH3_64bits_digest(unpacker->hasher);
+    }
+    if (!unpacker->hashed->ended)
+        return;
+    content->size = unpacker->hashed_bytes;
+    content->hash = XXH3_64bits_digest(unpacker->hasher);
+    content->head = content->size < head_bytes ? content->hash : content->head;
+}
+
+/* The top layer is not compressed, and its head has all that it has produced. */
+static ftk_status
+content_begin(struct ftk_unpacker *unpacker)
+{
+    struct ftk_unpack_options *options = &unpacker->options;
+
+    if (options->content == NULL || unpacker->hasher != NULL || options->content->hash != 0)
+        return FTK_OK;
+    if ((unpacker->hasher = XXH3_createState()) == NULL)
+        return FTK_FAIL(FTK_NOMEM, "out of memory for a checksum");
+    (void)XXH3_64bits_reset(unpacker->hasher);
+    options->head_bytes = options->head_bytes != 0 ? options->head_bytes : FTK_CONTENT_HEAD_BYTES;
+    unpacker->hashed = &unpacker->layers[unpacker->depth];
+    FTK_ASSERT(unpacker->hashed->produced == unpacker->hashed->head.size);
+    content_add(unpacker, unpacker->hashed->head.bytes, unpacker->hashed->head.size);
+    return FTK_OK;
+}
 
 /* ---- reading a layer ------------------------------------------------------------------------- */
 
@@ -82,6 +134,8 @@ layer_produce(struct ftk_unpack_layer *layer, struct ftk_buffer *out, size_t siz
     out->size += count;
     layer->ended = count == 0;
     layer->produced += count;
+    if (layer == unpacker->hashed)
+        content_add(unpacker, to, count);
     if (layer->produced > FTK_UNPACK_ALLOWANCE_BYTES + FTK_UNPACK_RATIO_MAX * unpacker->bytes_read)
         rc = FTK_FAIL(FTK_INVALID,
                       "the input unpacks to more than the limit of 256 MiB plus %d times its size; "
@@ -261,6 +315,7 @@ layer_pop(struct ftk_unpacker *unpacker)
     struct ftk_unpack_layer *layer = &unpacker->layers[unpacker->depth];
 
     FTK_ASSERT(unpacker->depth > 0);
+    unpacker->hashed = layer == unpacker->hashed ? NULL : unpacker->hashed;
     layer->format->close(layer);
     ftk_buffer_release(&layer->head);
     unpacker->depth--;
@@ -434,6 +489,8 @@ member_next(struct ftk_unpacker *unpacker)
 
     while (rc == FTK_OK && !unpacker->exhausted) {
         FTK_TRY(format_detect(unpacker, &format));
+        if (format == NULL || format->next != NULL)
+            FTK_TRY(content_begin(unpacker));
         if (format == NULL) {
             member_describe(unpacker);
             unpacker->member_count++;
@@ -508,6 +565,7 @@ ftk_unpack_close(struct ftk_unpacker *unpacker)
         layer_pop(unpacker);
     ftk_buffer_release(&unpacker->layers[0].head);
     ftk_buffer_release(&unpacker->path);
+    (void)XXH3_freeState(unpacker->hasher);
     ftk_free(unpacker);
 }
 

@@ -25,6 +25,7 @@ enum {
     FTK_UNPACK_DEPTH_MAX = 6, /* layers above the descriptor */
     FTK_UNPACK_NAME_MAX = 100,
     FTK_UNPACK_LIST_BYTES = 256,
+    FTK_CONTENT_HEAD_BYTES = 64 << 10,
     FTK_UNPACK_HEAD_BYTES = 512, /* a format is detected from so many, or from a line of text */
     /* A layer may produce the allowance, plus the ratio times the bytes read from the descriptor.
      * The highest ratio of deflate is 1,032, so the limit never refuses a gzip file. */
@@ -82,6 +83,13 @@ struct ftk_unpack_member {
     const char *archive;                    /* the innermost archive's format, or NULL */
 };
 
+/* The content of an input is its bytes after decompression, down to the first archive.  So a.csv
+ * and a.csv.gz have one content, and so have a.tar and a.tar.xz.  The hashes are XXH3. */
+struct ftk_content {
+    uint64_t size, hash; /* hash 0: the end has not been read */
+    uint64_t head;       /* a hash of the first bytes, or of all if there are fewer; 0: not read */
+};
+
 struct ftk_unpack_options {
     int fd;       /* the caller keeps it */
     off_t offset; /* of the input in a regular file; -1: read from the descriptor's position */
@@ -90,6 +98,9 @@ struct ftk_unpack_options {
     bool several; /* otherwise a second member is an error at the end of the first */
     /* If not NULL, a wait for packed bytes of a pipe ends when it returns true, on any thread. */
     bool (*interrupted)(void);
+    /* If not NULL and its hash is 0, the thread that reads fills it in. */
+    struct ftk_content *content;
+    uint64_t head_bytes; /* for content->head; 0: FTK_CONTENT_HEAD_BYTES */
 };
 
 /* Callers read the members before the empty line.  Any one thread at a time may use it. */
@@ -105,6 +116,9 @@ struct ftk_unpacker {
     struct ftk_unpack_options options;
     struct ftk_unpack_layer layers[FTK_UNPACK_DEPTH_MAX + 1];
     size_t depth;
+    struct ftk_unpack_layer *hashed; /* the layer whose bytes are the content, or NULL */
+    struct XXH3_state_s *hasher;
+    uint64_t hashed_bytes;
     bool exhausted, has_empty;
     atomic_bool canceled;
     struct ftk_error error; /* every later call returns it again */

@@ -207,6 +207,10 @@ gives "$parts" "SELECT count(*) FROM redone WHERE n > $each" $each
 . "$KILN_SRC/tests/unit/utils/load_deletions.sh"
 for db in "$whole" "$parts"; do deletions_try "$db" || fail "$db: deleted records"; done
 
+# shellcheck source=tests/unit/utils/load_identities.sh
+. "$KILN_SRC/tests/unit/utils/load_identities.sh"
+for db in "$whole" "$parts"; do identities_try "$db" || fail "$db: known files"; done
+
 # No mark counts the rows of one file without --batch.  The second error must not lose them.
 { echo n && seq 300; } >ahead.csv
 for rows in 'n > 0' 'n = 7'; do

@@ -589,6 +589,22 @@ utils_link_ask(struct utils_link *link, const struct utils_call *call, FILE *inp
     return rc != FTK_OK ? rc : ftk_buffer_status(&output[0]);
 }
 
+/* A node knows a loaded file by the path in the command, which must therefore be the real one. */
+static int
+load_run(const struct utils_call *call, struct utils_link *link, const char *address)
+{
+    struct utils_call own = *call;
+    char real[PATH_MAX], *arguments[] = {call->arguments[0], call->arguments[1], real};
+    int result;
+
+    if (utils_relay_try(call, link, &result))
+        return result;
+    if (call->argument_count == 3 && strcmp(call->arguments[2], "-") != 0 &&
+        realpath(call->arguments[2], real) != NULL)
+        own.arguments = arguments;
+    return served_run(&own, link, address);
+}
+
 /* The map must be known before any input is consumed.  A shell knows it from the start. */
 static int
 command_run(const struct utils_call *call, struct utils_link *link)
@@ -599,9 +615,9 @@ command_run(const struct utils_call *call, struct utils_link *link)
 
     if (call->shell == NULL && input_name(call) != NULL)
         result = errand_run(&probe, address);
-    if (result == UTILS_OK && !link->partitioned &&
-        !(call->command->run == utils_record_load && utils_relay_try(call, link, &result)))
-        result = served_run(call, link, address);
+    if (result == UTILS_OK && !link->partitioned)
+        result =
+            (call->command->run == utils_record_load ? load_run : served_run)(call, link, address);
     if (result == UTILS_OK && link->partitioned) {
         struct utils_call own = *call;
 

@@ -40,7 +40,8 @@ format_reader(int fd, const char *name)
                : CLIENT;
 }
 
-/* A named pipe is not opened here, because closing it would end its writer. */
+/* A named pipe is not opened here, because closing it would end its writer.  A node would get
+ * the real path of a symbolic link, and so lack the ending of its name. */
 static enum reader
 reader_choose(const struct utils_call *call)
 {
@@ -53,7 +54,7 @@ reader_choose(const struct utils_call *call)
     if (load_names_several(call) || utils_given(call, UTILS_RESTART) ||
         utils_given(call, UTILS_ALLOW_CHANGES))
         return CLIENT;
-    if (named && stat(path, &info) == 0 && !S_ISREG(info.st_mode))
+    if (named && lstat(path, &info) == 0 && !S_ISREG(info.st_mode))
         return CLIENT_IF_POSSIBLE;
     if ((fd = named ? open(path, O_RDONLY | O_CLOEXEC) : fileno(stdin)) < 0)
         return NODE;

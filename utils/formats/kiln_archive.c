@@ -423,11 +423,14 @@ zip_next(struct ftk_unpack_layer *layer, const char **name_out)
 /* ---- the formats ----------------------------------------------------------------------------- */
 
 #define FORMAT(...) (&(const struct ftk_unpack_format){__VA_ARGS__, reader_close})
+#define STREAM(name) FORMAT(#name, name##_detect, stream_open, stream_read, NULL)
 
+const struct ftk_unpack_format *const utils_stream_formats[] = {STREAM(zstd), STREAM(xz),
+                                                                STREAM(bzip2), NULL};
 const struct ftk_unpack_format *const utils_archive_formats[] = {
-    FORMAT("zstd", zstd_detect, stream_open, stream_read, NULL),
-    FORMAT("xz", xz_detect, stream_open, stream_read, NULL),
-    FORMAT("bzip2", bzip2_detect, stream_open, stream_read, NULL),
+    STREAM(zstd),
+    STREAM(xz),
+    STREAM(bzip2),
     FORMAT("zip", zip_detect, zip_open, reader_read, zip_next),
     FORMAT("tar", tar_detect, tar_open, reader_read, tar_next),
     NULL};

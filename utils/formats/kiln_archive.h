@@ -12,5 +12,7 @@
 
 /* For ftk_unpack_options.formats. */
 extern const struct ftk_unpack_format *const utils_archive_formats[];
+/* The same without zip and tar. */
+extern const struct ftk_unpack_format *const utils_stream_formats[];
 
 #endif

@@ -363,6 +363,7 @@ cell_read(struct input_chunk *chunk, uint32_t index, const struct input_cell *ce
     struct ftk_text value = cell->text;
 
     if (FTK_UNLIKELY(cell->escaped)) {
+        input__event(chunk, INPUT_EVENT_DOUBLED_QUOTE, cell->text.bytes);
         value = input__cell_text(&input->dialect, cell, &chunk->unescaped);
         if (chunk->unescaped.failed)
             return ftk_buffer_status(&chunk->unescaped);

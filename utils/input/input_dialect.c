@@ -499,12 +499,19 @@ input__csv_begin(struct utils_input *input)
     FTK_TRY(input__copy_begin(&head));
     if (options->separator != 0)
         separator = options->separator;
+    if (input__is_copy(&input->dialect))
+        separator = input->dialect.separator;
+    if (options->parts != NULL)
+        FTK_TRY(input__part_begin(&head, &separator));
     if (!input__is_copy(&input->dialect)) { /* every line of COPY text is a row */
         FTK_TRY(separator_choose(&head, separator, input->columns.size / sizeof(uint32_t)));
         FTK_TRY(ftk_buffer_status(&input->gutters));
-        titles_skip(&head, options->fields == NULL && !options->no_header);
+        titles_skip(&head,
+                    options->fields == NULL && !options->no_header && head.borrowed.bytes == NULL);
     }
     FTK_TRY(input__header_read(&head));
+    if (options->parts != NULL)
+        input__part_describe(&head);
     if (options->comment != input->source.given.comment)
         input->dialect.comment_width = input->columns.size / sizeof(uint32_t);
 out:

@@ -322,12 +322,13 @@ header_notes(const struct input_head *head)
                           line);
 }
 
+/* `text` starts with the header.  It is the pending text, unless the header is borrowed. */
 static ftk_status
-header_read(struct input_head *head)
+header_read(struct input_head *head, struct ftk_text text)
 {
     struct utils_input *input = head->input;
     struct input_dialect dialect = input->dialect;
-    struct ftk_text text = input__pending(input), row = text;
+    struct ftk_text row = text;
     struct input_place place = input->body_place;
     size_t valid;
     ftk_status rc;
@@ -340,7 +341,7 @@ header_read(struct input_head *head)
     FTK_TRY(row_split(head, &dialect, text, &place));
     input->header_quoted = head->split.cells[0].quoted;
     row.size = (size_t)(head->split.at - text.bytes);
-    if (row.size == text.size && !input->decoder.ended &&
+    if (row.size == text.size && !input->decoder.ended && head->borrowed.bytes == NULL &&
         text.bytes[text.size - 1] != input->dialect.line_end)
         FTK_TRY(FTK_FAIL(FTK_TOOBIG, "the header is longer than the limit of 16 MiB"));
     if ((valid = ftk_utf8_prefix(row.bytes, row.size)) < row.size)
@@ -351,10 +352,12 @@ header_read(struct input_head *head)
     FTK_TRY(columns_add(head, &dialect, &place));
     if (input->options.no_header)
         goto out;
-    header_notes(head);
     input->repeats.titled |= input->options.skip > 0;
     ftk_buffer_clear(&input->repeats.text);
     ftk_buffer_add(&input->repeats.text, row.bytes, row.size);
+    if (head->borrowed.bytes != NULL)
+        goto out;
+    header_notes(head);
     input__skip(input, row.size);
     rule_skip(input);
 out:
@@ -413,7 +416,8 @@ input__header_read(struct input_head *head)
     ftk_status rc;
 
     if (input->options.fields == NULL && !input->dialect.script)
-        FTK_TRY(header_read(head));
+        FTK_TRY(header_read(head,
+                            head->borrowed.bytes != NULL ? head->borrowed : input__pending(input)));
     else if (!input->dialect.script)
         listed_header_skip(head);
     FTK_TRY(input__header_keep(head));

@@ -10,6 +10,7 @@
 #include "ftk/json_shape.h"
 #include "ftk/text_decode.h"
 #include "utils/input/input_members.h"
+#include "utils/input/input_parts.h"
 #include "utils/input/input_ring.h"
 #include "utils/input/input_scan.h"
 #include "utils/input/kiln_input.h"
@@ -59,6 +60,9 @@ enum input_event {
     INPUT_EVENT_ESCAPE,          /* a backslash that COPY or MySQL could have written is kept */
     INPUT_EVENT_MYSQL_ESCAPE,    /* one that only MySQL writes */
     INPUT_EVENT_PLAIN_BACKSLASH, /* one that neither writes */
+    INPUT_EVENT_ESCAPABLE,       /* one that --escape backslash would remove */
+    INPUT_EVENT_DOUBLED_QUOTE,   /* or any other escape, if the dialect has backslashes */
+    INPUT_EVENT_TSV_QUOTE,
     INPUT_EVENT_COUNT
 };
 
@@ -432,8 +436,9 @@ struct input_head {
     struct utils_input *input;
     struct input_split split;
     struct ftk_buffer cells, cell, name;
-    bool row_names; /* the first column has no cell in the header */
-    bool commented; /* the header is a comment line */
+    bool row_names;           /* the first column has no cell in the header */
+    bool commented;           /* the header is a comment line */
+    struct ftk_text borrowed; /* the header of another part; bytes NULL: the input has its own */
 };
 
 /* Detect the dialect, and consume the title rows and the header. */
@@ -448,6 +453,17 @@ bool input__aligned_detect(struct input_head *head);
 ftk_status input__list_read(struct input_head *head, struct ftk_text list, bool spaced);
 /* Consume the header, if there is one, and complete the columns. */
 ftk_status input__header_read(struct input_head *head);
+
+/* ---- the parts of an export (input_parts.c); only with options.parts ------------------------- */
+
+/* Before the dialect is detected: take a leader's separator, unless it is set, and its header.
+ * Returns FTK_CONFLICT if several headers fit. */
+ftk_status input__part_begin(struct input_head *head, char *separator_inout);
+/* After the header is read: complete input->part. */
+void input__part_describe(struct input_head *head);
+/* After the survey: take the leaders' habits, which repeats it, and add the part to the table.
+ * Returns FTK_CONFLICT if it shows that a stored part was misread. */
+ftk_status input__part_join(struct utils_input *input);
 
 /* ---- COPY text (input_copy.c) ---------------------------------------------------------------- */
 
@@ -669,6 +685,7 @@ struct utils_input {
     const char *head_comment; /* the usual comment prefix that the input starts with, or NULL */
     uint64_t likely_skip;     /* lines above a later row that looks like the header */
     bool header_quoted;
+    struct input_part part;   /* its header is borrowed from `repeats` */
     bool non_ascii;           /* UTF-8 outside of ASCII was seen */
     struct input_shape shape; /* of a file that is one JSON value */
     bool shape_is_whole;      /* the sample had all of that value */

@@ -2,6 +2,7 @@
 /* utils/input/input_members.c -- see input_members.h. */
 #include "utils/input/input_members.h"
 
+#include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -9,7 +10,7 @@
 #include "utils/formats/kiln_archive.h"
 
 void
-input_members_init(struct input_members *members, int fd, bool several)
+input_members_init(struct input_members *members, int fd, bool several, struct ftk_content *content)
 {
     off_t start = lseek(fd, 0, SEEK_CUR);
     struct stat info;
@@ -18,7 +19,8 @@ input_members_init(struct input_members *members, int fd, bool several)
                                                   .offset = -1,
                                                   .formats = utils_archive_formats,
                                                   .several = several,
-                                                  .interrupted = utils_interrupted}};
+                                                  .interrupted = utils_interrupted,
+                                                  .content = content}};
     if (start >= 0 && fstat(fd, &info) == 0 && S_ISREG(info.st_mode)) {
         members->options.offset = start;
         members->bytes = info.st_size > start ? (uint64_t)(info.st_size - start) : 0;
@@ -85,4 +87,32 @@ input_members_seek(struct input_members *members, uint64_t index,
         rc = ftk_unpack_next(*slot);
     FTK_ASSERT(rc != FTK_OK || (*slot)->member_count == index + 1);
     return rc;
+}
+
+struct ftk_content
+input_content_read(const char *path, uint64_t head_bytes)
+{
+    struct ftk_content content = {0};
+    const struct ftk_unpack_options options = {.fd = open(path, O_RDONLY | O_CLOEXEC),
+                                               .formats = utils_stream_formats,
+                                               .content = &content,
+                                               .head_bytes = head_bytes};
+    struct ftk_unpacker *unpacker = NULL;
+    struct ftk_buffer piece = {0};
+    ftk_status rc;
+
+    if (options.fd < 0)
+        return content;
+    FTK_TRY(ftk_unpack_open(&options, &unpacker));
+    FTK_TRY(ftk_unpack_next(unpacker));
+    while (rc == FTK_OK && !utils_interrupted() &&
+           (head_bytes != 0 ? content.head : content.hash) == 0) {
+        ftk_buffer_clear(&piece);
+        rc = ftk_unpack_read(unpacker, &piece, 2 * (size_t)FTK_CONTENT_HEAD_BYTES);
+    }
+out:
+    ftk_buffer_release(&piece);
+    ftk_unpack_close(unpacker);
+    close(options.fd);
+    return content;
 }

@@ -19,8 +19,10 @@ struct input_members {
     struct ftk_unpacker *unpackers[INPUT_UNPACKERS_MAX];
 };
 
-/* Start at the descriptor's position.  Without `several`, a second member is an error. */
-void input_members_init(struct input_members *members, int fd, bool several);
+/* Start at the descriptor's position.  Without `several`, a second member is an error.
+ * `content` is as in ftk_unpack_options. */
+void input_members_init(struct input_members *members, int fd, bool several,
+                        struct ftk_content *content);
 void input_members_release(struct input_members *members);
 
 /*
@@ -31,5 +33,9 @@ void input_members_release(struct input_members *members);
  */
 ftk_status input_members_seek(struct input_members *members, uint64_t index,
                               struct ftk_unpacker **unpacker_out);
+
+/* Read the content of a regular file: all of it, or only a head of so many bytes unless that is 0.
+ * What cannot be read stays 0, because the reader of the file reports the cause. */
+struct ftk_content input_content_read(const char *path, uint64_t head_bytes);
 
 #endif

@@ -311,7 +311,7 @@ packed_open(int fd, const struct utils_input_options *options, struct ftk_span m
 
     if (packed == NULL)
         return FTK_FAIL(FTK_NOMEM, "out of memory for the reader");
-    input_members_init(&packed->members, fd, true);
+    input_members_init(&packed->members, fd, true, options->content);
     packed->options = *options;
     packed->options.members = &packed->members;
     FTK_TRY(member_seek(packed, 0));

@@ -257,7 +257,7 @@ input__create(int fd, const struct utils_input_options *options, struct utils_in
     *source = (struct input_source){.given = *options, .fd = fd, .members = options->members};
     if (source->members == NULL) {
         source->members = &source->own_members;
-        input_members_init(source->members, fd, false);
+        input_members_init(source->members, fd, false, options->content);
     }
     source->fd_start = source->members->options.offset;
     source->fd_bytes = source->members->bytes;
@@ -276,6 +276,8 @@ utils_input_open(int fd, const struct utils_input_options *options, struct utils
     if (rc != FTK_OK)
         return rc;
     rc = input__guess(*input_out);
+    if (rc == FTK_OK && options->parts != NULL && (*input_out)->format == INPUT_CSV)
+        rc = input__part_join(*input_out);
     (*input_out)->source.replay.size_max = 0;
     return rc;
 }

@@ -52,6 +52,10 @@ struct utils_input_options {
     /* If not NULL, read this member of the input.  Otherwise a second member is an error. */
     struct input_members *members;
     uint64_t member_index;
+    struct ftk_content *content; /* if not NULL, a text reader fills it in at the input's end */
+    /* If not NULL, CSV is read like the related parts of this table, and is added to it. */
+    struct input_parts *parts;
+    const char *real; /* the file's real path, or ""; only for `parts` */
     const char *encoding;
     const char *types;       /* NAME:TYPE,... */
     const char *nulls;       /* words that mean no value, separated by commas */

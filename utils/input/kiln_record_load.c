@@ -155,14 +155,13 @@ options_take(struct load *load, const char *path)
 /* ---- the load -------------------------------------------------------------------------------- */
 
 /*
- * A second load of a single file stores it again, so its mark must go.  Until it has, the same
+ * A second load of a single file stores it again, once its mark is kept.  Until then, the same
  * command stores nothing.  The slow part of closing the database and the answer therefore come
  * first: a load that is killed before it has printed its answer can be repeated.
  */
 static ftk_status
-single_unmark(struct load *load)
+single_keep(struct load *load)
 {
-    struct load_file *file = load->files;
     ftk_status rc;
 
     if (!load->session.db_lent)
@@ -171,9 +170,7 @@ single_unmark(struct load *load)
     if (load->reported != UTILS_OK)
         return FTK_FAIL(FTK_IO, "the answer cannot be written");
     FTK_TRY(load__begin(load));
-    FTK_TRY(load__mark_forget(load, file));
-    if (load->session.mirror == NULL)
-        FTK_TRY(load_marks_prune(load->session.txn));
+    FTK_TRY(load__mark_flag(load, load->files, LOAD_MARK_DONE, LOAD_MARK_KEPT));
     rc = load__commit(load);
 out:
     return rc;
@@ -183,7 +180,7 @@ static int
 load_run(struct load *load)
 {
     ftk_status rc = load__files_list(load);
-    bool unmarks = false;
+    bool keeps = false;
     int result;
 
     if (rc != FTK_OK && load->file == NULL)
@@ -195,16 +192,16 @@ load_run(struct load *load)
     utils_txn_abort(&load->session);
     if (!load->dry_run)
         utils_compression_finish_or_warn(&load->call, &load->session);
-    unmarks = !load->options.several && load->files->marked &&
-              (load->files->mark.flags & LOAD_MARK_KEPT) == 0;
-    if (unmarks)
-        rc = single_unmark(load);
+    keeps = !load->options.several && load->files->marked &&
+            (load->files->mark.flags & LOAD_MARK_KEPT) == 0;
+    if (keeps)
+        rc = single_keep(load);
 out:
     result = rc != FTK_OK ? load__fail(load, rc) : UTILS_OK;
     utils_txn_abort(&load->session);
     if (load->session.db != NULL)
         result = utils_end(&load->call, &load->session, result);
-    return result == UTILS_OK && !unmarks ? load__succeed(load) : result;
+    return result == UTILS_OK && !keeps ? load__succeed(load) : result;
 }
 
 static void
@@ -214,11 +211,11 @@ load_release(struct load *load)
     for (size_t i = 0; i < load->file_count; i++) {
         free(load->files[i].path);
         free(load->files[i].real);
-        ftk_buffer_release(&load->files[i].columns);
-        ftk_buffer_release(&load->files[i].memo);
+        load__survey_release(&load->files[i]);
     }
     free(load->files);
     input_columns_free(load->columns);
+    input_parts_release(&load->parts);
     ftk_buffer_release(&load->report);
     ftk_buffer_release(&load->notes);
     json_decref(load->report_json);

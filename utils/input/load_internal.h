@@ -3,27 +3,30 @@
 #ifndef UTILS_LOAD_INTERNAL_H
 #define UTILS_LOAD_INTERNAL_H
 
+#include <string.h>
 #include <sys/stat.h>
 
 #include "utils/base/kiln_command.h"
 #include "utils/base/kiln_gain.h"
+#include "utils/input/input_parts.h"
 #include "utils/input/load_marks.h"
 
 struct load_file {
     char *path; /* as the user names it; NULL: standard input without a file argument */
     char *real; /* NULL unless it is a regular file */
     struct load_key key;
-    struct load_stamp stamp; /* when the load began */
+    struct load_stamp stamp;    /* when the load began */
+    struct ftk_content content; /* as far as this run has read it */
 
-    /* The mark as the database must have it, or zero.  That of a moved file has another key. */
-    struct load_mark mark;
-    struct load_key mark_key;
+    struct load_mark mark; /* as the database must have it, or zero */
     bool marked;
     bool verifies;   /* the stored records must first be compared with the file's */
     bool may_differ; /* if they differ, it is another file, and is loaded from its start */
+    bool apart;      /* its stored records were read without regard to other parts */
 
-    bool unsaved;                    /* the database lacks its survey, which may be pending */
-    struct ftk_buffer columns, memo; /* of the survey, while it is unsaved or the file is open */
+    bool unsaved; /* the database lacks its survey, which may be pending */
+    struct ftk_buffer columns, memo,
+        parts; /* of the survey, while it is unsaved or the file is open */
 };
 
 /* The progress line. */
@@ -40,7 +43,9 @@ struct load {
     struct utils_call call; /* a copy: naming a file implies --create */
     struct utils_input_options options;
     bool dry_run;
-    bool resumable;                 /* it writes marks */
+    bool resumable;                 /* it writes a mark in each transaction */
+    bool remembers;                 /* it writes one at the end of a file */
+    bool untidy;                    /* it has rolled back the removal of outdated marks */
     uint64_t options_hash, id, run; /* run: for an extent that this run begins */
     struct load_extent extent;
     bool has_extent, in_doubt; /* in doubt: records that the marks count may have been deleted */
@@ -48,6 +53,7 @@ struct load {
     struct load_file *files;
     size_t file_count;
     struct input_columns *columns; /* NULL unless options.several */
+    struct input_parts parts;
 
     struct load_file *file; /* that an error concerns, or NULL */
     int fd;                 /* -1: none is open */
@@ -86,6 +92,27 @@ load__is_done(const struct load_file *file)
     return (file->mark.flags & LOAD_MARK_DONE) != 0;
 }
 
+static inline bool
+load__is_touched(const struct load_file *file)
+{
+    return memcmp(&file->mark.stamp, &file->stamp, sizeof(file->stamp)) != 0;
+}
+
+/* Whether the content that this run has read is the mark's. */
+static inline bool
+load__has_content(const struct load_file *file)
+{
+    return file->content.hash != 0 &&
+           memcmp(&file->content, &file->mark.content, sizeof(file->content)) == 0;
+}
+
+/* A finished file counts, because its only row may have been taken for a header. */
+static inline bool
+load__has_records(const struct load_mark *mark)
+{
+    return mark->position.rows > 0 || (mark->flags & LOAD_MARK_DONE) != 0;
+}
+
 /* ---- the files and their readers (load_survey.c) ---- */
 
 struct load_stamp load__stamp_of(const struct stat *info);
@@ -98,16 +125,19 @@ ftk_status load__surveys_save(struct load *load, size_t count);
 /* Open load->file, with its memo. */
 ftk_status load__reader_open(struct load *load);
 void load__reader_close(struct load *load);
+void load__survey_release(struct load_file *file);
 /* Returns FTK_IO if the open file has been written to since the load began. */
 ftk_status load__file_check(const struct load *load);
 
 /* ---- resuming (load_resume.c) ---- */
 
-/* Compare the files with the marks, and add the columns of the surveys that are still valid. */
+/* Compare the files with the marks, and add the columns and parts of the surveys that are still
+ * valid.  A single file becomes resumable if a load of several files has left it unfinished. */
 ftk_status load__resume(struct load *load);
-/* In the first transaction of a load that is not resumable: make it resumable if a load of several
- * files has left its file unfinished.  It may commit, and begin another transaction. */
-ftk_status load__resume_alone(struct load *load);
+/* Add the columns and parts of the saved surveys, in a transaction. */
+ftk_status load__surveys_recall(struct load *load);
+/* Remove the marks whose records are gone, in a transaction. */
+ftk_status load__marks_tidy(struct load *load);
 /* Read the file's mark again.  Returns FTK_CONFLICT if another load has advanced it. */
 ftk_status load__mark_check(const struct load *load, const struct load_file *file,
                             struct load_mark_tail *tail_out);
@@ -115,8 +145,23 @@ ftk_status load__mark_check(const struct load *load, const struct load_file *fil
 ftk_status load__mark_write(struct load *load, struct load_file *file);
 /* Delete the file's mark, so that it is loaded from its start. */
 ftk_status load__mark_forget(struct load *load, struct load_file *file);
+/* Add a flag to the stored mark, if its LOAD_MARK_DONE is `done`. */
+ftk_status load__mark_flag(const struct load *load, const struct load_file *file, int done,
+                           int flag);
 /* After an error, record that the user may correct the files in hand.  It keeps the last error. */
 void load__stop_record(struct load *load);
+
+/* ---- moved and missing files (load_strays.c) ---- */
+
+/* Add a mark to a list of *strays*: marks whose file the command does not name. */
+ftk_status load__stray_add(const struct load *load, struct ftk_buffer *strays,
+                           const struct load_entry *entry);
+/* Read the content of touched files, and move the mark of each moved file to its new key.
+ * It claims each file as load__place_claim does. */
+ftk_status load__strays_match(struct load *load, struct ftk_buffer *strays, bool *begun_inout);
+/* Report the remaining strays.  Returns FTK_NOTFOUND if the load needs one.  `added`: new files. */
+ftk_status load__strays_check(struct load *load, const struct ftk_buffer *strays, size_t added);
+void load__strays_release(struct ftk_buffer *strays);
 
 /* ---- deleted records (load_extent.c) ---- */
 

@@ -9,14 +9,19 @@
 
 enum { MARK_FORM = 1, STORED_KEY_BYTES_MAX = KILN_NAME_MAX + 1 + LOAD_KEY_BYTES };
 
-/* The stored numbers of an extent.  They follow the path and a zero byte, where a reader that does
- * not know them stops. */
-#define EXTENT_NUMBERS(e)                                                                          \
+/* The stored numbers of a mark, in their order. */
+#define NUMBERS(m)                                                                                 \
     {                                                                                              \
-        &(e).run, &(e).before.count, &(e).before.id, &(e).after.count, &(e).after.id,              \
-            &(e).after.hash, &(e).appends, &(e).witness, &(e).witness_hash                         \
+        &(m)->load, &(m)->options, &(m)->stamp.size, &(m)->stamp.modified_ns,                      \
+            &(m)->stamp.changed_ns, &(m)->stamp.inode, &(m)->position.rows, &(m)->position.hint,   \
+            &(m)->digest, &(m)->id_last, &(m)->extent.run, &(m)->extent.before.count,              \
+            &(m)->extent.before.id, &(m)->extent.after.count, &(m)->extent.after.id,               \
+            &(m)->extent.after.hash, &(m)->extent.appends, &(m)->extent.witness,                   \
+            &(m)->extent.witness_hash, &(m)->content.size, &(m)->content.hash, &(m)->content.head  \
     }
-enum { EXTENT_FORM = 1, EXTENT_COUNT = 9, EXTENT_BYTES = 2 + 8 * EXTENT_COUNT };
+/* Those after the first FIXED_COUNT are in the *annex*.  It follows the path and a zero byte, where
+ * a reader that does not know it stops.  Its form 1 lacks the content and the parts. */
+enum { FIXED_COUNT = 10, NUMBER_COUNT = 22, ANNEX_FORM = 2, ANNEX_FORM_1_COUNT = 19 };
 
 struct stored_key {
     uint8_t bytes[STORED_KEY_BYTES_MAX];
@@ -56,68 +61,54 @@ static ftk_status
 mark_decode(kiln_slice value, struct load_mark *mark, struct load_mark_tail *tail)
 {
     struct ftk_reader reader = {.left = {value.data, value.size}};
-    const uint8_t form = ftk_reader_u8(&reader);
-    uint64_t *const numbers[] = {&mark->load,
-                                 &mark->options,
-                                 &mark->stamp.size,
-                                 &mark->stamp.modified_ns,
-                                 &mark->stamp.changed_ns,
-                                 &mark->stamp.inode,
-                                 &mark->position.rows,
-                                 &mark->position.hint,
-                                 &mark->digest,
-                                 &mark->id_last};
+    uint8_t form = ftk_reader_u8(&reader);
+    uint64_t *const numbers[NUMBER_COUNT] = NUMBERS(mark);
     struct ftk_span *const spans[] = {&tail->path, &tail->columns, &tail->memo};
-    uint64_t *const extent[EXTENT_COUNT] = EXTENT_NUMBERS(mark->extent);
 
-    mark->flags = ftk_reader_u8(&reader);
+    *mark = (struct load_mark){.flags = ftk_reader_u8(&reader)};
     mark->container = ftk_reader_u32(&reader);
-    for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++)
+    for (size_t i = 0; i < FIXED_COUNT; i++)
         *numbers[i] = ftk_reader_u64(&reader);
     for (size_t i = 0; i < sizeof(spans) / sizeof(spans[0]); i++)
         *spans[i] = ftk_reader_span(&reader, ftk_reader_u32(&reader));
     if (form != MARK_FORM || (mark->flags & ~LOAD_MARK_FLAGS) != 0 || !ftk_reader_ended(&reader))
         return malformed();
     reader = (struct ftk_reader){.left = tail->path};
-    tail->path.size = strnlen((const char *)tail->path.bytes, tail->path.size);
-    (void)ftk_reader_span(&reader, tail->path.size + 1);
-    if (ftk_reader_u8(&reader) != EXTENT_FORM && !reader.failed)
-        return malformed();
-    for (size_t i = 0; i < EXTENT_COUNT; i++)
-        *extent[i] = ftk_reader_u64(&reader); /* 0 past the end */
-    return reader.failed && mark->extent.run != 0 ? malformed() : FTK_OK;
+    tail->path =
+        ftk_reader_span(&reader, strnlen((const char *)reader.left.bytes, reader.left.size));
+    if (reader.left.size > 0) {
+        (void)ftk_reader_u8(&reader);
+        form = ftk_reader_u8(&reader);
+        for (size_t i = FIXED_COUNT; i < (form == 1 ? ANNEX_FORM_1_COUNT : NUMBER_COUNT); i++)
+            *numbers[i] = ftk_reader_u64(&reader);
+    }
+    tail->parts = reader.left;
+    return reader.failed || form < 1 || form > ANNEX_FORM ? malformed() : FTK_OK;
 }
 
 static void
 mark_encode(struct ftk_buffer *out, const struct load_mark *mark, const struct load_mark_tail *tail)
 {
-    const uint64_t numbers[] = {mark->load,
-                                mark->options,
-                                mark->stamp.size,
-                                mark->stamp.modified_ns,
-                                mark->stamp.changed_ns,
-                                mark->stamp.inode,
-                                mark->position.rows,
-                                mark->position.hint,
-                                mark->digest,
-                                mark->id_last};
-    struct ftk_span spans[] = {tail->path, tail->columns, tail->memo};
-    const uint64_t *const extent[EXTENT_COUNT] = EXTENT_NUMBERS(mark->extent);
+    const uint64_t *const numbers[NUMBER_COUNT] = NUMBERS(mark);
+    const size_t annex_size = 2 + 8 * (NUMBER_COUNT - FIXED_COUNT) + tail->parts.size;
+    struct ftk_span spans[] = {tail->columns, tail->memo};
 
-    for (size_t i = 2; i > 0 && spans[1].size + spans[2].size > LOAD_SURVEY_BYTES_MAX; i--)
-        spans[i].size = 0;
+    for (size_t i = 2; i > 0 && annex_size + spans[0].size + spans[1].size > LOAD_SURVEY_BYTES_MAX;
+         i--)
+        spans[i - 1].size = 0;
     ftk_buffer_u8(out, MARK_FORM);
     ftk_buffer_u8(out, mark->flags);
     ftk_buffer_u32(out, mark->container);
-    for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++)
-        ftk_buffer_u64(out, numbers[i]);
-    ftk_buffer_u32(out, (uint32_t)tail->path.size + EXTENT_BYTES);
+    for (size_t i = 0; i < FIXED_COUNT; i++)
+        ftk_buffer_u64(out, *numbers[i]);
+    ftk_buffer_u32(out, (uint32_t)(tail->path.size + annex_size));
     ftk_buffer_add(out, tail->path.bytes, tail->path.size);
     ftk_buffer_u8(out, 0);
-    ftk_buffer_u8(out, EXTENT_FORM);
-    for (size_t i = 0; i < EXTENT_COUNT; i++)
-        ftk_buffer_u64(out, *extent[i]);
-    for (size_t i = 1; i < sizeof(spans) / sizeof(spans[0]); i++) {
+    ftk_buffer_u8(out, ANNEX_FORM);
+    for (size_t i = FIXED_COUNT; i < NUMBER_COUNT; i++)
+        ftk_buffer_u64(out, *numbers[i]);
+    ftk_buffer_add(out, tail->parts.bytes, tail->parts.size);
+    for (size_t i = 0; i < sizeof(spans) / sizeof(spans[0]); i++) {
         ftk_buffer_u32(out, (uint32_t)spans[i].size);
         ftk_buffer_add(out, spans[i].bytes, spans[i].size);
     }
@@ -173,26 +164,11 @@ load_mark_delete(kiln_txn *txn, const char *container, const struct load_key *ke
 }
 
 ftk_status
-load_marks_prune(kiln_txn *txn)
+load_marks_each(kiln_txn *txn, const char *container,
+                ftk_status (*visit)(void *context, const struct load_entry *entry), void *context)
 {
-    uint64_t count;
-    kiln_coll coll;
-    ftk_status rc = kiln_coll_open(txn, UTILS_LOADS, 0, &coll);
-
-    if (rc == FTK_OK)
-        rc = kiln_coll_count(txn, coll, &count);
-    if (rc == FTK_OK && count == 0)
-        rc = kiln_coll_drop(txn, coll);
-    return rc == FTK_NOTFOUND ? FTK_OK : rc;
-}
-
-ftk_status
-load_marks_each(kiln_txn *txn,
-                ftk_status (*visit)(void *context, const char *container,
-                                    const struct load_key *key, const struct load_mark *mark,
-                                    const struct load_mark_tail *tail),
-                void *context)
-{
+    const struct stored_key first =
+        key_build(container != NULL ? container : "", &(struct load_key){{0}});
     kiln_cursor *cursor = NULL;
     kiln_coll coll;
     ftk_status rc = kiln_coll_open(txn, UTILS_LOADS, 0, &coll);
@@ -200,21 +176,23 @@ load_marks_each(kiln_txn *txn,
     if (rc != FTK_OK)
         return rc == FTK_NOTFOUND ? FTK_OK : rc;
     FTK_TRY(kiln_cursor_open(txn, coll, 0, &cursor));
-    while ((rc = kiln_cursor_next(cursor)) == FTK_OK) {
-        char container[KILN_NAME_MAX + 1];
-        struct load_mark_tail tail;
-        struct load_mark mark;
-        struct load_key key;
+    for (rc = kiln_cursor_seek(cursor, first.bytes, first.size); rc == FTK_OK;
+         rc = kiln_cursor_next(cursor)) {
+        char name[KILN_NAME_MAX + 1];
+        struct load_entry entry = {.container = name};
         kiln_slice stored, value;
 
         FTK_TRY(kiln_cursor_item(cursor, &stored, &value));
         if (stored.size > STORED_KEY_BYTES_MAX ||
             strnlen(stored.data, stored.size) + 1 + LOAD_KEY_BYTES != stored.size)
             FTK_TRY(malformed());
-        memcpy(container, stored.data, stored.size - LOAD_KEY_BYTES);
-        memcpy(key.bytes, (const char *)stored.data + stored.size - LOAD_KEY_BYTES, LOAD_KEY_BYTES);
-        FTK_TRY(mark_decode(value, &mark, &tail));
-        FTK_TRY(visit(context, container, &key, &mark, &tail));
+        memcpy(name, stored.data, stored.size - LOAD_KEY_BYTES);
+        if (container != NULL && strcmp(name, container) != 0)
+            break;
+        memcpy(entry.key.bytes, (const char *)stored.data + stored.size - LOAD_KEY_BYTES,
+               LOAD_KEY_BYTES);
+        FTK_TRY(mark_decode(value, &entry.mark, &entry.tail));
+        FTK_TRY(visit(context, &entry));
     }
     rc = rc == FTK_NOTFOUND ? FTK_OK : rc;
 out:

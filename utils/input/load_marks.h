@@ -8,6 +8,7 @@
 #ifndef UTILS_LOAD_MARKS_H
 #define UTILS_LOAD_MARKS_H
 
+#include "ftk/unpack.h"
 #include "utils/input/input_source.h"
 
 enum {
@@ -28,7 +29,7 @@ struct load_stamp {
 enum {
     LOAD_MARK_DONE = 1,    /* all of its records are stored */
     LOAD_MARK_STOPPED = 2, /* a load has ended with an error in it, so the user may correct it */
-    LOAD_MARK_KEPT = 4,    /* it belongs to a load of several files, and outlasts that load */
+    LOAD_MARK_KEPT = 4,    /* it is not that of a single file whose load has yet to answer */
     LOAD_MARK_NAMED = 8,   /* its digest has the names of the fields, not their numbers */
     LOAD_MARK_FLAGS = 15,
 };
@@ -49,11 +50,12 @@ struct load_extent {
 struct load_mark {
     uint8_t flags;
     kiln_container container; /* 0: it did not exist yet, or its number is not known */
-    uint64_t load;            /* equal for the files that were loaded together */
+    uint64_t load;            /* equal for the files that were loaded together; 0: it was alone */
     uint64_t options;         /* a hash of those that decide how the file is read */
     struct load_stamp stamp;
+    struct ftk_content content; /* all 0: it is not known */
     struct input_position position;
-    uint64_t digest;  /* of the records before the position */
+    uint64_t digest;  /* of the records before the position; 0: it is not known */
     uint64_t id_last; /* of the container, when the mark was written */
     struct load_extent extent;
 };
@@ -62,14 +64,12 @@ struct load_mark {
 struct load_mark_tail {
     struct ftk_span path;          /* the real one */
     struct ftk_span columns, memo; /* of the survey; no columns: it was not kept */
+    struct ftk_span parts;         /* a log of input_parts.h */
 };
 
 struct load_key load_key_of(const char *real_path);
 
 /* These return the errors of the database, and FTK_VERSION for a mark that is malformed. */
-
-/* Drop the collection if it has no mark. */
-ftk_status load_marks_prune(kiln_txn *txn);
 
 /* *found_out is false, and the mark is zero, if there is none. */
 ftk_status load_mark_get(kiln_txn *txn, const char *container, const struct load_key *key,
@@ -80,13 +80,18 @@ ftk_status load_mark_put(kiln_txn *txn, const char *container, const struct load
 /* A missing mark is no error. */
 ftk_status load_mark_delete(kiln_txn *txn, const char *container, const struct load_key *key);
 
-/* `visit` gets the marks of all containers.  It may change or delete the one that it gets, which
- * invalidates the tail. */
-ftk_status load_marks_each(kiln_txn *txn,
-                           ftk_status (*visit)(void *context, const char *container,
-                                               const struct load_key *key,
-                                               const struct load_mark *mark,
-                                               const struct load_mark_tail *tail),
+/* A mark as it is read.  Its container is borrowed until the visit ends. */
+struct load_entry {
+    const char *container;
+    struct load_key key;
+    struct load_mark mark;
+    struct load_mark_tail tail;
+};
+
+/* `visit` gets the marks of one container or, with NULL, of all.  It may change or delete the one
+ * that it gets, which invalidates the tail. */
+ftk_status load_marks_each(kiln_txn *txn, const char *container,
+                           ftk_status (*visit)(void *context, const struct load_entry *entry),
                            void *context);
 
 #endif

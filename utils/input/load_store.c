@@ -77,7 +77,8 @@ mark_advance(struct load *load, bool done, bool has_hint)
 
     FTK_ASSERT(load->position.rows >= mark->position.rows && !load->file->verifies);
     FTK_TRY(load__file_check(load));
-    FTK_TRY(load__extent_write(load, mark));
+    if (load->resumable)
+        FTK_TRY(load__extent_write(load, mark));
     mark->flags = done ? mark->flags | LOAD_MARK_DONE : mark->flags & ~LOAD_MARK_DONE;
     mark->position.rows = load->position.rows;
     mark->position.hint = has_hint ? load->source->place(load->reader, &unit) : 0;
@@ -220,7 +221,7 @@ out:
 static ftk_status
 records_skip(struct load *load, bool *same_out)
 {
-    const struct load_file *file = load->file;
+    struct load_file *file = load->file;
     const struct load_mark *mark = &file->mark;
     const kiln_record *record = NULL;
     uint64_t id;
@@ -236,6 +237,9 @@ records_skip(struct load *load, bool *same_out)
         if (record == NULL)
             goto out;
     }
+    if (mark->digest == 0 &&
+        file->verifies) /* a single file, whose content shows that it has grown */
+        file->mark.digest = load->digest;
     if (!file->verifies)
         load->digest = mark->digest;
     *same_out = load->digest == mark->digest;
@@ -261,7 +265,8 @@ file_open(struct load *load)
     if (load->resumable && !file->unsaved) {
         ftk_buffer_add(&file->columns, tail.columns.bytes, tail.columns.size);
         ftk_buffer_add(&file->memo, tail.memo.bytes, tail.memo.size);
-        FTK_TRY(ftk_buffer_status(&file->columns));
+        ftk_buffer_add(&file->parts, tail.parts.bytes, tail.parts.size);
+        FTK_TRY(ftk_buffer_status(file->parts.failed ? &file->parts : &file->columns));
         FTK_TRY(ftk_buffer_status(&file->memo));
         file->unsaved = true;
     }
@@ -293,7 +298,7 @@ file_continue(struct load *load)
         FTK_TRY(FTK_FAIL(FTK_CONFLICT,
                          "the file or the options have changed, and its first %" PRIu64 " records "
                          "are not those that are stored; undo that, leave the file out, or load it "
-                         "again with --restart",
+                         "alone with --restart",
                          stored));
     if (load->in_doubt && (same || load->options.several))
         FTK_TRY(FTK_FAIL(FTK_CONFLICT,
@@ -355,9 +360,7 @@ file_store(struct load *load)
     if (rc != FTK_OK && load->resumable && utils_mirror_stores_early(load->session.mirror))
         stop_commit(load);
     FTK_TRY(rc);
-    /* A single file that has fitted into one batch needs no mark. */
-    if (load->resumable &&
-        (load->options.several || file->marked || (file->mark.flags & LOAD_MARK_KEPT) != 0))
+    if (load->remembers)
         FTK_TRY(mark_advance(load, true, false));
     if (load->session.mirror != NULL)
         FTK_TRY(utils_mirror_load_place(&load->session, NULL));
@@ -365,8 +368,7 @@ file_store(struct load *load)
         FTK_TRY(load__report_take(load));
     FTK_TRY(load__notes_take(load));
     load__reader_close(load);
-    ftk_buffer_release(&file->columns);
-    ftk_buffer_release(&file->memo);
+    load__survey_release(file);
     load__meter_pass(load, file);
 out:
     return rc;
@@ -396,7 +398,8 @@ load__store(struct load *load)
     ftk_status rc;
 
     FTK_TRY(load__begin(load));
-    FTK_TRY(load__resume_alone(load));
+    if (load->untidy && !load->resumable)
+        FTK_TRY(load__marks_tidy(load));
     resumed = load->container;
     FTK_TRY((load->options.create ? kiln_container_define : kiln_container_find)(
         load->session.txn, name, &load->container));

@@ -9,6 +9,7 @@
 
 #include "ftk/clock.h"
 #include "ftk/unpack.h"
+#include "utils/input/input_members.h"
 #include "utils/input/load_files.h"
 #include "utils/input/load_internal.h"
 #include "utils/mirror/kiln_mirror.h"
@@ -51,7 +52,7 @@ is_lasting_file(const char *path)
 static ftk_status
 delta_check(struct load *load, const struct load_file *file)
 {
-    const size_t size = file->real != NULL ? load_folder_size(file->real) : 0;
+    const size_t size = is_named(load, file->real) ? load_folder_size(file->real) : 0;
 
     if (size == 0 || (file > load->files && strncmp(file->real, file[-1].real, size) == 0) ||
         !load_is_in_delta_table(file->real))
@@ -87,9 +88,15 @@ file_add(void *context, const char *path)
         load->file->real = realpath(path, NULL);
         if (load->file->real == NULL || stat(path, &info) != 0)
             return FTK_FAIL(FTK_IO, "%s", strerror(errno));
-        load->file->key = load->file->mark_key = load_key_of(load->file->real);
         load->file->stamp = load__stamp_of(&info);
+    } else if (path != NULL && path[0] == '/' && utils_is_served(&load->call) &&
+               !utils_given(&load->call, UTILS_BATCH)) {
+        /* A node gets the real path from its client, and no stamp. */
+        if ((load->file->real = strdup(path)) == NULL)
+            return FTK_FAIL(FTK_NOMEM, "out of memory for the list of files");
     }
+    if (load->file->real != NULL)
+        load->file->key = load_key_of(load->file->real);
     load->file = NULL;
     return delta_check(load, &files[count]);
 }
@@ -199,6 +206,10 @@ load__reader_open(struct load *load)
 
     FTK_ASSERT(load->fd < 0 && load->reader == NULL);
     options.name = path;
+    options.real = load->file->real != NULL ? load->file->real : "";
+    options.parts = options.infer && !load->file->apart ? &load->parts : NULL;
+    options.content = load->remembers && !load->meter.storing ? &load->file->content : NULL;
+    input_parts_begin(&load->parts);
     /* Among mixed files, an option of CSV or of JSON does not force its format on the others. */
     if (options.several && !utils_given(&load->call, UTILS_CSV)) {
         if (has_extension(path, ".json") || has_extension(path, ".ndjson"))
@@ -234,11 +245,12 @@ load__reader_close(struct load *load)
 
 /* ---- the survey ------------------------------------------------------------------------------ */
 
-static void
-survey_release(struct load_file *file)
+void
+load__survey_release(struct load_file *file)
 {
     ftk_buffer_release(&file->columns);
     ftk_buffer_release(&file->memo);
+    ftk_buffer_release(&file->parts);
     file->unsaved = false;
 }
 
@@ -256,7 +268,7 @@ load__surveys_save(struct load *load, size_t count)
         load->file = &load->files[i];
         FTK_TRY(load__mark_check(load, load->file, &tail));
         FTK_TRY(load__mark_write(load, load->file));
-        survey_release(load->file);
+        load__survey_release(load->file);
     }
     load->file = in_hand;
 out:
@@ -270,8 +282,12 @@ file_survey(struct load *load, struct load_file *file)
     ftk_status rc;
 
     FTK_TRY(load__reader_open(load));
-    if (!load->options.several && !load->resumable)
+    if (!load->options.several && !load->remembers)
         goto out;
+    if (load->remembers && file->content.hash == 0 && is_named(load, file->real))
+        file->content = input_content_read(file->real, 0); /* the plug-in has the other pass */
+    ftk_buffer_add(&file->parts, load->parts.log.bytes, load->parts.log.size);
+    FTK_TRY(ftk_buffer_status(&file->parts));
     FTK_TRY(input_columns_new(&own));
     FTK_TRY(load->source->describe(load->reader, own, &file->memo));
     input_columns_write(own, &file->columns);
@@ -282,7 +298,7 @@ file_survey(struct load *load, struct load_file *file)
     FTK_TRY(input_columns_read(load->columns, ftk_buffer_span(&file->columns)));
     load__reader_close(load);
     if (load->dry_run)
-        survey_release(file);
+        load__survey_release(file);
 out:
     input_columns_free(own);
     return rc;
@@ -290,8 +306,8 @@ out:
 
 /* No transaction is open during a survey, so it keeps no writer waiting.  A short one that meets a
  * malformed file creates no database. */
-ftk_status
-load__survey(struct load *load)
+static ftk_status
+files_survey(struct load *load)
 {
     uint64_t saved_ns = ftk_clock_ns(), input_bytes = 0, bytes = 0;
     ftk_status rc = FTK_OK;
@@ -305,7 +321,7 @@ load__survey(struct load *load)
         FTK_TRY(file_survey(load, file));
         load__meter_pass(load, file);
         input_bytes += file->stamp.size;
-        bytes += file->columns.capacity + file->memo.capacity;
+        bytes += file->columns.capacity + file->memo.capacity + file->parts.capacity;
         if (!load->resumable || !load->options.several ||
             (bytes < UNSAVED_BYTES_MAX && input_bytes < UNSAVED_INPUT_BYTES_MAX &&
              ftk_clock_ns() - saved_ns < UNSAVED_MS_MAX * UINT64_C(1000000)))
@@ -316,11 +332,58 @@ load__survey(struct load *load)
         saved_ns = ftk_clock_ns();
         input_bytes = bytes = 0;
     }
-    if (load->options.several) {
-        load->file = NULL;
-        rc = input_columns_check(load->columns, load->options.types);
-    }
 out:
     load__meter_end(load);
+    return rc;
+}
+
+/* Discard the surveys of all files without records, and those that were not saved. */
+static ftk_status
+surveys_discard(struct load *load)
+{
+    bool saved = false;
+    ftk_status rc = FTK_OK;
+
+    load__reader_close(load);
+    for (struct load_file *file = load->files; file < load->files + load->file_count; file++) {
+        const bool again = file->unsaved || !load__has_records(&file->mark);
+
+        load__survey_release(file);
+        file->unsaved = again;
+        saved |= !again;
+    }
+    if (load->columns != NULL) {
+        input_columns_free(load->columns);
+        FTK_TRY(input_columns_new(&load->columns));
+    }
+    if (saved) {
+        FTK_TRY(load__begin(load));
+        rc = load__surveys_recall(load);
+        utils_txn_abort(&load->session);
+    }
+out:
+    return rc;
+}
+
+ftk_status
+load__survey(struct load *load)
+{
+    const bool named = is_named(load, load->files->path);
+    const off_t start = named ? 0 : lseek(fileno(stdin), 0, SEEK_CUR);
+    ftk_status rc;
+
+    FTK_TRY(files_survey(load));
+    while (load->parts.unsettled && start >= 0) { /* a pipe has had only its first member */
+        load->parts.unsettled = false;
+        FTK_TRY(surveys_discard(load));
+        if (!named && lseek(fileno(stdin), start, SEEK_SET) < 0)
+            FTK_TRY(FTK_FAIL(FTK_IO, "%s", strerror(errno)));
+        FTK_TRY(files_survey(load));
+    }
+    load->file = load->options.several ? NULL : load->files;
+    FTK_TRY(input_parts_check(&load->parts));
+    if (load->options.several)
+        rc = input_columns_check(load->columns, load->options.types);
+out:
     return rc;
 }

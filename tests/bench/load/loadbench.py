@@ -9,6 +9,8 @@ import argparse
 import os
 import resource
 import shutil
+import socket
+import statistics
 import subprocess
 import sys
 import tempfile
@@ -113,6 +115,50 @@ def case_run(case: Case, rows: int, rounds: int, python: str, earlier: str) -> N
               f"CPU {own.cpu_seconds:.2f} s and {peer.cpu_seconds:.2f} s", flush=True)
 
 
+def node_cpu_seconds(pid: int) -> float:
+    return time.clock_gettime(~pid << 3 | 2)  # the id that clock_getcpuclockid(3) returns
+
+
+def moved_load(database: str, container: str, count: int, node: int) -> float:
+    """The CPU seconds of a load that finds all of its files copied under new names."""
+    for folder, name in ("first", "part-{}.csv"), ("second", "{:x}-copy.csv"):
+        os.mkdir(folder)
+        for number in range(count):
+            Path(folder, name.format(number)).write_text(f"n,word\n{number},w{number}\n")
+    output(KILN, "record", "load", database, container, "first", "--create")
+    shutil.rmtree("first")
+    start = children_cpu_seconds() + (node_cpu_seconds(node) if node else 0)
+    stored = output(KILN, "record", "load", database, container, "second")
+    seconds = children_cpu_seconds() + (node_cpu_seconds(node) if node else 0) - start
+    require("the number of records that are stored again", stored, "0")
+    shutil.rmtree("second")
+    return seconds
+
+
+def moved_run(files: int, rounds: int) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as probe:
+        port = probe.getsockname()[1]
+    address = f"127.0.0.1:{port}"
+    with subprocess.Popen([KILN + "d", "--dir", "node", "--listen", address, "--new",
+                           "--peer-listen", "127.0.0.1:0"], stderr=subprocess.DEVNULL) as node:
+        try:
+            output(KILN, "cluster", "create", address, "parts", "--partitions", "3",
+                   "--timeout", "60s")
+            for title, database in (("directory", "moved"), ("replicas", f"kiln://{address}/whole"),
+                                    ("partitions", f"kiln://{address}/parts")):
+                pid = node.pid if "//" in database else 0
+                pairs = [[moved_load(f"{database}{'' if pid else (turn, count)}", f"t{turn}_{count}",
+                                     count, pid) for count in (files, 10 * files)]
+                         for turn in range(rounds)]
+                ratios = [many / few for few, many in pairs]
+                few, many = map(statistics.median, zip(*pairs))
+                print(f"moved files, {title:11} CPU {few:.3f} s for {files:,}, {many:.3f} s for "
+                      f"{10 * files:,}: {statistics.median(ratios):.1f} x "
+                      f"({min(ratios):.1f} to {max(ratios):.1f})", flush=True)
+        finally:
+            node.terminate()
+
+
 def program_find(variable: str, name: str) -> str:
     folder = os.environ.get(variable)
     return os.path.abspath(f"{folder}/bin/{name}") if folder else ""
@@ -120,20 +166,24 @@ def program_find(variable: str, name: str) -> str:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("cases", nargs="*", metavar="CASE", help=", ".join(CASES))
+    parser.add_argument("cases", nargs="*", metavar="CASE", help=", ".join([*CASES, "moved"]))
     parser.add_argument("--rows", type=int, default=5_000_000)
     parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--files", type=int, default=2000, help="of the smaller load of moved")
     options = parser.parse_args()
-    if not set(options.cases) <= set(CASES):
-        parser.error("the cases are " + ", ".join(CASES))
+    if not set(options.cases) <= {*CASES, "moved"}:
+        parser.error("the cases are " + ", ".join([*CASES, "moved"]))
     python, earlier = program_find("ARROW_PREFIX", "python"), program_find("EARLIER_BUILD", "kiln")
     os.environ["KILN_BUILD"] = str(BUILD.resolve())
-    print(f"{options.rows:,} rows, the worst of {options.rounds} rounds" + (
-        "; DuckDB " + output(python, "-c", "import duckdb; print(duckdb.__version__)")
-        if python else ""), flush=True)
+    if options.cases != ["moved"]:
+        print(f"{options.rows:,} rows, the worst of {options.rounds} rounds" + (
+            "; DuckDB " + output(python, "-c", "import duckdb; print(duckdb.__version__)")
+            if python else ""), flush=True)
     with tempfile.TemporaryDirectory() as directory:
         os.chdir(directory)
-        for case in (CASES[name] for name in options.cases or CASES):
+        if "moved" in options.cases:
+            moved_run(options.files, options.rounds)
+        for case in (CASES[name] for name in options.cases or CASES if name != "moved"):
             if python or case.format != "parquet":
                 case_run(case, options.rows, options.rounds, python, earlier)
             else:

@@ -66,6 +66,7 @@ says out.txt kiln.loads
 "$kiln" export own | grep -aq kiln.loads || fault "the user's collection is not exported"
 "$kiln" record load own c in >out.txt 2>err.txt && fault "marks are added to the user's collection"
 says err.txt 'drop or rename that collection'
+run 0 record load own c in/a.csv
 
 # ---- added, touched, moved and copied files
 rows 31 35 >in/0.csv
@@ -143,8 +144,8 @@ run 0 record load db c first.csv second.csv
 printf 'n,t\n7.5,x\n' >third.csv
 run 0 record load db c first.csv second.csv third.csv
 says err.txt "third.csv: 'n' was inferred as int"
-touch first.csv
-run 0 record load db c first.csv second.csv third.csv
+echo >>first.csv
+run 0 record load db c first.csv second.csv third.csv --allow-changes
 prints out.txt 0
 
 # ---- an unfinished file that is loaded alone is continued, and then counts as loaded
@@ -254,5 +255,24 @@ for case in 'n < 0:8' 'n > 0:20'; do
     { sql "DELETE FROM golden WHERE ${case%:*}" && loads "${case#*:}" && grep -q 'continuing\|starts over' load.log; } ||
         fault "the golden extent, $case: $(cat load.log)"
 done
+
+# ---- files are known by their content
+# shellcheck source=tests/unit/utils/load_identities.sh
+. "$KILN_SRC/tests/unit/utils/load_identities.sh"
+identities_try "$PWD/known" || fault "known files"
+
+# ---- stored marks of a folder that is gone.  It had xaa and a.csv, which are finished.
+tar -xzf "$KILN_SRC/tests/golden/marks2/marks2.tar.gz"
+mkdir golden
+numbers 1 2 >golden/xaa
+numbers 3 5 | gzip >golden/a.csv.gz
+run 0 record load without_content c golden # by their names and records
+prints out.txt 0
+mv golden/xaa golden/renamed
+run 0 record load without_content c golden # that load has added their content
+prints out.txt 0
+echo 6,x >golden/xab
+run 0 record load with_content c golden
+holds 6 with_content
 
 exit $((faults > 0))
