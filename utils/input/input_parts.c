@@ -213,15 +213,17 @@ entry_find(const struct input_parts *parts, const struct input_part *part)
     return count >= SERIES_MAX ? alike : NULL;
 }
 
-/* Compare a part that the table lacks with the entries.  *count_out is the number that remain. */
+/* Compare a new part with the entries, if it `reviews`.  *count_out is the number that remain. */
 static ftk_status
-entries_review(struct input_parts *parts, const struct input_part *part, size_t *count_out)
+entries_review(struct input_parts *parts, const struct input_part *part, bool reviews,
+               size_t *count_out)
 {
     *count_out = 0;
     EACH_ENTRY (entry, parts, part->folder) {
         const int habits = habits_missing(entry, part);
 
-        if (entry->retired)
+        *count_out += !entry->retired;
+        if (entry->retired || !reviews)
             continue;
         if (entry->stored && is_misread(entry, part))
             return FTK_FAIL(FTK_CONFLICT,
@@ -233,7 +235,7 @@ entries_review(struct input_parts *parts, const struct input_part *part, size_t 
                             habits != 0 ? habit_option(habits) : "--skip 0");
         entry->retired = !entry->stored && (is_misread(entry, part) || is_in_doubt(entry, part));
         parts->unsettled |= entry->retired || is_misread(part, entry);
-        *count_out += !entry->retired;
+        *count_out -= entry->retired;
     }
     return FTK_OK;
 }
@@ -251,11 +253,8 @@ entry_add(struct input_parts *parts, const struct input_part *part, bool reviews
     size_t count = 0;
     ftk_status rc = FTK_OK;
 
-    if (leads && reviews)
-        FTK_TRY(entries_review(parts, part, &count));
-    else if (entry == NULL)
-        EACH_ENTRY (other, parts, part->folder)
-            count++;
+    if (leads)
+        FTK_TRY(entries_review(parts, part, reviews, &count));
     if (entry == NULL && count >= ENTRIES_MAX) {
         parts->unsettled = unsettled;
         goto out;

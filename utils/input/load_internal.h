@@ -118,6 +118,8 @@ load__has_records(const struct load_mark *mark)
 struct load_stamp load__stamp_of(const struct stat *info);
 /* List the files of the command line, and decide whether the load is resumable. */
 ftk_status load__files_list(struct load *load);
+/* Pointers to the files, by their keys, or NULL if memory is short.  The caller frees them. */
+struct load_file **load__files_sort(const struct load *load);
 /* Survey the files that need it.  The reader of a single file stays open. */
 ftk_status load__survey(struct load *load);
 /* Write the unsaved surveys of the first `count` files into their marks. */

@@ -7,7 +7,7 @@
 #include "ftk/checksum.h"
 #include "utils/base/kiln_command.h"
 
-enum { MARK_FORM = 1, STORED_KEY_BYTES_MAX = KILN_NAME_MAX + 1 + LOAD_KEY_BYTES };
+enum { MARK_FORM = 1 };
 
 /* The stored numbers of a mark, in their order. */
 #define NUMBERS(m)                                                                                 \
@@ -23,11 +23,6 @@ enum { MARK_FORM = 1, STORED_KEY_BYTES_MAX = KILN_NAME_MAX + 1 + LOAD_KEY_BYTES 
  * a reader that does not know it stops.  Its form 1 lacks the content and the parts. */
 enum { FIXED_COUNT = 10, NUMBER_COUNT = 22, ANNEX_FORM = 2, ANNEX_FORM_1_COUNT = 19 };
 
-struct stored_key {
-    uint8_t bytes[STORED_KEY_BYTES_MAX];
-    size_t size;
-};
-
 struct load_key
 load_key_of(const char *real_path)
 {
@@ -39,11 +34,11 @@ load_key_of(const char *real_path)
 }
 
 /* A name that is too long belongs to no container, and the load fails when it defines it. */
-static struct stored_key
-key_build(const char *container, const struct load_key *key)
+struct load_stored_key
+load_key_build(const char *container, const struct load_key *key)
 {
     const size_t name_size = strnlen(container, KILN_NAME_MAX);
-    struct stored_key stored = {.size = name_size + 1 + LOAD_KEY_BYTES};
+    struct load_stored_key stored = {.size = name_size + 1 + LOAD_KEY_BYTES};
 
     memcpy(stored.bytes, container, name_size);
     memcpy(stored.bytes + name_size + 1, key->bytes, LOAD_KEY_BYTES);
@@ -118,7 +113,7 @@ ftk_status
 load_mark_get(kiln_txn *txn, const char *container, const struct load_key *key,
               struct load_mark *mark_out, struct load_mark_tail *tail_out, bool *found_out)
 {
-    const struct stored_key stored = key_build(container, key);
+    const struct load_stored_key stored = load_key_build(container, key);
     kiln_slice value;
     kiln_coll coll;
     ftk_status rc = kiln_coll_open(txn, UTILS_LOADS, 0, &coll);
@@ -137,7 +132,7 @@ ftk_status
 load_mark_put(kiln_txn *txn, const char *container, const struct load_key *key,
               const struct load_mark *mark, const struct load_mark_tail *tail)
 {
-    const struct stored_key stored = key_build(container, key);
+    const struct load_stored_key stored = load_key_build(container, key);
     struct ftk_buffer value = {0};
     kiln_coll coll;
     ftk_status rc;
@@ -154,7 +149,7 @@ out:
 ftk_status
 load_mark_delete(kiln_txn *txn, const char *container, const struct load_key *key)
 {
-    const struct stored_key stored = key_build(container, key);
+    const struct load_stored_key stored = load_key_build(container, key);
     kiln_coll coll;
     ftk_status rc = kiln_coll_open(txn, UTILS_LOADS, 0, &coll);
 
@@ -167,8 +162,8 @@ ftk_status
 load_marks_each(kiln_txn *txn, const char *container,
                 ftk_status (*visit)(void *context, const struct load_entry *entry), void *context)
 {
-    const struct stored_key first =
-        key_build(container != NULL ? container : "", &(struct load_key){{0}});
+    const struct load_stored_key first =
+        load_key_build(container != NULL ? container : "", &(struct load_key){{0}});
     kiln_cursor *cursor = NULL;
     kiln_coll coll;
     ftk_status rc = kiln_coll_open(txn, UTILS_LOADS, 0, &coll);
@@ -183,7 +178,7 @@ load_marks_each(kiln_txn *txn, const char *container,
         kiln_slice stored, value;
 
         FTK_TRY(kiln_cursor_item(cursor, &stored, &value));
-        if (stored.size > STORED_KEY_BYTES_MAX ||
+        if (stored.size > sizeof(first.bytes) ||
             strnlen(stored.data, stored.size) + 1 + LOAD_KEY_BYTES != stored.size)
             FTK_TRY(malformed());
         memcpy(name, stored.data, stored.size - LOAD_KEY_BYTES);

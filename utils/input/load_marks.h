@@ -69,6 +69,13 @@ struct load_mark_tail {
 
 struct load_key load_key_of(const char *real_path);
 
+/* The key of a mark in the collection. */
+struct load_stored_key {
+    uint8_t bytes[KILN_NAME_MAX + 1 + LOAD_KEY_BYTES];
+    size_t size;
+};
+struct load_stored_key load_key_build(const char *container, const struct load_key *key);
+
 /* These return the errors of the database, and FTK_VERSION for a mark that is malformed. */
 
 /* *found_out is false, and the mark is zero, if there is none. */

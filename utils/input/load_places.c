@@ -9,20 +9,15 @@
 #include "utils/input/load_internal.h"
 #include "utils/mirror/kiln_mirror.h"
 
-enum { KEY_BYTES_MAX = KILN_NAME_MAX + 1 + LOAD_KEY_BYTES, PIECE_BYTES = 64 << 10 };
+enum { PIECE_BYTES = 64 << 10 };
 
-/* The key of a mark in the collection UTILS_LOADS. */
 static kiln_slice
-key_write(const struct load *load, const struct load_key *key, uint8_t bytes[KEY_BYTES_MAX])
+key_write(const struct load *load, const struct load_key *key, struct load_stored_key *stored)
 {
-    const size_t size = strnlen(load__container_name(load), KILN_NAME_MAX);
-
     if (key == NULL)
         return (kiln_slice){NULL, 0};
-    memcpy(bytes, load__container_name(load), size);
-    bytes[size] = 0;
-    memcpy(bytes + size + 1, key->bytes, LOAD_KEY_BYTES);
-    return (kiln_slice){bytes, size + 1 + LOAD_KEY_BYTES};
+    *stored = load_key_build(load__container_name(load), key);
+    return (kiln_slice){stored->bytes, stored->size};
 }
 
 /* A checksum of the contents, unlike a stamp, also holds for a copy of the file. */
@@ -47,29 +42,31 @@ file_checksum(int fd, uint64_t *checksum_out)
 ftk_status
 load__place_move(const struct load *load, const struct load_key *from, const struct load_key *to)
 {
-    uint8_t keys[2][KEY_BYTES_MAX];
+    struct load_stored_key keys[2];
 
     if (load->session.mirror == NULL)
         return FTK_OK;
-    return utils_mirror_load_move(&load->session, key_write(load, from, keys[0]),
-                                  key_write(load, to, keys[1]));
+    return utils_mirror_load_move(&load->session, key_write(load, from, &keys[0]),
+                                  key_write(load, to, &keys[1]));
 }
 
 ftk_status
 load__place_claim(const struct load *load, const struct load_key *key, bool *begun_inout)
 {
-    uint8_t bytes[KEY_BYTES_MAX];
+    struct load_stored_key stored;
 
     if (load->session.mirror == NULL)
         return FTK_OK;
-    return utils_mirror_load_claim(load->session.mirror, key_write(load, key, bytes), begun_inout);
+    return utils_mirror_load_claim(load->session.mirror, key_write(load, key, &stored),
+                                   begun_inout);
 }
 
 ftk_status
 load__place_begin(const struct load *load)
 {
     const bool stores_early = utils_mirror_stores_early(load->session.mirror);
-    uint8_t key[KEY_BYTES_MAX], identity[16] = {0};
+    struct load_stored_key key;
+    uint8_t identity[16] = {0};
     uint64_t checksum = 0;
     ftk_status rc;
 
@@ -83,7 +80,7 @@ load__place_begin(const struct load *load)
     ftk_put_le64(identity + 8, load->options_hash);
     rc = utils_mirror_load_place(
         &load->session,
-        &(struct utils_place){.key = key_write(load, &load->file->key, key),
+        &(struct utils_place){.key = key_write(load, &load->file->key, &key),
                               .identity = {identity, sizeof(identity)},
                               .row = load->position.rows,
                               .name = load->options.several ? load->file->path : NULL,

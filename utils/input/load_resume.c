@@ -244,19 +244,16 @@ load__marks_tidy(struct load *load)
 }
 
 static int
-files_compare(const void *a, const void *b)
+key_compare(const void *key, const void *file)
 {
-    return memcmp(&(*(struct load_file *const *)a)->key, &(*(struct load_file *const *)b)->key,
-                  sizeof(struct load_key));
+    return memcmp(key, &(*(struct load_file *const *)file)->key, sizeof(struct load_key));
 }
 
 static struct load_file *
 file_find(const struct resume *resume, const struct load_key *key)
 {
-    const struct load_file probe = {.key = *key}, *wanted = &probe;
-    struct load_file *const *found =
-        (struct load_file *const *)bsearch((const void *)&wanted, (const void *)resume->sorted,
-                                           resume->load->file_count, sizeof(void *), files_compare);
+    struct load_file *const *found = (struct load_file *const *)bsearch(
+        key, (const void *)resume->sorted, resume->load->file_count, sizeof(void *), key_compare);
 
     return found != NULL ? *found : NULL;
 }
@@ -485,12 +482,8 @@ load__resume(struct load *load)
         load->files[i].unsaved = true;
     if (load->files->real == NULL || !load__database_exists(load))
         return FTK_OK;
-    resume.sorted = (struct load_file **)calloc(load->file_count, sizeof(void *));
-    if (resume.sorted == NULL)
+    if ((resume.sorted = load__files_sort(load)) == NULL)
         return FTK_FAIL(FTK_NOMEM, "out of memory for the list of files");
-    for (size_t i = 0; i < load->file_count; i++)
-        resume.sorted[i] = &load->files[i];
-    qsort((void *)resume.sorted, load->file_count, sizeof(void *), files_compare);
     FTK_TRY(load__begin(load));
     FTK_TRY(marks_tidy(&resume));
     FTK_TRY(marks_each(&resume, mark_assign));

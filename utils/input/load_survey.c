@@ -111,18 +111,27 @@ files_compare(const void *a, const void *b)
     return order != 0 ? order : (first > second) - (first < second);
 }
 
+struct load_file **
+load__files_sort(const struct load *load)
+{
+    struct load_file **sorted = (struct load_file **)calloc(load->file_count, sizeof(void *));
+
+    for (size_t i = 0; sorted != NULL && i < load->file_count; i++)
+        sorted[i] = &load->files[i];
+    if (sorted != NULL)
+        qsort((void *)sorted, load->file_count, sizeof(void *), files_compare);
+    return sorted;
+}
+
 /* Keep the first mention of each file, as patterns may overlap. */
 static ftk_status
 repeats_remove(struct load *load)
 {
-    struct load_file **sorted = (struct load_file **)calloc(load->file_count, sizeof(void *));
+    struct load_file **sorted = load__files_sort(load);
     size_t kept = 0;
 
     if (sorted == NULL)
         return FTK_FAIL(FTK_NOMEM, "out of memory for the list of files");
-    for (size_t i = 0; i < load->file_count; i++)
-        sorted[i] = &load->files[i];
-    qsort((void *)sorted, load->file_count, sizeof(void *), files_compare);
     for (size_t i = 1; i < load->file_count; i++) {
         if (memcmp(&sorted[i]->key, &sorted[i - 1]->key, sizeof(struct load_key)) == 0) {
             free(sorted[i]->real);

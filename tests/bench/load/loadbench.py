@@ -132,24 +132,28 @@ def moved_load(database: str, container: str, count: int, node: int) -> float:
     seconds = children_cpu_seconds() + (node_cpu_seconds(node) if node else 0) - start
     require("the number of records that are stored again", stored, "0")
     shutil.rmtree("second")
+    if not node:
+        shutil.rmtree(database)
     return seconds
 
 
 def moved_run(files: int, rounds: int) -> None:
-    with socket.create_server(("127.0.0.1", 0)) as probe:
-        port = probe.getsockname()[1]
-    address = f"127.0.0.1:{port}"
-    with subprocess.Popen([KILN + "d", "--dir", "node", "--listen", address, "--new",
-                           "--peer-listen", "127.0.0.1:0"], stderr=subprocess.DEVNULL) as node:
+    free = ("127.0.0.1", 0)
+    with socket.create_server(free) as one, socket.create_server(free) as two:
+        address, peer = (f"127.0.0.1:{probe.getsockname()[1]}" for probe in (one, two))
+    with subprocess.Popen([KILN + "d", "--dir", "node", "--listen", address, "--peer-listen", peer,
+                           "--new"], stderr=subprocess.DEVNULL) as node:
         try:
-            output(KILN, "cluster", "create", address, "parts", "--partitions", "3",
+            while node.poll() is None and subprocess.run([KILN, "cluster", "status", address],
+                                                         capture_output=True).returncode != 0:
+                time.sleep(0.1)
+            output(KILN, "cluster", "create", address, "parts", "--partitions", "3", "--copies", "1",
                    "--timeout", "60s")
             for title, database in (("directory", "moved"), ("replicas", f"kiln://{address}/whole"),
                                     ("partitions", f"kiln://{address}/parts")):
                 pid = node.pid if "//" in database else 0
-                pairs = [[moved_load(f"{database}{'' if pid else (turn, count)}", f"t{turn}_{count}",
-                                     count, pid) for count in (files, 10 * files)]
-                         for turn in range(rounds)]
+                pairs = [[moved_load(database, f"t{turn}_{count}", count, pid)
+                          for count in (files, 10 * files)] for turn in range(rounds)]
                 ratios = [many / few for few, many in pairs]
                 few, many = map(statistics.median, zip(*pairs))
                 print(f"moved files, {title:11} CPU {few:.3f} s for {files:,}, {many:.3f} s for "
@@ -169,7 +173,7 @@ def main() -> None:
     parser.add_argument("cases", nargs="*", metavar="CASE", help=", ".join([*CASES, "moved"]))
     parser.add_argument("--rows", type=int, default=5_000_000)
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--files", type=int, default=2000, help="of the smaller load of moved")
+    parser.add_argument("--files", type=int, default=1000, help="of the smaller load of moved")
     options = parser.parse_args()
     if not set(options.cases) <= {*CASES, "moved"}:
         parser.error("the cases are " + ", ".join([*CASES, "moved"]))

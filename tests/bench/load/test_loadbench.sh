@@ -10,6 +10,8 @@ fault() { echo "FAULT: $*"; exit 1; }
 ARROW_PREFIX='' EARLIER_BUILD=$KILN_BUILD python3 -B "$here/loadbench.py" --rows 20000 --rounds 1 csv |
     tee table.txt
 grep -q '^CSV .*/s earlier build .*/s' table.txt || fault "the row is missing"
+python3 -B "$here/loadbench.py" moved --files 2 --rounds 1 | tee table.txt
+grep -q '^moved files, partitions .* x ' table.txt || fault "the row of moved files is missing"
 
 expected=$(python3 -B "$here/loadbench_files.py" parts csv --rows 1001 --files 2 --seed 7)
 "$kiln" record load db orders parts/part-0001.csv

@@ -36,7 +36,7 @@ renamed() {
 
 copied() {
     mkdir year=1 year=2 && numbers 1 2 | tee year=1/a.csv >year=1/b.csv && stores 4 . &&
-        cp year=1/a.csv year=1/c.csv && stores 2 . &&
+        cp year=1/a.csv year=1/c.csv && cp year=1/a.csv year=1/f.csv && stores 4 year=1/[cf].csv &&
         cp year=1/a.csv year=1/d.csv && mv year=1/a.csv year=1/e.csv && stores 2 . &&
         mv year=1/b.csv year=2 && stores 2 . && mv year=2 year=3 && stores 2 .
 }
