@@ -280,11 +280,10 @@ packed_notes(const void *reader, FILE *out)
         fprintf(out, NOTE "the input is a %s archive, and its one data file is loaded: %s\n",
                 packed->member.archive, packed->member.name);
     if (packed->left_out[0] != 0)
-        fprintf(
-            out,
-            NOTE
-            "these files of the archive are skipped as temporary, or left out as documentation: %s; unpack a file to load it\n",
-            packed->left_out);
+        fprintf(out,
+                NOTE "these files of the archive are skipped as temporary, or left out as "
+                     "documentation: %s; unpack a file to load it\n",
+                packed->left_out);
     if (!packed->several)
         text->notes(packed->reader, out);
     else if (packed->notes.size > 0)

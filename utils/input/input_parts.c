@@ -228,10 +228,9 @@ entries_review(struct input_parts *parts, const struct input_part *part, bool re
         if (entry->stored && is_misread(entry, part))
             return FTK_FAIL(FTK_CONFLICT,
                             "loaded parts of this export, such as %.40s, were read without %s; "
-                            "delete its records and load all parts with --restart, or add %s to "
+                            "delete their records and load all parts with --restart, or add %s to "
                             "leave them so",
-                            entry->name,
-                            habits != 0 ? "the escapes or quoting of this one" : "this header",
+                            entry->name, habits != 0 ? "this dialect" : "this header",
                             habits != 0 ? habit_option(habits) : "--skip 0");
         entry->retired = !entry->stored && (is_misread(entry, part) || is_in_doubt(entry, part));
         parts->unsettled |= entry->retired || is_misread(part, entry);
@@ -388,7 +387,7 @@ line_end_drop(struct ftk_text row)
     return row;
 }
 
-/* Describe the first row of `text` as the part's header.  The pending text has the rows below it. */
+/* Describe the first row of `text` as the part's header.  The pending text has the later rows. */
 static void
 header_describe(struct input_head *head, char separator, struct ftk_text text,
                 struct input_part *part)

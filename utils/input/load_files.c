@@ -275,7 +275,7 @@ run_measure(char *const *arguments, int count, bool *all_out)
     return run;
 }
 
-/* The shell may have expanded a pattern.  It matches no hidden name, so the user has named those. */
+/* The shell may have expanded a pattern.  It matches no hidden name, so those are meant. */
 ftk_status
 load_files_find(struct load_finder *finder, char *const *arguments, int count)
 {

@@ -48,7 +48,7 @@ is_lasting_file(const char *path)
     return lasting;
 }
 
-/* Several names may come from a pattern, which also matches the files that the table has replaced. */
+/* Several names may come from a pattern, which also matches the table's outdated files. */
 static ftk_status
 delta_check(struct load *load, const struct load_file *file)
 {

@@ -2,6 +2,7 @@
 """The command $KILN_COMMAND, with files that pyarrow, DuckDB and Polars write and read."""
 import datetime
 import decimal
+import gzip
 import io
 import json
 import os
@@ -198,6 +199,19 @@ class Reading(Case):
         self.assertEqual(load("by-pyarrow", "by-duckdb", "by-polars"), 9)
         self.same(dumped().select(table.column_names).cast(table.schema).sort_by("n").to_pylist(),
                   [row for row in table.to_pylist() for _ in range(3)])
+
+    def test_packed_files_are_refused_and_renamed_ones_known(self):
+        os.mkdir("in")
+        pq.write_table(numbered(5), "in/a.parquet")
+        Path("in/b.arrows").write_bytes(ipc(numbered(5), pa.ipc.new_stream))
+        for name in "a.parquet", "b.arrows":
+            Path("f.gz").write_bytes(gzip.compress(Path("in", name).read_bytes()))
+            self.assertIn("while compressed; unpack it", refused("f.gz", "--encoding", "latin1"))
+            archive = shutil.make_archive("f", "zip", "in", name)
+            self.assertIn(f"{name}: a Parquet or Arrow file", refused(archive))
+            self.assertEqual(load(f"in/{name}"), 5)
+            os.rename(f"in/{name}", f"in/other-{name}")
+        self.assertEqual(load("in"), 0)
 
     def test_spark_timestamps_do_not_overflow(self):
         table = pa.table({"at": [datetime.datetime(9999, 12, 31), datetime.datetime(1, 1, 2)]})
