@@ -434,7 +434,7 @@ file_next(struct ftk_unpacker *unpacker, bool in_file)
     for (; unpacker->depth > 0; in_file = true) {
         struct ftk_unpack_layer *top = &unpacker->layers[unpacker->depth];
         const char *name = NULL;
-        bool data;
+        bool data = false;
 
         if (top->format->next != NULL) {
             FTK_TRY(in_file ? file_drain(top) : FTK_OK);

@@ -25,8 +25,10 @@ enum {
 };
 enum { HABIT_BACKSLASH = 1, HABIT_UNQUOTED = 2, HABIT_POSTGRES = 4 };
 
+/* NOLINTBEGIN(bugprone-macro-parentheses): it declares its first argument */
 #define EACH_ENTRY(entry, parts, hash)                                                             \
     for (struct input_part *entry = NULL; (entry = entry_next(parts, hash, entry)) != NULL;)
+/* NOLINTEND(bugprone-macro-parentheses) */
 
 /* ---- names ----------------------------------------------------------------------------------- */
 

@@ -49,9 +49,11 @@ struct clue {
     size_t skip; /* in the first of equal clues: so many of them have strays that are taken */
 };
 
-#define EACH_STRAY(stray, strays)                                                                  \
-    for (struct stray *stray = (void *)(strays)->bytes;                                            \
-         stray != NULL && (uint8_t *)stray < (strays)->bytes + (strays)->size; stray++)
+/* NOLINTBEGIN(bugprone-macro-parentheses): it declares its first argument */
+#define EACH_STRAY(at, strays)                                                                     \
+    for (struct stray *at = (void *)(strays)->bytes;                                               \
+         at != NULL && (uint8_t *)at < (strays)->bytes + (strays)->size; at++)
+/* NOLINTEND(bugprone-macro-parentheses) */
 
 static bool
 is_done(const struct stray *stray)

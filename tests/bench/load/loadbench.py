@@ -147,8 +147,8 @@ def moved_run(files: int, rounds: int) -> None:
             while node.poll() is None and subprocess.run([KILN, "cluster", "status", address],
                                                          capture_output=True).returncode != 0:
                 time.sleep(0.1)
-            output(KILN, "cluster", "create", address, "parts", "--partitions", "3", "--copies", "1",
-                   "--timeout", "60s")
+            output(KILN, "cluster", "create", address, "parts", "--partitions", "3",
+                   "--copies", "1", "--timeout", "60s")
             for title, database in (("directory", "moved"), ("replicas", f"kiln://{address}/whole"),
                                     ("partitions", f"kiln://{address}/parts")):
                 pid = node.pid if "//" in database else 0
