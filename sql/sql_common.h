@@ -13,9 +13,9 @@ SQLITE_EXTENSION_INIT3
 #include <string.h>
 
 #include "kiln_sql.h"
+#include "sql/sql_time.h"
 
 #define SQL_TIME_COLLATION "kiln_time"
-enum { SQL_TIME_BYTES = 48 };
 
 /* ---- sql_lexer.c: only finds keywords and names; SQLite parses ------------------------------- */
 
@@ -195,8 +195,6 @@ kiln_status sql_trigger_check(kiln_sql *sql, const char *name);
 
 /* Converts the result of a call on `sqlite`.  SQLITE_ROW and SQLITE_DONE are KILN_OK. */
 kiln_status sql_sqlite(kiln_sql *sql, sqlite3 *sqlite, int code);
-/* The text that a date-time has in SQL.  Returns its size. */
-size_t sql_time_format(int64_t time, char text_out[SQL_TIME_BYTES]);
 /* The value as it is; texts are borrowed.  False if memory is short. */
 bool sql_datum_of_value(sqlite3_value *value, kiln_datum *datum_out);
 /* The same, but a text that looks like a number becomes one. */

@@ -312,8 +312,8 @@ double sql_remote_rows(const struct sql_table *table, const struct sql_choice *c
 
 /* ---- sql_direct.c ---------------------------------------------------------------------------- */
 
-/* For a statement that SQLite has just compiled, with `width` columns.  NULL: it is not direct. */
-struct sql_direct *sql_direct_new(kiln_sql *sql, const char *text, uint32_t width);
+/* For a statement that SQLite has just compiled.  NULL: it is not direct. */
+struct sql_direct *sql_direct_new(kiln_sql *sql, const char *text, sqlite3_stmt *compiled);
 void sql_direct_free(struct sql_direct *direct);
 /* Has its table been replaced? */
 bool sql_direct_is_stale(const struct sql_direct *direct);
@@ -322,8 +322,8 @@ bool sql_direct_begin(struct sql_direct *direct, const kiln_datum *parameters);
 /* Moves to the next row; KILN_NOTFOUND after the last. */
 kiln_status sql_direct_next(struct sql_direct *direct);
 /* Copies the current row, with its texts in the arena.  Without an arena, they are borrowed until
- * the next call. */
-kiln_status sql_direct_read(struct sql_direct *direct, struct sql_arena *arena,
+ * the next call.  `keeps_instants` is as in kiln_sql_keep_instants. */
+kiln_status sql_direct_read(struct sql_direct *direct, struct sql_arena *arena, bool keeps_instants,
                             kiln_datum *row_out);
 void sql_direct_end(struct sql_direct *direct);
 

@@ -32,7 +32,7 @@ struct kiln_sql_statement {
     char *text;
     enum kind kind;
     enum state state;
-    bool is_query, changes_rows, bound;
+    bool is_query, changes_rows, bound, keeps_instants;
     bool may_convert;     /* a parameter is compared with a BOOLEAN, and is not converted ... */
     bool converts;        /* ... until a run has given it 'true' or 'false' */
     bool names_savepoint; /* it is SAVEPOINT, RELEASE or ROLLBACK TO */
@@ -207,7 +207,7 @@ statement_compile(kiln_sql_statement *statement)
     sql->has_attached |= sql_token_is(first, "ATTACH");
     sql->has_native_names |= sql->has_attached;
     sql->has_native_names |= sql_token_is(first, "ANALYZE");
-    statement->direct = sql_direct_new(sql, statement->text, kiln_sql_column_count(statement));
+    statement->direct = sql_direct_new(sql, statement->text, statement->compiled);
 out:
     sql_cursor_end(sql);
     return rc;
@@ -371,6 +371,12 @@ uint64_t
 kiln_sql_changes(const kiln_sql_statement *statement)
 {
     return statement->changes;
+}
+
+void
+kiln_sql_keep_instants(kiln_sql_statement *statement, bool keeps)
+{
+    statement->keeps_instants = keeps;
 }
 
 /* ---- running --------------------------------------------------------------------------------- */
@@ -677,8 +683,7 @@ direct_renew(kiln_sql_statement *statement)
     if (statement->direct == NULL || !sql_direct_is_stale(statement->direct))
         return;
     sql_direct_free(statement->direct);
-    statement->direct =
-        sql_direct_new(statement->sql, statement->text, kiln_sql_column_count(statement));
+    statement->direct = sql_direct_new(statement->sql, statement->text, statement->compiled);
 }
 
 static kiln_status
@@ -801,7 +806,7 @@ row_read(kiln_sql_statement *statement, uint32_t count, uint32_t width, bool kee
     }
     if (direct)
         SQL_TRY(sql_direct_read(statement->direct, keep ? &statement->batch : NULL,
-                                statement->values + count));
+                                statement->keeps_instants, statement->values + count));
     for (uint32_t i = 0; i < width; i++) {
         kiln_datum *value = &statement->values[count + i];
         if (!direct &&

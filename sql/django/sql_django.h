@@ -40,13 +40,7 @@ sql_django_function sql_django_extract, sql_django_time_extract, sql_django_date
     sql_django_time_diff, sql_django_timestamp_diff, sql_django_duration;
 
 /* sql_django_zone.c; times are seconds, and days count, from 1970 */
-enum { SQL_DAY_SECONDS = 86400 };
-struct sql_date {
-    int year, month, day;
-};
 int64_t sql_days_of(struct sql_date date); /* the month is 1 to 13, and the day is any number */
-struct sql_date sql_date_of(int64_t days);
-int64_t sql_floor_divide(int64_t number, int64_t unit);
 
 struct sql_zone;
 /* Read a zone of the system's tzdata.  Free it with sqlite3_free.

@@ -16,12 +16,6 @@ enum { HOUR = 3600, OFFSET_MAX = 25 * HOUR };
 
 /* ---- the calendar ---------------------------------------------------------------------------- */
 
-int64_t
-sql_floor_divide(int64_t number, int64_t unit)
-{
-    return number / unit - (number % unit < 0);
-}
-
 /* The years here begin in March, so that a leap day is their last. */
 int64_t
 sql_days_of(struct sql_date date)
@@ -30,19 +24,6 @@ sql_days_of(struct sql_date date)
 
     return 365 * year + sql_floor_divide(year, 4) - sql_floor_divide(year, 100) +
            sql_floor_divide(year, 400) + (153 * month + 2) / 5 + date.day - 719469;
-}
-
-struct sql_date
-sql_date_of(int64_t days)
-{
-    struct sql_date date = {(int)(1971 + sql_floor_divide(days * 400, 146097)), 1, 1};
-
-    while (sql_days_of(date) > days)
-        date.year--;
-    for (date.month = 12; sql_days_of(date) > days;)
-        date.month--;
-    date.day += (int)(days - sql_days_of(date));
-    return date;
 }
 
 /* ---- the rule -------------------------------------------------------------------------------- */

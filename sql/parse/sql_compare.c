@@ -11,6 +11,7 @@
  *     keep IN (SELECT a FROM t)   keep IN (WITH kiln$in(c0) AS (SELECT a FROM t)
  *                                          SELECT kiln$stored(c0, ...) FROM kiln$in)
  *     ? < max(at)                 ? < max(at) COLLATE kiln_time
+ *     ORDER BY max(at)            ORDER BY max(at) COLLATE kiln_time
  *
  * If a converted operand would also be compared with other values, as in `? IN (keep, name)`, it is
  * only *checked*: the statement fails if the conversion would change it.  A program's own
@@ -497,6 +498,68 @@ out:
     return rc;
 }
 
+/* ---- sorting --------------------------------------------------------------------------------- */
+
+/*
+ * A function, a CASE or a subquery drops the collation of instants, and the text of one before the
+ * year 0 or after 9999 does not sort by its bytes.  Two kinds of result are left alone:
+ *   - a subquery that returns a column, because COLLATE would remove its declared type;
+ *   - with `merges`, one that may have other texts, because two of them could become equal.
+ */
+static kiln_status
+value_collate(struct corrector *corrector, struct sql_span span, bool is_result, bool merges)
+{
+    struct part part = {.span = sql_expression_bare(span)};
+    kiln_status rc = sql_origin_find(&corrector->tracer, span, &part.origin);
+
+    for (struct sql_token at; is_result && sql_opens_query(at = sql_token_at(part.span.text));)
+        part.span = sql_expression_bare(sql_expression_at(sql_token_after(sql_token_after(at))));
+    if (rc != KILN_OK || sql_conversion_of(part.origin.column) != SQL_CONVERTS_INSTANTS ||
+        part.origin.collated || is_column(&part) || (is_result && merges && part.origin.mixed))
+        return rc;
+    return span_enclose(corrector, span, sqlite3_mprintf(" "),
+                        sqlite3_mprintf(" COLLATE " SQL_TIME_COLLATION " "));
+}
+
+/* Corrects the keys of ORDER BY, the first argument of min and max, and each result that a key or
+ * an outer query may name. */
+static kiln_status
+sorts_correct(struct corrector *corrector, const char *text)
+{
+    static const char *const skipped[] = {"DISTINCT", "ALL", "BY", NULL};
+    static const char *const merging[] = {"DISTINCT",  "GROUP",  "UNION",
+                                          "INTERSECT", "EXCEPT", NULL};
+    static const char *const ends[] = {"ASC", "DESC", "NULLS", "FIRST", "LAST", NULL};
+    const struct sql_token first = sql_token_at(text);
+    bool merges = false;
+    kiln_status rc = KILN_OK;
+
+    for (struct sql_token at = first; at.kind != SQL_END; at = sql_token_after(at))
+        merges |= sql_token_among(at, merging);
+    for (struct sql_token at = first; at.kind != SQL_END; at = sql_token_after(at)) {
+        struct sql_token next = sql_token_after(at), alias;
+        const bool selects = sql_token_is(at, "SELECT");
+        const bool is_list = selects ? at.text != first.text || sql_contains(text, "ORDER")
+                                     : sql_token_is(at, "ORDER");
+        struct sql_span value;
+
+        if (!is_list &&
+            !((sql_token_is(at, "min") || sql_token_is(at, "max")) && next.text[0] == '('))
+            continue;
+        next = is_list ? at : next;
+        do {
+            next = sql_token_after(next);
+            next = sql_token_among(next, skipped) ? sql_token_after(next) : next;
+            next = sql_result_read(next, &value, &alias);
+            SQL_TRY(value_collate(corrector, value, selects, merges));
+            while (next.text[0] == '*' || sql_token_among(next, ends))
+                next = sql_token_after(next);
+        } while (is_list && next.text[0] == ',');
+    }
+out:
+    return rc;
+}
+
 /* ---- statements ------------------------------------------------------------------------------ */
 
 static kiln_status
@@ -570,6 +633,7 @@ corrector_run(struct corrector *corrector, const char *text, char **text_out)
     SQL_TRY(sql->db != NULL ? sql_read(sql) : KILN_OK);
     SQL_TRY(sql_tracer_begin(sql, text, &corrector->tracer));
     SQL_TRY(sql_comparisons_visit(sql, text, comparison_correct, corrector));
+    SQL_TRY(corrector->only_checks ? KILN_OK : sorts_correct(corrector, text));
     SQL_ASSERT(!corrector->only_checks || corrector->edit_count == 0);
     if (corrector->edit_count > 0) {
         SQL_TRY(names_keep(corrector, text));

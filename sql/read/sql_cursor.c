@@ -51,6 +51,8 @@ struct cursor {
     struct sql_chunk *chunk; /* the next one */
     uint32_t chunk_row;
     size_t bucket; /* the next one */
+    int64_t time;  /* the last instant that SQLite has read, and its text; empty: none */
+    char time_text[SQL_TIME_BYTES];
 };
 
 static void
@@ -607,6 +609,18 @@ out:
     return sql_report(cursor->base.pVtab, rc);
 }
 
+/* SQLite reads a column again for each use, as for both the key and the row of a GROUP BY.
+ * Given a size instead of the zero, it would grow its copy for a function that reads the text. */
+static void
+time_column(struct cursor *cursor, sqlite3_context *context, int64_t time)
+{
+    if (cursor->time_text[0] == '\0' || cursor->time != time) {
+        cursor->time = time;
+        cursor->time_text[sql_time_format(time, cursor->time_text)] = '\0';
+    }
+    sqlite3_result_text(context, cursor->time_text, -1, SQLITE_TRANSIENT);
+}
+
 static int
 cursor_column(sqlite3_vtab_cursor *base, sqlite3_context *context, int column)
 {
@@ -627,6 +641,8 @@ cursor_column(sqlite3_vtab_cursor *base, sqlite3_context *context, int column)
                                   : &cursor->row[(uint32_t)slot - cursor->key_count];
     if (value->type == KILN_INT)
         sqlite3_result_int64(context, value->integer);
+    else if (value->type == KILN_DATETIME)
+        time_column(cursor, context, value->integer);
     else if (value->type == KILN_GROUP)
         return record_column(cursor, context, column);
     else if (value->type == KILN_TEXT && cursor->terminates && strlen(value->data) == value->size)

@@ -4,13 +4,15 @@
  *
  * A statement that SQLite has compiled is *direct* if its tokens match this pattern:
  *
- *     SELECT {* | count(*) | min(column) | column, ...} FROM table
+ *     SELECT {* | column, ... | aggregate, ...} FROM table
  *     [WHERE column {= | < | <= | > | >=} operand [AND ...]]
  *     [[ORDER BY column [ASC | DESC], ...] LIMIT operand [OFFSET operand]]
  *
  * A column may be qualified, results and the table may have aliases, and conditions may be in
- * parentheses.  SQLite offers a virtual table no order for min(), so only a direct run takes it
- * from an index.
+ * parentheses.  An aggregate is count(*), min(column) or max(column).  kiln computes a lone count,
+ * and SQLite a lone max().  SQLite offers a virtual table no order for min(), so only a direct run
+ * takes a lone one from an index.  Several aggregates are *folded* here from the rows of one scan,
+ * because kiln's own would also see a NaN, and the later occurrences of a field.
  *
  * An operand is a parameter, an integer or a short text.  Such a statement is one kiln_query.
  * SQLite still does any run in which an operand needs a conversion, or the table has changed.
@@ -30,6 +32,11 @@ struct operand {
     kiln_datum literal;
 };
 
+struct result {
+    kiln_select fold;
+    bool is_instant; /* by its declared type */
+};
+
 struct sql_direct {
     struct sql_vtab vtab; /* it holds a reference to the table */
     struct sql_arena arena;
@@ -38,8 +45,10 @@ struct sql_direct {
     kiln_column order[SQL_ORDER_MAX];
     struct operand operands[SQL_CONDITIONS_MAX + 2]; /* of conditions, LIMIT and OFFSET */
     uint32_t operand_count, condition_count, value_bytes_max;
-    bool minimum;      /* the query has the values in order, and the result is the first or null */
-    kiln_query *query; /* compiled by the first run */
+    struct result *results;
+    kiln_datum *folded; /* the one row of aggregates; NULL: the rows are the query's */
+    bool minimum;       /* the query has the values in order, so only its first row is folded */
+    kiln_query *query;  /* compiled by the first run */
 
     /* The run. */
     kiln_rows rows;         /* from the current one on */
@@ -166,27 +175,38 @@ operand_take(struct match *match, kiln_type type)
 }
 
 static bool
-aggregate_end(struct match *match)
-{
-    bool closed = take(match, ")");
-
-    (void)alias_take(match);
-    return closed;
-}
-
-static bool
-minimum_take(struct match *match, kiln_column *selected)
+aggregates_take(struct match *match, kiln_column *columns, uint32_t width)
 {
     struct sql_direct *direct = match->direct;
-    int column = take(match, "min") && take(match, "(") ? column_take(match, true) : -1;
 
-    if (column < 0)
-        return false;
-    *selected = direct->order[0] = (kiln_column){.path = sql_path_of(match->table, column)};
-    direct->terms[0] = (kiln_term){.op = KILN_OP_EXISTS, .path = selected->path};
-    direct->options.where_count = direct->options.order_count = 1;
-    direct->minimum = true;
-    return aggregate_end(match);
+    for (uint32_t i = 0; i < width; i++) {
+        kiln_select fold = take(match, "count") ? KILN_SELECT_COUNT
+                           : take(match, "min") ? KILN_SELECT_MIN
+                           : take(match, "max") ? KILN_SELECT_MAX
+                                                : KILN_SELECT_FIRST;
+        if (fold == KILN_SELECT_FIRST || !take(match, "("))
+            return false;
+        int column = fold != KILN_SELECT_COUNT ? column_take(match, true) : SQL_ROWID;
+        if ((fold == KILN_SELECT_COUNT ? !take(match, "*") : column < 0) || !take(match, ")"))
+            return false;
+        kiln_type type = sql_type_of(match->table, column);
+        if (width > 1 && (sql_type_has_texts(type) || type == KILN_BYTES))
+            return false; /* such a value ends with its batch */
+        columns[i] = (kiln_column){.path = sql_path_of(match->table, column)};
+        direct->results[i].fold = fold;
+        (void)alias_take(match);
+        (void)take(match, ",");
+    }
+    if (width == 1 && direct->results[0].fold != KILN_SELECT_MIN)
+        return (columns[0].select = direct->results[0].fold) == KILN_SELECT_COUNT;
+    if (width == 1) {
+        direct->order[0] = columns[0];
+        direct->terms[0] = (kiln_term){.op = KILN_OP_EXISTS, .path = columns[0].path};
+        direct->options.where_count = direct->options.order_count = 1;
+        direct->minimum = true;
+    }
+    direct->folded = sql_arena_take(&direct->arena, width * sizeof(*direct->folded));
+    return direct->folded != NULL;
 }
 
 static bool
@@ -195,12 +215,8 @@ columns_take(struct match *match, kiln_column *columns, uint32_t width)
     const struct sql_table *table = match->table;
     uint32_t count = 0;
 
-    if (sql_token_is(match->at, "count") && sql_token_is(sql_token_after(match->at), "(")) {
-        columns[0] = (kiln_column){.select = KILN_SELECT_COUNT};
-        return take(match, "count") && take(match, "(") && take(match, "*") && aggregate_end(match);
-    }
-    if (sql_token_is(match->at, "min") && sql_token_is(sql_token_after(match->at), "("))
-        return minimum_take(match, columns);
+    if (sql_token_is(sql_token_after(match->at), "("))
+        return aggregates_take(match, columns, width);
     if (take(match, "*")) {
         for (uint32_t i = 0; i < table->column_count; i++) {
             if (table->columns[i].hidden)
@@ -272,9 +288,10 @@ order_take(struct match *match)
 }
 
 static bool
-select_take(struct match *match, uint32_t width)
+select_take(struct match *match, sqlite3_stmt *compiled)
 {
     struct sql_direct *direct = match->direct;
+    const uint32_t width = (uint32_t)sqlite3_column_count(compiled);
     kiln_column *columns = sql_arena_take(&direct->arena, width * sizeof(*columns));
 
     direct->options.flags = KILN_QUERY_FIRST;
@@ -282,7 +299,16 @@ select_take(struct match *match, uint32_t width)
     direct->options.order = direct->order;
     direct->options.columns = columns;
     direct->options.column_count = width;
-    if (columns == NULL || !columns_take(match, columns, width) || !take(match, "FROM"))
+    direct->results = sql_arena_take(&direct->arena, width * sizeof(*direct->results));
+    if (columns == NULL || direct->results == NULL)
+        return false;
+    for (uint32_t i = 0; i < width; i++) {
+        const char *type = sqlite3_column_decltype(compiled, (int)i);
+        direct->results[i] =
+            (struct result){.is_instant = sqlite3_stricmp(type, "INSTANT") == 0 ||
+                                          sqlite3_stricmp(type, "DATETIME TEXT") == 0};
+    }
+    if (!columns_take(match, columns, width) || !take(match, "FROM"))
         return false;
     match->at = sql_token_after(match->at);
     if (!alias_take(match) && is_identifier(match->at) &&
@@ -290,7 +316,7 @@ select_take(struct match *match, uint32_t width)
         match->at = sql_token_after(match->at);
     if (take(match, "WHERE") && !conditions_take(match))
         return false;
-    if (direct->minimum)
+    if (direct->folded != NULL)
         return match->at.kind == SQL_END;
     if (take(match, "ORDER") && (columns[0].select == KILN_SELECT_COUNT || !take(match, "BY") ||
                                  !order_take(match) || !sql_token_is(match->at, "LIMIT")))
@@ -302,7 +328,7 @@ select_take(struct match *match, uint32_t width)
 }
 
 struct sql_direct *
-sql_direct_new(kiln_sql *sql, const char *text, uint32_t width)
+sql_direct_new(kiln_sql *sql, const char *text, sqlite3_stmt *compiled)
 {
     struct match match = {.at = sql_token_at(text)};
 
@@ -323,7 +349,7 @@ sql_direct_new(kiln_sql *sql, const char *text, uint32_t width)
     direct->value_bytes_max = (uint32_t)sqlite3_limit(sql->sqlite, SQLITE_LIMIT_LENGTH, -1);
     match.direct = direct;
     match.table = table;
-    if (select_take(&match, width))
+    if (select_take(&match, compiled))
         return direct;
     sql_direct_free(direct);
     return NULL;
@@ -350,10 +376,18 @@ sql_direct_is_stale(const struct sql_direct *direct)
     return sql_table_find(direct->vtab.sql, direct->vtab.table->name) != direct->vtab.table;
 }
 
-/* Do kiln and SQLite compare the value with those of a column in the same way? */
+/* Do kiln and SQLite compare the value with those of a column in the same way?  The text of an
+ * instant becomes that instant. */
 static bool
-is_comparable(kiln_type type, const kiln_datum *value)
+is_comparable(kiln_type type, kiln_datum *value)
 {
+    int64_t time;
+
+    if (type == KILN_DATETIME && value->type == KILN_TEXT &&
+        sql_time_parse(value->data, value->size, &time))
+        *value = (kiln_datum){KILN_DATETIME, .integer = time};
+    if (type == KILN_DATETIME)
+        return value->type == KILN_DATETIME;
     if (value->type == KILN_TEXT && type == SQL_NUMERIC)
         return !sql_may_be_number(value);
     if (value->type == KILN_TEXT || value->type == KILN_BYTES)
@@ -376,9 +410,9 @@ sql_direct_begin(struct sql_direct *direct, const kiln_datum *parameters)
         const kiln_datum *value =
             operand->parameter < 0 ? &operand->literal : &parameters[operand->parameter];
         if (i < direct->condition_count) {
-            if (!is_comparable(operand->type, value))
+            values[args.value_count] = *value;
+            if (!is_comparable(operand->type, &values[args.value_count++]))
                 return false;
-            values[args.value_count++] = *value;
         } else if (value->type == KILN_INT && value->integer >= (i == direct->condition_count)) {
             *(i == direct->condition_count ? &args.limit : &args.offset) = (uint64_t)value->integer;
         } else {
@@ -404,6 +438,38 @@ sql_direct_begin(struct sql_direct *direct, const kiln_datum *parameters)
     return true;
 }
 
+/* Reads the whole query, and leaves one row.  As in SQLite, NaN is null. */
+static kiln_status
+rows_fold(struct sql_direct *direct)
+{
+    const uint32_t width = direct->options.column_count;
+    kiln_datum *folded = direct->folded;
+    kiln_rows rows;
+    kiln_status rc;
+
+    SQL_ASSERT(direct->delivered == 0 && (width > 1 || direct->minimum));
+    for (uint32_t i = 0; i < width; i++)
+        folded[i] =
+            (kiln_datum){.type = direct->results[i].fold == KILN_SELECT_COUNT ? KILN_INT : 0};
+    do {
+        rc = kiln_query_next(direct->query, direct->vtab.sql->txn, direct->minimum, &rows);
+        for (uint32_t row = 0; rc == KILN_OK && row < rows.count; row++) {
+            for (uint32_t i = 0; i < width; i++) {
+                const kiln_datum *value = rows.values++;
+                const kiln_select fold = direct->results[i].fold;
+                if (fold == KILN_SELECT_COUNT)
+                    folded[i].integer++;
+                else if (value->type != 0 && (value->type != KILN_DOUBLE || !isnan(value->real)) &&
+                         (folded[i].type == 0 || sql_datum_compare(value, &folded[i]) ==
+                                                     (fold == KILN_SELECT_MIN ? -1 : 1)))
+                    folded[i] = *value;
+            }
+        }
+    } while (rc == KILN_OK && !direct->minimum);
+    direct->rows = (kiln_rows){.values = folded, .count = 1, .last = 1};
+    return rc == KILN_NOTFOUND ? KILN_OK : rc;
+}
+
 kiln_status
 sql_direct_next(struct sql_direct *direct)
 {
@@ -417,14 +483,11 @@ sql_direct_next(struct sql_direct *direct)
     kiln_status rc = direct->rows.last != 0 ? KILN_NOTFOUND : sql_read(sql);
     if (rc != KILN_OK)
         return rc;
-    rc = kiln_query_next(direct->query, sql->txn, direct->row_max, &direct->rows);
+    rc = direct->folded != NULL
+             ? rows_fold(direct)
+             : kiln_query_next(direct->query, sql->txn, direct->row_max, &direct->rows);
     if (direct->row_max == PROBE_ROWS)
         direct->row_max = 0;
-    if (rc == KILN_NOTFOUND && direct->minimum && direct->delivered == 0) {
-        static const kiln_datum null;
-        direct->rows = (kiln_rows){.values = &null, .count = 1, .last = 1};
-        rc = KILN_OK;
-    }
     direct->rows.last |= rc == KILN_NOTFOUND;
     direct->delivered += direct->rows.count;
     return rc == KILN_NOTFOUND ? rc : sql_query_status(sql, rc);
@@ -432,7 +495,8 @@ sql_direct_next(struct sql_direct *direct)
 
 /* The values are those that SQLite would return: a text is followed by a zero, and NaN is null. */
 kiln_status
-sql_direct_read(struct sql_direct *direct, struct sql_arena *arena, kiln_datum *row_out)
+sql_direct_read(struct sql_direct *direct, struct sql_arena *arena, bool keeps_instants,
+                kiln_datum *row_out)
 {
     const kiln_datum *from = direct->rows.values, *end = from + direct->options.column_count;
     char time[SQL_TIME_BYTES];
@@ -442,7 +506,8 @@ sql_direct_read(struct sql_direct *direct, struct sql_arena *arena, kiln_datum *
     for (; from < end; from++) {
         struct sql_arena *home = arena;
         kiln_datum value = *from;
-        if (value.type == KILN_DATETIME) {
+        if (value.type == KILN_DATETIME &&
+            !(keeps_instants && direct->results[from - direct->rows.values].is_instant)) {
             value.size = (uint32_t)sql_time_format(value.integer, time);
             value.type = KILN_TEXT;
             value.data = time;

@@ -154,6 +154,28 @@ sql_type_settle(struct sql_table *table, struct sql_column *column)
 
 /* ---- date-times ------------------------------------------------------------------------------ */
 
+/* A year with a sign or over four digits, as in -0001-12-31 and 10000-01-01.  The calendar repeats
+ * after 400 years, so the text is read with a year near 2000.  Returns false for another text. */
+static bool
+far_time_parse(const char *text, size_t size, int64_t *time_out)
+{
+    char copy[SQL_TIME_BYTES + 1] = "", *rest;
+    kiln_item item;
+
+    const long year = strtol(memcpy(copy, text, size), &rest, 10);
+    const size_t digits = strspn(copy + (text[0] == '+' || text[0] == '-'), "0123456789");
+    if (digits < 4 || digits > 6 || *rest != '-')
+        return false;
+    sqlite3_snprintf(5, rest - 4, "%d", (int)(2000 + year % 400));
+    *rest = '-';
+    if (kiln_item_from_text(KILN_DATETIME, rest - 4, size - (size_t)(rest - 4 - copy),
+                            (char[sizeof(copy)]){0}, &item) != KILN_OK)
+        return false;
+    __extension__ const __int128 time =
+        item.integer + (__int128)(year / 400 - 5) * SQL_CYCLE_DAYS * SQL_DAY_SECONDS * 1000000;
+    return !__builtin_add_overflow(time, 0, time_out);
+}
+
 /* A year or a month alone stands for its first day. */
 bool
 sql_time_parse(const char *text, size_t size, int64_t *time_out)
@@ -165,28 +187,12 @@ sql_time_parse(const char *text, size_t size, int64_t *time_out)
         text = memcpy(day, text, size);
         size = sizeof(day) - 1;
     }
-    if (size == 0 || size > SQL_TIME_BYTES ||
-        kiln_item_from_text(KILN_DATETIME, text, size, scratch, &item) != KILN_OK)
+    if (size == 0 || size > SQL_TIME_BYTES)
         return false;
+    if (kiln_item_from_text(KILN_DATETIME, text, size, scratch, &item) != KILN_OK)
+        return far_time_parse(text, size, time_out);
     *time_out = item.integer;
     return true;
-}
-
-/* The form of SQLite's datetime(), with microseconds if there are any. */
-size_t
-sql_time_format(int64_t time, char text_out[SQL_TIME_BYTES])
-{
-    kiln_item item = {.type = KILN_DATETIME, .integer = time};
-    size_t size = 0;
-
-    if (kiln_item_to_text(&item, text_out, SQL_TIME_BYTES, &size) != KILN_OK)
-        return 0;
-    char *separator = memchr(text_out, 'T', size);
-    if (separator == NULL)
-        return size;
-    *separator = ' ';
-    size -= text_out[size - 1] == 'Z';
-    return size > 7 && memcmp(text_out + size - 7, ".000000", 7) == 0 ? size - 7 : size;
 }
 
 static int
@@ -198,25 +204,21 @@ bytes_compare(const void *a, size_t a_size, const void *b, size_t b_size)
     return order != 0 ? order : (a_size > b_size) - (a_size < b_size);
 }
 
-/* The instants with a year of four digits.  Their texts are in the same order as they are. */
-#define TIME_FIRST INT64_C(-62167219200000000)
-#define TIME_END INT64_C(253402300800000000)
-
 /* For a text that is no date-time, such as '2024-02-31'. */
 static bool
 time_is_before(int64_t time, const void *text, size_t size)
 {
     char own[SQL_TIME_BYTES];
 
-    if (time < TIME_FIRST || time >= TIME_END)
-        return time < TIME_FIRST;
+    if (time < SQL_TIME_FIRST || time >= SQL_TIME_END)
+        return time < SQL_TIME_FIRST;
     return bytes_compare(own, sql_time_format(time, own), text, size) < 0;
 }
 
 int64_t
 sql_time_after(const char *text, size_t size)
 {
-    int64_t low = TIME_FIRST, high = TIME_END;
+    int64_t low = SQL_TIME_FIRST, high = SQL_TIME_END;
 
     while (low < high) {
         int64_t middle = low + (high - low) / 2;
@@ -228,15 +230,30 @@ sql_time_after(const char *text, size_t size)
     return low;
 }
 
+/* Has the text the shape that sql_time_format gives a year of four digits?  Then it is either that
+ * text of its instant or no date-time, so its bytes decide its order. */
+static bool
+is_plain_time(const char *text, int size)
+{
+    int fraction = 0;
+
+    for (int i = 20; size == 26 && i < size; i++)
+        fraction |= text[i] >= '0' && text[i] <= '9' ? text[i] - '0' : -1;
+    return (size == 19 || (fraction > 0 && text[19] == '.')) && text[4] == '-' && text[7] == '-' &&
+           text[10] == ' ' && text[13] == ':' && text[16] == ':';
+}
+
 /* Date-times compare by their instants.  Any other text compares with their SQL form. */
 int
 sql_time_collate(void *unused, int a_size, const void *a, int b_size, const void *b)
 {
     int64_t a_time = 0, b_time = 0;
-    bool a_valid = sql_time_parse(a, (size_t)a_size, &a_time);
-    bool b_valid = sql_time_parse(b, (size_t)b_size, &b_time);
 
     (void)unused;
+    if (is_plain_time(a, a_size) && is_plain_time(b, b_size))
+        return bytes_compare(a, (size_t)a_size, b, (size_t)b_size);
+    bool a_valid = sql_time_parse(a, (size_t)a_size, &a_time);
+    bool b_valid = sql_time_parse(b, (size_t)b_size, &b_time);
     if (a_valid && b_valid)
         return (a_time > b_time) - (a_time < b_time);
     if (a_valid)
@@ -510,17 +527,11 @@ bytes_of(const kiln_datum *datum)
     return datum->size > 0 ? datum->data : "";
 }
 
-static void
-time_result(sqlite3_context *context, int64_t time)
-{
-    char text[SQL_TIME_BYTES];
-
-    sqlite3_result_text(context, text, (int)sql_time_format(time, text), SQLITE_TRANSIENT);
-}
-
 void
 sql_result(sqlite3_context *context, const kiln_datum *datum)
 {
+    char time[SQL_TIME_BYTES];
+
     switch (datum->type) {
     case KILN_INT:
     case KILN_BOOL: sqlite3_result_int64(context, datum->integer); break;
@@ -531,7 +542,10 @@ sql_result(sqlite3_context *context, const kiln_datum *datum)
     case KILN_BYTES:
         sqlite3_result_blob64(context, bytes_of(datum), datum->size, SQLITE_TRANSIENT);
         break;
-    case KILN_DATETIME: time_result(context, datum->integer); break;
+    case KILN_DATETIME:
+        sqlite3_result_text(context, time, (int)sql_time_format(datum->integer, time),
+                            SQLITE_TRANSIENT);
+        break;
     default: break; /* the result is null */
     }
 }
