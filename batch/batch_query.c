@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "batch/batch_internal.h"
+#include "engine/arrow/arrow_out.h"
 #include "engine/query/query_merging.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
@@ -451,8 +452,17 @@ row_write(const struct spec *spec, const kiln_rows *row, struct batch_list *list
     struct batch_step *step = spec->step;
     ftk_status rc = FTK_OK;
 
-    if (spec->select_count == 0) {
+    if (spec->select_count == 0)
         FTK_TRY(kiln_record_get(step->txn, step->container, row->ids[0], step->records[0]));
+    if (step->batch != NULL && step->batch->arrow != NULL) {
+        FTK_ASSERT(!list->paged && step->rules.count == 0);
+        resp_null(list->out);
+        rc = spec->select_count == 0
+                 ? arrow_out_record(step->batch->arrow, step->txn, step->records[0], row->ids[0])
+                 : arrow_out_rows(step->batch->arrow, row->values, 1);
+        goto out;
+    }
+    if (spec->select_count == 0) {
         rc = batch__record_reply(step, row->ids[0], list->out);
         goto out;
     }

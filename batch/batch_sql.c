@@ -185,8 +185,8 @@ double_write(struct resp_out out, double real)
         resp_bulk(out, text, size);
 }
 
-void
-batch_sql_value_write(struct resp_out out, const kiln_datum *value)
+static void
+value_write(struct resp_out out, const kiln_datum *value)
 {
     if (value->type == KILN_INT)
         resp_integer(out, value->integer);
@@ -205,7 +205,7 @@ batch_sql_row_write(struct resp_out out, const kiln_datum *row, uint32_t width)
 {
     resp_array(out, width);
     for (uint32_t i = 0; i < width; i++)
-        batch_sql_value_write(out, &row[i]);
+        value_write(out, &row[i]);
 }
 
 kiln_status
@@ -239,7 +239,15 @@ result_write(struct script *script, kiln_sql_statement *statement, struct resp_o
     }
     if (status != KILN_NOTFOUND)
         return sql_status(script, status);
-    resp_map(out, 4);
+    resp_map(out, script->batch->gives_types ? 5 : 4);
+    if (script->batch->gives_types) {
+        resp_text(out, "types");
+        resp_array(out, kiln_sql_column_count(statement));
+        for (uint32_t i = 0; i < kiln_sql_column_count(statement); i++) {
+            const char *type = kiln_sql_column_type(statement, i);
+            resp_text(out, type != NULL ? type : "");
+        }
+    }
     resp_text(out, "columns");
     resp_array(out, kiln_sql_column_count(statement));
     for (uint32_t i = 0; i < kiln_sql_column_count(statement); i++)

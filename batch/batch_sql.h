@@ -14,7 +14,6 @@ enum { BATCH_SQL_RANGE_AFTER = 'r' };
 
 /* Parse the two arguments of a parameter.  Its bytes are borrowed.  errors: FTK_INVALID. */
 ftk_status batch_sql_value_read(struct ftk_span type, struct ftk_span value, kiln_datum *datum);
-void batch_sql_value_write(struct resp_out out, const kiln_datum *value);
 void batch_sql_row_write(struct resp_out out, const kiln_datum *row, uint32_t width);
 /* kiln_sql_step, but a change of the schema does not remove the thread's interrupt callback. */
 kiln_status batch_sql_step(kiln_sql_statement *statement, const kiln_datum **row_out);

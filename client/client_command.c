@@ -119,7 +119,7 @@ client_cursor_open(kiln_client *client, const char *text, const struct client_bi
 
     FTK_TRY(client__options_copy(given, &options, sizeof(options)));
     options.size = sizeof(options);
-    options.flags |= KILN_CLIENT_WRITE;
+    options.flags |= KILN_CLIENT_WRITE | CLIENT_SQL_TYPED;
     FTK_TRY(items_bind(text, binder, &items, &count));
     rc = kiln_client_sql_open(client, text, items, count, &options, cursor_out);
 out:
@@ -129,14 +129,20 @@ out:
 
 ftk_status
 client_session_run(kiln_client_session *session, const char *text,
-                   const struct client_binder *binder, kiln_reply **reply_out)
+                   const struct client_binder *binder, kiln_reply **page_out)
 {
+    struct client_sql_page *page = NULL;
+    kiln_reply *result = NULL;
     kiln_item *items = NULL;
     size_t count;
-    ftk_status rc = items_bind(text, binder, &items, &count);
+    ftk_status rc;
 
-    if (rc == FTK_OK)
-        rc = kiln_client_session_sql(session, text, items, count, reply_out);
+    FTK_TRY(items_bind(text, binder, &items, &count));
+    FTK_TRY(kiln_client_session_sql(session, text, items, count, &result));
+    FTK_TRY(client_sql_page_of_result(result, (struct client_sql_page){0}, &page));
+    *page_out = &page->reply;
+out:
+    kiln_client_reply_free(result);
     ftk_free(items);
     return rc;
 }

@@ -4,6 +4,7 @@
 #define CLIENT_COMMAND_H
 
 #include "client/client.h"
+#include "client/sql/client_sql_page.h"
 #include "kiln_sql.h"
 
 /* Fetch a copy of the map of a partitioned database.  Release it also after an error. */
@@ -31,14 +32,12 @@ struct client_binder {
     void *context;
 };
 
-/* As kiln_client_sql_open with KILN_CLIENT_WRITE. */
+/* As kiln_client_sql_open with KILN_CLIENT_WRITE and CLIENT_SQL_TYPED. */
 ftk_status client_cursor_open(kiln_client *client, const char *text,
                               const struct client_binder *binder, const kiln_client_call *options,
                               kiln_client_cursor **cursor_out);
-/* As kiln_client_session_sql. */
+/* As kiln_client_session_sql, but *page_out is a typed page. */
 ftk_status client_session_run(kiln_client_session *session, const char *text,
-                              const struct client_binder *binder, kiln_reply **reply_out);
-/* The declared type of a column, or NULL.  Call it after the first page; it lasts until the close. */
-const char *client_cursor_type(const kiln_client_cursor *cursor, size_t column);
+                              const struct client_binder *binder, kiln_reply **page_out);
 
 #endif

@@ -15,11 +15,6 @@
 #include "protocol/resp/resp_code.h"
 #include "protocol/resp/resp_scan.h"
 
-/* A flag of kiln_client_sql_open, for the Python binding.  The text, which only reads, is compiled
- * and not run.  Its one page has `types` in place of `columns` and `rows`: the declared type of
- * each column, or none at all if the client cannot compile the text itself. */
-enum { CLIENT_SQL_DESCRIBES = 1 << 24 };
-
 enum {
     CLIENT_NODES_MAX = 4096,          /* addresses that a client learns in its life */
     CLIENT_NODE_CONNECTIONS_MAX = 64, /* for requests */

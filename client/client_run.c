@@ -12,6 +12,7 @@
 #include "client/client_internal.h"
 #include "client/client_query.h"
 #include "client/client_stream.h"
+#include "client/sql/client_sql_page.h"
 #include "ftk/checksum.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
@@ -21,7 +22,7 @@ enum {
     ROUNDS_MAX = 8,
     ROUND_PAUSE_MS = 5, /* it doubles with each round after the second */
     CALL_FLAGS = KILN_CLIENT_STALE | KILN_CLIENT_PARTITION | KILN_CLIENT_WRITE |
-                 KILN_CLIENT_SNAPSHOT | CLIENT_SQL_DESCRIBES,
+                 KILN_CLIENT_SNAPSHOT | CLIENT_SQL_DESCRIBES | CLIENT_SQL_TYPED,
 };
 
 struct run {
@@ -459,7 +460,7 @@ out:
 
 static kiln_status
 batch_submit(kiln_client *client, const kiln_client_batch *batch, const kiln_client_call *options,
-             enum client_mode mode, kiln_reply **reply_out)
+             enum client_mode mode, struct arrow_out *arrow, kiln_reply **reply_out)
 {
     const struct ftk_span *words;
     kiln_reply *reply = NULL;
@@ -471,6 +472,7 @@ batch_submit(kiln_client *client, const kiln_client_batch *batch, const kiln_cli
     client__enter();
     FTK_TRY(client__batch_words(batch, &words, &count));
     FTK_TRY(client__call_begin(client, options, &call, &pinned));
+    call.arrow = arrow;
     rc = client_run(&call, mode, pinned, words, count, &reply);
 out:
     if (reply_out != NULL)
@@ -484,12 +486,19 @@ kiln_status
 kiln_client_transact(kiln_client *client, const kiln_client_batch *batch,
                      const kiln_client_call *call, kiln_reply **reply_out)
 {
-    return batch_submit(client, batch, call, CLIENT_RUN_TRANSACT, reply_out);
+    return batch_submit(client, batch, call, CLIENT_RUN_TRANSACT, NULL, reply_out);
 }
 
 kiln_status
 kiln_client_split(kiln_client *client, const kiln_client_batch *batch, const kiln_client_call *call,
                   kiln_reply **reply_out)
 {
-    return batch_submit(client, batch, call, CLIENT_RUN_SPLIT, reply_out);
+    return batch_submit(client, batch, call, CLIENT_RUN_SPLIT, NULL, reply_out);
+}
+
+kiln_status
+kiln_client_query_arrow(kiln_client *client, const kiln_client_batch *batch,
+                        const kiln_client_call *call, void *result, kiln_reply **reply_out)
+{
+    return batch_submit(client, batch, call, CLIENT_RUN_SPLIT, result, reply_out);
 }

@@ -40,7 +40,6 @@ struct script {
     json_t *parameters;  /* an array, an object, or NULL: the arguments are the values */
     size_t taken;        /* positional values */
     size_t taken_before; /* by earlier statements */
-    bool begun;          /* a mirror's statement has printed its header */
     bool holds_output;   /* a mirror's transaction may run again, so it prints after its commit */
     kiln_sql *sql;
     kiln_txn *txn;
@@ -175,35 +174,10 @@ out_flush(struct script *script)
     return rc;
 }
 
-/* Column 0 begins a row. */
-static void
-item_add(struct script *script, size_t column, const kiln_datum *datum, const char *declared)
-{
-    kiln_item item = item_of(datum, declared);
-
-    if (column == 0)
-        ftk_buffer_clear(&script->values);
-    ftk_buffer_add(&script->values, &item, sizeof(item));
-}
-
-static ftk_status
-items_print(struct script *script)
-{
-    ftk_status rc;
-
-    FTK_TRY(ftk_buffer_status(&script->values));
-    FTK_TRY(utils_output_row(&script->output, (void *)script->values.bytes, &script->out));
-    if (script->out.size >= FLUSH_BYTES)
-        rc = out_flush(script);
-out:
-    return rc;
-}
-
-/* The columns have their names.  Without `types`, none is declared. */
+/* The columns have their names. */
 static ftk_status
 rows_begin(struct script *script, const char *const *types)
 {
-    const char **none = NULL;
     kiln_txn *mirrored = NULL;
     ftk_status rc;
 
@@ -211,26 +185,34 @@ rows_begin(struct script *script, const char *const *types)
         return utils_output_begin(&script->output, &script->out);
     if (script->result != NULL)
         return FTK_FAIL(FTK_INVALID, "a file holds the rows of only one statement");
-    FTK_TRY(FTK_NEW_ARRAY(&none, utils_output_count(&script->output)));
-    rc = utils_columnar_begin(&script->output, types != NULL ? types : none, &script->result);
+    rc = utils_columnar_begin(&script->output, types, &script->result);
     if (rc == FTK_OK && script->call->mirror != NULL)
         rc = kiln_txn_begin(script->call->mirror->db, KILN_READ, &mirrored);
     if (rc == FTK_OK)
         rc = arrow_out_recall(script->result, mirrored ? mirrored : script->txn, script->text);
-out:
     kiln_txn_abort(mirrored);
-    ftk_free((void *)none);
     return rc;
 }
 
 static ftk_status
-row_print(struct script *script, const kiln_sql_statement *statement, const kiln_datum *row)
+row_print(struct script *script, const kiln_datum *row, const char *const *types, size_t count)
 {
+    ftk_status rc;
+
     if (script->result != NULL)
         return arrow_out_rows(script->result, row, 1);
-    for (uint32_t i = 0; i < kiln_sql_column_count(statement); i++)
-        item_add(script, i, &row[i], kiln_sql_column_type(statement, i));
-    return items_print(script);
+    ftk_buffer_clear(&script->values);
+    for (size_t i = 0; i < count; i++) {
+        kiln_item item = item_of(&row[i], types[i]);
+
+        ftk_buffer_add(&script->values, &item, sizeof(item));
+    }
+    FTK_TRY(ftk_buffer_status(&script->values));
+    FTK_TRY(utils_output_row(&script->output, (void *)script->values.bytes, &script->out));
+    if (script->out.size >= FLUSH_BYTES)
+        rc = out_flush(script);
+out:
+    return rc;
 }
 
 static ftk_status
@@ -251,9 +233,9 @@ rows_print(struct script *script, kiln_sql_statement *statement)
         types[i] = kiln_sql_column_type(statement, i);
         FTK_TRY(utils_output_name(&script->output, kiln_sql_column_name(statement, i)));
     }
-    FTK_TRY(rows_begin(script, types));
+    FTK_TRY(rows_begin(script, types)); /* only the first step can change them */
     for (; status == KILN_OK; status = kiln_sql_step(statement, &row))
-        FTK_TRY(row_print(script, statement, row));
+        FTK_TRY(row_print(script, row, types, kiln_sql_column_count(statement)));
     if (status != KILN_NOTFOUND)
         FTK_TRY(sql_status(script, status));
     FTK_TRY(utils_output_end(&script->output, &script->out));
@@ -284,25 +266,9 @@ mirror_column(void *context, const char *name)
 }
 
 static ftk_status
-mirror_begin(struct script *script, const char *const *types)
-{
-    bool begun = script->begun;
-
-    script->begun = true;
-    return begun ? FTK_OK : rows_begin(script, types);
-}
-
-static ftk_status
 mirror_row(void *context, const kiln_datum *row, const char *const *types, size_t count)
 {
-    struct script *script = context;
-    ftk_status rc = mirror_begin(script, types);
-
-    if (rc == FTK_OK && script->result != NULL)
-        return arrow_out_rows(script->result, row, 1);
-    for (size_t i = 0; i < count; i++)
-        item_add(script, i, &row[i], types[i]);
-    return rc != FTK_OK ? rc : items_print(script);
+    return row == NULL ? rows_begin(context, types) : row_print(context, row, types, count);
 }
 
 static ftk_status
@@ -312,11 +278,8 @@ mirror_statement_run(struct script *script, kiln_slice text)
     ftk_status rc;
 
     script->taken_before = script->taken;
-    script->begun = false;
     utils_output_forget(&script->output);
     FTK_TRY(utils_mirror_sql(script->call->mirror, text, &rows));
-    if (script->output.columns.size > 0)
-        FTK_TRY(mirror_begin(script, NULL));
     FTK_TRY(utils_output_end(&script->output, &script->out));
     rc = out_flush(script);
 out:
@@ -437,6 +400,7 @@ statement_run(struct script *script, kiln_sql_kind kind, const char *text, size_
     FTK_TRY(utils_interrupt_status());
     FTK_TRY(sql_status(script, kiln_sql_prepare(script->sql, text, size, NULL, &statement)));
     FTK_TRY(parameters_bind(script, statement));
+    kiln_sql_keep_instants(statement, script->output.form == UTILS_FORM_COLUMNAR);
     rc = rows_print(script, statement);
 out:
     kiln_sql_finalize(statement);

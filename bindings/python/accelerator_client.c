@@ -6,6 +6,7 @@
  * call returns its status with its reply, and Python builds the exception.
  */
 #include "accelerator_sql.h"
+#include "client/sql/client_sql_page.h"
 
 /* ---- replies --------------------------------------------------------------------------------- */
 
@@ -72,16 +73,6 @@ accelerator_reply(PyObject *module, PyObject *args)
 }
 
 /* ---- calls ----------------------------------------------------------------------------------- */
-
-/* The pair of the status and the converted reply, which is moved and may be NULL. */
-static PyObject *
-outcome_new(kiln_status status, kiln_reply *reply, bool texts, PyObject *error_new)
-{
-    PyObject *value = reply != NULL ? reply_convert(reply, texts, error_new) : NONE;
-
-    lib.kiln_client_reply_free(reply);
-    return Py_BuildValue("iN", (int)status, value);
-}
 
 /* Copy a kiln_client_call from its ctypes struct. */
 static int
@@ -159,7 +150,9 @@ accelerator_transact(PyObject *module, PyObject *args)
         PyEval_RestoreThread(saved);
     }
     lib.kiln_client_batch_free(batch);
-    return ok ? outcome_new(status, reply, false, error_new) : NULL;
+    PyObject *value = !ok ? NULL : reply != NULL ? reply_convert(reply, false, error_new) : NONE;
+    lib.kiln_client_reply_free(reply);
+    return Py_BuildValue("iN", (int)status, value);
 }
 
 /* `convert` returns a kiln_type and a value, for the types that are not built in.  The item borrows
@@ -190,46 +183,80 @@ item_of_object(PyObject *object, PyObject *convert, kiln_item *item_out, PyObjec
     return ok;
 }
 
-static bool
-page_has_more(const kiln_reply *page)
+static void
+page_free(PyObject *capsule)
 {
-    for (size_t i = 0; i + 1 < page->count; i += 2) {
-        if (strcmp(page->elements[i].data, "more") == 0)
-            return page->elements[i + 1].integer != 0;
-    }
-    return false;
+    lib.kiln_client_reply_free(PyCapsule_GetPointer(capsule, PAGE_CAPSULE));
 }
 
-/* The GIL is released.  The cursor stays open only if it has more pages. */
-static kiln_status
-first_page_read(kiln_client_cursor **cursor_inout, kiln_reply **page_out)
+/* The pair of the status and a typed page, which is moved and may be NULL.  The page is a tuple: its
+ * capsule, names, types or None, whether another follows, and the changes and last id. */
+static PyObject *
+page_outcome_new(kiln_status status, kiln_reply *reply)
 {
-    kiln_status status = lib.kiln_client_sql_next(*cursor_inout, page_out);
+    const struct client_sql_page *page = (const void *)reply;
+    PyObject *capsule = page != NULL ? PyCapsule_New(reply, PAGE_CAPSULE, page_free) : NULL;
+    bool unused;
 
-    if (status == KILN_OK && !page_has_more(*page_out)) {
-        lib.kiln_client_sql_close(*cursor_inout);
-        *cursor_inout = NULL;
+    if (capsule == NULL) {
+        lib.kiln_client_reply_free(reply);
+        return page != NULL ? NULL : Py_BuildValue("iO", (int)status, Py_None);
     }
-    return status;
+    PyObject *names = row_of_data(page->names, (uint32_t)page->width, &unused);
+    PyObject *types = names != NULL && page->types != NULL
+                          ? row_of_data(page->types, (uint32_t)page->width, &unused)
+                          : NONE;
+    return Py_BuildValue("i(NNNiLL)", (int)status, capsule, names, types, page->has_more,
+                         (long long)page->changes, (long long)page->last_id);
+}
+
+/* Take a page's capsule, and return its rows as a list of tuples. */
+static PyObject *
+accelerator_page_rows(PyObject *module, PyObject *capsule)
+{
+    const struct client_sql_page *page = PyCapsule_GetPointer(capsule, PAGE_CAPSULE);
+    bool unused;
+
+    (void)module;
+    return page != NULL
+               ? rows_of_data(page->values, page->row_count, (uint32_t)page->width, &unused)
+               : NULL;
+}
+
+/* Take a ctypes pointer to a cursor. */
+static PyObject *
+accelerator_client_sql_next(PyObject *module, PyObject *pointer)
+{
+    kiln_client_cursor *cursor;
+    kiln_reply *page;
+
+    (void)module;
+    if (!pointer_read(pointer, (void *)&cursor))
+        return NULL;
+    PyThreadState *saved = PyEval_SaveThread();
+    kiln_status status = lib.kiln_client_sql_next(cursor, &page);
+    PyEval_RestoreThread(saved);
+    return page_outcome_new(status, page);
 }
 
 /* Take the client; the text; a tuple of values, and the function that converts them; the
- * kiln_client_call; a ctypes pointer that receives the cursor; and the function that builds an
- * exception.  The reply is the first page.  The caller must close the cursor, also after an error. */
+ * kiln_client_call; and a ctypes pointer that receives the cursor if the first page is not the last.
+ * The caller must close the cursor, also after an error. */
 static PyObject *
 accelerator_client_sql(PyObject *module, PyObject *args)
 {
-    PyObject *values, *convert, *error_new, *outcome = NULL;
+    PyObject *values, *convert, *outcome = NULL;
     kiln_client_call call;
     kiln_client *client;
     const char *text;
     Py_buffer out;
 
     (void)module;
-    if (!PyArg_ParseTuple(args, "O&yO!OO&w*O", pointer_convert, &client, &text, &PyTuple_Type,
-                          &values, &convert, options_read, &call, &out, &error_new))
+    if (!PyArg_ParseTuple(args, "O&yO!OO&w*", pointer_convert, &client, &text, &PyTuple_Type,
+                          &values, &convert, options_read, &call, &out))
         return NULL;
     assert(out.len == sizeof(void *));
+    call.flags |= CLIENT_SQL_TYPED;
     size_t count = (size_t)Py_SIZE(values);
     kiln_item *items = PyMem_Calloc(count + 1, sizeof(*items));
     PyObject **owners = PyMem_Calloc(count + 1, sizeof(PyObject *));
@@ -242,10 +269,14 @@ accelerator_client_sql(PyObject *module, PyObject *args)
         PyThreadState *saved = PyEval_SaveThread();
         kiln_status status = lib.kiln_client_sql_open(client, text, items, count, &call, &cursor);
         if (status == KILN_OK)
-            status = first_page_read(&cursor, &page);
+            status = lib.kiln_client_sql_next(cursor, &page);
+        if (status == KILN_OK && !((const struct client_sql_page *)page)->has_more) {
+            lib.kiln_client_sql_close(cursor);
+            cursor = NULL;
+        }
         PyEval_RestoreThread(saved);
         memcpy(out.buf, &cursor, sizeof(void *));
-        outcome = outcome_new(status, page, true, error_new);
+        outcome = page_outcome_new(status, page);
     }
     for (size_t i = 0; owners != NULL && i < count; i++)
         Py_XDECREF(owners[i]);
@@ -259,5 +290,7 @@ PyMethodDef client_functions[] = {
     {"reply", accelerator_reply, METH_VARARGS, NULL},
     {"transact", accelerator_transact, METH_VARARGS, NULL},
     {"client_sql", accelerator_client_sql, METH_VARARGS, NULL},
+    {"client_sql_next", accelerator_client_sql_next, METH_O, NULL},
+    {"page_rows", accelerator_page_rows, METH_O, NULL},
     {NULL, NULL, 0, NULL},
 };

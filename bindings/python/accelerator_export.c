@@ -6,6 +6,7 @@
  * no Python object, so a consumer may read and release them on any thread, without the GIL.
  */
 #include "accelerator_sql.h"
+#include "client/sql/client_sql_page.h"
 #include "engine/arrow/arrow_out.h"
 
 #define STREAM_CAPSULE "arrow_array_stream"
@@ -187,46 +188,23 @@ export_add_tuples(PyObject *self, PyObject *rows)
     return ok && PyErr_Occurred() == NULL ? NONE : NULL;
 }
 
-static kiln_datum
-datum_of_reply(const kiln_reply *value)
+static PyObject *
+export_add_page(PyObject *self, PyObject *capsule)
 {
-    switch (value->type) {
-    case KILN_REPLY_NULL: return (kiln_datum){0};
-    case KILN_REPLY_INT: return (kiln_datum){KILN_INT, .integer = value->integer};
-    case KILN_REPLY_DOUBLE: return (kiln_datum){KILN_DOUBLE, .real = value->real};
-    default:
-        return (kiln_datum){value->type == KILN_REPLY_BLOB ? KILN_BYTES : KILN_TEXT,
-                            (uint32_t)value->size, .data = value->data};
-    }
+    const struct client_sql_page *page = PyCapsule_GetPointer(capsule, PAGE_CAPSULE);
+
+    if (page != NULL && page->width != export_width(self))
+        return PyErr_Format(PyExc_ValueError, "the result has changed its columns");
+    return page != NULL && export_check(self, export_add_data(self, page->values, page->row_count))
+               ? NONE
+               : NULL;
 }
 
-/* Take a ctypes pointer to a page of kiln_client_sql_next.  Returns whether another follows. */
 static PyObject *
-export_add_page(PyObject *self, PyObject *pointer)
+export_address(PyObject *self, PyObject *unused)
 {
-    size_t width = ((struct export *)self)->width;
-    const kiln_reply *page, *rows = NULL;
-    bool has_more = false;
-
-    if (!pointer_read(pointer, (void *)&page))
-        return NULL;
-    for (size_t i = 0; i + 1 < page->count; i += 2) {
-        if (strcmp(page->elements[i].data, "rows") == 0)
-            rows = &page->elements[i + 1];
-        if (strcmp(page->elements[i].data, "more") == 0)
-            has_more = page->elements[i + 1].integer != 0;
-    }
-    kiln_datum *values = PyMem_Calloc(width + 1, sizeof(*values));
-    bool ok = values != NULL || succeeded(PyErr_NoMemory());
-    for (size_t row = 0; ok && rows != NULL && row < rows->count; row++) {
-        ok = rows->elements[row].count == width ||
-             succeeded(PyErr_Format(PyExc_ValueError, "a page has a row of another width"));
-        for (size_t i = 0; ok && i < width; i++)
-            values[i] = datum_of_reply(&rows->elements[row].elements[i]);
-        ok = ok && export_check(self, export_add_data(self, values, 1));
-    }
-    PyMem_Free(values);
-    return ok ? PyBool_FromLong(has_more) : NULL;
+    (void)unused;
+    return PyLong_FromVoidPtr(((struct export *)self)->result);
 }
 
 static PyObject *
@@ -301,6 +279,7 @@ static PyMethodDef export_methods[] = {
     {"recall", export_recall, METH_VARARGS, NULL},
     {"add_tuples", export_add_tuples, METH_O, NULL},
     {"add_page", export_add_page, METH_O, NULL},
+    {"address", export_address, METH_NOARGS, NULL},
     {"add_json", export_add_json, METH_O, NULL},
     {"add_records", export_add_records, METH_VARARGS, NULL},
     {"finish", export_finish, METH_NOARGS, NULL},

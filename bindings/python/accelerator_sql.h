@@ -31,6 +31,8 @@ enum {
     PARSE_DECLTYPES = 1 /* of the module sqlite3 */
 };
 
+#define PAGE_CAPSULE "kiln.page" /* of a struct client_sql_page */
+
 /* Not a status of the library: call_poll has canceled a statement before its start. */
 #define CALL_CANCELED ((kiln_status)INT16_MAX)
 
@@ -148,6 +150,8 @@ bool values_append(const struct state *state, PyObject *names, PyObject *given, 
 bool datum_of_object(PyObject *object, kiln_datum *datum_out, PyObject **owner_out);
 
 PyObject *row_of_data(const kiln_datum *values, uint32_t width, bool *has_bad_text_inout);
+PyObject *rows_of_data(const kiln_datum *values, size_t row_count, uint32_t width,
+                       bool *has_bad_text_inout);     /* a list */
 PyObject *text_decode(const char *text, size_t size); /* with surrogates for invalid UTF-8 */
 
 /* ---- accelerator_session.c ------------------------------------------------------------------- */

@@ -399,14 +399,11 @@ static PyObject *
 batch_convert(struct call *call, struct statement *statement, kiln_status status,
               const kiln_rows *batch, bool *has_bad_text_inout)
 {
-    PyObject *rows = call_check(call, status) ? PyList_New(batch->count) : NULL;
     uint32_t width = batch->count > 0 ? lib.kiln_sql_column_count(statement->compiled) : 0;
+    PyObject *rows = call_check(call, status)
+                         ? rows_of_data(batch->values, batch->count, width, has_bad_text_inout)
+                         : NULL;
 
-    for (uint32_t i = 0; rows != NULL && i < batch->count; i++) {
-        PyObject *row = row_of_data(batch->values + (size_t)i * width, width, has_bad_text_inout);
-        if (row == NULL || PyList_SetItem(rows, i, row) != 0)
-            reference_set(&rows, NULL);
-    }
     running_set(call->session, statement, status == KILN_OK && !batch->last);
     if (statement->fetched < FETCHED_MAX)
         statement->fetched += batch->count;
@@ -746,11 +743,13 @@ export_step(struct result *result, PyObject *export)
         assert(lib.kiln_sql_column_count(statement->compiled) == export_width(export));
         statement->fetched = FETCHED_MAX;
         call_detach(&call);
+        lib.kiln_sql_keep_instants(statement->compiled, true);
         for (int i = 0; i < STEP_BATCHES && status == KILN_OK && added == KILN_OK && !batch.last;
              i++) {
             status = lib.kiln_sql_next(statement->compiled, BATCH_ROWS, &batch);
             added = export_add_data(export, batch.values, batch.count);
         }
+        lib.kiln_sql_keep_instants(statement->compiled, false);
         call_attach(&call);
         running_set(call.session, statement, status == KILN_OK && !batch.last);
         if (call_check(&call, status))

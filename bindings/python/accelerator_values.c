@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Conversions between Python's objects and the parameters and rows of SQL. */
 #include "accelerator_sql.h"
+#include "sql/sql_time.h"
 
 /* ---- from Python ----------------------------------------------------------------------------- */
 
@@ -294,9 +295,11 @@ text_decode(const char *text, size_t size)
 static PyObject *
 object_of_datum(const kiln_datum *datum, bool *has_bad_text_inout)
 {
+    char time[SQL_TIME_BYTES];
     PyObject *text;
 
     switch (datum->type) {
+    case KILN_DATETIME: return text_decode(time, sql_time_format(datum->integer, time));
     case KILN_INT: return PyLong_FromLongLong(datum->integer);
     case KILN_DOUBLE: return PyFloat_FromDouble(datum->real);
     case KILN_BYTES: return PyBytes_FromStringAndSize(datum->data, datum->size);
@@ -328,6 +331,19 @@ row_of_data(const kiln_datum *values, uint32_t width, bool *has_bad_text_inout)
         (void)PyTuple_SetItem(row, i, value);
     }
     return row;
+}
+
+PyObject *
+rows_of_data(const kiln_datum *values, size_t row_count, uint32_t width, bool *has_bad_text_inout)
+{
+    PyObject *rows = PyList_New((Py_ssize_t)row_count);
+
+    for (size_t i = 0; rows != NULL && i < row_count; i++) {
+        PyObject *row = row_of_data(values + i * width, width, has_bad_text_inout);
+        if (row == NULL || PyList_SetItem(rows, (Py_ssize_t)i, row) != 0)
+            reference_set(&rows, NULL);
+    }
+    return rows;
 }
 
 bool

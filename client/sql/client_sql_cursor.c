@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client/sql/client_sql_cursor.c -- the public calls that run SQL.  README.md lists the sources
  * of a cursor's rows. */
-#include "client/client_command.h"
 #include "client/client_internal.h"
 #include "client/client_snapshot.h"
 #include "client/sql/client_sql_internal.h"
@@ -24,7 +23,7 @@ struct kiln_client_cursor {
     struct client_sql_local *local;
     kiln_reply *whole; /* the reply to KILN.SQL */
 
-    const kiln_reply *columns, *rows; /* in `whole` */
+    const kiln_reply *result; /* the last one in `whole` */
     int64_t changes, last_id;
 };
 
@@ -55,62 +54,117 @@ out:
 
 /* ---- pages ---- */
 
-/* Programs may rely on one page for all that a replicated database returns in one request. */
-static ftk_status
-whole_rows(const kiln_client_cursor *cursor, struct resp_out out)
-{
-    resp_text(out, "columns");
-    client_reply_write(cursor->columns, out);
-    resp_text(out, "rows");
-    client_reply_write(cursor->rows, out);
-    return ftk_buffer_status(out.buffer);
-}
-
-static ftk_status
-types_write(const kiln_client_cursor *cursor, struct resp_out out)
+/* Add the names of the columns, or their declared types. */
+static void
+columns_add(const kiln_client_cursor *cursor, size_t width, bool are_types,
+            struct client_sql_paging *paging)
 {
     const kiln_sql_statement *local =
         cursor->local != NULL ? client_sql_local_statement(cursor->local) : NULL;
-    uint32_t count = local != NULL         ? kiln_sql_column_count(local)
-                     : cursor->sql != NULL ? (uint32_t)sqlite3_column_count(cursor->sql->original)
-                                           : 0;
 
-    resp_text(out, "types");
-    resp_array(out, count);
-    for (uint32_t i = 0; i < count; i++) {
-        const char *type =
-            local != NULL ? kiln_sql_column_type(local, i) : client_cursor_type(cursor, i);
-        resp_text(out, type != NULL ? type : "");
+    for (uint32_t i = 0; i < width; i++) {
+        const char *text = local != NULL
+                               ? (are_types ? kiln_sql_column_type : kiln_sql_column_name)(local, i)
+                               : (are_types ? sqlite3_column_decltype
+                                            : sqlite3_column_name)(cursor->sql->original, (int)i);
+        client_sql_paging_text(paging, text == NULL && are_types ? "" : text);
     }
-    return ftk_buffer_status(out.buffer);
+}
+
+/* The first step may change the columns, because it compiles again after a change of the schema. */
+static size_t
+width_of(const kiln_client_cursor *cursor)
+{
+    if (cursor->local != NULL)
+        return kiln_sql_column_count(client_sql_local_statement(cursor->local));
+    return cursor->sql != NULL ? (size_t)sqlite3_column_count(cursor->sql->original) : 0;
 }
 
 static ftk_status
-page_read(kiln_client_cursor *cursor, kiln_reply **page_out)
+page_fill(kiln_client_cursor *cursor, struct client_sql_page **page_out)
+{
+    struct client_sql_paging paging = client_sql_paging_begin();
+    struct client_sql_page head = {.has_more = !cursor->describes};
+    const kiln_datum *row = NULL;
+    ftk_status rc = FTK_OK;
+
+    while (head.has_more && paging.block.size + paging.bytes.size < PAGE_BYTES) {
+        FTK_TRY(cursor->local != NULL ? client_sql_local_row_next(cursor->local, &row)
+                                      : client_sql_row_next(cursor->sql, &row));
+        if (!(head.has_more = row != NULL))
+            break;
+        if (head.row_count++ == 0)
+            head.width = width_of(cursor);
+        FTK_TRY(client_sql_row_check(row, head.width));
+        client_sql_paging_add(&paging, row, head.width);
+        if (paging.block.failed || paging.bytes.failed)
+            break;
+    }
+    head.width = width_of(cursor);
+    columns_add(cursor, head.width, false, &paging);
+    columns_add(cursor, head.width, true, &paging);
+out:
+    return client_sql_paging_end(&paging, rc, &head, page_out);
+}
+
+/* The public form of a typed page or, without one, of cursor->result. */
+static ftk_status
+page_print(const kiln_client_cursor *cursor, const struct client_sql_page *page,
+           kiln_reply **reply_out)
 {
     struct ftk_buffer bytes = {0};
     struct resp_out out = {&bytes, true};
-    bool more = false;
     ftk_status rc;
 
-    cursor->ended = true;
     resp_map(out, cursor->describes ? 6 : 7);
-    FTK_TRY(cursor->describes       ? types_write(cursor, out)
-            : cursor->sql != NULL   ? client_sql_rows(cursor->sql, PAGE_BYTES, out, &more)
-            : cursor->local != NULL ? client_sql_local_rows(cursor->local, PAGE_BYTES, out, &more)
-                                    : whole_rows(cursor, out));
-    batch_sql_number(out, "more", more);
+    resp_text(out, cursor->describes ? "types" : "columns");
+    if (page == NULL) {
+        client_reply_write(client_reply_find(cursor->result, "columns"), out);
+        resp_text(out, "rows");
+        client_reply_write(client_reply_find(cursor->result, "rows"), out);
+    } else if (cursor->describes) {
+        batch_sql_row_write(out, page->types, (uint32_t)page->width);
+    } else {
+        batch_sql_row_write(out, page->names, (uint32_t)page->width);
+        resp_text(out, "rows");
+        resp_array(out, page->row_count);
+        for (size_t i = 0; i < page->row_count; i++)
+            batch_sql_row_write(out, page->values + i * page->width, (uint32_t)page->width);
+    }
+    batch_sql_number(out, "more", page != NULL && page->has_more);
     batch_sql_number(out, "requests", (int64_t)cursor->reading.requests);
     batch_sql_number(out, "rows_received", (int64_t)cursor->reading.rows);
     batch_sql_number(out, "changes", cursor->changes);
-    batch_sql_number(out, "last_id", cursor->changes != 0 ? cursor->last_id : 0);
-    FTK_TRY(ftk_buffer_status(&bytes));
-    FTK_TRY(client_reply_parse(ftk_buffer_span(&bytes), page_out));
-    cursor->ended = !more;
+    batch_sql_number(out, "last_id", cursor->last_id);
+    if ((rc = ftk_buffer_status(&bytes)) == FTK_OK)
+        rc = client_reply_parse(ftk_buffer_span(&bytes), reply_out);
+    ftk_buffer_release(&bytes);
+    return rc;
+}
+
+/* Programs may rely on one page for all that a replicated database returns in one request. */
+static ftk_status
+page_read(kiln_client_cursor *cursor, kiln_reply **page_out)
+{
+    const struct client_sql_page head = {.changes = cursor->changes, .last_id = cursor->last_id};
+    struct client_sql_page *page = NULL;
+    ftk_status rc = FTK_OK;
+
+    cursor->ended = true;
+    if (cursor->result == NULL)
+        FTK_TRY(page_fill(cursor, &page));
+    else if (cursor->call.is_typed)
+        FTK_TRY(client_sql_page_of_result(cursor->result, head, &page));
+    if (cursor->call.is_typed)
+        *page_out = &page->reply;
+    else
+        FTK_TRY(page_print(cursor, page, page_out));
+    cursor->ended = page == NULL || !page->has_more;
 out:
     if (cursor->call.outdated)
         client__map_expire(cursor->call.client);
-    ftk_buffer_release(&bytes);
+    if (!cursor->call.is_typed)
+        ftk_free(page);
     return rc;
 }
 
@@ -175,14 +229,14 @@ whole_open(kiln_client_cursor *cursor, const struct client_sql_arguments *argume
     if (rc != FTK_OK)
         return client_error_unnumber(rc, "statement ");
     last = cursor->whole->count > 0 ? &cursor->whole->elements[cursor->whole->count - 1] : NULL;
-    cursor->columns = client_reply_find(last, "columns");
-    cursor->rows = client_reply_find(last, "rows");
     changes = client_reply_find(last, "changes");
     last_id = client_reply_find(last, "last_id");
-    if (cursor->columns == NULL || cursor->rows == NULL || changes == NULL || last_id == NULL)
+    if (client_reply_find(last, "columns") == NULL || client_reply_find(last, "rows") == NULL ||
+        changes == NULL || last_id == NULL)
         FTK_TRY(client_answer_malformed());
     cursor->changes = changes->integer;
-    cursor->last_id = last_id->integer;
+    cursor->last_id = cursor->changes != 0 ? last_id->integer : 0;
+    cursor->result = last;
     rc = page_read(cursor, &cursor->first);
 out:
     if (rc != FTK_OK && kiln_sql_text_writes((const char *)arguments->words[0].bytes))
@@ -339,6 +393,7 @@ kiln_client_sql_open(kiln_client *client, const char *text, const kiln_item *par
     FTK_TRY(statements_check(text, &options, count));
     FTK_TRY(client_sql_arguments_build(text, parameters, count, options.names, &arguments));
     cursor->reading.call = &cursor->call;
+    cursor->call.is_typed = (options.flags & CLIENT_SQL_TYPED) != 0;
     cursor->describes = (options.flags & CLIENT_SQL_DESCRIBES) != 0;
     cursor->timeout_ms = options.timeout_ms != 0 ? options.timeout_ms : client->timeout_ms;
     if (cursor->call.node != NULL)
@@ -370,10 +425,4 @@ kiln_client_sql_close(kiln_client_cursor *cursor)
     ftk_free(cursor->node);
     ftk_free(cursor);
     (void)client__leave(FTK_OK);
-}
-
-const char *
-client_cursor_type(const kiln_client_cursor *cursor, size_t column)
-{
-    return cursor->sql != NULL ? sqlite3_column_decltype(cursor->sql->original, (int)column) : NULL;
 }

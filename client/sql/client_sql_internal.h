@@ -8,6 +8,7 @@
 
 #include "batch/batch_sql.h"
 #include "client/client_stream.h"
+#include "client/sql/client_sql_page.h"
 #include "protocol/partitions/partition_schema.h"
 #include "sql/sql_partitions.h"
 
@@ -98,6 +99,7 @@ struct client_sql {
     struct ftk_buffer values; /* of the parameters, encoded */
     sqlite3_stmt *original;   /* it gives the names of the columns and parameters */
     sqlite3_stmt *running;    /* the same, the corrected one, or the split's final one */
+    struct ftk_buffer row;    /* the values of its current row */
     struct partition_schema schema; /* without partitions, it has only names */
     kiln_reply *listing;            /* the reply to SCHEMA, which then owns those */
     char wanted[SQL_NAME_BYTES];    /* a table that SQLite has asked for; or empty */
@@ -150,11 +152,29 @@ int client_sql_is_late(void *reading, uint64_t done, uint64_t total);
 /* Make the result of a call on `session` the thread's last error. */
 ftk_status client_sql_status(const struct client_reading *reading, const kiln_sql *session,
                              kiln_status status);
-/* Add a value to the row that begins at offset `start`.  errors: FTK_TOOBIG (the row), FTK_NOMEM. */
-ftk_status client_sql_value_write(struct ftk_buffer *rows, size_t start, const kiln_datum *value);
-void client_sql_column_write(struct resp_out out, const char *name); /* NULL: out of memory */
-/* Write the entry `rows` of a result's map. */
-ftk_status client_sql_rows_end(struct resp_out out, const struct ftk_buffer *rows, uint64_t count);
+ftk_status client_sql_row_check(const kiln_datum *row, size_t width); /* errors: FTK_TOOBIG */
+/* Check a row, and append it as RESP. */
+ftk_status client_sql_row_write(struct ftk_buffer *rows, const kiln_datum *row, size_t width);
+
+/* ---- client_sql_page.c ---- */
+
+/* A typed page that is being built.  Add its rows, then its names, and then its types or none. */
+struct client_sql_paging {
+    struct ftk_buffer block; /* the page and its values */
+    struct ftk_buffer bytes; /* of those values, in their order */
+};
+struct client_sql_paging client_sql_paging_begin(void);
+void client_sql_paging_add(struct client_sql_paging *paging, const kiln_datum *values,
+                           size_t count);
+void client_sql_paging_text(struct client_sql_paging *paging,
+                            const char *text); /* NULL: no memory */
+/* Make the page with the counts of `head`, unless `status` is an error.  `paging` is moved. */
+ftk_status client_sql_paging_end(struct client_sql_paging *paging, ftk_status status,
+                                 const struct client_sql_page *head,
+                                 struct client_sql_page **page_out);
+/* The page of a result's map, with `changes` and `last_id` from `head`. */
+ftk_status client_sql_page_of_result(const kiln_reply *result, struct client_sql_page head,
+                                     struct client_sql_page **page_out);
 
 /* ---- client_sql_local.c ---- */
 
@@ -165,11 +185,10 @@ ftk_status client_sql_local_open(struct client_reading *reading,
 /* While it is paused, a drop may end the snapshot.  NULL is fine. */
 void client_sql_local_pause(struct client_sql_local *local);
 ftk_status client_sql_local_resume(struct client_sql_local *local); /* it stays paused on error */
-/* These two are as client_sql_open and client_sql_rows.  A statement replaces the previous one. */
+/* These two are as client_sql_open and client_sql_row_next.  A statement replaces the previous one. */
 ftk_status client_sql_local_start(struct client_sql_local *local, struct ftk_span text,
                                   struct ftk_reader *values);
-ftk_status client_sql_local_rows(struct client_sql_local *local, size_t bytes, struct resp_out out,
-                                 bool *more_out);
+ftk_status client_sql_local_row_next(struct client_sql_local *local, const kiln_datum **row_out);
 const kiln_sql_statement *client_sql_local_statement(const struct client_sql_local *local);
 /* The last statement has ended without an error, so the session may serve another call. */
 void client_sql_local_finish(struct client_sql_local *local);
@@ -187,13 +206,9 @@ ftk_status client_sql_open(struct client_reading *reading, struct ftk_span text,
 ftk_status client_sql_decline(const struct client_sql *sql, const char *cause);
 /* Is it in the name space of SQLite's own tables and table-valued pragmas? */
 bool client_sql_is_builtin(const char *name);
-/* Write the entries `columns` and `rows` of a result's map.  It stops after the row that reaches
- * `bytes`.  After an error, only close the statement. */
-ftk_status client_sql_rows(struct client_sql *sql, size_t bytes, struct resp_out out,
-                           bool *more_out);
-/* The same, but it appends only the rows themselves, and adds their number to *count_inout. */
-ftk_status client_sql_rows_take(struct client_sql *sql, size_t bytes, struct ftk_buffer *rows,
-                                uint64_t *count_inout, bool *more_out);
+/* The next row, which is borrowed until the next call; NULL after the last.  After an error, only
+ * close the statement. */
+ftk_status client_sql_row_next(struct client_sql *sql, const kiln_datum **row_out);
 /* Move sql->running to its next row. */
 ftk_status client_sql_step(struct client_sql *sql, bool *more_out);
 void client_sql_close(struct client_sql *sql); /* NULL is fine */

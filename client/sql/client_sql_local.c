@@ -186,38 +186,18 @@ client_sql_local_start(struct client_sql_local *local, struct ftk_span text,
                                                 NULL, statement)));
     FTK_ASSERT(*statement != NULL);
     local->statement = *statement;
+    kiln_sql_keep_instants(local->statement, local->reading->call->is_typed);
     rc = batch_sql_start(local->session, local->statement, values);
 out:
     return rc;
 }
 
 ftk_status
-client_sql_local_rows(struct client_sql_local *local, size_t bytes, struct resp_out out,
-                      bool *more_out)
+client_sql_local_row_next(struct client_sql_local *local, const kiln_datum **row_out)
 {
-    kiln_sql_statement *statement = local->statement;
-    struct ftk_buffer rows = {0};
-    const kiln_datum *row;
-    uint64_t count = 0;
-    ftk_status rc = FTK_OK;
+    kiln_status status = batch_sql_step(local->statement, row_out);
 
-    for (; rows.size < bytes && (rc = batch_sql_step(statement, &row)) == KILN_OK; count++) {
-        size_t start = rows.size;
-
-        resp_array((struct resp_out){&rows, true}, kiln_sql_column_count(statement));
-        for (uint32_t i = 0; i < kiln_sql_column_count(statement); i++)
-            FTK_TRY(client_sql_value_write(&rows, start, &row[i]));
-    }
-    *more_out = rc == KILN_OK;
-    FTK_TRY(rc == KILN_NOTFOUND ? FTK_OK : checked(local, rc));
-    resp_text(out, "columns");
-    resp_array(out, kiln_sql_column_count(statement));
-    for (uint32_t i = 0; i < kiln_sql_column_count(statement); i++)
-        client_sql_column_write(out, kiln_sql_column_name(statement, i));
-    rc = client_sql_rows_end(out, &rows, count);
-out:
-    ftk_buffer_release(&rows);
-    return rc;
+    return status == KILN_OK || status == KILN_NOTFOUND ? FTK_OK : checked(local, status);
 }
 
 const kiln_sql_statement *

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client/sql/client_sql_reply.c -- KILN.SQL on a partitioned database: all rows in one reply. */
 #include "client/client_query.h"
-#include "client/sql/client_sql_internal.h"
+#include "client/sql/client_sql_write_internal.h"
 
 ftk_status
 client_sql_values_encode(const struct ftk_span *words, size_t count, struct ftk_buffer *values)
@@ -28,19 +28,15 @@ statement_run(void *context, struct ftk_span text, struct resp_out out)
     struct script *script = context;
     struct client_reading reading = {.call = script->call};
     struct client_sql *sql = NULL;
+    struct workspace_result result = {0};
     bool more = false;
     ftk_status rc;
 
     FTK_TRY(client_sql_open(&reading, text, &script->values, NULL, &sql));
-    resp_map(out, 4);
-    FTK_TRY(client_sql_rows(sql, BATCH_REPLY_MAX, out, &more));
-    resp_text(out, "changes");
-    resp_integer(out, 0);
-    resp_text(out, "last_id");
-    resp_integer(out, 0);
-    if (more || out.buffer->size > BATCH_REPLY_MAX)
-        rc = batch_sql_too_big();
+    FTK_TRY(client_sql_result_read(sql, BATCH_REPLY_MAX, &result, &more));
+    rc = more ? batch_sql_too_big() : client_sql_result_write(&result, 0, false, out);
 out:
+    client_sql_result_clear(&result);
     client_sql_close(sql);
     return rc;
 }

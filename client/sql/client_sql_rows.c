@@ -37,26 +37,23 @@ client_sql_status(const struct client_reading *reading, const kiln_sql *session,
 }
 
 ftk_status
-client_sql_value_write(struct ftk_buffer *rows, size_t start, const kiln_datum *value)
+client_sql_row_check(const kiln_datum *row, size_t width)
 {
-    batch_sql_value_write((struct resp_out){rows, true}, value);
-    if (rows->size - start > BATCH_REPLY_MAX)
-        return FTK_FAIL(FTK_TOOBIG, "a row is limited to %d bytes; select less", BATCH_REPLY_MAX);
-    return ftk_buffer_status(rows);
-}
+    uint64_t bytes = 0;
 
-void
-client_sql_column_write(struct resp_out out, const char *name)
-{
-    out.buffer->failed |= name == NULL;
-    resp_text(out, name != NULL ? name : "");
+    for (size_t i = 0; i < width; i++)
+        bytes += sizeof(*row) + row[i].size;
+    if (bytes > BATCH_REPLY_MAX)
+        return FTK_FAIL(FTK_TOOBIG, "a row is limited to %d bytes; select less", BATCH_REPLY_MAX);
+    return FTK_OK;
 }
 
 ftk_status
-client_sql_rows_end(struct resp_out out, const struct ftk_buffer *rows, uint64_t count)
+client_sql_row_write(struct ftk_buffer *rows, const kiln_datum *row, size_t width)
 {
-    resp_text(out, "rows");
-    resp_array(out, count);
-    client_sql_append(out.buffer, rows);
-    return ftk_buffer_status(out.buffer);
+    ftk_status rc = client_sql_row_check(row, width);
+
+    if (rc == FTK_OK)
+        batch_sql_row_write((struct resp_out){rows, true}, row, (uint32_t)width);
+    return rc == FTK_OK ? ftk_buffer_status(rows) : rc;
 }

@@ -455,6 +455,7 @@ client_sql_close(struct client_sql *sql)
     client_sql_tables_free(sql);
     client_sql_split_clear(&sql->split);
     ftk_buffer_release(&sql->values);
+    ftk_buffer_release(&sql->row);
     ftk_buffer_release(&sql->views);
     ftk_buffer_release(&sql->texts);
     ftk_free(sql->text);
@@ -506,54 +507,21 @@ out:
     return rc;
 }
 
-static ftk_status
-row_write(sqlite3_stmt *statement, struct ftk_buffer *rows)
-{
-    int count = sqlite3_column_count(statement);
-    size_t start = rows->size;
-    ftk_status rc = FTK_OK;
-
-    resp_array((struct resp_out){rows, true}, (uint64_t)count);
-    for (int i = 0; i < count && rc == FTK_OK; i++) {
-        kiln_datum value;
-
-        rc = sql_datum_of_value(sqlite3_column_value(statement, i), &value)
-                 ? client_sql_value_write(rows, start, &value)
-                 : FTK_FAIL(FTK_NOMEM, "out of memory for a value");
-    }
-    return rc;
-}
-
 ftk_status
-client_sql_rows_take(struct client_sql *sql, size_t bytes, struct ftk_buffer *rows,
-                     uint64_t *count_inout, bool *more_out)
+client_sql_row_next(struct client_sql *sql, const kiln_datum **row_out)
 {
-    ftk_status rc;
+    bool more = false;
+    ftk_status rc = client_sql_step(sql, &more);
 
-    do {
-        FTK_TRY(client_sql_step(sql, more_out));
-        if (*more_out)
-            FTK_TRY(row_write(sql->running, rows));
-        *count_inout += *more_out;
-    } while (*more_out && rows->size < bytes);
-out:
-    return rc;
-}
-
-ftk_status
-client_sql_rows(struct client_sql *sql, size_t bytes, struct resp_out out, bool *more_out)
-{
-    struct ftk_buffer rows = {0};
-    uint64_t count = 0;
-    ftk_status rc;
-
-    FTK_TRY(client_sql_rows_take(sql, bytes, &rows, &count, more_out));
-    resp_text(out, "columns");
-    resp_array(out, (uint64_t)sqlite3_column_count(sql->original));
-    for (int i = 0; i < sqlite3_column_count(sql->original); i++)
-        client_sql_column_write(out, sqlite3_column_name(sql->original, i));
-    rc = client_sql_rows_end(out, &rows, count);
-out:
-    ftk_buffer_release(&rows);
-    return rc;
+    *row_out = NULL;
+    if (rc != FTK_OK || !more)
+        return rc;
+    const int count = sqlite3_column_count(sql->running);
+    kiln_datum *row = (void *)ftk_buffer_reserve(&sql->row, (size_t)count * sizeof(*row));
+    FTK_ASSERT(count == sqlite3_column_count(sql->original));
+    for (int i = 0; i < count; i++)
+        if (row == NULL || !sql_datum_of_value(sqlite3_column_value(sql->running, i), &row[i]))
+            return FTK_FAIL(FTK_NOMEM, "out of memory for a value");
+    *row_out = row;
+    return FTK_OK;
 }

@@ -169,17 +169,10 @@ query_try(struct client_sql_session *session)
                             &sql));
     if (values.left.size > 0)
         FTK_TRY(FTK_FAIL(FTK_INVALID, "the statement has more values than parameters"));
-    FTK_TRY(client_sql_rows_take(sql, RESULT_BYTES_MAX, &result->rows, &result->row_count, &more));
+    FTK_TRY(client_sql_result_read(sql, RESULT_BYTES_MAX, result, &more));
     if (more)
         FTK_TRY(FTK_FAIL(FTK_TOOBIG, "the result exceeds the limit of %d bytes; use LIMIT",
                          RESULT_BYTES_MAX));
-    for (; result->width < (uint64_t)sqlite3_column_count(sql->original); result->width++) {
-        const char *type = sqlite3_column_decltype(sql->original, (int)result->width);
-
-        client_sql_column_write((struct resp_out){&result->columns, true},
-                                sqlite3_column_name(sql->original, (int)result->width));
-        resp_text((struct resp_out){&result->types, true}, type != NULL ? type : "");
-    }
 out:
     client_sql_close(sql);
     return rc;

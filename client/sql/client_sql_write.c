@@ -52,11 +52,7 @@ rows_take(struct client_workspace *workspace, kiln_sql_statement *statement,
     ftk_status rc = FTK_OK;
 
     for (; (status = batch_sql_step(statement, &row)) == KILN_OK; result->row_count++) {
-        size_t start = result->rows.size;
-
-        resp_array((struct resp_out){&result->rows, true}, kiln_sql_column_count(statement));
-        for (uint32_t i = 0; i < kiln_sql_column_count(statement); i++)
-            FTK_TRY(client_sql_value_write(&result->rows, start, &row[i]));
+        FTK_TRY(client_sql_row_write(&result->rows, row, kiln_sql_column_count(statement)));
         if (result->rows.size > result->bytes_max)
             return batch_sql_too_big();
     }
@@ -66,17 +62,58 @@ out:
     return rc;
 }
 
+/* A name is NULL if memory is short. */
+static void
+column_add(struct workspace_result *result, const char *name, const char *type)
+{
+    result->columns.failed |= name == NULL;
+    resp_text((struct resp_out){&result->columns, true}, name != NULL ? name : "");
+    resp_text((struct resp_out){&result->types, true}, type != NULL ? type : "");
+}
+
 static void
 columns_take(const kiln_sql_statement *statement, struct workspace_result *result)
 {
     result->width = kiln_sql_column_count(statement);
-    for (uint32_t i = 0; i < result->width; i++) {
-        const char *type = kiln_sql_column_type(statement, i);
+    for (uint32_t i = 0; i < result->width; i++)
+        column_add(result, kiln_sql_column_name(statement, i), kiln_sql_column_type(statement, i));
+}
 
-        client_sql_column_write((struct resp_out){&result->columns, true},
-                                kiln_sql_column_name(statement, i));
-        resp_text((struct resp_out){&result->types, true}, type != NULL ? type : "");
+ftk_status
+client_sql_result_read(struct client_sql *sql, size_t bytes, struct workspace_result *result,
+                       bool *more_out)
+{
+    const kiln_datum *row = NULL;
+    ftk_status rc = FTK_OK;
+
+    for (; result->rows.size < bytes; result->row_count++) {
+        FTK_TRY(client_sql_row_next(sql, &row));
+        if (row == NULL)
+            break;
+        FTK_TRY(
+            client_sql_row_write(&result->rows, row, (size_t)sqlite3_column_count(sql->original)));
     }
+    result->width = (uint64_t)sqlite3_column_count(sql->original);
+    for (int i = 0; i < (int)result->width; i++)
+        column_add(result, sqlite3_column_name(sql->original, i),
+                   sqlite3_column_decltype(sql->original, i));
+out:
+    *more_out = row != NULL;
+    return rc;
+}
+
+ftk_status
+client_sql_result_write(const struct workspace_result *result, int64_t last_id, bool has_types,
+                        struct resp_out out)
+{
+    resp_map(out, has_types ? 5 : 4);
+    if (has_types)
+        client_sql_list_write(out, "types", result->width, &result->types);
+    client_sql_list_write(out, "columns", result->width, &result->columns);
+    client_sql_list_write(out, "rows", result->row_count, &result->rows);
+    batch_sql_number(out, "changes", (int64_t)result->changes);
+    batch_sql_number(out, "last_id", last_id);
+    return out.buffer->size > BATCH_REPLY_MAX ? batch_sql_too_big() : ftk_buffer_status(out.buffer);
 }
 
 struct runs {
@@ -302,14 +339,8 @@ statement_run(void *context, struct ftk_span text, struct resp_out out)
 
     if (rc != FTK_OK)
         return rc;
-    resp_map(out, 4);
-    client_sql_list_write(out, "columns", result->width, &result->columns);
-    client_sql_list_write(out, "rows", result->row_count, &result->rows);
-    resp_text(out, "changes");
-    resp_integer(out, (int64_t)result->changes);
-    resp_text(out, "last_id");
-    resp_integer(out, kiln_sql_last_id(script->workspace->sql));
-    return out.buffer->size > BATCH_REPLY_MAX ? batch_sql_too_big() : FTK_OK;
+    return client_sql_result_write(result, kiln_sql_last_id(script->workspace->sql),
+                                   script->workspace->reading.call->is_typed, out);
 }
 
 /* The reply is complete before the commit, so nothing can fail after it. */

@@ -264,6 +264,12 @@ ftk_status client_sql_statement_run(struct client_workspace *workspace, const ch
                                     struct ftk_span values, bool in_txn,
                                     struct workspace_result *result);
 void client_sql_result_clear(struct workspace_result *result);
+/* Fill an empty result from a query in the client.  It stops after the row that reaches `bytes`. */
+ftk_status client_sql_result_read(struct client_sql *sql, size_t bytes,
+                                  struct workspace_result *result, bool *more_out);
+/* Write the map of one statement of KILN.SQL.  errors: FTK_TOOBIG (the reply), FTK_NOMEM. */
+ftk_status client_sql_result_write(const struct workspace_result *result, int64_t last_id,
+                                   bool has_types, struct resp_out out);
 /* Write the entry `name` of a map: an array of `count` elements. */
 void client_sql_list_write(struct resp_out out, const char *name, uint64_t count,
                            const struct ftk_buffer *elements);

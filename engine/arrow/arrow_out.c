@@ -6,8 +6,12 @@
 #include "engine/records/codec/record_utf8.h"
 #include "ftk/cipher.h"
 #include "ftk/datetime.h"
+#include "ftk/decimal.h"
 #include "ftk/disk.h"
 #include "ftk/mem.h"
+
+#define YEAR_0 INT64_C(-62167219200000000)
+#define YEAR_10000 INT64_C(253402300800000000)
 
 enum { BATCH_ROWS = 65536, BATCH_BYTES = 16 << 20, VALUE_BYTES = 1 + sizeof(int64_t) };
 
@@ -278,21 +282,42 @@ arrow__row_end(struct arrow_out *result)
 
 /* ---- rows of SQL ----------------------------------------------------------------------------- */
 
-static ftk_status
+/* SQL shows an instant that has no year of four digits as its count of microseconds. */
+static bool
+instant_parse(const kiln_datum *text, int64_t *time_out)
+{
+    struct ftk_decimal number;
+
+    return ftk_datetime_parse(text->data, text->size, FTK_DATE_UNAMBIGUOUS, time_out) ||
+           (ftk_decimal_scan((struct ftk_text){text->data, text->size}, FTK_DECIMAL_PLAIN,
+                             &number) &&
+            number.whole && ftk_decimal_to_int(&number, 0, time_out) &&
+            (*time_out < YEAR_0 || *time_out >= YEAR_10000));
+}
+
+static ftk_status /* NOLINTNEXTLINE(*recursion): a list has no lists */
 value_add(struct arrow_out *result, struct arrow_node *column, const kiln_datum *value)
 {
     kiln_datum time = {.type = KILN_DATETIME};
     struct arrow_node *taker = column;
     ftk_status rc = FTK_OK;
 
-    FTK_ASSERT(value->type < KILN_GROUP);
+    if (value->type == KILN_GROUP)
+        return FTK_FAIL(FTK_INVALID,
+                        "a selected value is a group; name its members, or omit \"select\"");
     if (value->type == KILN_TEXT && column->reading == ARROW_READS_JSON)
         return arrow__push_json(result, column, value);
     if (value->type == KILN_TEXT && column->reading == ARROW_READS_DATETIME &&
-        ftk_datetime_parse(value->data, value->size, FTK_DATE_UNAMBIGUOUS, &time.integer))
+        instant_parse(value, &time.integer))
         value = &time;
     if (value == &time && arrow__append(result, column, value))
         return FTK_OK;
+    if (value->type == KILN_DATUM_LIST) {
+        FTK_TRY(arrow__array_begin(result, column, &taker));
+        for (uint32_t i = 0; i < value->size; i++)
+            FTK_TRY(value_add(result, taker, &value->list[i]));
+        goto out;
+    }
     if (value->type != 0)
         FTK_TRY(arrow__occurrence(result, column, &taker));
     rc = arrow__push(result, taker, value);
@@ -305,13 +330,15 @@ arrow_out_rows(struct arrow_out *result, const kiln_datum *values, size_t row_co
 {
     struct arrow_node *const *columns = result->root->members;
     const uint32_t width = result->root->member_count;
+    const bool is_dense = result->is_sql; /* JSON rows leave a column short of its nulls */
     ftk_status rc = FTK_OK;
 
-    FTK_ASSERT(result->is_sql);
+    FTK_ASSERT(result->is_fixed);
+    result->id_column = NULL; /* the values have the id */
     for (size_t row = 0; row < row_count; row++) {
         FTK_TRY(arrow__row_begin(result, 0));
         for (uint32_t i = 0; i < width; i++, values++)
-            if (!arrow__append(result, columns[i], values))
+            if (!is_dense || !arrow__append(result, columns[i], values))
                 FTK_TRY(value_add(result, columns[i], values));
         FTK_TRY(arrow__row_end(result));
     }

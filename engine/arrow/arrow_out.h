@@ -65,7 +65,8 @@ ftk_status arrow_out_remember(struct arrow_out *result, kiln_slice types);
  * With `txn` NULL the call only notes those, and arrow_out_remember may follow. */
 ftk_status arrow_out_recall(struct arrow_out *result, kiln_txn *txn, const char *source);
 
-/* Add rows of SQL values, as kiln_rows.values has them.  A value may be of any scalar kiln_type. */
+/* Add rows for the fixed columns, as kiln_rows.values has them.  A value is null, a scalar of any
+ * kiln_type, or a list of scalars. */
 ftk_status arrow_out_rows(struct arrow_out *result, const kiln_datum *values, size_t row_count);
 
 /* Add a record.  The transaction supplies the names of its fields. */

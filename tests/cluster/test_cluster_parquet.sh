@@ -14,7 +14,8 @@ KILN_PARQUET_PLUGIN=/nonexistent node_start 0 --new # only the client needs the 
 import pyarrow as pa, pyarrow.parquet as pq
 table = pa.table({"n": range(5000), "word": [None if n % 3 else f"w{n}" for n in range(5000)],
                   "year": [2024 + n % 2 for n in range(5000)],
-                  "day": pa.array(range(5000), pa.date32())})
+                  "day": pa.array(range(5000), pa.date32()),
+                  "far": pa.array([(n - 2500) * 10 ** 12 for n in range(5000)], pa.timestamp("ms"))})
 pq.write_table(table, "expected.parquet")
 pq.write_to_dataset(table, "data", ["year"])
 END
@@ -24,11 +25,15 @@ for name in whole parts; do
     "$kiln" record load "$url" t data --create >load.log 2>&1 || fail "load $name: $(cat load.log)"
     "$kiln" record dump "$url" t --parquet >"dump-$name.parquet" || fail "dump $name"
     "$kiln" sql "$url" 'SELECT * FROM t' --parquet >"sql-$name.parquet" || fail "sql $name"
+    "$kiln" sql "$url" 'SELECT day, far FROM t WHERE n < 0' --parquet >"none-$name.parquet" ||
+        fail "no rows of $name"
 done
 "$python" - dump-*.parquet sql-*.parquet <<'END' || fail "the files differ"
 import sys, pyarrow.parquet as pq
 expected = pq.read_table("expected.parquet")
 for name in sys.argv[1:]:
     table = pq.read_table(name, columns=expected.column_names).sort_by("n")
-    assert table.to_pydict() == expected.to_pydict(), name
+    assert table.cast(expected.schema) == expected and table["far"].type == expected["far"].type, name
+for name in ("none-whole.parquet", "none-parts.parquet"):
+    assert pq.read_table(name) == expected.select(["day", "far"])[:0], name
 END

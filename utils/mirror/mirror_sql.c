@@ -4,62 +4,25 @@
 #include "utils/base/kiln_terminal.h"
 #include "utils/mirror/mirror_internal.h"
 
-struct statement {
-    const struct utils_rows *rows;
-    kiln_client_cursor *cursor;
-    size_t count; /* of columns */
-    kiln_datum *row;
-    const char **types;
-};
-
+/* The first page also passes the names, and then the types with a NULL row. */
 static ftk_status
-columns_take(struct statement *statement, const kiln_reply *page)
+page_take(const struct utils_rows *rows, const kiln_reply *reply, bool is_first)
 {
-    const kiln_reply *names = client_reply_find(page, "columns");
-    const kiln_reply *types = client_reply_find(page, "types"); /* only from a session */
+    const struct client_sql_page *page = (const void *)reply;
+    const char **types = NULL;
     ftk_status rc;
 
-    statement->count = names->count;
-    FTK_TRY(FTK_NEW_ARRAY(&statement->row, names->count + 1));
-    FTK_TRY(ftk_zalloc_array(sizeof(char *), names->count + 1, (void **)&statement->types));
-    for (size_t i = 0; i < names->count; i++)
-        FTK_TRY(statement->rows->column(statement->rows->context, names->elements[i].data));
-    for (size_t i = 0; i < names->count; i++)
-        statement->types[i] =
-            types != NULL ? types->elements[i].data : client_cursor_type(statement->cursor, i);
-out:
-    return rc;
-}
-
-static kiln_datum
-datum_of(const kiln_reply *value)
-{
-    if (value->type == KILN_REPLY_NULL)
-        return (kiln_datum){0};
-    if (value->type == KILN_REPLY_INT)
-        return (kiln_datum){KILN_INT, .integer = value->integer};
-    if (value->type == KILN_REPLY_DOUBLE)
-        return (kiln_datum){KILN_DOUBLE, .real = value->real};
-    return (kiln_datum){value->type == KILN_REPLY_BLOB ? KILN_BYTES : KILN_TEXT,
-                        (uint32_t)value->size, .data = value->data};
-}
-
-static ftk_status
-page_take(struct statement *statement, const kiln_reply *page)
-{
-    const kiln_reply *rows = client_reply_find(page, "rows");
-    ftk_status rc = FTK_OK;
-
-    if (statement->row == NULL)
-        FTK_TRY(columns_take(statement, page));
-    for (size_t n = 0; n < rows->count; n++) {
-        FTK_TRY(mirror__array_check(&rows->elements[n], statement->count));
-        for (size_t i = 0; i < statement->count; i++)
-            statement->row[i] = datum_of(&rows->elements[n].elements[i]);
-        FTK_TRY(statement->rows->row(statement->rows->context, statement->row, statement->types,
-                                     statement->count));
+    FTK_TRY(ftk_zalloc_array(sizeof(*types), page->width + 1, (void **)&types));
+    for (size_t i = 0; i < page->width; i++) {
+        types[i] = page->types != NULL ? page->types[i].data : NULL;
+        FTK_TRY(is_first ? rows->column(rows->context, page->names[i].data) : FTK_OK);
     }
+    if (is_first && page->width > 0)
+        FTK_TRY(rows->row(rows->context, NULL, types, page->width));
+    for (size_t i = 0; i < page->row_count; i++)
+        FTK_TRY(rows->row(rows->context, page->values + i * page->width, types, page->width));
 out:
+    ftk_free((void *)types);
     return rc;
 }
 
@@ -85,7 +48,7 @@ utils_mirror_sql(struct utils_mirror *base, kiln_slice text, const struct utils_
 {
     const struct client_binder binder = {rows->parameter, rows->context};
     struct mirror *mirror = mirror__of(base);
-    struct statement statement = {.rows = rows};
+    kiln_client_cursor *cursor = NULL;
     kiln_reply *page = NULL;
     ftk_status rc;
 
@@ -97,22 +60,22 @@ utils_mirror_sql(struct utils_mirror *base, kiln_slice text, const struct utils_
         rc = client_session_run(mirror->session, (const char *)mirror->text.bytes, &binder, &page);
         base->repeats = rc == FTK_CONFLICT && mirror->may_repeat;
         FTK_TRY(rc);
-        rc = page_take(&statement, page);
+        rc = page_take(rows, page, true);
         goto out;
     }
     FTK_TRY(client_cursor_open(mirror->client, (const char *)mirror->text.bytes, &binder,
-                               &mirror->options, &statement.cursor));
+                               &mirror->options, &cursor));
     do {
+        const bool is_first = page == NULL;
+
         kiln_client_reply_free(page);
         page = NULL;
         FTK_TRY(utils_interrupt_status());
-        FTK_TRY(kiln_client_sql_next(statement.cursor, &page));
-        FTK_TRY(page_take(&statement, page));
-    } while (client_reply_find(page, "more")->integer != 0);
+        FTK_TRY(kiln_client_sql_next(cursor, &page));
+        FTK_TRY(page_take(rows, page, is_first));
+    } while (((const struct client_sql_page *)page)->has_more);
 out:
     kiln_client_reply_free(page);
-    kiln_client_sql_close(statement.cursor);
-    ftk_free(statement.row);
-    ftk_free((void *)statement.types);
+    kiln_client_sql_close(cursor);
     return rc;
 }

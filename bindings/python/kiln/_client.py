@@ -13,7 +13,7 @@ from ._arrow_load import ArrowData, opened
 from ._arrow_send import send
 from ._batch import Batch, Word, as_word
 from ._client_calls import ask, check, native_batch, transact
-from ._client_export import QueryRows
+from ._client_export import QueryRows, Split
 from ._client_handles import Handle, Owner
 from ._client_sql import run_sql
 from ._collections import Pair, _bounds
@@ -293,11 +293,11 @@ class Client:
             if sum(len(value) for _, value in pairs) < _SMALL_PAGE_BYTES:
                 limit = min(2 * limit, _PAGE)
 
-    def _pages(self, name: str, *arguments: Word) -> Generator[bytes, None, None]:
+    def _pages(self, split: Split, name: str, *arguments: Word) -> Generator[bytes, None, None]:
         position, snapshot = b"", self._call.flags & c.KILN_CLIENT_SNAPSHOT
         limit = _SNAPSHOT_ROWS if snapshot else _PAGE
         while True:
-            position, rows = self.split(Batch().operation(name, *arguments, limit, position))[0]
+            position, rows = split(Batch().operation(name, *arguments, limit, position))[0]
             _check_whole(not (snapshot and position))
             yield from rows
             if not position:
@@ -309,7 +309,8 @@ class Client:
 
         In a word index a value is one key.  To search for a pattern, use query() with "match".
         """
-        rows = self._pages("SEARCH", index, *(to_json(part or {}) for part in (equal, low, high)))
+        rows = self._pages(self.split, "SEARCH", index,
+                           *(to_json(part or {}) for part in (equal, low, high)))
         return (from_json(row) for row in rows)
 
     def query(self, container: str, *, where: Sequence[Any] | None = None,
@@ -317,9 +318,9 @@ class Client:
               group: Sequence[str] = ()) -> QueryRows:
         """Records, or with `select` lists of values.  See QUERY in docs/reference/commands.md."""
         members = {"where": where, "select": select, "order": order, "group": group}
-        rows = self._pages("QUERY", container,
-                           to_json({name: value for name, value in members.items() if value}))
-        return QueryRows(rows, self._handle, self._call, container, select)
+        text = to_json({name: value for name, value in members.items() if value})
+        return QueryRows(lambda split: self._pages(split, "QUERY", container, text), self._handle,
+                         self._call, container, select)
 
     def sql(self, text: str, parameters: Parameters = ()) -> Rows:
         """Run SQL in a transaction of its own, as Database.sql() does.

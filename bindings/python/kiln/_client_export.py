@@ -2,6 +2,7 @@
 """What a client's results need for Arrow: their declared and remembered types."""
 import contextlib
 import ctypes as ct
+import functools
 import re
 from collections.abc import Callable, Generator, Iterator, Sequence
 from typing import Any
@@ -9,7 +10,7 @@ from typing import Any
 from . import _native as c
 from ._accelerate import accelerator
 from ._batch import Batch
-from ._client_calls import check, reply_error, transact
+from ._client_calls import ask, check, native_batch, transact
 from ._client_handles import Handle
 from ._export import TYPES_COLLECTION, Export, Exports, Once, declared_types
 from ._json import from_json
@@ -17,8 +18,9 @@ from ._library import NotFoundError, StateError, lib, sized
 from ._sql import parameter, writes
 
 Run = Callable[..., Any]  # as Handle.call of a client
+Split = Callable[[Batch], Any]  # as Client.split
 
-_DESCRIBES = 1 << 24  # CLIENT_SQL_DESCRIBES in client/client_internal.h
+_DESCRIBES = 1 << 24  # CLIENT_SQL_DESCRIBES in client/sql/client_sql_page.h
 _PAGE = 1000  # containers
 
 
@@ -51,25 +53,38 @@ def recall(run: Run, call: c.kiln_client_call, export: Export, text: str) -> Non
 
 def declare(export: Export, run: Any, handle: Handle, call: c.kiln_client_call, text: bytes,
             values: tuple[object, ...]) -> None:
-    """A page has no types, so the client compiles the text again."""
+    """If a node has sent the rows without types, the client compiles the text itself."""
     def describe(client: ct.c_void_p) -> tuple[str, ...]:
         status, page = accelerator.client_sql(client, text, values, parameter,
                                               _whole(call, _DESCRIBES | c.KILN_CLIENT_WRITE),
-                                              ct.c_void_p(), reply_error)
+                                              ct.c_void_p())
         check(status)
-        return tuple(page["types"])
+        return tuple(page[2] or ())
 
-    types = () if writes(text.decode()) else handle.call(describe)
+    if (types := run.types) is None:
+        types = () if writes(text.decode()) else handle.call(describe)
     export.columns(run.columns, declared_types(run.columns, types))
     recall(handle.call, call, export, text.decode())
+
+
+def _query(client: ct.c_void_p, call: c.kiln_client_call, exports: list[Export],
+           batch: Batch) -> Any:
+    """A database in this process adds the rows to the Export, and replies None for each."""
+    if not exports:
+        return transact(client, lib.kiln_client_split, batch, call, False)
+    with native_batch(batch) as native:
+        return ask(lib.kiln_client_query_arrow, client, native, ct.byref(call),
+                   exports[0].address())
 
 
 class QueryRows(Exports, Iterator[Any]):
     """The result of Client.query(): an iterator, and an Arrow stream of the remaining rows."""
 
-    def __init__(self, rows: Generator[bytes, None, None], handle: Handle, call: c.kiln_client_call,
-                 container: str, select: Sequence[str]) -> None:
-        self._rows, self._handle, self._call = rows, handle, call
+    def __init__(self, pages: Callable[[Split], Generator[bytes, None, None]], handle: Handle,
+                 call: c.kiln_client_call, container: str, select: Sequence[str]) -> None:
+        self._exports: list[Export] = []  # the one that is being filled
+        self._rows = pages(functools.partial(handle.call, _query, call, self._exports))
+        self._handle, self._call = handle, call
         self._container, self._select = container, tuple(select)
         self._once, self._end = Once(), ""
 
@@ -95,8 +110,10 @@ class QueryRows(Exports, Iterator[Any]):
         key = b"[" + self._container.encode()
         for _, types in _remembered(self._handle.call, self._call, key, key):
             export.remember(types)
-        for row in self._rows:
-            export.add_json(row)
+        self._exports.append(export)
+        with contextlib.closing(self._rows):  # no page may follow a failure
+            for row in filter(None, self._rows):
+                export.add_json(row)
 
     def _export(self) -> Export:
         return self._once.get(self._fill)

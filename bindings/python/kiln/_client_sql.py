@@ -2,16 +2,15 @@
 """SQL through a client.  Parameters and rows are those of _sql.py."""
 import ctypes as ct
 from collections.abc import Mapping
-from functools import partial
 from typing import Any
 
 from . import _native as c
 from ._accelerate import accelerator
-from ._client_calls import ask, check, load_client, reply_error
+from ._client_calls import check, load_client
 from ._client_export import declare
 from ._client_handles import Handle, Owner
 from ._export import Export
-from ._library import address, as_name, lib
+from ._library import as_name, lib
 from ._sql import (TOKEN, Parameters, Row, Rows, _row_class, check_parameters, encode, parameter,
                    writes)
 from ._sql_state import Settings, client_text
@@ -23,20 +22,14 @@ def _names(text: str, parameters: Mapping[str, object]) -> list[str]:
     return [name for name in used if name and name in parameters]
 
 
-def _item(kind: int, value: Any) -> c.kiln_item:
-    """It borrows the bytes of `value`."""
-    if isinstance(value, bytes):
-        return c.kiln_item(type=kind, data=c.kiln_slice(address(value), len(value)))
-    if kind == c.KILN_DOUBLE:
-        return c.kiln_item(type=kind, real=value)
-    return c.kiln_item(type=kind, integer=value)
-
-
 class _Cursor:
     """One statement, whose rows arrive in pages.  It has a handle only if there are several."""
     _handle: Handle | None = None
     columns: tuple[str, ...] = ()
+    types: tuple[str, ...] | None = None  # a node does not send them
     changes, last_id, done = 0, 0, False
+    _page: object = None  # it has arrived, and has not been read
+    _has_more = False
 
     def start(self, native: ct.c_void_p, client: Owner, text: bytes, values: tuple[object, ...],
               call: c.kiln_client_call) -> Rows:
@@ -44,49 +37,42 @@ class _Cursor:
         load_client()
         cursor = ct.c_void_p()
         try:
-            status, page = accelerator.client_sql(native, text, values, parameter, call, cursor,
-                                                  reply_error)
-            check(status)
+            self._keep(*accelerator.client_sql(native, text, values, parameter, call, cursor))
             if cursor:
                 handle = Handle("statement", lib.kiln_client_sql_close, client.handle)
                 self._handle, self._owner = handle, Owner(handle, client)
                 handle.pointer.value, cursor.value = cursor.value, None
                 if client.handle.canceled:  # before the handle was its child
                     handle.end(client.handle.ended)
-            return Rows(self, self._rows(page), (declare, client.handle, call, text, values))
+            return Rows(self, [], (declare, client.handle, call, text, values))
         finally:
             if cursor:
                 lib.kiln_client_sql_close(cursor)
 
-    def _rows(self, page: dict[str, Any]) -> list[Row]:
-        self.columns, self.done = self.columns or tuple(page["columns"]), not page["more"]
-        self.changes, self.last_id = page["changes"], page["last_id"]
-        return list(map(_row_class(self.columns), page["rows"]))
+    def _keep(self, status: int, page: Any) -> None:
+        check(status)
+        self._page, self.columns, self.types, self._has_more, self.changes, self.last_id = page
 
-    def next(self) -> list[Row]:
+    def _take(self) -> object:
         """A page.  The last one, or an error, ends the statement."""
-        assert self._handle is not None
         try:
-            rows = self._rows(self._handle.call(partial(ask, lib.kiln_client_sql_next, texts=True)))
+            if self._page is None:
+                assert self._handle is not None
+                self._handle.call(lambda cursor: self._keep(*accelerator.client_sql_next(cursor)))
         except BaseException:
             self.close()
             raise
+        page, self._page, self.done = self._page, None, not self._has_more
         if self.done:
             self.close()
-        return rows
+        return page
+
+    def next(self) -> list[Row]:
+        return list(map(_row_class(self.columns), accelerator.page_rows(self._take())))
 
     def drain(self, export: Export) -> None:
-        def add_page(cursor: ct.c_void_p) -> bool:
-            page = ct.c_void_p()
-            try:
-                check(lib.kiln_client_sql_next(cursor, ct.byref(page)))
-                return export.add_page(page)
-            finally:
-                lib.kiln_client_reply_free(page)
-
-        assert self._handle is not None
         while not self.done:
-            self.done = not self._handle.call(add_page)
+            export.add_page(self._take())
 
     def close(self) -> None:
         if self._handle is not None:

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "client/client.h"
+#include "client/sql/client_sql_page.h"
 #include "ftk/clock.h"
 #include "ftk/interrupt.h"
 #include "ftk/thread.h"
@@ -178,6 +179,43 @@ page_skip(kiln_client_cursor *cursor)
 
     kiln_client_reply_free(page);
     return status;
+}
+
+static void
+a_typed_page_has_values_and_outlives_its_client(void)
+{
+    const kiln_client_call call = {.size = sizeof(call),
+                                   .flags = KILN_CLIENT_WRITE | CLIENT_SQL_TYPED};
+    const char *const texts[] = {"INSERT INTO t VALUES (0.1, 'ab', '1971-01-01') RETURNING *",
+                                 "SELECT * FROM t"};
+    kiln_client *client = created("db");
+    kiln_reply *replies[2];
+
+    MUST(
+        kiln_client_sql(client, "CREATE TABLE t(x REAL, s TEXT, at INSTANT)", NULL, 0, NULL, NULL));
+    for (size_t i = 0; i < 2; i++) {
+        kiln_client_cursor *cursor;
+
+        MUST(kiln_client_sql_open(client, texts[i], NULL, 0, &call, &cursor));
+        MUST(kiln_client_sql_next(cursor, &replies[i]));
+        kiln_client_sql_close(cursor);
+    }
+    kiln_client_close(client);
+    for (size_t i = 0; i < 2; i++) {
+        const struct client_sql_page *page = (const void *)replies[i];
+        const kiln_datum *at = &page->values[2];
+
+        REQUIRE(page->width == 3 && page->row_count == 1);
+        CHECK(!page->has_more && page->changes == (i == 0) && page->values[0].real == 0.1);
+        CHECK_STR(page->values[1].data, "ab");
+        CHECK_STR(page->names[2].data, "at");
+        CHECK_STR(page->types[2].data, "DATETIME TEXT");
+        if (i == 0)
+            CHECK_STR(at->data, "1971-01-01 00:00:00");
+        else
+            CHECK(at->type == KILN_DATETIME && at->integer == INT64_C(365) * 86400 * 1000000);
+        kiln_client_reply_free(replies[i]);
+    }
 }
 
 static void
@@ -546,12 +584,16 @@ a_forked_child_cannot_use_the_parents_database(void)
 static ftk_status
 read_try(void *path)
 {
+    kiln_client_cursor *cursor = NULL;
     kiln_client *client;
     kiln_status status = kiln_client_open(path, NULL, &client);
 
     if (status == KILN_OK)
         status = key_use(client, NULL, NULL);
+    if (status == KILN_OK)
+        status = kiln_client_sql_open(client, "SELECT 'a', 0.5", NULL, 0, NULL, &cursor);
     CHECK(status == KILN_OK || status == KILN_NOMEM);
+    kiln_client_sql_close(cursor);
     kiln_client_close(client);
     return status;
 }
@@ -574,7 +616,8 @@ TEST_MAIN("client_local", TEST(a_mistyped_address_is_no_directory),
           TEST(a_drop_removes_only_its_own_database), TEST(a_drop_ends_the_open_cursors),
           TEST(a_closed_client_lives_until_its_last_cursor_closes),
           TEST(a_large_row_may_follow_others_in_a_page), TEST(only_the_timeout_limits_a_call),
-          TEST(a_late_write_has_no_effect), TEST(batches_on_a_sql_table_keep_no_memory),
+          TEST(a_typed_page_has_values_and_outlives_its_client), TEST(a_late_write_has_no_effect),
+          TEST(batches_on_a_sql_table_keep_no_memory),
           TEST(threads_open_create_drop_and_close_together),
           TEST(a_change_of_the_schema_keeps_the_interrupt_callback),
           TEST(a_call_can_be_interrupted_and_delays_a_drop),

@@ -115,6 +115,21 @@ def every_scalar(r):
         for at, (kind, make) in enumerate(SCALARS)})
 
 
+def far_instants(repeats):
+    """Each type's instants in ascending order, from its first to its last that a load accepts."""
+    def column(kind, unit):
+        last, year_0, year_10000 = (count // unit for count in (
+            (1 << 63) - 1, -62167219200000000, 253402300800000000))
+        values = [-last, -10 ** 17 // unit, year_0 - 1, year_0, 0, year_10000 - 1, year_10000,
+                  10 ** 18 // unit, last]
+        return pa.array([value for value in values for _ in range(repeats)], kind)
+
+    micros = column(pa.timestamp("us", "UTC"), 1)
+    return pa.table({
+        "n": range(len(micros)), "us": micros, "ms": column(pa.timestamp("ms", "UTC"), 1000),
+        "s": column(pa.timestamp("s"), 10 ** 6), "day": column(pa.date32(), 86400 * 10 ** 6)})
+
+
 class Tables(Case):
     def assertSame(self, source, expected):
         table = pa.table(source)
@@ -132,6 +147,18 @@ class Tables(Case):
                  if table[column].null_count < len(table) and column in pa.table(
                      run(f"SELECT * FROM {name} LIMIT 0")).column_names]
         self.assertSame(run(f"SELECT {', '.join(names)} FROM {name}"), table.select(names))
+
+    def assertFarInstants(self, run, table):
+        for rest in ("", "WHERE n + 0 >= 0", "ORDER BY us, n"):
+            self.assertSame(run(f"SELECT * FROM far {rest}"), table)
+        for key in ("us", "day", "max(ms)", "2", "m"):
+            rows = run(f"SELECT n, max(s) AS m FROM far GROUP BY n ORDER BY {key}, n")
+            self.assertEqual([row[0] for row in rows], [*range(len(table))], key)
+        self.assertSame(run("SELECT n, (us) AS us, (SELECT us FROM far WHERE n = f.n) AS same "
+                            "FROM far f WHERE n = 0 ORDER BY n"),
+                        pa.table({"n": [0], "us": table["us"][:1], "same": table["us"][:1]}))
+        self.assertSame(run("SELECT * FROM far WHERE us >= '10000-01-01'"),
+                        table[len(table) * 2 // 3:])
 
 
 class RoundTrips(Tables):
@@ -224,6 +251,67 @@ class Results(Tables):
             self.assertSame(run("SELECT * FROM t"), expected)
             self.assertSame(run("SELECT * FROM t WHERE n > ?; -- none", [5]), expected[:0])
             self.assertEqual(list(run("SELECT n, n, 1+n FROM t WHERE 0").df()), ["n", "n", "1+n"])
+
+    def test_instants_before_the_year_0_and_after_9999(self):
+        table = far_instants(150)  # more than a first batch
+        with kiln.connect("results.db") as own:
+            for client in (own, self.client):
+                client.load("far", table)
+        for run in self.runners():
+            self.assertFarInstants(run, table)
+        self.assertSame(self.client.query("far"), table)
+        self.assertSame(self.client.query("far", select=table.column_names), table)
+
+    def test_rows_that_were_read_and_rows_that_were_not_have_one_type(self):
+        """Those were texts, and these are instants.  Only the type INSTANT is one in Arrow."""
+        self.db.sql("CREATE TABLE t(n INT, at INSTANT, day DATE)")
+        with self.db.write() as txn:
+            txn.container("t").add_many({"n": n, "at": NOON, "day": NOON} for n in range(25_000))
+        for run in (self.db.sql, self.client.sql):
+            rows, text = run("SELECT * FROM t"), "2024-02-29 12:30:00"
+            self.assertEqual(next(rows), (0, text, text))
+            self.assertSame(rows, pa.table({"n": range(1, 25_000), "at": [NOON] * 24_999,
+                                            "day": pa.array([text] * 24_999, pa.large_string())}))
+            self.assertEqual(list(run("SELECT * FROM t"))[-1], (24_999, text, text))
+
+    def test_returning_has_declared_types(self):
+        for run in (self.db.sql, self.connection.execute, self.client.sql):
+            run("CREATE TABLE IF NOT EXISTS t(n INT, at INSTANT, f BOOL)")
+            self.assertSame(run("INSERT INTO t VALUES (1, '2024-02-29 12:30', 1) RETURNING *"),
+                            pa.table({"n": [1], "at": [NOON], "f": [True]}))
+
+    def test_a_query_continues_after_the_rows_that_were_read(self):
+        with self.db.write() as txn:
+            txn.container("t", create=True).add_many(
+                {"n": n, **({"x": n / 3, "l": [n, 1]} if n % 7 == 1 else {"l": n})}
+                for n in range(2500))
+        table = pa.table({"n": range(2500),
+                          "x": [n / 3 if n % 7 == 1 else None for n in range(2500)],
+                          "l": pa.array([[n, 1] if n % 7 == 1 else [n] for n in range(2500)],
+                                        pa.large_list(pa.int64()))})
+        for taken in (0, 1, 1000):
+            for select, names in (([], "nxl"), (["n", "x", "all(l)"], ["n", "x", "all(l)"])):
+                rows = self.client.query("t", select=select)
+                for _ in range(taken):
+                    next(rows)
+                self.assertSame(rows, table.rename_columns(list(names))[taken:])
+        with self.db.write() as txn:
+            txn.container("t").add({"n": "text"})
+        with self.assertRaisesRegex(kiln.ConstraintError, 'column "n"'):
+            pa.table(self.client.query("t"))
+
+    def test_no_row_of_a_client_is_printed_or_an_object(self):
+        with self.db.write() as txn:
+            txn.container("t", create=True).load(pa.table({"x": [n / 7 for n in range(20_000)]}))
+        for read in (lambda: self.client.sql("SELECT * FROM t"), lambda: self.client.query("t"),
+                     lambda: self.client.query("t", select=["x"])):
+            pa.table(read())
+            tracemalloc.start()
+            try:
+                self.assertEqual(len(pa.table(read())), 20_000)
+                self.assertLess(tracemalloc.get_traced_memory()[1], 40_000)
+            finally:
+                tracemalloc.stop()
 
     def test_a_type_that_changes_late(self):
         for run in self.runners():
@@ -367,6 +455,12 @@ class Clusters(Tables, OneNode):
                     self.assertSame(client.query(f"t{number}"), table)
                     self.assertSameInSql(client.sql, f"t{number}", table)
                     self.assertSameInSql(connection.execute, f"t{number}", table)
+            client.load("far", far_instants(1))
+            for run in (client.sql, connection.execute):
+                self.assertFarInstants(run, far_instants(1))
+            self.assertSame(client.query("far"), far_instants(1))
+            if partitions:  # the leader of a replicated database sends no types
+                self.assertSame(client.sql("DELETE FROM far RETURNING *"), far_instants(1))
             self.assertIn("n", client.sql("PRAGMA table_info(t0)").df().name.tolist())
             rows = client.query("t0", where=["<", "n", 3], select=["n", "s0"], order=["n"])
             next(rows)

@@ -329,6 +329,9 @@ what_no_type_holds_is_refused_by_name(void)
 static void
 declared_types_are_kept(void)
 {
+    column_check("INSTANT", "", VALUES(WORD("253402300800000000"), WORD("-62167219200000001")),
+                 "a=tsu:UTC {a:253402300800000000} {a:-62167219200000001}");
+    column_check("INSTANT", "", VALUES(WORD("253402300799999999")), "a=U {a:'253402300799999999'}");
     column_check("BOOLEAN", "", VALUES(INT(1), NONE, INT(0)), "a=b {a:true} {} {a:false}");
     column_check("BOOLEAN", "", VALUES(INT(1), NONE, INT(2)), "a=l {a:1} {} {a:2}");
     column_check("instant", "", VALUES(WORD("1970-01-01 00:00:01")), "a=tsu:UTC {a:1000000}");
