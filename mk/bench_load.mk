@@ -20,6 +20,6 @@ bench-arrow: BENCH_PYTHON = '$(ARROW_PREFIX)/bin/python'
 bench-arrow:
 	@test -n '$(ARROW_PREFIX)' || { echo 'set ARROW_PREFIX: see tests/bench/arrow/README.md'; exit 2; }
 	@$(MAKE) --no-print-directory deps
-	@$(MAKE) --no-print-directory $(PAR) $(BUILD)/lib/libkiln.so sql python
+	@$(MAKE) --no-print-directory $(PAR) $(BUILD)/lib/libkiln.so sql client python
 	@mkdir -p '$(BUILD)/tmp'
 	@$(PYBENCH) tests/bench/arrow/arrowbench.py $(BENCH_ARGS)

@@ -1,9 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A pandas DataFrame into a database and back, by CPU time, against DuckDB.  See README.md."""
+"""A pandas DataFrame into a database and back, against DuckDB, and queries on its timestamps,
+against SQLite.  All times are CPU time.  See README.md."""
 import argparse
 import contextlib
 import gc
 import os
+import sqlite3
+import statistics
 import sys
 import tempfile
 import time
@@ -21,6 +24,11 @@ import kiln  # noqa: E402
 import kiln.dbapi  # noqa: E402
 
 QUERY = "SELECT * FROM orders"
+MONTHS = "SELECT {} AS month, count(*) FROM trips GROUP BY month"
+TIME_QUERIES = {"min-max": "SELECT min(at), max(at) FROM trips",
+                "month-strftime": MONTHS.format("strftime('%Y-%m', at)"),
+                "month-substr": MONTHS.format("substr(at, 1, 7)"),
+                "month-date": MONTHS.format("date(at, 'start of month')")}
 Times = dict[str, tuple[float, float]]  # seconds of CPU, of kiln and of DuckDB
 
 
@@ -106,16 +114,62 @@ def compare(title: str, frame: Any, round_count: int) -> None:
               f"cost {own / peer:5.2f} x  (best round {best[0] / best[1]:.2f} x)", flush=True)
 
 
+def trips(count: int) -> Any:
+    """An integer, two doubles, a short text, and a time that rises through two years."""
+    numbers = numpy.arange(count)
+    seconds = 1_700_000_000 + numbers * (2 * 365 * 86400) // count
+    return pandas.DataFrame({"id": numbers, "fare": numbers % 9000 / 100,
+                             "miles": numbers % 3000 / 100, "at": seconds.astype("datetime64[s]"),
+                             "pay": numpy.array(["card", "cash", "app"])[numbers % 3]})
+
+
+def side_by_side(name: str, peer_name: str, round_count: int, own: Callable[[], Any],
+                 peer: Callable[[], Any]) -> None:
+    rounds = [(measure(own), measure(peer)) for _ in range(round_count)]
+    costs = [first / second for first, second in rounds]
+    own_median, peer_median = map(statistics.median, zip(*rounds))
+    print(f"trips   {name:15} kiln {own_median:6.3f} s  {peer_name} {peer_median:6.3f} s  "
+          f"cost {statistics.median(costs):5.2f} x  ({min(costs):.2f} to {max(costs):.2f})",
+          flush=True)
+
+
+def compare_results(frame: Any, round_count: int, folder: str) -> None:
+    """The check of each result also warms both sides."""
+    with (kiln.connect(f"{folder}/kiln") as client, duckdb.connect(f"{folder}/duckdb") as duck,
+          contextlib.closing(sqlite3.connect(f"{folder}/sqlite")) as native):
+        client.create()
+        client.load("trips", frame)
+        duck.register("frame", frame)
+        duck.execute("CREATE TABLE trips AS SELECT * FROM frame; CHECKPOINT")
+        frame.assign(at=frame["at"].dt.strftime("%Y-%m-%d %H:%M:%S")).to_sql(
+            "trips", native, index=False)
+        reads = (lambda: client.sql("SELECT * FROM trips").df(),
+                 lambda: duck.execute("SELECT * FROM trips").df())
+        for read in reads:
+            measure(read, frame)
+        side_by_side("connect", "DuckDB", round_count, *reads)
+        for name, text in TIME_QUERIES.items():
+            reads = (lambda: list(client.sql(text)), lambda: native.execute(text).fetchall())
+            assert reads[0]() == reads[1](), name
+            side_by_side(name, "SQLite", round_count, *reads)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--rows", type=int, default=1_000_000)
     parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--only", choices=("orders", "trips"))
     options = parser.parse_args()
     print(f"{options.rows:,} rows, DuckDB {duckdb.__version__}, pandas {pandas.__version__}; "
           f"CPU time in the worst of {options.rounds} rounds")
-    frame = orders(options.rows)
-    compare("texts", frame, options.rounds)
-    compare("numbers", numeric(frame), options.rounds)
+    if options.only != "trips":
+        frame = orders(options.rows)
+        compare("texts", frame, options.rounds)
+        compare("numbers", numeric(frame), options.rounds)
+    if options.only != "orders":
+        print(f"SQLite {sqlite3.sqlite_version}; for trips, the median of the rounds and the range")
+        with tempfile.TemporaryDirectory() as folder:
+            compare_results(trips(options.rows), options.rounds, folder)
 
 
 if __name__ == "__main__":

@@ -6,4 +6,5 @@ set -eu
 [ -z "${KILN_SANITIZE:-}" ] || { echo "these libraries are not built for a sanitizer"; exit 77; }
 "$ARROW_PREFIX/bin/python" -B "$KILN_SRC/tests/bench/arrow/arrowbench.py" --rows 3000 --rounds 1 >table.txt
 cat table.txt
-[ "$(grep -c ' kiln .* DuckDB .* cost ' table.txt)" = 10 ]
+[ "$(grep -c ' kiln .* DuckDB .* cost ' table.txt)" = 11 ]
+[ "$(grep -c ' kiln .* SQLite .* cost ' table.txt)" = 4 ]
