@@ -9,6 +9,7 @@
 #include "batch/batch_internal.h"
 #include "engine/query/query_merging.h"
 #include "ftk/mem.h"
+#include "kiln_frontend.h"
 #include "protocol/partitions/partition_page.h"
 
 enum { LOW = KILN_INDEX_PARTS_MAX, HIGH, PREFIX, VALUES_MAX }; /* the equal values come first */
@@ -29,7 +30,7 @@ struct find {
 static ftk_status
 value_take(struct find *find, const json_t *string, size_t part, size_t place)
 {
-    kiln_field_info field = {.size = sizeof(field)};
+    kiln_column_info field;
     size_t size = json_string_length(string);
     ftk_status rc;
 
@@ -37,7 +38,8 @@ value_take(struct find *find, const json_t *string, size_t part, size_t place)
         return FTK_OK;
     if (!json_is_string(string) || part >= find->index.part_count)
         return FTK_FAIL(FTK_INVALID, "a range needs strings, at most one for each part");
-    FTK_TRY(kiln_field_describe(find->step->txn, find->index.parts[part].field, &field));
+    FTK_TRY(kiln_column_describe(find->step->txn, find->index.container,
+                                 find->index.parts[part].field, &field));
     FTK_TRY(ftk_alloc(size + 1, &find->scratch[place]));
     rc = kiln_item_from_text(field.type, json_string_value(string), size, find->scratch[place],
                              &find->values[place]);

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "batch/batch_internal.h"
+#include "batch/batch_witness.h"
 #include "kiln_feed.h"
 
 _Static_assert(KILN_COLLECTION_NAME_MAX == KILN_NAME_MAX, "batch__name checks both");
@@ -79,6 +80,27 @@ run_put(struct batch_step *step)
     if (rc == FTK_OK)
         rc = kiln_put(step->txn, coll, key.bytes, key.size, value.bytes, value.size, 0);
     return batch__ok_reply(step, rc);
+}
+
+/* Internal.  The further arguments are a container, and an id or nothing. */
+static ftk_status
+run_witness(struct batch_step *step)
+{
+    char name[KILN_NAME_MAX + 1];
+    kiln_container container;
+    kiln_coll coll;
+    uint64_t id = 0;
+    ftk_status rc;
+
+    FTK_TRY(batch__name(step->arguments[2], name));
+    if (step->arguments[3].size > 0)
+        FTK_TRY(batch__number(step->arguments[3], "an id", INT64_MAX, &id));
+    FTK_TRY(kiln_container_find(step->txn, name, &container));
+    FTK_TRY(collection_take(step, KILN_COLL_CREATE, &coll));
+    rc = batch__ok_reply(step,
+                         batch_witness_store(step->txn, container, id, coll, step->arguments[1]));
+out:
+    return rc;
 }
 
 static ftk_status
@@ -325,14 +347,10 @@ run_drop(struct batch_step *step)
 }
 
 const batch_runner batch__key_runners[BATCH_OPS] = {
-    [BATCH_OP_KEYGET] = run_get,
-    [BATCH_OP_KEYPUT] = run_put,
-    [BATCH_OP_KEYDELETE] = run_delete,
-    [BATCH_OP_KEYEXPECT] = run_expect,
-    [BATCH_OP_KEYEQUALS] = run_equals,
-    [BATCH_OP_KEYRANGE] = run_range,
-    [BATCH_OP_KEYREVRANGE] = run_reverse_range,
-    [BATCH_OP_KEYCOUNT] = run_count,
-    [BATCH_OP_KEYDELETERANGE] = run_delete_range,
+    [BATCH_OP_KEYGET] = run_get,          [BATCH_OP_KEYPUT] = run_put,
+    [BATCH_OP_KEYDELETE] = run_delete,    [BATCH_OP_KEYEXPECT] = run_expect,
+    [BATCH_OP_KEYEQUALS] = run_equals,    [BATCH_OP_KEYWITNESS] = run_witness,
+    [BATCH_OP_KEYRANGE] = run_range,      [BATCH_OP_KEYREVRANGE] = run_reverse_range,
+    [BATCH_OP_KEYCOUNT] = run_count,      [BATCH_OP_KEYDELETERANGE] = run_delete_range,
     [BATCH_OP_DROPCOLLECTION] = run_drop,
 };

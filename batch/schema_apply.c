@@ -12,6 +12,7 @@
 #include "batch/schema_change.h"
 #include "batch/schema_columns.h"
 #include "batch/schema_fill.h"
+#include "batch/schema_lists.h"
 #include "batch/schema_settings.h"
 #include "batch/split_internal.h"
 #include "engine/records/schema/dict_numbers.h"
@@ -83,17 +84,20 @@ out:
 }
 
 static ftk_status
-field_define(kiln_txn *txn, const struct partition_field *field, const char *name)
+field_define(kiln_txn *txn, const struct partition_schema *schema,
+             const struct partition_field *field, const char *name)
 {
     const uint32_t flags = (field->container != 0 ? KILN_FIELD_LOCAL : 0) |
                            (field->inferred ? KILN_FIELD_INFERRED : 0);
+    const kiln_type base = schema_lists_base(schema, field);
     kiln_field number;
     ftk_status rc;
 
     FTK_TRY(dict_number_next_set(txn, DICT_NUMBERED_FIELD, field->number));
-    FTK_TRY(kiln_container_field_define(txn, field->container, name, (kiln_type)field->type, flags,
-                                        &number));
-    rc = number_check(field->name, number, field->number);
+    FTK_TRY(kiln_container_field_define(txn, field->container, name, base, flags, &number));
+    FTK_TRY(number_check(field->name, number, field->number));
+    if (base != (kiln_type)field->type)
+        rc = kiln_columns_set(txn, 0, &(kiln_column_info){.field = number}, 1);
 out:
     return rc;
 }
@@ -240,7 +244,7 @@ fields_widen(kiln_txn *txn, const struct decoded *from, const struct partition_s
         const struct partition_field *old = partition_field_of(&from->current, field->number);
         kiln_field number;
 
-        if (field->type != PARTITION_ANY ||
+        if (schema_lists_base(to, field) != KILN_ANY || /* otherwise a list widens it */
             (old != NULL ? old->type == PARTITION_ANY : !is_concealed(from, field->number)))
             continue;
         FTK_TRY(kiln_container_field_define(txn, field->container, field->name, KILN_ANY,
@@ -264,7 +268,7 @@ fields_define(kiln_txn *txn, const struct decoded *from, const struct partition_
 
         if (field->number <= from->current.field_last || is_concealed(from, field->number))
             continue;
-        FTK_TRY(field_define(txn, field, field->name));
+        FTK_TRY(field_define(txn, to, field, field->name));
         if (build != BUILD_NEVER && schema_fill_is_new(&from->current, to, field)) {
             FTK_TRY(schema_fill_begin(txn, to, field));
             fills = true;
@@ -324,6 +328,7 @@ difference_apply(kiln_txn *txn, const struct decoded *from, const struct partiti
             FTK_TRY(kiln_container_keep_versions(txn, container->id, 0));
     }
     FTK_TRY(fields_define(txn, from, to, build));
+    FTK_TRY(schema_lists_apply(txn, &from->current, to, build == BUILD_NEVER));
     for (uint32_t i = 0; i < to->index_count; i++) {
         const struct partition_index *index = &to->indexes[i];
 
@@ -421,7 +426,7 @@ prepare(kiln_txn *txn, const struct decoded *wanted)
 
         if (!is_concealed(wanted, field->number))
             continue;
-        FTK_TRY(field_define(txn, field, temporary_name(field->number, name)));
+        FTK_TRY(field_define(txn, &wanted->pending, field, temporary_name(field->number, name)));
         FTK_TRY(schema_fill_begin(txn, &wanted->pending, field));
     }
 out:

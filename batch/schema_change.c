@@ -14,6 +14,7 @@
 #include "batch/batch_internal.h"
 #include "batch/schema_columns.h"
 #include "batch/schema_fill.h"
+#include "batch/schema_lists.h"
 #include "batch/schema_settings.h"
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
@@ -500,7 +501,8 @@ operations_run(struct edit *edit, const struct batch *batch)
 {
     size_t names = batch->count < OPERATIONS_MAX ? batch->count : OPERATIONS_MAX;
 
-    if (ftk_buffer_reserve(&edit->names, (names + 1) * PARTITION_SETTING_BYTES_MAX) == NULL)
+    if (ftk_buffer_reserve(&edit->names, (names + 1) * PARTITION_SETTING_BYTES_MAX +
+                                             SCHEMA_LISTS_BYTES_MAX) == NULL)
         return ftk_buffer_status(&edit->names);
     for (size_t n = 0, number = 1; n < batch->count; number++) {
         const struct batch_operation *operation = batch_operation_find(batch->arguments[n]);

@@ -8,13 +8,14 @@
 #include "batch/batch_internal.h"
 #include "batch/schema_change.h"
 #include "batch/schema_fill.h"
+#include "batch/schema_lists.h"
 #include "protocol/partitions/partition_claim.h"
 #include "sql/sql_partitions.h"
 
 enum { ACTION, CONTAINER, KEY, VALUE }; /* the arguments */
 
-static struct ftk_span
-stored(const struct schema_columns_edit *edit, struct ftk_span bytes)
+struct ftk_span
+schema_columns_stored(const struct schema_columns_edit *edit, struct ftk_span bytes)
 {
     const uint8_t *start = edit->storage->bytes + edit->storage->size;
 
@@ -23,8 +24,8 @@ stored(const struct schema_columns_edit *edit, struct ftk_span bytes)
     return (struct ftk_span){start, bytes.size};
 }
 
-static ftk_status
-revision_raise(const struct schema_columns_edit *edit, uint32_t container)
+ftk_status
+schema_columns_revise(const struct schema_columns_edit *edit, uint32_t container)
 {
     char key[PARTITION_COLUMNS_KEY_BYTES];
     uint8_t value[8];
@@ -32,8 +33,9 @@ revision_raise(const struct schema_columns_edit *edit, uint32_t container)
 
     FTK_ASSERT(edit->revision > partition_revision_of(edit->current, container));
     ftk_put_le64(value, edit->revision);
-    text.key = stored(edit, partition_columns_key(PARTITION_REVISION, container, key));
-    text.value = stored(edit, (struct ftk_span){value, sizeof(value)});
+    text.key =
+        schema_columns_stored(edit, partition_columns_key(PARTITION_REVISION, container, key));
+    text.value = schema_columns_stored(edit, (struct ftk_span){value, sizeof(value)});
     return schema_text_set(edit->schema, text);
 }
 
@@ -52,7 +54,7 @@ table_rename(const struct schema_columns_edit *edit, const struct ftk_span *argu
         FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "there is no container with this number"));
     FTK_TRY(schema_name_take(edit->storage, arguments[VALUE],
                              &schema->containers[found - schema->containers].name));
-    rc = revision_raise(edit, found->id);
+    rc = schema_columns_revise(edit, found->id);
 out:
     return rc;
 }
@@ -91,47 +93,11 @@ field_rename(const struct schema_columns_edit *edit, const struct ftk_span *argu
     field = partition_field_of(schema, (uint32_t)number);
     if (field == NULL || field->container == 0 || number > edit->current->field_last)
         FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "there is no local field with this number"));
-    FTK_TRY(revision_raise(edit, field->container));
+    FTK_TRY(schema_columns_revise(edit, field->container));
     rc = arguments[VALUE].size == 0
              ? field_drop(schema, field)
              : schema_name_take(edit->storage, arguments[VALUE],
                                 &schema->fields[field - schema->fields].name);
-out:
-    return rc;
-}
-
-/* Partition keys and claims are hashes of stored values, so their fields keep their types. */
-static ftk_status
-field_widen(const struct schema_columns_edit *edit, const struct ftk_span *arguments)
-{
-    struct partition_schema *schema = edit->schema;
-    const struct partition_container *container =
-        partition_container_find(schema, arguments[CONTAINER]);
-    const struct partition_field *field;
-    uint64_t number;
-    ftk_status rc;
-
-    FTK_TRY(batch__number(arguments[KEY], "a field's number", PARTITION_SCHEMA_FIELD_MAX, &number));
-    field = partition_field_of(schema, (uint32_t)number);
-    if (container == NULL || field == NULL || number > edit->current->field_last ||
-        (field->container != 0 && field->container != container->id))
-        FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "the container has no field with this number"));
-    if (field->type == PARTITION_ANY)
-        goto out;
-    for (uint32_t i = 0; i < schema->container_count; i++)
-        if (schema->containers[i].key == number || schema->containers[i].id_field == number)
-            FTK_TRY(FTK_FAIL(FTK_INVALID,
-                             "it is the partition key of '%.80s', which keeps its type",
-                             schema->containers[i].name));
-    for (uint32_t i = 0; i < schema->index_count; i++)
-        if (partition_index_is_global(schema, &schema->indexes[i]) &&
-            schema_index_uses(&schema->indexes[i], field->number))
-            FTK_TRY(FTK_FAIL(FTK_INVALID,
-                             "the unique index '%.80s' has it without the partition key; drop the "
-                             "index, and define it again after the load",
-                             schema->indexes[i].name));
-    schema->fields[field - schema->fields].type = PARTITION_ANY;
-    rc = revision_raise(edit, container->id);
 out:
     return rc;
 }
@@ -159,7 +125,8 @@ field_fill(const struct schema_columns_edit *edit, const struct ftk_span *argume
     rc = schema_text_set(
         edit->schema,
         (struct partition_text){
-            container->id, stored(edit, partition_columns_key(PARTITION_FILL, field->number, key)),
+            container->id,
+            schema_columns_stored(edit, partition_columns_key(PARTITION_FILL, field->number, key)),
             arguments[VALUE]});
 out:
     return rc;
@@ -170,20 +137,28 @@ schema_columns_is_action(struct ftk_span word)
 {
     return batch__is_word(word, "TABLE") || batch__is_word(word, "FIELD") ||
            batch__is_word(word, "FILL") || batch__is_word(word, "COLUMNS") ||
-           batch__is_word(word, "WIDEN");
+           batch__is_word(word, "WIDEN") || batch__is_word(word, "LIST");
 }
 
 ftk_status
 schema_columns_run(const struct schema_columns_edit *edit, const struct ftk_span *arguments)
 {
+    uint64_t number;
+
     if (batch__is_word(arguments[ACTION], "TABLE"))
         return table_rename(edit, arguments);
     if (batch__is_word(arguments[ACTION], "FIELD"))
         return field_rename(edit, arguments);
     if (batch__is_word(arguments[ACTION], "FILL"))
         return field_fill(edit, arguments);
-    if (batch__is_word(arguments[ACTION], "WIDEN"))
-        return field_widen(edit, arguments);
+    if (batch__is_word(arguments[ACTION], "WIDEN")) {
+        const ftk_status rc =
+            batch__number(arguments[KEY], "a field's number", PARTITION_SCHEMA_FIELD_MAX, &number);
+
+        return rc == FTK_OK ? schema_lists_widen(edit, arguments[CONTAINER], (uint32_t)number) : rc;
+    }
+    if (batch__is_word(arguments[ACTION], "LIST"))
+        return schema_lists_edit(edit, arguments[CONTAINER], arguments[VALUE]);
     return FTK_OK; /* COLUMNS only shows that the node has these actions */
 }
 

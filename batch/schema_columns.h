@@ -17,6 +17,11 @@ struct schema_columns_edit {
     struct ftk_buffer *storage;             /* of names and texts; it never grows */
 };
 
+/* Copy bytes into `storage`.  And give a table the revision of this change. */
+struct ftk_span schema_columns_stored(const struct schema_columns_edit *edit,
+                                      struct ftk_span bytes);
+ftk_status schema_columns_revise(const struct schema_columns_edit *edit, uint32_t container);
+
 bool schema_columns_is_action(struct ftk_span word);
 /* Apply the four arguments of SQLSCHEMA.  The schema then borrows from them, and from `storage`. */
 ftk_status schema_columns_run(const struct schema_columns_edit *edit,

@@ -136,4 +136,9 @@ client_reply_span(const kiln_reply *reply)
     return (struct ftk_span){(const uint8_t *)reply->data, reply->size};
 }
 
+/* Every public call that may set the thread's last error begins with the first, and returns through
+ * the second.  Such calls may nest, and then only the outermost restores that error. */
+void client__enter(void);
+kiln_status client__leave(ftk_status status);
+
 #endif

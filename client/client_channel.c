@@ -19,6 +19,12 @@ enum {
 
 /* ---- members ---- */
 
+const char *
+client_database(const kiln_client *client)
+{
+    return client->database;
+}
+
 bool
 client_member(kiln_client *client, size_t index, char address[NET_ADDRESS_MAX])
 {

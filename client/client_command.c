@@ -146,3 +146,50 @@ out:
     ftk_free(items);
     return rc;
 }
+
+/* The survey of sql/sql_partitions.h. */
+static void
+survey_read(const kiln_reply *reply, struct ftk_buffer *fields)
+{
+    if (reply->type != KILN_REPLY_ARRAY || reply->count != 1 || reply->elements->count != 2)
+        return;
+    for (struct ftk_reader reader = {.left = client_reply_span(&reply->elements->elements[1])};
+         reader.left.size > 0 && !reader.failed;) {
+        uint64_t numbers[5];
+
+        for (size_t i = 0; i < 5; i++)
+            numbers[i] = ftk_reader_varint(&reader);
+        ftk_buffer_u32(fields, (uint32_t)numbers[2]);
+    }
+}
+
+/* SQL hides a container whose name differs from another's only in case, so INVALID is no error. */
+ftk_status
+client_fields_fetch(kiln_client *client, const kiln_client_call *options, const char *container,
+                    struct ftk_buffer *fields)
+{
+    const struct ftk_span words[] = {client__text("SQLTABLE"), client__text(container),
+                                     client__text("FEW"), client__text("")};
+    struct client_request *requests = NULL;
+    struct client_call call;
+    uint32_t pinned, count = 0;
+    ftk_status rc;
+
+    FTK_TRY(client__call_begin(client, options, &call, &pinned));
+    FTK_TRY(client__map_take(&call, 0));
+    if ((rc = FTK_NEW_ARRAY(&requests, call.map->partition_count)) == FTK_OK) {
+        for (; count < call.map->partition_count; count++)
+            requests[count] =
+                (struct client_request){CLIENT_TXN, count, .arguments = words, .count = 4};
+        rc = client_send(&call, requests, count);
+    }
+    client__map_release(&call);
+out:
+    for (uint32_t i = 0; i < count; i++) {
+        if (requests[i].reply != NULL)
+            survey_read(requests[i].reply, fields);
+        kiln_client_reply_free(requests[i].reply);
+    }
+    ftk_free(requests);
+    return rc == FTK_OK || rc == FTK_INVALID ? ftk_buffer_status(fields) : rc;
+}

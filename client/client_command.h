@@ -17,6 +17,11 @@ ftk_status client_parts_send(kiln_client *client, const kiln_client_call *option
                              const struct partition_map *map, struct client_request *requests,
                              size_t count);
 
+/* Append the fields (kiln_field) that the partitions' records of a container have, at any depth and
+ * with repetitions.  A table from CREATE TABLE may have none. */
+ftk_status client_fields_fetch(kiln_client *client, const kiln_client_call *options,
+                               const char *container, struct ftk_buffer *fields);
+
 /* Add the internal operation SQLSCHEMA (docs/reference/wire.md).  Only client_schema_send runs that
  * batch. */
 void client_batch_sql_schema(kiln_client_batch *batch, const char *action,

@@ -393,10 +393,6 @@ void client__hold_remove(struct client_hold *hold);
 
 /* ---- the errors of public calls: client_error.c ---- */
 
-/* Every public call that may set the thread's last error begins with the first, and returns through
- * the second.  Such calls may nest, and then only the outermost restores that error. */
-void client__enter(void);
-kiln_status client__leave(ftk_status status);
 const struct ftk_error *client__error_last(void);
 /* From now on, public calls also leave their errors in ftk_error_last. */
 void client__errors_share(void);

@@ -12,6 +12,8 @@
 #include "ftk/random.h"
 #include "kiln_expiry.h"
 #include "kiln_feed.h"
+#include "kiln_frontend.h"
+#include "protocol/partitions/partition_columns.h"
 #include "protocol/partitions/partition_settings.h"
 #include "sql/sql_partitions.h"
 
@@ -95,6 +97,8 @@ texts_store(const struct partition_schema *schema, kiln_txn *txn)
         const bool declares = text->key.bytes[0] == SQL_TEXT_DECLARATION[0];
         kiln_coll coll;
 
+        if (partition_is_list_key(text->key)) /* the dictionary has it */
+            continue;
         FTK_TRY(kiln_coll_open(txn, declares ? SQL_DECLARATIONS : SQL_OBJECTS, KILN_COLL_CREATE,
                                &coll));
         FTK_TRY(kiln_put(txn, coll, text->key.bytes + 1, text->key.size - 1, text->value.bytes,
@@ -136,6 +140,10 @@ client_mirror_fill(const struct client_mirror *mirror, kiln_txn *txn, unsigned p
     FTK_TRY(FTK_NEW_ARRAY(&part.containers, all->container_count + 1));
     FTK_TRY(FTK_NEW_ARRAY(&part.fields, all->field_count + 1));
     FTK_TRY(FTK_NEW_ARRAY(&part.indexes, all->index_count + 1));
+    FTK_TRY(FTK_NEW_ARRAY(&part.texts, all->text_count + 1));
+    for (uint32_t i = 0; i < all->text_count; i++)
+        if (partition_is_list_key(all->texts[i].key))
+            part.texts[part.text_count++] = all->texts[i];
     lacking_select(mirror, txn, parts, &part);
     FTK_TRY(batch_sql_schema_define(txn, &part));
     for (uint32_t i = 0; i < part.container_count; i++)
@@ -149,6 +157,7 @@ out:
     ftk_free(part.containers);
     ftk_free(part.fields);
     ftk_free(part.indexes);
+    ftk_free(part.texts);
     return rc;
 }
 
@@ -222,11 +231,13 @@ field_add(const struct difference *difference, uint32_t field)
 {
     kiln_field_info info = {.size = sizeof(info)};
     char container[KILN_NAME_MAX + 1];
+    kiln_column_info column;
     const char *type;
     ftk_status rc;
 
     FTK_TRY(kiln_field_describe(difference->txn, field, &info));
-    type = partition_type_name((enum partition_type)info.type);
+    FTK_TRY(kiln_column_describe(difference->txn, 0, field, &column));
+    type = partition_type_name((enum partition_type)column.base);
     if (info.container == 0) {
         OPERATION_ADD(difference, field, "FIELD", info.name, type);
         goto out;

@@ -87,7 +87,7 @@ typedef struct kiln_arrow_field {
     const char *arrow_type; /* for messages, such as "timestamp[ns]" */
     kiln_type natural;      /* the type of its values; 0: it has only nulls */
     bool is_column, is_repeated;
-    bool may_round;         /* set by the caller: a double field takes the nearest double */
+    bool may_round;         /* set by the caller: doubles and datetimes take the nearest value */
     /* Set by kiln_arrow_bind, unless the caller has set `field` and `type` before. */
     bool is_declared;       /* values are converted to `type` or refused; it is never widened */
     kiln_field field;

@@ -430,6 +430,23 @@ typedef struct kiln_client_records {
 KILN_API kiln_status kiln_client_batch_records(kiln_client_batch *batch,
                                                kiln_client_records *records);
 
+/* Internal.  Where kiln_client_load stores its rows, and how far it has come. */
+struct kiln_arrow_reader;
+typedef struct kiln_client_loading {
+    const char *container;
+    struct kiln_arrow_reader *reader; /* kiln_arrow.h; it is not bound yet */
+    kiln_txn *txn;                    /* NULL: the client's cluster */
+    void *sql;             /* for a table in `txn`: a kiln_sql that uses it, until the return */
+    const void *sql_calls; /* kiln_sql_load_calls of that session's library */
+    const char *settings;  /* for a table in a cluster: pragmas, separated by semicolons; or NULL */
+    uint64_t committed;    /* set by the call; in `txn`, the rows that are stored */
+    uint64_t open;         /* after an error: further rows, any of which may be committed */
+} kiln_client_loading;
+/* Internal.  Load Arrow data as `kiln record load` loads a file.  With `txn`, the client and the
+ * options may be NULL. */
+KILN_API kiln_status kiln_client_load(kiln_client *client, const kiln_client_call *options,
+                                      kiln_client_loading *loading);
+
 #ifdef __cplusplus
 }
 #endif

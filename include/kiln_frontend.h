@@ -7,6 +7,7 @@
 #define KILN_FRONTEND_H
 
 #include "kiln.h"
+#include "kiln_columns.h"
 
 /* clang-format off */ /* laid out by hand */
 
@@ -57,7 +58,8 @@ typedef struct kiln_dictionary kiln_dictionary;
  * With `field` 0, `each` reports a container that was defined, dropped or renamed, or whose
  * settings or indexes differ.  Container 0 stands for the indexes over all containers.  Otherwise
  * it reports a field that differs, with the container that it is local to, or 0.  `is_new` says
- * that the earlier dictionary lacks the field.  `each` must not use the transaction, and may see a
+ * that the earlier dictionary lacks the field or, with `field` 0, that only the columns differ
+ * (kiln_columns.h).  `each` must not use the transaction, and may see a
  * container more than once.  If `earlier` is NULL, it reports all containers and nothing else.
  *
  * Versions that one process has derived from each other share their entries, so the cost then
@@ -73,7 +75,8 @@ KILN_API void kiln_dictionary_release(kiln_dictionary *dictionary); /* NULL is f
  * The format of the dictionary, and the highest that the transaction may store.  Format 2 is for
  * KILN_ANY fields, computed fields and marks.  A replicated database cannot get it while a member
  * of the cluster runs a release that reads only format 1.  Likewise format 3 is for total and
- * partial indexes, and for more than 1,024 indexes.  Either pointer may be NULL.
+ * partial indexes, and for more than 1,024 indexes, and format 4 for lists of columns.  Either
+ * pointer may be NULL.
  */
 KILN_API kiln_status kiln_dictionary_format(kiln_txn *txn, uint32_t *format_out,
                                             uint32_t *format_max_out);

@@ -8,9 +8,10 @@ LIB_SONAME   := libkiln.so.$(SOVERSION)
 # The records layer calls the library's own public functions, and does so directly.
 LIB_LINK     := -Wl,-z,nodelete -Wl,-Bsymbolic-functions
 CLIENT       := $(BUILD)/internal/libclient.a
+LOAD         := $(BUILD)/internal/libload.a
 INTERNAL     := $(patsubst %,$(BUILD)/internal/lib%.a,batch protocol sql net kiln)
 OFFLINE      := $(BUILD)/internal/liboffline.a
-INTERNAL_AUX := $(CLIENT) $(OFFLINE) $(BUILD)/internal/libsupport.a $(BUILD)/internal/libutils.a $(BUILD)/internal/libgigatest.a
+INTERNAL_AUX := $(LOAD) $(CLIENT) $(OFFLINE) $(BUILD)/internal/libsupport.a $(BUILD)/internal/libutils.a $(BUILD)/internal/libgigatest.a
 RAFT_DIR     ?= $(BUILD)/libraft
 RAFT         := $(RAFT_DIR)/lib/libraft.a
 REPLICATION  := $(BUILD)/internal/libreplication.a $(RAFT)
@@ -50,7 +51,7 @@ say     = $(if $(Q),$(if $(SILENT),,@printf '  %-5s %s\n' '$(1)' '$(2)'))
 
 # Objects are made anew when the flags change.
 FLAGS_NOW := $(CC) $(CXX) $(CPPFLAGS_ALL) $(CFLAGS_ALL) $(CXXFLAGS_ALL) $(LDFLAGS_ALL)
-SOURCES_NOW := $(LIB_SRC) $(NET_SRC) $(PROTOCOL_SRC) $(BATCH_SRC) $(CLIENT_SRC) $(SUPPORT_SRC) $(UTILS_SRC) $(GIGA_SRC) $(KILND_SRC) $(REPL_SRC) $(CLUSTER_SRC)
+SOURCES_NOW := $(LIB_SRC) $(NET_SRC) $(PROTOCOL_SRC) $(BATCH_SRC) $(CLIENT_SRC) $(LOAD_SRC) $(SUPPORT_SRC) $(UTILS_SRC) $(GIGA_SRC) $(KILND_SRC) $(REPL_SRC) $(CLUSTER_SRC)
 $(BUILD)/flags: FORCE
 	@mkdir -p $(@D)
 	@printf '%s\n' '$(FLAGS_NOW)' | cmp -s - $@ || printf '%s\n' '$(FLAGS_NOW)' >$@
@@ -108,6 +109,7 @@ $(BUILD)/internal/libnet.a: $(NET_OBJ)
 $(BUILD)/internal/libprotocol.a: $(PROTOCOL_OBJ)
 $(BUILD)/internal/libbatch.a: $(BATCH_OBJ)
 $(CLIENT): $(CLIENT_OBJ)
+$(LOAD): $(LOAD_OBJ)
 $(BUILD)/internal/libsupport.a: $(SUPPORT_OBJ)
 $(BUILD)/internal/libutils.a: $(UTILS_OBJ)
 $(BUILD)/internal/libgigatest.a: $(GIGA_OBJ)
@@ -121,15 +123,15 @@ $(BUILD)/internal/lib%.a: $(BUILD)/sources
 	$(call say,AR,$@)
 	$(Q)$(AR) rcs $@ $(filter %.o,$^)
 
-$(BUILD)/bin/kiln: $(UTILS_OBJ) $(CLIENT) $(OFFLINE) $(INTERNAL)
+$(BUILD)/bin/kiln: $(UTILS_OBJ) $(LOAD) $(CLIENT) $(OFFLINE) $(INTERNAL)
 $(BUILD)/bin/gigatest: $(GIGA_OBJ) $(CLIENT) $(OFFLINE) $(INTERNAL)
-$(BUILD)/bin/kilnd: $(KILND_OBJ) $(BUILD)/internal/libutils.a $(CLIENT) $(REPLICATION) $(INTERNAL)
+$(BUILD)/bin/kilnd: $(KILND_OBJ) $(BUILD)/internal/libutils.a $(LOAD) $(CLIENT) $(REPLICATION) $(INTERNAL)
 $(BUILD)/bin/kiln $(BUILD)/bin/gigatest $(BUILD)/bin/kilnd:
 	@mkdir -p $(@D)
 	$(call say,LD,$@)
 	$(Q)$(CC) -o $@ $^ $(LDFLAGS_ALL) $(LIBS_PROGRAM) $(LIBS_AS_NEEDED)
 
 # Code that is rarely run, or that mostly waits for a disk or a network, is compiled for a small size.
-SMALL_SRC := $(wildcard $(patsubst %,engine/%/*.c,backup monitor open records/check records/schema rescue)) \
+SMALL_SRC := $(wildcard $(patsubst %,engine/%/*.c,backup monitor open records/check records/columns records/schema rescue)) \
              $(REPL_SRC)
 $(call obj,$(SMALL_SRC)): CFLAGS_ALL += $(if $(filter -O3,$(OPT)),-O2)

@@ -66,7 +66,7 @@ file_redirect() {
 # The functions that the commands call need neither, so they are linked from its static library.
 archive_add() {
     local name=libarchive.so.13 functions needed
-    functions=$(sed -n 's/^ *F(\(archive_[a-z_]*\)).*/-Wl,-u,\1/p' "$top/utils/formats/kiln_archive.c")
+    functions=$(sed -n 's/^ *F(\(archive_[a-z_]*\)).*/-Wl,-u,\1/p' "$top/load/source/kiln_archive.c")
     # shellcheck disable=SC2086 # CC and the lists are several words
     if needed=$(patchelf --print-needed "$(${CC:-gcc} -print-file-name=$name)" | sed 's/^/-l:/') &&
         ${CC:-gcc} -shared -s -o $name $functions -Wl,-Bsymbolic,-z,defs,--as-needed -l:libarchive.a $needed; then

@@ -12,6 +12,7 @@
 /* What one struct owns.  After it come its children and its dictionary, and then the pointers to
  * the children and to the buffers. */
 struct node {
+    int64_t child_count; /* the receiver may hide some children */
     struct parquet_message *message;
 };
 
@@ -130,6 +131,7 @@ node_create(struct parse *parse, int64_t children, int64_t buffers, size_t struc
     if (rc != FTK_OK)
         return rc;
     (*node_out)->message = parse->message;
+    (*node_out)->child_count = children;
     atomic_fetch_add(&parse->message->references, 1);
     return FTK_OK;
 }
@@ -146,7 +148,7 @@ schema_release(struct ArrowSchema *schema)
 {
     struct ArrowSchema *inner = (void *)((struct node *)schema->private_data + 1);
 
-    for (int64_t i = 0; i <= schema->n_children; i++)
+    for (int64_t i = 0; i <= ((struct node *)schema->private_data)->child_count; i++)
         if (inner[i].release != NULL)
             inner[i].release(&inner[i]);
     node_free(schema->private_data);
@@ -158,7 +160,7 @@ array_release(struct ArrowArray *array)
 {
     struct ArrowArray *inner = (void *)((struct node *)array->private_data + 1);
 
-    for (int64_t i = 0; i <= array->n_children; i++)
+    for (int64_t i = 0; i <= ((struct node *)array->private_data)->child_count; i++)
         if (inner[i].release != NULL)
             inner[i].release(&inner[i]);
     node_free(array->private_data);

@@ -39,7 +39,6 @@ struct sql_key;
 struct sql_object_index;
 struct sql_plan;
 struct sql_rules;
-struct sql_sample;
 struct sql_views;
 struct sql_write;
 
@@ -81,13 +80,12 @@ struct sql_table {
     char *name;
     bool registered; /* as a module */
     bool outdated;   /* the next sql_sync replaces it */
-    bool thorough;   /* infer the columns from all records, not from a sample */
+    bool thorough;   /* see kiln_column_visitor */
     struct {
         bool is_known, is_flexible;
         char *text;              /* NULL: there is none */
         uint64_t parents;        /* a bit for the hash of each name after REFERENCES */
     } stored;                    /* its row in SQL_DECLARATIONS */
-    struct sql_sample *sample;   /* NULL: it has no inferred columns, or they come from a survey */
     struct sql_entries *entries; /* its rows of sqlite_master; NULL: not listed yet */
 
     bool loaded;                       /* the members below are set */
@@ -96,11 +94,11 @@ struct sql_table {
     struct sql_definition *definition; /* of that */
     struct sql_column *columns;
     uint32_t column_count, column_capacity;
-    bool inferred;         /* some columns come from the records */
-    uint64_t record_count; /* at that time */
-    char *refusal;         /* why it is read-only; NULL: it is not */
-    char *paths;           /* JSON paths that statements have named, each ended by a newline */
-    bool exact_rowid;      /* rowid is chosen as in SQLite; false for tables of earlier releases */
+    bool inferred;    /* some columns come from the records */
+    bool is_listed;   /* they are from the container's stored list, so they stay current */
+    char *refusal;    /* why it is read-only; NULL: it is not */
+    char *paths;      /* JSON paths that statements have named, each ended by a newline */
+    bool exact_rowid; /* rowid is chosen as in SQLite; false for tables of earlier releases */
     bool has_unique, autoincrement, without_rowid, strict;
     bool flexible;        /* a column takes any value, although its declared type is a strict one */
     uint64_t autoindexes; /* bit n: SQLite would have sqlite_autoindex_TABLE_n */
@@ -109,7 +107,6 @@ struct sql_table {
     uint64_t key_epoch;
     int64_t sequence; /* of AUTOINCREMENT, likewise */
     uint64_t sequence_epoch;
-    uint64_t kept_epoch;     /* the session's epoch when sql_columns_keep last ran */
     uint64_t changes;        /* grows with each row that SQL writes */
     sqlite3 *shadow;         /* evaluates JSON paths; opened on demand */
     struct sql_rules *rules; /* built by the first write */
@@ -186,19 +183,18 @@ struct kiln_sql {
     kiln_dictionary *dictionary; /* that the tables are of; NULL: list them all again */
     uint64_t stamp;              /* of that */
     bool stamp_known;            /* false: the next sql_sync compares the schema in any case */
-    bool defines;               /* only the running DDL has changed the schema since the last one */
-    bool has_numbered_names;    /* a table's name ends with the number of its container */
-    struct sql_sample *samples; /* those of all tables */
-    sqlite3 *checker;           /* an empty shadow; opened on demand */
-    bool has_temp_names;        /* a temporary object may hide a table */
-    bool has_native_names;      /* a temporary or attached object may hide a table */
-    bool has_attached;          /* a database has been attached */
-    bool has_row_in_views;      /* a view has had a row value before IN */
-    uint32_t view_hazards;      /* those that any view has had */
-    uint64_t join_keys;         /* grows with each equality that a plan may use for a join */
-    uint64_t converting_plans;  /* grows with each plan that reads a column that converts */
-    uint64_t flexible_plans;    /* likewise for a flexible table */
-    bool has_plain_parameters;  /* none of the statement's will be 'true' or 'false' */
+    bool defines;              /* only the running DDL has changed the schema since the last one */
+    bool has_numbered_names;   /* a table's name ends with the number of its container */
+    sqlite3 *checker;          /* an empty shadow; opened on demand */
+    bool has_temp_names;       /* a temporary object may hide a table */
+    bool has_native_names;     /* a temporary or attached object may hide a table */
+    bool has_attached;         /* a database has been attached */
+    bool has_row_in_views;     /* a view has had a row value before IN */
+    uint32_t view_hazards;     /* those that any view has had */
+    uint64_t join_keys;        /* grows with each equality that a plan may use for a join */
+    uint64_t converting_plans; /* grows with each plan that reads a column that converts */
+    uint64_t flexible_plans;   /* likewise for a flexible table */
+    bool has_plain_parameters; /* none of the statement's will be 'true' or 'false' */
     uint64_t unconverted_parameters; /* grows with each comparison that relies on that */
     uint64_t generation;             /* grows when the schema has changed */
     struct sql_object **objects;     /* the views and triggers, in the order of creation */
@@ -374,7 +370,7 @@ void sql_stored_function(sqlite3_context *context, int argc, sqlite3_value **arg
 void sql_suggest(kiln_sql *sql, const char *text);
 /* Adds the value to the message about a unique index that could not be built. */
 void sql_duplicate_explain(const struct sql_table *table, const kiln_index_options *index);
-/* If an invalid statement names a field that a table's sample may have missed, arranges for all
+/* If an invalid statement names a field that a table's survey may have missed, arranges for all
  * records to be read, and returns true.  `offset` is that of sqlite3_error_offset, or -1. */
 bool sql_look_harder(kiln_sql *sql, const char *text, int offset);
 
@@ -463,10 +459,8 @@ int sql_vtab_rollback_to(sqlite3_vtab *vtab, int savepoint);
 
 /* Makes the tables match the dictionary of sql->txn.  changed_out may be NULL. */
 kiln_status sql_sync(kiln_sql *sql, bool *changed_out);
-/* The same outside of a statement; it also notices tables that have outgrown their sample. */
+/* The same outside of a statement. */
 kiln_status sql_refresh(kiln_sql *sql);
-/* The same before a text is compiled, which may need columns for new fields. */
-kiln_status sql_refresh_for(kiln_sql *sql, const char *text);
 /* Make the next sql_sync replace the table and infer its columns again. */
 void sql_table_outdate(struct sql_table *table);
 bool sql_name_is_reserved(const char *name);
@@ -559,11 +553,12 @@ kiln_status sql_declaration_get(struct sql_table *table, char **text_out);
 kiln_status sql_declaration_put(kiln_sql *sql, const char *name, const char *text, bool flexible);
 /* Adds the columns that the records have: all, or for a declared table the nested ones. */
 kiln_status sql_infer(struct sql_table *table, const struct sql_survey *survey);
-kiln_status sql_infer_survey(struct sql_table *table, enum sql_survey_extent extent,
-                             struct sql_survey *survey_out);
-/* Stores the columns of a table without a declaration, so that they outlast their last values.
- * `table` NULL deletes them. */
-kiln_status sql_columns_keep(kiln_sql *sql, const char *name, const struct sql_table *table);
+kiln_status sql_infer_survey(struct sql_table *table, bool thorough, struct sql_survey *survey_out);
+/* Lists the table's columns, and then `added` unless that is 0, in its container. */
+kiln_status sql_columns_store(const struct sql_table *table, kiln_field added);
+/* Deletes the columns that an earlier release has kept for the table.  With `lists`, its container
+ * gets them instead. */
+kiln_status sql_kept_drop(const struct sql_table *table, bool lists);
 
 /* ---- sql_shadow.c ---------------------------------------------------------------------------- */
 

@@ -2,7 +2,7 @@
 /*
  * sql/sql_partitions.h -- what SQL over a partitioned database needs from this folder.
  *
- * A table's columns come from its records, so each partition would find different ones.  Therefore
+ * Each partition lists the columns of its own records, so the lists differ.  Therefore
  * each partition makes a *survey*, the client merges the surveys, and the partitions then use the
  * merged one.  The client runs the final stage in a session without a database.
  */
@@ -13,41 +13,22 @@
 
 /* ---- in a partition; the session uses the caller's transaction (kiln_sql_use) ---- */
 
-enum { SQL_SURVEY_NODES_MAX = 8000, SQL_SAMPLE_RECORDS = 16384 };
+enum { SQL_SURVEY_NODES_MAX = 8000 };
 
-/*
- * May a survey of `count` nodes, `top_count` of them at the top level, get another below `parent`?
- * Nested paths never take the place of a column, and there is one node more than a table can have
- * columns, so that the overflow is noticed.
- */
-static inline bool
-sql_survey_admits(uint32_t count, uint32_t top_count, uint32_t parent)
-{
-    enum { TOP_MAX = 2001 };
-
-    return parent == 0 ? top_count < TOP_MAX
-                       : count - top_count < SQL_SURVEY_NODES_MAX - 1 - TOP_MAX;
-}
-
-enum sql_survey_extent {
-    SQL_SURVEY_FEW,    /* a sixteenth of the sample */
-    SQL_SURVEY_SAMPLE, /* up to SQL_SAMPLE_RECORDS */
-    SQL_SURVEY_ALL
-};
-
-/* One path that records have.  A survey lists them in the order in which a scan meets them. */
+/* One path that records have.  A survey lists them as kiln_columns_each does. */
 struct sql_survey_node {
-    uint64_t id;         /* of the first record that has it */
+    uint64_t id;         /* kiln_column_info.first_id */
     uint32_t parent;     /* the number of its group's node, from 1; 0: it is at the top level */
     kiln_field field;    /* the last of the path */
-    kiln_field previous; /* the field before it in that record and group; 0: none */
+    kiln_field previous; /* the sibling that it was added after; 0: none */
     bool repeated;
 };
 
 struct sql_survey {
     struct sql_survey_node *nodes;
     uint32_t count;
-    bool declared; /* a CREATE TABLE takes precedence, as in a database without partitions */
+    bool is_scanned; /* the container has no stored list */
+    bool declared;   /* a CREATE TABLE takes precedence, as in a database without partitions */
 };
 
 /* Strings are borrowed from the session. */
@@ -83,8 +64,8 @@ void sql_partition_use(kiln_sql *sql, const char *collection);
 
 /* errors: KILN_INVALID (no such table; the message has the nearest name). */
 kiln_status sql_table_container(kiln_sql *sql, const char *table, kiln_container *container_out);
-/* Read records.  Free the nodes with sqlite3_free. */
-kiln_status sql_table_survey(kiln_sql *sql, const char *table, enum sql_survey_extent extent,
+/* Free the nodes with sqlite3_free.  `thorough`: see kiln_column_visitor. */
+kiln_status sql_table_survey(kiln_sql *sql, const char *table, bool thorough,
                              struct sql_survey *survey_out);
 /* Give a table the columns of a survey.  No statement may have used it yet. */
 kiln_status sql_table_impose(kiln_sql *sql, const char *table, const struct sql_survey *survey);
@@ -119,9 +100,6 @@ kiln_status sql_key_last(kiln_txn *txn, kiln_container container, kiln_record *s
                          uint64_t *last_out);
 
 /* ---- in the client ---- */
-
-/* Has the session inferred a table's columns from records?  A new session may then find others. */
-bool sql_has_inferred_table(const kiln_sql *sql);
 
 /* The key of kiln_each identifies a row, which SQLite needs to combine the branches of an OR. */
 #define SQL_EACH_DECLARATION                                                                       \

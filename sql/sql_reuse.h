@@ -5,8 +5,8 @@
 
 #include "kiln_sql.h"
 
-/* Is all that the session knows of its tables in the schema?  The columns of a container without a
- * declaration come from its records, so a new session might find others. */
+/* Is all that the session knows of its tables in the schema?  A container of an earlier release may
+ * have no list of columns yet, so a new session might find others. */
 bool sql_is_reusable(const kiln_sql *sql);
 
 /* It has no transaction: not its own, not the program's, and not the reader of a statement. */

@@ -11,7 +11,7 @@
 #include "sql/sql_classify.h"
 #include "utils/base/kiln_address.h"
 #include "utils/base/kiln_streams.h"
-#include "utils/input/load_receive.h"
+#include "utils/commands/load_receive.h"
 #include "utils/kiln_table.h"
 
 /*

@@ -23,7 +23,7 @@
 bool
 utils_shell_in_txn(const struct utils_shell *shell)
 {
-    return shell->link != NULL ? utils_link_txn(shell->link) != UTILS_LINK_IDLE
+    return shell->link != NULL ? utils_link_txn(shell->link) != CLIENT_LINK_IDLE
                                : shell->txn != NULL;
 }
 
@@ -439,7 +439,7 @@ utils_shell(const struct utils_call *call)
     kiln_sql_close(shell.sql);
     utils_interrupt_forget();
     if ((shell.txn != NULL && shell.txn_writes) ||
-        (shell.link != NULL && utils_link_txn(shell.link) >= UTILS_LINK_WRITING)) {
+        (shell.link != NULL && utils_link_txn(shell.link) >= CLIENT_LINK_WRITING)) {
         utils_complain(call, "the transaction was not committed; its changes are discarded");
         result = result != UTILS_OK ? result : UTILS_FAILED;
     }

@@ -11,12 +11,12 @@
 #include "ftk/json.h"
 #include "ftk/text_decode.h"
 #include "kiln_feed.h"
+#include "load/base/kiln_text.h"
+#include "load/base/kiln_value.h"
 #include "utils/base/kiln_address.h"
 #include "utils/base/kiln_beside.h"
 #include "utils/base/kiln_terminal.h"
-#include "utils/base/kiln_text.h"
 #include "utils/cluster/kiln_remote.h"
-#include "utils/formats/kiln_value.h"
 
 enum { PROGRESS_MS = 1000 }; /* without a change, until a position that has moved is printed */
 

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "ftk/mem.h"
-#include "utils/base/kiln_text.h"
+#include "load/base/kiln_text.h"
 
 static const char blanks[] = " \t\r\n", signs[] = "!\"#$%&'()*+,-./:;<=>?@[\\]^_`{|}~ ";
 

@@ -101,49 +101,28 @@ session_query(PyObject *self, PyObject *const *args, Py_ssize_t count)
     return object;
 }
 
-static bool
-items_run(struct call *call, struct statement *statement, const kiln_item *items, size_t set_count)
-{
-    struct parameters sets = {.count = set_count * (size_t)Py_SIZE(statement->parameter_names)};
-    uint64_t changes = 0;
-
-    if ((sets.values = PyMem_Calloc(sets.count + 1, sizeof(kiln_datum))) == NULL)
-        return succeeded(PyErr_NoMemory());
-    for (size_t i = 0; i < sets.count; i++) {
-        kiln_datum *value = &sets.values[i];
-
-        *value =
-            (kiln_datum){items[i].type, (uint32_t)items[i].data.size, .integer = items[i].integer};
-        if (value->type == KILN_DOUBLE)
-            value->real = items[i].real;
-        else if (value->type == KILN_TEXT || value->type == KILN_BYTES)
-            value->data = items[i].data.data;
-    }
-    bool ok = statement_run_many(call, statement, &sets, set_count, &changes);
-    PyMem_Free(sets.values);
-    return ok;
-}
-
+/* The arguments are the addresses of kiln_client_load and of its kiln_client_loading. */
 PyObject *
-session_run_items(PyObject *self, PyObject *args)
+session_load(PyObject *self, PyObject *args)
 {
-    struct session *session = (struct session *)self;
-    struct statement *statement = NULL;
-    PyObject *text, *items_address, *done_address;
-    Py_ssize_t set_count;
+    kiln_status (*load)(kiln_client *, const kiln_client_call *, kiln_client_loading *);
+    PyObject *function_address, *loading_address;
     struct call call;
 
-    if (!PyArg_ParseTuple(args, "UOnO", &text, &items_address, &set_count, &done_address))
+    if (!PyArg_ParseTuple(args, "OO", &function_address, &loading_address))
         return NULL;
-    const kiln_item *items = PyLong_AsVoidPtr(items_address);
-    size_t *done_out = items != NULL ? PyLong_AsVoidPtr(done_address) : NULL;
-    if (done_out == NULL || !call_enter(&call, session))
+    void *function = PyLong_AsVoidPtr(function_address);
+    kiln_client_loading *loading = function != NULL ? PyLong_AsVoidPtr(loading_address) : NULL;
+    if (loading == NULL || !call_enter(&call, (struct session *)self))
         return NULL;
-    if (statement_acquire(session, &call, text, &statement) && statement != NULL)
-        (void)items_run(&call, statement, items, (size_t)set_count); /* call_leave raises it */
-    statement_release(session, statement);
-    *done_out = call.sets_done;
-    return call_leave(&call) ? NONE : NULL;
+    memcpy((void *)&load, (const void *)&function, sizeof(load));
+    loading->sql = call.session->sql;
+    call_detach(&call);
+    const kiln_status status = load(NULL, NULL, loading);
+    call_attach(&call);
+    if (call.cause != NULL)
+        (void)call_check(&call, status); /* call_leave raises it */
+    return call_leave(&call) ? PyLong_FromLong(status) : NULL;
 }
 
 static PyObject *

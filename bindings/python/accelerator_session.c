@@ -646,7 +646,7 @@ static PyMethodDef session_methods[] = {
     {"open", session_open, METH_VARARGS, NULL},
     {"close", session_close, METH_NOARGS, NULL},
     {"use", session_use, METH_O, NULL},
-    {"run_items", session_run_items, METH_VARARGS, NULL},
+    {"load", session_load, METH_VARARGS, NULL},
     {"query", METHOD(session_query), METH_FASTCALL, NULL},
     {"interrupt", session_interrupt, METH_NOARGS, NULL},
     {"limit", session_limit, METH_VARARGS, NULL},

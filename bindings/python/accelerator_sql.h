@@ -109,7 +109,6 @@ struct call {
     bool has_called_back;
     bool is_fragile;     /* to cancel it could roll back the program's earlier writes */
     bool skips_progress; /* the progress handler does not see it */
-    size_t sets_done;    /* by statement_run_many */
     /* The first failure. */
     kiln_status status;
     int code;
@@ -266,7 +265,7 @@ PyObject *export_add_tuples(PyObject *self, PyObject *rows);
 
 PyObject *session_create_function(PyObject *self, PyObject *args);
 PyObject *session_create_collation(PyObject *self, PyObject *args);
-PyObject *session_run_items(PyObject *self, PyObject *args);
+PyObject *session_load(PyObject *self, PyObject *args);
 PyObject *session_query(PyObject *self, PyObject *const *args, Py_ssize_t count);
 
 /* ---- accelerator_cursor.c, accelerator_connection.c ------------------------------------------ */

@@ -482,7 +482,6 @@ statement_run_many(struct call *call, struct statement *statement,
             status = lib.kiln_sql_step(statement->compiled, NULL);
         if (status == KILN_NOTFOUND)
             *changes_inout += lib.kiln_sql_changes(statement->compiled);
-        call->sets_done += status == KILN_NOTFOUND;
         write_note(call, statement, status);
     }
     call_attach(call);

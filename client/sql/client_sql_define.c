@@ -8,6 +8,7 @@
 #include "client/client_mirror.h"
 #include "client/sql/client_sql_columns.h"
 #include "ftk/checksum.h"
+#include "protocol/partitions/partition_columns.h"
 
 struct change {
     struct client_workspace *workspace;
@@ -190,7 +191,7 @@ texts_add(struct change *change, const char *collection, const char *letter)
     for (uint32_t i = 0; i < change->schema->text_count; i++) {
         struct ftk_span old = change->schema->texts[i].key;
 
-        if (old.bytes[0] != (uint8_t)letter[0])
+        if (old.bytes[0] != (uint8_t)letter[0] || partition_is_list_key(old))
             continue;
         if ((rc = kiln_get(change->txn, coll, old.bytes + 1, old.size - 1, &value)) == FTK_NOTFOUND)
             sql_add(change, "TEXT", "", old, client__text(""));

@@ -14,6 +14,7 @@
 #include "client/sql/client_sql_internal.h"
 #include "engine/api/api_replica.h"
 #include "ftk/mem.h"
+#include "sql/sql_reuse.h"
 
 enum {
     QUERIES_MAX = 32,
@@ -116,7 +117,7 @@ client_sql_local_open(struct client_reading *reading, struct client_sql_local **
     FTK_TRY(readers != NULL ? readers->linearizable(db, &local->txn)
                             : kiln_txn_begin(db, KILN_READ, &local->txn));
     if (local->session != NULL && kiln_txn_id(local->txn) != local->txn_id &&
-        sql_has_inferred_table(local->session))
+        !sql_is_reusable(local->session))
         session_close(local);
     local->txn_id = kiln_txn_id(local->txn);
     options.progress = is_late;

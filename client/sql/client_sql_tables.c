@@ -444,28 +444,18 @@ out:
     return rc;
 }
 
-/*
- * Have these partitions no columns but the cached ones?  One database would only sample a large
- * table, so a smaller sample of each partition suffices for it.
- */
+/* Have these partitions no columns but the cached ones? */
 static ftk_status
 cache_confirm(struct remote_table *table, const struct client_partitions *partitions,
               bool *confirmed_out)
 {
-    bool large = table->records > SQL_SAMPLE_RECORDS;
     struct merger merger = {0};
-    uint64_t records;
     ftk_status rc;
 
-    *confirmed_out = false;
-    if (!large && partitions == NULL)
-        return FTK_OK;
     FTK_TRY(survey_merge(&merger, ftk_buffer_span(&table->survey)));
     merger.grew = false;
-    FTK_TRY(surveys_merge(table, large ? "FEW" : "SAMPLE", partitions, &merger, &records));
-    *confirmed_out = !merger.grew && (partitions != NULL || records > SQL_SAMPLE_RECORDS);
-    if (partitions == NULL)
-        table->records = records;
+    FTK_TRY(surveys_merge(table, "FEW", partitions, &merger, &(uint64_t){0}));
+    *confirmed_out = !merger.grew;
 out:
     ftk_buffer_release(&merger.nodes);
     ftk_buffer_release(&merger.numbers);
@@ -512,7 +502,7 @@ client_sql_tables_survey(struct client_sql *sql, enum remote_survey level,
         bool confirmed = table->kind != REMOTE_RECORDS || table->surveyed >= level ||
                          (table->is_plain && partitions != NULL);
 
-        if (!confirmed && level == SURVEY_SAMPLE)
+        if (!confirmed && level == SURVEY_SAMPLE && partitions != NULL)
             FTK_TRY(cache_confirm(table, partitions, &confirmed));
         if (!confirmed)
             FTK_TRY(table_survey(table, level, changed_out));

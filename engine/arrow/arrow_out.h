@@ -106,4 +106,7 @@ struct arrow_out_calls {
 };
 /* clang-format on */
 
+/* Before kiln_arrow_bind: the container is a copy of one with records, whose types still count. */
+void arrow_reader_append(kiln_arrow_reader *reader);
+
 #endif

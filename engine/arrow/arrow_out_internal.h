@@ -231,4 +231,7 @@ arrow__is_exact_double(int64_t integer)
     return (double)integer < 0x1p63 && (int64_t)(double)integer == integer;
 }
 
+/* arrow_out_records.c.  Begin with the columns of a container, also those without values. */
+ftk_status arrow__columns_add(struct arrow_out *result, kiln_txn *txn, const char *name);
+
 #endif

@@ -183,6 +183,28 @@ out:
     return rc;
 }
 
+static kiln_status
+column_add(void *context, const kiln_column_info *column)
+{
+    const struct walk *walk = context;
+    struct arrow_node *node;
+
+    /* The records bring the columns that were not set. */
+    return column->parent == 0 && column->first_id == 0
+               ? member_of_field(walk, walk->result->root, column->field, &node)
+               : FTK_OK;
+}
+
+ftk_status
+arrow__columns_add(struct arrow_out *result, kiln_txn *txn, const char *name)
+{
+    kiln_column_visitor visitor = {column_add, .context = &(struct walk){result, .txn = txn}};
+    kiln_container container;
+    const kiln_status rc = kiln_container_find(txn, name, &container);
+
+    return rc == KILN_OK ? kiln_columns_each(txn, container, &visitor) : rc;
+}
+
 ftk_status
 arrow_out_container(struct arrow_out *result, kiln_txn *txn, kiln_container container,
                     uint64_t count_max, uint64_t *id_inout)

@@ -280,6 +280,8 @@ arrow_out_recall(struct arrow_out *result, kiln_txn *txn, const char *source)
     }
     if (txn == NULL)
         return FTK_OK;
+    if (!result->is_sql)
+        FTK_TRY(arrow__columns_add(result, txn, source));
     FTK_TRY(kiln_coll_open(txn, ARROW_TYPES_COLLECTION, 0, &coll));
     if (!result->is_sql) {
         FTK_TRY(kiln_get(txn, coll, source, strlen(source), &types));

@@ -13,6 +13,7 @@
  */
 #include <errno.h>
 
+#include "engine/arrow/arrow_out.h"
 #include "engine/arrow/arrow_reader_internal.h"
 #include "ftk/cpus.h"
 #include "ftk/interrupt.h"
@@ -464,6 +465,12 @@ kiln_arrow_fields(kiln_arrow_reader *reader, size_t *count_out)
 {
     *count_out = reader->layout.field_count;
     return reader->layout.fields;
+}
+
+void
+arrow_reader_append(kiln_arrow_reader *reader)
+{
+    reader->layout.has_records = true;
 }
 
 kiln_status

@@ -69,7 +69,7 @@ out:
  * container has records. */
 static ftk_status
 types_remember(const struct ArrowSchema *schema, kiln_txn *txn, kiln_container container,
-               const char *name)
+               const char *name, bool has_records)
 {
     kiln_slice earlier = {0};
     char *text = NULL;
@@ -79,7 +79,8 @@ types_remember(const struct ArrowSchema *schema, kiln_txn *txn, kiln_container c
 
     FTK_TRY(kiln_container_count(txn, container, &count));
     FTK_TRY(kiln_coll_open(txn, ARROW_TYPES_COLLECTION, KILN_COLL_CREATE, &coll));
-    if (count > 0 && (rc = kiln_get(txn, coll, name, strlen(name), &earlier)) != FTK_NOTFOUND)
+    if ((count > 0 || has_records) &&
+        (rc = kiln_get(txn, coll, name, strlen(name), &earlier)) != FTK_NOTFOUND)
         FTK_TRY(rc);
     FTK_TRY(arrow_types_write(schema, earlier, &text));
     rc = kiln_put(txn, coll, name, strlen(name), text, strlen(text), 0);
@@ -104,7 +105,7 @@ arrow__bind(struct arrow_layout *layout, kiln_txn *txn, kiln_container container
             FTK_TRY(FTK_FAIL(FTK_INVALID, "field '%.64s' has a number, but no type", field->name));
         FTK_ASSERT(field->field != 0 || field->natural == 0);
     }
-    rc = types_remember(&layout->schema, txn, container, name);
+    rc = types_remember(&layout->schema, txn, container, name, layout->has_records);
 out:
     return rc;
 }

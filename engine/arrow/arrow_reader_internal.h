@@ -58,6 +58,7 @@ struct arrow_node {
 };
 
 struct arrow_layout {
+    bool has_records;          /* see arrow_reader_append */
     struct ArrowSchema schema; /* owned; the names point into it */
     struct arrow_node root;
     kiln_arrow_field *fields;

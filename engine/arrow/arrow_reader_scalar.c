@@ -236,8 +236,8 @@ instant_write(const struct arrow_node *node, int64_t microseconds, int64_t ns, c
     size_t size;
 
     ftk_utc_civil(days * DAY_SECONDS, &civil);
-    size = (size_t)snprintf(text, ARROW_TEXT_BYTES, "%04d-%02d-%02d", civil.tm_year + 1900,
-                            civil.tm_mon + 1, civil.tm_mday);
+    size = (size_t)snprintf(text, ARROW_TEXT_BYTES, "%0*d-%02d-%02d", 4 + (civil.tm_year < -1900),
+                            civil.tm_year + 1900, civil.tm_mon + 1, civil.tm_mday);
     if (node->kind == ARROW_IN_TIMESTAMP || of_day != 0) {
         size += clock_write(text + size, of_day / 1000000, of_day % 1000000 * 1000 + ns);
         text[size++] = 'Z';
@@ -262,6 +262,8 @@ microseconds_read(const struct arrow_node *node, int64_t ticks, char *text, kiln
         *value_out = instant_write(node, microseconds, ns, text);
     else if (ns == 0)
         *value_out = (kiln_datum){node->type, .integer = microseconds};
+    else if (node->field->may_round && node->field->type == KILN_DATETIME)
+        *value_out = (kiln_datum){node->type, .integer = microseconds + (ns >= 500)};
     else
         return arrow__refuse(
             node, FTK_CONSTRAINT,

@@ -287,12 +287,11 @@ changes_limit(struct changes *changes, uint64_t transaction_bytes_max, bool refu
 }
 
 void
-changes_older_member_set(struct changes *changes, uint32_t id, uint32_t format_2_id,
-                         bool all_current)
+changes_older_member_set(struct changes *changes, const uint32_t older[3], uint32_t format_known)
 {
-    atomic_store(&changes->sink.members_current, all_current);
-    atomic_store_explicit(&changes->sink.format_2_member, format_2_id, memory_order_relaxed);
-    atomic_store_explicit(&changes->sink.older_member, id, memory_order_relaxed);
+    atomic_store(&changes->sink.format_known, format_known);
+    for (size_t i = 0; i < 3; i++)
+        atomic_store_explicit(&changes->sink.older_members[i], older[i], memory_order_relaxed);
 }
 
 bool

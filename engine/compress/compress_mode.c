@@ -78,7 +78,8 @@ out:
 ftk_status
 extension_compress(kiln_txn *txn, kiln_coll coll, uint32_t mode)
 {
-    const uint32_t older = txn->db->sink != NULL ? atomic_load(&txn->db->sink->older_member) : 0;
+    const uint32_t older =
+        txn->db->sink != NULL ? atomic_load(&txn->db->sink->older_members[0]) : 0;
     struct tree *tree;
     ftk_status rc;
 

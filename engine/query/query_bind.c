@@ -103,14 +103,15 @@ is_numeric(uint32_t type)
 static ftk_status
 value_check(const struct kiln_query *query, const struct query_cond *cond, const kiln_datum *value)
 {
-    bool fits = cond->type == KILN_ANY ? value->type < KILN_GROUP
-                                       : value->type == cond->type ||
-                                             (is_numeric(value->type) && is_numeric(cond->type));
+    const uint32_t type = cond->type != KILN_ANY ? cond->type : query->slots[cond->slot].column;
+    bool fits = type == KILN_ANY
+                    ? value->type < KILN_GROUP
+                    : value->type == type || (is_numeric(value->type) && is_numeric(type));
 
     if (!fits)
         return FTK_FAIL(FTK_INVALID, "query: '%.80s' is of type %s, but parameter %u is of type %s",
-                        query_slot_name(query, cond->slot), query_type_name(cond->type),
-                        cond->parameter, query_type_name(value->type));
+                        query_slot_name(query, cond->slot), query_type_name(type), cond->parameter,
+                        query_type_name(value->type));
     if (query_type_is_text(value->type) && value->size > 0 && value->data == NULL)
         return FTK_FAIL(FTK_INVALID, "query: parameter %u has %u bytes at NULL", cond->parameter,
                         value->size);

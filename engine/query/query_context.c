@@ -125,7 +125,9 @@ dictionary_check(const struct kiln_query *query, bool starts)
 
     for (uint32_t slot = 1; slot < query->slot_count; slot++) {
         kiln_field field = query->slots[slot].field;
-        if (field >= dict->types.count || dict->types.types[field] != query->slots[slot].type)
+        kiln_type column = query->slots[slot].column;
+        if (field >= dict->types.count || dict->types.types[field] != query->slots[slot].type ||
+            (column != 0 && dict_column_type(dict, query->options.container, field) != column))
             return FTK_FAIL(FTK_STATE, "query: field '%.80s' has been %s",
                             query_slot_name(query, slot),
                             dict_field_name(dict, field) != NULL ? "widened" : "dropped");

@@ -32,8 +32,9 @@ struct query_slot {
     uint32_t plain_end;              /* an item that is shorter and no group is of type `plain` */
     uint8_t plain;
     uint8_t type;
-    uint8_t base; /* of a KILN_ANY field: its base type (records_format.h, 3) */
-    bool output;  /* a column, order key or group key reads it */
+    uint8_t base;   /* of a KILN_ANY field: its base type (records_format.h, 3) */
+    uint8_t column; /* likewise: its type in this container */
+    bool output;    /* a column, order key or group key reads it */
 };
 
 struct query_cell {

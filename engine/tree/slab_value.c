@@ -28,7 +28,7 @@ slab_saves(const kiln_db *db, uint64_t size)
 bool
 slabs_may_begin(const kiln_db *db)
 {
-    return db->sink == NULL || atomic_load(&db->sink->members_current);
+    return db->sink == NULL || atomic_load(&db->sink->format_known) >= 3;
 }
 
 /* Whoever keeps an external log may send the pages to an earlier release. */

@@ -48,8 +48,7 @@ struct db_sink {
     const struct db_sink_ops *ops;
     _Atomic bool cramped; /* this replica or a quorum is short of disk space, so builds wait */
     bool borrows;         /* it accepts writers as a follower too */
-    _Atomic uint32_t older_member, format_2_member; /* changes_older_member_set */
-    _Atomic bool members_current;                   /* likewise */
+    _Atomic uint32_t older_members[3], format_known; /* changes_older_member_set */
 
     /* Guarded by the writer lock. */
     bool forwards;   /* the open transaction commits on the leader, so its pages here are dropped */

@@ -15,7 +15,7 @@ partition_columns_key(enum partition_columns_kind kind, uint32_t number,
                       char key[PARTITION_COLUMNS_KEY_BYTES])
 {
     int size = snprintf(key, PARTITION_COLUMNS_KEY_BYTES, PREFIX "%s/%" PRIu32,
-                        kind == PARTITION_FILL ? "fill" : "table", number);
+                        (const char *[]){"fill", "table", "list"}[kind], number);
 
     FTK_ASSERT(size > 0 && size < PARTITION_COLUMNS_KEY_BYTES);
     return (struct ftk_span){(const uint8_t *)key, (size_t)size};
@@ -37,7 +37,8 @@ bool
 partition_columns_any(const struct partition_schema *schema)
 {
     for (uint32_t i = 0; i < schema->text_count; i++)
-        if (partition_columns_is_key(schema->texts[i].key))
+        if (partition_columns_is_key(schema->texts[i].key) &&
+            !partition_is_list_key(schema->texts[i].key))
             return true;
     return false;
 }
@@ -61,6 +62,33 @@ struct ftk_span
 partition_fill_of(const struct partition_schema *schema, uint32_t field)
 {
     return value_of(schema, PARTITION_FILL, field);
+}
+
+bool
+partition_is_list_key(struct ftk_span key)
+{
+    return begins_with(key, PREFIX "list/");
+}
+
+const struct partition_column *
+partition_list_of(const struct partition_schema *schema, uint32_t container, size_t *count_out)
+{
+    const struct ftk_span value = value_of(schema, PARTITION_LIST, container);
+
+    *count_out = value.size / sizeof(struct partition_column);
+    return (const void *)value.bytes;
+}
+
+const struct partition_column *
+partition_column_of(const struct partition_schema *schema, uint32_t container, uint32_t field)
+{
+    size_t count;
+    const struct partition_column *list = partition_list_of(schema, container, &count);
+
+    for (size_t i = 0; i < count; i++)
+        if (ftk_get_le16(list[i].field) == field)
+            return &list[i];
+    return NULL;
 }
 
 uint64_t

@@ -336,12 +336,12 @@ changes_get(void *state)
 }
 
 static void
-older_member(void *state, uint32_t id, uint32_t format_2_id, bool all_current)
+older_member(void *state, const uint32_t older[3], uint32_t format_known)
 {
     struct changes *changes = changes_get(state);
 
     if (changes != NULL)
-        changes_older_member_set(changes, id, format_2_id, all_current);
+        changes_older_member_set(changes, older, format_known);
 }
 
 static bool

@@ -465,9 +465,7 @@ struct node {
     struct ftk_buffer catalog;
     bool catalog_stale, catalog_loading;    /* a newer one is applied; a checkpoint job reads it */
     uint64_t catalog_term, catalog_index;   /* of the last one that this node proposed */
-    uint32_t older_member;                  /* one that reads only dictionary format 1, or 0 */
-    uint32_t format_2_member;               /* one that reads at most format 2, or 0 */
-    bool members_current;                   /* all are known to read data format 9 */
+    uint32_t older_members[3], format_known; /* changes_older_member_set */
     struct node_note notes[NODE_NOTES_MAX]; /* received, and not taken yet */
     uint32_t note_count;
     uint64_t version_greeted; /* the highest cluster version in an accepted greeting */
@@ -844,7 +842,7 @@ void relay_turn(struct group *group);
 void database_turn(struct group *group);
 void notes_receive(struct node *node, const struct frame *frame);
 
-/* Pass a change of node->older_member to the databases. */
+/* Pass a change of node->older_members to the databases. */
 void databases_older_member_renew(struct node *node);
 /* May the node at `address`, which runs an earlier release, be a member?  errors: FTK_VERSION. */
 ftk_status databases_older_member_check(const struct node *node, const char *address);

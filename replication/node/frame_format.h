@@ -26,8 +26,10 @@
  * NOTE, SPLIT, and free space and repair in REPORT and OVERVIEW.  It also shows that a node reads
  * dictionary format 2, a schema with a field of type any, and compressed values.  Only it has
  * samples of secrets.  Version 7 has the same frames, and shows that a node reads dictionary
- * format 3, and renames, drops and fills the columns of a partition. */
-#define FRAME_VERSION_MAX 7
+ * format 3, and renames, drops and fills the columns of a partition.  Version 8 has the same
+ * frames, and shows that a node reads dictionary format 4, and sets the columns of a partition. */
+#define FRAME_VERSION_MAX 8
+#define FRAME_VERSION_LISTS 8
 #define FRAME_VERSION_CONDITIONS 7
 #define FRAME_VERSION_COLUMNS 7
 #define FRAME_VERSION_ANY 6

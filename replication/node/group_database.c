@@ -145,20 +145,26 @@ older_member_tell(const struct group *group)
     const struct node_machine *machine = &group->machine;
 
     if (machine->ops != NULL && machine->ops->older_member != NULL)
-        machine->ops->older_member(machine->state, group->node->older_member,
-                                   group->node->format_2_member, group->node->members_current);
+        machine->ops->older_member(machine->state, group->node->older_members,
+                                   group->node->format_known);
 }
 
 uint32_t
 node_older_member(const struct node *node)
 {
-    return node->older_member;
+    return node->older_members[0];
 }
 
 uint32_t
 node_member_without_slabs(const struct node *node)
 {
-    return node->format_2_member;
+    return node->older_members[1];
+}
+
+uint32_t
+node_member_without_lists(const struct node *node)
+{
+    return node->older_members[2];
 }
 
 /* A member that has not greeted since this node started does not count.  Otherwise one stopped node
@@ -187,22 +193,23 @@ members_have(const struct node *node, uint32_t version)
 void
 databases_older_member_renew(struct node *node)
 {
-    const uint32_t older = member_below(node, FRAME_VERSION_ANY);
-    const uint32_t format_2 = member_below(node, FRAME_VERSION_CONDITIONS);
-    const bool current = members_have(node, FRAME_VERSION_CONDITIONS);
+    const uint32_t older[3] = {member_below(node, FRAME_VERSION_ANY),
+                               member_below(node, FRAME_VERSION_CONDITIONS),
+                               member_below(node, FRAME_VERSION_LISTS)};
+    const uint32_t known = members_have(node, FRAME_VERSION_LISTS)        ? 4
+                           : members_have(node, FRAME_VERSION_CONDITIONS) ? 3
+                                                                          : 0;
 
-    if (older == node->older_member && format_2 == node->format_2_member &&
-        current == node->members_current)
+    if (memcmp(older, node->older_members, sizeof(older)) == 0 && known == node->format_known)
         return;
-    node->members_current = current;
-    node->format_2_member = format_2;
-    if (older != 0 && older != node->older_member)
+    node->format_known = known;
+    if (older[0] != 0 && older[0] != node->older_members[0])
         ftk_log(
             node->options.log, FTK_LOG_WARNING,
             "node %" PRIu32 " runs an earlier release; until it is upgraded, databases keep "
             "their dictionary format, and format 1 does not keep the nulls and brackets of JSON",
-            older);
-    node->older_member = older;
+            older[0]);
+    memcpy(node->older_members, older, sizeof(older));
     EACH_GROUP (node, group)
         older_member_tell(group);
 }

@@ -57,7 +57,7 @@ struct node_machine_ops {
     ftk_status (*health)(void *state);                                 /* changes_health */
     void (*limit)(void *state, uint64_t bytes_max, bool refuses_data); /* changes_limit */
     /* changes_older_member_set.  May be NULL. */
-    void (*older_member)(void *state, uint32_t id, uint32_t format_2_id, bool all_current);
+    void (*older_member)(void *state, const uint32_t older[3], uint32_t format_known);
     bool (*has_compression)(void *state); /* changes_db_has_compression.  May be NULL */
     /* changes_revert, in a job in place of apply.  The position goes back by `unfinished`. */
     ftk_status (*revert)(void *state);

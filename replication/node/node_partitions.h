@@ -38,6 +38,8 @@ ftk_status node_columns_check(struct node *node); /* likewise for partition_colu
 uint32_t node_older_member(const struct node *node);
 /* Likewise, one that cannot read data format 9. */
 uint32_t node_member_without_slabs(const struct node *node);
+/* Likewise one that cannot read dictionary format 4. */
+uint32_t node_member_without_lists(const struct node *node);
 
 /* A message between the leaders of two partitions, about a prepared part (batch/README.md).  It
  * may be lost or repeated, and other copies of the partition may get it too. */

@@ -14,6 +14,7 @@
 #include <stdio.h>
 
 #include "batch/schema_change.h"
+#include "batch/schema_lists.h"
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
 #include "replication/server/server_partitions.h"
@@ -184,6 +185,11 @@ support_check(const struct alter *alter, struct ftk_span next)
     struct ftk_error cause;
     ftk_status rc = FTK_OK;
 
+    if (node_member_without_lists(node) != 0 && schema_lists_begin(&alter->state, next))
+        return FTK_FAIL(FTK_VERSION,
+                        "node %" PRIu32 " runs an earlier release, which cannot store the columns "
+                        "of a load; upgrade that node",
+                        node_member_without_lists(node));
     if (schema_change_needs_upgrade(&alter->state, next))
         rc = node_any_fields_check(node);
     if (rc == FTK_OK && schema_change_needs_columns(&alter->state, next))

@@ -153,7 +153,8 @@ may_be_missed(void *context, const char *column, const char *field)
 {
     const struct sql_table *table = context;
 
-    return (table->inferred || table->imposed) && sql_column_find(table, column) < 0 &&
+    return ((table->inferred && !table->is_listed) || table->imposed) &&
+           sql_column_find(table, column) < 0 &&
            kiln_field_each(table->sql->txn, field_match, (void *)&field) == KILN_CANCELED;
 }
 

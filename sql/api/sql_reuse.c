@@ -7,8 +7,8 @@
 bool
 sql_is_reusable(const kiln_sql *sql)
 {
-    for (const struct sql_sample *sample = sql->samples; sample != NULL; sample = sample->next)
-        if (sample->table->declaration == NULL)
+    for (size_t i = 0; i < sql->table_count; i++)
+        if (sql->tables[i]->loaded && sql->tables[i]->inferred && !sql->tables[i]->is_listed)
             return false;
     return true;
 }

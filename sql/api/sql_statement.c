@@ -176,7 +176,7 @@ statement_compile(kiln_sql_statement *statement)
     sql->cursor_count++;
     for (bool again = true, is_first = true; again; is_first = false) {
         if (statement->kind == PLAIN)
-            SQL_TRY(sql_refresh_for(sql, statement->text));
+            SQL_TRY(sql_refresh(sql));
         uint64_t unconverted = sql->unconverted_parameters;
         sql->has_plain_parameters = !statement->converts;
         rc = text_compile(statement);

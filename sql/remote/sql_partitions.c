@@ -21,15 +21,6 @@ sql_partition_use(kiln_sql *sql, const char *collection)
     sql->partition = collection;
 }
 
-bool
-sql_has_inferred_table(const kiln_sql *sql)
-{
-    for (size_t i = 0; i < sql->table_count; i++)
-        if (sql->tables[i]->loaded && sql->tables[i]->inferred)
-            return true;
-    return false;
-}
-
 kiln_status
 sql_table_container(kiln_sql *sql, const char *name, kiln_container *container_out)
 {
@@ -41,8 +32,7 @@ sql_table_container(kiln_sql *sql, const char *name, kiln_container *container_o
 }
 
 kiln_status
-sql_table_survey(kiln_sql *sql, const char *name, enum sql_survey_extent extent,
-                 struct sql_survey *survey_out)
+sql_table_survey(kiln_sql *sql, const char *name, bool thorough, struct sql_survey *survey_out)
 {
     struct sql_table *table;
     char *declaration = NULL;
@@ -56,7 +46,7 @@ sql_table_survey(kiln_sql *sql, const char *name, enum sql_survey_extent extent,
         strcasestr(declaration, "JSON") == NULL) /* its records add no columns */
         goto out;
     sql->running = true; /* for the progress callback */
-    rc = sql_infer_survey(table, extent, survey_out);
+    rc = sql_infer_survey(table, thorough, survey_out);
     sql->running = false;
 out:
     sqlite3_free(declaration);

@@ -17,6 +17,7 @@ enum { POLL_RECORDS = 1024 };
 struct move {
     struct sql_table *table;
     kiln_field from, to;
+    bool repeated;
     kiln_status status;       /* of a callback */
     kiln_index_info *indexes; /* that use `from` */
     uint32_t index_count, index_capacity;
@@ -58,9 +59,16 @@ records_move(const struct move *move)
     kiln_container container = move->table->container;
     kiln_sql *sql = move->table->sql;
     kiln_record_cursor *cursor = NULL;
-    uint64_t id;
+    const uint8_t repeated = move->repeated ? KILN_COLUMN_REPEATED : 0;
+    const kiln_column_info columns[] = {{move->from, .flags = KILN_COLUMN_TOP},
+                                        {move->to, .flags = KILN_COLUMN_TOP | repeated},
+                                        {move->from, .flags = KILN_COLUMN_REMOVE}};
+    uint64_t id, count;
     kiln_status rc;
 
+    if (move->to != 0)
+        SQL_KILN(sql, kiln_columns_set(sql->txn, container, columns, 2));
+    SQL_KILN(sql, kiln_container_count(sql->txn, container, &count));
     SQL_KILN(sql, kiln_container_defaults(sql->txn, container, sql->record));
     if ((rc = record_move(move)) != KILN_NOTFOUND) {
         SQL_TRY(rc);
@@ -69,14 +77,14 @@ records_move(const struct move *move)
     SQL_KILN(sql, kiln_record_cursor_open(sql->txn, container, 0, &cursor));
     for (uint64_t n = 1; (rc = kiln_record_cursor_next(cursor, &id, sql->record)) == KILN_OK; n++) {
         if (n % POLL_RECORDS == 0)
-            SQL_TRY(
-                sql_poll(sql, n, n > move->table->record_count ? n : move->table->record_count));
+            SQL_TRY(sql_poll(sql, n, count));
         if ((rc = record_move(move)) == KILN_NOTFOUND)
             continue;
         SQL_TRY(rc);
         SQL_KILN(sql, kiln_record_update(sql->txn, container, id, sql->row));
     }
-    rc = rc == KILN_NOTFOUND ? KILN_OK : sql_kiln(sql, rc);
+    rc = sql_kiln(sql,
+                  rc == KILN_NOTFOUND ? kiln_columns_set(sql->txn, container, columns + 2, 1) : rc);
 out:
     kiln_record_cursor_close(cursor);
     return rc;
@@ -184,7 +192,7 @@ column_change(struct sql_table *table, const struct sql_column *column,
 {
     kiln_sql *sql = table->sql;
     kiln_field_info field = {.size = sizeof(field)};
-    struct move move = {.table = table, .from = column->path[0]};
+    struct move move = {.table = table, .from = column->path[0], .repeated = column->repeated};
     kiln_status rc;
 
     for (uint32_t i = 0; i < table->column_count; i++)
@@ -384,6 +392,13 @@ out:
 
 /* ---- the statement --------------------------------------------------------------------------- */
 
+/* SQLite rolls back the transaction if a question of sql_ask runs out of memory. */
+static kiln_status
+txn_check(kiln_sql *sql)
+{
+    return sql->txn != NULL ? KILN_OK : sql_no_memory(sql);
+}
+
 /* Adding a column to an inferred table declares the table, because no record has the column yet. */
 static kiln_status
 difference_apply(struct sql_table *table, struct sql_table *after, sqlite3 *shadow)
@@ -403,6 +418,8 @@ difference_apply(struct sql_table *table, struct sql_table *after, sqlite3 *shad
         sql_type_settle(after, &after->columns[count]);
     if (renames || (!adds && same < count))
         SQL_TRY(temporaries_check(sql, renames ? table->name : table->columns[same].name));
+    SQL_TRY(txn_check(sql));
+    SQL_TRY(sql_kept_drop(table, true));
     if (renames)
         SQL_TRY(table_rename(table, after));
     else if (adds)
@@ -411,13 +428,12 @@ difference_apply(struct sql_table *table, struct sql_table *after, sqlite3 *shad
         SQL_TRY(column_change(table, &table->columns[same],
                               after->column_count == count ? &after->columns[same] : NULL));
     if (adds)
+        SQL_TRY(sql_columns_store(table, field));
+    if (adds)
         SQL_TRY(
             sql_format_require(after, count, table->declaration != NULL ? table->declaration : ""));
-    SQL_TRY(sql_columns_keep(sql, table->name, NULL));
     if (table->declaration != NULL || adds || (!renames && same == count))
         SQL_TRY(sql_declaration_put(sql, after->name, after->declaration, after->flexible));
-    else
-        SQL_TRY(sql_columns_keep(sql, after->name, after));
     SQL_TRY(dependents_store(sql, shadow));
     if (adds || (!renames && same == count)) /* a newer SQLite can add constraints */
         rc = rows_conform(table, after, adds ? (int)count : -1);
@@ -439,7 +455,7 @@ kiln_status
 sql_alter(struct sql_table *current, const char *text, struct sql_token action)
 {
     kiln_sql *sql = current->sql;
-    /* A private copy, inferred from all records. */
+    /* A private copy, with all columns. */
     struct sql_table table = {.sql = sql, .container = current->container};
     struct sql_table after = {.sql = sql};
     bool adds = sql_token_is(action, "ADD");
@@ -461,6 +477,7 @@ sql_alter(struct sql_table *current, const char *text, struct sql_token action)
         sqlite3_db_config(shadow, SQLITE_DBCONFIG_LEGACY_ALTER_TABLE, 1, NULL);
         sqlite3_db_config(shadow, SQLITE_DBCONFIG_ENABLE_FKEY, sql_enforces_references(sql), NULL);
     }
+    SQL_TRY(txn_check(sql));
     if (table.declaration != NULL)
         SQL_TRY(sql_shadow_run(sql, shadow, table.declaration));
     else

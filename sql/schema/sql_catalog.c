@@ -23,7 +23,6 @@ struct changes {
     kiln_sql *sql;
     kiln_container *containers; /* defined, dropped or changed; some of them twice */
     uint32_t count, capacity;
-    struct sql_new_fields fields;
     kiln_status status;
 };
 
@@ -232,8 +231,6 @@ void
 sql_table_outdate(struct sql_table *table)
 {
     table->outdated = true;
-    sql_sample_free(table->sample);
-    table->sample = NULL;
 }
 
 /* Replaces a table by its next version, which is loaded at its first use. */
@@ -247,11 +244,7 @@ table_renew(struct sql_table *old)
         return rc;
     table->thorough = old->thorough;
     table->paths = old->paths;
-    table->sample = old->sample;
-    if (table->sample != NULL)
-        table->sample->table = table;
     old->paths = NULL;
-    old->sample = NULL;
     table_remove(old);
     return table_add(table);
 }
@@ -354,6 +347,16 @@ out:
     return rc;
 }
 
+static bool
+table_has_field(const struct sql_table *table, kiln_field field)
+{
+    for (uint32_t i = 0; i < table->column_count; i++)
+        for (uint32_t depth = 0; depth < table->columns[i].path_count; depth++)
+            if (table->columns[i].path[depth] == field)
+                return true;
+    return false;
+}
+
 /* A shared field, or with field 0 an index over all containers, has changed. */
 static void
 users_outdate(kiln_sql *sql, kiln_field field)
@@ -361,7 +364,7 @@ users_outdate(kiln_sql *sql, kiln_field field)
     sql_rules_drop(sql);
     for (size_t i = 0; i < sql->table_count; i++) {
         sql_entries_free(sql->tables[i]);
-        if (field == 0 || sql_table_has_field(sql->tables[i], field))
+        if (field == 0 || table_has_field(sql->tables[i], field))
             sql_table_outdate(sql->tables[i]);
     }
 }
@@ -370,26 +373,20 @@ static void
 change_note(void *context, kiln_container container, kiln_field field, bool is_new)
 {
     struct changes *changes = context;
-    struct sql_new_fields *fields = &changes->fields;
     kiln_sql *sql = changes->sql;
-    struct sql_table *table = field != 0 ? sql_table_of_container(sql, container) : NULL;
+    struct sql_table *table = sql_table_of_container(sql, container);
 
     if (changes->status != KILN_OK)
         return;
     if (container == 0 && !is_new) {
         users_outdate(sql, field);
-    } else if (field == 0) {
+    } else if (field == 0 && !is_new) {
         changes->status = sql_grow(sql, (void *)&changes->containers, sizeof(container),
                                    changes->count, &changes->capacity);
         if (changes->status == KILN_OK)
             changes->containers[changes->count++] = container;
-    } else if (table != NULL && (!is_new || table->sample == NULL)) {
-        sql_table_outdate(table);
-    } else if (sql->samples != NULL && (container == 0 || table != NULL)) {
-        changes->status = sql_grow(sql, (void *)&fields->items, sizeof(*fields->items),
-                                   fields->count, &fields->capacity);
-        if (changes->status == KILN_OK)
-            fields->items[fields->count++] = (struct sql_new_field){field, container, false};
+    } else if (table != NULL && (field != 0 || table->inferred)) {
+        sql_table_outdate(table); /* a declaration decides the columns, whatever their list says */
     }
 }
 
@@ -405,7 +402,7 @@ dictionary_follow(struct changes *changes)
     while (earlier == NULL && sql->table_count > 0)
         table_remove(sql->tables[sql->table_count - 1]);
     sql->has_numbered_names &= earlier != NULL;
-    changes->count = changes->fields.count = 0;
+    changes->count = 0;
     SQL_KILN(sql,
              kiln_dictionary_compare(sql->txn, earlier, change_note, changes, &sql->dictionary));
     SQL_TRY(changes->status);
@@ -432,12 +429,12 @@ statements_expire(sqlite3 *sqlite)
     sqlite3_db_config(sqlite, SQLITE_DBCONFIG_ENABLE_QPSG, enabled, NULL);
 }
 
-/* Its columns depend on more than the schema and its sample: on a survey, or on the collations and
+/* Its columns depend on more than the schema: on a survey or a scan, or on the collations and
  * functions of the connection. */
 static bool
 is_unstable(const struct sql_table *table)
 {
-    return table->loaded && (table->imposed || (table->inferred && table->sample == NULL) ||
+    return table->loaded && (table->imposed || (table->inferred && !table->is_listed) ||
                              (table->stored.text != NULL && table->declaration == NULL));
 }
 
@@ -452,8 +449,6 @@ declarations_compare(kiln_sql *sql)
             sql_table_outdate(table);
         if (!sql->defines && table->stored.is_known)
             SQL_TRY(sql_declaration_compare(table));
-        if (!sql->defines && table->sample != NULL)
-            SQL_TRY(sql_kept_compare(table));
     }
 out:
     return rc;
@@ -471,8 +466,6 @@ schema_follow(kiln_sql *sql)
     SQL_TRY(rc);
     SQL_TRY(sql_objects_sync(sql));
     SQL_TRY(declarations_compare(sql));
-    SQL_TRY(sql_samples_follow(sql, &changes.fields));
-    SQL_TRY(sql_samples_require(sql, NULL, &(bool){false}));
     for (size_t i = 0; i < sql->table_count; i++)
         if (sql->tables[i]->outdated)
             SQL_TRY(table_renew(sql->tables[i]));
@@ -482,7 +475,6 @@ out:
         sql->dictionary = NULL;
     }
     sqlite3_free(changes.containers);
-    sqlite3_free(changes.fields.items);
     return rc;
 }
 
@@ -520,31 +512,9 @@ sql_refresh(kiln_sql *sql)
 {
     kiln_status rc = sql_read(sql);
 
-    for (struct sql_sample *sample = sql->samples, *next; sample != NULL && rc == KILN_OK;
-         sample = next) {
-        uint64_t count;
-        next = sample->next;
-        if (kiln_container_count(sql->txn, sample->table->container, &count) == KILN_OK &&
-            count > 2 * sample->record_count) {
-            sql_table_outdate(sample->table);
-            sql->stamp_known = false;
-        }
-    }
     if (rc == KILN_OK)
         rc = sql_sync(sql, NULL);
     return rc == KILN_OK ? sql_views_install(sql) : rc;
-}
-
-kiln_status
-sql_refresh_for(kiln_sql *sql, const char *text)
-{
-    bool found = false;
-    kiln_status rc = sql_refresh(sql);
-
-    if (rc == KILN_OK && sql->depth == 0)
-        rc = sql_samples_require(sql, text, &found);
-    sql->stamp_known &= !found;
-    return rc == KILN_OK && found ? sql_refresh(sql) : rc;
 }
 
 /* ---- instances ------------------------------------------------------------------------------- */

@@ -218,6 +218,7 @@ table_define(struct sql_table *table)
         SQL_KILN(sql, kiln_container_field_define(sql->txn, table->container, column->name,
                                                   column->type, flags, column->path));
     }
+    SQL_TRY(sql_columns_store(table, 0));
     SQL_TRY(sql_format_require(table, 0, ""));
     SQL_TRY(sql_constraints_define(table));
     SQL_TRY(sql_objects_purge(sql, table->name));
@@ -381,7 +382,7 @@ table_drop(struct sql_table *table)
     SQL_TRY(sql_references_release(table));
     SQL_TRY(sql_sequence_save(sql));
     SQL_TRY(sql_declaration_put(sql, table->name, NULL, false));
-    SQL_TRY(sql_columns_keep(sql, table->name, NULL));
+    SQL_TRY(sql_kept_drop(table, false));
     SQL_TRY(sql_objects_purge(sql, table->name));
     rc = sql_kiln(sql, kiln_container_drop(sql->txn, table->container));
 out:
@@ -459,7 +460,7 @@ ddl_run(void *context)
     kiln_sql *sql = ddl->sql;
     kiln_status rc;
 
-    SQL_TRY(sql_refresh_for(sql, ddl->text));
+    SQL_TRY(sql_refresh(sql));
     uint64_t stamp = sql->stamp;
     sql->defined = sql->defines = true;
     sql->redefined = ddl->action == ALTER_TABLE;

@@ -62,7 +62,6 @@ sql_table_unload(struct sql_table *table)
                                 .outdated = table->outdated,
                                 .thorough = table->thorough,
                                 .stored = table->stored,
-                                .sample = table->sample,
                                 .paths = table->paths,
                                 .key_column = -1};
 }
@@ -76,7 +75,6 @@ sql_table_release(void *released)
     if (--table->references > 0)
         return;
     sql_table_unload(table);
-    sql_sample_free(table->sample);
     declaration_forget(table);
     sql_release(table->sql);
     sqlite3_free(table->paths);

@@ -582,10 +582,6 @@ row_write(struct sql_row *row, sqlite3_value **argv)
     row->rules = table->rules;
     if (row->is_foreign)
         SQL_TRY(sql_foreign_source_check(row));
-    if (table->declaration == NULL && sql->remote == NULL && table->kept_epoch != sql->epoch) {
-        SQL_TRY(sql_columns_keep(sql, table->name, table));
-        table->kept_epoch = sql->epoch;
-    }
     row->values = row->verb != SQL_DELETE ? argv + 2 : NULL;
     rc = row->verb == SQL_INSERT ? row_insert(row, argv[1]) : row_change(row, argv);
 out:

@@ -87,7 +87,7 @@ records_check(uint64_t count)
     embedded_lead(0);
     REQUIRE_OK(kiln_txn_begin_linearizable(embedded[0].db, &txn));
     REQUIRE_OK(kiln_txn_applied(txn, &sequence));
-    CHECK_EQ(sequence, count);
+    CHECK(sequence >= count); /* the leader may have begun to list the columns */
     REQUIRE_OK(kiln_field_find(txn, "amount", &field, NULL));
     REQUIRE_OK(kiln_index_find(txn, "by_amount", &index));
     REQUIRE_OK(kiln_index_cursor_open(txn, index, NULL, 0, &cursor));

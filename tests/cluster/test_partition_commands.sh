@@ -93,6 +93,7 @@ records() {
     k container define DB p --versions
     k field define DB note:text n:text --container p
     k field define DB age:text
+    k field define DB colour:text # in a directory, its type was only inferred
     k record patch DB p 1 age+=1 'tags[+]=x' n=local
     k record patch DB p 1 age=1 --if-version 99
     k record patch DB p 99 age=1
@@ -126,7 +127,7 @@ searches() {
     pages by_word 'all w7' --limit 45
     k index count DB by_n --from 5
     k index count DB by_word w7
-    k sql DB 'SELECT * FROM p; SELECT n, count(*), avg(n) FROM many WHERE n > ? GROUP BY n' 4
+    k sql DB 'SELECT name, colour, home, tags, n, key, age, born, member FROM p; SELECT n, count(*), avg(n) FROM many WHERE n > ? GROUP BY n' 4
     k sql DB 'SELECT name, :x FROM p WHERE age > :age' --parameters '{"age":40,"x":1.5}' --csv
     k sql DB 'SELECT name FROM p WHERE 0' --csv
     k sql DB 'SELECT ?'

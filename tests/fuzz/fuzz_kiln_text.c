@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "utils/base/kiln_text.h"
+#include "load/base/kiln_text.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

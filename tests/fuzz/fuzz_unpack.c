@@ -8,7 +8,7 @@
 #include <unistd.h>
 #include <zlib.h>
 
-#include "utils/formats/kiln_archive.h"
+#include "load/source/kiln_archive.h"
 
 enum { OUTPUT_BYTES_MAX = 1 << 20 };
 

@@ -6,7 +6,7 @@
 #
 # The release is built from the git history, unless KILN_RELEASE_TREE names a built checkout of it.
 # KILN_RELEASE names a later release, to which only the first three parts apply, sql_upgrade
-# and, for 3ce63f37, file_loads.
+# and file_loads for 3ce63f37, or column_loads for aea99c24.
 # Arguments select some of the parts: libraries, old_clients, new_clients, half_upgraded,
 # rolling_upgrade, older_nodes.
 # shellcheck disable=SC2317,SC2034 # parts are called by name, and nodes.sh reads $kilnd
@@ -235,6 +235,41 @@ file_loads() {
     node_start 0
     must "$kiln" record load "$at/parts" c wide.csv
     says ':3.5}' "$old/build/bin/kiln" sql "$at/parts" 'SELECT sum(a) FROM c' || fail "the old client"
+}
+
+# A node of 0.3.0 takes today's loads, and its client works on columns that today's have converted.
+column_loads() {
+    local at db
+    program=$old/build/bin/kilnd node_start 0 --new
+    at=kiln://$(address 0)
+    must "$kiln" cluster create "$(address 0)" parts --partitions 2 --copies 1
+    printf 'n,day,none\n1,2025-01-30,\n' | tee one.csv >orders.csv
+    printf 'N,day\n2.5,2025-01-31\n' >two.csv
+    printf 'n,day\n3,unknown\n' >three.csv
+    for db in "$at/whole" "$at/parts"; do
+        must "$old/build/bin/kiln" record load "$db" orders orders.csv --create
+        must "$kiln" record load "$db" early one.csv
+        must "$kiln" record load "$db" early two.csv
+        says '"v":3.5}' "$kiln" sql "$db" 'SELECT sum(n) v FROM early' || fail "$db: the old node"
+    done
+    node_stop 0
+    node_start 0
+    for db in "$at/whole" "$at/parts"; do
+        must "$kiln" record load "$db" late one.csv
+        must "$kiln" record load "$db" late three.csv
+        must "$old/build/bin/kiln" record load "$db" late - <<<$'n,day\n4,later'
+        must "$old/build/bin/kiln" sql "$db" 'CREATE TABLE t(a)'
+        for client in "$kiln" "$old/build/bin/kiln"; do
+            says '^{"a":1,"b":1,"c":8,"d":3.5}$' "$client" sql "$db" "SELECT
+                (SELECT count(*) FROM orders WHERE day = '2025-01-30') a,
+                (SELECT count(*) FROM late WHERE day = '2025-01-30') b,
+                (SELECT sum(n) FROM late) c, (SELECT sum(n) FROM early) d" || fail "$db: $client"
+        done
+        says '"none":null' "$kiln" sql "$db" 'SELECT * FROM late WHERE n = 1' || fail "$db: columns"
+    done
+    must "$kiln" cluster create "$(address 0)" copy --partitions 2 --copies 1
+    must "$kiln" import "$at/copy" <("$old/build/bin/kiln" export "$at/parts")
+    says '"c":8' "$kiln" sql "$at/copy" 'SELECT sum(n) c FROM late' || fail "the old client's export"
 }
 
 older_nodes() {

@@ -251,9 +251,9 @@ copy_that_returns_to_a_founder_waits_for_a_snapshot(void)
 static uint32_t turns; /* of the partition on the host 0, whose every turn makes this call */
 
 static void
-turn_count(void *state, uint32_t id, uint32_t format_2_id, bool all_current)
+turn_count(void *state, const uint32_t older[3], uint32_t format_known)
 {
-    (void)state, (void)id, (void)format_2_id, (void)all_current;
+    (void)state, (void)older, (void)format_known;
     turns++;
 }
 

@@ -201,7 +201,7 @@ the_third_format_waits_for_the_last_upgrade(void)
     is_upgraded = true;
     sim_host_start(&sim->hosts[2]);
     sim_run_for(sim, 5 * SIM_SECOND);
-    CHECK_EQ(total_index_try(sim, KILN_OK), 3);
+    CHECK_EQ(total_index_try(sim, KILN_OK), 4);
     sim_close(sim);
 }
 

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/support/input_testing.h -- run the reader of utils/input over text in memory. */
+/* tests/support/input_testing.h -- run the reader of load/text over text in memory. */
 #ifndef TESTS_SUPPORT_INPUT_TESTING_H
 #define TESTS_SUPPORT_INPUT_TESTING_H
 
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "load/text/kiln_input.h"
 #include "tests/support/transfer_testing.h"
-#include "utils/input/kiln_input.h"
 
 struct input_result {
     ftk_status status;
@@ -35,7 +35,7 @@ input_read_all(kiln_txn *txn, const void *text, size_t size,
     int fd = memfd_create("input", 0);
     struct utils_input *input = NULL;
     const kiln_record *record;
-    kiln_container container;
+    struct load_target target = {.creates = options->create, .keeps_literals = true};
     char *written = NULL;
     size_t written_size;
     FILE *out = open_memstream(&written, &written_size);
@@ -43,9 +43,9 @@ input_read_all(kiln_txn *txn, const void *text, size_t size,
     ftk_status rc;
 
     FTK_ASSERT(fd >= 0 && out != NULL && pwrite(fd, text, size, 0) == (ssize_t)size);
-    FTK_TRY(kiln_container_define(txn, "c", &container));
+    FTK_TRY(kiln_container_define(txn, "c", &target.container));
     FTK_TRY(utils_input_open(fd, options, &input));
-    FTK_TRY(utils_input_bind(input, txn, container));
+    FTK_TRY(utils_input_bind(input, txn, &target));
     while ((rc = utils_input_next(input, txn, &record, &id)) == FTK_OK && record != NULL) {
         FTK_ASSERT(utils_input_line(input) >= 1);
         result.sum = input_sum_add(result.sum, txn, record, id);
@@ -58,6 +58,7 @@ out:
     if (rc != FTK_OK)
         memcpy(result.error, ftk_error_last()->text, sizeof(result.error));
     utils_input_close(input);
+    load_target_release(&target);
     fclose(out);
     result.western = strstr(written, "Windows-1252") != NULL;
     if (strstr(written, "note: ") != NULL)

@@ -241,6 +241,12 @@ kiln_status utils_coll_next(kiln_txn *txn, kiln_coll after, char *name, size_t n
 /* As kiln_tasks_wait; Ctrl-C in a shell ends it with KILN_CANCELED. */
 kiln_status utils_tasks_wait(kiln_db *db, uint32_t timeout_ms);
 
+/* `record load` on a cluster.  It sets *is_served_out, and does nothing, if the leader is so old
+ * that it must read the input itself. */
+struct load_route;
+int utils_record_load_remote(const struct utils_call *call, const struct load_route *route,
+                             bool *is_served_out);
+
 /* The commands. */
 int utils_help(const struct utils_call *call);
 int utils_version(const struct utils_call *call);

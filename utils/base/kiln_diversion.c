@@ -62,11 +62,3 @@ utils_run_with_input(const struct utils_call *call, int (*run)(const struct util
 
     return result != UTILS_OK ? result : utils_diversion_end(call, &in, run(call));
 }
-
-const char *
-utils_temporary_dir(void)
-{
-    const char *dir = getenv("TMPDIR");
-
-    return dir != NULL ? dir : "/var/tmp";
-}

@@ -3,6 +3,7 @@
 #ifndef UTILS_KILN_DIVERSION_H
 #define UTILS_KILN_DIVERSION_H
 
+#include "load/base/kiln_spool.h"
 #include "utils/base/kiln_command.h"
 
 struct utils_diversion {
@@ -24,8 +25,5 @@ int utils_diversion_end(const struct utils_call *call, struct utils_diversion *d
 /* Call `run` with this file, from its current position, as standard input.  The file is moved. */
 int utils_run_with_input(const struct utils_call *call, int (*run)(const struct utils_call *call),
                          FILE *file, const char *path);
-
-/* $TMPDIR, or else /var/tmp. */
-const char *utils_temporary_dir(void);
 
 #endif

@@ -6,8 +6,9 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "load/sink/load_sender.h"
 #include "utils/base/kiln_terminal.h"
-#include "utils/base/kiln_text.h"
+#include "load/base/kiln_text.h"
 #include "utils/mirror/kiln_mirror.h"
 
 enum { PIECE_BYTES = 1 << 20 };
@@ -157,7 +158,7 @@ source_read(void *context, void *buffer, size_t buffer_size)
 static kiln_status
 size_check(const struct utils_session *session, uint64_t size)
 {
-    return session->mirror != NULL ? (kiln_status)utils_mirror_size_check(size) : KILN_OK;
+    return session->mirror != NULL ? (kiln_status)load_size_check(size) : KILN_OK;
 }
 
 static int

@@ -22,8 +22,8 @@
 #include "utils/base/kiln_progress.h"
 #include "utils/base/kiln_secret.h"
 #include "utils/base/kiln_terminal.h"
-#include "utils/base/kiln_text.h"
-#include "utils/formats/kiln_value.h"
+#include "load/base/kiln_text.h"
+#include "load/base/kiln_value.h"
 
 enum { TIME_TEXT_MAX = 48, STALL_LOOK_MS = 200 };
 

@@ -9,7 +9,7 @@
 #include "utils/base/kiln_gain.h"
 #include "utils/base/kiln_names.h"
 #include "utils/formats/kiln_record_json.h"
-#include "utils/formats/kiln_value.h"
+#include "load/base/kiln_value.h"
 
 /* Make a change in a transaction of its own.  words: the arguments behind the directory. */
 static int

@@ -15,12 +15,12 @@
 #include "ftk/cipher.h"
 #include "ftk/descriptor.h"
 #include "ftk/random.h"
+#include "load/base/kiln_text.h"
 #include "rfl/rfl_view.h"
 #include "utils/base/kiln_beside.h"
 #include "utils/base/kiln_progress.h"
 #include "utils/base/kiln_secret.h"
 #include "utils/base/kiln_terminal.h"
-#include "utils/base/kiln_text.h"
 #include "utils/follow/follow.h"
 
 /* ---- kiln key create ---- */

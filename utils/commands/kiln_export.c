@@ -129,6 +129,7 @@ static ftk_status
 fields_write(struct export *export, kiln_container container)
 {
     kiln_field_info info = {.size = sizeof(info)};
+    kiln_column_info column;
     size_t end = export->fields_written;
     ftk_status rc = FTK_OK;
 
@@ -144,10 +145,12 @@ fields_write(struct export *export, kiln_container container)
             number_write(export, EXPORT_FIELD);
         utils_frames_write_string(&export->frames, info.name, strlen(info.name));
         export->field_is_any[export->fields_written] = info.type == KILN_ANY;
+        FTK_TRY(kiln_column_describe(export->txn, 0, field, &column));
+        info.flags |= (column.flags & KILN_COLUMN_DECLARED) == 0 ? KILN_FIELD_INFERRED : 0;
         if (export->frames.version < EXPORT_VERSION_ANY)
             info.flags = 0;
         number_write(export,
-                     info.type |
+                     column.base | (column.base != info.type ? EXPORT_FIELD_NARROW : 0) |
                          ((info.flags & KILN_FIELD_COMPUTED) != 0 ? EXPORT_FIELD_COMPUTED : 0) |
                          ((info.flags & KILN_FIELD_INFERRED) != 0 ? EXPORT_FIELD_INFERRED : 0));
     }
@@ -336,6 +339,64 @@ records_take(void *context, struct ftk_span bytes, uint64_t count)
     return step(export, count);
 }
 
+struct listing {
+    struct export *export;
+    struct ftk_buffer nested; /* kiln_column_info, with places for fields */
+};
+
+static void
+column_write(struct export *export, const kiln_column_info *column)
+{
+    number_write(export, column->field);
+    number_write(export, column->type);
+    number_write(export, column->flags);
+    number_write(export, column->origin);
+    number_write(export, column->parent == 0 ? column->first_id : 0);
+}
+
+/* The records bring their nested paths along, so those are written only for their types. */
+static kiln_status
+column_take(void *context, const kiln_column_info *given)
+{
+    struct listing *listing = context;
+    kiln_column_info column = *given;
+
+    column.field = (kiln_field)field_place(listing->export, given->field);
+    column.flags &= given->parent == 0 ? (uint8_t)~KILN_COLUMN_USED : KILN_COLUMN_DECLARED;
+    if (given->parent == 0)
+        column_write(listing->export, &column);
+    else if (column.type != column.base || column.flags != 0 || column.origin != KILN_ORIGIN_TYPED)
+        ftk_buffer_add(&listing->nested, &column, sizeof(column));
+    return (kiln_status)ftk_buffer_status(&listing->nested);
+}
+
+static int
+column_order(const void *left, const void *right)
+{
+    const kiln_column_info *a = left, *b = right;
+
+    return (a->field > b->field) - (a->field < b->field);
+}
+
+static ftk_status
+columns_write(struct export *export, kiln_container container)
+{
+    struct listing listing = {.export = export};
+    kiln_column_visitor visitor = {column_take, .context = &listing};
+    const ftk_status rc = kiln_columns_each(export->txn, container, &visitor);
+    kiln_column_info *nested = (void *)listing.nested.bytes;
+    const size_t count = listing.nested.size / sizeof(*nested);
+
+    if (count > 0)
+        qsort(nested, count, sizeof(*nested), column_order);
+    for (size_t i = 0; i < count; i++)
+        if (i == 0 || nested[i].field != nested[i - 1].field)
+            column_write(export, &nested[i]);
+    number_write(export, 0);
+    ftk_buffer_release(&listing.nested);
+    return rc;
+}
+
 static ftk_status
 container_write(struct export *export, kiln_container container)
 {
@@ -353,6 +414,8 @@ container_write(struct export *export, kiln_container container)
     entry_begin(export, EXPORT_CONTAINER, info.name);
     FTK_TRY(compression_write(export, 0, container));
     FTK_TRY(fields_write(export, container));
+    if (export->frames.version >= EXPORT_VERSION_COLUMNS)
+        FTK_TRY(columns_write(export, container));
     number_write(export, id);
     export->versions = (info.flags & KILN_CONTAINER_VERSIONS) != 0;
     number_write(export, export->versions);
@@ -526,6 +589,7 @@ utils_export_write(kiln_txn *txn, FILE *out, struct utils_progress *progress, ki
     FTK_TRY(kiln_container_expiry(txn, 0, &expiry));
     FTK_TRY(kiln_feed_describe(txn, 0, 0, &feed));
     version = expiry.containers > 0 || feed.sources > 0 ? EXPORT_VERSION_SETTINGS : version;
+    version = format > 3 ? EXPORT_VERSION_COLUMNS : version;
     utils_frames_write_begin(&export.frames, out, version);
     number_write(&export, export.total);
     FTK_TRY(export.frames.status);

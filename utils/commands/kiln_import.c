@@ -9,6 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "ftk/mem.h"
 #include "kiln_expiry.h"
 #include "kiln_feed.h"
 #include "kiln_frontend.h"
@@ -21,7 +22,7 @@
 #include "utils/commands/kiln_sql_merge.h"
 #include "utils/formats/kiln_export_format.h"
 #include "utils/formats/kiln_frames.h"
-#include "utils/formats/kiln_value.h"
+#include "load/base/kiln_value.h"
 
 /* A field or a container of the stream, as the database knows it. */
 struct known {
@@ -93,15 +94,18 @@ compression_read(struct import *import)
 
 /* ---- fields ---------------------------------------------------------------------------------- */
 
-/* flags_out: KILN_FIELD_* */
+/* flags_out: KILN_FIELD_*; KILN_FIELD_WIDEN stands for a narrow field. */
 static kiln_type
 type_read(struct import *import, uint32_t *flags_out)
 {
-    const uint64_t flags = EXPORT_FIELD_COMPUTED | EXPORT_FIELD_INFERRED;
+    const uint64_t flags =
+        EXPORT_FIELD_COMPUTED | EXPORT_FIELD_INFERRED |
+        (import->frames.version >= EXPORT_VERSION_COLUMNS ? EXPORT_FIELD_NARROW : 0);
     uint64_t type = number_read(
         import, import->frames.version < EXPORT_VERSION_ANY ? KILN_GROUP : KILN_ANY | flags);
 
-    *flags_out = ((type & EXPORT_FIELD_COMPUTED) != 0 ? KILN_FIELD_COMPUTED : 0) |
+    *flags_out = ((type & EXPORT_FIELD_NARROW) != 0 ? KILN_FIELD_WIDEN : 0) |
+                 ((type & EXPORT_FIELD_COMPUTED) != 0 ? KILN_FIELD_COMPUTED : 0) |
                  ((type & EXPORT_FIELD_INFERRED) != 0 ? KILN_FIELD_INFERRED : 0);
     return (kiln_type)(type & ~flags);
 }
@@ -117,7 +121,13 @@ field_define(struct import *import, kiln_container container, const char *name)
 
     FTK_TRY(import->frames.status);
     FTK_TRY(kiln_container_field_define(import->txn, container, name, type,
-                                        flags | (container != 0 ? KILN_FIELD_LOCAL : 0), &field));
+                                        (flags & ~(uint32_t)KILN_FIELD_WIDEN) |
+                                            (container != 0 ? KILN_FIELD_LOCAL : 0),
+                                        &field));
+    if ((flags & KILN_FIELD_WIDEN) != 0) {
+        FTK_TRY(kiln_columns_set(import->txn, 0, &(kiln_column_info){.field = field}, 1));
+        type = KILN_ANY;
+    }
     FTK_TRY(known_add(&import->fields, field, type));
 out:
     return rc;
@@ -141,6 +151,31 @@ local_fields_read(struct import *import, kiln_container container)
         FTK_TRY(field_define(import, container, name));
     }
 out:
+    return rc;
+}
+
+static ftk_status
+columns_read(struct import *import, kiln_container container)
+{
+    kiln_column_info *columns = NULL;
+    size_t count = 0;
+    ftk_status rc;
+
+    if (import->frames.version < EXPORT_VERSION_COLUMNS)
+        return FTK_OK;
+    FTK_TRY(FTK_NEW_ARRAY(&columns, KILN_COLUMNS_TOP_MAX + KILN_COLUMNS_NESTED_MAX + 1));
+    for (; (columns[count].field = known_read(import, &import->fields).number) != 0; count++) {
+        if (count == KILN_COLUMNS_TOP_MAX + KILN_COLUMNS_NESTED_MAX)
+            FTK_TRY(utils_frames_malformed(&import->frames, "a container has too many columns"));
+        columns[count].type = (kiln_type)number_read(import, KILN_ANY);
+        columns[count].flags = (uint8_t)number_read(import, KILN_COLUMN_REMOVE - 1);
+        columns[count].origin = (uint8_t)number_read(import, KILN_ORIGIN_COUNT - 1);
+        columns[count].first_id = number_read(import, UINT64_MAX);
+    }
+    FTK_TRY(import->frames.status);
+    rc = kiln_columns_set(import->txn, container, columns, count);
+out:
+    ftk_free(columns);
     return rc;
 }
 
@@ -325,6 +360,7 @@ container_read(struct import *import, const char *name)
     if (compression_read(import))
         FTK_TRY(kiln_container_compress(import->txn, container, KILN_COMPRESS_ON));
     FTK_TRY(local_fields_read(import, container));
+    FTK_TRY(columns_read(import, container));
     kiln_txn_computes(import->txn, true); /* the stream has the computed values */
     id_last = number_read(import, UINT64_MAX);
     FTK_TRY(settings_read(import, container, &versions));
@@ -532,17 +568,28 @@ items_measure(struct import *import)
     return bytes;
 }
 
+static kiln_type
+written_type_read(struct import *import)
+{
+    uint32_t flags;
+    const kiln_type type = type_read(import, &flags);
+
+    return (flags & KILN_FIELD_WIDEN) != 0 ? KILN_ANY : type;
+}
+
 static uint64_t
 container_measure(struct import *import)
 {
     uint64_t bytes = 0;
-    uint32_t flags;
     bool versions;
 
     for (uint64_t n = local_count_read(import); n > 0 && import->frames.status == FTK_OK; n--) {
         string_measure(import);
-        (void)known_add(&import->fields, 0, type_read(import, &flags));
+        (void)known_add(&import->fields, 0, written_type_read(import));
     }
+    while (import->frames.version >= EXPORT_VERSION_COLUMNS && number_read(import, UINT64_MAX) != 0)
+        for (int i = 0; i < 4; i++) /* the rest of a column */
+            number_read(import, UINT64_MAX);
     number_read(import, UINT64_MAX); /* the highest id */
     versions = number_read(import, 1) != 0;
     do { /* first the defaults, which have the form of a record without its id */
@@ -559,7 +606,6 @@ stream_measure(FILE *in)
 {
     struct import import = {.txn = NULL};
     uint64_t bytes = 0, kind;
-    uint32_t flags;
 
     utils_frames_read_begin(&import.frames, in);
     number_read(&import, UINT64_MAX);
@@ -571,7 +617,7 @@ stream_measure(FILE *in)
                 (kind == EXPORT_COLLECTION ? collection_measure : container_measure)(&import);
 
             bytes += shrinks ? 0 : own;
-        } else if (known_add(&import.fields, 0, type_read(&import, &flags)) != FTK_OK) {
+        } else if (known_add(&import.fields, 0, written_type_read(&import)) != FTK_OK) {
             break;
         }
     }

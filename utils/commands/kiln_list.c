@@ -9,9 +9,9 @@
 #include "kiln_feed.h"
 #include "utils/base/kiln_command.h"
 #include "utils/base/kiln_names.h"
-#include "utils/base/kiln_text.h"
+#include "load/base/kiln_text.h"
 #include "utils/formats/kiln_record_json.h"
-#include "utils/formats/kiln_value.h"
+#include "load/base/kiln_value.h"
 #include "utils/mirror/kiln_mirror.h"
 
 #define HUMAN_COLUMNS "%-10s %15s %11s  "

@@ -10,10 +10,11 @@
 #include <string.h>
 
 #include "ftk/mem.h"
+#include "kiln_frontend.h"
 #include "utils/base/kiln_command.h"
 #include "utils/base/kiln_names.h"
 #include "utils/formats/kiln_record_json.h"
-#include "utils/formats/kiln_value.h"
+#include "load/base/kiln_value.h"
 
 enum { STEPS_MAX = KILN_RECORD_DEPTH_MAX + 1 };
 
@@ -57,12 +58,12 @@ static ftk_status
 value_read(kiln_txn *txn, kiln_container container, kiln_field field, const char *text,
            kiln_record **value_out)
 {
-    kiln_field_info info = {.size = sizeof(info)};
+    kiln_column_info info;
     struct utils_reader reader = {.txn = txn, .container = container};
     kiln_item item;
     ftk_status rc;
 
-    FTK_TRY(kiln_field_describe(txn, field, &info));
+    FTK_TRY(kiln_column_describe(txn, container, field, &info));
     FTK_TRY(kiln_record_new(value_out));
     reader.record = *value_out;
     if (info.type == KILN_GROUP || (info.type == KILN_ANY && text[0] == '{')) {

@@ -4,9 +4,9 @@
 #include <string.h>
 
 #include "utils/base/kiln_command.h"
-#include "utils/base/kiln_text.h"
+#include "load/base/kiln_text.h"
 #include "utils/formats/kiln_record_json.h"
-#include "utils/formats/kiln_value.h"
+#include "load/base/kiln_value.h"
 #include "utils/mirror/kiln_mirror.h"
 
 /* A command on the records of the container that its second argument names. */

@@ -125,8 +125,11 @@ dump_run(struct dump *dump)
         rc = columnar_dump(dump);
         goto out;
     }
-    if (utils_output_needs_measuring(output))
+    if (utils_output_needs_measuring(output)) {
+        FTK_TRY(utils_output_seed(output, txn, dump->container));
         FTK_TRY(records_visit(dump, true));
+        FTK_TRY(utils_output_group(output));
+    }
     FTK_TRY(utils_output_begin(output, &text));
     FTK_TRY(lines_print(dump, ftk_buffer_span(&text), 0));
     for (size_t i = 1; i <= UTILS_SPAN_THREADS_MAX; i++)

@@ -13,7 +13,7 @@
 #include "utils/base/kiln_progress.h"
 #include "utils/base/kiln_secret.h"
 #include "utils/base/kiln_terminal.h"
-#include "utils/base/kiln_text.h"
+#include "load/base/kiln_text.h"
 #include "utils/formats/kiln_record_json.h"
 
 struct report {

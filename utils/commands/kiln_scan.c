@@ -9,8 +9,8 @@
 #include "ftk/text_decode.h"
 #include "utils/base/kiln_command.h"
 #include "utils/base/kiln_terminal.h"
-#include "utils/base/kiln_text.h"
-#include "utils/formats/kiln_value.h"
+#include "load/base/kiln_text.h"
+#include "load/base/kiln_value.h"
 #include "utils/mirror/kiln_mirror.h"
 
 enum { BATCH_ENTRIES = 1024, BATCH_BYTES = 256 << 10 };

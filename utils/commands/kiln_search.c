@@ -5,10 +5,10 @@
 #include "ftk/json.h"
 #include "utils/base/kiln_command.h"
 #include "utils/base/kiln_terminal.h"
-#include "utils/base/kiln_text.h"
+#include "load/base/kiln_text.h"
 #include "utils/formats/kiln_output.h"
 #include "utils/formats/kiln_record_json.h"
-#include "utils/formats/kiln_value.h"
+#include "load/base/kiln_value.h"
 #include "utils/mirror/kiln_mirror.h"
 
 /* Places of values: the equal ones come first. */
@@ -50,6 +50,8 @@ value_take(struct search *search, const char *text, uint32_t part, uint32_t plac
     if (part >= search->index.part_count)
         return FTK_FAIL(FTK_INVALID, "the index has no part %u for \"%s\"", part + 1, text);
     FTK_TRY(kiln_field_describe(search->txn, search->index.parts[part].field, &field));
+    FTK_TRY(kiln_container_field_find(search->txn, search->index.container, field.name, NULL,
+                                      &field.type));
     rc = utils_value_read(field.type, text, strlen(text), &search->scratch[place],
                           &search->values[place]);
     rc = utils_error_at(rc, "%s", field.name);

@@ -17,10 +17,10 @@
 #include <unistd.h>
 
 #include "ftk/mem.h"
+#include "load/base/kiln_value.h"
 #include "sql/sql_common.h"
 #include "utils/base/kiln_sql_options.h"
 #include "utils/commands/kiln_sqlite_schema.h"
-#include "utils/formats/kiln_value.h"
 
 enum { BUSY_MS = 10000 };
 

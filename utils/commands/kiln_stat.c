@@ -14,7 +14,7 @@
 #include "utils/base/kiln_beside.h"
 #include "utils/base/kiln_gain.h"
 #include "utils/base/kiln_streams.h"
-#include "utils/base/kiln_text.h"
+#include "load/base/kiln_text.h"
 #include "utils/follow/follow.h"
 
 struct sheet {

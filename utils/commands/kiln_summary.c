@@ -8,9 +8,9 @@
 #include <string.h>
 
 #include "ftk/text.h"
+#include "load/base/kiln_text.h"
 #include "utils/base/kiln_beside.h"
 #include "utils/base/kiln_gain.h"
-#include "utils/base/kiln_text.h"
 
 static void
 line_begin(const char *label)

@@ -14,7 +14,7 @@
 #include "utils/base/kiln_names.h"
 #include "utils/base/kiln_progress.h"
 #include "utils/base/kiln_terminal.h"
-#include "utils/base/kiln_text.h"
+#include "load/base/kiln_text.h"
 #include "utils/mirror/kiln_mirror.h"
 
 /* ---- status ---------------------------------------------------------------------------------- */

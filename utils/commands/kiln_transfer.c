@@ -25,8 +25,8 @@
 #include "utils/base/kiln_progress.h"
 #include "utils/base/kiln_room.h"
 #include "utils/base/kiln_terminal.h"
-#include "utils/base/kiln_text.h"
-#include "utils/formats/kiln_archive.h"
+#include "load/base/kiln_text.h"
+#include "load/source/kiln_archive.h"
 #include "utils/formats/kiln_foreign.h"
 #include "utils/mirror/kiln_mirror.h"
 

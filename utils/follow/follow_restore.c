@@ -5,9 +5,9 @@
 
 #include "ftk/json.h"
 #include "ftk/mem.h"
+#include "load/base/kiln_text.h"
 #include "utils/base/kiln_backup_options.h"
 #include "utils/base/kiln_terminal.h"
-#include "utils/base/kiln_text.h"
 #include "utils/follow/follow_fetch.h"
 
 struct backup {

@@ -9,9 +9,9 @@
 
 #include "ftk/mem.h"
 #include "kiln_frontend.h"
+#include "load/source/kiln_plugin.h"
 #include "utils/base/kiln_streams.h"
 #include "utils/base/kiln_terminal.h"
-#include "utils/formats/kiln_plugin.h"
 #include "utils/formats/kiln_record_json.h"
 
 enum { RESULT_BYTES = 64 << 20 }; /* more goes to a temporary file */

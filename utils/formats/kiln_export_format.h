@@ -10,7 +10,7 @@
  *      OFFSET SIZE FIELD      MEANING
  *      0      8    magic      "kilnexpt"
  *      8      4    version    1; 2 with local fields, 3 with transforms, 4 for dictionary format 2,
- *                             5 with compression, 6 with settings
+ *                             5 with compression, 6 with settings, 7 with lists of columns
  *      12     4    reserved   zero
  *
  *    A frame:
@@ -67,6 +67,12 @@
  *
  * 6. From version 5 on, a varint follows the name of a collection or container: 1 if its values are
  *    to be stored compressed, else 0.  The values in the stream are plain.
+ *
+ * 7. From version 7 on, 64 is added to the type of a field that some container has widened for
+ *    itself.  That type is the one in the other containers, and its values are written as for the
+ *    type any.  The local fields of a container are followed by its columns (kiln_columns.h): for
+ *    each a varint field, type, flags, origin and first id; then a varint 0.  A nested one is
+ *    written only if the container has set its type.
  */
 #ifndef UTILS_KILN_EXPORT_FORMAT_H
 #define UTILS_KILN_EXPORT_FORMAT_H
@@ -84,7 +90,8 @@
 #define EXPORT_VERSION_ANY 4u
 #define EXPORT_VERSION_COMPRESSION 5u
 #define EXPORT_VERSION_SETTINGS 6u
-#define EXPORT_VERSION 6u /* the newest; a writer uses the lowest that holds the database */
+#define EXPORT_VERSION_COLUMNS 7u
+#define EXPORT_VERSION 7u /* the newest; a writer uses the lowest that holds the database */
 /* Small enough to be summed and copied while it is in the processor's cache. */
 #define EXPORT_FRAME_BYTES_MAX (256u << 10)
 
@@ -115,6 +122,7 @@ enum { /* frozen */
        EXPORT_FEED_LIMITS = 8
 };
 enum { EXPORT_FIELD_COMPUTED = 16, EXPORT_FIELD_INFERRED = 32 };      /* frozen */
+enum { EXPORT_FIELD_NARROW = 64 };                                    /* frozen */
 enum { EXPORT_PART_TRANSFORMED = 4 };                                 /* frozen */
 enum { EXPORT_READY = 0, EXPORT_BUILDING = 1, EXPORT_SUSPENDED = 2 }; /* frozen */
 

@@ -5,7 +5,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "utils/base/kiln_text.h"
+#include "load/base/kiln_text.h"
 
 #define LDB_END "Keys in range: "
 enum { LMDB_HANDLE_BYTES = 48 };

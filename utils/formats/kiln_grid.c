@@ -5,7 +5,7 @@
 #include <string.h>
 #include <wchar.h>
 
-#include "utils/base/kiln_text.h"
+#include "load/base/kiln_text.h"
 
 #define ELLIPSIS "\xe2\x80\xa6"
 enum { PAGE_ROWS = 1000, PAGE_BYTES = 1 << 20, GAP = 2 };

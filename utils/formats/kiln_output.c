@@ -8,9 +8,9 @@
 
 #include "ftk/text_decode.h"
 #include "kiln_frontend.h"
+#include "load/base/kiln_value.h"
 #include "utils/base/kiln_streams.h"
 #include "utils/formats/kiln_record_json.h"
-#include "utils/formats/kiln_value.h"
 
 enum { TABLE_WIDTH_MAX = 48 };
 #define NO_COLUMN SIZE_MAX
@@ -228,6 +228,49 @@ utils_output_measure(struct utils_output *output, kiln_txn *txn, const kiln_reco
         FTK_TRY(column_add(output, key, info.type));
     }
 out:
+    return rc;
+}
+
+struct seeding {
+    struct utils_output *output;
+    kiln_txn *txn;
+};
+
+static kiln_status
+column_seed(void *context, const kiln_column_info *column)
+{
+    const struct seeding *seeding = context;
+    char key[KILN_NAME_MAX + 2];
+    ftk_status rc = utils_field_key(seeding->txn, column->field, key);
+
+    return rc == FTK_OK && column->parent == 0 && column->first_id == 0
+               ? column_add(seeding->output, key, column->type)
+               : rc;
+}
+
+ftk_status
+utils_output_seed(struct utils_output *output, kiln_txn *txn, kiln_container container)
+{
+    kiln_column_visitor visitor = {column_seed, .context = &(struct seeding){output, txn}};
+    const ftk_status rc = id_column_ensure(output);
+
+    return rc == FTK_OK ? (ftk_status)kiln_columns_each(txn, container, &visitor) : rc;
+}
+
+ftk_status
+utils_output_group(struct utils_output *output)
+{
+    struct ftk_buffer measured = output->columns;
+    const struct column *all = ARRAY_OF(measured, struct column);
+    ftk_status rc = FTK_OK;
+
+    output->columns = (struct ftk_buffer){0};
+    ftk_buffer_clear(&output->fields);
+    for (size_t first = 1; first <= COUNT_OF(measured, struct column); first++)
+        for (size_t at = all[first - 1].last != 0 ? first : 0; at != 0; at = all[at - 1].next)
+            FTK_TRY(column_add(output, all[at - 1].key, all[first - 1].type));
+out:
+    ftk_buffer_release(&measured);
     return rc;
 }
 

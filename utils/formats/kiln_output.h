@@ -50,6 +50,11 @@ ftk_status utils_output_copy(struct utils_output *to, const struct utils_output 
 ftk_status utils_output_select(struct utils_output *output, kiln_txn *txn, kiln_container container,
                                const char *list);
 
+/* Before measuring: begin with the columns that a load or SQL has set, even without values. */
+ftk_status utils_output_seed(struct utils_output *output, kiln_txn *txn, kiln_container container);
+/* After it: make the columns of each repeated field adjacent. */
+ftk_status utils_output_group(struct utils_output *output);
+
 /* The columns, and the name of one as a JSON key. */
 size_t utils_output_count(const struct utils_output *output);
 const char *utils_output_key(const struct utils_output *output, size_t index);

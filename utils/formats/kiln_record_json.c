@@ -53,24 +53,6 @@ utils_id_to_json(uint64_t id)
 }
 
 ftk_status
-utils_record_json(struct ftk_buffer *out, kiln_txn *txn, const kiln_record *record, uint64_t id)
-{
-    ftk_status rc = FTK_TRUNCATED;
-    size_t size = 1024;
-
-    while (rc == FTK_TRUNCATED) {
-        char *to = (char *)ftk_buffer_reserve(out, size + 1);
-
-        rc = to == NULL ? ftk_buffer_status(out)
-                        : (ftk_status)kiln_record_to_json(txn, record, id, to,
-                                                          out->capacity - out->size, &size);
-    }
-    if (rc == FTK_OK)
-        out->size += size;
-    return rc;
-}
-
-ftk_status
 utils_record_line(struct ftk_buffer *out, kiln_txn *txn, const kiln_record *record, uint64_t id)
 {
     ftk_status rc = utils_record_json(out, txn, record, id);

@@ -10,14 +10,12 @@
 
 #include "ftk/buffer.h"
 #include "kiln.h"
+#include "load/base/kiln_value.h"
 
 /* Append an id: a number, or from 2^53 on a string. */
 void utils_id_json(struct ftk_buffer *out, uint64_t id);
 /* The same for a report that jansson builds. */
 json_t *utils_id_to_json(uint64_t id);
-/* Append what kiln_record_to_json writes; utils_record_line adds a line feed. */
-ftk_status utils_record_json(struct ftk_buffer *out, kiln_txn *txn, const kiln_record *record,
-                             uint64_t id);
 ftk_status utils_record_line(struct ftk_buffer *out, kiln_txn *txn, const kiln_record *record,
                              uint64_t id);
 

@@ -14,7 +14,6 @@
 
 #include "kiln_sql.h"
 #include "utils/base/kiln_command.h"
-#include "utils/formats/kiln_shipment.h"
 #include "utils/formats/kiln_spans.h"
 
 struct kiln_client;
@@ -31,22 +30,6 @@ ftk_status utils_snapshot_take(const struct utils_call *call, struct client_snap
 /* Reports errors, and returns an exit status. */
 int utils_mirror_run(const struct utils_call *call, struct kiln_client *client,
                      const char *database);
-
-/* The way to the leader of a replicated database (utils/formats/kiln_shipment.h). */
-struct utils_relay {
-    struct ftk_span description;
-    /* Returns FTK_IN_DOUBT if the shipment may have been stored.  *id_out is as that of
-     * utils_mirror_id_loaded. */
-    ftk_status (*store)(void *context, FILE *shipment, uint64_t *id_out);
-    void *context;
-    struct kiln_client *client; /* for reads */
-};
-
-/* As utils_mirror_run, for `record load` on a replicated database. */
-int utils_mirror_relay_run(const struct utils_call *call, const struct utils_relay *relay);
-
-/* Returns FTK_TOOBIG if a value or record of this size does not fit a request. */
-ftk_status utils_mirror_size_check(uint64_t size);
 
 /* ---- keys ---- */
 
@@ -79,47 +62,13 @@ ftk_status utils_mirror_id_last(struct utils_mirror *mirror, const char *contain
 
 /* ---- loads ---- */
 
-/* Both queue an item.  The session's next commit waits until all items have committed. */
+/* Queue a key.  The session's next commit waits until all have committed. */
 ftk_status utils_mirror_key_load(struct utils_mirror *mirror, const char *collection,
                                  kiln_slice key, kiln_slice value);
-/* An id of 0 lets the partition choose one.  Any other replaces its record unless `insert`. */
-ftk_status utils_mirror_record_load(const struct utils_session *session, kiln_container container,
-                                    const kiln_record *record, uint64_t id, bool insert);
-/* The same for a table from CREATE TABLE, once `record` has been inserted into the mirror's. */
-ftk_status utils_mirror_row_load(const struct utils_session *session, kiln_container container,
-                                 const kiln_record *record, uint64_t id, bool insert);
-
-/* Where the next records of a resumable load come from. */
-struct utils_place {
-    kiln_slice key;      /* of the file's row in the collection UTILS_LOADS */
-    kiln_slice identity; /* it changes with the file's contents, and with the options */
-    uint64_t row;        /* the rows before the next one, all of which are committed */
-    const char *name;    /* borrowed until the next call */
-    bool may_differ;     /* with another identity it is another file, and no error */
-};
-
-/* Partitions then skip the file's rows that an earlier run has stored.  With NULL, or with the next
- * file, the earlier one has ended, and its progress row must say so at the next commit. */
-ftk_status utils_mirror_load_place(const struct utils_session *session,
-                                   const struct utils_place *place);
-/* Move what is known of a file's rows in the partitions to another key or, with NULL data, forget
- * it.  Call it before the commit that moves or resets the file's progress row. */
-ftk_status utils_mirror_load_move(const struct utils_session *session, kiln_slice key,
-                                  kiln_slice to);
-/* Keep an earlier run's requests for this file from taking effect, and update utils_mirror_count.
- * It sets *begun_inout if a partition has stored rows of the file. */
-ftk_status utils_mirror_load_claim(struct utils_mirror *mirror, kiln_slice key, bool *begun_inout);
-/* The id of one record that this command has committed; 0: none is known. */
-uint64_t utils_mirror_id_loaded(const struct utils_mirror *mirror);
-/* A hash of that record as the database has it now; 0: there is no such record. */
-ftk_status utils_mirror_record_hash(struct utils_mirror *mirror, uint64_t id, uint64_t *hash_out);
-/* True if records may take effect before the session's commit, as in partitions.  NULL is fine. */
-bool utils_mirror_stores_early(const struct utils_mirror *mirror);
 /* True if a request has failed.  The last error then concerns some earlier item. */
 bool utils_mirror_load_failed(const struct utils_mirror *mirror);
 /* After an error, commit the queued items if possible.  The first *committed_out items have taken
- * effect.  Returns the number of further items, any of which may have.  It keeps the last error.
- * Abort the transaction then.  Later commits send only changes of progress rows. */
+ * effect.  Returns the number of further items, any of which may have.  It keeps the last error. */
 uint64_t utils_mirror_load_settle(struct utils_mirror *mirror, uint64_t *committed_out);
 
 /* ---- the schema ---- */
@@ -167,7 +116,7 @@ struct utils_rows {
     /* Parameters are numbered from 0.  They may be requested more than once, in order. */
     ftk_status (*parameter)(void *context, uint32_t number, const char *name, kiln_datum *out);
     ftk_status (*column)(void *context, const char *name);
-    /* types[i] is the declared type of column i, or NULL. */
+    /* types[i] is the declared type of column i, or NULL.  The first call has no row. */
     ftk_status (*row)(void *context, const kiln_datum *row, const char *const *types, size_t count);
     void *context;
 };

@@ -2,33 +2,27 @@
 /* utils/mirror/mirror_alter.c -- sends the mirror's new definitions to the database. */
 #include <inttypes.h>
 
+#include "batch/schema_lists.h"
 #include "kiln_feed.h"
+#include "load/base/kiln_value.h"
 #include "utils/base/kiln_names.h"
 #include "utils/base/kiln_terminal.h"
-#include "utils/formats/kiln_value.h"
 #include "utils/mirror/mirror_internal.h"
 
 struct alter {
     struct mirror *mirror;
     kiln_txn *txn;
-    bool has_sql; /* the batch has internal operations */
+    bool has_sql;            /* the batch has internal operations */
+    struct ftk_buffer named; /* columns */
+    bool is_narrow;          /* one of them has another type than its field */
 };
-
-void
-mirror__definition_add(void *context, const struct ftk_span *words, size_t count, kiln_field field)
-{
-    struct mirror *mirror = context;
-
-    mirror__add(mirror, words, count);
-    ftk_buffer_add(&mirror->defined, &field, sizeof(field));
-}
 
 static void
 operation_add(struct alter *alter, const char *name, const char *first, const char *second)
 {
-    const struct ftk_span words[] = {mirror__text(name), mirror__text(first), mirror__text(second)};
+    const struct ftk_span words[] = {load_text(name), load_text(first), load_text(second)};
 
-    mirror__definition_add(alter->mirror, words, 3, 0);
+    load_sender_define(&alter->mirror->to, words, 3, 0);
 }
 
 static ftk_status
@@ -96,7 +90,7 @@ tables_add(struct alter *alter)
 
     alter->has_sql = count > 0;
     while (count-- > 0)
-        ftk_buffer_u32(&alter->mirror->defined, 0);
+        ftk_buffer_u32(&alter->mirror->to.defined, 0);
     return rc;
 }
 
@@ -150,7 +144,7 @@ operations_add(struct alter *alter)
         FTK_TRY(key_take(alter, key, name));
     FTK_TRY(utils_numbers_take(alter->txn, &numbers));
     FTK_TRY(each_add(alter, &numbers.containers, defaults_refuse));
-    FTK_TRY(client_mirror_fields_add(&mirror->copy, alter->txn));
+    FTK_TRY(client_mirror_fields_add(&mirror->to.copy, alter->txn));
     if (key != NULL)
         operation_add(alter, "PARTITIONKEY", call->arguments[1], name);
     FTK_TRY(each_add(alter, &numbers.containers, imported_key_add));
@@ -158,7 +152,7 @@ operations_add(struct alter *alter)
         FTK_TRY(collections_add(alter));
         FTK_TRY(tables_add(alter));
     }
-    rc = client_mirror_indexes_add(&mirror->copy, alter->txn,
+    rc = client_mirror_indexes_add(&mirror->to.copy, alter->txn,
                                    call->command->run == utils_index_define ? call->arguments[1]
                                                                             : NULL);
     if (rc == FTK_UNSUPPORTED) /* the command reports every refusal as INVALID */
@@ -172,31 +166,88 @@ ftk_status
 mirror__schema_send(struct mirror *mirror, kiln_txn *txn)
 {
     struct alter alter = {.mirror = mirror, .txn = txn};
-    const kiln_field *fields;
+    const ftk_status rc = operations_add(&alter);
+
+    return rc == FTK_OK ? load_sender_alter(&mirror->to, alter.has_sql) : rc;
+}
+
+/* The arguments are NAME:TYPE.  A load no longer widens these fields.  Only a schema with lists
+ * needs to be told so, and 0.3.0 has a row for it. */
+ftk_status
+mirror__field_declare(struct mirror *mirror, kiln_txn *txn)
+{
+    const struct utils_call *call = mirror->call;
+    const char *local = call->values[UTILS_CONTAINER];
+    const struct partition_schema *schema = &mirror->to.schema;
+    const struct partition_container *container =
+        local != NULL ? partition_container_find(schema, load_text(local)) : NULL;
+    struct ftk_buffer named = {0};
     kiln_reply *reply = NULL;
-    size_t count;
+    char key[LOAD_NUMBER_BYTES];
     ftk_status rc;
 
-    FTK_TRY(operations_add(&alter));
-    FTK_TRY(ftk_buffer_status(&mirror->defined));
-    fields = (const void *)mirror->defined.bytes;
-    if ((count = mirror->defined.size / sizeof(*fields)) == 0)
-        goto out;
-    FTK_TRY(alter.has_sql ? mirror__plain(client_schema_send(mirror->client, mirror->batch,
-                                                             &mirror->options, &reply))
-                          : mirror__transact(mirror, &reply));
-    FTK_TRY(mirror__array_check(reply, count));
-    for (size_t i = 0; i < count; i++) {
-        if (fields[i] == 0)
+    FTK_TRY(mirror__schema_send(mirror, txn));
+    for (int i = 1; i < call->argument_count; i++) {
+        const char *name = call->arguments[i], *colon = strrchr(name, ':');
+        const struct partition_field *field = partition_field_find(
+            schema, container != NULL ? container->id : 0,
+            (struct ftk_span){(const uint8_t *)name, colon != NULL ? (size_t)(colon - name) : 0});
+
+        if (field == NULL || (field->container != 0) != (local != NULL))
             continue;
-        mirror->renumbers |= fields[i] != reply->elements[i].integer;
-        FTK_TRY(client_mirror_field_note(&mirror->copy, fields[i],
-                                         (uint32_t)reply->elements[i].integer));
+        snprintf(key, sizeof(key), LOAD_GUESS_PREFIX "%" PRIu32, field->number);
+        LOAD_ADD(&mirror->to, load_text("KEYDELETE"), load_text(UTILS_LOADS), load_text(key));
+        FTK_TRY(load_sender_split(&mirror->to, &reply));
+        if (partition_column_of(schema, 0, field->number) != NULL)
+            schema_named_write(&named, &(kiln_column_info){.flags = SCHEMA_NAMED_DEFINED},
+                               field->name);
     }
+    FTK_TRY(ftk_buffer_status(&named));
+    if (named.size > 0)
+        load_sender_list(&mirror->to, local != NULL ? local : "", ftk_buffer_span(&named));
+    rc = load_sender_alter(&mirror->to, true);
 out:
-    kiln_client_batch_clear(mirror->batch);
     kiln_client_reply_free(reply);
-    ftk_buffer_clear(&mirror->defined);
+    ftk_buffer_release(&named);
+    return rc;
+}
+
+/* The columns that an import has set.  A cluster with a node of 0.3.0 does without them. */
+static kiln_status
+column_write(void *context, const kiln_column_info *given)
+{
+    struct alter *alter = context;
+    kiln_field_info info = {.size = sizeof(info)};
+    kiln_column_info column = *given;
+    const kiln_status rc = kiln_field_describe(alter->txn, column.field, &info);
+    const bool is_inferred = (info.flags & KILN_FIELD_INFERRED) != 0;
+
+    alter->is_narrow |= column.type != column.base;
+    column.flags |= is_inferred ? SCHEMA_NAMED_INFERRED : 0;
+    column.flags |= column.parent == 0 && column.first_id != 0 ? SCHEMA_NAMED_BROUGHT : 0;
+    if (is_inferred || column.type != column.base || column.parent == 0)
+        schema_named_write(&alter->named, &column, info.name);
+    return rc;
+}
+
+ftk_status
+mirror__columns_send(struct mirror *mirror, kiln_txn *txn, kiln_container container)
+{
+    struct alter alter = {.mirror = mirror, .txn = txn};
+    char name[KILN_NAME_MAX + 1];
+    ftk_status rc;
+
+    FTK_TRY(kiln_container_name(txn, container, name, sizeof(name)));
+    FTK_TRY(
+        kiln_columns_each(txn, container, &(kiln_column_visitor){column_write, .context = &alter}));
+    FTK_TRY(ftk_buffer_status(&alter.named));
+    if (alter.named.size > 0)
+        load_sender_list(&mirror->to, name, ftk_buffer_span(&alter.named));
+    rc = load_sender_alter(&mirror->to, true);
+    if ((rc == FTK_VERSION || rc == FTK_INVALID) && !alter.is_narrow)
+        rc = FTK_OK;
+out:
+    ftk_buffer_release(&alter.named);
     return rc;
 }
 
@@ -208,9 +259,9 @@ mirror__drop_send(struct mirror *mirror, kiln_txn *txn)
     ftk_status rc;
 
     (void)txn;
-    MIRROR_ADD(mirror, mirror__text(of_index ? "DROPINDEX" : "DROPCONTAINER"),
-               mirror__text(mirror->call->arguments[1]));
-    rc = mirror__transact(mirror, &reply);
+    LOAD_ADD(&mirror->to, load_text(of_index ? "DROPINDEX" : "DROPCONTAINER"),
+             load_text(mirror->call->arguments[1]));
+    rc = load_sender_transact(&mirror->to, &reply);
     kiln_client_reply_free(reply);
     return rc;
 }
@@ -227,8 +278,8 @@ mirror__expiry_fetch(struct mirror *mirror, kiln_txn *txn)
     if (mirror->call->argument_count > 1)
         return rc;
     if (utils_given(mirror->call, UTILS_ACCEPT_CLOCK)) {
-        MIRROR_ADD(mirror, mirror__text("ACCEPTCLOCK"));
-        FTK_TRY(mirror__split(mirror, &reply));
+        LOAD_ADD(&mirror->to, load_text("ACCEPTCLOCK"));
+        FTK_TRY(load_sender_split(&mirror->to, &reply));
     }
     FTK_TRY(mirror__listing_fetch(mirror));
     rows = mirror__list(mirror, "containers");
@@ -260,9 +311,9 @@ mirror__compress_send(struct mirror *mirror, kiln_txn *txn)
     kiln_reply *reply = NULL;
     ftk_status rc;
 
-    MIRROR_ADD(mirror, mirror__text(is_collection ? "KEYCOMPRESS" : "COMPRESS"), mirror__text(name),
-               mirror__text(mode));
-    rc = mirror__transact(mirror, &reply);
+    LOAD_ADD(&mirror->to, load_text(is_collection ? "KEYCOMPRESS" : "COMPRESS"), load_text(name),
+             load_text(mode));
+    rc = load_sender_transact(&mirror->to, &reply);
     kiln_client_reply_free(reply);
     if (rc == FTK_OK && is_collection && mirror__row(mirror, "collections", name) == NULL)
         rc = mirror__collection_create(mirror, name);

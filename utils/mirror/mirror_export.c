@@ -43,7 +43,7 @@ listings_fetch(struct fetch *fetch)
     ftk_status rc = FTK_OK;
 
     for (uint32_t n = 0; n < fetch->count && rc == FTK_OK; n++) {
-        mirror->options.partition = n;
+        mirror->to.options.partition = n;
         mirror->listing = NULL;
         if ((rc = mirror__listing_fetch(mirror)) == FTK_OK)
             rc = mirror__collections_copy(mirror, fetch->session.txn);
@@ -68,7 +68,7 @@ parts_begin(struct fetch *fetch)
     FTK_TRY(FTK_NEW_ARRAY(&fetch->parts, fetch->count));
     if (!client_snapshot_is_pinned(snapshot))
         goto out;
-    mirror->options.flags |= KILN_CLIENT_PARTITION;
+    mirror->to.options.flags |= KILN_CLIENT_PARTITION;
     rc = listings_fetch(fetch);
 out:
     return rc;
@@ -100,7 +100,7 @@ collection_fetch(struct fetch *fetch, const char *name)
         if (!part_has(fetch, n, "collections", name))
             continue;
         exists = true;
-        fetch->mirror->options.partition = n;
+        fetch->mirror->to.options.partition = n;
         FTK_TRY(mirror__keys_visit(fetch->mirror, name, &keys));
     }
     if (!exists)
@@ -129,7 +129,7 @@ page_keep(void *context, const kiln_reply *page)
 static ftk_status
 container_fetch(struct fetch *fetch, const char *name)
 {
-    const uint64_t limit = fetch->count > 1 ? MIRROR_PAGE_ROWS : UINT64_MAX;
+    const uint64_t limit = fetch->count > 1 ? LOAD_PAGE_ROWS : UINT64_MAX;
     struct part *parts = fetch->parts;
 
     for (uint32_t n = 0; n < fetch->count; n++)
@@ -143,7 +143,7 @@ container_fetch(struct fetch *fetch, const char *name)
                 next = n;
         if (parts[next].from == 0)
             return FTK_OK;
-        fetch->mirror->options.partition = next;
+        fetch->mirror->to.options.partition = next;
         fetch->rows = 0;
         rc = mirror__pages_visit(fetch->mirror, name, parts[next].from, limit, page_keep, fetch);
         if (rc != FTK_OK)
@@ -157,8 +157,8 @@ static ftk_status
 schema_take(struct mirror *mirror)
 {
     if (!client_snapshot_is_pinned(&mirror->snapshot))
-        return mirror__schema_fetch(mirror);
-    return partition_schema_decode(ftk_buffer_span(&mirror->snapshot.schema), &mirror->schema);
+        return load_sender_schema_fetch(&mirror->to);
+    return partition_schema_decode(ftk_buffer_span(&mirror->snapshot.schema), &mirror->to.schema);
 }
 
 /* ---- all ---- */
@@ -166,7 +166,7 @@ schema_take(struct mirror *mirror)
 static ftk_status
 contents_fetch(struct fetch *fetch)
 {
-    const struct client_mirror *copy = &fetch->mirror->copy;
+    const struct client_mirror *copy = &fetch->mirror->to.copy;
     struct utils_session *session = &fetch->session;
     struct utils_numbers numbers = {{0}, {0}, {0}};
     char name[KILN_NAME_MAX + 1];
@@ -177,6 +177,7 @@ contents_fetch(struct fetch *fetch)
     while ((rc = kiln_coll_next(txn, session->coll, name, sizeof(name), &session->coll)) == FTK_OK)
         FTK_TRY(collection_fetch(fetch, name));
     FTK_TRY(rc == FTK_NOTFOUND ? schema_take(fetch->mirror) : rc);
+    load_sender_inferred_mark(&fetch->mirror->to);
     FTK_TRY(client_mirror_fill(copy, txn, CLIENT_MIRROR_FIELDS | CLIENT_MIRROR_TEXTS));
     FTK_TRY(utils_numbers_take(txn, &numbers));
     containers = (const void *)numbers.containers.bytes;
@@ -208,7 +209,7 @@ out:
                            mirror->attempt < UTILS_SNAPSHOTS_MAX;
     if (mirror->base.repeats)
         fprintf(stderr, "note: the export begins again: %s\n", ftk_error_last()->text);
-    mirror->options.flags &= ~(uint32_t)(KILN_CLIENT_PARTITION | KILN_CLIENT_SNAPSHOT);
+    mirror->to.options.flags &= ~(uint32_t)(KILN_CLIENT_PARTITION | KILN_CLIENT_SNAPSHOT);
     for (uint32_t n = 0; fetch.parts != NULL && n < fetch.count; n++)
         kiln_client_reply_free(fetch.parts[n].listing);
     ftk_free(fetch.parts);

@@ -2,7 +2,7 @@
 /* utils/mirror/mirror_find.c -- searches of an index, with the operation FIND
  * (docs/reference/wire.md). */
 #include "ftk/mem.h"
-#include "utils/formats/kiln_value.h"
+#include "load/base/kiln_value.h"
 #include "utils/mirror/mirror_internal.h"
 
 struct utils_find {
@@ -48,10 +48,10 @@ utils_find_count(struct utils_mirror *base, const struct utils_find_options *opt
     struct mirror *mirror = mirror__of(base);
     ftk_status rc;
 
-    ftk_buffer_clear(&mirror->text);
-    FTK_TRY(range_write(options, &mirror->text));
-    MIRROR_ADD(mirror, mirror__text("FINDCOUNT"), mirror__text(options->index),
-               ftk_buffer_span(&mirror->text));
+    ftk_buffer_clear(&mirror->to.text);
+    FTK_TRY(range_write(options, &mirror->to.text));
+    LOAD_ADD(&mirror->to, load_text("FINDCOUNT"), load_text(options->index),
+             ftk_buffer_span(&mirror->to.text));
     rc = mirror__number_ask(mirror, count_out);
 out:
     return rc;
@@ -62,19 +62,19 @@ static ftk_status
 page_fetch(struct utils_find *find)
 {
     struct mirror *mirror = mirror__of(find->session->mirror);
-    char number[MIRROR_NUMBER_BYTES];
+    char number[LOAD_NUMBER_BYTES];
     ftk_status rc;
 
     find->page = NULL;
     find->rows = find->left >= find->rows ? find->rows : find->left > 0 ? find->left : 1;
     do {
-        MIRROR_ADD(mirror, mirror__text(find->operation), mirror__text(find->index),
-                   ftk_buffer_span(&find->range), mirror__number(number, find->rows),
-                   ftk_buffer_span(&find->position));
-        rc = mirror__split(mirror, &find->reply);
-    } while (mirror__page_shrinks(rc, &find->rows));
+        LOAD_ADD(&mirror->to, load_text(find->operation), load_text(find->index),
+                 ftk_buffer_span(&find->range), load_number(number, find->rows),
+                 ftk_buffer_span(&find->position));
+        rc = load_sender_split(&mirror->to, &find->reply);
+    } while (load_page_shrinks(rc, &find->rows));
     FTK_TRY(rc == FTK_NOTFOUND ? utils_error_at(FTK_STATE, "the index was dropped") : rc);
-    FTK_TRY(mirror__array_check(find->reply->elements, 2));
+    FTK_TRY(load_array_check(find->reply->elements, 2));
     find->page = &find->reply->elements->elements[1];
     find->next = 0;
 out:
@@ -94,7 +94,7 @@ utils_find_open(const struct utils_session *session, const struct utils_find_opt
     find->index = options->index;
     find->operation = options->reverse ? "REVFIND" : "FIND";
     find->left = options->limit;
-    find->rows = MIRROR_PAGE_ROWS;
+    find->rows = LOAD_PAGE_ROWS;
     ftk_buffer_add(&find->position, options->after.data, options->after.size);
     FTK_TRY(ftk_buffer_status(&find->position));
     FTK_TRY(range_write(options, &find->range));
@@ -140,7 +140,7 @@ utils_find_next(struct utils_find *find, uint64_t *id_out,
         ftk_buffer_add(&find->position, position->data, position->size);
     }
     FTK_TRY(ftk_buffer_status(&find->position));
-    FTK_TRY(mirror__array_check(find->row, 2));
+    FTK_TRY(load_array_check(find->row, 2));
     *id_out = (uint64_t)find->row->elements[0].integer;
     rc = values_read(find, values_out);
 out:

@@ -7,11 +7,11 @@
 #include <errno.h>
 #include <inttypes.h>
 
+#include "load/base/kiln_value.h"
 #include "sql/sql_partitions.h"
 #include "utils/base/kiln_names.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/formats/kiln_export_format.h"
-#include "utils/formats/kiln_value.h"
 #include "utils/mirror/mirror_internal.h"
 
 struct copy {
@@ -28,7 +28,7 @@ struct copy {
 static ftk_status
 pair_send(struct copy *copy, const char *name, kiln_cursor *cursor)
 {
-    struct ftk_buffer *value = &copy->mirror->text;
+    struct ftk_buffer *value = &copy->mirror->to.text;
     kiln_txn *txn = copy->session.txn;
     uint64_t size;
     kiln_slice key;
@@ -37,7 +37,7 @@ pair_send(struct copy *copy, const char *name, kiln_cursor *cursor)
     FTK_TRY(utils_interrupt_status());
     FTK_TRY(kiln_cursor_item(cursor, &key, NULL));
     FTK_TRY(kiln_value_size(txn, copy->session.coll, key.data, key.size, &size));
-    rc = utils_mirror_size_check(size);
+    rc = load_size_check(size);
     if (rc != FTK_OK || copy->checks)
         goto out;
     ftk_buffer_clear(value);
@@ -129,7 +129,7 @@ static ftk_status
 misfit_find(struct copy *copy, kiln_container container, bool *found_out)
 {
     struct mirror *mirror = copy->mirror;
-    const uint32_t slots = partition_slots(partition_map_modulus(&mirror->map));
+    const uint32_t slots = partition_slots(partition_map_modulus(&mirror->to.map));
     kiln_record_cursor *cursor = NULL;
     uint64_t id;
     ftk_status rc;
@@ -138,7 +138,7 @@ misfit_find(struct copy *copy, kiln_container container, bool *found_out)
     FTK_TRY(kiln_record_cursor_open(copy->session.txn, container, 0, &cursor));
     while (!*found_out && (rc = kiln_record_cursor_next(cursor, &id, copy->record)) == FTK_OK) {
         FTK_TRY(mirror__record_check(mirror, copy->session.txn, container, copy->record, 0));
-        *found_out = id % slots != mirror->loading_slot;
+        *found_out = id % slots != mirror->to.slot;
     }
     rc = rc == FTK_NOTFOUND ? FTK_OK : rc;
 out:
@@ -154,7 +154,7 @@ renumbering_begin(struct copy *copy, const kiln_container_info *info)
     ftk_status rc;
 
     FTK_TRY(kiln_container_id_last(copy->session.txn, info->container, &last));
-    for (uint32_t n = 0; n < copy->mirror->map.partition_count; n++)
+    for (uint32_t n = 0; n < copy->mirror->to.map.partition_count; n++)
         copy->id_last[n] = last <= INT64_MAX / 2 ? last : 0;
     if (copy->checks && !ids_are_hidden(copy, info->container))
         fprintf(stderr,
@@ -174,10 +174,10 @@ renumber(struct copy *copy, const kiln_container_info *info, uint64_t *id_inout)
     ftk_status rc;
 
     FTK_TRY(mirror__record_check(mirror, copy->session.txn, info->container, copy->record, 0));
-    FTK_ASSERT(mirror->loading_key != 0);
-    last = &copy->id_last[partition_map_of_id(&mirror->map, mirror->loading_slot)];
-    *last = partition_id_next(*last + 1, mirror->loading_slot,
-                              partition_slots(partition_map_modulus(&mirror->map)));
+    FTK_ASSERT(mirror->to.key != 0);
+    last = &copy->id_last[partition_map_of_id(&mirror->to.map, mirror->to.slot)];
+    *last = partition_id_next(*last + 1, mirror->to.slot,
+                              partition_slots(partition_map_modulus(&mirror->to.map)));
     id_change(copy, info->name, id_inout, *last);
 out:
     return rc;
@@ -197,6 +197,8 @@ container_send(struct copy *copy, kiln_container container)
 
     FTK_TRY(kiln_container_describe(copy->session.txn, container, &info));
     FTK_TRY(kiln_container_count(copy->session.txn, container, &count));
+    if (!copy->checks && table == NULL)
+        FTK_TRY(mirror__columns_send(mirror, copy->session.txn, container));
     FTK_TRY(mirror__key_name(mirror, copy->session.txn, info.name, key));
     renumbers = utils_given(mirror->call, UTILS_NEW_IDS) && key[0] != 0 && count > 0;
     copy->has_changed_ids = false;
@@ -211,9 +213,9 @@ container_send(struct copy *copy, kiln_container container)
             FTK_TRY(renumber(copy, &info, &id));
         else if (table != NULL && table->id_field != 0)
             FTK_TRY(id_derive(copy, table, info.name, &id));
-        FTK_TRY(copy->checks
-                    ? mirror__record_check(mirror, copy->session.txn, container, copy->record, id)
-                    : utils_mirror_record_load(&copy->session, container, copy->record, id, true));
+        FTK_TRY(mirror__record_check(mirror, copy->session.txn, container, copy->record, id));
+        if (!copy->checks)
+            FTK_TRY(load_sender_record(&mirror->to, copy->session.txn, id, false));
         if (!copy->checks && kiln_record_version(copy->record) > 1 && info.flags != 0) {
             fprintf(stderr, "note: the records of %s get new versions\n", info.name);
             info.flags = 0;
@@ -286,7 +288,7 @@ mirror__all_send(struct mirror *mirror, kiln_txn *txn)
     copy.checks = false;
     FTK_TRY(rc);
     FTK_TRY(items_send(&copy));
-    rc = mirror__load_flush(mirror);
+    rc = load_sender_flush(&mirror->to);
 out:
     utils_numbers_release(&copy.numbers);
     kiln_record_free(copy.record);

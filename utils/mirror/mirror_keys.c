@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* utils/mirror/mirror_keys.c -- single keys, ranges and whole collections. */
-#include "utils/base/kiln_text.h"
-#include "utils/formats/kiln_value.h"
+#include "load/base/kiln_text.h"
+#include "load/base/kiln_value.h"
 #include "utils/mirror/mirror_internal.h"
 
 static struct ftk_span
 collection_of(const struct mirror *mirror)
 {
-    return mirror__text(mirror->call->arguments[1]);
+    return load_text(mirror->call->arguments[1]);
 }
 
 /* ---- the key of get, put and delete ---- */
@@ -35,16 +35,17 @@ static ftk_status
 collection_exists(struct mirror *mirror, bool *exists_out)
 {
     const char *name = mirror->call->arguments[1];
-    const kiln_client_call options = mirror->options;
+    const kiln_client_call options = mirror->to.options;
     kiln_reply *where = NULL;
     ftk_status rc = FTK_OK;
 
     if (mirror->key.size > 0) {
-        FTK_TRY(kiln_client_where(mirror->client, mirror->key.bytes, mirror->key.size, 0, &where));
-        mirror->options.flags |= KILN_CLIENT_PARTITION;
-        mirror->options.partition = (uint32_t)where->elements[0].integer;
+        FTK_TRY(
+            kiln_client_where(mirror->to.client, mirror->key.bytes, mirror->key.size, 0, &where));
+        mirror->to.options.flags |= KILN_CLIENT_PARTITION;
+        mirror->to.options.partition = (uint32_t)where->elements[0].integer;
         rc = mirror__listing_fetch(mirror);
-        mirror->options = options;
+        mirror->to.options = options;
     }
     if (rc == FTK_OK && mirror__row(mirror, "collections", name) == NULL)
         rc = mirror__listing_fetch(mirror);
@@ -66,9 +67,9 @@ mirror__key_fetch(struct mirror *mirror, kiln_txn *txn)
     FTK_TRY(key_take(mirror));
     if (mirror->key.size > 0 &&
         (call->command->run != utils_put || utils_given(call, UTILS_INSERT))) {
-        MIRROR_ADD(mirror, mirror__text("KEYGET"), collection_of(mirror),
-                   ftk_buffer_span(&mirror->key));
-        FTK_TRY(mirror__transact(mirror, &mirror->fetched));
+        LOAD_ADD(&mirror->to, load_text("KEYGET"), collection_of(mirror),
+                 ftk_buffer_span(&mirror->key));
+        FTK_TRY(load_sender_transact(&mirror->to, &mirror->fetched));
         if (mirror->fetched->elements[0].type != KILN_REPLY_NULL)
             value = mirror->fetched->elements;
     }
@@ -82,7 +83,7 @@ out:
     return rc;
 }
 
-/* Copy the key's value in the mirror to mirror->text. */
+/* Copy the key's value in the mirror to mirror->to.text. */
 static ftk_status
 value_read(struct mirror *mirror, kiln_txn *txn)
 {
@@ -94,12 +95,12 @@ value_read(struct mirror *mirror, kiln_txn *txn)
 
     FTK_TRY(kiln_coll_open(txn, mirror->call->arguments[1], 0, &coll));
     FTK_TRY(kiln_value_size(txn, coll, key->bytes, key->size, &size));
-    FTK_TRY(utils_mirror_size_check(size));
-    to = ftk_buffer_reserve(&mirror->text, (size_t)size + 1);
-    FTK_TRY(ftk_buffer_status(&mirror->text));
+    FTK_TRY(load_size_check(size));
+    to = ftk_buffer_reserve(&mirror->to.text, (size_t)size + 1);
+    FTK_TRY(ftk_buffer_status(&mirror->to.text));
     if (size > 0)
         rc = kiln_value_read(txn, coll, key->bytes, key->size, 0, to, (size_t)size,
-                             &mirror->text.size);
+                             &mirror->to.text.size);
 out:
     return rc;
 }
@@ -115,16 +116,16 @@ mirror__key_send(struct mirror *mirror, kiln_txn *txn)
     if (key.size == 0) /* it has deleted a range */
         return FTK_OK;
     if (mirror->fetched != NULL)
-        MIRROR_ADD(mirror, mirror__text("KEYEXPECT"), collection_of(mirror), key,
-                   mirror__text(puts ? "ABSENT" : "PRESENT"));
+        LOAD_ADD(&mirror->to, load_text("KEYEXPECT"), collection_of(mirror), key,
+                 load_text(puts ? "ABSENT" : "PRESENT"));
     if (puts) {
         FTK_TRY(value_read(mirror, txn));
-        MIRROR_ADD(mirror, mirror__text("KEYPUT"), collection_of(mirror), key,
-                   ftk_buffer_span(&mirror->text));
+        LOAD_ADD(&mirror->to, load_text("KEYPUT"), collection_of(mirror), key,
+                 ftk_buffer_span(&mirror->to.text));
     } else {
-        MIRROR_ADD(mirror, mirror__text("KEYDELETE"), collection_of(mirror), key);
+        LOAD_ADD(&mirror->to, load_text("KEYDELETE"), collection_of(mirror), key);
     }
-    rc = mirror__transact(mirror, &reply);
+    rc = load_sender_transact(&mirror->to, &reply);
 out:
     kiln_client_reply_free(reply);
     return rc;
@@ -154,8 +155,8 @@ range_ask(struct mirror *mirror, const char *operation, kiln_slice low, kiln_sli
 {
     struct bound bounds[2];
 
-    MIRROR_ADD(mirror, mirror__text(operation), collection_of(mirror),
-               bound_set(&bounds[0], low, '[', '-'), bound_set(&bounds[1], high, '(', '+'));
+    LOAD_ADD(&mirror->to, load_text(operation), collection_of(mirror),
+             bound_set(&bounds[0], low, '[', '-'), bound_set(&bounds[1], high, '(', '+'));
     return mirror__number_ask(mirror, count_out);
 }
 
@@ -185,8 +186,8 @@ mirror__keys_visit(struct mirror *mirror, const char *collection, const struct u
     struct bound bounds[2];
     struct ftk_span ends[] = {bound_set(&bounds[0], keys->low, '[', '-'),
                               bound_set(&bounds[1], keys->high, '(', '+')};
-    uint64_t left = keys->limit, rows = MIRROR_PAGE_ROWS;
-    char number[MIRROR_NUMBER_BYTES];
+    uint64_t left = keys->limit, rows = LOAD_PAGE_ROWS;
+    char number[LOAD_NUMBER_BYTES];
     kiln_reply *reply = NULL;
     ftk_status rc = FTK_OK;
 
@@ -194,17 +195,17 @@ mirror__keys_visit(struct mirror *mirror, const char *collection, const struct u
         const kiln_reply *page;
 
         rows = left < rows ? left : rows;
-        MIRROR_ADD(mirror, mirror__text(keys->reverse ? "KEYREVRANGE" : "KEYRANGE"),
-                   mirror__text(collection), ends[0], ends[1], mirror__number(number, rows));
-        rc = mirror__split(mirror, &reply);
-        if (mirror__page_shrinks(rc, &rows))
+        LOAD_ADD(&mirror->to, load_text(keys->reverse ? "KEYREVRANGE" : "KEYRANGE"),
+                 load_text(collection), ends[0], ends[1], load_number(number, rows));
+        rc = load_sender_split(&mirror->to, &reply);
+        if (load_page_shrinks(rc, &rows))
             continue;
         FTK_TRY(rc);
         page = reply->elements;
         for (size_t i = 0; i < page->count && left > 0; i++, left--) {
             const kiln_reply *pair = page->elements[i].elements;
 
-            FTK_TRY(mirror__array_check(&page->elements[i], 2));
+            FTK_TRY(load_array_check(&page->elements[i], 2));
             FTK_TRY(keys->visit(keys->context, mirror__slice(&pair[0]), mirror__slice(&pair[1])));
             ends[keys->reverse] = bound_set(&bounds[keys->reverse], mirror__slice(pair), '(', 0);
         }
@@ -240,7 +241,7 @@ mirror__collection_drop_send(struct mirror *mirror, kiln_txn *txn)
     uint64_t count;
 
     (void)txn;
-    MIRROR_ADD(mirror, mirror__text("DROPCOLLECTION"), collection_of(mirror));
+    LOAD_ADD(&mirror->to, load_text("DROPCOLLECTION"), collection_of(mirror));
     return partly_deleted(mirror__number_ask(mirror, &count));
 }
 
@@ -248,14 +249,14 @@ mirror__collection_drop_send(struct mirror *mirror, kiln_txn *txn)
 ftk_status
 mirror__collection_create(struct mirror *mirror, const char *name)
 {
-    struct ftk_span collection = mirror__text(name), key = mirror__text("0");
+    struct ftk_span collection = load_text(name), key = load_text("0");
     kiln_reply *reply = NULL;
     ftk_status rc;
 
-    MIRROR_ADD(mirror, mirror__text("KEYEXPECT"), collection, key, mirror__text("ABSENT"));
-    MIRROR_ADD(mirror, mirror__text("KEYPUT"), collection, key, key);
-    MIRROR_ADD(mirror, mirror__text("KEYDELETE"), collection, key);
-    rc = mirror__transact(mirror, &reply);
+    LOAD_ADD(&mirror->to, load_text("KEYEXPECT"), collection, key, load_text("ABSENT"));
+    LOAD_ADD(&mirror->to, load_text("KEYPUT"), collection, key, key);
+    LOAD_ADD(&mirror->to, load_text("KEYDELETE"), collection, key);
+    rc = load_sender_transact(&mirror->to, &reply);
     kiln_client_reply_free(reply);
     return rc == FTK_CONFLICT ? FTK_OK : rc;
 }

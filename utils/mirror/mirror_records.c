@@ -3,8 +3,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "load/base/kiln_value.h"
 #include "utils/formats/kiln_record_json.h"
-#include "utils/formats/kiln_value.h"
 #include "utils/mirror/mirror_internal.h"
 
 /* A field may be newer than the mirror's schema.  Only a stored record can have a version. */
@@ -18,7 +18,7 @@ mirror__record_read(const struct utils_session *session, kiln_container containe
     ftk_status rc = kiln_record_from_json(txn, json.data, json.size, &reading, record);
 
     if (rc == FTK_NOTFOUND) {
-        FTK_TRY(mirror__schema_fetch(mirror));
+        FTK_TRY(load_sender_schema_fetch(&mirror->to));
         FTK_TRY(mirror__fields_copy(mirror, txn));
         rc = kiln_record_from_json(txn, json.data, json.size, &reading, record);
     }
@@ -96,7 +96,7 @@ mirror__records_fetch(struct mirror *mirror, kiln_txn *txn)
     const struct utils_session session = {.txn = txn, .mirror = &mirror->base};
     const char *name = mirror->call->arguments[1];
     kiln_container container = 0;
-    uint64_t rows = MIRROR_PAGE_ROWS, id;
+    uint64_t rows = LOAD_PAGE_ROWS, id;
     kiln_record *record = NULL;
     ftk_status rc;
 
@@ -107,12 +107,12 @@ mirror__records_fetch(struct mirror *mirror, kiln_txn *txn)
     for (size_t first = 0; container != 0 && first < id_count(mirror);) {
         rows = id_count(mirror) - first < rows ? id_count(mirror) - first : rows;
         for (size_t i = 0; i < rows; i++)
-            (void)kiln_client_batch_get(mirror->batch, name, id_at(mirror, first + i));
-        rc = mirror__split(mirror, &mirror->fetched);
-        if (mirror__page_shrinks(rc, &rows))
+            (void)kiln_client_batch_get(mirror->to.batch, name, id_at(mirror, first + i));
+        rc = load_sender_split(&mirror->to, &mirror->fetched);
+        if (load_page_shrinks(rc, &rows))
             continue;
         FTK_TRY(rc);
-        FTK_TRY(mirror__array_check(mirror->fetched, rows));
+        FTK_TRY(load_array_check(mirror->fetched, rows));
         for (size_t i = 0; i < rows; i++)
             if (mirror->fetched->elements[i].type != KILN_REPLY_NULL)
                 FTK_TRY(mirror__record_read(&session, container,
@@ -132,23 +132,23 @@ change_add(struct mirror *mirror, kiln_txn *txn, kiln_container container, size_
            kiln_record *record)
 {
     const kiln_reply *before = mirror->fetched != NULL ? mirror->fetched->elements : NULL;
-    struct ftk_span name = mirror__text(mirror->call->arguments[1]), condition;
-    char number[MIRROR_NUMBER_BYTES];
-    struct ftk_span id = mirror__number(number, id_at(mirror, place));
+    struct ftk_span name = load_text(mirror->call->arguments[1]), condition;
+    char number[LOAD_NUMBER_BYTES];
+    struct ftk_span id = load_number(number, id_at(mirror, place));
     ftk_status rc = kiln_record_get(txn, container, id_at(mirror, place), record);
 
     if (rc == FTK_NOTFOUND) {
-        MIRROR_ADD(mirror, mirror__text("EXPECT"), name, id, mirror__text("PRESENT"));
-        MIRROR_ADD(mirror, mirror__text("DELETE"), name, id);
+        LOAD_ADD(&mirror->to, load_text("EXPECT"), name, id, load_text("PRESENT"));
+        LOAD_ADD(&mirror->to, load_text("DELETE"), name, id);
         return FTK_OK;
     }
-    condition = before == NULL || before->type == KILN_REPLY_NULL ? mirror__text("ABSENT")
+    condition = before == NULL || before->type == KILN_REPLY_NULL ? load_text("ABSENT")
                                                                   : client_reply_span(before);
-    ftk_buffer_clear(&mirror->text);
+    ftk_buffer_clear(&mirror->to.text);
     FTK_TRY(rc);
-    FTK_TRY(utils_record_json(&mirror->text, txn, record, 0));
-    MIRROR_ADD(mirror, mirror__text("EXPECT"), name, id, condition);
-    MIRROR_ADD(mirror, mirror__text("PUT"), name, id, ftk_buffer_span(&mirror->text));
+    FTK_TRY(utils_record_json(&mirror->to.text, txn, record, 0));
+    LOAD_ADD(&mirror->to, load_text("EXPECT"), name, id, condition);
+    LOAD_ADD(&mirror->to, load_text("PUT"), name, id, ftk_buffer_span(&mirror->to.text));
 out:
     return rc;
 }
@@ -158,8 +158,8 @@ static ftk_status
 one_partition_check(const struct mirror *mirror)
 {
     for (size_t i = 1; i < id_count(mirror); i++)
-        if (partition_map_of_id(&mirror->map, id_at(mirror, i)) !=
-            partition_map_of_id(&mirror->map, id_at(mirror, 0)))
+        if (partition_map_of_id(&mirror->to.map, id_at(mirror, i)) !=
+            partition_map_of_id(&mirror->to.map, id_at(mirror, 0)))
             return FTK_FAIL(FTK_INVALID,
                             "records %" PRIu64 " and %" PRIu64 " are in different partitions, so "
                             "they cannot be deleted atomically; delete them one by one",
@@ -187,7 +187,7 @@ mirror__records_send(struct mirror *mirror, kiln_txn *txn)
     }
     for (size_t i = 0; i < id_count(mirror); i++)
         FTK_TRY(change_add(mirror, txn, container, i, record));
-    rc = mirror__transact(mirror, &reply);
+    rc = load_sender_transact(&mirror->to, &reply);
 out:
     kiln_client_reply_free(reply);
     kiln_record_free(record);
@@ -204,11 +204,11 @@ utils_mirror_record_add(const struct utils_session *session, kiln_container cont
 
     FTK_TRY(mirror__record_check(mirror, session->txn, container, record, 0));
     FTK_TRY(mirror__schema_send(mirror, session->txn));
-    ftk_buffer_clear(&mirror->text);
-    FTK_TRY(utils_record_json(&mirror->text, session->txn, record, 0));
-    MIRROR_ADD(mirror, mirror__text("ADD"), mirror__text(mirror->call->arguments[1]),
-               ftk_buffer_span(&mirror->text));
-    FTK_TRY(mirror__transact(mirror, &reply));
+    ftk_buffer_clear(&mirror->to.text);
+    FTK_TRY(utils_record_json(&mirror->to.text, session->txn, record, 0));
+    LOAD_ADD(&mirror->to, load_text("ADD"), load_text(mirror->call->arguments[1]),
+             ftk_buffer_span(&mirror->to.text));
+    FTK_TRY(load_sender_transact(&mirror->to, &reply));
     mirror->base.changed = true;
     *id_out = (uint64_t)reply->elements[0].integer;
 out:
@@ -229,8 +229,8 @@ ftk_status
 mirror__pages_visit(struct mirror *mirror, const char *container, uint64_t from, uint64_t limit,
                     ftk_status (*visit)(void *context, const kiln_reply *page), void *context)
 {
-    char numbers[2][MIRROR_NUMBER_BYTES];
-    uint64_t rows = MIRROR_PAGE_ROWS;
+    char numbers[2][LOAD_NUMBER_BYTES];
+    uint64_t rows = LOAD_PAGE_ROWS;
     kiln_reply *reply = NULL;
     ftk_status rc = FTK_OK;
 
@@ -238,10 +238,10 @@ mirror__pages_visit(struct mirror *mirror, const char *container, uint64_t from,
         const kiln_reply *page;
 
         rows = limit < rows ? limit : rows;
-        MIRROR_ADD(mirror, mirror__text("SCAN"), mirror__text(container),
-                   mirror__number(numbers[0], from), mirror__number(numbers[1], rows));
-        rc = mirror__split(mirror, &reply);
-        if (mirror__page_shrinks(rc, &rows))
+        LOAD_ADD(&mirror->to, load_text("SCAN"), load_text(container),
+                 load_number(numbers[0], from), load_number(numbers[1], rows));
+        rc = load_sender_split(&mirror->to, &reply);
+        if (load_page_shrinks(rc, &rows))
             continue;
         FTK_TRY(rc);
         page = reply->elements;
@@ -308,10 +308,10 @@ utils_mirror_id_last(struct utils_mirror *base, const char *container, uint64_t 
     kiln_reply *reply = NULL;
     ftk_status rc;
 
-    (void)kiln_client_batch_query(mirror->batch, container,
+    (void)kiln_client_batch_query(mirror->to.batch, container,
                                   "{\"select\":[\"$id\"],\"order\":[\"-$id\"]}", 1, "", 0);
-    FTK_TRY(mirror__split(mirror, &reply));
-    FTK_TRY(mirror__array_check(reply->elements, 2));
+    FTK_TRY(load_sender_split(&mirror->to, &reply));
+    FTK_TRY(load_array_check(reply->elements, 2));
     rows = &reply->elements->elements[1];
     *id_out = rows->count > 0 ? first_number(rows->elements) : 0;
 out:

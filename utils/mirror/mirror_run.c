@@ -9,6 +9,7 @@
 #include "ftk/clock.h"
 #include "ftk/mem.h"
 #include "ftk/random.h"
+#include "load/base/load_interrupt.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/mirror/mirror_internal.h"
 
@@ -21,7 +22,6 @@ enum {
     SETTINGS = CLIENT_MIRROR_SETTINGS,
     LISTING = 16, /* it has all collections, which takes a request to every partition */
     ON_DISK = 32, /* it holds a whole database */
-    GUESSES = 64, /* it knows which types were inferred */
     SCHEMA = FIELDS | INDEXES,
     ALL = SCHEMA | LISTING,
 };
@@ -46,7 +46,6 @@ static const struct plan {
     {"record patch", FIELDS, mirror__records_fetch, mirror__records_send},
     {"record delete", FIELDS, mirror__records_fetch, mirror__records_send},
     {"record dump", ALL, mirror__arrow_fetch, NULL},
-    {"record load", SCHEMA | TEXTS | GUESSES, mirror__load_fetch, mirror__load_send},
     {"index search", SCHEMA, NULL, NULL},
     {"index count", SCHEMA, NULL, NULL},
     {"sql", 0, mirror__arrow_fetch, NULL},
@@ -128,14 +127,11 @@ mirror_fill(struct mirror *mirror, const struct plan *plan, const char *dir)
     kiln_txn *txn = NULL;
     ftk_status rc;
 
-    mirror->copy =
-        (struct client_mirror){&mirror->schema,
-                               mirror,
-                               mirror__awaits_import,
-                               mirror__definition_add,
+    mirror->to.copy =
+        (struct client_mirror){.omits = mirror__awaits_import,
                                .builds_in_background = utils_given(mirror->call, UTILS_BACKGROUND),
                                .has_settings = (plan->flags & SETTINGS) != 0};
-    FTK_TRY(kiln_client_batch_new(&mirror->batch));
+    FTK_TRY(load_sender_open(&mirror->to));
     FTK_TRY(client_mirror_open(dir, mirror->call->conceals, 0, &mirror->base.db));
     FTK_TRY(kiln_txn_begin(mirror->base.db, KILN_WRITE, &txn));
     if (utils_given(mirror->call, UTILS_SNAPSHOT))
@@ -145,10 +141,9 @@ mirror_fill(struct mirror *mirror, const struct plan *plan, const char *dir)
         FTK_TRY(mirror__collections_copy(mirror, txn));
     }
     if (plan->flags & FIELDS) {
-        FTK_TRY(mirror__schema_fetch(mirror));
-        if (plan->flags & GUESSES)
-            FTK_TRY(mirror__guesses_fetch(mirror));
-        FTK_TRY(client_mirror_fill(&mirror->copy, txn, plan->flags & (SCHEMA | TEXTS | SETTINGS)));
+        FTK_TRY(load_sender_schema_fetch(&mirror->to));
+        FTK_TRY(
+            client_mirror_fill(&mirror->to.copy, txn, plan->flags & (SCHEMA | TEXTS | SETTINGS)));
     }
     if (plan->fetch != NULL)
         FTK_TRY(plan->fetch(mirror, txn));
@@ -162,24 +157,14 @@ out:
 static void
 mirror_release(struct mirror *mirror)
 {
-    struct ftk_buffer *buffers[] = {
-        &mirror->defined, &mirror->key,   &mirror->ids,       &mirror->items,       &mirror->text,
-        &mirror->tables,  &mirror->types, &mirror->head_open, &mirror->heads_ended, &mirror->heads};
-
-    mirror__rounds_close(mirror);
-    mirror__relay_discard(mirror);
-    kiln_record_free(mirror->row);
     client_snapshot_release(&mirror->snapshot);
     kiln_client_session_close(mirror->session);
-    kiln_client_loader_close(mirror->loader);
-    kiln_client_batch_free(mirror->batch);
+    load_sender_release(&mirror->to);
     kiln_client_reply_free(mirror->listing);
     kiln_client_reply_free(mirror->fetched);
-    client_mirror_release(&mirror->copy);
-    partition_schema_release(&mirror->schema);
-    partition_map_release(&mirror->map);
-    for (size_t i = 0; i < sizeof(buffers) / sizeof(buffers[0]); i++)
-        ftk_buffer_release(buffers[i]);
+    ftk_buffer_release(&mirror->key);
+    ftk_buffer_release(&mirror->ids);
+    ftk_buffer_release(&mirror->tables);
     if (mirror->base.db != NULL)
         (void)kiln_close(mirror->base.db); /* it is discarded */
 }
@@ -233,26 +218,26 @@ attempts(const struct utils_call *call, const struct plan *plan, kiln_client *cl
          const char *database, const char *dir)
 {
     bool reads = plan->send == NULL;
-    /* It depends on what it reads.  A load does too, but has printed and committed by then. */
-    bool depends = (plan->fetch != NULL && call->command->run != utils_record_load) ||
-                   call->command->run == utils_sql;
+    bool depends = plan->fetch != NULL || call->command->run == utils_sql; /* on what it reads */
 
     for (uint64_t count = 1;; count++) {
-        struct mirror mirror = {.base.commit = changes_send,
-                                .call = call,
-                                .client = client,
-                                .database = database,
-                                .attempt = count,
-                                .options = KILN_CLIENT_CALL_INIT,
-                                .send = plan->send,
-                                .may_repeat = depends && count < ATTEMPTS_MAX &&
-                                              !utils_given(call, UTILS_FILE)};
+        struct mirror mirror = {
+            .base.commit = changes_send,
+            .call = call,
+            .to = {.client = client,
+                   .options = KILN_CLIENT_CALL_INIT,
+                   .messages = stderr,
+                   .id_remedy = call->command->run == utils_record_put ? "omit \"$id\"" : NULL},
+            .database = database,
+            .attempt = count,
+            .send = plan->send,
+            .may_repeat = depends && count < ATTEMPTS_MAX && !utils_given(call, UTILS_FILE)};
         uint64_t random;
         int result;
 
-        mirror.options.flags = reads && utils_given(call, UTILS_STALE) ? KILN_CLIENT_STALE : 0;
+        mirror.to.options.flags = reads && utils_given(call, UTILS_STALE) ? KILN_CLIENT_STALE : 0;
         if (utils_given(call, UTILS_TIMEOUT) && call->command->run != utils_index_wait)
-            mirror.options.timeout_ms = (uint32_t)call->timeout_ms;
+            mirror.to.options.timeout_ms = (uint32_t)call->timeout_ms;
         result = attempt(&mirror, plan, dir);
         if (!mirror.base.repeats)
             return result;
@@ -305,16 +290,7 @@ utils_mirror_run(const struct utils_call *call, struct kiln_client *client, cons
         utils_complain(call, "%s", refusal != NULL ? refusal : "the database is partitioned");
         return UTILS_USAGE;
     }
+    load_interrupt_set(utils_interrupted);
     return plan->flags & ON_DISK ? on_disk_run(call, plan, client, database)
                                  : attempts(call, plan, client, database, NULL);
-}
-
-int
-utils_mirror_relay_run(const struct utils_call *call, const struct utils_relay *relay)
-{
-    static const struct plan plan = {"record load", 0, mirror__relay_fetch, mirror__load_send};
-    struct mirror mirror = {
-        .base.commit = changes_send, .call = call, .send = plan.send, .relay = relay};
-
-    return attempt(&mirror, &plan, NULL);
 }

@@ -7,26 +7,13 @@
 
 enum { POLL_NS = 100 * 1000 * 1000 };
 
-ftk_status
-mirror__schema_fetch(struct mirror *mirror)
-{
-    ftk_status rc;
-
-    partition_schema_release(&mirror->schema);
-    partition_map_release(&mirror->map);
-    FTK_TRY(client_map_fetch(mirror->client, &mirror->options, &mirror->map));
-    rc = partition_schema_decode(ftk_buffer_span(&mirror->map.schema), &mirror->schema);
-out:
-    return rc;
-}
-
 /* ---- the listing ---- */
 
 ftk_status
 mirror__listing_fetch(struct mirror *mirror)
 {
-    MIRROR_ADD(mirror, mirror__text("SCHEMA"));
-    return mirror__split(mirror, &mirror->listing);
+    LOAD_ADD(&mirror->to, load_text("SCHEMA"));
+    return load_sender_split(&mirror->to, &mirror->listing);
 }
 
 /* A missing member reads as null. */
@@ -74,17 +61,14 @@ utils_mirror_count(const struct utils_mirror *base, const char *name, bool is_co
     const kiln_reply *row =
         mirror__row(mirror__of_const(base), is_container ? "containers" : "collections", name);
 
-    if (mirror__of_const(base)->relay != NULL)
-        return mirror__of_const(base)->relayed_count;
     return (uint64_t)member_of(row, is_container ? "records" : "keys")->integer;
 }
 
 const char *
 utils_mirror_key_name(const struct utils_mirror *base, const char *name)
 {
-    const struct partition_schema *schema = &mirror__of_const(base)->schema;
-    const struct partition_container *container =
-        partition_container_find(schema, mirror__text(name));
+    const struct partition_schema *schema = &mirror__of_const(base)->to.schema;
+    const struct partition_container *container = partition_container_find(schema, load_text(name));
 
     return container != NULL && container->key != 0
                ? partition_field_of(schema, container->key)->name
@@ -194,8 +178,8 @@ mirror__key_names_store(const struct mirror *mirror, kiln_txn *txn)
 {
     ftk_status rc = FTK_OK;
 
-    for (uint32_t i = 0; i < mirror->schema.container_count && rc == FTK_OK; i++) {
-        const char *container = mirror->schema.containers[i].name;
+    for (uint32_t i = 0; i < mirror->to.schema.container_count && rc == FTK_OK; i++) {
+        const char *container = mirror->to.schema.containers[i].name;
         const char *key = utils_mirror_key_name(&mirror->base, container);
 
         if (key != NULL)
@@ -217,7 +201,7 @@ mirror__key_name(const struct mirror *mirror, kiln_txn *txn, const char *contain
 
     (void)snprintf(name, KILN_NAME_MAX + 1, "%s", own != NULL ? own : "");
     if (mirror->call->command->run != utils_import ||
-        partition_container_find(&mirror->schema, mirror__text(container)) != NULL)
+        partition_container_find(&mirror->to.schema, load_text(container)) != NULL)
         return FTK_OK;
     FTK_TRY(kiln_coll_open(txn, EXPORT_PARTITION_KEYS, 0, &coll));
     FTK_TRY(kiln_get(txn, coll, row, key_row(container, row), &value));
@@ -250,9 +234,9 @@ mirror__collections_copy(struct mirror *mirror, kiln_txn *txn)
 }
 
 bool
-mirror__awaits_import(void *context, const char *container)
+mirror__awaits_import(void *sender, const char *container)
 {
-    const struct mirror *mirror = context;
+    const struct mirror *mirror = (const void *)((char *)sender - offsetof(struct mirror, to));
 
     return mirror->call->command->run == utils_import && !mirror__is_declared(mirror, container) &&
            utils_mirror_key_name(&mirror->base, container) != NULL &&
@@ -262,5 +246,5 @@ mirror__awaits_import(void *context, const char *container)
 ftk_status
 mirror__fields_copy(struct mirror *mirror, kiln_txn *txn)
 {
-    return client_mirror_fill(&mirror->copy, txn, CLIENT_MIRROR_FIELDS);
+    return client_mirror_fill(&mirror->to.copy, txn, CLIENT_MIRROR_FIELDS);
 }

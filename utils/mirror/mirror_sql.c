@@ -35,8 +35,8 @@ utils_mirror_sql_begin(struct utils_mirror *base)
     ftk_status rc;
 
     options.flags = KILN_CLIENT_WRITE;
-    options.timeout_ms = mirror->options.timeout_ms;
-    FTK_TRY(kiln_client_session_open(mirror->client, &options, &mirror->session));
+    options.timeout_ms = mirror->to.options.timeout_ms;
+    FTK_TRY(kiln_client_session_open(mirror->to.client, &options, &mirror->session));
     rc = kiln_client_session_sql(mirror->session, "BEGIN", NULL, 0, &reply);
 out:
     kiln_client_reply_free(reply);
@@ -52,19 +52,20 @@ utils_mirror_sql(struct utils_mirror *base, kiln_slice text, const struct utils_
     kiln_reply *page = NULL;
     ftk_status rc;
 
-    ftk_buffer_clear(&mirror->text);
-    ftk_buffer_add(&mirror->text, text.data, text.size);
-    ftk_buffer_u8(&mirror->text, 0);
-    FTK_TRY(ftk_buffer_status(&mirror->text));
+    ftk_buffer_clear(&mirror->to.text);
+    ftk_buffer_add(&mirror->to.text, text.data, text.size);
+    ftk_buffer_u8(&mirror->to.text, 0);
+    FTK_TRY(ftk_buffer_status(&mirror->to.text));
     if (mirror->session != NULL) {
-        rc = client_session_run(mirror->session, (const char *)mirror->text.bytes, &binder, &page);
+        rc = client_session_run(mirror->session, (const char *)mirror->to.text.bytes, &binder,
+                                &page);
         base->repeats = rc == FTK_CONFLICT && mirror->may_repeat;
         FTK_TRY(rc);
         rc = page_take(rows, page, true);
         goto out;
     }
-    FTK_TRY(client_cursor_open(mirror->client, (const char *)mirror->text.bytes, &binder,
-                               &mirror->options, &cursor));
+    FTK_TRY(client_cursor_open(mirror->to.client, (const char *)mirror->to.text.bytes, &binder,
+                               &mirror->to.options, &cursor));
     do {
         const bool is_first = page == NULL;
 

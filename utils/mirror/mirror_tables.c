@@ -6,8 +6,8 @@
  * *texts* of its schema.  An import sends them in the schema change that creates the containers.
  * Its rows are then loaded as records, so no trigger runs.
  */
+#include "load/base/kiln_value.h"
 #include "sql/sql_partitions.h"
-#include "utils/formats/kiln_value.h"
 #include "utils/mirror/mirror_internal.h"
 
 /* docs/reference/format.md, 2.8 */
@@ -28,8 +28,8 @@ struct planning {
 static bool
 has_text(const struct mirror *mirror, const char *letter, struct ftk_span key)
 {
-    for (uint32_t i = 0; i < mirror->schema.text_count; i++) {
-        const struct ftk_span own = mirror->schema.texts[i].key;
+    for (uint32_t i = 0; i < mirror->to.schema.text_count; i++) {
+        const struct ftk_span own = mirror->to.schema.texts[i].key;
 
         if (own.bytes[0] == (uint8_t)letter[0] &&
             ftk_bytes_compare(own.bytes + 1, own.size - 1, key.bytes, key.size) == 0)
@@ -41,7 +41,7 @@ has_text(const struct mirror *mirror, const char *letter, struct ftk_span key)
 bool
 mirror__is_declared(const struct mirror *mirror, const char *container)
 {
-    return has_text(mirror, SQL_TEXT_DECLARATION, mirror__text(container));
+    return has_text(mirror, SQL_TEXT_DECLARATION, load_text(container));
 }
 
 /* One of the texts of an object's value.  It is empty if the value has fewer. */
@@ -49,11 +49,11 @@ static struct ftk_span
 object_part(struct ftk_span value, int number)
 {
     struct ftk_reader reader = {.left = value};
-    struct ftk_span text = mirror__text("");
+    struct ftk_span text = load_text("");
 
     for (int i = 0; i <= number; i++) {
         if (reader.left.size == 0)
-            return mirror__text("");
+            return load_text("");
         text = ftk_reader_span(&reader, strnlen((const char *)reader.left.bytes, reader.left.size));
         if (reader.left.size > 0)
             (void)ftk_reader_u8(&reader);
@@ -65,24 +65,6 @@ static bool
 is_of_kind(struct ftk_span key, const char *kind)
 {
     return key.size >= strlen(kind) && memcmp(key.bytes, kind, strlen(kind)) == 0;
-}
-
-ftk_status
-mirror__triggers_refuse(const struct mirror *mirror, const char *table)
-{
-    for (uint32_t i = 0; i < mirror->schema.text_count; i++) {
-        const struct partition_text *text = &mirror->schema.texts[i];
-        const struct ftk_span owner = object_part(text->value, OBJECT_OWNER);
-
-        if (is_of_kind(text->key, SQL_TEXT_OBJECT "trigger/") && owner.size == strlen(table) &&
-            sqlite3_strnicmp((const char *)owner.bytes, table, (int)owner.size) == 0)
-            return FTK_FAIL(FTK_UNSUPPORTED,
-                            "a load into a partitioned database cannot apply the constraints and "
-                            "triggers of table %.64s; drop the triggers for the load, or use "
-                            "INSERT",
-                            table);
-    }
-    return FTK_OK;
 }
 
 /* Visit the objects that only the mirror has.  A counter is omitted, because a table with
@@ -156,15 +138,15 @@ statement_try(struct planning *planning, struct ftk_span statement)
 
     if (planning->session == NULL) {
         options.flags = KILN_CLIENT_WRITE;
-        options.timeout_ms = mirror->options.timeout_ms;
-        FTK_TRY(kiln_client_session_open(mirror->client, &options, &planning->session));
-        FTK_TRY(statement_try(planning, mirror__text("BEGIN")));
+        options.timeout_ms = mirror->to.options.timeout_ms;
+        FTK_TRY(kiln_client_session_open(mirror->to.client, &options, &planning->session));
+        FTK_TRY(statement_try(planning, load_text("BEGIN")));
     }
-    ftk_buffer_clear(&mirror->text);
-    ftk_buffer_add(&mirror->text, statement.bytes, statement.size);
-    ftk_buffer_u8(&mirror->text, 0);
-    FTK_TRY(ftk_buffer_status(&mirror->text));
-    rc = kiln_client_session_sql(planning->session, (const char *)mirror->text.bytes, NULL, 0,
+    ftk_buffer_clear(&mirror->to.text);
+    ftk_buffer_add(&mirror->to.text, statement.bytes, statement.size);
+    ftk_buffer_u8(&mirror->to.text, 0);
+    FTK_TRY(ftk_buffer_status(&mirror->to.text));
+    rc = kiln_client_session_sql(planning->session, (const char *)mirror->to.text.bytes, NULL, 0,
                                  &reply);
 out:
     kiln_client_reply_free(reply);
@@ -234,9 +216,9 @@ table_try(struct planning *planning, struct ftk_span declaration)
     if (!sql_declaration_is_flexible(declaration.bytes, declaration.size))
         return statement_try(planning, declaration);
     declaration.size -= strlen(SQL_FLEXIBLE_MARK);
-    FTK_TRY(statement_try(planning, mirror__text("PRAGMA flexible_types = ON")));
+    FTK_TRY(statement_try(planning, load_text("PRAGMA flexible_types = ON")));
     FTK_TRY(statement_try(planning, declaration));
-    rc = statement_try(planning, mirror__text("PRAGMA flexible_types = OFF"));
+    rc = statement_try(planning, load_text("PRAGMA flexible_types = OFF"));
 out:
     return rc;
 }
@@ -316,12 +298,13 @@ text_add(struct planning *planning, const char *letter, struct ftk_span owner, s
 {
     struct mirror *mirror = planning->mirror;
 
-    ftk_buffer_clear(&mirror->text);
-    ftk_buffer_add(&mirror->text, letter, 1);
-    ftk_buffer_add(&mirror->text, key.bytes, key.size);
-    client_batch_sql_schema(mirror->batch, "TEXT", owner, ftk_buffer_span(&mirror->text), value);
+    ftk_buffer_clear(&mirror->to.text);
+    ftk_buffer_add(&mirror->to.text, letter, 1);
+    ftk_buffer_add(&mirror->to.text, key.bytes, key.size);
+    client_batch_sql_schema(mirror->to.batch, "TEXT", owner, ftk_buffer_span(&mirror->to.text),
+                            value);
     planning->operations++;
-    return ftk_buffer_status(&mirror->text);
+    return ftk_buffer_status(&mirror->to.text);
 }
 
 static ftk_status
@@ -342,13 +325,13 @@ mirror__tables_add(struct mirror *mirror, kiln_txn *txn, size_t *count_out)
     for (size_t i = 0; i < mirror->tables.size / sizeof(*tables); i++) {
         FTK_TRY(kiln_container_name(txn, tables[i].container, name, sizeof(name)));
         FTK_TRY(declaration_get(txn, name, &declaration));
-        FTK_TRY(text_add(&planning, SQL_TEXT_DECLARATION, mirror__text(name), mirror__text(name),
+        FTK_TRY(text_add(&planning, SQL_TEXT_DECLARATION, load_text(name), load_text(name),
                          declaration));
         if (tables[i].id_field == 0)
             continue;
         FTK_TRY(kiln_field_name(txn, tables[i].id_field, field, sizeof(field)));
-        client_batch_sql_schema(mirror->batch, "ID", mirror__text(name), mirror__text(field),
-                                mirror__text(""));
+        client_batch_sql_schema(mirror->to.batch, "ID", load_text(name), load_text(field),
+                                load_text(""));
         planning.operations++;
     }
     rc = objects_visit(&planning, object_add);

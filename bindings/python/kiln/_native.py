@@ -160,20 +160,6 @@ KILN_VERSION_MAJOR = 0
 KILN_WRITE = 1
 
 
-class kiln_arrow_field(ct.Structure):
-    _fields_ = [
-        ("name", ct.c_char_p),
-        ("arrow_type", ct.c_char_p),
-        ("natural", ct.c_int),
-        ("is_column", ct.c_bool),
-        ("is_repeated", ct.c_bool),
-        ("may_round", ct.c_bool),
-        ("is_declared", ct.c_bool),
-        ("field", ct.c_uint32),
-        ("type", ct.c_int),
-    ]
-
-
 class kiln_arrow_input(ct.Structure):
     _fields_ = [
         ("stream", ct.c_void_p),
@@ -182,15 +168,6 @@ class kiln_arrow_input(ct.Structure):
         ("first_row", ct.c_uint64),
         ("threads", ct.c_uint32),
         ("flags", ct.c_uint32),
-    ]
-
-
-class kiln_arrow_rows(ct.Structure):
-    _fields_ = [
-        ("first", ct.c_uint64),
-        ("count", ct.c_size_t),
-        ("records", ct.c_void_p),
-        ("ids", ct.c_void_p),
     ]
 
 
@@ -265,6 +242,19 @@ class kiln_client_call(ct.Structure):
     ]
 
 
+class kiln_client_loading(ct.Structure):
+    _fields_ = [
+        ("container", ct.c_char_p),
+        ("reader", ct.c_void_p),
+        ("txn", ct.c_void_p),
+        ("sql", ct.c_void_p),
+        ("sql_calls", ct.c_void_p),
+        ("settings", ct.c_char_p),
+        ("committed", ct.c_uint64),
+        ("open", ct.c_uint64),
+    ]
+
+
 class kiln_client_options(ct.Structure):
     _fields_ = [
         ("size", ct.c_size_t),
@@ -279,18 +269,6 @@ class kiln_client_options(ct.Structure):
         ("tls_cert", ct.c_char_p),
         ("tls_key", ct.c_char_p),
         ("secret", ct.c_void_p),
-    ]
-
-
-class kiln_client_records(ct.Structure):
-    _fields_ = [
-        ("container", ct.c_char_p),
-        ("txn", ct.c_void_p),
-        ("rows", ct.c_void_p),
-        ("fields", ct.c_void_p),
-        ("field_count", ct.c_size_t),
-        ("taken", ct.c_size_t),
-        ("defines", ct.c_bool),
     ]
 
 
@@ -882,13 +860,8 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_archive_now": (ct.c_int, [ct.c_void_p]),
     "kiln_archive_prune": (ct.c_int, [ct.c_char_p, ct.c_void_p, ct.c_void_p]),
     "kiln_archive_to_dir": (ct.c_int, [ct.c_void_p, ct.c_char_p]),
-    "kiln_arrow_bind": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_uint32]),
     "kiln_arrow_close": (None, [ct.c_void_p]),
-    "kiln_arrow_fields": (ct.c_void_p, [ct.c_void_p, ct.c_void_p]),
-    "kiln_arrow_next": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p]),
     "kiln_arrow_open": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
-    "kiln_arrow_store": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p]),
-    "kiln_arrow_values": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p, ct.c_void_p]),
     "kiln_backup": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p]),
     "kiln_backup_info_read": (ct.c_int, [ct.c_char_p, ct.c_void_p]),
     "kiln_backup_verify": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
@@ -896,10 +869,8 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_check": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
     "kiln_checkpoint": (ct.c_int, [ct.c_void_p]),
     "kiln_client_attach": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p]),
-    "kiln_client_batch_clear": (None, [ct.c_void_p]),
     "kiln_client_batch_free": (None, [ct.c_void_p]),
     "kiln_client_batch_new": (ct.c_int, [ct.c_void_p]),
-    "kiln_client_batch_records": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
     "kiln_client_batch_words": (ct.c_int, [ct.c_void_p, ct.c_size_t, ct.c_void_p, ct.c_void_p]),
     "kiln_client_close": (None, [ct.c_void_p]),
     "kiln_client_create": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint32]),
@@ -909,7 +880,7 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_client_error": (ct.c_void_p, []),
     "kiln_client_feed_close": (None, [ct.c_void_p]),
     "kiln_client_feed_position": (ct.c_char_p, [ct.c_void_p]),
-    "kiln_client_is_table": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_void_p]),
+    "kiln_client_load": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p]),
     "kiln_client_loader_add": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
     "kiln_client_loader_close": (None, [ct.c_void_p]),
     "kiln_client_loader_flush": (ct.c_int, [ct.c_void_p]),
@@ -921,8 +892,6 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_client_reply_free": (None, [ct.c_void_p]),
     "kiln_client_session_close": (None, [ct.c_void_p]),
     "kiln_client_session_open": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p]),
-    "kiln_client_session_sql": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_void_p, ct.c_size_t,
-        ct.c_void_p]),
     "kiln_client_split": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p, ct.c_void_p]),
     "kiln_client_sql_close": (None, [ct.c_void_p]),
     "kiln_client_transact": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p, ct.c_void_p]),
@@ -1106,6 +1075,7 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_secret_stamp": (ct.c_uint64, [ct.c_char_p]),
     "kiln_settle": (ct.c_int, [ct.c_void_p, kiln_settle_progress, ct.c_void_p]),
     "kiln_sql_classify": (ct.c_int, [ct.c_char_p, ct.c_void_p]),
+    "kiln_sql_load_calls": (ct.c_void_p, []),
     "kiln_sql_text_writes": (ct.c_bool, [ct.c_char_p]),
     "kiln_stat_get": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
     "kiln_status_text": (ct.c_char_p, [ct.c_int]),
@@ -1138,19 +1108,18 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
 }
 
 # Only libkiln-client, libkiln-cluster or libkiln-sql has these.
-OPTIONAL = {"kiln_client_attach", "kiln_client_batch_clear", "kiln_client_batch_free",
-    "kiln_client_batch_new", "kiln_client_batch_records", "kiln_client_batch_words",
-    "kiln_client_close", "kiln_client_create", "kiln_client_db_release", "kiln_client_db_use",
-    "kiln_client_drop", "kiln_client_error", "kiln_client_feed_close", "kiln_client_feed_position",
-    "kiln_client_is_table", "kiln_client_loader_add", "kiln_client_loader_close",
-    "kiln_client_loader_flush", "kiln_client_loader_open", "kiln_client_open",
-    "kiln_client_partitions", "kiln_client_query_arrow", "kiln_client_reply_free",
-    "kiln_client_session_close", "kiln_client_session_open", "kiln_client_session_sql",
+OPTIONAL = {"kiln_client_attach", "kiln_client_batch_free", "kiln_client_batch_new",
+    "kiln_client_batch_words", "kiln_client_close", "kiln_client_create", "kiln_client_db_release",
+    "kiln_client_db_use", "kiln_client_drop", "kiln_client_error", "kiln_client_feed_close",
+    "kiln_client_feed_position", "kiln_client_load", "kiln_client_loader_add",
+    "kiln_client_loader_close", "kiln_client_loader_flush", "kiln_client_loader_open",
+    "kiln_client_open", "kiln_client_partitions", "kiln_client_query_arrow",
+    "kiln_client_reply_free", "kiln_client_session_close", "kiln_client_session_open",
     "kiln_client_split", "kiln_client_sql_close", "kiln_client_transact", "kiln_client_watch_open",
     "kiln_client_watch_page", "kiln_client_where", "kiln_node_add", "kiln_node_add_read_replica",
     "kiln_node_close", "kiln_node_db", "kiln_node_db_drop", "kiln_node_db_import",
     "kiln_node_db_next", "kiln_node_db_restore", "kiln_node_demote", "kiln_node_info",
     "kiln_node_lead", "kiln_node_members", "kiln_node_open", "kiln_node_promote",
-    "kiln_node_reload", "kiln_node_remove", "kiln_sql_classify", "kiln_sql_text_writes",
-    "kiln_token_wait", "kiln_txn_begin_after", "kiln_txn_begin_linearizable",
-    "kiln_txn_commit_token"}
+    "kiln_node_reload", "kiln_node_remove", "kiln_sql_classify", "kiln_sql_load_calls",
+    "kiln_sql_text_writes", "kiln_token_wait", "kiln_txn_begin_after",
+    "kiln_txn_begin_linearizable", "kiln_txn_commit_token"}

@@ -78,11 +78,8 @@ class Session:
         With `txn`, it runs to its end inside that transaction, which the session then leaves.
         """
 
-    def run_items(self, text: str, items: int, set_count: int, done: int, /) -> None:
-        """Run a statement for each set of the kiln_items at an address, without the GIL.
-
-        The size_t at the address `done` receives the number of sets that have succeeded.
-        """
+    def load(self, function: int, loading: int, /) -> int:
+        """Call kiln_client_load with this session, without the GIL, and return its status."""
 
     def interrupt(self) -> None:
         """Any thread may call it."""

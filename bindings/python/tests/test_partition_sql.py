@@ -567,7 +567,7 @@ class PartitionSql(OneNode):
         self.client.sql("INSERT INTO users(id, email) VALUES (1, 'a')")
         status, output = self.kiln("record", "load", self.url, "stock", text='{"sku":"a","n":-1}')
         self.assertEqual(status, 1)
-        self.assertIn("cannot apply the constraints", output)
+        self.assertIn("CHECK constraint failed", output)
         for words in ("backup", self.url, "saved"), ("restore", self.url + "2", "saved"):
             status, output = self.kiln(*words)
             self.assertEqual(status, 0, output)

@@ -516,7 +516,8 @@ row_drop(struct mend *mend, const uint8_t key[5], const char *why)
     size_t size;
     ftk_status rc;
 
-    tell(mend, (kiln_loss){.kind = KILN_LOSS_DEFINITION}, "dropped: %s", why);
+    if (key[0] != DICT_KIND_COLUMNS) /* a task makes such a list again */
+        tell(mend, (kiln_loss){.kind = KILN_LOSS_DEFINITION}, "dropped: %s", why);
     FTK_TRY(kiln_value_read(mend->txn, mend->coll, key, 5, 0, row, sizeof(row), &size));
     if (key[0] == DICT_KIND_SETTINGS && size == sizeof(row) &&
         ((const struct dict_settings_row *)row)->flags != 0) {
@@ -560,7 +561,7 @@ indexes_sift(struct mend *mend)
     for (uint32_t i = 0; rc == FTK_OK && i < dict->index_count; i++) {
         const struct dict_index *index = dict->indexes[i];
         if (index != NULL && (index->total || i >= DICT_FORMAT_ANY_INDEXES))
-            FTK_TRY(dict_format_require(mend->txn, mend->coll, DICT_FORMAT));
+            FTK_TRY(dict_format_require(mend->txn, mend->coll, DICT_FORMAT_TOTAL));
         if (index == NULL || !has_made_up_field(mend, index))
             continue;
         snprintf(why, sizeof(why), "index '%s' has a field whose type is lost", index->name);

@@ -10,6 +10,7 @@
 #include "engine/records/check/records_check.h"
 #include "engine/records/expiry/expiry.h"
 #include "engine/records/schema/records_schema.h"
+#include "engine/records/store/records_columns.h"
 #include "engine/records/store/task.h"
 #include "ftk/bytes.h"
 
@@ -21,6 +22,7 @@ struct mend {
     uint64_t id_lost;     /* the highest of those of which something is taken out; 0: none */
     uint32_t kept_of;     /* the last container of which a part was kept */
     uint32_t index;       /* that is being built */
+    bool is_unlisted;     /* an older list of columns, or an older record, has come back */
 };
 
 /* ---- what a loss means ----------------------------------------------------------------------- */
@@ -80,6 +82,8 @@ record_try(struct mend *mend, const struct dict_container *container, kiln_curso
         mend->version_max = mend->record.stored.version;
     FTK_TRY(record_check_texts(&mend->record));
     FTK_TRY(dict_record_scope_check(state->dict, container->number, &mend->record));
+    mend->is_unlisted |=
+        container->columns == NULL || !column_list_covers(container->columns, &mend->record);
     rc = index_scan_values(&state->scan, state->dict, dict_plan_of(state->dict, container),
                            &mend->record);
 out:
@@ -387,6 +391,8 @@ records_mend(kiln_txn *txn, const struct extension_mend_calls *calls)
         FTK_TRY(records_enter_write(txn, &mend.state));
     }
     FTK_TRY(expiry_repair(mend.state, calls));
+    if (mend.is_unlisted)
+        FTK_TRY(records_columns_start(mend.state, true));
     rc = sweep_restart(mend.state, calls->lost);
 out:
     record_release(&mend.record);

@@ -22,6 +22,7 @@
  *      'C'   5         container
  *      'F'   5         field
  *      'I'   5         index
+ *      'L'   5         columns of the container with this number (from DICT_FORMAT_COLUMNS on)
  *      'S'   5         settings of the container with this number; none: no versions, no defaults
  *      'T'   5         traits of the index with this number (from data format 6 on); none: all
  *      'T'   5         with DICT_INFERRED_BIT in the number: the type of the field with the other
@@ -30,8 +31,9 @@
  *    Header row, 32 bytes:
  *      OFFSET SIZE FIELD            MEANING
  *      0      4    format           DICT_FORMAT_FIRST; DICT_FORMAT_ANY from the first field of type
- *                                   any, computed field or mark (3) on; DICT_FORMAT from the first
- *                                   total index, or index beyond DICT_FORMAT_ANY_INDEXES, on
+ *                                   any, computed field or mark (3) on; DICT_FORMAT_TOTAL from the
+ *                                   first total index, or index beyond DICT_FORMAT_ANY_INDEXES, on;
+ *                                   DICT_FORMAT_COLUMNS from the first row of columns on
  *      4      4    field_gaps       so many numbers below field_next that no field has
  *      8      8    version          grows by one with every change of the dictionary
  *      16     4    field_next       the next number of a field ...
@@ -49,7 +51,8 @@
  *      0      1    form             DICT_ROW_FORM
  *      1      1    flags            1 dropped: it has no name, and readers skip its items;
  *                                   2 local to a container (from data format 5 on); never both;
- *                                   4 computed, only with 2
+ *                                   4 computed, only with 2; 8 narrow, only with the type any:
+ *                                   its columns have the base type, or that of their traits
  *      2      1    type             kiln_type (frozen: 1 text, 2 int, 3 double, 4 bool, 5 bytes,
  *                                   6 date-time, 7 group), or 8 any plus 16 times its base type
  *      3      1    name_bytes
@@ -60,7 +63,7 @@
  *      0      1    form             DICT_ROW_FORM; DICT_INDEX_FORM_TEXT if a part has a transform
  *      1      1    state            0 ready, 1 building, 2 suspended, 3 failed (7)
  *      2      1    flags            1 unique; 2 it was ready, and is being rebuilt; 4 total
- *                                   (kiln_frontend.h), from DICT_FORMAT on
+ *                                   (kiln_frontend.h), from DICT_FORMAT_TOTAL on
  *      3      1    part_count       1..16
  *      4      2    text_limit       bytes of key that one text or bytes part may take (4)
  *      6      2    test_count       of its condition, 0..64; 0 unless it is total
@@ -84,6 +87,18 @@
  *                  field       varint
  *                  type        of a comparison only, as the next one: 1 byte, 1..6
  *                  value       text, bytes: a varint of size, and the bytes; else 8 bytes
+ *
+ *    Columns row (dict/column_list.h):
+ *      0      1    form             DICT_ROW_FORM
+ *      1      1    flags            1 it is complete
+ *      2           count            a varint
+ *                  count paths, each:
+ *                  field       varint
+ *                  place       varint: twice the number of its parent, plus 1 if it is repeated
+ *                  first id    varint: see kiln_column_info
+ *                  then traits up to the end, each:
+ *                  field       varint
+ *                  type, flags and origin (kiln_columns.h), 1 byte each
  *
  *    Settings row:
  *      0      1    form             DICT_ROW_FORM
@@ -211,6 +226,7 @@
  *      'B'   index      build it; or, when that has failed, say why and free its entries
  *      'C'   container  it is dropped: free its collection
  *      'I'   index      it is dropped: free its collection
+ *      'L'   zero       complete the lists of columns
  *      'P'   container  it is dropped: free the collection of its parts
  *      'S'   zero       sweep the items of dropped fields out of the records
  *
@@ -246,7 +262,10 @@
 /* 2. */
 #define DICT_FORMAT_FIRST 1u
 #define DICT_FORMAT_ANY 2u
-#define DICT_FORMAT 3u
+#define DICT_FORMAT_TOTAL 3u
+#define DICT_FORMAT_COLUMNS 4u
+#define DICT_FORMAT DICT_FORMAT_COLUMNS
+#define DICT_COLUMNS_COMPLETE 1u
 #define DICT_FORMAT_ANY_INDEXES 1024u
 #define DICT_INFERRED_BIT 0x80000000u
 #define DICT_ROW_FORM 1u
@@ -259,6 +278,7 @@ enum {
     DICT_KIND_CONTAINER = 'C',
     DICT_KIND_FIELD = 'F',
     DICT_KIND_INDEX = 'I',
+    DICT_KIND_COLUMNS = 'L',
     DICT_KIND_SETTINGS = 'S',
     DICT_KIND_TRAITS = 'T'
 };
@@ -272,6 +292,7 @@ static_assert(KILN_INDEX_READY == 0 && KILN_INDEX_BUILDING == 1 && KILN_INDEX_SU
                   KILN_INDEX_FAILED == 3,
               "frozen");
 enum { DICT_FIELD_DROPPED = 1, DICT_FIELD_LOCAL = 2, DICT_FIELD_COMPUTED = 4 };
+enum { DICT_FIELD_NARROW = 8 };
 enum { DICT_FIELD_BASE_SHIFT = 4 };
 enum { DICT_FIELD_OWNER_BYTES = 4 };
 
@@ -431,6 +452,7 @@ enum {
     TASK_KIND_BUILD = 'B',
     TASK_KIND_CONTAINER = 'C',
     TASK_KIND_INDEX = 'I',
+    TASK_KIND_COLUMNS = 'L',
     TASK_KIND_PARTS = 'P',
     TASK_KIND_SWEEP = 'S'
 };

@@ -450,6 +450,7 @@ ftk_status
 dict_rename_field(struct dict *dict, uint32_t number, const char *text)
 {
     const bool computed = dict_field_is_computed(dict, number);
+    const bool narrow = dict_field_is_narrow(dict, number);
     struct dict_name *name;
     ftk_status rc;
 
@@ -458,9 +459,22 @@ dict_rename_field(struct dict *dict, uint32_t number, const char *text)
         dict, name_key(DICT_KIND_FIELD, dict_field_container(dict, number), text, strlen(text)),
         text, number, &name));
     name->computed = computed;
+    name->narrow = narrow;
     FTK_TRY(dict_map_put(&dict->fields, number, &name->entry));
     dict_entry_retain(&name->entry);
 out:
+    return rc;
+}
+
+/* Earlier versions share the field's name, so it gets a new one. */
+ftk_status
+dict_field_narrow_set(struct dict *dict, uint32_t number, bool narrow)
+{
+    const ftk_status rc = dict_rename_field(dict, number, dict_field_name(dict, number));
+
+    FTK_ASSERT(dict->types.types[number] == KILN_ANY);
+    if (rc == FTK_OK)
+        ((struct dict_name *)dict_map_get(&dict->fields, number))->narrow = narrow;
     return rc;
 }
 
@@ -509,6 +523,7 @@ container_end(struct dict_entry *entry)
     dict_entry_release(&container->named->entry);
     if (container->plan != NULL)
         dict_entry_release(&container->plan->entry);
+    column_list_release(container->columns);
 }
 
 /* Put one that is as the model, with this plan, which is moved.  named is the dictionary's. */
@@ -538,6 +553,8 @@ container_put(struct dict *dict, const struct dict_container *model, struct inde
     dict_entry_retain(&container->named->entry);
     container->name = container->named->name;
     container->plan = plan;
+    if ((container->columns = model->columns) != NULL)
+        dict_entry_retain(&container->columns->entry);
     rc = dict_map_put(&dict->containers, container->number, &container->entry);
     if (rc != FTK_OK)
         dict_entry_release(&container->entry);
@@ -561,20 +578,46 @@ out:
     return rc;
 }
 
+/* All but the references, which other threads count. */
+static struct dict_container
+container_model(const struct dict_container *old)
+{
+    return (struct dict_container){.number = old->number,
+                                   .position = old->position,
+                                   .named = old->named,
+                                   .coll = old->coll,
+                                   .plan = old->plan,
+                                   .columns = old->columns,
+                                   .versions = old->versions,
+                                   .defaults = old->defaults};
+}
+
+static ftk_status
+container_replace(struct dict *dict, const struct dict_container *model)
+{
+    if (model->plan != NULL)
+        dict_entry_retain(&model->plan->entry);
+    return container_put(dict, model, model->plan);
+}
+
 ftk_status
 dict_set_settings(struct dict *dict, uint32_t number, const struct dict_settings *settings)
 {
-    const struct dict_container *old = dict_container_of(dict, number);
-    const struct dict_container model = {.number = number,
-                                         .position = old->position,
-                                         .named = old->named,
-                                         .coll = old->coll,
-                                         .versions = settings->versions,
-                                         .defaults = settings->defaults};
+    struct dict_container model = container_model(dict_container_of(dict, number));
 
-    if (old->plan != NULL)
-        dict_entry_retain(&old->plan->entry);
-    return container_put(dict, &model, old->plan);
+    model.versions = settings->versions;
+    model.defaults = settings->defaults;
+    return container_replace(dict, &model);
+}
+
+ftk_status
+dict_set_columns(struct dict *dict, uint32_t number, struct column_list *list)
+{
+    struct dict_container model = container_model(dict_container_of(dict, number));
+
+    dict->listed_count += model.columns == NULL;
+    model.columns = list;
+    return container_replace(dict, &model);
 }
 
 ftk_status
@@ -585,6 +628,7 @@ dict_remove_container(struct dict *dict, uint32_t number)
 
     FTK_ASSERT(container != NULL);
     FTK_TRY(name_remove(dict, container->named));
+    dict->listed_count -= container->columns != NULL;
     rc = dict_map_remove(&dict->containers, number);
 out:
     return rc;
@@ -593,20 +637,13 @@ out:
 ftk_status
 dict_rename_container(struct dict *dict, uint32_t number, const char *name)
 {
-    const struct dict_container *old = dict_container_of(dict, number);
-    struct dict_container model = {.number = number,
-                                   .position = old->position,
-                                   .coll = old->coll,
-                                   .versions = old->versions,
-                                   .defaults = old->defaults};
+    struct dict_container model = container_model(dict_container_of(dict, number));
     ftk_status rc;
 
-    FTK_TRY(name_remove(dict, old->named));
+    FTK_TRY(name_remove(dict, model.named));
     FTK_TRY(name_add(dict, name_key(DICT_KIND_CONTAINER, 0, name, strlen(name)), name, number,
                      &model.named));
-    if (old->plan != NULL)
-        dict_entry_retain(&old->plan->entry);
-    rc = container_put(dict, &model, old->plan);
+    rc = container_replace(dict, &model);
 out:
     return rc;
 }

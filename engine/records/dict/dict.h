@@ -20,6 +20,7 @@
 #include "engine/records/codec/keycode.h"
 #include "engine/records/codec/record.h"
 #include "engine/records/codec/records_format.h"
+#include "engine/records/dict/column_list.h"
 #include "engine/records/dict/dict_map.h"
 #include "engine/records/dict/index_plan.h"
 #include "engine/text/text_transform.h"
@@ -60,6 +61,7 @@ struct dict_name {
     uint32_t hash;      /* of kind and name */
     uint32_t name_bytes;
     bool computed;          /* of a field */
+    bool narrow;            /* of a KILN_ANY field: containers keep its base type, or their own */
     struct dict_name *next; /* another one with the same hash */
     char name[];
 };
@@ -94,6 +96,7 @@ struct dict_container {
     struct dict_name *named;
     kiln_coll coll;
     struct index_plan *plan; /* NULL: it has no index of its own (dict_plan_of) */
+    struct column_list *columns; /* NULL: it is from an earlier release, and has no list yet */
     bool versions;           /* its records have them */
     kiln_slice defaults;     /* a record body, behind this struct */
 };
@@ -115,6 +118,7 @@ struct dict {
     uint32_t *dropped_own;     /* ... and types.dropped */
     uint32_t field_capacity;
     uint32_t computed_count;
+    uint32_t listed_count;        /* containers that have a list of columns */
     uint32_t local_count;         /* fields that are local to a container */
     struct dict_map fields;       /* by number: struct dict_name */
     struct dict_map containers;   /* by number */
@@ -164,6 +168,9 @@ bool dict_field_is_hidden(const struct dict *dict, uint32_t container,
 /* The container that a field is local to; 0: it is shared, or there is no such field. */
 uint32_t dict_field_container(const struct dict *dict, uint32_t number);
 bool dict_field_is_computed(const struct dict *dict, uint32_t number);
+bool dict_field_is_narrow(const struct dict *dict, uint32_t number);
+/* The type of a field in a container (kiln_columns.h).  With container 0, the field's own. */
+kiln_type dict_column_type(const struct dict *dict, uint32_t container, uint32_t field);
 /* dict_scope.c.  The field that a name means in a container (0: the shared field); 0: none. */
 uint32_t dict_field_resolve(const struct dict *dict, uint32_t container, const char *name,
                             size_t name_bytes);
@@ -171,6 +178,9 @@ uint32_t dict_field_resolve(const struct dict *dict, uint32_t container, const c
 ftk_status dict_field_scope_check(const struct dict *dict, uint32_t container, uint32_t field);
 ftk_status dict_record_scope_check(const struct dict *dict, uint32_t container,
                                    const struct kiln_record *record);
+/* FTK_CORRUPT unless a complete list of columns covers the record. */
+ftk_status dict_columns_check(const struct dict_container *container,
+                              const struct kiln_record *record);
 /* FTK_CONSTRAINT if the container has a computed field. */
 ftk_status dict_computed_refuse(const struct dict *dict, uint32_t container);
 /* For error messages. */
@@ -195,6 +205,9 @@ ftk_status dict_add_field(struct dict *dict, uint32_t number, kiln_type type, ui
 void dict_field_computed_set(struct dict *dict, uint32_t number);
 /* Give a field the type KILN_ANY, with its present type as the base type. */
 void dict_field_widen(struct dict *dict, uint32_t number);
+ftk_status dict_field_narrow_set(struct dict *dict, uint32_t number, bool narrow);
+/* The container takes a reference to the list. */
+ftk_status dict_set_columns(struct dict *dict, uint32_t number, struct column_list *list);
 ftk_status dict_add_container(struct dict *dict, uint32_t number, kiln_coll coll, const char *name,
                               size_t name_bytes);
 /* model's number, coll and what describes the index; name, paths and tests are copied. */

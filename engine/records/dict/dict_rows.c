@@ -218,9 +218,10 @@ static kiln_type
 field_row_base(const struct dict_field_row *row)
 {
     unsigned base = row->type % 16 == KILN_ANY ? row->type >> DICT_FIELD_BASE_SHIFT : row->type;
+    unsigned flags = row->flags & ~(row->type > KILN_GROUP ? DICT_FIELD_NARROW : 0u);
 
     if (row->form != DICT_ROW_FORM || base > KILN_GROUP ||
-        (row->flags != 0 && (row->flags & ~DICT_FIELD_COMPUTED) != DICT_FIELD_LOCAL &&
+        (flags != 0 && (flags & ~(unsigned)DICT_FIELD_COMPUTED) != DICT_FIELD_LOCAL &&
          (row->flags != DICT_FIELD_DROPPED || row->name_bytes != 0)))
         return 0;
     return (kiln_type)base;
@@ -258,6 +259,8 @@ field_row(struct row_reader *reader)
         dict_field_widen(reader->dict, reader->number);
     if ((row->flags & DICT_FIELD_COMPUTED) != 0)
         dict_field_computed_set(reader->dict, reader->number);
+    if ((row->flags & DICT_FIELD_NARROW) != 0)
+        rc = dict_field_narrow_set(reader->dict, reader->number, true);
 out:
     return rc;
 }
@@ -481,6 +484,23 @@ settings_row(struct row_reader *reader)
     return rc != FTK_OK ? rc : dict_set_settings(reader->dict, reader->number, &settings);
 }
 
+static ftk_status
+columns_row(const struct row_reader *reader)
+{
+    const struct ftk_span row = {reader->at, (size_t)(reader->end - reader->at)};
+    struct column_list *list = NULL;
+    ftk_status rc = dict_container_of(reader->dict, reader->number) != NULL
+                        ? column_list_read(reader->dict, row, &list)
+                        : FTK_ANSWER(FTK_CORRUPT, "no such container");
+
+    if (rc == FTK_CORRUPT)
+        return row_fail(reader, "columns of container", "malformed row or number");
+    if (rc == FTK_OK)
+        rc = dict_set_columns(reader->dict, reader->number, list);
+    column_list_release(list);
+    return rc;
+}
+
 size_t
 dict_settings_row_put(uint8_t *row_bytes, const struct dict_settings *settings)
 {
@@ -558,6 +578,7 @@ row_read(struct row_reader *reader, const uint8_t *key, size_t key_bytes)
     case DICT_KIND_CONTAINER: return container_row(reader);
     case DICT_KIND_FIELD: return field_row(reader);
     case DICT_KIND_INDEX: return index_row(reader);
+    case DICT_KIND_COLUMNS: return columns_row(reader);
     case DICT_KIND_SETTINGS: return settings_row(reader);
     case DICT_KIND_TRAITS: return traits_row(reader);
     default: return FTK_FAIL(FTK_CORRUPT, "dictionary: unknown row kind %u", key[0]);
@@ -596,15 +617,16 @@ dict_load_or_blame(kiln_txn *txn, kiln_coll coll, uint8_t key_out[5], struct dic
     FTK_TRY(kiln_cursor_open(txn, coll, 0, &cursor));
     for (rc = kiln_cursor_first(cursor); rc == FTK_OK; rc = kiln_cursor_next(cursor)) {
         FTK_TRY(kiln_cursor_item(cursor, &key, &value));
-        if (value.size > sizeof(copy) || key.size > sizeof(key_copy)) {
+        const bool is_list = key.size > 0 && *(const uint8_t *)key.data == DICT_KIND_COLUMNS;
+
+        if ((value.size > sizeof(copy) && !is_list) || key.size > sizeof(key_copy)) {
             rc = FTK_FAIL(FTK_CORRUPT, "dictionary: invalid row of %zu bytes", value.size);
             goto out;
         }
         /* Reading a row opens collections: other calls on the transaction end the borrowing. */
-        memcpy(copy, value.data, value.size);
         memcpy(key_copy, key.data, key.size);
-        reader.at = copy;
-        reader.end = copy + value.size;
+        reader.at = is_list ? value.data : memcpy(copy, value.data, value.size);
+        reader.end = reader.at + value.size;
         FTK_TRY(row_read(&reader, key_copy, key.size));
     }
     if (rc != FTK_NOTFOUND)

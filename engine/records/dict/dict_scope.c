@@ -15,6 +15,22 @@ dict_field_resolve(const struct dict *dict, uint32_t container, const char *name
     return local != 0 ? local : dict_find(dict, DICT_KIND_FIELD, name, name_bytes);
 }
 
+bool
+dict_field_is_narrow(const struct dict *dict, uint32_t number)
+{
+    const struct dict_name *name = dict_map_get(&dict->fields, number);
+
+    return name != NULL && name->narrow;
+}
+
+kiln_type
+dict_column_type(const struct dict *dict, uint32_t container, uint32_t field)
+{
+    if (dict->types.types[field] != KILN_ANY || container == 0)
+        return (kiln_type)dict->types.types[field];
+    return column_list_type(dict, dict_container_of(dict, container)->columns, field);
+}
+
 ftk_status
 dict_field_scope_check(const struct dict *dict, uint32_t container, uint32_t field)
 {
@@ -48,6 +64,16 @@ dict_record_scope_check(const struct dict *dict, uint32_t container,
             rc = dict_field_scope_check(dict, container, field);
     }
     return rc;
+}
+
+ftk_status
+dict_columns_check(const struct dict_container *container, const struct kiln_record *record)
+{
+    const struct column_list *list = container->columns;
+
+    if (list == NULL || !list->complete || column_list_covers(list, record))
+        return FTK_OK;
+    return FTK_FAIL(FTK_CORRUPT, "the container's list of columns does not describe it");
 }
 
 ftk_status

@@ -211,14 +211,15 @@ field_define(struct reader *reader, const char *name, kiln_type type, kiln_field
 static ftk_status
 field_is_inferred(struct reader *reader, kiln_field field, bool *inferred_out)
 {
-    kiln_field_info info = {.size = sizeof(info)};
+    kiln_column_info column;
     uint32_t format_max = 0;
-    ftk_status rc = kiln_field_describe(reader->state->txn, field, &info);
+    ftk_status rc =
+        kiln_column_describe(reader->state->txn, reader->reading.container, field, &column);
 
     if (rc == FTK_OK)
         rc = kiln_dictionary_format(reader->state->txn, NULL, &format_max);
     extension_enter(reader->state->txn);
-    *inferred_out = (info.flags & KILN_FIELD_INFERRED) != 0 && format_max > DICT_FORMAT_FIRST;
+    *inferred_out = (column.flags & KILN_COLUMN_DECLARED) == 0 && format_max > DICT_FORMAT_FIRST;
     return rc;
 }
 
@@ -264,7 +265,7 @@ field_replace(struct reader *reader, const char *name, kiln_type type, kiln_fiel
 static kiln_type
 type_of(const struct reader *reader, kiln_field field)
 {
-    return (kiln_type)reader->state->dict->types.types[field];
+    return dict_column_type(reader->state->dict, reader->reading.container, field);
 }
 
 /*

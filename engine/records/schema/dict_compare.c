@@ -26,6 +26,8 @@ containers_compare(void *context, uint32_t number, const void *before, const voi
         strcmp(a->name, b->name) != 0 || a->defaults.size != b->defaults.size ||
         memcmp(a->defaults.data, b->defaults.data, a->defaults.size) != 0)
         comparison->each(comparison->context, number, 0, false);
+    else if (!column_lists_equal(a->columns, b->columns))
+        comparison->each(comparison->context, number, 0, true);
 }
 
 static bool
@@ -60,7 +62,7 @@ fields_compare(void *context, uint32_t number, const void *before, const void *a
     const struct dict_name *a = before, *b = after;
 
     if (a != NULL && b != NULL && a->container == b->container && a->computed == b->computed &&
-        strcmp(a->name, b->name) == 0)
+        a->narrow == b->narrow && strcmp(a->name, b->name) == 0)
         return;
     if (a != NULL)
         comparison->each(comparison->context, a->container, number, false);

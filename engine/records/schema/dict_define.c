@@ -4,6 +4,7 @@
 
 #include "engine/records/store/expiry_rows.h"
 #include "engine/records/schema/records_schema.h"
+#include "engine/records/store/records_columns.h"
 #include "engine/records/store/task.h"
 #include "ftk/bytes.h"
 
@@ -64,7 +65,8 @@ dict_field_row_write(struct records_txn *state, uint32_t number, bool dropped)
 
         return rc != FTK_OK ? rc : dict_row_put(state, DICT_KIND_FIELD, number, row, row_bytes);
     }
-    row->flags = name->computed ? DICT_FIELD_COMPUTED : 0;
+    row->flags =
+        (name->computed ? DICT_FIELD_COMPUTED : 0) | (name->narrow ? DICT_FIELD_NARROW : 0);
     if (types->types[number] == KILN_ANY)
         row->type = (uint8_t)(KILN_ANY | row->type << DICT_FIELD_BASE_SHIFT);
     row->name_bytes = (uint8_t)name->name_bytes;
@@ -208,6 +210,7 @@ container_define(kiln_txn *txn, void *context)
     struct definition *wanted = context;
     struct records_txn *state = wanted->state;
     size_t name_bytes = strlen(wanted->name);
+    struct column_list *list = NULL;
     kiln_coll coll;
     uint32_t number;
     ftk_status rc;
@@ -225,7 +228,14 @@ container_define(kiln_txn *txn, void *context)
         state->dict->container_next = number + 1;
     FTK_TRY(records_dict_changed(state, rc));
     wanted->number = number;
+    if (state->dict->listed_count + 1 < state->dict->containers.count ||
+        !records_columns_allowed(state, true))
+        goto out; /* it gets its list together with the others */
+    FTK_TRY(column_list_copy(state->dict, number, NULL, &list));
+    list->complete = true;
+    rc = records_columns_put(state, number, list);
 out:
+    column_list_release(list);
     return rc;
 }
 

@@ -91,6 +91,7 @@ kiln_field_describe(kiln_txn *txn, kiln_field field, kiln_field_info *info_inout
     info.container = dict_field_container(state->dict, field);
     extension_enter(txn); /* the public call has left the records layer */
     FTK_TRY(dict_field_inferred_get(state, field, &inferred));
+    inferred &= info.type != KILN_ANY || dict_field_is_narrow(state->dict, field);
     info.flags = (inferred ? KILN_FIELD_INFERRED : 0) |
                  (dict_field_is_computed(state->dict, field) ? KILN_FIELD_COMPUTED : 0);
     FTK_TRY(info_give(&info, END_OF(kiln_field_info, name), info_inout));

@@ -49,7 +49,7 @@ container_uses(struct records_txn *state, uint32_t number, uint32_t field, bool 
 
         *used_out = index != NULL && index->container == number && dict_index_uses(index, field);
     }
-    if (!*used_out) {
+    if (!*used_out && column_list_may_have(container->columns, field)) {
         rc = records_each(state, container, stop_at_field, &field);
         *used_out = rc == FTK_EXISTS;
     }
@@ -146,22 +146,36 @@ out:
     return rc;
 }
 
-/* Widen the field if the flags allow it.  Otherwise return the FTK_EXISTS that was just set. */
+/* Widen the container's column if the flags allow it.  Otherwise return the FTK_EXISTS
+ * that was just set. */
 static ftk_status
-widening_try(struct records_txn *state, uint32_t field, uint32_t flags)
+widening_try(struct records_txn *state, uint32_t container, uint32_t field, uint32_t flags)
 {
+    const bool infers = (flags & KILN_FIELD_INFERRED) != 0;
     struct ftk_error refusal;
-    bool allowed = true;
-    ftk_status rc = FTK_OK;
+    kiln_column_info column;
+    ftk_status rc;
 
     ftk_error_copy(&refusal, FTK_EXISTS);
-    if ((flags & KILN_FIELD_INFERRED) != 0)
-        FTK_TRY(dict_field_inferred_get(state, field, &allowed));
-    if (!allowed)
+    FTK_TRY(columns_describe(state, container, field, &column));
+    if (infers && (column.flags & KILN_COLUMN_DECLARED) != 0) {
         ftk_error_set(&refusal);
-    rc = allowed ? dict_field_type_widen(state, field) : refusal.status;
+        rc = refusal.status;
+    } else if (container == 0) {
+        rc = dict_field_type_widen(state, field, infers);
+    } else {
+        rc = columns_set(state, container, &(kiln_column_info){field, .type = KILN_ANY}, 1, NULL);
+    }
 out:
     return rc;
+}
+
+/* A narrow field has the type any, and to the shared dictionary also its base type. */
+static bool
+is_either(const struct dict *dict, uint32_t container, uint32_t field, kiln_type type)
+{
+    return dict_field_is_narrow(dict, field) &&
+           (type == KILN_ANY || (container == 0 && type == dict->types.bases[field]));
 }
 
 static ftk_status
@@ -172,21 +186,31 @@ field_ensure(struct records_txn *state, uint32_t container, const char *name, ki
     bool local = seen != 0 && dict_field_container(state->dict, seen) != 0;
     bool may_share = (flags & (KILN_FIELD_LOCAL | KILN_FIELD_COMPUTED)) == 0;
     bool widens = (flags & KILN_FIELD_WIDEN) != 0 && (local || may_share);
+    kiln_type own;
     ftk_status rc = FTK_OK;
 
     if (seen == 0)
         return dict_field_define(state, may_share ? 0 : container, name, type, flags, field_out);
     if (local && (flags & KILN_FIELD_COMPUTED) != 0 && !dict_field_is_computed(state->dict, seen))
         return FTK_FAIL(FTK_EXISTS, "field '%.80s' already exists, and is not computed", name);
-    if (state->dict->types.types[seen] == type && (local || may_share)) {
-        if ((flags & KILN_FIELD_INFERRED) == 0)
+    own = dict_column_type(state->dict, container, seen);
+    if (widens && own == KILN_ANY) {
+        if (container == 0 && (flags & KILN_FIELD_INFERRED) == 0)
+            rc = dict_field_type_widen(state, seen, false);
+    } else if ((own == type || (!widens && is_either(state->dict, container, seen, type))) &&
+               (local || may_share)) {
+        if ((flags & KILN_FIELD_INFERRED) == 0 && type != KILN_ANY)
             rc = dict_field_inferred_set(state, seen, false);
-    } else if (!widens || state->dict->types.types[seen] != KILN_ANY) {
+    } else {
         rc = replacement_check(state, container, seen, flags);
-        if (rc == FTK_OK)
+
+        /* A narrow field can have any type in this container, so programs still find it by name. */
+        if (rc == FTK_OK && widens && dict_field_is_narrow(state->dict, seen))
+            rc = columns_set(state, container, &(kiln_column_info){seen, .type = type}, 1, NULL);
+        else if (rc == FTK_OK)
             return dict_field_define(state, container, name, type, flags, field_out);
-        if (rc == FTK_EXISTS && widens)
-            rc = widening_try(state, seen, flags);
+        else if (rc == FTK_EXISTS && widens)
+            rc = widening_try(state, container, seen, flags);
     }
     *field_out = rc == FTK_OK ? seen : 0;
     return rc;
@@ -244,7 +268,7 @@ kiln_container_field_find(kiln_txn *txn, kiln_container container, const char *n
     if (field_out != NULL)
         *field_out = number;
     if (type_out != NULL)
-        *type_out = (kiln_type)state->dict->types.types[number];
+        *type_out = dict_column_type(state->dict, container, number);
 out:
     return extension_answer(txn, rc);
 }

@@ -4,9 +4,13 @@
  *
  * The former type becomes the base type, so the stored records stay valid.  Index keys depend on
  * the type, so every index with the field as a part is built again.
+ *
+ * A *narrow* field is widened only for the containers that need it.  The others keep the base type
+ * as that of their column, and the field stays inferred or declared.
  */
 #include "engine/records/schema/records_schema.h"
 #include "engine/records/store/index_traits.h"
+#include "engine/records/store/records_columns.h"
 
 /* ---- inferred types -------------------------------------------------------------------------- */
 
@@ -46,6 +50,7 @@ dict_field_inferred_set(struct records_txn *state, uint32_t field, bool inferred
 struct widening {
     struct records_txn *state;
     uint32_t field;
+    bool narrow;
 };
 
 static bool
@@ -84,16 +89,21 @@ widen(kiln_txn *txn, void *context)
 {
     const struct widening *wanted = context;
     struct records_txn *state = wanted->state;
+    const bool rekeys = state->dict->types.types[wanted->field] != KILN_ANY;
     struct dict *dict;
     ftk_status rc;
 
     FTK_TRY(records_dict_change(state));
     dict = state->dict;
-    dict_field_widen(dict, wanted->field);
+    if (rekeys)
+        dict_field_widen(dict, wanted->field);
+    FTK_TRY(dict_field_narrow_set(dict, wanted->field, wanted->narrow));
     FTK_TRY(dict_field_row_write(state, wanted->field, false));
-    FTK_TRY(dict_field_inferred_set(state, wanted->field, false));
-    FTK_TRY(dict_format_raise(txn, state->dict_coll));
-    for (uint32_t i = 0; i < dict->index_count; i++) {
+    if (!wanted->narrow)
+        FTK_TRY(dict_field_inferred_set(state, wanted->field, false));
+    FTK_TRY(dict_format_require(txn, state->dict_coll,
+                                wanted->narrow ? DICT_FORMAT_COLUMNS : DICT_FORMAT_ANY));
+    for (uint32_t i = 0; i < dict->index_count && rekeys; i++) {
         if (!has_part(dict->indexes[i], wanted->field))
             continue;
         FTK_TRY(index_widen(state, dict->indexes[i], wanted->field));
@@ -101,7 +111,7 @@ widen(kiln_txn *txn, void *context)
         state->container_last = NULL; /* the plan has replaced it */
     }
     FTK_TRY(records_dict_changed(state, FTK_OK));
-    for (uint32_t i = 0; i < dict->index_count; i++)
+    for (uint32_t i = 0; i < dict->index_count && rekeys; i++)
         if (has_part(dict->indexes[i], wanted->field) && dict_index_is_usable(dict->indexes[i]))
             FTK_TRY(index_build(state, dict->indexes[i]));
 out:
@@ -109,11 +119,16 @@ out:
 }
 
 ftk_status
-dict_field_type_widen(struct records_txn *state, uint32_t field)
+dict_field_type_widen(struct records_txn *state, uint32_t field, bool narrow)
 {
     ftk_status rc;
 
-    FTK_ASSERT(state->dict->types.types[field] != KILN_ANY);
+    narrow = narrow && records_columns_allowed(state, false);
+    if (state->dict->types.types[field] == KILN_ANY &&
+        (narrow || !dict_field_is_narrow(state->dict, field)))
+        return FTK_OK;
+    if (narrow) /* the lists must notice the values of other types */
+        FTK_TRY(records_columns_start(state, false));
     FTK_TRY(records_flush(state));
     for (uint32_t i = 0; i < state->dict->index_count; i++) {
         const struct dict_index *index = state->dict->indexes[i];
@@ -124,7 +139,7 @@ dict_field_type_widen(struct records_txn *state, uint32_t field)
             FTK_TRY(index_stale_fail(index));
         FTK_TRY(index_suspects_judge(state, index)); /* they are noted as keys of the old type */
     }
-    rc = records_define(state, widen, &(struct widening){state, field});
+    rc = records_define(state, widen, &(struct widening){state, field, narrow});
 out:
     return rc;
 }

@@ -147,7 +147,7 @@ row_define(struct records_txn *state, struct dict_index *model)
     ftk_status rc = FTK_OK;
 
     if (model->total || state->dict->index_map.count >= DICT_FORMAT_ANY_INDEXES)
-        rc = dict_format_require(state->txn, state->dict_coll, DICT_FORMAT);
+        rc = dict_format_require(state->txn, state->dict_coll, DICT_FORMAT_TOTAL);
     return rc == FTK_OK ? dict_index_define(state, model) : rc;
 }
 
@@ -249,7 +249,7 @@ restriction_make(kiln_txn *txn, void *context)
     ftk_status rc;
 
     FTK_TRY(records_dict_change(state));
-    FTK_TRY(dict_format_require(txn, state->dict_coll, DICT_FORMAT));
+    FTK_TRY(dict_format_require(txn, state->dict_coll, DICT_FORMAT_TOTAL));
     FTK_TRY(index_entries_discard(state, wanted->model, false));
     FTK_TRY(dict_index_replace(state, wanted->model));
     FTK_TRY(records_index(state, wanted->model->number, &index));

@@ -39,8 +39,20 @@ ftk_status dict_local_fields_drop(struct records_txn *state, uint32_t container)
  * part of struct dict. */
 ftk_status dict_field_inferred_get(struct records_txn *state, uint32_t field, bool *inferred_out);
 ftk_status dict_field_inferred_set(struct records_txn *state, uint32_t field, bool inferred);
-/* Change a field's type to KILN_ANY, and rebuild its indexes.  A definition. */
-ftk_status dict_field_type_widen(struct records_txn *state, uint32_t field);
+/* Change a field's type to KILN_ANY, and rebuild its indexes.  A definition.  With `narrow`, the
+ * columns keep their types, unless a member of the cluster is too old for that. */
+ftk_status dict_field_type_widen(struct records_txn *state, uint32_t field, bool narrow);
+
+/* columns.c.  kiln_column_describe and kiln_columns_set, inside the records layer. */
+ftk_status columns_describe(struct records_txn *state, kiln_container container, kiln_field field,
+                            kiln_column_info *column_out);
+kiln_column_info columns_info(const struct dict *dict, const struct column_list *list,
+                              kiln_field field);
+/* Rewrites the values of a column, whose type is now KILN_ANY.  It may be NULL for a widening. */
+typedef ftk_status columns_converter(kiln_txn *txn, kiln_container container,
+                                     const kiln_column_info *from, const kiln_column_info *to);
+ftk_status columns_set(struct records_txn *state, kiln_container container,
+                       const kiln_column_info *columns, size_t count, columns_converter *convert);
 
 /* dict_alter.c: a definition of its own. */
 ftk_status dict_index_state_set(struct records_txn *state, kiln_index number, uint8_t index_state);

@@ -4,6 +4,7 @@
 
 #include "engine/records/schema/index_failure.h"
 #include "engine/records/schema/records_schema.h"
+#include "engine/records/store/records_columns.h"
 #include "engine/records/store/task.h"
 
 /* ---- tasks ----------------------------------------------------------------------------------- */
@@ -27,7 +28,8 @@ kiln_tasks_count(kiln_txn *txn, uint64_t *count_out)
         count += due;
     }
     if (rc == FTK_NOTFOUND) {
-        *count_out = count + state->dict->outdated_count + upgrades_pending(state->dict);
+        *count_out = count + state->dict->outdated_count + upgrades_pending(state->dict) +
+                     records_columns_due(state);
         rc = FTK_OK;
     }
 out:

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "engine/records/schema/records_schema.h"
+#include "engine/records/store/records_columns.h"
 #include "engine/records/store/task.h"
 #include "ftk/bytes.h"
 #include "ftk/mem.h"
@@ -244,6 +245,8 @@ choose(const struct stride *stride, bool *more_out)
     ftk_free(job->deleted);
     job->deleted = NULL;
     FTK_TRY(upgrades_start(stride->state));
+    if (records_columns_due(stride->state))
+        FTK_TRY(records_columns_start(stride->state, false));
     FTK_TRY(job_turn(job, stride->state, more_out));
     if (!*more_out) {
         job->run_records = RUN_RECORDS_MIN;
@@ -321,6 +324,13 @@ out:
     return job_fail(job, rc, container, id);
 }
 
+static bool
+is_scanned(const struct task *task, const struct dict_container *container)
+{
+    return task->kind != TASK_KIND_COLUMNS ||
+           (container->columns != NULL && !container->columns->complete);
+}
+
 static ftk_status
 scan(const struct stride *stride)
 {
@@ -333,7 +343,7 @@ scan(const struct stride *stride)
     FTK_TRY(job_holds(stride, &holds));
     while (job->phase == JOB_SCAN && work > 0 && !full && !has_ended(&job->next)) {
         container = dict_container_of(stride->state->dict, job->next.container);
-        if (container != NULL) {
+        if (container != NULL && is_scanned(&job->task, container)) {
             FTK_TRY(container_scan(stride, container, &work, &full));
         } else {
             job->next.container++;
@@ -425,8 +435,10 @@ end(const struct stride *stride)
     if (job->task.kind == TASK_KIND_BUILD)
         FTK_TRY(dict_index_state_set(state, job->task.number,
                                      failed ? DICT_INDEX_FAILED : DICT_INDEX_READY));
-    rc = failed ? task_put(state->txn, &job->next)
-                : task_remove(state->txn, job->task.kind, job->task.number);
+    FTK_TRY(failed ? task_put(state->txn, &job->next)
+                   : task_remove(state->txn, job->task.kind, job->task.number));
+    if (job->task.kind == TASK_KIND_COLUMNS)
+        rc = records_columns_finish(state);
 out:
     return rc;
 }

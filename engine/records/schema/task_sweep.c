@@ -4,8 +4,11 @@
  *
  * Snapshots only tell which records have values of dropped fields.  Each is read again inside the
  * writer's turn, which leaves these values out, and stored as it was read.  No index changes.
+ *
+ * The task for columns works in the same way, on the records that their list does not cover.
  */
 #include "engine/records/schema/records_schema.h"
+#include "engine/records/store/records_columns.h"
 #include "engine/records/store/task.h"
 #include "ftk/mem.h"
 
@@ -17,7 +20,8 @@ sweep_take(struct job *job, const struct dict_container *container, uint64_t id,
 {
     ftk_status rc = FTK_OK;
 
-    if (!job->record.stored.pruned)
+    if (job->task.kind == TASK_KIND_COLUMNS ? column_list_covers(container->columns, &job->record)
+                                            : !job->record.stored.pruned)
         return FTK_OK;
     if (job->places == NULL) {
         job->place_capacity = job->run_records < RUN_PLACES ? job->run_records : RUN_PLACES;
@@ -39,10 +43,13 @@ record_sweep(struct job *job, struct records_txn *state, const struct job_place 
 
     FTK_TRY(records_container(state, place->container, &container));
     FTK_TRY(records_read(state, container, place->id, &job->record));
-    if (stored->pruned) /* what readers see does not change, and so its version does not */
+    if (job->task.kind == TASK_KIND_COLUMNS)
+        rc = records_columns_cover(state, container, place->id, &job->record);
+    else if (stored->pruned) /* what readers see does not change, and so its version does not */
         rc = records_write(state, container, place->id, &job->record, stored, stored->version);
 out:
-    return rc == FTK_NOTFOUND ? FTK_OK : rc; /* the record is gone, or its container */
+    /* The record may be gone, or its container. */
+    return rc == FTK_NOTFOUND || rc == RECORDS_AGAIN ? FTK_OK : rc;
 }
 
 ftk_status

@@ -5,6 +5,7 @@
  */
 #include "engine/records/codec/record_edit.h"
 #include "engine/records/search/index_cursor.h"
+#include "engine/records/store/records_columns.h"
 #include "engine/records/store/records_state.h"
 
 static const size_t PREFETCH_RECORDS = 8;
@@ -50,8 +51,7 @@ kiln_record_upsert(kiln_txn *txn, kiln_container container, uint64_t id, const k
     FTK_TRY(id_check(id));
     FTK_TRY(record_closed_check(record));
     FTK_TRY(records_enter_write(txn, &state));
-    FTK_TRY(records_container(state, container, &found));
-    rc = upsert(state, found, record, &id, added_out);
+    RECORDS_WRITE(state, container, &found, upsert(state, found, record, &id, added_out));
 out:
     return extension_change_answer(txn, rc);
 }
@@ -135,8 +135,8 @@ kiln_record_upsert_by(kiln_txn *txn, kiln_container container, kiln_index index,
     FTK_TRY(records_index(state, index, &unique));
     FTK_TRY(key_values(state, found, unique, record, values));
     FTK_TRY(holder_find(state, found, unique, values, &id));
-    FTK_TRY(upsert(state, found, record, &id, added_out));
-    if (id_out != NULL)
+    RECORDS_WRITE(state, container, &found, upsert(state, found, record, &id, added_out));
+    if (rc == FTK_OK && id_out != NULL)
         *id_out = id;
 out:
     return extension_change_answer(txn, rc);
@@ -163,8 +163,10 @@ kiln_record_add_many(kiln_txn *txn, kiln_container container, const kiln_record 
             kiln_walk_begin(NULL, records[done + PREFETCH_RECORDS]); /* prefetches its contents */
         }
         FTK_TRY(record_closed_check(record));
-        FTK_TRY(
+        RECORDS_WRITE(
+            state, container, &found,
             records_add(state, found, record, NULL, ids_inout != NULL ? &ids_inout[done] : &id));
+        FTK_TRY(rc);
     }
 out:
     if (done_out != NULL)
@@ -185,7 +187,7 @@ kiln_record_restore(kiln_txn *txn, kiln_container container, uint64_t id, const 
     FTK_TRY(records_enter_write(txn, &state));
     FTK_TRY(records_container(state, container, &found));
     FTK_TRY(records_version_allowed(found, version));
-    rc = records_add(state, found, record, &version, &id);
+    RECORDS_WRITE(state, container, &found, records_add(state, found, record, &version, &id));
 out:
     return extension_change_answer(txn, rc);
 }

@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "engine/records/codec/record_edit.h"
+#include "engine/records/store/records_columns.h"
 #include "engine/records/store/records_state.h"
 #include "ftk/bytes_short.h"
 #include "ftk/mem.h"
@@ -371,7 +372,7 @@ records_indexes_end(struct records_txn *state, const struct dict_container *cont
 /* Check a record that is to be written, and find its values for the indexes in state->scan.
  * *record_inout becomes the form that is stored. */
 FTK_INLINE ftk_status
-record_scan(struct records_txn *state, const struct dict_container *container,
+record_scan(struct records_txn *state, const struct dict_container *container, uint64_t id,
             const struct kiln_record **record_inout)
 {
     const struct dict *dict = state->dict;
@@ -381,7 +382,8 @@ record_scan(struct records_txn *state, const struct dict_container *container,
         FTK_TRY(records_computed_check(state, container->number));
     FTK_TRY(index_scan(&state->scan, dict, dict_plan_of(dict, container), *record_inout));
     if (FTK_UNLIKELY(state->scan.unusual))
-        rc = records_storable(state, record_inout);
+        FTK_TRY(records_storable(state, record_inout));
+    rc = records_columns_cover(state, container, id, *record_inout);
 out:
     return rc;
 }
@@ -425,11 +427,12 @@ checked_add(struct records_txn *state, const struct dict_container *container,
         FTK_TRY(records_defaults_add(state, container, &record));
     if (FTK_UNLIKELY(state->dict->local_count > 0))
         FTK_TRY(dict_record_scope_check(state->dict, container->number, record));
-    FTK_TRY(record_scan(state, container, &record));
     if (!gather->known)
         FTK_TRY(gather_learn(state, container, gather));
+    const uint64_t last = gather->high > gather->floor ? gather->high : gather->floor;
+    FTK_TRY(record_scan(state, container, id != 0 ? id : last + 1, &record));
     if (id == 0) {
-        id = gather->high > gather->floor ? gather->high : gather->floor;
+        id = last;
         if (id == UINT64_MAX) {
             rc = FTK_FAIL(FTK_NOSPACE, "container '%s': all record ids are used", container->name);
             goto out;
@@ -484,8 +487,7 @@ entered_add(kiln_txn *txn, kiln_container container, const kiln_record *record, 
 
     FTK_TRY(record_closed_check(record));
     FTK_TRY(records_enter_write(txn, &state));
-    FTK_TRY(records_container(state, container, &found));
-    FTK_TRY(checked_add(state, found, record, NULL, id_inout));
+    RECORDS_WRITE(state, container, &found, checked_add(state, found, record, NULL, id_inout));
 out:
     return extension_change_answer(txn, rc);
 }
@@ -600,7 +602,7 @@ records_replace(struct records_txn *state, const struct dict_container *containe
     ftk_status rc;
 
     FTK_TRY(dict_record_scope_check(state->dict, container->number, record));
-    FTK_TRY(record_scan(state, container, &record));
+    FTK_TRY(record_scan(state, container, id, &record));
     if (records_feeds(state, container))
         FTK_TRY(records_feed_stage(
             state, container,
@@ -621,6 +623,22 @@ out:
     return rc;
 }
 
+static ftk_status
+record_update(struct records_txn *state, const struct dict_container *container, uint64_t id,
+               const struct kiln_record *known, const struct kiln_record *record,
+               uint64_t *version_inout)
+{
+    uint64_t version;
+    ftk_status rc;
+
+    FTK_TRY(old_read(state, container, id, *version_inout, known));
+    FTK_TRY(records_version_next(container, state->record_old.stored.version, &version));
+    FTK_TRY(records_replace(state, container, id, record, version));
+    *version_inout = version;
+out:
+    return rc;
+}
+
 static kiln_status
 update(kiln_txn *txn, kiln_container container, uint64_t id, const kiln_record *known,
        const kiln_record *record, uint64_t *version_inout)
@@ -632,11 +650,9 @@ update(kiln_txn *txn, kiln_container container, uint64_t id, const kiln_record *
 
     FTK_TRY(record_closed_check(record));
     FTK_TRY(records_enter_write(txn, &state));
-    FTK_TRY(records_container(state, container, &found));
-    FTK_TRY(old_read(state, found, id, version, known));
-    FTK_TRY(records_version_next(found, state->record_old.stored.version, &version));
-    FTK_TRY(records_replace(state, found, id, record, version));
-    if (version_inout != NULL)
+    RECORDS_WRITE(state, container, &found,
+                  record_update(state, found, id, known, record, &version));
+    if (rc == FTK_OK && version_inout != NULL)
         *version_inout = version;
 out:
     return extension_change_answer(txn, rc);

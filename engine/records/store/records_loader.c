@@ -36,14 +36,27 @@ out:
     return extension_answer(txn, rc);
 }
 
-kiln_type
-records_loader_base(kiln_txn *txn, kiln_field field)
+bool
+records_loader_body(const kiln_record *record, kiln_slice types, kiln_slice *body_out)
 {
-    struct records_txn *state;
-    const ftk_status rc = records_enter(txn, &state);
-    const bool known = rc == FTK_OK && field < state->dict->types.count;
-    const kiln_type base = known ? (kiln_type)state->dict->types.bases[field] : 0;
+    const struct record_item *item = record->items;
+    bool is_plain = true;
 
-    (void)extension_answer(txn, rc);
-    return base;
+    for (uint32_t left = record->item_count; left > 0; left--, item++)
+        is_plain &= item->field < types.size && !item->boxed &&
+                    ((const uint8_t *)types.data)[item->field] == item->type;
+    *body_out = (kiln_slice){record->body, record->body_bytes};
+    return is_plain;
+}
+
+kiln_status
+records_loader_decode(kiln_record *record, kiln_slice types, kiln_slice body)
+{
+    const struct record_types table = {
+        .types = types.data, .count = (uint32_t)types.size, .bases = types.data};
+    const ftk_status rc = record_decode(record, &table, body.data, body.size);
+
+    if (rc == FTK_OK && record->marked)
+        return FTK_FAIL(FTK_CORRUPT, "the record's body has a mark");
+    return rc == FTK_OK ? record_check_texts(record) : rc;
 }

@@ -11,8 +11,10 @@ uint64_t records_loader_hash(const kiln_record *record, uint64_t seed);
 kiln_status records_loader_hash_named(kiln_txn *txn, const kiln_record *record,
                                       uint64_t *hash_inout);
 
-/* The type that a field had before it was widened, or else its type.  It is KILN_TEXT for a field
- * that was defined as KILN_ANY, and 0 after an error. */
-kiln_type records_loader_base(kiln_txn *txn, kiln_field field);
+/* A record's *body* is its stored form.  It is *plain* if `types`, a byte for each field number,
+ * gives the type of every item.  False: this one is not. */
+bool records_loader_body(const kiln_record *record, kiln_slice types, kiln_slice *body_out);
+/* From a plain body.  Returns KILN_CORRUPT if it is malformed. */
+kiln_status records_loader_decode(kiln_record *record, kiln_slice types, kiln_slice body);
 
 #endif

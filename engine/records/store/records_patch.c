@@ -19,6 +19,7 @@
 #include <string.h>
 
 #include "engine/records/codec/record_edit.h"
+#include "engine/records/store/records_columns.h"
 #include "engine/records/store/records_state.h"
 #include "ftk/mem.h"
 
@@ -479,6 +480,9 @@ pieces_change(struct patch *patch, struct kiln_record *view_old)
     for (uint32_t u = 0; u < plan->use_count; u++)
         if (records_edits_touch(&patch->edits, plan->uses[u].index))
             FTK_TRY(index_required_check(&state->scan, state->dict, &plan->uses[u]));
+
+    /* An edit reads a piece that has its field, so a new repetition shows among these. */
+    rc = records_columns_cover(state, patch->container, patch->id, &state->record_new);
 out:
     return rc;
 }
@@ -626,12 +630,36 @@ out:
     return rc;
 }
 
+/* Each attempt has its own copy of the patch. */
+static ftk_status
+patch_run(struct patch patch, uint64_t *version_inout)
+{
+    const struct record_stored *old = &patch.state->record_old.stored;
+    uint64_t version;
+    ftk_status rc;
+
+    FTK_TRY(edits_scope_check(&patch));
+    FTK_TRY(records_old_read(patch.state, patch.container, patch.id, *version_inout));
+    version = old->version;
+    if (patch.edits.count > 0) {
+        FTK_TRY(records_version_next(patch.container, old->version, &version));
+        FTK_TRY(records_computed_check(patch.state, patch.container->number));
+        /* The change feed needs the whole record. */
+        FTK_TRY(old->in_parts && !edits_are_unusual(&patch) &&
+                        !records_feeds(patch.state, patch.container)
+                    ? parts_patch(&patch, version)
+                    : whole_patch(&patch, version));
+    }
+    *version_inout = version;
+out:
+    return rc;
+}
+
 kiln_status
 kiln_record_patch(kiln_txn *txn, kiln_container container, uint64_t id, const kiln_edit *edits,
                   size_t count, uint64_t *version_inout)
 {
     struct patch patch = {.id = id, .edits = {edits, count}};
-    const struct record_stored *old;
     uint64_t version = version_inout != NULL ? *version_inout : 0;
     void *copies = NULL;
     ftk_status rc;
@@ -640,21 +668,8 @@ kiln_record_patch(kiln_txn *txn, kiln_container container, uint64_t id, const ki
     if (txn != NULL)
         FTK_TRY(lent_copy(txn, &patch.edits, &copies));
     FTK_TRY(records_enter_write(txn, &patch.state));
-    FTK_TRY(records_container(patch.state, container, &patch.container));
-    FTK_TRY(edits_scope_check(&patch));
-    FTK_TRY(records_old_read(patch.state, patch.container, id, version));
-    old = &patch.state->record_old.stored;
-    version = old->version;
-    if (count > 0) {
-        FTK_TRY(records_version_next(patch.container, old->version, &version));
-        FTK_TRY(records_computed_check(patch.state, container));
-        /* The change feed needs the whole record. */
-        FTK_TRY(old->in_parts && !edits_are_unusual(&patch) &&
-                        !records_feeds(patch.state, patch.container)
-                    ? parts_patch(&patch, version)
-                    : whole_patch(&patch, version));
-    }
-    if (version_inout != NULL)
+    RECORDS_WRITE(patch.state, container, &patch.container, patch_run(patch, &version));
+    if (rc == FTK_OK && version_inout != NULL)
         *version_inout = version;
 out:
     ftk_free(copies);

@@ -50,7 +50,8 @@ parts_learn(struct records_txn *state, const struct index_plan_use *use)
         if (slot->count != 1 || (index->parts[p].flags & KILN_DESCENDING) != 0)
             return false;
         item = &state->scan.record->items[slot->first];
-        if (item->type == KILN_DOUBLE || item->type == KILN_BOOL)
+        if (item->type == KILN_DOUBLE || item->type == KILN_BOOL ||
+            state->dict->types.types[item->field] == KILN_ANY)
             return false;
         run->indexed |= UINT64_C(1) << item->field % RECORDS_RUN_PLACES;
         run->parts[run->part_count++] =
@@ -62,17 +63,21 @@ parts_learn(struct records_txn *state, const struct index_plan_use *use)
     return true;
 }
 
-/* A place keeps the first field that had it, so a part never finds another one there. */
 static bool
 kinds_learn(struct records_run *run, const struct kiln_record *record)
 {
+    uint64_t places = 0;
+
     for (uint32_t i = 0; i < record->item_count; i++) {
         const struct record_item *item = &record->items[i];
-        uint64_t *kind = &run->kinds[item->field % RECORDS_RUN_PLACES];
+        const uint32_t place = item->field % RECORDS_RUN_PLACES;
 
-        if (item->type == KILN_GROUP || (*kind != UINT64_MAX && *kind != kind_of(item)))
+        if (item->type == KILN_GROUP ||
+            (run->kinds[place] != UINT64_MAX && run->kinds[place] != kind_of(item)))
             return false;
-        *kind = kind_of(item);
+        run->kinds[place] = kind_of(item);
+        run->repeatable |= places & UINT64_C(1) << place & ~run->indexed;
+        places |= UINT64_C(1) << place;
     }
     return true;
 }
@@ -90,14 +95,14 @@ records_run_learn(struct records_txn *state, const struct dict_container *contai
     run->container = container->number;
     if (!continues)
         run->gather = NULL;
-    if (!continues || state->scan.unusual || !is_plain(state, container))
+    if (!continues || record->marked || state->scan.record != record || !is_plain(state, container))
         return;
-    FTK_ASSERT(state->scan.record == record && plan->refusing == NULL);
+    FTK_ASSERT(plan->refusing == NULL);
     if (run->gather != NULL) {
         (void)kinds_learn(run, record);
         return;
     }
-    run->indexed = run->part_count = 0;
+    run->indexed = run->repeatable = run->part_count = 0;
     for (uint32_t u = 0; u < plan->use_count; u++)
         if (!parts_learn(state, &plan->uses[u]))
             return;
@@ -124,7 +129,7 @@ items_find(const struct records_run *run, const struct kiln_record *record,
         places |= UINT64_C(1) << place;
         items[place] = item;
     }
-    return (unknown | ((repeated | ~places) & run->indexed)) == 0;
+    return (unknown | (repeated & ~run->repeatable) | (~places & run->indexed)) == 0;
 }
 
 /* NULL: the value is truncated. */

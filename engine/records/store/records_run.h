@@ -36,6 +36,7 @@ struct records_run {
     kiln_container container;
     struct record_gather *gather; /* NULL: the rest is not valid */
     uint64_t indexed;             /* a bit for the place of each part */
+    uint64_t repeatable;          /* likewise, of the other fields that a record has repeated */
     uint32_t part_count;
     struct records_run_part parts[RECORDS_RUN_PARTS_MAX];
     uint64_t kinds[RECORDS_RUN_PLACES]; /* an accepted item's field, type and depth, or all ones */

@@ -328,7 +328,7 @@ ftk_status records_version_retire(struct records_txn *state, const struct dict_c
 /* *record_inout becomes state->record_new when it lacks one of the container's defaults. */
 ftk_status records_defaults_add(struct records_txn *state, const struct dict_container *container,
                                 const struct kiln_record **record_inout);
-/* In the drop of a container: its settings and its parts go. */
+/* In the drop of a container: its settings, its columns and its parts go. */
 ftk_status records_settings_drop(struct records_txn *state, const struct dict_container *container);
 
 /* The container's gathered records, whose ids are above all in its collection; NULL: none. */

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "engine/records/codec/record_utf8.h"
+#include "engine/records/store/records_columns.h"
 #include "engine/records/store/task.h"
 #include "ftk/bytes.h"
 
@@ -22,12 +23,27 @@ key_put(uint8_t key[5], int kind, uint32_t number)
     return (kiln_slice){key, 5};
 }
 
+/* The header says enough, so an open need not read the dictionary. */
+static bool
+columns_may_be_due(kiln_txn *read_txn)
+{
+    struct records_txn *state;
+    uint32_t format;
+    kiln_coll coll;
+
+    return coll_open_internal(read_txn, DICT_COLLECTION, DICT_COLLECTION_BYTES, 0, &coll) ==
+               FTK_OK &&
+           dict_format_read(read_txn, coll, &format) == FTK_OK && format < DICT_FORMAT_COLUMNS &&
+           records_enter(read_txn, &state) == FTK_OK && records_columns_due(state);
+}
+
 bool
 tasks_may_be_there(kiln_txn *read_txn)
 {
     kiln_coll coll;
 
-    return tasks_open(read_txn, 0, &coll) != FTK_NOTFOUND || indexes_may_be_outdated(read_txn);
+    return tasks_open(read_txn, 0, &coll) != FTK_NOTFOUND || indexes_may_be_outdated(read_txn) ||
+           columns_may_be_due(read_txn);
 }
 
 /* ---- read ------------------------------------------------------------------------------------ */
@@ -35,15 +51,16 @@ tasks_may_be_there(kiln_txn *read_txn)
 static bool
 is_good(const struct task *task, size_t reason_bytes)
 {
-    if (task->kind != TASK_KIND_BUILD && task->kind != TASK_KIND_SWEEP &&
-        task_freed_letter(task->kind) == 0)
+    const bool is_single = task->kind == TASK_KIND_SWEEP || task->kind == TASK_KIND_COLUMNS;
+
+    if (task->kind != TASK_KIND_BUILD && !is_single && task_freed_letter(task->kind) == 0)
         return false;
     if (task->failure != FTK_OK &&
         (task->kind != TASK_KIND_BUILD ||
          (task->failure != FTK_EXISTS && task->failure != FTK_CONSTRAINT &&
           task->failure != FTK_TOOBIG && task->failure != FTK_CORRUPT)))
         return false;
-    return (task->number == 0) == (task->kind == TASK_KIND_SWEEP) &&
+    return (task->number == 0) == is_single &&
            task->container <= task->container_last && task->container_last < UINT32_MAX &&
            task->id <= task->id_last && task->done <= task->shown &&
            strlen(task->reason) == reason_bytes && (task->failure != FTK_OK || reason_bytes == 0);
@@ -145,7 +162,8 @@ tasks_removals_count(kiln_txn *read_txn, uint64_t *count_out)
     while ((rc = task_next(read_txn, &task)) == FTK_OK) {
         FTK_TRY(records_enter(read_txn, &state));
         FTK_TRY(task_is_due(state, &task, &due));
-        *count_out += due && (task.kind != TASK_KIND_BUILD || task.failure != FTK_OK);
+        *count_out += due && task.kind != TASK_KIND_COLUMNS &&
+                      (task.kind != TASK_KIND_BUILD || task.failure != FTK_OK);
     }
     if (rc == FTK_NOTFOUND)
         rc = FTK_OK;

@@ -165,6 +165,12 @@ SECTIONS = {
             title: line(f"{title} #/s DuckDB #/s", rates) for title in (
                 "CSV", "CSV with zstd", "Parquet, two indexes first",
                 "Parquet, two indexes afterwards")}}, rounds=3, programs="load/loadbench_data"),
+    "table-loads": Section(
+        ["tests/bench/load/loadbench.py tables --rows 1000000"],
+        {"CPU time of a load into a table|relative to a container": {
+            title: line(f"a table against a container, {title} CPU # x", "{:inverse}")
+            for title in ("ten mixed columns", "20 integers", "20 integers, a fifth null")}},
+        rounds=3, programs="load/loadbench_data"),
     "sql": Section(
         [BENCH + "sql/sqlbench tests/bench/sql DIR"],
         {"for each second of CPU time|kiln|SQLite|lead": {
@@ -256,7 +262,12 @@ SECTIONS = {
                 ("load", "from pandas into a new database"), ("load-memory", "the same in memory"),
                 ("container", "a container into pandas"), ("query", "a query into pandas"),
                 ("cursor", "a DB-API cursor into pandas"))}
-         for frame, texts in (("texts", "three columns"), ("numbers", "one column"))},
+         for frame, texts in (("texts", "three columns"), ("numbers", "one column"))} | {
+            "CPU time through `kiln.connect(DIR)`|kiln|the peer|lead": {
+                title: line(rf"trips {name} kiln # s \w+ # s", SECONDS) for name, title in (
+                    ("connect", "`df()` of five columns, against DuckDB"),
+                    ("min-max", "min and max of a timestamp, against SQLite"),
+                    ("month-strftime", "GROUP BY its month, against SQLite"))}},
         rounds=3),
     "django": Section(
         ["tests/bench/schema/djangobench.py DJANGO_SOURCE"],

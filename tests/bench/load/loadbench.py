@@ -6,7 +6,9 @@ $ARROW_PREFIX is an environment with pyarrow and DuckDB, and $EARLIER_BUILD the 
 of another kiln.  Rows and peers that need a missing one are left out.
 """
 import argparse
+import contextlib
 import os
+import random
 import resource
 import shutil
 import socket
@@ -16,13 +18,17 @@ import sys
 import tempfile
 import time
 from pathlib import Path
-from typing import NamedTuple
+from typing import Iterator, NamedTuple
 
 from loadbench_files import BUILD, DATA
 
 HERE = Path(__file__).resolve().parent
 KILN = str(BUILD.resolve() / "bin/kiln")
 INDEXED = {"created": "datetime", "customer": "int"}  # ascending, and in random order
+MIXED_COLUMNS = ("id INTEGER PRIMARY KEY, created DATETIME NOT NULL, customer INTEGER, "
+                 "quantity INTEGER, price REAL, latitude REAL, name TEXT, city TEXT, "
+                 "paid BOOLEAN, note TEXT")
+COMPARISONS = ["moved", "tables", "clusters"]  # these cases run only if they are named
 
 
 class Case(NamedTuple):
@@ -119,6 +125,18 @@ def node_cpu_seconds(pid: int) -> float:
     return time.clock_gettime(~pid << 3 | 2)  # the id that clock_getcpuclockid(3) returns
 
 
+def timed_load(kiln: str, database: str, container: str, path: str, node: int, stored: int) -> Run:
+    """The CPU time includes that of the node, unless its process id is 0."""
+    def clocks() -> tuple[float, float]:
+        return time.perf_counter(), children_cpu_seconds() + (node_cpu_seconds(node) if node else 0)
+
+    start = clocks()
+    count = output(kiln, "record", "load", database, container, path, "--create")
+    run = Run(*(end - begin for begin, end in zip(start, clocks())))
+    require("the number of stored records", count, str(stored))
+    return run
+
+
 def moved_load(database: str, container: str, count: int, node: int) -> float:
     """The CPU seconds of a load that finds all of its files copied under new names."""
     for folder, name in ("first", "part-{}.csv"), ("second", "{:x}-copy.csv"):
@@ -127,40 +145,84 @@ def moved_load(database: str, container: str, count: int, node: int) -> float:
             Path(folder, name.format(number)).write_text(f"n,word\n{number},w{number}\n")
     output(KILN, "record", "load", database, container, "first", "--create")
     shutil.rmtree("first")
-    start = children_cpu_seconds() + (node_cpu_seconds(node) if node else 0)
-    stored = output(KILN, "record", "load", database, container, "second")
-    seconds = children_cpu_seconds() + (node_cpu_seconds(node) if node else 0) - start
-    require("the number of records that are stored again", stored, "0")
+    seconds = timed_load(KILN, database, container, "second", node, 0).cpu_seconds
     shutil.rmtree("second")
     if not node:
         shutil.rmtree(database)
     return seconds
 
 
-def moved_run(files: int, rounds: int) -> None:
+def spread(ratios: list[float]) -> str:
+    return f"{statistics.median(ratios):.2f} x ({min(ratios):.2f} to {max(ratios):.2f})"
+
+
+@contextlib.contextmanager
+def targets(kiln: str) -> Iterator[dict[str, tuple[str, int]]]:
+    """Each kind of database, with the process id of its node or 0."""
     free = ("127.0.0.1", 0)
     with socket.create_server(free) as one, socket.create_server(free) as two:
         address, peer = (f"127.0.0.1:{probe.getsockname()[1]}" for probe in (one, two))
-    with subprocess.Popen([KILN + "d", "--dir", "node", "--listen", address, "--peer-listen", peer,
-                           "--new"], stderr=subprocess.DEVNULL) as node:
+    with tempfile.TemporaryDirectory(dir=".") as folder, subprocess.Popen(
+            [kiln + "d", "--dir", folder + "/node", "--listen", address, "--peer-listen", peer,
+             "--new"], stderr=subprocess.DEVNULL) as node:
         try:
-            while node.poll() is None and subprocess.run([KILN, "cluster", "status", address],
+            while node.poll() is None and subprocess.run([kiln, "cluster", "status", address],
                                                          capture_output=True).returncode != 0:
                 time.sleep(0.1)
-            output(KILN, "cluster", "create", address, "parts", "--partitions", "3",
+            output(kiln, "cluster", "create", address, "parts", "--partitions", "3",
                    "--copies", "1", "--timeout", "60s")
-            for title, database in (("directory", "moved"), ("replicas", f"kiln://{address}/whole"),
-                                    ("partitions", f"kiln://{address}/parts")):
-                pid = node.pid if "//" in database else 0
-                pairs = [[moved_load(database, f"t{turn}_{count}", count, pid)
-                          for count in (files, 10 * files)] for turn in range(rounds)]
-                ratios = [many / few for few, many in pairs]
-                few, many = map(statistics.median, zip(*pairs))
-                print(f"moved files, {title:11} CPU {few:.3f} s for {files:,}, {many:.3f} s for "
-                      f"{10 * files:,}: {statistics.median(ratios):.1f} x "
-                      f"({min(ratios):.1f} to {max(ratios):.1f})", flush=True)
+            yield {"directory": (folder + "/db", 0),
+                   "replicas": (f"kiln://{address}/whole", node.pid),
+                   "partitions": (f"kiln://{address}/parts", node.pid)}
         finally:
             node.terminate()
+
+
+def moved_run(files: int, rounds: int) -> None:
+    with targets(KILN) as databases:
+        for title, (database, node) in databases.items():
+            pairs = [[moved_load(database, f"t{turn}_{count}", count, node)
+                      for count in (files, 10 * files)] for turn in range(rounds)]
+            few, many = map(statistics.median, zip(*pairs))
+            print(f"moved files, {title:11} CPU {few:.3f} s for {files:,}, {many:.3f} s for "
+                  f"{10 * files:,}: {spread([many / few for few, many in pairs])}", flush=True)
+
+
+def clusters_run(rows: int, rounds: int, earlier: str) -> None:
+    output(sys.executable, "-B", str(HERE / "loadbench_files.py"), ".", "csv", "--rows", str(rows))
+    runs: dict[str, list[Run]] = {}  # of this build and the earlier one in turn
+    for kiln in [KILN, earlier] * rounds:
+        with targets(kiln) as databases:
+            for title, (database, node) in databases.items():
+                runs.setdefault(title, []).append(
+                    timed_load(kiln, database, "orders", "part-0000.csv", node, rows))
+    for title, both in runs.items():
+        pairs = list(zip(both[::2], both[1::2]))
+        print(f"one CSV file, {title:11} against the earlier build: time "
+              f"{spread([own.seconds / old.seconds for own, old in pairs])}, CPU "
+              f"{spread([own.cpu_seconds / old.cpu_seconds for own, old in pairs])}", flush=True)
+
+
+def tables_run(rows: int, rounds: int) -> None:
+    output(sys.executable, "-B", str(HERE / "loadbench_files.py"), ".", "csv", "--rows", str(rows))
+    names, draw = [f"c{n}" for n in range(20)], random.Random(1).random
+    for share in 0, 20:
+        with open(f"{share}.csv", "w") as file:
+            print(*names, sep=",", file=file)
+            for row in range(rows):
+                print(*("" if draw() * 100 < share else row for _ in names), sep=",", file=file)
+    integers = ", ".join(f"{name} INTEGER" for name in names)
+    for title, path, columns in (("ten mixed columns", "part-0000.csv", MIXED_COLUMNS),
+                                 ("20 integers", "0.csv", integers),
+                                 ("20 integers, a fifth null", "20.csv", integers)):
+        ratios = []
+        for _ in range(rounds):
+            output(KILN, "sql", "table", f"CREATE TABLE t({columns})", "--create")
+            table, plain = (timed_load(KILN, db, "t", path, 0, rows) for db in ("table", "plain"))
+            ratios.append(table.cpu_seconds / plain.cpu_seconds)
+            shutil.rmtree("table")
+            shutil.rmtree("plain")
+        print(f"a table against a container, {title:26} CPU {spread(ratios)}", flush=True)
 
 
 def program_find(variable: str, name: str) -> str:
@@ -170,16 +232,19 @@ def program_find(variable: str, name: str) -> str:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("cases", nargs="*", metavar="CASE", help=", ".join([*CASES, "moved"]))
+    parser.add_argument("cases", nargs="*", metavar="CASE", help=", ".join([*CASES, *COMPARISONS]))
     parser.add_argument("--rows", type=int, default=5_000_000)
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--files", type=int, default=1000, help="of the smaller load of moved")
     options = parser.parse_args()
-    if not set(options.cases) <= {*CASES, "moved"}:
-        parser.error("the cases are " + ", ".join([*CASES, "moved"]))
+    if not set(options.cases) <= {*CASES, *COMPARISONS}:
+        parser.error("the cases are " + ", ".join([*CASES, *COMPARISONS]))
     python, earlier = program_find("ARROW_PREFIX", "python"), program_find("EARLIER_BUILD", "kiln")
     os.environ["KILN_BUILD"] = str(BUILD.resolve())
-    if options.cases != ["moved"]:
+    if "clusters" in options.cases and not earlier:
+        parser.error("the case clusters needs EARLIER_BUILD")
+    cases = [CASES[name] for name in options.cases or CASES if name in CASES]
+    if cases:
         print(f"{options.rows:,} rows, the worst of {options.rounds} rounds" + (
             "; DuckDB " + output(python, "-c", "import duckdb; print(duckdb.__version__)")
             if python else ""), flush=True)
@@ -187,7 +252,11 @@ def main() -> None:
         os.chdir(directory)
         if "moved" in options.cases:
             moved_run(options.files, options.rounds)
-        for case in (CASES[name] for name in options.cases or CASES if name != "moved"):
+        if "tables" in options.cases:
+            tables_run(options.rows, options.rounds)
+        if "clusters" in options.cases:
+            clusters_run(options.rows, options.rounds, earlier)
+        for case in cases:
             if python or case.format != "parquet":
                 case_run(case, options.rows, options.rounds, python, earlier)
             else:

@@ -8,6 +8,7 @@
 
 #include "engine/db/txn.h"
 #include "ftk/checksum.h"
+#include "kiln_columns.h"
 #include "tests/sim/cluster/sim_database.h"
 
 enum { VALUE_BYTES_MAX = 2 << 20, SEEDS = 251, SAMPLE_BYTES = 64 };
@@ -327,6 +328,14 @@ out:
     return rc;
 }
 
+static kiln_status
+column_pass(void *context, const kiln_column_info *column)
+{
+    (void)context;
+    (void)column;
+    return KILN_OK;
+}
+
 /* An index that cannot be read yet must have a task that builds it. */
 static ftk_status
 index_compare(kiln_txn *txn, const struct sim_contents *contents)
@@ -346,10 +355,14 @@ index_compare(kiln_txn *txn, const struct sim_contents *contents)
     rc = kiln_index_cursor_open(txn, index, NULL, 0, &cursor);
     if (rc == FTK_STATE) {
         kiln_compression_info compression = KILN_COMPRESSION_INFO_INIT;
+        kiln_column_visitor columns = {.each = column_pass};
 
         FTK_TRY(kiln_tasks_count(txn, &count));
         FTK_TRY(kiln_coll_compression(txn, 0, KILN_MEASURE_NONE, &compression));
-        return expect(compression.pending && count > 1 ? 1 : count, 1, "the number of tasks");
+        FTK_TRY(kiln_container_find(txn, "accounts", &container));
+        FTK_TRY(kiln_columns_each(txn, container, &columns));
+        return expect((compression.pending || !columns.is_stored) && count > 1 ? 1 : count, 1,
+                      "the number of tasks");
     }
     FTK_TRY(rc);
     for (; (rc = kiln_index_cursor_next(cursor, &id, &container, &item, 1)) == FTK_OK; count++)

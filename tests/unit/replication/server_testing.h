@@ -287,6 +287,13 @@ node_member_without_slabs(const struct node *node)
 }
 
 uint32_t
+node_member_without_lists(const struct node *node)
+{
+    (void)node;
+    return 0;
+}
+
+uint32_t
 node_older_member(const struct node *node)
 {
     (void)node;

@@ -267,7 +267,7 @@ secondary_and_read_only_sessions(void)
 }
 
 static void
-a_field_that_the_sample_misses_is_found(void)
+a_field_of_one_record_is_a_column(void)
 {
     kiln_txn *txn;
 
@@ -276,8 +276,7 @@ a_field_that_the_sample_misses_is_found(void)
     for (int i = 1; i <= 20000; i++)
         json_add(txn, "t", i == 300 ? "{\"a\":[2,3],\"rare\":5}" : "{\"a\":1}");
     CHECK_EQ(kiln_txn_commit(txn), KILN_OK);
-    CHECK_STR(ask(sql, "SELECT * FROM t WHERE a > 1"), "2");
-    CHECK_STR(ask(sql, "SELECT * FROM t WHERE a = 3"), "");
+    CHECK_STR(ask(sql, "SELECT * FROM t WHERE rowid = 300"), "[2,3]|5");
     CHECK_STR(ask(sql, "SELECT * FROM t WHERE rare = 5"), "[2,3]|5");
     finish();
 }
@@ -674,7 +673,6 @@ TEST_MAIN("sql", TEST(the_programs_own_connection_keeps_misdescribed_conditions)
           TEST(a_direct_select_follows_its_table), TEST(parameters_and_batches),
           TEST(select_stays_open_across_commits), TEST(statements_run_in_the_programs_transaction),
           TEST(background_tasks_cause_no_conflict), TEST(secondary_and_read_only_sessions),
-          TEST(a_field_that_the_sample_misses_is_found),
-          TEST(joins_without_an_index_are_not_quadratic),
+          TEST(a_field_of_one_record_is_a_column), TEST(joins_without_an_index_are_not_quadratic),
           TEST(an_index_gives_the_first_rows_of_an_order), TEST(limits_and_interrupts),
           TEST(the_programs_own_connection))

@@ -41,6 +41,20 @@ others_write() {
         sql "DELETE FROM $table WHERE n < 0" && { loads 8 || { is_refused && loads 8 --allow-changes; }; }
 }
 
+# The load stops in its first batch, or has only ids below the highest.  Others make up the count.
+hidden_deleted() {
+    table=first_batch inputs=(last.csv)
+    sql "CREATE TABLE $table(n INTEGER CHECK (n < 99))" && stops 1 3 && hides || return
+    table=low_ids
+    sql "CREATE TABLE $table(n INTEGER PRIMARY KEY CHECK (n <> 99))" && sql "INSERT INTO $table VALUES (500)" &&
+        stops 1 13 && sql "DELETE FROM $table WHERE n = 500" && sql "$(others 1)" && hides
+}
+hides() {
+    touch -r stopped.csv last.csv && sql "DELETE FROM $table WHERE n > 0" &&
+        sql "INSERT INTO $table(n) VALUES $(seq -s, -f '(-%g)' 101 130)" &&
+        { loads 20 || { is_refused && loads 20 --restart; }; }
+}
+
 two_runs_deleted() {
     stopped two_runs && stops 1 17 && sql "DELETE FROM $table WHERE n > 12" && is_refused &&
         sql "DELETE FROM $table WHERE n > 0" && loads 20
@@ -75,7 +89,7 @@ ids_deleted() {
 deletions_try() {
     local case
     database=$1
-    for case in {all,none,two_runs,some,files,ids}_deleted table_recreated others_write; do
+    for case in {all,none,hidden,two_runs,some,files,ids}_deleted table_recreated others_write; do
         "$case" || { echo "$case: $(cat load.log)"; return 1; }
     done
 }

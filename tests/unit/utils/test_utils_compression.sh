@@ -48,7 +48,7 @@ run 0 record load db few <(head -n 100 events.jsonl)
 run 0 record load db events events.jsonl --dry-run --compress
 uncompressed db
 uncompressed db events
-export_has db 1
+export_has db 7
 
 # ---- existing data
 run 0 record dump db events
@@ -81,7 +81,7 @@ run 0 load new created
 run 0 load new pairs --create --compress
 : >in.txt
 run 0 put new plain k v --create
-export_has new 5
+export_has new 7
 run 0 import imported new.export
 for db in new imported; do
     for name in loaded defined created pairs; do
@@ -90,7 +90,7 @@ for db in new imported; do
     uncompressed $db plain
     run 0 check $db
 done
-export_has imported 5
+export_has imported 7
 cmp -s new.export imported.export || fault "the export of the import differs"
 
 # ---- in the shell, with another process beside it, and in a transaction that is aborted
@@ -112,7 +112,7 @@ wait $! || fault "the shell has failed"
 uncompressed db
 run 0 record dump db events
 cmp -s out.txt events.dump || fault "decompression has changed the records"
-export_has db 1
+export_has db 7
 
 # ---- the sample of export format 5
 run 0 import sample "$KILN_SRC/tests/golden/exports/version5"
@@ -121,7 +121,6 @@ for name in pairs records; do
     grep -q '^compression.enabled  *1$' out.txt || fault "$name of the sample is not compressed"
 done
 uncompressed sample plain
-export_has sample 5
-cmp -s sample.export "$KILN_SRC/tests/golden/exports/version5" || fault "format 5 has changed"
+exports_alike sample
 
 exit $((faults > 0))

@@ -22,8 +22,6 @@ finds() {
 load '{"n":1}'
 run 0 index define db by_n c n
 run 0 field define db d:int
-run 0 export db
-[ "$(od -An -tu1 -j8 -N1 out.txt)" -eq 1 ] || fault "plain documents need a new export format"
 load '{"n":"1"}{"n":[1.0]}{"n":[[true],null]}{"n":{"n":1},"d":"7"}'
 finds 1 '1 3'
 finds '"1"' 2
@@ -93,10 +91,11 @@ for db in sample imported rescued copied; do
     prints out.txt '{"$id":1}
 {"$id":3}'
     run 0 export $db
-    cmp -s out.txt "$golden/exports/version4" || fault "$db: the bytes of export format 4 have changed"
+    [ $db = imported ] || cmp -s out.txt "$golden/exports/version4" || fault "$db: the bytes of export format 4 have changed"
     run 1 record put $db computed '{}'
     says err.txt "computed field 'twice'"
 done
+exports_alike imported
 
 # ---- a flexible table, and a document with a key that is the name of its column
 mkdir -p flexible/rfl

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* utils/input: records do not depend on threads or chunks, and numbers are converted exactly. */
+/* load/text: records do not depend on threads or chunks, and numbers are converted exactly. */
 #include <inttypes.h>
 
 #include "ftk/buffer.h"

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* utils/input: each shortcut gives what the general code gives, and the ring keeps its order. */
+/* load/text: each shortcut gives what the general code gives, and the ring keeps its order. */
 #include <inttypes.h>
 
 #include "ftk/random.h"
+#include "load/text/input_internal.h"
 #include "tests/support/input_testing.h"
 #include "tests/support/test.h"
-#include "utils/input/input_internal.h"
 
 enum { TEXT_MAX = 64 };
 

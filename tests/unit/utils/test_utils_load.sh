@@ -191,9 +191,9 @@ late >f
 run 0 record load late c f --dry-run
 says out.txt 'n: double'
 late | "$kiln" record load late c - 2>err.txt >out.txt || fault "$(cat err.txt)"
-says err.txt "'n' was inferred as int, and is widened to any"
+says err.txt "'n' was inferred as int, and is widened to double"
 run 0 record get late c 18000 18001
-says out.txt '"n":1,'
+says out.txt '"n":1.0,'
 says out.txt '"n":1.5,'
 late | "$kiln" record load none c - --type n:int --dry-run 2>err.txt >out.txt &&
     fault "a late 1.5 became an int"

@@ -71,24 +71,34 @@ run 1 record load none c first second
 says err.txt "second: 0 records are committed: column 'a' is declared as text, and as int"
 [ ! -e none ] || fault "a load that has failed in its survey has created a database"
 
-# ---- a later load widens an inferred field, and changes no value
-apart 'a,b\n10,x\n' 'a,b\n10.5,y\n11,z\n' '{"a":10,"b":"x"}{"a":10.5,"b":"y"}{"a":11,"b":"z"}'
-says notes.txt "'a' was inferred as int, and is widened to any"
+# ---- a later load widens an inferred column as one load would, or is refused
+apart 'a,b\n10,x\n' 'a,b\n10.5,y\n11,z\n' '{"a":10.0,"b":"x"}{"a":10.5,"b":"y"}{"a":11.0,"b":"z"}'
+says notes.txt "the stored values of 'a' are converted from int to double"
 apart 'a,b\n1,x\n' 'a,b\n007,y\n" p ",z\n99999999999999999999,w\n2,v\n' \
-    '{"a":1,"b":"x"}{"a":"007","b":"y"}{"a":" p ","b":"z"}{"a":"99999999999999999999","b":"w"}{"a":2,"b":"v"}'
-apart 'a;b\n1;x\n' 'a;b\n2,5;y\n' '{"a":1,"b":"x"}{"a":2.5,"b":"y"}'
-apart 'a,b\ntrue,x\n' 'a,b\nmaybe,y\nfalse,z\n' '{"a":true,"b":"x"}{"a":"maybe","b":"y"}{"a":false,"b":"z"}'
+    '{"a":"1","b":"x"}{"a":"007","b":"y"}{"a":" p ","b":"z"}{"a":"99999999999999999999","b":"w"}{"a":"2","b":"v"}'
+apart 'a;b\n1;x\n' 'a;b\n2,5;y\n' '{"a":1.0,"b":"x"}{"a":2.5,"b":"y"}'
+apart 'a,b\ntrue,x\n' 'a,b\nmaybe,y\nfalse,z\n' '{"a":"true","b":"x"}{"a":"maybe","b":"y"}{"a":"false","b":"z"}'
+apart 'a,b\n"",x\n,y\n' 'a,b\n5,z\n' '{"b":"x"}{"b":"y"}{"a":5,"b":"z"}'
 printf 'd,n\n2024-02-13,1\n' >dated
-printf 'd,n\nsoon,2\n' >vague
-session_gives '{"d":@2024-02-13,"n":1}{"d":"soon","n":2}{"d":@2024-02-13,"n":1}' \
-    'record load c dated' 'record load c vague' 'record load c dated'
+for day in 2024-02-13 '2024-02-13 10:00:00' 2024-02-13T10:00:00 2024-02-13T00:00:00Z; do
+    apart "d,n\n$day,1\n" 'd,n\nsoon,2\n' "{\"d\":\"$day\",\"n\":1}{\"d\":\"soon\",\"n\":2}"
+done
+apart '{"d":"2024-02-13T10:00+01:00"}{"d":""}' '{"d":"soon"}' '{"d":"2024-02-13T10:00+01:00"}{"d":""}{"d":"soon"}'
+for spelled in 1.50 1e3 TRUE 13.02.2024 '2024-02-13 10:00:00.25'; do
+    apart "a,b\n$spelled,x\n" 'a,b\nnone,y\n' ''
+    says notes.txt "use --null, or --type 'a:text' or :any"
+done
+apart 'a,b\n1.50,x\n' 'a,b\nnone,y\n' ''
+session_gives '{"a":"1.5","b":"x"}{"a":"none","b":"y"}' 'record load c first' 'record load c second --type a:text'
+session_gives '{"a":1.5,"b":"x"}{"a":"none","b":"y"}' 'record load c first' 'record load c second --type a:any'
+session_gives '{"a":1.5,"b":"x"}{"b":"y"}' 'record load c first' 'record load c second --null none'
 apart 'd,n\n2024-02-13,1\n' 'd,n\n01/02/2024,2\n' ''
 says notes.txt '--date-format dmy or mdy'
 printf 'a,b\n10,x\n' >first
 printf 'a,b\n10.5,y\n' >second
 session_gives '' 'record load c first --type a:int' 'record load c second'
 says notes.txt "line 2, column 1: field 'a' is of type int"
-session_gives '{"a":10,"b":"x"}{"a":10.5,"b":"y"}' 'record load c first' 'index define i c a' \
+session_gives '{"a":10.0,"b":"x"}{"a":10.5,"b":"y"}' 'record load c first' 'index define i c a' \
     'record load c second' 'index count i --from 10 --to 11'
 grep -qx 2 out.txt || fault "the index of a widened field: $(cat out.txt)"
 printf 'a,b\n007,y\n' >second
@@ -160,7 +170,7 @@ for files in delta delta/k=1 "'delta/*/*.csv'" "'**/k=1/*'" 'delta/*' 'delta/k=1
     says err.txt 'a Delta Lake table'
     says err.txt 'load each current file alone'
 done
-session_gives "$(names z)" 'record load c delta/k=1/new.csv'
+session_gives '{"name":"z","n":1,"k":1}' 'record load c delta/k=1/new.csv'
 says notes.txt 'note: a Delta Lake table'
 
 # ---- a damaged file is found before any record is stored

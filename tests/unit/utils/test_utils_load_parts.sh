@@ -71,7 +71,8 @@ prints out.txt 2
 "$kiln" record load redirected.db c - <reversed.tgz >out.txt 2>err.txt
 prints out.txt 2
 files k=1/east.csv "$shows" k=2/west.csv "$hides"
-always "$both"
+with_folders=${both/ \"n\":2/,\"k\":1 \"n\":2}
+always "$with_folders,\"k\":2"
 files 0.tsv 'n\tt\n1\t"Weird" Al\n' 1.tsv 'n\tt\n2\t"Heroes"\n'
 always '"n":1,"t":"\"Weird\" Al" "n":2,"t":"\"Heroes\""'
 too_late '--quote none'

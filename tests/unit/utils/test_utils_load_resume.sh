@@ -143,7 +143,7 @@ rows 6 7 >second.csv
 run 0 record load db c first.csv second.csv
 printf 'n,t\n7.5,x\n' >third.csv
 run 0 record load db c first.csv second.csv third.csv
-says err.txt "third.csv: 'n' was inferred as int"
+says err.txt "third.csv: the stored values of 'n' are converted from int to double"
 echo >>first.csv
 run 0 record load db c first.csv second.csv third.csv --allow-changes
 prints out.txt 0

@@ -5,8 +5,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "load/base/kiln_spool.h"
 #include "tests/support/test.h"
-#include "utils/base/kiln_spool.h"
 
 enum { PIECE = 64 << 10, BYTES_MAX = 3 * PIECE + 1 };
 static const char marker[] = "a marker in the input";

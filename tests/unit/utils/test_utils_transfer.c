@@ -6,7 +6,7 @@
 #include "tests/support/record_testing.h"
 #include "utils/formats/kiln_export_format.h"
 #include "utils/formats/kiln_output.h"
-#include "utils/formats/kiln_value.h"
+#include "load/base/kiln_value.h"
 
 /* Two of each type, in the order of the types, with names that the formats must take care of. */
 static const char *const names[] = {"$id",   "$$items",  "a,\"b\"", "x:int",        "$bytes",

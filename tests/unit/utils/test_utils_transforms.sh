@@ -38,8 +38,7 @@ finds db de 'The red fox' 2
 cp "$golden/exports/version3" in.txt
 run 0 import imported --create
 searches_work imported
-run 0 export imported
-cmp -s in.txt out.txt || fault "the bytes of export format 3 have changed"
+exports_alike imported
 : >in.txt
 
 run 0 rescue db rescued

@@ -32,4 +32,11 @@ says() {
     grep -qF -e "$2" "$1" || { fault "$1 does not say \"$2\":"; head -c 400 "$1"; }
 }
 
+# exports_alike DIR -- its export is imported, and then exported with the same bytes
+exports_alike() {
+    rm -rf alike
+    "$kiln" export "$1" >alike.export 2>err.txt && "$kiln" import alike alike.export --create >out.txt 2>err.txt &&
+        "$kiln" export alike 2>err.txt | cmp -s - alike.export || fault "the export of $1 changes in a copy"
+}
+
 : >in.txt

@@ -195,7 +195,7 @@ class Fields(Loading):
         self.load(pa.table({"c": pa.nulls(1, pa.string())}))
         self.assertEqual(self.type_of("c"), kiln.Type.INT)
         self.load(pa.table({"c": [2.5]}))
-        self.assertEqual(plain([each.get("c") for each in self.records()]), plain([1, None, 2.5]))
+        self.assertEqual(plain([each.get("c") for each in self.records()]), plain([1.0, None, 2.5]))
 
     def test_a_declared_type_converts_exactly_or_refuses(self):
         with self.db.write() as txn:
@@ -335,12 +335,9 @@ class Clients(OneNode):
             client.load("t", pa.table({"c": [1]}))
             client.load("other", pa.table({"c": ["x"]}))
             self.assertEqual(list(client.query("other")), [{"c": "x"}])
-            if client.partitions():
-                with self.assertRaisesRegex(kiln.ConstraintError, "column 'c'"):
-                    client.load("t", pa.table({"c": [2.5]}))
-            else:
-                client.load("t", pa.table({"c": [2.5]}))
-                self.assertEqual(list(client.query("t")), [{"c": 1}, {"c": 2.5}])
+            client.load("t", pa.table({"c": [2.5]}))
+            self.assertEqual(list(client.sql("SELECT c, typeof(c) FROM t ORDER BY c")),
+                             [(1.0, "real"), (2.5, "real")])
 
     def test_an_empty_list_comes_first(self):
         for client in self.clients():

@@ -364,10 +364,7 @@ the_setting_needs_its_index(void)
     struct shop shop = shop_open(KILN_MANUAL_TASKS, KILN_DATETIME, DAY);
     kiln_txn *txn = records_begin(shop.db, KILN_WRITE);
     kiln_field flag, other;
-    uint32_t format;
 
-    OK(kiln_dictionary_format(txn, &format, NULL));
-    CHECK_EQ(format, 3);
     OK(kiln_field_define(txn, "flag", KILN_BOOL, &flag));
     OK(kiln_field_define(txn, "other", KILN_INT, &other));
     index_on(txn, "second", shop.container, (kiln_field[]){flag, other}, 2, 0);

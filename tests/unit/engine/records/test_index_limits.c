@@ -25,15 +25,6 @@ finish(void)
     CHECK_OK(kiln_close(db));
 }
 
-static uint32_t
-format(void)
-{
-    uint32_t found;
-
-    REQUIRE_OK(kiln_dictionary_format(txn, &found, NULL));
-    return found;
-}
-
 static kiln_status
 index_define(kiln_container container, kiln_field field, int number, kiln_index *index_out)
 {
@@ -67,7 +58,6 @@ a_database_takes_thousands_of_indexes(void)
             REQUIRE_OK(kiln_container_define(txn, name, &container));
         REQUIRE_OK(kiln_field_define(txn, name, KILN_INT, &field));
         REQUIRE_OK(index_define(container, field, i, &index));
-        REQUIRE_EQ(format(), i < 1024 ? 1 : 3);
     }
     finish();
     start("many");
@@ -115,11 +105,9 @@ malformed_conditions_change_nothing(void)
         CHECK_STATUS(kiln_index_restrict(txn, own, &cases[i].test, 1), cases[i].status);
     CHECK_STATUS(kiln_index_restrict(txn, own, NULL, 1), KILN_INVALID);
     CHECK_STATUS(kiln_index_restrict(txn, shared, &longest, 1), KILN_INVALID);
-    CHECK_EQ(format(), 1);
     CHECK_OK(kiln_index_restrict(txn, own, &longest, 1));
     finish();
     start("conditions");
-    CHECK_EQ(format(), 3);
     finish();
 }
 

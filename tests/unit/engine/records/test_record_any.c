@@ -132,15 +132,6 @@ index_with(const struct world *w, const char *name, uint32_t part_flags, uint32_
     return index;
 }
 
-static uint32_t
-format_of(const struct world *w)
-{
-    uint32_t format;
-
-    OK(kiln_dictionary_format(w->txn, &format, NULL));
-    return format;
-}
-
 static bool
 is_identical(const kiln_datum *got, const kiln_item *item)
 {
@@ -451,7 +442,6 @@ widening_keeps_records_and_rebuilds_indexes(void)
     OK(kiln_savepoint(w.txn));
     OK(widen(&w, KILN_FIELD_INFERRED));
     OK(kiln_savepoint_rollback(w.txn));
-    CHECK_EQ(format_of(&w), 1);
     STATUS(value_add(&w, 0, (kiln_item)TEXT("a")), KILN_CONSTRAINT);
 
     OK(kiln_index_cursor_open(w.txn, index, NULL, 0, &cursor));
@@ -471,7 +461,6 @@ widening_keeps_records_and_rebuilds_indexes(void)
     OK(kiln_tasks_wait(w.db, UINT32_MAX));
     w.txn = records_begin(w.db, KILN_WRITE);
     world_reopen(&w);
-    CHECK_EQ(format_of(&w), 2);
     comparisons_check(&w, index, (UINT64_C(1) << VALUES) - 1);
     comparisons_check(&w, later, (UINT64_C(1) << VALUES) - 1);
     world_close(&w);
@@ -486,7 +475,6 @@ a_declared_type_is_widened_only_on_request(void)
     OK(kiln_field_define(w.txn, "v", KILN_INT, &w.v));
     world_reopen(&w);
     STATUS(widen(&w, KILN_FIELD_INFERRED), KILN_EXISTS);
-    CHECK_EQ(format_of(&w), 1);
     OK(widen(&w, 0));
     OK(value_add(&w, 0, (kiln_item)TEXT("a")));
     world_close(&w);
@@ -551,7 +539,6 @@ a_rescue_without_the_dictionary_keeps_boxed_values(void)
     OK(extension_coll_drop(w.txn, rows));
     OK(dict_mend(w.txn, &calls));
     world_reopen(&w);
-    CHECK_EQ(format_of(&w), 2);
     OK(kiln_record_get(w.txn, w.things, 2, record));
     OK(kiln_record_find(record, w.v, 0, &item));
     CHECK(item.type == KILN_INT && item.integer == 7);
@@ -577,7 +564,7 @@ a_computed_field_admits_only_writers_that_compute(void)
     OK(kiln_field_rename(w.txn, w.v, "$x1"));
     world_reopen(&w);
     OK(kiln_field_describe(w.txn, w.v, &info));
-    CHECK(info.flags == KILN_FIELD_COMPUTED && info.container == w.things && format_of(&w) == 2);
+    CHECK(info.flags == KILN_FIELD_COMPUTED && info.container == w.things);
     OK(kiln_record_add(w.txn, plain, empty, NULL));
     STATUS(kiln_record_add(w.txn, w.things, empty, NULL), KILN_CONSTRAINT);
     CHECK(strstr(kiln_error_last()->text, "'$x1'") && strstr(kiln_error_last()->text, "SQL"));

@@ -24,9 +24,8 @@ check_row(kiln_txn *txn, const char *collection, const void *key, size_t key_siz
     check_row(txn, collection, key, sizeof(key) - 1, value, sizeof(value) - 1)
 
 static void
-stored_bytes_are_those_of_format_1(void)
+sample_store(kiln_db *db)
 {
-    kiln_db *db = records_open();
     kiln_txn *txn = records_begin(db, KILN_WRITE);
     struct people people = people_define(txn);
     kiln_index_options options = KILN_INDEX_OPTIONS_INIT;
@@ -45,14 +44,22 @@ stored_bytes_are_those_of_format_1(void)
     CHECK_EQ(person_add(txn, &people, "Alan", "Turing", 300), 2);
     OK(kiln_record_delete(txn, people.container, 2));
     OK(kiln_txn_commit(txn));
+}
 
+static void
+stored_bytes_are_those_of_format_4(void)
+{
+    kiln_db *db = records_open();
+    kiln_txn *txn;
+
+    sample_store(db);
     txn = records_begin(db, KILN_READ);
     ROW("\x01"
         "dict",
         "\0",
-        "\1\0\0\0"
+        "\4\0\0\0"
         "\0\0\0\0"
-        "\7\0\0\0\0\0\0\0"
+        "\10\0\0\0\0\0\0\0"
         "\5\0\0\0"
         "\2\0\0\0"
         "\3\0\0\0"
@@ -60,6 +67,9 @@ stored_bytes_are_those_of_format_1(void)
     ROW("\x01"
         "dict",
         "C\0\0\0\1", "\1\0\6people");
+    ROW("\x01"
+        "dict",
+        "L\0\0\0\1", "\1\1\3\1\0\1\2\0\1\3\0\1");
     ROW("\x01"
         "dict",
         "F\0\0\0\1", "\1\0\1\5first");
@@ -114,4 +124,4 @@ stored_bytes_are_those_of_format_1(void)
     records_close(db);
 }
 
-TEST_MAIN("record_format", TEST(stored_bytes_are_those_of_format_1))
+TEST_MAIN("record_format", TEST(stored_bytes_are_those_of_format_4))

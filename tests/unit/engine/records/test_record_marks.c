@@ -88,16 +88,11 @@ a_walk_meets_only_occurrences(void)
 {
     kiln_item items[4], item;
     kiln_walk walk;
-    uint32_t format;
     size_t count;
 
     world_open();
     add("{\"c\":[1,2],\"g\":{}}");
-    OK(kiln_dictionary_format(world.txn, &format, NULL));
-    CHECK_EQ(format, 1);
     reads_as(add("{\"a\":null,\"b\":[],\"c\":[null,1]}"), "{\"a\":null,\"b\":[],\"c\":[null,1]}");
-    OK(kiln_dictionary_format(world.txn, &format, NULL));
-    CHECK_EQ(format, 2);
     kiln_walk_begin(&walk, world.record);
     OK(kiln_walk_next(&walk, &item));
     CHECK(item.type == KILN_INT && item.integer == 1);

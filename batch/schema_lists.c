@@ -1,0 +1,299 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* batch/schema_lists.c -- see schema_lists.h. */
+#include "batch/schema_lists.h"
+
+#include <string.h>
+
+#include "batch/schema_change.h"
+#include "ftk/mem.h"
+#include "protocol/partitions/partition_claim.h"
+
+enum { TYPE_MASK = 15, ORIGIN_SHIFT = 4 };
+
+void
+schema_named_write(struct ftk_buffer *bytes, const kiln_column_info *column, const char *name)
+{
+    ftk_buffer_u8(bytes, (uint8_t)(column->type | (unsigned)column->origin << ORIGIN_SHIFT));
+    ftk_buffer_u8(bytes, column->flags);
+    ftk_buffer_add(bytes, name, strlen(name) + 1);
+}
+
+const char *
+schema_named_read(struct ftk_reader *reader, kiln_column_info *column_out)
+{
+    if (reader->left.size == 0)
+        return NULL;
+    const uint8_t type = ftk_reader_u8(reader), flags = ftk_reader_u8(reader);
+    const char *name = (const char *)reader->left.bytes;
+
+    *column_out = (kiln_column_info){.type = (kiln_type)(type & TYPE_MASK),
+                                     .flags = flags & (uint8_t)~KILN_COLUMN_REMOVE,
+                                     .origin = type >> ORIGIN_SHIFT};
+    if (!reader->failed)
+        (void)ftk_reader_span(reader, strnlen(name, reader->left.size) + 1);
+    reader->failed |= column_out->type > KILN_ANY || column_out->origin >= KILN_ORIGIN_COUNT;
+    return reader->failed ? NULL : name;
+}
+
+kiln_type
+schema_lists_base(const struct partition_schema *schema, const struct partition_field *field)
+{
+    const struct partition_column *base = partition_column_of(schema, 0, field->number);
+
+    return (kiln_type)(base != NULL ? base->type & TYPE_MASK : (int)field->type);
+}
+
+/* ---- changing the schema --------------------------------------------------------------------- */
+
+/* A list while it is changed. */
+struct draft {
+    uint32_t container;
+    struct ftk_buffer entries;
+    size_t next; /* where a new entry goes */
+};
+
+static void
+draft_begin(const struct partition_schema *schema, uint32_t container, struct draft *draft)
+{
+    size_t count;
+    const struct partition_column *list = partition_list_of(schema, container, &count);
+
+    *draft = (struct draft){.container = container};
+    for (size_t i = 0; i < count; i++)
+        if (partition_field_of(schema, ftk_get_le16(list[i].field)) != NULL)
+            ftk_buffer_add(&draft->entries, &list[i], sizeof(*list));
+}
+
+/* Find a field's entry, or add one with this type.  NULL: it has none and `type` is 0, or memory
+ * is short. */
+static struct partition_column *
+draft_entry(struct draft *draft, uint32_t field, kiln_type type, uint8_t flags)
+{
+    struct partition_column added = {.type = (uint8_t)type, .flags = flags}, *all;
+    const size_t count = draft->entries.size / sizeof(added);
+
+    if (ftk_buffer_reserve(&draft->entries, sizeof(added)) == NULL)
+        return NULL;
+    all = (void *)draft->entries.bytes;
+    for (size_t i = 0; i < count; i++)
+        if (ftk_get_le16(all[i].field) == field) {
+            draft->next = i + 1;
+            return &all[i];
+        }
+    if (type == 0)
+        return NULL;
+    ftk_put_le16(added.field, (uint16_t)field);
+    memmove(all + draft->next + 1, all + draft->next, (count - draft->next) * sizeof(added));
+    draft->entries.size += sizeof(added);
+    all[draft->next] = added;
+    return &all[draft->next++];
+}
+
+static ftk_status
+draft_store(const struct schema_columns_edit *edit, const struct draft *draft)
+{
+    char key[PARTITION_COLUMNS_KEY_BYTES];
+    struct partition_text text = {.container = draft->container};
+
+    if (draft->entries.failed)
+        return ftk_buffer_status(&draft->entries);
+    if (edit->storage->size + draft->entries.size + sizeof(key) > SCHEMA_LISTS_BYTES_MAX)
+        return FTK_FAIL(FTK_TOOBIG, "the change sets too many columns");
+    text.key =
+        schema_columns_stored(edit, partition_columns_key(PARTITION_LIST, draft->container, key));
+    text.value = schema_columns_stored(edit, ftk_buffer_span(&draft->entries));
+    return schema_text_set(edit->schema, text);
+}
+
+/* Partition keys and claims are hashes of stored values, so their fields keep their types. */
+static ftk_status
+field_widen(const struct schema_columns_edit *edit, uint32_t container,
+            const struct partition_field *field)
+{
+    struct partition_schema *schema = edit->schema;
+
+    for (uint32_t i = 0; i < schema->container_count; i++)
+        if (schema->containers[i].key == field->number ||
+            schema->containers[i].id_field == field->number)
+            return FTK_FAIL(FTK_INVALID,
+                            "'%.60s' is the partition key of '%.60s', and keeps its type",
+                            field->name, schema->containers[i].name);
+    for (const struct partition_index *index = schema->indexes;
+         index < schema->indexes + schema->index_count; index++)
+        if (partition_index_is_global(schema, index) && schema_index_uses(index, field->number) &&
+            (field->type != PARTITION_ANY || index->container == container))
+            return FTK_FAIL(FTK_INVALID,
+                            "the unique index '%.60s' has '%.60s' without the partition key; drop "
+                            "the index, and define it again after the load",
+                            index->name, field->name);
+    schema->fields[field - schema->fields].type = PARTITION_ANY;
+    return schema_columns_revise(edit, container);
+}
+
+static ftk_status
+column_edit(const struct schema_columns_edit *edit, struct draft *bases, struct draft *list,
+            const struct partition_field *field, const kiln_column_info *column)
+{
+    const bool inferred = (column->flags & SCHEMA_NAMED_INFERRED) != 0;
+    const bool is_defined = (column->flags & SCHEMA_NAMED_DEFINED) != 0;
+    const kiln_type plain = field->type != PARTITION_ANY ? (kiln_type)field->type : 0;
+    struct partition_column *base = draft_entry(bases, field->number, inferred ? plain : 0, 0);
+    struct partition_column *entry;
+
+    if (is_defined && base != NULL)
+        base->flags = KILN_COLUMN_DECLARED;
+    if (is_defined || list->container == 0)
+        return FTK_OK;
+    entry = draft_entry(list, field->number,
+                        (kiln_type)(base != NULL ? base->type : (int)field->type), 0);
+    if (entry == NULL)
+        return ftk_buffer_status(&list->entries);
+    if (column->flags & KILN_COLUMN_TOP)
+        entry->flags &= (uint8_t)~SCHEMA_NAMED_BROUGHT;
+    entry->flags |= column->flags & (KILN_COLUMN_TOP | KILN_COLUMN_REPEATED | SCHEMA_NAMED_BROUGHT);
+    if (column->type == 0)
+        return FTK_OK;
+    const bool retypes = (entry->type & TYPE_MASK) != column->type;
+    if (retypes && plain == 0 && base == NULL)
+        return FTK_FAIL(FTK_CONSTRAINT, "'%.60s' was defined with the type any, and keeps it",
+                        field->name);
+    entry->type = (uint8_t)(column->type | (unsigned)column->origin << ORIGIN_SHIFT);
+    entry->flags =
+        (uint8_t)((entry->flags & ~KILN_COLUMN_DECLARED) | (column->flags & KILN_COLUMN_DECLARED));
+    if (retypes && base == NULL)
+        (void)draft_entry(bases, field->number, plain, KILN_COLUMN_DECLARED);
+    return retypes ? field_widen(edit, list->container, field) : FTK_OK;
+}
+
+ftk_status
+schema_lists_edit(const struct schema_columns_edit *edit, struct ftk_span name,
+                  struct ftk_span named)
+{
+    const struct partition_container *container = partition_container_find(edit->schema, name);
+    struct ftk_reader reader = {.left = named};
+    struct draft bases, list = {0};
+    kiln_column_info column;
+    const char *field_name;
+    ftk_status rc = FTK_OK;
+
+    if (container == NULL && name.size > 0)
+        return FTK_FAIL(FTK_NOTFOUND, "there is no such container");
+    draft_begin(edit->schema, 0, &bases);
+    if (container != NULL)
+        draft_begin(edit->schema, container->id, &list);
+    while ((field_name = schema_named_read(&reader, &column)) != NULL) {
+        const struct partition_field *field = partition_field_find(
+            edit->schema, list.container,
+            (struct ftk_span){(const uint8_t *)field_name, strlen(field_name)});
+
+        if (field == NULL)
+            FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "there is no field '%.80s'", field_name));
+        FTK_TRY(column_edit(edit, &bases, &list, field, &column));
+    }
+    if (reader.failed)
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "the list of columns is malformed"));
+    FTK_TRY(draft_store(edit, &bases));
+    if (container != NULL)
+        rc = draft_store(edit, &list);
+out:
+    ftk_buffer_release(&bases.entries);
+    ftk_buffer_release(&list.entries);
+    return rc;
+}
+
+ftk_status
+schema_lists_widen(const struct schema_columns_edit *edit, struct ftk_span name, uint32_t number)
+{
+    const struct partition_container *container = partition_container_find(edit->schema, name);
+    const struct partition_field *field = partition_field_of(edit->schema, number);
+    struct ftk_buffer named = {0};
+    ftk_status rc;
+
+    if (container == NULL || field == NULL || number > edit->current->field_last ||
+        (field->container != 0 && field->container != container->id))
+        return FTK_FAIL(FTK_NOTFOUND, "the container has no field with this number");
+    if (partition_column_of(edit->schema, 0, number) == NULL)
+        return field->type != PARTITION_ANY ? field_widen(edit, container->id, field) : FTK_OK;
+    schema_named_write(&named, &(kiln_column_info){.type = KILN_ANY}, field->name);
+    rc = named.failed ? ftk_buffer_status(&named)
+                      : schema_lists_edit(edit, name, ftk_buffer_span(&named));
+    ftk_buffer_release(&named);
+    return rc;
+}
+
+static bool
+has_list(struct ftk_span bytes)
+{
+    struct partition_schema schema = {0};
+    bool has = partition_schema_read(bytes, &schema) != FTK_OK;
+
+    for (uint32_t i = 0; i < schema.text_count; i++)
+        has |= partition_is_list_key(schema.texts[i].key);
+    partition_schema_release(&schema);
+    return has;
+}
+
+bool
+schema_lists_begin(const struct partition_schema_state *state, struct ftk_span next)
+{
+    struct partition_schema_state following;
+
+    return !has_list(state->current) && partition_schema_state_decode(next, &following) == FTK_OK &&
+           (has_list(following.current) || has_list(following.pending));
+}
+
+/* ---- in a partition, or a mirror ------------------------------------------------------------- */
+
+/* A committed change cannot be refused.  A column that has got an unsuitable value since the trial
+ * is widened in this partition. */
+static ftk_status
+list_apply(kiln_txn *txn, const struct partition_schema *from, const struct partition_schema *to,
+           uint32_t container, bool is_trial)
+{
+    size_t count, old_count, kept = 0;
+    const struct partition_column *list = partition_list_of(to, container, &count);
+    const struct partition_column *old = partition_list_of(from, container, &old_count);
+    kiln_column_info *columns = NULL;
+    ftk_status rc;
+
+    if (count == 0 || (count == old_count && memcmp(list, old, count * sizeof(*list)) == 0))
+        return FTK_OK;
+    FTK_TRY(FTK_NEW_ARRAY(&columns, count));
+    for (const struct partition_column *entry = list; entry < list + count; entry++) {
+        const uint32_t field = ftk_get_le16(entry->field);
+        const struct partition_column *before = partition_column_of(from, container, field);
+        char name[KILN_NAME_MAX + 1];
+        kiln_field seen;
+
+        if (kiln_field_name(txn, field, name, sizeof(name)) != KILN_OK ||
+            kiln_container_field_find(txn, container, name, &seen, NULL) != KILN_OK ||
+            seen != field)
+            continue; /* it was dropped, or a local field hides it */
+        columns[kept++] = (kiln_column_info){
+            .field = field,
+            .type = before == NULL || before->type != entry->type ? entry->type & TYPE_MASK : 0,
+            .flags = entry->flags & (uint8_t)~SCHEMA_NAMED_BROUGHT,
+            .first_id = (entry->flags & SCHEMA_NAMED_BROUGHT) != 0,
+            .origin = entry->type >> ORIGIN_SHIFT};
+    }
+    rc = kiln_columns_set(txn, container, columns, kept);
+    for (size_t i = 0; rc == FTK_CONSTRAINT && !is_trial && i < kept; i++)
+        if (kiln_columns_set(txn, container, &columns[i], 1) == KILN_CONSTRAINT)
+            columns[i].type = KILN_ANY;
+    if (rc == FTK_CONSTRAINT && !is_trial)
+        rc = kiln_columns_set(txn, container, columns, kept);
+out:
+    ftk_free(columns);
+    return rc;
+}
+
+ftk_status
+schema_lists_apply(kiln_txn *txn, const struct partition_schema *from,
+                   const struct partition_schema *to, bool is_trial)
+{
+    ftk_status rc = FTK_OK;
+
+    for (uint32_t i = 0; i < to->container_count && rc == FTK_OK; i++)
+        rc = list_apply(txn, from, to, to->containers[i].id, is_trial);
+    return rc;
+}

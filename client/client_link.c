@@ -1,0 +1,293 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* client/client_link.c -- see client_link.h. */
+#include "client/client_link.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "ftk/checksum.h"
+#include "ftk/random.h"
+#include "protocol/resp/resp_code.h"
+
+enum {
+    ASK_MS = 2000, /* for each node that is asked whether it encrypts */
+    PIECE_BYTES = 1 << 20,
+};
+
+void
+client_link_init(struct client_link *link, struct client_channel *channel,
+                 const struct partition_name *name)
+{
+    uint64_t random;
+
+    *link = (struct client_link){.channel = channel, .name = *name};
+    partition_name_format(name, link->database);
+    ftk_random_system(&random, sizeof(random));
+    snprintf(link->client, sizeof(link->client), "kiln-%016" PRIx64, random);
+}
+
+static void
+encryption_ask(struct client_link *link, const char *address)
+{
+    struct client_channel channel = {.client = link->channel->client, .wait_ms = ASK_MS};
+    ftk_status rc = client_node_ask(&channel, address, CLIENT_WORDS("KILN.NODE"), KILN_REPLY_BYTES);
+
+    link->knows_encrypted = rc == FTK_OK;
+    if (rc == FTK_OK)
+        link->encrypted = strstr(channel.reply->data, "\nencrypted:1") != NULL;
+    client_channel_close(&channel);
+}
+
+/* Ask the members in turn.  If none answers, the safe assumption holds, and is not remembered. */
+bool
+client_link_is_encrypted(struct client_link *link)
+{
+    const struct client_channel *channel = link->channel;
+    char address[NET_ADDRESS_MAX];
+
+    if (!link->knows_encrypted && channel->address[0] != 0)
+        encryption_ask(link, channel->address);
+    for (size_t i = 0; !link->knows_encrypted && client_member(channel->client, i, address); i++)
+        encryption_ask(link, address);
+    return link->encrypted || !link->knows_encrypted;
+}
+
+/* ---- one attempt ---- */
+
+/* A reply is the exit status or -1, the state of the transaction, and pairs of stream and bytes. */
+static bool
+reply_is_valid(const kiln_reply *reply)
+{
+    const kiln_reply *parts = reply->elements;
+
+    if (reply->count < 2 || reply->count % 2 != 0)
+        return false;
+    for (size_t i = 0; i < reply->count; i++)
+        if (parts[i].type != (i > 1 && i % 2 == 1 ? KILN_REPLY_BYTES : KILN_REPLY_INT))
+            return false;
+    return parts[0].integer >= -1 && parts[0].integer <= 255 && parts[1].integer >= 0 &&
+           parts[1].integer <= CLIENT_LINK_WRITING;
+}
+
+static void
+reply_print(struct client_errand *errand, const kiln_reply *reply)
+{
+    for (size_t i = 2; i < reply->count && !errand->is_cut; i += 2) {
+        bool output = reply->elements[i].integer == STDOUT_FILENO;
+
+        if (errand->captured != NULL) {
+            ftk_buffer_add(&errand->captured[!output], reply->elements[i + 1].data,
+                           reply->elements[i + 1].size);
+            continue;
+        }
+        errand->is_cut = !errand->print(output, client_reply_span(&reply->elements[i + 1]));
+        errand->printed |= output;
+    }
+}
+
+/* Send a request, and print its output until it has finished. */
+static ftk_status
+converse(struct client_errand *errand, struct client_words words)
+{
+    struct client_channel *channel = errand->link->channel;
+    ftk_status rc = client_channel_call(channel, words, KILN_REPLY_ARRAY);
+
+    while (rc == FTK_OK) {
+        if (!reply_is_valid(channel->reply))
+            return FTK_FAIL(FTK_INVALID, "the node's reply is malformed");
+        reply_print(errand, channel->reply);
+        errand->result = (int)channel->reply->elements[0].integer;
+        if (errand->result >= 0) {
+            errand->link->txn = (enum client_link_txn)channel->reply->elements[1].integer;
+            break;
+        }
+        errand->has_begun = true;
+        rc = client_channel_call(
+            channel,
+            CLIENT_WORDS("KILN.SHELL", errand->interrupted() || errand->is_cut ? "CANCEL" : "MORE"),
+            KILN_REPLY_ARRAY);
+    }
+    return rc;
+}
+
+static ftk_status
+input_send(struct client_errand *errand)
+{
+    uint8_t *piece = malloc(PIECE_BYTES);
+    struct client_words words = {CLIENT_TEXTS("KILN.SHELL", "INPUT", errand->link->database),
+                                 {piece, 0}};
+    bool readable = fseeko(errand->input, errand->input_start, SEEK_SET) == 0;
+    uint64_t sum = 0;
+    size_t size;
+    ftk_status rc = FTK_OK;
+
+    if (piece == NULL)
+        return FTK_FAIL(FTK_NOMEM, "out of memory for the input");
+    while (readable && (size = fread(piece, 1, PIECE_BYTES, errand->input)) > 0) {
+        words.tail.size = size;
+        sum = ftk_checksum(piece, size, sum);
+        if (errand->interrupted())
+            FTK_TRY(FTK_FAIL(FTK_CANCELED, "interrupted"));
+        FTK_TRY(converse(errand, words));
+    }
+    if (!readable || ferror(errand->input))
+        rc = FTK_FAIL(FTK_INVALID, "cannot read the input: %s", strerror(errno));
+    else if (errand->in_doubt && sum != errand->input_sum)
+        rc = FTK_FAIL(FTK_INVALID, "the input has changed, so the command cannot continue");
+    errand->input_sum = sum;
+out:
+    free(piece);
+    return rc;
+}
+
+static ftk_status
+command_send(struct client_errand *errand)
+{
+    const struct client_channel *channel = errand->link->channel;
+    const char **words = calloc((size_t)errand->word_count + 1, sizeof(*words));
+    const char *word = (const char *)errand->words.bytes;
+    ftk_status rc;
+
+    if (words == NULL)
+        return FTK_FAIL(FTK_NOMEM, "out of memory for the command");
+    for (int i = 0; i < errand->word_count; i++, word += strlen(word) + 1)
+        words[i] = word;
+    errand->has_begun = false;
+    for (int i = 0; errand->captured != NULL && i < 2; i++)
+        ftk_buffer_clear(&errand->captured[i]);
+    rc = converse(errand, (struct client_words){.texts = words});
+    errand->in_doubt |= errand->writes && (client_channel_is_in_doubt(channel) ||
+                                           (errand->has_begun && channel->outcome == ROUTE_UNSENT));
+    free(words);
+    return rc;
+}
+
+/* The map also has the members, so a command survives the loss of the only node it was given. */
+static ftk_status
+map_learn(struct client_link *link)
+{
+    struct partition_map map = {0};
+    ftk_status rc;
+
+    FTK_TRY(client_channel_call(link->channel, CLIENT_WORDS("KILN.DB", "MAP", link->name.database),
+                                KILN_REPLY_BYTES));
+    FTK_TRY(partition_map_decode(client_reply_span(link->channel->reply), &map));
+    link->partitioned = map.partitioned && link->name.partition == PARTITION_NONE;
+    for (uint32_t i = 0; i < map.node_count; i++)
+        (void)client_member_add(link->channel->client, map.nodes[i].address);
+out:
+    partition_map_release(&map);
+    return rc;
+}
+
+static ftk_status
+database_create(struct client_link *link)
+{
+    struct client_channel *channel = link->channel;
+    ftk_status rc = client_channel_call(channel, CLIENT_WORDS("KILN.DB", "CREATE", link->database),
+                                        KILN_REPLY_NULL);
+
+    if (rc != FTK_OK && rc != FTK_EXISTS)
+        return rc;
+    channel->outcome = ROUTE_TRYAGAIN;
+    return FTK_FAIL(FTK_NOT_LEADER, "the new database has no leader yet");
+}
+
+/* A failed attempt loses its connection, and with it any transaction. */
+static ftk_status
+attempt(void *context)
+{
+    struct client_errand *errand = context;
+    struct client_link *link = errand->link;
+    struct client_channel *channel = link->channel;
+    bool is_new = channel->connection == NULL;
+    ftk_status rc = is_new ? map_learn(link) : FTK_OK;
+
+    if (rc == FTK_OK && (link->partitioned || errand->probes))
+        return rc;
+    if (rc == FTK_OK && errand->input != NULL)
+        rc = input_send(errand);
+    if (rc == FTK_OK)
+        rc = command_send(errand);
+    if (rc == FTK_NOTFOUND && errand->creates)
+        rc = database_create(link);
+    if (rc == FTK_OK)
+        return rc;
+    if (!is_new && channel->reply != NULL && channel->reply->type == KILN_REPLY_ERROR &&
+        resp_code_is(client_reply_span(channel->reply), "INVALID"))
+        channel->outcome = ROUTE_STALEMAP; /* the database may have been replaced */
+    if (link->txn != CLIENT_LINK_IDLE)
+        link->txn = errand->commits ? CLIENT_LINK_IDLE : CLIENT_LINK_LOST;
+    return rc;
+}
+
+static bool
+may_repeat(void *context)
+{
+    const struct client_errand *errand = context;
+
+    return !errand->printed && !errand->interrupted() && errand->link->txn != CLIENT_LINK_LOST;
+}
+
+ftk_status
+client_errand_run(struct client_errand *errand)
+{
+    struct client_channel *channel = errand->link->channel;
+    ftk_status rc;
+
+    channel->continues = may_repeat;
+    channel->context = errand;
+    rc = ftk_buffer_status(&errand->words);
+    if (rc == FTK_OK)
+        rc = client_channel_run(channel, PARTITION_NONE, errand->patience_ms, attempt);
+    ftk_buffer_release(&errand->words);
+    if (rc == FTK_OK || channel->reply == NULL || channel->reply->type != KILN_REPLY_ERROR)
+        return rc;
+    if (channel->outcome == ROUTE_NOTLEADER)
+        return FTK_FAIL(rc, "%s is not the leader", channel->address);
+    const char *space = strchr(channel->reply->data, ' ');
+    const char *message = space != NULL ? space + 1 : channel->reply->data;
+
+    if (client_channel_may_retry(channel))
+        return FTK_FAIL(rc, "%s: %s", channel->address, message);
+    return FTK_FAIL(rc, "%s", message);
+}
+
+void
+client_errand_add(struct client_errand *errand, const char *format, ...)
+{
+    va_list arguments;
+    char *word;
+
+    va_start(arguments, format);
+    if (vasprintf(&word, format, arguments) < 0) {
+        errand->words.failed = true;
+    } else {
+        ftk_buffer_add(&errand->words, word, strlen(word) + 1);
+        free(word);
+    }
+    va_end(arguments);
+    errand->word_count++;
+}
+
+void
+client_errand_begin(struct client_errand *errand, const char *address, int64_t line, int terminals)
+{
+    struct client_link *link = errand->link;
+
+    if (errand->writes) {
+        client_errand_add(errand, "KILN.ONCE");
+        client_errand_add(errand, "%s", link->client);
+        client_errand_add(errand, "%" PRIu64, ++link->sequence);
+    }
+    client_errand_add(errand, "KILN.SHELL");
+    client_errand_add(errand, "%s", errand->writes ? "WRITE" : "READ");
+    client_errand_add(errand, "%s", link->database);
+    client_errand_add(errand, "%s", address);
+    client_errand_add(errand, "%" PRId64, line);
+    client_errand_add(errand, "%d", terminals);
+}

@@ -1,0 +1,143 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/records/columns/columns_convert.c -- see columns_convert.h. */
+#include "engine/records/columns/columns_convert.h"
+
+#include <string.h>
+
+enum { TEXT_BYTES = 48 };
+
+struct conversion {
+    const kiln_column_info *from, *to;
+    struct kiln_record old, record;
+    struct ftk_buffer items;
+    size_t changed; /* values of that record */
+};
+
+/* The standard text is 2025-01-31T13:05:00.250000Z. */
+static size_t
+time_respell(char *text, size_t size, unsigned origin)
+{
+    char *clock = memchr(text, 'T', size);
+
+    if (clock == NULL)
+        return size;
+    size -= size > 8 && memcmp(text + size - 8, ".000000Z", 8) == 0 ? 8 : 1;
+    if (origin == KILN_ORIGIN_DATE && strncmp(clock, "T00:00:00", 9) == 0 &&
+        clock + 9 == text + size)
+        return (size_t)(clock - text);
+    if (origin == KILN_ORIGIN_ISO_UTC)
+        text[size++] = 'Z';
+    else if (origin != KILN_ORIGIN_ISO)
+        *clock = ' ';
+    return size;
+}
+
+/* `literal` is how a document wrote the value, or NULL.  False: it has no such form. */
+static bool
+value_convert(const struct conversion *conversion, const kiln_item *literal, char text[TEXT_BYTES],
+              kiln_item *item)
+{
+    const kiln_type type = conversion->to->type;
+    const bool forced = (conversion->to->flags & KILN_COLUMN_DECLARED) != 0;
+    size_t size;
+
+    if (type == KILN_DOUBLE && item->type == KILN_INT) {
+        item->real = (double)item->integer;
+        item->type = type;
+        return forced || (item->real < 0x1p63 && (int64_t)item->real == item->integer);
+    }
+    if (type != KILN_TEXT || item->type == KILN_GROUP || item->type == KILN_BYTES ||
+        (item->type == KILN_DOUBLE && !forced) ||
+        kiln_item_to_text(item, text, TEXT_BYTES, &size) != KILN_OK)
+        return false;
+    if (item->type == KILN_DATETIME && conversion->from->origin != KILN_ORIGIN_LITERAL)
+        size = time_respell(text, size, conversion->from->origin);
+    item->data = literal != NULL ? literal->data : (kiln_slice){text, size};
+    item->type = type;
+    return true;
+}
+
+/* Quoted empty cells are no values, unless their column turns out to be text. */
+static bool
+is_dropped(const struct conversion *conversion, const kiln_item *item)
+{
+    return conversion->from->origin == KILN_ORIGIN_NONE && item->type == KILN_TEXT &&
+           item->data.size == 0 && conversion->to->type != KILN_TEXT;
+}
+
+/* From conversion->old to conversion->record. */
+static ftk_status
+record_convert(struct conversion *conversion, uint64_t id)
+{
+    size_t count = conversion->old.item_count;
+    kiln_item *items = (void *)ftk_buffer_reserve(&conversion->items, (count + 1) * sizeof(*items));
+    char text[TEXT_BYTES];
+    ftk_status rc;
+
+    FTK_TRY(ftk_buffer_status(&conversion->items));
+    FTK_TRY(kiln_record_items_marked(&conversion->old, items, count, &count));
+    kiln_record_clear(&conversion->record);
+    conversion->changed = 0;
+    for (size_t i = 0; i < count; i++) {
+        kiln_item item = items[i];
+        const bool spelled = i + 1 < count && items[i + 1].type == KILN_MARK &&
+                             items[i + 1].integer == KILN_MARK_LITERAL;
+
+        const bool is_own = item.field == conversion->to->field;
+
+        if (is_own && is_dropped(conversion, &item)) {
+            conversion->changed++;
+            continue;
+        }
+        if (is_own && item.type == KILN_MARK && item.integer == KILN_MARK_NULL && spelled &&
+            conversion->to->type == KILN_TEXT) /* an empty string among dates */
+            item.type = KILN_DATETIME;
+        if (is_own && item.type != KILN_MARK && item.type != conversion->to->type) {
+            if (!value_convert(conversion, spelled ? &items[i + 1] : NULL, text, &item))
+                FTK_TRY(FTK_FAIL(FTK_CONSTRAINT, "record %llu has a value of type %s that is no %s",
+                                 (unsigned long long)id, dict_type_name(items[i].type),
+                                 dict_type_name(conversion->to->type)));
+            i += spelled;
+            conversion->changed++;
+        }
+        while (conversion->record.depth > item.depth)
+            FTK_TRY(kiln_record_group_end(&conversion->record));
+        item.depth = 0;
+        FTK_TRY(item.type == KILN_GROUP ? kiln_record_group_begin(&conversion->record, item.field)
+                                        : kiln_record_append(&conversion->record, &item, 1));
+    }
+    while (conversion->record.depth > 0)
+        FTK_TRY(kiln_record_group_end(&conversion->record));
+out:
+    return rc;
+}
+
+ftk_status
+columns_convert(kiln_txn *txn, kiln_container container, const kiln_column_info *from,
+                const kiln_column_info *to)
+{
+    struct conversion conversion = {.from = from, .to = to};
+    kiln_record_cursor *cursor = NULL;
+    uint64_t id;
+    ftk_status rc;
+
+    record_init(&conversion.old);
+    record_init(&conversion.record);
+    FTK_TRY(kiln_container_defaults(txn, container, &conversion.old));
+    FTK_TRY(record_convert(&conversion, 0));
+    if (conversion.changed > 0)
+        FTK_TRY(kiln_container_set_defaults(txn, container, &conversion.record));
+    FTK_TRY(kiln_record_cursor_open(txn, container, 0, &cursor));
+    while ((rc = kiln_record_cursor_next(cursor, &id, &conversion.old)) == FTK_OK) {
+        FTK_TRY(record_convert(&conversion, id));
+        if (conversion.changed > 0)
+            FTK_TRY(kiln_record_update(txn, container, id, &conversion.record));
+    }
+    rc = rc == FTK_NOTFOUND ? FTK_OK : rc;
+out:
+    kiln_record_cursor_close(cursor);
+    record_release(&conversion.old);
+    record_release(&conversion.record);
+    ftk_buffer_release(&conversion.items);
+    return rc;
+}

@@ -1,0 +1,419 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/records/dict/column_list.c -- see column_list.h. */
+#include "engine/records/dict/column_list.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "engine/records/dict/dict.h"
+#include "ftk/mem.h"
+
+enum { PATHS_MAX = KILN_COLUMNS_TOP_MAX + KILN_COLUMNS_NESTED_MAX, SLOTS_MIN = 16 };
+
+/* ---- lookups --------------------------------------------------------------------------------- */
+
+static inline uint32_t
+slot_of(const struct column_list *list, uint32_t parent, uint32_t field)
+{
+    uint32_t slot = (field + parent * 2654435761u) & list->slot_mask;
+
+    while (list->slots[slot] != 0 && (list->paths[list->slots[slot]].field != field ||
+                                      list->paths[list->slots[slot]].parent != parent))
+        slot = (slot + 7) & list->slot_mask;
+    return slot;
+}
+
+uint32_t
+column_list_find(const struct column_list *list, uint32_t parent, uint32_t field)
+{
+    return list->slots[slot_of(list, parent, field)];
+}
+
+static bool
+is_full(const struct column_list *list, uint32_t parent)
+{
+    return parent == 0 ? list->top_count >= KILN_COLUMNS_TOP_MAX
+                       : list->path_count - list->top_count >= KILN_COLUMNS_NESTED_MAX;
+}
+
+bool
+column_list_has(const struct column_list *list, uint32_t field)
+{
+    for (uint32_t number = 1; list != NULL && number <= list->path_count; number++)
+        if (list->paths[number].field == field)
+            return true;
+    return false;
+}
+
+bool
+column_list_may_have(const struct column_list *list, uint32_t field)
+{
+    return list == NULL || !list->complete || is_full(list, 0) || is_full(list, 1) ||
+           column_list_has(list, field);
+}
+
+static int
+traits_compare(const void *field, const void *traits)
+{
+    const uint32_t a = *(const uint32_t *)field, b = ((const struct column_traits *)traits)->field;
+
+    return (a > b) - (a < b);
+}
+
+const struct column_traits *
+column_list_traits(const struct column_list *list, uint32_t field)
+{
+    if (list == NULL || list->trait_count == 0)
+        return NULL;
+    return bsearch(&field, list->traits, list->trait_count, sizeof(*list->traits), traits_compare);
+}
+
+kiln_type
+column_list_type(const struct dict *dict, const struct column_list *list, uint32_t field)
+{
+    const struct column_traits *traits;
+
+    if (dict->types.types[field] != KILN_ANY)
+        return (kiln_type)dict->types.types[field];
+    if (!dict_field_is_narrow(dict, field))
+        return KILN_ANY;
+    traits = column_list_traits(list, field);
+    return (kiln_type)(traits != NULL ? traits->type : dict->types.bases[field]);
+}
+
+bool
+column_lists_equal(const struct column_list *a, const struct column_list *b)
+{
+    return a == b || (a != NULL && b != NULL && a->complete == b->complete &&
+                      a->path_count == b->path_count && a->trait_count == b->trait_count &&
+                      memcmp(a->paths, b->paths, (a->path_count + 1) * sizeof(*a->paths)) == 0 &&
+                      (a->trait_count == 0 ||
+                       memcmp(a->traits, b->traits, a->trait_count * sizeof(*a->traits)) == 0));
+}
+
+/* ---- changes --------------------------------------------------------------------------------- */
+
+/* Rebuild the hash table, and leave space for one more path. */
+static ftk_status
+list_index(struct column_list *list)
+{
+    uint32_t count = SLOTS_MIN;
+    ftk_status rc;
+
+    while (count < 4 * list->path_count)
+        count *= 2;
+    FTK_TRY(ftk_realloc((void **)&list->paths, (count / 4 + 2) * sizeof(*list->paths)));
+    FTK_TRY(ftk_realloc((void **)&list->slots, count * sizeof(*list->slots)));
+    memset(list->slots, 0, count * sizeof(*list->slots));
+    list->slot_mask = count - 1;
+    list->top_count = 0;
+    for (uint32_t number = 1; number <= list->path_count; number++) {
+        const struct column_path *path = &list->paths[number];
+
+        FTK_ASSERT(path->parent < number); /* invariant 1 */
+        list->slots[slot_of(list, path->parent, path->field)] = (uint16_t)number;
+        list->top_count += path->parent == 0;
+    }
+out:
+    return rc;
+}
+
+/* Remove the paths whose field is 0, and those below them. */
+static ftk_status
+list_compact(struct column_list *list)
+{
+    uint16_t numbers[PATHS_MAX + 1];
+    uint16_t kept = 0;
+
+    numbers[0] = 0;
+    for (uint32_t number = 1; number <= list->path_count; number++) {
+        struct column_path path = list->paths[number];
+
+        numbers[number] = 0;
+        if (path.field == 0 || (path.parent != 0 && numbers[path.parent] == 0))
+            continue;
+        path.parent = numbers[path.parent];
+        numbers[number] = ++kept;
+        list->paths[kept] = path;
+    }
+    list->path_count = kept;
+    return list_index(list);
+}
+
+static void
+list_end(struct dict_entry *entry)
+{
+    struct column_list *list = (struct column_list *)entry;
+
+    ftk_free(list->paths);
+    ftk_free(list->traits);
+    ftk_free(list->slots);
+}
+
+void
+column_list_release(struct column_list *list)
+{
+    dict_entry_release((struct dict_entry *)list);
+}
+
+static ftk_status
+list_new(uint32_t path_count, struct column_list **list_out)
+{
+    ftk_status rc = FTK_NEW(list_out);
+
+    if (rc != FTK_OK)
+        return rc;
+    atomic_init(&(*list_out)->entry.references, 1);
+    (*list_out)->entry.end = list_end;
+    (*list_out)->path_count = path_count;
+    return FTK_NEW_ARRAY(&(*list_out)->paths, path_count + 1);
+}
+
+/* Hand over a new list, or release it. */
+static ftk_status
+list_finish(ftk_status rc, struct column_list *list, struct column_list **list_out)
+{
+    *list_out = rc == FTK_OK ? list : NULL;
+    if (rc != FTK_OK)
+        column_list_release(list);
+    return rc;
+}
+
+static bool
+is_seen(const struct dict *dict, uint32_t container, uint32_t field)
+{
+    const struct dict_name *name = dict_map_get(&dict->fields, field);
+
+    return name != NULL && (name->container != 0 || !dict_field_is_hidden(dict, container, name));
+}
+
+ftk_status
+column_list_copy(const struct dict *dict, uint32_t container, const struct column_list *list,
+                 struct column_list **copy_out)
+{
+    struct column_list *copy = NULL;
+    ftk_status rc;
+
+    FTK_TRY(list_new(list != NULL ? list->path_count : 0, &copy));
+    copy->complete = list != NULL && list->complete;
+    for (uint32_t i = 0; list != NULL && i < list->trait_count; i++)
+        if (is_seen(dict, container, list->traits[i].field))
+            FTK_TRY(column_list_traits_set(copy, list->traits[i]));
+    for (uint32_t number = 1; list != NULL && number <= list->path_count; number++) {
+        struct column_path *path = &copy->paths[number];
+
+        if (!is_seen(dict, container, list->paths[number].field))
+            continue;
+        *path = list->paths[number];
+        path->type = (uint8_t)column_list_type(dict, copy, path->field);
+    }
+    rc = list_compact(copy);
+out:
+    return list_finish(rc, copy, copy_out);
+}
+
+ftk_status
+column_list_insert(const struct dict *dict, struct column_list *list, uint32_t parent,
+                   uint32_t previous, uint32_t field, uint32_t *number_out)
+{
+    const uint32_t number = (previous != 0 ? previous : parent) + 1;
+
+    FTK_ASSERT(column_list_find(list, parent, field) == 0); /* invariant 1 */
+    *number_out = 0;
+    if (is_full(list, parent))
+        return FTK_OK;
+    for (uint32_t at = list->path_count++; at >= number; at--) {
+        list->paths[at + 1] = list->paths[at];
+        if (list->paths[at].parent >= number)
+            list->paths[at + 1].parent++;
+    }
+    list->paths[number] = (struct column_path){0, field, (uint16_t)parent,
+                                               (uint8_t)column_list_type(dict, list, field), false};
+    *number_out = number;
+    return list_index(list);
+}
+
+ftk_status
+column_list_remove(struct column_list *list, uint32_t number)
+{
+    list->paths[number].field = 0;
+    return list_compact(list);
+}
+
+ftk_status
+column_list_traits_set(struct column_list *list, struct column_traits traits)
+{
+    uint32_t at = list->trait_count;
+
+    while (at > 0 && list->traits[at - 1].field >= traits.field)
+        at--;
+    if (at == list->trait_count || list->traits[at].field != traits.field) {
+        ftk_status rc =
+            ftk_realloc((void **)&list->traits, (list->trait_count + 1) * sizeof(traits));
+
+        if (rc != FTK_OK)
+            return rc;
+        memmove(list->traits + at + 1, list->traits + at,
+                (list->trait_count++ - at) * sizeof(traits));
+    }
+    list->traits[at] = traits;
+    for (uint32_t number = 1; number <= list->path_count; number++)
+        if (list->paths[number].field == traits.field)
+            list->paths[number].type = traits.type;
+    return FTK_OK;
+}
+
+/* ---- records --------------------------------------------------------------------------------- */
+
+/* The first item of a record that a list does not cover. */
+struct gap {
+    uint32_t field, parent, previous;
+    uint32_t number; /* of its path; 0: the list lacks that */
+    bool repeats;    /* otherwise its type differs */
+};
+
+FTK_INLINE bool
+gap_find(const struct column_list *list, const struct kiln_record *record, struct gap *gap_out)
+{
+    uint32_t parents[KILN_RECORD_DEPTH_MAX + 2], previous[KILN_RECORD_DEPTH_MAX + 2];
+    uint32_t groups[KILN_RECORD_DEPTH_MAX + 2]; /* numbers of the open groups' occurrences */
+    uint32_t seen[PATHS_MAX + 1];               /* the last such that had the path */
+
+    memset(seen, 0, (list->path_count + 1) * sizeof(*seen));
+    parents[0] = previous[0] = 0;
+    groups[0] = 1;
+    for (uint32_t i = 0; i < record->item_count; i++) {
+        const struct record_item *item = &record->items[i];
+        const uint32_t depth = item->depth, field = record_item_owner(record, i);
+        const bool is_mark = item->field == 0;
+        uint32_t number = 0;
+
+        if (is_mark && (field == 0 || record_item_mark(record, i) != KILN_MARK_OPEN))
+            continue;
+        if (depth == 0 || parents[depth] != 0) /* otherwise its group is not listed */
+            number = list->slots[slot_of(list, parents[depth], field)];
+        if (number != 0) {
+            const struct column_path *path = &list->paths[number];
+            const bool repeats = (is_mark || seen[number] == groups[depth]) && !path->repeated;
+
+            if (repeats || (item->type != path->type && path->type != KILN_ANY && !is_mark)) {
+                *gap_out = (struct gap){.field = field, .number = number, .repeats = repeats};
+                return true;
+            }
+            seen[number] = groups[depth];
+            previous[depth] = number;
+        } else if ((depth == 0 || parents[depth] != 0) && !is_full(list, parents[depth])) {
+            *gap_out = (struct gap){field, parents[depth], previous[depth], 0, false};
+            return true;
+        }
+        parents[depth + 1] = number;
+        previous[depth + 1] = 0;
+        groups[depth + 1] = i + 2;
+    }
+    return false;
+}
+
+bool
+column_list_covers(const struct column_list *list, const struct kiln_record *record)
+{
+    struct gap gap;
+
+    return !gap_find(list, record, &gap);
+}
+
+ftk_status
+column_list_learn(const struct dict *dict, struct column_list *list, uint64_t id,
+                  const struct kiln_record *record)
+{
+    struct gap gap;
+    ftk_status rc = FTK_OK;
+
+    while (rc == FTK_OK && gap_find(list, record, &gap)) {
+        if (gap.number == 0) {
+            const uint64_t least = list->paths[gap.parent].first_id;
+
+            rc = column_list_insert(dict, list, gap.parent, gap.previous, gap.field, &gap.number);
+            list->paths[gap.number].first_id = id > least ? id : least;
+        } else if (gap.repeats) {
+            list->paths[gap.number].repeated = true;
+        } else {
+            rc = column_list_traits_set(list, (struct column_traits){gap.field, .type = KILN_ANY});
+        }
+    }
+    return rc;
+}
+
+/* ---- bytes ----------------------------------------------------------------------------------- */
+
+void
+column_list_write(const struct column_list *list, struct ftk_buffer *row)
+{
+    ftk_buffer_u8(row, DICT_ROW_FORM);
+    ftk_buffer_u8(row, list->complete ? DICT_COLUMNS_COMPLETE : 0);
+    ftk_buffer_varint(row, list->path_count);
+    for (uint32_t number = 1; number <= list->path_count; number++) {
+        ftk_buffer_varint(row, list->paths[number].field);
+        ftk_buffer_varint(row, 2u * list->paths[number].parent + list->paths[number].repeated);
+        ftk_buffer_varint(row, list->paths[number].first_id);
+    }
+    for (uint32_t i = 0; i < list->trait_count; i++) {
+        const struct column_traits *traits = &list->traits[i];
+
+        ftk_buffer_varint(row, traits->field);
+        ftk_buffer_add(row, (uint8_t[]){traits->type, traits->flags, (uint8_t)traits->origin}, 3);
+    }
+}
+
+static uint32_t
+field_read(const struct dict *dict, struct ftk_reader *row)
+{
+    const uint64_t field = ftk_reader_varint(row);
+
+    row->failed |= field == 0 || field >= dict->types.count;
+    return row->failed ? 0 : (uint32_t)field;
+}
+
+ftk_status
+column_list_read(const struct dict *dict, struct ftk_span bytes, struct column_list **list_out)
+{
+    struct ftk_reader row = {.left = bytes};
+    const uint8_t form = ftk_reader_u8(&row), flags = ftk_reader_u8(&row);
+    const uint64_t count = ftk_reader_varint(&row);
+    struct column_list *list = NULL;
+    ftk_status rc;
+
+    row.failed |= form != DICT_ROW_FORM || flags > DICT_COLUMNS_COMPLETE || count > PATHS_MAX;
+    FTK_TRY(list_new(row.failed ? 0 : (uint32_t)count, &list));
+    list->complete = flags != 0;
+    for (uint32_t number = 1; number <= list->path_count && !row.failed; number++) {
+        const uint32_t field = field_read(dict, &row);
+        const uint64_t place = ftk_reader_varint(&row), id = ftk_reader_varint(&row);
+
+        row.failed |= place / 2 >= number || id < list->paths[place / 2].first_id;
+        list->paths[number] =
+            (struct column_path){id, field, (uint16_t)(place / 2), 0, place % 2 != 0};
+    }
+    while (row.left.size > 0 && !row.failed) {
+        struct column_traits traits = {.field = field_read(dict, &row)};
+
+        traits.type = ftk_reader_u8(&row);
+        traits.flags = ftk_reader_u8(&row);
+        traits.origin = ftk_reader_u8(&row);
+        row.failed |= traits.type < KILN_TEXT || traits.type > KILN_ANY ||
+                      traits.flags > KILN_COLUMN_DECLARED || traits.origin >= KILN_ORIGIN_COUNT;
+        FTK_TRY(column_list_traits_set(list, traits));
+    }
+    FTK_TRY(row.failed ? FTK_FAIL(FTK_CORRUPT, "a list of columns is malformed")
+                       : list_index(list));
+    for (uint32_t number = 1; number <= list->path_count; number++) {
+        struct column_path *path = &list->paths[number];
+
+        path->type = (uint8_t)column_list_type(dict, list, path->field);
+        row.failed |= column_list_find(list, path->parent, path->field) != number;
+    }
+    if (row.failed || list->top_count > KILN_COLUMNS_TOP_MAX ||
+        list->path_count - list->top_count > KILN_COLUMNS_NESTED_MAX)
+        rc = FTK_FAIL(FTK_CORRUPT, "a list of columns repeats a path, or is too long");
+out:
+    return list_finish(rc, list, list_out);
+}

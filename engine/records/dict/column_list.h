@@ -1,0 +1,93 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/records/dict/column_list.h -- the columns of one container (kiln_columns.h).
+ *
+ * A list has *paths*, which form a tree, and *traits*, which say where a field differs in this
+ * container from the dictionary's definition.  For {"a":1,"g":{"x":[2,3]}} the paths are
+ *
+ *     number   1   2   3
+ *     field    a   g   x, repeated
+ *     parent   0   0   2
+ *
+ * A list is changed only before a dictionary has it.  Bytes: records_format.h, 2.
+ *
+ * Invariants
+ * 1. A parent precedes its children, and no two paths have the same parent and field.
+ * 2. A complete list *covers* every record of its container.  It has each path, unless its level is
+ *    full.  It marks each repetition.  Each value has its path's type, unless that is KILN_ANY.
+ * 3. The traits ascend by field.
+ */
+#ifndef ENGINE_COLUMN_LIST_H
+#define ENGINE_COLUMN_LIST_H
+
+#include "engine/records/codec/record.h"
+#include "engine/records/dict/dict_map.h"
+
+struct dict;
+
+struct column_path {
+    uint64_t first_id; /* see kiln_column_info; it is not below its parent's */
+    uint32_t field;
+    uint16_t parent;
+    uint8_t type; /* the field's in this container; it is not stored */
+    bool repeated;
+};
+
+struct column_traits {
+    uint32_t field;
+    uint8_t type, flags; /* flags: KILN_COLUMN_DECLARED */
+    uint16_t origin;
+};
+
+struct column_list {
+    struct dict_entry entry;
+    bool complete; /* false: a task has not yet read the records of an earlier release */
+    uint32_t path_count, top_count, trait_count;
+    struct column_path *paths; /* from 1 */
+    struct column_traits *traits;
+    uint16_t *slots; /* a hash table of the paths' numbers */
+    uint32_t slot_mask;
+};
+
+/* Copy a list without the fields that the container no longer sees.  `list` may be NULL.  The copy
+ * has one reference.  errors, here and below: FTK_NOMEM. */
+ftk_status column_list_copy(const struct dict *dict, uint32_t container,
+                            const struct column_list *list, struct column_list **copy_out);
+void column_list_release(struct column_list *list); /* NULL is fine */
+
+/* The number of a path; 0: the list lacks it. */
+uint32_t column_list_find(const struct column_list *list, uint32_t parent, uint32_t field);
+
+/* Is the field in some path?  May a record have it?  `list` may be NULL. */
+bool column_list_has(const struct column_list *list, uint32_t field);
+bool column_list_may_have(const struct column_list *list, uint32_t field);
+
+/* NULL: the field has no traits, or `list` is NULL. */
+const struct column_traits *column_list_traits(const struct column_list *list, uint32_t field);
+
+/* The type of a field in the container whose list this is.  `list` may be NULL. */
+kiln_type column_list_type(const struct dict *dict, const struct column_list *list, uint32_t field);
+
+bool column_lists_equal(const struct column_list *a, const struct column_list *b); /* or NULL */
+bool column_list_covers(const struct column_list *list, const struct kiln_record *record);
+
+/* Make the list cover a record whose fields the dictionary has. */
+ftk_status column_list_learn(const struct dict *dict, struct column_list *list, uint64_t id,
+                             const struct kiln_record *record);
+
+/* Add a path after its sibling `previous`, or with 0 before all siblings.  *number_out is 0 if its
+ * level is full. */
+ftk_status column_list_insert(const struct dict *dict, struct column_list *list, uint32_t parent,
+                              uint32_t previous, uint32_t field, uint32_t *number_out);
+
+/* Remove a path, and those below it. */
+ftk_status column_list_remove(struct column_list *list, uint32_t number);
+ftk_status column_list_traits_set(struct column_list *list, struct column_traits traits);
+
+void column_list_write(const struct column_list *list, struct ftk_buffer *row);
+
+/* Also returns FTK_CORRUPT. */
+ftk_status column_list_read(const struct dict *dict, struct ftk_span row,
+                            struct column_list **list_out);
+
+#endif

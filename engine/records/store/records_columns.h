@@ -1,0 +1,62 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/records/store/records_columns.h -- keeps the lists of columns complete.
+ *
+ * A list is a part of the dictionary.  A write whose record it does not cover therefore makes a
+ * definition, which replaces everything that the write has looked up.  So the write returns
+ * RECORDS_AGAIN before it has changed a record, and its caller begins it again.
+ */
+#ifndef ENGINE_RECORDS_COLUMNS_H
+#define ENGINE_RECORDS_COLUMNS_H
+
+#include "engine/records/store/records_state.h"
+
+#define RECORDS_AGAIN ((ftk_status)255) /* it is no status, and never leaves the records layer */
+
+/* Run `write`, which uses *container_inout, until it needs no further repetition. */
+#define RECORDS_WRITE(state, number, container_inout, write)                                       \
+    do                                                                                             \
+        if ((rc = records_container(state, number, container_inout)) == FTK_OK)                    \
+            rc = (write);                                                                          \
+    while (rc == RECORDS_AGAIN)
+
+/* Add what the record needs to the container's list.  Returns RECORDS_AGAIN or an error. */
+ftk_status records_columns_learn(struct records_txn *state, const struct dict_container *container,
+                                 uint64_t id, const struct kiln_record *record);
+
+/* Before a valid record is written. */
+static inline ftk_status
+records_columns_cover(struct records_txn *state, const struct dict_container *container,
+                      uint64_t id, const struct kiln_record *record)
+{
+    if (container->columns == NULL || FTK_LIKELY(column_list_covers(container->columns, record)))
+        return FTK_OK;
+    return records_columns_learn(state, container, id, record);
+}
+
+/* Replace a container's list, inside a definition or as one.  The caller keeps its reference. */
+ftk_status records_columns_put(struct records_txn *state, kiln_container container,
+                               struct column_list *list);
+ftk_status records_columns_store(struct records_txn *state, kiln_container container,
+                                 struct column_list *list);
+
+/* May the transaction store lists?  `unasked`: only if that is certain to harm no member of the
+ * cluster, because each has reported its release. */
+bool records_columns_allowed(struct records_txn *state, bool unasked);
+
+/* Give each container a list, and add a task for those that have records.  With `restarts`, the
+ * task also reads the containers whose lists were complete.  It may be a definition. */
+ftk_status records_columns_start(struct records_txn *state, bool restarts);
+
+/* Should that be called although no writer needs it? */
+static inline bool
+records_columns_due(struct records_txn *state)
+{
+    return state->dict->listed_count < state->dict->containers.count &&
+           records_columns_allowed(state, true);
+}
+
+/* The task has read all records.  It is a definition. */
+ftk_status records_columns_finish(struct records_txn *state);
+
+#endif

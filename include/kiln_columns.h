@@ -1,0 +1,99 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * kiln_columns.h -- internal: the columns of a container, for SQL, the loader and exports.
+ * kiln.h has the conventions.  kiln_frontend.h includes this header.
+ *
+ * A *column* is a path of fields that the container has had in a record, or that was added with
+ * kiln_columns_set.  The dictionary lists the columns, and every writer keeps that list complete.
+ *
+ * Containers share fields, but each gives a field its own type.  A field that one container has
+ * widened has the type KILN_ANY in kiln_field_describe, and keeps its former type in the others.
+ * kiln_container_field_find returns the container's type.
+ */
+#ifndef KILN_COLUMNS_H
+#define KILN_COLUMNS_H
+
+#include "kiln.h"
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+/* Further paths are not listed.  SQL has 2,000 columns, and must notice that there are more. */
+#define KILN_COLUMNS_TOP_MAX 2001
+#define KILN_COLUMNS_NESTED_MAX 2000
+
+enum {                           /* kiln_column_info.flags; they are stored */
+       KILN_COLUMN_DECLARED = 1, /* the type was chosen, so a value is converted or refused */
+       KILN_COLUMN_REPEATED = 2, /* some record has had several values, or an array */
+       KILN_COLUMN_TOP = 4,      /* it is at the top level */
+       KILN_COLUMN_USED = 8,     /* the container has the field at some depth */
+       KILN_COLUMN_REMOVE = 16   /* for kiln_columns_set; no record may have it at the top level */
+};
+
+/* How a loader found the values written.  It decides whether they can become texts again. */
+enum {                       /* kiln_column_info.origin; they are stored */
+       KILN_ORIGIN_TYPED,    /* with their types, as in Parquet or from a program */
+       KILN_ORIGIN_NONE,     /* there was no value, so the type is only a placeholder */
+       KILN_ORIGIN_VARIOUS,  /* as texts that the values do not determine, such as 1.50 */
+       KILN_ORIGIN_STANDARD, /* as the texts of SQL */
+       KILN_ORIGIN_DATE,     /* as 2025-01-31 */
+       KILN_ORIGIN_ISO,      /* as 2025-01-31T13:05:00 */
+       KILN_ORIGIN_ISO_UTC,  /* as 2025-01-31T13:05:00Z */
+       KILN_ORIGIN_LITERAL,  /* as strings of JSON, each of which has kept its literal */
+       KILN_ORIGIN_COUNT
+};
+
+typedef struct kiln_column_info {
+    kiln_field field;
+    uint32_t parent; /* the number of its group in the listing, from 1; 0: it has none */
+    kiln_type type;
+    uint8_t flags, origin;
+    uint8_t base;      /* the type in a container that has not changed it */
+    uint64_t first_id; /* of the record that added it; 0: it was set.  It orders merged lists. */
+} kiln_column_info;
+
+typedef struct kiln_column_visitor {
+    kiln_status (*each)(void *context, const kiln_column_info *column);
+
+    /* Called now and then during a scan.  With NULL, no record is read. */
+    kiln_status (*poll)(void *context, uint64_t done, uint64_t total);
+    void *context;
+    bool thorough;  /* scan all records, even while a member of the cluster is too old for lists */
+    bool is_stored; /* set by the call: the list is complete without a scan */
+} kiln_column_visitor;
+
+/*
+ * List a container's columns.  A group precedes its members, and siblings are in their order.
+ *
+ * A container of an earlier release has no complete list until a task has read it, so its records
+ * are scanned.  An error of a callback ends the call, and is returned.
+ */
+KILN_API kiln_status kiln_columns_each(kiln_txn *txn, kiln_container container,
+                                       kiln_column_visitor *visitor);
+
+/* What a field is in a container, even if it is no column.  With container 0, its own type. */
+KILN_API kiln_status kiln_column_describe(kiln_txn *txn, kiln_container container, kiln_field field,
+                                          kiln_column_info *column_out);
+
+/*
+ * Set the type, the origin and KILN_COLUMN_DECLARED of some fields, for this container alone.  One
+ * with KILN_COLUMN_TOP becomes a column, after the previous such one of the array.  A type of 0
+ * keeps all three.  The call has all its effects or none.  With container 0 it only widens the
+ * fields, and every container keeps its type.
+ *
+ * Another type converts the stored values: integers to doubles, and scalars to texts, written as
+ * the former origin says.  While a member of the cluster is too old for lists, the call only widens
+ * such a field to KILN_ANY.
+ *
+ * Returns KILN_CONSTRAINT if a stored value cannot be converted exactly.  A conversion to text
+ * counts as exact if the column is to be declared.
+ */
+KILN_API kiln_status kiln_columns_set(kiln_txn *txn, kiln_container container,
+                                      const kiln_column_info *columns, size_t count);
+
+#ifdef __cplusplus
+}
+#endif
+
+#endif

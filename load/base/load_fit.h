@@ -1,0 +1,56 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * load/base/load_fit.h -- gives the columns of a file their fields in a container.
+ *
+ * The stored column counts as one more file, so the result does not depend on how the files are
+ * divided among loads.  Where the stored values cannot become what one load would have made of
+ * them, the load is refused.  load/README.md has the rules.
+ */
+#ifndef LOAD_FIT_H
+#define LOAD_FIT_H
+
+#include <stdio.h>
+
+#include "load/base/load_columns.h"
+
+/* The container that a load fills.  The loader sets it up, and the sources pass it on. */
+struct load_target {
+    kiln_container container;
+    bool creates;                       /* the fields that the dictionary lacks */
+    bool is_empty;                      /* it has no records */
+    bool is_table;                      /* from CREATE TABLE */
+    bool keeps_literals;                /* of the date-times in JSON */
+    bool is_strict;                     /* a table refuses what SQL would store as another type */
+    const struct input_columns *merged; /* of all files of the load, or NULL */
+
+    /* These may be NULL. */
+    void *context;
+    /* Of a table's column: KILN_INT, KILN_DOUBLE, KILN_TEXT, KILN_ANY if it has no declared type,
+     * or else 0. */
+    kiln_type (*affinity)(void *context, kiln_field field);
+    /* Make the transaction know which fields the other containers use. */
+    ftk_status (*users_learn)(void *context);
+
+    struct ftk_buffer listed; /* kiln_field: the top-level columns of the file, in order */
+    struct ftk_buffer given;  /* kiln_field: those of them that every row has */
+    bool has_arrow_types;     /* the reader has stored them, for exports */
+    bool is_lenient;          /* a missing value may as well be an empty text */
+    uint64_t fits;            /* counts the changes of these three */
+    struct ftk_buffer notes;  /* lines of text */
+};
+
+/* Begin another file. */
+void load_target_restart(struct load_target *target);
+void load_target_release(struct load_target *target);
+
+/* Find, define or change a field for each column, and list the columns.  Returns FTK_NOTFOUND for a
+ * missing field unless the target creates them, and FTK_INVALID if a column is refused.
+ * *failed_out is then its index. */
+ftk_status load_fit(struct load_target *target, kiln_txn *txn, const struct input_column *columns,
+                    size_t count, struct input_binding *bindings_out, size_t *failed_out);
+
+/* As kiln_columns_set, but a column whose values cannot be converted gets the type any. */
+ftk_status load_columns_force(kiln_txn *txn, kiln_container container, kiln_column_info *columns,
+                              size_t count);
+
+#endif

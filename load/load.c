@@ -1,0 +1,128 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* load/load.c -- see load.h.  It has the order of a load's steps. */
+#include <stdlib.h>
+
+#include "ftk/mem.h"
+#include "load/load_files.h"
+#include "load/load_internal.h"
+
+ftk_status
+load_run(const struct load_request *request, struct load_sink *sink, struct load **load_out)
+{
+    struct load *load;
+    ftk_status rc;
+
+    *load_out = NULL;
+    FTK_TRY(FTK_NEW(&load));
+    *load_out = load;
+    *load = (struct load){.request = *request,
+                          .options = request->options,
+                          .sink = sink,
+                          .fd = -1,
+                          .meter.percent = -1};
+    load->options.several =
+        !load->options.is_served && load_names_several(request->paths, request->path_count);
+    load->options.create = request->creates;
+    load->options.batch = request->batch;
+    load->options.progress = load__meter_show;
+    load->options.context = load;
+    rc = load__files_list(load);
+    if (rc != FTK_OK && load->file == NULL)
+        ftk_buffer_printf(&load->failure, "%s", ftk_error_last()->text);
+    FTK_TRY(rc);
+    FTK_TRY(load__resume(load));
+    FTK_TRY(load__survey(load));
+    FTK_TRY(load__store(load));
+    load_sink_abort(sink);
+out:
+    return rc;
+}
+
+void
+load_close(struct load *load)
+{
+    if (load == NULL)
+        return;
+    load__reader_close(load);
+    for (size_t i = 0; i < load->file_count; i++) {
+        free(load->files[i].path);
+        free(load->files[i].real);
+        load__survey_release(&load->files[i]);
+    }
+    free(load->files);
+    input_columns_free(load->columns);
+    input_parts_release(&load->parts);
+    ftk_buffer_release(&load->report);
+    ftk_buffer_release(&load->notes);
+    ftk_buffer_release(&load->failure);
+    json_decref(load->report_json);
+    load_gain_release(&load->gain);
+    ftk_free(load);
+}
+
+uint64_t
+load_count(const struct load *load)
+{
+    return load->request.is_dry_run ? load->done : load->committed;
+}
+
+bool
+load_awaits_confirming(const struct load *load)
+{
+    return !load->options.several && load->files->marked &&
+           (load->files->mark.flags & LOAD_MARK_KEPT) == 0;
+}
+
+ftk_status
+load_confirm(struct load *load)
+{
+    ftk_status rc;
+
+    FTK_TRY(load__begin(load));
+    FTK_TRY(load__mark_flag(load, load->files, LOAD_MARK_DONE, LOAD_MARK_KEPT));
+    rc = load__commit(load);
+out:
+    return rc;
+}
+
+static bool
+is_bad_input(ftk_status status)
+{
+    return status == FTK_INVALID || status == FTK_TOOBIG || status == FTK_CONSTRAINT ||
+           status == FTK_EXISTS || status == FTK_CORRUPT || status == FTK_UNSUPPORTED;
+}
+
+static const char *
+remedy(const struct load *load, ftk_status status, uint64_t committed)
+{
+    if (!load->resumable || (!load->options.several && committed == 0) || status == FTK_CONFLICT)
+        return "";
+    if (!is_bad_input(status))
+        return "; the same command continues the load";
+    if (load_sink_has_failed(load->sink) && load->batch != 0)
+        return "; some partitions are ahead, so keep the files as they are, remove the cause from "
+               "the database, and repeat the command";
+    if (load->options.several && load->file != NULL)
+        return "; to continue, correct the file or leave it out, and repeat the command";
+    return "; to continue, correct the input and repeat the command";
+}
+
+struct load_failure
+load_fail(struct load *load, ftk_status status)
+{
+    struct load_failure failure = {.remedy = ""};
+    const struct load_file *file;
+
+    if (load == NULL)
+        return failure;
+    file = load->options.several ? load->file : load->files;
+    failure.path = file != NULL ? file->path : NULL;
+    failure.committed = load->committed;
+    failure.whole = load->failure.size > 0 ? (const char *)load->failure.bytes : NULL;
+    failure.open = load_sink_settle(load->sink, &failure.committed);
+    failure.committed += load->earlier;
+    if (load->resumable && load->sink->db != NULL && is_bad_input(status) && failure.whole == NULL)
+        load__stop_record(load);
+    failure.remedy = remedy(load, status, failure.committed);
+    return failure;
+}

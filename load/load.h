@@ -1,0 +1,68 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * load/load.h -- internal: the bulk loader, for the kiln command and the bindings.
+ *
+ *     files or a frame -> a source -> load_fit -> a sink -> a directory, replicas or partitions
+ *
+ * The caller opens a sink (load/sink/load_sink.h), and runs a request on it.
+ */
+#ifndef LOAD_LOAD_H
+#define LOAD_LOAD_H
+
+#include "load/sink/load_sink.h"
+#include "load/text/kiln_input.h"
+
+/* The options have the meaning of those of `kiln record load`.  The load borrows all pointers. */
+struct load_request {
+    struct utils_input_options options; /* the loader sets those that concern one file */
+    uint64_t options_hash;              /* of those that decide which records a file gives */
+    char *const *paths;                 /* none: options.frame, or else `input` */
+    int path_count;
+    int input;       /* a descriptor.  In a served load it has the file that `paths` names */
+    bool forces_csv; /* whatever the names of the files say */
+
+    uint64_t batch; /* 0: the loader chooses */
+    uint64_t skip;  /* records that an earlier attempt of a served load has committed */
+    bool creates, inserts, renumbers, compresses, restarts, allows_changes, is_dry_run;
+
+    FILE *messages; /* for the progress line and the notes; NULL: nothing is written */
+    FILE *report;   /* for the format and the fields; NULL: there is no such report */
+    bool reports_json, shows_progress, suggests_compression, has_terminal;
+};
+
+struct load;
+
+/* Store the records, and commit.  Close *load_out also after an error. */
+ftk_status load_run(const struct load_request *request, struct load_sink *sink,
+                    struct load **load_out);
+void load_close(struct load *load); /* NULL is fine */
+
+/* ---- after success ---- */
+
+uint64_t load_count(
+    const struct load *load); /* of the records that this run has stored or checked */
+/* Write what is left of the report, and the notes. */
+void load_report_show(struct load *load);
+void load_notes_show(struct load *load);
+/* Of a dry run with reports_json.  The caller owns it. */
+json_t *load_report_json(struct load *load);
+
+/* A second load of a single file stores it again, but only once the first is confirmed.  So a load
+ * that is killed before it has given its answer can be repeated. */
+bool load_awaits_confirming(const struct load *load);
+ftk_status load_confirm(struct load *load);
+
+/* ---- after an error ---- */
+
+struct load_failure {
+    const char *path;   /* of the file that it concerns, or NULL */
+    uint64_t committed; /* records, also those of earlier runs */
+    uint64_t open;      /* further ones, any of which may be committed */
+    const char *remedy; /* it begins with a semicolon, or is empty */
+    const char *whole;  /* if not NULL, this says all */
+};
+
+/* Commit or abort what is open, and record where the load has stopped.  It keeps the last error. */
+struct load_failure load_fail(struct load *load, ftk_status status);
+
+#endif

@@ -1,0 +1,530 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * load/load_resume.c -- decide from its mark where each file continues.
+ *
+ *     the file has                          and the load
+ *     no mark, or one without records       surveys it, and stores all of it
+ *     its mark's stamp                      skips the stored records, and reads no finished file
+ *     another stamp, but its content        reads no record of a finished file either
+ *     another content, but the same size    verifies: it reads the stored records again, and
+ *                                           continues if their digest is the mark's
+ *     another size                          refuses, or verifies if a change is expected
+ *
+ * A moved file first gets its mark from load_strays.c.  A load that is not resumable reads the
+ * marks too, for their parts and for notes, but commits nothing before its records.
+ */
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "ftk/checksum.h"
+#include "ftk/clock.h"
+#include "kiln_dictionary.h"
+#include "load/load_internal.h"
+#include "load/source/input_members.h"
+
+struct resume {
+    struct load *load;
+    struct load_file **sorted; /* by key */
+    struct ftk_buffer strays;
+    uint64_t id_last; /* the highest of the marks that have records; 0: none has */
+    uint64_t rows;    /* that the marks count */
+    uint64_t run;     /* the extent whose records are deleted; 0: the records of all marks are */
+};
+
+/* ---- one mark -------------------------------------------------------------------------------- */
+
+/* A file that is loaded alone again keeps this mark until it has stored records. */
+static bool
+is_superseded(const struct load *load, const struct load_mark *mark)
+{
+    return !load->options.several && (~mark->flags & (LOAD_MARK_DONE | LOAD_MARK_KEPT)) == 0;
+}
+
+ftk_status
+load__mark_check(const struct load *load, const struct load_file *file,
+                 struct load_mark_tail *tail_out)
+{
+    struct load_mark stored;
+    bool found;
+    ftk_status rc = load_mark_get(load->sink->txn, load__container_name(load), &file->key, &stored,
+                                  tail_out, &found);
+
+    if (!file->marked && is_superseded(load, &stored))
+        stored = file->mark;
+    if (rc == FTK_OK && (stored.position.rows != file->mark.position.rows ||
+                         ((stored.flags ^ file->mark.flags) & LOAD_MARK_DONE) != 0))
+        return FTK_FAIL(FTK_CONFLICT, "another load is storing the same file, and continues");
+    if (memcmp(&stored.stamp, &file->stamp, sizeof(stored.stamp)) != 0 ||
+        stored.options != load->request.options_hash)
+        tail_out->memo.size = 0;
+    return rc;
+}
+
+ftk_status
+load__mark_write(struct load *load, struct load_file *file)
+{
+    const struct load_mark_tail tail = {
+        .path = {(const uint8_t *)file->real, strlen(file->real)},
+        .columns = ftk_buffer_span(&file->columns),
+        .memo = {file->memo.bytes, load__is_done(file) ? 0 : file->memo.size},
+        .parts = ftk_buffer_span(&file->parts)};
+    struct load_mark *mark = &file->mark;
+
+    /* A single file that has fitted into one transaction cannot be continued. */
+    if (load->options.several || (load__is_done(file) && !file->marked))
+        mark->flags |= LOAD_MARK_KEPT;
+    file->marked = true;
+    mark->flags &= ~LOAD_MARK_STOPPED;
+    mark->container = load->sink->ops == NULL ? load->container : 0;
+    mark->load = load->options.several ? load->id : mark->load;
+    mark->options = load->request.options_hash;
+    mark->stamp = file->stamp;
+    mark->content = file->content.hash != 0 ? file->content : mark->content;
+    return load_mark_put(load->sink->txn, load__container_name(load), &file->key, mark, &tail);
+}
+
+ftk_status
+load__mark_forget(struct load *load, struct load_file *file)
+{
+    const bool stays = !load->resumable || is_superseded(load, &file->mark);
+    const ftk_status rc = load->resumable ? load__place_move(load, &file->key, NULL) : FTK_OK;
+
+    file->mark = (struct load_mark){0};
+    file->marked = file->verifies = file->may_differ = file->apart = false;
+    if (!load->options.several)
+        load->has_extent = load->in_doubt = false;
+    if (rc != FTK_OK || stays)
+        return rc;
+    return load_mark_delete(load->sink->txn, load__container_name(load), &file->key);
+}
+
+ftk_status
+load__mark_flag(const struct load *load, const struct load_file *file, int done, int flag)
+{
+    struct load_mark_tail tail;
+    struct load_mark mark;
+    bool found;
+    const ftk_status rc = load_mark_get(load->sink->txn, load__container_name(load), &file->key,
+                                        &mark, &tail, &found);
+
+    if (rc != FTK_OK || !found || (mark.flags & LOAD_MARK_DONE) != done)
+        return rc;
+    mark.flags |= (uint8_t)flag;
+    return load_mark_put(load->sink->txn, load__container_name(load), &file->key, &mark, &tail);
+}
+
+void
+load__stop_record(struct load *load)
+{
+    const struct load_file *const files[] = {load->file, load->unfinished};
+    const struct ftk_error error = *ftk_error_last();
+    ftk_status rc = load__begin(load);
+
+    for (size_t i = 0; i < 2 && rc == FTK_OK; i++)
+        if (files[i] != NULL)
+            rc = load__mark_flag(load, files[i], 0, LOAD_MARK_STOPPED);
+    if (rc == FTK_OK)
+        (void)load__commit(load); /* without it, the next run asks for --allow-changes */
+    load_sink_abort(load->sink);
+    ftk_error_set(&error);
+}
+
+/* ---- the marks of the container -------------------------------------------------------------- */
+
+static ftk_status
+marks_each(struct resume *resume, ftk_status (*visit)(void *, const struct load_entry *))
+{
+    return load_marks_each(resume->load->sink->txn, load__container_name(resume->load), visit,
+                           resume);
+}
+
+/* A mark follows its container's new name, and is deleted once that container has been dropped. */
+static ftk_status
+mark_tidy(void *context, const struct load_entry *entry)
+{
+    struct load *load = context;
+    kiln_txn *txn = load->sink->txn;
+    char name[KILN_NAME_MAX + 1];
+    ftk_status rc;
+
+    if (entry->mark.container == 0)
+        return FTK_OK;
+    rc = kiln_container_name(txn, entry->mark.container, name, sizeof(name));
+    if (rc == FTK_OK && strcmp(name, entry->container) == 0)
+        return FTK_OK;
+    load->untidy = true;
+    if (rc == FTK_OK)
+        rc = load_mark_put(txn, name, &entry->key, &entry->mark, &entry->tail);
+    return rc == FTK_OK || rc == FTK_NOTFOUND ? load_mark_delete(txn, entry->container, &entry->key)
+                                              : rc;
+}
+
+static ftk_status
+mark_measure(void *context, const struct load_entry *entry)
+{
+    struct resume *resume = context;
+
+    resume->rows += entry->mark.position.rows;
+    if (entry->mark.position.rows > 0 && entry->mark.id_last > resume->id_last)
+        resume->id_last = entry->mark.id_last;
+    return FTK_OK;
+}
+
+/* Whether the container has lost every record that it had when the last mark was written. */
+static ftk_status
+cleared_check(const struct resume *resume, bool *cleared_out)
+{
+    const struct load *load = resume->load;
+    kiln_record_cursor *cursor = NULL;
+    kiln_record *record = NULL;
+    uint64_t id = 0;
+    ftk_status rc = FTK_OK;
+
+    *cleared_out = resume->rows > 0;
+    if (resume->rows == 0 || load->container == 0)
+        return FTK_OK;
+    if (load->sink->ops != NULL) {
+        *cleared_out = load->sink->count == 0;
+        return FTK_OK;
+    }
+    FTK_TRY(kiln_record_new(&record));
+    FTK_TRY(kiln_record_cursor_open(load->sink->txn, load->container, 0, &cursor));
+    rc = kiln_record_cursor_next(cursor, &id, record);
+    *cleared_out = rc == FTK_NOTFOUND || (resume->id_last != 0 && id > resume->id_last);
+    rc = rc == FTK_NOTFOUND ? FTK_OK : rc;
+out:
+    kiln_record_cursor_close(cursor);
+    kiln_record_free(record);
+    return rc;
+}
+
+static ftk_status
+mark_discard(void *context, const struct load_entry *entry)
+{
+    const struct resume *resume = context;
+    struct load *load = resume->load;
+    ftk_status rc;
+
+    if (resume->run != 0 && entry->mark.extent.run != resume->run)
+        return FTK_OK;
+    load->untidy = true;
+    rc = load->request.is_dry_run ? FTK_OK : load__place_move(load, &entry->key, NULL);
+    return rc == FTK_OK ? load_mark_delete(load->sink->txn, entry->container, &entry->key) : rc;
+}
+
+static ftk_status
+marks_tidy(struct resume *resume)
+{
+    struct load *load = resume->load;
+    bool cleared;
+    ftk_status rc =
+        kiln_container_find(load->sink->txn, load__container_name(load), &load->container);
+
+    if (rc != FTK_OK && rc != FTK_NOTFOUND)
+        return rc;
+    if (load->sink->ops == NULL)
+        FTK_TRY(load_marks_each(load->sink->txn, NULL, mark_tidy, load));
+    FTK_TRY(marks_each(resume, mark_measure));
+    FTK_TRY(cleared_check(resume, &cleared));
+    if (cleared && load->resumable)
+        load__note(load, "the records of earlier loads are gone, so this load starts over");
+    if (cleared)
+        rc = marks_each(resume, mark_discard);
+out:
+    return rc;
+}
+
+ftk_status
+load__marks_tidy(struct load *load)
+{
+    return marks_tidy(&(struct resume){.load = load});
+}
+
+static int
+key_compare(const void *key, const void *file)
+{
+    return memcmp(key, &(*(struct load_file *const *)file)->key, sizeof(struct load_key));
+}
+
+static struct load_file *
+file_find(const struct resume *resume, const struct load_key *key)
+{
+    struct load_file *const *found = (struct load_file *const *)bsearch(
+        key, (const void *)resume->sorted, resume->load->file_count, sizeof(void *), key_compare);
+
+    return found != NULL ? *found : NULL;
+}
+
+/* Give a mark to its file, or list it as a stray. */
+static ftk_status
+mark_assign(void *context, const struct load_entry *entry)
+{
+    struct resume *resume = context;
+    struct load_file *file = file_find(resume, &entry->key);
+
+    if (file == NULL)
+        return load__stray_add(resume->load, &resume->strays, entry);
+    file->mark = entry->mark;
+    file->marked = true;
+    return FTK_OK;
+}
+
+/* The parts of a file with records, unless this load stores it again. */
+static ftk_status
+mark_recall(void *context, const struct load_entry *entry)
+{
+    struct resume *resume = context;
+    const struct load_file *file = file_find(resume, &entry->key);
+
+    if (!load__has_records(&entry->mark) || (file != NULL && !file->marked))
+        return FTK_OK;
+    /* A zero byte precedes the parts, and ends the path. */
+    return input_parts_read(&resume->load->parts, (const char *)entry->tail.path.bytes,
+                            entry->tail.parts, true);
+}
+
+/* ---- deleted records ------------------------------------------------------------------------- */
+
+/* Forget each unfinished load of these files whose records have been deleted. */
+static ftk_status
+extents_check(struct resume *resume)
+{
+    struct load *load = resume->load;
+    struct load_file *const end = load->files + load->file_count;
+    bool begun = false, deleted = false;
+    ftk_status rc = FTK_OK;
+
+    FTK_TRY(load__strays_match(load, &resume->strays, &begun));
+    for (const struct load_file *file = load->files; file < end; file++) {
+        if ((load__is_done(file) && (file->mark.flags & LOAD_MARK_KEPT) != 0) ||
+            (file->mark.position.rows == 0 && !(begun && file->mark.extent.run != 0)))
+            continue;
+        FTK_TRY(load__extent_check(load, file, resume->rows, &deleted));
+        if (!deleted)
+            continue;
+        load__note(load, "records of the unfinished load are gone, so it starts over");
+        resume->run = file->mark.extent.run;
+        FTK_TRY(marks_each(resume, mark_discard));
+        for (struct load_file *other = load->files; other < end; other++)
+            if (other->mark.extent.run == resume->run || other->mark.position.rows == 0)
+                FTK_TRY(load__mark_forget(load, other));
+    }
+    if (begun && resume->run == 0 &&
+        !load->has_extent) /* a new extent would lack the rows that partitions have */
+        load->run = 0;
+out:
+    return rc;
+}
+
+/* ---- the files ------------------------------------------------------------------------------- */
+
+/* Whether the file has the content of its mark, and more. */
+static bool
+has_grown(const struct load_file *file)
+{
+    const struct ftk_content *was = &file->mark.content;
+
+    return was->size > 0 && file->content.size > was->size &&
+           input_content_read(file->real, was->size).head == was->hash;
+}
+
+/* Whether the file starts with the mark's content, and that ends with a whole line. */
+static bool
+is_extended(const struct load_file *file)
+{
+    const int fd = file->content.size == file->stamp.size && has_grown(file)
+                       ? open(file->real, O_RDONLY | O_CLOEXEC)
+                       : -1;
+    char last = 0;
+
+    if (fd >= 0 && pread(fd, &last, 1, (off_t)file->mark.content.size - 1) != 1)
+        last = 0;
+    if (fd >= 0)
+        close(fd);
+    return last == '\n';
+}
+
+bool
+load__has_stored_start(const struct load *load, const struct load_file *file)
+{
+    return file->mark.options == load->request.options_hash &&
+           (load__has_content(file) || is_extended(file));
+}
+
+/* A file that has records in the database, and whose stamp or options are not the mark's. */
+static ftk_status
+change_check(struct load *load, struct load_file *file)
+{
+    const struct load_mark *mark = &file->mark;
+    const bool stopped = (mark->flags & LOAD_MARK_STOPPED) != 0;
+    const bool resized = mark->stamp.size != file->stamp.size;
+    /* A script may write each day's rows to one path, and load it alone. */
+    const bool reused = load__is_done(file) && mark->load == 0;
+    const bool guessed =
+        file->may_differ || (reused && mark->content.hash == 0 && mark->digest != 0);
+
+    /* One file is loaded again unless that would repeat the start of an interrupted load. */
+    if (!load->options.several && load__is_done(file))
+        return load__mark_forget(load, file);
+    if (reused && !guessed && !has_grown(file)) {
+        load__note(load,
+                   "%s has been replaced since its %" PRIu64 " records were stored; they stay, and "
+                   "the new file is loaded from its start",
+                   file->path, mark->position.rows);
+        return load__mark_forget(load, file);
+    }
+    file->may_differ = load__is_done(file) ? guessed : !load->options.several && stopped;
+    file->verifies = true;
+    file->unsaved = resized || !load__is_done(file);
+    if (resized && !stopped && !guessed && !load__has_content(file) &&
+        !load->request.allows_changes)
+        return FTK_FAIL(FTK_CONFLICT,
+                        "the file has changed since %" PRIu64 " of its records were stored; if it "
+                        "still starts with those, --allow-changes loads the rest; otherwise leave "
+                        "it out, or load it alone with --restart",
+                        mark->position.rows);
+    return FTK_OK;
+}
+
+static ftk_status
+file_resume(struct load *load, struct load_file *file)
+{
+    struct load_mark_tail tail;
+    ftk_status rc;
+
+    if (!load->resumable || load->request.restarts || is_superseded(load, &file->mark)) {
+        if (!load->options.several && !load->request.restarts && load__is_done(file) &&
+            file->mark.position.rows > 0 && !load__is_touched(file))
+            load__note(load, "the file is already loaded, and a load of it alone stores it again");
+        return load__mark_forget(load, file);
+    }
+    if (!load__is_touched(file) &&
+        (load__is_done(file) || file->mark.options == load->request.options_hash))
+        file->unsaved = false;
+    else if (file->mark.position.rows > 0)
+        FTK_TRY(change_check(load, file));
+    else if (load__is_done(file)) /* it was empty */
+        FTK_TRY(load__mark_forget(load, file));
+    FTK_TRY(load__mark_check(load, file, &tail));
+    file->unsaved |= tail.columns.size == 0 && !load__is_done(file);
+    file->apart = file->mark.position.rows > 0 && tail.parts.size == 0;
+out:
+    return rc;
+}
+
+ftk_status
+load__surveys_recall(struct load *load)
+{
+    struct load_mark_tail tail;
+    ftk_status rc = FTK_OK;
+
+    for (size_t i = 0; i < load->file_count; i++) {
+        const struct load_file *file = load->file = &load->files[i];
+
+        if (file->unsaved)
+            continue;
+        FTK_TRY(load__mark_check(load, file, &tail));
+        if (load->columns != NULL)
+            FTK_TRY(input_columns_read(load->columns, tail.columns));
+        if (!load__has_records(&file->mark))
+            FTK_TRY(input_parts_read(&load->parts, file->real, tail.parts, false));
+    }
+    load->file = NULL;
+out:
+    return rc;
+}
+
+static void
+resume_note(struct load *load, size_t done, size_t added)
+{
+    if (done == load->file_count)
+        load__note(load, "%s already loaded, with %" PRIu64 " records; --restart loads %s again",
+                   done == 1 ? "the file is" : "all files are", load->earlier,
+                   done == 1 ? "it" : "them");
+    else if (!load->options.several)
+        load__note(load, "continuing after %" PRIu64 " records; --restart starts over",
+                   load->earlier);
+    else
+        load__note(load,
+                   "continuing after %" PRIu64 " records; %zu of %zu files are already loaded",
+                   load->earlier, done, load->file_count);
+    if (added > 0)
+        load__note(load, "%zu of the files %s new", added, added == 1 ? "is" : "are");
+}
+
+static ftk_status
+files_resume(struct resume *resume)
+{
+    struct load *load = resume->load;
+    const struct load_file *edited = NULL; /* the first, among the files without records */
+    size_t done = 0, added = 0;
+    bool unfinished = false;
+    ftk_status rc = FTK_OK;
+
+    for (size_t i = 0; i < load->file_count; i++) {
+        struct load_file *file = load->file = &load->files[i];
+
+        if (edited == NULL && file->marked && file->mark.position.rows == 0 &&
+            file->mark.stamp.modified_ns != file->stamp.modified_ns)
+            edited = file;
+        if (file->marked)
+            FTK_TRY(file_resume(load, file));
+        if (file->marked && file->mark.load != 0 && !unfinished)
+            load->id = file->mark.load;
+        unfinished |= file->marked && !load__is_done(file);
+        done += load__is_done(file) && !file->unsaved && !(file->verifies && file->may_differ);
+        added += !file->marked;
+        load->earlier += file->mark.position.rows;
+    }
+    load->file = NULL;
+    if (!load->request.is_dry_run)
+        FTK_TRY(load__strays_check(load, &resume->strays, added));
+    if (load->earlier > 0 && !load->in_doubt)
+        resume_note(load, done, added);
+    if (load->earlier > 0 && edited != NULL)
+        load__note(load, "%s has changed before any of its records was stored", edited->path);
+out:
+    return rc;
+}
+
+ftk_status
+load__resume(struct load *load)
+{
+    struct resume resume = {.load = load};
+    ftk_status rc = FTK_OK;
+
+    FTK_ASSERT(load->file_count > 0);
+    load->id = ftk_checksum(&load->files[0].key, sizeof(struct load_key), ftk_clock_ns()) | 1;
+    load->run = load->id;
+    load->remembers = !load->request.is_dry_run && load->files->real != NULL;
+    for (size_t i = 0; i < load->file_count; i++)
+        load->files[i].unsaved = true;
+    if (load->files->real == NULL || load->sink->is_absent)
+        return FTK_OK;
+    if ((resume.sorted = load__files_sort(load)) == NULL)
+        return FTK_FAIL(FTK_NOMEM, "out of memory for the list of files");
+    FTK_TRY(load__begin(load));
+    FTK_TRY(marks_tidy(&resume));
+    FTK_TRY(marks_each(&resume, mark_assign));
+    if ((load->files->mark.flags & (LOAD_MARK_KEPT | LOAD_MARK_DONE)) == LOAD_MARK_KEPT)
+        load->resumable = load->remembers;
+    if (load->resumable && !load->request.restarts)
+        FTK_TRY(extents_check(&resume));
+    FTK_TRY(files_resume(&resume));
+    FTK_TRY(marks_each(&resume, mark_recall));
+    FTK_TRY(load__surveys_recall(load));
+    if (load->resumable)
+        rc = load__commit(load);
+out:
+    if (rc == FTK_VERSION && !load->resumable && load->sink->db != NULL) {
+        load->remembers = load->untidy = false; /* the collection is the user's own */
+        rc = FTK_OK;
+    }
+    load_sink_abort(load->sink);
+    load__strays_release(&resume.strays);
+    free((void *)resume.sorted);
+    return rc;
+}

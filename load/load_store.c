@@ -1,0 +1,366 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* load/load_store.c -- from the readers into the container, in batches with their marks. */
+#include <inttypes.h>
+
+#include "engine/records/store/records_loader.h"
+#include "engine/txn/txn_spill.h"
+#include "ftk/clock.h"
+#include "load/base/kiln_value.h"
+#include "load/load_internal.h"
+
+/* Without --batch, the batches of several files double in size, because a commit has a fixed cost.
+ * One that takes long ends early, which bounds the work that a kill wastes. */
+enum { BATCH_FIRST = 1 << 16, BATCH_MAX = 1 << 20, BATCH_MS_MAX = 10000, CLOCK_STRIDE = 1024 };
+
+/* ---- transactions ---------------------------------------------------------------------------- */
+
+ftk_status
+load__begin(struct load *load)
+{
+    if (load->sink->db == NULL) /* the host may have something to say */
+        load__meter_end(load);
+    return load_sink_begin(load->sink);
+}
+
+ftk_status
+load__commit(struct load *load)
+{
+    const ftk_status rc = load_sink_commit(load->sink, load->done);
+
+    if (rc == FTK_FAILED && load->done > load->committed)
+        return utils_error_at(rc, "the next %" PRIu64 " are either all committed or all absent",
+                              load->done - load->committed);
+    if (rc == FTK_OK)
+        load->committed = load->done;
+    return rc;
+}
+
+/* Write the position in the open file into its mark. */
+static ftk_status
+mark_advance(struct load *load, bool done, bool has_hint)
+{
+    struct load_mark *mark = &load->file->mark;
+    const char *unit;
+    ftk_status rc;
+
+    FTK_ASSERT(load->position.rows >= mark->position.rows && !load->file->verifies);
+    FTK_TRY(load__file_check(load));
+    if (load->resumable)
+        FTK_TRY(load__extent_write(load, mark));
+    mark->flags = done ? mark->flags | LOAD_MARK_DONE : mark->flags & ~LOAD_MARK_DONE;
+    mark->position.rows = load->position.rows;
+    mark->position.hint = has_hint ? load->source->place(load->reader, &unit) : 0;
+    mark->digest = load->digest;
+    if (load->sink->ops == NULL)
+        FTK_TRY(kiln_container_id_last(load->sink->txn, load->container, &mark->id_last));
+    rc = load__mark_write(load, load->file);
+out:
+    return rc;
+}
+
+/* End the transaction after a record, and begin the next. */
+static ftk_status
+batch_commit(struct load *load)
+{
+    struct load_mark_tail tail;
+    ftk_status rc;
+
+    if (load->resumable)
+        FTK_TRY(mark_advance(load, false, load->position.rows > 0));
+    FTK_TRY(load__commit(load));
+    load->unfinished = load->file;
+    if (load->request.batch == 0 && load->batch < BATCH_MAX)
+        load->batch *= 2;
+    load->batch_ns = ftk_clock_ns();
+    FTK_TRY(load__begin(load));
+    if (load->resumable)
+        rc = load__mark_check(load, load->file, &tail);
+out:
+    return rc;
+}
+
+static bool
+batch_is_full(const struct load *load)
+{
+    if (load->batch == 0)
+        return false;
+    return load->done - load->committed >= load->batch ||
+           (load->done % CLOCK_STRIDE == 0 && load->request.batch == 0 &&
+            ftk_clock_ns() - load->batch_ns >= BATCH_MS_MAX * UINT64_C(1000000));
+}
+
+/* ---- records --------------------------------------------------------------------------------- */
+
+FTK_INLINE ftk_status
+record_next(struct load *load, const kiln_record **record_out, uint64_t *id_out)
+{
+    const ftk_status rc = load->source->next(load->reader, load->sink->txn, record_out, id_out);
+
+    if (rc != FTK_OK || *record_out == NULL)
+        return rc;
+    load->position.rows++;
+    if (!load->resumable)
+        return FTK_OK;
+    load->digest += *id_out;
+    if ((load->file->mark.flags & LOAD_MARK_NAMED) != 0)
+        return records_loader_hash_named(load->sink->txn, *record_out, &load->digest);
+    load->digest = records_loader_hash(*record_out, load->digest);
+    return FTK_OK;
+}
+
+static ftk_status
+records_store(struct load *load)
+{
+    const kiln_record *record;
+    const char *unit;
+    uint64_t id, digest = load->digest; /* before the record in hand */
+    ftk_status rc;
+
+    for (; (rc = record_next(load, &record, &id)) == FTK_OK && record != NULL;
+         digest = load->digest) {
+        load->done++;
+        if (load->may_suggest)
+            load_gain_add(&load->gain, record);
+        if (load->request.is_dry_run)
+            continue;
+        if (load->done <= load->request.skip) {
+            load->committed = load->done;
+            continue;
+        }
+        id = load->request.renumbers ? 0 : id;
+        if (load->sink->wants_lines)
+            load->sink->line = load->source->place(load->reader, &load->sink->unit);
+        rc = load_sink_store(load->sink, record, id, !load->request.inserts);
+        if (FTK_UNLIKELY(rc != FTK_OK) && load_sink_has_failed(load->sink))
+            break;
+        if (rc != FTK_OK) {
+            load->position.rows--;
+            load->digest = digest;
+            id = load->source->place(load->reader, &unit);
+            FTK_TRY(utils_error_at(rc, "%s %" PRIu64, unit, id));
+        }
+        load->extent.after.count++;
+        load->extent.appends += id == 0 || load->request.inserts;
+        if (batch_is_full(load))
+            FTK_TRY(batch_commit(load));
+    }
+out:
+    return rc;
+}
+
+/* Pass over the records that the mark counts.  *same_out: the file still starts with them. */
+static ftk_status
+records_skip(struct load *load, bool *same_out)
+{
+    struct load_file *file = load->file;
+    const struct load_mark *mark = &file->mark;
+    const kiln_record *record = NULL;
+    uint64_t id;
+    ftk_status rc = FTK_OK;
+
+    *same_out = false;
+    if (!file->verifies && mark->position.rows > 0 && mark->position.hint != 0 &&
+        load->source->skip != NULL)
+        FTK_TRY(load->source->skip(load->reader, mark->position, &load->position.rows));
+    FTK_ASSERT(load->position.rows <= mark->position.rows);
+    while (load->position.rows < mark->position.rows) {
+        FTK_TRY(record_next(load, &record, &id));
+        if (record == NULL)
+            goto out;
+    }
+    if (mark->digest == 0 &&
+        file->verifies) /* a single file, whose content shows that it has grown */
+        file->mark.digest = load->digest;
+    if (!file->verifies)
+        load->digest = mark->digest;
+    *same_out = load->digest == mark->digest || load__has_stored_start(load, file);
+    if (*same_out && load__is_done(file) && file->may_differ) {
+        FTK_TRY(record_next(load, &record, &id));
+        *same_out = record == NULL;
+    }
+out:
+    return rc;
+}
+
+/* ---- files ----------------------------------------------------------------------------------- */
+
+static ftk_status
+file_open(struct load *load)
+{
+    struct load_file *file = load->file;
+    struct load_mark_tail tail;
+    ftk_status rc = FTK_OK;
+
+    if (load->resumable)
+        FTK_TRY(load__mark_check(load, file, &tail));
+    if (load->resumable && !file->unsaved) {
+        ftk_buffer_add(&file->columns, tail.columns.bytes, tail.columns.size);
+        ftk_buffer_add(&file->memo, tail.memo.bytes, tail.memo.size);
+        ftk_buffer_add(&file->parts, tail.parts.bytes, tail.parts.size);
+        FTK_TRY(ftk_buffer_status(file->parts.failed ? &file->parts : &file->columns));
+        FTK_TRY(ftk_buffer_status(&file->memo));
+        file->unsaved = true;
+    }
+    if (load->reader == NULL)
+        FTK_TRY(load__reader_open(load));
+    load->position = (struct input_position){0};
+    load->digest = 0;
+    /* A mirror numbers a new field itself, and the next run may get another number. */
+    if (load->sink->ops != NULL && file->mark.position.rows == 0)
+        file->mark.flags |= LOAD_MARK_NAMED;
+    load_target_restart(&load->sink->target);
+    load->sink->target.merged = load->columns;
+    FTK_TRY(load->source->bind(load->reader, load->sink->txn, &load->sink->target));
+    rc = load__report_take(load);
+out:
+    return rc;
+}
+
+/* Open the file at its first record that is not stored. */
+static ftk_status
+file_continue(struct load *load)
+{
+    struct load_file *file = load->file;
+    const uint64_t stored = file->mark.position.rows;
+    bool same;
+    ftk_status rc;
+
+    FTK_TRY(file_open(load));
+    FTK_TRY(records_skip(load, &same));
+    if (!same && !file->may_differ)
+        FTK_TRY(FTK_FAIL(FTK_CONFLICT,
+                         "the file or the options have changed, and its first %" PRIu64 " records "
+                         "are not those that are stored; undo that, leave the file out, or load it "
+                         "alone with --restart",
+                         stored));
+    if (load->in_doubt && (same || load->options.several))
+        FTK_TRY(FTK_FAIL(FTK_CONFLICT,
+                         "some may have been deleted since; add --allow-changes to continue after "
+                         "them, or delete all records of the named files and add --restart"));
+    if (!same) {
+        load__note(load,
+                   "%s differs from the file whose %" PRIu64 " records are stored, and is "
+                   "loaded from its start",
+                   file->path, stored);
+        load->earlier -= stored;
+        load__reader_close(load);
+        FTK_TRY(load__mark_forget(load, file));
+        FTK_TRY(file_open(load));
+    } else if (file->verifies && !load__is_done(file)) {
+        load__note(load,
+                   "%s has changed or has other options, but its first %" PRIu64 " records are "
+                   "those that are stored",
+                   file->path, stored);
+    }
+    file->verifies = false;
+    if (load->done == 0) { /* skipping is faster than storing */
+        load->meter.start_bytes = load->meter.bytes_done;
+        load->meter.start_ns = ftk_clock_ns();
+    }
+out:
+    return rc;
+}
+
+/* Partitions keep the records before a bad one.  The mark must count them too, or the user could
+ * not correct the file.  It keeps the last error. */
+static void
+stop_commit(struct load *load)
+{
+    const struct ftk_error error = *ftk_error_last();
+
+    if (!load_sink_has_failed(load->sink) && load->sink->txn != NULL &&
+        load->position.rows > load->file->mark.position.rows &&
+        mark_advance(load, false, false) == FTK_OK)
+        (void)load__commit(load);
+    ftk_error_set(&error);
+}
+
+static ftk_status
+file_store(struct load *load)
+{
+    struct load_file *file = load->file;
+    ftk_status rc;
+
+    FTK_TRY(file_continue(load));
+    if (load->resumable)
+        FTK_TRY(load__extent_begin(load));
+    if (load->resumable && load->sink->stores_early && load->done + load->position.rows == 0)
+        FTK_TRY(batch_commit(load)); /* so that no record is stored before a mark has the extent */
+    FTK_TRY(load__place_begin(load));
+    rc = records_store(load);
+    if (rc != FTK_OK && load->resumable && load->sink->stores_early)
+        stop_commit(load);
+    FTK_TRY(rc);
+    if (load->remembers)
+        FTK_TRY(mark_advance(load, true, false));
+    FTK_TRY(load_sink_place(load->sink, NULL));
+    if (load->source == &input_packed_source) /* later members of an archive add fields */
+        FTK_TRY(load__report_take(load));
+    FTK_TRY(load__notes_take(load));
+    load__reader_close(load);
+    load__survey_release(file);
+    load__meter_pass(load, file);
+out:
+    return rc;
+}
+
+static ftk_status
+compression_prepare(struct load *load)
+{
+    kiln_compression_info info = KILN_COMPRESSION_INFO_INIT;
+    kiln_txn *txn = load->sink->txn;
+    ftk_status rc;
+
+    if (load->request.compresses) /* its first use changes the data format */
+        return load->request.is_dry_run
+                   ? FTK_OK
+                   : kiln_container_compress(txn, load->container, KILN_COMPRESS_ON);
+    rc = kiln_container_compression(txn, load->container, KILN_MEASURE_NONE, &info);
+    load->may_suggest = !info.enabled && load->request.suggests_compression;
+    return rc;
+}
+
+ftk_status
+load__store(struct load *load)
+{
+    kiln_container resumed;
+    ftk_status rc;
+
+    FTK_TRY(load__begin(load));
+    if (load->untidy && !load->resumable)
+        FTK_TRY(load__marks_tidy(load));
+    resumed = load->container;
+    load->sink->is_resumable = load->resumable;
+    FTK_TRY(load_sink_start(load->sink, load->request.creates));
+    load->container = load->sink->target.container;
+    if (load->earlier > 0 && load->container != resumed && load->sink->ops == NULL)
+        FTK_TRY(FTK_FAIL(FTK_STATE, "the container has been dropped during the load"));
+    FTK_TRY(compression_prepare(load));
+    if (load->resumable && load->options.several)
+        FTK_TRY(load__surveys_save(load, load->file_count));
+    if (load->resumable && load->sink->stores_early) {
+        FTK_TRY(load__commit(load)); /* so that no file has records without a mark */
+        FTK_TRY(load__begin(load));
+    }
+    load->batch = load->request.batch;
+    if (load->batch == 0 &&
+        (load->options.several || (load->options.frame != NULL && load->sink->ops != NULL)))
+        load->batch = BATCH_FIRST;
+    if (load->batch == 0 && load->sink->spills_early)
+        txn_spill_early(load->sink->txn); /* the close follows this one transaction */
+    load->batch_ns = ftk_clock_ns();
+    load__meter_begin(load, true);
+    for (size_t i = 0; i < load->file_count; i++) {
+        if (load__is_done(&load->files[i]) && !load->files[i].verifies)
+            continue;
+        load->file = &load->files[i];
+        FTK_TRY(file_store(load));
+    }
+    if (load->options.several) /* an error of the commit may concern any file of the batch */
+        load->file = NULL;
+    if (!load->request.is_dry_run)
+        rc = load__commit(load);
+out:
+    load__meter_end(load);
+    return rc;
+}

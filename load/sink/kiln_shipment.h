@@ -1,0 +1,67 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * load/sink/kiln_shipment.h -- what a loader in the client exchanges with the leader of a
+ * replicated database.  Bytes: docs/reference/wire.md.
+ *
+ * The leader first sends a *description* of the container.  Each batch of the load then goes to it
+ * as a *shipment*, which it stores in one transaction.  Both are sequences of *packets*: a kind (1
+ * byte), a size (4) and that many bytes.
+ */
+#ifndef UTILS_KILN_SHIPMENT_H
+#define UTILS_KILN_SHIPMENT_H
+
+#include <stdio.h>
+
+#include "ftk/buffer.h"
+
+enum utils_packet {
+    UTILS_PACKET_CONTAINER = 'C', /* of a description: records (8), compressed (1) */
+    UTILS_PACKET_FIELD = 'F',     /* number (4), type (1), flags (1), name */
+    UTILS_PACKET_CHANGE = 'K',    /* of progress rows: any number of struct utils_change */
+    UTILS_PACKET_PLACE = 'P',     /* rows (8) before the next record in its file, the file's name */
+    UTILS_PACKET_RECORD = 'R',    /* id (varint), replaces (1), items */
+    UTILS_PACKET_TYPES = 'A',     /* the container's value in the collection kiln.arrow */
+    UTILS_PACKET_END = 'E',
+    UTILS_PACKET_ERROR = 'X', /* of a reply: status (4), message */
+
+    /* A client sends the last five only to a leader whose description has the first. */
+    UTILS_PACKET_VERSION = 'V', /* the container is a table (1) */
+    UTILS_PACKET_DETAILS =
+        'D',                   /* of the last field: base, type, flags, origin, affinity (1 each) */
+    UTILS_PACKET_BODIES = 'B', /* records: id (varint), replaces (1), size (varint), plain body */
+    UTILS_PACKET_COLUMNS = 'L',  /* named columns of batch/schema_lists.h */
+    UTILS_PACKET_GIVEN = 'G',    /* lenient (1), and the fields (4 each) that the next rows have */
+    UTILS_PACKET_LINE = 'N',     /* the number (8) of the next record in messages, and its unit */
+    UTILS_PACKET_SETTINGS = 'S', /* pragmas for a table */
+};
+
+enum { /* flags of a field */
+       UTILS_FIELD_LOCAL = 1,
+       UTILS_FIELD_INFERRED = 2,
+       UTILS_FIELD_USED = 4, /* in a description: by the container's records */
+       UTILS_FIELD_USED_ELSEWHERE =
+           8,                    /* likewise, by another container, which it may be local to */
+       UTILS_FIELD_CHANGED = 16, /* in a shipment: the load has defined or widened it */
+};
+
+/* It precedes the key of a mark in that of its witnesses (batch/batch_witness.h). */
+enum { UTILS_WITNESS_PREFIX = 0xff };
+
+/* Write `bytes` as a packet, and clear it.  errors: FTK_NOMEM, FTK_TOOBIG, FTK_IO. */
+ftk_status utils_packet_write(FILE *out, enum utils_packet kind, struct ftk_buffer *bytes);
+/* errors: FTK_INVALID (it is truncated or too large), FTK_NOMEM. */
+ftk_status utils_packet_read(FILE *in, enum utils_packet *kind_out, struct ftk_buffer *bytes_out);
+ftk_status utils_packet_malformed(void);
+
+/* Note the type that a packet gives a field, for records_loader_body.  A failure shows in `types`. */
+void utils_packet_type_note(struct ftk_buffer *types, uint32_t field, uint8_t type);
+
+/* The change of a progress row.  A value with NULL bytes means that the row is absent. */
+struct utils_change {
+    struct ftk_span key, old, value;
+};
+
+void utils_change_write(struct ftk_buffer *bytes, struct utils_change change);
+struct utils_change utils_change_read(struct ftk_reader *reader);
+
+#endif

@@ -1,0 +1,308 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* load/sink/load_sink.c -- see load_sink.h.  It stores records in the loader's own transaction. */
+#include "batch/batch_witness.h"
+#include "load/base/load_interrupt.h"
+#include "load/sink/sink_internal.h"
+
+#define DECLARATIONS "kiln.sql" /* the collection with each table's CREATE TABLE */
+
+/* ---- tables ---------------------------------------------------------------------------------- */
+
+static ftk_status
+checked(const struct load_sink *sink, kiln_status status)
+{
+    if (status == KILN_OK || sink->sql == NULL)
+        return status;
+    return FTK_FAIL(status, "%s", sink->sql_calls->error(sink->sql));
+}
+
+ftk_status
+sink__table_open(struct load_sink *sink)
+{
+    ftk_status rc = FTK_OK;
+
+    if (sink->table != NULL)
+        return rc;
+    if (sink->sql == NULL) {
+        sink->owns_sql = true;
+        sink->sql_calls = kiln_sql_load_calls();
+        FTK_TRY(checked(sink, kiln_sql_open(sink->db, &sink->sql_options, &sink->sql)));
+        if (sink->sql_settings != NULL && sink->ops == NULL)
+            FTK_TRY(checked(sink, kiln_sql_exec(sink->sql, sink->sql_settings)));
+    }
+    if (sink->owns_sql)
+        FTK_TRY(checked(sink, sink->sql_calls->use(sink->sql, sink->txn)));
+    sink->given_fits = sink->target.fits - 1;
+    rc = checked(sink, sink->sql_calls->open(sink->sql, sink->name, sink->runner, &sink->table));
+out:
+    return rc;
+}
+
+/* It checks the deferred foreign keys. */
+ftk_status
+sink__table_close(struct load_sink *sink)
+{
+    if (sink->table == NULL)
+        return FTK_OK;
+    sink->sql_calls->close(sink->table);
+    sink->table = NULL;
+    return checked(sink, sink->sql_calls->use(sink->sql, NULL));
+}
+
+static kiln_type
+affinity_of(void *context, kiln_field field)
+{
+    const struct load_sink *sink = context;
+
+    return sink->sql_calls->affinity(sink->table, field);
+}
+
+static ftk_status
+row_store(struct load_sink *sink, const kiln_record *record, uint64_t *id_inout, bool replaces)
+{
+    const struct load_target *target = &sink->target;
+
+    if (sink->given_fits != target->fits)
+        sink->sql_calls->given(sink->table, (const void *)target->given.bytes,
+                               target->given.size / sizeof(kiln_field), target->is_lenient);
+    sink->given_fits = target->fits;
+    return checked(sink, sink->sql_calls->row(sink->table, record, id_inout, replaces));
+}
+
+/* ---- transactions ---------------------------------------------------------------------------- */
+
+static ftk_status
+mirror_begin(void *context, kiln_db **db_out, kiln_txn **txn_out)
+{
+    (void)context;
+    return kiln_txn_begin(*db_out, KILN_WRITE, txn_out);
+}
+
+static ftk_status
+mirror_commit(void *context, uint64_t count)
+{
+    struct load_sink *sink = context;
+    ftk_status rc = load_interrupt_status();
+
+    (void)count;
+    if (rc == FTK_OK && kiln_container_find(sink->txn, sink->name, &(kiln_container){0}) == KILN_OK)
+        rc = sink->ops->send(sink); /* marks wait until the loader has defined the container */
+    if (rc == FTK_OK)
+        return kiln_txn_commit(sink->txn);
+    kiln_txn_abort(sink->txn);
+    return rc;
+}
+
+static void
+mirror_abort(void *context)
+{
+    kiln_txn_abort(((struct load_sink *)context)->txn);
+}
+
+ftk_status
+sink__mirror_open(struct load_sink *sink, const struct load_sink_ops *ops, void *state)
+{
+    ftk_status rc;
+
+    sink->ops = ops;
+    sink->state = state;
+    sink->host = (struct load_host){mirror_begin, mirror_commit, mirror_abort, sink};
+    rc = client_mirror_open(NULL, false, 0, &sink->db);
+    return rc == FTK_OK ? load_sink_begin(sink) : rc;
+}
+
+ftk_status
+sink__mirror_filled(struct load_sink *sink)
+{
+    kiln_txn *txn = sink->txn;
+
+    sink->txn = NULL;
+    return kiln_txn_commit(txn);
+}
+
+/* A sink that leaves the rows of a table to its cluster has its own affinity. */
+static bool
+runs_sql(const struct load_sink *sink)
+{
+    return sink->target.is_table && sink->target.affinity == affinity_of;
+}
+
+ftk_status
+load_sink_begin(struct load_sink *sink)
+{
+    const ftk_status rc = sink->host.begin(sink->host.context, &sink->db, &sink->txn);
+
+    sink->id_stored = 0;
+    return rc == FTK_OK && runs_sql(sink) ? sink__table_open(sink) : rc;
+}
+
+ftk_status
+load_sink_commit(struct load_sink *sink, uint64_t count)
+{
+    ftk_status rc = sink__table_close(sink);
+
+    if (rc != FTK_OK)
+        return rc;
+    rc = sink->host.commit(sink->host.context, count);
+    sink->txn = NULL;
+    return rc;
+}
+
+void
+load_sink_abort(struct load_sink *sink)
+{
+    const struct ftk_error error = *ftk_error_last();
+
+    (void)sink__table_close(sink);
+    if (sink->txn != NULL)
+        sink->host.abort(sink->host.context);
+    sink->txn = NULL;
+    ftk_error_set(&error);
+}
+
+void
+load_sink_release(struct load_sink *sink)
+{
+    load_sink_abort(sink);
+    if (sink->owns_sql)
+        kiln_sql_close(sink->sql);
+    sink->sql = NULL;
+    sink->owns_sql = false;
+    load_target_release(&sink->target);
+    if (sink->ops == NULL)
+        return;
+    sink->ops->release(sink);
+    if (sink->db != NULL)
+        (void)kiln_close(sink->db); /* it is discarded */
+    sink->ops = NULL;
+    sink->db = NULL;
+}
+
+/* ---- records --------------------------------------------------------------------------------- */
+
+ftk_status
+load_sink_start(struct load_sink *sink, bool creates)
+{
+    struct load_target *target = &sink->target;
+    uint64_t count = sink->count;
+    kiln_slice declaration;
+    kiln_coll coll;
+    ftk_status rc;
+
+    FTK_TRY((creates ? kiln_container_define : kiln_container_find)(sink->txn, sink->name,
+                                                                    &target->container));
+    if (sink->ops == NULL)
+        FTK_TRY(kiln_container_count(sink->txn, target->container, &count));
+    target->creates = creates;
+    target->is_empty = count == 0;
+    target->keeps_literals = !sink->stores_early;
+    target->context = sink;
+    if ((rc = kiln_coll_open(sink->txn, DECLARATIONS, 0, &coll)) == FTK_OK)
+        rc = kiln_get(sink->txn, coll, sink->name, strlen(sink->name), &declaration);
+    if (rc != FTK_NOTFOUND) {
+        FTK_TRY(rc);
+        target->is_table = true;
+        target->affinity = affinity_of;
+        FTK_TRY(sink__table_open(sink));
+    }
+    rc = sink->ops != NULL ? sink->ops->start(sink) : FTK_OK;
+out:
+    return rc;
+}
+
+ftk_status
+sink__store_here(struct load_sink *sink, const kiln_record *record, uint64_t id, bool replaces)
+{
+    const kiln_container container = sink->target.container;
+    ftk_status rc;
+
+    if (sink->table != NULL)
+        rc = row_store(sink, record, &id, replaces);
+    else if (id == 0 || !replaces)
+        rc = kiln_record_add(sink->txn, container, record, &id);
+    else
+        rc = kiln_record_upsert(sink->txn, container, id, record, NULL);
+    sink->id_stored = id != 0 ? id : sink->id_stored;
+    return rc;
+}
+
+ftk_status
+load_sink_store(struct load_sink *sink, const kiln_record *record, uint64_t id, bool replaces)
+{
+    sink->target.is_empty = false;
+    return (sink->ops != NULL ? sink->ops->store : sink__store_here)(sink, record, id, replaces);
+}
+
+uint64_t
+load_sink_settle(struct load_sink *sink, uint64_t *committed_inout)
+{
+    const struct ftk_error error = *ftk_error_last();
+    const uint64_t open = sink->ops != NULL ? sink->ops->settle(sink, committed_inout) : 0;
+
+    ftk_error_set(&error);
+    load_sink_abort(sink);
+    sink->target.is_table = false; /* no further row is stored */
+    return open;
+}
+
+/* ---- resuming in a cluster ------------------------------------------------------------------- */
+
+ftk_status
+load_sink_place(struct load_sink *sink, const struct load_place *place)
+{
+    return sink->ops != NULL ? sink->ops->place(sink, place) : FTK_OK;
+}
+
+ftk_status
+load_sink_move(struct load_sink *sink, kiln_slice key, kiln_slice to)
+{
+    return sink->ops != NULL && sink->ops->move != NULL ? sink->ops->move(sink, key, to) : FTK_OK;
+}
+
+ftk_status
+load_sink_claim(struct load_sink *sink, kiln_slice key, bool *begun_inout)
+{
+    return sink->ops != NULL && sink->ops->claim != NULL ? sink->ops->claim(sink, key, begun_inout)
+                                                         : FTK_OK;
+}
+
+/* A record that is too large for a reply is there, at least. */
+static ftk_status
+witness_check(const struct load_sink *sink, struct batch_witness witness,
+              struct load_witnesses *witnesses)
+{
+    kiln_client_batch *batch = NULL;
+    kiln_reply *reply = NULL;
+    ftk_status rc;
+
+    FTK_TRY(kiln_client_batch_new(&batch));
+    FTK_TRY(kiln_client_batch_get(batch, sink->name, witness.id));
+    FTK_TRY(kiln_client_transact(sink->client, batch, &sink->call, &reply));
+    FTK_TRY(load_array_check(reply, 1));
+    if (reply->elements->type == KILN_REPLY_NULL)
+        witnesses->gone++;
+    else if (batch_witness_hash(client_reply_span(reply->elements)) == witness.hash)
+        witnesses->same++;
+    else
+        witnesses->changed++;
+out:
+    witnesses->same += rc == FTK_TOOBIG;
+    witnesses->gone += rc == FTK_NOTFOUND;
+    kiln_client_reply_free(reply);
+    kiln_client_batch_free(batch);
+    return rc == FTK_NOTFOUND || rc == FTK_TOOBIG ? FTK_OK : rc;
+}
+
+ftk_status
+load_sink_witnesses(struct load_sink *sink, kiln_slice key, struct load_witnesses *witnesses_out)
+{
+    struct ftk_buffer values = {0};
+    ftk_status rc = sink->ops != NULL ? sink->ops->witnesses(sink, key, &values) : FTK_OK;
+    struct ftk_reader reader = {.left = ftk_buffer_span(&values)};
+
+    *witnesses_out = (struct load_witnesses){0};
+    while (rc == FTK_OK && reader.left.size >= BATCH_WITNESS_BYTES)
+        rc = witness_check(sink, batch_witness_read(&reader), witnesses_out);
+    ftk_buffer_release(&values);
+    return rc;
+}

@@ -1,0 +1,152 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * load/sink/load_sink.h -- stores the loader's records in one container, wherever that is.
+ *
+ * The loader always works in a transaction, `txn`.  It has the dictionary and the marks.  For a
+ * cluster it is that of a *mirror*, a private database with a copy of both.  The records then never
+ * enter it, and a commit first sends them, with the new definitions and marks.
+ */
+#ifndef LOAD_SINK_H
+#define LOAD_SINK_H
+
+#include "kiln_client.h"
+#include "load/base/load_fit.h"
+#include "sql/sql_load.h"
+
+#define LOAD_MARKS "kiln.loads" /* the collection with the progress of loads */
+
+/* Where the next records of a resumable load come from. */
+struct load_place {
+    kiln_slice key;      /* of the file's mark */
+    kiln_slice identity; /* it changes with the file's contents, and with the options */
+    uint64_t row;        /* the rows before the next one, all of which are committed */
+    const char *name;    /* borrowed until the next call */
+    bool may_differ;     /* with another identity it is another file, and no error */
+};
+
+/* Supplies the transactions of a database in this process. */
+struct load_host {
+    ftk_status (*begin)(void *context, kiln_db **db_out, kiln_txn **txn_out);
+    /* It ends the transaction also after an error.  The load has now stored `count` records. */
+    ftk_status (*commit)(void *context, uint64_t count);
+    void (*abort)(void *context);
+    void *context;
+};
+
+struct load_sink;
+
+/* What a sink for a cluster does.  See the functions below; `move` and `claim` may be NULL. */
+struct load_sink_ops {
+    ftk_status (*start)(struct load_sink *sink);
+    ftk_status (*store)(struct load_sink *sink, const kiln_record *record, uint64_t id,
+                        bool replaces);
+    ftk_status (*send)(struct load_sink *sink); /* before the mirror commits */
+    uint64_t (*settle)(struct load_sink *sink, uint64_t *committed_out);
+    ftk_status (*place)(struct load_sink *sink, const struct load_place *place);
+    ftk_status (*move)(struct load_sink *sink, kiln_slice key, kiln_slice to);
+    ftk_status (*claim)(struct load_sink *sink, kiln_slice key, bool *begun_inout);
+    /* Append the values of batch_witness.h for the file with this mark. */
+    ftk_status (*witnesses)(struct load_sink *sink, kiln_slice key, struct ftk_buffer *values);
+    void (*release)(struct load_sink *sink);
+};
+
+/* Zero it, and set the first members.  Then set `host`, or call one of the functions for a cluster. */
+struct load_sink {
+    const char *name; /* of the container */
+    FILE *messages;   /* may be NULL */
+    bool is_dry_run;
+    bool is_resumable;            /* the loader sets it before load_sink_start */
+    kiln_sql_options sql_options; /* for a table from CREATE TABLE */
+    const char *sql_settings;     /* its pragmas, or NULL */
+    /* The caller's own session, which already uses the transaction; or NULL. */
+    kiln_sql *sql;
+    const struct sql_load_calls *sql_calls;
+    struct load_host host;
+    bool is_absent;    /* the host would have to create its database */
+    bool spills_early; /* that is closed after the load */
+
+    const struct load_sink_ops *ops; /* NULL: the records are stored in `txn` */
+    void *state;                     /* of those */
+    kiln_client *client;
+    kiln_client_call call;
+    bool stores_early;  /* records may take effect before the commit, as in partitions */
+    const bool *failed; /* a request has failed; may be NULL */
+    bool wants_lines;   /* the loader then sets `line` and `unit` before each record */
+    uint64_t line;
+    const char *unit; /* such as "line" or "row" */
+    uint64_t count;   /* in a cluster: the container's records, at the start or the last claim */
+
+    kiln_db *db;   /* NULL until the first transaction */
+    kiln_txn *txn; /* NULL between two */
+    struct load_target target;
+    bool owns_sql;
+    const struct sql_load_runner *runner;
+    struct sql_load *table; /* open from the first row of a transaction to its end */
+    uint64_t given_fits;    /* target.fits, when the table has got its columns */
+    uint64_t id_stored;     /* of a recent record in `txn`; 0: none is known */
+};
+
+/* ---- clusters ---- */
+
+struct client_link;
+
+/* How a request reaches the leader of a replicated database. */
+struct load_route {
+    struct client_link *link;
+    const char *address; /* for the leader's messages */
+    int64_t line;        /* likewise: of a script, or -1 */
+    uint64_t patience_ms;
+    bool creates_database, creates, compresses;
+    bool has_marks; /* the load may continue another */
+};
+
+/* Returns FTK_VERSION if the leader is older than 0.3.0.  The sink borrows the route. */
+ftk_status load_sink_replicas(struct load_sink *sink, const struct load_route *route);
+/* It uses sink->client and sink->call. */
+ftk_status load_sink_partitions(struct load_sink *sink, bool has_marks);
+
+/* ---- the loader's calls ---- */
+
+void load_sink_release(struct load_sink *sink); /* it aborts an open transaction */
+
+ftk_status load_sink_begin(struct load_sink *sink);
+ftk_status load_sink_commit(struct load_sink *sink, uint64_t count);
+void load_sink_abort(struct load_sink *sink);
+
+/* Find or define the container, and set up the target. */
+ftk_status load_sink_start(struct load_sink *sink, bool creates);
+
+/* With an id of 0 the database chooses one.  Any other may replace its record. */
+ftk_status load_sink_store(struct load_sink *sink, const kiln_record *record, uint64_t id,
+                           bool replaces);
+
+/* True if a request has failed.  The last error then concerns some earlier record. */
+static inline bool
+load_sink_has_failed(const struct load_sink *sink)
+{
+    return sink->failed != NULL && *sink->failed;
+}
+
+/* After an error, commit the queued records if partitions may have some, and abort the transaction.
+ * *committed_inout becomes the number of first records that have taken effect.  Returns the number
+ * of further ones, any of which may have.  It keeps the last error.  Later commits send only marks. */
+uint64_t load_sink_settle(struct load_sink *sink, uint64_t *committed_inout);
+
+/* Partitions then skip the file's rows that an earlier run has stored.  With NULL, or with the next
+ * file, the earlier one has ended, and its mark must say so at the next commit. */
+ftk_status load_sink_place(struct load_sink *sink, const struct load_place *place);
+/* Move what partitions know of a file's rows to another key or, with NULL data, forget it.  Call it
+ * before the commit that moves or resets the file's mark. */
+ftk_status load_sink_move(struct load_sink *sink, kiln_slice key, kiln_slice to);
+/* Keep an earlier run's requests for this file from taking effect, and update sink->count.  It sets
+ * *begun_inout if a partition has stored rows of the file. */
+ftk_status load_sink_claim(struct load_sink *sink, kiln_slice key, bool *begun_inout);
+
+/* What has become of the records that a cluster has noted as those of an unfinished file. */
+struct load_witnesses {
+    uint64_t same, changed, gone;
+};
+ftk_status load_sink_witnesses(struct load_sink *sink, kiln_slice key,
+                               struct load_witnesses *witnesses_out);
+
+#endif

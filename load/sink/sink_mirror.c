@@ -1,0 +1,252 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * load/sink/sink_mirror.c -- finds what the loader has changed in a mirror.
+ *
+ * The loader keeps its marks in the mirror's collection LOAD_MARKS, as in a directory.  A second
+ * collection has the values that the database is known to have.  Each commit sends the difference,
+ * on the condition that the database still has the known values.
+ */
+#include "engine/arrow/arrow_out.h"
+#include "kiln_frontend.h"
+#include "load/sink/kiln_shipment.h"
+#include "load/sink/sink_internal.h"
+
+#define KNOWN LOAD_MARKS ".known"
+
+/* ---- columns --------------------------------------------------------------------------------- */
+
+struct changes {
+    struct sink_known *known;
+    struct load_sink *sink;
+    ftk_status (*visit)(void *context, const struct sink_change *change);
+    void *context;
+    bool is_reordered;      /* the list has a new column, so the database needs its neighbours */
+    struct ftk_buffer seen; /* a byte for each field */
+    ftk_status status;
+};
+
+static void *
+slot_of(struct ftk_buffer *array, size_t size, kiln_field field)
+{
+    const size_t end = (field + (size_t)1) * size;
+
+    if (array->size < end && ftk_buffer_reserve(array, end - array->size) != NULL) {
+        memset(array->bytes + array->size, 0, end - array->size);
+        array->size = end;
+    }
+    return array->size >= end ? array->bytes + end - size : NULL;
+}
+
+static ftk_status
+field_visit(struct changes *changes, const kiln_field_info *info, bool is_top)
+{
+    const struct load_sink *sink = changes->sink;
+    kiln_column_info *known = slot_of(&changes->known->columns, sizeof(*known), info->field);
+    bool *seen = slot_of(&changes->seen, sizeof(*seen), info->field);
+    struct sink_change change = {.field = info};
+    kiln_column_info *now = &change.column;
+    ftk_status rc;
+
+    if (known == NULL || seen == NULL)
+        return FTK_FAIL(FTK_NOMEM, "out of memory for the columns");
+    if (*seen || (info->container != 0 && info->container != sink->target.container))
+        return FTK_OK;
+    *seen = true;
+    FTK_TRY(kiln_column_describe(sink->txn, sink->target.container, info->field, now));
+    change.type = now->type;
+    change.is_new = known->field == 0;
+    change.is_retyped = !change.is_new && known->type != now->type;
+    const bool differs = change.is_new || change.is_retyped || known->origin != now->origin ||
+                         ((known->flags ^ now->flags) & KILN_COLUMN_DECLARED) != 0;
+
+    change.is_listed = differs || (is_top && changes->is_reordered);
+    *known = *now;
+    now->flags = (uint8_t)((now->flags & KILN_COLUMN_DECLARED) | (is_top ? KILN_COLUMN_TOP : 0));
+    now->type =
+        differs && (info->flags & KILN_FIELD_INFERRED) + change.is_retyped != 0 ? now->type : 0;
+    if (changes->visit != NULL)
+        rc = changes->visit(changes->context, &change);
+out:
+    return rc;
+}
+
+static int
+other_visit(void *context, const kiln_field_info *info)
+{
+    struct changes *changes = context;
+
+    return (changes->status = field_visit(changes, info, false)) != FTK_OK;
+}
+
+bool
+sink__has_changes(const struct sink_known *known, kiln_txn *txn)
+{
+    uint64_t stamp;
+
+    return kiln_dictionary_stamp(txn, &stamp) != KILN_OK || stamp != known->stamp;
+}
+
+ftk_status
+sink__changes_take(struct sink_known *known, struct load_sink *sink,
+                   ftk_status (*visit)(void *context, const struct sink_change *change),
+                   void *context)
+{
+    const kiln_field *listed = (const void *)sink->target.listed.bytes;
+    const size_t count = sink->target.is_table ? 0 : sink->target.listed.size / sizeof(*listed);
+    struct changes changes = {known, sink, visit, context, .status = FTK_OK};
+    kiln_field_info info = {.size = sizeof(info)};
+    ftk_status rc;
+
+    for (size_t i = 0; i < count; i++) {
+        const kiln_column_info *column = slot_of(&known->columns, sizeof(*column), listed[i]);
+
+        changes.is_reordered |= column == NULL || (column->flags & KILN_COLUMN_TOP) == 0;
+    }
+    for (size_t i = 0; i < count; i++) {
+        FTK_TRY(kiln_field_describe(sink->txn, listed[i], &info));
+        FTK_TRY(field_visit(&changes, &info, true));
+    }
+    rc = kiln_field_each(sink->txn, other_visit, &changes);
+    FTK_TRY(changes.status != FTK_OK ? changes.status : rc);
+    rc = kiln_dictionary_stamp(sink->txn, &known->stamp);
+out:
+    ftk_buffer_release(&changes.seen);
+    return rc;
+}
+
+/* ---- Arrow types ----------------------------------------------------------------------------- */
+
+ftk_status
+sink__arrow_fetch(struct load_sink *sink)
+{
+    kiln_client_batch *batch = NULL;
+    kiln_reply *reply = NULL;
+    kiln_coll coll;
+    ftk_status rc;
+
+    FTK_TRY(kiln_client_batch_new(&batch));
+    FTK_TRY(
+        kiln_client_batch_key_get(batch, ARROW_TYPES_COLLECTION, sink->name, strlen(sink->name)));
+    FTK_TRY(kiln_client_transact(sink->client, batch, &sink->call, &reply));
+    FTK_TRY(load_array_check(reply, 1));
+    if (reply->elements->type == KILN_REPLY_NULL)
+        goto out;
+    FTK_TRY(kiln_coll_open(sink->txn, ARROW_TYPES_COLLECTION, KILN_COLL_CREATE, &coll));
+    rc = kiln_put(sink->txn, coll, sink->name, strlen(sink->name), reply->elements->data,
+                  reply->elements->size, 0);
+out:
+    kiln_client_reply_free(reply);
+    kiln_client_batch_free(batch);
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+ftk_status
+sink__arrow_take(struct load_sink *sink, struct ftk_buffer *types)
+{
+    kiln_slice value;
+    kiln_coll coll;
+    ftk_status rc;
+
+    ftk_buffer_clear(types);
+    if (!sink->target.has_arrow_types)
+        return FTK_OK;
+    sink->target.has_arrow_types = false;
+    FTK_TRY(kiln_coll_open(sink->txn, ARROW_TYPES_COLLECTION, 0, &coll));
+    FTK_TRY(kiln_get(sink->txn, coll, sink->name, strlen(sink->name), &value));
+    ftk_buffer_add(types, value.data, value.size);
+    rc = ftk_buffer_status(types);
+out:
+    return rc;
+}
+
+/* ---- marks ----------------------------------------------------------------------------------- */
+
+ftk_status
+sink__mark_keep(kiln_txn *txn, struct ftk_span key, struct ftk_span value)
+{
+    kiln_coll coll;
+    ftk_status rc = FTK_OK;
+
+    for (int i = 0; i < 2; i++) {
+        FTK_TRY(kiln_coll_open(txn, i == 0 ? LOAD_MARKS : KNOWN, KILN_COLL_CREATE, &coll));
+        rc = value.bytes != NULL
+                 ? kiln_put(txn, coll, key.bytes, key.size, value.bytes, value.size, 0)
+                 : kiln_delete(txn, coll, key.bytes, key.size);
+        FTK_TRY(rc == FTK_NOTFOUND ? FTK_OK : rc);
+    }
+out:
+    return rc;
+}
+
+/* The value is borrowed from the transaction.  Its bytes are NULL if the row is absent. */
+static ftk_status
+row_get(kiln_txn *txn, const char *collection, struct ftk_span key, struct ftk_span *value_out)
+{
+    kiln_slice value = {0};
+    kiln_coll coll;
+    ftk_status rc = kiln_coll_open(txn, collection, 0, &coll);
+
+    if (rc == FTK_OK)
+        rc = kiln_get(txn, coll, key.bytes, key.size, &value);
+    *value_out =
+        rc == FTK_OK && value.size == 0 ? load_text("") : (struct ftk_span){value.data, value.size};
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+/* Append the rows of one collection that differ in the other.  For KNOWN, only the missing ones. */
+static ftk_status
+changes_find(kiln_txn *txn, bool of_known, struct ftk_buffer *changes)
+{
+    struct ftk_buffer own = {0};
+    kiln_cursor *cursor = NULL;
+    kiln_slice key, value;
+    struct ftk_span other;
+    kiln_coll coll;
+    ftk_status rc;
+
+    FTK_TRY(kiln_coll_open(txn, of_known ? KNOWN : LOAD_MARKS, 0, &coll));
+    FTK_TRY(kiln_cursor_open(txn, coll, 0, &cursor));
+    for (rc = kiln_cursor_first(cursor); rc == FTK_OK; rc = kiln_cursor_next(cursor)) {
+        FTK_TRY(kiln_cursor_item(cursor, &key, &value));
+        ftk_buffer_clear(&own);
+        ftk_buffer_add(&own, key.data, key.size);
+        ftk_buffer_add(&own, value.data, value.size);
+        FTK_TRY(ftk_buffer_status(&own));
+        const struct ftk_span name = {own.bytes, key.size};
+        const struct ftk_span mine = {own.bytes + key.size, value.size};
+
+        FTK_TRY(row_get(txn, of_known ? LOAD_MARKS : KNOWN, name, &other));
+        if (other.bytes == NULL ||
+            (!of_known && ftk_bytes_compare(mine.bytes, mine.size, other.bytes, other.size) != 0))
+            utils_change_write(changes, of_known ? (struct utils_change){name, mine, other}
+                                                 : (struct utils_change){name, other, mine});
+    }
+out:
+    kiln_cursor_close(cursor);
+    ftk_buffer_release(&own);
+    return rc == FTK_NOTFOUND ? ftk_buffer_status(changes) : rc;
+}
+
+ftk_status
+sink__marks_changes(kiln_txn *txn, struct ftk_buffer *changes)
+{
+    struct ftk_reader reader;
+    ftk_status rc;
+
+    FTK_TRY(changes_find(txn, false, changes));
+    FTK_TRY(changes_find(txn, true, changes));
+    for (reader = (struct ftk_reader){.left = ftk_buffer_span(changes)}; reader.left.size > 0;) {
+        const struct utils_change change = utils_change_read(&reader);
+
+        rc = sink__mark_keep(txn, change.key, change.value);
+        FTK_TRY(rc == FTK_NOTFOUND ? FTK_OK : rc);
+    }
+out:
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+ftk_status
+sink__mark_known(kiln_txn *txn, struct ftk_span key, struct ftk_span *value_out)
+{
+    return row_get(txn, KNOWN, key, value_out);
+}

@@ -1,0 +1,260 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * load/sink/sink_schema.c -- the columns of a load into partitions: into the mirror, and back.
+ *
+ * While a node runs 0.3.0, the schema cannot have lists.  A changed type is then widened to any, and
+ * a *guess*, a row of LOAD_MARKS, says that a field's type is inferred.
+ */
+#include <inttypes.h>
+
+#include "batch/schema_lists.h"
+#include "ftk/mem.h"
+#include "kiln_frontend.h"
+#include "load/base/kiln_value.h"
+#include "load/sink/sink_internal.h"
+#include "load/sink/sink_tallies.h"
+#include "protocol/partitions/partition_page.h"
+
+enum { OPERATIONS_MAX = 1000 };
+
+/* ---- in -------------------------------------------------------------------------------------- */
+
+static void
+inferred_set(struct partition_schema *schema, uint32_t number, bool is_inferred)
+{
+    const struct partition_field *field = partition_field_of(schema, number);
+
+    if (field != NULL)
+        schema->fields[field - schema->fields].inferred = is_inferred;
+}
+
+void
+load_sender_inferred_mark(struct load_sender *to)
+{
+    size_t count;
+    const struct partition_column *bases = partition_list_of(&to->schema, 0, &count);
+
+    for (size_t i = 0; i < count; i++)
+        inferred_set(&to->schema, ftk_get_le16(bases[i].field),
+                     (bases[i].flags & KILN_COLUMN_DECLARED) == 0);
+}
+
+static ftk_status
+inferred_fetch(struct load_sender *to)
+{
+    size_t count;
+    struct sink_ledger ledger = {0};
+    struct ftk_buffer rows = {0};
+    ftk_status rc = FTK_OK;
+
+    (void)partition_list_of(&to->schema, 0, &count);
+    if (to->schema.field_count > count) {
+        FTK_TRY(sink__ledger_open(&ledger, to->client, &to->options));
+        FTK_TRY(sink__ledger_read(&ledger, LOAD_GUESS_PREFIX, &rows));
+    }
+    for (struct ftk_reader reader = {.left = ftk_buffer_span(&rows)}; reader.left.size > 0;) {
+        (void)partition_span_get(&reader);
+        inferred_set(&to->schema,
+                     ftk_reader_u32(&(struct ftk_reader){.left = partition_span_get(&reader)}),
+                     true);
+    }
+    load_sender_inferred_mark(to);
+out:
+    sink__ledger_close(&ledger);
+    ftk_buffer_release(&rows);
+    return rc;
+}
+
+/* Only the partitions know the fields that programs have written, and the nested ones.  The mirror
+ * lists them all at the top level. */
+static ftk_status
+fields_learn(struct sink_partitions *partitions, const struct partition_container *container)
+{
+    struct load_sender *to = &partitions->to;
+    struct ftk_buffer fields = {0}, columns = {0};
+    ftk_status rc;
+
+    FTK_TRY(client_fields_fetch(to->client, &to->options, container->name, &fields));
+    for (size_t at = 0; at < fields.size; at += sizeof(kiln_field)) {
+        const kiln_column_info column = {ftk_get_le32(fields.bytes + at), .flags = KILN_COLUMN_TOP};
+
+        if (partition_field_of(&to->schema, column.field) != NULL)
+            ftk_buffer_add(&columns, &column, sizeof(column));
+    }
+    FTK_TRY(ftk_buffer_status(&columns));
+    if (columns.size > 0)
+        rc = kiln_columns_set(partitions->sink->txn, container->id, (const void *)columns.bytes,
+                              columns.size / sizeof(kiln_column_info));
+out:
+    ftk_buffer_release(&fields);
+    ftk_buffer_release(&columns);
+    return rc;
+}
+
+ftk_status
+sink__schema_fetch(struct sink_partitions *partitions)
+{
+    struct load_sink *sink = partitions->sink;
+    struct load_sender *to = &partitions->to;
+    const struct partition_container *own;
+    ftk_status rc;
+
+    FTK_TRY(load_sender_schema_fetch(to));
+    FTK_TRY(inferred_fetch(to));
+    FTK_TRY(client_mirror_fill(&to->copy, sink->txn,
+                               CLIENT_MIRROR_FIELDS | CLIENT_MIRROR_INDEXES | CLIENT_MIRROR_TEXTS));
+    own = partition_container_find(&to->schema, load_text(sink->name));
+    if (own != NULL)
+        FTK_TRY(fields_learn(partitions, own));
+    sink->target.container = own != NULL ? own->id : 0;
+    rc = sink__changes_take(&partitions->known, sink, NULL, NULL);
+    partitions->known.stamp -= own == NULL;
+out:
+    return rc;
+}
+
+ftk_status
+sink__users_learn(void *context)
+{
+    const struct load_sink *sink = context;
+    struct sink_partitions *partitions = sink->state;
+    const struct partition_schema *schema = &partitions->to.schema;
+    ftk_status rc = FTK_OK;
+
+    for (uint32_t i = 0; i < schema->container_count && !partitions->knows_users; i++)
+        if (schema->containers[i].id != sink->target.container)
+            FTK_TRY(fields_learn(partitions, &schema->containers[i]));
+    partitions->knows_users = true;
+out:
+    return rc;
+}
+
+/* ---- out ------------------------------------------------------------------------------------- */
+
+struct alter {
+    struct sink_partitions *partitions;
+    struct ftk_buffer named, widened;   /* named columns; in the second, each new type is any */
+    struct ftk_buffer retyped, guessed; /* kiln_field */
+};
+
+static ftk_status
+change_note(void *context, const struct sink_change *change)
+{
+    const bool is_inferred = (change->field->flags & KILN_FIELD_INFERRED) != 0;
+    struct alter *alter = context;
+    kiln_column_info column = change->column;
+
+    if (!change->is_listed)
+        return FTK_OK;
+    column.flags |= is_inferred ? SCHEMA_NAMED_INFERRED : 0;
+    schema_named_write(&alter->named, &column, change->field->name);
+    if (change->is_retyped && (column.flags & KILN_COLUMN_DECLARED) == 0)
+        column.type = KILN_ANY;
+    schema_named_write(&alter->widened, &column, change->field->name);
+    if (change->is_retyped || (change->is_new && change->type != column.base))
+        ftk_buffer_u32(&alter->retyped, column.field);
+    if (change->is_new && is_inferred && (column.flags & KILN_COLUMN_DECLARED) == 0)
+        ftk_buffer_u32(&alter->guessed, column.field);
+    alter->named.failed |= alter->widened.failed || alter->retyped.failed || alter->guessed.failed;
+    return ftk_buffer_status(&alter->named);
+}
+
+static ftk_status
+alter_try(struct sink_partitions *partitions, struct ftk_span named)
+{
+    struct load_sender *to = &partitions->to;
+    const ftk_status rc = client_mirror_fields_add(&to->copy, partitions->sink->txn);
+
+    if (rc == FTK_OK && named.size > 0)
+        load_sender_list(to, partitions->sink->name, named);
+    return rc == FTK_OK ? load_sender_alter(to, named.size > 0) : rc;
+}
+
+static ftk_status
+action_send(struct sink_partitions *partitions, const char *action, uint32_t number)
+{
+    char text[LOAD_NUMBER_BYTES];
+
+    client_batch_sql_schema(partitions->to.batch, action, load_text(partitions->sink->name),
+                            load_number(text, number), load_text(""));
+    ftk_buffer_u32(&partitions->to.defined, 0);
+    return load_sender_alter(&partitions->to, true);
+}
+
+/* COLUMNS changes nothing, and only a node that has WIDEN accepts it. */
+static ftk_status
+field_widen(struct sink_partitions *partitions, kiln_field field)
+{
+    char name[KILN_NAME_MAX + 1] = "";
+    ftk_status rc = action_send(partitions, "COLUMNS", 0);
+
+    if (rc == FTK_INVALID)
+        rc = FTK_FAIL(FTK_VERSION, "the cluster's leader runs an earlier release; upgrade it");
+    if (rc == FTK_OK)
+        rc = action_send(partitions, "WIDEN",
+                         client_mirror_field_number(&partitions->to.copy, field));
+    (void)kiln_field_name(partitions->sink->txn, field, name, sizeof(name));
+    return utils_error_at(rc, "cannot widen field '%.64s'", name);
+}
+
+static ftk_status
+alter_without_lists(const struct alter *alter)
+{
+    struct load_sender *to = &alter->partitions->to;
+    struct sink_ledger ledger = {0};
+    char key[LOAD_NUMBER_BYTES];
+    uint8_t value[4];
+    ftk_status rc;
+
+    FTK_TRY(alter_try(alter->partitions, (struct ftk_span){0}));
+    for (size_t at = 0; at < alter->retyped.size; at += sizeof(kiln_field))
+        FTK_TRY(field_widen(alter->partitions, ftk_get_le32(alter->retyped.bytes + at)));
+    FTK_TRY(sink__ledger_open(&ledger, to->client, &to->options));
+    for (size_t i = 1; i * sizeof(kiln_field) <= alter->guessed.size; i++) {
+        const kiln_field field = ftk_get_le32(alter->guessed.bytes + (i - 1) * sizeof(field));
+
+        ftk_put_le32(value, client_mirror_field_number(&to->copy, field));
+        snprintf(key, sizeof(key), LOAD_GUESS_PREFIX "%" PRIu32, ftk_get_le32(value));
+        sink__ledger_add(&ledger, "KEYPUT", load_text(key),
+                         (struct ftk_span){value, sizeof(value)});
+        if (i % OPERATIONS_MAX == 0 || i * sizeof(field) == alter->guessed.size)
+            FTK_TRY(sink__ledger_run(&ledger, NULL));
+    }
+out:
+    sink__ledger_close(&ledger);
+    return rc;
+}
+
+/* Queued records have the former types, so they are stored before the partitions convert them. */
+ftk_status
+sink__schema_send(struct sink_partitions *partitions)
+{
+    struct load_sender *to = &partitions->to;
+    const uint32_t timeout_ms = to->options.timeout_ms;
+    struct alter alter = {.partitions = partitions};
+    ftk_status rc;
+
+    if (!sink__has_changes(&partitions->known, partitions->sink->txn) ||
+        partitions->session != NULL)
+        return FTK_OK;
+    to->options.timeout_ms = timeout_ms != 0 ? timeout_ms : LOAD_PATIENCE_MS;
+    FTK_TRY(sink__changes_take(&partitions->known, partitions->sink, change_note, &alter));
+    if (alter.retyped.size > 0)
+        FTK_TRY(load_sender_flush(to));
+    if (!partitions->lacks_lists)
+        rc = alter_try(partitions, ftk_buffer_span(&alter.named));
+    if (rc == FTK_CONSTRAINT && alter.retyped.size > 0)
+        rc = alter_try(partitions, ftk_buffer_span(&alter.widened));
+    if (rc == FTK_VERSION || rc == FTK_INVALID)
+        partitions->lacks_lists = true;
+    if (partitions->lacks_lists)
+        rc = alter_without_lists(&alter);
+out:
+    to->options.timeout_ms = timeout_ms;
+    partitions->is_settled |= rc != FTK_OK; /* the database lacks what is now taken as known */
+    ftk_buffer_release(&alter.named);
+    ftk_buffer_release(&alter.widened);
+    ftk_buffer_release(&alter.retyped);
+    ftk_buffer_release(&alter.guessed);
+    return rc;
+}

@@ -1,0 +1,653 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * load/source/input_arrow.c -- Parquet and Arrow files as a source of rows.
+ *
+ *     descriptor -> the plug-in's process -> batches -> kiln_arrow.h -> records
+ *
+ * The *converter* of kiln_arrow.h takes its first row when it is opened, so `skip` opens a new one.
+ * A *frame* is Arrow data in memory, for which the caller has opened the converter.
+ */
+#include <errno.h>
+#include <inttypes.h>
+#include <stdatomic.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "engine/arrow/arrow_out.h"
+#include "ftk/json.h"
+#include "ftk/mem.h"
+#include "kiln_arrow.h"
+#include "load/base/kiln_text.h"
+#include "load/base/kiln_value.h"
+#include "load/base/load_names.h"
+#include "load/base/load_readings.h"
+#include "load/source/input_source.h"
+#include "load/source/kiln_plugin.h"
+
+enum { MEMORY_RECORDS = 16 }; /* the plug-in may allocate so many times --max-record */
+
+static const size_t PREFETCH_ROWS = 8;
+
+struct reader {
+    struct utils_input_options options;
+    int fd;
+    enum parquet_format format;
+    uint64_t file_bytes; /* 0 for a pipe */
+    uint64_t file_rows;  /* or PARQUET_ABSENT */
+    struct parquet_message *schema;
+    struct ftk_buffer chosen; /* a byte for each column of the file: --fields has it */
+
+    /* These belong to the thread that the converter has chosen to call the stream. */
+    struct utils_plugin plugin;
+    atomic_bool is_sending; /* the plug-in has a request that it has not answered fully */
+    bool has_requested;
+    struct ftk_error failure;
+
+    kiln_arrow_reader *converter;
+    kiln_arrow_field *fields;
+    size_t field_count;
+    const struct load_target *target;
+    bool is_bound;
+    uint64_t first_row;
+    kiln_arrow_rows rows;
+    size_t taken; /* of those rows */
+};
+
+/* ---- formats --------------------------------------------------------------------------------- */
+
+static bool
+starts_with(struct ftk_span head, const char *magic)
+{
+    return head.size >= strlen(magic) && memcmp(head.bytes, magic, strlen(magic)) == 0;
+}
+
+static bool
+has_extension(const char *name, const char *extension)
+{
+    const char *dot = name != NULL ? strrchr(name, '.') : NULL;
+
+    return dot != NULL && strcasecmp(dot, extension) == 0;
+}
+
+/* Text may begin with PAR1 or PARENT too, but no control character follows. */
+static bool
+has_magic(struct ftk_span head, const char *magic)
+{
+    if (!starts_with(head, magic))
+        return false;
+    for (size_t i = strlen(magic); i < head.size; i++)
+        if (head.bytes[i] < ' ' && (head.bytes[i] == 0 || strchr("\t\n\r", head.bytes[i]) == NULL))
+            return true;
+    return head.size == strlen(magic);
+}
+
+/* 0: none.  The name counts only for a file that is truncated before the end of its magic. */
+static enum parquet_format
+format_of(const char *name, struct ftk_span head)
+{
+    const bool is_short = head.size < 8 && memchr(head.bytes, '\n', head.size) == NULL;
+
+    if (starts_with(head, "\xff\xff\xff\xff") || (is_short && has_extension(name, ".arrows")))
+        return PARQUET_FORMAT_STREAM;
+    if (has_magic(head, "PAR1") || (is_short && has_extension(name, ".parquet")) ||
+        (has_magic(head, "PARE") && has_extension(name, ".parquet"))) /* encrypted */
+        return PARQUET_FORMAT_PARQUET;
+    if (has_magic(head, "ARROW1") || (has_magic(head, "FEA1") && has_extension(name, ".feather")) ||
+        (is_short && (has_extension(name, ".arrow") || has_extension(name, ".feather"))))
+        return PARQUET_FORMAT_FILE;
+    return 0;
+}
+
+static bool
+arrow_recognizes(const char *name, struct ftk_span head)
+{
+    return format_of(name, head) != 0;
+}
+
+static const char *
+format_name(const struct reader *reader)
+{
+    return reader->format == PARQUET_FORMAT_PARQUET ? "Parquet" : "Arrow";
+}
+
+/* ---- the stream ------------------------------------------------------------------------------ */
+
+static int
+stream_result(struct reader *reader, ftk_status status)
+{
+    if (status == FTK_OK)
+        return 0;
+    ftk_error_copy(&reader->failure, status);
+    return EIO;
+}
+
+/* Move the children that --fields has chosen to the front.  Their parent still releases them all. */
+#define CHILDREN_CHOOSE(reader, parent)                                                            \
+    do {                                                                                           \
+        int64_t kept = 0;                                                                          \
+                                                                                                   \
+        for (int64_t i = 0; i < (parent)->n_children; i++)                                         \
+            if ((size_t)i >= (reader)->chosen.size || (reader)->chosen.bytes[i] != 0)              \
+                (parent)->children[kept++] = (parent)->children[i];                                \
+        (parent)->n_children = kept;                                                               \
+    } while (0)
+
+static int
+stream_schema(struct ArrowArrayStream *stream, struct ArrowSchema *schema_out)
+{
+    struct reader *reader = stream->private_data;
+    ftk_status rc = parquet_schema_take(reader->schema, schema_out, &reader->file_rows);
+
+    if (rc == FTK_OK)
+        CHILDREN_CHOOSE(reader, schema_out);
+    if (rc != FTK_OK && schema_out->release != NULL)
+        schema_out->release(schema_out);
+    return stream_result(reader, rc);
+}
+
+static int
+stream_next(struct ArrowArrayStream *stream, struct ArrowArray *batch_out)
+{
+    struct reader *reader = stream->private_data;
+    struct parquet_message *message = NULL;
+    ftk_status rc = FTK_OK;
+
+    *batch_out = (struct ArrowArray){0};
+    if (!reader->has_requested) {
+        reader->has_requested = true;
+        reader->is_sending = true;
+        FTK_TRY(utils_plugin_request(&reader->plugin, PARQUET_ROWS,
+                                     (struct parquet_request){.skip = reader->first_row}, -1));
+    }
+    FTK_ASSERT(reader->is_sending);
+    FTK_TRY(utils_plugin_receive(&reader->plugin, &message));
+    if (message->header.kind == PARQUET_END) {
+        reader->is_sending = false;
+        goto out;
+    }
+    FTK_TRY(parquet_batch_take(message, batch_out));
+    CHILDREN_CHOOSE(reader, batch_out);
+out:
+    if (rc != FTK_OK && batch_out->release != NULL)
+        batch_out->release(batch_out);
+    parquet_message_release(message);
+    return stream_result(reader, rc);
+}
+
+static const char *
+stream_error(struct ArrowArrayStream *stream)
+{
+    return ((const struct reader *)stream->private_data)->failure.text;
+}
+
+static void
+stream_release(struct ArrowArrayStream *stream)
+{
+    stream->release = NULL;
+}
+
+/* The new converter has the fields of the one before it, if that was bound. */
+static ftk_status
+converter_open(struct reader *reader)
+{
+    struct ArrowArrayStream stream = {stream_schema, stream_next, stream_error, stream_release,
+                                      reader};
+    const kiln_arrow_input input = {
+        .stream = &stream,
+        .first_row = reader->first_row,
+        .threads = reader->options.threads > 0 ? (uint32_t)reader->options.threads : 1,
+        .flags = KILN_ARROW_PREFETCH};
+    kiln_arrow_reader *converter;
+    kiln_arrow_field *fields;
+    const ftk_status rc = kiln_arrow_open(&input, &converter);
+
+    FTK_ASSERT(!reader->has_requested);
+    if (rc != FTK_OK)
+        return rc;
+    fields = kiln_arrow_fields(converter, &reader->field_count);
+    for (size_t i = 0; reader->is_bound && i < reader->field_count; i++) {
+        fields[i].field = reader->fields[i].field;
+        fields[i].type = reader->fields[i].type;
+        fields[i].is_declared = reader->fields[i].is_declared;
+        fields[i].may_round = reader->fields[i].may_round;
+    }
+    kiln_arrow_close(reader->converter);
+    reader->converter = converter;
+    reader->fields = fields;
+    reader->is_bound = false;
+    return FTK_OK;
+}
+
+/* ---- types ----------------------------------------------------------------------------------- */
+
+struct declaration {
+    const struct reader *reader;
+    const char *name;
+    kiln_type type, default_type;
+};
+
+static bool
+name_is(struct ftk_text text, const char *name)
+{
+    return strlen(name) == text.size && strncasecmp(text.bytes, name, text.size) == 0;
+}
+
+static ftk_status
+declaration_match(void *context, struct ftk_text name, struct ftk_text type_name)
+{
+    struct declaration *declaration = context;
+    const struct reader *reader = declaration->reader;
+    const kiln_type type = utils_type_find(type_name.bytes, type_name.size);
+    bool exists = name_is(name, "*");
+    char shown[INPUT_SHOWN_MAX];
+
+    if (exists)
+        declaration->default_type = type;
+    if (name_is(name, declaration->name))
+        declaration->type = type;
+    for (size_t i = 0; i < reader->field_count && !exists; i++)
+        exists = name_is(name, reader->fields[i].name);
+    if (exists && type == 0)
+        return FTK_FAIL(FTK_INVALID,
+                        "\"%s\" is not text, int, double, bool, bytes, datetime, group or any",
+                        input__show(shown, type_name));
+    if (!exists && !reader->options.several && !reader->options.has_folders)
+        return FTK_FAIL(FTK_INVALID, "there is no column \"%s\"", input__show(shown, name));
+    return FTK_OK;
+}
+
+/* An integer that no double holds widens the field when it is converted. */
+static ftk_status
+column_describe(const struct reader *reader, const kiln_arrow_field *field,
+                struct input_column *column_out)
+{
+    struct declaration declaration = {reader, field->name, 0, 0};
+    ftk_status rc;
+
+    if (field->is_column)
+        (void)load_fields_have(reader->options.fields, field->name, &declaration.type);
+    rc = input__types_each(reader->options.types, declaration_match, &declaration);
+    if (declaration.type == 0 && field->natural != KILN_GROUP)
+        declaration.type = declaration.default_type;
+    *column_out = (struct input_column){
+        .name = field->name,
+        .declared = declaration.type != 0,
+        .flags =
+            INPUT_COLUMN_WIDENS | (field->is_column ? INPUT_COLUMN_TOP | INPUT_COLUMN_TABULAR : 0),
+        .origin = field->natural != 0 ? KILN_ORIGIN_TYPED : KILN_ORIGIN_NONE};
+    if (column_out->declared)
+        column_out->holds = INPUT_HOLDS(declaration.type);
+    else if (field->natural == 0)
+        column_out->holds = INPUT_HOLDS_ALL;
+    else
+        column_out->holds = INPUT_HOLDS(field->natural) |
+                            (field->natural == KILN_INT ? INPUT_HOLDS(KILN_DOUBLE) : 0);
+    if (field->natural == KILN_INT)
+        column_out->adopts = INPUT_HOLDS(KILN_DOUBLE);
+    return rc;
+}
+
+static ftk_status
+arrow_describe(void *context, struct input_columns *columns, struct ftk_buffer *memo)
+{
+    const struct reader *reader = context;
+    ftk_status rc = FTK_OK;
+
+    (void)memo;
+    for (size_t i = 0; i < reader->field_count && rc == FTK_OK; i++) {
+        struct input_column column;
+
+        rc = column_describe(reader, &reader->fields[i], &column);
+        if (rc == FTK_OK)
+            rc = input_columns_add(columns, &column);
+    }
+    return rc;
+}
+
+/* SQL would round a number that it converts, so the converter does that, or refuses.  A date is
+ * stored as SQL writes one. */
+static kiln_type
+cell_type(const struct load_target *target, const kiln_arrow_field *field)
+{
+    const kiln_type affinity = target->affinity(target->context, field->field);
+
+    if (field->is_repeated || field->natural == 0 || field->natural == KILN_GROUP ||
+        field->natural == KILN_TEXT || field->natural == KILN_BYTES)
+        return KILN_ANY;
+    if (affinity == KILN_INT && target->is_strict)
+        return KILN_INT;
+    if (affinity == KILN_TEXT || strncmp(field->arrow_type, "date", 4) == 0)
+        return KILN_TEXT;
+    if (affinity == KILN_DOUBLE && (target->is_strict || field->natural != KILN_DATETIME))
+        return KILN_DOUBLE;
+    return affinity == 0 ? field->natural : KILN_ANY;
+}
+
+/* A column and a member may have the same name, and then have the same field. */
+static ftk_status
+fields_fit(struct reader *reader, kiln_txn *txn, struct load_target *target,
+           struct input_column *columns, struct input_binding *bindings)
+{
+    const struct input_columns *const merged = target->merged;
+    struct input_columns *own = NULL;
+    ftk_status rc;
+
+    FTK_TRY(input_columns_new(&own));
+    for (size_t i = 0; i < reader->field_count; i++) {
+        FTK_TRY(column_describe(reader, &reader->fields[i], &columns[i]));
+        FTK_TRY(input_columns_add(own, &columns[i]));
+    }
+    target->merged = merged != NULL ? merged : own;
+    rc = load_fit(target, txn, columns, reader->field_count, bindings, &(size_t){0});
+    target->merged = merged;
+out:
+    input_columns_free(own);
+    return rc;
+}
+
+static ftk_status
+arrow_bind(void *context, kiln_txn *txn, struct load_target *target)
+{
+    struct reader *reader = context;
+    struct input_binding *bindings = NULL;
+    struct input_column *columns = NULL;
+    ftk_status rc;
+
+    reader->target = target;
+    target->has_arrow_types = true;
+    FTK_TRY(FTK_NEW_ARRAY(&columns, reader->field_count + 1));
+    FTK_TRY(FTK_NEW_ARRAY(&bindings, reader->field_count + 1));
+    FTK_TRY(fields_fit(reader, txn, target, columns, bindings));
+    for (size_t i = 0; i < reader->field_count; i++) {
+        kiln_arrow_field *field = &reader->fields[i];
+
+        field->field = bindings[i].field;
+        field->type = bindings[i].type;
+        field->is_declared = bindings[i].is_fixed;
+        field->may_round = bindings[i].is_declared;
+        if (target->is_table && field->is_column && bindings[i].is_local && !field->may_round)
+            field->type = cell_type(target, field);
+    }
+    if (!target->is_empty)
+        arrow_reader_append(reader->converter);
+    rc = kiln_arrow_bind(reader->converter, txn, target->container);
+    reader->is_bound = rc == FTK_OK;
+out:
+    ftk_free(columns);
+    ftk_free(bindings);
+    return rc;
+}
+
+/* ---- the source ------------------------------------------------------------------------------ */
+
+static ftk_status
+columns_choose(struct reader *reader, const struct ArrowSchema *schema)
+{
+    const struct utils_input_options *options = &reader->options;
+    char name[KILN_NAME_MAX + 1];
+    kiln_type type;
+
+    for (int64_t i = 0; i < schema->n_children && options->fields != NULL; i++)
+        ftk_buffer_u8(&reader->chosen,
+                      load_fields_have(options->fields, schema->children[i]->name, &type));
+    for (const char *list = options->several || options->has_folders ? NULL : options->fields;
+         load_fields_next(&list, name, &type);) {
+        int64_t i = 0;
+
+        while (i < schema->n_children && strcasecmp(schema->children[i]->name, name) != 0)
+            i++;
+        if (i == schema->n_children)
+            return FTK_FAIL(FTK_INVALID, "--fields: there is no column \"%.64s\"", name);
+    }
+    return ftk_buffer_status(&reader->chosen);
+}
+
+static ftk_status
+schema_read(struct reader *reader)
+{
+    const uint64_t record_bytes = reader->options.record_bytes_max;
+    struct parquet_request request = {.format = reader->format};
+    struct ArrowSchema schema = {0};
+    ftk_status rc;
+
+    request.memory_bytes = UTILS_INPUT_RECORD_BYTES_DEFAULT;
+    if (record_bytes > request.memory_bytes)
+        request.memory_bytes = record_bytes < UINT64_C(1) << 40 ? record_bytes : UINT64_C(1) << 40;
+    request.memory_bytes *= MEMORY_RECORDS;
+    reader->is_sending = true;
+    FTK_TRY(utils_plugin_start(request.memory_bytes, &reader->plugin));
+    FTK_TRY(utils_plugin_request(&reader->plugin, PARQUET_OPEN, request, reader->fd));
+    FTK_TRY(utils_plugin_receive(&reader->plugin, &reader->schema));
+    reader->is_sending = false;
+    FTK_TRY(parquet_schema_take(reader->schema, &schema, &reader->file_rows));
+    rc = columns_choose(reader, &schema);
+out:
+    if (schema.release != NULL)
+        schema.release(&schema);
+    return rc;
+}
+
+static ftk_status
+arrow_open(int fd, const struct utils_input_options *options, struct ftk_span memo,
+           void **reader_out)
+{
+    uint8_t head[INPUT_MAGIC_BYTES];
+    struct reader *reader;
+    struct stat info;
+    ftk_status rc;
+
+    (void)memo;
+    *reader_out = NULL;
+    FTK_TRY(FTK_NEW(&reader));
+    *reader_out = reader;
+    reader->options = *options;
+    reader->fd = fd;
+    if (fstat(fd, &info) == 0 && S_ISREG(info.st_mode) && lseek(fd, 0, SEEK_CUR) == 0) {
+        const ssize_t size = pread(fd, head, sizeof(head), 0);
+
+        reader->format = format_of(options->name, (struct ftk_span){head, size > 0 ? size : 0});
+        reader->file_bytes = (uint64_t)info.st_size;
+    }
+    if (reader->format == 0)
+        reader->format = PARQUET_FORMAT_STREAM;
+    FTK_TRY(schema_read(reader));
+    rc = converter_open(reader);
+out:
+    return rc;
+}
+
+static void
+arrow_close(void *context)
+{
+    struct reader *reader = context;
+    bool is_idle;
+
+    if (reader == NULL)
+        return;
+    is_idle = !reader->is_sending && reader->file_bytes > 0;
+    if (!is_idle && reader->plugin.pid != 0) /* a thread of the converter may be waiting for it */
+        (void)shutdown(reader->plugin.socket, SHUT_RDWR);
+    if (reader->options.frame == NULL)
+        kiln_arrow_close(reader->converter);
+    utils_plugin_stop(&reader->plugin, is_idle && !reader->options.is_served);
+    ftk_buffer_release(&reader->chosen);
+    parquet_message_release(reader->schema);
+    ftk_free(reader);
+}
+
+static ftk_status
+arrow_skip(void *context, struct input_position position, uint64_t *rows_out)
+{
+    struct reader *reader = context;
+
+    /* The loader reads the last stored row itself, and so notices a shorter input. */
+    *rows_out = reader->first_row = position.rows - (position.rows > 0);
+    return reader->first_row > 0 ? converter_open(reader) : FTK_OK;
+}
+
+static ftk_status
+progress_report(const struct reader *reader)
+{
+    const struct utils_input_options *options = &reader->options;
+    const uint64_t rows = reader->rows.first + reader->rows.count;
+    double done = 0;
+
+    if (options->progress == NULL)
+        return FTK_OK;
+    if (reader->file_rows != PARQUET_ABSENT && reader->file_rows > 0)
+        done = (double)reader->file_bytes * (double)rows / (double)reader->file_rows;
+    else if (reader->file_bytes > 0) /* the plug-in reads a stream through this descriptor */
+        done = (double)lseek(reader->fd, 0, SEEK_CUR);
+    return options->progress(options->context,
+                             done >= 0 && done < (double)reader->file_bytes ? (uint64_t)done
+                                                                            : reader->file_bytes,
+                             reader->file_bytes);
+}
+
+/* The converter returns the stream's error as FTK_IO, after all rows that precede it. */
+static ftk_status
+rows_fetch(struct reader *reader, kiln_txn *txn)
+{
+    const uint64_t done =
+        reader->has_requested ? reader->rows.first + reader->rows.count : reader->first_row;
+    ftk_status rc;
+
+    reader->taken = 0;
+    if (!reader->is_bound) { /* after `skip` */
+        arrow_reader_append(reader->converter);
+        FTK_TRY(kiln_arrow_bind(reader->converter, txn, reader->target->container));
+    }
+    reader->is_bound = true;
+    rc = kiln_arrow_next(reader->converter, txn, &reader->rows);
+    if (rc == FTK_IO && reader->failure.status != FTK_OK)
+        FTK_TRY(FTK_FAIL(reader->failure.status, "row %" PRIu64 " or later: %s", done + 1,
+                         reader->failure.text));
+    if (rc == FTK_OK && reader->target->is_table && reader->target->is_strict &&
+        reader->rows.count > 0)
+        rc = kiln_arrow_values(reader->converter, txn, &reader->rows, &(const kiln_item *){NULL});
+    if (rc == FTK_OK)
+        rc = progress_report(reader);
+out:
+    return rc;
+}
+
+static ftk_status
+arrow_next(void *context, kiln_txn *txn, const kiln_record **record_out, uint64_t *id_out)
+{
+    struct reader *reader = context;
+    const ftk_status rc = reader->taken == reader->rows.count ? rows_fetch(reader, txn) : FTK_OK;
+
+    *record_out = NULL;
+    *id_out = 0;
+    if (rc != FTK_OK || reader->rows.count == 0)
+        return rc;
+    if (reader->rows.count - reader->taken > 2 * PREFETCH_ROWS) { /* another processor wrote them */
+        FTK_PREFETCH(reader->rows.records[reader->taken + 2 * PREFETCH_ROWS]);
+        kiln_walk_begin(NULL, reader->rows.records[reader->taken + PREFETCH_ROWS]);
+    }
+    *record_out = reader->rows.records[reader->taken];
+    *id_out = reader->rows.ids[reader->taken++];
+    return FTK_OK;
+}
+
+static uint64_t
+arrow_place(void *context, const char **unit_out)
+{
+    const struct reader *reader = context;
+
+    *unit_out = "row";
+    return reader->rows.first + reader->taken;
+}
+
+static void
+arrow_report(const void *context, FILE *out)
+{
+    const struct reader *reader = context;
+
+    fprintf(out, "format     %s\n", format_name(reader));
+    for (size_t i = 0; i < reader->field_count; i++) {
+        const kiln_arrow_field *field = &reader->fields[i];
+
+        if (field->field != 0)
+            fprintf(out, "field      %s: %s (%s)\n", field->name, utils_type_name(field->type),
+                    field->arrow_type);
+    }
+}
+
+static void
+arrow_notes(const void *context, FILE *out)
+{
+    const struct reader *reader = context;
+
+    for (size_t i = 0; i < reader->field_count; i++) {
+        const kiln_arrow_field *field = &reader->fields[i];
+        struct input_column own;
+
+        if (field->type == KILN_ANY && field->is_column && field->natural != 0 &&
+            !reader->target->is_table && column_describe(reader, field, &own) == FTK_OK &&
+            !own.declared)
+            fprintf(out,
+                    "note: '%s' has %s values here, but its field is of type any, in which only "
+                    "numbers compare across types; --type in the first load gives it one type\n",
+                    field->name, utils_type_name(field->natural));
+    }
+}
+
+static json_t *
+arrow_report_json(const void *context)
+{
+    const struct reader *reader = context;
+    json_t *types = json_object(), *report = json_pack("{ss}", "format", format_name(reader));
+
+    for (size_t i = 0; i < reader->field_count; i++)
+        if (reader->fields[i].field != 0)
+            ftk_json_set(&types, reader->fields[i].name,
+                         json_string(utils_type_name(reader->fields[i].type)));
+    ftk_json_set(&report, "fields", types);
+    return report;
+}
+
+static const char *
+arrow_chosen(const void *context)
+{
+    return ((const struct reader *)context)->options.fields;
+}
+
+static ftk_status
+frame_open(int fd, const struct utils_input_options *options, struct ftk_span memo,
+           void **reader_out)
+{
+    struct reader *reader = NULL;
+    const ftk_status rc = FTK_NEW(&reader);
+
+    (void)fd, (void)memo;
+    *reader_out = reader;
+    if (rc != FTK_OK)
+        return rc;
+    reader->options = *options;
+    reader->converter = options->frame;
+    reader->fields = kiln_arrow_fields(reader->converter, &reader->field_count);
+    return FTK_OK;
+}
+
+const struct input_source_ops input_frame_source = {.open = frame_open,
+                                                    .close = arrow_close,
+                                                    .bind = arrow_bind,
+                                                    .next = arrow_next,
+                                                    .place = arrow_place,
+                                                    .notes = arrow_notes};
+
+const struct input_source_ops input_arrow_source = {.chosen = arrow_chosen,
+                                                    .recognizes = arrow_recognizes,
+                                                    .open = arrow_open,
+                                                    .close = arrow_close,
+                                                    .describe = arrow_describe,
+                                                    .bind = arrow_bind,
+                                                    .next = arrow_next,
+                                                    .place = arrow_place,
+                                                    .skip = arrow_skip,
+                                                    .report = arrow_report,
+                                                    .notes = arrow_notes,
+                                                    .report_json = arrow_report_json};

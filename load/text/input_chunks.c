@@ -1,0 +1,719 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * load/text/input_chunks.c -- cut the input into chunks, parse them on threads, and return their
+ * results in order.
+ *
+ * The chunks are the slots of a ring (input_ring.h).  Its first stage reads, unpacks and cuts, and
+ * its second one surveys or converts.  The caller's thread prepares each chunk, so the result does
+ * not depend on which thread runs a stage, or when.
+ */
+#include <inttypes.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "ftk/number.h"
+#include "kiln_frontend.h"
+#include "load/base/kiln_value.h"
+#include "load/text/input_runs.h"
+
+enum {
+    CHUNK_BYTES = 512 << 10, /* about a millisecond of parsing */
+    CHUNK_BYTES_MIN = 16 << 10,
+    AHEAD_BYTES_MAX = 8 << 20, /* of text; only very long records reach it */
+    SLOT_BYTES = 4 << 20,      /* about what a chunk and its records take */
+    PREFETCH_ROWS = 8,
+    PREFETCH_ROWS_FAR = 2 * PREFETCH_ROWS, /* for a record, before its contents */
+    ROWS_MAX = 8192,                       /* records in memory for each chunk */
+    KEPT_BYTES_MAX = 4 << 20,              /* a larger buffer is released after its chunk */
+    KEPT_RECORD_MAX = 2 << 10,             /* and so is the record of a longer text */
+    SAMPLE_BYTES = 16 << 20,               /* of a pipe, from which types are inferred */
+    NOTE_SAMPLE_BYTES = 1 << 20            /* where the survey only serves notes */
+};
+
+/* ---- places and errors ----------------------------------------------------------------------- */
+
+struct input_place
+input__advance(struct input_place place, struct ftk_text text, char line_end)
+{
+    enum {
+        COUNTED_BYTES = 240
+    }; /* their count fits a byte, so the loop uses vector instructions */
+    const char *at = text.bytes, *end = at + text.size;
+    const char *last = text.size > 0 ? memrchr(at, line_end, text.size) : NULL;
+
+    if (last != NULL) {
+        for (; last - at >= COUNTED_BYTES; at += COUNTED_BYTES) {
+            uint8_t count = 0;
+
+            for (size_t i = 0; i < COUNTED_BYTES; i++)
+                count = (uint8_t)(count + (at[i] == line_end));
+            place.line += count;
+        }
+        for (; at <= last; at = (const char *)memchr(at, line_end, (size_t)(end - at)) + 1)
+            place.line++;
+        place.column = 1;
+    }
+    for (; at < end; at++)
+        place.column += (*at & 0xc0) != 0x80;
+    return place;
+}
+
+struct input_place
+input__locate(struct utils_input *input, size_t offset)
+{
+    const struct input_chunk *chunk = &input->chunks[input->current];
+    struct ftk_text text;
+
+    offset = offset < chunk->text.size ? offset : chunk->text.size;
+    if (input->cursor_offset == 0 || offset < input->cursor_offset) {
+        input->cursor = input->place;
+        input->cursor_offset = 0;
+    }
+    if (offset > input->cursor_offset) {
+        text = (struct ftk_text){(const char *)chunk->text.bytes + input->cursor_offset,
+                                 offset - input->cursor_offset};
+        input->cursor = input__advance(input->cursor, text, input->dialect.line_end);
+        input->cursor_offset = offset;
+    }
+    if (input__counts_records(input))
+        input->cursor.column = 0;
+    return input->cursor;
+}
+
+ftk_status
+input__fail_at(ftk_status status, struct input_place place)
+{
+    if (place.column == 0)
+        return utils_error_at(status, "record %" PRIu64, place.line);
+    return utils_error_at(status, "line %" PRIu64 ", column %" PRIu64, place.line, place.column);
+}
+
+ftk_status
+input__too_long(const struct utils_input *input, ftk_status status)
+{
+    char limit[FTK_NUMBER_TEXT_MAX];
+
+    ftk_bytes_text(limit, input->options.record_bytes_max);
+    if (status == FTK_NOMEM)
+        return FTK_FAIL(status, "out of memory for a record, whose limit is %s (--max-record)",
+                        limit);
+    return FTK_FAIL(status, "the record is longer than the limit of %s (--max-record)%s", limit,
+                    input->format == INPUT_CSV ? "; a closing quotation mark may be missing"
+                    : input->format == INPUT_JSON_SEQUENCE && !input->reshape.active
+                        ? "; --member reads the records of an array inside it"
+                        : "");
+}
+
+bool
+input__counts_records(const struct utils_input *input)
+{
+    return input->reshape.active && input->reshape.orient > UTILS_INPUT_ORIENT_RECORDS;
+}
+
+const char *
+utils_input_line_unit(const struct utils_input *input)
+{
+    return input__counts_records(input) ? "record" : "line";
+}
+
+/* ---- reading --------------------------------------------------------------------------------- */
+
+bool
+input__ended(const struct utils_input *input)
+{
+    return input->reshape.active ? input->reshape.ended : input->decoder.ended;
+}
+
+struct ftk_text
+input__pending(const struct utils_input *input)
+{
+    return (struct ftk_text){(const char *)input->pending.bytes + input->taken,
+                             input->pending.size - input->taken};
+}
+
+ftk_status
+input__fill(struct utils_input *input, size_t size, bool once)
+{
+    struct ftk_buffer *pending = &input->pending;
+    ftk_status rc = FTK_OK;
+    uint8_t *padding;
+
+    if (!input->keeps && pending->size - input->taken < size && !input__ended(input)) {
+        ftk_buffer_consume(pending, input->taken);
+        input->dropped += input->taken;
+        input->taken = 0;
+    }
+    while (rc == FTK_OK && pending->size - input->taken < size && !input__ended(input)) {
+        size_t missing = size - (pending->size - input->taken);
+
+        ftk_buffer_reserve(pending, missing + INPUT_PADDING);
+        missing = missing > 4096 ? missing : 4096;
+        rc = input->reshape.active ? input__reshape_read(input, missing)
+                                   : ftk_decoder_read(&input->decoder, pending, missing);
+        if (once)
+            break;
+    }
+    padding = ftk_buffer_reserve(pending, INPUT_PADDING);
+    if (padding == NULL || rc == FTK_NOMEM)
+        return input__too_long(input, FTK_NOMEM);
+    memset(padding, 0, INPUT_PADDING);
+    return rc;
+}
+
+void
+input__skip(struct utils_input *input, size_t size)
+{
+    struct ftk_text text = {input__pending(input).bytes, size};
+
+    input->body_place = input__advance(input->body_place, text, input->dialect.line_end);
+    input->body_offset += size;
+    input->taken += size;
+}
+
+/* Read at least one whole record.  *size_out is the size of the whole records, also after an
+ * error, which comes after them. */
+static ftk_status
+records_read(struct utils_input *input, size_t window, size_t *size_out, bool *last_out)
+{
+    size_t limit = (size_t)input->options.record_bytes_max;
+    bool prompt = input->options.batch != 0;
+    ftk_status rc = prompt ? FTK_OK : input__fill(input, window, false);
+
+    for (;;) {
+        struct ftk_text text = input__pending(input);
+        bool all = text.size <= window;
+
+        *size_out = input->pending.failed ? 0 : text.size;
+        *last_out = all && input__ended(input) && rc == FTK_OK;
+        if (*last_out || input->pending.failed || (rc != FTK_OK && input->reshape.active))
+            return rc; /* rewritten text has only whole records, and ends at its error */
+        text.size = all ? text.size : window;
+        *size_out = input->format == INPUT_CSV ? input__csv_cut(&input->dialect, text)
+                                               : input__json_cut(input, text);
+        if (*size_out > 0 || (rc != FTK_OK && all))
+            return rc;
+        if (text.size > limit + CHUNK_BYTES_MIN)
+            return input__too_long(input, FTK_TOOBIG);
+        if (text.size == window)
+            window = window < limit / 2 ? 2 * window : limit + 2 * (size_t)CHUNK_BYTES_MIN;
+        if (rc == FTK_OK)
+            rc = input__fill(input, window, prompt && window <= CHUNK_BYTES);
+    }
+}
+
+/* ---- parsing, on any thread ------------------------------------------------------------------ */
+
+static struct input_row *
+row_at(const struct input_chunk *chunk, size_t index)
+{
+    return (struct input_row *)(void *)chunk->rows.bytes + index;
+}
+
+static size_t
+offset_of(const struct input_chunk *chunk, const char *at)
+{
+    return (size_t)(at - (const char *)chunk->text.bytes);
+}
+
+/* Give the next rows empty records to fill. */
+static ftk_status
+rows_prepare(struct input_chunk *chunk, size_t count)
+{
+    const struct input_row empty = {.record = NULL};
+    ftk_status rc = FTK_OK;
+
+    while (chunk->rows.size / sizeof(empty) < chunk->row_count + count) {
+        ftk_buffer_add(&chunk->rows, &empty, sizeof(empty));
+        FTK_TRY(ftk_buffer_status(&chunk->rows));
+    }
+    for (size_t i = chunk->row_count; i < chunk->row_count + count; i++) {
+        struct input_row *row = row_at(chunk, i);
+
+        if (i + PREFETCH_ROWS < chunk->rows.size / sizeof(empty))
+            FTK_PREFETCH(row[PREFETCH_ROWS].record);
+        if (row->record == NULL)
+            FTK_TRY(kiln_record_new(&row->record));
+        kiln_record_clear(row->record);
+    }
+out:
+    return rc;
+}
+
+/* Parse runs until a row is not plain, or the chunk is full.  Afterwards `singles` rows should be
+ * parsed one by one: several if the attempt has failed. */
+static ftk_status
+runs_parse(struct input_chunk *chunk, struct input_run *run, bool surveys, size_t *singles_out)
+{
+    enum { SINGLES_AFTER_MISS = 16 };
+    ftk_status rc = FTK_OK;
+
+    *singles_out = run->width > 0 ? SINGLES_AFTER_MISS : SIZE_MAX;
+    while (run->width > 0) {
+        const size_t left = surveys ? SIZE_MAX : ROWS_MAX - chunk->row_count;
+
+        if (input__run_split(run, left < INPUT_RUN_ROWS_MAX ? left : INPUT_RUN_ROWS_MAX) == 0)
+            break;
+        FTK_TRY(surveys ? input__run_survey(run) : rows_prepare(chunk, run->row_count));
+        if (!surveys)
+            input__run_convert(run, row_at(chunk, chunk->row_count));
+        if (run->row_count == 0)
+            break;
+        for (size_t i = 0; !surveys && i < run->row_count; i++) {
+            struct input_row *row = row_at(chunk, chunk->row_count++);
+
+            row->id = 0;
+            row->offset = offset_of(chunk, input__run_row(run, i));
+        }
+        chunk->records += run->row_count;
+        chunk->at = input__run_row(run, run->row_count);
+        *singles_out = 1;
+    }
+out:
+    return rc;
+}
+
+/* Parse until the end of the text, an error, or ROWS_MAX converted records.  After an error
+ * chunk->at is still before the record that has it.  FTK_CORRUPT stands for invalid UTF-8. */
+static void
+records_parse(struct input_chunk *chunk, bool surveys)
+{
+    const struct utils_input *input = chunk->input;
+    const char *before, *valid = (const char *)chunk->text.bytes + chunk->valid_size;
+    struct input_run run;
+    size_t singles = 0;
+    ftk_status rc = FTK_OK;
+
+    chunk->record = NULL;
+    chunk->error.status = FTK_OK;
+    input__run_init(&run, chunk);
+    for (;; singles--) {
+        if (singles == 0)
+            rc = runs_parse(chunk, &run, surveys, &singles);
+        before = chunk->fault = chunk->at;
+        if (rc != FTK_OK || (!surveys && chunk->row_count == ROWS_MAX))
+            break;
+        chunk->id = 0;
+        if (!surveys) {
+            FTK_TRY(rows_prepare(chunk, 1));
+            chunk->record = row_at(chunk, chunk->row_count)->record;
+        }
+        rc = input->format == INPUT_CSV ? input__csv_record(chunk) : input__json_record(chunk);
+        if (FTK_UNLIKELY(valid < chunk->end) && (chunk->at > valid || chunk->fault >= valid)) {
+            chunk->fault = valid;
+            rc = FTK_ANSWER(FTK_CORRUPT, "the text is not UTF-8");
+        }
+        if (rc != FTK_OK || chunk->start == NULL)
+            break;
+        if ((size_t)(chunk->at - chunk->start) > input->options.record_bytes_max) {
+            chunk->fault = chunk->start;
+            FTK_TRY(input__too_long(input, FTK_TOOBIG));
+        }
+        chunk->records++;
+        if (!surveys)
+            *row_at(chunk, chunk->row_count++) =
+                (struct input_row){chunk->record, chunk->id, offset_of(chunk, chunk->start)};
+    }
+out:
+    if (rc != FTK_OK) {
+        ftk_error_copy(&chunk->error, rc == FTK_NOMEM ? input__too_long(input, rc) : rc);
+        chunk->at = before;
+    }
+}
+
+static void
+chunk_parse(void *context, size_t slot)
+{
+    struct input_chunk *chunk = &((struct utils_input *)context)->chunks[slot];
+    const struct ftk_text text = {chunk->at, chunk->text.size};
+
+    if (chunk->end == NULL)
+        return;
+    chunk->valid_size = ftk_utf8_prefix(text.bytes, text.size);
+    chunk->span = input__advance((struct input_place){1, 1}, text, chunk->input->dialect.line_end);
+    input__escapes_observe(chunk, text);
+    records_parse(chunk, chunk->surveys);
+}
+
+/* ---- the ring of chunks ---------------------------------------------------------------------- */
+
+/* Prepare a chunk for its next text.  It keeps its memory, except what long records have grown. */
+static void
+chunk_reset(struct input_chunk *chunk)
+{
+    struct ftk_buffer *buffers[] = {&chunk->text, &chunk->scratch, &chunk->unescaped,
+                                    &chunk->group};
+
+    for (size_t i = 0; i < chunk->row_count; i++) {
+        struct input_row *row = row_at(chunk, i);
+        size_t end = i + 1 < chunk->row_count ? row[1].offset : chunk->text.size;
+
+        if (end - row->offset > KEPT_RECORD_MAX) {
+            kiln_record_free(row->record);
+            row->record = NULL;
+        }
+    }
+    for (size_t i = 0; i < sizeof(buffers) / sizeof(buffers[0]); i++) {
+        if (buffers[i]->capacity > KEPT_BYTES_MAX)
+            ftk_buffer_release(buffers[i]);
+        ftk_buffer_clear(buffers[i]);
+    }
+    chunk->at = chunk->end = chunk->start = chunk->fault = NULL;
+    chunk->row_count = chunk->rows_given = 0;
+    chunk->records = 0;
+    chunk->cause = INPUT_CAUSE_NONE;
+    memset(chunk->events, 0, sizeof(chunk->events));
+    chunk->span = (struct input_place){1, 1};
+    chunk->error.status = chunk->failure.status = FTK_OK;
+}
+
+/* Give a chunk the next records.  After the last ones chunk->end stays NULL. */
+static bool
+chunk_read(void *context, size_t slot, size_t *size_out)
+{
+    struct utils_input *input = context;
+    struct input_chunk *chunk = &input->chunks[slot];
+    ftk_status rc;
+
+    if (input->fed_all)
+        chunk->failure.status = FTK_OK;
+    input->fed_all |= chunk->failure.status != FTK_OK;
+    chunk->bytes_read = input->decoder.bytes_read;
+    if (input->fed_all)
+        return false;
+    chunk->first = !input->fed_any;
+    chunk->after_array = input->array_closed;
+    rc = records_read(input, chunk->window, size_out, &chunk->last);
+    if (rc != FTK_OK)
+        ftk_error_copy(&chunk->failure, rc);
+    chunk->bytes_read = input->decoder.bytes_read;
+    input->fed_any = true;
+    input->fed_all = chunk->last || rc != FTK_OK;
+    if (ftk_buffer_reserve(&chunk->text, *size_out + INPUT_PADDING) == NULL) {
+        ftk_error_copy(&chunk->failure, input__too_long(input, FTK_NOMEM));
+        input->fed_all = true;
+        return false;
+    }
+    ftk_buffer_add(&chunk->text, input__pending(input).bytes, *size_out);
+    memset(chunk->text.bytes + *size_out, 0, INPUT_PADDING);
+    input->taken += *size_out;
+    chunk->at = (const char *)chunk->text.bytes;
+    chunk->end = chunk->at + *size_out;
+    return !input->fed_all;
+}
+
+static void
+chunk_submit(struct utils_input *input, struct input_chunk *chunk, bool surveys)
+{
+    chunk_reset(chunk);
+    chunk->input = input;
+    chunk->surveys = surveys;
+    chunk->window = input->chunk_bytes;
+    chunk->retypes = input->retypes;
+    if (input__fields_copy(&chunk->fields, &input->fields) != FTK_OK) {
+        ftk_error_copy(&chunk->failure, input__too_long(input, FTK_NOMEM));
+        input__fields_release(&chunk->fields);
+    }
+    input__ring_submit(&input->ring);
+}
+
+/* The caller reads a plain pipe itself, and also a sample, which it ends.  A wait for a packed pipe
+ * can be canceled.  A pipe that is loaded in batches is not read ahead. */
+static void
+chunks_start(struct utils_input *input, bool surveys)
+{
+    const size_t threads = input->options.batch == 0 ? input->options.threads : 1;
+    const size_t slots = kiln_buffer_limit(INPUT_RING_SLOTS_MAX * (size_t)SLOT_BYTES) / SLOT_BYTES;
+    const bool blocks = input->source.fd_start < 0 && input->decoder.member.formats[0] == 0;
+    struct input_ring_options options = {.slot_count = threads < 2 ? 1
+                                                       : slots > 2 ? slots
+                                                                   : 2,
+                                         .ahead_bytes_max = AHEAD_BYTES_MAX,
+                                         .caller_reads = blocks || input->keeps,
+                                         .read = chunk_read,
+                                         .parse = chunk_parse,
+                                         .context = input};
+
+    /* The writer often waits for the disk, so it does not count as one of the threads. */
+    options.thread_count = threads < options.slot_count ? threads : options.slot_count - 1;
+    input->chunk_bytes =
+        input->options.chunk_bytes != 0 ? input->options.chunk_bytes : 4 * (size_t)CHUNK_BYTES_MIN;
+    input__ring_start(&input->ring, &options);
+    for (size_t i = 0; i < options.slot_count; i++)
+        chunk_submit(input, &input->chunks[i], surveys);
+}
+
+static ftk_status
+progress_report(const struct utils_input *input)
+{
+    if (input->options.progress == NULL)
+        return FTK_OK;
+    return input->options.progress(input->options.context, input->chunks[input->current].bytes_read,
+                                   input->source.fd_bytes);
+}
+
+/* Finish with the current chunk and wait for the next one. */
+static struct input_chunk *
+chunk_next(struct utils_input *input, bool surveys)
+{
+    struct input_chunk *chunk = &input->chunks[input->current];
+
+    if (!input->ring.running) {
+        chunks_start(input, surveys);
+    } else {
+        if (chunk->span.line > 1)
+            input->place.column = 1;
+        input->place.line += chunk->span.line - 1;
+        input->place.column += chunk->span.column - 1;
+        if (input->options.chunk_bytes == 0 && chunk->records > 0) { /* aim at ROWS_MAX / 2 */
+            uint64_t bytes = chunk->text.size / chunk->records * (ROWS_MAX / 2);
+
+            bytes = bytes > CHUNK_BYTES_MIN ? bytes : CHUNK_BYTES_MIN;
+            input->chunk_bytes = bytes < CHUNK_BYTES ? (size_t)bytes : CHUNK_BYTES;
+        }
+        chunk_submit(input, chunk, surveys);
+    }
+    input->cursor_offset = 0;
+    input->current = input__ring_wait(&input->ring);
+    return &input->chunks[input->current];
+}
+
+/* The error that follows the records of the current chunk, with its place. */
+static ftk_status
+chunk_status(struct utils_input *input, const struct input_chunk *chunk)
+{
+    const struct ftk_error *error = chunk->error.status != FTK_OK ? &chunk->error : &chunk->failure;
+    const struct ftk_text text = {(const char *)chunk->text.bytes, chunk->text.size};
+    const char *row = error == &chunk->error ? chunk->start : NULL;
+    enum input_cause cause = chunk->cause;
+    size_t offset;
+    ftk_status rc = error->status;
+
+    if (rc == FTK_OK)
+        return FTK_OK;
+    offset = error == &chunk->error ? offset_of(chunk, chunk->fault) : text.size;
+    if (error == &chunk->failure)
+        cause = rc == FTK_INVALID            ? INPUT_CAUSE_DECODER
+                : input->format == INPUT_CSV ? INPUT_CAUSE_UNCLOSED
+                                             : INPUT_CAUSE_NONE;
+    input__failure_keep(input, cause,
+                        (struct ftk_text){row, row != NULL ? (size_t)(chunk->end - row) : 0},
+                        input__locate(input, offset).line);
+    ftk_error_set(error);
+    if (rc == FTK_CORRUPT)
+        rc = input__not_utf8(input, text, offset);
+    return input__fail_at(rc, input__locate(input, offset));
+}
+
+void
+input__chunks_release(struct utils_input *input)
+{
+    input__ring_stop(&input->ring);
+    for (struct input_chunk *chunk = input->chunks; chunk < input->chunks + INPUT_RING_SLOTS_MAX;
+         chunk++) {
+        struct ftk_buffer *buffers[] = {&chunk->text,  &chunk->scratch, &chunk->unescaped,
+                                        &chunk->group, &chunk->cells,   &chunk->shadowed,
+                                        &chunk->rows};
+
+        for (size_t i = 0; i < chunk->rows.size / sizeof(struct input_row); i++)
+            kiln_record_free(row_at(chunk, i)->record);
+        for (size_t i = 0; i < sizeof(buffers) / sizeof(buffers[0]); i++)
+            ftk_buffer_release(buffers[i]);
+        input__fields_release(&chunk->fields);
+    }
+}
+
+/* ---- the survey ------------------------------------------------------------------------------ */
+
+ftk_status
+input__survey(struct utils_input *input)
+{
+    const struct utils_input_options *options = &input->options;
+    bool infers = options->infer || (options->create && input->format != INPUT_CSV);
+    size_t sample = infers ? SAMPLE_BYTES : NOTE_SAMPLE_BYTES;
+    struct input_chunk *chunk;
+    ftk_status rc;
+
+    input->keeps = input->source.fd_start < 0 || !infers;
+    input->place = input->body_place;
+    input->surveyed = 0;
+    do {
+        chunk = chunk_next(input, true);
+        rc = input__evidence_merge(input, chunk);
+        if (rc != FTK_OK) {
+            input__ring_stop(&input->ring);
+            return rc;
+        }
+        input->surveyed += chunk->records;
+        rc = chunk_status(input, chunk);
+        if (options->infer && rc == FTK_OK)
+            input__encoding_observe(
+                input, (struct ftk_text){(const char *)chunk->text.bytes, chunk->text.size});
+        if (rc == FTK_OK && !input->keeps)
+            rc = progress_report(input);
+        if (input->keeps &&
+            (input->taken > sample || (options->batch != 0 && input->surveyed >= options->batch)))
+            input->fed_all = true;
+    } while (rc == FTK_OK && chunk->end != NULL && !chunk->last);
+    input__ring_stop(&input->ring);
+    input->sampled = input->source.fd_start < 0 && !(chunk->end != NULL && chunk->last);
+    /* The conversion meets the same error again, after it has returned the records before it. */
+    if (!options->infer && (rc == FTK_INVALID || rc == FTK_TOOBIG) && chunk->error.status != FTK_OK)
+        rc = FTK_OK;
+    return rc;
+}
+
+/* Decode a regular file again, until the text at `offset` is the start of the pending text. */
+static ftk_status
+file_reread(struct utils_input *input, uint64_t offset)
+{
+    ftk_status rc;
+
+    FTK_TRY(input__decoder_open(input));
+    ftk_buffer_clear(&input->pending);
+    input->dropped = input->taken = 0;
+    while (input->dropped + input->pending.size < offset) {
+        if (input->decoder.ended)
+            FTK_TRY(FTK_FAIL(FTK_IO, "the input has changed while it was read"));
+        input->taken = input->pending.size;
+        FTK_TRY(input__fill(input, CHUNK_BYTES_MIN, false));
+    }
+    input->taken = (size_t)(offset - input->dropped);
+    rc = input__fill(input, 0, false);
+out:
+    return rc;
+}
+
+ftk_status
+input__rewind(struct utils_input *input)
+{
+    ftk_status rc = FTK_OK;
+
+    input__ring_stop(&input->ring);
+    input->consuming = false;
+    input->fed_any = input->fed_all = input->array_closed = false;
+    input->current = 0;
+    input->place = input->body_place;
+    if (input->dropped > input->body_offset && input->reshape.active) {
+        input->reshape.active = false;
+        FTK_TRY(file_reread(input, input->reshape.offset));
+        FTK_TRY(input__reshape_begin(input));
+    } else if (input->dropped > input->body_offset) {
+        FTK_TRY(file_reread(input, input->body_offset));
+    }
+    input->taken = (size_t)(input->body_offset - input->dropped);
+    input->keeps = false;
+out:
+    return rc;
+}
+
+/* ---- the conversion -------------------------------------------------------------------------- */
+
+/* The chunk has stopped at a field that is not bound: survey the rest of it, and bind.  A record
+ * that the survey cannot finish ends the conversion with the survey's error. */
+static ftk_status
+chunk_bind(struct utils_input *input, struct input_chunk *chunk, kiln_txn *txn)
+{
+    const char *at = chunk->at;
+    uint64_t records = chunk->records;
+    ftk_status rc;
+
+    input__misfits_unbind(input);
+    FTK_TRY(input__fields_copy(&chunk->fields, &input->fields));
+    records_parse(chunk, true);
+    if (chunk->records == records)
+        FTK_TRY(chunk_status(input, chunk));
+    chunk->records = records;
+    FTK_TRY(input__evidence_merge(input, chunk));
+    FTK_TRY(input__fields_bind(input, txn));
+    FTK_TRY(input__fields_copy(&chunk->fields, &input->fields));
+    chunk->at = at;
+out:
+    return rc;
+}
+
+static bool
+has_misfit(const struct input_fields *fields)
+{
+    for (uint32_t i = 0; i < input__field_count(fields); i++)
+        if ((input__field(fields, i)->evidence.saw & INPUT_SAW_MISFIT) != 0)
+            return true;
+    return false;
+}
+
+/* Make more rows available, after all of the current ones were returned. */
+static ftk_status
+rows_advance(struct utils_input *input, kiln_txn *txn)
+{
+    struct input_chunk *chunk = &input->chunks[input->current];
+    bool unbound = input->consuming && chunk->error.status == FTK_WOULDBLOCK;
+    ftk_status rc = FTK_OK;
+
+    if (unbound || (input->consuming && chunk->row_count == ROWS_MAX)) {
+        const char *at = chunk->at;
+
+        FTK_TRY(input__evidence_merge(input, chunk));
+        if (unbound)
+            FTK_TRY(chunk_bind(input, chunk, txn));
+        chunk->row_count = chunk->rows_given = 0;
+        records_parse(chunk, false);
+        if (unbound && chunk->error.status == FTK_WOULDBLOCK && chunk->at == at &&
+            !has_misfit(&chunk->fields))
+            rc = chunk_status(input, chunk);
+        goto out;
+    }
+    if (input->consuming) {
+        FTK_TRY(chunk_status(input, chunk));
+        FTK_TRY(input__evidence_merge(input, chunk));
+    }
+    chunk = chunk_next(input, false);
+    input->consuming = true;
+    if (chunk->retypes != input->retypes && chunk->end != NULL) { /* its values have former types */
+        FTK_TRY(input__fields_copy(&chunk->fields, &input->fields));
+        chunk->at = (const char *)chunk->text.bytes;
+        chunk->row_count = chunk->records = 0;
+        records_parse(chunk, false);
+    }
+    rc = progress_report(input);
+out:
+    return rc;
+}
+
+ftk_status
+utils_input_next(struct utils_input *input, kiln_txn *txn, const kiln_record **record_out,
+                 uint64_t *id_out)
+{
+    struct input_chunk *chunk = &input->chunks[input->current];
+    const struct input_row *row;
+    ftk_status rc = FTK_OK;
+
+    *record_out = NULL;
+    *id_out = 0;
+    while (!input->consuming || chunk->rows_given == chunk->row_count) {
+        if (input->consuming && chunk->end == NULL && chunk->failure.status == FTK_OK) {
+            input__ring_stop(&input->ring);
+            goto out;
+        }
+        FTK_TRY(rows_advance(input, txn));
+        chunk = &input->chunks[input->current];
+    }
+    row = row_at(chunk, chunk->rows_given++);
+    if (chunk->row_count - chunk->rows_given > PREFETCH_ROWS_FAR) { /* another thread wrote them */
+        kiln_walk ahead;
+
+        FTK_PREFETCH(row[PREFETCH_ROWS_FAR].record);
+        kiln_walk_begin(&ahead, row[PREFETCH_ROWS].record); /* prefetches its contents */
+    }
+    *record_out = row->record;
+    *id_out = row->id;
+out:
+    return rc;
+}
+
+uint64_t
+utils_input_line(struct utils_input *input)
+{
+    const struct input_chunk *chunk = &input->chunks[input->current];
+
+    FTK_ASSERT(chunk->rows_given > 0);
+    return input__locate(input, row_at(chunk, chunk->rows_given - 1)->offset).line;
+}

@@ -1,0 +1,522 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * load/text/input_dialect.c -- the start of a CSV file: its separator, title rows and row names.
+ *
+ * Each candidate separator splits the first rows.  Its width is the most frequent number of cells
+ * above one, and its score is the number of rows that have this width.  The highest score wins.
+ */
+#include <inttypes.h>
+#include <string.h>
+
+#include "load/text/input_internal.h"
+
+enum { ROWS_MAX = 100, HEAD_BYTES_MAX = 16 << 20 };
+
+struct row {
+    const char *start;
+    size_t count, filled; /* cells; count is 0 if the row is malformed */
+    struct ftk_text first, last;
+    uint64_t typed; /* a bit for each of the first cells that is a number, a date or a boolean */
+    bool after_blank, first_quoted, comment;
+    bool spaced; /* a space follows a separator */
+};
+
+struct trial {
+    char separator;
+    struct row rows[ROWS_MAX]; /* without the empty ones */
+    size_t row_count, width, score;
+};
+
+static const char *
+text_end(const struct utils_input *input)
+{
+    struct ftk_text text = input__pending(input);
+
+    return text.bytes + text.size;
+}
+
+/* ---- separator ------------------------------------------------------------------------------- */
+
+bool
+input__is_typed(const struct utils_input *input, struct ftk_text value)
+{
+    uint32_t saw = 0;
+
+    return input__readings(input, value, INPUT_AS_ANYTHING, &saw) != 0;
+}
+
+static void
+row_describe(const struct input_head *head, struct row *row)
+{
+    const struct input_split *split = &head->split;
+    size_t stored = split->count < split->capacity ? split->count : split->capacity;
+
+    row->count = split->count;
+    row->filled = split->filled;
+    row->first = split->cells[0].text;
+    row->first_quoted = split->cells[0].quoted;
+    row->last = split->cells[stored - 1].text;
+    for (size_t i = 0; i < stored && i < 64; i++) {
+        row->typed |= (uint64_t)input__is_typed(head->input, split->cells[i].text) << i;
+        row->spaced |= i > 0 && *split->cells[i].start == ' ';
+    }
+}
+
+static void
+rows_take(struct input_head *head, const struct input_dialect *dialect, struct trial *trial)
+{
+    const char *end = text_end(head->input), *next;
+    bool after_blank = false;
+
+    head->split.at = input__pending(head->input).bytes;
+    while (head->split.at < end && trial->row_count < ROWS_MAX) {
+        struct row row = {
+            .start = head->split.at, .first = {"", 0}, .last = {"", 0}, .after_blank = after_blank};
+
+        if (input__csv_split(dialect, end, &head->split) == FTK_OK) {
+            if (head->split.comment)
+                continue;
+            row_describe(head, &row);
+        } else {
+            next = memchr(row.start, dialect->line_end, (size_t)(end - row.start));
+            head->split.at = next != NULL ? next + 1 : end;
+        }
+        row.comment = *row.start == '#';
+        after_blank = row.count > 0 && row.filled == 0;
+        if (!after_blank)
+            trial->rows[trial->row_count++] = row;
+    }
+    if (!head->input->decoder.ended && head->split.at == end && trial->row_count > 1 &&
+        end[-1] != dialect->line_end)
+        trial->row_count--; /* the last row is incomplete */
+}
+
+static void
+trial_run(struct input_head *head, char separator, struct trial *trial)
+{
+    struct input_dialect dialect = head->input->dialect;
+
+    *trial = (struct trial){.separator = separator};
+    dialect.separator = separator;
+    dialect.trim = true;
+    rows_take(head, &dialect, trial);
+    for (size_t i = 0; i < trial->row_count; i++) {
+        size_t width = trial->rows[i].count, score = 0;
+
+        for (size_t j = 0; width > 1 && j < trial->row_count; j++)
+            score += trial->rows[j].count == width && !(trial->rows[j].comment && j > 0);
+        if (score > trial->score || (score > 0 && score == trial->score && width > trial->width)) {
+            trial->score = score;
+            trial->width = width;
+        }
+    }
+}
+
+/* Whether a row that starts with "#" is a comment, though it has the width of the table.  It has
+ * several words, and the next row looks like a header: it has no numbers where the later rows
+ * have, or it lacks the spaces that follow the commas of a sentence. */
+static bool
+is_sentence(const struct trial *trial, size_t index)
+{
+    const struct row *row = &trial->rows[index], *next = row + 1;
+    size_t later = trial->row_count - index - 2, typed = 0;
+
+    if (index + 2 >= trial->row_count || next->count != row->count || (next->typed & 1) != 0 ||
+        next->filled + 1 < next->count || memchr(row->first.bytes, ' ', row->first.size) == NULL)
+        return false;
+    for (size_t i = 0; i < later; i++)
+        typed += (row[2 + i].typed & ~next->typed) != 0;
+    return (2 * typed > later && next->typed == 0) ||
+           (row->spaced && !next->spaced && next->typed == 0 && row->start[1] == ' ' &&
+            memchr(row->start, ':', (size_t)(next->start - row->start)) != NULL);
+}
+
+/* The first row that can be the header: it has the usual width, is no comment, and either names
+ * most of the columns in use or leaves the first one unnamed. */
+static size_t
+header_find(const struct trial *trial)
+{
+    size_t used = 0, i;
+
+    for (i = 0; i < trial->row_count; i++)
+        used = trial->rows[i].filled > used ? trial->rows[i].filled : used;
+    for (i = 0; i < trial->row_count; i++) {
+        const struct row *row = &trial->rows[i];
+
+        if (row->count == trial->width && (2 * row->filled > used || row->first.size == 0) &&
+            !(row->comment && i + 1 < trial->row_count &&
+              (row[1].comment || is_sentence(trial, i))))
+            break;
+    }
+    return i;
+}
+
+/*
+ * The number of title rows before the header.  Each is a comment, has one value, or has fewer
+ * values than a header that follows an empty row.  One word directly above rows of two cells is no
+ * title: it may as well be the header of a single column.
+ */
+static size_t
+titles_count(const struct trial *trial)
+{
+    const struct row *rows = trial->rows;
+    size_t header = header_find(trial);
+
+    if (header == trial->row_count || trial->score < 2 || (rows[header].typed & 1) != 0)
+        return 0;
+    for (size_t i = 0; i < header; i++)
+        if (!rows[i].comment && (rows[i].filled >= rows[header].filled ||
+                                 (rows[i].filled > 1 && !rows[header].after_blank)))
+            return 0;
+    if (header == 1 && trial->width == 2 && rows[0].count > 0 &&
+        memchr(rows[0].first.bytes, ' ', rows[0].first.size) == NULL && !rows[0].comment &&
+        !rows[1].after_blank)
+        return 0;
+    return header;
+}
+
+/* Whether the rows are a table as they are: a name for each column, and that many cells in all. */
+static bool
+trial_is_regular(const struct trial *trial)
+{
+    for (size_t i = 0; i < trial->row_count; i++)
+        if (trial->rows[i].count != trial->rows[0].filled)
+            return false;
+    return true;
+}
+
+/* With a list of fields the width is known, and there is no header to compare. */
+static bool
+trial_is_plausible(const struct trial *trial, size_t width, bool one_column)
+{
+    size_t titles;
+
+    if (width != 0)
+        return trial->width == width || (width > 1 && trial->width == width + 1);
+    if (trial->score == 0 || trial->rows[0].count > 1)
+        return trial->score > 0;
+    titles = titles_count(trial);
+    return titles > 0 && (!one_column || trial->rows[titles].after_blank);
+}
+
+static ftk_status
+separator_detect(struct input_head *head, size_t width, char *separator_out, char *doubtful_out)
+{
+    struct utils_input *input = head->input;
+    char best = 0, rival = 0;
+    struct trial trial;
+    size_t score = 0;
+    bool one_column;
+
+    /* A script's single column may hold separators, so its header is not taken for a title. */
+    trial_run(head, ',', &trial);
+    one_column = !input->options.infer && trial.width == 0;
+    for (const char *candidate = "\t,;|"; *candidate != 0; candidate++) {
+        trial_run(head, *candidate, &trial);
+        if (!trial_is_plausible(&trial, width, one_column)) {
+            if (width == 0 && trial.score > 1 && 2 * trial.score > trial.row_count)
+                *doubtful_out = *candidate;
+        } else if (*candidate == ',' && !input->options.infer && trial.score == trial.row_count) {
+            best = ','; /* standard input has always had commas, where they fit */
+            rival = 0;
+            break;
+        } else if (trial.score > score) {
+            best = *candidate;
+            score = trial.score;
+            rival = 0;
+        } else if (trial.score == score && best != '\t') {
+            rival = *candidate;
+        }
+    }
+    if (rival != 0)
+        return FTK_FAIL(FTK_INVALID,
+                        "both '%c' and '%c' could separate the cells; name the "
+                        "--separator",
+                        best, rival);
+    *separator_out = best;
+    return FTK_OK;
+}
+
+/* Excel's first line "sep=;".  Returns the separator, or 0. */
+static char
+separator_line_take(struct utils_input *input)
+{
+    struct ftk_text text = input__pending(input);
+    size_t quotes = text.bytes[0] == '"', size = 5 + 2 * quotes;
+    char separator;
+
+    if (text.size <= size || strncasecmp(text.bytes + quotes, "sep=", 4) != 0 ||
+        (text.bytes[size] != '\r' && text.bytes[size] != '\n'))
+        return 0;
+    separator = text.bytes[4 + quotes];
+    if ((separator & 0x80) != 0 || strchr("\"\r\n", separator) != NULL)
+        return 0;
+    input__skip(input, size + 1 + (text.bytes[size] == '\r' && text.bytes[size + 1] == '\n'));
+    return separator;
+}
+
+/* R's write.table omits the header cell of the row names.  They differ from each other.  A comma
+ * may also stand unquoted in a value of each row, so it needs more evidence than that. */
+static bool
+has_row_names(const struct trial *trial)
+{
+    const struct row *rows = trial->rows;
+    size_t count = trial->row_count;
+    bool quoted = rows[0].first_quoted, counted = true, numbers = true, filled = false;
+
+    if (count < 2 || rows[0].count == 0 || rows[0].filled < rows[0].count || rows[0].comment)
+        return false;
+    if (count > 2 && rows[1].typed == 0 && rows[2].typed != 0 && !input__is_marker(rows[1].last))
+        return false; /* the second row is the header, under a title */
+    for (size_t i = 1; i < count; i++) {
+        char number[24];
+
+        if (rows[i].count != rows[0].count + 1 || rows[i].first.size == 0)
+            return false;
+        for (size_t j = 1; j < i; j++)
+            if (rows[j].first.size == rows[i].first.size &&
+                memcmp(rows[j].first.bytes, rows[i].first.bytes, rows[i].first.size) == 0)
+                return false;
+        snprintf(number, sizeof(number), "%zu", i);
+        counted &= input__is_listed(number, rows[i].first) && !rows[i].spaced;
+        numbers &= (rows[i].typed & 15) == 14 && (rows[i].typed & 1) == 0;
+        quoted &= rows[i].first_quoted;
+        filled |= rows[i].last.size > 0;
+    }
+    counted &= rows[0].first.size < 2 ||
+               strncasecmp(rows[0].first.bytes + rows[0].first.size - 2, "id", 2) != 0;
+    return filled && (quoted || counted ||
+                      (rows[0].count > 1 && (trial->separator != ',' || (numbers && count > 3))));
+}
+
+/* The separator of a table with row names whose header has one cell, or 0. */
+static char
+row_names_separator(struct input_head *head)
+{
+    struct trial trial;
+
+    for (const char *candidate = "\t,;"; *candidate != 0; candidate++) {
+        trial_run(head, *candidate, &trial);
+        if (trial.row_count > 1 && (*candidate == '\t' || trial.rows[1].first_quoted) &&
+            has_row_names(&trial))
+            return *candidate;
+    }
+    return 0;
+}
+
+/* Set the separator of the dialect.  `width` is that of --fields, or 0. */
+static ftk_status
+separator_choose(struct input_head *head, char given, size_t width)
+{
+    struct utils_input *input = head->input;
+    bool guesses = input->options.infer && width == 0;
+    char separator = given, doubtful = 0;
+    struct trial trial;
+    ftk_status rc = FTK_OK;
+
+    if (given == 0)
+        FTK_TRY(separator_detect(head, width, &separator, &doubtful));
+    if (separator != 0 && given == 0 && guesses) { /* a title, or the header of aligned columns? */
+        trial_run(head, separator, &trial);
+        if (trial.rows[0].count == 1 && input__aligned_detect(head))
+            goto out;
+    }
+    if (separator == 0 && guesses && !input->options.no_header)
+        separator = row_names_separator(head);
+    if (given == UTILS_INPUT_SPACES || (separator == 0 && input->options.infer && width != 1))
+        if (input__spaces_detect(head, given != 0))
+            goto out;
+    if (separator == 0 && doubtful != 0 && doubtful != ',')
+        ftk_buffer_printf(&input->notes,
+                          "the input is read as one column, as its first row has; if that row "
+                          "is a title, use --skip %" PRIu64 "\n",
+                          input->body_place.line);
+    if (separator == 0)
+        separator = input__has_extension(input, ".tsv") ? '\t' : ',';
+    input->dialect.separator = separator;
+out:
+    return rc;
+}
+
+/* ---- above the header ------------------------------------------------------------------------ */
+
+/*
+ * The header if it is among the comments above the first row, as numpy writes it; else NULL.  It
+ * has the width of the rows and is no sentence.  It touches its prefix, or the first row has
+ * numbers where the second has.
+ */
+static const char *
+commented_header_find(struct input_head *head, const struct trial *trial)
+{
+    struct input_dialect dialect = head->input->dialect;
+    const struct row *rows = trial->rows;
+    const char *at = input__pending(head->input).bytes, *found = NULL, *next;
+    size_t size = strlen(dialect.comment);
+    bool data = rows[0].typed != 0 && (trial->row_count == 1 || rows[0].typed == rows[1].typed);
+
+    dialect.comment = NULL;
+    dialect.gutter_count = 0;
+    for (; at < rows[0].start; at = next) {
+        struct ftk_text line = input__line(&dialect, at, rows[0].start, &next);
+
+        if (line.size <= size || *at != *head->input->dialect.comment)
+            continue;
+        line = (struct ftk_text){at + size, line.size - size};
+        if (input__is_rule(line))
+            continue;
+        head->split.at = line.bytes;
+        found = NULL;
+        if (!input__irregular_split(&dialect, line.bytes + line.size, &head->split) ||
+            memmem(line.bytes, line.size, ": ", 2) != NULL)
+            continue;
+        if (data &&
+            (rows[0].count == 1 || (dialect.gap != 0 && head->split.count + 1 == rows[0].count)))
+            found = at; /* the prefix is a name, or starts one as in "# of cups" */
+        else if (head->split.count == rows[0].count &&
+                 (data || (*line.bytes != ' ' && *line.bytes != *at && rows[0].count > 1 &&
+                           trial->row_count > 1 && rows[0].typed == rows[1].typed)))
+            found = line.bytes;
+    }
+    return found;
+}
+
+/* Remember a later row that looks like the header, in case the first one proves wrong. */
+static void
+likely_header_keep(struct utils_input *input, const struct trial *trial)
+{
+    size_t header = header_find(trial);
+    const char *start = input__pending(input).bytes;
+
+    if (header > 0 && header + 1 < trial->row_count &&
+        (trial->rows[header].after_blank ||
+         (trial->rows[header].typed == 0 &&
+          (trial->rows[header + 1].typed != 0 ||
+           (trial->rows[0].count == 1 && !trial->rows[header].spaced)))))
+        input->likely_skip =
+            input__advance(input->body_place,
+                           (struct ftk_text){start, (size_t)(trial->rows[header].start - start)},
+                           input->dialect.line_end)
+                .line -
+            1;
+}
+
+/* Pass over the title, the comments and the empty rows before the header. */
+static void
+titles_skip(struct input_head *head, bool has_header)
+{
+    struct utils_input *input = head->input;
+    struct ftk_text text = input__pending(input);
+    char shown[INPUT_SHOWN_MAX];
+    struct trial trial;
+    const char *header = NULL;
+    size_t count;
+
+    trial_run(head, input->dialect.separator, &trial);
+    if (trial.row_count == 0)
+        return;
+    if (input->dialect.comment != NULL && trial.rows[0].start > text.bytes &&
+        text.bytes[strspn(text.bytes, "\r\n")] == *input->dialect.comment) {
+        input->event_lines[INPUT_EVENT_COMMENT] = input->body_place.line;
+        if (has_header && input->source.given.comment == NULL)
+            header = commented_header_find(head, &trial);
+    }
+    if (header != NULL || (!has_header && input->dialect.comment != NULL)) {
+        head->commented = header != NULL;
+        input__skip(input, (size_t)((header != NULL ? header : trial.rows[0].start) - text.bytes));
+    }
+    if (header != NULL || !has_header)
+        return;
+    count = input->options.skip_given || (!input->options.infer && trial_is_regular(&trial))
+                ? 0
+                : titles_count(&trial);
+    if (count == 0 && trial.width == 0 && !input->options.infer && input->dialect.comment == NULL)
+        return; /* a single column, whose name may be a space */
+    head->row_names =
+        count == 0 && (input->options.infer || input->dialect.gap != 0) && has_row_names(&trial);
+    if (count == 0 && !head->row_names)
+        likely_header_keep(input, &trial);
+    input__skip(input, (size_t)(trial.rows[count].start - text.bytes));
+    text = (struct ftk_text){trial.rows[0].start, strcspn(trial.rows[0].start, "\r\n")};
+    input->repeats.titled |= count > 0;
+    if (count > 0)
+        ftk_buffer_printf(&input->notes,
+                          "the header is line %" PRIu64 ", and \"%s\" is skipped as a title; "
+                          "--skip N sets the number of lines to skip\n",
+                          input->body_place.line, input__show(shown, text));
+}
+
+/* Read on until the pending text has a header and a row, however wide they are. */
+static ftk_status
+head_extend(struct utils_input *input)
+{
+    struct ftk_text text = input__pending(input);
+    ftk_status rc = FTK_OK;
+
+    while (rc == FTK_OK && input->options.fields == NULL && !input->decoder.ended &&
+           text.size >= INPUT_HEAD_BYTES / 2 && text.size < HEAD_BYTES_MAX &&
+           input__advance((struct input_place){0, 0}, text, input->dialect.line_end).line <
+               (input->options.batch != 0 ? 1 : 3)) {
+        rc = input__fill(input, text.size < HEAD_BYTES_MAX / 2 ? 2 * text.size : HEAD_BYTES_MAX,
+                         input->options.batch != 0);
+        text = input__pending(input);
+    }
+    return rc;
+}
+
+ftk_status
+input__csv_begin(struct utils_input *input)
+{
+    const struct utils_input_options *options = &input->options;
+    struct input_head head = {.input = input};
+    struct ftk_text text = input__pending(input);
+    char separator;
+    ftk_status rc;
+
+    input->dialect.marks = true;
+    input__skip(input,
+                (size_t)(input__marks_skip(&input->dialect, text.bytes, text.bytes + text.size) -
+                         text.bytes));
+    separator = separator_line_take(input);
+    input->repeats.titled = separator != 0 || options->skip > 1;
+    FTK_TRY(head_extend(input));
+    text = input__pending(input);
+    input->head_comment = input__comment_prefix(text);
+    input->dialect.escape = options->escape;
+    if (options->comment != NULL && options->comment[0] != 0)
+        input->dialect.comment = options->comment;
+    /* Text of n bytes has at most n + 1 cells. */
+    head.split.capacity = 1 + text.size + (options->fields != NULL ? strlen(options->fields) : 0);
+    if (head.split.capacity > INPUT_FIELDS_MAX)
+        head.split.capacity = INPUT_FIELDS_MAX;
+    input->dialect.quote = (char)(options->quote != 0 ? options->quote : '"');
+    input->dialect.trim = options->infer && !options->keep_spaces;
+    head.split.cells = (struct input_cell *)(void *)ftk_buffer_reserve(
+        &head.cells, (head.split.capacity + 1) * sizeof(struct input_cell));
+    FTK_TRY(ftk_buffer_status(&head.cells));
+    if (options->fields != NULL)
+        FTK_TRY(input__list_read(&head, (struct ftk_text){options->fields, strlen(options->fields)},
+                                 false));
+    FTK_TRY(input__copy_begin(&head));
+    if (options->separator != 0)
+        separator = options->separator;
+    if (input__is_copy(&input->dialect))
+        separator = input->dialect.separator;
+    if (options->parts != NULL)
+        FTK_TRY(input__part_begin(&head, &separator));
+    if (!input__is_copy(&input->dialect)) { /* every line of COPY text is a row */
+        FTK_TRY(separator_choose(&head, separator, input->columns.size / sizeof(uint32_t)));
+        FTK_TRY(ftk_buffer_status(&input->gutters));
+        titles_skip(&head,
+                    options->fields == NULL && !options->no_header && head.borrowed.bytes == NULL);
+    }
+    FTK_TRY(input__header_read(&head));
+    if (options->parts != NULL)
+        input__part_describe(&head);
+    if (options->comment != input->source.given.comment)
+        input->dialect.comment_width = input->columns.size / sizeof(uint32_t);
+out:
+    ftk_buffer_release(&head.cells);
+    ftk_buffer_release(&head.cell);
+    ftk_buffer_release(&head.name);
+    return rc;
+}

@@ -1,0 +1,707 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* load/text/input_internal.h -- what the files of the reader share; README.md has the terms. */
+#ifndef UTILS_INPUT_INTERNAL_H
+#define UTILS_INPUT_INTERNAL_H
+
+#include <sys/types.h>
+
+#include "ftk/datetime.h"
+#include "ftk/decimal.h"
+#include "ftk/json_shape.h"
+#include "ftk/text_decode.h"
+#include "load/base/kiln_text.h"
+#include "load/base/load_names.h"
+#include "load/base/load_readings.h"
+#include "load/source/input_members.h"
+#include "load/text/input_parts.h"
+#include "load/text/input_ring.h"
+#include "load/text/input_scan.h"
+#include "load/text/kiln_input.h"
+
+enum {
+    INPUT_FIELDS_MAX = 32768,         /* columns of CSV, and distinct keys of JSON */
+    INPUT_PADDING = FTK_JSON_PADDING, /* zero bytes after all text that is parsed */
+    INPUT_EXAMPLE_MAX = 64,
+    INPUT_QUOTED_MAX = 4 * (KILN_NAME_MAX + 16), /* a name and a type, as a word of the shell */
+    INPUT_HEAD_BYTES = 256 << 10,                /* from which format and dialect are detected */
+    INPUT_JSON_DEPTH_MAX = 512,
+};
+
+struct input_place {
+    uint64_t line, column; /* from 1; the column counts characters */
+};
+
+/* Why text could not be read, as far as another dialect or encoding may help. */
+enum input_cause {
+    INPUT_CAUSE_NONE,
+    INPUT_CAUSE_UNCLOSED, /* a quoted cell */
+    INPUT_CAUSE_AFTER_QUOTE,
+    INPUT_CAUSE_CR,
+    INPUT_CAUSE_SHORT_ROW,
+    INPUT_CAUSE_LONG_ROW,
+    INPUT_CAUSE_NOT_UTF8,
+    INPUT_CAUSE_DECODER,
+    INPUT_CAUSE_ID,        /* "$id" or "$version" is no number */
+    INPUT_CAUSE_AFTER_END, /* of COPY text */
+    INPUT_CAUSE_BACKSLASH, /* the last character of COPY text */
+};
+
+/* Things in the input that get a note, with the line on which each first occurs. */
+enum input_event {
+    INPUT_EVENT_COMMENT,
+    INPUT_EVENT_COMMENT_LOADED,
+    INPUT_EVENT_EMPTY_LINE, /* in a single column */
+    INPUT_EVENT_EMPTY_ROW,
+    INPUT_EVENT_END_MARK,
+    INPUT_EVENT_LONG_ROW,
+    INPUT_EVENT_NEXT_ARRAY,
+    INPUT_EVENT_KEY_CHANGED,
+    INPUT_EVENT_HEADER, /* repeated, and skipped */
+    INPUT_EVENT_HEADER_LOADED,
+    INPUT_EVENT_COPY_END,
+    INPUT_EVENT_ESCAPE,          /* a backslash that COPY or MySQL could have written is kept */
+    INPUT_EVENT_MYSQL_ESCAPE,    /* one that only MySQL writes */
+    INPUT_EVENT_PLAIN_BACKSLASH, /* one that neither writes */
+    INPUT_EVENT_ESCAPABLE,       /* one that --escape backslash would remove */
+    INPUT_EVENT_DOUBLED_QUOTE,   /* or any other escape, if the dialect has backslashes */
+    INPUT_EVENT_TSV_QUOTE,
+    INPUT_EVENT_COUNT
+};
+
+/* ---- values (input_values.c) ----------------------------------------------------------------- */
+
+/* What at least one value of a field was. */
+enum {
+    INPUT_SAW_TEXT = 1 << 0, /* a cell or a JSON string */
+    INPUT_SAW_LITERAL = 1 << 1,
+    INPUT_SAW_GROUP = 1 << 2,
+    INPUT_SAW_NESTED_ARRAY = 1 << 3,
+    INPUT_SAW_CODE = 1 << 4,   /* digits that a number would change, such as 007 */
+    INPUT_SAW_MISFIT = 1 << 5, /* in the conversion: the field must be widened */
+    INPUT_SAW_DIGITS = 1 << 6, /* a number other than NaN and infinity */
+    INPUT_SAW_FRACTION = 1 << 7,
+    INPUT_SAW_EMPTY = 1 << 8, /* a quoted empty cell */
+    INPUT_SAW_ZEROS_DROPPED = 1 << 9,
+    INPUT_SAW_LONG_DECIMAL = 1 << 10,
+    INPUT_SAW_TOTAL = 1 << 11,       /* the word, at the start of the last row */
+    INPUT_SAW_QUOTED_ROWS = 1 << 12, /* a quoted cell of TSV with a tab and a line end */
+    INPUT_SAW_TOP = 1 << 13,         /* a key of the record itself */
+    INPUT_SAW_TRIMMED = 1 << 14,
+    INPUT_SAW_SHAPES = 1 << 15,     /* dates or booleans that are written in several ways */
+    INPUT_SAW_OWN_WORD = 1 << 16,   /* one of evidence.words is no usual marker for no value */
+    INPUT_SAW_MORE_WORDS = 1 << 17, /* evidence.words is incomplete */
+    INPUT_SAW_NULL = 1 << 18,
+};
+/* A JSON value of this kiln_type.  Every number counts as KILN_INT. */
+#define INPUT_SAW_KIND(type) (1u << (20 + ((type) == KILN_DOUBLE ? KILN_INT : (type))))
+enum { INPUT_SAW_KINDS = 0xff << 20 };
+
+struct input_example {
+    char text[INPUT_EXAMPLE_MAX];
+    size_t size;   /* 0: there is none */
+    size_t offset; /* in the chunk; merging turns it into `line` */
+    uint64_t line;
+};
+
+/* What the survey has learned about a field. */
+struct input_evidence {
+    uint32_t readings; /* that fit every value */
+    uint32_t saw;
+    kiln_type tag;                   /* of a value such as {"$bytes": "00"} */
+    uint64_t judged, typed;          /* values that were classified, and those with a reading */
+    struct input_example first, odd; /* odd: the value that left no reading */
+    uint32_t excluded;               /* readings that some value lacks, though it has others */
+    uint32_t strings_excluded;       /* readings as a number that some JSON string lacks */
+    uint64_t marked;                 /* values that are markers such as NA */
+    uint32_t skips; /* so many of the next values of a text field are not classified */
+    char words[INPUT_EXAMPLE_MAX]; /* the values without a reading, separated by commas */
+    uint32_t spellings[2];         /* of numbers, with a decimal point and a decimal comma */
+    uint64_t shape;                /* of the first date or boolean */
+};
+
+enum input_key { INPUT_KEY_FIELD, INPUT_KEY_ID, INPUT_KEY_VERSION, INPUT_KEY_ITEMS, INPUT_KEY_TAG };
+
+struct input_field {
+    uint32_t key_offset, key_size; /* in input_fields.keys */
+    uint32_t successor;            /* the key that last followed this one in JSON, from 1 */
+    uint64_t object;               /* the JSON object in which the key last occurred */
+    enum input_key kind;
+    bool plain; /* the key needs no escape in JSON */
+
+    kiln_field field;  /* 0: not bound yet */
+    kiln_type type;    /* once it is bound or declared; of a tag, the type that it stands for */
+    bool declared;     /* by --type or by the header */
+    bool json;         /* arrays and objects are stored as their JSON text */
+    bool widens;       /* its type is inferred, so it converts no JSON value to another type */
+    bool late;         /* a value has not fitted its type `base`, so it is bound again */
+    bool is_converted; /* this load has changed the type of its stored values */
+    bool was_widened;  /* in this way */
+    bool listed;       /* it has no value, and the container knows it */
+    bool in_header;    /* that is where it is declared */
+    bool is_looked_up, is_omitted; /* in the list of --fields */
+    bool text_cells; /* a local field of type any, as in SQL, whose affinity converts a cell */
+    bool column;     /* of CSV */
+    bool required;   /* bind it even if it has no value */
+    bool defined;    /* by this load */
+    bool widened;    /* a column of type any, whose cells try the type `base` first */
+    kiln_type base;
+    enum ftk_decimal_style style;
+    enum ftk_date_order order;
+
+    size_t offset; /* of the first occurrence in the chunk; merging turns it into `place` */
+    struct input_place place;
+    struct input_evidence evidence;
+};
+
+struct input_dates {
+    enum ftk_date_order order;
+    const char *pattern; /* of strptime, or NULL */
+    int unit_digits;     /* a number counts 10^(unit_digits - 1) microseconds; 0: no unit */
+    bool serial;         /* a number counts a spreadsheet's days */
+};
+
+/* The double nearest to digits / 10^places, for up to INPUT_PLACES_MAX places. */
+double input__quotient(uint64_t digits, size_t places);
+ftk_status input__dates_choose(const char *format, struct input_dates *dates_out);
+/* Whether the value is one of the words that commas separate in `list`, which may be NULL. */
+bool input__is_listed(const char *list, struct ftk_text value);
+bool input__is_null(const struct utils_input *input, struct ftk_text value);
+/* Those of the `wanted` readings that fit the value.  Adds to *saw. */
+uint32_t input__readings(const struct utils_input *input, struct ftk_text value, uint32_t wanted,
+                         uint32_t *saw);
+/* Those of the `wanted` readings under which a dump writes the value exactly like this. */
+uint32_t input__dump_readings(struct ftk_text value, uint32_t wanted, struct ftk_buffer *scratch);
+/* Convert a value to the field's type, which is no group.  item_out->data is borrowed from the
+ * value or from `scratch`.  Returns false if the value does not fit. */
+bool input__convert(const struct utils_input *input, struct input_field *field,
+                    struct ftk_text value, struct ftk_buffer *scratch, kiln_item *item_out);
+/* The error for a value that does not fit. */
+ftk_status input__misfit(const struct utils_input *input, const struct input_field *field,
+                         const char *name, struct ftk_text value);
+
+/* ---- spellings (input_spelling.c) ------------------------------------------------------------ */
+
+/* Record how a value with these readings is written. */
+void input__spelling_observe(struct input_evidence *evidence, struct ftk_text value,
+                             uint32_t readings);
+/* Whether all values so far are numbers and nothing else, in ways that `allowed` permits. */
+static inline bool
+input__is_numeric(const struct input_evidence *evidence, uint32_t allowed)
+{
+    return evidence->readings != 0 && (evidence->readings & ~(allowed & INPUT_AS_ANY_NUMBER)) == 0;
+}
+/* The survey's shortcut for a numeric field: count numerals that cannot change its readings, and
+ * pass over empty values.  Returns how many values it took.  They need INPUT_NUMERAL_PADDING. */
+size_t input__numerals_observe(struct input_evidence *evidence, const struct ftk_text *values,
+                               size_t count);
+/* The same for one value without padding. */
+bool input__plain_number_observe(struct input_evidence *evidence, struct ftk_text value);
+/* What a numeral adds to evidence.spellings. */
+uint32_t input__numeral_spelling(const struct input_numeral *numeral);
+void input__spelling_merge(struct input_evidence *to, const struct input_evidence *from);
+/* Whether two different cells of a bound field may have become the same value. */
+bool input__spellings_collide(const struct input_field *field);
+/* KILN_ORIGIN_* of the cells or strings of a field whose values have this type. */
+uint8_t input__origin(const struct input_evidence *evidence, kiln_type type);
+/* Whether the value is a usual way to write "no value", such as NA. */
+bool input__is_marker(struct ftk_text value);
+
+/* ---- the table of fields (input_fields.c) ---------------------------------------------------- */
+
+struct input_fields {
+    struct ftk_buffer entries; /* of struct input_field, in the order of first occurrence */
+    struct ftk_buffer keys;    /* each with a zero byte */
+    struct ftk_buffer slots;   /* a hash table of uint32_t: entries, from 1 */
+};
+
+static inline uint32_t
+input__field_count(const struct input_fields *fields)
+{
+    return (uint32_t)(fields->entries.size / sizeof(struct input_field));
+}
+
+/* Valid until a field is added. */
+static inline struct input_field *
+input__field(const struct input_fields *fields, uint32_t index)
+{
+    return (struct input_field *)(void *)fields->entries.bytes + index;
+}
+
+static inline struct ftk_text
+input__field_key(const struct input_fields *fields, const struct input_field *field)
+{
+    return (struct ftk_text){(const char *)fields->keys.bytes + field->key_offset, field->key_size};
+}
+
+/* The name in the dictionary: "$$id" is the key of the field "$id". */
+const char *input__field_name(const struct input_fields *fields, const struct input_field *field);
+bool input__field_find(const struct input_fields *fields, struct ftk_text key, uint32_t *index_out);
+/* Find a key or add it.  Returns FTK_INVALID or FTK_TOOBIG if no field can have it. */
+ftk_status input__field_add(struct input_fields *fields, struct ftk_text key, uint32_t *index_out);
+ftk_status input__fields_copy(struct input_fields *to, const struct input_fields *from);
+void input__evidence_clear(struct input_fields *fields);
+void input__fields_release(struct input_fields *fields);
+
+/* ---- chunks (input_chunks.c) ----------------------------------------------------------------- */
+
+struct input_row {
+    kiln_record *record;
+    uint64_t id;
+    size_t offset;
+};
+
+/* Whole records of the input, and everything that a thread needs to parse them. */
+struct input_chunk {
+    _Alignas(128) const struct utils_input *input;
+    struct input_fields fields; /* a private copy */
+    struct ftk_buffer text;
+    bool first, last, after_array;
+    size_t window;            /* the text's size, unless one record is longer */
+    uint64_t bytes_read;      /* of the input, when the text was complete */
+    struct ftk_error failure; /* that ended the reading after this text */
+
+    const char *at, *end; /* the text that is left to parse */
+    const char *start;    /* of the record in hand */
+    const char *fault;    /* where the error is */
+    kiln_record *record;  /* NULL during a survey */
+    uint64_t id;
+    uint64_t objects;
+    struct ftk_buffer scratch, unescaped, group, cells, shadowed;
+    enum input_cause cause;
+    const char *events[INPUT_EVENT_COUNT]; /* the first of each; NULL: none */
+
+    bool surveys;
+    uint32_t retypes;  /* the reader's, when the fields were copied */
+    size_t valid_size; /* of the UTF-8 at the start of the text */
+    uint64_t records;
+    struct ftk_buffer rows; /* of struct input_row; their records are reused */
+    size_t row_count, rows_given;
+    struct ftk_error error;
+    struct input_place span; /* of the end, if the text started at line 1, column 1 */
+};
+
+static inline void
+input__event(struct input_chunk *chunk, enum input_event event, const char *at)
+{
+    if (chunk->events[event] == NULL)
+        chunk->events[event] = at;
+}
+
+/* Classify a value of a field in a survey.  `allowed`: the readings that its syntax permits. */
+void input__classify(struct input_chunk *chunk, struct input_field *field, struct ftk_text value,
+                     uint32_t allowed);
+
+/* The same, but only for a sample of the values of a text field. */
+static inline void
+input__observe(struct input_chunk *chunk, struct input_field *field, struct ftk_text value,
+               uint32_t allowed)
+{
+    if (field->evidence.skips > 0)
+        field->evidence.skips--;
+    else
+        input__classify(chunk, field, value, allowed);
+}
+
+/* Append a value to chunk->record.  Returns FTK_WOULDBLOCK if the field is not bound. */
+ftk_status input__append(struct input_chunk *chunk, struct input_field *field,
+                         struct ftk_text value);
+/* Add the chunk's evidence to the reader's. */
+ftk_status input__evidence_merge(struct utils_input *input, struct input_chunk *chunk);
+
+/* Read until `size` bytes are pending or the input ends.  With `once`, one read is enough. */
+ftk_status input__fill(struct utils_input *input, size_t size, bool once);
+/* Whether all of the text has been pending. */
+bool input__ended(const struct utils_input *input);
+struct ftk_text input__pending(const struct utils_input *input);
+/* Pass over pending text that precedes the records. */
+void input__skip(struct utils_input *input, size_t size);
+struct input_place input__advance(struct input_place place, struct ftk_text text, char line_end);
+/* The place of an offset in the chunk that the caller's thread is consuming. */
+struct input_place input__locate(struct utils_input *input, size_t offset);
+/* Put a place before the message of the last error. */
+ftk_status input__fail_at(ftk_status status, struct input_place place);
+ftk_status input__too_long(const struct utils_input *input, ftk_status status);
+
+ftk_status input__survey(struct utils_input *input);
+/* Stop all threads, and go back to the first record. */
+ftk_status input__rewind(struct utils_input *input);
+void input__chunks_release(struct utils_input *input);
+
+/* ---- encodings (input_encoding.c) ------------------------------------------------------------ */
+
+/* The error for text that is not UTF-8 at `offset`.  Sets the encoding of input->failure. */
+ftk_status input__not_utf8(struct utils_input *input, struct ftk_text text, size_t offset);
+/* Learn from a chunk of the survey whether the input has UTF-8 outside of ASCII. */
+void input__encoding_observe(struct utils_input *input, struct ftk_text text);
+
+/* ---- CSV (input_csv.c, input_irregular.c) ---------------------------------------------------- */
+
+/* Character positions, from 0, that are blank in all of the first rows of an aligned table. */
+struct input_gutter {
+    uint32_t start, end;
+};
+
+struct input_dialect {
+    char separator, quote, line_end;
+    bool trim;
+    bool marks;  /* a byte order mark at the start of a row is skipped */
+    bool crlf;   /* MySQL's rows end in CR LF; otherwise a CR is part of a cell */
+    bool script; /* pg_dump has written SQL around the rows */
+
+    /* With any of these, input_irregular.c splits the rows. */
+    enum utils_input_escape escape;
+    const char *comment;  /* or NULL */
+    size_t comment_width; /* if not 0, a line such as "#1,x" with so many cells is a row */
+    size_t gap;           /* if not 0, so many blanks or a tab separate cells */
+    const struct input_gutter *gutters;
+    size_t gutter_count;
+};
+
+static inline bool
+input__is_copy(const struct input_dialect *dialect)
+{
+    return dialect->escape >= UTILS_INPUT_ESCAPE_POSTGRES;
+}
+
+static inline bool
+input__has_backslashes(const struct input_dialect *dialect)
+{
+    return dialect->escape == UTILS_INPUT_ESCAPE_BACKSLASH || input__is_copy(dialect);
+}
+
+/* Pass over the byte order marks with which joined files start. */
+static inline const char *
+input__marks_skip(const struct input_dialect *dialect, const char *at, const char *end)
+{
+    while (FTK_UNLIKELY(*at == '\xef') && end - at >= 3 && at[1] == '\xbb' && at[2] == '\xbf' &&
+           dialect->marks)
+        at += 3;
+    return at;
+}
+
+static inline bool
+input__is_irregular(const struct input_dialect *dialect)
+{
+    return dialect->escape > UTILS_INPUT_ESCAPE_DOUBLE || dialect->comment != NULL ||
+           dialect->gap != 0;
+}
+
+struct input_cell {
+    struct ftk_text text; /* without its quotes */
+    const char *start;
+    bool quoted, escaped; /* escaped: the text has doubled quotes or backslashes */
+};
+
+/* One row.  `cells` has room for capacity + 1; the last takes the first surplus value. */
+struct input_split {
+    struct input_cell *cells;
+    size_t capacity;
+    size_t count, filled; /* all cells, and those that are not empty */
+    bool surplus;         /* a cell past the capacity is not empty */
+    bool comment;         /* the line is a comment, and has no cells */
+    const char *at;       /* the next row, or the error */
+    enum input_cause cause;
+};
+
+ftk_status input__csv_split(const struct input_dialect *dialect, const char *end,
+                            struct input_split *split);
+/* The text of a cell, borrowed from the input or from `buffer`, which may fail. */
+struct ftk_text input__cell_text(const struct input_dialect *dialect, const struct input_cell *cell,
+                                 struct ftk_buffer *buffer);
+/* The size of the whole records at the start of `text`. */
+size_t input__csv_cut(const struct input_dialect *dialect, struct ftk_text text);
+/* Parse one well-formed cell of the field `index`, given with its quotes and blanks. */
+ftk_status input__csv_cell(struct input_chunk *chunk, uint32_t index, struct ftk_text written);
+/* Parse one record.  chunk->start is NULL afterwards if the chunk had no more. */
+ftk_status input__csv_record(struct input_chunk *chunk);
+
+/* As input__csv_split, but it sets no error message and needs no padding.  false: see the cause. */
+bool input__irregular_split(const struct input_dialect *dialect, const char *end,
+                            struct input_split *split);
+size_t input__irregular_cut(const struct input_dialect *dialect, struct ftk_text text);
+/* The line at `at`, without its line end.  *next_out is the start of the next one. */
+struct ftk_text input__line(const struct input_dialect *dialect, const char *at, const char *end,
+                            const char **next_out);
+/* Whether a line only underlines a header, as "----+---" does. */
+bool input__is_rule(struct ftk_text line);
+
+/* ---- the start of CSV (input_dialect.c, input_spaces.c, input_header.c) ---------------------- */
+
+struct input_head {
+    struct utils_input *input;
+    struct input_split split;
+    struct ftk_buffer cells, cell, name;
+    bool row_names;           /* the first column has no cell in the header */
+    bool commented;           /* the header is a comment line */
+    struct ftk_text borrowed; /* the header of another part; bytes NULL: the input has its own */
+};
+
+/* Detect the dialect, and consume the title rows and the header. */
+ftk_status input__csv_begin(struct utils_input *input);
+/* Whether the text is a number, a date or a boolean. */
+bool input__is_typed(const struct utils_input *input, struct ftk_text value);
+/* Set the dialect if blanks separate the cells, or if the user says so.  Returns whether it did. */
+bool input__spaces_detect(struct input_head *head, bool given);
+/* The same, but only for columns that are aligned under the first line. */
+bool input__aligned_detect(struct input_head *head);
+/* Add the columns of a list such as that of --fields. */
+ftk_status input__list_read(struct input_head *head, struct ftk_text list, bool spaced);
+/* Consume the header, if there is one, and complete the columns. */
+ftk_status input__header_read(struct input_head *head);
+
+/* ---- the parts of an export (input_parts.c); only with options.parts ------------------------- */
+
+/* Before the dialect is detected: take a leader's separator, unless it is set, and its header.
+ * Returns FTK_CONFLICT if several headers fit. */
+ftk_status input__part_begin(struct input_head *head, char *separator_inout);
+/* After the header is read: complete input->part. */
+void input__part_describe(struct input_head *head);
+/* After the survey: take the leaders' habits, which repeats it, and add the part to the table.
+ * Returns FTK_CONFLICT if it shows that a stored part was misread. */
+ftk_status input__part_join(struct utils_input *input);
+
+/* ---- COPY text (input_copy.c) ---------------------------------------------------------------- */
+
+/* Set the dialect if the options name COPY text, or if pg_dump has written the input.  Of the
+ * latter, consume the SQL and add the columns. */
+ftk_status input__copy_begin(struct input_head *head);
+/* The character that the backslash at *at stands for.  *at moves past the sequence. */
+char input__escape_take(const struct input_dialect *dialect, const char **at, const char *end);
+/* Whether the row is PostgreSQL's end marker, and whether no more data follows that. */
+bool input__is_end_marker(const struct input_dialect *dialect, const char *at, const char *end);
+bool input__end_marker_is_last(const struct input_dialect *dialect, struct ftk_text rest);
+/* PostgreSQL's spelling of a value of this type, as the conversion reads it. */
+struct ftk_text input__copy_value(kiln_type type, struct ftk_text value);
+/* Record the events that show whether backslashes, which another dialect keeps, are escapes. */
+void input__escapes_observe(struct input_chunk *chunk, struct ftk_text text);
+void input__escapes_note(const struct utils_input *input, FILE *out);
+
+/* ---- joined files (input_joined.c) ----------------------------------------------------------- */
+
+/* The header, for recognizing it in a later row. */
+struct input_repeats {
+    struct ftk_buffer text, cells; /* of struct input_cell, which point into the text */
+    size_t count;
+    bool typed;  /* the table has numbers, dates or booleans, so a row of names is no data */
+    bool titled; /* lines above the header were skipped */
+    uint64_t sizes[256]; /* a filter: for each name, a bit for its size in the slot of its start */
+};
+
+static inline size_t
+input__name_slot(struct ftk_text name)
+{
+    return name.size > 0 ? (uint8_t)name.bytes[0] | 0x20u : 0;
+}
+
+static inline bool
+input__may_be_name(const struct input_repeats *repeats, struct ftk_text cell)
+{
+    return (repeats->sizes[input__name_slot(cell)] >> cell.size % 64 & 1) != 0;
+}
+
+/* Complete input->repeats from its text, once the pending text starts with the first row. */
+ftk_status input__header_keep(struct input_head *head);
+/* Whether to skip the row in hand as a header.  Returns FTK_INVALID if that would not be enough. */
+ftk_status input__header_match(struct input_chunk *chunk, const struct input_split *split,
+                               bool *skipped_out);
+
+/* ---- JSON (input_json.c, input_json_tokens.c) ------------------------------------------------ */
+
+#define INPUT_TRAILING_COMMA "this is not JSON: a trailing comma precedes this bracket"
+
+/* Validate any value and pass over it. */
+ftk_status input__json_skip(struct ftk_json_scan *json, struct ftk_buffer *buffer);
+/* A valid value without the white space between its tokens. */
+struct ftk_text input__json_compact(struct ftk_text value, struct ftk_buffer *buffer);
+/* The members of an object or the elements of an array, whose text may be incomplete. */
+struct input_items {
+    struct ftk_json_scan json;
+    struct ftk_buffer *scratch; /* the caller checks whether it has failed */
+    bool object, begun;
+    bool partial;               /* the text ends, or is malformed, in or after this value */
+    struct ftk_text key, value; /* as they are written: a key has its quotes */
+};
+
+struct input_items input__items(struct ftk_text value, struct ftk_buffer *scratch);
+bool input__items_next(struct input_items *items);
+/* Whether the current key is exactly this word. */
+bool input__key_is(const struct input_items *items, const char *word);
+ftk_status input__json_begin(struct utils_input *input);
+size_t input__json_cut(struct utils_input *input, struct ftk_text text);
+ftk_status input__json_record(struct input_chunk *chunk);
+/* Parse a cell of CSV as the group of a field. */
+ftk_status input__json_group(struct input_chunk *chunk, uint32_t index, struct ftk_text text);
+
+/* ---- tables in JSON (input_json_shape.c, input_json_reshape.c) ------------------------------- */
+
+enum { INPUT_SHAPE_BYTES = 8 << 20 }; /* from which a shape is detected */
+
+/* Where one JSON value has its records. */
+struct input_shape {
+    enum utils_input_orient orient; /* UTILS_INPUT_ORIENT_DETECT: it has none */
+    char path[KILN_NAME_MAX + 1];   /* for --member, or "" */
+    bool certain;                   /* the value cannot well be one record */
+};
+
+/* Find the records in the start of a value.  `scratch` may fail. */
+struct input_shape input__shape_find(struct ftk_text value, struct ftk_buffer *scratch);
+/* The orient of a value that is known to hold the records. */
+enum utils_input_orient input__orient_find(struct ftk_text value, struct ftk_buffer *scratch);
+/* Whether the first row of an array of arrays names the columns. */
+bool input__values_have_header(struct ftk_text value, struct ftk_buffer *scratch);
+/* The members "columns", "index" and "data" of the orient "split"; false if it is not that. */
+bool input__split_find(struct ftk_text value, struct ftk_buffer *scratch, struct ftk_text parts[3]);
+
+/* Rewrites the records of any shape as a sequence of objects, between decoder and pending text. */
+struct input_reshape {
+    bool active, ended;
+    enum utils_input_orient orient;
+    const char *key_name; /* of the field for the keys or the index; NULL: there is none */
+    bool header;          /* of the orient "values" */
+    uint64_t offset;      /* of the JSON in the decoded text */
+    struct input_place start;
+    struct input_reshape_state *state;
+};
+
+/* Take over the pending text, and move to the first record. */
+ftk_status input__reshape_begin(struct utils_input *input);
+/* Append about `size` bytes to the pending text. */
+ftk_status input__reshape_read(struct utils_input *input, size_t size);
+void input__reshape_release(struct input_reshape *reshape);
+
+/* ---- types (input_types.c) ------------------------------------------------------------------- */
+
+/* The type that the values suggest. */
+kiln_type input__type_infer(const struct utils_input *input, const struct input_field *field);
+/* Whether numbers such as 1.234 could also have a point that groups digits. */
+bool input__point_is_doubtful(const struct utils_input *input, const struct input_field *field);
+ftk_status input__types_declare(struct utils_input *input);
+/* Whether --fields leaves out this column, or this key of a record. */
+bool input__is_omitted(const struct utils_input *input, const struct input_fields *fields,
+                       struct input_field *field);
+/* Add the fields that have values, with the types that hold them. */
+ftk_status input__fields_describe(const struct utils_input *input, struct input_columns *columns);
+/* Discard the type and the evidence of each field that has met a value that does not fit. */
+void input__misfits_unbind(struct utils_input *input);
+/* Bind every field that has a value and is not bound yet. */
+ftk_status input__fields_bind(struct utils_input *input, kiln_txn *txn);
+
+/* ---- the reader ------------------------------------------------------------------------------ */
+
+/* Whether the name of the file ends so, apart from an ending such as ".gz". */
+bool input__has_extension(const struct utils_input *input, const char *extension);
+
+/* Whether places count records, because the text has been rewritten with one on each line. */
+bool input__counts_records(const struct utils_input *input);
+/* `word` and `suffix` as one word of the shell, for an option in a message.  Returns `quoted`. */
+const char *input__quote(char quoted[INPUT_QUOTED_MAX], const char *word, const char *suffix);
+
+/* The options that read a shape, each after a space.  Returns `options`. */
+const char *input__shape_options(char options[INPUT_QUOTED_MAX + 32],
+                                 const struct input_shape *shape);
+
+/* The options of one attempt to read the input: the user's, and the guesses so far. */
+struct input_attempt {
+    struct utils_input_options options;
+    bool plain_ids;      /* "$id" and "$version" are ordinary fields */
+    bool surveyed;       /* the caller has the outcome of an earlier survey */
+    uint64_t unfit_line; /* if not 0, this line has shown that blanks do not separate cells */
+};
+
+/* What the next attempt needs to know about the error of the last one. */
+struct input_failure {
+    enum input_cause cause;
+    uint64_t line;
+    const char *comment;  /* the usual comment prefix that the row has, or NULL */
+    bool backslash;       /* one may escape a quote, a separator or the row's end */
+    bool end_marker;      /* the row is that of COPY */
+    const char *encoding; /* the most likely one */
+    bool encoding_is_clear;
+};
+
+/* Start the decoder again at the first byte. */
+ftk_status input__decoder_open(struct utils_input *input);
+/* As utils_input_open, but it reads nothing (kiln_input.c). */
+ftk_status input__create(int fd, const struct utils_input_options *options,
+                         struct utils_input **input_out);
+/* Start again from the first byte, and run the survey (kiln_input.c). */
+ftk_status input__attempt(struct utils_input *input, const struct input_attempt *attempt);
+/* Run attempts until one reads the input, or no guess is left (input_guess.c). */
+ftk_status input__guess(struct utils_input *input);
+/* Describe the row that an attempt has failed at. */
+void input__failure_keep(struct utils_input *input, enum input_cause cause, struct ftk_text row,
+                         uint64_t line);
+/* The usual comment prefix that the text starts with, or NULL. */
+const char *input__comment_prefix(struct ftk_text text);
+
+enum input_format { INPUT_CSV, INPUT_JSON_SEQUENCE, INPUT_JSON_ARRAY };
+
+/* What stays the same in all attempts. */
+struct input_source {
+    struct utils_input_options given;
+    int fd;
+    off_t fd_start; /* -1: not a regular file */
+    uint64_t fd_bytes;
+    struct input_members *members, own_members;
+    struct ftk_decoder_replay replay; /* of a pipe */
+};
+
+struct utils_input {
+    struct input_source source;
+
+    /* Constant while threads run. */
+    struct utils_input_options options;
+    bool plain_ids;
+    enum input_format format;
+    struct input_dialect dialect;
+    struct input_dates dates;
+    uint32_t readings;         /* that the options allow */
+    struct ftk_buffer columns; /* of uint32_t: the field of each column */
+    struct ftk_buffer order;   /* of uint32_t: the columns, in the order of a record's values */
+    size_t columns_min;        /* later ones have no name and may be missing */
+    uint32_t surplus_field;    /* for --long-rows */
+    struct ftk_buffer gutters; /* of the dialect */
+    struct input_repeats repeats;
+    bool header_spaced;
+    bool dumped;  /* kiln wrote the CSV, so cells are taken as they are */
+    bool sampled; /* the survey has not seen all of the input */
+
+    /* The rest belongs to the caller's thread. */
+    _Alignas(128) struct input_fields fields;
+    bool first_format; /* the dictionary must stay in format 1, so no field gets the type any */
+    struct load_target *target;
+    uint32_t retypes; /* counts the bindings that outdate the chunks which were parsed before */
+    kiln_type default_type;  /* of --type "*:TYPE", or 0 */
+    struct ftk_buffer notes; /* of detection: lines of text */
+    uint64_t event_lines[INPUT_EVENT_COUNT];
+    struct input_failure failure;
+    uint64_t unfit_line;      /* see struct input_attempt */
+    const char *head_comment; /* the usual comment prefix that the input starts with, or NULL */
+    uint64_t likely_skip;     /* lines above a later row that looks like the header */
+    bool header_quoted;
+    struct input_part part;   /* its header is borrowed from `repeats` */
+    bool non_ascii;           /* UTF-8 outside of ASCII was seen */
+    struct input_shape shape; /* of a file that is one JSON value */
+    bool shape_is_whole;      /* the sample had all of that value */
+    uint64_t surveyed;        /* records */
+
+    /* While the ring runs, these belong to its reading stage. */
+    struct ftk_decoder decoder;
+    struct input_reshape reshape;
+    struct ftk_buffer pending; /* decoded text; no chunk has the part from `taken` on */
+    size_t taken;
+    uint64_t dropped; /* bytes of text before `pending` */
+    bool keeps;       /* drop nothing, because the input is not read twice */
+    uint64_t body_offset;
+    struct input_place body_place;
+    bool fed_any, fed_all, array_closed;
+
+    struct input_ring ring;
+    size_t chunk_bytes, current;
+    bool consuming;
+    struct input_place place, cursor; /* of the current chunk, and of cursor_offset in it */
+    size_t cursor_offset;
+    struct input_chunk chunks[INPUT_RING_SLOTS_MAX];
+};
+
+#endif

@@ -1,0 +1,132 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * load/text/input_joined.c -- the headers of later files, in input that `cat` has joined.
+ *
+ * A row that has the header's cells is skipped.  The same names in another order mean that the
+ * later rows would go into the wrong fields, which is an error.  In a table that has only text,
+ * such a row may also be data, and so may the name of a single column.  These are loaded with a
+ * note.
+ */
+#include <string.h>
+
+#include "load/text/input_internal.h"
+
+enum { ROWS_MAX = 20 };
+
+static bool
+cells_are_equal(const struct input_cell *a, const struct input_cell *b)
+{
+    return a->text.size == b->text.size &&
+           strncasecmp(a->text.bytes, b->text.bytes, a->text.size) == 0;
+}
+
+/* Whether one of the first rows has a number, a date or a boolean under a name that is none. */
+static bool
+rows_are_typed(struct input_head *head, const struct input_cell *names, size_t count)
+{
+    const struct utils_input *input = head->input;
+    const struct ftk_text text = input__pending(input);
+    struct input_split *split = &head->split;
+
+    split->at = text.bytes;
+    for (size_t row = 0; row < ROWS_MAX && split->at < text.bytes + text.size &&
+                         input__csv_split(&input->dialect, text.bytes + text.size, split) == FTK_OK;
+         row++)
+        for (size_t i = 0; i < count && i + head->row_names < split->count; i++)
+            if (input__is_typed(input, split->cells[i + head->row_names].text) &&
+                !input__is_typed(input, names[i].text))
+                return true;
+    return false;
+}
+
+/* input_runs.c asks for a cell without any blanks, quotes and separators at its edges. */
+static void
+filter_add(struct utils_input *input, struct ftk_text name)
+{
+    const char edges[] = {' ', '\t', '\r', input->dialect.separator, input->dialect.quote};
+    struct ftk_text bare = name;
+
+    while (bare.size > 0 && memchr(edges, bare.bytes[bare.size - 1], sizeof(edges)) != NULL)
+        bare.size--;
+    while (bare.size > 0 && memchr(edges, bare.bytes[0], sizeof(edges)) != NULL)
+        bare = (struct ftk_text){bare.bytes + 1, bare.size - 1};
+    input->repeats.sizes[input__name_slot(name)] |= UINT64_C(1) << name.size % 64;
+    input->repeats.sizes[input__name_slot(bare)] |= UINT64_C(1) << bare.size % 64;
+}
+
+ftk_status
+input__header_keep(struct input_head *head)
+{
+    static const char padding[INPUT_PADDING];
+    struct utils_input *input = head->input;
+    struct input_repeats *repeats = &input->repeats;
+    struct input_split split = {.capacity = input->columns.size / sizeof(uint32_t)};
+    size_t size = repeats->text.size, words = 0;
+    ftk_status rc;
+
+    ftk_buffer_add(&repeats->text, padding, sizeof(padding));
+    FTK_TRY(ftk_buffer_status(&repeats->text));
+    split.cells = (struct input_cell *)(void *)ftk_buffer_reserve(
+        &repeats->cells, (split.capacity + 1) * sizeof(*split.cells));
+    FTK_TRY(ftk_buffer_status(&repeats->cells));
+    split.at = (const char *)repeats->text.bytes;
+    if (size == 0 || input__csv_split(&input->dialect, split.at + size, &split) != FTK_OK ||
+        split.count + head->row_names != split.capacity || split.count >= head->split.capacity)
+        goto out;
+    for (size_t i = 0; i < split.count; i++)
+        words += split.cells[i].text.size > 0 && !input__is_typed(input, split.cells[i].text);
+    if (words == 0) /* it is more likely a row of data, which may well recur */
+        goto out;
+    repeats->count = split.count;
+    repeats->typed = rows_are_typed(head, split.cells, split.count);
+    for (size_t i = 0; i < split.count; i++)
+        filter_add(input, split.cells[i].text);
+out:
+    return rc;
+}
+
+/* Whether each of the cells is among the others. */
+static bool
+cells_are_among(const struct input_cell *cells, const struct input_cell *others, size_t count)
+{
+    for (size_t i = 0, j; i < count; i++) {
+        for (j = 0; j < count && !cells_are_equal(&cells[i], &others[j]);)
+            j++;
+        if (j == count)
+            return false;
+    }
+    return true;
+}
+
+ftk_status
+input__header_match(struct input_chunk *chunk, const struct input_split *split, bool *skipped_out)
+{
+    const struct input_repeats *repeats = &chunk->input->repeats;
+    const struct input_cell *names = (const struct input_cell *)(const void *)repeats->cells.bytes;
+    bool marked = chunk->start > (const char *)chunk->text.bytes && chunk->start[-1] == '\xbf';
+    bool certain = repeats->typed || marked;
+    size_t same = 0;
+
+    *skipped_out = false;
+    if (split->count != repeats->count)
+        return FTK_OK;
+    while (same < split->count && cells_are_equal(&split->cells[same], &names[same]))
+        same++;
+    if (same < split->count && (!cells_are_among(split->cells, names, split->count) ||
+                                !cells_are_among(names, split->cells, split->count)))
+        return FTK_OK;
+    if (!certain && (same < split->count || split->count == 1)) {
+        input__event(chunk, INPUT_EVENT_HEADER_LOADED, chunk->start);
+        return FTK_OK;
+    }
+    if (same < split->count || repeats->titled) {
+        chunk->fault = chunk->start;
+        return FTK_FAIL(FTK_INVALID,
+                        "the header is repeated here%s; name the files instead of joining them",
+                        same < split->count ? " with its columns in another order"
+                                            : ", so a title above it would be loaded as a row");
+    }
+    input__event(chunk, INPUT_EVENT_HEADER, chunk->start);
+    *skipped_out = true;
+    return FTK_OK;
+}

@@ -1,0 +1,438 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * load/text/input_notes.c -- one line for each decision that the user may want to change.
+ *
+ * An option in a note is written so that it can be pasted into a shell, and only where it works.
+ */
+#include <inttypes.h>
+#include <string.h>
+
+#include "load/base/kiln_value.h"
+#include "load/text/input_internal.h"
+
+const char *
+input__quote(char quoted[INPUT_QUOTED_MAX], const char *word, const char *suffix)
+{
+    size_t size = 1;
+
+    FTK_ASSERT(4 * strlen(word) + strlen(suffix) + 3 <= INPUT_QUOTED_MAX);
+    quoted[0] = '\'';
+    for (; *word != 0; word++) {
+        if (*word == '\'')
+            size += (size_t)snprintf(quoted + size, INPUT_QUOTED_MAX - size, "'\\'");
+        quoted[size++] = *word;
+    }
+    snprintf(quoted + size, INPUT_QUOTED_MAX - size, "%s'", suffix);
+    return quoted;
+}
+
+static const char *const orients[] = {"", "records", "index", "columns", "split", "values"};
+
+const char *
+input__shape_options(char options[INPUT_QUOTED_MAX + 32], const struct input_shape *shape)
+{
+    bool oriented = shape->orient > UTILS_INPUT_ORIENT_RECORDS, nested = shape->path[0] != 0;
+    char quoted[INPUT_QUOTED_MAX];
+
+    snprintf(options, INPUT_QUOTED_MAX + 32, "%s%s%s%s", nested ? " --member " : "",
+             nested ? input__quote(quoted, shape->path, "") : "", oriented ? " --orient " : "",
+             oriented ? orients[shape->orient] : "");
+    return options;
+}
+
+/* The value of --type that gives the field a type. */
+static const char *
+type_quote(char quoted[INPUT_QUOTED_MAX], const struct utils_input *input,
+           const struct input_field *field, const char *type)
+{
+    char suffix[16];
+
+    snprintf(suffix, sizeof(suffix), ":%s", type);
+    return input__quote(quoted, input__field_key(&input->fields, field).bytes, suffix);
+}
+
+/* ---- fields ---------------------------------------------------------------------------------- */
+
+static const char *
+example_show(char shown[INPUT_SHOWN_MAX], const struct input_example *example)
+{
+    return input__show(shown, (struct ftk_text){example->text, example->size});
+}
+
+/* Three short numbers with the same mark between them, such as 29.02.24, and no fourth. */
+static bool
+resembles_date(const struct input_example *example)
+{
+    char text[INPUT_EXAMPLE_MAX + 1] = {0}, marks[2];
+    int size = 0;
+
+    memcpy(text, example->text, example->size);
+    return sscanf(text, "%*4[0-9]%c%*2[0-9]%c%*4[0-9]%n", &marks[0], &marks[1], &size) == 2 &&
+           size >= 6 && marks[0] == marks[1] && strchr("./-", marks[0]) != NULL &&
+           strchr(" T", text[size]) != NULL;
+}
+
+/* A number such as 007, or one with a currency sign or a percent sign, such as $1,200.50. */
+static bool
+resembles_number(const struct input_example *example)
+{
+    static const char *const signs[] = {"$", "%", "\u20ac", "\u00a3", "\u00a5"};
+    char text[INPUT_EXAMPLE_MAX + 1] = {0};
+    const char *at = text;
+    struct ftk_decimal number;
+
+    if (ftk_decimal_scan((struct ftk_text){example->text, example->size}, FTK_DECIMAL_PLAIN,
+                         &number))
+        return true;
+    memcpy(text, example->text, example->size);
+    at += strspn(at, "0123456789.,-+() ");
+    for (size_t i = 0; i < sizeof(signs) / sizeof(signs[0]); i++)
+        if (strncmp(at, signs[i], strlen(signs[i])) == 0)
+            return strpbrk(text, "0123456789") != NULL &&
+                   at[strlen(signs[i]) + strspn(at + strlen(signs[i]), "0123456789.,-() ")] == 0;
+    return false;
+}
+
+/* The field has values with a type, and others without one.  Returns false if it needs no note. */
+static bool
+mixture_note(const struct utils_input *input, const struct input_field *field, const char *name,
+             FILE *out)
+{
+    const struct input_evidence *evidence = &field->evidence;
+    const char *nulls = input->options.nulls != NULL ? input->options.nulls : "";
+    char shown[INPUT_SHOWN_MAX], quoted[INPUT_QUOTED_MAX], words[KILN_NAME_MAX + 1];
+    struct input_field rest = *field;
+    kiln_type type = KILN_TEXT;
+
+    rest.evidence.readings = INPUT_AS_ANYTHING & ~evidence->excluded;
+    if (evidence->typed > 0 && evidence->words[0] != 0 &&
+        (evidence->saw & (INPUT_SAW_MORE_WORDS | INPUT_SAW_CODE)) == 0 &&
+        strlen(nulls) + 1 + sizeof(evidence->words) < sizeof(words))
+        type = input__type_infer(input, &rest);
+    if (evidence->odd.size == 0 || evidence->typed == 0 ||
+        (type == KILN_TEXT && 2 * evidence->typed + evidence->marked < evidence->judged))
+        return false;
+    fprintf(out, "note: '%s' is text because of \"%s\" in %s %" PRIu64, name,
+            example_show(shown, &evidence->odd), utils_input_line_unit(input), evidence->odd.line);
+    if (type != KILN_TEXT) {
+        snprintf(words, sizeof(words), "%.150s%s%s", nulls, input->options.nulls != NULL ? "," : "",
+                 evidence->words);
+        fprintf(out, "; with --null %s it is of type %s\n", input__quote(quoted, words, ""),
+                utils_type_name(type));
+    } else if ((evidence->saw & INPUT_SAW_CODE) != 0) {
+        fputs("; a number would not keep all of its values as they are written\n", out);
+    } else {
+        fputs("; correct such values, or list all that mean no value in --null\n", out);
+    }
+    return true;
+}
+
+static void
+marks_note(const struct input_evidence *evidence, const char *name, FILE *out)
+{
+    bool comma = (evidence->readings & INPUT_AS_NUMBER(FTK_DECIMAL_COMMA)) != 0;
+    bool point = (evidence->readings & INPUT_AS_NUMBER(FTK_DECIMAL_POINT)) != 0;
+
+    fprintf(
+        out,
+        "note: '%s' is text, because its marks may group digits or start decimals; use %s%s%s\n",
+        name, comma ? "--decimal comma" : "", comma && point ? " or " : "",
+        point ? "--decimal point" : "");
+}
+
+/* Why a field that resembles numbers or dates is text. */
+static void
+text_note(const struct utils_input *input, const struct input_field *field, const char *name,
+          FILE *out)
+{
+    const struct input_evidence *evidence = &field->evidence;
+    kiln_type inferred = input__type_infer(input, field);
+    char shown[INPUT_SHOWN_MAX], quoted[INPUT_QUOTED_MAX];
+    bool numeric = (evidence->saw & INPUT_SAW_TEXT) == 0 ||
+                   (!input->dumped && resembles_number(&evidence->odd));
+    uint32_t strings = ~evidence->strings_excluded & INPUT_AS_NUMBER(FTK_DECIMAL_PLAIN);
+
+    if (inferred != KILN_TEXT && !field->json) {
+        const struct input_column *merged =
+            input_columns_find(input->target->merged, name, field->column);
+
+        if (merged != NULL && input_column_type(merged) == KILN_TEXT)
+            return; /* the note is on the file that makes it text */
+        if (field->defined)
+            fprintf(out,
+                    "note: '%s' is loaded as text; --type %s, or naming the file instead "
+                    "of redirecting it, gives it its type\n",
+                    name, type_quote(quoted, input, field, utils_type_name(inferred)));
+        else if ((evidence->saw & INPUT_SAW_LITERAL) != 0 || input->options.infer)
+            fprintf(out,
+                    "note: '%s' looks like %s, but the field exists as text, and has one type "
+                    "in a container\n",
+                    name, utils_type_name(inferred));
+    } else if (field->json) {
+        fprintf(out, "note: '%s' is stored as JSON text, because the field is declared as text\n",
+                name);
+    } else if (evidence->judged == 0 ||
+               (!field->defined && !field->is_converted && input->target->merged == NULL)) {
+        return;
+    } else if ((evidence->readings & INPUT_AS_ANY_DATE) != 0) {
+        fprintf(out,
+                "note: '%s' is text, because no date in it shows whether the day or the month "
+                "comes first; use --date-format dmy or mdy\n",
+                name);
+    } else if ((evidence->readings & INPUT_AS_ANY_NUMBER) != 0 &&
+               (evidence->saw & INPUT_SAW_TEXT) != 0 && (evidence->saw & INPUT_SAW_DIGITS) != 0) {
+        marks_note(evidence, name, out);
+    } else if (mixture_note(input, field, name, out)) {
+        return;
+    } else if (!field->column && (evidence->saw & (INPUT_SAW_LITERAL | INPUT_SAW_EMPTY)) == 0 &&
+               strings != 0) {
+        fprintf(
+            out,
+            "note: '%s' is text, because its numbers are JSON strings; --type %s converts them\n",
+            name,
+            type_quote(quoted, input, field,
+                       (strings & INPUT_AS_INT(FTK_DECIMAL_PLAIN)) != 0 ? "int" : "double"));
+    } else if (evidence->odd.size > 0 && numeric) {
+        fprintf(out, "note: '%s' is text, because no other type holds %s unchanged\n", name,
+                example_show(shown, &evidence->odd));
+    } else if (!input->dumped && resembles_date(&evidence->first)) {
+        fprintf(out,
+                "note: '%s' is text; if \"%s\" is a date, give its pattern with "
+                "--date-format\n",
+                name, example_show(shown, &evidence->first));
+    }
+}
+
+/* Ways in which different cells may have become the same value. */
+static void
+loss_notes(const struct utils_input *input, const struct input_field *field, const char *name,
+           FILE *out)
+{
+    uint32_t saw = field->evidence.saw;
+    char quoted[INPUT_QUOTED_MAX];
+
+    type_quote(quoted, input, field, "text");
+    if (field->type == KILN_DOUBLE && (saw & INPUT_SAW_LONG_DECIMAL) != 0)
+        fprintf(out, "note: '%s' has more digits than a double holds", name);
+    else if (field->column && input__spellings_collide(field))
+        fprintf(out, "note: '%s' has %s", name,
+                field->type == KILN_BOOL ? "true and false in several spellings, which become equal"
+                : field->type == KILN_DATETIME
+                    ? "dates in several formats or time zones, and the same instants become equal"
+                    : "numbers in several spellings, so cells such as 1.1 and 1.10, or 12E3 and "
+                      "12000, become equal");
+    else
+        return;
+    fprintf(out, field->defined ? "; --type %s keeps them\n" : "\n", quoted);
+}
+
+static void
+field_notes(const struct utils_input *input, const struct input_field *field, FILE *out)
+{
+    const char *name = input__field_name(&input->fields, field);
+    const struct input_evidence *evidence = &field->evidence;
+    bool number = field->type == KILN_INT || field->type == KILN_DOUBLE;
+    char quoted[INPUT_QUOTED_MAX];
+
+    if (field->declared && field->field == 0 && !field->column && !input->options.several)
+        fprintf(out, "note: --type names '%s', which has no value in the input\n", name);
+    if (field->field == 0)
+        return;
+    if ((evidence->saw & INPUT_SAW_TOTAL) != 0 && !input->dumped)
+        fputs("note: the last row may be a total, and is loaded like the others\n", out);
+    if ((evidence->saw & INPUT_SAW_QUOTED_ROWS) != 0 && !input->dumped)
+        fprintf(out,
+                "note: a quoted cell of '%s' spans lines and contains tabs; "
+                "if those are rows, use --quote none\n",
+                name);
+    if ((evidence->saw & INPUT_SAW_ZEROS_DROPPED) != 0)
+        fprintf(out, "note: '%s' is a number, so its leading zeros are dropped\n", name);
+    if (number && input__point_is_doubtful(input, field))
+        fprintf(out,
+                "note: the point in '%s' is read as a decimal point; if it groups thousands, "
+                "use --decimal comma\n",
+                name);
+    if (field->type == KILN_TEXT && (evidence->saw & INPUT_SAW_TRIMMED) != 0 &&
+        !input->header_spaced)
+        fprintf(out, "note: spaces around cells of '%s' are removed; --keep-spaces keeps them\n",
+                name);
+    if (field->declared)
+        return;
+    if (field->was_widened && field->column)
+        fprintf(
+            out,
+            "note: '%s' was inferred as %s, and is widened to %s, because a cell does not fit%s\n",
+            name, utils_type_name(field->base), utils_type_name(field->type),
+            field->widened ? "; each value keeps its own type" : "");
+    loss_notes(input, field, name, out);
+    if (field->type == KILN_TEXT)
+        text_note(input, field, name, out);
+    if (field->type == KILN_INT && field->defined && evidence->judged > 0 &&
+        (evidence->readings & INPUT_AS_DATE) != 0)
+        fprintf(out, "note: '%s' is an int; if it holds dates, use --type %s\n", name,
+                type_quote(quoted, input, field, "datetime"));
+}
+
+/* ---- the input as a whole -------------------------------------------------------------------- */
+
+/* The options that the reader has chosen after a failed attempt. */
+static void
+guess_notes(const struct utils_input *input, FILE *out)
+{
+    const struct utils_input_options *given = &input->source.given, *used = &input->options;
+
+    if (used->encoding != given->encoding)
+        fprintf(out,
+                "note: the input is %s read as Windows-1252; if letters look wrong, name its "
+                "--encoding\n",
+                strcmp(used->encoding, FTK_ENCODING_MIXED) == 0
+                    ? "UTF-8 with stray bytes, which are"
+                    : "not UTF-8, and is");
+    if (used->escape != given->escape && input__is_copy(&input->dialect))
+        fputs("note: the input ends with \\. and is read as the text of PostgreSQL's COPY, as with "
+              "--escape postgres\n",
+              out);
+    else if (used->escape != given->escape)
+        fputs(used->escape == UTILS_INPUT_ESCAPE_BACKSLASH
+                  ? "note: a backslash is read as escaping a quotation mark, a separator, a line "
+                    "end or a backslash, as with --escape backslash\n"
+                  : "note: quotation marks or CRs inside cells are not escaped, and are kept as "
+                    "they are, as with --escape none\n",
+              out);
+    if (used->quote != given->quote)
+        fputs("note: quotation marks do not enclose whole cells, and are kept as text, as with "
+              "--quote none\n",
+              out);
+    if (used->comment != given->comment && input->event_lines[INPUT_EVENT_COMMENT] != 0)
+        fprintf(out,
+                "note: lines that start with %s are skipped as comments, first line %" PRIu64 "\n",
+                used->comment, input->event_lines[INPUT_EVENT_COMMENT]);
+    if (input->plain_ids)
+        fputs("note: \"$id\" or \"$version\" is not a number, so both are loaded as ordinary "
+              "fields, and the records get new ids\n",
+              out);
+    if (input->unfit_line != 0)
+        fprintf(out,
+                "note: the input is read as one column, because line %" PRIu64 " does not "
+                "fit the columns that spaces separate above it\n",
+                input->unfit_line);
+}
+
+static void
+event_notes(const struct utils_input *input, FILE *out)
+{
+    static const char *const texts[INPUT_EVENT_COUNT] = {
+        [INPUT_EVENT_COMMENT_LOADED] =
+            "starts with # and is loaded; if it is a comment, use --comment '#'",
+        [INPUT_EVENT_EMPTY_LINE] = "is empty, and empty lines are skipped; "
+                                   "--null '' loads them as records without a value",
+        [INPUT_EVENT_EMPTY_ROW] = "has only empty cells, and such rows are skipped",
+        [INPUT_EVENT_END_MARK] = "has only zero bytes or Ctrl-Z, and is skipped",
+        [INPUT_EVENT_LONG_ROW] = "is the first with more cells than there are columns",
+        [INPUT_EVENT_NEXT_ARRAY] = "starts another array, and the records of all arrays are loaded",
+        [INPUT_EVENT_HEADER] = "repeats the header, as joined files do, and such lines are skipped",
+        [INPUT_EVENT_HEADER_LOADED] =
+            "has only the names of the header, and is loaded as a record; "
+            "if files were joined, name them instead",
+        [INPUT_EVENT_KEY_CHANGED] = "has a key that is empty, too long or has control characters, "
+                                    "and queries know its field by a changed name"};
+
+    for (size_t i = 0; i < INPUT_EVENT_COUNT; i++)
+        if (input->event_lines[i] != 0 && texts[i] != NULL &&
+            (i != INPUT_EVENT_COMMENT_LOADED ||
+             (input->options.infer && !input->dumped && input->options.comment == NULL &&
+              !input__is_copy(&input->dialect))))
+            fprintf(out, "note: %s %" PRIu64 " %s\n", utils_input_line_unit(input),
+                    input->event_lines[i], texts[i]);
+}
+
+/* The first row is the only one with text in the columns of numbers or dates. */
+static void
+second_header_note(const struct utils_input *input, FILE *out)
+{
+    uint64_t line = input->body_place.line;
+    bool found = false;
+
+    for (uint32_t i = 0; i < input__field_count(&input->fields); i++) {
+        const struct input_field *field = input__field(&input->fields, i);
+        const struct input_evidence *evidence = &field->evidence;
+
+        if (!field->column || (evidence->first.line == line && evidence->odd.line != line))
+            return;
+        found |= evidence->odd.line == line && evidence->marked == 0 && evidence->typed > 1 &&
+                 evidence->typed + 1 == evidence->judged;
+    }
+    if (found && line > 1 && input->options.fields == NULL && !input->options.no_header)
+        fprintf(out,
+                "note: line %" PRIu64
+                " looks like a second header or a row of units, and is loaded as a record; "
+                "--skip %" PRIu64 " makes it the header, and --skip %" PRIu64
+                " with --fields omits both\n",
+                line, line - 1, line);
+}
+
+static void
+shape_notes(const struct utils_input *input, FILE *out)
+{
+    const struct input_shape *shape = &input->shape;
+    const struct input_reshape *reshape = &input->reshape;
+    char options[INPUT_QUOTED_MAX + 32];
+    bool small = input->shape_is_whole && input->surveyed < INPUT_FIELDS_MAX / 2;
+    bool oriented = shape->orient > UTILS_INPUT_ORIENT_RECORDS, nested = shape->path[0] != 0;
+
+    input__shape_options(options, shape);
+    if (shape->certain && !nested && (!oriented || shape->orient == UTILS_INPUT_ORIENT_VALUES))
+        fprintf(out, "note: each inner array is read as %s\n",
+                oriented ? "a record" : "a list of records");
+    else if (shape->certain)
+        fprintf(out, "note: the input is read as with%s%s%s\n", options,
+                nested ? ", and its other members are not loaded" : "",
+                small ? "; --orient records loads it as one record" : "");
+    else if (shape->orient != UTILS_INPUT_ORIENT_DETECT && input->surveyed == 1)
+        fprintf(out, "note: the input is loaded as one record; if it holds a table, use%s\n",
+                options);
+    else if (input->options.orient != input->source.given.orient)
+        fputs("note: the input starts like a table but does not continue so, and each object in "
+              "it is loaded as one record\n",
+              out);
+    else if (input->options.orient == UTILS_INPUT_ORIENT_DETECT && input__counts_records(input))
+        fprintf(out, "note: the member is read as with --orient %s\n", orients[reshape->orient]);
+    if (reshape->header)
+        fputs("note: the first array names the fields; --orient values loads it as a record\n",
+              out);
+    if (reshape->key_name != NULL)
+        fprintf(out, "note: the %s of each record is loaded as the field '%s'\n",
+                reshape->orient == UTILS_INPUT_ORIENT_INDEX ? "key" : "index", reshape->key_name);
+}
+
+void
+utils_input_notes(const struct utils_input *input, FILE *out)
+{
+    const char *notes = (const char *)input->notes.bytes, *end;
+    bool has_dates = false, inferred = false;
+
+    guess_notes(input, out);
+    shape_notes(input, out);
+    for (size_t at = 0; at < input->notes.size; at = (size_t)(end - notes) + 1) {
+        end = memchr(notes + at, '\n', input->notes.size - at);
+        fprintf(out, "note: %.*s\n", (int)(end - notes - (ptrdiff_t)at), notes + at);
+    }
+    event_notes(input, out);
+    input__escapes_note(input, out);
+    second_header_note(input, out);
+    for (uint32_t i = 0; i < input__field_count(&input->fields); i++) {
+        const struct input_field *field = input__field(&input->fields, i);
+
+        has_dates |= field->field != 0 && field->type == KILN_DATETIME;
+        inferred |= field->column && field->defined && !field->declared;
+        field_notes(input, field, out);
+    }
+    if (inferred && input->dumped && input->options.infer)
+        fputs("note: the file looks like a dump without types, so a column is text unless "
+              "its cells are written as kiln writes them; "
+              "dump it with --types, or use --type\n",
+              out);
+    if (input->options.date_format != NULL && !has_dates)
+        fputs("note: --date-format is not used, because no field is a date-time; see --type\n",
+              out);
+}

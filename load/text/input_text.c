@@ -1,0 +1,280 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * load/text/input_text.c -- the reader of CSV and JSON as a source of rows.
+ *
+ * Its memo is the outcome of the survey: the guessed encoding, and the evidence of each field.  A
+ * file that has needed any other guess gets no memo, and is surveyed again.  Only the same build of
+ * the reader can use a memo, so it holds structs as they are in memory.
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "load/source/input_source.h"
+#include "load/text/input_internal.h"
+
+enum { ENCODING_BYTES_MAX = 32, SKIP_BYTES = 1 << 20 };
+
+struct text_reader {
+    struct utils_input *input;
+    char encoding[ENCODING_BYTES_MAX]; /* from the memo */
+};
+
+/* ---- the memo -------------------------------------------------------------------------------- */
+
+struct memo_head {
+    uint32_t build[4];
+    uint64_t surveyed;
+    uint64_t event_lines[INPUT_EVENT_COUNT];
+    char encoding[ENCODING_BYTES_MAX]; /* "": it was not guessed */
+};
+
+/* After the key of each field. */
+struct memo_field {
+    struct input_place place;
+    struct input_evidence evidence;
+};
+
+static const uint32_t build[4] = {KILN_VERSION_MAJOR << 16 | KILN_VERSION_MINOR, KILN_VERSION_PATCH,
+                                  sizeof(struct memo_head), sizeof(struct memo_field)};
+
+/* Most bytes of the structs are zero.  A run of them is written as one zero and its length. */
+static void
+struct_write(struct ftk_buffer *memo, const void *memory, size_t size)
+{
+    const uint8_t *bytes = memory;
+
+    for (size_t at = 0, run; at < size; at += run) {
+        ftk_buffer_u8(memo, bytes[at]);
+        for (run = 1; bytes[at] == 0 && at + run < size && bytes[at + run] == 0;)
+            run++;
+        if (bytes[at] == 0)
+            ftk_buffer_varint(memo, run);
+    }
+}
+
+static void
+struct_read(struct ftk_reader *memo, void *memory_out, size_t size)
+{
+    uint8_t *bytes = memory_out;
+
+    memset(bytes, 0, size);
+    for (uint64_t at = 0, run; at < size && !memo->failed; at += run) {
+        bytes[at] = ftk_reader_u8(memo);
+        run = bytes[at] == 0 ? ftk_reader_varint(memo) : 1;
+        memo->failed |= run == 0 || run > size - at;
+    }
+}
+
+/* Whether the given options, with at most another encoding, read the file. */
+static bool
+is_plain(const struct utils_input *input)
+{
+    const char *encoding = input->options.encoding;
+    struct utils_input_options given, used;
+
+    memcpy(&given, &input->source.given, sizeof(given));
+    memcpy(&used, &input->options, sizeof(used));
+    used.encoding = given.encoding;
+    used.record_bytes_max = given.record_bytes_max;
+    /* Padding that differs only costs a second survey. */
+    return memcmp((const char *)&given, (const char *)&used, sizeof(given)) == 0 &&
+           (encoding == NULL || strlen(encoding) < ENCODING_BYTES_MAX) && !input->plain_ids &&
+           input->unfit_line == 0 && given.chosen == NULL && !input->reshape.active &&
+           input->source.fd_start >= 0;
+}
+
+static void
+memo_write(const struct utils_input *input, struct ftk_buffer *memo)
+{
+    struct memo_head head = {.surveyed = input->surveyed};
+
+    memcpy(head.build, build, sizeof(build));
+    memcpy(head.event_lines, input->event_lines, sizeof(head.event_lines));
+    if (input->options.encoding != input->source.given.encoding)
+        snprintf(head.encoding, sizeof(head.encoding), "%s", input->options.encoding);
+    struct_write(memo, &head, sizeof(head));
+    for (uint32_t i = 0; i < input__field_count(&input->fields); i++) {
+        const struct input_field *field = input__field(&input->fields, i);
+        const struct memo_field kept = {field->place, field->evidence};
+
+        ftk_buffer_varint(memo, field->key_size);
+        ftk_buffer_add(memo, input__field_key(&input->fields, field).bytes, field->key_size);
+        struct_write(memo, &kept, sizeof(kept));
+    }
+}
+
+static ftk_status
+fields_restore(struct utils_input *input, struct ftk_reader *memo)
+{
+    ftk_status rc = FTK_OK;
+
+    while (memo->left.size > 0) {
+        const struct ftk_span key = ftk_reader_span(memo, ftk_reader_varint(memo));
+        struct memo_field kept;
+        uint32_t index;
+
+        struct_read(memo, &kept, sizeof(kept));
+        if (memo->failed || kept.evidence.first.size > INPUT_EXAMPLE_MAX ||
+            kept.evidence.odd.size > INPUT_EXAMPLE_MAX || (uint32_t)kept.evidence.tag > KILN_ANY ||
+            kept.evidence.words[sizeof(kept.evidence.words) - 1] != 0)
+            return FTK_FAIL(FTK_CORRUPT, "the stored survey of the file is malformed");
+        FTK_TRY(input__field_add(&input->fields,
+                                 (struct ftk_text){(const char *)key.bytes, key.size}, &index));
+        input__field(&input->fields, index)->place = kept.place;
+        input__field(&input->fields, index)->evidence = kept.evidence;
+    }
+out:
+    return rc;
+}
+
+/* ---- the source ------------------------------------------------------------------------------ */
+
+static bool
+text_recognizes(const char *name, struct ftk_span head)
+{
+    (void)name;
+    (void)head;
+    return true;
+}
+
+static ftk_status
+text_open(int fd, const struct utils_input_options *options, struct ftk_span bytes,
+          void **reader_out)
+{
+    struct text_reader *reader = calloc(1, sizeof(*reader));
+    struct ftk_reader memo = {.left = bytes};
+    struct input_attempt attempt = {.surveyed = true};
+    struct memo_head head;
+    ftk_status rc;
+
+    *reader_out = reader;
+    if (reader == NULL)
+        return FTK_FAIL(FTK_NOMEM, "out of memory for the reader");
+    struct_read(&memo, &head, sizeof(head));
+    if (memo.failed || memcmp(head.build, build, sizeof(build)) != 0)
+        return utils_input_open(fd, options, &reader->input);
+    FTK_TRY(input__create(fd, options, &reader->input));
+    attempt.options = reader->input->source.given;
+    memcpy(reader->encoding, head.encoding, sizeof(reader->encoding) - 1);
+    if (reader->encoding[0] != 0)
+        attempt.options.encoding = reader->encoding;
+    FTK_TRY(input__attempt(reader->input, &attempt));
+    reader->input->surveyed = head.surveyed;
+    memcpy(reader->input->event_lines, head.event_lines, sizeof(head.event_lines));
+    rc = fields_restore(reader->input, &memo);
+out:
+    return rc;
+}
+
+static struct utils_input *
+input_of(const void *reader)
+{
+    return ((const struct text_reader *)reader)->input;
+}
+
+static void
+text_close(void *reader)
+{
+    if (reader != NULL)
+        utils_input_close(input_of(reader));
+    free(reader);
+}
+
+static ftk_status
+text_describe(void *reader, struct input_columns *columns, struct ftk_buffer *memo)
+{
+    if (is_plain(input_of(reader)))
+        memo_write(input_of(reader), memo);
+    return input__fields_describe(input_of(reader), columns);
+}
+
+static ftk_status
+text_bind(void *reader, kiln_txn *txn, struct load_target *target)
+{
+    return utils_input_bind(input_of(reader), txn, target);
+}
+
+static ftk_status
+text_next(void *reader, kiln_txn *txn, const kiln_record **record_out, uint64_t *id_out)
+{
+    return utils_input_next(input_of(reader), txn, record_out, id_out);
+}
+
+static uint64_t
+text_place(void *reader, const char **unit_out)
+{
+    *unit_out = utils_input_line_unit(input_of(reader));
+    return utils_input_line(input_of(reader));
+}
+
+/* A row of CSV starts a line, so the lines above the last stored row need no parsing. */
+static ftk_status
+text_skip(void *reader, struct input_position position, uint64_t *rows_out)
+{
+    struct utils_input *input = input_of(reader);
+    const struct utils_input_options *options = &input->options;
+    ftk_status rc = FTK_OK;
+
+    *rows_out = 0;
+    if (input->format != INPUT_CSV || position.rows == 0)
+        return FTK_OK;
+    while (input->body_place.line < position.hint) {
+        uint64_t line = input->body_place.line;
+        struct ftk_text text;
+        const char *at, *end;
+
+        FTK_TRY(input__fill(input, SKIP_BYTES, false));
+        text = input__pending(input);
+        if (text.size == 0)
+            FTK_TRY(FTK_FAIL(FTK_IO, "the input has changed while it was read"));
+        for (at = text.bytes, end = at + text.size; at < end && line < position.hint; line++) {
+            at = memchr(at, input->dialect.line_end, (size_t)(end - at));
+            at = at != NULL ? at + 1 : end;
+        }
+        input__skip(input, (size_t)(at - text.bytes));
+        if (options->progress != NULL)
+            FTK_TRY(options->progress(options->context, input->decoder.bytes_read,
+                                      input->source.fd_bytes));
+    }
+    *rows_out = position.rows - 1;
+    rc = input__rewind(input);
+out:
+    return rc;
+}
+
+static void
+text_report(const void *reader, FILE *out)
+{
+    utils_input_report(input_of(reader), out);
+}
+
+static json_t *
+text_report_json(const void *reader)
+{
+    return utils_input_report_json(input_of(reader));
+}
+
+static void
+text_notes(const void *reader, FILE *out)
+{
+    utils_input_notes(input_of(reader), out);
+}
+
+static const char *
+text_chosen(const void *reader)
+{
+    return input_of(reader)->options.chosen;
+}
+
+const struct input_source_ops input_text_source = {.chosen = text_chosen,
+                                                   .recognizes = text_recognizes,
+                                                   .open = text_open,
+                                                   .close = text_close,
+                                                   .describe = text_describe,
+                                                   .bind = text_bind,
+                                                   .next = text_next,
+                                                   .place = text_place,
+                                                   .skip = text_skip,
+                                                   .report = text_report,
+                                                   .report_json = text_report_json,
+                                                   .notes = text_notes};

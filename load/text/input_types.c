@@ -1,0 +1,526 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* load/text/input_types.c -- from the evidence of the survey to fields of the dictionary. */
+#include <string.h>
+
+#include "ftk/mem.h"
+#include "kiln_frontend.h"
+#include "load/base/kiln_value.h"
+#include "load/text/input_internal.h"
+
+enum {
+    SAW_SCALAR = INPUT_SAW_TEXT | INPUT_SAW_LITERAL,
+    SAW_VALUE = SAW_SCALAR | INPUT_SAW_GROUP | INPUT_SAW_EMPTY,
+};
+
+/* ---- declarations ---------------------------------------------------------------------------- */
+
+/* *name_inout gets the spelling of the header. */
+static bool
+column_find(const struct utils_input *input, struct ftk_text *name_inout)
+{
+    uint32_t index;
+
+    if (input__field_find(&input->fields, *name_inout, &index))
+        return true;
+    for (index = 0; index < input__field_count(&input->fields); index++) {
+        const struct ftk_text key =
+            input__field_key(&input->fields, input__field(&input->fields, index));
+
+        if (key.size == name_inout->size &&
+            strncasecmp(key.bytes, name_inout->bytes, key.size) == 0) {
+            *name_inout = key;
+            return true;
+        }
+    }
+    return false;
+}
+
+/* One NAME:TYPE of --type. */
+static ftk_status
+type_declare(void *context, struct ftk_text name, struct ftk_text type_name)
+{
+    struct utils_input *input = context;
+    bool json = type_name.size == 4 && memcmp(type_name.bytes, "json", 4) == 0;
+    kiln_type type = json ? KILN_TEXT : utils_type_find(type_name.bytes, type_name.size);
+    char shown[INPUT_SHOWN_MAX], fitted[KILN_NAME_MAX + 1];
+    struct input_field *field;
+    uint32_t index;
+    ftk_status rc;
+
+    if (type == 0)
+        return FTK_FAIL(FTK_INVALID,
+                        "\"%s\" is not text, int, double, bool, bytes, datetime, "
+                        "group, any or json",
+                        input__show(shown, type_name));
+    if (name.size == 1 && name.bytes[0] == '*') {
+        input->default_type = type;
+        return FTK_OK;
+    }
+    name = ftk_json_key_fit(name, fitted);
+    if (input->format == INPUT_CSV && !column_find(input, &name))
+        return input->options.several || input->options.has_folders
+                   ? FTK_OK
+                   : FTK_FAIL(FTK_INVALID, "there is no column \"%s\"", input__show(shown, name));
+    FTK_TRY(input__field_add(&input->fields, name, &index));
+    field = input__field(&input->fields, index);
+    if (field->kind != INPUT_KEY_FIELD)
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "%s is not a field", input__show(shown, name)));
+    field->type = type;
+    field->declared = true;
+    field->required = field->column;
+    field->json = json;
+    field->in_header = false;
+out:
+    return rc;
+}
+
+ftk_status
+input__types_declare(struct utils_input *input)
+{
+    char name[KILN_NAME_MAX + 1];
+    kiln_type type;
+    ftk_status rc = FTK_OK;
+
+    for (const char *list = input->options.chosen;
+         rc == FTK_OK && load_fields_next(&list, name, &type);)
+        if (type != 0)
+            rc = type_declare(
+                input, (struct ftk_text){name, strlen(name)},
+                (struct ftk_text){utils_type_name(type), strlen(utils_type_name(type))});
+    return rc == FTK_OK ? input__types_each(input->options.types, type_declare, input) : rc;
+}
+
+/* ---- inference ------------------------------------------------------------------------------- */
+
+/* The style that reads all numbers of a field, or FTK_DECIMAL_STYLE_COUNT if none or several do.
+ * Without --decimal, a grouping mark alone proves nothing: 192.168.100.200 is no number. */
+static enum ftk_decimal_style
+style_infer(const struct utils_input *input, const struct input_field *field)
+{
+    uint32_t numbers = field->evidence.readings & INPUT_AS_ANY_NUMBER;
+
+    if (input->options.decimal != 0 && (field->evidence.saw & INPUT_SAW_TEXT) != 0)
+        return input->options.decimal == ',' ? FTK_DECIMAL_COMMA : FTK_DECIMAL_POINT;
+    if ((numbers & INPUT_AS_NUMBER(FTK_DECIMAL_PLAIN)) != 0)
+        return FTK_DECIMAL_PLAIN;
+    if (numbers == INPUT_AS_DOUBLE(FTK_DECIMAL_POINT))
+        return FTK_DECIMAL_POINT;
+    if (numbers == INPUT_AS_DOUBLE(FTK_DECIMAL_COMMA) && input->dialect.separator == ';')
+        return FTK_DECIMAL_COMMA;
+    return FTK_DECIMAL_STYLE_COUNT;
+}
+
+bool
+input__point_is_doubtful(const struct utils_input *input, const struct input_field *field)
+{
+    uint32_t readings = field->evidence.readings;
+
+    return input->dialect.separator == ';' && input->options.decimal == 0 && !input->dumped &&
+           (readings & INPUT_AS_NUMBER(FTK_DECIMAL_PLAIN)) == INPUT_AS_DOUBLE(FTK_DECIMAL_PLAIN) &&
+           (readings & INPUT_AS_INT(FTK_DECIMAL_COMMA)) != 0;
+}
+
+/* The order of day and month is taken only if some value rules out the other one. */
+static enum ftk_date_order
+order_infer(const struct utils_input *input, const struct input_field *field)
+{
+    switch (field->evidence.readings & INPUT_AS_ANY_DATE) {
+    case INPUT_AS_DAY_FIRST: return FTK_DATE_DAY_FIRST;
+    case INPUT_AS_MONTH_FIRST: return FTK_DATE_MONTH_FIRST;
+    default: return input->dates.order;
+    }
+}
+
+kiln_type
+input__type_infer(const struct utils_input *input, const struct input_field *field)
+{
+    const struct input_evidence *evidence = &field->evidence;
+    enum ftk_decimal_style style = style_infer(input, field);
+    uint32_t readings = evidence->readings, kinds = evidence->saw & INPUT_SAW_KINDS;
+
+    if (field->json || (input->first_format && (evidence->saw & INPUT_SAW_NESTED_ARRAY) != 0))
+        return KILN_TEXT;
+    if ((kinds & (kinds - 1)) != 0)
+        return input->first_format ? KILN_TEXT : KILN_ANY;
+    if ((evidence->saw & INPUT_SAW_GROUP) != 0)
+        return KILN_GROUP;
+    if (evidence->tag != 0)
+        return evidence->tag;
+    if (evidence->judged == 0 ||
+        ((evidence->saw & INPUT_SAW_EMPTY) != 0 && (evidence->saw & INPUT_SAW_LITERAL) != 0))
+        return KILN_TEXT;
+    if ((readings & INPUT_AS_DATE) != 0 && input->dates.pattern != NULL)
+        return KILN_DATETIME;
+    if (style != FTK_DECIMAL_STYLE_COUNT && (readings & INPUT_AS_INT(style)) != 0)
+        return KILN_INT;
+    if (style != FTK_DECIMAL_STYLE_COUNT && (readings & INPUT_AS_DOUBLE(style)) != 0 &&
+        (evidence->saw & (INPUT_SAW_DIGITS | INPUT_SAW_LITERAL)) != 0 &&
+        !input__point_is_doubtful(input, field))
+        return KILN_DOUBLE;
+    if ((readings & INPUT_AS_BOOL) != 0)
+        return KILN_BOOL;
+    if ((readings & INPUT_AS_DATE) != 0 ||
+        ((readings & INPUT_AS_ANY_DATE) != 0 && order_infer(input, field) != FTK_DATE_UNAMBIGUOUS))
+        return KILN_DATETIME;
+    if (kinds == INPUT_SAW_KIND(KILN_INT) && !input->first_format) /* no one type is exact */
+        return KILN_ANY;
+    return KILN_TEXT;
+}
+
+/* ---- several files --------------------------------------------------------------------------- */
+
+static bool
+has_values(const struct input_field *field)
+{
+    return (field->evidence.saw & (field->column ? SAW_VALUE & ~INPUT_SAW_EMPTY : SAW_VALUE)) != 0;
+}
+
+/* Add the other types that hold the values of a field whose own type is int or text. */
+static void
+alternatives_add(const struct utils_input *input, const struct input_field *field,
+                 struct input_column *column)
+{
+    const enum ftk_decimal_style style = style_infer(input, field);
+    const uint32_t readings = field->evidence.readings;
+    /* A mark that may group digits is settled only by a file with the same convention. */
+    const uint32_t usual =
+        INPUT_AS_NUMBER(input->dialect.separator == ';' ? FTK_DECIMAL_COMMA : FTK_DECIMAL_POINT);
+
+    if (style != FTK_DECIMAL_STYLE_COUNT && (readings & INPUT_AS_DOUBLE(style)) != 0 &&
+        !input__point_is_doubtful(input, field)) {
+        column->holds |= INPUT_HOLDS(KILN_DOUBLE);
+    } else if ((column->holds & INPUT_HOLDS(KILN_INT)) == 0 && (readings & usual) != 0) {
+        column->doubtful |= INPUT_HOLDS(KILN_DOUBLE);
+        column->excluded |= INPUT_AS_ANY_NUMBER & ~usual;
+    }
+    if ((readings & INPUT_AS_DATE) != 0)
+        column->holds |= INPUT_HOLDS(KILN_DATETIME);
+    else if ((readings & INPUT_AS_ANY_DATE) != 0)
+        column->doubtful |= INPUT_HOLDS(KILN_DATETIME);
+    column->holds |= column->doubtful;
+}
+
+static uint8_t
+origin_infer(const struct utils_input *input, const struct input_field *field, kiln_type type)
+{
+    if (type == KILN_TEXT || type == KILN_GROUP || type == KILN_ANY ||
+        (field->evidence.saw & INPUT_SAW_LITERAL) != 0 || field->evidence.tag != 0)
+        return KILN_ORIGIN_TYPED;
+    if (!field->column)
+        return KILN_ORIGIN_LITERAL;
+    return input->sampled || input->dates.pattern != NULL ? KILN_ORIGIN_VARIOUS
+                                                          : input__origin(&field->evidence, type);
+}
+
+/* `lists_keys`: the keys of JSON records are listed.  Otherwise the records show their order. */
+static struct input_column
+field_describe(const struct utils_input *input, const struct input_field *field, bool lists_keys)
+{
+    const struct input_evidence *evidence = &field->evidence;
+    const kiln_type own = input__type_infer(input, field);
+    struct input_column column = {.name = input__field_name(&input->fields, field),
+                                  .holds = INPUT_HOLDS(own),
+                                  .origin = origin_infer(input, field, own),
+                                  .excluded = INPUT_AS_ANYTHING & ~evidence->readings};
+
+    if (field->column)
+        column.flags = INPUT_COLUMN_TOP | INPUT_COLUMN_TABULAR;
+    else if (lists_keys && (evidence->saw & INPUT_SAW_TOP) != 0)
+        column.flags = INPUT_COLUMN_TOP;
+    column.declared = field->declared || (input->default_type != 0 && own != KILN_GROUP);
+    if (column.declared) {
+        column.holds = INPUT_HOLDS(field->declared ? field->type : input->default_type);
+        if (field->in_header)
+            column.flags |= INPUT_COLUMN_HEADER;
+    } else if (!has_values(field) && !(field->column && input->sampled)) {
+        column.holds = INPUT_HOLDS_ALL;
+        column.origin = KILN_ORIGIN_NONE;
+    } else if (own != KILN_GROUP && own != KILN_ANY && evidence->tag == 0) {
+        if ((evidence->saw & INPUT_SAW_LITERAL) == 0) /* cells and strings are text already */
+            column.holds |= INPUT_HOLDS(KILN_TEXT);
+        if ((own == KILN_INT || own == KILN_TEXT) && evidence->judged > 0)
+            alternatives_add(input, field, &column);
+        if (field->column && own != KILN_TEXT)
+            column.flags |= INPUT_COLUMN_CELLS;
+    }
+    return column;
+}
+
+/* A null has no field of its own, so a record does not show where its column belongs. */
+static bool
+lists_keys(const struct utils_input *input)
+{
+    const uint32_t top_null = INPUT_SAW_TOP | INPUT_SAW_NULL;
+    size_t count = 0;
+    bool has_null = false;
+
+    for (uint32_t i = 0; i < input__field_count(&input->fields); i++) {
+        const uint32_t saw = input__field(&input->fields, i)->evidence.saw;
+
+        count += (saw & INPUT_SAW_TOP) != 0;
+        has_null |= (saw & top_null) == top_null;
+    }
+    return has_null &&
+           (input->options.infer || (input->target != NULL && input->target->is_table)) &&
+           count < KILN_COLUMNS_TOP_MAX;
+}
+
+bool
+input__is_omitted(const struct utils_input *input, const struct input_fields *fields,
+                  struct input_field *field)
+{
+    if (!field->is_looked_up)
+        field->is_omitted = input->options.chosen != NULL && field->kind == INPUT_KEY_FIELD &&
+                            !load_fields_have(input->options.chosen,
+                                              input__field_name(fields, field), &(kiln_type){0});
+    field->is_looked_up = true;
+    return field->is_omitted;
+}
+
+static bool
+is_described(const struct utils_input *input, struct input_field *field, bool lists)
+{
+    if (field->kind != INPUT_KEY_FIELD ||
+        (field->column && input__is_omitted(input, &input->fields, field)))
+        return false;
+    return field->required || has_values(field) ||
+           (lists && (field->evidence.saw & INPUT_SAW_TOP) != 0);
+}
+
+ftk_status
+input__fields_describe(const struct utils_input *input, struct input_columns *columns)
+{
+    const bool lists = lists_keys(input);
+    ftk_status rc = FTK_OK;
+
+    for (uint32_t i = 0; i < input__field_count(&input->fields) && rc == FTK_OK; i++) {
+        struct input_field *field = input__field(&input->fields, i);
+
+        if (is_described(input, field, lists) || (field->declared && !field->column)) {
+            const struct input_column column = field_describe(input, field, lists);
+
+            rc = input_columns_add(columns, &column);
+        }
+    }
+    return rc;
+}
+
+/* ---- binding --------------------------------------------------------------------------------- */
+
+/* The field takes the declaration of the load's other files, and their readings if its own leave a
+ * doubt.  Returns the type that they all give it, or 0. */
+static kiln_type
+merged_adopt(const struct utils_input *input, struct input_field *field)
+{
+    const struct input_column *merged = input_columns_find(
+        input->target->merged, input__field_name(&input->fields, field), field->column);
+    const kiln_type type = merged != NULL && !field->late ? input_column_type(merged) : 0;
+
+    if (type != 0 && type != KILN_ANY && type != KILN_TEXT &&
+        (field->evidence.readings & ~merged->excluded) != 0 &&
+        input__type_infer(input, field) == KILN_TEXT)
+        field->evidence.readings &= ~merged->excluded;
+    return type;
+}
+
+/* Whether a field that exists with another type than the inferred one suits the values. */
+static bool
+type_suits(const struct utils_input *input, const struct input_field *field, kiln_type type,
+           kiln_type inferred)
+{
+    const struct input_example *examples[] = {&field->evidence.first, &field->evidence.odd};
+    uint32_t saw = field->evidence.saw;
+    struct input_field trial = *field;
+    struct ftk_buffer scratch = {0};
+    bool suits = true;
+    kiln_item item;
+
+    if (type == KILN_ANY || inferred == KILN_ANY)
+        return type == KILN_ANY && input->format != INPUT_CSV;
+    if (type == KILN_GROUP)
+        return input->format == INPUT_CSV && field->evidence.readings != INPUT_AS_ANYTHING
+                   ? examples[0]->text[0] == '{'
+                   : (saw & SAW_SCALAR) == 0 && !field->json;
+    if (inferred == KILN_GROUP || field->json || field->evidence.tag != 0)
+        return false;
+    if (field->evidence.judged == 0)
+        return true;
+    if ((type == KILN_TEXT && (saw & INPUT_SAW_TEXT) == 0) ||
+        (type == KILN_INT && (saw & INPUT_SAW_FRACTION) != 0))
+        return false;
+    if (input->options.infer && !input->dumped && type != KILN_BYTES && type != KILN_DATETIME &&
+        !(type == KILN_DOUBLE && inferred == KILN_INT))
+        return false;
+    trial.type = type;
+    for (size_t i = 0; i < 2 && suits; i++) {
+        const struct ftk_text value = {examples[i]->text, examples[i]->size};
+
+        suits = value.size == 0 || input__convert(input, &trial, value, &scratch, &item);
+    }
+    ftk_buffer_release(&scratch);
+    return suits;
+}
+
+/* On standard input the first JSON value sets the type if it holds the others: 1 and 2.0. */
+static bool
+starts_as_int(const struct utils_input *input, const struct input_field *field)
+{
+    const struct ftk_text first = {field->evidence.first.text, field->evidence.first.size};
+    uint32_t saw = field->evidence.saw;
+
+    return field->evidence.tag == 0 && (saw & INPUT_SAW_FRACTION) == 0 &&
+           input__readings(input, first, INPUT_AS_INT(FTK_DECIMAL_PLAIN), &saw) != 0;
+}
+
+/* What load_fit needs to know about a field. */
+static struct input_column
+field_offer(const struct utils_input *input, struct input_field *field, bool lists)
+{
+    const kiln_type merged = merged_adopt(input, field), own = input__type_infer(input, field);
+    const enum ftk_decimal_style style = style_infer(input, field);
+    struct input_column column = field_describe(input, field, lists);
+
+    if (!field->late) {
+        field->style = style != FTK_DECIMAL_STYLE_COUNT ? style : FTK_DECIMAL_PLAIN;
+        field->order = order_infer(input, field);
+    }
+    if (field->column && !input->options.infer)
+        column.preferred = KILN_TEXT;
+    else if (own == KILN_DOUBLE && !input->options.infer && starts_as_int(input, field))
+        column.preferred = KILN_INT;
+    if (column.origin == KILN_ORIGIN_LITERAL && !input->target->keeps_literals)
+        column.origin = input->sampled ? KILN_ORIGIN_VARIOUS : input__origin(&field->evidence, own);
+    if (field->late)
+        column.flags |= INPUT_COLUMN_LATE;
+    for (kiln_type type = KILN_TEXT; type <= KILN_ANY && (merged == 0 || merged == own); type++)
+        if (type_suits(input, field, type, column.preferred != 0 ? column.preferred : own))
+            column.adopts |= INPUT_HOLDS(type);
+    column.borrows = input->options.infer && !input->dumped ? 0 : column.adopts;
+    if (input->options.date_format != NULL && field->column) /* a misfit is then an error */
+        column.adopts |= INPUT_HOLDS(KILN_DATETIME) * (own != KILN_TEXT);
+    if (!input->options.infer && field->column && column.declared == field->declared)
+        column.flags &= (uint8_t)~INPUT_COLUMN_CELLS;
+    return column;
+}
+
+static bool
+is_scalar(kiln_type type)
+{
+    return type == KILN_INT || type == KILN_DOUBLE || type == KILN_BOOL || type == KILN_DATETIME;
+}
+
+/* Decide how a field takes values that do not fit.  A text field that cannot be widened takes
+ * objects and nested arrays as their JSON text. */
+static void
+field_bind(const struct utils_input *input, struct input_field *field,
+           const struct input_binding *binding)
+{
+    const uint32_t saw = field->evidence.saw;
+
+    field->listed = true;
+    if (!field->column && !has_values(field) && !(input->target->is_table && binding->is_local))
+        return;
+    field->field = binding->field;
+    field->type = binding->field != 0 ? binding->type : field->type;
+    field->declared |= binding->is_declared;
+    field->defined |= binding->is_new;
+    field->is_converted |= binding->is_converted;
+    field->widens = !binding->is_fixed && field->type != KILN_ANY &&
+                    (field->type != KILN_DATETIME || input->options.date_format == NULL) &&
+                    (field->column ? is_scalar(field->type) : input->options.decimal == 0);
+
+    /* In a column that a load has widened, cells have the type that their file gives them. */
+    field->widened = field->column && field->type == KILN_ANY && !binding->is_fixed;
+    if (field->widened && !field->late) {
+        field->base = input__type_infer(input, field);
+        if (!is_scalar(field->base) && (binding->base == KILN_ANY || input->sampled))
+            field->base = KILN_INT;
+    }
+    field->text_cells =
+        field->type == KILN_ANY && binding->is_local && binding->is_fixed && !field->declared;
+    field->json &= field->type == KILN_TEXT;
+    field->json |= field->type == KILN_TEXT && !field->widens && input->options.infer &&
+                   ((saw & INPUT_SAW_NESTED_ARRAY) != 0 ||
+                    ((saw & INPUT_SAW_GROUP) != 0 && (saw & (SAW_SCALAR | INPUT_SAW_EMPTY)) != 0));
+}
+
+static ftk_status
+fit_fail(const struct utils_input *input, const struct input_field *field, ftk_status status)
+{
+    char shown[INPUT_SHOWN_MAX];
+
+    if (status == FTK_INVALID && !field->declared &&
+        strstr(ftk_error_last()->text, "--type") == NULL)
+        status = utils_error_at(status, "\"%s\"",
+                                input__show(shown, input__field_key(&input->fields, field)));
+    return input__fail_at(status, field->place);
+}
+
+ftk_status
+input__fields_bind(struct utils_input *input, kiln_txn *txn)
+{
+    const uint32_t field_count = input__field_count(&input->fields);
+    const bool lists = !input->consuming && lists_keys(input);
+    struct input_binding *bindings = NULL;
+    struct input_column *columns = NULL;
+    uint32_t *indexes = NULL;
+    size_t count = 0, failed;
+    ftk_status rc;
+
+    FTK_TRY(FTK_NEW_ARRAY(&columns, field_count + 1));
+    FTK_TRY(FTK_NEW_ARRAY(&bindings, field_count + 1));
+    FTK_TRY(FTK_NEW_ARRAY(&indexes, field_count + 1));
+    for (uint32_t i = 0; i < field_count; i++) {
+        struct input_field *field = input__field(&input->fields, i);
+
+        if (field->field == 0 && (!field->listed || has_values(field)) &&
+            is_described(input, field, lists)) {
+            columns[count] = field_offer(input, field, lists);
+            indexes[count++] = i;
+        }
+    }
+    rc = load_fit(input->target, txn, columns, count, bindings, &failed);
+    if (rc != FTK_OK && failed < count)
+        rc = fit_fail(input, input__field(&input->fields, indexes[failed]), rc);
+    for (size_t i = 0; i < count && rc == FTK_OK; i++) {
+        struct input_field *field = input__field(&input->fields, indexes[i]);
+
+        field_bind(input, field, &bindings[i]);
+        input->retypes += field->late && field->type != KILN_ANY;
+        field->late = false;
+    }
+out:
+    ftk_free(columns);
+    ftk_free(bindings);
+    ftk_free(indexes);
+    return rc;
+}
+
+void
+input__misfits_unbind(struct utils_input *input)
+{
+    for (uint32_t i = 0; i < input__field_count(&input->fields); i++) {
+        struct input_field *field = input__field(&input->fields, i);
+
+        if (!field->widens || (field->evidence.saw & INPUT_SAW_MISFIT) == 0)
+            continue;
+        field->base = field->type;
+        field->field = 0;
+        field->type = 0;
+        field->widens = false;
+        field->late = field->was_widened = true;
+        field->evidence = (struct input_evidence){.readings = INPUT_AS_ANYTHING};
+    }
+}
+
+ftk_status
+utils_input_bind(struct utils_input *input, kiln_txn *txn, struct load_target *target)
+{
+    uint32_t format_max;
+    ftk_status rc = kiln_dictionary_format(txn, NULL, &format_max);
+
+    input->target = target;
+    input->first_format = format_max == 1;
+    target->is_lenient = input->format == INPUT_CSV && !input__is_copy(&input->dialect);
+    return rc == FTK_OK ? input__fields_bind(input, txn) : rc;
+}

@@ -1,0 +1,324 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* load/text/kiln_input.c -- open the reader: detect the format, and run the survey. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "load/text/input_internal.h"
+
+enum { REPLAY_BYTES_MAX = 24 << 20 }; /* more than the survey reads of a pipe with short records */
+
+static bool
+starts_with(struct ftk_text text, const char *bytes)
+{
+    return text.size >= strlen(bytes) && memcmp(text.bytes, bytes, strlen(bytes)) == 0;
+}
+
+/* Files that people mistake for CSV. */
+static ftk_status
+foreign_refuse(struct ftk_text text)
+{
+    static const struct {
+        const char *start, *what;
+    } kinds[] = {
+        {"\xd0\xcf\x11\xe0", "an Excel workbook; save it as CSV"},
+        {"\x04\x22\x4d\x18", "compressed with LZ4; unpack it first"},
+        {"7z\xbc\xaf", "a 7-Zip archive; unpack it first"},
+        {"%PDF-", "a PDF document, not CSV or JSON"},
+        {"version https://git-lfs", "a Git LFS pointer; fetch the file with git lfs pull"},
+        {"PAR1\x15", "a Parquet file; name it instead of piping it"},
+        {"Obj\x01", "an Avro file; convert it to Parquet or JSON"},
+        {"SQLite format 3", "an SQLite database; export a table as CSV or JSON"},
+        {"<?xml", "XML, not CSV or JSON"},
+        {"<!DOCTYPE", "HTML, not CSV or JSON"},
+        {"<!doctype", "HTML, not CSV or JSON"},
+        {"```", "Markdown; remove the lines with backticks"},
+        {"#kiln dump ", "a dump of keys and values; use kiln load"},
+        {"VERSION=3\nformat=", "the output of mdb_dump; use kiln load"},
+    };
+
+    for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++)
+        if (starts_with(text, kinds[i].start))
+            return FTK_FAIL(FTK_INVALID, "the input is %s", kinds[i].what);
+    return FTK_OK;
+}
+
+size_t
+utils_input_plain_name_size(const char *name)
+{
+    static const char *const packed[] = {".gz", ".zst", ".xz", ".bz2"};
+    const char *ending = strrchr(name, '.');
+
+    for (size_t i = 0; ending != NULL && i < sizeof(packed) / sizeof(packed[0]); i++)
+        if (strcmp(ending, packed[i]) == 0)
+            return (size_t)(ending - name);
+    return strlen(name);
+}
+
+bool
+input__has_extension(const struct utils_input *input, const char *extension)
+{
+    const char *name = input->decoder.member.archive != NULL ? input->decoder.member.name
+                       : input->options.name != NULL         ? input->options.name
+                                                             : "";
+    const size_t size = utils_input_plain_name_size(name), wanted = strlen(extension);
+
+    return size >= wanted && strncasecmp(name + size - wanted, extension, wanted) == 0;
+}
+
+static bool
+is_csv(const struct utils_input *input)
+{
+    const char *at = input__pending(input).bytes;
+
+    if (input->options.several && input__pending(input).size == 0) /* a part without rows */
+        return false;
+    if (input->options.csv || !input->options.infer)
+        return input->options.csv;
+    if (input->options.member != NULL || input->options.orient != UTILS_INPUT_ORIENT_DETECT ||
+        input__has_extension(input, ".json") || input__has_extension(input, ".jsonl") ||
+        input__has_extension(input, ".ndjson"))
+        return false;
+    at += strspn(at, " \t\r\n");
+    while (*at == '#' || (at[0] == '/' && at[1] == '/')) { /* comments above JSON lines */
+        at += strcspn(at, "\r\n");
+        at += strspn(at, " \t\r\n");
+        if (*at != '#' && *at != '/')
+            return strncmp(at, "{\"", 2) != 0 && strncmp(at, "[{", 2) != 0 &&
+                   ((*at != '{' && *at != '[') || (at[1] != '\r' && at[1] != '\n'));
+    }
+    if (*at == '[') /* "[id],[name]" is a header */
+        return (at[1] | 0x20) >= 'a' && (at[1] | 0x20) <= 'z';
+    return *at != '{' && at != input__pending(input).bytes + input__pending(input).size;
+}
+
+/* Lines end in CR if the first line end outside of quotes is a CR that no LF follows. */
+static char
+line_end_detect(struct ftk_text text)
+{
+    bool quoted = false;
+
+    if (memchr(text.bytes, '\n', text.size) == NULL)
+        return memchr(text.bytes, '\r', text.size) != NULL ? '\r' : '\n';
+    for (size_t i = 0; i < text.size; i++) {
+        quoted ^= text.bytes[i] == '"';
+        if (!quoted && (text.bytes[i] == '\r' || text.bytes[i] == '\n'))
+            return text.bytes[i + strspn(text.bytes + i, "\r")] == '\n' ? '\n' : '\r';
+    }
+    return '\n';
+}
+
+/* Read the start of the input.  A pipe that is loaded in batches is not read past the first batch,
+ * which may be all that its writer sends for a while. */
+static ftk_status
+head_read(struct utils_input *input)
+{
+    uint64_t batch = input->options.batch, lines = 0;
+    struct ftk_text text = {"", 0};
+    ftk_status rc = FTK_OK;
+
+    do {
+        FTK_TRY(input__fill(input, INPUT_HEAD_BYTES, batch != 0));
+        text = input__pending(input);
+        lines = input__advance((struct input_place){0, 0}, text, '\n').line;
+    } while (text.size < INPUT_HEAD_BYTES && !input->decoder.ended &&
+             lines < batch + (input->options.csv && input->options.fields == NULL));
+out:
+    if (!input->pending.failed)
+        input->dialect.line_end = line_end_detect(input__pending(input));
+    if (rc != FTK_INVALID)
+        return rc;
+    input->failure.cause = INPUT_CAUSE_DECODER;
+    return input__fail_at(
+        rc, input__advance(input->body_place, input__pending(input), input->dialect.line_end));
+}
+
+static ftk_status
+lines_skip(struct utils_input *input)
+{
+    ftk_status rc = FTK_OK;
+
+    while (input->body_place.line <= input->options.skip && input__pending(input).size > 0) {
+        struct ftk_text text = input__pending(input);
+        const char *end = memchr(text.bytes, input->dialect.line_end, text.size);
+
+        text.size = end != NULL ? (size_t)(end - text.bytes) + 1 : text.size;
+        ftk_buffer_clear(&input->repeats.text); /* the header, if the columns have other names */
+        ftk_buffer_add(&input->repeats.text, text.bytes, text.size);
+        input__skip(input, text.size);
+        if (input__pending(input).size < INPUT_HEAD_BYTES / 2)
+            FTK_TRY(input__fill(input, INPUT_HEAD_BYTES, false));
+    }
+out:
+    return rc;
+}
+
+/* A dump must load back, so its default limit is the longest text of a record: 1 GiB, with each
+ * byte written as an escape of six. */
+static void
+limit_choose(struct utils_input *input)
+{
+    const uint64_t dump_max = SIZE_MAX > UINT32_MAX ? UINT64_C(8) << 30 : SIZE_MAX / 8;
+    struct ftk_text text = input__pending(input);
+    bool dump = starts_with(text, "{\"$id\":") || starts_with(text, "$id");
+
+    if (input->options.record_bytes_max == 0)
+        input->options.record_bytes_max = dump ? dump_max : UTILS_INPUT_RECORD_BYTES_DEFAULT;
+}
+
+static void
+state_release(struct utils_input *input)
+{
+    if (input->ring.running && !input->ring.options.caller_reads && input->source.fd_start < 0)
+        ftk_unpack_cancel(input->decoder.unpacker); /* a thread may wait for the pipe */
+    input__chunks_release(input);
+    input__fields_release(&input->fields);
+    ftk_decoder_release(&input->decoder);
+    input__reshape_release(&input->reshape);
+    ftk_buffer_release(&input->gutters);
+    ftk_buffer_release(&input->repeats.text);
+    ftk_buffer_release(&input->repeats.cells);
+    ftk_buffer_release(&input->pending);
+    ftk_buffer_release(&input->columns);
+    ftk_buffer_release(&input->order);
+    ftk_buffer_release(&input->notes);
+}
+
+static void
+state_init(struct utils_input *input, const struct input_attempt *attempt)
+{
+    const struct utils_input_options options = attempt->options;
+    const struct input_source source = input->source;
+
+    memset(input, 0, sizeof(*input));
+    input->source = source;
+    input->plain_ids = attempt->plain_ids;
+    input->unfit_line = attempt->unfit_line;
+    input->options = options;
+    input->body_place = (struct input_place){1, 1};
+    input->readings = INPUT_AS_ANYTHING;
+    if (options.decimal != 0)
+        input->readings =
+            (INPUT_AS_ANYTHING & ~INPUT_AS_ANY_NUMBER) |
+            INPUT_AS_NUMBER(options.decimal == ',' ? FTK_DECIMAL_COMMA : FTK_DECIMAL_POINT);
+}
+
+ftk_status
+input__decoder_open(struct utils_input *input)
+{
+    struct input_source *source = &input->source;
+    struct ftk_unpacker *unpacker;
+    ftk_status rc;
+
+    ftk_decoder_release(&input->decoder);
+    rc = input_members_seek(source->members, source->given.member_index, &unpacker);
+    if (rc == FTK_NOTFOUND)
+        return FTK_FAIL(FTK_IO, "the input has changed while it was read");
+    if (rc == FTK_OK)
+        rc = ftk_decoder_open_member(&input->decoder, unpacker, input->options.encoding,
+                                     source->replay.size_max > 0 ? &source->replay : NULL);
+    return rc;
+}
+
+ftk_status
+input__attempt(struct utils_input *input, const struct input_attempt *attempt)
+{
+    ftk_status rc;
+
+    state_release(input);
+    state_init(input, attempt);
+    FTK_TRY(input__dates_choose(input->options.date_format, &input->dates));
+    FTK_TRY(input__decoder_open(input));
+    FTK_TRY(head_read(input));
+    if (input->options.infer || input->options.fields == NULL) /* a script's rows start anyhow */
+        FTK_TRY(foreign_refuse(input__pending(input)));
+    limit_choose(input);
+    FTK_TRY(lines_skip(input));
+    FTK_TRY(is_csv(input) ? input__csv_begin(input) : input__json_begin(input));
+    FTK_TRY(ftk_buffer_status(&input->notes));
+    FTK_TRY(input__types_declare(input));
+    if (!attempt->surveyed)
+        FTK_TRY(input__survey(input));
+    FTK_TRY(input__rewind(input));
+out:
+    return rc;
+}
+
+ftk_status
+input__create(int fd, const struct utils_input_options *options, struct utils_input **input_out)
+{
+    struct utils_input *input = aligned_alloc(_Alignof(struct utils_input), sizeof(*input));
+    struct input_source *source;
+
+    *input_out = input;
+    if (input == NULL)
+        return FTK_FAIL(FTK_NOMEM, "out of memory for the reader");
+    memset(input, 0, sizeof(*input));
+    source = &input->source;
+    *source = (struct input_source){.given = *options, .fd = fd, .members = options->members};
+    if (source->members == NULL) {
+        source->members = &source->own_members;
+        input_members_init(source->members, fd, false, options->content);
+    }
+    source->fd_start = source->members->options.offset;
+    source->fd_bytes = source->members->bytes;
+    if (source->fd_start >= 0)
+        source->given.batch = 0;
+    else if (options->infer)
+        source->replay.size_max = REPLAY_BYTES_MAX;
+    return FTK_OK;
+}
+
+/* --fields names the columns of CSV, unless it picks some of those that a header has. */
+static void
+fields_interpret(struct utils_input *input)
+{
+    struct utils_input_options *given = &input->source.given;
+    struct input_attempt attempt = {.options = *given, .surveyed = true};
+    char name[KILN_NAME_MAX + 1];
+    uint32_t count = 0, found = 0;
+    kiln_type type;
+
+    if (given->fields == NULL || !given->infer || given->skip_given)
+        return;
+    attempt.options.fields = attempt.options.types = NULL;
+    attempt.options.parts = NULL;
+    if (input__attempt(input, &attempt) != FTK_OK)
+        return;
+    for (const char *list = given->fields; load_fields_next(&list, name, &type);)
+        count++;
+    for (uint32_t i = 0; i < input__field_count(&input->fields); i++)
+        found += load_fields_have(
+            given->fields, input__field_name(&input->fields, input__field(&input->fields, i)),
+            &type);
+    if (input->format != INPUT_CSV ||
+        (found == count && count < input__field_count(&input->fields))) {
+        given->chosen = given->fields;
+        given->fields = NULL;
+    }
+}
+
+ftk_status
+utils_input_open(int fd, const struct utils_input_options *options, struct utils_input **input_out)
+{
+    ftk_status rc = input__create(fd, options, input_out);
+
+    if (rc != FTK_OK)
+        return rc;
+    fields_interpret(*input_out);
+    rc = input__guess(*input_out);
+    if (rc == FTK_OK && options->parts != NULL && (*input_out)->format == INPUT_CSV)
+        rc = input__part_join(*input_out);
+    (*input_out)->source.replay.size_max = 0;
+    return rc;
+}
+
+void
+utils_input_close(struct utils_input *input)
+{
+    if (input == NULL)
+        return;
+    state_release(input);
+    ftk_buffer_release(&input->source.replay.bytes);
+    input_members_release(&input->source.own_members);
+    free(input);
+}

@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * sql/sql_load.h -- internal: stores the loader's records as rows of a table from CREATE TABLE.
+ *
+ * Each record has the effect of an INSERT, so keys, defaults, constraints, generated columns and
+ * triggers apply.  The session has the error messages.  A load lasts for one transaction, which the
+ * session must be using.
+ */
+#ifndef SQL_LOAD_H
+#define SQL_LOAD_H
+
+#include "kiln_sql.h"
+
+struct sql_load;
+
+/* Runs a statement in place of the session.  It reports errors as libkiln does. */
+struct sql_load_runner {
+    kiln_status (*run)(void *context, const char *text, const kiln_datum *values, uint32_t count,
+                       uint64_t *changes_out);
+    void *context;
+};
+
+/* What an INSERT does with the table's other rows, apart from checking its keys. */
+enum sql_load_needs { SQL_LOAD_NOTHING, SQL_LOAD_CONFLICTS, SQL_LOAD_TRIGGERS };
+
+/* A process may have several copies of this folder, and a session must stay with its own.
+ * kiln_sql_load_calls returns these. */
+struct sql_load_calls {
+    /* `runner` may be NULL.  Close *load_out also after an error. */
+    kiln_status (*open)(kiln_sql *sql, const char *table, const struct sql_load_runner *runner,
+                        struct sql_load **load_out);
+    void (*close)(struct sql_load *load); /* NULL is fine */
+    kiln_status (*use)(kiln_sql *sql, kiln_txn *txn);
+
+    enum sql_load_needs (*needs)(const struct sql_load *load);
+    /* Of a column: KILN_INT, KILN_DOUBLE, KILN_TEXT, KILN_ANY without a declared type, or else 0. */
+    kiln_type (*affinity)(const struct sql_load *load, kiln_field field);
+
+    /* The input has these columns from now on.  One that a record lacks is NULL, not its DEFAULT.
+     * With `lenient`, a NOT NULL column still gets its DEFAULT. */
+    void (*given)(struct sql_load *load, const kiln_field *fields, size_t count, bool lenient);
+
+    /* A record with an id is a complete row.  With `replaces`, it replaces the row that has its
+     * INTEGER PRIMARY KEY, or else that id.  *id_inout becomes the row's id, or 0 if that is not
+     * known. */
+    kiln_status (*row)(struct sql_load *load, const kiln_record *record, uint64_t *id_inout,
+                       bool replaces);
+    const char *(*error)(const kiln_sql *sql);
+};
+
+#endif

@@ -1,0 +1,236 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* tests/unit/engine/records/test_record_columns.c -- the columns of a container. */
+#include "kiln_frontend.h"
+#include "tests/support/record_testing.h"
+
+struct listing {
+    kiln_txn *txn;
+    char text[200]; /* the first columns, as NAME:TYPE.  * marks a repeated one, > a nested one. */
+    unsigned top, nested;
+};
+
+static kiln_status
+column_note(void *context, const kiln_column_info *column)
+{
+    static const char *const types[] = {[KILN_TEXT] = "text",
+                                        [KILN_INT] = "int",
+                                        [KILN_DOUBLE] = "double",
+                                        [KILN_GROUP] = "group",
+                                        [KILN_ANY] = "any"};
+    struct listing *listing = context;
+    const size_t size = strlen(listing->text);
+    char name[KILN_NAME_MAX + 1];
+
+    OK(kiln_field_name(listing->txn, column->field, name, sizeof(name)));
+    snprintf(listing->text + size, sizeof(listing->text) - size, "%s%s%.20s:%s%s",
+             size > 0 ? " " : "", column->parent != 0 ? ">" : "", name, types[column->type],
+             (column->flags & KILN_COLUMN_REPEATED) != 0 ? "*" : "");
+    ++*(column->parent != 0 ? &listing->nested : &listing->top);
+    return KILN_OK;
+}
+
+/* It reads no record. */
+static struct listing
+listing_of(kiln_txn *txn, kiln_container container)
+{
+    struct listing listing = {.txn = txn};
+    kiln_column_visitor visitor = {column_note, .context = &listing};
+
+    OK(kiln_columns_each(txn, container, &visitor));
+    CHECK(visitor.is_stored);
+    return listing;
+}
+
+#define COLUMNS_ARE(txn, container, wanted)                                                        \
+    do {                                                                                           \
+        const struct listing listing = listing_of(txn, container);                                 \
+        CHECK_MSG(strcmp(listing.text, wanted) == 0, "the columns are %s", listing.text);          \
+    } while (0)
+
+static kiln_container
+container_of(kiln_txn *txn, const char *name)
+{
+    kiln_container container = 0;
+
+    OK(kiln_container_define(txn, name, &container));
+    return container;
+}
+
+static kiln_field
+field_of(kiln_txn *txn, const char *name, kiln_type type)
+{
+    kiln_field field = 0;
+
+    OK(kiln_container_field_define(txn, 0, name, type, KILN_FIELD_INFERRED, &field));
+    return field;
+}
+
+static kiln_status
+items_add(kiln_txn *txn, kiln_container container, const kiln_item *items, size_t count)
+{
+    kiln_record *record;
+    kiln_status status;
+
+    OK(kiln_record_new(&record));
+    OK(kiln_record_append(record, items, count));
+    status = kiln_record_add(txn, container, record, &(uint64_t){0});
+    kiln_record_free(record);
+    return status;
+}
+
+#define ADD(txn, container, ...)                                                                   \
+    items_add(txn, container, (kiln_item[]){__VA_ARGS__},                                          \
+              sizeof((kiln_item[]){__VA_ARGS__}) / sizeof(kiln_item))
+#define INT(number, value)                                                                         \
+    {                                                                                              \
+        .field = (number), .type = KILN_INT, .integer = (value)                                    \
+    }
+
+static void
+record_is(kiln_txn *txn, kiln_container container, uint64_t id, const char *wanted)
+{
+    kiln_record *record;
+    char json[200];
+
+    OK(kiln_record_new(&record));
+    OK(kiln_record_get(txn, container, id, record));
+    OK(kiln_record_to_json(txn, record, 0, json, sizeof(json), &(size_t){0}));
+    CHECK_MSG(strcmp(json, wanted) == 0, "the record is %s", json);
+    kiln_record_free(record);
+}
+
+static kiln_status
+type_set(kiln_txn *txn, kiln_container container, kiln_field field, kiln_type type)
+{
+    return kiln_columns_set(txn, container,
+                            &(kiln_column_info){field, .type = type, .flags = KILN_COLUMN_TOP}, 1);
+}
+
+static void
+records_bring_their_columns_for_good(void)
+{
+    kiln_db *db = records_open();
+    kiln_txn *txn = records_begin(db, KILN_WRITE);
+    const kiln_container t = container_of(txn, "t"), other = container_of(txn, "other");
+    const kiln_field c = field_of(txn, "c", KILN_INT), b = field_of(txn, "b", KILN_INT);
+    const kiln_field a = field_of(txn, "a", KILN_INT), g = field_of(txn, "g", KILN_GROUP);
+
+    OK(ADD(txn, t, INT(a, 1), INT(c, 1)));
+    OK(ADD(txn, t, INT(a, 2), INT(b, 2), INT(c, 2)));
+    COLUMNS_ARE(txn, t, "a:int b:int c:int");
+    OK(ADD(txn, t, INT(c, 3), INT(c, 4), {.field = g, .type = KILN_GROUP},
+           {.field = a, .type = KILN_INT, .depth = 1}));
+    OK(kiln_record_delete(txn, t, 3));
+    OK(kiln_txn_commit(txn));
+    records_close(db);
+
+    db = records_open();
+    txn = records_begin(db, KILN_READ);
+    COLUMNS_ARE(txn, t, "a:int b:int c:int* g:group >a:int");
+    COLUMNS_ARE(txn, other, "");
+    kiln_txn_abort(txn);
+    records_close(db);
+}
+
+static void
+an_abort_takes_its_columns_back(void)
+{
+    kiln_db *db = records_open();
+    kiln_txn *txn = records_begin(db, KILN_WRITE), *reader;
+    const kiln_container t = container_of(txn, "t");
+    const kiln_field a = field_of(txn, "a", KILN_INT), b = field_of(txn, "b", KILN_INT);
+
+    OK(ADD(txn, t, INT(a, 1)));
+    OK(kiln_txn_commit(txn));
+    txn = records_begin(db, KILN_WRITE);
+    OK(ADD(txn, t, INT(b, 1)));
+    kiln_txn_abort(txn);
+
+    reader = records_begin(db, KILN_READ);
+    txn = records_begin(db, KILN_WRITE);
+    COLUMNS_ARE(txn, t, "a:int");
+    OK(ADD(txn, t, INT(a, 1), INT(b, 1)));
+    OK(kiln_txn_commit(txn));
+    COLUMNS_ARE(reader, t, "a:int");
+    kiln_txn_abort(reader);
+    reader = records_begin(db, KILN_READ);
+    COLUMNS_ARE(reader, t, "a:int b:int");
+    kiln_txn_abort(reader);
+    records_close(db);
+}
+
+static void
+a_new_type_concerns_one_container(void)
+{
+    kiln_db *db = records_open();
+    kiln_txn *txn = records_begin(db, KILN_WRITE);
+    const kiln_container orders = container_of(txn, "orders");
+    const kiln_container returns = container_of(txn, "returns");
+    const kiln_field day = field_of(txn, "day", KILN_INT);
+    kiln_field found;
+    kiln_type type;
+
+    OK(ADD(txn, orders, INT(day, 7)));
+    OK(ADD(txn, returns, INT(day, 8)));
+    OK(type_set(txn, returns, day, KILN_TEXT));
+    COLUMNS_ARE(txn, orders, "day:int");
+    COLUMNS_ARE(txn, returns, "day:text");
+    record_is(txn, orders, 1, "{\"day\":7}");
+    record_is(txn, returns, 1, "{\"day\":\"8\"}");
+
+    OK(kiln_field_find(txn, "day", &found, NULL));
+    CHECK_EQ(found, day);
+    OK(kiln_container_field_find(txn, container_of(txn, "later"), "day", &found, &type));
+    CHECK(found == day && type == KILN_INT);
+    OK(kiln_txn_commit(txn));
+    records_close(db);
+}
+
+static void
+a_conversion_is_exact_or_has_no_effect(void)
+{
+    kiln_db *db = records_open();
+    kiln_txn *txn = records_begin(db, KILN_WRITE);
+    const kiln_container t = container_of(txn, "t");
+    const kiln_field n = field_of(txn, "n", KILN_INT);
+
+    OK(ADD(txn, t, INT(n, 1)));
+    OK(ADD(txn, t, INT(n, (INT64_C(1) << 53) + 1)));
+    CHECK_EQ(type_set(txn, t, n, KILN_DOUBLE), KILN_CONSTRAINT);
+    COLUMNS_ARE(txn, t, "n:int");
+    record_is(txn, t, 1, "{\"n\":1}");
+    OK(kiln_record_delete(txn, t, 2));
+    OK(type_set(txn, t, n, KILN_DOUBLE));
+    COLUMNS_ARE(txn, t, "n:double");
+    record_is(txn, t, 1, "{\"n\":1.0}");
+    OK(kiln_txn_commit(txn));
+    records_close(db);
+}
+
+static void
+the_keys_of_a_map_leave_room_for_columns(void)
+{
+    kiln_db *db = records_open();
+    kiln_txn *txn = records_begin(db, KILN_WRITE);
+    const kiln_container t = container_of(txn, "t");
+    const kiln_field map = field_of(txn, "map", KILN_GROUP);
+    struct listing listing;
+    char name[16];
+
+    for (unsigned i = 0; i < KILN_COLUMNS_NESTED_MAX + 100; i++) {
+        snprintf(name, sizeof(name), "key%u", i);
+        OK(ADD(txn, t, {.field = map, .type = KILN_GROUP},
+               {.field = field_of(txn, name, KILN_INT), .type = KILN_INT, .depth = 1}));
+    }
+    OK(ADD(txn, t, INT(field_of(txn, "late", KILN_INT), 1)));
+    listing = listing_of(txn, t);
+    CHECK_EQ(listing.top, 2);
+    CHECK_EQ(listing.nested, KILN_COLUMNS_NESTED_MAX);
+    OK(kiln_txn_commit(txn));
+    records_close(db);
+}
+
+TEST_MAIN("record_columns", TEST(records_bring_their_columns_for_good),
+          TEST(an_abort_takes_its_columns_back), TEST(a_new_type_concerns_one_container),
+          TEST(a_conversion_is_exact_or_has_no_effect),
+          TEST(the_keys_of_a_map_leave_room_for_columns))

@@ -1,0 +1,40 @@
+#!/bin/bash
+# SPDX-License-Identifier: Apache-2.0
+# The samples of dictionary format 4 and export format 7 keep their columns, also in copies.
+set -u
+# shellcheck source=tests/unit/utils/utils_testing.sh
+. "$KILN_SRC/tests/unit/utils/utils_testing.sh"
+golden=$KILN_SRC/tests/golden
+
+# orders.note never had a value.  The dates of returns.day have become texts, and returns.code is
+# declared.  The only record of docs no longer has `gone`.
+mkdir -p sample/rfl
+zcat "$golden/dict4/data.kdb.gz" >sample/data.kdb
+for file in "$golden"/dict4/*.rfl.gz; do
+    zcat "$file" >"sample/rfl/$(basename "$file" .gz)"
+done
+run 0 import imported "$golden/exports/version7" --create
+run 0 rescue sample rescued
+run 0 copy sample copied
+for db in sample imported rescued copied; do
+    run 0 export $db
+    cmp -s out.txt "$golden/exports/version7" || fault "$db: the bytes of export format 7 have changed"
+    run 0 sql $db "SELECT * FROM orders WHERE day = '2025-01-30'"
+    prints out.txt '{"id":1,"day":"2025-01-30 00:00:00","note":null}'
+    run 0 sql $db "SELECT * FROM returns WHERE day = '2025-01-30'"
+    prints out.txt '{"id":1,"day":"2025-01-30","code":7}'
+    run 0 sql $db 'SELECT * FROM docs'
+    prints out.txt '{"id":1,"tags":["a"],"home":{"city":"Oslo"},"gone":null}'
+
+    printf 'id,code\n3,x\n' >in.txt
+    run 1 record load $db returns --csv --create
+    says err.txt "field 'code' is of type int"
+    printf 'id,note,code\n2,1.5,x\n' >in.txt
+    run 0 record load $db orders - --create
+    : >in.txt
+    run 0 sql $db 'SELECT note + 1 AS n, typeof(note) AS t, code FROM orders WHERE id = 2'
+    prints out.txt '{"n":2.5,"t":"real","code":"x"}'
+    run 0 check $db
+done
+
+[ "$faults" -eq 0 ]
