@@ -9,6 +9,7 @@
 #include "batch/batch_reserve.h"
 #include "batch/batch_stage.h"
 #include "batch/schema_fill.h"
+#include "batch/schema_lists.h"
 #include "engine/query/query_merging.h"
 #include "kiln_frontend.h"
 #include "protocol/partitions/partition_page.h"
@@ -398,6 +399,7 @@ run_load(struct batch_step *step)
     struct ftk_reader reader = {.left = step->arguments[1]};
     uint64_t last = 0;
     int64_t added = 0;
+    struct schema_types types = {0};
     ftk_status rc = FTK_OK;
 
     if (step->rules.count > 0)
@@ -414,6 +416,8 @@ run_load(struct batch_step *step)
         FTK_TRY(ftk_buffer_status(&step->items));
         for (size_t i = 0; i < count; i++)
             FTK_TRY(item_decode(&reader, &items[i]));
+        if (step->rules.count > 0) /* a column has one type in all partitions */
+            FTK_TRY(schema_items_fit(step->txn, step->container, &types, items, count));
         if (step->rules.count > 0)
             FTK_TRY(batch__record_place(step, items, count, last, &id));
         if (id > last && (!step->sql_key.gives_id || id < (uint64_t)PARTITION_KEYS_END))

@@ -219,7 +219,7 @@ field_define(struct edit *edit, uint32_t container, const struct ftk_span *argum
         return FTK_FAIL(FTK_INVALID,
                         "a type is text, int, double, bool, bytes, datetime, group or any");
     if (seen != NULL && seen->container == container)
-        return seen->type == field.type
+        return seen->type == field.type || schema_lists_base(schema, seen) == (kiln_type)field.type
                    ? FTK_OK
                    : FTK_FAIL(FTK_EXISTS, "field '%.80s' already exists with type %s", seen->name,
                               partition_type_name(seen->type));
@@ -525,7 +525,8 @@ operations_run(struct edit *edit, const struct batch *batch)
 
 /*
  * A drop or rename freezes its container too.  Otherwise a partition that has missed it could take
- * a record for a new container of the same name, and put it into the old one.
+ * a record for a new container of the same name, and put it into the old one.  So does a
+ * conversion, or a partition could take a value that its trial has not seen.
  */
 bool
 schema_change_freezes(const struct partition_schema *current,
@@ -533,7 +534,12 @@ schema_change_freezes(const struct partition_schema *current,
                       const struct partition_container *container)
 {
     const struct partition_container *next = partition_container_of(pending, container->id);
+    size_t listed;
 
+    (void)partition_list_of(pending, container->id, &listed);
+    if (listed > 0 && partition_revision_of(pending, container->id) !=
+                          partition_revision_of(current, container->id))
+        return true;
     if (next == NULL || next->key != container->key || next->rewrites != container->rewrites ||
         strcmp(next->name, container->name) != 0)
         return true;

@@ -6,34 +6,138 @@
 
 #include "batch/schema_change.h"
 #include "ftk/mem.h"
+#include "kiln_frontend.h"
 #include "protocol/partitions/partition_claim.h"
 
 enum { TYPE_MASK = 15, ORIGIN_SHIFT = 4 };
 
 void
-schema_named_write(struct ftk_buffer *bytes, const kiln_column_info *column, const char *name)
+schema_named_write(struct ftk_buffer *bytes, struct schema_named named)
 {
-    ftk_buffer_u8(bytes, (uint8_t)(column->type | (unsigned)column->origin << ORIGIN_SHIFT));
-    ftk_buffer_u8(bytes, column->flags);
-    ftk_buffer_add(bytes, name, strlen(name) + 1);
+    ftk_buffer_u8(bytes,
+                  (uint8_t)(named.column.type | (unsigned)named.column.origin << ORIGIN_SHIFT));
+    ftk_buffer_u8(bytes, named.column.flags);
+    ftk_buffer_u8(bytes, (uint8_t)(named.former_type | named.former_origin << ORIGIN_SHIFT));
+    ftk_buffer_add(bytes, named.name, strlen(named.name) + 1);
 }
 
-const char *
-schema_named_read(struct ftk_reader *reader, kiln_column_info *column_out)
+static kiln_column_info
+column_unpack(uint8_t type, uint8_t flags)
+{
+    return (kiln_column_info){
+        .type = (kiln_type)(type & TYPE_MASK), .flags = flags, .origin = type >> ORIGIN_SHIFT};
+}
+
+bool
+schema_named_read(struct ftk_reader *reader, struct schema_named *named)
 {
     if (reader->left.size == 0)
-        return NULL;
+        return false;
     const uint8_t type = ftk_reader_u8(reader), flags = ftk_reader_u8(reader);
-    const char *name = (const char *)reader->left.bytes;
+    const uint8_t former = ftk_reader_u8(reader);
 
-    *column_out = (kiln_column_info){.type = (kiln_type)(type & TYPE_MASK),
-                                     .flags = flags & (uint8_t)~KILN_COLUMN_REMOVE,
-                                     .origin = type >> ORIGIN_SHIFT};
+    *named = (struct schema_named){column_unpack(type, flags), (const char *)reader->left.bytes,
+                                   former & TYPE_MASK, former >> ORIGIN_SHIFT};
     if (!reader->failed)
-        (void)ftk_reader_span(reader, strnlen(name, reader->left.size) + 1);
-    reader->failed |= column_out->type > KILN_ANY || column_out->origin >= KILN_ORIGIN_COUNT;
-    return reader->failed ? NULL : name;
+        (void)ftk_reader_span(reader, strnlen(named->name, reader->left.size) + 1);
+    reader->failed |= named->column.type > KILN_ANY || named->column.origin >= KILN_ORIGIN_COUNT ||
+                      (flags & KILN_COLUMN_REMOVE) != 0;
+    return !reader->failed;
 }
+
+/* ---- concurrent writers ---------------------------------------------------------------------- */
+
+static bool
+is_number(kiln_type type)
+{
+    return type == KILN_INT || type == KILN_DOUBLE;
+}
+
+ftk_status
+schema_named_merge(struct schema_named *named, kiln_column_info stored)
+{
+    kiln_column_info *own = &named->column;
+
+    if (own->type == 0 || named->former_type == 0 || (own->flags & KILN_COLUMN_DECLARED) != 0)
+        return FTK_OK;
+    const bool is_declared = (stored.flags & KILN_COLUMN_DECLARED) != 0;
+    const int typed = (own->origin == KILN_ORIGIN_TYPED) + (stored.origin == KILN_ORIGIN_TYPED);
+
+    if (!is_declared &&
+        (stored.origin == KILN_ORIGIN_NONE ||
+         (stored.type == named->former_type && stored.origin == named->former_origin)))
+        return FTK_OK;
+    if (is_declared || stored.type == KILN_ANY || own->origin == KILN_ORIGIN_NONE) {
+        own->type = 0;
+    } else if (own->type == stored.type || (is_number(own->type) && is_number(stored.type))) {
+        own->type = own->type == stored.type ? own->type : KILN_DOUBLE;
+        if (own->origin != stored.origin)
+            own->origin =
+                typed > 0 && own->type != KILN_TEXT ? KILN_ORIGIN_TYPED : KILN_ORIGIN_VARIOUS;
+    } else if (typed == 2) {
+        own->type = KILN_ANY;
+        own->origin = KILN_ORIGIN_TYPED;
+    } else {
+        return FTK_FAIL(
+            FTK_CONFLICT,
+            "another writer has changed column '%.64s' during the load; repeat the load",
+            named->name);
+    }
+    return FTK_OK;
+}
+
+/* A client of 0.3.0 sees the type any, and so sends dates and booleans as texts. */
+static bool
+item_convert(kiln_item *item, kiln_type type)
+{
+    kiln_item to = {.type = type, .real = (double)item->integer};
+    char scratch[64];
+    bool fits = false;
+
+    if (item->type == KILN_INT && type == KILN_DOUBLE)
+        fits = to.real < 0x1p63 && (int64_t)to.real == item->integer;
+    else if (item->type == KILN_TEXT && (type == KILN_DATETIME || type == KILN_BOOL))
+        fits = item->data.size < sizeof(scratch) &&
+               kiln_item_from_text(type, item->data.data, item->data.size, scratch, &to) == KILN_OK;
+    to.field = item->field;
+    to.depth = item->depth;
+    *item = fits ? to : *item;
+    return fits;
+}
+
+ftk_status
+schema_items_fit(kiln_txn *txn, kiln_container container, struct schema_types *types,
+                 kiln_item *items, size_t count)
+{
+    for (kiln_item *item = items; item < items + count; item++) {
+        uint32_t *slot = &types->slots[item->field % (sizeof(types->slots) / sizeof(*slot))];
+
+        if (*slot >> 8 != item->field) {
+            kiln_field_info info = {.size = sizeof(info)};
+            kiln_column_info column = {0};
+
+            /* The engine reports a missing field. */
+            if (types->fits_all ||
+                (kiln_field_describe(txn, item->field, &info) == KILN_OK && info.type == KILN_ANY))
+                (void)kiln_column_describe(txn, container, item->field, &column);
+            *slot = item->field << 8 | (column.type != KILN_ANY ? column.type : 0);
+        }
+        const kiln_type type = (kiln_type)(uint8_t)*slot;
+
+        if (type == 0 || type == item->type || item->type == KILN_MARK || item_convert(item, type))
+            continue;
+        char name[KILN_NAME_MAX + 1] = "";
+
+        (void)kiln_field_name(txn, item->field, name, sizeof(name));
+        return FTK_FAIL(FTK_CONSTRAINT,
+                        "column '%.64s' is of type %s, and the value is not; if another writer has "
+                        "changed the column, repeat the load",
+                        name, partition_type_name((enum partition_type)type));
+    }
+    return FTK_OK;
+}
+
+/* ---- changing the schema --------------------------------------------------------------------- */
 
 kiln_type
 schema_lists_base(const struct partition_schema *schema, const struct partition_field *field)
@@ -42,8 +146,6 @@ schema_lists_base(const struct partition_schema *schema, const struct partition_
 
     return (kiln_type)(base != NULL ? base->type & TYPE_MASK : (int)field->type);
 }
-
-/* ---- changing the schema --------------------------------------------------------------------- */
 
 /* A list while it is changed. */
 struct draft {
@@ -115,25 +217,28 @@ field_widen(const struct schema_columns_edit *edit, uint32_t container,
     for (uint32_t i = 0; i < schema->container_count; i++)
         if (schema->containers[i].key == field->number ||
             schema->containers[i].id_field == field->number)
-            return FTK_FAIL(FTK_INVALID,
-                            "'%.60s' is the partition key of '%.60s', and keeps its type",
-                            field->name, schema->containers[i].name);
+            return FTK_FAIL(
+                FTK_INVALID,
+                "cannot widen field '%.48s': it is the partition key of '%.48s'; load all files into a new container",
+                field->name, schema->containers[i].name);
     for (const struct partition_index *index = schema->indexes;
          index < schema->indexes + schema->index_count; index++)
         if (partition_index_is_global(schema, index) && schema_index_uses(index, field->number) &&
             (field->type != PARTITION_ANY || index->container == container))
-            return FTK_FAIL(FTK_INVALID,
-                            "the unique index '%.60s' has '%.60s' without the partition key; drop "
-                            "the index, and define it again after the load",
-                            index->name, field->name);
+            return FTK_FAIL(
+                FTK_INVALID,
+                "cannot widen field '%.48s': the unique index '%.48s' has it without the partition key; drop "
+                "the index, and define it again after the load",
+                field->name, index->name);
     schema->fields[field - schema->fields].type = PARTITION_ANY;
     return schema_columns_revise(edit, container);
 }
 
 static ftk_status
 column_edit(const struct schema_columns_edit *edit, struct draft *bases, struct draft *list,
-            const struct partition_field *field, const kiln_column_info *column)
+            const struct partition_field *field, struct schema_named *named)
 {
+    const kiln_column_info *column = &named->column;
     const bool inferred = (column->flags & SCHEMA_NAMED_INFERRED) != 0;
     const bool is_defined = (column->flags & SCHEMA_NAMED_DEFINED) != 0;
     const kiln_type plain = field->type != PARTITION_ANY ? (kiln_type)field->type : 0;
@@ -144,6 +249,9 @@ column_edit(const struct schema_columns_edit *edit, struct draft *bases, struct 
         base->flags = KILN_COLUMN_DECLARED;
     if (is_defined || list->container == 0)
         return FTK_OK;
+    if ((entry = draft_entry(list, field->number, 0, 0)) != NULL &&
+        schema_named_merge(named, column_unpack(entry->type, entry->flags)) != FTK_OK)
+        return FTK_CONFLICT;
     entry = draft_entry(list, field->number,
                         (kiln_type)(base != NULL ? base->type : (int)field->type), 0);
     if (entry == NULL)
@@ -172,8 +280,7 @@ schema_lists_edit(const struct schema_columns_edit *edit, struct ftk_span name,
     const struct partition_container *container = partition_container_find(edit->schema, name);
     struct ftk_reader reader = {.left = named};
     struct draft bases, list = {0};
-    kiln_column_info column;
-    const char *field_name;
+    struct schema_named column;
     ftk_status rc = FTK_OK;
 
     if (container == NULL && name.size > 0)
@@ -181,13 +288,13 @@ schema_lists_edit(const struct schema_columns_edit *edit, struct ftk_span name,
     draft_begin(edit->schema, 0, &bases);
     if (container != NULL)
         draft_begin(edit->schema, container->id, &list);
-    while ((field_name = schema_named_read(&reader, &column)) != NULL) {
+    while (schema_named_read(&reader, &column)) {
         const struct partition_field *field = partition_field_find(
             edit->schema, list.container,
-            (struct ftk_span){(const uint8_t *)field_name, strlen(field_name)});
+            (struct ftk_span){(const uint8_t *)column.name, strlen(column.name)});
 
         if (field == NULL)
-            FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "there is no field '%.80s'", field_name));
+            FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "there is no field '%.80s'", column.name));
         FTK_TRY(column_edit(edit, &bases, &list, field, &column));
     }
     if (reader.failed)
@@ -214,7 +321,7 @@ schema_lists_widen(const struct schema_columns_edit *edit, struct ftk_span name,
         return FTK_FAIL(FTK_NOTFOUND, "the container has no field with this number");
     if (partition_column_of(edit->schema, 0, number) == NULL)
         return field->type != PARTITION_ANY ? field_widen(edit, container->id, field) : FTK_OK;
-    schema_named_write(&named, &(kiln_column_info){.type = KILN_ANY}, field->name);
+    schema_named_write(&named, (struct schema_named){.column.type = KILN_ANY, .name = field->name});
     rc = named.failed ? ftk_buffer_status(&named)
                       : schema_lists_edit(edit, name, ftk_buffer_span(&named));
     ftk_buffer_release(&named);
@@ -244,8 +351,8 @@ schema_lists_begin(const struct partition_schema_state *state, struct ftk_span n
 
 /* ---- in a partition, or a mirror ------------------------------------------------------------- */
 
-/* A committed change cannot be refused.  A column that has got an unsuitable value since the trial
- * is widened in this partition. */
+/* A committed change cannot be refused.  A copy that has missed the trial, as a revived one may,
+ * widens a column that it cannot convert. */
 static ftk_status
 list_apply(kiln_txn *txn, const struct partition_schema *from, const struct partition_schema *to,
            uint32_t container, bool is_trial)

@@ -10,15 +10,37 @@
 /* That a change may take from schema_columns_edit.storage for its lists. */
 enum { SCHEMA_LISTS_BYTES_MAX = 16 * PARTITION_SCHEMA_BYTES_MAX };
 
-/* A *named column* is kiln_column_info as it is sent: its type plus 16 times its origin, its flags,
- * and its name with a zero byte.  Three more flags say that a record has brought the column, that
- * the type of its field is inferred, or that the user has just defined that. */
+/* A *named column* is kiln_column_info as it is sent (docs/reference/wire.md).  Three more flags
+ * say that a record has brought the column, that the type of its field is inferred, or that the
+ * user has just defined that. */
 enum { SCHEMA_NAMED_BROUGHT = 32, SCHEMA_NAMED_INFERRED = 64, SCHEMA_NAMED_DEFINED = 128 };
 
-void schema_named_write(struct ftk_buffer *bytes, const kiln_column_info *column, const char *name);
+struct schema_named {
+    kiln_column_info column;
+    const char *name;
+    /* What the sender took the column to be.  With type 0, the change does not depend on that. */
+    uint8_t former_type, former_origin;
+};
 
-/* Returns the name, which is borrowed, or NULL at the end and after a failure of the reader. */
-const char *schema_named_read(struct ftk_reader *reader, kiln_column_info *column_out);
+void schema_named_write(struct ftk_buffer *bytes, struct schema_named named);
+
+/* The name is borrowed.  Returns false at the end, and after a failure of the reader. */
+bool schema_named_read(struct ftk_reader *reader, struct schema_named *named_out);
+
+/* Combine a change with what other writers have made of the column since the sender read it.
+ * Returns FTK_CONFLICT if the sender must choose the type again. */
+ftk_status schema_named_merge(struct schema_named *named, kiln_column_info stored);
+
+/* A cache of the types of one container's columns.  Zero the slots if they may have changed. */
+struct schema_types {
+    bool fits_all;        /* otherwise the engine checks the fields that no container has widened */
+    uint32_t slots[1024]; /* a field's number times 256, plus its type or 0 */
+};
+
+/* Give the items of a record the types of their columns, or return FTK_CONSTRAINT.  A writer that
+ * has missed a conversion would otherwise widen the column to any. */
+ftk_status schema_items_fit(kiln_txn *txn, kiln_container container, struct schema_types *types,
+                            kiln_item *items, size_t count);
 
 /* Set named columns.  Without a container, they can only be defined. */
 ftk_status schema_lists_edit(const struct schema_columns_edit *edit, struct ftk_span container,

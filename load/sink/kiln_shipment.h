@@ -25,10 +25,9 @@ enum utils_packet {
     UTILS_PACKET_ERROR = 'X', /* of a reply: status (4), message */
 
     /* A client sends the last five only to a leader whose description has the first. */
-    UTILS_PACKET_VERSION = 'V', /* the container is a table (1) */
-    UTILS_PACKET_DETAILS =
-        'D',                   /* of the last field: base, type, flags, origin, affinity (1 each) */
-    UTILS_PACKET_BODIES = 'B', /* records: id (varint), replaces (1), size (varint), plain body */
+    UTILS_PACKET_VERSION = 'V',  /* the container is a table (1) */
+    UTILS_PACKET_DETAILS = 'D',  /* of the last field: base, type, flags, origin, affinity */
+    UTILS_PACKET_BODIES = 'B',   /* records: id (varint), replaces (1), size (varint), plain body */
     UTILS_PACKET_COLUMNS = 'L',  /* named columns of batch/schema_lists.h */
     UTILS_PACKET_GIVEN = 'G',    /* lenient (1), and the fields (4 each) that the next rows have */
     UTILS_PACKET_LINE = 'N',     /* the number (8) of the next record in messages, and its unit */
@@ -42,10 +41,12 @@ enum { /* flags of a field */
        UTILS_FIELD_USED_ELSEWHERE =
            8,                    /* likewise, by another container, which it may be local to */
        UTILS_FIELD_CHANGED = 16, /* in a shipment: the load has defined or widened it */
+       UTILS_FIELD_LISTED = 32,  /* in a shipment: only named columns change its type */
 };
 
 /* It precedes the key of a mark in that of its witnesses (batch/batch_witness.h). */
 enum { UTILS_WITNESS_PREFIX = 0xff };
+enum { UTILS_FIELDS_MAX = 1 << 20 }; /* above every field's number */
 
 /* Write `bytes` as a packet, and clear it.  errors: FTK_NOMEM, FTK_TOOBIG, FTK_IO. */
 ftk_status utils_packet_write(FILE *out, enum utils_packet kind, struct ftk_buffer *bytes);

@@ -4,8 +4,6 @@
 #include "load/base/load_interrupt.h"
 #include "load/sink/sink_internal.h"
 
-#define DECLARATIONS "kiln.sql" /* the collection with each table's CREATE TABLE */
-
 /* ---- tables ---------------------------------------------------------------------------------- */
 
 static ftk_status
@@ -197,7 +195,7 @@ load_sink_start(struct load_sink *sink, bool creates)
     target->is_empty = count == 0;
     target->keeps_literals = !sink->stores_early;
     target->context = sink;
-    if ((rc = kiln_coll_open(sink->txn, DECLARATIONS, 0, &coll)) == FTK_OK)
+    if ((rc = kiln_coll_open(sink->txn, SINK_DECLARATIONS, 0, &coll)) == FTK_OK)
         rc = kiln_get(sink->txn, coll, sink->name, strlen(sink->name), &declaration);
     if (rc != FTK_NOTFOUND) {
         FTK_TRY(rc);

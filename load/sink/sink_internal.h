@@ -3,8 +3,11 @@
 #ifndef LOAD_SINK_INTERNAL_H
 #define LOAD_SINK_INTERNAL_H
 
+#include "batch/schema_lists.h"
 #include "load/sink/load_sender.h"
 #include "load/sink/load_sink.h"
+
+#define SINK_DECLARATIONS "kiln.sql" /* the collection with each table's CREATE TABLE */
 
 /* ---- load_sink.c ---- */
 
@@ -26,10 +29,10 @@ struct sink_known {
 };
 
 struct sink_change {
-    kiln_column_info column; /* its type is 0 if only its place in the list is new */
-    kiln_type type;          /* in the container */
+    struct schema_named named; /* its type is 0 if only its place in the list is new */
+    kiln_type type;            /* in the container */
     const kiln_field_info *field;
-    bool is_new, is_retyped, is_listed; /* is_listed: the database must be told of `column` */
+    bool is_new, is_retyped, is_listed; /* is_listed: the database must be told of `named` */
 };
 
 bool sink__has_changes(const struct sink_known *known, kiln_txn *txn);
@@ -38,6 +41,13 @@ bool sink__has_changes(const struct sink_known *known, kiln_txn *txn);
 ftk_status sink__changes_take(struct sink_known *known, struct load_sink *sink,
                               ftk_status (*visit)(void *context, const struct sink_change *change),
                               void *context);
+
+/* The error of a declared conversion while a node is too old for lists. */
+ftk_status sink__conversion_refuse(const char *name);
+
+/* Read a key of the database.  `value` may hold the key.  errors: FTK_NOTFOUND. */
+ftk_status sink__key_fetch(const struct load_sink *sink, const char *collection,
+                           struct ftk_span key, struct ftk_buffer *value);
 
 /* Move the Arrow types that the last file has left in the mirror to `types`. */
 ftk_status sink__arrow_take(struct load_sink *sink, struct ftk_buffer *types);

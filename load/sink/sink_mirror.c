@@ -43,8 +43,8 @@ field_visit(struct changes *changes, const kiln_field_info *info, bool is_top)
     const struct load_sink *sink = changes->sink;
     kiln_column_info *known = slot_of(&changes->known->columns, sizeof(*known), info->field);
     bool *seen = slot_of(&changes->seen, sizeof(*seen), info->field);
-    struct sink_change change = {.field = info};
-    kiln_column_info *now = &change.column;
+    struct sink_change change = {.named.name = info->name, .field = info};
+    kiln_column_info *now = &change.named.column;
     ftk_status rc;
 
     if (known == NULL || seen == NULL)
@@ -60,6 +60,11 @@ field_visit(struct changes *changes, const kiln_field_info *info, bool is_top)
                          ((known->flags ^ now->flags) & KILN_COLUMN_DECLARED) != 0;
 
     change.is_listed = differs || (is_top && changes->is_reordered);
+    change.named.former_type = change.is_new ? now->base : (uint8_t)known->type;
+    change.named.former_origin =
+        (known->flags & KILN_COLUMN_USED) == 0 && known->origin == KILN_ORIGIN_TYPED
+            ? KILN_ORIGIN_NONE
+            : known->origin;
     *known = *now;
     now->flags = (uint8_t)((now->flags & KILN_COLUMN_DECLARED) | (is_top ? KILN_COLUMN_TOP : 0));
     now->type =
@@ -114,29 +119,50 @@ out:
     return rc;
 }
 
+ftk_status
+sink__conversion_refuse(const char *name)
+{
+    return FTK_FAIL(
+        FTK_VERSION,
+        "a node runs an earlier release, which cannot convert column '%.64s'; upgrade it, or declare the type any",
+        name);
+}
+
 /* ---- Arrow types ----------------------------------------------------------------------------- */
+
+ftk_status
+sink__key_fetch(const struct load_sink *sink, const char *collection, struct ftk_span key,
+                struct ftk_buffer *value)
+{
+    kiln_client_batch *batch = NULL;
+    kiln_reply *reply = NULL;
+    ftk_status rc;
+
+    FTK_TRY(kiln_client_batch_new(&batch));
+    FTK_TRY(kiln_client_batch_key_get(batch, collection, key.bytes, key.size));
+    ftk_buffer_clear(value);
+    FTK_TRY(kiln_client_transact(sink->client, batch, &sink->call, &reply));
+    FTK_TRY(load_array_check(reply, 1));
+    ftk_buffer_add(value, reply->elements->data, reply->elements->size);
+    rc = reply->elements->type == KILN_REPLY_NULL ? FTK_NOTFOUND : ftk_buffer_status(value);
+out:
+    kiln_client_reply_free(reply);
+    kiln_client_batch_free(batch);
+    return rc;
+}
 
 ftk_status
 sink__arrow_fetch(struct load_sink *sink)
 {
-    kiln_client_batch *batch = NULL;
-    kiln_reply *reply = NULL;
+    struct ftk_buffer types = {0};
     kiln_coll coll;
     ftk_status rc;
 
-    FTK_TRY(kiln_client_batch_new(&batch));
-    FTK_TRY(
-        kiln_client_batch_key_get(batch, ARROW_TYPES_COLLECTION, sink->name, strlen(sink->name)));
-    FTK_TRY(kiln_client_transact(sink->client, batch, &sink->call, &reply));
-    FTK_TRY(load_array_check(reply, 1));
-    if (reply->elements->type == KILN_REPLY_NULL)
-        goto out;
+    FTK_TRY(sink__key_fetch(sink, ARROW_TYPES_COLLECTION, load_text(sink->name), &types));
     FTK_TRY(kiln_coll_open(sink->txn, ARROW_TYPES_COLLECTION, KILN_COLL_CREATE, &coll));
-    rc = kiln_put(sink->txn, coll, sink->name, strlen(sink->name), reply->elements->data,
-                  reply->elements->size, 0);
+    rc = kiln_put(sink->txn, coll, sink->name, strlen(sink->name), types.bytes, types.size, 0);
 out:
-    kiln_client_reply_free(reply);
-    kiln_client_batch_free(batch);
+    ftk_buffer_release(&types);
     return rc == FTK_NOTFOUND ? FTK_OK : rc;
 }
 

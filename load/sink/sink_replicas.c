@@ -22,6 +22,7 @@
 
 enum { EXIT_USAGE = 2 }; /* of a leader that lacks the command */
 enum { BODIES_BYTES = 64 << 10 };
+enum { AFFINITY_MASK = 15, HAS_DEFAULT = 16, IS_NOT_NULL = 32 }; /* in replicas.affinities */
 
 struct replicas {
     struct load_sink *sink;
@@ -155,7 +156,7 @@ field_take(struct description *description, struct ftk_reader *reader)
     field.type = ftk_reader_u8(reader);
     const uint8_t flags = ftk_reader_u8(reader);
 
-    if (reader->failed)
+    if (reader->failed || field.number >= UTILS_FIELDS_MAX)
         return utils_packet_malformed();
     field.inferred = (flags & UTILS_FIELD_INFERRED) != 0;
     if (flags & UTILS_FIELD_LOCAL)
@@ -172,9 +173,17 @@ field_take(struct description *description, struct ftk_reader *reader)
 }
 
 static ftk_status
+affinity_set(struct replicas *replicas, kiln_field field, uint8_t affinity)
+{
+    utils_packet_type_note(&replicas->affinities, field, 0);
+    if (!replicas->affinities.failed)
+        replicas->affinities.bytes[field] = affinity;
+    return ftk_buffer_status(&replicas->affinities);
+}
+
+static ftk_status
 details_take(struct description *description, struct ftk_span bytes)
 {
-    struct ftk_buffer *affinities = &description->replicas->affinities;
     struct partition_field *field;
 
     if (bytes.size < 5 || description->fields.size == 0)
@@ -191,11 +200,7 @@ details_take(struct description *description, struct ftk_span bytes)
     field->type = bytes.bytes[0];
     if (description->exists && (bytes.bytes[2] & KILN_COLUMN_USED) != 0)
         ftk_buffer_add(&description->columns[OWN], &column, sizeof(column));
-    while (bytes.bytes[4] != 0 && !affinities->failed && affinities->size <= field->number)
-        ftk_buffer_u8(affinities, 0);
-    if (affinities->size > field->number)
-        affinities->bytes[field->number] = bytes.bytes[4];
-    return ftk_buffer_status(affinities);
+    return affinity_set(description->replicas, field->number, bytes.bytes[4] & AFFINITY_MASK);
 }
 
 static ftk_status
@@ -277,6 +282,48 @@ out:
     return rc;
 }
 
+/* The description of a leader of 0.3.0 says nothing of a table, so SQL is asked. */
+static ftk_status
+old_table_learn(struct replicas *replicas)
+{
+    static const char text[] =
+        "SELECT name, 16 * (dflt_value NOT NULL) + 32 * \"notnull\" + CASE WHEN type = '' THEN ?2 "
+        "WHEN type LIKE '%INT%' THEN ?3 WHEN type LIKE '%DATETIME%' THEN 0 "
+        "WHEN type LIKE '%CHAR%' OR type LIKE '%CLOB%' OR type LIKE '%TEXT%' THEN ?4 "
+        "WHEN type LIKE '%REAL%' OR type LIKE '%FLOA%' OR type LIKE '%DOUB%' THEN ?5 ELSE 0 END "
+        "FROM pragma_table_info(?1)";
+    const struct load_sink *sink = replicas->sink;
+    const kiln_item values[] = {{.type = KILN_TEXT, .data = {sink->name, strlen(sink->name)}},
+                                {.type = KILN_INT, .integer = KILN_ANY},
+                                {.type = KILN_INT, .integer = KILN_INT},
+                                {.type = KILN_INT, .integer = KILN_TEXT},
+                                {.type = KILN_INT, .integer = KILN_DOUBLE}};
+    const kiln_reply *rows;
+    kiln_reply *reply = NULL;
+    kiln_field field;
+    ftk_status rc =
+        sink__key_fetch(sink, SINK_DECLARATIONS, load_text(sink->name), &replicas->packet);
+
+    if (rc != FTK_OK)
+        return rc == FTK_NOTFOUND ? FTK_OK : rc;
+    if (sink->sql_settings != NULL)
+        return FTK_FAIL(FTK_VERSION, "the leader runs an earlier release, whose loads ignore the "
+                                     "settings of PRAGMA; upgrade the nodes");
+    replicas->is_table = true;
+    FTK_TRY(kiln_client_sql(sink->client, text, values, 5, &sink->call, &reply));
+    FTK_TRY(load_array_check(reply, 1));
+    if ((rows = client_reply_find(reply->elements, "rows")) == NULL)
+        FTK_TRY(utils_packet_malformed());
+    for (const kiln_reply *row = rows->elements; row < rows->elements + rows->count; row++) {
+        FTK_TRY(load_array_check(row, 2));
+        FTK_TRY(kiln_container_field_find(sink->txn, OWN, row->elements[0].data, &field, NULL));
+        FTK_TRY(affinity_set(replicas, field, (uint8_t)row->elements[1].integer));
+    }
+out:
+    kiln_client_reply_free(reply);
+    return rc;
+}
+
 static ftk_status
 mirror_fill(struct replicas *replicas)
 {
@@ -299,6 +346,8 @@ mirror_fill(struct replicas *replicas)
     FTK_TRY(schema_define(&description));
     sink->target.container = description.exists ? OWN : 0;
     FTK_TRY(sink__changes_take(&replicas->known, sink, NULL, NULL));
+    if (description.exists && !replicas->is_current)
+        FTK_TRY(old_table_learn(replicas));
     if (sink->count > 0)
         rc = sink__arrow_fetch(sink);
 out:
@@ -337,21 +386,24 @@ field_write(void *context, const struct sink_change *change)
     const kiln_field_info *info = change->field;
     const bool is_old = !replicas->is_current, widens = is_old && change->is_retyped;
     const bool is_inferred = (info->flags & KILN_FIELD_INFERRED) != 0 &&
-                             !(is_old && (change->column.flags & KILN_COLUMN_DECLARED) != 0);
+                             !(is_old && (change->named.column.flags & KILN_COLUMN_DECLARED) != 0);
 
+    if (widens && change->type != KILN_ANY && !is_inferred)
+        return sink__conversion_refuse(info->name);
     ftk_buffer_u32(&replicas->packet, info->field);
     ftk_buffer_u8(&replicas->packet, widens   ? KILN_ANY
                                      : is_old ? (uint8_t)change->type
-                                              : change->column.base);
+                                              : change->named.column.base);
     ftk_buffer_u8(&replicas->packet,
                   (uint8_t)((change->is_new || widens ? UTILS_FIELD_CHANGED : 0) |
                             (info->container != 0 ? UTILS_FIELD_LOCAL : 0) |
-                            (is_inferred ? UTILS_FIELD_INFERRED : 0)));
+                            (is_inferred ? UTILS_FIELD_INFERRED : 0) |
+                            (is_old ? 0 : UTILS_FIELD_LISTED)));
     ftk_buffer_add(&replicas->packet, info->name, strlen(info->name));
     if (!is_old)
-        utils_packet_type_note(&replicas->types, info->field, change->column.base);
+        utils_packet_type_note(&replicas->types, info->field, change->named.column.base);
     if (change->is_listed && !is_old)
-        schema_named_write(&replicas->named, &change->column, info->name);
+        schema_named_write(&replicas->named, change->named);
     return packet_write(replicas, UTILS_PACKET_FIELD);
 }
 
@@ -391,7 +443,7 @@ shipment_prepare(struct replicas *replicas)
     FTK_ASSERT(replicas->named.size == 0 || replicas->bodies.size == 0); /* fields came between */
     if (replicas->named.size > 0 || replicas->named.failed)
         FTK_TRY(utils_packet_write(replicas->shipment, UTILS_PACKET_COLUMNS, &replicas->named));
-    if (replicas->is_table && replicas->given_fits != sink->target.fits) {
+    if (replicas->is_table && replicas->is_current && replicas->given_fits != sink->target.fits) {
         replicas->given_fits = sink->target.fits;
         ftk_buffer_u8(&replicas->packet, sink->target.is_lenient);
         ftk_buffer_add(&replicas->packet, sink->target.given.bytes, sink->target.given.size);
@@ -419,7 +471,8 @@ affinity_of(void *context, kiln_field field)
 {
     const struct replicas *replicas = ((const struct load_sink *)context)->state;
 
-    return field < replicas->affinities.size ? replicas->affinities.bytes[field] : 0;
+    return field < replicas->affinities.size ? replicas->affinities.bytes[field] & AFFINITY_MASK
+                                             : 0;
 }
 
 static ftk_status
@@ -430,10 +483,30 @@ replicas_start(struct load_sink *sink)
     sink->target.is_table = replicas->is_table;
     sink->target.affinity = affinity_of;
     sink->wants_lines = replicas->is_current;
-    if (sink->sql_settings != NULL && !replicas->is_current)
-        return FTK_FAIL(FTK_VERSION, "the leader runs an earlier release, whose loads ignore the "
-                                     "settings of PRAGMA; upgrade the nodes");
     return FTK_OK;
+}
+
+/* A leader of 0.3.0 gives a column its DEFAULT, unless the record has a null for it. */
+static ftk_status
+nulls_add(struct replicas *replicas)
+{
+    const struct load_target *target = &replicas->sink->target;
+    const unsigned mask = HAS_DEFAULT | (target->is_lenient ? IS_NOT_NULL : 0);
+
+    for (size_t at = 0; at < target->given.size; at += sizeof(kiln_field)) {
+        const kiln_item null = {.field = ftk_get_le32(target->given.bytes + at),
+                                .type = KILN_MARK,
+                                .integer = KILN_MARK_NULL};
+        const kiln_item *items = (const void *)replicas->items.bytes;
+        bool lacks = null.field < replicas->affinities.size &&
+                     (replicas->affinities.bytes[null.field] & mask) == HAS_DEFAULT;
+
+        for (size_t i = 0; lacks && i < replicas->items.size / sizeof(null); i++)
+            lacks = items[i].field != null.field || items[i].depth > 0;
+        if (lacks)
+            ftk_buffer_add(&replicas->items, &null, sizeof(null));
+    }
+    return ftk_buffer_status(&replicas->items);
 }
 
 static ftk_status
@@ -453,6 +526,8 @@ record_write(struct replicas *replicas, const kiln_record *record, uint64_t id, 
         return packet->size >= BODIES_BYTES ? bodies_write(replicas) : ftk_buffer_status(packet);
     }
     FTK_TRY(load_items_take(record, &replicas->items));
+    if (!replicas->is_current)
+        FTK_TRY(nulls_add(replicas));
     batch_sql_items_write((const void *)replicas->items.bytes,
                           replicas->items.size / sizeof(kiln_item), packet);
     rc = packet_write(replicas, UTILS_PACKET_RECORD);
@@ -540,24 +615,14 @@ replicas_place(struct load_sink *sink, const struct load_place *place)
 static ftk_status
 replicas_witnesses(struct load_sink *sink, kiln_slice mark, struct ftk_buffer *values)
 {
-    kiln_client_batch *batch = NULL;
-    kiln_reply *reply = NULL;
     ftk_status rc;
 
     ftk_buffer_u8(values, UTILS_WITNESS_PREFIX);
     ftk_buffer_add(values, mark.data, mark.size);
     FTK_TRY(ftk_buffer_status(values));
-    FTK_TRY(kiln_client_batch_new(&batch));
-    FTK_TRY(kiln_client_batch_key_get(batch, LOAD_MARKS, values->bytes, values->size));
-    FTK_TRY(kiln_client_transact(sink->client, batch, &sink->call, &reply));
-    FTK_TRY(load_array_check(reply, 1));
-    ftk_buffer_clear(values);
-    ftk_buffer_add(values, reply->elements->data, reply->elements->size);
-    rc = ftk_buffer_status(values);
+    rc = sink__key_fetch(sink, LOAD_MARKS, ftk_buffer_span(values), values);
 out:
-    kiln_client_reply_free(reply);
-    kiln_client_batch_free(batch);
-    return rc;
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
 }
 
 static void

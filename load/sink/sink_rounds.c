@@ -213,8 +213,7 @@ round_send(void *context)
     bool split;
     ftk_status rc = round_try(rounds, &split);
 
-    if (rc == FTK_INVALID && !rounds->lacks_witnesses &&
-        strstr(ftk_error_last()->text, "KEYWITNESS") != NULL) {
+    if (rc == FTK_INVALID && !split && !rounds->lacks_witnesses) { /* any other cause recurs */
         rounds->lacks_witnesses = true;
         rc = round_try(rounds, &split);
     }

@@ -133,8 +133,8 @@ out:
 
 struct alter {
     struct sink_partitions *partitions;
-    struct ftk_buffer named, widened;   /* named columns; in the second, each new type is any */
-    struct ftk_buffer retyped, guessed; /* kiln_field */
+    struct ftk_buffer named, retyped; /* named columns: all, and those with a new type */
+    struct ftk_buffer guessed;        /* kiln_field */
 };
 
 static ftk_status
@@ -142,20 +142,17 @@ change_note(void *context, const struct sink_change *change)
 {
     const bool is_inferred = (change->field->flags & KILN_FIELD_INFERRED) != 0;
     struct alter *alter = context;
-    kiln_column_info column = change->column;
+    struct schema_named named = change->named;
 
     if (!change->is_listed)
         return FTK_OK;
-    column.flags |= is_inferred ? SCHEMA_NAMED_INFERRED : 0;
-    schema_named_write(&alter->named, &column, change->field->name);
-    if (change->is_retyped && (column.flags & KILN_COLUMN_DECLARED) == 0)
-        column.type = KILN_ANY;
-    schema_named_write(&alter->widened, &column, change->field->name);
-    if (change->is_retyped || (change->is_new && change->type != column.base))
-        ftk_buffer_u32(&alter->retyped, column.field);
-    if (change->is_new && is_inferred && (column.flags & KILN_COLUMN_DECLARED) == 0)
-        ftk_buffer_u32(&alter->guessed, column.field);
-    alter->named.failed |= alter->widened.failed || alter->retyped.failed || alter->guessed.failed;
+    named.column.flags |= is_inferred ? SCHEMA_NAMED_INFERRED : 0;
+    schema_named_write(&alter->named, named);
+    if (change->type != named.former_type)
+        schema_named_write(&alter->retyped, named);
+    if (change->is_new && is_inferred && (named.column.flags & KILN_COLUMN_DECLARED) == 0)
+        ftk_buffer_u32(&alter->guessed, named.column.field);
+    alter->named.failed |= alter->retyped.failed || alter->guessed.failed;
     return ftk_buffer_status(&alter->named);
 }
 
@@ -168,6 +165,38 @@ alter_try(struct sink_partitions *partitions, struct ftk_span named)
     if (rc == FTK_OK && named.size > 0)
         load_sender_list(to, partitions->sink->name, named);
     return rc == FTK_OK ? load_sender_alter(to, named.size > 0) : rc;
+}
+
+/* Some partition cannot convert some column.  Only such columns become any.  Each attempt has
+ * all columns, to keep their order. */
+static ftk_status
+alter_singly(const struct alter *alter)
+{
+    struct ftk_reader retyped = {.left = ftk_buffer_span(&alter->retyped)};
+    struct ftk_buffer bytes = {0};
+    struct schema_named one, each;
+    ftk_status rc = FTK_OK;
+
+    while (rc == FTK_CONSTRAINT || schema_named_read(&retyped, &one)) {
+        struct ftk_reader all = {.left = ftk_buffer_span(&alter->named)};
+
+        for (ftk_buffer_clear(&bytes); schema_named_read(&all, &each);) {
+            if (strcmp(each.name, one.name) == 0)
+                each = one;
+            else if (each.column.type != each.former_type)
+                each.column.type = 0;
+            schema_named_write(&bytes, each);
+        }
+        FTK_TRY(ftk_buffer_status(&bytes));
+        rc = alter_try(alter->partitions, ftk_buffer_span(&bytes));
+        if (rc != FTK_CONSTRAINT || one.column.type == KILN_ANY ||
+            (one.column.flags & KILN_COLUMN_DECLARED) != 0)
+            FTK_TRY(utils_error_at(rc, "column '%.64s'", one.name));
+        one.column.type = KILN_ANY;
+    }
+out:
+    ftk_buffer_release(&bytes);
+    return rc;
 }
 
 static ftk_status
@@ -183,18 +212,24 @@ action_send(struct sink_partitions *partitions, const char *action, uint32_t num
 
 /* COLUMNS changes nothing, and only a node that has WIDEN accepts it. */
 static ftk_status
-field_widen(struct sink_partitions *partitions, kiln_field field)
+field_widen(struct sink_partitions *partitions, const struct schema_named *named)
 {
-    char name[KILN_NAME_MAX + 1] = "";
-    ftk_status rc = action_send(partitions, "COLUMNS", 0);
+    const struct load_sink *sink = partitions->sink;
+    kiln_field field;
+    ftk_status rc;
 
+    if ((named->column.flags & KILN_COLUMN_DECLARED) != 0 && named->column.type != KILN_ANY)
+        return sink__conversion_refuse(named->name);
+    FTK_TRY(
+        kiln_container_field_find(sink->txn, sink->target.container, named->name, &field, NULL));
+    rc = action_send(partitions, "COLUMNS", 0);
     if (rc == FTK_INVALID)
         rc = FTK_FAIL(FTK_VERSION, "the cluster's leader runs an earlier release; upgrade it");
     if (rc == FTK_OK)
         rc = action_send(partitions, "WIDEN",
                          client_mirror_field_number(&partitions->to.copy, field));
-    (void)kiln_field_name(partitions->sink->txn, field, name, sizeof(name));
-    return utils_error_at(rc, "cannot widen field '%.64s'", name);
+out:
+    return utils_error_at(rc, "cannot widen field '%.64s'", named->name);
 }
 
 static ftk_status
@@ -203,12 +238,13 @@ alter_without_lists(const struct alter *alter)
     struct load_sender *to = &alter->partitions->to;
     struct sink_ledger ledger = {0};
     char key[LOAD_NUMBER_BYTES];
+    struct ftk_reader retyped = {.left = ftk_buffer_span(&alter->retyped)};
     uint8_t value[4];
     ftk_status rc;
 
     FTK_TRY(alter_try(alter->partitions, (struct ftk_span){0}));
-    for (size_t at = 0; at < alter->retyped.size; at += sizeof(kiln_field))
-        FTK_TRY(field_widen(alter->partitions, ftk_get_le32(alter->retyped.bytes + at)));
+    for (struct schema_named named; schema_named_read(&retyped, &named);)
+        FTK_TRY(field_widen(alter->partitions, &named));
     FTK_TRY(sink__ledger_open(&ledger, to->client, &to->options));
     for (size_t i = 1; i * sizeof(kiln_field) <= alter->guessed.size; i++) {
         const kiln_field field = ftk_get_le32(alter->guessed.bytes + (i - 1) * sizeof(field));
@@ -244,16 +280,24 @@ sink__schema_send(struct sink_partitions *partitions)
     if (!partitions->lacks_lists)
         rc = alter_try(partitions, ftk_buffer_span(&alter.named));
     if (rc == FTK_CONSTRAINT && alter.retyped.size > 0)
-        rc = alter_try(partitions, ftk_buffer_span(&alter.widened));
-    if (rc == FTK_VERSION || rc == FTK_INVALID)
-        partitions->lacks_lists = true;
+        rc = alter_singly(&alter);
+    if (rc == FTK_INVALID) { /* a leader that knows lists accepts an empty one */
+        const struct ftk_error refusal = *ftk_error_last();
+
+        load_sender_list(to, "", load_text(""));
+        partitions->lacks_lists = load_sender_alter(to, true) == FTK_INVALID;
+        ftk_error_set(&refusal);
+    }
+    partitions->lacks_lists |= rc == FTK_VERSION;
     if (partitions->lacks_lists)
         rc = alter_without_lists(&alter);
+    if (rc == FTK_EXISTS)
+        rc = FTK_FAIL(rc, "%.160s; if another writer has changed the columns, repeat the load",
+                      ftk_error_last()->text);
 out:
     to->options.timeout_ms = timeout_ms;
     partitions->is_settled |= rc != FTK_OK; /* the database lacks what is now taken as known */
     ftk_buffer_release(&alter.named);
-    ftk_buffer_release(&alter.widened);
     ftk_buffer_release(&alter.retyped);
     ftk_buffer_release(&alter.guessed);
     return rc;

@@ -251,6 +251,19 @@ column_loads() {
         must "$kiln" record load "$db" early one.csv
         must "$kiln" record load "$db" early two.csv
         says '"v":3.5}' "$kiln" sql "$db" 'SELECT sum(n) v FROM early' || fail "$db: the old node"
+        says 'cannot convert' "$kiln" record load "$db" early one.csv --type day:text || fail "$db: --type"
+        must "$kiln" sql "$db" 'CREATE TABLE nulls(n INT, day DATE, none INT DEFAULT 7, absent DEFAULT 8)'
+        must "$kiln" record load "$db" nulls one.csv
+        [ -z "${ARROW_PREFIX:-}" ] || must env KILN_LIBRARY="$KILN_BUILD/lib/libkiln.so" \
+            PYTHONPATH="$KILN_SRC/bindings/python" "$ARROW_PREFIX/bin/python" -c 'if True:
+            import datetime, kiln, pyarrow as pa, sys, unittest
+            with kiln.connect(sys.argv[1]) as db:
+                db.load("nulls", pa.table({"N": [1], "day": [datetime.date(2025, 1, 30)], "none": [None]}))
+                unittest.TestCase().assertRaises(kiln.Error, db.load, "nulls", pa.table({"n": [1.5]}))
+                db.sql("PRAGMA foreign_keys = ON")
+                db.load("frames", pa.table({"x": [1]}))' "$db"
+        must diff <("$kiln" sql "$db" 'SELECT DISTINCT * FROM nulls') \
+            - <<<'{"n":1,"day":"2025-01-30","none":null,"absent":8}'
     done
     node_stop 0
     node_start 0
@@ -265,6 +278,9 @@ column_loads() {
                 (SELECT count(*) FROM late WHERE day = '2025-01-30') b,
                 (SELECT sum(n) FROM late) c, (SELECT sum(n) FROM early) d" || fail "$db: $client"
         done
+        must "$old/build/bin/kiln" record load "$db" orders orders.csv
+        says '"a":2' "$kiln" sql "$db" "SELECT count(*) a FROM orders WHERE day = '2025-01-30'" ||
+            fail "$db: the old client's dates"
         says '"none":null' "$kiln" sql "$db" 'SELECT * FROM late WHERE n = 1' || fail "$db: columns"
     done
     must "$kiln" cluster create "$(address 0)" copy --partitions 2 --copies 1

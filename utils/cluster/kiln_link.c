@@ -319,6 +319,9 @@ load_run(const struct utils_call *call, struct utils_link *link, const char *add
                                      .patience_ms = patience_of(call),
                                      .creates_database = creates_database(call)};
     bool is_served = false;
+
+    if (!needs_writer(call, link) && !utils_given(call, UTILS_DRY_RUN))
+        return utils_complain(call, "the shell or its transaction is read-only");
     const int result = utils_record_load_remote(call, &route, &is_served);
 
     return is_served ? served_run(call, link, address) : result;

@@ -18,8 +18,6 @@
 #include "utils/base/kiln_terminal.h"
 #include "utils/formats/kiln_columnar.h"
 
-enum { FIELDS_MAX = 1 << 20 };
-
 struct receiver {
     const struct utils_call *call;
     struct utils_session session;
@@ -31,8 +29,10 @@ struct receiver {
      * client's number: the database's number. */
     struct ftk_buffer fields;
     struct ftk_buffer types; /* of a shipment's fields */
-    bool renumbers;          /* one of those has another number here, or none */
-    char file[128];          /* of the next record, or its end */
+    bool renumbers;          /* one of those has another number or type here */
+    bool has_lists;          /* the client names the types of its columns */
+    struct schema_types cached;
+    char file[128]; /* of the next record, or its end */
     char unit[16];
     uint64_t row;
     bool is_own;       /* in a description: the columns at hand are the container's */
@@ -43,7 +43,7 @@ struct receiver {
 static uint32_t *
 word_of(struct receiver *receiver, uint32_t field)
 {
-    while (field < FIELDS_MAX && !receiver->fields.failed &&
+    while (field < UTILS_FIELDS_MAX && !receiver->fields.failed &&
            receiver->fields.size / sizeof(uint32_t) <= field)
         ftk_buffer_u32(&receiver->fields, 0);
     return field < receiver->fields.size / sizeof(uint32_t)
@@ -206,25 +206,58 @@ field_store(struct receiver *receiver, struct ftk_reader *reader)
     const uint8_t flags = ftk_reader_u8(reader);
     const char *name = (const char *)reader->left.bytes;
     kiln_txn *txn = receiver->session.txn;
-    ftk_status rc;
+    kiln_type stored;
+    ftk_status rc = FTK_OK;
 
     if (reader->failed || number == NULL || given == 0 || type > KILN_ANY)
         return utils_packet_malformed();
-    if ((flags & UTILS_FIELD_CHANGED) != 0) {
-        FTK_TRY(kiln_container_field_define(
+    const bool infers = (flags & UTILS_FIELD_INFERRED) != 0;
+
+    receiver->has_lists = (flags & UTILS_FIELD_LISTED) != 0;
+    if ((flags & UTILS_FIELD_CHANGED) != 0)
+        rc = kiln_container_field_define(
             txn, receiver->container, name, type,
-            ((flags & UTILS_FIELD_INFERRED) != 0 ? KILN_FIELD_INFERRED | KILN_FIELD_WIDEN
-             : type == KILN_ANY                  ? KILN_FIELD_WIDEN
-                                                 : 0) |
+            (infers ? KILN_FIELD_INFERRED : 0) |
+                (type == KILN_ANY || (infers && !receiver->has_lists) ? KILN_FIELD_WIDEN : 0) |
                 ((flags & UTILS_FIELD_LOCAL) != 0 ? KILN_FIELD_LOCAL : 0),
-            number));
-    } else {
-        rc = kiln_container_field_find(txn, receiver->container, name, number, NULL);
-        FTK_TRY(rc == FTK_NOTFOUND ? FTK_OK : rc); /* it was dropped, and may not be needed */
-    }
-    receiver->renumbers |= *number != given;
+            number);
+    FTK_TRY(rc == FTK_EXISTS && receiver->has_lists ? FTK_OK : rc); /* another load was first */
+    rc = kiln_container_field_find(txn, receiver->container, name, number, &stored);
+    FTK_TRY(rc == FTK_NOTFOUND ? FTK_OK : rc); /* it was dropped, and may not be needed */
+    receiver->renumbers |= *number != given || (stored != type && stored != KILN_ANY);
     utils_packet_type_note(&receiver->types, given, (uint8_t)type);
     rc = ftk_buffer_status(&receiver->types);
+out:
+    return rc;
+}
+
+/* Convert the stored values, as load_fit would have done if the mirror had them. */
+static ftk_status
+column_convert(struct receiver *receiver, struct schema_named *named)
+{
+    const kiln_container container = receiver->container;
+    kiln_column_info *column = &named->column, stored;
+    kiln_txn *txn = receiver->session.txn;
+    ftk_status rc;
+
+    FTK_TRY(kiln_container_field_find(txn, container, named->name, &column->field, NULL));
+    FTK_TRY(kiln_column_describe(txn, container, column->field, &stored));
+    if ((stored.flags & KILN_COLUMN_USED) != 0)
+        FTK_TRY(schema_named_merge(named, stored));
+    if (column->type == 0 || column->type == stored.type)
+        goto out;
+    kiln_column_info step = {column->field, .type = column->type,
+                             .flags = column->flags & KILN_COLUMN_DECLARED};
+
+    receiver->renumbers |= step.type != KILN_ANY;
+    if (step.type == KILN_ANY && step.flags == 0 && stored.origin == KILN_ORIGIN_LITERAL)
+        step.type = KILN_TEXT; /* among other types, a string is no date */
+    rc = kiln_columns_set(txn, container, &step, 1);
+    if (rc == FTK_CONSTRAINT && step.flags == 0) {
+        column->type = KILN_ANY;
+        rc = FTK_OK;
+    }
+    rc = utils_error_at(rc, "column '%.64s'", named->name);
 out:
     return rc;
 }
@@ -233,19 +266,18 @@ static ftk_status
 columns_store(struct receiver *receiver, struct ftk_reader *reader)
 {
     struct ftk_buffer *columns = &receiver->items;
-    kiln_txn *txn = receiver->session.txn;
-    kiln_column_info column;
-    const char *name;
+    struct schema_named named;
     ftk_status rc;
 
     ftk_buffer_clear(columns);
-    while ((name = schema_named_read(reader, &column)) != NULL) {
-        FTK_TRY(kiln_container_field_find(txn, receiver->container, name, &column.field, NULL));
-        ftk_buffer_add(columns, &column, sizeof(column));
+    memset(receiver->cached.slots, 0, sizeof(receiver->cached.slots));
+    while (schema_named_read(reader, &named)) {
+        FTK_TRY(column_convert(receiver, &named));
+        ftk_buffer_add(columns, &named.column, sizeof(named.column));
     }
     FTK_TRY(reader->failed ? utils_packet_malformed() : ftk_buffer_status(columns));
-    rc = load_columns_force(txn, receiver->container, (void *)columns->bytes,
-                            columns->size / sizeof(column));
+    rc = kiln_columns_set(receiver->session.txn, receiver->container, (void *)columns->bytes,
+                          columns->size / sizeof(named.column));
 out:
     return rc;
 }
@@ -265,7 +297,7 @@ given_store(struct receiver *receiver, struct ftk_reader *reader)
     return reader->failed ? utils_packet_malformed() : ftk_buffer_status(&target->given);
 }
 
-/* From receiver->items to receiver->record, with the database's numbers. */
+/* From receiver->items to receiver->record, with the database's numbers and types. */
 static ftk_status
 record_renumber(struct receiver *receiver)
 {
@@ -280,6 +312,10 @@ record_renumber(struct receiver *receiver)
             return FTK_FAIL(FTK_NOTFOUND, "one of its fields was dropped during the load");
         item->field = numbers[item->field];
     }
+    if (receiver->has_lists && !receiver->sink.target.is_table &&
+        schema_items_fit(receiver->session.txn, receiver->container, &receiver->cached, items,
+                         count) != FTK_OK)
+        return FTK_CONSTRAINT;
     kiln_record_clear(receiver->record);
     return count > 0 ? kiln_record_append(receiver->record, items, count) : FTK_OK;
 }
@@ -471,7 +507,7 @@ static int
 receiver_run(const struct utils_call *call)
 {
     const bool stores = call->command == &load_store_command;
-    struct receiver receiver = {.call = call, .unit = "record"};
+    struct receiver receiver = {.call = call, .cached.fits_all = true, .unit = "record"};
     int result = utils_begin_database(call, stores ? KILN_WRITE : KILN_READ, &receiver.session);
     ftk_status rc;
 

@@ -199,8 +199,8 @@ mirror__field_declare(struct mirror *mirror, kiln_txn *txn)
         LOAD_ADD(&mirror->to, load_text("KEYDELETE"), load_text(UTILS_LOADS), load_text(key));
         FTK_TRY(load_sender_split(&mirror->to, &reply));
         if (partition_column_of(schema, 0, field->number) != NULL)
-            schema_named_write(&named, &(kiln_column_info){.flags = SCHEMA_NAMED_DEFINED},
-                               field->name);
+            schema_named_write(&named, (struct schema_named){.column.flags = SCHEMA_NAMED_DEFINED,
+                                                             .name = field->name});
     }
     FTK_TRY(ftk_buffer_status(&named));
     if (named.size > 0)
@@ -226,7 +226,7 @@ column_write(void *context, const kiln_column_info *given)
     column.flags |= is_inferred ? SCHEMA_NAMED_INFERRED : 0;
     column.flags |= column.parent == 0 && column.first_id != 0 ? SCHEMA_NAMED_BROUGHT : 0;
     if (is_inferred || column.type != column.base || column.parent == 0)
-        schema_named_write(&alter->named, &column, info.name);
+        schema_named_write(&alter->named, (struct schema_named){column, .name = info.name});
     return rc;
 }
 

@@ -1,0 +1,119 @@
+#!/bin/bash
+# SPDX-License-Identifier: Apache-2.0
+# The columns of loads in a cluster: concurrent loads, conversions that fail, splits and copies.
+set -u
+# shellcheck source=/dev/null
+. "$(dirname "$(realpath "$0")")/support/nodes.sh"
+kiln=$KILN_BUILD/bin/kiln
+node_start 0 --new
+at=kiln://$(address 0)
+faults=0 files=0
+
+fault() { echo "FAULT: $db: $*: $(cat out.log)" && faults=1; }
+run() { "$kiln" "$@" >out.log 2>&1 || fault "kiln $*"; }
+refused() { { ! "$kiln" "${@:2}" >out.log 2>&1 && has_logged out "$1"; } || fault "not '$1': ${*:2}"; }
+rows() { printf '%s\n' "$@" >"$((++files)).txt" && file=$files.txt; }
+load() { rows "${@:2}" && run record load "$db" "$1" "$file"; } # CONTAINER LINE...
+gives() {                                                       # SQL ROWS
+    run sql "$db" "$1" --csv
+    [ "$(tail -n +2 out.log | tr -d '\r' | paste -sd ' ')" = "$2" ] || fault "$1: not $2"
+}
+has_a_record() { [ "$("$kiln" count "$db" "$1" 2>&1)" = 1 ]; }
+
+# overtaken NAME FIRST OTHER LAST OPTION... -- another load stores OTHER between two batches
+overtaken() {
+    mkfifo pipe
+    "$kiln" record load "$db" "$1" - --csv --batch 1 <pipe >slow.log 2>&1 &
+    exec 3>pipe
+    printf '%s\n' "$1" "$2" >&3
+    soon has_a_record "$1"
+    rows "$1" "$3" && run record load "$db" "$1" "$file" "${@:5}"
+    pipe_end "$4"
+}
+# outdated NAME OTHER LAST -- another load stores OTHER after a load has read the columns
+outdated() {
+    mkfifo pipe
+    "$kiln" record load "$db" "$1" pipe >slow.log 2>&1 &
+    exec 3>pipe
+    load "$1" "$1" "$2"
+    pipe_end "$1" "$3"
+}
+pipe_end() {
+    printf '%s\n' "$@" >&3
+    exec 3>&-
+    rm pipe
+    wait $! || has_logged slow 'another writer has changed' || fault "$(cat slow.log)"
+}
+
+db=$at
+for name in parts imported; do run cluster create "$(address 0)" $name --partitions 2 --copies 1; done
+for db in "$at/whole" "$at/parts"; do
+    overtaken a 1 2.5 3
+    gives 'SELECT a, typeof(a) FROM a ORDER BY a' '1,real 2.5,real 3,real'
+    overtaken b 1 2.5 3.5
+    gives 'SELECT sum(b) FROM b' 7
+    overtaken c 2025-01-30 unknown 2025-01-30 --type c:text
+    gives 'SELECT c FROM c ORDER BY c' '2025-01-30 00:00:00 unknown'
+    overtaken d 1 x 2.5 --type d:text
+    gives 'SELECT d, typeof(d) FROM d ORDER BY d' '1,text x,text'
+    load f f 1 && outdated f 2.5 3
+    gives 'SELECT sum(f), min(typeof(f)) FROM f' 6.5,real
+    outdated g 1 2
+    gives 'SELECT sum(g) FROM g' 3
+    outdated h 2025-01-30 unknown
+    gives "SELECT count(*) FROM h WHERE h = '2025-01-30'" 1
+    load i i 1 && outdated i x 2.5
+    gives 'SELECT i, typeof(i) FROM i ORDER BY i' '1,text x,text'
+    load e e 2025-01-30 && outdated e '2025-01-31 00:00:00' unknown
+    gives 'SELECT e FROM e ORDER BY e' '2025-01-30 00:00:00 2025-01-31 00:00:00'
+
+    # One value prevents the conversion of one column.
+    load orders day,none 2025-01-30,
+    load returns big,day 9007199254740993,2025-01-30
+    load returns big,day 0.5,unknown
+    gives "SELECT big FROM returns WHERE day = '2025-01-30'" 9007199254740993
+
+    load typed k 1
+    rows code 7 && run record load "$db" typed "$file" --type code:int
+    run record put "$db" orders '{"extra":1}' --create
+    refused read shell "$db" --read-only <<<"record load typed $file"
+    gives 'SELECT count(*) FROM typed' 2
+done
+
+db=$at/whole
+outdated j 2.5 1
+gives 'SELECT sum(j), min(typeof(j)) FROM j' 3.5,real
+load strings '{"seen":"2025-01-30"}'
+load strings '{"seen":5}'
+gives 'SELECT seen FROM strings' '2025-01-30 5'
+
+db=$at/parts
+ask 0 KILN.DB ALTER parts FIELD day datetime >out.log
+grep -qx '[0-9]\+' out.log || fault "a program defines its field again"
+
+# A refused load changes no column, so its remedy works.
+load codes since,serial 2025-01-30,1
+run index define "$db" one codes serial --unique
+rows since,serial unknown,1.5 && refused 'drop the index' record load "$db" codes "$file"
+run index drop "$db" one
+run record load "$db" codes "$file"
+gives 'SELECT since FROM codes ORDER BY serial' '2025-01-30 unknown'
+
+run backup "$db" backup
+run restore "$at/restored" backup
+"$kiln" export "$db" >exported || fault export
+run import "$at/imported" exported
+run import directory exported --create
+for part in 0 1; do
+    soon "$kiln" cluster split "$(address 0)" parts.$part >split.log 2>&1
+    soon "$kiln" stat "$db.$((part + 2))" >split.log 2>&1
+done
+for db in "$at"/{parts,restored,imported} directory; do
+    gives "SELECT * FROM returns WHERE day = '2025-01-30'" 9007199254740993,2025-01-30
+    run sql "$db" "SELECT * FROM orders WHERE day = '2025-01-30'"
+    for name in none extra; do has_logged out "\"$name\":null" || fault "orders lacks $name"; done
+    rows code x && refused code record load "$db" typed "$file"
+    load orders day,none unknown,1
+    gives 'SELECT day, typeof(none) FROM orders ORDER BY day' ',null 2025-01-30,null unknown,integer'
+done
+[ $faults -eq 0 ]
