@@ -65,8 +65,6 @@ ftk_status utils_mirror_id_last(struct utils_mirror *mirror, const char *contain
 /* Queue a key.  The session's next commit waits until all have committed. */
 ftk_status utils_mirror_key_load(struct utils_mirror *mirror, const char *collection,
                                  kiln_slice key, kiln_slice value);
-/* True if a request has failed.  The last error then concerns some earlier item. */
-bool utils_mirror_load_failed(const struct utils_mirror *mirror);
 /* After an error, commit the queued items if possible.  The first *committed_out items have taken
  * effect.  Returns the number of further items, any of which may have.  It keeps the last error. */
 uint64_t utils_mirror_load_settle(struct utils_mirror *mirror, uint64_t *committed_out);

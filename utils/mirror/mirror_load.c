@@ -14,12 +14,6 @@ utils_mirror_load_settle(struct utils_mirror *base, uint64_t *committed_out)
     return to->queued - to->committed;
 }
 
-bool
-utils_mirror_load_failed(const struct utils_mirror *base)
-{
-    return base != NULL && mirror__of_const(base)->to.failed;
-}
-
 /* A load of nothing still creates its collection. */
 ftk_status
 mirror__load_send(struct mirror *mirror, kiln_txn *txn)
