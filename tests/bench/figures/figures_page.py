@@ -103,8 +103,9 @@ def headline_cells(head: Cells, row: Cells) -> tuple[Cells, Bars]:
     if "records/s" in head:  # gigatest runs alone
         return [row[head.index("records/s")], "", ""], []
     if "geometric mean" in head:
-        return [f"loses {row[2]} cells", "the fastest in each cell", row[1]], []
-    bars = [(engine, from_short(cell), cell) for engine, cell in zip(head[1:], row[1:-1])]
+        return [f"loses {row[2]} cells", "the fastest in each cell", row[head.index("median")]], []
+    bars = [(engine.strip("`"), from_short(cell), cell)
+            for engine, cell in zip(head[1:], row[1:-1])]
     best = (min if is_amount(row[1]) else max)(value for _, value, _ in bars[1:])
     peers = [bar for bar in bars[1:] if bar[1] == best]
     return [row[1], f"{peers[0][2]} ({', '.join(peer[0] for peer in peers)})", row[-1]], bars

@@ -241,7 +241,7 @@ SECTIONS = {
             for name, title in (("select", "SELECT"), ("insert", "INSERT"),
                                 ("select-idle", "SELECT, with an idle process"),
                                 ("insert-idle", "INSERT, with an idle process"),
-                                ("select-held", "SELECT, with an idle connection"))}}),
+                                ("select-held", "SELECT, with an idle connection"))}}, rounds=3),
     "node": Section(
         ["tests/bench/node/nodebench.sh"],
         {**{f"{title}, for each second of CPU time|kiln|better-sqlite3|lead": {
@@ -483,19 +483,14 @@ class Headline(NamedTuple):
 
 
 HEADLINE = [
-    Headline("YCSB in the cache, geometric mean", "ycsb", "in the cache"),
-    Headline("YCSB at ten times the cache, geometric mean", "ycsb", "at ten times the cache"),
-    Headline("TPC-C from Python, transactions/s", "tpcc", "one process"),
-    Headline("TPC-H, queries for each second of CPU time", "sql", "TPC-H"),
     Headline("two billion indexed records in random order, records/s", "billions-random", "random"),
-    Headline("ascending load, keys/s", "peers", "ascending load"),
-    Headline("random load, keys/s", "peers", "random load"),
-    Headline("random gets/s, 1 thread", "peers", "random gets/s, 1"),
-    Headline("size after the random load", "peers", "size after"),
+    Headline("random load beyond the cache, keys/s", "loads", "settled random load, against"),
     Headline("durable commits/s, 1 thread", "commits", "durable commits/s, 1"),
     Headline("durable commits/s, 8 threads", "commits", "durable commits/s, 8"),
-    Headline("beyond the cache: random load, keys/s, against RocksDB's bulk-load recipe", "loads",
-             "settled random load, against"),
-    Headline("beyond the cache: deletes and inserts/s", "loads", "deletes and inserts"),
+    Headline("random gets/s in the cache", "peers", "random gets/s, 1"),
+    Headline("YCSB in the cache, without syncs, median", "ycsb", "in the cache"),
+    Headline("TPC-C from Python, four processes, transactions/s", "tpcc", "four processes"),
+    Headline("UPDATEs by key from Python, for each second of CPU time", "python", "UPDATE by key"),
+    Headline("TPC-C on three replicas, on loopback, transactions/s", "servers", "TPC-C with 8"),
     Headline("time to the first put after kill -9", "recovery", "time to the first put"),
 ]
