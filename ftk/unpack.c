@@ -340,16 +340,22 @@ is_listed(const char *name, const char *list)
 }
 
 enum ftk_name_kind
-ftk_name_kind(const char *name)
+ftk_name_kind(const char *name, bool is_folder)
 {
+    const bool has_value = strchr(name, '=') != NULL;
+
+    if (is_folder && has_value && name[0] != '.') /* page=index.html is data */
+        return FTK_NAME_DATA;
     if (is_listed(name, ".* _SUCCESS _metadata _common_metadata _temporary _started_* _committed_* "
                         "*.crc *_$folder$ __MACOSX"))
         return FTK_NAME_MARKER;
-    if ((name[0] == '_' && strchr(name, '=') == NULL) ||
-        is_listed(name, "README README.* CITATION CITATION.* LICEN[CS]E LICEN[CS]E.txt NOTICE "
-                        "NOTICE.txt COPYING COPYING.* CHANGELOG CHANGELOG.txt *.md *.rst *.pdf "
-                        "*.html *SUMS MD5SUMS.* SHA*SUMS.* *.md5 *.sha1 *.sha256 *.sha512 *~ *.tmp "
-                        "*.crdownload *.part *.partial Thumbs.db desktop.ini"))
+    if ((name[0] == '_' && !has_value) || is_listed(name, "*~ *.tmp *.crdownload *.part *.partial"))
+        return FTK_NAME_OTHER;
+    if (!is_folder &&
+        is_listed(name, "README README.* CITATION CITATION.* "
+                        "LICEN[CS]E LICEN[CS]E.txt NOTICE NOTICE.txt COPYING COPYING.* CHANGELOG "
+                        "CHANGELOG.txt *.md *.rst *.pdf *.html *[0-9]SUMS MD5SUMS.* SHA*SUMS* "
+                        "CHECKSUMS *.md5 *.sha1 *.sha256 *.sha512 Thumbs.db desktop.ini"))
         return FTK_NAME_OTHER;
     return FTK_NAME_DATA;
 }
@@ -404,7 +410,7 @@ path_check(struct ftk_unpacker *unpacker, const char *path, bool *data_out)
             return FTK_FAIL(FTK_INVALID, FTK_DELTA_PROBLEM "; unpack the archive, and export the "
                                                            "table or load each current file alone");
         if (strcmp(name, ".") != 0 && strcmp(name, "..") != 0)
-            kind = ftk_name_kind(name);
+            kind = ftk_name_kind(name, path[size] != 0);
     }
     if (kind == FTK_NAME_OTHER)
         left_out_add(unpacker, name);

@@ -40,7 +40,7 @@ enum ftk_name_kind {
     FTK_NAME_OTHER,  /* documentation, a checksum or a temporary file; the user gets a note */
 };
 
-enum ftk_name_kind ftk_name_kind(const char *name);
+enum ftk_name_kind ftk_name_kind(const char *name, bool is_folder);
 
 #define FTK_DELTA_LOG "_delta_log"
 #define FTK_DELTA_PROBLEM "a Delta Lake table also keeps deleted rows in its files"

@@ -39,8 +39,8 @@ void load_close(struct load *load); /* NULL is fine */
 
 /* ---- after success ---- */
 
-uint64_t load_count(
-    const struct load *load); /* of the records that this run has stored or checked */
+/* The records that this run has stored or checked. */
+uint64_t load_count(const struct load *load);
 /* Write what is left of the report, and the notes. */
 void load_report_show(struct load *load);
 void load_notes_show(struct load *load);

@@ -14,6 +14,8 @@
  *
  * A record with another hash counts as updated while the count and the highest id are the same.
  */
+#include <inttypes.h>
+
 #include "engine/records/store/records_loader.h"
 #include "kiln_ranges.h"
 #include "load/load_internal.h"
@@ -111,11 +113,13 @@ load__extent_check(struct load *load, const struct load_file *file, uint64_t mar
     FTK_TRY(load__place_witnesses(load, &file->key, &found));
     const bool is_updated = found.gone == 0 && now.count == extent.after.count;
     const bool witnessed = found.same > 0 || (found.changed > 0 && is_updated);
+    /* Other records may have been deleted, or rows ignored.  Replacing by id is always safe. */
+    const bool is_intact = found.same > 0 && found.gone + found.changed == 0 && extent.appends > 0;
 
     if (now.count != extent.after.count || (known && (now.id == 0 || now.id != extent.after.id))) {
         if (extent.after.id != 0)
             FTK_TRY(census_take(load, &extent, &left));
-        doubt = dense ? left.count < added : now.count < extent.after.count;
+        doubt = dense ? left.count < added : now.count < extent.after.count && !is_intact;
         doubt |= known && left.hash != extent.after.hash;
         doubt |= found.gone + found.changed > 0 && !is_updated;
         /* A node before 0.4.0 keeps no witnesses, and other writers can hide a deletion. */
@@ -126,6 +130,11 @@ load__extent_check(struct load *load, const struct load_file *file, uint64_t mar
             known && !witnessed && left.count == 0 && (dense || now.count == extent.before.count);
         /* Records that replace by id can be stored again. */
         *deleted_out |= doubt && extent.appends == 0 && file->mark.position.rows > 0;
+        if (is_intact && now.count < extent.after.count)
+            load__note(load,
+                       "the container's count is %" PRIu64 " lower than the unfinished load "
+                       "expects; a deleted record is not stored again",
+                       extent.after.count - now.count);
         /* The next marks describe what is stored now. */
         extent.before.count = dense ? now.count - left.count : extent.before.count;
         extent.after.count = now.count < extent.after.count ? now.count : extent.after.count;

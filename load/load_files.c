@@ -82,11 +82,20 @@ load_is_in_delta_table(const char *real)
     return false;
 }
 
+static enum ftk_name_kind
+kind_of(const char *path)
+{
+    struct stat info;
+
+    return ftk_name_kind(path + load_folder_size(path),
+                         stat(path, &info) == 0 && S_ISDIR(info.st_mode));
+}
+
 /* Whether a file or a folder is skipped because of the last name in its path. */
 static bool
 is_left_out(struct load_finder *finder, const char *path)
 {
-    const enum ftk_name_kind kind = ftk_name_kind(path + load_folder_size(path));
+    const enum ftk_name_kind kind = kind_of(path);
 
     if (kind == FTK_NAME_OTHER && finder->ignored++ == 0)
         snprintf(finder->first_ignored, sizeof(finder->first_ignored), "%.255s", path);
@@ -142,12 +151,13 @@ entry_visit(struct search *search, const char *name, const char *pattern,
     snprintf(component, sizeof(component), "%.*s", (int)size, pattern);
     if (size == 0 || strcmp(component, "**") == 0)
         return (size == 0 ? is_left_out(search->finder, search->path)
-                          : ftk_name_kind(name) != FTK_NAME_DATA)
+                          : ftk_name_kind(name, true) != FTK_NAME_DATA)
                    ? FTK_OK
                    : path_visit(search, pattern, folder);
-    /* A pattern such as *.tmp asks for the files that others skip. */
+    /* A pattern such as *.tmp or _* asks for the files that others skip. */
     if (fnmatch(component, name, FNM_PERIOD) != 0 ||
-        (ftk_name_kind(component) == FTK_NAME_DATA && is_left_out(search->finder, search->path)))
+        (component[size - 1] == '*' && ftk_name_kind(component, false) == FTK_NAME_DATA &&
+         is_left_out(search->finder, search->path)))
         return FTK_OK;
     return path_visit(search, rest, folder);
 }
@@ -251,45 +261,18 @@ argument_visit(struct load_finder *finder, const char *argument)
     return rc;
 }
 
-/* The number of leading arguments that lie in one folder.  *all_out: they are what the shell gives
- * for a star there, and one of them is data. */
-static int
-run_measure(char *const *arguments, int count, bool *all_out)
-{
-    const size_t size = load_folder_size(arguments[0]);
-    char folder[PATH_MAX];
-    int run = 0, data = 0, visible = 0;
-    DIR *entries;
-
-    for (; run < count && load_folder_size(arguments[run]) == size &&
-           strncmp(arguments[run], arguments[0], size) == 0;
-         run++)
-        data += ftk_name_kind(arguments[run] + size) == FTK_NAME_DATA;
-    snprintf(folder, sizeof(folder), "%.*s.", (int)size, arguments[0]);
-    if (data > 0 && data < run && (entries = opendir(folder)) != NULL) {
-        for (const struct dirent *entry; (entry = readdir(entries)) != NULL;)
-            visible += entry->d_name[0] != '.';
-        closedir(entries);
-    }
-    *all_out = visible == run;
-    return run;
-}
-
-/* The shell may have expanded a pattern.  It matches no hidden name, so those are meant. */
+/* The shell may have expanded a pattern, and so have named markers.  It matches no hidden name. */
 ftk_status
 load_files_find(struct load_finder *finder, char *const *arguments, int count)
 {
-    bool all = false, found = false;
+    bool found = false;
     ftk_status rc = FTK_OK;
 
-    for (int i = 0, run_end = 0; i < count && rc == FTK_OK; i++) {
+    for (int i = 0; i < count && rc == FTK_OK; i++) {
         const char *name = arguments[i] + load_folder_size(arguments[i]);
 
-        if (i == run_end)
-            run_end += run_measure(arguments + i, count - i, &all);
-        if (name[0] != '.' && (all || ftk_name_kind(name) == FTK_NAME_MARKER) &&
-            (found || i + 1 < count) && access(arguments[i], F_OK) == 0 &&
-            is_left_out(finder, arguments[i]))
+        if (name[0] != '.' && kind_of(arguments[i]) == FTK_NAME_MARKER &&
+            (found || i + 1 < count) && access(arguments[i], F_OK) == 0)
             continue;
         found = true;
         rc = argument_visit(finder, arguments[i]);

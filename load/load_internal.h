@@ -26,8 +26,8 @@ struct load_file {
     bool apart;      /* its stored records were read without regard to other parts */
 
     bool unsaved; /* the database lacks its survey, which may be pending */
-    struct ftk_buffer columns, memo,
-        parts; /* of the survey, while it is unsaved or the file is open */
+    /* Of the survey, while it is unsaved or the file is open. */
+    struct ftk_buffer columns, memo, parts;
 };
 
 /* The progress line. */

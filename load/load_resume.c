@@ -312,8 +312,8 @@ extents_check(struct resume *resume)
             if (other->mark.extent.run == resume->run || other->mark.position.rows == 0)
                 FTK_TRY(load__mark_forget(load, other));
     }
-    if (begun && resume->run == 0 &&
-        !load->has_extent) /* a new extent would lack the rows that partitions have */
+    /* A new extent would lack the rows that partitions have. */
+    if (begun && resume->run == 0 && !load->has_extent)
         load->run = 0;
 out:
     return rc;
@@ -383,8 +383,8 @@ change_check(struct load *load, struct load_file *file)
         !load->request.allows_changes)
         return FTK_FAIL(FTK_CONFLICT,
                         "the file has changed since %" PRIu64 " of its records were stored; if it "
-                        "still starts with those, --allow-changes loads the rest; otherwise leave "
-                        "it out, or load it alone with --restart",
+                        "still starts with those, --allow-changes loads the rest; otherwise delete "
+                        "them, and load it alone with --restart",
                         mark->position.rows);
     return FTK_OK;
 }
@@ -460,6 +460,7 @@ files_resume(struct resume *resume)
 {
     struct load *load = resume->load;
     const struct load_file *edited = NULL; /* the first, among the files without records */
+    const struct load_file *other = NULL;  /* a finished one that was read with other options */
     size_t done = 0, added = 0;
     bool unfinished = false;
     ftk_status rc = FTK_OK;
@@ -477,11 +478,17 @@ files_resume(struct resume *resume)
         unfinished |= file->marked && !load__is_done(file);
         done += load__is_done(file) && !file->unsaved && !(file->verifies && file->may_differ);
         added += !file->marked;
+        if (load__is_done(file) && file->mark.options != load->request.options_hash)
+            other = file;
         load->earlier += file->mark.position.rows;
     }
     load->file = NULL;
     if (!load->request.is_dry_run)
         FTK_TRY(load__strays_check(load, &resume->strays, added));
+    if (other != NULL)
+        load__note(load,
+                   "%s was loaded with other options, and is not read again without --restart",
+                   other->path);
     if (load->earlier > 0 && !load->in_doubt)
         resume_note(load, done, added);
     if (load->earlier > 0 && edited != NULL)

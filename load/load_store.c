@@ -58,13 +58,48 @@ out:
     return rc;
 }
 
+static kiln_status
+type_note(void *types, const kiln_column_info *column)
+{
+    ftk_buffer_add(types, column, sizeof(*column));
+    return ftk_buffer_status(types);
+}
+
+static ftk_status file_continue(struct load *load);
+
+/* Another load may have converted a column since `types` was listed.  The reader would then store
+ * values of the former type, so it is bound again.  A cluster checks that for itself. */
+static ftk_status
+types_follow(struct load *load, const struct ftk_buffer *types)
+{
+    const kiln_column_info *before = (const void *)types->bytes;
+    kiln_column_info now;
+
+    for (size_t i = 0; i < types->size / sizeof(*before); i++) {
+        if (kiln_column_describe(load->sink->txn, load->container, before[i].field, &now) !=
+                KILN_OK ||
+            now.type == before[i].type || now.type == KILN_ANY)
+            continue;
+        if (!load->resumable)
+            return FTK_FAIL(FTK_CONFLICT, "another load has changed the type of a column; load the "
+                                          "remaining records again");
+        load__reader_close(load);
+        return file_continue(load);
+    }
+    return FTK_OK;
+}
+
 /* End the transaction after a record, and begin the next. */
 static ftk_status
 batch_commit(struct load *load)
 {
+    struct ftk_buffer types = {0};
     struct load_mark_tail tail;
     ftk_status rc;
 
+    if (load->sink->ops == NULL)
+        FTK_TRY(kiln_columns_each(load->sink->txn, load->container,
+                                  &(kiln_column_visitor){.each = type_note, .context = &types}));
     if (load->resumable)
         FTK_TRY(mark_advance(load, false, load->position.rows > 0));
     FTK_TRY(load__commit(load));
@@ -74,8 +109,10 @@ batch_commit(struct load *load)
     load->batch_ns = ftk_clock_ns();
     FTK_TRY(load__begin(load));
     if (load->resumable)
-        rc = load__mark_check(load, load->file, &tail);
+        FTK_TRY(load__mark_check(load, load->file, &tail));
+    rc = types_follow(load, &types);
 out:
+    ftk_buffer_release(&types);
     return rc;
 }
 
@@ -168,8 +205,8 @@ records_skip(struct load *load, bool *same_out)
         if (record == NULL)
             goto out;
     }
-    if (mark->digest == 0 &&
-        file->verifies) /* a single file, whose content shows that it has grown */
+    /* A single file has no digest, but its content has shown that it has only grown. */
+    if (mark->digest == 0 && file->verifies)
         file->mark.digest = load->digest;
     if (!file->verifies)
         load->digest = mark->digest;
@@ -228,11 +265,12 @@ file_continue(struct load *load)
     FTK_TRY(file_open(load));
     FTK_TRY(records_skip(load, &same));
     if (!same && !file->may_differ)
-        FTK_TRY(FTK_FAIL(FTK_CONFLICT,
-                         "the file or the options have changed, and its first %" PRIu64 " records "
-                         "are not those that are stored; undo that, leave the file out, or load it "
-                         "alone with --restart",
-                         stored));
+        FTK_TRY(
+            FTK_FAIL(FTK_CONFLICT,
+                     "the file or the options have changed, and its first %" PRIu64 " records "
+                     "are not those that are stored; undo that, or delete them and load the file "
+                     "alone with --restart",
+                     stored));
     if (load->in_doubt && (same || load->options.several))
         FTK_TRY(FTK_FAIL(FTK_CONFLICT,
                          "some may have been deleted since; add --allow-changes to continue after "

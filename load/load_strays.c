@@ -298,8 +298,10 @@ load__strays_match(struct load *load, struct ftk_buffer *strays, bool *begun_ino
         if (stray == NULL)
             continue;
         if (!file->may_differ && stray->mark.position.rows > 0 && moved++ == 0)
-            load__note(load, "moved files are known by their content: %s was loaded as %s",
-                       file->path, stray->path);
+            load__note(
+                load,
+                "moved files are known by their content: %s was loaded as %s; to store it again, load it alone",
+                file->path, stray->path);
         FTK_TRY(stray_take(load, stray, file));
     }
     EACH_STRAY (stray, strays)

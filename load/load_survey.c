@@ -9,6 +9,7 @@
 
 #include "ftk/clock.h"
 #include "ftk/unpack.h"
+#include "load/base/load_names.h"
 #include "load/load_files.h"
 #include "load/load_internal.h"
 #include "load/source/input_members.h"
@@ -163,9 +164,8 @@ load__files_list(struct load *load)
         return file_add(load, path);
     FTK_TRY(load_files_find(&finder, request->paths, request->path_count));
     if (finder.ignored > 0)
-        load__note(load,
-                   "%s and %" PRIu64 " more are not taken for data; load a file alone to store it",
-                   finder.first_ignored, finder.ignored - 1);
+        load__note(load, "%s is not taken for data (%" PRIu64 " in all); name a file to store it",
+                   finder.first_ignored, finder.ignored);
     FTK_TRY(repeats_remove(load));
     rc = input_columns_new(&load->columns);
 out:
@@ -217,8 +217,7 @@ load__reader_open(struct load *load)
     options.content = load->remembers && !load->meter.storing ? &load->file->content : NULL;
     input_parts_begin(&load->parts);
     /* Among mixed files, an option of CSV or of JSON does not force its format on the others. */
-    if ((options.several || (path != NULL && options.fields != NULL)) &&
-        !load->request.forces_csv) {
+    if (options.several && !load->request.forces_csv) {
         if (has_extension(path, ".json") || has_extension(path, ".ndjson"))
             options.csv = false;
         else if (has_extension(path, ".csv") || has_extension(path, ".tsv"))
@@ -284,6 +283,23 @@ out:
     return rc;
 }
 
+/* A name of --fields that no file has is probably misspelled. */
+static ftk_status
+fields_check(const struct load *load, const struct input_columns *columns)
+{
+    char name[KILN_NAME_MAX + 1];
+    kiln_type type;
+
+    for (const char *list = load->parts.selects ? load->options.fields : NULL;
+         load_fields_next(&list, name, &type);)
+        if (name[0] != '$' && input_columns_find(columns, name, true) == NULL)
+            return FTK_FAIL(FTK_INVALID,
+                            "--fields: there is no column \"%.64s\"; if the first row of CSV is "
+                            "data, add --no-header",
+                            name);
+    return FTK_OK;
+}
+
 static ftk_status
 file_survey(struct load *load, struct load_file *file)
 {
@@ -291,7 +307,8 @@ file_survey(struct load *load, struct load_file *file)
     ftk_status rc;
 
     FTK_TRY(load__reader_open(load));
-    if (!load->options.several && !load->remembers)
+    load->parts.selects |= load->source == &input_arrow_source;
+    if (!load->options.several && !load->remembers && !load->parts.selects)
         goto out;
     if (load->remembers && file->content.hash == 0 && is_named(load, file->real))
         file->content = input_content_read(file->real, 0); /* the plug-in has the other pass */
@@ -302,8 +319,10 @@ file_survey(struct load *load, struct load_file *file)
     input_columns_write(own, &file->columns);
     FTK_TRY(ftk_buffer_status(&file->columns));
     FTK_TRY(ftk_buffer_status(&file->memo));
-    if (!load->options.several)
+    if (!load->options.several) {
+        rc = fields_check(load, own);
         goto out;
+    }
     FTK_TRY(input_columns_read(load->columns, ftk_buffer_span(&file->columns)));
     load__reader_close(load);
     if (load->request.is_dry_run)
@@ -391,8 +410,10 @@ load__survey(struct load *load)
     }
     load->file = load->options.several ? NULL : load->files;
     FTK_TRY(input_parts_check(&load->parts));
-    if (load->options.several)
+    if (load->options.several) {
+        FTK_TRY(fields_check(load, load->columns));
         rc = input_columns_check(load->columns, load->options.types);
+    }
 out:
     return rc;
 }

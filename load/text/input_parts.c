@@ -302,6 +302,8 @@ lack_headers(const struct input_part *a, const struct input_part *b)
     const struct ftk_text first = cell_take(&rows[0], a->separator);
     const struct ftk_text other = cell_take(&rows[1], b->separator);
 
+    if (b->stored && b->header.size == 0) /* --fields or --no-header has named its columns */
+        return a->flags == 0 && !a->retired && a->numbers > 0 && is_series(a->name, b->name);
     return (a->flags | b->flags) == 0 && !a->retired && !b->retired && a->numbers > 0 &&
            b->numbers > 0 && are_rivals(a, b) && is_series(a->name, b->name) &&
            (first.size != other.size || memcmp(first.bytes, other.bytes, first.size) != 0);
@@ -310,6 +312,10 @@ lack_headers(const struct input_part *a, const struct input_part *b)
 ftk_status
 input_parts_check(const struct input_parts *parts)
 {
+    if (parts->selects_csv && parts->names)
+        return FTK_FAIL(FTK_CONFLICT,
+                        "--fields selects from the header of some files, and others "
+                        "have none of those names; load the files without a header apart");
     for (size_t i = 0; i < INPUT_PART_BUCKETS; i++) {
         const struct input_part *part = (const void *)parts->buckets[i].bytes;
 
@@ -440,9 +446,10 @@ header_find(struct ftk_text text, const struct input_part *leader)
                : NULL;
 }
 
-/* A series is nearer than the rest of the folder. */
+/* A series is nearer than the rest of the folder.  *name_out is the file that has the header. */
 static ftk_status
-leader_choose(struct input_head *head, char separator, const struct input_part **leader_out)
+leader_choose(struct input_head *head, char separator, const struct input_part **leader_out,
+              const char **name_out)
 {
     const struct utils_input *input = head->input;
     const struct ftk_text text = input__pending(input);
@@ -461,6 +468,9 @@ leader_choose(struct input_head *head, char separator, const struct input_part *
             best == NULL ? 1 : is_series(entry->name, part.name) - is_series(best->name, part.name);
 
         rival = nearer > 0 ? NULL : nearer == 0 && !headers_are_equal(entry, best) ? entry : rival;
+        if (nearer > 0 && (best == NULL || !headers_are_equal(entry, best) ||
+                           (entry->flags & PART_BORROWED) == 0))
+            *name_out = entry->name;
         best = nearer > 0 ? entry : best;
     }
     *leader_out = best;
@@ -482,6 +492,7 @@ input__part_begin(struct input_head *head, char *separator_inout)
     struct ftk_text text = input__pending(input);
     struct input_part *part = &input->part;
     const struct input_part *leader;
+    const char *name = "";
     ftk_status rc = FTK_OK;
 
     part->inner = member->size > 0 ? folder_hash(path) : 0;
@@ -502,7 +513,7 @@ input__part_begin(struct input_head *head, char *separator_inout)
             return rc;
         }
     }
-    FTK_TRY(leader_choose(head, *separator_inout, &leader));
+    FTK_TRY(leader_choose(head, *separator_inout, &leader, &name));
     if (leader == NULL)
         goto out;
     part->flags = PART_BORROWED | (leader->flags & PART_TYPED);
@@ -511,7 +522,7 @@ input__part_begin(struct input_head *head, char *separator_inout)
     ftk_buffer_printf(&input->notes,
                       "the first row is read as data, under the header of %s; --skip 0 makes it "
                       "the header\n",
-                      leader->name);
+                      name);
 out:
     return rc;
 }

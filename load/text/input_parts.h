@@ -33,9 +33,9 @@ struct input_part {
     struct ftk_text header;         /* without its line end; an entry owns a copy, with padding */
     uint32_t width, numbers, words; /* cells of the header; numbers include dates and booleans */
     uint8_t separator, flags;
-    uint8_t habits; /* that the part is read with */
-    uint8_t open,
-        feeble; /* habits that would change a cell; feeble: it takes them only in a series */
+    uint8_t habits;       /* that the part is read with */
+    uint8_t open;         /* habits that would change a cell */
+    uint8_t feeble;       /* those of them that it takes only in a series */
     bool stored, retired; /* retired: a leader has outdated it, and no survey has confirmed it */
     uint64_t logged;      /* the last value of input_parts.serial whose log has it */
 };
@@ -46,6 +46,8 @@ struct input_parts {
     struct ftk_buffer log; /* the parts of the open file, in the form that its mark stores */
     uint64_t serial;       /* of that file */
     bool unsettled;        /* the caller clears it */
+    bool selects, names;   /* --fields has selected columns of a file; has named those of a file */
+    bool selects_csv;
 };
 
 void input_parts_release(struct input_parts *parts);
@@ -61,7 +63,8 @@ void input_parts_begin(struct input_parts *parts);
  */
 ftk_status input_parts_read(struct input_parts *parts, const char *real, struct ftk_span log,
                             bool stored);
-/* After a settled survey.  Returns FTK_CONFLICT if no part of a series has a header. */
+/* After a settled survey.  Returns FTK_CONFLICT if no part of a series has a header, or if
+ * --fields has two meanings. */
 ftk_status input_parts_check(const struct input_parts *parts);
 
 #endif

@@ -79,6 +79,11 @@ is_csv(const struct utils_input *input)
         input__has_extension(input, ".ndjson"))
         return false;
     at += strspn(at, " \t\r\n");
+    if (input->source.given.fields != NULL) { /* a row without a header may start with a bracket */
+        const size_t brackets = strspn(at, "[{ \t\r\n");
+
+        return memchr(at, '{', brackets) == NULL || at[brackets] != '"';
+    }
     while (*at == '#' || (at[0] == '/' && at[1] == '/')) { /* comments above JSON lines */
         at += strcspn(at, "\r\n");
         at += strspn(at, " \t\r\n");
@@ -268,30 +273,76 @@ input__create(int fd, const struct utils_input_options *options, struct utils_in
     return FTK_OK;
 }
 
-/* --fields names the columns of CSV, unless it picks some of those that a header has. */
+/* How the list of --fields compares with the first row, which has been read as a header. */
+struct overlap {
+    uint32_t listed, found; /* names of the list; those that the row has */
+    bool is_moved;          /* the row has one of them in a later place */
+    bool has_numbers;       /* the row has numbers or dates */
+};
+
+static struct overlap
+overlap_measure(const struct utils_input *input, const char *list)
+{
+    const uint32_t width = input__field_count(&input->fields);
+    struct overlap overlap = {0};
+    char name[KILN_NAME_MAX + 1];
+    kiln_type type;
+
+    for (; load_fields_next(&list, name, &type); overlap.listed++) {
+        for (uint32_t i = 0; i < width; i++) {
+            const struct ftk_text cell =
+                input__field_key(&input->fields, input__field(&input->fields, i));
+
+            if (strcasecmp(cell.bytes, name) == 0) {
+                overlap.found++;
+                overlap.is_moved |= i > overlap.listed;
+                break;
+            }
+        }
+    }
+    for (uint32_t i = 0; i < width; i++)
+        overlap.has_numbers |= input__is_typed(
+            input, input__field_key(&input->fields, input__field(&input->fields, i)));
+    return overlap;
+}
+
+/*
+ * --fields selects from input that has names, and names the columns of CSV without a header.
+ * A row of data may equal a name by chance.  So a row with only some of the names is a header only
+ * if the list cannot name its cells, or if other files or folders may have the missing names.
+ */
 static void
 fields_interpret(struct utils_input *input)
 {
     struct utils_input_options *given = &input->source.given;
     struct input_attempt attempt = {.options = *given, .surveyed = true};
-    char name[KILN_NAME_MAX + 1];
-    uint32_t count = 0, found = 0;
-    kiln_type type;
+    struct overlap overlap;
+    bool selects, fits;
 
-    if (given->fields == NULL || !given->infer || given->skip_given)
+    if (given->fields == NULL || !given->infer || given->fields_name ||
+        (given->skip_given && given->skip == 0))
         return;
     attempt.options.fields = attempt.options.types = NULL;
-    attempt.options.parts = NULL;
     if (input__attempt(input, &attempt) != FTK_OK)
         return;
-    for (const char *list = given->fields; load_fields_next(&list, name, &type);)
-        count++;
-    for (uint32_t i = 0; i < input__field_count(&input->fields); i++)
-        found += load_fields_have(
-            given->fields, input__field_name(&input->fields, input__field(&input->fields, i)),
-            &type);
-    if (input->format != INPUT_CSV ||
-        (found == count && count < input__field_count(&input->fields))) {
+    overlap = overlap_measure(input, given->fields);
+    fits = overlap.listed == input__field_count(&input->fields);
+    if (input->format != INPUT_CSV)
+        selects = true;
+    else if (overlap.found == overlap.listed)
+        selects = (!fits && !given->long_rows) || overlap.is_moved || given->has_folders;
+    else if (!fits && !given->short_rows && !given->long_rows)
+        selects = overlap.found > 0;
+    else
+        selects = overlap.found > 0 && !overlap.has_numbers && !given->skip_given &&
+                  (given->several || given->has_folders);
+    if (given->parts != NULL && input__pending(input).size + overlap.found > 0)
+        given->parts->selects |= selects;
+    if (given->parts != NULL && input->format == INPUT_CSV) {
+        given->parts->selects_csv |= selects;
+        given->parts->names |= !selects && overlap.found < overlap.listed;
+    }
+    if (selects) {
         given->chosen = given->fields;
         given->fields = NULL;
     }

@@ -73,7 +73,8 @@ struct utils_input_options {
     enum utils_input_escape escape;
     enum utils_input_orient orient;
     bool no_header, keep_spaces, short_rows, long_rows;
-    bool skip_given; /* skip `skip` lines instead of detecting title rows */
+    bool fields_name; /* `fields` names the columns, whatever the first row has */
+    bool skip_given;  /* skip `skip` lines instead of detecting title rows */
     uint64_t skip;
     uint64_t record_bytes_max; /* 0: the default */
     uint64_t batch;            /* if not 0, so many records of a pipe never wait for later ones */

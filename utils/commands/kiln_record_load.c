@@ -120,9 +120,10 @@ options_take(const struct utils_call *call, const char *path, struct utils_input
 {
     static const struct ftk_number_rule skip = {FTK_NUMBER_COUNT, 0, INT64_MAX};
     static const struct ftk_number_rule limit = {FTK_NUMBER_SIZE, 1, SIZE_MAX / 8};
-    bool of_csv = utils_given(call, UTILS_FIELDS) || utils_given(call, UTILS_SEPARATOR) ||
-                  utils_given(call, UTILS_NO_HEADER) || utils_given(call, UTILS_QUOTE) ||
-                  utils_given(call, UTILS_ESCAPE) || utils_given(call, UTILS_COMMENT);
+    bool of_csv = (path == NULL && utils_given(call, UTILS_FIELDS)) ||
+                  utils_given(call, UTILS_SEPARATOR) || utils_given(call, UTILS_NO_HEADER) ||
+                  utils_given(call, UTILS_QUOTE) || utils_given(call, UTILS_ESCAPE) ||
+                  utils_given(call, UTILS_COMMENT);
 
     *options = (struct utils_input_options){
         .infer = path != NULL,
@@ -135,6 +136,7 @@ options_take(const struct utils_call *call, const char *path, struct utils_input
         .member = call->values[UTILS_MEMBER],
         .fields = call->values[UTILS_FIELDS],
         .no_header = utils_given(call, UTILS_NO_HEADER) && !utils_given(call, UTILS_FIELDS),
+        .fields_name = utils_given(call, UTILS_NO_HEADER),
         .keep_spaces = utils_given(call, UTILS_KEEP_SPACES),
         .short_rows = utils_given(call, UTILS_SHORT_ROWS),
         .long_rows = utils_given(call, UTILS_LONG_ROWS),

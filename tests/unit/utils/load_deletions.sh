@@ -38,7 +38,7 @@ others_write() {
         stopped refilled && touch -r stopped.csv last.csv && sql "DELETE FROM $table WHERE n > 0" &&
         sql "$(others 30)" && { loads 20 || { is_refused && loads 20 --restart; }; } &&
         table=shrunk && sql "CREATE TABLE $table(n INTEGER CHECK (n < 99))" && sql "$(others 12)" && stops 1 13 &&
-        sql "DELETE FROM $table WHERE n < 0" && { loads 8 || { is_refused && loads 8 --allow-changes; }; }
+        sql "DELETE FROM $table WHERE n < 0" && loads 8
 }
 
 # The load stops in its first batch, or has only ids below the highest.  Others make up the count.
@@ -61,8 +61,14 @@ two_runs_deleted() {
 }
 
 some_deleted() {
-    stopped some_deleted && sql "DELETE FROM $table WHERE n = 5" && is_refused && is_refused &&
+    stopped some_deleted && sql "DELETE FROM $table WHERE n IN (1, 2, 3, 4)" && is_refused && is_refused &&
         [ "$(load --allow-changes)" = 8 ]
+}
+
+# A cluster may be unable to tell this from the deletion of another record.  It then reports the count.
+one_deleted() {
+    stopped one_deleted && sql "DELETE FROM $table WHERE n = 5" &&
+        { is_refused || { [[ $database = kiln:* ]] && grep -q 'count is 1 lower' load.log; }; }
 }
 
 files_deleted() {
@@ -89,7 +95,7 @@ ids_deleted() {
 deletions_try() {
     local case
     database=$1
-    for case in {all,none,hidden,two_runs,some,files,ids}_deleted table_recreated others_write; do
+    for case in {all,none,hidden,two_runs,some,one,files,ids}_deleted table_recreated others_write; do
         "$case" || { echo "$case: $(cat load.log)"; return 1; }
     done
 }

@@ -149,7 +149,7 @@ for name in part-0.csv license.csv _k=1/part-1.csv _SUCCESS _committed_7 part-0.
     printf 'name,n\n%s,1\n' "$name" >"job/$name"
 done
 tar -cf job.tar ./job
-for files in job "'job/*'" "'job/**/*.csv'" "$(echo job/*)" job.tar; do
+for files in job "'job/*'" "'job/**/*'" job.tar; do
     eval "run 0 record load none c $files --dry-run"
     says out.txt 'records    3'
     grep -q 'note:.*\(CHANGELOG\|_notes\)' err.txt || fault "$files: no note on skipped files"
@@ -158,6 +158,39 @@ session_gives "$(names part-0.csv)" "record load c 'job/part*'"
 session_gives "$(names part-0.csv)" 'record load c job/part-0.csv job/part-0.csv.crc'
 session_gives "$(names part-4.csv.tmp _notes.csv)" "record load c 'job/*.tmp' 'job/_n*'"
 session_gives "$(names _notes.csv license.csv)" 'record load c job/_notes.csv job/license.csv'
+session_gives "$(names _notes.csv license.csv part-0.csv)" "record load c 'job/*.csv'"
+
+# ---- these names only resemble skipped ones
+for name in k=a.crc/a.csv k=index.html/a.csv notice/a.csv site.md/a.csv notice.csv possums; do
+    mkdir -p "alike/$(dirname $name)"
+    printf 'name,n\nx,1\n' >alike/$name
+done
+tar -cf alike.tar alike
+for files in alike 'alike/*' "'alike/**/*'" alike.tar; do
+    eval "run 0 record load none c $files --dry-run"
+    says out.txt 'records    6'
+done
+
+# ---- --fields selects where the input has names, and otherwise gives them
+both='{"a":1,"b":2}{"a":3,"b":4}'
+together 'a,b,c\n1,2,0\n' 'b,a\n4,3\n' '{"a":1,"b":2}{"b":4,"a":3}' --fields a,b
+together 'a,b,c\n1,2,0\n' 'a,c\n3,0\n' '{"a":1,"b":2}{"a":3}' --fields a,b
+together 'a,b,c\n1,2,0\n' '3,4,0\n' "$both" --fields b,a
+together 'title\na,b,c\n1,2,0\n' 'title\na,c,b\n3,0,4\n' "$both" --fields a,b --skip 1
+together 'a,b\n1,2\n' '3,4\n' "$both" --fields a,b
+together '{"a":1,"c":0,"b":2}' '[ {"a":3,"b":4}]' "$both" --fields a,b
+tar -cf first.tar first
+session_gives '{"a":1,"b":2}' 'record load c first.tar --fields a,b'
+together '{x},1\n' 'a,2\n' '{"a":"{x}","b":1}{"a":"a","b":2}' --fields a,b
+together 'b,a\n' '' '{"a":"b","b":"a"}' --fields a,b --no-header
+together '1,2\n' 'a,b\n3,4\n' '' --fields b,a
+says notes.txt 'load the files without a header apart'
+together 'a,b,c\n1,2,0\n' '{"a":1}' '' --fields a,typo
+says notes.txt '--fields: there is no column "typo"'
+session_gives '' 'record load c first --fields a,typo'
+says notes.txt '--fields: there is no column "typo"'
+session_gives '{"n":1,"_k":1}' 'record load c job/_k=1 --fields n,_k'
+session_gives '{"name":"_k=1/part-1.csv","n":1}' 'record load c job/_k=1 --fields name,n'
 
 # ---- no list of files bypasses the refusal of a Delta Lake table
 mkdir -p delta/_delta_log delta/k=1

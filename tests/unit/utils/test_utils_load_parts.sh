@@ -96,6 +96,7 @@ says err.txt 'xab: the first row is read as data, under the header of xaa'
 too_late '--skip 0'
 files top.csv 'n;t\n1;a\n' rest.csv '2;"b;\nc"\n'
 always '"n":1,"t":"a" "n":2,"t":"b;\nc"'
+says err.txt 'under the header of top.csv'
 files x00 'k,t\n' x01 'a,b\nc,d\n' x02 'e,f\n'
 always '"k":"a","t":"b" "k":"c","t":"d" "k":"e","t":"f"'
 files p1.csv 'k,n\na,1\n' p2.csv 'b,NA\n'
@@ -115,6 +116,8 @@ gives "$two" 'record load c in' 'record load c in/rest --fields t,n' 'record loa
 says err.txt 'both fit it; load it alone with --fields'
 files part-0 '1,a\n' part-1 '2,b\n'
 gives '"n":1,"t":"a" "n":2,"t":"b"' 'record load c in' 'record load c in --fields n,t'
+says err.txt 'none has a header; add --fields'
+gives '"n":1,"t":"a" "n":2,"t":"b"' 'record load c in/part-0 --fields n,t' 'record load c in' 'record load c in --fields n,t'
 says err.txt 'none has a header; add --fields'
 
 # These have headers of their own.

@@ -45,8 +45,24 @@ holds 30
 run 0 record load db c in
 prints out.txt 0
 says err.txt 'all files are already loaded, with 30 records; --restart'
+run 0 record load db c in --null NA
+says err.txt 'was loaded with other options'
 run 0 record load db c "$PWD/in/c.csv" in/../in/a.csv
 holds 30
+
+# ---- another load converts a column between two batches
+seq 3000 | sed 's/$/,2025-01-30/; 1i n,day' >dates.csv
+printf 'n,day\n3001,unknown\n' >vague.csv
+"$kiln" record load both c dates.csv --batch 1 >first.txt 2>&1 &
+for _ in $(seq 1000); do
+    "$kiln" record get both c 1 >/dev/null 2>&1 && break
+    sleep 0.01
+done
+run 0 record load both c vague.csv
+wait $! || fault "the overtaken load: $(cat first.txt)"
+holds 3001 both
+run 0 record dump both c
+[ "$(grep -c '"day":"2025-01-30"' out.txt)" = 3000 ] || fault "a load has kept the former type"
 
 # ---- the marks are not listed or exported, and travel with a backup
 run 0 list db
