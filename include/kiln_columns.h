@@ -28,7 +28,8 @@ enum {                           /* kiln_column_info.flags; they are stored */
        KILN_COLUMN_REPEATED = 2, /* some record has had several values, or an array */
        KILN_COLUMN_TOP = 4,      /* it is at the top level */
        KILN_COLUMN_USED = 8,     /* the container has the field at some depth */
-       KILN_COLUMN_REMOVE = 16   /* for kiln_columns_set; no record may have it at the top level */
+       KILN_COLUMN_REMOVE = 16,  /* for kiln_columns_set; no record may have it at the top level */
+       KILN_COLUMN_LAST = 32     /* likewise; a new column follows all others */
 };
 
 /* How a loader found the values written.  It decides whether they can become texts again. */
@@ -41,6 +42,10 @@ enum {                       /* kiln_column_info.origin; they are stored */
        KILN_ORIGIN_ISO,      /* as 2025-01-31T13:05:00 */
        KILN_ORIGIN_ISO_UTC,  /* as 2025-01-31T13:05:00Z */
        KILN_ORIGIN_LITERAL,  /* as strings of JSON, each of which has kept its literal */
+       KILN_ORIGIN_EMPTY,    /* only as quoted empty cells, so the type is only a placeholder */
+       KILN_ORIGIN_LONG,     /* as plain integers, of which a double would round one */
+       KILN_ORIGIN_DATELIKE, /* as 01/02/2025 or 20250131, which other files may show to be dates */
+       KILN_ORIGIN_GROUPED,  /* as 1,234, which other files may show to be numbers */
        KILN_ORIGIN_COUNT
 };
 
@@ -82,12 +87,14 @@ KILN_API kiln_status kiln_column_describe(kiln_txn *txn, kiln_container containe
  * keeps all three.  The call has all its effects or none.  With container 0 it only widens the
  * fields, and every container keeps its type.
  *
- * Another type converts the stored values: integers to doubles, and scalars to texts, written as
- * the former origin says.  While a member of the cluster is too old for lists, the call only widens
- * such a field to KILN_ANY.
+ * Another type converts the stored values of all these fields in one scan: integers to doubles, and
+ * scalars to texts, written as the former origin says.  For KILN_ANY, the date-times that were
+ * strings of JSON become those again.  A field is only widened to KILN_ANY:
+ *   - while a member of the cluster is too old for lists;
+ *   - if it is neither listed nor declared, and the list has too many types, as from a map's keys.
  *
  * Returns KILN_CONSTRAINT if a stored value cannot be converted exactly.  A conversion to text
- * counts as exact if the column is to be declared.
+ * counts as exact if the column is to be declared, unless a record would then no longer expire.
  */
 KILN_API kiln_status kiln_columns_set(kiln_txn *txn, kiln_container container,
                                       const kiln_column_info *columns, size_t count);

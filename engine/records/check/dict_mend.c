@@ -33,8 +33,8 @@ struct mend {
     uint64_t next_sum;   /* next_sum() when the header was read */
     uint32_t field_gaps; /* as the header says */
     uint32_t fields;     /* that have a row */
-    uint8_t *types; /* by number: FIELD_UNKNOWN, FIELD_KNOWN, or the type that was made up */
-    bool unusual;   /* something needs DICT_FORMAT_ANY */
+    uint8_t *types;      /* by number: FIELD_UNKNOWN, FIELD_KNOWN, or the type that was made up */
+    bool unusual;        /* something needs DICT_FORMAT_ANY */
     uint32_t state_count;
     uint32_t versioned; /* the container that was last seen to keep versions */
     uint8_t renamed[5]; /* the row that last gave up its name */
@@ -516,7 +516,7 @@ row_drop(struct mend *mend, const uint8_t key[5], const char *why)
     size_t size;
     ftk_status rc;
 
-    if (key[0] != DICT_KIND_COLUMNS) /* a task makes such a list again */
+    if (key[0] != DICT_KIND_COLUMNS) /* records_mend makes such a list again */
         tell(mend, (kiln_loss){.kind = KILN_LOSS_DEFINITION}, "dropped: %s", why);
     FTK_TRY(kiln_value_read(mend->txn, mend->coll, key, 5, 0, row, sizeof(row), &size));
     if (key[0] == DICT_KIND_SETTINGS && size == sizeof(row) &&

@@ -128,7 +128,7 @@ record_check(struct check *check, uint64_t id, const struct kiln_record *record)
     if (rc == FTK_OK)
         rc = dict_record_scope_check(state->dict, container->number, record);
     if (rc == FTK_OK)
-        rc = dict_columns_check(container, record);
+        rc = dict_columns_check(state->dict, container, record);
     if (rc == FTK_OK)
         rc = index_scan_stored(&state->scan, state->dict, plan, record);
     if (rc == FTK_CORRUPT || rc == FTK_CONSTRAINT) {

@@ -18,11 +18,11 @@ struct mend {
     struct records_txn *state;
     const struct extension_mend_calls *calls;
     struct kiln_record record;
-    uint64_t version_max; /* of the records of the container at hand */
-    uint64_t id_lost;     /* the highest of those of which something is taken out; 0: none */
-    uint32_t kept_of;     /* the last container of which a part was kept */
-    uint32_t index;       /* that is being built */
-    bool is_unlisted;     /* an older list of columns, or an older record, has come back */
+    uint64_t version_max;     /* of the records of the container at hand */
+    uint64_t id_lost;         /* the highest of those of which something is taken out; 0: none */
+    uint32_t kept_of;         /* the last container of which a part was kept */
+    uint32_t index;           /* that is being built */
+    struct column_list *list; /* of the current container; the stored one may be lost, or too old */
 };
 
 /* ---- what a loss means ----------------------------------------------------------------------- */
@@ -82,8 +82,7 @@ record_try(struct mend *mend, const struct dict_container *container, kiln_curso
         mend->version_max = mend->record.stored.version;
     FTK_TRY(record_check_texts(&mend->record));
     FTK_TRY(dict_record_scope_check(state->dict, container->number, &mend->record));
-    mend->is_unlisted |=
-        container->columns == NULL || !column_list_covers(container->columns, &mend->record);
+    FTK_TRY(column_list_learn(state->dict, mend->list, *id_out, &mend->record));
     rc = index_scan_values(&state->scan, state->dict, dict_plan_of(state->dict, container),
                            &mend->record);
 out:
@@ -211,9 +210,12 @@ static ftk_status
 container_mend(struct mend *mend, const struct dict_container *container)
 {
     uint64_t gone;
+    uint32_t format;
     ftk_status rc;
 
     mend->version_max = mend->id_lost = 0;
+    FTK_TRY(
+        column_list_copy(mend->state->dict, container->number, container->columns, &mend->list));
     FTK_TRY(container_sift(mend, container));
     FTK_TRY(parts_sift(mend, container));
     if (mend->id_lost != 0)
@@ -221,7 +223,13 @@ container_mend(struct mend *mend, const struct dict_container *container)
     rc = records_version_gone(mend->state, container, &gone);
     if (rc == FTK_CORRUPT || (rc == FTK_OK && mend->id_lost != 0 && gone < mend->version_max))
         rc = records_version_gone_set(mend->state, container, mend->version_max);
+    FTK_TRY(rc);
+    FTK_TRY(dict_format_read(mend->state->txn, mend->state->dict_coll, &format));
+    mend->list->complete = true;
+    if (format >= DICT_FORMAT_COLUMNS || mend->state->dict->listed_count > 0)
+        rc = records_columns_store(mend->state, mend->list);
 out:
+    column_list_release(mend->list);
     return rc;
 }
 
@@ -374,6 +382,7 @@ records_mend(kiln_txn *txn, const struct extension_mend_calls *calls)
     struct mend mend = {.calls = calls};
     const struct dict_container *container;
     const struct dict_index *index;
+    struct dict *walked = NULL;
     struct dict_walk walk;
     ftk_status rc = FTK_OK;
 
@@ -383,18 +392,18 @@ records_mend(kiln_txn *txn, const struct extension_mend_calls *calls)
         FTK_TRY(dict_mend(txn, calls));
     FTK_TRY(records_enter_write(txn, &mend.state));
     FTK_TRY(tasks_sift(mend.state));
-    walk = dict_walk_begin(&mend.state->dict->containers);
+    dict_retain(walked = mend.state->dict);
+    walk = dict_walk_begin(&walked->containers);
     while (calls->lost && (container = dict_walk_next(&walk)) != NULL)
-        FTK_TRY(container_mend(&mend, container));
+        FTK_TRY(container_mend(&mend, dict_container_of(mend.state->dict, container->number)));
     while ((index = index_after(mend.state->dict, mend.index)) != NULL) {
         FTK_TRY(index_mend(&mend, index));
         FTK_TRY(records_enter_write(txn, &mend.state));
     }
     FTK_TRY(expiry_repair(mend.state, calls));
-    if (mend.is_unlisted)
-        FTK_TRY(records_columns_start(mend.state, true));
     rc = sweep_restart(mend.state, calls->lost);
 out:
+    dict_release(walked);
     record_release(&mend.record);
     return extension_answer(txn, rc);
 }

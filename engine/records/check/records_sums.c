@@ -137,7 +137,7 @@ record_add(struct summer *summer, const struct dict_container *container, uint64
 
     FTK_TRY(record_check_texts(&summer->record));
     FTK_TRY(dict_record_scope_check(state->dict, container->number, &summer->record));
-    FTK_TRY(dict_columns_check(container, &summer->record));
+    FTK_TRY(dict_columns_check(state->dict, container, &summer->record));
     FTK_TRY(index_scan_stored(&state->scan, state->dict, plan, &summer->record));
     for (uint32_t i = 0; i < plan->use_count; i++)
         if (plan->uses[i].index->state == DICT_INDEX_READY)

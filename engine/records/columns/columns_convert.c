@@ -4,10 +4,13 @@
 
 #include <string.h>
 
+#include "kiln_expiry.h"
+
 enum { TEXT_BYTES = 48 };
 
 struct conversion {
-    const kiln_column_info *from, *to;
+    const struct column_change *changes;
+    kiln_expiry_info expiry;
     struct kiln_record old, record;
     struct ftk_buffer items;
     size_t changed; /* values of that record */
@@ -37,8 +40,11 @@ static bool
 value_convert(const struct conversion *conversion, const kiln_item *literal, char text[TEXT_BYTES],
               kiln_item *item)
 {
-    const kiln_type type = conversion->to->type;
-    const bool forced = (conversion->to->flags & KILN_COLUMN_DECLARED) != 0;
+    const struct column_change *change = &conversion->changes[item->field];
+    const kiln_type type = change->type == KILN_ANY ? KILN_TEXT : change->type;
+    const bool is_typed = change->origin == KILN_ORIGIN_NONE ||
+                          change->origin == KILN_ORIGIN_EMPTY; /* a program has written it */
+    const bool forced = (change->flags & KILN_COLUMN_DECLARED) != 0;
     size_t size;
 
     if (type == KILN_DOUBLE && item->type == KILN_INT) {
@@ -47,22 +53,28 @@ value_convert(const struct conversion *conversion, const kiln_item *literal, cha
         return forced || (item->real < 0x1p63 && (int64_t)item->real == item->integer);
     }
     if (type != KILN_TEXT || item->type == KILN_GROUP || item->type == KILN_BYTES ||
-        (item->type == KILN_DOUBLE && !forced) ||
+        (is_typed && !forced && literal == NULL) || (item->type == KILN_DOUBLE && !forced) ||
         kiln_item_to_text(item, text, TEXT_BYTES, &size) != KILN_OK)
         return false;
-    if (item->type == KILN_DATETIME && conversion->from->origin != KILN_ORIGIN_LITERAL)
-        size = time_respell(text, size, conversion->from->origin);
-    item->data = literal != NULL ? literal->data : (kiln_slice){text, size};
+    if (item->type == KILN_DATETIME && change->origin != KILN_ORIGIN_LITERAL)
+        size = time_respell(text, size, change->origin);
+    const kiln_slice data = literal != NULL ? literal->data : (kiln_slice){text, size};
+
+    /* Only a text that begins with YYYY-MM-DD expires. */
+    if (item->field == conversion->expiry.field && item->depth == 0 && data.size > 0 &&
+        (item->type != KILN_DATETIME || data.size < 10 || ((const char *)data.data)[4] != '-'))
+        return change->type == KILN_ANY;
+    item->data = data;
     item->type = type;
     return true;
 }
 
 /* Quoted empty cells are no values, unless their column turns out to be text. */
 static bool
-is_dropped(const struct conversion *conversion, const kiln_item *item)
+is_dropped(const struct column_change *change, const kiln_item *item)
 {
-    return conversion->from->origin == KILN_ORIGIN_NONE && item->type == KILN_TEXT &&
-           item->data.size == 0 && conversion->to->type != KILN_TEXT;
+    return change->origin == KILN_ORIGIN_EMPTY && item->type == KILN_TEXT && item->data.size == 0 &&
+           change->type != KILN_TEXT;
 }
 
 /* From conversion->old to conversion->record. */
@@ -82,22 +94,23 @@ record_convert(struct conversion *conversion, uint64_t id)
         kiln_item item = items[i];
         const bool spelled = i + 1 < count && items[i + 1].type == KILN_MARK &&
                              items[i + 1].integer == KILN_MARK_LITERAL;
+        const struct column_change *change = &conversion->changes[item.field];
 
-        const bool is_own = item.field == conversion->to->field;
-
-        if (is_own && is_dropped(conversion, &item)) {
+        if (is_dropped(change, &item)) {
             conversion->changed++;
             continue;
         }
-        if (is_own && item.type == KILN_MARK && item.integer == KILN_MARK_NULL && spelled &&
-            conversion->to->type == KILN_TEXT) /* an empty string among dates */
-            item.type = KILN_DATETIME;
-        if (is_own && item.type != KILN_MARK && item.type != conversion->to->type) {
+        if (item.type == KILN_MARK && item.integer == KILN_MARK_NULL && spelled &&
+            (change->type == KILN_TEXT || change->type == KILN_ANY))
+            item.type = KILN_DATETIME; /* an empty string among dates */
+        if (change->type == KILN_ANY
+                ? item.type == KILN_DATETIME && spelled
+                : change->type != 0 && item.type != KILN_MARK && item.type != change->type) {
             if (!value_convert(conversion, spelled ? &items[i + 1] : NULL, text, &item))
                 FTK_TRY(FTK_FAIL(FTK_CONSTRAINT, "record %llu has a value of type %s that is no %s",
                                  (unsigned long long)id, dict_type_name(items[i].type),
-                                 dict_type_name(conversion->to->type)));
-            i += spelled;
+                                 dict_type_name(change->type)));
+            i += spelled && item.type != KILN_DATETIME;
             conversion->changed++;
         }
         while (conversion->record.depth > item.depth)
@@ -113,16 +126,16 @@ out:
 }
 
 ftk_status
-columns_convert(kiln_txn *txn, kiln_container container, const kiln_column_info *from,
-                const kiln_column_info *to)
+columns_convert(kiln_txn *txn, kiln_container container, const struct column_change *changes)
 {
-    struct conversion conversion = {.from = from, .to = to};
+    struct conversion conversion = {changes, .expiry = KILN_EXPIRY_INFO_INIT};
     kiln_record_cursor *cursor = NULL;
     uint64_t id;
     ftk_status rc;
 
     record_init(&conversion.old);
     record_init(&conversion.record);
+    FTK_TRY(kiln_container_expiry(txn, container, &conversion.expiry));
     FTK_TRY(kiln_container_defaults(txn, container, &conversion.old));
     FTK_TRY(record_convert(&conversion, 0));
     if (conversion.changed > 0)

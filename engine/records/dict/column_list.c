@@ -37,6 +37,12 @@ is_full(const struct column_list *list, uint32_t parent)
 }
 
 bool
+column_list_is_full(const struct column_list *list)
+{
+    return list != NULL && (is_full(list, 0) || is_full(list, 1));
+}
+
+bool
 column_list_has(const struct column_list *list, uint32_t field)
 {
     for (uint32_t number = 1; list != NULL && number <= list->path_count; number++)
@@ -48,8 +54,15 @@ column_list_has(const struct column_list *list, uint32_t field)
 bool
 column_list_may_have(const struct column_list *list, uint32_t field)
 {
-    return list == NULL || !list->complete || is_full(list, 0) || is_full(list, 1) ||
+    return list == NULL || !list->complete || column_list_is_full(list) ||
            column_list_has(list, field);
+}
+
+bool
+column_list_admits(const struct column_list *list, uint32_t field)
+{
+    return list == NULL || list->trait_count < PATHS_MAX ||
+           column_list_traits(list, field) != NULL || column_list_has(list, field);
 }
 
 static int
@@ -122,8 +135,10 @@ out:
 static ftk_status
 list_compact(struct column_list *list)
 {
+    const bool was_full[] = {is_full(list, 0), is_full(list, 1)};
     uint16_t numbers[PATHS_MAX + 1];
     uint16_t kept = 0;
+    ftk_status rc;
 
     numbers[0] = 0;
     for (uint32_t number = 1; number <= list->path_count; number++) {
@@ -137,7 +152,12 @@ list_compact(struct column_list *list)
         list->paths[kept] = path;
     }
     list->path_count = kept;
-    return list_index(list);
+    rc = list_index(list);
+
+    /* Records may have paths that the full level has turned away (invariant 2). */
+    list->reopened |= was_full[0] != is_full(list, 0) || was_full[1] != is_full(list, 1);
+    list->complete &= !list->reopened;
+    return rc;
 }
 
 static void
@@ -157,7 +177,7 @@ column_list_release(struct column_list *list)
 }
 
 static ftk_status
-list_new(uint32_t path_count, struct column_list **list_out)
+list_new(uint32_t container, uint32_t path_count, struct column_list **list_out)
 {
     ftk_status rc = FTK_NEW(list_out);
 
@@ -165,6 +185,7 @@ list_new(uint32_t path_count, struct column_list **list_out)
         return rc;
     atomic_init(&(*list_out)->entry.references, 1);
     (*list_out)->entry.end = list_end;
+    (*list_out)->container = container;
     (*list_out)->path_count = path_count;
     return FTK_NEW_ARRAY(&(*list_out)->paths, path_count + 1);
 }
@@ -179,33 +200,46 @@ list_finish(ftk_status rc, struct column_list *list, struct column_list **list_o
     return rc;
 }
 
-static bool
-is_seen(const struct dict *dict, uint32_t container, uint32_t field)
+/* The field that has this one's name in the container; 0: it was dropped. */
+static uint32_t
+field_seen(const struct dict *dict, uint32_t container, uint32_t field)
 {
     const struct dict_name *name = dict_map_get(&dict->fields, field);
 
-    return name != NULL && (name->container != 0 || !dict_field_is_hidden(dict, container, name));
+    if (name == NULL)
+        return 0;
+    return name->container == 0 && dict->local_count > 0 &&
+                   dict_field_is_hidden(dict, container, name)
+               ? dict_field_resolve(dict, container, name->name, name->name_bytes)
+               : field;
 }
 
 ftk_status
 column_list_copy(const struct dict *dict, uint32_t container, const struct column_list *list,
                  struct column_list **copy_out)
 {
+    static const struct column_list none;
     struct column_list *copy = NULL;
     ftk_status rc;
 
-    FTK_TRY(list_new(list != NULL ? list->path_count : 0, &copy));
-    copy->complete = list != NULL && list->complete;
-    for (uint32_t i = 0; list != NULL && i < list->trait_count; i++)
-        if (is_seen(dict, container, list->traits[i].field))
-            FTK_TRY(column_list_traits_set(copy, list->traits[i]));
-    for (uint32_t number = 1; list != NULL && number <= list->path_count; number++) {
-        struct column_path *path = &copy->paths[number];
+    list = list != NULL ? list : &none;
+    FTK_TRY(list_new(container, list->path_count, &copy));
+    FTK_TRY(FTK_NEW_ARRAY(&copy->traits, list->trait_count + 1));
+    copy->complete = list->complete;
+    copy->top_count = list->top_count;
+    for (uint32_t i = 0; i < list->trait_count; i++)
+        if (field_seen(dict, container, list->traits[i].field) == list->traits[i].field)
+            copy->traits[copy->trait_count++] = list->traits[i];
+    for (uint32_t number = 1; number <= list->path_count; number++) {
+        struct column_path path = list->paths[number];
+        const uint32_t seen = field_seen(dict, container, path.field);
 
-        if (!is_seen(dict, container, list->paths[number].field))
+        if (seen == 0 || copy->paths[path.parent].field != list->paths[path.parent].field ||
+            (seen != path.field && column_list_find(list, path.parent, seen) != 0))
             continue;
-        *path = list->paths[number];
-        path->type = (uint8_t)column_list_type(dict, copy, path->field);
+        path.field = seen;
+        path.type = (uint8_t)column_list_type(dict, copy, seen);
+        copy->paths[number] = path;
     }
     rc = list_compact(copy);
 out:
@@ -236,6 +270,7 @@ column_list_insert(const struct dict *dict, struct column_list *list, uint32_t p
 ftk_status
 column_list_remove(struct column_list *list, uint32_t number)
 {
+    FTK_ASSERT(number > 0 && number <= list->path_count);
     list->paths[number].field = 0;
     return list_compact(list);
 }
@@ -273,7 +308,8 @@ struct gap {
 };
 
 FTK_INLINE bool
-gap_find(const struct column_list *list, const struct kiln_record *record, struct gap *gap_out)
+gap_find(const struct dict *dict, const struct column_list *list, const struct kiln_record *record,
+         struct gap *gap_out)
 {
     uint32_t parents[KILN_RECORD_DEPTH_MAX + 2], previous[KILN_RECORD_DEPTH_MAX + 2];
     uint32_t groups[KILN_RECORD_DEPTH_MAX + 2]; /* numbers of the open groups' occurrences */
@@ -288,8 +324,9 @@ gap_find(const struct column_list *list, const struct kiln_record *record, struc
         const bool is_mark = item->field == 0;
         uint32_t number = 0;
 
-        if (is_mark && (field == 0 || record_item_mark(record, i) != KILN_MARK_OPEN))
-            continue;
+        if (is_mark && (field == 0 || record_item_mark(record, i) != KILN_MARK_OPEN ||
+                        field_seen(dict, list->container, field) != field))
+            continue; /* an empty array does not keep its field from being hidden */
         if (depth == 0 || parents[depth] != 0) /* otherwise its group is not listed */
             number = list->slots[slot_of(list, parents[depth], field)];
         if (number != 0) {
@@ -314,11 +351,12 @@ gap_find(const struct column_list *list, const struct kiln_record *record, struc
 }
 
 bool
-column_list_covers(const struct column_list *list, const struct kiln_record *record)
+column_list_covers(const struct dict *dict, const struct column_list *list,
+                   const struct kiln_record *record)
 {
     struct gap gap;
 
-    return !gap_find(list, record, &gap);
+    return !gap_find(dict, list, record, &gap);
 }
 
 ftk_status
@@ -328,7 +366,7 @@ column_list_learn(const struct dict *dict, struct column_list *list, uint64_t id
     struct gap gap;
     ftk_status rc = FTK_OK;
 
-    while (rc == FTK_OK && gap_find(list, record, &gap)) {
+    while (rc == FTK_OK && gap_find(dict, list, record, &gap)) {
         if (gap.number == 0) {
             const uint64_t least = list->paths[gap.parent].first_id;
 
@@ -337,6 +375,7 @@ column_list_learn(const struct dict *dict, struct column_list *list, uint64_t id
         } else if (gap.repeats) {
             list->paths[gap.number].repeated = true;
         } else {
+            FTK_ASSERT(dict->types.types[gap.field] == KILN_ANY);
             rc = column_list_traits_set(list, (struct column_traits){gap.field, .type = KILN_ANY});
         }
     }
@@ -352,6 +391,8 @@ column_list_write(const struct column_list *list, struct ftk_buffer *row)
     ftk_buffer_u8(row, list->complete ? DICT_COLUMNS_COMPLETE : 0);
     ftk_buffer_varint(row, list->path_count);
     for (uint32_t number = 1; number <= list->path_count; number++) {
+        FTK_ASSERT(list->paths[number].first_id >=
+                   list->paths[list->paths[number].parent].first_id);
         ftk_buffer_varint(row, list->paths[number].field);
         ftk_buffer_varint(row, 2u * list->paths[number].parent + list->paths[number].repeated);
         ftk_buffer_varint(row, list->paths[number].first_id);
@@ -359,6 +400,7 @@ column_list_write(const struct column_list *list, struct ftk_buffer *row)
     for (uint32_t i = 0; i < list->trait_count; i++) {
         const struct column_traits *traits = &list->traits[i];
 
+        FTK_ASSERT(i == 0 || traits[-1].field < traits->field); /* invariant 3 */
         ftk_buffer_varint(row, traits->field);
         ftk_buffer_add(row, (uint8_t[]){traits->type, traits->flags, (uint8_t)traits->origin}, 3);
     }
@@ -374,7 +416,8 @@ field_read(const struct dict *dict, struct ftk_reader *row)
 }
 
 ftk_status
-column_list_read(const struct dict *dict, struct ftk_span bytes, struct column_list **list_out)
+column_list_read(const struct dict *dict, uint32_t container, struct ftk_span bytes,
+                 struct column_list **list_out)
 {
     struct ftk_reader row = {.left = bytes};
     const uint8_t form = ftk_reader_u8(&row), flags = ftk_reader_u8(&row);
@@ -383,7 +426,7 @@ column_list_read(const struct dict *dict, struct ftk_span bytes, struct column_l
     ftk_status rc;
 
     row.failed |= form != DICT_ROW_FORM || flags > DICT_COLUMNS_COMPLETE || count > PATHS_MAX;
-    FTK_TRY(list_new(row.failed ? 0 : (uint32_t)count, &list));
+    FTK_TRY(list_new(container, row.failed ? 0 : (uint32_t)count, &list));
     list->complete = flags != 0;
     for (uint32_t number = 1; number <= list->path_count && !row.failed; number++) {
         const uint32_t field = field_read(dict, &row);
@@ -393,15 +436,17 @@ column_list_read(const struct dict *dict, struct ftk_span bytes, struct column_l
         list->paths[number] =
             (struct column_path){id, field, (uint16_t)(place / 2), 0, place % 2 != 0};
     }
-    while (row.left.size > 0 && !row.failed) {
+    FTK_TRY(FTK_NEW_ARRAY(&list->traits, row.left.size / 4 + 1)); /* each has 4 bytes or more */
+    for (uint32_t last = 0; row.left.size > 0 && !row.failed;) {
         struct column_traits traits = {.field = field_read(dict, &row)};
 
         traits.type = ftk_reader_u8(&row);
         traits.flags = ftk_reader_u8(&row);
         traits.origin = ftk_reader_u8(&row);
-        row.failed |= traits.type < KILN_TEXT || traits.type > KILN_ANY ||
+        row.failed |= traits.field <= last || traits.type < KILN_TEXT || traits.type > KILN_ANY ||
                       traits.flags > KILN_COLUMN_DECLARED || traits.origin >= KILN_ORIGIN_COUNT;
-        FTK_TRY(column_list_traits_set(list, traits));
+        last = traits.field;
+        list->traits[list->trait_count++] = traits;
     }
     FTK_TRY(row.failed ? FTK_FAIL(FTK_CORRUPT, "a list of columns is malformed")
                        : list_index(list));

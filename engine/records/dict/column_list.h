@@ -15,7 +15,7 @@
  * 1. A parent precedes its children, and no two paths have the same parent and field.
  * 2. A complete list *covers* every record of its container.  It has each path, unless its level is
  *    full.  It marks each repetition.  Each value has its path's type, unless that is KILN_ANY.
- * 3. The traits ascend by field.
+ * 3. The traits ascend by field.  There is a limit to those of unlisted, undeclared fields.
  */
 #ifndef ENGINE_COLUMN_LIST_H
 #define ENGINE_COLUMN_LIST_H
@@ -41,16 +41,18 @@ struct column_traits {
 
 struct column_list {
     struct dict_entry entry;
-    bool complete; /* false: a task has not yet read the records of an earlier release */
-    uint32_t path_count, top_count, trait_count;
+    bool complete; /* false: a task has yet to read the records */
+    bool reopened; /* a full level of this copy has lost a path, so that task must start again */
+    uint32_t container, path_count, top_count, trait_count;
     struct column_path *paths; /* from 1 */
     struct column_traits *traits;
     uint16_t *slots; /* a hash table of the paths' numbers */
     uint32_t slot_mask;
 };
 
-/* Copy a list without the fields that the container no longer sees.  `list` may be NULL.  The copy
- * has one reference.  errors, here and below: FTK_NOMEM. */
+/* Copy a list without the fields that the container no longer sees.  A local field takes the column
+ * of the shared one that it hides.  `list` may be NULL.  The copy has one reference.
+ * errors, here and below: FTK_NOMEM. */
 ftk_status column_list_copy(const struct dict *dict, uint32_t container,
                             const struct column_list *list, struct column_list **copy_out);
 void column_list_release(struct column_list *list); /* NULL is fine */
@@ -58,9 +60,13 @@ void column_list_release(struct column_list *list); /* NULL is fine */
 /* The number of a path; 0: the list lacks it. */
 uint32_t column_list_find(const struct column_list *list, uint32_t parent, uint32_t field);
 
-/* Is the field in some path?  May a record have it?  `list` may be NULL. */
-bool column_list_has(const struct column_list *list, uint32_t field);
-bool column_list_may_have(const struct column_list *list, uint32_t field);
+/* In these, `list` may be NULL. */
+bool column_list_is_full(const struct column_list *list);                  /* at either level */
+bool column_list_has(const struct column_list *list, uint32_t field);      /* in some path */
+bool column_list_may_have(const struct column_list *list, uint32_t field); /* in some record */
+
+/* False: the field can get no traits (invariant 3).  If it is narrow, its type is KILN_ANY. */
+bool column_list_admits(const struct column_list *list, uint32_t field);
 
 /* NULL: the field has no traits, or `list` is NULL. */
 const struct column_traits *column_list_traits(const struct column_list *list, uint32_t field);
@@ -69,7 +75,8 @@ const struct column_traits *column_list_traits(const struct column_list *list, u
 kiln_type column_list_type(const struct dict *dict, const struct column_list *list, uint32_t field);
 
 bool column_lists_equal(const struct column_list *a, const struct column_list *b); /* or NULL */
-bool column_list_covers(const struct column_list *list, const struct kiln_record *record);
+bool column_list_covers(const struct dict *dict, const struct column_list *list,
+                        const struct kiln_record *record);
 
 /* Make the list cover a record whose fields the dictionary has. */
 ftk_status column_list_learn(const struct dict *dict, struct column_list *list, uint64_t id,
@@ -87,7 +94,7 @@ ftk_status column_list_traits_set(struct column_list *list, struct column_traits
 void column_list_write(const struct column_list *list, struct ftk_buffer *row);
 
 /* Also returns FTK_CORRUPT. */
-ftk_status column_list_read(const struct dict *dict, struct ftk_span row,
+ftk_status column_list_read(const struct dict *dict, uint32_t container, struct ftk_span row,
                             struct column_list **list_out);
 
 #endif

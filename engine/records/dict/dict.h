@@ -95,10 +95,10 @@ struct dict_container {
     const char *name;
     struct dict_name *named;
     kiln_coll coll;
-    struct index_plan *plan; /* NULL: it has no index of its own (dict_plan_of) */
+    struct index_plan *plan;     /* NULL: it has no index of its own (dict_plan_of) */
     struct column_list *columns; /* NULL: it is from an earlier release, and has no list yet */
-    bool versions;           /* its records have them */
-    kiln_slice defaults;     /* a record body, behind this struct */
+    bool versions;               /* its records have them */
+    kiln_slice defaults;         /* a record body, behind this struct */
 };
 
 struct dict_settings {
@@ -179,7 +179,7 @@ ftk_status dict_field_scope_check(const struct dict *dict, uint32_t container, u
 ftk_status dict_record_scope_check(const struct dict *dict, uint32_t container,
                                    const struct kiln_record *record);
 /* FTK_CORRUPT unless a complete list of columns covers the record. */
-ftk_status dict_columns_check(const struct dict_container *container,
+ftk_status dict_columns_check(const struct dict *dict, const struct dict_container *container,
                               const struct kiln_record *record);
 /* FTK_CONSTRAINT if the container has a computed field. */
 ftk_status dict_computed_refuse(const struct dict *dict, uint32_t container);

@@ -490,7 +490,7 @@ columns_row(const struct row_reader *reader)
     const struct ftk_span row = {reader->at, (size_t)(reader->end - reader->at)};
     struct column_list *list = NULL;
     ftk_status rc = dict_container_of(reader->dict, reader->number) != NULL
-                        ? column_list_read(reader->dict, row, &list)
+                        ? column_list_read(reader->dict, reader->number, row, &list)
                         : FTK_ANSWER(FTK_CORRUPT, "no such container");
 
     if (rc == FTK_CORRUPT)

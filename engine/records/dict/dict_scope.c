@@ -28,7 +28,9 @@ dict_column_type(const struct dict *dict, uint32_t container, uint32_t field)
 {
     if (dict->types.types[field] != KILN_ANY || container == 0)
         return (kiln_type)dict->types.types[field];
-    return column_list_type(dict, dict_container_of(dict, container)->columns, field);
+    const struct column_list *list = dict_container_of(dict, container)->columns;
+
+    return column_list_admits(list, field) ? column_list_type(dict, list, field) : KILN_ANY;
 }
 
 ftk_status
@@ -67,11 +69,12 @@ dict_record_scope_check(const struct dict *dict, uint32_t container,
 }
 
 ftk_status
-dict_columns_check(const struct dict_container *container, const struct kiln_record *record)
+dict_columns_check(const struct dict *dict, const struct dict_container *container,
+                   const struct kiln_record *record)
 {
     const struct column_list *list = container->columns;
 
-    if (list == NULL || !list->complete || column_list_covers(list, record))
+    if (list == NULL || !list->complete || column_list_covers(dict, list, record))
         return FTK_OK;
     return FTK_FAIL(FTK_CORRUPT, "the container's list of columns does not describe it");
 }

@@ -2,6 +2,7 @@
 /* engine/records/schema/columns.c -- describes and sets the columns of a container. */
 #include "engine/records/schema/records_schema.h"
 #include "engine/records/store/records_columns.h"
+#include "ftk/mem.h"
 
 /* ---- reading --------------------------------------------------------------------------------- */
 
@@ -58,6 +59,20 @@ kiln_column_describe(kiln_txn *txn, kiln_container container, kiln_field field,
 
 /* ---- setting --------------------------------------------------------------------------------- */
 
+/* A later column of the same name inherits nothing. */
+static ftk_status
+column_remove(const struct dict *dict, struct column_list *list, uint32_t number)
+{
+    const uint32_t field = list->paths[number].field;
+    const ftk_status rc = column_list_remove(list, number);
+
+    if (rc != FTK_OK || column_list_traits(list, field) == NULL ||
+        column_list_may_have(list, field))
+        return rc;
+    return column_list_traits_set(
+        list, (struct column_traits){field, .type = (uint8_t)column_list_type(dict, NULL, field)});
+}
+
 /* *previous_inout is the number of the last top-level column that was set. */
 static ftk_status
 column_enter(const struct dict *dict, struct column_list *list, const kiln_column_info *column,
@@ -70,70 +85,123 @@ column_enter(const struct dict *dict, struct column_list *list, const kiln_colum
 
     if ((column->flags & KILN_COLUMN_REMOVE) != 0) {
         *previous_inout = 0;
-        return number != 0 ? column_list_remove(list, number) : rc;
+        return number != 0 ? column_remove(dict, list, number) : rc;
     }
-    if ((column->flags & KILN_COLUMN_TOP) != 0) {
-        if (number == 0)
-            FTK_TRY(column_list_insert(dict, list, 0, *previous_inout, column->field, &number));
-        list->paths[number].first_id = number != 0 ? column->first_id : 0;
-        if (number != 0 && (column->flags & KILN_COLUMN_REPEATED) != 0)
-            list->paths[number].repeated = true;
-        *previous_inout = number != 0 ? number : *previous_inout;
+    if ((column->flags & KILN_COLUMN_TOP) != 0 && number == 0)
+        FTK_TRY(column_list_insert(dict, list, 0,
+                                   (column->flags & KILN_COLUMN_LAST) != 0 ? list->path_count
+                                                                           : *previous_inout,
+                                   column->field, &number));
+    if ((column->flags & KILN_COLUMN_TOP) != 0 && number != 0) {
+        list->paths[number].first_id = column->first_id;
+        list->paths[number].repeated |= (column->flags & KILN_COLUMN_REPEATED) != 0;
+        *previous_inout = number;
     }
 
     /* The keys of a map cannot grow the list without bound. */
-    if (column->type != 0 &&
-        (column_list_traits(list, column->field) != NULL || traits.flags != 0 ||
-         column->type != column_list_type(dict, list, column->field) ||
-         (traits.origin != KILN_ORIGIN_TYPED &&
-          (number != 0 || list->trait_count < KILN_COLUMNS_TOP_MAX))))
+    if (column->type == 0 || (traits.flags == 0 && !column_list_admits(list, column->field)))
+        goto out;
+    if (column_list_traits(list, column->field) != NULL || traits.flags != 0 ||
+        column->type != column_list_type(dict, list, column->field) ||
+        (traits.origin != KILN_ORIGIN_TYPED &&
+         (number != 0 || list->trait_count < KILN_COLUMNS_TOP_MAX)))
         rc = column_list_traits_set(list, traits);
 out:
     return rc;
 }
 
+/* One call of columns_set. */
+struct setting {
+    struct records_txn *state;
+    kiln_container container;
+    const kiln_column_info *columns;
+    size_t count;
+    columns_converter *convert;
+    struct column_change *changes;
+    bool converts;
+};
+
+/* With `widens`, it only gives the type any to the columns that are about to be converted. */
 static ftk_status
-list_change(struct records_txn *state, kiln_container container, const kiln_column_info *columns,
-            size_t count)
+list_change(const struct setting *setting, bool widens)
 {
-    const struct column_list *old = dict_container_of(state->dict, container)->columns;
+    const struct dict *dict = setting->state->dict;
+    const struct column_list *old = dict_container_of(dict, setting->container)->columns;
     struct column_list *list;
     uint32_t previous = 0;
     ftk_status rc;
 
-    FTK_TRY(column_list_copy(state->dict, container, old, &list));
-    for (size_t i = 0; i < count; i++)
-        FTK_TRY(column_enter(state->dict, list, &columns[i], &previous));
+    FTK_TRY(column_list_copy(dict, setting->container, old, &list));
+    for (size_t i = 0; i < setting->count; i++) {
+        const kiln_column_info any = {setting->columns[i].field, .type = KILN_ANY};
+
+        if (!widens || setting->changes[any.field].type != 0)
+            FTK_TRY(column_enter(dict, list, widens ? &any : &setting->columns[i], &previous));
+    }
+    for (struct column_path *path = list->paths + 1; path <= list->paths + list->path_count; path++)
+        if (path->first_id < list->paths[path->parent].first_id)
+            path->first_id = list->paths[path->parent].first_id;
     if (!column_lists_equal(list, old))
-        rc = records_columns_store(state, container, list);
+        rc = records_columns_store(setting->state, list);
 out:
     column_list_release(list);
     return rc;
 }
 
+/* Widens the field if the type is another, and notes what the stored values then need. */
 static ftk_status
-column_retype(struct records_txn *state, kiln_container container, const kiln_column_info *to,
-              columns_converter *convert)
+column_retype(struct setting *setting, const kiln_column_info *to)
 {
+    struct records_txn *state = setting->state;
+    const struct column_list *list;
     kiln_column_info from;
     ftk_status rc;
 
-    FTK_TRY(dict_field_scope_check(state->dict, container, to->field));
-    FTK_TRY(columns_describe(state, container, to->field, &from));
-    if (to->type == 0 || to->type == from.type)
+    FTK_TRY(dict_field_scope_check(state->dict, setting->container, to->field));
+    FTK_TRY(columns_describe(state, setting->container, to->field, &from));
+    if (to->type == 0 || setting->changes[to->field].is_set)
+        goto out;
+    setting->changes[to->field].is_set = true;
+    if (to->type == from.type)
         goto out;
     FTK_TRY(dict_field_type_widen(state, to->field, true));
-    if (!records_columns_allowed(state, false) || to->type == KILN_ANY)
+    if (!records_columns_allowed(state, false) ||
+        (to->type == KILN_ANY && from.type != KILN_DATETIME && from.origin != KILN_ORIGIN_EMPTY))
         goto out;
     if (!dict_field_is_narrow(state->dict, to->field))
         FTK_TRY(FTK_FAIL(FTK_CONSTRAINT, "the field was defined with the type any, and keeps it"));
-    if (!column_list_may_have(dict_container_of(state->dict, container)->columns, to->field))
+    list = dict_container_of(state->dict, setting->container)->columns;
+    if (setting->convert == NULL || !column_list_may_have(list, to->field) ||
+        (to->flags == 0 && !column_list_admits(list, to->field)))
         goto out;
-    FTK_ASSERT(convert != NULL);
-    FTK_TRY(list_change(state, container, &(kiln_column_info){to->field, .type = KILN_ANY}, 1));
-    FTK_TRY(convert(state->txn, container, &from, to));
-    rc = records_enter_write(state->txn, &state); /* the public calls have left the records layer */
+    setting->changes[to->field] =
+        (struct column_change){(uint8_t)to->type, to->flags, from.origin, true};
+    setting->converts = true;
 out:
+    return rc;
+}
+
+static ftk_status
+setting_run(kiln_txn *txn, void *context)
+{
+    struct setting *setting = context;
+    ftk_status rc;
+
+    FTK_TRY(records_enter_write(txn, &setting->state));
+    FTK_TRY(FTK_NEW_ARRAY(&setting->changes, setting->state->dict->types.count + 1));
+    if (records_columns_allowed(setting->state, false))
+        FTK_TRY(records_columns_start(setting->state));
+    for (size_t i = setting->count; i > 0; i--) /* a field's last type is the one that stays */
+        FTK_TRY(column_retype(setting, &setting->columns[i - 1]));
+    if (setting->converts) {
+        FTK_TRY(list_change(setting, true));
+        FTK_TRY(setting->convert(txn, setting->container, setting->changes));
+        FTK_TRY(records_enter_write(txn, &setting->state)); /* its calls have left the layer */
+    }
+    if (setting->state->dict->listed_count > 0)
+        rc = list_change(setting, false);
+out:
+    ftk_free(setting->changes);
     return rc;
 }
 
@@ -141,28 +209,22 @@ ftk_status
 columns_set(struct records_txn *state, kiln_container container, const kiln_column_info *columns,
             size_t count, columns_converter *convert)
 {
-    const bool lists = records_columns_allowed(state, false);
+    struct setting setting = {state, container, columns, count, .convert = convert};
     kiln_txn *txn = state->txn;
     struct ftk_error error;
-    ftk_status rc = kiln_savepoint(txn);
+    ftk_status rc;
 
-    if (rc != FTK_OK)
-        return rc;
-    FTK_TRY(records_enter_write(txn, &state));
-    if (lists)
-        FTK_TRY(records_columns_start(state, false));
-    for (size_t i = 0; i < count; i++)
-        FTK_TRY(column_retype(state, container, &columns[i], convert));
-    if (lists)
-        FTK_TRY(list_change(state, container, columns, count));
-out:
-    if (rc != FTK_OK) {
+    if (convert == NULL) /* a program may have a bulk builder open, which allows no savepoint */
+        return records_define(state, setting_run, &setting);
+    FTK_TRY(kiln_savepoint(txn));
+    if ((rc = setting_run(txn, &setting)) != FTK_OK) {
         ftk_error_copy(&error, rc);
         (void)kiln_savepoint_rollback(txn); /* it fails only if the transaction has */
         ftk_error_set(&error);
     } else {
         rc = kiln_savepoint_release(txn);
     }
+out:
     extension_enter(txn);
     return rc;
 }

@@ -2,8 +2,8 @@
 /* engine/records/schema/dict_define.c -- fields and containers: define, find, drop. */
 #include <string.h>
 
-#include "engine/records/store/expiry_rows.h"
 #include "engine/records/schema/records_schema.h"
+#include "engine/records/store/expiry_rows.h"
 #include "engine/records/store/records_columns.h"
 #include "engine/records/store/task.h"
 #include "ftk/bytes.h"
@@ -233,7 +233,7 @@ container_define(kiln_txn *txn, void *context)
         goto out; /* it gets its list together with the others */
     FTK_TRY(column_list_copy(state->dict, number, NULL, &list));
     list->complete = true;
-    rc = records_columns_put(state, number, list);
+    rc = records_columns_put(state, list);
 out:
     column_list_release(list);
     return rc;

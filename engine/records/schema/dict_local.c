@@ -140,6 +140,11 @@ replacement_check(struct records_txn *state, uint32_t container, uint32_t seen, 
                         dict_field_name(state->dict, seen),
                         dict_type_name(state->dict->types.types[seen]));
     FTK_TRY(hiding_check(state, container, seen));
+    const struct column_traits *traits =
+        column_list_traits(dict_container_of(state->dict, container)->columns, seen);
+    if ((flags & KILN_FIELD_INFERRED) != 0 && traits != NULL && traits->flags != 0)
+        FTK_TRY(FTK_FAIL(FTK_EXISTS, "column '%.80s' is declared as %s",
+                         dict_field_name(state->dict, seen), dict_type_name(traits->type)));
     if ((flags & (KILN_FIELD_INFERRED | KILN_FIELD_LOCAL)) == KILN_FIELD_INFERRED)
         rc = declaration_check(state, seen);
 out:

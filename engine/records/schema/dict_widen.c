@@ -128,7 +128,7 @@ dict_field_type_widen(struct records_txn *state, uint32_t field, bool narrow)
         (narrow || !dict_field_is_narrow(state->dict, field)))
         return FTK_OK;
     if (narrow) /* the lists must notice the values of other types */
-        FTK_TRY(records_columns_start(state, false));
+        FTK_TRY(records_columns_start(state));
     FTK_TRY(records_flush(state));
     for (uint32_t i = 0; i < state->dict->index_count; i++) {
         const struct dict_index *index = state->dict->indexes[i];

@@ -48,9 +48,16 @@ ftk_status columns_describe(struct records_txn *state, kiln_container container,
                             kiln_column_info *column_out);
 kiln_column_info columns_info(const struct dict *dict, const struct column_list *list,
                               kiln_field field);
-/* Rewrites the values of a column, whose type is now KILN_ANY.  It may be NULL for a widening. */
+/* A column that gets another type. */
+struct column_change {
+    uint8_t type, flags; /* the new ones; type 0: its values stay */
+    uint8_t origin;      /* the former one */
+    bool is_set;
+};
+/* Rewrites the values of columns whose type is now KILN_ANY.  `changes` is by field number.  With
+ * NULL for it, columns_set needs each stored value to have the new type. */
 typedef ftk_status columns_converter(kiln_txn *txn, kiln_container container,
-                                     const kiln_column_info *from, const kiln_column_info *to);
+                                     const struct column_change *changes);
 ftk_status columns_set(struct records_txn *state, kiln_container container,
                        const kiln_column_info *columns, size_t count, columns_converter *convert);
 
@@ -68,8 +75,8 @@ ftk_status job_step(kiln_db *db, struct extension_step *step, uint32_t work, voi
 void job_end(void *job);
 
 /* task_sweep.c: the counterparts of build_take and build_apply. */
-ftk_status sweep_take(struct job *job, const struct dict_container *container, uint64_t id,
-                      bool *full_out);
+ftk_status sweep_take(struct job *job, const struct dict *dict,
+                      const struct dict_container *container, uint64_t id, bool *full_out);
 ftk_status sweep_apply(struct job *job, struct records_txn *state, uint32_t first, uint32_t count);
 
 #endif

@@ -245,10 +245,11 @@ choose(const struct stride *stride, bool *more_out)
     ftk_free(job->deleted);
     job->deleted = NULL;
     FTK_TRY(upgrades_start(stride->state));
-    if (records_columns_due(stride->state))
-        FTK_TRY(records_columns_start(stride->state, false));
     FTK_TRY(job_turn(job, stride->state, more_out));
-    if (!*more_out) {
+    if (!*more_out && records_columns_due(stride->state)) {
+        *more_out = true; /* lists need space, so they must not hold up a task that frees it */
+        rc = records_columns_start(stride->state);
+    } else if (!*more_out) {
         job->run_records = RUN_RECORDS_MIN;
     } else if (task_freed_letter(job->task.kind) != 0 || job->task.failure != FTK_OK) {
         extension_removes(stride->state->txn, true);
@@ -306,7 +307,7 @@ container_scan(const struct stride *stride, const struct dict_container *contain
         if (next->kind == TASK_KIND_BUILD)
             FTK_TRY(build_take(job, state, container, id, full_out));
         else
-            FTK_TRY(sweep_take(job, container, id, full_out));
+            FTK_TRY(sweep_take(job, state->dict, container, id, full_out));
         next->id = id;
         next->done++;
         *full_out |= next->done - job->task.done >= job->run_records;
@@ -439,6 +440,8 @@ end(const struct stride *stride)
                    : task_remove(state->txn, job->task.kind, job->task.number));
     if (job->task.kind == TASK_KIND_COLUMNS)
         rc = records_columns_finish(state);
+    else if (job->task.kind == TASK_KIND_SWEEP)
+        rc = records_columns_prune(state);
 out:
     return rc;
 }

@@ -16,12 +16,14 @@
 enum { RUN_PLACES = 8192 };
 
 ftk_status
-sweep_take(struct job *job, const struct dict_container *container, uint64_t id, bool *full_out)
+sweep_take(struct job *job, const struct dict *dict, const struct dict_container *container,
+           uint64_t id, bool *full_out)
 {
     ftk_status rc = FTK_OK;
 
-    if (job->task.kind == TASK_KIND_COLUMNS ? column_list_covers(container->columns, &job->record)
-                                            : !job->record.stored.pruned)
+    if (job->task.kind == TASK_KIND_COLUMNS
+            ? column_list_covers(dict, container->columns, &job->record)
+            : !job->record.stored.pruned)
         return FTK_OK;
     if (job->places == NULL) {
         job->place_capacity = job->run_records < RUN_PLACES ? job->run_records : RUN_PLACES;
@@ -47,9 +49,10 @@ record_sweep(struct job *job, struct records_txn *state, const struct job_place 
         rc = records_columns_cover(state, container, place->id, &job->record);
     else if (stored->pruned) /* what readers see does not change, and so its version does not */
         rc = records_write(state, container, place->id, &job->record, stored, stored->version);
+    if (rc == RECORDS_AGAIN)
+        rc = records_columns_retry(state, NULL);
 out:
-    /* The record may be gone, or its container. */
-    return rc == FTK_NOTFOUND || rc == RECORDS_AGAIN ? FTK_OK : rc;
+    return rc == FTK_NOTFOUND ? FTK_OK : rc; /* the record is gone, or its container */
 }
 
 ftk_status

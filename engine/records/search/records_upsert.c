@@ -13,14 +13,17 @@ static const size_t PREFETCH_RECORDS = 8;
 /* With id 0, or one that no record has, it is added. */
 static ftk_status
 upsert(struct records_txn *state, const struct dict_container *container,
-       const struct kiln_record *record, uint64_t *id_inout, bool *added_out)
+       const struct records_attempt *attempt)
 {
+    const struct kiln_record *record = attempt->record;
+    uint64_t *id_inout = attempt->id_inout;
+    bool *added_out = attempt->context;
     ftk_status rc = *id_inout == 0 ? FTK_OK : records_old_read(state, container, *id_inout, 0);
     bool absent = *id_inout == 0 || rc == FTK_NOTFOUND;
     uint64_t version;
 
     if (absent) {
-        FTK_TRY(records_add(state, container, record, NULL, id_inout));
+        FTK_TRY(records_add(state, container->number, record, NULL, id_inout));
     } else {
         FTK_TRY(rc);
         FTK_TRY(records_version_next(container, state->record_old.stored.version, &version));
@@ -42,7 +45,6 @@ kiln_status
 kiln_record_upsert(kiln_txn *txn, kiln_container container, uint64_t id, const kiln_record *record,
                    bool *added_out)
 {
-    const struct dict_container *found;
     struct records_txn *state;
     ftk_status rc;
 
@@ -51,7 +53,8 @@ kiln_record_upsert(kiln_txn *txn, kiln_container container, uint64_t id, const k
     FTK_TRY(id_check(id));
     FTK_TRY(record_closed_check(record));
     FTK_TRY(records_enter_write(txn, &state));
-    RECORDS_WRITE(state, container, &found, upsert(state, found, record, &id, added_out));
+    rc = records_attempt(state, container,
+                         (struct records_attempt){upsert, record, &id, NULL, added_out});
 out:
     return extension_change_answer(txn, rc);
 }
@@ -135,7 +138,8 @@ kiln_record_upsert_by(kiln_txn *txn, kiln_container container, kiln_index index,
     FTK_TRY(records_index(state, index, &unique));
     FTK_TRY(key_values(state, found, unique, record, values));
     FTK_TRY(holder_find(state, found, unique, values, &id));
-    RECORDS_WRITE(state, container, &found, upsert(state, found, record, &id, added_out));
+    rc = records_attempt(state, container,
+                         (struct records_attempt){upsert, record, &id, NULL, added_out});
     if (rc == FTK_OK && id_out != NULL)
         *id_out = id;
 out:
@@ -163,10 +167,8 @@ kiln_record_add_many(kiln_txn *txn, kiln_container container, const kiln_record 
             kiln_walk_begin(NULL, records[done + PREFETCH_RECORDS]); /* prefetches its contents */
         }
         FTK_TRY(record_closed_check(record));
-        RECORDS_WRITE(
-            state, container, &found,
-            records_add(state, found, record, NULL, ids_inout != NULL ? &ids_inout[done] : &id));
-        FTK_TRY(rc);
+        FTK_TRY(records_add(state, container, record, NULL,
+                            ids_inout != NULL ? &ids_inout[done] : &id));
     }
 out:
     if (done_out != NULL)
@@ -187,7 +189,7 @@ kiln_record_restore(kiln_txn *txn, kiln_container container, uint64_t id, const 
     FTK_TRY(records_enter_write(txn, &state));
     FTK_TRY(records_container(state, container, &found));
     FTK_TRY(records_version_allowed(found, version));
-    RECORDS_WRITE(state, container, &found, records_add(state, found, record, &version, &id));
+    rc = records_add(state, container, record, &version, &id);
 out:
     return extension_change_answer(txn, rc);
 }

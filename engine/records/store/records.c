@@ -415,11 +415,13 @@ add_body(struct records_txn *state, const struct dict_container *container,
 /* The general path of records_add. */
 static ftk_status
 checked_add(struct records_txn *state, const struct dict_container *container,
-            const struct kiln_record *record, const uint64_t *restored, uint64_t *id_inout)
+            const struct records_attempt *attempt)
 {
+    const struct kiln_record *record = attempt->record;
+    const uint64_t *restored = attempt->version_inout;
     struct record_gather *gather = &state->gathers[container->position];
     const struct index_plan *plan = dict_plan_of(state->dict, container);
-    uint64_t id = *id_inout, version = restored != NULL ? *restored : 0;
+    uint64_t id = *attempt->id_inout, version = restored != NULL ? *restored : 0;
     ftk_status rc;
 
     FTK_TRY(gather_begin(state, container)); /* first: it may release state->record_new */
@@ -461,7 +463,7 @@ checked_add(struct records_txn *state, const struct dict_container *container,
     }
     if (records_feeds(state, container))
         feed_hooks.keep(state->txn);
-    *id_inout = id;
+    *attempt->id_inout = id;
     batches_count(state, plan);
     records_run_learn(state, container, record);
 out:
@@ -469,25 +471,25 @@ out:
 }
 
 ftk_status
-records_add(struct records_txn *state, const struct dict_container *container,
-            const struct kiln_record *record, const uint64_t *restored, uint64_t *id_inout)
+records_add(struct records_txn *state, kiln_container container, const struct kiln_record *record,
+            uint64_t *restored, uint64_t *id_inout)
 {
-    if ((restored == NULL || *restored == 0) &&
-        records_run_add(state, container->number, record, id_inout))
+    if ((restored == NULL || *restored == 0) && records_run_add(state, container, record, id_inout))
         return FTK_OK;
-    return checked_add(state, container, record, restored, id_inout);
+    return records_attempt(state, container,
+                           (struct records_attempt){checked_add, record, id_inout, restored, NULL});
 }
 
 FTK_NOINLINE kiln_status
 entered_add(kiln_txn *txn, kiln_container container, const kiln_record *record, uint64_t *id_inout)
 {
-    const struct dict_container *found;
     struct records_txn *state;
     ftk_status rc;
 
     FTK_TRY(record_closed_check(record));
     FTK_TRY(records_enter_write(txn, &state));
-    RECORDS_WRITE(state, container, &found, checked_add(state, found, record, NULL, id_inout));
+    rc = records_attempt(state, container,
+                         (struct records_attempt){checked_add, record, .id_inout = id_inout});
 out:
     return extension_change_answer(txn, rc);
 }
@@ -623,18 +625,20 @@ out:
     return rc;
 }
 
+/* The context points to the record that the caller has read, or NULL. */
 static ftk_status
-record_update(struct records_txn *state, const struct dict_container *container, uint64_t id,
-               const struct kiln_record *known, const struct kiln_record *record,
-               uint64_t *version_inout)
+update_run(struct records_txn *state, const struct dict_container *container,
+           const struct records_attempt *attempt)
 {
-    uint64_t version;
+    const uint64_t id = *attempt->id_inout;
+    uint64_t version = attempt->version_inout != NULL ? *attempt->version_inout : 0;
     ftk_status rc;
 
-    FTK_TRY(old_read(state, container, id, *version_inout, known));
+    FTK_TRY(old_read(state, container, id, version, *(const kiln_record **)attempt->context));
     FTK_TRY(records_version_next(container, state->record_old.stored.version, &version));
-    FTK_TRY(records_replace(state, container, id, record, version));
-    *version_inout = version;
+    FTK_TRY(records_replace(state, container, id, attempt->record, version));
+    if (attempt->version_inout != NULL)
+        *attempt->version_inout = version;
 out:
     return rc;
 }
@@ -643,17 +647,14 @@ static kiln_status
 update(kiln_txn *txn, kiln_container container, uint64_t id, const kiln_record *known,
        const kiln_record *record, uint64_t *version_inout)
 {
-    uint64_t version = version_inout != NULL ? *version_inout : 0;
-    const struct dict_container *found;
     struct records_txn *state;
     ftk_status rc;
 
     FTK_TRY(record_closed_check(record));
     FTK_TRY(records_enter_write(txn, &state));
-    RECORDS_WRITE(state, container, &found,
-                  record_update(state, found, id, known, record, &version));
-    if (rc == FTK_OK && version_inout != NULL)
-        *version_inout = version;
+    rc = records_attempt(
+        state, container,
+        (struct records_attempt){update_run, record, &id, version_inout, (void *)&known});
 out:
     return extension_change_answer(txn, rc);
 }

@@ -6,49 +6,78 @@
 
 struct change {
     struct records_txn *state;
-    kiln_container container;
+    const struct records_attempt *attempt;
     struct column_list *list;
-    bool restarts, finishes;
+    bool finishes;
 };
 
 ftk_status
-records_columns_put(struct records_txn *state, kiln_container container, struct column_list *list)
+records_columns_put(struct records_txn *state, struct column_list *list)
 {
     struct ftk_buffer row = {0};
     uint8_t key[5];
     ftk_status rc;
 
     FTK_ASSERT(state->dict_own);
-    dict_key_put(key, DICT_KIND_COLUMNS, container);
+    dict_key_put(key, DICT_KIND_COLUMNS, list->container);
     column_list_write(list, &row);
     FTK_TRY(ftk_buffer_status(&row));
     FTK_TRY(dict_format_require(state->txn, state->dict_coll, DICT_FORMAT_COLUMNS));
     FTK_TRY(extension_put(state->txn, state->dict_coll, (kiln_slice){key, sizeof(key)},
                           (kiln_slice){row.bytes, row.size}, KILN_PUT_REPLACE));
-    rc = dict_set_columns(state->dict, container, list);
+    rc = dict_set_columns(state->dict, list->container, list);
     state->container_last = NULL;
 out:
     ftk_buffer_release(&row);
     return rc;
 }
 
+/* It replaces a task that has begun. */
+static ftk_status
+task_start(struct records_txn *state)
+{
+    struct task task;
+    const ftk_status rc = task_plan(state, TASK_KIND_COLUMNS, 0, 0, &task);
+
+    return rc == FTK_OK ? task_add(state, &task) : rc;
+}
+
 static ftk_status
 list_replace(kiln_txn *txn, void *context)
 {
     const struct change *change = context;
-    ftk_status rc = records_dict_change(change->state);
+    struct records_txn *state = change->state;
+    ftk_status rc;
 
-    (void)txn;
-    if (rc != FTK_OK)
-        return rc;
-    return records_dict_changed(
-        change->state, records_columns_put(change->state, change->container, change->list));
+    FTK_ASSERT(state->txn == txn);
+    FTK_TRY(records_dict_change(state));
+    FTK_TRY(records_dict_changed(state, records_columns_put(state, change->list)));
+    if (change->list->reopened)
+        FTK_TRY(task_start(state));
+    state->dict_own = false;
+    if (change->attempt != NULL)
+        rc = change->attempt->run(state, dict_container_of(state->dict, change->list->container),
+                                  change->attempt);
+    FTK_ASSERT(rc != RECORDS_AGAIN);
+out:
+    return rc;
 }
 
 ftk_status
-records_columns_store(struct records_txn *state, kiln_container container, struct column_list *list)
+records_columns_store(struct records_txn *state, struct column_list *list)
 {
-    return records_define(state, list_replace, &(struct change){state, container, .list = list});
+    return records_define(state, list_replace, &(struct change){state, .list = list});
+}
+
+ftk_status
+records_columns_retry(struct records_txn *state, const struct records_attempt *attempt)
+{
+    struct change change = {state, attempt, .list = state->columns_next};
+    const ftk_status rc = records_define(state, list_replace, &change);
+
+    column_list_release(change.list);
+    state->columns_next = NULL;
+    return rc;
 }
 
 ftk_status
@@ -60,7 +89,9 @@ records_columns_learn(struct records_txn *state, const struct dict_container *co
 
     FTK_TRY(column_list_copy(state->dict, container->number, container->columns, &list));
     FTK_TRY(column_list_learn(state->dict, list, id, record));
-    FTK_TRY(records_columns_store(state, container->number, list));
+    FTK_ASSERT(state->columns_next == NULL);
+    state->columns_next = list;
+    list = NULL;
     rc = RECORDS_AGAIN;
 out:
     column_list_release(list);
@@ -84,15 +115,18 @@ list_mark(const struct change *change, const struct dict_container *container, b
     struct records_txn *state = change->state;
     struct column_list *list = NULL;
     uint64_t count;
+    bool is_exact;
     ftk_status rc = FTK_OK;
 
-    if (container->columns != NULL && container->columns->complete && !change->restarts)
+    if (container->columns != NULL && container->columns->complete &&
+        !column_list_is_full(container->columns))
         return rc;
-    FTK_TRY(extension_count_estimate(state->txn, container->coll, &count, &(bool){false}));
+    FTK_TRY(extension_count_estimate(state->txn, container->coll, &count, &is_exact));
     FTK_TRY(column_list_copy(state->dict, container->number, container->columns, &list));
-    list->complete = count == 0 || (change->finishes && container->columns != NULL);
+    list->complete |= (count == 0 && is_exact) ||
+                      (change->finishes && container->columns != NULL && !list->reopened);
     *waits_inout |= !list->complete;
-    rc = records_columns_put(state, container->number, list);
+    rc = records_columns_put(state, list);
 out:
     column_list_release(list);
     return rc;
@@ -105,7 +139,6 @@ lists_mark(kiln_txn *txn, void *context)
     struct records_txn *state = change->state;
     struct dict_walk walk = dict_walk_begin(&state->dict->containers); /* records_define holds it */
     const struct dict_container *container;
-    struct task task;
     bool waits = false;
     ftk_status rc;
 
@@ -114,20 +147,29 @@ lists_mark(kiln_txn *txn, void *context)
         rc = list_mark(change, container, &waits);
     FTK_TRY(records_dict_changed(state, rc));
     FTK_ASSERT(state->txn == txn && state->dict->listed_count == state->dict->containers.count);
-    if (!waits)
-        goto out;
-    FTK_TRY(task_plan(state, TASK_KIND_COLUMNS, 0, 0, &task));
-    rc = task_add(state, &task);
+    if (waits)
+        rc = task_start(state);
 out:
     return rc;
 }
 
 ftk_status
-records_columns_start(struct records_txn *state, bool restarts)
+records_columns_start(struct records_txn *state)
 {
-    if (state->dict->listed_count == (restarts ? 0 : state->dict->containers.count))
+    if (state->dict->listed_count == state->dict->containers.count)
         return FTK_OK;
-    return records_define(state, lists_mark, &(struct change){state, .restarts = restarts});
+    return records_define(state, lists_mark, &(struct change){.state = state});
+}
+
+ftk_status
+records_columns_prune(struct records_txn *state)
+{
+    struct dict_walk walk = dict_walk_begin(&state->dict->containers);
+
+    for (const struct dict_container *container; (container = dict_walk_next(&walk)) != NULL;)
+        if (column_list_is_full(container->columns))
+            return records_define(state, lists_mark, &(struct change){.state = state});
+    return FTK_OK;
 }
 
 ftk_status

@@ -4,7 +4,7 @@
  *
  * A list is a part of the dictionary.  A write whose record it does not cover therefore makes a
  * definition, which replaces everything that the write has looked up.  So the write returns
- * RECORDS_AGAIN before it has changed a record, and its caller begins it again.
+ * RECORDS_AGAIN before it has changed a record, and records_attempt begins it again.
  */
 #ifndef ENGINE_RECORDS_COLUMNS_H
 #define ENGINE_RECORDS_COLUMNS_H
@@ -13,14 +13,31 @@
 
 #define RECORDS_AGAIN ((ftk_status)255) /* it is no status, and never leaves the records layer */
 
-/* Run `write`, which uses *container_inout, until it needs no further repetition. */
-#define RECORDS_WRITE(state, number, container_inout, write)                                       \
-    do                                                                                             \
-        if ((rc = records_container(state, number, container_inout)) == FTK_OK)                    \
-            rc = (write);                                                                          \
-    while (rc == RECORDS_AGAIN)
+/* A write, and those of the arguments that it takes. */
+struct records_attempt {
+    ftk_status (*run)(struct records_txn *state, const struct dict_container *container,
+                      const struct records_attempt *attempt);
+    const struct kiln_record *record;
+    uint64_t *id_inout, *version_inout;
+    void *context;
+};
 
-/* Add what the record needs to the container's list.  Returns RECORDS_AGAIN or an error. */
+/* After RECORDS_AGAIN: store the new list and repeat the write, with both effects or neither.
+ * `attempt` may be NULL. */
+ftk_status records_columns_retry(struct records_txn *state, const struct records_attempt *attempt);
+
+FTK_INLINE ftk_status
+records_attempt(struct records_txn *state, kiln_container number, struct records_attempt attempt)
+{
+    const struct dict_container *container;
+    ftk_status rc = records_container(state, number, &container);
+
+    if (rc == FTK_OK)
+        rc = attempt.run(state, container, &attempt);
+    return FTK_UNLIKELY(rc == RECORDS_AGAIN) ? records_columns_retry(state, &attempt) : rc;
+}
+
+/* Make state->columns_next a list that covers the record.  Returns RECORDS_AGAIN or an error. */
 ftk_status records_columns_learn(struct records_txn *state, const struct dict_container *container,
                                  uint64_t id, const struct kiln_record *record);
 
@@ -29,24 +46,25 @@ static inline ftk_status
 records_columns_cover(struct records_txn *state, const struct dict_container *container,
                       uint64_t id, const struct kiln_record *record)
 {
-    if (container->columns == NULL || FTK_LIKELY(column_list_covers(container->columns, record)))
+    if (container->columns == NULL ||
+        FTK_LIKELY(column_list_covers(state->dict, container->columns, record)))
         return FTK_OK;
     return records_columns_learn(state, container, id, record);
 }
 
 /* Replace a container's list, inside a definition or as one.  The caller keeps its reference. */
-ftk_status records_columns_put(struct records_txn *state, kiln_container container,
-                               struct column_list *list);
-ftk_status records_columns_store(struct records_txn *state, kiln_container container,
-                                 struct column_list *list);
+ftk_status records_columns_put(struct records_txn *state, struct column_list *list);
+ftk_status records_columns_store(struct records_txn *state, struct column_list *list);
 
 /* May the transaction store lists?  `unasked`: only if that is certain to harm no member of the
  * cluster, because each has reported its release. */
 bool records_columns_allowed(struct records_txn *state, bool unasked);
 
-/* Give each container a list, and add a task for those that have records.  With `restarts`, the
- * task also reads the containers whose lists were complete.  It may be a definition. */
-ftk_status records_columns_start(struct records_txn *state, bool restarts);
+/* Give each container a list, and add a task for those that have records.  It may be a definition. */
+ftk_status records_columns_start(struct records_txn *state);
+
+/* Fields were dropped, so a full list may have space again.  It may be a definition. */
+ftk_status records_columns_prune(struct records_txn *state);
 
 /* Should that be called although no writer needs it? */
 static inline bool

@@ -632,14 +632,17 @@ out:
 
 /* Each attempt has its own copy of the patch. */
 static ftk_status
-patch_run(struct patch patch, uint64_t *version_inout)
+patch_run(struct records_txn *state, const struct dict_container *container,
+          const struct records_attempt *attempt)
 {
-    const struct record_stored *old = &patch.state->record_old.stored;
+    struct patch patch = *(const struct patch *)attempt->context;
+    const struct record_stored *old = &state->record_old.stored;
     uint64_t version;
     ftk_status rc;
 
+    patch.container = container;
     FTK_TRY(edits_scope_check(&patch));
-    FTK_TRY(records_old_read(patch.state, patch.container, patch.id, *version_inout));
+    FTK_TRY(records_old_read(patch.state, patch.container, patch.id, *attempt->version_inout));
     version = old->version;
     if (patch.edits.count > 0) {
         FTK_TRY(records_version_next(patch.container, old->version, &version));
@@ -650,7 +653,7 @@ patch_run(struct patch patch, uint64_t *version_inout)
                     ? parts_patch(&patch, version)
                     : whole_patch(&patch, version));
     }
-    *version_inout = version;
+    *attempt->version_inout = version;
 out:
     return rc;
 }
@@ -668,7 +671,9 @@ kiln_record_patch(kiln_txn *txn, kiln_container container, uint64_t id, const ki
     if (txn != NULL)
         FTK_TRY(lent_copy(txn, &patch.edits, &copies));
     FTK_TRY(records_enter_write(txn, &patch.state));
-    RECORDS_WRITE(patch.state, container, &patch.container, patch_run(patch, &version));
+    rc = records_attempt(
+        patch.state, container,
+        (struct records_attempt){patch_run, .version_inout = &version, .context = &patch});
     if (rc == FTK_OK && version_inout != NULL)
         *version_inout = version;
 out:

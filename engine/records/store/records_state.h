@@ -102,6 +102,7 @@ struct records_txn {
     uint64_t snapshot_id; /* txn->snapshot.id when dict was found: a renewal changes it */
     uint64_t changes;     /* grows before a record changes */
     const struct dict_container *container_last; /* of dict: the one used last, or NULL */
+    struct column_list *columns_next;            /* only with RECORDS_AGAIN (records_columns.h) */
     bool write;
     bool dict_own;     /* a definition is under way: dict is being made */
     bool dict_changed; /* this transaction has written to the dictionary */
@@ -123,8 +124,8 @@ struct records_txn {
     uint32_t *batches_used; /* batch_capacity: the positions of the indexes of used containers */
     uint32_t batches_used_count;
     size_t pending_bytes_max; /* set by records_use, and by each flush */
-    size_t pending_bytes; /* gathered, all together */
-    uint64_t read_id;     /* the record that was read last */
+    size_t pending_bytes;     /* gathered, all together */
+    uint64_t read_id;         /* the record that was read last */
     uint64_t entries_flushed; /* changes of indexes, in this transaction */
     struct index_suspects *suspects;
     uint32_t suspect_count, suspect_capacity;
@@ -263,9 +264,8 @@ struct records_edits {
 };
 /* restored NULL: it gets the defaults and the next version.  Else it gets no defaults, and this
  * version unless that is 0. */
-ftk_status records_add(struct records_txn *state, const struct dict_container *container,
-                       const struct kiln_record *record, const uint64_t *restored,
-                       uint64_t *id_inout);
+ftk_status records_add(struct records_txn *state, kiln_container container,
+                       const struct kiln_record *record, uint64_t *restored, uint64_t *id_inout);
 /* Before the record with the highest id is deleted: store that id in row 0. */
 ftk_status records_high_keep(struct records_txn *state, const struct dict_container *container);
 /* Before a record changes: its head into state->record_old.  version: the one that it must have, or

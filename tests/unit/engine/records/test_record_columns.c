@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tests/unit/engine/records/test_record_columns.c -- the columns of a container. */
+#include "engine/records/check/records_check.h"
+#include "ftk/mem.h"
+#include "kiln_expiry.h"
 #include "kiln_frontend.h"
 #include "tests/support/record_testing.h"
 
@@ -230,7 +233,212 @@ the_keys_of_a_map_leave_room_for_columns(void)
     records_close(db);
 }
 
+static kiln_status
+json_add(kiln_txn *txn, kiln_container container, uint64_t id, const char *json)
+{
+    kiln_json_reading reading = {
+        .size = sizeof(reading), .flags = KILN_JSON_DEFINE, .container = container};
+    kiln_record *record = NULL;
+    kiln_status status = kiln_record_new(&record);
+
+    if (status == KILN_OK)
+        status = kiln_record_from_json(txn, json, strlen(json), &reading, record);
+    if (status == KILN_OK)
+        status = kiln_record_add(txn, container, record, &id);
+    kiln_record_free(record);
+    return status;
+}
+
+static void
+a_failed_call_changes_no_column(void)
+{
+    kiln_db *db = records_open();
+    kiln_txn *txn = records_begin(db, KILN_WRITE);
+    const kiln_container t = container_of(txn, "t");
+    const kiln_field a = field_of(txn, "a", KILN_INT);
+    const char *const wider = "{\"a\":[2,3],\"b\":4}";
+
+    index_on(txn, "all", 0, &a, 1, KILN_UNIQUE);
+    OK(json_add(txn, t, 1, "{\"a\":1}"));
+    STATUS(json_add(txn, t, 1, wider), KILN_EXISTS);
+    for (int converts = 0; converts < 2; converts++) {
+        kiln_status status = KILN_NOMEM;
+
+        for (uint64_t n = 1; n < 1000 && status == KILN_NOMEM; n++) {
+            COLUMNS_ARE(txn, t, converts ? "a:int* b:int" : "a:int");
+            record_is(txn, t, 1, "{\"a\":1}");
+            ftk_fault_arm(FTK_FAULT_ALLOC, n, 1000);
+            status = converts ? type_set(txn, t, a, KILN_TEXT) : json_add(txn, t, 2, wider);
+            ftk_fault_disarm();
+        }
+        OK(status);
+    }
+    record_is(txn, t, 2, "{\"a\":[\"2\",\"3\"],\"b\":4}");
+    OK(kiln_txn_commit(txn));
+    records_close(db);
+}
+
+/* Once through a local field, and once through a narrow one. */
+static void
+a_column_without_values_takes_a_new_type_in_its_place(void)
+{
+    kiln_db *db = records_open();
+    kiln_txn *txn = records_begin(db, KILN_WRITE);
+    const kiln_container other = container_of(txn, "other"), fixed = container_of(txn, "fixed");
+    const kiln_column_info declared = {field_of(txn, "b", KILN_INT), .type = KILN_INT,
+                                       .flags = KILN_COLUMN_TOP | KILN_COLUMN_DECLARED};
+    kiln_bulk *bulk;
+    kiln_coll coll;
+
+    OK(kiln_columns_set(txn, fixed, &declared, 1));
+    OK(kiln_coll_open(txn, "built", KILN_COLL_CREATE, &coll));
+    OK(kiln_bulk_begin(txn, coll, &bulk)); /* it forbids savepoints */
+    for (int narrow = 0; narrow < 2; narrow++) {
+        const kiln_container t = container_of(txn, narrow ? "narrow" : "local");
+
+        OK(json_add(txn, other, 0, narrow ? "{\"b\":true}" : "{\"b\":1}"));
+        OK(json_add(txn, t, 0, "{\"a\":1,\"b\":[],\"c\":1}"));
+        OK(json_add(txn, t, 0, "{\"b\":\"x\"}"));
+        COLUMNS_ARE(txn, t, "a:int b:text* c:int");
+        STATUS(json_add(txn, fixed, 0, "{\"b\":\"x\"}"), KILN_INVALID);
+    }
+    OK(kiln_bulk_end(bulk));
+    OK(kiln_txn_commit(txn));
+    records_close(db);
+}
+
+static void
+a_drop_from_a_full_list_uncovers_further_columns(void)
+{
+    kiln_db *db = records_open();
+    kiln_txn *txn = records_begin(db, KILN_WRITE);
+    const kiln_container t = container_of(txn, "t");
+    kiln_item items[KILN_COLUMNS_TOP_MAX + 1];
+    char name[16];
+
+    OK(ADD(txn, t, INT(field_of(txn, "gone", KILN_INT), 1)));
+    OK(kiln_record_delete(txn, t, 1));
+    for (unsigned i = 0; i <= KILN_COLUMNS_TOP_MAX; i++) {
+        snprintf(name, sizeof(name), "key%u", i);
+        items[i] = (kiln_item)INT(field_of(txn, name, KILN_INT), 1);
+    }
+    OK(items_add(txn, t, items, KILN_COLUMNS_TOP_MAX + 1));
+    for (int drops = 0; drops < 2; drops++) {
+        OK(drops
+               ? kiln_field_drop(txn, items[0].field)
+               : kiln_columns_set(txn, t, &(kiln_column_info){1, .flags = KILN_COLUMN_REMOVE}, 1));
+        OK(kiln_txn_commit(txn));
+        OK(kiln_tasks_wait(db, UINT32_MAX));
+        txn = records_begin(db, KILN_WRITE);
+        CHECK_EQ(listing_of(txn, t).top, KILN_COLUMNS_TOP_MAX);
+    }
+    kiln_txn_abort(txn);
+    records_close(db);
+}
+
+static void
+the_types_of_a_map_are_bounded_too(void)
+{
+    enum { MAX = KILN_COLUMNS_TOP_MAX + KILN_COLUMNS_NESTED_MAX, KEYS = MAX + 9 };
+    static kiln_column_info keys[KEYS];
+    kiln_db *db = records_open();
+    kiln_txn *txn = records_begin(db, KILN_WRITE);
+    const kiln_container t = container_of(txn, "t");
+    struct records_txn *state;
+    char name[16];
+    kiln_type type;
+
+    for (unsigned i = 0; i < KEYS; i++) {
+        snprintf(name, sizeof(name), "key%u", i);
+        keys[i] = (kiln_column_info){field_of(txn, name, KILN_INT), .type = KILN_DOUBLE};
+    }
+    OK(kiln_columns_set(txn, t, keys, KEYS));
+    OK(records_enter(txn, &state));
+    CHECK_EQ(dict_container_of(state->dict, t)->columns->trait_count, MAX);
+    OK(kiln_container_field_find(txn, t, name, NULL, &type));
+    CHECK_EQ(type, KILN_ANY);
+    OK(type_set(txn, t, keys[KEYS - 1].field, KILN_TEXT));
+    COLUMNS_ARE(txn, t, "key4009:text");
+    kiln_txn_abort(txn);
+    records_close(db);
+}
+
+static void
+columns_are_converted_together_and_keep_expiring(void)
+{
+    kiln_db *db = records_open();
+    kiln_txn *txn = records_begin(db, KILN_WRITE);
+    const kiln_container t = container_of(txn, "t");
+    const kiln_field a = field_of(txn, "a", KILN_INT), b = field_of(txn, "b", KILN_INT);
+    const kiln_column_info columns[] = {
+        {a, .type = KILN_DOUBLE},
+        {b, .type = KILN_TEXT},
+        {field_of(txn, "g", KILN_GROUP), .flags = KILN_COLUMN_TOP, .first_id = 9}};
+
+    index_on(txn, "by_a", t, &a, 1, 0);
+    OK(json_add(txn, t, 0, "{\"a\":99999999999,\"g\":{\"b\":2}}"));
+    OK(kiln_container_expire(txn, t, a, 0));
+    STATUS(type_set(txn, t, a, KILN_TEXT), KILN_CONSTRAINT);
+    OK(kiln_columns_set(txn, t, columns, 3));
+    record_is(txn, t, 1, "{\"a\":99999999999.0,\"g\":{\"b\":\"2\"}}");
+    OK(kiln_txn_commit(txn));
+    records_close(db);
+    records_close(records_open());
+}
+
+static void
+loss_refuse(void *context, const kiln_loss *loss)
+{
+    records_finding(context, loss->text);
+}
+
+static ftk_status
+step_ignore(void *context, uint64_t bytes)
+{
+    (void)context;
+    (void)bytes;
+    return FTK_OK;
+}
+
+/* Deletes the list of container 1, and reopens the database without its tasks. */
+static kiln_db *
+list_lose(kiln_db *db, kiln_txn *txn)
+{
+    const kiln_options options = {.size = sizeof(options), .flags = KILN_MANUAL_TASKS};
+    struct records_txn *state;
+
+    OK(records_enter(txn, &state));
+    OK(extension_delete(txn, state->dict_coll, (kiln_slice){"L\0\0\0\1", 5}));
+    OK(kiln_txn_commit(txn));
+    OK(kiln_close(db));
+    OK(kiln_open(test_path("db"), &options, &db));
+    return db;
+}
+
+static void
+a_rescue_lists_the_columns_again(void)
+{
+    kiln_db *db = records_open();
+    kiln_txn *txn = records_begin(db, KILN_WRITE);
+    const kiln_container t = container_of(txn, "t");
+
+    OK(json_add(txn, t, 0, "{\"a\":1,\"b\":1}"));
+    OK(json_add(txn, t, 0, "{\"a\":\"x\"}"));
+    db = list_lose(db, txn);
+    txn = records_begin(db, KILN_WRITE);
+    OK(records_mend(txn, &(struct extension_mend_calls){
+                             .loss = loss_refuse, .step = step_ignore, .lost = true}));
+    COLUMNS_ARE(txn, t, "a:any b:int");
+    OK(kiln_txn_commit(txn));
+    records_close(db);
+}
+
 TEST_MAIN("record_columns", TEST(records_bring_their_columns_for_good),
           TEST(an_abort_takes_its_columns_back), TEST(a_new_type_concerns_one_container),
           TEST(a_conversion_is_exact_or_has_no_effect),
-          TEST(the_keys_of_a_map_leave_room_for_columns))
+          TEST(the_keys_of_a_map_leave_room_for_columns), TEST(a_failed_call_changes_no_column),
+          TEST(a_drop_from_a_full_list_uncovers_further_columns),
+          TEST(the_types_of_a_map_are_bounded_too),
+          TEST(columns_are_converted_together_and_keep_expiring),
+          TEST(a_rescue_lists_the_columns_again),
+          TEST(a_column_without_values_takes_a_new_type_in_its_place))
