@@ -84,10 +84,12 @@ last_component(const char *name)
     return dot != NULL ? dot + 1 : name;
 }
 
-static void
+/* Returns true if a table may have more fields than columns. */
+static bool
 columns_consider(kiln_sql *sql, const char *text, const char *unknown, struct nearest *nearest)
 {
     const struct sql_table *previous = NULL;
+    bool is_full = false;
 
     for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at)) {
         const struct sql_table *table = sql_table_of_token(sql, at);
@@ -98,7 +100,9 @@ columns_consider(kiln_sql *sql, const char *text, const char *unknown, struct ne
             nearest->unknown = table->columns[i].hidden ? unknown : last_component(unknown);
             consider(nearest, table->columns[i].name);
         }
+        is_full |= table->inferred && table->column_count >= SQL_COLUMNS_MAX;
     }
+    return is_full;
 }
 
 static bool
@@ -127,7 +131,13 @@ sql_suggest(kiln_sql *sql, const char *text)
         for (size_t i = 0; i < sql->table_count; i++)
             consider(&nearest, sql->tables[i]->name);
     } else if (column != NULL) {
-        columns_consider(sql, text, column, &nearest);
+        if (columns_consider(sql, text, column, &nearest) && strchr(column, ';') == NULL) {
+            sql_message(
+                sql,
+                "%s; the table is at the limit of %d columns; read further keys with ->> or kiln record dump",
+                sql->message, SQL_COLUMNS_MAX);
+            return;
+        }
         if (nearest.distance > strlen(column) / 2 && is_double_quoted(text, column)) {
             sql_message(sql, "%s; if it is a text, write it in single quotes", sql->message);
             return;

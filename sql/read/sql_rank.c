@@ -34,7 +34,7 @@ struct cursor {
 
 /* ---- arguments ------------------------------------------------------------------------------- */
 
-/* A table that has no declaration may lack the column so far, or its sample may have missed it. */
+/* A table that has no declaration may lack the column so far. */
 static kiln_status
 column_resolve(const struct sql_table *table, const char *name, struct sql_scorer_path *path_out)
 {

@@ -60,14 +60,23 @@ records_move(const struct move *move)
     kiln_sql *sql = move->table->sql;
     kiln_record_cursor *cursor = NULL;
     const uint8_t repeated = move->repeated ? KILN_COLUMN_REPEATED : 0;
-    const kiln_column_info columns[] = {{move->from, .flags = KILN_COLUMN_TOP},
-                                        {move->to, .flags = KILN_COLUMN_TOP | repeated},
-                                        {move->from, .flags = KILN_COLUMN_REMOVE}};
+    kiln_column_info columns[] = {{move->from, .flags = KILN_COLUMN_TOP},
+                                  {move->to, .flags = KILN_COLUMN_TOP | repeated},
+                                  {move->from, .flags = KILN_COLUMN_REMOVE}};
+    kiln_column_info old, next;
     uint64_t id, count;
     kiln_status rc;
 
-    if (move->to != 0)
+    SQL_KILN(sql, kiln_column_describe(sql->txn, container, move->from, &old));
+    if (move->to != 0) {
+        SQL_KILN(sql, kiln_column_describe(sql->txn, container, move->to, &next));
+        if ((next.flags & KILN_COLUMN_USED) ==
+            0) /* otherwise nested values have their own traits */
+            columns[1] =
+                (kiln_column_info){move->to, .type = old.type,
+                                   .flags = old.flags | columns[1].flags, .origin = old.origin};
         SQL_KILN(sql, kiln_columns_set(sql->txn, container, columns, 2));
+    }
     SQL_KILN(sql, kiln_container_count(sql->txn, container, &count));
     SQL_KILN(sql, kiln_container_defaults(sql->txn, container, sql->record));
     if ((rc = record_move(move)) != KILN_NOTFOUND) {
@@ -170,7 +179,8 @@ out:
 
 /* A declared table gets a local field.  For an inferred one, programs expect a shared field. */
 static kiln_status
-field_define(const struct sql_table *table, const struct sql_column *column, kiln_field *field_out)
+field_define(const struct sql_table *table, const struct sql_column *column, bool infers,
+             kiln_field *field_out)
 {
     kiln_txn *txn = table->sql->txn;
     kiln_status rc = KILN_EXISTS;
@@ -179,6 +189,9 @@ field_define(const struct sql_table *table, const struct sql_column *column, kil
         rc = kiln_container_field_define(
             txn, table->container, column->name, column->type,
             KILN_FIELD_LOCAL | (column->expression != NULL ? KILN_FIELD_COMPUTED : 0), field_out);
+    if (rc == KILN_EXISTS && infers) /* a declaration would bind the other containers too */
+        rc = kiln_container_field_define(txn, table->container, column->name, column->type,
+                                         KILN_FIELD_INFERRED, field_out);
     if (rc == KILN_EXISTS && column->expression == NULL)
         rc = kiln_container_field_define(txn, table->container, column->name, column->type, 0,
                                          field_out);
@@ -209,7 +222,7 @@ column_change(struct sql_table *table, const struct sql_column *column,
         if (renamed != NULL)
             SQL_TRY(field_define(table,
                                  &(struct sql_column){.name = renamed->name, .type = column->type},
-                                 &move.to));
+                                 (field.flags & KILN_FIELD_INFERRED) != 0, &move.to));
         kiln_txn_computes(sql->txn, true); /* the values stay the same */
         rc = field_move(&move);
         kiln_txn_computes(sql->txn, false);
@@ -423,7 +436,7 @@ difference_apply(struct sql_table *table, struct sql_table *after, sqlite3 *shad
     if (renames)
         SQL_TRY(table_rename(table, after));
     else if (adds)
-        SQL_TRY(field_define(table, &after->columns[count], &field));
+        SQL_TRY(field_define(table, &after->columns[count], table->declaration == NULL, &field));
     else if (same < count)
         SQL_TRY(column_change(table, &table->columns[same],
                               after->column_count == count ? &after->columns[same] : NULL));

@@ -15,7 +15,8 @@
 struct node {
     kiln_field field;
     uint32_t parent, child, sibling;
-    bool repeated;
+    bool repeated, omitted;
+    uint64_t id; /* of the record that brought it */
 };
 
 struct tree {
@@ -249,6 +250,7 @@ survey_learn(struct tree *tree, const struct sql_survey *survey, bool is_merged)
         if (node != i + 1 || depth >= SQL_PATH_MAX)
             return sql_fail(sql, KILN_INVALID, "the survey repeats a path, or is too large");
         tree->nodes[node].repeated = given->repeated;
+        tree->nodes[node].id = given->id;
     }
 out:
     return rc;
@@ -305,26 +307,51 @@ out:
     return rc;
 }
 
+/* If a level has too many nodes, omit the newest, so that a map's keys displace no column.  A survey
+ * keeps its first ones instead, because nodes of earlier releases must find the same columns. */
+static void
+nodes_omit(struct tree *tree, bool nested, uint32_t count_max)
+{
+    while (tree->table->is_listed) {
+        struct node *newest = tree->nodes;
+        uint32_t count = 0;
+
+        for (struct node *at = tree->nodes + 1; at < tree->nodes + tree->count; at++) {
+            if (at->omitted || (at->parent != 0) != nested)
+                continue;
+            count++;
+            if (at->id != newest->id ? at->id > newest->id : at->field > newest->field)
+                newest = at;
+        }
+        if (count <= count_max)
+            return;
+        newest->omitted = true;
+    }
+}
+
 /* If there are too many fields, the last column stands for the rest.  Reading it is an error, so
  * SELECT * omits nothing silently. */
 static kiln_status
 top_columns_add(struct tree *tree, struct names *names)
 {
     struct sql_table *table = tree->table;
+    struct sql_column *rest;
+    uint32_t count = 0;
     kiln_status rc = KILN_OK;
 
-    for (uint32_t at = tree->nodes[0].child; at != 0; at = tree->nodes[at].sibling) {
-        SQL_TRY(column_of_node(tree, names, at));
-        if (table->column_count == SQL_COLUMNS_MAX && tree->nodes[at].sibling != 0) {
-            struct sql_column *rest = &table->columns[SQL_COLUMNS_MAX - 1];
-
-            rest->type = KILN_GROUP; /* so that sql_json.c gets every access */
-            rest->path[0] = 0;
-            sqlite3_free(rest->name);
-            rest->name = NULL;
-            return sql_copy(table->sql, "(more fields)", &rest->name);
-        }
-    }
+    for (uint32_t at = tree->nodes[0].child; at != 0; at = tree->nodes[at].sibling)
+        count++;
+    const uint32_t kept = count > SQL_COLUMNS_MAX ? SQL_COLUMNS_MAX - 1 : count;
+    nodes_omit(tree, false, kept);
+    for (uint32_t at = tree->nodes[0].child; at != 0; at = tree->nodes[at].sibling)
+        if (!tree->nodes[at].omitted && table->column_count < kept)
+            SQL_TRY(column_of_node(tree, names, at));
+    if (kept == count)
+        goto out;
+    SQL_TRY(sql_column_add(table, &rest));
+    rest->type = KILN_GROUP; /* so that sql_json.c gets every access */
+    rest->path_count = 1;
+    rc = sql_copy(table->sql, "(more fields)", &rest->name);
 out:
     return rc;
 }
@@ -358,8 +385,9 @@ columns_add(struct tree *tree)
         (void)name_note(&names, table->columns[i].name);
     if (table->declaration == NULL)
         SQL_TRY(top_columns_add(tree, &names));
+    nodes_omit(tree, true, SQL_COLUMNS_MAX - table->column_count);
     for (uint32_t at = 1; at < tree->count && table->column_count < SQL_COLUMNS_MAX; at++)
-        if (tree->nodes[at].parent != 0 && node_is_reachable(tree, at))
+        if (tree->nodes[at].parent != 0 && !tree->nodes[at].omitted && node_is_reachable(tree, at))
             SQL_TRY(column_of_node(tree, &names, at));
     if (table->column_count == 0) { /* SQLite needs a column; this one is the record id */
         SQL_TRY(sql_column_add(table, &column));

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "engine/txn/db_state.h"
+#include "kiln_expiry.h"
 #include "kiln_frontend.h"
 #include "replication/node/frame_format.h"
 #include "tests/sim/cluster/sim_database.h"
@@ -177,6 +178,8 @@ total_index_try(struct sim *sim, kiln_status expected)
     kiln_index_part part = {0};
     kiln_index_options options = {sizeof(options), "i", 0, &part, 1, KILN_INDEX_TOTAL};
     uint32_t format_max;
+    kiln_index index;
+    char name[16];
     kiln_txn *txn;
 
     REQUIRE_OK(
@@ -185,6 +188,17 @@ total_index_try(struct sim *sim, kiln_status expected)
     REQUIRE_OK(kiln_field_define(txn, "f", KILN_ANY, &part.field));
     REQUIRE_OK(kiln_dictionary_format(txn, NULL, &format_max));
     CHECK_EQ(kiln_index_define(txn, &options, &(kiln_index){0}), expected);
+    options.name = name;
+    options.flags = 0;
+    for (int i = 0; i <= 1024; i++) {
+        snprintf(name, sizeof(name), "i%d", i);
+        REQUIRE_OK(kiln_container_define(txn, name, &options.container));
+        CHECK_EQ(kiln_index_define(txn, &options, &index), i < 1024 ? KILN_OK : expected);
+        if (i == 0)
+            CHECK_EQ(kiln_container_expire(txn, options.container, part.field, 0), expected);
+        if (i == 1)
+            CHECK_EQ(kiln_index_restrict(txn, index, NULL, 0), expected);
+    }
     kiln_txn_abort(txn);
     return format_max;
 }

@@ -456,9 +456,70 @@ a_key_from_an_update_becomes_a_column(void)
     finish();
 }
 
-TEST_MAIN("sql_schema", TEST(definitions_mean_what_they_do_in_sqlite),
-          TEST(ddl_keeps_the_other_tables_loaded), TEST(a_child_follows_its_renamed_parent),
-          TEST(old_sessions_see_what_a_new_one_does), TEST(a_new_view_leaves_the_others_alone),
+static void
+the_keys_of_a_map_displace_no_earlier_column(void)
+{
+    start();
+    for (int nested = 0; nested < 2; nested++) {
+        sqlite3_str *json = sqlite3_str_new(NULL);
+
+        sqlite3_str_appendall(json, nested ? "{\"map\":{" : "{");
+        for (int i = 0; i < 2010; i++)
+            sqlite3_str_appendf(json, "\"k%d\":1,", i);
+        sqlite3_str_appendall(json, nested ? "\"late\":1}}" : "\"late\":1}");
+        document_store(nested ? "n" : "t", 0, 1, "{\"id\":7,\"home\":{\"zip\":8}}");
+        document_store(nested ? "n" : "t", 0, 1, sqlite3_str_value(json));
+        sqlite3_free(sqlite3_str_finish(json));
+    }
+    CHECK_STR(ask(sql, "SELECT max(id), max(home ->> 'zip') FROM t"), "7|8");
+    CHECK_HAS(ask(sql, "SELECT * FROM t"), "TOOBIG");
+    CHECK_HAS(ask(sql, "SELECT late FROM t"), "limit of 2000 columns");
+    CHECK_STR(ask(sql, "SELECT max(\"home.zip\"), max(map ->> 'late') FROM n"), "8|1");
+    finish();
+}
+
+static void
+an_open_select_outlasts_new_paths(void)
+{
+    const char *const text = "SELECT n, (SELECT count(*) FROM t u WHERE u.n = t.n) FROM t";
+    kiln_sql_statement *select;
+    char update[100];
+    int rows = 0;
+    kiln_status status;
+
+    start();
+    document_store("t", 0, 5, "{\"n\":1,\"doc\":{\"a\":1}}");
+    CHECK_STR(ask(sql, "BEGIN"), "");
+    REQUIRE_OK(kiln_sql_prepare(sql, text, strlen(text), NULL, &select));
+    while ((status = kiln_sql_step(select, NULL)) == KILN_OK && rows++ < 5) {
+        snprintf(update, sizeof(update), "UPDATE t SET doc = '{\"k%d\":2}'", rows);
+        CHECK_STR(ask(sql, update), "");
+    }
+    CHECK_MSG(status == KILN_NOTFOUND && rows == 5, "%s", kiln_sql_error(sql));
+    kiln_sql_finalize(select);
+    CHECK_STR(ask(sql, "SELECT sum(\"doc.k5\") FROM t"), "10");
+    CHECK_HAS(ask(sql, "ROLLBACK; SELECT t.\"doc.k5\" FROM t"), "no such column");
+    finish();
+}
+
+static void
+a_renamed_column_declares_no_type(void)
+{
+    start();
+    document_store("t", 0, 1, "{\"a\":1}");
+    document_store("u", 0, 1, "{\"b\":1}");
+    CHECK_STR(ask(sql, "ALTER TABLE t RENAME a TO b"), "");
+    document_store("u", 0, 1, "{\"b\":\"x\"}");
+    document_store("t", 0, 1, "{\"b\":\"07\"}");
+    CHECK_STR(ask(sql, "SELECT * FROM t"), "1;07");
+    finish();
+}
+
+TEST_MAIN("sql_schema", TEST(the_keys_of_a_map_displace_no_earlier_column),
+          TEST(an_open_select_outlasts_new_paths), TEST(a_renamed_column_declares_no_type),
+          TEST(definitions_mean_what_they_do_in_sqlite), TEST(ddl_keeps_the_other_tables_loaded),
+          TEST(a_child_follows_its_renamed_parent), TEST(old_sessions_see_what_a_new_one_does),
+          TEST(a_new_view_leaves_the_others_alone),
           TEST(a_view_follows_the_types_behind_another_view),
           TEST(names_that_differ_in_case_are_numbered),
           TEST(a_small_table_is_checked_without_its_rules), TEST(a_new_key_does_not_read_the_table),
