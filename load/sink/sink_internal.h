@@ -25,7 +25,7 @@ ftk_status sink__table_close(struct load_sink *sink);
 /* The columns that the database is known to have. */
 struct sink_known {
     struct ftk_buffer columns; /* kiln_column_info, by field; with field 0 it lacks that one */
-    uint64_t stamp;            /* of the mirror's dictionary */
+    uint64_t stamp, fits;      /* of the mirror's dictionary, and of the target */
 };
 
 struct sink_change {
@@ -35,7 +35,7 @@ struct sink_change {
     bool is_new, is_retyped, is_listed; /* is_listed: the database must be told of `named` */
 };
 
-bool sink__has_changes(const struct sink_known *known, kiln_txn *txn);
+bool sink__has_changes(const struct sink_known *known, const struct load_sink *sink);
 /* Visit each field that the container sees, its top-level columns first and in order.  They are
  * known afterwards.  `visit` may be NULL. */
 ftk_status sink__changes_take(struct sink_known *known, struct load_sink *sink,

@@ -65,6 +65,9 @@ field_visit(struct changes *changes, const kiln_field_info *info, bool is_top)
         (known->flags & KILN_COLUMN_USED) == 0 && known->origin == KILN_ORIGIN_TYPED
             ? KILN_ORIGIN_NONE
             : known->origin;
+    if (!is_top &&
+        (known->flags & KILN_COLUMN_TOP) == 0) /* a mirror lists nested fields there too */
+        now->flags &= (uint8_t)~KILN_COLUMN_TOP;
     *known = *now;
     now->flags = (uint8_t)((now->flags & KILN_COLUMN_DECLARED) | (is_top ? KILN_COLUMN_TOP : 0));
     now->type =
@@ -84,11 +87,12 @@ other_visit(void *context, const kiln_field_info *info)
 }
 
 bool
-sink__has_changes(const struct sink_known *known, kiln_txn *txn)
+sink__has_changes(const struct sink_known *known, const struct load_sink *sink)
 {
     uint64_t stamp;
 
-    return kiln_dictionary_stamp(txn, &stamp) != KILN_OK || stamp != known->stamp;
+    return known->fits != sink->target.fits ||
+           kiln_dictionary_stamp(sink->txn, &stamp) != KILN_OK || stamp != known->stamp;
 }
 
 ftk_status
@@ -113,6 +117,7 @@ sink__changes_take(struct sink_known *known, struct load_sink *sink,
     }
     rc = kiln_field_each(sink->txn, other_visit, &changes);
     FTK_TRY(changes.status != FTK_OK ? changes.status : rc);
+    known->fits = sink->target.fits;
     rc = kiln_dictionary_stamp(sink->txn, &known->stamp);
 out:
     ftk_buffer_release(&changes.seen);

@@ -438,7 +438,7 @@ shipment_prepare(struct replicas *replicas)
         FTK_TRY(shipment_open(replicas));
     if (replicas->is_settled)
         goto out;
-    if (begins || sink__has_changes(&replicas->known, sink->txn))
+    if (begins || sink__has_changes(&replicas->known, sink))
         FTK_TRY(sink__changes_take(&replicas->known, sink, field_write, replicas));
     FTK_ASSERT(replicas->named.size == 0 || replicas->bodies.size == 0); /* fields came between */
     if (replicas->named.size > 0 || replicas->named.failed)

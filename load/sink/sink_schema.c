@@ -270,8 +270,7 @@ sink__schema_send(struct sink_partitions *partitions)
     struct alter alter = {.partitions = partitions};
     ftk_status rc;
 
-    if (!sink__has_changes(&partitions->known, partitions->sink->txn) ||
-        partitions->session != NULL)
+    if (!sink__has_changes(&partitions->known, partitions->sink) || partitions->session != NULL)
         return FTK_OK;
     to->options.timeout_ms = timeout_ms != 0 ? timeout_ms : LOAD_PATIENCE_MS;
     FTK_TRY(sink__changes_take(&partitions->known, partitions->sink, change_note, &alter));

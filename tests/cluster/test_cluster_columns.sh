@@ -73,6 +73,8 @@ for db in "$at/whole" "$at/parts"; do
     load returns big,day 0.5,unknown
     gives "SELECT big FROM returns WHERE day = '2025-01-30'" 9007199254740993
 
+    load nested '{"top":1,"o":{"inner":2}}' && load nested top,inner 2,
+    gives 'SELECT * FROM nested WHERE top = 2' 2,,
     load typed k 1
     rows code 7 && run record load "$db" typed "$file" --type code:int
     run record put "$db" orders '{"extra":1}' --create

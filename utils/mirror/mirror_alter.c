@@ -193,12 +193,12 @@ mirror__field_declare(struct mirror *mirror, kiln_txn *txn)
             schema, container != NULL ? container->id : 0,
             (struct ftk_span){(const uint8_t *)name, colon != NULL ? (size_t)(colon - name) : 0});
 
-        if (field == NULL || (field->container != 0) != (local != NULL))
+        if (field == NULL || colon == NULL || (field->container != 0) != (local != NULL))
             continue;
         snprintf(key, sizeof(key), LOAD_GUESS_PREFIX "%" PRIu32, field->number);
         LOAD_ADD(&mirror->to, load_text("KEYDELETE"), load_text(UTILS_LOADS), load_text(key));
         FTK_TRY(load_sender_split(&mirror->to, &reply));
-        if (partition_column_of(schema, 0, field->number) != NULL)
+        if (partition_column_of(schema, 0, field->number) != NULL && strcmp(colon, ":any") != 0)
             schema_named_write(&named, (struct schema_named){.column.flags = SCHEMA_NAMED_DEFINED,
                                                              .name = field->name});
     }
