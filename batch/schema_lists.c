@@ -86,6 +86,21 @@ schema_named_merge(struct schema_named *named, kiln_column_info stored)
     return FTK_OK;
 }
 
+ftk_status
+schema_named_widen(struct schema_named *named)
+{
+    if (named->column.type == KILN_ANY || (named->column.flags & KILN_COLUMN_DECLARED) != 0)
+        return FTK_CONSTRAINT;
+    /* The sender would have read its cells as the stored type, had it known of the values. */
+    if (named->former_origin == KILN_ORIGIN_NONE && named->column.origin != KILN_ORIGIN_TYPED)
+        return FTK_FAIL(
+            FTK_CONSTRAINT,
+            "it has got values of another type since it was loaded; add --type '%.48s:text' or :any",
+            named->name);
+    named->column.type = KILN_ANY;
+    return FTK_OK;
+}
+
 /* A client of 0.3.0 sees the type any, and so sends dates and booleans as texts. */
 static bool
 item_convert(kiln_item *item, kiln_type type)

@@ -177,7 +177,7 @@ alter_singly(const struct alter *alter)
     struct schema_named one, each;
     ftk_status rc = FTK_OK;
 
-    while (rc == FTK_CONSTRAINT || schema_named_read(&retyped, &one)) {
+    for (bool repeats = false; repeats || schema_named_read(&retyped, &one);) {
         struct ftk_reader all = {.left = ftk_buffer_span(&alter->named)};
 
         for (ftk_buffer_clear(&bytes); schema_named_read(&all, &each);) {
@@ -189,10 +189,9 @@ alter_singly(const struct alter *alter)
         }
         FTK_TRY(ftk_buffer_status(&bytes));
         rc = alter_try(alter->partitions, ftk_buffer_span(&bytes));
-        if (rc != FTK_CONSTRAINT || one.column.type == KILN_ANY ||
-            (one.column.flags & KILN_COLUMN_DECLARED) != 0)
-            FTK_TRY(utils_error_at(rc, "column '%.64s'", one.name));
-        one.column.type = KILN_ANY;
+        repeats = rc == FTK_CONSTRAINT;
+        FTK_TRY(
+            utils_error_at(repeats ? schema_named_widen(&one) : rc, "column '%.64s'", one.name));
     }
 out:
     ftk_buffer_release(&bytes);

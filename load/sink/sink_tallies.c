@@ -50,7 +50,9 @@ sink__ledger_expect(struct sink_ledger *ledger, struct ftk_span key, struct ftk_
 ftk_status
 sink__ledger_overtaken(void)
 {
-    return FTK_FAIL(FTK_CONFLICT, "another command is loading the same file; let that one finish");
+    return FTK_FAIL(
+        FTK_CONFLICT,
+        "another command is loading the same file, or began while the container was empty; let that one finish");
 }
 
 ftk_status

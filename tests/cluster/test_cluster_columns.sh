@@ -75,6 +75,11 @@ for db in "$at/whole" "$at/parts"; do
 
     load nested '{"top":1,"o":{"inner":2}}' && load nested top,inner 2,
     gives 'SELECT * FROM nested WHERE top = 2' 2,,
+    load filled k,blank 1, && run sql "$db" 'INSERT INTO filled VALUES (2, 7)'
+    rows k,blank 3,8
+    "$kiln" record load "$db" filled "$file" >out.log 2>&1 ||
+        { has_logged out blank:text && run record load "$db" filled "$file" --type blank:text; }
+    gives "SELECT count(*) FROM filled WHERE typeof(blank) = 'text'" 2
     load typed k 1
     rows code 7 && run record load "$db" typed "$file" --type code:int
     run record put "$db" orders '{"extra":1}' --create

@@ -253,10 +253,8 @@ column_convert(struct receiver *receiver, struct schema_named *named)
     if (step.type == KILN_ANY && step.flags == 0 && stored.origin == KILN_ORIGIN_LITERAL)
         step.type = KILN_TEXT; /* among other types, a string is no date */
     rc = kiln_columns_set(txn, container, &step, 1);
-    if (rc == FTK_CONSTRAINT && step.flags == 0) {
-        column->type = KILN_ANY;
-        rc = FTK_OK;
-    }
+    if (rc == FTK_CONSTRAINT)
+        rc = column->type == KILN_ANY ? FTK_OK : schema_named_widen(named);
     rc = utils_error_at(rc, "column '%.64s'", named->name);
 out:
     return rc;
