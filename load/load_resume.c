@@ -455,14 +455,35 @@ resume_note(struct load *load, size_t done, size_t added)
         load__note(load, "%zu of the files %s new", added, added == 1 ? "is" : "are");
 }
 
+/* Report a finished file whose records may differ from what this load would store. */
+static bool
+difference_note(struct load *load, const struct load_file *file)
+{
+    /* Only a mark of 0.3.0 lacks the content. */
+    const bool lacks_folders = file->mark.content.hash == 0 && input_path_has_columns(file->path) &&
+                               strstr(file->path, ".parquet") == NULL;
+
+    if (lacks_folders)
+        load__note(load,
+                   "%s was loaded by 0.3.0, which takes no columns from the folders of text "
+                   "files; to get them, empty the container and load again",
+                   file->path);
+    else if (file->mark.options != load->request.options_hash)
+        load__note(load,
+                   "%s was loaded with other options, and is not read again without --restart",
+                   file->path);
+    else
+        return false;
+    return true;
+}
+
 static ftk_status
 files_resume(struct resume *resume)
 {
     struct load *load = resume->load;
     const struct load_file *edited = NULL; /* the first, among the files without records */
-    const struct load_file *other = NULL;  /* a finished one that was read with other options */
     size_t done = 0, added = 0;
-    bool unfinished = false;
+    bool unfinished = false, differs = false;
     ftk_status rc = FTK_OK;
 
     for (size_t i = 0; i < load->file_count; i++) {
@@ -478,17 +499,12 @@ files_resume(struct resume *resume)
         unfinished |= file->marked && !load__is_done(file);
         done += load__is_done(file) && !file->unsaved && !(file->verifies && file->may_differ);
         added += !file->marked;
-        if (load__is_done(file) && file->mark.options != load->request.options_hash)
-            other = file;
+        differs = differs || (load__is_done(file) && difference_note(load, file));
         load->earlier += file->mark.position.rows;
     }
     load->file = NULL;
     if (!load->request.is_dry_run)
         FTK_TRY(load__strays_check(load, &resume->strays, added));
-    if (other != NULL)
-        load__note(load,
-                   "%s was loaded with other options, and is not read again without --restart",
-                   other->path);
     if (load->earlier > 0 && !load->in_doubt)
         resume_note(load, done, added);
     if (load->earlier > 0 && edited != NULL)
