@@ -91,12 +91,11 @@ schema_named_widen(struct schema_named *named)
 {
     if (named->column.type == KILN_ANY || (named->column.flags & KILN_COLUMN_DECLARED) != 0)
         return FTK_CONSTRAINT;
-    /* The sender would have read its cells as the stored type, had it known of the values. */
-    if (named->former_origin == KILN_ORIGIN_NONE && named->column.origin != KILN_ORIGIN_TYPED)
-        return FTK_FAIL(
-            FTK_CONSTRAINT,
-            "it has got values of another type since it was loaded; add --type '%.48s:text' or :any",
-            named->name);
+    /* Numbers compare in a column of type any.  Cells would change their meaning. */
+    if (named->column.type == KILN_TEXT ||
+        (!is_number(named->former_type) && named->column.origin != KILN_ORIGIN_TYPED))
+        return FTK_FAIL(FTK_CONSTRAINT, "%.100s; add --type '%.48s:text' or :any",
+                        ftk_error_last()->text, named->name);
     named->column.type = KILN_ANY;
     return FTK_OK;
 }

@@ -231,12 +231,12 @@ out:
     return rc;
 }
 
-/* Convert the stored values, as load_fit would have done if the mirror had them. */
+/* With `singly`, it converts the column at once, or else widens it. */
 static ftk_status
-column_convert(struct receiver *receiver, struct schema_named *named)
+column_take(struct receiver *receiver, struct schema_named *named, bool singly)
 {
     const kiln_container container = receiver->container;
-    kiln_column_info *column = &named->column, stored;
+    kiln_column_info *column = &named->column, stored, step;
     kiln_txn *txn = receiver->session.txn;
     ftk_status rc;
 
@@ -244,24 +244,18 @@ column_convert(struct receiver *receiver, struct schema_named *named)
     FTK_TRY(kiln_column_describe(txn, container, column->field, &stored));
     if ((stored.flags & KILN_COLUMN_USED) != 0)
         FTK_TRY(schema_named_merge(named, stored));
-    if (column->type == 0 || column->type == stored.type)
-        goto out;
-    kiln_column_info step = {column->field, .type = column->type,
-                             .flags = column->flags & KILN_COLUMN_DECLARED};
-
-    receiver->renumbers |= step.type != KILN_ANY;
-    if (step.type == KILN_ANY && step.flags == 0 && stored.origin == KILN_ORIGIN_LITERAL)
-        step.type = KILN_TEXT; /* among other types, a string is no date */
-    rc = kiln_columns_set(txn, container, &step, 1);
-    if (rc == FTK_CONSTRAINT)
-        rc = column->type == KILN_ANY ? FTK_OK : schema_named_widen(named);
-    rc = utils_error_at(rc, "column '%.64s'", named->name);
+    receiver->renumbers |=
+        column->type != 0 && column->type != stored.type && column->type != KILN_ANY;
+    step = *column;
+    step.flags &= KILN_COLUMN_DECLARED;
+    if (singly && (rc = kiln_columns_set(txn, container, &step, 1)) == FTK_CONSTRAINT)
+        rc = utils_error_at(schema_named_widen(named), "column '%.64s'", named->name);
 out:
     return rc;
 }
 
 static ftk_status
-columns_store(struct receiver *receiver, struct ftk_reader *reader)
+columns_store(struct receiver *receiver, struct ftk_reader reader, bool singly)
 {
     struct ftk_buffer *columns = &receiver->items;
     struct schema_named named;
@@ -269,11 +263,11 @@ columns_store(struct receiver *receiver, struct ftk_reader *reader)
 
     ftk_buffer_clear(columns);
     memset(receiver->cached.slots, 0, sizeof(receiver->cached.slots));
-    while (schema_named_read(reader, &named)) {
-        FTK_TRY(column_convert(receiver, &named));
+    while (schema_named_read(&reader, &named)) {
+        FTK_TRY(column_take(receiver, &named, singly));
         ftk_buffer_add(columns, &named.column, sizeof(named.column));
     }
-    FTK_TRY(reader->failed ? utils_packet_malformed() : ftk_buffer_status(columns));
+    FTK_TRY(reader.failed ? utils_packet_malformed() : ftk_buffer_status(columns));
     rc = kiln_columns_set(receiver->session.txn, receiver->container, (void *)columns->bytes,
                           columns->size / sizeof(named.column));
 out:
@@ -427,7 +421,9 @@ packet_store(struct receiver *receiver, enum utils_packet kind)
 
     switch (kind) {
     case UTILS_PACKET_FIELD: return field_store(receiver, &reader);
-    case UTILS_PACKET_COLUMNS: return columns_store(receiver, &reader);
+    case UTILS_PACKET_COLUMNS:
+        rc = columns_store(receiver, reader, false);
+        return rc == FTK_CONSTRAINT ? columns_store(receiver, reader, true) : rc;
     case UTILS_PACKET_GIVEN: return given_store(receiver, &reader);
     case UTILS_PACKET_CHANGE: return changes_store(receiver, &reader);
     case UTILS_PACKET_TYPES: return types_store(receiver, reader.left);
