@@ -8,6 +8,7 @@
 #include "ftk/mem.h"
 #include "kiln_frontend.h"
 #include "protocol/partitions/partition_claim.h"
+#include "sql/sql_partitions.h"
 
 enum { TYPE_MASK = 15, ORIGIN_SHIFT = 4 };
 
@@ -248,6 +249,16 @@ field_widen(const struct schema_columns_edit *edit, uint32_t container,
     return schema_columns_revise(edit, container);
 }
 
+static bool
+is_table(const struct partition_schema *schema, uint32_t container)
+{
+    for (uint32_t i = 0; i < schema->text_count; i++)
+        if (schema->texts[i].container == container &&
+            schema->texts[i].key.bytes[0] == SQL_TEXT_DECLARATION[0])
+            return true;
+    return false;
+}
+
 static ftk_status
 column_edit(const struct schema_columns_edit *edit, struct draft *bases, struct draft *list,
             const struct partition_field *field, struct schema_named *named)
@@ -276,6 +287,10 @@ column_edit(const struct schema_columns_edit *edit, struct draft *bases, struct 
     if (column->type == 0)
         return FTK_OK;
     const bool retypes = (entry->type & TYPE_MASK) != column->type;
+
+    /* SQL ignores a declaration that the types contradict.  An import sets those that it has. */
+    if (retypes && named->former_type != 0 && is_table(edit->schema, list->container))
+        return FTK_FAIL(FTK_INVALID, "SQL has declared the type of column '%.60s'", field->name);
     if (retypes && plain == 0 && base == NULL)
         return FTK_FAIL(FTK_CONSTRAINT, "'%.60s' was defined with the type any, and keeps it",
                         field->name);

@@ -98,6 +98,13 @@ db=$at/parts
 ask 0 KILN.DB ALTER parts FIELD day datetime >out.log
 grep -qx '[0-9]\+' out.log || fault "a program defines its field again"
 
+# ALTER TABLE declares the loaded columns.
+load altered k,v 1,1 && run sql "$db" 'ALTER TABLE altered ADD COLUMN z INT'
+rows k,v 2,2.5 && refused 'are committed' record load "$db" altered "$file"
+rows k,unknown 2,2 && refused unknown record load "$db" altered "$file"
+load altered k,v 3,3
+gives 'SELECT * FROM altered ORDER BY k' '1,1, 3,3,'
+
 # A refused load changes no column, so its remedy works.
 load codes since,serial 2025-01-30,1
 run index define "$db" one codes serial --unique
