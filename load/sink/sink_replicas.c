@@ -313,7 +313,7 @@ old_table_learn(struct replicas *replicas)
     FTK_TRY(kiln_client_sql(sink->client, text, values, 5, &sink->call, &reply));
     FTK_TRY(load_array_check(reply, 1));
     if ((rows = client_reply_find(reply->elements, "rows")) == NULL)
-        FTK_TRY(utils_packet_malformed());
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "the node's reply is malformed"));
     for (const kiln_reply *row = rows->elements; row < rows->elements + rows->count; row++) {
         FTK_TRY(load_array_check(row, 2));
         FTK_TRY(kiln_container_field_find(sink->txn, OWN, row->elements[0].data, &field, NULL));
