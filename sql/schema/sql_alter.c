@@ -418,6 +418,7 @@ difference_apply(struct sql_table *table, struct sql_table *after, sqlite3 *shad
 {
     kiln_sql *sql = table->sql;
     uint32_t count = 0, same = 0;
+    const bool shares = table->declaration == NULL && sql->remote == NULL; /* an added field */
     kiln_field field;
     kiln_status rc = KILN_OK;
 
@@ -436,12 +437,12 @@ difference_apply(struct sql_table *table, struct sql_table *after, sqlite3 *shad
     if (renames)
         SQL_TRY(table_rename(table, after));
     else if (adds)
-        SQL_TRY(field_define(table, &after->columns[count], table->declaration == NULL, &field));
+        SQL_TRY(field_define(table, &after->columns[count], shares, &field));
     else if (same < count)
         SQL_TRY(column_change(table, &table->columns[same],
                               after->column_count == count ? &after->columns[same] : NULL));
     if (adds)
-        SQL_TRY(sql_columns_store(table, field));
+        SQL_TRY(sql_columns_store(table, field, shares ? after->columns[count].type : 0));
     if (adds)
         SQL_TRY(
             sql_format_require(after, count, table->declaration != NULL ? table->declaration : ""));

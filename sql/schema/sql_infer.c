@@ -140,7 +140,7 @@ out:
 }
 
 kiln_status
-sql_columns_store(const struct sql_table *table, kiln_field added)
+sql_columns_store(const struct sql_table *table, kiln_field added, kiln_type type)
 {
     kiln_column_info *columns = sql_alloc((table->column_count + 1) * sizeof(*columns));
     uint32_t count = 0;
@@ -154,7 +154,8 @@ sql_columns_store(const struct sql_table *table, kiln_field added)
         columns[count++] = (kiln_column_info){
             column->path[0],
             .flags = KILN_COLUMN_TOP | (column->repeated ? KILN_COLUMN_REPEATED : 0)};
-    columns[count] = (kiln_column_info){added, .flags = KILN_COLUMN_TOP};
+    columns[count] =
+        (kiln_column_info){added, .type = type, .flags = KILN_COLUMN_TOP | KILN_COLUMN_DECLARED};
     rc = kiln_columns_set(table->sql->txn, table->container, columns, count + (added != 0));
     sqlite3_free(columns);
     return sql_kiln(table->sql, rc);
@@ -170,7 +171,7 @@ sql_kept_drop(const struct sql_table *table, bool lists)
     if (rc == KILN_OK)
         rc = kiln_delete(sql->txn, coll, table->name, strlen(table->name) + 1);
     if (rc == KILN_OK && lists)
-        return sql_columns_store(table, 0);
+        return sql_columns_store(table, 0, 0);
     return rc == KILN_NOTFOUND ? KILN_OK : sql_kiln(sql, rc);
 }
 

@@ -84,12 +84,17 @@ record_convert(struct conversion *conversion, uint64_t id)
     size_t count = conversion->old.item_count;
     kiln_item *items = (void *)ftk_buffer_reserve(&conversion->items, (count + 1) * sizeof(*items));
     char text[TEXT_BYTES];
+    unsigned types = 0;
     ftk_status rc;
 
+    conversion->changed = 0;
+    for (uint32_t i = 0; i < count; i++)
+        types |= conversion->changes[record_item_owner(&conversion->old, i)].type;
+    if (types == 0)
+        return FTK_OK;
     FTK_TRY(ftk_buffer_status(&conversion->items));
     FTK_TRY(kiln_record_items_marked(&conversion->old, items, count, &count));
     kiln_record_clear(&conversion->record);
-    conversion->changed = 0;
     for (size_t i = 0; i < count; i++) {
         kiln_item item = items[i];
         const bool spelled = i + 1 < count && items[i + 1].type == KILN_MARK &&

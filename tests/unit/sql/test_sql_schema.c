@@ -503,7 +503,7 @@ an_open_select_outlasts_new_paths(void)
 }
 
 static void
-a_renamed_column_declares_no_type(void)
+an_altered_column_has_its_own_type(void)
 {
     start();
     document_store("t", 0, 1, "{\"a\":1}");
@@ -512,11 +512,13 @@ a_renamed_column_declares_no_type(void)
     document_store("u", 0, 1, "{\"b\":\"x\"}");
     document_store("t", 0, 1, "{\"b\":\"07\"}");
     CHECK_STR(ask(sql, "SELECT * FROM t"), "1;07");
+    document_store("v", 0, 1, "{\"a\":1}");
+    CHECK_STR(ask(sql, "ALTER TABLE v ADD b; UPDATE v SET b = 'x'; SELECT * FROM v"), "1|x");
     finish();
 }
 
 TEST_MAIN("sql_schema", TEST(the_keys_of_a_map_displace_no_earlier_column),
-          TEST(an_open_select_outlasts_new_paths), TEST(a_renamed_column_declares_no_type),
+          TEST(an_open_select_outlasts_new_paths), TEST(an_altered_column_has_its_own_type),
           TEST(definitions_mean_what_they_do_in_sqlite), TEST(ddl_keeps_the_other_tables_loaded),
           TEST(a_child_follows_its_renamed_parent), TEST(old_sessions_see_what_a_new_one_does),
           TEST(a_new_view_leaves_the_others_alone),
