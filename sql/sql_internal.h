@@ -554,9 +554,9 @@ kiln_status sql_declaration_put(kiln_sql *sql, const char *name, const char *tex
 /* Adds the columns that the records have: all, or for a declared table the nested ones. */
 kiln_status sql_infer(struct sql_table *table, const struct sql_survey *survey);
 kiln_status sql_infer_survey(struct sql_table *table, bool thorough, struct sql_survey *survey_out);
-/* Lists the table's columns, and then `added` unless that is 0, in its container.  A `type` other
- * than 0 is declared for `added`. */
-kiln_status sql_columns_store(const struct sql_table *table, kiln_field added, kiln_type type);
+/* Lists the table's columns in its container.  `added` may be NULL.  Otherwise it follows them, and
+ * their types become declared, because a widened column would no longer match the declaration. */
+kiln_status sql_columns_store(const struct sql_table *table, const struct sql_column *added);
 /* Deletes the columns that an earlier release has kept for the table.  With `lists`, its container
  * gets them instead. */
 kiln_status sql_kept_drop(const struct sql_table *table, bool lists);

@@ -442,7 +442,8 @@ difference_apply(struct sql_table *table, struct sql_table *after, sqlite3 *shad
         SQL_TRY(column_change(table, &table->columns[same],
                               after->column_count == count ? &after->columns[same] : NULL));
     if (adds)
-        SQL_TRY(sql_columns_store(table, field, shares ? after->columns[count].type : 0));
+        SQL_TRY(sql_columns_store(
+            table, &(struct sql_column){.path = {field}, .type = after->columns[count].type}));
     if (adds)
         SQL_TRY(
             sql_format_require(after, count, table->declaration != NULL ? table->declaration : ""));

@@ -218,7 +218,7 @@ table_define(struct sql_table *table)
         SQL_KILN(sql, kiln_container_field_define(sql->txn, table->container, column->name,
                                                   column->type, flags, column->path));
     }
-    SQL_TRY(sql_columns_store(table, 0, 0));
+    SQL_TRY(sql_columns_store(table, NULL));
     SQL_TRY(sql_format_require(table, 0, ""));
     SQL_TRY(sql_constraints_define(table));
     SQL_TRY(sql_objects_purge(sql, table->name));

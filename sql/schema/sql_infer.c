@@ -140,8 +140,10 @@ out:
 }
 
 kiln_status
-sql_columns_store(const struct sql_table *table, kiln_field added, kiln_type type)
+sql_columns_store(const struct sql_table *table, const struct sql_column *added)
 {
+    const bool declares = added != NULL && table->declaration == NULL;
+    const uint8_t flags = KILN_COLUMN_TOP | KILN_COLUMN_DECLARED;
     kiln_column_info *columns = sql_alloc((table->column_count + 1) * sizeof(*columns));
     uint32_t count = 0;
     kiln_status rc;
@@ -151,12 +153,13 @@ sql_columns_store(const struct sql_table *table, kiln_field added, kiln_type typ
     for (const struct sql_column *column = table->columns;
          column < table->columns + table->column_count && !column->hidden && column->path[0] != 0;
          column++)
-        columns[count++] = (kiln_column_info){
-            column->path[0],
-            .flags = KILN_COLUMN_TOP | (column->repeated ? KILN_COLUMN_REPEATED : 0)};
-    columns[count] =
-        (kiln_column_info){added, .type = type, .flags = KILN_COLUMN_TOP | KILN_COLUMN_DECLARED};
-    rc = kiln_columns_set(table->sql->txn, table->container, columns, count + (added != 0));
+        columns[count++] =
+            (kiln_column_info){column->path[0], .type = declares ? column->type : 0,
+                               .flags = flags | (column->repeated ? KILN_COLUMN_REPEATED : 0)};
+    if (added != NULL)
+        columns[count++] =
+            (kiln_column_info){added->path[0], .type = declares ? added->type : 0, .flags = flags};
+    rc = kiln_columns_set(table->sql->txn, table->container, columns, count);
     sqlite3_free(columns);
     return sql_kiln(table->sql, rc);
 }
@@ -171,7 +174,7 @@ sql_kept_drop(const struct sql_table *table, bool lists)
     if (rc == KILN_OK)
         rc = kiln_delete(sql->txn, coll, table->name, strlen(table->name) + 1);
     if (rc == KILN_OK && lists)
-        return sql_columns_store(table, 0, 0);
+        return sql_columns_store(table, NULL);
     return rc == KILN_NOTFOUND ? KILN_OK : sql_kiln(sql, rc);
 }
 

@@ -22,7 +22,8 @@ struct cell {
     bool is_given;         /* by the input, so that a missing value is NULL */
     const kiln_item *item; /* the first in the record; NULL: it lacks the column */
     kiln_datum value;
-    char *json; /* of a value that is an array or an object */
+    char time[SQL_TIME_BYTES]; /* the text of a date-time in a direct row */
+    char *json;                /* of a value that is an array or an object */
 };
 
 struct sql_load {
@@ -436,8 +437,9 @@ out:
 
 /* Convert a value as the statement would.  False: only the statement can tell. */
 static bool
-item_fit(const struct sql_column *column, const kiln_item *given, kiln_item *item_out)
+item_fit(const struct sql_column *column, struct cell *cell, kiln_item *item_out)
 {
+    const kiln_item *given = cell->item;
     kiln_datum value = {given->type, (uint32_t)given->data.size, .data = given->data.data};
     char scratch[NUMBER_BYTES_MAX + 1];
     kiln_item number;
@@ -461,6 +463,10 @@ item_fit(const struct sql_column *column, const kiln_item *given, kiln_item *ite
         value = (kiln_datum){KILN_INT, .integer = given->integer};
     else if (given->type == KILN_DOUBLE && !isnan(given->real))
         value = (kiln_datum){KILN_DOUBLE, .real = given->real};
+    else if (given->type == KILN_DATETIME && given->integer >= SQL_TIME_FIRST &&
+             given->integer < SQL_TIME_END)
+        value = (kiln_datum){KILN_TEXT, (uint32_t)sql_time_format(given->integer, cell->time),
+                             .data = cell->time};
     else if (given->type != KILN_TEXT && given->type != KILN_BYTES)
         return false;
     *item_out = (kiln_item){0};
@@ -512,7 +518,7 @@ row_build(struct sql_load *load, const kiln_record **record_inout, int64_t *key_
         return KILN_OK;
     for (uint32_t i = 0; i < load->count; i++) {
         const struct sql_column *column = &table->columns[i];
-        const struct cell *cell = &load->cells[i];
+        struct cell *cell = &load->cells[i];
         const kiln_item *item = cell->item;
 
         if (item == NULL || item->type == KILN_MARK) {
@@ -528,7 +534,7 @@ row_build(struct sql_load *load, const kiln_record **record_inout, int64_t *key_
             return KILN_OK;
         if (item->type == column->type && (item->type != KILN_DOUBLE || !isnan(item->real)))
             *to = *item;
-        else if (!item_fit(column, item, to))
+        else if (!item_fit(column, cell, to))
             return KILN_OK;
         is_same &= to->type == item->type;
         *key_inout = (int)i == table->key_column ? to->integer : *key_inout;

@@ -354,9 +354,18 @@ bool
 column_list_covers(const struct dict *dict, const struct column_list *list,
                    const struct kiln_record *record)
 {
+    const struct record_item *item = record->items;
+    uint32_t left = record->item_count;
     struct gap gap;
 
-    return !gap_find(dict, list, record, &gap);
+    /* Most records are flat, and have the first columns in their order. */
+    if (left <= list->path_count)
+        for (const struct column_path *path = list->paths + 1;
+             left > 0 && item->field == path->field && item->type == path->type &&
+             (item->depth | path->parent) == 0;
+             item++, path++)
+            left--;
+    return left == 0 || !gap_find(dict, list, record, &gap);
 }
 
 ftk_status

@@ -6,13 +6,6 @@
 #include "engine/records/store/records_state.h"
 #include "engine/records/store/task.h"
 
-/* Calls each for every record of a container (index_build.c).  The record is borrowed during the
- * call. */
-ftk_status records_each(struct records_txn *state, const struct dict_container *container,
-                        ftk_status (*each)(void *context, uint64_t id,
-                                           const struct kiln_record *record),
-                        void *context);
-
 /* dict_define.c.  errors: FTK_INVALID (the name is malformed). */
 ftk_status dict_name_take(const char *what, const char *name, char copy[KILN_NAME_MAX + 1]);
 /* Into the buffer of a kiln_*_name call.  errors: FTK_INVALID, FTK_TRUNCATED. */

@@ -4,6 +4,8 @@
 
 #include "engine/records/store/task.h"
 
+enum { SEED_RECORDS = 256, SEED_BYTES = 1 << 18 };
+
 struct change {
     struct records_txn *state;
     const struct records_attempt *attempt;
@@ -109,22 +111,42 @@ records_columns_allowed(struct records_txn *state, bool unasked)
                    : extension_older_member(state->txn, DICT_FORMAT_COLUMNS) == 0;
 }
 
+/* A new list begins with the container's first records.  Otherwise a writer that precedes the task
+ * would decide the order of the columns. */
+struct seed {
+    const struct dict *dict;
+    struct column_list *list;
+    size_t records, bytes;
+};
+
+static ftk_status
+record_seed(void *context, uint64_t id, const struct kiln_record *record)
+{
+    struct seed *seed = context;
+
+    if (seed->records++ == SEED_RECORDS || seed->bytes > SEED_BYTES)
+        return FTK_ANSWER(FTK_EXISTS, "the task reads the other records");
+    seed->bytes += record->body_bytes;
+    return column_list_learn(seed->dict, seed->list, id, record);
+}
+
 static ftk_status
 list_mark(const struct change *change, const struct dict_container *container, bool *waits_inout)
 {
     struct records_txn *state = change->state;
     struct column_list *list = NULL;
-    uint64_t count;
-    bool is_exact;
     ftk_status rc = FTK_OK;
 
     if (container->columns != NULL && container->columns->complete &&
         !column_list_is_full(container->columns))
         return rc;
-    FTK_TRY(extension_count_estimate(state->txn, container->coll, &count, &is_exact));
     FTK_TRY(column_list_copy(state->dict, container->number, container->columns, &list));
-    list->complete |= (count == 0 && is_exact) ||
-                      (change->finishes && container->columns != NULL && !list->reopened);
+    list->complete |= change->finishes && !list->reopened;
+    if (container->columns == NULL) {
+        rc = records_each(state, container, record_seed, &(struct seed){state->dict, .list = list});
+        list->complete = rc == FTK_OK;
+        FTK_TRY(rc == FTK_EXISTS || rc == FTK_CORRUPT ? FTK_OK : rc); /* damage stops no writer */
+    }
     *waits_inout |= !list->complete;
     rc = records_columns_put(state, list);
 out:

@@ -60,7 +60,7 @@ ftk_status records_columns_store(struct records_txn *state, struct column_list *
  * cluster, because each has reported its release. */
 bool records_columns_allowed(struct records_txn *state, bool unasked);
 
-/* Give each container a list, and add a task for those that have records.  It may be a definition. */
+/* Give each container a list, and add a task for the large ones.  It may be a definition. */
 ftk_status records_columns_start(struct records_txn *state);
 
 /* Fields were dropped, so a full list may have space again.  It may be a definition. */

@@ -234,3 +234,29 @@ records_cursor_read(struct records_txn *state, const struct dict_container *cont
         rc = large_head_read(state, container, *id_out, record);
     return rest_read(state, container, *id_out, rc, record);
 }
+
+ftk_status
+records_each(struct records_txn *state, const struct dict_container *container,
+             ftk_status (*each)(void *context, uint64_t id, const struct kiln_record *record),
+             void *context)
+{
+    static const uint8_t first[8] = {0, 0, 0, 0, 0, 0, 0, 1};
+    kiln_cursor *cursor = NULL;
+    struct kiln_record record;
+    uint64_t id;
+    ftk_status rc;
+
+    record_init(&record);
+    FTK_TRY(kiln_cursor_open(state->txn, container->coll, KILN_CURSOR_SCAN, &cursor));
+    for (rc = kiln_cursor_seek(cursor, first, sizeof(first)); rc == FTK_OK;
+         rc = kiln_cursor_next(cursor)) {
+        FTK_TRY(records_cursor_read(state, container, cursor, &id, &record));
+        FTK_TRY(each(context, id, &record));
+    }
+    if (rc == FTK_NOTFOUND)
+        rc = FTK_OK;
+out:
+    kiln_cursor_close(cursor);
+    record_release(&record);
+    return rc;
+}

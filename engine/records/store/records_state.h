@@ -331,6 +331,13 @@ ftk_status records_defaults_add(struct records_txn *state, const struct dict_con
 /* In the drop of a container: its settings, its columns and its parts go. */
 ftk_status records_settings_drop(struct records_txn *state, const struct dict_container *container);
 
+/* Calls each for every record of a container (records_read.c).  The record is borrowed during the
+ * call. */
+ftk_status records_each(struct records_txn *state, const struct dict_container *container,
+                        ftk_status (*each)(void *context, uint64_t id,
+                                           const struct kiln_record *record),
+                        void *context);
+
 /* The container's gathered records, whose ids are above all in its collection; NULL: none. */
 const struct record_gather *records_gathered(const struct records_txn *state,
                                              const struct dict_container *container);

@@ -37,4 +37,23 @@ for db in sample imported rescued copied; do
     run 0 check $db
 done
 
+# ADD COLUMN declares the table, so a later value cannot widen a column and void the declaration.
+printf 'k,v\n1,1\n' >first.csv
+printf 'k,v\n2,2.5\n' >in.txt
+run 0 record load altered t first.csv
+run 0 sql altered 'ALTER TABLE t ADD z INT DEFAULT 7 CHECK (z > 0)'
+run 1 record load altered t --csv --create
+run 1 record put altered t '{"v":"x"}' --create
+run 1 sql altered 'UPDATE t SET z = -1'
+
+# A row without a statement stores a date-time as the statement does.
+for check in '' ', CHECK (1)'; do
+    run 0 sql altered "DROP TABLE IF EXISTS u; CREATE TABLE u(a TIMESTAMP, b$check)"
+    # shellcheck disable=SC2016
+    printf '{"a":{"$datetime":"%s"},"b":{"$datetime":"2025-01-30"}}\n' 2025-01-30{,T01:02:03.5Z} >times.jsonl
+    run 0 record load altered u times.jsonl
+    run 0 record get altered u 2
+    says out.txt '"a":"2025-01-30 01:02:03.500000","b":"2025-01-30 00:00:00"'
+done
+
 [ "$faults" -eq 0 ]

@@ -433,9 +433,31 @@ a_rescue_lists_the_columns_again(void)
     records_close(db);
 }
 
-TEST_MAIN("record_columns", TEST(records_bring_their_columns_for_good),
-          TEST(an_abort_takes_its_columns_back), TEST(a_new_type_concerns_one_container),
-          TEST(a_conversion_is_exact_or_has_no_effect),
+static void
+a_writer_before_the_task_keeps_the_order(void)
+{
+    kiln_db *db = records_open();
+    kiln_txn *txn = records_begin(db, KILN_WRITE);
+    const kiln_container t = container_of(txn, "t");
+
+    for (int i = 0; i < 1000; i++)
+        OK(json_add(txn, t, 0, i < 999 ? "{\"a\":1,\"b\":1}" : "{\"b\":1,\"c\":1}"));
+    db = list_lose(db, txn);
+    txn = records_begin(db, KILN_WRITE);
+    OK(json_add(txn, t, 0, "{\"b\":\"x\",\"a\":1}"));
+    OK(kiln_txn_commit(txn));
+    records_close(db);
+    db = records_open();
+    OK(kiln_tasks_wait(db, UINT32_MAX));
+    txn = records_begin(db, KILN_READ);
+    COLUMNS_ARE(txn, t, "a:int b:any c:int");
+    kiln_txn_abort(txn);
+    records_close(db);
+}
+
+TEST_MAIN("record_columns", TEST(a_writer_before_the_task_keeps_the_order),
+          TEST(records_bring_their_columns_for_good), TEST(an_abort_takes_its_columns_back),
+          TEST(a_new_type_concerns_one_container), TEST(a_conversion_is_exact_or_has_no_effect),
           TEST(the_keys_of_a_map_leave_room_for_columns), TEST(a_failed_call_changes_no_column),
           TEST(a_drop_from_a_full_list_uncovers_further_columns),
           TEST(the_types_of_a_map_are_bounded_too),

@@ -54,9 +54,7 @@ stored_bytes_are_those_of_format_4(void)
 
     sample_store(db);
     txn = records_begin(db, KILN_READ);
-    ROW("\x01"
-        "dict",
-        "\0",
+    ROW("\001dict", "\0",
         "\4\0\0\0"
         "\0\0\0\0"
         "\10\0\0\0\0\0\0\0"
@@ -64,24 +62,12 @@ stored_bytes_are_those_of_format_4(void)
         "\2\0\0\0"
         "\3\0\0\0"
         "\0\0\0\0");
-    ROW("\x01"
-        "dict",
-        "C\0\0\0\1", "\1\0\6people");
-    ROW("\x01"
-        "dict",
-        "L\0\0\0\1", "\1\1\3\1\0\1\2\0\1\3\0\1");
-    ROW("\x01"
-        "dict",
-        "F\0\0\0\1", "\1\0\1\5first");
-    ROW("\x01"
-        "dict",
-        "F\0\0\0\3", "\1\0\2\3age");
-    ROW("\x01"
-        "dict",
-        "F\0\0\0\4", "\1\0\7\1g");
-    ROW("\x01"
-        "dict",
-        "I\0\0\0\1",
+    ROW("\001dict", "C\0\0\0\1", "\1\0\6people");
+    ROW("\001dict", "L\0\0\0\1", "\1\1\3\1\0\1\2\0\1\3\0\1");
+    ROW("\001dict", "F\0\0\0\1", "\1\0\1\5first");
+    ROW("\001dict", "F\0\0\0\3", "\1\0\2\3age");
+    ROW("\001dict", "F\0\0\0\4", "\1\0\7\1g");
+    ROW("\001dict", "I\0\0\0\1",
         "\1\0\0\2"
         "\xfb\1"
         "\0\0"
@@ -91,9 +77,7 @@ stored_bytes_are_those_of_format_4(void)
         "\7by_name"
         "\0\0\0\2"
         "\0\0\0\1");
-    ROW("\x01"
-        "dict",
-        "I\0\0\0\2",
+    ROW("\001dict", "I\0\0\0\2",
         "\1\0\1\1"
         "\xe9\3"
         "\0\0"
