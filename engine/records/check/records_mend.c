@@ -226,7 +226,8 @@ container_mend(struct mend *mend, const struct dict_container *container)
     FTK_TRY(rc);
     FTK_TRY(dict_format_read(mend->state->txn, mend->state->dict_coll, &format));
     mend->list->complete = true;
-    if (format >= DICT_FORMAT_COLUMNS || mend->state->dict->listed_count > 0)
+    if (format >= DICT_FORMAT_COLUMNS ? !column_lists_equal(mend->list, container->columns)
+                                      : mend->state->dict->listed_count > 0) /* a lost header */
         rc = records_columns_store(mend->state, mend->list);
 out:
     column_list_release(mend->list);
