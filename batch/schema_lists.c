@@ -66,6 +66,7 @@ schema_named_merge(struct schema_named *named, kiln_column_info stored)
 
     if (!is_declared &&
         (stored.origin == KILN_ORIGIN_NONE ||
+         (stored.origin == KILN_ORIGIN_EMPTY && own->origin != KILN_ORIGIN_NONE) ||
          (stored.type == named->former_type && stored.origin == named->former_origin)))
         return FTK_OK;
     if (is_declared || stored.type == KILN_ANY || own->origin == KILN_ORIGIN_NONE) {
@@ -91,7 +92,7 @@ ftk_status
 schema_named_widen(struct schema_named *named)
 {
     if (named->column.type == KILN_ANY || (named->column.flags & KILN_COLUMN_DECLARED) != 0)
-        return FTK_CONSTRAINT;
+        return ftk_error_last()->status;
     /* Numbers compare in a column of type any.  Cells would change their meaning. */
     if (named->column.type == KILN_TEXT ||
         (!is_number(named->former_type) && named->column.origin != KILN_ORIGIN_TYPED))
@@ -166,7 +167,6 @@ schema_lists_base(const struct partition_schema *schema, const struct partition_
 struct draft {
     uint32_t container;
     struct ftk_buffer entries;
-    size_t next; /* where a new entry goes */
 };
 
 static void
@@ -193,17 +193,14 @@ draft_entry(struct draft *draft, uint32_t field, kiln_type type, uint8_t flags)
         return NULL;
     all = (void *)draft->entries.bytes;
     for (size_t i = 0; i < count; i++)
-        if (ftk_get_le16(all[i].field) == field) {
-            draft->next = i + 1;
+        if (ftk_get_le16(all[i].field) == field)
             return &all[i];
-        }
     if (type == 0)
         return NULL;
     ftk_put_le16(added.field, (uint16_t)field);
-    memmove(all + draft->next + 1, all + draft->next, (count - draft->next) * sizeof(added));
     draft->entries.size += sizeof(added);
-    all[draft->next] = added;
-    return &all[draft->next++];
+    all[count] = added;
+    return &all[count];
 }
 
 static ftk_status
@@ -276,7 +273,7 @@ column_edit(const struct schema_columns_edit *edit, struct draft *bases, struct 
         return FTK_OK;
     if ((entry = draft_entry(list, field->number, 0, 0)) != NULL &&
         schema_named_merge(named, column_unpack(entry->type, entry->flags)) != FTK_OK)
-        return FTK_CONFLICT;
+        return ftk_error_last()->status;
     entry = draft_entry(list, field->number,
                         (kiln_type)(base != NULL ? base->type : (int)field->type), 0);
     if (entry == NULL)
@@ -408,7 +405,7 @@ list_apply(kiln_txn *txn, const struct partition_schema *from, const struct part
         columns[kept++] = (kiln_column_info){
             .field = field,
             .type = before == NULL || before->type != entry->type ? entry->type & TYPE_MASK : 0,
-            .flags = entry->flags & (uint8_t)~SCHEMA_NAMED_BROUGHT,
+            .flags = (entry->flags & (uint8_t)~SCHEMA_NAMED_BROUGHT) | KILN_COLUMN_LAST,
             .first_id = (entry->flags & SCHEMA_NAMED_BROUGHT) != 0,
             .origin = entry->type >> ORIGIN_SHIFT};
     }

@@ -53,6 +53,8 @@ field_visit(struct changes *changes, const kiln_field_info *info, bool is_top)
         return FTK_OK;
     *seen = true;
     FTK_TRY(kiln_column_describe(sink->txn, sink->target.container, info->field, now));
+    if (sink->target.container == 0) /* a new container starts with the base types */
+        now->type = (kiln_type)now->base;
     change.type = now->type;
     change.is_new = known->field == 0;
     change.is_retyped = !change.is_new && known->type != now->type;

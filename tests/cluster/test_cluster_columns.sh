@@ -12,7 +12,7 @@ faults=0 files=0
 fault() { echo "FAULT: $db: $*: $(cat out.log)" && faults=1; }
 run() { "$kiln" "$@" >out.log 2>&1 || fault "kiln $*"; }
 refused() { { ! "$kiln" "${@:2}" >out.log 2>&1 && has_logged out "$1"; } || fault "not '$1': ${*:2}"; }
-rows() { printf '%s\n' "$@" >"$((++files)).txt" && file=$files.txt; }
+rows() { file=$((++files)).txt && printf '%s\n' "$@" >"$file"; }
 load() { rows "${@:2}" && run record load "$db" "$1" "$file"; } # CONTAINER LINE...
 gives() {                                                       # SQL ROWS
     run sql "$db" "$1" --csv
@@ -80,6 +80,8 @@ for db in "$at/whole" "$at/parts"; do
     "$kiln" record load "$db" filled "$file" >out.log 2>&1 ||
         { has_logged out blank:text && run record load "$db" filled "$file" --type blank:text; }
     gives "SELECT count(*) FROM filled WHERE typeof(blank) = 'text'" 2
+    load neighbour i 2025-01-30
+    gives "SELECT * FROM neighbour WHERE i = '2025-01-30'" '2025-01-30 00:00:00'
     load typed k 1
     rows code 7 && run record load "$db" typed "$file" --type code:int
     run record put "$db" orders '{"extra":1}' --create

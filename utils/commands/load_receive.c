@@ -265,6 +265,7 @@ columns_store(struct receiver *receiver, struct ftk_reader reader, bool singly)
     memset(receiver->cached.slots, 0, sizeof(receiver->cached.slots));
     while (schema_named_read(&reader, &named)) {
         FTK_TRY(column_take(receiver, &named, singly));
+        named.column.flags |= KILN_COLUMN_LAST;
         ftk_buffer_add(columns, &named.column, sizeof(named.column));
     }
     FTK_TRY(reader.failed ? utils_packet_malformed() : ftk_buffer_status(columns));
@@ -307,7 +308,7 @@ record_renumber(struct receiver *receiver)
     if (receiver->has_lists && !receiver->sink.target.is_table &&
         schema_items_fit(receiver->session.txn, receiver->container, &receiver->cached, items,
                          count) != FTK_OK)
-        return FTK_CONSTRAINT;
+        return ftk_error_last()->status;
     kiln_record_clear(receiver->record);
     return count > 0 ? kiln_record_append(receiver->record, items, count) : FTK_OK;
 }
