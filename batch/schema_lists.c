@@ -229,19 +229,19 @@ field_widen(const struct schema_columns_edit *edit, uint32_t container,
     for (uint32_t i = 0; i < schema->container_count; i++)
         if (schema->containers[i].key == field->number ||
             schema->containers[i].id_field == field->number)
-            return FTK_FAIL(
-                FTK_INVALID,
-                "cannot widen field '%.48s': it is the partition key of '%.48s'; load all files into a new container",
-                field->name, schema->containers[i].name);
+            return FTK_FAIL(FTK_INVALID,
+                            "cannot widen field '%.48s': it is the partition key of '%.48s'; "
+                            "load all files into a new container",
+                            field->name, schema->containers[i].name);
     for (const struct partition_index *index = schema->indexes;
          index < schema->indexes + schema->index_count; index++)
         if (partition_index_is_global(schema, index) && schema_index_uses(index, field->number) &&
             (field->type != PARTITION_ANY || index->container == container))
-            return FTK_FAIL(
-                FTK_INVALID,
-                "cannot widen field '%.48s': the unique index '%.48s' has it without the partition key; drop "
-                "the index, and define it again after the load",
-                field->name, index->name);
+            return FTK_FAIL(FTK_INVALID,
+                            "cannot widen field '%.48s': the unique index '%.48s' has it "
+                            "without the partition key; drop "
+                            "the index, and define it again after the load",
+                            field->name, index->name);
     schema->fields[field - schema->fields].type = PARTITION_ANY;
     return schema_columns_revise(edit, container);
 }

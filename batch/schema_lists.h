@@ -36,7 +36,7 @@ ftk_status schema_named_widen(struct schema_named *named);
 
 /* A cache of the types of one container's columns.  Zero the slots if they may have changed. */
 struct schema_types {
-    bool fits_all;        /* otherwise the engine checks the fields that no container has widened */
+    bool fits_all;        /* also the fields that no container has widened */
     uint32_t slots[1024]; /* a field's number times 256, plus its type or 0 */
 };
 
