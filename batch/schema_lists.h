@@ -31,7 +31,7 @@ bool schema_named_read(struct ftk_reader *reader, struct schema_named *named_out
  * Returns FTK_CONFLICT if the sender must choose the type again. */
 ftk_status schema_named_merge(struct schema_named *named, kiln_column_info stored);
 
-/* The stored values cannot be converted.  Ask for the type any instead, or return FTK_CONSTRAINT. */
+/* The stored values cannot be converted.  Ask for the type any, or return FTK_CONSTRAINT. */
 ftk_status schema_named_widen(struct schema_named *named);
 
 /* A cache of the types of one container's columns.  Zero the slots if they may have changed. */
