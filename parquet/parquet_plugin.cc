@@ -9,9 +9,11 @@
 #include <arrow/record_batch.h>
 #include <arrow/table.h>
 #include <parquet/arrow/reader.h>
+#include <parquet/arrow/schema.h>
 #include <parquet/arrow/writer.h>
 #include <parquet/column_page.h>
 #include <parquet/column_reader.h>
+#include <parquet/statistics.h>
 
 #include <algorithm>
 #include <cstdlib>
@@ -290,13 +292,50 @@ reader_open(int format, const char *path, int64_t *rows_out)
     return state->file->CountRows().Value(rows_out);
 }
 
+/* Parquet's statistics count nulls.  An Arrow file is read until each column has had a value. */
+Status
+nulls_find(std::vector<bool> &are_null)
+{
+    if (state->parquet != nullptr) {
+        const auto metadata = state->parquet->parquet_reader()->metadata();
+
+        for (size_t i = 0; i < are_null.size(); i++) {
+            const int leaf = state->parquet->manifest().schema_fields.at(i).column_index;
+
+            are_null[i] = leaf >= 0;
+            for (int part = 0; are_null[i] && part < metadata->num_row_groups(); part++) {
+                const auto chunk = metadata->RowGroup(part)->ColumnChunk(leaf);
+                const auto counts = chunk->statistics();
+
+                are_null[i] = chunk->num_values() == (counts != nullptr ? counts->null_count() : 0);
+            }
+        }
+        return Status::OK();
+    }
+    for (int part = 0; part < state->file->num_record_batches() &&
+                       std::count(are_null.begin(), are_null.end(), true) > 0;
+         part++) {
+        ARROW_ASSIGN_OR_RAISE(const Batch batch, state->file->ReadRecordBatch(part));
+        for (int i = 0; i < batch->num_columns(); i++)
+            are_null[i] = are_null[i] && batch->column_data(i)->null_count == batch->num_rows();
+    }
+    return Status::OK();
+}
+
 int
 backend_open(int format, const char *path, ArrowSchema *schema_out, int64_t *rows_out)
 {
     return reported([=] {
         state = std::make_unique<State>();
         ARROW_RETURN_NOT_OK(reader_open(format, path, rows_out));
-        return arrow::ExportSchema(*state->schema, schema_out);
+        ARROW_RETURN_NOT_OK(arrow::ExportSchema(*state->schema, schema_out));
+        std::vector<bool> are_null(schema_out->n_children, true);
+
+        /* Damage is reported when its row is read. */
+        if (format != PARQUET_FORMAT_STREAM && caught([&] { return nulls_find(are_null); }).ok())
+            for (size_t i = 0; i < are_null.size(); i++)
+                schema_out->children[i]->flags |= are_null[i] ? PARQUET_FLAG_NULLS : 0;
+        return Status::OK();
     });
 }
 

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """The backend that calls pyarrow, for the command of a wheel.  See parquet_host.h."""
+import contextlib
 import ctypes
 import importlib
 import io
@@ -11,6 +12,7 @@ from typing import Any
 
 PARQUET, FILE, STREAM = 1, 2, 3
 EXIT_NO_LIBRARY = 69
+FLAG_NULLS = 1 << 30
 PYARROW_MAJOR_MIN = 15  # for page checksums
 BATCH_BYTES, READ_BYTES, MAPPED_BATCH_BYTES = 2 << 20, 64 << 10, 64 << 20
 
@@ -68,6 +70,32 @@ def validated(batches: Iterator[Any]) -> Iterator[Any]:
         yield batch
 
 
+class Schema(ctypes.Structure):
+    """The start of struct ArrowSchema."""
+
+    _fields_ = [("texts", c_char_p * 3), ("flags", c_int64), ("n_children", c_int64),
+                ("children", POINTER(c_void_p))]
+
+
+def parquet_nulls(metadata: Any) -> set[str]:
+    """The columns without values."""
+    def is_null(chunk: Any) -> bool:
+        return bool(chunk.num_values == (chunk.statistics.null_count if chunk.statistics else 0))
+
+    return {column.name for leaf, column in enumerate(metadata.schema)
+            if column.name == column.path and all(is_null(metadata.row_group(part).column(leaf))
+                                                  for part in range(metadata.num_row_groups))}
+
+
+def file_nulls(file: Any) -> set[str]:
+    names = set(file.schema.names)
+    for batch in map(file.get_batch, range(file.num_record_batches)):
+        batch.validate()
+        if not (names := {name for name in names if batch[name].null_count == len(batch)}):
+            break
+    return names
+
+
 class Backend:
     """The functions of struct parquet_backend."""
 
@@ -100,6 +128,12 @@ class Backend:
             stream = pa.ipc.open_stream(pa.PythonFile(HostStream(), "r"), options=options)
             schema, self.batches = stream.schema, validated(iter(stream))
         schema._export_to_c(schema_out)
+        if form == STREAM:
+            return
+        with contextlib.suppress(pa.ArrowException, OSError, KeyError):  # it is reported later
+            nulls = parquet_nulls(self.parquet.metadata) if form == PARQUET else file_nulls(file)
+            for name, child in zip(schema.names, Schema.from_address(schema_out).children):
+                Schema.from_address(child).flags |= FLAG_NULLS * (name in nulls)
 
     def columns_check(self) -> None:
         """No checksum covers the header of a page.  If one loses values, the later values of the

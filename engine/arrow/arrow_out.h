@@ -90,9 +90,11 @@ ftk_status arrow_out_stream(struct arrow_out *result, struct ArrowArrayStream *s
 /*
  * Describe the types of a schema that is being loaded, for ARROW_TYPES_COLLECTION.  `earlier` is
  * the container's stored text, whose other columns are kept; it may be empty.  *text_out ends with
- * a zero, and is owned: free it with ftk_free.  errors: FTK_NOMEM.
+ * a zero, and is owned: free it with ftk_free.  Each of `names` that is not empty replaces the name
+ * of its column.  errors: FTK_NOMEM.
  */
-ftk_status arrow_types_write(const struct ArrowSchema *schema, kiln_slice earlier, char **text_out);
+ftk_status arrow_types_write(const struct ArrowSchema *schema, char (*names)[KILN_NAME_MAX + 1],
+                             kiln_slice earlier, char **text_out);
 
 /* Some of these functions, for a binding: libkiln exports only kiln_arrow_out_calls.  The message
  * of a failure is in kiln_error_last. */
@@ -108,5 +110,10 @@ struct arrow_out_calls {
 
 /* Before kiln_arrow_bind: the container is a copy of one with records, whose types still count. */
 void arrow_reader_append(kiln_arrow_reader *reader);
+
+enum arrow_filling { ARROW_FILLING_UNKNOWN, ARROW_FILLING_VALUES, ARROW_FILLING_NULLS };
+/* Before kiln_arrow_bind: read two batches, and store what they show of each column in its byte.
+ * kiln_arrow_next returns any error of the stream in its turn. */
+void arrow_reader_peek(kiln_arrow_reader *reader, uint8_t *fillings_out);
 
 #endif

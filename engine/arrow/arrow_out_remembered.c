@@ -81,7 +81,18 @@ format_find(struct ftk_text lines, struct ftk_text path)
     return (struct ftk_text){0};
 }
 
-/* Earlier columns keep their places.  A later type wins, unless it is that of nulls alone. */
+/* A total order, so that the order of the loads does not matter. */
+static bool
+is_wider(struct ftk_text a, struct ftk_text b)
+{
+    static const char ranks[] = "nbcCsSiIlLdfgtwzZuU+";
+
+    if (a.size > 0 && b.size > 0 && a.bytes[0] != b.bytes[0])
+        return strchrnul(ranks, a.bytes[0]) > strchrnul(ranks, b.bytes[0]);
+    return a.size != b.size ? a.size > b.size : memcmp(a.bytes, b.bytes, a.size) > 0;
+}
+
+/* Earlier columns keep their places. */
 static void
 lines_merge(struct ftk_text earlier, struct ftk_text later, struct ftk_buffer *merged)
 {
@@ -91,7 +102,7 @@ lines_merge(struct ftk_text earlier, struct ftk_text later, struct ftk_buffer *m
             struct ftk_text other = format_find(pass == 0 ? later : earlier, path);
             if (path.size == 0 || (pass == 1 && other.bytes != NULL))
                 continue;
-            if (other.bytes != NULL && !text_equals(other, (struct ftk_text){"n", 1}))
+            if (other.bytes != NULL && is_wider(other, format))
                 format = other;
             ftk_buffer_printf(merged, "%.*s\t%.*s\n", (int)format.size, format.bytes,
                               (int)path.size, path.bytes);
@@ -100,14 +111,15 @@ lines_merge(struct ftk_text earlier, struct ftk_text later, struct ftk_buffer *m
 }
 
 ftk_status
-arrow_types_write(const struct ArrowSchema *schema, kiln_slice earlier, char **text_out)
+arrow_types_write(const struct ArrowSchema *schema, char (*names)[KILN_NAME_MAX + 1],
+                  kiln_slice earlier, char **text_out)
 {
     struct ftk_buffer path = {0}, lines = {0}, merged = {0};
     ftk_status rc;
 
     *text_out = NULL;
     for (int64_t i = 0; i < schema->n_children; i++) {
-        const char *name = schema->children[i]->name;
+        const char *name = names[i][0] != 0 ? names[i] : schema->children[i]->name;
         if (name != NULL && strcmp(name, ARROW_OUT_ID) != 0)
             lines_write(schema->children[i], name, false, &path, &lines);
     }
@@ -134,8 +146,10 @@ sql_agrees(const struct arrow_node *column, const struct arrow_target *target)
 {
     if (column->is_expression || column->format == NULL)
         return !column->is_expression;
-    if (column->target.kind == ARROW_KIND_LIST)
-        return target->kind == ARROW_KIND_LIST;
+    if (column->target.kind == ARROW_KIND_LIST || column->target.kind == KILN_BOOL)
+        return target->kind == column->target.kind;
+    if (column->target.kind == KILN_TEXT && target->kind == KILN_DATETIME) /* it may have words */
+        return false;
     return column->reading == ARROW_READS_JSON ||
            (target->kind != ARROW_KIND_LIST && target->kind != KILN_GROUP);
 }

@@ -473,6 +473,32 @@ arrow_reader_append(kiln_arrow_reader *reader)
     reader->layout.has_records = true;
 }
 
+void
+arrow_reader_peek(kiln_arrow_reader *reader, uint8_t *fillings_out)
+{
+    const struct arrow_node *root = &reader->layout.root;
+
+    FTK_ASSERT(!reader->is_bound);
+    for (size_t i = 0; i < root->child_count; i++) {
+        if (root->children[i].field == NULL)
+            continue;
+        ftk_mutex_lock(&reader->mutex);
+        if (reader->tail == 0)
+            (void)pull_try(reader);
+        const struct ArrowArray *first = reader->tail > 0 ? &reader->ring[0].batch->array : NULL;
+        const uint64_t rows = first != NULL ? (uint64_t)first->length : 0;
+        const bool has_values =
+            first != NULL && first->children[i]->null_count != first->children[i]->length;
+
+        if (!has_values && reader->rows_pulled == rows)
+            (void)pull_try(reader);
+        *fillings_out++ = has_values          ? ARROW_FILLING_VALUES
+                          : reader->has_ended ? ARROW_FILLING_NULLS
+                                              : ARROW_FILLING_UNKNOWN;
+        ftk_mutex_unlock(&reader->mutex);
+    }
+}
+
 kiln_status
 kiln_arrow_bind(kiln_arrow_reader *reader, kiln_txn *txn, kiln_container container)
 {

@@ -68,9 +68,10 @@ out:
 /* Store the Arrow types of the columns, for exports.  Those of earlier loads count only while the
  * container has records. */
 static ftk_status
-types_remember(const struct ArrowSchema *schema, kiln_txn *txn, kiln_container container,
-               const char *name, bool has_records)
+types_remember(const struct arrow_layout *layout, kiln_txn *txn, kiln_container container,
+               const char *name)
 {
+    char(*names)[KILN_NAME_MAX + 1] = NULL;
     kiln_slice earlier = {0};
     char *text = NULL;
     uint64_t count;
@@ -79,12 +80,20 @@ types_remember(const struct ArrowSchema *schema, kiln_txn *txn, kiln_container c
 
     FTK_TRY(kiln_container_count(txn, container, &count));
     FTK_TRY(kiln_coll_open(txn, ARROW_TYPES_COLLECTION, KILN_COLL_CREATE, &coll));
-    if ((count > 0 || has_records) &&
+    if ((count > 0 || layout->has_records) &&
         (rc = kiln_get(txn, coll, name, strlen(name), &earlier)) != FTK_NOTFOUND)
         FTK_TRY(rc);
-    FTK_TRY(arrow_types_write(schema, earlier, &text));
+    FTK_TRY(FTK_NEW_ARRAY(&names, layout->root.child_count + 1));
+    for (size_t i = 0; i < layout->root.child_count; i++) {
+        const kiln_arrow_field *field = layout->root.children[i].field;
+
+        if (field != NULL && field->field != 0)
+            FTK_TRY(kiln_field_name(txn, field->field, names[i], sizeof(names[i])));
+    }
+    FTK_TRY(arrow_types_write(&layout->schema, names, earlier, &text));
     rc = kiln_put(txn, coll, name, strlen(name), text, strlen(text), 0);
 out:
+    ftk_free(names);
     ftk_free(text);
     return rc;
 }
@@ -105,7 +114,7 @@ arrow__bind(struct arrow_layout *layout, kiln_txn *txn, kiln_container container
             FTK_TRY(FTK_FAIL(FTK_INVALID, "field '%.64s' has a number, but no type", field->name));
         FTK_ASSERT(field->field != 0 || field->natural == 0);
     }
-    rc = types_remember(&layout->schema, txn, container, name, layout->has_records);
+    rc = types_remember(layout, txn, container, name);
 out:
     return rc;
 }
@@ -115,10 +124,13 @@ arrow__widen(struct arrow_layout *layout, kiln_txn *txn, kiln_container containe
              const kiln_arrow_field *field)
 {
     kiln_field_info info = {.field = field->field, .type = field->type};
-    kiln_field wider;
-    ftk_status rc = kiln_container_field_define(txn, container, field->name, KILN_ANY,
-                                                KILN_FIELD_INFERRED | KILN_FIELD_WIDEN, &wider);
+    char name[KILN_NAME_MAX + 1]; /* the column may have it in another case */
+    kiln_field wider = 0;
+    ftk_status rc = kiln_field_name(txn, field->field, name, sizeof(name));
 
+    if (rc == FTK_OK)
+        rc = kiln_container_field_define(txn, container, name, KILN_ANY,
+                                         KILN_FIELD_INFERRED | KILN_FIELD_WIDEN, &wider);
     FTK_ASSERT(!field->is_declared && field->type != KILN_ANY);
     if (rc != FTK_OK && rc != FTK_EXISTS)
         return rc;

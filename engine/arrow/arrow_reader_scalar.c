@@ -262,14 +262,13 @@ microseconds_read(const struct arrow_node *node, int64_t ticks, char *text, kiln
         *value_out = instant_write(node, microseconds, ns, text);
     else if (ns == 0)
         *value_out = (kiln_datum){node->type, .integer = microseconds};
-    else if (node->field->may_round && node->field->type == KILN_DATETIME)
+    else if (node->field->may_round && node->field->type == node->type)
         *value_out = (kiln_datum){node->type, .integer = microseconds + (ns >= 500)};
     else
-        return arrow__refuse(
-            node, FTK_CONSTRAINT,
-            "%" PRId64 " would lose its nanoseconds, because kiln keeps "
-            "microseconds; round the column, or %s",
-            ticks, node->type == KILN_INT ? "cast it to int64" : "declare the field as text");
+        return arrow__refuse(node, FTK_CONSTRAINT,
+                             "%" PRId64 " would lose its nanoseconds, because kiln keeps "
+                             "microseconds; round the column, or give the command --type NAME:%s",
+                             ticks, node->type == KILN_INT ? "int" : "datetime or NAME:text");
     return FTK_OK;
 }
 
@@ -332,6 +331,7 @@ value_convert(const struct arrow_node *node, char *text, kiln_datum *value)
 {
     const kiln_type to = node->field->type, from = value->type;
     const kiln_item item = {.type = from, .integer = value->integer, .real = value->real};
+    kiln_item read;
     size_t size;
 
     if (from == KILN_INT && to == KILN_DOUBLE &&
@@ -349,6 +349,11 @@ value_convert(const struct arrow_node *node, char *text, kiln_datum *value)
         value->type = to;
     else if (to == KILN_TEXT && kiln_item_to_text(&item, text, ARROW_TEXT_BYTES, &size) == KILN_OK)
         *value = text_of(text, size);
+    else if (from == KILN_TEXT && node->field->may_round && node->kind != ARROW_IN_TIME &&
+             to != KILN_GROUP && value->size < ARROW_TEXT_BYTES &&
+             kiln_item_from_text(to, value->data, value->size, text, &read) == KILN_OK)
+        *value = to == KILN_DOUBLE ? (kiln_datum){to, .real = read.real}
+                                   : (kiln_datum){to, .integer = read.integer};
 }
 
 ftk_status

@@ -223,7 +223,7 @@ name_check(const struct arrow_node *parent, const char *name, size_t position)
         return FTK_OK;
     return arrow__refuse(parent, FTK_INVALID,
                          "the name of %s %zu must be 1 to %d bytes of UTF-8 without control "
-                         "characters; rename it",
+                         "characters; rename it, or list the other columns in --fields",
                          parent->column == NULL ? "column" : "member", position + 1, KILN_NAME_MAX);
 }
 
@@ -372,7 +372,9 @@ repetition_check(const struct arrow_node *parent, size_t position)
 
     for (size_t i = 0; i < position; i++)
         if (strcmp(parent->children[i].name, node->name) == 0)
-            return arrow__refuse(node, FTK_INVALID, "the name occurs twice; rename one of them");
+            return arrow__refuse(
+                node, FTK_INVALID,
+                "the name occurs twice; rename one, or list the other columns in --fields");
     return FTK_OK;
 }
 
@@ -405,8 +407,10 @@ arrow__layout_build(struct arrow_layout *layout)
         const bool is_id = strcmp(column->name, "$id") == 0;
 
         if (is_id ? !is_integer(column) : strcmp(column->name, "$version") == 0)
-            FTK_TRY(arrow__refuse(column, FTK_INVALID, "the name is reserved for %s; rename it",
-                                  is_id ? "integers that are record ids" : "record versions"));
+            FTK_TRY(arrow__refuse(
+                column, FTK_INVALID,
+                "the name is reserved for %s; rename it, or list the other columns in --fields",
+                is_id ? "integers that are record ids" : "record versions"));
         if (!is_id)
             field_assign(layout, column, true);
     }

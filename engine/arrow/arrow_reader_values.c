@@ -81,7 +81,8 @@ arrow__values_fill(struct arrow_values *values, const struct arrow_layout *layou
         FTK_TRY(FTK_FAIL(FTK_INVALID, "column '$id': a table takes no record ids; leave it out"));
     for (size_t i = 0; i < columns; i++)
         if (layout->fields[i].field == 0)
-            FTK_TRY(FTK_FAIL(FTK_STATE, "column '%.64s' has no field", layout->fields[i].name));
+            FTK_TRY(FTK_FAIL(FTK_INVALID, "the table has no column named %.64s",
+                             layout->fields[i].name));
     for (size_t i = 0; i < rows->count; i++) {
         rc = row_fill(values, layout, txn, rows->records[i], all + i * columns);
         if (rc != FTK_OK)

@@ -12,7 +12,7 @@
 #include "load/base/load_readings.h"
 
 /* The stored `excluded` also has the origin and the flags, which 0.3.0 ignores. */
-enum { ORIGIN_SHIFT = 16, FLAGS_SHIFT = 20 };
+enum { ORIGIN_SHIFT = 16, ORIGIN_MASK = 15, FLAGS_SHIFT = 20 };
 
 struct entry {
     struct input_column column; /* without its name */
@@ -94,15 +94,29 @@ input_column_type(const struct input_column *column)
     return KILN_ANY;
 }
 
-uint8_t
-input_origin_merge(uint8_t a, uint8_t b)
+static uint8_t
+origin_merge(uint8_t a, uint8_t b)
 {
-    if (a == b || b == KILN_ORIGIN_NONE || (b == KILN_ORIGIN_LITERAL && a != KILN_ORIGIN_NONE))
-        return a;
-    if (a == KILN_ORIGIN_NONE || a == KILN_ORIGIN_LITERAL)
-        return b;
-    return a == KILN_ORIGIN_TYPED || b == KILN_ORIGIN_TYPED ? KILN_ORIGIN_TYPED
-                                                            : KILN_ORIGIN_VARIOUS;
+    if (a == b || a == KILN_ORIGIN_NONE || b == KILN_ORIGIN_NONE)
+        return a == KILN_ORIGIN_NONE ? b : a;
+    if (a == KILN_ORIGIN_TYPED || b == KILN_ORIGIN_TYPED)
+        return KILN_ORIGIN_TYPED;
+    if (a == KILN_ORIGIN_EMPTY || b == KILN_ORIGIN_EMPTY)
+        return KILN_ORIGIN_VARIOUS;
+    return a == KILN_ORIGIN_LITERAL ? b : b == KILN_ORIGIN_LITERAL ? a : KILN_ORIGIN_VARIOUS;
+}
+
+void
+input_column_merge(struct input_column *merged, struct input_column column)
+{
+    merged->excluded |= column.excluded;
+    merged->flags |= column.flags & INPUT_COLUMN_STORED;
+    merged->origin = origin_merge(merged->origin, column.origin);
+    if (!merged->declared) {
+        merged->holds = column.declared ? column.holds : merged->holds & column.holds;
+        merged->doubtful = column.declared ? 0 : merged->doubtful | column.doubtful;
+        merged->declared = column.declared;
+    }
 }
 
 static ftk_status
@@ -153,14 +167,7 @@ input_columns_add(struct input_columns *columns, const struct input_column *colu
                          "one with --type",
                          column->name, utils_type_name(input_column_type(column)),
                          utils_type_name(input_column_type(merged))));
-    merged->excluded |= column->excluded;
-    merged->flags |= column->flags & INPUT_COLUMN_STORED;
-    merged->origin = input_origin_merge(merged->origin, column->origin);
-    if (!merged->declared) {
-        merged->holds = column->declared ? column->holds : merged->holds & column->holds;
-        merged->doubtful = column->declared ? 0 : merged->doubtful | column->doubtful;
-        merged->declared = column->declared;
-    }
+    input_column_merge(merged, *column);
 out:
     return rc;
 }
@@ -171,6 +178,14 @@ input_columns_find(const struct input_columns *columns, const char *name, bool a
     const struct entry *entry = entry_find(columns, name, any_case);
 
     return entry != NULL ? &entry->column : NULL;
+}
+
+bool
+input_columns_have(const struct input_columns *columns, const char *name)
+{
+    const struct input_column *column = input_columns_find(columns, name, true);
+
+    return column != NULL && (column->flags & (INPUT_COLUMN_TABULAR | INPUT_COLUMN_KEY)) != 0;
 }
 
 void
@@ -205,7 +220,8 @@ input_columns_read(struct input_columns *columns, struct ftk_span written)
         column.holds = (uint32_t)ftk_reader_varint(&reader);
         column.declared = ftk_reader_u8(&reader) != 0;
         column.excluded = (uint32_t)ftk_reader_varint(&reader);
-        column.origin = (uint8_t)((column.excluded >> ORIGIN_SHIFT) % KILN_ORIGIN_COUNT);
+        column.origin =
+            (uint8_t)((column.excluded >> ORIGIN_SHIFT & ORIGIN_MASK) % KILN_ORIGIN_COUNT);
         column.flags = column.excluded >> FLAGS_SHIFT & INPUT_COLUMN_STORED;
         column.excluded &= INPUT_AS_ANYTHING;
         column.doubtful = (uint32_t)ftk_reader_varint(&reader);

@@ -4,20 +4,22 @@
 #define LOAD_COLUMNS_H
 
 #include "ftk/buffer.h"
+#include "ftk/text.h"
 #include "kiln_columns.h"
 
 #define INPUT_HOLDS(type) (1u << (type))
 #define INPUT_HOLDS_ALL UINT32_MAX /* of a column without values; it is text if no file has any */
 
-enum {                           /* input_column.flags; the first three are stored */
+enum {                           /* input_column.flags; the first four are stored */
        INPUT_COLUMN_TOP = 1,     /* it is to be listed at the top level, in the order of the file */
        INPUT_COLUMN_TABULAR = 2, /* every row has it, and its name matches in any case */
        INPUT_COLUMN_CELLS = 4,   /* some values are texts that were read as another type */
-       INPUT_COLUMN_STORED = 7,
-       INPUT_COLUMN_HEADER = 8,   /* the file itself declares its type */
-       INPUT_COLUMN_LATE = 16,    /* a value that the survey has not seen does not fit its field */
-       INPUT_COLUMN_WIDENS = 32,  /* the reader widens the field to any when a value needs that */
-       INPUT_COLUMN_OPTIONAL = 64 /* a table from CREATE TABLE need not have it */
+       INPUT_COLUMN_KEY = 8,     /* some JSON record has it at the top level */
+       INPUT_COLUMN_STORED = 15,
+       INPUT_COLUMN_HEADER = 16,   /* the file itself declares its type */
+       INPUT_COLUMN_LATE = 32,     /* a value that the survey has not seen does not fit its field */
+       INPUT_COLUMN_WIDENS = 64,   /* the reader widens the field to any when a value needs that */
+       INPUT_COLUMN_OPTIONAL = 128 /* a table from CREATE TABLE need not have it */
 };
 
 /* The field that load_fit has chosen. */
@@ -48,6 +50,8 @@ struct input_column {
     uint32_t adopts;     /* further types that the reader would try in the container's own field */
     uint32_t borrows;    /* those that it would also take from a field of other containers */
     kiln_type preferred; /* of a new field; 0: the narrowest that holds the values */
+    bool has_date_format;
+    struct ftk_text word; /* for a message: a value that makes it text, or an empty one */
 };
 
 struct input_columns;
@@ -63,9 +67,12 @@ ftk_status input_columns_add(struct input_columns *columns, const struct input_c
  * addition, and has no name.  NULL: there is none, or `columns` is NULL. */
 const struct input_column *input_columns_find(const struct input_columns *columns, const char *name,
                                               bool any_case);
+/* Whether rows have this name at their top level, in any case. */
+bool input_columns_have(const struct input_columns *columns, const char *name);
 /* The narrowest type that holds the column, or else KILN_ANY. */
 kiln_type input_column_type(const struct input_column *column);
-uint8_t input_origin_merge(uint8_t a, uint8_t b);
+/* Add the values of another file.  Neither the order nor a repetition changes the result. */
+void input_column_merge(struct input_column *merged, struct input_column column);
 
 /* Append the columns to a buffer, in a form that is stored. */
 void input_columns_write(const struct input_columns *columns, struct ftk_buffer *out);

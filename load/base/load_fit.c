@@ -6,16 +6,19 @@
 
 #include "ftk/mem.h"
 #include "kiln_frontend.h"
+#include "load/base/kiln_text.h"
 #include "load/base/kiln_value.h"
 #include "load/base/load_names.h"
+#include "load/base/load_readings.h"
 
 /* One call of load_fit. */
 struct fit {
     struct load_target *target;
     kiln_txn *txn;
-    bool has_lists;           /* no member of the cluster is too old for them */
-    bool has_any;             /* nor for the type any */
-    struct load_names own;    /* of the file's columns, as they are written */
+    bool has_lists;        /* no member of the cluster is too old for them */
+    bool has_any;          /* nor for the type any */
+    bool defers;           /* conversions wait for the end of the call, and then share one scan */
+    struct load_names own; /* of the file's columns, as they are written */
     struct load_names stored; /* of the container's columns, in any case */
     struct ftk_buffer fields; /* kiln_field, by the index in `stored` */
     struct ftk_buffer set;    /* kiln_column_info, for the end of the call */
@@ -24,11 +27,12 @@ struct fit {
 /* One column. */
 struct choice {
     const struct input_column *own;
-    struct input_column all; /* merged with the other files */
+    struct input_column all; /* merged with the other files, and then with the stored values */
     kiln_type wanted;        /* of a new field */
     kiln_column_info column; /* its field is 0 if there is none */
     kiln_field_info field;
     bool is_new;
+    bool is_preferred; /* `wanted` is the reader's choice, and does not follow from the values */
 };
 
 /* ---- names ----------------------------------------------------------------------------------- */
@@ -128,18 +132,21 @@ field_find(struct fit *fit, struct choice *choice)
     FTK_TRY(kiln_field_name(fit->txn, field, other, sizeof(other)));
     if (load_names_find(&fit->own, other, &index) || is_given(target, field))
         goto out;
-    if ((own->flags & INPUT_COLUMN_TABULAR) != 0)
+    const bool matches = (own->flags & INPUT_COLUMN_TABULAR) != 0;
+
+    if (matches)
         rc = choice_describe(fit, choice, field);
-    else if (!target->is_table)
-        ftk_buffer_printf(&target->notes,
-                          "note: the key '%s' differs from the column '%s' only in case, and is "
-                          "another column\n",
-                          own->name, other);
+    if (!target->is_table && (matches || (own->flags & INPUT_COLUMN_KEY) != 0))
+        ftk_buffer_printf(
+            &target->notes,
+            "note: the %s '%s' differs from the column '%s' only in case, and is %s\n",
+            matches ? "name" : "key", own->name, other,
+            matches ? "loaded into it" : "another column");
 out:
     return rc;
 }
 
-/* ---- fields ---------------------------------------------------------------------------------- */
+/* ---- origins --------------------------------------------------------------------------------- */
 
 static bool
 has_values(const struct input_column *column)
@@ -147,54 +154,124 @@ has_values(const struct input_column *column)
     return column->holds != INPUT_HOLDS_ALL;
 }
 
-/* What the stored origin says about a column of this type. */
-static uint8_t
-origin_of(const struct input_column *column, kiln_type type)
+static bool
+is_placeholder(const kiln_column_info *column)
 {
-    if (!has_values(column))
-        return KILN_ORIGIN_NONE;
-    if (type == KILN_TEXT && !column->declared)
-        return (column->flags & INPUT_COLUMN_CELLS) != 0 ? KILN_ORIGIN_VARIOUS : KILN_ORIGIN_TYPED;
-    return type == KILN_ANY || column->declared ? KILN_ORIGIN_TYPED : column->origin;
+    return column->origin == KILN_ORIGIN_NONE || column->origin == KILN_ORIGIN_EMPTY;
 }
+
+/* The type that depends on other files, as INPUT_HOLDS, or 0. */
+static uint32_t
+origin_doubt(uint8_t origin)
+{
+    return origin == KILN_ORIGIN_DATELIKE  ? INPUT_HOLDS(KILN_DATETIME)
+           : origin == KILN_ORIGIN_GROUPED ? INPUT_HOLDS(KILN_DOUBLE)
+                                           : 0;
+}
+
+/* What the next load must know about the values, once they have this type. */
+static uint8_t
+origin_of(const struct fit *fit, const struct choice *choice, kiln_type type)
+{
+    const struct input_column *all = &choice->all;
+    const bool is_numeric = input_column_type(choice->own) == KILN_INT; /* 20250131 */
+    /* Without literals, the strings of JSON cannot be told from typed date-times. */
+    const bool is_blended = !fit->target->keeps_literals && all->origin == KILN_ORIGIN_TYPED &&
+                            (all->flags & INPUT_COLUMN_CELLS) != 0;
+    uint32_t doubts;
+
+    if (!has_values(all))
+        return all->origin;
+    if (type == KILN_ANY || all->declared)
+        return KILN_ORIGIN_TYPED;
+    if (type == KILN_INT)
+        doubts = all->holds & INPUT_HOLDS(KILN_DATETIME);
+    else if (type == KILN_TEXT)
+        doubts = choice->is_preferred ? 0 : all->holds & all->doubtful;
+    else if (type == KILN_DATETIME && (is_numeric || is_blended))
+        doubts = INPUT_HOLDS(type);
+    else
+        doubts = (all->doubtful | origin_doubt(choice->column.origin)) & INPUT_HOLDS(type);
+    if (doubts != 0)
+        return doubts == INPUT_HOLDS(KILN_DOUBLE) ? KILN_ORIGIN_GROUPED : KILN_ORIGIN_DATELIKE;
+    if (type == KILN_TEXT)
+        return (all->flags & INPUT_COLUMN_CELLS) != 0 ? KILN_ORIGIN_VARIOUS : KILN_ORIGIN_TYPED;
+    if (type == KILN_INT && all->holds == (INPUT_HOLDS(KILN_INT) | INPUT_HOLDS(KILN_TEXT)))
+        return all->origin == KILN_ORIGIN_STANDARD ? KILN_ORIGIN_LONG : KILN_ORIGIN_GROUPED;
+    return all->origin;
+}
+
+/* The reverse of origin_of: the stored values, as if they were a file. */
+static struct input_column
+stored_describe(const kiln_column_info *stored)
+{
+    const uint8_t origin = stored->origin;
+    const uint32_t doubt = origin_doubt(origin);
+    struct input_column column = {
+        .holds = is_placeholder(stored) ? INPUT_HOLDS_ALL : INPUT_HOLDS(stored->type) | doubt,
+        .origin = doubt != 0                   ? KILN_ORIGIN_VARIOUS
+                  : origin == KILN_ORIGIN_LONG ? KILN_ORIGIN_STANDARD
+                                               : origin};
+
+    if (stored->type == KILN_INT && (origin == KILN_ORIGIN_LONG || origin == KILN_ORIGIN_GROUPED))
+        column.holds = INPUT_HOLDS(KILN_INT);
+    else if (stored->type == KILN_INT)
+        column.holds |= INPUT_HOLDS(KILN_DOUBLE);
+    if (origin != KILN_ORIGIN_TYPED)
+        column.holds |= INPUT_HOLDS(KILN_TEXT);
+    if (origin != KILN_ORIGIN_TYPED && origin != KILN_ORIGIN_NONE && origin != KILN_ORIGIN_LITERAL)
+        column.flags = INPUT_COLUMN_CELLS;
+    if (stored->type == KILN_TEXT && doubt != 0) {
+        column.doubtful = doubt;
+        column.excluded = INPUT_AS_NUMBER(FTK_DECIMAL_PLAIN);
+    }
+    return column;
+}
+
+/* ---- fields ---------------------------------------------------------------------------------- */
 
 /* Converts the stored values.  While a member of the cluster is too old, it only widens. */
 static ftk_status
-type_set(const struct fit *fit, struct choice *choice, kiln_type type, uint8_t origin)
+type_set(const struct fit *fit, struct choice *choice, kiln_type type)
 {
     const kiln_column_info column = {.field = choice->column.field,
                                      .type = type,
                                      .flags = choice->all.declared ? KILN_COLUMN_DECLARED : 0,
-                                     .origin = origin};
+                                     .origin = origin_of(fit, choice, type)};
     const ftk_status rc = kiln_columns_set(fit->txn, fit->target->container, &column, 1);
 
     return rc == FTK_OK ? choice_describe(fit, choice, column.field) : rc;
 }
 
-/* The declaration is the container's, so that it binds no other.  For that reason a column of type
- * any begins as text. */
+static ftk_status
+type_convert(const struct fit *fit, struct choice *choice, kiln_type type)
+{
+    if (!fit->defers)
+        return type_set(fit, choice, type);
+    choice->column.type = type;
+    return FTK_OK;
+}
+
+/* The type and its declaration are the container's, so that they bind no other.  A field that is
+ * defined as any counts as declared, so it begins with a type that the shared field lacks. */
 static ftk_status
 field_define(const struct fit *fit, struct choice *choice)
 {
-    const kiln_type type = choice->wanted;
-    const bool narrows = type == KILN_ANY && fit->has_lists && choice->column.field == 0;
-    const uint32_t flags = fit->has_lists || !choice->all.declared ? KILN_FIELD_INFERRED : 0;
-    const uint32_t local =
-        choice->column.field != 0 && (choice->field.flags & KILN_FIELD_INFERRED) != 0
-            ? KILN_FIELD_LOCAL
-            : 0;
+    const bool widens = choice->wanted == KILN_ANY && fit->has_lists;
+    const kiln_type first = choice->column.type == KILN_TEXT ? KILN_INT : KILN_TEXT;
+    uint32_t flags = fit->has_lists || !choice->all.declared ? KILN_FIELD_INFERRED : 0;
     kiln_field field;
     ftk_status rc;
 
-    FTK_TRY(kiln_container_field_define(
-        fit->txn, fit->target->container, choice->own->name, narrows ? KILN_TEXT : type,
-        choice->column.field != 0 && choice->all.declared ? flags | KILN_FIELD_LOCAL
-                                                          : flags | local,
-        &field));
+    if (choice->column.field != 0 &&
+        (choice->all.declared || (choice->field.flags & KILN_FIELD_INFERRED) != 0))
+        flags |= KILN_FIELD_LOCAL;
+    FTK_TRY(kiln_container_field_define(fit->txn, fit->target->container, choice->own->name,
+                                        widens ? first : choice->wanted, flags, &field));
     FTK_TRY(choice_describe(fit, choice, field));
     choice->is_new = true;
-    if (narrows)
-        rc = type_set(fit, choice, KILN_ANY, KILN_ORIGIN_TYPED);
+    if (widens)
+        rc = type_set(fit, choice, KILN_ANY);
 out:
     return rc;
 }
@@ -221,7 +298,7 @@ field_separate(const struct fit *fit, struct choice *choice)
     if (!choice->all.declared && (suits & INPUT_HOLDS(choice->column.type)) != 0)
         return FTK_OK;
     if (is_narrow(choice) && !is_declared) /* programs then still find the field by its name */
-        return type_set(fit, choice, choice->wanted, KILN_ORIGIN_NONE);
+        return type_set(fit, choice, choice->wanted);
     if (is_declared && target->users_learn != NULL)
         FTK_TRY(target->users_learn(target->context));
     rc = field_define(fit, choice);
@@ -240,80 +317,104 @@ type_declare(const struct fit *fit, struct choice *choice)
     ftk_status rc = FTK_OK;
 
     if (fit->target->creates && !fit->target->is_table && (converts || wanted == KILN_ANY))
-        rc = type_set(fit, choice, wanted, KILN_ORIGIN_TYPED);
+        rc = type_set(fit, choice, wanted);
     if (rc == FTK_CONSTRAINT || (rc == FTK_OK && choice->column.type != wanted))
-        return FTK_FAIL(FTK_INVALID, "field '%s' is of type %s, not %s", choice->field.name,
-                        utils_type_name(type), utils_type_name(wanted));
+        return FTK_FAIL(
+            FTK_INVALID,
+            "field '%s' is of type %s, not %s; omit that type, or load into a new container",
+            choice->field.name, utils_type_name(type), utils_type_name(wanted));
     return rc;
 }
 
-static bool
-is_from_cells(uint8_t origin)
-{
-    return origin >= KILN_ORIGIN_VARIOUS && origin != KILN_ORIGIN_LITERAL;
-}
-
-/* The type that one load would give the stored values and the new ones. */
-static kiln_type
-type_merge(const struct choice *choice)
-{
-    const kiln_type stored = choice->column.type;
-    const uint32_t holds = choice->all.holds & ~choice->all.doubtful;
-    const bool was_text = stored == KILN_TEXT || choice->column.origin != KILN_ORIGIN_TYPED;
-
-    if (stored == KILN_INT && (holds & INPUT_HOLDS(KILN_DOUBLE)) != 0)
-        return KILN_DOUBLE;
-    return was_text && stored != KILN_TEXT && (holds & INPUT_HOLDS(KILN_TEXT)) != 0 ? KILN_TEXT
-                                                                                    : KILN_ANY;
-}
-
+/* A frame has no options. */
 static ftk_status
-widening_refuse(const struct choice *choice, kiln_type wider)
+widening_refuse(const struct fit *fit, const struct choice *choice, kiln_type wider)
 {
-    const char *name = choice->field.name;
+    const char *name = choice->field.name, *stored = utils_type_name(choice->column.type);
+    const char *use = fit->target->is_strict ? "load this data from a file, with" : "use";
 
-    if (wider == KILN_ANY)
+    if (wider != KILN_TEXT)
         return FTK_FAIL(FTK_INVALID,
-                        "column '%.40s' has numbers or dates as text, and now gets other types; "
-                        "add --type '%.40s:text' to convert those, or :any to keep them",
-                        name, name);
+                        "the column would now be of type %s, but earlier files were read as %s; "
+                        "reload them all, or %s --type '%s:text' or :any",
+                        utils_type_name(wider), stored, use, name);
+    if (choice->own->word.size == 0)
+        return FTK_FAIL(FTK_INVALID,
+                        "the column now gets text, but its %s values have lost their spelling; "
+                        "%s --type '%s:text' or :any",
+                        stored, use, name);
     return FTK_FAIL(FTK_INVALID,
-                    "column '%.32s' is of type %s and now gets text, but its stored values have "
-                    "lost their spelling; use --null, or --type '%.32s:text' or :any",
-                    name, utils_type_name(choice->column.type), name);
+                    "the column now gets the text \"%s\", but its %s values have lost their "
+                    "spelling; use --null, or --type '%s:text' or :any",
+                    input__show((char[INPUT_SHOWN_MAX]){0}, choice->own->word), stored, name);
 }
 
+/* Whether the stored values become what one load of their files would have made of them. */
+static bool
+is_convertible(const struct fit *fit, const kiln_column_info *stored, kiln_type wider)
+{
+    if (wider == KILN_TEXT)
+        return stored_describe(stored).origin != KILN_ORIGIN_VARIOUS;
+    if (stored->type == KILN_TEXT ||
+        (stored->type == KILN_DATETIME && !fit->target->keeps_literals))
+        return stored->origin == KILN_ORIGIN_TYPED;
+    return stored->type == KILN_INT ? wider != KILN_DATETIME : origin_doubt(stored->origin) == 0;
+}
+
+/* Give the column the type that one load would give the stored values and the new ones. */
 static ftk_status
 type_widen(const struct fit *fit, struct choice *choice)
 {
+    const struct input_column *own = choice->own;
     const kiln_type stored = choice->column.type;
-    const uint8_t origin = choice->column.origin;
-    const bool is_late = (choice->own->flags & INPUT_COLUMN_LATE) != 0;
-    kiln_type wider = fit->has_lists ? type_merge(choice) : KILN_ANY;
-    ftk_status rc = FTK_CONSTRAINT;
+    const bool is_late = (own->flags & INPUT_COLUMN_LATE) != 0;
+    kiln_type wider;
+    ftk_status rc;
+
+    input_column_merge(&choice->all, stored_describe(&choice->column));
+    if (is_late)
+        choice->all.holds &= ~(INPUT_HOLDS(stored) | choice->all.doubtful);
+    if ((wider = input_column_type(&choice->all)) == stored)
+        return FTK_OK;
+
+    /* The stored values no longer show which reading their files had. */
+    const bool is_doubtful = (choice->all.holds & choice->all.doubtful & INPUT_HOLDS(stored)) != 0;
+    if ((is_doubtful || wider == KILN_ANY) && (choice->all.holds & own->doubtful) != 0)
+        return FTK_FAIL(
+            FTK_INVALID, "the values can be read in two ways; use %s, or --type '%s:text'",
+            stored == KILN_DATETIME ? "--date-format dmy or mdy" : "--decimal comma or point",
+            choice->field.name);
+    if (is_doubtful)
+        return FTK_OK;
 
     /* A pipe cannot be read again, and SQL compares numbers in a column of type any. */
-    if (origin == KILN_ORIGIN_VARIOUS && wider == KILN_TEXT && is_late && stored != KILN_DATETIME)
+    if (!fit->has_lists ||
+        (is_late && stored != KILN_DATETIME && !is_convertible(fit, &choice->column, wider)))
         wider = KILN_ANY;
-    if (origin == KILN_ORIGIN_VARIOUS && (wider == KILN_TEXT || stored == KILN_TEXT))
-        return widening_refuse(choice, wider);
-    if (wider == KILN_TEXT)
-        rc = type_set(fit, choice, wider,
-                      is_from_cells(origin) ? KILN_ORIGIN_VARIOUS : KILN_ORIGIN_TYPED);
-    else if (wider == KILN_DOUBLE)
-        rc = type_set(fit, choice, wider, origin);
-    else if (origin == KILN_ORIGIN_LITERAL) /* among other types, a string is no date */
-        rc = type_set(fit, choice, KILN_TEXT, KILN_ORIGIN_TYPED);
-    if (rc != FTK_CONSTRAINT && (rc != FTK_OK || wider != KILN_ANY))
+    if (!is_convertible(fit, &choice->column, wider))
+        return widening_refuse(fit, choice, wider);
+    if (wider != KILN_ANY && (rc = type_convert(fit, choice, wider)) != FTK_CONSTRAINT)
         return rc;
-    if ((choice->own->flags & INPUT_COLUMN_WIDENS) != 0)
+    if ((own->flags & INPUT_COLUMN_WIDENS) != 0)
         return FTK_OK;
-    if ((choice->own->flags & INPUT_COLUMN_TABULAR) != 0 && !is_late)
+    if ((own->flags & INPUT_COLUMN_TABULAR) != 0 && !is_late)
         ftk_buffer_printf(&fit->target->notes,
                           "note: '%s' was of type %s, and is widened to any; each value keeps its "
                           "own type\n",
                           choice->field.name, utils_type_name(stored));
-    return type_set(fit, choice, KILN_ANY, KILN_ORIGIN_TYPED);
+    return type_convert(fit, choice, KILN_ANY);
+}
+
+/* Cells may be a program's bytes, groups or microseconds, which inference does not recognize. */
+static bool
+is_adopted(const struct choice *choice)
+{
+    const struct input_column *own = choice->own;
+    const kiln_type type = choice->column.type;
+    const bool is_hidden = (type == KILN_BYTES || type == KILN_GROUP || type == KILN_DATETIME) &&
+                           (choice->column.origin == KILN_ORIGIN_TYPED || own->has_date_format);
+
+    return ((is_hidden ? own->adopts : own->borrows) & INPUT_HOLDS(type)) != 0;
 }
 
 /* The container has the field, or must take it. */
@@ -321,9 +422,9 @@ static ftk_status
 type_fit(const struct fit *fit, struct choice *choice)
 {
     const struct load_target *target = fit->target;
+    const struct input_column *own = choice->own;
     const kiln_type stored = choice->column.type;
-    const bool is_late = (choice->own->flags & INPUT_COLUMN_LATE) != 0;
-    const uint32_t holds = is_late ? 0 : choice->all.holds | choice->own->adopts;
+    const bool is_late = (own->flags & INPUT_COLUMN_LATE) != 0;
     ftk_status rc;
 
     if (stored == choice->wanted && !is_late)
@@ -333,15 +434,15 @@ type_fit(const struct fit *fit, struct choice *choice)
     if ((choice->column.flags & KILN_COLUMN_DECLARED) != 0 || !target->creates || !fit->has_any)
         return FTK_OK;
     if (fit->has_lists && !is_late && (is_narrow(choice) || stored != KILN_ANY) &&
-        (choice->column.origin == KILN_ORIGIN_NONE ||
-         (target->is_empty && is_own(choice) && choice->own->preferred == 0))) {
-        rc = type_set(fit, choice, choice->wanted, KILN_ORIGIN_NONE);
-        if (rc != FTK_CONSTRAINT)
-            return rc;
-        choice->column.origin = KILN_ORIGIN_TYPED; /* a program has written values since */
-    }
-    return stored == KILN_ANY || (holds & INPUT_HOLDS(stored)) != 0 ? FTK_OK
-                                                                    : type_widen(fit, choice);
+        (is_placeholder(&choice->column) ||
+         (target->is_empty && is_own(choice) && !choice->is_preferred)) &&
+        (rc = type_convert(fit, choice, choice->wanted)) != FTK_CONSTRAINT)
+        return rc;
+    if (is_placeholder(&choice->column)) /* a program has written values since */
+        choice->column.origin = KILN_ORIGIN_TYPED;
+    if (stored == KILN_ANY || (!is_late && is_adopted(choice)))
+        return FTK_OK;
+    return type_widen(fit, choice);
 }
 
 /* ---- columns --------------------------------------------------------------------------------- */
@@ -351,18 +452,20 @@ choice_begin(const struct fit *fit, const struct input_column *own, struct choic
 {
     const struct input_column *merged = input_columns_find(
         fit->target->merged, own->name, (own->flags & INPUT_COLUMN_TABULAR) != 0);
+    struct input_column *all = &choice->all;
 
-    *choice = (struct choice){.own = own, .all = merged != NULL ? *merged : *own};
-    if ((own->flags & INPUT_COLUMN_LATE) != 0 || !has_values(&choice->all))
-        choice->all = *own;
-    if (merged == NULL && own->doubtful != 0 &&
-        (own->holds & INPUT_HOLDS(KILN_INT)) == 0) { /* only another file can settle that */
-        choice->wanted = own->preferred != 0 ? own->preferred : KILN_TEXT;
-        return;
-    }
-    choice->wanted = own->preferred != 0 && !choice->all.declared ? own->preferred
-                                                                  : input_column_type(&choice->all);
-    if (choice->wanted == KILN_ANY && !fit->has_any && !choice->all.declared)
+    *choice = (struct choice){.own = own, .all = *own};
+    if (merged != NULL && has_values(merged) && (own->flags & INPUT_COLUMN_LATE) == 0)
+        *all = *merged;
+    else if ((own->doubtful & INPUT_HOLDS(input_column_type(own))) != 0)
+        all->holds &= ~own->doubtful; /* only another file can settle that */
+    input_column_merge(all, (struct input_column){.holds = INPUT_HOLDS_ALL,
+                                                  .flags = own->flags,
+                                                  .origin = own->origin}); /* see keeps_literals */
+    choice->is_preferred =
+        own->preferred != 0 && !all->declared && has_values(own) == has_values(all);
+    choice->wanted = choice->is_preferred ? own->preferred : input_column_type(all);
+    if (choice->wanted == KILN_ANY && !fit->has_any && !all->declared)
         choice->wanted = KILN_TEXT;
 }
 
@@ -388,54 +491,56 @@ static void
 column_list(struct fit *fit, const struct choice *choice)
 {
     const uint8_t flags = choice->own->flags;
-    const bool is_fresh = choice->is_new || !is_own(choice) || fit->target->is_empty;
     const bool is_inferred = (choice->column.flags & KILN_COLUMN_DECLARED) == 0;
     const kiln_type type = choice->column.type;
-    uint8_t origin = origin_of(&choice->all, type);
 
     if ((flags & INPUT_COLUMN_TOP) != 0)
         ftk_buffer_add(&fit->target->listed, &choice->column.field, sizeof(kiln_field));
     if ((flags & INPUT_COLUMN_TABULAR) != 0)
         ftk_buffer_add(&fit->target->given, &choice->column.field, sizeof(kiln_field));
-    if (!is_fresh && type == KILN_TEXT && choice->column.origin == KILN_ORIGIN_VARIOUS)
-        origin = KILN_ORIGIN_VARIOUS;
-    else if (!is_fresh && (type != KILN_TEXT || origin == KILN_ORIGIN_NONE))
-        origin = input_origin_merge(origin, choice->column.origin);
     const kiln_column_info column = {
         .field = choice->column.field,
         .type = is_inferred ? type : 0,
-        .flags = (uint8_t)(((flags & INPUT_COLUMN_TOP) != 0 ? KILN_COLUMN_TOP : 0) |
-                           (choice->all.declared ? KILN_COLUMN_DECLARED : 0)),
-        .origin = origin};
+        .flags =
+            (uint8_t)(((flags & INPUT_COLUMN_TOP) != 0 ? KILN_COLUMN_TOP | KILN_COLUMN_LAST : 0) |
+                      (choice->all.declared ? KILN_COLUMN_DECLARED : 0)),
+        .origin = origin_of(fit, choice, type)};
 
     if (!fit->target->is_table)
         ftk_buffer_add(&fit->set, &column, sizeof(column));
 }
 
 static ftk_status
-column_fit(struct fit *fit, const struct input_column *own, struct input_binding *binding_out)
+column_fit(struct fit *fit, const struct input_column *own, struct input_binding *binding)
 {
     const struct load_target *target = fit->target;
     struct choice choice;
     ftk_status rc;
 
-    *binding_out = (struct input_binding){0};
     choice_begin(fit, own, &choice);
+    choice.is_new = binding->is_new; /* in the first attempt */
+    const bool needs_type = has_values(&choice.all) || own->origin == KILN_ORIGIN_EMPTY;
+
     FTK_TRY(field_find(fit, &choice));
-    if (target->is_table && choice.field.container == 0 &&
-        ((own->flags & INPUT_COLUMN_OPTIONAL) != 0 || !has_values(own)))
+    if (target->is_table && (choice.column.flags & KILN_COLUMN_TOP) != 0 &&
+        (own->flags & (INPUT_COLUMN_TABULAR | INPUT_COLUMN_KEY)) != 0)
+        choice.column.flags |= KILN_COLUMN_DECLARED; /* by ALTER TABLE, if the field is shared */
+    else if (target->is_table && choice.field.container == 0 &&
+             ((own->flags & INPUT_COLUMN_OPTIONAL) != 0 || !has_values(own)))
         choice.column.field = 0;
     if (choice.column.field == 0)
         FTK_TRY(missing_fit(fit, &choice));
-    else if (has_values(&choice.all) && !is_own(&choice) && target->creates &&
+    else if (needs_type && !is_own(&choice) && target->creates &&
              choice.column.type != choice.wanted && (own->flags & INPUT_COLUMN_LATE) == 0)
         FTK_TRY(field_separate(fit, &choice));
     if (choice.column.field == 0)
         goto out;
     const kiln_type before = choice.column.type;
-    const bool had_values = choice.column.origin != KILN_ORIGIN_NONE && !target->is_empty;
+    const bool had_values = !is_placeholder(&choice.column) && !target->is_empty;
 
-    if (has_values(&choice.all))
+    if (is_own(&choice) && !choice.is_new && !target->is_empty)
+        input_column_merge(&choice.all, stored_describe(&choice.column));
+    if (needs_type)
         FTK_TRY(type_fit(fit, &choice));
     if (had_values && before != choice.column.type && choice.column.type != KILN_ANY &&
         (own->flags & INPUT_COLUMN_LATE) == 0)
@@ -443,7 +548,7 @@ column_fit(struct fit *fit, const struct input_column *own, struct input_binding
             &fit->target->notes, "note: the stored values of '%s' are converted from %s to %s\n",
             choice.field.name, utils_type_name(before), utils_type_name(choice.column.type));
     column_list(fit, &choice);
-    *binding_out =
+    *binding =
         (struct input_binding){.field = choice.column.field,
                                .type = choice.column.type,
                                .base = (kiln_type)choice.column.base,
@@ -457,34 +562,20 @@ out:
     return rc;
 }
 
-ftk_status
-load_fit(struct load_target *target, kiln_txn *txn, const struct input_column *columns,
-         size_t count, struct input_binding *bindings_out, size_t *failed_out)
+static ftk_status
+fit_attempt(struct load_target *target, struct fit fit, const struct input_column *columns,
+            size_t count, struct input_binding *bindings, size_t *failed_out)
 {
-    struct fit fit = {.target = target, .txn = txn};
-    uint32_t format_max;
     ftk_status rc;
 
-    *failed_out = count;
-    FTK_TRY(kiln_dictionary_format(txn, NULL, &format_max));
-    fit.has_any = format_max >= 2;
-    fit.has_lists = format_max >= 4;
     FTK_TRY(names_take(&fit, columns, count));
-    if (target->listed.size > 0 &&
-        !target->is_table) { /* new columns follow those of the last call */
-        kiln_column_info last = {.flags = KILN_COLUMN_TOP};
-
-        memcpy(&last.field, target->listed.bytes + target->listed.size - sizeof(kiln_field),
-               sizeof(kiln_field));
-        ftk_buffer_add(&fit.set, &last, sizeof(last));
-    }
     for (*failed_out = 0; *failed_out < count; ++*failed_out)
-        FTK_TRY(column_fit(&fit, &columns[*failed_out], &bindings_out[*failed_out]));
+        FTK_TRY(column_fit(&fit, &columns[*failed_out], &bindings[*failed_out]));
     target->fits++;
     fit.set.failed |= target->listed.failed || target->given.failed || target->notes.failed;
     FTK_TRY(ftk_buffer_status(&fit.set));
     if (fit.set.size > 0)
-        rc = kiln_columns_set(txn, target->container, (const void *)fit.set.bytes,
+        rc = kiln_columns_set(fit.txn, target->container, (const void *)fit.set.bytes,
                               fit.set.size / sizeof(kiln_column_info));
 out:
     load_names_release(&fit.own);
@@ -495,15 +586,30 @@ out:
 }
 
 ftk_status
-load_columns_force(kiln_txn *txn, kiln_container container, kiln_column_info *columns, size_t count)
+load_fit(struct load_target *target, kiln_txn *txn, const struct input_column *columns,
+         size_t count, struct input_binding *bindings_out, size_t *failed_out)
 {
-    ftk_status rc = kiln_columns_set(txn, container, columns, count);
+    const struct load_target before = *target;
+    struct fit fit = {.target = target, .txn = txn};
+    uint32_t format_max;
+    ftk_status rc;
 
-    for (size_t i = 0; rc == FTK_CONSTRAINT && i < count; i++)
-        if ((columns[i].flags & KILN_COLUMN_DECLARED) == 0 &&
-            kiln_columns_set(txn, container, &columns[i], 1) == KILN_CONSTRAINT)
-            columns[i].type = KILN_ANY;
-    return rc == FTK_CONSTRAINT ? (ftk_status)kiln_columns_set(txn, container, columns, count) : rc;
+    *failed_out = count;
+    memset(bindings_out, 0, count * sizeof(*bindings_out));
+    FTK_TRY(kiln_dictionary_format(txn, NULL, &format_max));
+    fit.has_any = format_max >= 2;
+    fit.has_lists = format_max >= 4;
+    fit.defers = fit.has_lists && !target->is_table;
+    rc = fit_attempt(target, fit, columns, count, bindings_out, failed_out);
+    if (rc == FTK_CONSTRAINT && fit.defers) { /* find the column that cannot be converted */
+        target->listed.size = before.listed.size;
+        target->given.size = before.given.size;
+        target->notes.size = before.notes.size;
+        fit.defers = false;
+        rc = fit_attempt(target, fit, columns, count, bindings_out, failed_out);
+    }
+out:
+    return rc;
 }
 
 void

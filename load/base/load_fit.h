@@ -4,7 +4,7 @@
  *
  * The stored column counts as one more file, so the result does not depend on how the files are
  * divided among loads.  Where the stored values cannot become what one load would have made of
- * them, the load is refused.  load/README.md has the rules.
+ * them, the load is refused.  README.md has the rules.
  */
 #ifndef LOAD_FIT_H
 #define LOAD_FIT_H
@@ -48,9 +48,5 @@ void load_target_release(struct load_target *target);
  * *failed_out is then its index. */
 ftk_status load_fit(struct load_target *target, kiln_txn *txn, const struct input_column *columns,
                     size_t count, struct input_binding *bindings_out, size_t *failed_out);
-
-/* As kiln_columns_set, but a column whose values cannot be converted gets the type any. */
-ftk_status load_columns_force(kiln_txn *txn, kiln_container container, kiln_column_info *columns,
-                              size_t count);
 
 #endif

@@ -38,6 +38,7 @@ struct reader {
     uint64_t file_rows;  /* or PARQUET_ABSENT */
     struct parquet_message *schema;
     struct ftk_buffer chosen; /* a byte for each column of the file: --fields has it */
+    uint8_t *fillings;        /* enum arrow_filling of each column in `fields` */
 
     /* These belong to the thread that the converter has chosen to call the stream. */
     struct utils_plugin plugin;
@@ -258,12 +259,44 @@ declaration_match(void *context, struct ftk_text name, struct ftk_text type_name
     return FTK_OK;
 }
 
+/* Among texts, such a date is written as in CSV, so that SQL still finds it. */
+static bool
+is_day(const kiln_arrow_field *field)
+{
+    return field->is_column && field->natural == KILN_DATETIME &&
+           strncmp(field->arrow_type, "date32", 6) == 0;
+}
+
+/* A writer gives a column of nulls an arbitrary type, which must not widen the other files'. */
+static enum arrow_filling
+filling_of(const struct reader *reader, const kiln_arrow_field *field)
+{
+    if (field->natural == 0)
+        return ARROW_FILLING_NULLS;
+    if (!field->is_column || field->is_repeated || field->natural == KILN_GROUP)
+        return ARROW_FILLING_UNKNOWN;
+    return (enum arrow_filling)reader->fillings[field - reader->fields];
+}
+
+/* A column and a member of one name share their field, but must not convert each other. */
+static bool
+has_double_namesake(const struct reader *reader, const kiln_arrow_field *field)
+{
+    for (size_t i = 0; i < reader->field_count; i++)
+        if (reader->fields[i].natural == KILN_DOUBLE &&
+            reader->fields[i].is_column != field->is_column &&
+            strcmp(reader->fields[i].name, field->name) == 0)
+            return true;
+    return false;
+}
+
 /* An integer that no double holds widens the field when it is converted. */
 static ftk_status
 column_describe(const struct reader *reader, const kiln_arrow_field *field,
                 struct input_column *column_out)
 {
     struct declaration declaration = {reader, field->name, 0, 0};
+    const enum arrow_filling filling = filling_of(reader, field);
     ftk_status rc;
 
     if (field->is_column)
@@ -274,18 +307,22 @@ column_describe(const struct reader *reader, const kiln_arrow_field *field,
     *column_out = (struct input_column){
         .name = field->name,
         .declared = declaration.type != 0,
-        .flags =
-            INPUT_COLUMN_WIDENS | (field->is_column ? INPUT_COLUMN_TOP | INPUT_COLUMN_TABULAR : 0),
-        .origin = field->natural != 0 ? KILN_ORIGIN_TYPED : KILN_ORIGIN_NONE};
-    if (column_out->declared)
+        .holds = INPUT_HOLDS(field->natural),
+        .flags = (uint8_t)((filling == ARROW_FILLING_UNKNOWN ? INPUT_COLUMN_WIDENS : 0) |
+                           (field->is_column ? INPUT_COLUMN_TOP | INPUT_COLUMN_TABULAR : 0))};
+    if (column_out->declared) {
         column_out->holds = INPUT_HOLDS(declaration.type);
-    else if (field->natural == 0)
+    } else if (filling == ARROW_FILLING_NULLS) {
         column_out->holds = INPUT_HOLDS_ALL;
-    else
-        column_out->holds = INPUT_HOLDS(field->natural) |
-                            (field->natural == KILN_INT ? INPUT_HOLDS(KILN_DOUBLE) : 0);
-    if (field->natural == KILN_INT)
-        column_out->adopts = INPUT_HOLDS(KILN_DOUBLE);
+        column_out->origin = KILN_ORIGIN_NONE;
+        column_out->preferred = field->natural;
+    } else if (field->natural == KILN_INT && !has_double_namesake(reader, field)) {
+        column_out->holds |= column_out->adopts = INPUT_HOLDS(KILN_DOUBLE);
+    } else if (is_day(field)) {
+        column_out->holds |= INPUT_HOLDS(KILN_TEXT);
+        column_out->origin = KILN_ORIGIN_DATE;
+        column_out->flags |= INPUT_COLUMN_CELLS;
+    }
     return rc;
 }
 
@@ -365,7 +402,7 @@ arrow_bind(void *context, kiln_txn *txn, struct load_target *target)
 
         field->field = bindings[i].field;
         field->type = bindings[i].type;
-        field->is_declared = bindings[i].is_fixed;
+        field->is_declared = bindings[i].is_fixed || (field->type == KILN_TEXT && is_day(field));
         field->may_round = bindings[i].is_declared;
         if (target->is_table && field->is_column && bindings[i].is_local && !field->may_round)
             field->type = cell_type(target, field);
@@ -389,14 +426,24 @@ columns_choose(struct reader *reader, const struct ArrowSchema *schema)
     char name[KILN_NAME_MAX + 1];
     kiln_type type;
 
-    for (int64_t i = 0; i < schema->n_children && options->fields != NULL; i++)
-        ftk_buffer_u8(&reader->chosen,
-                      load_fields_have(options->fields, schema->children[i]->name, &type));
+    for (int64_t i = 0, kept = 0; i < schema->n_children; i++) {
+        const struct ArrowSchema *column = schema->children[i];
+        const char *own = column->name != NULL ? column->name : "";
+        const bool is_chosen =
+            options->fields == NULL || load_fields_have(options->fields, own, &type);
+
+        ftk_buffer_u8(&reader->chosen, is_chosen);
+        if (is_chosen && strcmp(own, ARROW_OUT_ID) != 0 && reader->format != PARQUET_FORMAT_STREAM)
+            reader->fillings[kept++] = (column->flags & PARQUET_FLAG_NULLS) != 0
+                                           ? ARROW_FILLING_NULLS
+                                           : ARROW_FILLING_VALUES;
+    }
     for (const char *list = options->several || options->has_folders ? NULL : options->fields;
          load_fields_next(&list, name, &type);) {
         int64_t i = 0;
 
-        while (i < schema->n_children && strcasecmp(schema->children[i]->name, name) != 0)
+        while (i < schema->n_children && (schema->children[i]->name == NULL ||
+                                          strcasecmp(schema->children[i]->name, name) != 0))
             i++;
         if (i == schema->n_children)
             return FTK_FAIL(FTK_INVALID, "--fields: there is no column \"%.64s\"", name);
@@ -422,6 +469,7 @@ schema_read(struct reader *reader)
     FTK_TRY(utils_plugin_receive(&reader->plugin, &reader->schema));
     reader->is_sending = false;
     FTK_TRY(parquet_schema_take(reader->schema, &schema, &reader->file_rows));
+    FTK_TRY(FTK_NEW_ARRAY(&reader->fillings, (size_t)schema.n_children + 1));
     rc = columns_choose(reader, &schema);
 out:
     if (schema.release != NULL)
@@ -474,6 +522,7 @@ arrow_close(void *context)
     utils_plugin_stop(&reader->plugin, is_idle && !reader->options.is_served);
     ftk_buffer_release(&reader->chosen);
     parquet_message_release(reader->schema);
+    ftk_free(reader->fillings);
     ftk_free(reader);
 }
 
@@ -620,7 +669,7 @@ frame_open(int fd, const struct utils_input_options *options, struct ftk_span me
            void **reader_out)
 {
     struct reader *reader = NULL;
-    const ftk_status rc = FTK_NEW(&reader);
+    ftk_status rc = FTK_NEW(&reader);
 
     (void)fd, (void)memo;
     *reader_out = reader;
@@ -629,7 +678,9 @@ frame_open(int fd, const struct utils_input_options *options, struct ftk_span me
     reader->options = *options;
     reader->converter = options->frame;
     reader->fields = kiln_arrow_fields(reader->converter, &reader->field_count);
-    return FTK_OK;
+    if ((rc = FTK_NEW_ARRAY(&reader->fillings, reader->field_count + 1)) == FTK_OK)
+        arrow_reader_peek(reader->converter, reader->fillings);
+    return rc;
 }
 
 const struct input_source_ops input_frame_source = {.open = frame_open,

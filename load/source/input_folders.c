@@ -182,7 +182,7 @@ columns_choose(struct folders *folders, const struct utils_input_options *option
     FTK_TRY(input_columns_new(&own));
     FTK_TRY(folders->inner->describe(folders->reader, own, &memo));
     for (struct folder *folder = folders->of; folder < folders->of + folders->count; folder++)
-        if (input_columns_find(own, folder->name, true) == NULL &&
+        if (!input_columns_have(own, folder->name) &&
             (chosen == NULL || load_fields_have(chosen, folder->name, &folder->declared)))
             folders->of[kept++] = *folder;
     folders->count = kept;

@@ -393,7 +393,7 @@ cell_read(struct input_chunk *chunk, uint32_t index, const struct input_cell *ce
     }
     if (field->type == KILN_TEXT && field->field != 0) /* the most frequent case, without a call */
         return kiln_record_text(chunk->record, field->field, value.bytes, value.size);
-    if (value.size == 0 && field->type != KILN_TEXT && field->type != KILN_BYTES)
+    if (value.size == 0 && field->type != KILN_TEXT && field->type != KILN_BYTES && !field->widened)
         return FTK_OK;
     return input__append(chunk, field, value);
 }

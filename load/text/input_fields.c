@@ -234,7 +234,7 @@ input__classify(struct input_chunk *chunk, struct input_field *field, struct ftk
     } else {
         evidence->typed += weight;
         evidence->excluded |= ~readings;
-        if (field->column)
+        if (field->column || (readings & INPUT_AS_ANY_DATE) != 0)
             input__spelling_observe(evidence, value, readings);
     }
     if (before != 0 && readings == 0)

@@ -158,6 +158,8 @@ text_note(const struct utils_input *input, const struct input_field *field, cons
 
         if (merged != NULL && input_column_type(merged) == KILN_TEXT)
             return; /* the note is on the file that makes it text */
+        if (input->target->is_table)
+            return;
         if (field->defined)
             fprintf(out,
                     "note: '%s' is loaded as text; --type %s, or naming the file instead "

@@ -186,6 +186,8 @@ alternatives_add(const struct utils_input *input, const struct input_field *fiel
     const uint32_t usual =
         INPUT_AS_NUMBER(input->dialect.separator == ';' ? FTK_DECIMAL_COMMA : FTK_DECIMAL_POINT);
 
+    if (field->evidence.first.size == 3 && memcmp(field->evidence.first.text, "Nan", 3) == 0)
+        return; /* without any number, that is a name */
     if (style != FTK_DECIMAL_STYLE_COUNT && (readings & INPUT_AS_DOUBLE(style)) != 0 &&
         !input__point_is_doubtful(input, field)) {
         column->holds |= INPUT_HOLDS(KILN_DOUBLE);
@@ -225,8 +227,8 @@ field_describe(const struct utils_input *input, const struct input_field *field,
 
     if (field->column)
         column.flags = INPUT_COLUMN_TOP | INPUT_COLUMN_TABULAR;
-    else if (lists_keys && (evidence->saw & INPUT_SAW_TOP) != 0)
-        column.flags = INPUT_COLUMN_TOP;
+    else if ((evidence->saw & INPUT_SAW_TOP) != 0)
+        column.flags = INPUT_COLUMN_KEY | (lists_keys ? INPUT_COLUMN_TOP : 0);
     column.declared = field->declared || (input->default_type != 0 && own != KILN_GROUP);
     if (column.declared) {
         column.holds = INPUT_HOLDS(field->declared ? field->type : input->default_type);
@@ -235,18 +237,26 @@ field_describe(const struct utils_input *input, const struct input_field *field,
     } else if (!has_values(field) && !(field->column && input->sampled)) {
         column.holds = INPUT_HOLDS_ALL;
         column.origin = KILN_ORIGIN_NONE;
+        if ((evidence->saw & INPUT_SAW_EMPTY) != 0) {
+            column.origin = KILN_ORIGIN_EMPTY;
+            column.flags |= INPUT_COLUMN_CELLS;
+        }
     } else if (own != KILN_GROUP && own != KILN_ANY && evidence->tag == 0) {
         if ((evidence->saw & INPUT_SAW_LITERAL) == 0) /* cells and strings are text already */
             column.holds |= INPUT_HOLDS(KILN_TEXT);
         if ((own == KILN_INT || own == KILN_TEXT) && evidence->judged > 0)
             alternatives_add(input, field, &column);
-        if (field->column && own != KILN_TEXT)
+        if (own == KILN_TEXT && (column.holds & ~column.doubtful) != INPUT_HOLDS(own) &&
+            field->column)
+            column.origin = KILN_ORIGIN_VARIOUS; /* only NaN */
+        if (field->column && column.origin != KILN_ORIGIN_TYPED)
             column.flags |= INPUT_COLUMN_CELLS;
     }
     return column;
 }
 
-/* A null has no field of its own, so a record does not show where its column belongs. */
+/* A null has no field of its own, so a record does not show where its column belongs.  And
+ * a record would insert a new column among those that the container has. */
 static bool
 lists_keys(const struct utils_input *input)
 {
@@ -260,7 +270,8 @@ lists_keys(const struct utils_input *input)
         count += (saw & INPUT_SAW_TOP) != 0;
         has_null |= (saw & top_null) == top_null;
     }
-    return has_null &&
+    return (has_null ||
+            (input->target != NULL && !input->target->is_empty && !input->target->is_table)) &&
            (input->options.infer || (input->target != NULL && input->target->is_table)) &&
            count < KILN_COLUMNS_TOP_MAX;
 }
@@ -343,8 +354,9 @@ type_suits(const struct utils_input *input, const struct input_field *field, kil
                    : (saw & SAW_SCALAR) == 0 && !field->json;
     if (inferred == KILN_GROUP || field->json || field->evidence.tag != 0)
         return false;
-    if (field->evidence.judged == 0)
-        return true;
+    if (field->evidence.judged == 0) /* strings that are all empty are text in one load too */
+        return type != KILN_DATETIME || !has_values(field) || field->column ||
+               input->options.date_format != NULL;
     if ((type == KILN_TEXT && (saw & INPUT_SAW_TEXT) == 0) ||
         (type == KILN_INT && (saw & INPUT_SAW_FRACTION) != 0))
         return false;
@@ -388,8 +400,12 @@ field_offer(const struct utils_input *input, struct input_field *field, bool lis
         column.preferred = KILN_TEXT;
     else if (own == KILN_DOUBLE && !input->options.infer && starts_as_int(input, field))
         column.preferred = KILN_INT;
-    if (column.origin == KILN_ORIGIN_LITERAL && !input->target->keeps_literals)
+    if (column.origin == KILN_ORIGIN_LITERAL && !input->target->keeps_literals) {
         column.origin = input->sampled ? KILN_ORIGIN_VARIOUS : input__origin(&field->evidence, own);
+        column.flags |= INPUT_COLUMN_CELLS;
+    }
+    column.has_date_format = input->options.date_format != NULL;
+    column.word = (struct ftk_text){field->evidence.odd.text, field->evidence.odd.size};
     if (field->late)
         column.flags |= INPUT_COLUMN_LATE;
     for (kiln_type type = KILN_TEXT; type <= KILN_ANY && (merged == 0 || merged == own); type++)
@@ -433,7 +449,8 @@ field_bind(const struct utils_input *input, struct input_field *field,
     field->widened = field->column && field->type == KILN_ANY && !binding->is_fixed;
     if (field->widened && !field->late) {
         field->base = input__type_infer(input, field);
-        if (!is_scalar(field->base) && (binding->base == KILN_ANY || input->sampled))
+        if (!is_scalar(field->base) &&
+            (binding->base == KILN_ANY || input->sampled || !has_values(field)))
             field->base = KILN_INT;
     }
     field->text_cells =
@@ -449,11 +466,30 @@ fit_fail(const struct utils_input *input, const struct input_field *field, ftk_s
 {
     char shown[INPUT_SHOWN_MAX];
 
-    if (status == FTK_INVALID && !field->declared &&
-        strstr(ftk_error_last()->text, "--type") == NULL)
+    if (status == FTK_INVALID && !field->declared)
         status = utils_error_at(status, "\"%s\"",
                                 input__show(shown, input__field_key(&input->fields, field)));
     return input__fail_at(status, field->place);
+}
+
+/* The keys that an option names are the first fields, wherever the file has them. */
+static void
+keys_sort(const struct input_fields *fields, uint32_t *indexes, size_t count)
+{
+    for (size_t i = count, at; i-- > 0;) {
+        const uint32_t index = indexes[i];
+        const struct input_field *field = input__field(fields, index);
+
+        for (at = i; field->declared && !field->column && at + 1 < count; at++) {
+            const struct input_place next = input__field(fields, indexes[at + 1])->place;
+
+            if (next.line != field->place.line ? next.line > field->place.line
+                                               : next.column > field->place.column)
+                break;
+            indexes[at] = indexes[at + 1];
+        }
+        indexes[at] = index;
+    }
 }
 
 ftk_status
@@ -474,11 +510,13 @@ input__fields_bind(struct utils_input *input, kiln_txn *txn)
         struct input_field *field = input__field(&input->fields, i);
 
         if (field->field == 0 && (!field->listed || has_values(field)) &&
-            is_described(input, field, lists)) {
-            columns[count] = field_offer(input, field, lists);
+            is_described(input, field, lists))
             indexes[count++] = i;
-        }
     }
+    if (lists)
+        keys_sort(&input->fields, indexes, count);
+    for (size_t i = 0; i < count; i++)
+        columns[i] = field_offer(input, input__field(&input->fields, indexes[i]), lists);
     rc = load_fit(input->target, txn, columns, count, bindings, &failed);
     if (rc != FTK_OK && failed < count)
         rc = fit_fail(input, input__field(&input->fields, indexes[failed]), rc);

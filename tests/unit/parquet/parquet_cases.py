@@ -160,6 +160,27 @@ class Reading(Case):
         load("a.parquet", "--type", "code:text")
         self.assertEqual(stored(), [{"code": "7", "size": 1.0}, {"code": "8", "size": 2.5}])
 
+    def test_a_declared_type_reads_strings_and_rounds_durations(self):
+        pq.write_table(pa.table({"k": ["1"], "span": pa.array([1500], pa.duration("ns"))}), "a")
+        self.assertIn("--type NAME:int", refused("a"))
+        load("a", "--type", "k:int,span:int")
+        self.assertEqual(stored(), [{"k": 1, "span": 2}])
+
+    def test_nulls_and_members_change_no_type(self):
+        nulls = pa.table({"$id": [9], "n": pa.nulls(1, "double")})
+        pq.write_table(nulls, "a")
+        Path("b").write_bytes(ipc(nulls))
+        pq.write_table(pa.table({"n": [1], "k": [2], "v": [{"k": 0.5}]}), "c")
+        load("a", "b", "c")
+        self.assertEqual(json.dumps(stored()), '[{}, {"n": 1, "k": 2, "v": {"k": 0.5}}]')
+
+    def test_a_date_among_texts_is_written_as_in_csv(self):
+        pq.write_table(pa.table({"day": [datetime.date(2025, 1, 30)]}), "a")
+        pq.write_table(pa.table({"day": ["unknown"]}), "b")
+        for name in "aba":
+            load(name)
+        self.assertEqual(dumped()["day"].to_pylist(), ["2025-01-30", "unknown", "2025-01-30"])
+
     def test_long_numbers_need_a_declared_type(self):
         table = pa.table({"u": pa.array([(1 << 62) + 1, 10**19, (1 << 63) + 5], pa.uint64()),
                           "d": [decimal.Decimal(text) for text in

@@ -88,7 +88,18 @@ for spelled in 1.50 1e3 TRUE 13.02.2024 '2024-02-13 10:00:00.25'; do
     apart "a,b\n$spelled,x\n" 'a,b\nnone,y\n' ''
     says notes.txt "use --null, or --type 'a:text' or :any"
 done
+for pair in 01/02/2025:31/01/2025 20250131:2025-01-31 1.234:3,50 3,50:1.234 NaN:none; do
+    apart "a;b\n${pair%:*};x\n" "a;b\n${pair#*:};y\n" ''
+    says notes.txt "--type 'a:text'"
+done
+apart '{"a":9007199254740993,"b":1}' '{"a":0.5,"b":0.5}' '{"a":9007199254740993,"b":1.0}{"a":0.5,"b":0.5}'
+apart 'a,b\nNan,x\n' 'a,b\nAnn,y\n' '{"a":"Nan","b":"x"}{"a":"Ann","b":"y"}'
+for value in 2025-01-31 0.5; do
+    apart 'a\n9007199254740993\n' "a\n$value\n" "{\"a\":\"9007199254740993\"}{\"a\":\"$value\"}"
+done
+apart 'a\n2025-01-31\n' 'a\n9007199254740993\n' '{"a":"2025-01-31"}{"a":"9007199254740993"}'
 apart 'a,b\n1.50,x\n' 'a,b\nnone,y\n' ''
+says notes.txt 'the text "none"'
 session_gives '{"a":"1.5","b":"x"}{"a":"none","b":"y"}' 'record load c first' 'record load c second --type a:text'
 session_gives '{"a":1.5,"b":"x"}{"a":"none","b":"y"}' 'record load c first' 'record load c second --type a:any'
 session_gives '{"a":1.5,"b":"x"}{"b":"y"}' 'record load c first' 'record load c second --null none'

@@ -427,7 +427,7 @@ the_types_of_loads_are_merged(void)
     const kiln_slice earlier = {"i\ta\nc\tb\ng\tc\n", 12};
     char *text;
 
-    REQUIRE_OK(arrow_types_write(&schema, earlier, &text));
+    REQUIRE_OK(arrow_types_write(&schema, (char[4][KILN_NAME_MAX + 1]){""}, earlier, &text));
     CHECK_STR(text, "i\ta\nU\tb\ng\tc\n+l\ttags\nU\ttags\t\n");
     ftk_free(text);
 }
