@@ -36,7 +36,7 @@ struct sql_load {
     struct sql_items list;
     kiln_record *record;
     kiln_item *row; /* for each column */
-    bool is_plain, checks_unique;
+    bool is_plain, checks_unique, has_checks;
     int64_t key_next; /* that SQL would choose; 0: not known */
     int64_t key_max;  /* of the direct rows */
     uint8_t *form;
@@ -80,8 +80,9 @@ table_take(struct sql_load *load, const char *name)
     const struct sql_rules *rules = table->rules;
     load->is_plain = load->runner.run == NULL && table->exact_rowid && !table->inferred &&
                      table->refusal == NULL && !table->autoincrement && !table->without_rowid &&
-                     rules->triggers == NULL && rules->check == NULL && !rules->has_actions &&
-                     rules->computed_count == 0 && !sql_enforces_references(sql);
+                     rules->triggers == NULL && !rules->has_actions && rules->computed_count == 0 &&
+                     !sql_enforces_references(sql);
+    load->has_checks = rules->check != NULL;
     load->checks_unique = rules->unique_count > (table->key_column >= 0);
 out:
     return rc;
@@ -108,11 +109,20 @@ statement_release(struct statement *statement)
     *statement = (struct statement){0};
 }
 
+/* Direct rows leave the query of CHECK open, because starting it costs more than a row. */
+static void
+checks_end(const struct sql_load *load)
+{
+    if (load->has_checks && load->table->rules != NULL)
+        sqlite3_reset(load->table->rules->check);
+}
+
 static void
 load_close(struct sql_load *load)
 {
     if (load == NULL)
         return;
+    checks_end(load);
     for (size_t i = 0; i < STATEMENTS_KEPT; i++)
         statement_release(&load->statements[i]);
     for (uint32_t i = 0; load->cells != NULL && i < load->count; i++)
@@ -394,6 +404,7 @@ row_run(struct sql_load *load, uint64_t *id_inout, bool replaces)
     uint64_t changes = 0;
     kiln_status rc;
 
+    checks_end(load);
     /* Direct rows have not told the session of their keys. */
     struct sql_table *current = sql_table_of_container(load->sql, table->container);
     if (load->is_plain && current != NULL)
@@ -548,6 +559,22 @@ row_build(struct sql_load *load, const kiln_record **record_inout, int64_t *key_
                     kiln_record_append(load->record, load->row, (size_t)(to - load->row)));
 }
 
+/* False also after an error, or if the rules must be loaded again. */
+static bool
+checks_hold(const struct sql_load *load, const kiln_record *row, int64_t key)
+{
+    const struct sql_rules *rules = load->table->rules;
+    bool holds;
+
+    if (rules == NULL)
+        return false;
+    load->sql->depth++; /* a function in a CHECK cannot drop the rules */
+    holds = sql_one_row_step(load->sql, rules->check, row, (uint64_t)key, NULL) == KILN_OK &&
+            sqlite3_column_type(rules->check, 0) == SQLITE_NULL;
+    load->sql->depth--;
+    return holds;
+}
+
 static kiln_status
 load_row(struct sql_load *load, const kiln_record *record, uint64_t *id_inout, bool replaces)
 {
@@ -561,7 +588,7 @@ load_row(struct sql_load *load, const kiln_record *record, uint64_t *id_inout, b
     if (!load->is_plain || *id_inout != 0)
         return row_run(load, id_inout, replaces);
     SQL_TRY(row_build(load, &row, &key));
-    if (row == NULL || !sql_key_is_id(key))
+    if (row == NULL || !sql_key_is_id(key) || (load->has_checks && !checks_hold(load, row, key)))
         return row_run(load, id_inout, replaces);
     if (load->checks_unique)
         rc = kiln_record_find_unique(sql->txn, container, 0, 0, row, &(uint64_t){0});

@@ -169,7 +169,8 @@ SECTIONS = {
         ["tests/bench/load/loadbench.py tables --rows 1000000"],
         {"CPU time of a load into a table|relative to a container": {
             title: line(f"a table against a container, {title} CPU # x", "{:inverse}")
-            for title in ("ten mixed columns", "20 integers", "20 integers, a fifth null")}},
+            for title in ("ten mixed columns", "the same with a CHECK", "20 integers",
+                          "20 integers, a fifth null")}},
         rounds=3, programs="load/loadbench_data"),
     "sql": Section(
         [BENCH + "sql/sqlbench tests/bench/sql DIR"],

@@ -213,6 +213,8 @@ def tables_run(rows: int, rounds: int) -> None:
                 print(*("" if draw() * 100 < share else row for _ in names), sep=",", file=file)
     integers = ", ".join(f"{name} INTEGER" for name in names)
     for title, path, columns in (("ten mixed columns", "part-0000.csv", MIXED_COLUMNS),
+                                 ("the same with a CHECK", "part-0000.csv",
+                                  MIXED_COLUMNS + ", CHECK (quantity >= 0)"),
                                  ("20 integers", "0.csv", integers),
                                  ("20 integers, a fifth null", "20.csv", integers)):
         ratios = []
