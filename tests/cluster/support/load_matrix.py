@@ -22,6 +22,8 @@ import re
 import shutil
 import subprocess
 import sys
+import tarfile
+import zipfile
 from pathlib import Path
 
 import duckdb
@@ -101,7 +103,7 @@ def part_write(part, form, path):
 
 def files_write(way, parts):
     """Add (number, part, format) to the folder `in`.  Returns the last path."""
-    archive = {"tar": "gztar", "hive-zip": "zip"}.get(way.layout)
+    archive = {"tar": "tgz", "hive-zip": "zip"}.get(way.layout)
     for number, part, form in parts:
         path = Path("work/members" if archive else "work/in")
         if way.layout.startswith("hive"):
@@ -109,7 +111,11 @@ def files_write(way, parts):
         path /= f"{number}.{form}" + ".gz" * (way.layout == "gzip")
         part_write(part, form, path)
     if archive:
-        path = shutil.make_archive(f"work/in/{number}", archive, "work/members")
+        path = Path(f"work/in/{number}.{archive}")
+        path.parent.mkdir(exist_ok=True)
+        with zipfile.ZipFile(path, "w") if archive == "zip" else tarfile.open(path, "w:gz") as out:
+            for member in sorted(Path("work/members").rglob("*.*")):
+                (out.write if archive == "zip" else out.add)(member)
         shutil.rmtree("work/members")
     return path
 
