@@ -94,8 +94,9 @@ schema_named_widen(struct schema_named *named)
     if (named->column.type == KILN_ANY || (named->column.flags & KILN_COLUMN_DECLARED) != 0)
         return ftk_error_last()->status;
     /* Numbers compare in a column of type any.  Cells would change their meaning. */
-    if (named->column.type == KILN_TEXT ||
-        (!is_number(named->former_type) && named->column.origin != KILN_ORIGIN_TYPED))
+    if (named->former_type != KILN_ANY &&
+        (named->column.type == KILN_TEXT ||
+         (!is_number(named->former_type) && named->column.origin != KILN_ORIGIN_TYPED)))
         return FTK_FAIL(FTK_CONSTRAINT, "%.100s; add --type '%.48s:text' or :any",
                         ftk_error_last()->text, named->name);
     named->column.type = KILN_ANY;

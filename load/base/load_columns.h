@@ -29,6 +29,7 @@ struct input_binding {
     kiln_type base;   /* kiln_column_info.base */
     bool is_fixed;    /* a value is converted to `type` or refused */
     bool is_declared; /* by the user, in this load */
+    bool is_widened;  /* to any, from an inferred type */
     bool is_new, is_converted, is_local;
 };
 

@@ -176,7 +176,7 @@ origin_of(const struct fit *fit, const struct choice *choice, kiln_type type)
     const struct input_column *all = &choice->all;
     const bool is_numeric = input_column_type(choice->own) == KILN_INT; /* 20250131 */
     /* Without literals, the strings of JSON cannot be told from typed date-times. */
-    const bool is_blended = !fit->target->keeps_literals && all->origin == KILN_ORIGIN_TYPED &&
+    const bool is_blended = fit->target->is_partitioned && all->origin == KILN_ORIGIN_TYPED &&
                             (all->flags & INPUT_COLUMN_CELLS) != 0;
     uint32_t doubts;
 
@@ -263,8 +263,9 @@ field_define(const struct fit *fit, struct choice *choice)
     kiln_field field;
     ftk_status rc;
 
-    if (choice->column.field != 0 &&
-        (choice->all.declared || (choice->field.flags & KILN_FIELD_INFERRED) != 0))
+    if (choice->column.field != 0
+            ? choice->all.declared || (choice->field.flags & KILN_FIELD_INFERRED) != 0
+            : widens && !has_values(&choice->all) && fit->target->is_partitioned)
         flags |= KILN_FIELD_LOCAL;
     FTK_TRY(kiln_container_field_define(fit->txn, fit->target->container, choice->own->name,
                                         widens ? first : choice->wanted, flags, &field));
@@ -297,7 +298,11 @@ field_separate(const struct fit *fit, struct choice *choice)
 
     if (!choice->all.declared && (suits & INPUT_HOLDS(choice->column.type)) != 0)
         return FTK_OK;
-    if (is_narrow(choice) && !is_declared) /* programs then still find the field by its name */
+    /* Programs find a shared field by its name alone, and expect to if it could hold the values.
+     * On partitions they name the container too, and a partition key cannot be widened. */
+    if (!is_declared &&
+        (is_narrow(choice) || (fit->has_lists && !target->is_partitioned && !choice->all.declared &&
+                               (choice->own->adopts & INPUT_HOLDS(choice->column.type)) != 0)))
         return type_set(fit, choice, choice->wanted);
     if (is_declared && target->users_learn != NULL)
         FTK_TRY(target->users_learn(target->context));
@@ -319,10 +324,10 @@ type_declare(const struct fit *fit, struct choice *choice)
     if (fit->target->creates && !fit->target->is_table && (converts || wanted == KILN_ANY))
         rc = type_set(fit, choice, wanted);
     if (rc == FTK_CONSTRAINT || (rc == FTK_OK && choice->column.type != wanted))
-        return FTK_FAIL(
-            FTK_INVALID,
-            "field '%s' is of type %s, not %s; omit that type, or load into a new container",
-            choice->field.name, utils_type_name(type), utils_type_name(wanted));
+        return FTK_FAIL(FTK_INVALID,
+                        "field '%s' is of type %s, not %s; %s load into a new container",
+                        choice->field.name, utils_type_name(type), utils_type_name(wanted),
+                        fit->target->is_table ? "SQL has declared that, so" : "omit that type, or");
     return rc;
 }
 
@@ -355,8 +360,7 @@ is_convertible(const struct fit *fit, const kiln_column_info *stored, kiln_type 
 {
     if (wider == KILN_TEXT)
         return stored_describe(stored).origin != KILN_ORIGIN_VARIOUS;
-    if (stored->type == KILN_TEXT ||
-        (stored->type == KILN_DATETIME && !fit->target->keeps_literals))
+    if (stored->type == KILN_TEXT || (stored->type == KILN_DATETIME && fit->target->is_partitioned))
         return stored->origin == KILN_ORIGIN_TYPED;
     return stored->type == KILN_INT ? wider != KILN_DATETIME : origin_doubt(stored->origin) == 0;
 }
@@ -435,7 +439,8 @@ type_fit(const struct fit *fit, struct choice *choice)
         return FTK_OK;
     if (fit->has_lists && !is_late && (is_narrow(choice) || stored != KILN_ANY) &&
         (is_placeholder(&choice->column) ||
-         (target->is_empty && is_own(choice) && !choice->is_preferred)) &&
+         (target->is_empty && is_own(choice) && !choice->is_preferred &&
+          !(stored == KILN_DOUBLE && choice->wanted == KILN_INT))) &&
         (rc = type_convert(fit, choice, choice->wanted)) != FTK_CONSTRAINT)
         return rc;
     if (is_placeholder(&choice->column)) /* a program has written values since */
@@ -461,7 +466,7 @@ choice_begin(const struct fit *fit, const struct input_column *own, struct choic
         all->holds &= ~own->doubtful; /* only another file can settle that */
     input_column_merge(all, (struct input_column){.holds = INPUT_HOLDS_ALL,
                                                   .flags = own->flags,
-                                                  .origin = own->origin}); /* see keeps_literals */
+                                                  .origin = own->origin}); /* see is_partitioned */
     choice->is_preferred =
         own->preferred != 0 && !all->declared && has_values(own) == has_values(all);
     choice->wanted = choice->is_preferred ? own->preferred : input_column_type(all);
@@ -480,6 +485,9 @@ missing_fit(const struct fit *fit, struct choice *choice)
         return FTK_OK;
     if (!has_values(own) && (fit->target->is_table || (!is_tabular && !fit->target->creates)))
         return FTK_OK;
+    /* Documents may yet give a key that is always null any type, in every container. */
+    if (!has_values(&choice->all) && (own->flags & INPUT_COLUMN_KEY) != 0 && fit->has_lists)
+        choice->wanted = KILN_ANY;
     if (fit->target->creates)
         return field_define(fit, choice);
     return FTK_FAIL(FTK_NOTFOUND, "there is no field '%s'; --create defines what is missing",
@@ -558,6 +566,8 @@ column_fit(struct fit *fit, const struct input_column *own, struct input_binding
                                .is_new = choice.is_new,
                                .is_converted = before != choice.column.type,
                                .is_local = choice.field.container != 0};
+    binding->is_widened = binding->type == KILN_ANY && !binding->is_declared &&
+                          (!binding->is_fixed || choice.column.origin == KILN_ORIGIN_VARIOUS);
 out:
     return rc;
 }

@@ -19,7 +19,7 @@ struct load_target {
     bool creates;                       /* the fields that the dictionary lacks */
     bool is_empty;                      /* it has no records */
     bool is_table;                      /* from CREATE TABLE */
-    bool keeps_literals;                /* of the date-times in JSON */
+    bool is_partitioned;                /* so date-times of JSON lose their literals */
     bool is_strict;                     /* a table refuses what SQL would store as another type */
     const struct input_columns *merged; /* of all files of the load, or NULL */
 

@@ -193,7 +193,7 @@ load_sink_start(struct load_sink *sink, bool creates)
         FTK_TRY(kiln_container_count(sink->txn, target->container, &count));
     target->creates = creates;
     target->is_empty = count == 0;
-    target->keeps_literals = !sink->stores_early;
+    target->is_partitioned = sink->stores_early;
     target->context = sink;
     if ((rc = kiln_coll_open(sink->txn, SINK_DECLARATIONS, 0, &coll)) == FTK_OK)
         rc = kiln_get(sink->txn, coll, sink->name, strlen(sink->name), &declaration);

@@ -400,7 +400,7 @@ field_offer(const struct utils_input *input, struct input_field *field, bool lis
         column.preferred = KILN_TEXT;
     else if (own == KILN_DOUBLE && !input->options.infer && starts_as_int(input, field))
         column.preferred = KILN_INT;
-    if (column.origin == KILN_ORIGIN_LITERAL && !input->target->keeps_literals) {
+    if (column.origin == KILN_ORIGIN_LITERAL && input->target->is_partitioned) {
         column.origin = input->sampled ? KILN_ORIGIN_VARIOUS : input__origin(&field->evidence, own);
         column.flags |= INPUT_COLUMN_CELLS;
     }
@@ -446,7 +446,7 @@ field_bind(const struct utils_input *input, struct input_field *field,
                     (field->column ? is_scalar(field->type) : input->options.decimal == 0);
 
     /* In a column that a load has widened, cells have the type that their file gives them. */
-    field->widened = field->column && field->type == KILN_ANY && !binding->is_fixed;
+    field->widened = field->column && binding->is_widened;
     if (field->widened && !field->late) {
         field->base = input__type_infer(input, field);
         if (!is_scalar(field->base) &&
@@ -454,7 +454,7 @@ field_bind(const struct utils_input *input, struct input_field *field,
             field->base = KILN_INT;
     }
     field->text_cells =
-        field->type == KILN_ANY && binding->is_local && binding->is_fixed && !field->declared;
+        field->type == KILN_ANY && binding->is_local && input->target->is_table && !field->declared;
     field->json &= field->type == KILN_TEXT;
     field->json |= field->type == KILN_TEXT && !field->widens && input->options.infer &&
                    ((saw & INPUT_SAW_NESTED_ARRAY) != 0 ||

@@ -82,6 +82,12 @@ for db in "$at/whole" "$at/parts"; do
     gives "SELECT count(*) FROM filled WHERE typeof(blank) = 'text'" 2
     load neighbour i 2025-01-30
     gives "SELECT * FROM neighbour WHERE i = '2025-01-30'" '2025-01-30 00:00:00'
+    load nulls '{"k":1,"open":null}'
+    run record put "$db" nulls '{"k":2,"open":"hi"}'
+    run record put "$db" beside '{"open":5}' --create
+    load nulls k,open 3,10
+    gives 'SELECT quote(open) FROM nulls ORDER BY k' "NULL 'hi' 10"
+    gives 'SELECT quote(open) FROM beside' 5
     load typed k 1
     rows code 7 && run record load "$db" typed "$file" --type code:int
     run record put "$db" orders '{"extra":1}' --create

@@ -265,8 +265,18 @@ column_loads() {
         must diff <("$kiln" sql "$db" 'SELECT DISTINCT * FROM nulls') \
             - <<<'{"n":1,"day":"2025-01-30","none":null,"absent":8}'
     done
+    printf 'due,k\n2025-01-30,1\n' >due.csv
+    printf 'due,k\nunknown,2\n' >undue.csv
+    for db in "$at/whole" widened.db; do
+        must "$old/build/bin/kiln" record load "$db" widened due.csv
+        must "$old/build/bin/kiln" record load "$db" widened undue.csv
+    done
     node_stop 0
     node_start 0
+    for db in "$at/whole" widened.db; do
+        must "$kiln" record load "$db" widened due.csv
+        says '"a":2' "$kiln" sql "$db" 'SELECT count(DISTINCT due) a FROM widened' || fail "$db: one date has two forms"
+    done
     for db in "$at/whole" "$at/parts"; do
         must "$kiln" record load "$db" late one.csv
         must "$kiln" record load "$db" late three.csv

@@ -36,6 +36,10 @@ columns_describe(struct records_txn *state, kiln_container container, kiln_field
     list = found != NULL ? found->columns : NULL;
     *column_out = columns_info(state->dict, list, field);
     column_out->type = dict_column_type(state->dict, container, field);
+    /* A field that 0.3.0 has widened counts as declared.  Loads must still read its cells as the
+     * dates, booleans or numbers that its earlier values are. */
+    if (column_out->base == KILN_ANY && state->dict->types.bases[field] != KILN_TEXT)
+        column_out->origin = KILN_ORIGIN_VARIOUS;
     column_out->flags |=
         (inferred ? 0 : KILN_COLUMN_DECLARED) |
         (column_list_has(list, field) ? KILN_COLUMN_USED : 0) |

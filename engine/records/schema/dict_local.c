@@ -183,6 +183,30 @@ is_either(const struct dict *dict, uint32_t container, uint32_t field, kiln_type
            (type == KILN_ANY || (container == 0 && type == dict->types.bases[field]));
 }
 
+/* A load defines a narrow field for a key that is always null.  While nothing uses it, it yields
+ * its name to a declaration. */
+static ftk_status
+placeholder_replace(struct records_txn *state, uint32_t seen, const char *name, kiln_type type,
+                    kiln_field *field_out)
+{
+    kiln_txn *txn = state->txn;
+    bool inferred, used = false;
+    ftk_status rc;
+
+    FTK_TRY(dict_field_inferred_get(state, seen, &inferred));
+    for (uint32_t i = 0; i < state->dict->index_count; i++)
+        used |= dict_index_uses(state->dict->indexes[i], seen);
+    if (inferred && !used)
+        FTK_TRY(any_container_uses(state, seen, &used));
+    if (used || !inferred)
+        return replacement_check(state, 0, seen, 0);
+    FTK_TRY(kiln_field_drop(txn, seen));
+    FTK_TRY(records_enter_write(txn, &state)); /* that call has left the layer */
+    rc = dict_field_define(state, 0, name, type, 0, field_out);
+out:
+    return rc;
+}
+
 static ftk_status
 field_ensure(struct records_txn *state, uint32_t container, const char *name, kiln_type type,
              uint32_t flags, kiln_field *field_out)
@@ -206,6 +230,8 @@ field_ensure(struct records_txn *state, uint32_t container, const char *name, ki
                (local || may_share)) {
         if ((flags & KILN_FIELD_INFERRED) == 0 && type != KILN_ANY)
             rc = dict_field_inferred_set(state, seen, false);
+    } else if (container == 0 && flags == 0 && dict_field_is_narrow(state->dict, seen)) {
+        return placeholder_replace(state, seen, name, type, field_out);
     } else {
         rc = replacement_check(state, container, seen, flags);
 

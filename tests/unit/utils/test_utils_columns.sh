@@ -1,6 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 # The samples of dictionary format 4 and export format 7 keep their columns, also in copies.
+# Loaded columns coexist with other containers, programs and SQL.
 set -u
 # shellcheck source=tests/unit/utils/utils_testing.sh
 . "$KILN_SRC/tests/unit/utils/utils_testing.sh"
@@ -55,5 +56,33 @@ for check in '' ', CHECK (1)'; do
     run 0 record get altered u 2
     says out.txt '"a":"2025-01-30 01:02:03.500000","b":"2025-01-30 00:00:00"'
 done
+
+load() { printf '%s\n' "${@:2}" >rows && run 0 record load db "$1" rows; } # CONTAINER LINE...
+gives() { run 0 sql db "$1" && prints out.txt "$2"; }
+
+# ---- the shared field has the values, beside doubles and beside a key that is always null
+load first '{"a":2.5,"b":null,"c":null,"d":null}'
+load second a,b 1,2
+run 0 field rename db a x
+run 0 field rename db b y
+gives 'SELECT * FROM second' '{"x":1,"y":2}'
+
+# ---- such a key has no type yet
+run 0 field define db c:int
+run 1 field define db y:bool
+run 0 sql db 'INSERT INTO first(d) VALUES (9), (10)'
+gives 'SELECT max(d) AS d FROM first' '{"d":10}'
+
+# ---- an emptied column still takes fractions
+run 0 sql db 'DELETE FROM first'
+load first x 3
+gives 'SELECT x / 2 AS x FROM first' '{"x":1.5}'
+
+# ---- a load does not widen what ALTER TABLE has declared
+run 0 sql db 'ALTER TABLE second ADD COLUMN z INTEGER DEFAULT 7'
+printf 'x\n2.5\n' >rows
+"$kiln" record load db second rows >out.txt 2>err.txt && fault "a declared column widens"
+gives 'SELECT * FROM second' '{"x":1,"y":2,"z":7}'
+run 0 check db
 
 [ "$faults" -eq 0 ]
