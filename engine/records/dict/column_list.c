@@ -354,18 +354,27 @@ bool
 column_list_covers(const struct dict *dict, const struct column_list *list,
                    const struct kiln_record *record)
 {
-    const struct record_item *item = record->items;
-    uint32_t left = record->item_count;
+    enum { SPARSE_TIMES = 4 }; /* with more columns for each value, hashing is cheaper */
+    const uint32_t count = record->item_count;
+    const struct column_path *path = list->paths + 1;
+    const struct column_path *const end =
+        path + (list->path_count / SPARSE_TIMES < count ? list->path_count : SPARSE_TIMES * count);
     struct gap gap;
+    uint32_t i;
 
-    /* Most records are flat, and have the first columns in their order. */
-    if (left <= list->path_count)
-        for (const struct column_path *path = list->paths + 1;
-             left > 0 && item->field == path->field && item->type == path->type &&
-             (item->depth | path->parent) == 0;
-             item++, path++)
-            left--;
-    return left == 0 || !gap_find(dict, list, record, &gap);
+    /* Most records are flat, and have some of the first columns in their order. */
+    for (i = 0; i < count; i++) {
+        const struct record_item *item = &record->items[i];
+
+        if (item->field == 0 && record_item_mark(record, i) != KILN_MARK_OPEN)
+            continue;
+        while (path != end && path->field != item->field)
+            path++;
+        if (path == end || item->type != path->type || (item->depth | path->parent) != 0)
+            break;
+        path++;
+    }
+    return i == count || !gap_find(dict, list, record, &gap);
 }
 
 ftk_status
