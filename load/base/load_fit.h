@@ -20,6 +20,7 @@ struct load_target {
     bool is_empty;                      /* it has no records */
     bool is_table;                      /* from CREATE TABLE */
     bool is_partitioned;                /* so date-times of JSON lose their literals */
+    bool sorts_values;                  /* a reader may give them in the order of their fields */
     bool is_strict;                     /* a table refuses what SQL would store as another type */
     const struct input_columns *merged; /* of all files of the load, or NULL */
 

@@ -365,29 +365,46 @@ out:
     return input__fail_at(rc, place);
 }
 
-static int
-key_compare(const void *a, const void *b)
+/*
+ * A dump adds a column at the end when a later record repeats a field more often.  Reading the
+ * columns of one field together keeps an array an array.
+ *
+ * A table stores values in the order of its columns, which is usually that of their fields.
+ * Reading them in that order saves building each record twice.
+ */
+static uint64_t
+column_rank(const struct utils_input *input, uint32_t column)
 {
-    return (*(const uint32_t *)a > *(const uint32_t *)b) -
-           (*(const uint32_t *)a < *(const uint32_t *)b);
+    const uint32_t index = ((const uint32_t *)(const void *)input->columns.bytes)[column];
+    uint64_t rank = 0;
+
+    if (input->dumped)
+        rank = index;
+    else if (input->target != NULL && input->target->sorts_values && input->options.infer)
+        rank = input__field(&input->fields, index)->field;
+    return rank * INPUT_FIELDS_MAX + column;
 }
 
-/* A dump adds a column at the end when a later record repeats a field more often.  Reading the
- * columns of one field together keeps an array an array. */
-static ftk_status
-order_choose(struct utils_input *input)
+static int
+ranks_compare(const void *a, const void *b, void *input)
 {
-    const uint32_t *columns = (const uint32_t *)(const void *)input->columns.bytes;
-    uint32_t count = (uint32_t)(input->columns.size / sizeof(*columns));
+    const uint64_t first = column_rank(input, *(const uint32_t *)a);
+    const uint64_t second = column_rank(input, *(const uint32_t *)b);
+
+    return (first > second) - (first < second);
+}
+
+ftk_status
+input__order_choose(struct utils_input *input)
+{
+    uint32_t count = (uint32_t)(input->columns.size / sizeof(uint32_t));
     uint32_t *order = (uint32_t *)(void *)ftk_buffer_reserve(&input->order, input->columns.size);
 
     if (order == NULL)
         return ftk_buffer_status(&input->order);
     for (uint32_t i = 0; i < count; i++)
-        order[i] = (input->dumped ? columns[i] * INPUT_FIELDS_MAX : 0) + i;
-    qsort(order, count, sizeof(*order), key_compare);
-    for (uint32_t i = 0; i < count; i++)
-        order[i] %= INPUT_FIELDS_MAX;
+        order[i] = i;
+    qsort_r(order, count, sizeof(*order), ranks_compare, input);
     return FTK_OK;
 }
 
@@ -424,7 +441,7 @@ input__header_read(struct input_head *head)
     FTK_TRY(input__header_keep(head));
     if (input->options.long_rows)
         FTK_TRY(surplus_add(head));
-    rc = order_choose(input);
+    rc = input__order_choose(input);
 out:
     return rc;
 }

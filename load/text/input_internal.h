@@ -448,6 +448,8 @@ bool input__aligned_detect(struct input_head *head);
 ftk_status input__list_read(struct input_head *head, struct ftk_text list, bool spaced);
 /* Consume the header, if there is one, and complete the columns. */
 ftk_status input__header_read(struct input_head *head);
+/* Choose the order in which the cells of a row are read.  No chunk may be in flight. */
+ftk_status input__order_choose(struct utils_input *input);
 
 /* ---- the parts of an export (input_parts.c); only with options.parts ------------------------- */
 

@@ -27,7 +27,7 @@ width_choose(const struct input_chunk *chunk)
 {
     const struct utils_input *input = chunk->input;
     const struct input_dialect *dialect = &input->dialect;
-    const uint32_t *columns = columns_of(input), *order = (const void *)input->order.bytes;
+    const uint32_t *columns = columns_of(input);
     const size_t width = input->columns.size / sizeof(*columns);
 
     if (input->format != INPUT_CSV || input__is_irregular(dialect) || input->dumped ||
@@ -37,8 +37,8 @@ width_choose(const struct input_chunk *chunk)
     for (size_t i = 0; i < width; i++) {
         const struct input_field *field = input__field(&chunk->fields, columns[i]);
 
-        if (order[i] != i || (i > 0 && columns[i] <= columns[i - 1]) ||
-            field->kind != INPUT_KEY_FIELD || field->type == KILN_GROUP)
+        if ((i > 0 && columns[i] <= columns[i - 1]) || field->kind != INPUT_KEY_FIELD ||
+            field->type == KILN_GROUP)
             return 0;
     }
     return width;
@@ -430,6 +430,8 @@ column_convert(const struct input_run *run, size_t column, const struct input_ro
 void
 input__run_convert(struct input_run *run, const struct input_row *rows)
 {
-    for (size_t column = 0; column < run->width; column++)
-        run->row_count = column_convert(run, column, rows);
+    const uint32_t *order = (const void *)run->chunk->input->order.bytes;
+
+    for (size_t i = 0; i < run->width; i++)
+        run->row_count = column_convert(run, order[i], rows);
 }

@@ -560,5 +560,7 @@ utils_input_bind(struct utils_input *input, kiln_txn *txn, struct load_target *t
     input->target = target;
     input->first_format = format_max == 1;
     target->is_lenient = input->format == INPUT_CSV && !input__is_copy(&input->dialect);
-    return rc == FTK_OK ? input__fields_bind(input, txn) : rc;
+    if (rc == FTK_OK)
+        rc = input__fields_bind(input, txn);
+    return rc == FTK_OK && input->format == INPUT_CSV ? input__order_choose(input) : rc;
 }

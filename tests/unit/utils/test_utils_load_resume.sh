@@ -50,6 +50,16 @@ says err.txt 'was loaded with other options'
 run 0 record load db c "$PWD/in/c.csv" in/../in/a.csv
 holds 30
 
+# ---- a table has its columns in another order than the corrected file
+run 0 sql turned --create 'CREATE TABLE c(t TEXT, n INTEGER CHECK (n < 99))'
+rows 1 20 | sed 's/^13,/99,/' >turned.csv
+"$kiln" record load turned c turned.csv --batch 4 >out.txt 2>err.txt
+rows 1 20 >turned.csv
+run 0 record load turned c turned.csv --batch 4
+holds 20 turned
+run 0 record get turned c 20
+says out.txt '"n":20}'
+
 # ---- another load converts a column between two batches
 seq 3000 | sed 's/$/,2025-01-30/; 1i n,day' >dates.csv
 printf 'n,day\n3001,unknown\n' >vague.csv
