@@ -127,9 +127,9 @@ def side_by_side(name: str, peer_name: str, round_count: int, own: Callable[[], 
                  peer: Callable[[], Any]) -> None:
     rounds = [(measure(own), measure(peer)) for _ in range(round_count)]
     costs = [first / second for first, second in rounds]
-    own_median, peer_median = map(statistics.median, zip(*rounds))
+    own_median, peer_median = rounds[costs.index(statistics.median_high(costs))]
     print(f"trips   {name:15} kiln {own_median:6.3f} s  {peer_name} {peer_median:6.3f} s  "
-          f"cost {statistics.median(costs):5.2f} x  ({min(costs):.2f} to {max(costs):.2f})",
+          f"cost {own_median / peer_median:5.2f} x  ({min(costs):.2f} to {max(costs):.2f})",
           flush=True)
 
 
