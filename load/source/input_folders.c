@@ -39,6 +39,7 @@ struct folders {
     kiln_item *items;
     size_t count, item_count;
     kiln_record *record;
+    struct ftk_buffer scratch; /* no item points into it */
 };
 
 /* ---- the path -------------------------------------------------------------------------------- */
@@ -217,7 +218,7 @@ item_add(struct folders *folders, const struct folder *folder, const struct inpu
     *item = (kiln_item){.type = KILN_TEXT, .data = {text.bytes, text.size}};
     if (type != KILN_TEXT &&
         (type == KILN_BYTES || type == KILN_GROUP ||
-         utils_value_read(type, text.bytes, text.size, &(struct ftk_buffer){0}, item) != FTK_OK))
+         utils_value_read(type, text.bytes, text.size, &folders->scratch, item) != FTK_OK))
         return FTK_FAIL(FTK_CONSTRAINT, "field '%.60s' is of type %s, and its folder has \"%.60s\"",
                         folder->name, utils_type_name(type), folder->text.bytes);
     item->field = binding->field;
@@ -258,6 +259,7 @@ folders_close(void *reader)
         return;
     folders->inner->close(folders->reader);
     kiln_record_free(folders->record);
+    ftk_buffer_release(&folders->scratch);
     ftk_free(folders->path);
     ftk_free(folders->of);
     ftk_free(folders->columns);
