@@ -199,7 +199,7 @@ placeholder_replace(struct records_txn *state, uint32_t seen, const char *name, 
     if (inferred && !used)
         FTK_TRY(any_container_uses(state, seen, &used));
     if (used || !inferred)
-        return replacement_check(state, 0, seen, 0);
+        FTK_TRY(replacement_check(state, 0, seen, 0)); /* it refuses a shared field */
     FTK_TRY(kiln_field_drop(txn, seen));
     FTK_TRY(records_enter_write(txn, &state)); /* that call has left the layer */
     rc = dict_field_define(state, 0, name, type, 0, field_out);
