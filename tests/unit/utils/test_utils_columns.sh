@@ -67,7 +67,15 @@ run 0 field rename db a x
 run 0 field rename db b y
 gives 'SELECT * FROM second' '{"x":1,"y":2}'
 
-# ---- such a key has no type yet
+# ---- names match in any case, and an empty cell is NULL despite a DEFAULT
+load fees k,fee 1,1
+load fees k,Fee 2,2
+gives 'SELECT sum(fee) AS n FROM fees' '{"n":3}'
+run 0 sql db 'CREATE TABLE sevens(k INTEGER, v INTEGER DEFAULT 7)'
+load sevens k,v 1, 2,1 3,
+gives 'SELECT sum(v) AS n FROM sevens' '{"n":1}'
+
+# ---- a key that is always null has no type yet
 run 0 field define db c:int
 run 1 field define db y:bool
 run 0 sql db 'INSERT INTO first(d) VALUES (9), (10)'
