@@ -13,6 +13,7 @@ UNITS = {"G": 1e9, "M": 1e6, "k": 1e3}
 NUMBER = r"(\d+(?:,\d{3})*(?:\.\d+)?)"
 VERSION = (r"(?:SQLite|sqlite3|RocksDB|SQLCipher|etcd|Redis|DuckDB) \d+\.\d+\.\d+"
            r"|(?:PostgreSQL\)?|Berkeley DB) \d+\.\d+")
+PATTERN_MEASURES = ("CPU time", "bytes written", "elapsed time")
 Cells = list[str]
 
 
@@ -104,6 +105,11 @@ def line(pattern: str, cells: Union[str, Callable[..., Cells]]) -> Reader:
     return read
 
 
+def results(pattern: str, formats: dict[str, str]) -> dict[str, Reader]:
+    """Several rows from one pattern.  `formats` has the cells of each title."""
+    return {title: line(pattern, cells) for title, cells in formats.items()}
+
+
 def joined(readers: Iterable[Reader]) -> Reader:
     parts = list(readers)
     return lambda output: [cell for read in parts for cell in read(output)]
@@ -128,17 +134,16 @@ def reciprocals(*ratios: float) -> Cells:
     return rates(*(1 / ratio for ratio in ratios))
 
 
-def compared(what: str, peers: Iterable[str] = (), variants: Iterable[str] = ()) -> Reader:
-    """A workload's one rate, its leads over other systems, and its ratios to variants of kiln.
+def compared(what: str, *baselines: str) -> Reader:
+    """A workload's one rate, and its ratio to each baseline.  An empty name gives an empty cell.
 
     Each line of Table.add_rates in clusterbench.py has the round with the worst ratio, so kiln's
     rate can differ between them.  The row shows the lowest.
     """
     def read(output: Output) -> Cells:
-        found = {name: output.first(f"{what} #/s {name} #/s #") for name in (*peers, *variants)}
+        found = {name: output.first(f"{what} #/s {name} #/s #") for name in baselines if name}
         return [short(min(row[0] for row in found.values())),
-                *("; ".join(f"{found[name][2]:lead} ({name})" for name in names)
-                  for names in (peers, variants))]
+                *(f"{found[name][2]:lead}" if name else "" for name in baselines)]
     return read
 
 
@@ -208,23 +213,39 @@ def client_gets(kind: str) -> Reader:
     return lambda output: [lead(1 / max(row[3] for row in output.every(f"# {kind} # # #$")))]
 
 
-def lost_queries(output: Output) -> Cells:
-    lost = [f"{row[0]}: {lead(1 / row[4])}" for row in output.every(r"# \D+ # # # #$")
-            if row[4] > 1]
-    return ["", "", ", ".join(lost) or "none"]
+def losses(title: str, row: str, costs: Callable[[Output], dict[str, float]]
+           ) -> dict[Union[str, Reader], dict[str, Reader]]:
+    """A table with a column for each case whose ratio of costs is above 1."""
+    def lost(output: Output) -> dict[str, str]:
+        found = {name: lead(1 / cost) for name, cost in costs(output).items() if cost > 1}
+        return found or {"none": ""}
+
+    def head(output: Output) -> Cells:
+        try:
+            return [title, *lost(output)]
+        except LookupError:  # the row reports it
+            return [title, ""]
+    return {head: {row: lambda output: list(lost(output).values())}}
 
 
-def pattern_costs(column: int) -> Reader:
-    """The best and the median ratio of all patterns, and each pattern that costs more."""
+def query_costs(output: Output) -> dict[str, float]:
+    return {f"Q{row[0]}": row[4] for row in output.every(r"# \D+ # # # #$")}
+
+
+def pattern_costs(output: Output, measures: Iterable[str] = PATTERN_MEASURES) -> dict[str, float]:
+    """The cost with layers divided by that of one tree, for each measure, pattern and size."""
+    rows = re.findall(r"^(\S+) (small|large)" + r" \S+ \S+ ([\d.]+)\*?" * 3, output.text, re.M)
+    if not rows or "FAILED" in output.text:
+        raise LookupError("no pattern has run, or one has failed")
+    return {f"`{name}` {size}, {measure}": float(costs[PATTERN_MEASURES.index(measure)])
+            for measure in measures for name, size, *costs in rows}
+
+
+def pattern_summary(measure: str) -> Reader:
+    """The best and the median ratio of all patterns."""
     def read(output: Output) -> Cells:
-        if "FAILED" in output.text:
-            raise LookupError("a pattern has failed")
-        rows = re.findall(r"^(\S+) (small|large)" + r" \S+ \S+ ([\d.]+)\*?" * 3, output.text, re.M)
-        ratios = sorted((Figure(row[2 + column]), row[0], row[1]) for row in rows)
-        lost = [f"`{name}` {size} {ratio:inverse}" for ratio, name, size in ratios[::-1]
-                if ratio > 1]
-        return [f"{ratios[0][0]:inverse}", f"{ratios[len(ratios) // 2][0]:inverse}",
-                ", ".join(lost) or "none"]
+        costs = sorted(pattern_costs(output, [measure]).values())
+        return [lead(1 / costs[0]), lead(1 / costs[len(costs) // 2])]
     return read
 
 

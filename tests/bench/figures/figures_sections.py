@@ -2,9 +2,10 @@
 """The sections of docs/reference/performance.md: their commands, and the rows of their tables."""
 from typing import NamedTuple, Union
 
-from figures_rows import (Reader, amounts, client_gets, compared, engines_head, gigatest, joined,
-                          lead, line, lost_queries, metric, pattern_costs, per_second, rates,
-                          reciprocals, shared_commits, short, waiters)
+from figures_rows import (PATTERN_MEASURES, Reader, amounts, client_gets, compared, engines_head,
+                          gigatest, joined, lead, line, losses, metric, pattern_costs,
+                          pattern_summary, per_second, query_costs, rates, reciprocals, results,
+                          shared_commits, short, waiters)
 from figures_suites import FOOTPRINT, FOOTPRINT_ENGINES, SWEEP, YCSB
 
 Rows = dict[str, Reader]  # by title
@@ -31,7 +32,6 @@ OUTGROW = (PEERBENCH + "--engines kiln,rocksdb --workloads {} --big-n {} --big-c
 GIGATEST = "build/bin/gigatest {} --cache 1G --durability os"
 GIGATEST_HEAD = ("|records|time|records/s|last 5% against first|size of a record|pages written|"
                  "peak memory")
-COMPARED = "|kiln|lead|relative"
 BYTES, SECONDS = amounts("B"), amounts("s")
 PYTHON_ROWS = {
     "insert": "INSERT in a transaction", "update": "UPDATE by key in a transaction",
@@ -65,8 +65,7 @@ def guest(row: str, cell: str) -> Reader:
 
 
 def statement(name: str) -> Reader:
-    return line(rf"{name} # # # \(", lambda peer, own, ratio: [*per_second(own, peer)[:2],
-                                                               lead(ratio)])
+    return line(rf"{name} # # # \(", lambda peer, own, ratio: per_second(own, peer))
 
 
 def query(name: str, also_direct: bool = True) -> Reader:
@@ -79,10 +78,6 @@ def storage(row: str) -> Reader:
     cell = "{3:inverse}" if row.startswith("size") else "{3:lead}"
     return joined(line(rf"{name}: ... {row} \S+ # \S+ \S+ # \S+ # # ", cell)
                   for name in ("packages", "logs", "orders"))
-
-
-def leads_only(read: Reader) -> Reader:
-    return lambda output: read(output)[:2]
 
 
 def by_nodes(txn: int, rest: str, cell: str) -> Reader:
@@ -138,9 +133,9 @@ SECTIONS = {
                          FOOTPRINT),
     "patterns": Section(
         [BENCH + "patterns/patterns"],
-        {"relative: layers against one tree|best|median|patterns and sizes where layers lose": {
-            "CPU time": pattern_costs(0), "bytes written": pattern_costs(1),
-            "elapsed time": pattern_costs(2)},
+        {"relative: layers against one tree|best|median": {
+            measure: pattern_summary(measure) for measure in PATTERN_MEASURES},
+         **losses("where layers lose", "relative", pattern_costs),
          "records/s with layers, large size|unique index|non-unique index|relative": {
             f"`{name}`": line(f"{name} large # # # #", "{1}|{2}|{3:lead}")
             for name in ("unique-bytes", "unique-email")}}),
@@ -176,10 +171,10 @@ SECTIONS = {
         [BENCH + "sql/sqlbench tests/bench/sql DIR"],
         {"for each second of CPU time|kiln|SQLite|lead": {
             "TPC-H, queries": line("total # # ", lambda peer, own: rates(22e3 / own, 22e3 / peer)),
-            "the queries that kiln loses": lost_queries,
             **{name: statement(name) for name in (
                 "point query right after a large INSERT", "upsert",
-                "INSERT with a foreign key")}}}, rounds=3),
+                "INSERT with a foreign key")}},
+         **losses("the queries that kiln loses", "lead", query_costs)}, rounds=3),
     "tpcc": Section(
         ["tests/bench/python/tpcc.py"],
         {"transactions/s|kiln|SQLite|lead": {
@@ -213,8 +208,8 @@ SECTIONS = {
             "durable, one get and put, 16 processes": shared_commits("update16"),
             "without a sync, 100 gets and puts, 4 processes": shared_commits("update100")},
          "the cost of sharing|relative": {
-            "a guest's gets against the owner's: no writer; 1,000 commits/s":
-                line("gets .* # target ... busy .* # target", "{0:lead}; {1:lead}"),
+            "a guest's gets against the owner's, with no writer": guest("gets", "{:lead}"),
+            "the same during 1,000 commits/s": guest("busy", "{:lead}"),
             "unsynced commits of a single process, against no `KILN_SHARED`":
                 guest("alone", "{:lead}"),
             "size on disk with an idle guest, against none": guest("idle", "{:inverse}"),
@@ -224,9 +219,9 @@ SECTIONS = {
                 guest("polled", "{:inverse}")},
          "|result": {
             "pause after kill -9 of the owner": guest("pause", "{:.0f} ms"),
-            "most changes of the owner among 2 or 4 equal writers in 4 s":
-                line("steady .* # target 0 ... bursts .* # target",
-                     "{0:.0f} changes if they write steadily, {1:.0f} in bursts"),
+            "most changes of the owner among 2 or 4 equal, steady writers in 4 s":
+                guest("steady", "{:.0f} changes"),
+            "the same if they write in bursts": guest("bursts", "{:.0f} changes"),
             "a lone durable commit that takes over": guest("turns", "{:.1f} ms"),
             "CPU time to open, write once and close": guest("visit", "{:.1f} ms"),
             "a guest's peak memory with a cache of 64 MiB":
@@ -245,9 +240,9 @@ SECTIONS = {
                                 ("select-held", "SELECT, with an idle connection"))}}, rounds=3),
     "node": Section(
         ["tests/bench/node/nodebench.sh"],
-        {**{f"{title}, for each second of CPU time|kiln|better-sqlite3|lead": {
+        {**{f"{title}, for each second of CPU time|kiln|better-sqlite3|lead|in the worst round": {
             name: line(f"{heading} ... {name} # # # #", lambda own, peer, median, worst: [
-                *per_second(own, peer)[:2], lead(1 / worst)])
+                *per_second(own, peer), lead(1 / worst)])
             for name in ("prepared INSERT", "SELECT by key", "SELECT by key in a transaction",
                          "a row of a large SELECT", "a row of iterate")}
             for title, heading in (("`db.prepare`", "db.prepare /"),
@@ -316,27 +311,26 @@ SECTIONS = {
         [BENCH + "usable/usable_" + command for command in (
             "backup 512 --full", "compact --size 1G --scattered", "background_index 1000000",
             "delete_range")],
-        {"|result|a concurrent writer": {
+        {"|MB/s|share of the device's rate|a concurrent writer keeps": {
             "backup": line("backup of .*: # MB/s, the device alone #: # % ... the writer .*?: # %",
-                           "{0:.0f} MB/s, {2}% of the device's rate|keeps {3}% of its rate"),
-            **{title: line(f"{name}: # % .* keeps #", "{0}% of the device's rate|keeps {1}%")
+                           "{0:.0f}|{2}%|{3}%"),
+            **{title: line(f"{name}: # % .* keeps #", "|{0}%|{1}%")
                for title, name in (("urgent backup", "urgent"),
                                    ("backup from a secondary", "from a secondary"))},
-            "compressed backup": line("compressed .*: # MB/s.* keeps #", "{0:.0f} MB/s|keeps {1}%"),
-            "backup to the same device; restore": line(
-                "to a file .*: # MB/s.* keeps # ... restore from it: #",
-                "{0:.0f} MB/s; {2:.0f} MB/s|keeps {1}% during the backup"),
-            "compaction": line(
-                "scattered: # MB to # MB in # s.* MB: # x .*\ncommits .* us: # x",
-                "{0:,.0f} MB to {1:,.0f} MB in {2} s; relative to a fresh load {3:inverse}|"
-                "relative p99.9 latency {4:inverse}"),
-            **{f"index build; the writer {verb} the indexed field": line(
-                f"a writer that {verb} .* takes # s ... it keeps # %",
-                "{0} s|keeps {1}% of its rate with the index") for verb in ("keeps", "changes")},
-            "index build without a writer": line(r"\d+ records, no writer: # s", "{} s|"),
-            "range delete of 10 million keys": line(
-                "in the cache # ms ... from the device # ms",
-                "{0:.1f} ms in the cache, {1:.0f} ms from the device|")}}),
+            "compressed backup": line("compressed .*: # MB/s.* keeps #", "{0:.0f}||{1}%"),
+            "backup to the same device": line("to a file .*: # MB/s.* keeps #", "{0:.0f}||{1}%"),
+            "restore from it": line("restore from it: #", "{:.0f}||")},
+         "|size before|size after|time|size, relative to a fresh load|a writer's p99.9, relative": {
+            "compaction": line("scattered: # MB to # MB in # s.* MB: # x .*\ncommits .* us: # x",
+                               "{0:,.0f} MB|{1:,.0f} MB|{2} s|{3:inverse}|{4:inverse}")},
+         "index build|time|the writer keeps, of its rate with the index": {
+            **{f"a writer {verb} the indexed field": line(
+                f"a writer that {verb} .* takes # s ... it keeps # %", "{0} s|{1}%")
+               for verb in ("keeps", "changes")},
+            "no writer": line(r"\d+ records, no writer: # s", "{} s|")},
+         "|in the cache|from the device": {
+            "range delete of 10 million keys":
+                line("in the cache # ms ... from the device # ms", "{0:.1f} ms|{1:.0f} ms")}}),
     "storage": Section(
         [BENCH + "storage/storagebench DIR"],
         {"compressed kiln: lead over RocksDB|packages|log lines|orders": {
@@ -357,11 +351,11 @@ SECTIONS = {
     "cluster": Section(
         [CLUSTER + "clusterbench.py --build build --rows writes,reads,gaps --seconds 1.5 "
          "--rounds 2 --kills 5"],
-        {"|kiln|lead": {
+        {"|kiln|lead over etcd|lead over Redis with WAIT 2": {
             f"{what}/s, {depth} client{'s' * (depth > 1)}":
-                leads_only(compared(f"{what}, depth {depth}", peers))
+                compared(f"{what}, depth {depth}", *peers)
             for what, peers in (("durable writes", ["etcd", "Redis, WAIT 2"]),
-                                ("linearizable reads", ["etcd"])) for depth in (1, 16, 256)},
+                                ("linearizable reads", ["etcd", ""])) for depth in (1, 16, 256)},
          "pause of writes|kiln|etcd|lead": {
             f"{signal} to the leader, {pick}":
                 line(rf"write gap after {signal}, {pick} of \d+ # ms etcd, \S+ ms # ms",
@@ -370,25 +364,28 @@ SECTIONS = {
         "clusterbench_load"),
     "replicated": Section(
         [CLUSTER + "replicabench.py --build build --rows load,commits,follower,reads,failover,tls"],
-        {COMPARED: {
-            **{f"indexed records/s, {writers} writers": compared(
-                f"indexed records, {writers} writers",
-                ["PostgreSQL", *["Berkeley DB HA"] * (writers == 4)], ["one local database"])
+        {"indexed records/s|kiln|lead over PostgreSQL|lead over Berkeley DB HA|"
+         "relative to a local database|relative to one without syncs": {
+            **{f"{writers} writers": compared(
+                f"indexed records, {writers} writers", "PostgreSQL",
+                "Berkeley DB HA" * (writers == 4), "one local database", "")
                for writers in (4, 16, 64)},
-            "indexed records/s with asynchronous commits, 4 writers": compared(
-                "asynchronous commits, 4 writers", [],
-                ["one local database", "a local one without syncs"]),
-            "indexed records/s with TLS, 16 writers":
-                compared("indexed records with TLS, 16 writers", [], ["without TLS"]),
-            **{f"commits/s, {writers}": compared(f"single-record commits, {writers}", ["etcd"])
-               for writers in ("1 writer", "16 writers", "256 writers")},
-            "commits/s on a follower, 1 writer":
-                compared("single-record commits on a follower, 1 writer", [], ["on the leader"]),
-            "random gets/s on a follower":
-                compared("random gets on a follower", [], ["embedded database"]),
+            "4 writers, asynchronous commits": compared(
+                "asynchronous commits, 4 writers", "", "", "one local database",
+                "a local one without syncs")},
+         "commits/s|kiln|lead over etcd": {
+            writers: compared(f"single-record commits, {writers}", "etcd")
+            for writers in ("1 writer", "16 writers", "256 writers")},
+         "|kiln|relative": {
+            "indexed records/s of 16 writers with TLS, against none":
+                compared("indexed records with TLS, 16 writers", "without TLS"),
+            "commits/s of 1 writer on a follower, against the leader":
+                compared("single-record commits on a follower, 1 writer", "on the leader"),
+            "random gets/s on a follower, against an embedded database":
+                compared("random gets on a follower", "embedded database")},
+         "|median|worst": {
             "pause after kill -9 of the leader": line(
-                "pause .* median .* # ms < .*\npause .* worst .* # ms",
-                "{0:.0f} ms, at worst {1:.0f} ms||")}},
+                "pause .* median .* # ms < .*\npause .* worst .* # ms", "{0:.0f} ms|{1:.0f} ms")}},
         "clusterbench_load replicabench_node replicabench_peer"),
     "servers": Section(
         ["tests/bench/python/serverbench.py"],
@@ -403,52 +400,57 @@ SECTIONS = {
                        amounts("µs")) for what in ("elapsed time", "CPU time")}}, rounds=3),
     "join": Section(
         [CLUSTER + "replicabench.py --build build --rows join,delay,memory --no-peers"],
-        {"with a cache of 256 MiB|": {
-            "a fourth member joins under load": line(
-                "a fourth member joins # GiB under load # s ... peak memory of a node #",
-                "{0} GiB in {1:.0f} s, with at most {2:.0f} MiB of memory on a node"),
-            "the load meanwhile": line("the load meanwhile #/s .*/s #",
-                                       "{0} records/s, {1:lead} of the rate before"),
-            "snapshot with a round trip of 100 ms": line("snapshot .* # MiB/s >", "{:.0f} MiB/s"),
-            "peak memory for a transaction of 2 GiB": line(
-                "peak .* 2 GiB: leader # ... peak .* follower #",
-                "{0:.0f} MiB on the leader, {1:.0f} MiB on a follower")}},
+        {"with a cache of 256 MiB|result": {
+            **results("a fourth member joins # GiB under load # s ... peak memory of a node #", {
+                "a fourth member joins under load: data": "{0} GiB",
+                "time to join": "{1:.0f} s", "peak memory of a node meanwhile": "{2:.0f} MiB"}),
+            **results("the load meanwhile #/s .*/s #", {
+                "the load meanwhile, records/s": "{0}", "relative to the load before": "{1:lead}"}),
+            "snapshot with a round trip of 100 ms, MiB/s": line("snapshot .* # MiB/s >", "{:.0f}"),
+            **{f"a {role}'s peak memory for a transaction of 2 GiB":
+               line(f"peak .* 2 GiB: {role} #", "{:.0f} MiB") for role in ("leader", "follower")}}},
         "clusterbench_load replicabench_node"),
     "partitions": Section(
         [CLUSTER + "partitionbench.py --build build"],
         {"24 partitions|3 nodes|6 nodes|12 nodes": {
-            **{f"transactions of {txn:,}: records/s; CPU time of all nodes per record":
-               by_nodes(txn, " ... CPU time of all nodes per record #", "{0}; {1:.2f} µs")
-               for txn in (1000, 100)},
-            "the mean node against the busiest: stored; received; CPU time":
-                by_nodes(1000, "\nmost .* # <= .*" * 3, "{1:inverse}; {2:inverse}; {3:inverse}")},
-         "|result": {
-            **{f"8 partitions on 3 nodes, transactions of {txn:,}": line(
-                f"3 nodes, 8 partitions, transactions of {txn} #/s .*/s #",
-                "{0} records/s, {1:lead} of the unpartitioned rate") for txn in (1000, 100)},
+            **{f"transactions of {txn:,}: {what}":
+               by_nodes(txn, " ... CPU time of all nodes per record #", cell)
+               for txn in (1000, 100) for what, cell in (
+                   ("records/s", "{0}"), ("CPU time of all nodes per record", "{1:.2f} µs"))},
+            **{f"the mean node against the busiest: {what}":
+               by_nodes(1000, "\nmost .* # <= .*" * 3, f"{{{index}:inverse}}")
+               for index, what in enumerate(("stored", "received", "CPU time"), 1)}},
+         "8 partitions on 3 nodes|records/s|relative to no partitions": {
+            f"transactions of {txn:,}":
+                line(f"3 nodes, 8 partitions, transactions of {txn} #/s .*/s #", "{0}|{1:lead}")
+            for txn in (1000, 100)},
+         "|time|the load meanwhile, relative|failed": {
             "a 13th node joins under load": line(
                 "a node joins 12 under load # s ... the load meanwhile #/s .*/s # ... "
-                "failed requests #",
-                "{0} s; the load keeps {2:lead} of its rate; {3} requests fail"),
-            **{f"longest pause of writes at the loss of a {what}": line(
+                "failed requests #", "{0} s|{2:lead}|{3} requests")},
+         "longest pause of writes|after kill -9|after SIGSTOP": {
+            f"loss of a {what}": line(
                 f"loss of a {what} by kill .* writes # ... loss of a {what} .* writes #",
-                "{0:.0f} ms after kill -9, {1:.0f} ms after SIGSTOP") for what in ("node", "zone")},
-            "errors during those losses": line(
+                "{0:.0f} ms|{1:.0f} ms") for what in ("node", "zone")},
+         "|acknowledged|lost|failed writes|failed stale reads": {
+            "during those losses": line(
                 "acknowledged records lost # of # ... failed writes # ... failed stale reads #",
-                "{0} of {1} records lost; {2} writes and {3} stale reads fail"),
-            **{f"an idle node with 64 copies, among {nodes}": line(
+                "{1} records|{0} records|{2} writes|{3} reads")},
+         "an idle node with 64 copies|CPU time|memory": {
+            f"among {nodes} nodes": line(
                 f"{nodes} nodes, each with 64 idle copies: most CPU # ... most memory #",
-                "{0}% of a core, {1:.0f} MiB") for nodes in (3, 12)}}},
+                "{0}% of a core|{1:.0f} MiB") for nodes in (3, 12)}},
         "partitionbench_probe"),
     "across": Section(
         [CLUSTER + "acrossbench.py --build build"],
-        {"commits/s" + COMPARED: {
-            "one partition": compared("one partition", ["PostgreSQL, one server"]),
-            "two partitions":
-                compared("two partitions", ["PostgreSQL, two servers"], ["one partition"]),
-            "100 hot records": compared("100 hot records", [], ["one partition"]),
-            "hot records: the slowest thread against the mean, and the longest commit":
-                line("the slowest .* mean # ... the longest commit #", "{0:.2f}, {1:,.0f} ms||")}},
+        {"commits/s|kiln|lead over PostgreSQL|relative to one partition": {
+            "one partition, or server": compared("one partition", "PostgreSQL, one server", ""),
+            "two partitions, or servers":
+                compared("two partitions", "PostgreSQL, two servers", "one partition"),
+            "100 hot records": compared("100 hot records", "", "one partition")},
+         "|the slowest thread against the mean|longest commit": {
+            "100 hot records":
+                line("the slowest .* mean # ... the longest commit #", "{0:.2f}|{1:,.0f} ms")}},
         "acrossbench acrossbench_postgres"),
     "watch": Section(
         [CLUSTER + "watchbench.py --build build"],
@@ -469,9 +471,9 @@ SECTIONS = {
     "snapshots": Section(
         ["tests/cluster/support/partition_snapshots.py build/bin pause"],
         {"32 partitions|no snapshot|during an export|during a backup": {
-            "longest write": joined(
-                line(f"{name}: median # ms, worst #", "{0:.0f} ms, at worst {1:.0f} ms")
-                for name in ("idle", "export", "backup"))}}),
+            f"longest write, {run} run": joined(line(f"{name}: .*{run} #", "{:.0f} ms")
+                                                for name in ("idle", "export", "backup"))
+            for run in ("median", "worst")}}),
 }
 ONLY_IF_NAMED = {"arrow", "file-loads", "django", "largest", "billions", "billions-random"}
 

@@ -84,12 +84,13 @@ YCSB: Tables = {
 
 def sweep_cells(load: float, gets: float, *space: float) -> Cells:
     return [lead(load), lead(gets),
-            *(f"{1 / own:.2f}: {lead(peer / own)}" for own, peer in (space[:2], space[2:]))]
+            *(cell for own, peer in (space[:2], space[2:])
+              for cell in (f"{1 / own:.2f}", lead(peer / own)))]
 
 
 SWEEP: Tables = {
-    "bytes in a value|lead of the load|lead of gets|density after the close: lead|"
-    "after a compaction": {
+    "bytes in a value|lead of the load|lead of gets|density after the close|its lead|"
+    "density after a compaction|its lead": {
         f"{size:,}": line(f"size {size}: lead of the load #, of gets #; closed #, best peer #; "
                           "compacted #, best peer #", sweep_cells) for size in SWEEP_SIZES}}
 
