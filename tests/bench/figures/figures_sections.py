@@ -377,12 +377,12 @@ SECTIONS = {
             writers: compared(f"single-record commits, {writers}", "etcd")
             for writers in ("1 writer", "16 writers", "256 writers")},
          "|kiln|relative": {
-            "indexed records/s of 16 writers with TLS, against none":
-                compared("indexed records with TLS, 16 writers", "without TLS"),
-            "commits/s of 1 writer on a follower, against the leader":
-                compared("single-record commits on a follower, 1 writer", "on the leader"),
-            "random gets/s on a follower, against an embedded database":
-                compared("random gets on a follower", "embedded database")},
+             "indexed records/s of 16 writers with TLS, against none":
+                 compared("indexed records with TLS, 16 writers", "without TLS"),
+             "commits/s of 1 writer on a follower, against the leader":
+                 compared("single-record commits on a follower, 1 writer", "on the leader"),
+             "random gets/s on a follower, against an embedded database":
+                 compared("random gets on a follower", "embedded database")},
          "|median|worst": {
             "pause after kill -9 of the leader": line(
                 "pause .* median .* # ms < .*\npause .* worst .* # ms", "{0:.0f} ms|{1:.0f} ms")}},
@@ -408,7 +408,8 @@ SECTIONS = {
                 "the load meanwhile, records/s": "{0}", "relative to the load before": "{1:lead}"}),
             "snapshot with a round trip of 100 ms, MiB/s": line("snapshot .* # MiB/s >", "{:.0f}"),
             **{f"a {role}'s peak memory for a transaction of 2 GiB":
-               line(f"peak .* 2 GiB: {role} #", "{:.0f} MiB") for role in ("leader", "follower")}}},
+               line(f"peak .* 2 GiB: {role} #", "{:.0f} MiB")
+               for role in ("leader", "follower")}}},
         "clusterbench_load replicabench_node"),
     "partitions": Section(
         [CLUSTER + "partitionbench.py --build build"],
