@@ -16,6 +16,7 @@
 #include "ftk/lease_internal.h"
 #include "ftk/mem.h"
 #include "ftk/random.h"
+#include "ftk/shared_map.h"
 
 enum {
     SILENT_TICKS = 4,
@@ -157,6 +158,14 @@ static bool
 is_valid(const struct ftk_lease *lease)
 {
     return holder_clock_ns() - atomic_load(&lease->renewed_ns) < tick_ns + tick_ns / 2;
+}
+
+bool
+ftk_file_is_leased(const struct ftk_file *file)
+{
+    const struct ftk_lease *lease = ((const struct native_file *)file)->lease;
+
+    return lease == NULL || is_valid(lease);
 }
 
 ftk_status

@@ -464,6 +464,14 @@ ftk__park_enter(struct ftk__park *park)
     return rc;
 }
 
+bool
+ftk__park_touch(struct ftk__park *park)
+{
+    if (park != NULL)
+        atomic_store_explicit(&park->used, true, memory_order_relaxed);
+    return park == NULL || (atomic_load(&park->users) & PARKED) == 0;
+}
+
 void
 ftk__park_leave(struct ftk__park *park)
 {

@@ -11,7 +11,9 @@
 /* Make the descriptor valid until ftk__park_leave.  errors: FTK_NOMEM, FTK_IO. */
 ftk_status ftk__park_enter(struct ftk__park *park);
 void ftk__park_leave(struct ftk__park *park);
-/* Between those two: the descriptor has got a lock, or its mark has changed. */
+/* Count a use.  False: the file is parked. */
+bool ftk__park_touch(struct ftk__park *park);
+/* Between enter and leave: the descriptor has got a lock, or its mark has changed. */
 void ftk__park_locked(struct ftk__park *park);
 void ftk__park_marked(struct ftk__park *park, uint64_t number, bool set);
 /* Between these two the file is neither parked nor opened again, and the caller unlocks its

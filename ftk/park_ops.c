@@ -143,7 +143,7 @@ ftk_file_unpark(struct ftk_file *file)
 {
     ftk_status rc;
 
-    if (file == NULL || file->disk != ftk_disk_native())
+    if (file == NULL || file->disk != ftk_disk_native() || ftk__park_touch(of_file(file)))
         return FTK_OK;
     rc = ftk__park_enter(of_file(file));
     return rc != FTK_OK ? rc : left(of_file(file), rc);

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <limits.h>
 #include <linux/futex.h>
+#include <linux/magic.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -15,8 +16,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "ftk/disk_internal.h"
 #include "ftk/local_file.h"
+#include "ftk/park_internal.h"
 
 ftk_status
 ftk_shared_map(const struct ftk_dir *dir, const char *name, const struct ftk_file *file,
@@ -30,8 +31,10 @@ ftk_shared_map(const struct ftk_dir *dir, const char *name, const struct ftk_fil
     FTK_TRY(ftk_file_open_in(dir, name, writable ? 0 : FTK_OPEN_READ_ONLY, &again));
     if (!ftk_file_is(file, &again->identity))
         FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "%s was replaced", file->path));
+    FTK_TRY(ftk__park_enter(ftk__native_file(again)->park));
     memory = mmap(NULL, bytes, writable ? PROT_READ | PROT_WRITE : PROT_READ, MAP_SHARED,
                   ftk__native_file(again)->fd, 0);
+    ftk__park_leave(ftk__native_file(again)->park);
     if (memory == MAP_FAILED)
         FTK_TRY(FTK_FAIL_OS(errno == ENOMEM ? FTK_NOMEM : FTK_UNSUPPORTED, errno,
                             "cannot map %s: %s", file->path, ftk__errno_text(errno)));
@@ -47,6 +50,21 @@ ftk_shared_unmap(void *memory, size_t bytes)
 {
     if (memory != NULL)
         (void)munmap(memory, bytes);
+}
+
+/* XFS copies on write once `cp` has shared a file's blocks, and OverlayFS hides its file system. */
+bool
+ftk_file_overwrites_in_place(struct ftk_file *file)
+{
+    const struct native_file *native = ftk__native_file(file);
+
+    if (file->disk != ftk_disk_native() || ftk__park_enter(native->park) != FTK_OK)
+        return false;
+    const bool does =
+        ftk__fd_is_on(native->fd, EXT4_SUPER_MAGIC) || ftk__fd_is_on(native->fd, TMPFS_MAGIC);
+
+    ftk__park_leave(native->park);
+    return does;
 }
 
 void

@@ -16,6 +16,13 @@ ftk_status ftk_shared_map(const struct ftk_dir *dir, const char *name, const str
                           size_t bytes, bool writable, void **memory_out);
 void ftk_shared_unmap(void *memory, size_t bytes); /* NULL is fine */
 
+/* A store into a mapping of allocated space needs no further space on this file's file system, and no
+ * network.  So only a failing device can make it raise SIGBUS.  The file may be on any disk. */
+bool ftk_file_overwrites_in_place(struct ftk_file *file);
+/* The file needs no lease, or has one that is not due for renewal (ftk/lease.h).  Unlike a write, a
+ * store does not check that. */
+bool ftk_file_is_leased(const struct ftk_file *file);
+
 /* Sleep while *word is `seen`, until a wake whose mask overlaps this one.  It may return early. */
 void ftk_shared_wait(_Atomic uint32_t *word, uint32_t seen, uint32_t mask, uint64_t wait_ns);
 /* Change the word, and wake those waiters in all processes. */

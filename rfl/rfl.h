@@ -49,6 +49,7 @@ struct rfl_options {
     uint32_t spare_segments; /* segments kept ready; default 2 */
     uint32_t lazy_ms;        /* default 100 */
     bool proportional;       /* segments follow the owner's size, up to segment_bytes: rfl_size.h */
+    bool mapped;             /* with `background`: RFL_OS may use rfl/rfl_mapped.h */
     bool read_only;          /* no append, no repair; works on a read-only file system */
     bool background;         /* a thread prepares segments ahead and serves RFL_LAZY; false: the
                                    caller's threads do it (simulation) */
@@ -226,7 +227,7 @@ ftk_status rfl_archive_wait(struct rfl_log *log, uint64_t lsn);
  * state among all histories of the owner (README.md, invariant 17).  0: not known. */
 uint32_t rfl_salt_at(struct rfl_log *log, uint64_t lsn);
 
-/* The log up to here has been handed to the operating system. */
+/* The log up to here has been handed to the operating system, perhaps in the mapped buffer. */
 uint64_t rfl_lsn_written(struct rfl_log *log);
 uint64_t rfl_lsn_end(struct rfl_log *log); /* of the last append */
 bool rfl_has_failed(struct rfl_log *log);  /* a write or sync has: only rfl_close is legal */

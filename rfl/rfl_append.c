@@ -10,7 +10,7 @@
 #include "ftk/random.h"
 #include "ftk/spin.h"
 #include "rfl/rfl_cipher.h"
-#include "rfl/rfl_internal.h"
+#include "rfl/rfl_mapped.h"
 
 #define EPOCH_BYTES RFL_ALIGN_UP(RFL_RECORD_HEADER + RFL_EPOCH_BODY, 8u)
 
@@ -47,6 +47,7 @@ record_put(struct rfl_log *log, struct rfl__record_header *header, const struct 
         buffer->lsn_end += size;
     }
     atomic_store_explicit(&log->lsn_end, buffer->lsn_end, memory_order_release);
+    rfl__mapped_put(log, header->kind != 0 ? p : NULL, size);
     return header->lsn;
 }
 
@@ -111,6 +112,7 @@ segment_switch(struct rfl_log *log, bool reserved)
         buffer->used += room;
         buffer->lsn_end = segment->lsn_end;
         atomic_store_explicit(&log->lsn_end, buffer->lsn_end, memory_order_release);
+        rfl__mapped_put(log, NULL, room);
     }
     return rfl__write(log);
 }

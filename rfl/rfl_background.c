@@ -14,7 +14,7 @@
 #include "ftk/clock.h"
 #include "ftk/mem.h"
 #include "rfl/rfl_hold.h"
-#include "rfl/rfl_internal.h"
+#include "rfl/rfl_mapped.h"
 
 #define SYNC_RETRY_NS 100000000u
 
@@ -137,14 +137,17 @@ rfl_defer(struct rfl_log *log)
     ftk_mutex_unlock(&log->mutex);
 }
 
-/* The earlier of this deadline and the watermark's; 0: there is none. */
+/* Of two deadlines; 0: there is none. */
+static uint64_t
+earlier(uint64_t a_ns, uint64_t b_ns)
+{
+    return a_ns != 0 && (b_ns == 0 || a_ns < b_ns) ? a_ns : b_ns;
+}
+
 static uint64_t
 next_run_ns(const struct rfl_log *log, uint64_t deadline_ns)
 {
-    const uint64_t watermark_ns = log->watermark_deadline_ns;
-
-    return watermark_ns != 0 && (deadline_ns == 0 || watermark_ns < deadline_ns) ? watermark_ns
-                                                                                 : deadline_ns;
+    return earlier(earlier(log->watermark_deadline_ns, log->mapped.due_ns), deadline_ns);
 }
 
 static uint64_t
@@ -161,6 +164,8 @@ flusher_run(void *context)
         } else if (log->watermark_deadline_ns != 0 &&
                    ftk_clock_ns() >= log->watermark_deadline_ns) {
             rfl__watermark_sync(log);
+        } else if (log->mapped.due_ns != 0 && ftk_clock_ns() >= log->mapped.due_ns) {
+            rfl__mapped_tend(log);
         } else if (log->stream_wanted) {
             (void)rfl__write(log); /* a failure is in log->error */
             log->stream_wanted = false;
@@ -420,6 +425,8 @@ rfl__threads_stop(struct rfl_log *log)
 {
     ftk_mutex_lock(&log->mutex);
     log->stop = true;
+    if (!log->failed)
+        (void)rfl__mapped_remove(log); /* or the next open does */
     ftk_mutex_unlock(&log->mutex);
     ftk_job_stop(&log->flusher);
     ftk_job_stop(&log->keeper);

@@ -36,7 +36,8 @@ rfl__is_segment_name(const char *name)
 {
     const size_t size = strlen(name), suffix_size = strlen(RFL_SEGMENT_SUFFIX);
 
-    return size > suffix_size && strcmp(name + size - suffix_size, RFL_SEGMENT_SUFFIX) == 0;
+    return size > suffix_size && strcmp(name + size - suffix_size, RFL_SEGMENT_SUFFIX) == 0 &&
+           strcmp(name, RFL_MAPPED_NAME) != 0;
 }
 
 ftk_status

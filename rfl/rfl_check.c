@@ -90,7 +90,7 @@ check_lsns(const struct rfl_log *log)
     uint64_t durable = log->lsn_durable, written = log->lsn_written, end = log->lsn_end;
 
     FTK_ASSERT(durable % 8 == 0 && written % 8 == 0 && end % 8 == 0);
-    FTK_ASSERT(durable <= written && written <= end);
+    FTK_ASSERT(durable <= written && written <= log->lsn_kept && log->lsn_kept <= end);
     FTK_ASSERT(log->lsn_release <= end && log->lsn_writeback <= written);
     FTK_ASSERT(log->oldest->lsn_begin <= durable);
 }

@@ -2,7 +2,7 @@
 /* rfl/rfl_erase.c -- replaces every file of a log that has ever held a record: README.md, 18. */
 #include "rfl/rfl_erase.h"
 
-#include "rfl/rfl_internal.h"
+#include "rfl/rfl_mapped.h"
 
 /* With the mutex, which is dropped meanwhile.  A segment that is leaving may become a spare, unless
  * the log has an archive. */
@@ -31,6 +31,8 @@ rfl_erase_begin(struct rfl_log *log)
     if (rc == FTK_OK)
         rc = rfl__append_skip_to(log, unused);
     FTK_ASSERT(rc != FTK_OK || (!unused->erased && log->lsn_end == unused->lsn_begin));
+    if (rc == FTK_OK)
+        rc = rfl__mapped_remove(log);
     FTK_DEBUG_ASSERT(rfl__check(log));
     ftk_mutex_unlock(&log->mutex);
     return rc;

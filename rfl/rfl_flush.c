@@ -22,7 +22,7 @@
 #include "ftk/clock.h"
 #include "ftk/spin.h"
 #include "rfl/rfl_hold.h"
-#include "rfl/rfl_internal.h"
+#include "rfl/rfl_mapped.h"
 #include "rfl/rfl_unpark.h"
 
 /* The page cache keeps a long write in one piece, and each small commit pays for all of that. */
@@ -40,7 +40,7 @@ rfl__failed(struct rfl_log *log)
 uint64_t
 rfl_lsn_written(struct rfl_log *log)
 {
-    return atomic_load_explicit(&log->lsn_written, memory_order_acquire);
+    return atomic_load_explicit(&log->lsn_kept, memory_order_acquire);
 }
 
 bool
@@ -236,6 +236,7 @@ rfl__write(struct rfl_log *log)
     /* Not before: a sync that runs beside the write does not cover it. */
     buffer->segment->dirty = true;
     atomic_store_explicit(&log->lsn_written, buffer->lsn_end, memory_order_release);
+    rfl__mapped_kept_update(log);
     if (log->background && buffer->lsn_end - log->lsn_writeback >= RFL_WRITEBACK_BYTES &&
         (!log->writeback_wanted ||
          buffer->lsn_end - log->lsn_durable >= RFL_DEFER_SEGMENTS * log->segment_bytes)) {
@@ -278,7 +279,7 @@ prewrite_ahead(struct rfl_log *log)
 static void
 write_spin(struct rfl_log *log)
 {
-    const uint64_t lsn = atomic_load_explicit(&log->lsn_written, memory_order_relaxed);
+    const uint64_t lsn = rfl_lsn_written(log);
 
     ftk_mutex_unlock(&log->mutex);
     for (unsigned turn = 0; turn < FTK_SPIN_BRIEF && rfl_lsn_written(log) == lsn; turn++)
@@ -286,16 +287,18 @@ write_spin(struct rfl_log *log)
     ftk_spin_lock(&log->mutex);
 }
 
-static ftk_status
+FTK_NOINLINE ftk_status
 commit_os(struct rfl_log *log, uint64_t lsn_end)
 {
     uint64_t since_ns = ftk_clock_coarse_ns();
     ftk_status rc = FTK_OK;
 
     ftk_spin_lock(&log->mutex);
+    const uint64_t bytes = log->lsn_end - log->lsn_written;
+
     if (log->writing)
         write_spin(log);
-    while (rc == FTK_OK && log->lsn_written < lsn_end) {
+    while (rc == FTK_OK && log->lsn_kept < lsn_end) {
         if (log->failed)
             rc = rfl__failed(log);
         else if (log->writing)
@@ -303,6 +306,8 @@ commit_os(struct rfl_log *log, uint64_t lsn_end)
         else
             rc = rfl__write(log);
     }
+    if (rc == FTK_OK)
+        rfl__mapped_consider(log, bytes);
     ftk_mutex_unlock(&log->mutex);
     ftk_stall_end_coarse(log->stalls, FTK_STALL_COMMIT, since_ns);
     return rc;
@@ -596,7 +601,7 @@ rfl_anchor(struct rfl_log *log, uint64_t lsn)
     return sync_join(log, lsn, false, lsn);
 }
 
-static ftk_status
+FTK_NOINLINE ftk_status
 commit_full(struct rfl_log *log, uint64_t lsn_end)
 {
     uint64_t since_ns = ftk_clock_ns();
@@ -621,7 +626,7 @@ rfl_commit(struct rfl_log *log, uint64_t lsn_end, enum rfl_durability durability
             return FTK_OK;
         return commit_full(log, lsn_end);
     case RFL_OS:
-        if (atomic_load_explicit(&log->lsn_written, memory_order_acquire) >= lsn_end)
+        if (rfl_lsn_written(log) >= lsn_end)
             return FTK_OK;
         return commit_os(log, lsn_end);
     default: break;

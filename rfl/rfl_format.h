@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * rfl/rfl_format.h -- every byte of the roll-forward log.  Version 3.  Little-endian, alignment 1.
+ * rfl/rfl_format.h -- every byte of the roll-forward log.  Version 4.  Little-endian, alignment 1.
  *
  * A log is a directory of files of three kinds; <n> is 16 lower-case hexadecimal digits:
  *
@@ -8,6 +8,10 @@
  *   <n>.spare   pre-written, content without meaning, waiting to become a segment
  *   <n>.new     the same with its space allocated only, or being pre-written; removed at the next
  *               open
+ *
+ * It may also have the mapped buffer (rfl/rfl_mapped.h): a header block with only the magic, version 4
+ * and the checksum, then copies of records, each at offset 4096 + lsn % RFL_MAPPED_SPAN.  Its name is
+ * that of the highest segment, so that a reader of version 3 refuses the log.
  *
  * A segment: one header block, then the record area.  The LSN space counts record areas only:
  *
@@ -87,6 +91,12 @@
 #define RFL_NEW_SUFFIX ".new"
 #define RFL_LOCK_NAME "rfl.lock"
 #define RFL_NAME_DIGITS 16
+
+#define RFL_MAPPED_NAME "ffffffffffffffff" RFL_SEGMENT_SUFFIX
+#define RFL_MAPPED_VERSION 4u
+#define RFL_MAPPED_SPAN (512u << 10)
+#define RFL_MAPPED_RECORD_MAX (32u << 10) /* a record may end so far past the span */
+#define RFL_MAPPED_BYTES (RFL_BLOCK + RFL_MAPPED_SPAN + RFL_MAPPED_RECORD_MAX)
 
 /* The fencing token, in the lock file. */
 enum { RFL_FENCE_TOKEN = 0, RFL_FENCE_CHECKSUM = 8, RFL_FENCE_BYTES = 16 };

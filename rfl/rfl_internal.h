@@ -117,6 +117,19 @@ struct rfl__salt_end {
     uint32_t salt;
 };
 
+/* rfl/rfl_mapped.h */
+struct rfl__mapped {
+    uint8_t *memory;      /* NULL: appends copy nothing */
+    uint64_t lsn_omitted; /* the end of the last bytes that were not copied */
+    bool allowed, exists;
+    bool changing;       /* slot: a thread creates or removes the file; wait for `prepared` */
+    uint32_t commits;    /* that have written, since since_ns */
+    uint64_t since_ns;   /* while the file exists: when lsn_tended last changed */
+    uint64_t lsn_tended; /* lsn_end at the flusher's last turn */
+    uint64_t due_ns;     /* its next turn; 0: there is none */
+    uint8_t *image;      /* for scans; NULL while the log is open for writing */
+};
+
 struct rfl_log {
     /* Constant after open. */
     struct ftk_disk *disk;
@@ -206,8 +219,11 @@ struct rfl_log {
     struct ftk_error error; /* why */
 
     _Atomic uint64_t lsn_end;     /* of the last append */
-    _Atomic uint64_t lsn_written; /* handed to the operating system */
+    _Atomic uint64_t lsn_kept;    /* in the segments or in the mapped buffer */
+    _Atomic uint64_t lsn_written; /* in the segments */
     _Atomic uint64_t lsn_durable; /* on stable storage, or covered by the owner */
+
+    struct rfl__mapped mapped;
 
     /* The watermark: README.md, invariant 16. */
     uint64_t lsn_owned;             /* end of the owner's last record */
@@ -363,6 +379,7 @@ struct rfl__scan {
     uint32_t salt;        /* of the record before */
     uint32_t salt_before; /* of the record before that one; 0: not known */
     struct ftk_buffer *salt_ends; /* NULL, or gets an entry for the first record and each epoch */
+    struct ftk_buffer *mapped_lsns; /* NULL, or gets those of the records from the mapped buffer */
     bool salt_known;
     bool closed; /* the record before says: log closed */
     bool filled; /* it is a filler: the log goes on in the next segment */

@@ -21,8 +21,9 @@
 
 #include "ftk/clock.h"
 #include "ftk/mem.h"
+#include "ftk/shared_map.h"
 #include "rfl/rfl_hold.h"
-#include "rfl/rfl_internal.h"
+#include "rfl/rfl_mapped.h"
 #include "rfl/rfl_peek.h"
 
 /* After a record that says "closed" and blank bytes, no more than this is searched for claims. */
@@ -39,6 +40,7 @@ struct end {
     uint64_t lsn_sure;  /* all below was durable once: lsn_start, or what a record behind it says */
     uint64_t lsn_owned; /* end of the owner's last record past lsn_start; 0: there is none */
     bool expects_close; /* in: see rfl_peek_is_empty */
+    struct ftk_buffer *mapped_lsns; /* in: as in rfl__scan */
 };
 
 static ftk_status
@@ -126,6 +128,7 @@ reach_check(struct rfl_log *log, struct rfl__segment *segment, uint64_t lsn_star
     rc = rfl__scan_init(&scan, log);
     if (rc != FTK_OK)
         return rc;
+    scan.mapped_lsns = end->mapped_lsns;
     FTK_TRY(rfl__scan_enter(&scan, from, from->lsn_records));
     FTK_TRY(chain_follow(&scan, lsn_start, NULL, &chain));
     end->salt = scan.salt_known ? scan.salt : 0;
@@ -194,6 +197,7 @@ end_find(struct rfl_log *log, const struct rfl_options *options, uint64_t lsn_st
     if (rc != FTK_OK)
         return rc;
     scan.salt_ends = &log->salt_ends;
+    scan.mapped_lsns = end->mapped_lsns;
     if (end->expects_close)
         scan.read_bytes = RFL_BLOCK;
     FTK_TRY(rfl__scan_enter(&scan, segment, lsn_start));
@@ -300,6 +304,7 @@ log_begin_anew(struct rfl_log *log, uint64_t lsn_start, struct end *end)
     end->lsn_sure = lsn_start;
     end->salt = 0;
     end->is_short = false;
+    ftk_buffer_clear(end->mapped_lsns);
     return rc;
 }
 
@@ -515,6 +520,8 @@ rfl__log_free(struct rfl_log *log)
     }
     ftk_free(log->buffers[0].memory);
     ftk_free(log->buffers[1].memory);
+    ftk_free(log->mapped.image);
+    ftk_shared_unmap(log->mapped.memory, RFL_MAPPED_BYTES);
     ftk_free(log->dir);
     ftk_buffer_release(&log->salt_ends);
     ftk_file_close(log->lock_file); /* the last that is done to the directory */
@@ -565,6 +572,8 @@ rfl__log_new(const struct rfl_options *options, struct rfl_log **log_out)
     log->proportional = options->proportional;
     log->read_only = options->read_only;
     log->background = options->background && !options->read_only;
+    log->mapped.allowed = options->mapped && log->background;
+    log->salt = options->salt_start;
     log->archiving = options->archiving || options->archive != NULL;
     if (log->archiving) /* README.md, invariant 17 */
         log->filler_bytes = rfl__record_bytes(RFL_EPOCH_BODY);
@@ -588,6 +597,8 @@ log_find(struct rfl_log *log, const struct rfl_options *options, bool create, ui
 
     if (rc == FTK_OK)
         rc = rfl__watermark_load(log);
+    if (rc == FTK_OK)
+        rc = rfl__mapped_load(log->home, false, &log->mapped.image);
     if (rc == FTK_OK) {
         ftk_status fenced = rfl__fence_check(log, options);
         struct ftk_error why = *ftk_error_last();
@@ -667,7 +678,8 @@ rfl_open(const struct rfl_options *options, bool create, uint64_t lsn_start,
          struct rfl_log **log_out)
 {
     struct rfl_log *log = NULL;
-    struct end end = {0};
+    struct ftk_buffer mapped_lsns = {0};
+    struct end end = {.mapped_lsns = &mapped_lsns};
     ftk_status rc;
 
     *log_out = NULL;
@@ -684,11 +696,13 @@ rfl_open(const struct rfl_options *options, bool create, uint64_t lsn_start,
         log->buffers[i].lsn_end = end.lsn;
     }
     log->lsn_end = end.lsn;
+    log->lsn_kept = end.lsn;
     log->lsn_written = end.lsn;
     log->lsn_writeback = end.lsn;
     log->lsn_start = lsn_start;
     log->lsn_durable = log->read_only ? end.lsn : end.lsn_sure;
     if (!log->read_only) {
+        FTK_TRY(rfl__mapped_recover(log, &mapped_lsns));
         if (log->archiving && log->may_be_covered)
             FTK_TRY(covered_remove(log, lsn_start));
         FTK_TRY(writable_begin(log, &end));
@@ -702,6 +716,7 @@ rfl_open(const struct rfl_options *options, bool create, uint64_t lsn_start,
     *log_out = log;
     log = NULL;
 out:
+    ftk_buffer_release(&mapped_lsns);
     if (log != NULL) {
         rfl__threads_stop(log);
         rfl__log_free(log);

@@ -9,7 +9,7 @@
 #include "ftk/bytes.h"
 #include "ftk/mem.h"
 #include "rfl/rfl_cipher.h"
-#include "rfl/rfl_internal.h"
+#include "rfl/rfl_mapped.h"
 
 enum {
     READ_BYTES = 256 << 10,
@@ -34,6 +34,7 @@ struct rfl_salvage {
     uint64_t work;                  /* bytes of what looked like records there, and were none */
     uint8_t *window;                /* [window_at, window_end) of the area */
     uint64_t window_at, window_end;
+    uint8_t *image; /* of the mapped buffer; may be NULL */
 
     uint64_t lsn; /* where the chain goes on */
     uint64_t lsn_watermark;
@@ -94,7 +95,7 @@ header_get(struct rfl_salvage *salvage, const uint8_t *identity, struct rfl__seg
 }
 
 /* So many bytes from the place at hand on, as far as the area has them: *size_out at least. */
-static const uint8_t *
+static uint8_t *
 window_get(struct rfl_salvage *salvage, uint64_t size, uint64_t *size_out)
 {
     uint64_t at = salvage->at;
@@ -114,13 +115,13 @@ window_get(struct rfl_salvage *salvage, uint64_t size, uint64_t *size_out)
 }
 
 /* The record at the place at hand, if its LSN is this one; NULL: there is none. */
-static const uint8_t *
+static uint8_t *
 record_get(struct rfl_salvage *salvage, uint64_t lsn, struct rfl__record_header *header_out,
            uint64_t *size_out)
 {
     uint64_t lsn_end = lsn + (salvage->area_bytes - salvage->at), available;
     enum rfl__verdict verdict = RFL__MORE;
-    const uint8_t *bytes = NULL;
+    uint8_t *bytes = NULL;
 
     for (*size_out = RFL_RECORD_HEADER; verdict == RFL__MORE;) {
         bytes = window_get(salvage, *size_out, &available);
@@ -259,9 +260,9 @@ rfl_salvage_decrypt(struct rfl_salvage *salvage, struct ftk_cipher *cipher)
 
 /* A record that is not authentic counts as damage, and so does one that is missing before it. */
 static bool
-body_decrypt(struct rfl_salvage *salvage, struct rfl__record_header *header, uint64_t size)
+body_decrypt(struct rfl_salvage *salvage, struct rfl__record_header *header, uint8_t *body,
+             uint64_t size)
 {
-    uint8_t *body = salvage->window + (salvage->at - salvage->window_at) + RFL_RECORD_HEADER;
     uint64_t link;
 
     if (!rfl__body_decrypt(salvage->cipher, salvage->seed, header, body, &link))
@@ -272,6 +273,27 @@ body_decrypt(struct rfl_salvage *salvage, struct rfl__record_header *header, uin
     return true;
 }
 
+/* The record at the present place: the segment's, unless only the mapped buffer continues the chain. */
+static uint8_t *
+record_next(struct rfl_salvage *salvage, struct rfl__record_header *header, uint64_t *size)
+{
+    const struct rfl__mapped_wanted wanted = {salvage->seed, salvage->lsn_begin + salvage->at,
+                                              salvage->lsn_begin + salvage->area_bytes,
+                                              salvage->salt};
+    uint8_t *bytes = record_get(salvage, wanted.lsn, header, size), *mapped;
+
+    if (bytes != NULL && (!salvage->salt_known || rfl__record_follows(bytes, wanted.salt)))
+        return bytes;
+    mapped = rfl__mapped_find(salvage->image, wanted, header, size);
+    return mapped != NULL ? mapped : bytes;
+}
+
+void
+rfl_salvage_salt_set(struct rfl_salvage *salvage, uint32_t salt)
+{
+    salvage->salt = salt;
+}
+
 ftk_status
 rfl_salvage_next(struct rfl_salvage *salvage, struct rfl_record *record_out)
 {
@@ -279,7 +301,7 @@ rfl_salvage_next(struct rfl_salvage *salvage, struct rfl_record *record_out)
     ftk_status rc = FTK_OK;
 
     while (rc == FTK_OK) {
-        const uint8_t *bytes;
+        uint8_t *bytes;
         uint64_t size;
         if (!has_room(salvage)) {
             /* A segment that ends with a filler has a successor before the filler is written. */
@@ -289,9 +311,9 @@ rfl_salvage_next(struct rfl_salvage *salvage, struct rfl_record *record_out)
                 chain_break(salvage, due);
             continue;
         }
-        bytes = record_get(salvage, salvage->lsn_begin + salvage->at, &header, &size);
+        bytes = record_next(salvage, &header, &size);
         if (bytes != NULL && header.kind != 0 && salvage->cipher != NULL &&
-            !body_decrypt(salvage, &header, size))
+            !body_decrypt(salvage, &header, bytes + RFL_RECORD_HEADER, size))
             bytes = NULL;
         if (bytes == NULL) {
             chain_break(salvage, !salvage->broken && place_is_damaged(salvage));
@@ -333,6 +355,8 @@ rfl_salvage_open(struct ftk_dir *dir, const uint8_t identity[16], uint64_t lsn,
     salvage->lsn = lsn;
     FTK_TRY(ftk_alloc(WINDOW_BYTES, (void **)&salvage->window));
     FTK_TRY(rfl__watermark_peek(dir, salvage->seed, &salvage->lsn_watermark));
+    rc = rfl__mapped_load(dir, true, &salvage->image);
+    FTK_TRY(rc == FTK_NOMEM || rc == FTK_VERSION ? rc : FTK_OK);
     FTK_TRY(ftk_dir_list(dir, name_note, salvage));
     if (salvage->count > 1)
         qsort(salvage->numbers, salvage->count, sizeof(*salvage->numbers), ftk_u64_order);
@@ -350,6 +374,7 @@ rfl_salvage_close(struct rfl_salvage *salvage)
         return;
     ftk_file_close(salvage->file);
     ftk_free(salvage->window);
+    ftk_free(salvage->image);
     ftk_free(salvage->numbers);
     ftk_free(salvage);
 }

@@ -15,7 +15,7 @@
 #include "ftk/bytes.h"
 #include "ftk/mem.h"
 #include "rfl/rfl_cipher.h"
-#include "rfl/rfl_internal.h"
+#include "rfl/rfl_mapped.h"
 
 #define READ_FIRST (64u << 10)
 #define READ_MAX (UINT64_C(2) << 20)
@@ -213,6 +213,33 @@ body_decrypt(struct rfl__scan *scan, struct rfl__record_header *header, uint64_t
     return FTK_OK;
 }
 
+/* Replace what the segment has at scan->lsn, if the mapped buffer continues the chain there.  The
+ * segment may have a record of a lost tail in that place. */
+static ftk_status
+mapped_take(struct rfl__scan *scan, enum rfl__verdict *verdict, struct rfl__record_header *header,
+            uint64_t *size)
+{
+    const struct rfl_log *log = scan->log;
+    const struct rfl__mapped_wanted wanted = {log->seed, scan->lsn, scan->segment->lsn_end,
+                                              scan->salt_known ? scan->salt : log->salt};
+    const uint8_t *record;
+    ftk_status rc = FTK_OK;
+
+    if (*verdict == RFL__GOOD && rfl__record_follows(at(scan), wanted.salt))
+        return rc;
+    if ((record = rfl__mapped_find(log->mapped.image, wanted, header, size)) == NULL)
+        return rc;
+    if (available(scan) < *size)
+        FTK_TRY(fill(scan, *size));
+    *verdict = available(scan) < *size ? RFL__BAD : RFL__GOOD;
+    if (*verdict == RFL__GOOD)
+        memcpy(scan->memory + (scan->lsn - scan->lsn_have), record, (size_t)*size);
+    if (*verdict == RFL__GOOD && scan->mapped_lsns != NULL)
+        ftk_buffer_add(scan->mapped_lsns, &scan->lsn, sizeof(scan->lsn));
+out:
+    return rc;
+}
+
 ftk_status
 rfl__scan_next(struct rfl__scan *scan, enum rfl__verdict *verdict_out,
                struct rfl__record_header *header_out, const uint8_t **body_out)
@@ -225,6 +252,8 @@ rfl__scan_next(struct rfl__scan *scan, enum rfl__verdict *verdict_out,
         return FTK_OK;
     }
     rc = judge(scan, verdict_out, header_out, &size);
+    if (rc == FTK_OK && scan->log->mapped.image != NULL)
+        rc = mapped_take(scan, verdict_out, header_out, &size);
     if (rc != FTK_OK || *verdict_out == RFL__BAD)
         return rc;
     if (!salt_follows(scan, header_out)) {

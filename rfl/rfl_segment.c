@@ -63,7 +63,7 @@ rfl__name_parse(const char *name, const char *suffix, uint64_t *number_out)
             return false;
     }
     *number_out = number;
-    return strcmp(name + RFL_NAME_DIGITS, suffix) == 0;
+    return strcmp(name + RFL_NAME_DIGITS, suffix) == 0 && strcmp(name, RFL_MAPPED_NAME) != 0;
 }
 
 void

@@ -12,6 +12,7 @@
 
 #include "ftk/mem.h"
 #include "rfl/rfl_branch.h"
+#include "rfl/rfl_mapped.h"
 
 enum {
     RUN_LSN = RFL_SEGMENT_HEADER_USED,
@@ -167,6 +168,8 @@ rfl_tail_read(struct rfl_tail *tail, struct ftk_dir *dir, uint64_t lsn_known, si
     memcpy(options.identity, tail->identity, sizeof(options.identity));
     FTK_TRY(rfl__log_new(&options, &log));
     FTK_TRY(rfl__watermark_peek(dir, log->seed, &lsn_durable)); /* before any record is read */
+    FTK_TRY(rfl__mapped_load(dir, false, &log->mapped.image));
+    log->salt = tail->salt;
     FTK_TRY(segment_find(&reading, tail->lsn));
     if (reading.header.number == 0 && !reading.ends_there)
         FTK_TRY(FTK_FAIL(FTK_GAP, "the database no longer has its log at LSN %" PRIu64, tail->lsn));

@@ -21,6 +21,7 @@
 
 #include "ftk/mem.h"
 #include "rfl/rfl_branch.h"
+#include "rfl/rfl_mapped.h"
 
 struct rfl_view {
     struct rfl_log *log; /* its segments are the tree's */
@@ -205,9 +206,11 @@ dir_look(struct listing *listing, const char *path, struct ftk_dir **dir_out)
     if (path == NULL)
         return FTK_OK;
     FTK_TRY(ftk_dir_open(listing->view->log->disk, path, dir_out));
-    if (*dir_out == listing->view->own) /* before the listing, because the log may be growing */
+    if (*dir_out == listing->view->own) { /* before the listing, because the log may be growing */
         FTK_TRY(
             rfl__watermark_peek(*dir_out, listing->view->log->seed, &listing->view->lsn_watermark));
+        FTK_TRY(rfl__mapped_load(*dir_out, false, &listing->view->log->mapped.image));
+    }
     listing->dir = *dir_out;
     listing->ours = listing->others = 0;
     FTK_TRY(ftk_dir_list(*dir_out, name_look, listing));
@@ -275,6 +278,7 @@ rfl_view_open(const struct rfl_view_options *options, struct rfl_view **view_out
     FTK_ASSERT(options->archive_dir != NULL || options->log_dir != NULL);
     log.dir = options->archive_dir != NULL ? options->archive_dir : options->log_dir;
     memcpy(log.identity, options->identity, sizeof(log.identity));
+    log.salt_start = options->salt_start;
     FTK_TRY(FTK_NEW(&view));
     FTK_TRY(rfl__log_new(&log, &view->log));
     view->lsn_start = options->lsn_start;

@@ -232,6 +232,7 @@ log_options(kiln_db *db)
                                   .lazy_ms = db->options.lazy_ms,
                                   .read_only = db->read_only,
                                   .background = !db->manual,
+                                  .mapped = true,
                                   .archiving = db->archiving,
                                   .may_be_covered = !db->archived_before,
                                   .archive = db->options.archive != NULL ? archive_segment : NULL,

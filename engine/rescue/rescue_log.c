@@ -339,6 +339,8 @@ rescue__replay(struct rescue *rescue)
         rc = rfl_salvage_open(rescue->log_dir, rescue->source->identity, lsn, &replay.log);
     if (replay.log != NULL)
         rfl_salvage_decrypt(replay.log, rescue->source->keys.data);
+    if (replay.log != NULL && lsn != RFL_SALVAGE_OLDEST)
+        rfl_salvage_salt_set(replay.log, rescue->header.history.log_salt);
     if (replay.log == NULL && rc != FTK_NOMEM) {
         rescue__loss(rescue,
                      (kiln_loss){.kind = KILN_LOSS_COMMITS, .first = rescue->header.snapshot.lsn},

@@ -124,7 +124,7 @@ segment_count(void *context, const char *name)
     const size_t size = strlen(name);
 
     if (suffix == NULL || strcmp(suffix, RFL_SEGMENT_SUFFIX) != 0 ||
-        size >= sizeof(listing->newest))
+        strcmp(name, RFL_MAPPED_NAME) == 0 || size >= sizeof(listing->newest))
         return FTK_OK;
     listing->count++;
     if (strcmp(name, listing->newest) > 0)
