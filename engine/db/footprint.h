@@ -2,17 +2,9 @@
 /*
  * engine/db/footprint.h -- keeps the files of a busy database in proportion to its data.
  *
- * The *overhead* is the space that only a checkpoint releases: the log since the last one, and the
- * pages of the last one that commits have replaced.  A checkpoint starts when the overhead passes a
- * *mark* that follows the live pages, unless one of these holds:
- *
- * - The program has set an option that says when checkpoints start.
- * - The database is being loaded.  It is about to need that space anyway.
- * - The overhead has grown so fast that checkpoints would keep the device busy, and the log is
- *   shorter than twice the live pages and 32 MiB.
- *
- * After such a checkpoint the device has time to spare, so scattered free pages are reused too.
- * Writers never wait for the sake of space, and very fast ones have larger files.
+ * A checkpoint for the sake of space writes no more than the log that it releases.  It writes at most
+ * the live pages, so it starts when the log is as long as they are, plus an allowance for its syncs.
+ * An option that says when checkpoints start turns this rule off.
  *
  * The struct also has the state of engine/maintain/idle.h, which commits wake.
  */
@@ -24,12 +16,6 @@
 
 struct db_footprint {
     /* guarded by the space mutex */
-    uint64_t replaced_pages;          /* of the checkpoint that began last */
-    uint64_t half_ns;                 /* when the overhead passed half of the mark; 0: not yet */
-    uint64_t half_lsn;                /* where the log ended then */
-    bool leisurely;                   /* the checkpoint that is due keeps the overhead small */
-    uint64_t sample_lsn, sample_live; /* when `loading` was last decided */
-    bool loading;
     bool armed;       /* a look is due, so a commit need not request one */
     uint64_t commits; /* also those that only lengthen the log */
 
@@ -56,7 +42,5 @@ void footprint_close(kiln_db *db);
 /* Under the space mutex, when db->newest has been set.  True: a checkpoint is due.
  * writer: NULL where the log alone grew. */
 bool footprint_add(kiln_db *db, const struct txn_writer *writer);
-/* Under the space mutex: a checkpoint begins. */
-void footprint_restart(kiln_db *db);
 
 #endif

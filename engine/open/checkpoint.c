@@ -12,7 +12,6 @@
  *    log's transactions (engine/txn/README.md, rule 3), so a checkpoint in the middle of a replay
  *    only flushes: it writes dirty pages to free the cache, and neither a map nor a header.
  */
-#include "engine/db/footprint.h"
 #include "engine/db/recovery_time.h"
 #include "engine/maintain/log_trim.h"
 #include "engine/maintain/warm.h"
@@ -53,12 +52,10 @@ pin_newest(void *context)
 
     FTK_ASSERT(db->newest.id >= db->durable_id && db->newest.coll_next >= db->durable_coll_next);
     db->checkpoint_of = db->newest;
-    if (is_mid_replay(db)) {
+    if (is_mid_replay(db))
         recovery_time_postpone(db);
-    } else {
-        footprint_restart(db);
+    else
         recovery_time_restart(db);
-    }
     atomic_store(&db->checkpoint_pin, db->newest.id);
     return db->newest.id;
 }
