@@ -82,6 +82,7 @@ enum { CACHE_SLOT_LABEL_WORDS = 4 };
 struct cache_slot {
     _Alignas(64) _Atomic uint64_t epoch; /* 0: outside; else the epoch it entered in */
     _Atomic uint64_t snapshot;           /* the engine's: the pinned snapshot's id, 0 when none */
+    _Atomic uint64_t page;               /* of cache_slot_pin; 0: none */
     _Atomic uint64_t hits;               /* of all who have had it: cache_hit */
     struct cache *cache;
     struct cache__board *board; /* where it hangs: see cache_slots.c */
@@ -219,6 +220,8 @@ void cache_slot_give(struct cache_slot *slot); /* outside an epoch; clears snaps
 /* The first taken slot behind this one (NULL: of all); NULL: there are no more.  Who changes
  * something first and then walks meets every slot whose user has not seen the change. */
 struct cache_slot *cache_slot_next(struct cache *cache, struct cache_slot *slot);
+/* The highest `snapshot` of those slots, and their number. */
+uint64_t cache_slots_highest(struct cache *cache, uint32_t *count_out);
 
 /* For the statistics: so many pages were there.  The slot is one thread's, so this is a plain
  * addition in a line that the thread has anyway. */
@@ -370,6 +373,25 @@ cache_unpin(const struct cache_fast *fast, uint64_t page_id)
     FTK_ASSERT(before >= CACHE_PIN_ONE);
 }
 
+/* cache_pin and cache_unpin, for a page other than 0 that is not freed meanwhile.  The slot holds one
+ * such pin itself, as a hazard pointer, so that readers of a hot page do not write to its state. */
+static inline void
+cache_slot_pin(const struct cache_fast *fast, struct cache_slot *slot, uint64_t page_id)
+{
+    if (atomic_load_explicit(&slot->page, memory_order_relaxed) == 0)
+        atomic_store_explicit(&slot->page, page_id, memory_order_release);
+    else
+        cache_pin(fast, page_id);
+}
+static inline void
+cache_slot_unpin(const struct cache_fast *fast, struct cache_slot *slot, uint64_t page_id)
+{
+    if (atomic_load_explicit(&slot->page, memory_order_relaxed) == page_id)
+        atomic_store_explicit(&slot->page, 0, memory_order_release);
+    else
+        cache_unpin(fast, page_id);
+}
+
 enum { CACHE_SCAN = 1 /* read by a scan: among the first to be evicted */ };
 
 /* Memory for so many pages that are going to be fetched, charged already: neither another thread
@@ -513,6 +535,9 @@ ftk_status cache_reserve(struct cache *cache, size_t count);
 bool cache_try_reserve(struct cache *cache, size_t count, bool patient);
 void cache_reserve_trim(struct cache *cache, size_t keep); /* give back what is beyond `keep` */
 void cache_unreserve(struct cache *cache);                 /* give back what is left */
+/* After a commit: give back all but a few pages, which the next transaction need not charge again. */
+void cache_reserve_end(struct cache *cache);
+enum { CACHE_RESERVE_KEPT = 48 }; /* at most; all caches keep a 64th of the limit */
 /* How many bytes this cache's writer may have dirty before he writes them out himself, since nobody
  * else can: a quarter of the limit, or half of what the writers of other caches leave of three
  * quarters.  Outside an epoch. */

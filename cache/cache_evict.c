@@ -258,12 +258,32 @@ seize(struct cache *cache, uint64_t page_id)
     return false;
 }
 
+/* Rescue the pages that slots have pinned.  That comes before `seize` reads the states, because a
+ * slot may exchange its pin for one in the state. */
+static void
+slot_pins_rescue(struct cache *cache)
+{
+    for (struct cache_slot *slot = NULL; (slot = cache_slot_next(cache, slot)) != NULL;) {
+        const uint64_t page_id = atomic_load(&slot->page);
+
+        if (page_id == 0)
+            continue;
+        _Atomic uint32_t *word = cache_state(&cache->fast, page_id);
+        uint32_t state = atomic_load(word);
+
+        while ((state & CACHE_STATE_MASK) == CACHE_EVICTING &&
+               !cache__move(word, &state, (state & ~(uint32_t)CACHE_STATE_MASK) | CACHE_RESIDENT))
+            continue;
+    }
+}
+
 /* Keep of the batch what could be seized. */
 static void
 seize_all(struct cache *cache, struct cache__batch *batch)
 {
     uint64_t kept = 0;
 
+    slot_pins_rescue(cache);
     for (uint64_t i = 0; i < batch->count; i++)
         if (seize(cache, batch->ids[i]))
             batch->ids[kept++] = batch->ids[i];

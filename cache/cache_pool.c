@@ -637,13 +637,23 @@ cache__charge_soon(struct cache *cache, uint64_t pages, bool patient)
     return taken;
 }
 
+void
+cache_reserve_end(struct cache *cache)
+{
+    const uint64_t part = (cache_limit() >> cache->fast.page_shift) / 64;
+    const uint64_t caches = atomic_load_explicit(&pool.count, memory_order_relaxed);
+
+    cache_reserve_trim(cache, caches * CACHE_RESERVE_KEPT <= part ? CACHE_RESERVE_KEPT : 0);
+}
+
 uint64_t
 cache_share(struct cache *cache)
 {
-    uint64_t others = 0, budget = cache__budget() / 4 * 3, quarter = cache_limit() / 4, share;
+    uint64_t others = 0, budget, quarter = cache_limit() / 4, share;
 
     if (FTK_LIKELY(atomic_load_explicit(&pool.count, memory_order_relaxed) == 1))
         return quarter;
+    budget = cache__budget() / 4 * 3;
     ftk_mutex_lock(&pool.mutex);
     for (struct cache *other = pool.caches; other != NULL; other = other->next)
         if (other != cache)

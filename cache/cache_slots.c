@@ -132,10 +132,31 @@ cache_slot_give(struct cache_slot *slot)
     _Atomic uint64_t *word = &slot->board->taken[slot->number / CACHE__SLOT_CHUNK];
     uint64_t bit = UINT64_C(1) << (slot->number % CACHE__SLOT_CHUNK);
 
-    FTK_ASSERT(atomic_load(&slot->epoch) == 0);
+    FTK_ASSERT(atomic_load(&slot->epoch) == 0 && atomic_load(&slot->page) == 0);
     atomic_store(&slot->snapshot, 0);
     uint64_t before = atomic_fetch_and(word, ~bit);
     FTK_ASSERT((before & bit) != 0);
+}
+
+uint64_t
+cache_slots_highest(struct cache *cache, uint32_t *count_out)
+{
+    struct cache_slot *chunk;
+    uint64_t highest = 0;
+    uint32_t count = 0;
+
+    for (struct cache__board *board = &cache->board; board != NULL;
+         board = atomic_load(&board->next))
+        for (uint32_t word = 0;
+             word < CACHE__SLOT_WORDS && (chunk = atomic_load(&board->chunks[word])) != NULL; word++)
+            for (uint64_t left = atomic_load(&board->taken[word]); left != 0; left &= left - 1) {
+                const uint64_t id = atomic_load(&chunk[__builtin_ctzll(left)].snapshot);
+
+                highest = id > highest ? id : highest;
+                count++;
+            }
+    *count_out = count;
+    return highest;
 }
 
 struct cache_slot *

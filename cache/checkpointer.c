@@ -438,6 +438,8 @@ newly_dirty(struct checkpointer *self)
     struct cache *cache = self->cache;
     uint64_t freed = atomic_load(&cache->freed_dirty);
     uint64_t net = atomic_load(&cache->dirtied) - freed;
+    if (net == atomic_load_explicit(&self->seen_dirtied, memory_order_relaxed))
+        return 0;
     uint64_t seen = atomic_exchange(&self->seen_dirtied, net);
     return net > seen ? (net - seen) << cache->fast.page_shift : 0;
 }
@@ -461,7 +463,7 @@ owed_ns(struct checkpointer *self, uint64_t dirty, uint64_t fresh)
     if (soft < hard / 10 * 6)
         soft = hard / 10 * 6;
     FTK_ASSERT(soft < hard);
-    if (dirty <= soft || fresh == 0)
+    if (dirty <= soft)
         return 0;
     double x = (double)(dirty - soft) / (double)(hard - soft);
     if (x > X_MAX)
@@ -530,7 +532,7 @@ checkpointer_throttle(struct checkpointer *self)
     if (FTK_UNLIKELY(atomic_load(&self->state) == CHECKPOINTER_IDLE && dirty_due(self)))
         checkpointer_kick(self);
     uint64_t fresh = newly_dirty(self);
-    uint64_t owed = owed_ns(self, dirty, fresh);
+    uint64_t owed = fresh > 0 ? owed_ns(self, dirty, fresh) : 0;
     if (FTK_UNLIKELY(owed > 0))
         pay(self, owed);
     return rc;

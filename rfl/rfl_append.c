@@ -78,7 +78,7 @@ epoch_put(struct rfl_log *log)
  * The open segment is full: go on in the next one.  Drops the mutex, so that the caller must look
  * again.  errors: FTK_NOSPACE, FTK_NOMEM: nothing has changed.
  */
-static ftk_status
+FTK_NOINLINE ftk_status
 segment_switch(struct rfl_log *log, bool reserved)
 {
     struct rfl__buffer *buffer = &log->buffers[log->active];

@@ -91,7 +91,7 @@ changes_close(struct changes *changes, bool checkpoint)
     lender__stop(changes);
     db_monitor.pause(db);
     worker_stop(db);
-    if (atomic_load(&db->open_txns) > 0)
+    if (txn_open_count(db) > 0)
         return FTK_FAIL(FTK_STATE, "%.150s cannot be closed: a transaction is open", db->path);
     if (checkpoint && (rc = changes__disown(changes, COMMIT_UNKNOWN)) == FTK_OK)
         rc = db_close(db);
@@ -163,8 +163,7 @@ changes_trim(struct changes *changes)
     }
     if (changes->record.size == 0)
         ftk_buffer_release(&changes->record);
-    for (size_t i = 0; i < DB_IDLE_WRITERS; i++)
-        txn_free(atomic_exchange(&db->idle[i], NULL));
+    txn_objects_free(db, DB_WRITER_PLACES);
     cache_trim(db->cache);
 }
 

@@ -145,10 +145,8 @@ txn_tree_slow(kiln_txn *txn, kiln_coll coll, struct tree **tree_out)
     open = trees_find(txn, coll);
     if (open != NULL) {
         rc = tree_ready(txn, open);
-    } else {
-        rc = trees_reserve(txn);
-        if (rc == FTK_OK && !trees_recall(txn, coll, &tree))
-            rc = tree_read(txn, coll, &tree);
+    } else if ((rc = trees_reserve(txn)) == FTK_OK && (open = trees_recall(txn, coll)) == NULL) {
+        rc = tree_read(txn, coll, &tree);
         if (rc == FTK_OK)
             open = trees_add(txn, &tree, &tree); /* not changed since before this scope */
         else if (rc == FTK_NOTFOUND)
@@ -431,8 +429,8 @@ dirty_next(kiln_txn *txn, size_t *at, uint8_t head[CATALOG_NAME])
         tree = txn->trees[*at];
         tree->dirty = false;
         entry_encode(tree, "", 0, head);
+        txn_window_let(txn);
     }
-    txn_window_let(txn);
     return tree;
 }
 

@@ -52,7 +52,8 @@ ftk_status coll_name_read(kiln_txn *txn, kiln_coll coll, char name_out[KILN_COLL
                           size_t *size_out);
 /* The cursor's transaction was renewed (cursor.renewed): its tree is read again. */
 ftk_status coll_cursor_ready(kiln_cursor *cursor);
-ftk_status coll_write_entries(kiln_txn *txn); /* at commit: dirty trees into the catalog */
+/* At commit: dirty trees into the catalog.  It may leave the window's mutex held. */
+ftk_status coll_write_entries(kiln_txn *txn);
 /* Leaves that were returned meanwhile have made a tree dirty again. */
 bool coll_entries_due(const kiln_txn *txn);
 enum { COLL_RESERVED_NAME_BYTE = 1 }; /* names of the records part's collections begin with it */

@@ -109,7 +109,8 @@ commit_pages(kiln_txn *txn, uint64_t id)
     if (db_births(txn->db) <= id)
         db_births_raise(txn->db, id + 1);
     if (!txn->db->upkeep)
-        txn->db->changed_id = snapshot_number(&txn->snapshot);
+        atomic_store_explicit(&txn->db->changed_id, snapshot_number(&txn->snapshot),
+                              memory_order_release);
     trees_commit(txn);
     appends_note(txn);
     if (txn->writer.logs && txn->writer.op_count <= SHORT_OPS)
@@ -119,10 +120,10 @@ commit_pages(kiln_txn *txn, uint64_t id)
     space_commit(txn->db->space, &txn->writer.born.list, &txn->writer.retired_own,
                  &txn->writer.dead, id, become_newest, &publish);
     txn_pages_give_back(txn, &txn->writer.retired_own, 0);
-    cache_unreserve(txn->cache);
-    atomic_fetch_add(&txn->db->commits, 1);
+    cache_reserve_end(txn->cache);
+    db_count_add(&txn->db->commits, 1);
     if (txn->writer.durability == KILN_FULL)
-        atomic_fetch_add(&txn->db->commits_full, 1);
+        db_count_add(&txn->db->commits_full, 1);
 }
 
 /*
@@ -220,7 +221,7 @@ commit_wait(kiln_db *db, const struct txn_receipt *receipt, bool published)
     const kiln_durability durability = receipt->durability;
     ftk_status rc = FTK_OK;
 
-    if (db->log != NULL) {
+    if (db->log != NULL && !published) { /* a commit in a window has waited already */
         if (durability == KILN_FULL)
             cache_device_wanted(db->cache);
         rc = rfl_commit(db->log, receipt->lsn_end, rfl_durability_of(durability));
@@ -228,8 +229,9 @@ commit_wait(kiln_db *db, const struct txn_receipt *receipt, bool published)
             rc = promises_wait(db, &receipt->promise, durability);
         if (rc != FTK_OK)
             return promise_failed(db, rc);
-        recovery_time_act(db);
     }
+    if (db->log != NULL)
+        recovery_time_act(db);
     if (!published)
         db_publish(db, &receipt->snapshot);
     /* This transaction is safe.  What is final of a checkpoint's errors has failed the database at
@@ -415,7 +417,7 @@ commit(kiln_txn *txn)
 
     if (txn_is_deferred(txn))
         return db_guest.commit(txn);
-    if (!txn->write || txn_is_early(txn)) { /* what an early one has read is durable */
+    if (txn_is_early(txn)) { /* what an early one has read is durable */
         txn_drop(txn);
         return FTK_OK;
     }
@@ -455,18 +457,13 @@ txn_commit_submit(kiln_txn *txn, struct txn_receipt *receipt_out)
     return rc;
 }
 
-ftk_status
-txn_commit(kiln_txn *txn)
+FTK_NOINLINE ftk_status
+writer_commit(kiln_txn *txn)
 {
     kiln_db *db = txn->db;
     struct txn_timing timing;
-    ftk_status rc = db_check_process(db);
+    ftk_status rc;
 
-    if (rc != FTK_OK)
-        return rc; /* nothing of the parent's, or of its memory, is touched */
-    rc = txn_check_idle(txn);
-    if (rc != FTK_OK)
-        return txn_answer(txn, rc); /* it is still there */
     bool timed = timing_take(txn, &timing);
     _Atomic uint64_t *const ends = txn->ends;
     rc = db_answer(db, commit(txn)); /* before the database may be closed */
@@ -476,6 +473,22 @@ txn_commit(kiln_txn *txn)
         atomic_fetch_add(ends, 1);
     txn_gone(db);
     return rc;
+}
+
+ftk_status
+txn_commit(kiln_txn *txn)
+{
+    ftk_status rc = db_check_process(txn->db);
+
+    if (rc != FTK_OK)
+        return rc; /* nothing of the parent's, or of its memory, is touched */
+    rc = txn_check_idle(txn);
+    if (rc != FTK_OK)
+        return txn_answer(txn, rc); /* it is still there */
+    if (txn->write)
+        return writer_commit(txn);
+    txn_reader_end(txn);
+    return FTK_OK;
 }
 
 ftk_status

@@ -42,7 +42,7 @@ trees_find(const kiln_txn *txn, kiln_coll coll)
 }
 
 /* A table for `count` trees, with those that are open in it. */
-static ftk_status
+FTK_NOINLINE ftk_status
 slots_build(kiln_txn *txn, size_t count)
 {
     size_t slots = SLOTS_MIN;
@@ -127,24 +127,30 @@ before_push(struct txn_writer *writer, struct tree *tree, const struct tree *was
     tree->noted = writer->birth_floor;
 }
 
-struct tree *
-trees_add(kiln_txn *txn, const struct tree *tree, const struct tree *was)
+/* The next object has been filled. */
+FTK_INLINE struct tree *
+next_open(kiln_txn *txn, const struct tree *was)
 {
-    struct tree *added;
+    struct tree *added = txn->trees[txn->tree_count++];
 
-    FTK_ASSERT(txn->tree_count < txn->tree_capacity);
-    added = txn->trees[txn->tree_count++];
-    *added = *tree;
     if (txn->tree_count > SCANNED)
-        txn->tree_slots[find_slot(txn, tree->id)] = (uint32_t)txn->tree_count;
+        txn->tree_slots[find_slot(txn, added->id)] = (uint32_t)txn->tree_count;
     added->noted = 0;
     FTK_ASSERT(added->committed == 0 && (txn->write || !added->dirty));
     if (!txn->write)
         added->committed = txn->snapshot.id;
     if (txn->writer.savepoint_count > 0)
         before_push(&txn->writer, added, was);
-    FTK_DEBUG_ASSERT(trees_find(txn, tree->id) == added);
+    FTK_DEBUG_ASSERT(trees_find(txn, added->id) == added);
     return added;
+}
+
+struct tree *
+trees_add(kiln_txn *txn, const struct tree *tree, const struct tree *was)
+{
+    FTK_ASSERT(txn->tree_count < txn->tree_capacity);
+    *txn->trees[txn->tree_count] = *tree;
+    return next_open(txn, was);
 }
 
 /* ---- scopes ---------------------------------------------------------------------------------- */
@@ -220,17 +226,17 @@ trees_commit(kiln_txn *txn)
         txn->db->merger.wake(txn->db);
 }
 
-bool
-trees_recall(kiln_txn *txn, kiln_coll coll, struct tree *tree_out)
+struct tree *
+trees_recall(kiln_txn *txn, kiln_coll coll)
 {
-    const struct tree *left = txn->trees[txn->tree_count];
+    struct tree *left = txn->trees[txn->tree_count];
     struct layers *layers = NULL;
 
     if (left->id != coll || left->committed == 0 || left->committed != txn->snapshot.id)
-        return false;
+        return NULL;
     if (FTK_UNLIKELY(left->layer_rows > 0) && (layers = layers_recall(txn, coll)) == NULL)
-        return false;
-    *tree_out = (struct tree){.id = coll,
+        return NULL;
+    *left = (struct tree){.id = coll,
                               .layer_rows = left->layer_rows,
                               .layers = layers,
                               .flags = left->flags,
@@ -240,7 +246,7 @@ trees_recall(kiln_txn *txn, kiln_coll coll, struct tree *tree_out)
                               .root = left->root,
                               .keys = left->keys,
                               .renewal = txn->reader.renewals};
-    return true;
+    return next_open(txn, left);
 }
 
 void

@@ -34,8 +34,8 @@ void trees_restore(kiln_txn *txn, const struct txn_savepoint *savepoint);
 
 /* The transaction's snapshot has its final id, and every tree's entry is in its catalog. */
 void trees_commit(kiln_txn *txn);
-/* Behind trees_reserve: a tree that is not open, as the catalog has it.  False: look it up. */
-bool trees_recall(kiln_txn *txn, kiln_coll coll, struct tree *tree_out);
+/* Behind trees_reserve: open a tree that is not open, by rule 4.  NULL: look it up. */
+struct tree *trees_recall(kiln_txn *txn, kiln_coll coll);
 
 void trees_start(kiln_txn *txn);   /* none is open */
 void trees_release(kiln_txn *txn); /* the memory */

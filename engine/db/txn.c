@@ -12,7 +12,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/db/compress_hooks.h"
 #include "engine/db/confirm.h"
 #include "engine/db/early_hooks.h"
 #include "engine/db/trees.h"
@@ -26,100 +25,9 @@
 enum {
     RECLAIM_EXTENTS = 128, /* of dead pages that a begin looks at, above its share */
     BATCH_KEPT = 2 << 20,  /* bytes of memory for batches that stay with an idle object */
-    IDLE_READERS = DB_IDLE_TXNS - DB_IDLE_WRITERS,
 };
 
 /* ---- objects --------------------------------------------------------------------------------- */
-
-static void
-writer_release(struct txn_writer *writer)
-{
-    txn_born_release(&writer->born);
-    space_extents_release(&writer->dead);
-    space_extents_release(&writer->retired_own);
-    space_extents_release(&writer->going);
-    ftk_free(writer->savepoints);
-    ftk_free(writer->page_scratch);
-    ftk_free(writer->batch_memory);
-    ftk_free(writer->gather);
-    ftk_free(writer->ops);
-    ftk_free(writer->feed.bytes);
-    memset(writer, 0, sizeof(*writer));
-}
-
-void
-txn_free(kiln_txn *txn)
-{
-    if (txn == NULL)
-        return;
-    trees_release(txn);
-    writer_release(&txn->writer);
-    lent_free(&txn->reader.lent);
-    lent_copies_free(&txn->copies);
-    compress_hooks.txn_free(txn);
-    if (txn->slot != NULL)
-        cache_slot_give(txn->slot);
-    ftk_free(txn);
-}
-
-/*
- * Each thread searches the places from its own one on.  So it usually gets back the object that it
- * used last, which is still in its processor's cache.
- */
-FTK_INLINE kiln_txn *
-idle_take(_Atomic(kiln_txn *) *places, uint32_t count)
-{
-    for (uint32_t n = 0; n < count; n += DB_IDLE_STRIDE) {
-        const uint32_t i = (ftk_thread_id() * DB_IDLE_STRIDE + n) % count;
-        kiln_txn *txn = atomic_load_explicit(&places[i], memory_order_relaxed);
-
-        if (txn != NULL && (txn = atomic_exchange(&places[i], NULL)) != NULL)
-            return txn;
-    }
-    return NULL;
-}
-
-/* False: all places are taken. */
-FTK_INLINE bool
-idle_put(_Atomic(kiln_txn *) *places, uint32_t count, kiln_txn *txn)
-{
-    for (uint32_t n = 0; n < count; n += DB_IDLE_STRIDE) {
-        const uint32_t i = (ftk_thread_id() * DB_IDLE_STRIDE + n) % count;
-        kiln_txn *none = NULL;
-
-        if (atomic_load_explicit(&places[i], memory_order_relaxed) == NULL &&
-            atomic_compare_exchange_strong(&places[i], &none, txn))
-            return true;
-    }
-    return false;
-}
-
-static ftk_status
-txn_object(kiln_db *db, bool write, kiln_txn **txn_out)
-{
-    kiln_txn *txn = write ? idle_take(db->idle, DB_IDLE_WRITERS)
-                          : idle_take(db->idle + DB_IDLE_WRITERS, IDLE_READERS);
-    ftk_status rc;
-
-    if (txn != NULL) {
-        FTK_ASSERT(txn->db == db && atomic_load(&txn->slot->snapshot) == 0);
-        holder_begin(db, txn->slot);
-        *txn_out = txn;
-        return FTK_OK;
-    }
-    FTK_TRY(FTK_NEW(&txn));
-    txn->db = db;
-    lent_init(&txn->reader.lent);
-    txn->cache = db->cache;
-    txn->fast = db->fast;
-    FTK_TRY(cache_slot_take(db->cache, &txn->slot));
-    holder_begin(db, txn->slot);
-    *txn_out = txn;
-    txn = NULL;
-out:
-    txn_free(txn);
-    return rc;
-}
 
 /* What it has kept from being early.  Its own pin has gone before: it is the anchor's twin. */
 static void
@@ -135,8 +43,6 @@ early_forget(kiln_txn *txn)
 void
 txn_idle(kiln_txn *txn)
 {
-    kiln_db *db = txn->db;
-
     FTK_ASSERT(txn->cursors == NULL && txn->writer.held_page == 0 && txn->extension == NULL);
     if (txn->writer.batch_bytes > BATCH_KEPT) {
         ftk_free(txn->writer.batch_memory);
@@ -147,16 +53,10 @@ txn_idle(kiln_txn *txn)
         ftk_free(txn->writer.feed.bytes);
         txn->writer.feed = (struct txn_feed){0};
     }
-    atomic_store(&txn->slot->snapshot, 0);
+    atomic_store_explicit(&txn->slot->snapshot, 0, memory_order_release);
     if (FTK_UNLIKELY(txn->early.counted))
         early_forget(txn);
-    if (txn->write) {
-        if (idle_put(db->idle, DB_IDLE_WRITERS, txn))
-            return;
-        writer_release(&txn->writer); /* readers, which may be many, need none of it */
-    }
-    if (!idle_put(db->idle + DB_IDLE_WRITERS, IDLE_READERS, txn))
-        txn_free(txn);
+    txn_object_give(txn);
 }
 
 static void
@@ -206,7 +106,8 @@ txn_start(kiln_txn *txn)
     txn->ends = NULL;
     FTK_ASSERT(txn->window == NULL);
     catalog_set(txn);
-    atomic_fetch_add(&txn->db->open_txns, 1);
+    if (!txn_counts_by_place(txn))
+        atomic_fetch_add(&txn->db->open_txns, 1);
 }
 
 /* ---- begin ----------------------------------------------------------------------------------- */
@@ -215,12 +116,11 @@ ftk_status
 txn_begin_published(kiln_db *db, kiln_txn **txn_out)
 {
     kiln_txn *txn;
-    ftk_status rc = txn_object(db, false, &txn);
+    ftk_status rc = txn_object_take(db, false, &txn);
 
     if (rc != FTK_OK)
         return rc;
     db_pin(db, txn->slot, &txn->snapshot, &txn->reader.beside);
-    txn->write = false;
     txn_start(txn);
     FTK_DEBUG_ASSERT((txn_check(txn), true));
     *txn_out = txn;
@@ -251,28 +151,15 @@ ftk_status
 txn_begin_twin(const kiln_txn *reader, kiln_txn **txn_out)
 {
     kiln_txn *txn;
-    ftk_status rc = txn_object(reader->db, false, &txn);
+    ftk_status rc = txn_object_take(reader->db, false, &txn);
 
     if (rc != FTK_OK)
         return rc;
     pin_as(txn, reader);
-    txn->write = false;
     txn_start(txn);
     FTK_DEBUG_ASSERT((txn_check(txn), true));
     *txn_out = txn;
     return FTK_OK;
-}
-
-/* Pages are taken out of it with what lies between their entries, which goes to the file: so the
- * program's memory is cleared out of it, once. */
-static ftk_status
-scratch_new(const kiln_db *db, uint8_t **scratch_out)
-{
-    ftk_status rc = ftk_alloc_aligned(64, db->page_bytes, (void **)scratch_out);
-
-    if (rc == FTK_OK)
-        memset(*scratch_out, 0, db->page_bytes);
-    return rc;
 }
 
 /* A transaction without a snapshot, which counts as open. */
@@ -280,17 +167,10 @@ static inline ftk_status
 begin_blank(kiln_db *db, bool write, kiln_txn **txn_out)
 {
     kiln_txn *txn;
-    ftk_status rc = txn_object(db, write, &txn);
+    ftk_status rc = txn_object_take(db, write, &txn);
 
     if (rc != FTK_OK)
         return rc;
-    if (write && txn->writer.page_scratch == NULL)
-        rc = scratch_new(db, &txn->writer.page_scratch);
-    if (rc != FTK_OK) {
-        txn_free(txn);
-        return rc;
-    }
-    txn->write = write;
     txn->writer.confirms = txn->writer.doubts = false;
     txn->reader.beside = NULL;
     txn->snapshot = (struct db_snapshot){0};
@@ -342,7 +222,7 @@ catch_up(kiln_txn *txn)
 }
 
 /* A writer has the turn. */
-static ftk_status
+FTK_INLINE ftk_status
 begin(kiln_db *db, bool write, kiln_durability durability, kiln_txn **txn_out)
 {
     bool early = false;
@@ -383,7 +263,7 @@ txn_newest_take(kiln_txn *txn)
     newest_take(txn, false);
 }
 
-static ftk_status
+FTK_NOINLINE ftk_status
 begin_nowait(kiln_db *db, kiln_txn **txn_out)
 {
     kiln_txn *txn;
@@ -470,7 +350,7 @@ begin_read(kiln_db *db, uint32_t kind, kiln_txn **txn_out)
                              : begin_nowait(db, txn_out);
 }
 
-static ftk_status
+FTK_NOINLINE ftk_status
 begin_read_as_guest(kiln_db *handle, uint32_t kind, kiln_txn **txn_out)
 {
     kiln_db *db;
@@ -660,6 +540,18 @@ txn_end_common(kiln_txn *txn)
         prefix_filters_txn_end(txn->db);
 }
 
+void
+txn_reader_end(kiln_txn *txn)
+{
+    kiln_db *counted = txn_counts_by_place(txn) ? NULL : txn->db;
+
+    FTK_DEBUG_ASSERT((txn_check(txn), true));
+    txn_end_common(txn);
+    txn_idle(txn);
+    if (counted != NULL)
+        txn_gone(counted);
+}
+
 /*
  * What outlives a transaction that is aborted: numbers that it took are not given again, and
  * fragments that it left in the log mean nothing.
@@ -684,7 +576,7 @@ undo(kiln_txn *txn)
 
     FTK_DEBUG_ASSERT((txn_check(txn), true));
     txn_end_common(txn);
-    if (txn->write && !txn_is_early(txn)) {
+    if (!txn_is_early(txn)) {
         FTK_DEBUG_ASSERT_SOUND(txn_pages_check(txn));
         txn->writer.savepoint_count = 0;
         txn->writer.scope_born = 0;
@@ -719,7 +611,8 @@ drop(kiln_txn *txn, bool unlocks)
 void
 txn_drop(kiln_txn *txn)
 {
-    drop(txn, txn->write && (txn_is_early(txn) || !txn->writer.reserve));
+    FTK_ASSERT(txn->write);
+    drop(txn, txn_is_early(txn) || !txn->writer.reserve);
 }
 
 void
@@ -741,6 +634,10 @@ abort_as(kiln_txn *txn, bool confirms)
 
     if (rc != FTK_OK || (rc = txn_answer(txn, txn_check_idle(txn))) != FTK_OK)
         return rc;
+    if (!txn->write) {
+        txn_reader_end(txn);
+        return FTK_OK;
+    }
     bool timed = timing_take(txn, &timing);
     _Atomic uint64_t *const ends = txn->ends;
     if (confirms)

@@ -63,7 +63,10 @@ void txn_abort_keeping_lock(kiln_txn *txn); /* of a writer that is not logged */
  * for nobody else writes before the replay is done. */
 ftk_status txn_begin_replay(kiln_db *db, kiln_txn **txn_out);
 ftk_status txn_commit_replay(kiln_txn *txn, uint64_t id, uint64_t lsn);
-void txn_free(kiln_txn *txn); /* an idle object: for good */
+/* Free the idle objects in the first so many places. */
+void txn_objects_free(kiln_db *db, size_t place_count);
+/* The transactions and calls that keep the database open.  0: at some instant there was none. */
+uint64_t txn_open_count(kiln_db *db);
 /* The log up to lsn has nothing that the newest snapshot lacks: the next checkpoint lets go of it.
  * The caller has the writer's turn. */
 void txn_log_pass(kiln_db *db, uint64_t lsn);

@@ -5,6 +5,19 @@
 
 #include "engine/db/txn.h"
 
+/* txn_objects.c.  errors: FTK_NOMEM. */
+ftk_status txn_object_take(kiln_db *db, bool write, kiln_txn **txn_out);
+void txn_object_give(kiln_txn *txn);
+void txn_object_detach(kiln_txn *txn); /* it is about to move to another database */
+
+/* A commit outlasts its object, and a guest's views need one count that they can watch. */
+static inline bool
+txn_counts_by_place(const kiln_txn *txn)
+{
+    return !txn->write && txn->place != NULL && txn->db->handle == txn->db;
+}
+
+void txn_reader_end(kiln_txn *txn);
 void txn_idle(kiln_txn *txn);
 void txn_end_common(kiln_txn *txn);
 /* commit.c: db_sink_ops.confirm for a database without a sink. */
@@ -30,7 +43,7 @@ txn_gone(kiln_db *db)
 static inline bool
 timing_take(kiln_txn *txn, struct txn_timing *timing_out)
 {
-    if (FTK_LIKELY(!txn->write || txn->timing.begin_ns == 0))
+    if (FTK_LIKELY(txn->timing.begin_ns == 0))
         return false;
     *timing_out = txn->timing;
     timing_out->id = txn_is_early(txn) ? 0 : txn->writer.birth;

@@ -29,7 +29,8 @@ txn_move(kiln_txn *txn, kiln_db *db)
     holder_label_get(txn->slot, label);
     holder_label_set(slot, label);
     cache_slot_give(txn->slot);
-    txn->slot = slot;
+    txn_object_detach(txn);
+    txn->slot = txn->reader.lent.slot = slot;
     txn->db = db;
     txn->cache = db->cache;
     txn->fast = db->fast;

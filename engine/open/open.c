@@ -414,8 +414,7 @@ db_storage_close(kiln_db *db)
     warm_end(db);
     checkpointer_close(db->checkpointer);
     db->checkpointer = NULL;
-    for (size_t i = 0; i < DB_IDLE_TXNS; i++)
-        txn_free(atomic_exchange(&db->idle[i], NULL));
+    txn_objects_free(db, DB_PLACES);
     if (db->space != NULL)
         space_grower_end(db->space);
     if (db->cache != NULL)
@@ -886,7 +885,7 @@ db_close(kiln_db *db)
     worker_stop(db);     /* and so do those of tasks */
     idle_stop(db);
     db_host.pause(db);
-    uint64_t open_txns = atomic_load(&db->open_txns);
+    uint64_t open_txns = txn_open_count(db);
     if (open_txns > 0) {
         db_host.resume(db);
         worker_resume(db);

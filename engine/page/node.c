@@ -333,7 +333,7 @@ inner_run_lower_bound(const uint8_t *page, uint32_t low, uint32_t high, const ui
 
 /* First entry with a suffix >= the given one; low: the first whose head is not below that one's.
  * wanted: so is the body behind its key. */
-static inline uint32_t
+FTK_INLINE uint32_t
 run_lower_bound(const uint8_t *page, uint32_t low, const uint8_t *suffix, uint32_t size,
                 bool wanted, bool *exact_out)
 {
@@ -371,7 +371,7 @@ run_lower_bound(const uint8_t *page, uint32_t low, const uint8_t *suffix, uint32
 }
 
 /* First entry at or after `first` with a suffix >= the given one. */
-static inline uint32_t
+FTK_INLINE uint32_t
 suffix_lower_bound(const uint8_t *page, uint32_t first, const uint8_t *suffix, uint32_t size,
                    bool wanted, bool *exact_out)
 {

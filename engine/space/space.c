@@ -18,13 +18,11 @@ enum {
 };
 
 ftk_status
-space_extents_ensure(struct space_extents *extents, size_t more)
+space_extents_grow(struct space_extents *extents, size_t more)
 {
     size_t capacity = extents->capacity == 0 ? 64 : extents->capacity;
     ftk_status rc;
 
-    if (extents->count + more <= extents->capacity)
-        return FTK_OK;
     while (capacity < extents->count + more)
         capacity *= 2;
     rc = ftk_realloc((void **)&extents->items, capacity * sizeof(*extents->items));
@@ -131,7 +129,8 @@ space_reserve_for(const struct space *space, uint64_t pages)
 uint64_t
 space__reserve(const struct space *space)
 {
-    if (atomic_load_explicit(&space->has_sides, memory_order_relaxed))
+    if (space->pages_end > RESERVE_PAGES ||
+        atomic_load_explicit(&space->has_sides, memory_order_relaxed))
         return RESERVE_PAGES;
     return space_reserve_for(space, space->pages_end);
 }
@@ -152,12 +151,6 @@ space_reserve_shorten(struct space *space, bool shortened)
     space->reserve_is_short = shortened;
 }
 
-void
-space_holes_fill(struct space *space, bool fills)
-{
-    atomic_store_explicit(&space->fills_holes, fills, memory_order_relaxed);
-}
-
 uint64_t
 space_pages_end(const struct space *space)
 {
@@ -170,7 +163,7 @@ space_pages_live(const struct space *space)
     return space->pages_live;
 }
 
-static ftk_status
+FTK_NOINLINE ftk_status
 grow_now(struct space *space)
 {
     uint64_t bytes;
@@ -196,15 +189,14 @@ avail_clear(struct space *space, uint64_t page)
  * random leave holes of one or two pages; a checkpoint that fills those writes 4 KiB here and
  * there, a tenth of what the device does in long runs.  So crowded words are passed over and the
  * file grows instead, until so much of it is free that holes are what there is: a file under random
- * updates settles at about 3/8 free.  Writers that leave the device time to spare fill every hole.
+ * updates settles at about 3/8 free.
  */
 static uint32_t
 word_threshold(const struct space *space)
 {
     uint64_t free_pages = space->pages_avail;
 
-    if (space->grow_failed || free_pages >= space->pages_end / 2 ||
-        atomic_load_explicit(&space->fills_holes, memory_order_relaxed))
+    if (space->grow_failed || free_pages >= space->pages_end / 2)
         return 1;
     if (free_pages >= space->pages_end / 8 * 3)
         return 12;

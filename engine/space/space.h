@@ -57,7 +57,12 @@ struct space_extents {
     size_t count, capacity;
 };
 /* Room for `more`.  errors: FTK_NOMEM, the list is as it was. */
-ftk_status space_extents_ensure(struct space_extents *extents, size_t more);
+ftk_status space_extents_grow(struct space_extents *extents, size_t more);
+static inline ftk_status
+space_extents_ensure(struct space_extents *extents, size_t more)
+{
+    return extents->count + more <= extents->capacity ? FTK_OK : space_extents_grow(extents, more);
+}
 /* Add without failing: room was ensured. */
 static inline void
 space_extents_push(struct space_extents *extents, struct space_extent extent)
@@ -157,8 +162,6 @@ bool space_reclaim_due(const struct space *space, uint64_t published);
 bool space_is_full(const struct space *space);
 /* The pages that a database of so many pages keeps free for deletes.  Any thread. */
 uint64_t space_reserve_for(const struct space *space, uint64_t pages);
-/* Whether scattered free pages are used before the file grows.  That slows checkpoints. */
-void space_holes_fill(struct space *space, bool fills);
 /* The number of page ids that have been given out at some time. */
 uint64_t space_pages_end(const struct space *space);
 /* Under the mutex, as in a `publish` callback: the number of live pages. */

@@ -101,7 +101,6 @@ struct space {
     _Atomic bool refused; /* the disk had no space to grow; space_refusal_take clears it */
     _Atomic bool packs;   /* rule 6; it orders nothing, and may end at any moment */
     _Atomic bool has_sides; /* see space_sides_use */
-    _Atomic bool fills_holes; /* of space_holes_fill */
     uint64_t low_word;    /* no word of `avail` before this one has a free page */
     struct space_grower grower;
     struct space_batches limbo, held;

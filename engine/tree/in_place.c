@@ -12,14 +12,14 @@ leaf_take(kiln_txn *txn, struct tree *tree, const struct tree_path *path)
     return tree == &txn->catalog ? NULL : window_leaf_take(txn, tree, path);
 }
 
-/* The leaf is going to change. */
+/* The leaf is going to change.  A collection's row in the catalog changes only with its keys. */
 FTK_INLINE void
-leaf_touch(kiln_txn *txn, struct tree *tree, uint64_t page)
+leaf_touch(kiln_txn *txn, struct tree *tree, uint64_t page, bool changes_keys)
 {
     FTK_ASSERT(txn_holds_window(txn) && cache_is_dirty(txn->fast, page));
     FTK_DEBUG_ASSERT(window_has(txn, page));
-    txn_page_touch(txn, page);
-    tree->dirty = true;
+    tree->dirty |= changes_keys || tree->part;
+    txn->catalog.dirty = true; /* the commit makes a new snapshot */
     tree->changes++;
 }
 
@@ -48,7 +48,7 @@ replace_here(kiln_txn *txn, struct tree *tree, const struct tree_path *path,
     if (!may_drop(txn, &old, ref) || !undo_room(log, old.value_size))
         return false;
     undo_note_replace(log, &leaf->undo, pos, &old);
-    leaf_touch(txn, tree, leaf->page);
+    leaf_touch(txn, tree, leaf->page, false);
     if (!node_replace(node, pos, value, txn->writer.page_scratch)) {
         undo_drop_last(log, &leaf->undo);
         return false;
@@ -71,7 +71,7 @@ insert_here(kiln_txn *txn, struct tree *tree, const struct tree_path *path,
     if (!node_prefix_matches(node, key->data, (uint32_t)key->size) || !undo_room(log, 0))
         return false;
     undo_note_insert(log, &leaf->undo, pos);
-    leaf_touch(txn, tree, leaf->page);
+    leaf_touch(txn, tree, leaf->page, true);
     if (!node_insert(node, pos, key->data, (uint32_t)key->size, value, txn->writer.page_scratch)) {
         undo_drop_last(log, &leaf->undo);
         return false;
@@ -136,7 +136,7 @@ in_place_weave(kiln_txn *txn, struct tree *tree, const struct tree_path *path,
         }
         undo_note_insert(log, &leaf->undo, woven->puts[i].pos + i);
     }
-    leaf_touch(txn, tree, leaf->page);
+    leaf_touch(txn, tree, leaf->page, true);
     if (last->pos == node_count(woven->node.page) && tree_path_is_rightmost(txn, path))
         tree->append_leaf = leaf->page;
     node_weave(woven, txn->writer.page_scratch);
@@ -166,7 +166,7 @@ in_place_delete(kiln_txn *txn, struct tree *tree, struct tree_path *path)
         return false;
     undo_note_delete(log, &leaf->undo, node, pos);
     leaf->changes++;
-    leaf_touch(txn, tree, page);
+    leaf_touch(txn, tree, page, true);
     node_remove(node, pos);
     if (old.large)
         slab_release(txn, ref);

@@ -83,8 +83,11 @@ tree_prefetch_frame(const kiln_txn *txn, uint64_t page_id)
 static inline void
 tree_prefetch_at(const uint8_t *page, uint32_t level)
 {
-    for (uint32_t at = 0; at < (level == 1 ? 1024u : 256u); at += 64)
+    for (uint32_t at = 0; at < 256; at += 64)
         FTK_PREFETCH(page + at);
+    if (level == 1)
+        for (uint32_t at = 256; at < 1024; at += 64)
+            FTK_PREFETCH(page + at);
 }
 static inline void
 tree_prefetch(const kiln_txn *txn, uint64_t page_id, uint32_t level)

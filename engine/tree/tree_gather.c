@@ -44,8 +44,8 @@ tree_gathers(const kiln_txn *txn, const struct tree *tree)
            !space_is_full(txn->db->space);
 }
 
-ftk_status
-tree_gather_apply(kiln_txn *txn)
+FTK_NOINLINE ftk_status
+gathered_apply(kiln_txn *txn)
 {
     struct tree_gather *gather = txn->writer.gather;
     struct tree *tree = txn->writer.gathered;
@@ -54,8 +54,6 @@ tree_gather_apply(kiln_txn *txn)
     size_t done;
     ftk_status rc;
 
-    if (tree == NULL)
-        return FTK_OK;
     FTK_ASSERT(txn->write && gather->count > 0 && gather->count <= GATHER_KEYS);
     txn->writer.gathered = NULL; /* a call inside of this one is no other use */
     walk = txn_walk(txn, tree);
@@ -70,6 +68,12 @@ tree_gather_apply(kiln_txn *txn)
         walk->strays = 0;
     gather->count = gather->used = 0;
     return FTK_OK;
+}
+
+ftk_status
+tree_gather_apply(kiln_txn *txn)
+{
+    return txn->writer.gathered == NULL ? FTK_OK : gathered_apply(txn);
 }
 
 void

@@ -61,7 +61,7 @@ struct walk {
  * fetched more than a path takes waits for his turn, and keeps what he fetches from then on: each
  * round brings one page nearer to the leaf.
  */
-static ftk_status
+FTK_NOINLINE ftk_status
 walk_fetch(kiln_txn *txn, const struct tree *tree, uint64_t page, unsigned fetch_flags,
            struct walk *walk)
 {
@@ -89,7 +89,7 @@ walk_fetch(kiln_txn *txn, const struct tree *tree, uint64_t page, unsigned fetch
 }
 
 /* Inside the epoch in which all of the path is there, or at an error. */
-static void
+FTK_NOINLINE void
 walk_end(kiln_txn *txn, const struct tree *tree, struct walk *walk, ftk_status rc)
 {
     while (walk->kept > 0)
@@ -156,7 +156,7 @@ leaf_missed(kiln_txn *txn, const struct tree *tree, uint32_t level, uint64_t pag
         tree_walk_missing(txn_walk(txn, tree), page);
 }
 
-static inline ftk_status
+FTK_INLINE ftk_status
 descend(kiln_txn *txn, const struct tree *tree, const void *key, size_t key_size, enum edge edge,
         unsigned fetch_flags, struct tree_path *path)
 {

@@ -47,7 +47,7 @@ struct db_host_ops {
     void (*logged)(kiln_txn *txn, ftk_status status, uint64_t lsn_end);
     /* A commit of the program has succeeded, and is about to return.  The caller holds no lock. */
     void (*committed)(kiln_db *db, uint64_t log_bytes);
-    /* While readers wait for the snapshot, and afterwards.  Both run under publish_mutex. */
+    /* While readers wait for the snapshot, and afterwards.  The second runs under publish_mutex. */
     void (*publishing)(kiln_db *db, const struct db_snapshot *snapshot);
     void (*published)(kiln_db *db, const struct db_snapshot *snapshot);
     void (*failed)(kiln_db *db);

@@ -30,9 +30,15 @@
 #include "rfl/rfl.h"
 
 enum {
-    DB_IDLE_STRIDE = 8, /* one place of kiln_db.idle in each cache line is used */
-    DB_IDLE_WRITERS = 8 * DB_IDLE_STRIDE,
-    DB_IDLE_TXNS = 64 * DB_IDLE_STRIDE,
+    DB_WRITER_PLACES = 8, /* the first of kiln_db.places */
+    DB_PLACES = 64,
+};
+
+/* engine/db/txn_objects.c */
+struct txn_place {
+    _Atomic uint64_t turns;
+    kiln_txn *txn; /* NULL until the first use */
+    char gap[48];
 };
 
 struct db_published {
@@ -343,10 +349,10 @@ struct kiln_db {
     struct ftk_error archive_error; /* of the archive function's last call (error_mutex) */
     _Atomic uint64_t archive_failures; /* its calls that have failed in a row */
 
-    /* Transaction objects to be used again, with their slot.  The first DB_IDLE_WRITERS have a
-     * writer's memory, and the others do not. */
+    /* Transaction objects: engine/db/txn_objects.c. */
     struct db_gap gap_idle;
-    _Atomic(kiln_txn *) idle[DB_IDLE_TXNS];
+    struct txn_place places[DB_PLACES];
+    _Atomic(kiln_txn *) spare_txns[2]; /* an idle reader and an idle writer that have no place */
 
     struct db_early early;
     struct db_watch watch;
@@ -362,7 +368,7 @@ struct kiln_db {
     void *extension; /* what the extension shares among transactions; NULL at first */
 
     struct db_gap gap_open;
-    _Atomic uint64_t open_txns; /* and calls that wait beside them: nobody closes it meanwhile */
+    _Atomic uint64_t open_txns; /* and waiting calls; txn_open_count adds the other readers */
     struct db_gap gap_counts;
     _Atomic uint64_t commits, commits_full, aborts;
     _Atomic uint64_t recovered_txns, recovered_ops, recovery_ns;
@@ -408,7 +414,12 @@ ftk_status db_fail(kiln_db *db, ftk_status status);
 /* The same, but a shortage of memory (ftk_error_passes) is only returned. */
 ftk_status db_fail_if_final(kiln_db *db, ftk_status status);
 /* What a call of the public interface returns: an error's words are kept for kiln_db_error. */
-ftk_status db_answer(kiln_db *db, ftk_status status);
+ftk_status db_answer_error(kiln_db *db, ftk_status status);
+static inline ftk_status
+db_answer(kiln_db *db, ftk_status status)
+{
+    return FTK_LIKELY(status == FTK_OK) ? status : db_answer_error(db, status);
+}
 
 /* Of a struct of options or numbers that begins by its size: somebody has set it. */
 static inline bool
@@ -432,6 +443,14 @@ ftk_status db_check_failed(kiln_db *db);
 ftk_status db_check_process(const kiln_db *db);
 /* FTK_READONLY, with the reason why the handle cannot write. */
 ftk_status db_write_refusal(const kiln_db *db);
+
+/* Add to a count that only the holder of the writer lock changes. */
+static inline void
+db_count_add(_Atomic uint64_t *count, uint64_t more)
+{
+    atomic_store_explicit(count, atomic_load_explicit(count, memory_order_relaxed) + more,
+                          memory_order_relaxed);
+}
 
 /* Decrement a count of its users, and return the count before. */
 static inline uint64_t

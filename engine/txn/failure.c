@@ -54,10 +54,10 @@ db_answers_mute(void)
 }
 
 ftk_status
-db_answer(kiln_db *db, ftk_status status)
+db_answer_error(kiln_db *db, ftk_status status)
 {
     /* In the child of a fork a thread that is not there may have the mutex for ever. */
-    if (status != FTK_OK && !muted && FTK_LIKELY(db->forks == ftk_forks())) {
+    if (!muted && FTK_LIKELY(db->forks == ftk_forks())) {
         db = db->handle;
         ftk_mutex_lock(&db->error_mutex);
         ftk_error_copy(&db->call_error, status);

@@ -13,9 +13,10 @@ enum {
 };
 
 void
-lent_init(struct txn_lent *lent)
+lent_init(struct txn_lent *lent, struct cache_slot *slot)
 {
     memset(lent, 0, sizeof(*lent));
+    lent->slot = slot;
     lent->slots = 1;
 }
 
@@ -61,7 +62,7 @@ leaves_drop(struct txn_lent *lent, struct cache *cache)
     FTK_ASSERT(lent->next > 0 && lent->leaf[newest] == lent->newest);
     for (uint32_t i = 0; i < lent->slots; i++) {
         if (lent->leaf[i] != 0 && i != newest)
-            cache_unpin(fast, lent->leaf[i]);
+            cache_slot_unpin(fast, lent->slot, lent->leaf[i]);
         lent->leaf[i] = 0;
     }
     lent->leaf[0] = lent->newest;

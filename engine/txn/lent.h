@@ -21,8 +21,8 @@
  *    one, and what is lent beside for a hold; if that would not do, the hold is refused and nothing
  *    is given back.
  * 3. To lend a leaf allocates nothing and waits for nothing.  It asks the cache for a grant once in
- *    `slots` leaves at most, and never for the first one: a transaction of one get touches no
- *    memory that it shares with others but its pages' states.
+ *    `slots` leaves at most, and never for the first one: a transaction of one get writes no
+ *    memory that it shares with others.
  * 4. With next == slots the ring has come round: the next leaf goes behind the newest if more slots
  *    are granted, else to the first slot.  Otherwise leaf[next] is the oldest leaf, or 0, and round
  *    the ring from there they grow newer.  Behind the ring there are zeros.
@@ -64,6 +64,7 @@ struct lent_hold {
 };
 
 struct txn_lent {
+    struct cache_slot *slot; /* the transaction's */
     uint64_t newest; /* leaf, 0: none */
     uint32_t next;   /* the slot that the next leaf takes */
     uint32_t slots;  /* of the ring: 1, and what was granted */
@@ -79,7 +80,7 @@ struct txn_lent {
     size_t hold_count, hold_slots;
 };
 
-void lent_init(struct txn_lent *lent);
+void lent_init(struct txn_lent *lent, struct cache_slot *slot);
 /* The rules of its fields. */
 void lent_check(const struct txn_lent *lent);
 /* The ring has come round: next is less than slots. */
@@ -95,13 +96,13 @@ lent_leaf(struct txn_lent *lent, struct cache *cache, const struct cache_fast *f
         return;
     if (FTK_UNLIKELY(lent->next == lent->slots))
         lent_round(lent, cache);
-    cache_pin(fast, page);
+    cache_slot_pin(fast, lent->slot, page);
     oldest = lent->leaf[lent->next];
     lent->leaf[lent->next++] = lent->newest = page;
     if (FTK_LIKELY(oldest != 0))
-        cache_unpin(fast, oldest);
-    /* The next call gives this one back. */
-    FTK_PREFETCH((const char *)(uintptr_t)cache_state(fast, lent->leaf[lent->next]), 1);
+        cache_slot_unpin(fast, lent->slot, oldest);
+    if (lent->leaf[lent->next] != 0) /* the next call gives this one back */
+        FTK_PREFETCH((const char *)(uintptr_t)cache_state(fast, lent->leaf[lent->next]), 1);
 }
 
 /* Before another run is pinned: the newest one is one of the others, or is given back. */
@@ -136,7 +137,7 @@ lent_end(struct txn_lent *lent, struct cache *cache, const struct cache_fast *fa
     lent->shown = (struct lent_run){0};
     if (lent->newest != 0) {
         FTK_ASSERT(lent->slots == 1);
-        cache_unpin(fast, lent->newest);
+        cache_slot_unpin(fast, lent->slot, lent->newest);
         lent->newest = lent->leaf[0] = 0;
         lent->next = 0;
     }

@@ -11,8 +11,20 @@
 
 enum { READERS_PER_PAGE = 8 }; /* looked at */
 
+/* Make the sequence odd, which also excludes other publishers.  Returns it. */
+static inline uint64_t
+sequence_lock(struct db_published *p)
+{
+    for (unsigned turns = 0;; ftk_spin_turn(&turns)) {
+        uint64_t even = atomic_load_explicit(&p->sequence, memory_order_relaxed) & ~UINT64_C(1);
+
+        if (FTK_LIKELY(atomic_compare_exchange_strong(&p->sequence, &even, even + 1)))
+            return even + 1;
+    }
+}
+
 /*
- * A sequence lock of one writer (publish_mutex) and any readers: a reader that has seen one of the
+ * A sequence lock of one writer at a time and any readers: a reader that has seen one of the
  * words change (acquire) sees the odd number that was stored before it (release).  The id is
  * besides a word of the protocol of pins (window.h), and read alone there: hence seq_cst.
  */
@@ -21,14 +33,13 @@ db_publish(kiln_db *db, const struct db_snapshot *snapshot)
 {
     struct db_published *p = &db->published;
     uint64_t both = (uint64_t)snapshot->catalog_height << 32 | snapshot->coll_next;
+    const uint64_t sequence = sequence_lock(p);
+    const uint64_t id = atomic_load_explicit(&p->words[0], memory_order_relaxed);
+    const bool is_newer =
+        snapshot->id > id || (snapshot->id == id && snapshot->sequence > db_published_sequence(db));
+    const bool shared = is_newer && db_has_host(db);
 
-    ftk_spin_lock(&db->publish_mutex);
-    uint64_t id = atomic_load_explicit(&p->words[0], memory_order_relaxed);
-    if (snapshot->id > id ||
-        (snapshot->id == id && snapshot->sequence > db_published_sequence(db))) {
-        const bool shared = db_has_host(db);
-
-        atomic_fetch_add(&p->sequence, 1);
+    if (is_newer) {
         atomic_store(&p->words[0], snapshot->id);
         atomic_store_explicit(&p->words[1], snapshot->catalog_root.bits, memory_order_release);
         atomic_store_explicit(&p->words[2], snapshot->catalog_keys, memory_order_release);
@@ -36,14 +47,15 @@ db_publish(kiln_db *db, const struct db_snapshot *snapshot)
         atomic_store_explicit(&p->words[4], snapshot->lsn, memory_order_release);
         atomic_store_explicit(&p->words[5], snapshot->applied, memory_order_release);
         atomic_store_explicit(&p->words[6], snapshot->sequence, memory_order_release);
-        if (shared)
-            db_host.publishing(db, snapshot);
-        atomic_fetch_add(&p->sequence, 1);
-        if (shared)
-            db_host.published(db, snapshot);
     }
-    FTK_ASSERT((atomic_load(&p->sequence) & 1) == 0);
-    ftk_mutex_unlock(&db->publish_mutex);
+    if (shared)
+        db_host.publishing(db, snapshot);
+    atomic_store_explicit(&p->sequence, sequence + 1, memory_order_release);
+    if (shared) {
+        ftk_spin_lock(&db->publish_mutex);
+        db_host.published(db, snapshot);
+        ftk_mutex_unlock(&db->publish_mutex);
+    }
     if (FTK_UNLIKELY(atomic_load(&db->watch.waiters) != 0))
         commit_watch_update(db);
 }

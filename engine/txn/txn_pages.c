@@ -371,7 +371,7 @@ prepare_held(kiln_txn *txn, uint32_t want, bool reserve, bool *short_out)
 }
 
 /* The same under an open window.  FTK_STATE: it is no more, or must end. */
-static ftk_status
+FTK_NOINLINE ftk_status
 prepare_under_window(kiln_txn *txn, uint32_t want, bool reserve)
 {
     bool is_short = true; /* and again when leaves that were returned meanwhile have used some */
@@ -397,6 +397,8 @@ pages_at_a_time(const kiln_txn *txn)
 
     if (part > limit)
         part = limit;
+    if (part > CACHE_RESERVE_KEPT && spill_pages(&txn->writer) == 0) /* it may be a small one */
+        part = CACHE_RESERVE_KEPT;
     if (part > PREPARE_PAGES_FEW + in_file) /* a small file would grow for them */
         part = PREPARE_PAGES_FEW + in_file;
     return part < PREPARE_PAGES ? (uint32_t)part : PREPARE_PAGES;

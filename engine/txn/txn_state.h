@@ -210,10 +210,10 @@ struct txn_early {
     bool counted;                          /* by early_enter */
 };
 
-/* One object serves readers and writers in turn: it is kept for the next transaction, with the
- * memory that it has. */
+/* An object is kept for the next transaction of its kind, with the memory that it has. */
 struct kiln_txn {
     kiln_db *db;
+    struct txn_place *place; /* NULL: all were held */
     struct cache_slot *slot;
     const struct cache_fast *fast;
     struct cache *cache;

@@ -45,13 +45,16 @@ window_move(struct window *window, enum window_state from, enum window_state to)
     return atomic_compare_exchange_strong(&window->state, &state, (uint32_t)to);
 }
 
-/* Only the caller may move it from there. */
-static void
+/* Only the caller may move it from there.  Only OPEN is an announcement, and needs a fence. */
+FTK_INLINE void
 window_must_move(struct window *window, enum window_state from, enum window_state to)
 {
-    bool moved = window_move(window, from, to);
-
-    FTK_ASSERT(moved);
+    FTK_ASSERT((moves[from] >> to & 1) != 0 && from != WINDOW_OPEN &&
+               atomic_load_explicit(&window->state, memory_order_relaxed) == (uint32_t)from);
+    if (to == WINDOW_OPEN)
+        atomic_store(&window->state, (uint32_t)to);
+    else
+        atomic_store_explicit(&window->state, (uint32_t)to, memory_order_release);
 }
 
 /* An open window is asked for its leaves; by anyone, without the mutex.  Its state then. */
@@ -167,14 +170,9 @@ window_release(kiln_db *db)
 static uint64_t
 pins_highest(kiln_db *db)
 {
-    uint64_t highest = 0, id;
-    uint32_t slots = 0;
+    uint32_t slots;
+    uint64_t highest = cache_slots_highest(db->cache, &slots), id;
 
-    for (struct cache_slot *slot = NULL; (slot = cache_slot_next(db->cache, slot)) != NULL;) {
-        id = atomic_load(&slot->snapshot);
-        highest = id > highest ? id : highest;
-        slots++;
-    }
     if (slots >= SLOTS_PER_TXN)
         atomic_store_explicit(&db->window.rest, slots / SLOTS_PER_TXN, memory_order_relaxed);
     id = atomic_load(&db->checkpoint_pin);
@@ -375,7 +373,7 @@ leaves_forget(struct window *window)
     window->unreadable = false;
     undo_clear(&window->undo);
     atomic_store_explicit(&window->reserved, 0, memory_order_relaxed);
-    atomic_store(&window->above, UINT64_MAX);
+    atomic_store_explicit(&window->above, UINT64_MAX, memory_order_release);
 }
 
 /* The mutex is held, or the window was never open. */
@@ -384,11 +382,10 @@ window_shut(struct window *window, enum window_state from)
 {
     leaves_forget(window);
     window->txn = NULL;
-    /* A reader may make OPEN ASKED at any time. */
-    if (!window_move(window, from, WINDOW_SHUT)) {
-        FTK_ASSERT(from == WINDOW_OPEN);
+    if (from != WINDOW_OPEN)
+        window_must_move(window, from, WINDOW_SHUT);
+    else if (!window_move(window, from, WINDOW_SHUT)) /* a reader may ask at any time */
         window_must_move(window, WINDOW_ASKED, WINDOW_SHUT);
-    }
 }
 
 static ftk_status
@@ -429,7 +426,7 @@ window_open(kiln_txn *txn)
         ftk_mutex_unlock(&window->mutex);
         return;
     }
-    atomic_store(&window->above, above);
+    atomic_store_explicit(&window->above, above, memory_order_release);
     window->leaves_max = pages < LEAVES_MAX ? (uint32_t)pages : LEAVES_MAX;
     memset(window->last_path, 0, sizeof(window->last_path));
     window->held = true;
@@ -697,7 +694,7 @@ window_settle_all(kiln_txn *reader)
 /* T is asked for its leaves and needs none of them returned itself: so it does not try again what
  * could not be read, which may take its time, and its call, which goes on, keeps the error that it
  * may have on its way out. */
-static void
+FTK_NOINLINE void
 some_return(kiln_txn *txn)
 {
     struct ftk_error before = *ftk_error_last();
@@ -773,10 +770,11 @@ window_commit_begin(kiln_txn *txn, bool *decided_out)
         return FTK_OK;
     if (window_state(window) == WINDOW_UNTRIED)
         return window_end(txn);
-    ftk_mutex_lock(&window->mutex);
-    if (window_move(window, WINDOW_OPEN, WINDOW_COMMITTING)) {
+    if (!window->held)
+        ftk_mutex_lock(&window->mutex);
+    window->held = window_move(window, WINDOW_OPEN, WINDOW_COMMITTING);
+    if (window->held) {
         FTK_DEBUG_ASSERT((check_held(txn->db), true));
-        window->held = true;
         return FTK_OK;
     }
     ftk_mutex_unlock(&window->mutex);
@@ -803,7 +801,7 @@ window_commit_end(kiln_txn *txn)
     FTK_ASSERT(db_published_id(txn->db) > window->base);
     for (uint32_t i = 0; i < window->leaf_count; i++)
         changes += window->leaves[i].tree == &txn->catalog ? 0 : window->leaves[i].changes;
-    atomic_fetch_add_explicit(&window->changes, changes, memory_order_relaxed);
+    db_count_add(&window->changes, changes);
     atomic_store_explicit(&window->rest_more, rest_more(window) * 7 / 8, memory_order_relaxed);
     window_shut(window, WINDOW_COMMITTING);
     FTK_DEBUG_ASSERT((check_held(txn->db), true));

@@ -43,7 +43,7 @@
  *    txn->writer.prepared.
  * 5. Commits with durability full do not open windows: a reader would wait for the device.
  *
- * The protocol of pins and windows (window.c, all of it; every load and store of it is seq_cst)
+ * The protocol of pins and windows (window.c, all of it; announcements and loads are seq_cst)
  *    The writer announces:   state = OPEN, then reads the pins (slots, then checkpoint_pin).
  *    A reader announces:     its slot = id of the published snapshot, then reads the state: OPEN
  *                            becomes ASKED; COMMITTING is waited for.  Then it looks whether its
@@ -103,7 +103,7 @@ typedef bool window_copy(kiln_txn *txn, const struct window_leaf *leaf, uint64_t
 
 struct window {
     struct ftk_mutex mutex;
-    _Atomic uint32_t state;     /* enum window_state; moved by window_move alone */
+    _Atomic uint32_t state;     /* enum window_state */
     _Atomic uint32_t waiting;   /* for the mutex, while leaves are returned */
     _Atomic uint32_t rest;      /* so many transactions do without: readers come often */
     _Atomic uint32_t rest_more; /* a reader that meets a window sets `rest` to this and REST_MIN */

@@ -293,6 +293,7 @@ a_row_changed_in_place_is_undone_for_a_reader_or_an_abort(void)
         scattered_key(0, key);
         OK(kiln_delete(txn, place.coll, key, sizeof(key)));
         REQUIRE_OK(coll_write_entries(txn));
+        txn_window_let(txn);
         CHECK_EQ(place.db->window.leaf_count, 2);
         if (reads)
             expect_count(engine_begin(place.db, KILN_READ), place.coll, KEYS);
