@@ -15,6 +15,7 @@
 
 #include "engine/arrow/arrow_out.h"
 #include "engine/arrow/arrow_reader_internal.h"
+#include "engine/arrow/arrow_reader_json.h"
 #include "ftk/cpus.h"
 #include "ftk/interrupt.h"
 #include "ftk/mem.h"
@@ -471,6 +472,13 @@ void
 arrow_reader_append(kiln_arrow_reader *reader)
 {
     reader->layout.has_records = true;
+}
+
+kiln_status
+arrow_reader_json(kiln_arrow_reader *reader, struct ftk_text name)
+{
+    FTK_ASSERT(!reader->is_bound);
+    return arrow__layout_json(&reader->layout, name);
 }
 
 void

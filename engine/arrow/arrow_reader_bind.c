@@ -65,6 +65,23 @@ out:
     return rc;
 }
 
+/* Exchange the schemas of JSON texts for that of a string.  A second call restores them. */
+static void
+json_types_swap(struct arrow_node *node, struct ArrowSchema *schema)
+{
+    const struct ArrowSchema former = *schema;
+
+    if (node->is_json) {
+        *schema = node->swapped.format != NULL
+                      ? node->swapped
+                      : (struct ArrowSchema){.format = "u", .name = former.name};
+        node->swapped = former;
+    }
+    for (size_t i = 0; i < node->child_count && !node->is_json; i++)
+        json_types_swap(&node->children[i],
+                        schema->dictionary != NULL ? schema->dictionary : schema->children[i]);
+}
+
 /* Store the Arrow types of the columns, for exports.  Those of earlier loads count only while the
  * container has records. */
 static ftk_status
@@ -114,7 +131,9 @@ arrow__bind(struct arrow_layout *layout, kiln_txn *txn, kiln_container container
             FTK_TRY(FTK_FAIL(FTK_INVALID, "field '%.64s' has a number, but no type", field->name));
         FTK_ASSERT(field->field != 0 || field->natural == 0);
     }
+    json_types_swap(&layout->root, &layout->schema);
     rc = types_remember(layout, txn, container, name);
+    json_types_swap(&layout->root, &layout->schema);
 out:
     return rc;
 }

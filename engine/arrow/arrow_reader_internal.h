@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "engine/records/codec/record.h"
+#include "ftk/text.h"
 #include "kiln_arrow.h"
 
 enum {
@@ -50,11 +51,13 @@ struct arrow_node {
     int32_t scale;  /* of a decimal */
     int64_t unit_ns;
     bool is_unsigned;
+    bool is_json;            /* it is stored as JSON text, or is a part of such a value */
     kiln_arrow_field *field; /* NULL for the root and for "$id" */
     const char *column, *name;
     size_t child_count;
     struct arrow_node *children;
     char type_name[40];
+    struct ArrowSchema swapped; /* see json_types_swap */
 };
 
 struct arrow_layout {
@@ -63,6 +66,7 @@ struct arrow_layout {
     struct arrow_node root;
     kiln_arrow_field *fields;
     size_t field_count, column_count;
+    kiln_arrow_field as_text, as_is; /* of the scalars in JSON text */
 };
 
 struct arrow_cell {
@@ -103,6 +107,8 @@ arrow__bit(const void *bitmap, int64_t at)
 
 /* Parse layout->schema.  The errors are those of kiln_arrow_open.  Release the layout after any. */
 ftk_status arrow__layout_build(struct arrow_layout *layout);
+/* See arrow_reader_json. */
+ftk_status arrow__layout_json(struct arrow_layout *layout, struct ftk_text name);
 void arrow__layout_release(struct arrow_layout *layout);
 /* Fail with a message that begins with the node's column and type. */
 ftk_status arrow__refuse(const struct arrow_node *node, ftk_status status, const char *format, ...)

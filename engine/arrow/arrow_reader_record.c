@@ -306,6 +306,91 @@ out:
     return rc;
 }
 
+static ftk_status
+item_write(kiln_item item, struct ftk_buffer *json)
+{
+    size_t size = 0;
+    ftk_status rc;
+
+    do {
+        char *text = (char *)ftk_buffer_reserve(json, size + 1);
+
+        FTK_TRY(ftk_buffer_status(json));
+        rc = kiln_item_to_json(&item, text, json->capacity - json->size, &size);
+    } while (rc == FTK_TRUNCATED);
+    json->size += rc == FTK_OK ? size : 0;
+out:
+    return rc;
+}
+
+static ftk_status
+scalar_write(const struct arrow_cell *cell, struct ftk_buffer *json)
+{
+    const kiln_type type = cell->node->type;
+    char text[ARROW_TEXT_BYTES];
+    kiln_datum value;
+    ftk_status rc;
+
+    FTK_TRY(arrow__scalar(cell, text, &value));
+    FTK_ASSERT(value.type == KILN_DOUBLE || value.type == KILN_TEXT || value.type == KILN_BYTES);
+    if (value.type == KILN_DOUBLE)
+        rc = item_write((kiln_item){.type = KILN_DOUBLE, .real = value.real}, json);
+    else if (type == KILN_INT || type == KILN_DOUBLE || type == KILN_BOOL)
+        ftk_buffer_add(json, value.data, value.size);
+    else
+        rc = item_write((kiln_item){.type = value.type, .data = {value.data, value.size}}, json);
+out:
+    return rc;
+}
+
+static ftk_status
+cell_write(struct arrow_cell cell, struct ftk_buffer *json)
+{
+    ftk_status rc;
+
+    FTK_TRY(
+        appended(cell.node, json->size > RECORD_BYTES_MAX ? FTK_TOOBIG : ftk_buffer_status(json)));
+    FTK_TRY(cell_decode(&cell));
+    if (is_null(&cell) || cell.node->kind < ARROW_IN_STRUCT) {
+        rc = is_null(&cell) ? item_write((kiln_item){0}, json) : scalar_write(&cell, json);
+        goto out;
+    }
+    const bool is_struct = cell.node->kind == ARROW_IN_STRUCT;
+    int64_t start = 0, end = (int64_t)cell.node->child_count;
+
+    if (!is_struct)
+        FTK_TRY(list_range(&cell, &start, &end));
+    ftk_buffer_u8(json, is_struct ? '{' : '[');
+    for (int64_t i = start; i < end; i++) {
+        const struct arrow_cell child =
+            is_struct ? child_cell(&cell, (size_t)i, cell.at) : child_cell(&cell, 0, i);
+        const char *key = child.node->name;
+
+        ftk_buffer_add(json, ",", i > start);
+        if (is_struct)
+            FTK_TRY(item_write((kiln_item){.type = KILN_TEXT, .data = {key, strlen(key)}}, json));
+        ftk_buffer_add(json, ":", is_struct);
+        FTK_TRY(cell_write(child, json));
+    }
+    ftk_buffer_u8(json, is_struct ? '}' : ']');
+    rc = ftk_buffer_status(json);
+out:
+    return rc;
+}
+
+FTK_NOINLINE ftk_status
+json_text_append(const struct arrow_cell *cell, struct arrow_target *target)
+{
+    struct ftk_buffer json = {0};
+    ftk_status rc = cell_write(*cell, &json);
+
+    if (rc == FTK_OK)
+        rc = appended(cell->node, kiln_record_text(target->record, cell->node->field->field,
+                                                   (const char *)json.bytes, json.size));
+    ftk_buffer_release(&json);
+    return rc;
+}
+
 /* The cell is decoded, and not null. */
 static ftk_status
 value_append(const struct arrow_cell *cell, struct arrow_target *target)
@@ -313,6 +398,8 @@ value_append(const struct arrow_cell *cell, struct arrow_target *target)
     FTK_ASSERT(cell->node->kind != ARROW_IN_NULL && cell->node->kind < ARROW_IN_DICTIONARY);
     if (cell->node->kind < ARROW_IN_STRUCT)
         return scalar_append(cell, target);
+    if (cell->node->is_json)
+        return json_text_append(cell, target);
     if (cell->node->kind == ARROW_IN_STRUCT)
         return struct_append(cell, target);
     return list_append(cell, false, target);

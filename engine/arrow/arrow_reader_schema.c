@@ -350,16 +350,17 @@ field_assign(struct arrow_layout *layout, struct arrow_node *node, bool is_colum
         *field = (kiln_arrow_field){.name = node->name, .is_column = is_column};
         layout->field_count++;
     }
-    if (node->type != 0)
-        field->natural =
-            field->natural == 0 || field->natural == node->type ? node->type : KILN_ANY;
+    const kiln_type type = node->is_json ? KILN_TEXT : node->type;
+
+    if (type != 0)
+        field->natural = field->natural == 0 || field->natural == type ? type : KILN_ANY;
     for (;; node = &node->children[node->child_count - 1]) {
         const bool is_encoding = node->kind >= ARROW_IN_DICTIONARY;
 
         node->field = field;
         if (field->arrow_type == NULL && !is_encoding)
             field->arrow_type = node->type_name;
-        if (node->kind <= ARROW_IN_STRUCT)
+        if (node->kind <= ARROW_IN_STRUCT || (node->is_json && !is_encoding))
             break;
         field->is_repeated |= !is_encoding;
     }
@@ -383,7 +384,7 @@ members_assign(struct arrow_layout *layout, struct arrow_node *node)
 {
     ftk_status rc = FTK_OK;
 
-    for (size_t i = 0; i < node->child_count; i++) {
+    for (size_t i = 0; i < node->child_count && !node->is_json; i++) {
         if (node->kind == ARROW_IN_STRUCT)
             FTK_TRY(repetition_check(node, i));
         if (node->kind == ARROW_IN_STRUCT && node != &layout->root)
@@ -394,14 +395,13 @@ out:
     return rc;
 }
 
-ftk_status
-arrow__layout_build(struct arrow_layout *layout)
+static ftk_status
+fields_assign(struct arrow_layout *layout)
 {
     struct arrow_node *root = &layout->root;
     ftk_status rc;
 
-    FTK_TRY(node_build(root, &layout->schema, (struct nesting){0}));
-    FTK_TRY(FTK_NEW_ARRAY(&layout->fields, names_count(root) + 1));
+    layout->field_count = 0;
     for (size_t i = 0; i < root->child_count; i++) {
         struct arrow_node *column = &root->children[i];
         const bool is_id = strcmp(column->name, "$id") == 0;
@@ -418,6 +418,45 @@ arrow__layout_build(struct arrow_layout *layout)
     rc = members_assign(layout, root);
 out:
     return rc;
+}
+
+ftk_status
+arrow__layout_build(struct arrow_layout *layout)
+{
+    ftk_status rc;
+
+    FTK_TRY(node_build(&layout->root, &layout->schema, (struct nesting){0}));
+    FTK_TRY(FTK_NEW_ARRAY(&layout->fields, names_count(&layout->root) + 1));
+    rc = fields_assign(layout);
+out:
+    return rc;
+}
+
+/* A scalar is read as text where that keeps more digits, as of a decimal or of nanoseconds. */
+static void
+json_mark(struct arrow_layout *layout, struct arrow_node *parent, struct ftk_text name)
+{
+    for (size_t i = 0; i < parent->child_count; i++) {
+        struct arrow_node *node = &parent->children[i];
+
+        node->is_json |=
+            parent->is_json || (node->kind >= ARROW_IN_STRUCT && strlen(node->name) == name.size &&
+                                strncasecmp(node->name, name.bytes, name.size) == 0);
+        if (node->is_json)
+            node->field = node->kind == ARROW_IN_FLOAT || node->type == KILN_BYTES
+                              ? &layout->as_is
+                              : &layout->as_text;
+        json_mark(layout, node, name);
+    }
+}
+
+ftk_status
+arrow__layout_json(struct arrow_layout *layout, struct ftk_text name)
+{
+    layout->as_text = (kiln_arrow_field){.type = KILN_TEXT, .is_declared = true};
+    layout->as_is = (kiln_arrow_field){.type = KILN_ANY};
+    json_mark(layout, &layout->root, name);
+    return fields_assign(layout);
 }
 
 void

@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "engine/arrow/arrow_out.h"
+#include "engine/arrow/arrow_reader_json.h"
 #include "ftk/json.h"
 #include "ftk/mem.h"
 #include "kiln_arrow.h"
@@ -189,6 +190,18 @@ stream_release(struct ArrowArrayStream *stream)
     stream->release = NULL;
 }
 
+static bool
+name_is(struct ftk_text text, const char *name)
+{
+    return strlen(name) == text.size && strncasecmp(text.bytes, name, text.size) == 0;
+}
+
+static ftk_status
+json_declare(void *converter, struct ftk_text name, struct ftk_text type_name)
+{
+    return name_is(type_name, "json") ? (ftk_status)arrow_reader_json(converter, name) : FTK_OK;
+}
+
 /* The new converter has the fields of the one before it, if that was bound. */
 static ftk_status
 converter_open(struct reader *reader)
@@ -202,11 +215,12 @@ converter_open(struct reader *reader)
         .flags = KILN_ARROW_PREFETCH};
     kiln_arrow_reader *converter;
     kiln_arrow_field *fields;
-    const ftk_status rc = kiln_arrow_open(&input, &converter);
+    ftk_status rc = kiln_arrow_open(&input, &converter);
 
     FTK_ASSERT(!reader->has_requested);
     if (rc != FTK_OK)
         return rc;
+    rc = input__types_each(reader->options.types, json_declare, converter);
     fields = kiln_arrow_fields(converter, &reader->field_count);
     for (size_t i = 0; reader->is_bound && i < reader->field_count; i++) {
         fields[i].field = reader->fields[i].field;
@@ -218,7 +232,7 @@ converter_open(struct reader *reader)
     reader->converter = converter;
     reader->fields = fields;
     reader->is_bound = false;
-    return FTK_OK;
+    return rc;
 }
 
 /* ---- types ----------------------------------------------------------------------------------- */
@@ -229,18 +243,13 @@ struct declaration {
     kiln_type type, default_type;
 };
 
-static bool
-name_is(struct ftk_text text, const char *name)
-{
-    return strlen(name) == text.size && strncasecmp(text.bytes, name, text.size) == 0;
-}
-
 static ftk_status
 declaration_match(void *context, struct ftk_text name, struct ftk_text type_name)
 {
     struct declaration *declaration = context;
     const struct reader *reader = declaration->reader;
-    const kiln_type type = utils_type_find(type_name.bytes, type_name.size);
+    const kiln_type type =
+        name_is(type_name, "json") ? KILN_TEXT : utils_type_find(type_name.bytes, type_name.size);
     bool exists = name_is(name, "*");
     char shown[INPUT_SHOWN_MAX];
 
@@ -251,9 +260,10 @@ declaration_match(void *context, struct ftk_text name, struct ftk_text type_name
     for (size_t i = 0; i < reader->field_count && !exists; i++)
         exists = name_is(name, reader->fields[i].name);
     if (exists && type == 0)
-        return FTK_FAIL(FTK_INVALID,
-                        "\"%s\" is not text, int, double, bool, bytes, datetime, group or any",
-                        input__show(shown, type_name));
+        return FTK_FAIL(
+            FTK_INVALID,
+            "\"%s\" is not text, int, double, bool, bytes, datetime, group, any or json",
+            input__show(shown, type_name));
     if (!exists && !reader->options.several && !reader->options.has_folders)
         return FTK_FAIL(FTK_INVALID, "there is no column \"%s\"", input__show(shown, name));
     return FTK_OK;

@@ -233,6 +233,29 @@ serial_read(double days, int64_t *microseconds_out)
     return true;
 }
 
+/* A date-time with more than six decimals, to the nearest microsecond. */
+FTK_NOINLINE bool
+rounded_read(struct ftk_text value, enum ftk_date_order order, int64_t *microseconds_out)
+{
+    char text[128];
+    size_t run = 0; /* a decimal mark and the digits after it */
+    bool carries = false;
+
+    if (value.size > sizeof(text))
+        return false;
+    for (size_t i = 0; i < value.size; i++) {
+        const char c = value.bytes[i];
+
+        run = run > 0 && is_digit(c) ? run + 1 : c == '.' || c == ',';
+        carries |= run == 8 && c >= '5';
+        text[i] = (char)(run >= 8 ? '0' : c);
+    }
+    if (!ftk_datetime_parse(text, value.size, order, microseconds_out))
+        return false;
+    *microseconds_out += carries;
+    return true;
+}
+
 /* A bare integer counts microseconds only where no other unit is plausible: it is more than a year
  * from 1970, which rules out serial numbers, Unix seconds and Unix milliseconds. */
 static bool
@@ -250,7 +273,8 @@ date_read(const struct input_dates *dates, const struct input_field *field, stru
         return ftk_decimal_to_int(&number, dates->unit_digits - 1, microseconds_out) &&
                *microseconds_out >= YEAR_0 && *microseconds_out < YEAR_10000;
     }
-    if (ftk_datetime_parse(value.bytes, value.size, field->order, microseconds_out))
+    if (ftk_datetime_parse(value.bytes, value.size, field->order, microseconds_out) ||
+        (field->declared && rounded_read(value, field->order, microseconds_out)))
         return true;
     return dates->pattern == NULL && ftk_decimal_scan(value, FTK_DECIMAL_PLAIN, &number) &&
            number.whole && ftk_decimal_to_int(&number, 0, microseconds_out) &&
@@ -417,6 +441,8 @@ misfit_reason(const struct utils_input *input, const struct input_field *field,
     if (field->type == KILN_DATETIME) {
         if (input->options.date_format != NULL)
             return "is not a date-time in this --date-format";
+        if (rounded_read(value, field->order, &time))
+            return "would lose its nanoseconds; --type NAME:datetime rounds them";
         if (numeric)
             return "is not a date-time without a unit: --date-format excel, unix, unix-ms "
                    "or unix-us";

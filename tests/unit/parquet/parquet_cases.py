@@ -160,6 +160,15 @@ class Reading(Case):
         load("a.parquet", "--type", "code:text")
         self.assertEqual(stored(), [{"code": "7", "size": 1.0}, {"code": "8", "size": 2.5}])
 
+    def test_lists_and_structs_as_json(self):
+        inner = {"a": 2**60, "b": ['"', None], "c": decimal.Decimal("1.50"), "d": 0.5, "e": True}
+        pq.write_table(pa.table({"s": [inner], "l": [[]], "o": [{"m": [1, 2]}], "n": [1]}), "a")
+        load("a", "--type", "s:json,L:json,m:json,n:json")
+        rows = [{"s": r'{"a":1152921504606846976,"b":["\"",null],"c":1.50,"d":0.5,"e":true}',
+                 "l": "[]", "o": {"m": "[1,2]"}, "n": "1"}]
+        self.assertEqual(stored(), rows)
+        self.assertEqual(dumped().to_pylist(), rows)
+
     def test_a_declared_type_reads_strings_and_rounds_durations(self):
         pq.write_table(pa.table({"k": ["1"], "span": pa.array([1500], pa.duration("ns"))}), "a")
         self.assertIn("--type NAME:int", refused("a"))
