@@ -17,6 +17,7 @@ enum { ORIGIN_SHIFT = 16, ORIGIN_MASK = 15, FLAGS_SHIFT = 20 };
 struct entry {
     struct input_column column; /* without its name */
     uint32_t file;              /* the last that has had it */
+    uint32_t key; /* the index of a later key of JSON that differs only in case, or 0 */
 };
 
 struct input_columns {
@@ -36,16 +37,27 @@ entry_at(const struct input_columns *columns, uint32_t index)
     return (struct entry *)(void *)columns->entries.bytes + index;
 }
 
+/* A key of JSON cannot change its case, so a tabular column takes the key's name. */
+static struct entry *
+entry_follow(const struct input_columns *columns, uint32_t index)
+{
+    struct entry *entry = entry_at(columns, index);
+
+    return entry->key != 0 && (entry->column.flags & INPUT_COLUMN_KEY) == 0
+               ? entry_at(columns, entry->key)
+               : entry;
+}
+
 static struct entry *
 entry_find(const struct input_columns *columns, const char *name, bool any_case)
 {
     uint32_t index;
 
     if (columns != NULL && load_names_find(&columns->names, name, &index))
-        return entry_at(columns, index);
+        return any_case ? entry_follow(columns, index) : entry_at(columns, index);
     if (columns == NULL || !any_case || !load_names_find(&columns->folded, name, &index))
         return NULL;
-    return entry_at(columns, ((const uint32_t *)(void *)columns->indexes.bytes)[index]);
+    return entry_follow(columns, ((const uint32_t *)(void *)columns->indexes.bytes)[index]);
 }
 
 ftk_status
@@ -145,6 +157,24 @@ input_columns_file_begin(struct input_columns *columns)
     columns->file++;
 }
 
+/* Let a new key stand for the tabular column of an earlier file, if there is one. */
+static void
+key_link(struct input_columns *columns, const char *name, struct entry *key)
+{
+    uint32_t folded = 0;
+
+    (void)load_names_find(&columns->folded, name, &folded); /* the key itself is there */
+    struct entry *first =
+        entry_at(columns, ((const uint32_t *)(void *)columns->indexes.bytes)[folded]);
+
+    if (first->key != 0 || first->file == columns->file ||
+        (first->column.flags & (INPUT_COLUMN_TABULAR | INPUT_COLUMN_KEY)) != INPUT_COLUMN_TABULAR)
+        return;
+    FTK_ASSERT(first < key);
+    first->key = (uint32_t)(key - entry_at(columns, 0));
+    key->column = first->column;
+}
+
 /* Within one file, names in another case are other columns. */
 ftk_status
 input_columns_add(struct input_columns *columns, const struct input_column *column)
@@ -156,8 +186,11 @@ input_columns_add(struct input_columns *columns, const struct input_column *colu
     if (entry == NULL && (column->flags & INPUT_COLUMN_TABULAR) != 0 &&
         (entry = entry_find(columns, column->name, true)) != NULL && entry->file == columns->file)
         entry = NULL;
-    if (entry == NULL)
+    if (entry == NULL) {
         FTK_TRY(entry_add(columns, column->name, &entry));
+        if ((column->flags & INPUT_COLUMN_KEY) != 0)
+            key_link(columns, column->name, entry);
+    }
     entry->file = columns->file;
     merged = &entry->column;
     if (merged->declared && column->declared &&
@@ -168,6 +201,8 @@ input_columns_add(struct input_columns *columns, const struct input_column *colu
                          column->name, utils_type_name(input_column_type(column)),
                          utils_type_name(input_column_type(merged))));
     input_column_merge(merged, *column);
+    if (entry->key != 0 && (merged->flags & INPUT_COLUMN_KEY) == 0)
+        input_column_merge(&entry_at(columns, entry->key)->column, *column);
 out:
     return rc;
 }
@@ -178,6 +213,16 @@ input_columns_find(const struct input_columns *columns, const char *name, bool a
     const struct entry *entry = entry_find(columns, name, any_case);
 
     return entry != NULL ? &entry->column : NULL;
+}
+
+const char *
+input_columns_key(const struct input_columns *columns, const char *name)
+{
+    const struct entry *entry = entry_find(columns, name, true);
+
+    if (entry == NULL || (entry->column.flags & INPUT_COLUMN_KEY) == 0)
+        return name;
+    return load_names_at(&columns->names, (uint32_t)(entry - entry_at(columns, 0)));
 }
 
 bool

@@ -68,6 +68,8 @@ ftk_status input_columns_add(struct input_columns *columns, const struct input_c
  * addition, and has no name.  NULL: there is none, or `columns` is NULL. */
 const struct input_column *input_columns_find(const struct input_columns *columns, const char *name,
                                               bool any_case);
+/* The key of JSON that a tabular column of this name is merged with, or else `name`. */
+const char *input_columns_key(const struct input_columns *columns, const char *name);
 /* Whether rows have this name at their top level, in any case. */
 bool input_columns_have(const struct input_columns *columns, const char *name);
 /* The narrowest type that holds the column, or else KILN_ANY. */

@@ -17,6 +17,7 @@ struct fit {
     kiln_txn *txn;
     bool has_lists;        /* no member of the cluster is too old for them */
     bool has_any;          /* nor for the type any */
+    bool is_listed;        /* the container has no column that its list lacks */
     bool defers;           /* conversions wait for the end of the call, and then share one scan */
     struct load_names own; /* of the file's columns, as they are written */
     struct load_names stored; /* of the container's columns, in any case */
@@ -80,9 +81,24 @@ names_take(struct fit *fit, const struct input_column *columns, size_t count)
         FTK_TRY(load_names_add(&fit->own, columns[i].name, &(uint32_t){0}));
     FTK_TRY(fit->target->is_table ? kiln_field_each(fit->txn, local_note, fit)
                                   : kiln_columns_each(fit->txn, fit->target->container, &visitor));
+    fit->is_listed = visitor.is_stored || fit->target->is_empty;
     rc = ftk_buffer_status(&fit->fields);
 out:
     return rc;
+}
+
+/* A new tabular column takes the case that a JSON file of the same load has. */
+static ftk_status
+name_respell(struct fit *fit, struct input_column *column)
+{
+    const char *key = input_columns_key(fit->target->merged, column->name);
+    uint32_t index;
+
+    if ((column->flags & INPUT_COLUMN_TABULAR) == 0 || load_names_find(&fit->own, key, &index) ||
+        load_names_find(&fit->stored, key, &index))
+        return FTK_OK;
+    column->name = key;
+    return load_names_add(&fit->own, key, &index); /* invariant 3 */
 }
 
 static ftk_status
@@ -108,6 +124,29 @@ is_given(const struct load_target *target, kiln_field field)
         if (memcmp(target->given.bytes + at, &field, sizeof(field)) == 0)
             return true;
     return false;
+}
+
+/* In the other order of the loads, a tabular column would have joined the key.  Now the key would
+ * be a second column, because a document keeps its keys. */
+static ftk_status
+key_check(const struct fit *fit, const struct choice *key, kiln_field field)
+{
+    const struct load_target *target = fit->target;
+    struct choice other = {0};
+    uint8_t flags = 0;
+    ftk_status rc;
+
+    FTK_TRY(choice_describe(fit, &other, field));
+    if (target->flags_recall != NULL)
+        FTK_TRY(target->flags_recall(target->context, other.field.name, &flags));
+    if ((flags & (INPUT_COLUMN_TABULAR | INPUT_COLUMN_KEY)) == INPUT_COLUMN_TABULAR)
+        rc = FTK_FAIL(
+            FTK_INVALID,
+            "the key differs from the column '%.40s' only in case; spell it so, or load all files "
+            "together into a new container; --type '%s:any' adds a second column",
+            other.field.name, key->own->name);
+out:
+    return rc;
 }
 
 /* A name matches a column in another case, unless another name of the file does.  The keys of JSON
@@ -136,6 +175,8 @@ field_find(struct fit *fit, struct choice *choice)
 
     if (matches)
         rc = choice_describe(fit, choice, field);
+    else if (!target->is_table && !own->declared && (own->flags & INPUT_COLUMN_KEY) != 0)
+        FTK_TRY(key_check(fit, choice, field));
     if (!target->is_table && (matches || (own->flags & INPUT_COLUMN_KEY) != 0))
         ftk_buffer_printf(
             &target->notes,
@@ -311,6 +352,25 @@ out:
     return rc == FTK_EXISTS ? FTK_OK : rc;
 }
 
+/* The same for a column without values.  A program may still write the shared field's type, which
+ * widens the column.  On partitions only a load widens one, so there it starts as any. */
+static ftk_status
+blank_separate(const struct fit *fit, struct choice *choice)
+{
+    const bool is_partitioned = fit->target->is_partitioned;
+    ftk_status rc;
+
+    FTK_ASSERT(!has_values(&choice->all) && !is_own(choice));
+    if (!fit->has_lists || !fit->is_listed || (choice->column.flags & KILN_COLUMN_DECLARED) != 0 ||
+        (choice->own->borrows & INPUT_HOLDS(choice->column.type)) != 0)
+        return FTK_OK;
+    if (is_partitioned)
+        choice->wanted = KILN_ANY;
+    rc = is_partitioned && !is_narrow(choice) ? field_define(fit, choice)
+                                              : type_set(fit, choice, choice->wanted);
+    return rc == FTK_EXISTS || rc == FTK_CONSTRAINT ? FTK_OK : rc;
+}
+
 /* ---- types ----------------------------------------------------------------------------------- */
 
 static ftk_status
@@ -365,6 +425,35 @@ is_convertible(const struct fit *fit, const kiln_column_info *stored, kiln_type 
     return stored->type == KILN_INT ? wider != KILN_DATETIME : origin_doubt(stored->origin) == 0;
 }
 
+/* In a column of type any, SQL compares a date-time as the text 2025-01-31 00:00:00.  A word in a
+ * CSV file must not change which rows a date finds. */
+static ftk_status
+any_convert(const struct fit *fit, struct choice *choice)
+{
+    const struct input_column *own = choice->own;
+    const bool is_tabular = (own->flags & INPUT_COLUMN_TABULAR) != 0;
+    const bool has_times =
+        choice->column.type == KILN_DATETIME && choice->column.origin != KILN_ORIGIN_LITERAL;
+    const char *name = choice->field.name;
+
+    if (has_times && is_tabular && own->excluded != 0 && fit->has_lists)
+        return FTK_FAIL(
+            FTK_INVALID,
+            "the column has date-times, and now gets other cells; use --null, or --type '%s:text' or :any, "
+            "after which a date must be written as 2025-01-31 00:00:00",
+            name);
+    if ((is_tabular || has_times) && (own->flags & INPUT_COLUMN_LATE) == 0)
+        ftk_buffer_printf(
+            &fit->target->notes,
+            "note: '%s' was of type %s, and is widened to any; each value keeps its own type%s\n",
+            name, utils_type_name(choice->column.type),
+            has_times ? ", and SQL compares a date-time as the text 2025-01-31 00:00:00"
+            : choice->column.type == KILN_BYTES || choice->column.type == KILN_GROUP
+                ? ""
+                : ", until a load with --type NAME:text converts them");
+    return type_convert(fit, choice, KILN_ANY);
+}
+
 /* Give the column the type that one load would give the stored values and the new ones. */
 static ftk_status
 type_widen(const struct fit *fit, struct choice *choice)
@@ -401,12 +490,7 @@ type_widen(const struct fit *fit, struct choice *choice)
         return rc;
     if ((own->flags & INPUT_COLUMN_WIDENS) != 0)
         return FTK_OK;
-    if ((own->flags & INPUT_COLUMN_TABULAR) != 0 && !is_late)
-        ftk_buffer_printf(&fit->target->notes,
-                          "note: '%s' was of type %s, and is widened to any; each value keeps its "
-                          "own type\n",
-                          choice->field.name, utils_type_name(stored));
-    return type_convert(fit, choice, KILN_ANY);
+    return any_convert(fit, choice);
 }
 
 /* Cells may be a program's bytes, groups or microseconds, which inference does not recognize. */
@@ -419,6 +503,22 @@ is_adopted(const struct choice *choice)
                            (choice->column.origin == KILN_ORIGIN_TYPED || own->has_date_format);
 
     return ((is_hidden ? own->adopts : own->borrows) & INPUT_HOLDS(type)) != 0;
+}
+
+static void
+adoption_note(const struct fit *fit, const struct choice *choice)
+{
+    const struct input_column *own = choice->own;
+    const kiln_type type = choice->column.type;
+
+    if ((own->flags & INPUT_COLUMN_TABULAR) != 0 && own->borrows == 0 &&
+        (own->holds & INPUT_HOLDS(type)) == 0 &&
+        (type == KILN_BYTES || (type == KILN_DATETIME && !own->has_date_format)))
+        ftk_buffer_printf(
+            &fit->target->notes,
+            "note: '%s' is of type %s, so its cells are read as %s; to prevent that, load with --type '%s:any'\n",
+            choice->field.name, utils_type_name(type),
+            type == KILN_BYTES ? "hexadecimal" : "microseconds since 1970", own->name);
 }
 
 /* The container has the field, or must take it. */
@@ -437,6 +537,9 @@ type_fit(const struct fit *fit, struct choice *choice)
         return type_declare(fit, choice);
     if ((choice->column.flags & KILN_COLUMN_DECLARED) != 0 || !target->creates || !fit->has_any)
         return FTK_OK;
+    if (is_placeholder(&choice->column) && stored != KILN_ANY && !target->is_empty &&
+        target->is_filled != NULL && target->is_filled(target->context, choice->field.name))
+        choice->column.origin = KILN_ORIGIN_TYPED;
     if (fit->has_lists && !is_late && (is_narrow(choice) || stored != KILN_ANY) &&
         (is_placeholder(&choice->column) ||
          (target->is_empty && is_own(choice) && !choice->is_preferred &&
@@ -445,9 +548,10 @@ type_fit(const struct fit *fit, struct choice *choice)
         return rc;
     if (is_placeholder(&choice->column)) /* a program has written values since */
         choice->column.origin = KILN_ORIGIN_TYPED;
-    if (stored == KILN_ANY || (!is_late && is_adopted(choice)))
-        return FTK_OK;
-    return type_widen(fit, choice);
+    if (stored != KILN_ANY && (is_late || !is_adopted(choice)))
+        return type_widen(fit, choice);
+    adoption_note(fit, choice);
+    return FTK_OK;
 }
 
 /* ---- columns --------------------------------------------------------------------------------- */
@@ -472,6 +576,9 @@ choice_begin(const struct fit *fit, const struct input_column *own, struct choic
     choice->wanted = choice->is_preferred ? own->preferred : input_column_type(all);
     if (choice->wanted == KILN_ANY && !fit->has_any && !all->declared)
         choice->wanted = KILN_TEXT;
+    /* Documents may yet give a key that is always null any type, in every container. */
+    if (!has_values(all) && (own->flags & INPUT_COLUMN_KEY) != 0 && fit->has_lists)
+        choice->wanted = KILN_ANY;
 }
 
 /* A column that lacks a field gets one, unless it is not needed. */
@@ -485,9 +592,6 @@ missing_fit(const struct fit *fit, struct choice *choice)
         return FTK_OK;
     if (!has_values(own) && (fit->target->is_table || (!is_tabular && !fit->target->creates)))
         return FTK_OK;
-    /* Documents may yet give a key that is always null any type, in every container. */
-    if (!has_values(&choice->all) && (own->flags & INPUT_COLUMN_KEY) != 0 && fit->has_lists)
-        choice->wanted = KILN_ANY;
     if (fit->target->creates)
         return field_define(fit, choice);
     return FTK_FAIL(FTK_NOTFOUND, "there is no field '%s'; --create defines what is missing",
@@ -538,9 +642,9 @@ column_fit(struct fit *fit, const struct input_column *own, struct input_binding
         choice.column.field = 0;
     if (choice.column.field == 0)
         FTK_TRY(missing_fit(fit, &choice));
-    else if (needs_type && !is_own(&choice) && target->creates &&
-             choice.column.type != choice.wanted && (own->flags & INPUT_COLUMN_LATE) == 0)
-        FTK_TRY(field_separate(fit, &choice));
+    else if (!is_own(&choice) && target->creates && choice.column.type != choice.wanted &&
+             (own->flags & INPUT_COLUMN_LATE) == 0)
+        FTK_TRY((needs_type ? field_separate : blank_separate)(fit, &choice));
     if (choice.column.field == 0)
         goto out;
     const kiln_type before = choice.column.type;
@@ -579,8 +683,12 @@ fit_attempt(struct load_target *target, struct fit fit, const struct input_colum
     ftk_status rc;
 
     FTK_TRY(names_take(&fit, columns, count));
-    for (*failed_out = 0; *failed_out < count; ++*failed_out)
-        FTK_TRY(column_fit(&fit, &columns[*failed_out], &bindings[*failed_out]));
+    for (*failed_out = 0; *failed_out < count; ++*failed_out) {
+        struct input_column own = columns[*failed_out];
+
+        FTK_TRY(name_respell(&fit, &own));
+        FTK_TRY(column_fit(&fit, &own, &bindings[*failed_out]));
+    }
     target->fits++;
     fit.set.failed |= target->listed.failed || target->given.failed || target->notes.failed;
     FTK_TRY(ftk_buffer_status(&fit.set));

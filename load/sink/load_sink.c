@@ -195,6 +195,7 @@ load_sink_start(struct load_sink *sink, bool creates)
     target->is_empty = count == 0;
     target->is_partitioned = sink->stores_early;
     target->context = sink;
+    target->is_filled = sink->ops != NULL && sink->client != NULL ? sink__is_filled : NULL;
     if ((rc = kiln_coll_open(sink->txn, SINK_DECLARATIONS, 0, &coll)) == FTK_OK)
         rc = kiln_get(sink->txn, coll, sink->name, strlen(sink->name), &declaration);
     if (rc != FTK_NOTFOUND) {

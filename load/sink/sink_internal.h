@@ -44,6 +44,8 @@ ftk_status sink__changes_take(struct sink_known *known, struct load_sink *sink,
 
 /* The error of a declared conversion while a node is too old for lists. */
 ftk_status sink__conversion_refuse(const char *name);
+/* load_target.is_filled */
+bool sink__is_filled(void *sink, const char *name);
 
 /* Read a key of the database.  `value` may hold the key.  errors: FTK_NOTFOUND. */
 ftk_status sink__key_fetch(const struct load_sink *sink, const char *collection,

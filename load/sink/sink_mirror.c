@@ -135,6 +135,42 @@ sink__conversion_refuse(const char *name)
         name);
 }
 
+static void
+identifier_add(struct ftk_buffer *text, const char *before, const char *name)
+{
+    ftk_buffer_printf(text, "%s`", before);
+    for (; *name != 0; name++)
+        ftk_buffer_add(text, (char[]){*name, *name}, 1 + (*name == '`'));
+    ftk_buffer_u8(text, '`');
+}
+
+/* After an error the column counts as empty.  That is safe, because the database checks each value
+ * that it converts. */
+bool
+sink__is_filled(void *context, const char *name)
+{
+    const struct load_sink *sink = context;
+    struct ftk_buffer text = {0};
+    const kiln_reply *rows = NULL;
+    kiln_reply *reply = NULL;
+
+    identifier_add(&text, "SELECT 1 FROM ", sink->name);
+    identifier_add(&text, " WHERE ", name);
+    identifier_add(&text, " IS NOT NULL AND length(", name);
+    ftk_buffer_printf(&text, ") > 0 LIMIT 1");
+    ftk_buffer_u8(&text, 0);
+    if (!text.failed &&
+        kiln_client_sql(sink->client, (const char *)text.bytes, NULL, 0, &sink->call, &reply) ==
+            KILN_OK &&
+        load_array_check(reply, 1) == FTK_OK)
+        rows = client_reply_find(reply->elements, "rows");
+    const bool is_filled = rows != NULL && rows->count > 0;
+
+    kiln_client_reply_free(reply);
+    ftk_buffer_release(&text);
+    return is_filled;
+}
+
 /* ---- Arrow types ----------------------------------------------------------------------------- */
 
 ftk_status

@@ -278,6 +278,16 @@ exact_convert(struct parser *parser, const struct input_field *field, struct ftk
            input__convert(chunk->input, &own, text, &chunk->scratch, item_out);
 }
 
+/* A column of integers that has become one of doubles returns its integers as they are. */
+static inline bool
+is_kept_integer(const struct input_field *field, struct ftk_text text)
+{
+    struct ftk_decimal number;
+
+    return FTK_UNLIKELY(field->base == KILN_INT) && field->type == KILN_DOUBLE &&
+           ftk_decimal_scan(text, FTK_DECIMAL_PLAIN, &number) && number.whole;
+}
+
 static ftk_status
 exact_append(struct parser *parser, uint32_t index, struct ftk_text text, bool string)
 {
@@ -291,7 +301,8 @@ exact_append(struct parser *parser, uint32_t index, struct ftk_text text, bool s
         literal = true;
     } else if (exact_convert(parser, field, text, string, &item)) {
         FTK_TRY(utils_value_append(parser->chunk->record, field->field, &item));
-        literal = string ? item.type == KILN_DATETIME : ftk_json_number_needs_literal(text);
+        literal = string ? item.type == KILN_DATETIME
+                         : ftk_json_number_needs_literal(text) || is_kept_integer(field, text);
     } else if (field->type == KILN_ANY) {
         FTK_TRY(at_key(parser, utils_error_at(FTK_INVALID, "field '%.40s'",
                                               input__field_name(&parser->chunk->fields, field))));

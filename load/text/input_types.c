@@ -453,6 +453,8 @@ field_bind(const struct utils_input *input, struct input_field *field,
             (binding->base == KILN_ANY || input->sampled || !has_values(field)))
             field->base = KILN_INT;
     }
+    if (!field->column && !field->late && field->type == KILN_DOUBLE)
+        field->base = binding->base;
     field->text_cells =
         field->type == KILN_ANY && binding->is_local && input->target->is_table && !field->declared;
     field->json &= field->type == KILN_TEXT;

@@ -75,11 +75,6 @@ for db in "$at/whole" "$at/parts"; do
 
     load nested '{"top":1,"o":{"inner":2}}' && load nested top,inner 2,
     gives 'SELECT * FROM nested WHERE top = 2' 2,,
-    load filled k,blank 1, && run sql "$db" 'INSERT INTO filled VALUES (2, 7)'
-    rows k,blank 3,8
-    "$kiln" record load "$db" filled "$file" >out.log 2>&1 ||
-        { has_logged out blank:text && run record load "$db" filled "$file" --type blank:text; }
-    gives "SELECT count(*) FROM filled WHERE typeof(blank) = 'text'" 2
     load neighbour i 2025-01-30
     gives "SELECT * FROM neighbour WHERE i = '2025-01-30'" '2025-01-30 00:00:00'
     load nulls '{"k":1,"open":null}'
@@ -93,6 +88,56 @@ for db in "$at/whole" "$at/parts"; do
     run record put "$db" orders '{"extra":1}' --create
     refused read shell "$db" --read-only <<<"record load typed $file"
     gives 'SELECT count(*) FROM typed' 2
+done
+
+for db in local "$at/whole" "$at/parts"; do
+    # A column without values ignores its neighbour's type, and a program may still write that.
+    load lender p,q,r,s 1,1,1,1 && run index define "$db" lent lender p
+    load blank k,p,q,r 1,,, && load blank '{"k":2,"s":null}'
+    run sql "$db" "UPDATE blank SET p = '007', s = '007' WHERE k = 1"
+    run record put "$db" blank '{"k":3,"q":5}'
+    load blank k,r 4,6
+    gives 'SELECT p, quote(q), quote(r), s FROM blank WHERE k <> 2 ORDER BY k' \
+        '007,NULL,NULL,007 ,5,NULL, ,NULL,6,'
+    gives "SELECT q FROM lender WHERE p = '1'" 1
+    load filled k,blank 1, && run sql "$db" 'INSERT INTO filled VALUES (2, 7)'
+    load filled k,blank 3,8
+    gives "SELECT count(*) FROM filled WHERE typeof(blank) = 'text'" 2
+
+    # A tabular column and a key that differ in case are one column, or the load is refused.
+    printf 'Fee\n1\n' | tee a.csv >c.csv && echo '{"fee":2.5}' >b.json
+    run record load "$db" fees a.csv b.json c.csv
+    gives 'SELECT * FROM fees ORDER BY 1' '1 1 2.5'
+    run record load "$db" dues a.csv
+    refused fee:any record load "$db" dues b.json
+    gives 'SELECT * FROM dues' 1
+    run record load "$db" dues b.json --type fee:any
+    load keys '{"Fee":1}' && load keys '{"fee":2}'
+
+    # A document keeps its integer, while SQL sees the column's type.
+    load whole '{"w":1}' '{"w":3}' && load whole '{"w":2.5}' '{"w":7}'
+    run sql "$db" 'UPDATE whole SET w = 4.5 WHERE w = 3'
+    gives 'SELECT w / 2 FROM whole ORDER BY w' '0.5 1.25 2.25 3.5'
+    run record dump "$db" whole
+    for w in 1 4.5 7; do has_logged out "\"w\":$w}" || fault "no document has $w"; done
+    load whole '{"w":"x"}'
+    gives 'SELECT quote(w) FROM whole ORDER BY w' "1 2.5 4.5 7 'x'"
+
+    # Typed date-times and bytes get cells.
+    # shellcheck disable=SC2016
+    load stamps '{"at":{"$datetime":"2025-01-30"},"raw":{"$bytes":"00"}}'
+    rows at,k unknown,1 && refused at:text record load "$db" stamps "$file"
+    run record load "$db" stamps "$file" --null unknown
+    load stamps at,raw 1738195200000000,cafe
+    for word in microseconds hexadecimal; do has_logged out $word || fault "no note of $word"; done
+    gives "SELECT count(*) FROM stamps WHERE at = '2025-01-30'" 2
+    run record load "$db" stamps "$file" --type at:any,raw:any
+    gives "SELECT at FROM stamps WHERE raw = 'cafe'" 1738195200000000
+
+    for text in $'ns\n2025-01-30 23:59:59.9999995' '{"ns":"2025-01-31T01:00:00.000000499+01:00"}'; do
+        rows "$text" && run record load "$db" fine "$file" --type ns:datetime
+    done
+    gives "SELECT count(*) FROM fine WHERE ns = '2025-01-31'" 2
 done
 
 db=$at/whole

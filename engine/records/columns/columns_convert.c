@@ -4,6 +4,8 @@
 
 #include <string.h>
 
+#include "engine/records/json/json_literal.h"
+#include "ftk/json_shape.h"
 #include "kiln_expiry.h"
 
 enum { TEXT_BYTES = 48 };
@@ -77,6 +79,36 @@ is_dropped(const struct column_change *change, const kiln_item *item)
            change->type != KILN_TEXT;
 }
 
+/* A double that was given as an integer becomes that again.  Returns whether that makes its
+ * literal unnecessary. */
+static bool
+integer_restore(struct conversion *conversion, kiln_slice literal, kiln_item *item)
+{
+    const struct ftk_text digits = {literal.data, literal.size};
+
+    if (!json_literal_integer(digits, item))
+        return false;
+    conversion->changed++;
+    return !ftk_json_number_needs_literal(digits);
+}
+
+/* An integer of a document, a frame or a program comes back as it was given. */
+static ftk_status
+integer_keep(struct conversion *conversion, const kiln_item *old)
+{
+    const struct column_change *change = &conversion->changes[old->field];
+    char text[TEXT_BYTES];
+    size_t size;
+
+    if (old->type != KILN_INT || change->type != KILN_DOUBLE ||
+        (change->origin != KILN_ORIGIN_TYPED && change->origin != KILN_ORIGIN_NONE) ||
+        (change->flags & KILN_COLUMN_DECLARED) != 0)
+        return FTK_OK;
+    (void)kiln_item_to_text(old, text, sizeof(text), &size); /* a number fits */
+    return record_mark_append(&conversion->record, KILN_MARK_LITERAL, old->field,
+                              (kiln_slice){text, size});
+}
+
 /* From conversion->old to conversion->record. */
 static ftk_status
 record_convert(struct conversion *conversion, uint64_t id)
@@ -115,14 +147,20 @@ record_convert(struct conversion *conversion, uint64_t id)
                 FTK_TRY(FTK_FAIL(FTK_CONSTRAINT, "record %llu has a value of type %s that is no %s",
                                  (unsigned long long)id, dict_type_name(items[i].type),
                                  dict_type_name(change->type)));
-            i += spelled && item.type != KILN_DATETIME;
+            i += spelled &&
+                 (item.type == KILN_TEXT ||
+                  (item.type == KILN_DOUBLE && (change->flags & KILN_COLUMN_DECLARED) != 0));
             conversion->changed++;
+        } else if (change->type == KILN_ANY && spelled) {
+            i += integer_restore(conversion, items[i + 1].data, &item);
         }
         while (conversion->record.depth > item.depth)
             FTK_TRY(kiln_record_group_end(&conversion->record));
         item.depth = 0;
         FTK_TRY(item.type == KILN_GROUP ? kiln_record_group_begin(&conversion->record, item.field)
                                         : kiln_record_append(&conversion->record, &item, 1));
+        if (!spelled)
+            FTK_TRY(integer_keep(conversion, &items[i]));
     }
     while (conversion->record.depth > 0)
         FTK_TRY(kiln_record_group_end(&conversion->record));

@@ -12,6 +12,7 @@
 
 #include "engine/records/codec/record_utf8.h"
 #include "engine/records/json/json_internal.h"
+#include "engine/records/schema/records_schema.h"
 #include "engine/records/store/records_state.h"
 #include "ftk/checksum.h"
 #include "ftk/decimal.h"
@@ -268,6 +269,38 @@ type_of(const struct reader *reader, kiln_field field)
     return dict_column_type(reader->state->dict, reader->reading.container, field);
 }
 
+/* A column that was loaded without values also takes the shared field's type.  Storing the record
+ * then widens the column. */
+static kiln_type
+type_for(const struct reader *reader, kiln_field field, const struct value *value)
+{
+    const kiln_type type = type_of(reader, field);
+    kiln_column_info column;
+
+    if (FTK_LIKELY(type == value->type) || type == KILN_ANY ||
+        !dict_field_is_narrow(reader->state->dict, field) ||
+        columns_describe(reader->state, reader->reading.container, field, &column) != FTK_OK)
+        return type;
+    return column.origin == KILN_ORIGIN_NONE && (column.flags & KILN_COLUMN_DECLARED) == 0 &&
+                   (column.base == value->type || !is_convertible(value, type))
+               ? (kiln_type)column.base
+               : type;
+}
+
+/* A column of integers that has become one of doubles returns its integers as they are. */
+static bool
+keeps_integers(const struct reader *reader, kiln_field field)
+{
+    const struct dict *dict = reader->state->dict;
+
+    if (!dict_field_is_narrow(dict, field) || dict->types.bases[field] != KILN_INT)
+        return false;
+    const struct dict_container *container = dict_container_of(dict, reader->reading.container);
+
+    return container != NULL &&
+           (columns_info(dict, container->columns, field).flags & KILN_COLUMN_DECLARED) == 0;
+}
+
 /*
  * The value as an item of the field.  A declared type converts a string.  An inferred type does
  * not, except to a date-time, whose literal is then kept.
@@ -281,7 +314,7 @@ value_fit(struct reader *reader, const char *name, struct value value, kiln_item
     const struct json_scalar *scalar = &value.scalar;
     const bool string = scalar->kind == JSON_IS_STRING;
     const kiln_field field = item_inout->field;
-    kiln_type type = type_of(reader, field);
+    kiln_type type = type_for(reader, field, &value);
     bool inferred = type == KILN_ANY;
     ftk_status rc = FTK_OK;
 
@@ -297,6 +330,8 @@ value_fit(struct reader *reader, const char *name, struct value value, kiln_item
     }
     *literal_out &= string || type != KILN_DATETIME;
     value.rounds = inferred && value.type == KILN_DOUBLE && !string;
+    *literal_out |= type == KILN_DOUBLE && value.type == KILN_INT && !value.tagged && !string &&
+                    keeps_integers(reader, field);
     rc = value_convert(reader, name, &value, type, item_inout);
 out:
     item_inout->field = field;

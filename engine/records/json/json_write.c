@@ -18,6 +18,7 @@
 
 #include "engine/records/codec/record_edit.h"
 #include "engine/records/json/json_internal.h"
+#include "engine/records/json/json_literal.h"
 #include "engine/records/store/records_state.h"
 #include "ftk/checksum.h"
 #include "ftk/json_shape.h"
@@ -314,6 +315,21 @@ key_put(struct json_out *out, const struct member *member)
     json__puts(out, "\":");
 }
 
+bool
+json_literal_integer(struct ftk_text literal, kiln_item *item_inout)
+{
+    char scratch[24];
+    kiln_item read;
+
+    if (item_inout->type != KILN_DOUBLE || literal.size >= sizeof(scratch) ||
+        kiln_item_from_text(KILN_INT, literal.bytes, literal.size, scratch, &read) != KILN_OK ||
+        (double)read.integer != item_inout->real)
+        return false;
+    item_inout->type = KILN_INT;
+    item_inout->integer = read.integer;
+    return true;
+}
+
 /* An occurrence or a null, as its literal if one follows. */
 static ftk_status
 value_put(struct writer *writer, uint32_t at, uint32_t end)
@@ -335,6 +351,7 @@ value_put(struct writer *writer, uint32_t at, uint32_t end)
             escaped_put(&writer->out, text.bytes, text.size);
             return FTK_OK;
         }
+        (void)json_literal_integer(text, &value);
     }
     item_put(&writer->out, &value);
     return FTK_OK;

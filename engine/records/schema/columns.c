@@ -40,6 +40,8 @@ columns_describe(struct records_txn *state, kiln_container container, kiln_field
      * dates, booleans or numbers that its earlier values are. */
     if (column_out->base == KILN_ANY && state->dict->types.bases[field] != KILN_TEXT)
         column_out->origin = KILN_ORIGIN_VARIOUS;
+    /* Declaring the shared type does not declare a placeholder of another. */
+    inferred |= column_out->origin == KILN_ORIGIN_NONE && column_out->type != column_out->base;
     column_out->flags |=
         (inferred ? 0 : KILN_COLUMN_DECLARED) |
         (column_list_has(list, field) ? KILN_COLUMN_USED : 0) |
@@ -170,7 +172,8 @@ column_retype(struct setting *setting, const kiln_column_info *to)
         goto out;
     FTK_TRY(dict_field_type_widen(state, to->field, true));
     if (!records_columns_allowed(state, false) ||
-        (to->type == KILN_ANY && from.type != KILN_DATETIME && from.origin != KILN_ORIGIN_EMPTY))
+        (to->type == KILN_ANY && from.type != KILN_DATETIME && from.type != KILN_DOUBLE &&
+         from.origin != KILN_ORIGIN_EMPTY))
         goto out;
     if (!dict_field_is_narrow(state->dict, to->field))
         FTK_TRY(FTK_FAIL(FTK_CONSTRAINT, "the field was defined with the type any, and keeps it"));

@@ -195,7 +195,7 @@ class Fields(Loading):
         self.load(pa.table({"c": pa.nulls(1, pa.string())}))
         self.assertEqual(self.type_of("c"), kiln.Type.INT)
         self.load(pa.table({"c": [2.5]}))
-        self.assertEqual(plain([each.get("c") for each in self.records()]), plain([1.0, None, 2.5]))
+        self.assertEqual(plain([each.get("c") for each in self.records()]), plain([1, None, 2.5]))
 
     def test_a_declared_type_converts_exactly_or_refuses(self):
         with self.db.write() as txn:

@@ -205,7 +205,7 @@ a_conversion_is_exact_or_has_no_effect(void)
     OK(kiln_record_delete(txn, t, 2));
     OK(type_set(txn, t, n, KILN_DOUBLE));
     COLUMNS_ARE(txn, t, "n:double");
-    record_is(txn, t, 1, "{\"n\":1.0}");
+    record_is(txn, t, 1, "{\"n\":1}");
     OK(kiln_txn_commit(txn));
     records_close(db);
 }
@@ -380,7 +380,7 @@ columns_are_converted_together_and_keep_expiring(void)
     OK(kiln_container_expire(txn, t, a, 0));
     STATUS(type_set(txn, t, a, KILN_TEXT), KILN_CONSTRAINT);
     OK(kiln_columns_set(txn, t, columns, 3));
-    record_is(txn, t, 1, "{\"a\":99999999999.0,\"g\":{\"b\":\"2\"}}");
+    record_is(txn, t, 1, "{\"a\":99999999999,\"g\":{\"b\":\"2\"}}");
     OK(kiln_txn_commit(txn));
     records_close(db);
     records_close(records_open());
