@@ -348,8 +348,9 @@ cell_write(struct arrow_cell cell, struct ftk_buffer *json)
 {
     ftk_status rc;
 
-    FTK_TRY(
-        appended(cell.node, json->size > RECORD_BYTES_MAX ? FTK_TOOBIG : ftk_buffer_status(json)));
+    if (json->size > RECORD_BYTES_MAX)
+        return arrow__refuse(cell.node, FTK_TOOBIG, "the JSON text is too large for a record");
+    FTK_TRY(ftk_buffer_status(json));
     FTK_TRY(cell_decode(&cell));
     if (is_null(&cell) || cell.node->kind < ARROW_IN_STRUCT) {
         rc = is_null(&cell) ? item_write((kiln_item){0}, json) : scalar_write(&cell, json);

@@ -11,8 +11,8 @@
 #include <stdlib.h>
 
 #include "engine/records/codec/record_utf8.h"
+#include "engine/records/dict/column_list.h"
 #include "engine/records/json/json_internal.h"
-#include "engine/records/schema/records_schema.h"
 #include "engine/records/store/records_state.h"
 #include "ftk/checksum.h"
 #include "ftk/decimal.h"
@@ -269,36 +269,42 @@ type_of(const struct reader *reader, kiln_field field)
     return dict_column_type(reader->state->dict, reader->reading.container, field);
 }
 
+/* NULL unless the container has inferred a type of its own for a narrow field. */
+static const struct column_traits *
+inferred_traits(const struct reader *reader, kiln_field field)
+{
+    const struct dict *dict = reader->state->dict;
+    const struct dict_container *container =
+        dict_field_is_narrow(dict, field) ? dict_container_of(dict, reader->reading.container)
+                                          : NULL;
+    const struct column_traits *traits =
+        container != NULL ? column_list_traits(container->columns, field) : NULL;
+
+    return traits != NULL && traits->flags == 0 ? traits : NULL;
+}
+
 /* A column that was loaded without values also takes the shared field's type.  Storing the record
  * then widens the column. */
 static kiln_type
 type_for(const struct reader *reader, kiln_field field, const struct value *value)
 {
     const kiln_type type = type_of(reader, field);
-    kiln_column_info column;
+    const struct column_traits *traits =
+        type != value->type && type != KILN_ANY ? inferred_traits(reader, field) : NULL;
 
-    if (FTK_LIKELY(type == value->type) || type == KILN_ANY ||
-        !dict_field_is_narrow(reader->state->dict, field) ||
-        columns_describe(reader->state, reader->reading.container, field, &column) != FTK_OK)
+    if (FTK_LIKELY(traits == NULL) || traits->origin != KILN_ORIGIN_NONE)
         return type;
-    return column.origin == KILN_ORIGIN_NONE && (column.flags & KILN_COLUMN_DECLARED) == 0 &&
-                   (column.base == value->type || !is_convertible(value, type))
-               ? (kiln_type)column.base
-               : type;
+    const kiln_type base = (kiln_type)reader->state->dict->types.bases[field];
+
+    return base == value->type || !is_convertible(value, type) ? base : type;
 }
 
 /* A column of integers that has become one of doubles returns its integers as they are. */
 static bool
 keeps_integers(const struct reader *reader, kiln_field field)
 {
-    const struct dict *dict = reader->state->dict;
-
-    if (!dict_field_is_narrow(dict, field) || dict->types.bases[field] != KILN_INT)
-        return false;
-    const struct dict_container *container = dict_container_of(dict, reader->reading.container);
-
-    return container != NULL &&
-           (columns_info(dict, container->columns, field).flags & KILN_COLUMN_DECLARED) == 0;
+    return inferred_traits(reader, field) != NULL &&
+           reader->state->dict->types.bases[field] == KILN_INT;
 }
 
 /*
