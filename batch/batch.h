@@ -90,7 +90,6 @@ struct batch {
     uint64_t deadline_ms;
     bool unreplicated;             /* the database has one copy, whose readers see every commit */
     struct batch_scratch *scratch; /* for batch_run of a reading batch; may be NULL */
-    bool gives_types;              /* each result of its SQL also has `types` */
     struct arrow_out *arrow;       /* takes the rows of QUERY, which replies nulls; may be NULL */
     /* A batch that the node itself makes may have this instead of arguments. */
     ftk_status (*run)(struct batch_step *step);

@@ -25,6 +25,7 @@ struct script {
     struct batch_sql_connection *connection;
     size_t next; /* the argument with the type of the next parameter */
     struct ftk_buffer rows, values;
+    bool packs;
 };
 
 /* A copy with a terminating zero, or NULL. */
@@ -171,8 +172,8 @@ out:
     return rc;
 }
 
-static void
-double_write(struct resp_out out, double real)
+void
+batch_sql_double_write(struct resp_out out, double real)
 {
     const kiln_item item = {.type = KILN_DOUBLE, .real = real};
     char text[DOUBLE_TEXT_MAX];
@@ -191,7 +192,7 @@ value_write(struct resp_out out, const kiln_datum *value)
     if (value->type == KILN_INT)
         resp_integer(out, value->integer);
     else if (value->type == KILN_DOUBLE)
-        double_write(out, value->real);
+        batch_sql_double_write(out, value->real);
     else if (value->type == KILN_BYTES)
         resp_blob(out, (struct ftk_span){value->data, value->size});
     else if (value->type == KILN_TEXT)
@@ -200,9 +201,56 @@ value_write(struct resp_out out, const kiln_datum *value)
         resp_null(out);
 }
 
-void
-batch_sql_row_write(struct resp_out out, const kiln_datum *row, uint32_t width)
+static bool
+begins_with(struct ftk_span text, const char *prefix)
 {
+    return text.size >= strlen(prefix) && memcmp(text.bytes, prefix, strlen(prefix)) == 0;
+}
+
+bool
+batch_sql_packs(struct ftk_span text)
+{
+    const uint8_t *end =
+        begins_with(text, BATCH_SQL_WITHIN) ? memchr(text.bytes + 1, '/', text.size - 1) : NULL;
+
+    if (end != NULL)
+        text = (struct ftk_span){end + 1, text.size - (size_t)(end + 1 - text.bytes)};
+    return begins_with(text, BATCH_SQL_PACKED);
+}
+
+/* The line with the size is written after the values, and then moved before them. */
+static void
+row_pack(struct resp_out out, const kiln_datum *row, uint32_t width)
+{
+    struct ftk_buffer *buffer = out.buffer;
+    const size_t start = buffer->size;
+    uint8_t line[sizeof("=18446744073709551615\r\n")];
+
+    ftk_buffer_add(buffer, BATCH_SQL_PACKED_FORMAT, strlen(BATCH_SQL_PACKED_FORMAT));
+    for (uint32_t i = 0; i < width; i++)
+        partition_datum_put(buffer, &row[i]);
+    const size_t size = buffer->size - start;
+
+    resp_bulk_begin(out, size);
+    if (buffer->failed)
+        return;
+    const size_t line_size = buffer->size - start - size;
+
+    FTK_ASSERT(out.resp3 && line_size < sizeof(line));
+    memcpy(line, buffer->bytes + start + size, line_size);
+    line[0] = '=';
+    memmove(buffer->bytes + start + line_size, buffer->bytes + start, size);
+    memcpy(buffer->bytes + start, line, line_size);
+    resp_bulk_end(out);
+}
+
+void
+batch_sql_row_write(struct resp_out out, const kiln_datum *row, uint32_t width, bool packs)
+{
+    if (packs) {
+        row_pack(out, row, width);
+        return;
+    }
     resp_array(out, width);
     for (uint32_t i = 0; i < width; i++)
         value_write(out, &row[i]);
@@ -231,16 +279,18 @@ result_write(struct script *script, kiln_sql_statement *statement, struct resp_o
     kiln_status status;
 
     ftk_buffer_clear(&script->rows);
+    /* A gateway may print the reply of a partition, and RESP has no instants. */
+    kiln_sql_keep_instants(statement, script->packs && script->step->rules.count == 0);
     for (; (status = batch_sql_step(statement, &row)) == KILN_OK; count++) {
         batch_sql_row_write((struct resp_out){&script->rows, out.resp3}, row,
-                            kiln_sql_column_count(statement));
+                            kiln_sql_column_count(statement), script->packs);
         if (out.buffer->size + script->rows.size > BATCH_REPLY_MAX)
             return batch_sql_too_big();
     }
     if (status != KILN_NOTFOUND)
         return sql_status(script, status);
-    resp_map(out, script->batch->gives_types ? 5 : 4);
-    if (script->batch->gives_types) {
+    resp_map(out, script->packs ? 5 : 4);
+    if (script->packs) {
         resp_text(out, "types");
         resp_array(out, kiln_sql_column_count(statement));
         for (uint32_t i = 0; i < kiln_sql_column_count(statement); i++) {
@@ -328,6 +378,7 @@ batch__sql_run(const struct batch *batch, struct batch_step *step)
     struct script script = {.batch = batch, .step = step, .next = 1};
     ftk_status rc;
 
+    script.packs = step->out.resp3 && batch_sql_packs(batch->arguments[0]);
     /* A session counts 16 bytes for each value of a result. */
     FTK_TRY(
         batch__sql_open(step, batch->writes, 4 * (uint64_t)BATCH_REPLY_MAX, &script.connection));

@@ -11,10 +11,16 @@ enum { BATCH_SQL_MEMORY_MAX = 64 << 20 }; /* kiln_sql_options.memory_bytes_max *
 enum { BATCH_SQL_RANGE_AFTER = 'r' };
 /* SQLPAGE's statement may begin with this comment, which has its 'now' in Unix milliseconds. */
 #define BATCH_SQL_NOW "/*now "
+/* A text that begins with this comment takes *packed rows*: each is one verbatim string of binary
+ * values (docs/reference/wire.md).  A node of an earlier release ignores it, and sends arrays. */
+#define BATCH_SQL_PACKED "/*packed_rows*/"
+#define BATCH_SQL_PACKED_FORMAT "row:"
 
 /* Parse the two arguments of a parameter.  Its bytes are borrowed.  errors: FTK_INVALID. */
 ftk_status batch_sql_value_read(struct ftk_span type, struct ftk_span value, kiln_datum *datum);
-void batch_sql_row_write(struct resp_out out, const kiln_datum *row, uint32_t width);
+bool batch_sql_packs(struct ftk_span text); /* BATCH_SQL_WITHIN may precede the comment */
+void batch_sql_row_write(struct resp_out out, const kiln_datum *row, uint32_t width, bool packs);
+void batch_sql_double_write(struct resp_out out, double real);
 /* kiln_sql_step, but a change of the schema does not remove the thread's interrupt callback. */
 kiln_status batch_sql_step(kiln_sql_statement *statement, const kiln_datum **row_out);
 ftk_status batch_sql_too_big(void); /* the error of a reply above BATCH_REPLY_MAX */

@@ -98,14 +98,16 @@ rows_write(struct run *run)
     struct batch_sql_session *session = run->session;
     kiln_sql_statement *compiled = run->statement->compiled;
     struct resp_out out = {&session->rows, run->request->resp3};
+    const bool packs = out.resp3 && batch_sql_packs(run->request->text);
     const kiln_datum *row;
     kiln_status status;
 
+    kiln_sql_keep_instants(compiled, false); /* KILN.SQL may have used the cached statement */
     while ((status = batch_sql_step(compiled, &row)) == KILN_OK) {
         size_t size = session->rows.size;
 
         run->row_count++;
-        batch_sql_row_write(out, row, kiln_sql_column_count(compiled));
+        batch_sql_row_write(out, row, kiln_sql_column_count(compiled), packs);
         run->result_bytes += session->rows.size - size;
         if (session->rows.size >= BATCH_SQL_PART_BYTES && !session->rows.failed) {
             session->emit(session->context, ftk_buffer_span(&session->rows));

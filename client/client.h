@@ -23,7 +23,7 @@ struct client_call {
     const char *node;                /* only this copy may; or NULL */
     bool outdated;                   /* a request failed because `map` is of no use any more */
     bool needs_workspace;            /* its SQL cannot be read in pages (client/sql/README.md) */
-    bool is_typed;                   /* CLIENT_SQL_TYPED: results in this process get `types` */
+    bool is_typed;                   /* CLIENT_SQL_TYPED */
     struct arrow_out *arrow;         /* as in struct batch, for a database in this process */
 
     /* See client_snapshot.h. */

@@ -105,7 +105,6 @@ client__local_run(const struct client_call *call, const struct client_request *r
     struct batch batch = {.arguments = request->arguments,
                           .count = request->count,
                           .is_sql = request->command == CLIENT_SQL,
-                          .gives_types = call->is_typed,
                           .arrow = call->arrow,
                           .canceled = call->canceled,
                           .deadline_ms = deadline_ms};

@@ -3,8 +3,11 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "batch/batch_sql.h"
 #include "client/client_internal.h"
+#include "client/sql/client_sql_page.h"
 #include "ftk/mem.h"
+#include "protocol/partitions/partition_page.h"
 #include "protocol/resp/resp_parse.h"
 
 enum { DEPTH_MAX = 32, ERROR_BYTES = 512, DOUBLE_BYTES_MAX = 400 };
@@ -159,6 +162,34 @@ text_set(const struct parser *parser, kiln_reply *node, kiln_reply_type type, st
         node->real = item.real;
 }
 
+/* A packed row becomes an array, whose doubles have no text. */
+static bool
+row_unpack(struct parser *parser, kiln_reply *row, struct ftk_span bytes)
+{
+    struct ftk_reader values = {.left = bytes};
+
+    row->type = KILN_REPLY_ARRAY;
+    row->elements = parser->nodes != NULL ? parser->nodes + parser->count : NULL;
+    for (; values.left.size > 0 && !values.failed; row->count++, parser->count++) {
+        const kiln_datum value = partition_datum_get(&values);
+        kiln_reply node = {.type = KILN_REPLY_NULL, .data = ""};
+
+        if (value.type == KILN_TEXT || value.type == KILN_BYTES) {
+            text_set(parser, &node, value.type == KILN_TEXT ? KILN_REPLY_BYTES : KILN_REPLY_BLOB,
+                     (struct ftk_span){value.data, value.size});
+        } else if (value.type == KILN_DOUBLE) {
+            node.type = KILN_REPLY_DOUBLE;
+            node.real = value.real;
+        } else if (value.type != KILN_DATUM_NULL) {
+            node.type = value.type == KILN_DATETIME ? CLIENT_REPLY_INSTANT : KILN_REPLY_INT;
+            node.integer = value.integer;
+        }
+        if (parser->nodes != NULL)
+            parser->nodes[parser->count] = node;
+    }
+    return !values.failed;
+}
+
 static bool
 node_parse(struct parser *parser, kiln_reply *node, unsigned depth) /* NOLINT(misc-no-recursion) */
 {
@@ -190,6 +221,8 @@ node_parse(struct parser *parser, kiln_reply *node, unsigned depth) /* NOLINT(mi
 
         line = ftk_reader_span(&parser->reader, (uint64_t)number - format.size);
         ftk_reader_span(&parser->reader, 2);
+        if (format.size == 4 && memcmp(format.bytes, BATCH_SQL_PACKED_FORMAT, 4) == 0)
+            return !parser->reader.failed && row_unpack(parser, node, line);
         text_set(parser, node, blob ? KILN_REPLY_BLOB : KILN_REPLY_BYTES, line);
         return !parser->reader.failed;
     }
@@ -242,12 +275,14 @@ client_reply_write(const kiln_reply *reply, struct resp_out out) /* NOLINT(misc-
 {
     if (reply->type == KILN_REPLY_NULL)
         resp_null(out);
-    else if (reply->type == KILN_REPLY_INT)
+    else if (reply->type == KILN_REPLY_INT || reply->type == CLIENT_REPLY_INSTANT)
         resp_integer(out, reply->integer);
     else if (reply->type == KILN_REPLY_STATUS)
         resp_status(out, reply->data);
     else if (reply->type == KILN_REPLY_ERROR)
         resp_error(out, "%s", reply->data);
+    else if (reply->type == KILN_REPLY_DOUBLE && reply->size == 0)
+        batch_sql_double_write(out, reply->real);
     else if (reply->type == KILN_REPLY_DOUBLE && out.resp3)
         ftk_buffer_printf(out.buffer, ",%s\r\n", reply->data);
     else if (reply->type == KILN_REPLY_BLOB)

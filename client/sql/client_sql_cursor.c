@@ -17,6 +17,7 @@ struct kiln_client_cursor {
     kiln_reply *first; /* the open reads one page, so early errors are the open's everywhere */
     bool ended;        /* no further page can be read */
     bool describes;    /* CLIENT_SQL_DESCRIBES */
+    bool may_pack, has_packed; /* BATCH_SQL_PACKED */
 
     /* The source of the rows is one of these. */
     struct client_sql *sql;
@@ -123,13 +124,13 @@ page_print(const kiln_client_cursor *cursor, const struct client_sql_page *page,
         resp_text(out, "rows");
         client_reply_write(client_reply_find(cursor->result, "rows"), out);
     } else if (cursor->describes) {
-        batch_sql_row_write(out, page->types, (uint32_t)page->width);
+        batch_sql_row_write(out, page->types, (uint32_t)page->width, false);
     } else {
-        batch_sql_row_write(out, page->names, (uint32_t)page->width);
+        batch_sql_row_write(out, page->names, (uint32_t)page->width, false);
         resp_text(out, "rows");
         resp_array(out, page->row_count);
         for (size_t i = 0; i < page->row_count; i++)
-            batch_sql_row_write(out, page->values + i * page->width, (uint32_t)page->width);
+            batch_sql_row_write(out, page->values + i * page->width, (uint32_t)page->width, false);
     }
     batch_sql_number(out, "more", page != NULL && page->has_more);
     batch_sql_number(out, "requests", (int64_t)cursor->reading.requests);
@@ -217,14 +218,35 @@ out:
 
 /* ---- opening ---- */
 
+static ftk_status
+whole_run(kiln_client_cursor *cursor, const struct client_sql_arguments *arguments, uint32_t pinned)
+{
+    const struct ftk_span given = arguments->words[0];
+    struct ftk_buffer text = {0};
+    ftk_status rc;
+
+    if (cursor->may_pack) {
+        ftk_buffer_add(&text, BATCH_SQL_PACKED, strlen(BATCH_SQL_PACKED));
+        ftk_buffer_add(&text, given.bytes, given.size + 1); /* with its zero */
+        FTK_TRY(ftk_buffer_status(&text));
+        arguments->words[0] = (struct ftk_span){text.bytes, text.size - 1};
+        cursor->has_packed = true;
+    }
+    rc = client_run(&cursor->call, CLIENT_RUN_SQL, pinned, arguments->words, arguments->count,
+                    &cursor->whole);
+out:
+    arguments->words[0] = given;
+    ftk_buffer_release(&text);
+    return rc;
+}
+
 /* Run the text as one request, and keep the result of its last statement. */
 static ftk_status
 whole_open(kiln_client_cursor *cursor, const struct client_sql_arguments *arguments,
            uint32_t pinned)
 {
     const kiln_reply *last, *changes, *last_id;
-    ftk_status rc = client_run(&cursor->call, CLIENT_RUN_SQL, pinned, arguments->words,
-                               arguments->count, &cursor->whole);
+    ftk_status rc = whole_run(cursor, arguments, pinned);
 
     if (rc != FTK_OK)
         return client_error_unnumber(rc, "statement ");
@@ -399,7 +421,16 @@ kiln_client_sql_open(kiln_client *client, const char *text, const kiln_item *par
     if (cursor->call.node != NULL)
         FTK_TRY(ftk_strdup(cursor->call.node, &cursor->node));
     cursor->call.node = cursor->node;
-    FTK_TRY(source_open(cursor, text, &arguments, pinned));
+    /* Another program may repeat a request id, and then gets the stored reply. */
+    cursor->may_pack = cursor->call.is_typed && cursor->call.id_client.size == 0;
+    rc = source_open(cursor, text, &arguments, pinned);
+    /* The text has had no effect.  Short rows are smaller when printed, so they may still fit. */
+    if (rc == FTK_TOOBIG && cursor->has_packed) {
+        FTK_ASSERT(cursor->whole == NULL && cursor->first == NULL);
+        cursor->may_pack = false;
+        rc = source_open(cursor, text, &arguments, pinned);
+    }
+    FTK_TRY(rc);
     FTK_ASSERT(cursor->first != NULL);
     *cursor_out = cursor;
     cursor = NULL;

@@ -154,7 +154,8 @@ ftk_status client_sql_status(const struct client_reading *reading, const kiln_sq
                              kiln_status status);
 ftk_status client_sql_row_check(const kiln_datum *row, size_t width); /* errors: FTK_TOOBIG */
 /* Check a row, and append it as RESP. */
-ftk_status client_sql_row_write(struct ftk_buffer *rows, const kiln_datum *row, size_t width);
+ftk_status client_sql_row_write(struct ftk_buffer *rows, const kiln_datum *row, size_t width,
+                                bool packs);
 
 /* ---- client_sql_page.c ---- */
 

@@ -86,6 +86,8 @@ elements_add(struct client_sql_paging *paging, const kiln_reply *array, size_t w
             datum = (kiln_datum){0};
         else if (value->type == KILN_REPLY_INT)
             datum = (kiln_datum){KILN_INT, .integer = value->integer};
+        else if (value->type == CLIENT_REPLY_INSTANT)
+            datum = (kiln_datum){KILN_DATETIME, .integer = value->integer};
         else if (value->type == KILN_REPLY_DOUBLE)
             datum = (kiln_datum){KILN_DOUBLE, .real = value->real};
         client_sql_paging_add(paging, &datum, 1);

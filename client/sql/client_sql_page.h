@@ -19,11 +19,14 @@ enum { /* internal flags of kiln_client_sql_open */
        CLIENT_SQL_TYPED = 1 << 25
 };
 
+/* The type of a reply for an instant in a packed row.  `integer` has its microseconds. */
+#define CLIENT_REPLY_INSTANT ((kiln_reply_type)64)
+
 /* One allocation, which refers to nothing else.  Every text is followed by a zero. */
 struct client_sql_page {
     kiln_reply reply;        /* a null, for kiln_client_reply_free */
     const kiln_datum *names; /* [width] */
-    const kiln_datum *types; /* [width], declared or empty; NULL: a node has not sent them */
+    const kiln_datum *types; /* [width], declared or empty; NULL: an older node has sent none */
     size_t width, row_count;
     int64_t changes, last_id;
     bool has_more;

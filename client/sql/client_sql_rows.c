@@ -49,11 +49,11 @@ client_sql_row_check(const kiln_datum *row, size_t width)
 }
 
 ftk_status
-client_sql_row_write(struct ftk_buffer *rows, const kiln_datum *row, size_t width)
+client_sql_row_write(struct ftk_buffer *rows, const kiln_datum *row, size_t width, bool packs)
 {
     ftk_status rc = client_sql_row_check(row, width);
 
     if (rc == FTK_OK)
-        batch_sql_row_write((struct resp_out){rows, true}, row, (uint32_t)width);
+        batch_sql_row_write((struct resp_out){rows, true}, row, (uint32_t)width, packs);
     return rc == FTK_OK ? ftk_buffer_status(rows) : rc;
 }

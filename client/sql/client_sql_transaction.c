@@ -164,6 +164,7 @@ query_try(struct client_sql_session *session)
     ftk_status rc;
 
     client_sql_result_clear(result);
+    result->packs = batch_sql_packs(client__text(session->text));
     FTK_TRY(client_sql_open(&session->workspace->reading, client__text(session->text), &values,
                             &(struct client_sql_context){.counters = session->workspace->counters},
                             &sql));

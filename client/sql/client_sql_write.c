@@ -52,7 +52,8 @@ rows_take(struct client_workspace *workspace, kiln_sql_statement *statement,
     ftk_status rc = FTK_OK;
 
     for (; (status = batch_sql_step(statement, &row)) == KILN_OK; result->row_count++) {
-        FTK_TRY(client_sql_row_write(&result->rows, row, kiln_sql_column_count(statement)));
+        FTK_TRY(client_sql_row_write(&result->rows, row, kiln_sql_column_count(statement),
+                                     result->packs));
         if (result->rows.size > result->bytes_max)
             return batch_sql_too_big();
     }
@@ -90,8 +91,8 @@ client_sql_result_read(struct client_sql *sql, size_t bytes, struct workspace_re
         FTK_TRY(client_sql_row_next(sql, &row));
         if (row == NULL)
             break;
-        FTK_TRY(
-            client_sql_row_write(&result->rows, row, (size_t)sqlite3_column_count(sql->original)));
+        FTK_TRY(client_sql_row_write(&result->rows, row,
+                                     (size_t)sqlite3_column_count(sql->original), result->packs));
     }
     result->width = (uint64_t)sqlite3_column_count(sql->original);
     for (int i = 0; i < (int)result->width; i++)
@@ -103,11 +104,10 @@ out:
 }
 
 ftk_status
-client_sql_result_write(const struct workspace_result *result, int64_t last_id, bool has_types,
-                        struct resp_out out)
+client_sql_result_write(const struct workspace_result *result, int64_t last_id, struct resp_out out)
 {
-    resp_map(out, has_types ? 5 : 4);
-    if (has_types)
+    resp_map(out, result->packs ? 5 : 4);
+    if (result->packs)
         client_sql_list_write(out, "types", result->width, &result->types);
     client_sql_list_write(out, "columns", result->width, &result->columns);
     client_sql_list_write(out, "rows", result->row_count, &result->rows);
@@ -205,6 +205,7 @@ client_sql_statement_run(struct client_workspace *workspace, const char *text,
     ftk_status rc;
 
     client_sql_result_clear(result);
+    result->packs = batch_sql_packs(client__text(text));
     FTK_TRY(client_sql_parameters_find(text, &names, &count));
     for (size_t i = 0; i < count; i++)
         (void)partition_datum_get(&values);
@@ -339,8 +340,7 @@ statement_run(void *context, struct ftk_span text, struct resp_out out)
 
     if (rc != FTK_OK)
         return rc;
-    return client_sql_result_write(result, kiln_sql_last_id(script->workspace->sql),
-                                   script->workspace->reading.call->is_typed, out);
+    return client_sql_result_write(result, kiln_sql_last_id(script->workspace->sql), out);
 }
 
 /* The reply is complete before the commit, so nothing can fail after it. */
@@ -415,6 +415,7 @@ client_sql_write(struct client_call *call, const struct ftk_span *arguments, siz
     if (call->id_client.size > 0 && !call->needs_workspace)
         return FTK_FAIL(FTK_UNSUPPORTED, "SQL that writes to a partitioned database cannot have a "
                                          "request id; omit it, or use KILN.TXN");
+    script.result.packs = batch_sql_packs(script.text);
     script.needs_older_rows = call->needs_workspace && call->shares_snapshot;
     client__snapshot_end(call); /* the check of the reads takes its place */
     call->stale = call->may_defer = call->wants_snapshot = false;

@@ -251,6 +251,7 @@ struct workspace_result {
     struct ftk_buffer columns, types, rows; /* the elements of three arrays */
     uint64_t width, row_count, changes;
     size_t bytes_max;
+    bool packs;                           /* BATCH_SQL_PACKED */
     int code;                             /* SQLite's, if the statement itself has failed */
     char message[4 * FTK_ERROR_TEXT_MAX]; /* likewise */
 };
@@ -269,7 +270,7 @@ ftk_status client_sql_result_read(struct client_sql *sql, size_t bytes,
                                   struct workspace_result *result, bool *more_out);
 /* Write the map of one statement of KILN.SQL.  errors: FTK_TOOBIG (the reply), FTK_NOMEM. */
 ftk_status client_sql_result_write(const struct workspace_result *result, int64_t last_id,
-                                   bool has_types, struct resp_out out);
+                                   struct resp_out out);
 /* Write the entry `name` of a map: an array of `count` elements. */
 void client_sql_list_write(struct resp_out out, const char *name, uint64_t count,
                            const struct ftk_buffer *elements);

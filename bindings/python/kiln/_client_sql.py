@@ -26,7 +26,7 @@ class _Cursor:
     """One statement, whose rows arrive in pages.  It has a handle only if there are several."""
     _handle: Handle | None = None
     columns: tuple[str, ...] = ()
-    types: tuple[str, ...] | None = None  # a node does not send them
+    types: tuple[str, ...] | None = None  # an older node does not send them
     changes, last_id, done = 0, 0, False
     _page: object = None  # it has arrived, and has not been read
     _has_more = False

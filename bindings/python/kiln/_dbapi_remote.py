@@ -32,6 +32,7 @@ _LOCKS = re.compile("IMMEDIATE|EXCLUSIVE", re.IGNORECASE)
 _REQUEST_BYTES = 400 << 10  # of the values that executemany() sends at once
 _COMMIT_SETS_MIN = 4  # for fewer, a transaction around them saves no time
 _VALUES_BYTES_MAX, _TEXT_BYTES_MAX = 16 << 20, 1 << 20  # of kiln_client_session_sql
+_PACKED = b"/*packed_rows*/"  # BATCH_SQL_PACKED in batch/batch_sql.h
 _DML = frozenset(("INSERT", "UPDATE", "DELETE", "REPLACE"))
 _LISTS: tuple[type, ...] = (type(iter([])), type(iter(())))  # they cannot read the database
 # A transaction that is lost with one of these would fail again.
@@ -86,6 +87,8 @@ class RemoteStatement:
         self.may_last = verb in ("ATTACH", "CREATE", "PRAGMA")  # see Connection._note
         self.locks = self.kind == c.KILN_SQL_WRITES or verb == "BEGIN" and bool(_LOCKS.search(sql))
         is_ordinary = self.is_dml or not self.may_last and self.kind == c.KILN_SQL_READS
+        if (is_ordinary or verb == "WITH") and len(_PACKED) + len(self.encoded) <= _TEXT_BYTES_MAX:
+            self.encoded = _PACKED + self.encoded
         self.plan = self.encoded, self.names, self.is_dml, is_ordinary  # for accelerator_remote.c
 
 

@@ -610,19 +610,46 @@ a_read_survives_each_failed_allocation(void)
     free(path);
 }
 
-TEST_MAIN("client_local", TEST(a_mistyped_address_is_no_directory),
-          TEST(only_create_makes_the_directory_of_the_open),
-          TEST(clients_share_a_directory_under_any_name),
-          TEST(a_drop_removes_only_its_own_database), TEST(a_drop_ends_the_open_cursors),
-          TEST(a_closed_client_lives_until_its_last_cursor_closes),
-          TEST(a_large_row_may_follow_others_in_a_page), TEST(only_the_timeout_limits_a_call),
-          TEST(a_typed_page_has_values_and_outlives_its_client), TEST(a_late_write_has_no_effect),
-          TEST(batches_on_a_sql_table_keep_no_memory),
-          TEST(threads_open_create_drop_and_close_together),
-          TEST(a_change_of_the_schema_keeps_the_interrupt_callback),
-          TEST(a_call_can_be_interrupted_and_delays_a_drop),
-          TEST(a_call_in_the_interrupt_callback_does_not_poll_it),
-          TEST(the_timeout_ends_waits_and_work), TEST(a_write_is_synced_or_in_doubt),
-          TEST(the_two_last_errors_stay_apart),
-          TEST(a_forked_child_cannot_use_the_parents_database),
-          TEST(a_read_survives_each_failed_allocation))
+static void
+a_packed_row_is_an_array_of_values(void)
+{
+    static const char printed[] = "*5\r\n$1\r\na\r\n:-7\r\n,0.1\r\n_\r\n=5\r\nbin:\n\r\n";
+    static const char late[] = "/*within 9*//*packed_rows*/SELECT 1";
+    static const uint8_t truncated[] = {'=', '5', '\r',        '\n', 'r', 'o',
+                                        'w', ':', KILN_DOUBLE, '\r', '\n'};
+    kiln_client *client = created("db");
+    struct ftk_buffer bytes = {0};
+    kiln_reply *reply;
+
+    MUST(kiln_client_sql(client, "/*packed_rows*/SELECT 'a', -7, 0.1, NULL, x'0a'", NULL, 0, NULL,
+                         &reply));
+    const kiln_reply *row = client_reply_find(reply->elements, "rows")->elements;
+
+    CHECK_STR(row->elements[0].data, "a");
+    CHECK(row->elements[2].real == 0.1 && row->elements[2].size == 0);
+    client_reply_write(row, (struct resp_out){&bytes, true});
+    CHECK(bytes.size == strlen(printed) && memcmp(bytes.bytes, printed, bytes.size) == 0);
+    ftk_buffer_release(&bytes);
+    kiln_client_reply_free(reply);
+    MUST(kiln_client_sql(client, late, NULL, 0, NULL, &reply));
+    CHECK(client_reply_find(reply->elements, "types") != NULL);
+    kiln_client_reply_free(reply);
+    CHECK(client_reply_parse((struct ftk_span){truncated, sizeof(truncated)}, &reply) ==
+          FTK_CORRUPT);
+    kiln_client_close(client);
+}
+
+TEST_MAIN(
+    "client_local", TEST(a_packed_row_is_an_array_of_values),
+    TEST(a_mistyped_address_is_no_directory), TEST(only_create_makes_the_directory_of_the_open),
+    TEST(clients_share_a_directory_under_any_name), TEST(a_drop_removes_only_its_own_database),
+    TEST(a_drop_ends_the_open_cursors), TEST(a_closed_client_lives_until_its_last_cursor_closes),
+    TEST(a_large_row_may_follow_others_in_a_page), TEST(only_the_timeout_limits_a_call),
+    TEST(a_typed_page_has_values_and_outlives_its_client), TEST(a_late_write_has_no_effect),
+    TEST(batches_on_a_sql_table_keep_no_memory), TEST(threads_open_create_drop_and_close_together),
+    TEST(a_change_of_the_schema_keeps_the_interrupt_callback),
+    TEST(a_call_can_be_interrupted_and_delays_a_drop),
+    TEST(a_call_in_the_interrupt_callback_does_not_poll_it), TEST(the_timeout_ends_waits_and_work),
+    TEST(a_write_is_synced_or_in_doubt), TEST(the_two_last_errors_stay_apart),
+    TEST(a_forked_child_cannot_use_the_parents_database),
+    TEST(a_read_survives_each_failed_allocation))

@@ -459,12 +459,19 @@ class Clusters(Tables, OneNode):
             for run in (client.sql, connection.execute):
                 self.assertFarInstants(run, far_instants(1))
             self.assertSame(client.query("far"), far_instants(1))
-            if partitions:  # the leader of a replicated database sends no types
-                self.assertSame(client.sql("DELETE FROM far RETURNING *"), far_instants(1))
+            self.assertSame(client.sql("DELETE FROM far RETURNING *"), far_instants(1))
             self.assertIn("n", client.sql("PRAGMA table_info(t0)").df().name.tolist())
             rows = client.query("t0", where=["<", "n", 3], select=["n", "s0"], order=["n"])
             next(rows)
             self.assertSame(rows, tables[0].select(["n", "s0"])[1:3])
+
+    def test_what_fits_a_request_only_without_packed_rows(self):
+        client = self.database(f"kiln://{self.address}/limits", 0)
+        client.sql("CREATE TABLE t(x REAL)")
+        rows = client.sql(f"INSERT INTO t {NUMBERS.format(9500, 0.5)} RETURNING x" + ", x" * 99)
+        self.assertEqual(pa.table(rows).shape, (9500, 100))
+        client.sql("INSERT INTO t VALUES (1)".rjust(1 << 20))
+        self.assertEqual(list(client.sql("SELECT count(*) FROM t")), [(9501,)])
 
     def test_many_pages(self):
         table = pa.table({"n": range(12_000), "at": [NOON] * 12_000, "s": ["x" * 800] * 12_000})
