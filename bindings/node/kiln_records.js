@@ -304,7 +304,8 @@ class Fields {
                 continue;
             }
             const digits = type === K.DOUBLE && i + 1 < end && literalAt(items, i + 1);
-            const value = /^-?\d+$/.test(digits) ? BigInt(digits) : valueOf(items, i, shape);
+            const value = !/^-?\d+$/.test(digits) ? valueOf(items, i, shape)
+                : Number.isSafeInteger(Number(digits)) ? shape.int(BigInt(digits)) : BigInt(digits);
             members[depth].take(name, value);
             if (type === K.GROUP)
                 members[depth + 1] = new Member(value, shape);
