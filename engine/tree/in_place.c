@@ -12,13 +12,14 @@ leaf_take(kiln_txn *txn, struct tree *tree, const struct tree_path *path)
     return tree == &txn->catalog ? NULL : window_leaf_take(txn, tree, path);
 }
 
-/* The leaf is going to change.  A collection's row in the catalog changes only with its keys. */
+/* The leaf is going to change.  A collection's row in the catalog changes only with its keys,
+ * and with its first large value. */
 FTK_INLINE void
-leaf_touch(kiln_txn *txn, struct tree *tree, uint64_t page, bool changes_keys)
+leaf_touch(kiln_txn *txn, struct tree *tree, uint64_t page, bool changes_row)
 {
     FTK_ASSERT(txn_holds_window(txn) && cache_is_dirty(txn->fast, page));
     FTK_DEBUG_ASSERT(window_has(txn, page));
-    tree->dirty |= changes_keys || tree->part;
+    tree->dirty |= changes_row || tree->part;
     txn->catalog.dirty = true; /* the commit makes a new snapshot */
     tree->changes++;
 }
@@ -48,7 +49,7 @@ replace_here(kiln_txn *txn, struct tree *tree, const struct tree_path *path,
     if (!may_drop(txn, &old, ref) || !undo_room(log, old.value_size))
         return false;
     undo_note_replace(log, &leaf->undo, pos, &old);
-    leaf_touch(txn, tree, leaf->page, false);
+    leaf_touch(txn, tree, leaf->page, value->large && !old.large);
     if (!node_replace(node, pos, value, txn->writer.page_scratch)) {
         undo_drop_last(log, &leaf->undo);
         return false;
