@@ -10,6 +10,7 @@
  *    later.  Nobody who saw a marked page RESIDENT is inside then, and who sees it EVICTING rescues
  *    it.  Slots stay inside for microseconds (invariant 2 of cache.h), so the wait spins.
  * 3. What is still EVICTING, unpinned and clean becomes LEAVING, and now belongs to the evictor.
+ *    Marking does not see a pin in a slot (cache_slot_pin), so those pages are rescued first.
  * 4. One evictor at a time in the process (the pool's mutex), and one batch at a time per cache: a
  *    page found EVICTING after the wait was marked before it.
  * 5. A prefetch may be called inside an epoch and must not wait for its own slot: it begins a

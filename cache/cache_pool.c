@@ -140,6 +140,20 @@ cache_buffer_bytes(size_t wanted)
     return ftk_machine_buffer_bytes(wanted < limit / 4 ? wanted : (size_t)(limit / 4), limit);
 }
 
+/* Reserves are recalled only when nothing can be evicted (rule 6), so those that idle writers have
+ * kept could fill most of a lower limit indefinitely. */
+static void
+limit_apply(void)
+{
+    ftk_mutex_lock(&pool.mutex);
+    for (struct cache *cache = pool.caches; cache != NULL; cache = cache->next)
+        if (atomic_load(&cache->reserved) <= CACHE_RESERVE_KEPT)
+            cache_reserve_end(cache);
+    ftk_mutex_unlock(&pool.mutex);
+    cache__shrink();
+    cache__frames_trim();
+}
+
 ftk_status
 cache_limit_set(uint64_t bytes)
 {
@@ -150,8 +164,7 @@ cache_limit_set(uint64_t bytes)
     atomic_store(&pool.limit_given, true);
     atomic_store(&pool.limit_bytes, bytes);
     ftk_mutex_unlock(&pool.mutex);
-    cache__shrink();
-    cache__frames_trim();
+    limit_apply();
     return FTK_OK;
 }
 
@@ -182,10 +195,8 @@ cache_limit_cede(uint64_t bytes)
         atomic_store(&pool.limit_bytes, bytes < full ? bytes : full);
     }
     ftk_mutex_unlock(&pool.mutex);
-    if (cache_limit() < before) {
-        cache__shrink();
-        cache__frames_trim();
-    }
+    if (cache_limit() < before)
+        limit_apply();
 }
 
 uint64_t

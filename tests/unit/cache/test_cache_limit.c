@@ -727,6 +727,53 @@ a_page_can_be_pinned_once_for_each_grant(void)
     REQUIRE_OK(cache_limit_set(8 * MIB));
 }
 
+/* Page 1 is pinned by the slot itself, and page 2 in its state. */
+static void
+pages_that_a_slot_pins_are_not_evicted(void)
+{
+    struct cache_slot *slot;
+    struct fixture f;
+
+    fixture_open(&f, "data", PAGES);
+    REQUIRE_OK(fixture_load(&f, 0, 4));
+    REQUIRE_OK(cache_slot_take(f.cache, &slot));
+    cache_enter(f.fast, slot);
+    for (uint64_t id = 1; id <= 2; id++) {
+        REQUIRE(cache_use(f.fast, id));
+        cache_slot_pin(f.fast, slot, id);
+        CHECK_EQ(fixture_state(&f, id) / CACHE_PIN_ONE, id - 1);
+    }
+    cache_leave(slot);
+    cache_dead(f.cache, 0, 4);
+    for (uint64_t id = 1; id <= 2; id++) {
+        cache_trim(f.cache);
+        CHECK_EQ(fixture_state(&f, id) & CACHE_STATE_MASK, CACHE_RESIDENT);
+        cache_slot_unpin(f.fast, slot, id);
+        cache_trim(f.cache);
+        CHECK(cache_is_absent(f.fast, id));
+    }
+    cache_slot_give(slot);
+    fixture_close(&f);
+}
+
+static void
+a_reserve_is_kept_only_under_a_large_limit(void)
+{
+    struct fixture f;
+
+    REQUIRE_OK(cache_limit_set(64 * MIB));
+    fixture_open(&f, "data", PAGES);
+    REQUIRE_OK(cache_reserve(f.cache, 500));
+    cache_reserve_end(f.cache);
+    CHECK_EQ(cache_process_used_bytes(), CACHE_RESERVE_KEPT * PAGE_BYTES);
+    REQUIRE_OK(cache_limit_set(8 * MIB));
+    CHECK_EQ(cache_process_used_bytes(), 0);
+    REQUIRE_OK(cache_reserve(f.cache, 500));
+    cache_reserve_end(f.cache);
+    CHECK_EQ(cache_process_used_bytes(), 0);
+    fixture_close(&f);
+}
+
 TEST_MAIN("cache_limit", TEST(a_limit_that_is_set_beside_the_first_use_stays),
           TEST(memory_stays_within_the_limit), TEST(a_lowered_limit_is_reached_at_once),
           TEST(two_caches_share_the_limit), TEST(pages_in_use_are_kept),
@@ -737,4 +784,6 @@ TEST_MAIN("cache_limit", TEST(a_limit_that_is_set_beside_the_first_use_stays),
           TEST(a_scan_leaves_the_working_set), TEST(a_scan_reads_ahead_in_a_full_cache),
           TEST(the_limit_may_fall_under_whoever_asks), TEST(address_space_may_be_limited),
           TEST(new_pages_are_charged_with_a_reserve_and_without),
-          TEST(a_page_can_be_pinned_once_for_each_grant))
+          TEST(a_page_can_be_pinned_once_for_each_grant),
+          TEST(pages_that_a_slot_pins_are_not_evicted),
+          TEST(a_reserve_is_kept_only_under_a_large_limit))
