@@ -142,7 +142,7 @@ write_some(void *context)
     cache_slot_give(slot);
 }
 
-/* As a reader does: inside an epoch while it is resident, else pinned. */
+/* As a reader does: inside an epoch and then borrowed if it is resident, else pinned. */
 static void
 read_one(struct scene *scene, struct cache_slot *slot, uint64_t id)
 {
@@ -153,7 +153,16 @@ read_one(struct scene *scene, struct cache_slot *slot, uint64_t id)
         page = cache_address(scene->fast, id);
         ftk_schedule_point(FTK_SITE("read, inside an epoch"));
         MUST(page_look(page, id) == 1, "page %llu has changed", (unsigned long long)id);
+        cache_slot_pin(scene->fast, slot, id);
         cache_leave(slot);
+        if (id % 2 == 0) { /* as kiln_hold does: the pin moves to the page's state */
+            cache_pin(scene->fast, id);
+            cache_slot_unpin(scene->fast, slot, id);
+        }
+        ftk_schedule_point(FTK_SITE("read, borrowed"));
+        MUST(!cache_is_absent(scene->fast, id) && page_look(page, id) == 1,
+             "page %llu was evicted under a pin", (unsigned long long)id);
+        cache_slot_unpin(scene->fast, slot, id);
         return;
     }
     cache_leave(slot);

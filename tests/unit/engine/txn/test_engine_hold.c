@@ -96,7 +96,12 @@ page_of(const kiln_txn *txn, kiln_slice value)
 static uint32_t
 pins_of(const kiln_txn *txn, kiln_slice value)
 {
-    return atomic_load(cache_state(txn->fast, page_of(txn, value))) / CACHE_PIN_ONE;
+    const uint64_t page = page_of(txn, value);
+    uint32_t pins = atomic_load(cache_state(txn->fast, page)) / CACHE_PIN_ONE;
+
+    for (struct cache_slot *slot = NULL; (slot = cache_slot_next(txn->cache, slot)) != NULL;)
+        pins += atomic_load(&slot->page) == page;
+    return pins;
 }
 
 /* What readers may have granted, none having anything. */

@@ -223,7 +223,7 @@ a_page_pinned_as_often_as_can_be_is_refused(void)
     uint64_t at = 0;
     CHECK(cache_locate(db->cache, value.data, &at));
     uint64_t page = at / db->page_bytes;
-    for (unsigned i = 0; i < CACHE_PINS_MOST - 2; i++) /* beside that of the get */
+    for (unsigned i = 0; i < CACHE_PINS_MOST - 1; i++) /* the get's pin is in its slot */
         cache_pin(db->fast, page);
     OK(kiln_cursor_open(txn, coll, 0, &cursor));
     OK(kiln_hold(txn, value.data, 4)); /* the last that is possible */
@@ -243,7 +243,7 @@ a_page_pinned_as_often_as_can_be_is_refused(void)
     kiln_cursor_close(cursor);
     OK(kiln_hold(txn, value.data, 5));
     kiln_txn_abort(txn);
-    for (unsigned i = 0; i < CACHE_PINS_MOST - 2; i++)
+    for (unsigned i = 0; i < CACHE_PINS_MOST - 1; i++)
         cache_unpin(db->fast, page);
     OK(kiln_close(db));
     simdisk_free(disk);

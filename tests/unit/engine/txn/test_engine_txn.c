@@ -466,6 +466,34 @@ reader_sees_what_a_commit_without_changes_has_read(void)
     end();
 }
 
+/* There are more readers than places.  The last one to end has a place in one round only. */
+static void
+readers_with_and_without_a_place_prevent_a_close(void)
+{
+    enum { READERS = 2 * DB_PLACES };
+    kiln_txn *readers[READERS];
+    uint32_t slots;
+
+    begin();
+    OK(kiln_txn_commit(txn));
+    for (unsigned round = 0; round < 2; round++) {
+        for (unsigned i = 0; i < READERS; i++)
+            readers[i] = engine_begin(db, KILN_READ);
+        CHECK(readers[0]->place != NULL && readers[READERS - 1]->place == NULL);
+        for (unsigned left = READERS; left > 0; left--) {
+            REQUIRE(txn_open_count(db) == left);
+            REQUIRE(kiln_close(db) == KILN_STATE);
+            if (round == 0)
+                OK(kiln_txn_commit(readers[left - 1]));
+            else
+                kiln_txn_abort(readers[READERS - left]);
+        }
+        CHECK_EQ(cache_slots_highest(db->cache, &slots), 0);
+        CHECK(slots <= DB_PLACES);
+    }
+    engine_end(disk, db);
+}
+
 TEST_MAIN("engine_txn", TEST(readers_cost_writers_little),
           TEST(pages_are_used_again_beside_many_readers),
           TEST(savepoints_nest_and_roll_back_what_came_after_them),
@@ -478,4 +506,5 @@ TEST_MAIN("engine_txn", TEST(readers_cost_writers_little),
           TEST(reader_sees_its_snapshot_until_it_is_renewed),
           TEST(renewal_without_a_commit_keeps_the_snapshot),
           TEST(read_only_opening_replays_in_memory), TEST(applied_index_is_that_of_what_is_seen),
-          TEST(oldest_reader_is_the_one_of_the_oldest_snapshot))
+          TEST(oldest_reader_is_the_one_of_the_oldest_snapshot),
+          TEST(readers_with_and_without_a_place_prevent_a_close))

@@ -7,6 +7,7 @@
  * an abort.  Each case opens a window on purpose and comes with what could write.
  */
 #include "engine/db/coll.h"
+#include "engine/db/txn.h"
 #include "ftk/clock.h"
 #include "tests/unit/engine/txn/window_testing.h"
 
@@ -476,6 +477,41 @@ the_file_grows_without_the_mutex_of_the_window(void)
     place_free(&place);
 }
 
+/* Without a log record, only the catalog's flag shows that the transaction has changed anything. */
+static void
+an_unlogged_replacement_in_place_makes_a_snapshot(void)
+{
+    struct place place = place_new();
+    kiln_txn *txn;
+
+    REQUIRE_OK(txn_begin_unlogged(place.db, UINT32_MAX, &txn));
+    OK(put_values(txn, place.coll, 0, 1, NEW));
+    CHECK_EQ(place.db->window.leaf_count, 1);
+    CHECK(!coll_entries_due(txn));
+    REQUIRE_OK(txn_commit(txn));
+    txn = engine_begin(place.db, KILN_READ);
+    CHECK(value_is(txn, place.coll, 0, NEW));
+    kiln_txn_abort(txn);
+    place_free(&place);
+}
+
+/* The row loses CATALOG_ALL_SMALL, although the root and the number of keys stay. */
+static void
+a_first_large_value_in_place_changes_the_row(void)
+{
+    static const uint8_t large[3000];
+    struct place place = place_new();
+    kiln_txn *txn = windowed(&place, 1);
+    uint8_t key[8];
+
+    scattered_key(0, key);
+    OK(kiln_put(txn, place.coll, key, sizeof(key), large, sizeof(large), KILN_PUT_REPLACE));
+    CHECK_EQ(place.db->window.leaves[0].changes, 2);
+    OK(kiln_txn_commit(txn));
+    OK(kiln_check(place.db, NULL));
+    place_free(&place);
+}
+
 TEST_MAIN("engine_window", TEST(a_limit_that_falls_writes_nothing_of_a_window),
           TEST(a_commit_under_a_fallen_limit_has_everything),
           TEST(no_window_opens_beside_a_checkpoint_that_is_about_to_pin),
@@ -488,4 +524,6 @@ TEST_MAIN("engine_window", TEST(a_limit_that_falls_writes_nothing_of_a_window),
           TEST(a_commit_has_what_its_own_steps_returned),
           TEST(a_leaf_takes_a_bounded_number_of_changes),
           TEST(appends_and_changes_beside_readers_that_begin),
-          TEST(the_file_grows_without_the_mutex_of_the_window))
+          TEST(the_file_grows_without_the_mutex_of_the_window),
+          TEST(an_unlogged_replacement_in_place_makes_a_snapshot),
+          TEST(a_first_large_value_in_place_changes_the_row))
