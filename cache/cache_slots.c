@@ -148,7 +148,8 @@ cache_slots_highest(struct cache *cache, uint32_t *count_out)
     for (struct cache__board *board = &cache->board; board != NULL;
          board = atomic_load(&board->next))
         for (uint32_t word = 0;
-             word < CACHE__SLOT_WORDS && (chunk = atomic_load(&board->chunks[word])) != NULL; word++)
+             word < CACHE__SLOT_WORDS && (chunk = atomic_load(&board->chunks[word])) != NULL;
+             word++)
             for (uint64_t left = atomic_load(&board->taken[word]); left != 0; left &= left - 1) {
                 const uint64_t id = atomic_load(&chunk[__builtin_ctzll(left)].snapshot);
 

@@ -2,13 +2,13 @@
 /*
  * engine/db/txn_objects.c -- the objects of transactions, which a database keeps for reuse.
  *
- * An object has a *place* in kiln_db.places, in use or not.  A thread returns to the place that it had
- * last, so concurrent readers write to no common cache line.
+ * An object has a *place* in kiln_db.places, in use or not.  A thread returns to the place that it
+ * had last, so concurrent readers write to no common cache line.
  *
  * Invariants
  * 1. A place's `turns` is odd while a thread holds the place.  Only that thread uses its object.
- * 2. `turns` only grows.  So two equal sums over the places show that none has changed in between.
- * 3. An open transaction counts once: by its place if txn_counts_by_place, and else in `open_txns`.
+ * 2. `turns` only grows.  So two equal sums over the places show that none has changed.
+ * 3. An open transaction counts once: by its place if txn_counts_by_place, else in `open_txns`.
  */
 #include <string.h>
 
@@ -88,6 +88,7 @@ object_new(kiln_db *db, bool write, struct txn_place *place, kiln_txn **txn_out)
     kiln_txn *txn = NULL;
     ftk_status rc;
 
+    FTK_ASSERT(db != NULL && (place == NULL || place->txn == NULL));
     FTK_TRY(FTK_NEW(&txn));
     txn->db = db;
     txn->cache = db->cache;
