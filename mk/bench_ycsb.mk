@@ -7,4 +7,4 @@ bench-ycsb:
 	@sh mk/deps.sh $(DEPS_PEERS)
 	@$(MAKE) --no-print-directory $(PAR) $(BUILD)/lib/libkiln.a
 	@$(MAKE) --no-print-directory $(PAR) -C tests/bench/peers BUILD='$(abspath $(BUILD))'
-	$(BUILD)/bin/peerbench ycsb $(or $(BENCH_ARGS),--places cached --data 32M --seconds 0.15)
+	$(BUILD)/bin/peerbench ycsb $(or $(BENCH_ARGS),--parts nosync --cells A:100:1)

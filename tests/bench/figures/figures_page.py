@@ -6,15 +6,42 @@ published figures, so rewriting one section needs no output of the others.
 """
 import re
 from pathlib import Path
+from typing import NamedTuple
 
 from figures_chart import Bars, chart
 from figures_rows import Cells, Output, from_short
-from figures_sections import HEADLINE, SECTIONS, Headline
+from figures_sections import SECTIONS
+from figures_ycsb import SUMMARY_HEAD, SUMMARY_ROWS, summary_cells
 
 PAGE = "docs/reference/performance.md"
 ROCKSDB_MIN = (11, 8)
 STAMP = "<!-- build {} on {} -->"  # where a run was measured
 STAMP_PATTERN = STAMP.format("(.*?)", "(.*?)")
+
+
+class Headline(NamedTuple):
+    """A row of the README's table.  If it has other engines, it is also a panel of the chart."""
+    title: str
+    section: str
+    row: str  # the start of its title there; the last row that starts so is taken
+    block: str = ""  # the block that has the row, if it is derived from the section
+
+
+HEADLINE = [
+    Headline("two billion indexed records in random order, records/s", "billions-random", "random"),
+    Headline("random load beyond the cache, keys/s", "loads", "settled random load, against"),
+    Headline("durable commits/s, 1 thread", "commits", "durable commits/s, 1"),
+    Headline("durable commits/s, 8 threads", "commits", "durable commits/s, 8"),
+    Headline("random gets/s in the cache", "peers", "random gets/s, 1"),
+    Headline("YCSB with syncs, geometric mean", "ycsb-sync", "with a sync", "ycsb"),
+    Headline("YCSB without syncs", "ycsb-nosync", "without, over the best", "ycsb"),
+    Headline("the same, against a mode that a power cut can corrupt", "ycsb-nosync",
+             "without, over LMDB", "ycsb"),
+    Headline("TPC-C from Python, four processes, transactions/s", "tpcc", "four processes"),
+    Headline("UPDATEs by key from Python, for each second of CPU time", "python", "UPDATE by key"),
+    Headline("TPC-C on three replicas, on loopback, transactions/s", "servers", "TPC-C with 8"),
+    Headline("time to the first put after kill -9", "recovery", "time to the first put"),
+]
 
 
 def block_find(path: Path, name: str) -> re.Match[str]:
@@ -88,10 +115,23 @@ def builds(page: Path) -> list[str]:
          for machine, found in machines.items()])]
 
 
+def tables_parse(block: str) -> list[list[Cells]]:
+    """Each table's head and rows."""
+    return [[line[2:-2].split(" | ") for line in text.splitlines() if line.startswith("| ")]
+            for text in block.split("\n\n") if text.startswith("| ")]
+
+
+def ycsb_summary(page: Path) -> list[str]:
+    rows = []
+    for title, (section, column) in SUMMARY_ROWS.items():
+        found = tables_parse(block_find(page, section)[1])
+        rows.append([title, *summary_cells(found[0] if found else [], column)])
+    return table(SUMMARY_HEAD, rows)
+
+
 def headline_find(block: str, headline: Headline) -> tuple[Cells, Cells]:
     """The head of the table that has the headline's row, and that row."""
-    for text in reversed(block.split("\n\n")):
-        lines = [line[2:-2].split(" | ") for line in text.splitlines() if line.startswith("| ")]
+    for lines in reversed(tables_parse(block)):
         for row in reversed(lines[1:]):
             if row[0].startswith(headline.row):
                 return lines[0], row
@@ -102,8 +142,8 @@ def headline_cells(head: Cells, row: Cells) -> tuple[Cells, Bars]:
     """kiln's figure, the best peer's and the lead; and the bars of the chart, if there are any."""
     if "records/s" in head:  # gigatest runs alone
         return [row[head.index("records/s")], "", ""], []
-    if "geometric mean" in head:
-        return [f"loses {row[2]} cells", "the fastest in each cell", row[head.index("median")]], []
+    if head == SUMMARY_HEAD:
+        return [f"loses {row[3]} cells", row[0].partition(", over ")[2], row[2]], []
     bars = [(engine.strip("`"), from_short(cell), cell)
             for engine, cell in zip(head[1:], row[1:-1])]
     best = (min if is_amount(row[1]) else max)(value for _, value, _ in bars[1:])
@@ -116,10 +156,12 @@ def is_amount(cell: str) -> bool:
 
 
 def summaries_write(root: Path) -> None:
+    block_write(root / PAGE, "ycsb", ycsb_summary(root / PAGE))
     panels, rows = [], []
     for headline in HEADLINE:
         block = block_find(root / PAGE, headline.section)[1]
-        head, row = headline_find(block, headline)
+        head, row = headline_find(
+            block_find(root / PAGE, headline.block or headline.section)[1], headline)
         if row[1] == "not measured":
             continue
         cells, bars = headline_cells(head, row)

@@ -6,7 +6,8 @@ from figures_rows import (PATTERN_MEASURES, Reader, amounts, client_gets, compar
                           gigatest, joined, lead, line, losses, metric, pattern_costs,
                           pattern_summary, per_second, query_costs, rates, reciprocals, results,
                           shared_commits, short, waiters)
-from figures_suites import FOOTPRINT, FOOTPRINT_ENGINES, SWEEP, YCSB
+from figures_suites import FOOTPRINT, FOOTPRINT_ENGINES, SWEEP
+from figures_ycsb import PARTS, part_tables
 
 Rows = dict[str, Reader]  # by title
 
@@ -127,7 +128,8 @@ SECTIONS = {
                         "scans of 100 keys/s during the load": metric("outgrow_reads", "scans")}}),
     "largest": Section([OUTGROW.format("outgrow_load,outgrow_bulk", "100m", "1G")],
                        {engines_head: settled_load("outgrow_load")}),
-    "ycsb": Section([PEERBENCH + "ycsb --touch 512M"], YCSB),
+    **{f"ycsb-{part}": Section([PEERBENCH + f"ycsb --parts {part} --touch 512M"],
+                               part_tables(part), rounds=3) for part in PARTS},
     "sizes": Section([PEERBENCH + "sizes --engines kiln,lmdb,rocksdb --touch 512M"], SWEEP),
     "footprint": Section([PEERBENCH + "footprint --engines " + ",".join(FOOTPRINT_ENGINES)],
                          FOOTPRINT),
@@ -477,24 +479,3 @@ SECTIONS = {
             for run in ("median", "worst")}}),
 }
 ONLY_IF_NAMED = {"arrow", "file-loads", "django", "largest", "billions", "billions-random"}
-
-
-class Headline(NamedTuple):
-    """A row of the README's table.  If it has other engines, it is also a panel of the chart."""
-    title: str
-    section: str
-    row: str  # the start of its title there; the last row that starts so is taken
-
-
-HEADLINE = [
-    Headline("two billion indexed records in random order, records/s", "billions-random", "random"),
-    Headline("random load beyond the cache, keys/s", "loads", "settled random load, against"),
-    Headline("durable commits/s, 1 thread", "commits", "durable commits/s, 1"),
-    Headline("durable commits/s, 8 threads", "commits", "durable commits/s, 8"),
-    Headline("random gets/s in the cache", "peers", "random gets/s, 1"),
-    Headline("YCSB in the cache, without syncs, median", "ycsb", "in the cache"),
-    Headline("TPC-C from Python, four processes, transactions/s", "tpcc", "four processes"),
-    Headline("UPDATEs by key from Python, for each second of CPU time", "python", "UPDATE by key"),
-    Headline("TPC-C on three replicas, on loopback, transactions/s", "servers", "TPC-C with 8"),
-    Headline("time to the first put after kill -9", "recovery", "time to the first put"),
-]

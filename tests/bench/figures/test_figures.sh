@@ -28,16 +28,20 @@ mapfile -t sections < <(awk '
     /^== / { file = $2 ".txt"; for (i = 2; i <= NF; i++) print $i "=" file; next }
     /^\|/  { print > "expected.txt"; next }
     file   { print > file }' "$here/figures_samples.txt")
-# kiln's lead in each of YCSB's 126 cells is 8 divided by the threads, unless the sample has that cell.
-for cell in {cached,beyond}' '{100,1024,4096}' '{load,A,B,C,D,E,F}' '{1,2,8}; do
-    echo "$cell 8000 10.0 rocksdb ${cell##* }000 20.0 0.00"
-done >>ycsb.txt
+# In each cell of YCSB, kiln's lead over RocksDB is 8 divided by the threads.
+for cell in {sync,nosync,beyond}' '{load,A,B,C,E}:{100,1024,4096}:{1,2,8}; do
+    for rate in 'kiln: 8000' "rocksdb: ${cell##*:}000" 'mapping: 4000'; do
+        [[ $rate == mapping* && $cell != nosync* ]] ||
+            echo "median $cell $rate ops/s, from 900 to 9000, p99 10.0 us, 100.0 bytes/op"
+    done
+done >>ycsb-sync.txt
 figures --partial "${sections[@]}"
 if grep -v -x -F -f $page expected.txt; then fault "the page lacks the rows above"; fi
 if grep -E 'MISSED|asked|target' $page; then fault "the page has targets"; fi
 grep -q '^All figures are from build sample-one' $page || fault "a section has no sample"
 grep -q -F '| 400 k | 200 k (RocksDB 11.8.1) | 2.00 | 1 |' tree/README.md || fault "the README is stale"
-grep -q '^\*ycsb\*.*(RocksDB 11.8.1)' $page || fault "the caption lacks the peer of a suite"
+grep -q -F '| loses 0 of 5 cells | the best peer | 3.03 | 3 |' tree/README.md || fault "the README lacks YCSB"
+grep -q '^\*ycsb-sync\*.*(RocksDB 11.8.1)' $page || fault "the caption lacks the peer of a suite"
 
 sed 's/11\.8\.1/7.8.3/' storage.txt >old.txt
 refused 'too old' --partial storage=old.txt

@@ -33,6 +33,7 @@ struct peer_options {
     bool direct_io;        /* bypass the page cache of the OS, if the engine can */
     bool bulk;             /* use the engine's bulk-load recipe (PEER_CAN_BULK) */
     bool single_operations; /* a transaction is one get, scan, put or put_many */
+    bool survives_power_cut; /* with PEER_OS: a power cut may lose commits, but not the store */
     bool statistics;        /* keep the counters that `stat` reports, even if they cost time */
 };
 

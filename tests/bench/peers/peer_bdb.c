@@ -29,8 +29,7 @@ struct peer_session {
     struct peer_db *db;
     DB_TXN *txn;
     bool write;
-    unsigned char *bulk; /* BULK_BYTES, for put_many and scan */
-    unsigned char value[512];
+    unsigned char *bulk; /* BULK_BYTES, for put_many, get and scan */
 };
 
 static int
@@ -289,8 +288,8 @@ bdb_get(struct peer_session *session, struct peer_slice key, struct peer_slice *
     int rc;
 
     memset(&v, 0, sizeof v);
-    v.data = session->value;
-    v.ulen = sizeof session->value;
+    v.data = session->bulk;
+    v.ulen = BULK_BYTES;
     v.flags = DB_DBT_USERMEM;
     do
         rc = db->get(db, session->txn, &k, &v, 0);

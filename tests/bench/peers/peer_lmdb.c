@@ -46,7 +46,9 @@ env_flags(const struct peer_options *options)
     unsigned flags = MDB_NOTLS;
 
     /* The writable map is the faster one, except where the file only grows at its end. */
-    if (options->durability == PEER_OS)
+    if (options->durability == PEER_OS && options->survives_power_cut)
+        flags |= MDB_NOMETASYNC;
+    else if (options->durability == PEER_OS)
         flags |= MDB_NOSYNC | (options->ascending ? 0 : MDB_WRITEMAP);
     if (options->memory_tight)
         flags |= MDB_NORDAHEAD;

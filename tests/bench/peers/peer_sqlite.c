@@ -65,7 +65,8 @@ connection_open(struct peer_db *db, sqlite3 **connection_out)
     (void)sqlite3_busy_timeout(c, 60000);
     rc |= pragma(c, "PRAGMA page_size=%lld", PAGE_BYTES);
     rc |= sqlite3_exec(c, "PRAGMA journal_mode=WAL", NULL, NULL, NULL);
-    rc |= pragma(c, "PRAGMA synchronous=%lld", options->durability == PEER_FULL ? 2 : 0);
+    rc |= pragma(c, "PRAGMA synchronous=%lld",
+                 options->durability == PEER_FULL ? 2 : options->survives_power_cut ? 1 : 0);
     rc |= pragma(c, "PRAGMA cache_size=-%lld", cache_kib);
     rc |= pragma(c, "PRAGMA mmap_size=%lld", mapped);
     rc |= pragma(c, "PRAGMA wal_autocheckpoint=%lld",

@@ -155,7 +155,7 @@ wt_txn_commit(struct peer_session *session)
     int rc;
 
     (void)session->cursor->reset(session->cursor);
-    if (session->autocommit)
+    if (!session->open)
         return PEER_OK;
     session->open = false;
     rc = session->session->commit_transaction(session->session, NULL);
@@ -188,6 +188,13 @@ wt_put(struct peer_session *session, const struct peer_record *record)
 static int
 wt_put_many(struct peer_session *session, struct peer_record *records, size_t count)
 {
+    if (!session->open) { /* implicit transactions would commit, and sync, each record */
+        int rc = session->session->begin_transaction(session->session, NULL);
+
+        if (rc != 0)
+            return fail("begin_transaction", rc);
+        session->open = true;
+    }
     peer_sort_records(records, count);
     return peer_put_many_by_put(&peer_wiredtiger, session, records, count);
 }

@@ -175,6 +175,7 @@ int pb_selftest(void);
 
 struct pb_io {
     uint64_t process_bytes; /* /proc/self/io: write_bytes - cancelled_write_bytes */
+    uint64_t gross_bytes;   /* /proc/self/io: write_bytes */
     uint64_t read_bytes;    /* /proc/self/io: from the device */
     uint64_t device_bytes;  /* /proc/diskstats of the device below dir, 0: not found */
 };

@@ -188,9 +188,9 @@ pb_sized_load(const struct pb_sized *store, uint64_t count, struct pb_rng *rng, 
 {
     size_t record_size = PB_KEY_BYTES + store->size;
     size_t fitting = BATCH_BYTES_MAX / record_size;
-    size_t per_txn = fitting < PB_PER_TXN ? fitting : PB_PER_TXN;
-    struct peer_record records[PB_PER_TXN];
-    uint8_t *bytes = malloc(per_txn * record_size);
+    size_t per_txn = store->large_batches || fitting < PB_PER_TXN ? fitting : PB_PER_TXN;
+    struct peer_record *records = malloc(per_txn * sizeof(*records));
+    uint8_t *bytes = records != NULL ? malloc(per_txn * record_size) : NULL;
     int rc = bytes != NULL ? PEER_OK : peer_fail("peerbench", "malloc", "out of memory");
 
     for (uint64_t done = 0; bytes != NULL && rc == PEER_OK && done < count;) {
@@ -207,5 +207,6 @@ pb_sized_load(const struct pb_sized *store, uint64_t count, struct pb_rng *rng, 
         rc = pb_store_put_txn(store->ctx, store->session, records, filled);
     }
     free(bytes);
+    free(records);
     return rc;
 }

@@ -18,21 +18,21 @@
 
 static const char usage_text[] =
     "usage: peerbench ycsb|sizes|footprint [options]\n"
-    "  --engines LIST       those of " ENGINES_DEFAULT " that are compiled in\n"
-    "  --sizes LIST         bytes of a value, 16 to 1M (100,1024,4096; 22 sizes; 100)\n"
-    "  --data BYTES         keys and values in the cache (96M; 64M; 62000000)\n"
+    "  --engines LIST       (ycsb: all; otherwise " ENGINES_DEFAULT ")\n"
+    "  --sizes LIST         bytes of a value, 16 to 1M (ycsb: see --cells; 22 sizes; 100)\n"
+    "  --data BYTES         keys and values in the cache (34800000; 64M; 62000000)\n"
     "  --cache BYTES        the cache for them (2G; 1G; 256M)\n"
-    "  --seconds S          of a cell; of the gets; of the updates (0.4; 0.2; 8)\n"
-    "  --rounds R           the report has kiln's worst (1)\n"
+    "  --seconds S          of a cell; of the gets; of the updates (5; 0.2; 8)\n"
+    "  --rounds R           ycsb reports the median, the others kiln's worst (3; 1; 1)\n"
     "  --dir DIR            where the stores go, in a folder of their own ($TMPDIR, or /tmp)\n"
     "  --touch BYTES        memory touched and freed before each store, as in peerbench (0)\n"
     "  --seed N             (1)\n"
     "ycsb:\n"
-    "  --workloads LIST     load,A,B,C,D,E,F; without load, the records are loaded in batches\n"
-    "  --threads LIST       1 to 16 (1,2,8)\n"
-    "  --places LIST        cached,beyond\n"
+    "  --parts LIST         sync,nosync,beyond\n"
+    "  --cells LIST         WORKLOAD:BYTES:THREADS, such as A:100:1,load:1K:8 (the published)\n"
+    "                       workloads: load and A to F; threads: 1 to 16\n"
+    "  --heat S             of the run that picks each cell's peer; 0: all peers stay (0.5)\n"
     "  --small-cache BYTES  the cache of beyond, whose data is ten times as large (32M)\n"
-    "  --unsettled          do not settle the store after the load\n"
     "  --keep DIR           keep the stores in DIR, and reuse those that are there\n"
     "  --statistics         turn on RocksDB's statistics, and print each engine's memory\n"
     "footprint:\n"
@@ -46,7 +46,7 @@ static const struct kind {
     uint64_t data_bytes, cache_bytes;
     double seconds;
 } kinds[] = {
-    {"ycsb", pb_ycsb, "100,1024,4096", 96 << 20, 2ull << 30, 0.4},
+    {"ycsb", pb_ycsb, "100", 300000ull * PB_RECORD_BYTES, 2ull << 30, 5},
     /* Most sizes are just above 1/5, 1/4, 1/3, 1/2, 1 and 2 pages of 4, 16 and 32 KiB. */
     {"sizes", pb_sizes,
      "16,100,300,830,1030,1100,1370,2050,2100,3300,4100,4200,5500,6600,8200,11000,16400,20000,"
@@ -56,13 +56,25 @@ static const struct kind {
 };
 
 static const struct option long_options[] = {
-    {"engines", 1, NULL, 'e'},     {"sizes", 1, NULL, 's'},     {"data", 1, NULL, 'd'},
-    {"cache", 1, NULL, 'c'},       {"seconds", 1, NULL, 'S'},   {"rounds", 1, NULL, 'r'},
-    {"dir", 1, NULL, 'D'},         {"seed", 1, NULL, 'x'},      {"workloads", 1, NULL, 'w'},
-    {"threads", 1, NULL, 't'},     {"places", 1, NULL, 'p'},    {"keep", 1, NULL, 'k'},
-    {"small-cache", 1, NULL, 'C'}, {"unsettled", 0, NULL, 'u'}, {"statistics", 0, NULL, 'T'},
-    {"databases", 1, NULL, 'n'},   {"idle", 1, NULL, 'i'},      {"help", 0, NULL, 'h'},
-    {"touch", 1, NULL, 'm'},       {NULL, 0, NULL, 0},
+    {"engines", 1, NULL, 'e'},
+    {"sizes", 1, NULL, 's'},
+    {"data", 1, NULL, 'd'},
+    {"cache", 1, NULL, 'c'},
+    {"seconds", 1, NULL, 'S'},
+    {"rounds", 1, NULL, 'r'},
+    {"dir", 1, NULL, 'D'},
+    {"seed", 1, NULL, 'x'},
+    {"cells", 1, NULL, 'w'},
+    {"heat", 1, NULL, 't'},
+    {"parts", 1, NULL, 'p'},
+    {"keep", 1, NULL, 'k'},
+    {"small-cache", 1, NULL, 'C'},
+    {"statistics", 0, NULL, 'T'},
+    {"databases", 1, NULL, 'n'},
+    {"idle", 1, NULL, 'i'},
+    {"help", 0, NULL, 'h'},
+    {"touch", 1, NULL, 'm'},
+    {NULL, 0, NULL, 0},
 };
 
 static volatile sig_atomic_t interrupted;
@@ -132,7 +144,7 @@ option_store(struct pb_suite *suite, int option, const char *text)
     switch (option) {
     case 'e': suite->plan.engine_count = 0; return pb_engines_choose(&suite->plan, text);
     case 's': return numbers_parse(text, PB_SIZED_MIN, PB_SIZED_MAX, &suite->sizes);
-    case 't': return numbers_parse(text, 1, PB_THREADS_MAX, &suite->threads);
+    case 't': return seconds_parse(text, &suite->heat_seconds) || strcmp(text, "0") == 0;
     case 'd': return pb_parse_bytes(text, &suite->data_bytes) && suite->data_bytes > 0;
     case 'c': return pb_parse_bytes(text, &o->cache_bytes) && o->cache_bytes >= CACHE_BYTES_MIN;
     case 'C':
@@ -143,9 +155,8 @@ option_store(struct pb_suite *suite, int option, const char *text)
     case 'm': return pb_parse_bytes(text, &o->touch_bytes);
     case 'x': return pb_parse_count(text, &o->seed);
     case 'n': return pb_parse_count(text, &suite->databases);
-    case 'w': suite->workloads = text; return names_among(text, "load,A,B,C,D,E,F");
-    case 'p': suite->places = text; return names_among(text, "cached,beyond");
-    case 'u': suite->unsettled = true; return true;
+    case 'w': return pb_ycsb_cells_parse(text, &suite->cells);
+    case 'p': suite->parts = text; return names_among(text, "sync,nosync,beyond");
     case 'T': suite->statistics = true; return true;
     case 'k':
     case 'D':
@@ -167,12 +178,11 @@ defaults_set(struct pb_suite *suite, const struct kind *kind)
 
     *suite = (struct pb_suite){
         .options = {.seed = 1,
-                    .rounds = 1,
+                    .rounds = kind->run == pb_ycsb ? 3 : 1,
                     .seconds = kind->seconds,
                     .cache_bytes = kind->cache_bytes},
-        .threads = {3, {1, 2, 8}},
-        .workloads = "load,A,B,C,D,E,F",
-        .places = "cached,beyond",
+        .parts = "sync,nosync,beyond",
+        .heat_seconds = 0.5,
         .data_bytes = kind->data_bytes,
         .small_cache_bytes = 32 << 20,
         .databases = 200,
@@ -182,7 +192,7 @@ defaults_set(struct pb_suite *suite, const struct kind *kind)
     (void)option_store(suite, 'D', temporary != NULL ? temporary : "/tmp");
     (void)pb_engines_choose(&all, NULL);
     for (unsigned e = 0; e < all.engine_count; e++) {
-        if (pb_list_has(ENGINES_DEFAULT, all.engines[e]->name))
+        if (kind->run == pb_ycsb || pb_list_has(ENGINES_DEFAULT, all.engines[e]->name))
             suite->plan.engines[suite->plan.engine_count++] = all.engines[e];
     }
 }
@@ -199,7 +209,7 @@ options_parse(struct pb_suite *suite, const struct kind *kind, int argc, char **
             fputs(usage_text, option == 'h' ? stdout : stderr);
             return option == 'h' ? 0 : 2;
         }
-        if (!option_store(suite, option, optarg) || (suite->keep && kind->run != pb_ycsb)) {
+        if (!option_store(suite, option, optarg) || option == (kind->run == pb_ycsb ? 's' : 'k')) {
             fprintf(stderr, "peerbench: --%s %s is not valid for %s; see --help\n",
                     long_options[index].name, optarg, kind->name);
             return 2;

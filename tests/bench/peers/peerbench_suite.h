@@ -23,16 +23,28 @@ struct pb_list {
     uint64_t items[PB_LIST_MAX];
 };
 
+struct pb_ycsb_cell {
+    const struct pb_ycsb_workload *workload;
+    size_t size; /* of the values */
+    unsigned threads;
+};
+
+struct pb_ycsb_cells {
+    unsigned count;
+    struct pb_ycsb_cell items[PB_LIST_MAX];
+};
+
 struct pb_suite {
     struct pb_options options; /* seed, rounds, seconds, cache_bytes, touch_bytes and dir */
     struct pb_plan plan;       /* only the engines are used */
-    struct pb_list sizes, threads;
-    const char *workloads, *places; /* names, separated by commas */
-    uint64_t data_bytes;            /* of keys and values, in the cache */
-    uint64_t small_cache_bytes;     /* of the stores that exceed their cache */
+    struct pb_list sizes;
+    struct pb_ycsb_cells cells; /* none: those of each part */
+    const char *parts;          /* names, separated by commas */
+    uint64_t data_bytes;        /* of keys and values, in the cache */
+    uint64_t small_cache_bytes; /* of the stores that exceed their cache */
     uint64_t databases;
-    double idle_seconds;
-    bool keep, unsettled, statistics;
+    double idle_seconds, heat_seconds;
+    bool keep, statistics;
 };
 
 /* Runs the suite that argv[0] names, and returns the exit status. */
@@ -78,7 +90,8 @@ bool pb_sized_check(struct peer_slice value, size_t size, uint64_t *number_out,
 struct pb_sized {
     struct pb_ctx *ctx;
     struct peer_session *session;
-    size_t size; /* of the values */
+    size_t size;        /* of the values */
+    bool large_batches; /* only bytes limit a loading transaction, not PB_PER_TXN */
 };
 
 /* Gets one record in the open transaction.  A missing or wrong record is PEER_ERROR. */
@@ -114,37 +127,36 @@ uint64_t pb_zipf_latest(struct pb_zipf *zipf, struct pb_rng *rng, uint64_t count
 
 /* ---- peerbench_ycsb_cell.c: one YCSB workload on an open store ------------------------------- */
 
-#define PB_YCSB_WORKLOADS 7
-#define PB_YCSB_LOAD 0 /* the index of the load */
-
 struct pb_ycsb_workload {
     const char *name;
     unsigned read, update, modify, scan; /* in percent; the rest are inserts */
     bool latest;                         /* reads prefer new records */
 };
 
-/* In the order in which they run on one store. */
-extern const struct pb_ycsb_workload pb_ycsb_workloads[PB_YCSB_WORKLOADS];
+/* Returns NULL if there is none of this name. */
+const struct pb_ycsb_workload *pb_ycsb_workload_find(const char *name);
+/* Parses a list such as "A:100:1,load:1K:8".  Returns false if it is not valid. */
+bool pb_ycsb_cells_parse(const char *text, struct pb_ycsb_cells *cells);
 
 struct pb_ycsb_store {
     struct pb_ctx *ctx;
     struct peer_db *db;
-    size_t size;      /* of the values */
-    uint64_t loaded;  /* records after the load */
-    uint64_t records; /* records now */
-    uint64_t runs;    /* calls of pb_ycsb_run and pb_ycsb_insert so far */
+    size_t size; /* of the values */
+    struct {
+        uint64_t loaded;  /* records after the load */
+        uint64_t records; /* records now */
+        uint64_t runs;    /* calls of pb_ycsb_run so far */
+    } counts;
 };
 
 struct pb_ycsb_result {
     double seconds;
-    struct pb_hist hist; /* of all operations */
+    struct pb_hist hist; /* of the measured operations */
+    uint64_t operations; /* including the warm-up */
 };
 
-/* Runs a workload for `seconds`, after a warm-up, and adds its operations to `result`. */
+/* Runs a workload for `seconds`, after a warm-up. */
 int pb_ycsb_run(struct pb_ycsb_store *store, const struct pb_ycsb_workload *workload,
                 unsigned threads, double seconds, struct pb_ycsb_result *result);
-/* Inserts records until the store has `count`, and adds the inserts to `result`. */
-int pb_ycsb_insert(struct pb_ycsb_store *store, uint64_t count, unsigned threads,
-                   struct pb_ycsb_result *result);
 
 #endif

@@ -68,6 +68,7 @@ pb_io_read(const char *dir, struct pb_io *io_out)
     uint64_t cancelled = file_number("/proc/self/io", "cancelled_write_bytes:");
 
     io_out->process_bytes = written > cancelled ? written - cancelled : 0;
+    io_out->gross_bytes = written;
     io_out->read_bytes = file_number("/proc/self/io", "read_bytes:");
     io_out->device_bytes = device_written_bytes(dir);
 }

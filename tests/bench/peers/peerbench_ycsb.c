@@ -1,312 +1,346 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * peerbench_ycsb.c -- the suite `ycsb`: its stores and its report.
+ * peerbench_ycsb.c -- the suite `ycsb`: its cells, who runs them, and its report.
  *
- * A *place* is `cached`, or `beyond` for data of ten times the cache.  A *group* is a place and a
- * value size.  Each engine loads one store for each group, and runs all cells of the group on it.
- * A *cell* is a workload and a number of threads.
+ * A *part* is a durability and a size of the cache.  A *cell* is a workload, a value size and a
+ * number of threads.  An *entrant* is an engine in one mode.  In a *turn*, one entrant runs
+ * consecutive cells that share a store.  The *heat* is a short round of the peers, after which
+ * only the fastest stays in each cell.
  */
 #include "peerbench_suite.h"
 
-#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #define BEYOND_FACTOR 10
 #define RECORDS_MIN 100
-#define LOAD_PASSES 4
-#define WORKLOAD_C 3
+#define HEAT PB_ROUNDS_MAX /* the index of the heat among the rounds */
+
+/* The first cell of `nosync` gives the published bytes written, so no insert may precede it. */
+static const struct part {
+    const char *name;
+    enum peer_durability durability;
+    bool beyond;
+    const char *cells;
+} parts[] = {
+    {"sync", PEER_FULL, false, "A:100:1,A:100:8,B:1K:2,E:1K:1,load:1K:8"},
+    {"nosync", PEER_OS, false, "A:100:1,A:100:2,C:100:8,A:1K:8,B:1K:2,E:1K:1,load:100:1,A:4K:2"},
+    {"beyond", PEER_OS, true, "C:100:8,A:100:1,E:1K:1,A:1K:2"},
+};
 
 struct figure {
-    double rate; /* operations per second; 0: not measured */
+    double rate; /* operations per second */
     double p99_us;
+    double written; /* bytes for each operation */
 };
 
-/* What one engine measured in one round. */
-struct sheet {
-    struct figure cells[PB_YCSB_WORKLOADS][PB_LIST_MAX];
+struct entrant {
+    const char *name;
+    const struct peer_ops *ops;
+    bool mapping; /* LMDB's writable mapping, which a power cut can corrupt */
+    bool must_qualify;
+    bool eliminated[PB_LIST_MAX];
+    struct figure figures[PB_LIST_MAX][HEAT + 1];
 };
 
-struct group {
-    const char *place;
-    bool beyond;
-    uint64_t size;
-    struct sheet *sheet; /* of the engine that is running */
-    struct sheet sheets[PB_ROUNDS_MAX][PB_ENGINES_MAX];
+/* One run of a part, in memory that the children share. */
+struct contest {
+    const struct pb_suite *suite;
+    const struct part *part;
+    struct pb_ycsb_cells cells;
+    unsigned entrant_count;
+    struct entrant entrants[PB_ENGINES_MAX + 1];
 };
 
-/* ---- one engine's store, in a child process -------------------------------------------------- */
+struct turn {
+    const struct contest *contest;
+    struct entrant *entrant;
+    unsigned round;
+    unsigned first, end; /* its cells */
+};
+
+static bool
+is_load(const struct pb_ycsb_cell *cell)
+{
+    return cell->workload == pb_ycsb_workload_find("load");
+}
 
 static void
-figure_store(const struct pb_ycsb_store *store, struct group *group, unsigned workload,
-             const struct pb_list *threads, unsigned index, const struct pb_ycsb_result *result)
+label_print(const char *kind, const struct contest *contest, unsigned c,
+            const struct entrant *entrant)
 {
-    struct figure *figure = &group->sheet->cells[workload][index];
+    const struct pb_ycsb_cell *cell = &contest->cells.items[c];
 
-    figure->rate = (double)result->hist.count / result->seconds;
-    figure->p99_us = (double)pb_hist_at(&result->hist, 0.99) / 1e3;
-    printf("run %s %llu %s %llu %s: %.0f ops/s, p50 %.1f us, p99 %.1f us, max %.0f us\n",
-           group->place, (unsigned long long)group->size, pb_ycsb_workloads[workload].name,
-           (unsigned long long)threads->items[index], store->ctx->ops->name, figure->rate,
-           (double)pb_hist_at(&result->hist, 0.5) / 1e3, figure->p99_us,
-           (double)result->hist.max_ns / 1e3);
+    printf("%s %s %s:%zu:%u %s: ", kind, contest->part->name, cell->workload->name, cell->size,
+           cell->threads, entrant->name);
 }
 
-/* The thread counts take turns, forwards and backwards, so each sees all sizes of the store. */
-static int
-load_measured(struct pb_ycsb_store *store, const struct pb_list *threads, struct group *group)
-{
-    static struct pb_ycsb_result results[PB_LIST_MAX];
-    unsigned slices = LOAD_PASSES * threads->count;
-    int rc = PEER_OK;
-
-    for (unsigned slice = 0; slice < slices && rc == PEER_OK; slice++) {
-        unsigned step = slice % threads->count;
-        unsigned index = slice / threads->count % 2 == 0 ? step : threads->count - 1 - step;
-
-        rc = pb_ycsb_insert(store, store->loaded * (slice + 1) / slices,
-                            (unsigned)threads->items[index], &results[index]);
-    }
-    for (unsigned index = 0; index < threads->count && rc == PEER_OK; index++)
-        figure_store(store, group, PB_YCSB_LOAD, threads, index, &results[index]);
-    return rc;
-}
+/* ---- one turn, in a child process ------------------------------------------------------------ */
 
 /* Loads the records in batches, or checks that all are there. */
 static int
 whole_store(struct pb_ycsb_store *store, bool load)
 {
-    struct pb_sized sized = {.ctx = store->ctx, .size = store->size};
+    struct pb_sized sized = {.ctx = store->ctx, .size = store->size, .large_batches = true};
     int rc = store->ctx->ops->session_open(store->db, &sized.session);
 
     if (rc != PEER_OK)
         return rc;
-    rc = load ? pb_sized_load(&sized, store->loaded, NULL, 0)
-              : pb_sized_verify(&sized, store->records);
+    rc = load ? pb_sized_load(&sized, store->counts.loaded, NULL, 0)
+              : pb_sized_verify(&sized, store->counts.records);
     store->ctx->ops->session_close(sized.session);
     return rc;
 }
 
-static int
-store_fill(struct pb_ycsb_store *store, const struct pb_suite *suite, struct group *group)
+/* Saves or restores the counts of a kept store.  Returns false if that fails, as in a new store. */
+static bool
+counts_transfer(struct pb_ycsb_store *store, bool save)
 {
-    const struct peer_ops *ops = store->ctx->ops;
-    char marker[512];
+    char path[512];
     FILE *file;
-    int rc;
+    size_t done;
 
-    peer_path(marker, sizeof(marker), store->ctx->dir, "loaded");
-    if (pb_list_has(suite->workloads, "load")) {
-        rc = access(marker, F_OK) != 0
-                 ? load_measured(store, &suite->threads, group)
-                 : peer_fail(ops->name, "load", "the kept store is loaded: omit the load");
-    } else {
-        store->records = store->loaded;
-        rc = access(marker, F_OK) != 0 ? whole_store(store, true) : PEER_OK;
-    }
-    if (rc == PEER_OK && !suite->unsettled)
-        rc = ops->settle != NULL ? ops->settle(store->db) : ops->checkpoint(store->db);
-    if (rc == PEER_OK && suite->keep && (file = fopen(marker, "w")) != NULL)
-        (void)fclose(file);
-    return rc;
+    peer_path(path, sizeof(path), store->ctx->dir, "counts");
+    file = fopen(path, save ? "w" : "r");
+    if (file == NULL)
+        return false;
+    done = save ? fwrite(&store->counts, sizeof(store->counts), 1, file)
+                : fread(&store->counts, sizeof(store->counts), 1, file);
+    return fclose(file) == 0 && done == 1;
 }
 
+/* Completes the background work of the load or the previous cell, and warms the cache. */
 static int
-cells_run(struct pb_ycsb_store *store, const struct pb_suite *suite, struct group *group)
+store_prepare(struct pb_ycsb_store *store, const struct contest *contest)
 {
-    static struct pb_ycsb_result result;
-    double seconds = suite->options.seconds;
-    int rc = group->beyond ? pb_ycsb_run(store, &pb_ycsb_workloads[WORKLOAD_C], 8,
-                                         seconds < 1 ? seconds : 1, &result)
-                           : whole_store(store, false); /* both warm the cache */
+    static struct pb_ycsb_result ignored;
+    const struct peer_ops *ops = store->ctx->ops;
+    int rc = ops->settle != NULL ? ops->settle(store->db) : ops->checkpoint(store->db);
 
-    for (unsigned w = PB_YCSB_LOAD + 1; w < PB_YCSB_WORKLOADS; w++) {
-        if (!pb_list_has(suite->workloads, pb_ycsb_workloads[w].name))
-            continue;
-        for (unsigned t = 0; t < suite->threads.count && rc == PEER_OK; t++) {
-            memset(&result, 0, sizeof(result));
-            rc = pb_ycsb_run(store, &pb_ycsb_workloads[w], (unsigned)suite->threads.items[t],
-                             seconds, &result);
-            if (rc == PEER_OK)
-                figure_store(store, group, w, &suite->threads, t, &result);
-        }
-    }
-    return rc;
-}
-
-static int
-store_run(struct pb_ctx *ctx, const struct pb_suite *suite, void *arg)
-{
-    struct group *group = arg;
-    struct peer_options options = pb_suite_store(suite);
-    struct pb_ycsb_store store = {.ctx = ctx, .size = group->size};
-    uint64_t data = group->beyond ? BEYOND_FACTOR * suite->small_cache_bytes : suite->data_bytes;
-    struct peer_stat stat;
-    int rc;
-
-    store.loaded = data / (PB_KEY_BYTES + group->size);
-    if (store.loaded < RECORDS_MIN)
-        return peer_fail("peerbench", "ycsb", "fewer than 100 records: raise --data");
-    options.single_operations = true;
-    options.direct_io = group->beyond;
-    if (group->beyond)
-        options.cache_bytes = suite->small_cache_bytes;
-    rc = ctx->ops->open(ctx->dir, &options, &store.db);
     if (rc != PEER_OK)
         return rc;
-    rc = store_fill(&store, suite, group);
-    if (rc == PEER_OK)
-        rc = cells_run(&store, suite, group);
+    if (!contest->part->beyond)
+        return whole_store(store, false);
+    return pb_ycsb_run(store, pb_ycsb_workload_find("C"), 8, contest->suite->options.seconds / 10,
+                       &ignored);
+}
+
+static int
+cell_measure(struct pb_ycsb_store *store, const struct turn *turn, unsigned c)
+{
+    static struct pb_ycsb_result result;
+    const struct pb_suite *suite = turn->contest->suite;
+    const struct pb_ycsb_cell *cell = &turn->contest->cells.items[c];
+    struct figure *figure = &turn->entrant->figures[c][turn->round];
+    struct pb_io before, after;
+    int rc;
+
+    pb_io_read(store->ctx->dir, &before);
+    rc = pb_ycsb_run(store, cell->workload, cell->threads,
+                     turn->round == HEAT ? suite->heat_seconds : suite->options.seconds, &result);
+    if (rc == PEER_OK) /* so that postponed writes count too */
+        rc = store->ctx->ops->checkpoint(store->db);
+    if (rc != PEER_OK)
+        return rc;
+    pb_io_read(store->ctx->dir, &after);
+    figure->rate = (double)result.hist.count / result.seconds;
+    figure->p99_us = (double)pb_hist_at(&result.hist, 0.99) / 1e3;
+    figure->written = (double)(after.gross_bytes - before.gross_bytes) / (double)result.operations;
+    label_print(turn->round == HEAT ? "heat" : "run", turn->contest, c, turn->entrant);
+    printf("%.0f ops/s, p99 %.1f us, max %.0f us, %.1f bytes/op\n", figure->rate, figure->p99_us,
+           (double)result.hist.max_ns / 1e3, figure->written);
+    return PEER_OK;
+}
+
+static int
+store_open(struct pb_ycsb_store *store, const struct turn *turn)
+{
+    const struct pb_suite *suite = turn->contest->suite;
+    const struct part *part = turn->contest->part;
+    struct peer_options options = pb_suite_store(suite);
+    uint64_t data = part->beyond ? BEYOND_FACTOR * suite->small_cache_bytes : suite->data_bytes;
+    int rc;
+
+    options.durability = part->durability;
+    options.survives_power_cut = !turn->entrant->mapping;
+    options.single_operations = true;
+    options.direct_io = part->beyond;
+    if (part->beyond)
+        options.cache_bytes = suite->small_cache_bytes;
+    rc = store->ctx->ops->open(store->ctx->dir, &options, &store->db);
+    if (rc != PEER_OK || is_load(&turn->contest->cells.items[turn->first]) ||
+        counts_transfer(store, false))
+        return rc;
+    store->counts.records = store->counts.loaded = data / (PB_KEY_BYTES + store->size);
+    if (store->counts.loaded < RECORDS_MIN)
+        return peer_fail("peerbench", "ycsb", "fewer than 100 records: raise --data");
+    return whole_store(store, true);
+}
+
+static int
+turn_job(struct pb_ctx *ctx, const struct pb_suite *suite, void *arg)
+{
+    const struct turn *turn = arg;
+    struct pb_ycsb_store store = {.ctx = ctx, .size = turn->contest->cells.items[turn->first].size};
+    struct peer_stat stat;
+    int rc = store_open(&store, turn);
+
+    for (unsigned c = turn->first; c < turn->end && rc == PEER_OK; c++) {
+        if (!turn->entrant->eliminated[c] && (rc = store_prepare(&store, turn->contest)) == PEER_OK)
+            rc = cell_measure(&store, turn, c);
+    }
     if (rc == PEER_OK && suite->statistics && (rc = ctx->ops->stat(store.db, &stat)) == PEER_OK)
         printf("statistics of %s: %s; %.0f MiB of anonymous memory\n", ctx->ops->name, stat.note,
                (double)pb_rss_anon_bytes(getpid()) / PB_MIB);
-    if (rc == PEER_OK && !suite->keep)
+    if (rc == PEER_OK && suite->keep && !counts_transfer(&store, true))
+        rc = peer_fail("peerbench", "ycsb", "cannot save the counts of a kept store");
+    if (rc == PEER_OK && !suite->keep && turn->round != HEAT)
         rc = whole_store(&store, false);
     return pb_suite_close(ctx, store.db, rc);
 }
 
-/* ---- the report ------------------------------------------------------------------------------ */
+/* ---- rounds ---------------------------------------------------------------------------------- */
 
-struct summary {
-    unsigned cells, lost;
-    double log_sum, worst;
-    char worst_name[64];
-};
-
-struct comparison {
-    struct figure own, best;
-    const char *peer;
-};
-
-/* kiln and the fastest peer, in the round with kiln's smallest lead.  peer is NULL without both. */
-static struct comparison
-cell_compare(const struct pb_suite *suite, const struct group *group, unsigned w, unsigned t)
+static bool
+turn_run(struct turn *turn)
 {
-    int kiln = pb_engine_find(&suite->plan, "kiln");
-    struct comparison worst = {0};
+    const struct contest *contest = turn->contest;
+    const struct pb_ycsb_cell *cell = &contest->cells.items[turn->first];
+    struct pb_suite suite = *contest->suite;
+    bool has_cell = false;
+    char store[64];
 
-    for (unsigned round = 0; kiln >= 0 && round < suite->options.rounds; round++) {
-        struct comparison now = {.own = group->sheets[round][kiln].cells[w][t]};
+    for (unsigned c = turn->first; c < turn->end; c++)
+        has_cell |= !turn->entrant->eliminated[c];
+    if (!has_cell || (turn->round == HEAT && !turn->entrant->must_qualify))
+        return true;
+    /* A load beyond the cache takes longer than its cells, so the rounds share it. */
+    suite.keep |= contest->part->beyond && turn->round + 1 != suite.options.rounds;
+    suite.keep &= !is_load(cell);
+    snprintf(store, sizeof(store), "%s-%zu%s",
+             turn->entrant->mapping ? "mapping" : contest->part->name, cell->size,
+             is_load(cell) ? "-load" : "");
+    return pb_suite_run(&suite, turn->entrant->ops, store, turn_job, turn);
+}
 
-        for (unsigned e = 0; e < suite->plan.engine_count; e++) {
-            struct figure figure = group->sheets[round][e].cells[w][t];
+static bool
+round_run(struct contest *contest, unsigned round)
+{
+    const struct pb_ycsb_cell *cells = contest->cells.items;
+    struct turn turn = {.contest = contest, .round = round};
 
-            if (e != (unsigned)kiln && figure.rate > now.best.rate) {
-                now.best = figure;
-                now.peer = suite->plan.engines[e]->name;
-            }
+    for (; turn.first < contest->cells.count; turn.first = turn.end) {
+        turn.end = turn.first + 1;
+        while (turn.end < contest->cells.count && cells[turn.end].size == cells[turn.first].size &&
+               !is_load(&cells[turn.first]) && !is_load(&cells[turn.end]))
+            turn.end++;
+        for (unsigned e = 0; e < contest->entrant_count; e++) {
+            turn.entrant = &contest->entrants[round % 2 == 0 ? e : contest->entrant_count - 1 - e];
+            if (!turn_run(&turn))
+                return false;
         }
-        if (now.peer != NULL && now.own.rate > 0 &&
-            (worst.peer == NULL || now.own.rate / now.best.rate < worst.own.rate / worst.best.rate))
-            worst = now;
     }
-    return worst;
+    return true;
+}
+
+static bool
+heat_run(struct contest *contest)
+{
+    struct entrant *entrants = contest->entrants;
+    unsigned peers = 0;
+
+    for (unsigned e = 0; e < contest->entrant_count; e++)
+        peers += entrants[e].must_qualify;
+    if (peers < 2 || contest->suite->heat_seconds == 0)
+        return true;
+    if (!round_run(contest, HEAT))
+        return false;
+    for (unsigned c = 0; c < contest->cells.count; c++) {
+        unsigned best = 0;
+
+        for (unsigned e = 0; e < contest->entrant_count; e++) {
+            entrants[e].eliminated[c] = entrants[e].must_qualify;
+            if (entrants[e].figures[c][HEAT].rate > entrants[best].figures[c][HEAT].rate)
+                best = e;
+        }
+        entrants[best].eliminated[c] = false;
+    }
+    return true;
 }
 
 static void
-group_report(const struct pb_suite *suite, const struct group *group, struct summary *summary)
+entrants_choose(struct contest *contest)
 {
-    for (unsigned w = 0; w < PB_YCSB_WORKLOADS; w++) {
-        for (unsigned t = 0; t < suite->threads.count; t++) {
-            struct comparison cell = cell_compare(suite, group, w, t);
-            char name[sizeof(summary->worst_name)];
-            double lead;
+    for (unsigned e = 0; e < contest->suite->plan.engine_count; e++) {
+        const struct peer_ops *ops = contest->suite->plan.engines[e];
 
-            if (cell.peer == NULL)
-                continue;
-            lead = cell.own.rate / cell.best.rate;
-            snprintf(name, sizeof(name), "%-6s %5llu %-4s %2llu", group->place,
-                     (unsigned long long)group->size, pb_ycsb_workloads[w].name,
-                     (unsigned long long)suite->threads.items[t]);
-            if (summary->cells == 0)
-                printf("\nplace  bytes, threads    kiln/s   p99 us  best peer         /s   p99 us  "
-                       " lead\n");
-            printf("%s %10.0f %8.1f  %-10s %9.0f %8.1f %6.2f\n", name, cell.own.rate,
-                   cell.own.p99_us, cell.peer, cell.best.rate, cell.best.p99_us, lead);
-            if (summary->cells++ == 0 || lead < summary->worst) {
-                summary->worst = lead;
-                memcpy(summary->worst_name, name, sizeof(name));
-            }
-            summary->lost += lead < 1;
-            summary->log_sum += log(lead);
-        }
-    }
-}
-
-/* Workload A with each number of threads against the first number, in each engine's worst round. */
-static void
-scaling_report(const struct pb_suite *suite, const struct group *group)
-{
-    const unsigned a = PB_YCSB_LOAD + 1;
-
-    for (unsigned e = 0; e < suite->plan.engine_count && suite->threads.count > 1; e++) {
-        if (group->sheets[0][e].cells[a][0].rate == 0)
+        if (contest->part->beyond && (ops->flags & PEER_CAN_DIRECT) == 0)
             continue;
-        printf("scaling of A, %s %llu %s:", group->place, (unsigned long long)group->size,
-               suite->plan.engines[e]->name);
-        for (unsigned t = 1; t < suite->threads.count; t++) {
-            double worst = INFINITY;
+        contest->entrants[contest->entrant_count++] = (struct entrant){
+            .name = ops->name, .ops = ops, .must_qualify = strcmp(ops->name, "kiln") != 0};
+        if (contest->part->durability == PEER_OS && strcmp(ops->name, "lmdb") == 0)
+            contest->entrants[contest->entrant_count++] =
+                (struct entrant){.name = "mapping", .ops = ops, .mapping = true};
+    }
+}
 
-            for (unsigned round = 0; round < suite->options.rounds; round++) {
-                const struct figure *cells = group->sheets[round][e].cells[a];
+static int
+rate_order(const void *a, const void *b)
+{
+    const struct figure *left = a, *right = b;
 
-                worst = fmin(worst, cells[t].rate / cells[0].rate);
-            }
-            printf(" %llu threads %.2f", (unsigned long long)suite->threads.items[t], worst);
-        }
-        printf("\n");
+    return (left->rate > right->rate) - (left->rate < right->rate);
+}
+
+/* Prints each entrant's median round, which is the slower one if two are in the middle. */
+static void
+cell_report(struct contest *contest, unsigned c)
+{
+    unsigned last = contest->suite->options.rounds - 1;
+
+    for (unsigned e = 0; e < contest->entrant_count; e++) {
+        struct figure *rounds = contest->entrants[e].figures[c];
+        const struct figure *median = &rounds[last / 2];
+
+        if (contest->entrants[e].eliminated[c])
+            continue;
+        qsort(rounds, last + 1, sizeof(*rounds), rate_order);
+        label_print("median", contest, c, &contest->entrants[e]);
+        printf("%.0f ops/s, from %.0f to %.0f, p99 %.1f us, %.1f bytes/op\n", median->rate,
+               rounds[0].rate, rounds[last].rate, median->p99_us, median->written);
     }
 }
 
 static bool
-group_run(const struct pb_suite *suite, struct group *group)
+part_run(const struct pb_suite *suite, const struct part *part)
 {
-    bool good = true;
+    struct contest *contest = pb_shared(sizeof(*contest));
+    uint64_t start = pb_now_ns();
+    bool good;
 
-    for (unsigned round = 0; round < suite->options.rounds; round++) {
-        for (unsigned turn = 0; turn < suite->plan.engine_count; turn++) {
-            unsigned e = (turn + round) % suite->plan.engine_count;
-            const struct peer_ops *ops = suite->plan.engines[e];
-            char store[64];
-
-            if (group->beyond && (ops->flags & PEER_CAN_DIRECT) == 0)
-                continue;
-            snprintf(store, sizeof(store), "%s-%llu", group->place,
-                     (unsigned long long)group->size);
-            group->sheet = &group->sheets[round][e];
-            good &= pb_suite_run(suite, ops, store, store_run, group);
-        }
-    }
+    contest->suite = suite;
+    contest->part = part;
+    contest->cells = suite->cells;
+    entrants_choose(contest);
+    good = (suite->cells.count > 0 || pb_ycsb_cells_parse(part->cells, &contest->cells)) &&
+           heat_run(contest);
+    for (unsigned round = 0; good && round < suite->options.rounds; round++)
+        good = round_run(contest, round);
+    for (unsigned c = 0; good && c < contest->cells.count; c++)
+        cell_report(contest, c);
+    printf("part %s took %.0f s\n", part->name, pb_seconds_since(start));
     return good;
 }
 
 bool
 pb_ycsb(const struct pb_suite *suite)
 {
-    static const char *const places[] = {"cached", "beyond"};
-    struct group *groups = pb_shared(sizeof(*groups) * 2 * suite->sizes.count);
-    struct summary summary = {0};
-    unsigned count = 0;
     bool good = true;
 
-    for (unsigned p = 0; p < 2; p++) {
-        for (unsigned s = 0; s < suite->sizes.count && pb_list_has(suite->places, places[p]); s++) {
-            struct group *group = &groups[count++];
-
-            group->place = places[p];
-            group->beyond = p == 1;
-            group->size = suite->sizes.items[s];
-            good &= group_run(suite, group);
-        }
+    for (size_t p = 0; p < sizeof(parts) / sizeof(parts[0]); p++) {
+        if (pb_list_has(suite->parts, parts[p].name))
+            good &= part_run(suite, &parts[p]);
     }
-    for (unsigned g = 0; g < count; g++)
-        group_report(suite, &groups[g], &summary);
-    for (unsigned g = 0; g < count; g++)
-        scaling_report(suite, &groups[g]);
-    if (summary.cells > 0)
-        printf("%u cells, %u lost, geometric mean %.2f, worst %.2f: %s\n", summary.cells,
-               summary.lost, exp(summary.log_sum / summary.cells), summary.worst,
-               summary.worst_name);
     return good;
 }

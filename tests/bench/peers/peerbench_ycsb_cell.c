@@ -9,12 +9,13 @@
 #include "peerbench_suite.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #define SCAN_LENGTH_MAX 100
-#define WARM_UP 0.15 /* of the measured time */
+#define WARM_UP 0.05 /* of the measured time */
 #define NO_RECORD UINT64_MAX
 
-const struct pb_ycsb_workload pb_ycsb_workloads[PB_YCSB_WORKLOADS] = {
+static const struct pb_ycsb_workload workloads[] = {
     {.name = "load"},
     {.name = "A", .read = 50, .update = 50},
     {.name = "B", .read = 95, .update = 5},
@@ -33,6 +34,7 @@ struct client {
     uint8_t *buffer;
     uint64_t version; /* of the last write; each run has a higher range than the one before */
     uint64_t updated; /* the record of the last update, or NO_RECORD */
+    uint64_t operations;
     struct pb_hist hist;
 };
 
@@ -40,8 +42,7 @@ struct cell {
     struct pb_ycsb_store *store;
     const struct pb_ycsb_workload *workload;
     unsigned threads;
-    uint64_t from_ns, until_ns; /* the measured time */
-    uint64_t records_max;
+    uint64_t from_ns, until_ns;         /* the measured time */
     _Alignas(64) _Atomic uint64_t next; /* the number of the next insert */
     _Alignas(64) _Atomic uint64_t acknowledged;
     struct client clients[PB_THREADS_MAX];
@@ -64,7 +65,6 @@ acknowledge(struct cell *cell)
         continue;
 }
 
-/* Returns PEER_NOTFOUND when the load is complete. */
 static int
 insert(struct client *client)
 {
@@ -75,8 +75,6 @@ insert(struct client *client)
     if (cell->workload->latest)
         atomic_store(&client->inserting, atomic_load(&cell->next));
     number = atomic_fetch_add(&cell->next, 1);
-    if (number >= cell->records_max)
-        return PEER_NOTFOUND;
     rc = pb_sized_put(&client->store, client->buffer, number, ++client->version);
     if (cell->workload->latest) {
         atomic_store(&client->inserting, NO_RECORD);
@@ -110,7 +108,7 @@ operate(struct client *client)
     if (mix->latest)
         number = pb_zipf_latest(&client->latest, &client->rng, atomic_load(&cell->acknowledged));
     else
-        number = pb_zipf_scrambled(&client->scrambled, &client->rng, cell->store->loaded);
+        number = pb_zipf_scrambled(&client->scrambled, &client->rng, cell->store->counts.loaded);
     if (choice < mix->read)
         return read_one(client, number, &version);
     if (choice < mix->read + mix->scan)
@@ -159,22 +157,22 @@ client_run(struct pb_worker *worker)
 
         if (end >= cell->from_ns)
             pb_hist_add(&client->hist, end - start);
+        client->operations++;
         start = end;
     }
     free(client->buffer);
-    return rc == PEER_OK || rc == PEER_NOTFOUND ? last_update_check(client) : rc;
+    return rc == PEER_OK ? last_update_check(client) : rc;
 }
 
-/* With `seconds` of 0, the cell ends when the store has `records_max` records. */
-static int
-cell_run(struct pb_ycsb_store *store, const struct pb_ycsb_workload *workload, unsigned threads,
-         double seconds, uint64_t records_max, struct pb_ycsb_result *result)
+int
+pb_ycsb_run(struct pb_ycsb_store *store, const struct pb_ycsb_workload *workload, unsigned threads,
+            double seconds, struct pb_ycsb_result *result)
 {
     struct cell *cell = &the_cell;
     struct pb_worker workers[PB_THREADS_MAX];
     int rc;
 
-    store->runs++;
+    store->counts.runs++;
     for (unsigned i = 0; i < threads; i++) {
         struct client *client = &cell->clients[i];
 
@@ -182,8 +180,8 @@ cell_run(struct pb_ycsb_store *store, const struct pb_ycsb_workload *workload, u
             .inserting = NO_RECORD,
             .cell = cell,
             .store = {.ctx = store->ctx, .size = store->size},
-            .rng = {pb_mix(store->ctx->options->seed + store->runs * PB_THREADS_MAX + i)},
-            .version = store->runs << 32,
+            .rng = {pb_mix(store->ctx->options->seed + store->counts.runs * PB_THREADS_MAX + i)},
+            .version = store->counts.runs << 32,
             .updated = NO_RECORD};
         pb_zipf_init(&client->scrambled, PB_ZIPF_SCRAMBLED_ITEMS);
         workers[i] = (struct pb_worker){.run = client_run};
@@ -191,28 +189,47 @@ cell_run(struct pb_ycsb_store *store, const struct pb_ycsb_workload *workload, u
     cell->store = store;
     cell->workload = workload;
     cell->threads = threads;
-    cell->records_max = records_max;
-    cell->next = cell->acknowledged = store->records;
+    cell->next = cell->acknowledged = store->counts.records;
     cell->from_ns = pb_now_ns() + (uint64_t)(seconds * WARM_UP * 1e9);
-    cell->until_ns = seconds > 0 ? cell->from_ns + (uint64_t)(seconds * 1e9) : UINT64_MAX;
+    cell->until_ns = cell->from_ns + (uint64_t)(seconds * 1e9);
     rc = pb_workers_run(store->ctx, store->db, workers, threads, 0);
-    result->seconds += pb_seconds_since(cell->from_ns);
-    for (unsigned i = 0; i < threads; i++)
+    *result = (struct pb_ycsb_result){.seconds = pb_seconds_since(cell->from_ns)};
+    for (unsigned i = 0; i < threads; i++) {
         pb_hist_merge(&result->hist, &cell->clients[i].hist);
-    store->records = cell->next < records_max ? cell->next : records_max;
+        result->operations += cell->clients[i].operations;
+    }
+    store->counts.records = cell->next;
     return rc;
 }
 
-int
-pb_ycsb_run(struct pb_ycsb_store *store, const struct pb_ycsb_workload *workload, unsigned threads,
-            double seconds, struct pb_ycsb_result *result)
+const struct pb_ycsb_workload *
+pb_ycsb_workload_find(const char *name)
 {
-    return cell_run(store, workload, threads, seconds, UINT64_MAX, result);
+    for (size_t w = 0; w < sizeof(workloads) / sizeof(workloads[0]); w++) {
+        if (strcasecmp(workloads[w].name, name) == 0)
+            return &workloads[w];
+    }
+    return NULL;
 }
 
-int
-pb_ycsb_insert(struct pb_ycsb_store *store, uint64_t count, unsigned threads,
-               struct pb_ycsb_result *result)
+bool
+pb_ycsb_cells_parse(const char *text, struct pb_ycsb_cells *cells)
 {
-    return cell_run(store, &pb_ycsb_workloads[PB_YCSB_LOAD], threads, 0, count, result);
+    char copy[1024], *rest = copy;
+
+    snprintf(copy, sizeof(copy), "%s", text);
+    cells->count = 0;
+    for (char *word; (word = strsep(&rest, ",")) != NULL;) {
+        const struct pb_ycsb_workload *workload = pb_ycsb_workload_find(strsep(&word, ":"));
+        const char *bytes = strsep(&word, ":");
+        uint64_t size, threads;
+
+        if (cells->count == PB_LIST_MAX || workload == NULL || word == NULL ||
+            !pb_parse_bytes(bytes, &size) || !pb_parse_count(word, &threads))
+            return false;
+        if (size < PB_SIZED_MIN || size > PB_SIZED_MAX || threads < 1 || threads > PB_THREADS_MAX)
+            return false;
+        cells->items[cells->count++] = (struct pb_ycsb_cell){workload, size, (unsigned)threads};
+    }
+    return true;
 }

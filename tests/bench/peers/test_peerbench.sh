@@ -19,15 +19,17 @@ make -C "$here" BUILD="$build" \
     --workloads raw_sync_1t,seq,rand,get,scan,cold,commit,mixed,latency,paced,recovery,killed,file,big,single,outgrow_r
 
 suite() { "$build/bin/peerbench" "$@" --engines kiln --seconds 0.02 --cache 64M --dir "$PWD"; }
-suite ycsb --places cached --sizes 100,4096 --data 512K --threads 1,3 >suites.txt
-suite ycsb --places beyond --sizes 64K --small-cache 8M --threads 2 --workloads B,E >>suites.txt
-[ "$(grep -c '^run .* kiln: [1-9][0-9]* ops/s' suites.txt)" -eq 30 ] || { cat suites.txt; exit 1; }
+suite ycsb --parts sync,nosync --data 512K --rounds 1 >suites.txt
+suite ycsb --parts beyond --small-cache 8M --cells D:64K:3,F:64K:2 >>suites.txt
+[ "$(grep -c '^run .* kiln: [1-9][0-9]* ops/s' suites.txt)" -eq 19 ] || { cat suites.txt; exit 1; }
+read -r low median high < <(awk '/^run beyond F/ { print $5 }' suites.txt | sort -n | xargs)
 suite sizes --sizes 16,1100,1M --data 1M >>suites.txt
 suite footprint --data 1M --idle 0.1 --databases 3 >>suites.txt
-for line in 'scaling of A, cached 4096 kiln: 3 threads' 'run 1048576 kiln: load' 'idle 100 kiln' 'small 3 databases'; do
+for line in "median beyond F:65536:2 kiln: $median ops/s, from $low to $high," \
+    'run 1048576 kiln: load' 'idle 100 kiln' 'small 3 databases'; do
     grep -q "^$line" suites.txt || { echo "the suites printed no line '$line'"; exit 1; }
 done
-for wrong in nosuch 'ycsb --workloads G' 'ycsb --threads 17' 'sizes --sizes 15' 'sizes --keep kept'; do
+for wrong in nosuch 'ycsb --cells '{G:100:1,A:100:17,A:100,A} 'ycsb --sizes 100' 'sizes --sizes 15' 'sizes --keep kept'; do
     # shellcheck disable=SC2086
     ! "$build/bin/peerbench" $wrong 2>/dev/null || { echo "'$wrong' passed"; exit 1; }
 done
