@@ -14,7 +14,7 @@ enum {
      * IDLE_NS are worth it, and it is removed after that time without an append. */
     COMMITS_MANY = 128,
     IDLE_NS = 1000000000,
-    WRITE_NS = 100000000, /* the segments lag by at most this time */
+    WRITE_NS = 100000000, /* the flusher writes the segment so often */
 };
 
 static size_t
@@ -42,38 +42,49 @@ rfl__mapped_put(struct rfl_log *log, const uint8_t *record, uint64_t size)
     const uint64_t end = log->lsn_end;
 
     if (log->mapped.memory == NULL || record == NULL || size > RFL_MAPPED_RECORD_MAX ||
-        end - log->lsn_written > RFL_MAPPED_SPAN || !ftk_file_is_leased(log->lock_file)) {
+        end - log->lsn_written > RFL_MAPPED_SPAN) {
         log->mapped.lsn_omitted = end;
         return;
     }
     memcpy(log->mapped.memory + offset_of(end - size), record, (size_t)size);
-    rfl__mapped_kept_update(log);
+    if (ftk_file_is_leased(log->lock_file)) /* invariant 6 */
+        rfl__mapped_kept_update(log);
+    else
+        log->mapped.lsn_omitted = end;
 }
 
-/* The file is not synced, because RFL_OS guarantees nothing after a power cut. */
+/* The file is not synced, because RFL_OS guarantees nothing after a power cut.  It gets its name
+ * last, so that no reader finds it without its rights or its version. */
 static ftk_status
-file_create(const struct rfl_log *log, void **memory_out)
+file_create(const struct rfl_log *log, uint64_t number, void **memory_out)
 {
     const unsigned flags =
         FTK_OPEN_CREATE | FTK_OPEN_EXCLUSIVE | (log->model != NULL ? FTK_OPEN_PRIVATE : 0);
     uint8_t header[RFL_SEGMENT_HEADER_USED] = RFL_MAGIC;
     uint64_t free_bytes, total_bytes;
     struct ftk_file *file = NULL;
+    char *name = NULL;
     ftk_status rc;
 
     FTK_TRY(ftk_dir_space(log->home, &free_bytes, &total_bytes));
     if (free_bytes < RFL_SHRINK_FREE_BYTES || !ftk_file_overwrites_in_place(log->lock_file))
         goto out;
-    FTK_TRY(rfl__file_open(log, RFL_MAPPED_NAME, flags, NULL, &file));
+    FTK_TRY(rfl__name_path("", number, RFL_NEW_SUFFIX, &name));
+    FTK_TRY(rfl__file_open(log, name, flags, NULL, &file));
     ftk_file_rights_take(file, log->model, FTK_RIGHTS_SAME);
     ftk_put_le32(header + RFL_SEGMENT_VERSION, RFL_MAPPED_VERSION);
     ftk_put_le64(header + RFL_SEGMENT_CHECKSUM, ftk_checksum(header, RFL_SEGMENT_CHECKSUM, 0));
     FTK_TRY(ftk_file_write(file, header, sizeof(header), 0));
     FTK_TRY(ftk_file_allocate(file, 0, RFL_MAPPED_BYTES));
-    rc = ftk_shared_map(log->home, RFL_MAPPED_NAME, file, RFL_MAPPED_BYTES, true, memory_out);
+    FTK_TRY(ftk_shared_map(log->home, name, file, RFL_MAPPED_BYTES, true, memory_out));
+    rc = ftk_dir_rename(log->home, name, RFL_MAPPED_NAME);
 out:
-    if (rc != FTK_OK && file != NULL)
-        (void)rfl__file_remove(log, RFL_MAPPED_NAME, &file->identity); /* or the next open does */
+    if (rc != FTK_OK && file != NULL) {
+        ftk_shared_unmap(*memory_out, RFL_MAPPED_BYTES);
+        *memory_out = NULL;
+        (void)rfl__file_remove(log, name, &file->identity); /* or the next open does */
+    }
+    ftk_free(name);
     ftk_file_close(file);
     return rc;
 }
@@ -114,10 +125,11 @@ rfl__mapped_consider(struct rfl_log *log, uint64_t bytes)
     if (++mapped->commits != COMMITS_MANY)
         return;
     const struct ftk_error before = *ftk_error_last();
+    const uint64_t number = log->file_number_next++;
 
     mapped->changing = true;
     ftk_mutex_unlock(&log->mutex);
-    if (file_create(log, &memory) != FTK_OK) /* commits continue to write */
+    if (file_create(log, number, &memory) != FTK_OK) /* commits continue to write */
         ftk_error_set(&before);
     ftk_mutex_lock(&log->mutex);
     changing_end(log);
@@ -127,6 +139,15 @@ rfl__mapped_consider(struct rfl_log *log, uint64_t bytes)
     mapped->exists = true;
     mapped->due_ns = ftk_clock_ns() + WRITE_NS;
     rfl__flusher_wake(log);
+}
+
+/* A parked segment that cannot be opened now must not fail the log. */
+static ftk_status
+segment_write(struct rfl_log *log)
+{
+    const ftk_status rc = ftk_file_unpark(log->buffers[log->active].segment->file);
+
+    return rc == FTK_OK ? rfl__write(log) : rc;
 }
 
 ftk_status
@@ -139,13 +160,11 @@ rfl__mapped_remove(struct rfl_log *log)
         ftk_cond_wait(&log->prepared, &log->mutex);
     if (!mapped->exists)
         return FTK_OK;
-    if ((rc = ftk_file_unpark(log->buffers[log->active].segment->file)) != FTK_OK)
-        return rc;
     uint8_t *const memory = mapped->memory;
 
     mapped->changing = true;
     mapped->memory = NULL;
-    rc = rfl__write(log);
+    rc = segment_write(log);
     FTK_ASSERT(rc != FTK_OK || log->lsn_kept == log->lsn_written); /* invariant 4 */
     ftk_mutex_unlock(&log->mutex);
     ftk_shared_unmap(memory, RFL_MAPPED_BYTES);
@@ -171,8 +190,8 @@ rfl__mapped_tend(struct rfl_log *log)
     }
     if (now_ns - mapped->since_ns > IDLE_NS || mapped->memory == NULL)
         (void)rfl__mapped_remove(log);
-    else if (ftk_file_unpark(log->buffers[log->active].segment->file) == FTK_OK)
-        (void)rfl__write(log);
+    else
+        (void)segment_write(log);
     mapped->due_ns = mapped->exists ? ftk_clock_ns() + WRITE_NS : 0;
 }
 
@@ -180,7 +199,7 @@ rfl__mapped_tend(struct rfl_log *log)
 
 /* A power cut may leave any part of the file, so a damaged header is no error. */
 ftk_status
-rfl__mapped_load(const struct ftk_dir *dir, bool salvages, uint8_t **image_out)
+rfl__mapped_load(const struct ftk_dir *dir, uint8_t **image_out)
 {
     struct ftk_file *file = NULL;
     uint64_t size;
@@ -193,10 +212,8 @@ rfl__mapped_load(const struct ftk_dir *dir, bool salvages, uint8_t **image_out)
     uint8_t *const image = *image_out;
 
     size = size < RFL_MAPPED_BYTES ? size : RFL_MAPPED_BYTES;
-    if (salvages)
+    if (size > 0 && (rc = ftk_file_read(file, image, (size_t)size, 0)) != FTK_OK)
         (void)ftk_file_read_around(file, image, (size_t)size, 0);
-    else if (size > 0)
-        FTK_TRY(ftk_file_read(file, image, (size_t)size, 0));
     const uint32_t version = ftk_get_le32(image + RFL_SEGMENT_VERSION);
 
     if (version > RFL_MAPPED_VERSION &&
@@ -223,6 +240,21 @@ rfl__mapped_find(uint8_t *image, struct rfl__mapped_wanted wanted,
     *header_out = header;
     *size_out = size;
     return image + offset_of(wanted.lsn);
+}
+
+uint64_t
+rfl__mapped_next(const uint8_t *image, uint64_t lsn)
+{
+    uint64_t next = UINT64_MAX;
+
+    for (uint64_t at = lsn + 8; image != NULL && at <= lsn + RFL_MAPPED_SPAN && at < next;
+         at += 8) {
+        const uint64_t named = ftk_get_le64(image + offset_of(at) + RFL_RECORD_LSN);
+
+        if (named > lsn && named < next && offset_of(named) == offset_of(at))
+            next = named;
+    }
+    return next;
 }
 
 ftk_status

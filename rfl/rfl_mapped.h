@@ -18,7 +18,9 @@
  * 3. A reader loads the file before it reads a segment.  A record that the writer has overwritten in
  *    the file by then is in its segment.
  * 4. The file is removed only when the segments have all of its records.  A failed log leaves it.
- * 5. It exists only while RFL_OS commits are frequent, and where a store needs no space and no network.
+ * 5. It is created only when RFL_OS commits are frequent, and where a store needs no space and no network.
+ * 6. A copy counts only if the lease is valid after it, so a successor in another mount finds it.  A
+ *    later copy does no harm: it replaces only written records, in a file that the successor removes.
  */
 #ifndef RFL_RFL_MAPPED_H
 #define RFL_RFL_MAPPED_H
@@ -35,14 +37,14 @@ void rfl__mapped_kept_update(struct rfl_log *log);
 void rfl__mapped_consider(struct rfl_log *log, uint64_t bytes);
 /* For the flusher, at mapped.due_ns: write the segment, and remove the file if the log is idle. */
 void rfl__mapped_tend(struct rfl_log *log);
-/* Write the segment, and remove the file if there is one. */
+/* Write the segment, and remove the file if there is one.  Appends stop copying even if this fails. */
 ftk_status rfl__mapped_remove(struct rfl_log *log);
 
 /* ---- reading ---- */
 
-/* Read the file in `dir`.  The caller frees the *image*, which is NULL if there is no file.  With
- * `salvages`, unreadable bytes are zeros.  errors: FTK_VERSION, FTK_NOMEM, FTK_IO. */
-ftk_status rfl__mapped_load(const struct ftk_dir *dir, bool salvages, uint8_t **image_out);
+/* Read the file in `dir`.  The caller frees the *image*, which is NULL if there is no file.
+ * errors: FTK_VERSION, FTK_NOMEM, FTK_IO.  An image then has what could be read. */
+ftk_status rfl__mapped_load(const struct ftk_dir *dir, uint8_t **image_out);
 
 /* Does this valid record continue a chain that has this salt? */
 static inline bool
@@ -61,6 +63,8 @@ struct rfl__mapped_wanted {
 /* Returns that record in the image, or else NULL and leaves the header and the size alone. */
 uint8_t *rfl__mapped_find(uint8_t *image, struct rfl__mapped_wanted wanted,
                           struct rfl__record_header *header_out, uint64_t *size_out);
+/* The lowest LSN above `lsn` at which the image may have a record, or else UINT64_MAX. */
+uint64_t rfl__mapped_next(const uint8_t *image, uint64_t lsn);
 /* For an open for writing: copy these records (uint64_t LSNs, ascending) from the log's image to
  * their segments, sync those, and remove the file. */
 ftk_status rfl__mapped_recover(struct rfl_log *log, const struct ftk_buffer *lsns);

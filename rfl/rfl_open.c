@@ -598,7 +598,7 @@ log_find(struct rfl_log *log, const struct rfl_options *options, bool create, ui
     if (rc == FTK_OK)
         rc = rfl__watermark_load(log);
     if (rc == FTK_OK)
-        rc = rfl__mapped_load(log->home, false, &log->mapped.image);
+        rc = rfl__mapped_load(log->home, &log->mapped.image);
     if (rc == FTK_OK) {
         ftk_status fenced = rfl__fence_check(log, options);
         struct ftk_error why = *ftk_error_last();

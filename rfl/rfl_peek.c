@@ -70,7 +70,7 @@ rfl_peek_open(struct ftk_dir *dir, const uint8_t identity[16], struct ftk_cipher
     FTK_ASSERT(lsn_start < lsn_end);
     memcpy(options.identity, identity, sizeof(options.identity));
     FTK_TRY(rfl__log_new(&options, &peek.log));
-    FTK_TRY(rfl__mapped_load(dir, false, &peek.log->mapped.image));
+    FTK_TRY(rfl__mapped_load(dir, &peek.log->mapped.image));
     FTK_TRY(ftk_dir_list(dir, name_look, &peek));
     for (struct rfl__segment *s = peek.log->oldest; s != NULL && s->lsn_records <= reached;
          s = s->next) {

@@ -34,7 +34,9 @@ struct rfl_salvage {
     uint64_t work;                  /* bytes of what looked like records there, and were none */
     uint8_t *window;                /* [window_at, window_end) of the area */
     uint64_t window_at, window_end;
-    uint8_t *image; /* of the mapped buffer; may be NULL */
+    uint8_t *image;      /* of the mapped buffer; may be NULL */
+    bool image_failed;   /* it could not be read, so the log may continue past any break */
+    uint64_t lsn_mapped; /* the last result of rfl__mapped_next */
 
     uint64_t lsn; /* where the chain goes on */
     uint64_t lsn_watermark;
@@ -173,7 +175,7 @@ chain_break(struct rfl_salvage *salvage, bool damaged)
     if (salvage->broken)
         return;
     salvage->broken = true;
-    damaged |= salvage->lsn < salvage->lsn_watermark;
+    damaged |= salvage->lsn < salvage->lsn_watermark || salvage->image_failed;
     salvage->last_break = (struct rfl_break){salvage->last_break.count + 1, salvage->lsn, damaged};
 }
 
@@ -231,6 +233,10 @@ unnamed_pass(struct rfl_salvage *salvage)
     if (RFL_BLOCK + salvage->at >= salvage->file_bytes ||
         RFL_BLOCK + salvage->at >= ftk_file_written_end(salvage->file))
         salvage->at = salvage->area_bytes;
+    if (salvage->lsn_mapped <= lsn)
+        salvage->lsn_mapped = rfl__mapped_next(salvage->image, lsn);
+    if (salvage->lsn_mapped < salvage->lsn_begin + salvage->at)
+        salvage->at = salvage->lsn_mapped - salvage->lsn_begin;
 }
 
 static void
@@ -355,8 +361,9 @@ rfl_salvage_open(struct ftk_dir *dir, const uint8_t identity[16], uint64_t lsn,
     salvage->lsn = lsn;
     FTK_TRY(ftk_alloc(WINDOW_BYTES, (void **)&salvage->window));
     FTK_TRY(rfl__watermark_peek(dir, salvage->seed, &salvage->lsn_watermark));
-    rc = rfl__mapped_load(dir, true, &salvage->image);
-    FTK_TRY(rc == FTK_NOMEM || rc == FTK_VERSION ? rc : FTK_OK);
+    rc = rfl__mapped_load(dir, &salvage->image);
+    salvage->image_failed = rc != FTK_OK;
+    FTK_TRY(rc == FTK_NOMEM ? rc : FTK_OK);
     FTK_TRY(ftk_dir_list(dir, name_note, salvage));
     if (salvage->count > 1)
         qsort(salvage->numbers, salvage->count, sizeof(*salvage->numbers), ftk_u64_order);

@@ -50,7 +50,7 @@ rfl_resume(struct rfl_log *log)
     if (log->keeper_wanted)
         rfl__keeper_wake(log);
     if (log->lazy_deadline_ns != 0 || log->watermark_deadline_ns != 0 || log->stream_wanted ||
-        log->writeback_wanted)
+        log->writeback_wanted || log->mapped.exists)
         rfl__flusher_wake(log);
     ftk_mutex_unlock(&log->mutex);
     return FTK_OK;

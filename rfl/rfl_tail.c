@@ -168,7 +168,7 @@ rfl_tail_read(struct rfl_tail *tail, struct ftk_dir *dir, uint64_t lsn_known, si
     memcpy(options.identity, tail->identity, sizeof(options.identity));
     FTK_TRY(rfl__log_new(&options, &log));
     FTK_TRY(rfl__watermark_peek(dir, log->seed, &lsn_durable)); /* before any record is read */
-    FTK_TRY(rfl__mapped_load(dir, false, &log->mapped.image));
+    FTK_TRY(rfl__mapped_load(dir, &log->mapped.image));
     log->salt = tail->salt;
     FTK_TRY(segment_find(&reading, tail->lsn));
     if (reading.header.number == 0 && !reading.ends_there)

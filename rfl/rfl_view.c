@@ -209,7 +209,7 @@ dir_look(struct listing *listing, const char *path, struct ftk_dir **dir_out)
     if (*dir_out == listing->view->own) { /* before the listing, because the log may be growing */
         FTK_TRY(
             rfl__watermark_peek(*dir_out, listing->view->log->seed, &listing->view->lsn_watermark));
-        FTK_TRY(rfl__mapped_load(*dir_out, false, &listing->view->log->mapped.image));
+        FTK_TRY(rfl__mapped_load(*dir_out, &listing->view->log->mapped.image));
     }
     listing->dir = *dir_out;
     listing->ours = listing->others = 0;
