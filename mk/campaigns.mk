@@ -104,8 +104,9 @@ DAMAGES ?= 100000
 .PHONY: damages.here
 damages.here:
 	@$(MAKE) --no-print-directory deps
-	@$(MAKE) --no-print-directory $(PAR) $(BUILD)/tests/sim/test_damages
-	@$(SLICES) damages $(DAMAGES) 10000 $(JOBS) 'KILN_DAMAGES=$$size $(BUILD)/tests/sim/test_damages'
+	@$(MAKE) --no-print-directory $(PAR) $(BUILD)/tests/sim/test_damages $(BUILD)/tests/unit/rfl/test_rfl_mapped
+	@$(SLICES) damages $(DAMAGES) 10000 $(JOBS) 'KILN_DAMAGES=$$size $(BUILD)/tests/sim/test_damages && \
+	    KILN_DAMAGES=$$((size / 5)) $(BUILD)/tests/unit/rfl/test_rfl_mapped seeded_'
 
 # Every world under schedules drawn from seeds, for so many seconds in all; then each fault put back.
 SCHEDULE_SECONDS ?= 600

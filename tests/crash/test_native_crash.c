@@ -19,7 +19,7 @@
 
 #include "ftk/clock.h"
 #include "tests/crash/native/crash_trial.h"
-#include "tests/support/test.h"
+#include "tests/support/mapped_testing.h"
 
 enum { STATES_DEFAULT = 300, STATES_OF_A_RECORDING = 30, CANARY_STATES_MAX = 3000 };
 
@@ -204,6 +204,24 @@ static const struct workload workloads[] = {
      .flags = KILN_EXTERNAL_LOG,
      QUIET,
      QUICK},
+    {.name = "the mapped buffer",
+     .txns = 300,
+     .threads = 2,
+     .opens = 2,
+     .deaths = 2,
+     .death_ops = 2500,
+     .keys = 20,
+     .ops_max = 4,
+     .value_max = 10000,
+     .large_max = 60000,
+     .large_one_in = 40,
+     .checkpoint_one_in = 80,
+     .full = 1,
+     .os = 40,
+     .mapped = true,
+     .io_threads = true,
+     QUIET,
+     QUICK},
     {.name = "names in odd forms",
      .txns = 8,
      .threads = 1,
@@ -377,6 +395,13 @@ a_directory_that_the_program_made(void)
     crashes("a directory that the program made", 3);
 }
 
+static void
+commits_in_the_mapped_buffer(void)
+{
+    if (mapped_dir_choose())
+        crashes("the mapped buffer", 8);
+}
+
 /* ---- canaries: a disk that says OK to a sync that it did not do ---- */
 
 /* The node's name at an op. */
@@ -488,6 +513,16 @@ a_lost_sync_of_segment_names_is_noticed(void)
            no_sync_of_segment_names);
 }
 
+static void
+lost_stores_into_the_mapped_buffer_are_noticed(void)
+{
+    if (!mapped_dir_choose())
+        return;
+    recorder_ignore_stores(true);
+    canary("stores into the mapped buffer", "the mapped buffer", NULL);
+    recorder_ignore_stores(false);
+}
+
 TEST_MAIN("native_crash", TEST(a_new_database), TEST(deaths_while_it_is_made),
           TEST(full_commits_and_checkpoints), TEST(segments_come_and_go),
           TEST(group_commits_of_mixed_durabilities), TEST(large_values_bulk_and_drops),
@@ -496,4 +531,5 @@ TEST_MAIN("native_crash", TEST(a_new_database), TEST(deaths_while_it_is_made),
           TEST(a_log_of_the_programs_own), TEST(names_in_odd_forms),
           TEST(a_directory_that_the_program_made), TEST(a_lost_sync_of_pages_is_noticed),
           TEST(a_lost_sync_of_the_log_is_noticed), TEST(a_lost_sync_of_new_names_is_noticed),
-          TEST(a_lost_sync_of_segment_names_is_noticed))
+          TEST(a_lost_sync_of_segment_names_is_noticed), TEST(commits_in_the_mapped_buffer),
+          TEST(lost_stores_into_the_mapped_buffer_are_noticed))

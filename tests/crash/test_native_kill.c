@@ -19,9 +19,10 @@
 #include <unistd.h>
 
 #include "ftk/clock.h"
+#include "rfl/rfl_salvage.h"
 #include "tests/crash/native/recorder.h"
 #include "tests/crash/native/workload.h"
-#include "tests/support/test.h"
+#include "tests/support/mapped_testing.h"
 
 enum {
     MEMBERS = 4,
@@ -43,6 +44,10 @@ enum {
 static const struct workload honest = {.name = "cluster", .full = 1, .os = 4, .lazy = 1, MEMBER};
 static const struct workload liar = {
     .name = "cluster that claims too much", .lazy = 1, .overclaims = true, MEMBER};
+static const struct workload buffered = {
+    .name = "cluster with mapped buffers", .full = 1, .os = 50, .mapped = true, MEMBER};
+
+static uint64_t kills_buffered; /* that left records in the mapped buffer alone */
 
 struct member {
     const struct workload *workload;
@@ -184,12 +189,47 @@ member_finish(struct member *member, uint64_t *commits)
     return member_wait(member);
 }
 
+static uint64_t
+records_count(struct ftk_dir *dir)
+{
+    struct rfl_salvage *log;
+    struct rfl_record record;
+    uint8_t identity[16];
+    uint64_t count = 0;
+
+    REQUIRE_OK(rfl_salvage_identity(dir, identity));
+    REQUIRE_OK(rfl_salvage_open(dir, identity, RFL_SALVAGE_OLDEST, &log));
+    while (rfl_salvage_next(log, &record) == FTK_OK)
+        count++;
+    rfl_salvage_close(log);
+    return count;
+}
+
+static void
+buffered_count(const struct member *member)
+{
+    struct ftk_dir *dir = NULL;
+    char path[2048];
+
+    snprintf(path, sizeof(path), "%s/db/rfl", member->dir);
+    if (ftk_dir_open(ftk_disk_native(), path, &dir) == FTK_OK &&
+        ftk_dir_rename(dir, RFL_MAPPED_NAME, "aside") == FTK_OK) {
+        const uint64_t without = records_count(dir);
+
+        REQUIRE_OK(ftk_dir_rename(dir, "aside", RFL_MAPPED_NAME));
+        kills_buffered += records_count(dir) > without;
+    }
+    ftk_dir_close(dir);
+}
+
 /* One kill, and what comes after. */
 static bool
 kill_one(struct member *member, struct ftk_random *random, uint64_t *commits)
 {
     if (!member_kill(member, random))
         return false;
+    if (member->workload->mapped)
+        buffered_count(member);
     if (promise_of(member)->high > LAST / 2) { /* it has grown large enough */
         if (!member_finish(member, commits))
             return false;
@@ -235,16 +275,32 @@ cluster_run(const struct workload *workload, uint64_t kills, uint64_t *done_out,
 }
 
 static void
-what_was_acknowledged_survives_kills_at_any_moment(void)
+kills_check(const struct workload *workload)
 {
     const char *text = getenv("KILN_NATIVE_KILLS");
     uint64_t kills = text != NULL ? strtoull(text, NULL, 10) : test_rounds(KILLS_DEFAULT);
     uint64_t done, commits;
-    const char *wrong = cluster_run(&honest, kills, &done, &commits);
+    const char *wrong = cluster_run(workload, kills, &done, &commits);
 
     printf("    %llu kills, %llu commits\n", (unsigned long long)done, (unsigned long long)commits);
     CHECK_MSG(wrong == NULL, "%s", wrong);
     CHECK(commits > 0);
+}
+
+static void
+what_was_acknowledged_survives_kills_at_any_moment(void)
+{
+    kills_check(&honest);
+}
+
+static void
+commits_in_the_mapped_buffer_survive_kills(void)
+{
+    if (!mapped_dir_choose())
+        return;
+    kills_check(&buffered);
+    printf("    %llu kills left records in the buffer alone\n", (unsigned long long)kills_buffered);
+    CHECK(kills_buffered > 0);
 }
 
 static void
@@ -258,4 +314,5 @@ a_promise_that_does_not_hold_is_noticed(void)
 }
 
 TEST_MAIN("native_kill", TEST(what_was_acknowledged_survives_kills_at_any_moment),
+          TEST(commits_in_the_mapped_buffer_survive_kills),
           TEST(a_promise_that_does_not_hold_is_noticed))

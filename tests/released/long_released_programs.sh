@@ -6,7 +6,7 @@
 #
 # The release is built from the git history, unless KILN_RELEASE_TREE names a built checkout of it.
 # KILN_RELEASE names a later release, to which only the first three parts apply, sql_upgrade
-# and file_loads for 3ce63f37, or column_loads for aea99c24.
+# and file_loads for 3ce63f37, or column_loads and killed_logs for aea99c24.
 # Arguments select some of the parts: libraries, old_clients, new_clients, half_upgraded,
 # rolling_upgrade, older_nodes.
 # shellcheck disable=SC2317,SC2034 # parts are called by name, and nodes.sh reads $kilnd
@@ -296,6 +296,22 @@ column_loads() {
     must "$kiln" cluster create "$(address 0)" copy --partitions 2 --copies 1
     must "$kiln" import "$at/copy" <("$old/build/bin/kiln" export "$at/parts")
     says '"c":8' "$kiln" sql "$at/copy" 'SELECT sum(n) c FROM late' || fail "the old client's export"
+}
+
+# The release refuses a log that has a mapped buffer.  The file "lock" has only the lease.
+killed_logs() {
+    local command
+    must tar -xzf "$KILN_SRC/tests/golden/log4/killed.tar.gz"
+    cp -r plain before
+    for command in 'count plain c' 'put plain c a b' 'recover plain --accept-loss' \
+        'recover plain --without-log --accept-loss' 'restore new plain.backup --lost-log plain/rfl'; do
+        # shellcheck disable=SC2086 # a command has several words
+        says 'log format 4 is not supported' "$old/build/bin/kiln" $command || fail "$command"
+        must diff -r -x lock before plain
+    done
+    says '71 intact commits after the gap' "$old/build/bin/kiln" rescue plain rescued || fail rescue
+    must "$kiln" shell plain --durability os < <(seq -f 'put c new-%g value' 1000)
+    says '^1200$' "$old/build/bin/kiln" count plain c || fail "the closed database"
 }
 
 older_nodes() {

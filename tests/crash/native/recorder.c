@@ -15,10 +15,18 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "rfl/rfl_format.h"
+
 #define NO_NODE UINT32_MAX
 
 static struct recording *recording_now;
-static bool syncs_skipped, libaio_refused;
+static bool syncs_skipped, libaio_refused, stores_ignored;
+
+static struct { /* the last mapped buffer that this process has created */
+    unsigned char *memory;
+    uint32_t node;
+    unsigned char recorded[RFL_MAPPED_BYTES];
+} mapped;
 
 /* ---- recordings ----------------------------------------------------------------------------- */
 
@@ -207,6 +215,32 @@ recorder_refuse_libaio(bool refuse)
 }
 
 void
+recorder_ignore_stores(bool ignore)
+{
+    stores_ignored = ignore;
+}
+
+static void
+stores_record(struct recording *r)
+{
+    enum { PIECE = 512 };
+
+    for (size_t at = 0; at < RFL_MAPPED_BYTES; at += PIECE) {
+        if (memcmp(mapped.recorded + at, mapped.memory + at, PIECE) == 0)
+            continue;
+        if (PIECE > BYTES_MAX - r->bytes_used)
+            give_up("more bytes than BYTES_MAX");
+        struct op *op = op_add(r, OP_WRITE, mapped.node);
+        op->offset = at;
+        op->size = PIECE;
+        op->bytes = r->bytes_used;
+        memcpy(mapped.recorded + at, mapped.memory + at, PIECE);
+        memcpy(r->bytes + op->bytes, mapped.recorded + at, PIECE);
+        r->bytes_used += PIECE;
+    }
+}
+
+void
 recorder_note(uint32_t note, uint32_t number, uint32_t epoch)
 {
     struct recording *r = recording_now;
@@ -214,6 +248,8 @@ recorder_note(uint32_t note, uint32_t number, uint32_t epoch)
     if (r == NULL)
         return;
     lock(r);
+    if (mapped.memory != NULL && !stores_ignored)
+        stores_record(r);
     struct op *op = op_add(r, OP_NOTE, 0);
     op->number = number;
     op->epoch = epoch;
@@ -440,6 +476,21 @@ __wrap_remove(const char *path)
     return rc != 0 && (errno == EISDIR || errno == EPERM) ? __wrap_rmdir(path) : rc;
 }
 
+static void
+stores_watch(int at, const char *path, uint32_t node)
+{
+    int fd = __real_openat(at, path, O_RDONLY);
+
+    if (mapped.memory != NULL)
+        munmap(mapped.memory, RFL_MAPPED_BYTES);
+    mapped.memory = mmap(NULL, RFL_MAPPED_BYTES, PROT_READ, MAP_SHARED, fd, 0);
+    if (mapped.memory == MAP_FAILED)
+        give_up("cannot map the log's buffer");
+    close(fd);
+    mapped.node = node;
+    memcpy(mapped.recorded, mapped.memory, RFL_MAPPED_BYTES);
+}
+
 int __real_renameat(int from_at, const char *from, int to_at, const char *to);
 int __wrap_renameat(int from_at, const char *from, int to_at, const char *to);
 int __wrap_rename(const char *from, const char *to);
@@ -466,6 +517,8 @@ __wrap_renameat2(int from_at, const char *from, int to_at, const char *to, unsig
         struct op *new_op = op_add(r, OP_RENAME, op.node);
         op.end = new_op->end;
         *new_op = op;
+        if (strcmp(op.name_to, RFL_MAPPED_NAME) == 0)
+            stores_watch(to_at, to, op.node);
     }
     leave(r);
     return rc;

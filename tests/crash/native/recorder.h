@@ -19,6 +19,8 @@
  * 4. A recording lies in shared memory: a process that dies leaves it whole, and the next goes on.
  * 5. Syncs are recorded and not done.  They take a time drawn by chance instead, so that other
  *    threads come between begin and end on any machine; what a sync promises is the model's matter.
+ * 6. Stores into the log's mapped buffer make no call.  Before each note, the sectors that have
+ *    changed are recorded as writes.
  */
 #ifndef TESTS_CRASH_NATIVE_RECORDER_H
 #define TESTS_CRASH_NATIVE_RECORDER_H
@@ -100,6 +102,8 @@ void recording_bury(struct recording *recording);
 void recorder_use(struct recording *recording);
 /* Have io_setup fail: the library then does its I/O by threads.  (io_destroy alone takes 30 ms.) */
 void recorder_refuse_libaio(bool refuse);
+/* A canary: do without rule 6. */
+void recorder_ignore_stores(bool ignore);
 void recorder_note(uint32_t note, uint32_t number, uint32_t epoch);
 
 /* One line about an op, into text. */

@@ -14,8 +14,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "engine/txn/db_state.h"
 #include "ftk/bytes.h"
 #include "ftk/random.h"
+#include "tests/support/mapped_testing.h"
 
 enum { FORMS = 6 }; /* of paths */
 enum { THREADS_MAX = 4, SCRIPT_MAX = 16, VALUE_MAX = 1 << 20 };
@@ -672,6 +674,8 @@ workload_live(const struct workload *w, uint64_t seed, const char *dir,
     if (wrong != NULL)
         return wrong;
     recorder_note(NOTE_ADOPT, found, life.epoch);
+    if (w->mapped && !mapped_force(life.db->log))
+        return say("the log has no mapped buffer");
     life.next = found + 1;
     atomic_store(&life.acked, found);
     wrong = life_write(&life);

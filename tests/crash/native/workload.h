@@ -50,6 +50,7 @@ struct workload {
     uint32_t page_bytes, flags;
     bool log_elsewhere; /* the log's directory is not below the database's */
     bool archive;
+    bool mapped;      /* the log has its mapped buffer from the open on */
     bool io_threads;  /* while it is recorded, asynchronous I/O by threads and not by libaio */
     bool odd_names;   /* paths with slashes at their ends, relative ones, and so on */
     bool overclaims;  /* a canary: a commit that returned, KILN_LAZY, is noted as KILN_OS */
