@@ -70,6 +70,8 @@ rfl_peek_open(struct ftk_dir *dir, const uint8_t identity[16], struct ftk_cipher
     FTK_ASSERT(lsn_start < lsn_end);
     memcpy(options.identity, identity, sizeof(options.identity));
     FTK_TRY(rfl__log_new(&options, &peek.log));
+    /* The salt is not known, so the buffer wins for the first record.  It is the present or the
+     * last writer's own, because each open removes an older one before it appends. */
     FTK_TRY(rfl__mapped_load(dir, &peek.log->mapped.image));
     FTK_TRY(ftk_dir_list(dir, name_look, &peek));
     for (struct rfl__segment *s = peek.log->oldest; s != NULL && s->lsn_records <= reached;

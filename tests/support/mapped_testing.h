@@ -22,7 +22,7 @@ mapped_dir_suits(const char *dir)
            about.f_bavail * (uint64_t)about.f_bsize > UINT64_C(4) * RFL_SHRINK_FREE_BYTES;
 }
 
-/* Call it first in a case: test_dir() is then a place for the buffer.  False: the case is skipped. */
+/* Call it first in a case, so that test_dir() suits the buffer.  False: the case is skipped. */
 static inline bool
 mapped_dir_choose(void)
 {

@@ -30,6 +30,7 @@ static const char *buffer_path;
 static uint64_t count, first;          /* of the records; the one where readers start */
 static uint64_t ends[RECORDS_MAX + 1]; /* the LSN after so many */
 static uint8_t saved[RFL_MAPPED_BYTES];
+static bool is_stale; /* the buffer may be from an earlier open, which no guest outlives */
 
 /* ---- writing ---- */
 
@@ -45,6 +46,7 @@ writer_open(void)
     REQUIRE_OK(rfl_open(&options, true, ends[first], &writer));
     REQUIRE(!has_buffer());
     REQUIRE(mapped_force_alone(writer));
+    is_stale = false;
 }
 
 static bool
@@ -197,7 +199,7 @@ unlocked_readers_check(void)
     for (unsigned i = 0; i < 2; i++) /* the second must find its position again */
         REQUIRE_OK(rfl_tail_read(&tail, dir, 0, 0, NULL, &more));
     REQUIRE(tail.lsn >= ends[count] && tail.lsn_last <= ends[count]); /* a filler may follow */
-    if (count > first) {
+    if (count > first && !is_stale) {
         REQUIRE_OK(rfl_peek_open(dir, testing_identity, NULL, ends[count - 1], ends[count], &log));
         last_record_check(log);
         rfl_peek_close(log);
@@ -560,6 +562,7 @@ buffer_damage(enum damage damage, uint64_t written, struct ftk_random *random)
                                                          : RFL_BLOCK + lsn % RFL_MAPPED_SPAN;
     const uint64_t noise = ftk_random_next(random), sector = RFL_ALIGN_DOWN(at, 512);
 
+    is_stale = damage == STALE || damage == TORN;
     switch (damage) {
     case MISSING: REQUIRE(unlink(buffer_path) == 0); break;
     case TRUNCATED: REQUIRE(truncate(buffer_path, (off_t)at) == 0); break;
