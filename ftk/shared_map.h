@@ -16,7 +16,7 @@ ftk_status ftk_shared_map(const struct ftk_dir *dir, const char *name, const str
                           size_t bytes, bool writable, void **memory_out);
 void ftk_shared_unmap(void *memory, size_t bytes); /* NULL is fine */
 
-/* A store into a mapping of allocated space needs no further space on this file's file system, and no
+/* A store into a mapping of allocated space needs no further space on its file system, and no
  * network.  So only a failing device can make it raise SIGBUS.  The file may be on any disk. */
 bool ftk_file_overwrites_in_place(struct ftk_file *file);
 /* The file needs no lease, or has one that is not due for renewal (ftk/lease.h).  Unlike a write, a

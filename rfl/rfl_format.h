@@ -9,8 +9,8 @@
  *   <n>.new     the same with its space allocated only, or being pre-written; removed at the next
  *               open
  *
- * It may also have the mapped buffer (rfl/rfl_mapped.h): a header block with only the magic, version 4
- * and the checksum, then copies of records, each at offset 4096 + lsn % RFL_MAPPED_SPAN.  Its name is
+ * It may also have the mapped buffer (rfl/rfl_mapped.h): a block with only the magic, version 4
+ * and the checksum, then copies of records, each at 4096 + lsn % RFL_MAPPED_SPAN.  Its name is
  * that of the highest segment, so that a reader of version 3 refuses the log.
  *
  * A segment: one header block, then the record area.  The LSN space counts record areas only:

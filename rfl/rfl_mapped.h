@@ -2,9 +2,9 @@
 /*
  * rfl/rfl_mapped.h -- the mapped buffer, which lets an RFL_OS commit do without a system call.
  *
- * A store into a mapped file survives its process, as a write does.  So an append also copies a short
- * record to the *mapped buffer*, at its LSN modulo RFL_MAPPED_SPAN, and the flusher writes the segment
- * later.  The file has no positions or counts.  It is only a second place to find a record:
+ * A store into a mapped file survives its process, as a write does.  So an append copies a short
+ * record to the *mapped buffer*, at its LSN modulo RFL_MAPPED_SPAN, and the flusher writes the
+ * segment later.  The file has no positions.  It is only a second place to find a record:
  *
  *     segment        | a | b | c |
  *     mapped buffer      | b | c | d | e |
@@ -13,14 +13,14 @@
  * Invariants
  * 1. Each record between lsn_written and lsn_kept is intact in the file.  So a copy never reaches
  *    more than the span past lsn_written.
- * 2. A record in the file counts only if it continues the chain (README.md, invariant 1).  The file has
+ * 2. A record there counts only if it continues the chain (README.md, invariant 1).  The file has
  *    no epoch record, so one that is stale, torn or from another history adds nothing wrong.
- * 3. A reader loads the file before it reads a segment.  A record that the writer has overwritten in
- *    the file by then is in its segment.
+ * 3. A reader loads the file before it reads a segment.  A record that the writer has overwritten
+ *    in the file by then is in its segment.
  * 4. The file is removed only when the segments have all of its records.  A failed log leaves it.
- * 5. It is created only when RFL_OS commits are frequent, and where a store needs no space and no network.
- * 6. A copy counts only if the lease is valid after it, so a successor in another mount finds it.  A
- *    later copy does no harm: it replaces only written records, in a file that the successor removes.
+ * 5. It is created only for frequent RFL_OS commits, and where a store needs no space or network.
+ * 6. A copy counts only if the lease is valid after it, so a successor in another mount finds it.
+ *    A later copy does no harm, because it replaces only written records.
  */
 #ifndef RFL_RFL_MAPPED_H
 #define RFL_RFL_MAPPED_H
@@ -37,7 +37,7 @@ void rfl__mapped_kept_update(struct rfl_log *log);
 void rfl__mapped_consider(struct rfl_log *log, uint64_t bytes);
 /* For the flusher, at mapped.due_ns: write the segment, and remove the file if the log is idle. */
 void rfl__mapped_tend(struct rfl_log *log);
-/* Write the segment, and remove the file if there is one.  Appends stop copying even if this fails. */
+/* Write the segment, and remove the file if any.  Appends stop copying even if this fails. */
 ftk_status rfl__mapped_remove(struct rfl_log *log);
 
 /* ---- reading ---- */

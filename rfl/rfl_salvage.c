@@ -279,7 +279,7 @@ body_decrypt(struct rfl_salvage *salvage, struct rfl__record_header *header, uin
     return true;
 }
 
-/* The record at the present place: the segment's, unless only the mapped buffer continues the chain. */
+/* The record at this place: the segment's, unless only the mapped buffer continues the chain. */
 static uint8_t *
 record_next(struct rfl_salvage *salvage, struct rfl__record_header *header, uint64_t *size)
 {

@@ -28,7 +28,7 @@ ftk_status rfl_salvage_open(struct ftk_dir *dir, const uint8_t identity[16], uin
                             struct rfl_salvage **salvage_out);
 /* Before the first record of an encrypted log is read.  The cipher is borrowed. */
 void rfl_salvage_decrypt(struct rfl_salvage *salvage, struct ftk_cipher *cipher);
-/* Before the first record: the salt at the start, which a mapped buffer of another history lacks. */
+/* Before the first record: the salt at the start, which another history's mapped buffer lacks. */
 void rfl_salvage_salt_set(struct rfl_salvage *salvage, uint32_t salt);
 /* The owner's next record in the order of LSNs, also behind a break; borrowed until the next call.
  * errors: FTK_NOTFOUND (there are no more), FTK_NOMEM. */
