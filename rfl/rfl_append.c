@@ -15,7 +15,7 @@
 #define EPOCH_BYTES RFL_ALIGN_UP(RFL_RECORD_HEADER + RFL_EPOCH_BODY, 8u)
 
 /* Encode a record at the end of the active buffer, where there is room. */
-static uint64_t
+FTK_INLINE uint64_t
 record_put(struct rfl_log *log, struct rfl__record_header *header, const struct rfl_part *parts,
            size_t part_count)
 {
@@ -52,7 +52,7 @@ record_put(struct rfl_log *log, struct rfl__record_header *header, const struct 
 }
 
 /* The first record of an open: from here on its own salt (README.md, invariant 3). */
-static void
+FTK_NOINLINE void
 epoch_put(struct rfl_log *log)
 {
     struct rfl__record_header header = {.body_size = RFL_EPOCH_BODY, .flags = RFL_FLAG_EPOCH};

@@ -429,7 +429,9 @@ dirty_next(kiln_txn *txn, size_t *at, uint8_t head[CATALOG_NAME])
         tree = txn->trees[*at];
         tree->dirty = false;
         entry_encode(tree, "", 0, head);
-        txn_window_let(txn);
+        if (!txn_is_prepared(txn, tree_pages_needed(&txn->catalog), false) ||
+            txn->catalog.height == 0)
+            txn_window_let(txn); /* otherwise the descent takes it over */
     }
     return tree;
 }

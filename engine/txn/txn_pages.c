@@ -142,7 +142,7 @@ spill_if_large(kiln_txn *txn, uint32_t pages)
         return confinement_check(txn);
     if (!read_only && spills_early(txn) && part > SPILL_EARLY_BYTES)
         part = SPILL_EARLY_BYTES;
-    due = part / txn->db->page_bytes;
+    due = part >> txn->fast->page_shift;
     if (due < SPILL_PAGES_MIN)
         due = SPILL_PAGES_MIN;
     atomic_store_explicit(&txn->writer.spill_due, due, memory_order_relaxed);
@@ -391,13 +391,14 @@ static uint32_t
 pages_at_a_time(const kiln_txn *txn)
 {
     const uint64_t in_file = space_pages_end(txn->db->space) / PREPARE_PART;
-    uint64_t limit = cache_limit() / PREPARE_PART / txn->db->page_bytes;
+    uint64_t limit = cache_limit() / PREPARE_PART >> txn->fast->page_shift;
     uint64_t part = atomic_load_explicit(&txn->writer.spill_due, memory_order_relaxed) /
                     (PREPARE_PART / 4); /* the share is a quarter, or less */
 
     if (part > limit)
         part = limit;
-    if (part > CACHE_RESERVE_KEPT && spill_pages(&txn->writer) == 0) /* it may be a small one */
+    if (part > CACHE_RESERVE_KEPT && txn->writer.op_count == 0 &&
+        spill_pages(&txn->writer) == 0) /* it may be a small transaction */
         part = CACHE_RESERVE_KEPT;
     if (part > PREPARE_PAGES_FEW + in_file) /* a small file would grow for them */
         part = PREPARE_PAGES_FEW + in_file;

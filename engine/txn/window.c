@@ -377,7 +377,7 @@ leaves_forget(struct window *window)
 }
 
 /* The mutex is held, or the window was never open. */
-static void
+FTK_INLINE void
 window_shut(struct window *window, enum window_state from)
 {
     leaves_forget(window);
@@ -407,7 +407,7 @@ window_open(kiln_txn *txn)
 {
     kiln_db *db = txn->db;
     struct window *window = txn->window;
-    uint64_t pages = cache_limit() / db->page_bytes / CACHE_PART;
+    uint64_t pages = cache_limit() / CACHE_PART >> txn->fast->page_shift;
     uint64_t above, kept;
 
     if (memory_get(db) != FTK_OK) {

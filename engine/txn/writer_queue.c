@@ -173,14 +173,14 @@ first_grant(kiln_db *db)
 }
 
 /* Invariants 2 and 4: grant a free lock to a first waiter that is due, or else wake it. */
-static void
+FTK_INLINE void
 queue_serve(kiln_db *db)
 {
     struct writer_wait *first = db->queue_first;
     uint64_t now_ns;
 
     FTK_ASSERT((first == NULL) == (db->queue_last == NULL));
-    if (first == NULL || is_busy(db))
+    if (FTK_LIKELY(first == NULL) || is_busy(db))
         return;
     FTK_ASSERT(first->next == NULL || first->due_ns <= first->next->due_ns);
     now_ns = ftk_clock_ns();
@@ -413,7 +413,7 @@ queue_wait(kiln_db *db, struct writer_wait *wait, uint32_t timeout_ms, uint64_t 
 }
 
 /* The lock is held, or the caller is the guest and others wait. */
-static ftk_status
+FTK_NOINLINE ftk_status
 lock_wait(kiln_db *db, struct writer_wait *wait, uint32_t timeout_ms, uint64_t since_ns)
 {
     const bool next = wait->guest || is_first_of_program(db, NULL);
