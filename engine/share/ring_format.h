@@ -18,7 +18,7 @@
 #define RING_RETIRED UINT64_MAX /* in `published`: the file is no longer in use */
 
 enum {
-    RING_LAYOUT = 2,
+    RING_LAYOUT = 3,
     RING_ENTRIES = 8192,
     RING_BYTES = 4 << 20,
     RING_COMMIT_BYTES_MAX = 1 << 20,
