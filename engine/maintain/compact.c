@@ -9,12 +9,10 @@
 #include "engine/maintain/idle.h"
 #include "engine/maintain/log_trim.h"
 #include "engine/maintain/merger.h"
+#include "engine/maintain/pass.h"
 #include "engine/maintain/repack.h"
 #include "engine/maintain/worker.h"
 #include "engine/page/node_pack.h"
-#include "engine/tree/layers.h"
-#include "engine/tree/slab.h"
-#include "engine/tree/tree_move.h"
 #include "engine/txn/db_share.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
@@ -31,7 +29,6 @@ enum {
     WALK_TIMES =
         4,       /* a walk sees no more than so many times the pages that its tree can have had */
     SAMPLE_LEAVES = 256, /* of a tree: see compact_fill */
-    CATALOG = 0, /* as the number of a collection */
 };
 
 struct compaction {
@@ -48,10 +45,9 @@ struct compaction {
     bool patient;           /* it waits for who holds an older state, until that was in vain */
     uint64_t commits;       /* of the database, at the beginning of the last rest */
     uint64_t rested_ns;     /* when that ended */
-    uint32_t part;          /* of the collection: see tree_part */
     struct tree_move move;
-    struct tree_move_key last; /* the walk through a tree ends behind this key, */
-    uint64_t seen_max;         /* or with so many of move.seen */
+    uint64_t seen_max;   /* the walk through a tree ends with so many of move.seen, */
+    uint64_t sample_end; /* or with these, if it has found nothing */
 };
 
 /* A program has asked for it; otherwise a close or an idle database runs it. */
@@ -171,105 +167,41 @@ rest(struct compaction *compaction, uint64_t commits_own)
 /* ---- steps ----------------------------------------------------------------------------------- */
 
 static ftk_status
-tree_of(kiln_txn *txn, kiln_coll coll, struct tree **tree_out)
+step_find(struct pass *pass, kiln_txn *txn, const struct tree *tree)
 {
-    if (coll == SLAB_TABLE_COLL)
-        return slab_table(txn, tree_out);
-    *tree_out = &txn->catalog;
-    return coll == CATALOG ? FTK_OK : txn_tree(txn, coll, tree_out);
-}
-
-static ftk_status
-part_of(kiln_txn *txn, kiln_coll coll, uint32_t part, const struct tree **part_out)
-{
-    struct tree *tree;
-    ftk_status rc = tree_of(txn, coll, &tree);
-
-    if (rc != FTK_OK)
-        return rc;
-    *part_out = tree_part(tree, part);
-    return *part_out != NULL ? FTK_OK
-                             : FTK_ANSWER(FTK_NOTFOUND, "the collection has no more trees");
-}
-
-static ftk_status
-step_find(struct compaction *compaction, kiln_coll coll, bool *due_out)
-{
-    kiln_txn *txn = NULL;
-    const struct tree *tree;
-    ftk_status rc;
-
-    FTK_TRY(txn_begin(compaction->db, KILN_READ, KILN_DURABILITY_DEFAULT, 0, &txn));
-    FTK_TRY(part_of(txn, coll, compaction->part, &tree));
-    if (compaction->filling) {
-        rc = tree_refill_find(txn, tree, &compaction->move, due_out);
-    } else {
-        rc = tree_move_find(txn, tree, &compaction->move);
-        *due_out = compaction->move.count > 0;
-    }
-out:
-    if (txn != NULL)
-        txn_abort(txn);
-    return rc;
-}
-
-static ftk_status
-step_apply(struct compaction *compaction, kiln_coll coll)
-{
-    kiln_txn *txn = NULL;
-    struct tree *tree;
-    ftk_status rc;
-
-    FTK_TRY(turn_take(compaction));
-    FTK_TRY(txn_begin_unlogged_locked(compaction->db, &txn));
-    compaction->db->upkeep = true;
-    FTK_TRY(in_place_end(txn));
-    FTK_TRY(tree_of(txn, coll, &tree));
-    FTK_TRY(tree_part_own(txn, tree, compaction->part, &tree));
-    if (compaction->filling)
-        FTK_TRY(tree_refill_apply(txn, tree, &compaction->move));
-    else
-        FTK_TRY(tree_move_apply(txn, tree, &compaction->move));
-    rc = txn_commit(txn);
-    txn = NULL;
-    rest(compaction, 1);
-out:
-    if (txn != NULL)
-        txn_abort(txn);
-    return rc;
-}
-
-/* README.md, "Compaction", 6.  A tree has no more leaves than keys. */
-static ftk_status
-walk_begin(struct compaction *compaction, kiln_coll coll)
-{
+    struct compaction *compaction = pass->context;
     struct tree_move *move = &compaction->move;
-    uint64_t pages = pages_live(compaction->db);
-    kiln_txn *txn = NULL;
-    const struct tree *tree;
-    ftk_status rc;
 
-    move->next.size = 0;
-    move->ended = false;
-    FTK_TRY(txn_begin(compaction->db, KILN_READ, KILN_DURABILITY_DEFAULT, 0, &txn));
-    FTK_TRY(part_of(txn, coll, compaction->part, &tree));
-    if (compaction->filling && tree->keys < pages)
-        pages = tree->keys;
-    compaction->seen_max = move->seen + WALK_TIMES * pages;
-    rc = tree_move_last(txn, tree, &compaction->last);
-out:
-    if (txn != NULL)
-        txn_abort(txn);
+    if (pass->first) { /* README.md, "Compaction", 6.  A tree has no more leaves than keys. */
+        uint64_t pages = pages_live(compaction->db);
+
+        if (compaction->filling && tree->keys < pages)
+            pages = tree->keys;
+        compaction->seen_max = move->seen + WALK_TIMES * pages;
+        compaction->sample_end = compaction->samples ? move->seen + SAMPLE_LEAVES : UINT64_MAX;
+        move->ended = false;
+    }
+    if (compaction->filling)
+        return tree_refill_find(txn, tree, move, &pass->due);
+    const ftk_status rc = tree_move_find(txn, tree, move);
+
+    pass->due = move->count > 0;
     return rc;
 }
 
-static bool
-walk_has_ended(const struct compaction *compaction)
+static ftk_status
+step_apply(struct pass *pass, kiln_txn *txn, struct tree *tree)
 {
-    const struct tree_move_key *next = &compaction->move.next, *last = &compaction->last;
+    struct compaction *compaction = pass->context;
+    struct tree_move *move = &compaction->move;
 
-    return compaction->move.ended || compaction->move.seen > compaction->seen_max ||
-           ftk_bytes_compare(next->bytes, next->size, last->bytes, last->size) > 0;
+    compaction->sample_end = UINT64_MAX;
+    if (compaction->filling)
+        return tree_refill_apply(txn, tree, move);
+    const ftk_status rc = tree_move_apply(txn, tree, move);
+
+    pass->due = move->applied < move->count;
+    return rc;
 }
 
 /* Something is live behind the cut, and may still be looked for. */
@@ -286,57 +218,40 @@ goes_on(struct compaction *compaction)
 }
 
 static ftk_status
-pass_tree(struct compaction *compaction, kiln_coll coll)
+step_poll(struct pass *pass)
 {
-    struct tree_move *move = &compaction->move;
-    uint64_t sample_end = compaction->samples ? move->seen + SAMPLE_LEAVES : UINT64_MAX;
-    ftk_status rc;
+    struct compaction *compaction = pass->context;
+    const struct tree_move *move = &compaction->move;
 
-    FTK_TRY(walk_begin(compaction, coll));
-    while (!walk_has_ended(compaction) && goes_on(compaction) && move->seen < sample_end) {
-        bool due = false;
-        FTK_TRY(step_find(compaction, coll, &due));
-        sample_end = due ? UINT64_MAX : sample_end;
-        for (; due; due = !compaction->filling && move->applied < move->count)
-            FTK_TRY(step_apply(compaction, coll));
-        FTK_TRY(compaction->filling ? tell(compaction, move->seen, compaction->live)
-                                    : tell(compaction, move->moved, compaction->total));
-    }
-out:
-    return rc;
+    if (pass->committed)
+        rest(compaction, 1);
+    if (pass->due)
+        return FTK_OK;
+    pass->ended =
+        move->ended || move->seen > compaction->seen_max || move->seen >= compaction->sample_end;
+    pass->stopped = !goes_on(compaction);
+    return compaction->filling ? tell(compaction, move->seen, compaction->live)
+                               : tell(compaction, move->moved, compaction->total);
 }
 
 static ftk_status
-pass_collection(struct compaction *compaction, kiln_coll coll)
+step_lock(void *compaction)
 {
-    ftk_status rc = FTK_OK;
-
-    for (compaction->part = 0; rc == FTK_OK && goes_on(compaction); compaction->part++)
-        rc = pass_tree(compaction, coll);
-    return rc == FTK_NOTFOUND ? FTK_OK : rc; /* it has no more trees, or was dropped meanwhile */
+    return turn_take(compaction);
 }
 
-/* Collections are taken from the newest down, which is likely to lie last; then the slab table,
- * which their values change, and the catalog. */
 static ftk_status
 pass(struct compaction *compaction, bool all_leaves)
 {
-    kiln_coll coll = UINT32_MAX;
-    ftk_status rc = FTK_OK;
-
     compaction->move.all_leaves = all_leaves;
-    while (rc == FTK_OK && coll != CATALOG && goes_on(compaction)) {
-        kiln_txn *txn;
-        FTK_TRY(txn_begin(compaction->db, KILN_READ, KILN_DURABILITY_DEFAULT, 0, &txn));
-        rc = coll_before(txn, coll, &coll);
-        txn_abort(txn);
-        if (rc == FTK_OK && coll == CATALOG && atomic_load(&compaction->db->slabs.used))
-            rc = pass_collection(compaction, SLAB_TABLE_COLL);
-        if (rc == FTK_OK)
-            rc = pass_collection(compaction, coll);
-    }
-out:
-    return rc;
+    return pass_run(&(struct pass){.db = compaction->db,
+                                   .context = compaction,
+                                   .next = &compaction->move.next,
+                                   .find = step_find,
+                                   .apply = step_apply,
+                                   .poll = step_poll,
+                                   .lock = step_lock,
+                                   .stopped = !goes_on(compaction)});
 }
 
 /* ---- rounds ---------------------------------------------------------------------------------- */
@@ -489,15 +404,9 @@ out:
 }
 
 static ftk_status
-repack_lock(void *compaction)
+repack_poll(void *compaction, bool committed)
 {
-    return turn_take(compaction);
-}
-
-static ftk_status
-repack_poll(void *compaction)
-{
-    rest(compaction, 1);
+    rest(compaction, committed);
     return tell_again(compaction);
 }
 
@@ -507,7 +416,7 @@ slabs_repack(struct compaction *compaction)
 {
     const struct repack_options options = {.moved_bytes_max = compaction->options->moved_bytes_max,
                                            .converts = compaction->options->converts,
-                                           .lock = repack_lock,
+                                           .lock = step_lock,
                                            .poll = repack_poll,
                                            .context = compaction};
     bool more;
@@ -517,8 +426,6 @@ slabs_repack(struct compaction *compaction)
         FTK_TRY(settle(compaction));
         rc = repack_run(compaction->db, &options, &more);
     } while (more && (rc == FTK_OK || rc == FTK_NOSPACE));
-    if (rc == FTK_OK)
-        atomic_store(&compaction->db->footprint->slabs_sparse, false);
 out:
     return rc == FTK_NOSPACE ? FTK_OK : rc;
 }

@@ -6,9 +6,9 @@
 #include "engine/db/txn.h"
 #include "engine/maintain/compact.h"
 #include "engine/maintain/merger.h"
+#include "engine/maintain/pass.h"
 #include "engine/maintain/repack.h"
 #include "engine/space/space_wipe.h"
-#include "engine/tree/layers.h"
 #include "engine/tree/tree_scrub.h"
 #include "engine/txn/db_share.h"
 #include "engine/txn/events.h"
@@ -28,8 +28,9 @@ struct erasure {
     kiln_db *db;
     int (*progress)(void *context, uint64_t done, uint64_t total);
     void *context;
-    uint64_t total;               /* bytes that were live at the beginning */
-    uint64_t compacted, scrubbed; /* of these; each counts for half of the work */
+    uint64_t total;                /* bytes that were live at the beginning */
+    uint64_t compacted, scrubbed;  /* of these; each counts for half of the work */
+    struct tree_scrub_range range; /* of this step of the scrubbing */
 };
 
 static ftk_status
@@ -46,8 +47,9 @@ report(const struct erasure *erasure)
 }
 
 static ftk_status
-repack_poll(void *erasure)
+repack_poll(void *erasure, bool committed)
 {
+    (void)committed;
     return report(erasure);
 }
 
@@ -183,115 +185,49 @@ out:
 
 /* ---- live pages ------------------------------------------------------------------------------ */
 
-/* The scrubbing of one collection.  Each step covers one range of keys in all of its trees. */
-struct scrubbing {
-    kiln_coll coll;
-    struct tree_scrub_range range;
-    struct tree_move_key last; /* the highest key at the beginning; later ones are in new pages */
-};
-
 static ftk_status
-tree_of(kiln_txn *txn, kiln_coll coll, struct tree **tree_out)
+step_find(struct pass *pass, kiln_txn *txn, const struct tree *tree)
 {
-    *tree_out = &txn->catalog;
-    return coll == CATALOG ? FTK_OK : txn_tree(txn, coll, tree_out);
-}
-
-static bool
-key_is_above(const struct tree_move_key *key, const struct tree_move_key *other)
-{
-    return ftk_bytes_compare(key->bytes, key->size, other->bytes, other->size) > 0;
-}
-
-static ftk_status
-step_find(struct erasure *erasure, struct scrubbing *scrubbing, bool *due_out)
-{
-    const struct tree *part;
-    struct tree_move_key last = {0};
+    struct erasure *erasure = pass->context;
     uint64_t leaves = 0;
-    kiln_txn *txn = NULL;
-    struct tree *tree;
-    ftk_status rc;
+    const ftk_status rc = tree_scrub_find(txn, tree, &erasure->range, &pass->due, &leaves);
 
-    *due_out = false;
-    scrubbing->range.high.size = 0;
-    FTK_TRY(txn_begin(erasure->db, KILN_READ, KILN_DURABILITY_DEFAULT, 0, &txn));
-    FTK_TRY(tree_of(txn, scrubbing->coll, &tree));
-    for (uint32_t i = 0; (part = tree_part(tree, i)) != NULL; i++) {
-        if (scrubbing->range.low.size == 0)
-            FTK_TRY(tree_move_last(txn, part, &last));
-        if (key_is_above(&last, &scrubbing->last))
-            scrubbing->last = last;
-        FTK_TRY(tree_scrub_find(txn, part, &scrubbing->range, due_out, &leaves));
-    }
     erasure->scrubbed += leaves * erasure->db->page_bytes;
-out:
-    if (txn != NULL)
-        txn_abort(txn);
     return rc;
 }
 
 static ftk_status
-step_apply(kiln_db *db, const struct scrubbing *scrubbing)
+step_apply(struct pass *pass, kiln_txn *txn, struct tree *tree)
 {
-    struct tree *tree, *part;
-    kiln_txn *txn = NULL;
-    ftk_status rc;
-
-    FTK_TRY(txn_begin_unlogged(db, db->options.txn_timeout_ms, &txn));
-    db->upkeep = true;
-    FTK_TRY(in_place_end(txn));
-    FTK_TRY(tree_of(txn, scrubbing->coll, &tree));
-    for (uint32_t i = 0; tree_part(tree, i) != NULL; i++) {
-        FTK_TRY(tree_part_own(txn, tree, i, &part));
-        FTK_TRY(tree_scrub_apply(txn, part, &scrubbing->range));
-    }
-    rc = txn_commit(txn);
-    txn = NULL;
-out:
-    if (txn != NULL)
-        txn_abort(txn);
-    return rc;
+    return tree_scrub_apply(txn, tree, &((struct erasure *)pass->context)->range);
 }
 
+/* A collection that is dropped during a step leaves `high` set.  That only shortens the next one. */
 static ftk_status
-collection_scrub(struct erasure *erasure, kiln_coll coll)
+step_poll(struct pass *pass)
 {
-    struct scrubbing scrubbing = {.coll = coll};
-    struct tree_scrub_range *range = &scrubbing.range;
-    bool due;
-    ftk_status rc;
+    struct erasure *erasure = pass->context;
+    struct tree_move_key *low = &erasure->range.low, *high = &erasure->range.high;
 
-    do {
-        FTK_TRY(step_find(erasure, &scrubbing, &due));
-        if (due)
-            FTK_TRY(step_apply(erasure->db, &scrubbing));
-        FTK_TRY(report(erasure));
-        FTK_ASSERT(range->high.size == 0 || key_is_above(&range->high, &range->low));
-        range->low = range->high;
-    } while (range->low.size > 0 && !key_is_above(&range->low, &scrubbing.last));
-out:
-    return rc == FTK_NOTFOUND ? FTK_OK : rc; /* it was dropped meanwhile */
+    pass->ended = high->size == 0;
+    FTK_ASSERT(pass->ended ||
+               ftk_bytes_compare(high->bytes, high->size, low->bytes, low->size) > 0);
+    *low = *high;
+    high->size = 0;
+    return report(erasure);
 }
 
 /* The catalog comes last, and has the names of dropped collections. */
 static ftk_status
 collections_scrub(struct erasure *erasure)
 {
-    kiln_coll coll = UINT32_MAX;
-    ftk_status rc = FTK_OK;
-
-    while (coll != CATALOG) {
-        kiln_txn *txn;
-
-        FTK_TRY(txn_begin(erasure->db, KILN_READ, KILN_DURABILITY_DEFAULT, 0, &txn));
-        rc = coll_before(txn, coll, &coll);
-        txn_abort(txn);
-        FTK_TRY(rc);
-        FTK_TRY(collection_scrub(erasure, coll));
-    }
-out:
-    return rc;
+    return pass_run(&(struct pass){.db = erasure->db,
+                                   .context = erasure,
+                                   .next = &erasure->range.low,
+                                   .all_parts = true,
+                                   .find = step_find,
+                                   .apply = step_apply,
+                                   .poll = step_poll});
 }
 
 /* ---- dead and free pages --------------------------------------------------------------------- */

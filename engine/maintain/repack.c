@@ -3,9 +3,8 @@
 #include "engine/maintain/repack.h"
 
 #include "engine/db/txn.h"
-#include "engine/tree/layers.h"
+#include "engine/maintain/pass.h"
 #include "engine/tree/slab.h"
-#include "engine/tree/tree_move.h"
 #include "ftk/mem.h"
 
 enum {
@@ -25,28 +24,16 @@ struct repack {
     uint64_t room_bytes; /* that a pass may move */
     uint64_t born_max;   /* no victim is younger; a later slab may have the same page id */
     struct tree_move move;
-    struct tree_move_key last; /* the highest key of the tree when the pass came to it */
+    struct pass pass;
 };
 
 static ftk_status
-write_begin(const struct repack *repack, kiln_txn **txn_out)
+poll_caller(const struct repack *repack, bool committed)
 {
     const struct repack_options *options = repack->options;
 
-    *txn_out = NULL;
-    if (options == NULL || options->lock == NULL)
-        return txn_begin_unlogged(repack->db, repack->db->options.txn_timeout_ms, txn_out);
-
-    const ftk_status rc = options->lock(options->context);
-    return rc != FTK_OK ? rc : txn_begin_unlogged_locked(repack->db, txn_out);
-}
-
-static ftk_status
-poll_caller(const struct repack *repack)
-{
-    const struct repack_options *options = repack->options;
-
-    return options != NULL && options->poll != NULL ? options->poll(options->context) : FTK_OK;
+    return options != NULL && options->poll != NULL ? options->poll(options->context, committed)
+                                                    : FTK_OK;
 }
 
 /* ---- choosing the victims -------------------------------------------------------------------- */
@@ -182,7 +169,7 @@ victims_begin(struct repack *repack)
     kiln_txn *txn;
     ftk_status rc;
 
-    FTK_TRY(write_begin(repack, &txn));
+    FTK_TRY(pass_write_begin(&repack->pass, &txn));
     slab_tail_close(&db->slabs, 0, UINT64_MAX);
     repack->born_max = txn->snapshot.id;
     repack->room_bytes = room_bytes(db);
@@ -196,99 +183,44 @@ out:
 
 /* ---- the pass -------------------------------------------------------------------------------- */
 
-/* Returns FTK_NOTFOUND if the collection has no such tree. */
 static ftk_status
-step_find(struct repack *repack, kiln_coll coll, uint32_t part)
+step_find(struct pass *pass, kiln_txn *txn, const struct tree *tree)
 {
-    struct tree_move *move = &repack->move;
-    kiln_txn *txn = NULL;
-    struct tree *owner;
-    ftk_status rc;
+    struct tree_move *move = &((struct repack *)pass->context)->move;
 
-    FTK_TRY(txn_begin(repack->db, KILN_READ, KILN_DURABILITY_DEFAULT, 0, &txn));
-    FTK_TRY(txn_tree(txn, coll, &owner));
-    const struct tree *tree = tree_part(owner, part);
+    pass->ended =
+        tree == &txn->catalog || (tree->flags & (CATALOG_ALL_SMALL | CATALOG_KEYS_ONLY)) != 0;
+    if (pass->ended)
+        return FTK_OK;
+    const ftk_status rc = tree_move_find(txn, tree, move);
 
-    move->count = move->applied = 0;
-    move->ended = true;
-    if (tree == NULL) {
-        rc = FTK_ANSWER(FTK_NOTFOUND, "the collection has no more trees");
-        goto out;
-    }
-    if ((tree->flags & (CATALOG_ALL_SMALL | CATALOG_KEYS_ONLY)) != 0)
-        goto out;
-    if (move->next.size == 0)
-        FTK_TRY(tree_move_last(txn, tree, &repack->last));
-    rc = tree_move_find(txn, tree, move);
-out:
-    if (txn != NULL)
-        txn_abort(txn);
+    pass->due = move->count > 0;
+    pass->ended = move->ended;
     return rc;
 }
 
 static ftk_status
-step_apply(struct repack *repack, kiln_coll coll, uint32_t part)
+step_apply(struct pass *pass, kiln_txn *txn, struct tree *tree)
 {
-    kiln_db *db = repack->db;
-    kiln_txn *txn = NULL;
-    struct tree *tree;
-    ftk_status rc;
+    struct tree_move *move = &((struct repack *)pass->context)->move;
+    const ftk_status rc = tree_move_apply(txn, tree, move);
 
-    FTK_TRY(write_begin(repack, &txn));
-    db->upkeep = true;
-    FTK_TRY(in_place_end(txn));
-    FTK_TRY(txn_tree(txn, coll, &tree));
-    FTK_TRY(tree_part_own(txn, tree, part, &tree));
-    FTK_TRY(tree_move_apply(txn, tree, &repack->move));
-    rc = txn_commit(txn);
-    txn = NULL;
-out:
-    if (txn != NULL)
-        txn_abort(txn);
+    pass->due = move->applied < move->count;
     return rc;
 }
 
 static ftk_status
-pass_tree(struct repack *repack, kiln_coll coll, uint32_t part)
+step_poll(struct pass *pass)
 {
-    struct tree_move *move = &repack->move;
-    const struct tree_move_key *last = &repack->last;
-    ftk_status rc;
-
-    move->next.size = 0;
-    do {
-        FTK_TRY(step_find(repack, coll, part));
-        while (move->applied < move->count)
-            FTK_TRY(step_apply(repack, coll, part));
-        FTK_TRY(poll_caller(repack));
-    } while (!move->ended &&
-             ftk_bytes_compare(move->next.bytes, move->next.size, last->bytes, last->size) <= 0);
-out:
-    return rc;
+    return poll_caller(pass->context, pass->committed);
 }
 
 static ftk_status
-pass(struct repack *repack)
+step_lock(void *context)
 {
-    ftk_status rc = FTK_OK;
+    const struct repack_options *options = ((struct repack *)context)->options;
 
-    repack->move.cut = repack->move.moved_max = UINT64_MAX;
-    repack->move.all_leaves = true;
-    for (kiln_coll coll = UINT32_MAX; rc == FTK_OK;) {
-        kiln_txn *txn;
-
-        FTK_TRY(txn_begin(repack->db, KILN_READ, KILN_DURABILITY_DEFAULT, 0, &txn));
-        rc = coll_before(txn, coll, &coll);
-        txn_abort(txn);
-        if (coll == 0)
-            break;
-        for (uint32_t part = 0; rc == FTK_OK; part++)
-            rc = pass_tree(repack, coll, part);
-        if (rc == FTK_NOTFOUND) /* it has no more trees, or was dropped meanwhile */
-            rc = FTK_OK;
-    }
-out:
-    return rc;
+    return options->lock(options->context);
 }
 
 /* ---- sparse slabs ---------------------------------------------------------------------------- */
@@ -297,12 +229,23 @@ static ftk_status
 repack_new(kiln_db *db, const struct repack_options *options, struct repack **repack_out)
 {
     const ftk_status rc = FTK_NEW(repack_out);
+    struct repack *repack = *repack_out;
 
-    if (rc == FTK_OK) {
-        (*repack_out)->db = db;
-        (*repack_out)->options = options;
-    }
-    return rc;
+    if (rc != FTK_OK)
+        return rc;
+    repack->db = db;
+    repack->options = options;
+    repack->move.cut = repack->move.moved_max = UINT64_MAX;
+    repack->move.all_leaves = true;
+    repack->pass =
+        (struct pass){.db = db,
+                      .context = repack,
+                      .next = &repack->move.next,
+                      .find = step_find,
+                      .apply = step_apply,
+                      .poll = step_poll,
+                      .lock = options != NULL && options->lock != NULL ? step_lock : NULL};
+    return FTK_OK;
 }
 
 static void
@@ -351,8 +294,8 @@ has_room_for_all(const struct repack *repack)
 
 /* Only a pass that frees pages asks for another, so the caller's loop ends. */
 static ftk_status
-pass_run(kiln_db *db, const struct repack_options *options, bool converts, bool *more_out,
-         bool *ordered_out)
+sparse_empty(kiln_db *db, const struct repack_options *options, bool converts, bool *more_out,
+             bool *ordered_out)
 {
     const uint64_t pages_before = pages_live(db);
     struct repack *repack = NULL;
@@ -379,7 +322,7 @@ pass_run(kiln_db *db, const struct repack_options *options, bool converts, bool 
     }
     repack->move.converts = converts;
     repack->move.borrows = true;
-    rc = pass(repack);
+    rc = pass_run(&repack->pass);
     *more_out = (!complete || rc == FTK_NOSPACE) && pages_live(db) < pages_before;
     *ordered_out = repack->move.scattered > 0;
 out:
@@ -393,10 +336,10 @@ repack_run(kiln_db *db, const struct repack_options *options, bool *more_out)
     const bool converts =
         options->converts && (atomic_load(&db->slabs.used) || slabs_may_begin(db));
     bool ordered;
-    ftk_status rc = pass_run(db, options, converts, more_out, &ordered);
+    ftk_status rc = sparse_empty(db, options, converts, more_out, &ordered);
 
     if (rc == FTK_OK && ordered && !*more_out) /* the values that stay have left sparse slabs */
-        rc = pass_run(db, options, false, more_out, &ordered);
+        rc = sparse_empty(db, options, false, more_out, &ordered);
     return rc;
 }
 
@@ -429,7 +372,7 @@ row_traces_find(void *context, const struct slab_cell *cells)
             victim_add(repack, cell);
         cache_unpin(txn->fast, cell->page);
     }
-    rc = poll_caller(repack);
+    rc = poll_caller(repack, false);
 out:
     return rc;
 }
@@ -465,7 +408,7 @@ repack_traces(kiln_db *db, const struct repack_options *options)
         if (passes == PASSES_MAX)
             FTK_TRY(FTK_FAIL(FTK_STATE, "cannot erase deleted data, because other writers keep "
                                         "moving large values between layers; try again"));
-        FTK_TRY(pass(repack));
+        FTK_TRY(pass_run(&repack->pass));
         repack->victim_count = 0;
         FTK_TRY(table_scan(repack, row_victims_count));
     }

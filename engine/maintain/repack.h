@@ -20,7 +20,7 @@ struct repack_options {
     bool converts;
     ftk_status (*lock)(void *context); /* takes the writer lock; NULL: db_writer_lock */
     /* Called between steps, without a lock.  Its error ends the call.  May be NULL. */
-    ftk_status (*poll)(void *context);
+    ftk_status (*poll)(void *context, bool committed);
     void *context;
 };
 
