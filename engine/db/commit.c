@@ -11,8 +11,10 @@
 #include "engine/db/confirm.h"
 #include "engine/db/feed_hooks.h"
 #include "engine/db/recovery_time.h"
+#include "engine/db/slab_clean.h"
 #include "engine/db/trees.h"
 #include "engine/db/txn_internal.h"
+#include "engine/tree/slab.h"
 #include "engine/txn/db_share.h"
 #include "engine/txn/db_sink.h"
 
@@ -112,6 +114,8 @@ commit_pages(kiln_txn *txn, uint64_t id)
         atomic_store_explicit(&txn->db->changed_id, snapshot_number(&txn->snapshot),
                               memory_order_release);
     trees_commit(txn);
+    if (txn->slabs.now.opened)
+        slab_table_commit(txn);
     appends_note(txn);
     if (txn->writer.logs && txn->writer.op_count <= SHORT_OPS)
         cache_short_txn(txn->cache);
@@ -144,6 +148,8 @@ commit_prepare(kiln_txn *txn)
     if (FTK_UNLIKELY(txn->writer.feed.now.open))
         FTK_TRY(feed_hooks.commit(txn));
     FTK_TRY(txn_check_ended(txn));
+    if (atomic_load_explicit(&txn->db->slabs.used, memory_order_relaxed))
+        FTK_TRY(slab_clean(txn));
     do {
         FTK_TRY(coll_write_entries(txn));
         FTK_TRY(window_commit_begin(txn, &decided));

@@ -32,13 +32,7 @@ static void
 changes_count(kiln_db *db, const struct txn_writer *writer)
 {
     struct db_footprint *footprint = db->footprint;
-    uint64_t deaths = 0;
 
-    for (size_t i = 0; i < writer->dead.count; i++)
-        deaths += space_extent_count(writer->dead.items[i]);
-    if (deaths > 0 &&
-        atomic_load_explicit(&db->slabs.changed, memory_order_relaxed) == writer->birth)
-        atomic_fetch_add_explicit(&footprint->slab_deaths, deaths, memory_order_relaxed);
     if ((writer->logs || writer->reserve) && writer->op_count > writer->appends)
         atomic_store_explicit(&footprint->loose,
                               atomic_load_explicit(&footprint->loose, memory_order_relaxed) +

@@ -20,10 +20,6 @@ struct db_footprint {
     uint64_t commits; /* also those that only lengthen the log */
 
     _Atomic uint64_t loose; /* operations that may have left a leaf sparse, since the last fill */
-    /* Pages replaced or freed by commits that changed slabs, since the slab table was last read.
-     * One range delete can leave every slab sparse, so operations are no measure of that. */
-    _Atomic uint64_t slab_deaths;
-    _Atomic bool slabs_sparse; /* what the table showed, until the slabs are repacked */
 
     /* engine/maintain/idle.h */
     struct ftk_job job;

@@ -13,8 +13,10 @@
 #include "cache/cache_portion.h"
 #include "engine/db/footprint.h"
 #include "engine/maintain/compact.h"
+#include "engine/maintain/merger.h"
 #include "engine/maintain/packing_format.h"
 #include "engine/maintain/repack.h"
+#include "engine/tree/slab_census.h"
 #include "engine/txn/db_share.h"
 #include "engine/txn/txn_state.h"
 #include "ftk/clock.h"
@@ -31,8 +33,8 @@ enum {
     MERGED_GAP_PART = 16,          /* of the live pages: the smallest gap that is worth closing */
     WRITTEN_GAP_PART = 4,
     REPACK_CHANGES_PART = 16, /* slabs are examined after one operation for so many pages, */
-    REPACK_DEATHS_PART = 256, /* or after one death for so many, */
-    REPACK_DEATHS_MIN = 16,   /* and these */
+    REPACK_SAMPLE_PART = 16,  /* or if the census has this part of them, */
+    REPACK_SAMPLE_FILL = 875, /* with a lower fill than this */
     REPACK_FREED_PART = 8,
     ARRIVAL_CHECK_NS = 1000000,
 };
@@ -143,6 +145,25 @@ may_rewrite(kiln_db *db)
     return may_pack(db) && !ftk_file_is_marked(db->data, 1, db_published_id(db));
 }
 
+/* The first values of a compressed load are stored plain, and converted later.  Layers keep both
+ * forms until they are merged.  Returns true if that has happened. */
+static bool
+layers_merge(struct packing *packing)
+{
+    kiln_db *db = packing->db;
+    struct space_stats space;
+
+    space_stats(db->space, &space);
+    const uint64_t live_bytes = space.pages_live * db->page_bytes;
+
+    return atomic_load(&db->merger.layers) > 0 && atomic_load(&db->compression.used) &&
+           live_bytes >= BYTES_MIN && live_bytes <= SMALL_BYTES_MAX &&
+           atomic_load(&db->footprint->loose) >= space.pages_live / 2 &&
+           !(db->options.flags & (KILN_NO_COMPACT | KILN_EXTERNAL_LOG)) &&
+           !compact_close_is_awaited(db) && !ftk_file_is_marked(db->data, 1, db_published_id(db)) &&
+           merger_settle(db, arrival_poll, packing) == FTK_OK;
+}
+
 /* Random inserts leave the leaves two thirds full, and deletes and shorter values any less.  Most
  * of them are still dirty then, so filling them first also shortens the checkpoint.  Returns true
  * if that has freed pages. */
@@ -198,25 +219,24 @@ moved_bytes_of(const kiln_db *db, uint64_t most)
     return portion > MOVED_BYTES_MIN / 2 ? 2 * portion : MOVED_BYTES_MIN;
 }
 
-static void
-slabs_examine(kiln_db *db, uint64_t pages_live)
+static bool
+repacking_pays(kiln_db *db, uint64_t pages_live)
 {
-    uint64_t freed_bytes = 0;
+    uint64_t freed_bytes;
 
-    atomic_store(&db->footprint->slab_deaths, 0);
-    atomic_store(&db->footprint->slabs_sparse,
-                 repack_estimate(db, &freed_bytes) == FTK_OK && freed_bytes >= BYTES_MIN &&
-                     freed_bytes >= pages_live * db->page_bytes / REPACK_FREED_PART);
+    return repack_estimate(db, &freed_bytes) == FTK_OK && freed_bytes >= BYTES_MIN &&
+           freed_bytes >= pages_live * db->page_bytes / REPACK_FREED_PART;
 }
 
-/* The slab table is smaller than the pages that must have died before it is read. */
+/* The slab table is read only if this open has seen a large sample of it. */
 bool
 compact_slabs_are_sparse(kiln_db *db, uint64_t pages_live)
 {
-    if (atomic_load(&db->footprint->slab_deaths) >=
-        pages_live / REPACK_DEATHS_PART + REPACK_DEATHS_MIN)
-        slabs_examine(db, pages_live);
-    return atomic_load(&db->footprint->slabs_sparse);
+    const uint64_t sampled = db->slabs.census->pages;
+
+    return sampled * db->page_bytes >= BYTES_MIN &&
+           (sampled >= pages_live / REPACK_SAMPLE_PART || sampled >= CENSUS_ROWS_MAX) &&
+           slab_census_fill(db) < REPACK_SAMPLE_FILL && repacking_pays(db, pages_live);
 }
 
 /* Updates and deletes leave slabs sparse.  Repacking reads the leaves, as a fill does. */
@@ -227,7 +247,7 @@ repack_is_due(kiln_db *db, const struct space_stats *space)
         !may_rewrite(db))
         return false;
     if (atomic_load(&db->footprint->loose) >= space->pages_live / REPACK_CHANGES_PART)
-        slabs_examine(db, space->pages_live);
+        return repacking_pays(db, space->pages_live);
     return compact_slabs_are_sparse(db, space->pages_live);
 }
 
@@ -301,7 +321,8 @@ compact_at_close(kiln_db *db)
 
     packing.owes =
         packing.note == PACKING_BY_CLOSE && may_rewrite(db) && !compact_close_is_awaited(db);
-    filled = leaves_fill(&packing);
+    filled = layers_merge(&packing);
+    filled |= leaves_fill(&packing);
     FTK_TRY(checkpointer_run(db->checkpointer, false));
     if (!packing.skipped && !packing.canceled)
         FTK_TRY(pages_move(&packing, filled || packing.owes));

@@ -28,6 +28,7 @@
 #include "engine/page/page_checksum.h"
 #include "engine/recovery/early.h"
 #include "engine/recovery/recovery.h"
+#include "engine/tree/slab_census.h"
 #include "engine/txn/commit_watch.h"
 #include "engine/txn/db_share.h"
 #include "ftk/clock.h"
@@ -415,6 +416,7 @@ db_storage_close(kiln_db *db)
     checkpointer_close(db->checkpointer);
     db->checkpointer = NULL;
     txn_objects_free(db, DB_PLACES);
+    slab_census_clear(db->slabs.census);
     if (db->space != NULL)
         space_grower_end(db->space);
     if (db->cache != NULL)
@@ -759,6 +761,7 @@ db_free(kiln_db *db)
     if (db->walks != NULL)
         ftk_region_release(db->walks, sizeof(struct coll_tables));
     footprint_close(db);
+    slab_census_close(db);
     window_release(db);
     commit_watch_release(&db->watch);
     ftk_cipher_close(db->keys.data);
@@ -839,6 +842,7 @@ db_new(const char *path, const kiln_options *options, const struct db_environmen
     }
     FTK_TRY(options_check(&db->options));
     FTK_TRY(footprint_open(db));
+    FTK_TRY(slab_census_open(db));
     FTK_TRY(path_trimmed(path, &db->path));
     if (db->options.rfl_dir != NULL)
         FTK_TRY(path_trimmed(db->options.rfl_dir, &db->rfl_path));

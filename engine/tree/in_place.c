@@ -114,6 +114,25 @@ in_place_put(kiln_txn *txn, struct tree *tree, struct tree_path *path, const voi
                        : insert_here(txn, tree, path, leaf, &key_slice, value);
 }
 
+uint8_t *
+tree_value_own(kiln_txn *txn, struct tree *tree, struct tree_path *path,
+               const struct node_entry *entry)
+{
+    const uint32_t last = path->depth - 1;
+    const ptrdiff_t offset = entry->value - cache_address(txn->fast, path->page[last]);
+    struct window_leaf *leaf = leaf_take(txn, tree, path);
+
+    FTK_ASSERT(path->exact && !entry->large);
+    if (leaf != NULL && undo_room(&txn->window->undo, entry->value_size)) {
+        undo_note_replace(&txn->window->undo, &leaf->undo, path->pos[last], entry);
+        leaf_touch(txn, tree, leaf->page, false);
+        leaf->changes++;
+    } else {
+        tree_own_path(txn, tree, path); /* a copy has the same layout */
+    }
+    return cache_address(txn->fast, path->page[last]) + offset;
+}
+
 /* As so many inserts, one behind the other in order: so they are noted, and taken back. */
 bool
 in_place_weave(kiln_txn *txn, struct tree *tree, const struct tree_path *path,

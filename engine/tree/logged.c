@@ -13,6 +13,7 @@
 
 #include "engine/tree/layers_usage.h"
 #include "engine/tree/slab.h"
+#include "engine/tree/slab_census.h"
 #include "ftk/mem.h"
 
 ftk_status
@@ -167,6 +168,7 @@ slab_put(kiln_txn *txn, struct tree *tree, kiln_slice key, kiln_slice value)
 
     FTK_TRY(txn_log_reserve(txn, log_op_bytes(OP_LARGE, key.size, 0) +
                                      log_op_bytes(OP_CHUNK, 0, value.size)));
+    slab_sweep_aim(&txn->db->slabs.census->sweep, tree->id, key);
     FTK_TRY(slab_write(txn, tree, value, ref));
     rc = tree_put(txn, tree, key.data, key.size, &entry, KILN_PUT_REPLACE);
     if (rc != FTK_OK) {

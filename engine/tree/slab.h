@@ -15,8 +15,8 @@
  * 3. A rollback restores the table and the list as they were (struct txn_scope).  Changes that were
  *    listed before the innermost scope stay in the list when they are applied.
  * 4. The table is not logged.  A replay and each replica lay out their own slabs.
- * 5. The bytes of a released piece are not reused.  Repacking (engine/maintain/repack.h) empties
- *    sparse slabs.
+ * 5. The bytes of a released piece are not reused.  Commits empty sparse slabs a few at a time
+ *    (engine/db/slab_clean.h), and a compaction empties all of them (engine/maintain/repack.h).
  */
 #ifndef ENGINE_SLAB_H
 #define ENGINE_SLAB_H
@@ -67,8 +67,15 @@ ftk_status slab_release_prepare(kiln_txn *txn, const uint8_t *ref);
 void slab_release(kiln_txn *txn, const uint8_t *ref);
 /* Apply the changes if there are many.  Outside an epoch.  After an error nothing has changed. */
 ftk_status slab_changes_trim(kiln_txn *txn);
-/* For a commit: apply all changes, and update the table's row in the catalog. */
+/* For a commit: apply all changes.  It may leave the window's mutex held.  After an error the
+ * transaction must be aborted. */
+ftk_status slab_changes_apply(kiln_txn *txn);
+/* Apply all changes, and update the table's row in the catalog. */
 ftk_status slab_table_write(kiln_txn *txn);
+/* The commit's snapshot has its id.  The next writer need not look the table up. */
+void slab_table_commit(const kiln_txn *txn);
+/* A writer reads the row that has `page` into the census (engine/tree/slab_census.h). */
+ftk_status slab_row_load(kiln_txn *txn, uint64_t page);
 /* slab_table_write has work, because a leaf of the table was restored since it ran. */
 bool slab_table_is_due(const kiln_txn *txn);
 /* The table, which belongs to the transaction.  It has no unapplied change of a writer. */
@@ -77,5 +84,12 @@ ftk_status slab_table(kiln_txn *txn, struct tree **table_out);
 ftk_status slab_rows_each(kiln_txn *txn,
                           ftk_status (*each)(void *context, const struct slab_cell *cells),
                           void *context);
+
+/* ---- in_place.c ---- */
+
+/* Make the small value of the path's entry writable, in place or in a copy of the leaf.  Inside an
+ * epoch, with pages prepared. */
+uint8_t *tree_value_own(kiln_txn *txn, struct tree *tree, struct tree_path *path,
+                        const struct node_entry *entry);
 
 #endif

@@ -4,16 +4,18 @@
 
 #include "engine/tree/cursor.h"
 #include "engine/tree/slab.h"
+#include "engine/tree/slab_census.h"
 #include "ftk/mem.h"
 
 enum {
     CHANGES_MANY = 4096, /* unapplied ones, before a value is written */
     CACHE_PART = 16,     /* or as many as this part of the cache has pages: each may free one */
     CHANGES_FEW = 16,    /* on a full disk, a replay must not need more pages than the writer did */
-    CHANGES_SORTED_IN_PLACE = 16,
+    CHANGES_SORTED_IN_PLACE = 64,
 };
 
 static const uint8_t TABLE_KEY[] = {SLAB_TABLE_KEY};
+static const uint8_t NO_SLABS[SLAB_ROW_BYTES];
 
 /* ---- the table's row in the catalog ---------------------------------------------------------- */
 
@@ -33,26 +35,56 @@ table_decode(const kiln_txn *txn, const struct tree_look *look, struct tree *tab
     return FTK_OK;
 }
 
+static ftk_status
+table_read(kiln_txn *txn, struct tree *table)
+{
+    uint8_t row[SLAB_TABLE_ROW_BYTES];
+    struct tree_look look = {.buffer = row, .buffer_size = sizeof(row)};
+    const ftk_status rc =
+        tree_look(txn, &txn->catalog, (kiln_slice){TABLE_KEY, sizeof(TABLE_KEY)}, &look);
+
+    *table = (struct tree){.id = SLAB_TABLE_COLL, .flags = CATALOG_ALL_SMALL, .reserved = true};
+    return rc == FTK_OK ? table_decode(txn, &look, table) : rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
 ftk_status
 slab_table(kiln_txn *txn, struct tree **table_out)
 {
+    struct slab_census *census = txn->db->slabs.census;
     struct slab_mark *now = &txn->slabs.now;
-    struct tree table = {.id = SLAB_TABLE_COLL, .flags = CATALOG_ALL_SMALL, .reserved = true};
-    uint8_t row[SLAB_TABLE_ROW_BYTES];
-    struct tree_look look = {.buffer = row, .buffer_size = sizeof(row)};
-    ftk_status rc;
+    ftk_status rc = FTK_OK;
 
     *table_out = &now->table;
-    if (txn->write && now->opened)
+    if (!txn->write)
+        return table_read(txn, &now->table);
+    if (now->opened)
         return FTK_OK;
-    rc = tree_look(txn, &txn->catalog, (kiln_slice){TABLE_KEY, sizeof(TABLE_KEY)}, &look);
-    FTK_TRY(rc == FTK_OK ? table_decode(txn, &look, &table) : rc == FTK_NOTFOUND ? FTK_OK : rc);
-    now->table = table;
-    now->listed_root = table.root;
-    now->listed_keys = table.keys;
-    now->opened = txn->write;
+    if (FTK_UNLIKELY(census->tentative)) /* those changes were undone */
+        slab_census_clear(census);
+    if (census->snapshot == txn->snapshot.id &&
+        census->catalog_root.bits == txn->snapshot.catalog_root.bits)
+        now->table = census->table;
+    else
+        FTK_TRY(table_read(txn, &now->table));
+    now->listed_root = now->table.root;
+    now->listed_keys = now->table.keys;
+    now->opened = true;
 out:
     return rc;
+}
+
+void
+slab_table_commit(const kiln_txn *txn)
+{
+    struct slab_census *census = txn->db->slabs.census;
+    const struct slab_mark *now = &txn->slabs.now;
+
+    FTK_ASSERT(now->opened && !now->table.dirty && now->table.root.bits == now->listed_root.bits);
+    census->table = now->table;
+    census->table.append_leaf = 0;
+    census->snapshot = txn->snapshot.id;
+    census->catalog_root = txn->snapshot.catalog_root;
+    census->tentative = false;
 }
 
 bool
@@ -109,10 +141,17 @@ void
 slab_change_add(kiln_txn *txn, struct slab_piece piece, uint64_t birth)
 {
     struct txn_slabs *slabs = &txn->slabs;
+    struct slab_sweep *sweep = &txn->db->slabs.census->sweep;
 
     FTK_ASSERT(slabs->now.count < slabs->capacity && piece.bytes > 0);
-    if (!slabs->moves)
+    if (!slabs->moves) {
         atomic_store_explicit(&txn->db->slabs.changed, txn->writer.birth, memory_order_relaxed);
+        if (sweep->appender != txn->writer.birth_first)
+            sweep->appends = 0;
+        sweep->appender = txn->writer.birth_first;
+        sweep->appends += birth != 0;
+        sweep->credit++;
+    }
     slabs->changes[slabs->now.count++] = (struct slab_change){
         piece.slab, birth, birth != 0 ? (int32_t)piece.bytes : -(int32_t)piece.bytes};
 }
@@ -205,44 +244,112 @@ cell_apply(const kiln_db *db, struct applying *applying)
     return FTK_OK;
 }
 
-/* Copy a row, or zeros if there is none, and note its place for the put that follows. */
-static ftk_status
-row_read(kiln_txn *txn, const struct tree *table, kiln_slice key, uint8_t *row,
-         struct tree_place *place_out)
-{
-    const struct tree_path *path = &place_out->path;
-    struct node_entry entry;
-    ftk_status rc = tree_descend(txn, table, key.data, key.size, 0, &place_out->path);
+/* A row of the table, inside an epoch. */
+struct found_row {
+    uint8_t key[SLAB_ROW_KEY_BYTES];
+    struct tree_path path;
+    struct node_entry entry; /* its value is NO_SLABS if the table has no such row */
+};
 
-    if (rc != FTK_OK)
-        return rc;
-    place_out->changes = table->changes;
-    memset(row, 0, SLAB_ROW_BYTES);
-    if (path->depth > 0 && path->exact) {
-        node_entry(tree_node(txn, path->page[path->depth - 1]), path->pos[path->depth - 1], &entry);
-        if (!entry.large && entry.value_size == SLAB_ROW_BYTES)
-            memcpy(row, entry.value, SLAB_ROW_BYTES);
-        else
-            rc = FTK_FAIL(FTK_CORRUPT, "a row of the slab table is malformed");
+/* Follow the positions that led to the row last time, which spares the search of each page.
+ * Returns false if they lead to another row, or to a page that is not cached. */
+static bool
+row_revisit(kiln_txn *txn, const struct tree *table, const uint16_t *positions,
+            struct found_row *row)
+{
+    struct page_ref ref = table->root;
+    uint8_t key[NODE_KEY_BUFFER];
+
+    for (uint32_t d = 0; d < table->height && d < CENSUS_DEPTH; d++) {
+        if (!tree_is_resident(txn, page_ref_id(ref)))
+            break;
+        const struct node node = tree_node(txn, page_ref_id(ref));
+
+        if (!tree_page_fits(node.page, ref, table->height - 1u - d) ||
+            positions[d] >= node_count(node.page))
+            break;
+        row->path.page[d] = page_ref_id(ref);
+        row->path.ref[d] = ref;
+        row->path.pos[d] = positions[d];
+        row->path.depth = d + 1;
+        if (d + 1 == table->height)
+            return node_key(node, positions[d], key) == sizeof(row->key) &&
+                   memcmp(key, row->key, sizeof(row->key)) == 0;
+        ref = node_child(node.page, positions[d]);
     }
-    txn_leave(txn);
+    return false;
+}
+
+/* Find the row that has `page`.  As after tree_descend, FTK_OK leaves the caller in an epoch. */
+static ftk_status
+row_find(kiln_txn *txn, const struct tree *table, uint64_t page, struct found_row *row)
+{
+    struct census_row *known = slab_census_find(txn->db->slabs.census, page);
+    struct tree_path *path = &row->path;
+    ftk_status rc = FTK_OK;
+
+    slab_row_key(page, row->key);
+    txn_enter(txn);
+    path->exact = known != NULL && row_revisit(txn, table, known->pos, row);
+    if (!path->exact) {
+        cache_leave(txn->slot);
+        FTK_TRY(tree_descend(txn, table, row->key, sizeof(row->key), 0, path));
+        for (uint32_t d = 0; known != NULL && d < path->depth && d < CENSUS_DEPTH; d++)
+            known->pos[d] = (uint16_t)path->pos[d];
+    }
+    row->entry.value = NO_SLABS;
+    if (!path->exact)
+        goto out;
+    node_entry(tree_node(txn, path->page[path->depth - 1]), path->pos[path->depth - 1],
+               &row->entry);
+    if (row->entry.large || row->entry.value_size != SLAB_ROW_BYTES) {
+        txn_leave(txn);
+        rc = FTK_FAIL(FTK_CORRUPT, "a row of the slab table is malformed");
+    }
+out:
     return rc;
+}
+
+ftk_status
+slab_row_load(kiln_txn *txn, uint64_t page)
+{
+    struct found_row row;
+    struct tree *table;
+    ftk_status rc;
+
+    FTK_TRY(slab_table(txn, &table));
+    FTK_TRY(row_find(txn, table, page, &row));
+    (void)slab_census_put(txn->db->slabs.census, page, row.entry.value);
+    txn_leave(txn);
+out:
+    return rc;
+}
+
+/* As txn_prepare, with or without the window's mutex.  Readers that wait for it get their turn. */
+static inline ftk_status
+pages_prepare(kiln_txn *txn, uint32_t pages, bool reserve)
+{
+    if (FTK_LIKELY(txn_is_prepared(txn, pages, reserve)) &&
+        (txn->window == NULL || window_state(txn->window) == WINDOW_OPEN))
+        return FTK_OK;
+    txn_window_let(txn);
+    return txn_prepare(txn, pages, reserve);
 }
 
 static ftk_status
 dead_retire(kiln_txn *txn, const struct applying *applying)
 {
-    const ftk_status rc = txn_prepare(txn, applying->dead_count, true);
+    const ftk_status rc = pages_prepare(txn, applying->dead_count, true);
 
     if (rc != FTK_OK)
         return rc;
     txn_window_hold(txn);
     for (const struct slab_cell *dead = applying->dead;
          dead < applying->dead + applying->dead_count; dead++) {
-        slab_tail_close(&txn->db->slabs, dead->page, dead->page);
+        if (txn->db->slabs.tail == dead->page)
+            slab_tail_close(&txn->db->slabs, dead->page, dead->page);
         txn_page_retire(txn, dead->page, 1, dead->birth);
     }
-    txn_window_let(txn);
     return txn_check_ended(txn);
 }
 
@@ -250,30 +357,39 @@ dead_retire(kiln_txn *txn, const struct applying *applying)
 static ftk_status
 row_apply(kiln_txn *txn, struct tree *table, struct applying *applying)
 {
-    static const uint8_t empty[SLAB_ROW_BYTES];
     const struct node_value value = {.data = applying->row, .size = SLAB_ROW_BYTES};
-    const uint64_t row = page_of(applying->next) / SLAB_ROW_PAGES;
-    uint8_t key_bytes[SLAB_ROW_KEY_BYTES];
-    const kiln_slice key = {key_bytes, sizeof(key_bytes)};
-    struct tree_place place;
+    const uint64_t page = page_of(applying->next);
+    struct found_row row;
     ftk_status rc;
 
-    slab_row_key(page_of(applying->next), key_bytes);
-    FTK_TRY(row_read(txn, table, key, applying->row, &place));
+    /* The reserve is for the commits of deletes, as in tree_put. */
+    FTK_TRY(
+        pages_prepare(txn, tree_pages_needed(table), txn->writer.removes || !txn->writer.grows));
+    FTK_TRY(row_find(txn, table, page, &row));
+    memcpy(applying->row, row.entry.value, SLAB_ROW_BYTES);
     applying->dead_count = 0;
-    while (applying->next < applying->end && page_of(applying->next) / SLAB_ROW_PAGES == row)
-        FTK_TRY(cell_apply(txn->db, applying));
-    if (applying->dead_count == 0 || memcmp(applying->row, empty, sizeof(empty)) != 0)
-        FTK_TRY(tree_put_at(txn, table, key, &value, &place));
-    else if (place.path.depth > 0 && place.path.exact)
-        FTK_TRY(tree_delete(txn, table, key.data, key.size));
+    while (rc == FTK_OK && applying->next < applying->end &&
+           page_of(applying->next) / SLAB_ROW_PAGES == page / SLAB_ROW_PAGES)
+        rc = cell_apply(txn->db, applying);
+    const bool stays = slab_census_put(txn->db->slabs.census, page, applying->row)->pages > 0;
+
+    if (rc == FTK_OK && stays && row.path.exact)
+        memcpy(tree_value_own(txn, table, &row.path, &row.entry), applying->row, SLAB_ROW_BYTES);
+    cache_leave(txn->slot);
+    FTK_TRY(rc);
+    if (stays != row.path.exact) {
+        txn_window_let(txn);
+        FTK_TRY(stays ? tree_put(txn, table, row.key, sizeof(row.key), &value, KILN_PUT_REPLACE)
+                      : tree_delete(txn, table, row.key, sizeof(row.key)));
+    }
     if (applying->dead_count > 0)
         rc = dead_retire(txn, applying);
 out:
     return rc;
 }
 
-/* This sorts `changes`.  After an error the caller must undo what has been applied. */
+/* This sorts `changes`, and may leave the window's mutex held.  After an error the caller must undo
+ * what has been applied. */
 static ftk_status
 changes_apply(kiln_txn *txn, struct slab_change *changes, size_t count)
 {
@@ -307,6 +423,7 @@ slab_changes_trim(kiln_txn *txn)
     memcpy(copy, slabs->changes + slabs->now.applied, count * sizeof(*copy));
     txn_scope_begin(txn, &scope);
     rc = changes_apply(txn, copy, count);
+    txn->db->slabs.census->tentative = true;
     if (rc != FTK_OK) {
         txn_scope_take_back(txn, &scope);
         goto out;
@@ -320,17 +437,30 @@ out:
 }
 
 ftk_status
-slab_table_write(kiln_txn *txn)
+slab_changes_apply(kiln_txn *txn)
 {
-    struct txn_slabs *slabs = &txn->slabs;
-    struct slab_mark *now = &slabs->now;
+    struct slab_mark *now = &txn->slabs.now;
     ftk_status rc = FTK_OK;
 
     FTK_ASSERT(now->kept == 0 && now->applied <= now->count);
     if (now->applied < now->count)
-        FTK_TRY(changes_apply(txn, slabs->changes + now->applied, now->count - now->applied));
+        rc = changes_apply(txn, txn->slabs.changes + now->applied, now->count - now->applied);
     now->applied = now->count = 0;
-    if (now->opened)
+    if (rc != FTK_OK)
+        txn_window_let(txn);
+    return rc;
+}
+
+ftk_status
+slab_table_write(kiln_txn *txn)
+{
+    struct txn_slabs *slabs = &txn->slabs;
+    ftk_status rc;
+
+    if (slabs->now.count == 0 && !slabs->now.opened)
+        return FTK_OK;
+    FTK_TRY(slab_changes_apply(txn));
+    if (slabs->now.opened)
         FTK_TRY(table_row_write(txn));
     if (FTK_UNLIKELY(slabs->capacity > (size_t)4 * CHANGES_MANY)) {
         ftk_free(slabs->changes);

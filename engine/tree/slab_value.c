@@ -134,10 +134,9 @@ rest_append(struct appending *appending, uint64_t first)
         slab[PAGE_TYPE] = PAGE_SLAB;
         piece_append(appending, page);
     }
-    ftk_mutex_lock(&slabs->mutex);
-    slabs->tail = page - 1;
+    /* No other thread seals this page yet.  One that closes the previous tail may close it too. */
+    atomic_store_explicit(&slabs->tail, page - 1, memory_order_relaxed);
     slabs->tail_birth = txn->writer.birth;
-    ftk_mutex_unlock(&slabs->mutex);
 }
 
 /* As txn_page_new, for consecutive pages.  Each is listed alone, because each dies alone. */
@@ -173,7 +172,7 @@ slab_write(kiln_txn *txn, struct tree *tree, kiln_slice value, uint8_t *ref)
     uint64_t first;
     ftk_status rc;
 
-    FTK_ASSERT(slab_saves(db, value.size));
+    FTK_DEBUG_ASSERT(slab_saves(db, value.size));
     FTK_TRY(slab_changes_trim(txn));
     FTK_TRY(slab_changes_reserve(txn, (size_t)2 * SLAB_PIECES_MAX));
     FTK_TRY(txn_prepare(txn, pages_for(db, appending.left), txn->writer.removes));

@@ -24,9 +24,10 @@
 struct db_slabs {
     _Atomic bool tagged;    /* the identity has IDENTITY_TAG, so a put may create the first slab */
     _Atomic bool used;      /* new values may go to slabs, and headers get HEADER_SLABS */
-    struct ftk_mutex mutex; /* guards the tail and its content; no lock is taken inside */
-    uint64_t tail;          /* a page id; 0: none */
-    uint64_t tail_birth;
+    struct ftk_mutex mutex; /* held to append to the tail or close it; no lock is taken inside */
+    _Atomic uint64_t tail;  /* a page id; 0: none.  Only the writer opens one */
+    uint64_t tail_birth;    /* guarded by the writer lock, */
+    struct slab_census *census; /* as is this: engine/tree/slab_census.h */
     /* The last birth at which a slab was changed other than by moving a value, and the snapshot
      * that the last erasure of this open has left without traces. */
     _Atomic uint64_t changed, erased;
@@ -38,7 +39,7 @@ slab_tail_close(struct db_slabs *slabs, uint64_t first, uint64_t last)
 {
     ftk_mutex_lock(&slabs->mutex);
     if (slabs->tail >= first && slabs->tail <= last)
-        slabs->tail = 0;
+        atomic_store_explicit(&slabs->tail, 0, memory_order_relaxed);
     ftk_mutex_unlock(&slabs->mutex);
 }
 

@@ -204,6 +204,53 @@ lost_commits_leave_no_trace(void)
 }
 
 static void
+documents_update(struct changes *leader, struct model *model, struct ftk_random *random)
+{
+    kiln_coll coll;
+    kiln_txn *txn;
+
+    REQUIRE_OK(kiln_txn_begin(changes_db(leader), KILN_WRITE, &txn));
+    REQUIRE_OK(kiln_coll_open(txn, "keys", KILN_COLL_CREATE, &coll));
+    for (unsigned i = 0; i < 20; i++) {
+        const uint32_t key = (uint32_t)ftk_random_below(random, KEYS);
+
+        model->sizes[key] = 1400 + (uint32_t)ftk_random_below(random, 200);
+        REQUIRE_OK(kiln_put(txn, coll, &key, sizeof(key), value, model->sizes[key], 0));
+    }
+    REQUIRE_STATUS(kiln_txn_commit(txn), KILN_IN_DOUBT);
+}
+
+/* The last commit of each term is lost, with the values that it has moved. */
+static void
+each_replica_cleans_its_slabs(void)
+{
+    struct ftk_random random = test_random();
+    struct model committed = {0}, lost = {0};
+    struct space_stats space;
+
+    replicas_open();
+    for (int n = 0; n < 2; n++)
+        changes_older_member_set(replicas[n].changes, (uint32_t[3]){0}, 3);
+    for (uint64_t term = 1; term <= 20; term++) {
+        struct changes *leader = elect(0, term);
+
+        for (unsigned i = 0; i < 10; i++) {
+            documents_update(leader, &committed, &random);
+            commit_queued(leader, term);
+        }
+        documents_update(leader, &lost, &random);
+    }
+    (void)elect(0, 21);
+    for (int n = 0; n < 2; n++) {
+        replica_check(&replicas[n], &committed);
+        CHECK_OK(kiln_check(changes_db(replicas[n].changes), NULL));
+        space_stats(changes_db(replicas[n].changes)->space, &space);
+        CHECK(space.pages_live * PAGE_BYTES_DEFAULT < KEYS * 1500 * 3 / 2 + HEADER_REGION_BYTES);
+    }
+    replicas_close();
+}
+
+static void
 checkpoint_has_only_committed_transactions(void)
 {
     struct ftk_random random = test_random();
@@ -628,7 +675,7 @@ commit_stops_waiting_when_its_replica_stops(void)
 }
 
 TEST_MAIN("changes", TEST(lost_commits_leave_no_trace), TEST(trim_frees_memory_and_loses_nothing),
-          TEST(checkpoint_has_only_committed_transactions),
+          TEST(each_replica_cleans_its_slabs), TEST(checkpoint_has_only_committed_transactions),
           TEST(snapshot_replaces_the_contents_without_threads),
           TEST(snapshot_carries_a_half_converted_collection),
           TEST(commit_that_arrives_in_a_snapshot_is_not_reported_as_lost),

@@ -6,6 +6,7 @@
 #include "engine/maintain/idle.h"
 #include "engine/open/durable_pin.h"
 #include "ftk/clock.h"
+#include "kiln_compression.h"
 #include "tests/unit/engine/maintain/compact_testing.h"
 
 enum { KEY_BYTES = 16, VALUE_BYTES = 100, KEYS = 45000, FEW_KEYS = 5000, BATCH = 1000 };
@@ -140,6 +141,7 @@ an_open_database_of_a_few_rows_is_small(void)
     engine_end(disk, db);
 }
 
+/* Two copies of the pages, a log as long as they are and 16 MiB, and its spare segments. */
 static void
 sustained_updates_keep_the_files_in_proportion(void)
 {
@@ -148,25 +150,26 @@ sustained_updates_keep_the_files_in_proportion(void)
 
     for (unsigned round = 0; round < 12; round++) {
         change(db, 0, KEYS, BATCH, VALUE_BYTES);
-        CHECK_USED(disk, 3 * KEYS * (KEY_BYTES + VALUE_BYTES) + 32 * MIB);
+        CHECK_USED(disk, 5 * KEYS * (KEY_BYTES + VALUE_BYTES) + 40 * MIB);
     }
     engine_end(disk, db);
 }
 
 static void
-a_very_fast_writer_gets_few_checkpoints(void)
+a_checkpoint_for_space_writes_less_than_the_log_that_it_releases(void)
 {
     struct simdisk *disk = simdisk_new(NULL);
     kiln_db *db = open_plain(disk);
-    const uint64_t checkpoints = engine_stat(db).checkpoints, usual_ns = commit_ns;
+    struct checkpointer_stats written;
+    const uint64_t checkpoints = engine_stat(db).checkpoints;
 
-    commit_ns /= 200;
-    for (unsigned round = 0; round < 8; round++)
-        change(db, 0, KEYS, BATCH, VALUE_BYTES);
-    commit_ns = usual_ns;
+    for (unsigned round = 0; round < 2; round++)
+        change(db, 0, KEYS, BATCH, 500);
     CHECK_EQ(engine_stat(db).checkpoints, checkpoints);
-    change(db, 0, KEYS / 4, BATCH, VALUE_BYTES);
+    change(db, 0, KEYS, BATCH, 500);
     CHECK_EQ(engine_stat(db).checkpoints, checkpoints + 1);
+    checkpointer_stats(db->checkpointer, &written);
+    CHECK(written.bytes < db->replay.lsn);
     engine_end(disk, db);
 }
 
@@ -181,7 +184,7 @@ the_log_of_the_fastest_writer_is_bounded(void)
     for (unsigned round = 0; round < 65; round++)
         change(db, 0, BATCH, BATCH, 900);
     commit_ns = usual_ns;
-    CHECK(db->newest.lsn - db->replay.lsn < UINT64_C(40) * MIB);
+    CHECK(db->newest.lsn - db->replay.lsn < UINT64_C(20) * MIB);
     engine_end(disk, db);
 }
 
@@ -242,6 +245,30 @@ a_close_and_a_compaction_pack_a_small_database(void)
         keys_check(db, keys);
         engine_end(disk, db);
     }
+}
+
+static void
+a_close_merges_the_layers_of_a_small_compressed_database(void)
+{
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = open_plain(disk);
+
+    OK(kiln_cache_limit(4 << 20));
+    change(db, 0, KEYS / 2, BATCH, 400);
+    kiln_txn *txn = engine_begin(db, KILN_WRITE);
+
+    OK(kiln_coll_compress(txn, engine_coll(txn, "c"), KILN_COMPRESS_ON));
+    OK(kiln_txn_commit(txn));
+    change(db, 0, KEYS / 8, BATCH, 400);
+    REQUIRE(engine_stat(db).layers > 0);
+    OK(kiln_close(db));
+    const uint64_t closed_bytes = data_bytes(disk);
+
+    db = open_plain(disk);
+    OK(kiln_compact(db, NULL, NULL));
+    CHECK(closed_bytes < data_bytes(disk) * 9 / 8);
+    keys_check(db, KEYS / 2);
+    engine_end(disk, db);
 }
 
 static void
@@ -671,10 +698,11 @@ the_calls_of_a_pass_may_fail(void)
 
 TEST_MAIN("engine_footprint", TEST(an_open_database_of_a_few_rows_is_small),
           TEST(sustained_updates_keep_the_files_in_proportion),
-          TEST(a_very_fast_writer_gets_few_checkpoints),
+          TEST(a_checkpoint_for_space_writes_less_than_the_log_that_it_releases),
           TEST(the_log_of_the_fastest_writer_is_bounded),
           TEST(a_load_starts_no_checkpoint_for_space), TEST(explicit_options_keep_their_meaning),
           TEST(a_close_and_a_compaction_pack_a_small_database),
+          TEST(a_close_merges_the_layers_of_a_small_compressed_database),
           TEST(an_erasure_leaves_as_little_as_a_compaction),
           TEST(a_log_that_has_failed_does_not_shrink),
           TEST(a_close_repacks_the_slabs_that_updates_have_left_sparse),

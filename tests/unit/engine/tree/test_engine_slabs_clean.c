@@ -1,0 +1,338 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* tests/unit/engine/tree/test_engine_slabs_clean.c -- commits empty sparse slabs. */
+#include <errno.h>
+
+#include "engine/tree/slab_census.h"
+#include "ftk/clock.h"
+#include "tests/unit/engine/tree/slab_testing.h"
+
+static struct simdisk *disk;
+static kiln_db *db;
+static struct shelf shelf;
+static struct ftk_random draws;
+
+static void
+open_db(void)
+{
+    kiln_options options = engine_options(KILN_CREATE);
+
+    options.durability = KILN_OS;
+    options.rfl_bytes_max = 1 << 30;
+    REQUIRE_OK(engine_try_open(disk, &options, &db));
+}
+
+static void
+begin(void)
+{
+    shelf = (struct shelf){0};
+    draws = test_random();
+    OK(kiln_cache_limit(256 << 20));
+    disk = simdisk_new(&(struct simdisk_options){.seed = test_seed(), .logs_apart = true});
+    open_db();
+}
+
+static void
+end(void)
+{
+    shelf_check(&shelf, db);
+    engine_end(disk, db);
+}
+
+static uint32_t
+draw(uint32_t end)
+{
+    return (uint32_t)ftk_random_below(&draws, end);
+}
+
+/* One commit replaces `count` values among the first `keys`. */
+static void
+update(uint32_t count, uint32_t keys, uint32_t size)
+{
+    kiln_txn *txn = engine_begin(db, KILN_WRITE);
+
+    for (uint32_t i = 0; i < count; i++)
+        REQUIRE_OK(shelf_try_put(&shelf, txn, draw(keys), size));
+    REQUIRE_OK(kiln_txn_commit(txn));
+}
+
+static void
+density_require(void)
+{
+    const uint64_t percent = live_bytes(db) * 100 / shelf_data_bytes(&shelf);
+
+    CHECK_MSG(percent < 150, "%u %% with %u bytes", (unsigned)percent, shelf.sizes[0]);
+    REQUIRE(percent < 150);
+}
+
+static void
+endless_updates_keep_the_pages_in_proportion(void)
+{
+    static const struct {
+        uint32_t size, batch, keys;
+    } cases[] = {{1024, 1, SHELF_KEYS},  {1222, 50, SHELF_KEYS},    {2100, 1, SHELF_KEYS},
+                 {4096, 10, SHELF_KEYS}, {1100, 1, SHELF_KEYS / 2}, {1500, 2000, SHELF_KEYS}};
+
+    for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
+        begin();
+        shelf_load(&shelf, db, SHELF_KEYS, cases[i].size);
+        for (uint32_t done = 0; done < 4 * SHELF_KEYS; done += cases[i].batch) {
+            update(cases[i].batch, cases[i].keys, cases[i].size);
+            density_require();
+        }
+        end();
+    }
+}
+
+static void
+a_half_full_database_in_memory_can_be_updated_for_ever(void)
+{
+    for (uint32_t size = 1100; size <= 3300; size += 1100) {
+        kiln_options options = engine_options(KILN_MEMORY);
+        const uint32_t count = 18000000 / size;
+        uint8_t key[8];
+
+        draws = test_random();
+        options.memory_bytes_max = 32 << 20;
+        REQUIRE_OK(kiln_open("memory", &options, &db));
+        for (uint32_t first = 0; first < 3 * count; first += 100) {
+            kiln_txn *txn = engine_begin(db, KILN_WRITE);
+            const kiln_coll coll = engine_coll(txn, "c");
+
+            for (uint32_t i = first; i < first + 100; i++) {
+                engine_key(i < count ? i : draw(count), key);
+                REQUIRE_OK(kiln_put(txn, coll, key, sizeof(key), shelf_bytes(i, size), size, 0));
+            }
+            REQUIRE_OK(kiln_txn_commit(txn));
+        }
+        engine_check(db);
+        OK(kiln_close(db));
+    }
+}
+
+/* Each checkpoint seals the tail, and each open starts with an empty census. */
+static void
+documents_that_arrive_one_by_one_share_pages(void)
+{
+    enum { COUNT = 400 };
+
+    for (unsigned closes = 0; closes < 2; closes++) {
+        begin();
+        for (uint32_t i = 0; i < COUNT; i++) {
+            kiln_txn *txn = engine_begin(db, KILN_WRITE);
+
+            OK(shelf_try_put(&shelf, txn, i, 1100));
+            OK(kiln_txn_commit(txn));
+            OK(closes ? kiln_close(db) : kiln_checkpoint(db));
+            if (closes)
+                open_db();
+        }
+        CHECK_MSG(live_bytes(db) < 2 * shelf_data_bytes(&shelf), "%u", (unsigned)live_bytes(db));
+        end();
+    }
+}
+
+/* Returns the most pages that were in use or awaited a checkpoint. */
+static uint64_t
+small_commits(uint32_t count, uint32_t between_checkpoints)
+{
+    struct space_stats space;
+    uint64_t most = 0;
+
+    for (uint32_t i = 1; i <= count; i++) {
+        update(1, 1, 10);
+        space_stats(db->space, &space);
+        if (space.pages_live + space.pages_pending > most)
+            most = space.pages_live + space.pages_pending;
+        if (i % between_checkpoints == 0)
+            OK(kiln_checkpoint(db));
+    }
+    return most;
+}
+
+static void
+small_commits_clean_up_after_deletes(void)
+{
+    begin();
+    shelf_load(&shelf, db, SHELF_KEYS, 2500);
+    OK(kiln_compact(db, NULL, NULL));
+    const uint64_t pages = live_bytes(db) / db->page_bytes;
+
+    shelf_thin(&shelf, db, 2);
+    CHECK(live_bytes(db) > shelf_data_bytes(&shelf) * 7 / 4);
+    CHECK(small_commits(300, 40) < pages * 5 / 4);
+    density_require();
+    end();
+}
+
+/* A reader that begins during the commit's window, a cursor, a borrowed value and rollbacks. */
+static void
+moves_change_nothing_that_a_transaction_sees(void)
+{
+    static struct shelf old, dropped;
+
+    begin();
+    shelf_load(&shelf, db, SHELF_KEYS, 1500);
+    old = shelf;
+    kiln_txn *long_reader = engine_begin(db, KILN_READ);
+
+    for (uint32_t i = 0; i < 3 * SHELF_KEYS; i++) {
+        kiln_txn *txn = engine_begin(db, KILN_WRITE), *reader = NULL;
+        const bool aborts = draw(20) == 0;
+        kiln_cursor *cursor;
+
+        OK(shelf_try_put(aborts ? &dropped : &shelf, txn, draw(SHELF_KEYS), 1030 + draw(1500)));
+        if (draw(20) == 0) {
+            OK(kiln_savepoint(txn));
+            OK(shelf_try_put(&dropped, txn, draw(SHELF_KEYS), 9000));
+            OK(kiln_savepoint_rollback(txn));
+        }
+        if (draw(20) == 0) {
+            OK(kiln_cursor_open(txn, engine_coll(txn, "shelf"), 0, &cursor));
+            OK(kiln_cursor_first(cursor));
+        }
+        if (draw(50) == 0)
+            reader = engine_begin(db, KILN_READ);
+        CHECK(aborts || shelf_has(&shelf, txn, draw(SHELF_KEYS)));
+        OK(aborts ? kiln_txn_rollback(txn) : kiln_txn_commit(txn));
+        if (reader != NULL)
+            kiln_txn_abort(reader);
+    }
+    density_require();
+    CHECK_EQ(shelf_differences(&old, long_reader), 0);
+    kiln_txn_abort(long_reader);
+    end();
+}
+
+static atomic_bool is_written;
+
+static void
+checks_run(void *failures)
+{
+    for (uint32_t i = 0; !atomic_load(&is_written); i++) {
+        *(uint32_t *)failures +=
+            (i % 16 == 15 ? kiln_checkpoint(db) : kiln_check(db, NULL)) != KILN_OK;
+        ftk_clock_sleep_ns(200000);
+    }
+}
+
+/* A check restores the leaves of an open window, and compares the table with the references. */
+static void
+readers_and_checkpoints_may_begin_during_a_step(void)
+{
+    struct ftk_thread thread = {0};
+    uint32_t failures = 0;
+
+    begin();
+    OK(ftk_thread_start(&thread, "checks", checks_run, &failures));
+    for (uint32_t i = 0; i < 20000; i++)
+        update(1, 500, 1100);
+    atomic_store(&is_written, true);
+    ftk_thread_join(&thread);
+    CHECK_EQ(failures, 0);
+    end();
+}
+
+static void
+an_aborted_load_leaves_the_census(void)
+{
+    static struct shelf dropped;
+
+    begin();
+    OK(kiln_cache_limit(16 << 20));
+    kiln_txn *txn = engine_begin(db, KILN_WRITE);
+
+    for (uint32_t i = 0; i < SHELF_KEYS; i++)
+        OK(shelf_try_put(&dropped, txn, i, 1500));
+    CHECK(db->slabs.census->pages > 100);
+    kiln_txn_abort(txn);
+    update(1, 1, 1500);
+    CHECK_EQ(db->slabs.census->pages, 1);
+    end();
+}
+
+/* The table's leaves have been changed in place by then. */
+static void
+an_abort_after_the_table_was_updated_restores_it(void)
+{
+    static struct shelf dropped;
+
+    begin();
+    shelf_load(&shelf, db, 100, 1500);
+    kiln_txn *txn = engine_begin(db, KILN_WRITE);
+
+    OK(shelf_try_put(&dropped, txn, 7, 1500));
+    OK(slab_table_write(txn));
+    kiln_txn_abort(txn);
+    end();
+}
+
+static void
+a_slab_that_cannot_be_read_fails_no_commit(void)
+{
+    begin();
+    shelf_load(&shelf, db, SHELF_KEYS, 1500);
+    OK(kiln_close(db));
+    open_db();
+    shelf_thin(&shelf, db, 3);
+    simdisk_fail(disk, SIMDISK_READ, 1, 1000000, EIO);
+    for (unsigned i = 0; i < 5; i++)
+        update(1, 1, 1500);
+    CHECK(simdisk_failed(disk) > 0);
+    simdisk_fail_clear(disk);
+    end();
+}
+
+/* Without cleaning, the replay would need half as many pages again as the writer had. */
+static void
+a_replay_fits_where_the_writer_did(void)
+{
+    enum { KEYS = 12000, SIZE = 1100 };
+    uint8_t key[8];
+
+    begin();
+    for (uint32_t first = 0; first < 4 * KEYS; first += 20) {
+        kiln_txn *txn = engine_begin(db, KILN_WRITE);
+        const kiln_coll coll = engine_coll(txn, "c");
+
+        for (uint32_t i = first; i < first + 20; i++) {
+            engine_key(i < KEYS ? i : draw(KEYS), key);
+            OK(kiln_put(txn, coll, key, sizeof(key), shelf_bytes(i, SIZE), SIZE, 0));
+        }
+        OK(kiln_txn_commit(txn));
+    }
+    simdisk_capacity(disk, engine_stat(db).file_bytes);
+    db_abandon(db);
+    open_db();
+    CHECK(db->replay_spares);
+    end();
+}
+
+/* The reader keeps every emptied slab, so the steps use up the disk. */
+static void
+a_step_leaves_the_pages_that_its_commit_needs(void)
+{
+    for (uint32_t pages = 0; pages < 400; pages += 50) {
+        begin();
+        simdisk_capacity(disk, (11 << 19) + pages * 4096);
+        shelf_load(&shelf, db, SHELF_KEYS, 1500);
+        kiln_txn *reader = engine_begin(db, KILN_READ);
+
+        shelf_thin(&shelf, db, 2);
+        for (uint32_t i = 0; i < SHELF_KEYS && space_ensure(db->space, 40, false) == FTK_OK; i++)
+            update(1, SHELF_KEYS, 1500);
+        kiln_txn_abort(reader);
+        end();
+    }
+}
+
+TEST_MAIN("engine_slabs_clean", TEST(endless_updates_keep_the_pages_in_proportion),
+          TEST(a_half_full_database_in_memory_can_be_updated_for_ever),
+          TEST(documents_that_arrive_one_by_one_share_pages),
+          TEST(small_commits_clean_up_after_deletes),
+          TEST(moves_change_nothing_that_a_transaction_sees),
+          TEST(readers_and_checkpoints_may_begin_during_a_step),
+          TEST(an_aborted_load_leaves_the_census),
+          TEST(an_abort_after_the_table_was_updated_restores_it),
+          TEST(a_slab_that_cannot_be_read_fails_no_commit),
+          TEST(a_replay_fits_where_the_writer_did),
+          TEST(a_step_leaves_the_pages_that_its_commit_needs))
