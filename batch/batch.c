@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "batch/batch_internal.h"
+#include "batch/batch_sql.h"
 #include "kiln_frontend.h"
 #include "protocol/resp/resp_parse.h"
 
@@ -156,14 +157,16 @@ static ftk_status
 kept_store(const struct batch *batch, struct batch_step *step, const struct kept *kept)
 {
     const struct ftk_buffer *reply = step->out.buffer;
+    const bool packs = batch->is_sql && batch_sql_packs(batch->arguments[0]);
+    const int limit = BATCH_KEPT_REPLY_MAX * BATCH_SQL_GROWTH(packs);
     struct ftk_buffer *value = &step->text;
     uint8_t key[AGE_KEY_BYTES];
     int64_t age;
     ftk_status rc;
 
-    if (reply->size > BATCH_KEPT_REPLY_MAX)
+    if (reply->size > (size_t)limit)
         return FTK_FAIL(FTK_TOOBIG, "the reply of a batch with a request id is limited to %d bytes",
-                        BATCH_KEPT_REPLY_MAX);
+                        limit);
     age_key(kept->age, key);
     if (kept->age != 0)
         FTK_TRY(kiln_delete(step->txn, kept->requests, key, sizeof(key)));

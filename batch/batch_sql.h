@@ -15,6 +15,8 @@ enum { BATCH_SQL_RANGE_AFTER = 'r' };
  * values (docs/reference/wire.md).  A node of an earlier release ignores it, and sends arrays. */
 #define BATCH_SQL_PACKED "/*packed_rows*/"
 #define BATCH_SQL_PACKED_FORMAT "row:"
+/* Limits are multiplied by this, because a row of the double 1 grows from 8 to 20 bytes. */
+#define BATCH_SQL_GROWTH(packs) ((packs) ? 3 : 1)
 
 /* Parse the two arguments of a parameter.  Its bytes are borrowed.  errors: FTK_INVALID. */
 ftk_status batch_sql_value_read(struct ftk_span type, struct ftk_span value, kiln_datum *datum);

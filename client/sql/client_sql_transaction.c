@@ -170,7 +170,8 @@ query_try(struct client_sql_session *session)
                             &sql));
     if (values.left.size > 0)
         FTK_TRY(FTK_FAIL(FTK_INVALID, "the statement has more values than parameters"));
-    FTK_TRY(client_sql_result_read(sql, (size_t)RESULT_BYTES_MAX << result->packs, result, &more));
+    FTK_TRY(client_sql_result_read(sql, (size_t)RESULT_BYTES_MAX * BATCH_SQL_GROWTH(result->packs),
+                                   result, &more));
     if (more)
         FTK_TRY(FTK_FAIL(FTK_TOOBIG, "the result exceeds the limit of %d bytes; use LIMIT",
                          RESULT_BYTES_MAX));

@@ -54,7 +54,7 @@ rows_take(struct client_workspace *workspace, kiln_sql_statement *statement,
     for (; (status = batch_sql_step(statement, &row)) == KILN_OK; result->row_count++) {
         FTK_TRY(client_sql_row_write(&result->rows, row, kiln_sql_column_count(statement),
                                      result->packs));
-        if (result->rows.size > result->bytes_max << result->packs) /* a short row may double */
+        if (result->rows.size > result->bytes_max * BATCH_SQL_GROWTH(result->packs))
             return batch_sql_too_big();
     }
     result->changes += kiln_sql_changes(statement);

@@ -162,6 +162,28 @@ stopped_batches_leave_the_others(void)
 }
 
 static void
+a_reply_that_is_kept_is_also_kept_when_packed(void)
+{
+    static const char text[] =
+        "/*packed_rows*/WITH RECURSIVE n(i) AS (SELECT 2 UNION ALL SELECT "
+        "i + 1 FROM n LIMIT 8150) INSERT INTO c(n) SELECT i FROM n RETURNING 1.0";
+    const struct ftk_span word = {(const uint8_t *)text, strlen(text)};
+    struct batch sql = {.arguments = &word,
+                        .count = 1,
+                        .is_sql = true,
+                        .client = {(const uint8_t *)"a", 1},
+                        .sequence = 1};
+    struct ftk_buffer reply = {0};
+    kiln_db *db = db_open();
+
+    CU_ASSERT_FATAL(batch_check(&sql, (struct resp_out){&reply, true}));
+    batch_run(&sql, db, (struct resp_out){&reply, true});
+    CU_ASSERT(reply.size > (size_t)2 * BATCH_KEPT_REPLY_MAX);
+    ftk_buffer_release(&reply);
+    CU_ASSERT(kiln_close(db) == KILN_OK);
+}
+
+static void
 a_full_disk_refuses_only_the_batches_that_add(void)
 {
     static atomic_bool set = true;
@@ -223,5 +245,6 @@ a_stopped_batch_leaves_no_request_id(void)
 TEST_MAIN("server_batches", TEST(a_failed_batch_leaves_the_others),
           TEST(a_request_id_counts_within_the_run), TEST(large_replies_end_the_run),
           TEST(stopped_batches_leave_the_others),
+          TEST(a_reply_that_is_kept_is_also_kept_when_packed),
           TEST(a_full_disk_refuses_only_the_batches_that_add),
           TEST(a_run_that_yields_returns_its_batches), TEST(a_stopped_batch_leaves_no_request_id))
