@@ -340,6 +340,8 @@ run_increment(struct batch_step *step)
     FTK_TRY(kiln_record_patch(step->txn, step->container, step->id, &edit, 1, &version));
     FTK_TRY(kiln_record_get(step->txn, step->container, step->id, step->records[0]));
     FTK_TRY(kiln_record_find(step->records[0], path.field, 0, &sum));
+    if (sum.type == KILN_DOUBLE) /* the edit has checked that it is an integer */
+        sum = (kiln_item){.type = KILN_INT, .integer = (int64_t)sum.real};
     if (sum.type != KILN_INT ||
         kiln_record_find(step->records[0], path.field, 1, &amount) == KILN_OK)
         FTK_TRY(FTK_FAIL(FTK_INVALID, "the field does not hold one integer"));

@@ -21,6 +21,7 @@ const CONDITIONS = ['equal', 'gt', 'gte', 'lt', 'lte', 'prefix'];
 const OTHER = '(other)'; // the field of every key that cannot be a name
 
 const arrayOf = (value) => Array.isArray(value) ? value : [value];
+const amountType = ({type}) => type === K.DOUBLE || type === K.ANY ? K.INT : type;
 const limitOf = (limit) => limit === undefined ? Infinity : Number(integer(limit, 'the limit'));
 
 // eslint-disable-next-line no-control-regex
@@ -397,7 +398,8 @@ function editOf(memory, fields, edit) {
     else if (verb === 'set')
         items = fields.occurrences(memory, last.name, hasValue(value) ? value : null);
     else if (verb === 'increment')
-        items = [itemOf(memory, fields.need(last.name, K.INT).type, value, `field ${last.name}`)];
+        items = [itemOf(memory, amountType(fields.need(last.name, K.INT)), value,
+            `field ${last.name}`)];
     else if (verb !== 'remove')
         items = fields.flatten(memory, value);
     if (verb === 'set' && items.length === 0)

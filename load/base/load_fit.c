@@ -137,6 +137,11 @@ key_check(const struct fit *fit, const struct choice *key, kiln_field field)
     ftk_status rc;
 
     FTK_TRY(choice_describe(fit, &other, field));
+    /* A pipe leaves no mark, but only cells give a number or a boolean another origin. */
+    if ((other.column.type == KILN_INT || other.column.type == KILN_DOUBLE ||
+         other.column.type == KILN_BOOL) &&
+        other.column.origin != KILN_ORIGIN_TYPED && other.column.origin != KILN_ORIGIN_NONE)
+        flags = INPUT_COLUMN_TABULAR;
     if (target->flags_recall != NULL)
         FTK_TRY(target->flags_recall(target->context, other.field.name, &flags));
     if ((flags & (INPUT_COLUMN_TABULAR | INPUT_COLUMN_KEY)) == INPUT_COLUMN_TABULAR)

@@ -397,6 +397,13 @@ test('a loop takes its range when it is made', scratch((txn) => {
     assert.equal(texts(late), 'b');
 }));
 
+test('a double without a fraction can be incremented', scratch((txn) => {
+    const id = people(txn).add({n: 1, x: 0.5});
+    people(txn).patch(id, [{increment: 'n', value: 2n}, {increment: 'n', value: 3}]);
+    refused('INVALID', () => people(txn).patch(id, [{increment: 'x', value: 1n}]));
+    assert.deepEqual(people(txn).get(id), {n: 6, x: 0.5});
+}));
+
 test('edits and parts may come in one object', scratch((txn) => {
     function* named(holder, member) {
         for (holder[member] of ['a', 'b'])

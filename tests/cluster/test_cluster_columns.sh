@@ -112,6 +112,10 @@ for db in local "$at/whole" "$at/parts"; do
     refused fee:any record load "$db" dues b.json
     gives 'SELECT * FROM dues' 1
     run record load "$db" dues b.json --type fee:any
+    run record load "$db" piped - --csv < <(cat a.csv)
+    refused fee:any record load "$db" piped b.json
+    run record load "$db" streamed - < <(echo '{"A":1,"B":1.50,"C":true,"D":20250131}')
+    load streamed '{"a":1,"b":1,"c":1,"d":1}'
     load keys '{"Fee":1}' && load keys '{"fee":2}'
 
     # A document keeps its integer, while SQL sees the column's type.
@@ -122,6 +126,13 @@ for db in local "$at/whole" "$at/parts"; do
     for w in 1 4.5 7; do has_logged out "\"w\":$w}" || fault "no document has $w"; done
     load whole '{"w":"x"}'
     gives 'SELECT quote(w) FROM whole ORDER BY w' "1 2.5 4.5 7 'x'"
+
+    load counted '{"hits":1}' && load counted '{"hits":2.5}'
+    run sql "$db" 'SELECT rowid FROM counted WHERE hits = 1' --csv
+    run record patch "$db" counted "$(tail -n 1 out.log | tr -d '\r')" hits+=2
+    run sql "$db" 'SELECT rowid FROM counted WHERE hits = 2.5' --csv
+    refused integer record patch "$db" counted "$(tail -n 1 out.log | tr -d '\r')" hits+=2
+    gives 'SELECT hits / 2 FROM counted ORDER BY 1' '1.25 1.5'
 
     # Typed date-times and bytes get cells.
     # shellcheck disable=SC2016

@@ -56,7 +56,7 @@ occurrence_read(const char **at_inout)
 /* The field with this value, as a record; that of a group is JSON. */
 static ftk_status
 value_read(kiln_txn *txn, kiln_container container, kiln_field field, const char *text,
-           kiln_record **value_out)
+           bool is_addend, kiln_record **value_out)
 {
     kiln_column_info info;
     struct utils_reader reader = {.txn = txn, .container = container};
@@ -64,6 +64,8 @@ value_read(kiln_txn *txn, kiln_container container, kiln_field field, const char
     ftk_status rc;
 
     FTK_TRY(kiln_column_describe(txn, container, field, &info));
+    if (is_addend && info.type == KILN_DOUBLE)
+        info.type = KILN_INT;
     FTK_TRY(kiln_record_new(value_out));
     reader.record = *value_out;
     if (info.type == KILN_GROUP || (info.type == KILN_ANY && text[0] == '{')) {
@@ -109,7 +111,8 @@ edit_read(kiln_txn *txn, kiln_container container, const char *at, struct edit_r
         FTK_TRY(form_fault());
     edit->path_count -= edit->kind == KILN_EDIT_APPEND; /* its path is that of the group */
     if (edit->kind != KILN_EDIT_REMOVE)
-        FTK_TRY(value_read(txn, container, step->field, at, &room->value));
+        FTK_TRY(value_read(txn, container, step->field, at, edit->kind == KILN_EDIT_INCREMENT,
+                           &room->value));
     if (edit->kind == KILN_EDIT_INCREMENT) {
         FTK_TRY(kiln_record_find(room->value, step->field, 0, &room->addend));
         edit->items = &room->addend;

@@ -279,8 +279,14 @@ class Container(MutableMapping[int, Record], ContainerExports):
             return None
         whole = kind == c.KILN_EDIT_SET and nth is None
         if kind == c.KILN_EDIT_INCREMENT:  # it widens no field
-            fitting(name, dictionary.find(name, value)[1], value)
-        items = dictionary.flatten({name: value}) if whole else dictionary.occurrences(name, value)
+            field, wanted = dictionary.find(name, value)
+            wanted = c.KILN_ANY if wanted == c.KILN_DOUBLE else wanted  # the amount stays an int
+            items = Items()
+            items.add(field, fitting(name, wanted, value), 0, value)
+        elif whole:
+            items = dictionary.flatten({name: value})
+        else:
+            items = dictionary.occurrences(name, value)
         path = [(dictionary.find(group, {} if makes else None)[0], at or 0)
                 for group, at in steps[:-1]]
         if nth is None and kind in (c.KILN_EDIT_SET, c.KILN_EDIT_REMOVE):

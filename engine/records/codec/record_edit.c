@@ -8,6 +8,8 @@
  */
 #include "engine/records/codec/record_edit.h"
 
+#include <math.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "ftk/bytes.h"
@@ -540,13 +542,42 @@ out:
     return rc;
 }
 
+/* A load may have converted a counter to a double.  The sum is a double too, so that the column
+ * keeps its type, and it has a literal if the counter had one. */
+static ftk_status
+double_sum_build(const struct kiln_record *record, const struct place *place,
+                 struct kiln_record *values)
+{
+    const struct record_item *item = &record->items[place->first];
+    const double real = record_item_double(record, item);
+    char text[sizeof("-9223372036854775808")];
+    int64_t sum;
+    ftk_status rc;
+
+    FTK_ASSERT(place->end - place->first <= 2);
+    if (!(fabs(real) < 0x1p53) || real != (double)(int64_t)real)
+        return FTK_FAIL(FTK_INVALID, "field %u is not an integer below 2^53", item->field);
+    if (__builtin_add_overflow((int64_t)real, record_item_int(values, &values->items[0]), &sum) ||
+        fabs((double)sum) >= 0x1p53)
+        return FTK_FAIL(FTK_TOOBIG, "field %u: a sum of doubles must be below 2^53", item->field);
+    const kiln_slice literal = {text, (size_t)snprintf(text, sizeof(text), "%lld", (long long)sum)};
+
+    kiln_record_clear(values);
+    rc = kiln_record_double(values, item->field, (double)sum);
+    if (rc == FTK_OK && place->end - place->first == 2)
+        rc = record_mark_append(values, KILN_MARK_LITERAL, item->field, literal);
+    return rc;
+}
+
 /* `values` has what is to be added to the item, and gets the sum. */
 static ftk_status
-sum_build(const struct kiln_record *record, const struct record_item *item,
-          struct kiln_record *values)
+sum_build(const struct kiln_record *record, const struct place *place, struct kiln_record *values)
 {
+    const struct record_item *item = &record->items[place->first];
     int64_t sum;
 
+    if (item->type == KILN_DOUBLE)
+        return double_sum_build(record, place, values);
     if (item->type != KILN_INT)
         return FTK_FAIL(FTK_INVALID, "field %u is not of type KILN_INT", item->field);
     if (__builtin_add_overflow(record_item_int(record, item),
@@ -679,7 +710,7 @@ edit_splice(struct kiln_record *record, const kiln_edit *edit, bool small)
         FTK_TRY(values_build(edit, &place, &values));
     replaces = place.first < place.end;
     if (edit->kind == KILN_EDIT_INCREMENT && replaces)
-        FTK_TRY(sum_build(record, &record->items[place.first], &values));
+        FTK_TRY(sum_build(record, &place, &values));
     if (record->marked && !replaces && edit->kind != KILN_EDIT_INSERT && values.item_count > 0)
         place_join(record, &values, &place);
     old_bytes = record_item_start(record, place.end) - record_item_start(record, place.first);

@@ -197,6 +197,20 @@ class Fields(Loading):
         self.load(pa.table({"c": [2.5]}))
         self.assertEqual(plain([each.get("c") for each in self.records()]), plain([1, None, 2.5]))
 
+    def test_a_converted_integer_can_be_incremented(self):
+        self.load(pa.table({"c": [1]}))
+        self.load(pa.table({"c": [2.5, 3.0]}))
+        with self.db.write() as txn:
+            table = txn.container("t")
+            for record in 1, 3:
+                table.patch(record, kiln.Patch().increment("c", 10).increment("c"))
+            self.assertRaises(kiln.InvalidError, table.patch, 2, kiln.Patch().increment("c"))
+            self.assertRaises(kiln.TooBigError, table.patch, 1, kiln.Patch().increment("c", 2**53))
+        with kiln.connect(self.db) as client:
+            self.assertEqual(client.transact(kiln.Batch().increment("t", 1, "c", -20)), [-8])
+        self.assertEqual(plain([each["c"] for each in self.records()]), plain([-8, 2.5, 14.0]))
+        self.assertEqual(self.type_of("c"), kiln.Type.DOUBLE)
+
     def test_a_declared_type_converts_exactly_or_refuses(self):
         with self.db.write() as txn:
             for name, kind in (("i", int), ("d", float), ("s", str)):
