@@ -2,9 +2,9 @@
 /*
  * engine/db/footprint.h -- keeps the files of a busy database in proportion to its data.
  *
- * A checkpoint for the sake of space writes no more than the log that it releases.  It writes at most
- * the live pages, so it starts when the log is as long as they are, plus an allowance for its syncs.
- * An option that says when checkpoints start turns this rule off.
+ * A checkpoint for the sake of space writes no more than the log that it releases.  It writes at
+ * most the live pages, so it starts when the log is as long as they are, plus an allowance for its
+ * syncs.  An option that says when checkpoints start turns this rule off.
  *
  * The struct also has the state of engine/maintain/idle.h, which commits wake.
  */

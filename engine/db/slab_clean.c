@@ -270,7 +270,7 @@ may_take_pages(const kiln_db *db)
            space.pages_pending < PENDING_PAGES + space.pages_live / PENDING_PART;
 }
 
-/* The pages of a guest and of a borrower are dropped.  Maintenance has its own plan for the file. */
+/* The pages of a guest and of a borrower are dropped.  Maintenance has its own plan. */
 static bool
 may_clean(const kiln_txn *txn)
 {

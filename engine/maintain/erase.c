@@ -202,7 +202,7 @@ step_apply(struct pass *pass, kiln_txn *txn, struct tree *tree)
     return tree_scrub_apply(txn, tree, &((struct erasure *)pass->context)->range);
 }
 
-/* A collection that is dropped during a step leaves `high` set.  That only shortens the next one. */
+/* A collection that is dropped during a step leaves `high` set.  That only shortens the next. */
 static ftk_status
 step_poll(struct pass *pass)
 {

@@ -214,39 +214,53 @@ slab_locate(const kiln_db *db, const uint8_t *ref, struct slab_value *value_out)
     return rc;
 }
 
-ftk_status
-slab_pin(kiln_txn *txn, struct page_ref slab)
+static const uint8_t *
+piece_bytes(const kiln_txn *txn, const struct slab_piece *piece)
 {
+    return cache_address(txn->fast, page_ref_id(piece->slab)) + SLAB_HEADER_BYTES + piece->offset;
+}
+
+/* Copy a piece, or with `to` NULL pin its slab.  The epoch protects the copy from a cached slab, so
+ * its readers share no pin count. */
+static ftk_status
+piece_take(kiln_txn *txn, const struct slab_piece *piece, uint8_t *to)
+{
+    const struct page_ref slab = piece->slab;
     const uint64_t page = page_ref_id(slab);
     ftk_status rc = FTK_OK;
 
     txn_enter(txn);
     const bool resident = tree_is_resident(txn, page);
 
-    if (resident)
-        cache_pin(txn->fast, page);
-    txn_leave(txn);
     if (resident) {
         cache_hit(txn->slot, 1);
     } else {
+        txn_leave(txn);
         txn->misses++;
         txn->values_missed = true;
         FTK_TRY(txn_fetch(txn, page, 0, 0));
     }
     if (!slab_page_fits(cache_address(txn->fast, page), slab)) {
-        cache_unpin(txn->fast, page);
         rc = FTK_FAIL(FTK_CORRUPT,
                       "large value: page %llu is not the expected version: a write was lost",
                       (unsigned long long)page);
+    } else if (to != NULL) {
+        memcpy(to, piece_bytes(txn, piece), piece->bytes);
+    } else if (resident) {
+        cache_pin(txn->fast, page);
     }
+    if (resident)
+        txn_leave(txn);
+    else if (rc != FTK_OK || to != NULL)
+        cache_unpin(txn->fast, page);
 out:
     return rc;
 }
 
-static const uint8_t *
-piece_bytes(const kiln_txn *txn, const struct slab_piece *piece)
+ftk_status
+slab_pin(kiln_txn *txn, struct page_ref slab)
 {
-    return cache_address(txn->fast, page_ref_id(piece->slab)) + SLAB_HEADER_BYTES + piece->offset;
+    return piece_take(txn, &(struct slab_piece){.slab = slab}, NULL);
 }
 
 /* Without this a read waits for the slab's header, and then for each piece in turn. */
@@ -348,10 +362,11 @@ slab_read(kiln_txn *txn, const uint8_t *ref, uint64_t offset, void *buffer, size
     FTK_TRY(pieces_fetch(txn, &value));
     for (const struct slab_piece *piece = value.pieces; piece < value.pieces + value.count;
          piece++) {
-        FTK_TRY(slab_pin(txn, piece->slab));
+        FTK_TRY(piece_take(txn, piece, to));
         if (to != NULL)
-            to = (uint8_t *)memcpy(to, piece_bytes(txn, piece), piece->bytes) + piece->bytes;
-        cache_unpin(txn->fast, page_ref_id(piece->slab));
+            to += piece->bytes;
+        else
+            cache_unpin(txn->fast, page_ref_id(piece->slab));
     }
 out:
     return rc;
