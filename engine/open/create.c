@@ -2,6 +2,7 @@
 /* engine/open/create.c -- creates a database: README.md, invariant 5. */
 #include <string.h>
 
+#include "engine/db/txn.h"
 #include "engine/open/history.h"
 #include "engine/open/keys.h"
 #include "engine/open/log_place.h"
@@ -224,7 +225,7 @@ db_name(kiln_db *db)
 {
     ftk_status rc;
 
-    FTK_ASSERT(db->unnamed && atomic_load(&db->open_txns) == 0);
+    FTK_ASSERT(db->unnamed && txn_open_count(db) == 0);
     FTK_TRY(creation_end(db));
     FTK_TRY(ftk_dir_sync(db->dir));
     db->unnamed = false;
@@ -237,7 +238,7 @@ out:
 void
 db_unmake(kiln_db *db)
 {
-    FTK_ASSERT(db->unnamed && atomic_load(&db->open_txns) == 0);
+    FTK_ASSERT(db->unnamed && txn_open_count(db) == 0);
     filling_undo(db);
     db_free(db);
 }
