@@ -12,7 +12,7 @@
 #include <string.h>
 
 #define SCAN_LENGTH_MAX 100
-#define WARM_UP 0.05 /* of the measured time */
+#define WARM_UP 0.15 /* of the measured time; a mapping faults once for each page that it changes */
 #define NO_RECORD UINT64_MAX
 
 static const struct pb_ycsb_workload workloads[] = {
