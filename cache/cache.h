@@ -84,7 +84,6 @@ struct cache_slot {
     _Atomic uint64_t snapshot;           /* the engine's: the pinned snapshot's id, 0 when none */
     _Atomic uint64_t page;               /* of cache_slot_pin; 0: none */
     _Atomic uint64_t hits;               /* of all who have had it: cache_hit */
-    struct cache *cache;
     struct cache__board *board; /* where it hangs: see cache_slots.c */
     uint32_t number;            /* on the board */
     _Atomic uint32_t thread;    /* the engine's, as what follows: who pins, and since when */
@@ -373,8 +372,8 @@ cache_unpin(const struct cache_fast *fast, uint64_t page_id)
     FTK_ASSERT(before >= CACHE_PIN_ONE);
 }
 
-/* cache_pin and cache_unpin, for a page other than 0 that is not freed meanwhile.  The slot holds one
- * such pin itself, as a hazard pointer, so that readers of a hot page do not write to its state. */
+/* cache_pin and cache_unpin, for a page other than 0 that is not freed meanwhile.  The slot holds
+ * one such pin as a hazard pointer, so that readers of a hot page do not write to its state. */
 static inline void
 cache_slot_pin(const struct cache_fast *fast, struct cache_slot *slot, uint64_t page_id)
 {
@@ -535,7 +534,7 @@ ftk_status cache_reserve(struct cache *cache, size_t count);
 bool cache_try_reserve(struct cache *cache, size_t count, bool patient);
 void cache_reserve_trim(struct cache *cache, size_t keep); /* give back what is beyond `keep` */
 void cache_unreserve(struct cache *cache);                 /* give back what is left */
-/* After a commit: give back all but a few pages, which the next transaction need not charge again. */
+/* After a commit: release all but a few pages, which the next writer need not charge again. */
 void cache_reserve_end(struct cache *cache);
 enum { CACHE_RESERVE_KEPT = 48 }; /* at most; all caches keep a 64th of the limit */
 /* How many bytes this cache's writer may have dirty before he writes them out himself, since nobody

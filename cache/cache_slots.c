@@ -36,8 +36,7 @@ word_take(_Atomic uint64_t *word)
 
 /* The memory of a chunk, made by whoever comes first. */
 static ftk_status
-chunk_need(struct cache *cache, struct cache__board *board, unsigned word,
-           struct cache_slot **chunk_out)
+chunk_need(struct cache__board *board, unsigned word, struct cache_slot **chunk_out)
 {
     struct cache_slot *made = NULL;
     const size_t bytes = CACHE__SLOT_CHUNK * sizeof(*made);
@@ -51,7 +50,6 @@ chunk_need(struct cache *cache, struct cache__board *board, unsigned word,
         return rc;
     memset(made, 0, bytes);
     for (unsigned i = 0; i < CACHE__SLOT_CHUNK; i++) {
-        made[i].cache = cache;
         made[i].board = board;
         made[i].number = word * CACHE__SLOT_CHUNK + i;
     }
@@ -84,7 +82,7 @@ board_next(struct cache__board **board_inout)
 
 /* A slot of this board; *slot_out NULL: they are all taken. */
 static ftk_status
-board_take(struct cache *cache, struct cache__board *board, struct cache_slot **slot_out)
+board_take(struct cache__board *board, struct cache_slot **slot_out)
 {
     for (unsigned word = 0; word < CACHE__SLOT_WORDS; word++) {
         struct cache_slot *chunk;
@@ -92,7 +90,7 @@ board_take(struct cache *cache, struct cache__board *board, struct cache_slot **
         unsigned bit;
         if (atomic_load_explicit(&board->taken[word], memory_order_relaxed) == UINT64_MAX)
             continue;
-        rc = chunk_need(cache, board, word, &chunk); /* before the bit: a walker goes there */
+        rc = chunk_need(board, word, &chunk); /* before the bit: a walker goes there */
         if (rc != FTK_OK)
             return rc;
         bit = word_take(&board->taken[word]);
@@ -112,7 +110,7 @@ cache_slot_take(struct cache *cache, struct cache_slot **slot_out)
 
     *slot_out = NULL;
     for (;;) {
-        rc = board_take(cache, board, slot_out);
+        rc = board_take(board, slot_out);
         if (rc != FTK_OK)
             return rc;
         if (*slot_out != NULL)

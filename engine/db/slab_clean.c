@@ -31,6 +31,7 @@ struct step {
     kiln_txn *txn;
     struct slab_sweep *sweep;
     bool spares; /* a replay on a full disk */
+    bool is_held_back;
     int64_t entries;
     struct node leaf; /* a copy, because moves and the window's readers change the original */
     uint16_t *fills;  /* for each entry: its size in thousandths of its share */
@@ -125,6 +126,21 @@ values_prefetch(const struct step *step, uint32_t pos, uint32_t threshold)
     value_batch_read(step->txn, &batch);
 }
 
+/* The oldest pinned snapshot may reach the value's first slab.  This reads no page. */
+static bool
+may_be_pinned(const struct step *step, const uint8_t *ref)
+{
+    kiln_txn *txn = step->txn;
+    const uint64_t page = page_ref_id(page_ref_get(ref + SLAB_REF_FIRST));
+
+    txn_enter(txn);
+    const bool may = !tree_is_resident(txn, page) ||
+                     node_birth(cache_address(txn->fast, page)) <= step->sweep->pin;
+
+    txn_leave(txn);
+    return may;
+}
+
 static ftk_status
 value_move(const struct step *step, struct tree *tree, uint32_t pos, uint32_t threshold)
 {
@@ -137,12 +153,14 @@ value_move(const struct step *step, struct tree *tree, uint32_t pos, uint32_t th
     node_entry(step->leaf, pos, &entry);
     const kiln_slice value = {step->value, slab_ref_size(entry.value)};
 
-    if (!slab_saves(txn->db, value.size))
+    if (!slab_saves(txn->db, value.size) ||
+        (step->is_held_back && may_be_pinned(step, entry.value)))
         return FTK_OK;
     step->sweep->fruitless = false;
     FTK_TRY(pages_ensure(step, tree));
     if (value_is_absent(txn, entry.value))
         values_prefetch(step, pos, threshold);
+    step->sweep->moved += value.size;
     FTK_TRY(slab_read(txn, entry.value, 0, step->value, value.size));
     FTK_TRY(slab_write(txn, tree, value, ref));
     rc = tree_put(txn, tree, key, node_key(step->leaf, pos, key), &moved, KILN_PUT_UPDATE);
@@ -228,6 +246,27 @@ sweep_advance(struct step *step)
     return rc == FTK_NOTFOUND ? FTK_OK : rc; /* it was dropped */
 }
 
+/* A reader or another process keeps the slabs of its snapshot, so emptying those only takes space.
+ * Most readers end soon, so that matters only after many moves. */
+static bool
+is_held_back(const kiln_db *db, struct slab_sweep *sweep)
+{
+    struct space_stats space;
+
+    space_stats(db->space, &space);
+    uint64_t oldest = space.mark_oldest;
+
+    for (struct cache_slot *slot = NULL; (slot = cache_slot_next(db->cache, slot)) != NULL;) {
+        const uint64_t id = atomic_load(&slot->snapshot);
+
+        oldest = id != 0 && (oldest == 0 || id < oldest) ? id : oldest;
+    }
+    if (oldest == 0 || oldest != sweep->pin)
+        sweep->moved = 0;
+    sweep->pin = oldest;
+    return sweep->moved / db->page_bytes > PENDING_PAGES / 2 + space.pages_live / PENDING_PART;
+}
+
 static ftk_status
 step_run(struct step *step, int64_t credit)
 {
@@ -245,6 +284,7 @@ step_run(struct step *step, int64_t credit)
     step->value = step->leaf.page + page_bytes;
     txn->slabs.moves = sweep->begun = true;
     sweep->credit -= credit;
+    step->is_held_back = !step->spares && is_held_back(txn->db, sweep);
     do {
         swept = sweep_advance(step);
         rc = slab_changes_apply(txn);

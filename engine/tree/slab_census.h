@@ -26,10 +26,11 @@ struct census_row {
 
 /* The state of the cleaning: engine/db/slab_clean.h. */
 struct slab_sweep {
-    int64_t credit;    /* in pieces */
-    int64_t appends;   /* of pieces, */
-    uint64_t appender; /* by the transaction with this first birth */
-    uint32_t pause;    /* so many commits take no step */
+    int64_t credit;      /* in pieces */
+    int64_t appends;     /* of pieces, */
+    uint64_t appender;   /* by the transaction with this first birth */
+    uint32_t pause;      /* so many commits take no step */
+    uint64_t pin, moved; /* the oldest pinned snapshot, and the bytes moved since it is that */
     bool seeded, begun;
     bool fruitless; /* this round of all collections has moved nothing yet */
     kiln_coll coll; /* where it continues; 0: at the newest collection */

@@ -164,6 +164,28 @@ small_commits_clean_up_after_deletes(void)
     end();
 }
 
+static void
+moves_wait_for_a_long_reader(void)
+{
+    struct space_stats space;
+
+    begin();
+    shelf_load(&shelf, db, SHELF_KEYS, 2500);
+    shelf_thin(&shelf, db, 2);
+    kiln_txn *reader = engine_begin(db, KILN_READ);
+
+    for (uint32_t i = 0; i < SHELF_KEYS; i++)
+        update(1, 1, 2500);
+    space_stats(db->space, &space);
+    CHECK_MSG(space.pages_pending < space.pages_live / 3, "%u of %u", (unsigned)space.pages_pending,
+              (unsigned)space.pages_live);
+    kiln_txn_abort(reader);
+    for (uint32_t i = 0; i < SHELF_KEYS; i++)
+        update(1, 1, 2500);
+    density_require();
+    end();
+}
+
 /* A reader that begins during the commit's window, a cursor, a borrowed value and rollbacks. */
 static void
 moves_change_nothing_that_a_transaction_sees(void)
@@ -328,7 +350,7 @@ a_step_leaves_the_pages_that_its_commit_needs(void)
 TEST_MAIN("engine_slabs_clean", TEST(endless_updates_keep_the_pages_in_proportion),
           TEST(a_half_full_database_in_memory_can_be_updated_for_ever),
           TEST(documents_that_arrive_one_by_one_share_pages),
-          TEST(small_commits_clean_up_after_deletes),
+          TEST(small_commits_clean_up_after_deletes), TEST(moves_wait_for_a_long_reader),
           TEST(moves_change_nothing_that_a_transaction_sees),
           TEST(readers_and_checkpoints_may_begin_during_a_step),
           TEST(an_aborted_load_leaves_the_census),
