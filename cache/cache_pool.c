@@ -658,6 +658,12 @@ cache_reserve_end(struct cache *cache)
 }
 
 uint64_t
+cache_reserved_bytes(struct cache *cache)
+{
+    return atomic_load(&cache->reserved) << cache->fast.page_shift;
+}
+
+uint64_t
 cache_share(struct cache *cache)
 {
     uint64_t others = 0, budget, quarter = cache_limit() / 4, share;
@@ -668,8 +674,7 @@ cache_share(struct cache *cache)
     ftk_mutex_lock(&pool.mutex);
     for (struct cache *other = pool.caches; other != NULL; other = other->next)
         if (other != cache)
-            others += cache_dirty_bytes(other) +
-                      (atomic_load(&other->reserved) << other->fast.page_shift);
+            others += cache_dirty_bytes(other) + cache_reserved_bytes(other);
     ftk_mutex_unlock(&pool.mutex);
     share = budget > others ? (budget - others) / 2 : 0;
     return share < quarter ? share : quarter;

@@ -23,6 +23,8 @@ uint64_t cache_limit_default(void);
  * pages, so repeat the call.  It has no effect once the program has set a limit. */
 void cache_limit_cede(uint64_t bytes);
 uint64_t cache_process_used_bytes(void); /* by the pages of all caches */
+/* The part of cache_stats.used_bytes that is only reserved for the writer. */
+uint64_t cache_reserved_bytes(struct cache *cache);
 
 /* The size for a buffer outside the cache: as ftk_machine_buffer_bytes, and at most a quarter of
  * the limit.  The call takes no lock. */

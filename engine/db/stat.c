@@ -2,6 +2,7 @@
 /* engine/db/stat.c -- statistics: of the database, and the shape of one tree. */
 #include <string.h>
 
+#include "cache/cache_portion.h"
 #include "engine/db/layer_rows.h"
 #include "engine/db/recovery_time.h"
 #include "engine/db/txn.h"
@@ -33,12 +34,13 @@ stat_io(kiln_db *db, kiln_stat *stat)
 static void
 stat_cache(kiln_db *db, kiln_stat *stat)
 {
+    const uint64_t reserved = cache_reserved_bytes(db->cache);
     struct cache_stats cache;
     struct checkpointer_stats check;
 
     cache_stats(db->cache, &cache);
     stat->cache_limit_bytes = cache.limit_bytes;
-    stat->cache_used_bytes = cache.used_bytes;
+    stat->cache_used_bytes = cache.used_bytes > reserved ? cache.used_bytes - reserved : 0;
     stat->cache_process_bytes = cache.process_bytes;
     stat->cache_dirty_bytes = cache.dirty_bytes;
     stat->cache_misses = cache.misses;
