@@ -19,7 +19,7 @@ comma      := ,
 RUN_PATH   ?= $(if $(filter /lib% /usr/lib%,$(LIBDIR)),, -Wl$(comma)-rpath$(comma)"$${libdir}")
 
 HEADERS   := $(wildcard include/*.h include/*.hpp)
-MAN_PAGES := $(foreach s,1 3 5 7 8,$(wildcard docs/man/*.$(s)))
+MAN_PAGES := $(foreach s,1 3 5 7 8,$(wildcard docs/man/*.$(s))) $(basename $(wildcard docs/man/*.in))
 PYTHON_FILES := $(wildcard bindings/python/kiln/*.py) bindings/python/kiln/py.typed
 PYTHON_SUBPACKAGES := django _pyinstaller
 # SQLAlchemy finds the dialects, and PyInstaller its hook, through the package's metadata.

@@ -7,13 +7,14 @@
 set -eu
 action=$1
 mandir=$2
+print_page=$(dirname "$0")/print_page.sh
 shift 2
 
 # functions PAGE -- the functions that it describes and that have no page of their own name
 functions() {
     case $1 in *.3) ;; *) return ;; esac
-    awk '/^\.Fo / && !seen[$2]++ { print $2 }' "$1" | while read -r name; do
-        [ -f "${1%/*}/$name.3" ] || echo "$name"
+    sh "$print_page" "$1" | awk '/^\.Fo / && !seen[$2]++ { print $2 }' | while read -r name; do
+        [ -f "${1%/*}/$name.3" ] || [ -f "${1%/*}/$name.3.in" ] || echo "$name"
     done
 }
 
@@ -26,12 +27,13 @@ for page in "$@"; do
     [ "$action" = install ] || continue
 
     install -d "$to"
-    awk -v names="$names" '
+    text=$(sh "$print_page" "$page")
+    printf '%s\n' "$text" | awk -v names="$names" '
         /^\.Nm / && !done++ {
             count = split(names, name)
             for (i = 1; i <= count; i++) $0 = $0 " ,\n.Nm " name[i]
         }
-        { print }' "$page" >"$to/$file"
+        { print }' >"$to/$file"
     chmod 644 "$to/$file"
     for name in $names; do ln -s "$file" "$to/$name.3"; done
 done

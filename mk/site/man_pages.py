@@ -6,6 +6,11 @@ import subprocess
 from pathlib import Path
 
 
+def source(page: Path) -> str:
+    """The page in mdoc.  One that is generated from a header has no file of its name."""
+    return subprocess.check_output(["sh", page.with_name("print_page.sh"), page], text=True)
+
+
 def title(page: Path) -> str:
     return f"{page.stem}({page.suffix[1:]})"
 
@@ -14,15 +19,15 @@ def names(pages: list[Path]) -> dict[str, Path]:
     """The page of each name, such as "kiln_put(3)"."""
     found = {}
     for page in pages:
-        head = page.read_text().partition("\n.Nd ")[0]
+        head = source(page).partition("\n.Nd ")[0]
         for name in re.findall(r"^\.Nm ([\w.-]+)", head, re.M):
             found[f"{name}({page.suffix[1:]})"] = page
     return found | {title(page): page for page in pages}
 
 
 def convert(page: Path, known: dict[str, Path]) -> str:
-    text = subprocess.run(["mandoc", "-T", "html", "-O", "fragment", page], capture_output=True,
-                          text=True, check=True).stdout
+    text = subprocess.run(["mandoc", "-T", "html", "-O", "fragment"], input=source(page),
+                          capture_output=True, text=True, check=True).stdout
 
     def heading(found: re.Match[str]) -> str:
         words = html.unescape(" ".join(re.sub(r"<[^>]*>", "", found[2]).split()))
@@ -39,6 +44,5 @@ def convert(page: Path, known: dict[str, Path]) -> str:
     text = re.sub(r'<a class="(?:permalink|Sx)"[^>]*>(.*?)</a>', r"\1", text, flags=re.S)
     text = re.sub(r' id="[^"]*"', "", text)
     text = re.sub(r'<a class="Xr">(.*?)</a>', reference, text, flags=re.S)
-    text = re.sub(r'<span class="Pa">docs/([\w/-]+)\.md</span>',
-                  r'<a href="../\1.html">docs/\1.md</a>', text)
+    text = re.sub(r"\bdocs/([\w/-]+)\.md", r'<a href="../\1.html">docs/\1.md</a>', text)
     return f"# {title(page)}\n\n{text}"

@@ -16,7 +16,10 @@ import python_reference
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 DOCS = ROOT / "docs"
-MAN = sorted(DOCS.glob("man/*.[1-8]"))
+# The man page that is generated from each of these headers.
+HEADER_PAGES = {ROOT / "include" / file.name.replace(".3.in", ".h"): file.with_suffix("")
+                for file in DOCS.glob("man/*.3.in")}
+MAN = sorted([*DOCS.glob("man/*.[1-8]"), *HEADER_PAGES.values()])
 MAN_NAMES = man_pages.names(MAN)
 LANGUAGES = {"python": "Python", "js": "Node", "c": "C"}
 BLOCK = r"^```\w*\n(?:(?!```).*\n)*```\n"
@@ -63,7 +66,7 @@ def adapt(file: Path, linked: list[Path]) -> str:
         if not found["path"]:
             return found[0]
         target = (file.parent / found["path"]).resolve()
-        linked.append(target / "README.md" if target.is_dir() else target)
+        linked.append(target / "README.md" if target.is_dir() else HEADER_PAGES.get(target, target))
         return f"{found['text']}({address(linked[-1])}"
 
     # Code and headings match first, so that they stay as they are.

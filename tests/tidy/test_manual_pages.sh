@@ -8,7 +8,29 @@ fault() {
     echo "FAULT: $*"
     faults=1
 }
-man=$KILN_SRC/docs/man
+man=$PWD/man
+mkdir -p "$man"
+for page in "$KILN_SRC"/docs/man/kiln*; do
+    sh "$KILN_SRC/docs/man/print_page.sh" "${page%.in}" >"$man/$(basename "$page" .in)" || fault "$page"
+done
+
+# words -- the distinct words of the input, without mdoc's changes of font
+words() {
+    sed 's/\\f[IP]//g' | tr -cs '[:alnum:]_' '\n' | tr '[:upper:]' '[:lower:]' | grep . | sort -u
+}
+
+# lost HEADER PAGE -- the words of the header's comments and constants that the page lacks
+lost() {
+    grep -E '/\*|^ +\*|^ +KILN_.* = |^#define [A-Z_]+ ' "$1" | grep -vE 'SPDX|clang-format' |
+        sed 's/^KILN_API//' | words | comm -23 - <(words <"$2")
+}
+
+for page in "$KILN_SRC"/docs/man/*.3.in; do
+    name=$(basename "$page" .3.in)
+    lost "$KILN_SRC/include/$name.h" "$man/$name.3" | grep . && fault "$name.3 lacks these words of $name.h"
+done
+grep -v KILN_GAP "$man/kiln_feed.3" >changed.3
+[ -n "$(lost "$KILN_SRC/include/kiln_feed.h" changed.3)" ] || fault "canary: a lost line goes unnoticed"
 
 # of_header FILE -- "type name(arguments)", one a line, sorted
 of_header() {
