@@ -48,7 +48,7 @@ expect() {
 }
 
 for page in README.md docs/tasks/{keys,using-records,queries}.md \
-    docs/reference/{client,compression,encryption}.md; do
+    docs/reference/{compression,encryption}.md; do
     expect c "$page"
 done
 expect console docs/operating/encrypting.md
