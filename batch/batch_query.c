@@ -10,6 +10,8 @@
 #include <string.h>
 
 #include "batch/batch_internal.h"
+#include "batch/batch_query_rows.h"
+#include "batch/schema_fill.h"
 #include "engine/arrow/arrow_out.h"
 #include "engine/query/query_merging.h"
 #include "ftk/clock.h"
@@ -25,7 +27,8 @@ struct spec {
     struct ftk_buffer owned;                         /* pointers to free */
     uint32_t select_count, order_count;
     uint64_t offset;
-    bool grouped;
+    struct ftk_buffer items; /* of a record that is being packed */
+    bool grouped, packs;
 };
 
 static ftk_status
@@ -51,6 +54,7 @@ spec_release(struct spec *spec)
     ftk_buffer_release(&spec->values);
     ftk_buffer_release(&spec->columns);
     ftk_buffer_release(&spec->group);
+    ftk_buffer_release(&spec->items);
     json_decref(spec->json);
 }
 
@@ -302,6 +306,7 @@ spec_read(struct spec *spec, struct ftk_span text)
     json_error_t error;
     ftk_status rc;
 
+    spec->packs = batch_query_packs(&text);
     spec->json = json_loadb(text.size > 0 ? (const char *)text.bytes : "", text.size,
                             JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, &error);
     if (spec->json == NULL)
@@ -447,7 +452,7 @@ partial_write(const struct spec *spec, const kiln_datum *values, struct ftk_buff
 }
 
 static ftk_status
-row_write(const struct spec *spec, const kiln_rows *row, struct batch_list *list)
+row_write(struct spec *spec, const kiln_rows *row, struct batch_list *list)
 {
     struct batch_step *step = spec->step;
     ftk_status rc = FTK_OK;
@@ -457,24 +462,27 @@ row_write(const struct spec *spec, const kiln_rows *row, struct batch_list *list
     if (step->batch != NULL && step->batch->arrow != NULL) {
         FTK_ASSERT(!list->paged && step->rules.count == 0);
         resp_null(list->out);
-        rc = spec->select_count == 0
-                 ? arrow_out_record(step->batch->arrow, step->txn, step->records[0], row->ids[0])
-                 : arrow_out_rows(step->batch->arrow, row->values, 1);
-        goto out;
-    }
-    if (spec->select_count == 0) {
-        rc = batch__record_reply(step, row->ids[0], list->out);
+        rc = spec->select_count == 0 ? arrow_out_document(step->batch->arrow, step->txn, NULL,
+                                                          step->records[0], row->ids[0])
+                                     : arrow_out_rows(step->batch->arrow, row->values, 1);
         goto out;
     }
     ftk_buffer_clear(&step->text);
+    if (spec->select_count == 0 && spec->packs) {
+        FTK_TRY(batch_fill_conceal(step));
+        FTK_TRY(batch_query_record_pack(step->txn, step->records[0], row->ids[0], &spec->items,
+                                        &step->text));
+    }
+    if (spec->select_count == 0 && step->text.size == 0) {
+        rc = batch__record_reply(step, row->ids[0], list->out);
+        goto out;
+    }
     for (uint32_t i = 0; i < spec->select_count && !(list->paged && spec->grouped); i++) {
-        ftk_buffer_u8(&step->text, i == 0 ? '[' : ',');
-        FTK_TRY(partition_datum_json(&step->text, &row->values[i]));
+        FTK_TRY(batch_query_value_write(&step->text, &row->values[i], i, spec->select_count,
+                                        spec->packs));
         if (step->text.size > BATCH_REPLY_MAX)
             FTK_TRY(batch__too_big());
     }
-    ftk_buffer_u8(&step->text, ']');
-    FTK_TRY(ftk_buffer_status(&step->text));
     if (list->paged && spec->grouped)
         partial_write(spec, row->values, &list->rows);
     else
@@ -509,8 +517,7 @@ out:
 
 /* The position is borrowed from the query or the list.  errors: FTK_NOTFOUND (the rows end). */
 static ftk_status
-rows_list(const struct spec *spec, kiln_query *query, struct batch_list *list,
-          kiln_slice *position_out)
+rows_list(struct spec *spec, kiln_query *query, struct batch_list *list, kiln_slice *position_out)
 {
     kiln_slice position;
     kiln_rows row;

@@ -11,6 +11,7 @@
 #include <math.h>
 #include <stdlib.h>
 
+#include "batch/batch_query_rows.h"
 #include "ftk/mem.h"
 
 enum { KEPT_BYTES_MAX = 64 << 20, KEPT_MARGIN = 1024 };
@@ -163,10 +164,10 @@ static ftk_status
 group_finish(struct groups *groups)
 {
     struct ftk_reader values = {.left = ftk_buffer_span(&groups->values)};
-    struct ftk_buffer *json = &groups->scratch;
+    struct ftk_buffer *row = &groups->scratch;
     ftk_status rc;
 
-    ftk_buffer_clear(json);
+    ftk_buffer_clear(row);
     ftk_buffer_clear(&groups->position);
     ftk_buffer_clear(&groups->row);
     for (size_t i = 0; i < groups->select_count + groups->order_count; i++) {
@@ -180,13 +181,11 @@ group_finish(struct groups *groups)
             partition_datum_put(&groups->position, &value);
             continue;
         }
-        ftk_buffer_u8(json, i == 0 ? '[' : ',');
-        FTK_TRY(partition_datum_json(json, &value));
+        FTK_TRY(batch_query_value_write(row, &value, i, groups->select_count, groups->list->packs));
     }
-    ftk_buffer_u8(json, ']');
     ftk_buffer_add(&groups->position, groups->key.bytes, groups->key.size);
-    resp_bulk((struct resp_out){&groups->row, true}, json->bytes, json->size);
-    groups->row.failed |= json->failed || groups->position.failed || groups->key.failed;
+    resp_bulk((struct resp_out){&groups->row, true}, row->bytes, row->size);
+    groups->row.failed |= row->failed || groups->position.failed || groups->key.failed;
     rc = values.failed ? client_answer_malformed() : ftk_buffer_status(&groups->row);
 out:
     return rc;

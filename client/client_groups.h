@@ -14,6 +14,7 @@ struct client_list {
     uint64_t limit, offset;
     struct ftk_span after; /* the caller's position, without its checksum */
     bool shortens;         /* a row that does not fit lowers `limit`, instead of failing */
+    bool packs;            /* the query has asked for packed rows */
 
     uint64_t count;
     struct ftk_buffer rows;     /* as RESP */

@@ -5,6 +5,7 @@
 #include <jansson.h>
 #include <strings.h>
 
+#include "batch/batch_query_rows.h"
 #include "client/client_groups.h"
 #include "client/client_internal.h"
 #include "ftk/checksum.h"
@@ -213,8 +214,12 @@ position_checksum(const struct list_operation *operation, const struct ftk_span 
 {
     uint64_t checksum = ftk_checksum(contents.bytes, contents.size, 0);
 
-    for (size_t i = 1; i <= operation->scope; i++)
-        checksum = ftk_checksum(words[i].bytes, words[i].size, checksum);
+    for (size_t i = 1; i <= operation->scope; i++) {
+        struct ftk_span word = words[i];
+
+        (void)batch_query_packs(&word); /* the next page may have the other form */
+        checksum = ftk_checksum(word.bytes, word.size, checksum);
+    }
     return (uint32_t)checksum;
 }
 
@@ -289,6 +294,7 @@ list_merge(struct client_reading *reading, const struct list_operation *operatio
 
     FTK_TRY(arguments_read(operation, words, &list));
     memcpy(sent, words, count * sizeof(*words));
+    list.packs = batch_query_packs((struct ftk_span[]){words[2]});
     if (operation->position != 0)
         sent[operation->position] = client__text("");
     if (list.after.size > 0 && list.after.bytes[0] == PARTITION_PAGE_AFTER)

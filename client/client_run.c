@@ -9,6 +9,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "batch/batch_query_rows.h"
 #include "client/client_internal.h"
 #include "client/client_query.h"
 #include "client/client_stream.h"
@@ -473,7 +474,12 @@ batch_submit(kiln_client *client, const kiln_client_batch *batch, const kiln_cli
     FTK_TRY(client__batch_words(batch, &words, &count));
     FTK_TRY(client__call_begin(client, options, &call, &pinned));
     call.arrow = arrow;
-    rc = client_run(&call, mode, pinned, words, count, &reply);
+    FTK_TRY(client_run(&call, mode, pinned, words, count, &reply));
+    if (arrow != NULL && reply->count == 1 && reply->elements->count == 2 &&
+        (rc = batch_query_rows_take(&reply->elements->elements[1], arrow)) != FTK_OK) {
+        kiln_client_reply_free(reply);
+        reply = NULL;
+    }
 out:
     if (reply_out != NULL)
         *reply_out = reply;

@@ -325,6 +325,12 @@ out:
     return rc;
 }
 
+size_t
+arrow_out_width(const struct arrow_out *result)
+{
+    return result->is_fixed ? result->root->member_count : 0;
+}
+
 ftk_status
 arrow_out_rows(struct arrow_out *result, const kiln_datum *values, size_t row_count)
 {

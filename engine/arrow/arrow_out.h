@@ -73,6 +73,14 @@ ftk_status arrow_out_rows(struct arrow_out *result, const kiln_datum *values, si
 ftk_status arrow_out_record(struct arrow_out *result, kiln_txn *txn, const kiln_record *record,
                             uint64_t id);
 
+/* Likewise, with the values of its JSON: a date that was given as a string is that text.  Without a
+ * transaction, `names` has the name of the field of each item, marks included. */
+ftk_status arrow_out_document(struct arrow_out *result, kiln_txn *txn, const kiln_slice *names,
+                              const kiln_record *record, uint64_t id);
+
+/* The number of fixed columns, or 0. */
+size_t arrow_out_width(const struct arrow_out *result);
+
 /* Add up to count_max records of a container, from the id *id_inout on.  That becomes the id to
  * continue with, or 0 after the last record. */
 ftk_status arrow_out_container(struct arrow_out *result, kiln_txn *txn, kiln_container container,

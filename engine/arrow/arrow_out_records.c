@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/arrow/arrow_out_records.c -- records as the rows of an outgoing result. */
+#include <math.h>
+
 #include "engine/arrow/arrow_out_internal.h"
 #include "engine/records/codec/record.h"
 
@@ -15,7 +17,10 @@ struct level {
 struct walk {
     struct arrow_out *result;
     kiln_txn *txn;
+    const kiln_slice *names; /* see arrow_out_document */
     const kiln_record *record;
+    uint32_t index; /* of the current item */
+    bool is_document;
     struct level levels[KILN_RECORD_DEPTH_MAX + 1];
 };
 
@@ -34,9 +39,13 @@ member_of_field(const struct walk *walk, struct arrow_node *group, kiln_field fi
             return FTK_OK;
         }
     }
-    FTK_TRY(kiln_field_name(walk->txn, field, name, sizeof(name)));
+    if (walk->names == NULL)
+        FTK_TRY(kiln_field_name(walk->txn, field, name, sizeof(name)));
+    const kiln_slice own =
+        walk->names != NULL ? walk->names[walk->index] : (kiln_slice){name, strlen(name)};
+
     FTK_TRY(
-        arrow__member_get(walk->result, group, (struct ftk_text){name, strlen(name)}, node_out));
+        arrow__member_get(walk->result, group, (struct ftk_text){own.data, own.size}, node_out));
     if (*node_out != NULL)
         (*node_out)->field = field;
 out:
@@ -57,6 +66,26 @@ node_find(const struct walk *walk, struct level *level, kiln_field field,
     if (has_key)
         return arrow__member_get(walk->result, level->group, level->key, node_out);
     return field != 0 ? member_of_field(walk, level->group, field, node_out) : FTK_OK;
+}
+
+/* How the item at this index was written, as a text; or a null. */
+static kiln_datum
+literal_after(const kiln_record *record, uint32_t index)
+{
+    if (!record->marked || index + 1 == record->item_count ||
+        record_item_mark(record, index + 1) != KILN_MARK_LITERAL)
+        return (kiln_datum){0};
+    const struct ftk_span text = record_mark_text(record, index + 1);
+    return (kiln_datum){KILN_TEXT, (uint32_t)text.size, .data = text.bytes};
+}
+
+/* An empty string among dates is a null with a literal. */
+static bool
+is_string(const struct walk *walk, uint32_t index)
+{
+    return walk->is_document && literal_after(walk->record, index).type != 0 &&
+           (walk->record->items[index].type == KILN_DATETIME ||
+            record_item_mark(walk->record, index) == KILN_MARK_NULL);
 }
 
 static ftk_status
@@ -85,18 +114,6 @@ out:
     return rc;
 }
 
-/* The digits of an integer that the double at this index may have rounded; or an empty text. */
-static struct ftk_text
-literal_after(const kiln_record *record, uint32_t index)
-{
-    if (!record->marked || index + 1 == record->item_count ||
-        record_item_mark(record, index + 1) != KILN_MARK_LITERAL ||
-        record_item_double(record, &record->items[index]) == 0)
-        return (struct ftk_text){0};
-    const struct ftk_span text = record_mark_text(record, index + 1);
-    return (struct ftk_text){(const char *)text.bytes, text.size};
-}
-
 FTK_INLINE kiln_datum
 datum_of(const kiln_record *record, const struct record_item *item)
 {
@@ -115,21 +132,21 @@ static ftk_status
 value_add(struct walk *walk, struct level *level, uint32_t index)
 {
     const struct record_item *item = &walk->record->items[index];
-    const kiln_datum value = datum_of(walk->record, item);
-    struct ftk_text literal = {0};
+    const kiln_datum literal = literal_after(walk->record, index);
+    const kiln_datum value = is_string(walk, index) ? literal : datum_of(walk->record, item);
     struct arrow_node *node;
     ftk_status rc;
 
-    FTK_TRY(node_find(walk, level, item->field, &node));
+    FTK_TRY(node_find(walk, level, record_item_owner(walk->record, index), &node));
     if (node != NULL)
         FTK_TRY(arrow__occurrence(walk->result, node, &node));
     if (item->type == KILN_GROUP)
         level[1] = (struct level){.group = node};
-    if (item->type == KILN_DOUBLE)
-        literal = literal_after(walk->record, index);
-    if (node != NULL)
-        rc = literal.size > 0 ? arrow__push_number(walk->result, node, literal)
-                              : arrow__push(walk->result, node, &value);
+    /* Such a double may have rounded an integer. */
+    if (node != NULL && literal.size > 0 && value.type == KILN_DOUBLE && fabs(value.real) >= 0x1p53)
+        rc = arrow__push_number(walk->result, node, (struct ftk_text){literal.data, literal.size});
+    else if (node != NULL)
+        rc = arrow__push(walk->result, node, &value);
 out:
     return rc;
 }
@@ -161,8 +178,9 @@ scalars_append(struct arrow_out *result, const kiln_record *record)
     return count;
 }
 
-ftk_status
-arrow_out_record(struct arrow_out *result, kiln_txn *txn, const kiln_record *record, uint64_t id)
+static ftk_status
+record_add(struct arrow_out *result, kiln_txn *txn, const kiln_slice *names,
+           const kiln_record *record, uint64_t id, bool is_document)
 {
     struct walk walk; /* a level is set by its group */
     ftk_status rc;
@@ -170,17 +188,34 @@ arrow_out_record(struct arrow_out *result, kiln_txn *txn, const kiln_record *rec
     FTK_ASSERT(!result->is_sql && record->depth == 0);
     walk.result = result;
     walk.txn = txn;
+    walk.names = names;
+    walk.is_document = is_document;
     walk.record = record;
     walk.levels[0] = (struct level){.group = result->root};
     FTK_TRY(arrow__row_begin(result, id));
     for (uint32_t i = scalars_append(result, record); i < record->item_count; i++) {
         struct level *level = &walk.levels[record->items[i].depth];
-        FTK_TRY(record->items[i].field == 0 ? mark_add(&walk, level, i)
-                                            : value_add(&walk, level, i));
+
+        walk.index = i;
+        FTK_TRY(record->items[i].field == 0 && !is_string(&walk, i) ? mark_add(&walk, level, i)
+                                                                    : value_add(&walk, level, i));
     }
     rc = arrow__row_end(result);
 out:
     return rc;
+}
+
+ftk_status
+arrow_out_record(struct arrow_out *result, kiln_txn *txn, const kiln_record *record, uint64_t id)
+{
+    return record_add(result, txn, NULL, record, id, false);
+}
+
+ftk_status
+arrow_out_document(struct arrow_out *result, kiln_txn *txn, const kiln_slice *names,
+                   const kiln_record *record, uint64_t id)
+{
+    return record_add(result, txn, names, record, id, true);
 }
 
 static kiln_status

@@ -21,6 +21,7 @@ Run = Callable[..., Any]  # as Handle.call of a client
 Split = Callable[[Batch], Any]  # as Client.split
 
 _DESCRIBES = 1 << 24  # CLIENT_SQL_DESCRIBES in client/sql/client_sql_page.h
+_PACKED = b"\r\t\r \r\t\t\r"  # BATCH_QUERY_PACKED in batch/batch_query_rows.h
 _PAGE = 1000  # containers
 
 
@@ -69,12 +70,16 @@ def declare(export: Export, run: Any, handle: Handle, call: c.kiln_client_call, 
 
 def _query(client: ct.c_void_p, call: c.kiln_client_call, exports: list[Export],
            batch: Batch) -> Any:
-    """A database in this process adds the rows to the Export, and replies None for each."""
+    """The library adds the rows to an Export, so then only the position is returned."""
     if not exports:
         return transact(client, lib.kiln_client_split, batch, call, False)
-    with native_batch(batch) as native:
-        return ask(lib.kiln_client_query_arrow, client, native, ct.byref(call),
-                   exports[0].address())
+    name, container, text, *page = batch._operations[0]
+    # The rows of a snapshot must fit one reply, and packed ones may be longer.
+    query = text if call.flags & c.KILN_CLIENT_SNAPSHOT else _PACKED + text
+    with native_batch(Batch().operation(name.decode(), container, query, *page)) as native:
+        (position, _), = ask(lib.kiln_client_query_arrow, client, native, ct.byref(call),
+                             exports[0].address())
+    return [(position, ())]
 
 
 class QueryRows(Exports, Iterator[Any]):
@@ -112,7 +117,7 @@ class QueryRows(Exports, Iterator[Any]):
             export.remember(types)
         self._exports.append(export)
         with contextlib.closing(self._rows):  # no page may follow a failure
-            for row in filter(None, self._rows):
+            for row in self._rows:  # the rest of a page that the program has begun
                 export.add_json(row)
 
     def _export(self) -> Export:

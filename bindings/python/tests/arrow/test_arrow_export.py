@@ -3,12 +3,14 @@
 import contextlib
 import gc
 import io
+import json
 import os
 import random
 import re
 import signal
 import subprocess
 import sys
+import tempfile
 import tracemalloc
 import unittest
 from concurrent.futures import ThreadPoolExecutor
@@ -24,6 +26,7 @@ import pyarrow.compute
 
 import kiln
 from kiln import dbapi
+from kiln._client_export import _PACKED
 from nodes import OneNode
 from support import Case
 
@@ -464,6 +467,36 @@ class Clusters(Tables, OneNode):
             rows = client.query("t0", where=["<", "n", 3], select=["n", "s0"], order=["n"])
             next(rows)
             self.assertSame(rows, tables[0].select(["n", "s0"])[1:3])
+
+    def test_packed_rows_of_a_query_equal_its_json(self):
+        tags = "tags" * 15
+        documents = [{"n": n, "x": n / 2 if n % 2 else n, "day": "2025-01-30" if n % 3 else "",
+                      tags: ["a"] * (n % 3 * 2), "home": {"city": "Oslo", "zip": None}}
+                     for n in range(2100)]
+        documents[1500][tags] = ["a"] * 20_000  # too large to be packed
+        folder = self.enterContext(tempfile.TemporaryDirectory())
+        for url, partitions in ((f"{folder}/db", 0), (f"kiln://{self.address}/packed0", 0),
+                                (f"kiln://{self.address}/packed3", 3)):
+            client = self.database(url, partitions)
+            subprocess.run([os.environ["KILN_BUILD"] + "/bin/kiln", "record", "load", url, "t", "-",
+                            *(["--type", "day:text"] if partitions else [])], check=True,
+                           input="\n".join(map(json.dumps, documents)).encode(),
+                           capture_output=True)
+            for taken in (0, 1):
+                for options in ({}, {"select": [f"all({tags})", "n", "all(x)", "home.city"]},
+                                {"select": ["n", "count(*)", "sum(x)"], "group": ["n"]}):
+                    rows = client.query("t", order=["n"], **options)
+                    expected = documents if not options else [
+                        dict(zip(options["select"], row))
+                        for row in client.query("t", order=["n"], **options)]
+                    if taken:
+                        next(rows)
+                    self.assertTrue(pa.table(rows).to_pylist() == expected[taken:], (url, options))
+            for query, form in (b"{}", 1), (b'{"select":["n"],"group":["n"]}', 0):
+                batch = kiln.Batch().operation("QUERY", "t", _PACKED + query, 1, "")
+                self.assertEqual(client.split(batch)[0][1][0][0], form)
+            whole = pa.table(client.query("t", where=["=", "n", 2]))
+            self.assertEqual(whole["x"].type, pa.float64())
 
     def test_what_fits_a_request_only_without_packed_rows(self):
         client = self.database(f"kiln://{self.address}/limits", 0)
