@@ -281,7 +281,8 @@ column_edit(const struct schema_columns_edit *edit, struct draft *bases, struct 
         return ftk_buffer_status(&list->entries);
     if (column->flags & KILN_COLUMN_TOP)
         entry->flags &= (uint8_t)~SCHEMA_NAMED_BROUGHT;
-    entry->flags |= column->flags & (KILN_COLUMN_TOP | KILN_COLUMN_REPEATED | SCHEMA_NAMED_BROUGHT);
+    entry->flags |= column->flags & (KILN_COLUMN_TOP | KILN_COLUMN_REPEATED | KILN_COLUMN_TABULAR |
+                                     SCHEMA_NAMED_BROUGHT);
     if (column->type == 0)
         return FTK_OK;
     const bool retypes = (entry->type & TYPE_MASK) != column->type;

@@ -23,13 +23,14 @@ extern "C" {
 #define KILN_COLUMNS_TOP_MAX 2001
 #define KILN_COLUMNS_NESTED_MAX 2000
 
-enum {                           /* kiln_column_info.flags; they are stored */
+enum {                           /* kiln_column_info.flags; the first four are stored */
        KILN_COLUMN_DECLARED = 1, /* the type was chosen, so a value is converted or refused */
        KILN_COLUMN_REPEATED = 2, /* some record has had several values, or an array */
        KILN_COLUMN_TOP = 4,      /* it is at the top level */
-       KILN_COLUMN_USED = 8,     /* the container has the field at some depth */
+       KILN_COLUMN_TABULAR = 8,  /* a load has matched its name in any case; the flag stays set */
        KILN_COLUMN_REMOVE = 16,  /* for kiln_columns_set; no record may have it at the top level */
-       KILN_COLUMN_LAST = 32     /* likewise; a new column follows all others */
+       KILN_COLUMN_LAST = 32,    /* likewise; a new column follows all others */
+       KILN_COLUMN_USED = 64     /* the container has the field at some depth */
 };
 
 /* How a loader found the values written.  It decides whether they can become texts again. */
@@ -41,7 +42,7 @@ enum {                       /* kiln_column_info.origin; they are stored */
        KILN_ORIGIN_DATE,     /* as 2025-01-31 */
        KILN_ORIGIN_ISO,      /* as 2025-01-31T13:05:00 */
        KILN_ORIGIN_ISO_UTC,  /* as 2025-01-31T13:05:00Z */
-       KILN_ORIGIN_LITERAL,  /* as strings of JSON, each of which has kept its literal */
+       KILN_ORIGIN_LITERAL,  /* in JSON, whose dates and integers have kept their literals */
        KILN_ORIGIN_EMPTY,    /* only as quoted empty cells, so the type is only a placeholder */
        KILN_ORIGIN_LONG,     /* as plain integers, of which a double would round one */
        KILN_ORIGIN_DATELIKE, /* as 01/02/2025 or 20250131, which other files may show to be dates */

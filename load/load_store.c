@@ -219,35 +219,6 @@ out:
     return rc;
 }
 
-static ftk_status
-flags_add(void *context, const struct load_entry *entry)
-{
-    struct input_column *sought = context;
-    struct input_columns *columns = NULL;
-    ftk_status rc;
-
-    FTK_TRY(input_columns_new(&columns));
-    FTK_TRY(input_columns_read(columns, entry->tail.columns));
-    const struct input_column *found = input_columns_find(columns, sought->name, false);
-
-    if (found != NULL)
-        sought->flags |= found->flags;
-out:
-    input_columns_free(columns);
-    return rc;
-}
-
-static ftk_status
-flags_recall(void *context, const char *name, uint8_t *flags_inout)
-{
-    const struct load_sink *sink = context;
-    struct input_column sought = {.name = name};
-    const ftk_status rc = load_marks_each(sink->txn, sink->name, flags_add, &sought);
-
-    *flags_inout |= sought.flags;
-    return rc;
-}
-
 /* ---- files ----------------------------------------------------------------------------------- */
 
 static ftk_status
@@ -276,7 +247,6 @@ file_open(struct load *load)
         file->mark.flags |= LOAD_MARK_NAMED;
     load_target_restart(&load->sink->target);
     load->sink->target.merged = load->columns;
-    load->sink->target.flags_recall = flags_recall;
     /* A digest of 0.3.0, whose marks have no extent, has the values in the order of the file. */
     const uint64_t run = load->has_extent ? load->extent.run : load->run;
     load->sink->target.sorts_values =

@@ -33,6 +33,7 @@ struct choice {
     kiln_column_info column; /* its field is 0 if there is none */
     kiln_field_info field;
     bool is_new;
+    bool has_integers; /* of a whole file, which a column of doubles would not keep */
     bool is_preferred; /* `wanted` is the reader's choice, and does not follow from the values */
 };
 
@@ -126,42 +127,14 @@ is_given(const struct load_target *target, kiln_field field)
     return false;
 }
 
-/* In the other order of the loads, a tabular column would have joined the key.  Now the key would
- * be a second column, because a document keeps its keys. */
-static ftk_status
-key_check(const struct fit *fit, const struct choice *key, kiln_field field)
-{
-    const struct load_target *target = fit->target;
-    struct choice other = {0};
-    uint8_t flags = 0;
-    ftk_status rc;
-
-    FTK_TRY(choice_describe(fit, &other, field));
-    /* A pipe leaves no mark, but only cells give a number or a boolean another origin. */
-    if ((other.column.type == KILN_INT || other.column.type == KILN_DOUBLE ||
-         other.column.type == KILN_BOOL) &&
-        other.column.origin != KILN_ORIGIN_TYPED && other.column.origin != KILN_ORIGIN_NONE)
-        flags = INPUT_COLUMN_TABULAR;
-    if (target->flags_recall != NULL)
-        FTK_TRY(target->flags_recall(target->context, other.field.name, &flags));
-    if ((flags & (INPUT_COLUMN_TABULAR | INPUT_COLUMN_KEY)) == INPUT_COLUMN_TABULAR)
-        rc = FTK_FAIL(
-            FTK_INVALID,
-            "the key differs from the column '%.40s' only in case; spell it so, or load all files "
-            "together into a new container; --type '%s:any' adds a second column",
-            other.field.name, key->own->name);
-out:
-    return rc;
-}
-
 /* A name matches a column in another case, unless another name of the file does.  The keys of JSON
- * are kept as they are written. */
+ * are kept as they are written, so one cannot join a tabular column that would have joined it. */
 static ftk_status
 field_find(struct fit *fit, struct choice *choice)
 {
     struct load_target *target = fit->target;
     const struct input_column *own = choice->own;
-    char other[KILN_NAME_MAX + 1];
+    struct choice other = {0};
     kiln_field field = 0;
     uint32_t index;
     ftk_status rc = kiln_container_field_find(fit->txn, target->container, own->name, &field, NULL);
@@ -173,21 +146,25 @@ field_find(struct fit *fit, struct choice *choice)
         !load_names_find(&fit->stored, own->name, &index))
         return FTK_OK;
     memcpy(&field, fit->fields.bytes + index * sizeof(field), sizeof(field));
-    FTK_TRY(kiln_field_name(fit->txn, field, other, sizeof(other)));
-    if (load_names_find(&fit->own, other, &index) || is_given(target, field))
+    FTK_TRY(choice_describe(fit, &other, field));
+    if (load_names_find(&fit->own, other.field.name, &index) || is_given(target, field))
         goto out;
     const bool matches = (own->flags & INPUT_COLUMN_TABULAR) != 0;
 
     if (matches)
         rc = choice_describe(fit, choice, field);
-    else if (!target->is_table && !own->declared && (own->flags & INPUT_COLUMN_KEY) != 0)
-        FTK_TRY(key_check(fit, choice, field));
-    if (!target->is_table && (matches || (own->flags & INPUT_COLUMN_KEY) != 0))
-        ftk_buffer_printf(
-            &target->notes,
-            "note: the %s '%s' differs from the column '%s' only in case, and is %s\n",
-            matches ? "name" : "key", own->name, other,
-            matches ? "loaded into it" : "another column");
+    if (target->is_table || (!matches && (own->flags & INPUT_COLUMN_KEY) == 0))
+        goto out;
+    if (!matches && !own->declared && (other.column.flags & KILN_COLUMN_TABULAR) != 0)
+        FTK_TRY(FTK_FAIL(
+            FTK_INVALID,
+            "the key differs from the column '%.40s' only in case; spell it so, or load the JSON "
+            "first into a new container; --type '%s:any' adds a second column",
+            other.field.name, own->name));
+    ftk_buffer_printf(&target->notes,
+                      "note: the %s '%s' differs from the column '%s' only in case, and is %s\n",
+                      matches ? "name" : "key", own->name, other.field.name,
+                      matches ? "loaded into it" : "another column");
 out:
     return rc;
 }
@@ -234,7 +211,8 @@ origin_of(const struct fit *fit, const struct choice *choice, kiln_type type)
         doubts = all->holds & INPUT_HOLDS(KILN_DATETIME);
     else if (type == KILN_TEXT)
         doubts = choice->is_preferred ? 0 : all->holds & all->doubtful;
-    else if (type == KILN_DATETIME && (is_numeric || is_blended))
+    else if (type == KILN_DATETIME ? is_numeric || is_blended
+                                   : type == KILN_DOUBLE && choice->has_integers)
         doubts = INPUT_HOLDS(type);
     else
         doubts = (all->doubtful | origin_doubt(choice->column.origin)) & INPUT_HOLDS(type);
@@ -244,6 +222,9 @@ origin_of(const struct fit *fit, const struct choice *choice, kiln_type type)
         return (all->flags & INPUT_COLUMN_CELLS) != 0 ? KILN_ORIGIN_VARIOUS : KILN_ORIGIN_TYPED;
     if (type == KILN_INT && all->holds == (INPUT_HOLDS(KILN_INT) | INPUT_HOLDS(KILN_TEXT)))
         return all->origin == KILN_ORIGIN_STANDARD ? KILN_ORIGIN_LONG : KILN_ORIGIN_GROUPED;
+    if (type == KILN_DOUBLE && all->origin == KILN_ORIGIN_TYPED &&
+        (choice->own->has_literals || choice->column.origin == KILN_ORIGIN_LITERAL))
+        return KILN_ORIGIN_LITERAL;
     return all->origin;
 }
 
@@ -251,7 +232,9 @@ origin_of(const struct fit *fit, const struct choice *choice, kiln_type type)
 static struct input_column
 stored_describe(const kiln_column_info *stored)
 {
-    const uint8_t origin = stored->origin;
+    const uint8_t origin = stored->type == KILN_DOUBLE && stored->origin == KILN_ORIGIN_LITERAL
+                               ? KILN_ORIGIN_TYPED
+                               : stored->origin;
     const uint32_t doubt = origin_doubt(origin);
     struct input_column column = {
         .holds = is_placeholder(stored) ? INPUT_HOLDS_ALL : INPUT_HOLDS(stored->type) | doubt,
@@ -366,8 +349,7 @@ blank_separate(const struct fit *fit, struct choice *choice)
     ftk_status rc;
 
     FTK_ASSERT(!has_values(&choice->all) && !is_own(choice));
-    if (!fit->has_lists || !fit->is_listed || (choice->column.flags & KILN_COLUMN_DECLARED) != 0 ||
-        (choice->own->borrows & INPUT_HOLDS(choice->column.type)) != 0)
+    if (!fit->has_lists || !fit->is_listed || (choice->column.flags & KILN_COLUMN_DECLARED) != 0)
         return FTK_OK;
     if (is_partitioned)
         choice->wanted = KILN_ANY;
@@ -526,6 +508,22 @@ adoption_note(const struct fit *fit, const struct choice *choice)
             type == KILN_BYTES ? "hexadecimal" : "microseconds since 1970", own->name);
 }
 
+/* Cells that would have taken the shared field's type still do so after a load without values. */
+static bool
+blank_borrow(const struct fit *fit, struct choice *choice)
+{
+    kiln_column_info shared;
+    kiln_field field;
+
+    if (choice->column.origin != KILN_ORIGIN_NONE || choice->all.declared ||
+        kiln_field_find(fit->txn, choice->field.name, &field, NULL) != KILN_OK ||
+        kiln_column_describe(fit->txn, 0, field, &shared) != KILN_OK || shared.base == KILN_TEXT ||
+        (choice->own->borrows & INPUT_HOLDS(shared.base)) == 0)
+        return false;
+    choice->wanted = (kiln_type)shared.base;
+    return true;
+}
+
 /* The container has the field, or must take it. */
 static ftk_status
 type_fit(const struct fit *fit, struct choice *choice)
@@ -534,13 +532,14 @@ type_fit(const struct fit *fit, struct choice *choice)
     const struct input_column *own = choice->own;
     const kiln_type stored = choice->column.type;
     const bool is_late = (own->flags & INPUT_COLUMN_LATE) != 0;
+    const bool may_change = (!own->has_literals && blank_borrow(fit, choice)) || target->creates;
     ftk_status rc;
 
     if (stored == choice->wanted && !is_late)
         return FTK_OK;
     if (choice->all.declared)
         return type_declare(fit, choice);
-    if ((choice->column.flags & KILN_COLUMN_DECLARED) != 0 || !target->creates || !fit->has_any)
+    if ((choice->column.flags & KILN_COLUMN_DECLARED) != 0 || !may_change || !fit->has_any)
         return FTK_OK;
     if (is_placeholder(&choice->column) && stored != KILN_ANY && !target->is_empty &&
         target->is_filled != NULL && target->is_filled(target->context, choice->field.name))
@@ -620,6 +619,7 @@ column_list(struct fit *fit, const struct choice *choice)
         .type = is_inferred ? type : 0,
         .flags =
             (uint8_t)(((flags & INPUT_COLUMN_TOP) != 0 ? KILN_COLUMN_TOP | KILN_COLUMN_LAST : 0) |
+                      ((flags & INPUT_COLUMN_TABULAR) != 0 ? KILN_COLUMN_TABULAR : 0) |
                       (choice->all.declared ? KILN_COLUMN_DECLARED : 0)),
         .origin = origin_of(fit, choice, type)};
 
@@ -655,6 +655,10 @@ column_fit(struct fit *fit, const struct input_column *own, struct input_binding
     const kiln_type before = choice.column.type;
     const bool had_values = !is_placeholder(&choice.column) && !target->is_empty;
 
+    choice.has_integers =
+        (own->flags & INPUT_COLUMN_LATE) == 0 && !choice.is_preferred &&
+        ((!own->has_literals && input_column_type(own) == KILN_INT) ||
+         (had_values && before == KILN_INT && choice.column.origin != KILN_ORIGIN_TYPED));
     if (is_own(&choice) && !choice.is_new && !target->is_empty)
         input_column_merge(&choice.all, stored_describe(&choice.column));
     if (needs_type)

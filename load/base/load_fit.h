@@ -33,8 +33,6 @@ struct load_target {
     ftk_status (*users_learn)(void *context);
     /* Whether a column has a value, for a transaction that lacks the records. */
     bool (*is_filled)(void *context, const char *name);
-    /* Add the INPUT_COLUMN_* with which the container's loaded files had exactly this name. */
-    ftk_status (*flags_recall)(void *context, const char *name, uint8_t *flags_inout);
 
     struct ftk_buffer listed; /* kiln_field: the top-level columns of the file, in order */
     struct ftk_buffer given;  /* kiln_field: those of them that every row has */

@@ -61,7 +61,8 @@ field_visit(struct changes *changes, const kiln_field_info *info, bool is_top)
     const bool differs = change.is_new || change.is_retyped || known->origin != now->origin ||
                          ((known->flags ^ now->flags) & KILN_COLUMN_DECLARED) != 0;
 
-    change.is_listed = differs || (is_top && changes->is_reordered);
+    change.is_listed = differs || (is_top && changes->is_reordered) ||
+                       (now->flags & ~known->flags & KILN_COLUMN_TABULAR) != 0;
     change.named.former_type = change.is_new ? now->base : (uint8_t)known->type;
     change.named.former_origin =
         (known->flags & KILN_COLUMN_USED) == 0 && known->origin == KILN_ORIGIN_TYPED
@@ -71,7 +72,8 @@ field_visit(struct changes *changes, const kiln_field_info *info, bool is_top)
         (known->flags & KILN_COLUMN_TOP) == 0) /* a mirror lists nested fields there too */
         now->flags &= (uint8_t)~KILN_COLUMN_TOP;
     *known = *now;
-    now->flags = (uint8_t)((now->flags & KILN_COLUMN_DECLARED) | (is_top ? KILN_COLUMN_TOP : 0));
+    now->flags = (uint8_t)((now->flags & (KILN_COLUMN_DECLARED | KILN_COLUMN_TABULAR)) |
+                           (is_top ? KILN_COLUMN_TOP : 0));
     now->type =
         differs && (info->flags & KILN_FIELD_INFERRED) + change.is_retyped != 0 ? now->type : 0;
     if (changes->visit != NULL)

@@ -192,7 +192,8 @@ details_take(struct description *description, struct ftk_span bytes)
         (struct partition_field *)(void *)(description->fields.bytes + description->fields.size) -
         1;
     const kiln_column_info column = {field->number, .type = (kiln_type)bytes.bytes[1],
-                                     .flags = bytes.bytes[2] & KILN_COLUMN_DECLARED,
+                                     .flags = bytes.bytes[2] &
+                                              (KILN_COLUMN_DECLARED | KILN_COLUMN_TABULAR),
                                      .origin = bytes.bytes[3]};
 
     if (bytes.bytes[0] != field->type)

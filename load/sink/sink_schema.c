@@ -289,6 +289,9 @@ sink__schema_send(struct sink_partitions *partitions)
     partitions->lacks_lists |= rc == FTK_VERSION;
     if (partitions->lacks_lists)
         rc = alter_without_lists(&alter);
+    if (rc == FTK_TOOBIG && alter.guessed.size / sizeof(kiln_field) > OPERATIONS_MAX)
+        rc = FTK_FAIL(rc, "%.100s; first load CSV headers with up to %d of the new columns each",
+                      ftk_error_last()->text, OPERATIONS_MAX);
     if (rc == FTK_EXISTS)
         rc = FTK_FAIL(rc, "%.160s; if another writer has changed the columns, repeat the load",
                       ftk_error_last()->text);

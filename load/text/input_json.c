@@ -278,13 +278,14 @@ exact_convert(struct parser *parser, const struct input_field *field, struct ftk
            input__convert(chunk->input, &own, text, &chunk->scratch, item_out);
 }
 
-/* A column of integers that has become one of doubles returns its integers as they are. */
+/* A document keeps its integers, so a column of doubles that becomes any has them again. */
 static inline bool
-is_kept_integer(const struct input_field *field, struct ftk_text text)
+is_kept_integer(const kiln_item *item, struct ftk_text text)
 {
     struct ftk_decimal number;
 
-    return FTK_UNLIKELY(field->base == KILN_INT) && field->type == KILN_DOUBLE &&
+    return item->type == KILN_DOUBLE && fabs(item->real) < 0x1p63 &&
+           item->real == (double)(int64_t)item->real &&
            ftk_decimal_scan(text, FTK_DECIMAL_PLAIN, &number) && number.whole;
 }
 
@@ -302,7 +303,8 @@ exact_append(struct parser *parser, uint32_t index, struct ftk_text text, bool s
     } else if (exact_convert(parser, field, text, string, &item)) {
         FTK_TRY(utils_value_append(parser->chunk->record, field->field, &item));
         literal = string ? item.type == KILN_DATETIME
-                         : ftk_json_number_needs_literal(text) || is_kept_integer(field, text);
+                         : ftk_json_number_needs_literal(text) ||
+                               (field->base == KILN_INT && is_kept_integer(&item, text));
     } else if (field->type == KILN_ANY) {
         FTK_TRY(at_key(parser, utils_error_at(FTK_INVALID, "field '%.40s'",
                                               input__field_name(&parser->chunk->fields, field))));

@@ -404,6 +404,7 @@ field_offer(const struct utils_input *input, struct input_field *field, bool lis
         column.origin = input->sampled ? KILN_ORIGIN_VARIOUS : input__origin(&field->evidence, own);
         column.flags |= INPUT_COLUMN_CELLS;
     }
+    column.has_literals = !field->column;
     column.has_date_format = input->options.date_format != NULL;
     column.word = (struct ftk_text){field->evidence.odd.text, field->evidence.odd.size};
     if (field->late)
@@ -453,8 +454,11 @@ field_bind(const struct utils_input *input, struct input_field *field,
             (binding->base == KILN_ANY || input->sampled || !has_values(field)))
             field->base = KILN_INT;
     }
+    /* Plain standard input returns 1.0 for the 1 that it has among fractions, as in 0.3.0. */
     if (!field->column && !field->late && field->type == KILN_DOUBLE)
-        field->base = binding->base;
+        field->base = input->options.infer || input__type_infer(input, field) == KILN_INT
+                          ? KILN_INT
+                          : binding->base;
     field->text_cells =
         field->type == KILN_ANY && binding->is_local && input->target->is_table && !field->declared;
     field->json &= field->type == KILN_TEXT;

@@ -100,6 +100,10 @@ for db in local "$at/whole" "$at/parts"; do
     gives 'SELECT p, quote(q), quote(r), s FROM blank WHERE k <> 2 ORDER BY k' \
         '007,NULL,NULL,007 ,5,NULL, ,NULL,6,'
     gives "SELECT q FROM lender WHERE p = '1'" 1
+    load lender t,u 1,1 && run record load "$db" script --csv --create <<<$'k,t,u\n1,,'
+    run sql "$db" "UPDATE script SET t = '007'"
+    run record load "$db" script --csv <<<$'k,u\n2,5'
+    gives 'SELECT t, quote(u) FROM script ORDER BY k' '007,NULL ,5'
     load filled k,blank 1, && run sql "$db" 'INSERT INTO filled VALUES (2, 7)'
     load filled k,blank 3,8
     gives "SELECT count(*) FROM filled WHERE typeof(blank) = 'text'" 2
@@ -114,6 +118,8 @@ for db in local "$at/whole" "$at/parts"; do
     run record load "$db" dues b.json --type fee:any
     run record load "$db" piped - --csv < <(cat a.csv)
     refused fee:any record load "$db" piped b.json
+    run record load "$db" worded - --csv < <(printf 'Fee\nnone\n')
+    refused fee:any record load "$db" worded b.json
     run record load "$db" streamed - < <(echo '{"A":1,"B":1.50,"C":true,"D":20250131}')
     load streamed '{"a":1,"b":1,"c":1,"d":1}'
     load keys '{"Fee":1}' && load keys '{"fee":2}'
@@ -126,6 +132,17 @@ for db in local "$at/whole" "$at/parts"; do
     for w in 1 4.5 7; do has_logged out "\"w\":$w}" || fault "no document has $w"; done
     load whole '{"w":"x"}'
     gives 'SELECT quote(w) FROM whole ORDER BY w' "1 2.5 4.5 7 'x'"
+
+    load halves '{"v":2.5}' '{"v":3}' '{"v":4.0}' && load halves '{"v":1}' && load halves '{"v":"x"}'
+    gives 'SELECT quote(v) FROM halves ORDER BY v' "1 2.5 3 4.0 'x'"
+
+    # Cells keep no literals, so their integers cannot come back.
+    load rising n 1 && load rising n 2.5 && load falling n 2.5 && load falling n 1
+    for name in rising falling; do
+        load $name n 3.5
+        rows '{"n":true}' && refused :any record load "$db" $name "$file"
+        run record load "$db" $name "$file" --type n:any
+    done
 
     load counted '{"hits":1}' && load counted '{"hits":2.5}'
     run sql "$db" 'SELECT rowid FROM counted WHERE hits = 1' --csv
@@ -190,8 +207,15 @@ for db in "$at"/{parts,restored,imported} directory; do
     gives "SELECT * FROM returns WHERE day = '2025-01-30'" 9007199254740993,2025-01-30
     run sql "$db" "SELECT * FROM orders WHERE day = '2025-01-30'"
     for name in none extra; do has_logged out "\"$name\":null" || fault "orders lacks $name"; done
+    rows '{"Code":1}' && refused Code:any record load "$db" typed "$file"
     rows code x && refused code record load "$db" typed "$file"
     load orders day,none unknown,1
     gives 'SELECT day, typeof(none) FROM orders ORDER BY day' ',null 2025-01-30,null unknown,integer'
 done
+
+db=$at/imported
+rows "$(seq -s, -f wide%g 1100)" "$(seq -s, 1100)" && wide=$file
+refused 'CSV headers' record load "$db" wide "$wide"
+load wide "$(seq -s, -f wide%g 1000)" && run record load "$db" wide "$wide"
+gives 'SELECT quote(wide1), quote(wide1100) FROM wide' 1,1100
 [ $faults -eq 0 ]

@@ -99,6 +99,7 @@ details_write(struct receiver *receiver, const kiln_field_info *info, bool is_us
     ftk_buffer_u8(&receiver->packet, (uint8_t)column.type);
     ftk_buffer_u8(&receiver->packet,
                   (uint8_t)((has_traits ? column.flags & KILN_COLUMN_DECLARED : 0) |
+                            (column.flags & KILN_COLUMN_TABULAR) |
                             (is_used ? KILN_COLUMN_USED : 0)));
     ftk_buffer_u8(&receiver->packet, column.origin);
     ftk_buffer_u8(&receiver->packet, target->is_table && info->container != 0

@@ -223,6 +223,7 @@ column_write(void *context, const kiln_column_info *given)
     const bool is_inferred = (info.flags & KILN_FIELD_INFERRED) != 0;
 
     alter->is_narrow |= column.type != column.base;
+    column.flags &= (uint8_t)~KILN_COLUMN_USED;
     column.flags |= is_inferred ? SCHEMA_NAMED_INFERRED : 0;
     column.flags |= column.parent == 0 && column.first_id != 0 ? SCHEMA_NAMED_BROUGHT : 0;
     if (is_inferred || column.type != column.base || column.parent == 0)

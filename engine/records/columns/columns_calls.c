@@ -66,8 +66,7 @@ kiln_columns_each(kiln_txn *txn, kiln_container container, kiln_column_visitor *
 
         column.parent = path->parent;
         column.first_id = path->first_id;
-        column.flags |= KILN_COLUMN_USED | (path->parent == 0 ? KILN_COLUMN_TOP : 0) |
-                        (path->repeated ? KILN_COLUMN_REPEATED : 0);
+        column.flags |= KILN_COLUMN_USED | (path->parent == 0 ? KILN_COLUMN_TOP : 0) | path->flags;
         FTK_TRY(visitor->each(visitor->context, &column));
     }
 out:

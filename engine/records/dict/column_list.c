@@ -9,6 +9,8 @@
 #include "ftk/mem.h"
 
 enum { PATHS_MAX = KILN_COLUMNS_TOP_MAX + KILN_COLUMNS_NESTED_MAX, SLOTS_MIN = 16 };
+enum { PLACE_TABULAR = 8192 }; /* in the stored number of a path's parent */
+static_assert(2 * PATHS_MAX < PLACE_TABULAR, "the flag lies above the number");
 
 /* ---- lookups --------------------------------------------------------------------------------- */
 
@@ -262,7 +264,7 @@ column_list_insert(const struct dict *dict, struct column_list *list, uint32_t p
             list->paths[at + 1].parent++;
     }
     list->paths[number] = (struct column_path){0, field, (uint16_t)parent,
-                                               (uint8_t)column_list_type(dict, list, field), false};
+                                               (uint8_t)column_list_type(dict, list, field), 0};
     *number_out = number;
     return list_index(list);
 }
@@ -331,7 +333,8 @@ gap_find(const struct dict *dict, const struct column_list *list, const struct k
             number = list->slots[slot_of(list, parents[depth], field)];
         if (number != 0) {
             const struct column_path *path = &list->paths[number];
-            const bool repeats = (is_mark || seen[number] == groups[depth]) && !path->repeated;
+            const bool repeats = (is_mark || seen[number] == groups[depth]) &&
+                                 (path->flags & KILN_COLUMN_REPEATED) == 0;
 
             if (repeats || (item->type != path->type && path->type != KILN_ANY && !is_mark)) {
                 *gap_out = (struct gap){.field = field, .number = number, .repeats = repeats};
@@ -391,7 +394,7 @@ column_list_learn(const struct dict *dict, struct column_list *list, uint64_t id
             rc = column_list_insert(dict, list, gap.parent, gap.previous, gap.field, &gap.number);
             list->paths[gap.number].first_id = id > least ? id : least;
         } else if (gap.repeats) {
-            list->paths[gap.number].repeated = true;
+            list->paths[gap.number].flags |= KILN_COLUMN_REPEATED;
         } else {
             FTK_ASSERT(dict->types.types[gap.field] == KILN_ANY);
             rc = column_list_traits_set(list, (struct column_traits){gap.field, .type = KILN_ANY});
@@ -409,11 +412,13 @@ column_list_write(const struct column_list *list, struct ftk_buffer *row)
     ftk_buffer_u8(row, list->complete ? DICT_COLUMNS_COMPLETE : 0);
     ftk_buffer_varint(row, list->path_count);
     for (uint32_t number = 1; number <= list->path_count; number++) {
-        FTK_ASSERT(list->paths[number].first_id >=
-                   list->paths[list->paths[number].parent].first_id);
-        ftk_buffer_varint(row, list->paths[number].field);
-        ftk_buffer_varint(row, 2u * list->paths[number].parent + list->paths[number].repeated);
-        ftk_buffer_varint(row, list->paths[number].first_id);
+        const struct column_path *path = &list->paths[number];
+
+        FTK_ASSERT(path->first_id >= list->paths[path->parent].first_id);
+        ftk_buffer_varint(row, path->field);
+        ftk_buffer_varint(row, 2u * path->parent + ((path->flags & KILN_COLUMN_REPEATED) != 0) +
+                                   ((path->flags & KILN_COLUMN_TABULAR) != 0 ? PLACE_TABULAR : 0));
+        ftk_buffer_varint(row, path->first_id);
     }
     for (uint32_t i = 0; i < list->trait_count; i++) {
         const struct column_traits *traits = &list->traits[i];
@@ -449,10 +454,12 @@ column_list_read(const struct dict *dict, uint32_t container, struct ftk_span by
     for (uint32_t number = 1; number <= list->path_count && !row.failed; number++) {
         const uint32_t field = field_read(dict, &row);
         const uint64_t place = ftk_reader_varint(&row), id = ftk_reader_varint(&row);
+        const uint64_t parent = (place & ~(uint64_t)PLACE_TABULAR) / 2;
+        const uint8_t own = (place % 2 != 0 ? KILN_COLUMN_REPEATED : 0) |
+                            ((place & PLACE_TABULAR) != 0 ? KILN_COLUMN_TABULAR : 0);
 
-        row.failed |= place / 2 >= number || id < list->paths[place / 2].first_id;
-        list->paths[number] =
-            (struct column_path){id, field, (uint16_t)(place / 2), 0, place % 2 != 0};
+        row.failed |= parent >= number || id < list->paths[parent].first_id;
+        list->paths[number] = (struct column_path){id, field, (uint16_t)parent, 0, own};
     }
     FTK_TRY(FTK_NEW_ARRAY(&list->traits, row.left.size / 4 + 1)); /* each has 4 bytes or more */
     for (uint32_t last = 0; row.left.size > 0 && !row.failed;) {

@@ -29,8 +29,8 @@ struct column_path {
     uint64_t first_id; /* see kiln_column_info; it is not below its parent's */
     uint32_t field;
     uint16_t parent;
-    uint8_t type; /* the field's in this container; it is not stored */
-    bool repeated;
+    uint8_t type;  /* the field's in this container; it is not stored */
+    uint8_t flags; /* KILN_COLUMN_REPEATED and KILN_COLUMN_TABULAR */
 };
 
 struct column_traits {

@@ -269,14 +269,12 @@ type_of(const struct reader *reader, kiln_field field)
     return dict_column_type(reader->state->dict, reader->reading.container, field);
 }
 
-/* NULL unless the container has inferred a type of its own for a narrow field. */
+/* NULL unless the container has inferred a type or an origin of its own for the field. */
 static const struct column_traits *
 inferred_traits(const struct reader *reader, kiln_field field)
 {
-    const struct dict *dict = reader->state->dict;
     const struct dict_container *container =
-        dict_field_is_narrow(dict, field) ? dict_container_of(dict, reader->reading.container)
-                                          : NULL;
+        dict_container_of(reader->state->dict, reader->reading.container);
     const struct column_traits *traits =
         container != NULL ? column_list_traits(container->columns, field) : NULL;
 
@@ -292,19 +290,22 @@ type_for(const struct reader *reader, kiln_field field, const struct value *valu
     const struct column_traits *traits =
         type != value->type && type != KILN_ANY ? inferred_traits(reader, field) : NULL;
 
-    if (FTK_LIKELY(traits == NULL) || traits->origin != KILN_ORIGIN_NONE)
+    if (FTK_LIKELY(traits == NULL) || traits->origin != KILN_ORIGIN_NONE ||
+        !dict_field_is_narrow(reader->state->dict, field))
         return type;
     const kiln_type base = (kiln_type)reader->state->dict->types.bases[field];
 
     return base == value->type || !is_convertible(value, type) ? base : type;
 }
 
-/* A column of integers that has become one of doubles returns its integers as they are. */
+/* A column of doubles returns integers as they are, if it had that type or was loaded from JSON. */
 static bool
 keeps_integers(const struct reader *reader, kiln_field field)
 {
-    return inferred_traits(reader, field) != NULL &&
-           reader->state->dict->types.bases[field] == KILN_INT;
+    const struct column_traits *traits = inferred_traits(reader, field);
+
+    return traits != NULL && (traits->origin == KILN_ORIGIN_LITERAL ||
+                              reader->state->dict->types.bases[field] == KILN_INT);
 }
 
 /*

@@ -42,10 +42,12 @@ columns_describe(struct records_txn *state, kiln_container container, kiln_field
         column_out->origin = KILN_ORIGIN_VARIOUS;
     /* Declaring the shared type does not declare a placeholder of another. */
     inferred |= column_out->origin == KILN_ORIGIN_NONE && column_out->type != column_out->base;
+    const uint32_t top = list != NULL ? column_list_find(list, 0, field) : 0;
+
     column_out->flags |=
         (inferred ? 0 : KILN_COLUMN_DECLARED) |
         (column_list_has(list, field) ? KILN_COLUMN_USED : 0) |
-        (list != NULL && column_list_find(list, 0, field) != 0 ? KILN_COLUMN_TOP : 0);
+        (top != 0 ? KILN_COLUMN_TOP | (list->paths[top].flags & KILN_COLUMN_TABULAR) : 0);
 out:
     return rc;
 }
@@ -100,9 +102,10 @@ column_enter(const struct dict *dict, struct column_list *list, const kiln_colum
                                    column->field, &number));
     if ((column->flags & KILN_COLUMN_TOP) != 0 && number != 0) {
         list->paths[number].first_id = column->first_id;
-        list->paths[number].repeated |= (column->flags & KILN_COLUMN_REPEATED) != 0;
         *previous_inout = number;
     }
+    if (number != 0)
+        list->paths[number].flags |= column->flags & (KILN_COLUMN_REPEATED | KILN_COLUMN_TABULAR);
 
     /* The keys of a map cannot grow the list without bound. */
     if (column->type == 0 || (traits.flags == 0 && !column_list_admits(list, column->field)))

@@ -393,7 +393,7 @@ def mixed_check(draw, way, parts, forms, answers):
                 if list(map(meaning, values)) != list(map(meaning, written)) or (
                         remedies.get(name) == "text" and {int, float} & set(map(type, values))):
                     faults.append(f"{name}: {values} for {written}")
-                elif name not in remedies and got != answers.setdefault(name, got):
+                elif name not in remedies and repr(got) != answers.setdefault(name, repr(got)):
                     faults.append(f"{name}: {got}, not {answers[name]}")
     if faults:
         raise Fault("\n    ".join(["other answers", *faults]))
