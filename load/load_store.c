@@ -247,11 +247,10 @@ file_open(struct load *load)
         file->mark.flags |= LOAD_MARK_NAMED;
     load_target_restart(&load->sink->target);
     load->sink->target.merged = load->columns;
-    /* A digest of 0.3.0, whose marks have no extent, has the values in the order of the file. */
+    /* The marks of 0.3.0 have no extent. */
     const uint64_t run = load->has_extent ? load->extent.run : load->run;
-    load->sink->target.sorts_values =
-        load->sink->target.is_table &&
-        (file->mark.position.rows > 0 ? file->mark.extent.run : run) != 0;
+    load->sink->target.has_old_digest =
+        (file->mark.position.rows > 0 ? file->mark.extent.run : run) == 0;
     FTK_TRY(load->source->bind(load->reader, load->sink->txn, &load->sink->target));
     rc = load__report_take(load);
 out:

@@ -20,7 +20,7 @@ struct load_target {
     bool is_empty;                      /* it has no records */
     bool is_table;                      /* from CREATE TABLE */
     bool is_partitioned;                /* so date-times of JSON lose their literals */
-    bool sorts_values;                  /* a reader may give them in the order of their fields */
+    bool has_old_digest;                /* of 0.3.0: values in file order, integers unmarked */
     bool is_strict;                     /* a table refuses what SQL would store as another type */
     const struct input_columns *merged; /* of all files of the load, or NULL */
 

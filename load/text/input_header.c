@@ -380,7 +380,8 @@ column_rank(const struct utils_input *input, uint32_t column)
 
     if (input->dumped)
         rank = index;
-    else if (input->target != NULL && input->target->sorts_values && input->options.infer)
+    else if (input->target != NULL && input->target->is_table && !input->target->has_old_digest &&
+             input->options.infer)
         rank = input__field(&input->fields, index)->field;
     return rank * INPUT_FIELDS_MAX + column;
 }

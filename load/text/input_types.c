@@ -456,7 +456,8 @@ field_bind(const struct utils_input *input, struct input_field *field,
     }
     /* Plain standard input returns 1.0 for the 1 that it has among fractions, as in 0.3.0. */
     if (!field->column && !field->late && field->type == KILN_DOUBLE)
-        field->base = input->options.infer || input__type_infer(input, field) == KILN_INT
+        field->base = !input->target->has_old_digest &&
+                              (input->options.infer || input__type_infer(input, field) == KILN_INT)
                           ? KILN_INT
                           : binding->base;
     field->text_cells =
