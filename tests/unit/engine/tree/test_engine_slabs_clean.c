@@ -22,13 +22,20 @@ open_db(void)
 }
 
 static void
-begin(void)
+begin_on(bool device)
 {
     shelf = (struct shelf){0};
     draws = test_random();
     OK(kiln_cache_limit(256 << 20));
-    disk = simdisk_new(&(struct simdisk_options){.seed = test_seed(), .logs_apart = true});
+    disk = simdisk_new(
+        &(struct simdisk_options){.seed = test_seed(), .logs_apart = true, .device = device});
     open_db();
+}
+
+static void
+begin(void)
+{
+    begin_on(false);
 }
 
 static void
@@ -244,7 +251,8 @@ readers_and_checkpoints_may_begin_during_a_step(void)
     struct ftk_thread thread = {0};
     uint32_t failures = 0;
 
-    begin();
+    /* The writer may reuse a dead page that the checkpoint is still writing (cache_new). */
+    begin_on(true);
     OK(ftk_thread_start(&thread, "checks", checks_run, &failures));
     for (uint32_t i = 0; i < 20000; i++)
         update(1, 500, 1100);
