@@ -2,10 +2,11 @@
 /*
  * gigatest/giga_load.c -- see giga_load.h.
  *
- * A worker begins a write transaction, and only then learns from the database where the work goes
- * on: for the load, the number of records; for a round, its text in the collection "gigatest".  So
- * any number of workers may run side by side (one executes while others wait for the log), commits
- * may fail, and the process may be killed anywhere: the database alone says what is done.
+ * The load is one kiln_ingest.  Its transactions commit in order, so the number of records says
+ * where it continues after a kill.
+ *
+ * In a round, a worker begins a write transaction, and only then reads the round's position from the
+ * collection "gigatest".  So workers may run concurrently, and commits may fail.
  */
 #include "gigatest/giga_load.h"
 
@@ -19,6 +20,8 @@
 
 enum { GROUP = GIGA_PERMUTE_RUN_MAX }; /* objects that are generated together */
 
+enum { BATCH_MAX = 16384 }; /* objects without texts; it bounds the memory of a batch */
+
 enum outcome { MORE, COMPLETE, FAILED };
 
 struct worker {
@@ -26,8 +29,6 @@ struct worker {
     kiln_record *record;
     kiln_record *record_there; /* as the database has it */
     uint32_t round;
-    uint64_t id_next, id_chosen; /* by the database, another one than was next; 0: it never did */
-    enum outcome (*transaction)(struct worker *worker, kiln_txn *txn, uint64_t *done_out);
 };
 
 /* ---- records -------------------------------------------------------------------------------- */
@@ -64,62 +65,120 @@ record_fill(const struct giga_run *run, kiln_record *record, uint64_t id,
     return rc;
 }
 
-static bool
-record_add(struct worker *worker, kiln_txn *txn, uint64_t id, const struct giga_state *state,
-           bool chosen_by_database)
-{
-    struct giga_run *run = worker->run;
-    uint64_t id_there = chosen_by_database ? 0 : id;
-    kiln_status rc = record_fill(run, worker->record, id, state);
+/* ---- the load ------------------------------------------------------------------------------- */
 
-    if (rc == KILN_OK)
-        rc = kiln_record_add(txn, run->container, worker->record, &id_there);
-    if (rc != KILN_OK)
-        return giga_fail(run, rc, "cannot add record %" PRIu64, id);
-    if (id_there != id) {
-        worker->id_next = id;
-        worker->id_chosen = id_there;
-    }
-    return id_there == id;
+struct loading {
+    struct giga_run *run;
+    uint64_t first;       /* position */
+    uint64_t txn_batches; /* a large transaction has several, of equal sizes */
+};
+
+/* The position at which a batch begins. */
+static uint64_t
+batch_position(const struct loading *loading, uint64_t number)
+{
+    const uint64_t txn = loading->run->options->txn, count = loading->run->model.plan.count;
+    const uint64_t batches = loading->txn_batches;
+    const uint64_t position = loading->first + number / batches * txn + number % batches * txn / batches;
+
+    return position < count ? position : count;
 }
 
-/* ---- one transaction of the load ------------------------------------------------------------ */
-
-static enum outcome
-load_transaction(struct worker *worker, kiln_txn *txn, uint64_t *done_out)
+static kiln_status
+batch_fill(void *context, kiln_ingest_batch *batch)
 {
-    struct giga_run *run = worker->run;
-    const struct giga_model *model = &run->model;
-    bool chosen_by_database = model->plan.ids == GIGA_IDS_AUTO;
-    uint64_t position;
-    uint64_t end;
-    kiln_status rc = kiln_container_count(txn, run->container, &position);
+    const struct loading *loading = context;
+    const struct giga_run *run = loading->run;
+    const bool gives_ids = run->model.plan.ids != GIGA_IDS_AUTO;
+    const uint64_t end = batch_position(loading, batch->number + 1);
+    uint64_t position = batch_position(loading, batch->number);
+    kiln_status rc = KILN_OK;
 
-    if (rc != KILN_OK) {
-        giga_fail(run, rc, "cannot count the records");
-        return FAILED;
-    }
-    if (position >= model->plan.count)
-        return COMPLETE;
-    end = model->plan.count - position;
-    end = position + (end < run->options->txn ? end : run->options->txn);
-    *done_out = end - position;
-    while (position < end) { /* in groups, so that the cache misses of the names overlap */
+    batch->is_last = end == run->model.plan.count;
+    /* In groups, so that the cache misses of the names overlap. */
+    while (position < end && rc == KILN_OK) {
         struct giga_state states[GROUP];
         uint64_t ids[GROUP];
         const uint32_t count = end - position < GROUP ? (uint32_t)(end - position) : GROUP;
 
-        giga_model_load_run(model, position, count, ids, states);
+        giga_model_load_run(&run->model, position, count, ids, states);
         position += count;
         for (uint32_t i = 0; i < count; i++) {
             __builtin_prefetch(&run->names->given[states[i].given]);
             __builtin_prefetch(&run->names->family[states[i].family]);
         }
-        for (uint32_t i = 0; i < count; i++)
-            if (!record_add(worker, txn, ids[i], &states[i], chosen_by_database))
-                return FAILED;
+        for (uint32_t i = 0; i < count && rc == KILN_OK; i++) {
+            rc = record_fill(run, batch->record, ids[i], &states[i]);
+            if (rc == KILN_OK)
+                rc = kiln_ingest_add(batch, batch->record, gives_ids ? ids[i] : 0);
+        }
     }
-    return MORE;
+    return rc;
+}
+
+static kiln_status
+load_committing(void *context, kiln_txn *txn, const kiln_ingest_progress *progress)
+{
+    const struct loading *loading = context;
+    struct giga_run *run = loading->run;
+    const uint64_t expected = loading->first + progress->records;
+
+    (void)txn;
+    if (run->model.plan.ids == GIGA_IDS_AUTO && progress->last_id != expected)
+        giga_fail(run, KILN_OK, "the database assigned id %" PRIu64 ", expected %" PRIu64,
+                  progress->last_id, expected);
+    return giga_stop_wanted() || giga_failed(run) ? KILN_CANCELED : KILN_OK;
+}
+
+static void
+commit_note(struct giga_run *run, uint64_t done, uint64_t commit_ns)
+{
+    giga_histogram_add(&run->gauges.commits, commit_ns);
+    atomic_fetch_add_explicit(&run->gauges.done, done, memory_order_relaxed);
+    atomic_fetch_add_explicit(&run->gauges.work, done, memory_order_relaxed);
+}
+
+static void
+load_committed(void *context, const kiln_ingest_progress *progress)
+{
+    struct giga_run *run = ((const struct loading *)context)->run;
+
+    commit_note(run, progress->records - run->results.ingest.records, progress->commit_ns);
+    run->results.ingest = *progress;
+}
+
+static uint64_t
+device_waits_ns(kiln_db *db)
+{
+    static const kiln_stall causes[] = {KILN_STALL_READ, KILN_STALL_MEMORY, KILN_STALL_SPILL, KILN_STALL_GROWTH, KILN_STALL_LOG_ROOM, KILN_STALL_THROTTLE};
+    kiln_stat stat = {.size = sizeof(stat)};
+    uint64_t ns = 0;
+
+    (void)kiln_stat_get(db, &stat);
+    for (size_t i = 0; i < sizeof(causes) / sizeof(*causes); i++)
+        ns += stat.stalls[causes[i]].wait_ns;
+    return ns;
+}
+
+static bool
+objects_load(struct giga_run *run)
+{
+    const uint64_t batch_max = run->model.plan.text ? BATCH_MAX / 4 : BATCH_MAX;
+    struct loading loading = {run, run->model.loaded, (run->options->txn - 1) / batch_max + 1};
+    kiln_ingest_options options = KILN_INGEST_OPTIONS_INIT;
+
+    options.fill = batch_fill;
+    options.committing = load_committing;
+    options.committed = load_committed;
+    options.context = &loading;
+    options.txn_batches = loading.txn_batches;
+    options.threads = run->options->given[GIGA_OPT_THREADS] ? run->options->threads : 0;
+    const kiln_status rc = kiln_ingest(run->db, run->container, &options);
+
+    if (rc != KILN_OK && rc != KILN_CANCELED)
+        giga_fail(run, rc, "a transaction did not commit");
+    run->results.load_device_ns = device_waits_ns(run->db);
+    return !giga_failed(run);
 }
 
 /* ---- one transaction of a round ------------------------------------------------------------- */
@@ -182,7 +241,11 @@ step_take(struct worker *worker, kiln_txn *txn, const struct giga_round *round, 
     switch (*step_out) {
     case GIGA_STEP_NONE: return true;
     case GIGA_STEP_READ: return record_agrees(worker, txn, id, &state);
-    case GIGA_STEP_ADD: return record_add(worker, txn, id, &state, false);
+    case GIGA_STEP_ADD: 
+        rc = record_fill(run, worker->record, id, &state);
+        if (rc == KILN_OK)
+            rc = kiln_record_add(txn, run->container, worker->record, &id);
+        return rc == KILN_OK || giga_fail(run, rc, "cannot add record %" PRIu64, id);
     case GIGA_STEP_DELETE: rc = kiln_record_delete(txn, run->container, id); break;
     case GIGA_STEP_UPDATE:
         rc = record_fill(run, worker->record, id, &state);
@@ -232,9 +295,7 @@ commit(struct giga_run *run, kiln_txn *txn, uint64_t done)
 
     if (rc != KILN_OK)
         return giga_fail(run, rc, "a transaction did not commit");
-    giga_histogram_add(&run->gauges.commits, ftk_clock_ns() - start_ns);
-    atomic_fetch_add_explicit(&run->gauges.done, done, memory_order_relaxed);
-    atomic_fetch_add_explicit(&run->gauges.work, done, memory_order_relaxed);
+    commit_note(run, done, ftk_clock_ns() - start_ns);
     return true;
 }
 
@@ -254,7 +315,7 @@ worker_run(void *context)
             giga_fail(run, rc, "cannot begin a transaction");
             break;
         }
-        outcome = worker->transaction(worker, txn, &done);
+        outcome = round_transaction(worker, txn, &done);
         if (outcome != MORE)
             kiln_txn_abort(txn);
         else if (!commit(run, txn, done))
@@ -265,20 +326,8 @@ worker_run(void *context)
 
 #define WORKERS_MAX 64
 
-/* Ids of a commit that failed are not chosen again, and the worker behind it may meet that before
- * the failure is noted.  So this is told when all have ended, and nothing else was wrong. */
 static void
-ids_check(struct giga_run *run, const struct worker *workers, uint32_t count)
-{
-    for (uint32_t i = 0; i < count && !giga_failed(run); i++) {
-        if (workers[i].id_chosen != 0)
-            giga_fail(run, KILN_OK, "the database assigned id %" PRIu64 ", expected %" PRIu64,
-                      workers[i].id_chosen, workers[i].id_next);
-    }
-}
-
-static void
-workers_start_and_wait(struct giga_run *run, struct worker *workers, uint32_t count)
+workers_start_and_wait(struct worker *workers, uint32_t count)
 {
     pthread_t threads[WORKERS_MAX];
     uint32_t started = 0;
@@ -289,12 +338,10 @@ workers_start_and_wait(struct giga_run *run, struct worker *workers, uint32_t co
     worker_run(&workers[0]); /* on this thread; a thread that cannot be had is done without */
     for (uint32_t i = 0; i < started; i++)
         pthread_join(threads[i], NULL);
-    ids_check(run, workers, count);
 }
 
 static bool
-work(struct giga_run *run, uint32_t round,
-     enum outcome (*transaction)(struct worker *, kiln_txn *, uint64_t *))
+work(struct giga_run *run, uint32_t round)
 {
     struct worker workers[WORKERS_MAX] = {{.run = run}};
     uint32_t count = run->options->threads < WORKERS_MAX ? run->options->threads : WORKERS_MAX;
@@ -302,14 +349,14 @@ work(struct giga_run *run, uint32_t round,
 
     FTK_ASSERT(count > 0); /* the options have seen to it */
     for (uint32_t i = 0; i < count; i++) {
-        workers[i] = (struct worker){.run = run, .round = round, .transaction = transaction};
+        workers[i] = (struct worker){.run = run, .round = round};
         if (rc == KILN_OK)
             rc = kiln_record_new(&workers[i].record);
         if (rc == KILN_OK)
             rc = kiln_record_new(&workers[i].record_there);
     }
     if (rc == KILN_OK)
-        workers_start_and_wait(run, workers, count);
+        workers_start_and_wait(workers, count);
     else
         giga_fail(run, rc, "cannot create a record");
     for (uint32_t i = 0; i < count; i++) {
@@ -332,7 +379,7 @@ giga_load(struct giga_run *run)
                          "found %" PRIu64 " records, expected %" PRIu64 " after the load", before,
                          run->model.plan.count);
     giga_gauges_stage(&run->gauges, GIGA_STAGE_LOAD, run->model.plan.count, before);
-    good = before == run->model.plan.count || work(run, 0, load_transaction);
+    good = before == run->model.plan.count || objects_load(run);
     run->results.load_seconds = (double)(ftk_clock_ns() - start_ns) / 1e9;
     run->model.loaded = atomic_load(&run->gauges.done);
     run->results.objects_added = run->model.loaded - before;
@@ -369,7 +416,7 @@ round_run(struct giga_run *run, uint32_t number)
     bool good;
 
     giga_gauges_stage(&run->gauges, stages[round->kind], round->target, round->done);
-    good = work(run, number, round_transaction);
+    good = work(run, number);
     if (result->seconds == 0)
         result->kind = round->kind;
     result->seconds += (double)(ftk_clock_ns() - start_ns) / 1e9;

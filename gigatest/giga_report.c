@@ -8,9 +8,34 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "ftk/cpus.h"
 #include "ftk/number.h"
 #include "gigatest/giga_device.h"
 #include "gigatest/giga_waits.h"
+
+const char *const giga_bound_names[GIGA_BOUNDS] = {"the CPUs", "the writer lock", "syncs", "the device"};
+
+/* The writing thread prepares only when no batch is ready.  So more CPUs would help if it does that
+ * at all, or if all CPUs were busy.  The waits count only from a quarter of its time on. */
+static void
+bound_find(struct giga_figures *figures, const struct giga_results *results)
+{
+    const kiln_ingest_progress *times = &results->ingest;
+    const double all = (double)(times->prepare_ns + times->write_ns + times->sync_ns) + 1;
+    const uint64_t device_ns = results->load_device_ns < times->write_ns ? results->load_device_ns : times->write_ns;
+    double *const shares = figures->bound_shares;
+
+    shares[GIGA_BOUND_CPUS] = (double)times->prepare_ns / all;
+    shares[GIGA_BOUND_LOCK] = (double)(times->write_ns - device_ns) / all;
+    shares[GIGA_BOUND_SYNCS] = (double)times->sync_ns / all;
+    shares[GIGA_BOUND_DEVICE] = (double)device_ns / all;
+    if (results->cpu_seconds >= 0.9 * results->seconds * ftk_cpus())
+        figures->bound = GIGA_BOUND_CPUS;
+    else if (shares[GIGA_BOUND_SYNCS] + shares[GIGA_BOUND_DEVICE] >= 0.25)
+        figures->bound = times->sync_ns > device_ns ? GIGA_BOUND_SYNCS : GIGA_BOUND_DEVICE;
+    else
+        figures->bound = shares[GIGA_BOUND_CPUS] >= 0.1 ? GIGA_BOUND_CPUS : GIGA_BOUND_LOCK;
+}
 
 void
 giga_figures_make(struct giga_figures *figures, struct giga_run *run)
@@ -41,6 +66,7 @@ giga_figures_make(struct giga_figures *figures, struct giga_run *run)
     giga_machine_learn(&figures->machine, run->options->db);
     figures->reads_per_object = giga_reads_per_object(stat, atomic_load(&run->gauges.work));
     figures->data_used_bytes = giga_used_bytes(stat);
+    bound_find(figures, results);
 }
 
 static void
@@ -59,6 +85,9 @@ load_text(struct giga_run *run, const struct giga_figures *figures, FILE *out)
     fprintf(out, "final checkpoint %s, close %s, CPU %.1f s\n",
             ftk_seconds_text(c, results->checkpoint_seconds),
             ftk_seconds_text(d, results->close_seconds), results->cpu_seconds);
+    if (results->ingest.batches > 1)
+        fprintf(out, "bounded by  %s; the writer's time: preparing %.0f %%, lock %.0f %%, syncs %.0f %%, device %.0f %%\n",
+                giga_bound_names[figures->bound], 100 * figures->bound_shares[GIGA_BOUND_CPUS], 100 * figures->bound_shares[GIGA_BOUND_LOCK], 100 * figures->bound_shares[GIGA_BOUND_SYNCS], 100 * figures->bound_shares[GIGA_BOUND_DEVICE]);
 }
 
 static void

@@ -9,6 +9,9 @@
 #include "gigatest/giga_machine.h"
 #include "gigatest/giga_run.h"
 
+enum giga_bound { GIGA_BOUND_CPUS, GIGA_BOUND_LOCK, GIGA_BOUND_SYNCS, GIGA_BOUND_DEVICE, GIGA_BOUNDS };
+extern const char *const giga_bound_names[GIGA_BOUNDS];
+
 /* Figures that more than one report shows. */
 struct giga_figures {
     double objects_per_second, bytes_per_object, checkpoint_bytes_per_second;
@@ -20,6 +23,8 @@ struct giga_figures {
     /* Of all checkpoints; writing as kiln counts it, syncing (and headers) as it was seen. */
     double checkpoint_write_seconds, checkpoint_sync_seconds;
     double compression_ratio; /* of the records; 1 without compression */
+    double bound_shares[GIGA_BOUNDS]; /* of the writing thread's time in the load */
+    enum giga_bound bound;
     struct giga_machine machine;
 };
 void giga_figures_make(struct giga_figures *figures, struct giga_run *run);

@@ -222,6 +222,8 @@ load_add(json_t *json, struct giga_run *run, const struct giga_figures *figures)
     ftk_json_set(&json, "settle_seconds", ftk_json_real(results->settle_seconds));
     ftk_json_set(&json, "close_seconds", ftk_json_real(results->close_seconds));
     ftk_json_set(&json, "cpu_seconds", ftk_json_real(results->cpu_seconds));
+    if (results->ingest.batches > 1)
+        ftk_json_set(&json, "bounded_by", ftk_json_text(giga_bound_names[figures->bound]));
     ftk_json_set(&json, "data_bytes", ftk_json_count(results->data_bytes));
     ftk_json_set(&json, "data_allocated_bytes", ftk_json_count(results->data_allocated_bytes));
     ftk_json_set(&json, "data_used_bytes", ftk_json_count(figures->data_used_bytes));

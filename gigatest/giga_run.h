@@ -13,7 +13,7 @@
 #include "gigatest/giga_options.h"
 #include "gigatest/giga_series.h"
 #include "gigatest/giga_text.h"
-#include "kiln.h"
+#include "kiln_ingest.h"
 
 #define GIGA_TEXT_BYTES 1024
 #define GIGA_PATH_BYTES 8192 /* of a path that the system takes, with room for what joins it */
@@ -38,6 +38,8 @@ struct giga_results {
     double seconds;         /* of the load, all in: open, load, settle, checkpoint, close */
     double load_seconds;    /* of the transactions alone */
     double settle_seconds, checkpoint_seconds, close_seconds, open_seconds;
+    kiln_ingest_progress ingest; /* at the last commit of the load */
+    uint64_t load_device_ns; /* its waits for reads, writes and space */
     uint32_t phase_count;
     struct giga_phase_result phases[GIGA_PHASES_MAX + 1];
     kiln_stat stat; /* after the final checkpoint, before closing */

@@ -250,7 +250,15 @@ form_of(const struct compress_state *state, kiln_slice key)
     return state_is_bare(state, key) ? FORM_BARE : state->on ? FORM_COMPRESSED : FORM_PLAIN;
 }
 
+struct packing {
+    struct ftk_zstd *zstd;
+    const struct ftk_zstd_dictionary *dictionary; /* of the method */
+    enum form form;
+    uint8_t method;
+    bool awaits_dictionary; /* train_is_near */
+};
 /* Write a value of up to PIECE_BYTES to `to`, which has room for one byte more. */
+ftk_status pack_value(struct packing packing, kiln_slice value, uint8_t *to, size_t *size_out);
 ftk_status pack_short(struct compressed *open, enum form form, kiln_slice value, uint8_t *to,
                       size_t *size_out);
 

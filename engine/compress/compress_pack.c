@@ -27,30 +27,30 @@ block_make(const struct compressed *open, struct ftk_zstd *zstd, struct ftk_span
 }
 
 static size_t
-shortest_packed(const struct compressed *open)
+shortest_packed(struct packing packing)
 {
-    if (open->state.method != METHOD_ZSTD)
+    if (packing.method != METHOD_ZSTD)
         return WITH_DICTIONARY_BYTES_MIN;
-    return train_is_near(open) ? BEFORE_DICTIONARY_BYTES_MIN : WITHOUT_DICTIONARY_BYTES_MIN;
+    return packing.awaits_dictionary ? BEFORE_DICTIONARY_BYTES_MIN : WITHOUT_DICTIONARY_BYTES_MIN;
 }
 
-static ftk_status
-short_make(const struct compressed *open, struct ftk_zstd *zstd, enum form form, kiln_slice value,
-           uint8_t *to, size_t *size_out)
+ftk_status
+pack_value(struct packing packing, kiln_slice value, uint8_t *to, size_t *size_out)
 {
-    const uint64_t tag = (uint64_t)value.size << METHOD_BITS | open->state.method;
+    const uint64_t tag = (uint64_t)value.size << METHOD_BITS | packing.method;
     struct ftk_span body = {NULL, 0};
     uint8_t *at = to;
     ftk_status rc = FTK_OK;
 
     FTK_ASSERT(value.size <= PIECE_BYTES);
-    if (form == FORM_COMPRESSED && value.size >= shortest_packed(open))
-        FTK_TRY(block_make(open, zstd, (struct ftk_span){value.data, value.size}, &body));
+    if (packing.form == FORM_COMPRESSED && value.size >= shortest_packed(packing))
+        FTK_TRY(ftk_zstd_pack(packing.zstd, packing.dictionary,
+                              (struct ftk_span){value.data, value.size}, &body));
     if (body.size > 0 && ftk_varint_size(tag) + body.size <= value.size) {
         at = ftk_varint_put(at, tag);
     } else {
         body = (struct ftk_span){value.data, value.size};
-        if (form != FORM_BARE)
+        if (packing.form != FORM_BARE)
             *at++ = METHOD_PLAIN;
     }
     if (body.size > 0)
@@ -58,6 +58,16 @@ short_make(const struct compressed *open, struct ftk_zstd *zstd, enum form form,
     *size_out = (size_t)(at - to) + body.size;
 out:
     return rc;
+}
+
+static ftk_status
+short_make(const struct compressed *open, struct ftk_zstd *zstd, enum form form, kiln_slice value,
+           uint8_t *to, size_t *size_out)
+{
+    const struct packing packing = {zstd, method_dictionary(open, open->state.method), form,
+                                    open->state.method, train_is_near(open)};
+
+    return pack_value(packing, value, to, size_out);
 }
 
 ftk_status

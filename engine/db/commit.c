@@ -219,27 +219,37 @@ txn_newest_publish(kiln_db *db)
     return FTK_OK;
 }
 
-/* Wait until the promise holds, let readers see it, and be slowed if pages pile up.  The promise is
- * about the log up to `lsn_end`.  That is 0 for a lazy commit that has logged nothing. */
-static ftk_status
-commit_wait(kiln_db *db, const struct txn_receipt *receipt, bool published)
+/* Wait until the promise holds, and let readers see it.  The promise is about the log up to
+ * `lsn_end`.  That is 0 for a lazy commit that has logged nothing. */
+ftk_status
+txn_receipt_publish(kiln_db *db, const struct txn_receipt *receipt)
 {
     const kiln_durability durability = receipt->durability;
-    ftk_status rc = FTK_OK;
 
-    if (db->log != NULL && !published) { /* a commit in a window has waited already */
+    if (db->log != NULL) {
         if (durability == KILN_FULL)
             cache_device_wanted(db->cache);
-        rc = rfl_commit(db->log, receipt->lsn_end, rfl_durability_of(durability));
+        ftk_status rc = rfl_commit(db->log, receipt->lsn_end, rfl_durability_of(durability));
+
         if (rc == FTK_OK && durability != KILN_FULL)
             rc = promises_wait(db, &receipt->promise, durability);
         if (rc != FTK_OK)
             return promise_failed(db, rc);
     }
+    db_publish(db, &receipt->snapshot);
+    return FTK_OK;
+}
+
+/* Publish the commit, unless a window has or another thread will.  Be slowed if pages pile up. */
+static ftk_status
+commit_wait(kiln_db *db, const struct txn_receipt *receipt, bool published)
+{
+    const ftk_status rc = published ? FTK_OK : txn_receipt_publish(db, receipt);
+
+    if (rc != FTK_OK)
+        return rc;
     if (db->log != NULL)
         recovery_time_act(db);
-    if (!published)
-        db_publish(db, &receipt->snapshot);
     /* This transaction is safe.  What is final of a checkpoint's errors has failed the database at
      * its end; what passes must not. */
     (void)checkpointer_throttle(db->checkpointer);
@@ -414,7 +424,7 @@ txn_receipt_wait(kiln_db *db, const struct txn_receipt *receipt)
 
 /* The transaction is dropped or durable then, and still counts as open. */
 static ftk_status
-commit(kiln_txn *txn)
+commit(kiln_txn *txn, struct txn_receipt *unsynced_out)
 {
     kiln_db *db = txn->db;
     struct txn_receipt receipt;
@@ -442,6 +452,12 @@ commit(kiln_txn *txn)
     const bool has_guests = db_has_host(db) && !db->upkeep;
 
     rc = commit_submit(txn, &receipt, &published);
+    /* An owner among several processes may close as soon as it has no transaction. */
+    if (FTK_UNLIKELY(unsynced_out != NULL) && rc == FTK_OK && receipt.durability == KILN_FULL &&
+        db->log != NULL && !has_guests && db->handle == db) {
+        *unsynced_out = receipt;
+        published = true;
+    }
     if (rc == FTK_OK)
         rc = commit_wait(db, &receipt, published);
     if (rc == FTK_OK && has_guests)
@@ -464,7 +480,7 @@ txn_commit_submit(kiln_txn *txn, struct txn_receipt *receipt_out)
 }
 
 FTK_NOINLINE ftk_status
-writer_commit(kiln_txn *txn)
+writer_commit(kiln_txn *txn, struct txn_receipt *unsynced_out)
 {
     kiln_db *db = txn->db;
     struct txn_timing timing;
@@ -472,7 +488,7 @@ writer_commit(kiln_txn *txn)
 
     bool timed = timing_take(txn, &timing);
     _Atomic uint64_t *const ends = txn->ends;
-    rc = db_answer(db, commit(txn)); /* before the database may be closed */
+    rc = db_answer(db, commit(txn, unsynced_out)); /* before the database may be closed */
     if (FTK_UNLIKELY(timed))
         txn_timing_end(db, &timing, rc);
     if (ends != NULL)
@@ -492,9 +508,17 @@ txn_commit(kiln_txn *txn)
     if (rc != FTK_OK)
         return txn_answer(txn, rc); /* it is still there */
     if (txn->write)
-        return writer_commit(txn);
+        return writer_commit(txn, NULL);
     txn_reader_end(txn);
     return FTK_OK;
+}
+
+ftk_status
+txn_commit_unsynced(kiln_txn *txn, struct txn_receipt *receipt_out)
+{
+    FTK_ASSERT(txn->write && txn_check_idle(txn) == FTK_OK);
+    receipt_out->lsn_end = 0;
+    return writer_commit(txn, receipt_out);
 }
 
 ftk_status

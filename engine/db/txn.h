@@ -51,6 +51,10 @@ struct txn_receipt {
 };
 ftk_status txn_commit_submit(kiln_txn *txn, struct txn_receipt *receipt_out);
 ftk_status txn_receipt_wait(kiln_db *db, const struct txn_receipt *receipt);
+/* txn_commit of a writer, which may leave the sync to txn_receipt_publish, on any thread.  The
+ * commit is complete if receipt_out->lsn_end is 0. */
+ftk_status txn_commit_unsynced(kiln_txn *txn, struct txn_receipt *receipt_out);
+ftk_status txn_receipt_publish(kiln_db *db, const struct txn_receipt *receipt);
 /* Under the writer lock: write the log, wait for all promises, and publish the newest snapshot. */
 ftk_status txn_newest_publish(kiln_db *db);
 /* Under the writer lock: give the newest snapshot a later sequence. */

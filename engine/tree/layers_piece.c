@@ -6,11 +6,11 @@
  * needs no deleted keys, because nothing is older.
  */
 #include "cache/cache_portion.h"
-#include "engine/page/node_pack.h"
 #include "engine/tree/layers_sample.h"
 #include "engine/tree/layers_short.h"
 #include "engine/tree/layers_unsorted.h"
 #include "engine/tree/layers_values.h"
+#include "engine/tree/tree_leaves.h"
 #include "ftk/bytes_short.h"
 #include "ftk/mem.h"
 
@@ -79,40 +79,17 @@ layers_record_next(const struct ftk_buffer *records, size_t *offset, struct laye
 static void
 pack_init(struct builder *builder, const struct layer *output, uint32_t kind)
 {
-    const uint32_t page_bytes = builder->txn->db->page_bytes;
-    const uint8_t flags = output->trees[kind].flags;
-    uint8_t like[PAGE_HEADER_BYTES] = {0};
+    const kiln_db *db = builder->txn->db;
 
-    like[PAGE_FLAGS] = flags & CATALOG_KEYS_ONLY ? PAGE_KEYS_ONLY : 0;
-    like[PAGE_HEAD_BYTES] = flags & CATALOG_U64_KEYS ? 2 : 4;
-    node_pack_init(&builder->packs[kind],
-                   (uint8_t *)builder->memory + kind * node_pack_memory(page_bytes),
-                   (struct node){like, builder->txn->db->node_bytes});
+    leaves_pack_init(&builder->packs[kind],
+                     (uint8_t *)builder->memory + kind * node_pack_memory(db->page_bytes),
+                     output->trees[kind].flags, db->node_bytes);
 }
 
-/* Write the pack as leaves.  Unless `all` is set, the entries of the last leaf stay in it. */
 static ftk_status
 pack_drain(struct builder *builder, uint32_t kind, bool all)
 {
-    struct ftk_buffer *leaves = &builder->piece->output[kind];
-    struct node_pack *pack = &builder->packs[kind];
-    struct node leaf = {NULL, pack->page_bytes};
-    struct node_part part;
-    uint32_t from = 0;
-
-    for (; from < pack->count; from = part.to) {
-        if (!node_pack_part(pack, from, pack->count, &part))
-            return FTK_FAIL(FTK_CORRUPT, "a layer has an entry that does not fit a page");
-        if (part.to == pack->count && !all && from > 0)
-            break;
-        leaf.page = ftk_buffer_reserve(leaves, leaf.bytes);
-        if (leaf.page == NULL)
-            return ftk_buffer_status(leaves);
-        node_pack_write(pack, &part, leaf, 0);
-        leaves->size += leaf.bytes;
-    }
-    node_pack_drop(pack, from);
-    return FTK_OK;
+    return leaves_pack_drain(&builder->packs[kind], &builder->piece->output[kind], all);
 }
 
 static inline ftk_status

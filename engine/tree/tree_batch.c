@@ -13,6 +13,7 @@
 
 #include "engine/page/node_pack.h"
 #include "engine/tree/layers_usage.h"
+#include "engine/tree/tree_leaves.h"
 #include "ftk/mem.h"
 
 enum {
@@ -552,26 +553,6 @@ append_ascending(struct batch *batch, size_t i, size_t *done)
     return rc;
 }
 
-/* The last put went to the end of the tree, and key i goes behind it. */
-static bool
-is_append(const struct batch *batch, size_t i)
-{
-    kiln_txn *txn = batch->txn;
-    const kiln_slice *key = &batch->keys[batch->order[i].index];
-    uint64_t leaf;
-    bool append = false;
-
-    txn_enter(txn);
-    leaf = batch->tree->append_leaf;
-    if (leaf != 0 && cache_use(txn->fast, leaf)) {
-        struct node node = tree_node(txn, leaf);
-        append = node_count(node.page) > 0 &&
-                 node_compare(node, node_count(node.page) - 1, key->data, (uint32_t)key->size) < 0;
-    }
-    txn_leave(txn);
-    return append;
-}
-
 /* The first key shows where the batch goes: behind the end (then no search is needed), or not. */
 static ftk_status
 put_chunk(struct batch *batch, size_t *done)
@@ -590,7 +571,7 @@ put_chunk(struct batch *batch, size_t *done)
     while (rc == FTK_OK && batch->tree->height == 0);
     if (rc != FTK_OK || i == batch->count)
         return rc;
-    if (!is_append(batch, i))
+    if (!tree_is_append(batch->txn, batch->tree, batch->keys[batch->order[i].index]))
         return put_sorted(batch, i, done);
     if (batch->ascends && batch->flags != KILN_PUT_UPDATE)
         return append_ascending(batch, i, done);

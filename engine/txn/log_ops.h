@@ -112,6 +112,17 @@ log_op_encode(uint8_t *to, const struct log_operation *operation)
     return to;
 }
 
+FTK_INLINE uint8_t *
+log_put_encode(uint8_t *to, kiln_coll coll, kiln_slice key, kiln_slice value)
+{
+    if (FTK_LIKELY((coll | key.size | value.size) < 128)) { /* each varint has one byte */
+        ftk_put_le32(to, (uint32_t)(OP_PUT | coll << 8 | key.size << 16 | value.size << 24));
+        to = ftk_short_copy(to + 4, key.data, key.size);
+        return value.size > 0 ? ftk_short_copy(to, value.data, value.size) : to;
+    }
+    return log_op_encode(to, &(struct log_operation){.op = OP_PUT, .coll = coll, .key = key.data, .key_size = key.size, .value = value.data, .value_size = value.size});
+}
+
 /* The operation at `at`, key and value borrowed from there; where it ends, or NULL: there is none
  * that can be, or it passes `end`. */
 const uint8_t *log_op_decode(const uint8_t *at, const uint8_t *end,

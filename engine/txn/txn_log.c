@@ -199,19 +199,7 @@ txn_log_puts(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys, const kiln_s
         const kiln_slice key = keys[i], value = values[i];
 
         FTK_ASSERT(log_op_bytes(OP_PUT, key.size, value.size) <= (size_t)(end - to));
-        if (FTK_LIKELY((coll | key.size | value.size) < 128)) { /* each varint has one byte */
-            ftk_put_le32(to, (uint32_t)(OP_PUT | coll << 8 | key.size << 16 | value.size << 24));
-            to = ftk_short_copy(to + 4, key.data, key.size);
-            if (value.size > 0)
-                to = ftk_short_copy(to, value.data, value.size);
-            continue;
-        }
-        to = log_op_encode(to, &(struct log_operation){.op = OP_PUT,
-                                                       .coll = coll,
-                                                       .key = key.data,
-                                                       .key_size = key.size,
-                                                       .value = value.data,
-                                                       .value_size = value.size});
+        to = log_put_encode(to, coll, key, value);
     }
     writer->ops_size = (size_t)(to - writer->ops);
 }

@@ -3,6 +3,7 @@
  * engine/records/store/index_flush.c -- applies gathered changes to an index: sorted, deletes
  * first, then puts.
  */
+#include "engine/db/extension_prepared.h"
 #include "engine/db/extension_unique.h"
 #include "engine/records/codec/keycode.h"
 #include "engine/records/store/task.h"
@@ -80,6 +81,16 @@ seems_sorted(const struct index_batch *batch)
     return true;
 }
 
+static ftk_status
+prepared_apply(struct records_txn *state, const struct index_batch *batch)
+{
+    bool linked;
+    const ftk_status rc = prepared_puts_link(state->txn, batch->puts, &linked);
+
+    FTK_ASSERT(linked || rc != FTK_OK); /* an index is never compressed */
+    return rc;
+}
+
 /* Apply the changes in `order`. */
 static ftk_status
 sorted_apply(struct records_txn *state, const struct dict_index *index,
@@ -90,6 +101,8 @@ sorted_apply(struct records_txn *state, const struct dict_index *index,
     size_t deletes;
     ftk_status rc;
 
+    if (batch->puts != NULL)
+        return prepared_apply(state, batch);
     FTK_TRY(records_slices(state, batch->count, &keys, &values));
     deletes = keys_collect(batch, order, count, INDEX_CHANGE_DELETE, keys);
     FTK_ASSERT(deletes <= count);
@@ -199,16 +212,17 @@ out:
 ftk_status
 index_flush(struct records_txn *state, const struct dict_index *index, struct index_batch *batch)
 {
-    const struct ftk_sort_item *order;
+    const struct ftk_sort_item *order = batch->order;
+    const bool is_unique = (index->flags & KILN_UNIQUE) != 0;
     kiln_slice *keys, *values;
-    uint32_t count;
+    uint32_t count = batch->order_count;
     ftk_status rc = FTK_OK;
 
     if (batch->count == 0)
         goto out;
     FTK_ASSERT(state->write && index->coll != 0);
-    if ((index->flags & KILN_UNIQUE) == 0 &&
-        (seems_sorted(batch) || extension_takes_unsorted(state->txn, index->coll))) {
+    if (!is_unique && batch->puts == NULL &&
+        ((order == NULL && seems_sorted(batch)) || extension_takes_unsorted(state->txn, index->coll))) {
         FTK_TRY(records_slices(state, batch->count, &keys, &values));
         if (puts_list(batch, keys)) {
             struct extension_batch puts = {.keys = keys, .values = values, .count = batch->count};
@@ -217,8 +231,9 @@ index_flush(struct records_txn *state, const struct dict_index *index, struct in
             goto out;
         }
     }
+    if (order == NULL && (is_unique || batch->puts == NULL))
     FTK_TRY(index_sort(&state->sorter, batch, &order, &count));
-    FTK_TRY((index->flags & KILN_UNIQUE) != 0 ? unique_apply(state, index, batch, order, count)
+    FTK_TRY(is_unique ? unique_apply(state, index, batch, order, count)
                                               : sorted_apply(state, index, batch, order, count));
     index_batch_clear(batch);
 out:

@@ -7,6 +7,7 @@
 #include "engine/records/codec/keycode.h"
 #include "engine/records/dict/index_condition.h"
 #include "ftk/bytes.h"
+#include "ftk/bytes_short.h"
 #include "ftk/mem.h"
 
 enum { SLOTS_CLEARED = 5 }; /* scan_room allocates more than so many */
@@ -372,6 +373,8 @@ index_batch_clear(struct index_batch *batch)
     batch->traits = batch->traits_stored = (struct index_traits){0};
     batch->hashed_count = 0;
     batch->flush_begun = false;
+    batch->puts = NULL;
+    batch->order = NULL;
 }
 
 void
@@ -613,6 +616,26 @@ index_batch_copy(struct index_batch *batch, const struct index_batch *from,
     batch_add(batch, first + change->values_bytes, first + change->key_bytes,
               change->flags | flags);
     return FTK_OK;
+}
+
+ftk_status
+index_batch_append(struct index_batch *batch, const struct index_batch *from)
+{
+    ftk_status rc;
+
+    index_batch_mark(batch);
+    FTK_TRY(batch_room(batch, from->keys_bytes));
+    for (uint32_t i = 0; i < from->count; i++) {
+        FTK_TRY(batch_room(batch, 0));
+        batch->changes[batch->count] = from->changes[i];
+        batch->changes[batch->count++].offset += (uint32_t)batch->keys_bytes;
+    }
+    ftk_short_copy(batch->keys + batch->keys_bytes, from->keys, from->keys_bytes);
+    batch->keys_bytes += from->keys_bytes;
+out:
+    if (rc != FTK_OK)
+        index_batch_cut(batch);
+    return rc;
 }
 
 ftk_status

@@ -129,6 +129,11 @@ struct index_batch {
     bool flush_begun;   /* index_tally.c has set the next two */
     bool entries_exact; /* entries_before is no estimate */
     uint64_t entries_before;
+    /* What another thread has prepared for the flush (records_batch.h), or NULL.  With `puts`, a
+     * flush that has failed cannot be repeated. */
+    const struct prepared_puts *puts;  /* all changes, which are ascending puts */
+    const struct ftk_sort_item *order; /* of index_sort */
+    uint32_t order_count;
 };
 void index_batch_release(struct index_batch *batch);
 void index_batch_clear(struct index_batch *batch);
@@ -155,6 +160,8 @@ ftk_status index_keys_push_stored(struct index_batch *batch, const struct index_
 ftk_status index_batch_copy(struct index_batch *batch, const struct index_batch *from,
                             const struct index_change *change, uint32_t flags);
 
+/* Likewise all changes, or after an error none. */
+ftk_status index_batch_append(struct index_batch *batch, const struct index_batch *from);
 /* Likewise its values alone. */
 ftk_status index_batch_values(struct index_batch *batch, const struct index_batch *from,
                               const struct index_change *change);

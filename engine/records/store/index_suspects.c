@@ -228,6 +228,21 @@ scope_values(const struct index_suspects *suspects, uint32_t scope)
                                 .count = end - first};
 }
 
+struct conflict {
+    struct records_txn *state;
+    const struct dict_index *index;
+};
+
+static ftk_status
+conflict_fail(void *context, const uint64_t ids[2])
+{
+    const struct conflict *conflict = context;
+
+    conflict->state->duplicate_id = ids[0] > ids[1] ? ids[0] : ids[1];
+    conflict->state->duplicate_container = conflict->index->container;
+    return index_conflict_fail(conflict->index, ids);
+}
+
 /* Judge each.  left NULL: the first conflict is an error; else it gets those that are conflicts. */
 static ftk_status
 values_judge(struct records_txn *state, const struct dict_index *index,
@@ -248,7 +263,7 @@ values_judge(struct records_txn *state, const struct dict_index *index,
         FTK_TRY(index_unique_judge(state, index, cursor, of,
                                    (change->flags & INDEX_CHANGE_TRUNCATED) != 0, ids, &conflict));
         if (conflict && left == NULL)
-            FTK_TRY(index_conflict_fail(index, ids));
+            FTK_TRY(conflict_fail(&(struct conflict){state, index}, ids));
         if (conflict)
             FTK_TRY(index_batch_copy(left, values, change, 0));
     }
@@ -330,19 +345,13 @@ out:
 /* ---- judge ----------------------------------------------------------------------------------- */
 
 static ftk_status
-conflict_each(void *context, const uint64_t ids[2])
-{
-    return index_conflict_fail(context, ids);
-}
-
-static ftk_status
 scope_judge(struct records_txn *state, const struct dict_index *index,
             const struct index_suspects *suspects, uint32_t scope)
 {
     struct index_batch values = scope_values(suspects, scope);
 
     if (suspects->scopes[scope].all)
-        return index_unique_walk(state, index, conflict_each, (void *)(uintptr_t)index);
+        return index_unique_walk(state, index, conflict_fail, &(struct conflict){state, index});
     return values.count == 0 ? FTK_OK : values_judge(state, index, &values, NULL);
 }
 

@@ -14,7 +14,7 @@ entries_after(const struct index_batch *batch, uint64_t *entries_out)
 {
     uint32_t deletes = 0, present = 0;
 
-    for (uint32_t i = 0; i < batch->count; i++) {
+    for (uint32_t i = 0; batch->puts == NULL && i < batch->count; i++) {
         deletes += (batch->changes[i].flags & INDEX_CHANGE_DELETE) != 0;
         present += (batch->changes[i].flags & INDEX_CHANGE_PRESENT) != 0;
     }

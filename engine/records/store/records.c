@@ -101,8 +101,8 @@ out:
 
 /* ---- gather ---------------------------------------------------------------------------------- */
 
-static ftk_status
-gather_grow(struct record_gather *gather, size_t body_bytes)
+ftk_status
+record_gather_grow(struct record_gather *gather, size_t body_bytes)
 {
     size_t bodies_capacity = gather->bodies_capacity == 0 ? 1024 : gather->bodies_capacity;
     uint32_t capacity = gather->capacity == 0 ? 16 : gather->capacity * 2;
@@ -142,17 +142,14 @@ gather_add(struct records_txn *state, struct record_gather *gather, uint64_t id,
 
     if (FTK_UNLIKELY(gather->count == gather->capacity ||
                      gather->bodies_capacity - gather->bodies_bytes < bytes_max))
-        rc = gather_grow(gather, bytes_max);
+        rc = record_gather_grow(gather, bytes_max);
     if (rc != FTK_OK)
         return rc;
     FTK_ASSERT(gather->known && id > gather->high); /* so keys ascend */
     if (FTK_UNLIKELY(version != 0))
         gather->bodies_bytes =
             (uint32_t)(record_marks_put(gather->bodies + start, version, false) - gather->bodies);
-    ftk_short_copy(gather->bodies + gather->bodies_bytes, record->body, record->body_bytes);
-    gather->bodies_bytes += (uint32_t)record->body_bytes;
-    ftk_put_be64(&gather->keys[gather->count], id);
-    gather->ends[gather->count++] = gather->bodies_bytes;
+    record_gather_append(gather, id, record);
     state->pending_bytes += gather->bodies_bytes - start + RECORDS_GATHERED_BYTES;
     return rc;
 }
@@ -229,6 +226,15 @@ gather_begin(struct records_txn *state, const struct dict_container *container)
         return sorted_flush(state, container);
     return FTK_UNLIKELY(state->pending_bytes >= state->pending_bytes_max) ? records_flush(state)
                                                                           : FTK_OK;
+}
+
+ftk_status
+records_append_begin(struct records_txn *state, const struct dict_container *container)
+{
+    struct record_gather *gather = &state->gathers[container->position];
+    const ftk_status rc = gather_begin(state, container);
+
+    return rc != FTK_OK || gather->known ? rc : gather_learn(state, container, gather);
 }
 
 /* Count what was added since the mark. */
@@ -431,7 +437,7 @@ checked_add(struct records_txn *state, const struct dict_container *container,
         FTK_TRY(dict_record_scope_check(state->dict, container->number, record));
     if (!gather->known)
         FTK_TRY(gather_learn(state, container, gather));
-    const uint64_t last = gather->high > gather->floor ? gather->high : gather->floor;
+    const uint64_t last = record_gather_last(gather);
     FTK_TRY(record_scan(state, container, id != 0 ? id : last + 1, &record));
     if (id == 0) {
         id = last;
@@ -697,9 +703,7 @@ records_high_keep(struct records_txn *state, const struct dict_container *contai
     struct record_gather *gather = &state->gathers[container->position];
     ftk_status rc;
 
-    FTK_TRY(gather_begin(state, container));
-    if (!gather->known)
-        FTK_TRY(gather_learn(state, container, gather));
+    FTK_TRY(records_append_begin(state, container));
     if (gather->kept < gather->high)
         rc = keep_high(state, container, gather);
 out:
@@ -871,9 +875,7 @@ kiln_container_id_reserve(kiln_txn *txn, kiln_container container, uint64_t id)
     FTK_TRY(records_enter_write(txn, &state));
     FTK_TRY(records_container(state, container, &found));
     gather = &state->gathers[found->position];
-    FTK_TRY(gather_begin(state, found));
-    if (!gather->known)
-        FTK_TRY(gather_learn(state, found, gather));
+    FTK_TRY(records_append_begin(state, found));
     if (id <= gather->high)
         goto out;
     FTK_TRY(records_flush_container(state, found));

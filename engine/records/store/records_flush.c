@@ -29,28 +29,33 @@ gather_drop(struct record_gather *gather, uint32_t count)
         gather->ends[i] -= bytes;
 }
 
-/* Rule 4: those that are not in the container when it fails stay gathered. */
-static ftk_status
-gather_flush(struct records_txn *state, const struct dict_container *container,
-             struct record_gather *gather)
+struct extension_batch
+record_gather_puts(const struct record_gather *gather, kiln_slice *keys, kiln_slice *values)
 {
-    struct extension_batch batch = {.count = gather->count,
-                                    /* an id that is there after all must not be lost */
-                                    .flags = KILN_PUT_INSERT};
-    kiln_slice *keys, *values;
     uint32_t first = 0;
-    ftk_status rc;
 
-    FTK_ASSERT(gather->known && state->write);
-    FTK_TRY(records_slices(state, gather->count, &keys, &values));
     for (uint32_t i = 0; i < gather->count; i++) {
         keys[i] = (kiln_slice){&gather->keys[i], sizeof(gather->keys[i])};
         values[i] = (kiln_slice){gather->bodies + first, gather->ends[i] - first};
         first = gather->ends[i];
     }
     FTK_ASSERT(first == gather->bodies_bytes);
-    batch.keys = keys;
-    batch.values = values;
+    /* an id that is there after all must not be lost */
+    return (struct extension_batch){keys, values, gather->count, .flags = KILN_PUT_INSERT};
+}
+
+/* Rule 4: those that are not in the container when it fails stay gathered. */
+static ftk_status
+gather_flush(struct records_txn *state, const struct dict_container *container,
+             struct record_gather *gather)
+{
+    struct extension_batch batch;
+    kiln_slice *keys, *values;
+    ftk_status rc;
+
+    FTK_ASSERT(gather->known && state->write);
+    FTK_TRY(records_slices(state, gather->count, &keys, &values));
+    batch = record_gather_puts(gather, keys, values);
     rc = (ftk_status)extension_put_many(state->txn, container->coll, &batch);
     FTK_ASSERT(rc != FTK_OK || batch.done == gather->count);
     gather_drop(gather, (uint32_t)batch.done); /* the ids ascend */

@@ -28,34 +28,34 @@ is_plain(const struct records_txn *state, const struct dict_container *container
     const struct dict *dict = state->dict;
 
     return !state->dict_own && dict->computed_count == 0 && dict->outdated_count == 0 &&
-           container->defaults.size == 0 && !container->versions &&
-           dict_plan_of(dict, container)->derived_count == 0;
+           container->defaults.size == 0 && !container->versions;
 }
 
 /* False: a key of this index may need a trait, or more than the record's top level. */
 static bool
-parts_learn(struct records_txn *state, const struct index_plan_use *use)
+parts_learn(struct records_run *run, const struct records_lesson *lesson, uint32_t u)
 {
+    const struct index_plan_use *use = &lesson->plan->uses[u];
     const struct dict_index *index = use->index;
-    struct records_run *run = &state->run;
+    struct index_batch *batch = &lesson->batches[lesson->by_use ? u : index->position];
 
     if (use->tested != NULL || index->container == 0 ||
         index->text_limit < SHORT_BYTES + KEYCODE_CUT_BYTES ||
         run->part_count + index->part_count > RECORDS_RUN_PARTS_MAX)
         return false;
     for (uint32_t p = 0; p < index->part_count; p++) {
-        const struct index_slot *slot = &state->scan.slots[use->slots[p]];
+        const struct index_slot *slot = &lesson->scan->slots[use->slots[p]];
         const struct record_item *item;
 
         if (slot->count != 1 || (index->parts[p].flags & KILN_DESCENDING) != 0)
             return false;
-        item = &state->scan.record->items[slot->first];
+        item = &lesson->scan->record->items[slot->first];
         if (item->type == KILN_DOUBLE || item->type == KILN_BOOL ||
-            state->dict->types.types[item->field] == KILN_ANY)
+            lesson->dict->types.types[item->field] == KILN_ANY)
             return false;
         run->indexed |= UINT64_C(1) << item->field % RECORDS_RUN_PLACES;
         run->parts[run->part_count++] =
-            (struct records_run_part){.batch = &state->batches[index->position],
+            (struct records_run_part){.batch = batch,
                                       .text_limit = (uint16_t)index->text_limit,
                                       .place = item->field % RECORDS_RUN_PLACES,
                                       .is_last = p + 1 == index->part_count};
@@ -83,6 +83,27 @@ kinds_learn(struct records_run *run, const struct kiln_record *record)
 }
 
 void
+records_run_teach(struct records_run *run, const struct records_lesson *lesson)
+{
+    const struct kiln_record *record = lesson->scan->record;
+
+    FTK_ASSERT(lesson->plan->refusing == NULL);
+    if (lesson->plan->derived_count > 0 || record->marked)
+        return;
+    if (run->gather != NULL) {
+        (void)kinds_learn(run, record);
+        return;
+    }
+    run->indexed = run->repeatable = run->part_count = 0;
+    for (uint32_t u = 0; u < lesson->plan->use_count; u++)
+        if (!parts_learn(run, lesson, u))
+            return;
+    memset(run->kinds, 0xff, sizeof(run->kinds));
+    if (kinds_learn(run, record))
+        run->gather = lesson->gather;
+}
+
+void
 records_run_learn(struct records_txn *state, const struct dict_container *container,
                   const struct kiln_record *record)
 {
@@ -95,20 +116,10 @@ records_run_learn(struct records_txn *state, const struct dict_container *contai
     run->container = container->number;
     if (!continues)
         run->gather = NULL;
-    if (!continues || record->marked || state->scan.record != record || !is_plain(state, container))
-        return;
-    FTK_ASSERT(plan->refusing == NULL);
-    if (run->gather != NULL) {
-        (void)kinds_learn(run, record);
-        return;
-    }
-    run->indexed = run->repeatable = run->part_count = 0;
-    for (uint32_t u = 0; u < plan->use_count; u++)
-        if (!parts_learn(state, &plan->uses[u]))
-            return;
-    memset(run->kinds, 0xff, sizeof(run->kinds));
-    if (kinds_learn(run, record))
-        run->gather = &state->gathers[container->position];
+    if (continues && state->scan.record == record && is_plain(state, container))
+        records_run_teach(run, &(struct records_lesson){state->dict, plan, &state->scan,
+                                                        &state->gathers[container->position],
+                                                        state->batches, .by_use = false});
 }
 
 /* ---- adding ---------------------------------------------------------------------------------- */
@@ -155,7 +166,7 @@ escapes_of(uint64_t word)
 }
 
 /* As any_value_put.  A short value is read as two words, together with the bytes after it. */
-static inline uint8_t *
+FTK_INLINE uint8_t *
 value_put(uint8_t *to, const struct kiln_record *record, const struct record_item *item,
           size_t text_limit)
 {
@@ -183,7 +194,7 @@ value_put(uint8_t *to, const struct kiln_record *record, const struct record_ite
 }
 
 /* Write each key and its change after the end of its batch.  False: one does not fit. */
-static inline bool
+FTK_INLINE bool
 keys_write(const struct records_run *run, const struct kiln_record *record,
            const struct record_item *const *items, uint64_t id)
 {
@@ -230,26 +241,43 @@ keys_keep(const struct records_run *run)
     return bytes;
 }
 
+/* Does the run take the record?  Its keys are then written, but not yet kept. */
+FTK_INLINE bool
+takes(const struct records_run *run, const struct kiln_record *record, uint64_t id)
+{
+    const struct record_gather *gather = run->gather;
+    const struct record_item *items[RECORDS_RUN_PLACES];
+
+    return record->body_bytes <= RECORDS_WHOLE_BYTES_MAX && gather->count < gather->capacity &&
+           record->body_bytes <= gather->bodies_capacity - gather->bodies_bytes &&
+           items_find(run, record, items) && keys_write(run, record, items, id);
+}
+
+bool
+records_run_append(const struct records_run *run, const struct kiln_record *record, uint64_t id)
+{
+    if (run->gather == NULL || !takes(run, record, id))
+        return false;
+    (void)keys_keep(run);
+    record_gather_append(run->gather, id, record);
+    return true;
+}
+
 bool
 records_run_add(struct records_txn *state, kiln_container container,
                 const struct kiln_record *record, uint64_t *id_inout)
 {
     struct records_run *run = &state->run;
     struct record_gather *gather = run->gather;
-    const struct record_item *items[RECORDS_RUN_PLACES];
 
     if (run->changes != state->changes || run->container != container || gather == NULL)
         return false;
 
-    const size_t size = record->body_bytes, start = gather->bodies_bytes, count = gather->count;
-    const uint64_t last = gather->high > gather->floor ? gather->high : gather->floor;
-    const uint64_t id = *id_inout != 0 ? *id_inout : last + 1;
+    const uint64_t id = *id_inout != 0 ? *id_inout : record_gather_last(gather) + 1;
 
     FTK_ASSERT(gather->known);
-    if (id <= gather->high || size > RECORDS_WHOLE_BYTES_MAX || count == gather->capacity ||
-        gather->bodies_capacity - start < size || start >= RECORDS_GATHER_BYTES_MAX ||
-        state->pending_bytes >= state->pending_bytes_max || !items_find(run, record, items) ||
-        !keys_write(run, record, items, id))
+    if (id <= gather->high || gather->bodies_bytes >= RECORDS_GATHER_BYTES_MAX ||
+        state->pending_bytes >= state->pending_bytes_max || !takes(run, record, id))
         return false;
     if (FTK_UNLIKELY(gather->feed != KILN_FEED_OFF)) {
         const struct feed_record change = {.type = KILN_CHANGE_INSERT, .id = id};
@@ -258,14 +286,11 @@ records_run_add(struct records_txn *state, kiln_container container,
             return false; /* the general path reports it */
         feed_hooks.keep(state->txn);
     }
-    state->pending_bytes += keys_keep(run) + size + RECORDS_GATHERED_BYTES;
+    state->pending_bytes += keys_keep(run) + record->body_bytes + RECORDS_GATHERED_BYTES;
     run->changes = ++state->changes;
     if (*id_inout == 0)
         gather->given = gather->floor = id;
-    *id_inout = gather->high = id;
-    gather->ends[count] = gather->bodies_bytes = (uint32_t)(start + size);
-    gather->count++;
-    ftk_put_be64(&gather->keys[count], id);
-    ftk_short_copy(gather->bodies + start, record->body, size);
+    *id_inout = id;
+    record_gather_append(gather, id, record);
     return true;
 }

@@ -17,6 +17,7 @@
 #include "engine/records/dict/dict.h"
 
 struct index_batch;
+struct index_scan;
 struct record_gather;
 struct records_txn;
 
@@ -41,6 +42,21 @@ struct records_run {
     struct records_run_part parts[RECORDS_RUN_PARTS_MAX];
     uint64_t kinds[RECORDS_RUN_PLACES]; /* an accepted item's field, type and depth, or all ones */
 };
+
+/* A record that has passed all checks, and the buffers that it went to. */
+struct records_lesson {
+    const struct dict *dict;
+    const struct index_plan *plan;
+    const struct index_scan *scan; /* of the record */
+    struct record_gather *gather;
+    struct index_batch *batches;
+    bool by_use; /* they are in the order of the plan, not of the dictionary */
+};
+/* For a batch (records_batch.h), whose run lasts as long as its plan. */
+void records_run_teach(struct records_run *run, const struct records_lesson *lesson);
+/* The id is above the buffered ones.  False: nothing has changed. */
+bool records_run_append(const struct records_run *run, const struct kiln_record *record,
+                        uint64_t id);
 
 /* The general path has just added this record, and state->scan still describes it. */
 void records_run_learn(struct records_txn *state, const struct dict_container *container,

@@ -80,8 +80,8 @@ db_find(kiln_txn *txn, struct records_db **db_out)
     return rc;
 }
 
-static void
-gather_release(struct record_gather *gather)
+void
+record_gather_release(struct record_gather *gather)
 {
     FTK_ASSERT(gather->count == 0 && gather->bodies_bytes == 0);
     ftk_free(gather->keys);
@@ -97,7 +97,7 @@ void
 records_memory_release(struct records_txn *state)
 {
     for (uint32_t i = 0; i < state->gather_capacity; i++)
-        gather_release(&state->gathers[i]);
+        record_gather_release(&state->gathers[i]);
     for (uint32_t i = 0; i < state->batch_capacity; i++)
         index_batch_release(&state->batches[i]);
     for (uint32_t i = 0; i < state->batches_used_count; i++)

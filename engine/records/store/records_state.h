@@ -29,6 +29,7 @@
 #include "engine/records/dict/dict.h"
 #include "engine/records/store/index_keys.h"
 #include "engine/records/store/records_run.h"
+#include "ftk/bytes_short.h"
 #include "ftk/status.h"
 #include "ftk/thread.h"
 #include "kiln.h"
@@ -66,6 +67,32 @@ struct record_gather {
     uint8_t *bodies;
     uint32_t bodies_bytes, bodies_capacity;
 };
+
+/* Make space for one more record.  errors: FTK_NOMEM. */
+ftk_status record_gather_grow(struct record_gather *gather, size_t body_bytes);
+void record_gather_release(struct record_gather *gather); /* it is empty */
+/* List its records in these arrays. */
+struct extension_batch record_gather_puts(const struct record_gather *gather, kiln_slice *keys,
+                                          kiln_slice *values);
+
+/* It has space for the record. */
+static inline void
+record_gather_append(struct record_gather *gather, uint64_t id, const struct kiln_record *record)
+{
+    const size_t start = gather->bodies_bytes, count = gather->count++;
+
+    gather->high = id;
+    gather->ends[count] = gather->bodies_bytes = (uint32_t)(start + record->body_bytes);
+    ftk_put_be64(&gather->keys[count], id);
+    ftk_short_copy(gather->bodies + start, record->body, record->body_bytes);
+}
+
+/* The next generated id follows this one. */
+static inline uint64_t
+record_gather_last(const struct record_gather *gather)
+{
+    return gather->high > gather->floor ? gather->high : gather->floor;
+}
 
 #define SCOPE_SUSPECT UINT32_MAX
 
@@ -127,6 +154,8 @@ struct records_txn {
     size_t pending_bytes;     /* gathered, all together */
     uint64_t read_id;         /* the record that was read last */
     uint64_t entries_flushed; /* changes of indexes, in this transaction */
+    uint64_t duplicate_id;    /* the higher one of the last two that a unique index has refused */
+    kiln_container duplicate_container; /* of that index */
     struct index_suspects *suspects;
     uint32_t suspect_count, suspect_capacity;
     struct index_scan scan, scan_old;
@@ -266,6 +295,8 @@ struct records_edits {
  * version unless that is 0. */
 ftk_status records_add(struct records_txn *state, kiln_container container,
                        const struct kiln_record *record, uint64_t *restored, uint64_t *id_inout);
+/* Before ids are taken: flush full buffers, and make the container's gather known. */
+ftk_status records_append_begin(struct records_txn *state, const struct dict_container *container);
 /* Before the record with the highest id is deleted: store that id in row 0. */
 ftk_status records_high_keep(struct records_txn *state, const struct dict_container *container);
 /* Before a record changes: its head into state->record_old.  version: the one that it must have, or
