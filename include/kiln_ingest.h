@@ -29,7 +29,7 @@ typedef struct kiln_ingest_batch {
 
 /* How far a load has come.  kiln owns it, and may add members at its end. */
 typedef struct kiln_ingest_progress {
-    uint64_t batches, records; /* up to the end of this transaction */
+    uint64_t batches, records; /* of this call, up to the end of this transaction */
     uint64_t prepared;         /* of those records.  The calling thread did all work for the others */
     uint64_t last_id;          /* of those records; 0: there is none */
     uint64_t commit_ns;        /* for `committed`: from the start of the commit until now */
@@ -42,7 +42,8 @@ typedef struct kiln_ingest_options {
     size_t size;
     /* Add the batch's records with kiln_ingest_add.  It runs on several threads at once, of which
      * the caller's is one, and must not write to the database.  It may wait for a call with a lower
-     * number.  It may be called for numbers past the last batch; those results are ignored. */
+     * number, but not for a commit of this load.  It may be called for numbers past the last batch;
+     * those results are ignored. */
     kiln_status (*fill)(void *context, kiln_ingest_batch *batch);
     /* Optional.  It runs on the calling thread before each commit, and may make further changes,
      * such as a position to resume from.  It must not end the transaction. */
@@ -61,7 +62,7 @@ static inline void kiln_ingest_options_init(kiln_ingest_options *options) { KILN
 /*
  * Load batches until one is the last.  The calling thread must have no write transaction.
  *
- * The first error, in the order of the records, ends the load.  Nothing of its transaction is
+ * The first error that a serial load would get ends the load.  Nothing of its transaction is
  * stored, and all earlier transactions are.  The message names the row, counted from 1.  Only if a
  * commit's outcome is unknown can more be stored than `committed` has reported.
  *
@@ -73,6 +74,7 @@ KILN_API kiln_status kiln_ingest(kiln_db *db, kiln_container container,
 
 /*
  * Inside `fill`: copy a record into its batch.  With id 0, kiln generates the id.
+ * The record is not changed, so clear it before building the next one.
  *
  * An error ends the load, even if the callback ignores it.  A record that the container refuses is
  * reported by kiln_ingest.

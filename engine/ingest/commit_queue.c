@@ -71,6 +71,7 @@ commit_queue_report(struct commit_queue *queue)
     for (; queue->reported < durable; queue->reported++) {
         struct queued_commit *commit = &queue->commits[queue->reported % COMMITS_PENDING_MAX];
 
+        queue->reported_records = commit->progress.records;
         if (queue->options->committed == NULL)
             continue;
         commit->progress.commit_ns = ftk_clock_ns() - commit->since_ns;
@@ -104,9 +105,14 @@ commit_queue_add(struct commit_queue *queue, kiln_txn *txn, const kiln_ingest_pr
     ftk_status rc;
 
     FTK_ASSERT(queue->logged - queue->reported < COMMITS_PENDING_MAX);
+    for (size_t i = 0; i < txn->writer.dead.count; i++)
+        queue->dead_bytes +=
+            (uint64_t)space_extent_count(txn->writer.dead.items[i]) * txn->db->page_bytes;
     FTK_TRY(txn_commit_unsynced(txn, &receipt));
+    const uint64_t bytes = receipt.lsn_end + queue->dead_bytes;
+
     queue->commits[queue->logged % COMMITS_PENDING_MAX] =
-        (struct queued_commit){*progress, since_ns, receipt.lsn_end};
+        (struct queued_commit){*progress, since_ns, bytes};
     ftk_mutex_lock(&queue->mutex);
     queue->logged++;
     if (receipt.lsn_end != 0)
@@ -124,8 +130,7 @@ commit_queue_add(struct commit_queue *queue, kiln_txn *txn, const kiln_ingest_pr
         (void)ftk_thread_start(&queue->thread, "kiln-sync", syncer_run, queue);
     queue->thread_tried = true;
     if (queue->logged - queue->reported == COMMITS_PENDING_MAX ||
-        receipt.lsn_end - queue->commits[queue->reported % COMMITS_PENDING_MAX].lsn >
-            PENDING_BYTES_MAX)
+        bytes - queue->commits[queue->reported % COMMITS_PENDING_MAX].bytes > PENDING_BYTES_MAX)
         rc = writer_sync(queue);
 out:
     return rc;

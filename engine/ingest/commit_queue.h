@@ -7,8 +7,9 @@
  *
  * Invariants
  * 1. A commit is reported once, in order, and only after it has its durability.
- * 2. The pending commits are limited in number and in bytes of log.  At a limit the writer syncs
- *    them itself, so the queue works without its thread.
+ * 2. The pending commits are limited in number and in bytes: their log, and the pages that they
+ *    have replaced, which cannot be reused yet.  At a limit the writer syncs them itself, so the
+ *    queue works without its thread.
  * 3. The mutex is a leaf.
  */
 #ifndef ENGINE_COMMIT_QUEUE_H
@@ -22,10 +23,11 @@ enum { COMMITS_PENDING_MAX = 1024 };
 struct commit_queue {
     kiln_db *db;
     const kiln_ingest_options *options;
-    uint64_t reported, sync_ns;
+    uint64_t reported, reported_records, sync_ns, dead_bytes;
     struct queued_commit {
         kiln_ingest_progress progress;
-        uint64_t since_ns, lsn;
+        uint64_t since_ns;
+        uint64_t bytes;             /* of log and replaced pages, up to its end */
     } commits[COMMITS_PENDING_MAX]; /* by their numbers */
     struct ftk_thread thread;
     bool thread_tried;

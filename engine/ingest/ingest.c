@@ -44,6 +44,18 @@ struct ingest {
     struct commit_queue queue;
 };
 
+static ftk_status
+rows_fail(ftk_status rc, uint64_t first, uint64_t last)
+{
+    struct ftk_error cause;
+
+    ftk_error_copy(&cause, rc);
+    if (first >= last)
+        return FTK_FAIL_OS(rc, cause.os_errno, "row %" PRIu64 ": %.225s", first, cause.text);
+    return FTK_FAIL_OS(rc, cause.os_errno, "rows %" PRIu64 " to %" PRIu64 ": %.200s", first, last,
+                       cause.text);
+}
+
 /* ---- on any thread --------------------------------------------------------------------------- */
 
 kiln_status
@@ -174,22 +186,10 @@ task_recycle(struct ingest *ingest, struct ingest_task *task)
         rc = task_submit(ingest, task, items);
     if (rc == FTK_OK && tasks_count(ingest) < wanted)
         rc = task_submit(ingest, NULL, items);
-    return tasks_count(ingest) > 0 ? FTK_OK : rc;
+    return tasks_count(ingest) > 0 ? FTK_OK : rows_fail(rc, ingest->progress.records + 1, 0);
 }
 
 /* ---- transactions ---------------------------------------------------------------------------- */
-
-static ftk_status
-rows_fail(ftk_status rc, uint64_t first, uint64_t last)
-{
-    struct ftk_error cause;
-
-    ftk_error_copy(&cause, rc);
-    if (first >= last)
-        return FTK_FAIL_OS(rc, cause.os_errno, "row %" PRIu64 ": %.225s", first, cause.text);
-    return FTK_FAIL_OS(rc, cause.os_errno, "rows %" PRIu64 " to %" PRIu64 ": %.200s", first, last,
-                       cause.text);
-}
 
 static ftk_status
 transaction_begin(struct ingest *ingest)
@@ -334,8 +334,10 @@ ingest_end(struct ingest *ingest, ftk_status rc)
     transaction_abort(ingest);
     const ftk_status synced = commit_queue_end(&ingest->queue);
 
-    if (synced != FTK_OK)
-        ftk_error_copy(&error, rc = synced);
+    if (synced != FTK_OK) {
+        rc = rows_fail(synced, ingest->queue.reported_records + 1, ingest->progress.records);
+        ftk_error_copy(&error, rc);
+    }
     for (struct ftk_task *left = ftk_pipeline_end(ingest->pipeline), *next; left != NULL;
          left = next) {
         next = left->next;

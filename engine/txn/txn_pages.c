@@ -2,6 +2,7 @@
 /* engine/txn/txn_pages.c -- pages of a write transaction: made, copied, retired. */
 #include <string.h>
 
+#include "engine/txn/db_share.h"
 #include "engine/txn/db_sink.h"
 #include "engine/txn/txn_spill.h"
 #include "engine/txn/txn_state.h"
@@ -281,8 +282,13 @@ static ftk_status
 reclaim_by_checkpoint(kiln_db *db)
 {
     uint64_t since_ns = ftk_clock_ns();
-    ftk_status rc = checkpointer_run(db->checkpointer, true);
+    ftk_status rc;
 
+    /* Commits that wait for their sync free no page.  Their own threads report a failed sync. */
+    if (db->log != NULL && !db_has_host(db) && db_published_id(db) < db->newest.id &&
+        db->promise.lsn_full != 0 && rfl_commit(db->log, db->newest.lsn, RFL_FULL) == FTK_OK)
+        db_publish(db, &db->newest);
+    rc = checkpointer_run(db->checkpointer, true);
     ftk_stall_end(&db->stalls, FTK_STALL_RECLAIM, since_ns);
     if (rc == FTK_OK)
         snapshots_reclaim(db, SIZE_MAX);
