@@ -30,7 +30,7 @@ typedef struct kiln_ingest_batch {
 /* How far a load has come.  kiln owns it, and may add members at its end. */
 typedef struct kiln_ingest_progress {
     uint64_t batches, records; /* of this call, up to the end of this transaction */
-    uint64_t prepared;         /* of those records.  The calling thread did all work for the others */
+    uint64_t prepared;         /* of those records.  The others took the serial path */
     uint64_t last_id;          /* of those records; 0: there is none */
     uint64_t commit_ns;        /* for `committed`: from the start of the commit until now */
     /* The calling thread's time so far: filling batches or waiting for them; in transactions; and

@@ -6,8 +6,8 @@
 
 enum {
     PENDING_BYTES_MAX = 64 << 20,
-    /* From the start of one sync to that of the next.  A short sync costs as much CPU time as a long
-     * one, and makes the log write its blocks twice (rfl/README.md, on pre-writing). */
+    /* From the start of one sync to that of the next.  A short sync costs as much CPU time as a
+     * long one, and makes the log write its blocks twice (rfl/README.md, on pre-writing). */
     SYNC_INTERVAL_NS = 4000000,
 };
 

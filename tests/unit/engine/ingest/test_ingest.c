@@ -334,7 +334,7 @@ two_processes_load_one_container(void)
     const uint64_t rows = large.batches * large.batch_rows;
     const char *path = test_path("db");
     struct load load = large;
-    int ready[2], loaded[2], status;
+    int ready[2] = {-1, -1}, loaded[2] = {-1, -1}, status;
     char byte;
 
     REQUIRE(pipe(ready) == 0 && pipe(loaded) == 0);
