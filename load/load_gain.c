@@ -13,13 +13,19 @@ enum {
     RECORD_BYTES = 12, /* of a record's key, slot and zstd frame, which do not shrink */
 };
 
+bool
+load_gain_is_complete(const struct load_gain *gain)
+{
+    return gain->text.size + gain->other_bytes >= SAMPLE_BYTES;
+}
+
 void
 load_gain_add(struct load_gain *gain, const kiln_record *record)
 {
     kiln_item item;
     kiln_walk walk;
 
-    if (gain->met++ % STRIDE != 0 || gain->text.size + gain->other_bytes >= SAMPLE_BYTES)
+    if (gain->met++ % STRIDE != 0 || load_gain_is_complete(gain))
         return;
     gain->sampled++;
     kiln_walk_begin(&walk, record);
@@ -40,7 +46,7 @@ load_gain_estimate(const struct load_gain *gain)
     const uint64_t fixed = gain->other_bytes + gain->sampled * RECORD_BYTES;
     uLongf size = compressBound(gain->text.size);
     void *packed = NULL;
-    bool good = !gain->text.failed && gain->text.size + gain->other_bytes >= SAMPLE_BYTES &&
+    bool good = !gain->text.failed && load_gain_is_complete(gain) &&
                 ftk_alloc(size, &packed) == FTK_OK &&
                 compress2(packed, &size, gain->text.bytes, gain->text.size, Z_BEST_SPEED) == Z_OK;
 

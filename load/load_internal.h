@@ -51,6 +51,7 @@ void load_gain_add(struct load_gain *gain, const kiln_record *record);
 /* The factor by which compression would shrink the records, or 0 if they are too few to matter.
  * It uses zlib, so that a load without compression does not need libzstd. */
 double load_gain_estimate(const struct load_gain *gain);
+bool load_gain_is_complete(const struct load_gain *gain);
 void load_gain_release(struct load_gain *gain);
 
 struct load {

@@ -2,6 +2,7 @@
 /* load/load_store.c -- from the readers into the container, in batches with their marks. */
 #include <inttypes.h>
 
+#include "engine/records/store/records_block.h"
 #include "engine/records/store/records_loader.h"
 #include "engine/txn/txn_spill.h"
 #include "ftk/clock.h"
@@ -11,6 +12,7 @@
 /* Without --batch, the batches of several files double in size, because a commit has a fixed cost.
  * One that takes long ends early, which bounds the work that a kill wastes. */
 enum { BATCH_FIRST = 1 << 16, BATCH_MAX = 1 << 20, BATCH_MS_MAX = 10000, CLOCK_STRIDE = 1024 };
+enum { BLOCKS_BATCH_MIN = 1 << 15 }; /* smaller transactions would split too many blocks */
 
 /* ---- transactions ---------------------------------------------------------------------------- */
 
@@ -117,12 +119,12 @@ out:
 }
 
 static bool
-batch_is_full(const struct load *load)
+batch_is_full(const struct load *load, uint64_t added)
 {
     if (load->batch == 0)
         return false;
     return load->done - load->committed >= load->batch ||
-           (load->done % CLOCK_STRIDE == 0 && load->request.batch == 0 &&
+           (load->done % CLOCK_STRIDE < added && load->request.batch == 0 &&
             ftk_clock_ns() - load->batch_ns >= BATCH_MS_MAX * UINT64_C(1000000));
 }
 
@@ -131,6 +133,7 @@ batch_is_full(const struct load *load)
 FTK_INLINE ftk_status
 record_next(struct load *load, const kiln_record **record_out, uint64_t *id_out)
 {
+    load->sink->target.block = NULL;
     const ftk_status rc = load->source->next(load->reader, load->sink->txn, record_out, id_out);
 
     if (rc != FTK_OK || *record_out == NULL)
@@ -145,12 +148,52 @@ record_next(struct load *load, const kiln_record **record_out, uint64_t *id_out)
     return FTK_OK;
 }
 
+/* Does the loader do nothing with the next records but add them to a container? */
+static bool
+takes_blocks(const struct load *load)
+{
+    return load->sink->ops == NULL && !load->sink->target.is_table &&
+           (load->batch == 0 || load->batch >= BLOCKS_BATCH_MIN) &&
+           (load->file->mark.flags & LOAD_MARK_NAMED) == 0 &&
+           (!load->may_suggest || load_gain_is_complete(&load->gain));
+}
+
+/* Store the record, which is already counted, and if possible the block that it begins.  `digest`
+ * is that of the earlier records. */
+FTK_INLINE ftk_status
+record_store(struct load *load, const kiln_record *record, uint64_t id, uint64_t digest,
+             uint64_t *count_out)
+{
+    struct load_sink *sink = load->sink;
+    struct records_block *block = sink->target.block;
+    uint64_t last_id = 0;
+    ftk_status rc = FTK_OK;
+
+    *count_out = 1;
+    if (block != NULL && record != block->record) /* the folders have added columns */
+        sink->target.takes_blocks = false;
+    else if (block != NULL && block->taken == 1 &&
+             (load->batch == 0 || load->done - 1 + block->count - load->committed <= load->batch))
+        rc = records_block_link(sink->txn, block, &last_id);
+    if (last_id == 0)
+        return rc == FTK_OK ? load_sink_store(sink, record, id, !load->request.inserts) : rc;
+    FTK_ASSERT(id == 0 && takes_blocks(load) && !sink->target.is_empty);
+    sink->id_stored = last_id;
+    *count_out = block->count;
+    load->done += block->count - 1;
+    load->position.rows += block->count - 1;
+    if (load->resumable)
+        load->digest = records_block_hash(block, digest);
+    return rc;
+}
+
 static ftk_status
 records_store(struct load *load)
 {
     const kiln_record *record;
     const char *unit;
-    uint64_t id, digest = load->digest; /* before the record in hand */
+    uint64_t id, count, digest = load->digest; /* before the record in hand */
+    bool has_asked = false;                    /* for blocks */
     ftk_status rc;
 
     for (; (rc = record_next(load, &record, &id)) == FTK_OK && record != NULL;
@@ -167,7 +210,7 @@ records_store(struct load *load)
         id = load->request.renumbers ? 0 : id;
         if (load->sink->wants_lines)
             load->sink->line = load->source->place(load->reader, &load->sink->unit);
-        rc = load_sink_store(load->sink, record, id, !load->request.inserts);
+        rc = record_store(load, record, id, digest, &count);
         if (FTK_UNLIKELY(rc != FTK_OK) && load_sink_has_failed(load->sink))
             break;
         if (rc != FTK_OK) {
@@ -176,9 +219,11 @@ records_store(struct load *load)
             id = load->source->place(load->reader, &unit);
             FTK_TRY(utils_error_at(rc, "%s %" PRIu64, unit, id));
         }
-        load->extent.after.count++;
-        load->extent.appends += id == 0 || load->request.inserts;
-        if (batch_is_full(load))
+        load->extent.after.count += count;
+        load->extent.appends += id == 0 || load->request.inserts ? count : 0;
+        if (!has_asked && load->position.rows % CLOCK_STRIDE == 0)
+            has_asked = load->sink->target.takes_blocks = takes_blocks(load);
+        if (batch_is_full(load, count))
             FTK_TRY(batch_commit(load));
     }
 out:
@@ -330,6 +375,7 @@ file_store(struct load *load)
         FTK_TRY(batch_commit(load)); /* so that no record is stored before a mark has the extent */
     FTK_TRY(load__place_begin(load));
     rc = records_store(load);
+    load->sink->target.takes_blocks = false;
     if (rc != FTK_OK && load->resumable && load->sink->stores_early)
         stop_commit(load);
     FTK_TRY(rc);

@@ -16,6 +16,7 @@
 #include "engine/arrow/arrow_out.h"
 #include "engine/arrow/arrow_reader_internal.h"
 #include "engine/arrow/arrow_reader_json.h"
+#include "engine/records/store/records_block.h"
 #include "ftk/cpus.h"
 #include "ftk/interrupt.h"
 #include "ftk/mem.h"
@@ -23,10 +24,12 @@
 
 enum {
     RUN_ROWS_MAX = 512,
+    BLOCK_ROWS_MAX = 2048,
     RUN_BYTES_MAX = 256 << 10,
     RECORD_KEPT_BYTES_MAX = 4 << 10, /* a larger record is freed before its run is used again */
     RING_RUNS = 8,
-    HELPERS_MAX = 3, /* the one writer cannot keep up with more */
+    BLOCKS_PAUSE_RUNS = 1024, /* after a run that has stopped early */
+    HELPERS_MAX = 5,          /* the one writer cannot keep up with more */
 };
 
 struct batch {
@@ -49,7 +52,8 @@ struct run {
         const kiln_record *pointers[RUN_ROWS_MAX];
         uint64_t ids[RUN_ROWS_MAX];
     } * memory;
-    size_t used; /* records that the last conversion has written */
+    size_t used;                /* records that the last conversion has written */
+    struct records_block block; /* if it has records, `memory` has none */
 };
 
 struct kiln_arrow_reader {
@@ -61,8 +65,10 @@ struct kiln_arrow_reader {
     uint64_t rows_pulled;
     /* These belong to the caller. */
     kiln_container container;
-    bool is_bound, has_failed, has_started;
-    size_t returned; /* rows of the head run that the caller has */
+    bool is_bound, has_failed, has_started, prepares;
+    struct records_blocks blocks;
+    uint64_t blocks_from; /* the first run that may get a block */
+    size_t returned;      /* rows of the head run that the caller has */
     struct arrow_values values;
     struct ftk_thread helpers[HELPERS_MAX];
     size_t helper_count;
@@ -140,27 +146,39 @@ record_memory(const struct kiln_record *record)
 
 /* Returns the error that has stopped it, if any. */
 static ftk_status
-run_convert(const struct arrow_layout *layout, struct run *run)
+run_convert(const kiln_arrow_reader *reader, struct run *run)
 {
+    const uint64_t first = run->batch->first + (uint64_t)run->row;
     struct arrow_target target = {0};
     size_t done = 0, bytes = 0;
     ftk_status rc = FTK_OK;
 
-    FTK_ASSERT(run->count > 0 && run->count <= RUN_ROWS_MAX);
+    FTK_ASSERT(run->count > 0 && run->count <= BLOCK_ROWS_MAX);
+    run->block.count = 0;
+    records_block_place(&run->block, &reader->blocks, first);
     if (run->memory == NULL)
         FTK_TRY(FTK_NEW(&run->memory));
     for (size_t i = 0; i < run->used; i++)
         if (record_memory(&run->memory->records[i]) > RECORD_KEPT_BYTES_MAX)
             record_release(&run->memory->records[i]);
-    for (; done < run->count && bytes < RUN_BYTES_MAX; done++) {
-        target.record = &run->memory->records[done];
-        run->used = done + 1;
-        FTK_TRY(arrow__row(layout, &run->batch->array, run->row + (int64_t)done, &target));
-        run->memory->pointers[done] = target.record;
-        run->memory->ids[done] = target.id;
+    for (; done < run->count &&
+           (run->block.is_open || (done < RUN_ROWS_MAX && bytes < RUN_BYTES_MAX));
+         done++) {
+        const size_t slot = run->block.is_open ? 0 : done;
+
+        target.record = &run->memory->records[slot];
+        run->used = slot + 1;
+        FTK_TRY(arrow__row(&reader->layout, &run->batch->array, run->row + (int64_t)done, &target));
+        if (run->block.is_open && !records_block_add(&run->block, target.record, target.id) &&
+            done > 0)
+            break;
+        run->memory->pointers[slot] = target.record;
+        run->memory->ids[slot] = target.id;
         bytes += target.record->body_bytes + target.record->item_count * sizeof(struct record_item);
     }
 out:
+    FTK_ASSERT(run->block.count == 0 || run->block.count == done);
+    records_block_finish(&run->block, &reader->blocks, first);
     run->converted = done;
     run->bytes = bytes;
     run->narrow = target.narrow;
@@ -186,7 +204,8 @@ runs_cut(kiln_arrow_reader *reader)
         run->state = RUN_WAITING;
         run->batch = batch;
         run->row = batch->cut;
-        run->count = left < reader->run_rows ? left : reader->run_rows;
+        run->count = reader->run_rows * (run->block.is_open ? BLOCK_ROWS_MAX / RUN_ROWS_MAX : 1);
+        run->count = left < run->count ? left : run->count;
         run->owns_batch = run->count == left;
         batch->cut += (int64_t)run->count;
         reader->tail++;
@@ -229,7 +248,7 @@ convert_try(kiln_arrow_reader *reader)
         run->state = RUN_BUSY;
         reader->busy++;
         ftk_mutex_unlock(&reader->mutex);
-        (void)run_convert(&reader->layout, run); /* the caller meets the error again */
+        (void)run_convert(reader, run); /* the caller meets the error again */
         ftk_mutex_lock(&reader->mutex);
         run->state = RUN_CONVERTED;
         reader->busy--;
@@ -281,8 +300,13 @@ head_advance(kiln_arrow_reader *reader)
     run->row += (int64_t)run->converted;
     run->count -= run->converted;
     run->converted = reader->returned = 0;
-    if (run->count > 0)
+    if (run->count > 0) { /* the caller converts the rest alone, which must stay rare */
+        reader->blocks_from = reader->head + BLOCKS_PAUSE_RUNS;
         return NULL;
+    }
+    records_block_reset(
+        &run->block,
+        reader->prepares && reader->head >= reader->blocks_from ? &reader->blocks : NULL, 0);
     reader->head++;
     runs_cut(reader);
     for (uint64_t n = reader->head; n < reader->tail; n++)
@@ -356,7 +380,7 @@ rows_next(kiln_arrow_reader *reader, kiln_txn *txn, kiln_arrow_rows *rows_out)
     }
     first = run->batch->first + (uint64_t)run->row;
     while (run->converted == 0 && rc == FTK_OK) {
-        rc = run_convert(&reader->layout, run);
+        rc = run_convert(reader, run);
         if (run->converted == 0 && run->narrow != NULL)
             rc = field_widen(reader, txn, run->narrow);
     }
@@ -364,7 +388,10 @@ rows_next(kiln_arrow_reader *reader, kiln_txn *txn, kiln_arrow_rows *rows_out)
         return arrow__at_row(rc, first);
     reader->returned = run->converted;
     *rows_out = (kiln_arrow_rows){first, run->converted, run->memory->pointers, run->memory->ids};
-    return FTK_OK;
+    if (run->block.count > 0)
+        *rows_out = (kiln_arrow_rows){first, .count = run->converted};
+    return reader->prepares ? records_blocks_renew(&reader->blocks, txn, reader->container, first)
+                            : FTK_OK;
 }
 
 /* ---- the interface --------------------------------------------------------------------------- */
@@ -452,7 +479,9 @@ kiln_arrow_close(kiln_arrow_reader *reader)
         for (size_t i = 0; run->memory != NULL && i < RUN_ROWS_MAX; i++)
             record_release(&run->memory->records[i]);
         ftk_free(run->memory);
+        records_block_release(&run->block);
     }
+    records_plan_release(reader->blocks.plan);
     arrow__values_release(&reader->values);
     input_release(reader);
     ftk_cond_release(&reader->progress);
@@ -472,6 +501,18 @@ void
 arrow_reader_append(kiln_arrow_reader *reader)
 {
     reader->layout.has_records = true;
+}
+
+void
+arrow_reader_prepare(kiln_arrow_reader *reader, bool prepares)
+{
+    reader->prepares = prepares;
+}
+
+struct records_block *
+arrow_reader_block(kiln_arrow_reader *reader)
+{
+    return &reader->ring[reader->head % RING_RUNS].block;
 }
 
 kiln_status

@@ -103,6 +103,19 @@ arrow__bit(const void *bitmap, int64_t at)
     return (((const uint8_t *)bitmap)[at >> 3] >> (at & 7) & 1) != 0;
 }
 
+/* False: the offsets are out of order.  The interface gives no size for the data, so the last
+ * offset stands for it. */
+FTK_INLINE bool
+arrow__string_range(const struct ArrowArray *array, int64_t at, int32_t width, int64_t *start_out,
+                    int64_t *end_out)
+{
+    *start_out = arrow__integer(array->buffers[1], at, width, false);
+    *end_out = arrow__integer(array->buffers[1], at + 1, width, false);
+    return *start_out >= 0 && *end_out >= *start_out &&
+           *end_out <=
+               arrow__integer(array->buffers[1], array->offset + array->length, width, false);
+}
+
 /* ---- arrow_reader_schema.c ------------------------------------------------------------------- */
 
 /* Parse layout->schema.  The errors are those of kiln_arrow_open.  Release the layout after any. */

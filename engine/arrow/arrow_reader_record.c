@@ -203,6 +203,37 @@ id_take(const struct arrow_cell *cell, struct arrow_target *target)
     return FTK_OK;
 }
 
+/* Append a value that kiln stores as Arrow has it.  False: nothing has changed, and scalar_append
+ * converts the value or reports its error. */
+FTK_INLINE bool
+plain_append(const struct arrow_node *node, const struct ArrowArray *array, int64_t at,
+             kiln_record *record)
+{
+    const kiln_field field = node->field->field;
+    const void *values = array->buffers[1];
+    int64_t start, end;
+    double real;
+
+    if (node->type != node->field->type)
+        return false;
+    if (node->kind == ARROW_IN_SIGNED)
+        return kiln_record_int(record, field, arrow__integer(values, at, node->width, false)) ==
+               KILN_OK;
+    if (node->kind == ARROW_IN_STRING && node->type == KILN_TEXT)
+        return arrow__string_range(array, at, node->width, &start, &end) &&
+               array->buffers[2] != NULL && end - start <= RECORD_BYTES_MAX &&
+               kiln_record_text(record, field, (const char *)array->buffers[2] + start,
+                                (size_t)(end - start)) == KILN_OK;
+    if (node->kind == ARROW_IN_FLOAT && node->width == sizeof(real)) {
+        memcpy(&real, (const char *)values + at * node->width, sizeof(real));
+        return kiln_record_double(record, field, real) == KILN_OK;
+    }
+    if (node->kind == ARROW_IN_TIMESTAMP && node->unit_ns == 1000)
+        return kiln_record_datetime(record, field, arrow__integer(values, at, 8, false)) == KILN_OK;
+    return node->kind == ARROW_IN_BOOL &&
+           kiln_record_bool(record, field, arrow__bit(values, at)) == KILN_OK;
+}
+
 static ftk_status
 members_append(const struct arrow_cell *parent, struct arrow_target *target)
 {
@@ -218,7 +249,8 @@ members_append(const struct arrow_cell *parent, struct arrow_target *target)
         if (FTK_UNLIKELY(cell.node->field == NULL)) {
             FTK_TRY(id_take(&cell, target));
         } else if (cell.node->kind < ARROW_IN_STRUCT) {
-            FTK_TRY(scalar_append(&cell, target));
+            if (!plain_append(cell.node, cell.array, cell.at, target->record))
+                FTK_TRY(scalar_append(&cell, target));
         } else {
             if (cell.node->field->field == 0) /* a list of nulls needs no field */
                 FTK_TRY(mark_append(cell.node, KILN_MARK_KEY, target));

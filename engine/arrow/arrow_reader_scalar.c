@@ -288,17 +288,13 @@ bytes_take(const struct arrow_node *node, const void *buffer, int64_t start, int
     return FTK_OK;
 }
 
-/* The interface gives no size for the data, so the last offset stands for it. */
 static inline ftk_status
 string_read(const struct arrow_cell *cell, kiln_datum *value_out)
 {
     const struct ArrowArray *array = cell->array;
-    const int32_t width = cell->node->width;
-    const int64_t start = arrow__integer(array->buffers[1], cell->at, width, false);
-    const int64_t end = arrow__integer(array->buffers[1], cell->at + 1, width, false);
+    int64_t start, end;
 
-    if (start < 0 || end < start ||
-        end > arrow__integer(array->buffers[1], array->offset + array->length, width, false))
+    if (!arrow__string_range(array, cell->at, cell->node->width, &start, &end))
         return arrow__refuse(cell->node, FTK_INVALID, "the offsets are out of order");
     return bytes_take(cell->node, array->buffers[2], start, end - start, value_out);
 }

@@ -24,6 +24,9 @@ struct load_target {
     bool is_strict;                     /* a table refuses what SQL would store as another type */
     const struct input_columns *merged; /* of all files of the load, or NULL */
 
+    bool takes_blocks;           /* so a reader should prepare them (records_block.h) */
+    struct records_block *block; /* the reader sets it when it returns a record of one */
+
     /* These may be NULL. */
     void *context;
     /* Of a table's column: KILN_INT, KILN_DOUBLE, KILN_TEXT, KILN_ANY if it has no declared type,

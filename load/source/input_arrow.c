@@ -17,6 +17,7 @@
 
 #include "engine/arrow/arrow_out.h"
 #include "engine/arrow/arrow_reader_json.h"
+#include "engine/records/store/records_block.h"
 #include "ftk/json.h"
 #include "ftk/mem.h"
 #include "kiln_arrow.h"
@@ -50,11 +51,12 @@ struct reader {
     kiln_arrow_reader *converter;
     kiln_arrow_field *fields;
     size_t field_count;
-    const struct load_target *target;
+    struct load_target *target;
     bool is_bound;
     uint64_t first_row;
     kiln_arrow_rows rows;
-    size_t taken; /* of those rows */
+    size_t taken;                /* of those rows */
+    struct records_block *block; /* if not NULL, it has them and counts the taken ones */
 };
 
 /* ---- formats --------------------------------------------------------------------------------- */
@@ -579,7 +581,11 @@ rows_fetch(struct reader *reader, kiln_txn *txn)
         FTK_TRY(kiln_arrow_bind(reader->converter, txn, reader->target->container));
     }
     reader->is_bound = true;
+    arrow_reader_prepare(reader->converter, reader->target->takes_blocks);
     rc = kiln_arrow_next(reader->converter, txn, &reader->rows);
+    reader->block = reader->rows.count > 0 && reader->rows.records == NULL
+                        ? arrow_reader_block(reader->converter)
+                        : NULL;
     if (rc == FTK_IO && reader->failure.status != FTK_OK)
         FTK_TRY(FTK_FAIL(reader->failure.status, "row %" PRIu64 " or later: %s", done + 1,
                          reader->failure.text));
@@ -592,16 +598,25 @@ out:
     return rc;
 }
 
+static size_t
+rows_taken(const struct reader *reader)
+{
+    return reader->block != NULL ? reader->block->taken : reader->taken;
+}
+
 static ftk_status
 arrow_next(void *context, kiln_txn *txn, const kiln_record **record_out, uint64_t *id_out)
 {
     struct reader *reader = context;
-    const ftk_status rc = reader->taken == reader->rows.count ? rows_fetch(reader, txn) : FTK_OK;
+    const ftk_status rc =
+        rows_taken(reader) == reader->rows.count ? rows_fetch(reader, txn) : FTK_OK;
 
     *record_out = NULL;
     *id_out = 0;
     if (rc != FTK_OK || reader->rows.count == 0)
         return rc;
+    if ((reader->target->block = reader->block) != NULL)
+        return records_block_next(reader->block, record_out);
     if (reader->rows.count - reader->taken > 2 * PREFETCH_ROWS) { /* another processor wrote them */
         FTK_PREFETCH(reader->rows.records[reader->taken + 2 * PREFETCH_ROWS]);
         kiln_walk_begin(NULL, reader->rows.records[reader->taken + PREFETCH_ROWS]);
@@ -617,7 +632,7 @@ arrow_place(void *context, const char **unit_out)
     const struct reader *reader = context;
 
     *unit_out = "row";
-    return reader->rows.first + reader->taken;
+    return reader->rows.first + rows_taken(reader);
 }
 
 static void

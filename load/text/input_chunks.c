@@ -3,9 +3,10 @@
  * load/text/input_chunks.c -- cut the input into chunks, parse them on threads, and return their
  * results in order.
  *
- * The chunks are the slots of a ring (input_ring.h).  Its first stage reads, unpacks and cuts, and
- * its second one surveys or converts.  The caller's thread prepares each chunk, so the result does
- * not depend on which thread runs a stage, or when.
+ * The chunks are the tasks of a pipeline (ftk/pipeline.h).  Its first stage reads, unpacks and cuts,
+ * one chunk at a time, and then surveys or converts.  The second one finishes the chunk's block.
+ * The caller's thread prepares each chunk, so the result does not depend on which thread runs a
+ * stage, or when.
  */
 #include <inttypes.h>
 #include <string.h>
@@ -239,6 +240,28 @@ out:
     return rc;
 }
 
+/* Move the rows to the block while that takes them, so that the next rows reuse their records. */
+static void
+rows_move(struct input_chunk *chunk)
+{
+    if (!chunk->block.is_open)
+        return;
+    size_t *offsets =
+        (void *)ftk_buffer_reserve(&chunk->offsets, chunk->row_count * sizeof(size_t));
+
+    FTK_ASSERT(chunk->rows_given == 0 && !chunk->surveys);
+    chunk->block.is_open = offsets != NULL;
+    for (; chunk->rows_given < chunk->row_count; chunk->rows_given++) {
+        const struct input_row *row = row_at(chunk, chunk->rows_given);
+
+        if (offsets == NULL || !records_block_add(&chunk->block, row->record, row->id))
+            return;
+        *offsets++ = row->offset;
+        chunk->offsets.size += sizeof(size_t);
+    }
+    chunk->row_count = chunk->rows_given = 0;
+}
+
 /* Parse runs until a row is not plain, or the chunk is full.  Afterwards `singles` rows should be
  * parsed one by one: several if the attempt has failed. */
 static ftk_status
@@ -264,6 +287,7 @@ runs_parse(struct input_chunk *chunk, struct input_run *run, bool surveys, size_
             row->id = 0;
             row->offset = offset_of(chunk, input__run_row(run, i));
         }
+        rows_move(chunk);
         chunk->records += run->row_count;
         chunk->at = input__run_row(run, run->row_count);
         *singles_out = 1;
@@ -312,6 +336,7 @@ records_parse(struct input_chunk *chunk, bool surveys)
         if (!surveys)
             *row_at(chunk, chunk->row_count++) =
                 (struct input_row){chunk->record, chunk->id, offset_of(chunk, chunk->start)};
+        rows_move(chunk);
     }
 out:
     if (rc != FTK_OK) {
@@ -321,11 +346,11 @@ out:
 }
 
 static void
-chunk_parse(void *context, size_t slot)
+chunk_parse(struct input_chunk *chunk)
 {
-    struct input_chunk *chunk = &((struct utils_input *)context)->chunks[slot];
     const struct ftk_text text = {chunk->at, chunk->text.size};
 
+    chunk->is_parsed = true;
     if (chunk->end == NULL)
         return;
     chunk->valid_size = ftk_utf8_prefix(text.bytes, text.size);
@@ -334,14 +359,14 @@ chunk_parse(void *context, size_t slot)
     records_parse(chunk, chunk->surveys);
 }
 
-/* ---- the ring of chunks ---------------------------------------------------------------------- */
+/* ---- the pipeline of chunks ------------------------------------------------------------------ */
 
 /* Prepare a chunk for its next text.  It keeps its memory, except what long records have grown. */
 static void
 chunk_reset(struct input_chunk *chunk)
 {
-    struct ftk_buffer *buffers[] = {&chunk->text, &chunk->scratch, &chunk->unescaped,
-                                    &chunk->group};
+    struct ftk_buffer *buffers[] = {&chunk->text, &chunk->scratch, &chunk->unescaped, &chunk->group,
+                                    &chunk->offsets};
 
     for (size_t i = 0; i < chunk->row_count; i++) {
         struct input_row *row = row_at(chunk, i);
@@ -366,12 +391,33 @@ chunk_reset(struct input_chunk *chunk)
     chunk->error.status = chunk->failure.status = FTK_OK;
 }
 
-/* Give a chunk the next records.  After the last ones chunk->end stays NULL. */
-static bool
-chunk_read(void *context, size_t slot, size_t *size_out)
+/* Move pending text to an empty buffer with space for it.  If a rewind must read the input again
+ * anyway, the buffers are exchanged, and only the rest of the pending text is copied. */
+static void
+pending_move(struct utils_input *input, size_t size, struct ftk_buffer *to)
 {
-    struct utils_input *input = context;
-    struct input_chunk *chunk = &input->chunks[slot];
+    const struct ftk_buffer pending = input->pending;
+
+    if (input->keeps || input->taken > 0 || input->dropped <= input->body_offset ||
+        pending.size - size >= size || pending.failed) {
+        ftk_buffer_add(to, input__pending(input).bytes, size);
+        input->taken += size;
+        return;
+    }
+    FTK_ASSERT(pending.capacity >= pending.size + INPUT_PADDING);
+    ftk_buffer_add(to, pending.bytes + size, pending.size - size + INPUT_PADDING);
+    to->size -= INPUT_PADDING;
+    input->pending = *to;
+    input->dropped += size;
+    *to = pending;
+    to->size = size;
+}
+
+/* Give a chunk the next records.  After the last ones chunk->end stays NULL. */
+static void
+chunk_read(struct utils_input *input, struct input_chunk *chunk)
+{
+    size_t size = 0;
     ftk_status rc;
 
     if (input->fed_all)
@@ -379,32 +425,98 @@ chunk_read(void *context, size_t slot, size_t *size_out)
     input->fed_all |= chunk->failure.status != FTK_OK;
     chunk->bytes_read = input->decoder.bytes_read;
     if (input->fed_all)
-        return false;
+        return;
     chunk->first = !input->fed_any;
     chunk->after_array = input->array_closed;
-    rc = records_read(input, chunk->window, size_out, &chunk->last);
+    rc = records_read(input, chunk->window, &size, &chunk->last);
     if (rc != FTK_OK)
         ftk_error_copy(&chunk->failure, rc);
     chunk->bytes_read = input->decoder.bytes_read;
     input->fed_any = true;
     input->fed_all = chunk->last || rc != FTK_OK;
-    if (ftk_buffer_reserve(&chunk->text, *size_out + INPUT_PADDING) == NULL) {
+    if (ftk_buffer_reserve(&chunk->text, size + INPUT_PADDING) == NULL) {
         ftk_error_copy(&chunk->failure, input__too_long(input, FTK_NOMEM));
         input->fed_all = true;
-        return false;
+        return;
     }
-    ftk_buffer_add(&chunk->text, input__pending(input).bytes, *size_out);
-    memset(chunk->text.bytes + *size_out, 0, INPUT_PADDING);
-    input->taken += *size_out;
+    pending_move(input, size, &chunk->text);
+    memset(chunk->text.bytes + size, 0, INPUT_PADDING);
     chunk->at = (const char *)chunk->text.bytes;
-    chunk->end = chunk->at + *size_out;
-    return !input->fed_all;
+    chunk->end = chunk->at + size;
+}
+
+/* Read the chunks up to this one, unless the earlier ones have too much text. */
+static void
+chunks_read(struct utils_input *input, const struct input_chunk *last)
+{
+    if (input->chunks_read > last->number)
+        return;
+    ftk_mutex_lock(&input->reading);
+    while (input->chunks_read <= last->number && input->ahead_bytes < AHEAD_BYTES_MAX) {
+        struct input_chunk *chunk = &input->chunks[input->chunks_read % input->chunk_count];
+
+        chunk_read(input, chunk);
+        input->ahead_bytes += chunk->text.size;
+        input->chunks_read++;
+    }
+    ftk_mutex_unlock(&input->reading);
+}
+
+/* A chunk that cannot be read yet is left to chunk_take. */
+static void
+chunk_fill(void *context, struct ftk_task *task, uint32_t thread)
+{
+    struct input_chunk *chunk = (void *)task;
+    struct utils_input *input = context;
+
+    (void)thread;
+    if (!input->caller_reads)
+        chunks_read(input, chunk);
+    if (input->chunks_read > chunk->number)
+        chunk_parse(chunk);
+    task->items = chunk->records;
+}
+
+static void
+chunk_finish(void *input, struct ftk_task *task, uint32_t thread)
+{
+    (void)thread;
+    records_block_finish(&((struct input_chunk *)(void *)task)->block,
+                         &((struct utils_input *)input)->blocks, task->first_item);
+}
+
+static struct input_chunk *
+chunk_take(struct utils_input *input)
+{
+    input->current = (size_t)(input->submitted % input->chunk_count);
+    struct input_chunk *chunk = &input->chunks[input->current];
+
+    if (input->pipeline != NULL)
+        (void)ftk_pipeline_take(input->pipeline);
+    chunks_read(input, chunk);
+    FTK_ASSERT(input->chunks_read > chunk->number && !chunk->block.is_open);
+    if (!chunk->is_parsed)
+        chunk_parse(chunk);
+    input->ahead_bytes -= chunk->text.size;
+    return chunk;
+}
+
+static bool
+takes_blocks(const struct utils_input *input)
+{
+    return input->target != NULL && input->target->takes_blocks;
 }
 
 static void
 chunk_submit(struct utils_input *input, struct input_chunk *chunk, bool surveys)
 {
+    const bool prepares = !surveys && input->pipeline != NULL && takes_blocks(input);
+
     chunk_reset(chunk);
+    records_block_reset(&chunk->block, prepares ? &input->blocks : NULL,
+                        chunk->task.first_item + chunk->task.items);
+    chunk->number = input->submitted++;
+    chunk->is_parsed = false;
     chunk->input = input;
     chunk->surveys = surveys;
     chunk->window = input->chunk_bytes;
@@ -413,7 +525,10 @@ chunk_submit(struct utils_input *input, struct input_chunk *chunk, bool surveys)
         ftk_error_copy(&chunk->failure, input__too_long(input, FTK_NOMEM));
         input__fields_release(&chunk->fields);
     }
-    input__ring_submit(&input->ring);
+    if (input->caller_reads || chunk->number == 0)
+        chunks_read(input, chunk);
+    if (input->pipeline != NULL)
+        ftk_pipeline_submit(input->pipeline, &chunk->task);
 }
 
 /* The caller reads a plain pipe itself, and also a sample, which it ends.  A wait for a packed pipe
@@ -422,24 +537,34 @@ static void
 chunks_start(struct utils_input *input, bool surveys)
 {
     const size_t threads = input->options.batch == 0 ? input->options.threads : 1;
-    const size_t slots = kiln_buffer_limit(INPUT_RING_SLOTS_MAX * (size_t)SLOT_BYTES) / SLOT_BYTES;
+    const size_t slots = kiln_buffer_limit(INPUT_CHUNKS_MAX * (size_t)SLOT_BYTES) / SLOT_BYTES;
     const bool blocks = input->source.fd_start < 0 && input->decoder.member.formats[0] == 0;
-    struct input_ring_options options = {.slot_count = threads < 2 ? 1
-                                                       : slots > 2 ? slots
-                                                                   : 2,
-                                         .ahead_bytes_max = AHEAD_BYTES_MAX,
-                                         .caller_reads = blocks || input->keeps,
-                                         .read = chunk_read,
-                                         .parse = chunk_parse,
-                                         .context = input};
+    struct ftk_pipeline_options options = {"kiln-parse", chunk_fill, surveys ? NULL : chunk_finish,
+                                           .context = input};
 
+    input->chunk_count = threads < 2 ? 1 : slots > 2 ? slots : 2;
+    input->caller_reads = blocks || input->keeps;
+    input->submitted = input->chunks_read = input->ahead_bytes = 0;
     /* The writer often waits for the disk, so it does not count as one of the threads. */
-    options.thread_count = threads < options.slot_count ? threads : options.slot_count - 1;
+    options.threads = (uint32_t)(threads < input->chunk_count ? threads + 1 : input->chunk_count);
     input->chunk_bytes =
         input->options.chunk_bytes != 0 ? input->options.chunk_bytes : 4 * (size_t)CHUNK_BYTES_MIN;
-    input__ring_start(&input->ring, &options);
-    for (size_t i = 0; i < options.slot_count; i++)
+    ftk_mutex_init(&input->reading);
+    chunk_submit(input, input->chunks, surveys); /* a short input needs no threads */
+    if (!input->fed_all && ftk_pipeline_new(&options, &input->pipeline) == FTK_OK)
+        ftk_pipeline_submit(input->pipeline, &input->chunks->task);
+    for (size_t i = 1; i < input->chunk_count; i++)
         chunk_submit(input, &input->chunks[i], surveys);
+}
+
+static void
+chunks_stop(struct utils_input *input)
+{
+    (void)ftk_pipeline_end(input->pipeline);
+    if (input->chunk_count > 0)
+        ftk_mutex_release(&input->reading);
+    input->pipeline = NULL;
+    input->chunk_count = 0;
 }
 
 static ftk_status
@@ -457,7 +582,7 @@ chunk_next(struct utils_input *input, bool surveys)
 {
     struct input_chunk *chunk = &input->chunks[input->current];
 
-    if (!input->ring.running) {
+    if (input->chunk_count == 0) {
         chunks_start(input, surveys);
     } else {
         if (chunk->span.line > 1)
@@ -473,8 +598,7 @@ chunk_next(struct utils_input *input, bool surveys)
         chunk_submit(input, chunk, surveys);
     }
     input->cursor_offset = 0;
-    input->current = input__ring_wait(&input->ring);
-    return &input->chunks[input->current];
+    return chunk_take(input);
 }
 
 /* The error that follows the records of the current chunk, with its place. */
@@ -507,19 +631,21 @@ chunk_status(struct utils_input *input, const struct input_chunk *chunk)
 void
 input__chunks_release(struct utils_input *input)
 {
-    input__ring_stop(&input->ring);
-    for (struct input_chunk *chunk = input->chunks; chunk < input->chunks + INPUT_RING_SLOTS_MAX;
+    chunks_stop(input);
+    for (struct input_chunk *chunk = input->chunks; chunk < input->chunks + INPUT_CHUNKS_MAX;
          chunk++) {
         struct ftk_buffer *buffers[] = {&chunk->text,  &chunk->scratch, &chunk->unescaped,
                                         &chunk->group, &chunk->cells,   &chunk->shadowed,
-                                        &chunk->rows};
+                                        &chunk->rows,  &chunk->offsets};
 
         for (size_t i = 0; i < chunk->rows.size / sizeof(struct input_row); i++)
             kiln_record_free(row_at(chunk, i)->record);
         for (size_t i = 0; i < sizeof(buffers) / sizeof(buffers[0]); i++)
             ftk_buffer_release(buffers[i]);
         input__fields_release(&chunk->fields);
+        records_block_release(&chunk->block);
     }
+    records_plan_release(input->blocks.plan);
 }
 
 /* ---- the survey ------------------------------------------------------------------------------ */
@@ -540,7 +666,7 @@ input__survey(struct utils_input *input)
         chunk = chunk_next(input, true);
         rc = input__evidence_merge(input, chunk);
         if (rc != FTK_OK) {
-            input__ring_stop(&input->ring);
+            chunks_stop(input);
             return rc;
         }
         input->surveyed += chunk->records;
@@ -554,7 +680,7 @@ input__survey(struct utils_input *input)
             (input->taken > sample || (options->batch != 0 && input->surveyed >= options->batch)))
             input->fed_all = true;
     } while (rc == FTK_OK && chunk->end != NULL && !chunk->last);
-    input__ring_stop(&input->ring);
+    chunks_stop(input);
     input->sampled = input->source.fd_start < 0 && !(chunk->end != NULL && chunk->last);
     /* The conversion meets the same error again, after it has returned the records before it. */
     if (!options->infer && (rc == FTK_INVALID || rc == FTK_TOOBIG) && chunk->error.status != FTK_OK)
@@ -588,7 +714,7 @@ input__rewind(struct utils_input *input)
 {
     ftk_status rc = FTK_OK;
 
-    input__ring_stop(&input->ring);
+    chunks_stop(input);
     input->consuming = false;
     input->fed_any = input->fed_all = input->array_closed = false;
     input->current = 0;
@@ -670,9 +796,12 @@ rows_advance(struct utils_input *input, kiln_txn *txn)
     if (chunk->retypes != input->retypes && chunk->end != NULL) { /* its values have former types */
         FTK_TRY(input__fields_copy(&chunk->fields, &input->fields));
         chunk->at = (const char *)chunk->text.bytes;
-        chunk->row_count = chunk->records = 0;
+        chunk->row_count = chunk->rows_given = chunk->records = chunk->block.count = 0;
         records_parse(chunk, false);
     }
+    if (takes_blocks(input))
+        FTK_TRY(records_blocks_renew(&input->blocks, txn, input->target->container,
+                                     chunk->task.first_item));
     rc = progress_report(input);
 out:
     return rc;
@@ -688,13 +817,20 @@ utils_input_next(struct utils_input *input, kiln_txn *txn, const kiln_record **r
 
     *record_out = NULL;
     *id_out = 0;
-    while (!input->consuming || chunk->rows_given == chunk->row_count) {
+    while (!input->consuming ||
+           (chunk->rows_given == chunk->row_count && chunk->block.taken == chunk->block.count)) {
         if (input->consuming && chunk->end == NULL && chunk->failure.status == FTK_OK) {
-            input__ring_stop(&input->ring);
+            chunks_stop(input);
             goto out;
         }
         FTK_TRY(rows_advance(input, txn));
         chunk = &input->chunks[input->current];
+    }
+    input->is_in_block = chunk->block.taken < chunk->block.count;
+    if (input->is_in_block) {
+        input->target->block = &chunk->block;
+        rc = records_block_next(&chunk->block, record_out);
+        goto out;
     }
     row = row_at(chunk, chunk->rows_given++);
     if (chunk->row_count - chunk->rows_given > PREFETCH_ROWS_FAR) { /* another thread wrote them */
@@ -713,7 +849,10 @@ uint64_t
 utils_input_line(struct utils_input *input)
 {
     const struct input_chunk *chunk = &input->chunks[input->current];
+    const size_t *offsets = (const void *)chunk->offsets.bytes;
 
+    if (input->is_in_block)
+        return input__locate(input, offsets[chunk->block.taken - 1]).line;
     FTK_ASSERT(chunk->rows_given > 0);
     return input__locate(input, row_at(chunk, chunk->rows_given - 1)->offset).line;
 }

@@ -5,16 +5,17 @@
 
 #include <sys/types.h>
 
+#include "engine/records/store/records_block.h"
 #include "ftk/datetime.h"
 #include "ftk/decimal.h"
 #include "ftk/json_shape.h"
+#include "ftk/pipeline.h"
 #include "ftk/text_decode.h"
 #include "load/base/kiln_text.h"
 #include "load/base/load_names.h"
 #include "load/base/load_readings.h"
 #include "load/source/input_members.h"
 #include "load/text/input_parts.h"
-#include "load/text/input_ring.h"
 #include "load/text/input_scan.h"
 #include "load/text/kiln_input.h"
 
@@ -25,6 +26,7 @@ enum {
     INPUT_QUOTED_MAX = 4 * (KILN_NAME_MAX + 16), /* a name and a type, as a word of the shell */
     INPUT_HEAD_BYTES = 256 << 10,                /* from which format and dialect are detected */
     INPUT_JSON_DEPTH_MAX = 512,
+    INPUT_CHUNKS_MAX = 8,
 };
 
 struct input_place {
@@ -252,7 +254,10 @@ struct input_row {
 
 /* Whole records of the input, and everything that a thread needs to parse them. */
 struct input_chunk {
-    _Alignas(128) const struct utils_input *input;
+    _Alignas(128) struct ftk_task task; /* its items are its records */
+    uint64_t number;                    /* in this pass */
+    bool is_parsed;
+    const struct utils_input *input;
     struct input_fields fields; /* a private copy */
     struct ftk_buffer text;
     bool first, last, after_array;
@@ -274,7 +279,9 @@ struct input_chunk {
     uint32_t retypes;  /* the reader's, when the fields were copied */
     size_t valid_size; /* of the UTF-8 at the start of the text */
     uint64_t records;
-    struct ftk_buffer rows; /* of struct input_row; their records are reused */
+    struct records_block block; /* the first records */
+    struct ftk_buffer offsets;  /* of size_t, for each of those */
+    struct ftk_buffer rows;     /* of struct input_row: the others.  Their records are reused */
     size_t row_count, rows_given;
     struct ftk_error error;
     struct input_place span; /* of the end, if the text started at line 1, column 1 */
@@ -687,7 +694,7 @@ struct utils_input {
     bool shape_is_whole;      /* the sample had all of that value */
     uint64_t surveyed;        /* records */
 
-    /* While the ring runs, these belong to its reading stage. */
+    /* During a pass, these belong to the thread that holds `reading`. */
     struct ftk_decoder decoder;
     struct input_reshape reshape;
     struct ftk_buffer pending; /* decoded text; no chunk has the part from `taken` on */
@@ -697,13 +704,20 @@ struct utils_input {
     uint64_t body_offset;
     struct input_place body_place;
     bool fed_any, fed_all, array_closed;
+    struct ftk_mutex reading;
+    _Atomic uint64_t chunks_read, ahead_bytes; /* the latter of chunks that are not current yet */
 
-    struct input_ring ring;
+    struct ftk_pipeline *pipeline; /* NULL: the caller does all the work */
+    struct records_blocks blocks;
+    size_t chunk_count; /* 0: no pass is running */
+    uint64_t submitted;
+    bool caller_reads; /* a read may block, so that its thread could not be joined */
+    bool is_in_block;  /* the last record that was returned */
     size_t chunk_bytes, current;
     bool consuming;
     struct input_place place, cursor; /* of the current chunk, and of cursor_offset in it */
     size_t cursor_offset;
-    struct input_chunk chunks[INPUT_RING_SLOTS_MAX];
+    struct input_chunk chunks[INPUT_CHUNKS_MAX];
 };
 
 #endif

@@ -173,7 +173,7 @@ limit_choose(struct utils_input *input)
 static void
 state_release(struct utils_input *input)
 {
-    if (input->ring.running && !input->ring.options.caller_reads && input->source.fd_start < 0)
+    if (input->chunk_count > 0 && !input->caller_reads && input->source.fd_start < 0)
         ftk_unpack_cancel(input->decoder.unpacker); /* a thread may wait for the pipe */
     input__chunks_release(input);
     input__fields_release(&input->fields);

@@ -63,7 +63,7 @@ records_batch_reset(struct records_batch **batch_inout, struct records_plan *pla
     batch->first_id = first_id;
     batch->unsorted = plan->unsorted;
     batch->alone = alone;
-    batch->finished = false;
+    batch->finished = batch->has_marks = false;
     batch->records.high = batch->records.count = batch->records.bodies_bytes = 0;
     ftk_buffer_clear(&batch->deferred);
     for (uint32_t u = 0; u < plan->indexes->use_count; u++)
@@ -104,6 +104,15 @@ defer(struct records_batch *batch, const struct kiln_record *record, uint64_t id
     return FTK_OK;
 }
 
+static bool
+is_storable(const struct dict *dict, const struct kiln_record *record)
+{
+    for (uint32_t i = 0; i < record->item_count; i++)
+        if (!record_item_is_storable(&dict->types, &record->items[i]))
+            return false;
+    return true;
+}
+
 /* The checks of an ordinary add, where they change nothing.  It leaves the record's scan. */
 static bool
 needs_no_writer(struct records_batch *batch, const struct kiln_record *record)
@@ -114,7 +123,7 @@ needs_no_writer(struct records_batch *batch, const struct kiln_record *record)
     return plan->form != NULL && record->body_bytes <= RECORDS_WHOLE_BYTES_MAX &&
            dict_record_scope_check(plan->dict, plan->container->number, record) == FTK_OK &&
            index_scan(&batch->scan, plan->dict, plan->indexes, record) == FTK_OK &&
-           !batch->scan.unusual &&
+           (!batch->scan.unusual || is_storable(plan->dict, record)) &&
            (columns == NULL || column_list_covers(plan->dict, columns, record));
 }
 
@@ -138,6 +147,8 @@ prepare(struct records_batch *batch, const struct kiln_record *record, uint64_t 
             index_batch_cut(&batch->keys[pushed]);
         return false;
     }
+    for (uint32_t i = 0; record->marked && !batch->has_marks && i < record->item_count; i++)
+        batch->has_marks = record->items[i].field == 0;
     record_gather_append(records, id, record);
     records_run_teach(&batch->run,
                       &(struct records_lesson){batch->plan->dict, indexes, &batch->scan, records,
@@ -145,20 +156,24 @@ prepare(struct records_batch *batch, const struct kiln_record *record, uint64_t 
     return true;
 }
 
-ftk_status
-records_batch_add(struct records_batch *batch, const kiln_record *record, uint64_t id)
+bool
+records_batch_prepare(struct records_batch *batch, const kiln_record *record, uint64_t id)
 {
     const uint64_t guess = id != 0 ? id : batch->first_id + batch->records.count;
 
-    if (FTK_UNLIKELY(record == NULL || record->depth != 0))
-        return record_closed_check(record);
     if (batch->records.count == 0)
         batch->generates = id == 0;
-    if (FTK_LIKELY(batch->deferred.size == 0 && batch->generates == (id == 0) &&
-                   guess > batch->records.high) &&
-        (records_run_append(&batch->run, record, guess) || prepare(batch, record, guess)))
-        return FTK_OK;
-    return defer(batch, record, id);
+    return FTK_LIKELY(batch->deferred.size == 0 && batch->generates == (id == 0) &&
+                      guess > batch->records.high) &&
+           (records_run_append(&batch->run, record, guess) || prepare(batch, record, guess));
+}
+
+ftk_status
+records_batch_add(struct records_batch *batch, const kiln_record *record, uint64_t id)
+{
+    if (FTK_UNLIKELY(record == NULL || record->depth != 0))
+        return record_closed_check(record);
+    return records_batch_prepare(batch, record, id) ? FTK_OK : defer(batch, record, id);
 }
 
 /* ---- finishing ------------------------------------------------------------------------------- */

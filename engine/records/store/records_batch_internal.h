@@ -37,7 +37,7 @@ struct records_batch {
     struct records_plan *plan;
     uint64_t first_id; /* of the generated ones */
     uint64_t unsorted; /* the plan's, at the reset */
-    bool alone, generates;
+    bool alone, generates, has_marks;
     bool finished; /* `puts` has the prepared records, and the keys are theirs */
     struct record_gather records;
     struct prepared_puts *puts;
@@ -54,5 +54,14 @@ deferred_bytes(const struct deferred_record *head)
     return sizeof(*head) + head->item_count * sizeof(struct record_item) +
            (head->body_bytes + 7) / 8 * 8;
 }
+
+/* Add a record unless it would be deferred.  False: nothing has changed. */
+bool records_batch_prepare(struct records_batch *batch, const kiln_record *record, uint64_t id);
+/* The plan's dictionary gives a prepared record the types that it was added with. */
+ftk_status records_batch_decode(const struct records_batch *batch, uint32_t i, kiln_record *record);
+/* Link all prepared records of a finished batch, or none if invariant 2 forbids that. */
+ftk_status records_batch_link_prepared(kiln_txn *txn, struct records_batch *batch,
+                                       struct records_scratch **scratch_inout,
+                                       struct records_linked *linked_out);
 
 #endif

@@ -62,8 +62,9 @@ out:
     return rc;
 }
 
+/* Only a call that `adds` should flush full buffers, so that an error of the flush has a row. */
 static ftk_status
-enter(kiln_txn *txn, kiln_container number, struct records_txn **state_out,
+enter(kiln_txn *txn, kiln_container number, bool adds, struct records_txn **state_out,
       struct record_gather **gather_out)
 {
     const struct dict_container *container;
@@ -72,7 +73,8 @@ enter(kiln_txn *txn, kiln_container number, struct records_txn **state_out,
     FTK_TRY(records_enter_write(txn, state_out));
     FTK_TRY(records_container(*state_out, number, &container));
     *gather_out = &(*state_out)->gathers[container->position];
-    rc = records_append_begin(*state_out, container);
+    if (adds || !(*gather_out)->used || !(*gather_out)->feed_known || !(*gather_out)->known)
+        rc = records_append_begin(*state_out, container);
 out:
     return rc;
 }
@@ -85,7 +87,7 @@ records_plan_renew(kiln_txn *txn, kiln_container container, struct records_plan 
     struct records_txn *state;
     ftk_status rc;
 
-    FTK_TRY(enter(txn, container, &state, &gather));
+    FTK_TRY(enter(txn, container, false, &state, &gather));
     FTK_ASSERT(*plan_inout == NULL || (*plan_inout)->container->number == container);
     *id_out = record_gather_last(gather) + 1;
     if (!is_current(state, *plan_inout))
@@ -121,10 +123,10 @@ out:
     return rc;
 }
 
-/* It links all prepared records, or none if invariant 2 forbids that. */
-static ftk_status
-prepared_link(kiln_txn *txn, struct records_batch *batch, struct records_scratch **scratch_inout,
-              struct records_linked *linked_out)
+ftk_status
+records_batch_link_prepared(kiln_txn *txn, struct records_batch *batch,
+                            struct records_scratch **scratch_inout,
+                            struct records_linked *linked_out)
 {
     const struct record_gather *records = &batch->records;
     struct record_gather *gather;
@@ -132,13 +134,17 @@ prepared_link(kiln_txn *txn, struct records_batch *batch, struct records_scratch
     bool linked;
     ftk_status rc;
 
-    FTK_TRY(enter(txn, batch->plan->container->number, &state, &gather));
+    FTK_TRY(enter(txn, batch->plan->container->number, true, &state, &gather));
     if (!is_current(state, batch->plan))
         goto out;
     if (batch->generates && batch->first_id != record_gather_last(gather) + 1)
         records_batch_finish(batch, record_gather_last(gather) + 1, scratch_inout);
     if (!batch->finished || ftk_get_be64(records->keys) <= gather->high)
         goto out;
+    if (batch->has_marks && (rc = dict_format_raise(txn, state->dict_coll)) != FTK_OK) {
+        rc = rc == FTK_VERSION ? FTK_OK : rc; /* the ordinary path may drop the marks */
+        goto out;
+    }
     FTK_TRY(records_flush_container(state, gather->container));
     FTK_TRY(prepared_puts_link(txn, batch->puts, &linked));
     batch->plan->outdated = !linked;
@@ -170,7 +176,15 @@ ordinary_add(kiln_txn *txn, const struct records_batch *batch, const struct kiln
     return FTK_OK;
 }
 
-/* The plan's dictionary gives the records the types that they were added with. */
+ftk_status
+records_batch_decode(const struct records_batch *batch, uint32_t i, kiln_record *record)
+{
+    const uint32_t *ends = batch->records.ends, start = i > 0 ? ends[i - 1] : 0;
+
+    return record_decode(record, &batch->plan->dict->types, batch->records.bodies + start,
+                         ends[i] - start);
+}
+
 static ftk_status
 prepared_add(kiln_txn *txn, const struct records_batch *batch, struct records_linked *linked)
 {
@@ -179,9 +193,8 @@ prepared_add(kiln_txn *txn, const struct records_batch *batch, struct records_li
     ftk_status rc = FTK_OK;
 
     record_init(&record);
-    for (uint32_t i = 0, start = 0; i < records->count; start = records->ends[i++]) {
-        FTK_TRY(record_decode(&record, &batch->plan->dict->types, records->bodies + start,
-                              records->ends[i] - start));
+    for (uint32_t i = 0; i < records->count; i++) {
+        FTK_TRY(records_batch_decode(batch, i, &record));
         FTK_TRY(ordinary_add(txn, batch, &record,
                              batch->generates ? 0 : ftk_get_be64(&records->keys[i]), linked));
     }
@@ -219,7 +232,7 @@ records_batch_link(kiln_txn *txn, struct records_batch *batch,
 
     *linked_out = (struct records_linked){0};
     if (batch->finished)
-        FTK_TRY(prepared_link(txn, batch, scratch_inout, linked_out));
+        FTK_TRY(records_batch_link_prepared(txn, batch, scratch_inout, linked_out));
     if (linked_out->count == 0)
         FTK_TRY(prepared_add(txn, batch, linked_out));
     FTK_ASSERT(linked_out->count == batch->records.count);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* load/text: each shortcut gives what the general code gives, and the ring keeps its order. */
+/* load/text: each shortcut gives what the general code gives. */
 #include <inttypes.h>
 
 #include "ftk/random.h"
@@ -299,65 +299,7 @@ runs_give_the_records_notes_and_errors_of_single_rows(void)
     ftk_buffer_release(&text);
 }
 
-struct stages {
-    pthread_t caller;
-    uint64_t next, numbers[INPUT_RING_SLOTS_MAX], squares[INPUT_RING_SLOTS_MAX];
-    atomic_uint_fast64_t reads, reads_elsewhere;
-};
-
-static bool
-number_read(void *context, size_t slot, size_t *bytes_out)
-{
-    struct stages *stages = context;
-
-    stages->numbers[slot] = stages->next++;
-    stages->reads_elsewhere += !pthread_equal(pthread_self(), stages->caller);
-    stages->reads++;
-    *bytes_out = 10;
-    return true;
-}
-
-static void
-number_square(void *context, size_t slot)
-{
-    struct stages *stages = context;
-
-    ftk_thread_yield();
-    stages->squares[slot] = stages->numbers[slot] * stages->numbers[slot];
-}
-
-static void
-the_ring_keeps_order_and_its_limit(void)
-{
-    for (size_t round = 0; round < 16; round++) {
-        struct stages stages = {.caller = pthread_self()};
-        const struct input_ring_options options = {.slot_count = 5,
-                                                   .thread_count = round % 4,
-                                                   .ahead_bytes_max = round / 4 % 2 ? 20 : 1000,
-                                                   .caller_reads = round >= 8,
-                                                   .read = number_read,
-                                                   .parse = number_square,
-                                                   .context = &stages};
-        struct input_ring ring = {0};
-
-        input__ring_start(&ring, &options);
-        for (size_t i = 0; i < options.slot_count; i++)
-            input__ring_submit(&ring);
-        for (uint64_t i = 0; i < 40; i++) {
-            CHECK_EQ(stages.squares[input__ring_wait(&ring)], i * i);
-            CHECK(stages.reads <= i + 1 + options.ahead_bytes_max / 10);
-            input__ring_submit(&ring);
-            ftk_thread_yield();
-        }
-        while (!options.caller_reads && options.thread_count > 0 && stages.reads < 42)
-            ftk_thread_yield(); /* the threads read while the caller is busy */
-        input__ring_stop(&ring);
-        CHECK(!options.caller_reads || stages.reads_elsewhere == 0);
-    }
-}
-
 TEST_MAIN("utils_input_shortcuts", TEST(numerals_are_the_numbers_of_strtod),
           TEST(long_numerals_round_to_even), TEST(a_numeral_leaves_the_evidence_of_any_number),
           TEST(iso_dates_are_read_like_others), TEST(blocks_give_the_cells_of_single_bytes),
-          TEST(runs_give_the_records_notes_and_errors_of_single_rows),
-          TEST(the_ring_keeps_order_and_its_limit))
+          TEST(runs_give_the_records_notes_and_errors_of_single_rows))
