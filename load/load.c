@@ -121,6 +121,9 @@ load_fail(struct load *load, ftk_status status)
     failure.whole = load->failure.size > 0 ? (const char *)load->failure.bytes : NULL;
     failure.open = load_sink_settle(load->sink, &failure.committed);
     failure.committed += load->earlier;
+    if (load->sink->retyped.size > 0 && load->sink->count > 0)
+        load__note(load, "the stored values of%s stay converted to this load's types",
+                   (const char *)load->sink->retyped.bytes);
     if (load->resumable && load->sink->db != NULL && is_bad_input(status) && failure.whole == NULL)
         load__stop_record(load);
     failure.remedy = remedy(load, status, failure.committed);

@@ -167,6 +167,7 @@ load_sink_release(struct load_sink *sink)
     sink->sql = NULL;
     sink->owns_sql = false;
     load_target_release(&sink->target);
+    ftk_buffer_release(&sink->retyped);
     if (sink->ops == NULL)
         return;
     sink->ops->release(sink);

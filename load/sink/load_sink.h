@@ -75,6 +75,7 @@ struct load_sink {
     uint64_t line;
     const char *unit; /* such as "line" or "row" */
     uint64_t count;   /* in a cluster: the container's records, at the start or the last claim */
+    struct ftk_buffer retyped; /* the columns whose type partitions have changed: " 'a' 'b'" */
 
     kiln_db *db;   /* NULL until the first transaction */
     kiln_txn *txn; /* NULL between two */

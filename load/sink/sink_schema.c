@@ -295,6 +295,10 @@ sink__schema_send(struct sink_partitions *partitions)
     if (rc == FTK_EXISTS)
         rc = FTK_FAIL(rc, "%.160s; if another writer has changed the columns, repeat the load",
                       ftk_error_last()->text);
+    struct ftk_reader retyped = {.left = ftk_buffer_span(&alter.retyped)};
+
+    for (struct schema_named named; rc == FTK_OK && schema_named_read(&retyped, &named);)
+        ftk_buffer_printf(&partitions->sink->retyped, " '%s'", named.name);
 out:
     to->options.timeout_ms = timeout_ms;
     partitions->is_settled |= rc != FTK_OK; /* the database lacks what is now taken as known */

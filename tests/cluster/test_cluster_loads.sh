@@ -141,6 +141,9 @@ printf 'code\n1\n' >code1.csv && printf 'code\n1.5\n' >code2.csv
 run record load "$parts" codes code1.csv
 run index define "$parts" one_code codes code --unique
 refused "cannot widen field 'code': the unique index 'one_code'" record load "$parts" codes code2.csv
+printf 'code,size\n2,1\n' >code3.csv && printf 'code,size,other\n2,0.5,1\n' >code4.csv
+run record load "$parts" codes code3.csv
+refused "values of 'size' stay converted" record load "$parts" codes code4.csv
 
 # ---- tables ----
 
