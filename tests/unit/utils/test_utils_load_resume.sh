@@ -301,4 +301,14 @@ echo 6,x >golden/xab
 run 0 record load with_content c golden
 holds 6 with_content
 
+# ---- 0.3.0 has loaded this file.  Its digest lacks the literals of integers among fractions
+tar -xzf "$KILN_SRC/tests/golden/marks2/grown.tar.gz"
+rm golden/*
+printf '{"n":%s,"v":%s}\n' 1 1 2 2.5 3 3 >golden/a.jsonl
+run 0 record load grown c golden
+prints out.txt 0
+echo '{"n":4,"v":4}' >>golden/a.jsonl
+run 0 record load grown c golden --allow-changes
+holds 4 grown
+
 exit $((faults > 0))
