@@ -445,21 +445,38 @@ chunk_read(struct utils_input *input, struct input_chunk *chunk)
     chunk->end = chunk->at + size;
 }
 
-/* Read the chunks up to this one, unless the earlier ones have too much text. */
+/* Read the chunks up to `last`, unless the earlier ones have too much text.  With `oldest`, only
+ * wait for other threads to do so, and no longer than until that chunk is filled. */
 static void
-chunks_read(struct utils_input *input, const struct input_chunk *last)
+chunks_read(struct utils_input *input, const struct input_chunk *last,
+            const struct input_chunk *oldest)
 {
-    if (input->chunks_read > last->number)
-        return;
-    ftk_mutex_lock(&input->reading);
-    while (input->chunks_read <= last->number && input->ahead_bytes < AHEAD_BYTES_MAX) {
+    ftk_mutex_lock(&input->mutex);
+    while (input->chunks_read <= last->number && input->ahead_bytes < AHEAD_BYTES_MAX &&
+           (oldest == NULL || !oldest->is_filled)) {
         struct input_chunk *chunk = &input->chunks[input->chunks_read % input->chunk_count];
 
+        if (input->is_reading || oldest != NULL) {
+            ftk_cond_wait(&input->changed, &input->mutex);
+            continue;
+        }
+        input->is_reading = true;
+        ftk_mutex_unlock(&input->mutex);
         chunk_read(input, chunk);
+        ftk_mutex_lock(&input->mutex);
+        input->is_reading = false;
         input->ahead_bytes += chunk->text.size;
         input->chunks_read++;
+        ftk_cond_broadcast(&input->changed);
     }
-    ftk_mutex_unlock(&input->reading);
+    ftk_mutex_unlock(&input->mutex);
+}
+
+/* Threads read a packed pipe.  Its earlier records and errors must not wait for later text. */
+static bool
+may_stall(const struct utils_input *input)
+{
+    return input->source.fd_start < 0 && !input->caller_reads;
 }
 
 /* A chunk that cannot be read yet is left to chunk_take. */
@@ -468,13 +485,18 @@ chunk_fill(void *context, struct ftk_task *task, uint32_t thread)
 {
     struct input_chunk *chunk = (void *)task;
     struct utils_input *input = context;
+    const struct input_chunk *oldest =
+        thread == 0 && may_stall(input) ? &input->chunks[input->current] : NULL;
 
-    (void)thread;
     if (!input->caller_reads)
-        chunks_read(input, chunk);
+        chunks_read(input, chunk, oldest != chunk ? oldest : NULL);
     if (input->chunks_read > chunk->number)
         chunk_parse(chunk);
     task->items = chunk->records;
+    ftk_mutex_lock(&input->mutex);
+    chunk->is_filled = true;
+    ftk_cond_broadcast(&input->changed);
+    ftk_mutex_unlock(&input->mutex);
 }
 
 static void
@@ -493,7 +515,7 @@ chunk_take(struct utils_input *input)
 
     if (input->pipeline != NULL)
         (void)ftk_pipeline_take(input->pipeline);
-    chunks_read(input, chunk);
+    chunks_read(input, chunk, NULL);
     FTK_ASSERT(input->chunks_read > chunk->number && !chunk->block.is_open);
     if (!chunk->is_parsed)
         chunk_parse(chunk);
@@ -504,7 +526,7 @@ chunk_take(struct utils_input *input)
 static bool
 takes_blocks(const struct utils_input *input)
 {
-    return input->target != NULL && input->target->takes_blocks;
+    return input->target != NULL && input->target->takes_blocks && !may_stall(input);
 }
 
 static void
@@ -516,7 +538,7 @@ chunk_submit(struct utils_input *input, struct input_chunk *chunk, bool surveys)
     records_block_reset(&chunk->block, prepares ? &input->blocks : NULL,
                         chunk->task.first_item + chunk->task.items);
     chunk->number = input->submitted++;
-    chunk->is_parsed = false;
+    chunk->is_parsed = chunk->is_filled = false;
     chunk->input = input;
     chunk->surveys = surveys;
     chunk->window = input->chunk_bytes;
@@ -526,7 +548,7 @@ chunk_submit(struct utils_input *input, struct input_chunk *chunk, bool surveys)
         input__fields_release(&chunk->fields);
     }
     if (input->caller_reads || chunk->number == 0)
-        chunks_read(input, chunk);
+        chunks_read(input, chunk, NULL);
     if (input->pipeline != NULL)
         ftk_pipeline_submit(input->pipeline, &chunk->task);
 }
@@ -539,17 +561,18 @@ chunks_start(struct utils_input *input, bool surveys)
     const size_t threads = input->options.batch == 0 ? input->options.threads : 1;
     const size_t slots = kiln_buffer_limit(INPUT_CHUNKS_MAX * (size_t)SLOT_BYTES) / SLOT_BYTES;
     const bool blocks = input->source.fd_start < 0 && input->decoder.member.formats[0] == 0;
-    struct ftk_pipeline_options options = {"kiln-parse", chunk_fill, surveys ? NULL : chunk_finish,
-                                           .context = input};
+    struct ftk_pipeline_options options = {"kiln-parse", chunk_fill, .context = input};
 
     input->chunk_count = threads < 2 ? 1 : slots > 2 ? slots : 2;
     input->caller_reads = blocks || input->keeps;
+    options.finish = surveys || may_stall(input) ? NULL : chunk_finish;
     input->submitted = input->chunks_read = input->ahead_bytes = 0;
     /* The writer often waits for the disk, so it does not count as one of the threads. */
     options.threads = (uint32_t)(threads < input->chunk_count ? threads + 1 : input->chunk_count);
     input->chunk_bytes =
         input->options.chunk_bytes != 0 ? input->options.chunk_bytes : 4 * (size_t)CHUNK_BYTES_MIN;
-    ftk_mutex_init(&input->reading);
+    ftk_mutex_init(&input->mutex);
+    ftk_cond_init(&input->changed);
     chunk_submit(input, input->chunks, surveys); /* a short input needs no threads */
     if (!input->fed_all && ftk_pipeline_new(&options, &input->pipeline) == FTK_OK)
         ftk_pipeline_submit(input->pipeline, &input->chunks->task);
@@ -560,9 +583,11 @@ chunks_start(struct utils_input *input, bool surveys)
 static void
 chunks_stop(struct utils_input *input)
 {
+    if (input->chunk_count == 0)
+        return;
     (void)ftk_pipeline_end(input->pipeline);
-    if (input->chunk_count > 0)
-        ftk_mutex_release(&input->reading);
+    ftk_cond_release(&input->changed);
+    ftk_mutex_release(&input->mutex);
     input->pipeline = NULL;
     input->chunk_count = 0;
 }

@@ -256,7 +256,7 @@ struct input_row {
 struct input_chunk {
     _Alignas(128) struct ftk_task task; /* its items are its records */
     uint64_t number;                    /* in this pass */
-    bool is_parsed;
+    bool is_parsed, is_filled;          /* the latter: its first stage has ended */
     const struct utils_input *input;
     struct input_fields fields; /* a private copy */
     struct ftk_buffer text;
@@ -694,7 +694,7 @@ struct utils_input {
     bool shape_is_whole;      /* the sample had all of that value */
     uint64_t surveyed;        /* records */
 
-    /* During a pass, these belong to the thread that holds `reading`. */
+    /* During a pass, these belong to the thread that has set is_reading. */
     struct ftk_decoder decoder;
     struct input_reshape reshape;
     struct ftk_buffer pending; /* decoded text; no chunk has the part from `taken` on */
@@ -704,7 +704,10 @@ struct utils_input {
     uint64_t body_offset;
     struct input_place body_place;
     bool fed_any, fed_all, array_closed;
-    struct ftk_mutex reading;
+
+    struct ftk_mutex mutex; /* for is_reading and is_filled; it is never held during a read */
+    struct ftk_cond changed;
+    bool is_reading;
     _Atomic uint64_t chunks_read, ahead_bytes; /* the latter of chunks that are not current yet */
 
     struct ftk_pipeline *pipeline; /* NULL: the caller does all the work */

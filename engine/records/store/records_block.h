@@ -6,7 +6,7 @@
  * then either links the whole block or reads the others too.  So a row that needs the writer, and a
  * commit in the middle of a block, take the path of a serial load.
  *
- *     reset (the writer) -> add ... -> finish (any thread) -> next -> link, or next ... (the writer)
+ *     reset (the writer) -> add ... -> finish (any thread) -> next -> link or next (the writer)
  *
  * All zero is an empty object of either struct.
  */
