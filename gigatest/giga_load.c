@@ -79,7 +79,8 @@ batch_position(const struct loading *loading, uint64_t number)
 {
     const uint64_t txn = loading->run->options->txn, count = loading->run->model.plan.count;
     const uint64_t batches = loading->txn_batches;
-    const uint64_t position = loading->first + number / batches * txn + number % batches * txn / batches;
+    const uint64_t position =
+        loading->first + number / batches * txn + number % batches * txn / batches;
 
     return position < count ? position : count;
 }
@@ -150,7 +151,9 @@ load_committed(void *context, const kiln_ingest_progress *progress)
 static uint64_t
 device_waits_ns(kiln_db *db)
 {
-    static const kiln_stall causes[] = {KILN_STALL_READ, KILN_STALL_MEMORY, KILN_STALL_SPILL, KILN_STALL_GROWTH, KILN_STALL_LOG_ROOM, KILN_STALL_THROTTLE};
+    static const kiln_stall causes[] = {KILN_STALL_READ,     KILN_STALL_MEMORY,
+                                        KILN_STALL_SPILL,    KILN_STALL_GROWTH,
+                                        KILN_STALL_LOG_ROOM, KILN_STALL_THROTTLE};
     kiln_stat stat = {.size = sizeof(stat)};
     uint64_t ns = 0;
 
@@ -241,7 +244,7 @@ step_take(struct worker *worker, kiln_txn *txn, const struct giga_round *round, 
     switch (*step_out) {
     case GIGA_STEP_NONE: return true;
     case GIGA_STEP_READ: return record_agrees(worker, txn, id, &state);
-    case GIGA_STEP_ADD: 
+    case GIGA_STEP_ADD:
         rc = record_fill(run, worker->record, id, &state);
         if (rc == KILN_OK)
             rc = kiln_record_add(txn, run->container, worker->record, &id);

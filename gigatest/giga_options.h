@@ -44,7 +44,7 @@
     X(SEGMENT, "segment", "SIZE", true, "log segment size")                                        \
     X(DURABILITY, "durability", "MODE", true, "full, os or lazy (full)")                           \
     X(LAZY, "lazy", "S", true, "longest sync delay with --durability lazy (0.1)")                  \
-    X(THREADS, "threads", "N", true, "threads (the load: one for each CPU; cluster: 32)")              \
+    X(THREADS, "threads", "N", true, "threads (load: one for each CPU; cluster: 32)")              \
     X(IO_DEPTH, "io-depth", "N", true, "I/Os in flight (the engine's default)")                    \
     X(NO_DIRECT, "no-direct", "", true, "use the operating system's page cache")                   \
     X(UPDATE, "update", "N", false, "then update N objects")                                       \

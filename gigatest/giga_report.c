@@ -13,7 +13,8 @@
 #include "gigatest/giga_device.h"
 #include "gigatest/giga_waits.h"
 
-const char *const giga_bound_names[GIGA_BOUNDS] = {"the CPUs", "the writer lock", "syncs", "the device"};
+const char *const giga_bound_names[GIGA_BOUNDS] = {"the CPUs", "the writer lock", "syncs",
+                                                   "the device"};
 
 /* The writing thread prepares only when no batch is ready.  So more CPUs would help if it does that
  * at all, or if all CPUs were busy.  The waits count only from a quarter of its time on. */
@@ -22,7 +23,8 @@ bound_find(struct giga_figures *figures, const struct giga_results *results)
 {
     const kiln_ingest_progress *times = &results->ingest;
     const double all = (double)(times->prepare_ns + times->write_ns + times->sync_ns) + 1;
-    const uint64_t device_ns = results->load_device_ns < times->write_ns ? results->load_device_ns : times->write_ns;
+    const uint64_t device_ns =
+        results->load_device_ns < times->write_ns ? results->load_device_ns : times->write_ns;
     double *const shares = figures->bound_shares;
 
     shares[GIGA_BOUND_CPUS] = (double)times->prepare_ns / all;
@@ -86,8 +88,13 @@ load_text(struct giga_run *run, const struct giga_figures *figures, FILE *out)
             ftk_seconds_text(c, results->checkpoint_seconds),
             ftk_seconds_text(d, results->close_seconds), results->cpu_seconds);
     if (results->ingest.batches > 1)
-        fprintf(out, "bounded by  %s; the writer's time: preparing %.0f %%, lock %.0f %%, syncs %.0f %%, device %.0f %%\n",
-                giga_bound_names[figures->bound], 100 * figures->bound_shares[GIGA_BOUND_CPUS], 100 * figures->bound_shares[GIGA_BOUND_LOCK], 100 * figures->bound_shares[GIGA_BOUND_SYNCS], 100 * figures->bound_shares[GIGA_BOUND_DEVICE]);
+        fprintf(
+            out,
+            "bounded by  %s; the writer's time: preparing %.0f %%, lock %.0f %%, syncs %.0f %%, device %.0f %%\n",
+            giga_bound_names[figures->bound], 100 * figures->bound_shares[GIGA_BOUND_CPUS],
+            100 * figures->bound_shares[GIGA_BOUND_LOCK],
+            100 * figures->bound_shares[GIGA_BOUND_SYNCS],
+            100 * figures->bound_shares[GIGA_BOUND_DEVICE]);
 }
 
 static void

@@ -9,7 +9,13 @@
 #include "gigatest/giga_machine.h"
 #include "gigatest/giga_run.h"
 
-enum giga_bound { GIGA_BOUND_CPUS, GIGA_BOUND_LOCK, GIGA_BOUND_SYNCS, GIGA_BOUND_DEVICE, GIGA_BOUNDS };
+enum giga_bound {
+    GIGA_BOUND_CPUS,
+    GIGA_BOUND_LOCK,
+    GIGA_BOUND_SYNCS,
+    GIGA_BOUND_DEVICE,
+    GIGA_BOUNDS
+};
 extern const char *const giga_bound_names[GIGA_BOUNDS];
 
 /* Figures that more than one report shows. */

@@ -120,7 +120,12 @@ log_put_encode(uint8_t *to, kiln_coll coll, kiln_slice key, kiln_slice value)
         to = ftk_short_copy(to + 4, key.data, key.size);
         return value.size > 0 ? ftk_short_copy(to, value.data, value.size) : to;
     }
-    return log_op_encode(to, &(struct log_operation){.op = OP_PUT, .coll = coll, .key = key.data, .key_size = key.size, .value = value.data, .value_size = value.size});
+    return log_op_encode(to, &(struct log_operation){.op = OP_PUT,
+                                                     .coll = coll,
+                                                     .key = key.data,
+                                                     .key_size = key.size,
+                                                     .value = value.data,
+                                                     .value_size = value.size});
 }
 
 /* The operation at `at`, key and value borrowed from there; where it ends, or NULL: there is none

@@ -222,7 +222,8 @@ index_flush(struct records_txn *state, const struct dict_index *index, struct in
         goto out;
     FTK_ASSERT(state->write && index->coll != 0);
     if (!is_unique && batch->puts == NULL &&
-        ((order == NULL && seems_sorted(batch)) || extension_takes_unsorted(state->txn, index->coll))) {
+        ((order == NULL && seems_sorted(batch)) ||
+         extension_takes_unsorted(state->txn, index->coll))) {
         FTK_TRY(records_slices(state, batch->count, &keys, &values));
         if (puts_list(batch, keys)) {
             struct extension_batch puts = {.keys = keys, .values = values, .count = batch->count};
@@ -232,9 +233,9 @@ index_flush(struct records_txn *state, const struct dict_index *index, struct in
         }
     }
     if (order == NULL && (is_unique || batch->puts == NULL))
-    FTK_TRY(index_sort(&state->sorter, batch, &order, &count));
+        FTK_TRY(index_sort(&state->sorter, batch, &order, &count));
     FTK_TRY(is_unique ? unique_apply(state, index, batch, order, count)
-                                              : sorted_apply(state, index, batch, order, count));
+                      : sorted_apply(state, index, batch, order, count));
     index_batch_clear(batch);
 out:
     return rc;
