@@ -105,7 +105,8 @@ commit_queue_add(struct commit_queue *queue, kiln_txn *txn, const kiln_ingest_pr
     ftk_status rc;
 
     FTK_ASSERT(queue->logged - queue->reported < COMMITS_PENDING_MAX);
-    for (size_t i = 0; i < txn->writer.dead.count; i++)
+    /* Other commits are never pending, and a reader may change this list through their window. */
+    for (size_t i = 0; txn->writer.durability == KILN_FULL && i < txn->writer.dead.count; i++)
         queue->dead_bytes +=
             (uint64_t)space_extent_count(txn->writer.dead.items[i]) * txn->db->page_bytes;
     FTK_TRY(txn_commit_unsynced(txn, &receipt));
