@@ -566,7 +566,9 @@ chunks_start(struct utils_input *input, bool surveys)
     input->chunk_count = threads < 2 ? 1 : slots > 2 ? slots : 2;
     input->caller_reads = blocks || input->keeps;
     options.finish = surveys || may_stall(input) ? NULL : chunk_finish;
-    input->submitted = input->chunks_read = input->ahead_bytes = 0;
+    input->submitted = 0;
+    input->chunks_read = 0;
+    input->ahead_bytes = 0;
     /* The writer often waits for the disk, so it does not count as one of the threads. */
     options.threads = (uint32_t)(threads < input->chunk_count ? threads + 1 : input->chunk_count);
     input->chunk_bytes =
