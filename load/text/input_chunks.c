@@ -486,10 +486,12 @@ chunk_fill(void *context, struct ftk_task *task, uint32_t thread)
     struct input_chunk *chunk = (void *)task;
     struct utils_input *input = context;
     const struct input_chunk *oldest =
-        thread == 0 && may_stall(input) ? &input->chunks[input->current] : NULL;
+        thread == 0 && may_stall(input) && chunk->number % input->chunk_count != input->current
+            ? &input->chunks[input->current]
+            : NULL;
 
     if (!input->caller_reads)
-        chunks_read(input, chunk, oldest != chunk ? oldest : NULL);
+        chunks_read(input, chunk, oldest);
     if (input->chunks_read > chunk->number)
         chunk_parse(chunk);
     task->items = chunk->records;
