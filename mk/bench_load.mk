@@ -5,7 +5,7 @@ LOADBENCH_DATA := $(BUILD)/tests/bench/load/loadbench_data
 $(LOADBENCH_DATA): $(call obj,tests/bench/load/loadbench_rows.c)
 build-tests tests/bench/load/test_loadbench.sh.run: $(LOADBENCH_DATA)
 
-.PHONY: bench-load bench-load-programs
+.PHONY: bench-load bench-cores bench-load-programs
 bench-load-programs:
 	@$(MAKE) --no-print-directory deps
 	@sh mk/deps.sh python3 zstd
@@ -13,6 +13,9 @@ bench-load-programs:
 	@mkdir -p '$(BUILD)/tmp'
 bench-load: bench-load-programs
 	@$(PYBENCH) tests/bench/load/loadbench.py $(BENCH_ARGS)
+bench-cores: bench-load-programs
+	@$(MAKE) --no-print-directory $(PAR) $(BUILD)/bin/gigatest
+	@$(PYBENCH) tests/bench/load/coresbench.py $(BENCH_ARGS)
 
 # pandas in and out, against DuckDB: tests/bench/arrow/README.md.
 .PHONY: bench-arrow
