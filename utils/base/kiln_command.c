@@ -11,6 +11,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "ftk/cpus.h"
 #include "ftk/json.h"
 #include "utils/base/kiln_address.h"
 #include "utils/base/kiln_beside.h"
@@ -323,8 +324,7 @@ bool
 utils_threads_take(const struct utils_call *call, size_t *threads_out)
 {
     static const struct ftk_number_rule rule = {FTK_NUMBER_COUNT, 1, 64};
-    long processors = sysconf(_SC_NPROCESSORS_ONLN);
-    uint64_t threads = processors > 1 ? (uint64_t)processors : 1;
+    uint64_t threads = ftk_cpus();
     bool good = utils_number(call, UTILS_THREADS, rule, &threads);
 
     *threads_out = (size_t)threads;

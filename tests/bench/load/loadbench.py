@@ -79,10 +79,11 @@ def kiln_load(kiln: str, case: Case, path: str, summary: str) -> Run:
     for command in commands:
         output(kiln, *command)
     run = Run(time.perf_counter() - start, children_cpu_seconds() - cpu_start)
-    require("the count and checksum", output(DATA, "stored", "db", "orders"), summary)
     for name in indexed:
         require(f"the count of by_{name}", output(kiln, "index", "count", "db", f"by_{name}"),
                 summary.split()[0])
+    # This comes last, because it upgrades the database of an earlier build.
+    require("the count and checksum", output(DATA, "stored", "db", "orders"), summary)
     shutil.rmtree("db")
     return run
 
