@@ -5,13 +5,14 @@
  * The load is one kiln_ingest.  Its transactions commit in order, so the number of records says
  * where it continues after a kill.
  *
- * In a round, a worker begins a write transaction, and only then reads the round's position from the
- * collection "gigatest".  So workers may run concurrently, and commits may fail.
+ * In a round, a worker begins a write transaction, and only then reads the round's position from
+ * the collection "gigatest".  So workers may run concurrently, and commits may fail.
  */
 #include "gigatest/giga_load.h"
 
 #include <inttypes.h>
 #include <string.h>
+#include <time.h>
 
 #include "ftk/clock.h"
 #include "ftk/status.h"
@@ -71,6 +72,7 @@ struct loading {
     struct giga_run *run;
     uint64_t first;       /* position */
     uint64_t txn_batches; /* a large transaction has several, of equal sizes */
+    _Atomic bool stopped; /* no further transaction commits */
 };
 
 /* The position at which a batch begins. */
@@ -93,7 +95,7 @@ batch_fill(void *context, kiln_ingest_batch *batch)
     const bool gives_ids = run->model.plan.ids != GIGA_IDS_AUTO;
     const uint64_t end = batch_position(loading, batch->number + 1);
     uint64_t position = batch_position(loading, batch->number);
-    kiln_status rc = KILN_OK;
+    kiln_status rc = loading->stopped ? KILN_CANCELED : KILN_OK;
 
     batch->is_last = end == run->model.plan.count;
     /* In groups, so that the cache misses of the names overlap. */
@@ -120,7 +122,7 @@ batch_fill(void *context, kiln_ingest_batch *batch)
 static kiln_status
 load_committing(void *context, kiln_txn *txn, const kiln_ingest_progress *progress)
 {
-    const struct loading *loading = context;
+    struct loading *loading = context;
     struct giga_run *run = loading->run;
     const uint64_t expected = loading->first + progress->records;
 
@@ -128,7 +130,11 @@ load_committing(void *context, kiln_txn *txn, const kiln_ingest_progress *progre
     if (run->model.plan.ids == GIGA_IDS_AUTO && progress->last_id != expected)
         giga_fail(run, KILN_OK, "the database assigned id %" PRIu64 ", expected %" PRIu64,
                   progress->last_id, expected);
-    return giga_stop_wanted() || giga_failed(run) ? KILN_CANCELED : KILN_OK;
+    if (loading->stopped || giga_failed(run))
+        return KILN_CANCELED;
+    if (giga_stop_wanted())
+        loading->stopped = true;
+    return KILN_OK;
 }
 
 static void
@@ -167,7 +173,9 @@ static bool
 objects_load(struct giga_run *run)
 {
     const uint64_t batch_max = run->model.plan.text ? BATCH_MAX / 4 : BATCH_MAX;
-    struct loading loading = {run, run->model.loaded, (run->options->txn - 1) / batch_max + 1};
+    struct loading loading = {run, run->model.loaded, (run->options->txn - 1) / batch_max + 1,
+                              giga_stop_wanted()};
+    const clock_t cpu_before = clock();
     kiln_ingest_options options = KILN_INGEST_OPTIONS_INIT;
 
     options.fill = batch_fill;
@@ -175,11 +183,12 @@ objects_load(struct giga_run *run)
     options.committed = load_committed;
     options.context = &loading;
     options.txn_batches = loading.txn_batches;
-    options.threads = run->options->given[GIGA_OPT_THREADS] ? run->options->threads : 0;
+    options.threads = run->options->load_threads;
     const kiln_status rc = kiln_ingest(run->db, run->container, &options);
 
     if (rc != KILN_OK && rc != KILN_CANCELED)
         giga_fail(run, rc, "a transaction did not commit");
+    run->results.load_cpu_seconds = (double)(clock() - cpu_before) / CLOCKS_PER_SEC;
     run->results.load_device_ns = device_waits_ns(run->db);
     return !giga_failed(run);
 }

@@ -11,7 +11,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "ftk/cpus.h"
 #include "ftk/number.h"
+#include "kiln_ingest.h"
 
 struct entry {
     const char *name, *argument;
@@ -430,6 +432,9 @@ together(struct parser *parser)
                            !options->overwrite && options->phase_count == 0;
     if (options->threads == 0 && options->given[GIGA_OPT_CLUSTER])
         options->threads = 32; /* a commit over the network takes longer */
+    options->load_threads = options->threads != 0 ? options->threads : ftk_cpus();
+    if (options->load_threads > KILN_INGEST_THREADS_MAX)
+        options->load_threads = KILN_INGEST_THREADS_MAX;
     if (options->threads == 0)
         options->threads = options->durability == KILN_FULL ? 4 : 1;
     return true;

@@ -86,6 +86,7 @@ struct giga_options {
 
     const char *db, *rfl_dir;
     uint32_t txn, threads, io_depth, page_bytes, segment_bytes, lazy_ms, checkpoint_ms;
+    uint32_t load_threads; /* `threads` is for the later phases and for a cluster */
     uint32_t partitions, copies;
     uint64_t cache_bytes, dirty_bytes, log_bytes, interval_ms;
     kiln_durability durability;

@@ -31,7 +31,7 @@ bound_find(struct giga_figures *figures, const struct giga_results *results)
     shares[GIGA_BOUND_LOCK] = (double)(times->write_ns - device_ns) / all;
     shares[GIGA_BOUND_SYNCS] = (double)times->sync_ns / all;
     shares[GIGA_BOUND_DEVICE] = (double)device_ns / all;
-    if (results->cpu_seconds >= 0.9 * results->seconds * ftk_cpus())
+    if (results->load_cpu_seconds >= 0.8 * results->load_seconds * ftk_cpus())
         figures->bound = GIGA_BOUND_CPUS;
     else if (shares[GIGA_BOUND_SYNCS] + shares[GIGA_BOUND_DEVICE] >= 0.25)
         figures->bound = times->sync_ns > device_ns ? GIGA_BOUND_SYNCS : GIGA_BOUND_DEVICE;
@@ -88,13 +88,13 @@ load_text(struct giga_run *run, const struct giga_figures *figures, FILE *out)
             ftk_seconds_text(c, results->checkpoint_seconds),
             ftk_seconds_text(d, results->close_seconds), results->cpu_seconds);
     if (results->ingest.batches > 1)
-        fprintf(
-            out,
-            "bounded by  %s; the writer's time: preparing %.0f %%, lock %.0f %%, syncs %.0f %%, device %.0f %%\n",
-            giga_bound_names[figures->bound], 100 * figures->bound_shares[GIGA_BOUND_CPUS],
-            100 * figures->bound_shares[GIGA_BOUND_LOCK],
-            100 * figures->bound_shares[GIGA_BOUND_SYNCS],
-            100 * figures->bound_shares[GIGA_BOUND_DEVICE]);
+        fprintf(out,
+                "bounded by  %s; the writer's time: preparing %.0f %%, lock %.0f %%, "
+                "syncs %.0f %%, device %.0f %%\n",
+                giga_bound_names[figures->bound], 100 * figures->bound_shares[GIGA_BOUND_CPUS],
+                100 * figures->bound_shares[GIGA_BOUND_LOCK],
+                100 * figures->bound_shares[GIGA_BOUND_SYNCS],
+                100 * figures->bound_shares[GIGA_BOUND_DEVICE]);
 }
 
 static void

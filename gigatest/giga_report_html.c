@@ -490,7 +490,7 @@ options_table(FILE *out, struct giga_run *run)
     cell(out, "COUNT", ftk_count_text(text, plan->count));
     cell(out, "Database", options->db);
     cell(out, "Objects per transaction", ftk_count_text(text, options->txn));
-    cell(out, "Threads", ftk_count_text(text, options->threads));
+    cell(out, "Threads", ftk_count_text(text, options->load_threads));
     cell(out, "Durability", giga_durability_text(options->durability));
     cell(out, "Order of names", giga_order_text(plan->order));
     cell(out, "Record ids", giga_ids_text(plan->ids));

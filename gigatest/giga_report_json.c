@@ -26,6 +26,7 @@ options_make(struct giga_run *run)
                  ftk_json_text(run->log_dir[0] != 0 ? run->log_dir : options->rfl_dir));
     ftk_json_set(&json, "txn", ftk_json_count(options->txn));
     ftk_json_set(&json, "threads", ftk_json_count(options->threads));
+    ftk_json_set(&json, "load_threads", ftk_json_count(options->load_threads));
     ftk_json_set(&json, "durability", ftk_json_text(giga_durability_text(options->durability)));
     ftk_json_set(&json, "page_bytes", ftk_json_count(run->results.stat.page_bytes));
     ftk_json_set(&json, "cache_bytes", ftk_json_count(options->cache_bytes));

@@ -40,6 +40,7 @@ struct giga_results {
     double settle_seconds, checkpoint_seconds, close_seconds, open_seconds;
     kiln_ingest_progress ingest; /* at the last commit of the load */
     uint64_t load_device_ns;     /* its waits for reads, writes and space */
+    double load_cpu_seconds;
     uint32_t phase_count;
     struct giga_phase_result phases[GIGA_PHASES_MAX + 1];
     kiln_stat stat; /* after the final checkpoint, before closing */

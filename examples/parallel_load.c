@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* examples/ingest.c -- loads records on all CPUs.  A second run resumes an interrupted one. */
+/* examples/parallel_load.c -- loads records on all CPUs, and resumes after an interruption. */
 #include <kiln_ingest.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,7 +17,7 @@ static void
 must(bool ok, const char *what)
 {
     if (!ok) {
-        fprintf(stderr, "ingest: %s: %s\n", what, kiln_error_last()->text);
+        fprintf(stderr, "parallel_load: %s: %s\n", what, kiln_error_last()->text);
         exit(1);
     }
 }
@@ -66,7 +66,7 @@ main(void)
     kiln_db *db;
 
     options.flags = KILN_CREATE;
-    must(kiln_open("ingest.db", &options, &db) == KILN_OK, "open");
+    must(kiln_open("parallel_load.db", &options, &db) == KILN_OK, "open");
     must(kiln_txn_begin(db, KILN_WRITE, &txn) == KILN_OK, "begin");
     must(kiln_container_define(txn, "users", &users) == KILN_OK, "container");
     must(kiln_field_define(txn, "email", KILN_TEXT, &load.email) == KILN_OK, "field");
