@@ -48,6 +48,11 @@ PYTHON_ROWS = {
     "key-scan": "a scan of keys, one by one", "key-scan-batch": "a scan of keys with `scan`",
     "key-put": "puts, one by one", "key-put-batch": "puts with `put_many`",
     "key-get": "random gets, one by one", "key-get-batch": "random gets with `get_many`"}
+CORES_ROWS = {
+    "compress": "`gigatest`, compressed", "text": "`gigatest`, with text fields",
+    "durable": "`gigatest`, durable commits", "os": "`gigatest`, no syncs",
+    "random": "`gigatest`, no syncs, random order", "index-random": "an index build, random order",
+    "csv": "a CSV file", "parquet": "a Parquet file"}
 
 
 def settled_load(workload: str) -> Rows:
@@ -148,6 +153,13 @@ SECTIONS = {
     "billions": Section([GIGATEST.format("2b")], {GIGATEST_HEAD: {"name order": gigatest()}}),
     "billions-random": Section([GIGATEST.format("2b --order random --verify")],
                                {GIGATEST_HEAD: {"random order": gigatest(random=True)}}),
+    "cores": Section(
+        ["tests/bench/load/coresbench.py " + " ".join(CORES_ROWS)],
+        {"|records|records/s|cores busy|0.3.0: records/s|0.3.0: cores busy|relative: median|"
+         "lowest|highest": {
+            title: line(rf"{name} # #/s on # cores, earlier #/s on # cores: # x \(# to #\)",
+                        "{0}|{1}|{2:.2f}|{3}|{4:.2f}|{5:lead}|{6:lead}|{7:lead}")
+            for name, title in CORES_ROWS.items()}}, rounds=3, programs="load/loadbench_data"),
     "files": Section(
         ["tests/bench/usable/usable_load.py"],
         {"10 million rows|`kiln record load`|`.import` of CSV in `sqlite3`|lead": {
@@ -478,4 +490,5 @@ SECTIONS = {
                                                 for name in ("idle", "export", "backup"))
             for run in ("median", "worst")}}),
 }
-ONLY_IF_NAMED = {"arrow", "file-loads", "django", "largest", "billions", "billions-random"}
+ONLY_IF_NAMED = {"arrow", "file-loads", "cores", "django", "largest", "billions",
+                 "billions-random"}
