@@ -440,6 +440,8 @@ writers_try(struct batch *first, kiln_db *db, bool savepoints, struct batch_step
         step->out = batch->out;
         step->changed = false;
         step->code = NULL;
+        if (batch->starts != NULL)
+            batch->starts(batch);
         if (savepoints)
             FTK_TRY(kiln_savepoint(step->txn));
         rc = changes_try(batch, step);

@@ -104,6 +104,8 @@ struct batch {
     struct resp_out out; /* an empty buffer */
     bool failed;
     struct batch_turn *turn; /* may be NULL; the first batch's holds for the run */
+    /* Called with the writer lock held, before each attempt at this batch.  May be NULL. */
+    void (*starts)(struct batch *batch);
 };
 
 /* A token is a commit's sequence plus this base.  A successor counts its commits from the start,

@@ -58,8 +58,9 @@ batch__stop_check(struct batch_step *step)
     if (stop->cause == BATCH_FULL)
         return FTK_ANSWER(FTK_NOSPACE, BATCH_NO_ROOM);
     if (stop->cause == BATCH_CANCELED)
-        return FTK_ANSWER(FTK_CANCELED,
-                          "the batch was canceled, because its connection is closing");
+        return FTK_ANSWER(
+            FTK_CANCELED,
+            "the batch was canceled by an operator or because its connection is closing");
     return FTK_OK;
 }
 

@@ -15,6 +15,7 @@
 #include "kilnd/kilnd_secret.h"
 #include "kilnd/kilnd_system.h"
 #include "kilnd/kilnd_temp.h"
+#include "replication/server/activity.h"
 
 enum { EXIT_STOPPED = 0, EXIT_FAILED = 1, EXIT_USAGE = 2, EXIT_NO_MEMBER = EX_CONFIG };
 
@@ -300,6 +301,7 @@ run(struct kilnd *kilnd)
     }
     kilnd->log =
         (struct ftk_log){kilnd_log_write, log, (enum ftk_log_level)number(kilnd, KILND_LOG_LEVEL)};
+    activity_start(&kilnd->log, number(kilnd, KILND_SLOW_STATEMENT));
     kilnd_workers_init(&kilnd->workers, kilnd->bell);
     kilnd_gateway_init(&kilnd->gateway, kilnd->bell);
     kilnd->gateway.listening = text(kilnd, KILND_LISTEN);

@@ -13,6 +13,7 @@
 #include "replication/host/kilnd_address.h"
 
 #define PEER_PORT_DISTANCE 10000u
+#define DAY_MS UINT64_C(86400000)
 #define BLANKS " \t\r"
 #define NO_BREAK_SPACE "\xc2\xa0" /* comes with text that is copied from a web page */
 #define LINE_MAX_BYTES (2 * KILND_VALUE_MAX)
@@ -80,6 +81,15 @@ static const struct row rows[KILND_OPTIONS] = {
         "forward commands of clients without cluster support to the leader", {0}},
     [KILND_CLIENTS_MAX] = {"clients-max", NUMBER, "N", "10000",
         "maximum number of client connections", {FTK_NUMBER_COUNT, 1, 1000000}},
+    [KILND_TRANSACTIONS_MAX] = {"transactions-max", NUMBER, "N", "1000",
+        "maximum number of open transactions of SQL sessions", {FTK_NUMBER_COUNT, 1, 100000}},
+    [KILND_IDLE_TIMEOUT] = {"idle-timeout", NUMBER, "TIME", "60s",
+        "roll back a transaction that waits this long for its client",
+        {FTK_NUMBER_TIME, 1, 7 * DAY_MS}},
+    [KILND_STATEMENT_TIMEOUT] = {"statement-timeout", NUMBER, "TIME", "5m",
+        "stop a statement of a SQL session after this time", {FTK_NUMBER_TIME, 1, 7 * DAY_MS}},
+    [KILND_SLOW_STATEMENT] = {"slow-statement", NUMBER, "TIME", "1s",
+        "log the statements that take this long; 0: none", {FTK_NUMBER_TIME, 0, 7 * DAY_MS}},
     [KILND_READ_THREADS] = {"read-threads", NUMBER, "N", "4",
         "threads that serve reads", {FTK_NUMBER_COUNT, 1, 256}},
     /* In the order of enum ftk_log_level. */

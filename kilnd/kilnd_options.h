@@ -35,6 +35,10 @@ enum kilnd_option {
     KILND_CROSS_SLOT,
     KILND_FORWARD,
     KILND_CLIENTS_MAX,
+    KILND_TRANSACTIONS_MAX,
+    KILND_IDLE_TIMEOUT,
+    KILND_STATEMENT_TIMEOUT,
+    KILND_SLOW_STATEMENT,
     KILND_READ_THREADS,
     KILND_LOG_LEVEL,
     KILND_SETTINGS, /* those above may stand in a file, and CONFIG GET shows them */

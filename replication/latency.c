@@ -11,18 +11,23 @@ const uint32_t latency_bounds_us[LATENCY_BOUNDS] = {
     50000, 100000, 250000, 500000, 1000000, 2500000, 5000000, 10000000};
 
 void
-latency_end(struct latency *latency, struct latency_timer timer)
+latency_count(struct latency_histogram *histogram, uint64_t took_us)
 {
-    uint64_t took_us = latency->now_us - timer.begun_us;
     unsigned bucket = 0;
 
+    while (bucket < LATENCY_BOUNDS && took_us > latency_bounds_us[bucket])
+        bucket++;
+    histogram->counts[bucket]++;
+    histogram->sum_us += took_us;
+}
+
+void
+latency_end(struct latency *latency, struct latency_timer timer)
+{
     if (timer.kind == LATENCY_NONE)
         return;
     FTK_ASSERT(timer.kind < LATENCY_KINDS && timer.begun_us <= latency->now_us);
-    while (bucket < LATENCY_BOUNDS && took_us > latency_bounds_us[bucket])
-        bucket++;
-    latency->of[timer.kind].counts[bucket]++;
-    latency->of[timer.kind].sum_us += took_us;
+    latency_count(&latency->of[timer.kind], latency->now_us - timer.begun_us);
 }
 
 enum latency_kind

@@ -48,6 +48,7 @@ latency_begin(const struct latency *latency, enum latency_kind kind)
     return (struct latency_timer){latency->now_us, kind};
 }
 
+void latency_count(struct latency_histogram *histogram, uint64_t took_us); /* by any thread */
 void latency_end(struct latency *latency, struct latency_timer timer);
 /* Of a command that is not run by the Redis state machine; `name` is in lower case. */
 enum latency_kind latency_kind_of(const char *name);

@@ -341,6 +341,10 @@ command_run(struct run *run, struct utils_call *call)
     if (obstacle(call) != NULL)
         return utils_complain(call, "%s", obstacle(call));
     limits_apply(call);
+    if (request->describe != NULL)
+        request->describe(call->command->run == utils_sql && call->argument_count > 1
+                              ? call->arguments[1]
+                              : call->command->name);
     if (call->command->run == utils_shell_commit)
         return commit_run(run, call);
     run->holds = request->writes && run->shell->txn == NULL;

@@ -34,6 +34,8 @@ struct utils_request {
      * To stop one, the caller sets `full`, and then `canceled` if it finds `adding` set. */
     atomic_bool *adding;
     const atomic_bool *full;
+    /* Receives the command's name, or its SQL; never keys or records.  May be NULL. */
+    void (*describe)(const char *text);
 
     void *context;
     /* Deliver output; `stream` is 1 or 2.  It may wait for the client. */

@@ -27,6 +27,7 @@
 #include <string.h>
 
 #include "engine/txn/db_state.h"
+#include "engine/txn/writer_observer.h"
 #include "ftk/clock.h"
 #include "ftk/interrupt.h"
 #include "ftk/process.h"
@@ -438,6 +439,22 @@ lock_wait(kiln_db *db, struct writer_wait *wait, uint32_t timeout_ms, uint64_t s
 
 /* ---- the lock -------------------------------------------------------------------------------- */
 
+static void (*writer_observer)(enum writer_state state);
+
+void
+writer_observer_set(void (*observer)(enum writer_state state))
+{
+    writer_observer = observer;
+}
+
+/* The workspace of a concurrent transaction has a writer lock too, for which no client waits. */
+FTK_INLINE void
+state_report(const kiln_db *db, enum writer_state state)
+{
+    if (FTK_UNLIKELY(writer_observer != NULL) && db->sink != NULL)
+        writer_observer(state);
+}
+
 ftk_status
 db_writer_lock(kiln_db *db, uint32_t timeout_ms)
 {
@@ -450,12 +467,14 @@ db_writer_lock(kiln_db *db, uint32_t timeout_ms)
     if (!is_busy(db) && (!guest || db->queue_first == NULL)) {
         lock_take(db, thread, ftk_spin_processor(), guest);
         ftk_mutex_unlock(&db->queue_mutex);
+        state_report(db, WRITER_HOLDS);
         return FTK_OK;
     }
     if (timeout_ms == 0 && !guest && !is_first_of_program(db, NULL)) {
         ftk_mutex_unlock(&db->queue_mutex);
         return FTK_FAIL(FTK_TIMEOUT, "another write transaction is active");
     }
+    state_report(db, WRITER_WAITS);
 
     struct writer_wait wait = {.thread = thread, .processor = ftk_spin_processor(), .guest = guest};
     const uint64_t since_ns = ftk_clock_ns();
@@ -463,6 +482,7 @@ db_writer_lock(kiln_db *db, uint32_t timeout_ms)
 
     ftk_mutex_unlock(&db->queue_mutex);
     ftk_stall_end(&db->stalls, FTK_STALL_WRITER, since_ns);
+    state_report(db, rc == FTK_OK ? WRITER_HOLDS : WRITER_FREE);
     return rc;
 }
 
@@ -521,6 +541,7 @@ db_writer_unlock(kiln_db *db)
     void (*unlocked)(kiln_db * db) = db->unlocked;
 
     db->unlocked = NULL;
+    state_report(db, WRITER_FREE);
     ftk_spin_lock(&db->queue_mutex);
     FTK_ASSERT(is_busy(db));
     atomic_store_explicit(&db->queue_busy, false, memory_order_relaxed);

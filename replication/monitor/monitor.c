@@ -5,6 +5,7 @@
 #include "ftk/clock.h"
 #include "ftk/mem.h"
 #include "replication/monitor/monitor_http_internal.h"
+#include "replication/server/activity.h"
 #include "replication/server/server_status.h"
 
 enum {
@@ -37,6 +38,7 @@ snapshot_take(const struct monitor *monitor, struct server *server)
     snapshot->ms = ftk_clock_ns() / NS_PER_MS;
     snapshot->history = monitor->history;
     snapshot->latency = *server_latency(server);
+    activity_latency_add(&snapshot->latency.of[LATENCY_SQL]);
     snapshot->status = server_status(server);
     server_info(server, &snapshot->info);
     if (snapshot->status != NULL && !snapshot->info.failed)

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "kiln.h"
+#include "replication/server/activity.h"
 #include "replication/server/server_internal.h"
 
 /* ---- INFO ---- */
@@ -59,6 +60,7 @@ info_clients(struct report *report)
     number(report, "maxclients", report->server->options.clients_max);
     number(report, "blocked_clients", report->server->waiting);
     number(report, "paused_clients", report->server->paused);
+    activity_info(&report->text);
 }
 
 static void

@@ -352,12 +352,22 @@ text_add(const char *bytes, size_t size, void *text)
 }
 
 void
+server__json(struct command *command, json_t *json)
+{
+    struct ftk_buffer text = {0};
+
+    if (json == NULL || json_dump_callback(json, text_add, &text, JSON_COMPACT) != 0)
+        text.failed = true;
+    server__text(command, &text, false);
+    json_decref(json);
+}
+
+void
 server__db_status(struct command *command)
 {
     struct session *session = command->session;
     struct server *server = command->server;
     char name[CATALOG_NAME_MAX + 1];
-    struct ftk_buffer text = {0};
     json_t *status;
 
     if (command->count > 3) {
@@ -374,13 +384,10 @@ server__db_status(struct command *command)
     if (command->again)
         return;
     status = status_json(server, session, command->count == 3 ? name : NULL);
-    if (status == NULL || json_dump_callback(status, text_add, &text, JSON_COMPACT) != 0)
-        text.failed = true;
-    if (!text.failed && command->count == 3 &&
+    if (status != NULL && command->count == 3 &&
         json_array_size(json_object_get(status, "databases")) == 0)
         resp_error(command->out, "NOTFOUND there is no database %s", name);
     else
-        server__text(command, &text, false);
-    ftk_buffer_release(&text);
+        server__json(command, json_incref(status));
     json_decref(status);
 }

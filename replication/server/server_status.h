@@ -20,6 +20,9 @@ const struct latency *server_latency(const struct server *server); /* borrowed *
 
 /* ---- for the server's own files ---- */
 
+struct command;
+void server__json(struct command *command, json_t *json); /* the reply; it moves `json` */
+
 /* The entry of a shard has only an id. */
 typedef void server_replica_visit(void *context, const struct catalog_database *entry,
                                   const struct node_group_status *status);

@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/txn/writer_observer.h -- lets a server see which threads hold or await a writer lock. */
+#ifndef ENGINE_WRITER_OBSERVER_H
+#define ENGINE_WRITER_OBSERVER_H
+
+enum writer_state { WRITER_FREE, WRITER_WAITS, WRITER_HOLDS };
+
+/*
+ * Set the process's observer, before any database is open.  A thread calls it when its own state
+ * changes at the writer lock of a replicated database.  The observer must not call the engine.
+ * Background threads report only WRITER_FREE.
+ */
+void writer_observer_set(void (*observer)(enum writer_state state));
+
+#endif
