@@ -341,6 +341,12 @@ queue_find(const struct server *server, uint32_t group)
 }
 
 static void
+hosted_starts(struct batch *batch)
+{
+    activity_pass(hosted_of(batch)->task.activity);
+}
+
+static void
 hosted_run(struct node_job *job)
 {
     struct hosted *hosted = (struct hosted *)(void *)job;
@@ -349,11 +355,13 @@ hosted_run(struct node_job *job)
     if (!hosted->batch.writes && hosted->batch.after > base && hosted->host->await != NULL &&
         !hosted->task.canceled)
         hosted->host->await(hosted->db, hosted->batch.after - base, AFTER_MS);
+    activity_attach(hosted->task.activity);
     if (hosted->batch.writes)
         hosted->rest = batch_run_after(ftk_buffer_span(&hosted->deferred), &hosted->batch,
                                        &hosted->batch, hosted->db);
     else
         batch_run(&hosted->batch, hosted->db, hosted->batch.out);
+    activity_attach(NULL);
     ftk_buffer_release(&hosted->deferred);
     batch_journal_release(hosted->batch.journal);
     (void)kiln_close(hosted->db); /* it only releases the handle */
@@ -882,6 +890,8 @@ server__batch(struct command *command)
         return;
     }
     hosted->call = call;
+    hosted->task.activity = server__task_activity(command, target.group);
+    hosted->batch.starts = hosted_starts;
     hosted->host = &server->options.host;
     hosted->batch.out = reply_of(call);
     if (hosted->batch.may_wait && hosted->batch.snapshot == NULL) {

@@ -86,6 +86,7 @@ server__gateway(struct command *command)
         return true;
     }
     request->call = call;
+    request->task.activity = server__task_activity(command, 0);
     request->out = (struct resp_out){&call->request.reply.bytes, call->resp3};
     if (host->gateway(host->context, request) != FTK_OK) {
         resp_error(request->out, "TRYAGAIN %s", ftk_error_last()->text);

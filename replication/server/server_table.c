@@ -255,6 +255,8 @@ static const struct local_command commands[] = {
      "Return the partition and nodes of a key or record: NAME KEY KEY | NAME ID ID", NEEDS_READ},
     {"kiln.db|status", -2, ALWAYS | LOCAL_NO_MULTI, server__db_status, NULL,
      "Return the nodes, partitions and moves as JSON", NEEDS_LOGIN},
+    {"kiln.db|transactions", -2, ALWAYS | LOCAL_NO_MULTI, server__db_transactions, NULL,
+     "Return this node's open transactions as JSON, or CANCEL one by its NUMBER", NEEDS_LOGIN},
     {"kiln.db|help", 2, ALWAYS, help, NULL, "List the subcommands", NEEDS_LOGIN},
     {"kiln.backup", -2, LOCAL_CONTAINER, NULL, "server", "Commands that read a backup of this node",
      NEEDS_LOGIN},

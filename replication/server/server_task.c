@@ -69,6 +69,7 @@ server__task_end(struct call *call)
 
     FTK_ASSERT(task != NULL && session->server->task_bytes[task->kind] >= task->bytes);
     session->server->task_bytes[task->kind] -= task->bytes;
+    activity_close(task->activity);
     session->task = NULL;
     server__own_call_end(call);
 }

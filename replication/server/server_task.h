@@ -10,6 +10,7 @@
 
 #include "replication/node/cluster_node.h"
 #include "replication/server/server.h"
+#include "replication/server/server_activity.h"
 
 struct command;
 
@@ -21,8 +22,9 @@ struct server_task {
     struct server_owner owner;
     char database[CATALOG_NAME_MAX + 1]; /* on which it needs its right */
     size_t bytes;
-    atomic_bool canceled; /* no client waits for its reply */
-    atomic_bool revoked;  /* its user has lost the right, so it must have no effect */
+    struct activity *activity; /* may be NULL */
+    atomic_bool canceled;      /* no client waits for its reply */
+    atomic_bool revoked;       /* its user has lost the right, so it must have no effect */
 };
 
 struct server_owner server__owner(const struct session *session, uint32_t database, bool writes);
