@@ -218,6 +218,22 @@ out:
     return rc;
 }
 
+ftk_status
+batch__remember_first(const struct batch *id, kiln_txn *txn, struct ftk_buffer *reply)
+{
+    struct batch_step step = {.txn = txn, .out = {reply, id->out.resp3}};
+    struct kept kept = {0};
+    ftk_status rc;
+
+    FTK_TRY(kept_find(id, &step, &kept));
+    if (kept.repeated)
+        FTK_TRY(FTK_FAIL(FTK_STATE, "cannot commit: the request id is already used"));
+    rc = kept_store(id, &step, &kept);
+out:
+    ftk_buffer_release(&step.text);
+    return rc;
+}
+
 /* ---- the transaction ---- */
 
 enum { COMMITS_MAX = 16, LOCK_WAITS_MAX = 100, LOCK_WAIT_MS = 5 };

@@ -7,7 +7,9 @@
 #include "protocol/resp/resp_parse.h"
 
 #define BATCH_REQUESTS "kiln.requests" /* the collection of request ids */
-#define BATCH_RULES "kiln.partition"   /* the collection with a partition's schema and rules */
+/* Store a reply under the request id of `id`.  errors: FTK_STATE (it or a later one is used). */
+ftk_status batch__remember_first(const struct batch *id, kiln_txn *txn, struct ftk_buffer *reply);
+#define BATCH_RULES "kiln.partition" /* the collection with a partition's schema and rules */
 
 #define BATCH_HOME_PREFIX "home"   /* there: of the keys of a home's decisions */
 #define BATCH_CLAIMS "kiln.claims" /* the collection with the claims that a partition owns */

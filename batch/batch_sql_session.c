@@ -6,10 +6,12 @@
 
 #include "batch/batch_internal.h"
 #include "batch/batch_sql.h"
+#include "ftk/clock.h"
 #include "protocol/resp/resp_parse.h"
+#include "sql/sql_reuse.h"
 
 enum { DATABASE, MODE, SETTINGS, LAST_ID, WAIT_MS, TEXT, VALUES };
-enum { TIME_MS = 5 * 60 * 1000, RESULT_BYTES_MAX = 256 << 20 };
+enum { RESULT_BYTES_MAX = 256 << 20 };
 
 _Static_assert(VALUES + 1 == BATCH_SQL_REQUEST_WORDS, "the words of a request");
 
@@ -19,7 +21,9 @@ struct run {
     struct batch_sql_statement *statement; /* may be NULL */
     uint64_t row_count, changes;
     size_t result_bytes;
-    bool sql_failed; /* the connection has the error */
+    bool sql_failed;   /* the connection has the error */
+    kiln_txn *pending; /* SQL has finished it, and it is still to be committed */
+    bool has_committed;
 };
 
 /* ---- requests ---- */
@@ -49,6 +53,65 @@ batch_sql_request_read(const struct ftk_span words[BATCH_SQL_REQUEST_WORDS],
                                               .text = words[TEXT],
                                               .values = words[VALUES]};
     return FTK_OK;
+}
+
+/* ---- a commit with a request id ---- */
+
+static void head_write(const struct run *run, ftk_status status);
+
+/* `status` is the statement's, because INSERT OR FAIL commits its earlier rows.  A reply that is
+ * incomplete or too large is stored as OK. */
+static ftk_status
+pending_commit(struct run *run, ftk_status status, bool is_complete)
+{
+    struct batch_sql_session *session = run->session;
+    const struct batch id = {.client = run->request->client,
+                             .sequence = run->request->sequence,
+                             .out.resp3 = run->request->resp3};
+    struct ftk_buffer *reply = &session->head;
+    struct ftk_error own;
+    ftk_status rc;
+
+    FTK_ASSERT(id.client.size > 0 && session->writes && !session->has_emitted);
+    if (status == FTK_CANCELED || status == FTK_TIMEOUT || status == FTK_NOMEM)
+        FTK_TRY(status);
+    if (status != FTK_OK)
+        ftk_error_copy(&own, status);
+    head_write(run, status);
+    if (status == FTK_OK)
+        ftk_buffer_add(reply, session->rows.bytes, session->rows.size);
+    if (!is_complete || reply->size > BATCH_KEPT_REPLY_MAX || reply->failed ||
+        session->rows.failed) {
+        ftk_buffer_release(reply);
+        resp_status((struct resp_out){reply, true}, "OK");
+    }
+    FTK_TRY(ftk_buffer_status(reply));
+    FTK_TRY(batch__remember_first(&id, run->pending, reply));
+    rc = kiln_txn_commit(run->pending);
+    run->pending = NULL;
+    run->has_committed = rc == FTK_OK;
+    if (rc == FTK_OK && status != FTK_OK)
+        ftk_error_set(&own);
+out:
+    kiln_txn_abort(run->pending);
+    run->pending = NULL;
+    ftk_buffer_clear(reply);
+    session->connection->is_spent |= rc != FTK_OK;
+    run->sql_failed &= rc == FTK_OK;
+    return rc != FTK_OK ? rc : status;
+}
+
+/* A write outside a transaction has its result only after its last step, so it commits then. */
+static kiln_status
+commit_take(void *context, kiln_txn *txn)
+{
+    struct run *run = context;
+
+    FTK_ASSERT(run->pending == NULL && run->statement != NULL);
+    run->pending = txn;
+    if (run->statement->kind == BATCH_SQL_ROWS && kiln_sql_writes(run->statement->compiled))
+        return KILN_OK;
+    return pending_commit(run, FTK_OK, kiln_sql_column_count(run->statement->compiled) == 0);
 }
 
 /* ---- the statement ---- */
@@ -81,7 +144,7 @@ session_connect(struct batch_sql_session *session, const struct batch_sql_reques
 
     options.flags = request->writes ? 0 : KILN_SQL_READONLY;
     options.wait_ms = request->wait_ms;
-    options.time_ms_max = TIME_MS;
+    options.time_ms_max = session->time_ms_max;
     options.result_bytes_max = RESULT_BYTES_MAX;
     options.progress = is_canceled;
     options.progress_context = session;
@@ -110,6 +173,8 @@ rows_write(struct run *run)
         batch_sql_row_write(out, row, kiln_sql_column_count(compiled), packs);
         run->result_bytes += session->rows.size - size;
         if (session->rows.size >= BATCH_SQL_PART_BYTES && !session->rows.failed) {
+            if (run->pending != NULL && (status = pending_commit(run, FTK_OK, false)) != KILN_OK)
+                return status;
             session->emit(session->context, ftk_buffer_span(&session->rows));
             session->has_emitted = true;
             ftk_buffer_clear(&session->rows);
@@ -144,6 +209,20 @@ out:
     return rc;
 }
 
+static ftk_status
+sets_commit(struct run *run)
+{
+    kiln_sql *sql = run->session->connection->sql;
+    ftk_status rc;
+
+    sql_commit_divert(sql, run->request->client.size > 0 ? commit_take : NULL, run);
+    rc = sets_run(run);
+    sql_commit_divert(sql, NULL, NULL);
+    if (rc != FTK_OK && run->has_committed) /* the client finds the stored reply */
+        return FTK_IN_DOUBT;
+    return run->pending != NULL ? pending_commit(run, rc, true) : rc;
+}
+
 static void
 locks_set(struct batch_sql_session *session, bool locks)
 {
@@ -173,7 +252,7 @@ statement_run(struct run *run)
         return sql_status(run, rc);
     locks_set(session, will_lock(session, run->statement));
     *session->adding = adds = session->writes && run->statement->adds;
-    rc = adds && *session->full ? FTK_ANSWER(FTK_CANCELED, "the disks are full") : sets_run(run);
+    rc = adds && *session->full ? FTK_ANSWER(FTK_CANCELED, "the disks are full") : sets_commit(run);
     *session->adding = false;
     if (rc != FTK_OK || !kiln_sql_in_transaction(session->connection->sql))
         locks_set(session, locked && kiln_sql_in_transaction(session->connection->sql));
@@ -217,7 +296,8 @@ head_write(const struct run *run, ftk_status status)
                    : status != FTK_OK ? ftk_error_last()->text
                                       : "");
     batch_sql_number(out, "error_code", run->sql_failed ? kiln_sql_error_code(sql) : 0);
-    batch_sql_number(out, "in_transaction", sql != NULL && kiln_sql_in_transaction(sql));
+    batch_sql_number(out, "in_transaction",
+                     sql != NULL && run->pending == NULL && kiln_sql_in_transaction(sql));
     batch_sql_number(out, "settings", sql != NULL ? connection->settings : run->request->settings);
     batch_sql_number(out, "changes", (int64_t)run->changes);
     batch_sql_number(out, "last_id", sql != NULL ? kiln_sql_last_id(sql) : run->request->last_id);
@@ -241,6 +321,7 @@ ftk_status
 batch_sql_session_run(struct batch_sql_session *session, const struct batch_sql_request *request)
 {
     struct run run = {.session = session, .request = request};
+    const uint64_t due_ms = ftk_clock_ns() / 1000000 + session->time_ms_max;
     ftk_status rc = FTK_OK;
 
     FTK_ASSERT(session->connection == NULL || kiln_sql_in_transaction(session->connection->sql));
@@ -253,6 +334,13 @@ batch_sql_session_run(struct batch_sql_session *session, const struct batch_sql_
         rc = session_connect(session, request);
     if (rc == FTK_OK)
         rc = statement_run(&run);
+    FTK_ASSERT(run.pending == NULL);
+    if (rc == FTK_TIMEOUT && session->time_ms_max != 0 && ftk_clock_ns() / 1000000 + 1 >= due_ms) {
+        run.sql_failed = false;
+        rc = FTK_FAIL(rc, "the statement exceeds the time limit of %u ms (--statement-timeout)",
+                      session->time_ms_max);
+    }
+    session->was_interrupted = rc == FTK_CANCELED;
     head_write(&run, rc);
     session->has_failed = rc != FTK_OK;
     if (session->has_failed)

@@ -5,6 +5,9 @@
  * This is the node's half of kiln_client_session_sql.  A *session* runs one statement for each
  * request, and has a connection (batch_sql_connection.h) only during a request or a transaction.
  * The client keeps what outlasts a transaction, and sends it with each request.
+ *
+ * A commit that changes something stores its reply under its request's id, as a batch does.  It
+ * fails if that id is used, because the client may have concluded from a fence that it never ran.
  */
 #ifndef BATCH_SQL_SESSION_H
 #define BATCH_SQL_SESSION_H
@@ -27,6 +30,8 @@ struct batch_sql_request {
     uint32_t settings, wait_ms;
     int64_t last_id;
     struct ftk_span text, values; /* the latter as partition_datum_put writes them */
+    struct ftk_span client;       /* with `sequence`, the request id; empty: there is none */
+    uint64_t sequence;
 };
 
 /* Parse DATABASE MODE SETTINGS LAST_ID WAIT_MS TEXT VALUES.  errors: FTK_INVALID. */
@@ -36,6 +41,7 @@ ftk_status batch_sql_request_read(const struct ftk_span words[BATCH_SQL_REQUEST_
 /* Set the first members; the others start as zero. */
 struct batch_sql_session {
     struct batch_sql_client client;
+    uint32_t time_ms_max; /* of a statement; 0: no limit */
     /* Another thread may set `canceled`.  `adding` is set while a statement that may add data runs,
      * and `full` refuses such a statement.  To stop one, set `full`, and then `canceled` if
      * `adding` is set. */
@@ -53,7 +59,7 @@ struct batch_sql_session {
 
     /* The last reply is `head`, the emitted parts and `rows`.  If it has failed, it is `head`. */
     struct ftk_buffer head, rows;
-    bool has_emitted, has_failed;
+    bool has_emitted, has_failed, was_interrupted;
 };
 
 /*

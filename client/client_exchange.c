@@ -18,6 +18,7 @@ enum {
     REJECTIONS_MAX = 3, /* of the credentials, until a job fails */
     SOURCE_MS = 1000,   /* for the reply of a partition that is known to be split */
     NODE_LOAD_MAX = 8,  /* requests of one exchange at one node */
+    LINE_MS = 1500, /* for a reply on a line, at least; a node that works sends one each second */
 };
 
 ftk_status
@@ -33,7 +34,7 @@ void
 client__exchange_add(struct client_exchange *exchange, struct client_job *job)
 {
     kiln_client *client = exchange->call->client;
-    ftk_status rc = client__part_end(&job->part);
+    ftk_status rc = job->line != NULL ? FTK_OK : client__part_end(&job->part);
 
     job->next = NULL;
     *(exchange->first != NULL ? &exchange->last->next : &exchange->first) = job;
@@ -88,11 +89,12 @@ client__attempt_end(struct client_exchange *exchange, struct client_job *job, ui
     struct client_connection **at = connection_at(job, node);
 
     FTK_ASSERT(*at != NULL);
-    if (!(*at)->is_probe) {
+    if (!(*at)->is_probe && !job->is_bound) {
         exchange->node_loads.bytes[node]--;
         exchange->connections--;
     }
-    client__connection_return(exchange->call->client, *at, keep);
+    if (job->line == NULL || *at != job->line->connection)
+        client__connection_return(exchange->call->client, *at, keep);
     *at = NULL;
 }
 
@@ -157,7 +159,7 @@ reply_classify(const struct client_job *job, const struct client_connection *con
 /* An attempt has ended with a reply, or with the thread's last error. */
 static void
 attempt_report(struct client_exchange *exchange, struct client_job *job,
-               const struct client_connection *connection, ftk_status status, kiln_reply *reply)
+               struct client_connection *connection, ftk_status status, kiln_reply *reply)
 {
     kiln_client *client = exchange->call->client;
     struct ftk_span address;
@@ -165,8 +167,14 @@ attempt_report(struct client_exchange *exchange, struct client_job *job,
     enum route_verdict verdict = ROUTE_DONE;
     uint32_t node = connection->node, named;
     bool is_probe = connection->is_probe;
+    bool is_outcome = !is_probe && (kind == ROUTE_RESULT || kind == ROUTE_ERROR);
     struct route_view view;
 
+    /* A former leader still serves its readers, so this says nothing about who leads. */
+    if (is_outcome && job->is_bound) {
+        client__job_outcome(exchange, job, ROUTE_DONE, reply);
+        return;
+    }
     if (reply == NULL)
         snprintf(job->cause, sizeof(job->cause), "%s", ftk_error_last()->text);
     else if (kind == ROUTE_NOTLEADER && address.size > 0)
@@ -178,6 +186,10 @@ attempt_report(struct client_exchange *exchange, struct client_job *job,
     ftk_mutex_lock(&client->mutex);
     named = client__node(client, address);
     view = view_of(exchange, job);
+    if (is_outcome && job->line != NULL) {
+        client__connection_detach(client, connection);
+        job->line->connection = connection;
+    }
     client__attempt_end(exchange, job, node, reply != NULL && kind != ROUTE_UNSENT);
     if (view.group != NULL) {
         verdict = route_reply(&job->route, &view, node, kind, named);
@@ -238,6 +250,8 @@ attempt_cancel(struct client_exchange *exchange, struct client_job *job,
     route_take(&job->route, view, step);
     if (connection->message.size > 0)
         job->route.in_doubt = in_doubt;
+    if (!connection->is_probe && job->line != NULL)
+        snprintf(job->cause, sizeof(job->cause), "%s no longer leads", connection->address);
     client__attempt_end(exchange, job, step.node, false);
 }
 
@@ -312,6 +326,18 @@ may_relay(const struct client_exchange *exchange, const struct client_job *job)
 }
 
 static void
+attempt_send(struct client_exchange *exchange, struct client_job *job,
+             struct client_connection *connection)
+{
+    ftk_status rc = client__connection_begin(
+        exchange->call->client, connection, job->route.kind == ROUTE_STALE_READ,
+        may_relay(exchange, job), connection->is_probe ? probe_of(exchange, job) : job->message);
+
+    if (rc != FTK_OK)
+        attempt_report(exchange, job, connection, rc, NULL);
+}
+
+static void
 paths_watch(struct client_exchange *exchange, struct client_job *job)
 {
     for (size_t i = 0; i < ROUTE_ATTEMPTS_MAX; i++)
@@ -333,18 +359,73 @@ successor_of(const kiln_client *client, const struct client_job *job, const stru
     return client->view->map.slots->generations[job->partition];
 }
 
+/* ---- the jobs of a line ---- */
+
+static void
+line_send(struct client_exchange *exchange, struct client_job *job)
+{
+    struct client_connection *connection = job->connections[0] = job->line->connection;
+    kiln_reply *reply;
+    ftk_status rc;
+
+    FTK_ASSERT(job->route.count == 0 && connection->greetings == 0 && job->message.size > 0);
+    job->is_bound = true;
+    if (job->line->lacks_ids && job->part.writes)
+        job->route.kind = ROUTE_BARE_WRITE;
+    job->route.attempts[job->route.count++] =
+        (struct route_attempt){connection->node, false, job->route.start_ms};
+    connection->message = job->message;
+    if ((rc = client__connection_step(exchange->call->client, connection, &reply)) != FTK_OK)
+        attempt_report(exchange, job, connection, rc, NULL);
+}
+
+/* Returns false if the job must take no step now.  A relay watches the leader itself, and would
+ * answer a probe for any node. */
+static bool
+line_advance(struct client_exchange *exchange, struct client_job *job)
+{
+    const struct client_connection *awaited = awaited_find(job);
+
+    if (job->route.in_doubt || (job->is_bound && job->connections[0] == NULL))
+        client__job_fail(exchange, job, client__reply_error("NOT_LEADER %s", job->cause));
+    return !job->done && (awaited == NULL || !awaited->path.relays);
+}
+
+/* A session's statement may outlast the deadline, for as long as its node shows signs of life. */
+static uint64_t
+deadline_of(const struct client_job *job)
+{
+    for (size_t i = 0; job->line != NULL && i < ROUTE_ATTEMPTS_MAX; i++)
+        if (job->connections[i] != NULL && !job->connections[i]->is_probe &&
+            job->connections[i]->greetings == 0 &&
+            job->line->active_ms + LINE_MS > job->deadline_ms)
+            return job->line->active_ms + LINE_MS;
+    return job->deadline_ms;
+}
+
+/* A session asks the node to interrupt its statement, which keeps the transaction. */
+static bool
+may_cancel(const struct client_job *job)
+{
+    return job->line == NULL || (job->line->connection == NULL && awaited_find(job) == NULL &&
+                                 job->route.count + job->route.failures > 0);
+}
+
+/* ---- steps ---- */
+
 /* Take the job's steps that are due.  Returns the time of its next one. */
 static uint64_t
 job_advance(struct client_exchange *exchange, struct client_job *job)
 {
     kiln_client *client = exchange->call->client;
     struct route_step step = {ROUTE_SEND, 0, 0};
+    uint64_t deadline_ms = deadline_of(job);
 
     if (!job->done && !job->any_node && exchange->reply_bytes_max != 0 &&
         exchange->reply_bytes > exchange->reply_bytes_max)
         client__job_end(exchange, job, client__reply_too_big(exchange->reply_bytes_max));
     if (!job->done &&
-        (client__now_ms() >= job->deadline_ms || client->interrupted ||
+        (client__now_ms() >= deadline_ms || client->interrupted ||
          client_call_is_canceled(exchange->call) || client__stall_defers(exchange->call, job)))
         job_expire(exchange, job);
     paths_watch(exchange, job);
@@ -354,8 +435,9 @@ job_advance(struct client_exchange *exchange, struct client_job *job)
         struct route_view view;
         uint32_t successor;
         bool rejected;
-        ftk_status rc;
 
+        if (job->line != NULL && !line_advance(exchange, job))
+            return deadline_ms;
         ftk_mutex_lock(&client->mutex);
         view = view_of(exchange, job);
         if ((successor = successor_of(client, job, &view)) != 0) {
@@ -385,19 +467,15 @@ job_advance(struct client_exchange *exchange, struct client_job *job)
                 exchange, job,
                 client__reply_error("NOTFOUND database %s was dropped", client->database));
         } else if (connection != NULL) {
-            rc = client__connection_begin(
-                client, connection, job->route.kind == ROUTE_STALE_READ, may_relay(exchange, job),
-                connection->is_probe ? probe_of(exchange, job) : job->message);
-            if (rc != FTK_OK)
-                attempt_report(exchange, job, connection, rc, NULL);
+            attempt_send(exchange, job, connection);
         }
     }
     if (!job->done && job->route.wants_map)
         fetch_begin(exchange, job);
     job->route.wants_map = false;
-    return job->done                                           ? 0
-           : job->defining || step.until_ms > job->deadline_ms ? job->deadline_ms
-                                                               : step.until_ms;
+    return job->done                                      ? 0
+           : job->defining || step.until_ms > deadline_ms ? deadline_ms
+                                                          : step.until_ms;
 }
 
 /* An EXISTS means that another client has defined a field with another type, which may do. */
@@ -484,8 +562,11 @@ events_take(struct client_exchange *exchange, uint64_t until_ms)
     struct pollfd *polls = (void *)exchange->polls.bytes;
     const struct owner *owners = (void *)exchange->owners.bytes;
     uint64_t now_ms = client__now_ms(), wait_ms = until_ms > now_ms ? until_ms - now_ms : 0;
+    const struct client_line *line = count == 1 ? owners->job->line : NULL;
+    const int poll_ms = wait_ms < FETCH_MS ? (int)wait_ms : FETCH_MS;
 
-    if (poll(polls, count, wait_ms < FETCH_MS ? (int)wait_ms : FETCH_MS) <= 0)
+    if ((line != NULL ? ftk_spin_poll(line->spin, polls, poll_ms) : poll(polls, count, poll_ms)) <=
+        0)
         return;
     for (size_t i = 0; i < count; i++) {
         struct client_connection *connection = owners[i].job->connections[owners[i].index];
@@ -494,6 +575,8 @@ events_take(struct client_exchange *exchange, uint64_t until_ms)
 
         if (polls[i].revents == 0 || connection == NULL)
             continue;
+        if (owners[i].job->line != NULL && !connection->is_probe)
+            owners[i].job->line->active_ms = now_ms;
         rc = client__connection_step(exchange->call->client, connection, &reply);
         if (rc != FTK_OK || reply != NULL)
             attempt_report(exchange, owners[i].job, connection, rc, reply);
@@ -508,7 +591,7 @@ client__exchange_turn(struct client_exchange *exchange, bool waits)
     /* The caller of a turn that does not wait may have been away, and replies precede timers. */
     if (!waits)
         events_take(exchange, 0);
-    if (exchange->pending > 0 && !exchange->canceled)
+    if (exchange->pending > 0 && !exchange->canceled && may_cancel(exchange->first))
         exchange->canceled = ftk_interrupt_check() != FTK_OK;
     for (struct client_job *job = exchange->first; job != NULL; job = job->next) {
         uint64_t due_ms;
@@ -558,6 +641,8 @@ client__job_run(struct client_call *call, struct client_job *job)
     struct client_exchange exchange = {.call = call};
 
     client__exchange_add(&exchange, job);
+    if (job->line != NULL && job->line->connection != NULL)
+        line_send(&exchange, job);
     client__exchange_finish(&exchange);
     return client_reply_status(job->reply);
 }

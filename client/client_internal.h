@@ -7,6 +7,7 @@
 
 #include "client/client.h"
 #include "ftk/random.h"
+#include "ftk/spin_poll.h"
 #include "ftk/thread.h"
 #include "net/net_stream.h"
 #include "protocol/operations.h"
@@ -186,6 +187,9 @@ ftk_status client__connection_step(kiln_client *client, struct client_connection
 void client__connection_return(kiln_client *client, struct client_connection *connection,
                                bool keep);
 void client__connections_close(kiln_client *client);
+/* With the mutex held.  The caller now owns this working connection, outside the pool's limits. */
+void client__connection_detach(kiln_client *client, struct client_connection *connection);
+void client__connection_free(struct client_connection *connection); /* a detached one */
 
 /* ---- paths to a node: client_paths.c ---- */
 
@@ -261,6 +265,19 @@ ftk_status client__batch_words(const kiln_client_batch *batch, const struct ftk_
 
 /* ---- jobs: client_job.c, client_exchange.c ---- */
 
+/*
+ * A *line* is the connection of a SQL session, on which a node keeps the session's transaction.
+ * If it has none, its job finds the leader as any other, and leaves it the connection that has
+ * replied.  Otherwise the job is *bound*: it has one attempt, on that connection, and fails with
+ * NOT_LEADER if that is lost or refused, or if probes find another leader.
+ */
+struct client_line {
+    struct client_connection *connection; /* detached; close it after a job has failed */
+    struct ftk_spin_poll *spin;           /* if it is set, a wait spins first */
+    bool lacks_ids;                       /* its node takes no request id for a session */
+    uint64_t active_ms;                   /* when bytes of a request or its reply last moved */
+};
+
 /* A request in progress.  The caller sets the first members, and the others are zero. */
 struct client_job {
     enum client_command command;
@@ -271,6 +288,9 @@ struct client_job {
     uint32_t patience_ms; /* as in struct client_request */
     bool any_node;        /* with CLIENT_CLUSTER: it is a read that every node serves */
     bool drops;           /* with CLIENT_ALTER: it drops a container or an index */
+    /* With CLIENT_SQL; or NULL.  The caller sets `message`, and the job is alone in its exchange.
+     * It is not sent again once it is in doubt. */
+    struct client_line *line;
 
     bool done;
     kiln_reply *reply; /* owned; NULL when done: out of memory */
@@ -284,7 +304,7 @@ struct client_job {
     uint32_t slot;           /* of its request id, plus one; 0: none */
     uint64_t sequence;
     kiln_reply *fenced; /* the error that the fence in `part` is to confirm */
-    bool met_split;
+    bool met_split, is_bound;
     struct client_part original; /* the request, once a fence has replaced it */
     bool is_trial;               /* of a silent partition */
     bool defining;               /* it waits for the exchange's `define` */
@@ -320,9 +340,12 @@ void client__exchange_finish(struct client_exchange *exchange);
 void client__exchange_release(struct client_exchange *exchange);
 /* Prepare a job that is done, and has had no effect, to be added to an exchange again. */
 void client__job_rewind(struct client_job *job);
-/* Run one reading job.  Returns the status of its reply. */
+/* Run one job that reads or has a line.  Returns the status of its reply. */
 ftk_status client__job_run(struct client_call *call, struct client_job *job);
 void client__job_release(struct client_job *job);
+/* Use up the call's request id in an unpartitioned database.  If a request with that id has
+ * committed, *stored_out gets its reply, which must not be an array. */
+ftk_status client__fence(struct client_call *call, kiln_reply **stored_out);
 
 /* The name by which the nodes know a partition of the call's map, or its unpartitioned database. */
 void client__partition_name(const struct client_call *call, uint32_t partition, uint32_t generation,

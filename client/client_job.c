@@ -188,8 +188,9 @@ client__job_fail(struct client_exchange *exchange, struct client_job *job, kiln_
 {
     job_stop(exchange, job);
     if (job->route.in_doubt && error != NULL) {
-        kiln_reply *doubt = client__reply_error("UNKNOWN the write may or may not take effect:%s",
-                                                error->data + strcspn(error->data, " "));
+        kiln_reply *doubt = client__reply_error(
+            "UNKNOWN%s%s", job->line != NULL ? "" : " the write may or may not take effect:",
+            error->data + strcspn(error->data, " "));
 
         kiln_client_reply_free(error);
         error = doubt;
@@ -247,12 +248,37 @@ fields_define(struct client_exchange *exchange, struct client_job *job, const ki
     return true;
 }
 
+static void
+fence_add(struct client_part *part)
+{
+    const struct ftk_span words[] = {client__text("KEYDELETERANGE"), client__text("kiln.fence"),
+                                     client__text("+"), client__text("-")};
+
+    client__part_words(part, words, 4);
+    part->operations++;
+}
+
+ftk_status
+client__fence(struct client_call *call, kiln_reply **stored_out)
+{
+    struct client_job job = {.part.writes = true, .deadline_ms = call->deadline_ms};
+    ftk_status rc;
+
+    FTK_ASSERT(call->id_client.size > 0 && !call->map->partitioned);
+    *stored_out = NULL;
+    fence_add(&job.part);
+    if ((rc = client__job_run(call, &job)) == FTK_OK && job.reply->type != KILN_REPLY_ARRAY) {
+        *stored_out = job.reply;
+        job.reply = NULL;
+    }
+    client__job_release(&job);
+    return rc;
+}
+
 /* The fence's reply has another length than the request's, or else another type of element. */
 static void
 fence_begin(struct client_exchange *exchange, struct client_job *job, kiln_reply *error)
 {
-    const struct ftk_span words[] = {client__text("KEYDELETERANGE"), client__text("kiln.fence"),
-                                     client__text("+"), client__text("-")};
     size_t operations = job->part.operations == 1 ? 2 : 1;
 
     job_stop(exchange, job);
@@ -260,8 +286,7 @@ fence_begin(struct client_exchange *exchange, struct client_job *job, kiln_reply
     job->original = job->part;
     job->part = (struct client_part){.writes = job->original.writes};
     for (size_t i = 0; i < operations; i++)
-        client__part_words(&job->part, words, 4);
-    job->part.operations = operations;
+        fence_add(&job->part);
     job->command = CLIENT_TXN;
     job->message = (struct ftk_span){0};
     if (client__part_end(&job->part) == FTK_OK)

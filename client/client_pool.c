@@ -19,17 +19,32 @@ enum {
 
 /* ---- the pool ---- */
 
-static void
-connection_free(kiln_client *client, struct client_connection *connection)
+void
+client__connection_free(struct client_connection *connection)
 {
-    client->nodes[connection->node].connections--;
-    client->connections--;
     net_stream_close(&connection->stream);
     if (connection->output.bytes != NULL)
         OPENSSL_cleanse(connection->output.bytes, connection->output.capacity); /* the password */
     ftk_buffer_release(&connection->output);
     ftk_buffer_release(&connection->input);
     ftk_free(connection);
+}
+
+static void
+connection_free(kiln_client *client, struct client_connection *connection)
+{
+    client->nodes[connection->node].connections--;
+    client->connections--;
+    client__connection_free(connection);
+}
+
+void
+client__connection_detach(kiln_client *client, struct client_connection *connection)
+{
+    client__path_end(client, connection, true);
+    client->nodes[connection->node].connections--;
+    client->connections--;
+    client->busy--;
 }
 
 static uint32_t

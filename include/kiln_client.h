@@ -21,8 +21,8 @@
  *                    not a stale read; or an election interrupted a write, which had no effect
  *
  * Threads may share a client.  A batch, a reply or a loader is for one thread at a time.  The
- * library changes no signal disposition, and only an open directory starts threads.  In a forked
- * child, calls on the parent's client return KILN_STATE.
+ * library changes no signal disposition, and only an open directory or a SQL session starts
+ * threads.  In a forked child, calls on the parent's client return KILN_STATE.
  */
 #ifndef KILN_CLIENT_H
 #define KILN_CLIENT_H
@@ -310,9 +310,10 @@ KILN_API kiln_status kiln_client_session_open(kiln_client *client, const kiln_cl
  * `in_transaction` and `error_code` (SQLite's, or 0).  It is also set if the statement has failed.
  * After an error without a reply, the session's transaction has been rolled back.
  *
- * errors: those of kiln_sql_step; KILN_IN_DOUBT (a commit may or may not take effect); KILN_IO and
- * KILN_NOT_LEADER (the leader was lost); KILN_TIMEOUT (also: the transaction was idle for 60
- * seconds); KILN_UNSUPPORTED (the leader runs an earlier release).
+ * errors: those of kiln_sql_step; KILN_IN_DOUBT (a commit's reply was lost, and could not be
+ * recovered); KILN_IO and KILN_NOT_LEADER (the leader was lost); KILN_TIMEOUT (also: the
+ * transaction was idle for too long); KILN_INUSE (the node has too many open transactions);
+ * KILN_UNSUPPORTED (the leader runs an earlier release).
  */
 KILN_API kiln_status kiln_client_session_sql(kiln_client_session *session, const char *text,
                                              const kiln_item *parameters, size_t count,

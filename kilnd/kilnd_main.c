@@ -306,7 +306,12 @@ run(struct kilnd *kilnd)
     kilnd_gateway_init(&kilnd->gateway, kilnd->bell);
     kilnd->gateway.listening = text(kilnd, KILND_LISTEN);
     kilnd->shells = (struct kilnd_shells){
-        .host = &kilnd->host, .dir = text(kilnd, KILND_DIR), .bell = kilnd->bell};
+        .host = &kilnd->host,
+        .dir = text(kilnd, KILND_DIR),
+        .bell = kilnd->bell,
+        .idle_ms_max = kilnd->options.at[KILND_IDLE_TIMEOUT].number,
+        .statement_ms_max = kilnd->options.at[KILND_STATEMENT_TIMEOUT].number,
+        .transactions_max = kilnd->options.at[KILND_TRANSACTIONS_MAX].number};
     code = serve(kilnd);
     monitor_close(kilnd->monitor);
     host_stop(&kilnd->host, "the node has stopped");

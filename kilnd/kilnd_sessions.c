@@ -22,12 +22,14 @@
 #include "kilnd/kilnd_sessions.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <string.h>
 #include <strings.h>
 #include <sys/eventfd.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
 
+#include "ftk/clock.h"
 #include "ftk/interrupt.h"
 #include "kilnd/kilnd_shells_internal.h"
 
@@ -78,34 +80,50 @@ kilnd_session_words_read(char *words, size_t count, bool writes,
     return FTK_OK;
 }
 
+static bool
+is_named(struct ftk_span word, const char *name)
+{
+    return word.size == strlen(name) && strncasecmp((const char *)word.bytes, name, word.size) == 0;
+}
+
+static bool
+are_equal(struct ftk_span a, struct ftk_span b)
+{
+    return a.size == b.size && memcmp(a.bytes, b.bytes, a.size) == 0;
+}
+
 bool
 kilnd_session_continues(const struct batch_sql_request *first, struct ftk_span bytes,
                         struct resp_parser *parser, struct batch_sql_request *request_out)
 {
-    static const char name[] = "KILN.SESSION";
+    const size_t start = first->client.size > 0 ? 3 : 0; /* after KILN.ONCE CLIENT SEQUENCE */
     const struct resp_limits limits = {.large_bytes = bytes.size,
                                        .piece_bytes = bytes.size,
                                        .command_bytes = 2 * bytes.size + 4096};
-    struct ftk_span words[BATCH_SQL_REQUEST_WORDS], command;
+    struct ftk_span words[BATCH_SQL_REQUEST_WORDS];
+    int64_t sequence = 0;
 
     if (parser->state == RESP_AT_END)
         resp_next(parser);
     else
         resp_release(parser);
     if (resp_parse(parser, &limits, &bytes) != RESP_COMMAND || bytes.size > 0 ||
-        resp_count(parser) != 1 + BATCH_SQL_REQUEST_WORDS)
+        resp_count(parser) != start + 1 + BATCH_SQL_REQUEST_WORDS)
         return false;
-    command = resp_bytes(parser, 0);
+    if (start > 0 && !(is_named(resp_bytes(parser, 0), "KILN.ONCE") &&
+                       are_equal(resp_bytes(parser, 1), first->client) &&
+                       resp_number(resp_bytes(parser, 2), &sequence) && sequence >= 0))
+        return false;
     for (size_t n = 0; n < BATCH_SQL_REQUEST_WORDS; n++)
-        words[n] = resp_bytes(parser, 1 + n);
-    if (command.size != strlen(name) ||
-        strncasecmp((const char *)command.bytes, name, command.size) != 0 ||
+        words[n] = resp_bytes(parser, start + 1 + n);
+    if (!is_named(resp_bytes(parser, start), "KILN.SESSION") ||
         batch_sql_request_read(words, request_out) != FTK_OK)
         return false;
     request_out->resp3 = first->resp3;
+    request_out->client = first->client;
+    request_out->sequence = (uint64_t)sequence;
     return request_out->writes == first->writes &&
-           request_out->database.size == first->database.size &&
-           memcmp(request_out->database.bytes, first->database.bytes, first->database.size) == 0;
+           are_equal(request_out->database, first->database);
 }
 
 /* ---- one request ---- */
@@ -149,6 +167,52 @@ locks_note(void *context, bool locks)
         eventfd_write(shell->shells->bell, 1);
 }
 
+/* One user's transactions must not lock the others out, so those get an eighth more. */
+static ftk_status
+transaction_count(struct server_shell *shell)
+{
+    struct kilnd_shells *shells = shell->shells;
+    const uint64_t limit = shells->transactions_max;
+
+    if (shell->in_sql_txn == (shell->sql.connection != NULL))
+        return FTK_OK;
+    shell->in_sql_txn = shell->sql.connection != NULL;
+    FTK_ASSERT(shell->in_sql_txn || shells->transactions > 0);
+    if (!shell->in_sql_txn)
+        shells->transactions--;
+    else if (++shells->transactions > limit + (shell->is_modest ? limit / 8 : 0))
+        return FTK_FAIL(FTK_INUSE,
+                        "cannot begin: the node has reached its limit of %" PRIu64
+                        " open transactions (--transactions-max)",
+                        limit);
+    return FTK_OK;
+}
+
+void
+kilnd__session_end(struct server_shell *shell)
+{
+    batch_sql_session_end(&shell->sql);
+    (void)transaction_count(shell);
+}
+
+static ftk_status
+statement_run(struct server_shell *shell, const struct batch_sql_request *request)
+{
+    const struct shell_dismissal *dismissal;
+    ftk_status rc;
+
+    activity_begin(shell->activity, ACTIVITY_SQL, request->text);
+    FTK_TRY(batch_sql_session_run(&shell->sql, request));
+    if (shell->sql.was_interrupted && (dismissal = shell->dismissal) != NULL)
+        FTK_TRY(FTK_FAIL(dismissal->status, "%s", dismissal->text));
+    rc = transaction_count(shell);
+out:
+    if (rc != FTK_OK) /* before the client learns of it, and begins again */
+        kilnd__session_end(shell);
+    activity_finish(shell->activity, ACTIVITY_SQL, shell->sql.connection != NULL);
+    return rc;
+}
+
 static ftk_status
 first_run(struct server_shell *shell, struct batch_sql_request request)
 {
@@ -158,6 +222,7 @@ first_run(struct server_shell *shell, struct batch_sql_request request)
 
     session->client = (struct batch_sql_client){shell->shells->sql_pool, shell->state.db,
                                                 shell->owner.user, true};
+    session->time_ms_max = (uint32_t)shell->shells->statement_ms_max;
     session->canceled = &shell->canceled;
     session->full = &shell->full;
     session->adding = &shell->adding;
@@ -168,7 +233,7 @@ first_run(struct server_shell *shell, struct batch_sql_request request)
         FTK_TRY(input_map(shell, &mapped));
         request.values = mapped;
     }
-    rc = batch_sql_session_run(session, &request);
+    rc = statement_run(shell, &request);
 out:
     if (mapped.size > 0)
         munmap((void *)(uintptr_t)mapped.bytes, mapped.size);
@@ -218,6 +283,7 @@ request_accept(void *context, struct ftk_span bytes)
     struct arrival *arrival = context;
     struct server_shell *shell = arrival->shell;
 
+    shell->heard_ns = ftk_clock_ns();
     return !shell->canceled && !shell->deposed && !shell->full &&
            kilnd_session_continues(&shell->request.sql, bytes, &shell->parser, &arrival->request);
 }
@@ -255,7 +321,7 @@ kilnd__session_serve(struct server_shell *shell, int *exit_status_out)
         FTK_ASSERT(session->connection != NULL);
         answered_set(shell, false);
         ftk_interrupt_set(kilnd__shell_is_canceled, shell); /* SQL may have removed it */
-        FTK_TRY(batch_sql_session_run(session, &next.request));
+        FTK_TRY(statement_run(shell, &next.request));
     }
     kilnd__shell_emit(shell, STREAM_ROWS, ftk_buffer_span(&session->rows));
     kilnd__shell_emit(shell, STREAM_HEAD, ftk_buffer_span(&session->head));

@@ -18,8 +18,8 @@ bool kilnd_session_is_meant(const char *words, size_t count);
 ftk_status kilnd_session_words_read(char *words, size_t count, bool writes,
                                     struct batch_sql_request *request_out);
 
-/* Are these bytes exactly one KILN.SESSION with the database and the right of `first`?  Then the
- * request borrows from the parser, until the next call. */
+/* Are these bytes exactly one KILN.SESSION with the client name, the database and the right of
+ * `first`?  Then the request borrows from the parser, until the next call. */
 bool kilnd_session_continues(const struct batch_sql_request *first, struct ftk_span bytes,
                              struct resp_parser *parser, struct batch_sql_request *request_out);
 

@@ -20,7 +20,7 @@
 enum {
     OUTPUT_BYTES = 512 << 10, /* with so much output waiting, the command waits too */
     PIECE_BYTES = 64 << 10,
-    IDLE_SECONDS = 60, /* that a writer, unused input, or a SQL transaction or result may wait */
+    SILENCE_MS = 5000, /* of a client with heartbeats that has or awaits the writer lock */
     PARKED_MS = 1000,  /* that a thread waits for another session */
     PARKED_MAX = KILND_PLACES,
     /* With so many transactions at a writer lock, commits wait for theirs.  The last ones keep the
@@ -29,6 +29,11 @@ enum {
 };
 
 _Static_assert((int)UTILS_SERVE_MARK_BYTES_MAX <= (int)BATCH_KEPT_REPLY_MAX, "a mark is kept");
+
+static const struct shell_dismissal
+    by_operator = {FTK_CANCELED, "an operator has canceled the transaction"},
+    by_silence = {FTK_TIMEOUT, "the client was silent for 5 seconds, and has lost the writer lock"},
+    by_stop = {FTK_NOT_LEADER, "the node is stopping"};
 
 /* ---- the thread ---- */
 
@@ -54,18 +59,24 @@ client_await(struct server_shell *shell, uint64_t since_ns)
 {
     bool writes = txn_kind(shell) == 2;
     bool has_result = !shell->ran_command && shell->output.size + shell->result.size > 0;
+    /* Such a statement commits before it sends its rows, so no error may claim otherwise. */
+    bool has_committed = shell->writing && !shell->in_sql_txn && !shell->ran_command;
+    const struct shell_dismissal *dismissal = shell->dismissal;
+    const uint64_t idle_ms = shell->shells->idle_ms_max;
 
     if (shell->closed || shell->failure.status != FTK_OK)
         return false;
-    if (writes && shell->deposed)
+    if (writes && shell->deposed && !has_committed)
         ftk_error_copy(&shell->failure, FTK_FAIL(FTK_NOT_LEADER, "the leader has changed"));
+    else if (dismissal != NULL && !has_committed && (txn_kind(shell) != 0 || shell->submitted))
+        ftk_error_copy(&shell->failure, FTK_FAIL(dismissal->status, "%s", dismissal->text));
     else if (!writes && shell->sql.connection == NULL && !shell->input.held && !has_result)
         ftk_cond_wait(&shell->wake, &shell->mutex);
-    else if (!ftk_cond_wait_until(&shell->wake, &shell->mutex,
-                                  since_ns + IDLE_SECONDS * UINT64_C(1000000000)))
-        ftk_error_copy(
-            &shell->failure,
-            FTK_FAIL(FTK_TIMEOUT, "the node has waited %d seconds for the client", IDLE_SECONDS));
+    else if (!ftk_cond_wait_until(&shell->wake, &shell->mutex, since_ns + idle_ms * 1000000))
+        ftk_error_copy(&shell->failure,
+                       FTK_FAIL(FTK_TIMEOUT,
+                                "the node has waited %g seconds for the client (--idle-timeout)",
+                                (double)idle_ms / 1000));
     return shell->failure.status == FTK_OK;
 }
 
@@ -131,6 +142,7 @@ command_run(struct server_shell *shell, int *exit_status_out)
                                     .canceled = &shell->canceled,
                                     .adding = &shell->adding,
                                     .full = &shell->full,
+                                    .describe = activity_describe,
                                     .context = shell,
                                     .emit = kilnd__shell_emit,
                                     .recall = identified ? recall : NULL,
@@ -144,7 +156,9 @@ command_run(struct server_shell *shell, int *exit_status_out)
         request.words[i] = word;
     if (word < (char *)shell->request.bytes.bytes + shell->request.bytes.size)
         request.backup_lag = word;
+    activity_begin(shell->activity, ACTIVITY_SHELL, (struct ftk_span){0});
     rc = utils_serve(&shell->state, &request, exit_status_out);
+    activity_finish(shell->activity, ACTIVITY_SHELL, shell->state.txn != NULL);
 out:
     kilnd_input_end(&shell->input);
     ftk_free(request.words);
@@ -186,12 +200,14 @@ request_serve(struct server_shell *shell)
     ftk_interrupt_set(kilnd__shell_is_canceled, shell); /* SQL may have removed it */
     kilnd_heap_charge(shell->owner.user);
     kilnd_temp_charge((struct server_owner){.user = shell->owner.user, .writes = shell->writing});
+    activity_attach(shell->activity);
     if (shell->request.kind == SHELL_INPUT)
         rc = kilnd_input_add(&shell->input, ftk_buffer_span(&shell->request.bytes));
     else if (runs_command)
         rc = command_run(shell, &exit_status);
     else
         rc = kilnd__session_serve(shell, &exit_status);
+    activity_attach(NULL);
     if (rc == FTK_OK && txn_kind(shell) == 0 && !shell->input.held)
         database_release(shell);
     ftk_mutex_lock(&shell->mutex);
@@ -231,8 +247,9 @@ shell_work(void *context)
     ftk_buffer_release(&shell->result);
     ftk_mutex_unlock(&shell->mutex);
     ftk_interrupt_set(NULL, NULL);
-    batch_sql_session_end(&shell->sql);
+    kilnd__session_end(shell);
     kiln_txn_abort(shell->state.txn);
+    activity_finish(shell->activity, ACTIVITY_SHELL, false);
     database_release(shell);
     kilnd_input_end(&shell->input);
     shell->exited = true;
@@ -245,6 +262,7 @@ static void
 shell_free(struct server_shell *shell)
 {
     ftk_thread_join(&shell->thread);
+    activity_close(shell->activity);
     ftk_buffer_release(&shell->mark);
     kilnd_loan_release(&shell->loan);
     ftk_cond_release(&shell->wake);
@@ -253,17 +271,21 @@ shell_free(struct server_shell *shell)
 }
 
 static ftk_status
-place_check(const struct kilnd_shells *shells, struct server_owner owner)
+place_check(const struct kilnd_shells *shells, struct server_owner owner, bool *is_modest_out)
 {
-    size_t by_all = 0, by_user = 0, by_share = 0;
+    size_t by_all = 0, by_user = 0, by_share = 0, own = 0, others = 0;
 
     for (const struct server_shell *shell = shells->first; shell != NULL; shell = shell->next) {
         if (shell->parked_ms != 0 || shell->exited)
+            continue;
+        *(shell->owner.user == owner.user ? &own : &others) += 1;
+        if (shell->in_sql_txn)
             continue;
         by_all++;
         by_user += shell->owner.user == owner.user;
         by_share += server_owner_equals(shell->owner, owner);
     }
+    *is_modest_out = others > 0 && own < KILND_SHARE_PLACES;
     if (kilnd_share_may_take(by_all, by_user, by_share))
         return FTK_OK;
     return FTK_FAIL(FTK_INUSE, "the node already runs %zu commands, %zu of them for this user",
@@ -305,6 +327,28 @@ parked_find(const struct kilnd_shells *shells)
     return found;
 }
 
+static void
+shell_dismiss(struct server_shell *shell, const struct shell_dismissal *dismissal)
+{
+    ftk_mutex_lock(&shell->mutex);
+    shell->dismissal = dismissal;
+    shell->canceled = true;
+    ftk_cond_signal(&shell->wake);
+    ftk_mutex_unlock(&shell->mutex);
+}
+
+static void
+operator_cancel(void *shell)
+{
+    shell_dismiss(shell, &by_operator);
+}
+
+static void
+shell_hear(struct server_shell *shell)
+{
+    shell->heard_ns = ftk_clock_ns();
+}
+
 static ftk_status
 shell_open(void *context, struct session *session, uint32_t group, struct server_owner owner,
            struct server_shell **shell_out)
@@ -312,10 +356,11 @@ shell_open(void *context, struct session *session, uint32_t group, struct server
     struct kilnd_shells *shells = &((struct kilnd *)context)->shells;
     struct server_shell *shell = parked_find(shells);
     kiln_db *db = NULL;
+    bool is_modest;
     ftk_status rc;
 
     *shell_out = NULL;
-    FTK_TRY(place_check(shells, owner));
+    FTK_TRY(place_check(shells, owner, &is_modest));
     FTK_TRY(databases_acquire(shells->host->databases, group, &db));
     if (shell == NULL)
         FTK_TRY(shell_start(shells, &shell));
@@ -326,6 +371,11 @@ shell_open(void *context, struct session *session, uint32_t group, struct server
     shell->group = group;
     shell->owner = owner;
     shell->deposed = false;
+    shell->has_heartbeats = false;
+    shell->dismissal = NULL;
+    shell->is_modest = is_modest;
+    activity_close(shell->activity); /* of a parked shell's last session */
+    shell->activity = session_activity_open(session, operator_cancel, shell);
     shell->state.db = db;
     *shell_out = shell;
 out:
@@ -345,6 +395,9 @@ is_full(const struct server_shell *shell)
 static void
 shell_submit(struct server_shell *shell, struct shell_request request)
 {
+    if (request.is_sql)
+        shell->has_heartbeats = request.sql.client.size > 0;
+    shell_hear(shell);
     shell->full = request.kind == SHELL_WRITE && is_full(shell);
     ftk_mutex_lock(&shell->mutex);
     FTK_ASSERT(!shell->submitted && !shell->answered && shell->result.size == 0);
@@ -356,7 +409,7 @@ shell_submit(struct server_shell *shell, struct shell_request request)
         ftk_buffer_release(&request.bytes);
     if (shell->submitted && request.socket != NULL)
         kilnd_loan_begin(&shell->loan, request.socket);
-    shell->canceled = false;
+    shell->canceled = shell->dismissal != NULL;
     ftk_mutex_unlock(&shell->mutex);
     ftk_cond_signal(&shell->wake);
 }
@@ -368,7 +421,7 @@ reply_write(struct server_shell *shell, enum shell_state state, struct resp_out 
     ftk_status status = shell->failure.status;
 
     if (state == SHELL_ENDED && status != FTK_OK) {
-        bool unknown = status == FTK_NOT_LEADER || status == FTK_IN_DOUBT;
+        bool unknown = (status == FTK_NOT_LEADER && shell->ran_command) || status == FTK_IN_DOUBT;
 
         resp_error(out, "%s %s", unknown ? "UNKNOWN" : kiln_status_name(status),
                    shell->failure.text);
@@ -425,6 +478,7 @@ thread_stop(struct server_shell *shell)
     shell->parked_ms = 0;
     ftk_mutex_lock(&shell->mutex);
     shell->closed = true;
+    shell->dismissal = &by_stop; /* otherwise no client is left to read it */
     shell->canceled = true;
     ftk_cond_signal(&shell->wake);
     ftk_mutex_unlock(&shell->mutex);
@@ -457,8 +511,8 @@ shell_close(struct server_shell *shell)
     shell->shells->parked++;
 }
 
-const struct server_shell_ops kilnd_shell_ops = {shell_open, shell_submit, shell_reply,
-                                                 shell_cancel, shell_close};
+const struct server_shell_ops kilnd_shell_ops = {shell_open,   shell_submit, shell_reply,
+                                                 shell_cancel, shell_close,  shell_hear};
 
 /* Group commit between sessions.  A hint that is late or wrong only changes when a commit is
  * sent. */
@@ -487,20 +541,26 @@ kilnd_shells_wake(struct kilnd_shells *shells)
     }
 }
 
-/* Returns when it is due again. */
+/* Returns when it is due again.  *led_inout is a group that this node is known to lead, or 0. */
 static uint64_t
-shell_watch(struct server_shell *shell, uint64_t now_ms)
+shell_watch(struct server_shell *shell, uint64_t now_ms, uint32_t *led_inout)
 {
     struct node *node = shell->shells->host->node;
-    struct node_group_status status = {.role = NODE_FOLLOWER};
+    struct node_group_status status;
+    const uint64_t heard_ns = shell->heard_ns;
+    const bool is_watched = shell->has_heartbeats && shell->locks && shell->dismissal == NULL;
 
     if (shell->parked_ms != 0 && now_ms >= shell->parked_ms + PARKED_MS)
         thread_stop(shell);
     if (shell->session == NULL)
         return shell->parked_ms != 0 ? shell->parked_ms + PARKED_MS : UINT64_MAX;
-    if (node_has_group(node, shell->group))
+    if (is_watched && (ftk_clock_ns() - heard_ns) / 1000000 >= SILENCE_MS)
+        shell_dismiss(shell, &by_silence);
+    if (shell->group != *led_inout && node_has_group(node, shell->group)) {
         node_group_status(node, shell->group, &status);
-    if (status.role != NODE_LEADER && !shell->deposed) {
+        *led_inout = status.role == NODE_LEADER ? shell->group : 0;
+    }
+    if (shell->group != *led_inout && !shell->deposed) {
         ftk_mutex_lock(&shell->mutex);
         shell->deposed = true;
         ftk_cond_signal(&shell->wake);
@@ -511,13 +571,14 @@ shell_watch(struct server_shell *shell, uint64_t now_ms)
         if (shell->adding) /* otherwise the thread sees `full` before it adds anything */
             shell->canceled = true;
     }
-    return shell->writing ? now_ms + SERVER_ROOM_MS : UINT64_MAX;
+    return shell->writing || is_watched ? now_ms + SERVER_ROOM_MS : UINT64_MAX;
 }
 
 uint64_t
 kilnd_shells_turn(struct kilnd_shells *shells)
 {
     uint64_t due_ms = UINT64_MAX, now_ms = shells->first != NULL ? host_now_ms(NULL) : 0;
+    uint32_t led = 0;
 
     for (struct server_shell **link = &shells->first, *shell; (shell = *link) != NULL;) {
         uint64_t own_ms;
@@ -528,7 +589,7 @@ kilnd_shells_turn(struct kilnd_shells *shells)
             continue;
         }
         link = &shell->next;
-        own_ms = shell_watch(shell, now_ms);
+        own_ms = shell_watch(shell, now_ms, &led);
         due_ms = own_ms < due_ms ? own_ms : due_ms;
     }
     return due_ms;

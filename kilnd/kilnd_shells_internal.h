@@ -7,7 +7,14 @@
 #include "kilnd/kilnd_shells.h"
 #include "protocol/resp/resp_parse.h"
 #include "replication/host/kilnd_loan.h"
+#include "replication/server/server_activity.h"
 #include "utils/kiln_serve.h"
+
+/* Why the loop ends a shell's statement and transaction. */
+struct shell_dismissal {
+    ftk_status status;
+    const char *text;
+};
 
 struct server_shell {
     /* The loop's own.  It sets `owner` and `state.db` while the thread is idle. */
@@ -17,9 +24,15 @@ struct server_shell {
     uint64_t parked_ms;      /* since then it waits for another session; 0: it does not */
     uint32_t group;
     struct server_owner owner;
+    struct activity *activity;
+    bool has_heartbeats; /* its client sends them while it pauses in a transaction */
+    bool is_modest;      /* other users have shells, and its own has few */
     struct ftk_thread thread;
 
     atomic_bool canceled, deposed, exited;
+    const struct shell_dismissal *_Atomic dismissal; /* static; or NULL */
+    _Atomic uint64_t heard_ns;                       /* when its client last sent something */
+    atomic_bool in_sql_txn;   /* it counts in shells->transactions, and holds no place */
     atomic_bool has_news;     /* its session is to be woken */
     atomic_bool writing;      /* it has a request of the kind SHELL_WRITE */
     atomic_bool adding, full; /* as in struct utils_request */
@@ -58,5 +71,6 @@ void kilnd__shell_emit(void *shell, int stream, struct ftk_span bytes);
 /* kilnd_sessions.c: on the thread, serve shell->request, which is SQL of either form.  After an
  * error the shell must end. */
 ftk_status kilnd__session_serve(struct server_shell *shell, int *exit_status_out);
+void kilnd__session_end(struct server_shell *shell); /* rolls its transaction back */
 
 #endif

@@ -252,6 +252,10 @@ struct kiln_sql {
     bool awaits_rollback;
     kiln_status rollback_status;
     char rollback_message[SQL_MESSAGE_BYTES];
+
+    kiln_status (*commit)(void *context, kiln_txn *txn); /* see sql_commit_divert */
+    void *commit_context;
+    bool has_changed; /* sql_before_write was called in this transaction */
 };
 
 static inline bool

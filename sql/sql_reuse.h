@@ -20,4 +20,12 @@ void sql_reuse(kiln_sql *sql, const kiln_sql_options *options);
  * sees a change of the schema even if it reads no table, as with LIMIT 0. */
 kiln_status sql_reuse_refresh(kiln_sql *sql);
 
+/*
+ * Call `commit` in place of kiln_txn_commit for each transaction that has changed something.  The
+ * callback owns the transaction.  For a statement that only changes rows, it may return KILN_OK and
+ * commit after the last step.  If that fails, the session must be closed.  NULL removes it.
+ */
+void sql_commit_divert(kiln_sql *sql, kiln_status (*commit)(void *context, kiln_txn *txn),
+                       void *context);
+
 #endif

@@ -3,52 +3,66 @@
  * client/sql/client_sql_session.c -- SQL whose transactions span calls.  For a partitioned
  * database, it only passes the calls to client_sql_transaction.c.
  *
- * Otherwise a session has a channel to the leader, which holds the transaction (KILN.SESSION).  A
- * node of release 0.2.0 lacks that command, and gets the same request as words of KILN.SHELL.
+ * Otherwise the leader holds the transaction (KILN.SESSION), and each request is a job on the
+ * session's line (client_internal.h).  A transaction ends with its connection.
  *
- * Requests have no id.  So a request is sent again only if it cannot have committed, and never
- * inside a transaction, which ends with its connection.
+ * A commit stores its reply under its request id.  If that reply is lost, a fence with the same id
+ * either returns it, or ensures that the commit never happens.  A statement outside a transaction
+ * then runs again, with a new id.
  */
-#include <inttypes.h>
 #include <poll.h>
-#include <stdio.h>
 #include <sys/socket.h>
 
-#include "client/client_channel.h"
-#include "client/client_internal.h"
+#include "client/client_presence.h"
 #include "client/sql/client_sql_internal.h"
+#include "ftk/clock.h"
 #include "ftk/interrupt.h"
 #include "ftk/mem.h"
 #include "protocol/partitions/partition_page.h"
 
 enum {
-    REPLY_MS = 10000, /* a node that works replies every second */
+    REPLY_MS = 10000,     /* a node that works replies every second */
+    PROBE_MS = 1200,      /* of its silence, until the other nodes are asked for a new leader */
+    FIRST_PROBE_MS = 200, /* likewise outside a transaction, where the line may be long unused */
+    RESTARTS_MAX = 20,    /* attempts whose running time does not count toward the timeout */
+    RETRY_NS = 10000000,
     VALUES_BYTES_MAX = 16 << 20,
     WORDS_BYTES_MAX =
         2000 << 10,        /* of the text and the values in hexadecimal; 2 MiB less the rest */
     PIECE_BYTES = 1 << 20, /* of input */
     OUTPUT_BYTES_MAX = 1 << 30,
     NUMBER_BYTES = 24,
-    KEPT_BYTES_MAX = 16 << 10, /* of the values' buffer, between calls */
+    KEPT_BYTES_MAX = 16 << 10, /* of a buffer, between calls */
 };
 
+/* The forms of a request.  A node refuses one that it lacks with ERR, and then gets the next. */
+enum form { FORM_WITH_ID, FORM_0_3, FORM_0_2 };
+
 struct kiln_client_session {
-    struct client_channel channel;
-    struct client_sql_session *partitioned; /* if it is set, the channel has no connection */
+    kiln_client *client;
+    struct client_line line;
+    struct client_presence presence;
+    struct client_sql_session *partitioned; /* if it is set, the line has no connection */
     bool may_write, in_txn;
     bool by_savepoint; /* SAVEPOINT began the transaction, so RELEASE may commit it */
     bool has_lock;     /* the transaction writes, so other writers wait for its round trips */
     struct ftk_spin_poll spin;
-    bool is_older; /* the connection's node lacks KILN.SESSION */
+    enum form form; /* of the line's node */
     uint32_t wait_ms;
     int64_t settings, last_id;
 
     /* The current call. */
     const char *text;
-    struct ftk_buffer values;
+    struct client_call call;
+    struct ftk_buffer values, message;
     bool uses_input;      /* the values are too large for a word, and are sent ahead */
     bool writes, commits; /* it may */
     bool needs_barrier;   /* it begins a transaction that reads without the writer lock */
+    unsigned attempts;
+
+    /* Its current attempt. */
+    uint64_t sequence;
+    bool has_begun; /* the node has sent a part of the result */
     kiln_reply *reply;
 };
 
@@ -60,46 +74,116 @@ number_of(const kiln_reply *reply, const char *name)
     return value != NULL ? value->integer : -1;
 }
 
+static void
+reply_set(kiln_client_session *session, kiln_reply *reply)
+{
+    kiln_client_reply_free(session->reply);
+    session->reply = reply;
+}
+
+/* ---- the line ---- */
+
+/* A forked child may have a copy of the socket, so a close alone would not end the transaction. */
+static void
+line_close(kiln_client_session *session)
+{
+    struct client_connection *connection = session->line.connection;
+
+    if (connection != NULL) {
+        (void)shutdown(connection->stream.fd, SHUT_RDWR);
+        net_stream_abort(&connection->stream);
+        client__connection_free(connection);
+    }
+    session->line = (struct client_line){0};
+    session->form = FORM_WITH_ID;
+}
+
+/* A commit on a connection that the node has closed would be in doubt for no reason. */
+static ftk_status
+line_check(const struct client_connection *connection)
+{
+    if (connection == NULL ||
+        poll(&(struct pollfd){connection->stream.fd, POLLRDHUP, 0}, 1, 0) <= 0)
+        return FTK_OK;
+    return FTK_FAIL(FTK_IO, "%s closed the connection", connection->address);
+}
+
+static struct resp_out
+message_begin(kiln_client_session *session, size_t count, const char *first, const char *second)
+{
+    struct resp_out out = {&session->message, false};
+
+    ftk_buffer_clear(out.buffer);
+    resp_array(out, count);
+    resp_text(out, first);
+    resp_text(out, second);
+    return out;
+}
+
+/* session->reply gets the reply, or the error. */
+static ftk_status
+message_send(kiln_client_session *session, bool commits)
+{
+    const uint64_t now_ms = session->line.active_ms = client__now_ms();
+    const uint64_t due_ms =
+        session->has_begun ? now_ms + session->client->timeout_ms : session->call.deadline_ms;
+    struct client_job job = {.command = CLIENT_SQL,
+                             .part.writes = commits,
+                             .deadline_ms = due_ms < now_ms + REPLY_MS ? due_ms : now_ms + REPLY_MS,
+                             .patience_ms =
+                                 session->in_txn || session->has_begun ? PROBE_MS : FIRST_PROBE_MS,
+                             .line = &session->line,
+                             .message = ftk_buffer_span(&session->message)};
+    ftk_status rc;
+
+    FTK_ASSERT(session->line.connection != NULL || !(session->in_txn || session->has_begun));
+    FTK_TRY(ftk_buffer_status(&session->message));
+    rc = client__job_run(&session->call, &job);
+    if (job.reply == NULL && commits)
+        rc = FTK_FAIL(FTK_IN_DOUBT, "out of memory for a reply");
+out:
+    reply_set(session, job.reply);
+    return rc;
+}
+
 /* ---- one attempt ---- */
 
 /*
- * Send a request, and wait for its result.  That is usually one map.  A result that is large, or
+ * Send the message, and wait for its result.  That is usually one map.  A result that is large, or
  * that is of KILN.SHELL, arrives as two streams, of which the second is its beginning.  While a
- * statement runs, the node sends an empty part every second.  `reply_out` may be NULL.
+ * statement runs, the node sends an empty part every second.
  */
 static ftk_status
-result_receive(struct client_channel *channel, struct client_words words, bool *began_out,
-               kiln_reply **reply_out)
+result_receive(kiln_client_session *session, bool is_statement)
 {
-    static const char *const more[] = {"KILN.SHELL", "MORE", NULL};
-    static const char *const cancel[] = {"KILN.SHELL", "CANCEL", NULL};
     struct ftk_buffer streams[2] = {{0}};
     ftk_status rc;
 
     for (int64_t exit_status = -1; exit_status < 0;) {
-        FTK_TRY(client_channel_call(channel, words, KILN_REPLY_NULL));
-        const kiln_reply *parts = channel->reply->elements;
-        size_t count = channel->reply->count;
+        FTK_TRY(message_send(session, is_statement && session->commits));
+        const kiln_reply *parts = session->reply->elements;
+        size_t count = session->reply->count;
 
-        *began_out = true;
-        if (channel->reply->type == KILN_REPLY_MAP && reply_out != NULL) {
-            *reply_out = channel->reply;
-            channel->reply = NULL;
+        if (session->reply->type == KILN_REPLY_MAP)
             goto out;
-        }
+        session->has_begun = is_statement;
+        if (session->attempts < RESTARTS_MAX)
+            session->call.deadline_ms = client__now_ms() + session->client->timeout_ms;
         for (size_t i = 2; i + 1 < count; i += 2)
             ftk_buffer_add(&streams[parts[i].integer == 2], parts[i + 1].data, parts[i + 1].size);
         if (count < 2 || streams[0].size + streams[1].size > OUTPUT_BYTES_MAX)
-            FTK_TRY(FTK_FAIL(FTK_INVALID, "%s has sent a malformed result", channel->address));
+            FTK_TRY(FTK_FAIL(FTK_INVALID, "the node's result is malformed"));
         if ((exit_status = parts[0].integer) == 0)
             ftk_buffer_add(&streams[1], streams[0].bytes, streams[0].size);
         if (exit_status < 0)
-            words = (struct client_words){.texts = ftk_interrupt_check() == FTK_OK ? more : cancel};
+            message_begin(session, 2, "KILN.SHELL",
+                          ftk_interrupt_check() == FTK_OK ? "MORE" : "CANCEL");
     }
+    reply_set(session, NULL);
     FTK_TRY(ftk_buffer_status(&streams[0]));
     FTK_TRY(ftk_buffer_status(&streams[1]));
-    if (reply_out != NULL)
-        rc = client_reply_parse(ftk_buffer_span(&streams[1]), reply_out);
+    if (is_statement)
+        rc = client_reply_parse(ftk_buffer_span(&streams[1]), &session->reply);
 out:
     ftk_buffer_release(&streams[0]);
     ftk_buffer_release(&streams[1]);
@@ -107,135 +191,85 @@ out:
 }
 
 static ftk_status
-input_send(struct client_channel *channel, struct ftk_span input)
+input_send(kiln_client_session *session)
 {
-    struct client_words words = CLIENT_WORDS("KILN.SHELL", "INPUT", channel->client->database);
     ftk_status rc = FTK_OK;
-    bool began;
 
-    for (size_t at = 0; at < input.size && rc == FTK_OK; at += words.tail.size) {
-        size_t left = input.size - at;
+    for (size_t at = 0; at < session->values.size && rc == FTK_OK; at += PIECE_BYTES) {
+        struct resp_out out = message_begin(session, 4, "KILN.SHELL", "INPUT");
+        size_t left = session->values.size - at;
 
-        words.tail = (struct ftk_span){input.bytes + at, left < PIECE_BYTES ? left : PIECE_BYTES};
-        rc = result_receive(channel, words, &began, NULL);
+        resp_text(out, session->client->database);
+        resp_bulk(out, session->values.bytes + at, left < PIECE_BYTES ? left : PIECE_BYTES);
+        rc = result_receive(session, false);
     }
     return rc;
 }
 
-/* The words that both forms of a request have. */
-struct request {
-    char settings[NUMBER_BYTES], last_id[NUMBER_BYTES], wait_ms[NUMBER_BYTES];
-    struct ftk_span values;
-};
-
-/* There the barrier is a request of its own: a linearizable read of nothing. */
-static ftk_status
-older_send(kiln_client_session *session, const struct request *request, bool *began_out)
+/* Other writers wait for this, and snprintf is slow. */
+static void
+number_write(struct resp_out out, int64_t number)
 {
-    static const char digits[] = "0123456789abcdef";
-    struct client_channel *channel = &session->channel;
-    const char *database = channel->client->database;
-    struct ftk_buffer hex = {0};
-    ftk_status rc;
-    bool began;
+    char text[NUMBER_BYTES], *end = text + NUMBER_BYTES, *at = end;
 
-    for (size_t i = 0; i < 2 * request->values.size; i++)
-        ftk_buffer_u8(&hex, (uint8_t)digits[request->values.bytes[i / 2] >> (i % 2 ? 0 : 4) & 15]);
-    ftk_buffer_u8(&hex, 0);
-    FTK_TRY(ftk_buffer_status(&hex));
-    if (session->needs_barrier)
-        FTK_TRY(result_receive(
-            channel, CLIENT_WORDS("KILN.SHELL", "READ", database, "SQL", "0", "0", "0", "", ""),
-            &began, NULL));
-    rc = result_receive(channel,
-                        CLIENT_WORDS("KILN.SHELL", session->writes ? "WRITE" : "READ", database,
-                                     "SQL", request->settings, request->last_id, request->wait_ms,
-                                     session->text, (const char *)hex.bytes),
-                        began_out, &session->reply);
+    for (uint64_t left = number < 0 ? -(uint64_t)number : (uint64_t)number; left > 0 || at == end;
+         left /= 10)
+        *--at = (char)('0' + left % 10);
+    if (number < 0)
+        *--at = '-';
+    resp_bulk(out, at, (size_t)(end - at));
+}
+
+static void
+request_write(kiln_client_session *session, const char *mode, const char *text, size_t value_bytes)
+{
+    const char *database = session->client->database;
+    struct resp_out out;
+
+    if (session->form == FORM_WITH_ID) {
+        out = message_begin(session, 11, "KILN.ONCE", session->presence.name);
+        number_write(out, (int64_t)session->sequence);
+        resp_text(out, "KILN.SESSION");
+        resp_text(out, database);
+    } else if (session->form == FORM_0_3) {
+        out = message_begin(session, 8, "KILN.SESSION", database);
+    } else {
+        out = message_begin(session, 9, "KILN.SHELL", mode);
+        resp_text(out, database);
+    }
+    resp_text(out, session->form == FORM_0_2 ? "SQL" : mode);
+    number_write(out, session->settings);
+    number_write(out, session->last_id);
+    number_write(out, session->wait_ms);
+    resp_text(out, text);
+    if (session->form != FORM_0_2) {
+        resp_bulk(out, value_bytes > 0 ? session->values.bytes : (const uint8_t *)"", value_bytes);
+        return;
+    }
+    ftk_buffer_printf(out.buffer, "$%zu\r\n", 2 * value_bytes);
+    for (size_t i = 0; i < 2 * value_bytes; i++)
+        ftk_buffer_u8(
+            out.buffer,
+            (uint8_t) "0123456789abcdef"[session->values.bytes[i / 2] >> (i % 2 ? 0 : 4) & 15]);
+    ftk_buffer_add(out.buffer, "\r\n", 2);
+}
+
+static ftk_status
+request_send(kiln_client_session *session)
+{
+    const char *mode = session->writes ? "WRITE" : "READ";
+    ftk_status rc;
+
+    if (session->needs_barrier && session->form == FORM_0_2) { /* a linearizable read of nothing */
+        request_write(session, "READ", "", 0);
+        FTK_TRY(result_receive(session, false));
+    } else if (session->needs_barrier) {
+        mode = "BEGIN";
+    }
+    request_write(session, mode, session->text, session->uses_input ? 0 : session->values.size);
+    rc = result_receive(session, true);
 out:
-    ftk_buffer_release(&hex);
     return rc;
-}
-
-static bool
-is_refused_with(const struct client_channel *channel, const char *code)
-{
-    return channel->reply != NULL && client__reply_is(channel->reply, code);
-}
-
-static ftk_status
-request_send(kiln_client_session *session, bool *began_out)
-{
-    struct client_channel *channel = &session->channel;
-    const char *mode = session->needs_barrier ? "BEGIN" : session->writes ? "WRITE" : "READ";
-    struct request request;
-    struct client_words words =
-        CLIENT_WORDS("KILN.SESSION", channel->client->database, mode, request.settings,
-                     request.last_id, request.wait_ms, session->text);
-    ftk_status rc;
-
-    snprintf(request.settings, NUMBER_BYTES, "%" PRId64, session->settings);
-    snprintf(request.last_id, NUMBER_BYTES, "%" PRId64, session->last_id);
-    snprintf(request.wait_ms, NUMBER_BYTES, "%" PRIu32, session->wait_ms);
-    request.values = session->uses_input || session->values.size == 0
-                         ? client__text("")
-                         : ftk_buffer_span(&session->values);
-    words.tail = request.values;
-    if (!session->is_older) {
-        rc = result_receive(channel, words, began_out, &session->reply);
-        if (rc == FTK_OK || *began_out || !is_refused_with(channel, "ERR"))
-            return rc;
-        session->is_older = true;
-    }
-    return older_send(session, &request, began_out);
-}
-
-/* A node refuses a session on a partitioned database, and the name may have become one's. */
-static ftk_status
-refusal_explain(kiln_client_session *session, const struct ftk_error *cause)
-{
-    kiln_client *client = session->channel.client;
-    struct client_call call = {.client = client, .deadline_ms = client__now_ms() + REPLY_MS};
-    bool is_partitioned = client__map_take(&call, 0) == FTK_OK && call.map->partitioned;
-
-    client__map_release(&call);
-    if (is_partitioned)
-        return FTK_FAIL(FTK_STATE,
-                        "database %s was dropped and created again with partitions; connect again",
-                        client->database);
-    if (session->is_older)
-        return FTK_FAIL(FTK_UNSUPPORTED, "%s runs an earlier release, which has no SQL sessions",
-                        session->channel.address);
-    return FTK_FAIL(cause->status, "%s", cause->text);
-}
-
-/* On success session->reply is set, also if the statement has failed. */
-static ftk_status
-request_run(kiln_client_session *session)
-{
-    struct client_channel *channel = &session->channel;
-    struct ftk_error cause;
-    bool sent, began = false;
-    ftk_status rc;
-
-    kiln_client_reply_free(session->reply);
-    session->reply = NULL;
-    session->is_older &= channel->connection != NULL; /* the node may have been upgraded */
-    rc = session->uses_input ? input_send(channel, ftk_buffer_span(&session->values)) : FTK_OK;
-    sent = rc == FTK_OK;
-    if (sent && (rc = request_send(session, &began)) == FTK_OK)
-        return rc;
-    ftk_error_copy(&cause, rc);
-    if (session->commits && sent && (began || client_channel_is_in_doubt(channel))) {
-        channel->outcome = ROUTE_ERROR;
-        return FTK_FAIL(FTK_IN_DOUBT, "the commit may or may not take effect: %.200s", cause.text);
-    }
-    if (is_refused_with(channel, "INVALID"))
-        return refusal_explain(session, &cause);
-    if (session->in_txn)
-        return FTK_FAIL(rc == FTK_IN_DOUBT ? FTK_NOT_LEADER : rc,
-                        "the transaction is lost, and has no effect: %.200s", cause.text);
-    return rc == FTK_IN_DOUBT ? FTK_FAIL(FTK_NOT_LEADER, "%s", cause.text) : rc;
 }
 
 static ftk_status
@@ -249,27 +283,102 @@ result_status(const kiln_reply *reply)
     return status == FTK_OK ? FTK_OK : FTK_FAIL((ftk_status)status, "%s", message->data);
 }
 
-/* Outside a transaction. */
+/* The attempt may have committed.  Returns FTK_OK with its reply if it has, and otherwise the
+ * thread's last error, which has this status. */
 static ftk_status
-attempt(void *context)
+commit_resolve(kiln_client_session *session, ftk_status status)
 {
-    kiln_client_session *session = context;
+    struct client_call call = session->call;
+    const bool has_id = session->form == FORM_WITH_ID;
+    struct ftk_error cause;
+    kiln_reply *stored;
+
+    ftk_error_copy(&cause, status);
+    line_close(session); /* the fence needs the writer lock */
+    call.id_client = client__text(session->presence.name);
+    call.id_sequence = session->sequence;
+    if (!has_id || client__fence(&call, &stored) != FTK_OK)
+        return FTK_FAIL(FTK_IN_DOUBT, "the commit may or may not take effect: %.200s", cause.text);
+    reply_set(session, stored);
+    if (stored == NULL)
+        return FTK_FAIL(status == FTK_IN_DOUBT ? FTK_NOT_LEADER : status, "%s", cause.text);
+    if (stored->type != KILN_REPLY_MAP)
+        return FTK_FAIL(FTK_IN_DOUBT,
+                        "the statement has committed, but its large result is lost: %.150s",
+                        cause.text);
+    return FTK_OK;
+}
+
+/* With FTK_OK, session->reply is the result, also if the statement has failed.  Any other status
+ * but FTK_IN_DOUBT means that nothing was committed. */
+static ftk_status
+attempt_run(kiln_client_session *session)
+{
     ftk_status rc;
 
-    FTK_TRY(request_run(session));
-    if (number_of(session->reply, "status") == FTK_NOT_LEADER) {
-        session->channel.outcome = ROUTE_TRYAGAIN;
-        rc = result_status(session->reply);
+    session->sequence = client_presence_sequence();
+    session->has_begun = session->call.outdated = false;
+    FTK_TRY(client__map_take(&session->call, UINT64_MAX));
+    if (session->call.map->partitioned)
+        FTK_TRY(FTK_FAIL(FTK_STATE,
+                         "database %s was dropped and created again with partitions; connect again",
+                         session->client->database));
+    if (session->commits)
+        FTK_TRY(line_check(session->line.connection));
+    if (session->uses_input)
+        FTK_TRY(input_send(session));
+    while ((rc = request_send(session)) != FTK_OK && !session->has_begun &&
+           session->form != FORM_0_2 && client__reply_is(session->reply, "ERR")) {
+        session->form++;
+        session->line.lacks_ids = true;
     }
+    if (rc == FTK_OK && ((rc = result_status(session->reply)) != FTK_IN_DOUBT || !session->commits))
+        rc = rc == FTK_NOT_LEADER && !session->in_txn ? rc : FTK_OK;
+    else if (session->commits && (rc == FTK_IN_DOUBT || (session->has_begun && rc != FTK_CANCELED)))
+        rc = commit_resolve(session, rc);
+    else if (session->form == FORM_0_2 && client__reply_is(session->reply, "INVALID"))
+        rc = FTK_FAIL(FTK_UNSUPPORTED,
+                      "the leader runs an earlier release, which has no SQL sessions");
 out:
     return rc;
 }
 
-static bool
-continues(void *context)
+/* Outside a transaction, it follows the leader until the deadline. */
+static ftk_status
+attempts_run(kiln_client_session *session)
 {
-    (void)context;
-    return ftk_interrupt_check() == FTK_OK;
+    struct client_call *call = &session->call;
+    struct ftk_error cause;
+    ftk_status rc;
+
+    *call = (struct client_call){.client = session->client,
+                                 .deadline_ms = client__now_ms() + session->client->timeout_ms};
+    session->line.spin =
+        session->in_txn && session->has_lock && !session->commits ? &session->spin : NULL;
+    for (session->attempts = 0; (rc = attempt_run(session)) != FTK_OK; session->attempts++) {
+        ftk_error_copy(&cause, rc);
+        line_close(session);
+        if (session->in_txn || rc == FTK_IN_DOUBT ||
+            !(rc == FTK_NOT_LEADER || rc == FTK_IO || rc == FTK_TIMEOUT || call->outdated))
+            break;
+        if (session->attempts > 0)
+            ftk_clock_sleep_ns(RETRY_NS);
+        if (client__now_ms() >= call->deadline_ms)
+            break;
+        FTK_TRY(client_call_check(call));
+    }
+    if (rc != FTK_OK)
+        rc = FTK_FAIL(rc, "%s%.220s",
+                      session->in_txn && rc != FTK_IN_DOUBT
+                          ? "the transaction is lost, and has no effect: "
+                          : "",
+                      cause.text);
+    else if (session->writes && session->form == FORM_WITH_ID &&
+             number_of(session->reply, "in_transaction") == 1)
+        rc = client_presence_pause(&session->presence, session->line.connection);
+out:
+    client__map_release(call);
+    return rc;
 }
 
 /* ---- a call ---- */
@@ -331,36 +440,10 @@ call_plan(kiln_client_session *session, const char *text)
     session->has_lock = session->writes && begins && !session->needs_barrier;
 }
 
-/* A request on a connection that the node has closed would be in doubt for no reason. */
-static ftk_status
-connection_check(kiln_client_session *session)
-{
-    struct client_channel *channel = &session->channel;
-    struct pollfd event = {.events = POLLRDHUP};
-
-    event.fd = channel->connection != NULL ? channel->connection->stream.fd : -1;
-    if (poll(&event, 1, 0) <= 0)
-        return FTK_OK;
-    client_channel_close(channel);
-    if (!session->in_txn)
-        return FTK_OK;
-    return FTK_FAIL(FTK_IO, "the transaction is lost, and has no effect: %s closed the connection",
-                    channel->address);
-}
-
-/* A forked child may have a copy of the socket, so a close alone would not end the transaction. */
-static void
-connection_end(struct client_channel *channel)
-{
-    if (channel->connection != NULL)
-        (void)shutdown(channel->connection->stream.fd, SHUT_RDWR);
-    client_channel_close(channel);
-}
-
 static ftk_status
 partitioned_run(kiln_client_session *session, kiln_reply **reply_out)
 {
-    kiln_client *client = session->channel.client;
+    kiln_client *client = session->client;
     kiln_client_call options = KILN_CLIENT_CALL_INIT;
     struct client_call call;
     uint32_t pinned;
@@ -379,13 +462,13 @@ kiln_status
 kiln_client_session_sql(kiln_client_session *session, const char *text, const kiln_item *parameters,
                         size_t count, kiln_reply **reply_out)
 {
-    struct client_channel *channel = &session->channel;
     ftk_status rc;
 
     client__enter();
     *reply_out = NULL;
-    if ((rc = client__process_check(channel->client)) != FTK_OK)
+    if ((rc = client__process_check(session->client)) != FTK_OK)
         return client__leave(rc);
+    client_presence_resume(&session->presence);
     call_plan(session, text);
     if (strlen(text) > KILN_SQL_UNTRUSTED_TEXT_MAX)
         FTK_TRY(FTK_FAIL(FTK_TOOBIG, "the statement exceeds the limit of %d bytes",
@@ -395,13 +478,7 @@ kiln_client_session_sql(kiln_client_session *session, const char *text, const ki
         rc = partitioned_run(session, reply_out);
         goto out;
     }
-    if (session->commits || !session->in_txn)
-        FTK_TRY(connection_check(session));
-    channel->spin =
-        session->in_txn && session->has_lock && !session->commits ? &session->spin : NULL;
-    FTK_TRY(session->in_txn ? request_run(session)
-                            : client_channel_run(channel, PARTITION_NONE,
-                                                 channel->client->timeout_ms, attempt));
+    FTK_TRY(attempts_run(session));
     session->settings = number_of(session->reply, "settings");
     session->last_id = number_of(session->reply, "last_id");
     rc = result_status(session->reply);
@@ -410,12 +487,14 @@ kiln_client_session_sql(kiln_client_session *session, const char *text, const ki
 out:
     session->in_txn = *reply_out != NULL && number_of(*reply_out, "in_transaction") == 1;
     if (*reply_out == NULL)
-        connection_end(channel);
+        line_close(session);
     if (*reply_out == NULL && session->partitioned != NULL)
         client_sql_session_rollback(session->partitioned);
-    FTK_ASSERT(!session->in_txn || session->partitioned != NULL || channel->connection != NULL);
-    kiln_client_reply_free(session->reply);
-    session->reply = NULL;
+    FTK_ASSERT(!session->in_txn || session->partitioned != NULL ||
+               session->line.connection != NULL);
+    reply_set(session, NULL);
+    if (session->message.capacity > KEPT_BYTES_MAX)
+        ftk_buffer_release(&session->message);
     ftk_buffer_clear(&session->values);
     if (session->values.capacity > KEPT_BYTES_MAX)
         ftk_buffer_release(&session->values);
@@ -447,8 +526,8 @@ kiln_client_session_open(kiln_client *client, const kiln_client_call *given,
     FTK_TRY(FTK_NEW(&session));
     session->partitioned = partitioned;
     partitioned = NULL;
-    session->channel = (struct client_channel){
-        .client = client, .wait_ms = REPLY_MS, .continues = continues, .context = session};
+    session->client = client;
+    client_presence_open(&session->presence, client);
     session->may_write = options.flags != 0;
     session->wait_ms = options.timeout_ms != 0 ? options.timeout_ms : client->timeout_ms;
     client->references++;
@@ -462,13 +541,15 @@ out:
 void
 kiln_client_session_close(kiln_client_session *session)
 {
-    if (session == NULL || session->channel.client->forks != client__forks)
+    if (session == NULL || session->client->forks != client__forks)
         return;
     client__enter();
-    connection_end(&session->channel);
+    client_presence_close(&session->presence);
+    line_close(session);
     client_sql_session_close(session->partitioned);
-    kiln_client_close(session->channel.client);
+    kiln_client_close(session->client);
     ftk_buffer_release(&session->values);
+    ftk_buffer_release(&session->message);
     ftk_free(session);
     (void)client__leave(FTK_OK);
 }

@@ -10,6 +10,7 @@
 
 #include "ftk/mem.h"
 #include "replication/server/server_internal.h"
+#include "replication/server/server_shell.h"
 #include "replication/server/server_snapshot.h"
 #include "replication/server/server_wait.h"
 
@@ -240,6 +241,8 @@ session_receive(struct session *session, struct ftk_span bytes)
     }
     ftk_buffer_add(&session->input, bytes.bytes, bytes.size);
     session->received_bytes += bytes.size;
+    if (session->shell.host != NULL)
+        server->options.host.shells->hear(session->shell.host);
     if (session->input.failed)
         server__cut(session, "out of memory for its input");
     server__account(session);

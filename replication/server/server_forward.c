@@ -5,6 +5,8 @@
  * A *forwarded* call holds RESP commands instead of a request, and the reply to the last of them is
  * its reply.  The *upstream* is the session's own connection to the leader's client port.  It has
  * no state but the user and the protocol, so it can be replaced between any two calls.
+ * But one that has served a SQL session is *tied*.  Its end also ends the client's
+ * connection, or the rest of a transaction would run outside it.
  *
  * The forwarded calls of a session are a list, in the order of their replies:
  *
@@ -34,6 +36,7 @@ struct forward {
     size_t unsent_offset;
     uint64_t progress_ms; /* when the list began, or a call last finished */
     uint32_t hint;        /* the member that a refusal has named; 0: none */
+    uint32_t sql_group;   /* of the SQL session that it forwards; 0: none */
 
     void *socket; /* NULL: there is no upstream */
     uint32_t leader;
@@ -41,7 +44,7 @@ struct forward {
     uint64_t dial_ms;    /* the earliest time of the next attempt */
     uint64_t trusted_ms; /* when it last was the leader, or sent something */
     uint32_t greetings;  /* replies that must arrive before a call is sent */
-    bool ended, paused;
+    bool ended, paused, is_tied;
     struct ftk_buffer input;
 
     /* The reply that is arriving. */
@@ -223,6 +226,26 @@ all_refuse(struct session *session)
 
 /* ---- commands of the server ---- */
 
+static bool
+sql_forward(struct command *command, const struct local_command *found)
+{
+    struct session *session = command->session;
+    struct command named = *command; /* its argument 1 is the database */
+    uint32_t group;
+
+    named.arguments += found->run == server__shell_input;
+    named.count = 2;
+    if (session->forward != NULL && session->forward->is_tied)
+        group = session->forward->sql_group;
+    else if (session->shell.host != NULL || command->count == 2 || !server__forwards(session) ||
+             !server__batch_is_elsewhere(&named, &group, &(bool){false}))
+        return false;
+    command_forward(command, group, false);
+    if (session->forward != NULL)
+        session->forward->sql_group = group;
+    return true;
+}
+
 bool
 server__forward_local(struct command *command, const struct local_command *found)
 {
@@ -231,6 +254,9 @@ server__forward_local(struct command *command, const struct local_command *found
     bool repeatable = found->run == server__wait;
     uint32_t group = 1;
 
+    if (found->run == server__shell_sql || found->run == server__shell_input ||
+        found->run == server__shell_more || found->run == server__shell_cancel)
+        return !session->waiting && sql_forward(command, found);
     if (!server__forwards(session) || session->waiting || session->progress.database != 0)
         return false;
     if (found->run == server__batch) {
@@ -278,6 +304,8 @@ upstream_close(struct session *session)
     const struct server_host *host = &session->server->options.host;
     struct forward *forward = session->forward;
 
+    if (forward->is_tied)
+        server__cut(session, NULL);
     if (forward->socket != NULL) {
         host->close(host->context, forward->socket, false);
         session->server->upstreams--;
@@ -291,6 +319,7 @@ upstream_close(struct session *session)
                                 .unsent = forward->first,
                                 .progress_ms = forward->progress_ms,
                                 .hint = forward->hint,
+                                .sql_group = forward->sql_group,
                                 .dial_ms = forward->dial_ms};
 }
 
@@ -450,6 +479,7 @@ result_begin(struct session *session)
         first_finish(session, true);
     ftk_buffer_clear(&forward->first->request.reply.bytes);
     forward->hint = 0;
+    forward->is_tied = forward->sql_group != 0;
 }
 
 static void
@@ -626,7 +656,7 @@ calls_advance(struct session *session)
                (!current || forward->first != forward->answering)) {
         upstream_close(session);
     }
-    if (forward->first == NULL)
+    if (forward->first == NULL || session->state >= SESSION_CUT)
         return;
     if (forward->socket == NULL) {
         if (leader != NULL && server->now_ms >= forward->dial_ms &&

@@ -111,12 +111,12 @@ shell_prepare(struct command *command, size_t n, enum shell_kind kind, bool need
         return false;
     owner =
         server__owner(session, partitioned != NULL ? partitioned->id : group, kind != SHELL_READ);
+    shell->group = group;
     if (shell->host == NULL &&
         host->shells->open(host->context, session, group, owner, &shell->host) != FTK_OK) {
         resp_error(command->out, "TRYAGAIN %s", ftk_error_last()->text);
         return false;
     }
-    shell->group = group;
     return true;
 }
 
@@ -202,7 +202,7 @@ sql_submit(struct command *command)
     if ((sql->writes && !server__may(command, server__scope(sql->database), USERS_WRITE)) ||
         !shell_prepare(command, 1, request.kind, sql->needs_barrier))
         return false;
-    size = sql->database.size + sql->text.size + sql->values.size;
+    size = command->head.client.size + sql->database.size + sql->text.size + sql->values.size;
     if (ftk_buffer_reserve(&request.bytes, size) == NULL) {
         resp_error(command->out, "NOMEM out of memory for the request");
         server__shell_close(session);
@@ -211,6 +211,8 @@ sql_submit(struct command *command)
     sql->database = server__span_copy(&request.bytes, sql->database);
     sql->text = server__span_copy(&request.bytes, sql->text);
     sql->values = server__span_copy(&request.bytes, sql->values);
+    sql->client = server__span_copy(&request.bytes, command->head.client);
+    sql->sequence = command->head.sequence;
     sql->resp3 = command->out.resp3;
     request.socket = may_lend_socket(command) ? session->socket : NULL;
     session->shell.writes |= sql->writes;

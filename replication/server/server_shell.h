@@ -49,6 +49,7 @@ struct server_shell_ops {
     enum shell_state (*reply)(struct server_shell *shell, bool due, struct resp_out out);
     void (*cancel)(struct server_shell *shell); /* interrupts the command */
     void (*close)(struct server_shell *shell);  /* at any time; it aborts the transaction */
+    void (*hear)(struct server_shell *shell);   /* its client has sent some bytes */
 };
 
 #endif

@@ -224,7 +224,7 @@ static const struct local_command commands[] = {
      "server", "Run operations on the records of a named database as one transaction", NEEDS_READ},
     {"kiln.sql", -3, LOCAL_NOSCRIPT | LOCAL_NO_MULTI | LOCAL_LARGE | LOCAL_ONCE, server__batch,
      "server", "Run SQL statements on a named database as one transaction", NEEDS_READ},
-    {"kiln.session", 8, SHELL, server__shell_sql, "server",
+    {"kiln.session", 8, SHELL | LOCAL_ONCE, server__shell_sql, "server",
      "Run one statement of a client's SQL session (internal)", NEEDS_READ},
     {"kiln.shell", -2, LOCAL_CONTAINER | LOCAL_ONCE, NULL, "server",
      "Commands of the kiln program, on a named database", NEEDS_LOGIN},

@@ -39,3 +39,10 @@ sql_reuse_refresh(kiln_sql *sql)
         sql_idle(sql);
     return rc;
 }
+
+void
+sql_commit_divert(kiln_sql *sql, kiln_status (*commit)(void *context, kiln_txn *txn), void *context)
+{
+    sql->commit = commit;
+    sql->commit_context = context;
+}

@@ -24,7 +24,7 @@ txn_set(kiln_sql *sql, kiln_txn *txn, bool writes)
     SQL_ASSERT(!sql->external && (txn != NULL || !writes));
     sql->txn = txn;
     sql->writes = writes;
-    sql->pinned = false;
+    sql->pinned = sql->has_changed = false;
     sql->epoch++;
 }
 
@@ -242,6 +242,7 @@ sql_before_write(kiln_sql *sql)
         return sql_fail(sql, KILN_STATE, "the transaction has already ended");
     if (sql->doomed && !sql->owns_sqlite)
         return doomed_fail(sql);
+    sql->has_changed = true;
     /* The failure of a nested or guarded statement is undone with the row or statement around
      * it. */
     if (sql->levels_covered >= sql->level_count || sql->depth > 0 || sql->guarded)
@@ -413,7 +414,9 @@ sql_vtab_sync(sqlite3_vtab *vtab)
     SQL_ASSERT(sql->mark_count == 0);
     if (!sql->writes)
         return SQLITE_OK;
-    rc = sql_kiln(sql, kiln_txn_commit(sql->txn));
+    rc = sql_kiln(sql, sql->commit != NULL && sql->has_changed
+                           ? sql->commit(sql->commit_context, sql->txn)
+                           : kiln_txn_commit(sql->txn));
     txn_set(sql, NULL, false);
     int code = sql_report(vtab, rc);
     return (code & 0xff) == SQLITE_BUSY ? SQLITE_ERROR : code; /* BUSY would invite a retry */
