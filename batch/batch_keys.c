@@ -3,6 +3,8 @@
  * batch/batch_keys.c -- a batch's operations on key-value collections.  A collection
  * that does not exist reads as empty.
  */
+#include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "batch/batch_internal.h"
@@ -99,6 +101,35 @@ run_witness(struct batch_step *step)
     FTK_TRY(collection_take(step, KILN_COLL_CREATE, &coll));
     rc = batch__ok_reply(step,
                          batch_witness_store(step->txn, container, id, coll, step->arguments[1]));
+out:
+    return rc;
+}
+
+/* Internal.  The value is a decimal counter.  The further arguments are the least number to take
+ * from it, and how many.  The reply is the first. */
+static ftk_status
+run_reserve(struct batch_step *step)
+{
+    const struct ftk_span key = step->arguments[1];
+    uint64_t first, count;
+    kiln_slice value;
+    int64_t stored;
+    kiln_coll coll;
+    char text[24];
+    ftk_status rc;
+
+    FTK_TRY(batch__number(step->arguments[2], "a number", INT64_MAX, &first));
+    FTK_TRY(batch__number(step->arguments[3], "a count", UINT32_MAX, &count));
+    FTK_TRY(value_take(step, &value));
+    if (batch__integer((struct ftk_span){value.data, value.size}, &stored) &&
+        stored > (int64_t)first)
+        first = (uint64_t)stored;
+    if (first > INT64_MAX / 2)
+        FTK_TRY(FTK_FAIL(FTK_TOOBIG, "the table has no next key"));
+    snprintf(text, sizeof(text), "%" PRIu64, first + count);
+    FTK_TRY(collection_take(step, KILN_COLL_CREATE, &coll));
+    rc = batch__number_reply(
+        step, kiln_put(step->txn, coll, key.bytes, key.size, text, strlen(text), 0), &first);
 out:
     return rc;
 }
@@ -347,10 +378,16 @@ run_drop(struct batch_step *step)
 }
 
 const batch_runner batch__key_runners[BATCH_OPS] = {
-    [BATCH_OP_KEYGET] = run_get,          [BATCH_OP_KEYPUT] = run_put,
-    [BATCH_OP_KEYDELETE] = run_delete,    [BATCH_OP_KEYEXPECT] = run_expect,
-    [BATCH_OP_KEYEQUALS] = run_equals,    [BATCH_OP_KEYWITNESS] = run_witness,
-    [BATCH_OP_KEYRANGE] = run_range,      [BATCH_OP_KEYREVRANGE] = run_reverse_range,
-    [BATCH_OP_KEYCOUNT] = run_count,      [BATCH_OP_KEYDELETERANGE] = run_delete_range,
+    [BATCH_OP_KEYGET] = run_get,
+    [BATCH_OP_KEYPUT] = run_put,
+    [BATCH_OP_KEYDELETE] = run_delete,
+    [BATCH_OP_KEYEXPECT] = run_expect,
+    [BATCH_OP_KEYEQUALS] = run_equals,
+    [BATCH_OP_KEYWITNESS] = run_witness,
+    [BATCH_OP_KEYRESERVE] = run_reserve,
+    [BATCH_OP_KEYRANGE] = run_range,
+    [BATCH_OP_KEYREVRANGE] = run_reverse_range,
+    [BATCH_OP_KEYCOUNT] = run_count,
+    [BATCH_OP_KEYDELETERANGE] = run_delete_range,
     [BATCH_OP_DROPCOLLECTION] = run_drop,
 };

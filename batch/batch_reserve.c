@@ -15,17 +15,6 @@
 enum { PLACES_MAX = 4096, FORGET_MS = 10000 };
 enum { OWNER = 2, DIGEST = 3 }; /* arguments of RESERVE */
 
-/* One transaction in the queue of one record. */
-struct place {
-    uint64_t session, transaction;
-    uint64_t id, digest; /* of the record, at the last poll of a waiter, or when it was granted */
-    uint64_t since_ms;   /* likewise */
-    uint32_t group;
-    kiln_container container;
-    bool holds;
-    bool follows_late; /* the holder before it was late */
-};
-
 void
 batch_reservations_init(struct batch_reservations *reservations)
 {
@@ -41,20 +30,20 @@ batch_reservations_release(struct batch_reservations *reservations)
 }
 
 static bool
-shares_queue(const struct place *a, const struct place *b)
+shares_queue(const struct batch_place *a, const struct batch_place *b)
 {
     return a->id == b->id && a->container == b->container && a->group == b->group;
 }
 
 /* It also expires if the clock has jumped back. */
 static bool
-is_older(const struct place *place, const struct place *asker, uint64_t ms)
+is_older(const struct batch_place *place, const struct batch_place *asker, uint64_t ms)
 {
     return asker->since_ms > place->since_ms + ms || place->since_ms > asker->since_ms + ms;
 }
 
 static bool
-is_over(const struct place *place, const struct place *asker, bool leaves)
+is_over(const struct batch_place *place, const struct batch_place *asker, bool leaves)
 {
     if (place->session == asker->session &&
         (place->transaction < asker->transaction ||
@@ -66,9 +55,9 @@ is_over(const struct place *place, const struct place *asker, bool leaves)
 }
 
 static void
-places_sweep(struct ftk_buffer *list, const struct place *asker, bool leaves)
+places_sweep(struct ftk_buffer *list, const struct batch_place *asker, bool leaves)
 {
-    struct place *places = (void *)list->bytes;
+    struct batch_place *places = (void *)list->bytes;
     size_t kept = 0;
 
     for (size_t i = 0; i < list->size / sizeof(*places); i++)
@@ -81,10 +70,10 @@ places_sweep(struct ftk_buffer *list, const struct place *asker, bool leaves)
 
 /* Returns the number of transactions for which the asker has to wait. */
 static uint32_t
-queue_join(struct ftk_buffer *list, const struct place *asker)
+queue_join(struct ftk_buffer *list, const struct batch_place *asker)
 {
-    struct place *places = (void *)list->bytes, *holder = NULL, *next = NULL, *own = NULL;
-    struct place joined = *asker;
+    struct batch_place *places = (void *)list->bytes, *holder = NULL, *next = NULL, *own = NULL;
+    struct batch_place joined = *asker;
     uint32_t ahead = 0;
 
     for (size_t i = 0; i < list->size / sizeof(*places) && own == NULL; i++) {
@@ -107,7 +96,7 @@ queue_join(struct ftk_buffer *list, const struct place *asker)
         if (holder->follows_late)
             return 0;
         (next != NULL ? next : own)->follows_late = true;
-        *holder = (struct place){0}; /* it is in no queue, and the next sweep removes it */
+        *holder = (struct batch_place){0}; /* it is in no queue, and the next sweep removes it */
         ahead--;
     }
     own->since_ms = asker->since_ms;
@@ -118,8 +107,21 @@ queue_join(struct ftk_buffer *list, const struct place *asker)
     return ahead;
 }
 
-static ftk_status
-digest_read(struct batch_step *step, uint64_t *digest_out)
+uint32_t
+batch_reservations_poll(struct batch_reservations *reservations, const struct batch_place *asker,
+                        bool leaves)
+{
+    uint32_t ahead;
+
+    ftk_mutex_lock(&reservations->mutex);
+    places_sweep(&reservations->places, asker, leaves);
+    ahead = leaves ? 0 : queue_join(&reservations->places, asker);
+    ftk_mutex_unlock(&reservations->mutex);
+    return ahead;
+}
+
+ftk_status
+batch_reserve_digest(struct batch_step *step, uint64_t *digest_out)
 {
     ftk_status rc;
 
@@ -141,10 +143,10 @@ batch__reserve_run(struct batch_step *step)
     struct batch_reservations *reservations = step->batch->reservations;
     const struct ftk_span owner = step->arguments[OWNER], digest = step->arguments[DIGEST];
     const bool leaves = digest.size == 0;
-    struct place asker = {.id = step->id,
-                          .since_ms = step->batch->wall_us / 1000,
-                          .group = step->batch->group,
-                          .container = step->container};
+    struct batch_place asker = {.id = step->id,
+                                .since_ms = step->batch->wall_us / 1000,
+                                .group = step->batch->group,
+                                .container = step->container};
     uint32_t ahead = 0;
     ftk_status rc = FTK_OK;
 
@@ -153,13 +155,9 @@ batch__reserve_run(struct batch_step *step)
     asker.session = ftk_get_le64(owner.bytes);
     asker.transaction = ftk_get_le64(owner.bytes + 8);
     if (!leaves)
-        FTK_TRY(digest_read(step, &asker.digest));
-    if (reservations != NULL) {
-        ftk_mutex_lock(&reservations->mutex);
-        places_sweep(&reservations->places, &asker, leaves);
-        ahead = leaves ? 0 : queue_join(&reservations->places, &asker);
-        ftk_mutex_unlock(&reservations->mutex);
-    }
+        FTK_TRY(batch_reserve_digest(step, &asker.digest));
+    if (reservations != NULL)
+        ahead = batch_reservations_poll(reservations, &asker, leaves);
     resp_array(step->out, 2);
     resp_integer(step->out, ahead);
     resp_integer(step->out, !leaves && ftk_get_le64(digest.bytes) != asker.digest);

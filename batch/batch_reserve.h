@@ -23,8 +23,25 @@ struct batch_reservations {
     struct ftk_buffer places; /* in the order of their arrival */
 };
 
+/* One transaction in the queue of one record. */
+struct batch_place {
+    uint64_t session, transaction;
+    uint64_t id, digest; /* of the record, at the last poll of a waiter, or when it was granted */
+    uint64_t since_ms;   /* likewise */
+    uint32_t group;
+    kiln_container container;
+    bool holds;
+    bool follows_late; /* the holder before it was late */
+};
+
 void batch_reservations_init(struct batch_reservations *reservations);
 void batch_reservations_release(struct batch_reservations *reservations);
+
+/* Join or leave a queue.  Returns the number of transactions ahead. */
+uint32_t batch_reservations_poll(struct batch_reservations *reservations,
+                                 const struct batch_place *asker, bool leaves);
+/* The digest of the record step->id; 0 if there is none. */
+ftk_status batch_reserve_digest(struct batch_step *step, uint64_t *digest_out);
 
 ftk_status batch__reserve_run(struct batch_step *step);
 

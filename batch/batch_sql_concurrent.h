@@ -15,6 +15,8 @@
 /* Among a session's settings: the address has transactions=concurrent.  A node of an earlier
  * release ignores it. */
 #define BATCH_SQL_CONCURRENT (UINT32_C(1) << 30)
+/* Likewise, but only with a request id: BEGIN CONCURRENT precedes the statement. */
+#define BATCH_SQL_BEGINS (UINT32_C(1) << 29)
 
 /* The result of one statement. */
 struct workspace_result {
@@ -27,6 +29,11 @@ struct workspace_result {
     char message[4 * FTK_ERROR_TEXT_MAX]; /* likewise */
 };
 
+void batch_sql_result_clear(struct workspace_result *result);
+/* Write the entry `name` of a map: an array of `count` elements. */
+void batch_sql_list_write(struct resp_out out, const char *name, uint64_t count,
+                          const struct ftk_buffer *elements);
+
 enum batch_sql_route {
     BATCH_SQL_ORDINARY, /* the session runs the statement */
     BATCH_SQL_LOCKED,   /* likewise, and the transaction has just locked */
@@ -37,10 +44,40 @@ struct batch_sql_session;
 struct batch_sql_request;
 
 /* A session that has its connection calls this before it prepares a statement.  `result` starts as
- * zero, and the caller releases its buffers.  batch_sql_disconnect ends the transaction. */
+ * zero, and the caller clears it.  batch_sql_disconnect ends the transaction. */
 typedef enum batch_sql_route batch_sql_router(struct batch_sql_session *session,
                                               const struct batch_sql_request *request,
                                               struct workspace_result *result,
                                               ftk_status *status_out);
+
+/*
+ * What a node's connections to one database share.  It lasts as long as any of them.
+ *
+ * A program sees a generated key before the commit, when no snapshot shows it yet.  So all writers
+ * note their last key of each table here, and go above it while any workspace is in use.  That only
+ * avoids conflicts: a commit checks its keys.
+ */
+struct batch_sql_shared {
+    struct batch_reservations reservations;
+    atomic_uint workspaces; /* in use, or locked and not yet committed */
+
+    /* The rest is private. */
+    struct batch_sql_shared *next;
+    const kiln_db *db;
+    uint32_t references;
+    struct ftk_buffer keys;
+};
+
+ftk_status batch_sql_shared_hold(const kiln_db *db, struct batch_sql_shared **shared_out);
+void batch_sql_shared_release(struct batch_sql_shared *shared); /* NULL is fine */
+/* A sql_key_chooser for a kiln_db. */
+int64_t batch_sql_key_choose(void *db, kiln_container container, int64_t proposed);
+
+/* Give a new database the schema that `from` sees.  Commit `to` before any other use. */
+ftk_status batch_sql_schema_copy(kiln_txn *from, kiln_txn *to);
+/* SQLREAD without a batch, on step->txn and step->container.  records_out may be NULL; otherwise
+ * release it, also after an error.  errors: FTK_TOOBIG (the records exceed bytes_max). */
+ftk_status batch_sql_select(struct batch_step *step, struct ftk_span filter, size_t bytes_max,
+                            struct ftk_buffer *records_out, uint64_t *digest_out);
 
 #endif

@@ -6,9 +6,11 @@
 #include <string.h>
 
 #include "batch/batch_sql.h"
+#include "batch/batch_sql_concurrent.h"
 #include "ftk/checksum.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
+#include "sql/sql_base.h"
 #include "sql/sql_classify.h"
 #include "sql/sql_partitions.h"
 #include "sql/sql_reuse.h"
@@ -39,7 +41,10 @@ connection_open(struct batch_sql_connection *connection, const kiln_sql_options 
         if (sqlite3_create_function(kiln_sql_sqlite(connection->sql), counters[i], 0, SQLITE_UTF8,
                                     NULL, counter_refuse, NULL, NULL) != SQLITE_OK)
             return FTK_FAIL(FTK_NOMEM, "out of memory for the SQL session");
-    return FTK_OK;
+    if (connection->client.pool == NULL)
+        return FTK_OK;
+    sql_keys_watch(connection->sql, batch_sql_key_choose, connection->client.db);
+    return batch_sql_shared_hold(connection->client.db, &connection->shared);
 }
 
 ftk_status
@@ -77,6 +82,8 @@ batch_sql_disconnect(struct batch_sql_connection *connection)
 {
     if (connection == NULL)
         return;
+    if (connection->concurrent != NULL)
+        connection->concurrent_end(connection->concurrent, false);
     if (connection->client.pool != NULL && !connection->is_spent && sql_is_idle(connection->sql) &&
         sql_is_reusable(connection->sql))
         batch__sql_pool_add(connection);
@@ -89,6 +96,9 @@ batch__sql_connection_close(struct batch_sql_connection *connection)
 {
     if (connection == NULL)
         return;
+    if (connection->concurrent != NULL)
+        connection->concurrent_end(connection->concurrent, true);
+    batch_sql_shared_release(connection->shared);
     kiln_sql_close(connection->sql); /* it finalizes the statements */
     for (size_t i = 0; i < connection->cached_count; i++)
         ftk_free(connection->cached[i]);

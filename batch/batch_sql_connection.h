@@ -53,6 +53,10 @@ struct batch_sql_connection {
     kiln_sql *sql;
     uint32_t settings; /* as in batch_sql.h */
     bool is_spent;
+    /* See batch_sql_concurrent.h.  Each may be NULL. */
+    struct batch_sql_shared *shared;
+    struct client_concurrent *concurrent;
+    void (*concurrent_end)(struct client_concurrent *concurrent, bool closes);
 
     /* The rest is private. */
     struct batch_sql_client client;

@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "batch/batch_internal.h"
+#include "batch/batch_sql_concurrent.h"
 #include "batch/schema_change.h"
 #include "batch/schema_fill.h"
 #include "ftk/checksum.h"
@@ -202,6 +203,13 @@ batch_sql_filter_write(const struct sql_filter *filter, struct ftk_buffer *bytes
         for (uint32_t i = 0; i < (is_list ? at->value.size : 1); i++)
             scalar_write(is_list ? &at->value.list[i] : &at->value, bytes);
     }
+    if (filter->first.limit == 0)
+        return;
+    ftk_buffer_varint(bytes, filter->first.limit);
+    ftk_buffer_u8(bytes, filter->first.count);
+    ftk_buffer_u8(bytes, filter->first.descending);
+    for (uint32_t i = 0; i < filter->first.count; i++)
+        ftk_buffer_varint(bytes, filter->first.keys[i]);
 }
 
 /* A decoded filter, as the arguments of a query. */
@@ -211,7 +219,23 @@ struct selection {
     kiln_datum values[SQL_MATCHES_MAX + 1];
     kiln_datum *lists[SQL_MATCHES_MAX]; /* owned */
     kiln_field paths[SQL_MATCHES_MAX][PATH_FIELDS_MAX];
+    struct sql_first first;
+    kiln_column order[SQL_FILTER_ORDER_MAX];
 };
+
+static void
+first_read(struct ftk_reader *reader, struct sql_first *first, kiln_column *order)
+{
+    first->limit = ftk_reader_varint(reader);
+    first->count = ftk_reader_u8(reader);
+    first->descending = ftk_reader_u8(reader);
+    reader->failed |= first->limit == 0 || first->count > SQL_FILTER_ORDER_MAX;
+    for (uint32_t i = 0; i < first->count && !reader->failed; i++) {
+        first->keys[i] = (kiln_field)ftk_reader_varint(reader);
+        order[i] = (kiln_column){.flags = first->descending >> i & 1 ? KILN_DESCENDING : 0,
+                                 .path = {&first->keys[i], first->keys[i] != 0, 0}};
+    }
+}
 
 static ftk_status
 match_read(struct ftk_reader *reader, uint32_t number, struct selection *selection)
@@ -261,6 +285,8 @@ selection_read(struct ftk_span bytes, struct selection *selection)
     reader.failed |= selection->count > SQL_MATCHES_MAX;
     for (uint32_t i = 0; i < selection->count && !reader.failed; i++)
         FTK_TRY(match_read(&reader, i, selection));
+    if (reader.left.size > 0)
+        first_read(&reader, &selection->first, selection->order);
     if (!ftk_reader_ended(&reader))
         FTK_TRY(FTK_FAIL(FTK_INVALID, "the filter is malformed"));
     if (selection->count > 1)
@@ -268,6 +294,13 @@ selection_read(struct ftk_span bytes, struct selection *selection)
             (kiln_term){.op = KILN_OP_AND, .operands = selection->count};
 out:
     return rc;
+}
+
+static void
+selection_release(struct selection *selection)
+{
+    for (uint32_t i = 0; i < SQL_MATCHES_MAX; i++)
+        ftk_free(selection->lists[i]);
 }
 
 /* Add the condition that the id is in a list.  The caller sets that value. */
@@ -322,6 +355,7 @@ struct scan {
     struct batch_step *step;
     struct selection selection;
     bool checks;
+    size_t bytes_max;
     size_t page_bytes; /* the records that follow so many go to `rest`; 0: none do */
 
     uint64_t digest, matches;
@@ -340,6 +374,7 @@ scan_progress(void *context, const kiln_query_stat *stat)
     uint64_t sequence;
 
     if (scan->page_bytes > 0 && step->journal != NULL && !step->writer &&
+        scan->selection.first.limit == 0 &&
         stat->records_read + stat->entries_read >= LARGE_READS &&
         kiln_txn_applied(step->txn, &sequence) == KILN_OK)
         scan->bookmark = batch_journal_keep(step->journal, sequence);
@@ -367,7 +402,7 @@ record_take(struct scan *scan, uint64_t id)
         partition_id_step_put(&scan->rest, scan->rest_id, id);
         scan->rest_id = id;
     }
-    if (scan->found.size + scan->rest.size > BATCH_REPLY_MAX - REPLY_MARGIN)
+    if (scan->found.size + scan->rest.size > scan->bytes_max)
         rc = FTK_FAIL(FTK_TOOBIG,
                       "a transaction reads too many rows of a table in one partition, whatever its "
                       "LIMIT or aggregates; narrow the WHERE clause, or read outside the "
@@ -381,14 +416,20 @@ records_take(struct scan *scan)
 {
     struct batch_step *step = scan->step;
     const struct selection *selection = &scan->selection;
-    kiln_query_options options = {.size = sizeof(options),
-                                  .container = step->container,
-                                  .where = selection->terms,
-                                  .where_count = selection->term_count,
-                                  .progress = scan_progress,
-                                  .progress_context = scan};
-    kiln_query_args args = {
-        .size = sizeof(args), .values = selection->values, .value_count = selection->count};
+    kiln_query_options options = {
+        .size = sizeof(options),
+        .container = step->container,
+        .where = selection->terms,
+        .where_count = selection->term_count,
+        .flags = selection->first.limit != 0 ? KILN_QUERY_PAGED | KILN_QUERY_FIRST : 0,
+        .order = selection->order,
+        .order_count = selection->first.count,
+        .progress = scan_progress,
+        .progress_context = scan};
+    kiln_query_args args = {.size = sizeof(args),
+                            .values = selection->values,
+                            .value_count = selection->count,
+                            .limit = selection->first.limit};
     kiln_query_stat stat = {.size = sizeof(stat)};
     kiln_query *query = NULL;
     kiln_rows rows;
@@ -518,18 +559,35 @@ out:
 ftk_status
 batch_sql_read_run(struct batch_step *step)
 {
-    struct scan scan = {.step = step, .checks = step->arguments[DIGEST].size > 0};
+    struct scan scan = {.step = step,
+                        .checks = step->arguments[DIGEST].size > 0,
+                        .bytes_max = BATCH_REPLY_MAX - REPLY_MARGIN};
     ftk_status rc;
 
     FTK_TRY(selection_read(step->arguments[FILTER], &scan.selection));
     FTK_TRY(selection_lock(step, &scan.selection));
     rc = scan.checks ? read_check(&scan) : read_reply(&scan);
 out:
-    for (uint32_t i = 0; i < SQL_MATCHES_MAX; i++)
-        ftk_free(scan.selection.lists[i]);
+    selection_release(&scan.selection);
     ftk_buffer_release(&scan.found);
     ftk_buffer_release(&scan.rest);
     return rc;
+}
+
+ftk_status
+batch_sql_select(struct batch_step *step, struct ftk_span filter, size_t bytes_max,
+                 struct ftk_buffer *records_out, uint64_t *digest_out)
+{
+    struct scan scan = {.step = step, .checks = records_out == NULL, .bytes_max = bytes_max};
+    ftk_status rc = selection_read(filter, &scan.selection);
+
+    if (rc == FTK_OK)
+        rc = records_take(&scan);
+    selection_release(&scan.selection);
+    if (records_out != NULL)
+        *records_out = scan.found;
+    *digest_out = scan.digest;
+    return rc != FTK_OK ? rc : ftk_buffer_status(&scan.found);
 }
 
 /* ---- SQLGUARD ---- */

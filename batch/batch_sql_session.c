@@ -19,6 +19,7 @@ struct run {
     struct batch_sql_session *session;
     const struct batch_sql_request *request;
     struct batch_sql_statement *statement; /* may be NULL */
+    struct workspace_result answer;        /* without a statement */
     uint64_t row_count, changes;
     size_t result_bytes;
     bool sql_failed;   /* the connection has the error */
@@ -149,7 +150,8 @@ session_connect(struct batch_sql_session *session, const struct batch_sql_reques
     options.progress = is_canceled;
     options.progress_context = session;
     session->writes = request->writes;
-    FTK_TRY(batch_sql_connect(&session->client, options, request->settings, &session->connection));
+    FTK_TRY(batch_sql_connect(&session->client, options, request->settings & ~BATCH_SQL_BEGINS,
+                              &session->connection));
     sqlite3_set_last_insert_rowid(kiln_sql_sqlite(session->connection->sql), request->last_id);
 out:
     return rc;
@@ -263,6 +265,30 @@ statement_run(struct run *run)
                                  "delete data or add disk space");
 }
 
+static ftk_status
+statement_route(struct run *run)
+{
+    struct batch_sql_session *session = run->session;
+    ftk_status rc = FTK_OK;
+    const enum batch_sql_route route =
+        session->router != NULL ? session->router(session, run->request, &run->answer, &rc)
+                                : BATCH_SQL_ORDINARY;
+    struct ftk_reader rows = {.left = ftk_buffer_span(&run->answer.rows)};
+
+    if (route == BATCH_SQL_LOCKED)
+        locks_set(session, true);
+    if (route != BATCH_SQL_ANSWERED)
+        return statement_run(run);
+    run->row_count = run->answer.row_count;
+    run->changes = run->answer.changes;
+    for (; rc == FTK_OK && rows.left.size >= BATCH_SQL_PART_BYTES; session->has_emitted = true)
+        session->emit(session->context, ftk_reader_span(&rows, BATCH_SQL_PART_BYTES));
+    if (rc == FTK_OK)
+        ftk_buffer_add(&session->rows, rows.left.bytes, rows.left.size);
+    session->rows.failed |= run->answer.columns.failed || run->answer.types.failed;
+    return rc;
+}
+
 /* ---- the reply ---- */
 
 static void
@@ -286,23 +312,31 @@ head_write(const struct run *run, ftk_status status)
 {
     const struct batch_sql_connection *connection = run->session->connection;
     const kiln_sql *sql = connection != NULL ? connection->sql : NULL;
-    const kiln_sql_statement *compiled = status == FTK_OK ? run->statement->compiled : NULL;
+    const kiln_sql_statement *compiled =
+        status == FTK_OK && run->statement != NULL ? run->statement->compiled : NULL;
     struct resp_out out = {&run->session->head, run->request->resp3};
 
     resp_map(out, 10);
     batch_sql_number(out, "status", status);
     resp_text(out, "message");
-    resp_text(out, run->sql_failed    ? kiln_sql_error(sql)
-                   : status != FTK_OK ? ftk_error_last()->text
-                                      : "");
-    batch_sql_number(out, "error_code", run->sql_failed ? kiln_sql_error_code(sql) : 0);
+    resp_text(out, run->sql_failed         ? kiln_sql_error(sql)
+                   : run->answer.code != 0 ? run->answer.message
+                   : status != FTK_OK      ? ftk_error_last()->text
+                                           : "");
+    batch_sql_number(out, "error_code",
+                     run->sql_failed ? kiln_sql_error_code(sql) : run->answer.code);
     batch_sql_number(out, "in_transaction",
                      sql != NULL && run->pending == NULL && kiln_sql_in_transaction(sql));
     batch_sql_number(out, "settings", sql != NULL ? connection->settings : run->request->settings);
     batch_sql_number(out, "changes", (int64_t)run->changes);
     batch_sql_number(out, "last_id", sql != NULL ? kiln_sql_last_id(sql) : run->request->last_id);
-    columns_write(out, "columns", compiled, kiln_sql_column_name);
-    columns_write(out, "types", compiled, kiln_sql_column_type);
+    if (run->answer.width > 0) {
+        batch_sql_list_write(out, "columns", run->answer.width, &run->answer.columns);
+        batch_sql_list_write(out, "types", run->answer.width, &run->answer.types);
+    } else {
+        columns_write(out, "columns", compiled, kiln_sql_column_name);
+        columns_write(out, "types", compiled, kiln_sql_column_type);
+    }
     resp_text(out, "rows");
     resp_array(out, status == FTK_OK ? run->row_count : 0);
 }
@@ -333,15 +367,17 @@ batch_sql_session_run(struct batch_sql_session *session, const struct batch_sql_
     if (session->connection == NULL)
         rc = session_connect(session, request);
     if (rc == FTK_OK)
-        rc = statement_run(&run);
+        rc = statement_route(&run);
     FTK_ASSERT(run.pending == NULL);
     if (rc == FTK_TIMEOUT && session->time_ms_max != 0 && ftk_clock_ns() / 1000000 + 1 >= due_ms) {
         run.sql_failed = false;
+        run.answer.code = 0;
         rc = FTK_FAIL(rc, "the statement exceeds the time limit of %u ms (--statement-timeout)",
                       session->time_ms_max);
     }
     session->was_interrupted = rc == FTK_CANCELED;
     head_write(&run, rc);
+    batch_sql_result_clear(&run.answer);
     session->has_failed = rc != FTK_OK;
     if (session->has_failed)
         ftk_buffer_clear(&session->rows);

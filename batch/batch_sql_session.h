@@ -14,6 +14,7 @@
 
 #include <stdatomic.h>
 
+#include "batch/batch_sql_concurrent.h"
 #include "batch/batch_sql_connection.h"
 
 enum {
@@ -52,6 +53,7 @@ struct batch_sql_session {
     /* Called when `locks` changes.  May be NULL. */
     void (*locks_note)(void *context, bool locks);
     void *context;
+    batch_sql_router *router; /* NULL: no transaction is concurrent */
 
     struct batch_sql_connection *connection; /* between requests: NULL, or it has a transaction */
     bool writes;                             /* that transaction may write */

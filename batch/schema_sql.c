@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "batch/batch_internal.h"
+#include "batch/batch_sql_concurrent.h"
 #include "batch/schema_change.h"
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
@@ -59,14 +60,20 @@ batch_sql_id_last(struct batch_step *step, uint64_t *last_out)
 ftk_status
 batch_sql_id_choose(struct batch_step *step, uint64_t *id_inout)
 {
+    const bool on_node =
+        step->batch != NULL && step->batch->sql_pool != NULL && step->rules.count == 0;
     kiln_item key;
     ftk_status rc = FTK_OK;
 
-    if (*id_inout != 0 || !step->sql_key.gives_id)
+    if (*id_inout != 0 || !(step->sql_key.gives_id || on_node))
         return rc;
-    if (kiln_record_find(step->records[0], step->sql_key.field, 0, &key) != KILN_OK) {
+    if (!step->sql_key.gives_id ||
+        kiln_record_find(step->records[0], step->sql_key.field, 0, &key) != KILN_OK) {
         rc = batch_sql_id_last(step, id_inout);
         ++*id_inout;
+        if (on_node)
+            *id_inout =
+                (uint64_t)batch_sql_key_choose(step->db, step->container, (int64_t)*id_inout);
     } else if (sql_key_is_id(key.integer)) {
         *id_inout = (uint64_t)key.integer;
     } else {

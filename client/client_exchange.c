@@ -24,8 +24,8 @@ enum {
 ftk_status
 client_call_check(const struct client_call *call)
 {
-    if (client__now_ms() >= call->deadline_ms || call->client->interrupted ||
-        client_call_is_canceled(call))
+    if (client__now_ms() >= call->deadline_ms ||
+        (call->client != NULL && call->client->interrupted) || client_call_is_canceled(call))
         return FTK_FAIL(FTK_TIMEOUT, "the call has timed out");
     return ftk_interrupt_check();
 }

@@ -72,7 +72,8 @@ struct kiln_client {
     char *user;
     char local[NET_ADDRESS_MAX]; /* see client_seed_redirect; or empty */
     uint32_t timeout_ms, hedge_ms, connections_max, seed_count;
-    unsigned forks; /* client__forks at the open */
+    unsigned forks;     /* client__forks at the open */
+    bool is_concurrent; /* the address has transactions=concurrent */
     atomic_bool interrupted;
     atomic_uint references; /* the program's, and one for each cursor */
     atomic_uint waits;      /* requests that may be waiting on a node (client_feed.h) */

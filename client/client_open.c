@@ -23,6 +23,7 @@ enum {
 };
 
 #define SCHEME "kiln://"
+#define OPTION "?transactions=concurrent"
 
 uint64_t
 client__now_ms(void)
@@ -66,7 +67,12 @@ url_parse(kiln_client *client, const char *url)
     if (slash == NULL)
         return FTK_FAIL(FTK_INVALID, "\"%.100s\" is not an address such as %s", url,
                         SCHEME "127.0.0.1:7379/shop");
-    FTK_TRY(partition_name_parse(client__text(slash + 1), &name));
+    const char *option = strchrnul(slash, '?');
+
+    if ((client->is_concurrent = *option != 0) && strcmp(option, OPTION) != 0)
+        return FTK_FAIL(FTK_INVALID, "the only option of an address is " OPTION);
+    FTK_TRY(partition_name_parse(
+        (struct ftk_span){(const uint8_t *)slash + 1, (size_t)(option - slash - 1)}, &name));
     if (name.partition != PARTITION_NONE)
         return FTK_FAIL(FTK_INVALID, "the address must name a database, not one of its partitions");
     memcpy(client->database, name.database, sizeof(client->database));
@@ -126,6 +132,9 @@ directory_find(kiln_client *client, const char *target)
     free(current);
     client->path = (char *)path.bytes;
     FTK_TRY(ftk_buffer_status(&path));
+    if (strlen(target) > strlen(OPTION) &&
+        strcmp(client->path + path.size - strlen(OPTION), OPTION) == 0)
+        client->path[path.size - strlen(OPTION)] = 0;
     snprintf(client->database, sizeof(client->database), "%s", target);
     rc = client__directory_open(client, false, client__now_ms() + client->timeout_ms);
 out:

@@ -226,19 +226,21 @@ client_ask(struct client_reading *reading, const struct client_partitions *parti
 {
     struct ftk_span sent[CLIENT_STREAM_WORDS_MAX + CLIENT_GUARD_WORDS];
     struct ftk_buffer requests = {0}, shares = {0};
-    size_t added;
+    size_t added, operations = 0;
     ftk_status rc;
 
     FTK_ASSERT(count <= CLIENT_STREAM_WORDS_MAX);
     memcpy(sent, words, count * sizeof(*words));
     added = client_guard_words(guard, sent + count);
+    for (size_t n = 0; n < count + added; operations++)
+        n += 1 + batch_operation_find(sent[n])->arity;
     rc = partitions_list(reading->call->map, partitions,
                          (struct client_request){.arguments = sent, .count = count + added},
                          &requests, &shares);
     *answers_out = (struct client_answers){(void *)requests.bytes,
                                            requests.size / sizeof(*answers_out->requests)};
     while (rc == FTK_OK) {
-        rc = requests_send(reading, answers_out->requests, answers_out->count, 1 + (added > 0));
+        rc = requests_send(reading, answers_out->requests, answers_out->count, operations);
         if (!any_is_retired(answers_out->requests, answers_out->count))
             break;
         rc = answers_renew(reading->call, answers_out, &shares);

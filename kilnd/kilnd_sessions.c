@@ -29,6 +29,7 @@
 #include <sys/mman.h>
 #include <sys/stat.h>
 
+#include "client/sql/client_sql_concurrent.h"
 #include "ftk/clock.h"
 #include "ftk/interrupt.h"
 #include "kilnd/kilnd_shells_internal.h"
@@ -195,13 +196,19 @@ kilnd__session_end(struct server_shell *shell)
     (void)transaction_count(shell);
 }
 
+static enum activity_kind
+kind_of(const struct server_shell *shell)
+{
+    return client_sql_is_concurrent(&shell->sql) ? ACTIVITY_CONCURRENT : ACTIVITY_SQL;
+}
+
 static ftk_status
 statement_run(struct server_shell *shell, const struct batch_sql_request *request)
 {
     const struct shell_dismissal *dismissal;
     ftk_status rc;
 
-    activity_begin(shell->activity, ACTIVITY_SQL, request->text);
+    activity_begin(shell->activity, kind_of(shell), request->text);
     FTK_TRY(batch_sql_session_run(&shell->sql, request));
     if (shell->sql.was_interrupted && (dismissal = shell->dismissal) != NULL)
         FTK_TRY(FTK_FAIL(dismissal->status, "%s", dismissal->text));
@@ -209,7 +216,7 @@ statement_run(struct server_shell *shell, const struct batch_sql_request *reques
 out:
     if (rc != FTK_OK) /* before the client learns of it, and begins again */
         kilnd__session_end(shell);
-    activity_finish(shell->activity, ACTIVITY_SQL, shell->sql.connection != NULL);
+    activity_finish(shell->activity, kind_of(shell), shell->sql.connection != NULL);
     return rc;
 }
 
@@ -228,6 +235,7 @@ first_run(struct server_shell *shell, struct batch_sql_request request)
     session->adding = &shell->adding;
     session->emit = rows_emit;
     session->locks_note = locks_note;
+    session->router = client_sql_route;
     session->context = shell;
     if (shell->input.held && request.values.size == 0) {
         FTK_TRY(input_map(shell, &mapped));

@@ -51,6 +51,7 @@ enum { BATCH_ARITY_MAX = 6 };
     X(KEYEXPECT, 3, KEY, 0)                                                                        \
     X(KEYEQUALS, 3, KEY, 0)                                                                        \
     X(KEYWITNESS, 4, KEY, BATCH_WRITES)                                                            \
+    X(KEYRESERVE, 4, KEY, BATCH_WRITES)                                                            \
     X(ACROSS, 0, OTHERS, 0)                                                                        \
     X(PREPARE, 1, CLIENT, BATCH_REMOVES | BATCH_LAST)                                              \
     X(DECIDE, 2, CLIENT, BATCH_REMOVES | BATCH_LAST)                                               \

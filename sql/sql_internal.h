@@ -12,6 +12,7 @@
 
 #include "kiln_frontend.h"
 #include "sql/sql_assert.h"
+#include "sql/sql_base.h"
 #include "sql/sql_partitions.h"
 
 #define SQL_TRY(call)                                                                              \
@@ -220,6 +221,10 @@ struct kiln_sql {
     uint64_t templates[SQL_TEMPLATES_MAX]; /* of the expression indexes that the session has met */
     uint32_t template_count, hint_count;   /* the latter counts the registered functions */
     uint64_t keyed_plans;                  /* grows with each plan for a table that has one */
+
+    /* sql_base.c */
+    sql_key_chooser *key_choose; /* may be NULL */
+    void *key_context;
 
     /* sql_clock.c */
     struct sql_foreign foreign;
@@ -724,6 +729,14 @@ kiln_status sql_settings_show(const struct sql_table *table, char **text_inout);
 
 /* ---- sql_remote.c; without a remote, these do nothing ----------------------------------------- */
 
+static inline kiln_sql *
+sql_base_of(const kiln_sql *sql)
+{
+    return sql->remote != NULL ? sql->remote->base : NULL;
+}
+
+kiln_status sql_base_refuse(kiln_sql *sql); /* returns KILN_UNSUPPORTED */
+kiln_status sql_base_table_check(const struct sql_table *table);
 kiln_status sql_remote_fetch_all(const struct sql_table *table);
 /* With a remote: makes the running change of the schema fail unless the table is empty. */
 /* Refuses a definition that cannot work across partitions. */

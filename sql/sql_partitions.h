@@ -143,17 +143,25 @@ kiln_status sql_bare_comparisons_correct(kiln_sql *sql, const struct sql_bare_co
 /* ---- in the client: a session that writes ---- */
 
 /* A condition on the records of a container.  It holds if any occurrence of the path does. */
-enum { SQL_MATCH_MISSING = 31, SQL_MATCHES_MAX = 16 };
+enum { SQL_MATCH_MISSING = 31, SQL_MATCHES_MAX = 16, SQL_FILTER_ORDER_MAX = 8 };
 struct sql_match {
     uint32_t op; /* a comparison of kiln_op, or SQL_MATCH_MISSING */
     kiln_path path;
     kiln_datum value;
 };
 
-/* The records that satisfy all its matches. */
+/* The first records in an order.  Ties are ordered as by KILN_QUERY_PAGED. */
+struct sql_first {
+    uint64_t limit;                        /* 0: all records */
+    uint8_t count, descending;             /* of the keys; a bit for each */
+    kiln_field keys[SQL_FILTER_ORDER_MAX]; /* 0: the id */
+};
+
+/* The records that satisfy all its matches.  With a limit, those see only first occurrences. */
 struct sql_filter {
     uint32_t count;
     struct sql_match matches[SQL_MATCHES_MAX];
+    struct sql_first first;
 };
 
 enum sql_need {
@@ -178,6 +186,9 @@ struct sql_placing {
  */
 struct sql_remote {
     void *context;
+    /* Not NULL: the records are instead in this session's database (sql_base.h).  Then `place` only
+     * sees the row, and `rewrite`, `key_next` and `survey` are not called. */
+    kiln_sql *base;
     /* Add every record that the filter selects, unless the transaction has had it. */
     kiln_status (*fetch)(void *context, kiln_container container, const struct sql_filter *filter,
                          enum sql_need need);

@@ -306,7 +306,7 @@ kiln_status sql_plan_query(struct sql_plan *plan, enum sql_purpose purpose, kiln
 /* ---- sql_remote.c ---------------------------------------------------------------------------- */
 
 /* Fetches the records that the current run may read. */
-kiln_status sql_remote_fetch_run(const struct sql_plan *plan);
+kiln_status sql_remote_fetch_run(const struct sql_plan *plan, uint64_t limit); /* 0: all */
 /* A guess at the rows of a run.  The database's own records say nothing about them. */
 double sql_remote_rows(const struct sql_table *table, const struct sql_choice *choice);
 

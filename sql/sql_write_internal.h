@@ -352,6 +352,8 @@ kiln_status sql_assignments_register(kiln_sql *sql);
 kiln_status sql_record_build(struct sql_row *row);
 /* Sets the next INTEGER PRIMARY KEY, or else record id. */
 kiln_status sql_key_choose(struct sql_row *row);
+/* The key or id for a new row, if any is left.  An id that is `unused` has never had a record. */
+kiln_status sql_key_next(struct sql_table *table, bool unused, int64_t *key_out, bool *any_out);
 /* Might another row have the INTEGER PRIMARY KEY of this new one? */
 kiln_status sql_key_may_exist(const struct sql_row *row, bool *may_out);
 /* The errors of the first are those of libkiln. */

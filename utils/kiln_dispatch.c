@@ -237,6 +237,11 @@ command_route(const struct utils_call *call)
                       ? call->shell->link != NULL && (takes_dir || served)
                       : takes_dir && call->argument_count > 0 && utils_is_url(call->arguments[0]);
 
+    /* A program's target serves the command too, whose own transactions take the writer lock. */
+    char *option = takes_dir && call->shell == NULL && call->argument_count > 0 ? strrchr(call->arguments[0], '?') : NULL;
+
+    if (option != NULL && strcmp(option, "?transactions=concurrent") == 0)
+        *option = 0;
     if (follow_takes(call))
         return follow_command(call);
     if (command->run == utils_backup_info && utils_is_set(call->arguments[0]))

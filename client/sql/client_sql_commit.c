@@ -45,41 +45,60 @@ client_sql_change(void *context, kiln_container container, uint64_t id)
     if (workspace->txn.defines || workspace->txn.has_defined)
         return client_sql_mixture_refuse(workspace);
     if (++workspace->txn.changes > CHANGES_MAX)
-        return FTK_FAIL(FTK_TOOBIG,
-                        "a transaction on a partitioned database may write rows %d times; commit "
-                        "more often, or narrow the WHERE clause",
-                        CHANGES_MAX);
+        return FTK_FAIL(
+            FTK_TOOBIG,
+            "a %s may write rows %d times; commit more often, or narrow the WHERE clause",
+            workspace->base != NULL ? "concurrent transaction"
+                                    : "transaction on a partitioned database",
+            CHANGES_MAX);
     FTK_TRY(
         client_mark_find(workspace, client_mark(MARK_CHANGED, container, id, key), &found, NULL));
     workspace->txn.has_undone |= found;
     if (found)
         goto out;
+    workspace->txn.changed[container % 64]++;
     client_sql_reservation_want(workspace, container, id);
     rc = kiln_put(workspace->txn.handle, workspace->marks, key, MARK_BYTES, "", 0, 0);
 out:
     return rc;
 }
 
-static ftk_status
-changes_open(struct client_workspace *workspace, kiln_cursor **cursor_out)
+ftk_status
+client_sql_changes_each(struct client_workspace *workspace, kiln_container container,
+                        ftk_status (*visit)(void *context, kiln_container container, uint64_t id),
+                        void *context)
 {
+    uint8_t prefix[MARK_BYTES];
+    kiln_cursor *cursor = NULL;
+    kiln_slice key, value;
     ftk_status rc;
 
-    FTK_TRY(kiln_cursor_open(workspace->txn.handle, workspace->marks, 0, cursor_out));
-    FTK_TRY(kiln_cursor_prefix(*cursor_out, &(uint8_t){MARK_CHANGED}, 1));
-    rc = kiln_cursor_first(*cursor_out);
+    FTK_TRY(kiln_cursor_open(workspace->txn.handle, workspace->marks, 0, &cursor));
+    FTK_TRY(kiln_cursor_prefix(cursor, client_mark(MARK_CHANGED, container, 0, prefix),
+                               container != 0 ? 5 : 1));
+    for (rc = kiln_cursor_first(cursor); rc == FTK_OK; rc = kiln_cursor_next(cursor)) {
+        FTK_TRY(kiln_cursor_item(cursor, &key, &value));
+        FTK_ASSERT(key.size == MARK_BYTES);
+        FTK_TRY(visit(context, ftk_get_le32((const uint8_t *)key.data + 1),
+                      ftk_get_be64((const uint8_t *)key.data + 5)));
+    }
+    rc = rc == FTK_NOTFOUND ? FTK_OK : rc;
 out:
+    kiln_cursor_close(cursor);
     return rc;
+}
+
+static ftk_status
+change_refuse(void *workspace, kiln_container container, uint64_t id)
+{
+    (void)container, (void)id;
+    return client_sql_mixture_refuse(workspace);
 }
 
 ftk_status
 client_sql_may_define(struct client_workspace *workspace)
 {
-    kiln_cursor *cursor = NULL;
-    ftk_status rc = changes_open(workspace, &cursor);
-
-    kiln_cursor_close(cursor);
-    return rc == FTK_OK ? client_sql_mixture_refuse(workspace) : rc == FTK_NOTFOUND ? FTK_OK : rc;
+    return client_sql_changes_each(workspace, 0, change_refuse, workspace);
 }
 
 /* ---- one record ---- */
@@ -173,8 +192,9 @@ record_add(struct commit *commit, bool replaces)
 }
 
 static ftk_status
-change_add(struct commit *commit, kiln_container container, uint64_t id)
+change_add(void *context, kiln_container container, uint64_t id)
 {
+    struct commit *commit = context;
     struct client_workspace *workspace = commit->workspace;
     const struct partition_map *map = workspace->reading.call->map;
     uint8_t mark[MARK_BYTES];
@@ -227,17 +247,9 @@ static ftk_status
 batch_build(struct client_workspace *workspace, struct words *batch)
 {
     struct commit commit = {.workspace = workspace};
-    kiln_cursor *cursor = NULL;
-    kiln_slice key, value;
     ftk_status rc;
 
-    for (rc = changes_open(workspace, &cursor); rc == FTK_OK; rc = kiln_cursor_next(cursor)) {
-        FTK_TRY(kiln_cursor_item(cursor, &key, &value));
-        FTK_ASSERT(key.size == MARK_BYTES);
-        FTK_TRY(change_add(&commit, ftk_get_le32((const uint8_t *)key.data + 1),
-                           __builtin_bswap64(ftk_get_le64((const uint8_t *)key.data + 5))));
-    }
-    FTK_TRY(rc == FTK_NOTFOUND ? FTK_OK : rc);
+    FTK_TRY(client_sql_changes_each(workspace, 0, change_add, &commit));
     commit.writes.bytes.failed |= commit.removals.bytes.failed;
     FTK_TRY(ftk_buffer_status(&commit.writes.bytes));
     if (commit.removals.bytes.size + commit.writes.bytes.size == 0)
@@ -250,7 +262,6 @@ batch_build(struct client_workspace *workspace, struct words *batch)
     words_append(batch, &commit.removals);
     words_append(batch, &commit.writes);
 out:
-    kiln_cursor_close(cursor);
     client_words_release(&commit.removals);
     client_words_release(&commit.writes);
     ftk_buffer_release(&commit.json);

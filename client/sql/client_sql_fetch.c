@@ -3,11 +3,12 @@
 #include "client/client_holders.h"
 #include "client/sql/client_sql_write_internal.h"
 #include "ftk/mem.h"
+#include "kiln_frontend.h"
 #include "protocol/partitions/partition_page.h"
 
 enum {
     FETCHED_BYTES_MAX = 256 << 20, /* with the filters, and RECORD_BYTES for each record and read */
-    RECORD_BYTES = 64,
+    RECORD_BYTES = WORKSPACE_RECORD_BYTES,
     ROUND_BYTES = 32 << 20, /* of one page from each partition */
     PAGE_BYTES_MAX = 2 << 20,
     PAGE_IDS_MAX = 8192, /* that a request for a further page names */
@@ -137,6 +138,26 @@ client_sql_checks_add(const struct client_workspace *workspace, bool all, struct
     }
 }
 
+ftk_status
+client_sql_checks_run(struct client_workspace *workspace)
+{
+    const struct workspace_read *reads = (const void *)workspace->reads.bytes;
+    const struct workspace_row *rows = (const void *)workspace->rows.bytes;
+    struct batch_step *step = &workspace->base->step;
+    ftk_status rc = FTK_OK;
+
+    for (size_t i = 0; rc == FTK_OK && i < workspace->reads.size / sizeof(*reads); i++) {
+        uint64_t digest;
+
+        step->container = reads[i].container;
+        rc = batch_sql_select(step, filter_of(workspace, &reads[i]), 0, NULL, &digest);
+        for (uint32_t n = 0; n < reads[i].row_count; n++)
+            digest -= rows[reads[i].row_first + n].digest;
+        rc = rc == FTK_OK && digest != 0 ? FTK_CONFLICT : rc;
+    }
+    return rc;
+}
+
 bool
 client_sql_is_one_read(const struct client_workspace *workspace)
 {
@@ -213,6 +234,33 @@ filter_bytes(const struct fetch *fetch)
                              fetch->mark.size - MARK_HEAD_BYTES};
 }
 
+static bool
+field_is_known(const struct client_workspace *workspace, kiln_field field)
+{
+    char name[KILN_NAME_MAX + 1];
+
+    if (workspace->base != NULL)
+        return kiln_field_name(workspace->base->step.txn, field, name, sizeof(name)) == KILN_OK;
+    return partition_field_of(&workspace->schema, field) != NULL;
+}
+
+/* Each record that the transaction has changed may have left the first ones, so one more is needed. */
+static void
+limit_choose(struct fetch *fetch, const struct sql_filter *given)
+{
+    struct client_workspace *workspace = fetch->workspace;
+
+    if (given->first.limit == 0 || fetch->filter.count < given->count ||
+        workspace->txn.has_defined || client__now_ms() < workspace->kept.unlimited_ms)
+        return;
+    for (uint32_t i = 0; i < given->first.count; i++)
+        if (given->first.keys[i] != 0 && !field_is_known(workspace, given->first.keys[i]))
+            return;
+    fetch->filter.first = given->first;
+    fetch->filter.first.limit += workspace->txn.changed[fetch->container->id % 64];
+    workspace->txn.has_limits = true;
+}
+
 /* A match is left out if it has a field that only this transaction has defined.
  * Returns FTK_NOTFOUND if nothing needs to be fetched. */
 static ftk_status
@@ -229,7 +277,7 @@ filter_choose(struct fetch *fetch, const struct sql_filter *given)
         bool known = true;
 
         for (uint32_t n = 0; n < match->path.count; n++)
-            known &= partition_field_of(&workspace->schema, match->path.fields[n]) != NULL;
+            known &= field_is_known(workspace, match->path.fields[n]);
         if (known)
             fetch->filter.matches[fetch->filter.count++] = *match;
         FTK_TRY(ids_choose(fetch, match, &by_id));
@@ -238,10 +286,12 @@ filter_choose(struct fetch *fetch, const struct sql_filter *given)
         return FTK_NOTFOUND;
     if (by_id)
         fetch->filter = (struct sql_filter){
-            1,
-            {{.op = KILN_OP_IN,
-              .value = {KILN_DATUM_LIST, (uint32_t)(fetch->ids.size / sizeof(kiln_datum)),
-                        .list = (const void *)fetch->ids.bytes}}}};
+            1, .matches = {
+                   {.op = KILN_OP_IN,
+                    .value = {KILN_DATUM_LIST, (uint32_t)(fetch->ids.size / sizeof(kiln_datum)),
+                              .list = (const void *)fetch->ids.bytes}}}};
+    else
+        limit_choose(fetch, given);
     FTK_TRY(filter_encode(fetch));
     ftk_put_le32(all + 1, fetch->container->id);
     rc = kiln_get(workspace->txn.handle, workspace->marks, all, sizeof(all), &value);
@@ -601,6 +651,29 @@ out:
     return rc;
 }
 
+/* A base is the only source, and has one page. */
+static ftk_status
+base_ask(struct fetch *fetch)
+{
+    struct workspace_base *base = fetch->workspace->base;
+    ftk_status rc;
+
+    ftk_buffer_add(&fetch->sent, filter_bytes(fetch).bytes, filter_bytes(fetch).size);
+    FTK_TRY(ftk_buffer_status(&fetch->sent));
+    FTK_TRY(FTK_NEW(&fetch->sources));
+    fetch->source_count = 1;
+    base->step.container = fetch->container->id;
+    rc = batch_sql_select(&base->step, filter_bytes(fetch), client_base_bytes_left(base),
+                          &fetch->sources->records, &(uint64_t){0});
+    const ftk_status charged =
+        client_base_charge(base, fetch->sources->records.size + fetch->sent.size +
+                                     (1 + records_count(fetch)) * RECORD_BYTES);
+
+    rc = charged != FTK_OK ? charged : rc;
+out:
+    return rc;
+}
+
 /* ---- taking the records ---- */
 
 bool
@@ -636,12 +709,13 @@ record_take(struct fetch *fetch, uint64_t id, struct ftk_span bytes, uint64_t di
     if (found)
         return client_workspace_conflict("a row that it has inserted");
     FTK_TRY(batch_sql_record_read(bytes, &workspace->items, workspace->records[0]));
-    if (!client_sql_items_are_known(workspace)) {
+    if (workspace->base == NULL && !client_sql_items_are_known(workspace)) {
         client__map_expire(workspace->reading.call->client);
         return client_workspace_conflict("the schema");
     }
     /* It may be the duplicate of a new row, and be deleted or changed before the commit. */
     workspace->txn.has_undone |= (workspace->txn.unique_tables >> container % 64 & 1) != 0;
+    kiln_txn_computes(txn, true);
     FTK_TRY(kiln_record_add(txn, container, workspace->records[0], &id));
     rc = kiln_put(txn, workspace->marks, client_mark(MARK_SEEN, container, id, key), MARK_BYTES,
                   &digest, sizeof(digest), 0);
@@ -684,7 +758,8 @@ filter_note(struct fetch *fetch, struct ftk_span filter)
 static void
 read_note(struct client_workspace *workspace, struct workspace_read read)
 {
-    read.share = partition_map_share(workspace->reading.call->map, read.partition);
+    if (workspace->base == NULL)
+        read.share = partition_map_share(workspace->reading.call->map, read.partition);
     workspace->txn.fetched_bytes += RECORD_BYTES;
     if (!workspace->filters.failed)
         ftk_buffer_add(&workspace->reads, &read, sizeof(read));
@@ -778,8 +853,11 @@ client_sql_fetch(void *context, kiln_container container, const struct sql_filte
                  enum sql_need need)
 {
     struct client_workspace *workspace = context;
+    const struct partition_container whole = {.id = container};
     struct fetch fetch = {.workspace = workspace,
-                          .container = partition_container_of(&workspace->schema, container)};
+                          .container = workspace->base != NULL
+                                           ? &whole
+                                           : partition_container_of(&workspace->schema, container)};
     ftk_status rc;
 
     if (fetch.container == NULL || workspace->txn.is_ending) /* the transaction has defined it */
@@ -795,7 +873,7 @@ client_sql_fetch(void *context, kiln_container container, const struct sql_filte
         goto out;
     }
     FTK_TRY(rc);
-    FTK_TRY(requests_send(&fetch));
+    FTK_TRY(workspace->base != NULL ? base_ask(&fetch) : requests_send(&fetch));
     FTK_TRY(reads_note(&fetch, need));
     FTK_TRY(records_take(&fetch));
     if (need == SQL_NEED_ROWS && fetch.mark.size <= MARKED_FILTER_BYTES_MAX)

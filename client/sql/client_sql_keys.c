@@ -14,6 +14,8 @@
 #include <stdio.h>
 
 #include "client/sql/client_sql_write_internal.h"
+#include "ftk/mem.h"
+#include "protocol/partitions/partition_page.h"
 #include "protocol/resp/resp_parse.h"
 
 #define SEQUENCES "kiln.sequences"
@@ -102,6 +104,96 @@ sequence_find(struct client_workspace *workspace, kiln_container container,
 
 /* ---- reserving a block ---- */
 
+static void
+counter_name(const char *operation, kiln_container container, struct words *words)
+{
+    client_words_texts(words, operation, SEQUENCES);
+    client_words_number(words, container);
+}
+
+static void
+sequence_pass(struct sequence *sequence, struct numbering numbering, int64_t highest)
+{
+    highest = highest / numbering.stride + sequence->gap;
+    sequence->next = highest >= sequence->next ? highest + 1 : sequence->next;
+}
+
+/* Take a partition's record with the highest `field`, or with 0 the highest id. */
+static ftk_status
+highest_take(struct client_workspace *workspace, const kiln_reply *reply, kiln_field field,
+             int64_t *highest_out)
+{
+    struct ftk_reader record = {.left = client_reply_span(reply->elements)};
+    kiln_item item = {.integer = record.left.size > 0 ? (int64_t)ftk_reader_varint(&record) : 0};
+    ftk_status rc = FTK_OK;
+
+    if (field != 0 && item.integer != 0) {
+        FTK_TRY(batch_sql_record_read(partition_span_get(&record), &workspace->items,
+                                      workspace->records[1]));
+        rc = kiln_record_find(workspace->records[1], field, 0, &item);
+    }
+out:
+    *highest_out = item.integer;
+    return rc;
+}
+
+/*
+ * Reserve a block in one round of requests.  With `refreshes`, that also asks each partition for its
+ * highest key, which may leave the block empty.
+ *
+ * errors: FTK_CONFLICT (try again), FTK_INVALID (a node may be of an earlier release).
+ */
+static ftk_status
+block_reserve(struct client_workspace *workspace, struct numbering numbering,
+              struct sequence *sequence, int64_t size, bool refreshes)
+{
+    const struct partition_map *map = workspace->reading.call->map;
+    const kiln_field field = numbering.container->id_field == 0 ? numbering.field : 0;
+    const struct sql_filter filter = {
+        1,
+        {{KILN_OP_LT, {&field, field != 0, 0}, {KILN_INT, .integer = PARTITION_KEYS_END}}},
+        {.limit = 1, .count = 1, .descending = 1, .keys = {field}}};
+    const uint32_t count = 1 + (refreshes ? map->partition_count : 0);
+    struct client_request *requests = NULL;
+    const struct ftk_span *spans;
+    struct words words = {0};
+    int64_t highest;
+    ftk_status rc;
+
+    counter_name("KEYRESERVE", sequence->container, &words);
+    client_words_number(&words, (uint64_t)sequence->next);
+    client_words_number(&words, (uint64_t)size);
+    client_words_texts(&words, "SQLREAD", numbering.container->name);
+    client_words_texts(&words, "", NULL);
+    ftk_buffer_clear(&workspace->bytes);
+    batch_sql_filter_write(&filter, &workspace->bytes);
+    client_words_add(&words, ftk_buffer_span(&workspace->bytes));
+    client_words_texts(&words, "", NULL);
+    FTK_TRY(client_words_end(&words, &spans, &(size_t){0}));
+    FTK_TRY(FTK_NEW_ARRAY(&requests, count));
+    requests[0] = (struct client_request){CLIENT_TXN, partition_map_of_key(map, spans[2]), true,
+                                          spans, .count = 5};
+    for (uint32_t i = 1; i < count; i++)
+        requests[i] = (struct client_request){CLIENT_TXN, i - 1, false, spans + 5, .count = 5};
+    FTK_TRY(client_send(workspace->reading.call, requests, count));
+    for (uint32_t i = 0; i < count; i++)
+        FTK_TRY(requests[i].reply->count == 1 ? FTK_OK : client_answer_malformed());
+    sequence->next = requests->reply->elements->integer;
+    sequence->end = sequence->next + size;
+    for (uint32_t i = 1; i < count; i++) {
+        FTK_TRY(highest_take(workspace, requests[i].reply, field, &highest));
+        sequence_pass(sequence, numbering, highest);
+    }
+out:
+    for (uint32_t i = 0; requests != NULL && i < count; i++)
+        kiln_client_reply_free(requests[i].reply);
+    ftk_free(requests);
+    client_words_release(&words);
+    return rc == FTK_IN_DOUBT ? FTK_CONFLICT : rc;
+}
+
+/* ---- the same on nodes of earlier releases ---- */
+
 /* Here oid is the record's id, and _rowid_ the INTEGER PRIMARY KEY if there is one. */
 static ftk_status
 highest_read(struct client_workspace *workspace, const struct partition_container *container,
@@ -135,13 +227,6 @@ out:
     return rc;
 }
 
-static void
-counter_name(const char *operation, kiln_container container, struct words *words)
-{
-    client_words_texts(words, operation, SEQUENCES);
-    client_words_number(words, container);
-}
-
 /* The counter is the first number after all blocks.  A reservation in doubt only leaves a gap.
  * errors: FTK_CONFLICT (try again). */
 static ftk_status
@@ -170,33 +255,46 @@ block_try(struct client_workspace *workspace, struct sequence *sequence, int64_t
     FTK_TRY(rc == FTK_IN_DOUBT ? FTK_CONFLICT : rc);
     sequence->next = first;
     sequence->end = first + size;
-    sequence->size = size;
-    sequence->gap = 0;
 out:
     kiln_client_reply_free(reply);
     return rc;
 }
 
+/* ---- taking a number ---- */
+
 static ftk_status
 number_take(struct client_workspace *workspace, struct numbering numbering,
             struct sequence *sequence, int64_t *number_out)
 {
+    const int64_t size = sequence->size == 0          ? 1
+                         : sequence->size < BLOCK_MAX ? 2 * sequence->size
+                                                      : BLOCK_MAX;
+    bool refreshes =
+        sequence->size == 0 || (!sequence->is_fresh && sequence->lookups == LOOKUPS_MAX);
+    bool is_older = false;
+    uint32_t round = 0;
     int64_t highest;
     ftk_status rc = FTK_OK;
 
-    if (sequence->size == 0 || (!sequence->is_fresh && sequence->lookups == LOOKUPS_MAX)) {
-        FTK_TRY(highest_read(workspace, numbering.container, &highest));
-        highest = highest / numbering.stride + sequence->gap;
-        sequence->next = highest >= sequence->next ? highest + 1 : sequence->next;
-        sequence->is_fresh = true;
-    }
-    while (sequence->next >= sequence->end) {
+    while (refreshes || sequence->next >= sequence->end) {
         FTK_TRY(client_call_check(workspace->reading.call));
-        rc = block_try(workspace, sequence,
-                       sequence->size == 0          ? 1
-                       : sequence->size < BLOCK_MAX ? 2 * sequence->size
-                                                    : BLOCK_MAX);
-        FTK_TRY(rc == FTK_CONFLICT ? FTK_OK : rc);
+        FTK_TRY(client_workspace_map(workspace, UINT64_MAX));
+        if (!is_older)
+            rc = block_reserve(workspace, numbering, sequence, size, refreshes);
+        else if (!refreshes)
+            rc = block_try(workspace, sequence, size);
+        else if ((rc = highest_read(workspace, numbering.container, &highest)) == FTK_OK)
+            sequence_pass(sequence, numbering, highest);
+        if (client_workspace_follow(workspace, round, &rc)) {
+            round++;
+        } else if (!is_older && client_map_may_cause(rc)) {
+            is_older = true;
+        } else if (rc != FTK_CONFLICT) {
+            FTK_TRY(rc);
+            sequence->is_fresh |= refreshes;
+            sequence->size = size;
+            sequence->gap = refreshes = false;
+        }
     }
     if (sequence->next >= PARTITION_KEYS_END / numbering.stride)
         return FTK_FAIL(FTK_TOOBIG, "table %.64s has no next key", numbering.container->name);
@@ -209,10 +307,10 @@ static ftk_status
 number_look_up(struct client_workspace *workspace, struct numbering numbering, int64_t number,
                bool *is_used_out)
 {
-    const struct sql_filter filter = {1,
-                                      {{KILN_OP_EQ,
-                                        {&numbering.field, numbering.field != 0, 0},
-                                        {KILN_INT, .integer = number + numbering.slot}}}};
+    const struct sql_filter filter = {
+        1, .matches = {{KILN_OP_EQ,
+                        {&numbering.field, numbering.field != 0, 0},
+                        {KILN_INT, .integer = number + numbering.slot}}}};
     const kiln_term term = {.op = KILN_OP_EQ, .path = filter.matches[0].path};
     const kiln_query_options options = {.size = sizeof(options),
                                         .container = numbering.container->id,
@@ -251,10 +349,37 @@ given_next(const struct client_workspace *workspace, kiln_container container)
 }
 
 static ftk_status
+given_add(struct client_workspace *workspace, struct given given)
+{
+    struct ftk_buffer *keys = &workspace->kept.keys;
+    struct workspace_txn *txn = &workspace->txn;
+
+    keys->size = txn->keys_used < keys->size ? txn->keys_used : keys->size;
+    ftk_buffer_add(keys, &given, sizeof(given));
+    txn->keys_used = keys->size;
+    return ftk_buffer_status(keys);
+}
+
+int64_t
+client_sql_key_choose(void *context, kiln_container container, int64_t proposed)
+{
+    struct client_workspace *workspace = context;
+    const struct given *given = given_next(workspace, container);
+
+    if (given != NULL) {
+        workspace->txn.keys_used += sizeof(*given);
+        return given->number;
+    }
+    proposed = batch_sql_key_choose(workspace->base->step.db, container, proposed);
+    if (client_base_charge(workspace->base, sizeof(*given)) == FTK_OK) /* or a replay diverges */
+        (void)given_add(workspace, (struct given){container, proposed});
+    return proposed;
+}
+
+static ftk_status
 number_next(struct client_workspace *workspace, struct numbering numbering, int64_t *number_out)
 {
     const struct given *given = given_next(workspace, numbering.container->id);
-    struct ftk_buffer *keys = &workspace->kept.keys;
     struct workspace_txn *txn = &workspace->txn;
     struct sequence *sequence;
     ftk_status rc;
@@ -273,10 +398,7 @@ number_next(struct client_workspace *workspace, struct numbering numbering, int6
         FTK_TRY(number_look_up(workspace, numbering, *number_out, &is_used));
         sequence->lookups = is_used ? LOOKUPS_MAX : sequence->lookups + 1;
     }
-    keys->size = txn->keys_used < keys->size ? txn->keys_used : keys->size;
-    ftk_buffer_add(keys, &(struct given){numbering.container->id, *number_out}, sizeof(*given));
-    txn->keys_used = keys->size;
-    rc = ftk_buffer_status(keys);
+    rc = given_add(workspace, (struct given){numbering.container->id, *number_out});
 out:
     return rc;
 }
@@ -392,6 +514,13 @@ client_sql_place(void *context, struct sql_placing *placing, kiln_field key)
     int64_t number;
     ftk_status rc;
 
+    if (workspace->base != NULL) {
+        ftk_buffer_clear(&workspace->bytes);
+        rc = batch_sql_record_write(placing->record, &workspace->items, &workspace->bytes);
+        return rc != FTK_OK ? rc
+                            : client_base_charge(workspace->base,
+                                                 workspace->bytes.size + WORKSPACE_RECORD_BYTES);
+    }
     FTK_TRY(numbering_find(workspace, placing->container, &numbering));
     if (key != 0 && kiln_record_find(placing->record, key, 0, &item) == KILN_OK)
         FTK_TRY(number_note(workspace, numbering, item.integer));

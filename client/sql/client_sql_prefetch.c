@@ -114,7 +114,8 @@ lookup_write(const struct client_workspace *workspace, const struct partition_co
             partition_datum_put(bytes, &at->value);
         equalities += at->op == KILN_OP_EQ;
     }
-    return equalities > 0 && !bytes->failed && bytes->size <= LOOKUP_BYTES_MAX;
+    return equalities > 0 && filter->first.limit == 0 && !bytes->failed &&
+           bytes->size <= LOOKUP_BYTES_MAX;
 }
 
 /* Afterwards the lookup has the letter of `need`. */
@@ -367,7 +368,7 @@ client_sql_prefetching(struct client_workspace *workspace, struct ftk_span text,
         trial->is_allowed = false;
         if (trial->noted.size == 0 || has_ended(workspace))
             break;
-        client_sql_result_clear(result);
+        batch_sql_result_clear(result);
         /* The rows of the trial must never commit. */
         if ((rc = control_run(workspace, "ROLLBACK TO" SAVEPOINT)) != FTK_OK) {
             (void)sqlite3_exec(kiln_sql_sqlite(workspace->sql), "ROLLBACK", NULL, NULL, NULL);

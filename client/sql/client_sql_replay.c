@@ -7,13 +7,17 @@
  * take the place of the first.  `SET n = n - 1 WHERE n > 0` returns "1 row" for any positive n, so
  * it is replayed.  With `RETURNING n` the result differs, and the conflict stands.
  *
+ * That also holds on a newer schema.  Each statement gets the keys, the time and the random values of
+ * its first run.
+ *
  * A replay uses a spare workspace.  So the transaction stays as it was if the replay *diverges*.
  */
 #include "client/sql/client_sql_write_internal.h"
 #include "ftk/checksum.h"
+#include "ftk/clock.h"
 #include "protocol/partitions/partition_page.h"
 
-enum { HISTORY_BYTES_MAX = 16 << 20 };
+enum { HISTORY_BYTES_MAX = 16 << 20, LAGS_MAX = 6 };
 
 struct replay {
     struct client_sql_history *history;
@@ -21,6 +25,7 @@ struct replay {
     const struct client_workspace *original;
     ftk_status (*run)(void *context);
     void *context;
+    uint32_t lags;
     bool has_run; /* `run` has had an outcome */
 };
 
@@ -51,24 +56,78 @@ client_sql_history_begin(struct client_sql_history *history,
     history->is_broken = false;
 }
 
+/* Values past the limit are drawn again, so a replay diverges only if they were returned. */
+static void
+draw_note(void *context, void *bytes, size_t size)
+{
+    struct ftk_buffer *draws = context;
+
+    if (!(draws->failed |= draws->size + size > HISTORY_BYTES_MAX / 2))
+        ftk_buffer_add(draws, bytes, size);
+}
+
+static void
+draw_repeat(void *draws, void *bytes, size_t size)
+{
+    const struct ftk_span drawn = ftk_reader_span(draws, size);
+
+    if (drawn.size == size)
+        memcpy(bytes, drawn.bytes, size);
+}
+
+static ftk_status
+pinned_run(struct client_workspace *workspace, const char *text, struct ftk_span values,
+           int64_t now_ms, struct workspace_result *result)
+{
+    ftk_status rc;
+
+    sql_clock_pin(workspace->sql, now_ms);
+    rc = client_sql_statement_run(workspace, text, values, true, result);
+    sql_clock_pin(workspace->sql, 0);
+    sql_draws_watch(NULL, NULL);
+    return rc;
+}
+
+ftk_status
+client_sql_history_run(struct client_sql_history *history, struct client_workspace *workspace,
+                       const char *text, struct ftk_span values, struct workspace_result *result)
+{
+    history->now_ms = (int64_t)(ftk_clock_wall_ns() / 1000000);
+    history->last_id = kiln_sql_last_id(workspace->sql);
+    ftk_buffer_release(&history->draws);
+    sql_draws_watch(draw_note, &history->draws);
+    return pinned_run(workspace, text, values, history->now_ms, result);
+}
+
+bool
+client_sql_is_repeatable(ftk_status status)
+{
+    return status == FTK_OK || status == FTK_EXISTS || status == FTK_CONSTRAINT ||
+           status == FTK_INVALID;
+}
+
 void
 client_sql_history_add(struct client_sql_history *history, struct client_workspace *workspace,
                        const char *text, struct ftk_span values, ftk_status status,
                        const struct workspace_result *result)
 {
     struct ftk_buffer *statements = &history->statements;
-    const bool is_repeatable = status == FTK_OK || status == FTK_EXISTS ||
-                               status == FTK_CONSTRAINT || status == FTK_INVALID;
 
-    if (workspace->txn.handle == NULL)
+    if (workspace->txn.handle == NULL && workspace->base == NULL)
         return;
-    history->is_broken |= !is_repeatable || workspace->txn.has_defined ||
-                          statements->size + values.size > HISTORY_BYTES_MAX;
+    history->is_broken |=
+        !client_sql_is_repeatable(status) || workspace->txn.has_defined ||
+        (workspace->base == NULL && statements->size + values.size > HISTORY_BYTES_MAX);
     if (!history->is_broken) {
+        ftk_buffer_u8(statements, workspace->txn.handle == NULL);
         partition_span_put(statements, (struct ftk_span){(const uint8_t *)text, strlen(text) + 1});
         partition_span_put(statements, values);
+        partition_span_put(statements, ftk_buffer_span(&history->draws));
+        ftk_buffer_u64(statements, (uint64_t)history->now_ms);
+        ftk_buffer_u64(statements, (uint64_t)history->last_id);
         ftk_buffer_u64(statements, outcome_digest(workspace, status, result));
     }
+    ftk_buffer_release(&history->draws);
     if ((history->is_broken |= statements->failed))
         ftk_buffer_release(statements);
 }
@@ -77,33 +136,43 @@ void
 client_sql_history_release(struct client_sql_history *history)
 {
     ftk_buffer_release(&history->statements);
+    ftk_buffer_release(&history->draws);
     client_workspaces_free(history->spare);
     history->spare = NULL;
 }
 
-/* errors: FTK_CONFLICT (try again), FTK_STATE (it has diverged). */
-static ftk_status
-statements_replay(struct replay *replay)
+ftk_status
+client_sql_history_repeat(const struct client_sql_history *history, struct client_workspace *own,
+                          struct client_workspace *direct)
 {
-    struct ftk_reader reader = {.left = ftk_buffer_span(&replay->history->statements)};
-    struct workspace_result result = {.bytes_max = WORKSPACE_RESULT_BYTES_MAX};
-    struct client_workspace *workspace = *replay->workspace;
+    struct ftk_reader reader = {.left = ftk_buffer_span(&history->statements)};
+    struct workspace_result result = {.bytes_max = WORKSPACE_RESULT_BYTES_MAX,
+                                      .is_resp2 = history->is_resp2};
     ftk_status rc = FTK_OK;
 
+    FTK_ASSERT(!history->is_broken);
     while (rc == FTK_OK && reader.left.size > 0) {
+        struct client_workspace *workspace = ftk_reader_u8(&reader) != 0 ? direct : own;
         const char *text = (const char *)partition_span_get(&reader).bytes;
         const struct ftk_span values = partition_span_get(&reader);
+        struct ftk_reader draws = {.left = partition_span_get(&reader)};
+        const int64_t now_ms = (int64_t)ftk_reader_u64(&reader);
+        const int64_t last_id = (int64_t)ftk_reader_u64(&reader);
         const uint64_t expected = ftk_reader_u64(&reader);
 
         FTK_ASSERT(!reader.failed);
-        rc = client_sql_statement_run(workspace, text, values, true, &result);
-        if (rc != FTK_CONFLICT)
+        if (workspace == NULL)
+            continue;
+        sqlite3_set_last_insert_rowid(kiln_sql_sqlite(workspace->sql), last_id);
+        sql_draws_watch(draw_repeat, &draws);
+        rc = pinned_run(workspace, text, values, now_ms, &result);
+        if (client_sql_is_repeatable(rc))
             rc = outcome_digest(workspace, rc, &result) == expected &&
                          !sqlite3_get_autocommit(kiln_sql_sqlite(workspace->sql))
                      ? FTK_OK
                      : FTK_STATE;
     }
-    client_sql_result_clear(&result);
+    batch_sql_result_clear(&result);
     return rc;
 }
 
@@ -115,14 +184,16 @@ attempt_run(void *context)
     const struct client_workspace *original = replay->original;
     ftk_status rc;
 
-    if (workspace->stamp != original->stamp || workspace->cluster != original->cluster ||
-        workspace->generation != original->generation)
+    if (workspace->cluster != original->cluster || workspace->generation != original->generation)
         return FTK_STATE;
-    if ((rc = statements_replay(replay)) == FTK_OK) {
+    if ((rc = client_sql_history_repeat(replay->history, workspace, NULL)) == FTK_OK) {
         rc = replay->run(replay->context);
         replay->has_run = rc != FTK_CONFLICT && rc != FTK_TIMEOUT; /* neither has an effect */
     }
-    return rc == FTK_CONFLICT && workspace->txn.has_old_schema ? FTK_STATE : rc;
+    /* A map may lag behind the partitions for long. */
+    return rc == FTK_CONFLICT && workspace->txn.has_old_schema && ++replay->lags > LAGS_MAX
+               ? FTK_STATE
+               : rc;
 }
 
 static void
@@ -139,12 +210,12 @@ client_sql_replay(struct client_sql_history *history, struct client_workspace **
                   ftk_status (*run)(void *context), void *context, ftk_status *status_out)
 {
     struct client_workspace *original = *workspace_inout, *spare;
-    struct replay replay = {history, workspace_inout, original, run, context, false};
+    struct replay replay = {history, workspace_inout, original, run, context, 0, false};
     const struct ftk_error error = *ftk_error_last();
     ftk_status rc;
 
     FTK_ASSERT(original->txn.handle != NULL);
-    if (history->is_broken || original->txn.has_old_schema || original->txn.has_defined ||
+    if (history->is_broken || original->txn.has_defined ||
         (history->spare == NULL &&
          client_workspace_new(original->may_write, &history->spare) != FTK_OK)) {
         ftk_error_set(&error);

@@ -36,7 +36,7 @@ statement_run(void *context, struct ftk_span text, struct resp_out out)
     FTK_TRY(client_sql_result_read(sql, BATCH_REPLY_MAX, &result, &more));
     rc = more ? batch_sql_too_big() : client_sql_result_write(&result, 0, out);
 out:
-    client_sql_result_clear(&result);
+    batch_sql_result_clear(&result);
     client_sql_close(sql);
     return rc;
 }

@@ -17,7 +17,6 @@ enum {
     WAIT_MS = 10000,
     UNORDERED_WAIT_MS = 25,
     RELEASE_MS = 1000,
-    REFUSED_MS = 10000, /* without reservations, after a node of an earlier release has refused */
     PAUSE_US_MIN = 250, /* for each transaction ahead */
     PAUSE_US_MAX = BATCH_RESERVE_POLL_MS * 1000 / 5,
     REQUEST_WORDS = 5,
@@ -61,7 +60,32 @@ call_begin(const struct client_workspace *workspace, uint64_t ms, struct client_
     *call = (struct client_call){.client = outer->client,
                                  .deadline_ms = now_ms + (ms < half_ms ? ms : half_ms),
                                  .canceled = outer->canceled};
-    return client__map_take(call, UINT64_MAX);
+    return workspace->base != NULL ? FTK_OK : client__map_take(call, UINT64_MAX);
+}
+
+/* RESERVE, on the node itself.  It compares the newest record, not that of the snapshot. */
+static int64_t
+base_poll(struct client_workspace *workspace, struct workspace_reserved row, const uint64_t *digest,
+          bool *is_stale_out)
+{
+    struct batch_step *step = &workspace->base->step;
+    kiln_txn *snapshot = step->txn;
+    struct batch_place asker = {workspace->kept.reservations.session, .id = row.id,
+                                .since_ms = client__now_ms(), .container = row.container};
+    ftk_status rc = FTK_OK;
+
+    step->container = row.container;
+    step->id = row.id;
+    if (digest != NULL && (rc = kiln_txn_begin(step->db, KILN_READ, &step->txn)) == FTK_OK) {
+        rc = batch_reserve_digest(step, &asker.digest);
+        *is_stale_out = asker.digest != *digest;
+        kiln_txn_abort(step->txn);
+    }
+    step->txn = snapshot;
+    if (rc != FTK_OK)
+        return -1;
+    return batch_reservations_poll(&workspace->base->connection->shared->reservations, &asker,
+                                   digest == NULL);
 }
 
 static void
@@ -73,6 +97,11 @@ rows_leave(struct client_workspace *workspace, const struct workspace_reserved *
     struct client_call call;
 
     FTK_ASSERT(count <= WORKSPACE_RESERVED_MAX);
+    if (workspace->base != NULL) {
+        while (count > 0)
+            (void)base_poll(workspace, rows[--count], NULL, NULL);
+        return;
+    }
     if (call_begin(workspace, RELEASE_MS, &call) == FTK_OK) {
         for (uint32_t i = 0; i < count; i++)
             requests[i] = request_build(workspace, call.map, rows[i], NULL, &messages[i]);
@@ -98,7 +127,7 @@ queue_poll(struct client_workspace *workspace, struct client_call *call,
         *is_stale_out = request.reply->elements->elements[1].integer != 0;
     }
     if (client__reply_is(request.reply, "ERR"))
-        workspace->kept.reservations.refused_ms = client__now_ms() + REFUSED_MS;
+        workspace->kept.reservations.refused_ms = client__now_ms() + WORKSPACE_REFUSED_MS;
     kiln_client_reply_free(request.reply);
     return ahead;
 }
@@ -120,7 +149,8 @@ row_reserve(struct client_workspace *workspace, struct workspace_reserved row, u
         const int64_t before = ahead;
         uint64_t us;
 
-        ahead = queue_poll(workspace, &call, row, digest, &is_stale);
+        ahead = workspace->base != NULL ? base_poll(workspace, row, &digest, &is_stale)
+                                        : queue_poll(workspace, &call, row, digest, &is_stale);
         if (ahead <= 0 || client__now_ms() >= until_ms)
             break;
         paused_us = ahead == before ? paused_us : 0;
@@ -174,12 +204,14 @@ client_sql_reserve(struct client_workspace *workspace)
             is_ordered &= held->container != row->container ? held->container < row->container
                                                             : held->id < row->id;
         }
-        if (!is_wanted)
+        if (!is_wanted ||
+            (workspace->base != NULL && !(workspace->base->shown >> row->container % 64 & 1)))
             continue;
-        ftk_mutex_lock(&client->mutex);
-        while (reservations->session == 0)
+        while (reservations->session == 0) {
+            ftk_mutex_lock(&client->mutex);
             reservations->session = ftk_random_next(&client->random);
-        ftk_mutex_unlock(&client->mutex);
+            ftk_mutex_unlock(&client->mutex);
+        }
         is_stale |= row_reserve(workspace, *row, digest, is_ordered ? WAIT_MS : UNORDERED_WAIT_MS);
     }
     return is_stale;

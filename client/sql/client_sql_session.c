@@ -13,6 +13,7 @@
 #include <poll.h>
 #include <sys/socket.h>
 
+#include "batch/batch_sql_concurrent.h"
 #include "client/client_presence.h"
 #include "client/sql/client_sql_internal.h"
 #include "ftk/clock.h"
@@ -46,6 +47,9 @@ struct kiln_client_session {
     bool may_write, in_txn;
     bool by_savepoint; /* SAVEPOINT began the transaction, so RELEASE may commit it */
     bool has_lock;     /* the transaction writes, so other writers wait for its round trips */
+    bool is_concurrent;
+    bool may_defer;  /* a node of this release has accepted a transaction that may write */
+    bool owes_begin; /* the program's BEGIN travels with its next statement, to save a round trip */
     struct ftk_spin_poll spin;
     enum form form; /* of the line's node */
     uint32_t wait_ms;
@@ -238,7 +242,7 @@ request_write(kiln_client_session *session, const char *mode, const char *text, 
         resp_text(out, database);
     }
     resp_text(out, session->form == FORM_0_2 ? "SQL" : mode);
-    number_write(out, session->settings);
+    number_write(out, session->settings | (session->owes_begin ? BATCH_SQL_BEGINS : 0));
     number_write(out, session->last_id);
     number_write(out, session->wait_ms);
     resp_text(out, text);
@@ -254,19 +258,34 @@ request_write(kiln_client_session *session, const char *mode, const char *text, 
     ftk_buffer_add(out.buffer, "\r\n", 2);
 }
 
+/* The token after BEGIN; no keyword for any other statement. */
+static struct sql_token
+begin_mode(const char *text)
+{
+    const struct sql_token first = sql_token_at(text);
+
+    return sql_token_is(first, "BEGIN") ? sql_token_after(first) : sql_token_at("?");
+}
+
+/* A node of an earlier release has no concurrent transactions, and locks instead. */
 static ftk_status
 request_send(kiln_client_session *session)
 {
-    const char *mode = session->writes ? "WRITE" : "READ";
+    const char *mode = session->writes ? "WRITE" : "READ", *text = session->text;
     ftk_status rc;
 
+    if (session->form != FORM_WITH_ID && session->owes_begin)
+        return FTK_FAIL(FTK_CONFLICT,
+                        "the transaction is lost, and has no effect: the leader has changed");
+    if (session->form != FORM_WITH_ID && sql_token_is(begin_mode(text), "CONCURRENT"))
+        text = session->writes ? "BEGIN IMMEDIATE" : "BEGIN";
     if (session->needs_barrier && session->form == FORM_0_2) { /* a linearizable read of nothing */
         request_write(session, "READ", "", 0);
         FTK_TRY(result_receive(session, false));
     } else if (session->needs_barrier) {
         mode = "BEGIN";
     }
-    request_write(session, mode, session->text, session->uses_input ? 0 : session->values.size);
+    request_write(session, mode, text, session->uses_input ? 0 : session->values.size);
     rc = result_receive(session, true);
 out:
     return rc;
@@ -422,9 +441,11 @@ call_plan(kiln_client_session *session, const char *text)
     while (sql_token_is(first, ";"))
         first = sql_token_after(first);
     session->text = text;
+    if (session->owes_begin) /* the plan of the BEGIN holds */
+        return;
     if (session->in_txn) {
         session->needs_barrier = false;
-        session->has_lock |= session->writes && kind == KILN_SQL_WRITES;
+        session->has_lock |= session->writes && !session->is_concurrent && kind == KILN_SQL_WRITES;
         session->commits =
             session->writes &&
             (kind == KILN_SQL_COMMIT || (session->by_savepoint && sql_token_is(first, "RELEASE")));
@@ -435,9 +456,50 @@ call_plan(kiln_client_session *session, const char *text)
 
     session->writes = session->may_write && (begins || kind == KILN_SQL_WRITES);
     session->commits = session->writes && !begins;
+    session->is_concurrent =
+        session->writes && begins &&
+        (session->client->is_concurrent ? !sql_has_keyword(text, "EXCLUSIVE")
+                                        : sql_token_is(begin_mode(text), "CONCURRENT"));
     session->needs_barrier =
-        session->writes && begins && (session->by_savepoint || !sql_has_keyword(text, "IMMEDIATE"));
+        session->writes && begins &&
+        (session->by_savepoint || session->is_concurrent || !sql_has_keyword(text, "IMMEDIATE"));
     session->has_lock = session->writes && begins && !session->needs_barrier;
+}
+
+static bool
+begin_defers(const kiln_client_session *session)
+{
+    static const char *const modes[] = {"DEFERRED", "IMMEDIATE", "CONCURRENT", NULL};
+    struct sql_token at;
+
+    if (session->in_txn || session->owes_begin || !session->is_concurrent || !session->may_defer ||
+        session->values.size > 0)
+        return false;
+    at = begin_mode(session->text);
+    return (sql_token_among(at, modes) ? sql_token_after(at) : at).kind == SQL_END;
+}
+
+/* The reply that a node gives to BEGIN. */
+static ftk_status
+begin_answer(kiln_client_session *session)
+{
+    static const char *const lists[] = {"columns", "types", "rows"};
+    const struct resp_out out = {&session->message, true};
+
+    ftk_buffer_clear(out.buffer);
+    resp_map(out, 10);
+    batch_sql_number(out, "status", FTK_OK);
+    resp_text(out, "message");
+    resp_text(out, "");
+    batch_sql_number(out, "error_code", 0);
+    batch_sql_number(out, "in_transaction", 1);
+    batch_sql_number(out, "settings", session->settings);
+    batch_sql_number(out, "changes", 0);
+    batch_sql_number(out, "last_id", session->last_id);
+    for (size_t i = 0; i < 3; i++)
+        batch_sql_list_write(out, lists[i], 0, &(struct ftk_buffer){0});
+    return out.buffer->failed ? ftk_buffer_status(out.buffer)
+                              : client_reply_parse(ftk_buffer_span(out.buffer), &session->reply);
 }
 
 static ftk_status
@@ -462,6 +524,7 @@ kiln_status
 kiln_client_session_sql(kiln_client_session *session, const char *text, const kiln_item *parameters,
                         size_t count, kiln_reply **reply_out)
 {
+    bool defers = false;
     ftk_status rc;
 
     client__enter();
@@ -478,14 +541,18 @@ kiln_client_session_sql(kiln_client_session *session, const char *text, const ki
         rc = partitioned_run(session, reply_out);
         goto out;
     }
-    FTK_TRY(attempts_run(session));
-    session->settings = number_of(session->reply, "settings");
+    defers = begin_defers(session);
+    FTK_TRY(defers ? begin_answer(session) : attempts_run(session));
+    session->settings = number_of(session->reply, "settings") & ~(int64_t)BATCH_SQL_BEGINS;
     session->last_id = number_of(session->reply, "last_id");
     rc = result_status(session->reply);
     *reply_out = session->reply;
     session->reply = NULL;
 out:
-    session->in_txn = *reply_out != NULL && number_of(*reply_out, "in_transaction") == 1;
+    session->owes_begin = *reply_out != NULL && defers;
+    session->in_txn = *reply_out != NULL && !defers && number_of(*reply_out, "in_transaction") == 1;
+    session->may_defer = *reply_out != NULL && session->form == FORM_WITH_ID &&
+                         (session->may_defer || (session->in_txn && session->writes));
     if (*reply_out == NULL)
         line_close(session);
     if (*reply_out == NULL && session->partitioned != NULL)
@@ -528,6 +595,7 @@ kiln_client_session_open(kiln_client *client, const kiln_client_call *given,
     partitioned = NULL;
     session->client = client;
     client_presence_open(&session->presence, client);
+    session->settings = client->is_concurrent ? BATCH_SQL_CONCURRENT : 0;
     session->may_write = options.flags != 0;
     session->wait_ms = options.timeout_ms != 0 ? options.timeout_ms : client->timeout_ms;
     client->references++;

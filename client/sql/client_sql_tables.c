@@ -388,33 +388,20 @@ flexible_check(const struct remote_table *table, const struct client_partitions 
                     table->name);
 }
 
-/* The columns are cached for the map's schema, so a partition that lags must not give them. */
-static ftk_status
-schema_await(const struct remote_table *table, const struct client_partitions *partitions)
-{
-    struct client_reading *reading = table->sql->reading;
-    static const uint8_t place[8]; /* a node ignores it */
-    const struct ftk_span words[] = {client__text("SQLGUARD"),
-                                     {reading->schema, sizeof(reading->schema)},
-                                     {place, sizeof(place)}};
-    struct client_answers answers;
-    ftk_status rc;
-
-    if (!table->declared || reading->call->shares_snapshot || reading->call->stale)
-        return FTK_OK;
-    rc = client_ask(reading, partitions, words, 3, NULL, &answers);
-    client_answers_release(&answers);
-    reading->call->outdated |= rc == FTK_STATE;
-    return rc;
-}
-
+/* The columns are cached for the map's schema, so SQLGUARD keeps a partition that lags from giving them. */
 static ftk_status
 columns_ask(struct remote_table *table)
 {
-    bool partitioned = table->sql->reading->call->map->partitioned;
-    struct ftk_span words[] = {client__text("SQLTABLE"), client__text(table->name),
-                               client__text(partitioned ? "COLUMNS" : "DECLARED"),
-                               ftk_buffer_span(&table->survey)};
+    static const uint8_t place[8]; /* a node ignores it */
+    struct client_reading *reading = table->sql->reading;
+    const bool partitioned = reading->call->map->partitioned;
+    const bool guards =
+        partitioned && table->declared && !reading->call->shares_snapshot && !reading->call->stale;
+    const struct ftk_span words[] = {
+        client__text("SQLGUARD"),       {reading->schema, sizeof(reading->schema)},
+        {place, sizeof(place)},         client__text("SQLTABLE"),
+        client__text(table->name),      client__text(partitioned ? "COLUMNS" : "DECLARED"),
+        ftk_buffer_span(&table->survey)};
     struct client_partitions first = {{1}};
     struct ftk_span guard[CLIENT_GUARD_WORDS];
     struct client_answers answers;
@@ -423,20 +410,20 @@ columns_ask(struct remote_table *table)
 
     if (table->is_flexible && (rc = flexible_check(table, &first)) != FTK_OK)
         return rc;
-    if (partitioned && (rc = schema_await(table, &first)) != FTK_OK)
-        return rc;
-    rc = client_ask(table->sql->reading, &first, words, 4, NULL, &answers);
+    reading->doubts_schema &= !guards;
+    rc = client_ask(reading, &first, guards ? words : words + 3, guards ? 7 : 4, NULL, &answers);
+    reading->call->outdated |= guards && rc == FTK_STATE;
     if (rc == FTK_INVALID && !partitioned)
         rc = FTK_FAIL(FTK_TOOBIG,
                       "the statement exceeds the 8 MiB or 5 seconds of one request, and "
                       "the node cannot read it in pages; use LIMIT, or upgrade the node");
     FTK_TRY(rc);
-    client_reply_write(client_answer(&answers, 0), (struct resp_out){&bytes, true});
+    client_reply_write(client_answer(&answers, 0) + guards, (struct resp_out){&bytes, true});
     FTK_TRY(ftk_buffer_status(&bytes));
     FTK_TRY(columns_take(table, ftk_buffer_span(&bytes)));
     /* An obsolete map must show now, while the statement can still be planned again. */
     client_answers_release(&answers);
-    if (client_guard_words(&table->guard, guard) > 0)
+    if (!guards && client_guard_words(&table->guard, guard) > 0)
         rc = client_ask(table->sql->reading, &first, guard, CLIENT_GUARD_WORDS, NULL, &answers);
 out:
     ftk_buffer_release(&bytes);
@@ -634,8 +621,16 @@ table_add(struct client_sql *sql, const char *name)
         FTK_TRY(builtin_load(table));
     else if (sql->reading->call->map->partitioned)
         FTK_TRY(cache_load(table));
-    if (table->declaration == NULL)
-        rc = table_survey(table, SURVEY_SAMPLE, &changed);
+    /* Of a plain table, a survey gives only the size, and only a join needs that for its plan. */
+    if (table->declaration == NULL && table->is_plain && table->next == NULL) {
+        table->records = UNKNOWN_RECORDS;
+        FTK_TRY(columns_ask(table));
+        cache_store(table);
+    }
+    for (struct remote_table *at = table; at != NULL; at = at->next)
+        if (at->declaration == NULL || (table->next != NULL && at->is_plain &&
+                                        at->survey.size == 0 && at->records == UNKNOWN_RECORDS))
+            FTK_TRY(table_survey(at, SURVEY_SAMPLE, &changed));
 out:
     return rc;
 }

@@ -82,13 +82,6 @@ sets_foreign_keys(struct sql_token verb)
            (sql_token_is(sql_token_after(name), "=") || sql_token_is(sql_token_after(name), "("));
 }
 
-static ftk_status
-statement_execute(struct client_sql_session *session)
-{
-    return client_sql_statement_run(session->workspace, session->text, session->values,
-                                    session->in_txn, &session->result);
-}
-
 /* SQLite has ended its transaction, as for OR ROLLBACK or an interrupt. */
 static bool
 is_rolled_back(const struct client_sql_session *session)
@@ -102,7 +95,9 @@ alone_run(void *context)
 {
     struct client_sql_session *session = context;
     struct client_workspace *workspace = session->workspace;
-    ftk_status status = statement_execute(session), rc;
+    ftk_status status = client_sql_statement_run(workspace, session->text, session->values, false,
+                                                 &session->result),
+               rc;
     struct ftk_error cause;
 
     if (status != FTK_OK &&
@@ -128,7 +123,8 @@ inside_run(void *context)
 {
     struct client_sql_session *session = context;
     struct client_workspace *workspace = session->workspace;
-    ftk_status rc = statement_execute(session);
+    ftk_status rc = client_sql_history_run(&session->history, workspace, session->text,
+                                           session->values, &session->result);
 
     if (rc != FTK_OK)
         return client_sql_failure_check(workspace, rc);
@@ -163,7 +159,7 @@ query_try(struct client_sql_session *session)
     bool more = false;
     ftk_status rc;
 
-    client_sql_result_clear(result);
+    batch_sql_result_clear(result);
     result->packs = batch_sql_packs(client__text(session->text));
     FTK_TRY(client_sql_open(&session->workspace->reading, client__text(session->text), &values,
                             &(struct client_sql_context){.counters = session->workspace->counters},
@@ -205,7 +201,7 @@ commit_replay(void *context)
     struct client_sql_session *session = context;
     ftk_status rc;
 
-    client_sql_result_clear(&session->result);
+    batch_sql_result_clear(&session->result);
     rc = client_sql_settle(session->workspace, &session->result);
     return rc == FTK_OK ? client_sql_commit(session->workspace) : rc;
 }
@@ -255,9 +251,9 @@ statement_add(struct client_sql_session *session)
         first = session->result;
         session->result = (struct workspace_result){.bytes_max = first.bytes_max};
         if (client_sql_replay(&session->history, &session->workspace, inside_run, session, &rc)) {
-            client_sql_result_clear(&first);
+            batch_sql_result_clear(&first);
         } else {
-            client_sql_result_clear(&session->result);
+            batch_sql_result_clear(&session->result);
             session->result = first;
         }
     }
@@ -315,9 +311,9 @@ transaction_step(struct client_sql_session *session)
 static ftk_status
 control_run(struct client_sql_session *session, kiln_sql_kind kind)
 {
-    static const char *const modes[] = {"DEFERRED", "IMMEDIATE", "EXCLUSIVE", NULL};
+    static const char *const modes[] = {"DEFERRED", "CONCURRENT", "IMMEDIATE", "EXCLUSIVE", NULL};
     struct sql_token at = sql_token_after(session->verb);
-    bool locks = sql_token_among(at, modes + 1);
+    bool locks = sql_token_among(at, modes + 2);
 
     at = kind == KILN_SQL_BEGIN && sql_token_among(at, modes) ? sql_token_after(at) : at;
     if (sql_token_is(at, "TRANSACTION") && (at = sql_token_after(at)).kind != SQL_OTHER)
@@ -386,14 +382,14 @@ reply_write(struct client_sql_session *session, ftk_status status, struct resp_o
     resp_text(out, "message");
     resp_text(out, code != 0 ? result->message : status != FTK_OK ? ftk_error_last()->text : "");
     if (status != FTK_OK)
-        client_sql_result_clear(result);
+        batch_sql_result_clear(result);
     batch_sql_number(out, "error_code", code);
     batch_sql_number(out, "in_transaction", session->in_txn);
     batch_sql_number(out, "changes", (int64_t)changes);
     batch_sql_number(out, "last_id", session->workspace->counters.last_id);
-    client_sql_list_write(out, "columns", result->width, &result->columns);
-    client_sql_list_write(out, "types", result->width, &result->types);
-    client_sql_list_write(out, "rows", result->row_count, &result->rows);
+    batch_sql_list_write(out, "columns", result->width, &result->columns);
+    batch_sql_list_write(out, "types", result->width, &result->types);
+    batch_sql_list_write(out, "rows", result->row_count, &result->rows);
 }
 
 ftk_status
@@ -410,7 +406,7 @@ client_sql_session_run(struct client_sql_session *session, struct client_call *c
         session->verb = sql_token_after(session->verb);
     rc = statement_route(session);
     reply_write(session, rc, (struct resp_out){&bytes, true});
-    client_sql_result_clear(&session->result);
+    batch_sql_result_clear(&session->result);
     if (bytes.failed || client_reply_parse(ftk_buffer_span(&bytes), reply_out) != FTK_OK) {
         rc = FTK_FAIL(session->in_txn ? FTK_NOMEM : FTK_IN_DOUBT, "out of memory for the result");
         transaction_end(session);

@@ -8,6 +8,7 @@
 #include "ftk/clock.h"
 #include "ftk/mem.h"
 #include "kiln_frontend.h"
+#include "sql/sql_reuse.h"
 
 #define MARKS "kiln.marks"
 
@@ -165,7 +166,6 @@ client_workspace_schema_check(struct client_workspace *workspace, bool fields)
     view = client__view(workspace->reading.call);
     FTK_TRY(partition_schema_state_decode(ftk_buffer_span(&view->map.schema), &state));
     FTK_TRY(partition_schema_stamp(&view->schema, &stamp));
-    workspace->txn.has_old_schema |= stamp != workspace->stamp;
     if (stamp != workspace->stamp || (fields && state.version != workspace->version))
         rc = client_workspace_conflict("the schema");
 out:
@@ -188,6 +188,10 @@ client_workspace_failure_check(struct client_workspace *workspace, ftk_status st
         return status;
     ftk_error_copy(&cause, status);
     FTK_TRY(client_workspace_schema_check(workspace, false));
+    if (status == FTK_INVALID && workspace->txn.has_limits) { /* a node may be too old for those */
+        workspace->kept.unlimited_ms = client__now_ms() + WORKSPACE_REFUSED_MS;
+        FTK_TRY(client_workspace_conflict("the leader of a partition"));
+    }
     ftk_error_set(&cause);
     rc = status;
 out:
@@ -243,13 +247,14 @@ static void
 database_close(struct client_workspace *workspace)
 {
     FTK_ASSERT(workspace->txn.handle == NULL);
-    kiln_sql_close(workspace->sql);
+    batch_sql_disconnect(workspace->connection);
+    workspace->connection = NULL;
     if (workspace->db != NULL)
         (void)kiln_close(workspace->db); /* it is discarded */
     partition_schema_release(&workspace->schema);
     workspace->sql = NULL;
     workspace->db = NULL;
-    workspace->survey_ms = 0;
+    workspace->survey_ms = workspace->applied = 0;
     workspace->is_stale = false;
 }
 
@@ -259,12 +264,14 @@ session_open(struct client_workspace *workspace)
     kiln_sql_options options = client_sql_options(&workspace->reading);
     ftk_status rc;
 
-    options.flags =
-        KILN_SQL_UNTRUSTED | KILN_SQL_SQLITE_TYPES | (workspace->may_write ? 0 : KILN_SQL_READONLY);
+    options.flags = workspace->may_write ? 0 : KILN_SQL_READONLY;
     options.result_bytes_max = WORKSPACE_RESULT_BYTES_MAX;
-    rc = kiln_sql_open(workspace->db, &options, &workspace->sql);
+    rc = batch_sql_connect(
+        &(struct batch_sql_client){.db = workspace->db, .is_session = workspace->base != NULL},
+        options, 0, &workspace->connection);
     if (rc != FTK_OK)
-        return FTK_FAIL(rc, "%s", kiln_sql_error(NULL));
+        return rc;
+    workspace->sql = workspace->connection->sql;
     workspace->remote = (struct sql_remote){.context = workspace,
                                             .fetch = client_sql_lookup,
                                             .change = client_sql_change,
@@ -276,11 +283,36 @@ session_open(struct client_workspace *workspace)
     return rc;
 }
 
+/* In a client its temporary files are encrypted, because the cluster may be. */
+static ftk_status
+mirror_open(struct client_workspace *workspace)
+{
+    const struct workspace_base *base = workspace->base;
+    kiln_txn *txn = NULL;
+    ftk_status rc;
+
+    FTK_TRY(client_mirror_open(NULL, base == NULL || kiln_db_is_encrypted(base->step.db),
+                               MEMORY_BYTES_MAX, &workspace->db));
+    FTK_TRY(kiln_txn_begin(workspace->db, KILN_WRITE, &txn));
+    FTK_TRY(base != NULL
+                ? batch_sql_schema_copy(base->step.txn, txn)
+                : client_mirror_fill(&(struct client_mirror){.schema = &workspace->schema}, txn,
+                                     CLIENT_MIRROR_FIELDS | CLIENT_MIRROR_INDEXES |
+                                         CLIENT_MIRROR_TEXTS | CLIENT_MIRROR_SETTINGS));
+    FTK_TRY(kiln_coll_open(txn, MARKS, KILN_COLL_CREATE, &workspace->marks));
+    rc = kiln_txn_commit(txn);
+    txn = NULL;
+    FTK_TRY(rc);
+    rc = session_open(workspace);
+out:
+    kiln_txn_abort(txn);
+    return rc;
+}
+
 static ftk_status
 database_open(struct client_workspace *workspace, uint64_t version)
 {
     const struct partition_map *map = workspace->reading.call->map;
-    kiln_txn *txn = NULL;
     ftk_status rc;
 
     workspace->cluster = map->cluster;
@@ -291,19 +323,8 @@ database_open(struct client_workspace *workspace, uint64_t version)
     FTK_TRY(ftk_buffer_status(&workspace->state));
     FTK_TRY(partition_schema_decode(ftk_buffer_span(&workspace->state), &workspace->schema));
     FTK_TRY(partition_schema_stamp(&workspace->schema, &workspace->stamp));
-    /* Its temporary files are encrypted, because the cluster may be. */
-    FTK_TRY(client_mirror_open(NULL, true, MEMORY_BYTES_MAX, &workspace->db));
-    FTK_TRY(kiln_txn_begin(workspace->db, KILN_WRITE, &txn));
-    FTK_TRY(client_mirror_fill(&(struct client_mirror){.schema = &workspace->schema}, txn,
-                               CLIENT_MIRROR_FIELDS | CLIENT_MIRROR_INDEXES | CLIENT_MIRROR_TEXTS |
-                                   CLIENT_MIRROR_SETTINGS));
-    FTK_TRY(kiln_coll_open(txn, MARKS, KILN_COLL_CREATE, &workspace->marks));
-    rc = kiln_txn_commit(txn);
-    txn = NULL;
-    FTK_TRY(rc);
-    rc = session_open(workspace);
+    rc = mirror_open(workspace);
 out:
-    kiln_txn_abort(txn);
     return rc;
 }
 
@@ -358,6 +379,22 @@ settings_apply(struct client_workspace *workspace)
     return client_sql_status(&workspace->reading, workspace->sql, status);
 }
 
+static ftk_status
+txn_begin(struct client_workspace *workspace)
+{
+    ftk_status rc;
+
+    FTK_TRY(settings_apply(workspace));
+    sql_counters_set(workspace->sql, workspace->counters);
+    workspace->txn = (struct workspace_txn){.begin_ms = client__now_ms()};
+    client_sql_keys_begin(workspace);
+    FTK_TRY(kiln_txn_begin(workspace->db, KILN_WRITE, &workspace->txn.handle));
+    rc = client_sql_status(&workspace->reading, workspace->sql,
+                           kiln_sql_use(workspace->sql, workspace->txn.handle));
+out:
+    return rc;
+}
+
 ftk_status
 client_workspace_begin(struct client_workspace *workspace, uint64_t age_ms)
 {
@@ -374,16 +411,32 @@ client_workspace_begin(struct client_workspace *workspace, uint64_t age_ms)
         state.version != workspace->version ||
         (workspace->survey_ms != 0 && client__now_ms() > workspace->survey_ms + SURVEY_AGE_MS)) {
         database_close(workspace);
-        workspace->applied = 0;
         FTK_TRY(database_open(workspace, state.version));
     }
-    FTK_TRY(settings_apply(workspace));
-    sql_counters_set(workspace->sql, workspace->counters);
-    workspace->txn = (struct workspace_txn){.begin_ms = client__now_ms()};
-    client_sql_keys_begin(workspace);
-    FTK_TRY(kiln_txn_begin(workspace->db, KILN_WRITE, &workspace->txn.handle));
-    rc = client_sql_status(&workspace->reading, workspace->sql,
-                           kiln_sql_use(workspace->sql, workspace->txn.handle));
+    rc = txn_begin(workspace);
+out:
+    return rc;
+}
+
+ftk_status
+client_workspace_begin_on_base(struct client_workspace *workspace)
+{
+    const struct workspace_base *base = workspace->base;
+    const kiln_sql_options options = sql_base_options(base->connection->sql);
+    uint64_t version;
+    ftk_status rc;
+
+    FTK_TRY(kiln_dictionary_version(base->step.txn, &version));
+    if (workspace->sql == NULL || workspace->is_stale || version != workspace->version) {
+        database_close(workspace);
+        workspace->version = version;
+        FTK_TRY(mirror_open(workspace));
+        workspace->remote.base = base->connection->sql;
+        sql_keys_watch(workspace->sql, client_sql_key_choose, workspace);
+    }
+    sql_reuse(workspace->sql, &options);
+    workspace->settings = base->connection->settings;
+    rc = txn_begin(workspace);
 out:
     return rc;
 }
@@ -399,7 +452,8 @@ client_workspace_end(struct client_workspace *workspace)
     (void)sqlite3_exec(kiln_sql_sqlite(workspace->sql), "ROLLBACK", NULL, NULL, NULL);
     workspace->txn.is_ending = true;
     if (kiln_sql_use(workspace->sql, NULL) != KILN_OK) {
-        kiln_sql_close(workspace->sql);
+        batch_sql_disconnect(workspace->connection);
+        workspace->connection = NULL;
         workspace->sql = NULL;
     }
     kiln_txn_abort(workspace->txn.handle);

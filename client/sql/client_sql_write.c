@@ -24,25 +24,6 @@ checked(struct client_workspace *workspace, struct workspace_result *result, kil
     return rc;
 }
 
-void
-client_sql_result_clear(struct workspace_result *result)
-{
-    ftk_buffer_release(&result->columns);
-    ftk_buffer_release(&result->types);
-    ftk_buffer_release(&result->rows);
-    result->width = result->row_count = result->changes = 0;
-    result->code = 0;
-}
-
-void
-client_sql_list_write(struct resp_out out, const char *name, uint64_t count,
-                      const struct ftk_buffer *elements)
-{
-    resp_text(out, name);
-    resp_array(out, count);
-    client_sql_append(out.buffer, elements);
-}
-
 static ftk_status
 rows_take(struct client_workspace *workspace, kiln_sql_statement *statement,
           struct workspace_result *result)
@@ -52,8 +33,18 @@ rows_take(struct client_workspace *workspace, kiln_sql_statement *statement,
     ftk_status rc = FTK_OK;
 
     for (; (status = batch_sql_step(statement, &row)) == KILN_OK; result->row_count++) {
-        FTK_TRY(client_sql_row_write(&result->rows, row, kiln_sql_column_count(statement),
-                                     result->packs));
+        const uint32_t width = kiln_sql_column_count(statement);
+        const size_t size = result->rows.size;
+
+        if (workspace->base == NULL)
+            FTK_TRY(client_sql_row_check(row, width));
+        batch_sql_row_write((struct resp_out){&result->rows, !result->is_resp2}, row, width,
+                            result->packs);
+        FTK_TRY(ftk_buffer_status(&result->rows));
+        if (workspace->base != NULL) {
+            FTK_TRY(client_base_charge(workspace->base, result->rows.size - size));
+            workspace->base->result_bytes += result->rows.size - size;
+        }
         if (result->rows.size > result->bytes_max * BATCH_SQL_GROWTH(result->packs))
             return batch_sql_too_big();
     }
@@ -108,9 +99,9 @@ client_sql_result_write(const struct workspace_result *result, int64_t last_id, 
 {
     resp_map(out, result->packs ? 5 : 4);
     if (result->packs)
-        client_sql_list_write(out, "types", result->width, &result->types);
-    client_sql_list_write(out, "columns", result->width, &result->columns);
-    client_sql_list_write(out, "rows", result->row_count, &result->rows);
+        batch_sql_list_write(out, "types", result->width, &result->types);
+    batch_sql_list_write(out, "columns", result->width, &result->columns);
+    batch_sql_list_write(out, "rows", result->row_count, &result->rows);
     batch_sql_number(out, "changes", (int64_t)result->changes);
     batch_sql_number(out, "last_id", last_id);
     return out.buffer->size > BATCH_REPLY_MAX ? batch_sql_too_big() : ftk_buffer_status(out.buffer);
@@ -132,15 +123,17 @@ runs_take(void *context)
     struct client_workspace *workspace = runs->workspace;
     ftk_status rc;
 
-    client_sql_result_clear(runs->result);
+    batch_sql_result_clear(runs->result);
     *runs->values = runs->first;
     do {
         FTK_TRY(batch_sql_start(workspace->sql, runs->statement, runs->values));
+        if (runs->repeats && runs->values->left.size > 0 &&
+            kiln_sql_parameter_count(runs->statement) == 0)
+            FTK_TRY(FTK_FAIL(FTK_INVALID, "the statement has more values than parameters"));
         rc = rows_take(workspace, runs->statement, runs->result);
         if (workspace->trial.noted.size == 0 || (rc != FTK_CONSTRAINT && rc != FTK_EXISTS))
             FTK_TRY(rc);
-    } while (runs->repeats && runs->values->left.size > 0 &&
-             kiln_sql_parameter_count(runs->statement) > 0);
+    } while (runs->repeats && runs->values->left.size > 0);
     columns_take(runs->statement, runs->result);
 out:
     return rc;
@@ -153,7 +146,9 @@ client_sql_execute(struct client_workspace *workspace, struct ftk_span text,
     static const char *const changing[] = {"INSERT", "UPDATE", "DELETE", "REPLACE", "WITH", NULL};
     struct sql_token first = sql_token_at((const char *)text.bytes);
     struct workspace_txn *txn = &workspace->txn;
-    kiln_sql_statement *statement = NULL;
+    const size_t values_bytes = values->left.size;
+    struct batch_sql_statement *cached = NULL;
+    kiln_sql_statement *statement;
     uint64_t before = 0, after = 0;
     ftk_status rc;
 
@@ -161,13 +156,13 @@ client_sql_execute(struct client_workspace *workspace, struct ftk_span text,
         first = sql_token_after(first);
     bool is_pragma = sql_token_is(first, "PRAGMA");
 
-    client_sql_result_clear(result);
+    batch_sql_result_clear(result);
     txn->wanted_count = 0;
-    FTK_TRY(checked(
-        workspace, result,
-        kiln_sql_prepare(workspace->sql, (const char *)text.bytes, text.size, NULL, &statement)));
-    if (statement == NULL)
+    rc = batch_sql_prepare(workspace->connection, text, &cached);
+    FTK_TRY(cached != NULL ? checked(workspace, result, rc) : rc);
+    if ((statement = cached->compiled) == NULL)
         goto out;
+    kiln_sql_keep_instants(statement, false);
     txn->defines = (is_pragma || sql_token_defines(first)) && kiln_sql_writes(statement);
     txn->queries = !kiln_sql_writes(statement);
     txn->drops = sql_token_is(first, "DROP");
@@ -177,7 +172,8 @@ client_sql_execute(struct client_workspace *workspace, struct ftk_span text,
     }
     struct runs runs = {workspace, statement, *values, values, repeats, result};
 
-    FTK_TRY(sql_token_among(first, changing) && kiln_sql_writes(statement)
+    FTK_TRY(workspace->base == NULL && sql_token_among(first, changing) &&
+                    kiln_sql_writes(statement)
                 ? client_sql_prefetching(workspace, text, result, runs_take, &runs)
                 : runs_take(&runs));
     if (txn->defines)
@@ -189,7 +185,12 @@ client_sql_execute(struct client_workspace *workspace, struct ftk_span text,
         workspace->is_stale |= rc != FTK_OK;
     }
 out:
-    kiln_sql_finalize(statement);
+    batch_sql_finish(workspace->connection, cached, rc,
+                     values_bytes + (txn->queries ? 0 : result->rows.size));
+    if (workspace->base != NULL) {
+        client_base_refund(workspace->base, workspace->base->result_bytes);
+        workspace->base->result_bytes = 0;
+    }
     txn->defines = false;
     txn->has_undone |= rc != FTK_OK || sql_token_is(first, "ROLLBACK");
     return rc;
@@ -204,12 +205,13 @@ client_sql_statement_run(struct client_workspace *workspace, const char *text,
     size_t count = 0;
     ftk_status rc;
 
-    client_sql_result_clear(result);
-    result->packs = batch_sql_packs(client__text(text));
-    FTK_TRY(client_sql_parameters_find(text, &names, &count));
+    batch_sql_result_clear(result);
+    result->packs = !result->is_resp2 && batch_sql_packs(client__text(text));
+    if (!in_txn)
+        FTK_TRY(client_sql_parameters_find(text, &names, &count));
     for (size_t i = 0; i < count; i++)
         (void)partition_datum_get(&values);
-    if (values.left.size > 0 && (count == 0 || !in_txn))
+    if (values.left.size > 0 && !in_txn)
         FTK_TRY(FTK_FAIL(FTK_INVALID, "the statement has more values than parameters"));
     values = (struct ftk_reader){.left = given};
     rc = client_sql_execute(workspace, client__text(text), &values, true, result);
@@ -434,7 +436,7 @@ client_sql_write(struct client_call *call, const struct ftk_span *arguments, siz
     }
 out:
     kiln_client_reply_free(script.reply);
-    client_sql_result_clear(&script.result);
+    batch_sql_result_clear(&script.result);
     ftk_buffer_release(&script.bytes);
     ftk_buffer_release(&values);
     return rc;

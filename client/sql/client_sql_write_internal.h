@@ -1,14 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * client/sql/client_sql_write_internal.h -- SQL that writes to a partitioned database.  README.md
+ * client/sql/client_sql_write_internal.h -- SQL that writes in a workspace.  README.md
  * has the design.
  */
 #ifndef CLIENT_SQL_WRITE_INTERNAL_H
 #define CLIENT_SQL_WRITE_INTERNAL_H
 
+#include "batch/batch_sql_concurrent.h"
+#include "batch/batch_sql_connection.h"
 #include "client/client_internal.h"
 #include "client/client_query.h"
 #include "client/sql/client_sql_internal.h"
+#include "sql/sql_base.h"
 
 /* The words of a batch.  All zero is empty. */
 struct words {
@@ -51,9 +54,11 @@ enum {
 
 enum {
     WORKSPACE_COLLISIONS_MAX = 4,
+    WORKSPACE_RECORD_BYTES = 64, /* that a limit counts for each record, besides its size */
     WORKSPACE_RESULT_BYTES_MAX = 256 << 20,
-    WORKSPACE_WANTED_MAX = 16,   /* rows of a statement; one that writes more reserves none */
-    WORKSPACE_RESERVED_MAX = 32, /* rows of a transaction */
+    WORKSPACE_REFUSED_MS = 10000, /* without a request that a node of an earlier release lacks */
+    WORKSPACE_WANTED_MAX = 16,    /* rows of a statement; one that writes more reserves none */
+    WORKSPACE_RESERVED_MAX = 32,  /* rows of a transaction */
 };
 
 struct workspace_reserved {
@@ -74,13 +79,21 @@ struct workspace_reservations {
 struct workspace_kept {
     uint64_t cluster; /* with `generation`, the database of the sequences */
     uint32_t generation;
-    uint32_t collisions; /* consecutive commits that may have failed because of a new key */
+    uint32_t collisions;   /* consecutive commits that may have failed because of a new key */
+    uint64_t unlimited_ms; /* no filter has a limit until then */
     struct ftk_buffer sequences;
     struct ftk_buffer keys; /* that the transaction has generated; it gets them again */
     struct workspace_reservations reservations;
 };
 
-struct workspace_result;
+/* On a leader, a session's connection takes the place of the partitions (sql/sql_base.h). */
+struct workspace_base {
+    struct batch_sql_connection *connection;
+    struct batch_step step; /* its `txn` is the snapshot, and later the writer */
+    uint64_t bytes;         /* of memory that the transaction has been charged */
+    uint64_t result_bytes;  /* of those, for the rows of the last statement */
+    uint64_t shown;         /* bit (container % 64): the program has had values of it */
+};
 
 /* The running statement (client_sql_prefetch.c). */
 struct workspace_trial {
@@ -107,8 +120,10 @@ struct workspace_txn {
     bool has_defined; /* one has changed the schema */
     bool queries;     /* the running statement only reads */
     bool has_prefetched;
-    bool has_old_schema; /* that has caused a conflict, so no replay is tried */
-    size_t keys_used;    /* bytes of kept.keys */
+    bool has_old_schema;  /* a partition has a newer one than the map */
+    bool has_limits;      /* a filter has had one */
+    uint32_t changed[64]; /* by container % 64: at least the number of its changed records */
+    size_t keys_used;     /* bytes of kept.keys */
     uint32_t wanted_count;
     struct workspace_reserved wanted[WORKSPACE_WANTED_MAX]; /* by the last statement */
 };
@@ -118,6 +133,7 @@ struct workspace_txn {
 struct client_workspace {
     struct client_workspace *next; /* while it is idle */
     struct client_reading reading; /* it has the current call */
+    struct workspace_base *base;   /* NULL: the records are in partitions */
     bool may_write;
     bool only_queries; /* it stands in for a cursor, whose reads need no check at the end */
     uint32_t settings, applied;   /* as in batch_sql.h: those wanted, and those of `sql` */
@@ -126,7 +142,8 @@ struct client_workspace {
 
     /* These are replaced when the schema changes. */
     kiln_db *db;
-    kiln_sql *sql;
+    struct batch_sql_connection *connection;
+    kiln_sql *sql; /* of that */
     struct sql_remote remote;
     kiln_coll marks; /* they are rolled back with the records */
     struct ftk_buffer state;
@@ -158,6 +175,8 @@ void client_words_release(struct words *words);
 ftk_status client_workspace_new(bool may_write, struct client_workspace **workspace_out);
 /* Begin a transaction, on the schema of a map that is at most `age_ms` old. */
 ftk_status client_workspace_begin(struct client_workspace *workspace, uint64_t age_ms);
+/* The same on the snapshot of its base. */
+ftk_status client_workspace_begin_on_base(struct client_workspace *workspace);
 /* Discard the transaction, if there is one.  It keeps the thread's last error. */
 void client_workspace_end(struct client_workspace *workspace);
 /* Give the call a map.  errors: FTK_CONFLICT (it is that of another database). */
@@ -191,6 +210,8 @@ void client_sql_guard_add(const struct client_workspace *workspace, uint32_t par
                           struct words *words);
 /* Add the operations that check the reads in the call's map; with `all`, also the implied ones. */
 void client_sql_checks_add(const struct client_workspace *workspace, bool all, struct words *words);
+/* Repeat the reads in the base.  errors: FTK_CONFLICT. */
+ftk_status client_sql_checks_run(struct client_workspace *workspace);
 /* Has the transaction read only one partition, at one instant? */
 bool client_sql_is_one_read(const struct client_workspace *workspace);
 /* Has the schema all the fields of the items in workspace->items? */
@@ -225,6 +246,8 @@ void client_sql_keys_begin(struct client_workspace *workspace);
 kiln_status client_sql_key_next(void *context, kiln_container container, kiln_field field,
                                 int64_t *key_out);
 kiln_status client_sql_place(void *context, struct sql_placing *placing, kiln_field key);
+/* A sql_key_chooser for a workspace with a base.  It repeats the keys of an earlier run. */
+int64_t client_sql_key_choose(void *context, kiln_container container, int64_t proposed);
 /* A new key was in use.  The next ones will be above all that the partitions have. */
 void client_sql_keys_discard(struct client_workspace *workspace);
 /* The partition of a value of a partition key. */
@@ -241,20 +264,15 @@ ftk_status client_sql_may_define(struct client_workspace *workspace);
 ftk_status client_sql_reads_check(struct client_workspace *workspace);
 /* errors: the same, FTK_IN_DOUBT, and others, after which nothing has changed. */
 ftk_status client_sql_commit(struct client_workspace *workspace);
+/* Visit the changed records of a container, or with 0 of all, until `visit` fails. */
+ftk_status client_sql_changes_each(struct client_workspace *workspace, kiln_container container,
+                                   ftk_status (*visit)(void *context, kiln_container container,
+                                                       uint64_t id),
+                                   void *context);
 /* Send the transaction's changes of the schema.  errors: the same. */
 ftk_status client_sql_define(struct client_workspace *workspace);
 
 /* ---- client_sql_write.c ---- */
-
-/* The result of one statement. */
-struct workspace_result {
-    struct ftk_buffer columns, types, rows; /* the elements of three arrays */
-    uint64_t width, row_count, changes;
-    size_t bytes_max;
-    bool packs;                           /* BATCH_SQL_PACKED */
-    int code;                             /* SQLite's, if the statement itself has failed */
-    char message[4 * FTK_ERROR_TEXT_MAX]; /* likewise */
-};
 
 /* Run one statement in the transaction.  With `repeats`, it runs again while values remain. */
 ftk_status client_sql_execute(struct client_workspace *workspace, struct ftk_span text,
@@ -264,16 +282,12 @@ ftk_status client_sql_execute(struct client_workspace *workspace, struct ftk_spa
 ftk_status client_sql_statement_run(struct client_workspace *workspace, const char *text,
                                     struct ftk_span values, bool in_txn,
                                     struct workspace_result *result);
-void client_sql_result_clear(struct workspace_result *result);
 /* Fill an empty result from a query in the client.  It stops after the row that reaches `bytes`. */
 ftk_status client_sql_result_read(struct client_sql *sql, size_t bytes,
                                   struct workspace_result *result, bool *more_out);
 /* Write the map of one statement of KILN.SQL.  errors: FTK_TOOBIG (the reply), FTK_NOMEM. */
 ftk_status client_sql_result_write(const struct workspace_result *result, int64_t last_id,
                                    struct resp_out out);
-/* Write the entry `name` of a map: an array of `count` elements. */
-void client_sql_list_write(struct resp_out out, const char *name, uint64_t count,
-                           const struct ftk_buffer *elements);
 /* Check the deferred foreign keys. */
 ftk_status client_sql_settle(struct client_workspace *workspace, struct workspace_result *result);
 /* A statement has failed with `status`.  Returns FTK_CONFLICT instead if that may be due to
@@ -293,11 +307,26 @@ struct client_sql_history {
     uint32_t settings;            /* likewise */
     bool is_broken;               /* it cannot be replayed */
     struct client_workspace *spare;
+    bool is_resp2;
+
+    /* What the last statement has got besides its parameters and the rows. */
+    int64_t now_ms, last_id;
+    struct ftk_buffer draws; /* the bytes of its random values */
 };
 
 /* Call it before the workspace begins the transaction. */
 void client_sql_history_begin(struct client_sql_history *history,
                               const struct client_workspace *workspace);
+/* Run a statement that may be added next. */
+ftk_status client_sql_history_run(struct client_sql_history *history,
+                                  struct client_workspace *workspace, const char *text,
+                                  struct ftk_span values, struct workspace_result *result);
+/* Run the statements again: on `direct` those that ran on a base, and the others on `own`,
+ * unless that is NULL.  errors: FTK_CONFLICT (try again), FTK_STATE (an outcome differs). */
+ftk_status client_sql_history_repeat(const struct client_sql_history *history,
+                                     struct client_workspace *own, struct client_workspace *direct);
+/* Does an outcome with this status depend only on the statement and the data? */
+bool client_sql_is_repeatable(ftk_status status);
 void client_sql_history_add(struct client_sql_history *history, struct client_workspace *workspace,
                             const char *text, struct ftk_span values, ftk_status status,
                             const struct workspace_result *result);
@@ -312,5 +341,12 @@ void client_sql_history_release(struct client_sql_history *history);
 bool client_sql_replay(struct client_sql_history *history,
                        struct client_workspace **workspace_inout, ftk_status (*run)(void *context),
                        void *context, ftk_status *status_out);
+
+/* ---- client_sql_concurrent.c ---- */
+
+/* Count memory against the limits of the transaction and the node.  errors: FTK_TOOBIG. */
+ftk_status client_base_charge(struct workspace_base *base, uint64_t bytes);
+void client_base_refund(struct workspace_base *base, uint64_t bytes);
+uint64_t client_base_bytes_left(const struct workspace_base *base);
 
 #endif

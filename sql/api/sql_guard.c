@@ -81,7 +81,8 @@ untrusted_set(kiln_sql *sql)
     sqlite3_limit(sqlite, SQLITE_LIMIT_LIKE_PATTERN_LENGTH, UNTRUSTED_PATTERN_BYTES_MAX);
     sqlite3_db_config(sqlite, SQLITE_DBCONFIG_ENABLE_FTS3_TOKENIZER, 0, NULL);
     sqlite3_set_authorizer(sqlite, authorize, sql);
-    return sql_django_register(sql, sqlite) ? KILN_OK : sql_no_memory(sql);
+    return sql_django_register(sql, sqlite) && sql_draws_register(sqlite) ? KILN_OK
+                                                                          : sql_no_memory(sql);
 }
 
 /* SQLite's own counts include rows that an upsert or a trigger has skipped. */

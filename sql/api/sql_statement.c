@@ -111,6 +111,18 @@ kind_of(const char *text)
     return PLAIN;
 }
 
+/* Only a cluster has concurrent transactions.  Elsewhere, writers that wait have no conflicts. */
+static void
+mode_translate(const kiln_sql *sql, char *text)
+{
+    const struct sql_token verb = sql_token_at(text), mode = sql_token_after(verb);
+
+    if (sql_token_is(verb, "BEGIN") && sql_token_is(mode, "CONCURRENT"))
+        memcpy(text + (mode.text - text),
+               (sql->options.flags & KILN_SQL_READONLY) != 0 ? "DEFERRED  " : "IMMEDIATE ",
+               mode.size);
+}
+
 static kiln_status
 text_compile(kiln_sql_statement *statement)
 {
@@ -268,6 +280,7 @@ kiln_sql_prepare(kiln_sql *sql, const char *text, size_t text_size, size_t *used
     SQL_TRY(names_check(sql, statement->text));
     SQL_TRY(sql_queries_check(sql, statement->text, false));
     SQL_TRY(sql_pragma_route(sql, &statement->text, &sets));
+    mode_translate(sql, statement->text);
     statement->kind = sets ? SETTING : kind_of(statement->text);
     const struct sql_token verb = sql_token_at(statement->text);
     statement->names_savepoint = sql_token_is(verb, "SAVEPOINT") || sql_token_is(verb, "RELEASE") ||

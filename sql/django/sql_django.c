@@ -9,6 +9,8 @@
 #include <stdarg.h>
 #include <time.h>
 
+#include "sql/sql_base.h"
+
 void
 sql_django_fail(sqlite3_context *context, const char *format, ...)
 {
@@ -272,6 +274,7 @@ random_fraction(sqlite3_context *context, int argc, sqlite3_value **argv)
 
     (void)argc, (void)argv;
     sqlite3_randomness(sizeof(bits), &bits);
+    sql_drawn(&bits, sizeof(bits));
     sqlite3_result_double(context, ldexp((double)(bits >> 11), -53));
 }
 
@@ -293,6 +296,7 @@ uuid(sqlite3_context *context, int argc, sqlite3_value **argv)
         for (int i = 0; i < 8; i++)
             bytes[i] = (unsigned char)(head >> (56 - 8 * i));
     }
+    sql_drawn(bytes, sizeof(bytes));
     bytes[6] = (unsigned char)(version << 4 | (bytes[6] & 0x0f));
     bytes[8] = (unsigned char)(0x80 | (bytes[8] & 0x3f));
     hex_return(context, bytes, sizeof(bytes));

@@ -47,6 +47,7 @@ struct cursor {
     uint64_t delivered; /* rows that the query has returned since its start */
     uint64_t wanted;    /* LIMIT plus OFFSET; 0: unknown */
     uint64_t portion;   /* the limit of a query that sorts; 0: none */
+    uint64_t passed;    /* rows of its earlier portions */
     uint64_t blank_count;
     struct sql_chunk *chunk; /* the next one */
     uint32_t chunk_row;
@@ -148,6 +149,10 @@ query_refill(struct cursor *cursor)
     SQL_TRY(sql_read(cursor->sql));
     if (past_limit) {
         cursor->portion *= cursor->portion < PORTION_ROWS_MAX / PORTION_GROWTH ? PORTION_GROWTH : 0;
+        cursor->passed += cursor->delivered;
+        if (cursor->sql->remote != NULL)
+            SQL_TRY(sql_remote_fetch_run(
+                cursor->plan, cursor->portion != 0 ? cursor->passed + cursor->portion : 0));
         SQL_KILN(cursor->sql, kiln_query_position(cursor->query, &position));
         SQL_TRY(query_start(cursor, SQL_FOR_ROWS, position, &cursor->query));
         cursor->delivered = 0;
@@ -170,7 +175,11 @@ query_begin(struct cursor *cursor, enum sql_purpose purpose)
     bool sorts = (choice->flags & SQL_PLAN_SORTS) != 0;
 
     cursor->portion = sorts ? sql_rows_expected(choice, cursor->wanted) : 0;
-    kiln_status rc = query_start(cursor, purpose, (kiln_slice){0}, &cursor->query);
+    cursor->passed = 0;
+    kiln_status rc =
+        cursor->sql->remote != NULL ? sql_remote_fetch_run(cursor->plan, cursor->portion) : KILN_OK;
+    if (rc == KILN_OK)
+        rc = query_start(cursor, purpose, (kiln_slice){0}, &cursor->query);
     cursor->source = QUERY;
     cursor->last = false;
     cursor->delivered = 0;
@@ -375,8 +384,6 @@ run_begin(struct cursor *cursor, sqlite3_value **argv)
     SQL_TRY(conditions_bind(plan, argv, cursor->hazards, &never));
     if (never)
         goto out;
-    if (cursor->sql->remote != NULL)
-        SQL_TRY(sql_remote_fetch_run(plan));
     if (joins)
         SQL_TRY(sql_join_prepare(plan));
     if (plan->hashed)

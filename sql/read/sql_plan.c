@@ -769,6 +769,14 @@ order_decide(struct offer *offer)
 
     choice->flags |= groups ? SQL_PLAN_GROUP_BY : 0;
     SQL_TRY(estimate(offer));
+    if (offer->table->sql->remote != NULL && choice->order_count > 0 && !groups) {
+        const char *text = sql_text_compiled(offer->table->sql);
+        if ((choice->flags & SQL_PLAN_LIMIT) != 0 ||
+            (text != NULL && sql_has_keyword(text, "LIMIT"))) {
+            choice->flags |= SQL_PLAN_SORTS; /* so the rows are fetched in portions */
+            goto out;
+        }
+    }
     if (choice->order_count == 0 || (!offer->sorts && !groups))
         goto out;
     if (groups && may_be_joined(offer)) {

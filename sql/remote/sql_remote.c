@@ -59,17 +59,40 @@ sql_remote_fetch_all(const struct sql_table *table)
                                       : KILN_OK;
 }
 
-kiln_status
-sql_remote_fetch_run(const struct sql_plan *plan)
+/* The remote may have another version of a collation, so such an order gets no limit. */
+static struct sql_first
+first_of(const struct sql_plan *plan, uint64_t limit)
 {
-    struct sql_filter filter = {0};
+    const struct sql_choice *choice = &plan->choice;
+    struct sql_first first = {limit, .descending = (uint8_t)choice->descending};
+
+    for (; limit != 0 && first.count < choice->order_count; first.count++) {
+        const int column = choice->order[first.count];
+        const kiln_path path = sql_path_of(plan->table, column);
+
+        if (first.count == SQL_FILTER_ORDER_MAX || path.count > 1 || limit > UINT32_MAX ||
+            (column != SQL_ROWID && plan->table->columns[column].transform != 0))
+            return (struct sql_first){0};
+        first.keys[first.count] = path.count > 0 ? path.fields[0] : 0;
+    }
+    return first;
+}
+
+kiln_status
+sql_remote_fetch_run(const struct sql_plan *plan, uint64_t limit)
+{
+    struct sql_filter filter = {.first = first_of(plan, limit)};
 
     for (uint32_t i = 0; i < plan->choice.condition_count; i++) {
         const struct sql_condition *condition = &plan->choice.conditions[i];
         struct sql_match *match = &filter.matches[filter.count];
 
-        if (plan->ops[i] == SQL_ALWAYS || plan->ops[i] >= SQL_OR_DIGITS)
+        if (plan->ops[i] == SQL_ALWAYS)
             continue;
+        if (plan->ops[i] >= SQL_OR_DIGITS) {
+            filter.first.limit = 0; /* it would count rows that the run skips */
+            continue;
+        }
         match->op = plan->ops[i] == SQL_MISSING ? SQL_MATCH_MISSING : plan->ops[i];
         match->path = sql_path_of(plan->table, condition->column);
         if (match->op != SQL_MATCH_MISSING && match->op != KILN_OP_EXISTS) {
@@ -133,7 +156,7 @@ sql_remote_fetch_conflicts(struct sql_row *row)
                     (row->write != NULL && row->write->upsert_count > 0);
     enum sql_need need = resolves ? SQL_NEED_ROWS : SQL_NEED_UNIQUE;
     struct sql_filter filter = {
-        1, {{.op = KILN_OP_EQ, .value = {KILN_INT, .integer = (int64_t)row->id}}}};
+        1, .matches = {{.op = KILN_OP_EQ, .value = {KILN_INT, .integer = (int64_t)row->id}}}};
     kiln_status rc = row->claims_id ? fetch(row->table, &filter, need) : KILN_OK;
 
     for (uint32_t i = 0; i < row->rules->unique_count && rc == KILN_OK; i++)

@@ -413,12 +413,14 @@ sql_infer(struct sql_table *table, const struct sql_survey *given)
 
     SQL_TRY(sql_grow(sql, (void *)&tree.nodes, sizeof(*tree.nodes), 0, &tree.capacity));
     tree.nodes[tree.count++] = (struct node){0};
-    if (given == NULL && sql->remote != NULL) {
+    if (given == NULL && sql->remote != NULL && sql->remote->base == NULL) {
         SQL_KILN(sql, sql->remote->survey(sql->remote->context, table->container, table->name,
                                           table->thorough, &merged));
         survey = &merged;
     } else if (given == NULL) {
         SQL_TRY(sql_infer_survey(table, table->thorough, &own));
+        if (own.is_scanned && sql->remote != NULL)
+            SQL_TRY(sql_base_refuse(sql));
         survey = &own;
     }
     table->is_listed = survey == &own && !own.is_scanned;

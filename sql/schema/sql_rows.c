@@ -209,6 +209,8 @@ result_take(struct vtab *vtab, struct sql_scan *scan, struct result **result_out
     bool is_current =
         is_master && vtab->last != NULL && vtab->last->generation == scan->sql->generation;
 
+    if (!is_master && sql_base_of(scan->sql) != NULL)
+        return sql_base_refuse(scan->sql);
     if (is_current && (scan->used & ~vtab->last->used) == 0) {
         result_set(result_out, vtab->last);
         return KILN_OK;
@@ -305,7 +307,7 @@ listing_update(sqlite3_vtab *base, int argc, sqlite3_value **argv, sqlite3_int64
     *rowid_out = 0;
     if (listing->change == NULL || end > (vtab->last != NULL ? vtab->last->rows.count : 0))
         SQL_TRY(sql_fail(sql, KILN_INVALID, "table %s may not be modified", listing->name));
-    SQL_TRY(sql_before_write(sql));
+    SQL_TRY(sql_base_of(sql) != NULL ? sql_base_refuse(sql) : sql_before_write(sql));
     rc = listing->change(sql, end > 0 ? vtab->last->rows.values + end - listing->width : NULL,
                          argc > 1 ? argv + 2 : NULL);
 out:

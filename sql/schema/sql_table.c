@@ -439,6 +439,7 @@ sql_table_load_from(struct sql_table *table, const struct sql_survey *survey)
         return KILN_OK;
     table->key_column = -1;
     SQL_TRY(sql_read(sql));
+    SQL_TRY(sql_base_table_check(table));
     if (survey == NULL || survey->declared || sql->partition != NULL)
         SQL_TRY(declared_load(table));
     table->inferred = table->declaration == NULL;

@@ -144,6 +144,8 @@ substitute_require(const struct sql_table *table, const struct sql_column *colum
     kiln_field field = column->path[0];
     char name[SQL_NAME_BYTES];
 
+    if (sql_base_of(sql) != NULL)
+        return sql_base_refuse(sql);
     if (sql->remote != NULL || kiln_index_each(sql->txn, index_nests, &field) == KILN_CANCELED)
         return sql_fail(sql, KILN_INVALID,
                         "%s the key \"%s\" must have a value of the type of the column %s; "

@@ -105,16 +105,20 @@ out:
     return rc;
 }
 
-kiln_status
-sql_key_choose(struct sql_row *row)
+/* The number that a new key or id must exceed. */
+static kiln_status
+key_last(struct sql_table *table, bool unused, int64_t *last_out)
 {
-    struct sql_table *table = row->table;
-    kiln_sql *sql = row->sql;
-    int64_t key, sequence = INT64_MIN;
+    kiln_sql *sql = table->sql;
+    int64_t sequence = INT64_MIN;
+    uint64_t id = 0;
     kiln_status rc = KILN_OK;
 
-    if (sql->remote != NULL)
-        return sql_remote_key_choose(row);
+    if (unused) {
+        SQL_KILN(sql, kiln_container_id_last(sql->txn, table->container, &id));
+        *last_out = id < INT64_MAX ? (int64_t)id : INT64_MAX;
+        goto out;
+    }
     if (table->key_epoch != sql->epoch) {
         bool any = true;
         SQL_TRY(table->key_column >= 0 ? key_max_read(table, &any) : id_max_read(table));
@@ -122,15 +126,59 @@ sql_key_choose(struct sql_row *row)
     }
     if (table->autoincrement)
         SQL_TRY(sql_sequence_get(table, &sequence));
-    key = sequence > table->key_max ? sequence : table->key_max;
+    *last_out = sequence > table->key_max ? sequence : table->key_max;
+out:
+    return rc;
+}
+
+kiln_status
+sql_key_next(struct sql_table *table, bool unused, int64_t *key_out, bool *any_out)
+{
+    kiln_sql *sql = table->sql, *base = sql_base_of(sql);
+    int64_t last, stored;
+    kiln_status rc;
+
+    SQL_TRY(key_last(table, unused, &last));
+    if (base != NULL) {
+        struct sql_table *whole = sql_table_of_container(base, table->container);
+        if (sql_writing_begin(base) != KILN_OK || sql_table_load(whole) != KILN_OK ||
+            sql_rules_load(whole) != KILN_OK || key_last(whole, unused, &stored) != KILN_OK ||
+            (last = stored > last ? stored : last) >= (int64_t)SQL_KEYS_END / 2)
+            SQL_TRY(sql_base_refuse(sql));
+    }
+    *any_out = last < INT64_MAX;
+    *key_out = *any_out ? last + 1 : 0;
+    if (sql->key_choose == NULL || !sql_key_is_id(*key_out))
+        goto out;
+    *key_out = sql->key_choose(sql->key_context, table->container, *key_out);
+    if (*key_out <= last && kiln_record_get(sql->txn, table->container, (uint64_t)*key_out,
+                                            sql->record) != KILN_NOTFOUND)
+        rc = sql_fail(sql, KILN_CONFLICT, "another transaction has used a generated key");
+out:
+    return rc;
+}
+
+kiln_status
+sql_key_choose(struct sql_row *row)
+{
+    struct sql_table *table = row->table;
+    kiln_sql *sql = row->sql;
+    int64_t key = 0;
+    bool any = false;
+    kiln_status rc;
+
+    if (sql->remote != NULL && sql->remote->base == NULL)
+        return sql_remote_key_choose(row);
+    SQL_TRY(sql_key_next(table, false, &key, &any));
     if (table->key_column < 0) {
-        row->id = key < INT64_MAX ? (uint64_t)key + 1 : 0;
+        row->id = (uint64_t)key;
         goto out;
     }
-    if (key == INT64_MAX)
+    if (!any)
         SQL_TRY(sql_fail(sql, KILN_TOOBIG, "table %s: the INTEGER PRIMARY KEY has no next value",
                          table->name));
-    row->key = key + 1;
+    row->key = key;
+    row->key_is_new = true;
     row->lacks_key = false;
     SQL_TRY(sql_foreign_returning_check(row, table->columns[table->key_column].name));
     SQL_KILN(sql,

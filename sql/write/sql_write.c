@@ -47,6 +47,11 @@ id_choose(struct sql_row *row)
         row->id = rc == KILN_NOTFOUND ? key : row->id;
         SQL_KILN(sql, rc == KILN_NOTFOUND ? KILN_OK : rc);
     }
+    if (row->id == 0 && sql->key_choose != NULL && table->key_column < 0)
+        SQL_TRY(sql_key_next(row->table, true, (int64_t *)&row->id, &(bool){false}));
+    if (sql->remote != NULL &&
+        (row->id == 0 || (chooses && !table->exact_rowid && table->key_column >= 0)))
+        SQL_TRY(sql_base_refuse(sql));
     if (row->id == 0 && row->write != NULL && row->write->returning != NULL) {
         SQL_KILN(sql, kiln_container_id_last(sql->txn, table->container, &last));
         row->id = last + 1;
@@ -204,7 +209,10 @@ row_store(struct sql_row *row)
         rc = sql_conflicts_resolve(row);
     if (rc != KILN_OK || row->skipped)
         return rc;
-    rc = row->sql->remote != NULL ? sql_remote_place(row) : id_choose(row);
+    if (row->sql->remote != NULL)
+        rc = sql_remote_place(row);
+    if (rc == KILN_OK && (row->sql->remote == NULL || row->sql->remote->base != NULL))
+        rc = id_choose(row);
     return rc == KILN_OK ? row_apply(row, true) : rc;
 }
 

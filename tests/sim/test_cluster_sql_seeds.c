@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "tests/sim/cluster/sim_bank.h"
+#include "tests/sim/cluster/sim_database.h"
 #include "tests/support/test.h"
 
 static void
@@ -23,5 +24,23 @@ transactions_on_the_same_rows_all_commit(void)
     CHECK_EQ(totals.counters[SIM_BANK_SQL_COMMITS], SIM_PROCESSES_MAX * SIM_HOT_TRANSFERS);
 }
 
+static void
+concurrent_transactions_on_replicas_are_serializable(void)
+{
+    const uint64_t seeds = getenv("KILN_TEST_LONG") != NULL ? 300 : test_rounds(8);
+    struct sim_totals totals = {0};
+
+    sim_program_write = sim_session_act;
+    for (uint64_t seed = 1; seed <= seeds; seed++) {
+        struct sim_plan plan = sim_plan_draw_database(seed);
+
+        plan.database.programs = SIM_PROGRAMS;
+        plan.database.large = 0;
+        CHECK(sim_run(&plan, &totals));
+    }
+    CHECK(totals.counters[SIM_BANK_SQL_COMMITS] > seeds);
+}
+
 TEST_MAIN("cluster_sql_seeds", TEST(replayed_and_staged_transactions_are_strictly_serializable),
-          TEST(transactions_on_the_same_rows_all_commit))
+          TEST(transactions_on_the_same_rows_all_commit),
+          TEST(concurrent_transactions_on_replicas_are_serializable))

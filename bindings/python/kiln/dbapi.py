@@ -58,6 +58,7 @@ _SETTING = re.compile(rb"PRAGMA\s+([\w.]+)\s*(?:=|\(\s*(?:on|off|true|false|\d+)
 # A quick test of whether _note() needs to parse a statement.
 _LASTING = re.compile(r"temp|attach|=|\(\s*(?:on|off|true|false|\d+)\s*\)", re.I)
 _TEMPORARY = re.compile(rb"\bTEMP(ORARY)?\b", re.I)
+_CONCURRENT = "?transactions=concurrent"
 _forks = 0  # between the process that imported the module and this one
 
 
@@ -80,8 +81,8 @@ def _target(database: Any, uri: bool) -> _Target:
         return _Target("open", database, "rw")
     name, query = os.fsdecode(database), ""
     is_address, is_uri = name.startswith("kiln://"), uri and name.startswith("file:")
-    if is_address:
-        name, _, query = name.partition("?")
+    if is_address or not is_uri and name.endswith(_CONCURRENT):
+        name, _, query = name.partition("?") if is_address else name.rpartition("?")
     elif is_uri:
         _, host, path, query, _ = urllib.parse.urlsplit(name)
         if host not in ("", "localhost"):
@@ -89,13 +90,16 @@ def _target(database: Any, uri: bool) -> _Target:
         name = urllib.parse.unquote(path, errors="surrogateescape")
     options = dict(urllib.parse.parse_qsl(query, keep_blank_values=True)) if query else {}
     mode, cache = options.pop("mode", "rwc"), options.pop("cache", "private")
+    if (transactions := options.pop("transactions", None)) not in (None, "concurrent"):
+        raise OperationalError(f"no such kind of transactions: {transactions}; use concurrent")
     if options:
         raise NotSupportedError(f"the URI parameter {min(options)} is not supported; kiln has "
-                                "only mode and cache, and the keyword `secret` for encryption")
+                                "only mode, cache and transactions, and the keyword `secret` for "
+                                "encryption")
     if mode not in ("ro", "rw", "rwc", "rwc" if is_address else "memory"):
         raise OperationalError(f"no such access mode: {mode}")
     if is_address:
-        return _Target("address", name, mode)
+        return _Target("address", name + _CONCURRENT * bool(transactions), mode)
     if mode == "memory" or name in ("", ":memory:"):
         return _Target("memory", name if cache == "shared" else None, mode)
     return _Target("directory", os.path.join(os.getcwd(), name) if name[0] != "/" else name, mode)
@@ -247,7 +251,7 @@ class Connection(sqlite3.Connection):
     def _checked_level(level: str | None) -> str | None:
         if level is not None and not isinstance(level, str):
             raise TypeError("isolation_level must be str or None")
-        if level and level.upper() not in ("DEFERRED", "IMMEDIATE", "EXCLUSIVE"):
+        if level and level.upper() not in ("DEFERRED", "IMMEDIATE", "EXCLUSIVE", "CONCURRENT"):
             raise ValueError("isolation_level string must be '', 'DEFERRED', 'IMMEDIATE', or "
                              "'EXCLUSIVE'")
         return level and level.upper()

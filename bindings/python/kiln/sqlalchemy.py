@@ -68,8 +68,8 @@ class KilnDialect(SQLiteDialect_pysqlite):
         return pool.QueuePool if cls._is_url_file_db(url) else super().get_pool_class(url)
 
     def create_connect_args(self, url: Any) -> tuple[list[Any], dict[str, Any]]:
-        """A query may add `flexible_types`, and `key_file` for a directory.  For a host it may add
-        `hosts=host:port,...`, `mode`, `timeout` and the files for TLS."""
+        """A query may add `flexible_types`, `transactions`, and `key_file` for a directory.  For a
+        host it may add `hosts=host:port,...`, `mode`, `timeout` and the files for TLS."""
         if (url.password and not url.host) or any(map(_SECRET_NAME.fullmatch, url.query)):
             raise exc.ArgumentError(
                 "a kiln URL cannot hold a key or a passphrase, because URLs are logged; add "
@@ -83,7 +83,8 @@ class KilnDialect(SQLiteDialect_pysqlite):
 
     def _place(self, url: Any) -> tuple[list[Any], dict[str, Any]]:
         if not url.host:
-            arguments, options = super().create_connect_args(url)
+            arguments, options = super().create_connect_args(
+                url.difference_update_query(["transactions"]))
             options.setdefault("check_same_thread", not self._is_url_file_db(url))
             return arguments, options
         if not url.port or not url.database:
@@ -92,7 +93,8 @@ class KilnDialect(SQLiteDialect_pysqlite):
         options["timeout"] = float(options.get("timeout", 5))
         host = f"[{url.host}]" if ":" in url.host else url.host
         hosts = ",".join(filter(None, (f"{host}:{url.port}", options.pop("hosts", ""))))
-        query = urllib.parse.urlencode({"mode": options.pop("mode", "rwc")})
+        query = urllib.parse.urlencode({"mode": "rwc"} | {
+            name: options.pop(name) for name in ("mode", "transactions") if name in options})
         return [f"kiln://{hosts}/{url.database}?{query}"], options
 
     def on_connect(self) -> Callable[[_dbapi.Connection], None]:

@@ -357,7 +357,7 @@ class PartitionSql(OneNode):
              "INSERT INTO users(id) VALUES (3)", True),
             ("SAVEPOINT s; DELETE FROM users WHERE id = 5; ROLLBACK TO s",
              "DELETE FROM users WHERE id = 5", True),
-            ("INSERT INTO users(id) VALUES (3)", "CREATE INDEX later ON users(note)", True),
+            ("INSERT INTO users(id) VALUES (3)", "CREATE INDEX later ON users(note)", False),
         ]:
             with self.subTest(read=read, change=change):
                 self.client.sql("DELETE FROM users; DELETE FROM log;"

@@ -152,19 +152,22 @@ class Statements(Case):
                         len(texts) == 1 and isinstance(ours, Calls)):
                     yield f"{text}\n    gives {got!s:.400} in a directory too"
 
-    def compare(self, label, **options):
-        for title, way in itertools.product(self.sections, (Calls, Session, Transactions)):
+    def compare(self, label, ways=(Calls, Session, Transactions), name="shop", **options):
+        for title, way in itertools.product(self.sections, ways):
             if os.environ.get("KILN_TEST_SECTION", "") not in title:
                 continue
             labels = {label, "cluster", "calls" if way is Calls else "sessions"}
             with (self.subTest(title, way=way.__name__),
-                  self.database(f"kiln://{self.address}/shop", way, **options) as ours,
+                  self.database(f"kiln://{self.address}/{name}", way, **options) as ours,
                   self.database("directory", way) as directory):
                 if found := list(self.differences(self.sections[title], ours, directory, labels)):
                     self.fail(f"{len(found)} differences:\n" + "\n".join(found[:30]))
 
     def test_a_replicated_database(self):
         self.compare("replicated")
+
+    def test_concurrent_transactions(self):
+        self.compare("replicated", [Transactions], "shop?transactions=concurrent")
 
     def test_a_partitioned_database(self):
         self.compare("partitions", partitions=3, copies=1)

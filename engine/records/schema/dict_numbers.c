@@ -3,6 +3,7 @@
 #include "engine/records/schema/dict_numbers.h"
 
 #include "engine/records/store/records_state.h"
+#include "ftk/bytes.h"
 
 kiln_status
 dict_number_next_set(kiln_txn *txn, enum dict_numbered kind, uint32_t number)
@@ -14,4 +15,30 @@ dict_number_next_set(kiln_txn *txn, enum dict_numbered kind, uint32_t number)
     if (rc == FTK_OK)
         *records_numbers(state, kinds[kind]) = number;
     return extension_change_answer(txn, rc);
+}
+
+kiln_status
+dict_rows_copy(kiln_txn *from, kiln_txn *to)
+{
+    kiln_cursor *cursor = NULL;
+    kiln_slice key, row;
+    kiln_coll coll;
+    ftk_status rc;
+
+    FTK_TRY(coll_open_internal(from, DICT_COLLECTION, DICT_COLLECTION_BYTES, 0, &coll));
+    FTK_TRY(kiln_cursor_open(from, coll, 0, &cursor));
+    FTK_TRY(
+        coll_open_internal(to, DICT_COLLECTION, DICT_COLLECTION_BYTES, KILN_COLL_CREATE, &coll));
+    for (rc = kiln_cursor_first(cursor); rc == FTK_OK; rc = kiln_cursor_next(cursor)) {
+        FTK_TRY(kiln_cursor_item(cursor, &key, &row));
+        const uint8_t *kind = key.data;
+
+        FTK_TRY(extension_put(to, coll, key, row, KILN_PUT_REPLACE));
+        if (key.size == 5 && (*kind == DICT_KIND_CONTAINER || *kind == DICT_KIND_INDEX))
+            FTK_TRY(dict_coll_open(to, *kind == DICT_KIND_INDEX ? 'i' : 'c', ftk_get_be32(kind + 1),
+                                   KILN_COLL_CREATE, &(kiln_coll){0}));
+    }
+out:
+    kiln_cursor_close(cursor);
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
 }

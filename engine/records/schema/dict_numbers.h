@@ -14,5 +14,7 @@ enum dict_numbered { DICT_NUMBERED_FIELD, DICT_NUMBERED_CONTAINER, DICT_NUMBERED
  * leave more than 65,536 field numbers unused.
  */
 kiln_status dict_number_next_set(kiln_txn *txn, enum dict_numbered kind, uint32_t number);
+/* Give a new database the dictionary that `from` sees.  Commit `to` before it uses records. */
+kiln_status dict_rows_copy(kiln_txn *from, kiln_txn *to);
 
 #endif

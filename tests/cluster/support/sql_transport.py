@@ -158,7 +158,8 @@ def frozen(node):
 def a_lost_reply_is_recovered():
     node = single()
     url = database(node.announced)
-    for begin, end in ("BEGIN", "COMMIT"), ("SAVEPOINT s", "RELEASE s"):
+    for begin, end in [("BEGIN CONCURRENT", "COMMIT"), ("BEGIN", "COMMIT"),
+                       ("SAVEPOINT s", "RELEASE s")]:
         db = begun(url, begin)
         with losing(node, end.encode(), "reply"):
             db.execute(end)

@@ -406,5 +406,6 @@ sim_database_close(struct sim *sim)
 {
     ftk_buffer_release(&sim->database->versions);
     ftk_buffer_release(&sim->database->commits);
+    ftk_buffer_release(&sim->database->receipts);
     ftk_free(sim->database);
 }

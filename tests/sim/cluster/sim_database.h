@@ -55,6 +55,7 @@ struct sim_program {
 struct sim_database {
     struct ftk_buffer versions; /* by number */
     struct ftk_buffer commits;  /* by sequence */
+    struct ftk_buffer receipts; /* see sim_sessions.c */
     uint64_t committed;         /* the last sequence */
     uint64_t open_term;         /* of a transaction whose entries are partly committed; or 0 */
     uint32_t open_version;      /* of that transaction, in a shared database; 0: a task's step */
@@ -99,6 +100,15 @@ void sim_programs_start(struct sim *sim);
 bool sim_program_pump(void *context); /* databases_options.pump */
 /* Program 0 tries once to commit a transaction, or with `steps` to finish all tasks. */
 void sim_program_do(struct sim *sim, bool steps);
+
+/* errors: FTK_CANCELED (the process has ended). */
+ftk_status sim_program_maybe_pause(struct sim_program *program, uint32_t rarity);
+/* If a test sets it, most programs run it in place of their own write. */
+extern ftk_status (*sim_program_write)(struct sim_program *program);
+
+/* ---- sim_sessions.c ---- */
+
+ftk_status sim_session_act(struct sim_program *program);
 
 /* ---- sim_database.c ---- */
 

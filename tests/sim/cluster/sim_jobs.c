@@ -10,7 +10,8 @@
 #include <sys/mman.h>
 #include <ucontext.h>
 
-#include "tests/sim/cluster/simulator.h"
+#include "sql/sql_common.h"
+#include "tests/sim/cluster/sim_processes.h"
 
 enum { STACK_BYTES = 1 << 20, GUARD_BYTES = 64 << 10, LANE_PROGRAM = NODE_LANES };
 
@@ -150,14 +151,29 @@ on_go_on(struct sim *sim, void *subject, uint64_t tag)
         job_ended(host, job, tag);
 }
 
+/* A job or a process may wait inside a SQL statement, whose clock belongs to the thread. */
+struct sql_clock *
+sim_sql_clock_exchange(struct sql_clock *entered)
+{
+    struct sql_clock top = {0}, *before;
+
+    sql_clock_enter(&top);
+    before = top.outer;
+    top.outer = entered;
+    sql_clock_leave(&top);
+    return before;
+}
+
 static void
 thread_rest(struct sim *sim, uint64_t delay)
 {
     struct sim_thread *thread = sim->thread;
     struct ftk_error error = *ftk_error_last(); /* a true thread has its own */
+    struct sql_clock *clock = sim_sql_clock_exchange(NULL);
 
     sim_after(sim, delay, on_go_on, thread, thread->tag);
     FTK_ASSERT(swapcontext(&thread->inside, &thread->outside) == 0);
+    (void)sim_sql_clock_exchange(clock);
     ftk_error_set(&error);
 }
 

@@ -98,29 +98,16 @@ sim_process_start(struct sim_process *process, void (*main)(struct sim_process *
     resume_after(process, 1);
 }
 
-/* A process may wait inside a SQL statement, whose clock belongs to the thread. */
-static struct sql_clock *
-sql_clock_exchange(struct sql_clock *entered)
-{
-    struct sql_clock top = {0}, *before;
-
-    sql_clock_enter(&top);
-    before = top.outer;
-    top.outer = entered;
-    sql_clock_leave(&top);
-    return before;
-}
-
 void
 sim_process_sleep(struct sim_process *process, uint64_t duration)
 {
     struct ftk_error error = *ftk_error_last(); /* a true process has its own */
-    struct sql_clock *clock = sql_clock_exchange(NULL);
+    struct sql_clock *clock = sim_sql_clock_exchange(NULL);
 
     FTK_ASSERT(process == running);
     resume_after(process, 1 + duration);
     FTK_ASSERT(swapcontext(&contexts[process->number].inside, &outside) == 0);
-    (void)sql_clock_exchange(clock);
+    (void)sim_sql_clock_exchange(clock);
     ftk_error_set(&error);
 }
 

@@ -38,8 +38,8 @@ pause_for(struct sim_program *program, uint64_t delay)
 }
 
 /* Sometimes cause a fault, and sometimes pause: briefly, or for as long as an election takes. */
-static ftk_status
-maybe_pause(struct sim_program *program, uint32_t rarity)
+ftk_status
+sim_program_maybe_pause(struct sim_program *program, uint32_t rarity)
 {
     struct sim *sim = program->sim;
 
@@ -177,7 +177,7 @@ changes_make(struct sim_program *program, kiln_txn *txn, struct sim_contents *co
         rc = sim_contents_change(sim, txn, contents);
         ftk_fault_disarm();
         FTK_TRY(rc);
-        FTK_TRY(maybe_pause(program, 6));
+        FTK_TRY(sim_program_maybe_pause(program, 6));
         if (depth > 0 && sim_chance(sim, 3)) {
             FTK_TRY(kiln_savepoint_rollback(txn));
             *contents = saved[--depth];
@@ -400,6 +400,8 @@ out:
 
 /* ---- scheduling ---- */
 
+ftk_status (*sim_program_write)(struct sim_program *program);
+
 static void
 program_run(struct node_job *job)
 {
@@ -462,7 +464,9 @@ on_due(struct sim *sim, void *subject, uint64_t tag)
     sim_after(sim, 1 + sim_below(sim, 2 * sim->plan.database.think), on_due, program, tag);
     while (draw >= actions[n].weight)
         draw -= actions[n++].weight;
-    if (program->host == NULL)
+    if (program->host == NULL && n == 0 && sim_program_write != NULL && !sim_chance(sim, 8))
+        program_begin(program, sim_program_write, true);
+    else if (program->host == NULL)
         program_begin(program, actions[n].act, actions[n].leads);
 }
 

@@ -121,6 +121,14 @@ class DatabaseOperations(operations.DatabaseOperations):
 
 
 class DatabaseSchemaEditor(schema.DatabaseSchemaEditor):
+    def __enter__(self) -> Any:
+        """A concurrent migration could have a conflict, or exceed the limit on memory."""
+        self.connection._migrates = True
+        try:
+            return super().__enter__()
+        finally:
+            self.connection._migrates = False
+
     def _remake_table(self, model: Any, *arguments: Any, **keywords: Any) -> None:
         """Django rebuilds a table from its model, which does not know of compression."""
         table = model._meta.db_table
@@ -157,6 +165,7 @@ class DatabaseWrapper(base.DatabaseWrapper):
     creation_class = DatabaseCreation
     features_class = DatabaseFeatures
     ops_class = DatabaseOperations
+    _migrates = False
 
     def get_connection_params(self) -> dict[str, Any]:
         """Django passes them to sqlite3.connect(), which passes them to the factory."""
@@ -202,4 +211,6 @@ class DatabaseWrapper(base.DatabaseWrapper):
     def _start_transaction_under_autocommit(self) -> None:
         """A block that has read would fail at its first write, if another worker had committed."""
         mode = self.settings_dict["OPTIONS"].get("transaction_mode") or "IMMEDIATE"
+        if self._migrates and "concurrent" in f"{mode} {self.settings_dict['NAME']}".lower():
+            mode = "EXCLUSIVE"
         self.cursor().execute(f"BEGIN {mode}")

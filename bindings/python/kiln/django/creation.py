@@ -25,6 +25,7 @@ class DatabaseCreation(creation.DatabaseCreation):
     def _get_test_db_name(self) -> str:
         settings = self.connection.settings_dict
         given = os.fspath(settings["TEST"]["NAME"] or settings["NAME"] or ":memory:")
+        given = given if is_address(given) else given.removesuffix(dbapi._CONCURRENT)
         if given == ":memory:":
             return f"file:memorydb_{self.connection.alias}?mode=memory&cache=shared"
         if settings["TEST"]["NAME"] or self.is_in_memory_db(given):

@@ -1,0 +1,496 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * client/sql/client_sql_concurrent.c -- a concurrent transaction on the leader of a database
+ * without partitions.  README.md has its rules, which the assertions cite.
+ *
+ * The workspace fetches from the snapshot of the session's connection, its *base*.  A query that
+ * names no changed table is *direct*: it runs on the base, and copies nothing.
+ */
+#include "client/sql/client_sql_concurrent.h"
+
+#include "batch/batch_sql_session.h"
+#include "client/sql/client_sql_write_internal.h"
+#include "ftk/mem.h"
+#include "kiln_frontend.h"
+#include "sql/sql_classify.h"
+
+#define FOR_UPDATE "/* kiln: FOR UPDATE */" /* as the ORMs' dialects write that clause */
+
+enum {
+    BYTES_MAX = 256 << 20,
+    NODE_BYTES_MAX = 1 << 30,
+    SMALL_BYTES = 256 << 10, /* so much is never refused, and leaves a workspace that is kept */
+    TURNS_MAX = 8,           /* of one statement, which may find another row in each run */
+};
+
+/* It stays with its connection, so the next transaction finds its statements compiled. */
+struct client_concurrent {
+    struct workspace_base base;
+    struct client_workspace *workspace; /* NULL before the first write */
+    struct client_workspace direct;     /* it only stands for the base */
+    struct client_call call;            /* without a client; it limits the wait for a turn */
+    struct client_sql_history history;
+
+    enum { ORDINARY, OPEN, FAILED } state;
+    struct ftk_error failure;
+    char opener[SQL_NAME_BYTES]; /* the savepoint that has begun the transaction */
+    bool has_opener, has_savepoints;
+    bool is_counted;    /* in batch_sql_shared.workspaces */
+    bool names_changes; /* the running statement may read a changed table */
+};
+
+/* ---- memory ---- */
+
+static atomic_uint_least64_t node_bytes;
+
+uint64_t
+client_base_bytes_left(const struct workspace_base *base)
+{
+    const uint64_t others = node_bytes - base->bytes;
+    uint64_t most = others < NODE_BYTES_MAX - SMALL_BYTES ? NODE_BYTES_MAX - others : SMALL_BYTES;
+
+    most = most < BYTES_MAX ? most : BYTES_MAX;
+    return most > base->bytes ? most - base->bytes : 0;
+}
+
+ftk_status
+client_base_charge(struct workspace_base *base, uint64_t bytes)
+{
+    if (bytes > client_base_bytes_left(base))
+        return FTK_FAIL(
+            FTK_TOOBIG,
+            "a concurrent transaction may hold %d MiB of rows and statements, and all of "
+            "a node %d MiB; commit more often, or use BEGIN EXCLUSIVE",
+            BYTES_MAX >> 20, NODE_BYTES_MAX >> 20);
+    base->bytes += bytes;
+    node_bytes += bytes;
+    return FTK_OK;
+}
+
+void
+client_base_refund(struct workspace_base *base, uint64_t bytes)
+{
+    FTK_ASSERT(bytes <= base->bytes);
+    base->bytes -= bytes;
+    node_bytes -= bytes;
+}
+
+/* ---- beginning and ending ---- */
+
+static bool
+has_workspace(const struct client_concurrent *txn)
+{
+    return txn->workspace != NULL && txn->workspace->txn.handle != NULL;
+}
+
+static ftk_status
+base_status(struct client_concurrent *txn, kiln_status status)
+{
+    return client_sql_status(&txn->direct.reading, txn->direct.sql, status);
+}
+
+/* The turns last until here, so that the next in line sees the commit. */
+static void
+txn_end(struct client_concurrent *txn, bool closes)
+{
+    struct batch_step *step = &txn->base.step;
+
+    if (txn->is_counted) {
+        client_sql_reservations_release(txn->workspace, false);
+        client_workspace_end(txn->workspace);
+        ftk_buffer_release(&txn->workspace->kept.keys);
+        txn->base.connection->shared->workspaces--;
+    }
+    if (closes || txn->base.bytes > SMALL_BYTES) {
+        client_workspaces_free(txn->workspace);
+        txn->workspace = NULL;
+        ftk_buffer_release(&step->items);
+        ftk_buffer_release(&step->text);
+    }
+    client_sql_history_release(&txn->history);
+    client_base_refund(&txn->base, txn->base.bytes);
+    step->txn = NULL;
+    txn->base.shown = 0;
+    txn->state = ORDINARY;
+    txn->is_counted = txn->history.is_broken = false;
+    if (closes)
+        ftk_free(txn);
+}
+
+/* Unless it `ends`, it stays open and fails, so that its later statements cannot commit alone. */
+static ftk_status
+txn_fail(struct client_concurrent *txn, ftk_status status, bool ends)
+{
+    if (status == FTK_STATE || status == FTK_CONFLICT)
+        status = client_workspace_conflict("rows that it has read");
+    ftk_error_copy(&txn->failure, status);
+    /* The first waits for the commits that were read, so that a repetition sees them. */
+    if (kiln_sql_exec(txn->direct.sql, "ROLLBACK") != KILN_OK)
+        (void)sqlite3_exec(kiln_sql_sqlite(txn->direct.sql), "ROLLBACK", NULL, NULL, NULL);
+    if (!ends)
+        (void)sqlite3_exec(kiln_sql_sqlite(txn->direct.sql), "BEGIN", NULL, NULL, NULL);
+    txn_end(txn, false);
+    txn->state = FAILED;
+    ftk_error_set(&txn->failure);
+    return status;
+}
+
+/* The last name of a statement. */
+static const char *
+savepoint_name(struct sql_token at, char name[SQL_NAME_BYTES])
+{
+    for (; at.kind != SQL_END && !sql_token_is(at, ";"); at = sql_token_after(at))
+        (void)sql_token_name(at, name);
+    return name;
+}
+
+/* If the statement begins a concurrent transaction, remove its mode, and return true. */
+static bool
+begin_take(const struct batch_sql_request *request, char *text, struct sql_token verb)
+{
+    const bool by_default = (request->settings & BATCH_SQL_CONCURRENT) != 0 && request->writes;
+    const struct sql_token mode = sql_token_after(verb);
+
+    if (!sql_token_is(verb, "BEGIN"))
+        return by_default && sql_token_is(verb, "SAVEPOINT");
+    if (!sql_token_is(mode, "CONCURRENT") && !(by_default && sql_token_is(mode, "IMMEDIATE")))
+        return by_default && !sql_token_is(mode, "EXCLUSIVE");
+    memcpy(text + (mode.text - text), "DEFERRED  ", mode.size);
+    return true;
+}
+
+static ftk_status
+txn_begin(struct batch_sql_session *session, const struct batch_sql_request *request,
+          struct sql_token verb, struct ftk_span values, struct workspace_result *result)
+{
+    struct batch_sql_connection *connection = session->connection;
+    struct client_concurrent *txn;
+    ftk_status rc;
+
+    if (kiln_sql_in_transaction(connection->sql))
+        return FTK_FAIL(FTK_INVALID, "cannot start a transaction within a transaction");
+    if (connection->concurrent == NULL)
+        FTK_TRY(FTK_NEW(&connection->concurrent));
+    connection->concurrent_end = txn_end;
+    txn = connection->concurrent;
+    FTK_ASSERT(connection->shared != NULL && txn->base.bytes == 0 && !has_workspace(txn));
+    txn->base.connection = txn->direct.connection = connection;
+    txn->base.step.db = session->client.db;
+    txn->base.step.stop.canceled = session->canceled;
+    txn->direct.base = &txn->base;
+    txn->direct.sql = connection->sql;
+    txn->direct.reading = (struct client_reading){&txn->call, .interrupted = true};
+    txn->history.is_resp2 = !request->resp3;
+    if ((txn->has_savepoints = txn->has_opener = sql_token_is(verb, "SAVEPOINT")))
+        (void)savepoint_name(verb, txn->opener);
+    FTK_TRY(client_sql_statement_run(&txn->direct, verb.text, values, true, result));
+    txn->state = request->writes ? OPEN : ORDINARY;
+out:
+    return rc;
+}
+
+static ftk_status
+workspace_begin(struct client_concurrent *txn)
+{
+    char text[2 * SQL_NAME_BYTES + 16];
+    struct client_workspace *workspace;
+    ftk_status rc;
+
+    if (txn->workspace == NULL)
+        FTK_TRY(client_workspace_new(true, &txn->workspace));
+    workspace = txn->workspace;
+    workspace->base = &txn->base;
+    workspace->reading = txn->direct.reading;
+    workspace->kept.reservations.covers_reads = true;
+    workspace->kept.reservations.session = (uintptr_t)txn;
+    txn->base.step.records[0] = workspace->records[1];
+    txn->base.connection->shared->workspaces += !txn->is_counted;
+    txn->is_counted = true;
+    FTK_TRY(client_workspace_begin_on_base(workspace));
+    if (txn->has_opener)
+        rc = client_sql_status(
+            &workspace->reading, workspace->sql,
+            kiln_sql_exec(workspace->sql,
+                          sqlite3_snprintf(sizeof(text), text, "SAVEPOINT %Q", txn->opener)));
+out:
+    return rc;
+}
+
+static ftk_status
+history_repeat(struct client_concurrent *txn, struct client_workspace *workspace)
+{
+    const struct sql_counters counters = sql_counters_get(txn->direct.sql);
+    const ftk_status rc = client_sql_history_repeat(&txn->history, workspace, &txn->direct);
+
+    sql_counters_set(txn->direct.sql, counters);
+    return rc;
+}
+
+/* ---- locking ---- */
+
+struct pass {
+    struct client_workspace *workspace;
+    enum { CHECKS_IDS, DELETES, STORES } step; /* a reader of the feed needs the deletes first */
+};
+
+static ftk_status
+change_pass(void *context, kiln_container container, uint64_t id)
+{
+    const struct pass *pass = context;
+    struct client_workspace *workspace = pass->workspace;
+    uint8_t key[MARK_BYTES];
+    bool existed;
+    ftk_status rc;
+
+    FTK_TRY(
+        client_mark_find(workspace, client_mark(MARK_SEEN, container, id, key), &existed, NULL));
+    if (pass->step == STORES || (pass->step == DELETES && existed))
+        rc = client_sql_status(
+            &workspace->reading, workspace->remote.base,
+            sql_base_store(workspace->sql, container, id, existed, pass->step == DELETES));
+    else if (pass->step == CHECKS_IDS && !existed &&
+             kiln_record_get(workspace->base->step.txn, container, id, workspace->records[0]) !=
+                 KILN_NOTFOUND)
+        rc = FTK_CONFLICT;
+out:
+    return rc;
+}
+
+static bool
+has_version(kiln_txn *txn, uint64_t expected)
+{
+    uint64_t version;
+
+    return kiln_dictionary_version(txn, &version) == KILN_OK && version == expected;
+}
+
+/* Rule 2.  `copies`: the changed records are all that the base needs from the workspace. */
+static ftk_status
+txn_lock(struct client_concurrent *txn, bool copies)
+{
+    struct client_workspace *workspace = txn->workspace;
+    kiln_txn **base = &txn->base.step.txn;
+    const uint64_t snapshot = kiln_txn_id(*base);
+    struct pass pass = {workspace, CHECKS_IDS};
+    ftk_status rc;
+
+    FTK_TRY(base_status(txn, sql_base_lock(txn->direct.sql, base)));
+    const bool is_current = kiln_txn_continues(*base, snapshot) == KILN_OK;
+
+    if (!has_workspace(txn)) {
+        rc = is_current ? FTK_OK : history_repeat(txn, NULL);
+    } else if (copies && has_version(*base, workspace->version) &&
+               has_version(workspace->txn.handle, workspace->version) &&
+               (is_current || client_sql_checks_run(workspace) == FTK_OK) &&
+               client_sql_changes_each(workspace, 0, change_pass, &pass) == FTK_OK) {
+        rc = is_current ? FTK_OK : history_repeat(txn, NULL);
+        while (rc == FTK_OK && pass.step++ < STORES)
+            rc = client_sql_changes_each(workspace, 0, change_pass, &pass);
+    } else {
+        workspace->txn.keys_used = 0;
+        sql_keys_watch(txn->direct.sql, client_sql_key_choose, workspace);
+        rc = history_repeat(txn, &txn->direct);
+        sql_keys_watch(txn->direct.sql, batch_sql_key_choose, txn->base.step.db);
+    }
+    txn->state = ORDINARY;
+out:
+    return rc;
+}
+
+/* ---- statements ---- */
+
+static ftk_status
+change_want(void *context, kiln_container container, uint64_t id)
+{
+    struct client_concurrent *txn = context;
+
+    txn->names_changes = true;
+    if (txn->base.shown >> container % 64 & 1) /* it has had its turn */
+        return FTK_EXISTS;
+    client_sql_reservation_want(txn->workspace, container, id);
+    return FTK_OK;
+}
+
+static void
+table_show(void *context, kiln_container container)
+{
+    struct client_concurrent *txn = context;
+
+    if (has_workspace(txn) && (container == 0 || txn->workspace->txn.changed[container % 64] > 0) &&
+        client_sql_changes_each(txn->workspace, container, change_want, txn) != FTK_OK)
+        txn->names_changes = true;
+    txn->base.shown |= container != 0 ? UINT64_C(1) << container % 64 : UINT64_MAX;
+}
+
+/* A row has changed before its turn came.  Replay the transaction on the newest snapshot. */
+static ftk_status
+snapshot_renew(struct client_concurrent *txn)
+{
+    ftk_status rc;
+
+    client_workspace_end(txn->workspace);
+    client_base_refund(&txn->base, txn->base.bytes - txn->history.statements.size);
+    FTK_TRY(base_status(txn, sql_base_read(txn->direct.sql, &txn->base.step.txn)));
+    FTK_TRY(workspace_begin(txn));
+    rc = history_repeat(txn, txn->workspace);
+out:
+    return rc == FTK_OK || rc == FTK_CANCELED ? rc : FTK_CONFLICT;
+}
+
+/* *status_out is the statement's own.  After an error, the workspace is of no further use. */
+static ftk_status
+statement_run(struct client_concurrent *txn, const char *text, struct ftk_span values, bool queries,
+              struct workspace_result *result, ftk_status *status_out)
+{
+    const bool takes_turns = !queries || strstr(text, FOR_UPDATE) != NULL;
+    const size_t history_bytes = txn->history.statements.size;
+    struct client_workspace *place = &txn->direct;
+    ftk_status rc = FTK_OK;
+
+    txn->names_changes = takes_turns;
+    if (takes_turns && !has_workspace(txn))
+        FTK_TRY(workspace_begin(txn));
+    if (has_workspace(txn))
+        txn->workspace->txn.wanted_count = 0;
+    if ((queries || sql_contains(text, "RETURNING")) && !sql_token_is(sql_token_at(text), "PRAGMA"))
+        sql_tables_named(txn->direct.sql, text, table_show, txn);
+    place = txn->names_changes ? txn->workspace : place;
+    bool is_stale = txn->names_changes && client_sql_reserve(place);
+
+    for (uint32_t turns = 0; turns == 0 || is_stale; turns++) {
+        if (is_stale)
+            FTK_TRY(snapshot_renew(txn));
+        sql_counters_set(place->sql, sql_counters_get(txn->direct.sql));
+        *status_out = client_sql_history_run(&txn->history, place, text, values, result);
+        is_stale =
+            *status_out == FTK_OK && takes_turns && turns < TURNS_MAX && client_sql_reserve(place);
+    }
+    if (!client_sql_is_repeatable(*status_out)) { /* only a direct one has left no trace */
+        rc = txn->names_changes ? *status_out : FTK_OK;
+        goto out;
+    }
+    sql_counters_set(txn->direct.sql, sql_counters_get(place->sql));
+    if (sqlite3_get_autocommit(kiln_sql_sqlite(place->sql))) { /* as for OR ROLLBACK */
+        (void)txn_fail(txn, *status_out, true);
+        goto out;
+    }
+    client_sql_history_add(&txn->history, place, text, values, *status_out, result);
+    rc = txn->history.is_broken
+             ? FTK_FAIL(FTK_NOMEM, "out of memory for the transaction's statements")
+             : client_base_charge(&txn->base, txn->history.statements.size - history_bytes);
+out:
+    return rc;
+}
+
+/* Does it change the schema or the connection, or check the whole database? */
+static bool
+needs_lock(struct sql_token verb)
+{
+    static const char *const verbs[] = {"CREATE", "DROP", "ALTER", "REINDEX", "ANALYZE", NULL};
+    static const char *const lists[] = {"table_info", "table_xinfo", "index_list",
+                                        "index_info", "index_xinfo", "foreign_key_list",
+                                        NULL};
+    struct sql_token name = sql_token_after(verb);
+
+    if (!sql_token_is(verb, "PRAGMA"))
+        return sql_token_among(verb, verbs) ||
+               (sql_token_is(verb, "EXPLAIN") && sql_has_keyword(verb.text, "PRAGMA"));
+    if (sql_token_is(sql_token_after(name), "."))
+        name = sql_token_after(sql_token_after(name));
+    return !sql_token_among(name, lists) &&
+           (strpbrk(verb.text, "=(") != NULL || sql_contains(verb.text, "check"));
+}
+
+static enum batch_sql_route
+open_route(struct client_concurrent *txn, const char *text, struct sql_token verb,
+           struct ftk_span values, struct workspace_result *result, ftk_status *status_out)
+{
+    static const char *const saving[] = {"SAVEPOINT", "RELEASE", "ROLLBACK", NULL};
+    const kiln_sql_kind kind = kiln_sql_classify(text, &(size_t){0});
+    const bool saves = sql_token_among(verb, saving);
+    char name[SQL_NAME_BYTES];
+    const bool names_opener = saves && txn->has_opener && !sql_token_is(verb, "ROLLBACK") &&
+                              sqlite3_stricmp(savepoint_name(verb, name), txn->opener) == 0;
+    const bool commits = kind == KILN_SQL_COMMIT || (names_opener && sql_token_is(verb, "RELEASE"));
+    bool copies = commits || !txn->has_savepoints;
+    ftk_status rc = FTK_OK;
+
+    if (kind == KILN_SQL_EMPTY || kind == KILN_SQL_BEGIN || kind == KILN_SQL_ROLLBACK)
+        return BATCH_SQL_ORDINARY;
+    if (txn->state == FAILED) {
+        ftk_error_set(&txn->failure);
+        *status_out = txn_fail(txn, txn->failure.status, commits);
+        return BATCH_SQL_ANSWERED;
+    }
+    if (commits && (!has_workspace(txn) || txn->workspace->txn.changes == 0))
+        return BATCH_SQL_ORDINARY; /* rule 1 */
+    if (txn->base.step.txn == NULL)
+        rc = base_status(txn, sql_base_read(txn->direct.sql, &txn->base.step.txn));
+    if (rc == FTK_OK && !commits && !names_opener && !needs_lock(verb)) {
+        txn->has_savepoints |= saves;
+        rc = statement_run(txn, text, values, kind == KILN_SQL_READS && !saves, result, status_out);
+        if (rc == FTK_OK)
+            return BATCH_SQL_ANSWERED;
+        rc = rc == FTK_UNSUPPORTED ? FTK_OK : rc;
+        copies = false;
+    } else if (rc == FTK_OK && has_workspace(txn)) {
+        /* As in SQLite, a violated deferred foreign key leaves the transaction open. */
+        if ((*status_out = client_sql_settle(txn->workspace, result)) == FTK_CONSTRAINT && commits)
+            return BATCH_SQL_ANSWERED;
+        copies &= *status_out == FTK_OK;
+    }
+    batch_sql_result_clear(result);
+    if (rc == FTK_OK && (rc = txn_lock(txn, copies)) == FTK_OK)
+        return BATCH_SQL_LOCKED;
+    *status_out = txn_fail(txn, rc, commits);
+    return BATCH_SQL_ANSWERED;
+}
+
+bool
+client_sql_is_concurrent(const struct batch_sql_session *session)
+{
+    return session->connection != NULL && session->connection->concurrent != NULL &&
+           session->connection->concurrent->state != ORDINARY;
+}
+
+enum batch_sql_route
+client_sql_route(struct batch_sql_session *session, const struct batch_sql_request *request,
+                 struct workspace_result *result, ftk_status *status_out)
+{
+    struct batch_sql_connection *connection = session->connection;
+    enum batch_sql_route route = BATCH_SQL_ANSWERED;
+    struct sql_token verb;
+    char *text;
+
+    if ((request->settings & BATCH_SQL_BEGINS) != 0 &&
+        (*status_out = txn_begin(session, request, sql_token_at("BEGIN"), (struct ftk_span){0},
+                                 result)) != FTK_OK)
+        return route;
+    struct client_concurrent *txn = connection->concurrent;
+    const bool is_open = client_sql_is_concurrent(session);
+
+    if ((!is_open && kiln_sql_in_transaction(connection->sql)) || request->text.size == 0 ||
+        memchr(request->text.bytes, 0, request->text.size) != NULL) /* the session refuses that */
+        return BATCH_SQL_ORDINARY;
+    FTK_ASSERT(!is_open || !session->locks); /* rule 3 */
+    if ((*status_out = ftk_zalloc(request->text.size + 1, (void **)&text)) != FTK_OK)
+        return route;
+    memcpy(text, request->text.bytes, request->text.size);
+    for (verb = sql_token_at(text); sql_token_is(verb, ";");)
+        verb = sql_token_after(verb);
+    result->bytes_max = WORKSPACE_RESULT_BYTES_MAX;
+    result->is_resp2 = !request->resp3;
+    if (is_open && *session->full && sql_statement_adds(text)) {
+        *status_out = FTK_FAIL(FTK_NOSPACE, BATCH_NO_ROOM);
+    } else if (is_open) {
+        txn->call = (struct client_call){.deadline_ms = client__now_ms() + request->wait_ms,
+                                         .canceled = session->canceled};
+        route = open_route(txn, text, verb, request->values, result, status_out);
+    } else if (begin_take(request, text, verb)) {
+        *status_out = txn_begin(session, request, verb, request->values, result);
+    } else {
+        route = BATCH_SQL_ORDINARY;
+    }
+    ftk_free(text);
+    return route;
+}

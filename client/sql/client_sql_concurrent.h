@@ -1,0 +1,12 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* client/sql/client_sql_concurrent.h -- runs a node's concurrent transactions in workspaces. */
+#ifndef CLIENT_SQL_CONCURRENT_H
+#define CLIENT_SQL_CONCURRENT_H
+
+#include "batch/batch_sql_concurrent.h"
+
+batch_sql_router client_sql_route; /* the session needs a pool */
+/* Has it a concurrent transaction that has not locked? */
+bool client_sql_is_concurrent(const struct batch_sql_session *session);
+
+#endif
