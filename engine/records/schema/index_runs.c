@@ -279,12 +279,6 @@ out:
     return rc;
 }
 
-static ftk_status
-conflict_fail(void *runs, const uint64_t ids[2])
-{
-    return index_conflict_fail(((struct index_runs *)runs)->index, ids);
-}
-
 ftk_status
 index_runs_finish(struct index_runs *runs)
 {
@@ -292,7 +286,7 @@ index_runs_finish(struct index_runs *runs)
 
     if (rc != FTK_OK || !runs->may_conflict)
         return rc;
-    return index_unique_walk(runs->state, runs->index, conflict_fail, runs);
+    return index_unique_walk(runs->state, runs->index, NULL, NULL);
 }
 
 void

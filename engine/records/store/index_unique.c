@@ -12,7 +12,10 @@
 #include "engine/records/store/records_state.h"
 #include "ftk/bytes.h"
 #include "ftk/checksum.h"
+#include "ftk/interrupt.h"
 #include "ftk/mem.h"
+
+enum { POLL_KEYS = 4096 };
 
 /* ---- truncated texts: whole values are compared ---------------------------------------------- */
 
@@ -281,7 +284,7 @@ index_unique_walk(struct records_txn *state, const struct dict_index *index,
     size_t last_bytes = 0, values_bytes;
     kiln_cursor *cursor = NULL, *judge = NULL;
     bool told = false, conflict;
-    uint64_t ids[2];
+    uint64_t ids[2], keys = 0;
     unsigned flags;
     kiln_slice key;
     ftk_status rc;
@@ -289,6 +292,8 @@ index_unique_walk(struct records_txn *state, const struct dict_index *index,
     FTK_TRY(kiln_cursor_open(state->txn, index->coll, KILN_CURSOR_SCAN, &cursor));
     FTK_TRY(kiln_cursor_open(state->txn, index->coll, 0, &judge));
     for (rc = kiln_cursor_first(cursor); rc == FTK_OK; rc = kiln_cursor_next(cursor)) {
+        if (each == NULL && ++keys % POLL_KEYS == 0)
+            FTK_TRY(ftk_interrupt_check());
         FTK_TRY(kiln_cursor_item(cursor, &key, NULL));
         if (index_values_get(index, key.data, key.size, &values_bytes, &flags) != FTK_OK)
             continue; /* the check of entries tells of it */
@@ -308,7 +313,7 @@ index_unique_walk(struct records_txn *state, const struct dict_index *index,
         FTK_TRY(index_unique_judge(state, index, judge, (kiln_slice){present, last_bytes},
                                    (flags & INDEX_CHANGE_TRUNCATED) != 0, ids, &conflict));
         if (conflict)
-            FTK_TRY(each(context, ids));
+            FTK_TRY(each != NULL ? each(context, ids) : index_conflict_fail(index, ids));
     }
     if (rc == FTK_NOTFOUND)
         rc = FTK_OK;

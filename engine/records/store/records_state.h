@@ -461,7 +461,7 @@ ftk_status index_unique_shared(struct records_txn *state, const struct dict_inde
 ftk_status index_unique_judge(struct records_txn *state, const struct dict_index *index,
                               kiln_cursor *cursor, kiln_slice values, bool truncated,
                               uint64_t ids_out[2], bool *conflict_out);
-/* Calls each for every set of values in the index that two records have. */
+/* Calls `each` for every duplicate.  With NULL it fails at the first, and polls for interrupts. */
 ftk_status index_unique_walk(struct records_txn *state, const struct dict_index *index,
                              ftk_status (*each)(void *context, const uint64_t ids[2]),
                              void *context);

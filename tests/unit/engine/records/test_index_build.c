@@ -5,7 +5,9 @@
 
 #include "cache/cache.h"
 #include "engine/tree/layers_testing.h"
+#include "ftk/clock.h"
 #include "ftk/cpus.h"
+#include "ftk/interrupt.h"
 #include "ftk/mem.h"
 #include "kiln_runtime.h"
 #include "tests/support/record_testing.h"
@@ -210,6 +212,50 @@ failed_allocations_lose_no_key(void)
     table_close(&table);
 }
 
-TEST_MAIN("index_build", TEST(records_of_every_size_are_indexed),
-          TEST(compressed_records_in_layers_are_indexed), TEST(bad_records_fail_the_build),
-          TEST(a_build_exceeds_its_buffer), TEST(failed_allocations_lose_no_key))
+/* Every poll is due by this clock. */
+static uint64_t
+hasty_ns(void *now)
+{
+    return *(_Atomic uint64_t *)now += ftk_interrupt_is_set() ? FTK_INTERRUPT_POLL_NS : 0;
+}
+
+static void
+sleep_skip(void *now, uint64_t ns)
+{
+    *(_Atomic uint64_t *)now += ns;
+}
+
+static int
+poll_count(void *left)
+{
+    return --*(int *)left == 0;
+}
+
+/* The two builds differ only in how far the scan for their duplicate runs. */
+static void
+the_scan_for_duplicates_is_interrupted(void)
+{
+    static const struct ftk_clock_ops ops = {hasty_ns, hasty_ns, sleep_skip};
+    static _Atomic uint64_t now = 1;
+    int left = 0;
+
+    ftk_clock_use(&ops, &now);
+    for (int is_far = 0; is_far < 2; is_far++) {
+        const struct table table = table_open();
+
+        rows_add(&table, 5000, 1);
+        row_add(&table, is_far ? 5000 : 1, 1, 0);
+        kiln_interrupt_set(poll_count, &left);
+        STATUS(build(&table, "names", 0), is_far ? KILN_CANCELED : KILN_EXISTS);
+        kiln_interrupt_set(NULL, NULL);
+        left = 1 - left;
+        kiln_txn_abort(table.txn);
+        records_close(table.db);
+    }
+    ftk_clock_use(NULL, NULL);
+}
+
+TEST_MAIN("index_build", TEST(the_scan_for_duplicates_is_interrupted),
+          TEST(records_of_every_size_are_indexed), TEST(compressed_records_in_layers_are_indexed),
+          TEST(bad_records_fail_the_build), TEST(a_build_exceeds_its_buffer),
+          TEST(failed_allocations_lose_no_key))
