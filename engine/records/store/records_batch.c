@@ -127,6 +127,20 @@ needs_no_writer(struct records_batch *batch, const struct kiln_record *record)
            (columns == NULL || column_list_covers(plan->dict, columns, record));
 }
 
+/* A small record can have thousands of keys, so a batch takes no more of them than a transaction
+ * buffers.  The run adds only to allocated space, and so can at most double each amount. */
+static bool
+is_full(const struct records_batch *batch)
+{
+    size_t keys_bytes = 0;
+
+    for (uint32_t u = 0; u < batch->plan->indexes->use_count; u++)
+        keys_bytes += index_batch_bytes(&batch->keys[u]);
+    return keys_bytes >= RECORDS_PENDING_BYTES_MAX ||
+           batch->records.bodies_bytes >= PREPARED_BYTES_MAX ||
+           batch->records.count >= PREPARED_COUNT_MAX;
+}
+
 /* False: nothing has changed. */
 static bool
 prepare(struct records_batch *batch, const struct kiln_record *record, uint64_t id)
@@ -134,8 +148,7 @@ prepare(struct records_batch *batch, const struct kiln_record *record, uint64_t 
     const struct index_plan *indexes = batch->plan->indexes;
     struct record_gather *records = &batch->records;
 
-    if (records->bodies_bytes >= PREPARED_BYTES_MAX || records->count >= PREPARED_COUNT_MAX ||
-        !needs_no_writer(batch, record) ||
+    if (is_full(batch) || !needs_no_writer(batch, record) ||
         record_gather_grow(records, record->body_bytes) != FTK_OK)
         return false;
     for (uint32_t u = 0; u < indexes->use_count; u++) {

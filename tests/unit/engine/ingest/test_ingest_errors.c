@@ -228,6 +228,34 @@ each_allocation_fails(void)
     allocations_fail(&(struct load){.batches = 2, .batch_rows = 200, .text_bytes = 700}, 1);
 }
 
+/* Each record has 2,500 keys in BY_PAIR.  Batch 0 adds the columns. */
+static kiln_status
+pairs_fill(void *context, kiln_ingest_batch *batch)
+{
+    (void)context;
+    for (int i = 0; i < 50; i++) {
+        OK(kiln_record_int(batch->record, F_ROW, i));
+        OK(kiln_record_text(batch->record, F_TAG, &(char){(char)('A' + i)}, 1));
+    }
+    for (int i = 0; i < (batch->number == 0 ? 1 : 250); i++)
+        OK(kiln_ingest_add(batch, batch->record, 0));
+    batch->is_last = batch->number == 1;
+    return KILN_OK;
+}
+
+static void
+a_batch_prepares_a_limited_number_of_keys(void)
+{
+    struct load load = {.batches = 2, .indexes = 1 << BY_PAIR};
+    const kiln_ingest_options options = {sizeof(options), pairs_fill, .committed = load_committed,
+                                         .context = &load, .threads = 1};
+
+    start(&load, true);
+    OK(kiln_ingest(load.db, TABLE, &options));
+    CHECK(load.done.records == 251 && load.done.prepared > 100 && load.done.prepared < 200);
+    engine_end(disk, load.db);
+}
+
 static void
 no_thread_starts(void)
 {
@@ -407,6 +435,7 @@ TEST_MAIN("ingest_errors", TEST(a_bad_row_is_named),
           TEST(the_schema_changes_between_preparing_and_linking),
           TEST(the_ids_of_a_canceled_transaction_are_not_given_again),
           TEST(wrong_calls_are_refused), TEST(each_allocation_fails), TEST(no_thread_starts),
+          TEST(a_batch_prepares_a_limited_number_of_keys),
           TEST(pending_commits_do_not_fill_the_disk),
           TEST(pending_commits_keep_a_limited_number_of_pages),
           TEST(the_disk_fills_among_prebuilt_leaves),
