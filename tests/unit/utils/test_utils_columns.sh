@@ -38,6 +38,20 @@ for db in sample imported rescued copied; do
     run 0 check $db
 done
 
+# The column `name` of c is from a CSV file, and `key` from JSON.  Only the first has a fixed case.
+tar -xzf "$golden/dict4/tabular.tar.gz"
+run 0 export tabular
+mv out.txt tabular.export
+run 0 import tabular.imported tabular.export --create
+run 0 rescue tabular tabular.rescued
+echo '{"Name":"b"}' >name.jsonl
+echo '{"Key":2}' >key.jsonl
+for db in tabular{,.imported,.rescued}; do
+    run 1 record load $db c name.jsonl
+    says err.txt "differs from the column 'name' only in case"
+    run 0 record load $db c key.jsonl
+done
+
 # ADD COLUMN declares the table, so a later value cannot widen a column and void the declaration.
 printf 'k,v\n1,1\n' >first.csv
 printf 'k,v\n2,2.5\n' >in.txt

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* load/text: each shortcut gives what the general code gives. */
+/* load/text: each shortcut gives what the general code gives, and reading ahead is limited. */
 #include <inttypes.h>
 
 #include "ftk/random.h"
@@ -299,7 +299,53 @@ runs_give_the_records_notes_and_errors_of_single_rows(void)
     ftk_buffer_release(&text);
 }
 
-TEST_MAIN("utils_input_shortcuts", TEST(numerals_are_the_numbers_of_strtod),
-          TEST(long_numerals_round_to_even), TEST(a_numeral_leaves_the_evidence_of_any_number),
-          TEST(iso_dates_are_read_like_others), TEST(blocks_give_the_cells_of_single_bytes),
+enum { LONG_ROWS = 24, LONG_ROW_BYTES = 3 << 19 };
+
+static void
+long_rows_write(void *fd)
+{
+    FILE *out = fdopen(*(int *)fd, "w");
+
+    FTK_ASSERT(out != NULL);
+    for (int i = 0; i < LONG_ROWS; i++)
+        fprintf(out, "{\"t\":\"%0*d\"}\n", LONG_ROW_BYTES, i);
+    fclose(out);
+}
+
+/* A thread's read of a plain pipe could not be canceled.  So the caller has read ahead by the time
+ * it returns a row, until 8 MiB are exceeded: six rows, with the one that it returns. */
+static void
+the_caller_reads_a_pipe_ahead_up_to_a_limit(void)
+{
+    const struct utils_input_options options = {.create = true, .threads = 4};
+    struct load_target target = {.creates = true};
+    kiln_txn *txn = transfer_fuzz_begin();
+    struct ftk_thread writer = {0};
+    struct utils_input *input;
+    const kiln_record *record;
+    uint64_t id;
+    int fds[2];
+
+    REQUIRE(pipe(fds) == 0);
+    REQUIRE_OK(ftk_thread_start(&writer, "rows", long_rows_write, &fds[1]));
+    REQUIRE_OK(kiln_container_define(txn, "c", &target.container));
+    REQUIRE_OK(utils_input_open(fds[0], &options, &input));
+    REQUIRE_OK(utils_input_bind(input, txn, &target));
+    for (uint64_t row = 0; row < LONG_ROWS; row++) {
+        REQUIRE_OK(utils_input_next(input, txn, &record, &id));
+        CHECK_EQ(utils_input_line(input), row + 1);
+        if (row + 6 <= LONG_ROWS)
+            CHECK_EQ(input->chunks_read - row, input->chunk_count < 6 ? input->chunk_count : 6);
+    }
+    ftk_thread_join(&writer);
+    utils_input_close(input);
+    load_target_release(&target);
+    kiln_txn_abort(txn);
+    close(fds[0]);
+}
+
+TEST_MAIN("utils_input_shortcuts", TEST(the_caller_reads_a_pipe_ahead_up_to_a_limit),
+          TEST(numerals_are_the_numbers_of_strtod), TEST(long_numerals_round_to_even),
+          TEST(a_numeral_leaves_the_evidence_of_any_number), TEST(iso_dates_are_read_like_others),
+          TEST(blocks_give_the_cells_of_single_bytes),
           TEST(runs_give_the_records_notes_and_errors_of_single_rows))
