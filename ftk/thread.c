@@ -150,18 +150,29 @@ ftk__thread_expects_callbacks(void)
     return atomic_load(&callbacks_expected);
 }
 
+/* A program's callbacks get at least the default stack. */
+static size_t
+stack_bytes(const struct ftk__thread_start *start)
+{
+    pthread_attr_t attributes;
+    size_t bytes = 0;
+
+    if (start->for_callbacks && pthread_attr_init(&attributes) == 0) {
+        (void)pthread_attr_getstacksize(&attributes, &bytes);
+        pthread_attr_destroy(&attributes);
+    }
+    return bytes > FTK_STACK_BYTES ? bytes : FTK_STACK_BYTES;
+}
+
 static int
 thread_create(pthread_t *thread, void *(*run)(void *), struct ftk__thread_start *start)
 {
     pthread_attr_t attributes;
-    size_t default_bytes = 0;
     int err = pthread_attr_init(&attributes);
 
     if (err != 0)
         return err;
-    (void)pthread_attr_getstacksize(&attributes, &default_bytes);
-    if (!start->for_callbacks || default_bytes < FTK_STACK_BYTES)
-        err = pthread_attr_setstacksize(&attributes, FTK_STACK_BYTES);
+    err = pthread_attr_setstacksize(&attributes, stack_bytes(start));
     if (err == 0)
         err = pthread_create(thread, &attributes, run, start);
     pthread_attr_destroy(&attributes);
@@ -205,12 +216,12 @@ limited_create(pthread_t *thread, struct ftk__thread_start *start)
 {
     enum { ARENA_BYTES = 8 << 20 };
     struct limited_start limited = {.start = *start, .own = start};
-    void *room =
-        mmap(NULL, ARENA_BYTES, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    const size_t bytes = ARENA_BYTES + stack_bytes(start);
+    void *room = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
 
     if (room == MAP_FAILED)
         return ENOMEM;
-    munmap(room, ARENA_BYTES);
+    munmap(room, bytes);
     sem_init(&limited.allocated, 0, 0);
     const int err = thread_create(thread, limited_main, &limited.start);
 

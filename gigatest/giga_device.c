@@ -4,7 +4,6 @@
 
 #include <dirent.h>
 #include <fcntl.h>
-#include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -14,6 +13,7 @@
 #include <unistd.h>
 
 #include "ftk/clock.h"
+#include "ftk/thread.h"
 #include "gigatest/giga_mix.h"
 #include "gigatest/giga_stop.h"
 
@@ -135,7 +135,7 @@ struct measure {
     atomic_bool failed;
 };
 
-static void *
+static void
 writer(void *context)
 {
     struct measure *measure = context;
@@ -151,24 +151,24 @@ writer(void *context)
         }
         atomic_fetch_add(&measure->written, 1);
     }
-    return NULL;
 }
 
 /* Nanoseconds for up to measure->pieces pieces and a sync; 0: failed. */
 static uint64_t
 pass(struct measure *measure)
 {
-    pthread_t threads[WRITERS];
+    struct ftk_thread threads[WRITERS];
     uint32_t started = 0;
     uint64_t start_ns = ftk_clock_ns();
 
     atomic_store(&measure->next, 0);
     atomic_store(&measure->written, 0);
     measure->until_ns = start_ns + LAYOUT_NS_MAX;
-    while (started < WRITERS && pthread_create(&threads[started], NULL, writer, measure) == 0)
+    while (started < WRITERS &&
+           ftk_thread_start(&threads[started], "giga-device", writer, measure) == FTK_OK)
         started++;
     for (uint32_t i = 0; i < started; i++)
-        pthread_join(threads[i], NULL);
+        ftk_thread_join(&threads[i]);
     if (started == 0 || atomic_load(&measure->failed) || fdatasync(measure->fd) != 0)
         return 0;
     return ftk_clock_ns() - start_ns;

@@ -16,6 +16,7 @@
 
 #include "ftk/clock.h"
 #include "ftk/status.h"
+#include "ftk/thread.h"
 #include "gigatest/giga_database.h"
 #include "gigatest/giga_stop.h"
 
@@ -311,7 +312,7 @@ commit(struct giga_run *run, kiln_txn *txn, uint64_t done)
     return true;
 }
 
-static void *
+static void
 worker_run(void *context)
 {
     struct worker *worker = context;
@@ -333,7 +334,6 @@ worker_run(void *context)
         else if (!commit(run, txn, done))
             break;
     }
-    return NULL;
 }
 
 #define WORKERS_MAX 64
@@ -341,15 +341,15 @@ worker_run(void *context)
 static void
 workers_start_and_wait(struct worker *workers, uint32_t count)
 {
-    pthread_t threads[WORKERS_MAX];
+    struct ftk_thread threads[WORKERS_MAX];
     uint32_t started = 0;
 
-    while (started + 1 < count &&
-           pthread_create(&threads[started], NULL, worker_run, &workers[started + 1]) == 0)
+    while (started + 1 < count && ftk_thread_start(&threads[started], "giga-worker", worker_run,
+                                                   &workers[started + 1]) == FTK_OK)
         started++;
     worker_run(&workers[0]); /* on this thread; a thread that cannot be had is done without */
     for (uint32_t i = 0; i < started; i++)
-        pthread_join(threads[i], NULL);
+        ftk_thread_join(&threads[i]);
 }
 
 static bool

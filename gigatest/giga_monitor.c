@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "ftk/clock.h"
+#include "ftk/thread.h"
 #include "gigatest/giga_device.h"
 #include "gigatest/giga_display.h"
 #include "gigatest/giga_stop.h"
@@ -19,7 +20,8 @@
 
 struct giga_monitor {
     struct giga_run *run;
-    pthread_t thread;
+    struct ftk_thread thread;
+    sigset_t signals; /* the starter's mask, because ftk starts a thread with signals blocked */
     bool screen; /* the full one */
     bool lines;
     uint64_t drawn_ns, line_ns;
@@ -34,7 +36,7 @@ struct giga_monitor {
     bool ending;
     bool settled; /* no checkpoint is asked for any more */
     bool checkpoint_runs, checkpoint_joinable;
-    pthread_t checkpoint_thread;
+    struct ftk_thread checkpoint_thread;
     kiln_db *checkpoint_db;
 };
 
@@ -121,7 +123,7 @@ series_follow(struct giga_monitor *monitor)
 
 /* ---- screen, lines, keys -------------------------------------------------------------------- */
 
-static void *
+static void
 checkpoint_run(void *context)
 {
     struct giga_monitor *monitor = context;
@@ -133,7 +135,6 @@ checkpoint_run(void *context)
     monitor->checkpoint_runs = false;
     pthread_cond_broadcast(&monitor->wake);
     pthread_mutex_unlock(&monitor->lock);
-    return NULL;
 }
 
 /* Only while transactions run: later the database is closed, or checkpoints anyway. */
@@ -147,13 +148,14 @@ checkpoint_ask(struct giga_monitor *monitor)
     if (!monitor->checkpoint_runs && !monitor->settled && stage >= GIGA_STAGE_LOAD &&
         stage <= GIGA_STAGE_MIXED) {
         if (monitor->checkpoint_joinable)
-            pthread_join(monitor->checkpoint_thread, NULL);
+            ftk_thread_join(&monitor->checkpoint_thread);
         pthread_mutex_lock(&gauges->db_lock);
         monitor->checkpoint_db = gauges->db;
         pthread_mutex_unlock(&gauges->db_lock);
         monitor->checkpoint_joinable =
             monitor->checkpoint_db != NULL &&
-            pthread_create(&monitor->checkpoint_thread, NULL, checkpoint_run, monitor) == 0;
+            ftk_thread_start(&monitor->checkpoint_thread, "giga-checkpoint", checkpoint_run,
+                             monitor) == FTK_OK;
         monitor->checkpoint_runs = monitor->checkpoint_joinable;
     }
     pthread_mutex_unlock(&monitor->lock);
@@ -264,12 +266,13 @@ ending(struct giga_monitor *monitor)
     return set;
 }
 
-static void *
+static void
 monitor_run(void *context)
 {
     struct giga_monitor *monitor = context;
     const struct giga_options *options = monitor->run->options;
 
+    pthread_sigmask(SIG_SETMASK, &monitor->signals, NULL);
     giga_stop_listen();
     monitor->screen = !options->plain && !options->quiet && giga_display_open();
     monitor->lines = !monitor->screen && !options->quiet;
@@ -288,7 +291,6 @@ monitor_run(void *context)
     monitor->screen = false;
     notes_show(monitor);
     stage_ends_show(monitor);
-    return NULL;
 }
 
 /* ---- start and stop ------------------------------------------------------------------------- */
@@ -307,7 +309,8 @@ giga_monitor_start(struct giga_run *run)
     pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
     pthread_cond_init(&monitor->wake, &attributes);
     pthread_condattr_destroy(&attributes);
-    if (pthread_create(&monitor->thread, NULL, monitor_run, monitor) != 0) {
+    pthread_sigmask(SIG_BLOCK, NULL, &monitor->signals);
+    if (ftk_thread_start(&monitor->thread, "giga-monitor", monitor_run, monitor) != FTK_OK) {
         free(monitor);
         giga_stop_listen();
         return NULL;
@@ -336,9 +339,9 @@ giga_monitor_stop(struct giga_monitor *monitor)
     monitor->ending = true;
     pthread_cond_broadcast(&monitor->wake);
     pthread_mutex_unlock(&monitor->lock);
-    pthread_join(monitor->thread, NULL);
+    ftk_thread_join(&monitor->thread);
     if (monitor->checkpoint_joinable)
-        pthread_join(monitor->checkpoint_thread, NULL);
+        ftk_thread_join(&monitor->checkpoint_thread);
     pthread_cond_destroy(&monitor->wake);
     pthread_mutex_destroy(&monitor->lock);
     free(monitor);

@@ -20,6 +20,7 @@
 
 #include "ftk/bytes.h"
 #include "ftk/clock.h"
+#include "ftk/thread.h"
 #include "gigatest/giga_database.h"
 #include "gigatest/giga_mix.h"
 #include "gigatest/giga_stop.h"
@@ -32,7 +33,7 @@ struct verifier {
     enum walk walk;
     kiln_txn *txn;
     kiln_record *record;
-    pthread_t thread;
+    struct ftk_thread thread;
     bool threaded, walked;
     uint64_t counted;  /* records or entries, as the database says */
     uint64_t met;      /* by the walk */
@@ -524,7 +525,7 @@ walk_begin(struct verifier *verifier)
     }
 }
 
-static void *
+static void
 walk_run(void *context)
 {
     struct verifier *verifier = context;
@@ -532,7 +533,6 @@ walk_run(void *context)
     (verifier->walk == WALK_RECORDS ? records_verify : index_verify)(verifier);
     show(verifier);
     kiln_txn_abort(verifier->txn);
-    return NULL;
 }
 
 static void
@@ -552,10 +552,11 @@ contents_verify(struct giga_run *run)
     giga_gauges_stage(&run->gauges, GIGA_STAGE_VERIFY, total, 0);
     for (enum walk i = WALK_NAMES; i < WALKS; i++)
         all[i].threaded =
-            all[i].txn != NULL && pthread_create(&all[i].thread, NULL, walk_run, &all[i]) == 0;
+            all[i].txn != NULL &&
+            ftk_thread_start(&all[i].thread, "giga-verify", walk_run, &all[i]) == FTK_OK;
     for (enum walk i = 0; i < WALKS; i++) {
         if (all[i].threaded)
-            pthread_join(all[i].thread, NULL);
+            ftk_thread_join(&all[i].thread);
         else if (all[i].txn != NULL) /* a thread that cannot be had is done without */
             walk_run(&all[i]);
         if (all[i].walked && !giga_stop_wanted() && !giga_failed(run))

@@ -202,6 +202,16 @@ run 0 --verify --db two --quiet --json pipe
 wait $reader || fault "the reader of a named pipe waits for ever"
 [ "$(json piped.json verified)" = true ] || fault "there is no report in the named pipe"
 
+# a lack of address space is an error, and no crash (a sanitizer needs far more of it)
+if (ulimit -v 400000 && "$KILN_BUILD/bin/gigatest" --help) >/dev/null 2>&1; then
+    for limit in $(seq 56000 4000 120000); do
+        (ulimit -v "$limit" && "$KILN_BUILD/bin/gigatest" 2k --threads 1 \
+            --db narrow --overwrite --verify) >out.txt 2>err.txt
+        [ $? -le 1 ] || fault "a crash with $limit KiB of address space"
+    done
+    rm -rf narrow
+fi
+
 # a file size limit ends a load as a full disk does
 (
     ulimit -f 10000
