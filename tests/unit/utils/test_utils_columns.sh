@@ -47,9 +47,9 @@ run 0 rescue tabular tabular.rescued
 echo '{"Name":"b"}' >name.jsonl
 echo '{"Key":2}' >key.jsonl
 for db in tabular{,.imported,.rescued}; do
-    run 1 record load $db c name.jsonl
+    run 1 record load "$db" c name.jsonl
     says err.txt "differs from the column 'name' only in case"
-    run 0 record load $db c key.jsonl
+    run 0 record load "$db" c key.jsonl
 done
 
 # ADD COLUMN declares the table, so a later value cannot widen a column and void the declaration.

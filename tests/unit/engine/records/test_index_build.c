@@ -216,7 +216,9 @@ failed_allocations_lose_no_key(void)
 static uint64_t
 hasty_ns(void *now)
 {
-    return *(_Atomic uint64_t *)now += ftk_interrupt_is_set() ? FTK_INTERRUPT_POLL_NS : 0;
+    const uint64_t step = ftk_interrupt_is_set() ? FTK_INTERRUPT_POLL_NS : 0;
+
+    return atomic_fetch_add((_Atomic uint64_t *)now, step);
 }
 
 static void
