@@ -153,13 +153,13 @@ on_go_on(struct sim *sim, void *subject, uint64_t tag)
 
 /* A job or a process may wait inside a SQL statement, whose clock belongs to the thread. */
 struct sql_clock *
-sim_sql_clock_exchange(struct sql_clock *entered)
+sim_sql_clock_exchange(struct sql_clock *innermost)
 {
     struct sql_clock top = {0}, *before;
 
     sql_clock_enter(&top);
     before = top.outer;
-    top.outer = entered;
+    top.outer = innermost;
     sql_clock_leave(&top);
     return before;
 }

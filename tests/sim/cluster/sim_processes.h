@@ -33,6 +33,6 @@ void sim_process_sleep(struct sim_process *process, uint64_t duration); /* on it
 void sim_process_cut_off(struct sim_process *process);
 /* After all hosts have ended.  Processes that still run are abandoned, with their memory. */
 void sim_processes_release(void);
-struct sql_clock *sim_sql_clock_exchange(struct sql_clock *entered); /* in sim_jobs.c */
+struct sql_clock *sim_sql_clock_exchange(struct sql_clock *innermost); /* in sim_jobs.c */
 
 #endif
