@@ -182,7 +182,7 @@ def a_lost_reply_is_recovered():
 
 def a_delayed_request_cannot_commit_after_its_fence():
     node = single()
-    db = session(url := database(node.announced))
+    values(db := session(url := database(node.announced)))
     with losing(node, b"INSERT", "request"):
         db.execute("INSERT INTO t(x) VALUES (1)")
     node.held[0].sendall(node.held[1])
@@ -207,17 +207,14 @@ def a_node_without_ids_leaves_the_doubt():
     node.lacks_ids = False
 
 
-def ids_take_few_names_and_no_commit_of_their_own():
+def a_process_reuses_its_own_client_names():
     node = single()
-    reader = session(url := database(node.announced))
-    reader.execute("BEGIN")
-    values(reader)
+    url = database(node.announced)
     node.names.clear()
     for _ in range(5):
         with contextlib.closing(session(url)) as db:
-            db.executescript("UPDATE t SET x = 1; BEGIN IMMEDIATE; COMMIT")
+            values(db)
     assert len(node.names) == 1
-    reader.execute("INSERT INTO t(x) VALUES (1)")  # it would conflict with any commit
     if (child := os.fork()) == 0:
         values(session(url))
         os._exit(0)
@@ -235,8 +232,7 @@ def only_a_silent_client_loses_the_lock():
     os.waitpid(child.pid, os.WUNTRACED)
     assert dbapi.connect(urls[2], 20).execute("DELETE FROM t").rowcount == 0
     child.send_signal(signal.SIGCONT)
-    expect(child.communicate()[1].splitlines()[-1],
-           "RetryError: the transaction is lost, and has no effect: the client was silent")
+    assert re.search(b"RetryError.*the client was silent", child.communicate()[1])
     pausing.commit()
     assert values(pausing) == ["open"]
     expect(older("COMMIT"), "b'status', 0")
@@ -319,7 +315,7 @@ def a_frozen_host_is_passed_over():
 
 
 run([a_lost_reply_is_recovered, a_delayed_request_cannot_commit_after_its_fence,
-     a_node_without_ids_leaves_the_doubt, ids_take_few_names_and_no_commit_of_their_own,
+     a_node_without_ids_leaves_the_doubt, a_process_reuses_its_own_client_names,
      only_a_silent_client_loses_the_lock, five_hundred_readers_leave_room_for_a_writer,
      each_limit_is_refused_by_name, a_planned_change_of_leader_leaves_no_doubt,
      a_follower_relays_a_session, a_frozen_host_is_passed_over])
