@@ -8,6 +8,7 @@
 
 #include "utils/cluster/kiln_placement.h"
 #include "utils/cluster/kiln_security.h"
+#include "utils/cluster/kiln_transactions.h"
 #include "utils/commands/kiln_expire.h"
 #include "utils/follow/follow.h"
 
@@ -277,6 +278,9 @@ const struct utils_command utils_commands[] = {
      utils_cluster_create, UTILS_NOT_IN_SHELL},
     {"cluster list", "ADDRESS", "List the databases of a cluster, each with its leader.", 1, 1,
      REMOTE, utils_cluster_list, UTILS_NOT_IN_SHELL},
+    {"cluster transactions", "ADDRESS [--json | --cancel ID]",
+     "List the open transactions and their waits for locks, or cancel one.", 1, 2,
+     REMOTE "json cancel", utils_cluster_transactions, UTILS_NOT_IN_SHELL},
     {"cluster drop", "ADDRESS NAME", "Drop a database and its data on all members.", 2, 2, REMOTE,
      utils_cluster_drop, UTILS_NOT_IN_SHELL},
     {"cluster user", "add|grant|password|remove|list ADDRESS [NAME [DATABASE=RIGHT ...]]",

@@ -34,8 +34,13 @@ json_add(const char *bytes, size_t size, void *body)
 static unsigned
 status_write(const struct monitor_snapshot *snapshot, struct ftk_buffer *body)
 {
+    static const char *const counts[] = {"transactions_open", "transactions_waiting"};
     json_t *status = json_copy(snapshot->status);
+    double count;
 
+    for (size_t i = 0; i < sizeof(counts) / sizeof(*counts); i++)
+        if (monitor__info_number(ftk_buffer_span(&snapshot->info), counts[i], &count))
+            ftk_json_set(&status, counts[i], json_integer((json_int_t)count));
     ftk_json_set(&status, "time_ms", ftk_json_count(snapshot->ms));
     ftk_json_set(&status, "rates", monitor__history_json(&snapshot->history));
     if (status == NULL ||

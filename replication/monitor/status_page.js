@@ -15,6 +15,7 @@
  *   leaderless: number, degraded: number, moves_left: number, partitions: Partition[]}} Database
  * @typedef {[number, number][]} Points pairs of an age in seconds and a rate, oldest first
  * @typedef {{node: number, leader: number, version: number, age_ms: ?number, time_ms: number,
+ *   transactions_open: number, transactions_waiting: number,
  *   nodes: Member[], databases: Database[], rates: Record<string, Points>}} Status
  * @typedef {string | number | Node} Content
  */
@@ -118,7 +119,7 @@ function showCharts(status) {
 }
 
 /** @type {(status: Status) => void} */
-function showTiles({ nodes, databases }) {
+function showTiles({ nodes, databases, transactions_open: open, transactions_waiting: waiting }) {
   /** @type {(label: string, value: Content, style?: string) => HTMLElement} */
   const tile = (label, value, style = '') => element('div', 'tile', element('b', style, value), element('small', '', label));
   const down = nodes.filter((node) => node.reachable === false).length;
@@ -130,6 +131,7 @@ function showTiles({ nodes, databases }) {
     tile('without a leader', leaderless, leaderless > 0 ? 'bad' : ''),
     tile('with a copy down or lagging', degraded, degraded > 0 ? 'warn' : ''),
     tile('moves left', sum(databases, (database) => database.moves_left)),
+    tile('transactions here wait for a lock', `${waiting} of ${open}`),
     tile('stored, all copies', bytes(sum(nodes, (node) => node.bytes))));
 }
 

@@ -23,7 +23,7 @@ UTILS_OPTION(BACKGROUND, "background", NULL,
              "do not wait for an index or a conversion, or for copies to move")
 UTILS_OPTION(BATCH, "batch", "N", "lines per transaction (10000; all for a dump or a single file)")
 UTILS_OPTION(CACHE, "cache", "SIZE", "page cache size, at least 4M (a quarter of memory)")
-UTILS_OPTION(CANCEL, "cancel", NULL, "end a drain, or stop the planned moves")
+UTILS_OPTION(CANCEL, "cancel", NULL, "end a drain or a transaction, or stop the planned moves")
 UTILS_OPTION(CLIENT, "client", "NAME", "also create a certificate for this client")
 UTILS_OPTION(COMMENT, "comment", "TEXT", "skip CSV lines that start with this, or none (detected)")
 UTILS_OPTION(COMPACT, "compact", NULL, "write full pages in key order (every copy does)")
