@@ -439,20 +439,19 @@ lock_wait(kiln_db *db, struct writer_wait *wait, uint32_t timeout_ms, uint64_t s
 
 /* ---- the lock -------------------------------------------------------------------------------- */
 
-static void (*writer_observer)(enum writer_state state);
+static bool (*writer_observer)(enum writer_state state);
 
 void
-writer_observer_set(void (*observer)(enum writer_state state))
+writer_observer_set(bool (*observer)(enum writer_state state))
 {
     writer_observer = observer;
 }
 
 /* The workspace of a concurrent transaction has a writer lock too, for which no client waits. */
-FTK_INLINE void
+FTK_INLINE bool
 state_report(const kiln_db *db, enum writer_state state)
 {
-    if (FTK_UNLIKELY(writer_observer != NULL) && db->sink != NULL)
-        writer_observer(state);
+    return FTK_LIKELY(writer_observer == NULL) || db->sink == NULL || writer_observer(state);
 }
 
 ftk_status
@@ -482,8 +481,10 @@ db_writer_lock(kiln_db *db, uint32_t timeout_ms)
 
     ftk_mutex_unlock(&db->queue_mutex);
     ftk_stall_end(&db->stalls, FTK_STALL_WRITER, since_ns);
-    state_report(db, rc == FTK_OK ? WRITER_HOLDS : WRITER_FREE);
-    return rc;
+    if (state_report(db, rc == FTK_OK ? WRITER_HOLDS : WRITER_FREE) || rc != FTK_OK)
+        return rc;
+    db_writer_unlock(db);
+    return FTK_FAIL(FTK_CANCELED, "the wait for the writer lock was canceled");
 }
 
 ftk_status

@@ -18,6 +18,7 @@ struct activity {
     struct activity *previous, *next;
     struct activity_client client;
     _Atomic enum writer_state lock;
+    atomic_bool is_canceled;
     uint64_t waited_ns; /* for the lock, by its statement */
     /* The working thread changes these two under the mutex.  The id is 0 without a transaction. */
     struct activity_view view;
@@ -38,13 +39,14 @@ static _Thread_local struct activity *attached;
 
 /* ---- the writer lock ---- */
 
-static void
+/* A canceled batch takes the lock all the same, for the other batches of its run. */
+static bool
 lock_observe(enum writer_state state)
 {
     static _Thread_local uint64_t since_ns;
 
     if (attached == NULL)
-        return;
+        return true;
     if (since_ns != 0) {
         uint64_t waited_ns = ftk_clock_ns() - since_ns;
 
@@ -55,6 +57,7 @@ lock_observe(enum writer_state state)
     }
     since_ns = state == WRITER_WAITS ? ftk_clock_ns() : 0;
     attached->lock = state;
+    return !attached->is_canceled || attached->view.kind == ACTIVITY_BATCH;
 }
 
 void
@@ -127,6 +130,13 @@ activity_next(struct activity *activity, struct activity_view *view_out)
     }
     ftk_mutex_unlock(&registry.mutex);
     return activity;
+}
+
+void
+activity_cancel(struct activity *activity)
+{
+    activity->is_canceled = true;
+    activity->client.cancel(activity->client.context);
 }
 
 /* ---- statements ---- */

@@ -13,7 +13,7 @@
  * 4. A statement leaves the registry only without its literals, comments and control characters.
  * 5. The registry's mutex is taken last, and nothing is called under it.
  *
- * Every call accepts NULL for an activity, and then does nothing.
+ * Unless it says otherwise, a call accepts NULL for an activity, and then does nothing.
  */
 #ifndef REPLICATION_ACTIVITY_H
 #define REPLICATION_ACTIVITY_H
@@ -65,7 +65,8 @@ struct activity_view {
 struct activity *activity_next(struct activity *activity, struct activity_view *view_out);
 /* Its current or last statement, as UTF-8.  `activity` is not NULL. */
 void activity_statement(struct activity *activity, char text_out[ACTIVITY_TEXT_BYTES]);
-void activity_info(struct ftk_buffer *text); /* adds lines of INFO */
+void activity_cancel(struct activity *activity); /* not NULL */
+void activity_info(struct ftk_buffer *text);     /* adds lines of INFO */
 void activity_latency_add(struct latency_histogram *histogram_inout);
 
 /* ---- on the thread that works for it ---- */

@@ -144,7 +144,7 @@ transaction_cancel(struct command *command, uint64_t id)
                 "user %s cancels transaction %" PRIu32 ".%" PRIu64 " of user %s at %s on %s",
                 server__user_name(command->session), command->server->id, id, view.client->user,
                 view.client->address, view.client->database);
-        view.client->cancel(view.client->context);
+        activity_cancel(at);
         server__ok(command);
     }
 }

@@ -142,7 +142,8 @@ def running_and_waiting_statements_are_canceled_and_not_repeated():
                 gone(row)
             holder = session(name, "BEGIN IMMEDIATE")
             waiting = pool.submit(failure, execute, "INSERT INTO t(x) VALUES (1)")
-            cancel(one(name, state="waiting"))
+            number = one(name, state="waiting")["id"].split(".")[1]
+            expect(root.ask("KILN.DB", "TRANSACTIONS", "CANCEL", number), "OK")
             holder.commit()
             waiting.result(50)
     assert values(name) == []
