@@ -73,6 +73,8 @@ reply_write(const struct gateway_request *request, const struct client_call *cal
 
     if (status == FTK_OK)
         client_reply_write(reply, request->out);
+    else if (status == FTK_TIMEOUT && request->task.revoked) /* a client retries CLUSTERDOWN */
+        resp_error(request->out, "CANCELED an operator has canceled the request");
     else if (status == FTK_TIMEOUT && is_over)
         resp_error(request->out, "CLUSTERDOWN %s", ftk_error_last()->text);
     else
