@@ -261,6 +261,7 @@ try:
          the_batch_that_executes_holds_the_lock_of_its_run,
          a_shell_shows_its_command_without_the_data, a_closed_connection_leaves_the_list,
          a_statement_on_partitions_is_canceled, wrong_ids_are_refused,
+         a_concurrent_transaction_holds_no_lock_and_can_be_canceled,
          every_member_is_asked_and_a_frozen_one_is_named,
          other_users_transactions_need_the_admin_right])
 finally:
