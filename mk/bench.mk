@@ -94,11 +94,13 @@ bench-connect: bench-python-programs
 bench-tpcc: bench-python-programs
 	@$(PYBENCH) tests/bench/python/tpcc.py $(BENCH_ARGS)
 # DB-API programs on a cluster, against PostgreSQL: the same README.
+DELAY_RELAY := $(BUILD)/tests/bench/cluster/delay_relay
+build-tests tests/bench/python/test_serverbench.sh.run: $(DELAY_RELAY)
 bench-servers:
 	@$(MAKE) --no-print-directory deps
 	@$(if $(NO_PEERS),,sh tests/bench/cluster/clusterbench_peers.sh)
-	@sh mk/deps.sh python3 $(if $(NO_PEERS),,python3-psycopg2)
-	@$(MAKE) --no-print-directory $(PAR) all
+	@sh mk/deps.sh python3 python3-sqlalchemy $(if $(NO_PEERS),,python3-psycopg2)
+	@$(MAKE) --no-print-directory $(PAR) all $(DELAY_RELAY)
 	@mkdir -p '$(BUILD)/tmp'
 	@$(PYBENCH) tests/bench/python/serverbench.py $(BENCH_ARGS)
 
@@ -160,7 +162,7 @@ $(BUILD)/tests/bench/cluster/replicabench_peer: \
 bench-replicated:
 	@$(MAKE) --no-print-directory deps
 	@$(if $(NO_PEERS),,sh tests/bench/cluster/clusterbench_peers.sh)
-	@$(MAKE) --no-print-directory $(PAR) all $(CLUSTERBENCH_LOAD) \
+	@$(MAKE) --no-print-directory $(PAR) all $(CLUSTERBENCH_LOAD) $(DELAY_RELAY) \
 	    $(if $(NO_PEERS),$(filter %_node,$(REPLICABENCH)),$(REPLICABENCH))
 	@python3 -B tests/bench/cluster/replicabench.py --build '$(BUILD)' $(BENCH_ARGS)
 
@@ -219,8 +221,8 @@ figures-programs:
 	    $(error these figures need RocksDB 11.8 or later: set ROCKSDB_PREFIX, see tests/bench/figures/README.md)))
 	@$(MAKE) --no-print-directory deps
 	@sh mk/deps.sh sqlite3 libsqlite3-dev liblmdb-dev python3-pandas python3-psycopg2 $(if $(call figures_need,peerbench),$(DEPS_PEERS)) \
-	    $(if $(call figures_need,storagebench),libsqlcipher-dev)
-	@$(if $(call figures_need,clusterbench_load acrossbench_postgres),sh tests/bench/cluster/clusterbench_peers.sh)
+	    $(if $(call figures_need,storagebench),libsqlcipher-dev) $(if $(call figures_need,delay_relay),python3-sqlalchemy)
+	@$(if $(call figures_need,clusterbench_load acrossbench_postgres delay_relay),sh tests/bench/cluster/clusterbench_peers.sh)
 	@$(MAKE) --no-print-directory $(PAR) $(filter-out peerbench,$(FIGURES_TARGETS))
 	@$(if $(call figures_need,peerbench),$(MAKE) --no-print-directory $(PAR) -C tests/bench/peers BUILD='$(abspath $(BUILD))')
 

@@ -6,13 +6,11 @@ import contextlib
 import ctypes
 import json
 import os
-import queue
 import socket
 import subprocess
-import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any, BinaryIO, Iterator
+from typing import Any, BinaryIO, Iterator, Self
 
 from clusterbench_systems import (LIBC, VALUE_BYTES, Failure, Kiln, Node, resp_request, run, spawn,
                                   until)
@@ -100,8 +98,42 @@ def gigatest_rate(options: argparse.Namespace, count: int, writers: int, *more: 
     return count / float(report.get("load_seconds", report["seconds"]))
 
 
+class Relay:
+    """delay_relay, for the time of a `with`.  It starts without delay."""
+
+    def __init__(self, options: argparse.Namespace) -> None:
+        self.process = subprocess.Popen([options.build + PROGRAMS + "delay_relay"], text=True,
+                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        self.ports: dict[int, int] = {}
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *details: object) -> None:
+        self.process.kill()
+        self.process.communicate()
+
+    def ask(self, command: str, number: int) -> int:
+        print(f"{command} {number}", file=self.process.stdin, flush=True)
+        if not (reply := self.process.stdout.readline()):
+            raise Failure("the relay has ended")
+        return int(reply)
+
+    def delay(self, round_trip_ms: float) -> None:
+        self.ask("d", round(1000 * round_trip_ms))
+
+    def port_to(self, port: int) -> int:
+        if port not in self.ports:
+            self.ports[port] = self.ask("p", port)
+        return self.ports[port]
+
+    def address_to(self, port: int) -> str:
+        return f"127.0.0.1:{self.port_to(port)}"
+
+
 class Cluster(Kiln):
     """`count` kilnd that live for the time of a `with`."""
+    relay: Relay | None = None
 
     def __init__(self, options: argparse.Namespace, count: int = 3) -> None:
         super().__init__(options)
@@ -113,8 +145,20 @@ class Cluster(Kiln):
         self.nodes.append(Node(self.dir, len(self.nodes) + 1))
         return self.nodes[-1]
 
+    def through(self, relay: Relay) -> Self:
+        """Nodes and clients reach each node through the relay.  `call` still goes directly."""
+        self.relay = relay
+        return self
+
+    def start(self, node: Node, *more: object) -> None:
+        if self.relay:
+            more += ("--announce", self.relay.address_to(node.port),
+                     "--peer-announce", self.relay.address_to(node.peer_port))
+        super().start(node, *more)
+
     def addresses(self) -> str:
-        return ",".join(node.address for node in self.nodes)
+        return ",".join(self.relay.address_to(node.port) if self.relay else node.address
+                        for node in self.nodes)
 
     def url(self, database: str = "bench") -> str:
         return f"kiln://{self.addresses()}/{database}"
@@ -209,24 +253,15 @@ class Encrypted(Replicated):
 
 
 class Distant(Replicated):
-    """One node, and one that waits to join.  They reach each other through delaying proxies."""
-
-    def __init__(self, options: argparse.Namespace, round_trip_s: float) -> None:
-        super().__init__(options)
-        self.one_way_s = round_trip_s / 2
-        self.listeners: list[socket.socket] = []
+    """One node, and one that waits to join."""
 
     def form(self) -> None:
         for node in self.nodes[:2]:
-            listener = socket.create_server(("127.0.0.1", 0))
-            self.listeners.append(listener)
-            threading.Thread(target=self.accept, args=(listener, node), daemon=True).start()
             self.start(node, *(["--new"] if node is self.nodes[0] else []))
         self.create()
 
     def start(self, node: Node, *more: object) -> None:
-        port = self.listeners[node.number - 1].getsockname()[1]
-        super().start(node, "--peer-announce", f"127.0.0.1:{port}", "--election", "1s", *more)
+        super().start(node, "--election", "1s", *more)
 
     def checkpoint(self) -> None:
         """A snapshot is the last checkpoint, and a clean stop writes one."""
@@ -237,38 +272,6 @@ class Distant(Replicated):
     def leader(self) -> Node:
         until("a leader", lambda: self.leads(self.nodes[0]))
         return self.nodes[0]
-
-    def __exit__(self, *details: object) -> None:
-        for listener in self.listeners:
-            listener.shutdown(socket.SHUT_RDWR)
-            listener.close()
-        super().__exit__(*details)
-
-    def accept(self, listener: socket.socket, node: Node) -> None:
-        with contextlib.suppress(OSError):
-            while True:
-                ends = [listener.accept()[0],
-                        socket.create_connection(("127.0.0.1", node.peer_port))]
-                for source, target in (ends, ends[::-1]):
-                    target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-                    line: "queue.SimpleQueue[tuple[float, bytes]]" = queue.SimpleQueue()
-                    for step, end in ((self.receive, source), (self.deliver, target)):
-                        threading.Thread(target=step, args=(end, line), daemon=True).start()
-
-    def receive(self, source: socket.socket,
-                line: "queue.SimpleQueue[tuple[float, bytes]]") -> None:
-        with contextlib.suppress(OSError):
-            while data := source.recv(1 << 18):
-                line.put((time.monotonic() + self.one_way_s, data))
-        line.put((0, b""))
-
-    def deliver(self, target: socket.socket,
-                line: "queue.SimpleQueue[tuple[float, bytes]]") -> None:
-        with contextlib.suppress(OSError):
-            for due, data in iter(line.get, (0, b"")):
-                time.sleep(max(0.0, due - time.monotonic()))
-                target.sendall(data)
-            target.shutdown(socket.SHUT_WR)
 
 
 class Partitioned(Cluster):

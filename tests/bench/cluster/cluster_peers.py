@@ -22,6 +22,7 @@ class Postgres(System):
     def __init__(self, options: argparse.Namespace) -> None:
         super().__init__(options)
         self.settings = list(self.SETTINGS)
+        self.port = self.nodes[0].port  # where clients and standbys reach the primary
 
     @staticmethod
     def program(name: str) -> str:
@@ -55,7 +56,7 @@ class Postgres(System):
             raise OSError(str(failure)) from failure
 
     def form(self) -> None:
-        self.target = f"host=127.0.0.1 port={self.nodes[0].port} user=bench dbname=postgres"
+        self.target = f"host=127.0.0.1 port={self.port} user=bench dbname=postgres"
         self.run("initdb", "-D", self.nodes[0].dir, "-U", "bench", "-A", "trust", "--no-locale",
                  "--no-sync")
         for node in self.nodes:

@@ -13,7 +13,8 @@ import tempfile
 import time
 from typing import Callable
 
-from cluster_harness import PROGRAMS, Distant, Encrypted, Replicated, gigatest_rate, info, running
+from cluster_harness import (PROGRAMS, Distant, Encrypted, Relay, Replicated, gigatest_rate, info,
+                             running)
 from cluster_peers import Berkeley, Postgres
 from clusterbench import DEPTHS, MIB, Table, gaps, in_turns, note, number_of
 from clusterbench_systems import Etcd, Failure, Node, run, until
@@ -157,7 +158,8 @@ def row_join(options: Options, table: Table) -> None:
 
 
 def row_delay(options: Options, table: Table) -> None:
-    with Distant(options, ROUND_TRIP_S) as system:
+    with Relay(options) as relay, Distant(options).through(relay) as system:
+        relay.delay(1000 * ROUND_TRIP_S)
         source, new = system.nodes[:2]
         system.ballast(scaled(options, options.size / 8))
         system.checkpoint()

@@ -2,6 +2,7 @@
 """The sections of docs/reference/performance.md: their commands, and the rows of their tables."""
 from typing import NamedTuple, Union
 
+from figures_delay import DELAY
 from figures_rows import (PATTERN_MEASURES, Reader, amounts, client_gets, compared, engines_head,
                           gigatest, joined, lead, line, losses, metric, pattern_costs,
                           pattern_summary, per_second, query_costs, rates, reciprocals, results,
@@ -412,6 +413,7 @@ SECTIONS = {
          "an upsert by e-mail|128 partitions|8 partitions|relative": {
             what: line(f"upsert by e-mail on 128 partitions, {what} # us on 8 partitions #",
                        amounts("µs")) for what in ("elapsed time", "CPU time")}}, rounds=3),
+    "delay": Section(["tests/bench/python/serverbench.py --delay"], DELAY, "delay_relay", rounds=3),
     "join": Section(
         [CLUSTER + "replicabench.py --build build --rows join,delay,memory --no-peers"],
         {"with a cache of 256 MiB|result": {
@@ -424,7 +426,7 @@ SECTIONS = {
             **{f"a {role}'s peak memory for a transaction of 2 GiB":
                line(f"peak .* 2 GiB: {role} #", "{:.0f} MiB")
                for role in ("leader", "follower")}}},
-        "clusterbench_load replicabench_node"),
+        "clusterbench_load replicabench_node delay_relay"),
     "partitions": Section(
         [CLUSTER + "partitionbench.py --build build"],
         {"24 partitions|3 nodes|6 nodes|12 nodes": {

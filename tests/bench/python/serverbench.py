@@ -12,10 +12,11 @@ import tempfile
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from engines import BUILD, in_child, versions
-from servers import Repeating, Server  # it adds the folder of the next four modules to the path
+# It adds the folder of the next four modules to the path.
+from servers import REQUESTS_PER_SECOND_MAX, Repeating, Server, in_turns
 from cluster_harness import COPIES, Partitioned, Replicated
 from cluster_peers import Postgres
 from clusterbench import Table, note
@@ -27,9 +28,9 @@ from tpcc_transactions import Terminal
 Options = argparse.Namespace
 
 ROWS = ("select", "tpcc", "upsert")
+DELAY_ROWS = ("orders", "neighbours", "tpcc", "frozen", "trips")
 KEYS = 10_000  # of the table of `select`
 KNOWN_EMAILS = 200
-REQUESTS_PER_SECOND_MAX = 5000  # of TPC-C; a turn that runs out of requests ends early
 SELECT = "SELECT name, n FROM things WHERE id = ?"
 UPSERT = ("INSERT INTO customers(email, name) VALUES (?, ?) "
           "ON CONFLICT(email) DO UPDATE SET name = excluded.name")
@@ -57,16 +58,6 @@ def cost_of(server: Server, seconds: float, step: Callable[[], object]) -> Cost:
         count += 1
     spent = time.monotonic() - start, time.process_time() - client, server.cpu_seconds() - servers
     return Cost(*(1e6 * each / count for each in spent))
-
-
-def in_turns(options: Options, servers: list[Server],
-             measure: Callable[[Server, int], Any]) -> list[list[Any]]:
-    """The results of each round, in the order of the servers.  They take turns to go first."""
-    rounds = []
-    for index in range(options.rounds):
-        order = -1 if index % 2 else 1
-        rounds.append([measure(server, index) for server in servers[::order]][::order])
-    return rounds
 
 
 def costs_add(table: Table, what: str, rounds: list[list[float]], peer: str,
@@ -209,23 +200,51 @@ def attempt(table: Table, what: str) -> Iterator[None]:
             raise Failure(str(error)) from error
 
 
+def rows_run(options: Options, table: Table) -> None:
+    if {"select", "tpcc"} & set(options.rows):
+        with replicated(options) as servers:
+            for name, row in ("select", row_select), ("tpcc", row_tpcc):
+                if name in options.rows:
+                    with attempt(table, name):
+                        row(options, table, servers)
+    if "upsert" in options.rows:
+        with attempt(table, "upsert"):
+            row_upsert(options, table)
+
+
+def delay_rows_run(options: Options, table: Table) -> None:
+    """These rows print their own lines, so the table only records failures."""
+    from serverbench_delay import Bench  # only they need SQLAlchemy
+    from sqlalchemy import __version__
+    print("SQLAlchemy", __version__, flush=True)
+    with contextlib.ExitStack() as stack:
+        bench = Bench(options, stack)
+        for name in options.rows:
+            with attempt(table, name):
+                bench.run(name)
+
+
 def options_parse() -> Options:
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.ArgumentDefaultsHelpFormatter)
     add = parser.add_argument
-    add("--rows", type=lambda text: text.split(","), default=",".join(ROWS), help="to measure")
+    add("--delay", action="store_true", help="measure with delay on every link")
+    add("--rows", type=lambda text: text.split(","),
+        help=f"some of {','.join(ROWS)}; with --delay, of {','.join(DELAY_ROWS)}")
     add("--dir", default="/var/tmp", help="for the servers' files")
     add("--seconds", type=float, default=4, help="of a turn of TPC-C; other turns are shorter")
-    add("--rounds", type=int, default=3, help="the worst ratio is shown")
-    add("--clients", type=int, default=8, help="processes of TPC-C")
+    add("--rounds", type=int, default=3, help="the worst is shown; with --delay, the median")
+    add("--clients", type=int, default=8, help="processes of TPC-C and of the orders")
     add("--warehouses", type=int, default=8, help="of TPC-C")
     add("--scale", type=float, default=0.1, help="multiplies its items and customers")
     add("--partitions", type=int, nargs=2, default=(128, 8), help="of the upsert's two databases")
     add("--no-peers", dest="peers", action="store_false", help="measure only kiln")
     parser.set_defaults(build=str(BUILD), cache=256 << 20, patience=120)
     options = parser.parse_args()
-    if not set(options.rows) <= set(ROWS):
-        parser.error("the rows are " + ", ".join(ROWS))
+    rows = DELAY_ROWS if options.delay else ROWS
+    options.rows = options.rows or rows
+    if not set(options.rows) <= set(rows):
+        parser.error("the rows are " + ", ".join(rows))
     if min(options.seconds, options.rounds, options.clients, options.warehouses,
            *options.partitions) <= 0 or not 0.001 <= options.scale <= 1:
         parser.error("every number must be positive, and --scale from 0.001 to 1")
@@ -243,18 +262,11 @@ def main() -> int:
     with tempfile.TemporaryDirectory(prefix="serverbench-", dir=options.dir) as top:
         options.dir = os.path.abspath(top)
         os.chmod(top, 0o711)  # for PostgreSQL's user
-        if {"select", "tpcc"} & set(options.rows):
-            with replicated(options) as servers:
-                for name, row in ("select", row_select), ("tpcc", row_tpcc):
-                    if name in options.rows:
-                        with attempt(table, name):
-                            row(options, table, servers)
-        if "upsert" in options.rows:
-            with attempt(table, "upsert"):
-                row_upsert(options, table)
+        (delay_rows_run if options.delay else rows_run)(options, table)
     print(f"\n{', '.join(names)}\nAll servers and clients on {os.cpu_count()} processors; "
-          f"the worst of {options.rounds} round(s).\n")
-    table.print()
+          f"the {'median and range' if options.delay else 'worst'} of {options.rounds} round(s).\n")
+    if table.lines[1:]:
+        table.print()
     return 1 if table.failed else 0
 
 

@@ -1,10 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """A kiln cluster or PostgreSQL's servers, as a DB-API program sees them."""
+import argparse
 import contextlib
 import functools
 import os
 import sqlite3
 import sys
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -17,13 +19,16 @@ sys.path.insert(0, str(ROOT / "tests" / "bench" / "cluster"))
 from cluster_harness import process_cpu_seconds  # noqa: E402
 
 ATTEMPTS_MAX = 10_000  # of one transaction
+REQUESTS_PER_SECOND_MAX = 5000  # a turn has so many requests ready
 # The reads whose rows a transaction then replaces or deletes.  PostgreSQL must lock them.
 READS_FOR_UPDATE = ("SELECT d_tax, d_next_o_id ", "SELECT s_quantity, ", "SELECT no_o_id ")
 
 
 @functools.cache
-def for_postgres(text: str) -> str:
-    """Writers run at READ COMMITTED with row locks, so that only a deadlock makes one repeat."""
+def for_postgres(text: str, is_serializable: bool) -> str:
+    """By default, writers run at READ COMMITTED with row locks, so only a deadlock repeats one."""
+    if text.startswith("BEGIN") and is_serializable:
+        return "BEGIN ISOLATION LEVEL SERIALIZABLE" + " READ ONLY" * (text == "BEGIN")
     if text.startswith("BEGIN"):
         return "BEGIN" if text.endswith("IMMEDIATE") else "BEGIN ISOLATION LEVEL REPEATABLE READ"
     if text.startswith("CREATE"):
@@ -34,8 +39,9 @@ def for_postgres(text: str) -> str:
 class PostgresConnection:
     """psycopg2 in autocommit mode, with SQLite's statements.  It is its own cursor."""
 
-    def __init__(self, target: str) -> None:
+    def __init__(self, target: str, is_serializable: bool) -> None:
         import psycopg2
+        self._is_serializable = is_serializable
         self.native = psycopg2.connect(target)
         self.native.autocommit = True
         self._cursor = self.native.cursor()
@@ -49,7 +55,7 @@ class PostgresConnection:
         return self
 
     def execute(self, text: str, parameters: Row | None = None) -> Any:
-        self._cursor.execute(for_postgres(text), parameters)
+        self._cursor.execute(for_postgres(text, self._is_serializable), parameters)
         return self._cursor
 
 
@@ -57,6 +63,8 @@ class Server(NamedTuple):
     """The address of a running system, and the processes that its harness has started."""
     target: str
     pids: list[int]
+    is_concurrent: bool = False    # kiln's mode of transactions
+    is_serializable: bool = False  # the program asks for this isolation level
 
     @staticmethod
     def of(system: Any, target: str) -> "Server":
@@ -68,9 +76,10 @@ class Server(NamedTuple):
 
     def connect(self) -> Any:
         if not self.is_kiln:
-            return PostgresConnection(self.target)
+            return PostgresConnection(self.target, self.is_serializable)
         import kiln.dbapi
-        return kiln.dbapi.connect(self.target, isolation_level=None, timeout=WAIT_SECONDS)
+        return kiln.dbapi.connect(self.target + "?transactions=concurrent" * self.is_concurrent,
+                                  isolation_level=None, timeout=WAIT_SECONDS)
 
     def cpu_seconds(self) -> float:
         """Of all server processes.  That includes the children that have ended."""
@@ -99,6 +108,16 @@ class Server(NamedTuple):
             for table, rows in population(size):
                 self.insert(db, table, rows)
             db.execute("ANALYZE")
+
+
+def in_turns(options: argparse.Namespace, cases: list[Any],
+             measure: Callable[[Any, int], Any]) -> list[list[Any]]:
+    """The results of each round, in the order of the cases.  They take turns to go first."""
+    rounds = []
+    for index in range(options.rounds):
+        order = -1 if index % 2 else 1
+        rounds.append([measure(case, index) for case in cases[::order]][::order])
+    return rounds
 
 
 def is_conflict(error: Exception) -> bool:

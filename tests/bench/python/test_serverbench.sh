@@ -9,4 +9,8 @@ mkdir servers
 python3 -B "$KILN_SRC/tests/bench/python/serverbench.py" --dir servers --no-peers --seconds 0.3 \
     --rounds 1 --clients 2 --warehouses 1 --scale 0.005 --partitions 4 2 | tee table.txt
 [ "$(grep -c '^\(SELECT\|TPC-C\|upsert\).* [1-9][0-9,]*\(/s\| us\)' table.txt)" -eq 5 ]
+/usr/bin/python3 -B "$KILN_SRC/tests/bench/python/serverbench.py" --delay --dir servers --no-peers \
+    --seconds 0.3 --rounds 1 --clients 1 --warehouses 1 --scale 0.005 --partitions 4 2 |
+    tee delay.txt
+[ "$(cut -s -d: -f1 delay.txt | sort -u | wc -l)" -eq 12 ]
 [ -z "$(ls servers)" ]

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The processes that run TPC-C's requests on any DB-API database, and the check of the result."""
 import contextlib
+import statistics
 import threading
 import time
 import zlib
@@ -91,6 +92,20 @@ class Clients:
         wanted = self._taken.value + count
         while self._taken.value < min(wanted, self._end.value):
             time.sleep(0.01)
+
+    def rate(self, seconds: float) -> float:
+        """Requests a second from now on.  Clients often commit in step, so the count rises in
+        stairs.  The slope of a line through many samples does not depend on where those fall."""
+        def sample() -> tuple[float, int]:
+            return time.monotonic(), self._taken.get_obj().value  # without a wait for its lock
+
+        samples = [sample()]
+        while samples[-1][0] < samples[0][0] + seconds:
+            time.sleep(seconds / 100)
+            samples.append(sample())
+        if self._taken.value == len(self._requests):
+            raise SystemExit("the clients have run out of requests")
+        return abs(statistics.linear_regression(*zip(*samples)).slope)
 
     def run(self, meanwhile: Callable[[], object] | None = None) -> Work:
         """Run all requests, or as many as there is time for while `meanwhile` runs."""
