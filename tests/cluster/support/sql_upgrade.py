@@ -31,6 +31,12 @@ CREATE TABLE files(id INTEGER PRIMARY KEY, body TEXT);
 INSERT INTO accounts VALUES {", ".join(f"({n}, 0)" for n in range(ACCOUNTS))};
 """
 FILES, FILE_BYTES = 1000, 9000  # over 2 MiB in each partition
+CONCURRENT = "?transactions=concurrent"
+# The pause is longer than a node waits for a heartbeat, which the release's client never sends.
+PAUSING_CLIENT = """import kiln.dbapi, sys, time
+with kiln.dbapi.connect(sys.argv[1], timeout=60) as db:
+    db.execute("DELETE FROM files WHERE id = (SELECT min(id) FROM files)")
+    time.sleep(7)"""
 
 
 class OlderNode(Node):
@@ -38,13 +44,13 @@ class OlderNode(Node):
 
 
 class Writer:
-    def __init__(self, cluster, database, release):
-        self.database, self.name = database, f"{database}-{release}"
+    def __init__(self, cluster, database, release, option=""):
+        self.database, self.name = database, f"{database}-{release}" + "-concurrent" * bool(option)
         with open(self.name + ".log", "w") as log:
             self.process = subprocess.Popen(
                 [sys.executable, "-B", os.path.dirname(__file__) + "/upgrade_writer.py",
-                 cluster.url(database), self.name], env={**os.environ, **RELEASES[release]},
-                stdin=subprocess.PIPE, stdout=log)
+                 cluster.url(database) + option, self.name],
+                env={**os.environ, **RELEASES[release]}, stdin=subprocess.PIPE, stdout=log)
         atexit.register(self.process.kill)
 
     def lines(self):
@@ -114,6 +120,11 @@ def migration_works(db, step):
     return outcomes
 
 
+def pause_check(cluster, release):
+    subprocess.run([sys.executable, "-B", "-c", PAUSING_CLIENT, cluster.url("whole")],
+                   env={**os.environ, **RELEASES[release]}, check=True)
+
+
 def features_check(cluster, step, is_upgraded):
     print("step", step, flush=True)
     with connect(cluster, "whole") as db:
@@ -173,8 +184,10 @@ def main():
                         cluster.url(database), SCHEMA],
                        env={**os.environ, **RELEASES["old"]}, check=True)
     writers = [Writer(cluster, database, release) for database in DATABASES for release in RELEASES]
+    writers += [Writer(cluster, database, "new", CONCURRENT) for database in DATABASES]
     writers_continue(writers)
     features_check(cluster, "0", not LACKS_FEATURES)
+    pause_check(cluster, "new")
     for upgraded, node in enumerate(cluster.nodes, 1):
         node.stop()
         node.program = BIN + "/kilnd"
@@ -188,6 +201,8 @@ def main():
             writers_continue(writers)
             features_check(cluster, f"{upgraded}_{leader}", upgraded == 3 or not LACKS_FEATURES)
         commits_delay(cluster, writers)
+    pause_check(cluster, "old")
+    writers_continue(writers)
     for writer in writers:
         writer.stop()
     for database in DATABASES:
