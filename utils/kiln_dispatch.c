@@ -238,7 +238,9 @@ command_route(const struct utils_call *call)
                       : takes_dir && call->argument_count > 0 && utils_is_url(call->arguments[0]);
 
     /* A program's target serves the command too, whose own transactions take the writer lock. */
-    char *option = takes_dir && call->shell == NULL && call->argument_count > 0 ? strrchr(call->arguments[0], '?') : NULL;
+    char *option = takes_dir && call->shell == NULL && call->argument_count > 0
+                       ? strrchr(call->arguments[0], '?')
+                       : NULL;
 
     if (option != NULL && strcmp(option, "?transactions=concurrent") == 0)
         *option = 0;
