@@ -84,13 +84,14 @@ kilnd_session_words_read(char *words, size_t count, bool writes,
 static bool
 is_named(struct ftk_span word, const char *name)
 {
-    return word.size == strlen(name) && strncasecmp((const char *)word.bytes, name, word.size) == 0;
+    return word.bytes != NULL && word.size == strlen(name) &&
+           strncasecmp((const char *)word.bytes, name, word.size) == 0;
 }
 
 static bool
 are_equal(struct ftk_span a, struct ftk_span b)
 {
-    return a.size == b.size && memcmp(a.bytes, b.bytes, a.size) == 0;
+    return a.bytes != NULL && a.size == b.size && memcmp(a.bytes, b.bytes, a.size) == 0;
 }
 
 bool
