@@ -220,6 +220,24 @@ class Replicas(Both, OneNode):
             write()
             self.assertRaises(RetryError, self.a.commit)
 
+    def test_writes_continue_while_an_index_is_built(self):
+        self.client.sql(series(50000) + "INSERT INTO jobs(rank) SELECT i * 7919 % 50021 FROM c")
+        with socket.create_connection(self.address.split(":")) as node:
+            node.sendall(b"KILN.TXN shop BUILDUNIQUE jobs ranks rank\r\n")
+            self.assertIn(b"OK", node.recv(99))
+        run(self.a, "BEGIN; UPDATE jobs SET rank = -rank WHERE id = 1; COMMIT;" * 3)
+        self.assertEqual(run(self.a, "SELECT id FROM jobs WHERE rank < 0"), [(1,)])
+
+    def test_containers_that_sql_has_not_defined(self):
+        self.client.add("items", {"n": 1, "tags": ["x"]})
+        self.client.transact(kiln.Batch().define_container("loose").add("loose", {"a": 1}))
+        for db in self.a, self.b:
+            run(db, "BEGIN; INSERT INTO loose VALUES (2); UPDATE items SET n = n + 1")
+        self.client.add("loose", {"a": 3})
+        self.b.commit()
+        self.assertEqual(run(self.a, "COMMIT; SELECT a FROM loose"), [(1,), (2,), (2,), (3,)])
+        self.assertEqual(self.client.get("items", 3), {"id": 3, "n": 3, "tags": ["x"]})
+
     def test_other_writers_avoid_a_generated_key(self):
         run(self.a, "BEGIN; INSERT INTO jobs DEFAULT VALUES")
         run(self.connect(self.url), "INSERT INTO jobs DEFAULT VALUES")
