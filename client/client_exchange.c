@@ -12,6 +12,7 @@
 #include "ftk/interrupt.h"
 #include "ftk/mem.h"
 
+enum { EAGER_BYTES_MAX = 2048, GREETED_MS_MAX = 125 };
 enum {
     BUSY_MS = 2,        /* between requests for a connection or an id that other threads hold */
     FETCH_MS = 50,      /* between the background fetches of a client's map */
@@ -65,6 +66,10 @@ view_of(const struct client_exchange *exchange, struct client_job *job)
 
     if (job->command != CLIENT_TXN && job->command != CLIENT_SQL)
         return view;
+    /* A distant partition is not late yet, and probes would use up the open connections. */
+    if (exchange->call->map->partitioned && client->greeted_ms <= GREETED_MS_MAX &&
+        2 * client->greeted_ms > view.hedge_ms)
+        view.hedge_ms = (uint32_t)(2 * client->greeted_ms);
     if (client__view(exchange->call)->serial != client->serial)
         view.group = NULL;
     else
@@ -329,6 +334,8 @@ static void
 attempt_send(struct client_exchange *exchange, struct client_job *job,
              struct client_connection *connection)
 {
+    connection->is_eager = job->command == CLIENT_TXN && !job->part.writes &&
+                           !may_relay(exchange, job) && job->message.size <= EAGER_BYTES_MAX;
     ftk_status rc = client__connection_begin(
         exchange->call->client, connection, job->route.kind == ROUTE_STALE_READ,
         may_relay(exchange, job), connection->is_probe ? probe_of(exchange, job) : job->message);

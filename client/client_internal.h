@@ -105,7 +105,8 @@ struct kiln_client {
     uint64_t view_ms, fetch_ms;     /* when a map last arrived; the earliest background fetch */
     struct client_connection *idle; /* the most recently used first */
     uint32_t connections, busy;
-    uint64_t sequence;                  /* of the last request id */
+    uint64_t greeted_ms; /* the shortest time in which a connection was ready; 0: none was */
+    uint64_t sequence;   /* of the last request id */
     uint64_t slots[PARTITIONS_MAX + 1]; /* bit n: client name n is in use; the last is ALTER's */
     struct ftk_buffer tables[CLIENT_TABLES_MAX]; /* columns for SQL (client_sql_tables.c) */
     uint32_t tables_stored;
@@ -166,6 +167,8 @@ struct client_connection {
     uint32_t greetings;            /* replies that must arrive before the message is sent */
     uint32_t skips;                /* replies before that of the message */
     bool read_only, is_probe;
+    bool is_eager; /* the message is a small read, which need not wait for the greetings */
+    uint64_t opened_ms;
     struct ftk_buffer output;
     struct ftk_span preamble, message; /* what is left to send; the preamble is in `output` */
     struct ftk_buffer input;

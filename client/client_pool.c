@@ -83,6 +83,7 @@ client__connection_take(kiln_client *client, uint32_t node, bool is_probe)
     }
     client->busy++;
     connection->is_probe = is_probe;
+    connection->is_eager = false;
     return connection;
 }
 
@@ -211,6 +212,8 @@ greeting_write(const struct net_credentials *credentials, struct client_connecti
         ftk_buffer_printf(&connection->output, "KILN.NODE\r\n");
     connection->greetings = greetings_count(connection, credentials->has_password);
     connection->is_new = true;
+    connection->is_eager &= !connection->path.asks && !credentials->has_password;
+    connection->opened_ms = client__now_ms();
 }
 
 /* A node that has too many clients and one that requires TLS both refuse with ERR.  The second is
@@ -235,12 +238,15 @@ static ftk_status
 greeting_check(kiln_client *client, struct client_connection *connection, const kiln_reply *reply)
 {
     const char *address = connection->address;
+    const uint64_t took_ms = 1 + client__now_ms() - connection->opened_ms;
     bool has_password, has_user;
     uint32_t number;
 
     ftk_mutex_lock(&client->mutex);
     has_password = client->credentials.has_password;
     has_user = client->credentials.user != NULL;
+    if (client->greeted_ms == 0 || took_ms < client->greeted_ms)
+        client->greeted_ms = took_ms;
     ftk_mutex_unlock(&client->mutex);
     number = greetings_count(connection, has_password) - connection->greetings;
     if (client__reply_is(reply, "NOAUTH") && !has_password)
@@ -290,7 +296,7 @@ static bool
 has_output(const struct client_connection *connection)
 {
     return connection->preamble.size > 0 ||
-           (connection->greetings == 0 && connection->message.size > 0);
+           ((connection->greetings == 0 || connection->is_eager) && connection->message.size > 0);
 }
 
 static ftk_status
@@ -298,7 +304,8 @@ output_send(struct client_connection *connection)
 {
     ftk_status rc = net_stream_write(&connection->stream, &connection->preamble);
 
-    if (rc == FTK_OK && connection->preamble.size == 0 && connection->greetings == 0)
+    if (rc == FTK_OK && connection->preamble.size == 0 &&
+        (connection->greetings == 0 || connection->is_eager))
         rc = net_stream_write(&connection->stream, &connection->message);
     return failed(connection, rc);
 }

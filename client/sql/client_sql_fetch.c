@@ -27,15 +27,17 @@ struct source {
     uint8_t bookmark[WORKSPACE_BOOKMARK_BYTES];
     bool has_bookmark, is_paged;
     uint32_t count; /* of the records, once they are noted */
-    struct ftk_span words[REQUEST_WORDS];
+    struct ftk_span words[REQUEST_WORDS + WORKSPACE_RESERVE_WORDS];
 };
 
 struct fetch {
     struct client_workspace *workspace;
     const struct partition_container *container;
     struct sql_filter filter;
-    struct ftk_buffer ids;  /* the list of a filter by id */
-    struct ftk_buffer mark; /* the key MARK_FILTER, which ends with the encoded filter */
+    struct ftk_buffer ids;         /* the list of a filter by id */
+    struct ftk_buffer mark;        /* the key MARK_FILTER, which ends with the encoded filter */
+    struct workspace_reserved row; /* it is reserved in the same request, unless its id is 0 */
+    struct workspace_reserving reserving;
 
     /* The present round.  It begins again if a partition is split. */
     struct words guard_words;
@@ -258,7 +260,7 @@ limit_choose(struct fetch *fetch, const struct sql_filter *given)
             return;
     fetch->filter.first = given->first;
     fetch->filter.first.limit += workspace->txn.changed[fetch->container->id % 64];
-    workspace->txn.has_limits = true;
+    workspace->txn.has_novelty = true;
 }
 
 /* A match is left out if it has a field that only this transaction has defined.
@@ -418,7 +420,8 @@ ids_filter_write(struct sql_filter matches, const uint64_t *ids, size_t count,
 static ftk_status
 page_take(struct fetch *fetch, struct source *source, const kiln_reply *reply)
 {
-    const kiln_reply *page = reply->count == 2 ? &reply->elements[1] : NULL;
+    const kiln_reply *page =
+        reply->count == (fetch->row.id != 0 ? 3 : 2) ? &reply->elements[1] : NULL;
     const bool has_rest = page != NULL && page->type == KILN_REPLY_ARRAY;
     struct ftk_reader rest = {0};
     struct ftk_span records;
@@ -426,6 +429,11 @@ page_take(struct fetch *fetch, struct source *source, const kiln_reply *reply)
     if (page == NULL || (has_rest && page->count != 3))
         return client_answer_malformed();
     records = client_reply_span(has_rest ? &page->elements[0] : page);
+    if (fetch->row.id != 0 && reply->elements[2].count == 2 &&
+        reply->elements[2].elements->integer == 0) {
+        fetch->workspace->kept.reservations.rows[0] = fetch->row;
+        fetch->workspace->kept.reservations.count = 1;
+    }
     ftk_buffer_add(&source->records, records.bytes, records.size);
     if (has_rest)
         rest.left = client_reply_span(&page->elements[1]);
@@ -469,6 +477,14 @@ request_build(struct fetch *fetch, struct source *source, struct ftk_span page_b
     words[4] = client__text("");
     *request = (struct client_request){CLIENT_TXN, source->partition, .arguments = source->words,
                                        .count = REQUEST_WORDS};
+    if (fetch->row.id != 0) {
+        request->count +=
+            client_sql_reserve_build(fetch->workspace, fetch->workspace->reading.call->map,
+                                     fetch->row, &(uint64_t){0}, &fetch->reserving)
+                .count;
+        memcpy(source->words + REQUEST_WORDS, fetch->reserving.words,
+               sizeof(fetch->reserving.words));
+    }
     return ftk_buffer_status(&source->filter);
 }
 
@@ -640,6 +656,13 @@ requests_send(struct fetch *fetch)
     uint32_t round = 0;
     ftk_status rc;
 
+    if (workspace->txn.reserves_next && fetch->ids.size == sizeof(kiln_datum) &&
+        workspace->kept.reservations.count == 0 &&
+        client__now_ms() >= workspace->kept.unlimited_ms) {
+        fetch->row = (struct workspace_reserved){
+            fetch->container->id, .id = (uint64_t)fetch->filter.matches->value.list->integer};
+        workspace->txn.has_novelty = true;
+    }
     FTK_TRY(client_workspace_map(workspace, UINT64_MAX));
     do {
         round_release(fetch);
@@ -880,6 +903,7 @@ client_sql_fetch(void *context, kiln_container container, const struct sql_filte
         rc = kiln_put(workspace->txn.handle, workspace->marks, fetch.mark.bytes, fetch.mark.size,
                       "", 0, 0);
 out:
+    workspace->txn.reserves_next = false;
     round_release(&fetch);
     ftk_buffer_release(&fetch.ids);
     ftk_buffer_release(&fetch.mark);

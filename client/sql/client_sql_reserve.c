@@ -19,22 +19,20 @@ enum {
     RELEASE_MS = 1000,
     PAUSE_US_MIN = 250, /* for each transaction ahead */
     PAUSE_US_MAX = BATCH_RESERVE_POLL_MS * 1000 / 5,
-    REQUEST_WORDS = 5,
 };
 
-struct message {
-    uint8_t owner[16], digest[8];
-    char id[24];
-    struct ftk_span words[REQUEST_WORDS];
-};
-
-/* Without a digest, the request leaves the queue. */
-static struct client_request
-request_build(const struct client_workspace *workspace, const struct partition_map *map,
-              struct workspace_reserved row, const uint64_t *digest, struct message *message)
+struct client_request
+client_sql_reserve_build(struct client_workspace *workspace, const struct partition_map *map,
+                         struct workspace_reserved row, const uint64_t *digest,
+                         struct workspace_reserving *message)
 {
-    const struct workspace_reservations *reservations = &workspace->kept.reservations;
+    struct workspace_reservations *reservations = &workspace->kept.reservations;
+    kiln_client *client = workspace->reading.call->client;
 
+    ftk_mutex_lock(&client->mutex);
+    while (reservations->session == 0)
+        reservations->session = ftk_random_next(&client->random);
+    ftk_mutex_unlock(&client->mutex);
     ftk_put_le64(message->owner, reservations->session);
     ftk_put_le64(message->owner + 8, reservations->transaction);
     ftk_put_le64(message->digest, digest != NULL ? *digest : 0);
@@ -46,7 +44,7 @@ request_build(const struct client_workspace *workspace, const struct partition_m
     message->words[3] = (struct ftk_span){message->owner, sizeof(message->owner)};
     message->words[4] = (struct ftk_span){message->digest, digest != NULL ? sizeof(*digest) : 0};
     return (struct client_request){CLIENT_TXN, partition_map_of_id(map, row.id),
-                                   .arguments = message->words, .count = REQUEST_WORDS};
+                                   .arguments = message->words, .count = WORKSPACE_RESERVE_WORDS};
 }
 
 /* A call that ends within `ms`, and leaves the statement half of its remaining time. */
@@ -93,7 +91,7 @@ rows_leave(struct client_workspace *workspace, const struct workspace_reserved *
            uint32_t count)
 {
     struct client_request requests[WORKSPACE_RESERVED_MAX];
-    struct message messages[WORKSPACE_RESERVED_MAX];
+    struct workspace_reserving messages[WORKSPACE_RESERVED_MAX];
     struct client_call call;
 
     FTK_ASSERT(count <= WORKSPACE_RESERVED_MAX);
@@ -104,7 +102,8 @@ rows_leave(struct client_workspace *workspace, const struct workspace_reserved *
     }
     if (call_begin(workspace, RELEASE_MS, &call) == FTK_OK) {
         for (uint32_t i = 0; i < count; i++)
-            requests[i] = request_build(workspace, call.map, rows[i], NULL, &messages[i]);
+            requests[i] =
+                client_sql_reserve_build(workspace, call.map, rows[i], NULL, &messages[i]);
         (void)client_send(&call, requests, count);
         while (count > 0)
             kiln_client_reply_free(requests[--count].reply);
@@ -117,8 +116,9 @@ static int64_t
 queue_poll(struct client_workspace *workspace, struct client_call *call,
            struct workspace_reserved row, uint64_t digest, bool *is_stale_out)
 {
-    struct message message;
-    struct client_request request = request_build(workspace, call->map, row, &digest, &message);
+    struct workspace_reserving message;
+    struct client_request request =
+        client_sql_reserve_build(workspace, call->map, row, &digest, &message);
     int64_t ahead = -1;
 
     if (client_send(call, &request, 1) == FTK_OK && request.reply->count == 1 &&
@@ -184,7 +184,6 @@ client_sql_reserve(struct client_workspace *workspace)
     struct workspace_reservations *reservations = &workspace->kept.reservations;
     const struct workspace_txn *txn = &workspace->txn;
     const uint32_t count = txn->wanted_count <= WORKSPACE_WANTED_MAX ? txn->wanted_count : 0;
-    kiln_client *client = workspace->reading.call->client;
     bool is_stale = false;
 
     for (const struct workspace_reserved *row = txn->wanted; row < txn->wanted + count; row++) {
@@ -207,11 +206,6 @@ client_sql_reserve(struct client_workspace *workspace)
         if (!is_wanted ||
             (workspace->base != NULL && !(workspace->base->shown >> row->container % 64 & 1)))
             continue;
-        while (reservations->session == 0) {
-            ftk_mutex_lock(&client->mutex);
-            reservations->session = ftk_random_next(&client->random);
-            ftk_mutex_unlock(&client->mutex);
-        }
         is_stale |= row_reserve(workspace, *row, digest, is_ordered ? WAIT_MS : UNORDERED_WAIT_MS);
     }
     return is_stale;

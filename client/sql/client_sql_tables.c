@@ -388,6 +388,21 @@ flexible_check(const struct remote_table *table, const struct client_partitions 
                     table->name);
 }
 
+/* A partition whose leader has an idle connection; otherwise the first. */
+static uint32_t
+partition_at_hand(const struct client_call *call)
+{
+    kiln_client *client = call->client;
+    uint32_t found = 0;
+
+    ftk_mutex_lock(&client->mutex);
+    for (uint32_t p = call->map->partition_count;
+         client->idle != NULL && client__view(call) == client->view && p-- > 0;)
+        found = client->groups[p].leader == client->idle->node ? p : found;
+    ftk_mutex_unlock(&client->mutex);
+    return found;
+}
+
 /* The columns are cached for the map's schema, so SQLGUARD keeps a partition that lags from giving them. */
 static ftk_status
 columns_ask(struct remote_table *table)
@@ -402,12 +417,13 @@ columns_ask(struct remote_table *table)
         {place, sizeof(place)},         client__text("SQLTABLE"),
         client__text(table->name),      client__text(partitioned ? "COLUMNS" : "DECLARED"),
         ftk_buffer_span(&table->survey)};
-    struct client_partitions first = {{1}};
+    struct client_partitions first = {0};
     struct ftk_span guard[CLIENT_GUARD_WORDS];
     struct client_answers answers;
     struct ftk_buffer bytes = {0};
     ftk_status rc;
 
+    client_partitions_add(&first, guards ? partition_at_hand(reading->call) : 0);
     if (table->is_flexible && (rc = flexible_check(table, &first)) != FTK_OK)
         return rc;
     reading->doubts_schema &= !guards;

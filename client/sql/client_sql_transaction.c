@@ -123,6 +123,9 @@ inside_run(void *context)
 {
     struct client_sql_session *session = context;
     struct client_workspace *workspace = session->workspace;
+
+    workspace->txn.reserves_next =
+        sql_token_is(session->verb, "UPDATE") && !sql_contains(session->text, "FROM");
     ftk_status rc = client_sql_history_run(&session->history, workspace, session->text,
                                            session->values, &session->result);
 

@@ -188,7 +188,7 @@ client_workspace_failure_check(struct client_workspace *workspace, ftk_status st
         return status;
     ftk_error_copy(&cause, status);
     FTK_TRY(client_workspace_schema_check(workspace, false));
-    if (status == FTK_INVALID && workspace->txn.has_limits) { /* a node may be too old for those */
+    if (status == FTK_INVALID && workspace->txn.has_novelty) {
         workspace->kept.unlimited_ms = client__now_ms() + WORKSPACE_REFUSED_MS;
         FTK_TRY(client_workspace_conflict("the leader of a partition"));
     }

@@ -80,7 +80,7 @@ struct workspace_kept {
     uint64_t cluster; /* with `generation`, the database of the sequences */
     uint32_t generation;
     uint32_t collisions;   /* consecutive commits that may have failed because of a new key */
-    uint64_t unlimited_ms; /* no filter has a limit until then */
+    uint64_t unlimited_ms; /* no fetch has a limit or RESERVE until then */
     struct ftk_buffer sequences;
     struct ftk_buffer keys; /* that the transaction has generated; it gets them again */
     struct workspace_reservations reservations;
@@ -120,8 +120,9 @@ struct workspace_txn {
     bool has_defined; /* one has changed the schema */
     bool queries;     /* the running statement only reads */
     bool has_prefetched;
-    bool has_old_schema;  /* a partition has a newer one than the map */
-    bool has_limits;      /* a filter has had one */
+    bool has_old_schema; /* a partition has a newer one than the map */
+    bool has_novelty;    /* a fetch has had a limit or RESERVE, which an earlier release may lack */
+    bool reserves_next;  /* the next fetch finds the rows that the statement changes */
     uint32_t changed[64]; /* by container % 64: at least the number of its changed records */
     size_t keys_used;     /* bytes of kept.keys */
     uint32_t wanted_count;
@@ -232,6 +233,18 @@ ftk_status client_sql_prefetching(struct client_workspace *workspace, struct ftk
 /* The running statement is the first to change this record, or has fetched it to do so later. */
 void client_sql_reservation_want(struct client_workspace *workspace, kiln_container container,
                                  uint64_t id);
+enum { WORKSPACE_RESERVE_WORDS = 5 };
+struct workspace_reserving {
+    uint8_t owner[16], digest[8];
+    char id[24];
+    struct ftk_span words[WORKSPACE_RESERVE_WORDS];
+};
+/* Build RESERVE.  Without a digest, the request leaves the queue. */
+struct client_request client_sql_reserve_build(struct client_workspace *workspace,
+                                               const struct partition_map *map,
+                                               struct workspace_reserved row,
+                                               const uint64_t *digest,
+                                               struct workspace_reserving *message);
 /* Wait for the last statement's rows.  Returns true if one has changed since it was fetched. */
 bool client_sql_reserve(struct client_workspace *workspace);
 void client_sql_reservation_note_write(struct client_workspace *workspace, kiln_container container,
