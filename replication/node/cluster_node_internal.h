@@ -62,6 +62,18 @@ enum link_state {
     LINK_ENDED, /* the next turn sends what is left, and closes it */
 };
 
+/* node_pacing.c has the terms. */
+struct link_pacing {
+    struct held_frame *held;
+    size_t held_bytes, passed;          /* `passed`: data sent whole since the last piece */
+    uint64_t acknowledged, asked, sent; /* bytes of data; a receipt is due for those up to `asked` */
+    uint64_t asked_ms, round_trip_ms;
+    bool measured; /* the round trip is of this epoch */
+    uint64_t period_start_ms, period_bytes, last_period_bytes;
+    uint64_t sending, receiving; /* the numbers of the frames that travel in pieces */
+    struct ftk_buffer pieces;    /* of the one that arrives */
+};
+
 struct node_link {
     struct node *node;
     struct node_link *next;
@@ -74,6 +86,7 @@ struct node_link {
     uint32_t version;
     struct peer *peer; /* NULL: not known yet, or ended */
     struct ftk_buffer in, out;
+    struct link_pacing pacing;
     size_t queued;   /* by the host, as of the last turn */
     uint64_t starts; /* of the peer, in its greeting */
     uint64_t heard_ms, sent_ms;
@@ -137,6 +150,7 @@ struct feed {
     uint64_t match; /* it has the leader's log up to here, durable */
     uint64_t sent;  /* the entries up to here are on their way */
     bool probing;   /* it is not known whether it has `sent`: no entries go until it says so */
+    uint64_t sent_before; /* `sent` before the last frame with entries, which its link may hold */
     bool lacks_base, full, behind, stalled, cramped;
     bool is_empty;     /* its log has neither an entry nor a snapshot */
     uint64_t lacks_ms; /* since when it lacks the base */
@@ -566,13 +580,25 @@ ftk_status secret_sample_check(struct node *node, struct ftk_span sample, const 
 struct peer *peer_find(struct node *node, uint32_t id); /* NULL: none */
 struct peer *peer_add(struct node *node, uint32_t id);  /* or find; NULL: too many */
 bool link_is_ready(const struct node_link *link);       /* NULL is not */
-size_t link_backlog(const struct node_link *link);      /* bytes that wait */
+/* May the group send another large frame?  It has one held at a time, so groups take turns. */
+bool link_takes_data(const struct node_link *link, uint32_t group);
+void link_add(struct node_link *link, struct frame *frame); /* without any limit or pacing */
 /* Frames may be lost: on a link that is not ready or too far behind, this one is. */
 void link_send(struct node_link *link, struct frame frame);
 void links_want_bulk(struct node *node, struct peer *peer);
 void links_turn(struct node *node);
 void links_flush(struct node *node);
 void links_end(struct node *node);
+
+/* node_pacing.c */
+/* Count or hold the frame of data that ends link->out, and begins at `place`. */
+void pacing_admit(struct node_link *link, uint32_t group, size_t place);
+struct held_frame *pacing_last_held(const struct node_link *link, uint32_t group); /* or NULL */
+void pacing_send(struct node_link *link); /* add to link->out what the window allows */
+void pacing_receipt_receive(struct node_link *link, const struct frame *receipt);
+/* true: link->pacing.pieces is a complete frame. */
+bool pacing_piece_receive(struct node_link *link, const struct frame *piece);
+void pacing_release(struct node_link *link);
 
 /* node_log.c: `change` borrows from `payload`.  Returns the write that will have it. */
 uint64_t log_queue(struct node *node, struct rfl_change change, struct payload *payload);

@@ -93,6 +93,7 @@ frame_decode(struct ftk_span bytes, struct frame *frame_out)
         (frame_out->version != 0) != (kind > FRAME_REFUSE) ||
         (kind >= FRAME_LOAN && frame_out->version < FRAME_VERSION_LOANS) ||
         (kind >= FRAME_NOTE && frame_out->version < FRAME_VERSION_NOTES) ||
+        (kind >= FRAME_PIECE && frame_out->version < FRAME_VERSION_PIECES) ||
         frame_out->version > FRAME_VERSION_MAX)
         return FTK_FAIL(FTK_CORRUPT, "a frame of kind %u is malformed", kind);
     return FTK_OK;

@@ -26,9 +26,10 @@
  * NOTE, SPLIT, and free space and repair in REPORT and OVERVIEW.  It also shows that a node reads
  * dictionary format 2, a schema with a field of type any, and compressed values.  Only it has
  * samples of secrets.  Version 7 has the same frames, and shows that a node reads dictionary
- * format 3, and renames, drops and fills the columns of a partition.  Version 8 has the same
- * frames, and shows that a node reads dictionary format 4, and sets the columns of a partition. */
+ * format 3, and renames, drops and fills the columns of a partition.  Version 8 adds PIECE and
+ * RECEIPT, and shows that a node reads dictionary format 4, and sets the columns of a partition. */
 #define FRAME_VERSION_MAX 8
+#define FRAME_VERSION_PIECES 8
 #define FRAME_VERSION_LISTS 8
 #define FRAME_VERSION_CONDITIONS 7
 #define FRAME_VERSION_COLUMNS 7
@@ -53,7 +54,7 @@ enum {
     FRAME_PRE_VOTE = 1, /* VOTE, VOTED */
     FRAME_DISRUPT = 2,  /* VOTE: the leader has asked for this election */
     FRAME_GRANTED = 2,  /* VOTED */
-    FRAME_LAST = 1,     /* CHUNK */
+    FRAME_LAST = 1,     /* CHUNK, PIECE */
     FRAME_EMBEDDED = 1, /* REPORT: the sender serves no clients */
     FRAME_NO_SPACE = 2, /* REPORT: its disk is full, or too full for a copy that it awaits */
     FRAME_SEEDED = 1,   /* ASK_CREATE: the sender has the first contents */
@@ -90,13 +91,16 @@ enum {
     X(ASK_INDEX, 24, 0, false, F(number))                                                          \
     X(INDEX, 25, 0, false, F(number), F(index))                                                    \
     X(NOTE, 26, 1, false, F(reason), F(number), F(term), F(index))                                 \
-    X(SPLIT, 27, 0, true, F(reason), F(number), F(commit))
+    X(SPLIT, 27, 0, true, F(reason), F(number), F(commit))                                         \
+    X(PIECE, 28, 1, true, F(data_bytes), F(wall_ms), F(number), F(index))                          \
+    X(RECEIPT, 29, 0, false, F(data_bytes), F(wall_ms))
 
 #define FRAME_KIND_ENUM(name, number, ...) FRAME_##name = number,
 enum frame_kind { FRAME_KINDS(FRAME_KIND_ENUM, unused) FRAME_KIND_END };
 #undef FRAME_KIND_ENUM
 
-/* Kinds from APPEND on name a group; those from FETCH to GONE travel on a bulk link. */
+/* Kinds from APPEND on name a group; those from FETCH to GONE travel on a bulk link.  PIECE and
+ * RECEIPT travel on any link, with the data sent on it so far and the sender's monotonic time. */
 struct frame {
     enum frame_kind kind;
     uint32_t version, group, flags;

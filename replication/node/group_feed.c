@@ -13,7 +13,6 @@
 
 enum {
     FRAME_AIM = 256u << 10,  /* bytes of entries in a frame, unless one alone has more */
-    BACKLOG_AIM = 1u << 20,  /* on a link; a heartbeat waits behind no more than about this */
     LOAD_AIM = 1u << 20,     /* of entries that are read back at a time */
     SPARE_MS = 4,            /* between entries for a member that the quorum does not need */
     PARTITION_SPARE_MS = 20, /* ... of a partition, which gets only a part of the writes */
@@ -387,10 +386,17 @@ append_send(struct group *group, struct feed *feed, struct node_link *link, uint
     feed->sent_ms = group->node->now_ms;
     feed->told = group->commit;
     if (count == 0) {
+        /* It overtakes held entries, so the member would reject it if it named them. */
+        if (!feed->probing && pacing_last_held(link, group->id) != NULL) {
+            frame.index = max_u64(max_u64(feed->match, log->base),
+                                  min_u64(feed->sent_before, feed->sent));
+            frame.index_term = group_log_term(log, frame.index);
+        }
         link_send(link, frame);
         return;
     }
     feed->entries_ms = group->node->now_ms;
+    feed->sent_before = feed->sent;
     place = frame_begin(&frame, &link->out);
     while (count-- > 0) {
         const struct payload *payload = payload_for(group, feed, ++feed->sent);
@@ -401,6 +407,7 @@ append_send(struct group *group, struct feed *feed, struct node_link *link, uint
         ftk_buffer_add(&link->out, payload->bytes, payload->size);
     }
     frame_end(&link->out, place);
+    pacing_admit(link, group->id, place);
 }
 
 /* Partitions order their members in both ways, so that no node is in the quorum of all.  A borrower
@@ -476,7 +483,7 @@ feed_turn(struct group *group, struct feed *feed, struct node_link *link)
     feed->beat = false;
     waits = feed->sent < log->last && feed_waits(group, feed);
     while (!waits && feed->sent < log->last && !feed->probing && !feed->full && !link->out.failed &&
-           link_backlog(link) < BACKLOG_AIM &&
+           link_takes_data(link, group->id) &&
            group_log_weight(log, feed->match, feed->sent) < WINDOW_BYTES) {
         if (payload_for(group, feed, feed->sent + 1) == NULL) {
             load_begin(group, feed);

@@ -7,9 +7,8 @@
 #include "replication/node/cluster_node_internal.h"
 
 enum {
-    SILENCE_ELECTIONS = 4,  /* after which the leader takes its writer lock back */
-    BACKLOG_AIM = 1u << 20, /* on a link; a record waits while there is more */
-    RUN_NUMBER_BITS = 40,   /* 10,000 numbers a second last for three years */
+    SILENCE_ELECTIONS = 4, /* after which the leader takes its writer lock back */
+    RUN_NUMBER_BITS = 40,  /* 10,000 numbers a second last for three years */
 };
 
 uint64_t
@@ -44,7 +43,7 @@ message_send(void *context, const struct loan_message *message)
     if (peer == NULL || !link_is_ready(peer->link) || peer->link->version < FRAME_VERSION_LOANS)
         return true; /* it is lost */
     if ((message->step == LOAN_RECORD || message->step == LOAN_COMMIT) &&
-        (link_backlog(peer->link) >= BACKLOG_AIM || !group_may_send(group)))
+        (!link_takes_data(peer->link, group->id) || !group_may_send(group)))
         return false;
     group_send(group, message->peer,
                (struct frame){.kind = FRAME_LOAN,

@@ -25,7 +25,6 @@ enum {
     DESERT_ELECTIONS = 8, /* patience with a source that does not lead any more */
     REST_MS_MIN = 1000,   /* behind a fetch that has filled the disk; it doubles with each one */
     REST_MS_MAX = 3600000,
-    BACKLOG_AIM = 2 << 20,  /* on a bulk link; further chunks of the window wait */
     SPARE_BYTES = 64 << 20, /* for a database's reserve, and the steps by which it grows */
 };
 
@@ -117,6 +116,8 @@ void
 serving_asked(struct group *group, uint32_t peer, const struct frame *fetch)
 {
     struct node *node = group->node;
+    const struct node_link *link = peer_find(node, peer)->bulk_in;
+    const bool is_sending = link != NULL && pacing_last_held(link, group->id) != NULL;
     struct serving *serving = node->servings;
 
     while (serving != NULL &&
@@ -149,7 +150,7 @@ serving_asked(struct group *group, uint32_t peer, const struct frame *fetch)
     }
     serving->asked_ms = node->now_ms;
     if (fetch->number >= serving->wanted) {
-        if (fetch->number == serving->wanted || fetch->number > serving->sent)
+        if ((fetch->number == serving->wanted && !is_sending) || fetch->number > serving->sent)
             serving->sent = fetch->number; /* a repeated request: the window was lost */
         serving->wanted = fetch->number;
         serving->owed = true;
@@ -217,7 +218,7 @@ serving_send(struct node *node, struct serving *serving)
         bool last = serving->last && serving->sent + 1 == serving->made;
 
         if (serving->sent > serving->wanted && peer != NULL && link_is_ready(peer->bulk_in) &&
-            link_backlog(peer->bulk_in) >= BACKLOG_AIM) {
+            !link_takes_data(peer->bulk_in, serving->group->id)) {
             node__due(node, node->now_ms + 1);
             return false;
         }

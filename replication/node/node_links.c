@@ -21,6 +21,7 @@ enum {
     UNWANTED_ELECTIONS = 20, /* until a link that this node dialed, and no longer wants, ends */
     REFUSED_ELECTIONS = 4,   /* until one who has refused is dialed again */
     IDENTIFY_ELECTIONS = 4,  /* for which one new node is asked, and no other */
+    BACKLOG_AIM = 1u << 20,  /* bytes that the socket has not taken; further data wait */
     BACKLOG_MAX = 16u << 20, /* bytes; frames beyond it are lost */
     BUFFER_KEPT = 1u << 20,  /* capacity that an empty buffer may keep */
 };
@@ -118,8 +119,8 @@ link_lose(struct node_link *link, const char *reason)
     link_end(link);
 }
 
-static void
-frame_add(struct node_link *link, struct frame *frame)
+void
+link_add(struct node_link *link, struct frame *frame)
 {
     frame->version = link->version;
     frame_end(&link->out, frame_begin(frame, &link->out));
@@ -133,7 +134,7 @@ link_refuse(struct node_link *link, enum frame_reason reason)
     struct frame refuse = {.kind = FRAME_REFUSE, .reason = reason};
 
     refuse.bytes = (struct ftk_span){(const uint8_t *)words, strlen(words)};
-    frame_add(link, &refuse);
+    link_add(link, &refuse);
     node__complain(link->node, "refused a peer connection: %s", words);
     link->node->counts.links_refused++;
     if (link->peer != NULL)
@@ -217,17 +218,26 @@ link_is_ready(const struct node_link *link)
     return link != NULL && link->state == LINK_UP && !link->hello_owed;
 }
 
-size_t
-link_backlog(const struct node_link *link)
+bool
+link_takes_data(const struct node_link *link, uint32_t group)
 {
-    return link->queued + link->out.size;
+    return link->queued + link->out.size < BACKLOG_AIM &&
+           link->pacing.held_bytes < BACKLOG_MAX / 2 && pacing_last_held(link, group) == NULL;
 }
 
 void
 link_send(struct node_link *link, struct frame frame)
 {
-    if (link_is_ready(link) && link_backlog(link) < BACKLOG_MAX)
-        frame_add(link, &frame);
+    const bool is_data = frame.bytes.size > 0 || frame.kind == FRAME_LOAN;
+    size_t place;
+
+    if (!link_is_ready(link) ||
+        link->queued + link->out.size + (is_data ? link->pacing.held_bytes : 0) >= BACKLOG_MAX)
+        return;
+    place = link->out.size;
+    link_add(link, &frame);
+    if (is_data)
+        pacing_admit(link, frame.group, place);
 }
 
 /* ---- receiving ---- */
@@ -468,8 +478,9 @@ refuse_receive(struct node_link *link, const struct frame *frame)
     link_end(link);
 }
 
+/* *joined_out: it was the last piece of another frame.  NULL: it is that other frame. */
 static ftk_status
-frame_receive(struct node_link *link, struct ftk_span bytes)
+frame_receive(struct node_link *link, struct ftk_span bytes, bool *joined_out)
 {
     struct node *node = link->node;
     struct group *group;
@@ -486,9 +497,18 @@ frame_receive(struct node_link *link, struct ftk_span bytes)
         return hello_receive(link, &frame);
     if (!link_is_ready(link) || frame.version != link->version ||
         (frame.group > node->options.groups && frame.group < CATALOG_ID_FIRST) ||
-        (frame.kind != FRAME_PING &&
+        (frame.kind == FRAME_PIECE && joined_out == NULL) ||
+        (frame.kind != FRAME_PING && frame.kind != FRAME_PIECE && frame.kind != FRAME_RECEIPT &&
          link->bulk != (frame.kind >= FRAME_FETCH && frame.kind <= FRAME_GONE)))
         return FTK_FAIL(FTK_CORRUPT, "unexpected frame of kind %d", frame.kind);
+    if (frame.kind == FRAME_PIECE) {
+        *joined_out = pacing_piece_receive(link, &frame);
+        return FTK_OK;
+    }
+    if (frame.kind == FRAME_RECEIPT) {
+        pacing_receipt_receive(link, &frame);
+        return FTK_OK;
+    }
     identity_note_position(node, link->peer, frame.position);
     group = group_find(node, frame.group);
     if (group == NULL || group->consensus == NULL) /* a ping, or a database that is not open */
@@ -504,6 +524,7 @@ frames_receive(struct node_link *link, struct ftk_span bytes)
 
     while (bytes.size - done >= 4 && link->state != LINK_ENDED && !link->node->stopped) {
         uint32_t size = ftk_get_le32(bytes.bytes + done);
+        bool joined = false;
         ftk_status rc;
 
         if (size < FRAME_HEADER_BYTES ||
@@ -512,7 +533,11 @@ frames_receive(struct node_link *link, struct ftk_span bytes)
         else if (size > bytes.size - done)
             return done;
         else
-            rc = frame_receive(link, (struct ftk_span){bytes.bytes + done, size});
+            rc = frame_receive(link, (struct ftk_span){bytes.bytes + done, size}, &joined);
+        if (joined) {
+            rc = frame_receive(link, ftk_buffer_span(&link->pacing.pieces), NULL);
+            ftk_buffer_release(&link->pacing.pieces);
+        }
         if (rc != FTK_OK) {
             link->node->counts.frames_refused++;
             link_refuse(link, FRAME_REFUSED);
@@ -751,6 +776,8 @@ links_flush(struct node *node)
     const struct node_host *host = &node->options.host;
 
     for (struct node_link **place = &node->links, *link; (link = *place) != NULL;) {
+        if (link->state == LINK_UP && (link->pacing.held != NULL || link->out.size > 0))
+            pacing_send(link);
         if (link->out.failed) {
             link_lose(link, "out of memory for a frame");
         } else if (link->out.size > 0) {
@@ -769,6 +796,7 @@ links_flush(struct node *node)
         host->close(host->context, link->socket);
         *place = link->next;
         ftk_buffer_release(&link->in);
+        pacing_release(link);
         ftk_free(link);
         node__due(node, node->now_ms + node->options.heartbeat_ms); /* to dial again */
     }

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "replication/node/frame_format.h"
 #include "tests/sim/cluster/simulator.h"
 
 #define RETRY (100 * SIM_MS) /* at most so long after a partition a packet is sent again */
@@ -37,6 +38,7 @@ struct end {
     struct packet *late; /* it joins the queue behind a later frame */
     uint64_t busy_until, delay;
     size_t queued;
+    struct ftk_buffer pieces; /* of the frame that it is sending */
 };
 
 struct sim_connection {
@@ -82,6 +84,8 @@ connection_free(struct sim_connection *connection)
 {
     drop_queue(&connection->ends[0]);
     drop_queue(&connection->ends[1]);
+    ftk_buffer_release(&connection->ends[0].pieces);
+    ftk_buffer_release(&connection->ends[1].pieces);
     *connection->link = connection->next;
     if (connection->next != NULL)
         connection->next->link = connection->link;
@@ -101,11 +105,12 @@ static void
 enqueue(struct end *end, struct packet *packet)
 {
     struct sim *sim = end->host->sim;
+    uint64_t *busy_until = sim->plan.net_is_shared ? &end->host->net_busy_until : &end->busy_until;
 
-    if (end->busy_until < sim->now)
-        end->busy_until = sim->now;
-    end->busy_until += packet->size * SIM_MS / sim->plan.net_bytes_per_ms;
-    packet->arrival = end->busy_until + end->delay + sim_below(sim, end->delay);
+    if (*busy_until < sim->now)
+        *busy_until = sim->now;
+    *busy_until += packet->size * SIM_MS / sim->plan.net_bytes_per_ms;
+    packet->arrival = *busy_until + end->delay + sim_below(sim, end->delay);
     packet->arrival += sim->plan.net_distance;
     if (!sim->calm && sim_chance(sim, 200))
         packet->arrival += sim_spread(&sim->random, SIM_MS, 400 * SIM_MS);
@@ -217,16 +222,41 @@ sim_net_dial(void *context, const char *address, struct node_link *link)
     return &ends[0];
 }
 
+/* To the oracle and the script.  false: the script drops it. */
+static bool
+frame_show(struct sim *sim, struct end *end, uint8_t *bytes, size_t size)
+{
+    struct sim_host *from = end->host, *to = end->peer->host;
+    const struct ftk_span frame = {bytes, size};
+
+    (sim->plan.owner != NULL ? sim->plan.owner->frame : sim_oracle_frame)(from, to, frame);
+    return sim->filter == NULL || sim->filter(sim, from->number, to->number, bytes, size);
+}
+
+/* A frame that travels in pieces is shown after its last one, unless the script has dropped one. */
+static bool
+piece_show(struct sim *sim, struct end *end, struct ftk_span bytes)
+{
+    struct frame piece;
+
+    if (bytes.bytes[5] != FRAME_PIECE || frame_decode(bytes, &piece) != FTK_OK ||
+        piece.bytes.size == 0)
+        return true;
+    if (piece.index == 0)
+        ftk_buffer_clear(&end->pieces);
+    ftk_buffer_add(&end->pieces, piece.bytes.bytes, piece.bytes.size);
+    return piece.flags != FRAME_LAST ||
+           frame_decode(ftk_buffer_span(&end->pieces), &piece) != FTK_OK ||
+           frame_show(sim, end, end->pieces.bytes, end->pieces.size);
+}
+
 static void
 send_frame(struct sim *sim, struct end *end, struct ftk_span frame)
 {
     struct packet *packet = packet_new(PACKET_FRAME, frame.bytes, frame.size), *late = end->late;
 
     sim_mix(sim, sim_hash(frame));
-    (sim->plan.owner != NULL ? sim->plan.owner->frame : sim_oracle_frame)(end->host,
-                                                                          end->peer->host, frame);
-    if (sim->filter != NULL &&
-        !sim->filter(sim, end->host->number, end->peer->host->number, packet->bytes, frame.size)) {
+    if (!frame_show(sim, end, packet->bytes, frame.size) || !piece_show(sim, end, frame)) {
         ftk_free(packet);
         return;
     }

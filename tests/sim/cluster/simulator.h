@@ -236,6 +236,7 @@ struct sim_plan {
     uint64_t net_delay, disk_delay, turn_delay; /* the longest usual ones */
     uint64_t net_distance;                      /* added to the way of every packet */
     uint64_t net_bytes_per_ms, socket_bytes;
+    bool net_is_shared; /* that rate is for all connections of a host together */
     uint32_t skew_permille;
     uint32_t lose, repeat, delay; /* chances of a frame */
     bool cuts_drop;               /* a partition loses frames; else they wait, as with TCP */
@@ -308,6 +309,7 @@ struct sim_host {
     bool stuck;    /* no write of its log ends */
     uint64_t slow_until, slow_delay;
     uint64_t lane_delay[NODE_LANES]; /* of a script: each job waits so much longer to be run */
+    uint64_t net_busy_until;
     int64_t wall_offset_ms;
     struct ftk_error failure; /* of its last process */
 
