@@ -15,6 +15,8 @@ enum {
     SOCKET_MS = 15000, /* of net_stream.h */
     WORKING_MS = 1000, /* after which an attempt counts as one that has worked */
     RESTARTS_MAX = 20, /* of such attempts */
+    SUSPECT_MS = 2000, /* for which a silent node is asked last */
+    BRIEF_ROUNDS = 3,  /* of a tour; together they outlast an election with the default timeout */
 };
 
 /* ---- members ---- */
@@ -56,6 +58,45 @@ client_member_add(kiln_client *client, const char *address)
         client->nodes[node].announced = true;
     ftk_mutex_unlock(&client->mutex);
     return index < count ? index : SIZE_MAX;
+}
+
+/* With the mutex held.  SIZE_MAX: the round is over, and *suspects_out says whether one failed. */
+static size_t
+tour_choose(const struct client_tour *tour, size_t count, bool *suspects_out)
+{
+    const kiln_client *client = tour->channel->client;
+    size_t next[2] = {SIZE_MAX, SIZE_MAX};
+
+    for (size_t i = 0; i < count && i < sizeof(tour->visits); i++) {
+        const bool is_suspect = client->suspect_ms[client->members[i]] > client__now_ms();
+
+        *suspects_out |= is_suspect;
+        if (tour->visits[i] <= tour->round && (next[is_suspect] == SIZE_MAX || i == tour->index))
+            next[is_suspect] = i;
+    }
+    return next[next[0] == SIZE_MAX];
+}
+
+bool
+client_tour_next(struct client_tour *tour)
+{
+    kiln_client *client = tour->channel->client;
+    bool suspects = false;
+    size_t count, next;
+
+    ftk_mutex_lock(&client->mutex);
+    count = tour->count != 0 ? tour->count : client->cluster.count;
+    FTK_ASSERT(count <= client->cluster.count);
+    while ((next = tour_choose(tour, count, &suspects)) == SIZE_MAX && suspects && count > 1 &&
+           tour->round < BRIEF_ROUNDS)
+        tour->round++;
+    ftk_mutex_unlock(&client->mutex);
+    if (!client_member(client, next, tour->address))
+        return false;
+    tour->index = next;
+    tour->visits[next] = (uint8_t)(tour->round + 1);
+    tour->channel->silence_ms = count > 1 && tour->round < BRIEF_ROUNDS ? CLIENT_SILENCE_MS : 0;
+    return true;
 }
 
 /* ---- the connection ---- */
@@ -129,12 +170,23 @@ client_channel_wait(struct client_channel *channel, uint64_t wait_ms)
                          &(int){wait_ms < INT32_MAX ? (int)wait_ms : 0}, sizeof(int));
 }
 
+static ftk_status
+pass_over(struct client_channel *channel)
+{
+    channel->passed_over = true;
+    ftk_mutex_lock(&channel->client->mutex);
+    channel->client->suspect_ms[channel->node] = client__now_ms() + SUSPECT_MS;
+    ftk_mutex_unlock(&channel->client->mutex);
+    return FTK_FAIL(FTK_IO, "%s: timed out waiting for a reply", channel->connection->address);
+}
+
 /* Drive the connection until its message is sent, or with `receives` until a reply has arrived. */
 static ftk_status
 drive(struct client_channel *channel, bool receives)
 {
     struct client_connection *connection = channel->connection;
-    uint64_t since_ms = client__now_ms();
+    const uint32_t greetings = connection->greetings;
+    uint64_t since_ms = client__now_ms(), heard_ms = since_ms;
     ftk_status rc = FTK_OK;
 
     while (rc == FTK_OK && (receives ? channel->reply == NULL : connection->message.size > 0)) {
@@ -150,10 +202,15 @@ drive(struct client_channel *channel, bool receives)
             continue;
         }
         event.events = connection->stream.events;
-        if (ftk_spin_poll(channel->spin, &event, POLL_MS) > 0)
+        if (ftk_spin_poll(channel->spin, &event, POLL_MS) > 0) {
+            heard_ms = client__now_ms();
             continue;
+        }
         if (channel->call != NULL)
             FTK_TRY(client_call_check(channel->call));
+        if (channel->silence_ms != 0 && greetings > 0 && connection->greetings == greetings &&
+            client__now_ms() - heard_ms >= channel->silence_ms)
+            FTK_TRY(pass_over(channel));
         rc = client__path_watch(connection);
         if (client__now_ms() - since_ms >=
             (connection->greetings > 0 ? channel->wait_ms : reply_ms(channel)))
@@ -224,6 +281,7 @@ paths_try(struct client_channel *channel)
     struct ftk_error error = {0};
     ftk_status rc;
 
+    channel->passed_over = false;
     while ((rc = dial(channel)) != FTK_OK && channel->connection != NULL) {
         struct client_path path = channel->connection->path;
         bool is_unsent = channel->connection->message.size == channel->output.size;
@@ -232,7 +290,8 @@ paths_try(struct client_channel *channel)
             ftk_error_copy(&error, rc);
         disconnect(channel, false);
         first = path.number < first ? path.number : first;
-        if (!is_unsent || path.until_ms == 0 || client__now_ms() >= until_ms ||
+        if (!is_unsent || channel->passed_over || path.until_ms == 0 ||
+            client__now_ms() >= until_ms ||
             (path.number != UINT32_MAX && path.number - first >= paths)) {
             ftk_error_set(&error);
             return error.status;
@@ -277,6 +336,7 @@ client_channel_flush(struct client_channel *channel)
     channel->reply = NULL;
     if (rc == FTK_OK && channel->connection == NULL) {
         rc = paths_try(channel);
+        channel->silence_ms = 0;
     } else if (rc == FTK_OK) {
         channel->connection->message = ftk_buffer_span(&channel->output);
         rc = drive(channel, false);
@@ -343,7 +403,8 @@ view_of(const kiln_client *client, uint32_t partition, struct route_group *group
     bool has_copies = client->view != NULL && partition < client->view->map.partition_count;
     const struct route_group *own = has_copies ? &client->groups[partition] : &client->cluster;
 
-    if (group->count == 0 && group->leader == ROUTE_NO_NODE)
+    if (group->count == 0 && group->leader == ROUTE_NO_NODE &&
+        client->suspect_ms[own->nodes[0]] <= client__now_ms())
         group->leader = own->nodes[0];
     group->nodes = own->nodes;
     group->count = own->count;
@@ -423,7 +484,7 @@ follow(struct client_channel *channel, uint32_t partition, uint64_t patience_ms,
 {
     kiln_client *client = channel->client;
     struct route_group group = {.leader = channel->address[0] != 0 ? channel->node : ROUTE_NO_NODE};
-    uint64_t since_ms = client__now_ms();
+    uint64_t since_ms = client__now_ms(), until_ms = 0;
     struct route_state route;
 
     channel->waited_ms = 0;
@@ -443,7 +504,14 @@ follow(struct client_channel *channel, uint32_t partition, uint64_t patience_ms,
         channel->waited_ms += start_ms - since_ms;
         channel->outcome = ROUTE_RESULT;
         channel->reached = channel->connection != NULL;
+        channel->passed_over = false;
+        /* The limit grows, so that a node that is only slow is reached in the end. */
+        if (group.count > 1 || route.failures > 0)
+            channel->silence_ms = CLIENT_SILENCE_MS + (start_ms - route.start_ms) / 4;
         rc = attempt(context);
+        channel->silence_ms = 0;
+        if (channel->passed_over)
+            until_ms = route.start_ms + channel->wait_ms;
         was_connected = channel->reached;
         channel->reached |= was_reached;
         if (rc == FTK_OK)
@@ -460,8 +528,8 @@ follow(struct client_channel *channel, uint32_t partition, uint64_t patience_ms,
             channel->waited_ms += patience_ms / RESTARTS_MAX;
         else
             channel->waited_ms += since_ms - start_ms;
-        if (channel->waited_ms >= patience_ms ||
-            (!channel->reached && route.failures >= group.count) ||
+        if ((since_ms >= until_ms && (channel->waited_ms >= patience_ms ||
+                                      (!channel->reached && route.failures >= group.count))) ||
             (channel->continues != NULL && !channel->continues(channel->context)))
             return rc;
     }

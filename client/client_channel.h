@@ -27,13 +27,18 @@ struct client_words {
 #define CLIENT_TEXTS(...) ((const char *const[]){__VA_ARGS__, NULL})
 #define CLIENT_WORDS(...) ((struct client_words){.texts = CLIENT_TEXTS(__VA_ARGS__)})
 
+enum { CLIENT_SILENCE_MS = 250 }; /* until another node is tried; more than most round trips */
+
 /* Set the first members; the others start as zero. */
 struct client_channel {
     kiln_client *client;
     uint64_t wait_ms;  /* for a connection, and for the reply to a probe */
     uint64_t reply_ms; /* for any other reply; 0: wait_ms */
-    bool stale;        /* any member may serve reads */
-    bool newcomer;     /* the node may be no member yet, so it is dialed directly */
+    /* The next connection fails if its node is silent for so long before its first reply.  No
+     * command has been sent by then.  It holds for one connection.  0: wait_ms alone applies. */
+    uint64_t silence_ms;
+    bool stale;    /* any member may serve reads */
+    bool newcomer; /* the node may be no member yet, so it is dialed directly */
     /* Called before each retry, with the cause as the last error.  false stops.  May be NULL. */
     bool (*continues)(void *context);
     void *context;
@@ -45,6 +50,7 @@ struct client_channel {
     enum route_reply outcome;      /* of the last command */
     size_t in_flight;              /* commands whose replies are still to be received */
     bool reached;                  /* some node has accepted a connection */
+    bool passed_over;              /* a connection has failed for its silence_ms */
     uint64_t waited_ms;            /* of client_channel_run's patience; an attempt may reset it */
 
     struct client_connection *connection; /* NULL: there is none */
@@ -85,7 +91,8 @@ void client_channel_close(struct client_channel *channel);
  * ROUTE_ERROR.
  *
  * It gives up after `patience_ms`, or at once if no member has ever been reachable.  An attempt
- * that was connected for over a second uses only a twentieth of the patience.
+ * that was connected for over a second uses only a twentieth of the patience.  A silent node is
+ * passed over after CLIENT_SILENCE_MS, and then the attempts continue for at least wait_ms.
  */
 ftk_status client_channel_run(struct client_channel *channel, uint32_t partition,
                               uint64_t patience_ms, ftk_status (*attempt)(void *context));
@@ -111,5 +118,22 @@ bool client_member(kiln_client *client, size_t index, char address_out[NET_ADDRE
 const char *client_database(const kiln_client *client);
 /* Learn an address that a member announces.  Returns its index, or SIZE_MAX if it is invalid. */
 size_t client_member_add(kiln_client *client, const char *address);
+
+/*
+ * A *tour* yields each member for the caller to ask, and sets the channel's silence_ms.  Members
+ * that have just failed come last.  While there are such members, the tour makes a few more rounds,
+ * and the last one waits for wait_ms.  Set the first members; the others start as zero.
+ */
+struct client_tour {
+    struct client_channel *channel;
+    size_t count; /* only so many members, from the first; 0: all */
+    size_t index; /* of the current member; set it to choose the next one */
+
+    char address[NET_ADDRESS_MAX]; /* of the current member */
+    unsigned round;
+    uint8_t visits[4 * PARTITION_MAP_NODES_MAX];
+};
+
+bool client_tour_next(struct client_tour *tour); /* false: the tour has ended */
 
 #endif

@@ -30,29 +30,20 @@ client_link_init(struct client_link *link, struct client_channel *channel,
     snprintf(link->client, sizeof(link->client), "kiln-%016" PRIx64, random);
 }
 
-static void
-encryption_ask(struct client_link *link, const char *address)
-{
-    struct client_channel channel = {.client = link->channel->client, .wait_ms = ASK_MS};
-    ftk_status rc = client_node_ask(&channel, address, CLIENT_WORDS("KILN.NODE"), KILN_REPLY_BYTES);
-
-    link->knows_encrypted = rc == FTK_OK;
-    if (rc == FTK_OK)
-        link->encrypted = strstr(channel.reply->data, "\nencrypted:1") != NULL;
-    client_channel_close(&channel);
-}
-
 /* Ask the members in turn.  If none answers, the safe assumption holds, and is not remembered. */
 bool
 client_link_is_encrypted(struct client_link *link)
 {
-    const struct client_channel *channel = link->channel;
-    char address[NET_ADDRESS_MAX];
+    struct client_channel channel = {.client = link->channel->client, .wait_ms = ASK_MS};
+    struct client_tour tour = {.channel = &channel};
 
-    if (!link->knows_encrypted && channel->address[0] != 0)
-        encryption_ask(link, channel->address);
-    for (size_t i = 0; !link->knows_encrypted && client_member(channel->client, i, address); i++)
-        encryption_ask(link, address);
+    while (!link->knows_encrypted && client_tour_next(&tour)) {
+        link->knows_encrypted = client_node_ask(&channel, tour.address, CLIENT_WORDS("KILN.NODE"),
+                                                KILN_REPLY_BYTES) == FTK_OK;
+        if (link->knows_encrypted)
+            link->encrypted = strstr(channel.reply->data, "\nencrypted:1") != NULL;
+    }
+    client_channel_close(&channel);
     return link->encrypted || !link->knows_encrypted;
 }
 

@@ -18,7 +18,8 @@
 #include "client/client_internal.h"
 
 enum {
-    DIAL_MS = 1000, /* for a TCP connection, if there are other paths; it grows with each round */
+    DIAL_MS = 1000,   /* for a TCP connection, if there are other paths; it grows with each round */
+    UNTRIED_MS = 400, /* for the first reply of an alias that may lead to any node */
     DIAL_DOUBLINGS_MAX = 3,
     MISSES_MAX = 8,   /* connections that a load balancer gives to other nodes, for one path */
     RELAY_MS = 60000, /* until the other paths are tried again */
@@ -86,6 +87,7 @@ untried_prefer(const kiln_client *client, struct client_path *path)
             path->dialed = seed;
             path->number = UINT32_MAX; /* its failure is not one of the node's paths */
             path->relays = false;
+            path->until_ms = client__now_ms() + UNTRIED_MS;
             return;
         }
     }
@@ -98,6 +100,7 @@ client__path_choose(kiln_client *client, struct client_connection *connection, b
     struct client_path *path = &connection->path;
     uint32_t unused, aliases = aliases_count(client, 0, &unused);
 
+    connection->reply_bytes = 0;
     *path = (struct client_path){.dialed = connection->node, .found = ROUTE_NO_NODE};
     if (connection->node < client->seed_count) {
         path->asks = !node->announced;
@@ -198,9 +201,12 @@ ftk_status
 client__path_watch(struct client_connection *connection)
 {
     uint64_t until_ms = connection->path.until_ms;
+    /* An alias may lead to another node that is frozen, whose system still accepts connections. */
+    bool may_be_astray =
+        connection->path.dialed != connection->node && connection->reply_bytes == 0;
 
     if (connection->greetings == 0 || until_ms == 0 || client__now_ms() < until_ms ||
-        net_stream_is_connected(&connection->stream))
+        (net_stream_is_connected(&connection->stream) && !may_be_astray))
         return FTK_OK;
     connection->has_failed = true;
     return FTK_FAIL(FTK_IO, "%s: timed out connecting", connection->address);

@@ -11,8 +11,6 @@
 #include "utils/base/kiln_address.h"
 #include "utils/base/kiln_command.h"
 
-enum { ASKED_MAX = 4 * UTILS_MEMBERS_MAX };
-
 /* ---- the client ---- */
 
 /* The addresses end at `end`.  Commands about the cluster use no database, so any name will do. */
@@ -209,6 +207,7 @@ utils_view_ask(const struct utils_remote *remote, const char *address, bool newc
     ftk_status rc;
 
     channel.newcomer = newcomer;
+    channel.silence_ms = remote->channel.silence_ms;
     memset(view, 0, offsetof(struct utils_view, members));
     snprintf(view->address, sizeof(view->address), "%s", address);
     FTK_TRY(client_node_ask(&channel, address, CLIENT_WORDS("KILN.NODE"), KILN_REPLY_BYTES));
@@ -315,7 +314,7 @@ member_ask(struct utils_remote *remote, const char *address, struct utils_view *
                            ? client_member_add(remote->channel.client, view->members[i].client)
                            : SIZE_MAX;
 
-        if (index < ASKED_MAX && view->members[i].id == view->leader && !utils_view_leads(view))
+        if (index != SIZE_MAX && view->members[i].id == view->leader && !utils_view_leads(view))
             remote->current = index;
     }
     return FTK_OK;
@@ -324,27 +323,22 @@ member_ask(struct utils_remote *remote, const char *address, struct utils_view *
 ftk_status
 utils_leader_view(struct utils_remote *remote, struct utils_view *view_out)
 {
-    bool asked[ASKED_MAX] = {false}, answered = false;
-    char address[UTILS_ADDRESS_MAX];
+    struct client_tour tour = {.channel = &remote->channel};
+    bool answered = false;
     struct utils_view view;
     ftk_status rc = FTK_OK;
 
-    for (size_t next = 0; next < ASKED_MAX;) {
-        size_t index = asked[remote->current] ? next++ : remote->current;
-
-        if (asked[index])
-            continue;
-        asked[index] = true;
-        if (!client_member(remote->channel.client, index, address))
-            continue;
-        remote->current = index;
-        if ((rc = member_ask(remote, address, &view)) != FTK_OK)
+    for (tour.index = remote->current; client_tour_next(&tour); tour.index = remote->current) {
+        remote->current = tour.index;
+        rc = member_ask(remote, tour.address, &view);
+        remote->channel.silence_ms = 0;
+        if (rc != FTK_OK)
             continue;
         if (!answered || utils_view_leads(&view) || view.commit > view_out->commit)
             *view_out = view;
         answered = remote->channel.reached = true;
         if (utils_view_leads(&view))
-            return client_channel_aim(&remote->channel, address);
+            return client_channel_aim(&remote->channel, tour.address);
     }
     if (answered && utils_view_follows_embedded(view_out))
         return FTK_FAIL(FTK_NOTFOUND,

@@ -109,7 +109,7 @@ ftk_status utils_digest_ask(const struct utils_remote *remote, const char *addre
                             struct utils_digest *digest_out);
 
 /*
- * Get the leader's view, and aim the remote's channel at it.  It asks each member at most once, and
+ * Get the leader's view, and aim the remote's channel at it.  It makes one tour of the members, and
  * the client learns the members on the way.
  *
  * errors: FTK_NOTFOUND (members answer, but none leads; *view_out is that of the one that

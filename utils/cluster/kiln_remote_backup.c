@@ -130,17 +130,20 @@ static ftk_status
 listed_ask(struct transfer *transfer, ftk_status (*ask)(struct transfer *, const char *address))
 {
     struct utils_remote *remote = &transfer->remote;
-    char address[UTILS_ADDRESS_MAX];
+    struct client_tour tour = {.channel = &remote->channel, .count = remote->seed_count};
+    bool is_referred = false;
     struct utils_view leader;
     struct ftk_error cause;
     ftk_status rc = FTK_IO;
 
-    for (size_t i = 0; i < remote->seed_count && client_member(remote->channel.client, i, address);
-         i++)
-        if ((rc = ask(transfer, address)) == FTK_OK || !client_channel_may_retry(&remote->channel))
+    while (client_tour_next(&tour)) {
+        rc = ask(transfer, tour.address);
+        if (rc == FTK_OK || !client_channel_may_retry(&remote->channel))
             return rc;
+        is_referred |= remote->channel.outcome == ROUTE_NOTLEADER;
+    }
     ftk_error_copy(&cause, rc);
-    if (remote->channel.outcome == ROUTE_NOTLEADER && utils_leader_view(remote, &leader) == FTK_OK)
+    if (is_referred && utils_leader_view(remote, &leader) == FTK_OK)
         return ask(transfer, leader.address);
     ftk_error_set(&cause);
     return rc;

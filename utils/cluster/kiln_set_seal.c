@@ -40,23 +40,22 @@ static ftk_status
 members_ask_once(struct client_channel *channel, const char *first, struct client_words words,
                  bool *may_retry_out)
 {
-    char address[UTILS_ADDRESS_MAX];
+    struct client_tour tour = {.channel = channel};
     struct ftk_error cause = {0};
-    size_t next = 0;
 
     *may_retry_out = false;
     if (first != NULL)
-        snprintf(address, sizeof(address), "%s", first);
+        snprintf(tour.address, sizeof(tour.address), "%s", first);
     else
-        (void)client_member(channel->client, next++, address);
+        (void)client_tour_next(&tour);
     do {
-        ftk_status rc = client_node_ask(channel, address, words, KILN_REPLY_BYTES);
+        ftk_status rc = client_node_ask(channel, tour.address, words, KILN_REPLY_BYTES);
 
         if (client_channel_may_retry(channel))
             ftk_error_copy(&cause, rc);
         else if (!utils_reply_is(channel->reply, "ERR"))
             return rc;
-    } while (client_member(channel->client, next++, address));
+    } while (client_tour_next(&tour));
     if (cause.status == FTK_OK)
         return FTK_FAIL(FTK_VERSION, "no node can handle the manifest of an encrypted backup; "
                                      "upgrade the cluster, or restore with --key-file");

@@ -52,6 +52,15 @@ class Refuser(socketserver.StreamRequestHandler):
         self.wfile.write(b"-ERR this port requires TLS\r\n")
 
 
+class Late(Front):
+    """It serves a connection after a silence, but within the time that a client allows a node."""
+    seconds = 1.8
+
+    def handle(self):
+        time.sleep(self.seconds)
+        super().handle()
+
+
 def front(handler=Front):
     server = socketserver.ThreadingTCPServer(("127.0.0.1", 0), handler)
     server.daemon_threads = True
@@ -141,12 +150,25 @@ def check_streams():
     expect(kiln(0, b"GET", [], "get", url + "2", "c", "k")[0].strip(), "new")
 
 
+def check_silence():
+    late, later = front(Late), front(Late)
+    expect(kiln(0, b"READ", [], "count", f"kiln://{late},{FIRST}/shop", "p")[1], [FIRST])
+    expect(kiln(0, b"STATUS", [], "cluster", "list", f"{late},{FIRST}")[1][0], FIRST)
+    expect(kiln(0, b"BACKUP DATABASE", [], "backup", f"kiln://{late},{FIRST}/shop", "two")[1],
+           [FIRST])
+    # Nodes that are all slow are still reached.
+    Late.seconds = 0.4
+    kiln(0, b"READ", [], "count", f"kiln://{late},{later}/shop", "p", "--timeout", "100ms")
+    kiln(0, b"STATUS", [], "cluster", "list", f"{late},{later}")
+
+
 FIRST, OTHER = front(), front()
 try:
     REAL = start("--new", "--announce", FIRST)
     check_leader_commands()
     check_shells()
     check_streams()
+    check_silence()
 finally:
     for process in NODES.values():
         process.kill()
