@@ -682,7 +682,7 @@ readers_continue_through_failovers(void)
     next_expect(pinned, "c");
     kiln_client_feed_close(pinned);
 
-    rig_kill(leader_place());
+    rig_lose(leader_place());
     MUST(run("KEYPUT k d 1"));
     CHECK_STR(drain(feed), "put k:c=1;put k:d=1;");
     for (char key[] = "b"; key[0] <= 'd'; key[0]++)

@@ -173,12 +173,13 @@ count=$("$kiln" count "$db" p)
 
 # ---- failovers ----
 
+# restart_leader [COMMAND...] -- the command runs while the leader is frozen
 restart_leader() {
     local node
     soon leader >/dev/null
     node=$(leader)
-    kill -9 "${pids[node]}"
-    wait "${pids[node]}" 2>/dev/null
+    [ $# -eq 0 ] || { host_lose "${pids[node]}" && "$@"; }
+    host_reap "${pids[node]}"
     node_start "$node" --election 2s
 }
 has_records() { [ "$("$kiln" count "$db" events 2>/dev/null)" -gt "$1" ] 2>/dev/null; }
@@ -189,7 +190,7 @@ seq 20000 | sed 's/.*/{"n":&}/' |
         >load.txt 2>load.log &
 load=$!
 soon has_records 0
-restart_leader
+restart_leader soon has_records 0
 wait $load || fail "the load failed"
 [ "$(cat load.txt)" = 20000 ] || fail "the load reports $(cat load.txt) records"
 "$kiln" record dump "$db" events --csv --fields n | tr -d '\r' | cmp - <(echo n && seq 20000) ||

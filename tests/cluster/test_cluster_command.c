@@ -48,7 +48,7 @@ status_tells_how_the_cluster_is(void)
     for (int i = 0; i < 3; i++)
         CHECK_HAS(rig_shell_output(), ADDRESS(i));
     leader = rig_leader();
-    rig_kill(leader);
+    rig_lose(leader);
     RIG_UNTIL(rig_shell("$KILN cluster status %s --json >status.json", ADDRESS(rig_leader())) == 4);
     RIG_SHELL(
         0,

@@ -3,6 +3,8 @@
 # examples/replicated.c in three processes.  The leader is killed, and no acknowledged record is
 # lost.  A kilnd then takes over the killed node's directory, and gives the database its quorum.
 set -eu
+# shellcheck source=tests/cluster/support/lost_hosts.sh
+. "$KILN_SRC/tests/cluster/support/lost_hosts.sh"
 pids=()
 trap 'kill -9 "${pids[@]}" 2>/dev/null || true' EXIT
 read -r -a ports < <(python3 -c '
@@ -52,10 +54,7 @@ sign() {
     exit 1
 }
 
-crash() {
-    kill -9 "${pids[$1]}"
-    wait "${pids[$1]}" 2>/dev/null || true
-}
+crash() { host_reap "${pids[$1]}"; }
 
 start 0 new
 start 1
@@ -64,8 +63,9 @@ sign 0 Cleo
 await 0 "join 127.0.0.1:${ports[1]}" ok
 await 0 "join 127.0.0.1:${ports[2]}" ok
 sign 0 Ada
-crash 0
+host_lose "${pids[0]}"
 sign 1 Bob
+crash 0
 await 2 list "Ada Bob Cleo ok"
 
 "$KILN_BUILD/bin/kilnd" --dir node0 --listen "127.0.0.1:${ports[3]}" \

@@ -85,7 +85,7 @@ disk_grow_and_verify(void)
         rig_start(SMALL);
     rig_level(SMALL);
     RIG_UNTIL(!rig_view_of(SMALL).stalled);
-    rig_kill(0); /* nothing is committed now without the small disk */
+    rig_lose(0); /* nothing is committed now without the small disk */
     traffic_advance(100);
     rig_kill(SMALL);
     rig_start(SMALL);

@@ -17,7 +17,7 @@ refuses() { # TEXT ARGUMENT...
     "$kiln" "${@:2}" >out.log 2>err.log && fail "kiln ${*:2} succeeds"
     has_logged err "$1" || fail "kiln ${*:2} does not say: $1"
 }
-crash() { { kill -9 "${pids[$1]}" && wait "${pids[$1]}"; } 2>/dev/null; unset "pids[$1]"; }
+crash() { host_reap "${pids[$1]}"; unset "pids[$1]"; }
 has_only() { [ "$(find "$1/databases" -mindepth 1 -maxdepth 1 | wc -l)" = "$2" ]; }
 reads_locally() { [ "$(printf 'readonly\nget %s\n' "$2" | ask "$1" | sed -n 2p)" = "$3" ]; }
 ends_with() { [[ $(printf '%s\n' "${@:3}" | ask "$2" | grep . | tail -n 1) == *"$1"* ]]; }
@@ -73,9 +73,10 @@ backups_and_replicas() {
     run cluster promote "$(address 0)" 2
     run cluster demote "$(address 0)" 1
     refuses 'no quorum' cluster demote "$(address 0)" 2
-    crash 0
+    host_lose "${pids[0]}"
     soon replies OK 1 set alone yes
     run put "$(url 1 shop)" notes alone yes
+    crash 0
 
     run backup "$(url 1)" redis
     mkdir 2

@@ -235,9 +235,10 @@ for db in "$whole" "$parts"; do
     soon has_at_least "$db" busy 1000
 done
 run cluster split "$(address 0)" parts.0
-{ kill -9 "${pids[0]}" && wait "${pids[0]}"; } 2>/dev/null
-unset 'pids[0]'
+host_lose "${pids[0]}"
 for load in "${loads[@]}"; do wait "$load" || fail "a load has not survived"; done
 is_exact "$whole" busy
 is_exact "$parts" busy
+host_reap "${pids[0]}"
+unset 'pids[0]'
 [ -z "$(ls tmp)" ] || fail "temporary files remain"

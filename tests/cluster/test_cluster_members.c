@@ -48,7 +48,7 @@ cluster_grows_and_shrinks_under_load(void)
 
     follower = (rig_leader() + 1) % 5;
     follower = follower == leader ? (follower + 1) % 5 : follower;
-    rig_kill(follower);
+    rig_lose(follower);
     CLUSTER(0, "remove %s %d", ADDRESS(rig_leader()), follower + 1);
     rig_launch(follower); /* it has missed its removal */
     CHECK_EQ(rig_end(follower), REFUSED_FOR_GOOD);
@@ -107,7 +107,7 @@ join_outlives_its_command_and_its_leader(void)
     rig_thaw(3);
     command = rig_shell_begin("exec $KILN cluster join %s,%s %s", ADDRESS(leader),
                               ADDRESS((leader + 1) % 3), ADDRESS(3));
-    rig_kill(leader);
+    rig_lose(leader);
     traffic_advance(10);
     rig_start(leader);
     RIG_REQUIRE(rig_shell_end(command) == 0, "%s", rig_shell_output());

@@ -154,7 +154,7 @@ reads_cover_all_partitions_or_fail(void)
     CHECK_HAS(REDIS("KILN.TXN single QUERY t '{\"select\":[\"max($id)\"]}' 9 ''"), "[200]");
     CHECK_OK(count_check(single, 0, 0));
 
-    rig_kill(2);
+    rig_lose(2);
     CHECK_OK(count_check(triple, KILN_CLIENT_STALE, 0));
     CHECK_OK(count_check(triple, 0, 0));
     CHECK_STATUS(count_check(single, KILN_CLIENT_STALE, 300), KILN_TIMEOUT);

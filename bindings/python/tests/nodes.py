@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """Test cases that run kilnd."""
+import importlib
 import os
 import subprocess
+import sys
 import tempfile
 import time
 
@@ -11,6 +13,8 @@ from test_cluster import free_addresses
 
 PROGRAMS = os.path.dirname(os.environ["KILN_LIBRARY"]) + "/../bin/"
 KILND = os.environ.get("KILN_TEST_KILND", PROGRAMS + "kilnd")
+sys.path.append(os.path.dirname(__file__) + "/../../../tests/cluster/support")
+hosts = importlib.import_module("lost_hosts")
 
 
 class OneNode(Case):
@@ -49,7 +53,12 @@ class Nodes(Case):
         self.url = f"kiln://{','.join(self.addresses[:3])}/bank"
         self.client = self.enterContext(kiln.connect(self.url, timeout=120))
 
+    def lose(self, number):
+        hosts.lose(self.nodes[number])
+
     def start(self, number, *options):
+        if self.nodes.get(number) in hosts.FROZEN:
+            hosts.reap(self.nodes[number])
         self.nodes[number] = self.enterContext(subprocess.Popen(
             [KILND, "--dir", f"node{number}",
              "--listen", self.addresses[number], "--peer-listen", self.addresses[3 + number],

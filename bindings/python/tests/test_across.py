@@ -129,7 +129,8 @@ class Across(Nodes):
                 self.addCleanup(teller.kill)
             for teller in tellers:
                 self.assertEqual(teller.stdout.readline(), b"\n")
-            for process in [self.nodes[number % 3], *tellers]:
+            self.lose(number % 3)
+            for process in tellers:
                 process.kill()
                 process.wait()
             self.start(number % 3)

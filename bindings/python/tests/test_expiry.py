@@ -127,7 +127,7 @@ class Failover(Nodes):
             client.sql("INSERT INTO t VALUES (1, 0), (2, unixepoch() + 2), (3, NULL)")
             self.assertEqual([(change.op, change.id) for change in islice(watcher, 4)],
                              [("insert", 1), ("insert", 2), ("insert", 3), ("delete", 1)])
-            self.nodes[self.addresses.index(client.where(b"k").nodes[0])].kill()
+            self.lose(self.addresses.index(client.where(b"k").nodes[0]))
             change = next(watcher)
             self.assertEqual((change.op, change.id), ("delete", 2))
         self.assertEqual([row[0] for row in client.sql("SELECT n FROM t")], [3])

@@ -107,8 +107,7 @@ class Cluster(Rebuild, Nodes):
         return self.addresses.index(self.client.where(b"%d" % self.random.randrange(99)).nodes[0])
 
     def node_kill(self, number):
-        self.nodes[number].kill()
-        self.nodes[number].wait()
+        self.lose(number)
         self.faults += 1
         self.advance()
         self.start(number)

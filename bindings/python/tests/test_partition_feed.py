@@ -203,8 +203,7 @@ class Failures(Nodes):
         homes = {self.client.where(key).nodes[0]: key for key in (b"%d" % n for n in range(99))}
         watcher = self.enterContext(self.client.options(timeout=3).watch("keys", wait=0))
         self.client.key_put("keys", homes[self.addresses[2]], b"")
-        self.nodes[2].kill()
-        self.nodes[2].wait()
+        self.lose(2)
         self.client.key_put("keys", homes[self.addresses[0]], b"")
         self.assertEqual(next(watcher).key, homes[self.addresses[0]])
         self.assertRaisesRegex(kiln.DiskError, "partition bank", next, watcher)
@@ -219,5 +218,5 @@ class Failures(Nodes):
                              .define_index("t", "by_at", "at").operation("EXPIRE", "t", "at", 3))
         for id in range(1, 10):
             self.client.put("t", id, {"at": int(time.time())})
-        self.nodes[self.addresses.index(self.client.where(id=1).nodes[0])].kill()
+        self.lose(self.addresses.index(self.client.where(id=1).nodes[0]))
         self.eventually(lambda: self.client.count("t") == 0)

@@ -229,8 +229,7 @@ class Faults(Nodes):
                     if k % 2 == 0:
                         run("cluster", "split", ",".join(self.addresses[:3]), "bank.0")
                     else:
-                        self.nodes[k // 2 % 3].kill()
-                        self.nodes[k // 2 % 3].wait()
+                        self.lose(k // 2 % 3)
                         self.start(k // 2 % 3)
                     change.result()
                     self.client.sql(f"ALTER TABLE t RENAME new TO c{k}")

@@ -322,8 +322,7 @@ class Splits(Nodes):
             for round in range(ROUNDS):
                 self.split(f"bank.{round // 2}", "--background")
                 time.sleep(draw.random() / 2)
-                self.nodes[round % 3].kill()
-                self.nodes[round % 3].wait()
+                self.lose(round % 3)
                 self.start(round % 3)
                 self.eventually(lambda: self.partitions() == round + 2)
         self.assertEqual({id: customer for id, customer, _ in self.orders()}, {**before, **added})

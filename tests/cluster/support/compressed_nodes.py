@@ -99,7 +99,7 @@ def check_the_setting_of_a_partitioned_database():
 def check_splits_moves_and_repair():
     cluster.manage("split", "parts.0")
     cluster.add(Node("d", *OPTIONS))
-    cluster.nodes[1].kill()
+    cluster.nodes[1].lose()
     soon(lambda: all(len(glob.glob(node + "/databases/parts.*/position")) == 3 for node in "acd"))
     cluster.manage("remove", 2)
     verify("parts", partitions("parts", 3))

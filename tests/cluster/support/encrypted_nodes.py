@@ -92,7 +92,7 @@ def live(name, key):
     fill(cluster, 1000, 1)
     cluster.add(late := Node(name + "/c", *key, *SMALL_LOG))
     assert late.info("raft_snapshots_installed") >= 2
-    late.kill()
+    late.lose()
     for seed in range(2, 6):  # the leader compacts its log past the killed node
         kiln("record", "load", cluster.url("shop"), "notes", "-", text=rows(500, seed))
     late.start()

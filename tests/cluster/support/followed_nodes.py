@@ -145,7 +145,7 @@ def leaders_and_followers_are_killed():
         writer.advance(5)
         if turn % 2 == 1:
             follower.kill()
-        (node := leader(cluster)).kill()
+        (node := leader(cluster)).lose()
         writer.advance(20)
         moments.append(time.time())
         node.start()

@@ -8,6 +8,7 @@ from typing import Callable
 
 import redis
 from hosted_databases import NODES, Client, expect, kiln, start
+from lost_hosts import lose
 
 TXN = ("KILN.TXN", "shop")
 CLIENTS_MAX = 64
@@ -129,8 +130,7 @@ def check_handovers() -> None:
 def check_crash(follower: str, leader: str, third: str) -> None:
     wire = Client(follower)
     expect(wire.ask("SET", "k", "v"), "OK")
-    NODES[leader].kill()
-    NODES.pop(leader).wait()
+    lose(NODES.pop(leader))
     expect([wire.ask("GET", "k"), wire.ask("INCR", "after")], [b"v", 1])
     NODES[third].kill()
     NODES.pop(third).wait()

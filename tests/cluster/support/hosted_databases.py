@@ -9,6 +9,8 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
+from lost_hosts import lose
+
 BIN = sys.argv[1]
 NODES: dict[str, "subprocess.Popen[bytes]"] = {}
 
@@ -203,8 +205,7 @@ def check_failover() -> None:
     follower.ask("READWRITE")
     refusal = follower.ask("KILN.TXN", "shop", "DELETE", "p", 999)
     assert refusal == [0] or refusal.startswith(("-NOTLEADER 127.0.0.1:", "-CLUSTERDOWN")), refusal
-    NODES[leader].kill()
-    NODES.pop(leader).wait()
+    lose(NODES.pop(leader))
     expect(batch("ADD", "p", "{}", once=("me", 1)), first)
     expect(batch("ADD", "p", "{}", once=("me", 0)), "-STATE")
     expect(batch("COUNT", "p"), [88])

@@ -14,6 +14,7 @@ import time
 from typing import Any, Callable
 
 from hosted_databases import BIN, NODES, Client, expect, kiln, start
+from lost_hosts import lose, reap
 
 PARTITIONS = 6
 NO_EFFECT = ("-NOTLEADER", "-TRYAGAIN", "-CLUSTERDOWN", "-STALEMAP")
@@ -49,12 +50,12 @@ def directory(node: int) -> str:
 
 def kill(node: int) -> "subprocess.Popen[bytes]":
     process = NODES.pop(ADDRESSES[node])
-    process.kill()
-    process.wait()
+    lose(process)
     return process
 
 
 def revive(node: int, process: "subprocess.Popen[bytes]") -> None:
+    reap(process)
     assert isinstance(process.args, list)
     NODES[ADDRESSES[node]] = subprocess.Popen([word for word in process.args if word != "--new"])
 
@@ -193,6 +194,7 @@ def check_replace() -> None:
     ok("place", "single.0", 2)
     kill(2)
     address = new_node()
+    soon(lambda: "has no quorum" in kiln("replace", "2", address, "--dry-run").stderr)
     refused("single.0 has no quorum", "replace", 2, address, "--dry-run")
     refused("single.0 has no quorum", "replace", 2, address, "--timeout", "30s")
     ok("drop", "single")
@@ -219,7 +221,7 @@ def check_recover(count: int) -> None:
         return 0 if isinstance(reply, str) else int(reply[0])
 
     soon(lambda: sum(map(keys_in, range(PARTITIONS))) == count)
-    process = kill(5)
+    reap(process := kill(5))
     done = run("cluster", "recover", directory(5), "rescued")
     assert done.returncode == 6 and "6 of its 6 partitions" in done.stdout, done
     expect(sum(len(run("scan", path, "k").stdout.splitlines())
@@ -249,7 +251,7 @@ def golden_record(archive: str) -> None:
             NODES.pop(ADDRESSES[2]).wait(60)
     ok("split", "shop.0")
     ok("split", "shop", "--above", "1g")
-    kill(1)
+    reap(kill(1))
     os.rename(directory(1), "node1")
     subprocess.run(["sh", "-ec", "find node1 -type f -exec fallocate --dig-holes {} \\; ; "
                     "tar -c --sparse --hole-detection=raw --sort=name --owner=0 --group=0 "

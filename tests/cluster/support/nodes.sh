@@ -1,6 +1,8 @@
 # shellcheck shell=bash
 # SPDX-License-Identifier: Apache-2.0
 # kilnd processes for shell tests. Node N lives in the directory N and logs to N.log.
+# shellcheck source=tests/cluster/support/lost_hosts.sh
+. "$(dirname "${BASH_SOURCE[0]}")/lost_hosts.sh"
 kiln=$KILN_BUILD/bin/kiln
 kilnd=$KILN_BUILD/bin/kilnd
 pids=() ports=()

@@ -10,15 +10,19 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Callable
 
 from hosted_databases import BIN, NODES, Client, expect, free_address
+from lost_hosts import lose, reap
 
 COUNT = 4
 LONG = os.environ.get("KILN_TEST_LONG") == "1"
 PASSING = ("-NOTLEADER", "-TRYAGAIN", "-CLUSTERDOWN", "-UNKNOWN", "-STALEMAP")
 PEERS: dict[str, str] = {}
+LOST: dict[str, "subprocess.Popen[bytes]"] = {}
 
 
 def start(address: str, *options: str) -> bool:
     """The election timeout is long, so that a busy machine deposes no leader."""
+    if address in LOST:
+        reap(LOST.pop(address))
     NODES[address] = subprocess.Popen(
         [BIN + "/kilnd", "--dir", "node" + address[10:], "--listen", address,
          "--peer-listen", PEERS.setdefault(address, free_address()), "--election", "2s", *options])
@@ -39,8 +43,8 @@ def start_new(*options: str) -> None:
 
 
 def kill(address: str) -> None:
-    NODES[address].kill()
-    NODES.pop(address).wait()
+    LOST[address] = NODES.pop(address)
+    lose(LOST[address])
 
 
 def soon(holds: Callable[[], bool]) -> None:

@@ -6,6 +6,7 @@ import os
 import subprocess
 import time
 
+from lost_hosts import FROZEN, lose, reap
 from served_nodes import BIN, CLOSED, Client, free_port, soon
 
 PASSING = ("-NOTLEADER", "-TRYAGAIN", "-CLUSTERDOWN", "-UNKNOWN", "-STALEMAP", "-MOVED", CLOSED)
@@ -36,6 +37,8 @@ class Node:
 
     def attempt(self, *more):
         """Returns None if it runs, and else its exit status."""
+        if self.process in FROZEN:
+            reap(self.process)
         with open(self.directory.replace("/", "-") + ".log", "wb") as log:
             self.process = subprocess.Popen(
                 [self.program, "--dir", self.directory, "--listen", self.address,
@@ -54,11 +57,13 @@ class Node:
         assert self.process.wait(60) == 0, self.log()
 
     def kill(self):
-        self.process.kill()
-        self.process.wait()
+        reap(self.process)
+
+    def lose(self):
+        lose(self.process)
 
     def runs(self):
-        return self.process.poll() is None
+        return self.process not in FROZEN and self.process.poll() is None
 
     def log(self):
         with open(self.directory.replace("/", "-") + ".log") as log:

@@ -22,6 +22,7 @@ static const uint64_t brief_ms = 1000;
 static struct {
     struct utils_local nodes[RIG_NODES];
     bool must_run[RIG_NODES], frozen[RIG_NODES];
+    uint64_t lost_ns[RIG_NODES]; /* when rig_lose froze it; 0: it is not waiting for its kill */
     const char *const *options;
     void (*at_close[2])(void);
     char kilnd[PATH_MAX];
@@ -147,6 +148,13 @@ rig_fail(const char *file, int line, const char *format, ...)
 void
 rig_pause(uint64_t since_ns, const char *words, const char *file, int line)
 {
+    const char *asked = getenv("KILN_FREEZE_SECONDS");
+    const uint64_t freeze_ns = (asked != NULL ? strtoull(asked, NULL, 10) : 3) * 1000000000;
+
+    for (int i = 0; i < RIG_NODES; i++) {
+        if (rig.lost_ns[i] != 0 && ftk_clock_ns() - rig.lost_ns[i] > freeze_ns)
+            rig_kill(i);
+    }
     nodes_run(file, line);
     if (ftk_clock_ns() - since_ns > RIG_PATIENCE_MS * 1000000ull)
         rig_fail(file, line, "not within %d s: %s", RIG_PATIENCE_MS / 1000, words);
@@ -174,6 +182,8 @@ node_launch(int place, const char *last_option)
         options[count++] = *option;
     }
     options[count] = last_option;
+    if (rig.lost_ns[place] != 0)
+        rig_kill(place);
     RIG_REQUIRE_OK(utils_local_start(rig_node(place), rig.kilnd, options));
 }
 
@@ -224,6 +234,14 @@ rig_kill(int place)
     node_signal(place, SIGKILL);
     utils_local_kill(rig_node(place));
     rig.must_run[place] = rig.frozen[place] = false;
+    rig.lost_ns[place] = 0;
+}
+
+void
+rig_lose(int place)
+{
+    rig_freeze(place);
+    rig.lost_ns[place] = ftk_clock_ns();
 }
 
 void

@@ -46,6 +46,7 @@ void rig_found(int place);            /* the same with --new */
 void rig_launch(int place);           /* a node that is expected to end by itself: see rig_end */
 void rig_adopt(int place, pid_t pid); /* this child process is the node there */
 void rig_kill(int place);             /* SIGKILL */
+void rig_lose(int place);             /* it freezes, and is killed later (README.md, rule 6) */
 void rig_freeze(int place);           /* SIGSTOP, and it has stopped */
 void rig_thaw(int place);             /* SIGCONT */
 void rig_may_end(int place);          /* from now on that is no failure */

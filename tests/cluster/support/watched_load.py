@@ -43,6 +43,9 @@ def main():
         while kills and records >= kills[0][0]:
             victim = (kills.pop(0) + [load.pid])[1]
             killed |= victim == load.pid
+            if victim != load.pid:  # a host falls silent first
+                os.kill(victim, signal.SIGSTOP)
+                time.sleep(3)
             os.kill(victim, signal.SIGKILL)
     _, status, usage = os.wait4(load.pid, 0)
     load.returncode = os.waitstatus_to_exitcode(status)
