@@ -202,7 +202,7 @@ drive(struct client_channel *channel, bool receives)
             continue;
         }
         event.events = connection->stream.events;
-        if (ftk_spin_poll(channel->spin, &event, POLL_MS) > 0) {
+        if (poll(&event, 1, POLL_MS) > 0) {
             heard_ms = client__now_ms();
             continue;
         }

@@ -15,7 +15,6 @@
 #define CLIENT_CHANNEL_H
 
 #include "client/client.h"
-#include "ftk/spin_poll.h"
 #include "net/net_credentials.h"
 #include "protocol/partitions/partition_route.h"
 
@@ -43,7 +42,6 @@ struct client_channel {
     bool (*continues)(void *context);
     void *context;
     const struct client_call *call; /* no wait outlasts it (client_call_check); may be NULL */
-    struct ftk_spin_poll *spin;     /* if it is set, a wait spins first */
 
     char address[NET_ADDRESS_MAX]; /* of the node */
     kiln_reply *reply;             /* the last one, until the next call; or NULL */
