@@ -10,7 +10,7 @@
 static void
 seeds_have_strictly_serializable_transfers_and_lose_no_commit(void)
 {
-    CHECK(sim_shared_campaign(1, getenv("KILN_TEST_LONG") != NULL ? 5000 : test_rounds(40)));
+    CHECK(sim_shared_campaign(1, getenv("KILN_TEST_LONG") != NULL ? 5000 : test_rounds(120)));
 }
 
 /* With this seed, the writer lock is taken while a compaction has yielded. */

@@ -254,17 +254,19 @@ static void
 send_frame(struct sim *sim, struct end *end, struct ftk_span frame)
 {
     struct packet *packet = packet_new(PACKET_FRAME, frame.bytes, frame.size), *late = end->late;
+    /* Most pieces are spared, or a large frame would hardly ever arrive. */
+    const bool calm = sim->calm || (frame.bytes[5] == FRAME_PIECE && !sim_chance(sim, 8));
 
     sim_mix(sim, sim_hash(frame));
     if (!frame_show(sim, end, packet->bytes, frame.size) || !piece_show(sim, end, frame)) {
         ftk_free(packet);
         return;
     }
-    if (!sim->calm && sim_chance(sim, sim->plan.lose)) {
+    if (!calm && sim_chance(sim, sim->plan.lose)) {
         ftk_free(packet);
-    } else if (!sim->calm && late == NULL && sim_chance(sim, sim->plan.delay)) {
+    } else if (!calm && late == NULL && sim_chance(sim, sim->plan.delay)) {
         end->late = packet;
-    } else if (!sim->calm && late == NULL && sim_chance(sim, sim->plan.repeat)) {
+    } else if (!calm && late == NULL && sim_chance(sim, sim->plan.repeat)) {
         end->late = packet_new(PACKET_FRAME, frame.bytes, frame.size);
         enqueue(end, packet);
     } else {
