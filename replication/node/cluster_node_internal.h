@@ -66,7 +66,7 @@ enum link_state {
 struct link_pacing {
     struct held_frame *held;
     size_t held_bytes, passed;          /* `passed`: data sent whole since the last piece */
-    uint64_t acknowledged, asked, sent; /* bytes of data; a receipt is due for those up to `asked` */
+    uint64_t acknowledged, asked, sent; /* bytes of data; receipts are due up to `asked` */
     uint64_t asked_ms, round_trip_ms;
     bool measured; /* the round trip is of this epoch */
     uint64_t period_start_ms, period_bytes, last_period_bytes;

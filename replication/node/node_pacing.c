@@ -67,11 +67,12 @@ pacing_admit(struct node_link *link, uint32_t group, size_t place)
     struct held_frame *before = pacing_last_held(link, group), *held, **at = &pacing->held;
     const size_t size = link->out.size - place;
     const uint64_t window = window_renew(link);
+    const bool fits = pacing->sent + size <= pacing->acknowledged + window;
+    const bool may_pass = before == NULL && pacing->passed + size <= window / WINDOW_PIECES;
 
     if (link->version < FRAME_VERSION_PIECES || link->out.failed)
         return;
-    if (pacing->held == NULL ? pacing->sent + size <= pacing->acknowledged + window
-                             : before == NULL && pacing->passed + size <= window / WINDOW_PIECES) {
+    if (pacing->held == NULL ? fits : may_pass) {
         pacing->sent += size;
         pacing->passed += size;
         return;

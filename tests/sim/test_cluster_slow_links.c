@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/sim/test_cluster_slow_links.c -- group 1 fills a slow network, and group 2 is its neighbour.
+ * tests/sim/test_cluster_slow_links.c -- group 1 fills a slow network, which group 2 shares.
  *
  * All connections of a host share one queue, which has no limit.  Times are simulated.
  */
