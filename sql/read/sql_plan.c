@@ -753,6 +753,18 @@ may_be_joined(const struct offer *offer)
     return joins;
 }
 
+/* SQLite offers no LIMIT if it filters the rows further.  It then sorts a stored NaN as NULL. */
+static bool
+may_stop_early(const struct offer *offer)
+{
+    const char *text = sql_text_compiled(offer->table->sql);
+    bool may = text != NULL && sql_has_keyword(text, "LIMIT");
+
+    for (uint32_t i = 0; offer->sorts && i < offer->choice.order_count; i++)
+        may &= sql_type_of(offer->table, offer->choice.order[i]) != KILN_DOUBLE;
+    return may || (offer->choice.flags & SQL_PLAN_LIMIT) != 0;
+}
+
 /*
  * The order is consumed in these cases:
  * - An index gives it, or gives its leading keys, so that the first rows are cheap.
@@ -769,13 +781,10 @@ order_decide(struct offer *offer)
 
     choice->flags |= groups ? SQL_PLAN_GROUP_BY : 0;
     SQL_TRY(estimate(offer));
-    if (offer->table->sql->remote != NULL && choice->order_count > 0 && !groups) {
-        const char *text = sql_text_compiled(offer->table->sql);
-        if ((choice->flags & SQL_PLAN_LIMIT) != 0 ||
-            (text != NULL && sql_has_keyword(text, "LIMIT"))) {
-            choice->flags |= SQL_PLAN_SORTS; /* so the rows are fetched in portions */
-            goto out;
-        }
+    if (offer->table->sql->remote != NULL && choice->order_count > 0 && !groups &&
+        may_stop_early(offer)) {
+        choice->flags |= SQL_PLAN_SORTS; /* so the rows are fetched in portions */
+        goto out;
     }
     if (choice->order_count == 0 || (!offer->sorts && !groups))
         goto out;

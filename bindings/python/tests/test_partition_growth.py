@@ -142,7 +142,8 @@ class Growth(OneNode):
                 self.client.sql("DELETE FROM t WHERE late > 0;"
                                 "REPLACE INTO t VALUES (1, 1, 0), (2, 1, 0), (7, 0, 0), (8, 0, 0)")
                 ours.execute("BEGIN")
-                ours.execute("SELECT random()")  # so that no replay can hide a conflict
+                # No replay can hide a conflict, because it keeps only 8 MiB of random values.
+                ours.execute("SELECT " + "length(randomblob(1e6)), " * 9 + "random()")
                 ours.execute("INSERT INTO log SELECT count(*) FROM t WHERE late > 0")
                 self.client.sql(change)
                 with (self.assertRaisesRegex(sqlite3.OperationalError, "conflicts") if conflicts

@@ -163,9 +163,9 @@ class PartitionWrites(OneNode):
         db = self.create("CREATE TABLE t(id INTEGER PRIMARY KEY, name TEXT)")
         for number, where in enumerate(["LIKE 'TRIAL%'", "LIKE '%ria_ 1'", "GLOB '*rial*'"], 2):
             self.client.sql("REPLACE INTO t VALUES (1, 'trial 1')")
-            # A replay would give another number, so the commit must have no conflict.
+            # A replay keeps only 8 MiB of random values, so the commit must have no conflict.
             db.execute("BEGIN")
-            db.execute("SELECT random()")
+            db.execute("SELECT " + "length(randomblob(1e6)), " * 9 + "random()")
             self.assertEqual(db.execute(f"DELETE FROM t WHERE name {where}").rowcount, 1)
             self.client.sql("INSERT INTO t VALUES (?, 'order')", [number])
             db.commit()
