@@ -38,6 +38,9 @@ class Line(Base):
     product = Column(Integer, nullable=False)
 
 
+orm.configure_mappers()  # once, and not in each client
+
+
 class Shop:
     """An engine with its pool.  For tpcc_clients.py it is a connection, and its own cursor."""
     in_transaction = False  # a session rolls back by itself

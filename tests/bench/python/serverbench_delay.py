@@ -19,6 +19,7 @@ from cluster_harness import COPIES, Partitioned, Relay, Replicated, process_cpu_
 from cluster_peers import Postgres
 from clusterbench_systems import Failure, Node, resp_request, until
 from orm_orders import SPARE_PRODUCT, Shop, order, order_requests, shop_check, shop_fill
+from sqlalchemy import create_engine
 from tpcc_clients import Clients, check
 from tpcc_data import Size
 from tpcc_transactions import Request, Terminal
@@ -138,9 +139,11 @@ class Bench:
         self.servers = {LOCKING: own, CONCURRENT: own._replace(is_concurrent=True),
                         SERIALIZABLE: own._replace(is_concurrent=True, is_serializable=True)}
         if options.peers:
+            create_engine("postgresql+psycopg2://")  # so that the clients inherit its modules
             postgres = Postgres(options)
             postgres.port = self.relay.port_to(postgres.port)
-            postgres.settings.append("deadlock_timeout=20ms")
+            postgres.settings += ["deadlock_timeout=20ms", "max_pred_locks_per_page=64",
+                                  "max_pred_locks_per_transaction=2048"]
             peer = Server.of(stack.enter_context(postgres), postgres.target + " sslmode=disable")
             self.servers |= {PEER: peer, PEER_SERIALIZABLE: peer._replace(is_serializable=True)}
         self.committed = {True: Counter[str](), False: Counter[str]()}  # by Server.is_kiln
@@ -178,7 +181,7 @@ class Bench:
 
     def turn(self, server: Server, requests: list[Request], count: int, kind: str = "") -> Turn:
         def measure() -> None:
-            clients.await_requests(count)
+            clients.await_warm()
             time.sleep(seconds / 8)
             with neighbour(server, kind) if kind else contextlib.nullcontext():
                 before, rate = self.clocks(), clients.rate(seconds)

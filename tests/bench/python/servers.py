@@ -46,6 +46,8 @@ class PostgresConnection:
         self.native.autocommit = True
         self._cursor = self.native.cursor()
         self.connection, self.close = self, self.native.close
+        if is_serializable:  # a scan of a small table would conflict with every write to it
+            self._cursor.execute("SET enable_seqscan = off")
 
     @property
     def in_transaction(self) -> bool:

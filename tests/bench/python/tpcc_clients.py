@@ -46,6 +46,7 @@ class Clients:
         self._connect, self._requests, self._perform = connect, requests, perform
         self._processes = processes
         self._taken, self._end = FORK.Value("q", 0), FORK.Value("q", len(requests), lock=False)
+        self._warm = FORK.Value("q", 0)  # processes that have finished a request
         self._started = FORK.Barrier(processes + 1, timeout=WAIT_SECONDS)
         self._ended = FORK.Barrier(processes, timeout=WAIT_SECONDS)
 
@@ -66,6 +67,9 @@ class Clients:
             name, since = request[0].__name__, time.monotonic()
             outputs.append((name, self._perform(cursor, request)))
             seconds[name] += time.monotonic() - since
+            if len(outputs) == 1:
+                with self._warm.get_lock():
+                    self._warm.value += 1
         end = time.monotonic()
         self._ended.wait()  # a process may be doing work for the others
         return Work(start, end, time.process_time() - cpu_start, len(outputs), seconds,
@@ -91,6 +95,11 @@ class Clients:
         """Wait until the processes have taken so many further requests, or have stopped."""
         wanted = self._taken.value + count
         while self._taken.value < min(wanted, self._end.value):
+            time.sleep(0.01)
+
+    def await_warm(self) -> None:
+        """Wait until each process has finished a request, or all have stopped."""
+        while self._warm.value < self._processes and self._taken.value < self._end.value:
             time.sleep(0.01)
 
     def rate(self, seconds: float) -> float:

@@ -87,7 +87,7 @@ class Site:
 
     def work(self, worker, done):
         """Worker 0 keeps its connection.  The others open one for each request."""
-        for count in itertools.takewhile(lambda _: not done.wait(0.01), range(100_000)):
+        for count in itertools.takewhile(lambda _: not done.wait(0.03), range(100_000)):
             with may_conflict():
                 self.request(f"{worker}.{count}", 1 + (worker + count) % PRODUCTS)
                 self.served[worker] += 1
