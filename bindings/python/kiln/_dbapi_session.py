@@ -58,7 +58,7 @@ def failure(status: int, message: str, code: int = 0, *, retry: bool = False) ->
     primary = dict(enumerate(_PRIMARY, 1)).get(code & 0xFF, "ERROR")
     if primary == "BUSY":
         message = f"database is locked: {message}"
-    elif status == c.KILN_CANCELED:
+    elif status == c.KILN_CANCELED and "an operator has" not in message:
         message = "interrupted"  # programs such as Datasette compare the whole text
     kind = _CLASSES.get(primary, sqlite3.OperationalError)
     if status == c.KILN_IN_DOUBT:

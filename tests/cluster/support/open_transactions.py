@@ -121,7 +121,7 @@ def waiters_name_the_holder_and_continue_when_it_is_canceled():
     cancel(held)
     for waiter in waiters:
         waiter.result(50)
-    expect(failure(holder.commit), "interrupted")
+    expect(failure(holder.commit), "an operator has canceled")
     assert list(map(int, values(name))) == [1, 2, 3]
     holder.rollback()
     holder.execute("BEGIN IMMEDIATE")
@@ -167,7 +167,7 @@ def a_concurrent_transaction_holds_no_lock_and_can_be_canceled():
     db = session(name, "BEGIN CONCURRENT", "INSERT INTO t(x) VALUES (1)")
     cancel(row := one(name, kind="concurrent", state="idle", holds_lock=False))
     gone(row)
-    expect(failure(db.commit), "interrupted")
+    expect(failure(db.commit), "an operator has canceled")
     db.rollback()
     for text in "BEGIN CONCURRENT", "INSERT INTO t(x) VALUES (2)":
         db.execute(text)
