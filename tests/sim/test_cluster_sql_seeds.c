@@ -27,7 +27,7 @@ transactions_on_the_same_rows_all_commit(void)
 static void
 concurrent_transactions_on_replicas_are_serializable(void)
 {
-    const uint64_t seeds = getenv("KILN_TEST_LONG") != NULL ? 300 : test_rounds(8);
+    const uint64_t seeds = getenv("KILN_TEST_LONG") != NULL ? 100 : test_rounds(16);
     struct sim_totals totals = {0};
 
     sim_program_write = sim_session_act;

@@ -128,6 +128,9 @@ transaction_run(struct visit *visit)
     own.key = ask(visit, "INSERT INTO receipts(number) VALUES (?) RETURNING id", number);
     if (rows_change(visit))
         ask(visit, "UPDATE receipts SET counts = 1 WHERE id = ?", own.key);
+    if (visit->status == FTK_OK &&
+        client_sql_is_concurrent(&visit->session)) /* so that others commit */
+        (void)sim_job_pause(visit->program->host, 1 + sim_below(sim, 2 * sim->plan.database.think));
     earlier = *receipt_at(sim, other);
     ask(visit, "COMMIT", 0);
     if (visit->status == FTK_OK || visit->status == FTK_CONFLICT || visit->status == FTK_NOT_LEADER)
