@@ -13,8 +13,10 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "batch/batch_sql_concurrent.h"
 #include "ftk/mem.h"
 #include "ftk/text_decode.h"
+#include "sql/sql_base.h"
 #include "sql/sql_classify.h"
 #include "sql/sql_common.h"
 #include "utils/base/kiln_address.h"
@@ -468,6 +470,8 @@ session_run(struct script *script, const struct utils_session *session)
     script->txn = session->txn;
     script->sql = kept ? call->shell->sql : NULL;
     status = script->sql != NULL ? KILN_OK : kiln_sql_open(session->db, &options, &script->sql);
+    if (status == KILN_OK && utils_is_served(call))
+        sql_keys_watch(script->sql, batch_sql_key_choose, session->db);
     if (status == KILN_OK)
         status = kiln_sql_use(script->sql, session->txn);
     result = status == KILN_OK ? statements_run(script)

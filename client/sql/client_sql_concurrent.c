@@ -11,6 +11,7 @@
 #include "batch/batch_sql_session.h"
 #include "client/sql/client_sql_write_internal.h"
 #include "ftk/mem.h"
+#include "kiln_feed.h"
 #include "kiln_frontend.h"
 #include "sql/sql_classify.h"
 
@@ -228,32 +229,39 @@ history_repeat(struct client_concurrent *txn, struct client_workspace *workspace
 
 /* ---- locking ---- */
 
-struct pass {
-    struct client_workspace *workspace;
-    enum { CHECKS_IDS, DELETES, STORES } step; /* a reader of the feed needs the deletes first */
-};
-
+/* A copy needs the id of a new record to be free.  A feed needs every change, in its order. */
 static ftk_status
-change_pass(void *context, kiln_container container, uint64_t id)
+change_check(void *context, kiln_container container, uint64_t id)
 {
-    const struct pass *pass = context;
-    struct client_workspace *workspace = pass->workspace;
+    struct client_workspace *workspace = context;
+    kiln_txn *base = workspace->base->step.txn;
+    kiln_feed_info feed = KILN_FEED_INFO_INIT;
     uint8_t key[MARK_BYTES];
     bool existed;
     ftk_status rc;
 
+    FTK_TRY(kiln_feed_describe(base, container, 0, &feed));
     FTK_TRY(
         client_mark_find(workspace, client_mark(MARK_SEEN, container, id, key), &existed, NULL));
-    if (pass->step == STORES || (pass->step == DELETES && existed))
-        rc = client_sql_status(
-            &workspace->reading, workspace->remote.base,
-            sql_base_store(workspace->sql, container, id, existed, pass->step == DELETES));
-    else if (pass->step == CHECKS_IDS && !existed &&
-             kiln_record_get(workspace->base->step.txn, container, id, workspace->records[0]) !=
-                 KILN_NOTFOUND)
+    if (feed.mode != KILN_FEED_OFF ||
+        (!existed && kiln_record_get(base, container, id, workspace->records[0]) != KILN_NOTFOUND))
         rc = FTK_CONFLICT;
 out:
     return rc;
+}
+
+static ftk_status
+change_copy(void *context, kiln_container container, uint64_t id)
+{
+    struct client_workspace *workspace = context;
+    uint8_t key[MARK_BYTES];
+    bool existed;
+    const ftk_status rc =
+        client_mark_find(workspace, client_mark(MARK_SEEN, container, id, key), &existed, NULL);
+
+    return rc != FTK_OK ? rc
+                        : client_sql_status(&workspace->reading, workspace->remote.base,
+                                            sql_base_store(workspace->sql, container, id, existed));
 }
 
 static bool
@@ -271,7 +279,6 @@ txn_lock(struct client_concurrent *txn, bool copies)
     struct client_workspace *workspace = txn->workspace;
     kiln_txn **base = &txn->base.step.txn;
     const uint64_t snapshot = kiln_txn_id(*base);
-    struct pass pass = {workspace, CHECKS_IDS};
     ftk_status rc;
 
     FTK_TRY(base_status(txn, sql_base_lock(txn->direct.sql, base)));
@@ -282,10 +289,10 @@ txn_lock(struct client_concurrent *txn, bool copies)
     } else if (copies && has_version(*base, workspace->version) &&
                has_version(workspace->txn.handle, workspace->version) &&
                (is_current || client_sql_checks_run(workspace) == FTK_OK) &&
-               client_sql_changes_each(workspace, 0, change_pass, &pass) == FTK_OK) {
+               client_sql_changes_each(workspace, 0, change_check, workspace) == FTK_OK) {
         rc = is_current ? FTK_OK : history_repeat(txn, NULL);
-        while (rc == FTK_OK && pass.step++ < STORES)
-            rc = client_sql_changes_each(workspace, 0, change_pass, &pass);
+        if (rc == FTK_OK)
+            rc = client_sql_changes_each(workspace, 0, change_copy, workspace);
     } else {
         workspace->txn.keys_used = 0;
         sql_keys_watch(txn->direct.sql, client_sql_key_choose, workspace);
@@ -420,6 +427,8 @@ open_route(struct client_concurrent *txn, const char *text, struct sql_token ver
     if (txn->state == FAILED) {
         ftk_error_set(&txn->failure);
         *status_out = txn_fail(txn, txn->failure.status, commits);
+        (void)FTK_FAIL(*status_out, "an earlier error has undone the transaction: %.200s",
+                       txn->failure.text);
         return BATCH_SQL_ANSWERED;
     }
     if (commits && (!has_workspace(txn) || txn->workspace->txn.changes == 0))
@@ -442,7 +451,9 @@ open_route(struct client_concurrent *txn, const char *text, struct sql_token ver
     batch_sql_result_clear(result);
     if (rc == FTK_OK && (rc = txn_lock(txn, copies)) == FTK_OK)
         return BATCH_SQL_LOCKED;
-    *status_out = txn_fail(txn, rc, commits);
+    /* As in SQLite, a COMMIT that has waited in vain for the lock can be repeated. */
+    *status_out =
+        rc == FTK_TIMEOUT && commits && txn->state == OPEN ? rc : txn_fail(txn, rc, commits);
     return BATCH_SQL_ANSWERED;
 }
 

@@ -41,13 +41,13 @@ sql_base_lock(kiln_sql *base, kiln_txn **txn_out)
 {
     base->pinned = false;
     kiln_status rc = sql_writer_join(base);
+    base->pinned = !base->writes;
     *txn_out = base->txn;
     return rc;
 }
 
 kiln_status
-sql_base_store(kiln_sql *workspace, kiln_container container, uint64_t id, bool existed,
-               bool deletes)
+sql_base_store(kiln_sql *workspace, kiln_container container, uint64_t id, bool existed)
 {
     kiln_sql *base = workspace->remote->base;
     struct sql_table *own = sql_table_of_container(workspace, container);
@@ -61,14 +61,14 @@ sql_base_store(kiln_sql *workspace, kiln_container container, uint64_t id, bool 
     rc = kiln_record_get(workspace->txn, container, id, workspace->record);
     kiln_txn_computes(base->txn, true);
     if (rc == KILN_NOTFOUND)
-        rc = deletes && existed ? kiln_record_delete(base->txn, container, id) : KILN_OK;
-    else if (rc == KILN_OK && !deletes)
+        rc = existed ? kiln_record_delete(base->txn, container, id) : KILN_OK;
+    else if (rc == KILN_OK)
         rc = existed ? kiln_record_update(base->txn, container, id, workspace->record)
                      : kiln_record_add(base->txn, container, workspace->record, &id);
     kiln_txn_computes(base->txn, false);
     SQL_KILN(base, rc);
     SQL_TRY(sql_table_load(table));
-    if (table->autoincrement && !deletes) {
+    if (table->autoincrement) {
         SQL_KILN(base, sql_number_get(workspace, "sequence", own->name, &sequence, NULL));
         rc = sql_sequence_raise(table, sequence);
     }

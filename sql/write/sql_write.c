@@ -49,6 +49,11 @@ id_choose(struct sql_row *row)
     }
     if (row->id == 0 && sql->key_choose != NULL && table->key_column < 0)
         SQL_TRY(sql_key_next(row->table, true, (int64_t *)&row->id, &(bool){false}));
+    /* A spare id may be that of a record which the workspace has not fetched. */
+    if (sql->remote != NULL && chooses && row->id >= SQL_KEYS_END &&
+        kiln_record_get(sql_base_of(sql)->txn, table->container, row->id, sql->record) !=
+            KILN_NOTFOUND)
+        SQL_TRY(sql_base_refuse(sql));
     if (sql->remote != NULL &&
         (row->id == 0 || (chooses && !table->exact_rowid && table->key_column >= 0)))
         SQL_TRY(sql_base_refuse(sql));

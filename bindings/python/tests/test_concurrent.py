@@ -238,10 +238,38 @@ class Replicas(Both, OneNode):
         self.assertEqual(run(self.a, "COMMIT; SELECT a FROM loose"), [(1,), (2,), (2,), (3,)])
         self.assertEqual(self.client.get("items", 3), {"id": 3, "n": 3, "tags": ["x"]})
 
+    def test_a_commit_that_times_out_can_be_repeated(self):
+        db = self.enterContext(contextlib.closing(kiln.dbapi.connect(self.url + OPTION, 0.05)))
+        db.execute(TAKE)
+        run(self.b, f"BEGIN EXCLUSIVE; {TAKE}")
+        self.assertRaisesRegex(sqlite3.OperationalError, "locked", db.commit)
+        self.b.commit()
+        self.assertTrue(db.in_transaction)
+        self.assertEqual(run(db, "COMMIT; SELECT n FROM items"), [(98,), (100,)])
+
+    def test_a_key_below_one_takes_no_id_of_another_row(self):
+        self.assertEqual(run(self.a, "INSERT INTO items VALUES (0, 0), (-1, 0); BEGIN;"
+                                     "REPLACE INTO items VALUES (0, 1); SELECT sum(n) FROM items"),
+                         [(201,)])
+        self.a.commit()
+
+    def test_a_unique_value_moves_to_an_earlier_row(self):
+        run(self.a, "UPDATE items SET n = id; CREATE UNIQUE INDEX u ON items(n); BEGIN;"
+                    "DELETE FROM items WHERE id = 2; UPDATE items SET n = 2; COMMIT")
+        self.assertEqual(run(self.a, "SELECT * FROM items WHERE n = 2"), [(1, 2)])
+
+    def test_a_feed_gets_every_change_in_its_order(self):
+        run(self.a, "CREATE TABLE f(id INTEGER PRIMARY KEY, CONSTRAINT change_feed)")
+        with self.client.watch("f", wait=0) as watcher:
+            run(self.a, "BEGIN; INSERT INTO f VALUES (2), (1); DELETE FROM f WHERE id = 2; COMMIT")
+            self.assertEqual([change.id for change in watcher], [2, 1, 2])
+
     def test_other_writers_avoid_a_generated_key(self):
         run(self.a, "BEGIN; INSERT INTO jobs DEFAULT VALUES")
         run(self.connect(self.url), "INSERT INTO jobs DEFAULT VALUES")
         self.client.add("jobs", {"rank": 1})
+        subprocess.run([PROGRAMS + "kiln", "sql", self.url, "INSERT INTO jobs DEFAULT VALUES"],
+                       check=True, capture_output=True)
         run(self.a, "INSERT INTO jobs DEFAULT VALUES; COMMIT")
         (key,), = run(self.a, "BEGIN; REPLACE INTO jobs DEFAULT VALUES RETURNING id")
         run(self.b, f"INSERT INTO jobs(id) VALUES ({key})")
