@@ -14,7 +14,7 @@ batch_sql_result_clear(struct workspace_result *result)
     ftk_buffer_release(&result->columns);
     ftk_buffer_release(&result->types);
     ftk_buffer_release(&result->rows);
-    result->width = result->row_count = result->changes = 0;
+    result->width = result->row_count = result->changes = result->rows_sum = 0;
     result->code = 0;
 }
 

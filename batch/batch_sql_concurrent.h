@@ -22,6 +22,7 @@
 struct workspace_result {
     struct ftk_buffer columns, types, rows; /* the elements of three arrays */
     uint64_t width, row_count, changes;
+    uint64_t rows_sum; /* of their checksums, so it does not depend on their order */
     size_t bytes_max;
     bool packs; /* BATCH_SQL_PACKED */
     bool is_resp2;

@@ -283,12 +283,12 @@ txn_lock(struct client_concurrent *txn, bool copies)
 
     FTK_TRY(base_status(txn, sql_base_lock(txn->direct.sql, base)));
     const bool is_current = kiln_txn_continues(*base, snapshot) == KILN_OK;
+    const bool has_same_rows = has_workspace(txn) && has_version(*base, workspace->version) &&
+                               (is_current || client_sql_checks_run(workspace) == FTK_OK);
 
     if (!has_workspace(txn)) {
         rc = is_current ? FTK_OK : history_repeat(txn, NULL);
-    } else if (copies && has_version(*base, workspace->version) &&
-               has_version(workspace->txn.handle, workspace->version) &&
-               (is_current || client_sql_checks_run(workspace) == FTK_OK) &&
+    } else if (copies && has_same_rows && has_version(workspace->txn.handle, workspace->version) &&
                client_sql_changes_each(workspace, 0, change_check, workspace) == FTK_OK) {
         rc = is_current ? FTK_OK : history_repeat(txn, NULL);
         if (rc == FTK_OK)
@@ -296,7 +296,9 @@ txn_lock(struct client_concurrent *txn, bool copies)
     } else {
         workspace->txn.keys_used = 0;
         sql_keys_watch(txn->direct.sql, client_sql_key_choose, workspace);
+        txn->history.has_same_rows = has_same_rows;
         rc = history_repeat(txn, &txn->direct);
+        txn->history.has_same_rows = false;
         sql_keys_watch(txn->direct.sql, batch_sql_key_choose, txn->base.step.db);
     }
     txn->state = ORDINARY;

@@ -42,8 +42,13 @@ outcome_digest(struct client_workspace *workspace, ftk_status status,
         return ftk_checksum(result->message, result->code != 0 ? strlen(result->message) : 0,
                             digest);
     digest = ftk_checksum(result->columns.bytes, result->columns.size, digest);
-    digest = ftk_checksum(result->types.bytes, result->types.size, digest);
-    return ftk_checksum(result->rows.bytes, result->rows.size, digest);
+    return ftk_checksum(result->types.bytes, result->types.size, digest) + result->rows_sum;
+}
+
+static uint64_t
+order_digest(ftk_status status, const struct workspace_result *result)
+{
+    return status == FTK_OK ? ftk_checksum(result->rows.bytes, result->rows.size, 0) : 0;
 }
 
 void
@@ -126,6 +131,7 @@ client_sql_history_add(struct client_sql_history *history, struct client_workspa
         ftk_buffer_u64(statements, (uint64_t)history->now_ms);
         ftk_buffer_u64(statements, (uint64_t)history->last_id);
         ftk_buffer_u64(statements, outcome_digest(workspace, status, result));
+        ftk_buffer_u64(statements, order_digest(status, result));
     }
     ftk_buffer_release(&history->draws);
     if ((history->is_broken |= statements->failed))
@@ -152,13 +158,16 @@ client_sql_history_repeat(const struct client_sql_history *history, struct clien
 
     FTK_ASSERT(!history->is_broken);
     while (rc == FTK_OK && reader.left.size > 0) {
-        struct client_workspace *workspace = ftk_reader_u8(&reader) != 0 ? direct : own;
+        const bool is_direct = ftk_reader_u8(&reader) != 0;
+        const bool may_reorder = history->has_same_rows && !is_direct;
+        struct client_workspace *workspace = is_direct ? direct : own;
         const char *text = (const char *)partition_span_get(&reader).bytes;
         const struct ftk_span values = partition_span_get(&reader);
         struct ftk_reader draws = {.left = partition_span_get(&reader)};
         const int64_t now_ms = (int64_t)ftk_reader_u64(&reader);
         const int64_t last_id = (int64_t)ftk_reader_u64(&reader);
         const uint64_t expected = ftk_reader_u64(&reader);
+        const uint64_t order = ftk_reader_u64(&reader);
 
         FTK_ASSERT(!reader.failed);
         if (workspace == NULL)
@@ -168,6 +177,7 @@ client_sql_history_repeat(const struct client_sql_history *history, struct clien
         rc = pinned_run(workspace, text, values, now_ms, &result);
         if (client_sql_is_repeatable(rc))
             rc = outcome_digest(workspace, rc, &result) == expected &&
+                         (may_reorder || order_digest(rc, &result) == order) &&
                          !sqlite3_get_autocommit(kiln_sql_sqlite(workspace->sql))
                      ? FTK_OK
                      : FTK_STATE;

@@ -5,6 +5,7 @@
 
 #include "client/client_snapshot.h"
 #include "client/sql/client_sql_write_internal.h"
+#include "ftk/checksum.h"
 #include "ftk/clock.h"
 #include "kiln_frontend.h"
 
@@ -42,6 +43,8 @@ rows_take(struct client_workspace *workspace, kiln_sql_statement *statement,
                             result->packs);
         FTK_TRY(ftk_buffer_status(&result->rows));
         if (workspace->base != NULL) {
+            result->rows_sum +=
+                ftk_checksum(result->rows.bytes + size, result->rows.size - size, 0);
             FTK_TRY(client_base_charge(workspace->base, result->rows.size - size));
             workspace->base->result_bytes += result->rows.size - size;
         }

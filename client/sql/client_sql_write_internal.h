@@ -321,6 +321,9 @@ struct client_sql_history {
     bool is_broken;               /* it cannot be replayed */
     struct client_workspace *spare;
     bool is_resp2;
+    /* A replay will find the rows that the workspace has fetched.  So only another plan can change
+     * the order of a result that came from them, and that is no conflict. */
+    bool has_same_rows;
 
     /* What the last statement has got besides its parameters and the rows. */
     int64_t now_ms, last_id;

@@ -264,6 +264,20 @@ class Replicas(Both, OneNode):
             run(self.a, "BEGIN; INSERT INTO f VALUES (2), (1); DELETE FROM f WHERE id = 2; COMMIT")
             self.assertEqual([change.id for change in watcher], [2, 1, 2])
 
+    def test_a_feed_and_a_query_without_an_order_do_not_conflict(self):
+        run(self.a, "CREATE TABLE f(id INTEGER PRIMARY KEY, a INT, b INT, CONSTRAINT change_feed);"
+                    "CREATE INDEX by_a ON f(a); INSERT INTO f WITH RECURSIVE n(i) AS"
+                    " (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 5000) SELECT i, -i, 0 FROM n")
+        for count in 5, 100, 1000:
+            rows = run(self.a, "BEGIN; UPDATE f SET b = b + 1 WHERE id = 1;"
+                               f"SELECT * FROM f WHERE a >= -{count}")
+            self.assertEqual(len(rows), count)
+            self.a.commit()
+        run(self.a, "BEGIN; UPDATE f SET b = 0 WHERE id = 1;"
+                    "SELECT id FROM f WHERE id < 4 ORDER BY a")
+        run(self.b, "UPDATE f SET a = -9 WHERE id = 2")
+        self.assertRaises(kiln.dbapi.RetryError, self.a.commit)
+
     def test_other_writers_avoid_a_generated_key(self):
         run(self.a, "BEGIN; INSERT INTO jobs DEFAULT VALUES")
         run(self.connect(self.url), "INSERT INTO jobs DEFAULT VALUES")
