@@ -20,8 +20,9 @@ struct ArrowArray;
 
 /* An Arrow file, which is also called Feather 2, is an Arrow stream with a footer. */
 enum parquet_format { PARQUET_FORMAT_PARQUET = 1, PARQUET_FORMAT_FILE, PARQUET_FORMAT_STREAM };
-enum { PARQUET_EXIT_NO_LIBRARY = 69 }; /* the process's status if pyarrow cannot be imported */
-enum { PARQUET_FLAG_NULLS = 1 << 30 }; /* in the schema of a file's column: it has no value */
+enum { PARQUET_EXIT_NO_LIBRARY = 69 };   /* the process's status if pyarrow cannot be imported */
+enum { PARQUET_FLAG_NULLS = 1 << 30 };   /* in the schema of a file's column: it has no value */
+enum { PARQUET_FLAG_INEXACT = 1 << 29 }; /* likewise: a double would round one of its integers */
 
 /* Each function returns 0, or the result of parquet_host_fail. */
 struct parquet_backend {

@@ -322,6 +322,70 @@ nulls_find(std::vector<bool> &are_null)
     return Status::OK();
 }
 
+bool
+is_inexact(int64_t integer)
+{
+    return double(integer) >= 0x1p63 || int64_t(double(integer)) != integer;
+}
+
+/* The statistics rule out most chunks.  Of the others, the first values usually decide. */
+bool
+chunk_has_inexact(parquet::RowGroupReader &group, int leaf)
+{
+    const auto is_small = [](int64_t integer) { return std::abs(double(integer)) < 0x1p53; };
+    const auto range = std::static_pointer_cast<parquet::Int64Statistics>(
+        group.metadata()->ColumnChunk(leaf)->statistics());
+    int64_t values[1024], count = 0;
+    int16_t levels[std::size(values)];
+
+    if (range != nullptr && range->HasMinMax() && is_small(range->min()) && is_small(range->max()))
+        return false;
+    const auto column = std::static_pointer_cast<parquet::Int64Reader>(group.Column(leaf));
+
+    while (column->ReadBatch(std::size(values), levels, nullptr, values, &count) > 0)
+        if (std::any_of(values, values + count, is_inexact))
+            return true;
+    return false;
+}
+
+Status
+inexact_mark(ArrowSchema *schema)
+{
+    const auto file = state->parquet != nullptr ? state->parquet->parquet_reader() : nullptr;
+    const int parts =
+        file != nullptr ? file->metadata()->num_row_groups() : state->file->num_record_batches();
+
+    for (int part = 0; part < parts; part++) {
+        Batch batch;
+
+        for (int i = 0; i < schema->n_children; i++) {
+            const auto type = state->schema->field(i)->type()->id();
+            int64_t &flags = schema->children[i]->flags;
+
+            if ((type != arrow::Type::INT64 && type != arrow::Type::UINT64) ||
+                (flags & PARQUET_FLAG_INEXACT) != 0)
+                continue;
+            if (file != nullptr) {
+                const int leaf = state->parquet->manifest().schema_fields.at(i).column_index;
+
+                if (chunk_has_inexact(*file->RowGroup(part), leaf))
+                    flags |= PARQUET_FLAG_INEXACT;
+                continue;
+            }
+            if (batch == nullptr) {
+                ARROW_ASSIGN_OR_RAISE(batch, state->file->ReadRecordBatch(part));
+                ARROW_RETURN_NOT_OK(batch->Validate());
+            }
+            const auto column = batch->column(i);
+
+            for (int64_t row = 0; row < column->length(); row++)
+                if (is_inexact(column->data()->GetValues<int64_t>(1)[row]) && column->IsValid(row))
+                    flags |= PARQUET_FLAG_INEXACT;
+        }
+    }
+    return Status::OK();
+}
+
 int
 backend_open(int format, const char *path, ArrowSchema *schema_out, int64_t *rows_out)
 {
@@ -335,6 +399,8 @@ backend_open(int format, const char *path, ArrowSchema *schema_out, int64_t *row
         if (format != PARQUET_FORMAT_STREAM && caught([&] { return nulls_find(are_null); }).ok())
             for (size_t i = 0; i < are_null.size(); i++)
                 schema_out->children[i]->flags |= are_null[i] ? PARQUET_FLAG_NULLS : 0;
+        if (format != PARQUET_FORMAT_STREAM)
+            (void)caught([&] { return inexact_mark(schema_out); });
         return Status::OK();
     });
 }

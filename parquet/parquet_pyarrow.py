@@ -12,7 +12,7 @@ from typing import Any
 
 PARQUET, FILE, STREAM = 1, 2, 3
 EXIT_NO_LIBRARY = 69
-FLAG_NULLS = 1 << 30
+FLAG_NULLS, FLAG_INEXACT = 1 << 30, 1 << 29
 PYARROW_MAJOR_MIN = 15  # for page checksums
 BATCH_BYTES, READ_BYTES, MAPPED_BATCH_BYTES = 2 << 20, 64 << 10, 64 << 20
 
@@ -96,6 +96,33 @@ def file_nulls(file: Any) -> set[str]:
     return names
 
 
+def parquet_large(file: Any, names: set[str]) -> Iterator[Any]:
+    """The batches of these columns, except where statistics show that all values are small."""
+    for leaf, column in enumerate(file.schema):
+        for part in range(file.num_row_groups):
+            if column.path not in names:
+                break
+            known = file.metadata.row_group(part).column(leaf).statistics
+            if not (known and known.has_min_max and max(-known.min, known.max) < 2**53):
+                yield from file.iter_batches(row_groups=[part], columns=[column.path],
+                                             use_threads=False)
+
+
+def inexact_names(schema: Any, file: Any, form: int) -> Iterator[str]:
+    """The columns with an integer that a double would round."""
+    names = {field.name for field in schema if field.type in (pa.int64(), pa.uint64())}
+    for batch in (parquet_large(file, names) if form == PARQUET else
+                  map(file.get_batch, range(file.num_record_batches))):
+        if not names:
+            break
+        batch.validate()
+        for name in names & set(batch.schema.names):
+            column = batch[name]
+            if column.cast(pa.float64(), safe=False).cast(column.type, safe=False) != column:
+                names.remove(name)
+                yield name
+
+
 class Backend:
     """The functions of struct parquet_backend."""
 
@@ -134,6 +161,9 @@ class Backend:
             nulls = parquet_nulls(self.parquet.metadata) if form == PARQUET else file_nulls(file)
             for name, child in zip(schema.names, Schema.from_address(schema_out).children):
                 Schema.from_address(child).flags |= FLAG_NULLS * (name in nulls)
+            for name in inexact_names(schema, self.parquet if form == PARQUET else file, form):
+                child = Schema.from_address(schema_out).children[schema.names.index(name)]
+                Schema.from_address(child).flags |= FLAG_INEXACT
 
     def columns_check(self) -> None:
         """No checksum covers the header of a page.  If one loses values, the later values of the

@@ -119,7 +119,18 @@ struct arrow_out_calls {
 /* Before kiln_arrow_bind: the container is a copy of one with records, whose types still count. */
 void arrow_reader_append(kiln_arrow_reader *reader);
 
-enum arrow_filling { ARROW_FILLING_UNKNOWN, ARROW_FILLING_VALUES, ARROW_FILLING_NULLS };
+static inline bool
+arrow__is_exact_double(int64_t integer)
+{
+    return (double)integer < 0x1p63 && (int64_t)(double)integer == integer;
+}
+
+enum arrow_filling {
+    ARROW_FILLING_UNKNOWN,
+    ARROW_FILLING_VALUES,
+    ARROW_FILLING_NULLS,
+    ARROW_FILLING_INEXACT /* it has an integer that a double would round */
+};
 /* Before kiln_arrow_bind: read two batches, and store what they show of each column in its byte.
  * kiln_arrow_next returns any error of the stream in its turn. */
 void arrow_reader_peek(kiln_arrow_reader *reader, uint8_t *fillings_out);

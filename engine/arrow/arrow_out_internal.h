@@ -225,12 +225,6 @@ arrow__word_double(int64_t word)
     return real;
 }
 
-static inline bool
-arrow__is_exact_double(int64_t integer)
-{
-    return (double)integer < 0x1p63 && (int64_t)(double)integer == integer;
-}
-
 /* arrow_out_records.c.  Begin with the columns of a container, also those without values. */
 ftk_status arrow__columns_add(struct arrow_out *result, kiln_txn *txn, const char *name);
 

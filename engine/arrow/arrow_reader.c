@@ -522,6 +522,19 @@ arrow_reader_json(kiln_arrow_reader *reader, struct ftk_text name)
     return arrow__layout_json(&reader->layout, name);
 }
 
+static uint8_t
+values_filling(const struct arrow_node *node, const struct ArrowArray *array)
+{
+    if ((node->kind != ARROW_IN_SIGNED && node->kind != ARROW_IN_UNSIGNED) || node->width != 8)
+        return ARROW_FILLING_VALUES;
+    for (int64_t at = array->offset; at < array->offset + array->length; at++)
+        if (!arrow__is_exact_double(arrow__integer(array->buffers[1], at, 8, false)) &&
+            (array->null_count == 0 || array->buffers[0] == NULL ||
+             arrow__bit(array->buffers[0], at)))
+            return ARROW_FILLING_INEXACT;
+    return ARROW_FILLING_VALUES;
+}
+
 void
 arrow_reader_peek(kiln_arrow_reader *reader, uint8_t *fillings_out)
 {
@@ -541,7 +554,7 @@ arrow_reader_peek(kiln_arrow_reader *reader, uint8_t *fillings_out)
 
         if (!has_values && reader->rows_pulled == rows)
             (void)pull_try(reader);
-        *fillings_out++ = has_values          ? ARROW_FILLING_VALUES
+        *fillings_out++ = has_values ? values_filling(&root->children[i], first->children[i])
                           : reader->has_ended ? ARROW_FILLING_NULLS
                                               : ARROW_FILLING_UNKNOWN;
         ftk_mutex_unlock(&reader->mutex);

@@ -302,7 +302,7 @@ has_double_namesake(const struct reader *reader, const kiln_arrow_field *field)
     return false;
 }
 
-/* An integer that no double holds widens the field when it is converted. */
+/* In a stream, an integer that no double holds widens the field only when it is converted. */
 static ftk_status
 column_describe(const struct reader *reader, const kiln_arrow_field *field,
                 struct input_column *column_out)
@@ -329,7 +329,9 @@ column_describe(const struct reader *reader, const kiln_arrow_field *field,
         column_out->origin = KILN_ORIGIN_NONE;
         column_out->preferred = field->natural;
     } else if (field->natural == KILN_INT && !has_double_namesake(reader, field)) {
-        column_out->holds |= column_out->adopts = INPUT_HOLDS(KILN_DOUBLE);
+        column_out->adopts = INPUT_HOLDS(KILN_DOUBLE);
+        if (filling != ARROW_FILLING_INEXACT)
+            column_out->holds |= column_out->adopts;
     } else if (is_day(field)) {
         column_out->holds |= INPUT_HOLDS(KILN_TEXT);
         column_out->origin = KILN_ORIGIN_DATE;
@@ -446,9 +448,10 @@ columns_choose(struct reader *reader, const struct ArrowSchema *schema)
 
         ftk_buffer_u8(&reader->chosen, is_chosen);
         if (is_chosen && strcmp(own, ARROW_OUT_ID) != 0 && reader->format != PARQUET_FORMAT_STREAM)
-            reader->fillings[kept++] = (column->flags & PARQUET_FLAG_NULLS) != 0
-                                           ? ARROW_FILLING_NULLS
-                                           : ARROW_FILLING_VALUES;
+            reader->fillings[kept++] =
+                (column->flags & PARQUET_FLAG_NULLS) != 0     ? ARROW_FILLING_NULLS
+                : (column->flags & PARQUET_FLAG_INEXACT) != 0 ? ARROW_FILLING_INEXACT
+                                                              : ARROW_FILLING_VALUES;
     }
     for (const char *list = options->several || options->has_folders ? NULL : options->fields;
          load_fields_next(&list, name, &type);) {

@@ -403,7 +403,7 @@ def mixed_try(forms, width):
     title = "mixed " + "+".join(forms)
     draw = random.Random(f"{SEED} {title}")
     columns = [draw.choices(list(draw.choice((NUMBERS, DATES, KINDS))) * 2 + list(OTHERS), k=3)
-               for _ in range(width)]
+               for _ in range(width)] + [["double", "short", "long"], ["long", "absent", "whole"]]
     parts = [pa.table({"n": [2 * i, 2 * i + 1]} | {
         "_".join(kinds): KINDS[kinds[i]] for kinds in columns if kinds[i] != "absent"})
         for i in range(3)]

@@ -183,6 +183,18 @@ class Reading(Case):
         load("a", "b", "c")
         self.assertEqual(json.dumps(stored()), '[{}, {"n": 1, "k": 2, "v": {"k": 0.5}}]')
 
+    def test_integers_before_one_that_no_double_holds_stay_integers(self):
+        table = pa.table({"n": [7, None, 2**53 + 1, 2**60], "k": [7, None, 8, 2**60]})
+        pq.write_table(pa.table({"n": [0.5], "k": [0.5]}), "a")
+        pq.write_table(table, "b", row_group_size=2)
+        pq.write_table(table, "c", write_statistics=False)
+        Path("d").write_bytes(ipc(table, rows=2))
+        for name in "bcd":
+            run("record", "load", "db", name, "a", name)
+            found = run("sql", "db", f"SELECT typeof(n), typeof(k) FROM {name} WHERE n = 7",
+                        "--csv")
+            self.assertEqual(found.stdout.split()[-1], b"integer,real")
+
     def test_a_date_among_texts_is_written_as_in_csv(self):
         pq.write_table(pa.table({"day": [datetime.date(2025, 1, 30)]}), "a")
         pq.write_table(pa.table({"day": ["unknown"]}), "b")
