@@ -12,7 +12,7 @@ ENGINES = {"kiln": "kiln", "lmdb": "LMDB", "rocksdb": "RocksDB", "leveldb": "Lev
 UNITS = {"G": 1e9, "M": 1e6, "k": 1e3}
 NUMBER = r"(\d+(?:,\d{3})*(?:\.\d+)?)"
 VERSION = (r"(?:SQLite|sqlite3|RocksDB|SQLCipher|etcd|Redis|DuckDB|SQLAlchemy) \d+\.\d+\.\d+"
-           r"|(?:PostgreSQL\)?|Berkeley DB) \d+\.\d+")
+           r"|(?:PostgreSQL\)?|Berkeley DB) \d+\.\d\d?\b")  # a figure has three decimals
 PATTERN_MEASURES = ("CPU time", "bytes written", "elapsed time")
 Cells = list[str]
 
