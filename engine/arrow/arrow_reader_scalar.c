@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "engine/arrow/arrow_out.h"
 #include "engine/arrow/arrow_reader_internal.h"
 #include "ftk/datetime.h"
 
@@ -331,8 +332,7 @@ value_convert(const struct arrow_node *node, char *text, kiln_datum *value)
     size_t size;
 
     if (from == KILN_INT && to == KILN_DOUBLE &&
-        (may_round(node) ||
-         ((double)item.integer < 0x1p63 && (int64_t)(double)item.integer == item.integer)))
+        (may_round(node) || arrow__is_exact_double(item.integer)))
         *value = (kiln_datum){to, .real = (double)item.integer};
     if (!node->field->is_declared)
         return;
