@@ -453,7 +453,7 @@ open_route(struct client_concurrent *txn, const char *text, struct sql_token ver
     batch_sql_result_clear(result);
     if (rc == FTK_OK && (rc = txn_lock(txn, copies)) == FTK_OK)
         return BATCH_SQL_LOCKED;
-    /* As in SQLite, a COMMIT that has waited in vain for the lock can be repeated. */
+    /* As in SQLite, a COMMIT that has timed out on the writer lock can be repeated. */
     *status_out =
         rc == FTK_TIMEOUT && commits && txn->state == OPEN ? rc : txn_fail(txn, rc, commits);
     return BATCH_SQL_ANSWERED;
