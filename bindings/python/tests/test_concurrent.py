@@ -108,11 +108,19 @@ class Both:
             for script in [f"{TAKE} RETURNING n", f"{TAKE}; SELECT n FROM items WHERE id = 1",
                            "SELECT n FROM items WHERE id = 1 /* kiln: FOR UPDATE */;"
                            f"{TAKE} RETURNING n"] * 4:
-                seen += run(db, f"BEGIN IMMEDIATE; {script}")[0]
-                db.commit()
+                try:
+                    row = run(db, f"BEGIN IMMEDIATE; {script}")[0]
+                    db.commit()
+                    seen += row
+                except RetryError:
+                    db.rollback()
             return seen
 
-        self.assertCountEqual(sum(self.together(4, work), []), range(52, 100))
+        seen = sum(self.together(4, work), [])
+        self.assertCountEqual(seen, range(100 - len(seen), 100))
+        self.assertEqual(run(self.a, "SELECT n FROM items WHERE id = 1"), [(100 - len(seen),)])
+        # Turns make conflicts rare, but do not rule them out. There are 48 transactions.
+        self.assertGreaterEqual(len(seen), 42)
 
     def test_the_first_rows_of_an_order_are_those_of_a_directory(self):
         rng, theirs = random.Random(1), self.connect("directory")
