@@ -1,9 +1,10 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 # docs/reference/format.md says what the *_format.h headers say: each table row that begins with a
-# number and names a constant or a field in `backticks` becomes a static assertion; offsets and
-# sizes of a table leave no gap; each constant of the headers that is an offset or a value on disk
-# is in the document.
+# number and names a constant or a field in `backticks` becomes a static assertion, and so does each
+# "4,096 (`NAME`)" or "4,096 bytes (`NAME`)"; offsets and sizes of a table leave no gap; each
+# constant of the headers that is an offset or a value on disk is in the document, and is asserted
+# unless it is a text.
 set -u
 faults=0
 headers="engine/page/page_format.h engine/records/codec/records_format.h rfl/rfl_format.h"
@@ -15,6 +16,8 @@ headers="$headers engine/page/slab_format.h engine/maintain/packing_format.h eng
 absent='RECORD_ITEM_HEAD_MAX|DICT_ROW_BYTES_MAX|DICT_COLLECTION_BYTES|PAGE_ID_MAX|RFL_DURABLE_UNKNOWN'
 absent="$absent|RFL_ALIGN_.*|RFL__.*|KEYCODE_.*BYTES.*|KEYCODE_BASE_.*|KEYCODE_DOUBLE_NAN|.*_SUFFIX|.*_H"
 absent="$absent|RFL_MAGIC|HEADER_MAGIC|DICT_COLLECTION|RECORDS_NAME_BYTE|RFL_CHANGE_HEAD_MAX"
+# Constants that are texts or byte strings.
+texts='.*_MAGIC|.*_MAGIC_TEXT|.*_NAME|.*_NAME_BEGUN|.*_COLLECTION|IDENTITY_TAG|SLAB_ROW_PREFIX|LONG_ESCAPE'
 
 # assertions DOCUMENT -- a C program of static assertions
 assertions() {
@@ -35,6 +38,8 @@ assertions() {
             } else
                 printf "static_assert((long long)%s == %sLL, \"%s\");\n", name, number, name
         }' "$1"
+    grep -o -E -e '-?[0-9][0-9,]*( [a-z]+)? \(`[A-Z0-9_]+`\)' "$1" | tr -d ',' |
+        sed -E 's/^(-?[0-9]+).*`(.*)`.*/static_assert((long long)\2 == \1LL, "\2");/'
     echo 'int main(void) { return 0; }'
 }
 
@@ -70,15 +75,19 @@ constants() {
 
 # check DOCUMENT
 check() {
-    local bad=0 name text
+    local bad=0 name text asserted
     text=$(<"$1")
     assertions "$1" >document.c
+    asserted=$(<document.c)
     [ "$(grep -c '^static_assert' document.c)" -ge 100 ] || { echo "few assertions: is the document whole?"; bad=1; }
     "${KILN_CC:-gcc}" -std=c11 -fsyntax-only -I"$KILN_SRC" -I"$KILN_SRC/include" document.c 2>compile.txt ||
         { grep error compile.txt | head; bad=1; }
     gaps "$1" | grep . && bad=1
     for name in $(constants); do
         [[ $text == *"\`$name\`"* ]] || { echo "$name is not in the document"; bad=1; }
+    done
+    for name in $(constants | grep -v -x -E "$texts"); do
+        [[ $asserted == *"\"$name\""* ]] || { echo "$name has no value in the document"; bad=1; }
     done
     return $bad
 }
@@ -95,6 +104,8 @@ canary() {
 canary 's/^| 48 | 8 | `HEADER_LSN`/| 56 | 8 | `HEADER_LSN`/'
 canary 's/^| 8 | 8 | `dict_header_row.version`/| 8 | 4 | `dict_header_row.version`/'
 canary 's/^| 7 | `OP_RELEASE`/| 17 | `OP_RELEASE`/'
+canary 's/65,536 (`PAGE_BYTES_MAX`)/65,535 (`PAGE_BYTES_MAX`)/'
+canary 's/4096 bytes (`HEADER_BLOCK_BYTES`)/`HEADER_BLOCK_BYTES`/'
 canary '/`PAGE_GARBAGE_BYTES`/d'
 canary '/`RFL_FLAG_CLOSE`/d'
 
