@@ -83,17 +83,18 @@ check() {
     "${KILN_CC:-gcc}" -std=c11 -fsyntax-only -I"$KILN_SRC" -I"$KILN_SRC/include" document.c 2>compile.txt ||
         { grep error compile.txt | head; bad=1; }
     gaps "$1" | grep . && bad=1
-    for name in $(constants); do
+    for name in $names; do
         [[ $text == *"\`$name\`"* ]] || { echo "$name is not in the document"; bad=1; }
     done
-    for name in $(constants | grep -v -x -E "$texts"); do
+    for name in $(grep -v -x -E "$texts" <<<"$names"); do
         [[ $asserted == *"\"$name\""* ]] || { echo "$name has no value in the document"; bad=1; }
     done
     return $bad
 }
 
 document=$KILN_SRC/docs/reference/format.md
-[ "$(constants | wc -l)" -ge 80 ] || { echo "few constants found in the headers"; faults=1; }
+names=$(constants)
+[ "$(wc -l <<<"$names")" -ge 80 ] || { echo "few constants found in the headers"; faults=1; }
 check "$document" || faults=1
 
 # Canaries: each kind of error is noticed.
