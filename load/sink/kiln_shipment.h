@@ -1,11 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * load/sink/kiln_shipment.h -- what a loader in the client exchanges with the leader of a
- * replicated database.  Bytes: docs/reference/wire.md.
+ * replicated database, through the commands of docs/reference/wire.md.
  *
  * The leader first sends a *description* of the container.  Each batch of the load then goes to it
  * as a *shipment*, which it stores in one transaction.  Both are sequences of *packets*: a kind (1
- * byte), a size (4) and that many bytes.
+ * byte), a size (4) and that many bytes.  The last one is END, or in a reply ERROR.
+ *
+ * - A description has CONTAINER only if the container exists.  DETAILS has one byte for each of
+ *   the field's type in other containers, its type, flags and origin in this one, and its affinity.
+ * - SETTINGS is the first packet of its shipment.
+ * - A CHANGE has a key, the expected value and the new one.  Each is a varint of its size plus one,
+ *   or 0 if it is absent, and its bytes.
+ * - A record's id is 0 if it has none, and its fields have the numbers of FIELD packets.  A RECORD
+ *   has items as SQLREAD returns them.  BODIES has stored bodies, without marks or boxes.
+ * - With `lenient` in GIVEN, a NOT NULL column without a value gets its DEFAULT.
+ * - After a LINE, later records count on from its number.
  */
 #ifndef UTILS_KILN_SHIPMENT_H
 #define UTILS_KILN_SHIPMENT_H
