@@ -37,7 +37,9 @@
 /* Segments ready beyond the open one that, on a full disk, only rfl_append_reserved may use. */
 #define RFL_RESERVE_SEGMENTS 1u
 /* A sync over pre-written blocks saves 70 to 140 us, and pre-writing takes up to 2 us for each KiB.
- * So it is done behind so many syncs in a row of no more than so many bytes, a piece at a time. */
+ * So it is done behind so many syncs in a row of no more than so many bytes, a piece at a time.
+ * The pieces of an open double up to RFL_PREWRITE_BYTES, so that a quiet writer wastes little. */
+#define RFL_PREWRITE_DOUBLINGS 6u
 #define RFL_PREWRITE_SYNCS 16u
 #define RFL_PREWRITE_SYNC_BYTES (32u << 10)
 #define RFL_PREWRITE_BYTES (1u << 20)

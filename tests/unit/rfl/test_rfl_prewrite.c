@@ -120,10 +120,25 @@ small_commits_have_the_open_segment_prewritten_and_lose_nothing(void)
         REQUIRE_OK(rfl_commit(log_, lsn_end, RFL_FULL));
         durable = appended;
         rfl_stats(log_, &stats);
-        CHECK(i != 20 || stats.prewrites == 1);
+        CHECK(i != 20 || stats.prewrites >= 1);
     }
     simdisk_hook(disk, NULL, NULL);
-    CHECK(stats.prewrites >= 3 && stats.prewrites <= 5);
+    CHECK(stats.prewrites >= 8 && stats.prewrites <= 11);
+    end();
+}
+
+static void
+a_few_small_commits_have_little_prewritten(void)
+{
+    uint64_t lsn_end = 0;
+
+    begin();
+    append_many(25, RFL_OS);
+    for (unsigned i = 0; i < 40; i++) {
+        REQUIRE_OK(testing_append(log_, appended++, 100, &lsn_end));
+        REQUIRE_OK(rfl_commit(log_, lsn_end, RFL_FULL));
+    }
+    CHECK(log_->lsn_prewritten > lsn_end && log_->lsn_prewritten < lsn_end + (32 << 10));
     end();
 }
 
@@ -290,5 +305,6 @@ TEST_MAIN("rfl_prewrite", TEST(a_stream_without_syncs_is_never_prewritten),
           TEST(small_commits_have_the_open_segment_prewritten_and_lose_nothing),
           TEST(short_writes_without_syncs_pad_each_chunk_once_and_lose_nothing),
           TEST(zeros_follow_the_end_after_every_commit),
+          TEST(a_few_small_commits_have_little_prewritten),
           TEST(a_raw_segment_comes_back_as_a_prewritten_one),
           TEST(raw_spares_do_not_outlive_the_log), TEST(full_commits_in_a_raw_segment_survive))
