@@ -19,9 +19,10 @@
  *    backed than the budget trims idle frames, of any cache.  There are enough of them, for the
  *    pages alone are within the budget.
  * 3. Frames below `plain_end` get no huge pages any more, since the system would back bare frames
- *    with them.  The first blocks never do, so that a small database costs no 2 MiB.
+ *    with them.  The first block never does, so that a small database costs no 2 MiB.
  * 4. Who touches a block first waits until it is zeroed, milliseconds where the machine itself has
- *    to find the memory.  So while memory is plenty another thread keeps some blocks idle.
+ *    to find the memory.  So while memory is plenty another thread keeps some blocks idle, once
+ *    the idle frames are fewer than a quarter of those touched.
  * 5. One mutex for the frames of all caches.  Nothing is taken or waited for under it, but the
  *    discard of one batch or the mapping of an extent; so it may be taken inside an epoch.
  * 6. Where a system page has several frames, it is discarded when all of them are bare.
@@ -37,7 +38,7 @@
 #define HUGE_LIMIT_BYTES_MIN (UINT64_C(128) << 20) /* below it 2 MiB are too coarse */
 
 enum {
-    BLOCKS_PLAIN = 8, /* rule 3 */
+    BLOCKS_PLAIN = 1, /* rule 3 */
     BLOCKS_AHEAD = 4, /* rule 4 */
     TRIM_MIN = 32,    /* frames: each trim interrupts the other processors */
 };
@@ -210,6 +211,7 @@ static bool
 populating_is_due(const struct cache *cache)
 {
     return cache->frames.idle_count < BLOCKS_AHEAD * cache__block_frames(cache) &&
+           cache->frames.idle_count < cache->frames.end / 4 &&
            cache->frames.bare_count == 0 && block_fits(cache, cache__budget() / 16 * 15);
 }
 
