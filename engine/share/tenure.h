@@ -38,7 +38,8 @@ struct tenure {
     uint64_t begun_seen, head_seen, task_errors;
     uint64_t busy_ns;   /* it is not idle before this time; if dormant, it looks for space then */
     uint64_t serves_ns; /* until then a guest's commit keeps it active, or wakes it */
-    bool is_new;        /* it has had no review */
+    bool had_commits;
+    bool is_new; /* it has had no review */
 
     struct db_gap gap_writers;
     _Atomic uint64_t begun, ended; /* write transactions and jobs */
@@ -48,6 +49,7 @@ struct tenure {
 
 #define TENURE_IDLE_NS (500 * RING_MS)   /* it is busy for so long after a write of its process, */
 #define TENURE_REVIEW_NS (100 * RING_MS) /* and until the next review after any other work */
+#define TENURE_SERVE_NS (300000 * RING_MS) /* after a write of its process, it works for guests */
 
 static inline bool
 tenure_is(const struct tenure *tenure, enum tenure_state state)

@@ -79,6 +79,52 @@ a_guest_wakes_the_dormant_owner_without_a_checkpoint(void)
     MUST(kiln_close(dbs[1]));
 }
 
+/* Returns the dormant owner, whose process seems to have written a minute ago. */
+static kiln_db *
+owner_age(kiln_db *dbs[2])
+{
+    kiln_db *owner;
+
+    STORE(dbs[0], 1, 0);
+    owner = dbs[is_owner(dbs[1])];
+    STORE(owner, 1, 1);
+    dormancy_await(owner);
+    ftk_mutex_lock(&owner->guest->takeover);
+    atomic_load(&owner->guest->tenure)->serves_ns -= 60000 * RING_MS;
+    ftk_mutex_unlock(&owner->guest->takeover);
+    return owner;
+}
+
+static void
+a_former_writer_serves_quiet_guests_but_not_busy_ones(void)
+{
+    kiln_db *dbs[2], *owner, *guest;
+    unsigned served = 0;
+
+    quiet_begin();
+    dbs[0] = open_owner();
+    dbs[1] = open_guest(0);
+    for (unsigned round = 0; served < 2; round++) {
+        INSIST(round < 10);
+        owner = owner_age(dbs);
+        guest = dbs[owner == dbs[0]];
+        for (served = 0; served < 2; served++) {
+            STORE(guest, 2, served);
+            if (!is_owner(owner))
+                break;
+            dormancy_await(owner);
+        }
+    }
+    ownership_pace_set(OWNERSHIP_NORMAL);
+    for (uint64_t number = 0; !is_owner(guest); number++) {
+        INSIST(number < 500); /* too few bytes to ask for the ownership */
+        STORE(guest, 2, number);
+        ftk_clock_sleep_ns(20 * RING_MS);
+    }
+    MUST(kiln_close(dbs[0]));
+    MUST(kiln_close(dbs[1]));
+}
+
 static void
 serving_owner_body(void)
 {
@@ -479,6 +525,7 @@ the_log_is_released_at_the_thread_limit(void)
 TEST_MAIN("share_quiet", TEST(a_guest_wakes_the_dormant_owner_without_a_checkpoint),
           TEST(a_stopped_owner_that_would_serve_blocks_nobody),
           TEST(a_process_that_has_not_written_does_not_serve),
+          TEST(a_former_writer_serves_quiet_guests_but_not_busy_ones),
           TEST(a_dormant_owner_resumes_for_a_checkpoint),
           TEST(a_reader_keeps_the_dirty_pages_of_a_former_owner),
           TEST(pages_that_were_written_early_need_a_checkpoint),
