@@ -65,7 +65,7 @@ copies_go_into_the_frames_of_dead_pages(void)
         if (id >= LIVE)
             cache_dead(f.cache, id - LIVE, 1);
     }
-    CHECK(backed_bytes(&f) < (LIVE + 200) * PAGE_BYTES);
+    CHECK(backed_bytes(&f) < 2 * LIVE * PAGE_BYTES); /* with the blocks that are ready ahead */
     for (uint64_t id = 9 * LIVE; id < 10 * LIVE; id++)
         CHECK(!cache_is_absent(f.fast, id) && page_is(fixture_page(&f, id), id));
     fixture_close(&f);
