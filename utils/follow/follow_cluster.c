@@ -374,6 +374,18 @@ follow_cluster_open(const struct utils_call *call, struct follow_source **source
     return result;
 }
 
+ftk_status
+follow_cluster_identify(const struct utils_call *call, uint8_t identity_out[16])
+{
+    struct cluster cluster = {.call = call};
+    const bool found =
+        remote_open(call, &cluster.remote) == UTILS_OK && source_identify(&cluster) == UTILS_OK;
+
+    memcpy(identity_out, cluster.source.identity, sizeof(cluster.source.identity));
+    utils_remote_close(&cluster.remote);
+    return found ? FTK_OK : FTK_FAIL(FTK_STATE, "the step above failed");
+}
+
 int
 follow_cluster_unfollow(const struct utils_call *call)
 {

@@ -11,6 +11,7 @@
 /* These report their errors, and return an exit status. */
 int follow_cluster_open(const struct utils_call *call, struct follow_source **source_out);
 int follow_cluster_unfollow(const struct utils_call *call);
+ftk_status follow_cluster_identify(const struct utils_call *call, uint8_t identity_out[16]);
 
 /* ---- follow_cluster_restore.c ---- */
 

@@ -2,6 +2,8 @@
 /* utils/follow/follow_descent.c -- see utils/follow/follow_descent.h. */
 #include "utils/follow/follow_descent.h"
 
+#include "utils/follow/follow_notes.h"
+
 static ftk_status
 piece_note(void *context, uint64_t number, uint64_t bytes)
 {
@@ -55,31 +57,38 @@ follow_rival_refusal(void)
 static ftk_status
 stale_refusal(void)
 {
-    return FTK_FAIL(FTK_FOREIGN, "this directory is stale: another copy of the database has sent "
+    return FTK_FAIL(FTK_FOREIGN, "this database is stale: another copy of it has sent "
                                  "log that it lacks; restore it from the prefix, or use another "
                                  "prefix");
 }
 
 /* The source is not the database that last wrote to the prefix. */
 static ftk_status
-heir_check(const struct follow_source *source, const struct follow_end *end)
+heir_check(const struct follow_source *source, const struct follow_prefix *prefix,
+           const struct follow_end *end)
 {
-    const struct follow_origin *origin = &source->origin;
+    struct follow_origin origin = source->origin;
+    ftk_status rc = FTK_OK;
 
     if (source->read != NULL && follow_end_is_empty(end))
         return FTK_OK;
-    if (source->kind != FOLLOW_DIRECTORY ||
-        (end->base.number != 0 && end->base.kind != FOLLOW_DIRECTORY))
-        return FTK_FAIL(FTK_FOREIGN, "the prefix belongs to another database; a restore to or from "
-                                     "a cluster does not continue it, so use another prefix");
-    if (end->base.number == 0 || !follow_identity_equal(origin->holder, end->base.identity))
-        return FTK_FAIL(FTK_FOREIGN, "the prefix belongs to another database, or to a later "
-                                     "restore of this one; restore from it, or use another prefix");
-    if (origin->end.order != FOLLOW_ANY_END
-            ? !follow_position_equal(origin->end, end->tip.to)
-            : origin->end.detail != 0 && origin->end.detail != end->base.number)
-        return stale_refusal();
-    return FTK_OK;
+    if (source->kind == FOLLOW_PARTITIONED ||
+        (end->base.number != 0 && end->base.kind != source->kind))
+        return FTK_FAIL(FTK_FOREIGN,
+                        "the prefix belongs to another database; a partitioned one, or "
+                        "one of another kind, does not continue it, so use another prefix");
+    if (source->kind == FOLLOW_REPLICATED)
+        FTK_TRY(follow_origin_get(prefix->store, source->identity, &origin));
+    if (end->base.number == 0 || !follow_identity_equal(origin.holder, end->base.identity))
+        FTK_TRY(FTK_FAIL(FTK_FOREIGN,
+                         "the prefix belongs to another database, or to a later "
+                         "restore of this one; restore from it, or use another prefix"));
+    if (origin.end.order != FOLLOW_ANY_END
+            ? !follow_position_equal(origin.end, end->tip.to)
+            : origin.end.detail != 0 && origin.end.detail != end->base.number)
+        rc = stale_refusal();
+out:
+    return rc;
 }
 
 /* Returns FTK_GAP if the source's log does not continue at the position. */
@@ -100,7 +109,11 @@ follow_admit(struct follow_source *source, const struct follow_prefix *prefix,
              struct follow_admission *admission_out)
 {
     const struct follow_piece *tip = &end->tip;
-    const bool has_tip = tip->chain != 0, is_elsewhere = has_tip && tip->place != source->place;
+    const bool has_tip = tip->chain != 0;
+    const bool is_elsewhere = /* clusters have no place */
+        has_tip &&
+        (tip->place != source->place ||
+         (source->place == 0 && !follow_identity_equal(tip->identity, source->identity)));
     const bool may_run = has_tip && !(tip->flags & FOLLOW_STOPPED);
     const uint8_t *holder = has_tip                 ? tip->identity
                             : end->base.number != 0 ? end->base.identity
@@ -113,7 +126,7 @@ follow_admit(struct follow_source *source, const struct follow_prefix *prefix,
     if (known != NULL && is_elsewhere)
         return follow_rival_refusal();
     if (!holds)
-        FTK_TRY(heir_check(source, end));
+        FTK_TRY(heir_check(source, prefix, end));
     if (source->read == NULL && tip->number != 0)
         FTK_TRY(FTK_FAIL(FTK_FOREIGN, "the prefix holds a continuous backup; add --follow, or use "
                                       "another prefix"));

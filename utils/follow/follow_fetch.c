@@ -215,3 +215,15 @@ follow_fetch_log(struct follow_fetch *fetch, struct ftk_span *bytes_out)
     ftk_error_copy(&fetch->error, rc);
     return rc;
 }
+
+struct follow_position
+follow_fetch_reach(const struct follow_restore *restore)
+{
+    const struct follow_fetch *fetch = restore->fetch;
+
+    if (restore->target != KILN_RESTORE_LATEST || fetch->cuts)
+        return (struct follow_position){FOLLOW_ANY_END, 0};
+    if (fetch->met_gap || fetch->base.first == 0)
+        return (struct follow_position){FOLLOW_ANY_END, restore->newest_base};
+    return fetch->previous.to;
+}

@@ -46,5 +46,7 @@ struct follow_fetch {
 
 void follow_fetch_begin(struct follow_fetch *fetch);
 void follow_fetch_end(struct follow_fetch *fetch);
+/* The `end` of the restored database's origin, once the restore has read its log. */
+struct follow_position follow_fetch_reach(const struct follow_restore *restore);
 
 #endif

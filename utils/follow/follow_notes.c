@@ -30,6 +30,20 @@ position_get(const uint8_t *bytes)
     return (struct follow_position){ftk_get_le64(bytes), ftk_get_le64(bytes + 8)};
 }
 
+static void
+note_seal(uint8_t note[NOTE_BYTES], const uint8_t identity[16])
+{
+    ftk_put_le64(note + NOTE_VERSION, 1);
+    ftk_put_le64(note, note_checksum(note, identity));
+}
+
+static bool
+note_is_valid(const uint8_t note[NOTE_BYTES], const uint8_t identity[16])
+{
+    return ftk_get_le64(note) == note_checksum(note, identity) &&
+           ftk_get_le64(note + NOTE_VERSION) == 1;
+}
+
 static ftk_status
 note_write(struct ftk_dir *dir, const char *name, struct ftk_file *model,
            const uint8_t identity[16], uint8_t note[NOTE_BYTES])
@@ -37,8 +51,7 @@ note_write(struct ftk_dir *dir, const char *name, struct ftk_file *model,
     struct ftk_file *file = NULL;
     ftk_status rc = ftk_file_open_in(dir, name, 0, &file);
 
-    ftk_put_le64(note + NOTE_VERSION, 1);
-    ftk_put_le64(note, note_checksum(note, identity));
+    note_seal(note, identity);
     if (rc == FTK_NOTFOUND) {
         FTK_TRY(ftk_file_open_in(dir, name, FTK_OPEN_CREATE | FTK_OPEN_EXCLUSIVE, &file));
         if (model != NULL)
@@ -61,8 +74,21 @@ note_read(const struct ftk_dir *dir, const char *name, const uint8_t identity[16
                          ftk_file_read(file, note_out, NOTE_BYTES, 0) == FTK_OK;
 
     ftk_file_close(file);
-    return is_read && ftk_get_le64(note_out) == note_checksum(note_out, identity) &&
-           ftk_get_le64(note_out + NOTE_VERSION) == 1;
+    return is_read && note_is_valid(note_out, identity);
+}
+
+static void
+origin_encode(uint8_t note_out[NOTE_BYTES], const struct follow_origin *origin)
+{
+    position_put(note_out + NOTE_POSITION, origin->end);
+    memcpy(note_out + NOTE_REST, origin->holder, sizeof(origin->holder));
+}
+
+static void
+origin_decode(const uint8_t note[NOTE_BYTES], struct follow_origin *origin_out)
+{
+    origin_out->end = position_get(note + NOTE_POSITION);
+    memcpy(origin_out->holder, note + NOTE_REST, sizeof(origin_out->holder));
 }
 
 ftk_status
@@ -71,8 +97,7 @@ follow_origin_write(struct ftk_dir *dir, const uint8_t parent[16],
 {
     uint8_t note[NOTE_BYTES];
 
-    position_put(note + NOTE_POSITION, origin->end);
-    memcpy(note + NOTE_REST, origin->holder, sizeof(origin->holder));
+    origin_encode(note, origin);
     return note_write(dir, RESTORE_ORIGIN_FILE, NULL, parent, note);
 }
 
@@ -84,11 +109,32 @@ follow_origin_read(const char *path, const uint8_t parent[16], struct follow_ori
 
     *origin_out = (struct follow_origin){0};
     if (ftk_dir_open(ftk_disk_native(), path, &dir) == FTK_OK &&
-        note_read(dir, RESTORE_ORIGIN_FILE, parent, note)) {
-        origin_out->end = position_get(note + NOTE_POSITION);
-        memcpy(origin_out->holder, note + NOTE_REST, sizeof(origin_out->holder));
-    }
+        note_read(dir, RESTORE_ORIGIN_FILE, parent, note))
+        origin_decode(note, origin_out);
     ftk_dir_close(dir);
+}
+
+ftk_status
+follow_origin_put(struct objects *store, const uint8_t heir[16], const struct follow_origin *origin)
+{
+    uint8_t note[NOTE_BYTES];
+
+    origin_encode(note, origin);
+    note_seal(note, heir);
+    return objects_put(store, RESTORE_ORIGIN_FILE, (struct ftk_span){note, sizeof(note)});
+}
+
+ftk_status
+follow_origin_get(struct objects *store, const uint8_t heir[16], struct follow_origin *origin_out)
+{
+    struct ftk_buffer note = {0};
+    const ftk_status rc = objects_get(store, RESTORE_ORIGIN_FILE, NOTE_BYTES, &note);
+
+    *origin_out = (struct follow_origin){0};
+    if (rc == FTK_OK && note.size == NOTE_BYTES && note_is_valid(note.bytes, heir))
+        origin_decode(note.bytes, origin_out);
+    ftk_buffer_release(&note);
+    return rc == FTK_NOTFOUND || rc == FTK_TOOBIG ? FTK_OK : rc;
 }
 
 ftk_status

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * utils/follow/follow_notes.h -- the two small files with which a directory proves its place in a
+ * utils/follow/follow_notes.h -- the two small files with which a database proves its place in a
  * line of descent.  docs/reference/format.md defines them.  A damaged one counts as absent.
  */
 #ifndef UTILS_FOLLOW_NOTES_H
@@ -8,12 +8,18 @@
 
 #include "ftk/disk.h"
 #include "utils/follow/follow.h"
+#include "utils/objects/objects.h"
 
 /* In the directory of a restored database.  `parent` is the identity of the restored base. */
 ftk_status follow_origin_write(struct ftk_dir *dir, const uint8_t parent[16],
                                const struct follow_origin *origin);
 void follow_origin_read(const char *path, const uint8_t parent[16],
                         struct follow_origin *origin_out);
+/* In the prefix, for the replicated database that was restored last.  errors: the store's. */
+ftk_status follow_origin_put(struct objects *store, const uint8_t heir[16],
+                             const struct follow_origin *origin);
+ftk_status follow_origin_get(struct objects *store, const uint8_t heir[16],
+                             struct follow_origin *origin_out);
 
 /* The receipt, in the log's directory: the end of the tip, and that of the piece after it.  The
  * write is durable.  A new file gets the owner and permissions of `model`. */

@@ -116,20 +116,6 @@ out:
     return rc;
 }
 
-/* It is written first, so that every complete database has it. */
-static ftk_status
-origin_write(struct follow_restore *restore)
-{
-    const struct follow_fetch *fetch = restore->fetch;
-
-    restore->origin.end = fetch->previous.to;
-    if (restore->target != KILN_RESTORE_LATEST || fetch->cuts)
-        restore->origin.end = (struct follow_position){FOLLOW_ANY_END, 0};
-    else if (fetch->met_gap || fetch->base.first == 0)
-        restore->origin.end = (struct follow_position){FOLLOW_ANY_END, restore->newest_base};
-    return follow_origin_write(restore->dir, restore->identity, &restore->origin);
-}
-
 ftk_status
 follow_directory_restore(struct follow_restore *restore)
 {
@@ -140,8 +126,9 @@ follow_directory_restore(struct follow_restore *restore)
 
     FTK_TRY(manifest_check(&replay, &options.secret));
     FTK_TRY(log_rebuild(&replay));
-    if (restore->dir != NULL)
-        FTK_TRY(origin_write(restore));
+    restore->origin.end = follow_fetch_reach(restore);
+    if (restore->dir != NULL) /* first, so that every complete database has it */
+        FTK_TRY(follow_origin_write(restore->dir, restore->identity, &restore->origin));
     if (call->cache_bytes != 0)
         FTK_TRY(kiln_cache_limit(call->cache_bytes));
     options.flags = restore->dry_run ? KILN_RESTORE_DRY_RUN : 0;

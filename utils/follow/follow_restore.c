@@ -10,8 +10,10 @@
 #include "utils/base/kiln_backup_options.h"
 #include "utils/base/kiln_restoring.h"
 #include "utils/base/kiln_terminal.h"
+#include "utils/follow/follow_cluster.h"
 #include "utils/follow/follow_descent.h"
 #include "utils/follow/follow_fetch.h"
+#include "utils/follow/follow_notes.h"
 
 struct backup {
     const struct utils_call *call;
@@ -201,6 +203,19 @@ restore_show(const struct backup *backup, const struct follow_restore *restore)
     return UTILS_OK;
 }
 
+/* A cluster has no file for the origin, so the prefix keeps it.  A restore needs no right to write. */
+static void
+heir_record(const struct backup *backup, struct follow_restore *restore)
+{
+    uint8_t heir[16];
+
+    restore->origin.end = follow_fetch_reach(restore);
+    if (follow_cluster_identify(backup->call, heir) != FTK_OK ||
+        follow_origin_put(backup->prefix.store, heir, &restore->origin) != FTK_OK)
+        utils_complain(backup->call, "note: the restored database will need a new prefix: %s",
+                       ftk_error_last()->text);
+}
+
 int
 follow_restore_run(const struct utils_call *call, const char *target)
 {
@@ -236,6 +251,8 @@ follow_restore_run(const struct utils_call *call, const char *target)
         restore.target_value = 0;
         rc = restorer_call(&backup, &restore);
     }
+    if (rc == FTK_OK && !writes && !restore.dry_run && backup.prefix.kind == FOLLOW_REPLICATED)
+        heir_record(&backup, &restore);
 out:
     utils_restoring_end(&restoring, rc);
     result = rc == FTK_OK ? restore_show(&backup, &restore) : utils_fail(call, rc, "not restored");

@@ -311,6 +311,50 @@ def a_replaced_log_is_not_continued():
     cluster.stop()
 
 
+def a_restored_database_continues_its_prefix():
+    old, new = cluster_of("line", 1), cluster_of("heir", 1)
+
+    def restore(*options):
+        new.manage("drop", "shop")
+        kiln("restore", new.url("shop"), "line", *options)
+
+    def refusal(cluster, name="shop"):
+        return kiln("backup", cluster.url(name), "line", "--follow", status=1)
+
+    put(old, 1)
+    follower = Follower(old, "line")
+    expect(refusal(new), "belongs to another database")
+    restore()
+    expect(refusal(new), "another copy")  # its follower replies to the claim
+    put(old, 2)
+    moment = time.time()
+    put(old, 3)
+    follower.catch_up()
+    follower.kill()
+    expect(refusal(new), "stale")
+
+    restore()
+    put(new, 4)
+    follower = Follower(new, "line")
+    put(new, 5)
+    follower.stop()
+    expect(refusal(old), "belongs to another database")
+    assert restored("line") == 5 and restored("line", *at(moment)) == 2
+
+    restore(*at(moment))
+    follower = Follower(new, "line")
+    put(new, 3, 200)
+    follower.stop()
+    assert restored("line") == 3 and len(kiln("get", "restored", "c", 3)) >= 200
+    kiln("backup", "verify", "line")
+
+    kiln("restore", new.url("copy"), "line")
+    restore()
+    expect(refusal(new, "copy"), "a later restore")
+    old.stop()
+    new.stop()
+
+
 def lag_is_shown_and_needs_rights():
     port = free_port()
     cluster = cluster_of("lag", 1, "--http-listen", f"127.0.0.1:{port}")
@@ -446,7 +490,7 @@ def the_golden_set_is_restored():
 
 run([leaders_and_followers_are_killed, the_log_carries_every_kind_of_change,
      every_node_keeps_a_bounded_tail, a_node_had_a_wrong_clock, a_cluster_prefix_is_pruned,
-     a_replaced_log_is_not_continued,
+     a_replaced_log_is_not_continued, a_restored_database_continues_its_prefix,
      lag_is_shown_and_needs_rights, an_encrypted_cluster_sends_encrypted_bytes,
      partitions_get_sets_on_a_schedule, a_directory_is_restored_to_an_address,
      the_golden_set_is_restored])
