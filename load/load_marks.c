@@ -92,6 +92,16 @@ load_mark_is_open(struct ftk_span value)
            mark.position.rows > 0 && (mark.flags & LOAD_MARK_DONE) == 0;
 }
 
+bool
+load_mark_is_of_several(struct ftk_span value)
+{
+    struct load_mark_tail tail;
+    struct load_mark mark;
+
+    return mark_decode((kiln_slice){value.bytes, value.size}, &mark, &tail) == FTK_OK &&
+           mark.position.rows > 0 && mark.load != 0;
+}
+
 static void
 mark_encode(struct ftk_buffer *out, const struct load_mark *mark, const struct load_mark_tail *tail)
 {

@@ -77,6 +77,8 @@ struct load_stored_key load_key_build(const char *container, const struct load_k
 
 /* Is this stored value the mark of a file of which some records are stored, but not all? */
 bool load_mark_is_open(struct ftk_span value);
+/* Is it the mark of a file of which a load of several files has stored records? */
+bool load_mark_is_of_several(struct ftk_span value);
 
 /* These return the errors of the database, and FTK_VERSION for a mark that is malformed. */
 

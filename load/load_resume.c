@@ -32,6 +32,10 @@ struct resume {
     uint64_t id_last; /* the highest of the marks that have records; 0: none has */
     uint64_t rows;    /* that the marks count */
     uint64_t run;     /* the extent whose records are deleted; 0: the records of all marks are */
+    struct {
+        bool any, unfinished; /* of the container's orphans */
+        bool needed;          /* this load would skip records on the word of one */
+    } orphans;
 };
 
 /* ---- one mark -------------------------------------------------------------------------------- */
@@ -141,13 +145,32 @@ marks_each(struct resume *resume, ftk_status (*visit)(void *, const struct load_
                            resume);
 }
 
-/* A mark follows its container's new name, and is deleted once that container has been dropped. */
+static int
+key_compare(const void *key, const void *file)
+{
+    return memcmp(key, &(*(struct load_file *const *)file)->key, sizeof(struct load_key));
+}
+
+static struct load_file *
+file_find(const struct resume *resume, const struct load_key *key)
+{
+    struct load_file *const *found = (struct load_file *const *)bsearch(
+        key, (const void *)resume->sorted, resume->load->file_count, sizeof(void *), key_compare);
+
+    return found != NULL ? *found : NULL;
+}
+
+/* A mark follows its container's new name, and is deleted once that container has been dropped.
+ * It stays, as an *orphan*, if a container with records has taken the name.  That is how a
+ * migration rebuilds a table. */
 static ftk_status
 mark_tidy(void *context, const struct load_entry *entry)
 {
     struct load *load = context;
     kiln_txn *txn = load->sink->txn;
     char name[KILN_NAME_MAX + 1];
+    kiln_container heir;
+    uint64_t count = 0;
     ftk_status rc;
 
     if (entry->mark.container == 0)
@@ -155,22 +178,80 @@ mark_tidy(void *context, const struct load_entry *entry)
     rc = kiln_container_name(txn, entry->mark.container, name, sizeof(name));
     if (rc == FTK_OK && strcmp(name, entry->container) == 0)
         return FTK_OK;
-    load->untidy = true;
     if (rc == FTK_OK)
         rc = load_mark_put(txn, name, &entry->key, &entry->mark, &entry->tail);
+    else if (rc == FTK_NOTFOUND &&
+             (rc = kiln_container_find(txn, entry->container, &heir)) == FTK_OK)
+        rc = kiln_container_count(txn, heir, &count);
+    if (count > 0)
+        return rc;
+    load->untidy = true;
     return rc == FTK_OK || rc == FTK_NOTFOUND ? load_mark_delete(txn, entry->container, &entry->key)
                                               : rc;
+}
+
+static bool
+is_orphan(const struct load *load, const struct load_mark *mark)
+{
+    return load->sink->ops == NULL && mark->container != 0 && mark->container != load->container;
 }
 
 static ftk_status
 mark_measure(void *context, const struct load_entry *entry)
 {
     struct resume *resume = context;
+    const struct load *load = resume->load;
+    const bool is_done = (entry->mark.flags & LOAD_MARK_DONE) != 0;
 
     resume->rows += entry->mark.position.rows;
     if (entry->mark.position.rows > 0 && entry->mark.id_last > resume->id_last)
         resume->id_last = entry->mark.id_last;
+    if (is_orphan(load, &entry->mark)) {
+        resume->orphans.any = true;
+        resume->orphans.unfinished |= !is_done && entry->mark.position.rows > 0;
+        resume->orphans.needed |= load->resumable && !load->request.restarts &&
+                                  (load->options.several || !is_done) &&
+                                  file_find(resume, &entry->key) != NULL;
+    }
     return FTK_OK;
+}
+
+static ftk_status
+orphan_adopt(void *context, const struct load_entry *entry)
+{
+    const struct load *load = ((struct resume *)context)->load;
+    struct load_mark mark = entry->mark;
+    ftk_status rc;
+
+    if (!is_orphan(load, &mark))
+        return FTK_OK;
+    mark.container = load->container;
+    FTK_TRY(kiln_container_id_last(load->sink->txn, load->container, &mark.id_last));
+    rc = load_mark_put(load->sink->txn, entry->container, &entry->key, &mark, &entry->tail);
+out:
+    return rc;
+}
+
+/* A rebuild may change ids and fields, so only the count suggests that it has kept the records. */
+static ftk_status
+orphans_settle(struct resume *resume)
+{
+    const struct load *load = resume->load;
+    uint64_t count;
+    ftk_status rc;
+
+    FTK_TRY(kiln_container_count(load->sink->txn, load->container, &count));
+    if (load->request.allows_changes || (count >= resume->rows && !resume->orphans.unfinished))
+        rc = marks_each(resume, orphan_adopt);
+    else if (resume->orphans.needed)
+        rc =
+            FTK_FAIL(FTK_CONFLICT,
+                     "the container was replaced, so loaded records may have been deleted (%" PRIu64
+                     " were stored, and it has %" PRIu64 "); add --allow-changes to continue "
+                     "after them, or --restart to store the files again",
+                     resume->rows, count);
+out:
+    return rc;
 }
 
 /* Whether the container has lost every record that it had when the last mark was written. */
@@ -219,7 +300,7 @@ static ftk_status
 marks_tidy(struct resume *resume)
 {
     struct load *load = resume->load;
-    bool cleared;
+    bool cleared = false;
     ftk_status rc =
         kiln_container_find(load->sink->txn, load__container_name(load), &load->container);
 
@@ -228,7 +309,7 @@ marks_tidy(struct resume *resume)
     if (load->sink->ops == NULL)
         FTK_TRY(load_marks_each(load->sink->txn, NULL, mark_tidy, load));
     FTK_TRY(marks_each(resume, mark_measure));
-    FTK_TRY(cleared_check(resume, &cleared));
+    FTK_TRY(resume->orphans.any ? orphans_settle(resume) : cleared_check(resume, &cleared));
     if (cleared && load->resumable)
         load__note(load, "the records of earlier loads are gone, so this load starts over");
     if (cleared)
@@ -241,21 +322,6 @@ ftk_status
 load__marks_tidy(struct load *load)
 {
     return marks_tidy(&(struct resume){.load = load});
-}
-
-static int
-key_compare(const void *key, const void *file)
-{
-    return memcmp(key, &(*(struct load_file *const *)file)->key, sizeof(struct load_key));
-}
-
-static struct load_file *
-file_find(const struct resume *resume, const struct load_key *key)
-{
-    struct load_file *const *found = (struct load_file *const *)bsearch(
-        key, (const void *)resume->sorted, resume->load->file_count, sizeof(void *), key_compare);
-
-    return found != NULL ? *found : NULL;
 }
 
 /* Give a mark to its file, or list it as a stray. */

@@ -16,6 +16,7 @@
 #include "kiln_expiry.h"
 #include "kiln_feed.h"
 #include "kiln_frontend.h"
+#include "load/load_marks.h"
 #include "utils/base/kiln_command.h"
 #include "utils/base/kiln_names.h"
 #include "utils/formats/kiln_export_format.h"
@@ -615,6 +616,28 @@ out:
     return rc;
 }
 
+/* Marks depend on ids and on the kind of database, so an import could not use them. */
+static void
+loads_warn(kiln_txn *txn)
+{
+    kiln_cursor *cursor = NULL;
+    bool found = false;
+    kiln_slice key, value;
+    kiln_coll coll;
+
+    if (kiln_coll_open(txn, UTILS_LOADS, 0, &coll) != KILN_OK ||
+        kiln_cursor_open(txn, coll, 0, &cursor) != KILN_OK)
+        return;
+    while (!found && kiln_cursor_next(cursor) == KILN_OK &&
+           kiln_cursor_item(cursor, &key, &value) == KILN_OK)
+        found = load_mark_is_of_several((struct ftk_span){value.data, value.size});
+    kiln_cursor_close(cursor);
+    if (found)
+        fputs("warning: an export omits the list of loaded files, so a load into the copy stores "
+              "them again; name only new files there\n",
+              stderr);
+}
+
 int
 utils_export(const struct utils_call *call)
 {
@@ -635,5 +658,7 @@ utils_export(const struct utils_call *call)
         return result;
     status = utils_export_write(session.txn, stdout, &progress, session.db, threads);
     utils_progress_end(&progress);
+    if (status == FTK_OK)
+        loads_warn(session.txn);
     return utils_end_with(call, &session, status);
 }

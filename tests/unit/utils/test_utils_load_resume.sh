@@ -77,7 +77,11 @@ run 0 record dump both c
 # ---- the marks are not listed or exported, and travel with a backup
 run 0 list db
 grep -q loads out.txt && fault "the marks are listed: $(cat out.txt)"
-"$kiln" export db | grep -aq kiln.loads && fault "the marks are exported"
+run 0 export db
+grep -aq kiln.loads out.txt && fault "the marks are exported"
+says err.txt 'omits the list of loaded files'
+run 0 export turned # a single file is stored again in any case
+[ -s err.txt ] && fault "the export warns: $(cat err.txt)"
 run 0 check db
 interrupt
 run 0 backup db saved
@@ -233,6 +237,36 @@ run 0 sql db 'ALTER TABLE c RENAME TO d'
 run 0 record load db d in/b.csv in/c.csv
 holds 30 db d
 run 0 record load db c in
+holds 30
+
+# ---- a migration rebuilds the table, and the files stay loaded
+rebuild() { # KEY CONDITION
+    run 0 sql db "CREATE TABLE new(id INTEGER PRIMARY KEY, n INTEGER, t TEXT);
+        INSERT INTO new SELECT $1, n, t FROM c WHERE $2; DROP TABLE c; ALTER TABLE new RENAME TO c"
+}
+rebuild 'n + 1000' true
+run 0 record load db neighbour in/a.csv
+rows 31 35 >in/d.csv
+run 0 record load db c in
+holds 35
+rebuild n 'n <= 30' # or the table was dropped, and the program has stored other rows
+fails 'the container was replaced' in
+rows 31 32 >later.csv
+run 0 record load db c later.csv
+fails '--allow-changes' in
+run 0 record load db c in --allow-changes
+run 0 record load db c in
+holds 32
+rebuild n 'n <= 10'
+run 0 record load db c in/b.csv in/c.csv --restart
+holds 30
+rebuild n false
+run 0 record load db c in
+holds 35
+interrupt
+rebuild n true
+fails 'the container was replaced' in
+run 0 record load db c in --allow-changes
 holds 30
 
 # ---- one file in batches continues too, but a second load stores it again
