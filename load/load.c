@@ -116,6 +116,9 @@ load_fail(struct load *load, ftk_status status)
     if (load == NULL)
         return failure;
     file = load->options.several ? load->file : load->files;
+    /* Partitions report an error while the loader is ahead, possibly in a later file. */
+    if (load->options.several && load->sink->stores_early && load_sink_has_failed(load->sink))
+        file = NULL;
     failure.path = file != NULL ? file->path : NULL;
     failure.committed = load->committed;
     failure.whole = load->failure.size > 0 ? (const char *)load->failure.bytes : NULL;

@@ -6,6 +6,7 @@
  * *texts* of its schema.  An import sends them in the schema change that creates the containers.
  * Its rows are then loaded as records, so no trigger runs.
  */
+#include "kiln_expiry.h"
 #include "load/base/kiln_value.h"
 #include "sql/sql_partitions.h"
 #include "utils/mirror/mirror_internal.h"
@@ -169,6 +170,7 @@ static ftk_status
 key_choose(struct planning *planning, kiln_container container, struct sql_placement *placement)
 {
     struct mirror *mirror = planning->mirror;
+    kiln_expiry_info expiry = KILN_EXPIRY_INFO_INIT;
     char key[KILN_NAME_MAX + 1];
     uint64_t count;
     ftk_status rc;
@@ -180,9 +182,15 @@ key_choose(struct planning *planning, kiln_container container, struct sql_place
         goto out;
     FTK_TRY(kiln_field_name(planning->txn, placement->key, key, sizeof(key)));
     FTK_TRY(kiln_container_count(planning->txn, container, &count));
+    FTK_TRY(kiln_container_expiry(planning->txn, container, &expiry));
     if (placement->is_named || !placement->shows_id || count == 0 ||
         utils_given(mirror->call, UTILS_NEW_IDS))
         rc = mirror__key_name_store(planning->txn, planning->table, key);
+    else if (expiry.field != 0) /* its primary key would be a global index */
+        rc = FTK_FAIL(FTK_INVALID,
+                      "with expiry, it must be partitioned by %.64s, which changes its rowids; "
+                      "add --new-ids",
+                      key);
     else
         fprintf(stderr,
                 "note: table %s keeps its rowids, so a search for its primary key asks every "

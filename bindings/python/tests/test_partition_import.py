@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """An export carries a SQL application between directories and partitioned databases."""
 import contextlib
+import pathlib
 import sqlite3
 import subprocess
 
@@ -114,6 +115,27 @@ class PartitionImport(OneNode):
             self.assertEqual(self.kiln("sql", target, "SELECT * FROM sqlite_master", "--csv")
                              .stdout.count(b"fine"), 0)
         self.copy("d4", target, "--new-ids")
+
+    def test_expiry_with_a_text_key_asks_for_new_ids(self):
+        target = self.partitions("target", 2)
+        self.kiln("sql", "site", "--create", "CREATE TABLE t(token TEXT PRIMARY KEY, at, "
+                  """CONSTRAINT "EXPIRE at AFTER 1 DAYS"); INSERT INTO t VALUES ('a', NULL)""")
+        self.assertIn("--new-ids", self.copy("site", target, status=1).splitlines()[-1])
+        self.copy("site", target, "--new-ids")
+
+    def test_loaded_files_are_forgotten_with_a_warning(self):
+        for n in 1, 2:
+            pathlib.Path(f"{n}.csv").write_text("id\n" + "".join(f"{n}{k}\n" for k in range(9)))
+        target = self.partitions("target", 2)
+        for source in "first", f"kiln://{self.address}/whole", self.partitions("parts", 2):
+            self.kiln("sql", source, "--create", "CREATE TABLE t(id INTEGER PRIMARY KEY)")
+            self.kiln("record", "load", source, "t", "1.csv", "2.csv")
+            self.assertIn(b"list of loaded files", self.kiln("export", source).stderr, source)
+        self.copy("first", target)
+        self.kiln("sql", target, "DELETE FROM t WHERE id >= 20")
+        error = self.kiln("record", "load", target, "t", "1.csv", "2.csv", status=1).stderr
+        self.assertIn(b"already has a record", error)
+        self.assertNotIn(b"2.csv", error)
 
     def test_tables_of_the_first_release_arrive_as_records(self):
         target = self.partitions("target", 2)
