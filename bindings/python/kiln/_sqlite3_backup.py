@@ -2,7 +2,8 @@
 """backup() of kiln.sqlite3: replace all that one database holds with the contents of another.
 
 The target is open, and may be in memory or in use, so the copy runs as SQL in one transaction.
-It refuses a database with data that SQL cannot reproduce exactly.
+It refuses a database with data that SQL cannot reproduce exactly.  iterdump() shares its knowledge
+of flexible tables.
 """
 import contextlib
 from collections.abc import Iterator
@@ -38,19 +39,40 @@ def _refusal(problem: str) -> Exception:
                              "kiln.Database.backup() or copy()")
 
 
+def _declarations(session: LocalSession) -> dict[str, bytes | None]:
+    """The stored statement of each container, if it has one."""
+    assert session.database is not None
+    with session.database.read() as txn:
+        stored = txn.collection(_DECLARATIONS) if _DECLARATIONS in txn.collections() else None
+        return {name: None if stored is None else stored.get(name.encode())
+                for name in txn.containers()}
+
+
 def _flexible_tables(session: LocalSession) -> set[str]:
+    return {name for name, text in _declarations(session).items()
+            if text and text.endswith(_FLEXIBLE_MARK)}
+
+
+def _check_declared(session: LocalSession) -> None:
     """Refuse a database with data that SQL has not declared."""
     assert session.database is not None
     with session.database.read() as txn:
-        names = txn.collections()
-        if others := [name for name in names if not name.startswith("kiln.")]:
+        if others := [name for name in txn.collections() if not name.startswith("kiln.")]:
             raise _refusal(f"{others[0]} is a collection")
-        stored = txn.collection(_DECLARATIONS) if _DECLARATIONS in names else None
-        texts = {name: stored is not None and stored.get(name.encode())
-                 for name in txn.containers()}
-    if others := [name for name, text in texts.items() if not text]:
+    if others := [name for name, text in _declarations(session).items() if not text]:
         raise _refusal(f"the container {others[0]} has no CREATE TABLE")
-    return {name for name, text in texts.items() if text and text.endswith(_FLEXIBLE_MARK)}
+
+
+def with_types(session: LocalSession, dump: Iterator[str]) -> Iterator[str]:
+    """Make a dump create the flexible tables as such.  SQLite ignores the pragma."""
+    names = set() if _run(session, "PRAGMA flexible_types") == [(1,)] else _flexible_tables(session)
+    flexible = {f"{text};" for kind, name, text in _run(session, _OBJECTS)
+                if kind == "table" and name in names}
+    for line in dump:
+        if line in flexible:
+            yield from ("PRAGMA flexible_types = ON;", line, "PRAGMA flexible_types = OFF;")
+        else:
+            yield line
 
 
 def _copy_rows(source: LocalSession, target: LocalSession, table: str, is_flexible: bool) -> None:
@@ -71,8 +93,9 @@ def _copy_rows(source: LocalSession, target: LocalSession, table: str, is_flexib
 
 def _replace(source: LocalSession, target: LocalSession) -> None:
     objects = _run(source, _OBJECTS)
+    _check_declared(source)
+    _check_declared(target)
     flexible = _flexible_tables(source)
-    _flexible_tables(target)
     for kind, name, _ in _run(target, _OBJECTS):
         if kind in ("table", "view"):
             _run(target, f"DROP {kind} main.{_quoted(name)}")

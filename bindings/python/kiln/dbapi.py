@@ -35,6 +35,7 @@ from ._dbapi_session import (BadSecretError, InDoubtError, RetryError, failure, 
                              translated)
 from ._secret import Secret, checked_secret
 from ._session import Session, load_sql
+from ._sqlite3_backup import with_types
 
 __all__ = [
     "BadSecretError", "Binary", "Connection", "Cursor", "DataError", "DatabaseError", "Date",
@@ -381,8 +382,8 @@ class Connection(sqlite3.Connection):
             self._session.interrupt()
 
     def iterdump(self, **options: Any) -> Any:
-        self._current()
-        return _iterdump(self, **options)
+        session, dump = self._current(), _iterdump(self, **options)
+        return with_types(session, dump) if isinstance(session, LocalSession) else dump
 
     # What needs SQLite in this process
 

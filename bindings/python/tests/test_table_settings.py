@@ -178,6 +178,17 @@ class Directory(Unpartitioned, Case):
             self.assertIsNone(table.expire("at", after=3600))
             self.assertEqual(table.expire("at"), kiln.ExpiryCount(2, 3))
 
+    def test_a_dump_keeps_flexible_types(self) -> None:
+        db, copy = self.connect(), self.connect("copy")
+        db.executescript("""PRAGMA flexible_types = ON; CREATE TABLE a(n INTEGER, b BOOLEAN);
+            INSERT INTO a VALUES ('seven', 'true');
+            PRAGMA flexible_types = OFF; CREATE TABLE b(n INTEGER)""")
+        copy.executescript("\n".join(db.iterdump()))
+        self.assertEqual(copy.execute("SELECT * FROM a").fetchall(), [("seven", "true")])
+        self.assertRaises(kiln.dbapi.IntegrityError, copy.execute, "INSERT INTO b VALUES ('x')")
+        db.execute("PRAGMA flexible_types = ON")  # such a program gets the dump of sqlite3
+        self.assertNotIn("PRAGMA", "".join(db.iterdump()))
+
 
 class Guest(Unpartitioned, Case):
     target = "db"
