@@ -1,0 +1,8 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Alembic's environment.  The caller passes the engine."""
+from alembic import context
+
+with context.config.attributes["engine"].connect() as connection:
+    context.configure(connection=connection, transaction_per_migration=True)
+    with context.begin_transaction():
+        context.run_migrations()
