@@ -232,9 +232,10 @@ out:
     return rc;
 }
 
-/* A rebuild may change ids and fields, so only the count suggests that it has kept the records. */
+/* A rebuild may change ids and fields, so only the count suggests that it has kept the records.
+ * With fewer records it counts as a new table, because dropping one is the way to load it again. */
 static ftk_status
-orphans_settle(struct resume *resume)
+orphans_settle(struct resume *resume, bool *cleared_out)
 {
     const struct load *load = resume->load;
     uint64_t count;
@@ -243,13 +244,13 @@ orphans_settle(struct resume *resume)
     FTK_TRY(kiln_container_count(load->sink->txn, load->container, &count));
     if (load->request.allows_changes || (count >= resume->rows && !resume->orphans.unfinished))
         rc = marks_each(resume, orphan_adopt);
+    else if (count < resume->rows)
+        *cleared_out = true;
     else if (resume->orphans.needed)
-        rc =
-            FTK_FAIL(FTK_CONFLICT,
-                     "the container was replaced, so loaded records may have been deleted (%" PRIu64
-                     " were stored, and it has %" PRIu64 "); add --allow-changes to continue "
-                     "after them, or --restart to store the files again",
-                     resume->rows, count);
+        rc = FTK_FAIL(
+            FTK_CONFLICT,
+            "the container was replaced, so loaded records may have been deleted; add "
+            "--allow-changes to continue after them, or --restart to store the files again");
 out:
     return rc;
 }
@@ -309,9 +310,13 @@ marks_tidy(struct resume *resume)
     if (load->sink->ops == NULL)
         FTK_TRY(load_marks_each(load->sink->txn, NULL, mark_tidy, load));
     FTK_TRY(marks_each(resume, mark_measure));
-    FTK_TRY(resume->orphans.any ? orphans_settle(resume) : cleared_check(resume, &cleared));
+    FTK_TRY(resume->orphans.any ? orphans_settle(resume, &cleared)
+                                : cleared_check(resume, &cleared));
     if (cleared && load->resumable)
-        load__note(load, "the records of earlier loads are gone, so this load starts over");
+        load__note(load, "%s, so this load starts over",
+                   resume->orphans.any
+                       ? "the container was replaced by one with fewer records than were loaded"
+                       : "the records of earlier loads are gone");
     if (cleared)
         rc = marks_each(resume, mark_discard);
 out:

@@ -249,14 +249,15 @@ run 0 record load db neighbour in/a.csv
 rows 31 35 >in/d.csv
 run 0 record load db c in
 holds 35
-rebuild n 'n <= 30' # or the table was dropped, and the program has stored other rows
-fails 'the container was replaced' in
-rows 31 32 >later.csv
-run 0 record load db c later.csv
-fails '--allow-changes' in
+rebuild n 'n <= 30'
 run 0 record load db c in --allow-changes
 run 0 record load db c in
-holds 32
+holds 30
+run 0 sql db "DROP TABLE c; CREATE TABLE c(n INTEGER, t TEXT); INSERT INTO c VALUES (36, 'seed')"
+run 0 record load db c in
+says err.txt 'replaced by one with fewer records'
+run 0 count db c
+prints out.txt 36
 rebuild n 'n <= 10'
 run 0 record load db c in/b.csv in/c.csv --restart
 holds 30
