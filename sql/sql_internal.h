@@ -817,7 +817,7 @@ kiln_status sql_format_require(const struct sql_table *table, uint32_t first, co
 kiln_status sql_queries_check(kiln_sql *sql, const char *text, bool is_view);
 /* Runs one CREATE, DROP or ALTER statement, atomically.  The arguments are for CREATE TABLE AS. */
 kiln_status sql_ddl(kiln_sql *sql, const char *text, const kiln_datum *arguments, uint32_t count);
-/* Is it a REINDEX, or an ANALYZE with a name?  The second function runs those. */
+/* Is it a REINDEX, or an ANALYZE?  The second function runs those. */
 bool sql_is_reindex_or_analyze(const char *text);
 kiln_status sql_reindex_or_analyze(kiln_sql *sql, const char *text);
 /* `action` is the token after the table's name. */

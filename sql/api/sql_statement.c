@@ -226,7 +226,6 @@ statement_compile(kiln_sql_statement *statement)
         sql_token_is(first, "PRAGMA") && sql_mentions(statement->text, "query_only");
     sql->has_attached |= sql_token_is(first, "ATTACH");
     sql->has_native_names |= sql->has_attached;
-    sql->has_native_names |= sql_token_is(first, "ANALYZE");
     statement->direct = sql_direct_new(sql, statement->text, statement->compiled);
 out:
     sql_tree_forget(sql);

@@ -8,7 +8,7 @@
  */
 #include "sql/api/sql_allowed.h"
 #include "sql/parse/sql_origin.h"
-#include "sql/sql_schema_internal.h"
+#include "sql/schema/sql_statistics.h"
 
 enum action {
     CREATE_TABLE,
@@ -389,12 +389,22 @@ table_drop(struct sql_table *table)
     SQL_TRY(sql_declaration_put(sql, table->name, NULL, false));
     SQL_TRY(sql_kept_drop(table, false));
     SQL_TRY(sql_objects_purge(sql, table->name));
+    SQL_TRY(sql_statistics_forget(sql, SQL_STAT1_TABLE, table->name));
     rc = sql_kiln(sql, kiln_container_drop(sql->txn, table->container));
 out:
     return rc;
 }
 
 /* ---- routing --------------------------------------------------------------------------------- */
+
+static kiln_status
+drops_statistics(const struct ddl *ddl, bool *drops_out)
+{
+    *drops_out = false;
+    return ddl->action == DROP_TABLE && sqlite3_stricmp(ddl->name, SQL_STAT1) == 0
+               ? sql_statistics_exist(ddl->sql, drops_out)
+               : KILN_OK;
+}
 
 /* DROP has no options, so a shadow would only check that nothing follows the name. */
 static kiln_status
@@ -407,6 +417,11 @@ dictionary_change(const struct ddl *ddl)
 
     if (drops && (ddl->rest.kind != SQL_END || ddl->name[0] == '\0'))
         return sql_fail(sql, KILN_INVALID, "near \"%.20s\": syntax error", ddl->rest.text);
+    bool is_statistics;
+    if (drops_statistics(ddl, &is_statistics) != KILN_OK)
+        return sql->status;
+    if (is_statistics)
+        return sql_statistics_drop(sql);
     if (ddl->action == DROP_INDEX)
         return index_drop(ddl);
     if (ddl->action == CREATE_OBJECT || ddl->action == DROP_OBJECT)
@@ -512,8 +527,9 @@ done_check(const struct ddl *ddl, bool *done_out)
     } else if (ddl->type == SQL_TRIGGER) {
         exists = sql_object_find(sql, SQL_TRIGGER, ddl->name) != NULL;
     } else {
-        exists = sql_table_find(sql, ddl->name) != NULL ||
-                 sql_object_find(sql, SQL_VIEW, ddl->name) != NULL;
+        SQL_TRY(drops_statistics(ddl, &exists));
+        exists |= sql_table_find(sql, ddl->name) != NULL ||
+                  sql_object_find(sql, SQL_VIEW, ddl->name) != NULL;
     }
     *done_out = drops ? !exists && ddl->rest.kind == SQL_END && ddl->name[0] != '\0'
                       : exists && ddl->action != ALTER_TABLE;

@@ -9,7 +9,7 @@
 #include "sql/schema/sql_indexes.h"
 
 #include "sql/schema/sql_partial.h"
-#include "sql/sql_schema_internal.h"
+#include "sql/schema/sql_statistics.h"
 #include "sql/sql_write_internal.h"
 
 #define KEY_FIELD "$x" /* and a number */
@@ -507,6 +507,7 @@ sql_index_drop(kiln_sql *sql, const kiln_index_info *index)
                              index->name, table->name));
     }
     SQL_TRY(sql_object_delete(sql, SQL_INDEX, index->name));
+    SQL_TRY(sql_statistics_forget(sql, SQL_STAT1_INDEX, index->name));
     SQL_KILN(sql, kiln_index_drop(sql->txn, index->index));
     for (uint32_t i = 0; table != NULL && i < table->column_count; i++) {
         if (!table->columns[i].hidden || table->columns[i].expression == NULL)

@@ -10,7 +10,7 @@
 #include "kiln_monitor.h"
 #include "sql/api/sql_allowed.h"
 #include "sql/api/sql_vacuum.h"
-#include "sql/sql_schema_internal.h"
+#include "sql/schema/sql_statistics.h"
 
 #define PREFIX "pragma_"
 
@@ -172,10 +172,10 @@ static kiln_status
 tables_fill(struct sql_scan *scan)
 {
     kiln_sql *sql = scan->sql;
-    const kiln_datum sequence[] = {sql_text_datum("main"),  sql_text_datum("sqlite_sequence"),
-                                   sql_text_datum("table"), sql_integer_datum(2),
-                                   sql_integer_datum(0),    sql_integer_datum(0)};
-    bool has_sequence = false;
+    kiln_datum own[] = {sql_text_datum("main"),  sql_text_datum("sqlite_sequence"),
+                        sql_text_datum("table"), sql_integer_datum(2),
+                        sql_integer_datum(0),    sql_integer_datum(0)};
+    bool has_sequence = false, has_statistics = false;
     kiln_status rc = KILN_OK;
 
     for (size_t i = sql->table_count; i-- > 0 && !is_other_schema(scan->schema);) {
@@ -185,7 +185,13 @@ tables_fill(struct sql_scan *scan)
         has_sequence |= sql->tables[i]->autoincrement && scan->argument == NULL;
     }
     if (has_sequence)
-        SQL_TRY(sql_rows_add(sql, scan->rows, sequence, scan->listing->width));
+        SQL_TRY(sql_rows_add(sql, scan->rows, own, scan->listing->width));
+    if (scan->argument == NULL && !is_other_schema(scan->schema))
+        SQL_TRY(sql_statistics_exist(sql, &has_statistics));
+    own[1] = sql_text_datum(SQL_STAT1);
+    own[3] = sql_integer_datum(SQL_STAT1_KEY);
+    if (has_statistics)
+        SQL_TRY(sql_rows_add(sql, scan->rows, own, scan->listing->width));
     uint32_t kept = scan->rows->count, first = kept;
     SQL_TRY(pragma_ask(scan, sql->sqlite, scan->schema));
     for (uint32_t at = first; at < scan->rows->count; at += scan->listing->width) {

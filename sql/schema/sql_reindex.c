@@ -2,16 +2,22 @@
 /*
  * sql/schema/sql_reindex.c -- ANALYZE and REINDEX, whose names SQLite cannot find among kiln's.
  *
- * kiln keeps no statistics, so ANALYZE only checks its name.  An index can differ from its rows
- * only if its key calls a function of the program that has changed.  So REINDEX computes the keys
- * of expression indexes again.  It also gives an index the rows that CREATE INDEX would give it now
- * (sql_partial_read).  One from an import or an earlier release has others.
+ * kiln plans without statistics, so ANALYZE only checks its name, except with sqlite_defaults
+ * (sql_statistics.h).
+ *
+ * An index can differ from its rows only if its key calls a function of the program that has
+ * changed.  So REINDEX computes the keys of expression indexes again.  It also gives an index the
+ * rows that CREATE INDEX would give it now (sql_partial_read).  One from an import or an earlier
+ * release has others.
  */
+#include "sql/api/sql_allowed.h"
 #include "sql/schema/sql_partial.h"
+#include "sql/schema/sql_statistics.h"
 
 struct request {
     kiln_sql *sql;
-    kiln_container container; /* 0: all */
+    const char *name;         /* for ANALYZE; NULL: all */
+    kiln_container container; /* 0: all, or none for a name */
     bool writes;              /* false: only set has_work */
     bool has_work;
 };
@@ -21,8 +27,7 @@ sql_is_reindex_or_analyze(const char *text)
 {
     struct sql_token verb = sql_token_at(text);
 
-    return sql_token_is(verb, "REINDEX") ||
-           (sql_token_is(verb, "ANALYZE") && sql_token_after(verb).kind != SQL_END);
+    return sql_token_is(verb, "REINDEX") || sql_token_is(verb, "ANALYZE");
 }
 
 static bool
@@ -115,11 +120,78 @@ table_find(kiln_sql *sql, char *name, struct sql_table **table_out)
     return KILN_OK;
 }
 
+static kiln_status
+statistics_gather(void *context)
+{
+    const struct request *request = context;
+
+    return sql_statistics_gather(request->sql, request->name, request->container);
+}
+
+static kiln_status
+attached_analyze(kiln_sql *sql)
+{
+    sqlite3_stmt *row = NULL;
+    kiln_status rc;
+
+    SQL_TRY(sql_shadow_ask(sql, sql->sqlite,
+                           "SELECT group_concat(format('ANALYZE \"%w\"', name), ';') "
+                           "FROM pragma_database_list WHERE seq > 1",
+                           NULL, &row));
+    SQL_TRY(sql_sqlite(sql, sql->sqlite, sqlite3_step(row)));
+    char *text = sqlite3_mprintf("%s", sqlite3_column_text(row, 0));
+    sqlite3_reset(row);
+    rc = sql_run_owned(sql, sql->sqlite, text);
+out:
+    sqlite3_finalize(row);
+    return rc;
+}
+
+/* Is it a name in kiln's database for which ANALYZE has nothing to count? */
+static bool
+is_without_rows(kiln_sql *sql, const char *name)
+{
+    static const char *const masters[] = {"sqlite_master", "sqlite_schema", NULL};
+
+    return sql_is_among(name, masters) || sql_name_is_listing(name) ||
+           sql_object_find(sql, SQL_VIEW, name) != NULL;
+}
+
+/* SQLite must not analyze its own main database: its sqlite_stat1 there would hide kiln's. */
+static kiln_status
+analyze(kiln_sql *sql, const char *text, struct sql_token at, bool in_main)
+{
+    struct request request = {.sql = sql};
+    struct sql_table *table = NULL;
+    char name[SQL_NAME_BYTES];
+    bool is_own = !in_main && at.kind == SQL_END;
+    kiln_status rc = is_own && sql->has_attached ? attached_analyze(sql) : KILN_OK;
+
+    if (rc == KILN_OK && sql_token_name(at, name) && sql_token_after(at).kind == SQL_END) {
+        is_own = !in_main && sqlite3_stricmp(name, "main") == 0;
+        if (!is_own && (in_main || !sql_schema_has(sql, "temp", name))) {
+            SQL_TRY(table_find(sql, name, &table));
+            request.name = name;
+            request.container = table != NULL ? table->container : 0;
+            is_own = table != NULL || is_without_rows(sql, name);
+        }
+    }
+    SQL_TRY(rc);
+    if (!is_own) {
+        sql->has_native_names = true; /* SQLite creates its table of statistics */
+        rc = sql_run(sql, sql->sqlite, text);
+    } else if (sql->sqlite_defaults) {
+        rc = sql_atomically(sql, statistics_gather, &request);
+    }
+out:
+    return rc;
+}
+
 kiln_status
 sql_reindex_or_analyze(kiln_sql *sql, const char *text)
 {
     struct sql_token verb = sql_token_at(text), at = sql_token_after(verb);
-    bool reindexes = sql_token_is(verb, "REINDEX"), all = at.kind == SQL_END;
+    bool all = at.kind == SQL_END;
     bool in_main = sql_token_names(at, "main") && sql_token_is(sql_token_after(at), ".");
     struct request request = {.sql = sql};
     struct sql_table *table = NULL;
@@ -129,17 +201,17 @@ sql_reindex_or_analyze(kiln_sql *sql, const char *text)
 
     SQL_TRY(sql_refresh(sql));
     at = in_main ? sql_token_after(sql_token_after(at)) : at;
+    if (sql_token_is(verb, "ANALYZE"))
+        return analyze(sql, text, at, in_main);
     if (sql_token_name(at, name) && sql_token_after(at).kind == SQL_END &&
         (in_main || !sql_name_is_native(sql, name))) {
         SQL_TRY(table_find(sql, name, &table));
-        if (table == NULL && reindexes)
+        if (table == NULL)
             SQL_TRY(sql_transform_find(sql, name, &transform));
     }
-    if (table == NULL && (sql->has_native_names || (!all && transform == 0))) {
-        sql->has_native_names |= !reindexes; /* SQLite creates its table of statistics */
+    if (table == NULL && (sql->has_native_names || (!all && transform == 0)))
         SQL_TRY(sql_run(sql, sql->sqlite, text));
-    }
-    if (!reindexes || (table == NULL && !all) || sql->remote != NULL)
+    if ((table == NULL && !all) || sql->remote != NULL)
         goto out;
     request.container = table != NULL ? table->container : 0;
     SQL_TRY(keys_compute(&request));

@@ -2,6 +2,8 @@
 /* sql/schema/sql_rows.c -- rows in memory, and the module of all listings. */
 #include "sql/schema/sql_rows.h"
 
+#include "sql/schema/sql_statistics.h"
+
 kiln_status
 sql_rows_add(kiln_sql *sql, struct sql_rows *rows, const kiln_datum *values, uint32_t count)
 {
@@ -63,6 +65,7 @@ struct result {
     struct sql_rows rows;
     uint32_t references;
     uint64_t generation, used;
+    bool has_statistics;
 };
 
 struct vtab {
@@ -206,9 +209,13 @@ static kiln_status
 result_take(struct vtab *vtab, struct sql_scan *scan, struct result **result_out)
 {
     bool is_master = vtab->listing->fill == sql_master_fill;
-    bool is_current =
-        is_master && vtab->last != NULL && vtab->last->generation == scan->sql->generation;
+    kiln_status rc = is_master ? sql_statistics_exist(scan->sql, &scan->has_statistics) : KILN_OK;
+    bool is_current = is_master && vtab->last != NULL &&
+                      vtab->last->generation == scan->sql->generation &&
+                      vtab->last->has_statistics == scan->has_statistics;
 
+    if (rc != KILN_OK)
+        return rc;
     if (!is_master && sql_base_of(scan->sql) != NULL)
         return sql_base_refuse(scan->sql);
     if (is_current && (scan->used & ~vtab->last->used) == 0) {
@@ -222,7 +229,8 @@ result_take(struct vtab *vtab, struct sql_scan *scan, struct result **result_out
     scan->rows = &(*result_out)->rows;
     (*result_out)->used = scan->used;
     (*result_out)->generation = scan->sql->generation;
-    kiln_status rc = vtab->listing->fill(scan);
+    (*result_out)->has_statistics = scan->has_statistics;
+    rc = vtab->listing->fill(scan);
     if (rc == KILN_OK && (is_master || vtab->listing->change != NULL))
         result_set(&vtab->last, *result_out);
     return rc;

@@ -40,6 +40,7 @@ struct sql_scan {
     const struct sql_listing *listing;
     const char *argument, *schema; /* of a pragma; NULL: not given */
     uint64_t used;                 /* a bit for each column */
+    bool has_statistics;           /* sqlite_master is to list sqlite_stat1 */
     struct sql_rows *rows;
 };
 
@@ -55,7 +56,7 @@ struct sql_listing {
 };
 
 /* The rows of sqlite_master depend only on the schema, so they serve until that changes.  The
- * exception is a table's settings, which sql_master_text adds to the last value of a row. */
+ * exceptions are has_statistics, and a table's settings, which sql_master_text adds to the last value of a row. */
 kiln_status sql_master_fill(struct sql_scan *scan);
 kiln_status sql_master_text(kiln_sql *sql, const kiln_datum *row, sqlite3_context *context);
 

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 
 #include "sql/parse/sql_sources.h"
-#include "sql/sql_schema_internal.h"
+#include "sql/schema/sql_statistics.h"
 
 enum { MASTER_WIDTH = 5 };
 
@@ -325,6 +325,11 @@ sql_master_fill(struct sql_scan *scan)
     ranked_sort(sorted, ranking.count);
     for (uint32_t i = 0; i < ranking.count; i++)
         SQL_TRY(row_add(scan, &sorted[i]->entry));
+    if (scan->has_statistics)
+        rc = row_add(scan, &(struct entry){.type = "table",
+                                           .name = SQL_STAT1,
+                                           .table_name = SQL_STAT1,
+                                           .text = "CREATE TABLE " SQL_STAT1 "(tbl,idx,stat)"});
 out:
     sqlite3_free((void *)sorted);
     sqlite3_free(ranking.items);
@@ -355,7 +360,7 @@ sql_master_text(kiln_sql *sql, const kiln_datum *row, sqlite3_context *context)
 
 /* ---- the listings ---------------------------------------------------------------------------- */
 
-/* A dump of a SQLite database has its statistics, which kiln does not need. */
+/* A dump of a SQLite database may have samples, which kiln does not need. */
 static kiln_status
 nothing_fill(struct sql_scan *scan)
 {
@@ -380,7 +385,8 @@ const struct sql_listing sql_schema_listings[] = {
     {"kiln$anchor", SCHEMA_COLUMNS, 4, false, schema_fill, NULL},
     {"sqlite$master", MASTER_COLUMNS, MASTER_WIDTH, false, sql_master_fill, NULL},
     {"sqlite$schema", MASTER_COLUMNS, MASTER_WIDTH, false, sql_master_fill, NULL},
-    {"sqlite_stat1", "tbl, idx, stat", 3, false, nothing_fill, nothing_change},
+    {SQL_STAT1, SQL_STAT1_COLUMNS, SQL_STAT1_KEY + 1, false, sql_statistics_fill,
+     sql_statistics_change},
     {"sqlite_stat4", "tbl, idx, neq, nlt, ndlt, sample", 6, false, nothing_fill, nothing_change},
     {0},
 };

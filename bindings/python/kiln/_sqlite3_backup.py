@@ -15,7 +15,7 @@ from ._dbapi_local import LocalSession
 _DECLARATIONS = "kiln.sql"  # SQL_DECLARATIONS: the statement of each table, by its name
 _FLEXIBLE_MARK = b"\n;VALUES('flexible types')"  # SQL_FLEXIBLE_MARK
 _OBJECTS = ("SELECT type, name, sql FROM main.sqlite_master "
-            "WHERE sql IS NOT NULL AND name <> 'sqlite_sequence'")
+            "WHERE sql IS NOT NULL AND name NOT IN ('sqlite_sequence', 'sqlite_stat1')")
 _SWITCHES = {"foreign_keys": 0, "ignore_check_constraints": 1, "flexible_types": 0}
 
 
@@ -111,6 +111,11 @@ def _replace(source: LocalSession, target: LocalSession) -> None:
         _run(target, "DELETE FROM main.sqlite_sequence")
         for row in _run(source, "SELECT name, seq FROM main.sqlite_sequence"):
             _run(target, "INSERT INTO main.sqlite_sequence VALUES (?, ?)", *row)
+    _run(target, "DROP TABLE IF EXISTS main.sqlite_stat1")
+    if _run(source, "SELECT 1 FROM main.sqlite_master WHERE name = 'sqlite_stat1'"):
+        _run(target, "ANALYZE main.sqlite_master")  # it only creates the table
+        for row in _run(source, "SELECT * FROM main.sqlite_stat1"):
+            _run(target, "INSERT INTO main.sqlite_stat1 VALUES (?, ?, ?)", *row)
     for pragma in "user_version", "application_id":
         _run(target, f"PRAGMA {pragma} = {_run(source, f'PRAGMA {pragma}')[0][0]}")
 

@@ -170,6 +170,80 @@ class Defaults(unittest.TestCase):
         self.assertLess(len(seen), 100)
 
 
+class Statistics(unittest.TestCase):
+    SCHEMA = """
+        CREATE TABLE "a ""t"(id INTEGER PRIMARY KEY, a TEXT COLLATE NOCASE, "b ""c", n INTEGER);
+        CREATE INDEX folded ON "a ""t"(a, "b ""c" DESC);
+        CREATE INDEX exact ON "a ""t"(a COLLATE BINARY);
+        CREATE INDEX computed ON "a ""t"(n % 3, a || 'x' COLLATE NOCASE);
+        CREATE TABLE keyed(a, b, c UNIQUE, PRIMARY KEY(a, b)) WITHOUT ROWID;
+        CREATE TABLE some(a, b); CREATE UNIQUE INDEX part ON some(a) WHERE b IS NOT 2 OR a IS NULL;
+        CREATE TABLE plain(a); CREATE TABLE empty(a UNIQUE); CREATE VIEW v AS SELECT a FROM plain;
+        INSERT INTO some VALUES (NULL, 0)"""
+    STEPS = """ANALYZE missing; DROP TABLE sqlite_stat1; INSERT INTO sqlite_stat1 VALUES (1, 2, 3);
+        BEGIN; ANALYZE; ROLLBACK; ANALYZE v; DROP TABLE sqlite_stat1; ANALYZE sqlite_master;
+        ANALYZE EXACT; ANALYZE main.some; ANALYZE sqlite_autoindex_keyed_1; ANALYZE main;
+        DELETE FROM plain WHERE a; ANALYZE plain; ANALYZE main.; ANALYZE plain plain;
+        INSERT INTO sqlite_stat1 VALUES ('gone', NULL, ''), ('gone', NULL, '');
+        UPDATE sqlite_stat1 SET stat = '7 7' WHERE idx = 'part'; ANALYZE folded;
+        DELETE FROM sqlite_stat1 WHERE tbl = 'keyed'; DROP INDEX folded; DROP TABLE some;
+        CREATE TEMP TABLE own(a); ATTACH ':memory:' AS aux; CREATE TABLE aux.t(a UNIQUE);
+        INSERT INTO aux.t VALUES (1); ANALYZE own; ANALYZE t; INSERT INTO aux.t VALUES (2); ANALYZE;
+        PRAGMA query_only = ON; ANALYZE; PRAGMA query_only = OFF;
+        DROP TABLE IF EXISTS main.sqlite_stat1"""
+
+    def state(self, connection):
+        listed = outcome(connection, "SELECT name, sql FROM main.sqlite_master "
+                                     "WHERE name = 'sqlite_stat1'")
+        return [listed, listed and outcome(connection, "SELECT * FROM main.sqlite_stat1"),
+                outcome(connection, "SELECT schema, ncol FROM pragma_table_list "
+                                    "WHERE name = 'sqlite_stat1'"),
+                outcome(connection, "SELECT * FROM aux.sqlite_stat1 WHERE tbl = 't'") or "error"]
+
+    def fill(self, connection, seed):
+        pick = random.Random(seed).choice
+        connection.executescript(self.SCHEMA)
+        for n in range(pick([1, 12, 60])):
+            a, b = (pick([None, "a", "A", "b", b"a", 1, 1.0, "1", n, n, n]) for _ in range(2))
+            connection.execute('INSERT INTO "a ""t" VALUES (NULL, ?, ?, ?)', (a, b, n))
+            connection.execute("INSERT OR IGNORE INTO keyed VALUES (?, ?, nullif(?, 3))", (a, b, n))
+            connection.execute("INSERT OR IGNORE INTO some VALUES (?, ?)", (a, n % 3))
+            connection.execute("INSERT INTO plain VALUES (?)", (n % 2,))
+
+    def test_the_rows_are_those_of_sqlite(self):
+        for seed in range(8):
+            connections = pair(self)
+            for connection in connections:
+                self.fill(connection, seed)
+            for text in self.STEPS.split(";"):
+                theirs, ours = ([outcome(each, text) == [], self.state(each)]
+                                for each in connections)
+                self.assertEqual(ours, theirs, (seed, text))
+
+    def test_the_rows_last_and_are_copied(self):
+        path = self.enterContext(tempfile.TemporaryDirectory()) + "/db"
+        with contextlib.closing(kiln.sqlite3.connect(path)) as connection:
+            connection.executescript("CREATE TABLE t(a); INSERT INTO t VALUES (1), (2); ANALYZE")
+        source = self.enterContext(contextlib.closing(kiln.sqlite3.connect(path)))
+        copy, loaded = pair(self)[1], pair(self)[1]
+        source.backup(copy)
+        loaded.executescript("\n".join(source.iterdump()))
+        for connection in source, copy, loaded:
+            self.assertEqual(outcome(connection, "SELECT * FROM sqlite_stat1"), [("t", None, "2")])
+        pair(self)[1].backup(copy)
+        self.assertEqual(outcome(copy, "SELECT name FROM sqlite_master"), [])
+
+    def test_without_the_defaults_there_are_none(self):
+        connection = pair(self)[1]
+        connection.executescript("""CREATE TABLE t(a); INSERT INTO t VALUES (1); ANALYZE;
+            PRAGMA sqlite_defaults = OFF; INSERT INTO t VALUES (2); ANALYZE;
+            INSERT INTO sqlite_stat1 VALUES ('u', NULL, '9')""")
+        self.assertEqual(self.state(connection)[:3], [[], [], []])
+        self.assertEqual(outcome(connection, "SELECT * FROM sqlite_stat1"), [])
+        connection.execute("PRAGMA sqlite_defaults = ON")
+        self.assertEqual(self.state(connection)[1], [("t", None, "1")])
+
+
 class Synchronous(unittest.TestCase):
     def levels(self, connection):
         self.enterContext(contextlib.closing(connection))
