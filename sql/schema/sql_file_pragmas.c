@@ -17,6 +17,17 @@ defaults_check(kiln_sql *sql)
                : sql_fail(sql, KILN_INVALID, "names that begin with kiln$ are reserved");
 }
 
+/* The file begins with four headers of 4 KiB, spread over 64 KiB (docs/reference/format.md).  The
+ * pages between them never hold anything. */
+static int64_t
+blank_pages(uint32_t page_bytes)
+{
+    enum { HEADERS = 4, HEADER_REGION_BYTES = 65536 };
+    const int64_t pages = HEADER_REGION_BYTES / page_bytes;
+
+    return pages > HEADERS ? pages - HEADERS : 0;
+}
+
 kiln_status
 sql_pages_fill(struct sql_scan *scan)
 {
@@ -29,9 +40,9 @@ sql_pages_fill(struct sql_scan *scan)
     /* A program that has asked for auto_vacuum deletes rows until page_count falls. */
     const int64_t pages = (int64_t)(stat.file_bytes / stat.page_bytes);
     const int64_t unused = (int64_t)(stat.file_pages_free + stat.pages_pending);
-    const int64_t omitted = sql->omits_free_pages ? unused : 0;
-    const kiln_datum row[] = {sql_integer_datum(pages - omitted),
-                              sql_integer_datum(unused - omitted)};
+    const int64_t used = pages - unused - blank_pages(stat.page_bytes);
+    const kiln_datum row[] = {sql_integer_datum(sql->omits_free_pages ? used : pages),
+                              sql_integer_datum(sql->omits_free_pages ? 0 : unused)};
 
     rc = sql_rows_add(sql, scan->rows, row, 2);
 out:

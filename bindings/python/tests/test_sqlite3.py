@@ -111,6 +111,19 @@ class Defaults(unittest.TestCase):
                 self.assertGreater(counts[0], 10 * counts[1])
                 self.assertEqual(connection.execute("PRAGMA freelist_count").fetchall(), [(0,)])
 
+    def test_page_count_omits_only_pages_that_are_free_or_blank(self):
+        folder = self.enterContext(tempfile.TemporaryDirectory())
+        for size in 4096, 8192, 65536:
+            with kiln.open(f"{folder}/{size}", create=True, page_bytes=size) as database, \
+                    contextlib.closing(kiln.sqlite3.connect(database)) as connection:
+                connection.executescript("CREATE TABLE t(a); PRAGMA wal_checkpoint")
+                [(pages,)], [(free,)], _, [(used,)] = (
+                    connection.execute(f"PRAGMA {name}").fetchall() for name in
+                    ("page_count", "freelist_count", "auto_vacuum = FULL", "page_count"))
+            with open(f"{folder}/{size}/data.kdb", "rb") as file:
+                blank = sum(not any(file.read(size)) for _ in range(65536 // size))
+            self.assertEqual(used, pages - free - blank)
+
     def test_a_copied_column_keeps_only_its_affinity(self):
         for connection in pair(self):
             connection.executescript("CREATE TABLE t(a INTEGER, b TIMESTAMP, c VARCHAR(9), d); "
