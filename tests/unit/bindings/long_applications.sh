@@ -80,7 +80,7 @@ application_run() (
     datasette) mkdir -p pages && cd pages && tests_run "$own/datasette_pages.py" ;;
     diskcache) diskcache_run ;;
     beets) source_enter "$1" && tests_run test --ignore test/plugins ;;
-    sqlite-utils) source_enter "$1" && tests_run -p directories tests ;;
+    sqlite-utils) source_enter "$1" && KILN_TEST_IMPORT=directories tests_run tests ;;
     peewee) source_enter "$1" && tests_run tests/__init__.py ;;
     sqlalchemy) mkdir -p suite && cd suite && sqlalchemy_run ;;
     django) django_run ;;

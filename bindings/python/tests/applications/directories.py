@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A plug-in for pytest: the command of sqlite-utils accepts a directory as its database.
+"""Once this is imported, the command of sqlite-utils accepts a directory as its database.
 
 Unchanged, it refuses one before it connects, so its tests would never reach kiln.
 """

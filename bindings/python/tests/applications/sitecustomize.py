@@ -2,7 +2,9 @@
 """Python imports this at its start, also in the processes that an application's tests start.
 
 With KILN_TEST_SIDE=kiln, `import sqlite3` yields kiln.sqlite3.
+KILN_TEST_IMPORT names a further module to import.
 """
+import importlib
 import os
 import socket
 import sys
@@ -19,3 +21,6 @@ if os.environ.get("KILN_TEST_SIDE") == "kiln":
     import kiln.sqlite3
 
     sys.modules["sqlite3"] = sys.modules["sqlite3.dbapi2"] = kiln.sqlite3
+
+if module := os.environ.get("KILN_TEST_IMPORT"):
+    importlib.import_module(module)
