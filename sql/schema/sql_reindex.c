@@ -10,7 +10,6 @@
  * rows that CREATE INDEX would give it now (sql_partial_read).  One from an import or an earlier
  * release has others.
  */
-#include "sql/api/sql_allowed.h"
 #include "sql/schema/sql_partial.h"
 #include "sql/schema/sql_statistics.h"
 
@@ -147,14 +146,15 @@ out:
     return rc;
 }
 
-/* Is it a name in kiln's database for which ANALYZE has nothing to count? */
+/* Is it a view, sqlite_master or a table-valued function?  ANALYZE accepts those. */
 static bool
 is_without_rows(kiln_sql *sql, const char *name)
 {
-    static const char *const masters[] = {"sqlite_master", "sqlite_schema", NULL};
+    char *text = sqlite3_mprintf("SELECT 1 FROM main.pragma_table_xinfo(%Q, 'main')", name);
+    const bool is_known = sql_object_find(sql, SQL_VIEW, name) != NULL || sql_ask(sql, text) > 0;
 
-    return sql_is_among(name, masters) || sql_name_is_listing(name) ||
-           sql_object_find(sql, SQL_VIEW, name) != NULL;
+    sqlite3_free(text);
+    return is_known;
 }
 
 /* SQLite must not analyze its own main database: its sqlite_stat1 there would hide kiln's. */

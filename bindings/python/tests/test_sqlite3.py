@@ -199,6 +199,7 @@ class Statistics(unittest.TestCase):
         DELETE FROM plain WHERE a; ANALYZE plain; ANALYZE main.; ANALYZE plain plain;
         INSERT INTO sqlite_stat1 VALUES ('gone', NULL, ''), ('gone', NULL, '');
         UPDATE sqlite_stat1 SET stat = '7 7' WHERE idx = 'part'; ANALYZE folded;
+        ANALYZE json_each; ANALYZE sqlite_stat1;
         DELETE FROM sqlite_stat1 WHERE tbl = 'keyed'; DROP INDEX folded; DROP TABLE some;
         CREATE TEMP TABLE own(a); ATTACH ':memory:' AS aux; CREATE TABLE aux.t(a UNIQUE);
         INSERT INTO aux.t VALUES (1); ANALYZE own; ANALYZE t; INSERT INTO aux.t VALUES (2); ANALYZE;
