@@ -455,7 +455,7 @@ def cannot_continue(database, prefix):
     for option in ("--follow", "--keep=1s"):
         done = subprocess.run([BIN + "/kiln", "backup", database, prefix, option], text=True,
                               capture_output=True, env=ENVIRONMENT, timeout=60)
-        assert done.returncode == 1 and "a restore to or from a cluster" in done.stderr, done
+        assert done.returncode == 1 and "one of another kind" in done.stderr, done
     assert objects() == before
 
 
