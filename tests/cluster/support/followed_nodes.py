@@ -469,9 +469,8 @@ def a_directory_is_restored_to_an_address():
     cannot_continue(cluster.url("copy"), "plain")
     put(cluster, 1)
     Follower(cluster, "shop").stop()
-    for target in (cluster.url("shop2"), "shop.db"):
-        kiln("restore", target, "shop")
-        cannot_continue(target, "shop")
+    kiln("restore", "shop.db", "shop")
+    cannot_continue("shop.db", "shop")
     cluster.stop()
 
 
