@@ -321,6 +321,8 @@ favourite_note(struct kiln_query *query)
 {
     uint64_t entries = query->stat.entries_read;
 
+    if (query->mirror == 0)
+        query->plain_reads = entries + query->stat.records_read;
     query->favourite = NULL;
     if (query->plan.access == ACCESS_INDEX &&
         (entries <= SHORT_RUN_ENTRIES || entries <= query->record_count / 32))

@@ -90,6 +90,10 @@ entry_visit(struct kiln_query *query, uint64_t id)
 
     FTK_DEBUG_ASSERT(!query->plan.reads_records);
     ftk_put_le64(query->id, id);
+    if (query->mirror != 0) {
+        ftk_put_le64(query->mirrored, id << 1); /* as a record stores a positive integer */
+        query->cells[query->mirror] = (struct query_cell){query->mirrored, sizeof(id), 1, KILN_INT};
+    }
     for (const struct query_cond *cond = query->conjuncts; cond != NULL; cond = cond->next) {
         if ((exact & 1) == 0 && !query_cond_holds(query, cond))
             return FTK_OK;

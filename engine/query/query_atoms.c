@@ -69,9 +69,9 @@ query_missing_find(const struct query_atoms *atoms, uint32_t slot)
 }
 
 bool
-query_slot_is_covered(uint32_t slot, const struct query_index *index)
+query_slot_is_covered(uint32_t slot, uint32_t mirror, const struct query_index *index)
 {
-    if (slot == QUERY_SLOT_ID)
+    if (slot == QUERY_SLOT_ID || slot == mirror)
         return true;
     for (uint32_t p = 0; index != NULL && p < index->index->part_count; p++) {
         const struct index_traits *traits = &index->traits;
@@ -82,14 +82,15 @@ query_slot_is_covered(uint32_t slot, const struct query_index *index)
 }
 
 bool
-query_cond_is_covered(const struct query_cond *cond, const struct query_index *index)
+query_cond_is_covered(const struct query_cond *cond, uint32_t mirror,
+                      const struct query_index *index)
 {
     if (cond->child == NULL)
-        return query_slot_is_covered(cond->slot, index);
+        return query_slot_is_covered(cond->slot, mirror, index);
     if (cond->op == KILN_OP_WITHIN)
         return false;
     for (cond = cond->child; cond != NULL; cond = cond->next)
-        if (!query_cond_is_covered(cond, index))
+        if (!query_cond_is_covered(cond, mirror, index))
             return false;
     return true;
 }

@@ -5,7 +5,7 @@
  * The query retains the dictionary of its last start.  A run keeps that one even if the transaction
  * moves on to another, and then only checks that what it uses still exists.
  */
-#include "engine/query/query_internal.h"
+#include "engine/query/query_mirror.h"
 #include "ftk/mem.h"
 
 /* ---- cursors --------------------------------------------------------------------------------- */
@@ -221,6 +221,8 @@ indexes_revisit(struct kiln_query *query)
         if (!index_traits_cover(&before, &index->traits))
             query_plan_distrust(&query->plan);
     }
+    if (rc == FTK_OK && query->mirror != 0 && !query->plan.reads_records)
+        rc = query_mirror_revisit(query);
     return rc;
 }
 

@@ -108,6 +108,8 @@ struct query_index {
     struct index_traits traits;           /* as query_index_prepare adapts them to transforms */
     uint64_t traits_epoch;                /* query->epoch when they were read */
     uint64_t flush_epoch;                 /* and when its buffered changes were applied */
+    uint64_t mirror_epoch;                /* and when its field was last proven to be a mirror */
+    int64_t mirror_credit;                /* for extension_prove */
     bool used;                            /* by the plan of this run */
     uint8_t guesses_missed;               /* runs since a key was last found to be the id */
     struct query_cursor cursor;
@@ -193,6 +195,8 @@ struct kiln_query {
     struct query_repeat repeat;
     const struct query_index *favourite; /* the last run read few entries, of this index alone */
     uint64_t record_count;               /* of the container, when a plan last needed it */
+    uint32_t mirror;                     /* the slot of one that this run uses; else 0 */
+    uint64_t plain_reads;                /* of the last run that used none */
     enum { RUN_NONE, RUN_PLANNED, RUN_READING, RUN_DRAINING, RUN_DONE } phase;
     bool source_done;
     uint64_t skip, left;               /* rows of the offset, and of the limit */
@@ -214,10 +218,18 @@ struct kiln_query {
 
     /* The current record. */
     uint8_t id[8]; /* little-endian: the payload of QUERY_SLOT_ID */
+    uint8_t mirrored[8]; /* the payload of the mirror, if the record is not read */
     struct ftk_span body;
     struct kiln_record large; /* holds one that does not lie in a leaf */
     bool names_large;         /* the query needed much of the last such record */
 };
+
+/* Is it the id, or a mirror of that (engine/query/query_mirror.h)? */
+static inline bool
+query_slot_is_id(const struct kiln_query *query, uint32_t slot)
+{
+    return slot == QUERY_SLOT_ID || slot == query->mirror;
+}
 
 static inline bool
 query_type_is_text(uint32_t type)

@@ -127,9 +127,9 @@ walk_check(const struct kiln_query *query)
     FTK_ASSERT(plan->exact == range->exact && plan->walk.backward == plan->backward);
     for (uint32_t part = 0; part < range->index->index->part_count; part++) /* 2 */
         FTK_ASSERT(((range->index->traits.repeated & ~range->single) >> part & 1) == 0);
-    for (uint32_t i = 0; i < plan->presorted && keys[i].slot != QUERY_SLOT_ID; i++)
+    for (uint32_t i = 0; i < plan->presorted && !query_slot_is_id(query, keys[i].slot); i++)
         FTK_ASSERT(key_is_ordered(range, &keys[i]));
-    for (uint32_t i = 0; i < plan->sectioned && keys[i].slot != QUERY_SLOT_ID; i++)
+    for (uint32_t i = 0; i < plan->sectioned && !query_slot_is_id(query, keys[i].slot); i++)
         FTK_ASSERT(key_is_ordered(range, &keys[i]) && plan->sorts && plan->presorted == 0);
     FTK_ASSERT(!plan->splits || (plan->sectioned > 0 && range->bounds == 0));
     /* An index of all containers has the entries of others too. */
@@ -147,11 +147,12 @@ coverage_check(const struct kiln_query *query)
     FTK_ASSERT(plan->access != ACCESS_SCAN || plan->counts);
     FTK_ASSERT(plan->stream == NULL || !plan->stream->unverified);
     for (const struct query_cond *cond = query->conjuncts; cond != NULL; cond = cond->next) {
-        FTK_ASSERT((exact & 1) != 0 || (!plan->counts && query_cond_is_covered(cond, index)));
+        FTK_ASSERT((exact & 1) != 0 ||
+                   (!plan->counts && query_cond_is_covered(cond, query->mirror, index)));
         exact >>= 1;
     }
     for (uint32_t slot = 1; slot < query->slot_count; slot++)
-        FTK_ASSERT(!query->slots[slot].output || query_slot_is_covered(slot, index));
+        FTK_ASSERT(!query->slots[slot].output || query_slot_is_covered(slot, query->mirror, index));
 }
 
 static void

@@ -53,7 +53,8 @@ keys_match(const struct kiln_query *query, const struct query_range *range, uint
         FTK_ASSERT(part <= index->index->part_count);
         at_id = part == index->index->part_count;
         backward = key->descending != part_is_descending(index->index, part);
-        if (at_id != (key->slot == QUERY_SLOT_ID) || (directed && backward != match->backward) ||
+        if ((at_id ? !query_slot_is_id(query, key->slot) : key->slot == QUERY_SLOT_ID) ||
+            (directed && backward != match->backward) ||
             (!at_id && (!query_part_serves(index, part, key->slot, key->collation) ||
                         (unordered >> part & 1) != 0 || (key->null_high && part != split))))
             return;
@@ -261,6 +262,32 @@ value_append(const struct dict_index *index, uint32_t part, const struct query_c
     return true;
 }
 
+/* The id that a value of a position stands for; 0 if that of a mirror stands for none. */
+static uint64_t
+value_id(const struct query_column *column, struct ftk_span value)
+{
+    uint8_t plain[KEYCODE_NUMBER_BYTES_MAX];
+    struct keycode_part part;
+    uint64_t id = 0;
+
+    FTK_ASSERT(value.size <= sizeof(plain));
+    memcpy(plain, value.bytes, value.size);
+    if (column->descending)
+        keycode_invert(plain, plain + value.size);
+    if (column->slot == QUERY_SLOT_ID)
+        keycode_number_get(plain, plain + value.size, &id);
+    else if (keycode_part_get(plain, plain + value.size, KILN_INT, false, NULL, &part) != NULL &&
+             part.type != 0 && part.integer > 0)
+        id = (uint64_t)part.integer;
+    return id;
+}
+
+static void
+number_append(kiln_key *key, uint64_t number)
+{
+    key->size = (size_t)(keycode_number_put(key->data + key->size, number) - key->data);
+}
+
 /* The beginning that the index key of the position's row would have.  False: the position has
  * another value for a constant key, so the index does not show where it lies. */
 static bool
@@ -292,12 +319,13 @@ position_key(const struct kiln_query *query, const struct query_range *range, ki
             key->size += range->points[part].size;
             continue;
         }
-        if (i != NO_KEY && part == index->part_count && index->container == 0)
-            key->size =
-                (size_t)(keycode_number_put(key->data + key->size, query->options.container) -
-                         key->data);
-        if (i == NO_KEY || !value_append(index, part, &query->order.at[i], values[i], key))
+        if (i != NO_KEY && part == index->part_count) {
+            if (index->container == 0)
+                number_append(key, query->options.container);
+            number_append(key, value_id(&query->order.at[i], values[i]));
+        } else if (i == NO_KEY || !value_append(index, part, &query->order.at[i], values[i], key)) {
             break;
+        }
     }
     return true;
 }
@@ -324,30 +352,55 @@ out:
     return rc;
 }
 
+/* A span that has a value for every part is in the order of the ids. */
+static ftk_status
+spans_bound(struct kiln_query *query, struct query_range *range)
+{
+    const struct query_plan *plan = &query->plan;
+    kiln_key key;
+    ftk_status rc = FTK_OK;
+
+    if (range->spans == NULL || range->fixed < range->index->index->part_count ||
+        range->index->index->container == 0)
+        return rc;
+    for (uint32_t i = 0; i < 2 * range->span_count; i++) {
+        struct query_span *span = &range->spans[i / 2];
+        const void *bytes = key.data;
+
+        index_key_set(&key, span->start.bytes, span->fixed_bytes);
+        number_append(&key, i % 2 == 0 ? plan->id_low : plan->id_high);
+        if (i % 2 != 0)
+            index_key_pass(&key);
+        FTK_TRY(query_arena_copy(&query->run, key.size, &bytes));
+        *(i % 2 == 0 ? &span->start : &span->end) = (struct ftk_span){bytes, key.size};
+    }
+out:
+    return rc;
+}
+
 /* The position's own row is read again, and query_row_add drops it. */
 ftk_status
 query_order_resume(struct kiln_query *query)
 {
     struct query_plan *plan = &query->plan;
-    uint8_t plain[KEYCODE_NUMBER_BYTES_MAX];
     struct ftk_span left, value;
-    uint64_t id;
+    ftk_status rc = FTK_OK;
 
-    if (query->after.size == 0 || query->grouped || plan->presorted == 0 ||
+    if (plan->access == ACCESS_INDEX && (plan->id_low > 1 || plan->id_high < UINT64_MAX))
+        rc = spans_bound(query, plan->walk.range);
+    if (rc != FTK_OK || query->after.size == 0 || query->grouped || plan->presorted == 0 ||
         plan->access == ACCESS_NOTHING)
-        return FTK_OK;
+        return rc;
     FTK_ASSERT((query->options.flags & KILN_QUERY_PAGED) != 0 &&
                plan->presorted <= query->order.count);
     if (plan->access == ACCESS_INDEX)
         return range_resume(query, plan->walk.range, plan->backward);
     left = query_after_key(query);
-    if (query->order.at[0].slot != QUERY_SLOT_ID ||
+    if (!query_slot_is_id(query, query->order.at[0].slot) ||
         !query_key_take(&left, &query->order.at[0], &value))
         return FTK_OK;
-    memcpy(plain, value.bytes, value.size);
-    if (query->order.at[0].descending)
-        keycode_invert(plain, plain + value.size);
-    keycode_number_get(plain, plain + value.size, &id);
+    const uint64_t id = value_id(&query->order.at[0], value);
+
     if (query->order.at[0].descending)
         plan->id_high = id < plan->id_high ? id : plan->id_high;
     else

@@ -21,7 +21,9 @@
  * them by id, as most indexes do.  If a candidate orders them otherwise, the choice is *steady*: it
  * depends neither on the limit nor on earlier runs.
  */
+#include "engine/query/query_mirror.h"
 #include "engine/query/query_partial.h"
+#include "engine/query/query_record.h"
 
 enum {
     STEADY_ROWS = 100,
@@ -52,20 +54,22 @@ query_plan_distrust(struct query_plan *plan)
 
 /* ---- one candidate --------------------------------------------------------------------------- */
 
-/* Can the plan do without the records?  *filters_out: it must still test some conjunct. */
-static bool
-is_covered(const struct kiln_query *query, uint64_t exact, const struct query_index *index,
-           bool *filters_out)
+bool
+query_plan_is_covered(const struct kiln_query *query, const struct query_plan *plan,
+                      uint32_t mirror, bool *filters_out)
 {
+    const struct query_index *index = plan->access == ACCESS_INDEX ? plan->walk.range->index : NULL;
+    uint64_t exact = plan->exact;
+
     *filters_out = false;
     for (const struct query_cond *cond = query->conjuncts; cond != NULL; cond = cond->next) {
         *filters_out |= (exact & 1) == 0;
-        if ((exact & 1) == 0 && !query_cond_is_covered(cond, index))
+        if ((exact & 1) == 0 && !query_cond_is_covered(cond, mirror, index))
             return false;
         exact >>= 1;
     }
     for (uint32_t slot = 1; slot < query->slot_count; slot++)
-        if (query->slots[slot].output && !query_slot_is_covered(slot, index))
+        if (query->slots[slot].output && !query_slot_is_covered(slot, mirror, index))
             return false;
     return true;
 }
@@ -76,7 +80,7 @@ candidate_complete(const struct kiln_query *query, struct query_plan *plan)
 {
     const struct query_index *index = plan->access == ACCESS_INDEX ? plan->walk.range->index : NULL;
     bool in_order = plan->presorted == query->scan_order.count, filters;
-    bool covered = is_covered(query, plan->exact, index, &filters);
+    bool covered = query_plan_is_covered(query, plan, query->mirror, &filters);
 
     plan->counts = query->counts_only && covered && !filters && plan->access != ACCESS_IDS &&
                    (index == NULL || index->index->container != 0);
@@ -150,7 +154,7 @@ candidate_begin(const struct planner *planner, enum query_access access, struct 
     if (access == ACCESS_INDEX)
         return;
     plan->exact = planner->id_exact;
-    if (order->count > 0 && order->at[0].slot == QUERY_SLOT_ID &&
+    if (order->count > 0 && query_slot_is_id(query, order->at[0].slot) &&
         (access == ACCESS_SCAN || !order->at[0].descending)) {
         plan->presorted = order->count;
         plan->backward = order->at[0].descending;
@@ -325,7 +329,7 @@ static bool
 may_cover(const struct kiln_query *query, const struct query_index *index)
 {
     for (uint32_t slot = 1; slot < query->slot_count; slot++) {
-        bool found = !query->slots[slot].output;
+        bool found = !query->slots[slot].output || slot == query->mirror;
         for (uint32_t p = 0; p < index->index->part_count; p++)
             found |= index->slots[p] == slot;
         if (!found)
@@ -374,11 +378,15 @@ ids_bound(struct planner *planner)
     for (uint32_t i = 0; i < planner->atoms.count; i++) {
         const struct query_cond *cond = planner->atoms.at[i].cond;
 
-        if (cond->slot != QUERY_SLOT_ID || cond->child != NULL)
+        if (!query_slot_is_id(planner->query, cond->slot) || cond->child != NULL)
             continue;
         if (cond->test == TEST_INSIDE) {
-            plan->id_low = cond->low > plan->id_low ? cond->low : plan->id_low;
-            plan->id_high = cond->high < plan->id_high ? cond->high : plan->id_high;
+            const uint64_t zero = query_rank(cond->type, 0);
+            const uint64_t low = cond->low > zero ? cond->low - zero : 0;
+            const uint64_t high = cond->high > zero ? cond->high - zero : 0;
+
+            plan->id_low = low > plan->id_low ? low : plan->id_low;
+            plan->id_high = high < plan->id_high ? high : plan->id_high;
         } else if (cond->test == TEST_TYPICAL && cond->op >= KILN_OP_LT && cond->op <= KILN_OP_GE) {
             planner->id_share *= planner->id_share < 1 ? 1.0 / 16 : 0.25;
         } else if (cond->test == TEST_TYPICAL && cond->op == KILN_OP_EQ) {
@@ -390,6 +398,14 @@ ids_bound(struct planner *planner)
     }
     planner->id_point |= plan->id_low == plan->id_high;
     planner->atoms.impossible |= plan->id_low > plan->id_high;
+}
+
+/* Do the bounds of the ids already say what a range of this index would? */
+static bool
+is_superseded(const struct planner *planner, const struct query_index *index)
+{
+    return planner->query->mirror != 0 && planner->id_exact != 0 &&
+           index->slots[0] == planner->query->mirror;
 }
 
 static ftk_status
@@ -432,7 +448,7 @@ candidates_offer(struct planner *planner, struct query_range *ranges, struct que
         struct query_range *range = ranges;
         while (range != NULL && range->index != &query->indexes[i])
             range = range->next;
-        if (range == NULL)
+        if (range == NULL && !is_superseded(planner, &query->indexes[i]))
             FTK_TRY(whole_index_offer(planner, &query->indexes[i]));
     }
     if (planner->steady && !was_steady)
@@ -548,7 +564,7 @@ shortcut_take(struct planner *planner, struct query_range *ranges)
         (ranges->index != query->favourite && query->expected == 0))
         return false;
     for (uint32_t i = 0; i < planner->atoms.count; i++)
-        if (planner->atoms.at[i].cond->slot == QUERY_SLOT_ID || /* also an OR */
+        if (query_slot_is_id(query, planner->atoms.at[i].cond->slot) || /* also an OR */
             query_op_searches(planner->atoms.at[i].cond->op))
             return false;
     index_candidate(planner, ranges, &plan);
@@ -595,6 +611,11 @@ plan_find(struct planner *planner, bool estimates)
         stream_offer(planner, stream);
     } else {
         FTK_TRY(query_ranges_list(query, &planner->atoms, &ranges));
+        for (struct query_range **link = &ranges; *link != NULL;)
+            if ((*link)->fixed == 0 && is_superseded(planner, (*link)->index))
+                *link = (*link)->next;
+            else
+                link = &(*link)->next;
         if (estimates || !shortcut_take(planner, ranges))
             rc = candidates_compare(planner, ranges, estimates);
     }
@@ -611,10 +632,13 @@ query_plan_choose(struct kiln_query *query, bool estimates)
     ftk_status rc = FTK_OK;
 
     FTK_ASSERT(plan->loaded == NULL); /* the last run has released its streams */
+    query->mirror = 0;                /* an estimate must also hold for a run that has no proof */
+    if (!estimates && query->order.count > 0)
+        FTK_TRY(query_mirror_order(query));
     if (!estimates && query->repeat.range.index != NULL)
-        rc = query_repeat_take(query, &repeats);
-    if (rc != FTK_OK || repeats)
-        return rc;
+        FTK_TRY(query_repeat_take(query, &repeats));
+    if (repeats)
+        goto out;
     query->repeat.range.index = NULL;
     planner.query = query;
     planner.id_exact = 0;
@@ -635,5 +659,5 @@ query_plan_choose(struct kiln_query *query, bool estimates)
         indexes_mark(plan->stream);
     rc = query_order_resume(query);
 out:
-    return rc;
+    return rc == FTK_OK && !estimates && plan->guess == NULL ? query_mirror_cover(query) : rc;
 }

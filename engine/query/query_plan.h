@@ -158,6 +158,7 @@ struct query_repeat {
     struct query_range range; /* `index` is NULL if no plan is kept */
     struct index_traits traits;
     uint64_t wanted, expected; /* of the run that chose it */
+    uint32_t mirror;           /* likewise */
     bool unique;               /* it has the whole key of a unique index */
 };
 
@@ -165,6 +166,10 @@ struct query_repeat {
 
 /* Choose query->plan.  `estimates`: its rows and cost are wanted too. */
 ftk_status query_plan_choose(struct kiln_query *query, bool estimates);
+/* Can the plan do without the records, if the slot `mirror` has their ids?  *filters_out: it must
+ * still test some conjunct. */
+bool query_plan_is_covered(const struct kiln_query *query, const struct query_plan *plan,
+                           uint32_t mirror, bool *filters_out);
 /* The index no longer tells enough about the records: read them. */
 void query_plan_distrust(struct query_plan *plan);
 
@@ -183,9 +188,10 @@ bool query_guess_is_due(const struct kiln_query *query, struct query_index *inde
 
 /* The atoms of a conjunction: `first` and those linked to it, or with `alone` only `first`. */
 void query_atoms_collect(const struct query_cond *first, bool alone, struct query_atoms *atoms_out);
-/* Can it be tested on the id and the parts of this index?  `index` may be NULL. */
-bool query_cond_is_covered(const struct query_cond *cond, const struct query_index *index);
-bool query_slot_is_covered(uint32_t slot, const struct query_index *index);
+/* Can it be tested on the id, its mirror and the parts of this index?  `index` may be NULL. */
+bool query_cond_is_covered(const struct query_cond *cond, uint32_t mirror,
+                           const struct query_index *index);
+bool query_slot_is_covered(uint32_t slot, uint32_t mirror, const struct query_index *index);
 /* Has every record that satisfies the atoms an entry, by the definition of the index? */
 bool query_atoms_need_entry(const struct query_atoms *atoms, const struct query_index *index);
 /* The atom that needs this slot to be missing; NULL: there is none. */
@@ -229,7 +235,7 @@ bool query_order_section(const struct kiln_query *query, struct query_plan *plan
 ftk_status query_order_split(struct kiln_query *query);
 /* The range delivers the whole order.  Do ties come by id, in the direction of the last key? */
 bool query_order_ties_by_id(const struct kiln_query *query, const struct query_range *range);
-/* Narrow the plan to what follows query->after. */
+/* Narrow the plan to its ids, and to what follows query->after. */
 ftk_status query_order_resume(struct kiln_query *query);
 /* Can the plan pass the rows of an offset without reading their records? */
 bool query_order_can_skip(const struct kiln_query *query, const struct query_plan *plan);

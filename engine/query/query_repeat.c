@@ -69,6 +69,7 @@ query_repeat_keep(struct kiln_query *query, bool unique)
     repeat->traits = range->index->traits;
     repeat->wanted = query->wanted;
     repeat->expected = query->expected;
+    repeat->mirror = query->mirror;
     repeat->unique = unique;
 }
 
@@ -82,9 +83,10 @@ run_is_alike(const struct kiln_query *query)
         if (test != TEST_INSIDE && test != TEST_TEXT && test != TEST_VALUES)
             return false;
     }
-    return query->after.size == 0 && (repeat->unique || (query->favourite == repeat->range.index &&
-                                                         query->wanted == repeat->wanted &&
-                                                         query->expected == repeat->expected));
+    return query->after.size == 0 && query->mirror == repeat->mirror &&
+           (repeat->unique ||
+            (query->favourite == repeat->range.index && query->wanted == repeat->wanted &&
+             query->expected == repeat->expected));
 }
 
 ftk_status

@@ -718,6 +718,7 @@ index_new(const struct dict_index *model, struct dict_name *named, struct dict_i
     *index = *model;
     atomic_init(&index->entry.references, 1);
     index->entry.end = index_end;
+    memset(&index->mirror, 0, sizeof(index->mirror));
     index_keys_assess(index);
     dict_entry_retain(&named->entry);
     index->named = named;

@@ -17,6 +17,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "engine/db/extension_proof.h"
 #include "engine/records/codec/keycode.h"
 #include "engine/records/codec/record.h"
 #include "engine/records/codec/records_format.h"
@@ -68,6 +69,7 @@ struct dict_name {
 
 struct dict_index {
     struct dict_entry entry;
+    struct extension_proof mirror; /* engine/query/query_mirror.h; not stored, and not constant */
     uint32_t number;
     uint32_t position; /* in dict->indexes */
     const char *name;
