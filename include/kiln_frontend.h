@@ -148,6 +148,10 @@ KILN_API kiln_status kiln_index_restrict(kiln_txn *txn, kiln_index index,
 KILN_API kiln_status kiln_record_get_fields(kiln_txn *txn, kiln_container container, uint64_t id,
                                             const kiln_field *fields, uint32_t field_count,
                                             kiln_record *record);
+/* Internal.  The type and size of the first occurrence of a top-level field, without its value,
+ * which is not read if it is large.  A record without the field gives null. */
+KILN_API kiln_status kiln_record_measure(kiln_txn *txn, kiln_container container, uint64_t id,
+                                         kiln_field field, kiln_datum *measure_out);
 
 /*
  * Internal.  A hash that identifies the records with ids from id_first to id_last.  Within one
@@ -210,6 +214,18 @@ KILN_API kiln_status kiln_record_replace(kiln_txn *txn, kiln_container container
                                          const kiln_record *old, const kiln_record *record);
 
 /*
+ * Internal.  Append the one top-level value of `tail` to some consecutive records after the id
+ * *id_inout, which becomes that of the last.  They are neither decoded nor searched one by one.
+ *
+ * It ends early at a record that needs kiln_record_update, so *count_out may be 0.  That is every
+ * record if the field is indexed, or the container has versions or a change feed.  After an error
+ * no record has changed.
+ */
+KILN_API kiln_status kiln_records_extend(kiln_txn *txn, kiln_container container,
+                                         const kiln_record *tail, uint64_t *id_inout,
+                                         uint32_t *count_out);
+
+/*
  * Internal.  Delete all records of a container, and count them.  Whole pages are unlinked, and no
  * record is read.  The ids stay used.  After an error nothing has been deleted.
  *
@@ -227,6 +243,9 @@ KILN_API kiln_status kiln_container_clear(kiln_txn *txn, kiln_container containe
 KILN_API void kiln_query_expect(kiln_query *query, uint64_t rows);
 /* Internal.  A flag of an order key of a query without groups: null sorts above every value. */
 enum { KILN_ORDER_NULL_HIGH = 1 << 30 };
+/* Internal.  A flag of a selected column of such a query: a large text or bytes may be left unread,
+ * and is then returned as an empty text or bytes. */
+enum { KILN_SELECT_OUTLINE = 1 << 29 };
 
 /*
  * A *mark* keeps what a JSON document says beyond the occurrences of its fields.  The elements of

@@ -52,10 +52,10 @@ body_visit(struct kiln_query *query, const uint8_t *body, size_t size)
 
 /* Read the record with the current id by itself, whatever its size. */
 FTK_NOINLINE ftk_status
-large_visit(struct kiln_query *query)
+large_visit(struct kiln_query *query, kiln_slice head)
 {
     struct kiln_record *record = &query->large;
-    ftk_status rc = query_large_read(query);
+    ftk_status rc = query_large_read(query, head);
 
     if (rc != FTK_OK)
         return rc == FTK_NOTFOUND ? FTK_OK : rc;
@@ -65,11 +65,12 @@ large_visit(struct kiln_query *query)
 FTK_NOINLINE ftk_status
 marked_visit(struct kiln_query *query, kiln_slice value)
 {
+    const kiln_slice head = value;
     struct record_stored stored;
 
     if (!record_marks_get(&value, &stored))
         return malformed_fail(query);
-    return stored.in_parts ? large_visit(query) : body_visit(query, value.data, value.size);
+    return stored.in_parts ? large_visit(query, head) : body_visit(query, value.data, value.size);
 }
 
 /* A value of the container (records_format.h, 3). */
@@ -351,7 +352,7 @@ scan_step(struct kiln_query *query)
         value_prefetch(run.values[i], run.ahead);
         if (FTK_UNLIKELY(run.values[i].bytes == NULL)) {
             ftk_put_le64(query->id, run.ids[i]);
-            FTK_TRY(large_visit(query));
+            FTK_TRY(large_visit(query, (kiln_slice){0}));
         } else {
             FTK_TRY(value_visit(query, run.ids[i], run.values[i].bytes, run.values[i].size));
         }
@@ -476,7 +477,7 @@ fetch_visit(struct kiln_query *query)
         uint32_t i = fetch->next;
         if (fetch->sizes[i] == SIZE_UNREAD) {
             ftk_put_le64(query->id, fetch->ids[i]);
-            FTK_TRY(large_visit(query));
+            FTK_TRY(large_visit(query, (kiln_slice){0}));
         } else if (fetch->sizes[i] != SIZE_ABSENT) {
             FTK_TRY(value_visit(query, fetch->ids[i], fetch->values.bytes + fetch->offsets[i],
                                 fetch->sizes[i]));

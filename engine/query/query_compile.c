@@ -334,16 +334,19 @@ column_compile(struct kiln_query *query, const kiln_column *asked, struct query_
     struct query_column *column = &list->at[list->count];
     bool orders = list == &query->order;
     const uint32_t order_flags = KILN_DESCENDING | (query->grouped ? 0 : KILN_ORDER_NULL_HIGH);
+    const uint32_t select_flags = query->grouped ? 0 : KILN_SELECT_OUTLINE;
     ftk_status rc;
 
     if (asked->select > KILN_SELECT_MAX || (orders && asked->select == KILN_SELECT_ALL))
         return FTK_FAIL(FTK_INVALID, "query: %s %u has invalid select %u",
                         orders ? "order key" : "column", list->count, asked->select);
-    if ((asked->flags & ~(orders ? order_flags : 0)) != 0)
+    if ((asked->flags & ~(orders ? order_flags : select_flags)) != 0)
         return FTK_FAIL(FTK_INVALID, "query: %s %u has invalid flags 0x%x",
                         orders ? "order key" : "column", list->count, asked->flags);
     FTK_TRY(path_compile(query, &asked->path, &column->slot));
     query->slots[column->slot].output = true;
+    query->slots[column->slot].whole |= (asked->flags & KILN_SELECT_OUTLINE) == 0 ||
+                                        !query_type_is_text(query->slots[column->slot].plain);
     column->collation = asked->path.collation;
     FTK_TRY(collation_compile(query, column->collation, column->slot, &column->transform));
     if (query->grouped && column->collation != 0)

@@ -35,6 +35,7 @@ struct query_slot {
     uint8_t base;   /* of a KILN_ANY field: its base type (records_format.h, 3) */
     uint8_t column; /* likewise: its type in this container */
     bool output;    /* a column, order key or group key reads it */
+    bool whole;     /* one of them needs more than an outline */
 };
 
 struct query_cell {
@@ -217,7 +218,7 @@ struct kiln_query {
     _Atomic bool canceled;
 
     /* The current record. */
-    uint8_t id[8]; /* little-endian: the payload of QUERY_SLOT_ID */
+    uint8_t id[8];       /* little-endian: the payload of QUERY_SLOT_ID */
     uint8_t mirrored[8]; /* the payload of the mirror, if the record is not read */
     struct ftk_span body;
     struct kiln_record large; /* holds one that does not lie in a leaf */

@@ -4,6 +4,7 @@
  *
  * The fields of the filter come first, so that a record which fails it costs none of its result.
  * If the filter only asks whether a field exists, it does not read a large value of that field.
+ * For a split record, the directory answers that.
  */
 #include "engine/query/query_large.h"
 
@@ -42,15 +43,19 @@ is_tested(const void *context, kiln_field field)
 }
 
 static bool
-is_only_sought(const void *context, kiln_field field)
+is_compared(const struct kiln_query *query, kiln_field field)
 {
-    const struct kiln_query *query = context;
-
     for (const struct query_cond *at = query->conds; at < query->conds + query->cond_count; at++)
         if (at->slot != QUERY_SLOT_ID && query->slots[root_of(query, at->slot)].field == field &&
             (at->op != KILN_OP_EXISTS || query->slots[at->slot].depth > 1))
-            return false;
-    return is_tested(query, field);
+            return true;
+    return false;
+}
+
+static bool
+is_only_sought(const void *context, kiln_field field)
+{
+    return is_tested(context, field) && !is_compared(context, field);
 }
 
 static bool
@@ -69,17 +74,45 @@ is_never_returned(const void *context, kiln_field field)
 {
     const struct kiln_query *query = context;
 
-    return is_only_sought(query, field) && !query->slots[query->roots[field]].output &&
-           query->slots[query->roots[field]].child == 0;
+    return is_named(query, field) && !is_compared(query, field) &&
+           !query->slots[query->roots[field]].whole && query->slots[query->roots[field]].child == 0;
+}
+
+/* False: a conjunct needs a top-level field to exist or to be missing, and the record fails it.
+ * *decides_out: there are only such conjuncts. */
+static bool
+directory_passes(const struct kiln_query *query, struct ftk_span directory, bool *decides_out)
+{
+    *decides_out = true;
+    for (const struct query_cond *cond = query->conjuncts; cond != NULL; cond = cond->next) {
+        const struct query_cond *exists = cond->needs_missing ? cond->child : cond;
+        struct ftk_span left = directory;
+        struct record_part part;
+        bool has = false;
+
+        if (exists->op != KILN_OP_EXISTS || query->slots[exists->slot].depth != 1) {
+            *decides_out = false;
+            continue;
+        }
+        while (left.size > 0 && !has) {
+            if (!record_part_next(&left, &part))
+                return true; /* the read reports it */
+            has = record_part_occurrences(&part, query->slots[exists->slot].field) > 0;
+        }
+        if (has == cond->needs_missing)
+            return false;
+    }
+    return true;
 }
 
 static ftk_status
-fields_read(struct kiln_query *query, bool for_filter, bool *whole_out)
+fields_read(struct kiln_query *query, kiln_slice head, bool for_filter, bool *whole_out)
 {
     struct records_selection selection = {.wants = for_filter ? is_tested : is_named,
                                           .outlines =
                                               for_filter ? is_only_sought : is_never_returned,
-                                          .context = query};
+                                          .context = query,
+                                          .head = head};
     ftk_status rc = records_select(query->state, query->container, ftk_get_le64(query->id),
                                    &selection, &query->large);
 
@@ -104,19 +137,24 @@ filter_passes(struct kiln_query *query)
 }
 
 ftk_status
-query_large_read(struct kiln_query *query)
+query_large_read(struct kiln_query *query, kiln_slice head)
 {
-    bool whole;
+    struct record_stored stored;
+    kiln_slice directory = head;
+    bool whole, is_decided = false;
     ftk_status rc;
 
-    if (filters_first(query)) {
-        FTK_TRY(fields_read(query, true, &whole));
+    if (head.size > 0 && record_marks_get(&directory, &stored) &&
+        !directory_passes(query, (struct ftk_span){directory.data, directory.size}, &is_decided))
+        FTK_TRY(FTK_ANSWER(FTK_NOTFOUND, "the record fails the filter"));
+    if (!is_decided && filters_first(query)) {
+        FTK_TRY(fields_read(query, head, true, &whole));
         if (!filter_passes(query))
             FTK_TRY(FTK_ANSWER(FTK_NOTFOUND, "the record fails the filter"));
         if (whole)
             goto out;
     }
-    FTK_TRY(fields_read(query, false, &whole));
+    FTK_TRY(fields_read(query, head, false, &whole));
     query->names_large = query->large.body_bytes > RECORDS_SELECT_BYTES;
 out:
     return rc;

@@ -6,8 +6,9 @@
 #include "engine/query/query_internal.h"
 
 /* Read the record with the current id into query->large.  It may lack the fields that the query
- * does not name.  errors: FTK_NOTFOUND, also for a record that fails the filter. */
-ftk_status query_large_read(struct kiln_query *query);
+ * does not name.  `head` is the stored value of a split record, or empty.
+ * errors: FTK_NOTFOUND, also for a record that fails the filter. */
+ftk_status query_large_read(struct kiln_query *query, kiln_slice head);
 /* A stored value of more bytes is to be read by query_large_read, and not as a whole. */
 uint64_t query_large_bytes(const struct kiln_query *query);
 

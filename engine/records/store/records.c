@@ -568,16 +568,25 @@ indexed_next(const struct index_plan *plan, const struct kiln_record *record, ui
     return NULL;
 }
 
-/* Do the records have the same bytes in all fields that an index looks at? */
+/* Do unchanged values need no work for the indexes? */
 static bool
-keys_are_kept(const struct index_plan *plan, const struct kiln_record *old,
-              const struct kiln_record *record)
+keys_may_be_kept(const struct index_plan *plan, const struct kiln_record *old)
 {
     if (old->stored.in_parts || plan->refusing != NULL)
         return false;
     for (uint32_t u = 0; u < plan->use_count; u++) /* such an index may refuse the old values */
         if (plan->uses[u].index->state != DICT_INDEX_READY || plan->uses[u].former != NULL)
             return false;
+    return true;
+}
+
+/* Do the records have the same bytes in all fields that an index looks at? */
+static bool
+keys_are_kept(const struct index_plan *plan, const struct kiln_record *old,
+              const struct kiln_record *record)
+{
+    if (!keys_may_be_kept(plan, old))
+        return false;
     for (uint32_t old_at = 0, at = 0;;) {
         const struct record_item *a = indexed_next(plan, old, &old_at);
         const struct record_item *b = indexed_next(plan, record, &at);
@@ -587,6 +596,26 @@ keys_are_kept(const struct index_plan *plan, const struct kiln_record *old,
             memcmp(old->body + a->offset, record->body + b->offset, a->bytes) != 0)
             return false;
     }
+}
+
+/* Do the records differ only in values that no index looks at?  Then what is true of the stored
+ * one's fields, types and boxes needs no new check. */
+static bool
+are_alike(const struct index_plan *plan, const struct kiln_record *old,
+          const struct kiln_record *record)
+{
+    if (old->item_count != record->item_count || record->marked || !keys_may_be_kept(plan, old))
+        return false;
+    for (uint32_t i = 0; i < record->item_count; i++) {
+        const struct record_item *a = &old->items[i], *b = &record->items[i];
+
+        if (memcmp(a, b, offsetof(struct record_item, offset)) != 0 ||
+            (a->depth == 0 && index_plan_root_find(plan, a->field) != 0 &&
+             (a->bytes != b->bytes || ftk_bytes_compare(old->body + a->offset, a->bytes,
+                                                        record->body + b->offset, a->bytes) != 0)))
+            return false;
+    }
+    return true;
 }
 
 /* The values of record_old into scan_old.  Its parts are read only if there is an index. */
@@ -604,19 +633,39 @@ out:
 }
 
 ftk_status
-records_replace(struct records_txn *state, const struct dict_container *container, uint64_t id,
-                const struct kiln_record *record, uint64_t version)
+records_prepare(struct records_txn *state, const struct dict_container *container, uint64_t id,
+                const struct kiln_record **record_inout)
 {
     ftk_status rc;
 
-    FTK_TRY(dict_record_scope_check(state->dict, container->number, record));
-    FTK_TRY(record_scan(state, container, id, &record));
+    FTK_TRY(gather_begin(state, container));
+    FTK_TRY(dict_record_scope_check(state->dict, container->number, *record_inout));
+    rc = record_scan(state, container, id, record_inout);
+out:
+    return rc;
+}
+
+ftk_status
+records_replace(struct records_txn *state, const struct dict_container *container, uint64_t id,
+                const struct kiln_record *record, uint64_t version)
+{
+    const struct index_plan *plan = dict_plan_of(state->dict, container);
+    const struct kiln_record *old = &state->record_old;
+    const bool is_alike = are_alike(plan, old, record);
+    ftk_status rc;
+
+    if (!is_alike) {
+        FTK_TRY(dict_record_scope_check(state->dict, container->number, record));
+        FTK_TRY(record_scan(state, container, id, &record));
+    } else if (state->dict->computed_count > 0) {
+        FTK_TRY(records_computed_check(state, container->number));
+    }
     if (records_feeds(state, container) && !state->reindexes)
         FTK_TRY(records_feed_stage(
             state, container,
             (struct feed_record){.type = KILN_CHANGE_UPDATE, .id = id, .version = version},
             record));
-    if (keys_are_kept(dict_plan_of(state->dict, container), &state->record_old, record)) {
+    if (is_alike || keys_are_kept(plan, old, record)) {
         rc = records_write(state, container, id, record, &state->record_old.stored, version);
         goto out;
     }

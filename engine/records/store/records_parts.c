@@ -9,6 +9,7 @@
 #include "ftk/mem.h"
 
 enum { FETCH_PARTS = 256 }; /* are asked for together */
+enum { SMALL_DIRECTORY_BYTES = 128 };
 
 static ftk_status
 part_fail(const struct dict_container *container, uint64_t id, uint64_t number, const char *what)
@@ -135,25 +136,6 @@ records_parts_fetch(struct records_txn *state, const struct dict_container *cont
 
 /* ---- read ------------------------------------------------------------------------------------ */
 
-/* Copy the entries of the parts that have a wanted field. */
-static ftk_status
-directory_select(const struct dict_container *container, uint64_t id, struct ftk_span directory,
-                 struct records_selection *selection, struct ftk_buffer *entries)
-{
-    struct record_part part;
-    ftk_status rc = FTK_OK;
-
-    while (directory.size > 0) {
-        FTK_TRY(records_part_next(container, id, &directory, &part));
-        if (record_part_has(&part, selection->wants, selection->context))
-            ftk_buffer_add(entries, part.entry.bytes, part.entry.size);
-        else
-            selection->skipped = true;
-    }
-out:
-    return rc;
-}
-
 ftk_status
 records_parts_read(struct records_txn *state, const struct dict_container *container, uint64_t id,
                    struct kiln_record *record)
@@ -161,41 +143,102 @@ records_parts_read(struct records_txn *state, const struct dict_container *conta
     return records_parts_select(state, container, id, NULL, record);
 }
 
+static bool
+part_is_skipped(struct records_selection *selection, const struct record_part *part)
+{
+    if (selection == NULL || record_part_has(part, selection->wants, selection->context))
+        return false;
+    selection->skipped = true;
+    return true;
+}
+
+static bool
+part_is_outlined(const struct records_txn *state, struct records_selection *selection,
+                 const struct record_part *part, bool is_first)
+{
+    return part->items == 1 &&
+           records_outline_empties(state, selection, record_part_field(part),
+                                   (uint64_t)part->units * RECORD_PART_UNIT, is_first);
+}
+
+/* Read the next parts together, unless that saves no wait.  *ahead_inout passes them. */
+static void
+parts_fetch(struct records_txn *state, kiln_coll coll, uint64_t id,
+            struct records_selection *selection, struct ftk_span *ahead_inout)
+{
+    struct record_part part;
+    struct fetch fetch;
+
+    fetch_begin(&fetch, state);
+    while (fetch.count < fetch.most && ahead_inout->size > 0) {
+        if (!record_part_next(ahead_inout, &part))
+            ahead_inout->size = 0;
+        else if (!part_is_skipped(selection, &part) &&
+                 !part_is_outlined(state, selection, &part, true))
+            record_part_key(fetch.keys[fetch.count++], id, part.number);
+    }
+    if (fetch.count > 1)
+        (void)fetch_end(&fetch, state, coll);
+}
+
+/* Only the header of the part's one item is read. */
+static ftk_status
+part_measure(struct records_txn *state, kiln_coll coll, uint64_t id, const struct record_part *part,
+             struct records_selection *selection)
+{
+    uint8_t key[RECORD_PART_KEY_BYTES], head[RECORDS_ITEM_HEAD_BYTES];
+    size_t size;
+    ftk_status rc;
+
+    record_part_key(key, id, part->number);
+    FTK_TRY(kiln_value_read(state->txn, coll, key, sizeof(key), 0, head, sizeof(head), &size));
+    records_outline_measure(state, selection, (struct ftk_span){head, size});
+out:
+    return rc;
+}
+
 ftk_status
 records_parts_select(struct records_txn *state, const struct dict_container *container, uint64_t id,
                      struct records_selection *selection, struct kiln_record *record)
 {
     struct record_stored stored = record->stored;
+    uint8_t small[SMALL_DIRECTORY_BYTES];
     struct ftk_buffer copy = {0};
     struct ftk_span directory, ahead;
     struct record_part part;
-    struct fetch fetch;
     size_t bytes = 0;
     kiln_coll coll;
     ftk_status rc = FTK_OK;
 
     FTK_ASSERT(stored.in_parts && stored.directory_bytes > 0 && record->item_count == 0);
-    if (selection != NULL)
-        rc = directory_select(container, id, record_directory(record), selection, &copy);
-    else
-        ftk_buffer_add(&copy, record->body, stored.directory_bytes);
+    directory = (struct ftk_span){small, stored.directory_bytes}; /* the parts overwrite it */
+    if (directory.size <= sizeof(small)) {
+        memcpy(small, record->body, directory.size);
+    } else {
+        ftk_buffer_add(&copy, record->body, directory.size);
+        directory.bytes = copy.bytes;
+    }
     kiln_record_clear(record);
-    FTK_TRY(rc);
     FTK_TRY(ftk_buffer_status(&copy));
     FTK_TRY(records_parts_coll(state, container, false, &coll));
-    fetch_begin(&fetch, state);
-    directory = ahead = ftk_buffer_span(&copy);
+    ahead = directory;
     while (directory.size > 0) {
-        if (directory.size == ahead.size) {
-            fetch_add(&fetch, id, &ahead);
-            (void)fetch_end(&fetch, state, coll);
-        }
+        const struct ftk_span from = directory;
+
         FTK_TRY(records_part_next(container, id, &directory, &part));
-        if (part.items == 1 && records_outline_empties(state, selection, record_part_field(&part),
-                                                       (uint64_t)part.units * RECORD_PART_UNIT))
-            FTK_TRY(records_outline_put(record, record_part_field(&part), &bytes));
-        else
+        if (part_is_skipped(selection, &part))
+            continue;
+        if (!part_is_outlined(state, selection, &part, bytes == 0)) {
+            if (from.size <= ahead.size) {
+                ahead = from;
+                parts_fetch(state, coll, id, selection, &ahead);
+            }
             FTK_TRY(records_part_read(state, container, id, &part, record, &bytes));
+            continue;
+        }
+        rc = selection->measure != NULL ? part_measure(state, coll, id, &part, selection) : FTK_OK;
+        FTK_TRY(rc == FTK_NOTFOUND ? part_fail(container, id, part.number, "is missing") : rc);
+        FTK_TRY(records_outline_put(record, record_part_field(&part), &bytes));
     }
     FTK_TRY(records_body_decode(state, container, id, (kiln_slice){record->body, bytes}, record));
     record->stored = (struct record_stored){

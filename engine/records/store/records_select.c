@@ -8,20 +8,17 @@
  */
 #include "engine/records/store/records_select.h"
 
-enum {
-    WINDOW_BYTES_FIRST = 1024,
-    WINDOW_BYTES_MAX = 1 << 20,
-    HEAD_BYTES_MAX = 1 + 2 * FTK_VARINT_MAX + RECORD_MARK_HEAD_BYTES, /* to the field of a mark */
-};
+enum { WINDOW_BYTES_FIRST = 1024, WINDOW_BYTES_MAX = 1 << 20 };
 
 bool
 records_outline_empties(const struct records_txn *state, struct records_selection *selection,
-                        kiln_field field, uint64_t bytes)
+                        kiln_field field, uint64_t bytes, bool is_first)
 {
     const struct record_types *types = &state->dict->types;
 
     if (selection == NULL || selection->outlines == NULL || bytes <= RECORD_PART_UNIT ||
         field >= types->count || types->types[field] == 0 || types->bases[field] == KILN_GROUP ||
+        (selection->measure != NULL && !is_first) ||
         !selection->outlines(selection->context, field))
         return false;
     selection->skipped = true;
@@ -79,7 +76,7 @@ window_move(struct skim *skim, uint64_t at, struct ftk_span *rest_out)
     ftk_status rc = FTK_OK;
 
     FTK_ASSERT(at >= skim->start && at < skim->size);
-    if (at + HEAD_BYTES_MAX > end && end < skim->size) {
+    if (at + RECORDS_ITEM_HEAD_BYTES > end && end < skim->size) {
         uint64_t size = at >= end + skim->window.size ? WINDOW_BYTES_FIRST : 2 * skim->window.size;
 
         size = size < WINDOW_BYTES_FIRST ? WINDOW_BYTES_FIRST : size;
@@ -116,9 +113,10 @@ out:
 }
 
 /* The bytes of the item that begins `rest`, with its header; 0: it is malformed.  *field_out: its
- * field, or that of a mark.  *scalar_out: it is neither a mark nor a group. */
+ * field, or that of a mark.  *value_out: its size, and KILN_MARK, KILN_GROUP or the type in its
+ * box; else 0. */
 static uint64_t
-item_measure(struct ftk_span rest, kiln_field *field_out, bool *scalar_out)
+item_measure(struct ftk_span rest, kiln_field *field_out, kiln_datum *value_out)
 {
     struct ftk_reader reader = {.left = rest};
     const uint8_t head = ftk_reader_u8(&reader);
@@ -129,13 +127,32 @@ item_measure(struct ftk_span rest, kiln_field *field_out, bool *scalar_out)
     const size_t head_bytes = rest.size - reader.left.size;
 
     *field_out = (kiln_field)field;
-    *scalar_out = field != 0 && ((head & 15) != RECORD_LENGTH_GROUP ||
-                                 record_is_box(reader.left.bytes, reader.left.size));
+    *value_out = (kiln_datum){.type = field == 0 ? KILN_MARK : 0, .size = (uint32_t)size};
+    if (field != 0 && (head & 15) == RECORD_LENGTH_GROUP) {
+        const bool is_box = record_is_box(reader.left.bytes, reader.left.size);
+
+        value_out->type = is_box ? reader.left.bytes[1] : KILN_GROUP;
+        value_out->size -= is_box ? RECORD_BOX_BYTES : 0;
+    }
     if (field == 0) {
         (void)ftk_reader_u8(&reader);
         *field_out = ftk_reader_u32(&reader);
     }
     return reader.failed || field > UINT32_MAX || size > RECORD_BYTES_MAX ? 0 : head_bytes + size;
+}
+
+void
+records_outline_measure(const struct records_txn *state, struct records_selection *selection,
+                        struct ftk_span item)
+{
+    const struct record_types *types = &state->dict->types;
+    kiln_datum *measure = selection->measure;
+    kiln_field field;
+
+    if (measure == NULL || item_measure(item, &field, measure) == 0 || measure->type != 0 ||
+        field >= types->count)
+        return;
+    measure->type = types->types[field] == KILN_ANY ? types->bases[field] : types->types[field];
 }
 
 /* Put the marks of the value and its wanted items, or its whole directory, into the body. */
@@ -154,20 +171,27 @@ value_skim(struct skim *skim, struct records_selection *selection)
         FTK_TRY(malformed_fail(skim));
     at = stored.in_parts ? skim->size : rest.size - body.size;
     FTK_TRY(bytes_keep(skim, 0, rest, (size_t)at));
+    const size_t marks_bytes = skim->kept;
+
     for (uint64_t size; at < skim->size; at += size) {
         kiln_field field;
-        bool scalar;
+        kiln_datum value;
 
         FTK_TRY(window_move(skim, at, &rest));
-        size = item_measure(rest, &field, &scalar);
+        size = item_measure(rest, &field, &value);
         if (size == 0 || size > skim->size - at)
             FTK_TRY(malformed_fail(skim));
-        if (scalar && records_outline_empties(skim->state, selection, field, size))
+        const bool is_first = skim->kept == marks_bytes;
+
+        if (value.type < KILN_GROUP &&
+            records_outline_empties(skim->state, selection, field, size, is_first)) {
+            records_outline_measure(skim->state, selection, rest);
             FTK_TRY(records_outline_put(skim->record, field, &skim->kept));
-        else if (selection->wants(selection->context, field))
+        } else if (selection->wants(selection->context, field)) {
             FTK_TRY(bytes_keep(skim, at, rest, (size_t)size));
-        else
+        } else {
             selection->skipped = true;
+        }
     }
 out:
     return rc;
@@ -181,6 +205,8 @@ head_select(struct skim *skim, uint64_t id, struct records_selection *selection)
     const struct record_gather *gather = records_gathered(state, skim->container);
     ftk_status rc = FTK_OK;
 
+    if (selection->head.size > 0)
+        return records_head_decode(state, skim->container, id, selection->head, skim->record);
     if (gather == NULL || id < ftk_get_be64(&gather->keys[0]))
         FTK_TRY(kiln_value_size(state->txn, skim->container->coll, skim->key, sizeof(skim->key),
                                 &skim->size));
@@ -249,5 +275,36 @@ kiln_record_get_fields(kiln_txn *txn, kiln_container container, uint64_t id,
     if (rc == FTK_NOTFOUND)
         rc = records_absent_fail(found, id);
 out:
+    return extension_answer(txn, rc);
+}
+
+static bool
+is_measured(const void *field, kiln_field other)
+{
+    return other == *(const kiln_field *)field;
+}
+
+kiln_status
+kiln_record_measure(kiln_txn *txn, kiln_container container, uint64_t id, kiln_field field,
+                    kiln_datum *measure_out)
+{
+    struct records_selection selection = {
+        .wants = is_measured, .outlines = is_measured, .context = &field, .measure = measure_out};
+    const struct dict_container *found;
+    struct records_txn *state;
+    struct kiln_record record;
+    ftk_status rc;
+
+    *measure_out = (kiln_datum){0};
+    record_init(&record);
+    FTK_TRY(records_enter(txn, &state));
+    FTK_TRY(records_container(state, container, &found));
+    rc = id != 0 ? records_select(state, found, id, &selection, &record) : FTK_NOTFOUND;
+    FTK_TRY(rc == FTK_NOTFOUND ? records_absent_fail(found, id) : rc);
+    for (uint32_t i = 0; i < record.item_count && measure_out->type == 0; i++)
+        if (record.items[i].depth == 0 && record.items[i].field == field)
+            *measure_out = (kiln_datum){record.items[i].type, record.items[i].bytes, {0}};
+out:
+    record_release(&record);
     return extension_answer(txn, rc);
 }

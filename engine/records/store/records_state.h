@@ -304,7 +304,11 @@ ftk_status records_high_keep(struct records_txn *state, const struct dict_contai
  * 0.  errors: FTK_NOTFOUND, FTK_CONFLICT, FTK_STATE ... */
 ftk_status records_old_read(struct records_txn *state, const struct dict_container *container,
                             uint64_t id, uint64_t version);
-/* After that: this record takes its place, in the indexes too. */
+/* Begin a change of the container, and check a record as a write does.  *record_inout becomes the
+ * form that is stored. */
+ftk_status records_prepare(struct records_txn *state, const struct dict_container *container,
+                           uint64_t id, const struct kiln_record **record_inout);
+/* After records_old_read: this record takes its place, in the indexes too. */
 ftk_status records_replace(struct records_txn *state, const struct dict_container *container,
                            uint64_t id, const struct kiln_record *record, uint64_t version);
 /* Gather what changes from state->scan_old to state->scan, in the indexes that the edits touch, or

@@ -5,6 +5,7 @@
  */
 #include "engine/records/codec/record_edit.h"
 #include "engine/records/store/records_state.h"
+#include "ftk/mem.h"
 
 enum { WHOLE_PAGES_MAX = 4 }; /* with large pages, more than RECORDS_WHOLE_BYTES_MAX stays whole */
 
@@ -124,8 +125,9 @@ struct writing {
     const struct record_stored *old;
 };
 
+/* Erase the old parts with a higher number than `kept`. */
 static ftk_status
-parts_erase(const struct writing *writing)
+parts_erase(const struct writing *writing, uint64_t kept)
 {
     struct kiln_record head;
     struct ftk_span directory;
@@ -137,29 +139,60 @@ parts_erase(const struct writing *writing)
     directory = record_directory(&head);
     while (directory.size > 0) {
         FTK_TRY(records_part_next(writing->container, writing->id, &directory, &part));
-        FTK_TRY(records_part_write(writing->state, writing->container, writing->id, part.number,
-                                   (kiln_slice){NULL, 0}));
+        if (part.number > kept)
+            FTK_TRY(records_part_write(writing->state, writing->container, writing->id, part.number,
+                                       (kiln_slice){NULL, 0}));
     }
 out:
     record_release(&head);
     return rc;
 }
 
-/* Write the parts, and add their entries to the head. */
+/* Is the part stored with these bytes?  If it cannot be read, it is written again. */
+static bool
+part_is_stored(const struct writing *writing, uint64_t number, kiln_slice bytes)
+{
+    kiln_txn *txn = writing->state->txn;
+    uint8_t key[RECORD_PART_KEY_BYTES];
+    void *stored;
+    size_t read;
+    uint64_t size;
+    kiln_coll coll;
+
+    record_part_key(key, writing->id, number);
+    if (records_parts_coll(writing->state, writing->container, false, &coll) != FTK_OK ||
+        coll == 0 || kiln_value_size(txn, coll, key, sizeof(key), &size) != KILN_OK ||
+        size != bytes.size || ftk_alloc(bytes.size, &stored) != FTK_OK)
+        return false;
+    bool is_same =
+        kiln_value_read(txn, coll, key, sizeof(key), 0, stored, bytes.size, &read) == KILN_OK;
+
+    is_same = is_same && read == bytes.size && memcmp(stored, bytes.data, read) == 0;
+    ftk_free(stored);
+    return is_same;
+}
+
+/* Write the parts that have changed, erase the surplus ones, and add all entries to the head. */
 static ftk_status
 parts_write(const struct writing *writing, struct ftk_buffer *head)
 {
     const struct kiln_record *record = writing->record;
     size_t page_bytes = extension_page_bytes(writing->state->txn);
+    const bool had_parts = writing->old != NULL && writing->old->in_parts;
     uint64_t number = 1;
     ftk_status rc = FTK_OK;
 
     for (uint32_t first = 0, end; first < record->item_count; first = end, number++) {
         end = record_part_end(record, first, page_bytes, RECORD_PART_SPARE_FIRST);
         FTK_TRY(record_part_put(head, number, record, first, end));
-        FTK_TRY(records_part_write(writing->state, writing->container, writing->id, number,
-                                   record_range_bytes(record, first, end)));
+        const kiln_slice bytes = record_range_bytes(record, first, end);
+
+        if (!had_parts || !part_is_stored(writing, number, bytes))
+            FTK_TRY(records_part_write(writing->state, writing->container, writing->id, number,
+                                       bytes));
     }
+    if (had_parts)
+        rc = parts_erase(writing, number - 1);
 out:
     return rc;
 }
@@ -195,8 +228,10 @@ change(kiln_txn *txn, void *context)
     uint8_t key[8];
     ftk_status rc = FTK_OK;
 
-    if (writing->old != NULL && writing->old->in_parts)
-        FTK_TRY(parts_erase(writing));
+    if (writing->old != NULL && writing->old->in_parts &&
+        (writing->record == NULL ||
+         !records_go_in_parts(writing->state, writing->container, writing->record)))
+        FTK_TRY(parts_erase(writing, 0));
     ftk_put_be64(key, writing->id);
     if (writing->record != NULL)
         rc = store(writing);
