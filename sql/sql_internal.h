@@ -746,7 +746,8 @@ void sql_doubts_forget(kiln_sql *sql, bool all);
 /* With foreign keys on, deletes the rows of a table that is about to be dropped. */
 kiln_status sql_references_release(struct sql_table *table);
 /* Computes the fields of all records again.  `added` gets its default; -1: no column does.
- * With `checks`, each must satisfy NOT NULL and CHECK. */
+ * With `checks`, each must satisfy NOT NULL and CHECK.  Without, an added column's are checked as
+ * far as they can differ between rows. */
 kiln_status sql_records_rewrite(struct sql_table *table, int added, bool checks);
 /* Computes the keys of the table's indexes again.  The change feed shows no update for that, unless
  * `columns_may_change`: a function of a generated column may have been replaced. */

@@ -193,8 +193,9 @@ kiln_status sql_search_bind(kiln_sql *sql, int relation, sqlite3_value *value, u
 /* ---- sql_plan.c ------------------------------------------------------------------------------ */
 
 enum {
-    SQL_PLAN_SEEKS = 1 << 16, /* its last two conditions are a seek (sql/read/sql_seek.h) */
-    SQL_PLAN_GROUPS = 1,      /* the order comes from hashing */
+    SQL_PLAN_SEEKS = 1 << 16,    /* its last two conditions are a seek (sql/read/sql_seek.h) */
+    SQL_PLAN_MEASURES = 1 << 17, /* an outlined column needs its size (sql/parse/sql_outlines.h) */
+    SQL_PLAN_GROUPS = 1,         /* the order comes from hashing */
     SQL_PLAN_SORTS =
         2, /* the order needs a sort, which is done for a portion of the rows at a time */
     SQL_PLAN_LIMIT = 4,     /* LIMIT follows the conditions in the arguments of xFilter ... */
@@ -219,7 +220,8 @@ enum {
 
 /* What xBestIndex has decided. */
 struct sql_choice {
-    uint64_t used; /* sqlite3_index_info.colUsed */
+    uint64_t used;     /* sqlite3_index_info.colUsed */
+    uint64_t outlined; /* those of them whose large values are not read */
     uint32_t flags;
     uint32_t condition_count, order_count;
     uint32_t descending, null_high; /* a bit for each key of the order */

@@ -194,6 +194,7 @@ struct sql_unique {
 
 struct sql_computed {
     int column;
+    uint64_t inputs; /* of an index key, a bit for each column that it names; 0: unknown */
     sqlite3_stmt *statement;
 };
 

@@ -13,7 +13,10 @@
 #include "sql/sql_internal.h"
 
 enum { LIST_NAME, LIST_BUILTIN, LIST_TYPE, LIST_FLAGS = 5 };
-enum { LISTED = 0x40, ALL_TRAITS = SQL_FUNCTION_AGGREGATES | SQL_FUNCTION_VARIES };
+enum {
+    LISTED = 0x40,
+    ALL_TRAITS = SQL_FUNCTION_AGGREGATES | SQL_FUNCTION_VARIES | SQL_FUNCTION_ADDED
+};
 
 void
 sql_functions_forget(kiln_sql *sql)
@@ -51,7 +54,7 @@ list_read(kiln_sql *sql)
     while (rows != NULL && (code = sqlite3_step(rows)) == SQLITE_ROW) {
         const char *name = (const char *)sqlite3_column_text(rows, LIST_NAME);
         const unsigned char *type = sqlite3_column_text(rows, LIST_TYPE);
-        int entry = LISTED;
+        int entry = LISTED | (sqlite3_column_int(rows, LIST_BUILTIN) == 0 ? SQL_FUNCTION_ADDED : 0);
 
         if (name == NULL || type == NULL)
             break;

@@ -157,7 +157,7 @@ calls_are_built_in(kiln_sql *sql, const struct sql_node *results)
     return true;
 }
 
-/* A direct run needs no help for the min() that is a whole statement's only result.  The max() of a
+/* A direct run needs no help for the min() that is the only result of a whole table.  The max() of a
  * REAL column is corrected too, because SQLite would stop at a stored NaN, which reads as NULL. */
 static void
 minimum_order(const struct sql_sources *sources, const struct sql_node *select,
@@ -177,7 +177,7 @@ minimum_order(const struct sql_sources *sources, const struct sql_node *select,
     if (column == NULL || source->node != from->first || !names_only(sources, select, source) ||
         !(column->in_index || column - source->table->columns == source->table->key_column) ||
         (is_reversed ? column->type != KILN_DOUBLE
-                     : query->parent->kind == TREE_SCRIPT && results->count == 1 &&
+                     : query->parent->kind == TREE_SCRIPT && where == NULL && results->count == 1 &&
                            results->first->first == value->parent))
         return;
     if (sql_token_names(value->name, "true") || sql_token_names(value->name, "false") ||

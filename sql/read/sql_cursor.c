@@ -39,6 +39,7 @@ struct cursor {
     bool terminates;    /* SQLite would allocate again to add a zero to a text */
     bool is_long;       /* a run has needed a second batch */
     bool may_keep;      /* the statement may be an UPDATE of this table */
+    bool measures;      /* SQL_PLAN_MEASURES */
     uint32_t key_count; /* so many slots are in `key` instead of the row */
     const kiln_datum *key;
     const int *slots;
@@ -412,6 +413,7 @@ run_begin(struct cursor *cursor, sqlite3_value **argv)
     cursor->key_count = 0;
     cursor->touched = plan->in_ties = false;
     cursor->may_keep = plan->choice.used == UINT64_MAX;
+    cursor->measures = (plan->choice.flags & SQL_PLAN_MEASURES) != 0;
     cursor->wanted = rows_wanted(&plan->choice, argv);
     if ((plan->choice.flags & SQL_PLAN_REFUSED) != 0)
         SQL_TRY(sql_fail(cursor->sql, KILN_UNSUPPORTED,
@@ -697,6 +699,31 @@ null_test_column(const struct cursor *cursor, sqlite3_context *context, int colu
     return SQLITE_OK;
 }
 
+/* An empty value may stand for a large one (sql/parse/sql_outlines.h). */
+__attribute__((noinline)) static int
+empty_column(struct cursor *cursor, sqlite3_context *context, int column, kiln_datum value)
+{
+    const struct sql_table *table = cursor->plan->table;
+    const struct sql_column *own = &table->columns[column];
+    kiln_sql *sql = cursor->sql;
+    kiln_status rc = KILN_OK;
+
+    if ((cursor->plan->columns[cursor->slots[column]].flags & KILN_SELECT_OUTLINE) == 0 ||
+        sql_column_is_textual(own)) {
+        sql_result(context, &value);
+        return SQLITE_OK;
+    }
+    SQL_TRY(sql_read(sql));
+    rc = kiln_record_measure(sql->txn, table->container, *cursor->id, own->path[0], &value);
+    if (rc == KILN_OK && value.type == KILN_BYTES)
+        return sqlite3_result_zeroblob64(context, value.size);
+    if (rc == KILN_OK || rc == KILN_NOTFOUND)
+        return record_column(cursor, context, column);
+    rc = sql_kiln(sql, rc);
+out:
+    return sql_report(cursor->base.pVtab, rc);
+}
+
 static int
 cursor_column(sqlite3_vtab_cursor *base, sqlite3_context *context, int column)
 {
@@ -721,6 +748,9 @@ cursor_column(sqlite3_vtab_cursor *base, sqlite3_context *context, int column)
         time_column(cursor, context, value->integer);
     else if (value->type == KILN_GROUP)
         return record_column(cursor, context, column);
+    else if (cursor->measures && value->size == 0 &&
+             (value->type == KILN_TEXT || value->type == KILN_BYTES))
+        return empty_column(cursor, context, column, *value);
     else if (value->type == KILN_TEXT && cursor->terminates && strlen(value->data) == value->size)
         sqlite3_result_text(context, value->data, -1, SQLITE_TRANSIENT);
     else

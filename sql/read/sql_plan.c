@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "sql/parse/sql_index_use.h"
+#include "sql/parse/sql_outlines.h"
 #include "sql/read/sql_null_tests.h"
 #include "sql/read/sql_seek.h"
 
@@ -145,9 +146,13 @@ sql_plans_free(struct sql_table *table)
 static void
 column_select(struct sql_plan *plan, int column)
 {
+    const bool is_outlined =
+        column != SQL_ROWID && column < LAST_USED_BIT && (plan->choice.outlined >> column & 1) != 0;
+
     if (column != SQL_ROWID)
         plan->slots[column] = (int)plan->width;
-    plan->columns[plan->width++] = (kiln_column){.path = sql_path_of(plan->table, column)};
+    plan->columns[plan->width++] = (kiln_column){.flags = is_outlined ? KILN_SELECT_OUTLINE : 0,
+                                                 .path = sql_path_of(plan->table, column)};
 }
 
 /* SQLite counts the column of a MATCH as used, although it may never read it.  If no other column
@@ -212,6 +217,8 @@ choice_write(const struct sql_choice *choice, sqlite3_str *text)
                             choice->conditions[i].relation, kind_of(&choice->conditions[i]));
     for (uint32_t i = 0; i < choice->order_count; i++)
         sqlite3_str_appendf(text, " %x", choice->order[i] + 1);
+    if (choice->outlined != 0)
+        sqlite3_str_appendf(text, " %llx", (unsigned long long)choice->outlined);
     sqlite3_str_appendall(text, "]");
 }
 
@@ -246,6 +253,7 @@ choice_read(char *at, struct sql_choice *choice)
     }
     for (uint32_t i = 0; i < choice->order_count; i++)
         choice->order[i] = (int)number_read(&at) - 1;
+    choice->outlined = *at == ' ' ? number_read(&at) : 0;
 }
 
 kiln_status
@@ -895,6 +903,7 @@ best_index(sqlite3_vtab *vtab, sqlite3_index_info *info, uint64_t used)
     uint32_t conversions = sql_conversions_note(table, info->colUsed);
     if (sql_text_compiled(table->sql) == NULL && conversions != 0)
         offer.choice.flags |= SQL_PLAN_CONVERTS;
+    sql_outlines_choose(table, &offer.choice);
     conditions_choose(&offer);
     SQL_TRY(draws_check(&offer));
     sql_seek_choose(info, &offer.choice);

@@ -242,17 +242,17 @@ rows_conform(struct sql_table *table, const struct sql_table *after, int added)
 {
     kiln_sql *sql = table->sql;
     const struct sql_column *column = &after->columns[added >= 0 ? added : 0];
+    const bool checks =
+        added < 0 || sql_check_count(after->declaration) > sql_check_count(table->declaration);
     kiln_status rc;
 
-    if (added >= 0 && column->default_text == NULL && !column->not_null &&
-        column->expression == NULL &&
-        sql_check_count(after->declaration) <= sql_check_count(table->declaration))
+    if (!checks && column->default_text == NULL && !column->not_null && column->expression == NULL)
         return KILN_OK;
     if (sql->remote != NULL)
         return sql_remote_rows_conform(table, after, added);
     sql->stamp_known = false;
     SQL_TRY(sql_sync(sql, NULL));
-    rc = sql_records_rewrite(sql_table_of_container(sql, table->container), added, true);
+    rc = sql_records_rewrite(sql_table_of_container(sql, table->container), added, checks);
 out:
     return rc;
 }

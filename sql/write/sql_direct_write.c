@@ -18,7 +18,7 @@
  *
  * For an UPDATE, SQLite copies every column of every row to a temporary table.  For a DELETE it
  * keeps only the rowids.  So if such an UPDATE may have many rows, a DELETE finds them instead, and
- * xUpdate evaluates the scalars.
+ * xUpdate evaluates the SET.
  */
 #include "sql/sql_write_internal.h"
 
@@ -168,18 +168,16 @@ statement_matches(struct sql_write *write, const struct sql_node *statement)
            (write->key = key_find(write)) != NULL;
 }
 
-/* Does a condition look like the search of an index for some values? */
+/* Does a condition look like the search for one key?  A DELETE would then save nothing. */
 static bool
-finds_few(const struct sql_table *table, const struct sql_node *all)
+finds_one(const struct sql_table *table, const struct sql_node *all)
 {
     for (const struct sql_node *at = NULL; (at = sql_conjunct_next(all, at)) != NULL;) {
-        const bool lists = at->kind == TREE_IN && at->last->kind == TREE_ROW;
-
-        if (!lists && (at->kind != TREE_COMPARE || at->op != SQLITE_INDEX_CONSTRAINT_EQ))
+        if (at->kind != TREE_COMPARE || at->op != SQLITE_INDEX_CONSTRAINT_EQ)
             continue;
         const int column = sql_plain_column(table, at->first);
 
-        if (column >= 0 ? table->columns[column].in_index
+        if (column >= 0 ? table->columns[column].in_unique
                         : at->first->kind == TREE_COLUMN || at->last->kind == TREE_COLUMN)
             return true;
     }
@@ -196,13 +194,18 @@ bulk_matches(struct sql_write *write, const struct sql_node *update)
     if (set == NULL || set->kind != TREE_SET || write->conflict != 0 || table->without_rowid ||
         table->rules->triggers != NULL || table->rules->has_actions || write->sql->remote != NULL ||
         (where != NULL &&
-         (where->kind != TREE_WHERE || where->next != NULL || finds_few(table, where->first))) ||
-        !sql_terms_begin(write, &write->values) || !set_match(write, set, &write->values))
+         (where->kind != TREE_WHERE || where->next != NULL || finds_one(table, where->first))) ||
+        !sql_terms_begin(write, &write->values))
         return false;
-    for (uint32_t i = 0; i < write->values.count; i++)
-        if (table->columns[write->values.list[i].column].in_unique ||
-            write->values.list[i].column == table->key_column)
+    SQL_EACH_CHILD (at, set) {
+        const int column = sql_plain_column(table, at->first);
+
+        if (column < 0 || table->columns[column].in_unique || column == table->key_column ||
+            table->columns[column].expression != NULL)
             return false;
+    }
+    if (!set_match(write, set, &write->values))
+        write->values.count = 0;
     return true;
 }
 
@@ -222,6 +225,8 @@ bulk_compile(struct sql_write *write, const struct sql_tree *tree)
             write, tree->text, &head,
             (struct sql_span){sql_keyword_find(head.rest, "SET").text, set->span.end},
             (struct sql_span){0}, &write->again);
+    if (rc == KILN_OK && write->values.count == 0 && write->again.statement == NULL)
+        rc = sql_one_row_prepare(sql, write->again.text, &write->again.statement);
     if (rc == KILN_OK)
         rc = sql_prepare_owned(
             sql, sqlite3_mprintf("DELETE FROM %.*s %s", SQL_SPAN(source->span), set->span.end),

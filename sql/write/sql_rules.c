@@ -321,6 +321,23 @@ uses_pending(const struct sql_rules *rules, const char *expression)
     return false;
 }
 
+static uint64_t
+inputs_find(const struct sql_table *table, const char *expression)
+{
+    char name[SQL_NAME_BYTES];
+    uint64_t inputs = 0;
+
+    for (struct sql_token at = sql_token_at(expression); at.kind != SQL_END;
+         at = sql_token_after(at)) {
+        const int column = sql_token_name(at, name) ? sql_column_find(table, name) : -1;
+
+        if (column >= 64 || (column >= 0 && !sql_column_is_plain(&table->columns[column])))
+            return 0;
+        inputs |= column >= 0 ? UINT64_C(1) << column : 0;
+    }
+    return inputs;
+}
+
 static kiln_status
 computed_load(struct sql_rules *rules)
 {
@@ -342,6 +359,7 @@ computed_load(struct sql_rules *rules)
             struct sql_computed *computed = &rules->computed[rules->computed_count++];
             sqlite3_str *text = sqlite3_str_new(NULL);
             computed->column = (int)i;
+            computed->inputs = table->columns[i].hidden ? inputs_find(table, expression) : 0;
             sqlite3_str_appendall(text, "SELECT ");
             expression_append(table, (struct sql_span){expression, strchr(expression, 0)}, text);
             SQL_TRY(select_finish(rules, text, &computed->statement));
@@ -492,6 +510,25 @@ sql_default_set(struct sql_row *row, const struct sql_column *column)
     return rc;
 }
 
+/* Does an UPDATE leave these columns as they are?  A trigger may have changed them in between. */
+static bool
+inputs_are_kept(const struct sql_row *row, uint64_t inputs)
+{
+    if (inputs == 0 || row->old == NULL || row->rules->triggers != NULL || row->table->inferred)
+        return false;
+    for (; inputs != 0; inputs &= inputs - 1) {
+        const kiln_field field = row->table->columns[__builtin_ctzll(inputs)].path[0];
+        kiln_item old, now;
+        const bool had = kiln_record_find(row->old, field, 0, &old) == KILN_OK;
+
+        if (had != (kiln_record_find(row->record, field, 0, &now) == KILN_OK) ||
+            (had && (!sql_items_are_identical(&old, &now) || old.type == KILN_GROUP ||
+                     (old.type == KILN_DOUBLE && old.real == 0)))) /* zero has two signs */
+            return false;
+    }
+    return true;
+}
+
 /* A stored value that depends on the time would soon differ from its expression. */
 kiln_status
 sql_row_compute(struct sql_row *row)
@@ -501,6 +538,8 @@ sql_row_compute(struct sql_row *row)
     for (uint32_t i = 0; i < row->rules->computed_count && rc == KILN_OK; i++) {
         const struct sql_computed *computed = &row->rules->computed[i];
         const struct sql_column *column = &row->table->columns[computed->column];
+        if (inputs_are_kept(row, computed->inputs))
+            continue;
         uint64_t readings = sql_clock_readings();
         /* A virtual column or a key must be what a query would compute from the stored row. */
         rc = sql_one_row_step(row->sql, computed->statement, row->record, row->id,

@@ -667,12 +667,47 @@ record_rewrite(struct sql_row *row, struct sql_column *added, bool checks)
     if (added != NULL && added->default_text != NULL)
         SQL_TRY(sql_default_set(row, added));
     SQL_TRY(checks ? sql_row_validate(row) : sql_row_compute(row));
-    if (added == NULL && checks)
+    if (checks && (added == NULL || (added->default_text == NULL && added->expression == NULL)))
         goto out;
     SQL_TRY(sql_conflicts_resolve(row));
     SQL_TRY(record_store(row));
     if (added != NULL && sql_enforces_references(sql))
         rc = sql_references_add(row, (int)(added - row->table->columns));
+out:
+    return rc;
+}
+
+/* Will all rows get the same value, which no rule about one row can tell apart? */
+static bool
+default_is_uniform(const struct sql_table *table, const struct sql_column *added)
+{
+    const char *text = added->default_text;
+
+    return added->expression == NULL && !sql_column_is_json(added) && !table->inferred &&
+           text != NULL &&
+           (strchr(text + 1, '(') == NULL || sql_token_after(sql_token_at(text)).kind == SQL_END);
+}
+
+/* The row has just got a uniform default, and has passed its checks.  Gives that value to the next
+ * records, as far as those need no other work.  *id_inout becomes the last of them. */
+static kiln_status
+records_extend(struct sql_row *row, const kiln_item *value, uint64_t *id_inout,
+               uint64_t *done_inout, uint64_t total)
+{
+    kiln_sql *sql = row->sql;
+    uint32_t count = 0;
+    kiln_status rc;
+
+    kiln_record_clear(sql->record);
+    SQL_KILN(sql, sql_item_append(sql->record, value));
+    do {
+        kiln_txn_computes(sql->txn, true); /* no expression can use the new column yet */
+        rc = kiln_records_extend(sql->txn, row->table->container, sql->record, id_inout, &count);
+        kiln_txn_computes(sql->txn, false);
+        SQL_KILN(sql, rc);
+        if (count > 0)
+            SQL_TRY(sql_poll(sql, *done_inout += count, total));
+    } while (count > 0);
 out:
     return rc;
 }
@@ -684,10 +719,14 @@ sql_records_rewrite(struct sql_table *table, int added, bool checks)
     struct sql_row row = {.sql = sql, .table = table, .verb = SQL_UPDATE};
     kiln_record_cursor *cursor = NULL;
     uint64_t count = 0;
+    kiln_item value;
     kiln_status rc = sql_rules_load(table);
 
     if (rc != KILN_OK)
         return rc;
+    struct sql_column *column = added >= 0 ? &table->columns[added] : NULL;
+    const bool extends = column != NULL && !checks && default_is_uniform(table, column);
+
     row.rules = table->rules;
     SQL_TRY(sql_row_enter(&row));
     SQL_TRY(sql_record_take(sql, &row.record));
@@ -697,7 +736,20 @@ sql_records_rewrite(struct sql_table *table, int added, bool checks)
          n++) {
         if (n % POLL_RECORDS == 0)
             SQL_TRY(sql_poll(sql, n, count));
-        SQL_TRY(record_rewrite(&row, added >= 0 ? &table->columns[added] : NULL, checks));
+        SQL_TRY(record_rewrite(&row, column, checks || column != NULL));
+        if (!extends)
+            continue;
+        if (kiln_record_find(row.record, column->path[0], 0, &value) != KILN_OK)
+            break; /* the default is null, which the other records have already */
+        SQL_TRY(records_extend(&row, &value, &row.old_id, &n, count));
+        if (row.old_id == UINT64_MAX)
+            break;
+        if (row.old_id != row.id) {
+            kiln_record_cursor_close(cursor);
+            cursor = NULL;
+            SQL_KILN(sql,
+                     kiln_record_cursor_open(sql->txn, table->container, row.old_id + 1, &cursor));
+        }
     }
     rc = rc == KILN_NOTFOUND ? KILN_OK : sql_kiln(sql, rc);
 out:

@@ -26,6 +26,7 @@ static bool sorting;            /* the statement orders or groups */
 static sqlite3 *native;
 static kiln_sql *sql;
 static uint64_t statement_count, failure_count, row_count;
+static int key_min;     /* of new rows.  While all keys are positive, they are the record ids */
 static uint64_t naming; /* for keywords_put */
 
 /* ---- generating ------------------------------------------------------------------------------ */
@@ -207,7 +208,7 @@ page_condition(const char *keys, const char *direction)
 static void
 page_select(void)
 {
-    const char *keys = ONE_OF("ij", "ji", "is", "si", "sj", "jr", "ri", "ub", "ik");
+    const char *keys = ONE_OF("ij", "ji", "is", "si", "sj", "jr", "ri", "ub", "ik", "jk", "ki");
     const bool joins = below(4) == 0, is_list = below(3) == 0;
     const char *direction = ONE_OF("", " DESC");
 
@@ -299,7 +300,7 @@ insert(void)
             /* After the highest key SQLite chooses at random, and it keeps earlier rows of a failed
              * statement if only a type is wrong. */
             if (*name == 'k' || *name == 'u')
-                sqlite3_str_appendf(out, below(9) == 0 ? "NULL" : "%d", (int)below(300) - 3);
+                sqlite3_str_appendf(out, below(9) == 0 ? "NULL" : "%d", (int)below(300) + key_min);
             else if (conflict[0] != '\0' && strchr("ijrb", *name) != NULL)
                 sqlite3_str_appendf(out, *name == 'b' ? "x'%02x'" : "%u", below(14));
             else if (conflict[0] != '\0')
@@ -321,7 +322,8 @@ change(void)
         sqlite3_str_appendf(out, "DELETE FROM t%u AS x WHERE k %% 5 = 0 AND ", table);
         condition("x");
     } else if (form == 1) {
-        sqlite3_str_appendf(out, "DELETE FROM t%u WHERE k = %u", table, key);
+        sqlite3_str_appendf(out, "DELETE FROM t%u WHERE k = %u%s", table, key,
+                            key_min > 0 ? ONE_OF("", " OR k < 1") : "");
     } else if (form == 2) {
         sqlite3_str_appendf(out, "UPDATE %s t%u", ONE_OF("", "OR REPLACE", "OR IGNORE"), table);
         sqlite3_str_appendf(out, " SET %s", ONE_OF("k", "u"));
@@ -337,7 +339,7 @@ change(void)
     } else {
         sqlite3_str_appendf(out, "UPDATE t%u AS x SET %c = ", table, name);
         if (form == 4)
-            text(ONE_OF("i % 7 + 1", "j - 1", "s", "r"));
+            text(ONE_OF("i % 7 + 1", "j - 1", "s", "r", "(SELECT count(*) FROM t0 WHERE u = x.i)"));
         else
             value(name);
         text(" WHERE k % 4 = 1 AND ");
@@ -406,9 +408,10 @@ definition(void)
     } else if (form < 6) {
         sqlite3_str_appendf(out, "DROP INDEX n%u", index);
     } else {
-        sqlite3_str_appendf(
-            out, "ALTER TABLE t%u %s", table,
-            ONE_OF("ADD e INT", "ADD e TEXT DEFAULT 'e'", "DROP e", "DROP f", "RENAME e TO f"));
+        sqlite3_str_appendf(out, "ALTER TABLE t%u %s", table,
+                            ONE_OF("ADD e INT", "ADD e TEXT DEFAULT 'e'",
+                                   "ADD e INT NOT NULL DEFAULT -1", "ADD e REAL DEFAULT NULL",
+                                   "DROP e", "DROP f", "RENAME e TO f"));
     }
 }
 
@@ -433,7 +436,8 @@ statement(void)
         return grouped_select();
     if (form < 45) {
         text(ONE_OF("SELECT *", "SELECT k", "SELECT count(*)", "SELECT min(i), max(s)",
-                    "SELECT max(r)", "SELECT 1", "SELECT count(DISTINCT j)"));
+                    "SELECT max(r)", "SELECT 1", "SELECT count(DISTINCT j)", "SELECT min(k)",
+                    "SELECT k, length(b), typeof(b), s IS NULL"));
         from_where();
     } else if (form < 57) {
         join_select();
@@ -531,6 +535,7 @@ results_are_those_of_native_tables(void)
     for (uint64_t round = 0; round < rounds; round++) {
         generator = test_random();
         naming = round % 4 != 0 ? round : 0;
+        key_min = round % 3 == 1 ? -3 : 1;
         statement_count = round * ROUND_STATEMENTS;
         if (only == NULL || strtoull(only, NULL, 10) == round)
             round_run();
@@ -637,8 +642,7 @@ shape_run(struct shape *shape, const char *values, uint32_t rows)
                     outcomes_agree(got, wanted),
                 "%s: the results differ; %s", shape->name, kiln_sql_error(sql));
     const int steps = sqlite3_stmt_status(shape->peer, SQLITE_STMTSTATUS_VM_STEP, 1);
-    const bool is_bounded = read_count <= READS_PER_STEP * (uint64_t)steps + SPARE_READS ||
-                            strstr(shape->name, "unbounded-") == shape->name;
+    const bool is_bounded = read_count <= READS_PER_STEP * (uint64_t)steps + SPARE_READS;
 
     if (!is_bounded || getenv("KILN_SQL_COSTS") != NULL)
         printf("    %s: %llu reads, %d steps, %u rows\n", shape->name,

@@ -56,7 +56,9 @@ queries_try(const char *name, bool encrypts, const char *constraint, const char 
         {"SELECT sum(meta ->> 'size') FROM t", "36"},
         {"SELECT sum(\"meta.size\") FROM t", "36"},
         {"SELECT sum(value) FROM kiln_each('t', 'meta.size')", "36"},
-        {"SELECT length(content), name FROM t WHERE last = 7", "1048576|7"}};
+        {"SELECT length(content), name FROM t WHERE last = 7", "1048576|7"},
+        {"SELECT sum(length(content)), count(more), min(typeof((more))) FROM t", "8388608|8|blob"},
+        {"SELECT sum(more IS NULL), max(length(more)) FROM (SELECT * FROM t)", "0|1048576"}};
     char *script = sqlite3_mprintf(
         "CREATE TABLE t(id INTEGER PRIMARY KEY, content BLOB, name TEXT UNIQUE, meta DOCUMENT, "
         "more BLOB, last INT %s);" NUMBERS "INSERT INTO t SELECT i, randomblob(%d), i, "
@@ -70,12 +72,15 @@ queries_try(const char *name, bool encrypts, const char *constraint, const char 
     session_open(name, encrypts);
     const uint64_t before = bytes_read();
     for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
+        if (constraint[0] != '\0' && i + 2 == sizeof(cases) / sizeof(*cases))
+            break; /* the header of a compressed value cannot be read alone */
         CHECK_STR(ask(sql, cases[i][0]), cases[i][1]);
         CHECK_MSG(bytes_read() - before < UINT64_C(4) * VALUE_BYTES, "%s, %s: %d bytes", name,
                   cases[i][0], (int)(bytes_read() - before));
     }
     CHECK_STR(ask(sql, "SELECT json_remove(meta, '$.size') FROM t WHERE id = 3"), document);
-    CHECK_STR(ask(sql, "SELECT sum(length(content) + length(more)) FROM t"), "16777216");
+    CHECK_STR(ask(sql, "SELECT sum(length(content) + length(more)) FROM t WHERE content <> more"),
+              "16777216");
     CHECK(bytes_read() - before > UINT64_C(15) * VALUE_BYTES);
     session_close();
 }
@@ -90,6 +95,81 @@ other_columns_cost_few_pages(void)
     test_layers_choose(1, test_seed());
     queries_try("layers", false, "", "{\"a\":null}");
     test_layers_reset();
+}
+
+static void
+middle_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+{
+    (void)argc;
+    const uint8_t *bytes = sqlite3_value_blob(argv[0]);
+
+    sqlite3_result_int(context, bytes != NULL ? bytes[sqlite3_value_bytes(argv[0]) / 2] : 0);
+}
+
+static int
+row_print(void *text, int count, char **values, char **names)
+{
+    (void)names;
+    for (int i = 0; i < count; i++)
+        sqlite3_str_appendf(text, "%s%s",
+                            i > 0                          ? "|"
+                            : sqlite3_str_length(text) > 0 ? ";"
+                                                           : "",
+                            values[i] != NULL ? values[i] : "NULL");
+    return 0;
+}
+
+/* Rows of 1 byte to 90 KB lie in a leaf, outside it, and in parts. */
+static void
+results_equal_those_of_native_tables(void)
+{
+    static const char *const scripts[] = {
+        "CREATE TABLE t(id INTEGER PRIMARY KEY, b BLOB, x, s TEXT, n INT);"
+        "CREATE VIEW v AS SELECT id, b FROM t;"
+        "WITH n(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i < 1500), m(i, v) AS "
+        "(SELECT i, printf('%.*c', iif(i < 20, i * i * 250, 1), char(200 + i)) FROM n) "
+        "INSERT INTO t SELECT i + 1, iif(i % 4, CAST(v AS BLOB), iif(i % 8, x'', NULL)), "
+        "CASE i % 3 WHEN 0 THEN v WHEN 1 THEN CAST(v AS BLOB) ELSE i END, iif(i % 5, NULL, v), i "
+        "FROM m",
+        "SELECT length(b), length(x), typeof(b), typeof(x), s IS NULL FROM t WHERE id < 30",
+        "SELECT count(b), count(x), count(s), count(DISTINCT b), sum(length(s)) FROM t",
+        "SELECT id FROM t WHERE b IS NULL AND s IS NOT NULL AND id < 99",
+        "SELECT length(b), hex(substr(b, 9, 2)) FROM t WHERE id < 30",
+        "SELECT length(t.b), hex(substr(o.b, 9, 2)) FROM t JOIN t o USING (id) WHERE id < 30",
+        "SELECT count(*), sum(length(b)) FROM (SELECT DISTINCT * FROM (SELECT b FROM t))",
+        "SELECT count(*), max(length(t.b)) FROM t NATURAL JOIN v WHERE n < 30",
+        "SELECT length(b) FROM (SELECT * FROM t ORDER BY 2 DESC LIMIT 3) WHERE id < 30",
+        "WITH w(i, c, d, e, f) AS (SELECT * FROM t WHERE b IS NOT NULL) "
+        "SELECT hex(substr(c, 9, 2)) FROM w WHERE i < 30",
+        "UPDATE t SET n = n + length(b) WHERE id % 2 = 0",
+        "UPDATE t SET b = CAST(substr(b, 1, length(b) - 1) || 'z' AS BLOB) WHERE id % 3 = 0",
+        "UPDATE t SET x = NULL WHERE id % 5 = 0",
+        "ALTER TABLE t ADD a TEXT NOT NULL DEFAULT 'a'; ALTER TABLE t ADD c DEFAULT 1.5",
+        "SELECT count(a), sum(c), sum(n), count(DISTINCT b), sum(length(x)) FROM t",
+        "SELECT hex(substr(b, -2)), length(b), a FROM t WHERE id < 30",
+        NULL,
+        "SELECT length(b), length(x) FROM t WHERE id < 30"};
+    sqlite3 *native;
+
+    session_open("native", false);
+    REQUIRE_EQ(sqlite3_open(":memory:", &native), SQLITE_OK);
+    for (size_t i = 0; i < sizeof(scripts) / sizeof(*scripts); i++) {
+        for (int side = 0; scripts[i] == NULL && side < 2; side++)
+            sqlite3_create_function(side == 0 ? native : kiln_sql_sqlite(sql), "length", 1,
+                                    SQLITE_UTF8 | SQLITE_DETERMINISTIC, NULL, middle_function, NULL,
+                                    NULL);
+        if (scripts[i] == NULL)
+            continue;
+        sqlite3_str *text = sqlite3_str_new(NULL);
+
+        REQUIRE_EQ(sqlite3_exec(native, scripts[i], row_print, text, NULL), SQLITE_OK);
+        CHECK_STR(ask(sql, scripts[i]),
+                  sqlite3_str_length(text) > 0 ? sqlite3_str_value(text) : "");
+        sqlite3_free(sqlite3_str_finish(text));
+    }
+    sqlite3_close(native);
+    CHECK_OK(kiln_check(db, NULL));
+    session_close();
 }
 
 /* SQL samples the records of a container without a declaration, to find its columns. */
@@ -180,5 +260,5 @@ selected_fields_equal_those_of_the_whole(void)
 }
 
 TEST_MAIN("sql_large_values", TEST(other_columns_cost_few_pages),
-          TEST(columns_are_inferred_without_the_values),
+          TEST(results_equal_those_of_native_tables), TEST(columns_are_inferred_without_the_values),
           TEST(selected_fields_equal_those_of_the_whole))

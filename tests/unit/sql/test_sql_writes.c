@@ -92,7 +92,9 @@ static const char *const rules[128] = {
             "id = @i OR a = 1 AND 0|id = @i = 1 AND a IS 1|tag = @y}",
     ['g'] =
         "{n = n + @z|n = @z, r = r * @z|r = n - r|a = @i|id = @i|code = @y, a = a|x = @Z, d = @Z|"
-        "tag = code, code = tag|x = d, d = x + 1|n = 1, n = 2|r = @z|n = n * n * n * 9999999999}",
+        "tag = code, code = tag|x = d, d = x + 1|n = 1, n = 2|r = @z|n = n * n * n * 9999999999|"
+        "n = abs(n - :key), d = upper(tag)|r = (SELECT count(*) FROM c WHERE kid = k.id)|"
+        "d = (SELECT sum(n) FROM k o WHERE o.id <= k.id), n = coalesce(a, n)}",
     ['h'] = "{|||RETURNING *|RETURNING k.id, x AS y, r|RETURNING n + 1 AS m}",
 };
 
@@ -172,6 +174,7 @@ static const char *const direct_schema[] = {
 static const char *const direct_additions[] = {
     "CREATE INDEX IF NOT EXISTS by_n ON k(n, r)",
     "CREATE INDEX IF NOT EXISTS by_kid ON c(kid)",
+    "CREATE INDEX IF NOT EXISTS by_sum ON k(n + r)",
     "CREATE UNIQUE INDEX IF NOT EXISTS high ON k(a) WHERE n > 4",
     "CREATE TRIGGER k1 @b {INSERT|UPDATE} ON k "
     "BEGIN INSERT INTO log VALUES ('w', NEW.a, NEW.x); END",
@@ -191,6 +194,7 @@ static const char *const direct_statements[] = {
     "INSERT INTO c(id) VALUES (:rising)",
     "UPDATE @o k SET @g WHERE @f @h",
     "UPDATE @o k SET @g WHERE @f @h",
+    "UPDATE k SET @g WHERE +id BETWEEN 1 AND 999 {|AND +a > @k|AND +id IN (@k, @k)}",
     "UPDATE c SET {kid = @i|id = :rising + 1} WHERE id = @i",
     "DELETE FROM {k WHERE @f @h|c WHERE id = @i}",
     "{DELETE FROM {k|c|log} {|-- all|/* rows}|SAVEPOINT t|ROLLBACK TO {s|t}|RELEASE s|"
@@ -640,7 +644,8 @@ direct_writes_agree_with_native_tables(void)
         COUNT(direct_additions), COUNT(direct_statements),
         "SELECT *, typeof(a), typeof(n), typeof(r), typeof(x), typeof(d), typeof(code) FROM k "
         "ORDER BY rowid; SELECT * FROM c ORDER BY 1; SELECT * FROM log ORDER BY 1, 2, 3; "
-        "SELECT count(*) AS n FROM k WHERE n >= 0; SELECT count(*) AS n FROM c WHERE kid > 0",
+        "SELECT count(*) AS n FROM k WHERE n >= 0; SELECT count(*) AS n FROM c WHERE kid > 0; "
+        "SELECT count(*) AS n FROM k WHERE n + r > 4",
         false, true});
     printf("    %llu runs were direct\n", (unsigned long long)direct_runs);
     CHECK(direct_runs > compared / 5);
