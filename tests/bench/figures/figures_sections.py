@@ -200,6 +200,13 @@ SECTIONS = {
         {"transactions/s|kiln|SQLite|lead": {
             title: line(f"processes {count}: transactions/s kiln # sqlite3 #", rates)
             for count, title in ((1, "one process"), (4, "four processes"))}}, rounds=3),
+    "shapes": Section(
+        ["tests/bench/python/shapebench.py"],
+        {"statements that ORMs write, by CPU time|lead over `sqlite3`": {
+            "the median shape": line(r"\d+ shapes: median #", "{:inverse}"),
+            "the worst shape": line(r"\d+ shapes: .* worst #", "{:inverse}"),
+            "UPDATE by key": line("update-key # # #", "{2:inverse}"),
+            "UPDATE of all rows": line("bulk-update # # #", "{2:inverse}")}}, rounds=3),
     "queries": Section(
         [BENCH + "usable/usable_sql"],
         {"a million records|SQLite, statements/s|lead of SQL on kiln|lead of `kiln_query`": {
