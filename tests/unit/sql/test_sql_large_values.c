@@ -123,6 +123,7 @@ row_print(void *text, int count, char **values, char **names)
 static void
 results_equal_those_of_native_tables(void)
 {
+    /* NOLINTBEGIN(bugprone-suspicious-missing-comma): the scripts span lines */
     static const char *const scripts[] = {
         "CREATE TABLE t(id INTEGER PRIMARY KEY, b BLOB, x, s TEXT, n INT);"
         "CREATE VIEW v AS SELECT id, b FROM t;"
@@ -149,6 +150,7 @@ results_equal_those_of_native_tables(void)
         "SELECT hex(substr(b, -2)), length(b), a FROM t WHERE id < 30",
         NULL,
         "SELECT length(b), length(x) FROM t WHERE id < 30"};
+    /* NOLINTEND(bugprone-suspicious-missing-comma) */
     sqlite3 *native;
 
     session_open("native", false);

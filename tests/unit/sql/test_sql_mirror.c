@@ -151,7 +151,7 @@ a_record_that_differs_is_noticed(void)
 
     for (uint64_t round = 0; round < 48; round++) {
         const uint64_t id = 2 * ftk_random_below(&random, ROWS) + 1;
-        const int64_t values[] = {(int64_t)id, (int64_t)(id + 2 * ROWS * (round % 2)) + 2, 0, -7};
+        const int64_t values[] = {(int64_t)id, (int64_t)id + INT64_C(2) * ROWS, 0, -7};
         const int64_t value = values[round % 4];
         const bool commits = round % 3 != 0;
 
