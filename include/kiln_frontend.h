@@ -246,6 +246,9 @@ enum { KILN_ORDER_NULL_HIGH = 1 << 30 };
 /* Internal.  A flag of a selected column of such a query: a large text or bytes may be left unread,
  * and is then returned as an empty text or bytes. */
 enum { KILN_SELECT_OUTLINE = 1 << 29 };
+/* Internal.  A flag of a query: for its filter and order, a field whose first occurrence is a NaN
+ * is missing.  A column may have either.  No parameter may be a NaN, and only EXISTS may be negated. */
+enum { KILN_QUERY_NAN_MISSING = 1 << 30 };
 
 /*
  * A *mark* keeps what a JSON document says beyond the occurrences of its fields.  The elements of

@@ -12,7 +12,7 @@
  * Every hint is checked against its record.  So hints need no lock, and those of another snapshot,
  * index or database only cost time.
  */
-#include "engine/query/query_internal.h"
+#include "engine/query/query_nan.h"
 #include "engine/records/search/index_range.h"
 #include "ftk/checksum.h"
 
@@ -27,13 +27,16 @@ query_absent_count(struct kiln_query *query, struct query_index *index, bool est
     const struct dict_index *defined = index->index;
     uint64_t entries, missing = 0;
     kiln_key start, end;
-    bool exact;
+    bool exact, has_nan;
     ftk_status rc;
 
     *count_out = UINT64_MAX;
     FTK_TRY(query_index_prepare(query, index));
     FTK_TRY(extension_count_estimate(query->txn, defined->coll, &entries, &exact));
     if (!exact || defined->container == 0 || index->traits.repeated != 0 || defined->test_count > 0)
+        goto out;
+    FTK_TRY(query_nan_find(query, index, 0, (struct ftk_span){0}, &has_nan));
+    if (has_nan)
         goto out;
     if (defined->part_count > 1 || defined->total) { /* such a record may have an entry */
         uint8_t *after = keycode_missing_put(start.data, (kiln_type)defined->parts[0].type);

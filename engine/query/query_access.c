@@ -42,7 +42,8 @@ body_visit(struct kiln_query *query, const uint8_t *body, size_t size)
 {
     if (FTK_UNLIKELY(!query_record_split(query, body, size)))
         return malformed_fail(query);
-    if (FTK_UNLIKELY(query->plan.in_gap) && query->cells[query->order.at[0].slot].count > 0)
+    if (FTK_UNLIKELY(query->plan.gap != NULL) && /* a hidden NaN belongs to the gap */
+        query->plan.in_gap == (query->cells[query->order.at[0].slot].count > 0))
         return FTK_OK;
     for (const struct query_cond *cond = query->conjuncts; cond != NULL; cond = cond->next)
         if (!query_cond_holds(query, cond))

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/query/query_compile.c -- from kiln_query_options to slots, conditions and columns. */
-#include "engine/query/query_internal.h"
+#include "engine/query/query_nan.h"
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
 #include "ftk/mem_limit.h"
@@ -537,8 +537,8 @@ array_check(const void *array, uint32_t count, uint32_t limit, const char *what)
 static ftk_status
 options_check(const struct kiln_query *query, const kiln_query_options *options)
 {
-    const uint32_t flags =
-        KILN_QUERY_PAGED | KILN_QUERY_STABLE | KILN_QUERY_NO_INDEX | KILN_QUERY_FIRST;
+    const uint32_t flags = KILN_QUERY_PAGED | KILN_QUERY_STABLE | KILN_QUERY_NO_INDEX |
+                           KILN_QUERY_FIRST | KILN_QUERY_NAN_MISSING;
     const struct dict_index *index;
     ftk_status rc;
 
@@ -583,6 +583,7 @@ query_compile(struct kiln_query *query, const kiln_query_options *options)
     FTK_TRY(columns_compile(query, options));
     missing_mark(query);
     scan_order_choose(query);
+    query_nan_slots_mark(query);
     FTK_TRY(cells_prepare(query));
     query->signature = signature_of(query);
 out:

@@ -6,6 +6,7 @@
  * moves on to another, and then only checks that what it uses still exists.
  */
 #include "engine/query/query_mirror.h"
+#include "engine/query/query_nan.h"
 #include "ftk/mem.h"
 
 /* ---- cursors --------------------------------------------------------------------------------- */
@@ -189,6 +190,7 @@ query_index_prepare(struct kiln_query *query, struct query_index *index)
         return rc;
     FTK_TRY(query_index_flush(query, index));
     FTK_TRY(index_traits_read(query->state, index->index->number, &index->traits));
+    index->nan_parts = query_nan_parts(query, index);
     traits_adapt(index->index, &index->traits);
     index->traits_epoch = query->epoch;
 out:

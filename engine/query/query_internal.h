@@ -32,10 +32,12 @@ struct query_slot {
     uint32_t plain_end;              /* an item that is shorter and no group is of type `plain` */
     uint8_t plain;
     uint8_t type;
-    uint8_t base;   /* of a KILN_ANY field: its base type (records_format.h, 3) */
-    uint8_t column; /* likewise: its type in this container */
-    bool output;    /* a column, order key or group key reads it */
-    bool whole;     /* one of them needs more than an outline */
+    uint8_t base;         /* of a KILN_ANY field: its base type (records_format.h, 3) */
+    uint8_t column;       /* likewise: its type in this container */
+    bool output;          /* a column, order key or group key reads it */
+    bool whole;           /* one of them needs more than an outline */
+    bool hides_nan;       /* query_nan.h */
+    uint32_t next_hiding; /* the next such slot; 0: none */
 };
 
 struct query_cell {
@@ -107,6 +109,7 @@ struct query_index {
     const struct dict_index *index;
     uint32_t slots[KILN_INDEX_PARTS_MAX]; /* by part; 0: the query does not use the part */
     struct index_traits traits;           /* as query_index_prepare adapts them to transforms */
+    uint32_t nan_parts;                   /* query_nan_parts */
     uint64_t traits_epoch;                /* query->epoch when they were read */
     uint64_t flush_epoch;                 /* and when its buffered changes were applied */
     uint64_t mirror_epoch;                /* and when its field was last proven to be a mirror */
@@ -163,6 +166,7 @@ struct kiln_query {
     uint32_t slot_count, slot_capacity;
     uint32_t *roots; /* by top-level field: its slot, or 0 */
     uint32_t root_count;
+    uint32_t first_hiding; /* of the slots with `hides_nan`; 0: there is none */
     uint32_t roots_needed; /* the rest of a record is skipped after this many distinct fields */
     struct query_cond *conds;
     uint32_t cond_count, parameter_count;

@@ -78,6 +78,7 @@ range_check(const struct kiln_query *query, const struct query_range *range)
     FTK_ASSERT(parts <= index->index->part_count && range->single >> range->fixed == 0);
     FTK_ASSERT((range->span_count == 1) == (range->single == (1u << range->fixed) - 1));
     FTK_ASSERT((range->exact & ~range->used) == 0);
+    FTK_ASSERT((range->nans & (~index->nan_parts | ((1u << parts) - 1))) == 0);
     for (uint32_t part = 0; part < parts; part++)
         FTK_ASSERT(index->slots[part] != 0);
 }
@@ -107,7 +108,8 @@ static bool
 key_is_ordered(const struct query_range *range, const struct query_column *key)
 {
     const struct query_index *index = range->index;
-    const uint32_t unordered = index->traits.repeated | (index->traits.truncated & ~range->single);
+    const uint32_t unordered =
+        range->nans | index->traits.repeated | (index->traits.truncated & ~range->single);
 
     for (uint32_t part = 0; part < index->index->part_count; part++)
         if (query_part_serves(index, part, key->slot, key->collation) &&

@@ -36,7 +36,7 @@ keys_match(const struct kiln_query *query, const struct query_range *range, uint
            struct match *match)
 {
     const struct query_index *index = range->index;
-    uint32_t unordered = index->traits.repeated | index->traits.truncated;
+    uint32_t unordered = index->traits.repeated | index->traits.truncated | range->nans;
     uint32_t part = 0;
     bool directed = false;
 
@@ -182,9 +182,8 @@ query_order_can_skip(const struct kiln_query *query, const struct query_plan *pl
     return true;
 }
 
-/* The bytes of an index key that its first parts have; 0: it is malformed. */
-static size_t
-parts_measure(const struct dict_index *index, uint32_t count, struct ftk_span key)
+size_t
+query_parts_measure(const struct dict_index *index, uint32_t count, struct ftk_span key)
 {
     const uint8_t *at = key.bytes;
     uint8_t text[KILN_KEY_MAX];
@@ -220,7 +219,8 @@ query_order_skip(struct kiln_query *query)
         parts++;
     kiln_key edge;
     const void *bytes = edge.data;
-    const size_t tied = plan->sorts ? parts_measure(range->index->index, parts, key) : key.size;
+    const size_t tied =
+        plan->sorts ? query_parts_measure(range->index->index, parts, key) : key.size;
 
     if (tied == 0)
         goto restart;

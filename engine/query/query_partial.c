@@ -9,6 +9,8 @@
  */
 #include "engine/query/query_partial.h"
 
+#include <math.h>
+
 #include "engine/query/query_record.h"
 #include "engine/records/dict/index_condition.h"
 
@@ -25,13 +27,15 @@ concerns(const struct clause *clause, const kiln_index_test *test, const struct 
     return slot->depth == 1 && slot->field == test->field;
 }
 
-/* Has the clause a test of the condition's field whose op is in [op_first, op_last]? */
+/* Has the clause a test of the condition's field whose op is in [op_first, op_last]?  A test for a
+ * NaN does not count. */
 static bool
 has_test(const struct clause *clause, const struct query_cond *cond, uint32_t op_first,
          uint32_t op_last)
 {
     for (const kiln_index_test *test = clause->first; test < clause->end; test++)
-        if (concerns(clause, test, cond) && test->op >= op_first && test->op <= op_last)
+        if (concerns(clause, test, cond) && test->op >= op_first && test->op <= op_last &&
+            !(test->value.type == KILN_DOUBLE && isnan(test->value.real)))
             return true;
     return false;
 }
@@ -110,7 +114,9 @@ follows_from(const struct clause *clause, const struct query_cond *cond)
 
     if (cond->op == KILN_OP_NOT)
         return cond->child->op == KILN_OP_EXISTS &&
-               has_test(clause, cond->child, KILN_OP_NOT, KILN_OP_NOT);
+               has_test(clause, cond->child, KILN_OP_NOT, KILN_OP_NOT) &&
+               (!clause->query->slots[cond->child->slot].hides_nan ||
+                follows(clause, cond->child, KILN_OP_EQ, (kiln_datum){KILN_DOUBLE, .real = NAN}));
     if (cond->op != KILN_OP_AND && cond->op != KILN_OP_OR)
         return cond->op != KILN_OP_WITHIN && follows_from_comparison(clause, cond);
     for (const struct query_cond *child = cond->child; child != NULL; child = child->next)

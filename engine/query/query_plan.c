@@ -360,8 +360,8 @@ whole_index_offer(struct planner *planner, struct query_index *index)
             range->entries = (double)planner->query->record_count;
         index_offer(planner, range, completeness == INDEX_UNPROVEN);
     }
-    if (range->once && completeness != INDEX_COMPLETE && !planner->query->grouped &&
-        order->count > 0 && order->at[0].slot != QUERY_SLOT_ID &&
+    if (range->once && (completeness != INDEX_COMPLETE || (range->nans & 1) != 0) &&
+        !planner->query->grouped && order->count > 0 && order->at[0].slot != QUERY_SLOT_ID &&
         query_part_serves(index, 0, order->at[0].slot, order->at[0].collation))
         rc = gapped_index_offer(planner, index);
 out:

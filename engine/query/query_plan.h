@@ -65,6 +65,7 @@ struct query_range {
     uint32_t fixed;   /* leading parts that have one value in each span */
     uint32_t single;  /* the parts, as bits, that have the same value in all spans */
     uint32_t missing; /* those of them that have no value */
+    uint32_t nans;    /* the parts whose entries a NaN may put out of order (query_nan.h) */
     uint32_t bounds;  /* conditions on the part after the fixed ones */
     bool narrowed;    /* it is not the whole index */
     bool once;        /* no record has two entries in it */
@@ -237,6 +238,8 @@ ftk_status query_order_split(struct kiln_query *query);
 bool query_order_ties_by_id(const struct kiln_query *query, const struct query_range *range);
 /* Narrow the plan to its ids, and to what follows query->after. */
 ftk_status query_order_resume(struct kiln_query *query);
+/* The bytes of an index key that its first parts have; 0: it is malformed. */
+size_t query_parts_measure(const struct dict_index *index, uint32_t count, struct ftk_span key);
 /* Can the plan pass the rows of an offset without reading their records? */
 bool query_order_can_skip(const struct kiln_query *query, const struct query_plan *plan);
 /* Do so, before the first row.  It leaves those that tie with the first row of the result. */

@@ -7,6 +7,7 @@
  * Inequalities and prefixes then bound the next part.  Two bounds on a repeated field may be
  * satisfied by different occurrences, so only one of them narrows the range.
  */
+#include "engine/query/query_nan.h"
 #include "engine/query/query_record.h"
 #include "engine/records/search/index_range.h"
 #include "ftk/checksum.h"
@@ -24,8 +25,9 @@ struct builder {
     const struct query_atoms *atoms;
     struct query_range *range;
     const struct dict_index *index;
-    bool typical; /* there are no values */
-    bool cut;     /* a text of the current atom is too long for a key */
+    uint32_t nans; /* the parts that a missing field must not fix, because they have a NaN */
+    bool typical;  /* there are no values */
+    bool cut;      /* a text of the current atom is too long for a key */
     /* The bounds of the next part.  The first byte stands for the fixed parts: 0 for their key, and
      * 1 for the least key above all that begin with it. */
     kiln_key start, end;
@@ -218,7 +220,7 @@ missing_fix(struct builder *builder)
     const uint32_t part = range->fixed;
     const struct query_atom *atom = query_missing_find(builder->atoms, range->index->slots[part]);
 
-    if (atom == NULL || has_many_keys(builder->index) ||
+    if (atom == NULL || has_many_keys(builder->index) || (builder->nans >> part & 1) != 0 ||
         !query_atoms_need_entry(builder->atoms, range->index))
         return false;
     range->conds[range->fixed++] = atom->cond;
@@ -299,6 +301,11 @@ atom_narrow(struct builder *builder, const struct query_cond *cond)
     if (builder->range->bounds++ == 0) { /* no bound admits a missing value */
         appended(builder, part, &key, keycode_missing_put(key.data + 1, (kiln_type)cond->type));
         narrow(builder, &key, true, false);
+        key.size = 1;
+    }
+    if (cond->type == KILN_DOUBLE && (builder->range->index->nan_parts >> part & 1) != 0) {
+        rank_append(builder, part, KEYCODE_DOUBLE_NAN, &key); /* nor a hidden NaN */
+        narrow(builder, &key, false, false);
         key.size = 1;
     }
     if (cond->test == TEST_TEXT || cond->test == TEST_VALUES)
@@ -418,10 +425,10 @@ out:
     return rc;
 }
 
-ftk_status
-query_range_build(struct kiln_query *query, struct query_index *index,
-                  const struct query_atoms *atoms, const struct query_atom *lead,
-                  struct query_range **range_out)
+/* `nans` is that of the builder.  The range is built again if a missing part turns out to have one. */
+static ftk_status
+range_build(struct kiln_query *query, struct query_index *index, const struct query_atoms *atoms,
+            const struct query_atom *lead, uint32_t nans, struct query_range **range_out)
 {
     struct query_range *range;
     struct builder builder;
@@ -437,18 +444,38 @@ query_range_build(struct kiln_query *query, struct query_index *index,
     builder.atoms = atoms;
     builder.range = range;
     builder.index = index->index;
+    builder.nans = nans;
     builder.typical = builder.cut = false;
     index_key_set(&builder.start, "\0", 1);
     index_key_set(&builder.end, "\1", 1);
     parts_fix(&builder, lead);
+    const uint64_t fixed_exact = range->exact;
+
     if (range->fixed < index->index->part_count)
         part_bound(&builder);
     range->once =
         (index->traits.repeated & ~range->single & ((1u << index->index->part_count) - 1)) == 0;
     if (!builder.typical)
-        rc = spans_make(&builder);
+        FTK_TRY(spans_make(&builder));
+    if (FTK_LIKELY(index->nan_parts == 0))
+        goto out;
+    FTK_TRY(query_nan_range_search(query, range, &range->nans));
+    if ((range->nans & range->missing) != 0) {
+        rc = range_build(query, index, atoms, lead, nans | range->nans, range_out);
+    } else if (range->bounds > 0 && (range->nans >> range->fixed & 1) != 0) {
+        range->exact = fixed_exact;
+        range->nans &= ~(1u << range->fixed); /* the filter drops those records */
+    }
 out:
     return rc;
+}
+
+ftk_status
+query_range_build(struct kiln_query *query, struct query_index *index,
+                  const struct query_atoms *atoms, const struct query_atom *lead,
+                  struct query_range **range_out)
+{
+    return range_build(query, index, atoms, lead, 0, range_out);
 }
 
 ftk_status

@@ -153,6 +153,21 @@ query_cell_add(struct kiln_query *query, uint32_t slot, const uint8_t *at,
 bool query_root_add(struct kiln_query *query, uint32_t slot, const uint8_t *at,
                     struct query_item item);
 
+/* Empty the cells that hide a NaN and have one.  A stored double begins with its exponent. */
+FTK_INLINE void
+query_nans_hide(struct kiln_query *query)
+{
+    for (uint32_t slot = query->first_hiding; slot != 0; slot = query->slots[slot].next_hiding) {
+        struct query_cell *cell = &query->cells[slot];
+
+        if (cell->type == KILN_DOUBLE && cell->count > 0 && cell->size >= 2 &&
+            FTK_UNLIKELY((cell->at[0] & 0x7f) == 0x7f) &&
+            query_rank(KILN_DOUBLE, query_payload_number(KILN_DOUBLE, cell->at, cell->size)) ==
+                KEYCODE_DOUBLE_NAN)
+            cell->count = 0;
+    }
+}
+
 /* Make a body the current record, and fill the cells.  False: it is malformed. */
 FTK_INLINE bool
 query_record_split(struct kiln_query *query, const uint8_t *at, size_t size)
@@ -185,6 +200,7 @@ query_record_split(struct kiln_query *query, const uint8_t *at, size_t size)
         }
         at += item.size;
     }
+    query_nans_hide(query);
     return true;
 }
 

@@ -6,6 +6,7 @@
  * run only builds its key.  That run plans afresh in these cases:
  * - A value is null, or too long for a key.
  * - The plan relies on traits of the index that have changed.
+ * - The index may have a NaN that the query hides (query_nan.h).
  * - The index is not unique, and the last search was long or had another limit.
  *
  * The integer key of a unique index often is the record's id, as in the tables of SQL.  So a run
@@ -58,7 +59,8 @@ query_repeat_keep(struct kiln_query *query, bool unique)
     struct query_repeat *repeat = &query->repeat;
 
     FTK_ASSERT(plan->access == ACCESS_INDEX && plan->gap == NULL && !plan->opened);
-    if (range->fixed == 0 || range->bounds > 0 || plan->id_low != 1 || plan->id_high != UINT64_MAX)
+    if (range->fixed == 0 || range->bounds > 0 || range->index->nan_parts != 0 ||
+        plan->id_low != 1 || plan->id_high != UINT64_MAX)
         return;
     for (uint32_t part = 0; part < range->fixed; part++)
         if (range->conds[part]->op != KILN_OP_EQ)
@@ -105,7 +107,7 @@ query_repeat_take(struct kiln_query *query, bool *taken_out)
         FTK_TRY(query_index_flush(query, index));
     else
         FTK_TRY(query_index_prepare(query, index));
-    if (!index_traits_cover(&repeat->traits, &index->traits))
+    if (!index_traits_cover(&repeat->traits, &index->traits) || index->nan_parts != 0)
         goto out;
     FTK_ASSERT(index->used);
     query->plan = repeat->plan;
