@@ -421,7 +421,8 @@ records_take(struct scan *scan)
         .container = step->container,
         .where = selection->terms,
         .where_count = selection->term_count,
-        .flags = selection->first.limit != 0 ? KILN_QUERY_PAGED | KILN_QUERY_FIRST : 0,
+        .flags = (selection->first.limit != 0 ? KILN_QUERY_PAGED | KILN_QUERY_FIRST : 0u) |
+                 KILN_QUERY_NAN_MISSING,
         .order = selection->order,
         .order_count = selection->first.count,
         .progress = scan_progress,

@@ -32,7 +32,13 @@ enum {
     SQL_MESSAGE_BYTES = 768,
     SQL_TRANSFORMS_MAX = 8,
     SQL_TEMPLATES_MAX = 128,
+    SQL_NOTES_MAX = 64,
 };
+
+/* Both compare as BINARY does.  SQLite puts no constant in place of a column that has the first.
+ * sql_varying.h explains the second. */
+#define SQL_BYTES_COLLATION "kiln$bytes"
+#define SQL_DRAWN_COLLATION "kiln$drawn"
 
 struct sql_definition;
 struct sql_entries;
@@ -237,6 +243,21 @@ struct kiln_sql {
         atomic_bool may_change;
     } functions;
 
+    /* sql_varying.c */
+    struct {
+        struct sql_note {
+            kiln_container container;
+            uint32_t column, drawing;
+        } items[SQL_NOTES_MAX]; /* for the statement that SQLite is about to compile again */
+        uint32_t count;
+        uint64_t idle_steps; /* the instructions of the idle statements, at the last compilation */
+        bool is_due; /* the program has compiled a statement since a cursor was last opened */
+    } notes;
+
+    /* sql_compare.c */
+    bool checks_rows;      /* the running statement is one of sql_unseen.c */
+    uint64_t rows_checked; /* a hash of the last run whose rows have passed; 0: none */
+
     /* sql_stored.c, without a database */
     sql_stored_asker *stored_ask;
     void *stored_context;
@@ -383,7 +404,8 @@ kiln_status sql_plans_tune(kiln_sql *sql, const char *text, char **text_out);
 /* Makes comparisons with kiln's own types convert.  *text_out is NULL if nothing changes. */
 kiln_status sql_comparisons_correct(kiln_sql *sql, const char *text, char **text_out);
 /* In a program's own connection, refuses running statements that would need a conversion.  The
- * count is that of the parameters that a later run may bind to such a value. */
+ * count is that of the parameters that a later run may bind to such a value, or UINT32_MAX if
+ * each run must check its rows. */
 kiln_status sql_comparisons_check(kiln_sql *sql, uint32_t *parameter_count_out);
 /* For a stand-in of a column, such as the parameter for NEW.x.  If the column converts, this appends
  * a "(" with a comment that names it, and returns true.  The caller then appends the ")". */
@@ -663,6 +685,7 @@ bool sql_boolean_parse(const char *text, size_t size, int64_t *value_out);
 bool sql_time_parse(const char *text, size_t size, int64_t *time_out);
 /* The first instant that sorts after a text that is no date-time. */
 int64_t sql_time_after(const char *text, size_t size);
+int sql_bytes_collate(void *unused, int a_size, const void *a, int b_size, const void *b);
 int sql_time_collate(void *unused, int a_size, const void *a, int b_size, const void *b);
 kiln_datum sql_datum_of_item(const kiln_item *item);
 /* Converts a value that is not null for a scalar column, or refuses it. */

@@ -7,6 +7,7 @@
 #include "sql/sql_internal.h"
 
 enum { SQL_CONDITIONS_MAX = 16, SQL_ORDER_MAX = 16, SQL_ROWID = -1 };
+#define SQL_QUERY_FLAGS ((uint32_t)KILN_QUERY_FIRST | KILN_QUERY_NAN_MISSING) /* as columns read */
 enum { SQL_ORDERED_ROWS = 100 }; /* that an ORDER BY without a known LIMIT is expected to read */
 enum { SQL_BUCKETS_BYTES_DEFAULT = 128 << 20 }; /* for hash tables that are optional */
 
@@ -89,11 +90,10 @@ enum {                   /* a bound condition is a kiln_op or one of these */
        SQL_ALWAYS = 100, /* it cannot be pushed down; SQLite checks it */
        SQL_NEVER,
        SQL_MISSING,
-       SQL_NOT_NAN = 64,   /* added to a kiln_op: a NaN, which SQL reads as null, fails */
        SQL_OR_DIGITS = 128 /* added to a kiln_op: texts that may look like numbers also match */
 };
-/* The values of a query end with the bounds of those texts, and infinity. */
-enum { SQL_INFINITY = SQL_CONDITIONS_MAX + 2, SQL_VALUES };
+/* The values of a query end with the bounds of those texts. */
+enum { SQL_VALUES = SQL_CONDITIONS_MAX + 2 };
 /* The kinds of KILN_ANY columns, in addition to kiln_type.  An inferred one may also hold booleans,
  * date-times and groups, which SQL shows as numbers and texts. */
 #define SQL_NUMERIC ((kiln_type)32) /* with numeric affinity */
@@ -139,15 +139,7 @@ kiln_status sql_condition_bind(const struct sql_binding *binding, kiln_type type
 kiln_status sql_operand_bind(const struct sql_binding *binding, const struct sql_table *table,
                              const struct sql_condition *condition, sqlite3_value *value,
                              uint8_t *op_out, kiln_datum *datum_out);
-static inline bool
-sql_op_excludes_nan(uint8_t op)
-{
-    return op >= SQL_NOT_NAN && op < SQL_ALWAYS;
-}
-/* Must SQLite test for null, because kiln would miss a NaN?  Not if an index may serve. */
-bool sql_may_miss_nan(const struct sql_table *table, const struct sql_condition *condition,
-                      const sqlite3_index_info *info);
-/* Sets the last three of SQL_VALUES values. */
+/* Sets the last two of SQL_VALUES values. */
 void sql_digits_bind(kiln_datum *values);
 /* The statement that is being compiled; NULL if it is unknown. */
 const char *sql_text_compiled(const kiln_sql *sql);
@@ -164,6 +156,8 @@ uint32_t sql_condition_terms(uint8_t op, kiln_path path, uint32_t parameter, kil
 
 /* ---- sql_affinities.c ------------------------------------------------------------------------ */
 
+/* The value without the parentheses, COLLATE and likely() that pass its affinity on. */
+const struct sql_node *sql_affinity_source(const struct sql_node *value);
 /* May a CAST be an operand of one of the statement's comparisons? */
 bool sql_may_compare_cast(kiln_sql *sql, const char *text);
 /* May a bound of the column be a text from a column with numeric affinity?  `text` may be NULL. */
@@ -195,6 +189,7 @@ kiln_status sql_search_bind(kiln_sql *sql, int relation, sqlite3_value *value, u
 enum {
     SQL_PLAN_SEEKS = 1 << 16,    /* its last two conditions are a seek (sql/read/sql_seek.h) */
     SQL_PLAN_MEASURES = 1 << 17, /* an outlined column needs its size (sql/parse/sql_outlines.h) */
+    SQL_PLAN_UNSEEN = 1 << 24,   /* the program has compiled the statement itself */
     SQL_PLAN_GROUPS = 1,         /* the order comes from hashing */
     SQL_PLAN_SORTS =
         2, /* the order needs a sort, which is done for a portion of the rows at a time */
@@ -226,6 +221,7 @@ struct sql_choice {
     uint32_t condition_count, order_count;
     uint32_t descending, null_high; /* a bit for each key of the order */
     uint32_t limit;                 /* a guess from the text, if SQLite offers none; 0: unknown */
+    uint32_t notes;                 /* from sql_varying_compile */
     struct sql_condition conditions[SQL_CONDITIONS_MAX];
     int order[SQL_ORDER_MAX];
 };

@@ -387,7 +387,7 @@ bool sql_foreign_assigns_json(const struct sql_row *row, int column);
 bool sql_operand_collates(const struct sql_node *use, bool binary,
                           const struct sql_node **leaking_out);
 /* Puts such a node into a subquery.  False if that would change its value. */
-bool sql_operand_enclose(struct sql_edits *edits, const struct sql_node *node);
+bool sql_operand_enclose(kiln_sql *sql, struct sql_edits *edits, const struct sql_node *node);
 
 static inline bool
 sql_token_names_row(struct sql_token at)

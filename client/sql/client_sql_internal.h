@@ -27,9 +27,8 @@ enum remote_survey {
 
 struct remote_column {
     const char *name;
-    uint32_t type;     /* a kiln_type; KILN_GROUP for any JSON; 0: its values have any type */
-    bool converts;     /* it has type 0 and a numeric affinity */
-    bool may_sort_nan; /* it can hold a double, and is a key of the split's ORDER BY */
+    uint32_t type; /* a kiln_type; KILN_GROUP for any JSON; 0: its values have any type */
+    bool converts; /* it has type 0 and a numeric affinity */
 };
 
 /* A table whose rows are in the partitions. */

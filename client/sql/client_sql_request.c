@@ -70,27 +70,6 @@ uses_columns(const struct scan *scan)
     return (count > LAST_USED_BIT ? scan->used : scan->used & ((UINT64_C(1) << count) - 1)) != 0;
 }
 
-/* A partition may sort a stored NaN above infinity, but sends it as NULL.  So the rows of an ORDER
- * BY with LIMIT get a further value for each key that may be one: 1 if it is.  In this
- * lookup, IS NULL does not select a NaN (sql_may_miss_nan). */
-static void
-nan_tests_write(const struct scan *scan, struct ftk_buffer *text)
-{
-    const struct remote_table *table = scan->table;
-
-    for (uint32_t i = 0; i < table->column_count; i++) {
-        if (!is_used(scan, i) || !table->columns[i].may_sort_nan)
-            continue;
-        ftk_buffer_printf(text, ", CASE WHEN ");
-        client_sql_name_write(text, table->columns[i].name);
-        ftk_buffer_printf(text, " IS NULL THEN NOT EXISTS (SELECT 1 FROM ");
-        client_sql_name_write(text, table->name);
-        ftk_buffer_printf(text, " WHERE %s = \"kiln:id\" AND ", table->rowid);
-        client_sql_name_write(text, table->columns[i].name);
-        ftk_buffer_printf(text, " IS NULL) END");
-    }
-}
-
 /*
  * The row of a group has the id and the columns of one of its records.  So the client can evaluate
  * GROUP BY, and any expression outside of an aggregate, as the statement has them.
@@ -106,10 +85,7 @@ split_write(const struct scan *scan, bool is_sent, struct request *request)
     if (is_sent && split->has_dates)
         ftk_buffer_printf(request->before, BATCH_SQL_NOW "%" PRId64 "*/", scan->table->sql->now_ms);
     if (split->kind == SPLIT_TOP) {
-        ftk_buffer_printf(request->before, "SELECT *");
-        if (is_sent)
-            nan_tests_write(scan, request->before);
-        ftk_buffer_printf(request->before, " FROM (SELECT %s AS \"kiln:id\"", rowid);
+        ftk_buffer_printf(request->before, "SELECT * FROM (SELECT %s AS \"kiln:id\"", rowid);
     } else {
         ftk_buffer_printf(request->before, "SELECT %s", has_record ? rowid : "0");
     }

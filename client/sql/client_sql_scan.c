@@ -295,10 +295,6 @@ row_next(struct cursor *cursor)
     for (uint32_t i = 0; i < count + cursor->sql->split.partial_count && !cursor->row.ended; i++)
         if (i >= count || is_used(scan, i))
             cursor->columns[i] = partition_datum_get(&row);
-    while (cursor->sql->split.kind == SPLIT_TOP && !cursor->row.ended && row.left.size > 0 &&
-           !row.failed)
-        if (partition_datum_get(&row).integer != 0) /* see client_sql_request.c */
-            return client_sql_decline(cursor->sql, "a stored NaN among its sort keys");
     if (row.failed)
         rc = client_answer_malformed();
 out:

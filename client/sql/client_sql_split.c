@@ -410,19 +410,6 @@ source_write(struct select *select)
     return valid;
 }
 
-static void
-nan_keys_mark(const struct select *select)
-{
-    const struct ftk_buffer *tail = &select->split->tail;
-
-    for (uint32_t i = 0; i < select->table->column_count && !tail->failed; i++) {
-        struct remote_column *column = &select->table->columns[i];
-
-        column->may_sort_nan = (column->type == KILN_DOUBLE || column->type == 0) &&
-                               sql_mentions((const char *)tail->bytes, column->name);
-    }
-}
-
 /* The partitions take 1 and 1.0 in an untyped column for duplicates.  Has a result of DISTINCT an
  * expression of such a column, as in typeof(x)? */
 static bool
@@ -466,7 +453,6 @@ statements_write(struct select *select, uint64_t rows, bool fully)
         terms_write(select, select->order, &split->tail);
         ftk_buffer_printf(&split->tail, ", %s%s LIMIT %" PRIu64, select->table->rowid, direction,
                           rows);
-        nan_keys_mark(select);
         ftk_buffer_printf(&split->final, ", +%s%s", select->table->rowid, direction);
     } else if (select->order == NULL) {
         split->rows_expected = rows;

@@ -366,7 +366,7 @@ script_run(void *context)
     if (script->needs_older_rows && script->workspace->reads.size > 0)
         return FTK_FAIL(FTK_UNSUPPORTED,
                         "a snapshot of partitions cannot serve a statement that reads rows and "
-                        "has a pragma or sorts a stored NaN; use a call without that snapshot");
+                        "has a pragma or INDEXED BY; use a call without that snapshot");
     FTK_TRY(client_sql_settle(script->workspace, &script->result));
     FTK_TRY(client_reply_parse(ftk_buffer_span(&script->bytes), &script->reply));
     return client_sql_commit(script->workspace);

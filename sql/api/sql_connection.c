@@ -234,6 +234,11 @@ register_all(kiln_sql *sql)
     SQL_TRY(sql_sqlite(sql, sql->sqlite,
                        sqlite3_create_collation(sql->sqlite, SQL_TIME_COLLATION, SQLITE_UTF8, NULL,
                                                 sql_time_collate)));
+    for (int i = 0; i < 2; i++)
+        SQL_TRY(sql_sqlite(sql, sql->sqlite,
+                           sqlite3_create_collation(
+                               sql->sqlite, i == 0 ? SQL_BYTES_COLLATION : SQL_DRAWN_COLLATION,
+                               SQLITE_UTF8, NULL, sql_bytes_collate)));
     sql_collations_offer(sql->sqlite, SQL_COLLATIONS_SESSION);
     SQL_TRY(sql_listings_register(sql));
     SQL_TRY(sql_writing_register(sql));

@@ -62,8 +62,8 @@ has_numeric_texts(const kiln_sql *sql)
     return sql->has_native_names || !sql->owns_sqlite;
 }
 
-static const struct sql_node *
-affinity_source(const struct sql_node *value)
+const struct sql_node *
+sql_affinity_source(const struct sql_node *value)
 {
     while (passes_affinity(value))
         value = value->first;
@@ -77,8 +77,8 @@ pair_may_convert(const struct sql_sources *sources, const struct sql_column *col
 {
     const struct sql_source *source;
 
-    own = affinity_source(own);
-    other = affinity_source(other);
+    own = sql_affinity_source(own);
+    other = sql_affinity_source(other);
     if (own->kind == TREE_ROW || other->kind == TREE_ROW)
         return true;
     const struct sql_column *found = sql_sources_resolve(sources, own, &source);

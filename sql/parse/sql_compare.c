@@ -28,7 +28,7 @@ struct corrector {
     struct sql_tracer tracer;
     struct sql_edits edits;
     bool only_checks;
-    uint32_t parameter_count; /* with only_checks: those that would be converted */
+    struct sql_unseen pass; /* with only_checks */
 };
 
 /* A COMPARE, BETWEEN, IN, CASE or nullif.  All but the first use their left operand again. */
@@ -49,7 +49,8 @@ struct side {
 /* One value of a side. */
 struct part {
     struct side *side;
-    const struct sql_node *node; /* NULL in a query */
+    const struct sql_node *node;   /* NULL in a query */
+    const struct sql_node *result; /* its value there; may be NULL */
     struct sql_origin origin;
     const char *collation; /* that a conversion must keep; may be NULL */
     char *before, *after;  /* in a query, the texts around its name */
@@ -81,8 +82,8 @@ static kiln_status
 part_check(struct corrector *corrector, const struct part *part, const struct sql_origin *to,
            uint32_t flags)
 {
-    return sql_unseen_check(&corrector->tracer, part->node, &part->origin, to, flags,
-                            &corrector->parameter_count);
+    return sql_unseen_check(&corrector->tracer, part->node != NULL ? part->node : part->result,
+                            &part->origin, to, flags, &corrector->pass);
 }
 
 /* Converts a part for the column of `to`.  flags: of sql_stored_arguments. */
@@ -282,6 +283,18 @@ side_open(struct corrector *corrector, const struct sql_node *node, bool rows, s
     return rc;
 }
 
+/* The value of a result; NULL if the query is compound, or has a *. */
+static const struct sql_node *
+result_find(const struct sql_node *query, uint32_t number)
+{
+    const struct sql_node *select = query->kind == TREE_QUERY ? sql_query_select(query) : NULL;
+    const struct sql_node *result = select != NULL ? select->first->first : NULL;
+
+    while (result != NULL && result->first->kind != TREE_STAR && number-- > 0)
+        result = result->next;
+    return result != NULL && result->first->kind != TREE_STAR ? result->first : NULL;
+}
+
 /* *found_out is false after the last part. */
 static kiln_status
 part_take(struct corrector *corrector, struct side *side, uint32_t number, struct part *part,
@@ -291,6 +304,7 @@ part_take(struct corrector *corrector, struct side *side, uint32_t number, struc
     if (side->results != NULL) {
         *found_out = number < side->origins.count;
         part->origin = *found_out ? side->origins.items[number] : part->origin;
+        part->result = result_find(side->node, number);
         part->origin.collated &= side->node->kind != TREE_SOURCE;
         return KILN_OK;
     }
@@ -706,26 +720,64 @@ sql_comparisons_correct(kiln_sql *sql, const char *text, char **text_out)
     return corrector_run(&(struct corrector){.sql = sql}, text, text_out);
 }
 
+/* `text` is from sqlite3_malloc, and is freed.  NULL is KILN_NOMEM. */
+static kiln_status
+pass_run(kiln_sql *sql, char *text, struct sql_unseen *pass)
+{
+    struct corrector corrector = {.sql = sql, .only_checks = true, .pass = *pass};
+    char *none, *script = NULL;
+    kiln_status rc =
+        text != NULL ? sql_unseen_script(sql, text, false, &script) : sql_no_memory(sql);
+
+    rc = rc == KILN_OK ? corrector_run(&corrector, script, &none) : rc;
+    *pass = corrector.pass;
+    sqlite3_free(script);
+    sqlite3_free(text);
+    return rc;
+}
+
+/* A subquery may open its cursor for each outer row, but a run need check its rows only once. */
+static uint64_t
+run_hash(const kiln_sql *sql, sqlite3_stmt *statement, const char *expanded)
+{
+    const uint64_t parts[] = {(uintptr_t)statement, sql->statement_epoch,
+                              (uint64_t)sqlite3_stmt_status(statement, SQLITE_STMTSTATUS_RUN, 0),
+                              (uint64_t)sqlite3_total_changes64(sql->sqlite)};
+    uint64_t hash = 0xcbf29ce484222325u;
+
+    for (size_t i = 0; i < sizeof(parts) / sizeof(*parts); i++)
+        hash = (hash ^ parts[i]) * 0x100000001b3u;
+    for (const char *at = expanded; at != NULL && *at != '\0'; at++)
+        hash = (hash ^ (uint8_t)*at) * 0x100000001b3u;
+    return hash;
+}
+
 kiln_status
 sql_comparisons_check(kiln_sql *sql, uint32_t *parameter_count_out)
 {
+    bool needs_rows = false;
     kiln_status rc = KILN_OK;
 
     *parameter_count_out = 0;
     for (sqlite3_stmt *at = sqlite3_next_stmt(sql->sqlite, NULL); at != NULL && rc == KILN_OK;
          at = sqlite3_next_stmt(sql->sqlite, at)) {
-        struct corrector written = {.sql = sql, .only_checks = true}, bound = written;
-        char *none, *expanded;
+        struct sql_unseen written = {0};
 
         if (!sqlite3_stmt_busy(at) || sqlite3_sql(at) == NULL)
             continue;
-        rc = corrector_run(&written, sqlite3_sql(at), &none);
+        rc = pass_run(sql, sqlite3_mprintf("%s", sqlite3_sql(at)), &written);
         *parameter_count_out += written.parameter_count;
-        if (rc != KILN_OK || written.parameter_count == 0)
+        needs_rows |= written.needs_rows;
+        if (rc != KILN_OK || (written.parameter_count == 0 && !written.needs_rows))
             continue;
-        expanded = sqlite3_expanded_sql(at);
-        rc = expanded != NULL ? corrector_run(&bound, expanded, &none) : sql_no_memory(sql);
-        sqlite3_free(expanded);
+        char *expanded = sqlite3_expanded_sql(at);
+        const uint64_t run = run_hash(sql, at, expanded);
+
+        rc = pass_run(
+            sql, expanded,
+            &(struct sql_unseen){.is_bound = true, .skips_rows = run == sql->rows_checked});
+        sql->rows_checked = rc == KILN_OK && written.needs_rows ? run : sql->rows_checked;
     }
+    *parameter_count_out = needs_rows ? UINT32_MAX : *parameter_count_out;
     return rc;
 }

@@ -17,8 +17,4 @@ uint32_t sql_function_traits(kiln_sql *sql, const struct sql_node *call);
 /* Call it before the connection is closed. */
 void sql_functions_forget(kiln_sql *sql);
 
-/* Makes each comparison of a column with a varying function evaluate that function only once for
- * each decision.  *text_out is NULL if nothing changes. */
-kiln_status sql_varying_correct(kiln_sql *sql, const char *text, char **text_out);
-
 #endif

@@ -156,6 +156,7 @@ origin_merge(struct sql_origin *origin, struct sql_origin other)
 
     origin->types = other.types =
         before.types != 0 && other.types != 0 ? before.types | other.types : 0;
+    origin->draws = other.draws |= before.draws;
     if (other.settled && other.no_text)
         return;
     if (own == SQL_CONVERTS_NOTHING && (others != SQL_CONVERTS_INSTANTS || before.settled)) {
@@ -365,7 +366,7 @@ static kiln_status
 view_trace(struct sql_tracer *outer, const char *text, bool is_stored, struct known *known)
 {
     kiln_status rc = sql_sources_find(outer->sources.sql, text, &known->view);
-    struct sql_tracer tracer = {known->view, outer->trace, is_stored};
+    struct sql_tracer tracer = {known->view, outer->trace, is_stored, outer->draws_find};
     const struct sql_node *view = rc == KILN_OK ? known->view.tree->root->first : NULL;
 
     if (view == NULL)
@@ -475,6 +476,17 @@ out:
     return rc;
 }
 
+static kiln_status
+result_trace(struct sql_tracer *tracer, const struct sql_node *value, struct sql_origin *origin_out)
+{
+    const kiln_status rc = sql_origin_find(tracer, value, origin_out);
+
+    origin_out->source = NULL;
+    return rc == KILN_OK && tracer->draws_find != NULL
+               ? tracer->draws_find(tracer, value, &origin_out->draws)
+               : rc;
+}
+
 /* `row` is RESULTS, or a ROW of VALUES. */
 static kiln_status
 results_list(struct sql_tracer *tracer, const struct sql_node *row, struct list *list)
@@ -492,7 +504,7 @@ results_list(struct sql_tracer *tracer, const struct sql_node *row, struct list 
         }
         while (core->kind == TREE_PARENS || core->kind == TREE_COLLATE)
             core = core->first;
-        SQL_TRY(sql_origin_find(tracer, value, &origin));
+        SQL_TRY(result_trace(tracer, value, &origin));
         origin.name = NULL;
         if (item->kind == TREE_RESULT && (item->name.size > 0 || core->kind == TREE_COLUMN))
             SQL_TRY(name_set(tracer, (item->name.size > 0 ? item : core)->name, &origin));
@@ -567,14 +579,18 @@ source_search(struct sql_tracer *tracer, const struct sql_source *source, const 
               struct sql_origin *origin_out, bool *found_out)
 {
     struct sql_origins origins;
+    kiln_status rc;
 
-    if (sql_source_is_own(tracer->sources.sql, source))
-        return table_search(source->table, name, origin_out, found_out);
-    kiln_status rc = sql_origins_of_source(tracer, source, &origins);
-    const struct sql_origin *origin = sql_origins_named(origins, name);
-    *found_out = origin != NULL;
-    if (origin != NULL)
-        *origin_out = *origin;
+    if (sql_source_is_own(tracer->sources.sql, source)) {
+        rc = table_search(source->table, name, origin_out, found_out);
+    } else {
+        rc = sql_origins_of_source(tracer, source, &origins);
+        const struct sql_origin *origin = sql_origins_named(origins, name);
+        *found_out = origin != NULL;
+        if (origin != NULL)
+            *origin_out = *origin;
+    }
+    origin_out->source = *found_out ? source : NULL;
     return rc;
 }
 
@@ -595,7 +611,7 @@ column_trace(struct sql_tracer *tracer, const struct sql_node *column,
             if (at->scope == scope && sql_source_is_named(at, column->qualifier))
                 SQL_TRY(source_search(tracer, at, named.name, origin_out, &found));
         if (!found && (result = sql_scope_alias(scope, column)) != NULL)
-            return sql_origin_find(tracer, result->first, origin_out);
+            return result_trace(tracer, result->first, origin_out);
     }
     if (!found) { /* after IS, these two words are no values */
         origin_out->settled = sql_token_is(token, "TRUE") || sql_token_is(token, "FALSE");

@@ -23,6 +23,8 @@ struct sql_origin {
     const char *name; /* of a result column; NULL: it has none */
     const struct sql_table *table;
     const struct sql_column *column; /* NULL: there is no origin */
+    const struct sql_source *source; /* of a COLUMN: the one that has its name; NULL: none */
+    uint8_t draws;                   /* from sql_tracer.draws_find, for a result */
     uint32_t types;                  /* the set that its values have; 0: unknown */
     bool direct;                     /* it is the column itself, with its collation */
     bool inherits;                   /* SQLite gives it the column's collation */
@@ -43,6 +45,9 @@ struct sql_tracer {
     struct sql_sources sources;
     struct sql_trace *trace; /* shared with the tracers of views */
     bool is_corrected;       /* the text is that of a stored view, whose copy is corrected */
+    /* Sets sql_origin.draws for the value of a result.  May be NULL. */
+    kiln_status (*draws_find)(struct sql_tracer *tracer, const struct sql_node *value,
+                              uint8_t *draws_out);
 };
 
 /* Call sql_tracer_end after an error too.  A session with a database must have a transaction. */

@@ -107,9 +107,9 @@ equalities_add(const struct sql_sources *sources, const struct sql_node *all,
 
 /* The argument of the min() calls in the results.  NULL if they need more than its least value. */
 static const struct sql_node *
-minimum_find(const struct sql_node *results, bool is_reversed)
+minimum_find(const struct sql_node *results)
 {
-    const char *const minimum[] = {is_reversed ? "max" : "min", NULL};
+    static const char *const minimum[] = {"min", NULL};
     static const char *const scalars[] = {"coalesce",  "ifnull",   "nullif", "iif",
                                           "abs",       "round",    "date",   "datetime",
                                           "julianday", "strftime", NULL};
@@ -157,8 +157,7 @@ calls_are_built_in(kiln_sql *sql, const struct sql_node *results)
     return true;
 }
 
-/* A direct run needs no help for the min() that is the only result of a whole table.  The max() of a
- * REAL column is corrected too, because SQLite would stop at a stored NaN, which reads as NULL. */
+/* A direct run needs no help for the min() that is the only result of a whole table. */
 static void
 minimum_order(const struct sql_sources *sources, const struct sql_node *select,
               struct sql_edits *edits)
@@ -169,16 +168,14 @@ minimum_order(const struct sql_sources *sources, const struct sql_node *select,
     if (from == NULL || from->kind != TREE_FROM || from->count != 1 || query->count != 1 ||
         (from->next != NULL && (from->next->kind != TREE_WHERE || from->next->next != NULL)))
         return;
-    const bool is_reversed = minimum_find(results, true) != NULL;
-    const struct sql_node *value = minimum_find(results, is_reversed), *where = from->next;
+    const struct sql_node *value = minimum_find(results), *where = from->next;
     const struct sql_column *column =
         value != NULL ? sql_sources_resolve(sources, value, &source) : NULL;
 
     if (column == NULL || source->node != from->first || !names_only(sources, select, source) ||
         !(column->in_index || column - source->table->columns == source->table->key_column) ||
-        (is_reversed ? column->type != KILN_DOUBLE
-                     : query->parent->kind == TREE_SCRIPT && where == NULL && results->count == 1 &&
-                           results->first->first == value->parent))
+        (query->parent->kind == TREE_SCRIPT && where == NULL && results->count == 1 &&
+         results->first->first == value->parent))
         return;
     if (sql_token_names(value->name, "true") || sql_token_names(value->name, "false") ||
         !calls_are_built_in(sources->sql, results)) /* a subquery renames those two columns */
@@ -189,9 +186,9 @@ minimum_order(const struct sql_sources *sources, const struct sql_node *select,
         sql_edit_enclose(edits, where->first->span, sqlite3_mprintf("("), sqlite3_mprintf(") AND"));
     sql_edit_enclose(edits, (struct sql_span){from->span.text, select->span.end},
                      sqlite3_mprintf(" (SELECT %.*s FROM ", SQL_SPAN(value->span)),
-                     sqlite3_mprintf("%s %.*s IS NOT NULL ORDER BY 1%s LIMIT 1) AS %.*s ",
+                     sqlite3_mprintf("%s %.*s IS NOT NULL ORDER BY 1 LIMIT 1) AS %.*s ",
                                      where != NULL ? "" : " WHERE", SQL_SPAN(value->span),
-                                     is_reversed ? " DESC" : "", (int)name.size, name.text));
+                                     (int)name.size, name.text));
 }
 
 kiln_status

@@ -3,10 +3,13 @@
  * sql/parse/sql_unseen.c -- see sql/parse/sql_unseen.h.
  *
  * A program's own connection compiles its statements without the corrections of sql_compare.c.
- * Such a statement is right only if no compared value needs a conversion.  A constant is evaluated
- * to find that out.  The values of rows are not known in advance, so their type must prove it.
+ * Such a statement is right only if no compared value needs a conversion.  Unless its type proves that,
+ * a query evaluates the operand: a constant once, and any other for the rows of its table.
  */
 #include "sql/parse/sql_unseen.h"
+
+#include "sql/parse/sql_varying.h"
+#include "sql/sql_write_internal.h"
 
 /* Does the column store each of the values as it is, or not at all? */
 static bool
@@ -27,19 +30,22 @@ type_is_safe(const struct sql_node *value, const struct sql_origin *origin,
             sql_node_calls(value, instants));
 }
 
-/* An invalid expression has an aggregate, whose value depends on the rows: KILN_NOTFOUND. */
+/* Checks the value for each row of `from`, which is "" or a FROM clause.  KILN_NOTFOUND: the query
+ * is invalid, as with an aggregate. */
 static kiln_status
-constant_check(kiln_sql *sql, const struct sql_node *value, const struct sql_origin *to,
-               uint32_t flags)
+values_check(kiln_sql *sql, struct sql_span value, const char *from, const struct sql_origin *to,
+             uint32_t flags)
 {
     char *arguments = sql_stored_arguments(to->table, to->column, flags | SQL_STORED_CHECKS);
     char *text = arguments != NULL
-                     ? sqlite3_mprintf("SELECT 1 WHERE " SQL_STORED_FUNCTION "(%.*s%z",
-                                       SQL_SPAN(value->span), arguments)
+                     ? sqlite3_mprintf("SELECT count(" SQL_STORED_FUNCTION "(%.*s%z)%s",
+                                       SQL_SPAN(value), arguments, from)
                      : NULL;
     sqlite3_stmt *check = NULL;
     kiln_status rc;
 
+    SQL_ASSERT(!sql->checks_rows);
+    sql->checks_rows = true;
     SQL_TRY(text != NULL ? KILN_OK : sql_no_memory(sql));
     const int code = sqlite3_prepare_v2(sql->sqlite, text, -1, &check, NULL);
 
@@ -48,7 +54,111 @@ constant_check(kiln_sql *sql, const struct sql_node *value, const struct sql_ori
 out:
     sqlite3_finalize(check);
     sqlite3_free(text);
+    sql->checks_rows = false;
     return rc;
+}
+
+/* The source of all its columns.  NULL: there is none, or the value depends on more than its row.
+ * With `is_plain`, likewise if a column may convert. */
+static kiln_status
+source_find(struct sql_tracer *tracer, const struct sql_node *value, bool is_plain,
+            const struct sql_source **source_out)
+{
+    const uint64_t others = TREE_BIT(TREE_QUERY) | TREE_BIT(TREE_SOURCE) | TREE_BIT(TREE_WINDOW);
+    bool found = (value->kinds & others) == 0;
+    struct sql_origin origin;
+    kiln_status rc = KILN_OK;
+
+    *source_out = NULL;
+    SQL_EACH_NODE (at, value, TREE_BIT(TREE_COLUMN) | TREE_BIT(TREE_CALL)) {
+        if (at->kind == TREE_CALL) {
+            found &= !sql_node_calls_random(at) && !sql_call_varies(tracer->sources.sql, at);
+            continue;
+        }
+        SQL_TRY(sql_origin_find(tracer, at, &origin));
+        found &= origin.source != NULL && (*source_out == NULL || *source_out == origin.source) &&
+                 (!is_plain || sql_conversion_of(origin.column) == SQL_CONVERTS_NOTHING);
+        *source_out = origin.source;
+    }
+out:
+    *source_out = found ? *source_out : NULL;
+    return rc;
+}
+
+/* Appends a FROM clause with at least those rows of a source that matter to its statement. */
+static kiln_status
+source_write(struct sql_tracer *tracer, const struct sql_source *source, sqlite3_str *from)
+{
+    const struct sql_node *where = sql_node_child(source->scope, TREE_WHERE);
+    const struct sql_source *other;
+    kiln_status rc = KILN_OK;
+
+    sqlite3_str_appendf(from, " FROM %.*s WHERE 1", SQL_SPAN(source->node->span));
+    if (where == NULL || (tracer->sources.tree->joins & (TREE_LEFT | TREE_RIGHT)) != 0)
+        return rc;
+    for (const struct sql_node *at = NULL; (at = sql_conjunct_next(where->first, at)) != NULL;) {
+        SQL_TRY(source_find(tracer, at, true, &other));
+        if (other == source)
+            sqlite3_str_appendf(from, " AND (%.*s)", SQL_SPAN(at->span));
+    }
+out:
+    return rc;
+}
+
+/* An outer join adds a row of nulls.  In another text, a name of WITH could mean a table. */
+static bool
+source_stands_alone(const struct sql_sources *sources, const struct sql_source *source,
+                    const struct sql_node *value)
+{
+    return (value->kind == TREE_COLUMN || (sources->tree->joins & (TREE_LEFT | TREE_RIGHT)) == 0) &&
+           source->query == NULL && !sql_node_has(source->node, TREE_COLUMN);
+}
+
+/* KILN_NOTFOUND: no query can list the values. */
+static kiln_status
+rows_check(struct sql_tracer *tracer, const struct sql_node *value, const struct sql_origin *origin,
+           const struct sql_origin *to, uint32_t flags, struct sql_unseen *pass)
+{
+    kiln_sql *sql = tracer->sources.sql;
+    const struct sql_source *source = NULL;
+    sqlite3_str *text = sqlite3_str_new(NULL);
+    char *name = NULL;
+    kiln_status rc;
+
+    SQL_TRY(value != NULL ? source_find(tracer, value, false, &source) : KILN_OK);
+    if (source != NULL && !source_stands_alone(&tracer->sources, source, value))
+        source = NULL;
+    const bool has_column = origin->column != NULL && !origin->mixed;
+
+    SQL_TRY(source != NULL || has_column ? KILN_OK : KILN_NOTFOUND);
+    pass->needs_rows = true;
+    if (!pass->is_bound || pass->skips_rows)
+        goto out;
+    SQL_TRY(source != NULL ? source_write(tracer, source, text) : KILN_OK);
+    SQL_TRY(sqlite3_str_errcode(text) == SQLITE_OK ? KILN_OK : sql_no_memory(sql));
+    rc = source != NULL ? values_check(sql, value->span, sqlite3_str_value(text), to, flags)
+                        : KILN_NOTFOUND;
+    if (rc != KILN_NOTFOUND || !has_column)
+        goto out;
+    sqlite3_str_reset(text);
+    sqlite3_str_appendf(text, " FROM main.\"%w\" t", origin->table->name);
+    name = sqlite3_mprintf("t.\"%w\"", origin->column->name);
+    SQL_TRY(name != NULL && sqlite3_str_errcode(text) == SQLITE_OK ? KILN_OK : sql_no_memory(sql));
+    rc = values_check(sql, sql_span_of(name), sqlite3_str_value(text), to, flags);
+out:
+    sqlite3_free(name);
+    sqlite3_free(sqlite3_str_finish(text));
+    return rc;
+}
+
+/* In a trigger of the connection, it may have any value, but only for a moment. */
+static bool
+names_trigger_row(const struct sql_node *value)
+{
+    SQL_EACH_NODE (at, value, TREE_BIT(TREE_COLUMN))
+        if (sql_token_names_row(at->qualifier))
+            return true;
+    return false;
 }
 
 static kiln_status
@@ -69,7 +179,7 @@ rows_refuse(kiln_sql *sql, const struct sql_origin *to)
 /* Checks each value that a CASE, or a function such as coalesce, may pass on. */
 static kiln_status
 choices_check(struct sql_tracer *tracer, const struct sql_node *value, const struct sql_origin *to,
-              uint32_t *parameter_count_inout)
+              struct sql_unseen *pass)
 {
     const bool has_test = value->kind == TREE_CALL && sql_token_names(value->name, "iif");
     kiln_status rc = KILN_OK;
@@ -82,7 +192,7 @@ choices_check(struct sql_tracer *tracer, const struct sql_node *value, const str
             continue;
         rc = sql_origin_find(tracer, choice, &origin);
         if (rc == KILN_OK)
-            rc = sql_unseen_check(tracer, choice, &origin, to, 0, parameter_count_inout);
+            rc = sql_unseen_check(tracer, choice, &origin, to, 0, pass);
     }
     return rc;
 }
@@ -90,7 +200,7 @@ choices_check(struct sql_tracer *tracer, const struct sql_node *value, const str
 kiln_status
 sql_unseen_check(struct sql_tracer *tracer, const struct sql_node *value,
                  const struct sql_origin *origin, const struct sql_origin *to, uint32_t flags,
-                 uint32_t *parameter_count_inout)
+                 struct sql_unseen *pass)
 {
     const uint64_t of_rows = TREE_BIT(TREE_COLUMN) | TREE_BIT(TREE_SOURCE);
     kiln_sql *sql = tracer->sources.sql;
@@ -101,15 +211,67 @@ sql_unseen_check(struct sql_tracer *tracer, const struct sql_node *value,
     if (type_is_safe(value, origin, to->column))
         return KILN_OK;
     if (value != NULL && (value->kinds & of_rows) == 0) {
-        *parameter_count_inout += sql_node_has(value, TREE_PARAMETER);
-        rc = sql_node_has(value, TREE_PARAMETER) ? KILN_OK : constant_check(sql, value, to, flags);
+        pass->parameter_count += sql_node_has(value, TREE_PARAMETER);
+        rc = sql_node_has(value, TREE_PARAMETER) ? KILN_OK
+                                                 : values_check(sql, value->span, "", to, flags);
     } else if (value != NULL &&
                (value->kind == TREE_CASE || (value->kind == TREE_CALL && origin->mixed))) {
-        rc = choices_check(tracer, value, to, parameter_count_inout);
+        rc = choices_check(tracer, value, to, pass);
+    } else {
+        rc = rows_check(tracer, value, origin, to, flags, pass);
     }
     if (rc != KILN_NOTFOUND)
         return rc;
     /* A trigger's statement has been corrected, and checks its values itself. */
-    return sql_contains(tracer->sources.tree->text, "kiln$") ? KILN_OK : rows_refuse(sql, to);
+    return sql_contains(tracer->sources.tree->text, "kiln$") ||
+                   (value != NULL && names_trigger_row(value))
+               ? KILN_OK
+               : rows_refuse(sql, to);
 }
 /* NOLINTEND(misc-no-recursion) */
+
+/* Only a name that is not one of kiln's tables can be a view, or have a trigger. */
+static bool
+may_name_native(kiln_sql *sql, const char *text)
+{
+    struct sql_sources sources;
+    bool may = sql_sources_find(sql, text, &sources) != KILN_OK;
+
+    for (uint32_t i = 0; i < sources.count; i++)
+        may |= sources.items[i].query == NULL && !sql_source_is_own(sql, &sources.items[i]);
+    sql_sources_free(&sources);
+    return may;
+}
+
+kiln_status
+sql_unseen_script(kiln_sql *sql, const char *text, bool stored, char **script_out)
+{
+    static const char query[] =
+        "SELECT tbl_name, sql FROM (SELECT * FROM main.sqlite_master UNION ALL "
+        "SELECT * FROM sqlite_temp_master) WHERE type IN ('view', 'trigger')";
+    sqlite3_stmt *rows = NULL;
+    int code = SQLITE_OK;
+    kiln_status rc;
+
+    SQL_TRY(sql_copy(sql, text, script_out));
+    for (bool grows = may_name_native(sql, text); grows;) {
+        grows = false;
+        SQL_TRY(rows != NULL ? KILN_OK : sql_shadow_ask(sql, sql->sqlite, query, NULL, &rows));
+        while ((code = sqlite3_step(rows)) == SQLITE_ROW) {
+            const char *name = (const char *)sqlite3_column_text(rows, 0);
+            const char *own = (const char *)sqlite3_column_text(rows, 1);
+
+            SQL_TRY(name != NULL && own != NULL ? KILN_OK : sql_no_memory(sql));
+            if (!sql_mentions(*script_out, name) || strstr(*script_out, own) != NULL ||
+                (!stored && sql_object_find(sql, SQL_VIEW, name) != NULL))
+                continue;
+            *script_out = sqlite3_mprintf("%z\n;%s", *script_out, own);
+            SQL_TRY(*script_out != NULL ? KILN_OK : sql_no_memory(sql));
+            grows = true;
+        }
+        SQL_TRY(sql_sqlite(sql, sql->sqlite, code));
+    }
+out:
+    sqlite3_finalize(rows);
+    return rc;
+}

@@ -5,16 +5,26 @@
 
 #include "sql/parse/sql_origin.h"
 
+/* A statement is checked as it is written, and then with its parameters' values if that is needed. */
+struct sql_unseen {
+    bool is_bound;            /* this is the second pass */
+    bool skips_rows;          /* this run's rows have passed already */
+    bool needs_rows;          /* the first pass has left a value of the rows to the second */
+    uint32_t parameter_count; /* likewise for values with a parameter */
+};
+
 /*
  * Refuse a value if the column of `to` may store it as another one.
  *
- * `value` is NULL for a column of a query.  `flags` are those of sql_stored_arguments.  A value
- * with a parameter is only counted; the caller then checks the expanded text of the statement.
+ * `value` may be NULL for a column of a query.  `flags` are those of sql_stored_arguments.
  *
- * errors: KILN_UNSUPPORTED; those of sql_origin_find.
+ * errors: KILN_UNSUPPORTED; those of sql_origin_find, and of reading the rows.
  */
 kiln_status sql_unseen_check(struct sql_tracer *tracer, const struct sql_node *value,
                              const struct sql_origin *origin, const struct sql_origin *to,
-                             uint32_t flags, uint32_t *parameter_count_inout);
+                             uint32_t flags, struct sql_unseen *pass);
+/* A statement, followed by the connection's views and triggers that it may use.  kiln's stored views
+ * are among them only with `stored`.  Free it with sqlite3_free. */
+kiln_status sql_unseen_script(kiln_sql *sql, const char *text, bool stored, char **script_out);
 
 #endif

@@ -10,13 +10,11 @@
  * - An operand with numeric affinity also converts the texts of a text or untyped column that look
  *   like numbers.  They all sort below DIGITS_END, so such a condition is widened to those texts,
  *   and SQLite checks it again.  A bound parameter has no affinity, unless it is in a CAST.
- * - A stored NaN is null, whereas kiln has it above infinity.
  */
 #include <math.h>
 
 #include "sql/parse/sql_sources.h"
 #include "sql/sql_read_internal.h"
-#include "sql/sql_schema_internal.h"
 
 #define DIGITS_END ":"
 
@@ -118,8 +116,6 @@ sql_condition_holds(uint8_t op, const kiln_datum *value, const kiln_datum *opera
         return op == SQL_ALWAYS;
     if (value->type == KILN_DOUBLE && isnan(value->real))
         return op == SQL_MISSING;
-    if (sql_op_excludes_nan(op))
-        op -= SQL_NOT_NAN;
     if (op == SQL_MISSING || value->type == KILN_DATUM_NULL)
         return op == SQL_MISSING && value->type == KILN_DATUM_NULL;
     return op == KILN_OP_EXISTS || order_satisfies(op, sql_value_order(value, operand));
@@ -310,32 +306,6 @@ sql_digits_bind(kiln_datum *values)
 {
     values[SQL_CONDITIONS_MAX] = (kiln_datum){.type = KILN_TEXT, .data = ""};
     values[SQL_CONDITIONS_MAX + 1] = (kiln_datum){.type = KILN_TEXT, .size = 1, .data = DIGITS_END};
-    values[SQL_INFINITY] = (kiln_datum){.type = KILN_DOUBLE, .real = INFINITY};
-}
-
-/* A client finds the NaNs among its sort keys by a lookup with kiln's own IS NULL
- * (client/sql/client_sql_request.c). */
-bool
-sql_may_miss_nan(const struct sql_table *table, const struct sql_condition *condition,
-                 const sqlite3_index_info *info)
-{
-    if ((condition->relation != SQLITE_INDEX_CONSTRAINT_ISNULL &&
-         condition->relation != SQLITE_INDEX_CONSTRAINT_IS) ||
-        sql_type_of(table, condition->column) != KILN_DOUBLE ||
-        table->columns[condition->column].in_index || sql_objects_have_partial_index(table->sql))
-        return false;
-    const char *text = sql_text_compiled(table->sql);
-
-    if (text == NULL || strstr(text, "= \"kiln:id\" AND") == NULL)
-        return true;
-    for (int i = 0; i < info->nConstraint; i++) {
-        const int column = info->aConstraint[i].iColumn;
-
-        if (info->aConstraint[i].op == SQLITE_INDEX_CONSTRAINT_EQ &&
-            (column < 0 || (column < (int)table->column_count && table->columns[column].alias)))
-            return false;
-    }
-    return true;
 }
 
 kiln_status
@@ -349,13 +319,13 @@ sql_operand_bind(const struct sql_binding *binding, const struct sql_table *tabl
         sql_condition_bind(binding, type, condition->relation, value, op_out, datum_out);
     bool below = *op_out == KILN_OP_LT || *op_out == KILN_OP_LE;
 
-    if (rc == KILN_OK && type == KILN_DOUBLE) {
-        if (*op_out == SQL_MISSING && !condition->exact)
-            *op_out = SQL_ALWAYS;
-        else if (*op_out == KILN_OP_GT || *op_out == KILN_OP_GE || *op_out == KILN_OP_NE ||
-                 *op_out == KILN_OP_EXISTS)
-            *op_out += SQL_NOT_NAN;
-        return rc;
+    /* Only an operand without an affinity makes this exact, so the number becomes a text. */
+    if (rc == KILN_OK && condition->exact && *op_out == SQL_ALWAYS) {
+        SQL_ASSERT(sql_column_is_textual(&table->columns[condition->column]));
+        *op_out = sql_op_of(condition->relation);
+        *datum_out = (kiln_datum){KILN_TEXT, .data = sqlite3_value_text(value)};
+        datum_out->size = (uint32_t)sqlite3_value_bytes(value);
+        rc = datum_out->data != NULL ? rc : sql_no_memory(sql);
     }
     if (rc != KILN_OK || (condition->exact && type != KILN_DATETIME))
         return rc;
@@ -403,14 +373,6 @@ sql_condition_terms(uint8_t op, kiln_path path, uint32_t parameter, kiln_term *t
         terms[3] = (kiln_term){.op = KILN_OP_AND, .operands = 2};
         terms[4] = (kiln_term){.op = KILN_OP_OR, .operands = 2};
         return 5;
-    }
-    if (sql_op_excludes_nan(op)) {
-        const uint32_t at = op != SQL_NOT_NAN + KILN_OP_EXISTS;
-
-        terms[0] = (kiln_term){.op = op - SQL_NOT_NAN, .parameter = parameter, .path = path};
-        terms[at] = (kiln_term){.op = KILN_OP_LE, .parameter = SQL_INFINITY, .path = path};
-        terms[2] = (kiln_term){.op = KILN_OP_AND, .operands = 2};
-        return 1 + 2 * at;
     }
     if (op != SQL_MISSING && op != KILN_OP_EXISTS) {
         terms[0] = (kiln_term){.op = op, .parameter = parameter, .path = path};

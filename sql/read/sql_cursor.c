@@ -12,6 +12,7 @@
 #include <math.h>
 
 #include "sql/parse/sql_index_use.h"
+#include "sql/parse/sql_varying.h"
 #include "sql/read/sql_null_tests.h"
 #include "sql/read/sql_seek.h"
 #include "sql/sql_assert.h"
@@ -471,6 +472,16 @@ table_connect(sqlite3 *sqlite, void *registered, int argc, const char *const *ar
     return code;
 }
 
+/* SQLITE_SCHEMA makes SQLite compile the statement again, with the notes that it needs. */
+static int
+notes_check(sqlite3_vtab *vtab, const uint32_t *digest)
+{
+    bool restarts;
+    const kiln_status rc = sql_varying_check(((struct sql_vtab *)vtab)->sql, digest, &restarts);
+
+    return restarts ? SQLITE_SCHEMA : sql_report(vtab, rc);
+}
+
 static int
 cursor_open(sqlite3_vtab *vtab, sqlite3_vtab_cursor **cursor_out)
 {
@@ -479,6 +490,14 @@ cursor_open(sqlite3_vtab *vtab, sqlite3_vtab_cursor **cursor_out)
 
     if (code != SQLITE_OK)
         return code;
+    /* xFilter checks the notes too, but only after SQLite has called the functions once. */
+    const bool is_due = sql->notes.is_due && sql->cursor_count == 1;
+
+    sql->notes.count = sql->notes.is_due = false;
+    if (is_due && (code = notes_check(vtab, NULL)) != SQLITE_OK) {
+        sql_cursor_end(sql);
+        return code;
+    }
     struct cursor *cursor = sql->spare_cursor;
     if (cursor == NULL)
         cursor = sqlite3_malloc(sizeof(*cursor));
@@ -520,7 +539,10 @@ cursor_close(sqlite3_vtab_cursor *base)
     return SQLITE_OK;
 }
 
-enum { PLAN_INSPECTED = SQL_PLAN_CONVERTS | SQL_PLAN_DOUBTS | SQL_PLAN_MAY_DRAW | SQL_PLAN_DRAWS };
+enum {
+    PLAN_INSPECTED =
+        SQL_PLAN_CONVERTS | SQL_PLAN_DOUBTS | SQL_PLAN_MAY_DRAW | SQL_PLAN_DRAWS | SQL_PLAN_UNSEEN
+};
 
 /* Checks what xBestIndex could not see.  A pushed condition checks its own value, so only further
  * parameters need an inspection in each run. */
@@ -575,7 +597,13 @@ cursor_filter(sqlite3_vtab_cursor *base, int code_offset, const char *text, int 
         plan_leave(cursor);
         SQL_TRY(sql_plan_take(((struct sql_vtab *)base->pVtab)->table, code, &cursor->plan));
         cursor->hazards = 0;
-        if ((cursor->plan->choice.flags & PLAN_INSPECTED) != 0)
+        if ((cursor->plan->choice.flags & SQL_PLAN_UNSEEN) != 0 &&
+            code[-1] == SQL_STATEMENT_UNSEEN) {
+            const int checked = notes_check(base->pVtab, &cursor->plan->choice.notes);
+            if (checked != SQLITE_OK)
+                return checked;
+        }
+        if ((cursor->plan->choice.flags & PLAN_INSPECTED) != 0 && !cursor->sql->checks_rows)
             SQL_TRY(statement_inspect(cursor, (char *)(uintptr_t)code - 1));
         cursor->code = code;
     }

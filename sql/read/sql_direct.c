@@ -180,16 +180,6 @@ conditions_match(struct sql_direct *direct, const struct sql_node *all)
                                              .parameter = direct->operand_count};
         if (!operand_match(direct, at->last, sql_type_of(table, column)))
             return false;
-        if (sql_type_of(table, column) != KILN_DOUBLE ||
-            (at->op != SQLITE_INDEX_CONSTRAINT_GT && at->op != SQLITE_INDEX_CONSTRAINT_GE))
-            continue;
-        if (direct->operand_count == SQL_CONDITIONS_MAX)
-            return false;
-        direct->terms[count++] = (kiln_term){.op = KILN_OP_LE, /* a NaN is above infinity */
-                                             .path = sql_path_of(table, column),
-                                             .parameter = direct->operand_count};
-        direct->operands[direct->operand_count++] =
-            (struct operand){-1, KILN_DOUBLE, {.type = KILN_DOUBLE, .real = INFINITY}};
     }
     direct->condition_count = direct->operand_count;
     direct->terms[count] = (kiln_term){.op = KILN_OP_AND, .operands = count};
@@ -223,7 +213,7 @@ select_match(struct sql_direct *direct, const struct sql_node *select, sqlite3_s
     const uint32_t width = (uint32_t)sqlite3_column_count(compiled);
     kiln_column *columns = sql_arena_take(&direct->arena, width * sizeof(*columns));
 
-    direct->options.flags = KILN_QUERY_FIRST;
+    direct->options.flags = SQL_QUERY_FLAGS;
     direct->options.where = direct->terms;
     direct->options.order = direct->order;
     direct->options.columns = columns;

@@ -9,6 +9,7 @@
 
 #include "sql/parse/sql_index_use.h"
 #include "sql/parse/sql_outlines.h"
+#include "sql/parse/sql_varying.h"
 #include "sql/read/sql_null_tests.h"
 #include "sql/read/sql_seek.h"
 
@@ -79,7 +80,7 @@ query_compile(const struct sql_plan *plan, enum sql_purpose purpose, kiln_query 
         if (choice->order[i] != SQL_ROWID)
             order[i].path.collation = table->columns[choice->order[i]].transform;
     }
-    options.flags = KILN_QUERY_FIRST;
+    options.flags = SQL_QUERY_FLAGS;
     options.where = terms;
     options.columns = purpose == SQL_FOR_COUNT ? &count : plan->columns;
     options.column_count = purpose == SQL_FOR_COUNT ? 1 : plan->width;
@@ -211,7 +212,7 @@ choice_write(const struct sql_choice *choice, sqlite3_str *text)
 {
     sqlite3_str_appendf(text, "[%llx %x %x %x %x", (unsigned long long)choice->used, choice->flags,
                         choice->condition_count, choice->order_count, choice->descending);
-    sqlite3_str_appendf(text, " %x %x", choice->null_high, choice->limit);
+    sqlite3_str_appendf(text, " %x %x %x", choice->null_high, choice->limit, choice->notes);
     for (uint32_t i = 0; i < choice->condition_count; i++)
         sqlite3_str_appendf(text, " %x.%x.%x", choice->conditions[i].column + 1,
                             choice->conditions[i].relation, kind_of(&choice->conditions[i]));
@@ -238,6 +239,7 @@ choice_read(char *at, struct sql_choice *choice)
     choice->descending = (uint32_t)number_read(&at);
     choice->null_high = (uint32_t)number_read(&at);
     choice->limit = (uint32_t)number_read(&at);
+    choice->notes = (uint32_t)number_read(&at);
     SQL_ASSERT(choice->condition_count <= SQL_CONDITIONS_MAX &&
                choice->order_count <= SQL_ORDER_MAX);
     for (uint32_t i = 0; i < choice->condition_count; i++) {
@@ -385,7 +387,8 @@ texts_constraint_fits(const struct offer *offer, int number, struct sql_conditio
 {
     const struct sql_column *column = &offer->table->columns[condition->column];
     kiln_type type = sql_type_of(offer->table, condition->column);
-    const char *collation = sqlite3_vtab_collation(offer->info, number), *own = collation;
+    const char *given = sqlite3_vtab_collation(offer->info, number);
+    const char *collation = strncmp(given, "kiln$", 5) == 0 ? "BINARY" : given, *own = collation;
     bool binary = sqlite3_stricmp(collation, "BINARY") == 0, may_fold = type == KILN_TEXT;
 
     /* Texts that differ by any collation have different bytes.  A partial index may need this. */
@@ -550,7 +553,11 @@ conditions_choose(struct offer *offer)
             sqlite3_vtab_rhs_value(info, i, literal) != SQLITE_OK)
             *literal = NULL;
         condition->literal = *literal != NULL;
-        if (!constraint_fits(offer, i, condition) ||
+        const enum sql_drawing drawing =
+            constraint_fits(offer, i, condition)
+                ? sql_varying_drawing(offer->table, condition, sqlite3_vtab_collation(info, i))
+                : SQL_DRAWS_EACH_ROW;
+        if (drawing == SQL_DRAWS_EACH_ROW ||
             (!has_index(offer->table, condition->column) && is_drawn(offer, condition))) {
             if (constraint->usable && !pattern_note(offer, condition, *literal))
                 offer->share *= constraint_share(constraint->op);
@@ -566,7 +573,7 @@ conditions_choose(struct offer *offer)
             !condition->folded &&
             !(condition->relation == SQLITE_INDEX_CONSTRAINT_NE && sql_type_has_texts(type)) &&
             (type != SQL_INFERRED || !relation_has_value(condition->relation));
-        condition->exact &= !sql_may_miss_nan(offer->table, condition, info);
+        condition->exact |= drawing == SQL_DRAWS_ONCE;
         if (condition->collation != 0)
             condition->exact = condition->relation == SQLITE_INDEX_CONSTRAINT_MATCH;
         kiln_sql *sql = offer->table->sql;
@@ -808,15 +815,12 @@ may_be_joined(const struct offer *offer)
            offer->tree->source_count > 1;
 }
 
-/* SQLite offers no LIMIT if it filters the rows further.  It then sorts a stored NaN as NULL. */
+/* SQLite offers no LIMIT if it filters the rows further. */
 static bool
 may_stop_early(const struct offer *offer)
 {
-    bool may = offer->tree != NULL && sql_node_has(offer->tree->root, TREE_LIMIT);
-
-    for (uint32_t i = 0; offer->sorts && i < offer->choice.order_count; i++)
-        may &= sql_type_of(offer->table, offer->choice.order[i]) != KILN_DOUBLE;
-    return may || (offer->choice.flags & SQL_PLAN_LIMIT) != 0;
+    return (offer->tree != NULL && sql_node_has(offer->tree->root, TREE_LIMIT)) ||
+           (offer->choice.flags & SQL_PLAN_LIMIT) != 0;
 }
 
 /*
@@ -904,6 +908,11 @@ best_index(sqlite3_vtab *vtab, sqlite3_index_info *info, uint64_t used)
     if (sql_text_compiled(table->sql) == NULL && conversions != 0)
         offer.choice.flags |= SQL_PLAN_CONVERTS;
     sql_outlines_choose(table, &offer.choice);
+    if (sql_text_compiled(table->sql) == NULL && !table->sql->owns_sqlite &&
+        table->sql->probe == SQL_PROBE_NONE && !table->sql->checks_rows) {
+        offer.choice.flags |= SQL_PLAN_UNSEEN;
+        offer.choice.notes = sql_varying_compile(table->sql);
+    }
     conditions_choose(&offer);
     SQL_TRY(draws_check(&offer));
     sql_seek_choose(info, &offer.choice);

@@ -204,6 +204,13 @@ bytes_compare(const void *a, size_t a_size, const void *b, size_t b_size)
     return order != 0 ? order : (a_size > b_size) - (a_size < b_size);
 }
 
+int
+sql_bytes_collate(void *unused, int a_size, const void *a, int b_size, const void *b)
+{
+    (void)unused;
+    return bytes_compare(a, (size_t)a_size, b, (size_t)b_size);
+}
+
 /* For a text that is no date-time, such as '2024-02-31'. */
 static bool
 time_is_before(int64_t time, const void *text, size_t size)

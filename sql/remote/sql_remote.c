@@ -94,25 +94,12 @@ sql_remote_fetch_run(const struct sql_plan *plan, uint64_t limit)
             continue;
         }
         match->op = plan->ops[i] == SQL_MISSING ? SQL_MATCH_MISSING : plan->ops[i];
-        if (sql_op_excludes_nan(plan->ops[i]))
-            match->op -= SQL_NOT_NAN;
         match->path = sql_path_of(plan->table, condition->column);
         if (match->op != SQL_MATCH_MISSING && match->op != KILN_OP_EXISTS) {
             match->path.collation = condition->collation;
             match->value = plan->values[i];
         }
         filter.count++;
-    }
-    for (uint32_t i = 0; i < plan->choice.condition_count; i++) {
-        const int column = plan->choice.conditions[i].column;
-
-        if (sql_op_excludes_nan(plan->ops[i]) && filter.count == SQL_MATCHES_MAX)
-            filter.first.limit = 0;
-        else if (sql_op_excludes_nan(plan->ops[i]))
-            filter.matches[filter.count++] =
-                (struct sql_match){.op = KILN_OP_LE,
-                                   .path = sql_path_of(plan->table, column),
-                                   .value = plan->values[SQL_INFINITY]};
     }
     return fetch(plan->table, &filter, SQL_NEED_ROWS);
 }

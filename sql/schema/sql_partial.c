@@ -15,6 +15,8 @@
  */
 #include "sql/schema/sql_partial.h"
 
+#include <math.h>
+
 #include "sql/parse/sql_edits.h"
 #include "sql/parse/sql_sources.h"
 #include "sql/sql_read_internal.h"
@@ -245,13 +247,17 @@ term_add(struct translation *translation, const struct term *term)
 
     if (column < 0)
         return false;
+    const kiln_field field = translation->table->columns[column].path[0];
+    const kiln_type type = translation->table->columns[column].type;
+
     switch (term->relation) {
-    case SQLITE_INDEX_CONSTRAINT_ISNULL:
+    case SQLITE_INDEX_CONSTRAINT_ISNULL: /* a NaN reads as null */
+        return test_add(translation->partial, field, KILN_OP_NOT, (kiln_datum){0}) &&
+               ((type != KILN_DOUBLE && type != KILN_ANY) ||
+                test_add(translation->partial, field, KILN_OP_EQ,
+                         (kiln_datum){.type = KILN_DOUBLE, .real = NAN}));
     case SQLITE_INDEX_CONSTRAINT_ISNOTNULL:
-        return test_add(translation->partial, translation->table->columns[column].path[0],
-                        term->relation == SQLITE_INDEX_CONSTRAINT_ISNULL ? KILN_OP_NOT
-                                                                         : KILN_OP_EXISTS,
-                        (kiln_datum){0});
+        return test_add(translation->partial, field, KILN_OP_EXISTS, (kiln_datum){0});
     case IS_TRUE: return comparison_add(translation, column, SQLITE_INDEX_CONSTRAINT_NE, zero);
     case IS_FALSE:
         if (holds_only_numbers(&translation->table->columns[column]))

@@ -105,9 +105,13 @@ sql_table_text(const struct sql_table *table, enum sql_form form)
                                     ? "BLOB" /* HIDDEN alone would have numeric affinity */
                                     : sql_type_name(column->type),
                                 time ? " TEXT" : "", column->repeated ? " ARRAY" : "", hidden);
-        if (time || column->collation != NULL)
-            sqlite3_str_appendf(text, " COLLATE \"%w\"",
-                                time ? SQL_TIME_COLLATION : column->collation);
+        const char *collation = time ? SQL_TIME_COLLATION : column->collation;
+        /* SQLite would decide `keep = 1 AND keep = 'true'` by itself, before kiln can refuse it. */
+        if (collation == NULL && is_virtual && !table->sql->owns_sqlite &&
+            sql_conversion_of(column) != SQL_CONVERTS_NOTHING)
+            collation = SQL_BYTES_COLLATION;
+        if (collation != NULL)
+            sqlite3_str_appendf(text, " COLLATE \"%w\"", collation);
     }
     sqlite3_str_appendall(text, ")");
     return sqlite3_str_finish(text);

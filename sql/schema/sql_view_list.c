@@ -6,8 +6,8 @@
  * of its tables require.  Finding the corrections is costly.  It is repeated only for a view that
  * names a changed table or view, directly or through other views.
  */
-#include "sql/parse/sql_functions.h"
 #include "sql/parse/sql_index_use.h"
+#include "sql/parse/sql_varying.h"
 #include "sql/schema/sql_partial.h"
 #include "sql/sql_schema_internal.h"
 

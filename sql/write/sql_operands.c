@@ -18,6 +18,8 @@
  *
  *     b = ?1 OR iif(((SELECT 'x' = (?1 COLLATE NOCASE))), b, '') = 'y'
  */
+#include "sql/parse/sql_sources.h"
+#include "sql/parse/sql_varying.h"
 #include "sql/sql_write_internal.h"
 
 /* In the order in which they take precedence. */
@@ -131,24 +133,51 @@ leaks(const struct sql_node *comparison)
     return false;
 }
 
+/* A subquery runs for each row only if it names a column of that.  This finds a table whose rowid
+ * can serve, or NULL if there are no rows.  False: they have none. */
+static bool
+rows_find(const kiln_sql *sql, const struct sql_node *node, const struct sql_node **table_out)
+{
+    const struct sql_node *scope = sql_scope_of(node);
+    bool has_rows = false;
+
+    *table_out = NULL;
+    for (const struct sql_node *at = NULL;
+         scope != NULL && (at = sql_node_find(scope, at, TREE_BIT(TREE_SOURCE))) != NULL;) {
+        if (at->parent != scope && at->parent->parent != scope)
+            continue;
+        has_rows = true;
+        if (*table_out == NULL && at->name.size > 0 && sql_table_of_token(sql, at->name) != NULL)
+            *table_out = at;
+    }
+    return *table_out != NULL || !has_rows;
+}
+
 /* A subquery would take over count(*) or a window, and would call random() only once.  A COLLATE of
  * the trigger's own text must still leak, so it is repeated after the subquery. */
 bool
-sql_operand_enclose(struct sql_edits *edits, const struct sql_node *node)
+sql_operand_enclose(kiln_sql *sql, struct sql_edits *edits, const struct sql_node *node)
 {
     static const char *const counts[] = {"count", NULL};
     const struct sql_node *own = collate_find(node);
-    const struct sql_span span = node->span;
+    const struct sql_node *table = NULL;
 
     for (const struct sql_node *at = node; at != NULL;) {
-        if (at->kind == TREE_WINDOW || sql_node_calls(at, counts) || sql_node_calls_random(at))
+        if (at->kind == TREE_WINDOW || sql_node_calls(at, counts) || sql_node_calls_random(at) ||
+            (sql_call_varies(sql, at) && !rows_find(sql, node, &table)))
             return false;
         at = at->kind != TREE_QUERY && at->first != NULL ? at->first : sql_node_skip(node, at);
     }
-    sql_edit_enclose(edits, span, sqlite3_mprintf(" ((SELECT "),
-                     own != NULL
-                         ? sqlite3_mprintf(") COLLATE %.*s) ", (int)own->name.size, own->name.text)
-                         : sqlite3_mprintf(")) "));
+    const struct sql_token name = table != NULL ? sql_source_name(table) : node->name;
+    char *end = table != NULL
+                    ? sqlite3_mprintf(" WHERE typeof(%.*s.rowid) <> '')", (int)name.size, name.text)
+                    : sqlite3_mprintf(")");
+
+    if (end != NULL)
+        end = own != NULL
+                  ? sqlite3_mprintf("%z COLLATE %.*s) ", end, (int)own->name.size, own->name.text)
+                  : sqlite3_mprintf("%z) ", end);
+    sql_edit_enclose(edits, node->span, sqlite3_mprintf(" ((SELECT "), end);
     return true;
 }
 

@@ -297,7 +297,7 @@ node_translate(struct translation *translation, const struct sql_node *node)
     if (count == 0 || translation->leaking[count - 1] != node)
         return KILN_OK;
     translation->leaking_count--;
-    if (sql_operand_enclose(&translation->edits, node))
+    if (sql_operand_enclose(translation->compiler->sql, &translation->edits, node))
         return KILN_OK;
     return sql_fail(translation->compiler->sql, KILN_INVALID,
                     "a trigger cannot compare a text of OLD or NEW inside a function or CASE "

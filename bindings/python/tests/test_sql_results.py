@@ -16,11 +16,19 @@ SCHEMA = f"""
     CREATE TABLE t(id INTEGER PRIMARY KEY, k INTEGER, sku TEXT UNIQUE, u UNIQUE, n INTEGER, w TEXT);
     CREATE INDEX by_k ON t(k); CREATE VIEW every AS SELECT * FROM t;
     CREATE VIEW one AS SELECT * FROM t WHERE sku = 's' || draw();
+    CREATE TABLE codes(code TEXT UNIQUE); INSERT INTO codes VALUES (2), (3), ('04');
     CREATE TABLE log(id INTEGER); CREATE TABLE cause(x);
     CREATE TRIGGER copy AFTER INSERT ON cause
     BEGIN INSERT INTO log SELECT id FROM t WHERE sku = 's' || draw(); END;
     WITH c(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM c WHERE i < {ROWS})
     INSERT INTO t SELECT i, i, 's' || i, i, i, 'w' || i FROM c"""
+JOINED = ["b.sku = 's' || draw(a.n)", "b.u = draw(a.n)", "b.k = draw(a.n)", "draw(a.w) = b.id",
+          "b.sku > 's' || draw(a.n)", "b.n < draw(a.n)", "b.w <> 'w' || draw(a.n)"]
+JOINS = ["SELECT count(*) FROM t a CROSS JOIN t b ON {}",
+         "SELECT count(b.id) FROM t a LEFT JOIN t b ON {}",
+         "SELECT (SELECT count(*) FROM t b WHERE {}) FROM t a ORDER BY a.id"]
+# An alias hides the call, and the column makes a text of its number.
+NUMBERED = """SELECT count(*) FROM (SELECT draw(n) AS d FROM t) a CROSS JOIN codes ON code = d"""
 
 
 def connected(case: unittest.TestCase, module: Any, path: str = ":memory:") -> Any:
@@ -30,7 +38,7 @@ def connected(case: unittest.TestCase, module: Any, path: str = ":memory:") -> A
 def drawn(connection: Any, text: str) -> Any:
     """The rows of a statement in which draw() counts from 1."""
     numbers = itertools.count(1)
-    connection.create_function("draw", 0, lambda: next(numbers))
+    connection.create_function("draw", -1, lambda *_: next(numbers))
     return connection.execute(text).fetchall()
 
 
@@ -38,7 +46,7 @@ class VaryingFunctions(unittest.TestCase):
     def setUp(self) -> None:
         self.native, self.ours = connected(self, sqlite3), connected(self, kiln.dbapi)
         for connection in self.native, self.ours:
-            connection.create_function("draw", 0, int)
+            connection.create_function("draw", -1, int)
             connection.executescript(SCHEMA)
         self.native.execute("PRAGMA automatic_index = OFF")
 
@@ -60,7 +68,7 @@ class VaryingFunctions(unittest.TestCase):
 
     def test_a_new_definition_of_a_function_is_noticed(self) -> None:
         text = "SELECT count(*) FROM t WHERE n = draw()"
-        self.ours.create_function("draw", 0, lambda: 1, deterministic=True)
+        self.ours.create_function("draw", -1, lambda: 1, deterministic=True)
         self.assertIn("filter", str(self.ours.execute(f"EXPLAIN QUERY PLAN {text}").fetchall()))
         self.assertEqual(drawn(self.ours, text + " AND 1"), [(ROWS,)])
 
@@ -71,59 +79,227 @@ class VaryingFunctions(unittest.TestCase):
             plan = drawn(self.ours, f"EXPLAIN QUERY PLAN SELECT * FROM t WHERE {condition}")
             self.assertIn("index t_sku", str(plan))
 
+    def test_a_function_of_a_column_is_called_once_for_each_search(self) -> None:
+        for condition in JOINED:
+            for form in JOINS:
+                text = form.format(condition)
+                self.assertEqual(drawn(self.ours, text), drawn(self.native, text), text)
+        self.assertEqual(drawn(self.ours, NUMBERED), drawn(self.native, NUMBERED))
+
+    def test_kiln_each_calls_a_function_for_each_row(self) -> None:
+        text = "SELECT count(*) FROM kiln_each('t', 'n') WHERE value = draw()"
+        self.assertEqual(drawn(self.ours, text), [(ROWS,)])
+
+    def test_a_trigger_calls_a_function_for_each_row(self) -> None:
+        for connection in self.native, self.ours:
+            connection.executescript("""
+                CREATE TABLE named(a TEXT COLLATE NOCASE);
+                CREATE TRIGGER mark AFTER INSERT ON named WHEN abs(NEW.a <> 'x' || draw()) BEGIN
+                    UPDATE t SET n = abs(NEW.a = 's' || draw());
+                    INSERT INTO log SELECT abs(NEW.a < 's' || draw()) FROM t AS other; END""")
+            drawn(connection, "INSERT INTO named VALUES ('S3')")
+        text = "SELECT sum(n), (SELECT sum(id) FROM log) FROM t"
+        self.assertEqual(drawn(self.ours, text), drawn(self.native, text))
+
 
 class StoredNan(unittest.TestCase):
-    def test_a_condition_or_a_group_takes_it_for_null(self) -> None:
-        levels = [2.0, math.nan, None, -1.0, math.inf, math.nan] * 50
+    LEVELS = [2.0, math.nan, None, -1.0, math.inf, -math.nan, 0.5, -math.inf]
+    INDEXES = ["", "(x)", "(x DESC)", "(g, x)", "(x, g)", "(g, x DESC, id)", "(g) WHERE x IS NULL",
+               "(x) WHERE x > 0", "(x) WHERE x IS NOT NULL"]
+
+    def statements(self) -> list:
+        tests = ["> 0", ">= 2", "<> 2", "IS NOT NULL", "< 'a'", "> 9e999", ">= 9e999", "< 1",
+                 "IS NULL", "IS (SELECT NULL)", "BETWEEN 0 AND 'a'", "IN (2, 0.5)", "IS NOT 2"]
+        conditions = ["1", "g = 1", "g IN (1, 3)", "(x, id) > (0.5, 9)"] + [
+            f"{other}x {test}" for test in tests for other in ("", "g = 1 AND ", "g = 3 AND ")]
+        forms = ["SELECT id FROM t WHERE {} ORDER BY id", "SELECT count(*) FROM t WHERE {}",
+                 "SELECT x FROM t WHERE {} ORDER BY x LIMIT 4", "SELECT max(x) FROM t WHERE {}",
+                 "SELECT x FROM t WHERE {} ORDER BY x DESC LIMIT 9 OFFSET 2",
+                 "SELECT min(x) FROM t WHERE {}"]
+        orders = ["x", "x DESC", "x NULLS LAST", "x DESC NULLS FIRST", "g, x", "g DESC, x DESC",
+                  "x, g", "g, x NULLS LAST"]
+        return [form.format(condition) for condition in conditions for form in forms] + [
+            f"SELECT x, id FROM t {where} ORDER BY {order}, id {limit}" for order in orders
+            for where in ("", "WHERE g = 1", "WHERE g IN (1, 2)") for limit in ("", "LIMIT 5")
+        ] + ["SELECT x FROM t ORDER BY x DESC", "SELECT x FROM t ORDER BY x LIMIT 5",
+             "SELECT x FROM t ORDER BY x DESC LIMIT 5", "SELECT DISTINCT x FROM t ORDER BY 1",
+             "SELECT x, count(*) FROM t GROUP BY x", "SELECT g, x, count(*) FROM t GROUP BY g, x",
+             "SELECT count(DISTINCT x), min(x) + 1, max(x) FROM t",
+             "SELECT count(*) FROM t a JOIN t b ON b.x IS a.x",
+             "SELECT count(*) FROM t a JOIN t b ON b.g = a.g AND b.x > a.id % 3"]
+
+    def compare(self, declared: str, levels: list) -> None:
         path = self.enterContext(tempfile.TemporaryDirectory()) + "/db"
         native, ours = connected(self, sqlite3), connected(self, kiln.dbapi, path)
+        # Group 3 has no NaN, so an index on (g, x) can serve it.
+        rows = [(i % 3, levels[i % len(levels)]) if i % 7 else (3, i / 2 if i % 2 else None)
+                for i in range(1, 301)]
         for connection in native, ours:
-            connection.executescript("CREATE TABLE t(id INTEGER PRIMARY KEY, x REAL, y REAL);"
-                                     "CREATE INDEX by_y ON t(y)")
-        native.executemany("INSERT INTO t(x, y) VALUES (?, ?)", zip(levels, levels))
+            connection.execute(f"CREATE TABLE t(id INTEGER PRIMARY KEY, g INTEGER, x {declared})")
+        native.executemany("INSERT INTO t(g, x) VALUES (?, ?)",
+                           [(g, x[0] if isinstance(x, list) else x) for g, x in rows])
         with kiln.connect(path) as client:
             batch = kiln.Batch()
-            for number, level in enumerate(levels, 1):
-                batch.put("t", number, {} if level is None else {"x": level, "y": level})
+            for number, (g, x) in enumerate(rows, 1):
+                batch.put("t", number, {"g": g} if x is None else {"g": g, "x": x})
             client.transact(batch)
-        tests = ["> 0", ">= 2", "<> 2", "IS NOT NULL", "< 'a'", "> 9e999", ">= 9e999"]
-        conditions = [f"{column} {test}" for column in "xy" for test in tests]
-        for text in [form.format(condition)
-                     for condition in conditions + ["x IS NULL", "x IS (SELECT NULL)"]
-                     for form in ("SELECT id FROM t WHERE {}", "SELECT count(*) FROM t WHERE {}")
-                     ] + ["SELECT x, count(*) FROM t GROUP BY x", "SELECT max(x) FROM t",
-                          "SELECT max(y) FROM t", "SELECT min(y) FROM t",
-                          "SELECT count(*) FROM t a JOIN t b ON b.x IS a.x",
-                          "SELECT count(*) FROM t a JOIN t b ON b.x = a.x AND b.y > a.id"]:
-            with self.subTest(text):
-                self.assertCountEqual(ours.execute(text), native.execute(text))
+        expected = {text: native.execute(text).fetchall() for text in self.statements()}
+        for index in self.INDEXES:
+            ours.execute("DROP INDEX IF EXISTS i")
+            ours.executescript(index and f"CREATE INDEX i ON t{index}")
+            for text, wanted in expected.items():
+                self.assertEqual(ours.execute(text).fetchall(), wanted, (index, text))
+
+    def test_it_is_null_in_a_real_column(self) -> None:
+        self.compare("REAL", self.LEVELS)
+
+    def test_it_is_null_in_a_column_of_any_type(self) -> None:
+        self.compare("", self.LEVELS + ["a", "b", b"c"])
+        self.compare("NUMERIC", self.LEVELS + ["a"])
+
+    def test_only_the_first_occurrence_counts(self) -> None:
+        self.compare("REAL", self.LEVELS + [[math.nan, 3.0], [1.5, math.nan]])
+
+    def test_an_index_serves_until_it_has_one(self) -> None:
+        path = self.enterContext(tempfile.TemporaryDirectory()) + "/db"
+        ours = connected(self, kiln.dbapi, path)
+        ours.executescript("""
+            CREATE TABLE t(id INTEGER PRIMARY KEY, g INTEGER, x); CREATE INDEX i ON t(g, x);
+            CREATE INDEX open ON t(id) WHERE x IS NULL;
+            WITH c(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM c WHERE i < 2000)
+            INSERT INTO t SELECT i, i % 2, i + 0.0 FROM c""")
+        first = "SELECT id FROM t WHERE g = 1 ORDER BY x LIMIT 1"
+        for _ in range(3):  # a repeated lookup keeps its plan
+            self.assertEqual(ours.execute(first).fetchall(), [(1,)])
+        plan = str(ours.execute(f"EXPLAIN QUERY PLAN {first}").fetchall())
+        self.assertRegex(plan, "index i")
+        self.assertNotIn("sort", plan)
+        with kiln.connect(path) as client:
+            client.put("t", 2001, {"g": 1, "x": math.nan})
+        self.assertEqual(ours.execute(first).fetchall(), [(2001,)])
+        nulls = "SELECT id FROM t WHERE x IS NULL"
+        self.assertEqual(ours.execute(nulls).fetchall(), [(2001,)])
+        self.assertIn("index open", str(ours.execute(f"EXPLAIN QUERY PLAN {nulls}").fetchall()))
+
+
+class Schemas(unittest.TestCase):
+    def test_only_a_select_without_sqlites_defaults_ignores_an_unknown_one(self) -> None:
+        ours = connected(self, kiln.dbapi)
+        ours.executescript("CREATE TABLE t(n); INSERT INTO t VALUES (1)")
+        self.assertEqual(ours.execute("SELECT n FROM shop.t").fetchall(), [(1,)])
+        for text in "DELETE FROM shop.t", "PRAGMA sqlite_defaults = ON; SELECT * FROM shop.t":
+            with self.assertRaisesRegex(sqlite3.Error, "no such table: shop.t"):
+                ours.executescript(text)
+
+
+def attached(case: unittest.TestCase, schema: str) -> Any:
+    path = case.enterContext(tempfile.TemporaryDirectory()) + "/db"
+    with contextlib.closing(connected(case, kiln.dbapi, path)) as creator:
+        creator.create_function("draw", -1, int)
+        creator.executescript(schema)
+    connection = connected(case, sqlite3)
+    connection.enable_load_extension(True)
+    connection.load_extension(
+        os.path.join(os.path.dirname(os.environ["KILN_LIBRARY"]), "kiln_sqlite"))
+    connection.create_function("draw", -1, int)
+    connection.execute("SELECT kiln_attach(?)", [path])
+    return connection
+
+
+@unittest.skipIf(os.environ.get("KILN_SANITIZE"), "a plain program cannot load the extension")
+class VaryingFunctionsInTheExtension(unittest.TestCase):
+    def setUp(self) -> None:
+        self.native, self.ours = connected(self, sqlite3), attached(self, SCHEMA)
+        self.native.create_function("draw", -1, int)
+        self.native.executescript(SCHEMA)
+        for connection in self.native, self.ours:
+            connection.executescript("""
+                CREATE TEMP VIEW mine AS SELECT * FROM t WHERE sku = 's' || draw();
+                CREATE TEMP TABLE own(id); INSERT INTO own VALUES (1), (2)""")
+
+    def test_a_function_is_called_as_often_as_in_sqlite(self) -> None:
+        conditions = ["id = draw()", "k = draw()", "sku = 's' || draw()", "'s' || draw() = sku",
+                      "u = draw()", "n = draw()", "w = 'w' || draw()", "n <= draw()",
+                      "n IN (draw(), 0)", "k <> draw()"]
+        texts = [form.format(condition) for condition in conditions for form in (
+            "SELECT id FROM t WHERE {} ORDER BY 1", "SELECT count(*) FROM every WHERE {}",
+            "INSERT INTO own SELECT id FROM t WHERE {}",
+            "SELECT 0 FROM t WHERE id = 1 UNION ALL SELECT count(*) FROM t WHERE {}")]
+        texts += [form.format(condition) for condition in JOINED for form in JOINS]
+        for text in texts + ["SELECT id FROM mine", "SELECT id FROM one", NUMBERED,
+                             "SELECT count(*) FROM own", "DELETE FROM t WHERE n = draw()",
+                             "SELECT count(*) FROM t"]:
+            self.assertEqual(drawn(self.ours, text), drawn(self.native, text), text)
+
+    def test_a_statement_is_noted_whenever_it_was_compiled(self) -> None:
+        numbers = itertools.count()
+        self.ours.create_function("draw", -1, lambda: next(numbers) % ROWS + 1)
+        text = "SELECT count(*) FROM mine"
+        rows = self.ours.execute("SELECT id FROM t")  # its cursor stays open
+        self.assertEqual(self.ours.execute(text).fetchall(), [(1,)])
+        self.assertEqual(len(rows.fetchall()), ROWS)
+        for change in ("SELECT 1", "CREATE TEMP TABLE a(x)", "BEGIN", "CREATE TEMP TABLE b(x)",
+                       "EXPLAIN SELECT * FROM t", "COMMIT"):
+            self.ours.execute(change)
+            self.assertEqual(self.ours.execute(text).fetchall(), [(1,)], change)
+
+    def test_a_statement_that_has_returned_a_row_is_refused(self) -> None:
+        with self.assertRaisesRegex(sqlite3.Error, "register the function as deterministic"):
+            drawn(self.ours, "SELECT id FROM own UNION ALL SELECT id FROM t WHERE n = draw()")
 
 
 @unittest.skipIf(os.environ.get("KILN_SANITIZE"), "a plain program cannot load the extension")
 class Extension(unittest.TestCase):
     def setUp(self) -> None:
-        path = self.enterContext(tempfile.TemporaryDirectory()) + "/db"
-        with contextlib.closing(connected(self, kiln.dbapi, path)) as creator:
-            creator.executescript("""
-                CREATE TABLE p(keep BOOLEAN, tags TEXT ARRAY, at INSTANT, word TEXT, n INTEGER);
-                CREATE VIEW latest AS SELECT max(at) AS m FROM p;
-                INSERT INTO p VALUES ('true', '["a", "b"]', '2024-03-01', '2024-03-01T00:00Z', 1)
-                """)
-        self.connection = connected(self, sqlite3)
-        self.connection.enable_load_extension(True)
-        self.connection.load_extension(
-            os.path.join(os.path.dirname(os.environ["KILN_LIBRARY"]), "kiln_sqlite"))
-        self.connection.execute("SELECT kiln_attach(?)", [path])
+        self.connection = attached(self, """
+            CREATE TABLE p(keep BOOLEAN, tags TEXT ARRAY, at INSTANT, word TEXT, n INTEGER);
+            CREATE VIEW latest AS SELECT max(at) AS m FROM p;
+            INSERT INTO p VALUES ('true', '["a", "b"]', '2024-03-01', '2024-03-01T00:00Z', 1);
+            CREATE TABLE q(id INTEGER PRIMARY KEY, flag TEXT, list TEXT, day TEXT);
+            INSERT INTO q VALUES (1, '1', '["a","b"]', '2024-03-01 00:00:00')""")
+        self.connection.executescript("""
+            CREATE TEMP TABLE own AS SELECT * FROM q;
+            CREATE TEMP VIEW mine AS SELECT count(*) FROM p, q WHERE tags = list""")
 
     def test_a_comparison_that_may_need_a_conversion_is_refused(self) -> None:
-        for value in ["keep = word", "keep = lower('TRUE')", "coalesce(keep, 'false') = n",
-                      "tags = word", "tags = '[\"a\", ' || '\"b\"]'", "word = at",
+        for value in ["keep = lower('TRUE')", "coalesce(keep, 'false') = n",
+                      "tags = '[\"a\", ' || '\"b\"]'", "word = at",
                       "word IN (SELECT at FROM p)", "'2024-03-01T00:00Z' IN (at, NULL)",
                       "max(at) > '2024-03-01'", "max(at) >= '2024-03-01T00:00Z'",
-                      "(SELECT keep FROM p EXCEPT SELECT 'true')",
+                      "(SELECT keep FROM p EXCEPT SELECT 'true')", "keep = group_concat(word)",
                       "(SELECT word FROM p INTERSECT SELECT at FROM p)"]:
             with self.assertRaisesRegex(sqlite3.Error, "cannot compare column p", msg=value):
                 self.connection.execute(f"SELECT {value} FROM p").fetchall()
+
+    def test_sqlite_does_not_decide_a_comparison_by_itself(self) -> None:
+        for condition, values in [("keep = 1 AND keep = 'true'", []),
+                                  ("keep = ? AND keep IN (?, 7)", [1, "true"]),
+                                  ("tags = ? AND tags = ?", ['["a","b"]', '["a", "b"]'])]:
+            with self.assertRaisesRegex(sqlite3.Error, "cannot compare", msg=condition):
+                self.connection.execute(f"SELECT n FROM p WHERE {condition}", values).fetchall()
+
+    def test_the_values_of_rows_are_refused_only_if_one_needs_a_conversion(self) -> None:
+        texts = [f"SELECT count(*) FROM p, {table} WHERE {condition}" for table in ("q", "own")
+                 for condition in ("keep = flag", "tags = list", "list = tags", "day = at",
+                                   "tags = trim(list)", "coalesce(flag, 0) + 0 = 1 AND keep = flag"
+                                   " OR keep = coalesce(flag, 0)")]
+        texts += ["SELECT count(*) FROM p WHERE tags IN (SELECT list FROM own)",
+                  "SELECT count(*) FROM p WHERE tags = (SELECT min(list) FROM q)",
+                  "WITH w AS (SELECT list FROM q) SELECT count(*) FROM p, w WHERE tags = list",
+                  "SELECT count(*) FROM (SELECT tags FROM p INTERSECT SELECT list FROM q)",
+                  "SELECT * FROM mine"]
+        for text in texts:
+            self.assertEqual(self.connection.execute(text).fetchall(), [(1,)], text)
+        for table in "q", "own":
+            self.connection.execute(
+                f"""INSERT INTO {table} VALUES (2, 'true', '["a", "b"]', '2024-03-01T00:00Z')""")
+        for text in texts:
+            with self.assertRaisesRegex(sqlite3.Error, "stores that as|with 'true'", msg=text):
+                self.connection.execute(text).fetchall()
+        text = "SELECT count(*) FROM p, q WHERE id = ? AND tags = list"
+        self.assertEqual(self.connection.execute(text, [1]).fetchall(), [(1,)])
+        with self.assertRaisesRegex(sqlite3.Error, "stores that as"):
+            self.connection.execute(text, [2]).fetchall()
 
     def test_each_run_checks_its_parameters(self) -> None:
         text = "SELECT max(at) = trim(?) FROM p"

@@ -193,4 +193,4 @@ class Statements(Case):
     def test_a_call_with_a_snapshot_sorts_nan(self):
         text = "SELECT n FROM readings ORDER BY level DESC, n LIMIT 2"
         with self.database(f"kiln://{self.address}/shop", Calls, partitions=2, copies=1) as way:
-            self.assertEqual(list(way.client.options(snapshot=True).sql(text)), [(2,), (5,)])
+            self.assertEqual(list(way.client.options(snapshot=True).sql(text)), [(7,), (14,)])
