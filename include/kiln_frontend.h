@@ -247,7 +247,7 @@ enum { KILN_ORDER_NULL_HIGH = 1 << 30 };
  * and is then returned as an empty text or bytes. */
 enum { KILN_SELECT_OUTLINE = 1 << 29 };
 /* Internal.  A flag of a query: for its filter and order, a field whose first occurrence is a NaN
- * is missing.  A column may have either.  No parameter may be a NaN, and only EXISTS may be negated. */
+ * is missing.  A column may be either.  No parameter may be a NaN.  Only EXISTS may have NOT. */
 enum { KILN_QUERY_NAN_MISSING = 1 << 30 };
 
 /*

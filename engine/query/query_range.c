@@ -425,7 +425,7 @@ out:
     return rc;
 }
 
-/* `nans` is that of the builder.  The range is built again if a missing part turns out to have one. */
+/* `nans` is that of the builder.  The range is built again if a missing part has a NaN. */
 static ftk_status
 range_build(struct kiln_query *query, struct query_index *index, const struct query_atoms *atoms,
             const struct query_atom *lead, uint32_t nans, struct query_range **range_out)
