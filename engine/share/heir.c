@@ -16,6 +16,7 @@ enum {
     WINDOW_BYTES = 256 << 10,
     WINDOW_MS = 100,
     WINDOW_DOUBLINGS_MAX = 8,
+    WAKE_GAP_MS = 250, /* an aged owner that is woken sooner again leaves the files to its guests */
     RESTLESS_COMMITS = 16, /* with OWNERSHIP_RESTLESS, a guest asks at one of so many commits */
 };
 
@@ -63,6 +64,23 @@ heir_offer(struct tenure *tenure)
         (void)atomic_compare_exchange_strong(&shared->heir, &token, 0);
 }
 
+static void
+service_begin(struct tenure *tenure)
+{
+    const uint64_t now_ns = ftk_clock_ns();
+
+    if (tenure_resume(tenure) != FTK_OK) {
+        tenure->serves_ns = 0;
+        heir_offer(tenure);
+    } else if (tenure_is_aged(tenure, now_ns)) {
+        if (now_ns - tenure->woken_ns < WAKE_GAP_MS * RING_MS)
+            tenure->serves_ns = 0;
+        tenure->woken_ns = now_ns;
+        tenure->busy_ns = now_ns + RING_BRIEF_NS;
+        ftk_job_wake_at(&tenure->guest->keeper, tenure->busy_ns);
+    }
+}
+
 /* The keeper holds the mutex while it waits for the host, so it is only tried. */
 bool
 heir_answer(struct tenure *tenure)
@@ -74,10 +92,8 @@ heir_answer(struct tenure *tenure)
         return false;
     if (atomic_load(&shared->vacant_ns) == 0 || !ftk_mutex_try_lock(&guest->takeover))
         return true;
-    if (tenure_is(tenure, TENURE_DORMANT) && tenure_resume(tenure) != FTK_OK) {
-        tenure->serves_ns = 0;
-        heir_offer(tenure);
-    }
+    if (tenure_is(tenure, TENURE_DORMANT))
+        service_begin(tenure);
     ftk_mutex_unlock(&guest->takeover);
     return tenure_is(tenure, TENURE_ACTIVE) || atomic_load(&shared->heir) == guest->ring.token;
 }

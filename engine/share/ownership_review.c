@@ -8,9 +8,8 @@
 #include "engine/share/ownership.h"
 #include "ftk/clock.h"
 
-#define BUSY_SERVE_NS (10000 * RING_MS) /* replaces TENURE_SERVE_NS if the guests never pause */
-#define DORMANT_NS (1000 * RING_MS)     /* between two reviews */
-#define RESTLESS_NS (3 * RING_MS)       /* replaces the short periods for OWNERSHIP_RESTLESS */
+#define DORMANT_NS (1000 * RING_MS) /* between two reviews */
+#define RESTLESS_NS (3 * RING_MS)   /* replaces the short periods for OWNERSHIP_RESTLESS */
 enum { BULK_BYTES = 64 << 20, BULK_CACHE_PART = 8 }; /* of dirty pages; either is enough */
 
 static _Atomic enum ownership_pace test_pace;
@@ -34,8 +33,7 @@ ownership_period_ns(uint64_t normal_ns)
 }
 
 /* Tasks count as writes.  So do merges and compactions, unless another process writes.  A handle
- * with KILN_MANUAL_TASKS does not serve, because the others wait for an owner that runs tasks.
- * Busy guests keep an owner active, and stopping it would block them, so it serves them less long. */
+ * with KILN_MANUAL_TASKS does not serve, because the others wait for an owner that runs tasks. */
 static bool
 is_idle(struct tenure *tenure)
 {
@@ -50,14 +48,10 @@ is_idle(struct tenure *tenure)
         guest_claim(tenure->guest);
     if (has_written && !(db->options.flags & KILN_MANUAL_TASKS))
         tenure->serves_ns = now_ns + TENURE_SERVE_NS;
-    if (has_commits && tenure->had_commits &&
-        now_ns + (TENURE_SERVE_NS - BUSY_SERVE_NS) >= tenure->serves_ns)
-        tenure->serves_ns = 0;
-    tenure->had_commits = has_commits;
     if (has_written || tenure_has_writers(tenure) || db_has_task(db, tenure->task_errors))
         tenure->busy_ns = now_ns + ownership_period_ns(TENURE_IDLE_NS);
     return !ownership_has_pace(OWNERSHIP_STEADY) && now_ns >= tenure->busy_ns &&
-           (has_commits ? now_ns >= tenure->serves_ns : !db_has_upkeep(db));
+           (has_commits ? tenure_is_aged(tenure, now_ns) : !db_has_upkeep(db));
 }
 
 /* The kernel's cache keeps pages for all processes, and across a change of owner. */

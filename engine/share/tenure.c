@@ -179,7 +179,6 @@ activate(struct tenure *tenure, bool is_new)
     const uint64_t now_ns = ftk_clock_ns();
 
     tenure->is_new = is_new;
-    tenure->had_commits = false;
     tenure->busy_ns = now_ns + ownership_period_ns(is_new ? TENURE_IDLE_NS : TENURE_REVIEW_NS);
     tenure->begun_seen = atomic_load(&tenure->begun);
     tenure->task_errors = db_task_errors(tenure->db);

@@ -37,9 +37,9 @@ struct tenure {
     /* What the last review has seen. */
     uint64_t begun_seen, head_seen, task_errors;
     uint64_t busy_ns;   /* it is not idle before this time; if dormant, it looks for space then */
-    uint64_t serves_ns; /* until then a guest's commit keeps it active, or wakes it */
-    bool had_commits;
-    bool is_new; /* it has had no review */
+    uint64_t serves_ns; /* until then a guest's commit wakes it */
+    uint64_t woken_ns;  /* when that last happened while it was aged */
+    bool is_new;        /* it has had no review */
 
     struct db_gap gap_writers;
     _Atomic uint64_t begun, ended; /* write transactions and jobs */
@@ -50,6 +50,14 @@ struct tenure {
 #define TENURE_IDLE_NS (500 * RING_MS)   /* it is busy for so long after a write of its process, */
 #define TENURE_REVIEW_NS (100 * RING_MS) /* and until the next review after any other work */
 #define TENURE_SERVE_NS (300000 * RING_MS) /* after a write of its process, it works for guests */
+#define TENURE_AGED_NS (10000 * RING_MS)   /* after that write, their commits keep it active */
+
+/* Stopping an active owner blocks all writers, so an aged one is active only for single commits. */
+static inline bool
+tenure_is_aged(const struct tenure *tenure, uint64_t now_ns)
+{
+    return now_ns + (TENURE_SERVE_NS - TENURE_AGED_NS) >= tenure->serves_ns;
+}
 
 static inline bool
 tenure_is(const struct tenure *tenure, enum tenure_state state)

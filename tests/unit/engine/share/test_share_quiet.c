@@ -113,6 +113,7 @@ a_former_writer_serves_quiet_guests_but_not_busy_ones(void)
             if (!is_owner(owner))
                 break;
             dormancy_await(owner);
+            ftk_clock_sleep_ns(300 * RING_MS);
         }
     }
     ownership_pace_set(OWNERSHIP_NORMAL);
