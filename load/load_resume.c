@@ -33,8 +33,8 @@ struct resume {
     uint64_t rows;    /* that the marks count */
     uint64_t run;     /* the extent whose records are deleted; 0: the records of all marks are */
     struct {
-        bool any, unfinished; /* of the container's orphans */
-        bool needed;          /* this load would skip records on the word of one */
+        bool any;    /* the container has orphans */
+        bool needed; /* this load would skip records on the word of one */
     } orphans;
 };
 
@@ -208,7 +208,6 @@ mark_measure(void *context, const struct load_entry *entry)
         resume->id_last = entry->mark.id_last;
     if (is_orphan(load, &entry->mark)) {
         resume->orphans.any = true;
-        resume->orphans.unfinished |= !is_done && entry->mark.position.rows > 0;
         resume->orphans.needed |= load->resumable && !load->request.restarts &&
                                   (load->options.several || !is_done) &&
                                   file_find(resume, &entry->key) != NULL;
@@ -232,25 +231,28 @@ out:
     return rc;
 }
 
-/* A rebuild may change ids and fields, so only the count suggests that it has kept the records.
- * With fewer records it counts as a new table, because dropping one is the way to load it again. */
+/* A rebuild may change ids and fields, so only the user can tell it from a new table with other
+ * records.  One with few records counts as new, because dropping a table is the way to reload it. */
 static ftk_status
 orphans_settle(struct resume *resume, bool *cleared_out)
 {
-    const struct load *load = resume->load;
+    struct load *load = resume->load;
     uint64_t count;
     ftk_status rc;
 
     FTK_TRY(kiln_container_count(load->sink->txn, load->container, &count));
-    if (load->request.allows_changes || (count >= resume->rows && !resume->orphans.unfinished))
+    *cleared_out = count < resume->rows / 2;
+    if (*cleared_out) {
+        load__note(load, "the container was replaced, and has few of the records of earlier loads");
+    } else if (resume->orphans.needed && load->request.allows_changes) {
+        load__note(load, "the container was replaced; its files still count as loaded");
         rc = marks_each(resume, orphan_adopt);
-    else if (count < resume->rows)
-        *cleared_out = true;
-    else if (resume->orphans.needed)
+    } else if (resume->orphans.needed) {
         rc = FTK_FAIL(
             FTK_CONFLICT,
             "the container was replaced, so loaded records may have been deleted; add "
-            "--allow-changes to continue after them, or --restart to store the files again");
+            "--allow-changes if a migration has kept them, or --restart to store the files again");
+    }
 out:
     return rc;
 }
@@ -313,10 +315,7 @@ marks_tidy(struct resume *resume)
     FTK_TRY(resume->orphans.any ? orphans_settle(resume, &cleared)
                                 : cleared_check(resume, &cleared));
     if (cleared && load->resumable)
-        load__note(load, "%s, so this load starts over",
-                   resume->orphans.any
-                       ? "the container was replaced by one with fewer records than were loaded"
-                       : "the records of earlier loads are gone");
+        load__note(load, "the records of earlier loads are gone, so this load starts over");
     if (cleared)
         rc = marks_each(resume, mark_discard);
 out:

@@ -247,15 +247,19 @@ rebuild() { # KEY CONDITION
 rebuild 'n + 1000' true
 run 0 record load db neighbour in/a.csv
 rows 31 35 >in/d.csv
-run 0 record load db c in
+fails 'the container was replaced' in
+run 0 record load db c in --allow-changes
 holds 35
-rebuild n 'n <= 30'
+rebuild n 'n <= 29'
+rows 30 30 >later.csv
+run 0 record load db c later.csv
+fails '--allow-changes' in
 run 0 record load db c in --allow-changes
 run 0 record load db c in
 holds 30
 run 0 sql db "DROP TABLE c; CREATE TABLE c(n INTEGER, t TEXT); INSERT INTO c VALUES (36, 'seed')"
 run 0 record load db c in
-says err.txt 'replaced by one with fewer records'
+says err.txt 'has few of the records'
 run 0 count db c
 prints out.txt 36
 rebuild n 'n <= 10'
