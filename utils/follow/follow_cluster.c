@@ -109,8 +109,10 @@ log_ask(struct question question)
     if (rc == FTK_OK && question.cluster->source.kind != 0 &&
         memcmp(channel->reply->elements[LOG_IDENTITY].data, question.cluster->source.identity,
                sizeof(question.cluster->source.identity)) != 0)
-        return FTK_FAIL(FTK_FOREIGN, "%s is now another database; give it a prefix of its own",
-                        question.cluster->model.name.database);
+        return FTK_FAIL(
+            FTK_FOREIGN,
+            "%s is now another database; start again if it was restored from this prefix, or else use another",
+            question.cluster->model.name.database);
     return rc;
 }
 

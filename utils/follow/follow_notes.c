@@ -6,9 +6,11 @@
 
 #include "engine/open/new_place.h"
 #include "ftk/checksum.h"
+#include "load/base/kiln_text.h"
 #include "rfl/rfl_hold.h"
 
 enum { NOTE_VERSION = 8, NOTE_POSITION = 16, NOTE_REST = 32, NOTE_BYTES = 48 };
+enum { ORIGIN_NAME_BYTES = 48 };
 
 static uint64_t
 note_checksum(const uint8_t note[NOTE_BYTES], const uint8_t identity[16])
@@ -114,21 +116,32 @@ follow_origin_read(const char *path, const uint8_t parent[16], struct follow_ori
     ftk_dir_close(dir);
 }
 
+static const char *
+origin_name(char name_out[ORIGIN_NAME_BYTES], const uint8_t heir[16])
+{
+    char *at = stpcpy(name_out, "origins/");
+
+    at[utils_put_hex(at, heir, 16)] = 0;
+    return name_out;
+}
+
 ftk_status
 follow_origin_put(struct objects *store, const uint8_t heir[16], const struct follow_origin *origin)
 {
+    char name[ORIGIN_NAME_BYTES];
     uint8_t note[NOTE_BYTES];
 
     origin_encode(note, origin);
     note_seal(note, heir);
-    return objects_put(store, RESTORE_ORIGIN_FILE, (struct ftk_span){note, sizeof(note)});
+    return objects_put(store, origin_name(name, heir), (struct ftk_span){note, sizeof(note)});
 }
 
 ftk_status
 follow_origin_get(struct objects *store, const uint8_t heir[16], struct follow_origin *origin_out)
 {
+    char name[ORIGIN_NAME_BYTES];
     struct ftk_buffer note = {0};
-    const ftk_status rc = objects_get(store, RESTORE_ORIGIN_FILE, NOTE_BYTES, &note);
+    const ftk_status rc = objects_get(store, origin_name(name, heir), NOTE_BYTES, &note);
 
     *origin_out = (struct follow_origin){0};
     if (rc == FTK_OK && note.size == NOTE_BYTES && note_is_valid(note.bytes, heir))

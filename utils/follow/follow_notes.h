@@ -15,7 +15,7 @@ ftk_status follow_origin_write(struct ftk_dir *dir, const uint8_t parent[16],
                                const struct follow_origin *origin);
 void follow_origin_read(const char *path, const uint8_t parent[16],
                         struct follow_origin *origin_out);
-/* In the prefix, for the replicated database that was restored last.  errors: the store's. */
+/* In the prefix, for a replicated database.  errors: the store's. */
 ftk_status follow_origin_put(struct objects *store, const uint8_t heir[16],
                              const struct follow_origin *origin);
 ftk_status follow_origin_get(struct objects *store, const uint8_t heir[16],

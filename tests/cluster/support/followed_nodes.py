@@ -349,8 +349,9 @@ def a_restored_database_continues_its_prefix():
     kiln("backup", "verify", "line")
 
     kiln("restore", new.url("copy"), "line")
-    restore()
-    expect(refusal(new, "copy"), "a later restore")
+    kiln("restore", new.url("drill"), "line")
+    Follower(new, "line", name="copy").stop()
+    expect(refusal(new, "drill"), "a later restore")
     old.stop()
     new.stop()
 
