@@ -251,6 +251,7 @@ struct kiln_sql {
         } items[SQL_NOTES_MAX]; /* for the statement that SQLite is about to compile again */
         uint32_t count;
         uint64_t idle_steps; /* the instructions of the idle statements, at the last compilation */
+        bool has_each;       /* a column of kiln_each would need a note */
         bool is_due; /* the program has compiled a statement since a cursor was last opened */
     } notes;
 
@@ -405,8 +406,8 @@ kiln_status sql_plans_tune(kiln_sql *sql, const char *text, char **text_out);
 kiln_status sql_comparisons_correct(kiln_sql *sql, const char *text, char **text_out);
 /* In a program's own connection, refuses running statements that would need a conversion.  The
  * count is that of the parameters that a later run may bind to such a value, or UINT32_MAX if
- * each run must check its rows. */
-kiln_status sql_comparisons_check(kiln_sql *sql, uint32_t *parameter_count_out);
+ * each run must check its rows.  sql_unseen.c explains watching. */
+kiln_status sql_comparisons_check(kiln_sql *sql, uint32_t *parameter_count_out, bool *watches_out);
 /* For a stand-in of a column, such as the parameter for NEW.x.  If the column converts, this appends
  * a "(" with a comment that names it, and returns true.  The caller then appends the ")". */
 bool sql_column_note(const struct sql_table *table, const struct sql_column *column,

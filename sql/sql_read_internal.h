@@ -210,7 +210,8 @@ enum {
 enum {
     SQL_STATEMENT_UNSEEN = ' ',
     SQL_STATEMENT_SEEN = 0x40,
-    SQL_STATEMENT_BINDS = 0x10 /* each run's parameters must be inspected */
+    SQL_STATEMENT_WATCHES = 0x20, /* with SEEN: so must the watched operands (sql_unseen.c) */
+    SQL_STATEMENT_BINDS = 0x10    /* each run's parameters must be inspected */
 };
 
 /* What xBestIndex has decided. */
@@ -307,6 +308,8 @@ int sql_vtab_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info);
 kiln_status sql_growth_check(struct sql_table *table);
 /* An idle plan with this code, or a new one. */
 kiln_status sql_plan_take(struct sql_table *table, const char *code, struct sql_plan **plan_out);
+/* Checks the watched operands (sql_unseen.c) among the arguments of xFilter. */
+kiln_status sql_watches_check(const struct sql_plan *plan, sqlite3_value **argv);
 /* Without `stop` its queries keep their cursors, until the transaction ends. */
 void sql_plan_return(struct sql_plan *plan, bool stop);
 /* Options with the session's limits and progress callback. */

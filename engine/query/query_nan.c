@@ -7,6 +7,8 @@
 #include "engine/records/search/index_range.h"
 #include "kiln_frontend.h"
 
+enum { LATER_SEEKS_MAX = 64 };
+
 static void
 slot_mark(struct kiln_query *query, uint32_t number)
 {
@@ -82,15 +84,55 @@ out:
     return rc == FTK_NOTFOUND ? FTK_OK : rc;
 }
 
+/* The same for a part after the first free one, with a seek for each value of the earlier parts.  If
+ * those are many, their ties are few enough to sort. */
+static ftk_status
+later_find(struct kiln_query *query, struct query_index *index, uint32_t part,
+           const struct query_span *span, uint32_t *seeks_left, bool *found_out)
+{
+    kiln_slice entry;
+    kiln_key key;
+    ftk_status rc;
+
+    index_key_set(&key, span->start.size > 0 ? span->start.bytes : (const void *)"",
+                  span->start.size);
+    FTK_TRY(query_cursor_open(query, &index->cursor, index->index->coll));
+    for (*found_out = false; !*found_out;) {
+        index->cursor.stepping = false;
+        FTK_TRY(kiln_cursor_seek(index->cursor.handle, key.data, key.size));
+        FTK_TRY(kiln_cursor_item(index->cursor.handle, &entry, NULL));
+        if (ftk_bytes_compare(entry.data, entry.size, span->end.bytes, span->end.size) >= 0)
+            break;
+        const size_t size =
+            query_parts_measure(index->index, part, (struct ftk_span){entry.data, entry.size});
+
+        if ((*found_out = size == 0 || *seeks_left == 0))
+            break;
+        --*seeks_left;
+        index_key_set(&key, entry.data, size);
+        FTK_TRY(query_nan_find(query, index, part, (struct ftk_span){key.data, size}, found_out));
+        while (key.size > 0 && key.data[key.size - 1] == UINT8_MAX)
+            key.size--;
+        if (key.size == 0)
+            break;
+        key.data[key.size - 1]++;
+    }
+out:
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
 ftk_status
 query_nan_range_search(struct kiln_query *query, const struct query_range *range,
                        uint32_t *parts_out)
 {
     const uint32_t suspects = range->index->nan_parts;
-    const uint32_t sought = suspects & (range->missing | 1u << range->fixed);
+    const uint32_t later = suspects & ~((2u << range->fixed) - 1);
+    const uint32_t sought =
+        (suspects & (range->missing | 1u << range->fixed)) | (query->order.count > 1 ? later : 0);
+    uint32_t seeks_left = LATER_SEEKS_MAX;
     ftk_status rc = FTK_OK;
 
-    *parts_out = suspects & ~((2u << range->fixed) - 1);
+    *parts_out = later & ~sought;
     for (uint32_t i = 0; sought != 0 && range->spans != NULL && i < range->span_count; i++) {
         const struct query_span *span = &range->spans[i];
 
@@ -99,12 +141,16 @@ query_nan_range_search(struct kiln_query *query, const struct query_range *range
             continue;
         for (uint32_t left = sought & ~*parts_out; left != 0; left &= left - 1) {
             const uint32_t part = (uint32_t)__builtin_ctz(left);
-            const size_t size = query_parts_measure(range->index->index, part, span->start);
-            bool found;
+            const size_t size = part > range->fixed
+                                    ? 0
+                                    : query_parts_measure(range->index->index, part, span->start);
+            bool found = true;
 
-            FTK_ASSERT(size <= span->fixed_bytes && (size > 0 || part == 0));
-            FTK_TRY(query_nan_find(query, range->index, part,
-                                   (struct ftk_span){span->start.bytes, size}, &found));
+            FTK_ASSERT(size <= span->fixed_bytes && (size > 0 || part == 0 || part > range->fixed));
+            FTK_TRY(part > range->fixed
+                        ? later_find(query, range->index, part, span, &seeks_left, &found)
+                        : query_nan_find(query, range->index, part,
+                                         (struct ftk_span){span->start.bytes, size}, &found));
             *parts_out |= (uint32_t)found << part;
         }
     }

@@ -599,9 +599,31 @@ out:
 
 /* ---- sorting --------------------------------------------------------------------------------- */
 
+/* A key of a query may be the number of a result, or its name in the first SELECT of a compound. */
+static kiln_status
+key_trace(struct corrector *corrector, const struct sql_node *value,
+          struct sql_origin *origin_inout)
+{
+    const struct sql_node *query = value->parent->parent->parent;
+    struct sql_origins results;
+    int64_t place = 0;
+
+    if (!sql_node_integer(sql_node_bare(value), &place) &&
+        (value->kind != TREE_COLUMN || sql_query_select(query) != NULL))
+        return KILN_OK;
+    const kiln_status rc = sql_origins_of_query(&corrector->tracer, query, &results);
+
+    for (uint32_t i = results.count; i > 0; i--)
+        if (i == place || (value->kind == TREE_COLUMN && results.items[i - 1].name != NULL &&
+                           sql_token_names(value->name, results.items[i - 1].name)))
+            *origin_inout = results.items[i - 1];
+    return rc;
+}
+
 /*
  * A function, a CASE or a subquery drops the collation of instants, and the text of one before the
- * year 0 or after 9999 does not sort by its bytes.  Two kinds of result are left alone:
+ * year 0 or after 9999 does not sort by its bytes.  Two kinds of result are left alone, so
+ * a key that names one gets the collation instead:
  *   - a subquery that returns a column, because COLLATE would remove its declared type;
  *   - with `merges`, one that may have other texts, because two of them could become equal.
  */
@@ -612,10 +634,17 @@ value_collate(struct corrector *corrector, const struct sql_node *value, bool me
     struct part part = {.node = sql_node_bare(value)};
     kiln_status rc = sql_origin_find(&corrector->tracer, value, &part.origin);
 
+    if (rc == KILN_OK && value->parent->kind == TREE_KEY &&
+        value->parent->parent->parent->kind == TREE_QUERY)
+        rc = key_trace(corrector, value, &part.origin);
+    const bool may_drop = !is_result && !part.origin.inherits;
+
     while (is_result && part.node->kind == TREE_QUERY && part.node->first->kind == TREE_SELECT)
         part.node = sql_node_bare(part.node->first->first->first->first);
     if (rc == KILN_OK && sql_conversion_of(part.origin.column) == SQL_CONVERTS_INSTANTS &&
-        !part.origin.collated && !is_column(&part) && !(is_result && merges && part.origin.mixed))
+        !part.origin.collated &&
+        (may_drop || !(is_column(&part) || part.node->kind == TREE_NUMBER)) &&
+        !(is_result && merges && part.origin.mixed))
         sql_edit_append(&corrector->edits, value->span.end,
                         sqlite3_mprintf(" COLLATE " SQL_TIME_COLLATION " "));
     return rc;
@@ -753,12 +782,13 @@ run_hash(const kiln_sql *sql, sqlite3_stmt *statement, const char *expanded)
 }
 
 kiln_status
-sql_comparisons_check(kiln_sql *sql, uint32_t *parameter_count_out)
+sql_comparisons_check(kiln_sql *sql, uint32_t *parameter_count_out, bool *watches_out)
 {
     bool needs_rows = false;
     kiln_status rc = KILN_OK;
 
     *parameter_count_out = 0;
+    *watches_out = false;
     for (sqlite3_stmt *at = sqlite3_next_stmt(sql->sqlite, NULL); at != NULL && rc == KILN_OK;
          at = sqlite3_next_stmt(sql->sqlite, at)) {
         struct sql_unseen written = {0};
@@ -767,6 +797,7 @@ sql_comparisons_check(kiln_sql *sql, uint32_t *parameter_count_out)
             continue;
         rc = pass_run(sql, sqlite3_mprintf("%s", sqlite3_sql(at)), &written);
         *parameter_count_out += written.parameter_count;
+        *watches_out |= written.watches;
         needs_rows |= written.needs_rows;
         if (rc != KILN_OK || (written.parameter_count == 0 && !written.needs_rows))
             continue;

@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "sql/parse/sql_unseen.h"
 #include "sql/sql_assert.h"
 
 #define NOTE_START "(/*kiln$ "
@@ -157,6 +158,7 @@ origin_merge(struct sql_origin *origin, struct sql_origin other)
     origin->types = other.types =
         before.types != 0 && other.types != 0 ? before.types | other.types : 0;
     origin->draws = other.draws |= before.draws;
+    origin->of_each = other.of_each |= before.of_each;
     if (other.settled && other.no_text)
         return;
     if (own == SQL_CONVERTS_NOTHING && (others != SQL_CONVERTS_INSTANTS || before.settled)) {
@@ -228,6 +230,15 @@ note_read(const kiln_sql *sql, struct sql_span open, struct sql_origin *origin_o
 
 /* ---- tables ---------------------------------------------------------------------------------- */
 
+/* SQLite also finds a kiln table in any schema that lacks its name. */
+static bool
+is_table(kiln_sql *sql, const struct sql_source *source)
+{
+    return sql_source_is_own(sql, source) ||
+           (source->table != NULL && source->schema.size > 0 && sql->db != NULL &&
+            !sql_name_is_native(sql, source->table->name));
+}
+
 static kiln_status
 table_search(struct sql_table *table, const char *name, struct sql_origin *origin_out,
              bool *found_out)
@@ -289,6 +300,9 @@ view_find(struct sql_tracer *tracer, const struct sql_source *source, const char
 {
     static const char query[] =
         "SELECT sql FROM %s.sqlite_master WHERE type = 'view' AND name = %Q COLLATE NOCASE";
+    static const char attached[] =
+        "SELECT sql FROM (SELECT * FROM %z WHERE type IN ('table', 'view') AND name = %Q COLLATE "
+        "NOCASE AND coalesce(db = %Q COLLATE NOCASE, 1) ORDER BY seq LIMIT 1) WHERE type = 'view'";
     kiln_sql *sql = tracer->sources.sql;
     bool in_main = source->schema.size == 0 || sql_token_names(source->schema, "main");
     bool in_temp = source->schema.size == 0 || sql_token_names(source->schema, "temp");
@@ -305,6 +319,16 @@ view_find(struct sql_tracer *tracer, const struct sql_source *source, const char
         rc = names_ask(tracer, sqlite3_mprintf(query, "temp", name), 0, &texts);
     if (rc == KILN_OK && in_main && has_own)
         rc = names_ask(tracer, sqlite3_mprintf(query, "main", name), 0, &texts);
+    if (rc == KILN_OK && texts.origins.count == 0 && sql->db != NULL && !sql->owns_sqlite) {
+        char *objects = sql_unseen_objects(sql), schema[SQL_NAME_BYTES];
+        const bool has_schema = source->schema.size > 0 && sql_token_name(source->schema, schema);
+
+        rc = names_ask(tracer,
+                       objects == NULL
+                           ? NULL
+                           : sqlite3_mprintf(attached, objects, name, has_schema ? schema : NULL),
+                       0, &texts);
+    }
     *text_out = texts.origins.count > 0 ? texts.origins.items[0].name : NULL;
     return rc;
 }
@@ -399,6 +423,8 @@ named_trace(struct sql_tracer *tracer, const struct sql_source *source, struct k
                    sqlite3_mprintf("PRAGMA %.*s%stable_info(%Q)", (int)source->schema.size, schema,
                                    source->schema.size > 0 ? "." : "", named.name),
                    1, &list);
+    for (uint32_t i = 0; i < list.origins.count; i++)
+        list.origins.items[i].of_each = sql_token_names(source->name, "kiln_each");
     known->origins = list.origins;
 out:
     return rc;
@@ -425,7 +451,7 @@ sql_origins_of_source(struct sql_tracer *tracer, const struct sql_source *source
     }
     name = sqlite3_mprintf("%.*s", (int)(source->name.text + source->name.size - start), start);
     SQL_TRY(name != NULL ? known_take(tracer, NULL, name, &known, &is_new) : sql_no_memory(sql));
-    if (is_new && sql_source_is_own(sql, source)) {
+    if (is_new && is_table(sql, source)) {
         rc = table_list(tracer, source->table, &list);
         known->origins = list.origins;
     } else if (is_new) {
@@ -581,7 +607,7 @@ source_search(struct sql_tracer *tracer, const struct sql_source *source, const 
     struct sql_origins origins;
     kiln_status rc;
 
-    if (sql_source_is_own(tracer->sources.sql, source)) {
+    if (is_table(tracer->sources.sql, source)) {
         rc = table_search(source->table, name, origin_out, found_out);
     } else {
         rc = sql_origins_of_source(tracer, source, &origins);

@@ -31,6 +31,7 @@ struct sql_origin {
     bool collated;                   /* it has a COLLATE */
     bool mixed;                      /* it may also have values that the column has not stored */
     bool no_text;                    /* it is a number, a blob or null */
+    bool of_each;                    /* it is a column of kiln_each */
     bool settled;                    /* no conversion changes it */
 };
 

@@ -5,6 +5,9 @@
  * A program's own connection compiles its statements without the corrections of sql_compare.c.
  * Such a statement is right only if no compared value needs a conversion.  Unless its type proves that,
  * a query evaluates the operand: a constant once, and any other for the rows of its table.
+ *
+ * No query can read OLD or NEW of the connection's own triggers.  So the table *watches* such an
+ * operand: xBestIndex asks for it although SQLite evaluates the condition, and xFilter checks it.
  */
 #include "sql/parse/sql_unseen.h"
 
@@ -31,10 +34,10 @@ type_is_safe(const struct sql_node *value, const struct sql_origin *origin,
 }
 
 /* Checks the value for each row of `from`, which is "" or a FROM clause.  KILN_NOTFOUND: the query
- * is invalid, as with an aggregate. */
+ * is invalid, as with an aggregate.  `bound` is for its parameter, and may be NULL. */
 static kiln_status
 values_check(kiln_sql *sql, struct sql_span value, const char *from, const struct sql_origin *to,
-             uint32_t flags)
+             uint32_t flags, sqlite3_value *bound)
 {
     char *arguments = sql_stored_arguments(to->table, to->column, flags | SQL_STORED_CHECKS);
     char *text = arguments != NULL
@@ -50,6 +53,8 @@ values_check(kiln_sql *sql, struct sql_span value, const char *from, const struc
     const int code = sqlite3_prepare_v2(sql->sqlite, text, -1, &check, NULL);
 
     SQL_TRY(code == SQLITE_ERROR ? KILN_NOTFOUND : sql_sqlite(sql, sql->sqlite, code));
+    SQL_TRY(bound != NULL ? sql_sqlite(sql, sql->sqlite, sqlite3_bind_value(check, 1, bound))
+                          : KILN_OK);
     rc = sql_sqlite(sql, sql->sqlite, sqlite3_step(check));
 out:
     sqlite3_finalize(check);
@@ -136,7 +141,7 @@ rows_check(struct sql_tracer *tracer, const struct sql_node *value, const struct
         goto out;
     SQL_TRY(source != NULL ? source_write(tracer, source, text) : KILN_OK);
     SQL_TRY(sqlite3_str_errcode(text) == SQLITE_OK ? KILN_OK : sql_no_memory(sql));
-    rc = source != NULL ? values_check(sql, value->span, sqlite3_str_value(text), to, flags)
+    rc = source != NULL ? values_check(sql, value->span, sqlite3_str_value(text), to, flags, NULL)
                         : KILN_NOTFOUND;
     if (rc != KILN_NOTFOUND || !has_column)
         goto out;
@@ -144,21 +149,83 @@ rows_check(struct sql_tracer *tracer, const struct sql_node *value, const struct
     sqlite3_str_appendf(text, " FROM main.\"%w\" t", origin->table->name);
     name = sqlite3_mprintf("t.\"%w\"", origin->column->name);
     SQL_TRY(name != NULL && sqlite3_str_errcode(text) == SQLITE_OK ? KILN_OK : sql_no_memory(sql));
-    rc = values_check(sql, sql_span_of(name), sqlite3_str_value(text), to, flags);
+    rc = values_check(sql, sql_span_of(name), sqlite3_str_value(text), to, flags, NULL);
 out:
     sqlite3_free(name);
     sqlite3_free(sqlite3_str_finish(text));
     return rc;
 }
 
-/* In a trigger of the connection, it may have any value, but only for a moment. */
+/* Does SQLite offer the comparison of this operand to the xBestIndex of `source`? */
 static bool
-names_trigger_row(const struct sql_node *value)
+is_offered(const struct sql_node *value, const struct sql_source *source, uint8_t joins)
 {
-    SQL_EACH_NODE (at, value, TREE_BIT(TREE_COLUMN))
-        if (sql_token_names_row(at->qualifier))
-            return true;
-    return false;
+    while (value->parent->kind == TREE_PARENS)
+        value = value->parent;
+    const bool is_listed = value->parent->kind == TREE_ROW;
+    const struct sql_node *test = is_listed ? value->parent->parent : value->parent, *up = test;
+    const bool compares = test->kind == TREE_COMPARE && !is_listed;
+
+    if ((!compares && (test->negated || test->kind != (is_listed ? TREE_IN : TREE_BETWEEN))) ||
+        sql_node_bare(compares && value == test->first ? test->last : test->first)->kind !=
+            TREE_COLUMN ||
+        (!compares && value == test->first))
+        return false;
+    do
+        up = up->parent;
+    while (up->kind == TREE_PARENS || up->kind == TREE_AND);
+    if ((up->kind != TREE_WHERE && up->kind != TREE_ON) || sql_scope_of(up) != source->scope)
+        return false;
+    const struct sql_node *node = source->node;
+
+    return (joins & (TREE_LEFT | TREE_RIGHT)) == 0 ||
+           ((joins & TREE_RIGHT) == 0 && node->parent->parent->kind != TREE_SOURCE &&
+            (up->kind == TREE_ON ? node->next == up : (node->op & TREE_LEFT) == 0));
+}
+
+/* Does the value depend on OLD or NEW alone, and will the table of `to` receive it? */
+static kiln_status
+is_watched(struct sql_tracer *tracer, const struct sql_node *value, const struct sql_origin *to,
+           bool *is_out)
+{
+    struct sql_origin origin;
+    bool has_row = false;
+    kiln_status rc = KILN_OK;
+
+    *is_out = false;
+    if (!to->direct || to->source == NULL ||
+        !is_offered(value, to->source, tracer->sources.tree->joins))
+        return rc;
+    SQL_EACH_NODE (at, value, TREE_BIT(TREE_COLUMN)) {
+        SQL_TRY(sql_origin_find(tracer, at, &origin));
+        has_row |= origin.source == NULL;
+        if (origin.source == NULL ? !sql_token_names_row(at->qualifier)
+                                  : origin.source->node->span.text < value->span.text ||
+                                        origin.source->node->span.end > value->span.end)
+            goto out;
+    }
+    *is_out = has_row;
+out:
+    return rc;
+}
+
+kiln_status
+sql_unseen_operand_check(const struct sql_table *table, int column, int relation,
+                         sqlite3_value *operand)
+{
+    const struct sql_origin to = {.table = table, .column = &table->columns[column]};
+    const bool finds = relation == SQL_IN || relation == SQLITE_INDEX_CONSTRAINT_EQ ||
+                       relation == SQLITE_INDEX_CONSTRAINT_IS;
+    sqlite3_value *value = operand;
+    int code = relation == SQL_IN ? sqlite3_vtab_in_first(operand, &value) : SQLITE_OK;
+    kiln_status rc = KILN_OK;
+
+    while (code == SQLITE_OK && rc == KILN_OK) {
+        rc = values_check(table->sql, sql_span_of("?"), "", &to, finds ? SQL_STORED_FINDS : 0,
+                          value);
+        code = relation == SQL_IN ? sqlite3_vtab_in_next(operand, &value) : SQLITE_DONE;
+    }
+    return rc != KILN_OK || code == SQLITE_DONE ? rc : sql_no_memory(table->sql);
 }
 
 static kiln_status
@@ -204,16 +271,22 @@ sql_unseen_check(struct sql_tracer *tracer, const struct sql_node *value,
 {
     const uint64_t of_rows = TREE_BIT(TREE_COLUMN) | TREE_BIT(TREE_SOURCE);
     kiln_sql *sql = tracer->sources.sql;
-    kiln_status rc = KILN_NOTFOUND;
+    bool watches = false;
 
     SQL_ASSERT(sql_conversion_of(to->column) != SQL_CONVERTS_NOTHING);
     value = value != NULL ? sql_node_bare(value) : NULL;
     if (type_is_safe(value, origin, to->column))
         return KILN_OK;
+    kiln_status rc = value != NULL ? is_watched(tracer, value, to, &watches) : KILN_OK;
+
+    pass->watches |= watches;
+    if (rc != KILN_OK || watches)
+        return rc;
     if (value != NULL && (value->kinds & of_rows) == 0) {
         pass->parameter_count += sql_node_has(value, TREE_PARAMETER);
-        rc = sql_node_has(value, TREE_PARAMETER) ? KILN_OK
-                                                 : values_check(sql, value->span, "", to, flags);
+        rc = sql_node_has(value, TREE_PARAMETER)
+                 ? KILN_OK
+                 : values_check(sql, value->span, "", to, flags, NULL);
     } else if (value != NULL &&
                (value->kind == TREE_CASE || (value->kind == TREE_CALL && origin->mixed))) {
         rc = choices_check(tracer, value, to, pass);
@@ -223,10 +296,7 @@ sql_unseen_check(struct sql_tracer *tracer, const struct sql_node *value,
     if (rc != KILN_NOTFOUND)
         return rc;
     /* A trigger's statement has been corrected, and checks its values itself. */
-    return sql_contains(tracer->sources.tree->text, "kiln$") ||
-                   (value != NULL && names_trigger_row(value))
-               ? KILN_OK
-               : rows_refuse(sql, to);
+    return sql_contains(tracer->sources.tree->text, "kiln$") ? KILN_OK : rows_refuse(sql, to);
 }
 /* NOLINTEND(misc-no-recursion) */
 
@@ -243,12 +313,54 @@ may_name_native(kiln_sql *sql, const char *text)
     return may;
 }
 
+char *
+sql_unseen_objects(kiln_sql *sql)
+{
+    sqlite3_stmt *rows = NULL;
+    char *text = sqlite3_mprintf("(SELECT -1 seq, 'temp' db, * FROM sqlite_temp_master");
+    int code = sqlite3_prepare_v2(sql->sqlite, "PRAGMA database_list", -1, &rows, NULL);
+
+    while (text != NULL && rows != NULL && (code = sqlite3_step(rows)) == SQLITE_ROW)
+        if (sqlite3_column_int(rows, 0) != 1)
+            text = sqlite3_mprintf("%z UNION ALL SELECT %d, %Q, * FROM \"%w\".sqlite_master", text,
+                                   sqlite3_column_int(rows, 0), sqlite3_column_text(rows, 1),
+                                   sqlite3_column_text(rows, 1));
+    sqlite3_finalize(rows);
+    if (text != NULL && code == SQLITE_DONE)
+        return sqlite3_mprintf("%z)", text);
+    sqlite3_free(text);
+    return NULL;
+}
+
+bool
+sql_unseen_has_trigger(kiln_sql *sql)
+{
+    char *objects = sql_unseen_objects(sql);
+    char *query = objects != NULL
+                      ? sqlite3_mprintf("SELECT 1 FROM %z WHERE type = 'trigger'", objects)
+                      : NULL;
+    const bool has = query == NULL || sql_ask(sql, query) != 0;
+
+    sqlite3_free(query);
+    return has;
+}
+
+static bool
+may_write(const char *text)
+{
+    return sql_mentions(text, "INSERT") || sql_mentions(text, "UPDATE") ||
+           sql_mentions(text, "DELETE") || sql_mentions(text, "INTO");
+}
+
 kiln_status
 sql_unseen_script(kiln_sql *sql, const char *text, bool stored, char **script_out)
 {
-    static const char query[] =
-        "SELECT tbl_name, sql FROM (SELECT * FROM main.sqlite_master UNION ALL "
-        "SELECT * FROM sqlite_temp_master) WHERE type IN ('view', 'trigger')";
+    /* The action of a foreign key may write a table that no statement names. */
+    static const char format[] =
+        "WITH o AS %z SELECT tbl_name, sql, type = 'trigger', type = 'trigger' AND EXISTS (SELECT 1 "
+        "FROM o t WHERE t.name = o.tbl_name COLLATE NOCASE AND upper(t.sql) GLOB "
+        "'*REFERENCES*ON*[DU][EP][LD][EA]TE*') FROM o WHERE type IN ('view', 'trigger')";
+    char *query = NULL;
     sqlite3_stmt *rows = NULL;
     int code = SQLITE_OK;
     kiln_status rc;
@@ -256,13 +368,20 @@ sql_unseen_script(kiln_sql *sql, const char *text, bool stored, char **script_ou
     SQL_TRY(sql_copy(sql, text, script_out));
     for (bool grows = may_name_native(sql, text); grows;) {
         grows = false;
-        SQL_TRY(rows != NULL ? KILN_OK : sql_shadow_ask(sql, sql->sqlite, query, NULL, &rows));
+        if (rows == NULL) {
+            query = sql_unseen_objects(sql);
+            query = query != NULL ? sqlite3_mprintf(format, query) : NULL;
+            SQL_TRY(query != NULL ? sql_shadow_ask(sql, sql->sqlite, query, NULL, &rows)
+                                  : sql_no_memory(sql));
+        }
         while ((code = sqlite3_step(rows)) == SQLITE_ROW) {
             const char *name = (const char *)sqlite3_column_text(rows, 0);
             const char *own = (const char *)sqlite3_column_text(rows, 1);
 
             SQL_TRY(name != NULL && own != NULL ? KILN_OK : sql_no_memory(sql));
-            if (!sql_mentions(*script_out, name) || strstr(*script_out, own) != NULL ||
+            if ((!sql_mentions(*script_out, name) && sqlite3_column_int(rows, 3) == 0) ||
+                (sqlite3_column_int(rows, 2) != 0 && !may_write(text)) ||
+                strstr(*script_out, own) != NULL ||
                 (!stored && sql_object_find(sql, SQL_VIEW, name) != NULL))
                 continue;
             *script_out = sqlite3_mprintf("%z\n;%s", *script_out, own);
@@ -273,5 +392,6 @@ sql_unseen_script(kiln_sql *sql, const char *text, bool stored, char **script_ou
     }
 out:
     sqlite3_finalize(rows);
+    sqlite3_free(query);
     return rc;
 }

@@ -142,13 +142,6 @@ struct drawn {
     uint8_t draws;
 };
 
-/* SQLite checks each condition of this table again. */
-static bool
-is_of_each(const struct sql_origin *origin)
-{
-    return origin->source != NULL && sql_token_names(origin->source->name, "kiln_each");
-}
-
 static enum form
 form_choose(const struct sql_sources *sources, const struct drawn *drawn)
 {
@@ -166,7 +159,7 @@ form_choose(const struct sql_sources *sources, const struct drawn *drawn)
                        (comparison->op == SQLITE_INDEX_CONSTRAINT_EQ ||
                         comparison->op == SQLITE_INDEX_CONSTRAINT_IS);
 
-    if (!(has_index || joins) || is_of_each(&drawn->origin) || comparison->negated ||
+    if (!(has_index || joins) || drawn->origin.of_each || comparison->negated ||
         comparison->op == SQLITE_INDEX_CONSTRAINT_NE ||
         comparison->op == SQLITE_INDEX_CONSTRAINT_ISNOT ||
         may_be_copied(comparison, column_of(drawn->searched)))
@@ -205,7 +198,7 @@ drawn_next(struct sql_tracer *tracer, struct drawn *drawn)
             }
             if (drawn->draws != 0)
                 SQL_TRY(sql_origin_find(tracer, column_of(side), &drawn->origin));
-            if (drawn->origin.column != NULL || is_of_each(&drawn->origin) ||
+            if (drawn->origin.column != NULL || drawn->origin.of_each ||
                 (drawn->draws != 0 && sql_token_names_rowid(column_of(side)->name)))
                 goto out;
         }
@@ -399,7 +392,8 @@ note_add(struct sql_tracer *tracer, const struct drawn *drawn, bool is_alone)
     bool is_exact = false;
     kiln_status rc = KILN_OK;
 
-    if (is_of_each(&drawn->origin)) /* its xBestIndex reads no note */
+    sql->notes.has_each |= drawn->origin.of_each;
+    if (drawn->origin.of_each && drawn->origin.column == NULL)
         return rc;
     if (form == AS_WRITTEN &&
         (drawn->origin.column == NULL || !sql_column_is_instant(drawn->origin.column)))
@@ -447,6 +441,21 @@ may_be_running(sqlite3_stmt *statement, bool with_row)
 {
     return sqlite3_stmt_busy(statement) && sqlite3_sql(statement) != NULL &&
            (with_row || sqlite3_data_count(statement) == 0);
+}
+
+kiln_status
+sql_varying_each_check(kiln_sql *sql, bool *draws_out)
+{
+    kiln_status rc = KILN_OK;
+
+    sql->notes.has_each = false;
+    for (sqlite3_stmt *at = NULL;
+         rc == KILN_OK && (at = sqlite3_next_stmt(sql->sqlite, at)) != NULL;)
+        if (may_be_running(at, true))
+            rc = notes_make(sql, at, false);
+    sql->notes.count = 0;
+    *draws_out = sql->notes.has_each;
+    return rc;
 }
 
 /* SQLite adds to a statement's count of instructions only when a step ends. */

@@ -50,5 +50,7 @@ uint32_t sql_varying_compile(kiln_sql *sql);
  * errors: KILN_UNSUPPORTED (the statement may have returned a row, so it cannot begin again).
  */
 kiln_status sql_varying_check(kiln_sql *sql, const uint32_t *digest, bool *restarts_out);
+/* May a running statement compare a column of kiln_each with such a function? */
+kiln_status sql_varying_each_check(kiln_sql *sql, bool *draws_out);
 
 #endif

@@ -23,9 +23,10 @@ enum {
     FIRST_BATCH_ROWS_MAX = 1024,
     INNER_LIST_MAX = 64,
     SHORT_RUN_READS = 256,
-    SQLITE_TERMINATES = 3043000, /* from this version on, that needs no allocation */
-    PROBE_ROWS = 2,              /* a driver that wants one row may read one ahead */
-    PORTION_SPARE_ROWS = 4,      /* SQLite drops those before the bound of a row value */
+    PROPAGATES_CONSTANTS = 0x8000, /* SQLITE_PropagateConst, which sqlite3.h lacks */
+    SQLITE_TERMINATES = 3043000,   /* from this version on, that needs no allocation */
+    PROBE_ROWS = 2,                /* a driver that wants one row may read one ahead */
+    PORTION_SPARE_ROWS = 4,        /* SQLite drops those before the bound of a row value */
     PORTION_GROWTH_MAX = 32,
     PORTION_ROWS_MAX = 1 << 17
 };
@@ -453,7 +454,6 @@ table_connect(sqlite3 *sqlite, void *registered, int argc, const char *const *ar
     struct sql_table *table = registered;
     kiln_status rc = sql_table_load(table);
 
-    (void)sqlite;
     (void)argc;
     (void)argv;
     sql_idle(table->sql);
@@ -462,6 +462,11 @@ table_connect(sqlite3 *sqlite, void *registered, int argc, const char *const *ar
         *error_out = sqlite3_mprintf("%s", table->sql->message);
         return sql_code(rc);
     }
+    /* Given `keep = 1 COLLATE BINARY AND keep = 'true'`, SQLite would put 1 in place of the second
+     * `keep`, and end before kiln can refuse the statement.  It has no other switch for that. */
+    for (uint32_t i = 0; !table->sql->owns_sqlite && i < table->column_count; i++)
+        if (sql_conversion_of(&table->columns[i]) != SQL_CONVERTS_NOTHING)
+            sqlite3_test_control(SQLITE_TESTCTRL_OPTIMIZATIONS, sqlite, PROPAGATES_CONSTANTS);
     char *text = sql_table_text(table, SQL_FORM_VIRTUAL);
     for (int i = (int)table->column_count; text != NULL && sql_null_tested(table, i) >= 0; i++)
         text =
@@ -552,12 +557,12 @@ statement_inspect(struct cursor *cursor, char *inspection)
     struct sql_plan *plan = cursor->plan;
     const struct sql_choice *choice = &plan->choice;
     kiln_sql *sql = cursor->sql;
-    bool first = *inspection == SQL_STATEMENT_UNSEEN;
+    bool first = *inspection == SQL_STATEMENT_UNSEEN, watches = false;
     uint32_t parameters = 0, pushed = 0, sought = 0;
 
     if ((choice->flags & SQL_PLAN_CONVERTS) != 0 &&
         (first || (*inspection & SQL_STATEMENT_BINDS) != 0)) {
-        kiln_status rc = sql_comparisons_check(sql, &parameters);
+        kiln_status rc = sql_comparisons_check(sql, &parameters, &watches);
         if (rc != KILN_OK)
             return rc;
     }
@@ -577,7 +582,7 @@ statement_inspect(struct cursor *cursor, char *inspection)
     }
     if (first)
         *inspection = (char)(SQL_STATEMENT_SEEN | (parameters > pushed ? SQL_STATEMENT_BINDS : 0) |
-                             (found & SQL_HAZARDS));
+                             (watches ? SQL_STATEMENT_WATCHES : 0) | (found & SQL_HAZARDS));
     SQL_ASSERT((*inspection & SQL_STATEMENT_SEEN) != 0);
     cursor->hazards = (uint32_t)*inspection & SQL_HAZARDS;
     return KILN_OK;
@@ -608,6 +613,8 @@ cursor_filter(sqlite3_vtab_cursor *base, int code_offset, const char *text, int 
         cursor->code = code;
     }
     SQL_ASSERT(cursor->sql->cursor_count > 0 && argc >= (int)cursor->plan->choice.condition_count);
+    if (code[-1] >= (SQL_STATEMENT_SEEN | SQL_STATEMENT_WATCHES) && !cursor->sql->checks_rows)
+        SQL_TRY(sql_watches_check(cursor->plan, argv));
     rc = run_begin(cursor, argv);
 out:
     return sql_report(base->pVtab, rc);

@@ -5,10 +5,14 @@
  * A query finds the records that have a fitting occurrence, through an index if there is one.  All
  * their occurrences become rows, and SQLite checks the conditions on `value` again.
  */
-#include "sql/sql_read_internal.h"
+#include "sql/parse/sql_varying.h"
 
 enum { RECORD, POSITION, VALUE, TABLE, PATH };
 enum { CONDITIONS_MAX = 4, TYPICAL_ROWS = 1000000, READ_COST = 10 };
+/* After its text, a code has a byte that tells whether an operand may be random.  A search would
+ * then find other rows than SQLite's check accepts. */
+enum { CODE_STATE = 2 * CONDITIONS_MAX + 1 };
+enum { UNINSPECTED, SEARCHES, DRAWS };
 
 struct cursor {
     sqlite3_vtab_cursor base;
@@ -89,7 +93,7 @@ value_is_indexed(kiln_sql *sql, sqlite3_value **arguments)
 static int
 each_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
 {
-    char code[2 * CONDITIONS_MAX + 1] = "";
+    char code[CODE_STATE + 1] = "";
     unsigned given = 0, mentioned = 0;
     size_t count = 0;
     sqlite3_value *arguments[2] = {NULL, NULL};
@@ -128,7 +132,10 @@ each_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
     if (shares[VALUE] < 1 && value_is_indexed(((struct sql_vtab *)vtab)->sql, arguments))
         reads *= shares[VALUE];
     info->estimatedCost = READ_COST * reads + 1;
-    info->idxStr = sqlite3_mprintf("%s", code);
+    if (count == 0 || ((struct sql_vtab *)vtab)->sql->owns_sqlite)
+        code[CODE_STATE] = SEARCHES;
+    if ((info->idxStr = sqlite3_malloc(sizeof(code))) != NULL)
+        memcpy(info->idxStr, code, sizeof(code));
     info->needToFreeIdxStr = 1;
     return info->idxStr != NULL ? SQLITE_OK : SQLITE_NOMEM;
 }
@@ -363,12 +370,18 @@ each_filter(sqlite3_vtab_cursor *base, int unused, const char *code, int argc, s
     cursor->done = true;
     sql_arena_reset(&cursor->lists);
     SQL_TRY(sql_read(sql));
+    if (code[CODE_STATE] == UNINSPECTED) {
+        bool draws;
+
+        SQL_TRY(sql_varying_each_check(sql, &draws));
+        ((char *)(uintptr_t)code)[CODE_STATE] = draws ? DRAWS : SEARCHES;
+    }
     SQL_TRY(arguments_resolve(cursor, argv));
     for (size_t i = 0; i + 2 < (size_t)argc; i++) {
         kiln_type type = code[2 * i] == 'r' ? KILN_INT : cursor->type;
         int relation = code[2 * i + 1] - '0';
         ops[i] = SQL_ALWAYS;
-        if (is_searchable(sql, type, relation, argv[i + 2]))
+        if (code[CODE_STATE] == SEARCHES && is_searchable(sql, type, relation, argv[i + 2]))
             SQL_TRY(sql_condition_bind(&binding, type == KILN_ANY ? SQL_INFERRED : type, relation,
                                        argv[i + 2], &ops[i], &values[i]));
         if (type == KILN_ANY && relation == SQL_IN && ops[i] == KILN_OP_IN &&

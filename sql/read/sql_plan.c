@@ -9,6 +9,7 @@
 
 #include "sql/parse/sql_index_use.h"
 #include "sql/parse/sql_outlines.h"
+#include "sql/parse/sql_unseen.h"
 #include "sql/parse/sql_varying.h"
 #include "sql/read/sql_null_tests.h"
 #include "sql/read/sql_seek.h"
@@ -894,6 +895,49 @@ sql_conversions_note(const struct sql_table *table, uint64_t used)
     return conversions;
 }
 
+/* Asks for the operands that xFilter may have to check (sql_unseen.c), after all other arguments.
+ * The code ends with the place, column and relation of each. */
+static void
+watches_write(const struct offer *offer, sqlite3_str *text)
+{
+    sqlite3_index_info *info = offer->info;
+    const struct sql_table *table = offer->table;
+    sqlite3_value *literal;
+    int count = 0;
+
+    for (int i = 0; i < info->nConstraint; i++)
+        count += info->aConstraintUsage[i].argvIndex > 0;
+    for (int i = 0; i < info->nConstraint; i++) {
+        const struct sqlite3_index_constraint *at = &info->aConstraint[i];
+
+        if (!at->usable || info->aConstraintUsage[i].argvIndex > 0 || at->iColumn < 0 ||
+            at->iColumn >= (int)table->column_count ||
+            !(op_compares(at->op) || at->op == SQLITE_INDEX_CONSTRAINT_NE ||
+              at->op == SQLITE_INDEX_CONSTRAINT_ISNOT) ||
+            sql_conversion_of(&table->columns[at->iColumn]) == SQL_CONVERTS_NOTHING ||
+            sqlite3_vtab_rhs_value(info, i, &literal) == SQLITE_OK ||
+            !sql_unseen_has_trigger(table->sql))
+            continue;
+        sqlite3_str_appendf(text, " %x.%x.%x", count, at->iColumn,
+                            sqlite3_vtab_in(info, i, 1) ? SQL_IN : at->op);
+        info->aConstraintUsage[i].argvIndex = ++count;
+    }
+}
+
+kiln_status
+sql_watches_check(const struct sql_plan *plan, sqlite3_value **argv)
+{
+    kiln_status rc = KILN_OK;
+
+    for (char *at = strchr(plan->code, ']') + 1; rc == KILN_OK && *at != '\0';) {
+        sqlite3_value *operand = argv[number_read(&at)];
+        const int column = (int)number_read(&at);
+
+        rc = sql_unseen_operand_check(plan->table, column, (int)number_read(&at), operand);
+    }
+    return rc;
+}
+
 static int
 best_index(sqlite3_vtab *vtab, sqlite3_index_info *info, uint64_t used)
 {
@@ -952,6 +996,8 @@ best_index(sqlite3_vtab *vtab, sqlite3_index_info *info, uint64_t used)
                         SQL_STATEMENT_UNSEEN);
     info->idxNum = sqlite3_str_length(text); /* where the code begins */
     choice_write(&offer.choice, text);
+    if ((offer.choice.flags & SQL_PLAN_UNSEEN) != 0)
+        watches_write(&offer, text);
     info->idxStr = sqlite3_str_finish(text);
     info->needToFreeIdxStr = 1;
     if (info->idxStr == NULL)

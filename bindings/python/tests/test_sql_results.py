@@ -174,12 +174,35 @@ class StoredNan(unittest.TestCase):
         plan = str(ours.execute(f"EXPLAIN QUERY PLAN {first}").fetchall())
         self.assertRegex(plan, "index i")
         self.assertNotIn("sort", plan)
+        both = "SELECT id FROM t ORDER BY g, x LIMIT 1 OFFSET 1000"
+        self.assertNotIn("sort", str(ours.execute(f"EXPLAIN QUERY PLAN {both}").fetchall()))
+        self.assertEqual(ours.execute(both).fetchall(), [(1,)])
         with kiln.connect(path) as client:
             client.put("t", 2001, {"g": 1, "x": math.nan})
         self.assertEqual(ours.execute(first).fetchall(), [(2001,)])
+        self.assertEqual(ours.execute(both).fetchall(), [(2001,)])
         nulls = "SELECT id FROM t WHERE x IS NULL"
         self.assertEqual(ours.execute(nulls).fetchall(), [(2001,)])
         self.assertIn("index open", str(ours.execute(f"EXPLAIN QUERY PLAN {nulls}").fetchall()))
+
+
+class FarInstants(unittest.TestCase):
+    def test_a_result_without_the_collation_sorts_as_instants(self) -> None:
+        ours = connected(self, kiln.dbapi)
+        ours.executescript("""
+            CREATE TABLE t(id INTEGER PRIMARY KEY, at INSTANT);
+            INSERT INTO t(at) VALUES ('-0044-03-15'), ('-0001-03-15'), ('9000-01-01'),
+                                     ('10000-01-01')""")
+        wanted = ours.execute("SELECT at FROM t ORDER BY id").fetchall()
+        inner, mixed = "(SELECT at FROM t b WHERE b.id = t.id)", "coalesce(at, 'never')"
+        for query in (f"SELECT {inner} AS m FROM t", f"SELECT DISTINCT {mixed} AS m FROM t",
+                      f"SELECT {mixed} AS m FROM t GROUP BY id",
+                      f"SELECT {mixed} AS m FROM t UNION ALL SELECT 'x' WHERE 0",
+                      f"SELECT {inner} AS m FROM t UNION SELECT {inner} FROM t"):
+            for form in "{} ORDER BY m", "{} ORDER BY 1", "SELECT * FROM ({}) ORDER BY m":
+                text = form.format(query)
+                self.assertEqual(ours.execute(text).fetchall(), wanted, text)
+            self.assertEqual(ours.execute(f"SELECT max(m) FROM ({query})").fetchall(), wanted[-1:])
 
 
 class Schemas(unittest.TestCase):
@@ -243,6 +266,12 @@ class VaryingFunctionsInTheExtension(unittest.TestCase):
             self.ours.execute(change)
             self.assertEqual(self.ours.execute(text).fetchall(), [(1,)], change)
 
+    def test_kiln_each_checks_each_row_with_a_value_of_its_own(self) -> None:
+        for source in "kiln_each('t', 'n')", "(SELECT value FROM kiln_each('t', 'n'))":
+            # SQLite makes one call for a search, which the table ignores.
+            text = f"SELECT count(*) FROM {source} WHERE value = draw() - 1"
+            self.assertEqual(drawn(self.ours, text), [(ROWS,)], text)
+
     def test_a_statement_that_has_returned_a_row_is_refused(self) -> None:
         with self.assertRaisesRegex(sqlite3.Error, "register the function as deterministic"):
             drawn(self.ours, "SELECT id FROM own UNION ALL SELECT id FROM t WHERE n = draw()")
@@ -273,6 +302,8 @@ class Extension(unittest.TestCase):
 
     def test_sqlite_does_not_decide_a_comparison_by_itself(self) -> None:
         for condition, values in [("keep = 1 AND keep = 'true'", []),
+                                  ("keep = 1 COLLATE BINARY AND keep = 'true'", []),
+                                  ("keep = ? COLLATE BINARY AND +keep = ?", [1, "true"]),
                                   ("keep = ? AND keep IN (?, 7)", [1, "true"]),
                                   ("tags = ? AND tags = ?", ['["a","b"]', '["a", "b"]'])]:
             with self.assertRaisesRegex(sqlite3.Error, "cannot compare", msg=condition):
@@ -300,6 +331,64 @@ class Extension(unittest.TestCase):
         self.assertEqual(self.connection.execute(text, [1]).fetchall(), [(1,)])
         with self.assertRaisesRegex(sqlite3.Error, "stores that as"):
             self.connection.execute(text, [2]).fetchall()
+
+    def test_the_views_and_triggers_of_an_attached_database_are_checked(self) -> None:
+        self.connection.executescript("""
+            ATTACH ':memory:' AS aux; CREATE TABLE aux.cause(x);
+            CREATE VIEW aux.lists AS SELECT tags AS l FROM p;
+            CREATE VIEW aux.spaced AS SELECT n FROM p WHERE tags = '["a", "b"]';
+            CREATE TRIGGER aux.mark AFTER INSERT ON cause
+            BEGIN UPDATE p SET n = 2 WHERE tags = '["a", "b"]'; END""")
+        for form in ("SELECT 1 FROM lists WHERE l = ?", "SELECT 1 FROM aux.lists WHERE l = ?",
+                     "SELECT 1 FROM aux.p WHERE tags = ?"):
+            self.assertEqual(self.connection.execute(form, ['["a","b"]']).fetchall(), [(1,)])
+            with self.assertRaisesRegex(sqlite3.Error, "stores that as", msg=form):
+                self.connection.execute(form, ['["a", "b"]'])
+        for text in "SELECT * FROM spaced", "INSERT INTO cause VALUES (1)":
+            with self.assertRaisesRegex(sqlite3.Error, "stores that as", msg=text):
+                self.connection.execute(text)
+
+    def fired(self, query: str, value: str) -> Any:
+        self.connection.executescript(f"""
+            DROP TABLE IF EXISTS cause; CREATE TABLE cause(x, y);
+            CREATE TRIGGER mark AFTER INSERT ON cause BEGIN UPDATE cause SET y = ({query}); END""")
+        self.connection.execute("INSERT INTO cause(x) VALUES (NULL), (?)", [value])
+        return self.connection.execute("SELECT max(y) FROM cause").fetchone()[0]
+
+    def test_a_native_trigger_is_refused_only_for_a_value_that_needs_a_conversion(self) -> None:
+        forms = ["p WHERE {} = NEW.x", "p WHERE n = 1 AND (NEW.x = {})", "p WHERE {} IS NEW.x",
+                 "p WHERE {} IN (NEW.x, NULL)", "p WHERE {} BETWEEN NEW.x AND NEW.x",
+                 "q LEFT JOIN p ON {} = coalesce(NEW.x, NULL)", "p WHERE {} = (SELECT NEW.x)"]
+        for column, stored, other in [("keep", "1", "true"), ("tags", '["a","b"]', '["a", "b"]')]:
+            for form in forms + ["p WHERE {} <> NEW.x", "p WHERE NEW.x IS NOT {} AND NEW.x > ''"]:
+                query = "SELECT count(n) FROM " + form.format(column)
+                self.assertEqual(self.fired(query, stored), form in forms, query)
+                with self.assertRaisesRegex(sqlite3.Error, "stores that|with 'true'", msg=query):
+                    self.fired(query, other)
+        for form in forms:
+            query = "SELECT count(n) FROM " + form.format("at")
+            self.assertEqual(self.fired(query, "2024-03-01T00:00Z"), 1, query)
+        with self.assertRaisesRegex(sqlite3.Error, "stores that as"):
+            self.fired("SELECT n FROM p WHERE NEW.x <> at", "2024-03-01T00:00Z")
+
+    def test_a_native_trigger_is_refused_if_no_table_receives_its_value(self) -> None:
+        for query in ("SELECT keep = NEW.x FROM p", "SELECT n FROM p WHERE tags = NEW.x OR n = 7",
+                      "SELECT n FROM q LEFT JOIN p ON n = id WHERE tags = NEW.x",
+                      "SELECT n FROM p WHERE NEW.x IN (at, NULL)"):
+            with self.assertRaisesRegex(sqlite3.Error, "CAST|COLLATE", msg=query):
+                self.fired(query, "1")
+        self.assertEqual(self.connection.execute("SELECT keep FROM p, cause").fetchall(), [])
+        self.assertEqual(self.fired("SELECT keep = CAST(NEW.x AS INTEGER) FROM p", "1"), 1)
+        self.assertEqual(self.fired("SELECT CAST(tags AS TEXT) = NEW.x FROM p", '["a","b"]'), 1)
+
+    def test_a_trigger_that_a_cascade_fires_is_checked(self) -> None:
+        self.connection.executescript("""
+            PRAGMA foreign_keys = ON; CREATE TABLE parent(id INTEGER PRIMARY KEY);
+            CREATE TABLE child(id REFERENCES parent ON DELETE CASCADE, x);
+            CREATE TRIGGER gone AFTER DELETE ON child BEGIN DELETE FROM p WHERE tags = OLD.x; END;
+            INSERT INTO parent VALUES (1); INSERT INTO child VALUES (1, '["a", "b"]')""")
+        with self.assertRaisesRegex(sqlite3.Error, "stores that as"):
+            self.connection.execute("DELETE FROM parent")
 
     def test_each_run_checks_its_parameters(self) -> None:
         text = "SELECT max(at) = trim(?) FROM p"
