@@ -196,6 +196,7 @@ run_plan(struct kiln_query *query, kiln_txn *txn, const kiln_query_args *args, b
     FTK_TRY(args_read(args, &known));
     FTK_TRY(query_bind(query, &known, explains));
     FTK_TRY(after_take(query, known.after));
+    query->wary = false;
     query->skip = known.offset;
     query->left = known.limit == 0 ? UINT64_MAX : known.limit;
     if (__builtin_add_overflow(query->left, query->skip, &query->wanted))
@@ -330,14 +331,10 @@ favourite_note(struct kiln_query *query)
 }
 
 static ftk_status
-batch_fill(struct kiln_query *query, kiln_txn *txn, uint32_t row_max)
+batch_read(struct kiln_query *query)
 {
-    ftk_status rc;
+    ftk_status rc = FTK_OK;
 
-    FTK_ASSERT(query->phase != RUN_NONE && query->phase != RUN_DONE && query->left > 0);
-    FTK_TRY(query_batch_begin(query, batch_target(query, row_max)));
-    if (query->phase != RUN_DRAINING)
-        FTK_TRY(query_enter(query, txn, false));
     if (query->phase == RUN_PLANNED) {
         query->phase = query->grouped || query->plan.spools ? RUN_DRAINING : RUN_READING;
         if (query->phase == RUN_DRAINING)
@@ -345,6 +342,48 @@ batch_fill(struct kiln_query *query, kiln_txn *txn, uint32_t row_max)
     }
     while (!query->source_done && !query_batch_is_full(query))
         FTK_TRY(query->phase == RUN_READING ? query_access_step(query) : drain_step(query));
+out:
+    return rc;
+}
+
+/* Drop the rows of a lost bet (query_plan.c), and read the first batch with another plan. */
+FTK_NOINLINE ftk_status
+batch_retry(struct kiln_query *query)
+{
+    ftk_status rc;
+
+    FTK_ASSERT(query->stat.rows_returned == 0 && !query->wary); /* invariant 16 */
+    work_end(query);
+    query->wary = true;
+    FTK_TRY(query_plan_choose(query, false));
+    FTK_ASSERT(query->plan.patience == 0 && !query->plan.lost);
+    query->phase = RUN_PLANNED;
+    query->source_done = false;
+    query->spooled = 0;
+    FTK_TRY(query_batch_begin(query, query->batch.target));
+    rc = batch_read(query);
+out:
+    return rc;
+}
+
+static ftk_status
+batch_fill(struct kiln_query *query, kiln_txn *txn, uint32_t row_max)
+{
+    const uint64_t skip = query->skip, left = query->left, wanted = query->wanted;
+    ftk_status rc;
+
+    FTK_ASSERT(query->phase != RUN_NONE && query->phase != RUN_DONE && query->left > 0);
+    FTK_TRY(query_batch_begin(query, batch_target(query, row_max)));
+    if (query->phase != RUN_DRAINING)
+        FTK_TRY(query_enter(query, txn, false));
+    FTK_TRY(batch_read(query));
+    if (FTK_UNLIKELY(query->plan.lost)) {
+        query->skip = skip;
+        query->left = left;
+        query->wanted = wanted;
+        FTK_TRY(batch_retry(query));
+    }
+    query->plan.patience = 0;
     FTK_ASSERT(query->batch.count > 0 || query->source_done); /* an empty batch means the end */
     favourite_note(query);
     if (query->source_done) {

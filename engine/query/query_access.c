@@ -622,8 +622,8 @@ stream_open(struct kiln_query *query)
 
     if (rc != FTK_TOOBIG)
         return rc;
-    FTK_ASSERT(!plan->backward && query->stat.records_read == 0 && query->spooled == 0 &&
-               query->batch.count == 0); /* invariant 7 */
+    FTK_ASSERT(!plan->backward && (query->stat.records_read == 0 || query->wary) &&
+               query->spooled == 0 && query->batch.count == 0); /* invariant 7 */
     query_streams_release(plan);
     plan->access = ACCESS_SCAN;
     plan->reads_records = true;
@@ -769,6 +769,15 @@ out:
     return rc;
 }
 
+static bool
+bet_is_lost(const struct kiln_query *query)
+{
+    const double each = query->plan.access == ACCESS_SCAN ? 1 : COST_FETCH;
+
+    return COST_ENTRY * (double)query->stat.entries_read + each * (double)query->stat.records_read >
+           query->plan.patience;
+}
+
 ftk_status
 query_access_step(struct kiln_query *query)
 {
@@ -806,6 +815,8 @@ query_access_step(struct kiln_query *query)
     query->source_done |= plan->exhausted && fetch->next == fetch->count;
     if (query->source_done && plan->walk.spans_deferred > 0)
         section_next(query);
+    if (FTK_UNLIKELY(plan->patience > 0) && !pauses(query) && bet_is_lost(query))
+        query->source_done = plan->lost = true;
     if (FTK_UNLIKELY(query->folded.failed))
         rc = ftk_buffer_status(&query->folded);
 out:

@@ -204,6 +204,7 @@ struct kiln_query {
     uint64_t plain_reads;                /* of the last run that used none */
     enum { RUN_NONE, RUN_PLANNED, RUN_READING, RUN_DRAINING, RUN_DONE } phase;
     bool source_done;
+    bool wary;                         /* it has lost a bet (query_plan.c) */
     uint64_t skip, left;               /* rows of the offset, and of the limit */
     uint64_t wanted;                   /* their sum at the start; UINT64_MAX: no limit */
     uint64_t expected;                 /* kiln_query_expect */

@@ -72,17 +72,34 @@ mirror_try(struct kiln_query *query, struct query_index *index)
     return rc;
 }
 
+/* Is it a key of the order?  A count gains if it bounds the entries of another condition. */
+static bool
+changes_plan(const struct kiln_query *query, uint32_t slot)
+{
+    bool bounds = false, has_other = false;
+
+    for (uint32_t key = 0; key < query->scan_order.count; key++)
+        if (query->scan_order.at[key].slot == slot)
+            return true;
+    for (const struct query_cond *cond = query->conjuncts; cond != NULL; cond = cond->next) {
+        const bool compares = cond->child == NULL && cond->slot == slot;
+
+        bounds |= compares && cond->op >= KILN_OP_LT && cond->op <= KILN_OP_GE;
+        has_other |= !compares;
+    }
+    return query->counts_only && bounds && has_other;
+}
+
 ftk_status
 query_mirror_order(struct kiln_query *query)
 {
     ftk_status rc = FTK_OK;
 
     FTK_ASSERT(query->mirror == 0);
-    for (uint32_t key = 0; key < query->order.count && !query->grouped; key++)
-        for (uint32_t i = 0; i < query->index_count && query->mirror == 0 && rc == FTK_OK; i++)
-            if (query->indexes[i].slots[0] == query->order.at[key].slot &&
-                may_be_mirror(query, &query->indexes[i]))
-                rc = mirror_try(query, &query->indexes[i]);
+    for (uint32_t i = 0; i < query->index_count && query->mirror == 0 && rc == FTK_OK; i++)
+        if (query->indexes[i].slots[0] != 0 && may_be_mirror(query, &query->indexes[i]) &&
+            changes_plan(query, query->indexes[i].slots[0]))
+            rc = mirror_try(query, &query->indexes[i]);
     return rc;
 }
 

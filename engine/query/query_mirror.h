@@ -17,7 +17,8 @@
 
 #include "engine/query/query_internal.h"
 
-/* Before a run is planned.  Set query->mirror if it is a key of the order, which is then total. */
+/* Before a run is planned.  Set query->mirror if it is a key of the order, which is then total, or
+ * if it helps a count, a minimum or a maximum. */
 ftk_status query_mirror_order(struct kiln_query *query);
 /* After any other run is planned.  Set query->mirror if the plan then needs no records. */
 ftk_status query_mirror_cover(struct kiln_query *query);

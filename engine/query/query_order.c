@@ -352,17 +352,24 @@ out:
     return rc;
 }
 
-/* A span that has a value for every part is in the order of the ids. */
-static ftk_status
-spans_bound(struct kiln_query *query, struct query_range *range)
+/* A span that has a value for every part is in the order of the ids.  A stream may share the range. */
+ftk_status
+query_order_bound(struct kiln_query *query, struct query_range **range_inout)
 {
     const struct query_plan *plan = &query->plan;
+    const struct query_range *whole = *range_inout;
+    struct query_range *range;
     kiln_key key;
     ftk_status rc = FTK_OK;
 
-    if (range->spans == NULL || range->fixed < range->index->index->part_count ||
-        range->index->index->container == 0)
+    if (whole->spans == NULL || whole->fixed < whole->index->index->part_count ||
+        whole->index->index->container == 0)
         return rc;
+    FTK_TRY(QUERY_NEW(&query->run, &range, 1));
+    *range = *whole;
+    FTK_TRY(QUERY_NEW(&query->run, &range->spans, range->span_count));
+    memcpy(range->spans, whole->spans, range->span_count * sizeof(*range->spans));
+    *range_inout = range;
     for (uint32_t i = 0; i < 2 * range->span_count; i++) {
         struct query_span *span = &range->spans[i / 2];
         const void *bytes = key.data;
@@ -384,13 +391,10 @@ query_order_resume(struct kiln_query *query)
 {
     struct query_plan *plan = &query->plan;
     struct ftk_span left, value;
-    ftk_status rc = FTK_OK;
 
-    if (plan->access == ACCESS_INDEX && (plan->id_low > 1 || plan->id_high < UINT64_MAX))
-        rc = spans_bound(query, plan->walk.range);
-    if (rc != FTK_OK || query->after.size == 0 || query->grouped || plan->presorted == 0 ||
+    if (query->after.size == 0 || query->grouped || plan->presorted == 0 ||
         plan->access == ACCESS_NOTHING)
-        return rc;
+        return FTK_OK;
     FTK_ASSERT((query->options.flags & KILN_QUERY_PAGED) != 0 &&
                plan->presorted <= query->order.count);
     if (plan->access == ACCESS_INDEX)

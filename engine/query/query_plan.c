@@ -17,6 +17,11 @@
  * that plan still wins and is about to run.  An incomplete index can still give an order, together
  * with its gap.
  *
+ * An early end assumes that the matching records are spread evenly.  A plan is a *bet* if it relies
+ * on that for a conjunct that some index serves.  The rows of an old customer, say, come last in an
+ * order by date.  A bet is lost once it has cost more than the best safe plan, and has not filled the
+ * first batch.  The run then begins again, and is *wary*: it expects no bet to end early.
+ *
  * The pages of one result must agree on the order of ties.  Under kiln_query_expect a sort orders
  * them by id, as most indexes do.  If a candidate orders them otherwise, the choice is *steady*: it
  * depends neither on the limit nor on earlier runs.
@@ -38,7 +43,9 @@ struct planner {
     uint64_t id_exact; /* the conjuncts that id_low and id_high express */
     double id_share;   /* of the records that lie between them */
     bool id_point;
+    uint64_t indexed; /* the conjuncts that some index serves */
     double rows;
+    double safe_cost; /* of the best plan for a wary run */
     bool chosen;
     bool proven_only; /* an unproven plan has failed its count */
     bool steady;
@@ -104,6 +111,16 @@ uses_index(const struct query_stream *stream)
     return stream->range != NULL;
 }
 
+static bool
+is_bet(const struct planner *planner, const struct query_plan *plan)
+{
+    const uint64_t served = plan->access == ACCESS_INDEX ? plan->walk.range->used
+                            : plan->stream != NULL       ? plan->stream->used | planner->id_exact
+                                                         : planner->id_exact;
+
+    return (planner->indexed & ~served) != 0;
+}
+
 /* `work` is the cost of reading everything after `startup`.  A limit saves a share of it. */
 static void
 candidate_offer(struct planner *planner, struct query_plan *plan, double startup, double work)
@@ -128,12 +145,19 @@ candidate_offer(struct planner *planner, struct query_plan *plan, double startup
         share = (wanted + 1) * plan->walk.range->span_count / rows + 0.02;
     else if (plan->first_only || (!query->grouped && (!plan->sorts || plan->presorted > 0)))
         share = wanted / rows + (plan->sorts ? 0.02 : 0);
-    share = share < 1 ? share : 1;
+    const bool bets = share < 1 && is_bet(planner, plan);
+
+    share = share < 1 && !(bets && query->wary) ? share : 1;
     plan->rows = planner->rows;
     plan->reads *= share;
     plan->cost = startup + work * share;
     if (plan->sorts && !query->grouped)
         plan->cost += rows * share * (wanted < rows * share / 4 ? COST_TOP : COST_SORT);
+    plan->patience = bets && !query->wary ? startup + work : 0;
+    const double safe_cost = plan->patience > plan->cost ? plan->patience : plan->cost;
+
+    if (!planner->chosen || safe_cost < planner->safe_cost)
+        planner->safe_cost = safe_cost;
     if (planner->chosen && query->options.index != 0 && indexed != had_index
             ? indexed
             : !planner->chosen || plan->cost < query->plan.cost)
@@ -452,7 +476,11 @@ candidates_offer(struct planner *planner, struct query_range *ranges, struct que
             FTK_TRY(whole_index_offer(planner, &query->indexes[i]));
     }
     if (planner->steady && !was_steady)
-        rc = candidates_offer(planner, ranges, stream);
+        return candidates_offer(planner, ranges, stream);
+    const double patience = planner->safe_cost + 2 * query->plan.cost;
+
+    /* Another plan might order the ties differently, or could save little. */
+    query->plan.patience = planner->steady || query->plan.patience < 2 * patience ? 0 : patience;
 out:
     return rc;
 }
@@ -481,6 +509,30 @@ sample_pays(const struct planner *planner, uint64_t known)
            query->plan.cost > SAMPLE_PAYS * query_sample_cost(query);
 }
 
+/* Replace each range whose spans are in the order of the ids by its part between their bounds.
+ * That also shows how many of its records lie there. */
+static ftk_status
+ranges_bound(struct planner *planner, struct query_range **link, double *rows_inout)
+{
+    struct kiln_query *query = planner->query;
+    ftk_status rc = FTK_OK;
+
+    for (; *link != NULL && planner->id_exact != 0; link = &(*link)->next) {
+        const struct query_range *whole = *link;
+
+        FTK_TRY(query_order_bound(query, link));
+        if (*link == whole)
+            continue;
+        (*link)->used |= planner->id_exact;
+        (*link)->exact |= planner->id_exact;
+        FTK_TRY(query_range_estimate(query, *link));
+        if ((planner->indexed & ~(*link)->used) == 0 || (*link)->entries < *rows_inout)
+            *rows_inout = (*link)->entries;
+    }
+out:
+    return rc;
+}
+
 static ftk_status
 candidates_compare(struct planner *planner, struct query_range *ranges, bool estimates)
 {
@@ -492,8 +544,10 @@ candidates_compare(struct planner *planner, struct query_range *ranges, bool est
 
     FTK_TRY(records_estimate(planner));
     FTK_TRY(query_stream_choose(query, &planner->atoms, ranges, &stream, &share, &known));
+    planner->indexed = known;
     known |= planner->id_exact;
     rows = (double)query->record_count * planner->id_share * share;
+    FTK_TRY(ranges_bound(planner, &ranges, &rows));
     planner->rows = rows * share_guess(query, known);
     FTK_TRY(query_partial_bound(query, &planner->rows));
     for (struct query_range *range = ranges; range != NULL; range = range->next) {
@@ -633,7 +687,7 @@ query_plan_choose(struct kiln_query *query, bool estimates)
 
     FTK_ASSERT(plan->loaded == NULL); /* the last run has released its streams */
     query->mirror = 0;                /* an estimate must also hold for a run that has no proof */
-    if (!estimates && query->order.count > 0)
+    if (!estimates && (query->scan_order.count > 0 || query->counts_only))
         FTK_TRY(query_mirror_order(query));
     if (!estimates && query->repeat.range.index != NULL)
         FTK_TRY(query_repeat_take(query, &repeats));
@@ -641,7 +695,7 @@ query_plan_choose(struct kiln_query *query, bool estimates)
         goto out;
     query->repeat.range.index = NULL;
     planner.query = query;
-    planner.id_exact = 0;
+    planner.id_exact = planner.indexed = 0;
     planner.id_share = 1;
     planner.id_point = planner.chosen = planner.proven_only = planner.steady = false;
     plan->access = ACCESS_NOTHING;

@@ -141,11 +141,12 @@ struct query_plan {
     bool narrowed;
     bool unproven; /* its whole index must be counted, to show that every record has an entry */
     double rows, cost, reads;
+    double patience; /* not 0: it is a bet (query_plan.c), which is lost at this cost */
     const struct query_cond *guess; /* the key of a unique index, which may be the record's id */
     struct query_stream *gap;       /* it is read before or after the range; NULL: there is none */
     bool in_gap, gap_opened, gap_scans, half_done;
 
-    bool opened, exhausted;
+    bool opened, exhausted, lost;
     bool plain_rows;                /* query_row_add_plain suffices */
     const struct query_cond *sieve; /* a scan tests it before the whole filter; may be NULL */
     uint32_t sieve_pause;
@@ -236,7 +237,9 @@ bool query_order_section(const struct kiln_query *query, struct query_plan *plan
 ftk_status query_order_split(struct kiln_query *query);
 /* The range delivers the whole order.  Do ties come by id, in the direction of the last key? */
 bool query_order_ties_by_id(const struct kiln_query *query, const struct query_range *range);
-/* Narrow the plan to its ids, and to what follows query->after. */
+/* If the range's spans are in the order of the ids, replace it by a copy with query->plan's ids. */
+ftk_status query_order_bound(struct kiln_query *query, struct query_range **range_inout);
+/* Narrow the plan to what follows query->after. */
 ftk_status query_order_resume(struct kiln_query *query);
 /* The bytes of an index key that its first parts have; 0: it is malformed. */
 size_t query_parts_measure(const struct dict_index *index, uint32_t count, struct ftk_span key);
