@@ -278,9 +278,11 @@ SECTIONS = {
             name: line(f"{heading} ... {name} # # # #", lambda own, peer, median, worst: [
                 *per_second(own, peer), lead(1 / worst)])
             for name in ("prepared INSERT", "SELECT by key", "SELECT by key in a transaction",
-                         "a row of a large SELECT", "a row of iterate")}
-            for title, heading in (("`db.prepare`", "db.prepare /"),
-                                   ("`kiln-db/better-sqlite3`", "kiln-db/better-sqlite3 /"))},
+                         "a row of a large SELECT", "a row of iterate", *own_rows)}
+            for title, heading, *own_rows in (
+                ("`db.prepare`", "db.prepare /"),
+                ("`kiln-db/better-sqlite3`", "kiln-db/better-sqlite3 /",
+                 "single INSERT, sqliteDefaults"))},
          "`connect` on a directory|for each second of CPU time|relative to the synchronous call": {
              name: line(f"connect on ... {name} # # # #",
                         lambda own, peer, median, worst: [short(1e6 / own), lead(1 / worst)])
