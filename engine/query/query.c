@@ -357,6 +357,7 @@ batch_retry(struct kiln_query *query)
     query->wary = true;
     FTK_TRY(query_plan_choose(query, false));
     FTK_ASSERT(query->plan.patience == 0 && !query->plan.lost);
+    FTK_DEBUG_ASSERT((query_invariants_check(query), true));
     query->phase = RUN_PLANNED;
     query->source_done = false;
     query->spooled = 0;
@@ -376,6 +377,8 @@ batch_fill(struct kiln_query *query, kiln_txn *txn, uint32_t row_max)
     FTK_TRY(query_batch_begin(query, batch_target(query, row_max)));
     if (query->phase != RUN_DRAINING)
         FTK_TRY(query_enter(query, txn, false));
+    if (query->phase == RUN_PLANNED && query->dict != query->state->dict)
+        query->plan.patience = 0; /* the indexes of another plan may be gone */
     FTK_TRY(batch_read(query));
     if (FTK_UNLIKELY(query->plan.lost)) {
         query->skip = skip;

@@ -84,8 +84,8 @@ out:
     return rc == FTK_NOTFOUND ? FTK_OK : rc;
 }
 
-/* The same for a part after the first free one, with a seek for each value of the earlier parts.  If
- * those are many, their ties are few enough to sort. */
+/* The same for a part after the first free one, with a seek for each value of the earlier parts.
+ * If those are many, their ties are few enough to sort. */
 static ftk_status
 later_find(struct kiln_query *query, struct query_index *index, uint32_t part,
            const struct query_span *span, uint32_t *seeks_left, bool *found_out)

@@ -352,7 +352,7 @@ out:
     return rc;
 }
 
-/* A span that has a value for every part is in the order of the ids.  A stream may share the range. */
+/* A span that has a value for every part is in the order of the ids.  Streams keep the old one. */
 ftk_status
 query_order_bound(struct kiln_query *query, struct query_range **range_inout)
 {

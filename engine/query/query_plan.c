@@ -19,8 +19,8 @@
  *
  * An early end assumes that the matching records are spread evenly.  A plan is a *bet* if it relies
  * on that for a conjunct that some index serves.  The rows of an old customer, say, come last in an
- * order by date.  A bet is lost once it has cost more than the best safe plan, and has not filled the
- * first batch.  The run then begins again, and is *wary*: it expects no bet to end early.
+ * order by date.  A bet is lost once it has cost more than the best safe plan, and has not filled
+ * the first batch.  The run then begins again, and is *wary*: it expects no bet to end early.
  *
  * The pages of one result must agree on the order of ties.  Under kiln_query_expect a sort orders
  * them by id, as most indexes do.  If a candidate orders them otherwise, the choice is *steady*: it
@@ -476,7 +476,7 @@ candidates_offer(struct planner *planner, struct query_range *ranges, struct que
             FTK_TRY(whole_index_offer(planner, &query->indexes[i]));
     }
     if (planner->steady && !was_steady)
-        return candidates_offer(planner, ranges, stream);
+        FTK_TRY(candidates_offer(planner, ranges, stream));
     const double patience = planner->safe_cost + 2 * query->plan.cost;
 
     /* Another plan might order the ties differently, or could save little. */

@@ -750,6 +750,31 @@ a_broken_plan_fails_an_assertion(void)
 }
 
 static void
+a_run_whose_rows_come_late_takes_another_plan(void)
+{
+    const kiln_column order = {.path = path(SKEWED), .flags = KILN_DESCENDING};
+    const kiln_term term = compare(SERIAL, KILN_OP_LE, 0);
+    const kiln_datum last = integer(500);
+    kiln_query_args args = args_of(&last, 1);
+    kiln_query *query;
+    uint64_t count;
+
+    args.limit = 5;
+    database_open(RECORDS);
+    REQUIRE_OK(compile(
+        (kiln_query_options){.where = &term, .where_count = 1, .order = &order, .order_count = 1},
+        &query));
+    CHECK(run(query, args, "index skewed backward, read records, filter", 5).records_read <
+          RECORDS / 4);
+    REQUIRE_OK(kiln_query_start(query, txn, &args));
+    REQUIRE_OK(kiln_index_drop(txn, indexes[SERIAL])); /* which the other plan needs */
+    REQUIRE_OK(drain(query, &count));
+    CHECK_EQ(count, 5);
+    kiln_query_free(query);
+    database_close();
+}
+
+static void
 drops_end_a_run(void)
 {
     const kiln_column order = {.path = path(SERIAL)};
@@ -812,4 +837,4 @@ TEST_MAIN("query_calls", TEST(the_plan_follows_the_values), TEST(estimates_come_
           TEST(an_altered_value_comes_from_its_record), TEST(an_id_without_a_record_gives_no_row),
           TEST(an_unfinished_index_is_not_used), TEST(groups_beyond_the_budget_are_spilled),
           TEST(a_broken_plan_fails_an_assertion), TEST(drops_end_a_run),
-          TEST(a_malformed_record_is_reported))
+          TEST(a_run_whose_rows_come_late_takes_another_plan), TEST(a_malformed_record_is_reported))
