@@ -253,7 +253,9 @@ prewrite_ahead(struct rfl_log *log)
     static uint8_t zeros[PREWRITE_IO_BYTES];
     struct rfl__segment *segment = log->buffers[log->active].segment;
     const uint64_t halvings =
-        log->stats.prewrites < RFL_PREWRITE_DOUBLINGS ? RFL_PREWRITE_DOUBLINGS - log->stats.prewrites : 0;
+        RFL_PREWRITE_DOUBLINGS -
+        (log->stats.prewrites < RFL_PREWRITE_DOUBLINGS ? log->stats.prewrites
+                                                       : RFL_PREWRITE_DOUBLINGS);
     uint64_t at = RFL_ALIGN_UP(log->lsn_written, RFL_BLOCK);
     uint64_t end = at + (RFL_PREWRITE_BYTES >> halvings);
     struct ftk_file *file = segment->file;

@@ -111,7 +111,8 @@ log_ask(struct question question)
                sizeof(question.cluster->source.identity)) != 0)
         return FTK_FAIL(
             FTK_FOREIGN,
-            "%s is now another database; start again if it was restored from this prefix, or else use another",
+            "%s is now another database; start again if it was restored from this prefix, or "
+            "else use another",
             question.cluster->model.name.database);
     return rc;
 }

@@ -203,7 +203,8 @@ restore_show(const struct backup *backup, const struct follow_restore *restore)
     return UTILS_OK;
 }
 
-/* A cluster has no file for the origin, so the prefix keeps it.  A restore needs no right to write. */
+/* A cluster has no file for the origin, so the prefix keeps it.
+ * A restore needs no right to write. */
 static void
 heir_record(const struct backup *backup, struct follow_restore *restore)
 {

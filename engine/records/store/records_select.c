@@ -299,7 +299,8 @@ kiln_record_measure(kiln_txn *txn, kiln_container container, uint64_t id, kiln_f
     record_init(&record);
     FTK_TRY(records_enter(txn, &state));
     FTK_TRY(records_container(state, container, &found));
-    rc = id != 0 ? records_select(state, found, id, &selection, &record) : FTK_NOTFOUND;
+    rc = id != 0 ? records_select(state, found, id, &selection, &record)
+                 : records_absent_fail(found, id);
     FTK_TRY(rc == FTK_NOTFOUND ? records_absent_fail(found, id) : rc);
     for (uint32_t i = 0; i < record.item_count && measure_out->type == 0; i++)
         if (record.items[i].depth == 0 && record.items[i].field == field)
