@@ -407,7 +407,8 @@ kiln_status sql_comparisons_correct(kiln_sql *sql, const char *text, char **text
 /* In a program's own connection, refuses running statements that would need a conversion.  The
  * count is that of the parameters that a later run may bind to such a value, or UINT32_MAX if
  * each run must check its rows.  sql_unseen.c explains watching. */
-kiln_status sql_comparisons_check(kiln_sql *sql, uint32_t *parameter_count_out, bool *watches_out);
+kiln_status sql_comparisons_check(kiln_sql *sql, uint32_t *parameter_count_out,
+                                  uint32_t *watches_out);
 /* For a stand-in of a column, such as the parameter for NEW.x.  If the column converts, this appends
  * a "(" with a comment that names it, and returns true.  The caller then appends the ")". */
 bool sql_column_note(const struct sql_table *table, const struct sql_column *column,

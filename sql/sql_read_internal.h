@@ -110,7 +110,7 @@ struct sql_condition {
     bool folded;        /* an equality by NOCASE or RTRIM, which only a hash join can use */
     bool literal;       /* the value is a constant of the statement */
     bool guarded;       /* the value may be a text from a column with numeric affinity */
-    bool casts;         /* the value may be a parameter in a CAST */
+    bool casts;         /* the value may be a parameter with an affinity */
     uint32_t collation; /* not 0: a text search, or a comparison that an index with it serves */
 };
 
@@ -160,6 +160,8 @@ uint32_t sql_condition_terms(uint8_t op, kiln_path path, uint32_t parameter, kil
 const struct sql_node *sql_affinity_source(const struct sql_node *value);
 /* May a CAST be an operand of one of the statement's comparisons? */
 bool sql_may_compare_cast(kiln_sql *sql, const char *text);
+/* May a parameter that is compared with the column have an affinity?  `text` NULL: unknown. */
+bool sql_parameter_may_convert(kiln_sql *sql, const char *text, const struct sql_column *column);
 /* May a bound of the column be a text from a column with numeric affinity?  `text` may be NULL. */
 bool sql_may_meet_numeric_text(kiln_sql *sql, const char *text, const struct sql_column *column);
 

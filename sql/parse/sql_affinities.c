@@ -4,6 +4,8 @@
  *
  * xFilter gets the value of an operand, but not its affinity.  Only a column, a subquery and a CAST
  * have one.  Where none of them can be the operand, a condition needs no widening.
+ *
+ * Given `a = b AND b = ?`, SQLite passes the parameter as the operand for `a`, with b's affinity.
  */
 #include "sql/parse/sql_sources.h"
 #include "sql/sql_read_internal.h"
@@ -70,10 +72,10 @@ sql_affinity_source(const struct sql_node *value)
     return value;
 }
 
-/* May `own` be the column, and `other` a text with numeric affinity? */
+/* May `own` be the column, and `other` have numeric affinity?  With `is_text` it must be a text. */
 static bool
 pair_may_convert(const struct sql_sources *sources, const struct sql_column *column,
-                 const struct sql_node *own, const struct sql_node *other)
+                 const struct sql_node *own, const struct sql_node *other, bool is_text)
 {
     const struct sql_source *source;
 
@@ -86,27 +88,42 @@ pair_may_convert(const struct sql_sources *sources, const struct sql_column *col
     if (own->kind != TREE_COLUMN || (found != NULL && found != column))
         return false;
     found = sql_sources_resolve(sources, other, &source);
-    if (found != NULL)
+    if (found != NULL && is_text)
         return sql_type_of(source->table, (int)(found - source->table->columns)) == SQL_NUMERIC;
+    if (found != NULL)
+        return !sql_column_is_textual(found);
     return other->kind == TREE_COLUMN || other->kind == TREE_QUERY;
+}
+
+static bool
+may_meet(kiln_sql *sql, const char *text, const struct sql_column *column, bool is_text)
+{
+    const uint64_t kinds = TREE_BIT(TREE_COMPARE) | TREE_BIT(TREE_BETWEEN) | TREE_BIT(TREE_USING);
+    struct sql_sources sources = {0};
+    bool may = text == NULL || column->hidden || sql_names_view(sql, text) ||
+               sql_sources_find(sql, text, &sources) != KILN_OK || !sources.tree->is_whole ||
+               (!is_text && (sources.tree->joins & TREE_NATURAL) != 0);
+
+    for (const struct sql_node *at = NULL;
+         !may && (at = sql_node_find(sources.tree->root, at, kinds)) != NULL;) {
+        may = at->kind == TREE_USING && !is_text;
+        for (const struct sql_node *other = at->first->next; other != NULL; other = other->next)
+            may |= (!is_text || sql_node_orders(at)) &&
+                   (pair_may_convert(&sources, column, at->first, other, is_text) ||
+                    pair_may_convert(&sources, column, other, at->first, is_text));
+    }
+    sql_sources_free(&sources);
+    return may;
 }
 
 bool
 sql_may_meet_numeric_text(kiln_sql *sql, const char *text, const struct sql_column *column)
 {
-    struct sql_sources sources = {0};
+    return has_numeric_texts(sql) && may_meet(sql, text, column, true);
+}
 
-    if (!has_numeric_texts(sql))
-        return false;
-    bool may = text == NULL || column->hidden || sql_names_view(sql, text) ||
-               sql_sources_find(sql, text, &sources) != KILN_OK || !sources.tree->is_whole;
-
-    for (const struct sql_node *at = NULL;
-         !may && (at = sql_node_find(sources.tree->root, at,
-                                     TREE_BIT(TREE_COMPARE) | TREE_BIT(TREE_BETWEEN))) != NULL;)
-        for (const struct sql_node *other = at->first->next; other != NULL; other = other->next)
-            may |= sql_node_orders(at) && (pair_may_convert(&sources, column, at->first, other) ||
-                                           pair_may_convert(&sources, column, other, at->first));
-    sql_sources_free(&sources);
-    return may;
+bool
+sql_parameter_may_convert(kiln_sql *sql, const char *text, const struct sql_column *column)
+{
+    return text == NULL || sql_may_compare_cast(sql, text) || may_meet(sql, text, column, false);
 }

@@ -782,13 +782,13 @@ run_hash(const kiln_sql *sql, sqlite3_stmt *statement, const char *expanded)
 }
 
 kiln_status
-sql_comparisons_check(kiln_sql *sql, uint32_t *parameter_count_out, bool *watches_out)
+sql_comparisons_check(kiln_sql *sql, uint32_t *parameter_count_out, uint32_t *watches_out)
 {
     bool needs_rows = false;
     kiln_status rc = KILN_OK;
 
     *parameter_count_out = 0;
-    *watches_out = false;
+    *watches_out = 0;
     for (sqlite3_stmt *at = sqlite3_next_stmt(sql->sqlite, NULL); at != NULL && rc == KILN_OK;
          at = sqlite3_next_stmt(sql->sqlite, at)) {
         struct sql_unseen written = {0};

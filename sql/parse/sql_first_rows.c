@@ -90,7 +90,7 @@ null_test_add(const struct sql_source *leader, const struct sql_column *column,
     }
 }
 
-/* Has the ON of this source an equality between a unique column of it and an earlier table? */
+/* Has the ON of this source an equality between an indexed column of it and an earlier table? */
 static bool
 is_lookup(const struct sql_sources *sources, const struct sql_node *node)
 {
@@ -107,7 +107,7 @@ is_lookup(const struct sql_sources *sources, const struct sql_node *node)
     const struct sql_column *from =
         sql_sources_resolve(sources, is_left ? on->last : on->first, &other);
 
-    return key != NULL && key->unique && from != NULL && other < source &&
+    return key != NULL && key->in_index && from != NULL && other < source &&
            from->type == key->type && from->collation == NULL && key->collation == NULL;
 }
 

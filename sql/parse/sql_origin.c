@@ -319,8 +319,9 @@ view_find(struct sql_tracer *tracer, const struct sql_source *source, const char
         rc = names_ask(tracer, sqlite3_mprintf(query, "temp", name), 0, &texts);
     if (rc == KILN_OK && in_main && has_own)
         rc = names_ask(tracer, sqlite3_mprintf(query, "main", name), 0, &texts);
-    if (rc == KILN_OK && texts.origins.count == 0 && sql->db != NULL && !sql->owns_sqlite) {
-        char *objects = sql_unseen_objects(sql), schema[SQL_NAME_BYTES];
+    if (rc == KILN_OK && texts.origins.count == 0 && sql->db != NULL && !sql->owns_sqlite &&
+        sql_unseen_may_be_attached(sql, source)) {
+        char *objects = sql_unseen_objects(sql, true), schema[SQL_NAME_BYTES];
         const bool has_schema = source->schema.size > 0 && sql_token_name(source->schema, schema);
 
         rc = names_ask(tracer,
@@ -402,11 +403,27 @@ view_trace(struct sql_tracer *outer, const char *text, bool is_stored, struct kn
     return rc;
 }
 
+/* Without a schema, the pragma table_info locks every attached database.  Size 0: it may be any. */
+static struct sql_token
+schema_of(kiln_sql *sql, const struct sql_source *source, const char *name)
+{
+    static const char *const schemas[] = {"temp", "main"};
+
+    if (source->schema.size > 0 || sql->owns_sqlite)
+        return source->schema;
+    for (size_t i = 0; i < 2; i++)
+        if ((i == 1 && sql_node_child(source->node, TREE_ROW) != NULL) ||
+            sqlite3_table_column_metadata(sql->sqlite, schemas[i], name, NULL, NULL, NULL, NULL,
+                                          NULL, NULL) == SQLITE_OK)
+            return sql_token_at(schemas[i]);
+    return source->schema;
+}
+
 /* A view, or a table of SQLite's, whose columns have no origin but hide those of outer queries. */
 static kiln_status
 named_trace(struct sql_tracer *tracer, const struct sql_source *source, struct known *known)
 {
-    const char *view = NULL, *schema = source->schema.size > 0 ? source->schema.text : "";
+    const char *view = NULL;
     struct sql_origin named;
     struct list list = {0};
     kiln_status rc;
@@ -419,9 +436,12 @@ named_trace(struct sql_tracer *tracer, const struct sql_source *source, struct k
 
     if (view != NULL)
         return view_trace(tracer, view, stored != NULL && stored->text == view, known);
+    const struct sql_token schema = schema_of(tracer->sources.sql, source, named.name);
+
     rc = names_ask(tracer,
-                   sqlite3_mprintf("PRAGMA %.*s%stable_info(%Q)", (int)source->schema.size, schema,
-                                   source->schema.size > 0 ? "." : "", named.name),
+                   sqlite3_mprintf("PRAGMA %.*s%stable_info(%Q)", (int)schema.size,
+                                   schema.size > 0 ? schema.text : "", schema.size > 0 ? "." : "",
+                                   named.name),
                    1, &list);
     for (uint32_t i = 0; i < list.origins.count; i++)
         list.origins.items[i].of_each = sql_token_names(source->name, "kiln_each");

@@ -7,7 +7,7 @@
  * - sqlite_master and SQLite's other built-in tables describe its own, empty database.  So the first
  *   is redirected, and the others are refused.
  * - SQLite refuses INDEXED BY.  It is removed if the index exists, because kiln chooses by itself.
- * - Some statements get a form that lets the tables read less (sql_tuning.c).
+ * - Some statements get a form that lets the tables read less (sql_tuning.c, sql_joins.h).
  * - Conditions that a partial index may serve get a spelling that SQLite offers (sql_partial.c).
  * - Comparisons with kiln's own types convert the other operand (sql_compare.c).
  * - Comparisons with a program's function that may be random call it only once (sql_varying.c).
@@ -16,6 +16,7 @@
 #include "sql/api/sql_allowed.h"
 #include "sql/parse/sql_edits.h"
 #include "sql/parse/sql_index_use.h"
+#include "sql/parse/sql_joins.h"
 #include "sql/parse/sql_varying.h"
 #include "sql/schema/sql_partial.h"
 
@@ -123,14 +124,16 @@ hinted_compile(kiln_sql *sql, const char *text, bool is_outermost, sqlite3_stmt 
     return replaces;
 }
 
-/* Likewise for sql_plans_tune.  *text_inout then becomes *tuned_out, which the caller frees. */
+/* Likewise for the other corrections that add speed.
+ * *text_inout then becomes *tuned_out, which the caller frees. */
 static void
 tuned_compile(kiln_sql *sql, const char **text_inout, char **tuned_out,
               sqlite3_stmt **statement_inout)
 {
     sqlite3_stmt *statement = NULL;
 
-    if (sql_plans_tune(sql, *text_inout, tuned_out) == KILN_OK && *tuned_out == NULL)
+    if (correct(sql, sql_joins_tune, *text_inout, tuned_out) == KILN_OK &&
+        correct(sql, sql_plans_tune, *text_inout, tuned_out) == KILN_OK && *tuned_out == NULL)
         return;
     if (*tuned_out != NULL && text_compile(sql, *tuned_out, &statement) == KILN_OK) {
         sqlite3_finalize(*statement_inout);

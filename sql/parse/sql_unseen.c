@@ -8,6 +8,8 @@
  *
  * No query can read OLD or NEW of the connection's own triggers.  So the table *watches* such an
  * operand: xBestIndex asks for it although SQLite evaluates the condition, and xFilter checks it.
+ * If SQLite offers it to no table, it is compared as in a native table.  Refusing that would break
+ * the triggers of earlier releases, whatever their values.
  */
 #include "sql/parse/sql_unseen.h"
 
@@ -156,6 +158,15 @@ out:
     return rc;
 }
 
+static bool
+names_trigger_row(const struct sql_node *value)
+{
+    SQL_EACH_NODE (at, value, TREE_BIT(TREE_COLUMN))
+        if (sql_token_names_row(at->qualifier))
+            return true;
+    return false;
+}
+
 /* Does SQLite offer the comparison of this operand to the xBestIndex of `source`? */
 static bool
 is_offered(const struct sql_node *value, const struct sql_source *source, uint8_t joins)
@@ -218,8 +229,15 @@ sql_unseen_operand_check(const struct sql_table *table, int column, int relation
                        relation == SQLITE_INDEX_CONSTRAINT_IS;
     sqlite3_value *value = operand;
     int code = relation == SQL_IN ? sqlite3_vtab_in_first(operand, &value) : SQLITE_OK;
+    uint32_t parameters, watches = UINT32_MAX;
     kiln_status rc = KILN_OK;
 
+    /* SQLite does not tell the collation of these, which makes `at <> NEW.x` right. */
+    if (sql_column_is_instant(to.column) &&
+        (relation == SQLITE_INDEX_CONSTRAINT_NE || relation == SQLITE_INDEX_CONSTRAINT_ISNOT))
+        rc = sql_comparisons_check(table->sql, &parameters, &watches);
+    if ((watches >> sql_conversion_of(to.column) & 1) == 0)
+        return rc;
     while (code == SQLITE_OK && rc == KILN_OK) {
         rc = values_check(table->sql, sql_span_of("?"), "", &to, finds ? SQL_STORED_FINDS : 0,
                           value);
@@ -279,7 +297,7 @@ sql_unseen_check(struct sql_tracer *tracer, const struct sql_node *value,
         return KILN_OK;
     kiln_status rc = value != NULL ? is_watched(tracer, value, to, &watches) : KILN_OK;
 
-    pass->watches |= watches;
+    pass->watches |= (uint32_t)watches << sql_conversion_of(to->column);
     if (rc != KILN_OK || watches)
         return rc;
     if (value != NULL && (value->kinds & of_rows) == 0) {
@@ -296,37 +314,62 @@ sql_unseen_check(struct sql_tracer *tracer, const struct sql_node *value,
     if (rc != KILN_NOTFOUND)
         return rc;
     /* A trigger's statement has been corrected, and checks its values itself. */
-    return sql_contains(tracer->sources.tree->text, "kiln$") ? KILN_OK : rows_refuse(sql, to);
+    return sql_contains(tracer->sources.tree->text, "kiln$") ||
+                   (value != NULL && names_trigger_row(value))
+               ? KILN_OK
+               : rows_refuse(sql, to);
 }
 /* NOLINTEND(misc-no-recursion) */
 
+bool
+sql_unseen_may_be_attached(kiln_sql *sql, const struct sql_source *source)
+{
+    char name[SQL_NAME_BYTES];
+
+    if (source->query != NULL || source->table != NULL ||
+        sql_node_child(source->node, TREE_ROW) != NULL || !sql_token_name(source->name, name))
+        return false;
+    if (source->schema.size > 0)
+        return !sql_token_names(source->schema, "main") && !sql_token_names(source->schema, "temp");
+    return !sql_name_is_native(sql, name) && sql_object_find(sql, SQL_VIEW, name) == NULL &&
+           !sql_schema_has(sql, "main", name);
+}
+
 /* Only a name that is not one of kiln's tables can be a view, or have a trigger. */
 static bool
-may_name_native(kiln_sql *sql, const char *text)
+may_name_native(kiln_sql *sql, const char *text, bool *may_be_attached_out)
 {
     struct sql_sources sources;
     bool may = sql_sources_find(sql, text, &sources) != KILN_OK;
 
-    for (uint32_t i = 0; i < sources.count; i++)
+    *may_be_attached_out = false;
+    for (uint32_t i = 0; i < sources.count; i++) {
         may |= sources.items[i].query == NULL && !sql_source_is_own(sql, &sources.items[i]);
+        *may_be_attached_out |= sql_unseen_may_be_attached(sql, &sources.items[i]);
+    }
     sql_sources_free(&sources);
     return may;
 }
 
+/* An authorizer may deny the pragma.  The attached databases are then left out. */
 char *
-sql_unseen_objects(kiln_sql *sql)
+sql_unseen_objects(kiln_sql *sql, bool with_idle)
 {
     sqlite3_stmt *rows = NULL;
-    char *text = sqlite3_mprintf("(SELECT -1 seq, 'temp' db, * FROM sqlite_temp_master");
+    char *text = sqlite3_mprintf("(SELECT -1 seq, 'temp' db, * FROM sqlite_temp_master UNION ALL "
+                                 "SELECT 0, 'main', * FROM main.sqlite_master");
     int code = sqlite3_prepare_v2(sql->sqlite, "PRAGMA database_list", -1, &rows, NULL);
 
-    while (text != NULL && rows != NULL && (code = sqlite3_step(rows)) == SQLITE_ROW)
-        if (sqlite3_column_int(rows, 0) != 1)
+    while (text != NULL && rows != NULL && (code = sqlite3_step(rows)) == SQLITE_ROW) {
+        const int place = sqlite3_column_int(rows, 0);
+        const char *name = (const char *)sqlite3_column_text(rows, 1);
+
+        if (place > 1 && (with_idle || sqlite3_txn_state(sql->sqlite, name) != SQLITE_TXN_NONE))
             text = sqlite3_mprintf("%z UNION ALL SELECT %d, %Q, * FROM \"%w\".sqlite_master", text,
-                                   sqlite3_column_int(rows, 0), sqlite3_column_text(rows, 1),
-                                   sqlite3_column_text(rows, 1));
+                                   place, name, name);
+    }
     sqlite3_finalize(rows);
-    if (text != NULL && code == SQLITE_DONE)
+    if (text != NULL && code != SQLITE_NOMEM)
         return sqlite3_mprintf("%z)", text);
     sqlite3_free(text);
     return NULL;
@@ -335,7 +378,7 @@ sql_unseen_objects(kiln_sql *sql)
 bool
 sql_unseen_has_trigger(kiln_sql *sql)
 {
-    char *objects = sql_unseen_objects(sql);
+    char *objects = sql_unseen_objects(sql, false);
     char *query = objects != NULL
                       ? sqlite3_mprintf("SELECT 1 FROM %z WHERE type = 'trigger'", objects)
                       : NULL;
@@ -366,14 +409,15 @@ sql_unseen_script(kiln_sql *sql, const char *text, bool stored, char **script_ou
     kiln_status rc;
 
     SQL_TRY(sql_copy(sql, text, script_out));
-    for (bool grows = may_name_native(sql, text); grows;) {
+    for (bool grows = true, with_idle; grows && may_name_native(sql, *script_out, &with_idle);) {
         grows = false;
-        if (rows == NULL) {
-            query = sql_unseen_objects(sql);
-            query = query != NULL ? sqlite3_mprintf(format, query) : NULL;
-            SQL_TRY(query != NULL ? sql_shadow_ask(sql, sql->sqlite, query, NULL, &rows)
-                                  : sql_no_memory(sql));
-        }
+        sqlite3_finalize(rows);
+        rows = NULL;
+        sqlite3_free(query);
+        query = sql_unseen_objects(sql, with_idle);
+        query = query != NULL ? sqlite3_mprintf(format, query) : NULL;
+        SQL_TRY(query != NULL ? sql_shadow_ask(sql, sql->sqlite, query, NULL, &rows)
+                              : sql_no_memory(sql));
         while ((code = sqlite3_step(rows)) == SQLITE_ROW) {
             const char *name = (const char *)sqlite3_column_text(rows, 0);
             const char *own = (const char *)sqlite3_column_text(rows, 1);

@@ -10,7 +10,7 @@ struct sql_unseen {
     bool is_bound;            /* this is the second pass */
     bool skips_rows;          /* this run's rows have passed already */
     bool needs_rows;          /* the first pass has left a value of the rows to the second */
-    bool watches;             /* a table must check a value of OLD or NEW, as it receives it */
+    uint32_t watches;         /* as bits, the conversions for which a table checks OLD or NEW */
     uint32_t parameter_count; /* likewise for values with a parameter */
 };
 
@@ -27,9 +27,12 @@ kiln_status sql_unseen_check(struct sql_tracer *tracer, const struct sql_node *v
 /* Check an operand that xFilter has received for a column.  `relation` is that of a sql_condition. */
 kiln_status sql_unseen_operand_check(const struct sql_table *table, int column, int relation,
                                      sqlite3_value *operand);
-/* A subquery with the rows of sqlite_master of all databases, and the `seq` and `db` of each.  Free
- * it with sqlite3_free.  NULL: an error. */
-char *sql_unseen_objects(kiln_sql *sql);
+/* May the source be a view of an attached database? */
+bool sql_unseen_may_be_attached(kiln_sql *sql, const struct sql_source *source);
+/* A subquery with the rows of each database's sqlite_master, and its `seq` and `db`.  Reading one takes
+ * its lock, so an attached database needs a transaction, or `with_idle`.  Free it with sqlite3_free.
+ * NULL: out of memory. */
+char *sql_unseen_objects(kiln_sql *sql, bool with_idle);
 /* May the connection have a trigger of its own? */
 bool sql_unseen_has_trigger(kiln_sql *sql);
 /* A statement, followed by the connection's views and triggers that it may use.  kiln's stored views

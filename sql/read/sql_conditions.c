@@ -6,10 +6,11 @@
  * - A numeric column makes a text that looks like a number into that number.
  * - Otherwise numbers are less than texts, and texts are less than blobs.
  * - For a text column and a number, the result depends on the affinity of the other operand, which
- *   xFilter cannot see.  Such a condition is left to SQLite.
+ *   xFilter cannot see.  Such a condition is left to SQLite, unless it is an equality with an integer
+ *   that is a literal or a parameter.
  * - An operand with numeric affinity also converts the texts of a text or untyped column that look
  *   like numbers.  They all sort below DIGITS_END, so such a condition is widened to those texts,
- *   and SQLite checks it again.  A bound parameter has no affinity, unless it is in a CAST.
+ *   and SQLite checks it again.  A parameter usually has no affinity (sql_affinities.c).
  */
 #include <math.h>
 
@@ -17,6 +18,8 @@
 #include "sql/sql_read_internal.h"
 
 #define DIGITS_END ":"
+
+enum { INTEGER_BYTES = 24 };
 
 enum side {
     SAME,        /* the operand is comparable with the column's values */
@@ -308,6 +311,21 @@ sql_digits_bind(kiln_datum *values)
     values[SQL_CONDITIONS_MAX + 1] = (kiln_datum){.type = KILN_TEXT, .size = 1, .data = DIGITS_END};
 }
 
+/* SQLite checks the rows again.  The text is a copy, so that the value stays a number. */
+static kiln_status
+integer_text_bind(const struct sql_binding *binding, sqlite3_value *value, uint8_t *op_out,
+                  kiln_datum *datum_out)
+{
+    char *text = sql_arena_take(binding->arena, INTEGER_BYTES);
+
+    if (text == NULL)
+        return sql_no_memory(binding->sql);
+    sqlite3_snprintf(INTEGER_BYTES, text, "%lld", sqlite3_value_int64(value));
+    *op_out = KILN_OP_EQ;
+    *datum_out = (kiln_datum){.type = KILN_TEXT, .size = (uint32_t)strlen(text), .data = text};
+    return KILN_OK;
+}
+
 kiln_status
 sql_operand_bind(const struct sql_binding *binding, const struct sql_table *table,
                  const struct sql_condition *condition, sqlite3_value *value, uint8_t *op_out,
@@ -329,6 +347,11 @@ sql_operand_bind(const struct sql_binding *binding, const struct sql_table *tabl
     }
     if (rc != KILN_OK || (condition->exact && type != KILN_DATETIME))
         return rc;
+    if (*op_out == SQL_ALWAYS && condition->relation == SQLITE_INDEX_CONSTRAINT_EQ &&
+        (type == KILN_TEXT || type == SQL_TEXTUAL) && !condition->casts &&
+        sqlite3_value_type(value) == SQLITE_INTEGER &&
+        (condition->literal || sqlite3_value_frombind(value)))
+        return integer_text_bind(binding, value, op_out, datum_out);
     if (condition->relation == SQL_IN) {
         for (uint32_t i = 0; type >= SQL_UNTYPED && *op_out == KILN_OP_IN && i < datum_out->size;
              i++)

@@ -335,7 +335,7 @@ run_end(struct cursor *cursor)
             sql_join_account(plan, cursor->query) < SHORT_RUN_READS && cursor->source == QUERY;
         plan->first_rows = few && cursor->left > 0 && cursor->delivered == cursor->left;
         is_short |= few;
-    } else if (cursor->source == QUERY && plan->choice.order_count == 0) {
+    } else if (cursor->source == QUERY && (plan->choice.flags & SQL_PLAN_SORTS) == 0) {
         bool abandoned = cursor->left > 0 && cursor->delivered - cursor->left < PROBE_ROWS;
         plan->first_rows = abandoned ? PROBE_ROWS : 0;
     }
@@ -557,8 +557,8 @@ statement_inspect(struct cursor *cursor, char *inspection)
     struct sql_plan *plan = cursor->plan;
     const struct sql_choice *choice = &plan->choice;
     kiln_sql *sql = cursor->sql;
-    bool first = *inspection == SQL_STATEMENT_UNSEEN, watches = false;
-    uint32_t parameters = 0, pushed = 0, sought = 0;
+    bool first = *inspection == SQL_STATEMENT_UNSEEN;
+    uint32_t parameters = 0, watches = 0, pushed = 0, sought = 0;
 
     if ((choice->flags & SQL_PLAN_CONVERTS) != 0 &&
         (first || (*inspection & SQL_STATEMENT_BINDS) != 0)) {
@@ -582,7 +582,7 @@ statement_inspect(struct cursor *cursor, char *inspection)
     }
     if (first)
         *inspection = (char)(SQL_STATEMENT_SEEN | (parameters > pushed ? SQL_STATEMENT_BINDS : 0) |
-                             (watches ? SQL_STATEMENT_WATCHES : 0) | (found & SQL_HAZARDS));
+                             (watches != 0 ? SQL_STATEMENT_WATCHES : 0) | (found & SQL_HAZARDS));
     SQL_ASSERT((*inspection & SQL_STATEMENT_SEEN) != 0);
     cursor->hazards = (uint32_t)*inspection & SQL_HAZARDS;
     return KILN_OK;

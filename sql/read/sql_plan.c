@@ -353,6 +353,7 @@ struct offer {
     uint32_t pattern_count;
     double rows, cost;
     bool sorts;
+    bool is_plain_order; /* no hashing may provide it */
     char *text;
 };
 
@@ -589,8 +590,9 @@ conditions_choose(struct offer *offer)
                                sql_may_compare_cast(sql, text);
             condition->exact &= !condition->casts;
         } else {
-            condition->casts = !condition->exact && !condition->literal &&
-                               (text == NULL || sql_may_compare_cast(sql, text));
+            condition->casts =
+                !condition->exact && sql_type_has_texts(type) &&
+                sql_parameter_may_convert(sql, text, &offer->table->columns[condition->column]);
         }
         if (sql_condition_is_key(condition))
             choice->flags |= SQL_PLAN_JOINS;
@@ -636,6 +638,24 @@ limit_choose(struct offer *offer)
     }
 }
 
+/* Does a LIMIT take the first groups in the order of this column, which an index may give? */
+static bool
+takes_first_groups(const struct offer *offer, int column)
+{
+    if (offer->tree == NULL || column < 0 || column >= (int)offer->table->column_count ||
+        !has_index(offer->table, column) || offer->table->sql->remote != NULL)
+        return false;
+    SQL_EACH_NODE (group, offer->tree->root, TREE_BIT(TREE_GROUP)) {
+        const struct sql_node *query = group->parent->parent;
+        const struct sql_node *order = sql_node_child(query, TREE_ORDER);
+
+        if (sql_node_child(query, TREE_LIMIT) == NULL ||
+            (order != NULL && !sql_spans_equal(order->first->first->span, group->first->span)))
+            return false;
+    }
+    return sql_node_has(offer->tree->root, TREE_GROUP);
+}
+
 static void
 order_choose(struct offer *offer)
 {
@@ -645,6 +665,9 @@ order_choose(struct offer *offer)
 
     if (info->nOrderBy == 0 || info->nOrderBy > SQL_ORDER_MAX)
         return;
+    offer->is_plain_order = sqlite3_vtab_distinct(offer->info) == 0 ||
+                            (sqlite3_vtab_distinct(offer->info) == 1 &&
+                             takes_first_groups(offer, info->aOrderBy[0].iColumn));
     for (const struct sqlite3_index_orderby *key = info->aOrderBy, *end = key + info->nOrderBy;
          key < end; key++, i++) {
         const int tested = sql_null_tested(offer->table, key->iColumn);
@@ -655,11 +678,10 @@ order_choose(struct offer *offer)
         choice->null_high |= (uint32_t)(tested >= 0) << i;
         choice->order[i] = key->iColumn < 0 ? SQL_ROWID : key->iColumn;
         choice->descending |= (uint32_t)(key->desc != 0) << i;
-        /* Groups are hashed by their bytes, so a collation serves only a plain ORDER BY. */
+        /* Groups are hashed by their bytes, so a collation serves only a plain order. */
         if (!column_is_comparable(offer->table, choice->order[i]) &&
             (offer->table->columns[choice->order[i]].transform == 0 ||
-             offer->table->columns[choice->order[i]].repeated ||
-             sqlite3_vtab_distinct(offer->info) != 0))
+             offer->table->columns[choice->order[i]].repeated || !offer->is_plain_order))
             return;
     }
     choice->order_count = i;
@@ -739,18 +761,35 @@ out:
     return rc;
 }
 
+/* After an equality, an index usually has the order of the INTEGER PRIMARY KEY.  Estimates do not
+ * show that, and the average value may have few rows although some have many. */
+static bool
+may_take_first_keys(const struct offer *offer)
+{
+    static const char *const extremes[] = {"min", "max", NULL};
+
+    if (offer->choice.order[0] != offer->table->key_column || offer->tree == NULL ||
+        (offer->choice.flags & SQL_PLAN_JOINS) == 0 ||
+        (offer->info->idxFlags & SQLITE_INDEX_SCAN_UNIQUE) != 0)
+        return false;
+    SQL_EACH_NODE (call, offer->tree->root, TREE_BIT(TREE_CALL))
+        if (sql_node_calls(call, extremes))
+            return true;
+    return sql_node_has(offer->tree->root, TREE_LIMIT);
+}
+
 /* Keeps an order that needs a sort only if its first rows cost much less than all rows unsorted.
  * The rows of a range are a guess, so with a LIMIT an index for the first key is enough. */
 static kiln_status
 portions_try(struct offer *offer)
 {
     struct offer sorted = *offer;
-    bool is_led = false;
+    bool is_led = may_take_first_keys(offer);
     kiln_status rc;
 
     sorted.text = NULL;
     sorted.choice.flags |= SQL_PLAN_SORTS;
-    if (offer->choice.order_count > 1 && offer->tree != NULL &&
+    if (!is_led && offer->choice.order_count > 1 && offer->tree != NULL &&
         sql_node_has(offer->tree->root, TREE_LIMIT)) {
         offer->choice.order_count = 1;
         SQL_TRY(estimate(offer));
@@ -793,7 +832,7 @@ order_is_grouping(const struct offer *offer)
 
     if (distinct != 0 || choice->order_count == 0 || offer->tree == NULL ||
         choice->order[0] == SQL_ROWID)
-        return distinct == 1;
+        return distinct == 1 && !offer->is_plain_order;
     if (choice->null_high != 0)
         return false;
     for (uint32_t i = 0; i < choice->order_count; i++)
@@ -915,6 +954,7 @@ watches_write(const struct offer *offer, sqlite3_str *text)
             !(op_compares(at->op) || at->op == SQLITE_INDEX_CONSTRAINT_NE ||
               at->op == SQLITE_INDEX_CONSTRAINT_ISNOT) ||
             sql_conversion_of(&table->columns[at->iColumn]) == SQL_CONVERTS_NOTHING ||
+            sqlite3_stricmp(sqlite3_vtab_collation(info, i), SQL_TIME_COLLATION) == 0 ||
             sqlite3_vtab_rhs_value(info, i, &literal) == SQLITE_OK ||
             !sql_unseen_has_trigger(table->sql))
             continue;
@@ -963,9 +1003,9 @@ best_index(sqlite3_vtab *vtab, sqlite3_index_info *info, uint64_t used)
     for (uint32_t i = 0; (offer.choice.flags & SQL_PLAN_SEEKS) != 0 && i < 2; i++)
         offer.literals[offer.choice.condition_count - 1 - i] = NULL;
     limit_choose(&offer);
-    order_choose(&offer);
     if (info->nOrderBy > 0 && sql_text_compiled(table->sql) != NULL)
         offer.tree = sql_tree_try(table->sql, sql_text_compiled(table->sql));
+    order_choose(&offer);
     limit_guess(&offer);
     SQL_TRY(sql_read(table->sql));
     planned_rows_note(table);

@@ -205,6 +205,31 @@ class FarInstants(unittest.TestCase):
             self.assertEqual(ours.execute(f"SELECT max(m) FROM ({query})").fetchall(), wanted[-1:])
 
 
+class Affinities(unittest.TestCase):
+    def test_a_parameter_keeps_the_affinity_of_the_column_that_it_replaces(self) -> None:
+        script = """
+            CREATE TABLE t(id INTEGER PRIMARY KEY, s TEXT, u, n INTEGER);
+            CREATE TABLE k(s INTEGER, u INTEGER); INSERT INTO k VALUES (77, 77);
+            CREATE INDEX i ON t(s); CREATE INDEX j ON t(u);
+            INSERT INTO t VALUES (1, '077', '077', 77), (2, '77', '77', 77), (3, '77.0', 77, 77);
+            CREATE VIEW same_s AS SELECT * FROM t WHERE s = n;
+            CREATE VIEW same_u AS SELECT * FROM t WHERE u = n"""
+        ours, theirs = connected(self, kiln.dbapi), sqlite3.connect(":memory:")
+        self.addCleanup(theirs.close)
+        ours.executescript(script)
+        theirs.executescript(script)
+        for column, form in itertools.product("su", [
+                "t WHERE {0} = ?", "t WHERE {0} = 77 AND ?", "t WHERE {0} = n AND n = ?",
+                "t WHERE {0} <= n AND n = ?", "t WHERE {0} = CAST(? AS INTEGER)",
+                "t WHERE {0} = CAST(77 AS INTEGER) AND ?", "same_{0} WHERE n = ?",
+                "(SELECT id, {0} AS a, n AS b FROM t) WHERE a = b AND b = ?",
+                "k CROSS JOIN t USING ({0}) WHERE k.{0} = ?",
+                "t a JOIN (SELECT n AS z FROM t) ON a.{0} = z WHERE z = ?"]):
+            text = f"SELECT id FROM {form.format(column)} ORDER BY 1"
+            self.assertEqual(ours.execute(text, [77]).fetchall(),
+                             theirs.execute(text, [77]).fetchall(), text)
+
+
 class Schemas(unittest.TestCase):
     def test_only_a_select_without_sqlites_defaults_ignores_an_unknown_one(self) -> None:
         ours = connected(self, kiln.dbapi)
@@ -371,15 +396,28 @@ class Extension(unittest.TestCase):
         with self.assertRaisesRegex(sqlite3.Error, "stores that as"):
             self.fired("SELECT n FROM p WHERE NEW.x <> at", "2024-03-01T00:00Z")
 
-    def test_a_native_trigger_is_refused_if_no_table_receives_its_value(self) -> None:
-        for query in ("SELECT keep = NEW.x FROM p", "SELECT n FROM p WHERE tags = NEW.x OR n = 7",
-                      "SELECT n FROM q LEFT JOIN p ON n = id WHERE tags = NEW.x",
-                      "SELECT n FROM p WHERE NEW.x IN (at, NULL)"):
-            with self.assertRaisesRegex(sqlite3.Error, "CAST|COLLATE", msg=query):
-                self.fired(query, "1")
-        self.assertEqual(self.connection.execute("SELECT keep FROM p, cause").fetchall(), [])
-        self.assertEqual(self.fired("SELECT keep = CAST(NEW.x AS INTEGER) FROM p", "1"), 1)
-        self.assertEqual(self.fired("SELECT CAST(tags AS TEXT) = NEW.x FROM p", '["a","b"]'), 1)
+    def test_a_native_trigger_runs_if_no_table_receives_its_value(self) -> None:
+        for query, value in [("SELECT keep = NEW.x FROM p", "1"),
+                             ("SELECT n FROM p WHERE tags = NEW.x OR n = 7", '["a","b"]'),
+                             ("SELECT n FROM p WHERE NEW.x IS NULL OR keep = NEW.x", "1")]:
+            self.assertEqual(self.fired(query, value), 1, query)
+        both = "SELECT count(*) + (SELECT count(*) FROM p WHERE keep = NEW.y) FROM p WHERE at <> NEW.x"
+        self.assertEqual(self.fired(both, "2024-03-01"), 0)
+
+    def test_an_attached_database_that_no_statement_uses_is_not_locked(self) -> None:
+        folder = tempfile.TemporaryDirectory()
+        self.addCleanup(folder.cleanup)
+        other = sqlite3.connect(f"{folder.name}/aux", isolation_level=None, timeout=0)
+        self.addCleanup(other.close)
+        other.execute("CREATE TABLE z(x)")
+        self.connection.execute("ATTACH ? AS aux", [f"{folder.name}/aux"])
+        self.connection.executescript("""
+            CREATE TABLE near(x); INSERT INTO near VALUES (1); SELECT * FROM z;
+            CREATE VIEW seen AS SELECT * FROM near; PRAGMA busy_timeout = 0""")
+        other.execute("BEGIN EXCLUSIVE")
+        for source in "near", "seen", "(SELECT value AS x FROM json_each('[1]'))":
+            text = f"SELECT n FROM p, {source} WHERE n = x AND keep = 1"
+            self.assertEqual(self.connection.execute(text).fetchall(), [(1,)], text)
 
     def test_a_trigger_that_a_cascade_fires_is_checked(self) -> None:
         self.connection.executescript("""

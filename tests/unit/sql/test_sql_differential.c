@@ -108,6 +108,9 @@ comparison(const char *alias)
     } else if (form == 12 &&
                name != 'k') { /* SQLite 3.40 loses rows of a LEFT JOIN on rowid LIKE */
         text(ONE_OF(" GLOB 'a*'", " LIKE 'a%'", " LIKE '%B'", " GLOB '1*'"));
+    } else if (form <= 13 && below(2) == 0) {
+        text(ONE_OF(" IN", " NOT IN"));
+        sqlite3_str_appendf(out, " (SELECT %c FROM t%u)", name == 'u' ? 'k' : name, below(2));
     } else if (form <= 13) {
         sqlite3_str_appendf(out, " IN (SELECT %c FROM t%u WHERE j < 2)", name, below(2));
     } else {
@@ -246,6 +249,12 @@ grouped_select(void)
     char first = column_plain(), second = column_plain();
     bool ordered = below(2) == 0;
 
+    if (below(4) == 0) { /* the first groups, also of a column with a collation */
+        sqlite3_str_appendf(out, "SELECT %c, lower(c), count(*)", first);
+        from_where();
+        sqlite3_str_appendf(out, " GROUP BY %c, c ORDER BY %c, 2 LIMIT %u", first, first, below(9));
+        return true;
+    }
     sqlite3_str_appendf(out, "SELECT %c, %c, count(*), count(%c), max(%c), sum(i %% 100)", first,
                         second, column_any(), column_plain());
     from_where();
@@ -279,9 +288,16 @@ join_select(void)
     if (form == 0) {
         text(")");
         from_where();
-    } else if (below(2) == 0) {
+        return;
+    }
+    const bool has_third = below(4) == 0;
+
+    if (has_third)
+        text(ONE_OF(" LEFT JOIN t0 z ON z.k = y.i", " JOIN t0 z ON z.u = y.j",
+                    " LEFT JOIN t0 z ON z.u IS y.u", " LEFT JOIN t0 z ON z.k = x.j AND y.i > 2"));
+    if (below(3) != 0) {
         text(" WHERE ");
-        condition("x");
+        condition(has_third ? ONE_OF("y", "z") : ONE_OF("x", "y"));
     }
 }
 
