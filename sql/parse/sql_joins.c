@@ -126,6 +126,9 @@ in_replace(const struct sql_sources *sources, const struct sql_node *where,
         !(in->negated || is_searched(sources, where, outer)))
         return;
     const struct sql_token name = sql_source_name(outer->node);
+
+    if (outer->node->parent->parent->kind != TREE_SELECT || sql_token_names(name, "kiln$in"))
+        return; /* another alias would hide that name */
     char *rows = sqlite3_mprintf("EXISTS (SELECT 1 FROM main.\"%w\" kiln$in", inner->table->name);
     char *value = sqlite3_mprintf("%.*s.\"%w\"", (int)name.size, name.text, x->name), *text = NULL;
 

@@ -230,6 +230,17 @@ class Affinities(unittest.TestCase):
                              theirs.execute(text, [77]).fetchall(), text)
 
 
+class Lists(unittest.TestCase):
+    def test_not_in_finds_its_column_behind_any_alias(self) -> None:
+        ours = connected(self, kiln.dbapi)
+        ours.executescript("""
+            CREATE TABLE a(x INT); CREATE TABLE e(x INT); CREATE INDEX i ON e(x);
+            INSERT INTO a VALUES (1), (2); INSERT INTO e VALUES (1)""")
+        for source in "a", "(a) z", "(a y) z", 'a "kiln$in"':
+            text = f"SELECT (SELECT sum(x) FROM {source} WHERE x NOT IN (SELECT x FROM e)) FROM a"
+            self.assertEqual(ours.execute(text).fetchall(), [(2,), (2,)], text)
+
+
 class Schemas(unittest.TestCase):
     def test_only_a_select_without_sqlites_defaults_ignores_an_unknown_one(self) -> None:
         ours = connected(self, kiln.dbapi)

@@ -23,6 +23,7 @@ static sqlite3_str *out;
 static sqlite3_str *arguments;  /* of the parameters, each after a comma */
 static sqlite3_stmt *bound_row; /* 0, and then their values; NULL: there are none */
 static bool sorting;            /* the statement orders or groups */
+static bool descends; /* an index does; SQLite's own IN then overlooks the nulls of its column */
 static sqlite3 *native;
 static kiln_sql *sql;
 static uint64_t statement_count, failure_count, row_count;
@@ -108,7 +109,7 @@ comparison(const char *alias)
     } else if (form == 12 &&
                name != 'k') { /* SQLite 3.40 loses rows of a LEFT JOIN on rowid LIKE */
         text(ONE_OF(" GLOB 'a*'", " LIKE 'a%'", " LIKE '%B'", " GLOB '1*'"));
-    } else if (form <= 13 && below(2) == 0) {
+    } else if (form <= 13 && !descends && below(2) == 0) {
         text(ONE_OF(" IN", " NOT IN"));
         sqlite3_str_appendf(out, " (SELECT %c FROM t%u)", name == 'u' ? 'k' : name, below(2));
     } else if (form <= 13) {
@@ -475,6 +476,7 @@ statement(void)
 static void
 both_run(const char *statement_text, bool ordered)
 {
+    descends |= sqlite3_strglob("CREATE INDEX*DESC*", statement_text) == 0;
     statement_text = keywords_put(statement_text, "kuijrsbc", naming);
     struct outcome got = kiln_run(sql, statement_text, bound_row, ordered);
     struct outcome wanted = native_run(native, statement_text, bound_row, ordered);
@@ -551,6 +553,7 @@ results_are_those_of_native_tables(void)
     for (uint64_t round = 0; round < rounds; round++) {
         generator = test_random();
         naming = round % 4 != 0 ? round : 0;
+        descends = false;
         key_min = round % 3 == 1 ? -3 : 1;
         statement_count = round * ROUND_STATEMENTS;
         if (only == NULL || strtoull(only, NULL, 10) == round)
