@@ -494,6 +494,15 @@ both_run(const char *statement_text, bool ordered)
     row_count += got.rows;
 }
 
+/* SQLite 3.40 makes an IN of `s = 'a' COLLATE NOCASE OR s = 'b'`, and loses that collation. */
+static bool
+may_lose_collation(const char *statement_text)
+{
+    return sqlite3_libversion_number() < 3041000 &&
+           (sqlite3_strglob("*.[sc] = * COLLATE * OR ?.[sc] = *", statement_text) == 0 ||
+            sqlite3_strglob("*.[sc] = * OR ?.[sc] = * COLLATE *", statement_text) == 0);
+}
+
 static void
 round_run(void)
 {
@@ -530,7 +539,8 @@ round_run(void)
             sqlite3_str_appendf(out, " /* %s */", select);
             sqlite3_free(select);
         }
-        both_run(sqlite3_str_value(out), ordered);
+        if (!may_lose_collation(sqlite3_str_value(out)))
+            both_run(sqlite3_str_value(out), ordered);
         sqlite3_finalize(bound_row);
         bound_row = NULL;
         sqlite3_str_reset(arguments);
