@@ -5,6 +5,7 @@
 #     kiln-start.sh DIR PREFIX COMMAND [ARGUMENT ...]
 #
 # A host without the database restores it.  If the prefix is empty, the application creates it.
+# A prefix that is a folder must exist, so that a missing mount is not taken for an empty one.
 # When either process ends, the script stops the other one, the application first.  It exits with 0
 # if the application succeeded or was asked to stop, and the backup is complete.
 #
@@ -40,10 +41,15 @@ if [ ! -e "$dir/data.kdb" ]; then
     esac
 fi
 
-# The commits of a restored database can be restored only from its own first base on.
-# The follower then removes restore.origin.
+# A stale copy must take no commit.  The follower writes rfl.hold only once it has not been refused.
+# The commits of a restored database can be restored only from its own first base on.  The follower
+# then removes restore.origin.
+is_covered() {
+    [ ! -e "$dir/restore.origin" ] && { [ ! -d "$dir/rfl" ] ||
+        [ -n "$(find "$dir/rfl/" -name rfl.hold -size +0 -newer "$output")" ]; }
+}
 [ ! -e "$dir/data.kdb" ] || follow
-while [ -e "$dir/restore.origin" ] && [ -z "$stopping" ]; do
+while [ -n "$follower" ] && [ -z "$stopping" ] && ! is_covered; do
     runs "$follower" || exit 1
     sleep 0.1
 done

@@ -58,8 +58,8 @@ static ftk_status
 stale_refusal(void)
 {
     return FTK_FAIL(FTK_FOREIGN, "this database is stale: another copy of it has sent "
-                                 "log that it lacks; restore it from the prefix, or use another "
-                                 "prefix");
+                                 "log that it lacks; move it away and restore it from the prefix, "
+                                 "or use another prefix");
 }
 
 /* The source is not the database that last wrote to the prefix. */

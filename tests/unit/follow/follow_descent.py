@@ -291,10 +291,11 @@ def the_interval_and_compression_save_requests_and_bytes(place):
 
 @case
 def the_start_script_serves_every_boot(place):
-    def boot():
+    def boot(*command):
+        writer = "sh", "-c", '(echo write 5 100; sleep 1) | "$0" "$1" os', WRITER, place.db
         return subprocess.run(
             [SOURCE / "examples/service/kiln-start.sh", place.db, place.vault,
-             "sh", "-c", '(echo write 5 100; sleep 1) | "$0" "$1" os', WRITER, place.db],
+             *(command or writer)],
             env=dict(os.environ, PATH=os.path.dirname(KILN) + ":" + os.environ["PATH"]),
             capture_output=True, text=True, timeout=100)
 
@@ -304,8 +305,13 @@ def the_start_script_serves_every_boot(place):
         done = boot()
         assert done.returncode == 0, done
         assert place.restored() == 5 * number
-        if number != 2:
+        if number == 2:
+            shutil.copytree(place.db, f"{place.db}.old")
+        else:
             shutil.rmtree(place.db)
+    os.rename(f"{place.db}.old", place.db)
+    done = boot("echo", "started")  # a stale clone takes no commit that it could not back up
+    assert done.returncode == 1 and "FOREIGN" in done.stderr and done.stdout == "", done
 
 
 if __name__ == "__main__":
