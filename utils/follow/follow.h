@@ -82,9 +82,10 @@ struct follow_source {
      * the position on, and publishes the lag. */
     ftk_status (*report)(struct follow_source *source, const struct follow_status *status);
     /* Remember durably that the store's log is about to end at one of two positions; and was that
-     * so for this position?  Both are NULL for a source that keeps no receipt. */
+     * so for this position?  `is_own`: a follower in this place has sent it.  Both are NULL for a
+     * source that keeps no receipt. */
     void (*will_send)(struct follow_source *source, const struct follow_position ends[2]);
-    bool (*has_sent)(const struct follow_source *source, struct follow_position end);
+    bool (*has_sent)(const struct follow_source *source, struct follow_position end, bool is_own);
     /* Does the base with this manifest have another secret than the database had at the last
      * read?  May be NULL. */
     bool (*secret_differs)(const struct follow_source *source, const uint8_t *manifest);

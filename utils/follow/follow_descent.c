@@ -137,7 +137,7 @@ follow_admit(struct follow_source *source, const struct follow_prefix *prefix,
         FTK_TRY(stale_refusal());
     if (!admission_out->continues || source->read == NULL)
         goto out;
-    if (source->has_sent != NULL ? known != NULL || source->has_sent(source, tip->to)
+    if (source->has_sent != NULL ? known != NULL || source->has_sent(source, tip->to, !is_elsewhere)
                                  : known != NULL && tip->number <= known->number)
         goto out; /* the tip is this source's own, so a gap after it loses no rival's log */
     rc = continuation_check(source, tip->to);

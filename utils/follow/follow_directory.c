@@ -234,12 +234,14 @@ directory_will_send(struct follow_source *source, const struct follow_position e
     files_close(&files);
 }
 
+/* A killed follower's piece may reach the store after its successor has noted a longer one. */
 static bool
-directory_has_sent(const struct follow_source *source, struct follow_position end)
+directory_has_sent(const struct follow_source *source, struct follow_position end, bool is_own)
 {
     const struct follow_position *sent = ((const struct directory *)source)->sent;
 
     return follow_position_equal(sent[0], end) || follow_position_equal(sent[1], end) ||
+           (is_own && sent[0].order < end.order && end.order < sent[1].order) ||
            (sent[0].detail == UINT64_MAX && sent[0].order == end.order);
 }
 

@@ -142,14 +142,14 @@ class Shop:
             alembic.command.upgrade(config, revision)
             engine.dispose()
 
-    def load(self, day, piped=None):
+    def load(self, day, *options, piped=None):
         """Each load names the whole folder, and must store only the new file."""
         subprocess.run([os.environ["ARROW_PREFIX"] + "/bin/python", HERE / "files.py", str(day)],
                        check=True)
         for table, rows in files.rows(day).items():
             text = pathlib.Path(f"data/{table}/{day}.csv").read_text() if table == piped else None
             command("record", "load", self.target, table, "-" if text else f"data/{table}",
-                    input=text)
+                    *options, input=text)
             with self.twin.begin() as twin:
                 twin.execute(sa.Table(table, sa.MetaData(), autoload_with=twin).insert(), rows)
         command("sql", self.target,  # SQLAlchemy compares times as texts with six decimals
@@ -274,7 +274,7 @@ def serve_with_four_workers(shop):
 def migrate_while_selling(shop):
     with shop.customers():
         shop.migrate("2")
-        shop.load(1)
+        shop.load(1, "--allow-changes")  # the migration has rebuilt tables with their rows
     shop.reports += ["SELECT * FROM sales", "SELECT state, count(*) FROM orders GROUP BY 1"]
     shop.trade()
     shop.compare(snapshots=1)

@@ -127,6 +127,39 @@ def a_power_cut_that_loses_sent_commits_is_a_gap(place):
 
 
 @case
+def a_late_piece_of_a_killed_follower_is_no_rivals(place):
+    def pieces():
+        return sorted((place.vault / "log").iterdir())
+
+    def withheld():
+        """A follower sends the new commits and is killed, but the store lacks them."""
+        commit(place, 2)
+        follower = place.follower()
+        follower.catch_up()
+        follower.kill()
+        sent = {path: path.read_bytes() for path in pieces()[count:]}
+        for path in sent:
+            path.unlink()
+        return sent
+
+    commit(place, 10)
+    place.follower().says("stored base").stop()
+    count = len(pieces())
+    hold = (place.db / "rfl/rfl.hold").read_bytes()
+    late = withheld()
+    (place.db / "rfl/rfl.hold").write_bytes(hold)
+    withheld()
+    for path, piece in late.items():
+        path.write_bytes(piece)
+    kiln("backup", "unfollow", place.db)
+    for _ in range(2):
+        commit(place, 1)
+        kiln("compact", place.db, "--erase")
+    place.follower().says("gap in the backup").says("stored base").stop()
+    assert place.restored() == 16
+
+
+@case
 def a_prefix_of_version_1_continues_without_its_marker(place):
     shutil.copytree(SOURCE / "tests/golden/follow1", place.vault)
     (place.vault / "kiln-backup").unlink()

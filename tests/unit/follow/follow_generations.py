@@ -16,7 +16,7 @@ import time
 import urllib.parse
 
 import s3_server
-from follow_testing import Follower, kiln, now
+from follow_testing import Follower, kiln, now, until
 from s3_server import BUCKET, Proxy, error
 
 
@@ -133,6 +133,7 @@ class Line(contextlib.ExitStack):
             kiln("key", "change", self.db, *self.secret, "--new-key-file", new[1])
             self.secret = new
             follower = self.follow().says("stored base")
+        until(lambda: not (self.db / "restore.origin").exists())
         shutil.copytree(self.db, self.home / "image")
         if number in (2, 8):
             self.outage_end = time.time() + 3
