@@ -240,6 +240,16 @@ class Lists(unittest.TestCase):
             text = f"SELECT (SELECT sum(x) FROM {source} WHERE x NOT IN (SELECT x FROM e)) FROM a"
             self.assertEqual(ours.execute(text).fetchall(), [(2,), (2,)], text)
 
+    def test_not_in_follows_the_rules_for_nulls(self) -> None:
+        ours = connected(self, kiln.dbapi)
+        ours.executescript("""
+            CREATE TABLE a(x INT); CREATE TABLE e(x INT); CREATE INDEX i ON e(x);
+            INSERT INTO a VALUES (1), (2), (NULL)""")
+        text = "SELECT count(*) FROM a WHERE x NOT IN (SELECT x FROM e)"
+        for value, before in (1, 3), (None, 1), (7, 0):
+            self.assertEqual(ours.execute(text).fetchall(), [(before,)], value)
+            ours.execute("INSERT INTO e VALUES (?)", [value])
+
 
 class Schemas(unittest.TestCase):
     def test_only_a_select_without_sqlites_defaults_ignores_an_unknown_one(self) -> None:

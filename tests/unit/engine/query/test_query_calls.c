@@ -752,20 +752,26 @@ a_broken_plan_fails_an_assertion(void)
 static void
 a_run_whose_rows_come_late_takes_another_plan(void)
 {
-    const kiln_column order = {.path = path(SKEWED), .flags = KILN_DESCENDING};
+    const kiln_column order[] = {{.path = path(SKEWED), .flags = KILN_DESCENDING},
+                                 {.path = path(0), .flags = KILN_DESCENDING}};
     const kiln_term term = compare(SERIAL, KILN_OP_LE, 0);
-    const kiln_datum last = integer(500);
+    const kiln_datum last = integer(1000); /* the only row that comes early */
     kiln_query_args args = args_of(&last, 1);
     kiln_query *query;
+    kiln_rows rows;
     uint64_t count;
 
     args.limit = 5;
+    args.offset = 2;
     database_open(RECORDS);
     REQUIRE_OK(compile(
-        (kiln_query_options){.where = &term, .where_count = 1, .order = &order, .order_count = 1},
+        (kiln_query_options){.where = &term, .where_count = 1, .order = order, .order_count = 2},
         &query));
     CHECK(run(query, args, "index skewed backward, read records, filter", 5).records_read <
-          RECORDS / 4);
+          RECORDS / 3);
+    REQUIRE_OK(kiln_query_start(query, txn, &args));
+    REQUIRE_OK(kiln_query_next(query, txn, 0, &rows));
+    CHECK_EQ(rows.ids[0], 998);
     REQUIRE_OK(kiln_query_start(query, txn, &args));
     REQUIRE_OK(kiln_index_drop(txn, indexes[SERIAL])); /* which the other plan needs */
     REQUIRE_OK(drain(query, &count));
