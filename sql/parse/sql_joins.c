@@ -6,6 +6,7 @@
 #include "sql/parse/sql_sources.h"
 
 enum { JOINED_MAX = 64 }; /* as in SQLite */
+enum { FEW_ROWS = 1000 };
 
 /* ---- LEFT JOIN ------------------------------------------------------------------------------- */
 
@@ -104,6 +105,13 @@ is_searched(const struct sql_sources *sources, const struct sql_node *where,
     return false;
 }
 
+/* Would a search for each outer row cost clearly more than one copy of the inner values? */
+static bool
+outnumbers(const struct sql_table *outer, const struct sql_table *inner)
+{
+    return outer->planned_rows > FEW_ROWS && outer->planned_rows / 2 > inner->planned_rows;
+}
+
 /*
  * Replaces a conjunct `x [NOT] IN (SELECT c FROM t)`.  A plain IN stays if its values may be the
  * best way to find the rows.  NOT IN is true for every x if `t` is empty, and for none if a c is null.
@@ -123,7 +131,8 @@ in_replace(const struct sql_sources *sources, const struct sql_node *where,
 
     if (!is_plain(x) || !is_plain(c) || inner->node != from->first || !c->in_index ||
         x->type != c->type || x->affinity != c->affinity ||
-        !(in->negated || is_searched(sources, where, outer)))
+        !((in->negated && !outnumbers(outer->table, inner->table)) ||
+          is_searched(sources, where, outer)))
         return;
     const struct sql_token name = sql_source_name(outer->node);
 
