@@ -241,8 +241,8 @@ class Greenlets(unittest.TestCase):
         self.run_together("fail(), pause(), db.commit()", "write()")
 
     def test_others_wait_for_a_callback_that_sleeps(self):
-        self.run_together("db.execute('SELECT pause()')", "db.execute('SELECT pause()')",
-                          "db.close()")
+        for waiter in "db.execute('SELECT pause()')", "db.close()":  # two would run in any order
+            self.run_together("db.execute('SELECT pause()')", waiter)
         self.run_together("db.set_progress_handler(lambda: not pause(), 9), db.execute('SELECT 1')",
                           "database.close()")
 
