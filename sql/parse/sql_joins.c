@@ -124,7 +124,8 @@ in_replace(const struct sql_sources *sources, const struct sql_node *where,
     const struct sql_node *from = sql_node_child(select, TREE_FROM);
     const struct sql_source *outer = NULL, *inner = NULL;
 
-    if (from == NULL || select->count != 2 || select->first->count != 1 || from->count != 1)
+    if (select == NULL || from == NULL || select->count != 2 || select->first->count != 1 ||
+        from->count != 1)
         return;
     const struct sql_column *x = sql_sources_resolve(sources, in->first, &outer);
     const struct sql_column *c = sql_sources_resolve(sources, select->first->first->first, &inner);

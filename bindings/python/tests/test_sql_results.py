@@ -422,7 +422,8 @@ class Extension(unittest.TestCase):
                              ("SELECT n FROM p WHERE tags = NEW.x OR n = 7", '["a","b"]'),
                              ("SELECT n FROM p WHERE NEW.x IS NULL OR keep = NEW.x", "1")]:
             self.assertEqual(self.fired(query, value), 1, query)
-        both = "SELECT count(*) + (SELECT count(*) FROM p WHERE keep = NEW.y) FROM p WHERE at <> NEW.x"
+        both = """SELECT count(*) + (SELECT count(*) FROM p WHERE keep = NEW.y)
+                  FROM p WHERE at <> NEW.x"""
         self.assertEqual(self.fired(both, "2024-03-01"), 0)
 
     def test_an_attached_database_that_no_statement_uses_is_not_locked(self) -> None:
