@@ -6,7 +6,7 @@
  * - A key whose null is high gets a null test (sql/read/sql_null_tests.h).
  * - A condition that begins a page after a key gets a seek (sql/read/sql_seek.h).
  * - SQLite compares join orders by the cost of all their rows, whatever the LIMIT.  If each row of
- *   the leader needs one lookup in every other table, the joins become CROSS JOIN.  That keeps the
+ *   the leader needs one search of every other table, the joins become CROSS JOIN.  That keeps the
  *   leader in the outer loop.
  */
 #include "sql/parse/sql_first_rows.h"
