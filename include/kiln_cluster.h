@@ -102,7 +102,7 @@ static inline void kiln_node_options_init(kiln_node_options *options) { KILN_SIZ
  * KILN_NODE_FOUND waits until a cluster adds it.  The directory is the same as kilnd's.
  *
  * errors: KILN_INVALID, KILN_EXISTS, KILN_INUSE (the directory or the port), KILN_STATE (it is an
- * old copy; or the program also links libkiln), KILN_VERSION, KILN_CORRUPT, KILN_IO, KILN_NOMEM,
+ * old copy; or the program has two engines), KILN_VERSION, KILN_CORRUPT, KILN_IO, KILN_NOMEM,
  * KILN_BAD_SECRET.
  */
 KILN_API kiln_status kiln_node_open(const char *path, const kiln_node_options *options,

@@ -7,6 +7,8 @@
 #include "sql/sql_internal.h"
 
 enum { SQL_CONDITIONS_MAX = 16, SQL_ORDER_MAX = 16, SQL_ROWID = -1 };
+/* The hints of a seek (sql/read/sql_seek.h) have the last codes of constraints. */
+enum { SQL_SEEK_COLUMNS_MAX = 4, SQL_SEEK_CODE = 256 - 2 * SQL_SEEK_COLUMNS_MAX };
 #define SQL_QUERY_FLAGS ((uint32_t)KILN_QUERY_FIRST | KILN_QUERY_NAN_MISSING) /* as columns read */
 enum { SQL_ORDERED_ROWS = 100 }; /* that an ORDER BY without a known LIMIT is expected to read */
 enum { SQL_BUCKETS_BYTES_DEFAULT = 128 << 20 }; /* for hash tables that are optional */
@@ -186,10 +188,9 @@ bool sql_text_constraint(const struct sql_table *table, sqlite3_index_info *info
 kiln_status sql_search_bind(kiln_sql *sql, int relation, sqlite3_value *value, uint8_t *op_out,
                             kiln_datum *datum_out);
 
-/* ---- sql_plan.c ------------------------------------------------------------------------------ */
+/* ---- sql_plan.c, sql_offer.c ----------------------------------------------------------------- */
 
 enum {
-    SQL_PLAN_SEEKS = 1 << 16,    /* its last two conditions are a seek (sql/read/sql_seek.h) */
     SQL_PLAN_MEASURES = 1 << 17, /* an outlined column needs its size (sql/parse/sql_outlines.h) */
     SQL_PLAN_UNSEEN = 1 << 24,   /* the program has compiled the statement itself */
     SQL_PLAN_GROUPS = 1,         /* the order comes from hashing */
@@ -222,6 +223,7 @@ struct sql_choice {
     uint64_t outlined; /* those of them whose large values are not read */
     uint32_t flags;
     uint32_t condition_count, order_count;
+    uint32_t seek_count;            /* so many last conditions are a seek */
     uint32_t descending, null_high; /* a bit for each key of the order */
     uint32_t limit;                 /* a guess from the text, if SQLite offers none; 0: unknown */
     uint32_t notes;                 /* from sql_varying_compile */
@@ -233,8 +235,8 @@ enum sql_purpose {
     SQL_FOR_ROWS,    /* in the order of the choice, unless that comes from hashing */
     SQL_FOR_ORDERED, /* always in that order */
     SQL_FOR_COUNT,
-    SQL_FOR_TIES, /* the place of SQL_FOR_ROWS while sql_plan.in_ties */
-    SQL_PURPOSES
+    SQL_FOR_TIES, /* from here on, the place of SQL_FOR_ROWS for each step of a seek */
+    SQL_PURPOSES = SQL_FOR_TIES + SQL_SEEK_COLUMNS_MAX - 1
 };
 
 /* A compiled query, for one combination of bound conditions. */
@@ -254,7 +256,7 @@ struct sql_plan {
     uint32_t width;
     struct sql_compiled compiled[SQL_PURPOSES];
     uint8_t ops[SQL_CONDITIONS_MAX]; /* of the current run */
-    bool in_ties;                    /* they select the ties of a seek */
+    uint32_t ties;                   /* they select the ties in so many columns of a seek */
     kiln_datum values[SQL_VALUES];
     uint32_t first_rows; /* the size of a run's first batch; 0: the default */
     struct sql_arena lists;

@@ -54,6 +54,23 @@ sql_edit_enclose(struct sql_edits *edits, struct sql_span span, char *before, ch
     sql_edit_append(edits, span.end, after);
 }
 
+char *
+sql_copy_numbered(const struct sql_node *node)
+{
+    sqlite3_str *copy = sqlite3_str_new(NULL);
+    const char *done = node->span.text;
+
+    SQL_EACH_NODE (at, node, TREE_BIT(TREE_PARAMETER)) {
+        if (at->name.size > 1)
+            continue;
+        SQL_ASSERT(at->span.text >= done);
+        sqlite3_str_appendf(copy, "%.*s%u", (int)(at->span.end - done), done, at->number);
+        done = at->span.end;
+    }
+    sqlite3_str_append(copy, done, (int)(node->span.end - done));
+    return sqlite3_str_finish(copy);
+}
+
 static int
 edit_order(const void *left, const void *right)
 {

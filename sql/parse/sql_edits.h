@@ -22,6 +22,8 @@ void sql_edit_replace(struct sql_edits *edits, struct sql_span span, char *text)
 /* The text follows what ends at `end`. */
 void sql_edit_append(struct sql_edits *edits, const char *end, char *text);
 void sql_edit_enclose(struct sql_edits *edits, struct sql_span span, char *before, char *after);
+/* A node's text for a later place in its statement, so each ? has its number.  NULL: no memory. */
+char *sql_copy_numbered(const struct sql_node *node);
 /*
  * Frees the edits.  If `rc` is KILN_OK, it applies them first.  *text_out is NULL if there are none.
  * SQLite names a result after its text, so an edited one gets its old text as an alias.

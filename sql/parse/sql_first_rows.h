@@ -6,7 +6,9 @@
 #include "sql/parse/sql_edits.h"
 #include "sql/parse/sql_sources.h"
 
-/* Adds the edits for one SELECT.  They change no result. */
+/* Gives each query that needs it a bound.  *text_out is NULL if nothing changes. */
+kiln_status sql_first_rows_bound(kiln_sql *sql, const char *text, char **text_out);
+/* Adds the other edits for one SELECT.  They change no result. */
 void sql_first_rows_tune(const struct sql_sources *sources, const struct sql_node *select,
                          struct sql_edits *edits);
 

@@ -18,6 +18,18 @@ enum {
     ALL_TRAITS = SQL_FUNCTION_AGGREGATES | SQL_FUNCTION_VARIES | SQL_FUNCTION_ADDED
 };
 
+bool
+sql_call_is_plain(kiln_sql *sql, const struct sql_node *call)
+{
+    static const char *const names[] = {"coalesce",  "ifnull",   "nullif",       "iif",
+                                        "abs",       "round",    "lower",        "upper",
+                                        "length",    "substr",   "date",         "datetime",
+                                        "julianday", "strftime", "json_extract", NULL};
+
+    return sql_node_calls(call, names) &&
+           (sql_function_traits(sql, call) & (SQL_FUNCTION_AGGREGATES | SQL_FUNCTION_VARIES)) == 0;
+}
+
 void
 sql_functions_forget(kiln_sql *sql)
 {

@@ -14,6 +14,8 @@ enum {
 /* The traits of the program's functions with the name of this CALL; 0 if only SQLite has that
  * name.  An unknown name has all traits, because a view may precede its functions. */
 uint32_t sql_function_traits(kiln_sql *sql, const struct sql_node *call);
+/* Is it a CALL of a common function that is certainly scalar and deterministic? */
+bool sql_call_is_plain(kiln_sql *sql, const struct sql_node *call);
 /* Call it before the connection is closed. */
 void sql_functions_forget(kiln_sql *sql);
 

@@ -6,12 +6,12 @@
 
 #include "sql/parse/sql_edits.h"
 #include "sql/parse/sql_origin.h"
+#include "sql/sql_read_internal.h"
 
 #define HINT_PREFIX "kiln$key_"
 
 enum { HINT_EQ, HINT_LT, HINT_LE, HINT_GT, HINT_GE, HINT_IS, HINT_OPS };
-/* Of one table.  The last four codes are those of sql/read/sql_seek.c. */
-enum { KEYS_MAX = (252 - SQLITE_INDEX_CONSTRAINT_FUNCTION) / HINT_OPS };
+enum { KEYS_MAX = (SQL_SEEK_CODE - SQLITE_INDEX_CONSTRAINT_FUNCTION) / HINT_OPS }; /* of a table */
 enum { LIST_MAX = 500, HINT_NAME_BYTES = 32 };
 /* Hints deepen an expression.  A statement can drop them if SQLite refuses that, but a view cannot. */
 enum { VIEW_HINTS_MAX = 64 };

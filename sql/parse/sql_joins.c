@@ -172,7 +172,7 @@ sql_joins_tune(kiln_sql *sql, const char *text, char **text_out)
 
         if (from != NULL && (sources.tree->joins & TREE_LEFT) != 0)
             from_reduce(&sources, from, &edits);
-        while (where != NULL && sources.tree->root->first->kind == TREE_QUERY &&
+        while (where != NULL && sql_tree_only_reads(sources.tree) &&
                (at = sql_conjunct_next(where->first, at)) != NULL)
             if (at->kind == TREE_IN && at->last->kind == TREE_QUERY)
                 in_replace(&sources, where, at, &edits);

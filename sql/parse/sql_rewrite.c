@@ -15,6 +15,7 @@
  */
 #include "sql/api/sql_allowed.h"
 #include "sql/parse/sql_edits.h"
+#include "sql/parse/sql_first_rows.h"
 #include "sql/parse/sql_index_use.h"
 #include "sql/parse/sql_joins.h"
 #include "sql/parse/sql_varying.h"
@@ -133,6 +134,7 @@ tuned_compile(kiln_sql *sql, const char **text_inout, char **tuned_out,
     sqlite3_stmt *statement = NULL;
 
     if (correct(sql, sql_joins_tune, *text_inout, tuned_out) == KILN_OK &&
+        correct(sql, sql_first_rows_bound, *text_inout, tuned_out) == KILN_OK &&
         correct(sql, sql_plans_tune, *text_inout, tuned_out) == KILN_OK && *tuned_out == NULL)
         return;
     if (*tuned_out != NULL && text_compile(sql, *tuned_out, &statement) == KILN_OK) {

@@ -133,6 +133,13 @@ sql_node_has(const struct sql_node *node, enum sql_kind kind)
 }
 
 static inline bool
+sql_tree_only_reads(const struct sql_tree *tree)
+{
+    return (tree->root->kinds &
+            (TREE_BIT(TREE_INSERT) | TREE_BIT(TREE_UPDATE) | TREE_BIT(TREE_DELETE))) == 0;
+}
+
+static inline bool
 sql_node_is_value(const struct sql_node *node)
 {
     return node != NULL && node->kind <= TREE_QUERY;

@@ -107,12 +107,9 @@ equalities_add(const struct sql_sources *sources, const struct sql_node *all,
 
 /* The argument of the min() calls in the results.  NULL if they need more than its least value. */
 static const struct sql_node *
-minimum_find(const struct sql_node *results)
+minimum_find(kiln_sql *sql, const struct sql_node *results)
 {
     static const char *const minimum[] = {"min", NULL};
-    static const char *const scalars[] = {"coalesce",  "ifnull",   "nullif", "iif",
-                                          "abs",       "round",    "date",   "datetime",
-                                          "julianday", "strftime", NULL};
     const struct sql_node *found = NULL;
 
     if ((results->kinds & (TREE_BIT(TREE_QUERY) | TREE_BIT(TREE_STAR) | TREE_BIT(TREE_WINDOW) |
@@ -120,8 +117,8 @@ minimum_find(const struct sql_node *results)
         return NULL;
     SQL_EACH_NODE (at, results, TREE_BIT(TREE_CALL) | TREE_BIT(TREE_COLUMN)) {
         if (at->kind == TREE_CALL) {
-            if (!sql_node_calls(at, scalars) &&
-                !(sql_node_calls(at, minimum) && at->count == 1 && at->first->kind == TREE_COLUMN))
+            if (sql_node_calls(at, minimum) ? at->count != 1 || at->first->kind != TREE_COLUMN
+                                            : !sql_call_is_plain(sql, at))
                 return NULL;
             continue;
         }
@@ -168,7 +165,7 @@ minimum_order(const struct sql_sources *sources, const struct sql_node *select,
     if (from == NULL || from->kind != TREE_FROM || from->count != 1 || query->count != 1 ||
         (from->next != NULL && (from->next->kind != TREE_WHERE || from->next->next != NULL)))
         return;
-    const struct sql_node *value = minimum_find(results), *where = from->next;
+    const struct sql_node *value = minimum_find(sources->sql, results), *where = from->next;
     const struct sql_column *column =
         value != NULL ? sql_sources_resolve(sources, value, &source) : NULL;
 

@@ -217,15 +217,16 @@ query_begin(struct cursor *cursor, enum sql_purpose purpose)
     return query_next(cursor, first_rows <= FIRST_BATCH_ROWS_MAX ? (uint32_t)first_rows : 0);
 }
 
-/* Passes on the result of a read.  After the last of a seek's ties, it begins the other rows. */
+/* Passes on the result of a read.  After the last row of a seek's step, it begins the next. */
 static kiln_status
 ties_leave(struct cursor *cursor, kiln_status rc)
 {
-    if (rc != KILN_OK || cursor->left > 0 || !cursor->plan->in_ties)
-        return rc;
-    sql_seek_select(cursor->plan, false);
-    rc = sql_read(cursor->sql);
-    return rc == KILN_OK ? query_begin(cursor, SQL_FOR_ROWS) : rc;
+    while (rc == KILN_OK && cursor->left == 0 && cursor->plan->ties > 0) {
+        sql_seek_select(cursor->plan, cursor->plan->ties - 1);
+        rc = sql_read(cursor->sql);
+        rc = rc == KILN_OK ? query_begin(cursor, SQL_FOR_ROWS) : rc;
+    }
+    return rc;
 }
 
 /* ---- GROUPS and JOIN ------------------------------------------------------------------------- */
@@ -351,12 +352,11 @@ static kiln_status
 conditions_bind(struct sql_plan *plan, sqlite3_value **argv, uint32_t hazards, bool *never_out)
 {
     struct sql_binding binding = {.sql = plan->table->sql, .arena = &plan->lists};
-    const bool seeks = (plan->choice.flags & SQL_PLAN_SEEKS) != 0;
     kiln_status rc = KILN_OK;
 
     *never_out = false;
     sql_arena_reset(&plan->lists);
-    for (uint32_t i = 0; i < plan->choice.condition_count - (seeks ? 2 : 0); i++) {
+    for (uint32_t i = 0; i < plan->choice.condition_count - plan->choice.seek_count; i++) {
         const struct sql_condition *condition = &plan->choice.conditions[i];
         kiln_datum *value = &plan->values[i];
         binding.list_max =
@@ -406,14 +406,15 @@ run_begin(struct cursor *cursor, sqlite3_value **argv)
 {
     struct sql_plan *plan = cursor->plan;
     bool joins = (plan->choice.flags & SQL_PLAN_JOINS) != 0 && cursor->sql->remote == NULL, never;
-    bool has_ties = false;
+    uint32_t ties = 0;
     kiln_status rc;
 
     cursor->slots = plan->slots;
     cursor->column_count = (int)plan->table->column_count;
     cursor->width = plan->width;
     cursor->key_count = 0;
-    cursor->touched = plan->in_ties = false;
+    cursor->touched = false;
+    plan->ties = 0;
     cursor->may_keep = plan->choice.used == UINT64_MAX;
     cursor->measures = (plan->choice.flags & SQL_PLAN_MEASURES) != 0;
     cursor->wanted = rows_wanted(&plan->choice, argv);
@@ -428,8 +429,8 @@ run_begin(struct cursor *cursor, sqlite3_value **argv)
     SQL_TRY(conditions_bind(plan, argv, cursor->hazards, &never));
     if (never)
         goto out;
-    if ((plan->choice.flags & SQL_PLAN_SEEKS) != 0)
-        SQL_TRY(sql_seek_bind(plan, argv, &has_ties));
+    if (plan->choice.seek_count > 0)
+        SQL_TRY(sql_seek_bind(plan, argv, &ties));
     if (joins)
         SQL_TRY(sql_join_prepare(plan));
     if (plan->hashed) {
@@ -437,8 +438,8 @@ run_begin(struct cursor *cursor, sqlite3_value **argv)
     } else if ((plan->choice.flags & SQL_PLAN_GROUPS) != 0) {
         rc = groups_begin(cursor);
     } else {
-        if (has_ties)
-            sql_seek_select(plan, true);
+        if (ties > 0)
+            sql_seek_select(plan, ties);
         rc = ties_leave(cursor, query_begin(cursor, SQL_FOR_ROWS));
     }
 out:

@@ -4,16 +4,9 @@
 
 #define SEEK_PREFIX "kiln$key_seek_"
 
-/* A hint's digit has these bits.  Its code is among the last, which hints for keys leave free. */
-enum { SEEK_DOWN = 1, SEEK_SECOND = 2, SEEK_HINTS = 4, SEEK_CODE = 256 - SEEK_HINTS };
-
-/* ---- writing the hints ----------------------------------------------------------------------- */
-
-/* `column` is compared with `value`. */
-struct bound {
-    const struct sql_node *column, *value;
-    int op;
-};
+/* A hint's digit is twice the place of its column, plus SEEK_DOWN. */
+enum { SEEK_DOWN = 1, SEEK_HINTS = 2 * SQL_SEEK_COLUMNS_MAX };
+enum { VALUES_MAX = 8 }; /* for one column */
 
 static bool
 op_descends(int op)
@@ -21,118 +14,168 @@ op_descends(int op)
     return op == SQLITE_INDEX_CONSTRAINT_LT || op == SQLITE_INDEX_CONSTRAINT_LE;
 }
 
+/* ---- writing the hints ----------------------------------------------------------------------- */
+
+bool
+sql_seek_takes(const struct sql_source *source, const struct sql_column *column)
+{
+    return column != NULL && column->collation == NULL && column->path_count > 0 &&
+           !sql_column_is_json(column) && sql_conversion_of(column) == SQL_CONVERTS_NOTHING &&
+           sql_type_of(source->table, (int)(column - source->table->columns)) != SQL_INFERRED;
+}
+
+char *
+sql_seek_call(kiln_sql *sql, uint32_t place, bool descends, struct sql_span column)
+{
+    char name[sizeof(SEEK_PREFIX) + 1];
+
+    SQL_ASSERT(place < SQL_SEEK_COLUMNS_MAX);
+    sqlite3_snprintf(sizeof(name), name, SEEK_PREFIX "%u", 2 * place + descends);
+    (void)sqlite3_overload_function(sql->sqlite, name, 2); /* it keeps a function that exists */
+    return sqlite3_mprintf("%s(%.*s, ", name, SQL_SPAN(column));
+}
+
+/* The comparisons that a proof relies on.  It holds if the values of each column are the same. */
+struct proof {
+    const struct sql_sources *sources;
+    const struct sql_seek_order *order;
+    struct {
+        const struct sql_node *column, *values[VALUES_MAX];
+        uint32_t count;
+    } keys[SQL_SEEK_COLUMNS_MAX];
+    bool orders; /* not all of them are equalities */
+};
+
+/* The columns, as bits, in which a row is known to be at or after the key, and after it. */
+struct known {
+    uint32_t reaches, passes;
+};
+
+/* Notes a comparison of the order's column at `place` with a value that has no affinity. */
 static bool
-op_is_strict(int op)
+comparison_note(struct proof *proof, uint32_t place, const struct sql_node *column, int op,
+                const struct sql_node *value)
 {
-    return op == SQLITE_INDEX_CONSTRAINT_LT || op == SQLITE_INDEX_CONSTRAINT_GT;
-}
-
-static struct bound
-bound_of(const struct sql_node *node)
-{
-    node = sql_node_bare(node);
-    if (node->kind != TREE_COMPARE)
-        return (struct bound){0};
-    return (struct bound){sql_node_bare(node->first), sql_node_bare(node->last), node->op};
-}
-
-/* The column, if it compares by its bytes with a value that has no affinity; else NULL. */
-static const struct sql_column *
-bound_column(const struct sql_sources *sources, const struct sql_source *source, struct bound bound)
-{
+    const struct sql_seek_order *order = proof->order;
     const struct sql_source *found = NULL;
 
-    if (bound.column == NULL ||
-        (bound.value->kind == TREE_PARAMETER
-             ? bound.value->number == 0
-             : bound.value->kind != TREE_NUMBER && bound.value->kind != TREE_STRING))
-        return NULL;
-    const struct sql_column *column = sql_sources_resolve(sources, bound.column, &found);
-
-    if (column == NULL || found != source || column->collation != NULL || column->path_count == 0 ||
-        sql_column_is_json(column) || sql_conversion_of(column) != SQL_CONVERTS_NOTHING)
-        return NULL;
-    return sql_type_of(source->table, (int)(column - source->table->columns)) != SQL_INFERRED
-               ? column
-               : NULL;
+    if (place >= order->count || proof->keys[place].count == VALUES_MAX ||
+        (value->kind == TREE_PARAMETER
+             ? value->number == 0
+             : value->kind != TREE_NUMBER && value->kind != TREE_STRING) ||
+        sql_sources_resolve(proof->sources, column, &found) != order->columns[place] ||
+        found != order->source ||
+        (op != SQLITE_INDEX_CONSTRAINT_EQ && op_descends(op) != (order->descending >> place & 1)))
+        return false;
+    proof->orders |= op != SQLITE_INDEX_CONSTRAINT_EQ;
+    proof->keys[place].column = column;
+    proof->keys[place].values[proof->keys[place].count++] = value;
+    return true;
 }
 
-/* Sets the three bounds of `a > x OR (a = x AND b > y)`, if the term has one of the two forms. */
-static bool
-bounds_find(const struct sql_node *term, struct bound *first, struct bound *tie,
-            struct bound *second)
+/* Adds what a comparison shows.  A row value counts only from the first column that is not known. */
+static void
+comparison_learn(struct proof *proof, const struct sql_node *term, struct known *known)
 {
-    if (term->kind == TREE_COMPARE && sql_node_orders(term) && term->first->kind == TREE_ROW &&
-        term->last->kind == TREE_ROW && term->first->count > 1 && term->last->count > 1) {
-        *first = *tie = (struct bound){term->first->first, term->last->first, term->op};
-        *second = (struct bound){first->column->next, first->value->next, term->op};
-        return true;
+    const bool is_strict =
+        term->op == SQLITE_INDEX_CONSTRAINT_LT || term->op == SQLITE_INDEX_CONSTRAINT_GT;
+    const struct sql_node *column = sql_node_bare(term->first), *value = sql_node_bare(term->last);
+
+    if (column->kind == TREE_ROW && value->kind == TREE_ROW) {
+        column = column->first;
+        value = value->first;
+        for (uint32_t place = (uint32_t)__builtin_ctz(~known->reaches);
+             column != NULL && value != NULL &&
+             comparison_note(proof, place, column, term->op, value);
+             column = column->next, value = value->next)
+            known->reaches |= 1u << place++;
+        return;
     }
-    if (term->kind != TREE_OR || term->count != 2)
-        return false;
-    const bool ties_first = sql_node_bare(term->first)->kind == TREE_AND;
-    const struct sql_node *both = sql_node_bare(ties_first ? term->first : term->last);
-
-    if (both->kind != TREE_AND || both->count != 2)
-        return false;
-    const bool tie_first = bound_of(both->first).op == SQLITE_INDEX_CONSTRAINT_EQ;
-    const struct sql_node *other = sql_node_bare(tie_first ? both->last : both->first);
-
-    *first = bound_of(ties_first ? term->last : term->first);
-    *tie = bound_of(tie_first ? both->first : both->last);
-    *second = bound_of(other);
-    return op_is_strict(first->op) && tie->op == SQLITE_INDEX_CONSTRAINT_EQ &&
-           other->kind == TREE_COMPARE && sql_node_orders(other);
+    for (uint32_t place = 0; place < proof->order->count; place++) {
+        if (comparison_note(proof, place, column, term->op, value)) {
+            known->reaches |= 1u << place;
+            known->passes |= (uint32_t)is_strict << place;
+        }
+    }
 }
 
-/* A ? gets the number that it has in the condition. */
-static char *
-value_text(const struct sql_node *value)
+/* NOLINTBEGIN(misc-no-recursion): the parser limits the depth */
+/* The number of leading columns by which no row that satisfies `all` precedes the key. */
+static uint32_t
+columns_prove(struct proof *proof, const struct sql_node *all, struct known known)
 {
-    return value->kind == TREE_PARAMETER && value->name.size == 1
-               ? sqlite3_mprintf("?%u", value->number)
-               : sqlite3_mprintf("%.*s", SQL_SPAN(value->span));
+    const struct sql_node *term = NULL;
+
+    while ((term = sql_conjunct_next(all, term)) != NULL)
+        if (term->kind == TREE_COMPARE &&
+            (term->op == SQLITE_INDEX_CONSTRAINT_EQ || sql_node_orders(term)))
+            comparison_learn(proof, term, &known);
+    uint32_t proven = (uint32_t)__builtin_ctz(~known.reaches);
+
+    if ((known.passes & ((1u << proven) - 1)) != 0)
+        return proof->order->count;
+    while ((term = sql_conjunct_next(all, term)) != NULL) {
+        uint32_t least = term->kind == TREE_OR ? proof->order->count : 0;
+
+        for (const struct sql_node *at = term->first; at != NULL && least > proven; at = at->next) {
+            const uint32_t own = columns_prove(proof, at, known);
+
+            least = own < least ? own : least;
+        }
+        proven = least > proven ? least : proven;
+    }
+    return proven;
 }
+/* NOLINTEND(misc-no-recursion) */
 
-/* ORMs bind x twice.  If the two differ, the first hint has a null, which means no seek. */
-static char *
-hints_text(struct bound first, struct bound tie, struct bound second)
+/* ORMs bind a value once for each comparison.  If those differ, the hint has a null. */
+static void
+value_write(const struct sql_node *const *values, uint32_t count, sqlite3_str *text)
 {
-    char *x = value_text(first.value), *again = value_text(tie.value);
-    char *y = value_text(second.value), *text = NULL;
+    sqlite3_str_appendall(text, "CASE WHEN 1");
+    for (uint32_t i = 1; i < count; i++) {
+        char *first = sql_copy_numbered(values[0]), *other = sql_copy_numbered(values[i]);
 
-    if (x != NULL && again != NULL && y != NULL)
-        text = sqlite3_mprintf(" AND " SEEK_PREFIX "%d(%.*s, CASE WHEN %s = %s AND typeof(%s) = "
-                               "typeof(%s) THEN %s END) AND " SEEK_PREFIX "%d(%.*s, %s) ",
-                               op_descends(first.op), SQL_SPAN(first.column->span), x, again, x,
-                               again, x, SEEK_SECOND | op_descends(second.op),
-                               SQL_SPAN(second.column->span), y);
-    sqlite3_free(x);
-    sqlite3_free(again);
-    sqlite3_free(y);
-    return text;
+        if (first != NULL && other != NULL)
+            sqlite3_str_appendf(text, " AND %s = %s AND typeof(%s) = typeof(%s)", first, other,
+                                first, other);
+        else
+            sqlite3_str_appendall(text, " AND 0");
+        sqlite3_free(first);
+        sqlite3_free(other);
+    }
+    char *value = sql_copy_numbered(values[0]);
+
+    sqlite3_str_appendf(text, " THEN %s END", value != NULL ? value : "NULL");
+    sqlite3_free(value);
 }
 
 void
-sql_seek_hint(const struct sql_sources *sources, const struct sql_source *source,
+sql_seek_hint(const struct sql_sources *sources, const struct sql_seek_order *order,
               const struct sql_node *where, struct sql_edits *edits)
 {
-    char name[sizeof(SEEK_PREFIX) + 1];
-    struct bound first, tie, second;
-
     for (const struct sql_node *at = NULL; (at = sql_conjunct_next(where->first, at)) != NULL;) {
-        const struct sql_column *column =
-            bounds_find(at, &first, &tie, &second) ? bound_column(sources, source, first) : NULL;
-
-        if (column == NULL || !column->in_index || bound_column(sources, source, tie) != column ||
-            bound_column(sources, source, second) == NULL)
+        if (at->kind != TREE_OR && (at->kind != TREE_COMPARE || at->first->kind != TREE_ROW))
             continue;
-        for (int digit = 0; digit < SEEK_HINTS; digit++) /* it keeps a function that exists */
-            (void)sqlite3_overload_function(
-                sources->sql->sqlite, sqlite3_snprintf(sizeof(name), name, SEEK_PREFIX "%d", digit),
-                2);
-        sql_edit_enclose(edits, at->span, sqlite3_mprintf(" ("), sqlite3_mprintf(") "));
-        sql_edit_append(edits, at->span.end, hints_text(first, tie, second));
+        struct proof proof = {.sources = sources, .order = order};
+        const uint32_t proven = columns_prove(&proof, at, (struct known){0});
+
+        if (proven == 0 || !proof.orders)
+            continue;
+        sqlite3_str *text = sqlite3_str_new(NULL);
+
+        sqlite3_str_appendall(text, ")");
+        for (uint32_t i = 0; i < proven && proof.keys[i].count > 0; i++) {
+            char *call = sql_seek_call(sources->sql, i, (order->descending >> i & 1) != 0,
+                                       proof.keys[i].column->span);
+
+            if (call == NULL)
+                break;
+            sqlite3_str_appendf(text, " AND %z", call);
+            value_write(proof.keys[i].values, proof.keys[i].count, text);
+            sqlite3_str_appendall(text, ") ");
+        }
+        sql_edit_enclose(edits, at->span, sqlite3_mprintf(" ("), sqlite3_str_finish(text));
         return;
     }
 }
@@ -155,67 +198,85 @@ sql_seek_find(const char *name, void (**function_out)(sqlite3_context *, int, sq
     if (strncmp(name, SEEK_PREFIX, size) != 0 || name[size] < '0' || name[size] >= '0' + SEEK_HINTS)
         return 0;
     *function_out = hint_function;
-    return SEEK_CODE + name[size] - '0';
+    return SQL_SEEK_CODE + name[size] - '0';
 }
 
 bool
 sql_seek_has_code(int op)
 {
-    return op >= SEEK_CODE;
+    return op >= SQL_SEEK_CODE;
 }
 
 /* Two seeks on one table could not be told apart, so they are ignored. */
 void
 sql_seek_choose(sqlite3_index_info *info, struct sql_choice *choice)
 {
-    int found[2] = {-1, -1}, count = 0;
+    int found[SQL_SEEK_COLUMNS_MAX];
+    uint32_t seen = 0, usable = 0;
 
     for (int i = 0; i < info->nConstraint; i++) {
         if (!sql_seek_has_code(info->aConstraint[i].op))
             continue;
-        count++;
-        if (info->aConstraint[i].usable && info->aConstraint[i].iColumn >= 0)
-            found[(info->aConstraint[i].op & SEEK_SECOND) != 0] = i;
+        const int place = (info->aConstraint[i].op - SQL_SEEK_CODE) / 2;
+
+        if ((seen >> place & 1) != 0)
+            return;
+        seen |= 1u << place;
+        usable |= (uint32_t)(info->aConstraint[i].usable && info->aConstraint[i].iColumn >= 0)
+                  << place;
+        found[place] = i;
     }
-    if (count != 2 || found[0] < 0 || found[1] < 0 ||
-        choice->condition_count + 2 > SQL_CONDITIONS_MAX)
-        return;
-    for (int i = 0; i < 2; i++) {
-        const struct sqlite3_index_constraint *hint = &info->aConstraint[found[i]];
+    for (uint32_t place = 0;
+         (usable >> place & 1) != 0 && choice->condition_count < SQL_CONDITIONS_MAX; place++) {
+        const struct sqlite3_index_constraint *hint = &info->aConstraint[found[place]];
 
         choice->conditions[choice->condition_count++] = (struct sql_condition){
             .column = hint->iColumn,
             .relation = (hint->op & SEEK_DOWN) != 0 ? SQLITE_INDEX_CONSTRAINT_LE
                                                     : SQLITE_INDEX_CONSTRAINT_GE};
-        info->aConstraintUsage[found[i]].argvIndex = (int)choice->condition_count;
-        info->aConstraintUsage[found[i]].omit = true;
+        info->aConstraintUsage[found[place]].argvIndex = (int)choice->condition_count;
+        info->aConstraintUsage[found[place]].omit = true;
+        choice->seek_count++;
     }
-    choice->flags |= SQL_PLAN_SEEKS;
+}
+
+/* Does the plan's order have the seek's column at this place, in the same direction? */
+static bool
+is_in_order(const struct sql_choice *choice, uint32_t place)
+{
+    const struct sql_condition *condition =
+        &choice->conditions[choice->condition_count - choice->seek_count + place];
+
+    return place < choice->order_count && choice->order[place] == condition->column &&
+           (choice->descending >> place & 1) == op_descends(condition->relation);
 }
 
 kiln_status
-sql_seek_bind(struct sql_plan *plan, sqlite3_value **argv, bool *has_ties_out)
+sql_seek_bind(struct sql_plan *plan, sqlite3_value **argv, uint32_t *ties_out)
 {
     const struct sql_choice *choice = &plan->choice;
     const struct sql_binding binding = {.sql = plan->table->sql};
-    const uint32_t first = choice->condition_count - 2;
-    const bool descends = op_descends(choice->conditions[first].relation);
+    const uint32_t first = choice->condition_count - choice->seek_count;
+    bool applies = true;
     kiln_status rc = KILN_OK;
 
-    *has_ties_out = choice->order_count > 0 &&
-                    choice->order[0] == choice->conditions[first].column &&
-                    (choice->descending & 1) == descends;
+    *ties_out = 0;
     for (uint32_t i = first; i < choice->condition_count; i++) {
         const struct sql_condition *condition = &choice->conditions[i];
+        const kiln_type type = sql_type_of(plan->table, condition->column);
+        /* A program may have stored a text such as '5', which must not become a number here. */
+        const bool may_be_stored =
+            type == SQL_NUMERIC && sqlite3_value_type(argv[i]) == SQLITE_TEXT;
 
-        SQL_TRY(sql_condition_bind(&binding, sql_type_of(plan->table, condition->column),
-                                   condition->relation, argv[i], &plan->ops[i], &plan->values[i]));
+        SQL_TRY(sql_condition_bind(&binding, type, condition->relation, argv[i], &plan->ops[i],
+                                   &plan->values[i]));
         if (!sql_arena_keep(&plan->lists, &plan->values[i]))
             SQL_TRY(sql_no_memory(binding.sql));
-        const bool compares = plan->ops[i] == sql_op_of(condition->relation);
-
-        *has_ties_out &= compares;
-        if (i > first || !compares)
+        applies &= plan->ops[i] == sql_op_of(condition->relation) &&
+                   (!may_be_stored || plan->values[i].type == KILN_TEXT) &&
+                   (i == first || is_in_order(choice, i - first - 1));
+        *ties_out += applies && i > first;
+        if (i > first || !applies)
             plan->ops[i] = SQL_ALWAYS;
     }
 out:
@@ -223,14 +284,16 @@ out:
 }
 
 void
-sql_seek_select(struct sql_plan *plan, bool ties)
+sql_seek_select(struct sql_plan *plan, uint32_t ties)
 {
-    const uint32_t first = plan->choice.condition_count - 2;
-    const struct sql_condition *conditions = &plan->choice.conditions[first];
-    const uint8_t beyond = op_descends(conditions[0].relation) ? KILN_OP_LT : KILN_OP_GT;
+    const struct sql_choice *choice = &plan->choice;
+    const uint32_t first = choice->condition_count - choice->seek_count;
+    const int relation = choice->conditions[first + ties].relation;
+    const uint8_t beyond = op_descends(relation) ? KILN_OP_LT : KILN_OP_GT;
 
-    SQL_ASSERT((plan->choice.flags & SQL_PLAN_SEEKS) != 0 && plan->in_ties != ties);
-    plan->in_ties = ties;
-    plan->ops[first] = ties ? KILN_OP_EQ : beyond;
-    plan->ops[first + 1] = ties ? sql_op_of(conditions[1].relation) : SQL_ALWAYS;
+    SQL_ASSERT(ties < choice->seek_count && (plan->ties == 0 ? ties > 0 : ties == plan->ties - 1));
+    for (uint32_t i = 0; i < choice->seek_count; i++)
+        plan->ops[first + i] = i < ties ? KILN_OP_EQ : SQL_ALWAYS;
+    plan->ops[first + ties] = plan->ties == 0 ? sql_op_of(relation) : beyond;
+    plan->ties = ties;
 }

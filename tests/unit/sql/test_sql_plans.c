@@ -6,6 +6,7 @@
  */
 #include <stdlib.h>
 
+#include "ftk/random.h"
 #include "kiln_json.h"
 #include "kiln_monitor.h"
 #include "kiln_schema.h"
@@ -681,6 +682,129 @@ a_page_begins_at_its_key(void)
     finish();
 }
 
+static struct ftk_random generator;
+
+#define PICK(...)                                                                                  \
+    ((const char *const[]){                                                                        \
+        __VA_ARGS__})[ftk_random_below(&generator, COUNT(((const char *const[]){__VA_ARGS__})))]
+
+/* Few values, of several types and with nulls, so that most rows tie. */
+static void
+ties_create(void)
+{
+    start();
+    ftk_random_seed(&generator, test_seed());
+    same("CREATE TABLE t(k INTEGER PRIMARY KEY, a INT, b, c TEXT, d DATE);"
+         "CREATE INDEX i ON t(a, b, c, d); CREATE INDEX j ON t(d, a); CREATE INDEX l ON t(c);"
+         "CREATE TABLE u(k INTEGER PRIMARY KEY, t INT, v INT); CREATE INDEX m ON u(t);"
+         "%s INSERT INTO t SELECT i, nullif(i %% 4, 3), iif(i %% 7, nullif(i %% 3, 2), 'x'),"
+         " nullif(i %% 5, 4), iif(i %% 11, i %% 2, 'x') FROM n;"
+         "%s INSERT INTO u SELECT i, i * i %% 401, i %% 3 FROM n",
+         NUMBERS(400), NUMBERS(500));
+}
+
+/* Appends the condition for a page after a key.  Now and then, a part is unlike an ORM's. */
+static void
+page_write(sqlite3_str *text, const char *const *keys, const char *const *ops, uint32_t count)
+{
+    const bool nests = ftk_random_below(&generator, 2) == 0;
+    const char *values[4];
+
+    for (uint32_t i = 0; i < count; i++) {
+        values[i] = PICK("0", "1", "1", "'1'", "'0'", "1.0", "0.5", "'x'", "NULL");
+        sqlite3_str_appendall(text, i == 0 ? "(" : " OR (");
+        for (uint32_t k = nests && i > 0 ? i - 1 : 0; k <= i; k++) {
+            const char *op = k < i ? "=" : ops[k], *value = values[k];
+            const uint64_t change = ftk_random_below(&generator, 24);
+
+            sqlite3_str_appendf(text, "%s %s %s%s", change == 0 ? PICK("a", "b", "c") : keys[k],
+                                change == 1 ? PICK("=", "<", ">=", "<=", "<>", "IS") : op,
+                                change == 2 ? PICK("0", "1", "'1'") : value,
+                                k == i  ? ""
+                                : nests ? " AND ("
+                                        : " AND ");
+        }
+        sqlite3_str_appendall(text, nests && i > 0 ? "" : ")");
+    }
+    sqlite3_str_appendchar(text, nests ? 2 * ((int)count - 1) : 0, ')');
+}
+
+static void
+random_pages_are_those_of_native_tables(void)
+{
+    static const char *const orders[][4] = {{"a", "b", "c", "d"}, {"d", "a", "k", "b"}};
+
+    ties_create();
+    for (uint64_t round = 0; round < test_rounds(900); round++) {
+        const char *const *keys = orders[round % 2], *ops[4];
+        const uint32_t count = 2 + (uint32_t)ftk_random_below(&generator, 3);
+        sqlite3_str *text = sqlite3_str_new(NULL);
+
+        for (uint32_t i = 0; i < 4; i++)
+            ops[i] = i == 0 || ftk_random_below(&generator, 4) == 0 ? PICK("<", ">") : ops[0];
+        if (round % 3 == 0)
+            sqlite3_str_appendf(text, "(%s, %s, %s) %s%s (%s, %s, %s)", keys[0], keys[1], keys[2],
+                                ops[0], PICK("", "="), PICK("0", "1", "'1'"),
+                                PICK("0", "1", "NULL"), PICK("'1'", "2", "200"));
+        else
+            page_write(text, keys, ops, count);
+        sqlite3_str_appendall(text, " ORDER BY ");
+        for (uint32_t i = 0; i < 4; i++)
+            sqlite3_str_appendf(text, "%s %s %s, ", keys[i], *ops[i] == '<' ? "DESC" : "",
+                                PICK("", "", "", "NULLS FIRST", "NULLS LAST"));
+        same("SELECT k FROM t WHERE %z k LIMIT %s", sqlite3_str_finish(text), PICK("3", "400"));
+    }
+    finish();
+}
+
+static void
+an_order_by_two_tables_reads_only_its_first_rows(void)
+{
+    posts_create();
+    cheap("SELECT p.id, q.id FROM posts p JOIN posts q ON q.at = p.id ORDER BY p.at, q.id, p.id "
+          "LIMIT 9 OFFSET 5");
+    cheap("SELECT id FROM posts ORDER BY at DESC, lower(title) LIMIT 9");
+    finish();
+    ties_create();
+    for (uint64_t round = 0; round < test_rounds(900); round++)
+        same("SELECT %s FROM t %s JOIN u ON u.t = t.k %s ORDER BY %s %s %s, u.v, u.k, t.k LIMIT %s",
+             PICK("t.k, u.k", "*", "c AS z, u.k", "max(u.k), count(*)", "t.k, count(*) OVER ()"),
+             PICK("", "LEFT"), PICK("", "WHERE b = 1 OR d = 'x'", "WHERE u.v IS NULL", "WHERE a"),
+             PICK("t.k", "a", "b", "c", "d", "1"), PICK("", "DESC"),
+             PICK("", "NULLS FIRST", "NULLS LAST"),
+             PICK("1", "7", "0", "-1", "5 OFFSET 150", "150, 5", "3 OFFSET -9", "'4'", "900",
+                  "9223372036854775807 OFFSET 1"));
+    same("SELECT t.k, u.k, -t.k AS z FROM t JOIN u ON u.t = t.k WHERE z < -9 ORDER BY t.k, u.k "
+         "LIMIT 5");
+    finish();
+}
+
+/* The copy in a bound repeats parameters, which must keep their numbers and names. */
+static void
+a_bound_keeps_the_parameters(void)
+{
+    static const char text[] = "SELECT t.k + ?, u.k FROM t JOIN u ON u.t = t.k WHERE t.k > ? "
+                               "ORDER BY t.k, u.k LIMIT ? OFFSET :skip";
+    const kiln_datum values[] = {{KILN_INT, .integer = 1000},
+                                 {KILN_INT, .integer = 3},
+                                 {KILN_INT, .integer = 1},
+                                 {KILN_INT, .integer = 3}};
+    kiln_sql_statement *statement;
+    const kiln_datum *row;
+
+    ties_create();
+    CHECK_STR(ask(sql, "SELECT t, k FROM u WHERE t > 3 ORDER BY t, k LIMIT 1 OFFSET 3"), "5|178");
+    REQUIRE_OK(kiln_sql_prepare(sql, text, strlen(text), NULL, &statement));
+    CHECK_EQ(kiln_sql_parameter_count(statement), 4);
+    CHECK(kiln_sql_parameter_name(statement, 2) == NULL);
+    REQUIRE_OK(kiln_sql_start(statement, values, 4));
+    REQUIRE_OK(kiln_sql_step(statement, &row));
+    CHECK(row[0].integer == 1005 && row[1].integer == 178);
+    CHECK_EQ(kiln_sql_step(statement, &row), KILN_NOTFOUND);
+    kiln_sql_finalize(statement);
+    finish();
+}
+
 /* The first such query replaces the table, here under an open statement and a transaction. */
 static void
 nulls_last_survives_changes_of_the_table(void)
@@ -825,7 +949,10 @@ TEST_MAIN("sql_plans", TEST(joins_use_equalities_that_follow_from_others),
           TEST(a_statement_outlives_its_expression_index),
           TEST(an_order_includes_the_records_that_its_index_lacks), TEST(is_null_uses_an_index),
           TEST(nulls_last_survives_changes_of_the_table), TEST(a_page_begins_at_its_key),
-          TEST(exists_reads_no_column), TEST(ascending_keys_are_still_checked_for_duplicates),
+          TEST(random_pages_are_those_of_native_tables),
+          TEST(an_order_by_two_tables_reads_only_its_first_rows),
+          TEST(a_bound_keeps_the_parameters), TEST(exists_reads_no_column),
+          TEST(ascending_keys_are_still_checked_for_duplicates),
           TEST(a_row_value_compares_each_column_by_its_own_rules),
           TEST(the_programs_connection_refuses_a_row_value_that_would_lose_rows),
           TEST(columns_of_any_type_compare_as_in_sqlite),

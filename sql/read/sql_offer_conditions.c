@@ -1,0 +1,274 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* sql/read/sql_offer_conditions.c -- decides which constraints are pushed down to kiln_query. */
+#include "sql/parse/sql_unseen.h"
+#include "sql/parse/sql_varying.h"
+#include "sql/read/sql_offer.h"
+#include "sql/read/sql_seek.h"
+
+static bool
+op_compares(int op)
+{
+    return op == SQLITE_INDEX_CONSTRAINT_EQ || op == SQLITE_INDEX_CONSTRAINT_IS ||
+           op == SQLITE_INDEX_CONSTRAINT_LT || op == SQLITE_INDEX_CONSTRAINT_LE ||
+           op == SQLITE_INDEX_CONSTRAINT_GT || op == SQLITE_INDEX_CONSTRAINT_GE;
+}
+
+static bool
+collation_folds(const char *collation)
+{
+    return sqlite3_stricmp(collation, "NOCASE") == 0 || sqlite3_stricmp(collation, "RTRIM") == 0;
+}
+
+/*
+ * A constraint on a column with texts.  SQLite presents each part of `(a, b) IN (...)` as an
+ * equality, with the collation of `a`.  So an equality whose value is unknown may have either the
+ * reported collation or that of its column.
+ */
+static bool
+texts_constraint_fits(const struct sql_offer *offer, int number, struct sql_condition *condition)
+{
+    const struct sql_column *column = &offer->table->columns[condition->column];
+    kiln_type type = sql_type_of(offer->table, condition->column);
+    const char *given = sqlite3_vtab_collation(offer->info, number);
+    const char *collation = strncmp(given, "kiln$", 5) == 0 ? "BINARY" : given, *own = collation;
+    bool binary = sqlite3_stricmp(collation, "BINARY") == 0, may_fold = type == KILN_TEXT;
+
+    /* Texts that differ by any collation have different bytes.  A partial index may need this. */
+    if (condition->relation == SQLITE_INDEX_CONSTRAINT_NE)
+        return condition->literal;
+    if (condition->relation == SQLITE_INDEX_CONSTRAINT_EQ && !condition->literal) {
+        const char *text = sql_text_compiled(offer->table->sql);
+        bool in_row = text != NULL && sql_may_be_in_row(offer->table->sql, text, column->name);
+        if (type != SQL_NUMERIC && in_row)
+            return false;
+        may_fold |= type != SQL_INFERRED && text != NULL && !in_row;
+        own = column->collation != NULL ? column->collation : collation;
+    }
+    bool agreed = sqlite3_stricmp(own, collation) == 0;
+    if (agreed && sql_text_constraint(offer->table, offer->info, number, &condition->collation))
+        return true;
+    if (agreed && binary)
+        return op_compares(offer->info->aConstraint[number].op);
+    condition->folded = may_fold && sql_condition_is_key(condition) && collation_folds(own) &&
+                        (binary || collation_folds(collation));
+    return condition->folded;
+}
+
+/* A date-time column compares as instants, whichever operand it is. */
+static bool
+constraint_fits(struct sql_offer *offer, int number, struct sql_condition *condition)
+{
+    const struct sqlite3_index_constraint *constraint = &offer->info->aConstraint[number];
+    kiln_type type = sql_type_of(offer->table, condition->column);
+
+    if (condition->column != SQL_ROWID &&
+        sql_column_is_json(&offer->table->columns[condition->column]))
+        return false;
+    if (!constraint->usable) {
+        if (type == KILN_DATETIME && op_compares(constraint->op) &&
+            sqlite3_stricmp(sqlite3_vtab_collation(offer->info, number), SQL_TIME_COLLATION) != 0)
+            offer->choice.flags |= SQL_PLAN_REFUSED;
+        return false;
+    }
+    uint32_t hazards = sql_condition_hazards(type, condition);
+    const char *text = hazards != 0 ? sql_text_compiled(offer->table->sql) : NULL;
+    if (text != NULL && sql_statement_hazards(offer->table->sql, text, hazards) != 0)
+        return false;
+    if (constraint->op == SQLITE_INDEX_CONSTRAINT_ISNULL ||
+        constraint->op == SQLITE_INDEX_CONSTRAINT_ISNOTNULL)
+        return condition->column != SQL_ROWID;
+    if (type == SQL_INFERRED && constraint->op != SQLITE_INDEX_CONSTRAINT_EQ)
+        return false;
+    if (sql_type_has_texts(type))
+        return texts_constraint_fits(offer, number, condition);
+    if (constraint->op ==
+        SQLITE_INDEX_CONSTRAINT_NE) /* SQLite 3.40 does not report its collation */
+        return type != KILN_DATETIME;
+    return op_compares(constraint->op) &&
+           (type != KILN_DATETIME || !(condition->literal || condition->relation == SQL_IN) ||
+            sqlite3_stricmp(sqlite3_vtab_collation(offer->info, number), SQL_TIME_COLLATION) == 0);
+}
+
+/* A guess at the share of the rows that pass a constraint. */
+static double
+constraint_share(int op)
+{
+    if (op == SQLITE_INDEX_CONSTRAINT_EQ || op == SQLITE_INDEX_CONSTRAINT_IS ||
+        (op >= SQLITE_INDEX_CONSTRAINT_MATCH && op <= SQLITE_INDEX_CONSTRAINT_REGEXP))
+        return 0.05;
+    return op_compares(op) ? 0.3 : 1;
+}
+
+/* A sample can show about how many rows pass a LIKE or GLOB that only SQLite evaluates. */
+static bool
+pattern_note(struct sql_offer *offer, const struct sql_condition *condition, sqlite3_value *literal)
+{
+    uint8_t op = SQL_ALWAYS;
+
+    if ((condition->relation != SQLITE_INDEX_CONSTRAINT_LIKE &&
+         condition->relation != SQLITE_INDEX_CONSTRAINT_GLOB) ||
+        literal == NULL || offer->pattern_count == SQL_PATTERNS_MAX ||
+        !sql_type_has_texts(sql_type_of(offer->table, condition->column)) ||
+        sql_column_is_json(&offer->table->columns[condition->column]) ||
+        sql_search_bind(offer->table->sql, condition->relation, literal, &op,
+                        &offer->patterns[offer->pattern_count].text) != KILN_OK ||
+        op != KILN_OP_CONTAINS)
+        return false;
+    offer->patterns[offer->pattern_count++].column = condition->column;
+    return true;
+}
+
+static const char *
+name_of(const struct sql_table *table, int column)
+{
+    return column == SQL_ROWID ? "rowid" : table->columns[column].name;
+}
+
+/* Does the condition have a random operand?  sql_random.c has the rules for those. */
+static bool
+is_drawn(const struct sql_offer *offer, const struct sql_condition *condition)
+{
+    const struct sql_table *table = offer->table;
+    const char *text = sql_text_compiled(table->sql);
+
+    return text != NULL && !condition->literal && sql_relation_has_value(condition->relation) &&
+           sql_statement_draws_for(table->sql, text, name_of(table, condition->column),
+                                   condition->relation == SQL_IN);
+}
+
+kiln_status
+sql_offer_draws_check(struct sql_offer *offer)
+{
+    kiln_sql *sql = offer->table->sql;
+    const char *text = sql_text_compiled(sql);
+    bool doubts = false;
+
+    for (uint32_t i = 0; i < offer->choice.condition_count; i++) {
+        const struct sql_condition *condition = &offer->choice.conditions[i];
+        if (!condition->exact && is_drawn(offer, condition))
+            return sql_fail(sql, KILN_UNSUPPORTED, SQL_DRAW_REFUSAL,
+                            name_of(offer->table, condition->column));
+        doubts |= !condition->literal && sql_relation_has_value(condition->relation) &&
+                  !(condition->exact && sql_column_has_index(offer->table, condition->column));
+    }
+    if (doubts && text == NULL)
+        offer->choice.flags |= SQL_PLAN_MAY_DRAW;
+    else if (doubts && (sql->has_temp_names || sql->has_attached ||
+                        sql_statement_hazards(sql, text, SQL_HAZARD_RANDOM) != 0))
+        offer->choice.flags |= SQL_PLAN_DRAWS;
+    return KILN_OK;
+}
+
+void
+sql_offer_conditions(struct sql_offer *offer)
+{
+    sqlite3_index_info *info = offer->info;
+    struct sql_choice *choice = &offer->choice;
+
+    for (int i = 0; i < info->nConstraint && choice->condition_count < SQL_CONDITIONS_MAX; i++) {
+        const struct sqlite3_index_constraint *constraint = &info->aConstraint[i];
+        struct sql_condition *condition = &choice->conditions[choice->condition_count];
+        sqlite3_value **literal = &offer->literals[choice->condition_count];
+        if (constraint->op == SQLITE_INDEX_CONSTRAINT_LIMIT ||
+            constraint->op == SQLITE_INDEX_CONSTRAINT_OFFSET || sql_seek_has_code(constraint->op) ||
+            constraint->iColumn >= (int)offer->table->column_count)
+            continue;
+        *condition = (struct sql_condition){
+            .column = constraint->iColumn < 0 ? SQL_ROWID : constraint->iColumn,
+            .relation = sqlite3_vtab_in(info, i, -1) ? SQL_IN : constraint->op};
+        if (!constraint->usable || condition->relation == SQL_IN ||
+            sqlite3_vtab_rhs_value(info, i, literal) != SQLITE_OK)
+            *literal = NULL;
+        condition->literal = *literal != NULL;
+        const enum sql_drawing drawing =
+            constraint_fits(offer, i, condition)
+                ? sql_varying_drawing(offer->table, condition, sqlite3_vtab_collation(info, i))
+                : SQL_DRAWS_EACH_ROW;
+        if (drawing == SQL_DRAWS_EACH_ROW ||
+            (!sql_column_has_index(offer->table, condition->column) &&
+             is_drawn(offer, condition))) {
+            if (constraint->usable && !pattern_note(offer, condition, *literal))
+                offer->share *= constraint_share(constraint->op);
+            continue;
+        }
+        offer->constraints[choice->condition_count++] = i;
+        (void)sqlite3_vtab_in(info, i, 1);
+        kiln_type type = sql_type_of(offer->table, condition->column);
+        condition->exact = (type != KILN_TEXT && type < SQL_UNTYPED) ||
+                           !sql_relation_has_value(condition->relation) ||
+                           (*literal != NULL && sqlite3_value_type(*literal) == SQLITE_TEXT);
+        condition->exact &=
+            !condition->folded &&
+            !(condition->relation == SQLITE_INDEX_CONSTRAINT_NE && sql_type_has_texts(type)) &&
+            (type != SQL_INFERRED || !sql_relation_has_value(condition->relation));
+        condition->exact |= drawing == SQL_DRAWS_ONCE;
+        if (condition->collation != 0)
+            condition->exact = condition->relation == SQLITE_INDEX_CONSTRAINT_MATCH;
+        kiln_sql *sql = offer->table->sql;
+        const char *text = sql_text_compiled(sql);
+        condition->guarded =
+            !condition->exact && !condition->literal &&
+            (condition->relation == SQLITE_INDEX_CONSTRAINT_LT ||
+             condition->relation == SQLITE_INDEX_CONSTRAINT_LE) &&
+            sql_may_meet_numeric_text(sql, text, &offer->table->columns[condition->column]);
+        if (type == KILN_DATETIME) {
+            condition->casts = sql_relation_has_value(condition->relation) && text != NULL &&
+                               sql_may_compare_cast(sql, text);
+            condition->exact &= !condition->casts;
+        } else {
+            condition->casts =
+                !condition->exact && sql_type_has_texts(type) &&
+                sql_parameter_may_convert(sql, text, &offer->table->columns[condition->column]);
+        }
+        if (sql_condition_is_key(condition))
+            choice->flags |= SQL_PLAN_JOINS;
+        if (text == NULL && sql_condition_hazards(type, condition) != 0) {
+            choice->flags |= SQL_PLAN_DOUBTS; /* so a run may ignore it, except for a search */
+            condition->exact &= condition->relation == SQLITE_INDEX_CONSTRAINT_MATCH;
+        }
+    }
+    for (uint32_t i = 0; i < choice->condition_count; i++) {
+        struct sql_condition *condition = &choice->conditions[i];
+        /* SQLite checks IN again, so that a run is free to ignore a list that is too long.
+         * A hash join leaves text searches to SQLite. */
+        condition->exact &= condition->relation != SQL_IN &&
+                            (condition->collation == 0 || (choice->flags & SQL_PLAN_JOINS) == 0);
+        SQL_ASSERT(!condition->exact || !(condition->folded || condition->guarded ||
+                                          condition->casts)); /* invariant 5 */
+        info->aConstraintUsage[offer->constraints[i]].argvIndex = (int)i + 1;
+        info->aConstraintUsage[offer->constraints[i]].omit =
+            sql_probe_omits(offer->table->sql->probe, condition->exact,
+                            sql_column_has_index(offer->table, condition->column));
+        if (condition->relation == SQLITE_INDEX_CONSTRAINT_EQ && condition->exact &&
+            (condition->column == SQL_ROWID || offer->table->columns[condition->column].unique))
+            info->idxFlags |= SQLITE_INDEX_SCAN_UNIQUE;
+    }
+}
+
+void
+sql_offer_watches_write(const struct sql_offer *offer, sqlite3_str *text)
+{
+    sqlite3_index_info *info = offer->info;
+    const struct sql_table *table = offer->table;
+    sqlite3_value *literal;
+    int count = 0;
+
+    for (int i = 0; i < info->nConstraint; i++)
+        count += info->aConstraintUsage[i].argvIndex > 0;
+    for (int i = 0; i < info->nConstraint; i++) {
+        const struct sqlite3_index_constraint *at = &info->aConstraint[i];
+
+        if (!at->usable || info->aConstraintUsage[i].argvIndex > 0 || at->iColumn < 0 ||
+            at->iColumn >= (int)table->column_count ||
+            !(op_compares(at->op) || at->op == SQLITE_INDEX_CONSTRAINT_NE ||
+              at->op == SQLITE_INDEX_CONSTRAINT_ISNOT) ||
+            sql_conversion_of(&table->columns[at->iColumn]) == SQL_CONVERTS_NOTHING ||
+            sqlite3_stricmp(sqlite3_vtab_collation(info, i), SQL_TIME_COLLATION) == 0 ||
+            sqlite3_vtab_rhs_value(info, i, &literal) == SQLITE_OK ||
+            !sql_unseen_has_trigger(table->sql))
+            continue;
+        sqlite3_str_appendf(text, " %x.%x.%x", count, at->iColumn,
+                            sqlite3_vtab_in(info, i, 1) ? SQL_IN : at->op);
+        info->aConstraintUsage[i].argvIndex = ++count;
+    }
+}
