@@ -226,6 +226,10 @@ can_copy(const struct sql_sources *sources, const struct sql_node *clause)
         if (at->kind == TREE_COLUMN ? sql_sources_resolve(sources, at, &source) == NULL
                                     : !sql_source_is_own(sources->sql, &sources->items[at->number]))
             return false;
+    /* These operators may call a function of the program. */
+    SQL_EACH_NODE (at, clause, TREE_BIT(TREE_PATTERN) | TREE_BIT(TREE_INFIX))
+        if (sql_token_is(at->name, "REGEXP") || strncmp(at->name.text, "->", 2) == 0)
+            return false;
     return !sql_node_has(clause, TREE_QUERY);
 }
 
@@ -256,9 +260,10 @@ rows_text(const struct sql_node *limit)
     char *second = limit->count > 1 ? sql_copy_numbered(limit->last) : sqlite3_mprintf("0");
 
     if (first != NULL && second != NULL)
-        text = sqlite3_mprintf("CASE WHEN %s BETWEEN 0 AND %d AND %s BETWEEN 0 AND %d THEN %s + %s "
-                               "ELSE 0 END",
-                               first, BOUNDED_ROWS_MAX, second, BOUNDED_ROWS_MAX, first, second);
+        text = sqlite3_mprintf("CASE WHEN %s BETWEEN 0 AND %d AND %s BETWEEN 0 AND %d AND "
+                               "typeof(%s + %s) = 'integer' THEN %s + %s ELSE 0 END",
+                               first, BOUNDED_ROWS_MAX, second, BOUNDED_ROWS_MAX, first, second,
+                               first, second);
     sqlite3_free(first);
     sqlite3_free(second);
     return text;

@@ -776,6 +776,11 @@ an_order_by_two_tables_reads_only_its_first_rows(void)
                   "9223372036854775807 OFFSET 1"));
     same("SELECT t.k, u.k, -t.k AS z FROM t JOIN u ON u.t = t.k WHERE z < -9 ORDER BY t.k, u.k "
          "LIMIT 5");
+    same("SELECT (SELECT k FROM t ORDER BY c DESC, -k LIMIT 0.5 OFFSET 1)");
+    CHECK_HAS(ask(sql, "EXPLAIN QUERY PLAN SELECT k FROM t ORDER BY c, -k LIMIT 1"), "SUBQUERY");
+    CHECK(strstr(
+              ask(sql, "EXPLAIN QUERY PLAN SELECT k FROM t WHERE c ->> '$' ORDER BY c, -k LIMIT 1"),
+              "SUBQUERY") == NULL); /* a program may replace that operator */
     finish();
 }
 
