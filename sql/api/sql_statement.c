@@ -154,7 +154,11 @@ names_keep(kiln_sql_statement *statement)
 {
     struct sql_token *names = NULL;
     size_t count = 0;
-    kiln_status rc = sql_parameters_find(statement->text, &names, &count);
+    bool has_names = statement->kind == DDL || strpbrk(statement->text, ":@$#") != NULL;
+
+    for (const char *at = statement->text; (at = strchr(at, '?')) != NULL; count++)
+        has_names |= sql_is_digit(*++at);
+    kiln_status rc = has_names ? sql_parameters_find(statement->text, &names, &count) : KILN_OK;
 
     statement->names = sql_alloc(count * (sizeof(char *) + 1) + strlen(statement->text));
     if (rc != KILN_OK || statement->names == NULL)
@@ -162,7 +166,7 @@ names_keep(kiln_sql_statement *statement)
     if (statement->kind == DDL)
         statement->parameter_count = (uint32_t)count;
     char *at = (char *)(statement->names + count);
-    for (size_t i = 0; i < count; at += names[i++].size + 1)
+    for (size_t i = 0; has_names && i < count; at += names[i++].size + 1)
         statement->names[i] = names[i].size > 0 ? memcpy(at, names[i].text, names[i].size) : NULL;
 out:
     sqlite3_free(names);
