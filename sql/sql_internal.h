@@ -216,6 +216,7 @@ struct kiln_sql {
     bool has_plain_parameters; /* none of the statement's will be 'true' or 'false' */
     uint64_t unconverted_parameters; /* grows with each comparison that relies on that */
     uint64_t generation;             /* grows when the schema has changed */
+    uint64_t outgrowths;             /* grows when tables have outgrown the plans */
     struct sql_object **objects;     /* the views and triggers, in the order of creation */
     uint32_t object_count, object_capacity;
     struct sql_object_index *object_index; /* of all objects; may be NULL */

@@ -38,6 +38,7 @@ struct kiln_sql_statement {
     bool names_savepoint; /* it is SAVEPOINT, RELEASE or ROLLBACK TO */
     uint32_t parameter_count;
     uint64_t generation; /* of the schema that a query was compiled for */
+    uint64_t outgrowths; /* likewise */
     uint64_t deadline_ns, result_bytes, changes;
     struct sql_arena parameters, batch;
     kiln_datum *arguments; /* in `parameters` */
@@ -222,6 +223,7 @@ statement_compile(kiln_sql_statement *statement)
     statement->is_query = statement->write == NULL && !sql_token_is(first, "PRAGMA") &&
                           sqlite3_column_count(statement->compiled) > 0;
     statement->generation = sql->generation;
+    statement->outgrowths = sql->outgrowths;
     /* The rules were compiled without the attached names, or under the previous setting. */
     if (sql_token_is(first, "ATTACH") ||
         (sql_token_is(first, "PRAGMA") && sql_mentions(statement->text, "trusted_schema")))
@@ -503,7 +505,8 @@ arguments_bind(const kiln_sql_statement *statement)
     return sql_sqlite(statement->sql, statement->sql->sqlite, code);
 }
 
-/* SQLite would compile the corrected text again, but the corrections depend on the schema too. */
+/* SQLite would compile the corrected text again, but the corrections depend on the schema and on
+ * the sizes of the tables too. */
 static kiln_status
 query_renew(kiln_sql_statement *statement)
 {
@@ -558,9 +561,12 @@ run_begin(kiln_sql_statement *statement)
         SQL_TRY(sql_sync(sql, NULL));
         SQL_TRY(sql_views_install(sql));
     }
-    if (sql->has_outgrown_plans && sql->cursor_count == 0 && sql->depth == 0)
+    if (sql->has_outgrown_plans && sql->cursor_count == 0 && sql->depth == 0) {
         sql_statements_expire(sql);
-    if (statement->is_query && statement->generation != sql->generation)
+        sql->outgrowths++;
+    }
+    if (statement->is_query &&
+        (statement->generation != sql->generation || statement->outgrowths != sql->outgrowths))
         SQL_TRY(query_renew(statement));
     bool commits =
         statement->kind == END && !sql_token_is(sql_token_at(statement->text), "ROLLBACK");

@@ -784,6 +784,31 @@ an_order_by_two_tables_reads_only_its_first_rows(void)
     finish();
 }
 
+/* A search for each row suits small tables.  For a large outer one, a copy of the values is better. */
+static void
+a_kept_query_gets_other_corrections_when_its_table_grows(void)
+{
+    static const char text[] =
+        "EXPLAIN QUERY PLAN SELECT * FROM t WHERE a NOT IN (SELECT k FROM u)";
+    kiln_sql_statement *statement;
+    const kiln_datum *row;
+
+    start();
+    same("CREATE TABLE t(a INTEGER); CREATE TABLE u(k INTEGER UNIQUE)");
+    REQUIRE_OK(kiln_sql_prepare(sql, text, strlen(text), NULL, &statement));
+    for (int is_large = 0; is_large < 2; is_large++) {
+        bool copies = false;
+
+        REQUIRE_OK(kiln_sql_start(statement, NULL, 0));
+        while (kiln_sql_step(statement, &row) == KILN_OK)
+            copies |= strstr(row[3].data, "LIST SUBQUERY") != NULL;
+        CHECK_EQ(copies, is_large);
+        same("%s INSERT INTO t SELECT i FROM n; SELECT sum(a + 1) FROM t", NUMBERS(5000));
+    }
+    kiln_sql_finalize(statement);
+    finish();
+}
+
 /* The copy in a bound repeats parameters, which must keep their numbers and names. */
 static void
 a_bound_keeps_the_parameters(void)
@@ -956,8 +981,9 @@ TEST_MAIN("sql_plans", TEST(joins_use_equalities_that_follow_from_others),
           TEST(nulls_last_survives_changes_of_the_table), TEST(a_page_begins_at_its_key),
           TEST(random_pages_are_those_of_native_tables),
           TEST(an_order_by_two_tables_reads_only_its_first_rows),
-          TEST(a_bound_keeps_the_parameters), TEST(exists_reads_no_column),
-          TEST(ascending_keys_are_still_checked_for_duplicates),
+          TEST(a_bound_keeps_the_parameters),
+          TEST(a_kept_query_gets_other_corrections_when_its_table_grows),
+          TEST(exists_reads_no_column), TEST(ascending_keys_are_still_checked_for_duplicates),
           TEST(a_row_value_compares_each_column_by_its_own_rules),
           TEST(the_programs_connection_refuses_a_row_value_that_would_lose_rows),
           TEST(columns_of_any_type_compare_as_in_sqlite),
