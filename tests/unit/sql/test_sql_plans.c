@@ -784,7 +784,7 @@ an_order_by_two_tables_reads_only_its_first_rows(void)
     finish();
 }
 
-/* A search for each row suits small tables.  For a large outer one, a copy of the values is better. */
+/* A search for each row suits small tables.  For a large outer one, a copy is better. */
 static void
 a_kept_query_gets_other_corrections_when_its_table_grows(void)
 {
