@@ -117,8 +117,9 @@ kiln_status sql_bare_redirect(char *text);
 kiln_status sql_bare_connect(const char *path, sqlite3 **sqlite_out);
 /* Restrict it as KILN_SQL_UNTRUSTED does.  Of the options, memory_bytes_max and the progress
  * callback apply.  The session serves only sql_sqlite and kiln_sql_error.  Free it with
- * sqlite3_free after the connection is closed, also after an error.  errors: KILN_NOMEM. */
+ * sql_bare_free after the connection is closed, also after an error.  errors: KILN_NOMEM. */
 kiln_status sql_bare_guard(sqlite3 *sqlite, const kiln_sql_options *options, kiln_sql **sql_out);
+void sql_bare_free(kiln_sql *sql); /* which may be NULL */
 /* It sets the result of a call of kiln$stored that needs a dictionary.  Set it before a step. */
 typedef void sql_stored_asker(void *context, sqlite3_context *call, int argc, sqlite3_value **argv);
 void sql_bare_asker_set(kiln_sql *sql, sql_stored_asker *ask, void *context);

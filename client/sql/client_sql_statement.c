@@ -451,7 +451,7 @@ client_sql_close(struct client_sql *sql)
         return;
     statements_drop(sql);
     sqlite3_close(sql->sqlite);
-    sqlite3_free(sql->session);
+    sql_bare_free(sql->session);
     client_sql_scans_free(sql);
     client_sql_tables_free(sql);
     client_sql_split_clear(&sql->split);

@@ -2,6 +2,7 @@
 /* sql/remote/sql_partitions.c -- tables with imposed columns; sessions without a database. */
 #include <assert.h>
 
+#include "sql/parse/sql_functions.h"
 #include "sql/sql_internal.h"
 
 static kiln_status
@@ -127,6 +128,7 @@ sql_bare_redirect(char *text)
     if (redirected != NULL)
         memcpy(text, redirected, strlen(redirected) + 1);
     sqlite3_free(redirected);
+    sql_tree_forget(&sql);
     return rc;
 }
 
@@ -145,6 +147,16 @@ sql_bare_guard(sqlite3 *sqlite, const kiln_sql_options *options, kiln_sql **sql_
                                 sql_stored_function, NULL, NULL) != SQLITE_OK)
         return KILN_NOMEM;
     return sql_guard(sql);
+}
+
+void
+sql_bare_free(kiln_sql *sql)
+{
+    if (sql == NULL)
+        return;
+    sql_tree_forget(sql);
+    sql_functions_forget(sql);
+    sqlite3_free(sql);
 }
 
 void
