@@ -33,7 +33,12 @@ run_node() {
 
 # one_case COMMAND...
 one_case() {
-    if "$@"; then passed=$((passed + 1)); else failed=$((failed + 1)); fi
+    if "$@"; then
+        passed=$((passed + 1))
+    else
+        echo "$* failed, with exit code $?" >>failures.txt
+        failed=$((failed + 1))
+    fi
 }
 
 # cases FILE [NODE_OPTION...] -- runs a file of node:test, and counts its cases. A run that fails
@@ -43,15 +48,21 @@ cases() {
     run_node --test-reporter=tap "${@:2}" "$here/$1" 2>&1 | tee report.txt
     status=${PIPESTATUS[0]}
     good=$(sed -n 's/^# pass //p' report.txt) bad=$(sed -n 's/^# fail //p' report.txt)
-    passed=$((passed + ${good:-0})) failed=$((failed + ${bad:-0}))
     if [ "${bad:-0}" -eq 0 ] && { [ "$status" -ne 0 ] || [ "${good:-0}" -eq 0 ]; }; then
-        failed=$((failed + 1))
+        bad=1
     fi
+    passed=$((passed + ${good:-0})) failed=$((failed + bad))
+    if [ "$bad" -ne 0 ]; then
+        echo "$1 failed, with exit code $status:"
+        grep -A 30 '^ *not ok' report.txt || tail -n 30 report.txt
+    fi >>failures.txt
     [ "$failed" -eq 0 ] || [ -z "${KILN_TEST_FAIL_FAST:-}" ] || exit 1
 }
 
-# The row of a CUnit summary, from which mk/run_tests.sh counts: total, run, passed, failed, inactive.
+# The failures are repeated, because mk/run_tests.sh shows only the end of a test's output.
+# It counts from the row of a CUnit summary: total, run, passed, failed, inactive.
 summary() {
+    [ ! -e failures.txt ] || cat failures.txt
     echo "tests $((passed + failed)) $((passed + failed)) $passed $failed 0"
     [ "$failed" -eq 0 ]
 }
