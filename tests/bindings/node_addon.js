@@ -154,7 +154,7 @@ test('a worker may be terminated, or exit, anywhere in SQL', LIMIT, async () => 
         `${open} ready(); db.exec('${ENDLESS}');`,
         `${open} db.function('f', () => { ready(); for (;;); }).prepare('INSERT INTO t VALUES (f())').run();`,
         `${open} db.aggregate('f', {step: (_, i) => i === 9 ? ready() : i}).prepare('${ENDLESS.replace('max', 'f')}').get();`,
-        `${open} db.function('f', () => ready() ?? process.exit()).exec('SELECT f()');`,
+        `${open} db.function('f', () => { ready(); process.exit(); }).exec('SELECT f()');`,
         `${open} db.aggregate('f', {step: Math.max, inverse: Math.min});
             db.prepare('SELECT f(key) OVER (ORDER BY key) FROM json_each(?)').iterate('[1, 2]').next(); ready(); for (;;);`,
         `${own} db.write(() => { remove.run(); ready(); for (;;) remove.run(); });`,
