@@ -13,32 +13,6 @@
 #include "ftk/checksum.h"
 #include "replication/node/frame_format.h"
 
-#ifdef __SANITIZE_THREAD__
-#include <dlfcn.h>
-#include <stdarg.h>
-#include <sys/syscall.h>
-
-/* libuv closes descriptors with syscall(), and kiln opens files with openat().  TSan sees neither,
- * so it would report a race when a file gets the number of a stopped node's descriptor. */
-__attribute__((visibility("default"))) long
-syscall(long number, ...)
-{
-    static _Thread_local long (*real)(long, ...);
-    long words[6];
-    va_list list;
-
-    va_start(list, number);
-    for (int i = 0; i < 6; i++)
-        words[i] = va_arg(list, long);
-    va_end(list);
-    if (number == SYS_close)
-        return close((int)words[0]);
-    if (real == NULL)
-        *(void **)&real = dlsym(RTLD_NEXT, "syscall");
-    return real(number, words[0], words[1], words[2], words[3], words[4], words[5]);
-}
-#endif
-
 enum { ENDS_MAX = 128, HELLO_ID_AT = FRAME_HEADER_BYTES + 16 + 2 + MEMBERS_UUID_BYTES };
 
 struct embedded embedded[EMBEDDED_MAX];
