@@ -27,6 +27,7 @@
 enum {
     MEMBERS = 4,
     KILLS_DEFAULT = 60,
+    KILLS_MIN = 15, /* with fewer, none may leave records in the buffer alone */
     KILLS_CANARY_MAX = 400,
     LIFE_MS_MAX = 40,       /* after it found its database */
     CHILDHOOD_MS_MAX = 12,  /* of those that are killed before */
@@ -280,7 +281,8 @@ kills_check(const struct workload *workload)
     const char *text = getenv("KILN_NATIVE_KILLS");
     uint64_t kills = text != NULL ? strtoull(text, NULL, 10) : test_rounds(KILLS_DEFAULT);
     uint64_t done, commits;
-    const char *wrong = cluster_run(workload, kills, &done, &commits);
+    const char *wrong =
+        cluster_run(workload, kills < KILLS_MIN ? KILLS_MIN : kills, &done, &commits);
 
     printf("    %llu kills, %llu commits\n", (unsigned long long)done, (unsigned long long)commits);
     CHECK_MSG(wrong == NULL, "%s", wrong);
