@@ -93,7 +93,7 @@ run_one() {
     *thread*:tests/crash/* | *thread*:tests/fuzz/* | *thread*:tests/sim/test_cluster_*) divisor=$((divisor * 10)) ;;
     esac
     export KILN_TEST_DIVISOR=$divisor KILN_TEST_SKIP=$skip
-    unset KILN_TEST_SIZES KILN_TEST_SKIPS KILN_CAMPAIGN
+    unset KILN_TEST_SIZES KILN_TEST_SKIPS KILN_CAMPAIGN KILN_BUILD_RC
     if [ ! -f "$test" ]; then
         echo "no such test: was it built?" >"$output"
         status=127
