@@ -74,6 +74,7 @@ sqlalchemy_run() {
 application_run() (
     export KILN_TEST_SIDE=$2 KILN_LIBRARY=$KILN_BUILD/lib/libkiln.so PYTHONPATH=$package:$own
     export PYTHONPYCACHEPREFIX=$top/bytecode
+    unset PYTEST_DISABLE_PLUGIN_AUTOLOAD # only our own plug-ins are installed there
     report=$results/$1.$2.xml
     rm -f "$report"
     case $1 in
