@@ -141,6 +141,43 @@ the_programs_connection_refuses_a_row_value_that_would_lose_rows(void)
     finish();
 }
 
+/* A number is compared with the instant's text, unless a CAST gives it an affinity. */
+static void
+the_programs_connection_compares_instants_with_a_cast(void)
+{
+    static const struct {
+        const char *condition;
+        int count;
+    } cases[] = {{"at < 3", 1},
+                 {"at < ?", 1},
+                 {"at <= CAST(3 AS INTEGER)", 0},
+                 {"at > CAST(3 AS NUMERIC)", 1},
+                 {"at BETWEEN 1 AND CAST(3 AS INT)", 0},
+                 {"at < CAST(? AS INTEGER)", 0},
+                 {"at > CAST(? AS REAL)", 1}};
+
+    start();
+    CHECK_STR(ask(sql, "CREATE TABLE visits(at INSTANT); INSERT INTO visits VALUES ('2024-03-01')"),
+              "");
+    REQUIRE_OK(kiln_sql_attach(native, db, NULL, NULL));
+    for (size_t i = 0; i < 2 * COUNT(cases); i++) {
+        const char *condition = cases[i % COUNT(cases)].condition;
+        char *text = sqlite3_mprintf("SELECT count(*) FROM visits WHERE %s", condition);
+        sqlite3_stmt *statement;
+
+        if (i == COUNT(cases))
+            CHECK_STR(ask(sql, "CREATE INDEX by_at ON visits(at)"), "");
+        REQUIRE_EQ(sqlite3_prepare_v2(native, text, -1, &statement, NULL), SQLITE_OK);
+        (void)sqlite3_bind_int(statement, 1, 3);
+        CHECK_MSG(sqlite3_step(statement) == SQLITE_ROW &&
+                      sqlite3_column_int(statement, 0) == cases[i % COUNT(cases)].count,
+                  "%s: %s", condition, sqlite3_errmsg(native));
+        sqlite3_finalize(statement);
+        sqlite3_free(text);
+    }
+    finish();
+}
+
 static void
 instants_compare_alike_on_both_sides(void)
 {
@@ -988,6 +1025,7 @@ TEST_MAIN("sql_plans", TEST(joins_use_equalities_that_follow_from_others),
           TEST(the_programs_connection_refuses_a_row_value_that_would_lose_rows),
           TEST(columns_of_any_type_compare_as_in_sqlite),
           TEST(an_inferred_column_compares_as_it_is_shown),
+          TEST(the_programs_connection_compares_instants_with_a_cast),
           TEST(instants_compare_alike_on_both_sides), TEST(pages_neither_repeat_nor_skip_rows),
           TEST(ordered_reads_end_early), TEST(a_sort_in_portions_survives_deletes),
           TEST(nulls_do_not_turn_an_order_into_a_scan), TEST(a_key_need_not_be_the_records_id),
