@@ -131,6 +131,13 @@ order_infer(const struct utils_input *input, const struct input_field *field)
     }
 }
 
+/* Dictionary format 1 cannot hold an array in an array.  Only binding finds out the format. */
+static bool
+nests_as_text(const struct utils_input *input, const struct input_field *field)
+{
+    return input->first_format && (field->evidence.saw & INPUT_SAW_NESTED_ARRAY) != 0;
+}
+
 kiln_type
 input__type_infer(const struct utils_input *input, const struct input_field *field)
 {
@@ -138,7 +145,7 @@ input__type_infer(const struct utils_input *input, const struct input_field *fie
     enum ftk_decimal_style style = style_infer(input, field);
     uint32_t readings = evidence->readings, kinds = evidence->saw & INPUT_SAW_KINDS;
 
-    if (field->json || (input->first_format && (evidence->saw & INPUT_SAW_NESTED_ARRAY) != 0))
+    if (field->json || nests_as_text(input, field))
         return KILN_TEXT;
     if ((kinds & (kinds - 1)) != 0)
         return input->first_format ? KILN_TEXT : KILN_ANY;
@@ -396,7 +403,7 @@ field_offer(const struct utils_input *input, struct input_field *field, bool lis
         field->style = style != FTK_DECIMAL_STYLE_COUNT ? style : FTK_DECIMAL_PLAIN;
         field->order = order_infer(input, field);
     }
-    if (field->column && !input->options.infer)
+    if ((field->column && !input->options.infer) || nests_as_text(input, field))
         column.preferred = KILN_TEXT;
     else if (own == KILN_DOUBLE && !input->options.infer && starts_as_int(input, field))
         column.preferred = KILN_INT;

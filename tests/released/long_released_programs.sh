@@ -200,7 +200,7 @@ half_upgraded() {
     for text in 'CREATE TRIGGER g AFTER INSERT ON t BEGIN SELECT 1; END' \
         'CREATE TABLE u(x INT REFERENCES t)' 'CREATE TABLE u(x INSTANT NOT NULL)'; do
         rm -rf db
-        must "$kiln" sql db --create 'CREATE TABLE t(id INTEGER PRIMARY KEY); CREATE VIEW v AS SELECT 1'
+        must "$kiln_old" sql db --create 'CREATE TABLE t(id INTEGER PRIMARY KEY)'
         must "$kiln_old" sql db 'INSERT INTO t VALUES (1)'
         must "$kiln" sql db "$text"
         says VERSION "$kiln_old" sql db 'INSERT INTO t VALUES (2)' || fail "the release ignores $text"
