@@ -94,7 +94,7 @@ static const char *const rules[128] = {
         "{n = n + @z|n = @z, r = r * @z|r = n - r|a = @i|id = @i|code = @y, a = a|x = @Z, d = @Z|"
         "tag = code, code = tag|x = d, d = x + 1|n = 1, n = 2|r = @z|n = n * n * n * 9999999999|"
         "n = abs(n - :key), d = upper(tag)|r = (SELECT count(*) FROM c WHERE kid = k.id)|"
-        "d = (SELECT sum(n) FROM k o WHERE o.id <= k.id), n = coalesce(a, n)}",
+        "d = (SELECT sum(n % 1000) FROM k o WHERE o.id <= k.id), n = coalesce(a, n)}",
     ['h'] = "{|||RETURNING *|RETURNING k.id, x AS y, r|RETURNING n + 1 AS m}",
 };
 
