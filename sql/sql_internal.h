@@ -286,9 +286,10 @@ struct kiln_sql {
 
     /* sql_statement.c and sql_guard.c */
     kiln_sql_statement *statements;
-    bool running;          /* a statement is inside a step */
-    sqlite3_stmt *stepped; /* NULL for DDL */
-    uint64_t deadline_ns;  /* 0: none */
+    bool running;            /* a statement is inside a step */
+    sqlite3_stmt *stepped;   /* NULL for DDL */
+    sqlite3_stmt *innermost; /* in sql_step; it may be a trigger's or a foreign key's */
+    uint64_t deadline_ns;    /* 0: none */
     atomic_bool interrupted;
     char (*savepoints)[SQL_NAME_BYTES]; /* none, unless the first has begun the transaction */
     uint32_t savepoint_count, savepoint_capacity;
@@ -309,6 +310,19 @@ struct kiln_sql {
     void *commit_context;
     bool has_changed; /* sql_before_write was called in this transaction */
 };
+
+/* For a kept statement that may read kiln's tables.  If SQLite compiles it again, xBestIndex needs
+ * its text, and not that of an outer statement. */
+static inline int
+sql_step(kiln_sql *sql, sqlite3_stmt *statement)
+{
+    sqlite3_stmt *outer = sql->innermost;
+
+    sql->innermost = statement;
+    const int code = sqlite3_step(statement);
+    sql->innermost = outer;
+    return code;
+}
 
 static inline bool
 sql_column_is_json(const struct sql_column *column)

@@ -688,7 +688,7 @@ compiled_step(kiln_sql_statement *statement)
 
     for (int i = 1;; i++) {
         sql->recompiles = false;
-        int code = sqlite3_step(statement->compiled);
+        int code = sql_step(sql, statement->compiled);
         if (!sql->recompiles || i == COMPILES_MAX || sql_refresh(sql) != KILN_OK)
             return code;
         sqlite3_reset(statement->compiled);

@@ -282,8 +282,9 @@ sql_may_be_in_row(kiln_sql *sql, const char *text, const char *column)
 const char *
 sql_text_compiled(const kiln_sql *sql)
 {
-    if (sql->compiling == NULL && sql->running && sql->stepped != NULL)
-        return sqlite3_sql(sql->stepped);
+    /* A step compiles an expired statement again, before that statement becomes busy. */
+    if (sql->compiling == NULL && sql->innermost != NULL && !sqlite3_stmt_busy(sql->innermost))
+        return sqlite3_sql(sql->innermost);
     return sql->compiling;
 }
 

@@ -26,7 +26,7 @@ sql_rows_collect(kiln_sql *sql, struct sql_rows *rows, sqlite3_stmt *statement)
     kiln_status rc = KILN_OK;
     int code;
 
-    while ((code = sqlite3_step(statement)) == SQLITE_ROW) {
+    while ((code = sql_step(sql, statement)) == SQLITE_ROW) {
         for (int i = 0; i < sqlite3_column_count(statement); i++) {
             kiln_datum value;
             SQL_TRY(sql_datum_of_value(sqlite3_column_value(statement, i), &value)

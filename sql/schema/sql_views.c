@@ -340,7 +340,7 @@ columns_forget(kiln_sql *sql)
 kiln_status
 sql_views_install(kiln_sql *sql)
 {
-    sqlite3_stmt *stepped = sql->stepped;
+    sqlite3_stmt *stepped = sql->stepped, *innermost = sql->innermost;
     kiln_status rc = KILN_OK;
 
     if (sql->views_known || sql->depth > 0)
@@ -352,7 +352,7 @@ sql_views_install(kiln_sql *sql)
         return rc;
     int64_t wanted = signature_of(sql), found = sql->has_views ? marker_ask(sql) : wanted;
     sql->internal = true;
-    sql->stepped = NULL;
+    sql->stepped = sql->innermost = NULL;
     if (sql->views_generation != sql->generation && (sql->has_views || sql->has_native_names))
         columns_forget(sql);
     sql->views_generation = sql->generation;
@@ -360,6 +360,7 @@ sql_views_install(kiln_sql *sql)
         rc = copies_renew(sql, found, wanted);
     sql->internal = false;
     sql->stepped = stepped;
+    sql->innermost = innermost;
     sql->views_known = rc == KILN_OK && (!sql->has_views || sqlite3_get_autocommit(sql->sqlite) ||
                                          (sql->owns_sqlite && !sql->views_uncommitted));
     return rc;

@@ -193,7 +193,7 @@ sql_one_row_step(kiln_sql *sql, sqlite3_stmt *statement, const kiln_record *reco
     sql->writing->shown_source = source;
     sql->writing->shown = record;
     sql->writing->shown_id = id;
-    int code = sqlite3_step(statement);
+    int code = sql_step(sql, statement);
     sql->writing->shown = NULL;
     if (code == SQLITE_DONE)
         return sql_fail(sql, KILN_INVALID, "an expression of the statement gave no value");

@@ -239,7 +239,7 @@ row_exists(const struct sql_reference *reference, sqlite3_stmt *query, const kil
     for (uint32_t i = 0; i < reference->count && code == SQLITE_OK; i++)
         code = sql_bind(query, (int)i + 1, &key[i], SQLITE_STATIC);
     if (code == SQLITE_OK)
-        code = sqlite3_step(query);
+        code = sql_step(sql, query);
     *exists_out = code == SQLITE_ROW;
     kiln_status rc = sql_sqlite(sql, sql->sqlite, code);
     sqlite3_reset(query);

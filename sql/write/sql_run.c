@@ -66,7 +66,7 @@ main_run(struct sql_write *write)
 
     SQL_TRY(sql_write_bind(write, write->main));
     SQL_TRY(sql_write_bind(write, write->returning));
-    while ((code = sqlite3_step(write->main)) == SQLITE_ROW) {
+    while ((code = sql_step(sql, write->main)) == SQLITE_ROW) {
         if (sql->depth == 0 && (rc = sql_write_return(write, write->main)) != KILN_OK) {
             main_abort(write);
             break;

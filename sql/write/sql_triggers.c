@@ -491,7 +491,7 @@ program_run(struct sql_program *program, struct sql_row *row, int mode)
     if (program->when != NULL) {
         program->when->arguments = program->arguments;
         SQL_TRY(sql_write_bind(program->when, program->when->main));
-        int code = sqlite3_step(program->when->main);
+        int code = sql_step(sql, program->when->main);
         rc = sql_sqlite(sql, sql->sqlite, code);
         sqlite3_reset(program->when->main);
         rc = rc == KILN_OK ? step_recheck(program->when) : rc;

@@ -846,6 +846,25 @@ a_kept_query_gets_other_corrections_when_its_table_grows(void)
     finish();
 }
 
+/* Growth expires the statements of actions, triggers and checks.  Their CAST must still count. */
+static void
+inner_statements_are_compiled_again_with_their_own_text(void)
+{
+    start();
+    same("PRAGMA foreign_keys = ON; CREATE TABLE p(id INTEGER PRIMARY KEY);"
+         "CREATE TABLE nulled(pid REFERENCES p ON DELETE SET NULL); CREATE TABLE deleted(pid);"
+         "CREATE TRIGGER t AFTER DELETE ON p BEGIN DELETE FROM deleted WHERE pid = OLD.id; END");
+    for (int id = 1; id <= 8; id++) {
+        same("INSERT INTO p VALUES (%d)", id);
+        for (int i = 0; i < 1 << id; i++)
+            same("INSERT INTO nulled VALUES ('%d'); INSERT INTO deleted VALUES ('%d'), (0)", id,
+                 id);
+        same("DELETE FROM p WHERE id = %d", id);
+        same("SELECT count(pid), (SELECT count(*) FROM deleted) FROM nulled");
+    }
+    finish();
+}
+
 /* The copy in a bound repeats parameters, which must keep their numbers and names. */
 static void
 a_bound_keeps_the_parameters(void)
@@ -1020,6 +1039,7 @@ TEST_MAIN("sql_plans", TEST(joins_use_equalities_that_follow_from_others),
           TEST(an_order_by_two_tables_reads_only_its_first_rows),
           TEST(a_bound_keeps_the_parameters),
           TEST(a_kept_query_gets_other_corrections_when_its_table_grows),
+          TEST(inner_statements_are_compiled_again_with_their_own_text),
           TEST(exists_reads_no_column), TEST(ascending_keys_are_still_checked_for_duplicates),
           TEST(a_row_value_compares_each_column_by_its_own_rules),
           TEST(the_programs_connection_refuses_a_row_value_that_would_lose_rows),
