@@ -87,7 +87,7 @@ static const char *const rules[128] = {
     ['y'] = "{@T|@T|:text|:text|:text|NULL|''|'it''s'}",
     ['z'] = "{@i|:number|:number|:number * :key|NULL|:key - -1}",
     ['Z'] = "{@z|@y|:any|:any|:any + 1}",
-    ['f'] = "{id = @i|(k.id = @i)|id IN (@i)|code = @y AND id > 0|id = @i AND n = @i|"
+    ['f'] = "{id = @i|(k.id = @i)|id IN (@i)|code = @y AND a = :key AND id > 0|id = @i AND n = @i|"
             "(a = @i AND (\"code\" = @y))|x = {@i|:any}|id = @i AND x = :any|"
             "id = @i OR a = 1 AND 0|id = @i = 1 AND a IS 1|tag = @y}",
     ['g'] =
