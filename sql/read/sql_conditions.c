@@ -305,6 +305,22 @@ sql_row_in_check(kiln_sql *sql, const char *column)
     return KILN_OK;
 }
 
+/* In a program's own connection, xBestIndex cannot see whether a parameter is in a CAST. */
+static kiln_status
+cast_parameter_check(kiln_sql *sql, const char *column)
+{
+    sqlite3_stmt *statement = NULL;
+
+    while (!sql->owns_sqlite && (statement = sqlite3_next_stmt(sql->sqlite, statement)) != NULL)
+        if (sqlite3_stmt_busy(statement) && sqlite3_sql(statement) != NULL &&
+            sql_may_compare_cast(sql, sqlite3_sql(statement)))
+            return sql_fail(sql, KILN_UNSUPPORTED,
+                            "cannot compare date-time column %s with a bound number in a "
+                            "statement that compares a CAST; bind a text",
+                            column);
+    return KILN_OK;
+}
+
 void
 sql_digits_bind(kiln_datum *values)
 {
@@ -364,6 +380,9 @@ sql_operand_bind(const struct sql_binding *binding, const struct sql_table *tabl
         *op_out = SQL_ALWAYS;
         return rc;
     }
+    if (type == KILN_DATETIME && value != NULL && sqlite3_value_frombind(value) &&
+        sqlite3_value_type(value) <= SQLITE_FLOAT)
+        return cast_parameter_check(sql, table->columns[condition->column].name);
     if (value == NULL ||
         (sqlite3_value_frombind(value) && (!condition->casts || type == KILN_DATETIME)))
         return rc;

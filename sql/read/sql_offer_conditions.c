@@ -212,11 +212,11 @@ sql_offer_conditions(struct sql_offer *offer)
              condition->relation == SQLITE_INDEX_CONSTRAINT_LE) &&
             sql_may_meet_numeric_text(sql, text, &offer->table->columns[condition->column]);
         if (type == KILN_DATETIME) {
-            /* Without the text, any number may be in a CAST.  A drawn one is refused in the run. */
-            condition->casts = sql_relation_has_value(condition->relation) &&
-                               (text != NULL       ? sql_may_compare_cast(sql, text)
-                                : *literal != NULL ? sqlite3_value_type(*literal) <= SQLITE_FLOAT
-                                                   : drawing == SQL_DRAWS_NOTHING);
+            /* Without the text, a constant number may be in a CAST.  A run checks a parameter. */
+            condition->casts =
+                sql_relation_has_value(condition->relation) &&
+                (text != NULL ? sql_may_compare_cast(sql, text)
+                              : *literal != NULL && sqlite3_value_type(*literal) <= SQLITE_FLOAT);
             condition->exact &= !condition->casts;
         } else {
             condition->casts =

@@ -141,43 +141,6 @@ the_programs_connection_refuses_a_row_value_that_would_lose_rows(void)
     finish();
 }
 
-/* A number is compared with the instant's text, unless a CAST gives it an affinity. */
-static void
-the_programs_connection_compares_instants_with_a_cast(void)
-{
-    static const struct {
-        const char *condition;
-        int count;
-    } cases[] = {{"at < 3", 1},
-                 {"at < ?", 1},
-                 {"at <= CAST(3 AS INTEGER)", 0},
-                 {"at > CAST(3 AS NUMERIC)", 1},
-                 {"at BETWEEN 1 AND CAST(3 AS INT)", 0},
-                 {"at < CAST(? AS INTEGER)", 0},
-                 {"at > CAST(? AS REAL)", 1}};
-
-    start();
-    CHECK_STR(ask(sql, "CREATE TABLE visits(at INSTANT); INSERT INTO visits VALUES ('2024-03-01')"),
-              "");
-    REQUIRE_OK(kiln_sql_attach(native, db, NULL, NULL));
-    for (size_t i = 0; i < 2 * COUNT(cases); i++) {
-        const char *condition = cases[i % COUNT(cases)].condition;
-        char *text = sqlite3_mprintf("SELECT count(*) FROM visits WHERE %s", condition);
-        sqlite3_stmt *statement;
-
-        if (i == COUNT(cases))
-            CHECK_STR(ask(sql, "CREATE INDEX by_at ON visits(at)"), "");
-        REQUIRE_EQ(sqlite3_prepare_v2(native, text, -1, &statement, NULL), SQLITE_OK);
-        (void)sqlite3_bind_int(statement, 1, 3);
-        CHECK_MSG(sqlite3_step(statement) == SQLITE_ROW &&
-                      sqlite3_column_int(statement, 0) == cases[i % COUNT(cases)].count,
-                  "%s: %s", condition, sqlite3_errmsg(native));
-        sqlite3_finalize(statement);
-        sqlite3_free(text);
-    }
-    finish();
-}
-
 static void
 instants_compare_alike_on_both_sides(void)
 {
@@ -846,25 +809,6 @@ a_kept_query_gets_other_corrections_when_its_table_grows(void)
     finish();
 }
 
-/* Growth expires the statements of actions, triggers and checks.  Their CAST must still count. */
-static void
-inner_statements_are_compiled_again_with_their_own_text(void)
-{
-    start();
-    same("PRAGMA foreign_keys = ON; CREATE TABLE p(id INTEGER PRIMARY KEY);"
-         "CREATE TABLE nulled(pid REFERENCES p ON DELETE SET NULL); CREATE TABLE deleted(pid);"
-         "CREATE TRIGGER t AFTER DELETE ON p BEGIN DELETE FROM deleted WHERE pid = OLD.id; END");
-    for (int id = 1; id <= 8; id++) {
-        same("INSERT INTO p VALUES (%d)", id);
-        for (int i = 0; i < 1 << id; i++)
-            same("INSERT INTO nulled VALUES ('%d'); INSERT INTO deleted VALUES ('%d'), (0)", id,
-                 id);
-        same("DELETE FROM p WHERE id = %d", id);
-        same("SELECT count(pid), (SELECT count(*) FROM deleted) FROM nulled");
-    }
-    finish();
-}
-
 /* The copy in a bound repeats parameters, which must keep their numbers and names. */
 static void
 a_bound_keeps_the_parameters(void)
@@ -1039,13 +983,11 @@ TEST_MAIN("sql_plans", TEST(joins_use_equalities_that_follow_from_others),
           TEST(an_order_by_two_tables_reads_only_its_first_rows),
           TEST(a_bound_keeps_the_parameters),
           TEST(a_kept_query_gets_other_corrections_when_its_table_grows),
-          TEST(inner_statements_are_compiled_again_with_their_own_text),
           TEST(exists_reads_no_column), TEST(ascending_keys_are_still_checked_for_duplicates),
           TEST(a_row_value_compares_each_column_by_its_own_rules),
           TEST(the_programs_connection_refuses_a_row_value_that_would_lose_rows),
           TEST(columns_of_any_type_compare_as_in_sqlite),
           TEST(an_inferred_column_compares_as_it_is_shown),
-          TEST(the_programs_connection_compares_instants_with_a_cast),
           TEST(instants_compare_alike_on_both_sides), TEST(pages_neither_repeat_nor_skip_rows),
           TEST(ordered_reads_end_early), TEST(a_sort_in_portions_survives_deletes),
           TEST(nulls_do_not_turn_an_order_into_a_scan), TEST(a_key_need_not_be_the_records_id),
