@@ -112,7 +112,7 @@ struct sql_condition {
     bool folded;        /* an equality by NOCASE or RTRIM, which only a hash join can use */
     bool literal;       /* the value is a constant of the statement */
     bool guarded;       /* the value may be a text from a column with numeric affinity */
-    bool casts;         /* the value may be a parameter with an affinity */
+    bool casts;         /* the value may have an affinity, as in a CAST */
     uint32_t collation; /* not 0: a text search, or a comparison that an index with it serves */
 };
 
