@@ -162,6 +162,8 @@ uint32_t sql_condition_terms(uint8_t op, kiln_path path, uint32_t parameter, kil
 const struct sql_node *sql_affinity_source(const struct sql_node *value);
 /* May a CAST be an operand of one of the statement's comparisons? */
 bool sql_may_compare_cast(kiln_sql *sql, const char *text);
+/* May the statement compare the column with a CAST of a parameter? */
+bool sql_may_cast_parameter(kiln_sql *sql, const char *text, const char *column);
 /* May a parameter that is compared with the column have an affinity?  `text` NULL: unknown. */
 bool sql_parameter_may_convert(kiln_sql *sql, const char *text, const struct sql_column *column);
 /* May a bound of the column be a text from a column with numeric affinity?  `text` may be NULL. */

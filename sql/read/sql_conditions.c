@@ -288,36 +288,39 @@ sql_text_compiled(const kiln_sql *sql)
     return sql->compiling;
 }
 
+/* In a program's own connection, xBestIndex sees no statement, so a run asks those that run. */
+static bool
+running_may(kiln_sql *sql, bool (*may)(kiln_sql *, const char *, const char *), const char *column)
+{
+    sqlite3_stmt *statement = NULL;
+
+    while (!sql->owns_sqlite && (statement = sqlite3_next_stmt(sql->sqlite, statement)) != NULL)
+        if (sqlite3_stmt_busy(statement) && sqlite3_sql(statement) != NULL &&
+            may(sql, sqlite3_sql(statement), column))
+            return true;
+    return false;
+}
+
 /* SQLite checks a part of a row value with the column's affinity alone, and so loses rows.  Where
  * xBestIndex sees the statement, it leaves such a part to SQLite. */
 kiln_status
 sql_row_in_check(kiln_sql *sql, const char *column)
 {
-    sqlite3_stmt *statement = NULL;
-
-    while (!sql->owns_sqlite && (statement = sqlite3_next_stmt(sql->sqlite, statement)) != NULL)
-        if (sqlite3_stmt_busy(statement) && sqlite3_sql(statement) != NULL &&
-            sql_may_be_in_row(sql, sqlite3_sql(statement), column))
-            return sql_fail(sql, KILN_UNSUPPORTED,
-                            "cannot compare column %s with a number in a row value before IN; "
-                            "use EXISTS",
-                            column);
+    if (running_may(sql, sql_may_be_in_row, column))
+        return sql_fail(
+            sql, KILN_UNSUPPORTED,
+            "cannot compare column %s with a number in a row value before IN; use EXISTS", column);
     return KILN_OK;
 }
 
-/* In a program's own connection, xBestIndex cannot see whether a parameter is in a CAST. */
 static kiln_status
 cast_parameter_check(kiln_sql *sql, const char *column)
 {
-    sqlite3_stmt *statement = NULL;
-
-    while (!sql->owns_sqlite && (statement = sqlite3_next_stmt(sql->sqlite, statement)) != NULL)
-        if (sqlite3_stmt_busy(statement) && sqlite3_sql(statement) != NULL &&
-            sql_may_compare_cast(sql, sqlite3_sql(statement)))
-            return sql_fail(sql, KILN_UNSUPPORTED,
-                            "cannot compare date-time column %s with a bound number in a "
-                            "statement that compares a CAST; bind a text",
-                            column);
+    if (running_may(sql, sql_may_cast_parameter, column))
+        return sql_fail(sql, KILN_UNSUPPORTED,
+                        "cannot compare date-time column %s with a bound number that may be in a "
+                        "CAST; bind a text",
+                        column);
     return KILN_OK;
 }
 

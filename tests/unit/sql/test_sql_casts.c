@@ -37,14 +37,26 @@ the_programs_connection_compares_instants_with_a_cast(void)
                  {"at > CAST(3 AS NUMERIC)", 1},
                  {"at BETWEEN 1 AND CAST(3 AS INT)", 0},
                  {"at < CAST(? AS INTEGER)", -1},
-                 {"at > CAST(? AS REAL)", -1}};
+                 {"at > CAST(? AS REAL)", -1},
+                 {"(CAST(? AS REAL)) < at", -1},
+                 {"at BETWEEN 1 AND CAST(coalesce(?, 1) AS INT)", -1},
+                 {"at < (SELECT CAST(? AS INT))", -1},
+                 {"EXISTS (SELECT 1 FROM seen WHERE moment < CAST(? AS INT))", -1},
+                 {"at < ?1 AND n = CAST(?1 AS INTEGER)", 1},
+                 {"at < ? AND CAST(n AS TEXT) = '3'", 1},
+                 {"at < ? AND at > CAST((2017 + n) || '-01-01' AS TEXT)", 1},
+                 {"at < ? AND at > CAST('2020-01-01' AS TEXT)", 1}};
     sqlite3 *native;
 
     start();
-    CHECK_STR(ask(sql, "CREATE TABLE visits(at INSTANT); INSERT INTO visits VALUES ('2024-03-01')"),
+    CHECK_STR(ask(sql, "CREATE TABLE visits(at INSTANT, n INTEGER);"
+                       "INSERT INTO visits VALUES ('2024-03-01', 3)"),
               "");
     REQUIRE_EQ(sqlite3_open(":memory:", &native), SQLITE_OK);
     REQUIRE_OK(kiln_sql_attach(native, db, NULL, NULL));
+    REQUIRE_EQ(sqlite3_exec(native, "CREATE VIEW seen AS SELECT at AS moment FROM visits", NULL,
+                            NULL, NULL),
+               SQLITE_OK);
     for (size_t i = 0; i < 2 * COUNT(cases); i++) {
         const char *condition = cases[i % COUNT(cases)].condition;
         char *text = sqlite3_mprintf("SELECT count(*) FROM visits WHERE %s", condition);
