@@ -254,12 +254,18 @@ test_check_dies(void (*body)(void *context), void *context, const char *words,
 static bool
 failed(const char *words, const char *file, int line, bool fatal, const char *text)
 {
+    static const char *const settings[] = {"KILN_TEST_LONG", "KILN_TEST_SCALE", "KILN_TEST_LAYERS",
+                                           "KILN_TEST_COMPRESS", "KILN_TEST_SHARING"};
     CU_pTest test = CU_get_current_test();
 
     run.failures++;
     fprintf(stderr, "\n%s:%d: %s\n", file, line, text);
-    fprintf(stderr, "  replay: KILN_SEED=%" PRIu64 " KILN_TEST_DIVISOR=%" PRIu64 " %s %s\n",
-            run.seed, divisor(), run.program, test != NULL ? test->pName : "");
+    fprintf(stderr, "  replay: KILN_SEED=%" PRIu64 " KILN_TEST_DIVISOR=%" PRIu64, run.seed,
+            divisor());
+    for (size_t i = 0; i < sizeof(settings) / sizeof(*settings); i++)
+        if (getenv(settings[i]) != NULL)
+            fprintf(stderr, " %s=%s", settings[i], getenv(settings[i]));
+    fprintf(stderr, " %s %s\n", run.program, test != NULL ? test->pName : "");
     fflush(stderr);
     if (env_number("KILN_TEST_FAIL_FAST", 0) != 0)
         _exit(1);
