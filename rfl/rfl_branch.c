@@ -240,7 +240,15 @@ parents_find(struct rfl__node *nodes, size_t count)
     }
 }
 
-/* Returns whether the segments overlap or leave a gap. */
+/* An abandoned history may have a segment that begins exactly where another history's ends. */
+static bool
+seems_to_follow(const struct rfl__node *node, const struct rfl__node *previous)
+{
+    return node->segment->lsn_begin == previous->segment->lsn_end &&
+           node->created_ns >= previous->created_ns && (previous->archived || !node->archived);
+}
+
+/* Returns whether the segments overlap, leave a gap or are out of order. */
 static bool
 nodes_sort(struct rfl__node *nodes, size_t count)
 {
@@ -249,7 +257,7 @@ nodes_sort(struct rfl__node *nodes, size_t count)
     if (count > 1)
         qsort(nodes, count, sizeof(*nodes), node_compare);
     for (size_t i = 1; i < count; i++)
-        irregular |= nodes[i].segment->lsn_begin != nodes[i - 1].segment->lsn_end;
+        irregular |= !seems_to_follow(&nodes[i], &nodes[i - 1]);
     return irregular;
 }
 

@@ -376,6 +376,33 @@ pruning_by_an_abandoned_backup_keeps_the_live_history(void)
     prune_by_an_abandoned_backup(DAY_NS); /* a virtual machine is put back with its clock */
 }
 
+/* As the live log grows, it ends at some point exactly where the abandoned segment begins. */
+static void
+an_abandoned_segment_that_abuts_the_live_log_does_not_continue_it(void)
+{
+    static struct copy copy;
+    kiln_backup_info undone;
+
+    begin("/archive");
+    copy_make(&copy, 0, true);
+    for (int i = 0; i < 4; i++)
+        commit_and_archive();
+    undone = shop_backup(&shop, "/undone", NULL, 0);
+    commit_and_archive();
+    CHECK_EQ(prune(&undone), 4);
+    set_back(&copy);
+    shop_backup(&shop, "/wanted", NULL, 0);
+    commit_and_archive(); /* the copy's segment is older than the abandoned one: that is a gap */
+    for (int i = 0; i < 5; i++) {
+        shop_commit(&shop, 10);
+        reopen();
+        CHECK_RESTORES(from("/wanted", "/db/rfl", 0, 0), shop_digest(&shop));
+        commit_and_archive();
+        CHECK_RESTORES(from("/wanted", NULL, 0, 0), shop_digest(&shop));
+    }
+    end();
+}
+
 static void
 pruning_by_the_live_history_removes_the_abandoned_one(void)
 {
@@ -781,6 +808,7 @@ TEST_MAIN("backup_set_back", TEST(each_history_is_archived_and_restored_by_itsel
           TEST(an_abandoned_backup_is_no_base_and_no_link),
           TEST(a_base_outlasts_more_opens_than_the_header_lists),
           TEST(pruning_by_an_abandoned_backup_keeps_the_live_history),
+          TEST(an_abandoned_segment_that_abuts_the_live_log_does_not_continue_it),
           TEST(pruning_by_the_live_history_removes_the_abandoned_one),
           TEST(a_clock_that_was_once_ahead_affects_neither_pruning_nor_the_choice_of_a_history),
           TEST(a_gap_is_refused_although_the_clock_went_back_in_it),
