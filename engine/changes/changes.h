@@ -55,6 +55,8 @@ struct changes_options {
  * errors: those of kiln_open. */
 ftk_status changes_open(const char *path, const struct changes_options *options,
                         struct changes **changes_out);
+/* Remove the data file of an unfinished creation.  errors: FTK_NOTFOUND, FTK_IO. */
+ftk_status changes_creation_discard(struct ftk_dir *dir);
 /* With `checkpoint` it closes as kiln_close does; without, as a crash would.  NULL is fine.
  * errors: FTK_STATE (the program has a transaction open; nothing is freed), those of kiln_close. */
 ftk_status changes_close(struct changes *changes, bool checkpoint);

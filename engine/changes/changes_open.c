@@ -78,6 +78,12 @@ out:
 }
 
 ftk_status
+changes_creation_discard(struct ftk_dir *dir)
+{
+    return ftk_dir_remove(dir, DATA_FILE_NEW);
+}
+
+ftk_status
 changes_close(struct changes *changes, bool checkpoint)
 {
     ftk_status rc = FTK_OK;

@@ -500,17 +500,20 @@ database_found_seeded(struct database *database, const struct catalog_database *
 }
 
 /* A failure removes the directory that it has created, because the node may drop the database
- * before it tries again. */
+ * before it tries again.  A power cut can bring back the unfinished data file without the note that
+ * tells the engine whose it is. */
 static ftk_status
 database_found_empty(struct database *database, const struct catalog_database *entry)
 {
     struct ftk_dir *dir = NULL;
-    const bool is_new =
-        ftk_dir_open(database->set->options.place.disk, database->path, &dir) == FTK_NOTFOUND;
-    ftk_status rc;
+    ftk_status rc = ftk_dir_open(database->set->options.place.disk, database->path, &dir);
+    const bool is_new = rc == FTK_NOTFOUND;
 
+    if (rc == FTK_OK)
+        rc = changes_creation_discard(dir);
     ftk_dir_close(dir);
-    rc = database_found(database, entry);
+    if (rc == FTK_OK || rc == FTK_NOTFOUND)
+        rc = database_found(database, entry);
     database->dropped = rc != FTK_OK && is_new;
     return rc;
 }

@@ -13,15 +13,28 @@ seeds_have_strictly_serializable_transfers_and_lose_no_commit(void)
     CHECK(sim_shared_campaign(1, getenv("KILN_TEST_LONG") != NULL ? 5000 : test_rounds(120)));
 }
 
+static bool
+seed_passes(uint64_t seed)
+{
+    struct sim_plan plan = sim_plan_draw_database(seed);
+
+    plan.nodes = 3;
+    plan.database.shared = true;
+    return sim_run(&plan, &(struct sim_totals){0});
+}
+
 /* With this seed, the writer lock is taken while a compaction has yielded. */
 static void
 compaction_that_loses_the_writer_lock_does_not_block_the_simulator(void)
 {
-    struct sim_plan plan = sim_plan_draw_database(3031);
+    CHECK(seed_passes(3031));
+}
 
-    plan.nodes = 3;
-    plan.database.shared = true;
-    CHECK(sim_run(&plan, &(struct sim_totals){0}));
+/* With this seed, a creation runs out of memory, and a power cut undoes a part of its removal. */
+static void
+node_starts_with_the_remains_of_a_failed_creation(void)
+{
+    CHECK(seed_passes(2318));
 }
 
 /* Every greeting to or from host 0 offers only the version before loans. */
@@ -70,4 +83,5 @@ follower_of_an_old_leader_refuses_with_the_reason(void)
 TEST_MAIN("cluster_follower_seeds",
           TEST(seeds_have_strictly_serializable_transfers_and_lose_no_commit),
           TEST(compaction_that_loses_the_writer_lock_does_not_block_the_simulator),
+          TEST(node_starts_with_the_remains_of_a_failed_creation),
           TEST(follower_of_an_old_leader_refuses_with_the_reason))
