@@ -197,7 +197,10 @@ static uint8_t
 origin_of(const struct fit *fit, const struct choice *choice, kiln_type type)
 {
     const struct input_column *all = &choice->all;
-    const bool is_numeric = input_column_type(choice->own) == KILN_INT; /* 20250131 */
+    /* A number of JSON widens a column of date-times, unless an option makes it a date-time. */
+    const bool may_widen =
+        choice->own->has_literals && !choice->own->has_date_format && fit->target->creates;
+    const bool is_numeric = input_column_type(choice->own) == KILN_INT && !may_widen; /* 20250131 */
     /* Without literals, the strings of JSON cannot be told from typed date-times. */
     const bool is_blended = fit->target->is_partitioned && all->origin == KILN_ORIGIN_TYPED &&
                             (all->flags & INPUT_COLUMN_CELLS) != 0;

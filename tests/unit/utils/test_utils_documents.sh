@@ -114,4 +114,16 @@ for db in flexible flexible_imported; do
     prints out.txt '{"address":{"address":"1 Main St"}}'
 done
 
+# ---- a number widens a key of dates, although it could be read as one
+for number in 20240229 9007199254740991; do
+    printf '{"k":"2024-02-29"}\n' >f.jsonl
+    run 0 record load "dated$number" c f.jsonl
+    printf '{"k":%s}\n' $number >in.txt
+    run 0 record load "dated$number" c --create
+    : >in.txt
+    run 0 record dump "dated$number" c
+    prints out.txt '{"$id":1,"k":"2024-02-29"}
+{"$id":2,"k":'$number'}'
+done
+
 exit $((faults > 0))
