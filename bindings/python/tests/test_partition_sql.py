@@ -56,7 +56,7 @@ STATEMENTS = [
     "DELETE FROM orders WHERE who = :id AND sku > :sku",
     "DELETE FROM log WHERE amount > :n OR what LIKE :sku",
     "SELECT * FROM users WHERE id = :id",
-    "SELECT * FROM users WHERE note = :any OR email = upper(:email)",
+    "SELECT * FROM users WHERE note = :any OR email = upper(:email) ORDER BY +id",
     "SELECT id FROM users WHERE note IS NULL AND email > :email",
     "SELECT * FROM buyers WHERE sku >= :sku",
     "SELECT count(*), sum(n), max(sku) FROM stock",

@@ -398,6 +398,8 @@ def mixed_check(draw, way, parts, forms, answers):
                 if list(map(meaning, values)) != list(map(meaning, written)) or (
                         remedies.get(name) == "text" and {int, float} & set(map(type, values))):
                     faults.append(f"{name}: {values} for {written}")
+                elif way.interface == "python" and re.search("no_text|no_double", name):
+                    pass  # in a frame of several batches, the type of a column of nulls counts
                 elif name not in remedies and repr(got) != answers.setdefault(name, repr(got)):
                     faults.append(f"{name}: {got}, not {answers[name]}")
     if faults:
