@@ -149,8 +149,11 @@ const char *sql_text_compiled(const kiln_sql *sql);
 bool sql_names_view(kiln_sql *sql, const char *text);
 /* May the statement have the column in a row value before IN? */
 bool sql_may_be_in_row(kiln_sql *sql, const char *text, const char *column);
-/* In a connection of the program: refuses a running statement for which that is true. */
-kiln_status sql_row_in_check(kiln_sql *sql, const char *column);
+/* The same, if that IN has a COLLATE. */
+bool sql_may_be_in_collated_row(kiln_sql *sql, const char *text, const char *column);
+/* In a connection of the program: refuses a running statement in which that loses rows. */
+kiln_status sql_row_in_check(const struct sql_table *table, const struct sql_condition *condition,
+                             sqlite3_value *value);
 /* Does a value satisfy a bound condition other than IN? */
 bool sql_condition_holds(uint8_t op, const kiln_datum *value, const kiln_datum *operand);
 /* Appends the terms of a bound condition; at most two, or five with an added flag. */

@@ -46,7 +46,8 @@ may_hide_collation(const struct sql_node *root)
             return true;
         if (at->kind == TREE_COLLATE && sql_node_has(root, TREE_OR) && !only_sorts(at))
             return true;
-        if (at->kind == TREE_ROW && sql_node_orders(up))
+        if (at->kind == TREE_ROW &&
+            (sql_node_orders(up) || (up->kind == TREE_IN && sql_node_has(at, TREE_COLLATE))))
             return true;
     }
     return false;

@@ -263,20 +263,35 @@ row_may_have(const struct sql_node *row, const struct sql_node *root, const char
     return false;
 }
 
-bool
-sql_may_be_in_row(kiln_sql *sql, const char *text, const char *column)
+static bool
+may_be_in_row(kiln_sql *sql, const char *text, const char *column, bool is_collated)
 {
+    const uint32_t hazards = SQL_HAZARD_ROW_IN | (is_collated ? SQL_HAZARD_COLLATION : 0);
     struct sql_tree *tree = sql_tree_try(sql, text);
-    bool may = false, has_row = (sql->view_hazards & SQL_HAZARD_ROW_IN) != 0;
+    bool may = false, has_row = (sql->view_hazards & hazards) == hazards;
 
     if (tree == NULL)
         return true;
     SQL_EACH_NODE (at, tree->root, TREE_BIT(TREE_IN)) {
-        has_row |= sql_node_is_row_in(at);
-        may = may || (sql_node_is_row_in(at) && row_may_have(at->first, tree->root, column));
+        if (!sql_node_is_row_in(at) || (is_collated && !sql_node_has(at, TREE_COLLATE)))
+            continue;
+        has_row = true;
+        may = may || row_may_have(at->first, tree->root, column);
     }
     sql_tree_release(tree);
     return may || (has_row && sql_names_view(sql, text));
+}
+
+bool
+sql_may_be_in_row(kiln_sql *sql, const char *text, const char *column)
+{
+    return may_be_in_row(sql, text, column, false);
+}
+
+bool
+sql_may_be_in_collated_row(kiln_sql *sql, const char *text, const char *column)
+{
+    return may_be_in_row(sql, text, column, true);
 }
 
 const char *
@@ -301,15 +316,30 @@ running_may(kiln_sql *sql, bool (*may)(kiln_sql *, const char *, const char *), 
     return false;
 }
 
-/* SQLite checks a part of a row value with the column's affinity alone, and so loses rows.  Where
- * xBestIndex sees the statement, it leaves such a part to SQLite. */
+/* SQLite checks a part of a row value with the column's affinity and collation alone, and so loses
+ * rows.  Where xBestIndex sees the statement, it leaves such a part to SQLite. */
 kiln_status
-sql_row_in_check(kiln_sql *sql, const char *column)
+sql_row_in_check(const struct sql_table *table, const struct sql_condition *condition,
+                 sqlite3_value *value)
 {
-    if (running_may(sql, sql_may_be_in_row, column))
+    kiln_sql *sql = table->sql;
+
+    if (sql->owns_sqlite || condition->literal || condition->column == SQL_ROWID ||
+        condition->relation != SQLITE_INDEX_CONSTRAINT_EQ || sqlite3_value_frombind(value))
+        return KILN_OK;
+    const char *column = table->columns[condition->column].name;
+
+    if (sql_condition_is_key(condition) && !condition->exact &&
+        sqlite3_value_type(value) <= SQLITE_FLOAT && running_may(sql, sql_may_be_in_row, column))
         return sql_fail(
             sql, KILN_UNSUPPORTED,
             "cannot compare column %s with a number in a row value before IN; use EXISTS", column);
+    if (sql_type_has_texts(sql_type_of(table, condition->column)) &&
+        running_may(sql, sql_may_be_in_collated_row, column))
+        return sql_fail(
+            sql, KILN_UNSUPPORTED,
+            "cannot compare column %s in a row value before an IN with COLLATE; use EXISTS",
+            column);
     return KILN_OK;
 }
 

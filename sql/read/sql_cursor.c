@@ -362,9 +362,8 @@ conditions_bind(struct sql_plan *plan, sqlite3_value **argv, uint32_t hazards, b
         binding.list_max =
             plan->runs > 0 ? INNER_LIST_MAX : KILN_QUERY_LIST_MAX / plan->choice.condition_count;
         SQL_TRY(sql_operand_bind(&binding, plan->table, condition, argv[i], &plan->ops[i], value));
-        if (plan->runs == 0 && sql_condition_is_key(condition) && !condition->exact &&
-            !sqlite3_value_frombind(argv[i]) && sqlite3_value_type(argv[i]) <= SQLITE_FLOAT)
-            SQL_TRY(sql_row_in_check(binding.sql, plan->table->columns[condition->column].name));
+        if (plan->runs == 0)
+            SQL_TRY(sql_row_in_check(plan->table, condition, argv[i]));
         if (!sql_arena_keep(&plan->lists, value))
             SQL_TRY(sql_no_memory(binding.sql));
         bool misdescribed =

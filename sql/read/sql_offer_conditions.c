@@ -39,7 +39,8 @@ texts_constraint_fits(const struct sql_offer *offer, int number, struct sql_cond
     if (condition->relation == SQLITE_INDEX_CONSTRAINT_EQ && !condition->literal) {
         const char *text = sql_text_compiled(offer->table->sql);
         bool in_row = text != NULL && sql_may_be_in_row(offer->table->sql, text, column->name);
-        if (type != SQL_NUMERIC && in_row)
+        if (in_row && (type != SQL_NUMERIC ||
+                       sql_may_be_in_collated_row(offer->table->sql, text, column->name)))
             return false;
         may_fold |= type != SQL_INFERRED && text != NULL && !in_row;
         own = column->collation != NULL ? column->collation : collation;
