@@ -46,7 +46,7 @@ coding_read(kiln_txn *txn, const struct tree *tree, struct compressed **open_out
     ftk_status rc = FTK_OK;
 
     *open_out = NULL;
-    *coding_out = (struct coding){FORM_BARE};
+    *coding_out = (struct coding){.form = FORM_BARE};
     if (!tree_is_compressed(tree))
         return rc;
     FTK_TRY(compressed_open(txn, tree, open_out));

@@ -38,9 +38,10 @@ ops_build(const struct tree_form *form, const kiln_slice *keys, const kiln_slice
         FTK_DEBUG_ASSERT(i == 0 || ftk_bytes_compare(keys[i - 1].data, keys[i - 1].size, key.data,
                                                      key.size) < 0);
         to = log_put_encode(to, coll, key, value);
-        puts[i] = (struct node_new){.key = to - value.size - key.size,
-                                    .key_size = (uint32_t)key.size,
-                                    .value = {to - value.size, (uint32_t)value.size}};
+        puts[i] =
+            (struct node_new){.key = to - value.size - key.size,
+                              .key_size = (uint32_t)key.size,
+                              .value = {.data = to - value.size, .size = (uint32_t)value.size}};
     }
     prepared->ops.size = (size_t)(to - prepared->ops.bytes);
     return FTK_OK;

@@ -145,7 +145,7 @@ record_convert(struct conversion *conversion, uint64_t id)
                 : change->type != 0 && item.type != KILN_MARK && item.type != change->type) {
             if (!value_convert(conversion, spelled ? &items[i + 1] : NULL, text, &item))
                 FTK_TRY(FTK_FAIL(FTK_CONSTRAINT, "record %llu has a value of type %s that is no %s",
-                                 (unsigned long long)id, dict_type_name(items[i].type),
+                                 (unsigned long long)id, dict_type_name((uint8_t)items[i].type),
                                  dict_type_name(change->type)));
             i += spelled &&
                  (item.type == KILN_TEXT ||
