@@ -11,6 +11,8 @@ for test in sim/test_engine_model sim/test_damages sim/test_engine_torture \
     crash/test_crash_mixture unit/engine/db/test_engine_faults unit/engine/changes/test_changes \
     unit/engine/query/test_query_model; do
     echo "KILN_TEST_LAYERS=$KILN_TEST_LAYERS $test"
-    "$KILN_BUILD/tests/$test" || status=1
+    scale=1
+    [[ $test != *_seeds ]] || scale=15 # with fewer seeds, it would not reach every event
+    KILN_TEST_SCALE=$scale "$KILN_BUILD/tests/$test" || status=1
 done
 exit "$status"

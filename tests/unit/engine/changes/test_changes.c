@@ -7,6 +7,7 @@
 #include "engine/changes/changes_format.h"
 #include "engine/compress/compress_internal.h"
 #include "engine/db/txn.h"
+#include "engine/tree/layers_testing.h"
 #include "engine/txn/db_sink.h"
 #include "ftk/clock.h"
 #include "tests/support/compress_testing.h"
@@ -245,7 +246,8 @@ each_replica_cleans_its_slabs(void)
         replica_check(&replicas[n], &committed);
         CHECK_OK(kiln_check(changes_db(replicas[n].changes), NULL));
         space_stats(changes_db(replicas[n].changes)->space, &space);
-        CHECK(space.pages_live * PAGE_BYTES_DEFAULT < KEYS * 1500 * 3 / 2 + HEADER_REGION_BYTES);
+        CHECK(layers_test_seed != 0 || /* older layers keep their values until they are merged */
+              space.pages_live * PAGE_BYTES_DEFAULT < KEYS * 1500 * 3 / 2 + HEADER_REGION_BYTES);
     }
     replicas_close();
 }
