@@ -17,6 +17,7 @@ enum {
     LIMIT_MIDDLE = 9 << 19, /* a window has up to 9 leaves below it: the others are copied */
     LEFT_MIN = 24,          /* pages that the others leave, at least, and up to so many more */
     LEFT_MORE = 64,
+    LEFT_FEW = 8,  /* in half of the schedules, so that what is prepared can fill the rest */
     SHARE_MIN = 8, /* of a writer, below the lower limit; see cache_share */
     SHARE_MORE = 48,
 };
@@ -112,7 +113,7 @@ scenario(struct simdisk *disk, struct ftk_random *random)
     ftk_random_seed(&scene.write_random, ftk_random_next(random));
     bank_write(&scene.bank, &scene.write_random, 2 * shape.keys, KILN_LAZY, true);
     ftk_random_seed(&scene.limit_random, ftk_random_next(random));
-    left = LEFT_MIN + ftk_random_below(random, LEFT_MORE);
+    left = LEFT_MIN + ftk_random_below(random, ftk_random_below(random, 2) ? LEFT_MORE : LEFT_FEW);
     share = SHARE_MIN + ftk_random_below(random, SHARE_MORE);
     schedule_others_open(&others, disk, left * shape.page_bytes, share * shape.page_bytes);
     scene.limit = ftk_random_below(random, 2) == 0 ? LIMIT_MIDDLE : LIMIT_HIGH;
