@@ -84,7 +84,8 @@ operand(char name)
     /* SQLite takes a column that equals a value for constant, and does not sort by it, although
      * both '1' and '01' equal CAST(1 AS INTEGER). */
     if (form == 1)
-        text(sorting && name == 's' ? " AS TEXT" : ONE_OF(" AS INTEGER", " AS TEXT", " AS REAL"));
+        text(sorting && strchr("sc", name) != NULL ? " AS TEXT"
+                                                   : ONE_OF(" AS INTEGER", " AS TEXT", " AS REAL"));
     text(form <= 2 ? ")" : "");
 }
 

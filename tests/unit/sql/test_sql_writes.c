@@ -77,10 +77,12 @@ static const char *const rules[128] = {
             "CASE @O WHEN @V THEN @T ELSE @T END|CASE WHEN @E THEN @T ELSE s END}",
     ['E'] = "{@V = @O|@O = @V|@O <> @O|@O <= @O|@O IS NOT @V|@V > @O|NOT @V IS @O|"
             "@V {|NOT} IN (@T, @T)|@O IN (SELECT @V)|@V IN (SELECT {s|t} FROM z)|"
-            "@V BETWEEN @T AND {@T|s}|{@T|s} BETWEEN @V AND @V|(@V, 1) = (@O, 1)|(1, @O) = (1, @V)|"
+            "@V BETWEEN @T AND {@T|s}|{@T|s} BETWEEN @V AND @V|(@V, 1) = (@O, 1)|(1, @V) = (1, @V)|"
             "(SELECT x = @T FROM (SELECT @V AS x))|(SELECT a = @T FROM (SELECT NEW.a))|"
             "(SELECT count(*) FROM (SELECT @V UNION SELECT @T)) = 1|CASE @V WHEN @O THEN 1 END}",
-    ['B'] = "BEGIN INSERT INTO log SELECT @E, @E, @E FROM z; END",
+    /* Inside an operand, a COLLATE after a row value's first part makes SQLite 3.54 use BINARY. */
+    ['F'] = "{@E|@E|@E|@E|@E|@E|@E|@E|@E|(1, @O) = (1, @V)}",
+    ['B'] = "BEGIN INSERT INTO log SELECT @F, @F, @F FROM z; END",
     ['e'] = "({@T|@T|@N}, @T, @J)",
     ['i'] =
         "{@k|@k|:key|:key|$other|-3|0|@k + 1|(:key * 2 - 1)|{'4'|2.0|NULL|4611686018427387904}}",
