@@ -20,7 +20,9 @@ static const char *
 blanks_skip(const char *at)
 {
     for (;;) {
-        while (*at == ' ' || (*at >= '\t' && *at <= '\r' && *at != '\v'))
+        const char *first = at; /* as in SQLite, a vertical tab can only continue blanks */
+
+        while (*at == ' ' || (*at >= '\t' && *at <= '\r' && (*at != '\v' || at != first)))
             at++;
         if (at[0] == '-' && at[1] == '-') {
             at += strcspn(at, "\n");

@@ -128,8 +128,8 @@ expression_take(struct reader *reader, struct sql_span *span_out)
     if (at.text[0] != '(' || !sql_list_next(&at, span_out) || at.text[0] != ')')
         return false;
     span_out->text = reader->at.text + 1;
-    span_out->text += strspn(span_out->text, " \t\n\f\r");
-    while (span_out->end > span_out->text && strchr(" \t\n\f\r", span_out->end[-1]) != NULL)
+    span_out->text += strspn(span_out->text, " \t\n\v\f\r");
+    while (span_out->end > span_out->text && strchr(" \t\n\v\f\r", span_out->end[-1]) != NULL)
         span_out->end--;
     reader->at = at;
     reader->table->has_expressions = true;
