@@ -92,7 +92,8 @@ release_check() {
         ran=$((ran + 1))
         echo "$SECONDS s: $release $name:" \
             "$(grep -E '^(Ran |OK|FAILED|# (pass|fail|skipped) [1-9])' report.txt | paste -sd ' ')"
-        failures $status | sed "s/^/$name: /" | tee -a failed.txt | grep -vxFf expected.txt &&
+        failures $status | sed "s/^/$name: /" | grep -vxFf <(excepted 1) | tee -a failed.txt |
+            grep -vxFf expected.txt &&
             grep -vE '^ +[0-9]+ ?[:|]' report.txt | tail -n 300 # without long listings
     done
     ! sort -u failed.txt | diff expected.txt - |
