@@ -77,6 +77,20 @@ the_programs_connection_compares_instants_with_a_cast(void)
     finish();
 }
 
+static void
+a_constant_in_a_cast_makes_numbers_of_texts(void)
+{
+    start();
+    CHECK_STR(ask(sql, "CREATE TABLE t(s TEXT, u); INSERT INTO t VALUES ('01', '01'), ('1', 1),"
+                       "('10', '10'), ('x', 'x')"),
+              "");
+    CHECK_STR(ask(sql, "SELECT count(*) FROM t WHERE s = CAST(1 AS INTEGER)"), "2");
+    CHECK_STR(ask(sql, "SELECT count(*) FROM t WHERE s < CAST(2 AS INTEGER)"), "2");
+    CHECK_STR(ask(sql, "SELECT count(*) FROM t WHERE u > CAST(20 AS INTEGER)"), "1");
+    CHECK_STR(ask(sql, "SELECT count(*) FROM t WHERE s < x'00'"), "4");
+    finish();
+}
+
 /* Growth expires the statements of actions and triggers, which have OLD.id in a CAST. */
 static void
 inner_statements_are_compiled_again_with_their_own_text(void)
@@ -100,4 +114,5 @@ inner_statements_are_compiled_again_with_their_own_text(void)
 }
 
 TEST_MAIN("sql_casts", TEST(the_programs_connection_compares_instants_with_a_cast),
+          TEST(a_constant_in_a_cast_makes_numbers_of_texts),
           TEST(inner_statements_are_compiled_again_with_their_own_text))
