@@ -45,7 +45,7 @@ full_disks_delay_moves_and_lose_nothing(void)
 static void
 a_copy_that_was_never_created_leaves_no_directory(void)
 {
-    struct sim_plan plan = plan_with_full_disks(69);
+    struct sim_plan plan = plan_with_full_disks(182);
     struct sim_totals totals = {0};
 
     CHECK(sim_run(&plan, &totals));
