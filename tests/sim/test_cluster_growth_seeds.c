@@ -359,6 +359,15 @@ seeds_keep_statements_serializable(void)
     CHECK(totals.counters[SIM_BANK_SPLITS] > 0);
 }
 
+/* With this seed, a large read is checked after an earlier batch of its transaction. */
+static void
+a_check_sees_the_writes_of_its_own_run(void)
+{
+    struct sim_plan plan = plan_with(46, play_faults);
+
+    CHECK(sim_run(&plan, &(struct sim_totals){0}));
+}
+
 static void
 a_slow_commit_succeeds_and_a_dead_client_frees_its_locks(void)
 {
@@ -370,4 +379,5 @@ a_slow_commit_succeeds_and_a_dead_client_frees_its_locks(void)
 }
 
 TEST_MAIN("cluster_growth_seeds", TEST(seeds_keep_statements_serializable),
+          TEST(a_check_sees_the_writes_of_its_own_run),
           TEST(a_slow_commit_succeeds_and_a_dead_client_frees_its_locks))
