@@ -109,11 +109,13 @@ for db in "$whole" "$parts"; do
 done
 
 # The command and the database give a new field different numbers, because one was dropped.
-mkdir renumbered && printf 'first,second\n1,2\n' >renumbered/1.csv
+mkdir renumbered && printf 'first,second\n"a",b\n' >renumbered/1.csv
 run field define "$whole" dropped:int
 run field drop "$whole" dropped
 run record load "$whole" renumbered renumbered
 cp -r renumbered copied && rm -r renumbered
+run record load "$whole" renumbered copied
+sed -i 's/"a",b/a,"b"/' copied/1.csv # other bytes, so that its records are compared
 run record load "$whole" renumbered copied
 gives "$whole" 'SELECT count(*) FROM renumbered' 1
 sed -i 's/first,second/second,first/' copied/1.csv
