@@ -68,7 +68,7 @@ ftk_status rfl__tree_link(struct rfl__tree *tree, uint64_t lsn_start, uint32_t s
 
 /*
  * Link the nodes and find the branches that pass through lsn_start with salt_start.  Every segment
- * must end after lsn_start.  If they form one row, only the first one is read.
+ * must end after lsn_start.  If they form one row, in order of age, only the first is read.
  * errors: FTK_NOMEM, FTK_IO; FTK_FOREIGN: salt_start is 0, and several histories have that LSN.
  */
 ftk_status rfl__tree_branches(struct rfl__tree *tree, uint64_t lsn_start, uint32_t salt_start);

@@ -151,7 +151,7 @@ bool sql_names_view(kiln_sql *sql, const char *text);
 bool sql_may_be_in_row(kiln_sql *sql, const char *text, const char *column);
 /* The same, if that IN has a COLLATE. */
 bool sql_may_be_in_collated_row(kiln_sql *sql, const char *text, const char *column);
-/* In a connection of the program: refuses a running statement in which that loses rows. */
+/* In a connection of the program: refuses a row value before IN that would lose rows. */
 kiln_status sql_row_in_check(const struct sql_table *table, const struct sql_condition *condition,
                              sqlite3_value *value);
 /* Does a value satisfy a bound condition other than IN? */

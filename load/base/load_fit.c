@@ -197,7 +197,7 @@ static uint8_t
 origin_of(const struct fit *fit, const struct choice *choice, kiln_type type)
 {
     const struct input_column *all = &choice->all;
-    /* A number of JSON widens a column of date-times, unless an option makes it a date-time. */
+    /* A JSON number is not stored as a date-time by default: it widens the column instead. */
     const bool may_widen =
         choice->own->has_literals && !choice->own->has_date_format && fit->target->creates;
     const bool is_numeric = input_column_type(choice->own) == KILN_INT && !may_widen; /* 20250131 */

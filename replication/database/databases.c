@@ -500,8 +500,8 @@ database_found_seeded(struct database *database, const struct catalog_database *
 }
 
 /* A failure removes the directory that it has created, because the node may drop the database
- * before it tries again.  A power cut can bring back the unfinished data file without the note that
- * tells the engine whose it is. */
+ * before it tries again.  A power cut can undo a part of that removal, and leave an unfinished data
+ * file that the engine would refuse.  So each attempt first discards such a file. */
 static ftk_status
 database_found_empty(struct database *database, const struct catalog_database *entry)
 {
