@@ -26,6 +26,7 @@ enum ftk_open_flags {
     FTK_OPEN_DIRECT = 8,    /* bypass the page cache if the file system can */
     FTK_OPEN_LOCKABLE = 16, /* it may be locked; see lock */
     FTK_OPEN_PRIVATE = 32,  /* with CREATE, without LOCKABLE: only its owner may open it */
+    FTK_OPEN_NAMELESS = 64, /* with PRIVATE, on the native disk: the name is only for messages */
 };
 
 struct ftk_disk;

@@ -26,6 +26,7 @@
 #include "ftk/disk_internal.h"
 #include "ftk/fork.h"
 #include "ftk/mem.h"
+#include "ftk/random.h"
 
 static const struct native_dir *
 native_dir(const struct ftk_dir *dir)
@@ -131,6 +132,23 @@ int
 ftk__open_at(const struct ftk_dir *dir, const char *path, int os_flags)
 {
     return ftk__open_with_mode(dir, path, os_flags, 0666);
+}
+
+/* Without O_TMPFILE, the file has a name for a moment, and a kill can leave it behind. */
+int
+ftk__open_nameless(const struct ftk_dir *dir, const char *path)
+{
+    int fd = ftk__open_with_mode(dir, path, O_TMPFILE | O_RDWR | O_EXCL, 0600);
+    unsigned long long random;
+    char name[PATH_MAX + 32];
+
+    if (fd >= 0 || errno == EMFILE)
+        return fd;
+    ftk_random_system(&random, sizeof(random));
+    (void)snprintf(name, sizeof(name), "%s/kiln-spill-%016llx", path, random);
+    if ((fd = ftk__open_with_mode(dir, name, O_CREAT | O_RDWR | O_EXCL, 0600)) >= 0)
+        (void)unlinkat(dir_fd(dir), name, 0);
+    return fd;
 }
 
 ftk_status

@@ -123,6 +123,8 @@ int ftk__fd_above(int fd);
 /* openat(2), again after EINTR, close-on-exec, above the standard ones.  -1 with errno. */
 int ftk__open_at(const struct ftk_dir *dir, const char *path, int os_flags);
 int ftk__open_with_mode(const struct ftk_dir *dir, const char *path, int os_flags, unsigned mode);
+/* A new, private file without a name, in the directory `path`.  -1 with errno. */
+int ftk__open_nameless(const struct ftk_dir *dir, const char *path);
 /* What an open that failed says. */
 ftk_status ftk__open_failed(const struct ftk_dir *dir, const char *path, int err);
 

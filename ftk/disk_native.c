@@ -70,6 +70,8 @@ open_os(const struct ftk_dir *dir, const char *path, unsigned flags, struct nati
     for (unsigned retries = 0;; retries++) {
         if (flags & FTK_OPEN_LOCKABLE)
             ftk__lockable_open(file, dir, path, os_flags);
+        else if (flags & FTK_OPEN_NAMELESS)
+            file->fd = ftk__open_nameless(dir, ".");
         else
             file->fd =
                 ftk__open_with_mode(dir, path, os_flags, (flags & FTK_OPEN_PRIVATE) ? 0600 : 0666);

@@ -3,10 +3,9 @@
 #include "ftk/temp_file.h"
 
 #include <stdatomic.h>
-#include <stdio.h>
 #include <stdlib.h>
 
-#include "ftk/random.h"
+#include "ftk/disk_internal.h"
 
 static _Atomic bool must_encrypt;
 
@@ -34,22 +33,19 @@ ftk_status
 ftk_temp_file_open(const struct ftk_dir *parent, const char *path, struct ftk_file **file_out)
 {
     struct ftk_disk *disk = ftk_disk_native();
-    struct ftk_file *file = NULL;
     struct ftk_dir *dir = NULL;
-    unsigned long long random;
-    char name[40];
     ftk_status rc;
 
-    ftk_random_system(&random, sizeof(random));
-    (void)snprintf(name, sizeof(name), "kiln-spill-%016llx", random);
     FTK_TRY(disk->ops->dir_open(disk, parent, path, &dir));
-    FTK_TRY(ftk_file_open_in(dir, name, FTK_OPEN_CREATE | FTK_OPEN_EXCLUSIVE | FTK_OPEN_PRIVATE,
-                             &file));
-    FTK_TRY(ftk_dir_remove(dir, name));
-    *file_out = file;
-    file = NULL;
+    rc = ftk_file_open_in(dir, "kiln-spill", FTK_OPEN_CREATE | FTK_OPEN_PRIVATE | FTK_OPEN_NAMELESS,
+                          file_out);
 out:
-    ftk_file_close(file);
     ftk_dir_close(dir);
     return rc;
+}
+
+int
+ftk_temp_descriptor_open(const char *dir)
+{
+    return ftk__open_nameless(NULL, dir);
 }

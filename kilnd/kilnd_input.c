@@ -9,7 +9,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -17,6 +16,7 @@
 #include <unistd.h>
 
 #include "ftk/descriptor.h"
+#include "ftk/temp_file.h"
 
 enum {
     PLAIN_BYTES_MAX = 32 << 10,
@@ -81,14 +81,10 @@ pieces_append(struct kilnd_input *input, struct ftk_span bytes)
 ftk_status
 kilnd_input_add(struct kilnd_input *input, struct ftk_span bytes)
 {
-    char path[PATH_MAX];
-
     FTK_ASSERT(input->stream == NULL);
     if (!input->held) {
-        snprintf(path, sizeof(path), "%s/input-XXXXXX", input->dir);
-        if ((input->file = mkostemp(path, O_CLOEXEC)) < 0)
+        if ((input->file = ftk_temp_descriptor_open(input->dir)) < 0)
             return input_fail();
-        unlink(path);
         input->held = true;
     }
     input->bytes += bytes.size;

@@ -13,6 +13,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "ftk/temp_file.h"
 #include "utils/base/kiln_address.h"
 #include "utils/base/kiln_diversion.h"
 #include "utils/base/kiln_secret.h"
@@ -108,12 +109,12 @@ file_spool(const struct utils_call *call, void *file, FILE *export, bool encrypt
     char dir[PATH_MAX];
     ftk_status status;
 
-    (void)snprintf(dir, sizeof(dir), "%s/kiln-import-XXXXXX", utils_temporary_dir());
+    (void)snprintf(dir, sizeof(dir), "%s/kiln-import-XXXXXX", ftk_temp_dir());
     if (call->shell == NULL)
         utils_endings_catch();
     if (mkdtemp(dir) == NULL) {
         status = FTK_FAIL(FTK_IO, "cannot create temporary files in %s: %s; set TMPDIR",
-                          utils_temporary_dir(), strerror(errno));
+                          ftk_temp_dir(), strerror(errno));
     } else {
         status = file_convert(call, file, dir, export, encrypted);
         if (nftw(dir, entry_remove, OPEN_FILES_MAX, FTW_DEPTH | FTW_PHYS) != 0)

@@ -6,14 +6,13 @@
 #include "load/base/kiln_spool.h"
 
 #include <errno.h>
-#include <fcntl.h>
-#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "ftk/cipher.h"
 #include "ftk/mem.h"
+#include "ftk/temp_file.h"
 
 enum { PIECE_BYTES = 64 << 10 };
 
@@ -138,14 +137,11 @@ spool_close(void *cookie)
 static ftk_status
 file_open(const char *dir, FILE **file_out)
 {
-    char path[PATH_MAX];
-    int descriptor;
+    const int descriptor = ftk_temp_descriptor_open(dir);
 
-    (void)snprintf(path, sizeof(path), "%s/kiln-input-XXXXXX", dir);
-    if ((descriptor = mkostemp(path, O_CLOEXEC)) < 0)
+    if (descriptor < 0)
         return FTK_FAIL(FTK_IO, "cannot create a temporary file in %s: %s; set TMPDIR", dir,
                         strerror(errno));
-    unlink(path);
     if ((*file_out = fdopen(descriptor, "w+")) != NULL)
         return FTK_OK;
     close(descriptor);
@@ -172,12 +168,4 @@ out:
     if (rc != FTK_OK && spool != NULL)
         (void)spool_close(spool);
     return rc;
-}
-
-const char *
-utils_temporary_dir(void)
-{
-    const char *dir = getenv("TMPDIR");
-
-    return dir != NULL ? dir : "/var/tmp";
 }

@@ -17,7 +17,4 @@
  */
 ftk_status utils_spool_open(const char *dir, bool encrypts, FILE **spool_out);
 
-/* $TMPDIR, or else /var/tmp. */
-const char *utils_temporary_dir(void);
-
 #endif

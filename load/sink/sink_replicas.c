@@ -14,6 +14,7 @@
 #include "client/client_link.h"
 #include "engine/records/store/records_loader.h"
 #include "ftk/mem.h"
+#include "ftk/temp_file.h"
 #include "kiln_frontend.h"
 #include "load/base/kiln_spool.h"
 #include "load/base/load_interrupt.h"
@@ -414,7 +415,7 @@ shipment_open(struct replicas *replicas)
 {
     const struct load_sink *sink = replicas->sink;
     const bool encrypts = client_link_is_encrypted(replicas->route->link);
-    ftk_status rc = utils_spool_open(utils_temporary_dir(), encrypts, &replicas->shipment);
+    ftk_status rc = utils_spool_open(ftk_temp_dir(), encrypts, &replicas->shipment);
 
     if (rc == FTK_IO && getenv("TMPDIR") == NULL)
         rc = utils_spool_open("/tmp", encrypts, &replicas->shipment);
@@ -580,7 +581,7 @@ replicas_send(struct load_sink *sink)
         FTK_TRY(packet_write(replicas, UTILS_PACKET_CHANGE));
     FTK_TRY(packet_write(replicas, UTILS_PACKET_END));
     if (fseek(replicas->shipment, 0, SEEK_SET) != 0)
-        FTK_TRY(FTK_FAIL(FTK_IO, "cannot write a temporary file in %s: %s", utils_temporary_dir(),
+        FTK_TRY(FTK_FAIL(FTK_IO, "cannot write a temporary file in %s: %s", ftk_temp_dir(),
                          strerror(errno)));
     rc = command_run(replicas, replicas->shipment);
     if (rc == FTK_OK || rc == FTK_IN_DOUBT)

@@ -243,4 +243,4 @@ is_exact "$whole" busy
 is_exact "$parts" busy
 host_reap "${pids[0]}"
 unset 'pids[0]'
-[ -z "$(ls tmp)" ] || fail "temporary files remain"
+[ -z "$(ls tmp)" ] || fail "temporary files remain: $(ls tmp)"

@@ -30,8 +30,8 @@ spooled() {
     exec 3>pipe
     cat "$1" >&3
     for link in "/proc/$!/fd/"*; do
-        [[ $(readlink "$link") != *kiln-input-* ]] || count=$((count + 1))
-        [[ $(readlink "$link") != *kiln-input-* ]] || grep -caF $marker "$link"
+        [[ $(readlink "$link") != "$TMPDIR"/*deleted* ]] || count=$((count + 1))
+        [[ $(readlink "$link") != "$TMPDIR"/*deleted* ]] || grep -caF $marker "$link"
     done
     exec 3>&-
     rm pipe

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "ftk/buffer.h"
+#include "ftk/temp_file.h"
 #include "load/base/kiln_spool.h"
 #include "load/sink/load_sink.h"
 #include "utils/base/kiln_diversion.h"
@@ -355,7 +356,7 @@ static int
 spooled_run(const struct utils_call *call, struct utils_link *link,
             const struct utils_link_input *input)
 {
-    struct utils_diversion in = {&stdin, STDIN_FILENO, .path = utils_temporary_dir()};
+    struct utils_diversion in = {&stdin, STDIN_FILENO, .path = ftk_temp_dir()};
     bool encrypts;
     FILE *spool;
     ftk_status status;
