@@ -471,7 +471,9 @@ gather(struct rfl_log *log)
         ftk_mutex_unlock(&log->mutex);
         ftk_thread_yield();
         ftk_mutex_lock(&log->mutex);
-        now = ftk_clock_ns();
+        const uint64_t later = ftk_clock_ns();
+
+        now = later > now ? later : now + 1; /* a test's clock may stand still */
         if (log->waiter_count > seen) {
             seen = log->waiter_count;
             patience = now + GATHER_PATIENCE_NS;
