@@ -131,8 +131,9 @@ enum {
     SQL_HAZARD_OUTER_JOIN = 2,
     SQL_HAZARDS = 3,
     SQL_HAZARD_RANDOM =
-        4,                /* a random call; it needs a probe, and keeps no condition from a table */
-    SQL_HAZARD_ROW_IN = 8 /* `(a, b) IN` before a subquery or a table */
+        4, /* a random call; it needs a probe, and keeps no condition from a table */
+    SQL_HAZARD_COLLATED_ROW_IN = 8, /* the next, with a COLLATE */
+    SQL_HAZARD_ROW_IN = 16          /* `(a, b) IN` before a subquery or a table */
 };
 /* Those of the hazards `sought` that the text may have. */
 uint32_t sql_text_hazards(const char *text, uint32_t sought);

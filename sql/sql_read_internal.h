@@ -147,13 +147,11 @@ void sql_digits_bind(kiln_datum *values);
 const char *sql_text_compiled(const kiln_sql *sql);
 /* May the text name a stored or temporary view? */
 bool sql_names_view(kiln_sql *sql, const char *text);
-/* May the statement have the column in a row value before IN? */
-bool sql_may_be_in_row(kiln_sql *sql, const char *text, const char *column);
-/* The same, if that IN has a COLLATE. */
-bool sql_may_be_in_collated_row(kiln_sql *sql, const char *text, const char *column);
+/* May the statement have the column in a row value before an IN with this hazard? */
+bool sql_may_be_in_row(kiln_sql *sql, const char *text, const char *column, uint32_t hazard);
 /* In a connection of the program: refuses a row value before IN that would lose rows. */
 kiln_status sql_row_in_check(const struct sql_table *table, const struct sql_condition *condition,
-                             sqlite3_value *value);
+                             sqlite3_value *value, uint32_t hazards);
 /* Does a value satisfy a bound condition other than IN? */
 bool sql_condition_holds(uint8_t op, const kiln_datum *value, const kiln_datum *operand);
 /* Appends the terms of a bound condition; at most two, or five with an added flag. */
@@ -183,6 +181,8 @@ bool sql_statement_draws_for(kiln_sql *sql, const char *text, const char *column
 kiln_status sql_running_draws_check(kiln_sql *sql, bool is_seen);
 /* sql_text_hazards for a statement with its views.  With NULL, for all that are running. */
 uint32_t sql_statement_hazards(kiln_sql *sql, const char *text, uint32_t sought);
+/* Does a running statement use a view or a trigger with the hazard, directly or through others? */
+bool sql_running_reaches(kiln_sql *sql, uint32_t hazard);
 
 /* ---- sql_text.c ------------------------------------------------------------------------------ */
 

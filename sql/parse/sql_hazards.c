@@ -6,6 +6,7 @@
  * xBestIndex cannot tell such a condition from an ordinary one.  So the statement's tree is searched
  * for a *hazard*, and then all conditions of that kind are left to SQLite.
  */
+#include "sql/schema/sql_rows.h"
 #include "sql/sql_read_internal.h"
 
 /* This version is known to offer the conditions of an ON only to the tables that they may filter. */
@@ -86,14 +87,22 @@ has_outer_condition(const struct sql_tree *tree)
     return false;
 }
 
-bool
-sql_node_is_row_in(const struct sql_node *node)
+static bool
+is_row_in(const struct sql_node *node)
 {
     if (node->kind != TREE_IN || node->negated || sql_node_bare(node->first)->kind != TREE_ROW)
         return false;
     const struct sql_node *right = node->last;
 
     return right->kind == TREE_SOURCE || sql_node_has(right, TREE_SELECT);
+}
+
+uint32_t
+sql_node_row_hazards(const struct sql_node *node)
+{
+    if (!is_row_in(node))
+        return 0;
+    return SQL_HAZARD_ROW_IN | (sql_node_has(node, TREE_COLLATE) ? SQL_HAZARD_COLLATED_ROW_IN : 0);
 }
 
 uint32_t
@@ -110,12 +119,10 @@ sql_tree_hazards(const struct sql_tree *tree, uint32_t sought)
         found |= SQL_HAZARD_COLLATION;
     if ((sought & SQL_HAZARD_OUTER_JOIN) != 0 && tree->joins != 0 && has_outer_condition(tree))
         found |= SQL_HAZARD_OUTER_JOIN;
-    if ((sought & (SQL_HAZARD_RANDOM | SQL_HAZARD_ROW_IN)) == 0)
+    if ((sought & ~(uint32_t)SQL_HAZARDS) == 0)
         return found;
     SQL_EACH_NODE (at, tree->root, TREE_BIT(TREE_CALL) | TREE_BIT(TREE_IN))
-        found |= sql_node_calls_random(at) ? SQL_HAZARD_RANDOM
-                 : sql_node_is_row_in(at)  ? SQL_HAZARD_ROW_IN
-                                           : 0;
+        found |= sql_node_calls_random(at) ? SQL_HAZARD_RANDOM : sql_node_row_hazards(at);
     return found & sought;
 }
 
@@ -123,8 +130,10 @@ static uint32_t
 text_hazards(kiln_sql *sql, const char *text, uint32_t sought)
 {
     struct sql_tree *tree = sql_tree_try(sql, text);
-    const uint32_t found = sql_tree_hazards(tree, sought);
+    uint32_t found = sql_tree_hazards(tree, sought);
 
+    if (tree == NULL && !sql_mentions(text, "collate"))
+        found &= ~(uint32_t)SQL_HAZARD_COLLATED_ROW_IN;
     sql_tree_release(tree);
     return found;
 }
@@ -181,6 +190,60 @@ running_hazards(kiln_sql *sql, uint32_t sought)
         (sql->owns_sqlite ? sql->has_attached : sql_ask(sql, attached) != 0))
         found |= SQL_HAZARD_RANDOM;
     return code == SQLITE_DONE ? found : sought;
+}
+
+/* The rows are pairs: a view or a trigger's table, and the definition.  Each is followed once. */
+static bool
+text_reaches(struct sql_rows *objects, const char *text, uint32_t hazard)
+{
+    size_t reached = 0, followed = 0;
+
+    for (;;) {
+        for (size_t i = reached; i < objects->count; i += 2) {
+            kiln_datum *at = &objects->values[i], *first = &objects->values[reached];
+            const kiln_datum name = at[0], definition = at[1];
+
+            if (!sql_mentions(text, name.data))
+                continue;
+            if (sql_text_hazards(definition.data, hazard) != 0)
+                return true;
+            at[0] = first[0], at[1] = first[1];
+            first[0] = name, first[1] = definition;
+            reached += 2;
+        }
+        if (followed == reached)
+            return false;
+        text = objects->values[followed + 1].data;
+        followed += 2;
+    }
+}
+
+bool
+sql_running_reaches(kiln_sql *sql, uint32_t hazard)
+{
+    /* The rows' texts have no terminator of their own. */
+    static const char query[] =
+        "SELECT tbl_name || char(0), sql || char(0) FROM (SELECT * FROM main.sqlite_master UNION "
+        "ALL SELECT * FROM sqlite_temp_master) WHERE type = 'view' OR (type = 'trigger' AND ?)";
+    sqlite3_stmt *at = NULL, *list = NULL;
+    const int code = sqlite3_prepare_v2(sql->sqlite, query, -1, &list, NULL);
+    bool reaches = code != SQLITE_OK;
+
+    if (code == SQLITE_AUTH) /* the program hides its own views */
+        return (sql->view_hazards & hazard) != 0;
+    while (!reaches && (at = sqlite3_next_stmt(sql->sqlite, at)) != NULL) {
+        struct sql_rows objects = {0};
+
+        if (!sqlite3_stmt_busy(at) || sqlite3_sql(at) == NULL)
+            continue;
+        sqlite3_bind_int(list, 1, !sqlite3_stmt_readonly(at));
+        reaches = sql_rows_collect(sql, &objects, list) != KILN_OK ||
+                  text_reaches(&objects, sqlite3_sql(at), hazard);
+        sqlite3_reset(list);
+        sql_rows_free(&objects);
+    }
+    sqlite3_finalize(list);
+    return reaches;
 }
 
 uint32_t

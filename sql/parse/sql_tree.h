@@ -196,8 +196,8 @@ uint32_t sql_tree_hazards(const struct sql_tree *tree, uint32_t sought);
 bool sql_node_calls_random(const struct sql_node *node);
 /* Does the subquery qualify a name with a table that is not its own? */
 bool sql_query_names_outer(const struct sql_node *query);
-/* Is it `(a, b) IN` before a subquery or a table? */
-bool sql_node_is_row_in(const struct sql_node *node);
+/* SQL_HAZARD_ROW_IN and SQL_HAZARD_COLLATED_ROW_IN, as far as the node has them. */
+uint32_t sql_node_row_hazards(const struct sql_node *node);
 /* Does a condition compare this column, or with NULL any column, with a random operand?  With
  * `is_list`, only a condition counts that SQLite may present as an IN. */
 bool sql_tree_draws_for(const struct sql_tree *tree, const char *column, bool is_list);

@@ -263,17 +263,17 @@ row_may_have(const struct sql_node *row, const struct sql_node *root, const char
     return false;
 }
 
+/* `hazard` is one of the two for row values.  It ignores those in the definitions of views. */
 static bool
-may_be_in_row(kiln_sql *sql, const char *text, const char *column, bool is_collated)
+may_be_in_row(kiln_sql *sql, const char *text, const char *column, uint32_t hazard)
 {
-    const uint32_t hazards = SQL_HAZARD_ROW_IN | (is_collated ? SQL_HAZARD_COLLATION : 0);
     struct sql_tree *tree = sql_tree_try(sql, text);
-    bool may = false, has_row = (sql->view_hazards & hazards) == hazards;
+    bool may = false, has_row = false;
 
     if (tree == NULL)
-        return true;
+        return hazard == SQL_HAZARD_ROW_IN || sql_mentions(text, "collate");
     SQL_EACH_NODE (at, tree->root, TREE_BIT(TREE_IN)) {
-        if (!sql_node_is_row_in(at) || (is_collated && !sql_node_has(at, TREE_COLLATE)))
+        if ((sql_node_row_hazards(at) & hazard) == 0)
             continue;
         has_row = true;
         may = may || row_may_have(at->first, tree->root, column);
@@ -283,15 +283,22 @@ may_be_in_row(kiln_sql *sql, const char *text, const char *column, bool is_colla
 }
 
 bool
-sql_may_be_in_row(kiln_sql *sql, const char *text, const char *column)
+sql_may_be_in_row(kiln_sql *sql, const char *text, const char *column, uint32_t hazard)
 {
-    return may_be_in_row(sql, text, column, false);
+    return may_be_in_row(sql, text, column, hazard) ||
+           ((sql->view_hazards & hazard) != 0 && sql_names_view(sql, text));
 }
 
-bool
-sql_may_be_in_collated_row(kiln_sql *sql, const char *text, const char *column)
+static bool
+may_be_in_any_row(kiln_sql *sql, const char *text, const char *column)
 {
-    return may_be_in_row(sql, text, column, true);
+    return sql_may_be_in_row(sql, text, column, SQL_HAZARD_ROW_IN);
+}
+
+static bool
+may_be_in_collated_row(kiln_sql *sql, const char *text, const char *column)
+{
+    return may_be_in_row(sql, text, column, SQL_HAZARD_COLLATED_ROW_IN);
 }
 
 const char *
@@ -320,7 +327,7 @@ running_may(kiln_sql *sql, bool (*may)(kiln_sql *, const char *, const char *), 
  * rows.  Where xBestIndex sees the statement, it leaves such a part to SQLite. */
 kiln_status
 sql_row_in_check(const struct sql_table *table, const struct sql_condition *condition,
-                 sqlite3_value *value)
+                 sqlite3_value *value, uint32_t hazards)
 {
     kiln_sql *sql = table->sql;
 
@@ -330,12 +337,14 @@ sql_row_in_check(const struct sql_table *table, const struct sql_condition *cond
     const char *column = table->columns[condition->column].name;
 
     if (sql_condition_is_key(condition) && !condition->exact &&
-        sqlite3_value_type(value) <= SQLITE_FLOAT && running_may(sql, sql_may_be_in_row, column))
+        sqlite3_value_type(value) <= SQLITE_FLOAT && running_may(sql, may_be_in_any_row, column))
         return sql_fail(
             sql, KILN_UNSUPPORTED,
             "cannot compare column %s with a number in a row value before IN; use EXISTS", column);
     if (sql_type_has_texts(sql_type_of(table, condition->column)) &&
-        running_may(sql, sql_may_be_in_collated_row, column))
+        (running_may(sql, may_be_in_collated_row, column) ||
+         (((hazards | sql->view_hazards) & SQL_HAZARD_COLLATED_ROW_IN) != 0 &&
+          sql_running_reaches(sql, SQL_HAZARD_COLLATED_ROW_IN))))
         return sql_fail(
             sql, KILN_UNSUPPORTED,
             "cannot compare column %s in a row value before an IN with COLLATE; use EXISTS",

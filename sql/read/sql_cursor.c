@@ -363,7 +363,7 @@ conditions_bind(struct sql_plan *plan, sqlite3_value **argv, uint32_t hazards, b
             plan->runs > 0 ? INNER_LIST_MAX : KILN_QUERY_LIST_MAX / plan->choice.condition_count;
         SQL_TRY(sql_operand_bind(&binding, plan->table, condition, argv[i], &plan->ops[i], value));
         if (plan->runs == 0)
-            SQL_TRY(sql_row_in_check(plan->table, condition, argv[i]));
+            SQL_TRY(sql_row_in_check(plan->table, condition, argv[i], hazards));
         if (!sql_arena_keep(&plan->lists, value))
             SQL_TRY(sql_no_memory(binding.sql));
         bool misdescribed =
@@ -557,6 +557,7 @@ statement_inspect(struct cursor *cursor, char *inspection)
     struct sql_plan *plan = cursor->plan;
     const struct sql_choice *choice = &plan->choice;
     kiln_sql *sql = cursor->sql;
+    const uint32_t kept = SQL_HAZARDS | SQL_HAZARD_COLLATED_ROW_IN;
     bool first = *inspection == SQL_STATEMENT_UNSEEN;
     uint32_t parameters = 0, watches = 0, pushed = 0, sought = 0;
 
@@ -573,7 +574,7 @@ statement_inspect(struct cursor *cursor, char *inspection)
             sought |= sql_condition_hazards(type, &choice->conditions[i]);
     }
     if (first && (choice->flags & (SQL_PLAN_MAY_DRAW | SQL_PLAN_DRAWS)) != 0)
-        sought |= SQL_HAZARD_RANDOM;
+        sought |= SQL_HAZARD_RANDOM | (sql->owns_sqlite ? 0 : SQL_HAZARD_COLLATED_ROW_IN);
     uint32_t found = sought != 0 ? sql_statement_hazards(sql, NULL, sought) : 0;
     if ((found & SQL_HAZARD_RANDOM) != 0) {
         kiln_status rc = sql_running_draws_check(sql, (choice->flags & SQL_PLAN_DRAWS) != 0);
@@ -582,9 +583,9 @@ statement_inspect(struct cursor *cursor, char *inspection)
     }
     if (first)
         *inspection = (char)(SQL_STATEMENT_SEEN | (parameters > pushed ? SQL_STATEMENT_BINDS : 0) |
-                             (watches != 0 ? SQL_STATEMENT_WATCHES : 0) | (found & SQL_HAZARDS));
+                             (watches != 0 ? SQL_STATEMENT_WATCHES : 0) | (found & kept));
     SQL_ASSERT((*inspection & SQL_STATEMENT_SEEN) != 0);
-    cursor->hazards = (uint32_t)*inspection & SQL_HAZARDS;
+    cursor->hazards = (uint32_t)*inspection & kept;
     return KILN_OK;
 }
 

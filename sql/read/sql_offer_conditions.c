@@ -37,10 +37,11 @@ texts_constraint_fits(const struct sql_offer *offer, int number, struct sql_cond
     if (condition->relation == SQLITE_INDEX_CONSTRAINT_NE)
         return condition->literal;
     if (condition->relation == SQLITE_INDEX_CONSTRAINT_EQ && !condition->literal) {
-        const char *text = sql_text_compiled(offer->table->sql);
-        bool in_row = text != NULL && sql_may_be_in_row(offer->table->sql, text, column->name);
+        kiln_sql *sql = offer->table->sql;
+        const char *text = sql_text_compiled(sql);
+        bool in_row = text != NULL && sql_may_be_in_row(sql, text, column->name, SQL_HAZARD_ROW_IN);
         if (in_row && (type != SQL_NUMERIC ||
-                       sql_may_be_in_collated_row(offer->table->sql, text, column->name)))
+                       sql_may_be_in_row(sql, text, column->name, SQL_HAZARD_COLLATED_ROW_IN)))
             return false;
         may_fold |= type != SQL_INFERRED && text != NULL && !in_row;
         own = column->collation != NULL ? column->collation : collation;

@@ -620,7 +620,7 @@ native_run(const struct ddl *ddl)
     if (ddl->action == ALTER_TABLE || sql_table_find(sql, ddl->name) != NULL)
         sql->stamp_known = false;
     sql->view_hazards |= ddl->action == CREATE_OBJECT
-                             ? sql_text_hazards(ddl->text, SQL_HAZARDS | SQL_HAZARD_ROW_IN)
+                             ? sql_text_hazards(ddl->text, ~(uint32_t)SQL_HAZARD_RANDOM)
                              : 0;
     if (ddl->action == DROP_TABLE && ddl->conditional && ddl->schema[0] != '\0' &&
         !sql_schema_has(sql, ddl->schema, ddl->name))

@@ -89,5 +89,87 @@ the_programs_connection_is_right_or_refuses(void)
     finish();
 }
 
+/* The first column of the first row, or the error. */
+static const char *
+native_ask(sqlite3 *native, const char *query)
+{
+    static char answer[200];
+    sqlite3_stmt *statement = NULL;
+    const bool has_row = sqlite3_prepare_v2(native, query, -1, &statement, NULL) == SQLITE_OK &&
+                         sqlite3_step(statement) == SQLITE_ROW;
+
+    sqlite3_snprintf(sizeof(answer), answer, "%s",
+                     has_row ? (const char *)sqlite3_column_text(statement, 0)
+                             : sqlite3_errmsg(native));
+    sqlite3_finalize(statement);
+    return answer;
+}
+
+static void
+views_try(bool are_native, bool has_index)
+{
+    static const char views[] =
+        "CREATE VIEW folded AS SELECT k FROM t "
+        "  WHERE (y, s) IN (SELECT y, s COLLATE NOCASE FROM t WHERE k != 2);"
+        "CREATE VIEW above AS SELECT * FROM folded;"
+        "CREATE VIEW a_top AS SELECT * FROM above;"
+        "CREATE VIEW paired AS SELECT k FROM t WHERE (y, s) IN (SELECT y, s FROM t);"
+        "CREATE VIEW plain AS SELECT k, s FROM t";
+    sqlite3 *native;
+
+    start();
+    CHECK_STR(ask(sql, has_index ? "CREATE INDEX by_s ON t(s)" : ""), "");
+    CHECK_STR(ask(sql, are_native ? "" : views), "");
+    REQUIRE_EQ(sqlite3_open(":memory:", &native), SQLITE_OK);
+    REQUIRE_OK(kiln_sql_attach(native, db, NULL, NULL));
+    CHECK_EQ(sqlite3_exec(native, are_native ? views : "", NULL, NULL, NULL), SQLITE_OK);
+    CHECK_HAS(native_ask(native, "SELECT count(*) FROM folded"), "use EXISTS");
+    CHECK_HAS(native_ask(native, "SELECT count(*) FROM a_top"), "use EXISTS");
+    CHECK_STR(native_ask(native, "SELECT count(*) FROM paired"), "3");
+    CHECK_STR(native_ask(native, "SELECT count(*) FROM plain JOIN t USING (s)"), "3");
+    CHECK_EQ(sqlite3_exec(native,
+                          "CREATE TEMP TABLE log(n); CREATE TEMP TRIGGER noted AFTER INSERT ON log "
+                          "BEGIN SELECT count(*) FROM folded; END",
+                          NULL, NULL, NULL),
+             SQLITE_OK);
+    CHECK_HAS(native_ask(native, "INSERT INTO log VALUES (1)"), "use EXISTS");
+    CHECK_STR(native_ask(native, "SELECT count(*) FROM plain JOIN t USING (s) LEFT JOIN log"), "3");
+    CHECK_EQ(sqlite3_close(native), SQLITE_OK);
+    finish();
+}
+
+static void
+only_a_statement_that_reaches_the_view_is_refused(void)
+{
+    for (unsigned i = 0; i < 4; i++)
+        views_try(i & 1, i & 2);
+}
+
+static int
+schema_hide(void *context, int action, const char *table, const char *column, const char *schema,
+            const char *view)
+{
+    (void)context, (void)column, (void)schema, (void)view;
+    return action == SQLITE_READ && strncmp(table, "sqlite_", 7) == 0 ? SQLITE_DENY : SQLITE_OK;
+}
+
+static void
+a_join_runs_if_an_authorizer_hides_the_schema(void)
+{
+    static const char join[] = "SELECT count(*) FROM t JOIN t AS other USING (s)";
+    sqlite3 *native;
+
+    start();
+    REQUIRE_EQ(sqlite3_open(":memory:", &native), SQLITE_OK);
+    REQUIRE_OK(kiln_sql_attach(native, db, NULL, NULL));
+    CHECK_STR(native_ask(native, join), "3");
+    sqlite3_set_authorizer(native, schema_hide, NULL);
+    CHECK_STR(native_ask(native, join), "3");
+    CHECK_EQ(sqlite3_close(native), SQLITE_OK);
+    finish();
+}
+
 TEST_MAIN("sql_rows", TEST(the_collation_of_the_subquery_applies),
-          TEST(the_programs_connection_is_right_or_refuses))
+          TEST(the_programs_connection_is_right_or_refuses),
+          TEST(only_a_statement_that_reaches_the_view_is_refused),
+          TEST(a_join_runs_if_an_authorizer_hides_the_schema))
