@@ -16,7 +16,9 @@ from figures_sections import ONLY_IF_NAMED, SECTIONS
 
 ROOT = Path(__file__).resolve().parents[3]
 # The files that can change a figure, as git pathspecs.
-SOURCES = [":/", ":/!*.md", ":/!docs", ":/!tests/bench/figures"]
+SOURCES = [":/", ":/!*.md", ":/!docs", ":/!tests/bench/figures", ":/!tests/*/test_*",
+           ":/!mk/test_s*.txt",
+           *(f":/!tests/{folder}" for folder in ("fuzz", "mutants", "schedules", "sim", "tidy"))]
 # Programs that write a JSON report, and the options that precede its path.
 JSON_OPTIONS = {"peerbench": ["--json"], "gigatest": ["--quiet", "--remove", "--json"]}
 Options = argparse.Namespace
