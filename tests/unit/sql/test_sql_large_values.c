@@ -78,6 +78,10 @@ queries_try(const char *name, bool encrypts, const char *constraint, const char 
         CHECK_MSG(bytes_read() - before < UINT64_C(4) * VALUE_BYTES, "%s, %s: %d bytes", name,
                   cases[i][0], (int)(bytes_read() - before));
     }
+    const uint64_t filtered = bytes_read();
+
+    CHECK_STR(ask(sql, "SELECT length(hex(content)) FROM t WHERE last = 5"), "2097152");
+    CHECK_MSG(bytes_read() - filtered < UINT64_C(2) * VALUE_BYTES, "%s", name);
     CHECK_STR(ask(sql, "SELECT json_remove(meta, '$.size') FROM t WHERE id = 3"), document);
     CHECK_STR(ask(sql, "SELECT sum(length(content) + length(more)) FROM t WHERE content <> more"),
               "16777216");
