@@ -83,6 +83,8 @@ def tables(name: str, output: Output) -> tuple[list[str], list[str]]:
     lines, missing = [], []
     for titles, readers in SECTIONS[name].tables.items():
         head = titles.split("|") if isinstance(titles, str) else titles(output)
+        if len(head) == 1:
+            continue
         rows = []
         for title, read in readers.items():
             try:

@@ -215,10 +215,9 @@ def client_gets(kind: str) -> Reader:
 
 def losses(title: str, row: str, costs: Callable[[Output], dict[str, float]]
            ) -> dict[Union[str, Reader], dict[str, Reader]]:
-    """A table with a column for each case whose ratio of costs is above 1."""
+    """A table with a column for each case whose ratio of costs is above 1, if there is one."""
     def lost(output: Output) -> dict[str, str]:
-        found = {name: lead(1 / cost) for name, cost in costs(output).items() if cost > 1}
-        return found or {"none": ""}
+        return {name: lead(1 / cost) for name, cost in costs(output).items() if cost > 1}
 
     def head(output: Output) -> Cells:
         try:
