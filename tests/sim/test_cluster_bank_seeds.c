@@ -33,29 +33,5 @@ a_request_repeated_after_a_split_has_its_first_reply(void)
     CHECK(totals.counters[SIM_BANK_REPEATS] >= SIM_REPEATED * 3 / 4);
 }
 
-/* In this seed, the leader of a successor is lost as the split ends.  The next leader has not
- * committed the floor, and the only other voter needs a snapshot. */
-static void
-a_successor_recovers_with_a_voter_that_needs_a_snapshot(void)
-{
-    struct sim_plan plan = sim_plan_bank(1290);
-    struct sim_totals totals = {0};
-
-    CHECK(sim_run(&plan, &totals));
-}
-
-/* In this seed, the target of a move leads, and loses a voter.  Its unconfirmed commits prevent a
- * checkpoint at the floor, and the only other voter needs a snapshot. */
-static void
-a_moved_partition_recovers_with_a_voter_that_needs_a_snapshot(void)
-{
-    struct sim_plan plan = sim_plan_bank(2141);
-    struct sim_totals totals = {0};
-
-    CHECK(sim_run(&plan, &totals));
-}
-
 TEST_MAIN("cluster_bank_seeds", TEST(seeds_are_strictly_serializable_and_their_snapshots_balance),
-          TEST(a_seed_replays_exactly), TEST(a_request_repeated_after_a_split_has_its_first_reply),
-          TEST(a_successor_recovers_with_a_voter_that_needs_a_snapshot),
-          TEST(a_moved_partition_recovers_with_a_voter_that_needs_a_snapshot))
+          TEST(a_seed_replays_exactly), TEST(a_request_repeated_after_a_split_has_its_first_reply))

@@ -248,6 +248,60 @@ copy_that_returns_to_a_founder_waits_for_a_snapshot(void)
     run(returned_founder_script);
 }
 
+static struct group *
+copy_on(struct sim *sim, uint32_t host)
+{
+    return group_find(H(host)->node, layout_find(node_layout(H(0)->node), "shop")->id);
+}
+
+/* The copy takes a checkpoint, and keeps no earlier entry for a member that lags. */
+static void
+log_empty(struct sim *sim, uint32_t host)
+{
+    const uint64_t budget = H(host)->node->log_budget;
+
+    H(host)->node->log_budget = 1;
+    group_wake(copy_on(sim, host));
+    sim_host_wake(H(host));
+    sim_run_for(sim, SIM_SECOND);
+    H(host)->node->log_budget = budget;
+}
+
+static bool
+second_node_has_passed_the_floor(struct sim *sim)
+{
+    return copy_on(sim, 1)->applied.index > partition_of(sim)->floor_index;
+}
+
+/* Node 2 misses two moves.  Node 1 then restarts, and can commit nothing without it. */
+static void
+uncommitted_floor_script(struct sim *sim)
+{
+    const uint64_t last = copy_on(sim, 1)->log.last;
+
+    sim_host_halt(H(1), SIM_KILL);
+    pin(sim, 3);
+    REQUIRE(sim_run_until(sim, has_no_move, PACE, PATIENCE));
+    log_empty(sim, 0);
+    pin(sim, 4);
+    REQUIRE(sim_run_until(sim, has_no_move, PACE, PATIENCE));
+    sim_host_halt(H(3), SIM_KILL);
+    sim_host_halt(H(0), SIM_KILL);
+    sim_host_start(H(0));
+    sim_run_for(sim, 2 * SIM_SECOND);
+    REQUIRE(copy_on(sim, 0)->log.base > last);
+    REQUIRE(copy_on(sim, 0)->applied.index < partition_of(sim)->floor_index);
+    sim_host_start(H(1));
+    sim_run_for(sim, SIM_SECOND);
+    CHECK(sim_run_until(sim, second_node_has_passed_the_floor, PACE, PATIENCE));
+}
+
+static void
+voter_gets_a_snapshot_from_a_leader_that_has_not_committed_the_floor(void)
+{
+    run(uncommitted_floor_script);
+}
+
 static uint32_t turns; /* of the partition on the host 0, whose every turn makes this call */
 
 static void
@@ -549,6 +603,7 @@ stream_is_not_reused_while_its_old_group_has_a_job(void)
 
 TEST_MAIN("cluster_move_scripts", TEST(no_copy_returns_to_a_node_that_still_runs_its_old_one),
           TEST(copy_that_returns_to_a_founder_waits_for_a_snapshot),
+          TEST(voter_gets_a_snapshot_from_a_leader_that_has_not_committed_the_floor),
           TEST(partition_without_work_takes_turns_only_when_it_is_stirred),
           TEST(full_configuration_gets_no_further_copy),
           TEST(move_to_a_dead_target_is_cancelled_and_repeated),
