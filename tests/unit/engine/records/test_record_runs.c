@@ -119,9 +119,11 @@ a_run_refuses_what_the_general_path_does(void)
     id = run_start();
     STATUS(add(&id), KILN_EXISTS);
     (void)run_start();
+    person_fill(the.record, &the.people, "Ada", "Lovelace", -1);
     OK(kiln_record_text(the.record, the.people.age, "old", 3));
     STATUS(add(NULL), KILN_CONSTRAINT);
     (void)run_start();
+    person_fill(the.record, &the.people, "Ada", "Lovelace", -1);
     OK(kiln_record_int(the.record, the.people.age + RECORDS_RUN_PLACES, 1));
     STATUS(add(NULL), KILN_CONSTRAINT);
     (void)run_start();
@@ -184,7 +186,22 @@ a_definition_or_a_rollback_ends_a_run(void)
     end();
 }
 
+static void
+a_delete_ends_a_run(void)
+{
+    uint64_t id = 0;
+
+    begin();
+    (void)run_start();
+    OK(kiln_txn_commit(the.txn));
+    the.txn = records_begin(the.db, KILN_WRITE);
+    (void)run_start();
+    OK(kiln_record_delete(the.txn, the.people.container, 1));
+    CHECK(!records_run_add(*extension_txn(the.txn).state, the.people.container, the.record, &id));
+    end();
+}
+
 TEST_MAIN("record_runs", TEST(random_records_get_the_keys_of_the_general_path),
           TEST(a_run_refuses_what_the_general_path_does),
           TEST(fields_that_share_a_place_are_told_apart),
-          TEST(a_definition_or_a_rollback_ends_a_run))
+          TEST(a_definition_or_a_rollback_ends_a_run), TEST(a_delete_ends_a_run))

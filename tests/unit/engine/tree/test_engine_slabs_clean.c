@@ -337,18 +337,19 @@ a_replay_fits_where_the_writer_did(void)
     end();
 }
 
-/* The reader keeps every emptied slab, so the steps use up the disk. */
+/* The reader keeps every emptied slab, so the steps use up the disk.  One put needs 20 pages at
+ * most, and a move more. */
 static void
 a_step_leaves_the_pages_that_its_commit_needs(void)
 {
-    for (uint32_t pages = 0; pages < 400; pages += 50) {
+    for (uint32_t pages = 0; pages < 400; pages += 20) {
         begin();
         simdisk_capacity(disk, (11 << 19) + pages * 4096);
         shelf_load(&shelf, db, SHELF_KEYS, 1500);
         kiln_txn *reader = engine_begin(db, KILN_READ);
 
         shelf_thin(&shelf, db, 2);
-        for (uint32_t i = 0; i < SHELF_KEYS && space_ensure(db->space, 40, false) == FTK_OK; i++)
+        for (uint32_t i = 0; i < SHELF_KEYS && space_ensure(db->space, 20, false) == FTK_OK; i++)
             update(1, SHELF_KEYS, 1500);
         kiln_txn_abort(reader);
         end();
