@@ -44,12 +44,20 @@ def build_name(build: Path, described: str) -> str:
     return last + "-dirty" * bool(dirty)
 
 
+def processor() -> str:
+    """A virtual machine may hide the model, so a name without a number gets the clock rate."""
+    text = Path("/proc/cpuinfo").read_text()
+    facts: dict[str, str] = dict(re.findall(r"(model name|cpu MHz)\s*: (.*)", text))
+    name = re.sub(r"\((R|TM)\)| Processor", "", facts.get("model name", os.uname().machine))
+    if re.search(r"\d", name) or "cpu MHz" not in facts:
+        return name
+    return f"{name} @ {float(facts['cpu MHz']) / 1000:.2f}GHz"
+
+
 def stamp(options: Options, commit: str = "") -> str:
     commit = options.commit or commit or (options.build / "commit").read_text().strip()
-    model = re.search(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text())
-    cpu = re.sub(r"\((R|TM)\)| Processor", "", model[1]) if model else os.uname().machine
     memory = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / 2**30
-    machine = [f"{os.cpu_count()} cores ({cpu})", f"{memory:.0f} GiB",
+    machine = [f"{os.cpu_count()} cores ({processor()})", f"{memory:.0f} GiB",
                capture("df", "--output=fstype", options.build).rpartition("\n")[2],
                "Linux " + os.uname().release.split("-")[0]]
     return STAMP.format(build_name(options.build, commit), ", ".join(filter(None, machine)))
