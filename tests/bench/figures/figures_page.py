@@ -123,6 +123,10 @@ def builds(page: Path) -> list[str]:
     pairs = [(build, machine) for machine in machines for build in machines[machine]]
     if len(pairs) == 1:
         return ["All figures are from build {}, on {}.".format(*pairs[0])]
+    if len({build for build, _ in pairs}) == 1:
+        return [f"All figures are from build {pairs[0][0]}, on these machines:", "", *table(
+            ["machine", "sections"],
+            [[machine, ", ".join(machines[machine][build])] for build, machine in pairs])]
     return ["The sections were measured on different builds:", "", *table(
         ["machine", "build: sections"],
         [[machine, "; ".join(f"{build}: {', '.join(names)}" for build, names in found.items())]
