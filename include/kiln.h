@@ -87,7 +87,7 @@ typedef enum kiln_status {
     KILN_WOULDBLOCK = 20,  /* a transaction of the kind KILN_READ_NOWAIT would have to wait */
     KILN_CONFLICT = 21,    /* what was to be replaced is not what the caller expected */
     KILN_NOT_LEADER = 22,  /* a replicated database takes writes on another node: kiln_cluster.h */
-    KILN_IN_DOUBT = 23,    /* a replicated commit may or may not take effect: kiln_cluster.h */
+    KILN_IN_DOUBT = 23,    /* a shared or replicated commit may or may not take effect */
     KILN_BAD_SECRET = 24,  /* the key or passphrase is wrong or missing: kiln_encryption.h */
     KILN_GAP = 25          /* the changes after a position are not all available: kiln_feed.h */
 } kiln_status;
@@ -496,7 +496,8 @@ KILN_API kiln_status kiln_txn_begin_with(kiln_db *db, const kiln_txn_options *op
 /*
  * Commit; returns when the promise of its durability holds.  The transaction is gone whatever the
  * status; its cursors are only to be closed.  KILN_FAILED: the log could not be written or synced,
- * and the outcome is known only after reopening.  Any other error means that nothing was committed,
+ * and the outcome is known only after reopening.  KILN_IN_DOUBT: another process or node has the
+ * commit, and it may still take effect.  Any other error means that nothing was committed,
  * KILN_IO too (a page could not be read, say): the next transaction may succeed.
  * It stays only where kiln_txn_abort would leave it too: inside a function that a call of this very
  * transaction calls (see "functions of the program"), and in the child of a fork.  There the commit
