@@ -34,7 +34,8 @@ class Sweep(NamedTuple):
 
 
 HEADLINE = [
-    Headline("two billion indexed records in random order, records/s", "billions-random", "random"),
+    Headline("two billion indexed records in random order, without syncs, records/s",
+             "billions-random", "random"),
     Headline("random load beyond the cache, keys/s", "loads", "settled random load, against"),
     Headline("durable commits/s, 1 thread", "commits", "durable commits/s, 1"),
     Headline("durable commits/s, 8 threads", "commits", "durable commits/s, 8"),
