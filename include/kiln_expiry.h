@@ -25,10 +25,10 @@ extern "C" {
  * transaction.  Field 0 turns expiry off.  After the first use, earlier releases refuse the
  * records.
  *
- * A time is a KILN_DATETIME, a number of seconds since 1970, or an ISO 8601 text.  A record without
- * a time never expires, and one with several expires by the earliest.  The container needs an index
- * of its own that begins with the field and has all such records.  The last such index cannot be
- * dropped while expiry is on.
+ * A time is a KILN_DATETIME or an ISO 8601 text from 1901 on, or at least 100,000,000 seconds since
+ * 1970.  A record without a time never expires, and one with several expires by the earliest.  The
+ * container needs an index of its own that begins with the field and has all such records.  The
+ * last such index cannot be dropped while expiry is on.
  *
  * Returns those of kiln_put, and:
  *   KILN_NOTFOUND  there is no such container or field
@@ -58,8 +58,8 @@ KILN_API kiln_status kiln_container_expiry(kiln_txn *txn, kiln_container contain
  * It reads every record, and needs no index.
  *
  * *due_out gets the number of records that are due now.  *unreadable_out gets the number of those
- * that would never expire although the field has a value, because that is no time.  A number after
- * the year 9999, such as a time in milliseconds, counts as none.
+ * that would never expire although the field has a value, because that is no time.  Examples are 0,
+ * 20991231 and a time in milliseconds.
  *
  * Returns those of kiln_get, and:
  *   KILN_NOTFOUND  there is no such container

@@ -3,21 +3,25 @@
  * engine/records/expiry/expiry_due.c -- finds the records that are due.
  *
  * A value is due if it is a time at or before the *cutoff*, which is now minus the delay.  Each
- * form of a time has its own range of the index, and every entry in a range is checked.
+ * form of a time has its own range of the index, and every entry in a range is checked.  The
+ * ranges leave out the implausible times, so that a search does not read them each second.
  */
-#include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "engine/records/expiry/expiry_internal.h"
 #include "ftk/datetime.h"
 
-/* The Julian days of the years 0 to 9999, and of 1970.  As seconds they would be due at once. */
-#define JULIAN_MIN 1721059.5
-#define JULIAN_MAX 5373484.5
-#define JULIAN_1970 2440587.5
-#define SECONDS_MAX 253402300800.0 /* the end of the year 9999 */
+/* A smaller number than SECONDS_MIN is more likely a date such as 20991231, or 0 for "never". */
+#define SECONDS_MIN INT64_C(100000000)    /* 1973-03-03 */
+#define SECONDS_MAX INT64_C(253402300800) /* the end of the year 9999 */
 #define DAY_SECONDS INT64_C(86400)
+#define JULIAN_1970 2440587.5
+#define JULIAN_OF(seconds) (JULIAN_1970 + (double)(seconds) / DAY_SECONDS)
+/* Programs write "no date" as one in the year 1, 1753, 1899 or 1900. */
+#define DATE_MIN_TEXT "1901"
+#define DATE_MIN_US (INT64_C(-2177452800) * EXPIRY_SECOND)
 
 /* Texts with different zones are not in the order of their times.  So a scan ends only after this
  * many that are not due. */
@@ -61,22 +65,38 @@ text_time(kiln_slice text, int64_t *us_out)
 }
 
 static enum verdict
-verdict_of(const kiln_item *value, uint8_t field_type, int64_t cutoff_us)
+number_verdict(double number, uint8_t field_type, int64_t cutoff_us)
 {
-    int64_t us = value->integer;
+    const double cutoff = (double)cutoff_us / EXPIRY_SECOND;
+    const bool is_julian = number >= JULIAN_OF(SECONDS_MIN) && number <= JULIAN_OF(SECONDS_MAX);
 
-    if (value->type == KILN_INT || value->type == KILN_DOUBLE) {
-        double seconds = value->type == KILN_INT ? (double)value->integer : value->real;
+    if (number >= SECONDS_MIN && number <= SECONDS_MAX)
+        return number <= cutoff ? DUE : EARLY;
+    if (is_julian && field_type != KILN_INT)
+        return number <= JULIAN_OF(cutoff) ? DUE : EARLY;
+    return NO_TIME;
+}
 
-        if (field_type != KILN_INT && seconds >= JULIAN_MIN && seconds <= JULIAN_MAX)
-            seconds = (seconds - JULIAN_1970) * DAY_SECONDS;
-        return seconds <= (double)cutoff_us / EXPIRY_SECOND ? DUE
-               : seconds <= SECONDS_MAX                     ? EARLY
-                                                            : NO_TIME;
-    }
-    if (value->type != KILN_DATETIME && (value->type != KILN_TEXT || !text_time(value->data, &us)))
+static enum verdict
+date_verdict(int64_t us, int64_t cutoff_us)
+{
+    if (us < DATE_MIN_US)
         return NO_TIME;
     return us <= cutoff_us ? DUE : EARLY;
+}
+
+static enum verdict
+verdict_of(const kiln_item *value, uint8_t field_type, int64_t cutoff_us)
+{
+    int64_t us;
+
+    switch (value->type) {
+    case KILN_INT: return number_verdict((double)value->integer, field_type, cutoff_us);
+    case KILN_DOUBLE: return number_verdict(value->real, field_type, cutoff_us);
+    case KILN_DATETIME: return date_verdict(value->integer, cutoff_us);
+    case KILN_TEXT: return text_time(value->data, &us) ? date_verdict(us, cutoff_us) : NO_TIME;
+    default: return NO_TIME;
+    }
 }
 
 /* The bounds are inclusive. */
@@ -111,9 +131,9 @@ out:
 }
 
 static ftk_status
-integers_scan(const struct scan *scan, kiln_type type, int64_t high)
+integers_scan(const struct scan *scan, kiln_type type, int64_t low, int64_t high)
 {
-    return range_scan(scan, (kiln_item){.type = type, .integer = INT64_MIN},
+    return range_scan(scan, (kiln_item){.type = type, .integer = low},
                       (kiln_item){.type = type, .integer = high});
 }
 
@@ -121,9 +141,8 @@ static ftk_status
 numbers_scan(const struct scan *scan)
 {
     const double seconds = (double)scan->cutoff_us / EXPIRY_SECOND;
-    const double ranges[][2] = {{-INFINITY, seconds < JULIAN_MIN ? seconds : JULIAN_MIN},
-                                {JULIAN_MIN, JULIAN_1970 + seconds / DAY_SECONDS},
-                                {JULIAN_MAX, seconds}};
+    const double ranges[][2] = {{JULIAN_OF(SECONDS_MIN), JULIAN_OF(seconds)},
+                                {SECONDS_MIN, seconds}};
     ftk_status rc = FTK_OK;
 
     for (size_t i = 0; i < sizeof(ranges) / sizeof(*ranges) && rc == FTK_OK; i++)
@@ -151,8 +170,8 @@ texts_scan(const struct scan *scan)
     const int64_t seconds = seconds_of(scan->cutoff_us);
     char texts[2][48];
     const kiln_item middle = day_text(seconds, "T", texts[0]);
-    const ftk_status rc =
-        range_scan(scan, (kiln_item){.type = KILN_TEXT, .data = {"0", 1}}, middle);
+    const kiln_item first = {.type = KILN_TEXT, .data = {DATE_MIN_TEXT, strlen(DATE_MIN_TEXT)}};
+    const ftk_status rc = range_scan(scan, first, middle);
 
     if (rc != FTK_OK)
         return rc;
@@ -191,9 +210,9 @@ expiry__list(kiln_txn *txn, const struct expiry_setting *setting, int64_t now_us
     const uint8_t type = scan.index->parts[0].type;
 
     if (type == KILN_DATETIME || type == KILN_ANY)
-        FTK_TRY(integers_scan(&scan, KILN_DATETIME, scan.cutoff_us));
+        FTK_TRY(integers_scan(&scan, KILN_DATETIME, DATE_MIN_US, scan.cutoff_us));
     if (type == KILN_INT)
-        FTK_TRY(integers_scan(&scan, KILN_INT, seconds_of(scan.cutoff_us)));
+        FTK_TRY(integers_scan(&scan, KILN_INT, SECONDS_MIN, seconds_of(scan.cutoff_us)));
     if (type == KILN_DOUBLE || type == KILN_ANY)
         FTK_TRY(numbers_scan(&scan));
     if (type == KILN_TEXT || type == KILN_ANY)

@@ -61,7 +61,7 @@ run 0 index drop db by_at
 
 # ---- times that it cannot read
 run 0 sql odd --create "CREATE TABLE sessions(at); CREATE INDEX by_at ON sessions(at);
-    CREATE TABLE other(at, CONSTRAINT \"EXPIRE at\"); INSERT INTO sessions VALUES (NULL), (1),
+    CREATE TABLE other(at, CONSTRAINT \"EXPIRE at\"); INSERT INTO sessions VALUES (NULL), (1e9),
     (9e9), (1600000000000), ('1600000000'), ('2020-09-13 12:26:40.5 +0000 UTC'), ('2020-09-13')"
 run 0 expire odd sessions at --background
 prints out.txt 'sessions: 2 due, 3 with an unreadable time'

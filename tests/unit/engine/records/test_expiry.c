@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tests/unit/engine/records/test_expiry.c -- expiry: what is due, the clock guard, who deletes. */
+#include <math.h>
 #include <stdio.h>
 #include <time.h>
 
@@ -276,6 +277,65 @@ every_form_of_a_time_counts(void)
         CHECK_EQ(left(&shop), stay);
         if (round < 3)
             container_define(&shop, (const char *[]){"a", "b", "c"}[round], types[round], 0, 0);
+    }
+    records_close(shop.db);
+}
+
+static kiln_item
+integer(int64_t value)
+{
+    return (kiln_item){.type = KILN_INT, .integer = value};
+}
+
+/* Add the items that a field of this type can hold, and return their number. */
+static uint64_t
+add_fitting(const struct shop *shop, kiln_type type, const kiln_item *items, size_t count)
+{
+    uint64_t added = 0;
+
+    for (size_t i = 0; i < count; i++)
+        if (type == KILN_ANY || items[i].type == type)
+            added += add(shop, items[i]) != 0;
+    return added;
+}
+
+static void
+an_implausible_time_never_expires(void)
+{
+    const kiln_item kept[] = {integer(0),
+                              integer(-1),
+                              integer(INT64_MIN),
+                              integer(2099),
+                              integer(2027001),
+                              integer(20991231),
+                              integer(99999999),
+                              real(0),
+                              real(-1),
+                              real(-HUGE_VAL),
+                              real(2027001),
+                              real(20991231),
+                              text_item("0001-01-01T00:00:00Z"),
+                              text_item("1900-01-01 00:00:00"),
+                              instant(-62135596800)};
+    const kiln_item due[] = {integer(100000000), real(100000000), real(2441745),
+                             text_item("1901-01-01"), instant(-1)};
+    const kiln_type types[] = {KILN_ANY, KILN_INT, KILN_DOUBLE, KILN_TEXT, KILN_DATETIME};
+    struct shop shop = shop_open(KILN_MANUAL_TASKS, KILN_ANY, 0);
+
+    for (size_t round = 0; round < sizeof(types) / sizeof(*types); round++) {
+        const char name[] = {(char)('a' + round), 0};
+        uint64_t kept_count, due_count, counted[2];
+        kiln_txn *txn;
+
+        container_define(&shop, name, types[round], 0, DAY);
+        kept_count = add_fitting(&shop, types[round], kept, sizeof(kept) / sizeof(*kept));
+        due_count = add_fitting(&shop, types[round], due, sizeof(due) / sizeof(*due));
+        txn = records_begin(shop.db, KILN_READ);
+        OK(kiln_expiry_count(txn, shop.container, shop.at, DAY, &counted[0], &counted[1]));
+        kiln_txn_abort(txn);
+        CHECK_EQ(counted[0], due_count);
+        CHECK_EQ(counted[1], kept_count);
+        CHECK_EQ(left(&shop), kept_count);
     }
     records_close(shop.db);
 }
@@ -902,10 +962,11 @@ a_renewed_record_stays(void)
 }
 
 TEST_MAIN("expiry", TEST(records_go_at_their_time), TEST(every_form_of_a_time_counts),
-          TEST(later_texts_do_not_hide_due_ones), TEST(containers_take_turns),
-          TEST(a_delete_conflicts_with_an_earlier_reader), TEST(the_setting_needs_its_index),
-          TEST(delegated_expiry_only_lists), TEST(a_bad_row_is_reported),
-          TEST(a_full_disk_is_emptied), TEST(a_jump_is_held_and_then_followed_slowly),
+          TEST(an_implausible_time_never_expires), TEST(later_texts_do_not_hide_due_ones),
+          TEST(containers_take_turns), TEST(a_delete_conflicts_with_an_earlier_reader),
+          TEST(the_setting_needs_its_index), TEST(delegated_expiry_only_lists),
+          TEST(a_bad_row_is_reported), TEST(a_full_disk_is_emptied),
+          TEST(a_jump_is_held_and_then_followed_slowly),
           TEST(the_lag_survives_turning_expiry_off_and_on),
           TEST(a_node_that_is_ahead_is_never_believed), TEST(a_restore_deletes_nothing),
           TEST(a_blocked_task_does_not_block_expiry), TEST(a_slow_look_does_not_stall_the_timer),
