@@ -434,7 +434,6 @@ statements_run(struct script *script)
         return utils_complain(script->call, "no statement returns rows for the file");
     if (script->result != NULL && arrow_out_finish(script->result) != FTK_OK)
         return utils_complain(script->call, "%s", ftk_error_last()->text);
-    utils_output_warn(script->call, &script->output);
     if (fflush(stdout) != 0)
         return utils_complain(script->call, "standard output: %s", strerror(errno));
     return UTILS_OK;

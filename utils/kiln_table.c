@@ -77,7 +77,7 @@ const struct utils_command utils_commands[] = {
     {"record dump", "DIR CONTAINER " FORM,
      "Print all records as JSON lines, CSV, Parquet or Arrow, or on a terminal as a table.", 2, 2,
      LOCAL "fields csv separator types progress threads | limit json human escape-formulas "
-           "| snapshot || parquet arrow",
+           "| snapshot || parquet arrow | raw-text",
      utils_record_dump, READS},
     {"record load",
      "DIR CONTAINER [FILE ...] [--dry-run] [--type LIST] [--create] [--csv] [--compress] ...",
@@ -85,13 +85,13 @@ const struct utils_command utils_commands[] = {
      LOCAL "json create insert batch csv fields separator progress durability threads | dry-run "
            "encoding type null decimal date-format skip no-header quote keep-spaces short-rows "
            "member max-record new-ids | comment escape long-rows orient | compress "
-           "|| restart allow-changes",
+           "|| restart allow-changes | raw-text",
      utils_record_load, UTILS_READS_INPUT | UTILS_NAMES_INPUT | WRITES},
     {"index search", "DIR INDEX " VALUES " [--reverse] [--after TOKEN] [--keys] " FORM,
      "Print the records that match the leading parts of an index, and a range on the next.", 2,
      2 + KILN_INDEX_PARTS_MAX,
      LOCAL "from to through prefix reverse after keys limit json | fields human csv separator "
-           "types escape-formulas | snapshot",
+           "types escape-formulas | snapshot | raw-text",
      utils_index_search, READS},
     {"index count", "DIR INDEX " VALUES " [--estimate]",
      "Print the number of index entries that match a search.", 2, 2 + KILN_INDEX_PARTS_MAX,
@@ -99,7 +99,7 @@ const struct utils_command utils_commands[] = {
     {"sql", "DIR [TEXT [VALUE ...]] [--parameters JSON] [--create] [--json | --human | --csv ...]",
      "Run SQL statements, or those of standard input, as one transaction.", 1, INT_MAX,
      LOCAL "parameters create read-only json human csv separator escape-formulas | snapshot "
-           "|| parquet arrow",
+           "|| parquet arrow | raw-text",
      utils_sql, UTILS_TAKES_ADDRESS | WRITES},
 
     {.name = "Schema"},

@@ -31,6 +31,18 @@ utils_type_find(const char *name, size_t name_size)
     return 0;
 }
 
+bool
+utils_is_formula(struct ftk_text text)
+{
+    size_t at = 0;
+
+    while (at < text.size && text.bytes[at] == '\'')
+        at++;
+    while (at < text.size && (uint8_t)text.bytes[at] <= ' ') /* spreadsheets skip white space */
+        at++;
+    return at < text.size && strchr("=+-@", text.bytes[at]) != NULL;
+}
+
 ftk_status
 utils_error_at(ftk_status status, const char *format, ...)
 {

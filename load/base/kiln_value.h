@@ -10,6 +10,7 @@
 #include <stddef.h>
 
 #include "ftk/buffer.h"
+#include "ftk/text.h"
 #include "kiln.h"
 
 /* "text", "int", "double", "bool", "bytes", "datetime", "group", "any". */
@@ -34,6 +35,12 @@ ftk_status utils_value_append(kiln_record *record, kiln_field field, const kiln_
 /* Append what kiln_record_to_json writes. */
 ftk_status utils_record_json(struct ftk_buffer *out, kiln_txn *txn, const kiln_record *record,
                              uint64_t id);
+
+/*
+ * Whether a text needs a guard in CSV: an apostrophe that keeps a spreadsheet from running it as a
+ * formula.  A guarded text needs one too, so that removing one guard always restores the text.
+ */
+bool utils_is_formula(struct ftk_text text);
 
 /* Decimal digits of a record's id, 1 to 2^64-1.  errors: FTK_INVALID. */
 ftk_status utils_id_read(const char *text, size_t size, uint64_t *id_out);

@@ -355,6 +355,16 @@ cell_observe(struct input_chunk *chunk, struct input_field *field, const struct 
     input__observe(chunk, field, value, allowed);
 }
 
+struct ftk_text
+input__guard_remove(const struct utils_input *input, struct ftk_text value)
+{
+    const bool may_have_guards = input->dumped && !input->options.raw_text;
+
+    if (may_have_guards && utils_is_formula(value) && value.bytes[0] == '\'')
+        return (struct ftk_text){value.bytes + 1, value.size - 1};
+    return value;
+}
+
 FTK_INLINE ftk_status
 cell_read(struct input_chunk *chunk, uint32_t index, const struct input_cell *cell)
 {
@@ -377,6 +387,8 @@ cell_read(struct input_chunk *chunk, uint32_t index, const struct input_cell *ce
         return FTK_OK;
     if (FTK_UNLIKELY(input->dialect.escape == UTILS_INPUT_ESCAPE_POSTGRES))
         value = input__copy_value(field->type, value);
+    if (FTK_UNLIKELY(input->dumped))
+        value = input__guard_remove(input, value);
     if (FTK_UNLIKELY(field->kind == INPUT_KEY_ID))
         return value.size > 0 ? utils_id_read(value.bytes, value.size, &chunk->id) : FTK_OK;
     if (FTK_UNLIKELY(cell->quoted || !input->dialect.trim) &&

@@ -12,7 +12,8 @@ static ftk_status
 name_take(struct input_head *head, const struct input_dialect *dialect,
           const struct input_cell *cell, kiln_type *type_out)
 {
-    struct ftk_text text = input__cell_text(dialect, cell, &head->cell);
+    struct ftk_text text =
+        input__guard_remove(head->input, input__cell_text(dialect, cell, &head->cell));
     struct ftk_buffer *name = &head->name;
     const char *colon = memrchr(text.bytes, ':', text.size);
     bool gap = false;

@@ -46,7 +46,7 @@ UTILS_OPTION(ERASE, "erase", NULL, "also erase deleted data from the files")
 UTILS_OPTION(ESCAPE, "escape", "STYLE",
              "double, backslash or none (detected); postgres or mysql")
 UTILS_OPTION(ESCAPE_FORMULAS, "escape-formulas", NULL,
-             "put ' before a text that a spreadsheet would run as a formula")
+             "put ' before a text that a spreadsheet would run (the default)")
 UTILS_OPTION(ESTIMATE, "estimate", NULL, "estimate from a few pages instead of reading every leaf")
 UTILS_OPTION(EVERY, "every", "TIME",
              "take a base at least this often (half of --keep, at most 1d; partitions 1h)")
@@ -111,6 +111,7 @@ UTILS_OPTION(PROGRESS, "progress", NULL, "show progress on standard error")
 UTILS_OPTION(QUOTE, "quote", "CHAR", "quote character: \", ' or none (\")")
 UTILS_OPTION(RATE, "rate", "SIZE", "read at most this many bytes per second")
 UTILS_OPTION(RAW, "raw", NULL, "print only the bytes of the value")
+UTILS_OPTION(RAW_TEXT, "raw-text", NULL, "CSV without the ' that guards a formula")
 UTILS_OPTION(READ_ONLY, "read-only", NULL, "open read-only, without blocking writers")
 UTILS_OPTION(READ_REPLICA, "read-replica", NULL, "the new members never vote or lead")
 UTILS_OPTION(RESTART, "restart", NULL, "load the files from their start, even if they were loaded")

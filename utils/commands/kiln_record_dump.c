@@ -164,12 +164,7 @@ utils_record_dump(const struct utils_call *call)
     status = dump_run(&dump);
     utils_progress_end(&dump.progress);
     result = utils_end_with(call, &dump.session, status);
-    for (size_t i = 1; i <= UTILS_SPAN_THREADS_MAX; i++) {
-        output->has_formula |= dump.of[i].output.has_formula;
+    for (size_t i = 0; i <= UTILS_SPAN_THREADS_MAX; i++)
         utils_output_release(&dump.of[i].output);
-    }
-    if (result == UTILS_OK)
-        utils_output_warn(call, output);
-    utils_output_release(output);
     return result;
 }

@@ -104,7 +104,7 @@ options_hash(const struct utils_call *call)
         UTILS_CSV,    UTILS_FIELDS,  UTILS_SEPARATOR,   UTILS_ENCODING,   UTILS_TYPE,
         UTILS_NULL,   UTILS_DECIMAL, UTILS_DATE_FORMAT, UTILS_SKIP,       UTILS_NO_HEADER,
         UTILS_QUOTE,  UTILS_ESCAPE,  UTILS_KEEP_SPACES, UTILS_SHORT_ROWS, UTILS_LONG_ROWS,
-        UTILS_MEMBER, UTILS_ORIENT,  UTILS_COMMENT};
+        UTILS_MEMBER, UTILS_ORIENT,  UTILS_COMMENT,     UTILS_RAW_TEXT};
     uint64_t hash = 0;
 
     for (size_t i = 0; i < sizeof(options) / sizeof(options[0]); i++)
@@ -138,6 +138,7 @@ options_take(const struct utils_call *call, const char *path, struct utils_input
         .no_header = utils_given(call, UTILS_NO_HEADER) && !utils_given(call, UTILS_FIELDS),
         .fields_name = utils_given(call, UTILS_NO_HEADER),
         .keep_spaces = utils_given(call, UTILS_KEEP_SPACES),
+        .raw_text = utils_given(call, UTILS_RAW_TEXT),
         .short_rows = utils_given(call, UTILS_SHORT_ROWS),
         .long_rows = utils_given(call, UTILS_LONG_ROWS),
         .skip_given = utils_given(call, UTILS_SKIP)};

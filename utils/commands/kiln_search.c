@@ -367,8 +367,7 @@ entries_write(struct search *search)
         FTK_TRY(utils_output_select(&search->output, search->txn, search->index.container, list));
     if (utils_output_needs_measuring(&search->output))
         FTK_TRY(entries_visit(search, true));
-    FTK_TRY(entries_visit(search, false));
-    utils_output_warn(search->call, &search->output);
+    rc = entries_visit(search, false);
 out:
     return rc;
 }

@@ -41,10 +41,12 @@ utils_output_options(const struct utils_call *call, struct utils_output *output)
     const char *separator = call->values[UTILS_SEPARATOR], *fault = NULL;
     bool csv = utils_given(call, UTILS_CSV), json = utils_given(call, UTILS_JSON);
     bool human = utils_given(call, UTILS_HUMAN);
+    bool escapes = utils_given(call, UTILS_ESCAPE_FORMULAS);
+    bool needs_csv = separator != NULL || escapes || utils_given(call, UTILS_RAW_TEXT);
     int columnar = utils_given(call, UTILS_PARQUET) + utils_given(call, UTILS_ARROW);
 
     *output = (struct utils_output){.types = utils_given(call, UTILS_TYPES),
-                                    .escape_formulas = utils_given(call, UTILS_ESCAPE_FORMULAS)};
+                                    .raw_text = utils_given(call, UTILS_RAW_TEXT)};
     if (csv)
         output->form = UTILS_FORM_CSV;
     else if (columnar > 0)
@@ -55,8 +57,10 @@ utils_output_options(const struct utils_call *call, struct utils_output *output)
         fault = "specify only one of --csv, --json and --human";
     else if (csv + json + human + columnar > 1)
         fault = "specify only one of --parquet, --arrow, --csv, --json and --human";
-    else if (!csv && (separator != NULL || output->types || output->escape_formulas))
-        fault = "--separator, --types and --escape-formulas need --csv";
+    else if (!csv && (needs_csv || output->types))
+        fault = "--separator, --types, --raw-text and --escape-formulas need --csv";
+    else if (escapes && output->raw_text)
+        fault = "specify only one of --raw-text and --escape-formulas";
     if (separator == NULL || strcmp(separator, "tab") == 0)
         separator = separator == NULL ? "," : "\t";
     output->separator = separator[0];
@@ -66,14 +70,6 @@ utils_output_options(const struct utils_call *call, struct utils_output *output)
     if (fault != NULL)
         utils_complain(call, "%s", fault);
     return fault == NULL;
-}
-
-void
-utils_output_warn(const struct utils_call *call, const struct utils_output *output)
-{
-    if (output->has_formula)
-        utils_complain(call, "warning: a spreadsheet may run cells that begin with =, +, - or @ as "
-                             "formulas; --escape-formulas keeps them text");
 }
 
 void
@@ -93,7 +89,7 @@ utils_output_copy(struct utils_output *to, const struct utils_output *from)
 {
     to->form = from->form;
     to->separator = from->separator;
-    to->escape_formulas = from->escape_formulas;
+    to->raw_text = from->raw_text;
     to->listed = from->listed;
     to->rows = from->rows;
     ftk_buffer_add(&to->columns, from->columns.bytes, from->columns.size);
@@ -512,25 +508,13 @@ needs_quotes(const struct utils_output *output, const uint8_t *text, size_t size
     return false;
 }
 
-/* Spreadsheets skip white space before a formula. */
-static bool
-is_formula(const uint8_t *text, size_t size)
-{
-    size_t at = 0;
-
-    while (at < size && text[at] <= ' ')
-        at++;
-    return at < size && strchr("=+-@", text[at]) != NULL;
-}
-
 static void
-csv_cell_write(struct utils_output *output, const struct cell *cell, struct ftk_buffer *out)
+csv_cell_write(const struct utils_output *output, const struct cell *cell, struct ftk_buffer *out)
 {
     const uint8_t *text = cell->size > 0 ? output->text.bytes + cell->offset : (const uint8_t *)"";
-    bool formula = cell->is_text && is_formula(text, cell->size);
-    bool escaped = formula && output->escape_formulas;
+    const bool escaped = cell->is_text && !output->raw_text &&
+                         utils_is_formula((struct ftk_text){(const char *)text, cell->size});
 
-    output->has_formula |= formula && !escaped;
     if (!escaped && !needs_quotes(output, text, cell->size)) {
         ftk_buffer_add(out, text, cell->size);
         return;

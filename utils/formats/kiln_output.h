@@ -22,11 +22,10 @@ enum utils_form { UTILS_FORM_JSON, UTILS_FORM_CSV, UTILS_FORM_TABLE, UTILS_FORM_
 struct utils_output {
     enum utils_form form;
     char separator;
-    bool types;           /* the CSV header has NAME:TYPE */
-    bool escape_formulas; /* a CSV text that a spreadsheet would evaluate gets an apostrophe */
+    bool types;    /* the CSV header has NAME:TYPE */
+    bool raw_text; /* a CSV text gets no apostrophe, even if a spreadsheet would run it */
 
-    bool listed;      /* utils_output_select has fixed the columns */
-    bool has_formula; /* such a text was written without the apostrophe */
+    bool listed; /* utils_output_select has fixed the columns */
     struct ftk_buffer columns, fields, cells, text, items;
     kiln_record *part;
     struct utils_grid grid;
@@ -35,8 +34,6 @@ struct utils_output {
 
 /* The settings from the command's options.  false: they conflict, which is reported. */
 bool utils_output_options(const struct utils_call *call, struct utils_output *output_out);
-/* Warn on standard error if a formula was written. */
-void utils_output_warn(const struct utils_call *call, const struct utils_output *output);
 void utils_output_release(struct utils_output *output);
 /* Give another thread the same settings and columns.  `to` is all zero. */
 ftk_status utils_output_copy(struct utils_output *to, const struct utils_output *from);

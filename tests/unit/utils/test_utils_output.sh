@@ -30,7 +30,6 @@ run 0 index search db by_id --from 0 --fields id,box
 prints out.txt $'{"id":7,"box":{"n":1}}\n{"id":9}'
 run 0 index search db by_id --from 0 --csv
 csv_is $'$id,id,title,tag,tag,box\n1,7,東京物語,a,b,"{""n"":1}"\n3,9," a\tb",,,'
-[ -s err.txt ] && fault "a warning without a formula"
 run 0 index search db by_id --keys --csv --limit 2
 csv_is $'$id,id\n2,-120\n1,7'
 says err.txt 'more results'
@@ -43,7 +42,8 @@ prints out.txt '$id    id  title     tag   box
 run 1 record dump db films --fields none
 says err.txt "there is no field 'none'"
 run 2 record dump db films --csv --human
-run 2 record dump db films --escape-formulas
+run 2 record dump db films --raw-text
+run 2 record dump db films --csv --raw-text --escape-formulas
 
 put long "{\"title\":\"$(printf 'x%.0s' {1..60})\"}"
 run 0 record dump db long --human
@@ -67,15 +67,39 @@ says out.txt '{"$id":2,'
 
 # ---- formulas
 
-run 0 record dump db films --csv --types
-says err.txt '--escape-formulas'
-cp out.txt in.txt
-run 0 record load copy films --csv --create
-run 0 record dump copy films --csv --types
-cmp -s in.txt out.txt || fault "a plain dump did not load back unchanged"
-run 0 index search db by_id --to 0 --csv --escape-formulas
-csv_is $'$id,id,title\n2,-120,"\'=1+1"'
-[ -s err.txt ] && fault "a warning in spite of --escape-formulas"
+for option in '' --escape-formulas; do
+    run 0 index search db by_id --to 0 --csv $option
+    csv_is $'$id,id,title\n2,-120,"\'=1+1"'
+    [ -s err.txt ] && fault "a guarded formula has a warning"
+done
+run 0 index search db by_id --to 0 --csv --raw-text
+csv_is $'$id,id,title\n2,-120,=1+1'
+
+cat >in.txt <<'END'
+{"@at":"=1+1","'=n":"'=1,1","n":-1}
+{"@at":" \t+47 22","'=n":"''@x","n":-2}
+{"@at":"'","'=n":"'tis","n":-3}
+{"@at":"-","'=n":"' -a","n":-4}
+END
+run 0 record load formulas t --create
+run 0 record dump formulas t
+mv out.txt stored.txt
+copies=0
+for options in '' --types '--types --raw-text' --raw-text; do
+    copies=$((copies + 1))
+    # shellcheck disable=SC2086
+    run 0 record dump formulas t --csv $options
+    mv out.txt dump.csv
+    raw=$(grep -o -e --raw-text <<<"$options")
+    [ -z "$raw" ] && grep -qE '(^|,)"?[ \t]*[=+@]' dump.csv && fault "a bare formula with '$options'"
+    run 0 record load "copy$copies" t dump.csv ${raw:+"$raw"}
+    run 0 record dump "copy$copies" t
+    cmp -s stored.txt out.txt || fault "a dump with '$options' did not load back unchanged"
+done
+printf "comment\n'=1+1\n" >theirs.csv
+run 0 record load formulas theirs theirs.csv
+run 0 record dump formulas theirs
+prints out.txt "{\"\$id\":1,\"comment\":\"'=1+1\"}"
 
 # ---- one name, two types
 

@@ -21,10 +21,10 @@ prints out.txt 'title        year
 -----------  ----
 Alien        1979
 =1+1\x1b[2J  1995'
-run 0 sql db "SELECT substr(title, 1, 4) AS \"=t\", -year AS y, NULL AS n, '' AS e FROM films" --csv --escape-formulas
+run 0 sql db "SELECT substr(title, 1, 4) AS \"=t\", -year AS y, NULL AS n, '' AS e FROM films" --csv
 prints out.txt "\"'=t\",y,n,e"$'\r\nAlie,-1979,,""\r\n'"\"'=1+1\",-1995,,\"\""$'\r'
-run 0 sql db 'SELECT title FROM films' --csv
-says err.txt 'as formulas'
+run 0 sql db 'SELECT title FROM films' --csv --raw-text
+grep -q '^=1+1' out.txt || fault "--raw-text changed a text"
 run 0 sql db "SELECT 1 a, 2 a, CAST(x'ff' AS TEXT) b; SELECT tags FROM films WHERE 0 UNION ALL SELECT '1,\"x\":2'"
 says out.txt '{"a":1,"a:2":2,"b":{'
 says out.txt '{"tags":"1,\"x\":2"}'
