@@ -1,10 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * kilnd/kilnd_input.c -- see kilnd_input.h.
- *
- * An encrypted file is a series of pieces.  A piece is its plain size (4 bytes) and a message
- * (ftk/cipher.h), whose context has the piece's offset.
- */
+/* kilnd/kilnd_input.c -- see kilnd_input.h. */
 #include "kilnd/kilnd_input.h"
 
 #include <errno.h>
@@ -16,14 +11,8 @@
 #include <unistd.h>
 
 #include "ftk/descriptor.h"
-#include "ftk/temp_file.h"
 
-enum {
-    PLAIN_BYTES_MAX = 32 << 10,
-    HEAD_BYTES = 4,
-    OVERHEAD_BYTES = HEAD_BYTES + FTK_CIPHER_TRAILER_BYTES,
-    CONTEXT_BYTES = 9,
-};
+enum { PIECE_BYTES = 32 << 10 };
 
 static ftk_status
 input_fail(void)
@@ -32,86 +21,37 @@ input_fail(void)
                     strerror(errno));
 }
 
-static struct ftk_span
-context_make(uint64_t offset, uint8_t context_out[CONTEXT_BYTES])
-{
-    context_out[0] = FTK_CIPHER_FOR_TEMP;
-    ftk_put_le64(context_out + 1, offset);
-    return (struct ftk_span){context_out, CONTEXT_BYTES};
-}
-
-/* ---- writing ---- */
-
-static ftk_status
-file_append(struct kilnd_input *input, struct ftk_span bytes)
-{
-    ftk_status rc = ftk_temp_claim(&input->claim, input->dir, input->file_bytes + bytes.size);
-    struct ftk_error cause;
-
-    if (rc != FTK_OK) {
-        ftk_error_copy(&cause, rc);
-        return FTK_FAIL(rc, "the node cannot store the input: %.200s", cause.text);
-    }
-    errno = ENOSPC; /* also the cause of a short write */
-    if (bytes.size > 0 && pwrite(input->file, bytes.bytes, bytes.size, (off_t)input->file_bytes) !=
-                              (ssize_t)bytes.size)
-        return input_fail();
-    input->file_bytes += bytes.size;
-    return FTK_OK;
-}
-
-static ftk_status
-pieces_append(struct kilnd_input *input, struct ftk_span bytes)
-{
-    uint8_t piece[PLAIN_BYTES_MAX + OVERHEAD_BYTES], context[CONTEXT_BYTES];
-    struct ftk_reader reader = {.left = bytes};
-    ftk_status rc = input->key == NULL ? ftk_cipher_open(NULL, &input->key) : FTK_OK;
-
-    while (rc == FTK_OK && reader.left.size > 0) {
-        size_t size = reader.left.size < PLAIN_BYTES_MAX ? reader.left.size : PLAIN_BYTES_MAX;
-
-        ftk_put_le32(piece, (uint32_t)size);
-        ftk_cipher_encrypt(input->key, NULL, context_make(input->file_bytes, context),
-                           ftk_reader_span(&reader, size), piece + HEAD_BYTES);
-        rc = file_append(input, (struct ftk_span){piece, size + OVERHEAD_BYTES});
-    }
-    return rc;
-}
-
 ftk_status
 kilnd_input_add(struct kilnd_input *input, struct ftk_span bytes)
 {
+    ftk_status rc = FTK_OK;
+    struct ftk_error cause;
+
     FTK_ASSERT(input->stream == NULL);
-    if (!input->held) {
-        if ((input->file = ftk_temp_descriptor_open(input->dir)) < 0)
-            return input_fail();
-        input->held = true;
-    }
-    input->bytes += bytes.size;
-    return input->encrypts ? pieces_append(input, bytes) : file_append(input, bytes);
+    if (input->held == NULL)
+        rc = ftk_temp_open(input->dir, input->encrypts, &input->held);
+    if (rc == FTK_OK)
+        rc = ftk_temp_write(input->held, bytes.bytes, bytes.size, ftk_temp_size(input->held));
+    if (rc == FTK_OK)
+        return FTK_OK;
+    ftk_error_copy(&cause, rc);
+    return FTK_FAIL(rc, "the node cannot store the input: %.200s", cause.text);
 }
 
-/* ---- reading ---- */
-
 static ftk_status
-pieces_decrypt(const struct kilnd_input *input, int to)
+input_copy(const struct kilnd_input *input, int to)
 {
-    uint8_t piece[PLAIN_BYTES_MAX + OVERHEAD_BYTES], context[CONTEXT_BYTES];
-    uint8_t *message = piece + HEAD_BYTES;
+    const uint64_t end = ftk_temp_size(input->held);
+    uint8_t piece[PIECE_BYTES];
     ftk_status rc = FTK_OK;
 
-    for (uint64_t offset = 0; rc == FTK_OK && offset < input->file_bytes;) {
-        ssize_t got = pread(input->file, piece, sizeof(piece), (off_t)offset);
-        size_t size = got >= OVERHEAD_BYTES ? ftk_get_le32(piece) : 0;
+    for (uint64_t offset = 0; offset < end; offset += PIECE_BYTES) {
+        const size_t size = end - offset < PIECE_BYTES ? (size_t)(end - offset) : PIECE_BYTES;
 
-        if (size == 0 || size + OVERHEAD_BYTES > (size_t)got ||
-            !ftk_cipher_decrypt(input->key, context_make(offset, context),
-                                (struct ftk_span){message, size + FTK_CIPHER_TRAILER_BYTES},
-                                message))
-            return FTK_ANSWER(FTK_IO, "the node cannot read the input that it has stored");
-        rc = ftk_descriptor_write(to, message, size);
-        offset += size + OVERHEAD_BYTES;
+        FTK_TRY(ftk_temp_read(input->held, piece, size, offset));
+        FTK_TRY(ftk_descriptor_write(to, piece, size));
     }
+out:
     return rc;
 }
 
@@ -124,7 +64,7 @@ feeder_run(void *context)
     uint8_t byte;
     size_t size;
 
-    if (pieces_decrypt(input, input->socket) == FTK_OK)
+    if (input_copy(input, input->socket) == FTK_OK)
         (void)ftk_descriptor_read(input->socket, &byte, 1, &size);
     close(input->socket);
 }
@@ -153,19 +93,19 @@ descriptor_open(struct kilnd_input *input, int *descriptor_out)
 {
     ftk_status rc;
 
-    if (input->encrypts && input->bytes > KILND_INPUT_MEMORY_MAX)
-        return feeder_start(input, descriptor_out);
-    if (!input->held)
+    if (input->held == NULL) {
         *descriptor_out = open("/dev/null", O_RDONLY | O_CLOEXEC);
-    else if (!input->encrypts)
-        *descriptor_out = fcntl(input->file, F_DUPFD_CLOEXEC, 0);
-    else
-        *descriptor_out = memfd_create("kiln-input", MFD_CLOEXEC);
-    if (*descriptor_out < 0)
+        return *descriptor_out >= 0 ? FTK_OK : input_fail();
+    }
+    if (ftk_temp_descriptor(input->held) >= 0) {
+        *descriptor_out = fcntl(ftk_temp_descriptor(input->held), F_DUPFD_CLOEXEC, 0);
+        return *descriptor_out >= 0 ? FTK_OK : input_fail();
+    }
+    if (ftk_temp_size(input->held) > KILND_INPUT_MEMORY_MAX)
+        return feeder_start(input, descriptor_out);
+    if ((*descriptor_out = memfd_create("kiln-input", MFD_CLOEXEC)) < 0)
         return input_fail();
-    if (!input->held || !input->encrypts)
-        return FTK_OK;
-    rc = pieces_decrypt(input, *descriptor_out);
+    rc = input_copy(input, *descriptor_out);
     return rc != FTK_OK || lseek(*descriptor_out, 0, SEEK_SET) == 0 ? rc : input_fail();
 }
 
@@ -190,9 +130,6 @@ kilnd_input_end(struct kilnd_input *input)
     if (input->stream != NULL)
         fclose(input->stream); /* which also ends the feeder */
     ftk_thread_join(&input->feeder);
-    if (input->held)
-        close(input->file);
-    ftk_temp_release(&input->claim);
-    ftk_cipher_close(input->key);
+    ftk_temp_close(input->held);
     *input = (struct kilnd_input){.dir = input->dir, .encrypts = input->encrypts};
 }

@@ -10,8 +10,8 @@
 
 #include <stdio.h>
 
-#include "ftk/cipher.h"
-#include "ftk/temp_space.h"
+#include "ftk/buffer.h"
+#include "ftk/temp_file.h"
 #include "ftk/thread.h"
 
 #define KILND_INPUT_MEMORY_MAX (32u << 20)
@@ -21,11 +21,7 @@ struct kilnd_input {
     const char *dir;
     bool encrypts;
 
-    bool held; /* there is input, in `file` */
-    int file;
-    uint64_t bytes, file_bytes;
-    struct ftk_temp_claim claim;
-    struct ftk_cipher *key;
+    struct ftk_temp *held; /* NULL: there is no input */
     FILE *stream;
     struct ftk_thread feeder; /* decrypts to `socket` */
     int socket;

@@ -7,7 +7,6 @@
  * database.  So a node never parses a SQLite file.
  */
 #include <errno.h>
-#include <ftw.h>
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
@@ -22,7 +21,6 @@
 #include "utils/commands/kiln_export.h"
 #include "utils/commands/kiln_sqlite_file.h"
 
-enum { OPEN_FILES_MAX = 8 };
 #define UNCHANGED "nothing was imported"
 
 static bool
@@ -95,13 +93,6 @@ out:
     return rc;
 }
 
-static int
-entry_remove(const char *path, const struct stat *info, int type, struct FTW *place)
-{
-    (void)info, (void)type, (void)place;
-    return remove(path);
-}
-
 /* Signals are caught, so that the directory is removed. */
 static int
 file_spool(const struct utils_call *call, void *file, FILE *export, bool encrypted)
@@ -109,16 +100,13 @@ file_spool(const struct utils_call *call, void *file, FILE *export, bool encrypt
     char dir[PATH_MAX];
     ftk_status status;
 
-    (void)snprintf(dir, sizeof(dir), "%s/kiln-import-XXXXXX", ftk_temp_dir());
     if (call->shell == NULL)
         utils_endings_catch();
-    if (mkdtemp(dir) == NULL) {
-        status = FTK_FAIL(FTK_IO, "cannot create temporary files in %s: %s; set TMPDIR",
-                          ftk_temp_dir(), strerror(errno));
-    } else {
+    status = ftk_temp_dir_create(NULL, "import", dir);
+    if (status == FTK_OK) {
         status = file_convert(call, file, dir, export, encrypted);
-        if (nftw(dir, entry_remove, OPEN_FILES_MAX, FTW_DEPTH | FTW_PHYS) != 0)
-            utils_complain(call, "warning: cannot remove %s: %s", dir, strerror(errno));
+        if (ftk_tree_remove(dir) != FTK_OK)
+            utils_complain(call, "warning: %s", ftk_error_last()->text);
     }
     return status == FTK_OK ? UTILS_OK : utils_fail(call, status, UNCHANGED);
 }

@@ -4,7 +4,6 @@
 
 #include "engine/arrow/arrow_out_internal.h"
 #include "engine/records/codec/record_utf8.h"
-#include "ftk/cipher.h"
 #include "ftk/datetime.h"
 #include "ftk/decimal.h"
 #include "ftk/disk.h"
@@ -66,9 +65,7 @@ arrow_out_release(struct arrow_out *result)
     ftk_buffer_release(&result->json);
     ftk_buffer_release(&result->string);
     ftk_buffer_release(&result->scratch);
-    ftk_file_close(result->file);
-    ftk_cipher_close(result->cipher);
-    ftk_temp_release(&result->claim);
+    ftk_temp_close(result->file);
     ftk_free(result);
 }
 

@@ -21,7 +21,7 @@
 
 #include "engine/arrow/arrow_out.h"
 #include "ftk/buffer.h"
-#include "ftk/temp_space.h"
+#include "ftk/temp_file.h"
 #include "ftk/text.h"
 
 /* The kind of a value is 0 for a null, a kiln_type, or one of these. */
@@ -119,10 +119,7 @@ struct arrow_out {
     struct arrow_batch **batches;
     size_t batch_count, batch_capacity;
     struct ftk_buffer json, string, scratch; /* for arrow_out_json.c */
-    struct ftk_file *file;
-    struct ftk_cipher *cipher;
-    struct ftk_temp_claim claim;
-    uint64_t file_size;
+    struct ftk_temp *file;
 };
 
 /* ---- arrow_out_nodes.c ----------------------------------------------------------------------- */

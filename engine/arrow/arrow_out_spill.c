@@ -6,20 +6,8 @@
  * data), and then the kinds, the words and the data.  Only this process reads the file.
  */
 #include "engine/arrow/arrow_out_internal.h"
-#include "ftk/cipher.h"
-#include "ftk/disk.h"
 #include "ftk/mem.h"
 #include "ftk/temp_file.h"
-
-enum { CONTEXT_BYTES = 9 };
-
-static struct ftk_span
-block_context(uint64_t offset, uint8_t memory[CONTEXT_BYTES])
-{
-    memory[0] = FTK_CIPHER_FOR_TEMP;
-    ftk_put_le64(memory + 1, offset);
-    return (struct ftk_span){memory, CONTEXT_BYTES};
-}
 
 static void
 part_write(const struct arrow_part *part, struct ftk_buffer *block)
@@ -38,34 +26,23 @@ ftk_status
 arrow__batch_spill(struct arrow_out *result, struct arrow_batch *batch)
 {
     struct ftk_buffer block = {0};
-    uint8_t context[CONTEXT_BYTES];
     ftk_status rc;
 
-    if (result->file == NULL && ftk_temp_must_encrypt())
-        FTK_TRY(ftk_cipher_open(NULL, &result->cipher));
     if (result->file == NULL)
-        FTK_TRY(ftk_temp_file_open(NULL, ftk_temp_dir(), &result->file));
+        FTK_TRY(ftk_temp_open(NULL, false, &result->file));
     for (uint32_t i = 0; i < batch->part_count; i++) {
         part_write(&batch->parts[i], &block);
         arrow__part_release(&batch->parts[i]);
     }
-    (void)ftk_buffer_reserve(&block, FTK_CIPHER_TRAILER_BYTES);
     FTK_TRY(ftk_buffer_status(&block));
-    if (result->cipher != NULL) {
-        ftk_cipher_encrypt(result->cipher, NULL, block_context(result->file_size, context),
-                           ftk_buffer_span(&block), block.bytes);
-        block.size += FTK_CIPHER_TRAILER_BYTES;
-    }
-    FTK_TRY(ftk_temp_claim(&result->claim, ftk_temp_dir(), result->file_size + block.size));
-    FTK_TRY(ftk_file_write(result->file, block.bytes, block.size, result->file_size));
-    batch->offset = result->file_size;
+    batch->offset = ftk_temp_size(result->file);
+    FTK_TRY(ftk_temp_write(result->file, block.bytes, block.size, batch->offset));
     batch->size = block.size;
-    result->file_size += block.size;
     ftk_free(batch->parts);
     batch->parts = NULL;
 out:
     ftk_buffer_release(&block);
-    if (rc != FTK_OK && rc != FTK_NOMEM) {
+    if (rc == FTK_NOSPACE) {
         const struct ftk_error cause = *ftk_error_last();
         rc = FTK_FAIL_OS(rc, cause.os_errno,
                          "cannot keep the Arrow result in a temporary file: %.150s; TMPDIR selects "
@@ -109,19 +86,14 @@ arrow__batch_load(const struct arrow_out *result, const struct arrow_batch *spil
                   struct arrow_batch **batch_out)
 {
     struct ftk_reader reader = {.left.size = spilled->size};
-    uint8_t context[CONTEXT_BYTES], *block = NULL;
+    uint8_t *block = NULL;
     struct arrow_batch *batch = NULL;
     ftk_status rc;
 
     *batch_out = NULL;
     FTK_TRY(ftk_alloc(spilled->size, (void **)&block));
-    FTK_TRY(ftk_file_read(result->file, block, spilled->size, spilled->offset));
+    FTK_TRY(ftk_temp_read(result->file, block, spilled->size, spilled->offset));
     reader.left.bytes = block;
-    if (result->cipher != NULL) {
-        reader.failed = !ftk_cipher_decrypt(result->cipher, block_context(spilled->offset, context),
-                                            reader.left, block);
-        reader.left.size -= FTK_CIPHER_TRAILER_BYTES;
-    }
     FTK_TRY(FTK_NEW(&batch));
     atomic_init(&batch->references, 1);
     batch->index = spilled->index;

@@ -2,18 +2,14 @@
 /*
  * engine/query/query_spill.c -- sorted runs in a temporary file, and their merge.
  *
- * The file is removed as soon as it is created, so that a crash leaves nothing.  It only grows: a
- * merge of some runs appends a longer one.
+ * The file only grows: a merge of some runs appends a longer one.
  */
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "engine/query/query_internal.h"
-#include "ftk/cipher.h"
-#include "ftk/disk.h"
 #include "ftk/mem.h"
 #include "ftk/temp_file.h"
-#include "ftk/temp_space.h"
 
 enum {
     BLOCK_BYTES_MIN = 4 << 10, /* of one read or write */
@@ -34,10 +30,8 @@ struct run_reader {
 
 struct query_spill {
     struct kiln_query *query;
-    struct ftk_file *file;
-    struct ftk_cipher *cipher; /* with a random key, if ftk_temp_must_encrypt; else NULL */
-    struct ftk_temp_claim claim;
-    uint64_t size, run_start;
+    struct ftk_temp *file;
+    uint64_t run_start;
     size_t block_bytes;
     struct ftk_buffer output;
     struct ftk_buffer runs; /* of struct run */
@@ -49,29 +43,6 @@ struct query_spill {
 };
 
 /* ---- writing --------------------------------------------------------------------------------- */
-
-static const char *
-directory_of(const struct kiln_query *query)
-{
-    const char *directory = query->options.temp_dir;
-
-    if (directory == NULL)
-        return ftk_temp_dir();
-    return *directory == '\0' ? "/var/tmp" : directory;
-}
-
-static ftk_status
-file_create(const char *directory, struct ftk_file **file_out)
-{
-    ftk_status rc = ftk_temp_file_open(NULL, directory, file_out);
-
-    if (rc != FTK_OK && rc != FTK_NOMEM && rc != FTK_NOSPACE) {
-        struct ftk_error cause = *ftk_error_last();
-        rc = FTK_FAIL_OS(FTK_IO, cause.os_errno, "query: cannot create a spill file: %.200s",
-                         cause.text);
-    }
-    return rc;
-}
 
 ftk_status
 query_spill_open(struct kiln_query *query, size_t budget, struct query_spill **spill_out)
@@ -89,9 +60,7 @@ query_spill_open(struct kiln_query *query, size_t budget, struct query_spill **s
     spill->query = query;
     spill->block_bytes = block_bytes;
     spill->fan_in = fan_in < 2 ? 2 : fan_in > FAN_IN_MAX ? FAN_IN_MAX : (uint32_t)fan_in;
-    if (ftk_temp_must_encrypt())
-        FTK_TRY(ftk_cipher_open(NULL, &spill->cipher));
-    rc = file_create(directory_of(query), &spill->file);
+    rc = ftk_temp_open(query->options.temp_dir, false, &spill->file);
 out:
     return rc;
 }
@@ -105,37 +74,8 @@ query_spill_close(struct query_spill *spill)
         ftk_buffer_release(&spill->readers[i].block);
     ftk_buffer_release(&spill->output);
     ftk_buffer_release(&spill->runs);
-    ftk_file_close(spill->file);
-    ftk_cipher_close(spill->cipher);
-    ftk_temp_release(&spill->claim);
+    ftk_temp_close(spill->file);
     ftk_free(spill);
-}
-
-/* An encrypted file has each block as its size (8) and a message (ftk/cipher.h). */
-enum { SIZE_BYTES = 8, CONTEXT_BYTES = 9 };
-
-static struct ftk_span
-block_context(uint64_t offset, uint8_t memory[CONTEXT_BYTES])
-{
-    memory[0] = FTK_CIPHER_FOR_TEMP;
-    ftk_put_le64(memory + 1, offset);
-    return (struct ftk_span){memory, CONTEXT_BYTES};
-}
-
-static void
-output_encrypt(struct query_spill *spill)
-{
-    struct ftk_buffer *output = &spill->output;
-    const size_t size = output->size;
-    uint8_t context[CONTEXT_BYTES], *message;
-
-    if (ftk_buffer_reserve(output, SIZE_BYTES + FTK_CIPHER_TRAILER_BYTES) == NULL)
-        return;
-    message = memmove(output->bytes + SIZE_BYTES, output->bytes, size);
-    ftk_put_le64(output->bytes, size + FTK_CIPHER_TRAILER_BYTES);
-    ftk_cipher_encrypt(spill->cipher, NULL, block_context(spill->size, context),
-                       (struct ftk_span){message, size}, message);
-    output->size += SIZE_BYTES + FTK_CIPHER_TRAILER_BYTES;
 }
 
 static ftk_status
@@ -144,13 +84,8 @@ output_write(struct query_spill *spill)
     struct ftk_buffer *output = &spill->output;
     ftk_status rc;
 
-    if (spill->cipher != NULL && output->size > 0)
-        output_encrypt(spill);
     FTK_TRY(ftk_buffer_status(output));
-    FTK_TRY(ftk_temp_claim(&spill->claim, directory_of(spill->query), spill->size + output->size));
-    if (output->size > 0)
-        FTK_TRY(ftk_file_write(spill->file, output->bytes, output->size, spill->size));
-    spill->size += output->size;
+    FTK_TRY(ftk_temp_write(spill->file, output->bytes, output->size, ftk_temp_size(spill->file)));
     spill->query->stat.bytes_spilled += output->size;
     output->size = 0;
 out:
@@ -173,41 +108,18 @@ out:
 ftk_status
 query_spill_run_end(struct query_spill *spill)
 {
+    struct run run = {.start = spill->run_start};
     ftk_status rc;
 
     FTK_TRY(output_write(spill));
-    ftk_buffer_add(&spill->runs, &(struct run){spill->run_start, spill->size}, sizeof(struct run));
-    spill->run_start = spill->size;
+    run.end = spill->run_start = ftk_temp_size(spill->file);
+    ftk_buffer_add(&spill->runs, &run, sizeof(run));
     rc = ftk_buffer_status(&spill->runs);
 out:
     return rc;
 }
 
 /* ---- merging --------------------------------------------------------------------------------- */
-
-static ftk_status
-reader_fill_encrypted(struct query_spill *spill, struct run_reader *reader)
-{
-    const uint64_t offset = reader->left.start, left = reader->left.end - offset;
-    uint8_t head[SIZE_BYTES], context[CONTEXT_BYTES], *to;
-    size_t size;
-    ftk_status rc;
-
-    FTK_TRY(ftk_file_read(spill->file, head, sizeof(head), offset));
-    size = (size_t)ftk_get_le64(head);
-    if (left < SIZE_BYTES || size > left - SIZE_BYTES)
-        FTK_TRY(FTK_FAIL(FTK_IO, "query: the spill file was altered"));
-    to = ftk_buffer_reserve(&reader->block, size);
-    FTK_TRY(ftk_buffer_status(&reader->block));
-    FTK_TRY(ftk_file_read(spill->file, to, size, offset + SIZE_BYTES));
-    if (!ftk_cipher_decrypt(spill->cipher, block_context(offset, context),
-                            (struct ftk_span){to, size}, to))
-        FTK_TRY(FTK_FAIL(FTK_IO, "query: the spill file was altered"));
-    reader->block.size += size - FTK_CIPHER_TRAILER_BYTES;
-    reader->left.start += SIZE_BYTES + size;
-out:
-    return rc;
-}
 
 /* Read more of the run.  A pair that is larger than a block doubles the amount each time. */
 static ftk_status
@@ -227,11 +139,9 @@ reader_fill(struct query_spill *spill, struct run_reader *reader)
     if (reader->at > 0)
         ftk_buffer_consume(&reader->block, reader->at);
     reader->at = 0;
-    if (spill->cipher != NULL)
-        return reader_fill_encrypted(spill, reader);
     to = ftk_buffer_reserve(&reader->block, (size_t)size);
     FTK_TRY(ftk_buffer_status(&reader->block));
-    FTK_TRY(ftk_file_read(spill->file, to, (size_t)size, reader->left.start));
+    FTK_TRY(ftk_temp_read(spill->file, to, (size_t)size, reader->left.start));
     reader->block.size += (size_t)size;
     reader->left.start += size;
 out:

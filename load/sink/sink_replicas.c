@@ -16,7 +16,6 @@
 #include "ftk/mem.h"
 #include "ftk/temp_file.h"
 #include "kiln_frontend.h"
-#include "load/base/kiln_spool.h"
 #include "load/base/load_interrupt.h"
 #include "load/sink/kiln_shipment.h"
 #include "load/sink/sink_internal.h"
@@ -409,16 +408,13 @@ field_write(void *context, const struct sink_change *change)
     return packet_write(replicas, UTILS_PACKET_FIELD);
 }
 
-/* A container image may lack /var/tmp. */
 static ftk_status
 shipment_open(struct replicas *replicas)
 {
     const struct load_sink *sink = replicas->sink;
     const bool encrypts = client_link_is_encrypted(replicas->route->link);
-    ftk_status rc = utils_spool_open(ftk_temp_dir(), encrypts, &replicas->shipment);
+    ftk_status rc = ftk_temp_stream_open(NULL, encrypts, &replicas->shipment);
 
-    if (rc == FTK_IO && getenv("TMPDIR") == NULL)
-        rc = utils_spool_open("/tmp", encrypts, &replicas->shipment);
     replicas->place_sent = false;
     replicas->given_fits = sink->target.fits - 1;
     if (rc != FTK_OK || sink->sql_settings == NULL || !replicas->is_table)

@@ -3,7 +3,6 @@
 #ifndef UTILS_KILN_DIVERSION_H
 #define UTILS_KILN_DIVERSION_H
 
-#include "load/base/kiln_spool.h"
 #include "utils/base/kiln_command.h"
 
 struct utils_diversion {

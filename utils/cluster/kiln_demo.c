@@ -19,6 +19,7 @@
 #include "ftk/clock.h"
 #include "ftk/mem.h"
 #include "ftk/number.h"
+#include "ftk/temp_file.h"
 #include "ftk/thread.h"
 #include "utils/base/kiln_command.h"
 #include "utils/cluster/kiln_change.h"
@@ -484,7 +485,7 @@ stage_clear(const struct utils_call *call, struct demo *demo)
     utils_remote_close(&demo->remote);
     for (size_t i = 0; i < demo->client_count; i++)
         ftk_buffer_release(&demo->clients[i].fates);
-    if (utils_tree_remove(demo->dir) != FTK_OK)
+    if (ftk_tree_remove(demo->dir) != FTK_OK)
         return utils_complain(call, "%s", ftk_error_last()->text);
     return UTILS_OK;
 }
@@ -492,7 +493,6 @@ stage_clear(const struct utils_call *call, struct demo *demo)
 int
 utils_cluster_demo(const struct utils_call *call)
 {
-    const char *parent = getenv("TMPDIR");
     struct demo *demo;
     int result = UTILS_OK;
 
@@ -505,12 +505,8 @@ utils_cluster_demo(const struct utils_call *call)
     sigaddset(&demo->signals, SIGHUP);
     sigprocmask(SIG_BLOCK, &demo->signals, NULL);
     program_find(demo->program);
-    if (parent == NULL || parent[0] == 0)
-        parent = "/var/tmp"; /* /tmp is often memory, where a sync costs nothing */
-    snprintf(demo->dir, sizeof(demo->dir), "%s/kiln-demo-XXXXXX", parent);
-    if (mkdtemp(demo->dir) == NULL) {
-        result =
-            utils_complain(call, "cannot create a directory in %s: %s", parent, strerror(errno));
+    if (ftk_temp_dir_create(NULL, "demo", demo->dir) != FTK_OK) {
+        result = utils_complain(call, "%s", ftk_error_last()->text);
     } else {
         if (play(demo) != FTK_OK)
             result = utils_complain(call, "%s", ftk_error_last()->text);

@@ -13,7 +13,6 @@
 
 #include "ftk/buffer.h"
 #include "ftk/temp_file.h"
-#include "load/base/kiln_spool.h"
 #include "load/sink/load_sink.h"
 #include "utils/base/kiln_diversion.h"
 #include "utils/base/kiln_terminal.h"
@@ -36,13 +35,13 @@ struct errand {
 static ftk_status
 input_spool(struct errand *errand, int from)
 {
-    const char *dir = getenv("TMPDIR") != NULL ? getenv("TMPDIR") : "/tmp";
+    const char *dir = ftk_temp_dir();
     char piece[64 << 10];
     ssize_t size;
     ftk_status rc;
 
-    FTK_TRY(
-        utils_spool_open(dir, client_link_is_encrypted(errand->sent.link), &errand->sent.input));
+    FTK_TRY(ftk_temp_stream_open(NULL, client_link_is_encrypted(errand->sent.link),
+                                 &errand->sent.input));
     while ((size = read(from, piece, sizeof(piece))) > 0 &&
            fwrite(piece, 1, (size_t)size, errand->sent.input) == (size_t)size)
         continue;
@@ -87,7 +86,7 @@ input_open(struct errand *errand)
 
     if (name == NULL)
         return UTILS_OK;
-    if (!named && fileno(stdin) < 0) { /* an encrypted spool */
+    if (!named && fileno(stdin) < 0) { /* a temporary stream */
         errand->sent.input = stdin;
         return UTILS_OK;
     }
@@ -365,7 +364,7 @@ spooled_run(const struct utils_call *call, struct utils_link *link,
     if (input == NULL)
         return command_run(call, link);
     encrypts = client_link_is_encrypted(&link->to);
-    if ((status = utils_spool_open(in.path, encrypts, &spool)) != FTK_OK)
+    if ((status = ftk_temp_stream_open(NULL, encrypts, &spool)) != FTK_OK)
         return utils_fail(call, status, "nothing was changed");
     result = input->write(call, input->context, spool, encrypts);
     if (result == UTILS_OK && (ferror(spool) || fseek(spool, 0, SEEK_SET) != 0))

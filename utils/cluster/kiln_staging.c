@@ -101,16 +101,13 @@ utils_staging_is_interrupted(void *context, uint64_t done, uint64_t total)
 static ftk_status
 place_make(struct utils_staging *staging, const char *name, char path_out[PLACE_BYTES])
 {
-    char dir[PATH_MAX];
+    ftk_status rc = FTK_OK;
 
-    if (staging->dir[0] == 0) {
-        snprintf(dir, sizeof(dir), "%s/kiln-restore-XXXXXX", ftk_temp_dir());
-        if (mkdtemp(dir) == NULL)
-            return utils_file_fail(dir);
-        memcpy(staging->dir, dir, sizeof(dir));
-    }
-    snprintf(path_out, PLACE_BYTES, "%s/%s", staging->dir, name);
-    return FTK_OK;
+    if (staging->dir[0] == 0)
+        rc = ftk_temp_dir_create(NULL, "restore", staging->dir);
+    if (rc == FTK_OK)
+        snprintf(path_out, PLACE_BYTES, "%s/%s", staging->dir, name);
+    return rc;
 }
 
 static ftk_status
@@ -162,7 +159,7 @@ utils_staging_restore(struct utils_staging *staging, kiln_restore_options option
     rc = utils_staging_convert(staging, restored, secrets);
     error = *ftk_error_last();
     (void)kiln_close(restored); /* it has written nothing */
-    (void)utils_tree_remove(path);
+    (void)ftk_tree_remove(path);
     ftk_error_set(&error);
 out:
     return rc;
@@ -173,7 +170,7 @@ utils_staging_remove(struct utils_staging *staging)
 {
     (void)kiln_close(staging->db); /* it has written nothing */
     if (staging->dir[0] != 0)
-        (void)utils_tree_remove(staging->dir);
+        (void)ftk_tree_remove(staging->dir);
     staging->db = NULL;
     staging->dir[0] = 0;
 }

@@ -56,19 +56,15 @@ folder_make(struct replay *replay)
 {
     const struct follow_restore *restore = replay->restore;
     char destination[PATH_MAX];
-    const char *parents[2] = {NULL, ftk_temp_dir()};
+    ftk_status rc = FTK_NOTFOUND;
 
     if (restore->destination != NULL && !restore->dry_run) {
         snprintf(destination, sizeof(destination), "%s", restore->destination);
-        parents[0] = dirname(destination);
+        rc = ftk_temp_dir_create(dirname(destination), "log", replay->folder);
     }
-    for (size_t i = parents[0] == NULL; i < 2; i++) {
-        snprintf(replay->folder, sizeof(replay->folder), "%.4000s/kiln-log-XXXXXX", parents[i]);
-        if (mkdtemp(replay->folder) != NULL)
-            return ftk_dir_open(ftk_disk_native(), replay->folder, &replay->log.dir);
-    }
-    return FTK_FAIL(FTK_IO, "cannot create a folder for the log in %.100s: %s; set TMPDIR",
-                    parents[1], strerror(errno));
+    if (rc != FTK_OK)
+        rc = ftk_temp_dir_create(NULL, "log", replay->folder);
+    return rc == FTK_OK ? ftk_dir_open(ftk_disk_native(), replay->folder, &replay->log.dir) : rc;
 }
 
 static ftk_status

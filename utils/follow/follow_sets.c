@@ -118,12 +118,12 @@ follow_set_save(struct utils_remote *remote, const struct utils_stream *stream, 
     snprintf(path, sizeof(path), "%s/set", dir);
     FTK_TRY(utils_map_ask(remote, remote->channel.address, &map));
     FTK_TRY(spool_lock(dir, &descriptor));
-    (void)utils_tree_remove(path);
+    (void)ftk_tree_remove(path);
     rc = utils_partitions_save(remote, &map, stream, path);
     if (rc == FTK_OK)
         rc = set_pack(path, base);
     cause = *ftk_error_last();
-    (void)utils_tree_remove(dir);
+    (void)ftk_tree_remove(dir);
     ftk_error_set(&cause);
 out:
     if (descriptor >= 0)

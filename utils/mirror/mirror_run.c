@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* utils/mirror/mirror_run.c -- what each command needs in its mirror, and the mirror's life. */
 #include <errno.h>
-#include <ftw.h>
 #include <limits.h>
 #include <signal.h>
 #include <stdlib.h>
@@ -9,11 +8,12 @@
 #include "ftk/clock.h"
 #include "ftk/mem.h"
 #include "ftk/random.h"
+#include "ftk/temp_file.h"
 #include "load/base/load_interrupt.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/mirror/mirror_internal.h"
 
-enum { ATTEMPTS_MAX = 100, PAUSE_NS_MAX = 1000 * 1000, OPEN_FILES_MAX = 8 };
+enum { ATTEMPTS_MAX = 100, PAUSE_NS_MAX = 1000 * 1000 };
 
 enum {
     FIELDS = CLIENT_MIRROR_FIELDS,
@@ -246,33 +246,23 @@ attempts(const struct utils_call *call, const struct plan *plan, kiln_client *cl
     }
 }
 
-static int
-entry_remove(const char *path, const struct stat *info, int type, struct FTW *place)
-{
-    (void)info, (void)type, (void)place;
-    return remove(path);
-}
-
 /* Signals are caught meanwhile, so that the directory is removed. */
 static int
 on_disk_run(const struct utils_call *call, const struct plan *plan, kiln_client *client,
             const char *database)
 {
-    const char *parent = getenv("TMPDIR") != NULL ? getenv("TMPDIR") : "/var/tmp";
     void (*before)(int);
     char dir[PATH_MAX];
     int result;
 
-    snprintf(dir, sizeof(dir), "%s/kiln-mirror-XXXXXX", parent);
-    if (mkdtemp(dir) == NULL)
-        return utils_complain(call, "cannot create a temporary directory in %s: %s; set TMPDIR",
-                              parent, strerror(errno));
+    if (ftk_temp_dir_create(NULL, "mirror", dir) != FTK_OK)
+        return utils_complain(call, "%s", ftk_error_last()->text);
     before = signal(SIGPIPE, SIG_IGN);
     if (call->shell == NULL)
         utils_endings_catch();
     result = attempts(call, plan, client, database, dir);
-    if (nftw(dir, entry_remove, OPEN_FILES_MAX, FTW_DEPTH | FTW_PHYS) != 0)
-        utils_complain(call, "warning: cannot remove %s: %s", dir, strerror(errno));
+    if (ftk_tree_remove(dir) != FTK_OK)
+        utils_complain(call, "warning: %s", ftk_error_last()->text);
     signal(SIGPIPE, before);
     return result;
 }

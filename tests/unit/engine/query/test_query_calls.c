@@ -542,7 +542,7 @@ runs_are_canceled_and_spills_fail_cleanly(void)
     REQUIRE_OK(compile(options, &query));
     REQUIRE_OK(kiln_query_start(query, txn, NULL));
     CHECK_STATUS(drain(query, &count), KILN_IO);
-    CHECK_HAS(kiln_error_last()->text, "cannot create a spill file");
+    CHECK_HAS(kiln_error_last()->text, "cannot create a temporary file in");
     REQUIRE_EQ(mkdir(options.temp_dir, 0700), 0);
     CHECK(run(query, args_of(NULL, 0), "scan things, sort", RECORDS).bytes_spilled > 0);
     CHECK_EQ(rmdir(options.temp_dir), 0); /* it is empty */
