@@ -85,7 +85,7 @@ const struct utils_command utils_commands[] = {
      LOCAL "json create insert batch csv fields separator progress durability threads | dry-run "
            "encoding type null decimal date-format skip no-header quote keep-spaces short-rows "
            "member max-record new-ids | comment escape long-rows orient | compress "
-           "|| restart allow-changes | raw-text",
+           "|| restart allow-changes | raw-text replace",
      utils_record_load, UTILS_READS_INPUT | UTILS_NAMES_INPUT | WRITES},
     {"index search", "DIR INDEX " VALUES " [--reverse] [--after TOKEN] [--keys] " FORM,
      "Print the records that match the leading parts of an index, and a range on the next.", 2,
@@ -139,9 +139,10 @@ const struct utils_command utils_commands[] = {
     {.name = "Transfer"},
     {"dump", "DIR COLLECTION [--hex]", "Print all keys and values in the format that load reads.",
      2, 2, LOCAL "hex | help snapshot", utils_dump, READS},
-    {"load", "DIR COLLECTION [--create] [--insert] [--hex] [--batch N] [--compress]",
+    {"load", "DIR COLLECTION [--create] [--replace] [--hex] [--batch N] [--compress]",
      "Store the lines of standard input, KEY tab VALUE, and print their number.", 2, 2,
-     LOCAL "json progress create insert hex batch durability | help encoding max-record | compress",
+     LOCAL "json progress create insert hex batch durability | help encoding max-record | compress "
+           "| replace",
      utils_load, UTILS_READS_INPUT | WRITES},
     {"export", "DIR [--threads N] [--progress]",
      "Write the whole database as one stream that import reads.", 1, 1, LOCAL "progress threads",
