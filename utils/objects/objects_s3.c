@@ -69,6 +69,7 @@ s3_open(struct objects *base)
     size_t prefix_size = strlen(prefix);
     ftk_status rc;
 
+    ftk_mutex_init(&store->renew_mutex);
     ftk_mutex_init(&store->mutex);
     if (size == 0 || size >= sizeof(store->bucket) || bucket[0] == '.' ||
         (bucket[size] != '\0' && bucket[size] != '/'))
@@ -85,7 +86,7 @@ s3_open(struct objects *base)
     if (!prefix_is_valid(store->prefix))
         return FTK_FAIL(FTK_INVALID, "the prefix of an S3 URL must be UTF-8 without control "
                                      "characters, and no part of it may be empty, '.' or '..'");
-    FTK_TRY(s3_settings_read(base, false, &store->settings));
+    FTK_TRY(s3_settings_load(store));
     FTK_TRY(s3_curl_load());
     FTK_TRY(s3_xml_load());
 out:
@@ -97,6 +98,7 @@ s3_close(struct objects *base)
 {
     s3_connections_close(s3_of(base));
     ftk_mutex_release(&s3_of(base)->mutex);
+    ftk_mutex_release(&s3_of(base)->renew_mutex);
 }
 
 static ftk_status

@@ -17,10 +17,11 @@ struct s3_settings {
     char key_id[S3_TEXT_BYTES], secret[S3_TEXT_BYTES], token[S3_TOKEN_BYTES];
     char region[64], endpoint[S3_TEXT_BYTES], ca_bundle[S3_TEXT_BYTES], addressing[16];
     char encryption[32], kms_key[S3_TEXT_BYTES]; /* of new objects, by the server */
+    uint64_t expires_ns; /* when the credentials expire, by the wall clock; 0: never */
 };
 
 /* Read the environment and the AWS files.  With `again`, a file that is a pipe is not read.
- * Returns FTK_INVALID or FTK_NOMEM, and the errors of s3_process_run. */
+ * Returns FTK_INVALID, FTK_NOMEM, FTK_CANCELED, or FTK_IO if the credential_process failed. */
 ftk_status s3_settings_read(const struct objects *store, bool again,
                             struct s3_settings *settings_out);
 bool s3_region_is_valid(const char *region);
@@ -30,7 +31,7 @@ void s3_bucket_url(const struct s3_settings *settings, const char *bucket, struc
 /* ---- s3_process.c ---------------------------------------------------------------------------- */
 
 /* Run a credential_process with the shell.  Release the reply also after an error.
- * Returns FTK_INVALID, FTK_IO, FTK_CANCELED or FTK_NOMEM. */
+ * Returns FTK_IO, FTK_CANCELED or FTK_NOMEM. */
 ftk_status s3_process_run(const struct objects *store, char *command, json_t **reply_out);
 
 /* ---- s3_sign.c ------------------------------------------------------------------------------- */
@@ -83,9 +84,11 @@ struct s3_store {
     char bucket[256];
     char prefix[S3_TEXT_BYTES]; /* empty, or it ends with '/' */
     _Atomic enum s3_conditions conditions;
-    atomic_bool has_served; /* a request has succeeded */
-    struct ftk_mutex mutex; /* guards the rest */
+    atomic_bool has_served;       /* a request has succeeded */
+    struct ftk_mutex renew_mutex; /* a change of the credentials or renew_ns takes both mutexes */
+    struct ftk_mutex mutex;       /* guards the rest */
     struct s3_settings settings;
+    uint64_t renew_ns; /* when to renew the credentials, by the wall clock; 0: never */
     struct s3_connection *idle;
 };
 
@@ -115,6 +118,9 @@ struct s3_request {
 
 /* Returns FTK_UNSUPPORTED if libcurl is not installed or too old. */
 ftk_status s3_curl_load(void);
+/* Read the settings of a new store.  A credential_process that fails is run again a few times.
+ * Returns FTK_INVALID, FTK_CANCELED or FTK_NOMEM. */
+ftk_status s3_settings_load(struct s3_store *store);
 /* Add a parameter.  Add them in strcmp order, because the query is signed as it is. */
 void s3_query_add(struct s3_request *request, const char *name, const char *value);
 /* Send the request until it succeeds or fails for good.  Returns the errors of objects.h, and

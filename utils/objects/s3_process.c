@@ -50,9 +50,9 @@ output_read(const struct objects *store, pid_t child, int descriptor, struct ftk
             output.fd = size > 0 && !text_out->failed ? descriptor : -1;
         } else if (ended) {
             return status == 0 ? ftk_buffer_status(text_out)
-                               : FTK_FAIL(FTK_INVALID, "the profile's credential_process failed");
+                               : FTK_FAIL(FTK_IO, "the profile's credential_process failed");
         } else if (ftk_clock_ns() > deadline_ns || text_out->size >= OUTPUT_BYTES_MAX) {
-            rc = FTK_FAIL(FTK_INVALID, "the profile's credential_process exceeds %d s or %d bytes",
+            rc = FTK_FAIL(FTK_IO, "the profile's credential_process exceeds %d s or %d bytes",
                           SECONDS_MAX, OUTPUT_BYTES_MAX);
         } else {
             rc = objects__check_canceled(store);
@@ -81,7 +81,7 @@ s3_process_run(const struct objects *store, char *command, json_t **reply_out)
     FTK_TRY(output_read(store, child, ends[0], &text));
     *reply_out = json_loadb((const char *)text.bytes, text.size, 0, NULL);
     if (json_integer_value(json_object_get(*reply_out, "Version")) != 1)
-        rc = FTK_FAIL(FTK_INVALID, "the profile's credential_process printed no JSON of Version 1");
+        rc = FTK_FAIL(FTK_IO, "the profile's credential_process printed no JSON of Version 1");
 out:
     close(ends[0]);
     ftk_buffer_release(&text);

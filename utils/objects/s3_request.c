@@ -33,6 +33,9 @@ enum {
     BACKOFF_MS_MAX = 2000,
     ADJUSTMENTS_MAX = 3, /* changes of the region or credentials in one request */
     SECRET_PART_BYTES = 8,
+    PROCESS_RUNS_MAX = 3, /* of a credential_process that fails at the open */
+    PROCESS_PAUSE_MS = 1000,
+    RENEW_MS = 300000, /* credentials are renewed at most this long before they expire */
 };
 #define MS UINT64_C(1000000)
 
@@ -516,32 +519,6 @@ out:
 
 /* ---- retries --------------------------------------------------------------------------------- */
 
-/* After a refusal, adopt the region that the server names, and credentials that were renewed in
- * their file or process.  Returns whether the settings differ from those of the attempt. */
-static bool
-settings_adjust(struct s3_store *store, const struct s3_settings *used,
-                const struct s3_request *request)
-{
-    const char *region = s3_xml_find(&request->elements, "/Error/Region");
-    struct s3_settings *now = &store->settings, fresh;
-    struct ftk_error error = *ftk_error_last();
-    bool readable = s3_settings_read(&store->base, true, &fresh) == FTK_OK, changed;
-
-    ftk_error_set(&error);
-    region = region != NULL ? region : request->region;
-    ftk_mutex_lock(&store->mutex);
-    if (s3_region_is_valid(region))
-        memcpy(now->region, region, strlen(region) + 1);
-    if (readable) {
-        memcpy(now->key_id, fresh.key_id, sizeof(now->key_id));
-        memcpy(now->secret, fresh.secret, sizeof(now->secret));
-        memcpy(now->token, fresh.token, sizeof(now->token));
-    }
-    changed = memcmp(now, used, sizeof(*now)) != 0;
-    ftk_mutex_unlock(&store->mutex);
-    return changed;
-}
-
 /* Sleep between half and all of `ms`, so that many clients do not retry together. */
 static ftk_status
 backoff(const struct s3_store *store, uint64_t ms)
@@ -558,6 +535,119 @@ backoff(const struct s3_store *store, uint64_t ms)
     return rc;
 }
 
+/* Each renewal that fails, or that gives the same credentials, halves the time to the next one. */
+static uint64_t
+renewal_time(uint64_t expires_ns)
+{
+    const uint64_t now_ns = ftk_clock_wall_ns();
+    const uint64_t half_ns = expires_ns > now_ns ? (expires_ns - now_ns) / 2 : 0;
+
+    return expires_ns - (half_ns < RENEW_MS * MS ? half_ns : RENEW_MS * MS);
+}
+
+ftk_status
+s3_settings_load(struct s3_store *store)
+{
+    ftk_status rc = s3_settings_read(&store->base, false, &store->settings);
+
+    for (int runs = 1; rc == FTK_IO && runs < PROCESS_RUNS_MAX; runs++) {
+        FTK_TRY(backoff(store, PROCESS_PAUSE_MS));
+        rc = s3_settings_read(&store->base, false, &store->settings);
+    }
+    store->renew_ns = renewal_time(store->settings.expires_ns);
+    if (rc == FTK_IO) {
+        const struct ftk_error cause = *ftk_error_last();
+
+        rc = FTK_FAIL(FTK_INVALID, "%s; it was run %d times", cause.text, PROCESS_RUNS_MAX);
+    }
+out:
+    return rc;
+}
+
+/* Fetch the credentials again from their file or process.  The caller holds renew_mutex. */
+static ftk_status
+credentials_renew(struct s3_store *store)
+{
+    struct s3_settings *now = &store->settings, fresh;
+    const ftk_status rc = s3_settings_read(&store->base, true, &fresh);
+
+    ftk_mutex_lock(&store->mutex);
+    if (rc == FTK_OK) {
+        memcpy(now->key_id, fresh.key_id, sizeof(now->key_id));
+        memcpy(now->secret, fresh.secret, sizeof(now->secret));
+        memcpy(now->token, fresh.token, sizeof(now->token));
+        now->expires_ns = fresh.expires_ns;
+    }
+    store->renew_ns = renewal_time(now->expires_ns);
+    ftk_mutex_unlock(&store->mutex);
+    return rc;
+}
+
+/* Renew credentials that expire soon.  If that fails, they stay in use until they have expired. */
+static ftk_status
+credentials_check(struct s3_store *store)
+{
+    ftk_status rc = FTK_OK;
+
+    ftk_mutex_lock(&store->renew_mutex);
+    if (store->renew_ns != 0 && ftk_clock_wall_ns() >= store->renew_ns)
+        rc = credentials_renew(store);
+    if (rc != FTK_CANCELED && ftk_clock_wall_ns() < store->settings.expires_ns)
+        rc = FTK_OK;
+    ftk_mutex_unlock(&store->renew_mutex);
+    return rc;
+}
+
+/*
+ * After a refusal with this status, adopt the region that the server names, and renewed
+ * credentials.  Returns FTK_OK if the settings then differ from those of the attempt, FTK_IO if the
+ * credential_process has failed, and otherwise the refusal.
+ */
+static ftk_status
+settings_adjust(struct s3_store *store, const struct s3_settings *used,
+                const struct s3_request *request, ftk_status refusal)
+{
+    const char *region = s3_xml_find(&request->elements, "/Error/Region");
+    const struct ftk_error error = *ftk_error_last();
+    ftk_status renewed;
+    bool changed;
+
+    ftk_mutex_lock(&store->renew_mutex);
+    renewed = credentials_renew(store);
+    ftk_mutex_unlock(&store->renew_mutex);
+    region = region != NULL ? region : request->region;
+    ftk_mutex_lock(&store->mutex);
+    if (s3_region_is_valid(region))
+        memcpy(store->settings.region, region, strlen(region) + 1);
+    changed = memcmp(&store->settings, used, sizeof(*used)) != 0;
+    ftk_mutex_unlock(&store->mutex);
+    if (changed)
+        return FTK_OK;
+    if (renewed == FTK_IO || renewed == FTK_CANCELED)
+        return renewed;
+    ftk_error_set(&error);
+    return refusal;
+}
+
+/* One attempt, which is repeated at once while a refusal leads to other settings. */
+static ftk_status
+adjusted_attempt(struct s3_store *store, struct s3_connection *connection,
+                 struct s3_request *request)
+{
+    ftk_status rc = credentials_check(store);
+
+    for (int adjustments = 0; rc == FTK_OK; adjustments++) {
+        rc = attempt(store, connection, request);
+        const bool refused =
+            (rc == FTK_INVALID && request->status <= 403) || request->status == 307;
+
+        if (!refused || adjustments == ADJUSTMENTS_MAX)
+            break;
+        rc = settings_adjust(store, &connection->settings, request, rc);
+    }
+    return rc;
+}
+
 ftk_status
 s3_send(struct s3_store *store, struct s3_request *request)
 {
@@ -568,13 +658,11 @@ s3_send(struct s3_store *store, struct s3_request *request)
 
     FTK_TRY(connection_take(store, &connection));
     FTK_TRY(body_hash(connection, request));
-    for (int adjustments = 0; (rc = attempt(store, connection, request)) != FTK_OK;) {
-        if (request->cleanup)
-            break;
-        if (((rc == FTK_INVALID && request->status <= 403) || request->status == 307) &&
-            adjustments++ < ADJUSTMENTS_MAX &&
-            settings_adjust(store, &connection->settings, request))
-            continue;
+    if (request->cleanup) {
+        rc = attempt(store, connection, request);
+        goto out;
+    }
+    while ((rc = adjusted_attempt(store, connection, request)) != FTK_OK) {
         if (deadline_ns == 0)
             deadline_ns =
                 ftk_clock_ns() + (store->has_served ? options->resume_ms : options->retry_ms) * MS;

@@ -14,6 +14,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "ftk/clock.h"
+#include "ftk/datetime.h"
 #include "ftk/text_file.h"
 #include "utils/objects/s3_internal.h"
 
@@ -158,6 +160,7 @@ profile_setting(const struct section sections[2], const char *group, const char 
 struct keys {
     struct value id, secret, token;
     json_t *reply; /* of a credential_process; it owns the values */
+    uint64_t expires_ns;
 };
 
 static struct value
@@ -166,6 +169,24 @@ member(const json_t *object, const char *name)
     const char *text = json_string_value(json_object_get(object, name));
 
     return text != NULL ? trimmed(text, text + strlen(text)) : (struct value){0};
+}
+
+/* Credentials without an Expiration are long-term ones. */
+static ftk_status
+expiration_take(struct keys *keys)
+{
+    const json_t *given = json_object_get(keys->reply, "Expiration");
+    const struct value time = member(keys->reply, "Expiration");
+
+    if (given == NULL || json_is_null(given))
+        return FTK_OK;
+    if (time.text == NULL || !ftk_instant_parse(time.text, time.size, &keys->expires_ns))
+        return FTK_FAIL(FTK_IO, "the profile's credential_process printed an Expiration that is "
+                                "not a time with a zone, such as 2027-01-31T11:30:00Z");
+    if (keys->expires_ns <= ftk_clock_wall_ns())
+        return FTK_FAIL(FTK_IO, "the profile's credential_process printed credentials that have "
+                                "expired; check that process and this host's clock");
+    return FTK_OK;
 }
 
 static ftk_status
@@ -181,8 +202,9 @@ keys_ask(const struct objects *store, struct value process, struct keys *keys_ou
     keys_out->secret = member(keys_out->reply, "SecretAccessKey");
     keys_out->token = member(keys_out->reply, "SessionToken");
     if (keys_out->id.text == NULL || keys_out->secret.text == NULL)
-        rc = FTK_FAIL(FTK_INVALID, "the profile's credential_process printed no AccessKeyId or no "
-                                   "SecretAccessKey");
+        FTK_TRY(FTK_FAIL(FTK_IO, "the profile's credential_process printed no AccessKeyId or no "
+                                 "SecretAccessKey"));
+    rc = expiration_take(keys_out);
 out:
     ftk_buffer_release(&command);
     return rc;
@@ -218,7 +240,7 @@ keys_find(const struct objects *store, const struct section sections[2], struct 
                         "AWS_SECRET_ACCESS_KEY, or add the profile '%.*s' to ~/.aws/credentials",
                         id.text == secret.text ? "missing" : "incomplete", (int)profile.size,
                         profile.text);
-    *keys_out = (struct keys){id, secret, token, NULL};
+    *keys_out = (struct keys){.id = id, .secret = secret, .token = token};
     return FTK_OK;
 }
 
@@ -301,6 +323,7 @@ s3_settings_read(const struct objects *store, bool again, struct s3_settings *se
     COPY(keys.id, "access key id", settings_out->key_id);
     COPY(keys.secret, "secret access key", settings_out->secret);
     COPY(keys.token, "session token", settings_out->token);
+    settings_out->expires_ns = keys.expires_ns;
     FTK_TRY(server_read(sections, settings_out));
 out:
     json_decref(keys.reply);

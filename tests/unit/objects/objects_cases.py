@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The contract of utils/objects/objects.h on a folder and on S3, and what only one of them has."""
+import datetime
+import json
 import os
 import pathlib
 import random
@@ -7,6 +9,7 @@ import resource
 import signal
 import subprocess
 import tempfile
+import time
 import unittest
 
 import s3_server
@@ -16,6 +19,10 @@ TOOL = os.path.join(os.environ["KILN_BUILD"], "tests/unit/objects/objects_tool")
 PART = 8 << 20
 LARGE = random.Random(1).randbytes(2 * PART + 1)
 TOKEN = "InventedSessionToken/" + "k3+Zp" * 300
+
+
+def keys_text(key_id, **more):
+    return json.dumps({"Version": 1, "AccessKeyId": key_id, "SecretAccessKey": SECRET, **more})
 
 
 class Failure(Exception):
@@ -270,7 +277,9 @@ class Settings(Case):
             self.assertEqual(store("sign", target, part)[0].split("Signature=")[1], signature)
 
     def test_a_failing_credential_process_is_reported(self):
-        for command in ("exit 3", f"echo {SECRET}", """echo '{"Version": 1}'""", "exec yes"):
+        for command in ("exit 3", f"echo {SECRET}", """echo '{"Version": 1}'""", "exec yes",
+                        f"echo '{keys_text('a', Expiration='soon')}'",
+                        f"echo '{keys_text('a', Expiration='2001-01-01T00:00:00Z')}'"):
             self.write("config", f"[default]\ncredential_process = {command}\n")
             with self.fails("INVALID.*credential_process"):
                 self.open(AWS_ACCESS_KEY_ID=None, AWS_SECRET_ACCESS_KEY=None)
@@ -281,6 +290,45 @@ class Settings(Case):
             f"[default]\nrole_arn = a\naws_access_key_id={KEY_ID}\naws_secret_access_key={SECRET}")
         with self.fails("INVALID.*role_arn"):
             self.open(AWS_ACCESS_KEY_ID=None, AWS_SECRET_ACCESS_KEY=None)
+
+
+class Credentials(Case):
+    """The proxy replies to every request itself, and refuses the key "old"."""
+
+    def open(self, keys):
+        """The process fails once whenever the file `fails` exists."""
+        def serve(request):
+            if "Credential=old/" in request.headers["Authorization"]:
+                return error(403, "ExpiredToken")
+            return 200, {"ETag": "a"}, b""
+
+        self.proxy = self.enterContext(Proxy(0))
+        self.proxy.fault = serve
+        self.write("config", '[default]\ncredential_process = cd "$HOME/.aws" && echo >> runs && '
+                   '! rm fails 2>/dev/null && cat keys\n')
+        self.write("keys", keys)
+        self.write("fails", "")
+        env = s3_server.environment(self.proxy.url, self.home, AWS_ACCESS_KEY_ID=None,
+                                    AWS_SECRET_ACCESS_KEY=None)
+        return Store(self, f"s3://{BUCKET}/a", env)
+
+    def test_a_credential_process_that_fails_once_is_run_again(self):
+        store = self.open(keys_text("old"))
+        self.write("keys", keys_text(KEY_ID))
+        self.write("fails", "")
+        store("put", "a", b"a")
+        store("put", "b", b"b")
+        self.assertEqual((self.home / ".aws/runs").read_text(), "\n" * 4)
+
+    def test_expired_credentials_are_not_sent(self):
+        expires = datetime.datetime.now(datetime.timezone.utc) + datetime.timedelta(seconds=8)
+        store = self.open(keys_text("old", Expiration=expires.isoformat()))
+        self.write("keys", keys_text(KEY_ID, Expiration="2200-01-01T00:00:00Z"))
+        self.write("fails", "")
+        time.sleep(max(0, expires.timestamp() - time.time()))
+        self.proxy.requests.clear()
+        store("put", "a", b"a")
+        self.assertEqual(len(self.proxy.requests), 1)
 
 
 class S3(Case, Contract):
