@@ -186,10 +186,10 @@ const struct utils_command utils_commands[] = {
      "archive lost-log progress json secret", utils_backup_verify, UTILS_ONLY_READS},
     {"restore",
      "DIR FILE ... [--archive DIR] [--lost-log DIR] [--to-time TIME | --to-txn N] [--dry-run] "
-     "[--copies N] [--progress] [--json]",
+     "[--accept-loss] [--copies N] [--progress] [--json]",
      "Restore a database from a full backup, incremental backups in order, and archived log.", 2,
      INT_MAX,
-     "cache rfl-dir archive lost-log to-time to-txn dry-run progress json secret | "
+     "cache rfl-dir archive lost-log to-time to-txn accept-loss dry-run progress json secret | "
      "timeout copies decrypt " NEW_SECRET,
      utils_restore, UTILS_NOT_IN_SHELL | UTILS_TAKES_ADDRESS},
 

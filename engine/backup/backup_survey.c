@@ -22,6 +22,7 @@ struct survey {
     uint64_t lsn_told;
     uint64_t time_ns;   /* of the last commit that had one */
     uint64_t backup_ns; /* the backup's time if it is after the target; otherwise 0 */
+    uint64_t again_id;  /* the last commit that follows a later one, and is not after the target */
     bool passed;        /* no later commit is wanted */
     bool stopped;       /* by commit_look, and not by an error */
 };
@@ -96,6 +97,14 @@ commit_judge(struct survey *survey, uint64_t id, uint64_t ns, uint64_t lsn_end)
     report->commits = survey->commits + 1;
 }
 
+static bool
+is_before_time(const struct survey *survey, uint64_t ns)
+{
+    const kiln_restore_options *options = survey->chain->options;
+
+    return options->target == KILN_RESTORE_TIME && ns != 0 && ns <= options->target_value;
+}
+
 static ftk_status
 record_look(void *context, const struct rfl_record *record)
 {
@@ -114,6 +123,8 @@ record_look(void *context, const struct rfl_record *record)
     clock_check(survey, id, ns, expected_ns);
     survey->report.last_txn_id = id;
     survey->report.last_ns = ns;
+    if (survey->passed && is_before_time(survey, ns))
+        survey->again_id = id;
     if (!survey->passed)
         commit_judge(survey, id, ns, record->lsn_end);
     if (!survey->passed || survey->lsn == record->lsn_end)
@@ -142,7 +153,24 @@ target_check(const struct survey *survey)
                         "the commits after transaction %llu have no timestamps because "
                         "archiving was off: restore to a transaction",
                         (unsigned long long)report->txn_id);
+    if (survey->again_id != 0)
+        return FTK_FAIL(FTK_NOTFOUND,
+                        "the writer's clock passed the target time and then went back, so that "
+                        "time may mean transaction %llu or %llu: restore to one of them",
+                        (unsigned long long)report->txn_id, (unsigned long long)survey->again_id);
     return FTK_OK;
+}
+
+/* Add the nearest state to the error about a gap or damage in the log. */
+static ftk_status
+damage_explain(const struct survey *survey)
+{
+    const struct ftk_error cause = *ftk_error_last();
+
+    if (survey->report.commits == 0)
+        return FTK_FAIL(FTK_CORRUPT, "%s; the backups alone give the nearest state", cause.text);
+    return FTK_FAIL(FTK_CORRUPT, "%s; for the nearest state, restore to transaction %llu",
+                    cause.text, (unsigned long long)survey->report.txn_id);
 }
 
 static void
@@ -167,6 +195,8 @@ branch_survey(struct survey *survey, struct rfl_view *view, size_t branch)
         rc = FTK_OK; /* everything that is wanted is intact */
     if (rc == FTK_OK)
         rc = target_check(survey);
+    else if (rc == FTK_CORRUPT)
+        rc = damage_explain(survey);
     if (rc != FTK_OK)
         ftk_error_copy(&survey->error, rc);
 }

@@ -121,6 +121,7 @@ struct reading {
     uint64_t last; /* of the previous section; 0: there was none */
     bool ended;
     uint64_t passed_ns; /* of the first entry after the target; later ones are only checked */
+    bool is_unsure;     /* all entries from that one on were late */
 
     struct changes changes; /* only what applying needs; db NULL: nothing is applied */
     struct changes_cursor cursor;
@@ -262,19 +263,34 @@ entry_count(struct reading *reading, struct ftk_span entry)
     return FTK_OK;
 }
 
+static void
+omitted_entry_check(struct reading *reading, const struct section_entry *entry)
+{
+    struct section_log *log = reading->log;
+
+    reading->is_unsure &= entry->is_late;
+    if (reading->is_unsure && entry->time_ns > log->unsure_ns)
+        log->unsure_ns = entry->time_ns;
+    if (entry->time_ns <= log->until_ns) {
+        reading->report.clock_back_ns = reading->passed_ns - entry->time_ns;
+        log->is_reordered = true;
+    }
+}
+
 static ftk_status
 entry_apply(struct reading *reading, struct section_entry entry)
 {
     ftk_status rc = FTK_OK;
 
     if (reading->passed_ns != 0) {
-        if (entry.bytes.size > 0 && entry.time_ns <= reading->log->until_ns)
-            reading->report.clock_back_ns = reading->passed_ns - entry.time_ns;
+        if (entry.bytes.size > 0)
+            omitted_entry_check(reading, &entry);
         return FTK_OK;
     }
     if (entry.bytes.size > 0 && entry.time_ns > reading->log->until_ns) {
         reading->log->unsure_ns = entry.is_late ? entry.time_ns : 0;
         reading->passed_ns = entry.time_ns;
+        reading->is_unsure = entry.is_late;
         return FTK_OK;
     }
     if (!reading->begun)
@@ -316,12 +332,15 @@ body_apply(struct reading *reading, struct ftk_span body)
 static ftk_status
 log_read(struct reading *reading)
 {
+    const struct section_log *log = reading->log;
     struct ftk_span body;
     ftk_status rc;
 
     while ((rc = section_next(reading, &body)) == FTK_OK && !reading->ended)
         if ((rc = body_apply(reading, body)) != FTK_OK)
             return rc;
+    if (log->is_exact && (log->unsure_ns != 0 || log->is_reordered))
+        return FTK_FAIL(FTK_GAP, "the log does not show which commits precede the target");
     return reading->passed_ns != 0 ? FTK_OK : rc; /* the target does not need that section */
 }
 
@@ -360,6 +379,7 @@ section_restore(const char *path, const kiln_restore_options *options, struct se
                options->lost_rfl_dir == NULL);
     kiln_restore_report_init(report_out);
     log->unsure_ns = 0;
+    log->is_reordered = false;
     FTK_TRY(backup_applied(log->manifest, &reading.sequence));
     FTK_TRY(secret_hold(options->secret, &reading.secret));
     FTK_TRY(backup_restore(path, options, &environment, report_out));

@@ -49,9 +49,11 @@ struct section_log {
     void *context;
     uint64_t until_ns;     /* it stops at the first entry that is later; UINT64_MAX: at the end */
     struct ftk_disk *disk; /* of a simulation, which has no threads; NULL: the real one */
+    bool is_exact;         /* fail if a commit that is left out may be earlier than until_ns */
 
     /* Out, if not 0: commits that were left out have unknown times, up to this one. */
     uint64_t unsure_ns;
+    bool is_reordered; /* out: one of them is earlier than until_ns, because a clock went back */
 };
 
 /*
@@ -59,7 +61,7 @@ struct section_log {
  * no target.  With KILN_RESTORE_DRY_RUN, or if `path` is NULL, the sections are only verified.
  *
  * errors: those of kiln_restore and of `read`.  FTK_CORRUPT also if a section is missing, and
- * FTK_FOREIGN if one is of another database.
+ * FTK_FOREIGN if one is of another database.  FTK_GAP for `is_exact`.
  */
 ftk_status section_restore(const char *path, const kiln_restore_options *options,
                            struct section_log *log, kiln_restore_report *report_out);

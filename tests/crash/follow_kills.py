@@ -112,12 +112,15 @@ class Campaign:
     def state(self, folder):
         return subprocess.check_output([WRITER, folder], env=self.env, text=True).strip()
 
-    def restore(self, at_ns=None):
+    def restore(self, at_ns=None, *options):
         """Returns the state and None, or None and the error."""
-        done = self.kiln("restore", "copy", self.target,
+        done = self.kiln("restore", "copy", self.target, *options,
                          *(["--to-time", time_text(at_ns)] if at_ns else []))
         if done.returncode != 0:
             assert done.returncode == 1 and not os.path.exists("copy"), done
+            falls_short = "no timestamps" if at_ns else "no base after the gap"
+            if falls_short in done.stderr and not options:
+                return self.restore(at_ns, "--accept-loss")
             return None, done.stderr
         state = self.state("copy")
         shutil.rmtree("copy")
@@ -127,7 +130,7 @@ class Campaign:
         complete_ns = time_parse(complete) if complete else 0
         if at_ns:
             assert Journal().begun.get(state, 0) <= at_ns, f"{state} is after {time_text(at_ns)}"
-        is_exact = at_ns and "so this is the state of" not in done.stderr
+        is_exact = at_ns and not options
         self.counts["exact" if is_exact else "inexact"] += bool(at_ns)
         self.restores.append((state, at_ns if is_exact else complete_ns))
         return state, None

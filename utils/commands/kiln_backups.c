@@ -401,8 +401,7 @@ warnings_show(const struct utils_call *call, const kiln_restore_report *report)
     if (report->clock_back_ns > 0)
         utils_complain(call,
                        "warning: the writer's clock went back by %s before transaction "
-                       "%" PRIu64 "; a repeated time means its first occurrence, and --to-txn "
-                       "is exact",
+                       "%" PRIu64 "; commit times may be wrong, and --to-txn is exact",
                        ftk_latency_text(step, report->clock_back_ns), report->clock_back_txn_id);
     if (report->clock_jump_ns > 0)
         utils_complain(call,

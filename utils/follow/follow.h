@@ -117,7 +117,8 @@ struct follow_restore {
     const struct utils_call *call;
     const char *destination; /* a directory or an address; NULL: only verify */
     bool dry_run;
-    uint32_t target; /* as in kiln_restore_options */
+    bool accepts_loss; /* give the nearest earlier state if the target cannot be reached */
+    uint32_t target;   /* as in kiln_restore_options */
     uint64_t target_value;
     uint8_t identity[16];            /* of the base's database */
     struct follow_position position; /* of the base */

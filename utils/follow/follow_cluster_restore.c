@@ -15,6 +15,7 @@
 #include "utils/cluster/kiln_remote_backup.h"
 #include "utils/cluster/kiln_set_seal.h"
 #include "utils/follow/follow_cluster.h"
+#include "utils/follow/follow_layout.h"
 
 /* ---- a replicated database ---- */
 
@@ -81,6 +82,25 @@ out:
     return rc;
 }
 
+/* Report that the log does not show which commits precede the target. */
+static ftk_status
+doubt_report(const struct follow_restore *restore, const struct section_log *log)
+{
+    char time[FOLLOW_TIME_BYTES];
+
+    if (restore->accepts_loss) {
+        utils_complain(restore->call, "note: commits that may precede the target are left out");
+        return FTK_OK;
+    }
+    if (log->is_reordered)
+        return FTK_FAIL(FTK_GAP, "a node's clock passed the target and then went back; "
+                                 "--accept-loss gives the state when it first passed it");
+    return FTK_FAIL(FTK_GAP,
+                    "a node had restarted or lagged, so some commits may be before or after the "
+                    "target; --to-time %s includes them, and --accept-loss leaves them out",
+                    follow_time_text(time, log->unsure_ns));
+}
+
 static ftk_status
 replicated_restore(struct follow_restore *restore)
 {
@@ -88,12 +108,12 @@ replicated_restore(struct follow_restore *restore)
     kiln_restore_options options = KILN_RESTORE_OPTIONS_INIT;
     struct input input = {.fetch = restore->fetch};
     struct section_log log = {.read = log_read, .context = &input, .until_ns = UINT64_MAX};
-    char span[FTK_NUMBER_TEXT_MAX];
     const char *paths[] = {NULL};
     kiln_secret both;
     ftk_status rc;
 
     memcpy(log.identity, restore->identity, sizeof(log.identity));
+    log.is_exact = !restore->accepts_loss;
     if (restore->target == KILN_RESTORE_TIME)
         log.until_ns = restore->target_value;
     options.flags = restore->dry_run ? KILN_RESTORE_DRY_RUN : 0;
@@ -109,12 +129,8 @@ replicated_restore(struct follow_restore *restore)
     if (rc == FTK_BAD_SECRET && options.secret != NULL && input.has_log)
         rc = FTK_FAIL(rc, "the cluster's key was changed after the base; give the later one too, "
                           "with --new-key-file or --new-passphrase-file");
-    if (rc == FTK_OK && log.unsure_ns != 0)
-        utils_complain(call,
-                       "warning: a node had restarted or lagged, so the next commits are only "
-                       "known to be at most %s later than the target; they are left out, although "
-                       "some may be earlier",
-                       ftk_latency_text(span, log.unsure_ns - log.until_ns));
+    if ((rc == FTK_OK || rc == FTK_GAP) && (log.unsure_ns != 0 || log.is_reordered))
+        rc = doubt_report(restore, &log);
 out:
     return rc;
 }
@@ -133,6 +149,7 @@ command_run(const struct utils_call *call, int (*run)(const struct utils_call *c
     inner.arguments = arguments;
     inner.argument_count = 2;
     inner.values[UTILS_TO_TIME] = inner.values[UTILS_TO_TXN] = NULL;
+    inner.values[UTILS_ACCEPT_LOSS] = NULL;
     if ((result = run(&inner)) == UTILS_OK)
         return FTK_OK;
     return FTK_FAIL(result == UTILS_BAD_SECRET ? FTK_BAD_SECRET : FTK_STATE,

@@ -35,6 +35,8 @@ follow_takes(const struct utils_call *call)
                objects_is_url(call->arguments[0]);
     if (run == utils_backup_info || run == utils_backup_verify)
         return follow_is_prefix(call->arguments[0]) || is_plain_folder(call->arguments[0]);
+    if (run == utils_restore && utils_given(call, UTILS_ACCEPT_LOSS))
+        return true;
     return run == utils_restore &&
            (follow_is_prefix(call->arguments[1]) || follow_is_empty_folder(call->arguments[1]) ||
             (!utils_is_url(call->arguments[0]) && is_plain_folder(call->arguments[1])) ||
@@ -92,8 +94,13 @@ follow_command(const struct utils_call *call)
         return utils_usage_fault(call, "the database comes first, and the bucket comes second");
     if (call->command->run == utils_backup)
         return backup_run(call);
+    const bool is_prefix = follow_is_prefix(backup) || follow_is_empty_folder(backup);
+
+    if (!is_prefix && utils_given(call, UTILS_ACCEPT_LOSS))
+        return utils_usage_fault(call, "--accept-loss needs a continuous backup; with files, name "
+                                       "the wanted state with --to-txn");
     /* A wrong path must not pass for an empty prefix, whose exit status permits a new database. */
-    if (!follow_is_prefix(backup) && !follow_is_empty_folder(backup))
+    if (!is_prefix)
         return utils_complain(call,
                               "%s is not empty, but has no base or log of a continuous "
                               "backup, and no manifest of a backup set",

@@ -131,6 +131,8 @@ absence_check(const struct follow_fetch *fetch, uint64_t number)
 static bool
 is_covered(const struct follow_fetch *fetch)
 {
+    if (fetch->target_ns == 0)
+        return !fetch->met_gap;
     return fetch->complete_ns / 1000 >= fetch->target_ns / 1000 ||
            (follow_base_is_current(fetch->prefix, &fetch->base) &&
             fetch->base.time_ns / 1000 == fetch->target_ns / 1000);
@@ -176,10 +178,44 @@ piece_next(struct follow_fetch *fetch, struct ftk_span *bytes_out)
     return FTK_OK;
 }
 
+uint64_t
+follow_fetch_covered_ns(const struct follow_fetch *fetch)
+{
+    if (fetch->complete_ns != 0 && !follow_base_is_current(fetch->prefix, &fetch->base))
+        return fetch->complete_ns;
+    return fetch->complete_ns > fetch->base.time_ns ? fetch->complete_ns : fetch->base.time_ns;
+}
+
+/* The log has ended before the target.  `status` is FTK_CORRUPT if a bad piece has ended it. */
+static ftk_status
+shortfall_explain(const struct follow_fetch *fetch, ftk_status status)
+{
+    const bool has_backlog = (fetch->previous.flags & FOLLOW_PARTIAL) != 0;
+    const struct ftk_error cause = *ftk_error_last();
+    char time[FOLLOW_TIME_BYTES];
+
+    follow_time_text(time, follow_fetch_covered_ns(fetch));
+    if (status == FTK_CORRUPT)
+        return FTK_FAIL(status, "%.100s; the log before it reaches --to-time %s", cause.text, time);
+    if (fetch->target_ns == 0)
+        return FTK_FAIL(FTK_GAP,
+                        "the backup has a gap after %s and no base after the gap, so later commits "
+                        "are missing; --accept-loss gives the state before the gap",
+                        time);
+    if (fetch->met_gap || (fetch->has_later_base && has_backlog))
+        return FTK_FAIL(FTK_GAP,
+                        "the time lies in a gap of the backup, which begins at %s; --accept-loss "
+                        "gives the state before the gap, and kiln backup info lists all periods",
+                        time);
+    return FTK_FAIL(FTK_NOTFOUND,
+                    "the backup ends at %s, and later commits may be missing; --accept-loss gives "
+                    "all that it has",
+                    time);
+}
+
 ftk_status
 follow_fetch_log(struct follow_fetch *fetch, struct ftk_span *bytes_out)
 {
-    char time[FOLLOW_TIME_BYTES];
     ftk_status rc = FTK_OK;
 
     *bytes_out = (struct ftk_span){0};
@@ -188,30 +224,12 @@ follow_fetch_log(struct follow_fetch *fetch, struct ftk_span *bytes_out)
             rc = piece_next(fetch, bytes_out);
     if (rc == FTK_CORRUPT && (fetch->is_lenient || (fetch->target_ns != 0 && is_covered(fetch))))
         rc = FTK_OK;
-    if (bytes_out->size > 0 || fetch->base.first == 0 ||
-        (rc == FTK_OK && (fetch->cuts || is_covered(fetch))))
+    if (bytes_out->size > 0 || fetch->base.first == 0)
         return rc;
-    const bool by_log =
-        fetch->complete_ns > fetch->base.time_ns ||
-        (fetch->complete_ns != 0 && !follow_base_is_current(fetch->prefix, &fetch->base));
-
-    follow_time_text(time, by_log ? fetch->complete_ns : fetch->base.time_ns);
-    if (rc == FTK_CORRUPT) {
-        const struct ftk_error cause = *ftk_error_last();
-
-        rc = FTK_FAIL(rc, "%.100s; the log before it reaches --to-time %s", cause.text, time);
-    } else if (rc == FTK_OK && (fetch->met_gap || (fetch->has_later_base &&
-                                                   (fetch->previous.flags & FOLLOW_PARTIAL)))) {
-        rc = FTK_FAIL(FTK_GAP,
-                      "the time lies in a gap of the backup, which begins at %s; kiln "
-                      "backup info shows the times that can be restored",
-                      time);
-    } else if (rc == FTK_OK) {
-        rc = FTK_FAIL(FTK_NOTFOUND,
-                      "the backup ends at %s, and later commits may be missing; omit "
-                      "--to-time to restore all that it has",
-                      time);
-    }
+    if (rc == FTK_OK && (fetch->may_fall_short || is_covered(fetch)))
+        return rc;
+    if (rc == FTK_OK || rc == FTK_CORRUPT)
+        rc = shortfall_explain(fetch, rc);
     ftk_error_copy(&fetch->error, rc);
     return rc;
 }

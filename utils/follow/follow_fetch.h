@@ -30,6 +30,7 @@ struct follow_fetch {
     bool cuts;          /* end the log before the first piece that may pass target_ns */
     bool is_lenient;    /* a bad piece only ends the log, because the restorer proves its target */
     bool has_later_base;
+    bool may_fall_short; /* the log may end before target_ns, or without a target in a gap */
 
     uint64_t complete_ns;   /* the log that was returned has every commit before this time */
     bool met_gap;           /* a later chain follows it */
@@ -46,6 +47,8 @@ struct follow_fetch {
 
 void follow_fetch_begin(struct follow_fetch *fetch);
 void follow_fetch_end(struct follow_fetch *fetch);
+/* The latest time whose state the base and the log that was returned can give. */
+uint64_t follow_fetch_covered_ns(const struct follow_fetch *fetch);
 /* The `end` of the restored database's origin, once the restore has read its log. */
 struct follow_position follow_fetch_reach(const struct follow_restore *restore);
 

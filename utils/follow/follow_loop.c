@@ -519,6 +519,40 @@ is_behind(const struct loop *loop)
 }
 
 static ftk_status
+base_once(struct loop *loop)
+{
+    ftk_status rc;
+
+    loop->source->read = NULL;
+    loop->source->report = NULL;
+    FTK_TRY(attach(loop));
+    FTK_TRY(follow_job_start(&loop->job, &loop->prefix, &loop->end, true));
+    ftk_thread_join(&loop->job.thread);
+    job_finish(loop);
+    rc = loop->job.error.status;
+    if (rc != FTK_OK)
+        ftk_error_set(&loop->job.error);
+out:
+    return rc;
+}
+
+/* Only a new base has the latest commits of a source without log.  A second signal ends it. */
+static ftk_status
+last_base_take(struct loop *loop)
+{
+    utils_complain(loop->call, "note: taking a last base; another signal stops at once");
+    loop->job.canceled = true;
+    ftk_thread_join(&loop->job.thread);
+    if (follow_job_reap(&loop->job))
+        job_finish(loop);
+    if (loop->state != REREADING)
+        state_set(loop, REREADING);
+    utils_interrupt_forget();
+    loop->stop_ns = 0;
+    return base_once(loop);
+}
+
+static ftk_status
 follow(struct loop *loop)
 {
     enum secret secret;
@@ -533,6 +567,10 @@ follow(struct loop *loop)
             round_ns /= 2;
         if (!is_behind(loop))
             follow_job_sleep(&loop->job, begun_ns + round_ns);
+    }
+    if (loop->source->read == NULL && is_restorable(loop)) {
+        rc = last_base_take(loop);
+        goto out;
     }
     if (loop->stop_ns == 0)
         loop->stop_ns = ftk_clock_ns() + STOP_NS;
@@ -551,24 +589,6 @@ follow(struct loop *loop)
     else if (secret == SECRET_CHANGED)
         rc = FTK_FAIL(FTK_CANCELED, "stopped before a base with the new secret was complete; keep "
                                     "the old secret, and start again with the new one");
-out:
-    return rc;
-}
-
-static ftk_status
-base_once(struct loop *loop)
-{
-    ftk_status rc;
-
-    loop->source->read = NULL;
-    loop->source->report = NULL;
-    FTK_TRY(attach(loop));
-    FTK_TRY(follow_job_start(&loop->job, &loop->prefix, &loop->end, true));
-    ftk_thread_join(&loop->job.thread);
-    job_finish(loop);
-    rc = loop->job.error.status;
-    if (rc != FTK_OK)
-        ftk_error_set(&loop->job.error);
 out:
     return rc;
 }

@@ -114,6 +114,35 @@ out:
     return rc;
 }
 
+/* A base without log proves only its own time.  If a follower's log continues past that time, set
+ * *base_inout to the base of that log. */
+static ftk_status
+logged_base_find(const struct backup *backup, const struct follow_entry **base_inout)
+{
+    const struct follow_entry *single = *base_inout, *logged = single;
+    struct follow_end end;
+    ftk_status rc = FTK_OK;
+
+    while (logged > backup->catalog.bases && logged->first == 0)
+        logged--;
+    if (logged->first == 0 || logged->time_ns > single->time_ns ||
+        !follow_identity_equal(logged->identity, single->identity))
+        return FTK_OK;
+    FTK_TRY(follow_end_read(&backup->prefix, &backup->catalog, &end));
+    if (end.tip.chain <= logged->first && end.tip.time_ns > single->time_ns)
+        *base_inout = logged;
+out:
+    return rc;
+}
+
+/* Is the target the time of this base, to the microsecond in which that is printed? */
+static bool
+is_time_of(const struct follow_restore *restore, const struct follow_entry *base)
+{
+    return restore->target == KILN_RESTORE_TIME &&
+           restore->target_value / 1000 == base->time_ns / 1000;
+}
+
 static ftk_status
 base_choose(struct backup *backup, const struct follow_restore *restore)
 {
@@ -135,13 +164,28 @@ base_choose(struct backup *backup, const struct follow_restore *restore)
     if (base == NULL)
         FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "the target is before the oldest base, which is of %s",
                          follow_time_text(time, catalog->bases[0].time_ns)));
-    backup->fetch.base = *base;
-    backup->fetch.has_later_base = base < &catalog->bases[catalog->count - 1];
+    if (base->first == 0 && !is_time_of(restore, base))
+        FTK_TRY(logged_base_find(backup, &base));
+    backup->fetch = (struct follow_fetch){
+        .base = *base,
+        .target_ns = restore->target == KILN_RESTORE_TIME ? restore->target_value : 0,
+        .is_lenient = restore->target == KILN_RESTORE_TXN,
+        .has_later_base = base < &catalog->bases[catalog->count - 1],
+        .may_fall_short = restore->target == KILN_RESTORE_TXN || restore->accepts_loss};
 out:
     return rc;
 }
 
-/* A writer records times only once it has noticed the hold.  The pieces' times then decide. */
+/* Is the target a time after a base that has no log? */
+static bool
+lacks_log(const struct follow_fetch *fetch, const struct follow_restore *restore)
+{
+    return restore->target == KILN_RESTORE_TIME && fetch->base.first == 0 &&
+           !is_time_of(restore, &fetch->base);
+}
+
+/* Do the commits' own times fail to show the target?  A writer records times only once it has
+ * noticed the hold, and its clock may go back. */
 static bool
 lacks_times(const struct backup *backup, const struct follow_restore *restore, ftk_status status)
 {
@@ -152,6 +196,34 @@ lacks_times(const struct backup *backup, const struct follow_restore *restore, f
            report->first_ns <= restore->target_value && report->last_txn_id != report->txn_id;
 }
 
+/* README.md, invariant 6: only `accepts_loss` permits another state than the target's. */
+static ftk_status
+target_restore(struct backup *backup, struct follow_restore *restore)
+{
+    struct follow_fetch *fetch = &backup->fetch;
+    char time[FOLLOW_TIME_BYTES];
+    ftk_status rc;
+
+    FTK_TRY(base_choose(backup, restore));
+    if (lacks_log(fetch, restore) && !restore->accepts_loss)
+        FTK_TRY(FTK_FAIL(FTK_GAP,
+                         "the backup has no log, so it holds only the states of its bases; for "
+                         "the last one before the target, give --to-time %s or --accept-loss",
+                         follow_time_text(time, fetch->base.time_ns)));
+    rc = restorer_call(backup, restore);
+    if (restore->accepts_loss && lacks_times(backup, restore, rc)) { /* the pieces' times decide */
+        *fetch = (struct follow_fetch){.base = fetch->base,
+                                       .target_ns = restore->target_value,
+                                       .cuts = true,
+                                       .may_fall_short = true};
+        restore->target = KILN_RESTORE_LATEST;
+        restore->target_value = 0;
+        rc = restorer_call(backup, restore);
+    }
+out:
+    return rc;
+}
+
 static int
 restore_show(const struct backup *backup, const struct follow_restore *restore)
 {
@@ -160,6 +232,7 @@ restore_show(const struct backup *backup, const struct follow_restore *restore)
     const kiln_restore_report *report = &restore->report;
     const bool latest = restore->target == KILN_RESTORE_LATEST && !fetch->cuts;
     const bool gap = latest && fetch->met_gap, logged = fetch->complete_ns != 0;
+    const bool falls_short = follow_fetch_covered_ns(fetch) / 1000 < fetch->target_ns / 1000;
     const bool is_known = logged || follow_base_is_current(&backup->prefix, &fetch->base);
     char name[FOLLOW_NAME_BYTES], time[FOLLOW_TIME_BYTES], complete[2 * FOLLOW_TIME_BYTES];
 
@@ -167,20 +240,12 @@ restore_show(const struct backup *backup, const struct follow_restore *restore)
     snprintf(complete, sizeof(complete), "%s%s", is_known ? "" : "a time before ",
              follow_time_text(time, logged ? fetch->complete_ns : fetch->base.time_ns));
     follow_time_text(time, report->txn_ns);
-    if (gap)
-        utils_complain(call,
-                       "warning: the backup has a gap after %s, and no base after the gap; "
-                       "later commits are missing",
-                       complete);
-    if (fetch->cuts || (restore->target == KILN_RESTORE_TIME && fetch->base.first == 0))
-        utils_complain(call, "note: %s, so this is the state of %s",
-                       fetch->cuts ? "the commits at that time have no timestamps"
-                                   : "the last base before that time has no log",
-                       complete);
-    if (report->clock_back_ns > 0 || report->clock_jump_ns > 0)
-        utils_complain(call,
-                       "warning: the writer's clock was changed, so commit times may be wrong%s",
-                       backup->prefix.kind == FOLLOW_DIRECTORY ? "; --to-txn is exact" : "");
+    if (gap || fetch->cuts || falls_short)
+        utils_complain(call, "note: because of --accept-loss, this is the state of %s", complete);
+    if (backup->prefix.kind == FOLLOW_DIRECTORY &&
+        (report->clock_back_ns > 0 || report->clock_jump_ns > 0))
+        utils_complain(call, "warning: the writer's clock was changed, so commit times may be "
+                             "wrong; --to-txn is exact");
     if (utils_given(call, UTILS_JSON))
         return utils_json_print(call,
                                 json_pack("{sb ss so so so so so sb}", "ok", true, "base", name,
@@ -221,7 +286,8 @@ int
 follow_restore_run(const struct utils_call *call, const char *target)
 {
     struct follow_restore restore = {.destination = call->arguments[0],
-                                     .dry_run = utils_given(call, UTILS_DRY_RUN)};
+                                     .dry_run = utils_given(call, UTILS_DRY_RUN),
+                                     .accepts_loss = utils_given(call, UTILS_ACCEPT_LOSS)};
     kiln_restore_options options = KILN_RESTORE_OPTIONS_INIT;
     const bool writes = !restore.dry_run && !utils_is_url(restore.destination);
     struct utils_restoring restoring = {0};
@@ -235,23 +301,11 @@ follow_restore_run(const struct utils_call *call, const char *target)
     restore.target_value = options.target_value;
     FTK_TRY(utils_restoring_begin(writes ? restore.destination : NULL, &restoring));
     FTK_TRY(backup_open(&backup, target));
-    FTK_TRY(base_choose(&backup, &restore));
     restore.newest_base = backup.catalog.bases[backup.catalog.count - 1].number;
     restore.dir = restoring.dir;
     memcpy(restore.origin.holder, backup.catalog.bases[backup.catalog.count - 1].identity,
            sizeof(restore.origin.holder));
-    backup.fetch.target_ns = restore.target == KILN_RESTORE_TIME ? restore.target_value : 0;
-    backup.fetch.is_lenient = restore.target == KILN_RESTORE_TXN;
-    rc = restorer_call(&backup, &restore);
-    if (lacks_times(&backup, &restore, rc)) {
-        const struct follow_entry base = backup.fetch.base;
-
-        backup.fetch =
-            (struct follow_fetch){.base = base, .target_ns = restore.target_value, .cuts = true};
-        restore.target = KILN_RESTORE_LATEST;
-        restore.target_value = 0;
-        rc = restorer_call(&backup, &restore);
-    }
+    rc = target_restore(&backup, &restore);
     if (rc == FTK_OK && !writes && !restore.dry_run && backup.prefix.kind == FOLLOW_REPLICATED)
         heir_record(&backup, &restore);
 out:
@@ -384,7 +438,8 @@ bases_verify(struct survey *survey)
         ftk_status rc;
 
         backup->fetch = (struct follow_fetch){.base = catalog->bases[i],
-                                              .last = next >= catalog->bases[i].first ? next : 0};
+                                              .last = next >= catalog->bases[i].first ? next : 0,
+                                              .may_fall_short = true};
         rc = restorer_call(backup, &restore);
         if (rc == FTK_CORRUPT || rc == FTK_FOREIGN || rc == FTK_NOTFOUND)
             fault_tell(survey, rc);

@@ -159,7 +159,7 @@ def leaders_and_followers_are_killed():
     assert restored("kills") == count
     for moment in moments:
         returned, begun = (sum(times[i] < moment for times in writer.times) for i in (1, 0))
-        assert returned <= restored("kills", *at(moment)) <= begun
+        assert returned <= restored("kills", *at(moment), "--accept-loss") <= begun
     kiln("restore", cluster.url("copy"), "kills", *at(moments[0]))
     assert last_of(cluster.url("copy")) == restored("kills", *at(moments[0]))
     kiln("backup", "verify", "kills")
@@ -250,11 +250,13 @@ def a_node_had_a_wrong_clock():
     put(cluster, 3)
     moment = time.time()
     follower.stop()
-    expect(kiln("restore", "clock.db", "clock", *at(moment)), "clock was changed")
+    expect(kiln("restore", "clock.db", "clock", *at(moment), status=1), "went back")
+    assert not os.path.exists("clock.db")
+    assert restored("clock", *at(moment), "--accept-loss") == 1
     assert len(os.listdir("ahead/bases")) == 1
     for name in ("shop", "parts"):
         kiln("backup", cluster.url(name), "clock-" + name, "--keep", "1d")
-        kiln("restore", cluster.url(name + "2"), "clock-" + name, *at(time.time()))
+        kiln("restore", cluster.url(name + "2"), "clock-" + name, *at(time.time()), "--accept-loss")
     cluster.stop()
 
 
@@ -438,11 +440,20 @@ def partitions_get_sets_on_a_schedule():
     follower.stop()
     expect(kiln("stat", cluster.url("parts.0"), "--human"), "backup")
     kiln("backup", "verify", "sets")
-    kiln("restore", cluster.url("early"), "sets", *at(between))
+    refusal = kiln("restore", cluster.url("early"), "sets", *at(between), status=1)
+    nearest = refusal.partition("--to-time ")[2].split()[0]
+    kiln("restore", cluster.url("early"), "sets", "--to-time", nearest)
+    kiln("restore", cluster.url("accepted"), "sets", *at(between), "--accept-loss")
     kiln("restore", cluster.url("late"), "sets")
-    assert (count("early"), count("late")) == (1, 10)
+    assert (count("early"), count("accepted"), count("late")) == (1, 1, 10)
     expect(kiln("restore", "bad", "sets", status=1), "address")
     expect(kiln("restore", cluster.url("late"), "sets", status=1), "exists")
+    follower = Follower(cluster, "rare", name="parts", waits=False)
+    soon(lambda: "stored base" in follower.log())
+    kiln("put", cluster.url("parts"), "c", "after the base", "1")
+    follower.stop()
+    kiln("restore", cluster.url("last"), "rare")
+    assert count("last") == 11
     assert os.listdir("tmp") == []
     cluster.stop()
 

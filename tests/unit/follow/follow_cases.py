@@ -108,6 +108,7 @@ def every_time_and_transaction_is_restored(place):
     assert place.restored("--to-time", only["to"]) == writer.count
     assert "before the oldest base" in place.refused("--to-time", "2001-03-01T12:00Z")
     assert "the backup ends at " + only["to"] in place.refused("--to-time", now())
+    assert place.restored("--to-time", now(), "--accept-loss") == writer.count
     kiln("restore", place.copy, place.vault, "--dry-run")
     assert not place.copy.exists()
 
@@ -182,10 +183,12 @@ def a_dead_follower_costs_no_more_than_its_limit(place):
     follower = place.follower("--rate", "1k").says("gap in the backup")
     until(lambda: json.loads(kiln("backup", "info", place.vault, "--json"))["gaps"] == 1)
     assert "before a base" in follower.stop(1)
-    assert place.restored() == 10 and place.report["gap"]
+    assert "--accept-loss" in place.refused() and "gap" in place.refused("--dry-run")
+    assert place.restored("--accept-loss") == 10 and place.report["gap"]
     place.follower().says("stored base").stop()
     assert place.restored() == writer.count and first not in place.report["base"]
     assert "lies in a gap" in place.refused("--to-time", in_gap)
+    assert place.restored("--to-time", in_gap, "--accept-loss") == 10
     assert len(place.info()["ranges"]) == 2
 
 
@@ -229,7 +232,7 @@ def a_base_with_a_wrong_time_misleads_neither_pruning_nor_a_restore(place):
         writer("write", 10, 100)
         kiln("backup", place.db, place.vault, "--keep", keep, env=place.env)
         marks.append(now())
-    assert [place.restored("--to-time", marks[n]) for n in (1, 4)] == [20, 50]
+    assert [place.restored("--to-time", marks[n], "--accept-loss") for n in (1, 4)] == [20, 50]
     place.shift(30)
     kiln("backup", place.db, place.vault, "--keep", "1d", env=place.env)
     assert [int(path.name[:10]) for path in place.objects("bases")] == [5, 6]
@@ -457,11 +460,25 @@ def single_bases_use_the_same_layout(place):
         kiln("backup", place.db, place.vault, "--keep", "1d", "--compress")
         moments.append(now())
     writer("write", 10, 100)
-    assert [place.restored("--to-time", moment) for moment in moments] == [10, 20]
+    for moment, base, count in zip(moments, place.info()["ranges"], (10, 20)):
+        assert "--to-time " + base["to"] in place.refused("--to-time", moment)
+        assert place.restored("--to-time", base["to"]) == count
+        assert place.restored("--to-time", moment, "--accept-loss") == count
     assert place.info()["gaps"] == 0 and not (place.db / "rfl/rfl.hold").exists()
     writer.kill()
     kiln("backup", place.db, place.vault)
     assert place.restored() == 30
+
+
+@case
+def a_single_base_does_not_hide_later_log(place):
+    writer, follower = place.begin()
+    kiln("backup", place.db, place.vault)
+    writer("write", 5, 100)
+    moment = now()
+    writer("write", 5, 100)
+    follower.stop()
+    assert (place.restored(), place.restored("--to-time", moment)) == (20, 15)
 
 
 @case

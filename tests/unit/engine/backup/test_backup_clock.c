@@ -117,7 +117,9 @@ set_back_and_restore(const char *archive, unsigned how)
     CHECK_MSG(restore_to(first, 2 - first, target_ns) == FTK_NOTFOUND, "variant %u", how);
     CHECK_HAS(ftk_error_last()->text, "clock was set back");
     if (archive != NULL) { /* the remedies work */
-        CHECK_OK(restore_to(0, 1, target_ns));
+        const bool occurs_twice = (how & (COMMITS_BEFORE | COMMITS_AFTER)) != 0;
+
+        CHECK_STATUS(restore_to(0, 1, target_ns), occurs_twice ? FTK_NOTFOUND : FTK_OK);
         CHECK_EQ(report.txn_id, wanted_id);
         (void)commit_after(2 * HOUR_NS);
         CHECK_OK(restore_to(first, 2 - first, ftk_clock_wall_ns()));

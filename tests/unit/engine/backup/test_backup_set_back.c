@@ -574,7 +574,7 @@ static void
 steps_of_the_clock_are_reported_and_pauses_are_not(void)
 {
     const uint64_t second = 1000000000, hour = 3600 * second;
-    uint64_t jumped, early, early_ns;
+    uint64_t jumped, early, early_ns, digest;
 
     begin("/archive");
     shop_backup(&shop, "/backup", NULL, 0);
@@ -590,11 +590,14 @@ steps_of_the_clock_are_reported_and_pauses_are_not(void)
     jumped = shop_txn_id(&shop);
     wall_ns -= 3 * hour + second / 2;
     commit_and_archive();
-    CHECK_RESTORES(from("/backup", NULL, KILN_RESTORE_TIME, early_ns), early);
+    CHECK_STATUS(restore(from("/backup", NULL, KILN_RESTORE_TIME, early_ns), &digest),
+                 FTK_NOTFOUND);
+    CHECK_HAS(ftk_error_last()->text, "went back");
     CHECK_EQ(report.clock_jump_ns / second, 3600);
     CHECK_EQ(report.clock_jump_txn_id, jumped);
     CHECK_EQ(report.clock_back_ns / second, 3 * 3600);
     CHECK(report.clock_back_txn_id > jumped);
+    CHECK_RESTORES(from("/backup", NULL, KILN_RESTORE_TXN, report.txn_id), early);
     end();
 }
 

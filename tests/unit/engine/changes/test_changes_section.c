@@ -144,6 +144,20 @@ each_time_gives_whole_transactions(void)
 }
 
 static void
+exact_restore_refuses_a_time_before_a_late_entry(void)
+{
+    begin(NULL);
+    sections_add(1, ENTRIES, NULL);
+    given.is_exact = true;
+    given.until_ns = 10 * LATE - 1;
+    restore_fails(FTK_GAP, NULL);
+    given.until_ns = given.unsure_ns;
+    CHECK_OK(restore(NULL, NULL));
+    given.is_exact = false;
+    end();
+}
+
+static void
 log_may_begin_inside_a_transaction_of_the_base(void)
 {
     begin(NULL);
@@ -239,6 +253,7 @@ golden_sections_are_restored(void)
 }
 
 TEST_MAIN("changes_section", TEST(each_time_gives_whole_transactions),
+          TEST(exact_restore_refuses_a_time_before_a_late_entry),
           TEST(log_may_begin_inside_a_transaction_of_the_base),
           TEST(missing_damaged_and_foreign_sections_are_refused),
           TEST(encrypted_sections_are_authenticated), TEST(golden_sections_are_restored))
