@@ -2,6 +2,11 @@
 /*
  * replicated.c -- an application: a guest book on several hosts.  Link with -lkiln-cluster.
  *
+ * Unless all run on loopback, "kiln cluster certs tls host1 host2 host3" creates the files for TLS.
+ * Each host names its own:
+ *
+ *     export TLS_CA=tls/ca.pem TLS_CERT=tls/node-host1.pem TLS_KEY=tls/node-host1.key
+ *
  *     host1$ replicated dir host1:7400 new      then type: join host2:7400, join host3:7400
  *     host2$ replicated dir host2:7400
  *     host3$ replicated dir host3:7400
@@ -12,6 +17,7 @@
  */
 #include <kiln_cluster.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 static kiln_status
@@ -119,6 +125,9 @@ main(int argc, char **argv)
         return 2;
     }
     options.listen = argv[2];
+    options.tls_ca = getenv("TLS_CA");
+    options.tls_cert = getenv("TLS_CERT");
+    options.tls_key = getenv("TLS_KEY");
     options.flags = argc == 4 ? KILN_NODE_FOUND : 0;
     status = kiln_node_open(argv[1], &options, &node);
     while (node != NULL && (status = kiln_node_db(node, "book", KILN_CREATE, &db)) == KILN_TIMEOUT)

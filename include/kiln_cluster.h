@@ -61,7 +61,8 @@ typedef enum kiln_role {
 /* ---- nodes ----------------------------------------------------------------------------------- */
 
 enum { /* kiln_node_options.flags */
-    KILN_NODE_FOUND = 1 /* found a new cluster; KILN_EXISTS if the directory belongs to one */
+    KILN_NODE_FOUND = 1,   /* found a new cluster; KILN_EXISTS if the directory belongs to one */
+    KILN_NODE_INSECURE = 2 /* allow any `listen` without TLS: all who reach it have every right */
 };
 
 typedef struct kiln_node_options {
@@ -89,7 +90,8 @@ typedef struct kiln_node_options {
     void *context;
     kiln_log_level log_level;
     /* Paths of PEM files; set all three or none.  With them, nodes use TLS 1.3 and accept only
-     * certificates from this CA.  The certificate must name the host of `announce`. */
+     * certificates from this CA.  The certificate must name the host of `announce`.
+     * They are required unless `listen` is a loopback address, or with KILN_NODE_INSECURE. */
     const char *tls_ca;
     const char *tls_cert;
     const char *tls_key;

@@ -135,10 +135,11 @@ line(struct ftk_buffer *text, const char *name, uint64_t number)
 }
 
 static void
-info_server(struct ftk_buffer *text)
+info_server(const struct kilnd *kilnd, struct ftk_buffer *text)
 {
     ftk_buffer_printf(text, "multiplexing_api:epoll\r\nlibuv_version:%s\r\n", uv_version_string());
     line(text, "process_id", (uint64_t)getpid());
+    line(text, "admits_nobody", kilnd->admits_nobody);
 }
 
 static void
@@ -200,7 +201,7 @@ host_info(void *context, const char *section, struct ftk_buffer *text)
 
     kiln_stat_init(&stat);
     if (strcmp(section, "server") == 0)
-        info_server(text);
+        info_server(kilnd, text);
     else if (strcmp(section, "cpu") == 0)
         info_cpu(kilnd, text);
     else if (strcmp(section, "memory") == 0 && kiln_stat_get(kilnd->host.db, &stat) == KILN_OK)

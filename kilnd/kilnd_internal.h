@@ -3,6 +3,7 @@
 #ifndef REPLICATION_KILND_INTERNAL_H
 #define REPLICATION_KILND_INTERNAL_H
 
+#include "kilnd/kilnd_exposure.h"
 #include "kilnd/kilnd_gateway.h"
 #include "kilnd/kilnd_options.h"
 #include "kilnd/kilnd_shells.h"
@@ -14,7 +15,9 @@
 struct kilnd {
     struct kilnd_options options;
     char password[KILND_VALUE_MAX];
-    const char *exposed; /* a client address that is not loopback, or NULL */
+    struct kilnd_exposure exposure;
+    bool is_refused;    /* it has not started, because it would be insecure */
+    bool admits_nobody; /* as last logged */
     struct ftk_log log;
     int bell; /* rung by lanes and signals */
 

@@ -81,6 +81,21 @@ descriptors_share(struct kilnd *kilnd, uint32_t *lingering_max_out)
     return FTK_OK;
 }
 
+static void
+admission_log(struct kilnd *kilnd)
+{
+    bool admits_nobody = server_admits_nobody(kilnd->server);
+
+    if (admits_nobody && !kilnd->admits_nobody)
+        ftk_log(&kilnd->log, FTK_LOG_ERROR,
+                "refusing all clients on %s, because this node has no password and knows of no "
+                "user: restart it with --password-file, or add a user through another node",
+                text(kilnd, KILND_LISTEN));
+    if (!admits_nobody && kilnd->admits_nobody)
+        ftk_log(&kilnd->log, FTK_LOG_INFO, "admitting the cluster's users");
+    kilnd->admits_nobody = admits_nobody;
+}
+
 static uint64_t
 turn(void *context)
 {
@@ -97,6 +112,7 @@ turn(void *context)
     }
     kilnd_shells_wake(&kilnd->shells);
     server_ms = server_turn(kilnd->server);
+    admission_log(kilnd);
     shells_ms = kilnd_shells_turn(&kilnd->shells);
     due_ms = shells_ms < due_ms ? shells_ms : due_ms;
     pool_ms = kilnd__sql_pool_turn(kilnd);
@@ -121,65 +137,25 @@ stop_reason(void *context)
     return reason;
 }
 
-static void
-exposure_note(struct kilnd *kilnd, enum kilnd_option option, bool exposed)
-{
-    if (exposed && kilnd->exposed == NULL)
-        kilnd->exposed = text(kilnd, option);
-    if (exposed && !kilnd->clients.tls)
-        ftk_log(&kilnd->log, FTK_LOG_WARNING,
-                "clients connect to %s without TLS: passwords and data cross the network in clear "
-                "text (see --tls-ca)",
-                text(kilnd, option));
-}
-
-/* Only an open node knows whether the cluster has users. */
-static void
-exposure_warn(const struct kilnd *kilnd)
-{
-    struct ftk_span users = catalog_users(node_catalog(kilnd->host.node));
-
-    if (kilnd->exposed != NULL && kilnd->password[0] == '\0' && users_begin(users).left.size == 0 &&
-        kilnd->clients.tls_accepts == NET_TLS_ANYONE)
-        ftk_log(&kilnd->log, FTK_LOG_WARNING,
-                "no password is set: anyone who can reach %s can read and change all data (see "
-                "--password-file, or add a user)",
-                kilnd->exposed);
-}
-
+/* A refusal comes before any connection is accepted, and before the directory is created. */
 static ftk_status
-clients_listen(struct kilnd *kilnd)
+ports_open(struct kilnd *kilnd)
 {
-    const struct monitor_options monitor = {text_or_null(kilnd, KILND_HTTP_LISTEN), kilnd->bell,
-                                            &kilnd->log};
-    bool exposed;
+    const struct monitor_options monitor = {.listen = text_or_null(kilnd, KILND_HTTP_LISTEN),
+                                            .bell = kilnd->bell,
+                                            .log = &kilnd->log,
+                                            .insecure = number(kilnd, KILND_INSECURE)};
     ftk_status rc;
 
-    FTK_TRY(
-        kilnd_net_listen(kilnd->host.net, text(kilnd, KILND_LISTEN), &kilnd->clients, &exposed));
-    exposure_note(kilnd, KILND_LISTEN, exposed);
-    if (monitor.listen != NULL)
+    FTK_TRY(kilnd_net_listen(kilnd->host.net, text(kilnd, KILND_LISTEN), &kilnd->clients,
+                             &kilnd->exposure.clients));
+    FTK_TRY(host_listen(&kilnd->host, &kilnd->exposure.peers));
+    rc = kilnd_exposure_check(&kilnd->options, kilnd->exposure, &kilnd->log);
+    kilnd->is_refused = rc != FTK_OK;
+    if (rc == FTK_OK && monitor.listen != NULL)
         rc = monitor_open(&monitor, &kilnd->monitor);
 out:
     return rc;
-}
-
-/* The kiln command reads these variables, so an operator may expect the same of kilnd. */
-static void
-secret_variables_warn(struct kilnd *kilnd)
-{
-    static const char *const names[][2] = {{"KILN_KEY_FILE", "--key-file"},
-                                           {"KILN_PASSPHRASE_FILE", "--passphrase-file"}};
-
-    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
-        const char *value = getenv(names[i][0]);
-
-        if (value != NULL && value[0] != '\0')
-            ftk_log(&kilnd->log, FTK_LOG_WARNING,
-                    "%s is set, but kilnd ignores it and runs without encryption; an encrypted "
-                    "node needs %s from its first start",
-                    names[i][0], names[i][1]);
-    }
 }
 
 /* The host keeps a copy of the secret. */
@@ -187,10 +163,13 @@ static ftk_status
 host_open_with_secret(struct kilnd *kilnd, struct host_options *options)
 {
     struct kilnd_secret secret;
-    ftk_status rc = kilnd_secret_load(&kilnd->options, &secret, &options->database.secret);
+    ftk_status rc;
 
-    if (rc == FTK_OK && options->database.secret == NULL)
-        secret_variables_warn(kilnd);
+    if (kilnd->options.at[KILND_KEY_FILE].source == KILND_BY_ENVIRONMENT)
+        ftk_log(&kilnd->log, FTK_LOG_INFO, "the key comes from KILN_KEY_FILE");
+    if (kilnd->options.at[KILND_PASSPHRASE_FILE].source == KILND_BY_ENVIRONMENT)
+        ftk_log(&kilnd->log, FTK_LOG_INFO, "the passphrase comes from KILN_PASSPHRASE_FILE");
+    rc = kilnd_secret_load(&kilnd->options, &secret, &options->database.secret);
     if (rc == FTK_OK)
         rc = host_open(&kilnd->host, options);
     options->database.secret = NULL;
@@ -226,7 +205,7 @@ host_begin(struct kilnd *kilnd)
     kilnd__services_init(kilnd);
     FTK_TRY(descriptors_share(kilnd, &options.lingering_max));
     FTK_TRY(host_open_with_secret(kilnd, &options));
-    FTK_TRY(clients_listen(kilnd));
+    FTK_TRY(ports_open(kilnd));
     rc = host_start(&kilnd->host);
     if (rc == FTK_EXISTS && options.node.found)
         rc = FTK_FAIL(rc, "%s already belongs to a cluster: start without --new", options.dir);
@@ -243,6 +222,7 @@ server_start(struct kilnd *kilnd)
         .log = &kilnd->log,
         .seed = seed_draw(),
         .password = kilnd->password[0] != '\0' ? kilnd->password : NULL,
+        .needs_users = kilnd_exposure_needs_users(&kilnd->options, kilnd->exposure),
         .cross_slot = number(kilnd, KILND_CROSS_SLOT),
         .clients_max = (uint32_t)number(kilnd, KILND_CLIENTS_MAX),
     };
@@ -268,7 +248,6 @@ serve(struct kilnd *kilnd)
     FTK_TRY(kilnd_temp_init(text(kilnd, KILND_DIR)));
     FTK_TRY(kilnd__sql_pool_open(kilnd));
     FTK_TRY(server_start(kilnd));
-    exposure_warn(kilnd);
     ftk_log(&kilnd->log, FTK_LOG_INFO, "ready to accept connections on %s, and from peers on %s",
             text(kilnd, KILND_LISTEN), text(kilnd, KILND_PEER_LISTEN));
     kilnd_system_notify("READY=1");
@@ -284,6 +263,8 @@ out:
         ftk_log(&kilnd->log, FTK_LOG_ERROR, "%s: %s",
                 kilnd->host.phase == HOST_STOPPED ? "cannot continue" : "cannot start",
                 ftk_error_last()->text);
+    if (kilnd->is_refused)
+        return EXIT_USAGE;
     return rc == FTK_OK ? EXIT_STOPPED : no_member ? EXIT_NO_MEMBER : EXIT_FAILED;
 }
 

@@ -5,6 +5,7 @@
 #include <getopt.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "ftk/mem.h"
@@ -18,7 +19,8 @@
 #define NO_BREAK_SPACE "\xc2\xa0" /* comes with text that is copied from a web page */
 #define LINE_MAX_BYTES (2 * KILND_VALUE_MAX)
 
-enum kind { FLAG, PATH, ADDRESS, NUMBER, CHOICE };
+/* A SWITCH is a choice of "no|yes", and its name alone means yes. */
+enum kind { FLAG, PATH, ADDRESS, NUMBER, CHOICE, SWITCH };
 
 struct row {
     const char *name;
@@ -75,6 +77,8 @@ static const struct row rows[KILND_OPTIONS] = {
     /* In the order of enum kilnd_tls_clients. */
     [KILND_TLS_CLIENTS] = {"tls-clients", CHOICE, "no|yes|mutual", NULL,
         "whether clients use TLS, and with mutual a certificate too (yes with tls-ca)", {0}},
+    [KILND_INSECURE] = {"insecure", SWITCH, "no|yes", "no",
+        "serve addresses other than loopback without TLS or authentication", {0}},
     [KILND_CROSS_SLOT] = {"cross-slot", CHOICE, "no|yes", "no",
         "allow keys of several hash slots in one command", {0}},
     [KILND_FORWARD] = {"forward", CHOICE, "no|yes", "yes",
@@ -126,6 +130,12 @@ option_find(const char *name, size_t size)
 /* ---- values ---------------------------------------------------------------------------------- */
 
 static bool
+needs_value(const struct row *row)
+{
+    return row->kind != FLAG && row->kind != SWITCH;
+}
+
+static bool
 choice_find(const char *words, const char *text, uint64_t *place_out)
 {
     for (*place_out = 0;; ++*place_out) {
@@ -162,15 +172,17 @@ option_take(struct kilnd_options *options, enum kilnd_option option, const char 
     struct kilnd_address address;
     uint64_t number = row->kind == FLAG;
 
+    if (row->kind == SWITCH && text[0] == '\0')
+        text = "yes";
     if (row->kind == FLAG && text[0] != '\0')
         return FTK_FAIL(FTK_INVALID, "%s%s takes no value", where, row->name);
-    if (row->kind != FLAG && text[0] == '\0')
+    if (needs_value(row) && text[0] == '\0')
         return FTK_FAIL(FTK_INVALID, "%s%s needs a value: %s", where, row->name, row->shape);
     if (strlen(text) >= sizeof(value->text))
         return FTK_FAIL(FTK_INVALID, "%s%s: the value is too long", where, row->name);
     if (row->kind == NUMBER && !ftk_number_parse(&row->rule, text, &number, error))
         return FTK_FAIL(FTK_INVALID, "%s%s: %s", where, row->name, error);
-    if (row->kind == CHOICE && !choice_find(row->shape, text, &number))
+    if ((row->kind == CHOICE || row->kind == SWITCH) && !choice_find(row->shape, text, &number))
         return FTK_FAIL(FTK_INVALID, "%s%s: \"%.60s\" is not one of %s", where, row->name, text,
                         row->shape);
     if (row->kind == ADDRESS && !kilnd_address_parse(text, &address))
@@ -230,7 +242,7 @@ kilnd_options_take_arguments(struct kilnd_options *options, int count, const cha
 
     for (int i = 0; i < KILND_OPTIONS; i++)
         known[i] = (struct option){rows[i].name,
-                                   rows[i].kind == FLAG ? optional_argument : required_argument,
+                                   needs_value(&rows[i]) ? required_argument : optional_argument,
                                    NULL, GETOPT_FIRST + i};
     FTK_TRY(FTK_NEW_ARRAY(&argv, (size_t)count + 2));
     argv[0] = "kilnd";
@@ -460,6 +472,26 @@ out:
     return rc;
 }
 
+static ftk_status
+secret_variables_take(struct kilnd_options *options)
+{
+    const char *key = getenv("KILN_KEY_FILE"), *passphrase = getenv("KILN_PASSPHRASE_FILE");
+    bool has_key = key != NULL && key[0] != '\0';
+    bool has_passphrase = passphrase != NULL && passphrase[0] != '\0';
+
+    if (options->at[KILND_KEY_FILE].text[0] != '\0' ||
+        options->at[KILND_PASSPHRASE_FILE].text[0] != '\0')
+        return FTK_OK;
+    if (has_key && has_passphrase)
+        return FTK_FAIL(FTK_INVALID, "both KILN_KEY_FILE and KILN_PASSPHRASE_FILE are set; choose "
+                                     "one with --key-file or --passphrase-file");
+    if (has_key)
+        return option_take(options, KILND_KEY_FILE, key, KILND_BY_ENVIRONMENT, "--");
+    if (has_passphrase)
+        return option_take(options, KILND_PASSPHRASE_FILE, passphrase, KILND_BY_ENVIRONMENT, "--");
+    return FTK_OK;
+}
+
 ftk_status
 kilnd_options_load(struct kilnd_options *options, int count, const char *const *arguments)
 {
@@ -475,6 +507,7 @@ kilnd_options_load(struct kilnd_options *options, int count, const char *const *
         FTK_TRY(ftk_text_file_read(path, KILND_FILE_MAX, &text));
         FTK_TRY(kilnd_options_take_lines(options, path, ftk_buffer_span(&text)));
     }
+    FTK_TRY(secret_variables_take(options));
     FTK_TRY(kilnd_options_finish(options));
 out:
     ftk_buffer_release(&text);
@@ -487,8 +520,10 @@ kilnd_options_help(struct ftk_buffer *text)
     ftk_buffer_printf(text, "usage: kilnd --dir DIR [--new] [option ...]\n"
                             "A node of a replicated kiln database, for Redis clients.\n\n");
     for (const struct row *row = rows; row < rows + KILND_OPTIONS; row++) {
-        ftk_buffer_printf(text, "  --%s%s%s\n      %s", row->name, row->kind == FLAG ? "" : " ",
-                          row->shape, row->help);
+        ftk_buffer_printf(text, "  --%s", row->name);
+        if (needs_value(row))
+            ftk_buffer_printf(text, " %s", row->shape);
+        ftk_buffer_printf(text, "\n      %s", row->help);
         if (row->initial != NULL)
             ftk_buffer_printf(text, " (%s)", row->initial);
         ftk_buffer_printf(text, "\n");

@@ -32,6 +32,7 @@ enum kilnd_option {
     KILND_TLS_CERT,
     KILND_TLS_KEY,
     KILND_TLS_CLIENTS,
+    KILND_INSECURE,
     KILND_CROSS_SLOT,
     KILND_FORWARD,
     KILND_CLIENTS_MAX,
@@ -55,7 +56,7 @@ enum kilnd_option {
 /* The values of KILND_TLS_CLIENTS. */
 enum kilnd_tls_clients { KILND_CLIENTS_PLAIN, KILND_CLIENTS_TLS, KILND_CLIENTS_MUTUAL };
 
-enum kilnd_source { KILND_BY_DEFAULT, KILND_BY_FILE, KILND_BY_ARGUMENT };
+enum kilnd_source { KILND_BY_DEFAULT, KILND_BY_ENVIRONMENT, KILND_BY_FILE, KILND_BY_ARGUMENT };
 
 struct kilnd_value {
     enum kilnd_source source;
@@ -77,7 +78,8 @@ ftk_status kilnd_options_take_lines(struct kilnd_options *options, const char *p
                                     struct ftk_span text);
 /* Derive what was not given, and see that all fits together. */
 ftk_status kilnd_options_finish(struct kilnd_options *options);
-/* All of the above, with the file that --config names.  It stops early at --help and --version.
+/* All of the above, with the file that --config names, and KILN_KEY_FILE or KILN_PASSPHRASE_FILE
+ * if no option names a secret.  It stops early at --help and --version.
  * errors: FTK_NOMEM too. */
 ftk_status kilnd_options_load(struct kilnd_options *options, int count,
                               const char *const *arguments);

@@ -4,6 +4,7 @@
 
 #include <arpa/inet.h>
 #include <errno.h>
+#include <inttypes.h>
 #include <limits.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
@@ -13,6 +14,7 @@
 #include <unistd.h>
 
 #include "ftk/buffer.h"
+#include "ftk/random.h"
 
 enum { HOST_MAX = 127, SERIAL_BITS = 127, COMMON_NAME_MAX = 64 };
 #define CLOCK_SLACK_S 3600 /* a certificate is valid on a host whose clock is this far behind */
@@ -305,6 +307,32 @@ file_write(const struct net_identity *identity, const char *stem, bool is_key)
     if (descriptor >= 0)
         unlink(temporary);
     return FTK_FAIL_OS(FTK_IO, error, "cannot write %.150s: %s", path, strerror(error));
+}
+
+/* The link publishes a complete file, and never replaces one. */
+ftk_status
+net_password_create(const char *path)
+{
+    char temporary[PATH_MAX + 8];
+    uint64_t bits[2];
+    int descriptor, error;
+    bool written;
+
+    ftk_random_system(bits, sizeof(bits));
+    snprintf(temporary, sizeof(temporary), "%s.XXXXXX", path);
+    descriptor = mkstemp(temporary);
+    written = descriptor >= 0 &&
+              dprintf(descriptor, "%016" PRIx64 "%016" PRIx64 "\n", bits[0], bits[1]) > 0 &&
+              fsync(descriptor) == 0 && link(temporary, path) == 0;
+    error = errno;
+    if (descriptor >= 0) {
+        close(descriptor);
+        unlink(temporary);
+    }
+    if (written)
+        return FTK_OK;
+    return FTK_FAIL_OS(error == EEXIST ? FTK_EXISTS : FTK_IO, error, "cannot write %.150s: %s",
+                       path, strerror(error));
 }
 
 ftk_status

@@ -31,6 +31,9 @@ ftk_status net_ca_read(const char *stem, struct net_identity *ca_out);
 int net_ca_days(const struct net_identity *ca, char date_out[NET_TLS_DATE_MAX]);
 /* Write those files, each atomically; only its owner may read the key.  errors: FTK_IO. */
 ftk_status net_identity_write(const struct net_identity *identity, const char *stem);
+/* Write a random password to a new file that only its owner may read.
+ * errors: FTK_EXISTS, FTK_IO. */
+ftk_status net_password_create(const char *path);
 void net_identity_release(struct net_identity *identity);
 
 #endif

@@ -534,10 +534,12 @@ export interface NodeOptions {
     electionMs?: number;
     logBytesMax?: Integer;
     snapshotBytesPerSecond?: Integer;
-    /** Paths of PEM files, for TLS between the nodes.  Give all three or none. */
+    /** Paths of PEM files, for TLS between the nodes.  Give all three, or on loopback none. */
     tlsCa?: string;
     tlsCert?: string;
     tlsKey?: string;
+    /** Allow any address without TLS.  All who reach it have every right. */
+    insecure?: boolean;
     /** For all databases of the node. */
     database?: Pick<OpenOptions, 'cacheBytes' | 'pageBytes' | 'integers' | 'secret'>;
 }

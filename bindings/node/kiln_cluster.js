@@ -154,11 +154,12 @@ class NodeConnection extends Connection {
 
 // Opens the node, with its messages and events going to a new kiln_inbox.
 function openNative(memory, path, options, nativeOptions) {
-    known(options, [...Object.keys(TEXTS), ...Object.keys(NUMBERS), 'found', 'shared', 'database']);
+    known(options, [...Object.keys(TEXTS), ...Object.keys(NUMBERS), 'found', 'insecure', 'shared', 'database']);
     const database = nativeOptions(memory, options.database ?? {}), out = memory.word();
     database.set({flags: database.get('flags') | (options.shared ? K.SHARED : 0)});
     const native = memory.sized('kiln_node_options', {
-        flags: options.found ? K.NODE_FOUND : 0, database: database.address, log_level: K.LOG_INFO,
+        flags: (options.found ? K.NODE_FOUND : 0) | (options.insecure ? K.NODE_INSECURE : 0),
+        database: database.address, log_level: K.LOG_INFO,
     });
     for (const [name, member] of Object.entries(TEXTS)) {
         if (options[name] !== undefined || name === 'listen')

@@ -36,7 +36,11 @@ if "NOTES_NODE" not in os.environ:
     read = partial(db.read)
 else:
     others = [] if os.path.exists(path) else os.environ.get("NOTES_FOUND", "").split()
-    node = kiln.open_node(path, os.environ["NOTES_NODE"], shared=True, found=bool(others))
+    listen, tls = os.environ["NOTES_NODE"], os.environ.get("NOTES_TLS")
+    stem = f"{tls}/node-{listen.rpartition(':')[0].strip('[]')}"
+    node = kiln.open_node(path, listen, shared=True, found=bool(others),
+                          tls_ca=tls and f"{tls}/ca.pem", tls_cert=tls and f"{stem}.pem",
+                          tls_key=tls and f"{stem}.key")
     for address in others:  # the first start of the founder
         node.lead()
         node.add(address)

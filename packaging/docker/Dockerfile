@@ -13,7 +13,7 @@ RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates
     rm -rf /var/lib/apt/lists/*
 COPY --from=build /opt/kiln /opt/kiln
 RUN useradd --system --user-group kilnd && \
-    install -d -m 700 -o kilnd -g kilnd /var/lib/kilnd /var/lib/kiln-formed
+    install -d -m 700 -o kilnd -g kilnd /var/lib/kilnd /var/lib/kiln-formed /var/lib/kiln-ca /var/lib/kiln-tls
 ENV PATH=/opt/kiln:$PATH
 USER kilnd
 VOLUME /var/lib/kilnd

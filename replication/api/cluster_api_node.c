@@ -280,7 +280,7 @@ options_take(kiln_node_options *options, const kiln_node_options *given)
     rc = extension_options_read(given, "kiln_node_options", options, sizeof(*options));
     if (rc != FTK_OK)
         return rc;
-    if ((options->flags & ~(uint32_t)KILN_NODE_FOUND) != 0)
+    if ((options->flags & ~(uint32_t)(KILN_NODE_FOUND | KILN_NODE_INSECURE)) != 0)
         return FTK_FAIL(FTK_INVALID, "unknown flags %#x", options->flags);
     if (options->listen == NULL)
         return FTK_ANSWER(FTK_INVALID, "options.listen is NULL: a node needs an address");
@@ -298,6 +298,23 @@ options_take(kiln_node_options *options, const kiln_node_options *given)
     if (options->heartbeat_ms == 0)
         options->heartbeat_ms = HEARTBEAT_MS_DEFAULT;
     return FTK_OK;
+}
+
+static ftk_status
+peers_listen(kiln_node *owner)
+{
+    const kiln_node_options *given = &owner->options;
+    bool may_expose = owner->host.peers.tls || (given->flags & KILN_NODE_INSECURE) != 0;
+    bool exposed;
+    ftk_status rc = host_listen(&owner->host, &exposed);
+
+    if (rc == FTK_OK && exposed && !may_expose)
+        return FTK_FAIL(FTK_INVALID,
+                        "cannot listen on %.60s without TLS, because it is not loopback: run "
+                        "\"kiln cluster certs tls HOST ...\" and set tls_ca, tls_cert and tls_key, "
+                        "or admit anyone with the option insecure (KILN_NODE_INSECURE)",
+                        given->listen);
+    return rc;
 }
 
 static ftk_status
@@ -329,6 +346,7 @@ node_start(kiln_node *owner, const char *path)
                                        sizeof(options.database)));
     ftk_thread_expect_callbacks(); /* `role` and `log` run on the node's threads */
     FTK_TRY(host_open(&owner->host, &options));
+    FTK_TRY(peers_listen(owner));
     FTK_TRY(host_start(&owner->host));
     rc = ftk_thread_start(&owner->thread, "kiln-node", loop_run, owner);
 out:

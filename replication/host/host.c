@@ -230,25 +230,19 @@ out:
     return rc;
 }
 
+ftk_status
+host_listen(struct host *host, bool *exposed_out)
+{
+    return kilnd_net_listen(host->net, host->options.peer_listen, &host->peers, exposed_out);
+}
+
 /* What can be refused without a trace comes before a cluster is founded. */
 ftk_status
 host_start(struct host *host)
 {
     struct node_options node = host->options.node;
-    bool exposed;
     ftk_status rc;
 
-    FTK_TRY(kilnd_net_listen(host->net, host->options.peer_listen, &host->peers, &exposed));
-    if (exposed && !host->peers.tls)
-        ftk_log(
-            host->options.log, FTK_LOG_WARNING,
-            "the peer port is not authenticated or encrypted: anyone who can reach %s can read and "
-            "change all data; set up TLS (kiln cluster certs)",
-            host->options.peer_listen);
-    if (host->secret != NULL && !host->peers.tls)
-        ftk_log(host->options.log, FTK_LOG_WARNING,
-                "the key encrypts only files: without TLS, data crosses the network in clear text; "
-                "set up TLS (kiln cluster certs)");
     FTK_TRY(kilnd_lanes_open(host->options.read_threads, host->options.bell, &host->lanes));
     FTK_TRY(directory_open(host));
     FTK_TRY(databases_start(host));

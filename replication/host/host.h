@@ -3,9 +3,9 @@
  * replication/host/host.h -- a running node: its directory, sockets, threads and event loop.
  * Both kilnd and libkiln-cluster are built on it.  Rules: README.md.
  *
- * The order of calls is host_open, host_start, host_run, host_stop, host_close.  After an error of
- * host_open or host_start the last two still follow.  Nothing here touches signals, resource limits
- * or the allocator's settings.
+ * The order of calls is host_open, host_listen, host_start, host_run, host_stop, host_close.  After
+ * an error of the first three, the last two still follow.  Nothing here touches signals, resource
+ * limits or the allocator's settings.
  */
 #ifndef REPLICATION_HOST_H
 #define REPLICATION_HOST_H
@@ -89,8 +89,10 @@ struct host {
 
 /* `host` is all zero.  Afterwards the owner may listen for clients on host->net. */
 ftk_status host_open(struct host *host, const struct host_options *options);
-/* Listen for peers, start the threads, open the directory and the node.  errors: FTK_INUSE, and
- * those of node_open. */
+/* Listen for peers.  *exposed_out: on an address other than loopback, which the owner must refuse
+ * without TLS unless its user has asked for that.  errors: those of kilnd_net_listen. */
+ftk_status host_listen(struct host *host, bool *exposed_out);
+/* Start the threads, open the directory and the node.  errors: FTK_INUSE, those of node_open. */
 ftk_status host_start(struct host *host);
 /* The loop, until a graceful stop ends or the node fails (node_failure).  Any one thread. */
 void host_run(struct host *host);

@@ -15,6 +15,7 @@ struct monitor_options {
     const char *listen; /* "host:port" */
     int bell;           /* an eventfd that starts a round of the loop */
     const struct ftk_log *log;
+    bool insecure; /* serve all paths to the network too (rule 5) */
 };
 
 /* Listen, and start the HTTP thread.  errors: FTK_INVALID, FTK_INUSE, FTK_IO, FTK_NOMEM. */

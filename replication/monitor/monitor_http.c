@@ -63,13 +63,16 @@ health_write(const struct monitor_snapshot *snapshot, struct ftk_buffer *body)
     const json_t *behind = json_object_get(snapshot->status, "behind"), *replica;
     const char *fault = NULL;
     size_t n;
-    double stalled = 0;
+    double stalled = 0, admits_nobody = 0;
 
     (void)monitor__info_number(ftk_buffer_span(&snapshot->info), "log_stalled", &stalled);
+    (void)monitor__info_number(ftk_buffer_span(&snapshot->info), "admits_nobody", &admits_nobody);
     if (json_integer_value(json_object_get(snapshot->status, "node")) == 0)
         fault = "this node is not a member of a cluster";
     else if (json_integer_value(json_object_get(snapshot->status, "leader")) == 0)
         fault = "this node knows no leader of the cluster";
+    else if (admits_nobody != 0)
+        fault = "this node admits no client: it needs --password-file, or the cluster a user";
     else if (stalled != 0)
         fault = "this node cannot write to its disk";
     else if (json_array_size(behind) > 0)
@@ -89,13 +92,14 @@ static const struct route {
     const char *path, *type;
     const char *text; /* or else `write` makes the body, and returns the HTTP status */
     unsigned (*write)(const struct monitor_snapshot *snapshot, struct ftk_buffer *body);
+    bool is_public; /* rule 5 */
 } routes[] = {
-    {"/", "text/html; charset=utf-8", monitor_page, NULL},
-    {"/status.css", "text/css; charset=utf-8", monitor_style, NULL},
-    {"/status.js", "text/javascript; charset=utf-8", monitor_script, NULL},
-    {"/status.json", "application/json", NULL, status_write},
-    {"/metrics", "text/plain; version=0.0.4; charset=utf-8", NULL, metrics_write},
-    {"/health", TEXT, NULL, health_write},
+    {"/", "text/html; charset=utf-8", monitor_page, NULL, false},
+    {"/status.css", "text/css; charset=utf-8", monitor_style, NULL, false},
+    {"/status.js", "text/javascript; charset=utf-8", monitor_script, NULL, false},
+    {"/status.json", "application/json", NULL, status_write, false},
+    {"/metrics", "text/plain; version=0.0.4; charset=utf-8", NULL, metrics_write, true},
+    {"/health", TEXT, NULL, health_write, true},
 };
 
 static enum MHD_Result
@@ -127,6 +131,18 @@ respond_text(struct MHD_Connection *connection, unsigned code, const char *type,
     return respond(connection, code, type, (struct ftk_span){(const uint8_t *)text, strlen(text)});
 }
 
+static bool
+is_from_loopback(struct MHD_Connection *connection)
+{
+    const union MHD_ConnectionInfo *info =
+        MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD);
+    struct sockaddr_storage name = {0};
+    socklen_t size = sizeof(name);
+
+    return info != NULL && getpeername(info->connect_fd, (struct sockaddr *)&name, &size) == 0 &&
+           kilnd_sockaddr_is_loopback(&name);
+}
+
 static enum MHD_Result
 route_serve(struct monitor *monitor, const struct route *route, struct MHD_Connection *connection)
 {
@@ -135,6 +151,10 @@ route_serve(struct monitor *monitor, const struct route *route, struct MHD_Conne
     enum MHD_Result result;
     unsigned code;
 
+    if (!route->is_public && !monitor->options.insecure && !is_from_loopback(connection))
+        return respond_text(connection, MHD_HTTP_FORBIDDEN, TEXT,
+                            "the status is served only on loopback: use an SSH tunnel or kiln "
+                            "cluster status; /metrics and /health are served here\n");
     if (route->text != NULL)
         return respond_text(connection, MHD_HTTP_OK, route->type, route->text);
     if ((snapshot = monitor__snapshot(monitor)) == NULL)
@@ -201,7 +221,6 @@ static ftk_status
 listener_open(const struct monitor_options *options, int *socket_out)
 {
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV};
-    struct sockaddr_storage name = {0};
     struct kilnd_address address;
     struct addrinfo *addresses;
     int error;
@@ -213,19 +232,12 @@ listener_open(const struct monitor_options *options, int *socket_out)
                         gai_strerror(error));
     error = EADDRNOTAVAIL;
     for (const struct addrinfo *at = addresses;
-         at != NULL && (error == EADDRNOTAVAIL || error == EAFNOSUPPORT); at = at->ai_next) {
+         at != NULL && (error == EADDRNOTAVAIL || error == EAFNOSUPPORT); at = at->ai_next)
         error = socket_listen(at, socket_out);
-        memcpy(&name, at->ai_addr, at->ai_addrlen);
-    }
     freeaddrinfo(addresses);
     if (error != 0)
         return FTK_FAIL_OS(error == EADDRINUSE ? FTK_INUSE : FTK_IO, error,
                            "cannot listen on %s: %s", options->listen, strerror(error));
-    if (!kilnd_sockaddr_is_loopback(&name))
-        ftk_log(options->log, FTK_LOG_WARNING,
-                "anyone who can reach %s can see the names of nodes and databases, and their "
-                "statistics",
-                options->listen);
     return FTK_OK;
 }
 

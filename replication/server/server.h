@@ -91,6 +91,7 @@ struct server_options {
     const struct ftk_log *log; /* may be NULL */
     uint64_t seed;
     const char *password;      /* of the default user, or NULL; copied */
+    bool needs_users;          /* without `password`, admit only named users, even if none exists */
     bool cross_slot;           /* keys of one request need only be in one shard, not in one slot */
     uint32_t clients_max;      /* 10,000 */
     uint64_t client_bytes_max; /* of all sessions' input, requests and replies; 256 MiB */
@@ -118,6 +119,9 @@ void server_info(struct server *server, struct ftk_buffer *text);
 
 /* Cancel all batches, so that the host's threads end soon.  NULL is fine. */
 void server_interrupt(struct server *server);
+
+/* The node is a member with server_options.needs_users, and its cluster has no user. */
+bool server_admits_nobody(const struct server *server);
 
 /* Some call awaits its reply.  The node may be idle all the same, if the call was forwarded. */
 bool server_is_busy(const struct server *server);

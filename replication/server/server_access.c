@@ -19,8 +19,19 @@ has_users(const struct server *server)
 static bool
 is_open(const struct server *server)
 {
-    return server->options.password == NULL && !has_users(server) &&
-           node_knows_users(server->options.node);
+    if (server->options.password != NULL || server->options.needs_users)
+        return false;
+    return !has_users(server) && node_knows_users(server->options.node);
+}
+
+bool
+server_admits_nobody(const struct server *server)
+{
+    const struct node *node = server->options.node;
+
+    if (!server->options.needs_users || server->id == 0)
+        return false;
+    return node_catalog_is_current(node) && node_knows_users(node) && !has_users(server);
 }
 
 /* ---- who a session is ---- */
@@ -132,7 +143,11 @@ login_denial(const struct server *server)
         FTK_ANSWER(FTK_STATE, "This node has not received the cluster's users yet");
         return "TRYAGAIN";
     }
-    FTK_ANSWER(FTK_STATE, "Authentication required.");
+    if (server_admits_nobody(server))
+        FTK_ANSWER(FTK_STATE, "This node admits no client from the network until it has "
+                              "--password-file, or its cluster has a user");
+    else
+        FTK_ANSWER(FTK_STATE, "Authentication required.");
     return "NOAUTH";
 }
 

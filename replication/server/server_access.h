@@ -3,7 +3,8 @@
  * replication/server/server_access.h -- who a session is, and what it may do (rule 16).
  *
  * A session is a named user of the catalog, or the *default user*, who has every right.  It becomes
- * the default user with the node's password, or at once if there is no password and no user.
+ * the default user with the node's password, or at once if there is no password and no user,
+ * unless server_options.needs_users is set.
  */
 #ifndef REPLICATION_SERVER_ACCESS_H
 #define REPLICATION_SERVER_ACCESS_H

@@ -8,7 +8,8 @@ here=$(cd "$(dirname "$0")" && pwd)
 docker=$here/../../packaging/docker
 root=$(realpath "$1")
 
-inside() { env -i PATH=/tmp/venv/bin:/tmp:/usr/bin:/bin "$(command -v chroot)" "$root" env -C /tmp "$@"; }
+variables=(PATH=/tmp/venv/bin:/tmp:/usr/bin:/bin)
+inside() { env -i "${variables[@]}" "$(command -v chroot)" "$root" env -C /tmp "$@"; }
 
 # await COMMAND...
 await() {
@@ -22,12 +23,14 @@ await() {
 # service NAME -- run its command from the Compose file
 service() {
     # shellcheck disable=SC2046 # words on purpose
-    inside $(sed -n "/^services:/,/^volumes:/{/^  $1:/,/command:/s/^ *command: //p}" "$docker/compose.yaml")
+    inside $(sed -n "/^services:/,/^volumes:/{/^  $1:/,/^    [rp]/s/^      //p}" "$docker/compose.yaml")
 }
 
 ip link set lo up
-mkdir -p "$root/var/lib/kilnd" "$root/var/lib/kiln-formed"
-for folder in tmp var/lib/kilnd var/lib/kiln-formed; do mount -t tmpfs tmpfs "$root/$folder"; done
+for folder in tmp var/lib/{kilnd,kiln-formed,kiln-ca,kiln-tls}; do
+    mkdir -p "$root/$folder"
+    mount -t tmpfs tmpfs "$root/$folder"
+done
 mount -t proc proc "$root/proc"
 printf '127.0.0.%s kiln%s\n' 1 1 2 2 3 3 >"$root/etc/hosts"
 cp /usr/share/python-wheels/pip-*.whl "$root/tmp/pip.whl"
@@ -48,6 +51,8 @@ inside kilnd --dir single --new --listen 127.0.0.1:7000 --key-file key &
 await inside kiln cluster create 127.0.0.1:7000 shop
 inside python bundled.py kiln://127.0.0.1:7000/shop
 
+variables+=(KILN_TLS_CA=/var/lib/kiln-tls/ca.pem KILN_PASSWORD_FILE=/var/lib/kiln-tls/password)
+service certs
 for name in kiln1 kiln2 kiln3; do service "$name" & done
 service join
 rm "$root/var/lib/kiln-formed/formed"
@@ -58,6 +63,7 @@ inside kiln cluster create kiln2:7379 shop
 inside python bundled.py kiln://kiln3:7379/shop
 
 # A first node without its data founds no second cluster.
+variables=("${variables[0]}")
 inside form_cluster.sh first lost --listen kiln1:7001 2>lost.txt &
 await grep -q 'ready to accept' lost.txt
 if inside kiln cluster create kiln1:7001 other --timeout 2; then false; fi

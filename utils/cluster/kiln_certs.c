@@ -55,6 +55,20 @@ out:
     return rc;
 }
 
+/* For kilnd --password-file.  A renewal of the certificates keeps it. */
+static ftk_status
+password_provide(const char *dir)
+{
+    char path[PATH_MAX];
+    ftk_status rc;
+
+    snprintf(path, sizeof(path), "%s/password", dir);
+    rc = net_password_create(path);
+    if (rc == FTK_OK)
+        puts(path);
+    return rc == FTK_EXISTS ? FTK_OK : rc;
+}
+
 int
 utils_cluster_certs(const struct utils_call *call)
 {
@@ -80,6 +94,8 @@ utils_cluster_certs(const struct utils_call *call)
     rc = ca_open(dir, &ca);
     for (int i = 1; i < call->argument_count && rc == FTK_OK; i++)
         rc = issue(dir, &ca, call->arguments[i], true, (long)days);
+    if (call->argument_count > 1 && rc == FTK_OK)
+        rc = password_provide(dir);
     if (client != NULL && rc == FTK_OK)
         rc = issue(dir, &ca, client, false, (long)days);
     if (rc == FTK_OK && net_ca_days(&ca, end) < (int)days)

@@ -318,7 +318,8 @@ def open_node(path: Path, listen: str, *, found: bool = False, shared: bool = Fa
               timeout: float = 30, heartbeat_ms: int = 0,
               election_ms: int = 0, log_bytes_max: int = 0, snapshot_bytes_per_second: int = 0,
               tls_ca: Path | None = None, tls_cert: Path | None = None, tls_key: Path | None = None,
-              secret: Secret | None = None, logger: logging.Logger | None = None,
+              insecure: bool = False, secret: Secret | None = None,
+              logger: logging.Logger | None = None,
               on_event: Callable[[Event], object] | None = None, **tuning: int) -> Node:
     """Start the node in a directory, which is created if it is missing.
 
@@ -326,15 +327,17 @@ def open_node(path: Path, listen: str, *, found: bool = False, shared: bool = Fa
     found: found a new cluster.  Otherwise a new node waits until a cluster adds it.
     shared: this node also writes while it is a follower or a read replica.
     client_address: of the program's own service; other nodes report it when this one leads.
-    tls_ca, tls_cert, tls_key: PEM files, for TLS between the nodes.
+    tls_ca, tls_cert, tls_key: PEM files, for TLS between the nodes.  Only loopback needs none.
+    insecure: allow any address without TLS.  All who reach it have every right.
     secret: encrypts all files of a new node, and an encrypted node needs it.
     on_event: gets the events of all databases, including EventKind.LEADER.
     tuning: for all databases, as in open().  The other arguments are in kiln_cluster(3).
     """
     database = tune(sized(c.kiln_options), tuning, "open_node")
     database.flags = c.KILN_SHARED if shared else 0
+    flags = (c.KILN_NODE_FOUND if found else 0) | (c.KILN_NODE_INSECURE if insecure else 0)
     options = sized(
-        c.kiln_node_options, flags=c.KILN_NODE_FOUND if found else 0, listen=as_name(listen),
+        c.kiln_node_options, flags=flags, listen=as_name(listen),
         announce=_optional(announce), client_address=_optional(client_address),
         timeout_ms=max(milliseconds(timeout), 1), heartbeat_ms=unsigned(heartbeat_ms, 32),
         election_ms=unsigned(election_ms, 32), log_bytes_max=unsigned(log_bytes_max),

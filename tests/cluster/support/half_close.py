@@ -72,7 +72,7 @@ def remote_clients():
     """This process moves to a network namespace of its own, so it must be the last check."""
     shell("""ip link add name near type veth peer name far
              ip address add 10.0.0.1/24 dev near; ip link set near up""")
-    node = start("remote", host="10.0.0.1")
+    node = start("remote", "--insecure", host="10.0.0.1")
     assert ctypes.CDLL(None).unshare(CLONE_NEWNET) == 0
     shell(f"""nsenter --net=/proc/{node.process.pid}/ns/net ip link set far netns {os.getpid()}
               ip address add 10.0.0.2/24 dev far; ip link set far up""")

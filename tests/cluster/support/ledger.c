@@ -357,6 +357,7 @@ node_run(int place)
     const struct utils_local *local = rig_node(place);
     kiln_options database = {.size = sizeof(database), .cache_bytes = 32 << 20};
     kiln_node_options options = {.size = sizeof(options),
+                                 .flags = KILN_NODE_INSECURE,
                                  .timeout_ms = 10 * RIG_PATIENCE_MS,
                                  .listen = local->peer_address,
                                  .client_address = local->address,

@@ -177,6 +177,8 @@ node_launch(int place, const char *last_option)
     const char *options[OPTIONS_MAX] = {"--cache", "32m", "--forward", forward};
     size_t count = 4;
 
+    if (rig_node(place)->network >= 0)
+        options[count++] = "--insecure";
     for (const char *const *option = rig.options; option != NULL && *option != NULL; option++) {
         FTK_ASSERT(count + 2 < OPTIONS_MAX);
         options[count++] = *option;

@@ -55,11 +55,14 @@ def network_create():
 
 
 def start(node, *options):
+    program = BUILDS.get(node, BUILD) + "/bin/kilnd"
+    if b"--insecure" in subprocess.check_output([program, "--help"]):  # an earlier release lacks it
+        options += ("--insecure",)
     with open("%d.log" % node, "ab") as log:
         PROCESSES[node] = subprocess.Popen(
             ["nsenter", "--net=/proc/%d/ns/net" % HOLDERS[node].pid,
-             BUILDS.get(node, BUILD) + "/bin/kilnd", "--dir", str(node), "--listen",
-             ADDRESSES[node], "--cache", "32m", *options], stderr=log)
+             program, "--dir", str(node), "--listen", ADDRESSES[node], "--cache", "32m", *options],
+            stderr=log)
 
 
 def cluster_form(zones):
