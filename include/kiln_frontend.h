@@ -308,20 +308,20 @@ KILN_API uint64_t kiln_secret_stamp(const char *path);
 KILN_API kiln_status kiln_secret_key_copy(void *key, uint8_t *key_out);
 
 /*
- * A random key for the blocks of one temporary file.  It exists only in memory, and a forked child
- * must not use it.  Encryption adds KILN_TEMP_TRAILER_BYTES to a block.  Decryption returns false
- * unless the block was encrypted with this key and this number.
+ * Internal.  A file without a name in $TMPDIR, /var/tmp or /tmp, which one thread uses at a time.
+ * With `encrypts`, or if kiln_temp_must_encrypt, it is encrypted with a random key.
  *
- * kiln_temp_key_new returns KILN_NOMEM, or KILN_UNSUPPORTED if there is no OpenSSL 3.
+ * A write or truncation past the end appends zeros.  A read past the end is KILN_IO.  The calls
+ * return KILN_IO, KILN_NOSPACE, KILN_NOMEM, or KILN_UNSUPPORTED if encryption finds no OpenSSL 3.
  */
-typedef struct kiln_temp_key kiln_temp_key;
-#define KILN_TEMP_TRAILER_BYTES 40
-KILN_API kiln_status kiln_temp_key_new(kiln_temp_key **key_out);
-KILN_API void kiln_temp_key_free(kiln_temp_key *key); /* NULL is fine */
-KILN_API void kiln_temp_encrypt(kiln_temp_key *key, uint64_t number, kiln_slice plain,
-                                void *stored_out);
-KILN_API bool kiln_temp_decrypt(kiln_temp_key *key, uint64_t number, kiln_slice stored,
-                                void *plain_out);
+typedef struct kiln_temp kiln_temp;
+KILN_API kiln_status kiln_temp_open(bool encrypts, kiln_temp **temp_out);
+KILN_API void kiln_temp_close(kiln_temp *temp); /* NULL is fine */
+KILN_API uint64_t kiln_temp_size(const kiln_temp *temp);
+KILN_API kiln_status kiln_temp_read(kiln_temp *temp, void *bytes, size_t size, uint64_t offset);
+KILN_API kiln_status kiln_temp_write(kiln_temp *temp, const void *bytes, size_t size,
+                                     uint64_t offset);
+KILN_API kiln_status kiln_temp_truncate(kiln_temp *temp, uint64_t size);
 
 #ifdef __cplusplus
 }

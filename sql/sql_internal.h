@@ -482,8 +482,7 @@ uint64_t sql_clock_readings(void);
 
 /* ---- sql_temp.c, sql_secrecy.c --------------------------------------------------------------- */
 
-#define SQL_TEMP_VFS "kiln-temp"
-/* sqlite3_open_v2.  With `encrypts`, the connection's temporary files are encrypted. */
+/* sqlite3_open_v2, with the temporary files of kiln_temp_open. */
 int sql_sqlite_open(const char *path, bool encrypts, sqlite3 **sqlite_out);
 /* Sets needs_temp_in_memory, and the pragma if that drops nothing.  errors: KILN_STATE. */
 kiln_status sql_temp_store_set(kiln_sql *sql);

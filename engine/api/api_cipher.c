@@ -1,12 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine/api/api_cipher.c -- encryption for kiln's own layers (kiln_frontend.h). */
+/* engine/api/api_cipher.c -- encryption and temporary files for kiln's own layers. */
 #include "engine/txn/db_state.h"
-#include "ftk/cipher.h"
 #include "ftk/temp_file.h"
 #include "kiln_frontend.h"
-
-enum { CONTEXT_BYTES = 1 + sizeof(uint64_t) };
-static_assert(KILN_TEMP_TRAILER_BYTES == FTK_CIPHER_TRAILER_BYTES, "a block is one message");
 
 bool
 kiln_db_is_encrypted(const kiln_db *db)
@@ -30,43 +26,41 @@ kiln_secret_key_copy(void *key, uint8_t *key_out)
 }
 
 kiln_status
-kiln_temp_key_new(kiln_temp_key **key_out)
+kiln_temp_open(bool encrypts, kiln_temp **temp_out)
 {
-    struct ftk_cipher *cipher;
-    ftk_status rc = ftk_cipher_open(NULL, &cipher);
+    struct ftk_temp *temp;
+    ftk_status rc = ftk_temp_open(NULL, encrypts, &temp);
 
-    *key_out = (kiln_temp_key *)cipher;
+    *temp_out = (kiln_temp *)temp;
     return rc;
 }
 
 void
-kiln_temp_key_free(kiln_temp_key *key)
+kiln_temp_close(kiln_temp *temp)
 {
-    ftk_cipher_close((struct ftk_cipher *)key);
+    ftk_temp_close((struct ftk_temp *)temp);
 }
 
-static struct ftk_span
-context_write(uint64_t number, uint8_t context_out[CONTEXT_BYTES])
+uint64_t
+kiln_temp_size(const kiln_temp *temp)
 {
-    context_out[0] = FTK_CIPHER_FOR_TEMP;
-    ftk_put_le64(context_out + 1, number);
-    return (struct ftk_span){context_out, CONTEXT_BYTES};
+    return ftk_temp_size((const struct ftk_temp *)temp);
 }
 
-void
-kiln_temp_encrypt(kiln_temp_key *key, uint64_t number, kiln_slice plain, void *stored_out)
+kiln_status
+kiln_temp_read(kiln_temp *temp, void *bytes, size_t size, uint64_t offset)
 {
-    uint8_t context[CONTEXT_BYTES];
-
-    ftk_cipher_encrypt((struct ftk_cipher *)key, NULL, context_write(number, context),
-                       (struct ftk_span){plain.data, plain.size}, stored_out);
+    return ftk_temp_read((struct ftk_temp *)temp, bytes, size, offset);
 }
 
-bool
-kiln_temp_decrypt(kiln_temp_key *key, uint64_t number, kiln_slice stored, void *plain_out)
+kiln_status
+kiln_temp_write(kiln_temp *temp, const void *bytes, size_t size, uint64_t offset)
 {
-    uint8_t context[CONTEXT_BYTES];
+    return ftk_temp_write((struct ftk_temp *)temp, bytes, size, offset);
+}
 
-    return ftk_cipher_decrypt((struct ftk_cipher *)key, context_write(number, context),
-                              (struct ftk_span){stored.data, stored.size}, plain_out);
+kiln_status
+kiln_temp_truncate(kiln_temp *temp, uint64_t size)
+{
+    return ftk_temp_truncate((struct ftk_temp *)temp, size);
 }

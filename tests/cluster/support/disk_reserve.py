@@ -179,7 +179,7 @@ def a_background_build_waits_for_space():
 
 
 subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={DISK_MIB}m", "none", "disk"], check=True)
-os.environ.update(SQLITE_TMPDIR=os.path.abspath("disk"), TMPDIR=os.path.abspath("disk"))
+os.environ.update(TMPDIR=os.path.abspath("disk"))
 node = Node("disk/node", "--new", "--log-max", "16m")
 os.environ["TMPDIR"] = os.getcwd()
 client, url = Client(node), f"kiln://{node.address}/shop"

@@ -123,7 +123,8 @@ def kinds_missing(paths):
     kinds = ["/a/log/", "/c/log/", "/a/db/data", "/c/db/data", r"/c/databases/shop\.\w+/data",
              r"/c/databases/shop\.\w+\.new/data", r"/databases/parts\.2.*/data",
              r"/[abc]/(#\d+|kiln-spill-\w+) \(deleted",  # a command's input
-             r"/databases/shop2\.\w+/data", r"/databases/parts2\.\w{16}/data", "/tmp/etilqs",
+             r"/databases/shop2\.\w+/data", r"/databases/parts2\.\w{16}/data",
+             r"/tmp/(#\d+|kiln-spill-\w+) \(deleted",  # a sort
              "/shop.backup", "/parts.backup", "/redis.backup", "/recovered"]
     return [kind for kind in kinds if not any(re.search(kind, path) for path in paths)]
 

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tests/unit/sql/test_sql_temp.c -- SQL on an encrypted database writes no data in plain. */
 #include <errno.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "kiln_frontend.h"
@@ -9,35 +11,37 @@
 
 #define MARKER "a marker text"
 
-enum { FILE_BYTES_MAX = 40000 };
-
-/* What SQLite has passed to the system. */
+/* What the process has written to files without a name. */
 static struct {
     uint64_t bytes, markers;
-    int descriptor;
     bool is_full;
 } written;
 
-static ssize_t
-write_watch(int descriptor, const void *bytes, size_t size, off_t offset)
+/* It replaces the C library's function. */
+ssize_t
+pwrite(int descriptor, const void *bytes, size_t size, off_t offset)
 {
-    if (written.is_full) {
-        errno = ENOSPC;
-        return -1;
+    struct stat about;
+
+    if (fstat(descriptor, &about) == 0 && about.st_nlink == 0) {
+        if (written.is_full) {
+            errno = ENOSPC;
+            return -1;
+        }
+        written.bytes += size;
+        written.markers += memmem(bytes, size, MARKER, strlen(MARKER)) != NULL;
     }
-    written.bytes += size;
-    written.markers += memmem(bytes, size, MARKER, strlen(MARKER)) != NULL;
-    written.descriptor = descriptor;
-    return pwrite(descriptor, bytes, size, offset);
+    return syscall(SYS_pwrite64, descriptor, bytes, size, offset);
 }
 
+/* A program's own connection writes through SQLite's VFS. */
 static void
 watch_begin(void)
 {
     sqlite3_vfs *vfs = sqlite3_vfs_find("unix");
 
     memset(&written, 0, sizeof(written));
-    REQUIRE(vfs->xSetSystemCall(vfs, "pwrite64", (sqlite3_syscall_ptr)write_watch) == SQLITE_OK);
+    REQUIRE(vfs->xSetSystemCall(vfs, "pwrite64", (sqlite3_syscall_ptr)pwrite) == SQLITE_OK);
 }
 
 static kiln_db *
@@ -76,26 +80,45 @@ static const char *const spilling[] = {
      "SELECT sum(length(v)) FROM t"),
 };
 
+enum { SPILLING_COUNT = sizeof(spilling) / sizeof(*spilling) };
+
+/* A connection for a cluster's rows encrypts, though the process has no encrypted database. */
+static void
+a_connection_may_ask_for_encryption(void)
+{
+    for (int encrypts = 0; encrypts < 2; encrypts++) {
+        sqlite3 *sqlite;
+
+        REQUIRE(sql_sqlite_open(":memory:", encrypts != 0, &sqlite) == SQLITE_OK);
+        watch_begin();
+        CHECK_EQ(sqlite3_exec(sqlite, FILL ";" SORT, NULL, NULL, NULL), SQLITE_OK);
+        CHECK(written.bytes > 0 && (written.markers == 0) == (encrypts != 0));
+        CHECK_EQ(sqlite3_close(sqlite), SQLITE_OK);
+    }
+}
+
 /* The plain database shows that the marker would be found, and gives the right results. */
 static void
 temporary_files_are_encrypted(void)
 {
     kiln_db *plain_db = database_open("plain", KILN_MEMORY, false), *db;
     kiln_sql *plain, *sql;
-    char expected[256];
+    char expected[SPILLING_COUNT][256];
 
     REQUIRE_OK(kiln_sql_open(plain_db, NULL, &plain));
+    REQUIRE_OK(kiln_sql_exec(plain, FILL));
+    for (size_t i = 0; i < SPILLING_COUNT; i++) {
+        watch_begin();
+        (void)snprintf(expected[i], sizeof(expected[i]), "%.200s", ask(plain, spilling[i]));
+        CHECK_MSG(written.markers > 0 && strchr(expected[i], ':') == NULL, "%s: %s", spilling[i],
+                  expected[i]);
+    }
     db = database_open("db", 0, true);
     REQUIRE_OK(kiln_sql_open(db, NULL, &sql));
-    REQUIRE_OK(kiln_sql_exec(plain, FILL));
     REQUIRE_OK(kiln_sql_exec(sql, FILL));
-    for (size_t i = 0; i < sizeof(spilling) / sizeof(*spilling); i++) {
+    for (size_t i = 0; i < SPILLING_COUNT; i++) {
         watch_begin();
-        (void)snprintf(expected, sizeof(expected), "%.200s", ask(plain, spilling[i]));
-        CHECK_MSG(written.markers > 0 && strchr(expected, ':') == NULL, "%s: %s", spilling[i],
-                  expected);
-        watch_begin();
-        CHECK_MSG(strcmp(ask(sql, spilling[i]), expected) == 0, "%s", spilling[i]);
+        CHECK_MSG(strcmp(ask(sql, spilling[i]), expected[i]) == 0, "%s", spilling[i]);
         CHECK_MSG(written.bytes > 0 && written.markers == 0, "%s", spilling[i]);
     }
     written.is_full = true;
@@ -179,118 +202,26 @@ statements_of_sqlcipher_are_refused(void)
     CHECK_OK(kiln_close(db));
 }
 
-/* ---- one file ---- */
-
-static sqlite3_file *
-file_open(void)
-{
-    const int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_EXCLUSIVE |
-                      SQLITE_OPEN_DELETEONCLOSE | SQLITE_OPEN_TEMP_JOURNAL;
-    sqlite3 *sqlite;
-
-    REQUIRE(sql_sqlite_open(":memory:", true, &sqlite) == SQLITE_OK);
-    sqlite3_close(sqlite);
-    sqlite3_vfs *vfs = sqlite3_vfs_find(SQL_TEMP_VFS);
-    sqlite3_file *file = sqlite3_malloc(vfs->szOsFile);
-    REQUIRE(vfs->xOpen(vfs, NULL, file, flags, NULL) == SQLITE_OK);
-    watch_begin();
-    return file;
-}
-
 static void
-file_close(sqlite3_file *file)
+a_read_past_the_end_gives_zeros(void)
 {
+    sqlite3_vfs *vfs = sqlite3_vfs_find("kiln");
+    sqlite3_file *file = sqlite3_malloc(vfs->szOsFile);
+    char bytes[] = "xxxx";
+
+    REQUIRE(vfs->xOpen(vfs, NULL, file, SQLITE_OPEN_READWRITE, NULL) == SQLITE_OK);
+    CHECK_EQ(file->pMethods->xWrite(file, "abc", 3, 0), SQLITE_OK);
+    CHECK_EQ(file->pMethods->xRead(file, bytes, 4, 1), SQLITE_IOERR_SHORT_READ);
+    CHECK(memcmp(bytes, "bc\0\0", 4) == 0);
+    CHECK_EQ(file->pMethods->xRead(file, bytes, 4, 9), SQLITE_IOERR_SHORT_READ);
+    CHECK(memcmp(bytes, "\0\0\0\0", 4) == 0);
     CHECK_EQ(file->pMethods->xClose(file), SQLITE_OK);
     sqlite3_free(file);
 }
 
-/* Half of the numbers are at the edge of a block. */
-static int
-number_pick(struct ftk_random *random, int limit)
-{
-    int number = (int)ftk_random_below(random, (uint64_t)limit);
-
-    return ftk_random_below(random, 2) == 0 ? number : number / 4096 * 4096;
-}
-
-static void
-a_file_behaves_as_an_array(void)
-{
-    static uint8_t model[FILE_BYTES_MAX], bytes[FILE_BYTES_MAX];
-    struct ftk_random random = test_random();
-    sqlite3_file *file = file_open();
-    sqlite3_int64 size = 0, found;
-
-    for (uint64_t round = test_rounds(5000); round > 0; round--) {
-        int at = number_pick(&random, 30000), count = number_pick(&random, 10000);
-        uint64_t kind = ftk_random_below(&random, 8);
-
-        count += count == 0;
-        if (kind == 0) {
-            REQUIRE(file->pMethods->xTruncate(file, at) == SQLITE_OK);
-            memset(model + at, 0, (size_t)(FILE_BYTES_MAX - at));
-            size = at;
-        } else if (kind < 4) {
-            for (int i = 0; i < count; i++)
-                model[at + i] = (uint8_t)(round + (uint64_t)i / 3);
-            REQUIRE(file->pMethods->xWrite(file, model + at, count, at) == SQLITE_OK);
-            size = at + count > size ? at + count : size;
-        } else {
-            REQUIRE(file->pMethods->xRead(file, bytes, count, at) ==
-                    (at + count <= size ? SQLITE_OK : SQLITE_IOERR_SHORT_READ));
-            REQUIRE(memcmp(bytes, model + at, (size_t)count) == 0);
-        }
-        REQUIRE(file->pMethods->xFileSize(file, &found) == SQLITE_OK && found == size);
-    }
-    file_close(file);
-}
-
-static void
-a_changed_or_moved_block_is_an_error(void)
-{
-    enum { STORED = 4096 + KILN_TEMP_TRAILER_BYTES };
-    static uint8_t bytes[4 * 4096];
-    sqlite3_file *file = file_open();
-
-    REQUIRE(file->pMethods->xWrite(file, bytes, sizeof(bytes), 0) == SQLITE_OK);
-    REQUIRE(pread(written.descriptor, bytes, STORED, 0) == STORED);
-    REQUIRE(pwrite(written.descriptor, bytes, STORED, STORED) == STORED);
-    bytes[7] ^= 1;
-    REQUIRE(pwrite(written.descriptor, bytes, STORED, 0) == STORED);
-    CHECK_EQ(file->pMethods->xRead(file, bytes, 1, 0), SQLITE_IOERR_DATA);
-    CHECK_EQ(file->pMethods->xRead(file, bytes, 1, 4096), SQLITE_IOERR_DATA);
-    CHECK_EQ(file->pMethods->xRead(file, bytes, 8192, 8192), SQLITE_OK);
-    file_close(file);
-}
-
-static int default_opens;
-
-static int
-open_count(sqlite3_vfs *vfs, const char *name, sqlite3_file *file, int flags, int *flags_out)
-{
-    vfs = sqlite3_vfs_find("unix");
-    default_opens++;
-    return vfs->xOpen(vfs, name, file, flags, flags_out);
-}
-
-/* That of kilnd keeps temporary files out of the disk reserve. */
-static void
-the_default_vfs_stores_the_file(void)
-{
-    sqlite3_vfs *before = sqlite3_vfs_find(NULL), counting = *before;
-
-    counting.zName = "counting";
-    counting.xOpen = open_count;
-    REQUIRE(sqlite3_vfs_register(&counting, 1) == SQLITE_OK);
-    file_close(file_open());
-    CHECK_EQ(default_opens, 1);
-    CHECK_EQ(sqlite3_vfs_unregister(&counting), SQLITE_OK);
-    CHECK_EQ(sqlite3_vfs_register(before, 1), SQLITE_OK);
-}
-
-/* The first case needs a process that has not opened an encrypted database yet. */
-TEST_MAIN("sql_temp", TEST(temporary_files_are_encrypted),
+/* The first two cases need a process that has not opened an encrypted database yet. */
+TEST_MAIN("sql_temp", TEST(a_connection_may_ask_for_encryption),
+          TEST(temporary_files_are_encrypted),
           TEST(guests_and_databases_in_memory_count_as_encrypted),
           TEST(a_programs_connection_keeps_its_temporary_data_in_memory),
-          TEST(statements_of_sqlcipher_are_refused), TEST(a_file_behaves_as_an_array),
-          TEST(a_changed_or_moved_block_is_an_error), TEST(the_default_vfs_stores_the_file))
+          TEST(statements_of_sqlcipher_are_refused), TEST(a_read_past_the_end_gives_zeros))
