@@ -18,4 +18,12 @@ utils_is_url(const char *text)
     return strncmp(text, UTILS_SCHEME, strlen(UTILS_SCHEME)) == 0;
 }
 
+static inline bool
+utils_url_has_database(const char *url)
+{
+    const char *slash = strchr(url + strlen(UTILS_SCHEME), '/');
+
+    return slash != NULL && slash[1] != 0;
+}
+
 #endif

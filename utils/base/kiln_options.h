@@ -8,7 +8,7 @@
 UTILS_OPTION(ABOVE, "above", "SIZE",
              "split each partition that grows beyond this size; 0 ends that")
 UTILS_OPTION(ACCEPT_CLOCK, "accept-clock", NULL, "let expiry follow a jump of the clock at once")
-UTILS_OPTION(ACCEPT_LOSS, "accept-loss", NULL, "proceed even if commits may be lost")
+UTILS_OPTION(ACCEPT_LOSS, "accept-loss", NULL, "proceed even if data may be lost or changed")
 UTILS_OPTION(AFTER, "after", "VALUE",
              "continue a search that --limit stopped; the delay of expiry, such as 30d")
 UTILS_OPTION(ALL, "all", NULL, "stat: print every field by its name; expire: every container")
@@ -114,6 +114,7 @@ UTILS_OPTION(RAW, "raw", NULL, "print only the bytes of the value")
 UTILS_OPTION(RAW_TEXT, "raw-text", NULL, "CSV without the ' that guards a formula")
 UTILS_OPTION(READ_ONLY, "read-only", NULL, "open read-only, without blocking writers")
 UTILS_OPTION(READ_REPLICA, "read-replica", NULL, "the new members never vote or lead")
+UTILS_OPTION(REDIS, "redis", NULL, "back up only the Redis data and the users of a cluster")
 UTILS_OPTION(REPLACE, "replace", NULL, "replace the record or value if its id or key exists")
 UTILS_OPTION(RESTART, "restart", NULL, "load the files from their start, even if they were loaded")
 UTILS_OPTION(RETRAIN, "retrain", NULL, "train a new dictionary on the present values")
@@ -127,7 +128,7 @@ UTILS_OPTION(SINCE, "since", "FILE", "incremental: only the pages changed since 
 UTILS_OPTION(SKIP, "skip", "N", "skip this many lines first (detected title rows)")
 UTILS_OPTION(SNAPSHOT, "snapshot", NULL,
              "read all partitions at one instant; for watch, begin with the contents")
-UTILS_OPTION(STALE, "stale", NULL, "read the last checkpoint without contacting the writer")
+UTILS_OPTION(STALE, "stale", NULL, "accept an older state: the last checkpoint, or any replica")
 UTILS_OPTION(THREADS, "threads", "N", "threads that compress (4) or convert records (one per CPU)")
 UTILS_OPTION(THROUGH, "through", "KEY", "only keys up to and including this one")
 UTILS_OPTION(TIMEOUT, "timeout", "TIME",
