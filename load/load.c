@@ -66,30 +66,25 @@ load_count(const struct load *load)
     return load->request.is_dry_run ? load->done : load->committed;
 }
 
-bool
-load_awaits_confirming(const struct load *load)
-{
-    return !load->options.several && load->files->marked &&
-           (load->files->mark.flags & LOAD_MARK_KEPT) == 0;
-}
-
-ftk_status
-load_confirm(struct load *load)
-{
-    ftk_status rc;
-
-    FTK_TRY(load__begin(load));
-    FTK_TRY(load__mark_flag(load, load->files, LOAD_MARK_DONE, LOAD_MARK_KEPT));
-    rc = load__commit(load);
-out:
-    return rc;
-}
-
 static bool
 is_bad_input(ftk_status status)
 {
     return status == FTK_INVALID || status == FTK_TOOBIG || status == FTK_CONSTRAINT ||
            status == FTK_EXISTS || status == FTK_CORRUPT || status == FTK_UNSUPPORTED;
+}
+
+/* A violation of a unique index has the same status as a taken id. */
+static const char *
+id_advice(const struct load *load, ftk_status status)
+{
+    if (status != FTK_EXISTS || load->request.replaces)
+        return "";
+    if (load->has_ids)
+        return "; if the id is taken, --new-ids adds the record, and --replace replaces the "
+               "stored one";
+    if (load->sink->target.is_table && load->done > 0)
+        return "; if an INTEGER PRIMARY KEY is taken, --replace replaces the stored row";
+    return "";
 }
 
 static const char *
@@ -110,7 +105,7 @@ remedy(const struct load *load, ftk_status status, uint64_t committed)
 struct load_failure
 load_fail(struct load *load, ftk_status status)
 {
-    struct load_failure failure = {.remedy = ""};
+    struct load_failure failure = {.advice = "", .remedy = ""};
     const struct load_file *file;
 
     if (load == NULL)
@@ -122,6 +117,7 @@ load_fail(struct load *load, ftk_status status)
     failure.path = file != NULL ? file->path : NULL;
     failure.committed = load->committed;
     failure.whole = load->failure.size > 0 ? (const char *)load->failure.bytes : NULL;
+    failure.advice = id_advice(load, status);
     failure.open = load_sink_settle(load->sink, &failure.committed);
     failure.committed += load->earlier;
     if (load->sink->retyped.size > 0 && load->sink->count > 0)

@@ -23,7 +23,7 @@ struct load_request {
 
     uint64_t batch; /* 0: the loader chooses */
     uint64_t skip;  /* records that an earlier attempt of a served load has committed */
-    bool creates, inserts, renumbers, compresses, restarts, allows_changes, is_dry_run;
+    bool creates, replaces, renumbers, compresses, restarts, allows_changes, is_dry_run;
 
     FILE *messages; /* for the progress line and the notes; NULL: nothing is written */
     FILE *report;   /* for the format and the fields; NULL: there is no such report */
@@ -47,18 +47,14 @@ void load_notes_show(struct load *load);
 /* Of a dry run with reports_json.  The caller owns it. */
 json_t *load_report_json(struct load *load);
 
-/* A second load of a single file stores it again, but only once the first is confirmed.  So a load
- * that is killed before it has given its answer can be repeated. */
-bool load_awaits_confirming(const struct load *load);
-ftk_status load_confirm(struct load *load);
-
 /* ---- after an error ---- */
 
 struct load_failure {
     const char *path;   /* of the file that it concerns, or NULL */
     uint64_t committed; /* records, also those of earlier runs */
     uint64_t open;      /* further ones, any of which may be committed */
-    const char *remedy; /* it begins with a semicolon, or is empty */
+    const char *advice; /* for a taken id; it begins with a semicolon, or is empty */
+    const char *remedy; /* how to continue; likewise */
     const char *whole;  /* if not NULL, this says all */
 };
 

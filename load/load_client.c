@@ -53,8 +53,7 @@ cluster_open(struct load_sink *sink, struct load_route *route, struct client_cha
 static ftk_status
 frame_load(kiln_client *client, const kiln_client_call *options, kiln_client_loading *loading)
 {
-    const struct load_request request = {
-        .options.frame = loading->reader, .creates = true, .inserts = true};
+    const struct load_request request = {.options.frame = loading->reader, .creates = true};
     struct client_channel channel = {.client = client, .wait_ms = CLIENT_LINK_REPLY_MS};
     struct load_route route = {.link = &(struct client_link){0}, .line = -1, .creates = true};
     struct load_sink sink = {.name = loading->container,

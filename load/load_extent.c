@@ -113,8 +113,10 @@ load__extent_check(struct load *load, const struct load_file *file, uint64_t mar
     FTK_TRY(load__place_witnesses(load, &file->key, &found));
     const bool is_updated = found.gone == 0 && now.count == extent.after.count;
     const bool witnessed = found.same > 0 || (found.changed > 0 && is_updated);
-    /* Other records may have been deleted, or rows ignored.  Replacing by id is always safe. */
-    const bool is_intact = found.same > 0 && found.gone + found.changed == 0 && extent.appends > 0;
+    /* Records that replace by id can be stored again. */
+    const bool is_repeatable = extent.appends == 0 && load->request.replaces;
+    /* Other records may have been deleted, or rows ignored. */
+    const bool is_intact = found.same > 0 && found.gone + found.changed == 0 && !is_repeatable;
 
     if (now.count != extent.after.count || (known && (now.id == 0 || now.id != extent.after.id))) {
         if (extent.after.id != 0)
@@ -128,8 +130,7 @@ load__extent_check(struct load *load, const struct load_file *file, uint64_t mar
         doubt &= !load->request.allows_changes;
         *deleted_out =
             known && !witnessed && left.count == 0 && (dense || now.count == extent.before.count);
-        /* Records that replace by id can be stored again. */
-        *deleted_out |= doubt && extent.appends == 0 && file->mark.position.rows > 0;
+        *deleted_out |= doubt && is_repeatable && file->mark.position.rows > 0;
         if (is_intact && now.count < extent.after.count)
             load__note(load,
                        "the container's count is %" PRIu64 " lower than the unfinished load "

@@ -80,6 +80,7 @@ struct load {
 
     kiln_container container; /* 0: there is none yet */
     uint64_t done, committed; /* records of this run */
+    bool has_ids;             /* one of those has brought its own id */
     uint64_t earlier;         /* records of these files that earlier runs have committed */
     uint64_t batch, batch_ns; /* the size of the open batch (0: no limit), and when it began */
 
@@ -147,7 +148,7 @@ ftk_status load__file_check(const struct load *load);
 /* ---- resuming (load_resume.c) ---- */
 
 /* Compare the files with the marks, and add the columns and parts of the surveys that are still
- * valid.  A single file becomes resumable if a load of several files has left it unfinished. */
+ * valid.  The load of a single file becomes resumable if the file may have a mark. */
 ftk_status load__resume(struct load *load);
 /* Add the columns and parts of the saved surveys, in a transaction. */
 ftk_status load__surveys_recall(struct load *load);
@@ -162,9 +163,6 @@ ftk_status load__mark_check(const struct load *load, const struct load_file *fil
 ftk_status load__mark_write(struct load *load, struct load_file *file);
 /* Delete the file's mark, so that it is loaded from its start. */
 ftk_status load__mark_forget(struct load *load, struct load_file *file);
-/* Add a flag to the stored mark, if its LOAD_MARK_DONE is `done`. */
-ftk_status load__mark_flag(const struct load *load, const struct load_file *file, int done,
-                           int flag);
 /* After an error, record that the user may correct the files in hand.  It keeps the last error. */
 void load__stop_record(struct load *load);
 
@@ -173,6 +171,8 @@ void load__stop_record(struct load *load);
 /* Add a mark to a list of *strays*: marks whose file the command does not name. */
 ftk_status load__stray_add(const struct load *load, struct ftk_buffer *strays,
                            const struct load_entry *entry);
+/* Whether a stray is gone, and has the size of the load's first file. */
+bool load__may_be_moved(const struct load *load, const struct ftk_buffer *strays);
 /* Read the content of touched files, and move the mark of each moved file to its new key.
  * It claims each file as load__place_claim does. */
 ftk_status load__strays_match(struct load *load, struct ftk_buffer *strays, bool *begun_inout);

@@ -29,7 +29,7 @@ struct load_stamp {
 enum {
     LOAD_MARK_DONE = 1,    /* all of its records are stored */
     LOAD_MARK_STOPPED = 2, /* a load has ended with an error in it, so the user may correct it */
-    LOAD_MARK_KEPT = 4,    /* it is not that of a single file whose load has yet to answer */
+    LOAD_MARK_UNUSED = 4,  /* stored marks may have it */
     LOAD_MARK_NAMED = 8,   /* its digest has the names of the fields, not their numbers */
     LOAD_MARK_FLAGS = 15,
 };

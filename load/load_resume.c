@@ -10,8 +10,9 @@
  *                                           continues if their digest is the mark's
  *     another size                          refuses, or verifies if a change is expected
  *
- * A moved file first gets its mark from load_strays.c.  A load that is not resumable reads the
- * marks too, for their parts and for notes, but commits nothing before its records.
+ * A moved file first gets its mark from load_strays.c.  The load of a single new file is not
+ * resumable.  It reads the marks too, for their parts and for notes, but commits nothing before its
+ * records.
  */
 #include <fcntl.h>
 #include <inttypes.h>
@@ -40,13 +41,6 @@ struct resume {
 
 /* ---- one mark -------------------------------------------------------------------------------- */
 
-/* A file that is loaded alone again keeps this mark until it has stored records. */
-static bool
-is_superseded(const struct load *load, const struct load_mark *mark)
-{
-    return !load->options.several && (~mark->flags & (LOAD_MARK_DONE | LOAD_MARK_KEPT)) == 0;
-}
-
 ftk_status
 load__mark_check(const struct load *load, const struct load_file *file,
                  struct load_mark_tail *tail_out)
@@ -56,8 +50,6 @@ load__mark_check(const struct load *load, const struct load_file *file,
     ftk_status rc = load_mark_get(load->sink->txn, load__container_name(load), &file->key, &stored,
                                   tail_out, &found);
 
-    if (!file->marked && is_superseded(load, &stored))
-        stored = file->mark;
     if (rc == FTK_OK && (stored.position.rows != file->mark.position.rows ||
                          ((stored.flags ^ file->mark.flags) & LOAD_MARK_DONE) != 0))
         return FTK_FAIL(FTK_CONFLICT, "another load is storing the same file, and continues");
@@ -77,9 +69,6 @@ load__mark_write(struct load *load, struct load_file *file)
         .parts = ftk_buffer_span(&file->parts)};
     struct load_mark *mark = &file->mark;
 
-    /* A single file that has fitted into one transaction cannot be continued. */
-    if (load->options.several || (load__is_done(file) && !file->marked))
-        mark->flags |= LOAD_MARK_KEPT;
     file->marked = true;
     mark->flags &= ~LOAD_MARK_STOPPED;
     mark->container = load->sink->ops == NULL ? load->container : 0;
@@ -93,20 +82,19 @@ load__mark_write(struct load *load, struct load_file *file)
 ftk_status
 load__mark_forget(struct load *load, struct load_file *file)
 {
-    const bool stays = !load->resumable || is_superseded(load, &file->mark);
     const ftk_status rc = load->resumable ? load__place_move(load, &file->key, NULL) : FTK_OK;
 
     file->mark = (struct load_mark){0};
     file->marked = file->verifies = file->may_differ = file->apart = false;
     if (!load->options.several)
         load->has_extent = load->in_doubt = false;
-    if (rc != FTK_OK || stays)
+    if (rc != FTK_OK || !load->resumable)
         return rc;
     return load_mark_delete(load->sink->txn, load__container_name(load), &file->key);
 }
 
-ftk_status
-load__mark_flag(const struct load *load, const struct load_file *file, int done, int flag)
+static ftk_status
+mark_stop(const struct load *load, const struct load_file *file)
 {
     struct load_mark_tail tail;
     struct load_mark mark;
@@ -114,9 +102,9 @@ load__mark_flag(const struct load *load, const struct load_file *file, int done,
     const ftk_status rc = load_mark_get(load->sink->txn, load__container_name(load), &file->key,
                                         &mark, &tail, &found);
 
-    if (rc != FTK_OK || !found || (mark.flags & LOAD_MARK_DONE) != done)
+    if (rc != FTK_OK || !found || (mark.flags & LOAD_MARK_DONE) != 0)
         return rc;
-    mark.flags |= (uint8_t)flag;
+    mark.flags |= LOAD_MARK_STOPPED;
     return load_mark_put(load->sink->txn, load__container_name(load), &file->key, &mark, &tail);
 }
 
@@ -129,7 +117,7 @@ load__stop_record(struct load *load)
 
     for (size_t i = 0; i < 2 && rc == FTK_OK; i++)
         if (files[i] != NULL)
-            rc = load__mark_flag(load, files[i], 0, LOAD_MARK_STOPPED);
+            rc = mark_stop(load, files[i]);
     if (rc == FTK_OK)
         (void)load__commit(load); /* without it, the next run asks for --allow-changes */
     load_sink_abort(load->sink);
@@ -201,16 +189,14 @@ mark_measure(void *context, const struct load_entry *entry)
 {
     struct resume *resume = context;
     const struct load *load = resume->load;
-    const bool is_done = (entry->mark.flags & LOAD_MARK_DONE) != 0;
 
     resume->rows += entry->mark.position.rows;
     if (entry->mark.position.rows > 0 && entry->mark.id_last > resume->id_last)
         resume->id_last = entry->mark.id_last;
     if (is_orphan(load, &entry->mark)) {
         resume->orphans.any = true;
-        resume->orphans.needed |= load->resumable && !load->request.restarts &&
-                                  (load->options.several || !is_done) &&
-                                  file_find(resume, &entry->key) != NULL;
+        resume->orphans.needed |= load->remembers && !load->request.restarts &&
+                                  resume->sorted != NULL && file_find(resume, &entry->key) != NULL;
     }
     return FTK_OK;
 }
@@ -369,7 +355,7 @@ extents_check(struct resume *resume)
 
     FTK_TRY(load__strays_match(load, &resume->strays, &begun));
     for (const struct load_file *file = load->files; file < end; file++) {
-        if ((load__is_done(file) && (file->mark.flags & LOAD_MARK_KEPT) != 0) ||
+        if (load__is_done(file) ||
             (file->mark.position.rows == 0 && !(begun && file->mark.extent.run != 0)))
             continue;
         FTK_TRY(load__extent_check(load, file, resume->rows, &deleted));
@@ -436,9 +422,6 @@ change_check(struct load *load, struct load_file *file)
     const bool guessed =
         file->may_differ || (reused && mark->content.hash == 0 && mark->digest != 0);
 
-    /* One file is loaded again unless that would repeat the start of an interrupted load. */
-    if (!load->options.several && load__is_done(file))
-        return load__mark_forget(load, file);
     if (reused && !guessed && !has_grown(file)) {
         load__note(load,
                    "%s has been replaced since its %" PRIu64 " records were stored; they stay, and "
@@ -459,18 +442,31 @@ change_check(struct load *load, struct load_file *file)
     return FTK_OK;
 }
 
+/* A loaded file is named alone with other options, such as another --member.  Among several files,
+ * the options may be meant for the new ones. */
+static bool
+asks_for_other_records(const struct load *load, const struct load_file *file)
+{
+    if (load->options.several || !load__is_done(file) || load__is_touched(file))
+        return false;
+    return file->mark.options != load->request.options_hash;
+}
+
 static ftk_status
 file_resume(struct load *load, struct load_file *file)
 {
     struct load_mark_tail tail;
     ftk_status rc;
 
-    if (!load->resumable || load->request.restarts || is_superseded(load, &file->mark)) {
-        if (!load->options.several && !load->request.restarts && load__is_done(file) &&
-            file->mark.position.rows > 0 && !load__is_touched(file))
-            load__note(load, "the file is already loaded, and a load of it alone stores it again");
+    if (!load->resumable || load->request.restarts)
         return load__mark_forget(load, file);
-    }
+    if (asks_for_other_records(load, file) && file->mark.position.rows == 0)
+        return load__mark_forget(load, file);
+    if (asks_for_other_records(load, file))
+        return FTK_FAIL(FTK_CONFLICT,
+                        "the file is already loaded, with other options; --restart loads it again, "
+                        "in addition to its %" PRIu64 " stored records",
+                        file->mark.position.rows);
     if (!load__is_touched(file) &&
         (load__is_done(file) || file->mark.options == load->request.options_hash))
         file->unsaved = false;
@@ -602,7 +598,7 @@ load__resume(struct load *load)
     FTK_TRY(load__begin(load));
     FTK_TRY(marks_tidy(&resume));
     FTK_TRY(marks_each(&resume, mark_assign));
-    if ((load->files->mark.flags & (LOAD_MARK_KEPT | LOAD_MARK_DONE)) == LOAD_MARK_KEPT)
+    if (load->files->marked || load__may_be_moved(load, &resume.strays))
         load->resumable = load->remembers;
     if (load->resumable && !load->request.restarts)
         FTK_TRY(extents_check(&resume));

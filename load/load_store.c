@@ -176,7 +176,7 @@ record_store(struct load *load, const kiln_record *record, uint64_t id, uint64_t
              (load->batch == 0 || load->done - 1 + block->count - load->committed <= load->batch))
         rc = records_block_link(sink->txn, block, &last_id);
     if (last_id == 0)
-        return rc == FTK_OK ? load_sink_store(sink, record, id, !load->request.inserts) : rc;
+        return rc == FTK_OK ? load_sink_store(sink, record, id, load->request.replaces) : rc;
     FTK_ASSERT(id == 0 && takes_blocks(load) && !sink->target.is_empty);
     sink->id_stored = last_id;
     *count_out = block->count;
@@ -185,6 +185,13 @@ record_store(struct load *load, const kiln_record *record, uint64_t id, uint64_t
     if (load->resumable)
         load->digest = records_block_hash(block, digest);
     return rc;
+}
+
+/* Partitions report a taken id later, so they keep the line of each record that may have one. */
+static bool
+wants_line(const struct load_sink *sink, uint64_t id)
+{
+    return sink->wants_lines || (sink->stores_early && (id != 0 || sink->target.is_table));
 }
 
 static ftk_status
@@ -208,7 +215,8 @@ records_store(struct load *load)
             continue;
         }
         id = load->request.renumbers ? 0 : id;
-        if (load->sink->wants_lines)
+        load->has_ids |= id != 0;
+        if (wants_line(load->sink, id))
             load->sink->line = load->source->place(load->reader, &load->sink->unit);
         rc = record_store(load, record, id, digest, &count);
         if (FTK_UNLIKELY(rc != FTK_OK) && load_sink_has_failed(load->sink))
@@ -220,7 +228,7 @@ records_store(struct load *load)
             FTK_TRY(utils_error_at(rc, "%s %" PRIu64, unit, id));
         }
         load->extent.after.count += count;
-        load->extent.appends += id == 0 || load->request.inserts ? count : 0;
+        load->extent.appends += id == 0 || !load->request.replaces ? count : 0;
         if (!has_asked && load->position.rows % CLOCK_STRIDE == 0)
             has_asked = load->sink->target.takes_blocks = takes_blocks(load);
         if (batch_is_full(load, count))

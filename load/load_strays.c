@@ -71,19 +71,30 @@ stray_append(struct ftk_buffer *strays, struct stray stray, const char *path, si
     return FTK_OK;
 }
 
-/* A single file needs finished strays only for a note, so a few of its own folder are enough. */
+/* A single file needs the finished strays that it may be.  For a note, a few of its own folder are
+ * enough. */
 ftk_status
 load__stray_add(const struct load *load, struct ftk_buffer *strays, const struct load_entry *entry)
 {
     const struct stray stray = {.key = entry->key, .mark = entry->mark};
     const struct ftk_span path = entry->tail.path;
     const size_t size = load_folder_size(load->files->real);
+    const bool is_neighbour = strays->size < NEIGHBOURS_MAX * sizeof(stray) && path.size >= size &&
+                              memcmp(path.bytes, load->files->real, size) == 0;
+    const bool may_match = !is_done(&stray) || stray.mark.stamp.size == load->files->stamp.size;
 
-    if ((!load->options.several && is_done(&stray) &&
-         (strays->size >= NEIGHBOURS_MAX * sizeof(stray) || path.size < size ||
-          memcmp(path.bytes, load->files->real, size) != 0)))
+    if (!load->options.several && !is_neighbour && !may_match)
         return FTK_OK;
     return stray_append(strays, stray, (const char *)path.bytes, path.size);
+}
+
+bool
+load__may_be_moved(const struct load *load, const struct ftk_buffer *strays)
+{
+    EACH_STRAY (stray, strays)
+        if (stray->gone && stray->mark.stamp.size == load->files->stamp.size)
+            return true;
+    return false;
 }
 
 void
@@ -128,9 +139,8 @@ clues_compare(const void *a, const void *b)
     return (first->stray > second->stray) - (first->stray < second->stray);
 }
 
-/* A file that is loaded alone is stored again, so it takes no finished mark. */
 static ftk_status
-clues_list(const struct load *load, const struct ftk_buffer *strays, struct ftk_buffer *clues)
+clues_list(const struct ftk_buffer *strays, struct ftk_buffer *clues)
 {
     struct clue clue = {0};
 
@@ -139,7 +149,7 @@ clues_list(const struct load *load, const struct ftk_buffer *strays, struct ftk_
         const bool is_stopped = (stray->mark.flags & LOAD_MARK_STOPPED) != 0;
 
         for (int kind = 0; kind < CLUE_NAME + NAMES_MAX; kind++) {
-            if (!stray->gone || (is_done(stray) && !load->options.several) ||
+            if (!stray->gone ||
                 (kind != CLUE_STAMP && (kind < CLUE_INODE ? !known : known && !is_stopped)))
                 continue;
             clue.hash = clue_hash(kind, stray->path, &stray->mark.stamp, &stray->mark.content);
@@ -284,10 +294,9 @@ load__strays_match(struct load *load, struct ftk_buffer *strays, bool *begun_ino
     ftk_status rc = FTK_OK;
 
     for (struct load_file *file = load->files; file < end; file++)
-        if (load__has_records(&file->mark) && load__is_touched(file) &&
-            (load->options.several || !load__is_done(file)))
+        if (load__has_records(&file->mark) && load__is_touched(file))
             FTK_TRY(content_check(load, strays, file));
-    FTK_TRY(clues_list(load, strays, &clues));
+    FTK_TRY(clues_list(strays, &clues));
     for (struct load_file *file = load->files; file < end; file++) {
         const bool is_new =
             !file->marked || (load__is_touched(file) && !load__has_content(file) &&
@@ -300,7 +309,7 @@ load__strays_match(struct load *load, struct ftk_buffer *strays, bool *begun_ino
         if (!file->may_differ && stray->mark.position.rows > 0 && moved++ == 0)
             load__note(
                 load,
-                "moved files are known by their content: %s was loaded as %s; to store it again, load it alone",
+                "moved files are known by their content: %s was loaded as %s; to store it again, load it alone with --restart",
                 file->path, stray->path);
         FTK_TRY(stray_take(load, stray, file));
     }

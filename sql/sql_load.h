@@ -40,7 +40,7 @@ struct sql_load_calls {
      * With `lenient`, a NOT NULL column still gets its DEFAULT. */
     void (*given)(struct sql_load *load, const kiln_field *fields, size_t count, bool lenient);
 
-    /* A record with an id is a complete row.  With `replaces`, it replaces the row that has its
+    /* A record with an id is a complete row.  With `replaces`, a record replaces the row with its
      * INTEGER PRIMARY KEY, or else that id.  *id_inout becomes the row's id, or 0 if that is not
      * known. */
     kiln_status (*row)(struct sql_load *load, const kiln_record *record, uint64_t *id_inout,

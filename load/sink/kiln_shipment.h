@@ -54,6 +54,13 @@ enum { /* flags of a field */
        UTILS_FIELD_LISTED = 32,  /* in a shipment: only named columns change its type */
 };
 
+/* The byte `replaces` of a record: what it may replace. */
+enum {
+    UTILS_REPLACES_NOTHING,
+    UTILS_REPLACES_BY_ID,  /* the record with its id, if it has one */
+    UTILS_REPLACES_BY_KEY, /* also the row with its INTEGER PRIMARY KEY */
+};
+
 /* It precedes the key of a mark in that of its witnesses (batch/batch_witness.h). */
 enum { UTILS_WITNESS_PREFIX = 0xff };
 enum { UTILS_FIELDS_MAX = 1 << 20 }; /* above every field's number */

@@ -31,6 +31,7 @@ load_sender_release(struct load_sender *sender)
     partition_schema_release(&sender->schema);
     partition_map_release(&sender->map);
     ftk_buffer_release(&sender->defined);
+    ftk_buffer_release(&sender->pairs);
     ftk_buffer_release(&sender->items);
     ftk_buffer_release(&sender->text);
 }
@@ -127,6 +128,14 @@ load_size_check(uint64_t size)
                     LOAD_ITEM_BYTES_MAX);
 }
 
+ftk_status
+load_pair_check(kiln_slice key, kiln_slice value)
+{
+    if (key.size == 0 || key.size > KILN_KEY_MAX)
+        return FTK_FAIL(FTK_INVALID, "a key has 1 to %d bytes", KILN_KEY_MAX);
+    return load_size_check(value.size);
+}
+
 /* ---- the schema ------------------------------------------------------------------------------ */
 
 ftk_status
@@ -200,6 +209,7 @@ load_sender_flush(struct load_sender *sender)
 {
     ftk_status rc = FTK_OK;
 
+    FTK_TRY(load_sender_pairs_send(sender));
     if (sender->rounds != NULL)
         FTK_TRY(sink__rounds_flush(sender));
     if (sender->loader != NULL)
@@ -233,9 +243,7 @@ load_sender_key(struct load_sender *sender, const char *collection, kiln_slice k
 {
     ftk_status rc;
 
-    if (key.size == 0 || key.size > KILN_KEY_MAX)
-        return FTK_FAIL(FTK_INVALID, "a key has 1 to %d bytes", KILN_KEY_MAX);
-    FTK_TRY(load_size_check(value.size));
+    FTK_TRY(load_pair_check(key, value));
     (void)kiln_client_batch_key_put(sender->batch, collection, key.data, key.size, value.data,
                                     value.size);
     rc = item_queue(sender);

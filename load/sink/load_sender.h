@@ -46,6 +46,11 @@ struct load_sender {
     bool has_file;
     uint64_t queued, committed;
     bool failed, dates_noted;
+    uint64_t line;    /* for messages: of the next item, or 0; after a refused key, of that key */
+    const char *unit; /* such as "line" or "row" */
+
+    struct ftk_buffer pairs; /* of load_sender_key_add, until they are sent */
+    bool reads_first;        /* one of their keys has existed, so further ones are likely to */
 
     /* The container of load_sender_aim. */
     kiln_container container;
@@ -86,6 +91,7 @@ bool load_page_shrinks(ftk_status status, uint64_t *rows_inout);
 ftk_status load_array_check(const kiln_reply *reply, size_t count);
 /* Returns FTK_TOOBIG if a value or record of this size does not fit a request. */
 ftk_status load_size_check(uint64_t size);
+ftk_status load_pair_check(kiln_slice key, kiln_slice value);
 
 /* ---- the schema ---- */
 
@@ -109,8 +115,14 @@ ftk_status load_sender_check(struct load_sender *sender, const kiln_record *reco
 /* Queue the record that was checked last. */
 ftk_status load_sender_record(struct load_sender *sender, kiln_txn *txn, uint64_t id,
                               bool replaces);
+/* Queue a pair that replaces any value of its key. */
 ftk_status load_sender_key(struct load_sender *sender, const char *collection, kiln_slice key,
                            kiln_slice value);
+/* Queue a pair that replaces nothing (sink_pairs.c).  All are for one collection.  This call or
+ * the flush returns FTK_EXISTS if a key has another value. */
+ftk_status load_sender_key_add(struct load_sender *sender, const char *collection, kiln_slice key,
+                               kiln_slice value);
+ftk_status load_sender_pairs_send(struct load_sender *sender);
 /* Wait until all queued items have committed. */
 ftk_status load_sender_flush(struct load_sender *sender);
 

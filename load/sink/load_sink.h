@@ -20,7 +20,7 @@ struct load_place {
     kiln_slice key;      /* of the file's mark */
     kiln_slice identity; /* it changes with the file's contents, and with the options */
     uint64_t row;        /* the rows before the next one, all of which are committed */
-    const char *name;    /* borrowed until the next call */
+    const char *name;    /* for messages, or NULL; borrowed until the load ends */
     bool may_differ;     /* with another identity it is another file, and no error */
 };
 
@@ -71,7 +71,7 @@ struct load_sink {
     kiln_client_call call;
     bool stores_early;  /* records may take effect before the commit, as in partitions */
     const bool *failed; /* a request has failed; may be NULL */
-    bool wants_lines;   /* the loader then sets `line` and `unit` before each record */
+    bool wants_lines;   /* the loader then sets `line` and `unit` before every record */
     uint64_t line;
     const char *unit; /* such as "line" or "row" */
     uint64_t count;   /* in a cluster: the container's records, at the start or the last claim */
@@ -117,7 +117,8 @@ void load_sink_abort(struct load_sink *sink);
 /* Find or define the container, and set up the target. */
 ftk_status load_sink_start(struct load_sink *sink, bool creates);
 
-/* With an id of 0 the database chooses one.  Any other may replace its record. */
+/* With an id of 0 the database chooses one.  A taken id or INTEGER PRIMARY KEY is FTK_EXISTS,
+ * unless the record `replaces`. */
 ftk_status load_sink_store(struct load_sink *sink, const kiln_record *record, uint64_t id,
                            bool replaces);
 

@@ -108,7 +108,6 @@ row_send(struct sink_partitions *partitions, const kiln_record *record, uint64_t
                          "the partition key '%.64s' has only its default, so the load could not "
                          "continue after a kill; add that column, or load from a pipe",
                          partition_field_of(schema, table->key)->name));
-    replaces &= id != 0;
     if (table->id_field != 0)
         FTK_TRY(key_adapt(partitions, txn, table->id_field, record, &id));
     FTK_TRY(record_send(partitions, partitions->row, id, replaces));
@@ -226,6 +225,9 @@ partitions_store(struct load_sink *sink, const kiln_record *record, uint64_t id,
     struct sink_partitions *partitions = sink->state;
     ftk_status rc;
 
+    partitions->to.line = sink->line;
+    partitions->to.unit = sink->unit;
+    sink->line = 0;
     if (sink->table == NULL)
         return record_send(partitions, record, id, replaces);
     if (partitions->session != NULL)

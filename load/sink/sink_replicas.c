@@ -517,7 +517,7 @@ record_write(struct replicas *replicas, const kiln_record *record, uint64_t id, 
     ftk_status rc;
 
     ftk_buffer_varint(packet, id);
-    ftk_buffer_u8(packet, replaces);
+    ftk_buffer_u8(packet, replaces ? UTILS_REPLACES_BY_KEY : UTILS_REPLACES_NOTHING);
     if (is_plain) {
         ftk_buffer_varint(packet, body.size);
         ftk_buffer_add(packet, body.data, body.size);

@@ -6,8 +6,11 @@
  * tally (sink_tallies.h) in one transaction, its *part*.  A thread sends one round while the
  * loader fills the next.  After a split, it claims the tallies again and divides the round again.
  */
+#include <inttypes.h>
+
 #include "ftk/mem.h"
 #include "ftk/thread.h"
+#include "load/base/kiln_value.h"
 #include "load/sink/sink_tallies.h"
 
 enum {
@@ -24,7 +27,8 @@ enum {
 
 /* It precedes each row's bytes.  Those of a PUT begin with LOAD_NUMBER_BYTES for its id. */
 struct row {
-    uint64_t id; /* 0: the partition chooses it */
+    uint64_t id;   /* 0: the partition chooses it */
+    uint64_t line; /* for a message; 0: not known */
     uint32_t size;
     uint16_t slot, kind;
 };
@@ -33,6 +37,8 @@ struct round {
     struct sink_tallies *tallies; /* of its file */
     struct ftk_buffer rows;
     uint64_t first, count; /* row numbers in the file */
+    const char *name;      /* of the file, or NULL: load_place.name */
+    const char *unit;      /* of the rows' lines; NULL: none has one */
 };
 
 struct part {
@@ -172,7 +178,7 @@ round_divide(struct sink_rounds *rounds, size_t *count_out)
             row_add(rounds, &rounds->parts[p], row, at + sizeof(row));
         at += sizeof(row) + row.size;
     }
-    FTK_ASSERT(at == round->rows.bytes + round->rows.size);
+    FTK_ASSERT(at <= round->rows.bytes + round->rows.size);
     for (uint32_t p = 0; p < tallies->map.partition_count && rc == FTK_OK; p++)
         rc = part_end(rounds, p, count_out);
     return rc;
@@ -205,6 +211,50 @@ round_try(struct sink_rounds *rounds, bool *split_out)
     return rc == FTK_CONFLICT ? sink__ledger_overtaken() : load_plain(rc);
 }
 
+static uint64_t
+row_line(const struct round *round, uint64_t index)
+{
+    const uint8_t *at = round->rows.bytes;
+    struct row row = {0};
+
+    FTK_ASSERT(index < round->count);
+    for (uint64_t i = 0; i <= index; i++, at += sizeof(row) + row.size)
+        memcpy(&row, at, sizeof(row));
+    return row.line;
+}
+
+/* A partition has refused a duplicate, but does not say in which row.  Bisect the round: each start
+ * of it that has no duplicate commits, so the first one that fails ends with that row. */
+static ftk_status
+duplicate_locate(struct sink_rounds *rounds)
+{
+    struct round *round = &rounds->sending;
+    const uint64_t count = round->count;
+    struct ftk_error error = *ftk_error_last();
+    uint64_t good = 0, bad = count, line;
+    ftk_status rc = FTK_EXISTS;
+    bool split = false;
+
+    while (bad - good > 1 && !split && (rc == FTK_OK || rc == FTK_EXISTS)) {
+        round->count = good + (bad - good) / 2;
+        rc = round_try(rounds, &split);
+        if (rc == FTK_OK)
+            good = round->count;
+        if (rc == FTK_EXISTS) {
+            bad = round->count;
+            error = *ftk_error_last();
+        }
+    }
+    round->count = count;
+    ftk_error_set(&error);
+    line = bad - good == 1 ? row_line(round, good) : 0;
+    if (line != 0)
+        (void)utils_error_at(FTK_EXISTS, "%s %" PRIu64, round->unit, line);
+    if (round->name != NULL)
+        (void)utils_error_at(FTK_EXISTS, "%.100s", round->name);
+    return FTK_EXISTS;
+}
+
 /* A part that has failed for another reason than the split is sent again, and fails again. */
 static void
 round_send(void *context)
@@ -221,6 +271,8 @@ round_send(void *context)
         FTK_TRY(sink__tallies_claim(rounds->sending.tallies));
         rc = round_try(rounds, &split);
     }
+    if (rc == FTK_EXISTS && rounds->sending.unit != NULL)
+        rc = duplicate_locate(rounds);
 out:
     if (rc != FTK_OK)
         ftk_error_copy(&rounds->error, rc);
@@ -274,6 +326,7 @@ filling_end(struct load_sender *sender)
     rounds->sending = rounds->filling;
     rounds->filling = (struct round){.tallies = rounds->sending.tallies,
                                      .rows = spare,
+                                     .name = rounds->sending.name,
                                      .first = rounds->sending.first + rounds->sending.count};
     memset(rounds->costs, 0, sender->map.partition_count * sizeof(*rounds->costs));
     if (ftk_thread_start(&rounds->thread, "kiln-send", round_send, rounds) != FTK_OK)
@@ -299,8 +352,8 @@ sink__rounds_add(struct load_sender *sender, enum sink_row kind, uint64_t id, st
                            : id != 0        ? id
                                             : (round->first + round->count) / SPREAD_ROWS;
     const size_t start = kind == SINK_ROW_PUT ? LOAD_NUMBER_BYTES : 0;
-    const struct row row = {id, (uint32_t)(start + bytes.size), (uint16_t)(place % slots),
-                            (uint16_t)kind};
+    const struct row row = {id, sender->line, (uint32_t)(start + bytes.size),
+                            (uint16_t)(place % slots), (uint16_t)kind};
     const size_t cost = row.size + (kind != SINK_ROW_LOAD ? OPERATION_BYTES : 0);
     size_t *part_cost = &rounds->costs[partition_map_of_id(&sender->map, row.slot)];
     uint8_t *at;
@@ -317,6 +370,8 @@ sink__rounds_add(struct load_sender *sender, enum sink_row kind, uint64_t id, st
     memcpy(at + sizeof(row) + start, bytes.bytes, bytes.size);
     round->rows.size += sizeof(row) + row.size;
     round->count++;
+    if (row.line != 0)
+        round->unit = sender->unit;
     *part_cost += cost;
     sender->queued++;
 out:
@@ -369,6 +424,7 @@ sink__rounds_file(struct load_sender *sender, const char *container, const struc
     FTK_TRY(sink__tallies_open(tallies, file));
     ftk_buffer_add(head, tallies->head.bytes, tallies->head.size);
     rounds->filling.first = file->place->row;
+    rounds->filling.name = file->place->name;
     rounds->filling.tallies = tallies;
     tallies = NULL;
     sender->has_file = true;

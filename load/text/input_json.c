@@ -548,6 +548,7 @@ special_read(struct parser *parser, uint32_t index, enum object_kind kind, char 
     const char *key = input__field_key(&parser->chunk->fields, field).bytes;
     struct ftk_text text = {"", 0};
     uint64_t version;
+    uint64_t *number = field->kind == INPUT_KEY_ID ? &parser->chunk->id : &version;
     ftk_status rc;
 
     if (field->kind == INPUT_KEY_ITEMS && kind != OBJECT_RUN)
@@ -559,8 +560,10 @@ special_read(struct parser *parser, uint32_t index, enum object_kind kind, char 
                                        key, key));
     rc = token_read(parser, first, &text);
     if (rc == FTK_OK)
-        rc = utils_id_read(text.bytes, text.size,
-                           field->kind == INPUT_KEY_ID ? &parser->chunk->id : &version);
+        rc = utils_id_read(text.bytes, text.size, number);
+    /* A dump writes a string only where a double would round the number.  .NET writes "1". */
+    if (rc == FTK_OK && first == '"' && *number < INPUT_EXACT_MAX)
+        rc = FTK_FAIL(FTK_INVALID, "an id below 2^53 is a number, not a string");
     if (rc == FTK_INVALID && (first == '"' || first == '{'))
         parser->chunk->cause = INPUT_CAUSE_ID;
     return at_key(parser, utils_error_at(rc, "%s (a field of that name is written $%s)", key, key));

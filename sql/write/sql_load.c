@@ -338,6 +338,12 @@ statement_write(const struct sql_load *load)
                                                          : ") VALUES (?");
     for (; count > 0; count--)
         sqlite3_str_appendall(text, count > 1 ? ", ?" : ")");
+    for (uint32_t i = 0; verb == UPDATE && i < load->count; i++) {
+        const struct sql_column *column = &table->columns[i];
+
+        if (load->form[1 + i] == 0 && column->default_text != NULL)
+            sqlite3_str_appendf(text, ", \"%w\" = (%s)", column->name, column->default_text);
+    }
     if (verb == UPDATE)
         sqlite3_str_appendf(text, " WHERE \"%w\" = ?",
                             table->key_column >= 0 ? table->columns[table->key_column].name
@@ -424,7 +430,11 @@ row_run(struct sql_load *load, uint64_t *id_inout, bool replaces)
                 ? cell->value.type != 0 && id == 0
                 : id != 0 || cell->item != NULL || cell->is_given || column->default_text == NULL;
     }
-    if (id != 0 && replaces)
+    const bool has_key = table->key_column >= 0 && load->cells[table->key_column].value.type != 0;
+
+    if (has_key)
+        rowid = load->cells[table->key_column].value;
+    if (replaces && (id != 0 || has_key))
         SQL_TRY(statement_run(load, UPDATE, rowid, &changes));
     if (changes > 0 || load->runner.run != NULL)
         *id_inout = 0;
@@ -435,8 +445,7 @@ row_run(struct sql_load *load, uint64_t *id_inout, bool replaces)
     const int64_t key = sqlite3_last_insert_rowid(load->sql->sqlite);
     const bool is_id = changes > 0 && table->exact_rowid && !table->without_rowid &&
                        load->runner.run == NULL && sql_key_is_id(key);
-    const bool is_chosen =
-        id == 0 && (table->key_column < 0 || load->cells[table->key_column].value.type == 0);
+    const bool is_chosen = id == 0 && !has_key;
 
     *id_inout = is_id ? (uint64_t)key : 0;
     load->key_next = is_id && is_chosen ? key + 1 : 0;

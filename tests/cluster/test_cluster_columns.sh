@@ -159,7 +159,7 @@ for db in local "$at/whole" "$at/parts"; do
     load stamps at,raw 1738195200000000,cafe
     for word in microseconds hexadecimal; do has_logged out $word || fault "no note of $word"; done
     gives "SELECT count(*) FROM stamps WHERE at = '2025-01-30'" 2
-    run record load "$db" stamps "$file" --type at:any,raw:any
+    run record load "$db" stamps "$file" --type at:any,raw:any --restart
     gives "SELECT at FROM stamps WHERE raw = 'cafe'" 1738195200000000
 
     for text in $'ns\n2025-01-30 23:59:59.9999995' '{"ns":"2025-01-31T01:00:00.000000499+01:00"}'; do

@@ -172,7 +172,7 @@ request_take(const struct utils_call *call, struct load_request *request)
                               .batch = utils_given(call, UTILS_BATCH) ? call->batch : 0,
                               .skip = utils_is_served(call) ? call->shell->service->resumed : 0,
                               .creates = path != NULL || utils_given(call, UTILS_CREATE),
-                              .inserts = utils_given(call, UTILS_INSERT),
+                              .replaces = utils_given(call, UTILS_REPLACE),
                               .renumbers = utils_given(call, UTILS_NEW_IDS),
                               .compresses = utils_given(call, UTILS_COMPRESS),
                               .restarts = utils_given(call, UTILS_RESTART),
@@ -187,6 +187,10 @@ request_take(const struct utils_call *call, struct load_request *request)
                               .has_terminal = utils_is_terminal(STDERR_FILENO)};
     request->suggests_compression = !json && (path != NULL || request->has_terminal);
     load_interrupt_set(utils_interrupted);
+    if (request->replaces && (request->renumbers || utils_given(call, UTILS_INSERT))) {
+        utils_complain(call, "--replace excludes --insert and --new-ids");
+        return false;
+    }
     return options_take(call, path, &request->options);
 }
 
@@ -274,35 +278,27 @@ failure_print(const struct command *command, struct load *load, ftk_status statu
     if (failure.open > 0)
         snprintf(others, sizeof(others), ", and any of the next %" PRIu64 " may be", failure.open);
     return utils_complain(
-        call, "%s: %" PRIu64 " records are committed%s: %s%s (%s)",
+        call, "%s: %" PRIu64 " records are committed%s: %s%s%s (%s)",
         failure.path != NULL ? failure.path : call->arguments[0], failure.committed, others,
         ftk_error_last()->status == status ? ftk_error_last()->text : kiln_status_text(status),
-        failure.remedy, kiln_status_name(status));
+        failure.advice, failure.remedy, kiln_status_name(status));
 }
 
-/* The slow part of closing the database precedes the answer, and that precedes load_confirm. */
 static int
 command_run(struct command *command)
 {
     struct utils_session *session = &command->session;
     struct load *load;
-    ftk_status rc = load_run(&command->request, &command->sink, &load);
-    const bool confirms = rc == FTK_OK && load_awaits_confirming(load);
+    const ftk_status rc = load_run(&command->request, &command->sink, &load);
     int result;
 
     if (rc == FTK_OK && session->db != NULL && !command->request.is_dry_run)
         utils_compression_finish_or_warn(&command->call, session);
-    if (confirms && session->db != NULL && !session->db_lent)
-        (void)kiln_checkpoint(session->db); /* closing reports what fails */
-    if (confirms)
-        command->reported = answer_print(command, load);
-    if (confirms && command->reported == UTILS_OK)
-        rc = load_confirm(load);
     result = rc != FTK_OK ? failure_print(command, load, rc) : command->reported;
     load_sink_release(&command->sink);
     if (session->db != NULL)
         result = utils_end(&command->call, session, result);
-    if (result == UTILS_OK && !confirms)
+    if (result == UTILS_OK)
         result = answer_print(command, load);
     load_close(load);
     return result;

@@ -219,13 +219,15 @@ load_fail(const struct load *load, const char *words)
 }
 
 static int
-load_status(const struct load *load, kiln_status status)
+load_status(struct load *load, kiln_status status)
 {
     const kiln_error *error = kiln_error_last();
 
-    if (status == KILN_EXISTS)
-        return load_fail(load, "the key already exists");
-    return load_fail(load, error->status == status ? error->text : kiln_status_text(status));
+    if (status != KILN_EXISTS)
+        return load_fail(load, error->status == status ? error->text : kiln_status_text(status));
+    if (load->session->mirror != NULL)
+        load->line = utils_mirror_load_line(load->session->mirror);
+    return load_fail(load, "the key already exists; --replace replaces its value");
 }
 
 static bool
@@ -300,10 +302,48 @@ load_begin(struct load *load)
     return status == KILN_OK ? load_compress(load) : status;
 }
 
+/* KILN_OK if the key has this value, and KILN_EXISTS if it has another. */
+static kiln_status
+value_compare(const struct utils_session *session, kiln_slice key, kiln_slice value)
+{
+    char piece[16 << 10];
+    uint64_t size;
+    size_t count = 0;
+    kiln_status status = kiln_value_size(session->txn, session->coll, key.data, key.size, &size);
+
+    if (status == KILN_OK && size != value.size)
+        return KILN_EXISTS;
+    for (size_t at = 0; status == KILN_OK && at < size; at += count) {
+        status = kiln_value_read(session->txn, session->coll, key.data, key.size, at, piece,
+                                 sizeof(piece), &count);
+        if (status == KILN_OK && memcmp(piece, (const char *)value.data + at, count) != 0)
+            return KILN_EXISTS;
+    }
+    return status;
+}
+
+/* A pair that is already stored replaces nothing, so an interrupted load can be repeated. */
+static kiln_status
+pair_store(const struct load *load, kiln_slice key, kiln_slice value)
+{
+    const struct utils_session *session = load->session;
+    const bool replaces = utils_given(load->call, UTILS_REPLACE);
+    kiln_status status;
+
+    if (session->mirror != NULL && replaces)
+        return utils_mirror_key_load(session->mirror, load->collection, key, value);
+    if (session->mirror != NULL)
+        return utils_mirror_key_add(session->mirror, load->collection, key, value, load->line);
+    status = kiln_put(session->txn, session->coll, key.data, key.size, value.data, value.size,
+                      replaces ? KILN_PUT_REPLACE : KILN_PUT_INSERT);
+    if (status == KILN_EXISTS && !utils_given(load->call, UTILS_INSERT))
+        return value_compare(session, key, value);
+    return status;
+}
+
 static int
 load_pair(struct load *load, kiln_slice key, kiln_slice value)
 {
-    uint32_t flags = utils_given(load->call, UTILS_INSERT) ? KILN_PUT_INSERT : KILN_PUT_REPLACE;
     kiln_status status;
 
     if (++load->contents.count <= utils_batch_resumed(load->session)) {
@@ -312,11 +352,7 @@ load_pair(struct load *load, kiln_slice key, kiln_slice value)
     }
     if ((status = load_begin(load)) != KILN_OK)
         return load_status(load, status);
-    if (load->session->mirror != NULL)
-        status = utils_mirror_key_load(load->session->mirror, load->collection, key, value);
-    else
-        status = kiln_put(load->session->txn, load->session->coll, key.data, key.size, value.data,
-                          value.size, flags);
+    status = pair_store(load, key, value);
     return status == KILN_OK ? UTILS_OK : load_status(load, status);
 }
 
@@ -478,7 +514,7 @@ load_room_check(const struct load *load)
 }
 
 static int
-load_read_fail(const struct load *load, ftk_status status)
+load_read_fail(struct load *load, ftk_status status)
 {
     char limit[FTK_NUMBER_TEXT_MAX];
 
@@ -567,6 +603,8 @@ utils_load(const struct utils_call *call)
 
     if (!utils_number(call, UTILS_MAX_RECORD, line_rule, &load.line_bytes_max))
         return UTILS_USAGE;
+    if (utils_given(call, UTILS_REPLACE) && utils_given(call, UTILS_INSERT))
+        return utils_usage_fault(call, "--replace excludes --insert");
     result = utils_begin_database(call, KILN_WRITE, &session);
     if (result != UTILS_OK)
         return result;

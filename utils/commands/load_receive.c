@@ -319,7 +319,9 @@ static ftk_status
 record_store(struct receiver *receiver, struct ftk_reader *reader, bool is_body)
 {
     const uint64_t id = ftk_reader_varint(reader);
-    const bool replaces = ftk_reader_u8(reader) != 0;
+    const uint8_t scope = ftk_reader_u8(reader);
+    const bool replaces =
+        id != 0 ? scope != UTILS_REPLACES_NOTHING : scope == UTILS_REPLACES_BY_KEY;
     const struct ftk_span bytes =
         ftk_reader_span(reader, is_body ? ftk_reader_varint(reader) : reader->left.size);
     const kiln_slice types = {receiver->types.bytes, receiver->types.size};

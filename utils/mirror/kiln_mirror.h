@@ -69,6 +69,11 @@ ftk_status utils_mirror_expiry_count(struct utils_mirror *mirror, const char *co
 /* Queue a key.  The session's next commit waits until all have committed. */
 ftk_status utils_mirror_key_load(struct utils_mirror *mirror, const char *collection,
                                  kiln_slice key, kiln_slice value);
+/* The same, but it replaces no value.  This call or the commit returns FTK_EXISTS if a key has
+ * another one, and utils_mirror_load_line then returns the `line` of that key. */
+ftk_status utils_mirror_key_add(struct utils_mirror *mirror, const char *collection, kiln_slice key,
+                                kiln_slice value, uint64_t line);
+uint64_t utils_mirror_load_line(struct utils_mirror *mirror);
 /* After an error, commit the queued items if possible.  The first *committed_out items have taken
  * effect.  Returns the number of further items, any of which may have.  It keeps the last error. */
 uint64_t utils_mirror_load_settle(struct utils_mirror *mirror, uint64_t *committed_out);

@@ -40,6 +40,22 @@ utils_mirror_key_load(struct utils_mirror *base, const char *collection, kiln_sl
 }
 
 ftk_status
+utils_mirror_key_add(struct utils_mirror *base, const char *collection, kiln_slice key,
+                     kiln_slice value, uint64_t line)
+{
+    struct load_sender *to = &mirror__of(base)->to;
+
+    to->line = line;
+    return load_sender_key_add(to, collection, key, value);
+}
+
+uint64_t
+utils_mirror_load_line(struct utils_mirror *base)
+{
+    return mirror__of(base)->to.line;
+}
+
+ftk_status
 mirror__record_check(struct mirror *mirror, kiln_txn *txn, kiln_container container,
                      const kiln_record *record, uint64_t id)
 {

@@ -92,8 +92,8 @@ static const struct {
      "a partitioned database has no defaults; put the values into each record"},
     {"expire", UTILS_NOW, "the leaders of the partitions delete due records by themselves"},
     {"load", UTILS_INSERT,
-     "a load into a partitioned database cannot check for existing keys; omit --insert, or use "
-     "kiln put --insert"},
+     "a load into a partitioned database accepts a pair that is already stored, and refuses "
+     "another value for a key; omit --insert"},
 };
 
 static const char *

@@ -85,7 +85,7 @@ table_recreated() {
 
 # In a container, with records that replace by their ids.
 ids_deleted() {
-    table=ids_deleted inputs=(ids.jsonl --type n:int)
+    table=ids_deleted inputs=(ids.jsonl --type n:int --replace)
     # shellcheck disable=SC2016 # $id is a key
     seq 20 | sed 's/.*/{"$id":&,"n":&}/; s/13}/1.5}/' >ids.jsonl
     ! load && sed -i 's/1\.5/13/' ids.jsonl && sql "DELETE FROM $table WHERE n = 5" && loads 20

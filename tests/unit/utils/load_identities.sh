@@ -12,8 +12,8 @@ noted_first() { sed '/^format /q' "$log" | grep -q "^note: .*$1"; }
 
 single_is_remembered() {
     numbers 1 2 >1.csv && stores 2 ./*.csv && numbers 3 5 >2.csv && stores 3 ./*.csv &&
-        stores 2 1.csv && stores 0 . &&
-        numbers 6 9 >3.csv && stores 4 3.csv --batch 3 && stores 4 3.csv --batch 3 && stores 0 .
+        stores 0 1.csv && stores 2 1.csv --restart && stores 0 . &&
+        numbers 6 9 >3.csv && stores 4 3.csv --batch 3 && stores 0 3.csv --batch 3 && stores 0 .
 }
 
 single_is_changed() {

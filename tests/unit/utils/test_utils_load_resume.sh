@@ -186,6 +186,8 @@ run 0 record load db c in/c.csv
 run 0 record load db c in
 holds 30
 run 0 record load db c in/b.csv
+prints out.txt 0
+run 0 record load db c in/b.csv --restart
 prints out.txt 10
 
 # ---- a long survey is kept although a later file is malformed
@@ -285,10 +287,9 @@ for form in csv jsonl; do
     one >one.$form
     run 0 record load db c one.$form --batch 4 --type n:int
     holds 20
-    "$kiln" record load db c one.$form --batch 4 --type n:int >/dev/full 2>err.txt
-    run 0 record load db c one.$form --batch 4 --type n:int # the answer was lost
-    prints out.txt 0
     run 0 record load db c one.$form --batch 4 --type n:int
+    prints out.txt 0
+    run 0 record load db c one.$form --batch 4 --type n:int --restart
     prints out.txt 20
 done
 # After an error, a file of the same name that has only the remaining rows is a new one.
