@@ -22,6 +22,7 @@ struct survey {
     uint64_t lsn_told;
     uint64_t time_ns;   /* of the last commit that had one */
     uint64_t backup_ns; /* the backup's time if it is after the target; otherwise 0 */
+    uint64_t untimed_id; /* the last commit without a time before the target was passed */
     uint64_t again_id;  /* the last commit that follows a later one, and is not after the target */
     bool passed;        /* no later commit is wanted */
     bool stopped;       /* by commit_look, and not by an error */
@@ -84,8 +85,10 @@ commit_judge(struct survey *survey, uint64_t id, uint64_t ns, uint64_t lsn_end)
     kiln_restore_report *report = &survey->report;
     bool timed = options->target == KILN_RESTORE_TIME;
 
-    if (timed && ns == 0)
+    if (timed && ns == 0) {
+        survey->untimed_id = id;
         return;
+    }
     if (options->target != KILN_RESTORE_LATEST && (timed ? ns : id) > options->target_value) {
         survey->passed = true;
         return;
@@ -137,9 +140,9 @@ out:
 }
 
 static ftk_status
-target_check(const struct survey *survey)
+target_check(struct survey *survey)
 {
-    const kiln_restore_report *report = &survey->report;
+    kiln_restore_report *report = &survey->report;
 
     if (survey->chain->options->target == KILN_RESTORE_LATEST)
         return FTK_OK;
@@ -148,11 +151,14 @@ target_check(const struct survey *survey)
                         "the backups and log end at transaction %llu, and later commits before "
                         "the target may be missing: provide more log, or restore to the latest",
                         (unsigned long long)report->last_txn_id);
-    if (survey->commits != report->commits)
+    if (survey->commits != report->commits) {
+        report->last_txn_id = survey->untimed_id; /* the latest that the target may mean */
+        report->last_ns = 0;
         return FTK_FAIL(FTK_NOTFOUND,
-                        "the commits after transaction %llu have no timestamps because "
-                        "archiving was off: restore to a transaction",
-                        (unsigned long long)report->txn_id);
+                        "the commits after transaction %llu, up to %llu, have no timestamps "
+                        "because archiving was off: restore to a transaction",
+                        (unsigned long long)report->txn_id, (unsigned long long)survey->untimed_id);
+    }
     if (survey->again_id != 0)
         return FTK_FAIL(FTK_NOTFOUND,
                         "the writer's clock passed the target time and then went back, so that "

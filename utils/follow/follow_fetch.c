@@ -128,8 +128,8 @@ absence_check(const struct follow_fetch *fetch, uint64_t number)
     return rc == FTK_NOTFOUND ? FTK_CORRUPT : rc;
 }
 
-static bool
-is_covered(const struct follow_fetch *fetch)
+bool
+follow_fetch_is_covered(const struct follow_fetch *fetch)
 {
     if (fetch->target_ns == 0)
         return !fetch->met_gap;
@@ -148,6 +148,15 @@ continues(const struct follow_piece *piece, const struct follow_piece *previous)
     return follow_position_equal(piece->from, previous->to);
 }
 
+static bool
+may_pass_target(const struct follow_fetch *fetch, const struct follow_slot *slot)
+{
+    if (slot->log.size == 0)
+        return false;
+    return (slot->piece.flags & FOLLOW_PARTIAL) != 0 ||
+           slot->piece.time_ns + READ_NS > fetch->target_ns;
+}
+
 /* Sets `ended`, or returns the next piece's log. */
 static ftk_status
 piece_next(struct follow_fetch *fetch, struct ftk_span *bytes_out)
@@ -162,9 +171,7 @@ piece_next(struct follow_fetch *fetch, struct ftk_span *bytes_out)
     if (rc != FTK_OK)
         return rc == FTK_NOTFOUND ? absence_check(fetch, number) : rc;
     fetch->met_gap = previous->number != 0 && slot->piece.chain == number;
-    if (fetch->met_gap || (fetch->cuts && ((slot->piece.flags & FOLLOW_PARTIAL) != 0
-                                               ? slot->log.size > 0
-                                               : slot->piece.time_ns + READ_NS > fetch->target_ns)))
+    if (fetch->met_gap || (fetch->cuts && may_pass_target(fetch, slot)))
         return FTK_OK;
     if (!follow_identity_equal(slot->piece.identity, fetch->base.identity) ||
         (previous->number != 0 && !continues(&slot->piece, previous)))
@@ -178,8 +185,9 @@ piece_next(struct follow_fetch *fetch, struct ftk_span *bytes_out)
     return FTK_OK;
 }
 
-uint64_t
-follow_fetch_covered_ns(const struct follow_fetch *fetch)
+/* The latest time whose state the base and the log that was returned can give. */
+static uint64_t
+covered_ns(const struct follow_fetch *fetch)
 {
     if (fetch->complete_ns != 0 && !follow_base_is_current(fetch->prefix, &fetch->base))
         return fetch->complete_ns;
@@ -194,7 +202,7 @@ shortfall_explain(const struct follow_fetch *fetch, ftk_status status)
     const struct ftk_error cause = *ftk_error_last();
     char time[FOLLOW_TIME_BYTES];
 
-    follow_time_text(time, follow_fetch_covered_ns(fetch));
+    follow_time_text(time, covered_ns(fetch));
     if (status == FTK_CORRUPT)
         return FTK_FAIL(status, "%.100s; the log before it reaches --to-time %s", cause.text, time);
     if (fetch->target_ns == 0)
@@ -222,11 +230,12 @@ follow_fetch_log(struct follow_fetch *fetch, struct ftk_span *bytes_out)
     while (rc == FTK_OK && !fetch->ended && bytes_out->size == 0)
         if ((rc = utils_interrupt_status()) == FTK_OK)
             rc = piece_next(fetch, bytes_out);
-    if (rc == FTK_CORRUPT && (fetch->is_lenient || (fetch->target_ns != 0 && is_covered(fetch))))
+    if (rc == FTK_CORRUPT &&
+        (fetch->is_lenient || (fetch->target_ns != 0 && follow_fetch_is_covered(fetch))))
         rc = FTK_OK;
     if (bytes_out->size > 0 || fetch->base.first == 0)
         return rc;
-    if (rc == FTK_OK && (fetch->may_fall_short || is_covered(fetch)))
+    if (rc == FTK_OK && (fetch->may_fall_short || follow_fetch_is_covered(fetch)))
         return rc;
     if (rc == FTK_OK || rc == FTK_CORRUPT)
         rc = shortfall_explain(fetch, rc);

@@ -47,8 +47,8 @@ struct follow_fetch {
 
 void follow_fetch_begin(struct follow_fetch *fetch);
 void follow_fetch_end(struct follow_fetch *fetch);
-/* The latest time whose state the base and the log that was returned can give. */
-uint64_t follow_fetch_covered_ns(const struct follow_fetch *fetch);
+/* Do the base and the log that was returned reach target_ns, or without one end in no gap? */
+bool follow_fetch_is_covered(const struct follow_fetch *fetch);
 /* The `end` of the restored database's origin, once the restore has read its log. */
 struct follow_position follow_fetch_reach(const struct follow_restore *restore);
 

@@ -114,35 +114,6 @@ out:
     return rc;
 }
 
-/* A base without log proves only its own time.  If a follower's log continues past that time, set
- * *base_inout to the base of that log. */
-static ftk_status
-logged_base_find(const struct backup *backup, const struct follow_entry **base_inout)
-{
-    const struct follow_entry *single = *base_inout, *logged = single;
-    struct follow_end end;
-    ftk_status rc = FTK_OK;
-
-    while (logged > backup->catalog.bases && logged->first == 0)
-        logged--;
-    if (logged->first == 0 || logged->time_ns > single->time_ns ||
-        !follow_identity_equal(logged->identity, single->identity))
-        return FTK_OK;
-    FTK_TRY(follow_end_read(&backup->prefix, &backup->catalog, &end));
-    if (end.tip.chain <= logged->first && end.tip.time_ns > single->time_ns)
-        *base_inout = logged;
-out:
-    return rc;
-}
-
-/* Is the target the time of this base, to the microsecond in which that is printed? */
-static bool
-is_time_of(const struct follow_restore *restore, const struct follow_entry *base)
-{
-    return restore->target == KILN_RESTORE_TIME &&
-           restore->target_value / 1000 == base->time_ns / 1000;
-}
-
 static ftk_status
 base_choose(struct backup *backup, const struct follow_restore *restore)
 {
@@ -164,9 +135,8 @@ base_choose(struct backup *backup, const struct follow_restore *restore)
     if (base == NULL)
         FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "the target is before the oldest base, which is of %s",
                          follow_time_text(time, catalog->bases[0].time_ns)));
-    if (base->first == 0 && !is_time_of(restore, base))
-        FTK_TRY(logged_base_find(backup, &base));
     backup->fetch = (struct follow_fetch){
+        .prefix = &backup->prefix,
         .base = *base,
         .target_ns = restore->target == KILN_RESTORE_TIME ? restore->target_value : 0,
         .is_lenient = restore->target == KILN_RESTORE_TXN,
@@ -176,12 +146,27 @@ out:
     return rc;
 }
 
-/* Is the target a time after a base that has no log? */
-static bool
-lacks_log(const struct follow_fetch *fetch, const struct follow_restore *restore)
+/* A base without log proves only its own time, to the microsecond in which that is printed.  Any
+ * piece is from a later follower, which has not completed a base. */
+static ftk_status
+single_base_check(struct backup *backup, const struct follow_restore *restore)
 {
-    return restore->target == KILN_RESTORE_TIME && fetch->base.first == 0 &&
-           !is_time_of(restore, &fetch->base);
+    struct follow_fetch *fetch = &backup->fetch;
+    char time[FOLLOW_TIME_BYTES];
+    struct follow_end end;
+    ftk_status rc = FTK_OK;
+
+    if (restore->target == KILN_RESTORE_LATEST) {
+        FTK_TRY(follow_end_read(&backup->prefix, &backup->catalog, &end));
+        fetch->met_gap = end.tip.number != 0;
+    }
+    if (!restore->accepts_loss && !follow_fetch_is_covered(fetch))
+        rc = FTK_FAIL(FTK_GAP,
+                      "the backup has no log after its base of that period, so later commits are "
+                      "missing; for that base, give --to-time %s or --accept-loss",
+                      follow_time_text(time, fetch->base.time_ns));
+out:
+    return rc;
 }
 
 /* Do the commits' own times fail to show the target?  A writer records times only once it has
@@ -196,30 +181,53 @@ lacks_times(const struct backup *backup, const struct follow_restore *restore, f
            report->first_ns <= restore->target_value && report->last_txn_id != report->txn_id;
 }
 
+/* Restore the pieces that were read before the target time. */
+static ftk_status
+cut_restore(struct backup *backup, struct follow_restore *restore)
+{
+    struct follow_fetch *fetch = &backup->fetch;
+
+    *fetch = (struct follow_fetch){
+        .base = fetch->base, .target_ns = fetch->target_ns, .cuts = true, .may_fall_short = true};
+    restore->target = KILN_RESTORE_LATEST;
+    restore->target_value = 0;
+    return restorer_call(backup, restore);
+}
+
+/* After `lacks_times`: do the pieces' times show which commits precede the target?  They do if
+ * the cut keeps every commit without a time, or if an empty piece covers the target. */
+static ftk_status
+cut_check(struct backup *backup, const struct follow_restore *restore)
+{
+    const struct ftk_error cause = *ftk_error_last();
+    struct follow_restore trial = *restore;
+
+    trial.dry_run = true;
+    if (restore->report.clock_back_ns == 0) {
+        const ftk_status rc = cut_restore(backup, &trial);
+
+        if (rc != FTK_OK || trial.report.txn_id == restore->report.last_txn_id ||
+            follow_fetch_is_covered(&backup->fetch))
+            return rc;
+    }
+    return FTK_FAIL(FTK_NOTFOUND, "%s, or add --accept-loss for an earlier state", cause.text);
+}
+
 /* README.md, invariant 6: only `accepts_loss` permits another state than the target's. */
 static ftk_status
 target_restore(struct backup *backup, struct follow_restore *restore)
 {
-    struct follow_fetch *fetch = &backup->fetch;
-    char time[FOLLOW_TIME_BYTES];
     ftk_status rc;
 
     FTK_TRY(base_choose(backup, restore));
-    if (lacks_log(fetch, restore) && !restore->accepts_loss)
-        FTK_TRY(FTK_FAIL(FTK_GAP,
-                         "the backup has no log, so it holds only the states of its bases; for "
-                         "the last one before the target, give --to-time %s or --accept-loss",
-                         follow_time_text(time, fetch->base.time_ns)));
+    if (backup->fetch.base.first == 0)
+        FTK_TRY(single_base_check(backup, restore));
     rc = restorer_call(backup, restore);
-    if (restore->accepts_loss && lacks_times(backup, restore, rc)) { /* the pieces' times decide */
-        *fetch = (struct follow_fetch){.base = fetch->base,
-                                       .target_ns = restore->target_value,
-                                       .cuts = true,
-                                       .may_fall_short = true};
-        restore->target = KILN_RESTORE_LATEST;
-        restore->target_value = 0;
-        rc = restorer_call(backup, restore);
-    }
+    if (!lacks_times(backup, restore, rc))
+        goto out;
+    if (!restore->accepts_loss)
+        FTK_TRY(cut_check(backup, restore));
+    rc = cut_restore(backup, restore);
 out:
     return rc;
 }
@@ -232,7 +240,6 @@ restore_show(const struct backup *backup, const struct follow_restore *restore)
     const kiln_restore_report *report = &restore->report;
     const bool latest = restore->target == KILN_RESTORE_LATEST && !fetch->cuts;
     const bool gap = latest && fetch->met_gap, logged = fetch->complete_ns != 0;
-    const bool falls_short = follow_fetch_covered_ns(fetch) / 1000 < fetch->target_ns / 1000;
     const bool is_known = logged || follow_base_is_current(&backup->prefix, &fetch->base);
     char name[FOLLOW_NAME_BYTES], time[FOLLOW_TIME_BYTES], complete[2 * FOLLOW_TIME_BYTES];
 
@@ -240,7 +247,7 @@ restore_show(const struct backup *backup, const struct follow_restore *restore)
     snprintf(complete, sizeof(complete), "%s%s", is_known ? "" : "a time before ",
              follow_time_text(time, logged ? fetch->complete_ns : fetch->base.time_ns));
     follow_time_text(time, report->txn_ns);
-    if (gap || fetch->cuts || falls_short)
+    if (restore->accepts_loss && !follow_fetch_is_covered(fetch))
         utils_complain(call, "note: because of --accept-loss, this is the state of %s", complete);
     if (backup->prefix.kind == FOLLOW_DIRECTORY &&
         (report->clock_back_ns > 0 || report->clock_jump_ns > 0))

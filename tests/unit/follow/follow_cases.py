@@ -157,7 +157,8 @@ def an_owner_that_cannot_be_asked_is_restored_by_pieces(place):
     moment = now()
     writer("write", 5, 100)
     follower.stop()
-    assert place.restored("--to-time", moment) == 15
+    assert "no timestamps" in place.refused("--to-time", moment)
+    assert place.restored("--to-time", moment, "--accept-loss") == 15
 
 
 @case
@@ -471,14 +472,16 @@ def single_bases_use_the_same_layout(place):
 
 
 @case
-def a_single_base_does_not_hide_later_log(place):
-    writer, follower = place.begin()
-    kiln("backup", place.db, place.vault)
-    writer("write", 5, 100)
-    moment = now()
-    writer("write", 5, 100)
-    follower.stop()
-    assert (place.restored(), place.restored("--to-time", moment)) == (20, 15)
+def log_after_a_single_base_is_a_gap(place):
+    writer = place.writer("os")
+    writer("write", 10, 100)
+    kiln("backup", place.db, place.vault, "--keep", "1d")
+    writer("write", 500, 8000)
+    follower = place.follower("--rate", "1k")
+    until(lambda: (place.vault / "log").exists() and place.objects("log"))
+    follower.stop(1)
+    assert "--accept-loss" in place.refused()
+    assert place.restored("--accept-loss") == 10 and place.report["gap"]
 
 
 @case

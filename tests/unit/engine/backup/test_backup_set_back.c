@@ -574,7 +574,7 @@ static void
 steps_of_the_clock_are_reported_and_pauses_are_not(void)
 {
     const uint64_t second = 1000000000, hour = 3600 * second;
-    uint64_t jumped, early, early_ns, digest;
+    uint64_t jumped, early, early_ns, ignored;
 
     begin("/archive");
     shop_backup(&shop, "/backup", NULL, 0);
@@ -590,7 +590,7 @@ steps_of_the_clock_are_reported_and_pauses_are_not(void)
     jumped = shop_txn_id(&shop);
     wall_ns -= 3 * hour + second / 2;
     commit_and_archive();
-    CHECK_STATUS(restore(from("/backup", NULL, KILN_RESTORE_TIME, early_ns), &digest),
+    CHECK_STATUS(restore(from("/backup", NULL, KILN_RESTORE_TIME, early_ns), &ignored),
                  FTK_NOTFOUND);
     CHECK_HAS(ftk_error_last()->text, "went back");
     CHECK_EQ(report.clock_jump_ns / second, 3600);
