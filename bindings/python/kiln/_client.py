@@ -1,10 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """The client of a database in a directory, in this process or in a cluster (kiln_client(3))."""
-import contextlib
 import ctypes as ct
 import os
 import threading
-from collections.abc import Generator, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterator, Sequence
 from functools import partial
 from typing import Any, NamedTuple
 
@@ -48,7 +47,8 @@ def _check_whole(is_whole: bool) -> None:
 class Loader:
     """Buffers writes by partition, and keeps large requests in flight.  It is not atomic.
 
-    Leaving a `with` block flushes it, unless the block raises.
+    close() flushes it, and so do the close of its client or database and the exit.  Leaving a
+    `with` block closes it, or aborts it if the block raises.
     """
 
     def __init__(self, client: Owner, call: c.kiln_client_call) -> None:
@@ -64,10 +64,10 @@ class Loader:
 
         self._owner, self._lock = client.handle.call(start), threading.Lock()
 
-    def _call(self, function: Any, *arguments: object) -> None:
+    def _call(self, function: Callable[[ct.c_void_p], None]) -> None:
         def locked(loader: ct.c_void_p) -> None:
             with self._lock:
-                check(function(loader, *arguments))
+                function(loader)
 
         handle = self._owner.handle
         if handle.database is not None:
@@ -76,8 +76,12 @@ class Loader:
 
     def write(self, batch: Batch) -> None:
         """Blocks while the buffers are full."""
+        def add(loader: ct.c_void_p) -> None:
+            self._owner.handle.pending_flush = self.flush
+            check(lib.kiln_client_loader_add(loader, native))
+
         with native_batch(batch) as native:
-            self._call(lib.kiln_client_loader_add, native)
+            self._call(add)
 
     def add(self, container: str, record: Values) -> None:
         """Write one new record."""
@@ -85,19 +89,33 @@ class Loader:
 
     def flush(self) -> None:
         """Wait until everything has committed."""
-        self._call(lib.kiln_client_loader_flush)
+        def flush(loader: ct.c_void_p) -> None:
+            check(lib.kiln_client_loader_flush(loader))
+            self._owner.handle.pending_flush = None
+
+        self._call(flush)
 
     def close(self) -> None:
-        """Discard what has not been sent."""
+        """Flush, and close it even if that fails.  A second call does nothing."""
+        try:
+            if self._owner.handle.pending_flush:
+                self.flush()
+        finally:
+            self.abort()
+
+    def abort(self) -> None:
+        """Close it, and discard what has not been sent."""
+        self._owner.handle.pending_flush = None
         self._owner.handle.close()
 
     def __enter__(self) -> "Loader":
         return self
 
     def __exit__(self, kind: object, *rest: object) -> None:
-        with contextlib.closing(self):
-            if kind is None:
-                self.flush()
+        if kind is None:
+            self.close()
+        else:
+            self.abort()
 
 
 class Client:
@@ -130,10 +148,11 @@ class Client:
     def close(self) -> None:
         """Calls in progress, loaders and SQL iterators finish first.  A Database stays open.
 
-        Its watchers end with a StateError.
+        Its loaders are flushed, and its watchers end with a StateError.
         """
         self._handle.close()
         self._handle.end_watchers()
+        self._handle.flush_loaders()
 
     def __enter__(self) -> "Client":
         return self

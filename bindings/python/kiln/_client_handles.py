@@ -8,6 +8,8 @@
 3. The handles take no lock, so a finalizer, a signal handler or a fork may occur at any point.  A
    call registers itself and then checks `ended`; a close sets `ended` and then checks the calls.
 4. A forked child forgets all pointers without using them.
+5. A loader with unflushed writes is not collected, because `pending_flush` refers to it.  Whatever
+   ends it flushes it first, and no finalizer has to.
 """
 import contextlib
 import ctypes as ct
@@ -41,13 +43,14 @@ class Handle:
         self.ended = ""  # why calls are refused
         self.canceled = False
         self.stop: ct.c_uint32 | None = None  # of a watcher: setting it ends the wait
+        self.pending_flush: Callable[[], None] | None = None  # of a loader (rule 5)
         self._free: Callable[[ct.c_void_p], object] | None = free
         self._calls: dict[object, int] = {}  # the thread of each
         self._children: set[Handle] = set()
         self._siblings: set[Handle] = parent._children if parent else _clients
         self._siblings.add(self)
         if database is not None:
-            database.end_clients = _end_clients
+            database.end_clients, database.flush_loaders = _end_clients, flush_loaders
             database.before_write()
 
     def check(self) -> None:
@@ -115,6 +118,13 @@ class Handle:
             if child.stop is not None:
                 child.end(self.ended)
 
+    def flush_loaders(self) -> None:
+        """The error of one does not keep the others from being flushed."""
+        with contextlib.ExitStack() as stack:
+            for child in list(self._children):
+                if flush := child.pending_flush:
+                    stack.callback(flush)
+
     def _settle(self) -> None:
         if not self.ended or self._calls or self._children:
             return
@@ -175,6 +185,14 @@ def canceled_by(event: threading.Event) -> Iterator[None]:
         del _cancellations[threading.get_ident()]
 
 
+def flush_loaders(database: DbHandle | None = None) -> None:
+    """Those of the clients that are attached to a database, or else of all clients."""
+    with contextlib.ExitStack() as stack:
+        for client in list(_clients):
+            if database is None or client.database is database:
+                stack.callback(client.flush_loaders)
+
+
 def _end_clients(database: DbHandle) -> bool:
     """End the clients that are attached to a database, and return whether all have been freed."""
     for client in list(_clients):
@@ -197,7 +215,7 @@ def close_directories(patience: float) -> None:
 def _forget_all() -> None:
     for client in list(_clients):
         for handle in client._family():
-            handle.ended, handle._free = _FORKED, None
+            handle.ended, handle._free, handle.pending_flush = _FORKED, None, None
     _clients.clear()
     _cancellations.clear()
 

@@ -80,7 +80,10 @@ def _await_greenlet_close(place: tuple[int, bytes, bool], wait: float | None) ->
     return None if wait is None else max(wait - (time.monotonic() - begun), 0)
 
 
-def open(path: Path | None = None, *, create: bool = True, exclusive: bool = False,
+_IN_MEMORY: Any = object()
+
+
+def open(path: Path = _IN_MEMORY, *, create: bool = True, exclusive: bool = False,
          shared: bool = False, readonly: bool = False, secondary: bool = False,
          durability: Durability = Durability.FULL, secret: Secret | None = None,
          wait: float | None = 0, rfl_dir: Path | None = None, archive_dir: Path | None = None,
@@ -102,10 +105,13 @@ def open(path: Path | None = None, *, create: bool = True, exclusive: bool = Fal
         checkpoint_ms, io_depth, recovery_ms, memory_bytes_max, slow_txn_ms, reader_age_ms,
         space_low_bytes and merge_threads, as in kiln(3).
     """
+    if path is None:  # probably a setting that is missing
+        raise TypeError("the path is None; for a database in memory, call open() without a path")
+    directory = None if path is _IN_MEMORY else path
     options = sized(c.kiln_options, durability=Durability(durability), rfl_dir=as_path(rfl_dir))
     tune(options, tuning, "open")
     options.flags = unsigned(flags, 32) | sum(flag for flag, is_set in (
-        (c.KILN_MEMORY, path is None), (c.KILN_EXCLUSIVE, exclusive), (c.KILN_SHARED, shared),
+        (c.KILN_MEMORY, directory is None), (c.KILN_EXCLUSIVE, exclusive), (c.KILN_SHARED, shared),
         (c.KILN_CREATE, create and not (readonly or secondary)),
         (c.KILN_OPEN_READONLY, readonly), (c.KILN_SECONDARY, secondary)) if is_set)
     handle = DbHandle()
@@ -115,7 +121,7 @@ def open(path: Path | None = None, *, create: bool = True, exclusive: bool = Fal
         options.archive = ct.cast(lib.kiln_archive_to_dir, c.kiln_options_archive)
         options.archive_context = address(handle.archive_dir)
 
-    options.wait_ms, place, name = milliseconds(wait), None, as_path(path)
+    options.wait_ms, place, name = milliseconds(wait), None, as_path(directory)
     if name is not None and not secondary:
         absolute = name if name.startswith(b"/") else os.path.join(os.getcwdb(), name)
         place = threading.get_native_id(), absolute, readonly
@@ -126,7 +132,7 @@ def open(path: Path | None = None, *, create: bool = True, exclusive: bool = Fal
     interrupts.start()
     inbox = Inbox(options, logger or _LOGGER, on_event,
                   defers=handle.shared and logger is None and on_event is None)
-    database = Database(handle, path, inbox)
+    database = Database(handle, directory, inbox)
     database._durability = Durability(durability)
     try:
         with (_NO_SECRET if secret is None else native_secret(secret)) as options.secret:
@@ -178,9 +184,13 @@ class Database:
     def close(self) -> None:
         """Abort the open transactions, write a checkpoint and close; a second call does nothing.
 
-        Calls of other threads are waited for, and long ones are canceled.
+        Calls of other threads are waited for, and long ones are canceled.  The loaders of attached
+        clients are flushed first.
         """
-        self._handle.close()
+        try:
+            self._handle.flush_loaders(self._handle)
+        finally:
+            self._handle.close()
         if self._inbox is not None:
             self._inbox.drain()
 

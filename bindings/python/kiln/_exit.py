@@ -6,7 +6,7 @@ import os
 import sys
 import threading
 
-from ._client_handles import close_directories
+from ._client_handles import close_directories, flush_loaders
 from ._handles import databases
 from ._library import interrupts
 
@@ -21,6 +21,7 @@ def _close_all() -> None:
         for db in list(databases):
             if db.pointer:  # else a daemon thread is still opening it, with its inbox
                 stack.callback(db.close, _PATIENCE)
+        flush_loaders()
 
 
 class _LastExitHandler:

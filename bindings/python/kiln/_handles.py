@@ -198,6 +198,7 @@ class DbHandle:
         self.wakers: set[Callable[[], None]] = set()  # the close calls them (_commit_wait.py)
         self.sql = DatabaseState()
         self.end_clients: Callable[[DbHandle], bool] = lambda db: True  # _client_handles.py
+        self.flush_loaders: Callable[[DbHandle], None] = lambda db: None  # the same
         self.place: tuple[int, bytes, bool] | None = None  # native thread, absolute path, read-only
         self.archive_dir: bytes | None = None  # the library reads it until the close
         self.close_pointer = lib.kiln_close

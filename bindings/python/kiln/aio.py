@@ -77,8 +77,12 @@ class _Workers:
             try:
                 self._pool.shutdown()
                 if self.handle is not None:
-                    self.handle.end(_CLOSED)
-            finally:
+                    with contextlib.ExitStack() as stack:
+                        stack.callback(self.handle.end, _CLOSED)
+                        self.handle.flush_loaders()
+            except BaseException as error:
+                closed.set_exception(error)
+            else:
                 closed.set_result(None)
 
         if self._closed is None:
@@ -297,7 +301,7 @@ class _Watching(_Opening[Watcher]):
 
 
 class Loader(_Resource):
-    """As kiln.Loader.  Leaving an `async with` block flushes it, unless the block raises."""
+    """As kiln.Loader.  Leaving an `async with` block closes it, or aborts it if it raises."""
     _sync: _client.Loader
 
     def __init__(self, workers: _Workers) -> None:
@@ -323,13 +327,20 @@ class Loader(_Resource):
     flush = _awaitable(_client.Loader.flush)
 
     async def close(self) -> None:
-        """Discard what has not been sent."""
-        self._sync.close()
+        """Flush, and close it even if that fails.  A second call does nothing."""
+        try:
+            async with self._lock:  # earlier writes come first
+                if self._sync._owner.handle.pending_flush:
+                    await self._workers.run(self._sync.flush)
+        finally:
+            self._sync.abort()
+
+    async def abort(self) -> None:
+        """Close it, and discard what has not been sent."""
+        self._sync.abort()
 
     async def __aexit__(self, kind: object, *rest: object) -> None:
-        with contextlib.closing(self._sync):
-            if kind is None:
-                await self.flush()
+        await (self.close() if kind is None else self.abort())
 
 
 class Client(_Resource):
@@ -380,7 +391,7 @@ class Client(_Resource):
         return _Opening(Loader(self._workers)._start(self._sync))
 
     async def close(self) -> None:
-        """Wait for the calls that have been made, then close all iterators, loaders and threads."""
+        """Wait for the calls that have been made, and flush the loaders.  Then close everything."""
         await asyncio.wrap_future(self._workers.close())
 
 

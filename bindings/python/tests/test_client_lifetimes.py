@@ -39,6 +39,59 @@ class Lifetimes(Case):
         self.db.close()
         self.assertRaises(kiln.StateError, kiln.connect, self.db)
 
+    def test_a_path_of_none_is_no_database_in_memory(self):
+        self.assertRaisesRegex(TypeError, "without a path", kiln.open, None)
+        self.assertRaisesRegex(TypeError, "without a path", kiln.open, path=None)
+
+    def test_every_end_of_a_loader_stores_its_rows_except_an_abort(self):
+        ends = {"loader.close(); loader.close(); os._exit(0)": 1,
+                "del loader; gc.collect(); client.close(); os._exit(0)": 1,
+                "db.close(); loader.close(); os._exit(0)": 1,
+                "pass": 1,
+                "loader.abort(); loader.close()": 0,
+                "with contextlib.suppress(OSError), loader: raise OSError": 0}
+        for number, (end, stored) in enumerate(ends.items()):
+            for target in "db", "'directory'":
+                if target != "db" and end.startswith("db."):
+                    continue
+                path = f"{number}{len(target)}"
+                subprocess.run([sys.executable, "-c", textwrap.dedent(f"""
+                    import contextlib, gc, os, kiln
+                    db = kiln.open({path!r}) if {target == "db"} else {path!r}
+                    client = kiln.connect(db)
+                    {target == "db"} or client.create()
+                    client.key_put("c", b"first", b"")
+                    loader = client.loader()
+                    loader.write(kiln.Batch().key_put("c", b"k", b"v"))
+                    {end}""")], check=True)
+                with self.subTest(end=end, target=target), kiln.connect(path) as client:
+                    self.assertEqual(len(list(client.key_scan("c"))), 1 + stored)
+
+    def test_a_close_reports_the_rows_that_a_loader_cannot_store(self):
+        client = kiln.connect(self.db)
+        client.transact(kiln.Batch().define_container("t").define_field("n", int))
+        loader = client.loader()
+        loader.add("t", {"n": "no number"})
+        self.assertRaises(kiln.InvalidError, loader.close)
+        loader.close()
+        client.loader().add("t", {"n": "no number"})
+        self.assertRaises(kiln.InvalidError, self.db.close)
+        self.assertTrue(self.db.closed)
+
+    def test_an_asynchronous_close_stores_the_rows_of_a_loader(self):
+        async def load():
+            async with await kiln.aio.connect(self.db) as client:
+                for key, end in (b"closed", "close"), (b"aborted", "abort"), (b"left", None):
+                    loader = await client.loader()
+                    await loader.write(kiln.Batch().key_put("c", key, b""))
+                    if end:
+                        await getattr(loader, end)()
+            await loader.close()
+
+        asyncio.run(load())
+        with self.db.read() as txn:
+            self.assertEqual(dict(txn.collection("c")), {b"closed": b"", b"left": b""})
+
     def test_iterators_and_loaders_outlive_the_close_of_their_client(self):
         with kiln.connect("shop") as client:
             client.create()

@@ -8,7 +8,7 @@ import kiln
 from kiln import Batch
 from nodes import PROGRAMS, Nodes, OneNode
 
-NEVER = 9000000000
+PAST, NEVER = 1000000000, 9000000000
 
 
 class PartitionFeed(OneNode):
@@ -139,7 +139,7 @@ class PartitionFeed(OneNode):
     def test_due_records_are_deleted_in_every_partition(self):
         client = self.shop(2)
         for id in range(1, 11):
-            client.put("t", id, {"n": id if id > 3 else 1 << 60})
+            client.put("t", id, {"n": PAST + id if id > 3 else 1 << 60})
         self.assertEqual(self.kiln("expire", self.url, "t", "n"),
                          b"t: 7 due, 3 with an unreadable time\n")
         self.eventually(lambda: client.count("t") == 3)
@@ -149,7 +149,7 @@ class PartitionFeed(OneNode):
         watcher = self.watch(client)
         with client.loader() as loader:
             for id in range(1, 2001):
-                loader.write(Batch().put("t", id, {"n": id if id > 10 else NEVER}))
+                loader.write(Batch().put("t", id, {"n": PAST + id if id > 10 else NEVER}))
         self.eventually(lambda: client.count("t") == 10)
         self.assertEqual(sorted(change.id for change in watcher if change.op == "delete"),
                          list(range(11, 2001)))
@@ -164,7 +164,7 @@ class PartitionFeed(OneNode):
         self.kiln("import", self.url + "2", input=self.kiln("export", self.url))
         watcher = self.watch(other)
         other.key_put("keys", b"k", b"v")
-        other.put("t", 2, {"n": 1})
+        other.put("t", 2, {"n": PAST})
         self.eventually(lambda: other.count("t") == 1)
         self.assertEqual(sorted(change.op for change in watcher), ["delete", "insert", "put"])
         self.assertIn("777", repr(other.split(Batch().operation("SCHEMA"))))
@@ -183,7 +183,7 @@ class PartitionFeed(OneNode):
         trigger = "CREATE TRIGGER gone AFTER DELETE ON t BEGIN INSERT INTO log VALUES (1); END"
         for text in ("DROP INDEX by_at", trigger, "CREATE TABLE child(id REFERENCES t)"):
             self.assertRaisesRegex(Exception, "expir", sql, text)
-        sql("INSERT INTO t VALUES (1, 1)")
+        sql(f"INSERT INTO t VALUES (1, {PAST})")
         self.assertEqual([next(watcher).op for _ in range(2)], ["insert", "delete"])
         sql("ALTER TABLE t EXPIRE OFF")
         sql(trigger)

@@ -172,7 +172,7 @@ class Directory(Unpartitioned, Case):
     def test_a_new_setting_is_counted(self) -> None:
         with kiln.open("db", create=True) as db, db.write() as txn:
             txn.sql("""CREATE TABLE t(at); CREATE INDEX i ON t(at);
-                INSERT INTO t VALUES (1), (unixepoch() - 60), (NULL), ('no'), (1.6e12), (x'00')""")
+                INSERT INTO t VALUES (1e9), (unixepoch() - 60), (NULL), ('no'), (0), (x'00')""")
             table = txn.container("t")
             self.assertEqual(table.expire("at", after=3600), kiln.ExpiryCount(1, 3))
             self.assertIsNone(table.expire("at", after=3600))
