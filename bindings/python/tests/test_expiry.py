@@ -84,8 +84,8 @@ class Expiry(Case):
                 client.create(**({"partitions": parts, "copies": 1} if parts else {}))
                 client.sql("CREATE TABLE t(at)")
                 for _ in range(8):
-                    client.sql("INSERT INTO t VALUES (0), (unixepoch() - 9000), (unixepoch() - 9),"
-                               "(NULL), (unixepoch() * 1000), ('yesterday'), ('1/2/2026')")
+                    client.sql("INSERT INTO t VALUES (1e9), (unixepoch() - 9000), (unixepoch() - 9)"
+                               ", (NULL), (unixepoch() * 1000), ('yesterday'), ('1/2/2026')")
                 self.assertEqual(client.split(Batch().operation("EXPIRYCOUNT", "t", "at", 3600)),
                                  [[16, 24]])
                 self.assertRaises(kiln.NotFoundError, client.split,
@@ -150,7 +150,7 @@ class Failover(Nodes):
                    "ALTER TABLE t EXPIRE at")
         client.transact(Batch().feed("t"))
         with client.watch("t", wait=TIMEOUT) as watcher:
-            client.sql("INSERT INTO t VALUES (1, 0), (2, unixepoch() + 2), (3, NULL)")
+            client.sql("INSERT INTO t VALUES (1, 1e9), (2, unixepoch() + 2), (3, NULL)")
             self.assertEqual([(change.op, change.id) for change in islice(watcher, 4)],
                              [("insert", 1), ("insert", 2), ("insert", 3), ("delete", 1)])
             self.lose(self.addresses.index(client.where(b"k").nodes[0]))

@@ -45,7 +45,7 @@ class Definitions:
         self.assertIn(CLAUSE, self.definition(db))
         self.assertEqual(db.execute("PRAGMA index_list(t)").fetchall(), [])
         self.assertEqual(db.execute("SELECT name FROM sqlite_master").fetchall()[-1], ("t",))
-        db.execute("INSERT INTO t VALUES (1, 1), (2, unixepoch() - 60)")
+        db.execute("INSERT INTO t VALUES (1, 1e9), (2, unixepoch() - 60)")
         self.await_count(db, "t", 1)
         db.execute("CREATE INDEX by_at ON t(at)")
         self.assertRaisesRegex(kiln.dbapi.Error, "expir", db.execute, "DROP INDEX by_at")

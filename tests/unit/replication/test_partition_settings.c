@@ -264,11 +264,15 @@ expiry_needs_an_index_and_no_global_one(void)
     shop_close();
 }
 
+enum { PAST = 1000000000 }; /* in seconds since 1970 */
+
 static void
 expiry_obeys_locks_and_is_in_the_feed(void)
 {
     feeds_open();
-    CHECK(has(run(0, "PUT t 3 {\"at\":1} PUT t 6 {\"at\":1} PUT t 9 {\"at\":9000000000}"), "*3"));
+    CHECK(has(
+        run(0, "PUT t 3 {\"at\":%d} PUT t 6 {\"at\":%d} PUT t 9 {\"at\":9000000000}", PAST, PAST),
+        "*3"));
     CHECK(has(run(0, "PUT t 3 {\"at\":9000000000} PREPARE 1"), "*2"));
     CHECK(has(run(0, "FINISH 1 1 ABORT"), "*1"));
     CHECK_OK(alter("EXPIRE t at 0"));
@@ -290,7 +294,7 @@ expiry_reaches_the_successor_of_a_split(void)
 
     shop_open(TABLE "EXPIRE t at 0");
     for (int id = COUNT; id <= 400 * COUNT; id += COUNT)
-        CHECK(has(run(0, "PUT t %d {\"at\":%d}", id, id), "*1"));
+        CHECK(has(run(0, "PUT t %d {\"at\":%d}", id, PAST + id), "*1"));
     fill = split_begin();
     fill_run(&fill, SPLIT_FOLLOWS);
     CHECK(expire());
