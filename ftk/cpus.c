@@ -3,26 +3,20 @@
 #include "ftk/cpus.h"
 
 #include <sched.h>
-#include <stdio.h>
-#include <stdlib.h>
+#include <stdatomic.h>
 #include <unistd.h>
 
-/* The file has a quota and a period, or "max" and a period.  0: there is no quota. */
+#include "ftk/cgroup.h"
+
+/* The search reads the mount table, which is too slow for each call. */
 static uint64_t
 quota_cpus(void)
 {
-    FILE *file = fopen("/sys/fs/cgroup/cpu.max", "re");
-    uint64_t quota = 0, period = 0;
-    char line[64], *end;
+    static _Atomic uint64_t known; /* 0: not yet */
 
-    if (file == NULL)
-        return 0;
-    if (fgets(line, sizeof(line), file) != NULL) {
-        quota = strtoull(line, &end, 10);
-        period = strtoull(end, NULL, 10);
-    }
-    (void)fclose(file);
-    return period == 0 ? 0 : (quota + period - 1) / period;
+    if (atomic_load(&known) == 0)
+        atomic_store(&known, ftk_cgroup_cpus(""));
+    return atomic_load(&known);
 }
 
 uint32_t
@@ -35,5 +29,5 @@ ftk_cpus(void)
 
     if (cpus < 1)
         return 1;
-    return quota != 0 && quota < (uint64_t)cpus ? (uint32_t)quota : (uint32_t)cpus;
+    return quota < (uint64_t)cpus ? (uint32_t)quota : (uint32_t)cpus;
 }

@@ -5,8 +5,8 @@
 
 #include <stdint.h>
 
-/* Those in the calling thread's affinity mask, or fewer if the container has a quota (cgroup v2).
- * At least 1. */
+/* Those in the calling thread's affinity mask, or fewer if the control group had a quota at the
+ * first call.  At least 1. */
 uint32_t ftk_cpus(void);
 
 #endif

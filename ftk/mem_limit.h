@@ -6,13 +6,6 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/*
- * The smallest memory limit of this process's control group and of its ancestors, in cgroup v1
- * (memory.limit_in_bytes) and v2 (memory.max, memory.high).  Returns UINT64_MAX if there is none.
- * `root` is prepended to every path that is read; it is "" except in tests.
- */
-uint64_t ftk_machine_cgroup_bytes(const char *root);
-
 /* The smaller of RLIMIT_AS and RLIMIT_DATA.  Returns UINT64_MAX if neither is set. */
 uint64_t ftk_machine_mappable_bytes(void);
 

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The memory limit of control groups, read from imitations of /proc and /sys. */
+/* The limits of control groups, read from imitations of /proc and /sys. */
 #include <stdio.h>
 #include <string.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 
 #include "cache/cache.h"
+#include "ftk/cgroup.h"
 #include "ftk/mem_limit.h"
 #include "tests/support/test.h"
 
@@ -31,7 +32,7 @@ put(const char *name, const char *text)
 static uint64_t
 limit(void)
 {
-    return ftk_machine_cgroup_bytes(test_dir());
+    return ftk_cgroup_memory_bytes(test_dir());
 }
 
 static void
@@ -80,6 +81,38 @@ missing_or_malformed_files_set_no_limit(void)
 }
 
 static void
+the_smallest_cpu_quota_of_v2_ancestors_counts(void)
+{
+    put("proc/self/cgroup", "0::/a/b/c\n");
+    put("proc/self/mountinfo", "2 1 0:5 / /groups rw - cgroup2 cgroup2 rw\n");
+    put("groups/a/b/c/cpu.max", "max 100000\n");
+    put("groups/other/cpu.max", "100000 100000\n");
+    CHECK_EQ(ftk_cgroup_cpus(test_dir()), UINT64_MAX);
+    put("groups/a/b/cpu.max", "400000 100000\n");
+    CHECK_EQ(ftk_cgroup_cpus(test_dir()), 4);
+    put("groups/a/cpu.max", "125000 50000\n");
+    CHECK_EQ(ftk_cgroup_cpus(test_dir()), 3);
+    put("groups/a/b/c/cpu.max", "1000 100000\n");
+    CHECK_EQ(ftk_cgroup_cpus(test_dir()), 1);
+}
+
+static void
+the_cpu_quota_of_v1_is_not_that_of_a_similar_controller(void)
+{
+    put("proc/self/cgroup", "6:cpuset:/one\n5:cpuacct,cpu:/docker/one/job\n0::/\n");
+    put("proc/self/mountinfo", "2 1 0:5 / /set rw - cgroup cgroup rw,cpuset\n"
+                               "3 1 0:6 /docker/one /c rw - cgroup cgroup rw,cpuacct,cpu\n");
+    put("set/cpu.cfs_quota_us", "100000\n");
+    put("set/cpu.cfs_period_us", "100000\n");
+    put("c/job/cpu.cfs_quota_us", "-1\n");
+    put("c/job/cpu.cfs_period_us", "100000\n");
+    put("c/cpu.cfs_quota_us", "200000\n");
+    CHECK_EQ(ftk_cgroup_cpus(test_dir()), UINT64_MAX); /* it has no period */
+    put("c/cpu.cfs_period_us", "100000\n");
+    CHECK_EQ(ftk_cgroup_cpus(test_dir()), 2);
+}
+
+static void
 the_default_cache_is_a_quarter_of_what_is_usable(void)
 {
     struct rlimit before, lowered;
@@ -93,7 +126,7 @@ the_default_cache_is_a_quarter_of_what_is_usable(void)
     usable = ftk_machine_usable_bytes();
     cache = cache_limit();
     REQUIRE_EQ(setrlimit(RLIMIT_DATA, &before), 0);
-    CHECK(usable <= lowered.rlim_cur && usable <= ftk_machine_cgroup_bytes(""));
+    CHECK(usable <= lowered.rlim_cur && usable <= ftk_cgroup_memory_bytes(""));
     CHECK_EQ(cache, usable / 4);
 }
 
@@ -116,6 +149,8 @@ a_buffer_takes_a_part_of_what_the_cache_leaves(void)
 
 TEST_MAIN("ftk_machine", TEST(the_smallest_limit_of_v2_ancestors_counts),
           TEST(a_v1_container_mounts_only_its_subtree),
+          TEST(the_smallest_cpu_quota_of_v2_ancestors_counts),
+          TEST(the_cpu_quota_of_v1_is_not_that_of_a_similar_controller),
           TEST(the_default_cache_is_a_quarter_of_what_is_usable),
           TEST(a_buffer_takes_a_part_of_what_the_cache_leaves),
           TEST(missing_or_malformed_files_set_no_limit))
