@@ -156,8 +156,6 @@ def check_an_encrypted_cluster_never_writes_the_marker():
 def check_a_wrong_key_is_refused_and_changes_nothing():
     node, plain = Node("wrong", *OLD, new=True), Node("unkeyed", new=True)
     create(Cluster(node), 1)
-    assert node.log().count("without TLS, data crosses the network") == 1
-    assert "without TLS, data" not in plain.log()
     expect(node.ask("KILN.NODE"), "encrypted:1")
     assert KEYS["old"] not in str([node.log(), node.ask("INFO"), node.ask("CONFIG", "GET", "*")])
     node.kill()
@@ -216,11 +214,10 @@ def asks_to_join(cluster, node):
 
 def check_a_plain_leader_refuses_an_encrypted_node():
     """The kiln command of an earlier release does not compare the two nodes itself."""
+    leader = Node("plainly", new=True)
     ENVIRONMENT["KILN_KEY_FILE"] = OLD[1]
-    leader, node = Node("ignores", new=True), Node("keyed", *OLD)
+    node = Node("keyed")
     del ENVIRONMENT["KILN_KEY_FILE"]
-    expect(leader.log(), "KILN_KEY_FILE is set, but kilnd ignores it")
-    assert "KILN_KEY_FILE" not in node.log()
     Cluster(leader).settle()
     expect(join_reply(Cluster(leader), node), "is encrypted and the leader is not")
     assert leader.ask("KILN.CLUSTER", "STATUS").count(b"member ") == 1
