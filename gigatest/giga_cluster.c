@@ -521,17 +521,22 @@ static int
 client_connect(struct giga_cluster *cluster)
 {
     const char *const *text = cluster->options->text;
-    const kiln_client_options options = {.size = sizeof(options),
-                                         .timeout_ms = GIGA_PATIENCE_MS,
-                                         .user = text[GIGA_OPT_USER],
-                                         .password_file = text[GIGA_OPT_PASSWORD_FILE],
-                                         .tls_ca = text[GIGA_OPT_TLS_CA],
-                                         .tls_cert = text[GIGA_OPT_TLS_CERT],
-                                         .tls_key = text[GIGA_OPT_TLS_KEY]};
+    const struct ftk_login *login = &cluster->options->login;
+    kiln_client_options options = {.size = sizeof(options),
+                                   .timeout_ms = GIGA_PATIENCE_MS,
+                                   .user = text[GIGA_OPT_USER],
+                                   .password_file = text[GIGA_OPT_PASSWORD_FILE],
+                                   .tls_ca = text[GIGA_OPT_TLS_CA],
+                                   .tls_cert = text[GIGA_OPT_TLS_CERT],
+                                   .tls_key = text[GIGA_OPT_TLS_KEY]};
     struct ftk_buffer url = {0};
     char cause[FTK_ERROR_TEXT_MAX];
     kiln_status status;
 
+    if (options.user == NULL && login->user[0] != 0)
+        options.user = login->user;
+    if (options.password_file == NULL && login->password[0] != 0)
+        options.password = login->password;
     ftk_buffer_printf(&url, "kiln://%s/%s", text[GIGA_OPT_CLUSTER], cluster->name);
     status =
         kiln_client_open(url.failed ? "" : (const char *)url.bytes, &options, &cluster->client);

@@ -142,6 +142,7 @@ wrong(struct parser *parser, const char *format, ...)
     va_start(arguments, format);
     vsnprintf(parser->error, parser->error_size, format, arguments);
     va_end(arguments);
+    (void)ftk_url_conceal(parser->error);
     return false;
 }
 
@@ -362,6 +363,10 @@ option_take(struct parser *parser, int option, const char *word)
         flag_take(parser->options, (enum giga_option)id);
         return true;
     }
+    if (id == GIGA_OPT_CLUSTER && ftk_url_login_take(optarg, &parser->options->login) != FTK_OK)
+        return wrong(parser, "%s: %s", what, ftk_error_last()->text);
+    if (ftk_url_path_check(optarg) != FTK_OK)
+        return wrong(parser, "%s: only --cluster takes a password, as USER:PASSWORD@HOST:PORT", what);
     parser->options->text[id] = optarg;
     return argument_take(parser, (enum giga_option)id, what, optarg);
 }

@@ -8,6 +8,7 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#include "ftk/url.h"
 #include "gigatest/giga_model.h"
 #include "kiln.h"
 
@@ -86,6 +87,7 @@ struct giga_options {
 
     const char *db, *rfl_dir;
     uint32_t txn, threads, io_depth, page_bytes, segment_bytes, lazy_ms, checkpoint_ms;
+    struct ftk_login login; /* taken out of --cluster */
     uint32_t load_threads; /* `threads` is for the later phases and for a cluster */
     uint32_t partitions, copies;
     uint64_t cache_bytes, dirty_bytes, log_bytes, interval_ms;

@@ -81,9 +81,24 @@ tls_load(const struct net_tls_files *files, struct net_credentials *credentials)
     return net_tls_context(files, &credentials->tls);
 }
 
-ftk_status
-net_credentials_load(const struct net_client_options *options, struct net_credentials *credentials)
+static struct net_client_options
+login_apply(struct net_client_options options)
 {
+    bool has_password = options.password != NULL || options.password_file != NULL;
+
+    if (options.login == NULL)
+        return options;
+    if (options.user == NULL && options.login->user[0] != 0)
+        options.user = options.login->user;
+    if (!has_password && options.login->password[0] != 0)
+        options.password = options.login->password;
+    return options;
+}
+
+ftk_status
+net_credentials_load(const struct net_client_options *given, struct net_credentials *credentials)
+{
+    const struct net_client_options applied = login_apply(*given), *options = &applied;
     const struct net_tls_files files = {given_or(options->tls.ca, "KILN_TLS_CA"),
                                         given_or(options->tls.certificate, "KILN_TLS_CERT"),
                                         given_or(options->tls.key, "KILN_TLS_KEY")};

@@ -5,19 +5,22 @@
 
 #include <limits.h>
 
+#include "ftk/url.h"
 #include "net/net_tls.h"
 
 #define NET_ADDRESS_MAX 128   /* bytes of "host:port", with the terminating zero */
 #define NET_PASSWORD_MAX 4096 /* with the terminating zero */
 
 /*
- * A member that is NULL is taken from the environment: KILN_TLS_CA, KILN_TLS_CERT, KILN_TLS_KEY,
- * KILN_USER, and KILN_PASSWORD_FILE or else KILN_PASSWORD.  TLS is used if there is a CA.
+ * A member that is NULL is taken from `login`, or else from the environment: KILN_TLS_CA,
+ * KILN_TLS_CERT, KILN_TLS_KEY, KILN_USER, and KILN_PASSWORD_FILE or else KILN_PASSWORD.  TLS is
+ * used if there is a CA.
  */
 struct net_client_options {
     struct net_tls_files tls;
     const char *user, *password_file;
-    const char *password; /* it takes precedence over any file */
+    const char *password;          /* it takes precedence over any file */
+    const struct ftk_login *login; /* of the address; may be NULL */
 };
 
 /* What a client presents to every node.  All zero: no TLS or password.  Threads may share it. */

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "ftk/url.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/kiln_complete.h"
 #include "utils/kiln_table.h"
@@ -196,6 +197,16 @@ utils_editor_close(struct utils_editor *editor)
         history_end(editor->history);
 }
 
+static bool
+may_have_password(const char *line)
+{
+    char *copy = strdup(line);
+    bool may = copy == NULL || ftk_url_conceal(copy);
+
+    free(copy);
+    return may;
+}
+
 const char *
 utils_editor_read(struct utils_editor *editor)
 {
@@ -210,7 +221,7 @@ utils_editor_read(struct utils_editor *editor)
         return size < 0 && utils_interrupted() ? "" : NULL;
     }
     utils_interrupt_forget();
-    if (line[0] == ' ' || line[0] == '\n')
+    if (line[0] == ' ' || line[0] == '\n' || may_have_password(line))
         return line;
     history(editor->history, &event, H_ENTER, line);
     if (editor->history_path[0] != 0)

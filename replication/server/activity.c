@@ -10,6 +10,7 @@
 #include "ftk/mem.h"
 #include "ftk/text.h"
 #include "ftk/thread.h"
+#include "ftk/url.h"
 #include "sql/sql_common.h"
 
 enum { NS_PER_MS = 1000000 };
@@ -178,6 +179,7 @@ activity_statement(struct activity *activity, char text_out[ACTIVITY_TEXT_BYTES]
     }
     FTK_ASSERT(to - text_out <= at - text);
     *to = '\0';
+    (void)ftk_url_conceal(text_out); /* an address in double quotes */
 }
 
 static void

@@ -8,11 +8,13 @@
 #include <limits.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "ftk/cpus.h"
 #include "ftk/json.h"
+#include "ftk/url.h"
 #include "utils/base/kiln_address.h"
 #include "utils/base/kiln_beside.h"
 #include "utils/base/kiln_secret.h"
@@ -227,12 +229,17 @@ int
 utils_complain(const struct utils_call *call, const char *format, ...)
 {
     va_list args;
+    char *text;
 
-    complaint_begin(call);
     va_start(args, format);
-    vfprintf(stderr, format, args);
+    if (vasprintf(&text, format, args) < 0)
+        text = NULL;
     va_end(args);
-    fputc('\n', stderr);
+    if (text != NULL)
+        (void)ftk_url_conceal(text);
+    complaint_begin(call);
+    fprintf(stderr, "%s\n", text != NULL ? text : "out of memory");
+    free(text);
     return UTILS_FAILED;
 }
 
@@ -463,7 +470,7 @@ utils_call_parse(struct utils_call *call, int argc, char **argv)
     if (call->argument_count < command->arguments_min ||
         call->argument_count > command->arguments_max)
         return utils_usage_fault(call, NULL);
-    return UTILS_OK;
+    return utils_is_served(call) ? UTILS_OK : utils_logins_take(call);
 }
 
 /* ---- sessions ------------------------------------------------------------------------------- */

@@ -79,17 +79,26 @@ class _Target(NamedTuple):
     mode: str   # "ro", "rw", or "rwc", which creates a missing database
 
 
+def _address_split(address: str) -> tuple[str, str]:
+    """The address without its query, and the query.  A password may contain a question mark."""
+    login, at, rest = address.rpartition("@")
+    rest, _, query = rest.partition("?")
+    return login + at + rest, query
+
+
 def _target(database: Any, uri: bool) -> _Target:
     if isinstance(database, Database):
         return _Target("open", database, "rw")
     name, query = os.fsdecode(database), ""
     is_address, is_uri = name.startswith("kiln://"), uri and name.startswith("file:")
-    if is_address or not is_uri and name.endswith(_CONCURRENT):
-        name, _, query = name.partition("?") if is_address else name.rpartition("?")
+    if is_address:
+        name, query = _address_split(name)
+    elif not is_uri and name.endswith(_CONCURRENT):
+        name, _, query = name.rpartition("?")
     elif is_uri:
         _, host, path, query, _ = urllib.parse.urlsplit(name)
         if host not in ("", "localhost"):
-            raise OperationalError(f"invalid uri authority: {host}")
+            raise OperationalError(f"invalid uri authority: {host.rpartition('@')[2]}")
         name = urllib.parse.unquote(path, errors="surrogateescape")
     options = dict(urllib.parse.parse_qsl(query, keep_blank_values=True)) if query else {}
     mode, cache = options.pop("mode", "rwc"), options.pop("cache", "private")

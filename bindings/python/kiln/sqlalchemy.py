@@ -87,6 +87,8 @@ class KilnDialect(SQLiteDialect_pysqlite):
                 url.difference_update_query(["transactions"]))
             options.setdefault("check_same_thread", not self._is_url_file_db(url))
             return arguments, options
+        if "@" in f"{url.host}{url.database}":  # the rest of a password, which must not be shown
+            raise exc.ArgumentError("in a kiln URL, write an @ of the password as %40")
         if not url.port or not url.database:
             raise exc.ArgumentError("a kiln URL with a host has the form kiln://host:port/database")
         options = dict(url.query, check_same_thread=False, user=url.username, password=url.password)

@@ -105,6 +105,7 @@ def completion_and_history():
     shell.ask("savepoint", prompt=b"kiln*1> ")
     shell.ask("get uns\tk", b"new", prompt=b"kiln*1> ")
     shell.ask("abort")
+    shell.ask("copy kiln://ada:secret@nowhere/shop", b"HOST:PORT")
     shell.ask("dump capitals > capitals.txt")
     shell.ask("load capitals < capi\t", b"2")
     shell.type("collection \t")

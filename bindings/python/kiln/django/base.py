@@ -9,6 +9,7 @@ import json
 import os
 import re
 import sqlite3
+import urllib.parse
 import warnings
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Self
@@ -173,6 +174,16 @@ class DatabaseClient(BaseDatabaseClient):
                 {name: os.fspath(value) for name, value in names.items() if value} or None)
 
 
+def _login_move(address: str, settings: dict[str, Any]) -> str:
+    """Move an address's login to USER and PASSWORD.  Django prints NAME, and hides PASSWORD."""
+    login, _, rest = address.removeprefix("kiln://").rpartition("@")
+    if not re.match(r"[^/]+:\d", rest):  # the library refuses it, without quoting it
+        return address
+    for name, text in zip(("USER", "PASSWORD"), login.split(":", 1)):
+        settings[name] = settings.get(name) or urllib.parse.unquote(text, errors="surrogateescape")
+    return "kiln://" + rest
+
+
 class DatabaseWrapper(base.DatabaseWrapper):
     display_name = "kiln"
     Database = dbapi
@@ -182,6 +193,12 @@ class DatabaseWrapper(base.DatabaseWrapper):
     features_class = DatabaseFeatures
     ops_class = DatabaseOperations
     _migrates = False
+
+    def __init__(self, settings_dict: dict[str, Any], *arguments: Any, **keywords: Any) -> None:
+        for holder in settings_dict, settings_dict.get("TEST", {}):
+            if is_address(holder.get("NAME")):
+                holder["NAME"] = _login_move(holder["NAME"], settings_dict)
+        super().__init__(settings_dict, *arguments, **keywords)
 
     def get_connection_params(self) -> dict[str, Any]:
         """Django passes them to sqlite3.connect(), which passes them to the factory."""
