@@ -230,7 +230,8 @@ uint32_t rfl_salt_at(struct rfl_log *log, uint64_t lsn);
 
 /* The log up to here has been handed to the operating system, perhaps in the mapped buffer. */
 uint64_t rfl_lsn_written(struct rfl_log *log);
-uint64_t rfl_lsn_end(struct rfl_log *log); /* of the last append */
+uint64_t rfl_lsn_durable(struct rfl_log *log); /* the device has the log below it */
+uint64_t rfl_lsn_end(struct rfl_log *log);     /* of the last append */
 bool rfl_has_failed(struct rfl_log *log);  /* a write or sync has: only rfl_close is legal */
 void rfl_stats(struct rfl_log *log, struct rfl_stats *stats_out);
 

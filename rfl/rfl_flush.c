@@ -43,6 +43,12 @@ rfl_lsn_written(struct rfl_log *log)
     return atomic_load_explicit(&log->lsn_kept, memory_order_acquire);
 }
 
+uint64_t
+rfl_lsn_durable(struct rfl_log *log)
+{
+    return atomic_load_explicit(&log->lsn_durable, memory_order_acquire);
+}
+
 bool
 rfl_has_failed(struct rfl_log *log)
 {

@@ -4,9 +4,12 @@
  *
  * The token tells an owner from a copy of him that came later: README.md, invariant 13.
  */
+#include "rfl/rfl_home.h"
+
 #include "ftk/bytes.h"
 #include "ftk/checksum.h"
 #include "ftk/local_file.h"
+#include "ftk/origin.h"
 #include "ftk/park.h"
 #include "rfl/rfl_internal.h"
 
@@ -70,6 +73,26 @@ rfl__home_check(const struct rfl_log *log)
     return rc;
 }
 
+ftk_status
+rfl_presence_check(struct rfl_log *log)
+{
+    FTK_ASSERT(!log->read_only);
+    bool lost = ftk_file_is_lost(log->home, log->home_origin, RFL_LOCK_NAME, &log->lock_file->identity);
+
+    ftk_mutex_lock(&log->mutex);
+    const struct rfl__segment *segment = log->buffers[log->active].segment;
+    const char *name = rfl__file_name(segment->path);
+
+    lost |= ftk_file_is_lost(log->home, log->home_origin, name, &segment->identity);
+    ftk_mutex_unlock(&log->mutex);
+    if (!lost)
+        return FTK_OK;
+    return FTK_FAIL(FTK_FOREIGN,
+                    "the log in %.150s was removed or replaced: close the database and open it "
+                    "again",
+                    log->dir);
+}
+
 /* A lock file without a whole token is that of a log which nobody has fenced. */
 static ftk_status
 fence_read(struct rfl_log *log)
@@ -96,6 +119,8 @@ rfl__home_open(struct rfl_log *log, const struct rfl_options *options, bool crea
     ftk_status rc;
 
     FTK_TRY(home_find(log, options, create));
+    if (!log->read_only)
+        FTK_TRY(ftk_origin_find(log->home, &log->home_origin));
     if (log->background)
         ftk_dir_allow_parking(log->home, options->parent);
     FTK_TRY(home_lock(log));

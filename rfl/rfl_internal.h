@@ -138,6 +138,7 @@ struct rfl_log {
     const struct ftk_log *messages;
     struct ftk_stalls *stalls;
     struct ftk_dir *home;       /* all names of files are looked up in it */
+    char *home_origin;          /* ftk/origin.h; NULL if the log is read-only */
     struct ftk_file *model;     /* rfl_options.model */
     struct ftk_file *lock_file; /* keeps others out; NULL: none, on read-only media */
     uint64_t fence;             /* the token in that file, 0: none; changed at open alone */
@@ -240,6 +241,7 @@ struct rfl_log {
     struct ftk_job flusher, keeper;
     bool stop;
     bool suspended; /* rfl_suspend.h */
+    uint64_t stamp; /* of the open segment, at the suspension: ftk/origin.h */
     uint64_t lazy_deadline_ns; /* 0: nothing lazy is waiting */
     uint64_t defer_ns;         /* until then: rfl_defer */
     /* or until then, while lsn_deferred is not durable: rfl_defer_hold */

@@ -527,6 +527,7 @@ rfl__log_free(struct rfl_log *log)
     ftk_buffer_release(&log->salt_ends);
     ftk_file_close(log->lock_file); /* the last that is done to the directory */
     ftk_dir_close(log->home);
+    ftk_free(log->home_origin);
     ftk_cond_release(&log->prepared);
     ftk_cond_release(&log->recycled);
     ftk_cond_release(&log->turn);

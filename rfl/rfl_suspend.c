@@ -2,6 +2,7 @@
 /* rfl/rfl_suspend.c -- see rfl/rfl_suspend.h. */
 #include "rfl/rfl_suspend.h"
 
+#include "ftk/origin.h"
 #include "ftk/unlock.h"
 #include "rfl/rfl_hold.h"
 #include "rfl/rfl_internal.h"
@@ -15,6 +16,13 @@ rfl_is_quiet(struct rfl_log *log)
     quiet = !log->preparing && !log->recycling && (!log->keeper_wanted || log->failed);
     ftk_mutex_unlock(&log->mutex);
     return quiet;
+}
+
+/* The jobs are stopped, so the open segment stays the same. */
+static uint64_t
+segment_stamp(const struct rfl_log *log)
+{
+    return ftk_name_stamp(log->home, rfl__file_name(log->buffers[log->active].segment->path));
 }
 
 void
@@ -32,6 +40,7 @@ rfl_suspend(struct rfl_log *log)
     log->watermark_deadline_ns = log->watermark_sync_ns; /* 0, unless the file was out of reach */
     log->suspended = true;
     ftk_mutex_unlock(&log->mutex);
+    log->stamp = segment_stamp(log);
     ftk_file_unlock(log->lock_file);
 }
 
@@ -43,6 +52,10 @@ rfl_resume(struct rfl_log *log)
     FTK_ASSERT(log->suspended);
     if (rc != FTK_OK)
         return rc;
+    if (segment_stamp(log) != log->stamp) {
+        ftk_file_unlock(log->lock_file);
+        return FTK_FAIL(FTK_CONFLICT, "%s: the log was changed while it was suspended", log->dir);
+    }
     rfl_hold_refresh(log);
     ftk_job_resume(&log->flusher);
     ftk_job_resume(&log->keeper);

@@ -15,7 +15,8 @@ bool rfl_is_quiet(struct rfl_log *log);
 /* The caller has synced the log, unless it has failed.  No append may follow. */
 void rfl_suspend(struct rfl_log *log);
 /* The caller knows that no other open has written the log since.
- * errors: FTK_INUSE, and those of ftk_file_unpark.  It then stays suspended. */
+ * errors: FTK_INUSE, FTK_CONFLICT (the open segment was removed or overwritten), and those of
+ * ftk_file_unpark.  It then stays suspended. */
 ftk_status rfl_resume(struct rfl_log *log);
 
 #endif

@@ -2,7 +2,9 @@
 /* rfl/streams.c -- open, write, let segments go, close.  Rules: rfl/README.md, "Streams". */
 #include <inttypes.h>
 
+#include "ftk/clock.h"
 #include "ftk/mem.h"
+#include "rfl/rfl_home.h"
 #include "rfl/rfl_internal.h"
 #include "rfl/streams_internal.h"
 
@@ -186,6 +188,18 @@ out:
     return passes(rc) ? FTK_OK : rc;
 }
 
+/* A node must not vote or confirm entries into files that it would lack after a restart. */
+static ftk_status
+presence_check(struct rfl_streams *streams)
+{
+    const uint64_t now_ns = ftk_clock_coarse_ns();
+
+    if (now_ns == streams->checked_ns)
+        return FTK_OK;
+    streams->checked_ns = now_ns;
+    return rfl_presence_check(streams->log);
+}
+
 ftk_status
 rfl_streams_write(struct rfl_streams *streams, const struct rfl_change *changes, size_t count,
                   size_t *done_out)
@@ -195,7 +209,9 @@ rfl_streams_write(struct rfl_streams *streams, const struct rfl_change *changes,
     *done_out = 0;
     if (streams->failed)
         return FTK_FAIL(FTK_FAILED, "%s: an earlier write failed", streams->log->dir);
-    rc = changes_make(streams, changes, count, done_out);
+    rc = presence_check(streams);
+    if (rc == FTK_OK)
+        rc = changes_make(streams, changes, count, done_out);
     /* A full disk is a reason too: a cut, or a reader that has left, may have freed a segment. */
     if (rc == FTK_NOSPACE || (rc == FTK_OK && streams->trim_wanted)) {
         struct ftk_error refusal = *ftk_error_last();

@@ -112,6 +112,7 @@ struct rfl_streams {
     /* The writer's own. */
     struct rfl__anchor anchor;
     struct ftk_buffer steps; /* struct rfl__step of each change of the write under way */
+    uint64_t checked_ns;     /* the coarse clock at the last rfl_presence_check */
     bool trim_wanted;        /* segments may be there that no stream needs */
     bool failed;
 };

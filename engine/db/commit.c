@@ -17,6 +17,8 @@
 #include "engine/tree/slab.h"
 #include "engine/txn/db_share.h"
 #include "engine/txn/db_sink.h"
+#include "engine/txn/presence.h"
+#include "ftk/clock.h"
 
 enum {
     APPENDS_MANY = 16,
@@ -267,17 +269,22 @@ commit_wait(kiln_db *db, const struct txn_receipt *receipt, bool published)
 }
 
 /*
- * This is also the commit of no changes.  A writer begins with the newest snapshot, which may
- * not be durable or published yet.  It is both when this returns, so that no later read sees less.
+ * A writer begins with the newest snapshot, which may not be durable or published yet.  Wait until
+ * all its commits have reached `durability` and their own levels.  Then publish it, so that no
+ * later read sees less.
  */
-ftk_status
-txn_log_confirm(kiln_txn *txn, bool drops)
+static ftk_status
+base_await(kiln_txn *txn, kiln_durability durability, bool drops)
 {
     kiln_db *db = txn->db;
     struct db_promise promise = db->promise; /* nobody adds to it before the turn is given up */
     const struct db_snapshot seen = db->newest;
     ftk_status rc = FTK_OK;
 
+    if (durability == KILN_FULL)
+        promise.lsn_full = seen.lsn_link;
+    else if (durability == KILN_OS)
+        promise.lsn_os = seen.lsn_link;
     if (drops)
         txn_drop(txn);
     if (db->log != NULL)
@@ -286,6 +293,26 @@ txn_log_confirm(kiln_txn *txn, bool drops)
         return promise_failed(db, rc);
     db_publish(db, &seen);
     return FTK_OK;
+}
+
+ftk_status
+txn_log_confirm(kiln_txn *txn, bool drops)
+{
+    return base_await(txn, KILN_LAZY, drops);
+}
+
+/* A commit without changes logs nothing, and gives the earlier commits its level. */
+static ftk_status
+commit_unchanged(kiln_txn *txn)
+{
+    if (!txn->writer.logs)
+        return txn_log_confirm(txn, true);
+    const ftk_status rc = db_presence_check(txn->db, ftk_clock_wall_ns());
+
+    if (rc == FTK_OK)
+        return base_await(txn, txn->writer.durability, true);
+    txn_drop(txn);
+    return rc;
 }
 
 /* The commit record into the log; with an open window as durable as it is to be. */
@@ -455,7 +482,7 @@ commit(kiln_txn *txn, struct txn_receipt *unsynced_out)
     if (FTK_UNLIKELY(db->sink != NULL))
         return commit_replicated(txn);
     if (!changes_snapshot(txn) && txn->writer.ops_size == 0 && txn->writer.fragments == 0)
-        return txn_log_confirm(txn, true);
+        return commit_unchanged(txn);
     const uint64_t lsn_before = db->newest.lsn;
     const bool has_guests = db_has_host(db) && !db->upkeep;
 

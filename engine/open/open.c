@@ -20,6 +20,7 @@
 #include "engine/open/keys.h"
 #include "engine/open/marked_pages.h"
 #include "engine/open/monitor_door.h"
+#include "engine/txn/presence.h"
 #include "engine/open/open_internal.h"
 #include "engine/open/secondary.h"
 #include "engine/open/suspend.h"
@@ -42,6 +43,7 @@
 #include "ftk/process.h"
 #include "ftk/random.h"
 #include "ftk/rights.h"
+#include "ftk/origin.h"
 #include "ftk/shared_map.h"
 #include "ftk/unlock.h"
 
@@ -479,14 +481,11 @@ db_dir_open(kiln_db *db)
         if (rc != FTK_OK && rc != FTK_EXISTS)
             return rc;
     }
-    return ftk_dir_open(db->disk, db->path, &db->dir);
-}
+    const ftk_status rc = ftk_dir_open(db->disk, db->path, &db->dir);
 
-ftk_status
-db_replaced(const kiln_db *db)
-{
-    return FTK_FAIL(FTK_FOREIGN, "%.150s was removed or replaced: close it and open it again",
-                    db->path);
+    if (rc != FTK_OK || db->read_only)
+        return rc;
+    return ftk_origin_find(db->dir, &db->presence.origin);
 }
 
 /* Somebody may have removed it before it was locked. */
@@ -808,6 +807,7 @@ db_free(kiln_db *db)
     ftk_cipher_close(db->keys.data);
     ftk_free(db->path);
     ftk_free(db->rfl_path);
+    ftk_free(db->presence.origin);
     ftk_free(db);
 }
 

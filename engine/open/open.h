@@ -5,7 +5,6 @@
 
 #include "engine/txn/db_state.h"
 
-#define DATA_FILE "data.kdb"
 #define DATA_FILE_NEW "data.kdb.new"
 #define DATA_FILE_REMOVED "data.kdb.removed"
 
@@ -58,7 +57,6 @@ void db_unmake(kiln_db *db);
 /* Of a locked database without a data file: write data.kdb.new with db->filling, durably, and
  * create no log.  The filling sets header->snapshot. */
 ftk_status db_create_data(kiln_db *db);
-ftk_status db_replaced(const kiln_db *db); /* FTK_FOREIGN: data.kdb is not the file it was */
 /* Has a page that was read from this place the right checksum? */
 bool db_page_is_sealed(const kiln_db *db, uint64_t page_id, const void *page);
 

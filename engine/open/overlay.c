@@ -10,6 +10,7 @@
 #include "engine/open/marked_pages.h"
 #include "engine/open/open_internal.h"
 #include "engine/recovery/recovery.h"
+#include "engine/txn/presence.h"
 #include "ftk/kernel_cache.h"
 #include "ftk/lease.h"
 #include "ftk/local_file.h"

@@ -8,6 +8,7 @@
 #include "engine/maintain/worker.h"
 #include "engine/open/marked_pages.h"
 #include "ftk/lease.h"
+#include "ftk/origin.h"
 #include "ftk/unlock.h"
 #include "rfl/rfl_suspend.h"
 
@@ -186,6 +187,7 @@ db_suspend(kiln_db *db, struct suspension *suspension_out)
     compact_owed_record(db);
     space_grower_end(db->space);
     rfl_suspend(db->log);
+    suspension_out->data_stamp = ftk_name_stamp(db->dir, DATA_FILE);
     ftk_lease_suspend(db->lock_file);
     locks_release(db);
     return FTK_OK;
@@ -207,6 +209,8 @@ db_resume(kiln_db *db, struct suspension *suspension, bool (*is_unchanged)(kiln_
     (void)ftk_file_mark(db->lock_file, PASSING_MARK, true);
     FTK_TRY(ftk_file_lock(db->lock_file, true));
     FTK_TRY(ftk_file_lock(db->data, true));
+    if (ftk_name_stamp(db->dir, DATA_FILE) != suspension->data_stamp)
+        FTK_TRY(displaced(db));
     if (!is_unchanged(db) || !ftk_lease_resume(db->lock_file))
         FTK_TRY(displaced(db));
     rc = rfl_resume(db->log);

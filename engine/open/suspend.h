@@ -13,6 +13,8 @@
  *    next owner keep all free pages.
  * 3. A database that has failed can be suspended too, but cannot meet rule 1.  The next owner may
  *    then overwrite a page beyond the checkpoint's end, and a reader of it gets FTK_CORRUPT.
+ * 4. A copy onto the files is no open, but outdates the cache too.  So the database resumes only if
+ *    data.kdb and the open segment have the stamps (ftk/origin.h) that it has left.
  */
 #ifndef ENGINE_SUSPEND_H
 #define ENGINE_SUSPEND_H
@@ -33,6 +35,7 @@ struct suspension {
         uint64_t snapshot, root_mark;
     } marks[SUSPENSION_MARKS_MAX];
     size_t count;
+    uint64_t data_stamp; /* rule 4 */
 };
 
 /* Stop and restart the tasks, merges and idle compactions. */

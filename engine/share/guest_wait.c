@@ -7,6 +7,7 @@
 #include "engine/share/ownership.h"
 #include "ftk/clock.h"
 #include "ftk/lease.h"
+#include "ftk/shared_map.h"
 
 #define SILENCE_NS (1000 * RING_MS) /* beyond the period of the pulse */
 #define SLOW_NS (5000 * RING_MS)    /* a wait expires after this, even if the owner runs */
@@ -260,7 +261,50 @@ guest_doubt_resolve(struct guest *guest)
     return rc == FTK_CANCELED ? rc : FTK_OK;
 }
 
-/* ---- the close ---- */
+/* ---- the durability of earlier commits ---- */
+
+static bool
+has_level(const struct ring_shared *shared, uint64_t sequence, kiln_durability durability)
+{
+    switch (durability) {
+    case KILN_FULL: return atomic_load(&shared->durable) >= sequence;
+    case KILN_OS: return atomic_load(&shared->written) >= sequence;
+    default: return true;
+    }
+}
+
+/* Each round of kiln-host writes the published commits, and syncs them if a guest has asked. */
+static ftk_status
+level_round(struct guest *guest, uint64_t sequence, kiln_durability durability)
+{
+    struct ring_shared *shared = guest->ring.shared;
+    const uint32_t bell = atomic_load(&shared->published_bell);
+
+    if (atomic_load(&shared->published) == RING_RETIRED)
+        return ring_broken(&guest->ring);
+    if (durability == KILN_FULL && atomic_load(&shared->durable_wanted) < sequence)
+        atomic_store(&shared->durable_wanted, sequence);
+    ring_call_owner(&guest->ring);
+    ftk_shared_wait(&shared->published_bell, bell, UINT32_MAX, RING_MS / 4);
+    return has_level(shared, sequence, durability) ? FTK_OK : guest_owner_ensure(guest);
+}
+
+ftk_status
+guest_level_await(struct guest_wait *wait, uint64_t sequence, kiln_durability durability)
+{
+    const struct ring_shared *shared = wait->guest->ring.shared;
+    const uint64_t published = atomic_load(&shared->published);
+    ftk_status rc = FTK_OK;
+
+    if (sequence > published)
+        sequence = published;
+    while (!has_level(shared, sequence, durability)) {
+        FTK_TRY(guest_wait_check(wait));
+        FTK_TRY(level_round(wait->guest, sequence, durability));
+    }
+out:
+    return rc;
+}
 
 void
 guest_unsynced_raise(struct guest *guest, uint64_t sequence)
@@ -285,13 +329,7 @@ guest_sync(struct guest *guest)
     if (sequence > atomic_load(&shared->published))
         sequence = atomic_load(&shared->published);
     while (rc == FTK_OK && atomic_load(&shared->durable) < sequence && !ownership_is_held(guest)) {
-        if (atomic_load(&shared->published) == RING_RETIRED)
-            return ring_broken(&guest->ring);
-        if (atomic_load(&shared->durable_wanted) < sequence)
-            atomic_store(&shared->durable_wanted, sequence);
-        ring_call_owner(&guest->ring);
-        ftk_clock_sleep_ns(RING_MS / 4);
-        rc = guest_owner_ensure(guest);
+        rc = level_round(guest, sequence, KILN_FULL);
         if (rc == FTK_OK && is_stuck(&wait) && ftk_clock_ns() - wait.since_ns >= SLOW_NS)
             rc = guest_wait_expired(&wait);
     }

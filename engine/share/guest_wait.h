@@ -50,6 +50,10 @@ ftk_status guest_outcome_await(struct guest_wait *wait, uint64_t generation, uin
  * errors: FTK_CANCELED.
  */
 ftk_status guest_doubt_resolve(struct guest *guest);
+/* For a commit without changes: wait until the published commits up to `sequence` have this level.
+ * errors: as for guest_wait_round. */
+ftk_status guest_level_await(struct guest_wait *wait, uint64_t sequence,
+                             kiln_durability durability);
 /* The handle has acknowledged this commit, or is about to, before the device has it. */
 void guest_unsynced_raise(struct guest *guest, uint64_t sequence);
 /* Wait until the device has those commits.  errors: FTK_TIMEOUT, those of guest_owner_ensure. */

@@ -30,6 +30,7 @@ struct guest_commit {
     struct view_commit *pending;
     uint64_t generation, sequence;
     uint32_t timeout_ms;
+    kiln_durability durability;
     bool waits, appended;
 };
 
@@ -466,7 +467,7 @@ out:
     return rc;
 }
 
-/* A commit without changes only waits for the commits that it has read. */
+/* A commit without changes only waits until the commits that it has read have its level. */
 static ftk_status
 sink_prepare(kiln_txn *txn, bool logged, struct db_commit **commit_out)
 {
@@ -478,6 +479,7 @@ sink_prepare(kiln_txn *txn, bool logged, struct db_commit **commit_out)
     FTK_TRY(FTK_NEW(&commit->pending));
     commit->generation = atomic_load(&view_of(txn->db)->generation);
     commit->waits = txn->writer.logs;
+    commit->durability = txn->writer.durability;
     commit->appended = txn->writer.logs && (txn->writer.ops_size > 0 || txn->writer.fragments > 0);
     if (commit->waits)
         commit->timeout_ms = view_of(txn->db)->guest->timeout_ms;
@@ -525,6 +527,8 @@ sink_wait(kiln_db *db, struct db_commit *opaque)
         struct guest_wait wait = guest_wait_begin(view->guest, commit->timeout_ms);
 
         rc = guest_outcome_await(&wait, commit->generation, commit->sequence, commit->appended);
+        if (rc == FTK_OK && !commit->appended)
+            rc = guest_level_await(&wait, commit->sequence, commit->durability);
         view_publish(view);
     }
     ftk_free(commit->pending);
@@ -566,6 +570,7 @@ guest_commit_deferred(kiln_txn *txn)
         has_read ? guest->read_generation : atomic_load(&guest->ring.shared->generation);
     const uint64_t head = atomic_load(&guest->ring.shared->head);
     const bool changes = txn->writer.ops_size > 0;
+    const kiln_durability durability = txn->writer.durability;
     struct guest_wait wait = guest_wait_begin(guest, guest->timeout_ms);
     ftk_status rc = FTK_OK;
 
@@ -575,9 +580,11 @@ guest_commit_deferred(kiln_txn *txn)
         rc = commit_append(txn, generation);
     atomic_store(&guest->blind, changes || has_read);
     txn_drop(txn);
-    if (rc != FTK_OK || !(changes || has_read))
-        return rc;
-    return guest_outcome_await(&wait, generation, head + changes, changes);
+    if (rc == FTK_OK && (changes || has_read))
+        rc = guest_outcome_await(&wait, generation, head + changes, changes);
+    if (rc == FTK_OK && !changes)
+        rc = guest_level_await(&wait, head, durability);
+    return rc;
 }
 
 static ftk_status

@@ -17,15 +17,25 @@ writer_lock(kiln_db *db, const _Atomic bool *ending)
     return ending != NULL ? db_writer_lock_background(db, ending) : db_writer_lock_inside(db);
 }
 
-void
-host_written_raise(struct host *host, uint64_t sequence)
+static void
+sequence_raise(struct host *host, _Atomic uint64_t *word, uint64_t sequence)
 {
-    _Atomic uint64_t *written = &host->ring.shared->written;
-    uint64_t before = atomic_load(written);
+    uint64_t before = atomic_load(word);
 
     while ((before < sequence || before > atomic_load(&host->applied)) && /* the latter is damage */
-           !atomic_compare_exchange_weak(written, &before, sequence))
+           !atomic_compare_exchange_weak(word, &before, sequence))
         continue;
+}
+
+void
+host_levels_raise(struct host *host, const struct db_snapshot *published)
+{
+    struct ring_shared *shared = host->ring.shared;
+
+    if (rfl_lsn_written(host->db->log) >= published->lsn)
+        sequence_raise(host, &shared->written, published->sequence);
+    if (rfl_lsn_durable(host->db->log) >= published->lsn)
+        sequence_raise(host, &shared->durable, published->sequence);
 }
 
 /* The writer lock is held.  Afterwards the whole ring is free, up to the newest commit. */
@@ -253,11 +263,9 @@ host_flush(struct host *host, enum rfl_durability durability)
     rc = rfl_commit(host->db->log, published.lsn, durability);
     if (rc != FTK_OK)
         return db_fail(host->db, rc);
-    host_written_raise(host, published.sequence);
-    if (durability == RFL_FULL) {
-        atomic_store(&host->ring.shared->durable, published.sequence);
+    host_levels_raise(host, &published);
+    if (durability == RFL_FULL)
         ring_wake_all(&host->ring);
-    }
     return FTK_OK;
 }
 

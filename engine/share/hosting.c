@@ -163,6 +163,7 @@ host_find(kiln_db *db)
     atomic_store(&host->ring.shared->owner, 0); /* the positions that guests have noted expire */
     host->opens = atomic_fetch_add(&host->ring.shared->opens, 1) + 1;
     host->inherited = host->woken = atomic_load(&host->ring.shared->published);
+    db->presence.waived = host->inherited;
     host->generation = atomic_load(&host->ring.shared->generation);
     host_pulse_start(host);
     db->host = host;
@@ -297,8 +298,8 @@ host_published(kiln_db *db, const struct db_snapshot *snapshot)
 {
     struct host *host = db->host;
 
-    if (snapshot->sequence != 0 && rfl_lsn_written(db->log) >= snapshot->lsn)
-        host_written_raise(host, snapshot->sequence);
+    if (snapshot->sequence != 0)
+        host_levels_raise(host, snapshot);
     if (snapshot->sequence > host->woken) {
         ring_wake(&host->ring, host->woken, snapshot->sequence);
         host->woken = snapshot->sequence;

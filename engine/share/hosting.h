@@ -65,7 +65,8 @@ ftk_status host_drain(struct host *host, const _Atomic bool *ending);
 ftk_status host_settle(struct host *host);
 /* Hand the published commits to the operating system, or sync them. */
 ftk_status host_flush(struct host *host, enum rfl_durability durability);
-void host_written_raise(struct host *host, uint64_t sequence);
+/* Advance ring_shared.written and .durable to this snapshot, if the log has come so far. */
+void host_levels_raise(struct host *host, const struct db_snapshot *published);
 ftk_status host_begin_write(kiln_db *db, kiln_durability durability, uint32_t timeout_ms,
                             const _Atomic bool *ending, kiln_txn **txn_out);
 ftk_status host_erase(kiln_db *db);

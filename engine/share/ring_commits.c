@@ -410,12 +410,13 @@ ring_first_rejected(const struct ring *ring, uint64_t generation)
     return atomic_load(&verdict->successor) == generation + 1 ? first : 0;
 }
 
-/* Later commits were built on the rejected one.  A shortage would have stopped them too. */
+/* Later commits were built on the rejected one.  A fault of the files would have stopped them too. */
 static ftk_status
 rejection(const struct ring *ring, uint64_t generation, bool is_first)
 {
     const uint64_t status = atomic_load(&ring->shared->verdicts[generation % RING_ENTRIES].status);
-    const bool passes_on = status == FTK_NOSPACE || status == FTK_NOMEM || status == FTK_IO;
+    const bool is_shortage = status == FTK_NOSPACE || status == FTK_NOMEM;
+    const bool passes_on = is_shortage || status == FTK_IO || status == FTK_FOREIGN;
     char reason[FTK_ERROR_TEXT_MAX];
 
     ring_reason(ring, reason);

@@ -96,7 +96,7 @@ struct ring_shared {
     /* Sequences that the owner advances: durable <= written <= published <= head. */
     _Alignas(64) _Atomic uint64_t published; /* readers see it */
     _Atomic uint64_t written;                /* the log file has it too */
-    _Atomic uint64_t durable;                /* the device has it; updated only on request */
+    _Atomic uint64_t durable;                /* the device has it; it may lag */
     _Atomic uint64_t generation;
 
     _Alignas(64) _Atomic uint32_t published_bell;

@@ -9,6 +9,7 @@
 #include "engine/share/guest_wait.h"
 #include "engine/share/hosting.h"
 #include "engine/share/ownership.h"
+#include "engine/txn/presence.h"
 #include "ftk/clock.h"
 #include "ftk/interrupt.h"
 #include "ftk/mem.h"

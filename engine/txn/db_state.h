@@ -29,6 +29,8 @@
 #include "kiln.h"
 #include "rfl/rfl.h"
 
+#define DATA_FILE "data.kdb"
+
 enum {
     DB_WRITER_PLACES = 8, /* the first of kiln_db.places */
     DB_PLACES = 64,
@@ -217,6 +219,13 @@ struct db_compression {
     kiln_coll work_first, work_last;  /* otherwise only these; 0: none.  The mutex guards all 3 */
 };
 
+/* engine/txn/presence.h */
+struct db_presence {
+    char *origin;        /* of the directory of a handle that may write; NULL: not known */
+    uint64_t checked_ns; /* by the wall clock; guarded by the writer lock, as the next */
+    uint64_t waived;     /* a ring's commits up to this sequence have been acknowledged already */
+};
+
 struct kiln_db {
     kiln_options options; /* resolved */
     char *path;
@@ -314,6 +323,7 @@ struct kiln_db {
     uint64_t clock_offset_ns; /* wall minus monotonic clock at the last timed commit; 0: none */
     uint64_t birth_skip;      /* from what an earlier process left to births of this one */
     struct db_promise promise;
+    struct db_presence presence;
     uint32_t reclaim_in; /* so many pages may die before the snapshots are looked at again */
     uint32_t coll_next; /* number of the next collection: it only grows, also when transactions that
                            took numbers end without a commit */

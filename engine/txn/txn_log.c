@@ -17,6 +17,7 @@
 #include <string.h>
 
 #include "engine/txn/db_sink.h"
+#include "engine/txn/presence.h"
 #include "engine/txn/txn_state.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
@@ -91,6 +92,8 @@ ops_append(kiln_txn *txn, enum log_kind kind, uint64_t *lsn_end_out)
     uint64_t wall_ns = kind == LOG_COMMIT ? ftk_clock_wall_ns() : 0;
     ftk_status rc;
 
+    if (kind == LOG_COMMIT && (rc = db_presence_check(txn->db, wall_ns)) != FTK_OK)
+        return rc;
     if (wall_ns > atomic_load_explicit(&txn->db->commit_wall_ns, memory_order_relaxed))
         atomic_store_explicit(&txn->db->commit_wall_ns, wall_ns, memory_order_release);
     if (kind == LOG_COMMIT && (has_times(txn->db) || txn->snapshot.sequence != 0)) {

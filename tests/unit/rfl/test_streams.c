@@ -4,6 +4,7 @@
 #include <inttypes.h>
 
 #include "ftk/checksum.h"
+#include "ftk/clock.h"
 #include "rfl/rfl_format.h"
 #include "tests/unit/rfl/streams_testing.h"
 
@@ -529,7 +530,23 @@ bytes_are_those_of_version_1(void)
     CHECK(ftk_get_le64(bytes + 48) == ftk_checksum(anchor, 48, 0));
 }
 
-TEST_MAIN("streams", TEST(changes_are_kept), TEST(change_that_cannot_follow_is_not_written),
+static void
+removed_log_accepts_nothing(void)
+{
+    const struct rfl_streams_options options = {
+        .disk = ftk_disk_native(), .dir = test_path("log"), .segment_bytes = STREAMS_SEGMENT};
+
+    REQUIRE_OK(rfl_streams_open(&options, &streams));
+    append_all(1, 1, 3, 1, 100);
+    REQUIRE_EQ(remove(test_path("log/" RFL_LOCK_NAME)), 0);
+    for (const uint64_t tick_ns = ftk_clock_coarse_ns(); ftk_clock_coarse_ns() == tick_ns;)
+        ftk_clock_sleep_ns(1000000);
+    CHECK_EQ(write_one(streams, append_of(1, 4, 1, 100)), FTK_FOREIGN);
+    CHECK_EQ(write_one(streams, append_of(1, 4, 1, 100)), FTK_FAILED);
+    (void)rfl_streams_close(streams);
+}
+
+TEST_MAIN("streams", TEST(removed_log_accepts_nothing), TEST(changes_are_kept), TEST(change_that_cannot_follow_is_not_written),
           TEST(write_takes_one_sync), TEST(entry_takes_a_few_bytes_of_memory),
           TEST(state_of_an_idle_stream_outlives_its_segment),
           TEST(entry_of_one_stream_keeps_its_segment), TEST(replay_meets_cuts_below_its_start),

@@ -12,7 +12,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "engine/txn/db_state.h"
+#include "engine/txn/presence.h"
 #include "ftk/clock.h"
 #include "ftk/thread.h"
 #include "tests/unit/engine/engine_testing.h"
@@ -196,17 +196,27 @@ archive_gets_a_path_that_holds(void)
 
 /* ---- directories moved and replaced --------------------------------------------------------- */
 
+/* The last check of the files may still be valid. */
 static void
-moved_database_goes_on_and_the_one_in_its_place_is_left_alone(void)
+place_refuses(kiln_db *db, uint64_t round)
+{
+    ftk_clock_sleep_ns(PRESENCE_NS);
+    STATUS(place_round(db, round), KILN_FOREIGN);
+    CHECK_HAS(kiln_error_last()->text, "was removed or replaced");
+}
+
+static void
+moved_database_goes_on_until_another_takes_its_place(void)
 {
     char *path = strdup(test_path("db")), *moved = strdup(test_path("moved"));
     kiln_db *one = place_open(path, KILN_CREATE), *two;
 
     place_rounds(one, 0, ROUNDS / 3);
     REQUIRE_EQ(rename(path, moved), 0);
+    place_rounds(one, ROUNDS / 3, ROUNDS);
     two = place_open(path, KILN_CREATE);
     place_rounds(two, 0, 10);
-    place_rounds(one, ROUNDS / 3, ROUNDS);
+    place_refuses(one, ROUNDS);
     place_rounds(two, 10, 20);
     OK(kiln_close(one));
     OK(kiln_close(two));
@@ -246,16 +256,13 @@ removed_directory_fails_at_once_and_harms_nobody(void)
     char *path = strdup(test_path("db"));
     char command[600];
     kiln_db *one = place_open(path, KILN_CREATE), *two;
-    kiln_status rc = KILN_OK;
 
     place_rounds(one, 0, 5);
     snprintf(command, sizeof command, "rm -rf '%s'", path);
     REQUIRE_EQ(system(command), 0);
     two = place_open(path, KILN_CREATE);
     place_rounds(two, 0, 20);
-    for (uint64_t round = 5; round < ROUNDS && rc == KILN_OK; round++)
-        rc = place_round(one, round);
-    CHECK(rc != KILN_OK);
+    place_refuses(one, 5);
     (void)kiln_close(one);
     OK(kiln_close(two));
     place_expect(path, 20);
@@ -274,9 +281,10 @@ log_elsewhere_moved_and_replaced_stays_its_own(void)
     OK(kiln_open(one_path, &options, &one));
     place_rounds(one, 0, 10);
     REQUIRE_EQ(rename(logs, moved), 0);
+    place_rounds(one, 10, ROUNDS);
     OK(kiln_open(two_path, &options, &two)); /* its log is at the old place of the first one's */
     place_rounds(two, 0, 20);
-    place_rounds(one, 10, ROUNDS);
+    place_refuses(one, ROUNDS);
     place_rounds(two, 20, 25);
     OK(kiln_close(one));
     OK(kiln_close(two));
@@ -841,7 +849,7 @@ TEST_MAIN(
     "engine_places", TEST(relative_path_holds_whatever_the_working_directory_becomes),
     TEST(same_relative_name_in_two_directories_is_two_databases),
     TEST(archive_gets_a_path_that_holds),
-    TEST(moved_database_goes_on_and_the_one_in_its_place_is_left_alone),
+    TEST(moved_database_goes_on_until_another_takes_its_place),
     TEST(link_that_is_pointed_elsewhere_changes_nothing),
     TEST(removed_directory_fails_at_once_and_harms_nobody),
     TEST(log_elsewhere_moved_and_replaced_stays_its_own),

@@ -218,13 +218,13 @@ a_commit_without_a_descriptor_for_the_log_fails_alone(void)
 }
 
 static void
-commit_without_log_try(kiln_db *owner)
+commit_without_log_try(kiln_db *owner, kiln_status status, const char *message)
 {
     if (owner == NULL)
         return;
     INSIST(rename(file_path("rfl"), test_path("elsewhere")) == 0);
-    GIVES(store_try(owner, 1, 9, 8, KILN_FULL), KILN_IO);
-    ERROR_HAS("cannot be opened again");
+    GIVES(store_try(owner, 1, 9, 8, KILN_FULL), status);
+    ERROR_HAS(message);
     INSIST(rename(test_path("elsewhere"), file_path("rfl")) == 0);
     owner_has_survived(owner);
 }
@@ -233,13 +233,13 @@ commit_without_log_try(kiln_db *owner)
 static void
 a_commit_that_cannot_reach_the_log_fails_alone(void)
 {
-    commit_without_log_try(parked_owner(KILN_FULL));
+    commit_without_log_try(parked_owner(KILN_FULL), KILN_IO, "cannot be opened again");
 }
 
 static void
 an_append_that_cannot_reach_the_log_fails_alone(void)
 {
-    commit_without_log_try(parked_owner(KILN_OS));
+    commit_without_log_try(parked_owner(KILN_OS), KILN_FOREIGN, "was removed or replaced");
 }
 
 static void

@@ -388,8 +388,8 @@ displaced_body(void)
     *stage = 1;
     AWAIT(*stage == 2);
     INSIST(store_try(db, 1, 3, 8, KILN_OS) != KILN_OK);
-    ERROR_HAS("took over");
     GIVES(ftk_file_write(covered, "x", 1, 0), FTK_IO);
+    ERROR_HAS("took over");
     GIVES(ftk_file_sync(covered), FTK_IO);
     GIVES(ftk_file_truncate(covered, 0), FTK_IO);
     GIVES(ftk_dir_remove(db->dir, "data.kdb"), FTK_IO);
