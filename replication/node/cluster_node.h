@@ -185,7 +185,7 @@ struct node_request {
     struct ftk_span bytes; /* machine/request.h; of a write at most REQUEST_BYTES_MAX */
     uint64_t index_min;    /* NODE_READ_LOCAL: an `index` that the client has been told; or 0 */
     uint32_t stale_ms_max; /* NODE_READ_LOCAL: of node_group_status.stale_ms; 0: any */
-    bool relays;           /* NODE_READ of a database: a follower asks its leader for the index */
+    bool relays;           /* NODE_READ without bytes: a follower asks its leader for the index */
     void (*done)(struct node_request *request); /* may call node_submit */
     const void *client; /* of a read: it tells whose it is, and is only compared */
     uint64_t work;      /* of a write: its request_work_bound */
@@ -279,7 +279,7 @@ ftk_status node_identify(struct node *node, const char *peer_address, struct mem
 
 /*
  * The catalog that this node acts on; borrowed until the next call that is not const.  The id of a
- * database is that of its group.  In such a group a NODE_READ without bytes is a read barrier: when
+ * database is that of its group.  In any group, a NODE_READ without bytes is a read barrier: when
  * it is done, the local replica has every commit that returned before it was submitted.
  */
 struct ftk_span node_catalog(const struct node *node);

@@ -351,8 +351,16 @@ reads_turn(struct group *group)
     count = locals_sort(group, &ready);
     while (group->reads_confirmed.head != NULL &&
            group->reads_confirmed.head->index <= group->applied.index) {
-        queue_add(&ready, queue_take(&group->reads_confirmed));
-        count++;
+        struct node_request *request = queue_take(&group->reads_confirmed);
+
+        if (request->bytes.size == 0) { /* a barrier */
+            request->index = group->applied.index;
+            group->node->counts.reads++;
+            node__finish(group->node, request, NODE_DONE);
+        } else {
+            queue_add(&ready, request);
+            count++;
+        }
     }
     node__finish_late(group->node, &group->reads_confirmed, NODE_NOT_LEADER);
     if (group_is_database(group)) /* a barrier: the program reads its replica itself */

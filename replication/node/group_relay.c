@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * replication/node/group_relay.c -- linearizable reads of a database on a follower.
+ * replication/node/group_relay.c -- read barriers on a follower.
  *
  * The follower asks the leader for a read index (the thesis, 6.4).  The leader makes a read of its
  * own, which begins after the question has arrived, and returns its index.  The follower's reads
@@ -14,9 +14,10 @@ relay_receive(struct group *group, uint32_t peer, const struct frame *frame)
     struct group_relay *relay = &group->relay;
     struct feed *feed = feed_find(group, peer);
 
-    if (frame->kind == FRAME_ASK_INDEX && feed != NULL && group_is_database(group)) {
+    if (frame->kind == FRAME_ASK_INDEX && feed != NULL) {
         feed->index_asked = max_u64(feed->index_asked, frame->number);
-        feed->borrows_ms = group->node->now_ms + group->node->options.election_ms;
+        if (group_is_database(group))
+            feed->borrows_ms = group->node->now_ms + group->node->options.election_ms;
     }
     if (frame->kind != FRAME_INDEX || frame->number != relay->number)
         return;
@@ -113,7 +114,7 @@ question_ask(struct group *group)
 void
 relay_turn(struct group *group)
 {
-    if (!group_is_database(group) || group->node->stopped)
+    if (group->node->stopped)
         return;
     if (group->lead_term != 0) {
         queue_move(&group->reads, &group->relay.asking);

@@ -50,9 +50,11 @@ struct backup_stream {
 
     struct ftk_buffer request; /* of SEAL or UNSEAL, which are streams of one command */
 
-    bool reads_log; /* it is a KILN.BACKUP LOG, likewise; `busy` also covers its barrier */
-    struct node_request barrier;
+    bool reads_log; /* it is a KILN.BACKUP LOG, likewise */
     struct tail_read log;
+
+    struct node_request barrier; /* `busy` also covers it */
+    bool confirms;               /* the command that begins a backup waits for the barrier */
 
     struct catalog_database entry;
     struct changes_import *import;
@@ -208,7 +210,7 @@ stream_continue(struct command *command, bool restores)
 {
     struct backup_stream *stream = stream_of(command->session);
 
-    if (stream == NULL || stream->restores != restores) {
+    if (stream == NULL || stream->restores != restores || stream->confirms) {
         resp_error(command->out, "STATE this connection has no %s",
                    restores ? "restore" : "backup");
         return NULL;
@@ -266,6 +268,28 @@ server__streams_close(struct server *server)
 
 /* ---- KILN.BACKUP ---- */
 
+static void
+barrier_done(struct node_request *barrier)
+{
+    job_done(
+        (struct node_job *)(void *)((char *)barrier - offsetof(struct backup_stream, barrier)));
+}
+
+/* The command runs again when this node has every commit that returned before it, or cannot get
+ * them.  If the node is busy, the error is written and the stream ends. */
+static void
+barrier_submit(struct command *command, struct backup_stream *stream, uint32_t group)
+{
+    stream->barrier = (struct node_request){
+        .kind = NODE_READ, .group = group, .relays = true, .done = barrier_done};
+    command->server->submitted = true;
+    command->again = stream->busy = node_submit(command->server->options.node, &stream->barrier);
+    if (stream->busy)
+        return;
+    resp_error(command->out, "TRYAGAIN The node is busy");
+    stream->session = NULL;
+}
+
 /* From argument n on: [LEVEL n] [URGENT] [SEALED] [PIN id] [SINCE manifest].
  * Returns false after writing the error. */
 static bool
@@ -305,23 +329,85 @@ backup_options_take(struct command *command, size_t n, kiln_backup_options *opti
     return true;
 }
 
-/* The reply is the most by which this node lags, in milliseconds; -1 if that is not known. */
+static ftk_status
+export_open(struct backup_stream *stream, kiln_backup_options options)
+{
+    const struct server_host *host = &stream->server->options.host;
+    struct changes_pin *pin =
+        server__pinned_checkpoint(stream->server, stream->pin_set, stream->pin_group);
+    ftk_status rc;
+
+    options.since = options.since != NULL ? &stream->since : NULL;
+    options.threads = COMPRESSION_THREADS;
+    if (stream->pin_group == 1)
+        return changes_backup_open(host->redis, &options, &stream->export);
+    FTK_TRY(host->database(host->context, stream->pin_group, &stream->handle));
+    if (pin != NULL)
+        rc = changes_pin_backup_open(pin, &options, &stream->export);
+    else
+        rc = changes_backup_open(stream->handle, &options, &stream->export);
+out:
+    return rc;
+}
+
+/* The reply is the most by which the backup lags, in milliseconds; -1 if that is not known. */
+static void
+export_begin(struct command *command, struct backup_stream *stream,
+             const kiln_backup_options *options)
+{
+    struct node_group_status status;
+    ftk_status rc;
+
+    node_group_status(command->server->options.node, stream->pin_group, &status);
+    if (status.applied.index == 0)
+        rc = FTK_ANSWER(FTK_WOULDBLOCK, "this node has no replica yet");
+    else
+        rc = export_open(stream, *options);
+    if (rc != FTK_OK) {
+        resp_error(command->out, "TRYAGAIN %s", ftk_error_last()->text);
+        stream->session = NULL;
+    } else if (stream->barrier.group != 0) {
+        resp_integer(command->out, 0);
+    } else {
+        resp_integer(command->out, status.stale_ms > INT64_MAX ? -1 : (int64_t)status.stale_ms);
+    }
+}
+
+/* The barrier has ended.  After a backup of the Redis data has begun, KILN.DB LIST must have every
+ * database, so the catalog must be current too. */
+static void
+backup_confirm(struct command *command, struct backup_stream *stream, uint32_t group,
+               const kiln_backup_options *options)
+{
+    if (group != stream->barrier.group || stream->barrier.outcome != NODE_DONE) {
+        server__not_leader(command->server, command->out, group);
+        stream->session = NULL;
+    } else if (group == 1 && !node_catalog_is_current(command->server->options.node)) {
+        resp_error(command->out, "TRYAGAIN The list of databases is changing");
+        stream->session = NULL;
+    } else {
+        export_begin(command, stream, options);
+    }
+}
+
+/* A pin was confirmed when it was taken, and a READONLY connection accepts a replica that lags. */
 static void
 backup_begin(struct command *command, uint32_t group, struct ftk_span scope, size_t first_option)
 {
-    const struct server_host *host = &command->server->options.host;
+    struct backup_stream *stream = stream_of(command->session);
     kiln_backup_options options = KILN_BACKUP_OPTIONS_INIT;
     kiln_backup_info since = {.size = sizeof(since)};
-    struct node_group_status status;
-    struct backup_stream *stream;
-    struct changes_pin *pin;
     uint64_t pin_set = 0;
-    ftk_status rc = FTK_OK;
 
     if (!backup_options_take(command, first_option, &options, &since, &pin_set))
         return;
-    pin = server__pinned_checkpoint(command->server, pin_set, group);
-    if (pin == NULL && pin_set != 0) {
+    if (stream != NULL && stream->confirms) {
+        command->again = stream->confirms = stream->busy;
+        if (!stream->busy)
+            backup_confirm(command, stream, group, &options);
+        return;
+    }
+    if (pin_set != 0 && server__pinned_checkpoint(command->server, pin_set, group) == NULL) {
         resp_error(command->out, "CONFLICT this node no longer has the snapshot");
         return;
     }
@@ -330,39 +416,36 @@ backup_begin(struct command *command, uint32_t group, struct ftk_span scope, siz
     stream->pin_set = pin_set;
     stream->pin_group = group;
     stream->since = since;
-    options.since = options.since != NULL ? &stream->since : NULL;
-    options.threads = COMPRESSION_THREADS;
-    node_group_status(command->server->options.node, group, &status);
-    if (status.applied.index == 0)
-        rc = FTK_ANSWER(FTK_WOULDBLOCK, "this node has no replica yet");
-    else if (group != 1)
-        rc = host->database(host->context, group, &stream->handle);
-    if (rc == FTK_OK && pin != NULL)
-        rc = changes_pin_backup_open(pin, &options, &stream->export);
-    else if (rc == FTK_OK)
-        rc = changes_backup_open(group != 1 ? stream->handle : host->redis, &options,
-                                 &stream->export);
-    if (rc == FTK_OK) {
-        resp_integer(command->out, status.stale_ms > INT64_MAX ? -1 : (int64_t)status.stale_ms);
-    } else {
-        resp_error(command->out, "TRYAGAIN %s", ftk_error_last()->text);
-        stream->session = NULL;
-    }
+    stream->confirms = pin_set == 0 && !command->session->read_only;
+    if (stream->confirms)
+        barrier_submit(command, stream, group);
+    else
+        export_begin(command, stream, &options);
 }
 
 void
 server__backup_database(struct command *command)
 {
+    struct backup_stream *stream = stream_of(command->session);
     uint32_t group = server__database_group(command, 2);
 
-    if (group != 0)
+    if (group != 0 && node_has_group(command->server->options.node, group)) {
         backup_begin(command, group, server__scope(command->arguments[2].bytes), 3);
+        return;
+    }
+    if (group != 0)
+        server__not_leader(command->server, command->out, group);
+    if (stream != NULL && stream->confirms) /* the database was dropped meanwhile */
+        stream->session = NULL;
 }
 
 void
 server__backup_redis(struct command *command)
 {
-    backup_begin(command, 1, users_span(USERS_ALL), 2);
+    if (server__hosts_databases(command))
+        backup_begin(command, 1, users_span(USERS_ALL), 2);
+    else
+        server__stream_abandon(command->session);
 }
 
 static ftk_status
@@ -390,20 +473,12 @@ server__backup_next(struct command *command)
 
 /* ---- KILN.BACKUP LOG ---- */
 
-static void
-barrier_done(struct node_request *barrier)
-{
-    job_done(
-        (struct node_job *)(void *)((char *)barrier - offsetof(struct backup_stream, barrier)));
-}
-
 static ftk_status
 log_step(struct backup_stream *stream)
 {
     return server__tail_read(&stream->log);
 }
 
-/* The barrier ensures that the reply has every commit that returned before the command. */
 static void
 log_begin(struct command *command)
 {
@@ -414,14 +489,7 @@ log_begin(struct command *command)
         (stream = stream_new(command, command->arguments[2].bytes, STREAM_LOG)) == NULL)
         return;
     stream->log = read;
-    stream->barrier = (struct node_request){
-        .kind = NODE_READ, .group = read.group, .relays = true, .done = barrier_done};
-    command->server->submitted = true;
-    command->again = stream->busy = node_submit(command->server->options.node, &stream->barrier);
-    if (stream->busy)
-        return;
-    resp_error(command->out, "TRYAGAIN The node is busy");
-    stream->session = NULL;
+    barrier_submit(command, stream, read.group);
 }
 
 void
