@@ -411,7 +411,10 @@ static int
 load_foreign(struct load *load, struct ftk_line line)
 {
     struct utils_foreign_item item;
-    ftk_status status = utils_foreign_line(&load->foreign, line, &item);
+    ftk_status status;
+
+    load->foreign.accepts_loss = utils_given(load->call, UTILS_ACCEPT_LOSS);
+    status = utils_foreign_line(&load->foreign, line, &item);
 
     if (status == FTK_OK && item.database)
         status = load_database(load);

@@ -66,7 +66,7 @@ header_line(struct utils_foreign *dump, struct ftk_line line, struct utils_forei
  * what every version means as one byte is read.
  */
 static ftk_status
-printable_decode(struct utils_foreign *dump, char *text, size_t size, size_t *size_out)
+printable_decode(const struct utils_foreign *dump, char *text, size_t size, size_t *size_out)
 {
     size_t count = 0, one;
 
@@ -80,8 +80,12 @@ printable_decode(struct utils_foreign *dump, char *text, size_t size, size_t *si
                 return FTK_FAIL(FTK_INVALID,
                                 "the data has a backslash, which is ambiguous because some "
                                 "versions of mdb_dump -p do not escape it; dump without -p");
+            if (dump->lmdb && !dump->accepts_loss)
+                return FTK_FAIL(FTK_INVALID,
+                                "an escape such as \\0a is one byte or three characters, because "
+                                "some versions of mdb_dump -p write both alike; dump without -p, "
+                                "or add --accept-loss to read it as one byte");
             text[count++] = text[i + 1];
-            dump->escaped |= dump->lmdb;
             i += 2;
             continue;
         }
@@ -233,6 +237,15 @@ utils_foreign_line(struct utils_foreign *dump, struct ftk_line line,
     return FTK_FAIL(FTK_INVALID, "unexpected data after the end of the dump");
 }
 
+/* LMDB lists its named databases in the unnamed one. */
+static bool
+has_only_names(const struct utils_foreign *dump)
+{
+    if (!dump->lmdb || dump->database[0] != 0)
+        return false;
+    return dump->count > 0 && dump->handles == dump->count;
+}
+
 ftk_status
 utils_foreign_end(const struct utils_foreign *dump)
 {
@@ -241,6 +254,10 @@ utils_foreign_end(const struct utils_foreign *dump)
                                      "ldb dump --hex writes last");
     if (dump->state >= UTILS_FOREIGN_MDB_HEADER && dump->state <= UTILS_FOREIGN_MDB_VALUE)
         return FTK_FAIL(FTK_INVALID, "the dump is truncated: DATA=END is missing");
+    if (has_only_names(dump) && !dump->accepts_loss)
+        return FTK_FAIL(FTK_INVALID,
+                        "the keys seem to be the names of LMDB's databases, without their "
+                        "contents; use mdb_dump -a, or add --accept-loss to load these keys");
     return FTK_OK;
 }
 
@@ -250,14 +267,6 @@ utils_foreign_notes(const struct utils_foreign *dump, FILE *out)
     if (dump->state == UTILS_FOREIGN_LDB_SCAN)
         fputs("note: ldb scan writes no end marker, so missing lines are not noticed; ldb dump "
               "--hex writes one\n",
-              out);
-    if (dump->lmdb && dump->database[0] == 0 && dump->count > 0 && dump->handles == dump->count)
-        fputs("note: if these keys are the names of LMDB's databases, their contents need "
-              "mdb_dump -a\n",
-              out);
-    if (dump->escaped)
-        fputs("note: text such as \\0a is read as one byte, but some versions of mdb_dump -p write "
-              "these three characters the same; a dump without -p is exact\n",
               out);
     if (dump->reordered)
         fputs("note: keys with integerkey or reversekey keep their bytes, and a collection orders "

@@ -34,12 +34,13 @@ enum utils_foreign_state {
 /* Start with all zero, and the state that utils_foreign_detect has returned. */
 struct utils_foreign {
     enum utils_foreign_state state;
+    bool accepts_loss;                /* set by the caller: load what may have another meaning */
     char database[KILN_NAME_MAX + 1]; /* of mdb_dump; "" for the unnamed one */
     uint64_t count;                   /* pairs of the current database */
 
-    bool printable, lmdb;    /* from the header: format=print; LMDB's own lines */
-    bool escaped, reordered; /* for notes */
-    uint64_t handles;        /* values of the size of what LMDB stores for a named database */
+    bool printable, lmdb; /* from the header: format=print; LMDB's own lines */
+    bool reordered;       /* for a note */
+    uint64_t handles;     /* values of the size of what LMDB stores for a named database */
     struct ftk_buffer key;
 };
 

@@ -183,6 +183,17 @@ out:
     return rc;
 }
 
+/* A partition stores an imported record with version 1. */
+static ftk_status
+version_check(const struct copy *copy, const kiln_container_info *info)
+{
+    if (info->flags == 0 || kiln_record_version(copy->record) <= 1 ||
+        utils_given(copy->mirror->call, UTILS_ACCEPT_LOSS))
+        return FTK_OK;
+    return FTK_ANSWER(FTK_INVALID, "its records cannot keep their versions in partitions; "
+                                   "--accept-loss starts them again at 1");
+}
+
 static ftk_status
 container_send(struct copy *copy, kiln_container container)
 {
@@ -216,10 +227,8 @@ container_send(struct copy *copy, kiln_container container)
         FTK_TRY(mirror__record_check(mirror, copy->session.txn, container, copy->record, id));
         if (!copy->checks)
             FTK_TRY(load_sender_record(&mirror->to, copy->session.txn, id, false));
-        if (!copy->checks && kiln_record_version(copy->record) > 1 && info.flags != 0) {
-            fprintf(stderr, "note: the records of %s get new versions\n", info.name);
-            info.flags = 0;
-        }
+        else
+            FTK_TRY(version_check(copy, &info));
     }
     FTK_TRY(rc == FTK_NOTFOUND ? FTK_OK : rc);
     if (!copy->checks && copy->has_changed_ids && ids_are_hidden(copy, container))

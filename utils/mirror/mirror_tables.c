@@ -246,11 +246,11 @@ table_plan(struct planning *planning, kiln_container container)
     planning->has_object = false;
     FTK_TRY(objects_visit(planning, object_note));
     if (!planning->has_object) {
-        fprintf(stderr,
-                "warning: table %s arrives as plain records, without generated keys, defaults, NOT "
-                "NULL, CHECK, foreign keys and collations, because an earlier release created it; "
-                "to keep them, first copy its rows into a new table in the source\n",
-                planning->table);
+        if (!utils_given(mirror->call, UTILS_ACCEPT_LOSS))
+            rc = FTK_ANSWER(FTK_INVALID,
+                            "an earlier release created it, so it would lose its generated keys, "
+                            "defaults and constraints; copy its rows into a new table in the "
+                            "source, or add --accept-loss");
         goto out;
     }
     FTK_TRY(declaration_get(planning->txn, planning->table, &declaration));

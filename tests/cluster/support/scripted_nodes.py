@@ -129,6 +129,9 @@ def check_streams():
     url, busy = f"kiln://{FIRST}/shop", b"-TRYAGAIN busy\r\n"
     expect(kiln(0, b"BACKUP DATABASE", [busy], "backup", f"kiln://{OTHER},{FIRST}/shop", "one")[1],
            [OTHER, FIRST])
+    # A node that does not confirm its state reports its lag.
+    expect(kiln(0, b"BACKUP DATABASE", [b":-1\r\n"], "backup", f"kiln://{OTHER},{FIRST}/shop",
+                "current")[1], [OTHER, FIRST])
     expect(len(kiln(0, b"BEGIN", [busy], "restore", url + "2", "one")[1]), 2)
     said, sent = kiln(3, b"RESTORE END", [DIE], "restore", url + "3", "one")
     assert "may still be created" in said and len(sent) == 1, (said, sent)
@@ -137,12 +140,13 @@ def check_streams():
     assert len(kiln(0, b"BACKUP NEXT", [DIE], "backup", url, "set")[1]) > 2
     kiln(1, b"BACKUP NEXT", [DIE] * 99, "backup", url, "never")
     assert len(SCRIPT[b"BACKUP NEXT"]) >= 99 - 2 * 5 * 4  # partitions, streams, snapshots
-    # Without snapshots a query fails, and an export warns.  A query that loses its pins fails too.
+    # Without snapshots a query and a backup fail.  A query that loses its pins fails too.
     older = [b"-ERR unknown command 'KILN.SNAPSHOT'\r\n"]
     for words in ("scan", url, "c"), ("sql", url, "SELECT 1"):
         output = kiln(1, b"SNAPSHOT HELP", older, *words, "--snapshot")[0]
         assert "earlier release; upgrade" in output
-    assert "one instant" in kiln(0, b"SNAPSHOT HELP", older, "backup", url, "loose")[0]
+    assert "one instant" in kiln(1, b"SNAPSHOT HELP", older, "backup", url, "loose")[0]
+    kiln(0, b"SNAPSHOT HELP", older, "backup", url, "loose", "--stale")
     assert "snapshot has lost" in kiln(1, b"KEYRANGE", [DIE], "scan", url, "c", "--snapshot")[0]
     expect(kiln(0, b"SNAPSHOT", [], "count", f"kiln://{FIRST}/shop", "p", "--snapshot"),
            ("2\n", []))

@@ -51,12 +51,16 @@ lmdb_fill named first small.txt
 lmdb_fill named second bytes.txt dupsort=1
 lmdb_fill named third /dev/null
 mdb_dump named >in.txt
-run 0 load db names --create
+run 1 load db names --create
 says err.txt "the names of LMDB's databases"
+run 1 count db names
+run 0 load db names --create --accept-loss
 mdb_dump -p -s first named >in.txt
-run 0 load db printed --create
+run 1 load db printed --create
+says err.txt 'dump without -p'
+run 1 count db printed
+run 0 load db printed --create --accept-loss
 holds printed small.txt
-says err.txt 'note: text such as \0a'
 mdb_dump -a named | zstd >in.txt
 run 1 load db all --create
 says err.txt 'several databases, such as "first" and "second"'
