@@ -26,7 +26,7 @@ struct shared {
     pid_t process; /* the child of a fork cannot use its parent's databases */
     dev_t device;
     ino_t inode;
-    bool read_only;
+    uint32_t flags; /* of its open */
     uint32_t references;
 };
 
@@ -49,20 +49,15 @@ shared_release(kiln_db *db)
     pthread_mutex_unlock(&shared_mutex);
 }
 
-/* A reader follows the checkpoints of an owner that does not share the database in time. */
+/* A secondary shares nothing: it follows the owner's checkpoints. */
 static kiln_status
 database_open(const char *path, uint32_t flags, const kiln_secret *secret, kiln_db **db_out)
 {
-    kiln_options options = {
-        .size = sizeof(options), .flags = flags | KILN_SHARED, .secret = secret};
-    kiln_status rc;
+    kiln_options options = {.size = sizeof(options), .flags = flags, .secret = secret};
 
-    if ((flags & KILN_OPEN_READONLY) == 0)
-        return kiln_open(path, &options, db_out);
-    options.wait_ms = 1; /* 0 would wait 30 seconds for a busy owner */
-    rc = kiln_open(path, &options, db_out);
-    options.flags = KILN_SECONDARY;
-    return rc == KILN_OK || rc == KILN_BAD_SECRET ? rc : kiln_open(path, &options, db_out);
+    if ((flags & KILN_SECONDARY) == 0)
+        options.flags |= KILN_SHARED;
+    return kiln_open(path, &options, db_out);
 }
 
 /* A connection needs the right secret even if another one has the database open. */
@@ -78,16 +73,25 @@ secret_check(const char *path, const kiln_secret *secret)
     return rc == KILN_OK ? rc : sql_open_fail(rc, kiln_error_last()->text);
 }
 
+static bool
+shared_serves(const struct shared *shared, const struct stat *dir, uint32_t flags)
+{
+    if (shared->process != getpid() || shared->device != dir->st_dev ||
+        shared->inode != dir->st_ino)
+        return false;
+    if ((shared->flags & KILN_SECONDARY) != (flags & KILN_SECONDARY))
+        return false;
+    return (shared->flags & KILN_OPEN_READONLY) == 0 || (flags & KILN_OPEN_READONLY) != 0;
+}
+
 /* The caller holds shared_mutex. */
 static kiln_status
 shared_open(const char *path, uint32_t flags, const kiln_secret *secret, kiln_db **db_out)
 {
-    bool read_only = (flags & KILN_OPEN_READONLY) != 0;
     struct stat found = {0};
     struct shared *shared = stat(path, &found) == 0 ? shared_list : NULL;
 
-    while (shared != NULL && (shared->process != getpid() || shared->device != found.st_dev ||
-                              shared->inode != found.st_ino || (shared->read_only && !read_only)))
+    while (shared != NULL && !shared_serves(shared, &found, flags))
         shared = shared->next;
     if (shared == NULL) {
         shared = calloc(1, sizeof(*shared));
@@ -100,7 +104,7 @@ shared_open(const char *path, uint32_t flags, const kiln_secret *secret, kiln_db
         }
         (void)stat(path, &found);
         *shared = (struct shared){shared_list,  shared->db, getpid(), found.st_dev,
-                                  found.st_ino, read_only,  0};
+                                  found.st_ino, flags,      0};
         shared_list = shared;
     } else if (secret != NULL || kiln_db_is_encrypted(shared->db)) {
         kiln_status rc = secret_check(path, secret);
@@ -173,6 +177,19 @@ out:
     sql_function_end(context, sql, rc);
 }
 
+static bool
+mode_parse(const char *mode, uint32_t *flags_out)
+{
+    *flags_out = 0;
+    if (strcmp(mode, "rwc") == 0)
+        *flags_out = KILN_CREATE;
+    else if (strcmp(mode, "ro") == 0)
+        *flags_out = KILN_OPEN_READONLY;
+    else if (strcmp(mode, "stale") == 0)
+        *flags_out = KILN_OPEN_READONLY | KILN_SECONDARY;
+    return *flags_out != 0 || strcmp(mode, "rw") == 0;
+}
+
 static kiln_status
 attach(sqlite3 *sqlite, const char *path, const char *mode, const kiln_secret *secret,
        kiln_sql **sql_out)
@@ -182,14 +199,12 @@ attach(sqlite3 *sqlite, const char *path, const char *mode, const kiln_secret *s
     uint32_t flags;
     kiln_db *db = NULL;
 
-    if (path == NULL || mode == NULL ||
-        (strcmp(mode, "rwc") != 0 && strcmp(mode, "rw") != 0 && strcmp(mode, "ro") != 0))
-        return sql_open_fail(KILN_INVALID, "kiln_attach takes a path, and 'rwc', 'rw' or 'ro'");
+    if (path == NULL || mode == NULL || !mode_parse(mode, &flags))
+        return sql_open_fail(KILN_INVALID,
+                             "kiln_attach takes a path, and 'rwc', 'rw', 'ro' or 'stale'");
     if (integer_ask(sqlite, "SELECT 1 FROM kiln_schema WHERE 0") >= 0)
         return sql_open_fail(KILN_STATE, "the connection already has a kiln database");
-    flags = strcmp(mode, "rwc") == 0 ? KILN_CREATE : 0;
-    flags |= strcmp(mode, "ro") == 0 ? KILN_OPEN_READONLY : 0;
-    options.flags = KILN_SQL_SQLITE_TYPES | (flags == KILN_OPEN_READONLY ? KILN_SQL_READONLY : 0);
+    options.flags = KILN_SQL_SQLITE_TYPES | (flags & KILN_OPEN_READONLY ? KILN_SQL_READONLY : 0);
     options.wait_ms = wait_ms > 0 ? (uint32_t)wait_ms : 0;
     pthread_mutex_lock(&shared_mutex);
     kiln_status rc = shared_open(path, flags, secret, &db);
