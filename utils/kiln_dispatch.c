@@ -7,6 +7,7 @@
 #include "utils/base/kiln_secret.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/cluster/kiln_backup_set.h"
+#include "utils/cluster/kiln_bundle.h"
 #include "utils/cluster/kiln_link.h"
 #include "utils/cluster/kiln_node_dir.h"
 #include "utils/cluster/kiln_remote_backup.h"
@@ -244,6 +245,11 @@ command_route(const struct utils_call *call)
 
     if (option != NULL && strcmp(option, "?transactions=concurrent") == 0)
         *option = 0;
+    if (utils_bundle_takes(call))
+        return utils_bundle_command(call);
+    if (follow_takes(call) && command->run == utils_backup &&
+        utils_replica_check(call, call->arguments[0]) != UTILS_OK)
+        return UTILS_FAILED;
     if (follow_takes(call))
         return follow_command(call);
     if (command->run == utils_backup_info && utils_is_set(call->arguments[0]))
@@ -269,7 +275,9 @@ command_route(const struct utils_call *call)
         return UTILS_USAGE;
     }
     if (remote && command->run == utils_backup)
-        return utils_remote_backup(call);
+        return utils_bundle_backup(call);
+    if (utils_given(call, UTILS_REDIS))
+        return utils_usage_fault(call, "--redis needs the address of a cluster");
     if (remote && command->run == utils_restore)
         return utils_remote_restore(call);
     if (!remote || (command->flags & UTILS_TAKES_ADDRESS) != 0)

@@ -12,14 +12,14 @@
 #define OFFLINE_LOG_FILE "log/streams.anchor" /* only a node's log has this file */
 
 /*
- * Count the log entries with changes that follow the checkpoint of one database.  `name` is that of
- * its directory in OFFLINE_DATABASES_DIR, or NULL for the Redis data.  `secret` may be NULL.
+ * Check that the checkpoint of one database has every commit that its cluster has acknowledged.
+ * `name` is that of its directory in OFFLINE_DATABASES_DIR, or NULL for the Redis data.  `secret`
+ * may be NULL.
  *
- * errors: FTK_INUSE (the node is running), FTK_NOTFOUND (it has no log), FTK_CORRUPT,
- * FTK_BAD_SECRET.
+ * errors: FTK_STATE (the log continues past it, or the cluster has other members), FTK_INUSE (the
+ * node is running), FTK_NOTFOUND (it has no log), FTK_CORRUPT, FTK_BAD_SECRET.
  */
-ftk_status offline_unapplied(const char *dir, const char *name, const kiln_secret *secret,
-                             uint64_t *entries_out);
+ftk_status offline_complete_check(const char *dir, const char *name, const kiln_secret *secret);
 
 /* What a recovery has done with one group. */
 struct offline_result {

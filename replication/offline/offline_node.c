@@ -233,9 +233,33 @@ entry_find(const struct offline_node *node, const char *dir_name, struct catalog
     return false;
 }
 
+/* Another member may have commits that never reached this node.  A note in the log may add one. */
+static ftk_status
+alone_check(const struct offline_node *node)
+{
+    struct offline_group group = {0};
+    struct ftk_buffer note = {0};
+    struct machine_position at;
+    struct members members;
+    bool is_alone;
+    ftk_status rc;
+
+    FTK_TRY(offline__group_find(node, NULL, &group));
+    FTK_TRY(machine_position(node->redis.machine, 1, &at, &note));
+    FTK_TRY(members_decode(ftk_buffer_span(&note), &members));
+    is_alone = members.count == 1 && !group.gap;
+    for (uint64_t index = group.index + 1; index <= group.last; index++)
+        is_alone &= rfl_stream_describe(node->streams, group.stream, index).type != MACHINE_NOTE;
+    if (!is_alone)
+        rc = FTK_ANSWER(FTK_STATE, "other members of its cluster may have later commits");
+out:
+    ftk_buffer_release(&note);
+    ftk_free(group.path);
+    return rc;
+}
+
 ftk_status
-offline_unapplied(const char *dir, const char *name, const kiln_secret *secret,
-                  uint64_t *entries_out)
+offline_complete_check(const char *dir, const char *name, const kiln_secret *secret)
 {
     struct offline_group group = {0};
     struct catalog_database entry;
@@ -249,8 +273,12 @@ offline_unapplied(const char *dir, const char *name, const kiln_secret *secret,
     FTK_TRY(offline__group_find(&node, name != NULL ? &entry : NULL, &group));
     if (group.gap)
         rc = FTK_ANSWER(FTK_CORRUPT, "the database is older than the start of the log");
+    else if (group.unapplied > 0)
+        rc = FTK_FAIL(FTK_STATE, "its last checkpoint lacks %llu later entries in the node's log",
+                      (unsigned long long)group.unapplied);
+    else
+        rc = alone_check(&node);
 out:
-    *entries_out = group.unapplied;
     ftk_free(group.path);
     offline__node_close(&node);
     return rc;

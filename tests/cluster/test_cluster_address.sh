@@ -155,7 +155,7 @@ on_terminal() { ask "$(leader)" kiln.shell read shop "$db" -1 2 "$@" | head -c 2
 # Request ids are out of a command's reach, and an import leaves out those of another database.
 says 'is reserved' collection drop "$db" kiln.requests
 says 'is reserved' collection rename "$db" c kiln.requests
-"$kiln" backup "kiln://$(address "$(leader shop2)")/shop2" - 2>backup.log | # a follower may lag
+"$kiln" backup "kiln://$(address "$(leader shop2)")/shop2" - 2>backup.log |
     "$kiln" restore restored - >restore.log || fail "restore"
 "$kiln" export restored | "$kiln" import "${db}3" --create >import.log 2>&1 || fail "import"
 [ "$("$kiln" list "${db}3")" = "$("$kiln" list "${db}2")" ] || fail "the import differs"

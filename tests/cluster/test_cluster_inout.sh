@@ -45,10 +45,8 @@ backups_and_replicas() {
     run copy shop "$(url 1 shop)"
     refuses 'already exists' copy shop "$(url 0 shop)"
     run put "$(url 0 shop)" notes first 1 --create
-    soon prints 1 get 1/databases/shop notes first
     run backup "$(url 1 shop)" full --compress
     run put "$(url 0 shop)" notes second 2
-    soon prints 2 get 1/databases/shop notes second
     run backup "$(url 1 shop)" later --since full
     refuses 'another database' backup "$(url 0 shop)" wrong --since full
     refuses 'no database nothing' backup "$(url 1 nothing)" wrong
@@ -108,17 +106,17 @@ survivor() {
     crash 1
 
     before=$(find 1 -type f -exec cksum {} + | sort)
-    expect 4000 count 1/databases/shop orders
-    has_logged err "later entries in the node's log" || fail "no note about the log"
+    refuses "later entries in the node's log" count 1/databases/shop orders
+    expect 4000 count 1/databases/shop orders --stale
     run check 1
     [ "$(grep -c '^ok$' out.log)" = 2 ] || fail "kiln check does not cover both databases"
-    run list 1
+    run list 1 --stale
     has_logged err '1/databases/shop' || fail "kiln list does not name the database"
     run stat 1/databases/shop
-    echo 'count orders' | expect 4000 shell 1/databases/shop --read-only
-    run backup 1/databases/shop stopped
+    echo 'count orders' | expect 4000 shell 1/databases/shop --read-only --stale
+    run backup 1/databases/shop stopped --stale
     run restore from_backup stopped
-    run copy 1/databases/shop from_copy
+    run copy 1/databases/shop from_copy --stale
     run put from_backup notes k v --create
     run put from_copy notes k v --create
     # A database that a program has created by mistake must not hide the node's own.
@@ -128,7 +126,7 @@ survivor() {
     done
     mv mistaken/replica mistaken/databases/shop.0123456789abcdef
     run put mistaken/databases/shop notes k v --create
-    expect 4000 count mistaken/databases/shop orders
+    expect 4000 count mistaken/databases/shop orders --stale
     run put mistaken notes k v --create
     refuses "is a node's directory" backup mistaken empty
     rm -rf mistaken
@@ -169,7 +167,7 @@ survivor() {
     node_stop 2
     node_start 2
     expect 2 count "$(url 2 shop)" notes
-    soon prints 4000 index count 3/databases/shop by_n
+    soon prints 4000 index count "$(url 3 shop)" by_n --stale
     run cluster drop "$(address 2)" shop
     soon has_only 2 0
 }

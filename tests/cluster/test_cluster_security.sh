@@ -114,8 +114,6 @@ expect NOPERM as reader 0 -x set value <large
 
 # Backups and restores run over TLS.  Each part of a stream, or of a command's output, needs the right.
 kiln_as root put "kiln://$(address 0)/private" c secret --file large --create || fail "put"
-has_applied() { "$kiln" get 1/databases/shop c k >get.log 2>&1; }
-soon has_applied # a backup has only what its node has applied
 kiln_as root backup "kiln://$(address 1)/shop" shop.backup >backup.log 2>&1 || fail "backup"
 kiln_as root restore "$url-twin" shop.backup >backup.log 2>&1 || fail "restore"
 expect v kiln_as root get "$url-twin" c k

@@ -7,12 +7,14 @@
 #include <inttypes.h>
 #include <openssl/evp.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "ftk/checksum.h"
 #include "ftk/datetime.h"
 #include "ftk/descriptor.h"
+#include "ftk/disk.h"
 #include "ftk/json.h"
 #include "ftk/mem.h"
 #include "ftk/number.h"
@@ -56,9 +58,9 @@ utils_is_set(const char *path)
            access(manifest, F_OK) == 0;
 }
 
-/* Read up to *size_inout bytes of a regular file, and return its size too. */
-static ftk_status
-start_read(const char *path, uint8_t *bytes, size_t *size_inout, uint64_t *file_bytes_out)
+ftk_status
+utils_file_start_read(const char *path, uint8_t *bytes, size_t *size_inout,
+                      uint64_t *file_bytes_out)
 {
     int descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     size_t size = 0, part = 1;
@@ -78,6 +80,74 @@ out:
     return rc;
 }
 
+ftk_status
+utils_file_write(const char *path, struct ftk_span bytes)
+{
+    const int descriptor = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
+    ftk_status rc;
+
+    if (descriptor < 0)
+        return utils_file_fail(path);
+    rc = ftk_descriptor_write(descriptor, bytes.bytes, bytes.size);
+    if (rc == FTK_OK && fsync(descriptor) != 0)
+        rc = utils_file_fail(path);
+    close(descriptor);
+    return rc;
+}
+
+ftk_status
+utils_name_sync(const char *path)
+{
+    const char *slash = strrchr(path, '/');
+    struct ftk_dir *dir = NULL;
+    char parent[PATH_MAX] = ".";
+    ftk_status rc;
+
+    if (slash != NULL)
+        snprintf(parent, sizeof(parent), "%.*s", (int)(slash + 1 - path), path);
+    rc = ftk_dir_open(ftk_disk_native(), parent, &dir);
+    if (rc == FTK_OK)
+        rc = ftk_dir_sync(dir);
+    ftk_dir_close(dir);
+    return rc;
+}
+
+ftk_status
+utils_directory_create(const char *path, const struct utils_contents *contents)
+{
+    size_t size = strlen(path);
+    char partial[PATH_MAX];
+    struct ftk_error cause;
+    int descriptor;
+    ftk_status rc;
+
+    while (size > 1 && path[size - 1] == '/')
+        size--;
+    if (access(path, F_OK) == 0)
+        return FTK_FAIL(FTK_EXISTS, "%.200s already exists and will not be overwritten", path);
+    if (snprintf(partial, PATH_MAX, "%.*s.partial", (int)size, path) >= PATH_MAX)
+        return FTK_ANSWER(FTK_INVALID, "the path of the backup is too long");
+    if ((mkdir(partial, 0700) != 0 && errno != EEXIST) ||
+        (descriptor = open(partial, O_RDONLY | O_DIRECTORY | O_CLOEXEC | O_NOFOLLOW)) < 0)
+        return utils_file_fail(partial);
+    if (flock(descriptor, LOCK_EX | LOCK_NB) != 0) {
+        close(descriptor);
+        return FTK_FAIL(FTK_INUSE, "another backup is writing %.200s", partial);
+    }
+    contents->remove(partial);
+    rc = contents->write(contents->context, partial);
+    if (rc == FTK_OK && (fsync(descriptor) != 0 || rename(partial, path) != 0))
+        rc = utils_file_fail(path);
+    if (rc != FTK_OK) {
+        ftk_error_copy(&cause, rc);
+        contents->remove(partial);
+        rmdir(partial);
+        ftk_error_set(&cause);
+    }
+    close(descriptor);
+    return rc != FTK_OK ? rc : utils_name_sync(partial);
+}
+
 static ftk_status
 part_check(const struct utils_set *set, uint32_t partition, bool whole,
            uint8_t head_out[KILN_BACKUP_MANIFEST_BYTES])
@@ -89,7 +159,7 @@ part_check(const struct utils_set *set, uint32_t partition, bool whole,
     ftk_status rc;
 
     FTK_TRY(utils_set_path(set, partition, path));
-    FTK_TRY(start_read(path, head_out, &size, &bytes));
+    FTK_TRY(utils_file_start_read(path, head_out, &size, &bytes));
     if (whole && bytes != part->bytes)
         rc = FTK_FAIL(FTK_CORRUPT, "%.150s has %" PRIu64 " bytes, but the manifest says %" PRIu64,
                       path, bytes, part->bytes);
@@ -285,7 +355,7 @@ utils_set_read(const char *path, struct utils_set *set_out)
                         path);
     FTK_TRY(utils_set_path(set_out, PARTITION_NONE, manifest));
     FTK_TRY(ftk_alloc(size, (void **)&bytes));
-    FTK_TRY(start_read(manifest, bytes, &size, &file_bytes));
+    FTK_TRY(utils_file_start_read(manifest, bytes, &size, &file_bytes));
     rc = manifest_decode((struct ftk_span){bytes, size}, set_out);
 out:
     ftk_free(bytes);
@@ -297,20 +367,13 @@ utils_set_write(struct utils_set *set)
 {
     struct ftk_buffer bytes = {0};
     char path[PATH_MAX];
-    int descriptor = -1;
     ftk_status rc;
 
     manifest_encode(set, &bytes);
     FTK_TRY(ftk_buffer_status(&bytes));
     FTK_TRY(utils_set_path(set, PARTITION_NONE, path));
-    descriptor = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
-    FTK_TRY(descriptor >= 0 ? ftk_descriptor_write(descriptor, bytes.bytes, bytes.size)
-                            : utils_file_fail(path));
-    if (fsync(descriptor) != 0)
-        rc = utils_file_fail(path);
+    rc = utils_file_write(path, ftk_buffer_span(&bytes));
 out:
-    if (descriptor >= 0)
-        close(descriptor);
     ftk_buffer_release(&bytes);
     return rc;
 }
@@ -456,22 +519,22 @@ set_show(const struct utils_call *call, const struct utils_set *set, bool verifi
     return UTILS_OK;
 }
 
-int
-utils_set_show(const struct utils_call *call, const struct utils_set *set)
+static int
+path_show(const struct utils_call *call, const char *path, bool verified)
 {
-    return set_show(call, set, false);
+    struct utils_set set;
+    int result = utils_set_read(path, &set) == FTK_OK
+                     ? set_show(call, &set, verified)
+                     : utils_complain(call, "%s", ftk_error_last()->text);
+
+    utils_set_release(&set);
+    return result;
 }
 
 int
 utils_set_info(const struct utils_call *call)
 {
-    struct utils_set set;
-    int result = utils_set_read(call->arguments[0], &set) == FTK_OK
-                     ? set_show(call, &set, false)
-                     : utils_complain(call, "%s", ftk_error_last()->text);
-
-    utils_set_release(&set);
-    return result;
+    return path_show(call, call->arguments[0], false);
 }
 
 /* A partition that a later set has in full leaves files that this chain does not need.  One that a
@@ -515,24 +578,33 @@ chain_verify(const struct utils_call *call, struct utils_chain *chain,
 }
 
 int
-utils_set_verify(const struct utils_call *call)
+utils_chain_verify(const struct utils_call *call, char *const *paths, size_t count)
 {
     struct utils_secrets secrets = {0};
     struct utils_chain chain;
     int result;
     ftk_status rc;
 
-    if (utils_given(call, UTILS_ARCHIVE) || utils_given(call, UTILS_LOST_LOG))
-        return utils_usage_fault(call, "a partitioned database has no archived log");
-    if (utils_chain_read(call->arguments, (size_t)call->argument_count, &chain) != FTK_OK)
+    if (utils_chain_read(paths, count, &chain) != FTK_OK)
         result = utils_complain(call, "not verified: %s", ftk_error_last()->text);
     else if ((rc = utils_chain_secrets(call, &chain, &secrets)) != FTK_OK)
         result = utils_fail(call, rc, "not verified");
     else
         result = chain_verify(call, &chain, &secrets);
-    if (result == UTILS_OK)
-        result = set_show(call, &chain.sets[chain.count - 1], true);
     utils_secrets_release(&secrets);
     utils_chain_release(&chain);
     return result;
+}
+
+int
+utils_set_verify(const struct utils_call *call)
+{
+    int result;
+
+    if (utils_given(call, UTILS_ARCHIVE) || utils_given(call, UTILS_LOST_LOG))
+        return utils_usage_fault(call, "a partitioned database has no archived log");
+    result = utils_chain_verify(call, call->arguments, (size_t)call->argument_count);
+    if (result != UTILS_OK)
+        return result;
+    return path_show(call, call->arguments[call->argument_count - 1], true);
 }

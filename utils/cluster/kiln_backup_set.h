@@ -53,7 +53,23 @@ ftk_status utils_set_path(const struct utils_set *set, uint32_t partition, char 
 /* Read the start of a partition's file, and check it against the manifest. */
 ftk_status utils_set_head(const struct utils_set *set, uint32_t partition,
                           uint8_t head_out[KILN_BACKUP_MANIFEST_BYTES]);
+
 ftk_status utils_file_fail(const char *path); /* from errno */
+/* Read up to *size_inout bytes of a regular file, and return its size too. */
+ftk_status utils_file_start_read(const char *path, uint8_t *bytes, size_t *size_inout,
+                                 uint64_t *file_bytes_out);
+/* Write and sync a file that only its owner can read. */
+ftk_status utils_file_write(const char *path, struct ftk_span bytes);
+ftk_status utils_name_sync(const char *path); /* sync the directory that holds it */
+
+struct utils_contents {
+    ftk_status (*write)(void *context, const char *dir);
+    void (*remove)(const char *dir); /* only the names that `write` can create */
+    void *context;
+};
+/* Create the directory of a backup.  It is called PATH.partial until it is complete and durable.
+ * errors: FTK_EXISTS, FTK_INUSE (another backup writes it), and those of `write`. */
+ftk_status utils_directory_create(const char *path, const struct utils_contents *contents);
 
 /* Sets of which each is based on the one before. */
 struct utils_chain {
@@ -75,7 +91,8 @@ ftk_status utils_chain_secrets(const struct utils_call *call, const struct utils
 ftk_status utils_chain_restore(const struct utils_chain *chain, uint32_t partition,
                                const struct utils_secrets *secrets, struct utils_staging *staging);
 
-int utils_set_show(const struct utils_call *call, const struct utils_set *set);
+/* Verify these sets.  Reports errors, prints no result, and returns an exit status. */
+int utils_chain_verify(const struct utils_call *call, char *const *paths, size_t count);
 int utils_set_info(const struct utils_call *call);   /* kiln backup info SET */
 int utils_set_verify(const struct utils_call *call); /* kiln backup verify SET ... */
 

@@ -3,17 +3,20 @@
 #include "utils/cluster/kiln_node_dir.h"
 
 #include <dirent.h>
+#include <errno.h>
 #include <inttypes.h>
 #include <libgen.h>
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "replication/offline/offline.h"
 #include "utils/base/kiln_address.h"
 #include "utils/base/kiln_beside.h"
 #include "utils/base/kiln_secret.h"
+#include "utils/cluster/kiln_backup_set.h"
 #include "utils/cluster/kiln_remote.h"
 #include "utils/cluster/kiln_remote_backup.h"
 
@@ -91,38 +94,81 @@ replica_find(const char *databases, const char *name, char path[PATH_MAX])
     return count;
 }
 
-/* `path` exists.  It is checked for being NODE/db or NODE/databases/NAME. */
-static void
-unapplied_note(const struct utils_call *call, const char *path)
+/* These commands report on the files, or change them.  Any other shows or copies the data. */
+static bool
+needs_every_commit(const struct utils_call *call)
 {
+    int (*const run)(const struct utils_call *) = call->command->run;
+
+    if (utils_given(call, UTILS_STALE) || !utils_command_takes(call->command, UTILS_STALE, false))
+        return false;
+    if (run == utils_check || run == utils_stat || run == utils_top || run == utils_checkpoint)
+        return false;
+    if (run == utils_compact || run == utils_settle || run == utils_recover)
+        return false;
+    return run == utils_sql || (call->command->flags & UTILS_SERVED_WRITE) == 0;
+}
+
+/* kiln cluster recover has applied the log, and left an empty position. */
+static bool
+is_recovered(const char *node, const char *replica)
+{
+    char path[PATH_MAX];
+    struct stat about;
+
+    if (!is_node(node) || has(node, OFFLINE_LOG_FILE))
+        return false;
+    return join(path, replica, "position") && stat(path, &about) == 0 && about.st_size == 0;
+}
+
+static ftk_status
+complete_check(const struct utils_call *call, const char *path)
+{
+    const bool is_replica = has(path, "position");
     char node[PATH_MAX], *name;
     const kiln_secret *secret;
-    uint64_t entries;
     ftk_status rc;
 
-    if (realpath(path, node) == NULL || (name = strrchr(node, '/')) == node)
-        return;
+    if (!has(path, "data.kdb")) /* the command reports it */
+        return FTK_OK;
+    if (realpath(path, node) == NULL)
+        return utils_file_fail(path);
+    name = strrchr(node, '/');
     *name++ = 0;
-    if (has(path, "position"))
+    if (is_replica && strchr(node, '/') != NULL)
         *strrchr(node, '/') = 0;
-    else if (strcmp(name, OFFLINE_REDIS_DIR) == 0)
-        name = NULL;
-    else
-        return;
-    if (!is_node(node) || !has(node, OFFLINE_LOG_FILE))
-        return;
-    if (utils_secret_of_dir(call, path, UTILS_SECRET_OPENS, &secret) != FTK_OK)
-        return; /* the command reports it */
-    rc = offline_unapplied(node, name, secret, &entries);
-    if (rc == FTK_OK && entries > 0)
-        utils_complain(call,
-                       "note: %s: this is the last checkpoint, without the %" PRIu64
-                       " later entries in the node's log, which may hold committed writes; kiln "
-                       "cluster recover applies them to a copy",
-                       path, entries);
-    else if (rc != FTK_OK && rc != FTK_INUSE && rc != FTK_BAD_SECRET)
-        utils_complain(call, "note: %s: this is the last checkpoint; later commits are unknown: %s",
-                       path, ftk_error_last()->text);
+    if (!is_replica && (strcmp(name, OFFLINE_REDIS_DIR) != 0 || !has_node_files(node)))
+        return FTK_OK;
+    if (is_recovered(node, path))
+        return FTK_OK;
+    if (!has_node_files(node))
+        return FTK_ANSWER(FTK_STATE, "it is a replica without its node's log");
+    FTK_TRY(utils_secret_of_dir(call, path, UTILS_SECRET_OPENS, &secret));
+    rc = offline_complete_check(node, is_replica ? name : NULL, secret);
+out:
+    return rc;
+}
+
+int
+utils_replica_check(const struct utils_call *call, const char *path)
+{
+    const ftk_status status = needs_every_commit(call) ? complete_check(call, path) : FTK_OK;
+
+    if (status == FTK_OK)
+        return UTILS_OK;
+    if (status == FTK_BAD_SECRET)
+        return utils_fail(call, status, path);
+    if (status == FTK_INUSE)
+        return utils_complain(call,
+                              "%s belongs to a running node, whose files may lack acknowledged "
+                              "commits; give its address, kiln://HOST:PORT/DATABASE, or add "
+                              "--stale to read the last checkpoint",
+                              path);
+    return utils_complain(call,
+                          "%s may lack acknowledged commits: %s; give the cluster's address, "
+                          "apply the log to a copy with kiln cluster recover, or add --stale to "
+                          "read the last checkpoint",
+                          path, ftk_error_last()->text);
 }
 
 bool
@@ -160,13 +206,36 @@ static int
 run_on(const struct utils_call *call, char *path)
 {
     char *given = call->arguments[0];
-    int result;
+    int result = utils_replica_check(call, path);
 
-    unapplied_note(call, path);
+    if (result != UTILS_OK)
+        return result;
     call->arguments[0] = path;
     result = command_run(call);
     call->arguments[0] = given;
     return result;
+}
+
+static bool
+copies_database(const struct utils_command *command)
+{
+    return command->run == utils_backup || command->run == utils_copy ||
+           command->run == utils_export || command->run == utils_rescue;
+}
+
+static bool
+has_databases(const char *databases)
+{
+    DIR *listing = opendir(databases);
+    const struct dirent *entry = NULL;
+
+    if (listing == NULL)
+        return errno != ENOENT;
+    do
+        entry = readdir(listing);
+    while (entry != NULL && entry->d_name[0] == '.');
+    closedir(listing);
+    return entry != NULL;
 }
 
 /* kiln check covers the whole node.  kiln list names the databases that it does not cover. */
@@ -181,6 +250,11 @@ node_run(const struct utils_call *call, const char *node)
 
     if (!join(path, node, OFFLINE_REDIS_DIR) || !join(databases, node, OFFLINE_DATABASES_DIR))
         return utils_complain(call, "%s: the path is too long", node);
+    if (copies_database(call->command) && has_databases(databases))
+        return utils_complain(call,
+                              "%s is a node with several databases; name %s for its Redis data, "
+                              "or %s/NAME.  kiln backup kiln://HOST:PORT saves all of them",
+                              node, path, databases);
     if (names)
         printf("%s:\n", path);
     result = run_on(call, path);
@@ -229,7 +303,7 @@ dir_run(const struct utils_call *call)
                               "%s is a node's directory, in which a program has also created a "
                               "database: name %s/" OFFLINE_REDIS_DIR ", or move data.kdb away",
                               call->arguments[0], call->arguments[0]);
-    if (has(call->arguments[0], "position"))
+    if (belongs_to_node(call->arguments[0]))
         return run_on(call, call->arguments[0]);
     memcpy(parent, call->arguments[0], strlen(call->arguments[0]) + 1);
     memcpy(name, call->arguments[0], strlen(call->arguments[0]) + 1);

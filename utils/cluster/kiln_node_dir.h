@@ -7,10 +7,13 @@
 
 /*
  * Run a command.  If its DIR is a node's directory, the command gets the node's Redis data instead.
- * NODE/databases/NAME stands for the directory of that database.  If the node is stopped and its
- * log continues past the checkpoint, a note on standard error says so.
+ * NODE/databases/NAME stands for the directory of that database.
  */
 int utils_node_dir_run(const struct utils_call *call);
+
+/* Refuse to read the data in `path` without --stale, if it is a node's and may lack acknowledged
+ * commits.  Reports errors, and returns an exit status. */
+int utils_replica_check(const struct utils_call *call, const char *path);
 
 int utils_cluster_recover(const struct utils_call *call);
 int utils_cluster_extract(const struct utils_call *call);

@@ -5,12 +5,9 @@
  * All partitions are read from one snapshot, and the backup begins again if it loses a source.
  * If a node is too old for snapshots, each partition is read as it is when its turn comes.
  */
-#include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <string.h>
-#include <sys/file.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "client/client_snapshot.h"
@@ -33,7 +30,6 @@ struct backup {
     struct client_snapshot snapshot;
     struct utils_set set, base; /* base.parts NULL: a full backup */
     uint64_t level, rate;
-    char partial[PATH_MAX];
 };
 
 /* ---- one partition ---- */
@@ -244,22 +240,24 @@ manifest_seal(struct backup *backup)
 
 /* ---- the directory ---- */
 
-/* It removes only the names that a backup writes. */
 static void
-partial_empty(const struct backup *backup)
+contents_remove(const char *dir)
 {
+    const struct utils_set set = {.path = dir};
     char path[PATH_MAX];
 
     for (uint32_t n = 0; n <= PARTITIONS_MAX; n++)
-        if (utils_set_path(&backup->set, n < PARTITIONS_MAX ? n : PARTITION_NONE, path) == FTK_OK)
+        if (utils_set_path(&set, n < PARTITIONS_MAX ? n : PARTITION_NONE, path) == FTK_OK)
             unlink(path);
 }
 
 static ftk_status
-contents_write(struct backup *backup)
+contents_write(void *context, const char *dir)
 {
+    struct backup *backup = context;
     ftk_status rc;
 
+    backup->set.path = dir;
     backup->snapshot = (struct client_snapshot){.client = backup->jobs.remote->channel.client,
                                                 .use = CLIENT_SNAPSHOT_BACKUP,
                                                 .preferred = base_node,
@@ -275,44 +273,6 @@ contents_write(struct backup *backup)
     rc = utils_set_write(&backup->set);
 out:
     return rc;
-}
-
-/* The directory is called PATH.partial until it is complete and durable. */
-static ftk_status
-set_create(struct backup *backup, const char *path)
-{
-    size_t size = strlen(path);
-    struct ftk_error cause;
-    int descriptor;
-    ftk_status rc;
-
-    while (size > 1 && path[size - 1] == '/')
-        size--;
-    if (access(path, F_OK) == 0)
-        return FTK_FAIL(FTK_EXISTS, "%.200s already exists and will not be overwritten", path);
-    if (snprintf(backup->partial, PATH_MAX, "%.*s.partial", (int)size, path) >= PATH_MAX)
-        return FTK_ANSWER(FTK_INVALID, "the path of the backup is too long");
-    backup->set.path = backup->partial;
-    if ((mkdir(backup->partial, 0700) != 0 && errno != EEXIST) ||
-        (descriptor = open(backup->partial, O_RDONLY | O_DIRECTORY | O_CLOEXEC | O_NOFOLLOW)) < 0)
-        return utils_file_fail(backup->partial);
-    if (flock(descriptor, LOCK_EX | LOCK_NB) != 0) {
-        close(descriptor);
-        return FTK_FAIL(FTK_INUSE, "another backup is writing %.200s", backup->partial);
-    }
-    partial_empty(backup);
-    rc = contents_write(backup);
-    if (rc == FTK_OK && (fsync(descriptor) != 0 || rename(backup->partial, path) != 0))
-        rc = utils_file_fail(path);
-    if (rc != FTK_OK) {
-        ftk_error_copy(&cause, rc);
-        partial_empty(backup);
-        rmdir(backup->partial);
-        ftk_error_set(&cause);
-    }
-    close(descriptor);
-    backup->set.path = path;
-    return rc != FTK_OK ? rc : utils_name_sync(backup->partial);
 }
 
 /* ---- the command ---- */
@@ -340,58 +300,28 @@ backup_run(struct backup *backup, const char *path)
                              backup->base.path));
         set->since = backup->base.id;
     }
-    FTK_TRY(set_create(backup, path));
+    FTK_TRY(utils_directory_create(
+        path, &(struct utils_contents){contents_write, contents_remove, backup}));
+    set->path = path;
     if (!set->sealed)
         utils_set_unsealed_warn(call, set);
 out:
     return rc;
 }
 
-static struct backup
-backup_begin(struct utils_remote *remote, const struct partition_map *map,
-             const struct utils_stream *stream)
-{
-    return (struct backup){.jobs = {.call = stream->call, .remote = remote, .map = map},
-                           .level = stream->level,
-                           .rate = stream->rate};
-}
-
-static void
-backup_release(struct backup *backup)
-{
-    struct ftk_error cause = *ftk_error_last();
-
-    client_snapshot_release(&backup->snapshot);
-    utils_set_release(&backup->set);
-    utils_set_release(&backup->base);
-    ftk_error_set(&cause);
-}
-
 ftk_status
 utils_partitions_save(struct utils_remote *remote, const struct partition_map *map,
                       const struct utils_stream *stream, const char *path)
 {
-    struct backup backup = backup_begin(remote, map, stream);
-    ftk_status rc = backup_run(&backup, path);
+    struct backup backup = {.jobs = {.call = stream->call, .remote = remote, .map = map},
+                            .level = stream->level,
+                            .rate = stream->rate};
+    const ftk_status rc = backup_run(&backup, path);
+    const struct ftk_error cause = *ftk_error_last();
 
-    backup_release(&backup);
+    client_snapshot_release(&backup.snapshot);
+    utils_set_release(&backup.set);
+    utils_set_release(&backup.base);
+    ftk_error_set(&cause);
     return rc;
-}
-
-int
-utils_partitions_backup(struct utils_remote *remote, const struct partition_map *map,
-                        const struct utils_stream *stream)
-{
-    const struct utils_call *call = stream->call;
-    struct backup backup = backup_begin(remote, map, stream);
-    int result;
-
-    if (strcmp(call->arguments[1], "-") == 0)
-        return utils_usage_fault(call, "the backup of a partitioned database is a directory, and "
-                                       "cannot go to standard output");
-    result = backup_run(&backup, call->arguments[1]) == FTK_OK
-                 ? utils_set_show(call, &backup.set)
-                 : utils_complain(call, "%s", ftk_error_last()->text);
-    backup_release(&backup);
-    return result;
 }

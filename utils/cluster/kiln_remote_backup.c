@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "ftk/disk.h"
+#include "ftk/clock.h"
 #include "utils/base/kiln_beside.h"
 #include "utils/base/kiln_progress.h"
 #include "utils/base/kiln_secret.h"
@@ -19,8 +19,9 @@
 
 enum {
     ANSWER_MS = 2000,  /* for a connection, or a node's status */
-    LEADER_MS = 30000, /* for a leader that can begin a restore, without --timeout */
-    LAG_WARNING_MS = 5000,
+    LEADER_MS = 30000, /* for a leader, without --timeout */
+    PAUSE_NS = 100 * 1000 * 1000,
+    LAG_MS_MAX = 5000,
 };
 
 struct transfer {
@@ -30,7 +31,6 @@ struct transfer {
     uint64_t total_bytes;
     bool is_plain; /* the manifest has passed, and says so */
     struct partition_map map;
-    struct ftk_error map_error; /* why no member has given the map; all zero: one has */
     uint8_t manifest[KILN_BACKUP_MANIFEST_BYTES];
     struct ftk_span since; /* in `manifest` */
 };
@@ -108,12 +108,10 @@ since_read(struct transfer *transfer, const char *path)
     kiln_backup_info info = {.size = sizeof(info)};
     FILE *file;
 
-    if (utils_is_set(path) && transfer->map_error.status != FTK_OK)
-        return FTK_FAIL(transfer->map_error.status, "%s", transfer->map_error.text);
     if (utils_is_set(path))
         return FTK_FAIL(FTK_FOREIGN,
-                        "%.150s is a backup of a partitioned database, and this one has no "
-                        "partitions; take a full backup",
+                        "%.150s is a backup of a partitioned database or a whole cluster, and "
+                        "this database has no partitions; take a full backup",
                         path);
     if ((file = strcmp(path, "-") == 0 ? stdin : fopen(path, "re")) == NULL)
         return utils_file_fail(path);
@@ -124,93 +122,166 @@ since_read(struct transfer *transfer, const char *path)
     return kiln_backup_info_decode(transfer->since.bytes, transfer->since.size, &info);
 }
 
-/* A backup needs no leader, so it uses the first listed member that accepts the request.  Only the
- * leader knows that a name does not exist. */
+/* A question that any member can answer once a leader has confirmed that it is up to date. */
+struct question {
+    const struct utils_call *call;
+    struct utils_remote *remote;
+    ftk_status (*ask)(void *context, const char *address);
+    void *context;
+};
+
+/* The listed members come first, because only the member that gave a backup can continue it. */
 static ftk_status
-listed_ask(struct transfer *transfer, ftk_status (*ask)(struct transfer *, const char *address))
+listed_ask(const struct question *question)
 {
-    struct utils_remote *remote = &transfer->remote;
+    struct utils_remote *remote = question->remote;
     struct client_tour tour = {.channel = &remote->channel, .count = remote->seed_count};
-    bool is_referred = false;
     struct utils_view leader;
     struct ftk_error cause;
     ftk_status rc = FTK_IO;
 
     while (client_tour_next(&tour)) {
-        rc = ask(transfer, tour.address);
-        if (rc == FTK_OK || !client_channel_may_retry(&remote->channel))
+        rc = question->ask(question->context, tour.address);
+        if (rc == FTK_OK || !client_channel_may_retry(&remote->channel) || utils_interrupted())
             return rc;
-        is_referred |= remote->channel.outcome == ROUTE_NOTLEADER;
     }
     ftk_error_copy(&cause, rc);
-    if (is_referred && utils_leader_view(remote, &leader) == FTK_OK)
-        return ask(transfer, leader.address);
+    if (remote->channel.reached && utils_leader_view(remote, &leader) == FTK_OK)
+        return question->ask(question->context, leader.address);
     ftk_error_set(&cause);
     return rc;
 }
 
+/* It waits for an election, or for a member to catch up. */
 static ftk_status
-map_ask(struct transfer *transfer, const char *address)
+members_ask(struct question question)
 {
+    const struct utils_call *call = question.call;
+    const uint64_t patience_ms = utils_given(call, UTILS_TIMEOUT) ? call->timeout_ms : LEADER_MS;
+    const uint64_t deadline_ns = ftk_clock_ns() + patience_ms * 1000000;
+    struct client_channel *channel = &question.remote->channel;
+    struct ftk_error cause;
+    ftk_status rc;
+
+    channel->stale = utils_given(call, UTILS_STALE);
+    while ((rc = listed_ask(&question)) != FTK_OK && client_channel_may_retry(channel)) {
+        if (!channel->reached || utils_interrupted())
+            break;
+        if (ftk_clock_ns() < deadline_ns) {
+            ftk_clock_sleep_ns(PAUSE_NS);
+            continue;
+        }
+        if (channel->stale)
+            break;
+        ftk_error_copy(&cause, rc);
+        rc = FTK_FAIL(rc,
+                      "no member can confirm that it has every commit (%.130s); --stale saves "
+                      "what a member has",
+                      cause.text);
+        break;
+    }
+    channel->stale = false;
+    return rc;
+}
+
+static ftk_status
+map_ask(void *context, const char *address)
+{
+    struct transfer *transfer = context;
+
     return utils_map_ask(&transfer->remote, address, &transfer->map);
 }
 
 /* The leader's map is preferred, because it has the newest schema. */
-static bool
-is_partitioned(struct transfer *transfer)
+static ftk_status
+map_take(struct transfer *transfer)
 {
     struct utils_view leader;
-    ftk_status rc = transfer->remote.name.database[0] != 0 ? listed_ask(transfer, map_ask) : FTK_OK;
+    ftk_status rc = FTK_OK;
 
-    if (rc != FTK_OK)
-        ftk_error_copy(&transfer->map_error, rc);
-    else if (transfer->map.partitioned && utils_leader_view(&transfer->remote, &leader) == FTK_OK)
+    if (transfer->remote.name.database[0] != 0)
+        rc = members_ask(
+            (struct question){transfer->stream.call, &transfer->remote, map_ask, transfer});
+    if (transfer->map.partitioned && utils_leader_view(&transfer->remote, &leader) == FTK_OK)
         (void)map_ask(transfer, leader.address);
-    return transfer->map.partitioned;
+    return rc;
 }
 
+/* A node that has confirmed its state replies 0.  One of release 0.4.0 only estimates its lag. */
 static ftk_status
-backup_ask(struct transfer *transfer, const char *address)
+stream_ask(struct utils_stream *stream, const char *address, const char *name,
+           struct ftk_span since)
 {
-    struct client_channel *channel = &transfer->remote.channel;
+    struct client_channel *channel = stream->channel;
     ftk_status rc;
 
-    channel->reply_ms = utils_stream_reply_ms(transfer->stream.call);
+    channel->reply_ms = utils_stream_reply_ms(stream->call);
     FTK_TRY(client_channel_aim(channel, address));
-    FTK_TRY(utils_stream_backup_begin(&transfer->stream, transfer->remote.name.database,
-                                      transfer->since));
-    if (channel->reply->integer < 0 || channel->reply->integer > LAG_WARNING_MS)
-        utils_complain(transfer->stream.call,
-                       "warning: %s has not been in step with a leader for over %d seconds, so "
-                       "the backup may lack recent commits",
-                       address, LAG_WARNING_MS / 1000);
+    FTK_TRY(utils_stream_backup_begin(stream, name, since));
+    if (channel->stale || (channel->reply->integer >= 0 && channel->reply->integer <= LAG_MS_MAX))
+        goto out;
+    channel->outcome = ROUTE_TRYAGAIN;
+    rc = FTK_FAIL(FTK_NOT_LEADER, "%s lags behind the leader", address);
 out:
     return rc;
 }
 
 static ftk_status
+backup_ask(void *context, const char *address)
+{
+    struct transfer *transfer = context;
+
+    return stream_ask(&transfer->stream, address, transfer->remote.name.database, transfer->since);
+}
+
+static ftk_status
 backup_receive(struct transfer *transfer, int descriptor)
 {
-    ftk_status rc = listed_ask(transfer, backup_ask);
+    ftk_status rc = members_ask(
+        (struct question){transfer->stream.call, &transfer->remote, backup_ask, transfer});
 
     return rc == FTK_OK ? utils_stream_receive(&transfer->stream, descriptor) : rc;
 }
 
-ftk_status
-utils_name_sync(const char *path)
+/* A member that has begun a backup of the Redis data has a current catalog. */
+static ftk_status
+inventory_ask(void *context, const char *address)
 {
-    const char *slash = strrchr(path, '/');
-    struct ftk_dir *dir = NULL;
-    char parent[PATH_MAX] = ".";
+    struct utils_stream *stream = context;
+    struct utils_inventory *inventory = stream->context;
+    struct client_channel *channel = stream->channel;
     ftk_status rc;
 
-    if (slash != NULL)
-        snprintf(parent, sizeof(parent), "%.*s", (int)(slash + 1 - path), path);
-    rc = ftk_dir_open(ftk_disk_native(), parent, &dir);
-    if (rc == FTK_OK)
-        rc = ftk_dir_sync(dir);
-    ftk_dir_close(dir);
+    ftk_buffer_clear(&inventory->names);
+    FTK_TRY(stream_ask(stream, address, "", (struct ftk_span){0}));
+    FTK_TRY(client_channel_call(channel, CLIENT_WORDS("KILN.DB", "LIST"), KILN_REPLY_ARRAY));
+    for (size_t i = 0; i < channel->reply->count; i++) {
+        const kiln_reply *row = &channel->reply->elements[i];
+
+        if (row->count == 0 || row->elements[0].type != KILN_REPLY_BYTES)
+            FTK_TRY(FTK_FAIL(FTK_INVALID, "%s has sent a malformed list of databases", address));
+        ftk_buffer_add(&inventory->names, row->elements[0].data, strlen(row->elements[0].data) + 1);
+    }
+    FTK_TRY(ftk_buffer_status(&inventory->names));
+    inventory->has_keys = true; /* a member that lags refuses the reads that could tell */
+    if (channel->stale)
+        goto out;
+    FTK_TRY(client_channel_call(channel, CLIENT_WORDS("READONLY"), KILN_REPLY_STATUS));
+    FTK_TRY(client_channel_call(channel, CLIENT_WORDS("DBSIZE"), KILN_REPLY_INT));
+    inventory->has_keys = channel->reply->integer > 0;
+    FTK_TRY(client_channel_call(channel, CLIENT_WORDS("KILN.COLLECTIONS"), KILN_REPLY_ARRAY));
+    inventory->has_keys |= channel->reply->count > 0;
+out:
     return rc;
+}
+
+ftk_status
+utils_inventory_take(const struct utils_call *call, struct utils_remote *remote,
+                     struct utils_inventory *inventory)
+{
+    struct utils_stream stream = {.call = call, .channel = &remote->channel, .context = inventory};
+
+    return members_ask((struct question){call, remote, inventory_ask, &stream});
 }
 
 /* As a local backup: the file is called PATH.partial until it is complete and durable. */
@@ -242,16 +313,36 @@ backup_to_file(struct transfer *transfer, const char *path)
     return rc != FTK_OK ? rc : utils_name_sync(path);
 }
 
-int
-utils_remote_backup(const struct utils_call *call)
+static ftk_status
+backup_save(struct transfer *transfer)
+{
+    const struct utils_call *call = transfer->stream.call;
+    const char *path = call->arguments[1];
+    ftk_status rc;
+
+    if (transfer->map.partitioned)
+        return utils_partitions_save(&transfer->remote, &transfer->map, &transfer->stream, path);
+    transfer->since = (struct ftk_span){0};
+    if (utils_given(call, UTILS_SINCE))
+        FTK_TRY(since_read(transfer, call->values[UTILS_SINCE]));
+    if (strcmp(path, "-") == 0)
+        rc = backup_receive(transfer, STDOUT_FILENO);
+    else
+        rc = backup_to_file(transfer, path);
+out:
+    return rc;
+}
+
+static int
+backup_run(const struct utils_call *call, bool is_part)
 {
     static const enum utils_option refused[] = {UTILS_THREADS, UTILS_RFL_DIR, UTILS_OPTION_COUNT};
     /* The node waits a minute for the request of the next chunk. */
     static const struct ftk_number_rule rates = {FTK_NUMBER_SIZE, 16 << 10, INT64_MAX};
     struct transfer transfer = {.stream.level = utils_given(call, UTILS_COMPRESS)};
     bool to_output = strcmp(call->arguments[1], "-") == 0;
-    struct utils_call info = *call;
-    ftk_status rc = FTK_OK;
+    struct utils_call own = *call;
+    ftk_status rc;
     int result;
 
     if (!utils_number(call, UTILS_LEVEL, (struct ftk_number_rule){FTK_NUMBER_COUNT, 1, 9},
@@ -261,22 +352,41 @@ utils_remote_backup(const struct utils_call *call)
     if (to_output && (isatty(STDOUT_FILENO) || utils_given(call, UTILS_JSON)))
         return utils_usage_fault(call, "a backup to standard output cannot go to a terminal or be "
                                        "combined with --json");
-    result = transfer_begin(call, call->arguments[0], refused, &transfer);
+    result = transfer_begin(&own, call->arguments[0], refused, &transfer);
     if (result != UTILS_OK)
         return transfer_end(&transfer, result);
     if (call->shell == NULL)
         utils_endings_catch();
-    if (is_partitioned(&transfer))
-        return transfer_end(
-            &transfer, utils_partitions_backup(&transfer.remote, &transfer.map, &transfer.stream));
-    if (utils_given(call, UTILS_SINCE))
-        rc = since_read(&transfer, call->values[UTILS_SINCE]);
-    if (rc == FTK_OK)
-        rc = to_output ? backup_receive(&transfer, STDOUT_FILENO)
-                       : backup_to_file(&transfer, call->arguments[1]);
-    result = transfer_end(&transfer, outcome_report(&transfer, rc));
+    if ((rc = map_take(&transfer)) != FTK_OK)
+        return transfer_end(&transfer, outcome_report(&transfer, rc));
+    if (transfer.map.partitioned && to_output)
+        return transfer_end(&transfer,
+                            utils_usage_fault(call, "the backup of a partitioned database is a "
+                                                    "directory, and cannot go to standard output"));
+    rc = backup_save(&transfer);
+    if (rc == FTK_FOREIGN && is_part) {
+        own.values[UTILS_SINCE] = NULL;
+        rc = backup_save(&transfer);
+    }
+    return transfer_end(&transfer, outcome_report(&transfer, rc));
+}
+
+int
+utils_remote_part_backup(const struct utils_call *call)
+{
+    return backup_run(call, true);
+}
+
+int
+utils_remote_backup(const struct utils_call *call)
+{
+    const int result = backup_run(call, false);
+    struct utils_call info = *call;
+
+    if (result != UTILS_OK || strcmp(call->arguments[1], "-") == 0)
+        return result;
     info.arguments++;
-    return result == UTILS_OK && !to_output ? utils_backup_info(&info) : result;
+    return utils_is_set(call->arguments[1]) ? utils_set_info(&info) : utils_backup_info(&info);
 }
 
 /* ---- restore and copy ---- */
@@ -333,21 +443,21 @@ restore_run(struct transfer *transfer, kiln_db *db, int descriptor)
     return UTILS_UNFINISHED;
 }
 
-/* Convert `db`, or if it is NULL the backup in `path`, and send the result. */
+/* Convert `db`, or if it is NULL merge and convert the call's backups, and send the result. */
 static int
-converted_run(struct transfer *transfer, kiln_db *db, const char *path)
+converted_run(struct transfer *transfer, kiln_db *db)
 {
     const struct utils_call *call = transfer->stream.call;
     kiln_restore_options options = KILN_RESTORE_OPTIONS_INIT;
     struct utils_staging staging = {0};
     struct utils_secrets secrets;
-    ftk_status rc = utils_secrets_take(call, path, &secrets);
+    ftk_status rc = utils_secrets_take(call, db == NULL ? call->arguments[1] : NULL, &secrets);
     int result;
 
     if (call->shell == NULL)
         utils_endings_catch(); /* so that the temporary database is removed */
-    options.paths = &path;
-    options.count = 1;
+    options.paths = (const char *const *)call->arguments + 1;
+    options.count = (size_t)call->argument_count - 1;
     if (rc == FTK_OK)
         rc = db != NULL ? utils_staging_convert(&staging, db, &secrets)
                         : utils_staging_restore(&staging, options, &secrets);
@@ -373,16 +483,15 @@ utils_remote_restore(const struct utils_call *call)
     static const enum utils_option refused[] = {UTILS_ARCHIVE, UTILS_LOST_LOG,    UTILS_TO_TIME,
                                                 UTILS_TO_TXN,  UTILS_DRY_RUN,     UTILS_RFL_DIR,
                                                 UTILS_JSON,    UTILS_OPTION_COUNT};
+    const bool stages = call->argument_count > 2 || utils_conversion_given(call);
     const char *path = call->arguments[1];
     struct transfer transfer = {0};
     int descriptor, result;
     ftk_status rc;
 
-    if (call->argument_count > 2 && !utils_is_set(path))
-        return utils_usage_fault(call, "an address takes one full backup: restore a chain to a "
-                                       "directory, then run kiln copy DIR ADDRESS");
-    if (utils_conversion_given(call) && strcmp(path, "-") == 0)
-        return utils_usage_fault(call, "a backup is converted only from a file");
+    for (int i = 1; stages && i < call->argument_count; i++)
+        if (is_stream(call->arguments[i]))
+            return utils_usage_fault(call, "a backup is merged or converted only from a file");
     if (utils_secret_given(call) && is_stream(path))
         return utils_usage_fault(call, "a key or passphrase is checked only against a file; a "
                                        "cluster that has the backup's key needs none");
@@ -391,8 +500,8 @@ utils_remote_restore(const struct utils_call *call)
         return transfer_end(&transfer, result);
     if (utils_is_set(path))
         return transfer_end(&transfer, utils_partitions_restore(call, &transfer.remote));
-    if (utils_conversion_given(call))
-        return transfer_end(&transfer, converted_run(&transfer, NULL, path));
+    if (stages)
+        return transfer_end(&transfer, converted_run(&transfer, NULL));
     if ((rc = utils_secret_option_check(call, path)) != FTK_OK)
         return transfer_end(&transfer, utils_fail(call, rc, "not restored"));
     descriptor = strcmp(path, "-") == 0 ? dup(STDIN_FILENO) : open(path, O_RDONLY | O_CLOEXEC);
@@ -415,7 +524,7 @@ utils_remote_copy(const struct utils_call *call)
         result = utils_begin_database(call, KILN_READ, &session);
     if (result == UTILS_OK) {
         utils_txn_abort(&session); /* the backup has a pin of its own */
-        result = utils_conversion_given(call) ? converted_run(&transfer, session.db, NULL)
+        result = utils_conversion_given(call) ? converted_run(&transfer, session.db)
                                               : restore_run(&transfer, session.db, -1);
         result = utils_end(call, &session, result);
     }

@@ -103,7 +103,7 @@ def live(name, key):
         kiln("backup", cluster.url(database), f"{name}/{database}.backup")
         kiln("restore", cluster.url(database + "2"), f"{name}/{database}.backup")
         assert notes(cluster, database + "2") == count
-    kiln("backup", cluster.url(), name + "/redis.backup")
+    kiln("backup", cluster.url(), name + "/redis.backup", "--redis")
     if key:
         change_key(cluster)
     assert (notes(cluster, "shop"), notes(cluster, "parts")) == (3000, 1000)
