@@ -352,7 +352,7 @@ option_take(struct parser *parser, int option, const char *word)
 
     /* Abbreviations are refused: a new option could make them ambiguous. */
     if (id < 0 || strcspn(word, "=") != 2 + strlen(entries[id].name))
-        return wrong(parser, "no such option: %s (gigatest --help lists them)", word);
+        return wrong(parser, "no such option: %.*s (gigatest --help lists them)", (int)strcspn(word, "="), word);
     snprintf(what, sizeof(what), "--%s", entries[id].name);
     if (option == '?')
         return wrong(parser, "%s takes no argument", what);

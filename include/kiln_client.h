@@ -102,6 +102,9 @@ static inline void kiln_client_options_init(kiln_client_options *options) { KILN
  * KILN_SHARED, so other processes can use it too.  A directory must begin with "./" if it has
  * "://", or a colon before its first slash.
  *
+ * The first host may follow "user:password@", in which %XX stands for a byte.  The options override
+ * that, and it overrides the environment.  No error text contains the password.
+ *
  * errors: KILN_INVALID (the target, or a TLS file), KILN_NOTFOUND (the password file), KILN_NOMEM;
  * KILN_INUSE (another open does not share the directory), KILN_BAD_SECRET (also if another client
  * has it open), and the other errors of kiln_open.

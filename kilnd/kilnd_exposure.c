@@ -93,6 +93,8 @@ kilnd_exposure_check(const struct kilnd_options *options, struct kilnd_exposure 
     remedies_log(options, gaps, log);
     if (!gaps.password && kilnd_exposure_needs_users(options, exposure))
         ftk_log(log, FTK_LOG_ERROR, "unless the cluster has users, also give --password-file");
+    if (gaps.peer_tls && !at[KILND_NEW].number)
+        ftk_log(log, FTK_LOG_ERROR, "to stay in a cluster that runs without TLS, give --insecure");
     return FTK_FAIL(FTK_INVALID,
                     "an address other than loopback needs TLS and authentication: set them up as "
                     "above, with the same CA and password on all nodes, or give --insecure");

@@ -2,6 +2,7 @@
 /* net/net_credentials.c -- see net_credentials.h. */
 #include "net/net_credentials.h"
 
+#include <errno.h>
 #include <openssl/ssl.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -81,6 +82,18 @@ tls_load(const struct net_tls_files *files, struct net_credentials *credentials)
     return net_tls_context(files, &credentials->tls);
 }
 
+/* A missing file is not named, because "--password SECRET" abbreviates --password-file. */
+static ftk_status
+password_read(const char *path, struct net_credentials *credentials)
+{
+    ftk_status rc = ftk_text_file_first_line(path, credentials->password, NET_PASSWORD_MAX);
+
+    if (rc != FTK_OK && access(path, F_OK) != 0)
+        return FTK_FAIL_OS(rc, errno, "--password-file or KILN_PASSWORD_FILE must name a file: %s",
+                           strerror(errno));
+    return rc;
+}
+
 static struct net_client_options
 login_apply(struct net_client_options options)
 {
@@ -110,7 +123,7 @@ net_credentials_load(const struct net_client_options *given, struct net_credenti
     *credentials = (struct net_credentials){.user = given_or(options->user, "KILN_USER"),
                                             .has_password = path != NULL || password != NULL};
     if (path != NULL)
-        FTK_TRY(ftk_text_file_first_line(path, credentials->password, NET_PASSWORD_MAX));
+        FTK_TRY(password_read(path, credentials));
     else if (password != NULL &&
              snprintf(credentials->password, NET_PASSWORD_MAX, "%s", password) >= NET_PASSWORD_MAX)
         FTK_TRY(FTK_FAIL(FTK_INVALID, "%s exceeds %d bytes",

@@ -30,7 +30,7 @@ wrong_command_lines_are_refused(void)
     CLUSTER(2, "is not the id", "transfer a:1 1k");
     CLUSTER(2, "--timeout", "remove a:1 1 --timeout soon");
     CLUSTER(2, "no such option", "remove a:1 1 --json");
-    CLUSTER(1, "missing", "status a:1 --password-file missing");
+    CLUSTER(1, "must name a file", "status a:1 --password-file missing");
     CLUSTER(1, "refused", "status %s", ADDRESS(0));
     CLUSTER(1, "refused", "remove %s 1", ADDRESS(0));
     rig_close();
