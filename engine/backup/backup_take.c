@@ -76,7 +76,11 @@ pin_take(struct take *take)
     if (all && !db->read_only)
         FTK_TRY(kiln_checkpoint(db));
     FTK_TRY(durable_pin_take(db, &take->pin));
-    if (all && db->read_only && db->recovered_txns > 0)
+    if (!all || !db->read_only || db->recovered_txns == 0)
+        goto out;
+    if (db->overlay && take->pin.header.snapshot.lsn < db->newest.lsn) /* its owner is running */
+        rc = FTK_FAIL(FTK_STATE, "%.100s: recent commits are only in its log", db->path);
+    else if (!db->overlay)
         rc = FTK_FAIL(FTK_STATE,
                       "%.100s was not closed cleanly, and %llu commits are only in its log: "
                       "open it for writing first (kiln recover)",

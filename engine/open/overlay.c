@@ -16,10 +16,12 @@
 #include "ftk/local_file.h"
 #include "ftk/temp_file.h"
 #include "rfl/rfl_peek.h"
+#include "rfl/rfl_tail.h"
 
 /* Caches are keyed by snapshot id, and a reader may move from one overlay to the next. */
 #define ID_GAP (UINT64_C(1) << 32)
 enum {
+    UNSHARED_ATTEMPTS = 8,
     IO_DEPTH = 16,            /* twice the threads of its pool */
     SCARCE_BYTES = 256 << 20, /* of free space */
 };
@@ -239,23 +241,29 @@ log_replay_all(kiln_db *db, const struct header *header)
     return rc;
 }
 
-ftk_status
-overlay_open(const struct overlay_options *options, kiln_db **db_out)
+static kiln_options
+settings_of(kiln_options settings)
 {
-    const struct db_environment environment = {
-        .aio_kind = FTK_AIO_THREADS, .handle = options->handle, .shares = true};
-    kiln_options settings = options->handle->options;
-    struct header header;
-    kiln_db *db = NULL;
-    bool closed;
-    ftk_status rc;
-
     settings.flags &= ~(uint32_t)(KILN_CREATE | KILN_EXCLUSIVE);
     settings.flags |= KILN_OPEN_READONLY | KILN_REPLAY_FIRST;
     settings.checkpoint_ms = UINT32_MAX;
     settings.archive = NULL;
     settings.io_depth = IO_DEPTH;
     settings.dirty_bytes_max = cache_limit() / 2; /* not the program's, and not less for others */
+    return settings;
+}
+
+ftk_status
+overlay_open(const struct overlay_options *options, kiln_db **db_out)
+{
+    const struct db_environment environment = {
+        .aio_kind = FTK_AIO_THREADS, .handle = options->handle, .shares = true};
+    const kiln_options settings = settings_of(options->handle->options);
+    struct header header;
+    kiln_db *db = NULL;
+    bool closed;
+    ftk_status rc;
+
     FTK_TRY(db_new(options->handle->path, &settings, &environment, &db));
     db->overlay = true;
     db->sink = options->sink;
@@ -296,5 +304,64 @@ out:
     rfl_peek_close(db->restored_log);
     db->restored_log = NULL;
     ftk_dir_close(dir);
+    return rc;
+}
+
+/* ---- beside an owner that has no guests ---- */
+
+static ftk_status
+log_end_find(kiln_db *db, uint64_t *lsn_out)
+{
+    struct rfl_tail tail = {.lsn = db->newest.lsn};
+    struct ftk_dir *dir = NULL;
+    bool has_more;
+    ftk_status rc;
+
+    memcpy(tail.identity, db->identity, sizeof(tail.identity));
+    FTK_TRY(log_place_open(db, &dir));
+    FTK_TRY(rfl_tail_read(&tail, dir, tail.lsn, 0, NULL, &has_more));
+    if (has_more)
+        rc = FTK_FAIL(FTK_GAP, "its log is damaged after LSN %llu", (unsigned long long)tail.lsn);
+out:
+    *lsn_out = tail.lsn;
+    ftk_dir_close(dir);
+    return rc;
+}
+
+static ftk_status
+unshared_open(const char *path, const kiln_options *options, kiln_db **db_out)
+{
+    const struct db_environment environment = {.aio_kind = FTK_AIO_THREADS};
+    const kiln_options settings = settings_of(*options);
+    struct header header;
+    kiln_db *db = NULL;
+    uint64_t lsn_end;
+    bool closed;
+    ftk_status rc;
+
+    FTK_TRY(db_new(path, &settings, &environment, &db));
+    db->overlay = true;
+    FTK_TRY(db_dir_open(db));
+    FTK_TRY(storage_open(db, &(struct overlay_options){0}, &header, &closed));
+    lock_file_reopen(db);
+    root_mark(db, true);
+    FTK_TRY(merger_recount(db));
+    FTK_TRY(log_end_find(db, &lsn_end));
+    FTK_TRY(overlay_replay(db, db->newest.lsn, lsn_end));
+    *db_out = db;
+    db = NULL;
+out:
+    db_free(db);
+    return rc;
+}
+
+ftk_status
+overlay_open_unshared(const char *path, const kiln_options *options, kiln_db **db_out)
+{
+    ftk_status rc = FTK_GAP;
+
+    *db_out = NULL;
+    for (int n = 0; n < UNSHARED_ATTEMPTS && (rc == FTK_GAP || rc == FTK_CORRUPT); n++)
+        rc = unshared_open(path, options, db_out); /* the owner may have released a segment */
     return rc;
 }

@@ -34,4 +34,13 @@ ftk_status overlay_hold(kiln_db *db);
  * the commits may have been applied. */
 ftk_status overlay_replay(kiln_db *db, uint64_t lsn_start, uint64_t lsn_end);
 
+/*
+ * Open an overlay of its own, with all commits in the log, while an owner that serves no guest has
+ * the database.  It needs only read permission, and nothing of the owner.  It keeps that state
+ * until kiln_close.  A KILN_LAZY commit that is still in the owner's memory is missing.
+ *
+ * errors: those of kiln_open; FTK_GAP (the log cannot be read to its end).
+ */
+ftk_status overlay_open_unshared(const char *path, const kiln_options *options, kiln_db **db_out);
+
 #endif

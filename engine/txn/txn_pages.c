@@ -58,7 +58,7 @@ take_prepared(struct txn_writer *writer)
 static bool
 is_confined(const kiln_txn *txn)
 {
-    return FTK_UNLIKELY(txn->db->overlay) && txn->db->sink->confined;
+    return FTK_UNLIKELY(txn->db->overlay) && txn->db->sink != NULL && txn->db->sink->confined;
 }
 
 static ftk_status

@@ -5,6 +5,7 @@
  */
 #include "utils/base/kiln_beside.h"
 
+#include "engine/open/overlay.h"
 #include "ftk/clock.h"
 #include "ftk/interrupt.h"
 #include "ftk/status.h"
@@ -16,6 +17,7 @@ enum {
     CHECKPOINT_MS = 60000, /* for the checkpoint that a reading command asks for */
     SETTLE_MS = 500,       /* for an owner that is opening or closing, and has no socket */
     SETTLE_PAUSE_NS = 10000000,
+    LAZY_FLUSH_NS = 200000000, /* twice the default time until a lazy commit is in the log */
     BRIEFLY_MS = 1, /* with a wait_ms of 0, a shared open waits 30 seconds for a busy owner */
 };
 
@@ -197,24 +199,38 @@ checkpoint_ask(const struct utils_call *call)
     return status != KILN_OK ? status : owner_ask(call, CHECKPOINT_MS, kiln_owner_checkpoint);
 }
 
-/* `asked`: what became of the request for a checkpoint, whose words are the thread's last. */
+/* The owner has not written a checkpoint, so this process replays the log for itself. */
 static kiln_status
-open_beside(const struct utils_call *call, kiln_status asked, kiln_db **db_out)
+open_replayed(const struct utils_call *call, kiln_db **db_out)
+{
+    kiln_options options = utils_open_options(call, 0);
+    kiln_status status =
+        utils_secret_of_dir(call, call->arguments[0], UTILS_SECRET_OPENS, &options.secret);
+    struct ftk_error cause;
+
+    if (status != KILN_OK)
+        return status;
+    ftk_clock_sleep_ns(LAZY_FLUSH_NS);
+    status = overlay_open_unshared(call->arguments[0], &options, db_out);
+    if (status == KILN_OK || status == KILN_BAD_SECRET)
+        return status;
+    ftk_error_copy(&cause, status);
+    return FTK_FAIL(status,
+                    "the writing process gives no checkpoint, and its log cannot be read (%.120s); "
+                    "--stale reads the last checkpoint",
+                    cause.text);
+}
+
+/* `has_all`: the last checkpoint has every commit that the caller needs. */
+static kiln_status
+open_beside(const struct utils_call *call, bool has_all, kiln_db **db_out)
 {
     kiln_options alone = utils_open_options(call, KILN_OPEN_READONLY);
-    kiln_stat stat = {.size = sizeof(stat)};
-    char why[FTK_ERROR_TEXT_MAX], age[FTK_NUMBER_TEXT_MAX];
-    kiln_status status;
+    const kiln_status status =
+        has_all ? utils_open_at_once(call, KILN_SECONDARY, db_out) : open_replayed(call, db_out);
 
-    snprintf(why, sizeof(why), "%s", kiln_error_last()->text);
-    status = utils_open_at_once(call, KILN_SECONDARY, db_out);
     if (status == KILN_INUSE || status == KILN_UNSUPPORTED) /* not on this file system */
         return utils_open(call, call->arguments[0], &alone, db_out);
-    if (status == KILN_OK && asked != KILN_OK && kiln_stat_get(*db_out, &stat) == KILN_OK)
-        utils_complain(call,
-                       "%s: reading the checkpoint from %s ago, without later commits; the "
-                       "writing process did not take a new one: %s",
-                       call->arguments[0], utils_age_text(age, stat.checkpoint_wall_ns), why);
     return status;
 }
 
@@ -244,7 +260,7 @@ utils_open_reading(const struct utils_call *call, kiln_db **db_out)
            (asked = checkpoint_ask(call)) == KILN_NOTFOUND && ftk_clock_ns() < deadline_ns)
         ftk_clock_sleep_ns(SETTLE_PAUSE_NS);
     if (status == KILN_INUSE)
-        status = open_beside(call, asked, db_out);
+        status = open_beside(call, asked == KILN_OK, db_out);
     return status == KILN_OK ? UTILS_OK : utils_fail(call, status, call->arguments[0]);
 }
 

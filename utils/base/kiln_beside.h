@@ -19,14 +19,14 @@ kiln_status utils_open(const struct utils_call *call, const char *path, const ki
 
 /*
  * Open for reading, with every commit made before the call.  An owner that does not share the
- * database is asked for a checkpoint instead.  If it takes none, standard error says how old the
- * state is.  Reports errors.
+ * database is asked for a checkpoint instead.  If it takes none, this process replays the log.
+ * Reports errors.
  */
 int utils_open_reading(const struct utils_call *call, kiln_db **db_out);
 
 /* An open that does not wait, whatever --wait says.  errors, not reported: those of kiln_open. */
 kiln_status utils_open_at_once(const struct utils_call *call, uint32_t flags, kiln_db **db_out);
-/* As utils_open_reading, for a command that has been told by it already when its state is old. */
+/* As utils_open_reading, for a command that polls, and so can use an old state. */
 int utils_open_reading_again(const struct utils_call *call, kiln_db **db_out);
 
 /* Begin a write transaction.  Ctrl-C ends the wait, and so does the call's --wait.  `call` may be

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "engine/open/passing.h"
+#include "ftk/clock.h"
 #include "ftk/descriptor.h"
 #include "ftk/interrupt.h"
 #include "ftk/json.h"
@@ -233,6 +234,8 @@ backup_options(const struct utils_call *call, kiln_backup_options *options, kiln
 {
     if (!utils_backup_effort_take(call, options))
         return UTILS_USAGE;
+    if (utils_given(call, UTILS_STALE) && call->shell == NULL)
+        options->flags |= KILN_BACKUP_NO_CHECKPOINT;
     if (strcmp(call->arguments[1], "-") != 0)
         options->path = call->arguments[1];
     else if (isatty(STDOUT_FILENO) || utils_given(call, UTILS_JSON))
@@ -289,6 +292,27 @@ archive_warn(const struct utils_call *call, kiln_db *db)
                        sample.stat.archive_waiting);
 }
 
+static bool
+may_write(const struct utils_call *call)
+{
+    return faccessat(AT_FDCWD, call->arguments[0], W_OK, AT_EACCESS) == 0;
+}
+
+/* A user who cannot get a checkpoint may --wait for the next one that the owner writes. */
+static kiln_status
+backup_await(const struct utils_call *call, kiln_db *db, const kiln_backup_options *options,
+             kiln_backup_info *info)
+{
+    const uint64_t deadline_ns = ftk_clock_ns() + (may_write(call) ? 0 : call->wait_ms * 1000000);
+    kiln_status status = kiln_backup(db, options, info);
+
+    while (status == KILN_STATE && ftk_clock_ns() < deadline_ns && !utils_interrupted()) {
+        ftk_clock_sleep_ns(STALL_LOOK_MS * UINT64_C(1000000));
+        status = kiln_backup(db, options, info);
+    }
+    return status;
+}
+
 /* `*unsettled_out`: recent commits are only in the log, and only a writer can take a checkpoint. */
 static int
 backup_take(const struct utils_call *call, uint32_t kind, kiln_backup_options *options,
@@ -309,7 +333,7 @@ backup_take(const struct utils_call *call, uint32_t kind, kiln_backup_options *o
     options->progress = run_progress;
     options->context = &run;
     outer = ftk_interrupt_set(utils_interrupt_poll, NULL);
-    status = kiln_backup(session.db, options, &info);
+    status = backup_await(call, session.db, options, &info);
     (void)ftk_interrupt_set(outer.interrupted, outer.context);
     options->context = NULL;
     utils_progress_end(&run.progress);
@@ -336,10 +360,11 @@ utils_backup(const struct utils_call *call)
         result = backup_take(call, KILN_READ, &options, &unsettled);
     if (result != UTILS_OK || !unsettled)
         return result;
-    if (faccessat(AT_FDCWD, call->arguments[0], W_OK, AT_EACCESS) != 0)
+    if (!may_write(call))
         return utils_complain(call,
                               "%s: recent commits are only in the log; run kiln checkpoint as a "
-                              "user who may write, or add --stale to save the last checkpoint",
+                              "user who may write, add --wait 2m for the writer's next one, or "
+                              "add --stale to save the last one",
                               call->arguments[0]);
     return backup_take(call, KILN_WRITE, &options, &unsettled);
 }

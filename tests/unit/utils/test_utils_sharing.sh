@@ -166,7 +166,7 @@ for _ in $(seq 1000); do
 done
 run 0 get db c app --timeout 50ms
 prints out.txt uncommitted
-says err.txt "did not answer"
+[ -s err.txt ] && fault "a complete result has a warning"
 kill -CONT "$application"
 app_stop
 
@@ -207,13 +207,43 @@ app_stop
 app_start alone
 run 0 get db c app
 prints out.txt uncommitted
-says err.txt "reading the checkpoint"
+app begin logged commit
+run 0 get db c app
+prints out.txt logged
+run 0 get db c app --stale
+prints out.txt uncommitted
+run 0 sql db 'SELECT 1'
+run 0 export db
+run 0 check db
+run 0 copy db copied
+run 0 get copied c app
+prints out.txt logged
+run 1 backup db incomplete
 run 1 put db c key value
 says err.txt KILN_NO_MONITOR
 says err.txt "stop that process, or wait for it with --wait"
 "$kiln" put db c key late --wait 100s 3>&- &
 app_stop
 wait $! || fault "a put has not waited for the close"
+
+# ---- a user who may only read, beside an application that has had no guest
+reader=(setpriv --reuid 65534 --regid 65534 --clear-groups "$kiln")
+if [ "$(id -u)" -eq 0 ] && "${reader[@]}" list db >/dev/null 2>&1; then
+    app_start plain
+    app begin recent commit
+    [ "$("${reader[@]}" get db c app)" = recent ] || fault "a reader lacks a commit"
+    "${reader[@]}" backup db - 2>err.txt >/dev/null && fault "a reader's backup lacks a commit"
+    says err.txt 'only in the log'
+    "${reader[@]}" backup db - --wait 100s >awaited 3>&- &
+    run 0 checkpoint db
+    wait $! || fault "a reader's backup has not waited for a checkpoint"
+    run 0 restore from_reader awaited
+    run 0 get from_reader c app
+    prints out.txt recent
+    app_stop
+else
+    echo "SKIPPED a reader's backup: it needs another user"
+fi
 
 # ---- a slow reader keeps no application out
 seq 30000 | sed 's/$/\tvalue/' | "$kiln" load db many --create >/dev/null
