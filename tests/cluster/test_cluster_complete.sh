@@ -171,6 +171,18 @@ whole_cluster() {
     [ -z "$(find . -name 'wrong*')" ] || fail "a failed command leaves a file"
 }
 
+golden_bundle() {
+    local golden=$KILN_SRC/tests/golden/bundle1
+    run backup verify "$golden/full" "$golden/more"
+    mkdir 0
+    run restore 0/db "$golden/full" "$golden/more"
+    node_start 0 --new
+    soon replies hello 0 get greeting
+    run restore "$(url 0)" "$golden/full" "$golden/more"
+    expect 2 count "$(url 0 shop)" notes
+    expect 2 count "$(url 0 parts)" notes
+}
+
 import_that_would_change_data() {
     node_start 0 --new
     soon replies OK 0 set greeting hello
@@ -186,7 +198,7 @@ import_that_would_change_data() {
 }
 
 [ $# -gt 0 ] || set -- members_that_lag member_without_a_quorum directory_of_a_single_node \
-    whole_cluster import_that_would_change_data
+    whole_cluster golden_bundle import_that_would_change_data
 for name; do
     mkdir "$name" && cd "$name" || exit 1
     "$name"
