@@ -8,6 +8,7 @@
 
 #include "batch/batch_sql.h"
 #include "client/client.h"
+#include "engine/open/secret_held.h"
 #include "ftk/mem.h"
 #include "ftk/random.h"
 #include "kiln_expiry.h"
@@ -34,7 +35,8 @@ client_mirror_open(const char *dir, bool conceals, uint64_t memory_bytes_max, ki
     options.flags = KILN_CREATE | KILN_MANUAL_TASKS | (dir == NULL ? KILN_MEMORY : 0);
     options.durability = KILN_LAZY;
     options.memory_bytes_max = memory_bytes_max;
-    options.secret = conceals ? &secret : NULL;
+    if (conceals || secret_default_variable(SECRET_UNKNOWN) != NULL) /* it needs no scrypt */
+        options.secret = &secret;
     return kiln_open(dir != NULL ? dir : "the client's workspace", &options, db_out);
 }
 

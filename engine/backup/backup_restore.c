@@ -7,6 +7,7 @@
 
 #include "engine/backup/backup_internal.h"
 #include "engine/open/new_place.h"
+#include "engine/open/secret.h"
 #include "engine/recovery/recovery.h"
 
 enum { ROOM_BYTES_MIN = 8 << 20 }; /* beside the pages: for the new log, and the file's reserve */
@@ -63,6 +64,20 @@ place_check(const struct restore *restore)
                     restore->path, (unsigned long long)need, (unsigned long long)room);
 }
 
+/* A restore copies pages as they are, so it cannot encrypt them.  A node has chosen at its start. */
+static ftk_status
+plain_check(const struct restore *restore)
+{
+    const char *variable = secret_default_variable(SECRET_UNKNOWN);
+
+    if (variable == NULL || restore->chain.keys.data != NULL || restore->environment.external_log)
+        return FTK_OK;
+    return FTK_FAIL(FTK_BAD_SECRET,
+                    "the backup is not encrypted, and %s forbids a plain database; restore without "
+                    "that variable, and then use kiln encrypt",
+                    variable);
+}
+
 static ftk_status
 view_open(struct restore *restore)
 {
@@ -98,8 +113,10 @@ plan(struct restore *restore, bool writes)
     if (restore->path != NULL && (chain->ins[0].manifest.flags & BACKUP_INCREMENTAL))
         FTK_TRY(FTK_FAIL(FTK_INVALID, "%s is incremental: a full backup must come first",
                          chain->ins[0].name));
-    if (restore->path != NULL)
+    if (restore->path != NULL) {
+        FTK_TRY(plain_check(restore));
         FTK_TRY(place_check(restore));
+    }
     FTK_TRY(view_open(restore));
     FTK_TRY(backup__survey(chain, restore->view, !writes, report, &restore->lsn_end));
     chain->total += writes ? report->log_bytes : 0;

@@ -5,12 +5,13 @@
 #include <string.h>
 
 #include "engine/open/durable_pin.h"
-#include "engine/open/secret.h"
+#include "engine/open/secret_held.h"
 #include "engine/page/page_checksum.h"
 #include "engine/recovery/early.h"
 #include "ftk/temp_file.h"
 
 const kiln_secret *keys_test_secret;
+const kiln_secret keys_no_secret;
 
 void
 db_keys_inherit(kiln_db *db, const struct db_keys *keys)
@@ -25,15 +26,22 @@ ftk_status
 db_keys_make(kiln_db *db)
 {
     const kiln_secret *secret = db->options.secret;
-    ftk_status rc;
+    const bool has_chosen = db->keys.data != NULL || db->filling != NULL || db->sink != NULL;
+    kiln_secret *held = NULL;
+    ftk_status rc = FTK_OK;
 
-    if (secret == NULL)
-        return FTK_OK;
-    FTK_ASSERT(db->keys.data == NULL);
     db->options.secret = NULL;
+    if (secret == NULL && !has_chosen) {
+        FTK_TRY(secret_default_hold(SECRET_UNKNOWN, &held));
+        secret = held;
+    }
+    if (secret == NULL || secret == &keys_no_secret)
+        goto out;
+    FTK_ASSERT(db->keys.data == NULL);
     FTK_TRY(ftk_cipher_open(NULL, &db->keys.data));
     rc = secret_envelope_make(secret, db->keys.data, db->keys.envelope);
 out:
+    secret_held_release(held);
     return rc;
 }
 

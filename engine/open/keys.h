@@ -7,6 +7,7 @@
  *    refused when a secret is given, so nobody can replace an encrypted database by a plain one.
  * 3. The user's secret is used during the open alone.  Views of a guest, and the owner that it
  *    becomes, get the data key from the guest's handle.
+ * 4. With a default secret (engine/open/secret.h), a new database is plain only on explicit request.
  */
 #ifndef ENGINE_OPEN_KEYS_H
 #define ENGINE_OPEN_KEYS_H
@@ -15,10 +16,13 @@
 
 /* For tests: the secret of every open and restore that has none.  Set before the first open. */
 extern const kiln_secret *keys_test_secret;
+/* As options.secret of a creation: the database is plain, also if there is a default secret. */
+extern const kiln_secret keys_no_secret;
 
 /* Share the data key of `keys`, if there is one, and forget options.secret. */
 void db_keys_inherit(kiln_db *db, const struct db_keys *keys);
-/* Before a creation: a new data key if there is a secret.  errors: as secret_envelope_make. */
+/* Before a creation: a new data key if there is a secret or a default one.  A filling or a sink has
+ * chosen for itself, and gets no default.  errors: as secret_envelope_make. */
 ftk_status db_keys_make(kiln_db *db);
 /*
  * Get the data key for this header of db->data, and authenticate the header.  Then set the page

@@ -16,9 +16,10 @@ enum {
     KEY_FILE_BYTES_MAX = KEY_DIGITS + 2, /* with CR and LF */
 };
 static_assert(KILN_SECRET_KEY_BYTES == FTK_CIPHER_KEY_BYTES, "a secret's key is a cipher's");
+static_assert(SECRET_BYTES >= KILN_SECRET_KEY_BYTES, "the same memory holds either secret");
 static_assert(ENVELOPE_KEY + FTK_CIPHER_WRAPPED_BYTES == ENVELOPE_BYTES, "the key is last");
 
-/* ---- key files ------------------------------------------------------------------------------- */
+/* ---- files ----------------------------------------------------------------------------------- */
 
 static int
 hex_value(uint8_t digit)
@@ -123,6 +124,66 @@ secret_key_file_read(const char *path, uint8_t key_out[KILN_SECRET_KEY_BYTES])
 out:
     ftk_secret_free(bytes, CAPACITY);
     return rc;
+}
+
+ftk_status
+secret_line_read(int descriptor, const char *name, char line_out[SECRET_BYTES])
+{
+    size_t size = 0;
+
+    for (; size < SECRET_BYTES; size++) { /* single bytes leave no copy in another buffer */
+        const ssize_t got = read(descriptor, line_out + size, 1);
+
+        if (got < 0)
+            return FTK_FAIL(FTK_BAD_SECRET, "cannot read the passphrase from %s: %s", name,
+                            errno == EINTR ? "interrupted" : strerror(errno));
+        if (got == 0 || line_out[size] == '\n' || line_out[size] == '\r')
+            break;
+        if (line_out[size] == 0)
+            return FTK_FAIL(FTK_BAD_SECRET, "the passphrase from %s contains a zero byte", name);
+    }
+    if (size > SECRET_PASSPHRASE_MAX)
+        return FTK_FAIL(FTK_BAD_SECRET, "the passphrase from %s is longer than %d bytes", name,
+                        SECRET_PASSPHRASE_MAX);
+    line_out[size] = 0;
+    return size > 0 ? FTK_OK : FTK_FAIL(FTK_BAD_SECRET, "the passphrase from %s is empty", name);
+}
+
+ftk_status
+secret_file_read(enum secret_kind kind, const char *path, void *bytes_out)
+{
+    int descriptor;
+    ftk_status rc;
+
+    if (kind == SECRET_KEY)
+        return secret_key_file_read(path, bytes_out);
+    descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
+    if (descriptor < 0)
+        return FTK_FAIL(FTK_BAD_SECRET, "cannot read the passphrase from %s: %s", path,
+                        strerror(errno));
+    rc = secret_line_read(descriptor, path, bytes_out);
+    close(descriptor);
+    return rc;
+}
+
+static kiln_status
+key_copy(void *key, uint8_t *key_out)
+{
+    for (size_t i = 0; i < KILN_SECRET_KEY_BYTES; i++)
+        key_out[i] = ((const volatile uint8_t *)key)[i];
+    return KILN_OK;
+}
+
+kiln_secret
+secret_of_bytes(enum secret_kind kind, void *bytes)
+{
+    kiln_secret secret = {.size = sizeof(secret), .context = bytes};
+
+    if (kind == SECRET_KEY)
+        secret.callback = key_copy;
+    else
+        secret.passphrase = bytes;
+    return secret;
 }
 
 /* ---- envelopes ------------------------------------------------------------------------------- */
@@ -232,6 +293,26 @@ out:
     return rc;
 }
 
+static ftk_status
+default_try(const uint8_t *envelope, const char *name, struct ftk_cipher **data_key_out)
+{
+    const enum secret_kind kind = envelope[ENVELOPE_COST] != 0 ? SECRET_PASSPHRASE : SECRET_KEY;
+    const char *variable = secret_default_variable(kind);
+    kiln_secret *held = NULL;
+    ftk_status rc;
+
+    FTK_TRY(secret_default_hold(kind, &held));
+    if (held == NULL)
+        FTK_TRY(FTK_FAIL(FTK_BAD_SECRET, "%s is encrypted: its %s is needed", name,
+                         kind == SECRET_KEY ? "key" : "passphrase"));
+    rc = envelope_try(held, envelope, name, data_key_out);
+    if (rc == FTK_BAD_SECRET)
+        rc = FTK_FAIL(rc, "%s: the secret that %s names is wrong", name, variable);
+out:
+    secret_held_release(held);
+    return rc;
+}
+
 ftk_status
 secret_envelope_open(const kiln_secret *secret, const uint8_t envelope[ENVELOPE_BYTES],
                      const char *name, bool *fell_back_out, struct ftk_cipher **data_key_out)
@@ -242,9 +323,10 @@ secret_envelope_open(const kiln_secret *secret, const uint8_t envelope[ENVELOPE_
     *data_key_out = NULL;
     if (envelope[ENVELOPE_USE] != FTK_CIPHER_FOR_KEY || envelope[ENVELOPE_COST] > ENVELOPE_COST_MAX)
         return FTK_FAIL(FTK_CORRUPT, "%s: its encrypted data key is invalid", name);
+    if (fell_back_out != NULL)
+        *fell_back_out = false;
     if (secret == NULL)
-        return FTK_FAIL(FTK_BAD_SECRET, "%s is encrypted: its %s is needed", name,
-                        envelope[ENVELOPE_COST] != 0 ? "passphrase" : "key");
+        return default_try(envelope, name, data_key_out);
     for (size_t i = 0; secret != NULL; i++, secret = known.fallback) {
         ftk_status rc =
             i < SECRET_CHAIN_MAX

@@ -213,7 +213,9 @@ copy_run(struct copy *copy, const char *path)
     struct db_keys keys;
     ftk_status rc;
 
-    if (copy->options.flags == 0 && model.secret == NULL) {
+    if (copy->options.flags & KILN_COPY_DECRYPTED)
+        model.secret = &keys_no_secret;
+    if (model.secret == NULL) {
         FTK_TRY(db_keys_current(db, &keys));
         model.keys = &keys;
     }

@@ -29,6 +29,8 @@ host_open(struct host *host, const struct host_options *options)
     host->peers = host__peer_service(host);
     host->options.database.secret = NULL;
     FTK_TRY(secret_hold(options->database.secret, &host->secret));
+    if (host->secret == NULL)
+        FTK_TRY(secret_default_hold(SECRET_UNKNOWN, &host->secret));
     FTK_TRY(ftk_strdup(options->dir, &host->dir));
     FTK_TRY(host__loop_open(host));
     FTK_TRY(kilnd_net_open(&net, &host->net));

@@ -340,6 +340,10 @@ offline_recover(const struct offline_recovery *recovery)
         FTK_TRY(FTK_FAIL(FTK_EXISTS, "%.150s already exists", recovery->new_dir));
     FTK_TRY(offline__node_open(recovery->dir, recovery->secret, &run.node));
     run.place.secret = run.node.secret;
+    if (run.place.secret == NULL && secret_default_variable(SECRET_UNKNOWN) != NULL)
+        FTK_TRY(FTK_FAIL(FTK_BAD_SECRET,
+                         "the node is not encrypted, and %s forbids a plain copy; unset it",
+                         secret_default_variable(SECRET_UNKNOWN)));
     if (!recovery->without_log)
         FTK_TRY(log_require(&run.node));
     FTK_TRY(dir_make(run.draft));

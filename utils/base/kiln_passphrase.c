@@ -17,44 +17,6 @@ static const int signals[] = {SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGTSTP};
 enum { SIGNALS = sizeof(signals) / sizeof(signals[0]) };
 static volatile sig_atomic_t caught;
 
-/* It ends at CR or LF, as in kilnd.  Reading single bytes leaves no copy in another buffer. */
-static ftk_status
-line_read(int descriptor, const char *name, char *line)
-{
-    size_t size = 0;
-
-    for (; size < UTILS_PASSPHRASE_BYTES; size++) {
-        ssize_t got = caught != 0 ? -1 : read(descriptor, line + size, 1);
-
-        if (got < 0)
-            return FTK_FAIL(FTK_BAD_SECRET, "cannot read the passphrase from %s: %s", name,
-                            caught != 0 ? "interrupted" : strerror(errno));
-        if (got == 0 || line[size] == '\n' || line[size] == '\r')
-            break;
-        if (line[size] == 0)
-            return FTK_FAIL(FTK_BAD_SECRET, "the passphrase from %s contains a zero byte", name);
-    }
-    if (size > UTILS_PASSPHRASE_MAX)
-        return FTK_FAIL(FTK_BAD_SECRET, "the passphrase from %s is longer than %d bytes", name,
-                        UTILS_PASSPHRASE_MAX);
-    line[size] = 0;
-    return size > 0 ? FTK_OK : FTK_FAIL(FTK_BAD_SECRET, "the passphrase from %s is empty", name);
-}
-
-ftk_status
-utils_passphrase_read(const char *path, char passphrase_out[UTILS_PASSPHRASE_BYTES])
-{
-    int descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
-    ftk_status rc;
-
-    if (descriptor < 0)
-        return FTK_FAIL(FTK_BAD_SECRET, "cannot read the passphrase from %s: %s", path,
-                        strerror(errno));
-    rc = line_read(descriptor, path, passphrase_out);
-    close(descriptor);
-    return rc;
-}
-
 bool
 utils_passphrase_can_ask(void)
 {
@@ -84,8 +46,10 @@ quiet_read(int terminal, const char *prompt, char *line)
     rc = tcsetattr(terminal, TCSAFLUSH, &quiet) == 0
              ? ftk_descriptor_write(terminal, prompt, strlen(prompt))
              : FTK_FAIL(FTK_BAD_SECRET, "cannot turn off the echo: %s", strerror(errno));
+    if (rc == FTK_OK && caught != 0)
+        rc = FTK_FAIL(FTK_BAD_SECRET, "cannot read the passphrase from the terminal: interrupted");
     if (rc == FTK_OK)
-        rc = line_read(terminal, "the terminal", line);
+        rc = secret_line_read(terminal, "the terminal", line);
     /* After an error, the rest of the line must not reach the user's shell. */
     (void)tcsetattr(terminal, rc == FTK_OK ? TCSANOW : TCSAFLUSH, &usual);
     for (size_t i = 0; i < SIGNALS; i++)
@@ -97,7 +61,7 @@ quiet_read(int terminal, const char *prompt, char *line)
 }
 
 ftk_status
-utils_passphrase_ask(bool is_new, char passphrase_out[UTILS_PASSPHRASE_BYTES])
+utils_passphrase_ask(bool is_new, char passphrase_out[SECRET_BYTES])
 {
     int terminal = open("/dev/tty", O_RDWR | O_CLOEXEC | O_NOCTTY);
     char *again = NULL;
@@ -109,12 +73,12 @@ utils_passphrase_ask(bool is_new, char passphrase_out[UTILS_PASSPHRASE_BYTES])
     FTK_TRY(quiet_read(terminal, is_new ? "New passphrase: " : "Passphrase: ", passphrase_out));
     if (!is_new)
         goto out;
-    FTK_TRY(ftk_secret_alloc(UTILS_PASSPHRASE_BYTES, (void **)&again));
+    FTK_TRY(ftk_secret_alloc(SECRET_BYTES, (void **)&again));
     FTK_TRY(quiet_read(terminal, "Repeat it: ", again));
     if (strcmp(again, passphrase_out) != 0)
         rc = FTK_FAIL(FTK_BAD_SECRET, "the two passphrases differ");
 out:
-    ftk_secret_free(again, UTILS_PASSPHRASE_BYTES);
+    ftk_secret_free(again, SECRET_BYTES);
     close(terminal);
     return rc;
 }

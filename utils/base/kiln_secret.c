@@ -3,7 +3,6 @@
 #include "utils/base/kiln_secret.h"
 
 #include <errno.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -46,42 +45,34 @@ static const struct {
 
 static struct {
     kiln_secret secret;
-    void *memory; /* UTILS_PASSPHRASE_BYTES; NULL: the source has not been read */
+    void *memory; /* SECRET_BYTES; NULL: the source has not been read */
 } held[SOURCES];
 static const char *advice = "";
 static bool has_noted;
 
-static_assert(UTILS_PASSPHRASE_BYTES >= KILN_SECRET_KEY_BYTES, "the same memory holds either");
-
 /* ---- reading a source ---- */
 
-/* The path of its file, "" for the terminal, or NULL if it is not given. */
-static const char *
-source_value(const struct utils_call *call, enum source source)
+static enum secret_kind
+kind_of(enum source source)
 {
-    const char *value;
+    return sources[source].is_key ? SECRET_KEY : SECRET_PASSPHRASE;
+}
 
+static bool
+is_given(const struct utils_call *call, enum source source)
+{
     if (sources[source].option != UTILS_OPTION_COUNT)
-        return call->values[sources[source].option];
-    value = getenv(sources[source].name);
-    return value != NULL && *value != 0 ? value : NULL;
+        return utils_given(call, sources[source].option);
+    return secret_default_variable(kind_of(source)) != NULL;
 }
 
 static enum source
 first_given(const struct utils_call *call, enum source first, enum source last)
 {
     for (enum source source = first; source <= last; source++)
-        if (source_value(call, source) != NULL)
+        if (is_given(call, source))
             return source;
     return FROM_NOWHERE;
-}
-
-static kiln_status
-key_copy(void *key, uint8_t *key_out)
-{
-    for (size_t i = 0; i < KILN_SECRET_KEY_BYTES; i++)
-        key_out[i] = ((const volatile uint8_t *)key)[i];
-    return KILN_OK;
 }
 
 static ftk_status
@@ -95,13 +86,14 @@ source_read(const struct utils_call *call, enum source source, bool is_new, void
     }
     if (source == FROM_TERMINAL || source == FROM_NEW_TERMINAL)
         return utils_passphrase_ask(is_new, memory);
-    path = source_value(call, source);
+    if (source == FROM_KEY_VARIABLE || source == FROM_PASSPHRASE_VARIABLE)
+        return secret_default_read(kind_of(source), memory);
+    path = call->values[sources[source].option];
     FTK_ASSERT(path != NULL);
     if (access(path, F_OK) != 0)
         return FTK_FAIL(FTK_BAD_SECRET, "%s must name a file: %s", sources[source].name,
                         strerror(errno));
-    return sources[source].is_key ? secret_key_file_read(path, memory)
-                                  : utils_passphrase_read(path, memory);
+    return secret_file_read(kind_of(source), path, memory);
 }
 
 /* The terminal is asked twice for a passphrase that `is_new`. */
@@ -117,18 +109,15 @@ source_get(const struct utils_call *call, enum source source, bool is_new,
     if (source == FROM_NOWHERE)
         return FTK_OK;
     if (held[source].memory == NULL) {
-        FTK_TRY(ftk_secret_alloc(UTILS_PASSPHRASE_BYTES, &memory));
+        FTK_TRY(ftk_secret_alloc(SECRET_BYTES, &memory));
         FTK_TRY(source_read(call, source, is_new, memory));
-        held[source].secret = (kiln_secret){.size = sizeof(kiln_secret),
-                                            .passphrase = sources[source].is_key ? NULL : memory,
-                                            .callback = sources[source].is_key ? key_copy : NULL,
-                                            .context = memory};
+        held[source].secret = secret_of_bytes(kind_of(source), memory);
         held[source].memory = memory;
         memory = NULL;
     }
     *secret_out = &held[source].secret;
 out:
-    ftk_secret_free(memory, UTILS_PASSPHRASE_BYTES);
+    ftk_secret_free(memory, SECRET_BYTES);
     return rc;
 }
 
@@ -185,14 +174,14 @@ new_choose(const struct utils_call *call, const char *dir, bool notes,
            const kiln_secret **secret_out)
 {
     enum source source = first_given(call, FROM_KEY_FILE, FROM_TERMINAL);
+    enum secret_kind kind;
     ftk_status rc;
 
     if (source != FROM_NOWHERE)
         return source_get(call, source, true, secret_out);
-    source = first_given(call, FROM_KEY_VARIABLE, FROM_PASSPHRASE_VARIABLE);
-    if (source == FROM_KEY_VARIABLE && source_value(call, FROM_PASSPHRASE_VARIABLE) != NULL)
-        return FTK_FAIL(FTK_BAD_SECRET, "both KILN_KEY_FILE and KILN_PASSPHRASE_FILE are set; "
-                                        "choose one with --key-file or --passphrase-file");
+    if ((rc = secret_default_kind(&kind)) != FTK_OK || kind == SECRET_NONE)
+        return rc;
+    source = kind == SECRET_KEY ? FROM_KEY_VARIABLE : FROM_PASSPHRASE_VARIABLE;
     rc = source_get(call, source, true, secret_out);
     if (*secret_out != NULL && notes && !has_noted) {
         utils_complain(call, "note: %s is new, and is encrypted because %s is set", dir,
@@ -219,7 +208,7 @@ existing_choose(const struct utils_call *call, enum secret_kind kind, bool may_a
         source = FROM_TERMINAL;
     FTK_TRY(source_get(call, source, false, secret_out));
     if (source == FROM_KEY_VARIABLE && kind == SECRET_UNKNOWN &&
-        source_value(call, FROM_PASSPHRASE_VARIABLE) != NULL) {
+        is_given(call, FROM_PASSPHRASE_VARIABLE)) {
         FTK_TRY(source_get(call, FROM_PASSPHRASE_VARIABLE, false, &second));
         held[source].secret.fallback = second;
     }
@@ -262,9 +251,9 @@ utils_secret_of_backup(const struct utils_call *call, const kiln_backup_info *in
 {
     *secret_out = NULL;
     advice = "";
-    return (info->flags & KILN_BACKUP_ENCRYPTED) != 0
-               ? existing_choose(call, SECRET_UNKNOWN, false, secret_out)
-               : plain_accept(call, "the backup");
+    if (info->flags & KILN_BACKUP_ENCRYPTED)
+        return existing_choose(call, SECRET_UNKNOWN, false, secret_out);
+    return utils_secret_given(call) ? plain_accept(call, "the backup") : FTK_OK;
 }
 
 ftk_status
@@ -336,6 +325,6 @@ void
 utils_secrets_forget(void)
 {
     for (size_t i = 0; i < SOURCES; i++)
-        ftk_secret_free(held[i].memory, UTILS_PASSPHRASE_BYTES);
+        ftk_secret_free(held[i].memory, SECRET_BYTES);
     memset(held, 0, sizeof(held));
 }

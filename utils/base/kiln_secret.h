@@ -3,7 +3,7 @@
  * utils/base/kiln_secret.h -- the keys and passphrases of the kiln command.
  *
  * An option is an assertion: the database is encrypted with that secret, or is to be.  A variable
- * (KILN_KEY_FILE, KILN_PASSPHRASE_FILE) is a default:
+ * (KILN_KEY_FILE, KILN_PASSPHRASE_FILE) is the library's default (engine/open/secret.h):
  *
  *   the database is   with an option       with only a variable
  *   encrypted         opened               opened

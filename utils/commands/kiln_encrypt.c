@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "engine/open/secret_kind.h"
+#include "engine/open/secret.h"
 #include "engine/rescue/recrypt.h"
 #include "ftk/cipher.h"
 #include "ftk/descriptor.h"
@@ -257,12 +257,11 @@ static void
 variable_note(const struct utils_call *call, const kiln_secret *secret)
 {
     const bool is_key = secret->passphrase == NULL;
-    const char *variable = is_key ? "KILN_KEY_FILE" : "KILN_PASSPHRASE_FILE";
-    const char *path = getenv(variable);
+    const char *variable = secret_default_variable(is_key ? SECRET_KEY : SECRET_PASSPHRASE);
 
-    if (path != NULL && *path != 0)
+    if (variable != NULL)
         utils_complain(call, "note: the %s is that in %s, because %s is set",
-                       is_key ? "key" : "passphrase", path, variable);
+                       is_key ? "key" : "passphrase", getenv(variable), variable);
 }
 
 int

@@ -96,6 +96,27 @@ class Encryption(Case):
         with kiln.open("plain") as db:
             self.assertEqual((value(db), db.stat()["encrypted"]), (MARKER, 0))
 
+    def test_the_default_secret(self):
+        Path("key").write_text(KEY.hex())
+        script = f"CREATE TABLE t(v); INSERT INTO t VALUES ('{MARKER}')"
+        address, = free_addresses(1)
+        with mock.patch.dict(os.environ, KILN_KEY_FILE="key"):
+            self.create("opened", secret=None).close()
+            with kiln.connect("client") as client:
+                client.create()
+                client.sql(script)
+            with contextlib.closing(dbapi.connect("dbapi")) as connection:
+                connection.executescript(script)
+            with kiln.open_node("node", address, found=True, timeout=TIMEOUT) as node:
+                node.lead(timeout=TIMEOUT)
+            for path in "opened", "client", "dbapi":
+                with kiln.connect(path) as client:
+                    self.assertEqual(value(client), MARKER)
+        for path in "opened", "client", "dbapi":
+            self.assert_needs(path, RIGHT)
+        self.assertRaises(BadSecretError, kiln.open_node, "node", address)
+        self.assertEqual(files_with_marker(), [])
+
     def test_a_secret_is_never_shown(self):
         word = "".join(reversed("2retnuh"))  # a traceback has the lines of this file
         secret = Secret(key_file="/key", fallback=Secret(passphrase=word, fallback=RIGHT))

@@ -124,9 +124,13 @@ KILN_KEY_FILE=a.key run 0 restore restored <(cat db.bak)
 run 0 backup open open.bak
 run 7 restore new open.bak --key-file a.key
 says err.txt 'not restored: the backup is not encrypted'
-KILN_KEY_FILE=a.key run 0 restore restored-open <(cat open.bak)
-says err.txt 'the backup is not encrypted'
-holds restored-open
+KILN_KEY_FILE=a.key run 7 restore new <(cat open.bak)
+says err.txt 'KILN_KEY_FILE forbids a plain database'
+KILN_KEY_FILE=a.key run 0 backup verify open.bak
+KILN_KEY_FILE=a.key run 0 copy open copied-by-variable
+KILN_KEY_FILE=a.key run 0 rescue open rescued-by-variable
+KILN_KEY_FILE=a.key run 0 copy db decrypted-on-request --decrypt
+holds decrypted-on-request
 KILN_KEY_FILE=a.key run 0 rescue db rescued
 run 0 copy db copied --key-file a.key
 run 0 copy open copied-in --new-key-file a.key
@@ -134,9 +138,9 @@ run 0 export db --key-file a.key
 mv out.txt db.export
 plain db.export
 run 0 import imported db.export --key-file a.key
-for db in restored rescued copied copied-in imported; do
-    encrypted $db
-    holds $db --key-file a.key
+for db in restored rescued copied copied-in imported {copied,rescued}-by-variable; do
+    encrypted "$db"
+    holds "$db" --key-file a.key
 done
 run 0 copy db copied-out --key-file a.key --decrypt
 holds copied-out
