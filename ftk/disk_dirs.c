@@ -121,6 +121,8 @@ ftk__open_with_mode(const struct ftk_dir *dir, const char *path, int os_flags, u
         errno = EMFILE;
         return -1;
     }
+    if (dir != NULL)
+        mode &= ~((const struct native_dir *)dir)->scope.withheld;
     ftk__fill_standard();
     do
         fd = openat(dir_fd(dir), path, os_flags | O_CLOEXEC | O_NOCTTY, mode);
@@ -478,18 +480,25 @@ ftk__native_remove(struct ftk_disk *disk, const struct ftk_dir *dir, const char 
 }
 
 ftk_status
-ftk__native_mkdir(struct ftk_disk *disk, const struct ftk_dir *dir, const char *path)
+ftk__mkdir(const struct ftk_dir *dir, const char *path, uint32_t withheld)
 {
-    (void)disk;
     struct ftk__scope scope;
     int err = names_errno(dir);
-    if (err == 0 && mkdirat(dir_fd(dir), path, 0777) != 0)
-        err = errno;
+
     ftk__scope_find(dir, path, &scope);
+    if (err == 0 && mkdirat(dir_fd(dir), path, 0777 & ~(withheld | scope.withheld)) != 0)
+        err = errno;
     if (err == 0)
         ftk__rights_give_dir(dir, path, &scope.rights);
     ftk__lease_unuse(scope.lease);
     return err == 0 ? FTK_OK : path_failed("mkdir", dir, path, err);
+}
+
+ftk_status
+ftk__native_mkdir(struct ftk_disk *disk, const struct ftk_dir *dir, const char *path)
+{
+    (void)disk;
+    return ftk__mkdir(dir, path, 0);
 }
 
 ftk_status

@@ -23,6 +23,7 @@ struct ftk__scope {
     struct ftk_lease *lease;   /* guards their changes; may be NULL */
     bool drops_caches;         /* another lock domain has written them */
     struct ftk__rights rights; /* for those that are created */
+    uint32_t withheld;         /* likewise: ftk_dir_withhold */
 };
 
 struct native_file {
@@ -143,6 +144,7 @@ ftk_status ftk__native_dir_writable(struct ftk_disk *disk, const char *path);
 ftk_status ftk__native_rename(struct ftk_disk *disk, const struct ftk_dir *dir, const char *from,
                               const char *to);
 ftk_status ftk__native_remove(struct ftk_disk *disk, const struct ftk_dir *dir, const char *path);
+ftk_status ftk__mkdir(const struct ftk_dir *dir, const char *path, uint32_t withheld);
 ftk_status ftk__native_mkdir(struct ftk_disk *disk, const struct ftk_dir *dir, const char *path);
 ftk_status ftk__native_is_link(const struct ftk_dir *dir, const char *path, bool *link_out);
 ftk_status ftk__native_identify(struct ftk_disk *disk, const struct ftk_dir *dir, const char *path,
@@ -189,7 +191,12 @@ void ftk__rights_give_dir(const struct ftk_dir *dir, const char *path,
                           const struct ftk__rights *model);
 /* The group's bits of a mode that gives a new name in this directory no more than `model` has. */
 uint32_t ftk__rights_group_mode(int dir_fd, struct ftk_file *model);
+/* The group's bits of this mode of the path.  With an ACL, they are those of the group's entry. */
+uint32_t ftk__rights_own_group_mode(const char *path, uint32_t mode);
 void ftk__native_rights_take(struct ftk_file *file, struct ftk_file *model, enum ftk_rights how);
+
+/* disk_withhold.c: clear these bits of the file's mode, if this process may. */
+void ftk__withhold(int descriptor, uint32_t withheld);
 
 /* disk_align.c: switch the file to direct I/O if it can, and find its alignment. */
 void ftk__direct_begin(struct native_file *file);

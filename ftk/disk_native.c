@@ -113,6 +113,8 @@ open_in_scope(const struct ftk_dir *dir, const char *path, unsigned flags, struc
             goto out;
     }
     FTK_TRY(open_os(dir, path, flags, file));
+    if ((flags & FTK_OPEN_CREATE) && scope.withheld != 0)
+        ftk__withhold(file->fd, scope.withheld);
     if (scope.drops_caches)
         ftk__caches_drop(file->fd);
 out:

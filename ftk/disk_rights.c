@@ -118,18 +118,37 @@ acl_give(int fd, const struct ftk__rights *model, const struct stat *now)
     (void)fsetxattr(fd, ACL_NAME, acl, size, 0);
 }
 
+static mode_t
+own_group_mode(const struct ftk__rights *model)
+{
+    mode_t own = model->mode & S_IRWXG;
+
+    for (size_t at = ACL_HEAD; at < model->acl_size; at += ACL_ENTRY)
+        if (ftk_get_le16(model->acl + at) == TAG_OWN_GROUP)
+            own &= (mode_t)ftk_get_le16(model->acl + at + ACL_PERMISSIONS) << 3;
+    return own;
+}
+
+uint32_t
+ftk__rights_own_group_mode(const char *path, uint32_t mode)
+{
+    struct ftk__rights rights = {.mode = mode};
+    const ssize_t size = getxattr(path, ACL_NAME, rights.acl, sizeof(rights.acl));
+
+    if (size < 0 && errno == ERANGE)
+        return 0;
+    rights.acl_size = size > ACL_HEAD ? (uint32_t)size : 0;
+    return own_group_mode(&rights);
+}
+
 /* With an ACL, the group's bits of a mode are the mask, which may exceed the group's own entry.  A
  * file without an ACL must get only that entry.  One with an ACL needs the mask for its named
  * users.  `fd` has the file's ACL under `acl_name`. */
 static mode_t
 group_mode(const struct ftk__rights *model, int fd, const char *acl_name)
 {
-    const mode_t mask = model->mode & S_IRWXG;
-    mode_t own = mask;
+    const mode_t mask = model->mode & S_IRWXG, own = own_group_mode(model);
 
-    for (size_t at = ACL_HEAD; at < model->acl_size; at += ACL_ENTRY)
-        if (ftk_get_le16(model->acl + at) == TAG_OWN_GROUP)
-            own &= (mode_t)ftk_get_le16(model->acl + at + ACL_PERMISSIONS) << 3;
     return own == mask || fgetxattr(fd, acl_name, NULL, 0) > 0 ? mask : own;
 }
 

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "utils/base/kiln_address.h"
+#include "utils/base/kiln_privacy.h"
 #include "utils/base/kiln_secret.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/cluster/kiln_backup_set.h"
@@ -288,12 +289,43 @@ command_route(const struct utils_call *call)
     return UTILS_USAGE;
 }
 
+static bool
+exports(const struct utils_call *call)
+{
+    int (*const run)(const struct utils_call *) = call->command->run;
+
+    if (run == utils_backup)
+        return strcmp(call->arguments[1], "-") == 0;
+    if (run == utils_export || run == utils_dump || run == utils_record_dump)
+        return true;
+    return (call->command->flags & UTILS_READS_INPUT) == 0 &&
+           (utils_given(call, UTILS_CSV) || utils_is_columnar(call));
+}
+
+/* What the command writes is no more readable than its source.  The shell has its own rule. */
+static void
+rights_restrict(const struct utils_call *call)
+{
+    if (utils_is_served(call) || call->shell != NULL || utils_given(call, UTILS_HELP))
+        return;
+    if (exports(call))
+        utils_output_restrict(call);
+    if (call->command->run == utils_cluster_extract)
+        utils_umask_restrict_to_database(call, call->arguments[1]);
+    if (call->command->run == utils_import) {
+        const bool is_named = call->argument_count > 1 && strcmp(call->arguments[1], "-") != 0;
+
+        utils_umask_restrict(is_named ? call->arguments[1] : "/dev/stdin", call->arguments[0]);
+    }
+}
+
 int
 utils_call_run(const struct utils_call *call)
 {
     struct utils_guard guards[2] = {{0}, {0}};
     int result = UTILS_OK;
 
+    rights_restrict(call);
     if ((call->command->flags & UTILS_OWNS_TERMINAL) == 0) {
         utils_guard_begin(&guards[0], &stdout);
         utils_guard_begin(&guards[1], &stderr);

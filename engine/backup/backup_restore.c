@@ -9,6 +9,9 @@
 #include "engine/open/new_place.h"
 #include "engine/open/secret.h"
 #include "engine/recovery/recovery.h"
+#include "ftk/mem.h"
+#include "ftk/rights.h"
+#include "rfl/rfl_format.h"
 
 enum { ROOM_BYTES_MIN = 8 << 20 }; /* beside the pages: for the new log, and the file's reserve */
 
@@ -214,6 +217,58 @@ fill_end(void *context, kiln_db *db)
     return header_write(db->data, &header);
 }
 
+struct log_rights {
+    struct restore *restore;
+    const char *dir;
+};
+
+static ftk_status
+segment_rights_heed(void *context, const char *name)
+{
+    const struct log_rights *log = context;
+    const char *suffix = strrchr(name, '.');
+    char *path;
+    ftk_status rc;
+
+    if (suffix == NULL || strcmp(suffix, RFL_SEGMENT_SUFFIX) != 0)
+        return FTK_OK;
+    FTK_TRY(ftk_path_join(log->dir, name, &path));
+    log->restore->environment.withheld |= ftk_rights_withheld(path, log->restore->path);
+    ftk_free(path);
+out:
+    return rc;
+}
+
+static ftk_status
+log_rights_heed(struct restore *restore, const char *path)
+{
+    struct ftk_dir *dir = NULL;
+    ftk_status rc = FTK_OK;
+
+    if (path == NULL)
+        return FTK_OK;
+    FTK_TRY(ftk_dir_open(restore->environment.disk, path, &dir));
+    rc = ftk_dir_list(dir, segment_rights_heed, &(struct log_rights){restore, path});
+out:
+    ftk_dir_close(dir);
+    return rc;
+}
+
+/* The database is no more accessible than any of its backups or log segments. */
+static ftk_status
+sources_rights_heed(struct restore *restore)
+{
+    const kiln_restore_options *options = &restore->options;
+    ftk_status rc;
+
+    for (size_t i = 0; i < options->count; i++)
+        restore->environment.withheld |= ftk_rights_withheld(options->paths[i], restore->path);
+    FTK_TRY(log_rights_heed(restore, options->archive_dir));
+    rc = log_rights_heed(restore, options->lost_rfl_dir);
+out:
+    return rc;
+}
+
 static ftk_status
 database_make(struct restore *restore)
 {
@@ -259,6 +314,8 @@ backup_restore(const char *path, const kiln_restore_options *options,
     FTK_TRY(options_take(&restore.options, options));
     writes = path != NULL && !(restore.options.flags & KILN_RESTORE_DRY_RUN);
     FTK_TRY(plan(&restore, writes));
+    if (writes)
+        FTK_TRY(sources_rights_heed(&restore));
     FTK_TRY(writes ? database_make(&restore) : backup__chain_read(&restore.chain, NULL));
     (void)backup__chain_progress(&restore.chain, restore.chain.total);
 out:

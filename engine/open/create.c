@@ -149,7 +149,6 @@ db_make(kiln_db *db)
     FTK_TRY(creation_claim(db));
     FTK_TRY(creation_take_up(db));
     db->claimed = true;
-    ftk_file_rights_take(db->data, db->model, FTK_RIGHTS_NO_MORE);
     FTK_TRY(creation_begin(db, &header));
     /* The log carries the identity: it must not outlive the file that has it, nor, where it lies
      * elsewhere, the directory that has the file. */

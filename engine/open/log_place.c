@@ -117,7 +117,7 @@ log_place_make(kiln_db *db, struct header *header)
 
     db->log_place[0] = 0;
     if (path != NULL && db_has_log(db)) {
-        rc = db->disk->ops->mkdir(db->disk, NULL, db->rfl_path);
+        rc = ftk_dir_make_withholding(db->disk, db->rfl_path, db->withheld);
         if (rc == FTK_OK || rc == FTK_EXISTS)
             rc = place_take(db, db->rfl_path);
     }

@@ -477,7 +477,7 @@ db_dir_open(kiln_db *db)
     if (db->handle != db) /* the working directory may have changed since the guest's open */
         return ftk_dir_alias_open(db->handle->dir, &db->dir);
     if (db->options.flags & KILN_CREATE) {
-        ftk_status rc = db->disk->ops->mkdir(db->disk, NULL, db->path);
+        ftk_status rc = ftk_dir_make_withholding(db->disk, db->path, db->withheld);
         if (rc != FTK_OK && rc != FTK_EXISTS)
             return rc;
     }
@@ -485,6 +485,7 @@ db_dir_open(kiln_db *db)
 
     if (rc != FTK_OK || db->read_only)
         return rc;
+    ftk_dir_withhold(db->dir, db->withheld);
     return ftk_origin_find(db->dir, &db->presence.origin);
 }
 
@@ -862,6 +863,7 @@ db_new(const char *path, const kiln_options *options, const struct db_environmen
         db->manual = environment->manual;
         db->unnamed = environment->unnamed;
         db->model = environment->model;
+        db->withheld = environment->withheld;
         db->aio_kind = environment->aio_kind;
         db->aio = environment->aio;
         db->filling = environment->filling;

@@ -27,7 +27,8 @@ struct db_environment {
     uint64_t early_bytes_min;   /* of a log that is replayed behind the open; 0: the default */
     struct db_filling *filling; /* NULL: a new database is empty */
     bool unnamed; /* one that is made stays a creation that was interrupted, until db_name */
-    struct ftk_file *model; /* a new one gives nobody more rights than this; may be NULL */
+    struct ftk_file *model; /* the data file that a new one replaces; may be NULL */
+    uint32_t withheld;      /* rights that its new files and directories lack: ftk/rights.h */
     bool shares;            /* other processes may become its guests */
     kiln_db *handle;        /* the guest that it works for, whose directory it uses; may be NULL */
     struct tenure *tenure;  /* of an owner that works for `handle` */

@@ -2,6 +2,8 @@
 /* engine/rescue/draft.c -- see engine/rescue/draft.h. */
 #include "engine/rescue/draft.h"
 
+#include "ftk/rights.h"
+
 enum {
     TXN_BYTES = 32 << 20,
     SMALL_BYTES_MAX = PAGE_BYTES_MAX / 4, /* of a value that stands in a leaf */
@@ -33,7 +35,7 @@ draft_begin(struct draft *draft, const char *path, const struct draft_model *mod
                                          .manual = model->db->manual,
                                          .aio_kind = model->db->aio_kind,
                                          .unnamed = true,
-                                         .model = model->db->data,
+                                         .withheld = ftk_file_rights_withheld(model->db->data, path),
                                          .keys = model->keys};
     kiln_options options = KILN_OPTIONS_INIT;
     ftk_status rc;

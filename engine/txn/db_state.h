@@ -246,6 +246,7 @@ struct kiln_db {
     bool unnamed;           /* it is none yet for anybody else: engine/open/open.h */
     bool claimed;           /* data.kdb.new is this creation's own */
     struct ftk_file *model; /* db_environment.model; looked at by the creation alone */
+    uint32_t withheld;      /* db_environment.withheld */
     bool made;              /* by this open: it is a database when that succeeds */
     bool replay_spares;     /* with room, not with time: engine/recovery/recovery.c */
     bool replay_short;      /* one that did not has found the disk full */

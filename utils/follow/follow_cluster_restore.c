@@ -3,7 +3,6 @@
  * utils/follow/follow_cluster_restore.c -- restores from the prefix of a cluster's database, and
  * restores to an address.  A database reaches a cluster through a temporary directory.
  */
-#include <stdlib.h>
 #include <string.h>
 
 #include "engine/changes/changes_section.h"
@@ -11,7 +10,6 @@
 #include "utils/base/kiln_address.h"
 #include "utils/base/kiln_secret.h"
 #include "utils/cluster/kiln_backup_set.h"
-#include "utils/cluster/kiln_local.h"
 #include "utils/cluster/kiln_remote_backup.h"
 #include "utils/cluster/kiln_set_seal.h"
 #include "utils/follow/follow_cluster.h"
@@ -222,13 +220,12 @@ follow_cluster_restore(enum follow_kind kind, struct follow_restore *restore)
         return replicated_restore(restore);
     if (restore->destination != NULL && !to_address)
         return FTK_FAIL(FTK_INVALID, "a partitioned database is restored to an address");
-    snprintf(dir, sizeof(dir), "%s/kiln-restore-XXXXXX", ftk_temp_dir());
-    if (mkdtemp(dir) == NULL)
-        return utils_file_fail(dir);
+    if ((rc = ftk_temp_dir_create(NULL, "restore", dir)) != FTK_OK)
+        return rc;
     rc =
         kind == FOLLOW_PARTITIONED ? set_restore(restore, dir) : staged_restore(kind, restore, dir);
     cause = *ftk_error_last();
-    (void)utils_tree_remove(dir);
+    (void)ftk_tree_remove(dir);
     ftk_error_set(&cause);
     return rc;
 }
