@@ -132,8 +132,16 @@ ftk_status_of_errno(int os_errno)
 void
 ftk_assert_failed(const char *expression, const char *file, int line)
 {
-    /* The one place that prints: the process ends here, and someone must learn why. */
+    /* The library prints only its own bugs: the process ends here, and someone must learn why. */
     fprintf(stderr, "kiln: bug: %s:%d: assertion failed: %s\n", file, line, expression);
     fflush(stderr);
     abort();
+}
+
+ftk_status
+ftk_check_failed(const char *expression, const char *file, int line)
+{
+    fprintf(stderr, "kiln: bug: %s:%d: check failed: %s\n", file, line, expression);
+    return ftk_error_born(FTK_INTERNAL, 0, file, line,
+                          "internal error at %s:%d; please report this bug", file, line);
 }

@@ -37,7 +37,8 @@
     X(NOT_LEADER, 22, "this node is not the leader")                                               \
     X(IN_DOUBT, 23, "the outcome of the commit is unknown")                                        \
     X(BAD_SECRET, 24, "the encryption key or passphrase is wrong or missing")                      \
-    X(GAP, 25, "the changes after this position are not all available")
+    X(GAP, 25, "the changes after this position are not all available")                          \
+    X(INTERNAL, 26, "internal error")
 
 #define FTK_STATUS_ENUM(name, number, text) FTK_##name = number,
 enum { FTK_STATUS_MAP(FTK_STATUS_ENUM) };
@@ -135,6 +136,19 @@ void ftk_assert_failed(const char *expression, const char *file, int line)
         const char *fault_ = (call);                                                               \
         if (fault_ != NULL)                                                                        \
             ftk_assert_failed(fault_, __FILE__, __LINE__);                                         \
+    } while (0)
+/*
+ * A *check* is an assertion on the private state of one statement or request, whose error path
+ * rolls all of its work back.  A failed check is printed like an assertion, and is FTK_INTERNAL.
+ * FTK_CHECK is that status, for FTK_TRY.  FTK_REQUIRE returns it, where nothing needs a cleanup.
+ */
+ftk_status ftk_check_failed(const char *expression, const char *file, int line)
+    __attribute__((cold));
+#define FTK_CHECK(x) ((x) ? FTK_OK : ftk_failed(ftk_check_failed(#x, __FILE__, __LINE__)))
+#define FTK_REQUIRE(x)                                                                             \
+    do {                                                                                           \
+        if (!(x))                                                                                  \
+            return ftk_failed(ftk_check_failed(#x, __FILE__, __LINE__));                           \
     } while (0)
 #ifdef KILN_DEBUG
 #define FTK_DEBUG_ASSERT(x) FTK_ASSERT(x)

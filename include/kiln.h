@@ -89,7 +89,8 @@ typedef enum kiln_status {
     KILN_NOT_LEADER = 22,  /* a replicated database takes writes on another node: kiln_cluster.h */
     KILN_IN_DOUBT = 23,    /* a shared or replicated commit may or may not take effect */
     KILN_BAD_SECRET = 24,  /* the key or passphrase is wrong or missing: kiln_encryption.h */
-    KILN_GAP = 25          /* the changes after a position are not all available: kiln_feed.h */
+    KILN_GAP = 25,         /* the changes after a position are not all available: kiln_feed.h */
+    KILN_INTERNAL = 26     /* a bug of kiln has ended a statement or request, without effect */
 } kiln_status;
 
 KILN_API const char *kiln_status_text(kiln_status status); /* static, never NULL */

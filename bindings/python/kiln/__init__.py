@@ -30,9 +30,9 @@ from ._indexes import Entry, Index, IndexInfo, IndexState, Page, Part, Range
 from ._keys import Descending, KeyFormat, Unsigned
 from ._library import (BadSecretError, CanceledError, ConflictError, ConstraintError, CorruptError,
                        DiskError, Error, ExistsError, FailedError, ForeignError, GapError,
-                       InDoubtError, InUseError, InvalidError, NoMemoryError, NoSpaceError,
-                       NotFoundError, NotLeaderError, ReadOnlyError, StateError, TimedOutError,
-                       TooBigError, UnsupportedError, VersionError)
+                       InDoubtError, InternalError, InUseError, InvalidError, NoMemoryError,
+                       NoSpaceError, NotFoundError, NotLeaderError, ReadOnlyError, StateError,
+                       TimedOutError, TooBigError, UnsupportedError, VersionError)
 from ._records import Container, Patch
 from ._rescue import Loss, LossKind, rescue
 from ._secret import Secret
@@ -44,7 +44,7 @@ __all__ = [
     "Compression", "ConflictError", "ConstraintError", "Container", "CorruptError", "Cursor",
     "Database", "Descending", "DiskError", "Durability", "Entry", "Error", "Event", "EventKind",
     "ExistsError", "Expiry", "ExpiryCount", "FailedError", "ForeignError", "GapError", "Group",
-    "GroupInfo",
+    "GroupInfo", "InternalError",
     "InDoubtError", "InUseError", "Index", "IndexInfo", "IndexState", "InvalidError", "KeyFormat",
     "Loader", "Loss", "LossKind", "Member", "NoMemoryError", "NoSpaceError", "Node",
     "NotFoundError", "NotLeaderError", "Page", "Part", "Patch", "Place", "Range", "ReadOnlyError",

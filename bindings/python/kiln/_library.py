@@ -227,6 +227,11 @@ class GapError(Error):
     status = c.KILN_GAP
 
 
+class InternalError(Error):
+    """A bug of kiln has ended the statement or request, which has had no effect."""
+    status = c.KILN_INTERNAL
+
+
 _ERRORS = {kind.status: kind for kind in Error.__subclasses__()}
 
 
