@@ -90,6 +90,12 @@ run_begin(struct run *run, struct machine *machine, bool applying)
 
 /* ---- apply ---- */
 
+static bool
+version_is_known(uint8_t version)
+{
+    return version == MACHINE_VERSION || version == ENTRY_VERSION_KEEPS;
+}
+
 /* The reader of the requests has failed if the entry has no header that this version knows. */
 static struct ftk_reader
 entry_open(const struct machine_entry *entry, uint64_t *time_ms_out, uint64_t *seed_out)
@@ -99,7 +105,7 @@ entry_open(const struct machine_entry *entry, uint64_t *time_ms_out, uint64_t *s
 
     *time_ms_out = ftk_reader_u64(&reader);
     *seed_out = ftk_reader_u64(&reader);
-    if (entry->type != MACHINE_REQUESTS || version != MACHINE_VERSION ||
+    if (entry->type != MACHINE_REQUESTS || !version_is_known(version) ||
         *time_ms_out > ENTRY_TIME_MAX)
         reader.failed = true;
     return reader;
@@ -142,8 +148,9 @@ requests_apply(struct run *run, const struct machine_entry *entry)
     uint64_t time_ms, sweep;
     struct ftk_reader reader = entry_open(entry, &time_ms, &run->seed);
 
-    if (entry->bytes.size > 0 && entry->bytes.bytes[0] != MACHINE_VERSION)
+    if (entry->bytes.size > 0 && !version_is_known(entry->bytes.bytes[0]))
         run__unknown(run, "version");
+    run->keeps_clients = !reader.failed && entry->bytes.bytes[0] == ENTRY_VERSION_KEEPS;
     if (!reader.failed && time_ms > run->head.clock_ms)
         run->head.clock_ms = time_ms;
     run->now_ms = run->head.clock_ms;

@@ -33,6 +33,7 @@ struct machine_position {
     uint64_t clock_ms;    /* the highest time of any entry; keys that are due by it are hidden */
     uint64_t due_ms;      /* from when on a tick has work to do; 0: never */
     uint64_t keys, keys_expiring;
+    uint64_t clients_retired; /* whose stored replies were evicted */
     uint64_t unfinished; /* of a database: so many last entries are of an open transaction */
 };
 /* The last note is added to *note_out, which may be NULL. */

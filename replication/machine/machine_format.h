@@ -18,6 +18,8 @@
 #include "replication/store/store.h"
 
 #define MACHINE_VERSION 1
+/* An entry of this version has the same bytes, and forgets no retired client (machine_once.c). */
+#define ENTRY_VERSION_KEEPS 2
 
 /*
  * An entry.
@@ -188,6 +190,6 @@ enum { SNAPSHOT_LAST_AT = 1, SNAPSHOT_HEADER_BYTES = 10, SNAPSHOT_CHECKSUM_BYTES
 #define ONCE_REPLY_MAX (20u << 10)  /* a window of these is 20 MiB, so one client always fits */
 #define ONCE_BYTES_MAX (64u << 20)  /* of a shard's kept replies */
 #define ONCE_OVERHEAD 128u          /* counted for each besides its bytes */
-#define ONCE_RETIRED_MAX (1u << 18) /* clients of which only the highest sequence is known */
+#define ONCE_RETIRED_MAX (1u << 18) /* retired clients that an entry of version 1 leaves */
 
 #endif

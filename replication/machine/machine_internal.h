@@ -179,6 +179,7 @@ struct run {
     struct view view;
     struct head head;
     struct overlay overlay;
+    bool keeps_clients; /* the entry has ENTRY_VERSION_KEEPS */
     bool applying, refuses_unknown;
     uint64_t passed; /* the work that unhurried requests have not paid for */
 

@@ -6,7 +6,8 @@
  *    finds a higher sequence in its place may have been done, and is refused.
  * 2. When the replies outgrow ONCE_BYTES_MAX, the client that was silent longest is *retired*: its
  *    replies go, and sequences up to its highest are refused from then on.
- * 3. Beyond ONCE_RETIRED_MAX retired clients the oldest is forgotten.
+ * 3. A retired client is kept for good.  Only an entry of version 1 forgets those beyond
+ *    ONCE_RETIRED_MAX, because a replica of an earlier release would.
  */
 #include "replication/machine/machine_internal.h"
 
@@ -119,7 +120,7 @@ evict(struct run *run)
 
     while (run->head.reply_bytes > ONCE_BYTES_MAX && oldest_take(run, 0, &keys, &client))
         retire(run, client);
-    while (run->head.clients_retired > ONCE_RETIRED_MAX && oldest_take(run, 1, &keys, &client)) {
+    while (!run->keeps_clients && run->head.clients_retired > ONCE_RETIRED_MAX && oldest_take(run, 1, &keys, &client)) {
         table__remove(&run->view, TABLE_CLIENTS, client);
         run->work += 3 * WORK_STORE;
         run->head.clients_retired--;

@@ -128,6 +128,7 @@ head__position(const struct head *head, struct machine_position *position_out)
         .due_ms = head->keys_expiring > 0 ? head->due_ms : 0,
         .keys = head->keys,
         .keys_expiring = head->keys_expiring,
+        .clients_retired = head->clients_retired,
     };
     if (head->trash != 0)
         position_out->due_ms = 1;

@@ -130,6 +130,14 @@ request_entry_seal(struct ftk_buffer *entry, uint64_t time_ms, uint64_t seed)
     ftk_put_le64(entry->bytes + ENTRY_SEED_AT, seed);
 }
 
+/* Only such entries take a shard beyond the limit, so all of its replicas know them by then. */
+void
+request_entry_keep_clients(struct ftk_buffer *entry, uint64_t clients_retired, bool all_support)
+{
+    if (!entry->failed && clients_retired > (all_support ? 0 : ONCE_RETIRED_MAX))
+        entry->bytes[0] = ENTRY_VERSION_KEEPS;
+}
+
 bool
 request__head_read(struct ftk_reader *reader, struct request_head *head_out)
 {

@@ -531,6 +531,8 @@ void node__clock(struct node *node);
 bool node__due(struct node *node, uint64_t at_ms);
 /* Unless the status is FTK_OK, the node stops for good with the thread's last error. */
 bool node__check(struct node *node, ftk_status status);
+/* Has every member greeted this node, with at least this version of frames? */
+bool node__members_have(const struct node *node, uint32_t version);
 bool node__lacks_room(const struct node *node);
 bool node__is_stalled(const struct node *node);
 void node__observe(struct group *group, struct node_event event);

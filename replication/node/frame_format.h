@@ -27,8 +27,10 @@
  * dictionary format 2, a schema with a field of type any, and compressed values.  Only it has
  * samples of secrets.  Version 7 has the same frames, and shows that a node reads dictionary
  * format 3, and renames, drops and fills the columns of a partition.  Version 8 adds PIECE and
- * RECEIPT, and shows that a node reads dictionary format 4, and sets the columns of a partition. */
-#define FRAME_VERSION_MAX 8
+ * RECEIPT, and shows that a node reads dictionary format 4, and sets the columns of a partition.
+ * Version 9 has the same frames, and shows that a node applies Redis entries of version 2. */
+#define FRAME_VERSION_MAX 9
+#define FRAME_VERSION_KEEPS 9
 #define FRAME_VERSION_PIECES 8
 #define FRAME_VERSION_LISTS 8
 #define FRAME_VERSION_CONDITIONS 7

@@ -179,9 +179,8 @@ member_below(const struct node *node, uint32_t version)
     return 0;
 }
 
-/* Here a member that has not greeted does count.  It only delays a more compact layout. */
-static bool
-members_have(const struct node *node, uint32_t version)
+bool
+node__members_have(const struct node *node, uint32_t version)
 {
     for (const struct peer *peer = node->peers; peer < node->peers + node->peer_end; peer++) {
         if (peer->wanted && peer->version < version)
@@ -196,9 +195,9 @@ databases_older_member_renew(struct node *node)
     const uint32_t older[3] = {member_below(node, FRAME_VERSION_ANY),
                                member_below(node, FRAME_VERSION_CONDITIONS),
                                member_below(node, FRAME_VERSION_LISTS)};
-    const uint32_t known = members_have(node, FRAME_VERSION_LISTS)        ? 4
-                           : members_have(node, FRAME_VERSION_CONDITIONS) ? 3
-                                                                          : 0;
+    const uint32_t known = node__members_have(node, FRAME_VERSION_LISTS)        ? 4
+                           : node__members_have(node, FRAME_VERSION_CONDITIONS) ? 3
+                                                                                : 0;
 
     if (memcmp(older, node->older_members, sizeof(older)) == 0 && known == node->format_known)
         return;

@@ -91,6 +91,8 @@ entry_propose(struct group *group)
     if (!node__check(node, ftk_buffer_status(entry)))
         return;
     request_entry_seal(entry, feeds_wall_ms(group), ftk_random_next(&node->random));
+    request_entry_keep_clients(entry, group->applied.clients_retired,
+                               node__members_have(node, FRAME_VERSION_KEEPS));
     group->entry_ms = node->now_ms;
     group_propose(group, MACHINE_REQUESTS, ftk_buffer_span(entry), NULL);
 }

@@ -38,7 +38,8 @@ machine_stops_at_what_it_does_not_know(void)
     CHECK_STATUS(apply_one(machine, MACHINE_VERSION, unknown, sizeof(unknown) - 1), FTK_VERSION);
     CHECK_HAS(ftk_error_last()->text, "unknown command: upgrade");
     CHECK_STATUS(apply_one(machine, MACHINE_VERSION, "\11", 1), FTK_VERSION);
-    CHECK_STATUS(apply_one(machine, MACHINE_VERSION + 1, known, sizeof(known) - 1), FTK_VERSION);
+    CHECK_STATUS(apply_one(machine, ENTRY_VERSION_KEEPS + 1, known, sizeof(known) - 1),
+                 FTK_VERSION);
     CHECK_OK(apply_one(machine, MACHINE_VERSION, known, sizeof(known) - 1));
     CHECK_OK(machine_position(machine, 1, &position, NULL));
     CHECK(position.index == 1 && position.keys == 1);
