@@ -5,14 +5,18 @@
 
 #include "batch/batch_internal.h"
 #include "batch/batch_sql.h"
+#include "ftk/clock.h"
 #include "kiln_frontend.h"
 #include "protocol/resp/resp_parse.h"
 
 /*
- * Request ids are stored in the database, so they commit and replicate with the batch.
+ * protocol/request_id.h defines the terms.  REQUEST_ID_REPLIES has these keys:
  *   'a' age (big-endian)  the client; the lowest age is evicted first
  *   'c' client            age (8), sequence (8), RESP3 (1), the reply
  *   'n'                   the last age
+ * REQUEST_ID_RETIRED has these, whose values are the lowest sequence that is still accepted (8):
+ *   'c' client            of a retired client
+ *   'h'                   of all timed clients: the horizon, plus one
  */
 enum { AGE_KEY_BYTES = 9, KEPT_HEAD_BYTES = 17 };
 
@@ -91,6 +95,76 @@ age_key(uint64_t age, uint8_t key[AGE_KEY_BYTES])
         key[i] = (uint8_t)(age >> (64 - 8 * i));
 }
 
+static bool
+is_timed(const uint8_t *client, size_t size)
+{
+    const size_t prefix_size = strlen(REQUEST_ID_TIMED);
+
+    return size >= prefix_size && memcmp(client, REQUEST_ID_TIMED, prefix_size) == 0;
+}
+
+/* Raise *lowest_inout to the value of this key of REQUEST_ID_RETIRED, if it has one. */
+static ftk_status
+lowest_read(kiln_txn *txn, kiln_coll retired, const void *key, size_t size, uint64_t *lowest_inout)
+{
+    kiln_slice value;
+    const ftk_status rc = kiln_get(txn, retired, key, size, &value);
+
+    if (rc != FTK_OK)
+        return rc == FTK_NOTFOUND ? FTK_OK : rc;
+    if (value.size != sizeof(uint64_t))
+        return FTK_FAIL(FTK_CORRUPT, "the collection " REQUEST_ID_RETIRED " has an invalid entry");
+    if (ftk_get_le64(value.data) > *lowest_inout)
+        *lowest_inout = ftk_get_le64(value.data);
+    return FTK_OK;
+}
+
+/* The client has no stored reply.  Fail with FTK_GAP if this request may have had one. */
+static ftk_status
+evicted_check(const struct batch *batch, struct batch_step *step, const struct kept *kept)
+{
+    const bool timed = is_timed(batch->client.bytes, batch->client.size);
+    uint64_t lowest = 0, now_us;
+    kiln_coll retired;
+    ftk_status rc = kiln_coll_open(step->txn, REQUEST_ID_RETIRED, 0, &retired);
+
+    if (rc != FTK_OK)
+        return rc == FTK_NOTFOUND ? FTK_OK : rc;
+    FTK_TRY(lowest_read(step->txn, retired, kept->key, kept->key_size, &lowest));
+    if (timed)
+        FTK_TRY(lowest_read(step->txn, retired, "h", 1, &lowest));
+    if (batch->sequence >= lowest)
+        goto out;
+    now_us = ftk_clock_wall_ns() / 1000;
+    step->code = "TOOOLD";
+    rc = FTK_FAIL(FTK_GAP,
+                  "the reply to this request id is no longer stored; the request may have run "
+                  "earlier, and did not run now; a new request needs a sequence above %" PRIu64,
+                  timed && now_us >= lowest ? now_us : lowest - 1);
+out:
+    return rc;
+}
+
+/* Refuse the sequences of an evicted client from now on.  A timed client whose sequence lies in the
+ * future is retired, because such a horizon would refuse the new requests of all others. */
+static ftk_status
+evicted_note(kiln_txn *txn, struct ftk_span key, uint64_t sequence)
+{
+    uint64_t lowest = sequence + 1;
+    uint8_t value[sizeof(lowest)];
+    kiln_coll retired;
+    ftk_status rc;
+
+    if (is_timed(key.bytes + 1, key.size - 1) && sequence < ftk_clock_wall_ns() / 1000)
+        key = batch__text("h");
+    FTK_TRY(kiln_coll_open(txn, REQUEST_ID_RETIRED, KILN_COLL_CREATE, &retired));
+    FTK_TRY(lowest_read(txn, retired, key.bytes, key.size, &lowest));
+    ftk_put_le64(value, lowest);
+    rc = kiln_put(txn, retired, key.bytes, key.size, value, sizeof(value), 0);
+out:
+    return rc;
+}
+
 static ftk_status
 kept_find(const struct batch *batch, struct batch_step *step, struct kept *kept)
 {
@@ -103,14 +177,15 @@ kept_find(const struct batch *batch, struct batch_step *step, struct kept *kept)
     kept->key[0] = 'c';
     memcpy(kept->key + 1, batch->client.bytes, batch->client.size);
     kept->key_size = 1 + batch->client.size;
-    FTK_TRY(kiln_coll_open(step->txn, BATCH_REQUESTS, KILN_COLL_CREATE, &kept->requests));
+    FTK_TRY(kiln_coll_open(step->txn, REQUEST_ID_REPLIES, KILN_COLL_CREATE, &kept->requests));
     rc = kiln_get(step->txn, kept->requests, kept->key, kept->key_size, &value);
     if (rc != FTK_OK) {
-        rc = rc == FTK_NOTFOUND ? FTK_OK : rc;
+        rc = rc == FTK_NOTFOUND ? evicted_check(batch, step, kept) : rc;
         goto out;
     }
     if (value.size <= KEPT_HEAD_BYTES)
-        FTK_TRY(FTK_FAIL(FTK_CORRUPT, "the collection " BATCH_REQUESTS " has an invalid entry"));
+        FTK_TRY(
+            FTK_FAIL(FTK_CORRUPT, "the collection " REQUEST_ID_REPLIES " has an invalid entry"));
     reader = (struct ftk_reader){.left = {value.data, value.size}};
     kept->age = ftk_reader_u64(&reader);
     sequence = ftk_reader_u64(&reader);
@@ -133,8 +208,9 @@ kept_evict(kiln_txn *txn, kiln_coll requests)
 {
     uint8_t key[1 + BATCH_CLIENT_MAX] = {'c'};
     kiln_cursor *cursor = NULL;
-    kiln_slice age, client;
-    uint64_t count;
+    kiln_slice age, client, value;
+    uint64_t count, sequence;
+    size_t key_size;
     ftk_status rc;
 
     FTK_TRY(kiln_coll_count(txn, requests, &count));
@@ -144,10 +220,18 @@ kept_evict(kiln_txn *txn, kiln_coll requests)
     FTK_TRY(kiln_cursor_first(cursor));
     FTK_TRY(kiln_cursor_item(cursor, &age, &client));
     if (client.size == 0 || client.size > BATCH_CLIENT_MAX)
-        FTK_TRY(FTK_FAIL(FTK_CORRUPT, "the collection " BATCH_REQUESTS " has an invalid entry"));
+        FTK_TRY(
+            FTK_FAIL(FTK_CORRUPT, "the collection " REQUEST_ID_REPLIES " has an invalid entry"));
     memcpy(key + 1, client.data, client.size);
+    key_size = 1 + client.size;
     FTK_TRY(kiln_cursor_delete(cursor));
-    rc = kiln_delete(txn, requests, key, 1 + client.size);
+    FTK_TRY(kiln_get(txn, requests, key, key_size, &value));
+    if (value.size <= KEPT_HEAD_BYTES)
+        FTK_TRY(
+            FTK_FAIL(FTK_CORRUPT, "the collection " REQUEST_ID_REPLIES " has an invalid entry"));
+    sequence = ftk_get_le64((const uint8_t *)value.data + sizeof(uint64_t));
+    FTK_TRY(kiln_delete(txn, requests, key, key_size));
+    rc = evicted_note(txn, (struct ftk_span){key, key_size}, sequence);
 out:
     kiln_cursor_close(cursor);
     return rc;

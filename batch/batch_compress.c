@@ -26,7 +26,7 @@ mode_take(struct ftk_span word, uint32_t *mode_out)
 static ftk_status
 reserved_check(const char *name)
 {
-    if (strcmp(name, BATCH_REQUESTS) == 0 || strcmp(name, BATCH_RULES) == 0 ||
+    if (request_id_is_collection(name) || strcmp(name, BATCH_RULES) == 0 ||
         strcmp(name, BATCH_CLAIMS) == 0)
         return FTK_FAIL(FTK_INVALID, "the collection %.20s is reserved", name);
     return FTK_OK;

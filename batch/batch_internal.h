@@ -4,10 +4,11 @@
 #define REPLICATION_BATCH_INTERNAL_H
 
 #include "batch/batch_sql.h"
+#include "protocol/request_id.h"
 #include "protocol/resp/resp_parse.h"
 
-#define BATCH_REQUESTS "kiln.requests" /* the collection of request ids */
-/* Store a reply under the request id of `id`.  errors: FTK_STATE (it or a later one is used). */
+/* Store a reply under the request id of `id`.  errors: FTK_STATE (it or a later one is used),
+ * FTK_GAP (it is forgotten). */
 ftk_status batch__remember_first(const struct batch *id, kiln_txn *txn, struct ftk_buffer *reply);
 #define BATCH_RULES "kiln.partition" /* the collection with a partition's schema and rules */
 

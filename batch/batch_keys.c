@@ -16,7 +16,7 @@ _Static_assert(KILN_COLLECTION_NAME_MAX == KILN_NAME_MAX, "batch__name checks bo
 bool
 batch__is_reserved(const struct batch_step *step, const char *collection)
 {
-    return strcmp(collection, BATCH_REQUESTS) == 0 ||
+    return request_id_is_collection(collection) ||
            (step->rules.count > 0 &&
             (strcmp(collection, BATCH_RULES) == 0 || strcmp(collection, BATCH_CLAIMS) == 0));
 }

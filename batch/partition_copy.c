@@ -209,13 +209,15 @@ out:
 
 /* ---- keys ---- */
 
-ftk_status
-partition_copy_keys(struct partition_copier *copier, const char *collection,
-                    struct partition_position *at)
+static ftk_status
+keys_copy(struct partition_copier *copier, const char *collection, struct partition_position *at)
 {
     kiln_cursor *cursor = NULL;
     kiln_slice key, value;
     kiln_coll from, to;
+    /* A request may be repeated to either successor of a split, so both get all request ids. */
+    const struct partition_share share =
+        request_id_is_collection(collection) ? (struct partition_share){1, 0} : copier->share;
     bool takes;
     ftk_status rc;
 
@@ -230,8 +232,7 @@ partition_copy_keys(struct partition_copier *copier, const char *collection,
             break;
         }
         FTK_TRY(owner_check(
-            copier, partition_share_has_key(copier->share, (struct ftk_span){key.data, key.size}),
-            &takes));
+            copier, partition_share_has_key(share, (struct ftk_span){key.data, key.size}), &takes));
         if (takes)
             FTK_TRY(kiln_put(copier->to, to, key.data, key.size, value.data, value.size, 0));
         copier->bytes += ITEM_BYTES + key.size + value.size;
@@ -241,13 +242,47 @@ out:
     return rc;
 }
 
+static ftk_status
+collections_copy(struct partition_copier *copier, bool (*is_wanted)(const char *name),
+                 struct partition_position *at)
+{
+    char name[KILN_COLLECTION_NAME_MAX + 1];
+    kiln_coll coll = at->coll > 0 ? at->coll - 1 : 0;
+    ftk_status rc;
+
+    while ((rc = kiln_coll_next(copier->from, coll, name, sizeof(name), &coll)) == FTK_OK) {
+        at->key_size = coll == at->coll ? at->key_size : 0;
+        at->coll = coll;
+        if (is_wanted(name) && (rc = keys_copy(copier, name, at)) != FTK_NOTFOUND)
+            return rc;
+    }
+    return rc;
+}
+
+ftk_status
+partition_copy_requests(struct partition_copier *copier, struct partition_position *at)
+{
+    return collections_copy(copier, request_id_is_collection, at);
+}
+
 /* ---- everything ---- */
+
+static bool
+is_restored(const char *collection)
+{
+    return strcmp(collection, BATCH_RULES) != 0;
+}
+
+/* Request ids have no notes, so a split copies them once its source is sealed. */
+static bool
+is_followed(const char *collection)
+{
+    return is_restored(collection) && !request_id_is_collection(collection);
+}
 
 ftk_status
 partition_copy_contents(struct partition_copier *copier, struct partition_position *at)
 {
-    char name[KILN_COLLECTION_NAME_MAX + 1];
-    kiln_coll coll = at->coll > 0 ? at->coll - 1 : 0;
     ftk_status rc;
 
     for (uint32_t i = 0; at->coll == 0 && i < copier->schema.container_count; i++) {
@@ -260,14 +295,7 @@ partition_copy_contents(struct partition_copier *copier, struct partition_positi
         if ((rc = records_copy(copier, container, &at->id)) != FTK_NOTFOUND)
             return rc;
     }
-    while ((rc = kiln_coll_next(copier->from, coll, name, sizeof(name), &coll)) == FTK_OK) {
-        at->key_size = coll == at->coll ? at->key_size : 0;
-        at->coll = coll;
-        if (strcmp(name, BATCH_REQUESTS) != 0 && strcmp(name, BATCH_RULES) != 0 &&
-            (rc = partition_copy_keys(copier, name, at)) != FTK_NOTFOUND)
-            return rc;
-    }
-    return rc;
+    return collections_copy(copier, copier->filters ? is_followed : is_restored, at);
 }
 
 ftk_status

@@ -49,10 +49,10 @@ struct partition_copier {
 /* Call it before copying records.  An index that was defined on an empty container is ready, and
  * would refuse the records that have made its build fail in the origin.  So it fails here too. */
 ftk_status partition_copy_failures(struct partition_copier *copier);
-/* These two return FTK_NOTFOUND once they have copied the rest. */
+/* These two return FTK_NOTFOUND once they have copied the rest.  If the copier filters, the
+ * contents lack the request ids. */
 ftk_status partition_copy_contents(struct partition_copier *copier, struct partition_position *at);
-ftk_status partition_copy_keys(struct partition_copier *copier, const char *collection,
-                               struct partition_position *at);
+ftk_status partition_copy_requests(struct partition_copier *copier, struct partition_position *at);
 /* Add copier->record, unless the partition has a record with this id.
  * errors: FTK_CONSTRAINT (its partition key belongs to another share). */
 ftk_status partition_copy_record(struct partition_copier *copier,

@@ -288,7 +288,6 @@ out:
     return rc == FTK_NOTFOUND ? FTK_OK : rc;
 }
 
-/* Both successors get all request ids, because a request may be repeated to either. */
 static ftk_status
 fill_end(struct step *step)
 {
@@ -298,8 +297,7 @@ fill_end(struct step *step)
 
     FTK_ASSERT(step->source.order.seals && step->progress.added == step->source.notes);
     FTK_ASSERT(!step->progress.lacks_feed);
-    copier->share = (struct partition_share){1, 0};
-    if ((rc = partition_copy_keys(copier, BATCH_REQUESTS, &step->progress.at)) != FTK_NOTFOUND)
+    if ((rc = partition_copy_requests(copier, &step->progress.at)) != FTK_NOTFOUND)
         return rc;
     for (uint32_t i = 0; i < copier->schema.container_count; i++)
         FTK_TRY(partition_copy_counters(copier, copier->schema.containers[i].id));

@@ -19,6 +19,12 @@ enum {
     BRIEF_ROUNDS = 3,  /* of a tour; together they outlast an election with the default timeout */
 };
 
+static bool
+is_late(const struct client_channel *channel)
+{
+    return channel->deadline_ms != 0 && client__now_ms() >= channel->deadline_ms;
+}
+
 /* ---- members ---- */
 
 const char *
@@ -84,6 +90,9 @@ client_tour_next(struct client_tour *tour)
     bool suspects = false;
     size_t count, next;
 
+    if (tour->has_begun && is_late(tour->channel))
+        return false;
+    tour->has_begun = true;
     ftk_mutex_lock(&client->mutex);
     count = tour->count != 0 ? tour->count : client->cluster.count;
     FTK_ASSERT(count <= client->cluster.count);
@@ -192,6 +201,7 @@ drive(struct client_channel *channel, bool receives)
     while (rc == FTK_OK && (receives ? channel->reply == NULL : connection->message.size > 0)) {
         size_t left = connection->message.size, got = connection->input.size;
         struct pollfd event = {.fd = connection->stream.fd};
+        uint64_t limit_ms;
 
         FTK_TRY(client__connection_step(channel->client, connection, &channel->reply));
         if (channel->reply != NULL && !receives)
@@ -212,8 +222,8 @@ drive(struct client_channel *channel, bool receives)
             client__now_ms() - heard_ms >= channel->silence_ms)
             FTK_TRY(pass_over(channel));
         rc = client__path_watch(connection);
-        if (client__now_ms() - since_ms >=
-            (connection->greetings > 0 ? channel->wait_ms : reply_ms(channel)))
+        limit_ms = connection->greetings > 0 ? channel->wait_ms : reply_ms(channel);
+        if (client__now_ms() - since_ms >= limit_ms || is_late(channel))
             rc = FTK_FAIL(FTK_IO, "%s: timed out waiting for a reply", connection->address);
     }
 out:
@@ -291,7 +301,7 @@ paths_try(struct client_channel *channel)
         disconnect(channel, false);
         first = path.number < first ? path.number : first;
         if (!is_unsent || channel->passed_over || path.until_ms == 0 ||
-            client__now_ms() >= until_ms ||
+            client__now_ms() >= until_ms || is_late(channel) ||
             (path.number != UINT32_MAX && path.number - first >= paths)) {
             ftk_error_set(&error);
             return error.status;
@@ -394,6 +404,13 @@ client_node_ask(struct client_channel *channel, const char *address, struct clie
     return rc;
 }
 
+bool
+client_channel_is_in_doubt(const struct client_channel *channel)
+{
+    return channel->outcome == ROUTE_LOST || channel->outcome == ROUTE_UNKNOWN ||
+           client__reply_is(channel->reply, "CRASHED");
+}
+
 /* ---- following the leader ---- */
 
 /* With the mutex held, because the client's arrays move.  A dropped database has no copies. */
@@ -474,7 +491,7 @@ question_put(void *context)
         return rc;
     channel->outcome = ROUTE_ERROR;
     ftk_error_copy(&cause, rc);
-    return FTK_FAIL(rc, "%.190s; the request may have run, so check before you repeat it",
+    return FTK_FAIL(FTK_IN_DOUBT, "%.190s; the request may have run, so check before you repeat it",
                     cause.text);
 }
 
@@ -517,7 +534,7 @@ follow(struct client_channel *channel, uint32_t partition, uint64_t patience_ms,
         if (rc == FTK_OK)
             return rc;
         abandon(channel);
-        if (!client_channel_may_retry(channel))
+        if (!client_channel_may_retry(channel) || is_late(channel))
             return rc;
         ftk_mutex_lock(&client->mutex);
         view = view_of(client, partition, &group);

@@ -36,8 +36,9 @@ struct client_channel {
     /* The next connection fails if its node is silent for so long before its first reply.  No
      * command has been sent by then.  It holds for one connection.  0: wait_ms alone applies. */
     uint64_t silence_ms;
-    bool stale;    /* any member may serve reads */
-    bool newcomer; /* the node may be no member yet, so it is dialed directly */
+    uint64_t deadline_ms; /* of ftk_clock_ns() / 1000000: no wait or retry outlasts it; 0: none */
+    bool stale;           /* any member may serve reads */
+    bool newcomer;        /* the node may be no member yet, so it is dialed directly */
     /* Called before each retry, with the cause as the last error.  false stops.  May be NULL. */
     bool (*continues)(void *context);
     void *context;
@@ -62,7 +63,7 @@ struct client_channel {
 ftk_status client_node_ask(struct client_channel *channel, const char *address,
                            struct client_words words, kiln_reply_type type);
 /* To the cluster's leader, beginning at the channel's last node.  A command that may have run is
- * sent again only if it is `repeatable`.  Otherwise its outcome is ROUTE_ERROR. */
+ * sent again only if it is `repeatable`.  Otherwise it is FTK_IN_DOUBT, with the outcome ROUTE_ERROR. */
 ftk_status client_leader_ask(struct client_channel *channel, struct client_words words,
                              kiln_reply_type type, bool repeatable, uint64_t patience_ms);
 
@@ -103,11 +104,7 @@ client_channel_may_retry(const struct client_channel *channel)
 }
 
 /* The last command may have run, although it has failed. */
-static inline bool
-client_channel_is_in_doubt(const struct client_channel *channel)
-{
-    return channel->outcome == ROUTE_LOST || channel->outcome == ROUTE_UNKNOWN;
-}
+bool client_channel_is_in_doubt(const struct client_channel *channel);
 
 /* ---- the members that a client knows: the URL's addresses first ---- */
 
@@ -129,6 +126,7 @@ struct client_tour {
 
     char address[NET_ADDRESS_MAX]; /* of the current member */
     unsigned round;
+    bool has_begun;
     uint8_t visits[4 * PARTITION_MAP_NODES_MAX];
 };
 

@@ -173,6 +173,7 @@ attempt_report(struct client_exchange *exchange, struct client_job *job,
     uint32_t node = connection->node, named;
     bool is_probe = connection->is_probe;
     bool is_outcome = !is_probe && (kind == ROUTE_RESULT || kind == ROUTE_ERROR);
+    const bool has_crashed = client__reply_is(reply, "CRASHED");
     struct route_view view;
 
     /* A former leader still serves its readers, so this says nothing about who leads. */
@@ -189,13 +190,16 @@ attempt_report(struct client_exchange *exchange, struct client_job *job,
         snprintf(job->cause, sizeof(job->cause), "%s: %.120s", connection->address, reply->data);
     exchange->reply_bytes += reply != NULL ? connection->reply_bytes : 0;
     ftk_mutex_lock(&client->mutex);
+    /* The write may have committed before the crash.  A session resolves that doubt itself. */
+    job->route.in_doubt |=
+        has_crashed && is_outcome && job->line == NULL && client__job_writes(job);
     named = client__node(client, address);
     view = view_of(exchange, job);
     if (is_outcome && job->line != NULL) {
         client__connection_detach(client, connection);
         job->line->connection = connection;
     }
-    client__attempt_end(exchange, job, node, reply != NULL && kind != ROUTE_UNSENT);
+    client__attempt_end(exchange, job, node, reply != NULL && kind != ROUTE_UNSENT && !has_crashed);
     if (view.group != NULL) {
         verdict = route_reply(&job->route, &view, node, kind, named);
     } else if (is_probe || kind != ROUTE_RESULT) { /* job_advance ends the job */

@@ -13,6 +13,7 @@
 #include "protocol/operations.h"
 #include "protocol/partitions/partition_route.h"
 #include "protocol/partitions/partition_schema.h"
+#include "protocol/request_id.h"
 #include "protocol/resp/resp_code.h"
 #include "protocol/resp/resp_scan.h"
 
@@ -107,6 +108,7 @@ struct kiln_client {
     uint32_t connections, busy;
     uint64_t greeted_ms; /* the shortest time in which a connection was ready; 0: none was */
     uint64_t sequence;   /* of the last request id */
+    uint64_t epoch_us;   /* added to ftk_clock_ns() / 1000, it gives the nodes' time */
     uint64_t slots[PARTITIONS_MAX + 1]; /* bit n: client name n is in use; the last is ALTER's */
     struct ftk_buffer tables[CLIENT_TABLES_MAX]; /* columns for SQL (client_sql_tables.c) */
     uint32_t tables_stored;
@@ -356,10 +358,23 @@ void client__partition_name(const struct client_call *call, uint32_t partition, 
                             char name_out[PARTITION_NAME_BYTES]);
 
 static inline bool
+client__job_writes(const struct client_job *job)
+{
+    return job->route.kind == ROUTE_WRITE || job->route.kind == ROUTE_BARE_WRITE;
+}
+
+static inline bool
 client__job_is_pinned(const struct client_call *call, const struct client_job *job)
 {
     return call->snapshot != NULL && job->command <= CLIENT_SQL && !job->part.writes;
 }
+
+/* The sequence of a new request id with a timed name (protocol/request_id.h).  The caller of the
+ * second holds the mutex. */
+uint64_t client__sequence_take(kiln_client *client);
+uint64_t client__sequence_next(kiln_client *client);
+/* Take the message of a TOOOLD, so that the next sequence is accepted. */
+void client__sequence_raise(kiln_client *client, struct ftk_span message);
 
 /* For client_exchange.c.  The first three need the mutex. */
 void client__job_begin(struct client_exchange *exchange, struct client_job *job);

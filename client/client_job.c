@@ -11,12 +11,52 @@
 
 #include "client/client_internal.h"
 #include "ftk/checksum.h"
+#include "ftk/clock.h"
 #include "ftk/mem.h"
+#include "protocol/resp/resp_parse.h"
 
 enum {
     DEFINITIONS_MAX = 8, /* of the same fields, for one job */
     DEFINING_MS = 1000, /* until a job tries again, because ALTER also waits for other partitions */
 };
+
+/* ---- sequences ---- */
+
+uint64_t
+client__sequence_next(kiln_client *client)
+{
+    const uint64_t now_us = client->epoch_us + ftk_clock_ns() / 1000;
+
+    client->sequence = now_us > client->sequence ? now_us : client->sequence + 1;
+    return client->sequence;
+}
+
+uint64_t
+client__sequence_take(kiln_client *client)
+{
+    uint64_t sequence;
+
+    ftk_mutex_lock(&client->mutex);
+    sequence = client__sequence_next(client);
+    ftk_mutex_unlock(&client->mutex);
+    return sequence;
+}
+
+void
+client__sequence_raise(kiln_client *client, struct ftk_span message)
+{
+    const uint8_t *space = memrchr(message.bytes, ' ', message.size);
+    const uint8_t *end = message.bytes + message.size;
+    int64_t sequence;
+
+    if (space == NULL || space + 1 == end ||
+        !resp_number((struct ftk_span){space + 1, (size_t)(end - space - 1)}, &sequence))
+        return;
+    ftk_mutex_lock(&client->mutex);
+    if (sequence > (int64_t)client->sequence)
+        client->sequence = (uint64_t)sequence;
+    ftk_mutex_unlock(&client->mutex);
+}
 
 /* ---- the message ---- */
 
@@ -64,7 +104,7 @@ client__job_begin(struct client_exchange *exchange, struct client_job *job)
 static struct ftk_span
 slot_name(const kiln_client *client, const struct client_job *job, char text[PARTITION_NAME_BYTES])
 {
-    snprintf(text, PARTITION_NAME_BYTES, "%s-%" PRIu32, client->id, job->slot);
+    snprintf(text, PARTITION_NAME_BYTES, REQUEST_ID_TIMED "%s-%" PRIu32, client->id, job->slot);
     return client__text(text);
 }
 
@@ -129,7 +169,7 @@ client__job_prepare(struct client_exchange *exchange, struct client_job *job)
             return false;
         job->slot = (uint32_t)__builtin_ctzll(~*slots) + 1;
         *slots |= UINT64_C(1) << (job->slot - 1);
-        job->sequence = ++client->sequence;
+        job->sequence = client__sequence_next(client);
     }
     count = head_words(exchange->call, job, (struct resp_out){&head, false});
     size = head.size;
@@ -146,7 +186,7 @@ client__job_prepare(struct client_exchange *exchange, struct client_job *job)
 void
 client__job_stop(struct client_exchange *exchange, struct client_job *job)
 {
-    bool writes = job->route.kind == ROUTE_WRITE || job->route.kind == ROUTE_BARE_WRITE;
+    const bool writes = client__job_writes(job);
 
     for (size_t i = 0; i < ROUTE_ATTEMPTS_MAX; i++) {
         const struct client_connection *connection = job->connections[i];
@@ -389,11 +429,24 @@ is_undone(struct client_exchange *exchange, struct client_job *job, const kiln_r
     return undone;
 }
 
+/* The partition takes the job's id for a forgotten one.  No attempt has run, so a new id is safe. */
+static void
+id_renew(struct client_exchange *exchange, struct client_job *job, kiln_reply *refusal)
+{
+    job_stop(exchange, job);
+    FTK_ASSERT(!job->route.in_doubt);
+    client__sequence_raise(exchange->call->client, client_reply_span(refusal));
+    job->sequence = client__sequence_take(exchange->call->client);
+    job->message = (struct ftk_span){0};
+    kiln_client_reply_free(refusal);
+}
+
 void
 client__job_outcome(struct client_exchange *exchange, struct client_job *job,
                     enum route_verdict verdict, kiln_reply *reply)
 {
     bool is_batch = job->command == CLIENT_TXN || job->command == CLIENT_SQL;
+    const bool has_own_id = job->slot != 0 && job->route.kind == ROUTE_WRITE;
 
     exchange->call->outdated |= is_batch && contradicts_map(exchange, job, reply);
     if (job->fenced != NULL) {
@@ -401,13 +454,14 @@ client__job_outcome(struct client_exchange *exchange, struct client_job *job,
     } else if (is_batch && client__reply_is(reply, "NOFIELD") &&
                fields_define(exchange, job, reply)) {
         kiln_client_reply_free(reply);
-    } else if (verdict == ROUTE_FENCE && is_batch && job->slot != 0) {
+    } else if (verdict == ROUTE_FENCE && is_batch && has_own_id) {
         fence_begin(exchange, job, reply);
     } else if (verdict == ROUTE_FENCE && (is_batch || !is_undone(exchange, job, reply))) {
         /* A fence would use up the program's own id, and a schema change has none. */
         client__job_fail(exchange, job, reply);
-    } else if (is_batch && job->slot != 0 && job->route.kind == ROUTE_WRITE &&
-               client__reply_is(reply, "TOOBIG")) {
+    } else if (has_own_id && client__reply_is(reply, "TOOOLD")) {
+        id_renew(exchange, job, reply);
+    } else if (is_batch && has_own_id && client__reply_is(reply, "TOOBIG")) {
         /* Without a request id, the reply may be larger. */
         job_stop(exchange, job);
         job->route.kind = ROUTE_BARE_WRITE;

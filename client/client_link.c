@@ -9,13 +9,16 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "client/client_internal.h"
 #include "ftk/checksum.h"
 #include "ftk/random.h"
 #include "protocol/resp/resp_code.h"
 
 enum {
-    ASK_MS = 2000, /* for each node that is asked whether it encrypts */
+    ASK_MS = 2000,  /* for the question whether the nodes encrypt */
+    BEAT_MS = 1500, /* for a reply, at least: a node that works sends one each second */
     PIECE_BYTES = 1 << 20,
+    ID_WORDS = 3, /* KILN.ONCE client sequence */
 };
 
 void
@@ -27,14 +30,16 @@ client_link_init(struct client_link *link, struct client_channel *channel,
     *link = (struct client_link){.channel = channel, .name = *name};
     partition_name_format(name, link->database);
     ftk_random_system(&random, sizeof(random));
-    snprintf(link->client, sizeof(link->client), "kiln-%016" PRIx64, random);
+    snprintf(link->client, sizeof(link->client), REQUEST_ID_TIMED "%016" PRIx64, random);
 }
 
 /* Ask the members in turn.  If none answers, the safe assumption holds, and is not remembered. */
 bool
 client_link_is_encrypted(struct client_link *link)
 {
-    struct client_channel channel = {.client = link->channel->client, .wait_ms = ASK_MS};
+    struct client_channel channel = {.client = link->channel->client,
+                                     .wait_ms = ASK_MS,
+                                     .deadline_ms = client__now_ms() + ASK_MS};
     struct client_tour tour = {.channel = &channel};
 
     while (!link->knows_encrypted && client_tour_next(&tour)) {
@@ -80,6 +85,30 @@ reply_print(struct client_errand *errand, const kiln_reply *reply)
     }
 }
 
+static void
+patience_renew(struct client_errand *errand)
+{
+    errand->due_ms = client__now_ms() + errand->patience_ms;
+    errand->link->channel->deadline_ms = errand->due_ms;
+}
+
+/* The node has replied.  A command that is late gets one more reply, because only the node can say
+ * that its cancellation has left no doubt. */
+static void
+progress_note(struct client_errand *errand, bool has_advanced)
+{
+    struct client_channel *channel = errand->link->channel;
+    const uint64_t now_ms = client__now_ms();
+
+    if (errand->is_late)
+        return;
+    if (has_advanced || !errand->is_bounded)
+        patience_renew(errand);
+    errand->is_late = now_ms >= errand->due_ms;
+    if (channel->deadline_ms < now_ms + BEAT_MS)
+        channel->deadline_ms = now_ms + BEAT_MS;
+}
+
 /* Send a request, and print its output until it has finished. */
 static ftk_status
 converse(struct client_errand *errand, struct client_words words)
@@ -97,10 +126,11 @@ converse(struct client_errand *errand, struct client_words words)
             break;
         }
         errand->has_begun = true;
-        rc = client_channel_call(
-            channel,
-            CLIENT_WORDS("KILN.SHELL", errand->interrupted() || errand->is_cut ? "CANCEL" : "MORE"),
-            KILN_REPLY_ARRAY);
+        progress_note(errand, channel->reply->count > 2);
+        const bool cancels = errand->is_late || errand->is_cut || errand->interrupted();
+
+        rc = client_channel_call(channel, CLIENT_WORDS("KILN.SHELL", cancels ? "CANCEL" : "MORE"),
+                                 KILN_REPLY_ARRAY);
     }
     return rc;
 }
@@ -124,6 +154,7 @@ input_send(struct client_errand *errand)
         if (errand->interrupted())
             FTK_TRY(FTK_FAIL(FTK_CANCELED, "interrupted"));
         FTK_TRY(converse(errand, words));
+        patience_renew(errand);
     }
     if (!readable || ferror(errand->input))
         rc = FTK_FAIL(FTK_INVALID, "cannot read the input: %s", strerror(errno));
@@ -139,18 +170,26 @@ static ftk_status
 command_send(struct client_errand *errand)
 {
     const struct client_channel *channel = errand->link->channel;
-    const char **words = calloc((size_t)errand->word_count + 1, sizeof(*words));
+    const char **words = calloc(ID_WORDS + (size_t)errand->word_count + 1, sizeof(*words));
     const char *word = (const char *)errand->words.bytes;
+    char sequence[24];
     ftk_status rc;
 
     if (words == NULL)
         return FTK_FAIL(FTK_NOMEM, "out of memory for the command");
     for (int i = 0; i < errand->word_count; i++, word += strlen(word) + 1)
-        words[i] = word;
+        words[ID_WORDS + i] = word;
+    if (errand->sequence == 0) /* only now has a node given its time */
+        errand->sequence = client__sequence_take(channel->client);
+    snprintf(sequence, sizeof(sequence), "%" PRIu64, errand->sequence);
+    words[0] = "KILN.ONCE";
+    words[1] = errand->link->client;
+    words[2] = sequence;
     errand->has_begun = false;
     for (int i = 0; errand->captured != NULL && i < 2; i++)
         ftk_buffer_clear(&errand->captured[i]);
-    rc = converse(errand, (struct client_words){.texts = words});
+    rc =
+        converse(errand, (struct client_words){.texts = errand->writes ? words : words + ID_WORDS});
     errand->in_doubt |= errand->writes && (client_channel_is_in_doubt(channel) ||
                                            (errand->has_begun && channel->outcome == ROUTE_UNSENT));
     free(words);
@@ -211,6 +250,11 @@ attempt(void *context)
     if (!is_new && channel->reply != NULL && channel->reply->type == KILN_REPLY_ERROR &&
         resp_code_is(client_reply_span(channel->reply), "INVALID"))
         channel->outcome = ROUTE_STALEMAP; /* the database may have been replaced */
+    if (client__reply_is(channel->reply, "TOOOLD") && !errand->in_doubt) {
+        client__sequence_raise(channel->client, client_reply_span(channel->reply));
+        errand->sequence = 0; /* no attempt has run, so a new id is safe */
+        channel->outcome = ROUTE_TRYAGAIN;
+    }
     if (link->txn != CLIENT_LINK_IDLE)
         link->txn = errand->commits ? CLIENT_LINK_IDLE : CLIENT_LINK_LOST;
     return rc;
@@ -221,7 +265,20 @@ may_repeat(void *context)
 {
     const struct client_errand *errand = context;
 
-    return !errand->printed && !errand->interrupted() && errand->link->txn != CLIENT_LINK_LOST;
+    if (errand->printed || errand->is_late)
+        return false;
+    return !errand->interrupted() && errand->link->txn != CLIENT_LINK_LOST;
+}
+
+/* A short patience must leave time for another leader, if this one is frozen. */
+static uint64_t
+reply_ms_of(const struct client_errand *errand)
+{
+    const uint64_t third_ms = errand->patience_ms / 3;
+
+    if (errand->link->txn != CLIENT_LINK_IDLE || third_ms >= CLIENT_LINK_REPLY_MS)
+        return CLIENT_LINK_REPLY_MS;
+    return third_ms > BEAT_MS ? third_ms : BEAT_MS;
 }
 
 ftk_status
@@ -232,10 +289,18 @@ client_errand_run(struct client_errand *errand)
 
     channel->continues = may_repeat;
     channel->context = errand;
+    channel->reply_ms = reply_ms_of(errand);
+    patience_renew(errand);
     rc = ftk_buffer_status(&errand->words);
     if (rc == FTK_OK)
         rc = client_channel_run(channel, PARTITION_NONE, errand->patience_ms, attempt);
+    channel->reply_ms = channel->deadline_ms = 0;
     ftk_buffer_release(&errand->words);
+    if (rc == FTK_OK && errand->is_late && errand->result != 0)
+        return FTK_FAIL(FTK_TIMEOUT,
+                        "the command was canceled, because it made no progress within the timeout "
+                        "of %" PRIu64 " ms; it may have waited for the writer lock",
+                        errand->patience_ms);
     if (rc == FTK_OK || channel->reply == NULL || channel->reply->type != KILN_REPLY_ERROR)
         return rc;
     if (channel->outcome == ROUTE_NOTLEADER)
@@ -268,13 +333,8 @@ client_errand_add(struct client_errand *errand, const char *format, ...)
 void
 client_errand_begin(struct client_errand *errand, const char *address, int64_t line, int terminals)
 {
-    struct client_link *link = errand->link;
+    const struct client_link *link = errand->link;
 
-    if (errand->writes) {
-        client_errand_add(errand, "KILN.ONCE");
-        client_errand_add(errand, "%s", link->client);
-        client_errand_add(errand, "%" PRIu64, ++link->sequence);
-    }
     client_errand_add(errand, "KILN.SHELL");
     client_errand_add(errand, "%s", errand->writes ? "WRITE" : "READ");
     client_errand_add(errand, "%s", link->database);

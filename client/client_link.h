@@ -28,8 +28,7 @@ struct client_link {
     struct client_channel *channel;
     struct partition_name name;
     char database[PARTITION_NAME_BYTES]; /* that name */
-    char client[24];                     /* with `sequence`, the request id */
-    uint64_t sequence;
+    char client[24];                     /* the name in its request ids */
     enum client_link_txn txn;
     bool partitioned; /* its map says so, and then no command is sent */
     bool knows_encrypted, encrypted;
@@ -38,7 +37,8 @@ struct client_link {
 /* One command, over all its attempts.  Zero it, and set the first members. */
 struct client_errand {
     struct client_link *link;
-    uint64_t patience_ms;
+    uint64_t patience_ms; /* without a sign of life from a leader */
+    bool is_bounded;      /* only accepted input and new output count as such signs */
     bool writes, commits;
     bool creates; /* the database, if it is missing */
     bool probes;  /* it only gets the map */
@@ -51,7 +51,10 @@ struct client_errand {
 
     struct ftk_buffer words; /* each ends with a zero byte */
     int word_count;
+    uint64_t sequence; /* of its request id; 0: not chosen yet */
+    uint64_t due_ms;   /* when its patience ends */
     uint64_t input_sum;
+    bool is_late;   /* it was still running then, and was canceled */
     bool has_begun; /* the current attempt's command runs on the node */
     bool in_doubt;  /* an attempt may have changed the database */
     bool printed;   /* to standard output, so the command cannot start again */

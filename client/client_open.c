@@ -102,6 +102,7 @@ identity_choose(kiln_client *client)
     ftk_random_system(bytes, sizeof(bytes));
     for (size_t i = 0; i < sizeof(bytes); i++)
         snprintf(client->id + 2 * i, 3, "%02x", bytes[i]);
+    client->epoch_us = ftk_clock_wall_ns() / 1000 - ftk_clock_ns() / 1000; /* until a node greets */
     ftk_random_system(&seed, sizeof(seed));
     ftk_random_seed(&client->random, seed);
     client->spread = (uint32_t)ftk_random_below(&client->random, PARTITIONS_MAX);

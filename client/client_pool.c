@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "client/client_internal.h"
+#include "ftk/clock.h"
 #include "ftk/mem.h"
 
 enum {
@@ -239,10 +240,14 @@ greeting_check(kiln_client *client, struct client_connection *connection, const 
 {
     const char *address = connection->address;
     const uint64_t took_ms = 1 + client__now_ms() - connection->opened_ms;
+    const bool is_hello = reply->type == KILN_REPLY_MAP;
+    const kiln_reply *time_us = is_hello ? client_reply_find(reply, "time_us") : NULL;
     bool has_password, has_user;
     uint32_t number;
 
     ftk_mutex_lock(&client->mutex);
+    if (time_us != NULL && time_us->integer > 0)
+        client->epoch_us = (uint64_t)time_us->integer - ftk_clock_ns() / 1000;
     has_password = client->credentials.has_password;
     has_user = client->credentials.user != NULL;
     if (client->greeted_ms == 0 || took_ms < client->greeted_ms)

@@ -88,7 +88,8 @@ client_presence_open(struct client_presence *presence, kiln_client *client)
     FTK_ASSERT(*link == NULL || (*link)->slot > presence->slot);
     presence->next = *link;
     *link = presence;
-    snprintf(presence->name, sizeof(presence->name), "%s-s%" PRIu32, process.id, presence->slot);
+    snprintf(presence->name, sizeof(presence->name), REQUEST_ID_TIMED "%s-s%" PRIu32, process.id,
+             presence->slot);
     ftk_mutex_unlock(&process.mutex);
     ftk_mutex_unlock(&process.life);
 }
@@ -114,9 +115,15 @@ client_presence_close(struct client_presence *presence)
 }
 
 uint64_t
-client_presence_sequence(void)
+client_presence_sequence(const struct client_presence *presence)
 {
-    return ++process.sequence;
+    const uint64_t own = client__sequence_take(presence->client);
+    uint64_t last = process.sequence, next;
+
+    do
+        next = own > last ? own : last + 1;
+    while (!atomic_compare_exchange_weak(&process.sequence, &last, next));
+    return next;
 }
 
 static void

@@ -27,6 +27,8 @@ static const struct {
     {"NOFIELD", FTK_NOTFOUND},
     {"STALEMAP", FTK_STATE},
     {"OOM", FTK_NOSPACE},
+    {"TOOOLD", FTK_IN_DOUBT},
+    {"CRASHED", FTK_INTERNAL},
 };
 
 static ftk_status
@@ -48,7 +50,7 @@ static ftk_status
 error_status(const char *text, const char **message_out)
 {
     *message_out = text;
-    for (ftk_status status = FTK_NOTFOUND; status <= FTK_GAP; status++) {
+    for (ftk_status status = FTK_NOTFOUND; status <= FTK_INTERNAL; status++) {
         size_t size = strlen(code_of(status));
 
         if (resp_code_is(client__text(text), code_of(status)) && text[size] == ' ') {
@@ -301,7 +303,7 @@ const kiln_reply *
 client_reply_find(const kiln_reply *map, const char *name)
 {
     for (size_t i = 0; map != NULL && i + 1 < map->count; i += 2)
-        if (strcmp(map->elements[i].data, name) == 0)
+        if (map->elements[i].data != NULL && strcmp(map->elements[i].data, name) == 0)
             return &map->elements[i + 1];
     return NULL;
 }

@@ -10,6 +10,7 @@
 #include "ftk/clock.h"
 #include "ftk/mem.h"
 #include "net/net_credentials.h"
+#include "replication/server/server_crash.h"
 
 enum {
     CLIENTS_MAX = 256,
@@ -100,9 +101,11 @@ request_run(struct node_job *job)
          .may_defer = workers->stalled >= STALLED_AIM},
         workers};
     kiln_reply *reply = NULL;
-    ftk_status rc = client_run(&own.call, request->is_sql ? CLIENT_RUN_SQL : CLIENT_RUN_GATEWAY,
-                               PARTITION_NONE, request->arguments, request->count, &reply);
+    ftk_status rc;
 
+    server_work_set(request->task.run);
+    rc = client_run(&own.call, request->is_sql ? CLIENT_RUN_SQL : CLIENT_RUN_GATEWAY,
+                    PARTITION_NONE, request->arguments, request->count, &reply);
     request->deferred = own.call.deferred && rc != FTK_OK && rc != FTK_IN_DOUBT &&
                         !request->task.canceled && now_ms() < own.call.deadline_ms;
     if (!request->deferred)

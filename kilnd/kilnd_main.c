@@ -9,6 +9,7 @@
 #include "ftk/mem.h"
 #include "ftk/random.h"
 #include "kiln_sql.h"
+#include "kilnd/kilnd_crash.h"
 #include "kilnd/kilnd_heap.h"
 #include "kilnd/kilnd_internal.h"
 #include "kilnd/kilnd_log.h"
@@ -102,6 +103,7 @@ turn(void *context)
     struct kilnd *kilnd = context;
     uint64_t due_ms, server_ms, shells_ms, pool_ms;
 
+    kilnd_crash_turn();
     kilnd_workers_finish(&kilnd->workers);
     due_ms = kilnd_gateway_turn(&kilnd->gateway);
     kilnd__reload_turn(kilnd);
@@ -251,6 +253,7 @@ serve(struct kilnd *kilnd)
     ftk_log(&kilnd->log, FTK_LOG_INFO, "ready to accept connections on %s, and from peers on %s",
             text(kilnd, KILND_LISTEN), text(kilnd, KILND_PEER_LISTEN));
     kilnd_system_notify("READY=1");
+    kilnd_crash_begin(kilnd->server, kilnd->bell);
     host_run(&kilnd->host);
     failure = node_failure(kilnd->host.node);
     if (failure != NULL) {

@@ -11,11 +11,13 @@
 #include "ftk/clock.h"
 #include "ftk/interrupt.h"
 #include "ftk/mem.h"
+#include "kilnd/kilnd_crash.h"
 #include "kilnd/kilnd_heap.h"
 #include "kilnd/kilnd_internal.h"
 #include "kilnd/kilnd_sessions.h"
 #include "kilnd/kilnd_shells_internal.h"
 #include "kilnd/kilnd_temp.h"
+#include "replication/server/server_crash.h"
 
 enum {
     OUTPUT_BYTES = 512 << 10, /* with so much output waiting, the command waits too */
@@ -200,6 +202,7 @@ request_serve(struct server_shell *shell)
     ftk_interrupt_set(kilnd__shell_is_canceled, shell); /* SQL may have removed it */
     kilnd_heap_charge(shell->owner.user);
     kilnd_temp_charge((struct server_owner){.user = shell->owner.user, .writes = shell->writing});
+    server_work_set(shell);
     activity_attach(shell->activity);
     if (shell->request.kind == SHELL_INPUT)
         rc = kilnd_input_add(&shell->input, ftk_buffer_span(&shell->request.bytes));
@@ -208,6 +211,7 @@ request_serve(struct server_shell *shell)
     else
         rc = kilnd__session_serve(shell, &exit_status);
     activity_attach(NULL);
+    server_work_set(NULL);
     if (rc == FTK_OK && txn_kind(shell) == 0 && !shell->input.held)
         database_release(shell);
     ftk_mutex_lock(&shell->mutex);
@@ -231,6 +235,7 @@ static void
 shell_work(void *context)
 {
     struct server_shell *shell = context;
+    void *stack = kilnd_crash_stack_begin();
     uint64_t since_ns = ftk_clock_ns();
 
     ftk_mutex_lock(&shell->mutex);
@@ -252,6 +257,7 @@ shell_work(void *context)
     activity_finish(shell->activity, ACTIVITY_SHELL, false);
     database_release(shell);
     kilnd_input_end(&shell->input);
+    kilnd_crash_stack_end(stack);
     shell->exited = true;
     loop_wake(shell);
 }
@@ -422,9 +428,9 @@ reply_write(struct server_shell *shell, enum shell_state state, struct resp_out 
 
     if (state == SHELL_ENDED && status != FTK_OK) {
         bool unknown = (status == FTK_NOT_LEADER && shell->ran_command) || status == FTK_IN_DOUBT;
+        const char *code = status == FTK_GAP ? "TOOOLD" : kiln_status_name(status);
 
-        resp_error(out, "%s %s", unknown ? "UNKNOWN" : kiln_status_name(status),
-                   shell->failure.text);
+        resp_error(out, "%s %s", unknown ? "UNKNOWN" : code, shell->failure.text);
         return;
     }
     if (state != SHELL_RUNNING && shell->result.size > 0) {

@@ -4,8 +4,10 @@
 
 #include <sys/eventfd.h>
 
+#include "kilnd/kilnd_crash.h"
 #include "kilnd/kilnd_heap.h"
 #include "kilnd/kilnd_temp.h"
+#include "replication/server/server_crash.h"
 
 /* No job starts while so many replies wait for the loop, which bounds their memory. */
 enum { FINISHED_MAX = 8 };
@@ -32,6 +34,7 @@ static void
 work(void *context)
 {
     struct kilnd_workers *workers = context;
+    void *stack = kilnd_crash_stack_begin();
 
     ftk_mutex_lock(&workers->mutex);
     while (workers->shares.waiting > 0 || !workers->closing) {
@@ -49,6 +52,7 @@ work(void *context)
         kilnd_heap_charge(share->owner.user);
         kilnd_temp_charge(share->owner);
         job->run(job);
+        server_work_set(NULL);
         ftk_mutex_lock(&workers->mutex);
         kilnd_shares_end(&workers->shares, share);
         job->next = workers->finished;
@@ -60,6 +64,7 @@ work(void *context)
         }
     }
     ftk_mutex_unlock(&workers->mutex);
+    kilnd_crash_stack_end(stack);
 }
 
 void

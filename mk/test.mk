@@ -49,6 +49,15 @@ REPL_TESTS := $(foreach name,$(REPL_NAMES),$(BUILD)/tests/sim/test_$(name)% \
 $(filter $(REPL_TESTS),$(TESTS) $(patsubst tests/fuzz/%.c,$(BUILD)/fuzzers/%,$(FUZZ_SRC))): \
     $(REPLICATION) $(BUILD)/internal/libcluster.a $(BUILD)/internal/libkilnd.a
 
+# kilnd with planted bugs: tests/cluster/planted_node.c.
+PLANTED_WRAPS := kiln_get kiln_put kiln_sql_prepare kiln_txn_commit schema_change_begin
+build-tests tests/cluster/test_server_request_faults.sh.run: $(BUILD)/tests/cluster/planted_node
+$(BUILD)/tests/cluster/planted_node: $(BUILD)/obj/tests/cluster/planted_node.o $(KILND_OBJ) \
+    $(BUILD)/internal/libutils.a $(LOAD) $(CLIENT) $(REPLICATION) $(INTERNAL)
+	@mkdir -p $(@D)
+	$(call say,LD,$@)
+	$(Q)$(CC) -o $@ $^ $(LDFLAGS_ALL) $(PLANTED_WRAPS:%=-Wl,--wrap=%) $(LIBS_PROGRAM) $(LIBS_AS_NEEDED)
+
 # They run these programs.
 $(filter $(BUILD)/tests/cluster/%,$(TESTS)): | $(BUILD)/bin/kiln kilnd
 

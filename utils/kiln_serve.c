@@ -43,7 +43,8 @@ struct run {
     bool repeated;          /* `held` and `exit_status` are those of an earlier attempt */
     int exit_status;
     uint64_t committed;
-    ftk_status failure; /* of the server's own transaction */
+    ftk_status failure;       /* of the server's own transaction */
+    struct ftk_error refusal; /* of its request id, with FTK_GAP */
 };
 
 /* ---- output ---- */
@@ -104,6 +105,8 @@ mark_store(struct run *run, uint8_t kind, uint64_t number)
         ftk_buffer_add(&mark, run->held.bytes, run->held.size);
     FTK_TRY(ftk_buffer_status(&mark));
     rc = run->request->remember(run->request->context, run->shell->txn, ftk_buffer_span(&mark));
+    if (rc == FTK_GAP)
+        ftk_error_copy(&run->refusal, rc);
 out:
     ftk_buffer_release(&mark);
     return rc;
@@ -121,7 +124,12 @@ mark_read(struct run *run)
 
     if (run->request->recall == NULL)
         return FTK_OK;
-    FTK_TRY(run->request->recall(run->request->context, run->shell->txn, &reader.left));
+    rc = run->request->recall(run->request->context, run->shell->txn, &reader.left);
+    if (rc == FTK_GAP && run->began) /* the client must not begin again with a new id */
+        rc = FTK_FAIL(FTK_IN_DOUBT, "the command's progress is no longer stored");
+    if (rc == FTK_GAP)
+        ftk_error_copy(&run->refusal, rc);
+    FTK_TRY(rc);
     kind = ftk_reader_u8(&reader);
     number = ftk_reader_u64(&reader);
     if (run->began && (kind != MARK_PARTIAL || number != run->committed))
@@ -253,7 +261,7 @@ obstacle(const struct utils_call *call)
         !ftk_number_parse(&record, call->values[UTILS_MAX_RECORD], &bytes, words))
         return "with an address, --max-record is a size of at most 256M";
     if (names_requests(call))
-        return "the collection kiln.requests is reserved";
+        return "the collection of request ids is reserved";
     if ((flags & UTILS_NOT_IN_TXN) != 0 && call->shell->txn != NULL)
         return "a transaction is open; commit or abort it first";
     if ((flags & UTILS_ONLY_IN_TXN) != 0 && call->shell->txn == NULL &&
@@ -379,6 +387,10 @@ run_whole(struct run *run)
     }
     if (rc == FTK_NOT_LEADER || rc == FTK_IN_DOUBT)
         return FTK_FAIL(FTK_NOT_LEADER, "the leader is changing");
+    if (rc == FTK_GAP) {
+        ftk_error_set(&run->refusal);
+        return rc;
+    }
     held_release(run);
     return FTK_OK;
 }

@@ -52,6 +52,7 @@ struct utils_request {
  * errors, after which there is no exit status:
  *   FTK_INVALID     the first three words are malformed
  *   FTK_NOT_LEADER  the outcome is unknown; repeat the request at the leader
+ *   FTK_GAP         the request id is forgotten; the request may have run earlier, but not now
  */
 ftk_status utils_serve(struct utils_shell *shell, const struct utils_request *request,
                        int *exit_status_out);

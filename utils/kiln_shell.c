@@ -337,7 +337,7 @@ terminal_run(struct utils_shell *shell, struct ftk_buffer *sql)
     return status == FTK_OK ? UTILS_OK : utils_fail(shell->call, status, "terminal");
 }
 
-/* The exit status is that of the first command that fails. */
+/* The exit status is that of the first command that fails, unless a commit is in doubt. */
 static int
 script_run(struct utils_shell *shell, struct ftk_buffer *sql)
 {
@@ -357,7 +357,7 @@ script_run(struct utils_shell *shell, struct ftk_buffer *sql)
         }
         shell->line++;
         own = line_run(shell, sql, line, (size_t)size);
-        if (result == UTILS_OK)
+        if (result == UTILS_OK || own == UTILS_IN_DOUBT)
             result = own;
     }
     free(line);

@@ -297,9 +297,18 @@ result_status(const kiln_reply *reply)
     const kiln_reply *message = client_reply_find(reply, "message");
     int64_t status = number_of(reply, "status");
 
-    if (message == NULL || status < FTK_OK || status > FTK_IN_DOUBT)
+    if (message == NULL || status < FTK_OK || status > FTK_INTERNAL)
         return FTK_FAIL(FTK_IN_DOUBT, "the node's result is malformed");
     return status == FTK_OK ? FTK_OK : FTK_FAIL((ftk_status)status, "%s", message->data);
+}
+
+/* The leader has taken the id for a forgotten one.  A session sends an id once, so nothing has run. */
+static ftk_status
+id_refusal_take(kiln_client_session *session)
+{
+    client__sequence_raise(session->client,
+                           client_reply_span(client_reply_find(session->reply, "message")));
+    return FTK_FAIL(FTK_NOT_LEADER, "the leader has refused the request id as too old");
 }
 
 /* The attempt may have committed.  Returns FTK_OK with its reply if it has, and otherwise the
@@ -328,6 +337,14 @@ commit_resolve(kiln_client_session *session, ftk_status status)
     return FTK_OK;
 }
 
+static bool
+may_have_committed(const kiln_client_session *session, ftk_status status)
+{
+    if (status == FTK_IN_DOUBT || client__reply_is(session->reply, "CRASHED"))
+        return true;
+    return session->has_begun && status != FTK_CANCELED;
+}
+
 /* With FTK_OK, session->reply is the result, also if the statement has failed.  Any other status
  * but FTK_IN_DOUBT means that nothing was committed. */
 static ftk_status
@@ -335,7 +352,7 @@ attempt_run(kiln_client_session *session)
 {
     ftk_status rc;
 
-    session->sequence = client_presence_sequence();
+    session->sequence = client_presence_sequence(&session->presence);
     session->has_begun = session->call.outdated = false;
     FTK_TRY(client__map_take(&session->call, UINT64_MAX));
     if (session->call.map->partitioned)
@@ -351,9 +368,12 @@ attempt_run(kiln_client_session *session)
         session->form++;
         session->line.lacks_ids = true;
     }
-    if (rc == FTK_OK && ((rc = result_status(session->reply)) != FTK_IN_DOUBT || !session->commits))
+    if (rc == FTK_OK && session->commits && result_status(session->reply) == FTK_GAP)
+        rc = id_refusal_take(session);
+    else if (rc == FTK_OK &&
+             ((rc = result_status(session->reply)) != FTK_IN_DOUBT || !session->commits))
         rc = rc == FTK_NOT_LEADER && !session->in_txn ? rc : FTK_OK;
-    else if (session->commits && (rc == FTK_IN_DOUBT || (session->has_begun && rc != FTK_CANCELED)))
+    else if (session->commits && may_have_committed(session, rc))
         rc = commit_resolve(session, rc);
     else if (session->form == FORM_0_2 && client__reply_is(session->reply, "INVALID"))
         rc = FTK_FAIL(FTK_UNSUPPORTED,

@@ -78,6 +78,7 @@ ask(struct replicas *replicas, FILE *input, bool defines, int *result_out)
     const struct load_route *route = replicas->route;
     struct client_errand errand = {.link = route->link,
                                    .patience_ms = route->patience_ms,
+                                   .is_bounded = replicas->sink->call.timeout_ms != 0,
                                    .writes = route->link->txn != CLIENT_LINK_IDLE
                                                  ? route->link->txn == CLIENT_LINK_WRITING
                                                  : input != NULL,

@@ -14,6 +14,7 @@
 #include <string.h>
 
 #include "batch/batch_stage.h"
+#include "replication/server/server_crash.h"
 #include "replication/server/server_snapshot.h"
 #include "replication/server/server_wait.h"
 
@@ -355,6 +356,7 @@ hosted_run(struct node_job *job)
     if (!hosted->batch.writes && hosted->batch.after > base && hosted->host->await != NULL &&
         !hosted->task.canceled)
         hosted->host->await(hosted->db, hosted->batch.after - base, AFTER_MS);
+    server_work_set(hosted->task.run);
     activity_attach(hosted->task.activity);
     if (hosted->batch.writes)
         hosted->rest = batch_run_after(ftk_buffer_span(&hosted->deferred), &hosted->batch,
@@ -584,6 +586,8 @@ run_start(struct server *server, struct batch_queue *queue)
             break;
     queue->first = last->next;
     last->next = NULL;
+    for (struct batch *batch = first; batch != NULL; batch = batch->next)
+        hosted_of(batch)->task.run = &leader->task;
     queue->running[queue->runs++] = leader;
     queue->due_ms = server->now_ms + RUN_WAIT_MS;
     FTK_ASSERT(!leader->turn.executes && leader->db == NULL);

@@ -504,6 +504,11 @@ last_reply_end(struct session *session, struct ftk_span line)
         call->last = true;
         server__end(session);
     }
+    if (resp_code_is(line, "-CRASHED")) { /* the client gets it before its connection ends */
+        forward->is_tied = false;
+        call->last = true;
+        server__end(session);
+    }
     first_finish(session, call->kind == CALL_WATCH && index < 0);
     forward->ended |= call->last;
 }

@@ -8,6 +8,7 @@
 #include <stdio.h>
 
 #include "protocol/partitions/partition_claim.h"
+#include "replication/server/server_crash.h"
 #include "replication/server/server_internal.h"
 
 enum {
@@ -436,7 +437,9 @@ execute(struct session *session)
         return false;
     if (skips)
         session->replies = REPLIES_ON;
+    server_work_set(session);
     dispatch(&command);
+    server_work_set(NULL);
     if (command.again) {
         session->replies = skips ? REPLIES_SKIP : session->replies;
         return command.stepping;

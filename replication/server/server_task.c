@@ -50,6 +50,7 @@ server__task_begin(struct command *command, struct server_task *task, struct ftk
 
     FTK_ASSERT(command->session->task == NULL && task->owner.user != 0);
     task->bytes = bytes.capacity;
+    task->run = task;
     if (task_fits(command->server, task))
         call = server__own_call_begin(command, bytes);
     else

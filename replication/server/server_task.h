@@ -23,6 +23,7 @@ struct server_task {
     char database[CATALOG_NAME_MAX + 1]; /* on which it needs its right */
     size_t bytes;
     struct activity *activity; /* may be NULL */
+    const void *run;           /* its work for server_crash.h: itself, or the first of its run */
     atomic_bool canceled;      /* no client waits for its reply */
     atomic_bool revoked;       /* its user has lost the right, so it must have no effect */
 };

@@ -30,6 +30,7 @@ enum utils_exit {
     UTILS_BAD_SECRET = 7, /* the key or passphrase is wrong or missing; nothing was changed */
     UTILS_GAP = 8,        /* the change feed no longer has the changes after a position */
     UTILS_NO_BACKUP = 9,  /* a restore has read its prefix, which is empty */
+    UTILS_IN_DOUBT = 10,  /* a commit may or may not have taken effect */
 };
 
 enum utils_option {
@@ -176,6 +177,20 @@ int utils_complain(const struct utils_call *call, const char *format, ...)
 /* The same with the words of the status behind: those of the thread's last error where it is this
  * one, else those of the status alone.  For KILN_BAD_SECRET it returns UTILS_BAD_SECRET. */
 int utils_fail(const struct utils_call *call, kiln_status status, const char *what);
+
+/* The exit status of a command that has failed with this status.  After KILN_FAILED, only the next
+ * open shows whether the log has the last commit. */
+static inline int
+utils_exit_of(const struct utils_call *call, kiln_status status)
+{
+    const uint32_t may_commit = UTILS_SERVED_WRITE | UTILS_ONLY_IN_TXN;
+    const bool writes = call->command != NULL && (call->command->flags & may_commit) != 0;
+
+    if (status == KILN_IN_DOUBT || (status == KILN_FAILED && writes))
+        return UTILS_IN_DOUBT;
+    return UTILS_FAILED;
+}
+
 
 /* Words, which may be NULL, and the synopsis; returns UTILS_USAGE. */
 int utils_usage_fault(const struct utils_call *call, const char *words);

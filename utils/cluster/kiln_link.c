@@ -123,6 +123,13 @@ patience_of(const struct utils_call *call)
     return utils_given(call, UTILS_TIMEOUT) ? call->timeout_ms : CLIENT_LINK_RETRY_MS;
 }
 
+/* The node itself applies the --timeout of index wait. */
+static bool
+is_bounded(const struct utils_call *call)
+{
+    return utils_given(call, UTILS_TIMEOUT) && call->command->run != utils_index_wait;
+}
+
 static int64_t
 line_of(const struct utils_call *call)
 {
@@ -135,6 +142,7 @@ errand_new(const struct utils_call *call, struct utils_link *link)
     return (struct errand){.call = call,
                            .sent = {.link = &link->to,
                                     .patience_ms = patience_of(call),
+                                    .is_bounded = is_bounded(call),
                                     .commits = call->command->run == utils_shell_commit,
                                     .interrupted = utils_interrupted,
                                     .print = reply_print}};
@@ -170,6 +178,23 @@ command_add(struct errand *errand)
         client_errand_add(&errand->sent, "%s", call->arguments[i]);
 }
 
+/* The errand has ended with the thread's last error. */
+static int
+errand_fail(const struct errand *errand, const char *address)
+{
+    const struct utils_call *call = errand->call;
+    const char *cause = ftk_error_last()->text;
+
+    if (errand->sent.link->txn == CLIENT_LINK_LOST)
+        return utils_complain(call, "%s: %s; the transaction is lost", address, cause);
+    if (errand->sent.in_doubt && call->command->run != utils_shell_begin) {
+        utils_complain(call, "%s: %s; the change may or may not have been made", address, cause);
+        return UTILS_IN_DOUBT;
+    }
+    return utils_complain(call, "%s: %s%s", address, cause,
+                          errand->sent.printed ? "; the output is incomplete" : "");
+}
+
 static int
 errand_run(struct errand *errand, const char *address)
 {
@@ -185,11 +210,7 @@ errand_run(struct errand *errand, const char *address)
                               strerror(errno));
     if (rc == FTK_OK) /* the dispatcher reports the error of standard output */
         return ferror(stdout) && !errand->sent.writes ? UTILS_OK : errand->sent.result;
-    return utils_complain(errand->call, "%s: %s%s", address, ftk_error_last()->text,
-                          errand->sent.link->txn == CLIENT_LINK_LOST ? "; the transaction is lost"
-                          : errand->sent.in_doubt ? "; the change may or may not have been made"
-                          : errand->sent.printed  ? "; the output is incomplete"
-                                                  : "");
+    return errand_fail(errand, address);
 }
 
 /* ---- links ---- */

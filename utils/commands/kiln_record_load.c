@@ -273,15 +273,18 @@ failure_print(const struct command *command, struct load *load, ftk_status statu
     if (command->reported != UTILS_OK)
         return command->reported;
     failure = load_fail(load, status);
-    if (failure.whole != NULL)
-        return utils_complain(call, "%s", failure.whole);
+    if (failure.whole != NULL) {
+        utils_complain(call, "%s", failure.whole);
+        return utils_exit_of(call, status);
+    }
     if (failure.open > 0)
         snprintf(others, sizeof(others), ", and any of the next %" PRIu64 " may be", failure.open);
-    return utils_complain(
+    utils_complain(
         call, "%s: %" PRIu64 " records are committed%s: %s%s%s (%s)",
         failure.path != NULL ? failure.path : call->arguments[0], failure.committed, others,
         ftk_error_last()->status == status ? ftk_error_last()->text : kiln_status_text(status),
         failure.advice, failure.remedy, kiln_status_name(status));
+    return utils_exit_of(call, status);
 }
 
 static int

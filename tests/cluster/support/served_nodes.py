@@ -96,13 +96,15 @@ def free_port():
 class Node:
     """The election timeout is long, so that a busy machine deposes no leader."""
 
+    program = BIN + "/kilnd"
+
     def __init__(self, directory, *options, host="127.0.0.1", tls=None):
         self.host, self.tls = host, tls
         for _ in range(5):  # another process may take the port first
             self.port = free_port()
             self.address = f"{host}:{self.port}"
             self.process = subprocess.Popen(
-                [BIN + "/kilnd", "--dir", directory, "--listen", self.address, "--peer-listen",
+                [self.program, "--dir", directory, "--listen", self.address, "--peer-listen",
                  f"127.0.0.1:{free_port()}", "--election", "2s", "--cache", "16m", *options])
             atexit.register(self.process.kill)
             soon(lambda: self.process.poll() is not None or self.listens())

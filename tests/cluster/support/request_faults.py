@@ -1,0 +1,370 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Requests whose ids are forgotten, that crash their node, or that meet a frozen one."""
+import atexit
+import contextlib
+import functools
+import itertools
+import os
+import resource
+import select
+import signal
+import socket
+import subprocess
+import threading
+import time
+from concurrent.futures import Future, ThreadPoolExecutor
+from typing import Any, Callable, Iterator
+
+import kiln as api
+from kiln import dbapi
+from served_nodes import BIN, Client, Node, expect, kiln, run, soon
+
+CLIENTS_MAX = 16384  # whose last reply a database stores
+IN_DOUBT = 10
+numbers = itertools.count()
+threads = ThreadPoolExecutor(8)
+resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+
+
+def outcome(function: Callable[..., Any], *arguments: Any) -> Any:
+    try:
+        return function(*arguments)
+    except (api.Error, dbapi.Error) as error:
+        return f"{type(error).__name__}: {error}"
+
+
+def session(url: str) -> Any:
+    return dbapi.connect(url, 50, isolation_level=None)
+
+
+# ---- forgotten ids ----
+
+class Proxied(Node):
+    """It announces a proxy.  After `lose`, the proxy takes no connection until `is_open` is set."""
+
+    def __init__(self, directory: str) -> None:
+        self.listener = socket.create_server(("127.0.0.1", 0))
+        self.announced = f"127.0.0.1:{self.listener.getsockname()[1]}"
+        self.fault: tuple[bytes, str] | None = None
+        self.held: tuple[socket.socket, bytes] | None = None
+        self.is_open = threading.Event()
+        self.is_open.set()
+        super().__init__(directory, "--announce", self.announced, "--new")
+        threading.Thread(target=self.accept, daemon=True).start()
+
+    def accept(self) -> None:
+        while True:
+            near = self.listener.accept()[0]
+            threading.Thread(target=self.serve, args=[near], daemon=True).start()
+
+    def serve(self, near: socket.socket) -> None:
+        with contextlib.suppress(OSError), near, \
+                socket.create_connection((self.host, self.port)) as far:
+            while data := (ready := select.select([near, far], [], [])[0][0]).recv(1 << 20):
+                if not self.is_open.is_set():
+                    return
+                if ready is near and self.fault and self.fault[0] in data:
+                    if self.fault[1] == "request":
+                        self.held = far.dup(), data
+                    else:
+                        far.sendall(data)
+                        while far.recv(1 << 20).startswith(b"*2\r\n:-1"):
+                            far.sendall(b"KILN.SHELL MORE\r\n")
+                    self.is_open.clear()
+                    self.fault = None
+                    return
+                (far if ready is near else near).sendall(data)
+
+    def lose(self, word: bytes, part: str, call: Callable[[], Any]) -> "Future[Any]":
+        """Start the call, and lose the "request" or "reply" of its message with this word."""
+        self.fault = word, part
+        future = threads.submit(outcome, call)
+        soon(lambda: self.fault is None)
+        return future
+
+
+@functools.cache
+def single() -> Proxied:
+    return Proxied("single")
+
+
+def crowd(node: Node, database: str, timed: bool = False) -> None:
+    """So many new clients write that the database evicts all earlier ones."""
+    links = [Client(node) for _ in range(100)]
+    rounds, prefix = CLIENTS_MAX // len(links) + 1, f"{'kiln@' * timed}{next(numbers)}"
+    sequence = time.time_ns() // 1000 if timed else 1
+    for n, link in enumerate(links):
+        for i in range(rounds):
+            link.send("KILN.ONCE", f"{prefix}-{n}-{i}", sequence + i * timed, "KILN.TXN", database,
+                      "KEYDELETERANGE", "none", "+", "-")
+    for link in links:
+        assert [link.read() for _ in range(rounds)] == [[0]] * rounds
+        link.close()
+
+
+def counters(node: Proxied) -> tuple[str, str, dict[bytes, Callable[[], Any]]]:
+    """A new database, and for each interface a word of its request and a call that adds a row."""
+    name = f"d{next(numbers)}"
+    url = f"kiln://{node.announced}/{name}"
+    session(url).execute("CREATE TABLE t(id INTEGER PRIMARY KEY, x)")
+    return name, url, {
+        b"by_batch": lambda: api.connect(url, timeout=100).add("t", {"x": "by_batch"}),
+        b"by_session": lambda: session(url).execute("INSERT INTO t(x) VALUES ('by_session')"),
+        b"by_command": lambda: kiln("sql", url, "INSERT INTO t(x) VALUES ('by_command')")}
+
+
+def rows(url: str) -> list[bytes]:
+    return [x.encode() for x, in session(url).execute("SELECT x FROM t ORDER BY id")]
+
+
+def a_retry_with_a_forgotten_id_is_in_doubt() -> None:
+    name, url, calls = counters(node := single())
+    for word, call in calls.items():
+        future = node.lose(word, "reply", call)
+        crowd(node, name)
+        node.is_open.set()
+        if word == b"by_command":
+            assert future.result()[0] == IN_DOUBT, future.result()
+        else:
+            expect(future.result(), "InDoubtError")
+    assert rows(url) == list(calls)
+
+
+def a_lost_request_is_repeated_and_its_late_original_is_refused() -> None:
+    name, url, calls = counters(node := single())
+    crowd(node, name, timed=True)
+    crowd(node, name, timed=True)
+    held = []
+    for word, call in calls.items():
+        future = node.lose(word, "request", call)
+        node.is_open.set()
+        assert "Error" not in str(future.result()), future.result()
+        held.append(node.held)
+    assert rows(url) == list(calls)
+    crowd(node, name, timed=True)
+    for link, request in filter(None, held):
+        link.sendall(request)
+        expect(link.recv(1000).removeprefix(b"+OK\r\n") or link.recv(1000), "did not run now")
+    assert rows(url) == list(calls)
+    expect(Client(node).ask("KILN.TXN", name, "DROPCOLLECTION", "kiln.retired"), "is reserved")
+
+
+def a_name_of_the_program_is_never_forgotten() -> None:
+    client = Client(node := single())
+    client.change("KILN.DB", "CREATE", "whole", "PARTITIONS", 1, "COPIES", 1)
+    client.insist("KILN.TXN", "whole", "CONTAINER", "c", "FIELD", "n", "int")
+
+    def add(database: str, name: str, sequence: int) -> Any:
+        return client.insist("KILN.ONCE", name, sequence, "KILN.TXN", database, "ADD", "c", "{}")
+
+    future = 2 * time.time_ns() // 1000
+    for name, sequence in ("me", 7), ("kiln@fast", future):
+        assert isinstance(add("whole", name, sequence), list)
+    crowd(node, "whole.0")
+    assert isinstance(stored := add("whole", "recent", 1), list)
+    url = f"kiln://{node.announced}/"
+    assert kiln("backup", url + "whole", "whole.set")[0] == 0
+    assert kiln("restore", url + "restored", "whole.set")[0] == 0
+    assert add("restored", "recent", 1) == stored
+    assert kiln("cluster", "split", node.announced, "whole.0")[0] == 0
+    for database in "whole", "whole.0", "whole.1", "restored":
+        expect(add(database, "me", 7), "-TOOOLD")
+        expect(add(database, "kiln@fast", future), "-TOOOLD")
+    for database in "whole", "restored":
+        assert client.insist("KILN.TXN", database, "COUNT", "c") == [3]
+        assert isinstance(add(database, "me", 8), list)
+        assert isinstance(add(database, "kiln@punctual", time.time_ns() // 1000), list)
+
+
+# ---- crashes ----
+
+class Planted(Node):
+    program = BIN + "/../tests/cluster/planted_node"
+
+    def restart(self) -> None:
+        self.process.wait(60)
+        assert isinstance(words := self.process.args, list)
+        self.process = subprocess.Popen([word for word in words if word != "--new"])
+        atexit.register(self.process.kill)
+        soon(self.listens)
+
+
+@functools.cache
+def cluster() -> list[Planted]:
+    nodes = [Planted(f"n{i}", "--election", "500ms", *["--new"][i:]) for i in range(3)]
+    assert kiln("cluster", "join", *(node.address for node in nodes))[0] == 0
+    Client(nodes[0]).change("KILN.DB", "CREATE", "parts", "PARTITIONS", 1)
+    session(url_of(nodes, "shop")).execute("CREATE TABLE t(x)")
+    return nodes
+
+
+def url_of(nodes: list[Planted], name: str) -> str:
+    return f"kiln://{','.join(node.address for node in nodes)}/{name}"
+
+
+def leads(node: Node, name: str) -> bool:
+    with contextlib.closing(Client(node)) as client:
+        client.ask("READWRITE")
+        return isinstance(client.ask("KILN.TXN", name, "TOKEN"), list)
+
+
+def one_of(name: str, leader: bool) -> Planted:
+    soon(lambda: any(leads(node, name) for node in cluster()))
+    return next(node for node in cluster() if leads(node, name) == leader)
+
+
+def crash(call: Callable[[], Any]) -> Any:
+    """The call must crash exactly one node, which then starts again and replays its log."""
+    nodes = cluster()
+    result = outcome(call)
+    soon(lambda: any(node.process.poll() is not None for node in nodes))
+    for name in "shop", "parts":
+        api.connect(url_of(nodes, name)).key_put("c", "quorum", "up")
+    crashed, = [node for node in nodes if node.process.poll() is not None]
+    assert crashed.process.returncode != 0
+    crashed.restart()
+    soon(lambda: kiln("cluster", "status", crashed.address)[0] == 0)
+    return result
+
+
+def a_client_does_not_carry_a_crash_to_the_next_leader() -> None:
+    shop, parts = (api.connect(url_of(cluster(), name)) for name in ("shop", "parts"))
+    for call in (lambda: shop.key_put("c", "planted_segv", "v"),
+                 lambda: shop.key_get("c", "planted_overflow"),
+                 lambda: parts.key_put("c", "planted_abort", "v"),
+                 lambda: session(url_of(cluster(), "shop")).execute("SELECT 'planted_segv'"),
+                 lambda: session(url_of(cluster(), "shop")).execute(
+                     "INSERT INTO t VALUES ('planted_abort')")):
+        expect(result := crash(call), "the node crashed while it ran this request")
+        assert "InDoubt" not in result
+    assert [key for key, _ in shop.key_scan("c")] == [b"quorum"]
+    assert crash(lambda: shop.key_put("c", "planted_late", "v")) is None
+    assert [key for key, _ in shop.key_scan("c")] == [b"planted_late", b"quorum"]
+    expect(crash(lambda: parts.transact(api.Batch().define_container("planted_segv"))), "InDoubt")
+
+
+def the_command_does_not_carry_a_crash() -> None:
+    url = url_of(cluster(), "shop")
+    status, text = crash(lambda: kiln("put", url, "c", "planted_segv", "v"))
+    assert status == IN_DOUBT and "crashed" in text, text
+    status, text = crash(lambda: kiln("sql", url, "--read-only", "SELECT 'planted_overflow'"))
+    assert status == 1 and "crashed" in text, text
+
+
+def a_follower_or_gateway_does_not_carry_a_crash() -> None:
+    for name, *words in (("shop", "KILN.TXN", "shop", "KEYGET", "c", "planted_segv"),
+                         ("parts.0", "KILN.TXN", "parts", "KEYPUT", "c", "planted_segv", "v")):
+        expect(crash(lambda: Client(one_of(name, False)).ask(*words)), "-CRASHED")
+    client, head = Client(one_of("shop", False)), ("KILN.SESSION", "shop", "WRITE", 0, 0, 5000)
+    client.ask(*head, "BEGIN", "")
+    expect(crash(lambda: client.ask(*head, "SELECT 'planted_abort'", "")), "-CRASHED")
+
+
+def a_killed_leader_stays_invisible() -> None:
+    url = url_of(cluster(), "shop")
+    for number, call, wanted in (
+            (signal.SIGKILL, lambda: kiln("put", url, "c", "planted_slow", "v"), (0, "")),
+            (signal.SIGSEGV, lambda: api.connect(url).key_put("c", "planted_slow", "v"), None)):
+        leader = one_of("shop", True)
+        open("slow", "w").close()
+        future = threads.submit(call)
+        soon(lambda: not os.path.exists("slow"))
+        leader.process.send_signal(number)
+        assert future.result() == wanted, future.result()
+        leader.restart()
+
+
+def a_failed_check_ends_only_its_request() -> None:
+    shop = api.connect(url := url_of(cluster(), "shop"))
+    batch = api.Batch().key_put("checked", "a", "v").key_put("checked", "planted_check", "v")
+    expect(outcome(shop.transact, batch), "InternalError")
+    shop.key_put("checked", "b", "v")
+    assert [key for key, _ in shop.key_scan("checked")] == [b"b"]
+    assert kiln("put", url, "checked", "planted_check", "v")[0] == 1
+    assert all(node.process.poll() is None for node in cluster())
+
+
+# ---- timeouts ----
+
+@contextlib.contextmanager
+def frozen(*processes: "subprocess.Popen[Any]") -> Iterator[None]:
+    for process in processes:
+        process.send_signal(signal.SIGSTOP)
+    yield
+    for process in processes:
+        process.send_signal(signal.SIGCONT)
+
+
+def statuses(place: str, *commands: str) -> list[int]:
+    """Without its timeout, each command would wait for minutes or for ever."""
+    def one(command: str) -> int:
+        words, _, text = command.partition(" < ")
+        began = time.monotonic()
+        status, output = kiln(*words.replace("@", place).split(), "--timeout", "2s", text=text)
+        print(f"{time.monotonic() - began:5.1f} s: {status}: {command!r}: {output.strip()}")
+        return status
+
+    return list(threads.map(one, commands))
+
+
+WRITES = ("put @ c k v", "shell @ < put c k v\n", "sql @ < INSERT INTO t VALUES (1)",
+          'record load @ t < {"x": 1}\n', "load @ c < k\tv\n")
+
+
+def the_timeout_ends_a_wait_for_the_writer_lock() -> None:
+    for place in url_of(cluster(), "shop"), "held.db":
+        holder = session(place)
+        holder.execute("CREATE TABLE IF NOT EXISTS t(x)")
+        holder.execute("BEGIN IMMEDIATE")
+        holder.execute("INSERT INTO t VALUES (0)")
+        assert set(statuses(place, *WRITES)) == {1}
+        holder.execute("ROLLBACK")
+        assert kiln("get", place, "c", "k")[0] == 1
+
+
+def the_timeout_holds_against_frozen_nodes() -> None:
+    nodes = cluster()
+    with frozen(*(node.process for node in nodes)):
+        for name in "shop", "parts":
+            assert set(statuses(url_of(nodes, name), *WRITES, "get @ c k")) == {1}
+        addresses = ",".join(node.address for node in nodes)
+        assert 0 not in statuses(addresses, "cluster create @ new", "cluster user list @")
+
+
+def a_commit_without_a_quorum_is_in_doubt() -> None:
+    for name, group in ("shop", "shop"), ("parts", "parts.0"):
+        leader = one_of(group, True)
+        shell = subprocess.Popen(
+            [BIN + "/kiln", "shell", url_of([leader], name), "--timeout", "2s", "--keep-going"],
+            stdin=subprocess.PIPE, text=True)
+        open("slow", "w").close()
+        assert shell.stdin is not None
+        shell.stdin.write("get c missing\nput c planted_slow v\n")
+        shell.stdin.close()
+        soon(lambda: not os.path.exists("slow"))
+        with frozen(*(node.process for node in cluster())):
+            assert shell.wait(50) == IN_DOUBT
+        leader.process.kill()
+        leader.restart()
+
+
+def the_timeout_holds_against_a_frozen_owner() -> None:
+    assert kiln("sql", "owned.db", "CREATE TABLE t(x)", "--create")[0] == 0
+    owner = subprocess.Popen([BIN + "/kiln", "shell", "owned.db"], stdin=subprocess.PIPE,
+                             stdout=subprocess.PIPE, text=True)
+    atexit.register(owner.kill)
+    assert owner.stdin is not None and owner.stdout is not None
+    print("put c a 1\nget c a", file=owner.stdin, flush=True)
+    assert owner.stdout.readline() == "1\n"
+    with frozen(owner):
+        assert set(statuses("owned.db", *WRITES)) <= {1, IN_DOUBT}
+
+
+run([a_retry_with_a_forgotten_id_is_in_doubt,
+     a_lost_request_is_repeated_and_its_late_original_is_refused,
+     a_name_of_the_program_is_never_forgotten,
+     a_client_does_not_carry_a_crash_to_the_next_leader, the_command_does_not_carry_a_crash,
+     a_follower_or_gateway_does_not_carry_a_crash, a_killed_leader_stays_invisible,
+     a_failed_check_ends_only_its_request, the_timeout_ends_a_wait_for_the_writer_lock,
+     the_timeout_holds_against_frozen_nodes, a_commit_without_a_quorum_is_in_doubt,
+     the_timeout_holds_against_a_frozen_owner])
