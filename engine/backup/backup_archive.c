@@ -27,9 +27,8 @@ segment_copy(struct ftk_file *segment, uint64_t size, const char *path, uint8_t 
     struct backup_file copy;
     ftk_status rc;
 
-    FTK_TRY(backup__file_begin(segment->disk, path, 0, &copy));
+    FTK_TRY(backup__file_begin(segment->disk, path, segment, 0, &copy));
     (void)ftk_file_mark(copy.file, RFL_ARCHIVE_MARK, true); /* without it a restore errs safely */
-    ftk_file_rights_take(copy.file, segment, FTK_RIGHTS_NO_MORE);
     ftk_file_owner_take(copy.file, copy.dir, copy.partial, segment);
     for (uint64_t at = 0; at < size; at += PART_BYTES) {
         size_t part = part_at(at, size);

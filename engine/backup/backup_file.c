@@ -8,6 +8,7 @@
 
 #include "engine/backup/backup_internal.h"
 #include "ftk/mem.h"
+#include "ftk/rights.h"
 
 #define PARTIAL_SUFFIX ".partial"
 enum { HINT_BYTES = 8 << 20 }; /* written out at a time, and dropped from the page cache */
@@ -57,7 +58,7 @@ out:
 }
 
 ftk_status
-backup__file_begin(struct ftk_disk *disk, const char *path, uint64_t bytes_min,
+backup__file_begin(struct ftk_disk *disk, const char *path, const struct ftk_file *source, uint64_t bytes_min,
                    struct backup_file *file_out)
 {
     struct backup_file *file = file_out;
@@ -72,6 +73,7 @@ backup__file_begin(struct ftk_disk *disk, const char *path, uint64_t bytes_min,
         rc = FTK_FAIL(FTK_EXISTS, "%.200s already exists and will not be overwritten", path);
     if (rc != FTK_NOTFOUND)
         goto out;
+    ftk_dir_withhold(file->dir, ftk_file_rights_withheld(source, path));
     FTK_TRY(partial_claim(file));
     FTK_TRY(ftk_dir_sync(file->dir)); /* no crash gives the file the name that it may have had */
     FTK_TRY(ftk_file_truncate(file->file, 0));

@@ -13,6 +13,7 @@
 #include "engine/txn/db_sink.h"
 #include "ftk/clock.h"
 #include "ftk/descriptor.h"
+#include "ftk/rights.h"
 #include "ftk/mem.h"
 
 enum { THREADS_DEFAULT = 4, THREADS_MAX = 64 };
@@ -293,10 +294,10 @@ stream_begin(struct take *take)
     backup__cipher_init(&frames.cipher, take->db->keys.data, bytes);
     frames.checksum = take->manifest.checksum;
     if (options->path != NULL)
-        FTK_TRY(backup__file_begin(disk, options->path,
+        FTK_TRY(backup__file_begin(disk, options->path, take->db->data,
                                    take->manifest.flags == 0 ? used_bytes(take) : 0, &take->file));
-    if (options->path != NULL)
-        ftk_file_rights_take(take->file.file, take->db->data, FTK_RIGHTS_NO_MORE);
+    if (options->descriptor >= 0)
+        ftk_output_withhold(options->descriptor, take->db->memory_disk == NULL ? take->db->data->path : NULL);
     FTK_TRY(backup__out_open(&frames, &take->out));
     FTK_TRY(stream_write(take, bytes, sizeof(bytes)));
     FTK_TRY(backup__out_put(take->out, &kind, 1));

@@ -26,6 +26,41 @@ run 0 copy db copied
 run 0 rescue db rescued --wait 1
 has %a 600 private {copied,rescued}/data.kdb {copied,rescued}/rfl/0*
 
+# all_private PATH... -- the group and others have no right to anything there
+all_private() {
+    [ -z "$(find "$@" -perm /077 2>&1)" ] || fault "not private: $(find "$@" -perm /077 2>&1)"
+}
+touch again.partial
+run 0 backup db again
+run 0 restore restored private
+run 0 restore from-pipe <(cat public)
+run 0 restore with-log public --lost-log db/rfl
+"$kiln" backup db - >streamed
+"$kiln" export db >exported
+"$kiln" dump db c >dumped
+"$kiln" sql db 'SELECT 1' --csv >table.csv
+run 0 import imported exported
+"$kiln" export db | "$kiln" import import-of-pipe --create >/dev/null
+run 0 backup db folder --keep 1d
+run 0 restore from-folder folder
+all_private again restored from-pipe with-log streamed exported dumped table.csv \
+    imported import-of-pipe folder from-folder copied rescued
+"$kiln" stat db >figures
+run 0 restore shown public
+"$kiln" export shown >shown.export
+run 0 import shown-too shown.export
+has %a 644 figures shown.export {shown,shown-too}/data.kdb
+has %a 755 shown shown/rfl shown-too
+
+# A private folder protects the source, but not a copy outside it.
+mkdir -m 700 home
+mv shown home
+run 0 backup home/shown home/inside
+run 0 backup home/shown outside
+run 0 restore outside.db home/inside
+has %a 644 home/inside
+all_private outside outside.db
+
 # New segments are as data.kdb is, whoever makes them.
 chmod 660 db/data.kdb db/rfl/0*
 [ "$(id -u)" -eq 0 ] && chown -R 65534:65534 db

@@ -93,10 +93,11 @@ the_mask_of_an_acl_is_not_given_to_the_group(void)
     CHECK_EQ(mode_of(file_path(CONTROL_FILE)), 0600);
     MUST(kiln_close(db));
 
-    /* A file that inherits an ACL needs the mask for its named users. */
+    /* A file that inherits an ACL needs the mask for its named users.  A backup does not get it,
+     * because the users of its folder may not be those of the database. */
     INSIST(acl_set(path, "system.posix_acl_default"));
     db = open_with(0);
-    CHECK_EQ(backup_mode(db, file_path("backup")), 0660);
+    CHECK_EQ(backup_mode(db, file_path("backup")), 0600);
     CHECK_EQ(mode_of(file_path(CONTROL_FILE)), 0660);
     MUST(kiln_close(db));
 }
