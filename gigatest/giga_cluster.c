@@ -26,9 +26,13 @@ enum { WINDOW = 256, TXN_MAX = 20000, LINE_BYTES = 160, CHANGE_TRIES = 5, LAZY_R
 #define IDLE UINT64_MAX
 #define COUNT_OF(array) (sizeof(array) / sizeof((array)[0]))
 
+static atomic_bool has_doubt; /* a failure has left a commit in doubt */
+
 bool
 giga_cluster__fail(const char *what, const char *why)
 {
+    if (why == NULL && kiln_client_error()->status == KILN_IN_DOUBT)
+        has_doubt = true;
     fprintf(stderr, "gigatest: %s: %s\n", what, why != NULL ? why : kiln_client_error()->text);
     return false;
 }
@@ -598,5 +602,7 @@ giga_cluster_main(const struct giga_options *options)
     json_decref(cluster.failovers);
     ftk_cond_release(&cluster.progress);
     ftk_mutex_release(&cluster.mutex);
+    if (has_doubt)
+        return GIGA_EXIT_IN_DOUBT;
     return good ? 0 : 1;
 }

@@ -5,6 +5,8 @@
 
 #include "gigatest/giga_options.h"
 
+enum { GIGA_EXIT_IN_DOUBT = 10 }; /* as in the kiln command */
+
 /* Do the whole run.  Returns the exit status. */
 int giga_cluster_main(const struct giga_options *options);
 

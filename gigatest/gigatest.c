@@ -192,6 +192,8 @@ conclude(struct giga_run *run, bool good, struct giga_output outputs[2])
         fprintf(stderr, "gigatest: the disk is full: free some space first\n");
     if (!good && run->fault.set && !results->verify_ran)
         resume_tell(run);
+    if (run->fault.set && (run->fault.status == KILN_IN_DOUBT || run->fault.status == KILN_FAILED))
+        return GIGA_EXIT_IN_DOUBT;
     if (run->fault.set || !good)
         return EXIT_BAD;
     if (stopped != 0 && !(results->verify_ran && results->verified)) {

@@ -112,6 +112,10 @@ utils_open_options(const struct utils_call *call, uint32_t flags)
         options.wait_ms = BRIEFLY_MS;
     if ((flags & KILN_SHARED) && (flags & KILN_OPEN_READONLY))
         options.txn_timeout_ms = stopped_owner_ms(call);
+    else if (utils_given(call, UTILS_TIMEOUT))
+        options.txn_timeout_ms = (uint32_t)call->timeout_ms;
+    if ((flags & KILN_SHARED) && utils_given(call, UTILS_TIMEOUT) && !utils_given(call, UTILS_WAIT))
+        options.wait_ms = (uint32_t)call->timeout_ms;
     return options;
 }
 
@@ -281,18 +285,20 @@ kiln_status
 utils_writer_begin(const struct utils_call *call, kiln_db *db, kiln_txn **txn_out)
 {
     const struct ftk_interrupt outer = ftk_interrupt_set(utils_interrupt_poll, NULL);
+    const bool has_wait = call != NULL && utils_given(call, UTILS_WAIT);
     kiln_txn_options options = KILN_TXN_OPTIONS_INIT;
     kiln_status status;
 
     options.kind = KILN_WRITE;
-    if (call != NULL && utils_given(call, UTILS_WAIT))
+    if (has_wait)
         options.timeout_ms = (uint32_t)call->wait_ms;
     status = kiln_txn_begin_with(db, &options, txn_out);
     (void)ftk_interrupt_set(outer.interrupted, outer.context);
     if (status == KILN_TIMEOUT) {
         const struct ftk_error cause = *ftk_error_last(); /* it names the process */
 
-        return FTK_FAIL(FTK_TIMEOUT, "%.220s; raise or omit --wait", cause.text);
+        return FTK_FAIL(FTK_TIMEOUT, "%.220s; raise or omit %s", cause.text,
+ has_wait ? "--wait" : "--timeout");
     }
     return status;
 }

@@ -15,6 +15,7 @@
 #include "ftk/cpus.h"
 #include "ftk/json.h"
 #include "ftk/url.h"
+#include "protocol/request_id.h"
 #include "utils/base/kiln_address.h"
 #include "utils/base/kiln_beside.h"
 #include "utils/base/kiln_secret.h"
@@ -309,7 +310,8 @@ utils_fail(const struct utils_call *call, kiln_status status, const char *what)
         utils_command_takes(call->command, UTILS_WAIT, false))
         return utils_complain(call, "%s: %s; stop that process, or wait for it with --wait (%s)",
                               what, words, kiln_status_name(status));
-    return utils_complain(call, "%s: %s (%s)", what, words, kiln_status_name(status));
+    utils_complain(call, "%s: %s (%s)", what, words, kiln_status_name(status));
+    return utils_exit_of(call, status);
 }
 
 /* ---- arguments ------------------------------------------------------------------------------ */
@@ -601,7 +603,7 @@ utils_batch_resumed(const struct utils_session *session)
 bool
 utils_coll_is_reserved(const char *name)
 {
-    return utils_thread != NULL && strcmp(name, "kiln.requests") == 0;
+    return utils_thread != NULL && request_id_is_collection(name);
 }
 
 /* Whether a key has one of the forms that loads write, in a directory or in a partition. */

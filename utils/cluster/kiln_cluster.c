@@ -55,8 +55,11 @@ utils_job_begin(const struct utils_call *call, const char *addresses, struct uti
     job->begun_ns = job->shown_ns = ftk_clock_ns();
     job->deadline_ns = job->shown_ns + timeout_ms * 1000000;
     signal(SIGPIPE, SIG_IGN);
-    return utils_remote_open(call, addresses, timeout_ms < ANSWER_MS ? timeout_ms : ANSWER_MS,
-                             &job->remote);
+    const int result = utils_remote_open(
+        call, addresses, timeout_ms < ANSWER_MS ? timeout_ms : ANSWER_MS, &job->remote);
+
+    utils_remote_bound(call, &job->remote);
+    return result;
 }
 
 int
@@ -255,10 +258,11 @@ utils_job_ask(struct utils_job *job, bool repeatable, const char *const *texts)
     channel->reply_ms = 0;
     if (rc == FTK_OK)
         return UTILS_OK;
-    if (!client_channel_may_retry(channel))
-        return utils_complain(job->call, "%s",
-                              channel->reply != NULL ? channel->reply->data
-                                                     : ftk_error_last()->text);
+    if (!client_channel_may_retry(channel)) {
+        utils_complain(job->call, "%s",
+                       channel->reply != NULL ? channel->reply->data : ftk_error_last()->text);
+        return utils_exit_of(job->call, rc);
+    }
     utils_leaderless_explain(&job->remote);
     utils_complain(job->call, "timed out waiting for a leader (%s)%s", ftk_error_last()->text,
                    repeatable ? "" : "; nothing was changed");

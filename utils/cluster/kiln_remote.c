@@ -7,22 +7,26 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "ftk/clock.h"
 #include "protocol/resp/resp_code.h"
 #include "utils/base/kiln_address.h"
 #include "utils/base/kiln_command.h"
+
+enum { EXPLAIN_MS = 500 }; /* after --timeout, to ask the nodes for the cause */
 
 /* ---- the client ---- */
 
 /* The addresses end at `end`.  Commands about the cluster use no database, so any name will do. */
 static ftk_status
 client_create(const char *addresses, const char *end, const struct net_credentials *credentials,
-              struct utils_remote *remote)
+              uint32_t timeout_ms, struct utils_remote *remote)
 {
     kiln_client_options options = KILN_CLIENT_OPTIONS_INIT;
     struct ftk_buffer url = {0};
     char address[UTILS_ADDRESS_MAX];
     ftk_status rc;
 
+    options.timeout_ms = timeout_ms;
     options.connections_max = 3 * UTILS_MEMBERS_MAX / 2; /* a snapshot connects to every node */
     ftk_buffer_printf(&url, UTILS_SCHEME "%.*s/%s%c", (int)(end - addresses), addresses,
                       remote->name.database[0] != 0 ? remote->name.database : "cluster", 0);
@@ -60,7 +64,7 @@ remote_open(const struct utils_call *call, const char *addresses, const char *en
         }
     }
     if (net_credentials_load(&options, &credentials) != FTK_OK ||
-        client_create(addresses, end, &credentials, remote) != FTK_OK)
+        client_create(addresses, end, &credentials, (uint32_t)call->timeout_ms, remote) != FTK_OK)
         result = utils_complain(call, "%s", ftk_error_last()->text);
     net_credentials_release(&credentials);
     return result;
@@ -96,7 +100,14 @@ utils_remote_open_plain(const char *address, uint64_t wait_ms, struct utils_remo
     static const struct net_credentials none;
 
     *remote = (struct utils_remote){.channel.wait_ms = wait_ms};
-    return client_create(address, strchr(address, 0), &none, remote);
+    return client_create(address, strchr(address, 0), &none, 0, remote);
+}
+
+void
+utils_remote_bound(const struct utils_call *call, struct utils_remote *remote)
+{
+    if (utils_given(call, UTILS_TIMEOUT))
+        remote->channel.deadline_ms = ftk_clock_ns() / 1000000 + call->timeout_ms + EXPLAIN_MS;
 }
 
 void

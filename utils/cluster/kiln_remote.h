@@ -32,6 +32,8 @@ int utils_remote_open_url(const struct utils_call *call, const char *url, uint64
 /* For one node, without any password or certificate. */
 ftk_status utils_remote_open_plain(const char *address, uint64_t wait_ms,
                                    struct utils_remote *remote_out);
+/* From now on, the waits of all of its channels together obey --timeout. */
+void utils_remote_bound(const struct utils_call *call, struct utils_remote *remote);
 void utils_remote_close(struct utils_remote *remote);
 
 /* A further channel, for another thread or another node.  Close it with client_channel_close. */
@@ -39,7 +41,8 @@ static inline struct client_channel
 utils_channel(const struct utils_remote *remote)
 {
     return (struct client_channel){.client = remote->channel.client,
-                                   .wait_ms = remote->channel.wait_ms};
+                                   .wait_ms = remote->channel.wait_ms,
+                                   .deadline_ms = remote->channel.deadline_ms};
 }
 
 /* A number as a word of a command.  It lasts until the end of the block. */

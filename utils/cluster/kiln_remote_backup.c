@@ -440,7 +440,7 @@ restore_run(struct transfer *transfer, kiln_db *db, int descriptor)
     if (!transfer->stream.ending || !client_channel_is_in_doubt(&transfer->remote.channel))
         return result;
     utils_complain(call, "the database may still be created whole: see kiln cluster list");
-    return UTILS_UNFINISHED;
+    return UTILS_IN_DOUBT;
 }
 
 /* Convert `db`, or if it is NULL merge and convert the call's backups, and send the result. */

@@ -376,6 +376,7 @@ utils_cluster_status(const struct utils_call *call)
         return utils_job_end(&job, result);
     if (utils_given(call, UTILS_TIMEOUT))
         job.remote.channel.wait_ms = call->timeout_ms;
+    job.remote.channel.deadline_ms = 0; /* a silent node must not use up the time of the others */
     for (int round = 0; settles && round < SETTLE_ROUNDS; round++) {
         ftk_status rc;
 

@@ -164,8 +164,10 @@ static int
 request_run(struct request *request, const struct verb *verb)
 {
     struct client_channel *channel = &request->remote.channel;
-    ftk_status rc = utils_leader_view(&request->remote, &request->leader);
+    ftk_status rc;
 
+    utils_remote_bound(request->call, &request->remote);
+    rc = utils_leader_view(&request->remote, &request->leader);
     if (rc != FTK_OK && rc != FTK_NOTFOUND)
         return utils_complain(request->call, "%s", ftk_error_last()->text);
     channel->reply_ms = request->wait_ms;
@@ -176,10 +178,11 @@ request_run(struct request *request, const struct verb *verb)
         utils_complain(request->call, "%s", ftk_error_last()->text);
         return UTILS_LEADERLESS;
     }
-    if (rc != FTK_OK)
-        return utils_complain(request->call, "%s",
-                              channel->reply != NULL ? channel->reply->data
-                                                     : ftk_error_last()->text);
+    if (rc != FTK_OK) {
+        utils_complain(request->call, "%s",
+                       channel->reply != NULL ? channel->reply->data : ftk_error_last()->text);
+        return utils_exit_of(request->call, rc);
+    }
     if (verb->done == NULL)
         return list_print(request->call, channel->reply);
     change_report(request, verb, channel->reply->integer);

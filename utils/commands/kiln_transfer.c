@@ -223,8 +223,10 @@ load_status(struct load *load, kiln_status status)
 {
     const kiln_error *error = kiln_error_last();
 
-    if (status != KILN_EXISTS)
-        return load_fail(load, error->status == status ? error->text : kiln_status_text(status));
+    if (status != KILN_EXISTS) {
+        (void)load_fail(load, error->status == status ? error->text : kiln_status_text(status));
+        return utils_exit_of(load->call, status);
+    }
     if (load->session->mirror != NULL)
         load->line = utils_mirror_load_line(load->session->mirror);
     return load_fail(load, "the key already exists; --replace replaces its value");
@@ -461,7 +463,8 @@ load_commit(struct load *load)
 
     if (status == KILN_OK)
         status = utils_batch_commit(load->session, load->contents.count);
-    load->in_doubt = status == KILN_FAILED ? load->contents.count - load->committed : 0;
+    if (status == KILN_FAILED || status == KILN_IN_DOUBT)
+        load->in_doubt = load->contents.count - load->committed;
     if (status == KILN_OK)
         load->committed = load->contents.count;
     return status == KILN_OK ? UTILS_OK : load_status(load, status);

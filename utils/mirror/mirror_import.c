@@ -8,6 +8,7 @@
 #include <inttypes.h>
 
 #include "load/base/kiln_value.h"
+#include "protocol/request_id.h"
 #include "sql/sql_partitions.h"
 #include "utils/base/kiln_names.h"
 #include "utils/base/kiln_terminal.h"
@@ -64,7 +65,7 @@ collection_send(struct copy *copy, const char *name)
         strcmp(name, EXPORT_PARTITION_KEYS) == 0 || strcmp(name, SQL_DECLARATIONS) == 0 ||
         strcmp(name, SQL_OBJECTS) == 0)
         return FTK_OK;
-    if (strcmp(name, "kiln.requests") == 0) {
+    if (request_id_is_collection(name)) {
         if (!copy->checks)
             fprintf(stderr, "note: the collection %s is not imported\n", name);
         return FTK_OK;

@@ -217,7 +217,7 @@ def crash(call: Callable[[], Any]) -> Any:
     """The call must crash exactly one node, which then starts again and replays its log."""
     nodes = cluster()
     result = outcome(call)
-    soon(lambda: any(node.process.poll() is not None for node in nodes))
+    soon(lambda: any(node.process.poll() is not None for node in nodes), 20)
     for name in "shop", "parts":
         api.connect(url_of(nodes, name)).key_put("c", "quorum", "up")
     crashed, = [node for node in nodes if node.process.poll() is not None]
