@@ -119,6 +119,8 @@ directory_find(kiln_client *client, const char *target)
 
     if (target[0] == 0)
         return FTK_FAIL(FTK_INVALID, "the target is empty; it must be a directory or an address");
+    if ((rc = ftk_url_path_check(target)) != FTK_OK)
+        return rc;
     if (strncmp(target, "./", 2) != 0 &&
         (target[strcspn(target, ":/")] == ':' || strstr(target, "://") != NULL ||
          strncmp(target, "kiln//", 6) == 0))
@@ -189,12 +191,36 @@ client_open(const char *url, const kiln_client_options *options,
     return client_new(url, NULL, options, credentials, client_out);
 }
 
+static ftk_status
+remote_open(const char *target, const kiln_client_options *options, kiln_client **client_out)
+{
+    struct ftk_login login;
+    const struct net_client_options given = {
+        .tls = {options->tls_ca, options->tls_cert, options->tls_key},
+        .user = options->user,
+        .password_file = options->password_file,
+        .password = options->password,
+        .login = &login};
+    struct net_credentials credentials = {0};
+    char *url = NULL;
+    ftk_status rc;
+
+    FTK_TRY(ftk_strdup(target, &url));
+    FTK_TRY(ftk_url_login_take(url, &login));
+    FTK_TRY(net_credentials_load(&given, &credentials));
+    rc = client_new(url, NULL, options, &credentials, client_out);
+out:
+    net_credentials_release(&credentials);
+    OPENSSL_cleanse(&login, sizeof(login));
+    ftk_free(url);
+    return rc;
+}
+
 static kiln_status
 public_open(const char *target, kiln_db *db, const kiln_client_options *given,
             kiln_client **client_out)
 {
     bool is_remote = target != NULL && strncmp(target, SCHEME, strlen(SCHEME)) == 0;
-    struct net_credentials credentials = {0};
     kiln_client_options options;
     ftk_status rc;
 
@@ -211,15 +237,10 @@ public_open(const char *target, kiln_db *db, const kiln_client_options *given,
         FTK_TRY(FTK_FAIL(FTK_INVALID, "only a client of a directory takes a secret; give it to %s",
                          is_remote ? "the nodes" : "the call that opens the database"));
     if (is_remote)
-        FTK_TRY(net_credentials_load(
-            &(struct net_client_options){.tls = {options.tls_ca, options.tls_cert, options.tls_key},
-                                         .user = options.user,
-                                         .password_file = options.password_file,
-                                         .password = options.password},
-            &credentials));
-    rc = client_new(target, db, &options, is_remote ? &credentials : NULL, client_out);
+        rc = remote_open(target, &options, client_out);
+    else
+        rc = client_new(target, db, &options, NULL, client_out);
 out:
-    net_credentials_release(&credentials);
     return client__leave(rc);
 }
 

@@ -16,6 +16,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "ftk/url.h"
+
 static _Thread_local struct ftk_error error_slot;
 
 const char *
@@ -72,7 +74,8 @@ ftk_error_copy(struct ftk_error *copy, ftk_status status)
 ftk_status
 ftk_error_born(ftk_status status, int os_errno, const char *file, int line, const char *format, ...)
 {
-    char text[FTK_ERROR_TEXT_MAX]; /* the arguments may point into the slot */
+    /* The arguments may point into the slot.  A password is recognized only with its end. */
+    char text[FTK_ERROR_TEXT_MAX + FTK_LOGIN_BYTES];
     va_list arguments;
 
     FTK_ASSERT(status != FTK_OK);
@@ -80,12 +83,14 @@ ftk_error_born(ftk_status status, int os_errno, const char *file, int line, cons
     if (vsnprintf(text, sizeof(text), format, arguments) < 0)
         text[0] = '\0';
     va_end(arguments);
+    (void)ftk_url_conceal(text);
+    text[FTK_ERROR_TEXT_MAX - 1] = '\0';
 
     error_slot.status = status;
     error_slot.os_errno = os_errno;
     error_slot.file = file;
     error_slot.line = line;
-    memcpy(error_slot.text, text, sizeof(text));
+    memcpy(error_slot.text, text, sizeof(error_slot.text));
     return status;
 }
 

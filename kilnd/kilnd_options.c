@@ -226,7 +226,7 @@ argument_take(struct kilnd_options *options, int returned, const char *word)
 
     /* Abbreviations are refused: a new option could make them ambiguous. */
     if (option < 0 || strcspn(word, "=") != 2 + strlen(rows[option].name))
-        return FTK_FAIL(FTK_INVALID, "\"%.60s\" is not an option", word);
+        return FTK_FAIL(FTK_INVALID, "\"%.*s\" is not an option", (int)strcspn(word, "="), word);
     if (strchr(word, '=') == NULL && strncmp(text, "--", 2) == 0)
         text = ""; /* "--dir --new" lacks a directory */
     return option_take(options, (enum kilnd_option)option, text, KILND_BY_ARGUMENT, "--");

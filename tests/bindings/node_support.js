@@ -4,7 +4,7 @@
 
 const {spawn} = require('node:child_process');
 const {once} = require('node:events');
-const {mkdtempSync, rmSync} = require('node:fs');
+const {mkdtempSync, rmSync, writeFileSync} = require('node:fs');
 const {createServer} = require('node:net');
 const {tmpdir} = require('node:os');
 const {dirname, join} = require('node:path');
@@ -21,10 +21,12 @@ async function freeAddress() {
     return `127.0.0.1:${port}`;
 }
 
-async function startKilnd() {
-    const address = await freeAddress();
+async function startKilnd(name = 'kilnd', password = '') {
+    const address = await freeAddress(), file = pathOf(`${name}.password`);
+    writeFileSync(file, password);
     const kilnd = spawn(join(dirname(process.env.KILN_LIBRARY), '../bin/kilnd'),
-        ['--new', '--dir', pathOf('kilnd'), '--listen', address, '--peer-listen', await freeAddress()],
+        ['--new', '--dir', pathOf(name), '--listen', address, '--peer-listen', await freeAddress(),
+            ...password ? ['--password-file', file] : []],
         {stdio: 'ignore'});
     const exit = once(kilnd, 'exit');
     return {address, stop: () => kilnd.kill('SIGKILL') && exit};

@@ -4,6 +4,7 @@
 
 const assert = require('node:assert/strict');
 const {describe, it, before, after} = require('node:test');
+const {inspect} = require('node:util');
 const kiln = require('kiln');
 const {pathOf, freeAddress, startKilnd, all} = require('./node_support.js');
 
@@ -179,6 +180,26 @@ function cases(kind) {
         assert.equal((await rows.next()).done, true);
     });
 }
+
+describe('a password in an address', () => {
+    it('is accepted, and never shown', async () => {
+        const {address, stop} = await startKilnd('secured', 'sword@fish');
+        const create = async (target) => {
+            const client = kiln.connect(target, PATIENT);
+            assert.doesNotMatch(inspect(client, {showHidden: true, depth: 5}), /fish/);
+            await client.create().finally(() => client.close());
+        };
+        const isDiscreet = (error) => !/fish/.test(inspect(error));
+        try {
+            await create(`kiln://:sword%40fish@${address}/shop`);
+            for (const start of ['kiln://:goldfish', 'kilns://ada:sword/fish', 'ada:swordfish'])
+                await assert.rejects(create(`${start}@${address}/other`), isDiscreet);
+            assert.throws(() => kiln.open(`kiln://ada:swordfish@${address}/shop`), isDiscreet);
+        } finally {
+            await stop();
+        }
+    });
+});
 
 describe('a client', () => {
     for (const kind of Object.keys(TARGETS))
