@@ -167,7 +167,7 @@ cmp dir.export shop.export || fail "the exports differ"
 head -c -20 shop.export >cut.export
 says 'nothing was imported' import "$nodes/other" <cut.export
 prints '' list "$nodes/other"
-"$kiln" export "$db" | prints 8 import "$nodes/other" || exit
+"$kiln" export "$db" | prints 8 import "$nodes/other" --accept-loss || exit
 says 'nothing was imported' import "$nodes/other" <shop.export
 diff <(contents dir-db 2>&1) <(contents "$nodes/other" 2>&1) || fail "the copy differs"
 
