@@ -195,6 +195,16 @@ import_that_would_change_data() {
     refuses 'no collection or container' count "$(url 0 parts)" orders
     run import "$(url 0 parts)" source.export --accept-loss
     expect 1 count "$(url 0 parts)" orders
+
+    run record put loaded altered '{"a":1}' --create
+    run sql loaded 'ALTER TABLE altered ADD COLUMN b INT NOT NULL DEFAULT 3 CHECK (b > 0)'
+    "$kiln" export loaded >loaded.export
+    run cluster create "$(address 0)" tables --partitions 2 --copies 1
+    run import "$(url 0 tables)" loaded.export
+    refuses 'CHECK' sql "$(url 0 tables)" 'UPDATE altered SET b = -1'
+    run sql "$(url 0 tables)" 'INSERT INTO altered(a) VALUES (2)'
+    run sql "$(url 0 tables)" 'SELECT sum(b) AS total FROM altered' --json
+    has_logged out '"total":6' || fail "the default is lost"
 }
 
 [ $# -gt 0 ] || set -- members_that_lag member_without_a_quorum directory_of_a_single_node \

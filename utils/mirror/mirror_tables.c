@@ -231,7 +231,8 @@ out:
     return rc;
 }
 
-/* A table without any object is from the release b76a61b9, which imported only its records. */
+/* A table without any object is a container that ALTER TABLE has declared, or is from the release
+ * b76a61b9.  Only the latter can have a primary key, whose rules partitions do not have. */
 static ftk_status
 table_plan(struct planning *planning, kiln_container container)
 {
@@ -245,7 +246,8 @@ table_plan(struct planning *planning, kiln_container container)
         return rc == FTK_NOTFOUND ? FTK_OK : rc;
     planning->has_object = false;
     FTK_TRY(objects_visit(planning, object_note));
-    if (!planning->has_object) {
+    FTK_TRY(placement_find(planning, container, &placement));
+    if (!planning->has_object && (placement.key != 0 || placement.id_field != 0)) {
         if (!utils_given(mirror->call, UTILS_ACCEPT_LOSS))
             rc = FTK_ANSWER(FTK_INVALID,
                             "an earlier release created it, so it would lose its generated keys, "
@@ -256,7 +258,6 @@ table_plan(struct planning *planning, kiln_container container)
     FTK_TRY(declaration_get(planning->txn, planning->table, &declaration));
     FTK_TRY(table_try(planning, declaration));
     FTK_TRY(objects_visit(planning, index_try));
-    FTK_TRY(placement_find(planning, container, &placement));
     FTK_TRY(key_choose(planning, container, &placement));
     table = (struct mirror_table){container, placement.id_field, placement.shows_id};
     ftk_buffer_add(&mirror->tables, &table, sizeof(table));
