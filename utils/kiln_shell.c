@@ -11,6 +11,7 @@
 #include "utils/base/kiln_address.h"
 #include "utils/base/kiln_beside.h"
 #include "utils/base/kiln_diversion.h"
+#include "utils/base/kiln_privacy.h"
 #include "utils/base/kiln_secret.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/cluster/kiln_link.h"
@@ -186,7 +187,7 @@ words_run(struct utils_shell *shell, const struct utils_words *words)
     fflush(stdout);
     result = utils_diversion_begin(&call, &in, fopen(in.path, "re"));
     if (result == UTILS_OK && out.path != NULL)
-        result = utils_diversion_begin(&call, &out, fopen(out.path, words->appends ? "ae" : "we"));
+        result = utils_diversion_begin(&call, &out, utils_output_open(&call, out.path, words->appends));
     if (result == UTILS_OK)
         result = utils_call_run(&call);
     return utils_diversion_end(&call, &in, utils_diversion_end(&call, &out, result));

@@ -39,11 +39,12 @@ run 0 restore with-log public --lost-log db/rfl
 "$kiln" export db >exported
 "$kiln" dump db c >dumped
 "$kiln" sql db 'SELECT 1' --csv >table.csv
+echo 'get c key > redirected' | "$kiln" shell db
 run 0 import imported exported
 "$kiln" export db | "$kiln" import import-of-pipe --create >/dev/null
 run 0 backup db folder --keep 1d
 run 0 restore from-folder folder
-all_private again restored from-pipe with-log streamed exported dumped table.csv \
+all_private again restored from-pipe with-log streamed exported dumped table.csv redirected \
     imported import-of-pipe folder from-folder copied rescued
 "$kiln" stat db >figures
 run 0 restore shown public
