@@ -58,8 +58,8 @@ out:
 }
 
 ftk_status
-backup__file_begin(struct ftk_disk *disk, const char *path, const struct ftk_file *source, uint64_t bytes_min,
-                   struct backup_file *file_out)
+backup__file_begin(struct ftk_disk *disk, const char *path, const struct ftk_file *source,
+                   uint64_t bytes_min, struct backup_file *file_out)
 {
     struct backup_file *file = file_out;
     uint64_t free_bytes, total_bytes;

@@ -156,7 +156,8 @@ struct backup_file {
 };
 /* It is no more accessible than `source`.
  * errors: FTK_EXISTS, FTK_INUSE, FTK_NOSPACE (there is no room for bytes_min). */
-ftk_status backup__file_begin(struct ftk_disk *disk, const char *path, const struct ftk_file *source, uint64_t bytes_min,
+ftk_status backup__file_begin(struct ftk_disk *disk, const char *path,
+                              const struct ftk_file *source, uint64_t bytes_min,
                               struct backup_file *file_out);
 ftk_status backup__file_write(struct backup_file *file, const void *bytes, size_t size);
 ftk_status backup__file_end(struct backup_file *file);

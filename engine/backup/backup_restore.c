@@ -67,7 +67,7 @@ place_check(const struct restore *restore)
                     restore->path, (unsigned long long)need, (unsigned long long)room);
 }
 
-/* A restore copies pages as they are, so it cannot encrypt them.  A node has chosen at its start. */
+/* A restore copies pages as they are, so it cannot encrypt.  A node has chosen at its start. */
 static ftk_status
 plain_check(const struct restore *restore)
 {
@@ -100,6 +100,26 @@ view_open(struct restore *restore)
     return rfl_view_open(&view, &restore->view);
 }
 
+/* The archive shows that a database which was restored from this one has later commits.  Only a
+ * target, or this database's own log, says that the caller wants the earlier database. */
+static ftk_status
+successor_check(const struct restore *restore)
+{
+    const kiln_restore_report *report = restore->report;
+
+    if (report->restored_segments == 0 || restore->options.target != KILN_RESTORE_LATEST ||
+        restore->options.lost_rfl_dir != NULL)
+        return FTK_OK;
+    if (report->commits == 0)
+        return FTK_FAIL(FTK_NOTFOUND,
+                        "the archive continues with a database that was restored from this one: "
+                        "restore a backup of that, or these backups without the archive");
+    return FTK_FAIL(FTK_NOTFOUND,
+                    "the archive continues with a database that was restored from this one: "
+                    "restore a backup of that, or restore this one to transaction %llu",
+                    (unsigned long long)report->txn_id);
+}
+
 static ftk_status
 plan(struct restore *restore, bool writes)
 {
@@ -122,6 +142,8 @@ plan(struct restore *restore, bool writes)
     }
     FTK_TRY(view_open(restore));
     FTK_TRY(backup__survey(chain, restore->view, !writes, report, &restore->lsn_end));
+    if (restore->path != NULL)
+        FTK_TRY(successor_check(restore));
     chain->total += writes ? report->log_bytes : 0;
 out:
     return rc;

@@ -297,7 +297,8 @@ stream_begin(struct take *take)
         FTK_TRY(backup__file_begin(disk, options->path, take->db->data,
                                    take->manifest.flags == 0 ? used_bytes(take) : 0, &take->file));
     if (options->descriptor >= 0)
-        ftk_output_withhold(options->descriptor, take->db->memory_disk == NULL ? take->db->data->path : NULL);
+        ftk_output_withhold(options->descriptor,
+                            take->db->memory_disk == NULL ? take->db->data->path : NULL);
     FTK_TRY(backup__out_open(&frames, &take->out));
     FTK_TRY(stream_write(take, bytes, sizeof(bytes)));
     FTK_TRY(backup__out_put(take->out, &kind, 1));

@@ -7,7 +7,7 @@
  *    refused when a secret is given, so nobody can replace an encrypted database by a plain one.
  * 3. The user's secret is used during the open alone.  Views of a guest, and the owner that it
  *    becomes, get the data key from the guest's handle.
- * 4. With a default secret (engine/open/secret.h), a new database is plain only on explicit request.
+ * 4. With a default secret (secret.h), a new database is plain only on explicit request.
  */
 #ifndef ENGINE_OPEN_KEYS_H
 #define ENGINE_OPEN_KEYS_H

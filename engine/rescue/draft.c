@@ -31,11 +31,12 @@ draft_disk(const struct draft_model *model)
 ftk_status
 draft_begin(struct draft *draft, const char *path, const struct draft_model *model)
 {
+    const uint32_t withheld = ftk_file_rights_withheld(model->db->data, path);
     struct db_environment environment = {.disk = draft_disk(model),
                                          .manual = model->db->manual,
                                          .aio_kind = model->db->aio_kind,
                                          .unnamed = true,
-                                         .withheld = ftk_file_rights_withheld(model->db->data, path),
+                                         .withheld = withheld,
                                          .keys = model->keys};
     kiln_options options = KILN_OPTIONS_INIT;
     ftk_status rc;

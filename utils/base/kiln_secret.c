@@ -316,6 +316,15 @@ utils_secrets_equal(const kiln_secret *a, const kiln_secret *b)
 }
 
 const char *
+utils_secret_variable(const kiln_secret *secret)
+{
+    for (enum source source = FROM_KEY_VARIABLE; source <= FROM_PASSPHRASE_VARIABLE; source++)
+        if (secret == &held[source].secret)
+            return sources[source].name;
+    return NULL;
+}
+
+const char *
 utils_secret_advice(const struct utils_call *call)
 {
     return utils_is_served(call) ? "" : advice;

@@ -51,6 +51,8 @@ ftk_status utils_secret_random(const kiln_secret **secret_out);
 bool utils_secret_given(const struct utils_call *call); /* by an option, not a variable */
 bool utils_new_secret_given(const struct utils_call *call);
 bool utils_secrets_equal(const kiln_secret *a, const kiln_secret *b); /* both from this module */
+/* The variable that this secret came from, or NULL. */
+const char *utils_secret_variable(const kiln_secret *secret);
 bool utils_dir_is_encrypted(const char *dir);
 /* What the user can do about the last FTK_BAD_SECRET: empty, or a text that begins with "; ". */
 const char *utils_secret_advice(const struct utils_call *call);

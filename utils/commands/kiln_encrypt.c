@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "engine/open/secret.h"
+#include "engine/open/secret_kind.h"
 #include "engine/rescue/recrypt.h"
 #include "ftk/cipher.h"
 #include "ftk/descriptor.h"
@@ -252,12 +252,11 @@ convert(const struct utils_call *call, const kiln_secret *from, const kiln_secre
     return result;
 }
 
-/* No option has named the secret, so it came from a variable or from the terminal. */
 static void
 variable_note(const struct utils_call *call, const kiln_secret *secret)
 {
     const bool is_key = secret->passphrase == NULL;
-    const char *variable = secret_default_variable(is_key ? SECRET_KEY : SECRET_PASSPHRASE);
+    const char *variable = utils_secret_variable(secret);
 
     if (variable != NULL)
         utils_complain(call, "note: the %s is that in %s, because %s is set",
@@ -287,7 +286,7 @@ utils_encrypt(const struct utils_call *call)
         return utils_usage_fault(call, "give --key-file, --passphrase-file or --ask-passphrase");
     to = to != NULL ? to : from;
     result = convert(call, from, to);
-    if (result == UTILS_OK && to != NULL && !has_new && !utils_secret_given(call))
+    if (result == UTILS_OK && to != NULL)
         variable_note(call, to);
     if (result == UTILS_OK && was_encrypted)
         printf("%s: encrypted again, with a new data key; take a full backup\n", dir);

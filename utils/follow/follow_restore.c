@@ -509,6 +509,8 @@ follow_info(const struct utils_call *call, const char *target, bool verifies)
     FTK_TRY(backup_open(&backup, target));
     FTK_TRY(follow_pieces_list(&backup.prefix, 1, 0, piece_note, &survey));
     FTK_TRY(ranges_find(&survey));
+    if (verifies && survey.ends_in_gap && !survey.has_faults)
+        fault_tell(&survey, FTK_FAIL(FTK_GAP, "the backup ends in a gap, and needs a new base"));
     if (verifies)
         rc = bases_verify(&survey);
 out:

@@ -186,6 +186,7 @@ def a_dead_follower_costs_no_more_than_its_limit(place):
     assert "before a base" in follower.stop(1)
     assert "--accept-loss" in place.refused() and "gap" in place.refused("--dry-run")
     assert place.restored("--accept-loss") == 10 and place.report["gap"]
+    assert "ends in a gap" in kiln("backup", "verify", place.vault, status=1)
     place.follower().says("stored base").stop()
     assert place.restored() == writer.count and first not in place.report["base"]
     assert "lies in a gap" in place.refused("--to-time", in_gap)

@@ -535,7 +535,7 @@ static void
 the_report_shows_a_database_that_was_restored_from_this_one(void)
 {
     kiln_restore_options options = from("/backup", NULL, 0, 0);
-    uint64_t old;
+    uint64_t old, ignored;
 
     begin("/archive");
     shop_backup(&shop, "/backup", NULL, 0);
@@ -546,8 +546,9 @@ the_report_shows_a_database_that_was_restored_from_this_one(void)
     shop.path = "/restored";
     reopen();
     commit_and_archive();
-    CHECK_RESTORES(options, old);
+    CHECK_STATUS(restore(options, &ignored), FTK_NOTFOUND);
     CHECK_EQ(report.restored_segments, 1);
+    CHECK_RESTORES(from("/backup", NULL, KILN_RESTORE_TXN, report.txn_id), old);
     end();
 }
 
