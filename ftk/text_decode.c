@@ -73,6 +73,7 @@ head_read(struct ftk_decoder *decoder)
     return rc;
 }
 
+/* The encoding that a byte order mark names, or else `given`. */
 static const char *
 encoding_detect(struct ftk_decoder *decoder, const char *given)
 {
@@ -85,21 +86,32 @@ encoding_detect(struct ftk_decoder *decoder, const char *given)
                  {"\0\0\xfe\xff", 4, "UTF-32BE"},
                  {"\xff\xfe", 2, "UTF-16LE"},
                  {"\xfe\xff", 2, "UTF-16BE"}};
-    const uint8_t *head = decoder->plain.bytes;
 
     for (size_t i = 0; i < sizeof(marks) / sizeof(marks[0]); i++) {
         if (starts_with(&decoder->plain, marks[i].bytes, marks[i].size)) {
             ftk_buffer_consume(&decoder->plain, marks[i].size);
             decoder->marked = true;
-            decoder->mixed &= i == 0;
-            return decoder->mixed ? given : marks[i].encoding;
+            return marks[i].encoding;
         }
     }
-    if (given != NULL || decoder->plain.size < MARK_BYTES_MAX)
-        return given != NULL ? given : "UTF-8";
-    if (head[0] != 0 && head[1] == 0 && head[2] != 0 && head[3] == 0)
-        return "UTF-16LE";
-    return head[0] == 0 && head[1] != 0 && head[2] == 0 && head[3] != 0 ? "UTF-16BE" : "UTF-8";
+    return given;
+}
+
+/* UTF-16 of ASCII is also valid UTF-8, so no later check would refuse it. */
+static ftk_status
+utf16_refuse(const struct ftk_buffer *plain)
+{
+    const uint8_t *head = plain->bytes;
+
+    if (plain->size < MARK_BYTES_MAX)
+        return FTK_OK;
+    const bool even_zeros = head[0] == 0 && head[2] == 0, odd_zeros = head[1] == 0 && head[3] == 0;
+
+    if (even_zeros == odd_zeros)
+        return FTK_OK;
+    return FTK_FAIL(FTK_INVALID,
+                    "the first line has zero bytes; if the text is UTF-16, use --encoding %s",
+                    odd_zeros ? "UTF-16LE" : "UTF-16BE");
 }
 
 ftk_status
@@ -135,13 +147,13 @@ ftk_decoder_open_member(struct ftk_decoder *decoder, struct ftk_unpacker *unpack
     *decoder = (struct ftk_decoder){
         .encoding = "UTF-8", .member = unpacker->member, .unpacker = unpacker, .replay = replay};
     FTK_TRY(head_read(decoder));
-    decoder->mixed = encoding != NULL && strcasecmp(encoding, FTK_ENCODING_MIXED) == 0;
-    decoder->encoding = encoding_detect(decoder, encoding);
-    decoder->western = decoder->mixed || strcasecmp(decoder->encoding, "Windows-1252") == 0 ||
-                       strcasecmp(decoder->encoding, "CP1252") == 0;
+    encoding = encoding_detect(decoder, encoding);
+    if (encoding == NULL)
+        FTK_TRY(utf16_refuse(&decoder->plain));
+    else
+        decoder->encoding = encoding;
     if (strcasecmp(decoder->encoding, "UTF-8") != 0) {
-        decoder->converter =
-            iconv_open("UTF-8", decoder->mixed ? "Windows-1252" : decoder->encoding);
+        decoder->converter = iconv_open("UTF-8", decoder->encoding);
         decoder->converts = (intptr_t)decoder->converter != -1;
         if (!decoder->converts)
             rc = FTK_FAIL(FTK_INVALID, "unknown encoding \"%.40s\"; iconv --list prints the names",
@@ -163,44 +175,6 @@ ftk_decoder_release(struct ftk_decoder *decoder)
 }
 
 /* ---- bytes ----------------------------------------------------------------------------------- */
-
-/* Convert what `plain` holds from Windows-1252 or FTK_ENCODING_MIXED.  No byte is an error. */
-static ftk_status
-western_convert(struct ftk_decoder *decoder, struct ftk_buffer *out)
-{
-    enum { CHARACTER_BYTES_MAX = 4 };
-    char *from = (char *)decoder->plain.bytes;
-    size_t left = decoder->plain.size, capacity = 3 * left + 1, unused = capacity;
-    char *to = (char *)ftk_buffer_reserve(out, capacity);
-
-    if (to == NULL)
-        return ftk_buffer_status(out);
-    while (left > 0) {
-        size_t valid = decoder->mixed ? ftk_utf8_prefix(from, left) : 0;
-        size_t count = decoder->mixed ? 1 : left;
-
-        memcpy(to, from, valid);
-        from += valid;
-        to += valid;
-        left -= valid;
-        unused -= valid;
-        if (left == 0 || (decoder->mixed && left < CHARACTER_BYTES_MAX && !decoder->plain_ended &&
-                          from[left - 1] != '\n'))
-            break; /* the next read may complete a character */
-        left -= count;
-        if (iconv(decoder->converter, &from, &count, &to, &unused) == (size_t)-1) {
-            FTK_ASSERT(count > 0 && unused >= 2);
-            *to++ = (char)0xc2;
-            *to++ = *from++;
-            unused -= 2;
-            count--;
-        }
-        left += count;
-    }
-    out->size += capacity - unused;
-    ftk_buffer_consume(&decoder->plain, decoder->plain.size - left);
-    return FTK_OK;
-}
 
 /* Convert what `plain` holds.  Text before a bad byte is returned first, so that the caller can
  * report the line of the error. */
@@ -241,7 +215,7 @@ ftk_decoder_read(struct ftk_decoder *decoder, struct ftk_buffer *out, size_t siz
             decoder->ended = true;
         } else if (decoder->converts) {
             if (plain->size > 0)
-                rc = (decoder->western ? western_convert : plain_convert)(decoder, out);
+                rc = plain_convert(decoder, out);
             if (rc == FTK_OK && out->size == before)
                 rc = plain_read(decoder, plain, size < BLOCK_BYTES ? size : BLOCK_BYTES);
         } else if (plain->size > 0) {

@@ -5,10 +5,8 @@
  *     descriptor -> ftk/unpack.h -> iconv (unless it is UTF-8) -> bytes or lines
  *
  * The first bytes select the stages.  A byte order mark selects UTF-8, UTF-16 or UTF-32 and is
- * removed.  Without one the caller's encoding applies.  Without either, alternating zero bytes
- * select UTF-16, and any other input passes through unchanged and unvalidated.
- *
- * Windows-1252 is decoded as browsers do: its five undefined bytes become control characters.
+ * removed.  Without one the caller's encoding applies.  Without either, the input passes through
+ * unchanged and unvalidated, unless it starts with the alternating zero bytes of UTF-16.
  *
  * A read returns what the descriptor has ready, so a slow pipe does not delay complete lines.
  */
@@ -19,9 +17,6 @@
 
 #include "ftk/buffer.h"
 #include "ftk/unpack.h"
-
-/* The encoding of UTF-8 with stray bytes, each of which is read as Windows-1252. */
-#define FTK_ENCODING_MIXED "UTF-8+Windows-1252"
 
 /* The bytes that decoders have unpacked from a pipe, so that a later one can read them again. */
 struct ftk_decoder_replay {
@@ -41,7 +36,6 @@ struct ftk_decoder {
     struct ftk_unpacker *unpacker, *owned;
     uint64_t plain_bytes;
     struct ftk_decoder_replay *replay;
-    bool western, mixed; /* the encoding is Windows-1252, or FTK_ENCODING_MIXED */
     bool plain_ended, converts;
     iconv_t converter;
     struct ftk_buffer plain; /* the input of iconv */
@@ -55,7 +49,7 @@ struct ftk_decoder {
  * The caller keeps the descriptor, and releases the decoder also after an error.
  *
  * Returns:
- *   FTK_INVALID  the encoding is unknown, or the packed data is damaged
+ *   FTK_INVALID  the encoding is unknown, UTF-16 is not named, or the packed data is damaged
  *   FTK_IO, FTK_NOMEM
  */
 ftk_status ftk_decoder_open(struct ftk_decoder *decoder, int fd, const char *encoding);

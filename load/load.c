@@ -79,11 +79,11 @@ id_advice(const struct load *load, ftk_status status)
 {
     if (status != FTK_EXISTS || load->request.replaces)
         return "";
+    if (load->sink->target.is_table && load->done > 0)
+        return "; if an id or INTEGER PRIMARY KEY is taken, --replace replaces the stored row";
     if (load->has_ids)
         return "; if the id is taken, --new-ids adds the record, and --replace replaces the "
                "stored one";
-    if (load->sink->target.is_table && load->done > 0)
-        return "; if an INTEGER PRIMARY KEY is taken, --replace replaces the stored row";
     return "";
 }
 

@@ -31,6 +31,12 @@ pair_read(struct ftk_reader *reader)
     return pair;
 }
 
+static bool
+is_value(const kiln_reply *stored, struct ftk_span value)
+{
+    return ftk_bytes_compare(stored->data, stored->size, value.bytes, value.size) == 0;
+}
+
 static ftk_status
 page_read(struct load_sender *sender, struct ftk_reader pairs, uint64_t count,
           kiln_reply **stored_out)
@@ -64,8 +70,7 @@ page_send(struct load_sender *sender, struct ftk_reader *pairs, uint64_t count)
             LOAD_ADD(sender, load_text("KEYEXPECT"), collection, pair.key, load_text("ABSENT"));
             LOAD_ADD(sender, load_text("KEYPUT"), collection, pair.key, pair.value);
             adds = true;
-        } else if (ftk_bytes_compare(old->data, old->size, pair.value.bytes, pair.value.size) !=
-                   0) {
+        } else if (!is_value(old, pair.value)) {
             sender->line = pair.line;
             FTK_TRY(FTK_FAIL(FTK_EXISTS, "the key has another value"));
         }

@@ -90,6 +90,15 @@ input__fail_at(ftk_status status, struct input_place place)
 }
 
 ftk_status
+input__not_utf8(const struct utils_input *input, char byte)
+{
+    return FTK_FAIL(FTK_INVALID, "the text is not UTF-8 (byte 0x%02x); %s", (uint8_t)byte,
+                    input->decoder.marked
+                        ? "its byte order mark says that it is, so correct the input there"
+                        : "name its --encoding, as iconv --list prints it");
+}
+
+ftk_status
 input__too_long(const struct utils_input *input, ftk_status status)
 {
     char limit[FTK_NUMBER_TEXT_MAX];
@@ -652,8 +661,10 @@ chunk_status(struct utils_input *input, const struct input_chunk *chunk)
                         (struct ftk_text){row, row != NULL ? (size_t)(chunk->end - row) : 0},
                         input__locate(input, offset).line);
     ftk_error_set(error);
-    if (rc == FTK_CORRUPT)
-        rc = input__not_utf8(input, text, offset);
+    if (rc == FTK_CORRUPT) {
+        input->failure.cause = INPUT_CAUSE_DECODER;
+        rc = input__not_utf8(input, text.bytes[offset]);
+    }
     return input__fail_at(rc, input__locate(input, offset));
 }
 
@@ -700,9 +711,6 @@ input__survey(struct utils_input *input)
         }
         input->surveyed += chunk->records;
         rc = chunk_status(input, chunk);
-        if (options->infer && rc == FTK_OK)
-            input__encoding_observe(
-                input, (struct ftk_text){(const char *)chunk->text.bytes, chunk->text.size});
         if (rc == FTK_OK && !input->keeps)
             rc = progress_report(input);
         if (input->keeps &&

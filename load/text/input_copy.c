@@ -208,8 +208,6 @@ input__escapes_observe(struct input_chunk *chunk, struct ftk_text text)
                          ? memchr(text.bytes, '\\', text.size)
                          : NULL;
 
-    if (chunk->surveys && dialect->separator == '\t')
-        input__event(chunk, INPUT_EVENT_TSV_QUOTE, memchr(text.bytes, '"', text.size));
     /* CSV with quotes has its backslashes from JSON or program text more often than from MySQL. */
     if (at != NULL && dialect->separator != '\t' && memchr(text.bytes, '"', text.size) != NULL)
         escapes = "N";
@@ -217,9 +215,6 @@ input__escapes_observe(struct input_chunk *chunk, struct ftk_text text)
         if ((at[1] == 'N' && input__is_null(input, (struct ftk_text){at, 2})) ||
             (at[1] == '\\' && dialect->escape == UTILS_INPUT_ESCAPE_BACKSLASH))
             continue;
-        if (at[1] == dialect->separator || at[1] == dialect->quote ||
-            strchr("\\\r\n", at[1]) != NULL)
-            input__event(chunk, INPUT_EVENT_ESCAPABLE, at);
         if (at[1] == '0' || at[1] == '\t' || at[1] == '\n' || at[1] == '"')
             input__event(chunk, INPUT_EVENT_MYSQL_ESCAPE, at);
         if ((at[1] != 0 && strchr(escapes, at[1]) != NULL) ||

@@ -299,8 +299,8 @@ row_is_skipped(struct input_chunk *chunk, const struct input_split *split)
     bool exact = chunk->input->dumped || !chunk->input->options.infer;
 
     if (split->comment) {
-        input__event(chunk, *chunk->start == '\\' ? INPUT_EVENT_COPY_END : INPUT_EVENT_COMMENT,
-                     chunk->start);
+        if (*chunk->start == '\\')
+            input__event(chunk, INPUT_EVENT_COPY_END, chunk->start);
         return true;
     }
     if (input__is_copy(&chunk->input->dialect)) /* only a blank line among wider rows is none */
@@ -329,6 +329,17 @@ blanks_trim(struct ftk_text text)
     return text;
 }
 
+/* Of a cell without quotes, whether or not it was trimmed. */
+static inline bool
+has_outer_spaces(const struct input_cell *cell)
+{
+    const char *end = cell->text.bytes + cell->text.size;
+
+    if (cell->quoted || cell->text.size == 0)
+        return false;
+    return *cell->start == ' ' || *end == ' ' || end[-1] == ' ';
+}
+
 /* A new field of a dump gets a type only if the next dump would have the same cells. */
 FTK_INLINE void
 cell_observe(struct input_chunk *chunk, struct input_field *field, const struct input_cell *cell,
@@ -338,8 +349,7 @@ cell_observe(struct input_chunk *chunk, struct input_field *field, const struct 
     uint32_t allowed = input->readings;
 
     field->evidence.saw |= value.size > 0 ? INPUT_SAW_TEXT : INPUT_SAW_EMPTY;
-    if (!cell->quoted && input->dialect.trim &&
-        FTK_UNLIKELY(*cell->start == ' ' || cell->text.bytes[cell->text.size] == ' '))
+    if (FTK_UNLIKELY(has_outer_spaces(cell)))
         field->evidence.saw |= INPUT_SAW_TRIMMED;
     if (FTK_UNLIKELY(cell->quoted) && input->dialect.separator == '\t' &&
         memchr(value.bytes, '\t', value.size) != NULL &&
@@ -373,7 +383,6 @@ cell_read(struct input_chunk *chunk, uint32_t index, const struct input_cell *ce
     struct ftk_text value = cell->text;
 
     if (FTK_UNLIKELY(cell->escaped)) {
-        input__event(chunk, INPUT_EVENT_DOUBLED_QUOTE, cell->text.bytes);
         value = input__cell_text(&input->dialect, cell, &chunk->unescaped);
         if (chunk->unescaped.failed)
             return ftk_buffer_status(&chunk->unescaped);

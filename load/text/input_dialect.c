@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * load/text/input_dialect.c -- the start of a CSV file: its separator, title rows and row names.
+ * load/text/input_dialect.c -- the start of a CSV file: its separator and title rows.
  *
  * Each candidate separator splits the first rows.  Its width is the most frequent number of cells
  * above one, and its score is the number of rows that have this width.  The highest score wins.
@@ -213,7 +213,9 @@ separator_detect(struct input_head *head, size_t width, char *separator_out, cha
     one_column = !input->options.infer && trial.width == 0;
     for (const char *candidate = "\t,;|"; *candidate != 0; candidate++) {
         trial_run(head, *candidate, &trial);
-        if (!trial_is_plausible(&trial, width, one_column)) {
+        const bool has_names = input->options.row_names && trial.score > 0;
+
+        if (!has_names && !trial_is_plausible(&trial, width, one_column)) {
             if (width == 0 && trial.score > 1 && 2 * trial.score > trial.row_count)
                 *doubtful_out = *candidate;
         } else if (*candidate == ',' && !input->options.infer && trial.score == trial.row_count) {
@@ -255,55 +257,6 @@ separator_line_take(struct utils_input *input)
     return separator;
 }
 
-/* R's write.table omits the header cell of the row names.  They differ from each other.  A comma
- * may also stand unquoted in a value of each row, so it needs more evidence than that. */
-static bool
-has_row_names(const struct trial *trial)
-{
-    const struct row *rows = trial->rows;
-    size_t count = trial->row_count;
-    bool quoted = rows[0].first_quoted, counted = true, numbers = true, filled = false;
-
-    if (count < 2 || rows[0].count == 0 || rows[0].filled < rows[0].count || rows[0].comment)
-        return false;
-    if (count > 2 && rows[1].typed == 0 && rows[2].typed != 0 && !input__is_marker(rows[1].last))
-        return false; /* the second row is the header, under a title */
-    for (size_t i = 1; i < count; i++) {
-        char number[24];
-
-        if (rows[i].count != rows[0].count + 1 || rows[i].first.size == 0)
-            return false;
-        for (size_t j = 1; j < i; j++)
-            if (rows[j].first.size == rows[i].first.size &&
-                memcmp(rows[j].first.bytes, rows[i].first.bytes, rows[i].first.size) == 0)
-                return false;
-        snprintf(number, sizeof(number), "%zu", i);
-        counted &= input__is_listed(number, rows[i].first) && !rows[i].spaced;
-        numbers &= (rows[i].typed & 15) == 14 && (rows[i].typed & 1) == 0;
-        quoted &= rows[i].first_quoted;
-        filled |= rows[i].last.size > 0;
-    }
-    counted &= rows[0].first.size < 2 ||
-               strncasecmp(rows[0].first.bytes + rows[0].first.size - 2, "id", 2) != 0;
-    return filled && (quoted || counted ||
-                      (rows[0].count > 1 && (trial->separator != ',' || (numbers && count > 3))));
-}
-
-/* The separator of a table with row names whose header has one cell, or 0. */
-static char
-row_names_separator(struct input_head *head)
-{
-    struct trial trial;
-
-    for (const char *candidate = "\t,;"; *candidate != 0; candidate++) {
-        trial_run(head, *candidate, &trial);
-        if (trial.row_count > 1 && (*candidate == '\t' || trial.rows[1].first_quoted) &&
-            has_row_names(&trial))
-            return *candidate;
-    }
-    return 0;
-}
-
 /* Set the separator of the dialect.  `width` is that of --fields, or 0. */
 static ftk_status
 separator_choose(struct input_head *head, char given, size_t width)
@@ -321,8 +274,6 @@ separator_choose(struct input_head *head, char given, size_t width)
         if (trial.rows[0].count == 1 && input__aligned_detect(head))
             goto out;
     }
-    if (separator == 0 && guesses && !input->options.no_header)
-        separator = row_names_separator(head);
     if (given == UTILS_INPUT_SPACES || (separator == 0 && input->options.infer && width != 1))
         if (input__spaces_detect(head, given != 0))
             goto out;
@@ -339,46 +290,6 @@ out:
 }
 
 /* ---- above the header ------------------------------------------------------------------------ */
-
-/*
- * The header if it is among the comments above the first row, as numpy writes it; else NULL.  It
- * has the width of the rows and is no sentence.  It touches its prefix, or the first row has
- * numbers where the second has.
- */
-static const char *
-commented_header_find(struct input_head *head, const struct trial *trial)
-{
-    struct input_dialect dialect = head->input->dialect;
-    const struct row *rows = trial->rows;
-    const char *at = input__pending(head->input).bytes, *found = NULL, *next;
-    size_t size = strlen(dialect.comment);
-    bool data = rows[0].typed != 0 && (trial->row_count == 1 || rows[0].typed == rows[1].typed);
-
-    dialect.comment = NULL;
-    dialect.gutter_count = 0;
-    for (; at < rows[0].start; at = next) {
-        struct ftk_text line = input__line(&dialect, at, rows[0].start, &next);
-
-        if (line.size <= size || *at != *head->input->dialect.comment)
-            continue;
-        line = (struct ftk_text){at + size, line.size - size};
-        if (input__is_rule(line))
-            continue;
-        head->split.at = line.bytes;
-        found = NULL;
-        if (!input__irregular_split(&dialect, line.bytes + line.size, &head->split) ||
-            memmem(line.bytes, line.size, ": ", 2) != NULL)
-            continue;
-        if (data &&
-            (rows[0].count == 1 || (dialect.gap != 0 && head->split.count + 1 == rows[0].count)))
-            found = at; /* the prefix is a name, or starts one as in "# of cups" */
-        else if (head->split.count == rows[0].count &&
-                 (data || (*line.bytes != ' ' && *line.bytes != *at && rows[0].count > 1 &&
-                           trial->row_count > 1 && rows[0].typed == rows[1].typed)))
-            found = line.bytes;
-    }
-    return found;
-}
 
 /* Remember a later row that looks like the header, in case the first one proves wrong. */
 static void
@@ -400,49 +311,64 @@ likely_header_keep(struct utils_input *input, const struct trial *trial)
             1;
 }
 
+/* Whether one of so many titles could as well be the header or a row.  An empty row after the titles
+ * shows that they are none, and so does a header of words above numbers. */
+static bool
+titles_are_doubtful(const struct trial *trial, size_t count)
+{
+    const struct row *header = &trial->rows[count];
+    const bool has_numbers_below = count + 1 < trial->row_count && header[1].typed != 0;
+
+    if (header->after_blank || (header->typed == 0 && has_numbers_below))
+        return false;
+    for (size_t i = 0; i < count; i++)
+        if (trial->rows[i].count == trial->width)
+            return true;
+    return false;
+}
+
 /* Pass over the title, the comments and the empty rows before the header. */
-static void
+static ftk_status
 titles_skip(struct input_head *head, bool has_header)
 {
     struct utils_input *input = head->input;
-    struct ftk_text text = input__pending(input);
+    const struct utils_input_options *options = &input->options;
+    const char *start = input__pending(input).bytes;
     char shown[INPUT_SHOWN_MAX];
     struct trial trial;
-    const char *header = NULL;
-    size_t count;
+    size_t count = 0;
 
     trial_run(head, input->dialect.separator, &trial);
     if (trial.row_count == 0)
-        return;
-    if (input->dialect.comment != NULL && trial.rows[0].start > text.bytes &&
-        text.bytes[strspn(text.bytes, "\r\n")] == *input->dialect.comment) {
-        input->event_lines[INPUT_EVENT_COMMENT] = input->body_place.line;
-        if (has_header && input->source.given.comment == NULL)
-            header = commented_header_find(head, &trial);
+        return FTK_OK;
+    if (!has_header) {
+        if (input->dialect.comment != NULL)
+            input__skip(input, (size_t)(trial.rows[0].start - start));
+        return FTK_OK;
     }
-    if (header != NULL || (!has_header && input->dialect.comment != NULL)) {
-        head->commented = header != NULL;
-        input__skip(input, (size_t)((header != NULL ? header : trial.rows[0].start) - text.bytes));
-    }
-    if (header != NULL || !has_header)
-        return;
-    count = input->options.skip_given || (!input->options.infer && trial_is_regular(&trial))
-                ? 0
-                : titles_count(&trial);
-    if (count == 0 && trial.width == 0 && !input->options.infer && input->dialect.comment == NULL)
-        return; /* a single column, whose name may be a space */
-    head->row_names =
-        count == 0 && (input->options.infer || input->dialect.gap != 0) && has_row_names(&trial);
-    if (count == 0 && !head->row_names)
+    if (!options->skip_given && !options->row_names &&
+        (options->infer || !trial_is_regular(&trial)))
+        count = titles_count(&trial);
+    if (count == 0 && trial.width == 0 && !options->infer && input->dialect.comment == NULL)
+        return FTK_OK; /* a single column, whose name may be a space */
+    if (count == 0)
         likely_header_keep(input, &trial);
-    input__skip(input, (size_t)(trial.rows[count].start - text.bytes));
-    text = (struct ftk_text){trial.rows[0].start, strcspn(trial.rows[0].start, "\r\n")};
-    input->repeats.titled |= count > 0;
-    if (count > 0)
-        ftk_buffer_printf(&input->notes,
-                          "the header is line %" PRIu64 ", and \"%s\" is skipped as a title; "
-                          "--skip N sets the number of lines to skip\n",
-                          input->body_place.line, input__show(shown, text));
+    input__skip(input, (size_t)(trial.rows[count].start - start));
+    if (count == 0)
+        return FTK_OK;
+    input__show(shown,
+                (struct ftk_text){trial.rows[0].start, strcspn(trial.rows[0].start, "\r\n")});
+    if (titles_are_doubtful(&trial, count))
+        return FTK_FAIL(FTK_INVALID,
+                        "\"%s\" may be the header, or a title above line %" PRIu64 "; --skip 0 "
+                        "makes it the header, and --skip %" PRIu64 " skips it",
+                        shown, input->body_place.line, input->body_place.line - 1);
+    input->repeats.titled = true;
+    ftk_buffer_printf(&input->notes,
+                      "the header is line %" PRIu64 ", and \"%s\" is skipped as a title; "
+                      "--skip N sets the number of lines to skip\n",
+                      input->body_place.line, shown);
+    return FTK_OK;
 }
 
 /* Read on until the pending text has a header and a row, however wide they are. */
@@ -489,7 +415,6 @@ input__csv_begin(struct utils_input *input)
     if (head.split.capacity > INPUT_FIELDS_MAX)
         head.split.capacity = INPUT_FIELDS_MAX;
     input->dialect.quote = (char)(options->quote != 0 ? options->quote : '"');
-    input->dialect.trim = options->infer && !options->keep_spaces;
     head.split.cells = (struct input_cell *)(void *)ftk_buffer_reserve(
         &head.cells, (head.split.capacity + 1) * sizeof(struct input_cell));
     FTK_TRY(ftk_buffer_status(&head.cells));
@@ -506,14 +431,12 @@ input__csv_begin(struct utils_input *input)
     if (!input__is_copy(&input->dialect)) { /* every line of COPY text is a row */
         FTK_TRY(separator_choose(&head, separator, input->columns.size / sizeof(uint32_t)));
         FTK_TRY(ftk_buffer_status(&input->gutters));
-        titles_skip(&head,
-                    options->fields == NULL && !options->no_header && head.borrowed.bytes == NULL);
+        FTK_TRY(titles_skip(&head, options->fields == NULL && !options->no_header &&
+                                       head.borrowed.bytes == NULL));
     }
     FTK_TRY(input__header_read(&head));
     if (options->parts != NULL)
         input__part_describe(&head);
-    if (options->comment != input->source.given.comment)
-        input->dialect.comment_width = input->columns.size / sizeof(uint32_t);
 out:
     ftk_buffer_release(&head.cells);
     ftk_buffer_release(&head.cell);

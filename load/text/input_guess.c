@@ -1,28 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * load/text/input_guess.c -- read input that the standard dialect refuses, or find the options
- * that do.
+ * load/text/input_guess.c -- refuse input that its options do not read, and find those that do.
  *
- * An attempt is a survey with one set of options.  The first has the user's options, so input that
- * needs no guess is surveyed once.  After a failure, each change that may cure it is tried, and
- * the first that gets further is kept.  A change is one of two kinds:
+ * An attempt is a survey with one set of options.  The first has the user's options, so good input
+ * is surveyed once.  After a failure, each change that may cure it is tried, and the first that
+ * gets further is kept.
  *
- *     a guess     the reader applies it, and prints a note
- *     advice      it could hide damage, so the load fails, and the message names the option
- *
- * Advice is only given after an attempt with it has read all of the input.
+ * A change could hide damage or alter cells, so it is only *advice*: the load fails, and the
+ * message names the options of an attempt that has read all of the input.  The one change that
+ * applies by itself is to read "$id" as an ordinary field, which loses nothing.
  */
 #include <inttypes.h>
 #include <string.h>
 
 #include "load/text/input_internal.h"
 
-enum { ROUNDS_MAX = 8, CHANGES_MAX = 10, ADVICE_MAX = 100 };
+enum { ROUNDS_MAX = 8, CHANGES_MAX = 12, ROW_BYTES_MAX = 64 << 10 };
 
 struct change {
     struct input_attempt attempt;
-    char advice[ADVICE_MAX]; /* the option; "" for a guess */
-    bool must_pass;          /* getting further is not enough */
+    const char *condition; /* under which it is right, if the error's own remedy may be instead */
+    bool must_pass;        /* getting further is not enough */
 };
 
 struct search {
@@ -32,10 +30,10 @@ struct search {
     struct ftk_error error;
     struct change changes[CHANGES_MAX];
     size_t change_count;
+    bool advises;
     struct ftk_error advised_error; /* the first that only advice has cured */
-    bool advised_encoding;
-    struct input_shape shape; /* advice borrows its path */
-    char advice[ROUNDS_MAX * ADVICE_MAX + 1];
+    const char *condition;          /* of the first change that has one */
+    struct input_shape shape;       /* advice borrows its path */
 };
 
 const char *
@@ -50,19 +48,30 @@ input__comment_prefix(struct ftk_text text)
     return NULL;
 }
 
+/* In a sentence, a space follows each separator. */
+static bool
+has_cells(const struct input_dialect *dialect, struct ftk_text row)
+{
+    for (size_t i = 0; i < row.size && row.bytes[i] != dialect->line_end; i++)
+        if (row.bytes[i] == dialect->separator && row.bytes[i + 1] != ' ' && dialect->gap == 0)
+            return true;
+    return false;
+}
+
 void
 input__failure_keep(struct utils_input *input, enum input_cause cause, struct ftk_text row,
                     uint64_t line)
 {
-    enum { ROW_BYTES_MAX = 64 << 10 };
     const struct input_dialect *dialect = &input->dialect;
 
-    input->failure =
-        (struct input_failure){.cause = cause, .line = line, .comment = input__comment_prefix(row)};
+    row.size = row.size < ROW_BYTES_MAX ? row.size : ROW_BYTES_MAX;
+    input->failure = (struct input_failure){.cause = cause, .line = line};
+    if (!has_cells(dialect, row))
+        input->failure.comment = input__comment_prefix(row);
     input->failure.end_marker = row.size >= 2 && memcmp(row.bytes, "\\.", 2) == 0 &&
                                 (row.size == 2 || row.bytes[2] == '\r' || row.bytes[2] == '\n');
     input->failure.backslash = cause == INPUT_CAUSE_AFTER_QUOTE; /* the cell may span lines */
-    for (size_t i = 1; i < row.size && i < ROW_BYTES_MAX; i++) {
+    for (size_t i = 1; i < row.size; i++) {
         char c = row.bytes[i];
 
         input->failure.backslash |=
@@ -75,48 +84,34 @@ input__failure_keep(struct utils_input *input, enum input_cause cause, struct ft
 
 /* ---- the changes that may help --------------------------------------------------------------- */
 
-/* Add a change, which starts as the kept attempt. */
-static struct change *
-change_add(struct search *search, const char *advice)
+/* Add a change, and return its options, which start as those of the kept attempt. */
+static struct utils_input_options *
+change_add(struct search *search, bool must_pass, const char *condition)
 {
     struct change *change = &search->changes[search->change_count++];
 
     FTK_ASSERT(search->change_count <= CHANGES_MAX);
-    *change = (struct change){.attempt = search->kept};
-    snprintf(change->advice, sizeof(change->advice), "%.*s", ADVICE_MAX - 1, advice);
-    return change;
-}
-
-static void
-encodings_propose(struct search *search)
-{
-    const struct input_failure *failure = &search->failure;
-    const char *encodings[] = {failure->encoding, "windows-1252"};
-
-    for (size_t i = 0; i < 2 && search->kept.options.encoding == NULL; i++)
-        change_add(search, failure->encoding_is_clear ? "" : encodings[i])
-            ->attempt.options.encoding = encodings[i];
+    *change = (struct change){search->kept, condition, must_pass};
+    return &change->attempt.options;
 }
 
 static void
 quotes_propose(struct search *search)
 {
     const struct utils_input *input = search->input;
-    const struct utils_input_options *given = &input->source.given;
-    bool tabs = input->dialect.separator == '\t' && !input->header_quoted;
-    bool quotes = given->quote == 0 && search->kept.options.quote == 0 &&
-                  search->failure.cause != INPUT_CAUSE_CR;
+    const struct utils_input_options *kept = &search->kept.options;
+    const bool is_plain_tsv = input->dialect.separator == '\t' && !input->header_quoted;
+    const bool quotes = kept->quote == 0 && search->failure.cause != INPUT_CAUSE_CR;
+    struct utils_input_options *options;
 
-    if (quotes && tabs && given->escape == UTILS_INPUT_ESCAPE_DETECT) /* the plain kind of TSV */
-        change_add(search, "")->attempt.options.quote = UTILS_INPUT_NO_QUOTE;
-    if (search->kept.options.escape != UTILS_INPUT_ESCAPE_NONE)
-        change_add(search, given->escape == UTILS_INPUT_ESCAPE_DETECT ? "" : "--escape none")
-            ->attempt.options.escape = UTILS_INPUT_ESCAPE_NONE;
+    if (quotes && is_plain_tsv && input->source.given.escape == UTILS_INPUT_ESCAPE_DETECT)
+        change_add(search, false, NULL)->quote = UTILS_INPUT_NO_QUOTE;
+    if (kept->escape != UTILS_INPUT_ESCAPE_NONE)
+        change_add(search, false, NULL)->escape = UTILS_INPUT_ESCAPE_NONE;
     if (quotes) {
-        struct change *change = change_add(search, "--quote none");
-
-        change->attempt.options.quote = UTILS_INPUT_NO_QUOTE;
-        change->attempt.options.escape = given->escape;
+        options = change_add(search, false, NULL);
+        options->quote = UTILS_INPUT_NO_QUOTE;
+        options->escape = input->source.given.escape;
     }
 }
 
@@ -125,52 +120,70 @@ static void
 mysql_propose(struct search *search)
 {
     const struct utils_input *input = search->input;
-    struct change *change;
+    struct utils_input_options *options;
 
     if (input->event_lines[INPUT_EVENT_MYSQL_ESCAPE] == 0 || input->dialect.gap != 0 ||
         input->event_lines[INPUT_EVENT_PLAIN_BACKSLASH] != 0)
         return;
-    change = change_add(search, "--escape mysql");
-    change->attempt.options.escape = UTILS_INPUT_ESCAPE_MYSQL;
-    change->attempt.options.quote = input->source.given.quote;
-    change->attempt.options.comment = input->source.given.comment;
-    change->must_pass = true;
+    options = change_add(search, true, NULL);
+    options->escape = UTILS_INPUT_ESCAPE_MYSQL;
+    options->quote = input->source.given.quote;
+    options->comment = input->source.given.comment;
     if (input->dialect.separator == '\t')
         return;
-    change->attempt.options.separator = input->dialect.separator;
-    change->attempt.options.quote = '"';
-    snprintf(change->advice, sizeof(change->advice), "--escape mysql --separator '%c' --quote '\"'",
-             input->dialect.separator);
+    options->separator = input->dialect.separator;
+    options->quote = '"';
 }
 
 static void
 widths_propose(struct search *search)
 {
     const struct utils_input *input = search->input;
-    struct change *change;
+    const bool detects = search->kept.options.separator == 0;
+    const bool is_long = search->failure.cause == INPUT_CAUSE_LONG_ROW;
+    struct utils_input_options *options;
 
     mysql_propose(search);
     if (input->likely_skip > 0 && search->failure.line <= input->likely_skip + 1) {
-        change = change_add(search, "");
-        snprintf(change->advice, sizeof(change->advice), "--skip %" PRIu64, input->likely_skip);
-        change->attempt.options.skip_given = true;
-        change->attempt.options.skip = input->likely_skip;
+        options = change_add(search, false, NULL);
+        options->skip_given = true;
+        options->skip = input->likely_skip;
     }
-    if (input->dialect.separator == '\t' && search->kept.options.separator == 0 &&
-        search->failure.cause == INPUT_CAUSE_LONG_ROW) { /* aligned with several tabs */
-        change = change_add(search, "--separator spaces");
-        change->attempt.options.separator = UTILS_INPUT_SPACES;
-        change->must_pass = true;
-    }
-    if (input->columns.size == sizeof(uint32_t) && search->kept.options.separator == 0) {
-        change = change_add(search, "--separator tab"); /* one column, whose values have commas */
-        change->attempt.options.separator = '\t';
-        change->must_pass = true;
-    }
-    if (search->failure.cause == INPUT_CAUSE_SHORT_ROW)
-        change_add(search, "--short-rows")->attempt.options.short_rows = true;
+    if (detects && is_long && input->dialect.separator == '\t') /* aligned with several tabs */
+        change_add(search, true, NULL)->separator = UTILS_INPUT_SPACES;
+    if (detects && input->columns.size == sizeof(uint32_t)) /* its values have commas */
+        change_add(search, true, NULL)->separator = '\t';
+    if (is_long)
+        change_add(search, false, NULL)->long_rows = true;
     else
-        change_add(search, "--long-rows")->attempt.options.long_rows = true;
+        change_add(search, false, NULL)->short_rows = true;
+}
+
+/* The prefix "# " is tried first, because it spares rows such as "#1001,tea". */
+static void
+comments_propose(struct search *search, const char *prefix)
+{
+    if (prefix == NULL || search->kept.options.comment != NULL)
+        return;
+    if (*prefix == '#')
+        change_add(search, true, "it has comments")->comment = "# ";
+    change_add(search, false, "it has comments")->comment = prefix;
+}
+
+/* R's write.table omits the header cell of the row names, so the first row is too long. */
+static void
+row_names_propose(struct search *search)
+{
+    const struct utils_input *input = search->input;
+    const struct utils_input_options *kept = &search->kept.options;
+    const bool has_header = kept->fields == NULL && !kept->no_header;
+    const bool is_first_row = search->failure.line == input->body_place.line;
+    const bool is_one_column = input->columns.size == sizeof(uint32_t) && !input->header_quoted;
+
+    if (kept->row_names || is_one_column || input->likely_skip > 0)
+        return;
+    if (has_header && is_first_row)
+        change_add(search, true, "each row starts with its name")->row_names = true;
 }
 
 static void
@@ -178,36 +191,31 @@ csv_propose(struct search *search)
 {
     const struct utils_input *input = search->input;
     const struct input_failure *failure = &search->failure;
-    const char *comment = failure->comment != NULL ? failure->comment : input->head_comment;
+    const struct utils_input_options *given = &input->source.given, *kept = &search->kept.options;
+    const bool is_width =
+        failure->cause == INPUT_CAUSE_SHORT_ROW || failure->cause == INPUT_CAUSE_LONG_ROW;
+    struct utils_input_options *options;
 
     if (input__is_copy(&input->dialect)) {
-        if (failure->cause == INPUT_CAUSE_SHORT_ROW || failure->cause == INPUT_CAUSE_LONG_ROW)
+        if (is_width)
             widths_propose(search);
         return;
     }
     if (failure->end_marker && input->dialect.separator == '\t') {
-        struct change *change = change_add(
-            search,
-            input->source.given.escape == UTILS_INPUT_ESCAPE_DETECT ? "" : "--escape postgres");
-
-        change->attempt.options.escape = UTILS_INPUT_ESCAPE_POSTGRES;
-        change->attempt.options.quote = input->source.given.quote;
+        options = change_add(search, false, NULL);
+        options->escape = UTILS_INPUT_ESCAPE_POSTGRES;
+        options->quote = given->quote;
     }
-    if (comment != NULL && search->kept.options.comment == NULL)
-        change_add(search, "")->attempt.options.comment = comment;
-    if (failure->backslash && search->kept.options.escape == input->source.given.escape &&
-        search->kept.options.escape != UTILS_INPUT_ESCAPE_BACKSLASH)
-        change_add(search, search->kept.options.escape == UTILS_INPUT_ESCAPE_DETECT
-                               ? ""
-                               : "--escape backslash")
-            ->attempt.options.escape = UTILS_INPUT_ESCAPE_BACKSLASH;
-    if (input->dialect.gap != 0 && search->kept.options.separator == 0) {
-        struct change *change = change_add(search, "");
-
-        change->attempt.unfit_line = failure->line;
-        change->must_pass = true;
-    }
-    if (failure->cause == INPUT_CAUSE_SHORT_ROW || failure->cause == INPUT_CAUSE_LONG_ROW) {
+    comments_propose(search, failure->comment != NULL ? failure->comment : input->head_comment);
+    if (failure->cause == INPUT_CAUSE_NONE)
+        return;
+    if (failure->backslash && kept->escape == given->escape &&
+        kept->escape != UTILS_INPUT_ESCAPE_BACKSLASH)
+        change_add(search, false, NULL)->escape = UTILS_INPUT_ESCAPE_BACKSLASH;
+    row_names_propose(search);
+    if (input->dialect.gap != 0 && kept->separator == 0)
+        change_add(search, true, "it is one column")->separator = '\t';
+    if (is_width) {
         widths_propose(search);
     } else {
         quotes_propose(search);
@@ -219,85 +227,187 @@ static void
 json_propose(struct search *search, ftk_status status)
 {
     const struct utils_input *input = search->input;
-    const struct utils_input_options *options = &search->kept.options;
-    char advice[INPUT_QUOTED_MAX + 32];
-    struct change *change;
+    const struct utils_input_options *kept = &search->kept.options;
+    struct utils_input_options *options;
 
-    if (search->failure.cause == INPUT_CAUSE_ID && !search->kept.plain_ids)
-        change_add(search, "")->attempt.plain_ids = true;
-    if (options->member != NULL || options->orient != UTILS_INPUT_ORIENT_DETECT)
+    if (search->failure.cause == INPUT_CAUSE_ID && !search->kept.plain_ids) {
+        (void)change_add(search, false, NULL);
+        search->changes[search->change_count - 1].attempt.plain_ids = true;
+    }
+    if (kept->member != NULL || kept->orient != UTILS_INPUT_ORIENT_DETECT)
         return;
-    if (input->shape.certain) { /* the rest of the input does not have the shape of its start */
-        change = change_add(search, "");
-        change->attempt.options.orient = UTILS_INPUT_ORIENT_RECORDS;
-        change->must_pass = true;
+    if (input->shape.certain) {
+        if (input->reshape.active) /* the rest of the input does not have the shape of its start */
+            change_add(search, true, NULL)->orient = UTILS_INPUT_ORIENT_RECORDS;
     } else if (status == FTK_TOOBIG && input->format == INPUT_JSON_SEQUENCE &&
                search->failure.cause == INPUT_CAUSE_NONE && input->surveyed == 0) {
         search->shape = input->shape; /* of an object that is too long, or has too many keys */
         if (search->shape.orient == UTILS_INPUT_ORIENT_DETECT)
             search->shape.orient = UTILS_INPUT_ORIENT_INDEX;
-        change = change_add(search, input__shape_options(advice, &search->shape) + 1);
-        change->attempt.options.orient = search->shape.orient;
-        change->attempt.options.member = search->shape.path[0] != 0 ? search->shape.path : NULL;
-        change->must_pass = true;
+        options = change_add(search, true, NULL);
+        options->orient = search->shape.orient;
+        options->member = search->shape.path[0] != 0 ? search->shape.path : NULL;
     }
 }
 
-/* Whether a comment seems to be the only column name, or to be what makes a column text. */
-static bool
-comments_were_read(const struct utils_input *input)
+/* ---- advice ---------------------------------------------------------------------------------- */
+
+/* Write the options in which the kept attempt differs from the user's, each after a space. */
+static void
+advice_write(const struct search *search, struct ftk_buffer *out)
+{
+    static const char *const escapes[] = {"", "double", "backslash", "none", "postgres", "mysql"};
+    const struct utils_input_options *given = &search->input->source.given;
+    const struct utils_input_options *kept = &search->kept.options;
+    char shape[INPUT_QUOTED_MAX + 32];
+
+    if (kept->skip != given->skip)
+        ftk_buffer_printf(out, " --skip %" PRIu64, kept->skip);
+    if (kept->comment != given->comment)
+        ftk_buffer_printf(out, " --comment '%s'", kept->comment);
+    if (kept->row_names != given->row_names)
+        ftk_buffer_printf(out, " --row-names");
+    if (kept->escape != given->escape)
+        ftk_buffer_printf(out, " --escape %s", escapes[kept->escape]);
+    if (kept->separator != given->separator) {
+        if (kept->separator == '\t')
+            ftk_buffer_printf(out, " --separator tab");
+        else if (kept->separator == UTILS_INPUT_SPACES)
+            ftk_buffer_printf(out, " --separator spaces");
+        else
+            ftk_buffer_printf(out, " --separator '%c'", kept->separator);
+    }
+    if (kept->quote != given->quote)
+        ftk_buffer_printf(out, " --quote %s", kept->quote == '"' ? "'\"'" : "none");
+    if (kept->short_rows != given->short_rows)
+        ftk_buffer_printf(out, " --short-rows");
+    if (kept->long_rows != given->long_rows)
+        ftk_buffer_printf(out, " --long-rows");
+    if (search->shape.orient != UTILS_INPUT_ORIENT_DETECT)
+        ftk_buffer_printf(out, "%s", input__shape_options(shape, &search->shape));
+    else if (kept->orient != given->orient)
+        ftk_buffer_printf(out, " --orient records");
+}
+
+/* The size of the error's text without its remedy, which follows the last semicolon. */
+static int
+problem_size(const struct ftk_error *error)
+{
+    const char *end = strrchr(error->text, ';');
+
+    return (int)(end != NULL ? (size_t)(end - error->text) : strlen(error->text));
+}
+
+static ftk_status
+advice_give(const struct search *search)
+{
+    const struct ftk_error *error = &search->advised_error;
+    struct ftk_buffer options = {0};
+    ftk_status rc;
+
+    advice_write(search, &options);
+    FTK_TRY(ftk_buffer_status(&options));
+    FTK_ASSERT(options.size > 0);
+    if (search->condition != NULL)
+        rc = FTK_FAIL(error->status, "%s; but if %s, use%s", error->text, search->condition,
+                      (const char *)options.bytes);
+    else
+        rc = FTK_FAIL(error->status, "%.*s; the input can be read with%s", problem_size(error),
+                      error->text, (const char *)options.bytes);
+out:
+    ftk_buffer_release(&options);
+    return rc;
+}
+
+/* ---- input with two readings ----------------------------------------------------------------- */
+
+/* A first row with numbers or dates is a header only if one of its words stands above such values. */
+static ftk_status
+header_check(const struct utils_input *input)
+{
+    if (input->typed_header == 0 || input->repeats.typed || input->dumped)
+        return FTK_OK;
+    if (input->options.skip_given || input__part_may_follow(input))
+        return FTK_OK;
+    const uint64_t line = input->typed_header;
+
+    if (!input->repeats.titled)
+        return FTK_FAIL(FTK_INVALID,
+                        "line %" PRIu64 " may be the header or data; --skip 0 makes it the header, "
+                        "and --no-header loads it",
+                        line);
+    return FTK_FAIL(FTK_INVALID,
+                    "line %" PRIu64 " may be the header or data; --skip %" PRIu64 " makes it the "
+                    "header, and --skip %" PRIu64 " --no-header loads it",
+                    line, line - 1, line - 1);
+}
+
+/* The line that seems to be a comment, because it is the only column name or makes a column text.
+ * Returns 0 if there is none. */
+static uint64_t
+comment_find(const struct utils_input *input)
 {
     const struct input_field *field = input__field(&input->fields, 0);
     const char *name = input__field_key(&input->fields, field).bytes;
-    uint64_t line = input->event_lines[INPUT_EVENT_COMMENT_LOADED];
+    const uint64_t line = input->event_lines[INPUT_EVENT_COMMENT_LOADED];
+    const bool is_remark = name[0] == '#' && (name[1] == '#' || strchr(name, ' ') != NULL);
 
-    if (input->columns.size == sizeof(uint32_t) && name[0] == '#' &&
-        (strchr(name, ' ') != NULL || name[1] == '#' || name[1] == 0))
-        return true;
+    if (input->columns.size == sizeof(uint32_t) && is_remark && !input->options.skip_given)
+        return input->body_place.line - 1;
     for (uint32_t i = 0; line != 0 && i < input__field_count(&input->fields); i++)
         if (field[i].evidence.typed > 0 && field[i].evidence.odd.line == line)
-            return true;
-    return false;
+            return line;
+    return 0;
 }
 
-/* The attempt has passed, but may have misread the input. */
-static void
-doubts_propose(struct search *search)
+static ftk_status
+comments_check(const struct utils_input *input)
 {
-    const struct utils_input *input = search->input;
-    const struct utils_input_options *options = &search->kept.options;
-    struct change *change;
+    if (!input->options.infer || input->options.comment != NULL)
+        return FTK_OK;
+    if (input->dumped || input__is_copy(&input->dialect))
+        return FTK_OK;
+    const uint64_t line = comment_find(input);
 
-    if (options->encoding != input->source.given.encoding && input->non_ascii &&
-        strcmp(options->encoding, "Windows-1252") == 0) {
-        change = change_add(search, "");
-        change->attempt.options.encoding = FTK_ENCODING_MIXED;
-        change->must_pass = true;
-    } else if (input->format == INPUT_CSV && options->comment == NULL && !input->dumped &&
-               !input__is_copy(&input->dialect) && comments_were_read(input)) {
-        change = change_add(search, "");
-        change->attempt.options.comment = "#";
-        change->must_pass = true;
+    if (line == 0)
+        return FTK_OK;
+    return FTK_FAIL(FTK_INVALID,
+                    "line %" PRIu64 " starts with #, and may be a comment; --comment none loads "
+                    "such lines, and --comment '%s' skips them",
+                    line, line < input->body_place.line ? "#" : "# ");
+}
+
+/* In TSV without quoting, two quotation marks may enclose whole rows by chance. */
+static ftk_status
+quoted_rows_check(const struct utils_input *input)
+{
+    if (!input->options.infer || input->options.quote != 0)
+        return FTK_OK;
+    if (input->dumped || input->header_quoted || input__is_copy(&input->dialect))
+        return FTK_OK;
+    for (uint32_t i = 0; i < input__field_count(&input->fields); i++) {
+        const struct input_field *field = input__field(&input->fields, i);
+
+        if ((field->evidence.saw & INPUT_SAW_QUOTED_ROWS) != 0)
+            return FTK_FAIL(
+                FTK_INVALID,
+                "a quoted cell of '%.40s' has tabs and line ends; --quote '\"' loads it "
+                "as one cell, and --quote none as rows",
+                input__field_name(&input->fields, field));
     }
+    return FTK_OK;
 }
 
-static void
-changes_propose(struct search *search, ftk_status status)
+static ftk_status
+readings_check(const struct utils_input *input)
 {
-    enum input_cause cause = search->failure.cause;
+    ftk_status rc;
 
-    search->change_count = 0;
-    if (status == FTK_OK)
-        doubts_propose(search);
-    else if (cause == INPUT_CAUSE_NOT_UTF8)
-        encodings_propose(search);
-    else if (search->input->format != INPUT_CSV)
-        json_propose(search, status);
-    else if (cause != INPUT_CAUSE_NONE && cause != INPUT_CAUSE_DECODER)
-        csv_propose(search);
-    else if (cause == INPUT_CAUSE_NONE && search->input->head_comment != NULL &&
-             !input__is_copy(&search->input->dialect) && search->kept.options.comment == NULL)
-        change_add(search, "")->attempt.options.comment = search->input->head_comment;
+    FTK_TRY(comments_check(input));
+    FTK_TRY(header_check(input));
+    rc = quoted_rows_check(input);
+out:
+    return rc;
 }
 
 /* ---- the search ------------------------------------------------------------------------------ */
@@ -316,7 +426,7 @@ got_further(const struct search *search, const struct change *change)
 
     if (change->must_pass)
         return false;
-    if (before->cause == INPUT_CAUSE_NOT_UTF8 || before->cause == INPUT_CAUSE_ID)
+    if (before->cause == INPUT_CAUSE_ID)
         return now->cause != before->cause && now->cause != INPUT_CAUSE_DECODER;
     return now->line > before->line;
 }
@@ -324,57 +434,40 @@ got_further(const struct search *search, const struct change *change)
 static void
 change_keep(struct search *search, const struct change *change)
 {
-    size_t used = strlen(search->advice);
-    bool encoding = search->failure.cause == INPUT_CAUSE_NOT_UTF8;
+    const bool is_advice = change->attempt.plain_ids == search->kept.plain_ids;
 
     search->kept = change->attempt;
-    if (change->advice[0] == 0)
-        return;
-    if (used == 0) {
+    if (is_advice && !search->advises)
         search->advised_error = search->error;
-        search->advised_encoding = encoding;
-    }
-    snprintf(search->advice + used, sizeof(search->advice) - used, " %s%s",
-             encoding && used > 0 ? "--encoding " : "", change->advice);
+    search->advises |= is_advice;
+    if (search->condition == NULL)
+        search->condition = change->condition;
 }
 
-/* Try the changes.  *status is that of the kept attempt.  Returns whether to search on. */
+/* Try the changes.  *status is the refusal of the kept attempt.  Returns whether to search on. */
 static bool
 round_run(struct search *search, ftk_status *status)
 {
     struct utils_input *input = search->input;
 
     search->failure = input->failure;
-    if (*status != FTK_OK)
-        ftk_error_copy(&search->error, *status);
-    changes_propose(search, *status);
-    if (search->change_count == 0 || input->source.replay.lost)
-        return false;
+    ftk_error_copy(&search->error, *status);
+    search->change_count = 0;
+    if (input->format != INPUT_CSV)
+        json_propose(search, *status);
+    else if (search->failure.cause != INPUT_CAUSE_DECODER)
+        csv_propose(search);
     for (size_t i = 0; i < search->change_count && !input->source.replay.lost; i++) {
-        ftk_status rc = input__attempt(input, &search->changes[i].attempt);
+        const ftk_status rc = input__attempt(input, &search->changes[i].attempt);
 
         if (!is_refusal(rc) || got_further(search, &search->changes[i])) {
             change_keep(search, &search->changes[i]);
             *status = rc;
             return true;
         }
-        if (*status == FTK_OK) {
-            *status = input->source.replay.lost ? rc : input__attempt(input, &search->kept);
-            return false;
-        }
     }
     ftk_error_set(&search->error);
     return false;
-}
-
-/* The error with another remedy in place of the one that follows its last semicolon. */
-static ftk_status
-remedy_replace(const struct ftk_error *error, const char *remedy, const char *options)
-{
-    const char *end = strrchr(error->text, ';');
-    int size = (int)(end != NULL ? (size_t)(end - error->text) : strlen(error->text));
-
-    return FTK_FAIL(error->status, "%.*s; %s%s", size, error->text, remedy, options);
 }
 
 ftk_status
@@ -382,19 +475,23 @@ input__guess(struct utils_input *input)
 {
     struct search search = {.input = input, .kept.options = input->source.given};
     ftk_status rc = input__attempt(input, &search.kept);
-    int rounds = 0;
+    bool is_exhausted = false;
 
-    while (search.kept.options.infer && (rc == FTK_OK || is_refusal(rc)) && rounds++ < ROUNDS_MAX &&
-           round_run(&search, &rc))
-        continue;
-    if (rc == FTK_OK && search.advice[0] != 0)
-        return remedy_replace(&search.advised_error,
-                              search.advised_encoding ? "name its --encoding, such as"
-                                                      : "the input can be read with",
-                              search.advice);
-    if (is_refusal(rc) && rounds > 0 && rounds <= ROUNDS_MAX && !input->source.replay.lost &&
-        search.failure.cause >= INPUT_CAUSE_UNCLOSED && search.failure.cause <= INPUT_CAUSE_CR &&
-        rc == FTK_INVALID)
-        return remedy_replace(&search.error, "correct the input there", "");
+    for (int round = 0; round < ROUNDS_MAX && search.kept.options.infer && is_refusal(rc);
+         round++) {
+        is_exhausted = !round_run(&search, &rc);
+        if (is_exhausted)
+            break;
+    }
+    if (rc == FTK_OK && search.advises)
+        return advice_give(&search);
+    if (rc == FTK_OK)
+        return input->format == INPUT_CSV ? readings_check(input) : FTK_OK;
+    const bool is_quoting =
+        search.failure.cause >= INPUT_CAUSE_UNCLOSED && search.failure.cause <= INPUT_CAUSE_CR;
+
+    if (rc == FTK_INVALID && is_exhausted && is_quoting && !input->source.replay.lost)
+        return FTK_FAIL(rc, "%.*s; correct the input there", problem_size(&search.error),
+                        search.error.text);
     return rc;
 }

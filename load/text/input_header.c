@@ -31,7 +31,7 @@ name_take(struct input_head *head, const struct input_dialect *dialect,
         if (c == 0)
             return FTK_FAIL(FTK_INVALID,
                             "the header has a zero byte, so the input is not CSV, or "
-                            "is not in the encoding %s",
+                            "is not in the encoding %s; see --encoding",
                             head->input->decoder.encoding);
         if (c >= ' ' && c != 0x7f && gap && name->size > 0 && c != ' ' &&
             name->bytes[name->size - 1] != ' ')
@@ -73,7 +73,7 @@ name_is_taken(const struct input_head *head, size_t column)
     struct ftk_text name = name_text(head);
     uint32_t index;
 
-    for (size_t i = column - head->row_names;
+    for (size_t i = column - head->input->options.row_names;
          i < head->split.count && !head->input->options.no_header; i++)
         if (head->split.cells[i].text.size == name.size &&
             memcmp(head->split.cells[i].text.bytes, name.bytes, name.size) == 0)
@@ -154,7 +154,7 @@ row_split(struct input_head *head, const struct input_dialect *dialect, struct f
     head->split.at = text.bytes;
     rc = input__csv_split(dialect, text.bytes + text.size, &head->split);
     row.size = (size_t)(head->split.at - text.bytes);
-    if (rc == FTK_OK && head->split.count + head->row_names > INPUT_FIELDS_MAX)
+    if (rc == FTK_OK && head->split.count + head->input->options.row_names > INPUT_FIELDS_MAX)
         return FTK_FAIL(FTK_TOOBIG, "the row has more than the limit of %d columns",
                         INPUT_FIELDS_MAX);
     if (rc == FTK_OK)
@@ -173,7 +173,7 @@ columns_add(struct input_head *head, const struct input_dialect *dialect, struct
     ftk_status rc = FTK_OK;
 
     ftk_buffer_clear(&head->name);
-    if (head->row_names)
+    if (head->input->options.row_names)
         FTK_TRY(column_add(head, 0, *place));
     for (size_t i = 0; i < head->split.count; i++) {
         const struct input_cell *cell = &head->split.cells[i];
@@ -184,7 +184,7 @@ columns_add(struct input_head *head, const struct input_dialect *dialect, struct
         ftk_buffer_clear(&head->name);
         if (!head->input->options.no_header)
             FTK_TRY(name_take(head, dialect, cell, &type));
-        name_shorten(head, i + 1 + head->row_names);
+        name_shorten(head, i + 1 + head->input->options.row_names);
         FTK_TRY(column_add(head, type, *place));
     }
 out:
@@ -229,6 +229,31 @@ rule_skip(struct utils_input *input)
     input__skip(input, (size_t)(next - text.bytes));
 }
 
+/* Whether the row, which was split with trimming, has a space after every separator. */
+static bool
+is_padded(const struct input_split *split)
+{
+    for (size_t i = 1; i < split->count && i < split->capacity; i++) {
+        const bool is_last_empty = i + 1 == split->count && split->cells[i].text.size == 0;
+
+        if (*split->cells[i].start != ' ' && !(is_last_empty && i > 1))
+            return false;
+    }
+    return split->count > 1;
+}
+
+/* Spaces around cells are layout only if the first row has them throughout. */
+static void
+trim_choose(struct input_head *head)
+{
+    struct utils_input *input = head->input;
+
+    if (input->options.keep_spaces || input->dumped || input__is_copy(&input->dialect))
+        input->dialect.trim = false;
+    else
+        input->dialect.trim = input->dialect.gap != 0 || is_padded(&head->split);
+}
+
 /* With a list of fields, skip a first row that only repeats their names. */
 static void
 listed_header_skip(struct input_head *head)
@@ -238,10 +263,15 @@ listed_header_skip(struct input_head *head)
     struct ftk_text text = input__pending(input);
     struct input_place place = input->body_place;
     kiln_type type;
-    bool same = !input->options.skip_given &&
-                row_split(head, &input->dialect, text, &place) == FTK_OK &&
+    struct input_dialect dialect = input->dialect;
+
+    dialect.trim = input->options.infer && !input->options.keep_spaces && !input__is_copy(&dialect);
+    const bool is_row = row_split(head, &dialect, text, &place) == FTK_OK;
+    bool same = is_row && !input->options.skip_given &&
                 head->split.count == input->columns.size / sizeof(*columns);
 
+    if (is_row && input->options.infer)
+        trim_choose(head);
     input->failure.cause = INPUT_CAUSE_NONE; /* a malformed row is reported as a record */
     for (size_t i = 0; same && i < head->split.count; i++) {
         struct ftk_text key =
@@ -262,63 +292,44 @@ listed_header_skip(struct input_head *head)
     rule_skip(input);
 }
 
-/* Decide from the header whether cells are trimmed.  A dump starts with $id or declares types. */
+/* A dump has a column $id, or declares every type. */
 static void
-trim_choose(struct input_head *head)
+dump_detect(struct input_head *head)
 {
     struct utils_input *input = head->input;
-    bool spaced = false, typed = true;
+    bool typed = true;
     kiln_type type;
 
     for (size_t i = 0; i < head->split.count; i++) {
         const struct input_cell *cell = &head->split.cells[i];
-        const char *after = cell->text.bytes + cell->text.size;
 
-        spaced |= cell->text.size > 0 && (*cell->start == ' ' || *after == ' ');
         if (cell->text.size == 3 && memcmp(cell->text.bytes, "$id", 3) == 0)
             input->dumped = true;
         typed &= name_take(head, &input->dialect, cell, &type) == FTK_OK && type != 0;
     }
     input->dumped |= typed;
-    input->header_spaced = spaced || input->dialect.gap != 0;
-    input->dialect.trim = !input->options.keep_spaces && !input->dumped &&
-                          !input__is_copy(&input->dialect) && (input->options.infer || spaced);
     input->dialect.marks &= !input->dumped || input->decoder.marked;
 }
 
 static void
-header_notes(const struct input_head *head)
+header_observe(const struct input_head *head)
 {
     struct utils_input *input = head->input;
     const struct input_cell *first = &head->split.cells[0];
     const char *name = input__field_name(&input->fields, input__field(&input->fields, 0));
-    uint64_t line = input->body_place.line;
-    char skip[32] = "";
-    size_t typed = 0;
+    const uint64_t line = input->body_place.line;
 
+    if (input->options.row_names)
+        return;
     for (size_t i = 0; i < head->split.count; i++)
-        typed += input__is_typed(input, head->split.cells[i].text);
-    if (line > 1 && input->dialect.comment == NULL)
-        snprintf(skip, sizeof(skip), "--skip %" PRIu64 " ", line - 1);
-    if (typed > 0 && !head->row_names)
-        ftk_buffer_printf(&input->notes,
-                          "the header has numbers or dates; if it is a row of data, "
-                          "use %s--no-header, and --fields to name the columns\n",
-                          skip);
-    if (head->row_names)
-        ftk_buffer_printf(&input->notes,
-                          "the header has one cell less than the rows, so the first column is "
-                          "read as row names, and loaded as '%s'\n",
-                          name);
-    else if (first->text.size == 0 && head->split.filled > 0)
+        if (input__is_typed(input, head->split.cells[i].text))
+            input->typed_header = line;
+    if (first->text.size == 0 && head->split.filled > 0)
         ftk_buffer_printf(&input->notes,
                           "the first column has no name, as row names and an index have none, "
                           "and is loaded as '%s'\n",
                           name);
-    if (head->commented)
-        ftk_buffer_printf(&input->notes, "the comment in line %" PRIu64 " is read as the header\n",
-                          line);
-    else if (*first->start == '#' && first->text.size > 1 && input->options.infer)
+    if (*first->start == '#' && first->text.size > 1 && input->options.infer)
         ftk_buffer_printf(&input->notes,
                           "the header starts with #; if it is a comment, use --skip %" PRIu64 "\n",
                           line);
@@ -339,7 +350,6 @@ header_read(struct input_head *head, struct ftk_text text)
         return FTK_FAIL(FTK_INVALID, "the line that names the columns is missing");
     dialect.trim = !input->options.keep_spaces;
     dialect.comment = NULL;
-    dialect.gutter_count = head->commented ? 0 : dialect.gutter_count;
     FTK_TRY(row_split(head, &dialect, text, &place));
     input->header_quoted = head->split.cells[0].quoted;
     row.size = (size_t)(head->split.at - text.bytes);
@@ -347,9 +357,10 @@ header_read(struct input_head *head, struct ftk_text text)
         text.bytes[text.size - 1] != input->dialect.line_end)
         FTK_TRY(FTK_FAIL(FTK_TOOBIG, "the header is longer than the limit of 16 MiB"));
     if ((valid = ftk_utf8_prefix(row.bytes, row.size)) < row.size)
-        FTK_TRY(input__not_utf8(input, text, valid));
+        FTK_TRY(input__not_utf8(input, text.bytes[valid]));
+    dump_detect(head);
     trim_choose(head);
-    dialect.trim = input->dialect.trim;
+    dialect.trim &= !input->dumped && !input__is_copy(&dialect); /* names have no outer spaces */
     FTK_TRY(row_split(head, &dialect, text, &place));
     FTK_TRY(columns_add(head, &dialect, &place));
     if (input->options.no_header)
@@ -359,7 +370,7 @@ header_read(struct input_head *head, struct ftk_text text)
     ftk_buffer_add(&input->repeats.text, row.bytes, row.size);
     if (head->borrowed.bytes != NULL)
         goto out;
-    header_notes(head);
+    header_observe(head);
     input__skip(input, row.size);
     rule_skip(input);
 out:

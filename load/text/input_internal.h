@@ -33,7 +33,7 @@ struct input_place {
     uint64_t line, column; /* from 1; the column counts characters */
 };
 
-/* Why text could not be read, as far as another dialect or encoding may help. */
+/* Why text could not be read, as far as another dialect may help. */
 enum input_cause {
     INPUT_CAUSE_NONE,
     INPUT_CAUSE_UNCLOSED, /* a quoted cell */
@@ -41,7 +41,6 @@ enum input_cause {
     INPUT_CAUSE_CR,
     INPUT_CAUSE_SHORT_ROW,
     INPUT_CAUSE_LONG_ROW,
-    INPUT_CAUSE_NOT_UTF8,
     INPUT_CAUSE_DECODER,
     INPUT_CAUSE_ID,        /* "$id" or "$version" is no number */
     INPUT_CAUSE_AFTER_END, /* of COPY text */
@@ -50,7 +49,6 @@ enum input_cause {
 
 /* Things in the input that get a note, with the line on which each first occurs. */
 enum input_event {
-    INPUT_EVENT_COMMENT,
     INPUT_EVENT_COMMENT_LOADED,
     INPUT_EVENT_EMPTY_LINE, /* in a single column */
     INPUT_EVENT_EMPTY_ROW,
@@ -64,9 +62,6 @@ enum input_event {
     INPUT_EVENT_ESCAPE,          /* a backslash that COPY or MySQL could have written is kept */
     INPUT_EVENT_MYSQL_ESCAPE,    /* one that only MySQL writes */
     INPUT_EVENT_PLAIN_BACKSLASH, /* one that neither writes */
-    INPUT_EVENT_ESCAPABLE,       /* one that --escape backslash would remove */
-    INPUT_EVENT_DOUBLED_QUOTE,   /* or any other escape, if the dialect has backslashes */
-    INPUT_EVENT_TSV_QUOTE,
     INPUT_EVENT_COUNT
 };
 
@@ -82,9 +77,7 @@ enum {
     INPUT_SAW_MISFIT = 1 << 5, /* in the conversion: the field must be widened */
     INPUT_SAW_DIGITS = 1 << 6, /* a number other than NaN and infinity */
     INPUT_SAW_FRACTION = 1 << 7,
-    INPUT_SAW_EMPTY = 1 << 8, /* a quoted empty cell */
-    INPUT_SAW_ZEROS_DROPPED = 1 << 9,
-    INPUT_SAW_LONG_DECIMAL = 1 << 10,
+    INPUT_SAW_EMPTY = 1 << 8,        /* a quoted empty cell */
     INPUT_SAW_TOTAL = 1 << 11,       /* the word, at the start of the last row */
     INPUT_SAW_QUOTED_ROWS = 1 << 12, /* a quoted cell of TSV with a tab and a line end */
     INPUT_SAW_TOP = 1 << 13,         /* a key of the record itself */
@@ -177,6 +170,8 @@ uint32_t input__dump_readings(struct ftk_text value, uint32_t wanted, struct ftk
  * value or from `scratch`.  Returns false if the value does not fit. */
 bool input__convert(const struct utils_input *input, struct input_field *field,
                     struct ftk_text value, struct ftk_buffer *scratch, kiln_item *item_out);
+/* Whether a decimal of 18 digits or more would lose some of them as a double. */
+bool input__loses_digits(struct ftk_text value, enum ftk_decimal_style style);
 /* The error for a value that does not fit. */
 ftk_status input__misfit(const struct utils_input *input, const struct input_field *field,
                          const char *name, struct ftk_text value);
@@ -327,19 +322,13 @@ struct input_place input__advance(struct input_place place, struct ftk_text text
 struct input_place input__locate(struct utils_input *input, size_t offset);
 /* Put a place before the message of the last error. */
 ftk_status input__fail_at(ftk_status status, struct input_place place);
+ftk_status input__not_utf8(const struct utils_input *input, char byte);
 ftk_status input__too_long(const struct utils_input *input, ftk_status status);
 
 ftk_status input__survey(struct utils_input *input);
 /* Stop all threads, and go back to the first record. */
 ftk_status input__rewind(struct utils_input *input);
 void input__chunks_release(struct utils_input *input);
-
-/* ---- encodings (input_encoding.c) ------------------------------------------------------------ */
-
-/* The error for text that is not UTF-8 at `offset`.  Sets the encoding of input->failure. */
-ftk_status input__not_utf8(struct utils_input *input, struct ftk_text text, size_t offset);
-/* Learn from a chunk of the survey whether the input has UTF-8 outside of ASCII. */
-void input__encoding_observe(struct utils_input *input, struct ftk_text text);
 
 /* ---- CSV (input_csv.c, input_irregular.c) ---------------------------------------------------- */
 
@@ -357,9 +346,8 @@ struct input_dialect {
 
     /* With any of these, input_irregular.c splits the rows. */
     enum utils_input_escape escape;
-    const char *comment;  /* or NULL */
-    size_t comment_width; /* if not 0, a line such as "#1,x" with so many cells is a row */
-    size_t gap;           /* if not 0, so many blanks or a tab separate cells */
+    const char *comment; /* or NULL */
+    size_t gap;          /* if not 0, so many blanks or a tab separate cells */
     const struct input_gutter *gutters;
     size_t gutter_count;
 };
@@ -440,8 +428,6 @@ struct input_head {
     struct utils_input *input;
     struct input_split split;
     struct ftk_buffer cells, cell, name;
-    bool row_names;           /* the first column has no cell in the header */
-    bool commented;           /* the header is a comment line */
     struct ftk_text borrowed; /* the header of another part; bytes NULL: the input has its own */
 };
 
@@ -463,11 +449,13 @@ ftk_status input__order_choose(struct utils_input *input);
 /* ---- the parts of an export (input_parts.c); only with options.parts ------------------------- */
 
 /* Before the dialect is detected: take a leader's separator, unless it is set, and its header.
- * Returns FTK_CONFLICT if several headers fit. */
+ * Returns FTK_CONFLICT if several headers fit, or the first row may be a header too. */
 ftk_status input__part_begin(struct input_head *head, char *separator_inout);
 /* After the header is read: complete input->part. */
 void input__part_describe(struct input_head *head);
-/* After the survey: take the leaders' habits, which repeats it, and add the part to the table.
+/* Whether a later part may give it a header.  input_parts_check then refuses it if none does. */
+bool input__part_may_follow(const struct utils_input *input);
+/* After the survey: add the part to the table.
  * Returns FTK_CONFLICT if it shows that a stored part was misread. */
 ftk_status input__part_join(struct utils_input *input);
 
@@ -584,8 +572,6 @@ void input__reshape_release(struct input_reshape *reshape);
 
 /* The type that the values suggest. */
 kiln_type input__type_infer(const struct utils_input *input, const struct input_field *field);
-/* Whether numbers such as 1.234 could also have a point that groups digits. */
-bool input__point_is_doubtful(const struct utils_input *input, const struct input_field *field);
 ftk_status input__types_declare(struct utils_input *input);
 /* Whether --fields leaves out this column, or this key of a record. */
 bool input__is_omitted(const struct utils_input *input, const struct input_fields *fields,
@@ -611,23 +597,20 @@ const char *input__quote(char quoted[INPUT_QUOTED_MAX], const char *word, const 
 const char *input__shape_options(char options[INPUT_QUOTED_MAX + 32],
                                  const struct input_shape *shape);
 
-/* The options of one attempt to read the input: the user's, and the guesses so far. */
+/* The options of one attempt to read the input: the user's, or those that may become advice. */
 struct input_attempt {
     struct utils_input_options options;
-    bool plain_ids;      /* "$id" and "$version" are ordinary fields */
-    bool surveyed;       /* the caller has the outcome of an earlier survey */
-    uint64_t unfit_line; /* if not 0, this line has shown that blanks do not separate cells */
+    bool plain_ids; /* "$id" and "$version" are ordinary fields */
+    bool surveyed;  /* the caller has the outcome of an earlier survey */
 };
 
 /* What the next attempt needs to know about the error of the last one. */
 struct input_failure {
     enum input_cause cause;
     uint64_t line;
-    const char *comment;  /* the usual comment prefix that the row has, or NULL */
-    bool backslash;       /* one may escape a quote, a separator or the row's end */
-    bool end_marker;      /* the row is that of COPY */
-    const char *encoding; /* the most likely one */
-    bool encoding_is_clear;
+    const char *comment; /* the prefix, if the row reads like a comment; or NULL */
+    bool backslash;      /* one may escape a quote, a separator or the row's end */
+    bool end_marker;     /* the row is that of COPY */
 };
 
 /* Start the decoder again at the first byte. */
@@ -637,7 +620,7 @@ ftk_status input__create(int fd, const struct utils_input_options *options,
                          struct utils_input **input_out);
 /* Start again from the first byte, and run the survey (kiln_input.c). */
 ftk_status input__attempt(struct utils_input *input, const struct input_attempt *attempt);
-/* Run attempts until one reads the input, or no guess is left (input_guess.c). */
+/* Survey the input, or refuse it with the options that read it (input_guess.c). */
 ftk_status input__guess(struct utils_input *input);
 /* Describe the row that an attempt has failed at. */
 void input__failure_keep(struct utils_input *input, enum input_cause cause, struct ftk_text row,
@@ -673,7 +656,6 @@ struct utils_input {
     uint32_t surplus_field;    /* for --long-rows */
     struct ftk_buffer gutters; /* of the dialect */
     struct input_repeats repeats;
-    bool header_spaced;
     bool dumped;  /* kiln wrote the CSV, so cells are taken as they are */
     bool sampled; /* the survey has not seen all of the input */
 
@@ -686,12 +668,11 @@ struct utils_input {
     struct ftk_buffer notes; /* of detection: lines of text */
     uint64_t event_lines[INPUT_EVENT_COUNT];
     struct input_failure failure;
-    uint64_t unfit_line;      /* see struct input_attempt */
     const char *head_comment; /* the usual comment prefix that the input starts with, or NULL */
     uint64_t likely_skip;     /* lines above a later row that looks like the header */
+    uint64_t typed_header;    /* the line of a header that has numbers or dates, or 0 */
     bool header_quoted;
     struct input_part part;   /* its header is borrowed from `repeats` */
-    bool non_ascii;           /* UTF-8 outside of ASCII was seen */
     struct input_shape shape; /* of a file that is one JSON value */
     bool shape_is_whole;      /* the sample had all of that value */
     uint64_t surveyed;        /* records */

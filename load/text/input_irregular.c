@@ -285,19 +285,12 @@ aligned_split(const struct input_dialect *dialect, struct ftk_text line, struct 
     return split->filled > 0;
 }
 
-/* A prefix that was guessed may also start a value, as in "#1,x" or "#fff,white". */
 static bool
-is_comment(const struct input_dialect *dialect, struct ftk_text line, struct input_split *split)
+is_comment(const struct input_dialect *dialect, struct ftk_text line)
 {
-    const struct scan scan = {dialect, line.bytes + line.size, false};
-    size_t size = strlen(dialect->comment);
+    const size_t size = strlen(dialect->comment);
 
-    if (line.size < size || memcmp(line.bytes, dialect->comment, size) != 0)
-        return false;
-    if (dialect->comment_width == 0 || line.size == size || is_blank(line.bytes[size]) ||
-        line.bytes[size] == dialect->comment[0])
-        return true;
-    return !cells_split(&scan, split) || split->count != dialect->comment_width;
+    return line.size >= size && memcmp(line.bytes, dialect->comment, size) == 0;
 }
 
 /* The end marker of COPY and all text after it are one row, which is skipped as a comment is. */
@@ -327,7 +320,7 @@ row_split(const struct scan *scan, struct input_split *split)
     if (dialect->gutter_count > 0 ||
         (dialect->comment != NULL && start < scan->end && *start == *dialect->comment))
         line = input__line(dialect, start, scan->end, &next);
-    if (dialect->comment != NULL && is_comment(dialect, line, split)) {
+    if (dialect->comment != NULL && is_comment(dialect, line)) {
         split_clear(split);
         split->comment = true;
     } else if (dialect->gutter_count == 0 || !aligned_split(dialect, line, split)) {

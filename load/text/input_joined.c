@@ -32,8 +32,8 @@ rows_are_typed(struct input_head *head, const struct input_cell *names, size_t c
     for (size_t row = 0; row < ROWS_MAX && split->at < text.bytes + text.size &&
                          input__csv_split(&input->dialect, text.bytes + text.size, split) == FTK_OK;
          row++)
-        for (size_t i = 0; i < count && i + head->row_names < split->count; i++)
-            if (input__is_typed(input, split->cells[i + head->row_names].text) &&
+        for (size_t i = 0; i < count && i + input->options.row_names < split->count; i++)
+            if (input__is_typed(input, split->cells[i + input->options.row_names].text) &&
                 !input__is_typed(input, names[i].text))
                 return true;
     return false;
@@ -71,7 +71,8 @@ input__header_keep(struct input_head *head)
     FTK_TRY(ftk_buffer_status(&repeats->cells));
     split.at = (const char *)repeats->text.bytes;
     if (size == 0 || input__csv_split(&input->dialect, split.at + size, &split) != FTK_OK ||
-        split.count + head->row_names != split.capacity || split.count >= head->split.capacity)
+        split.count + input->options.row_names != split.capacity ||
+        split.count >= head->split.capacity)
         goto out;
     for (size_t i = 0; i < split.count; i++)
         words += split.cells[i].text.size > 0 && !input__is_typed(input, split.cells[i].text);

@@ -23,6 +23,8 @@ struct parser {
     bool in_cell;
 };
 
+enum { LONG_NUMBER_BYTES = 18 }; /* no shorter decimal has 18 digits */
+
 enum object_kind { OBJECT_RECORD, OBJECT_GROUP, OBJECT_RUN };
 
 /* A key of a nested object hides that it occurred in an outer one, until the object ends. */
@@ -317,6 +319,27 @@ out:
     return rc;
 }
 
+/* Whether the number would lose digits, though the user has not chosen its type. */
+static bool
+would_round(const struct input_field *field, struct ftk_text text)
+{
+    if (field->declared || (field->type != KILN_DOUBLE && field->type != KILN_ANY))
+        return false;
+    return input__loses_digits(text, FTK_DECIMAL_PLAIN);
+}
+
+static ftk_status
+rounding_refuse(struct parser *parser, const struct input_field *field, struct ftk_text text)
+{
+    const char *name = input__field_name(&parser->chunk->fields, field);
+    char shown[INPUT_SHOWN_MAX];
+
+    return at_key(parser, FTK_FAIL(FTK_INVALID,
+                                   "%s has more digits than a double holds; --type '%.40s:double' "
+                                   "rounds it, and --type '%.40s:text' keeps it",
+                                   input__show(shown, text), name, name));
+}
+
 static inline ftk_status
 scalar_read(struct parser *parser, uint32_t index, char first)
 {
@@ -339,6 +362,8 @@ scalar_read(struct parser *parser, uint32_t index, char first)
     }
     if (first == '"' && field->type == KILN_TEXT && field->field != 0)
         return kiln_record_text(chunk->record, field->field, text.bytes, text.size);
+    if (first != '"' && FTK_UNLIKELY(text.size > LONG_NUMBER_BYTES) && would_round(field, text))
+        return rounding_refuse(parser, field, text);
     if (field->widens || (field->type == KILN_ANY && field->field != 0))
         return exact_append(parser, index, text, first == '"');
     if (text.size == 0 && field->type == KILN_DATETIME)

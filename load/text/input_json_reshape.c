@@ -565,7 +565,7 @@ out:
 static const char *
 path_of(const struct utils_input *input)
 {
-    return input->options.member != NULL ? input->options.member : input->shape.path;
+    return input->options.member != NULL ? input->options.member : "";
 }
 
 /* A member, an element, or a top-level value.  Of an object or an array only the start. */

@@ -4,7 +4,8 @@
  *
  * Such a file may be one record, like an order with its lines, or a table in a wrapper, like the
  * answer of a web API.  A shape is certain if the first reading is implausible.  Otherwise the file
- * is loaded as one record, and a note gives the options for the other reading.
+ * is loaded as one record, and a note gives the options for the other reading.  A table in a
+ * wrapper is loaded only with --member, so if that shape is certain, the file is refused.
  *
  * The text may be only the start of the value.
  */

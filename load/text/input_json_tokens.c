@@ -172,6 +172,18 @@ out:
     return rc;
 }
 
+/* A load of only the table would drop the other members. */
+static ftk_status
+wrapper_refuse(const struct input_shape *shape)
+{
+    char options[INPUT_QUOTED_MAX + 32];
+
+    return FTK_FAIL(FTK_INVALID,
+                    "the object holds a table; --orient records loads the object as one record, "
+                    "and%s loads only the table",
+                    input__shape_options(options, shape));
+}
+
 ftk_status
 input__json_begin(struct utils_input *input)
 {
@@ -185,6 +197,8 @@ input__json_begin(struct utils_input *input)
     if (options->infer && options->member == NULL && options->orient == UTILS_INPUT_ORIENT_DETECT)
         FTK_TRY(shape_detect(input, &scratch));
     FTK_TRY(ftk_buffer_status(&scratch));
+    if (input->shape.certain && input->shape.path[0] != 0)
+        FTK_TRY(wrapper_refuse(&input->shape));
     if (options->member != NULL || options->orient > UTILS_INPUT_ORIENT_RECORDS ||
         input->shape.certain) {
         reshape->orient = input->shape.certain ? input->shape.orient : options->orient;

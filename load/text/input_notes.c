@@ -205,27 +205,24 @@ text_note(const struct utils_input *input, const struct input_field *field, cons
     }
 }
 
-/* Ways in which different cells may have become the same value. */
+/* The values are exact, but the column may hold codes, such as the versions 1.1 and 1.10. */
 static void
-loss_notes(const struct utils_input *input, const struct input_field *field, const char *name,
-           FILE *out)
+spellings_note(const struct utils_input *input, const struct input_field *field, const char *name,
+               FILE *out)
 {
-    uint32_t saw = field->evidence.saw;
+    const char *what = "numbers in several spellings, so cells such as 1.1 and 1.10, or 12E3 and "
+                       "12000, become equal";
     char quoted[INPUT_QUOTED_MAX];
 
-    type_quote(quoted, input, field, "text");
-    if (field->type == KILN_DOUBLE && (saw & INPUT_SAW_LONG_DECIMAL) != 0)
-        fprintf(out, "note: '%s' has more digits than a double holds", name);
-    else if (field->column && input__spellings_collide(field))
-        fprintf(out, "note: '%s' has %s", name,
-                field->type == KILN_BOOL ? "true and false in several spellings, which become equal"
-                : field->type == KILN_DATETIME
-                    ? "dates in several formats or time zones, and the same instants become equal"
-                    : "numbers in several spellings, so cells such as 1.1 and 1.10, or 12E3 and "
-                      "12000, become equal");
-    else
+    if (!field->column || !input__spellings_collide(field))
         return;
-    fprintf(out, field->defined ? "; --type %s keeps them\n" : "\n", quoted);
+    if (field->type == KILN_BOOL)
+        what = "true and false in several spellings, which become equal";
+    if (field->type == KILN_DATETIME)
+        what = "dates in several formats or time zones, and the same instants become equal";
+    fprintf(out, "note: '%s' has %s", name, what);
+    fprintf(out, field->defined ? "; --type %s keeps them\n" : "\n",
+            type_quote(quoted, input, field, "text"));
 }
 
 static void
@@ -233,7 +230,6 @@ field_notes(const struct utils_input *input, const struct input_field *field, FI
 {
     const char *name = input__field_name(&input->fields, field);
     const struct input_evidence *evidence = &field->evidence;
-    bool number = field->type == KILN_INT || field->type == KILN_DOUBLE;
     char quoted[INPUT_QUOTED_MAX];
 
     if (field->declared && field->field == 0 && !field->column && !input->options.several)
@@ -242,22 +238,6 @@ field_notes(const struct utils_input *input, const struct input_field *field, FI
         return;
     if ((evidence->saw & INPUT_SAW_TOTAL) != 0 && !input->dumped)
         fputs("note: the last row may be a total, and is loaded like the others\n", out);
-    if ((evidence->saw & INPUT_SAW_QUOTED_ROWS) != 0 && !input->dumped)
-        fprintf(out,
-                "note: a quoted cell of '%s' spans lines and contains tabs; "
-                "if those are rows, use --quote none\n",
-                name);
-    if ((evidence->saw & INPUT_SAW_ZEROS_DROPPED) != 0)
-        fprintf(out, "note: '%s' is a number, so its leading zeros are dropped\n", name);
-    if (number && input__point_is_doubtful(input, field))
-        fprintf(out,
-                "note: the point in '%s' is read as a decimal point; if it groups thousands, "
-                "use --decimal comma\n",
-                name);
-    if (field->type == KILN_TEXT && (evidence->saw & INPUT_SAW_TRIMMED) != 0 &&
-        !input->header_spaced)
-        fprintf(out, "note: spaces around cells of '%s' are removed; --keep-spaces keeps them\n",
-                name);
     if (field->declared)
         return;
     if (field->was_widened && field->column)
@@ -266,7 +246,7 @@ field_notes(const struct utils_input *input, const struct input_field *field, FI
             "note: '%s' was inferred as %s, and is widened to %s, because a cell does not fit%s\n",
             name, utils_type_name(field->base), utils_type_name(field->type),
             field->widened ? "; each value keeps its own type" : "");
-    loss_notes(input, field, name, out);
+    spellings_note(input, field, name, out);
     if (field->type == KILN_TEXT)
         text_note(input, field, name, out);
     if (field->type == KILN_INT && field->defined && evidence->judged > 0 &&
@@ -276,49 +256,6 @@ field_notes(const struct utils_input *input, const struct input_field *field, FI
 }
 
 /* ---- the input as a whole -------------------------------------------------------------------- */
-
-/* The options that the reader has chosen after a failed attempt. */
-static void
-guess_notes(const struct utils_input *input, FILE *out)
-{
-    const struct utils_input_options *given = &input->source.given, *used = &input->options;
-
-    if (used->encoding != given->encoding)
-        fprintf(out,
-                "note: the input is %s read as Windows-1252; if letters look wrong, name its "
-                "--encoding\n",
-                strcmp(used->encoding, FTK_ENCODING_MIXED) == 0
-                    ? "UTF-8 with stray bytes, which are"
-                    : "not UTF-8, and is");
-    if (used->escape != given->escape && input__is_copy(&input->dialect))
-        fputs("note: the input ends with \\. and is read as the text of PostgreSQL's COPY, as with "
-              "--escape postgres\n",
-              out);
-    else if (used->escape != given->escape)
-        fputs(used->escape == UTILS_INPUT_ESCAPE_BACKSLASH
-                  ? "note: a backslash is read as escaping a quotation mark, a separator, a line "
-                    "end or a backslash, as with --escape backslash\n"
-                  : "note: quotation marks or CRs inside cells are not escaped, and are kept as "
-                    "they are, as with --escape none\n",
-              out);
-    if (used->quote != given->quote)
-        fputs("note: quotation marks do not enclose whole cells, and are kept as text, as with "
-              "--quote none\n",
-              out);
-    if (used->comment != given->comment && input->event_lines[INPUT_EVENT_COMMENT] != 0)
-        fprintf(out,
-                "note: lines that start with %s are skipped as comments, first line %" PRIu64 "\n",
-                used->comment, input->event_lines[INPUT_EVENT_COMMENT]);
-    if (input->plain_ids)
-        fputs("note: \"$id\" or \"$version\" is not a number, so both are loaded as ordinary "
-              "fields, and the records get new ids\n",
-              out);
-    if (input->unfit_line != 0)
-        fprintf(out,
-                "note: the input is read as one column, because line %" PRIu64 " does not "
-                "fit the columns that spaces separate above it\n",
-                input->unfit_line);
-}
 
 static void
 event_notes(const struct utils_input *input, FILE *out)
@@ -380,23 +317,18 @@ shape_notes(const struct utils_input *input, FILE *out)
     const struct input_reshape *reshape = &input->reshape;
     char options[INPUT_QUOTED_MAX + 32];
     bool small = input->shape_is_whole && input->surveyed < INPUT_FIELDS_MAX / 2;
-    bool oriented = shape->orient > UTILS_INPUT_ORIENT_RECORDS, nested = shape->path[0] != 0;
+    bool oriented = shape->orient > UTILS_INPUT_ORIENT_RECORDS;
 
     input__shape_options(options, shape);
-    if (shape->certain && !nested && (!oriented || shape->orient == UTILS_INPUT_ORIENT_VALUES))
+    if (shape->certain && (!oriented || shape->orient == UTILS_INPUT_ORIENT_VALUES))
         fprintf(out, "note: each inner array is read as %s\n",
                 oriented ? "a record" : "a list of records");
     else if (shape->certain)
-        fprintf(out, "note: the input is read as with%s%s%s\n", options,
-                nested ? ", and its other members are not loaded" : "",
+        fprintf(out, "note: the input is read as with%s%s\n", options,
                 small ? "; --orient records loads it as one record" : "");
     else if (shape->orient != UTILS_INPUT_ORIENT_DETECT && input->surveyed == 1)
         fprintf(out, "note: the input is loaded as one record; if it holds a table, use%s\n",
                 options);
-    else if (input->options.orient != input->source.given.orient)
-        fputs("note: the input starts like a table but does not continue so, and each object in "
-              "it is loaded as one record\n",
-              out);
     else if (input->options.orient == UTILS_INPUT_ORIENT_DETECT && input__counts_records(input))
         fprintf(out, "note: the member is read as with --orient %s\n", orients[reshape->orient]);
     if (reshape->header)
@@ -413,7 +345,10 @@ utils_input_notes(const struct utils_input *input, FILE *out)
     const char *notes = (const char *)input->notes.bytes, *end;
     bool has_dates = false, inferred = false;
 
-    guess_notes(input, out);
+    if (input->plain_ids)
+        fputs("note: \"$id\" or \"$version\" is not a number, so both are loaded as ordinary "
+              "fields, and the records get new ids\n",
+              out);
     shape_notes(input, out);
     for (size_t at = 0; at < input->notes.size; at = (size_t)(end - notes) + 1) {
         end = memchr(notes + at, '\n', input->notes.size - at);

@@ -15,15 +15,15 @@ enum {
     ENTRIES_MAX = 64,            /* in a folder; further parts follow, but do not lead */
     HEADER_BYTES_MAX = 32 << 10, /* so a log has less than 49 KiB, and fits a mark */
     LOG_BYTES_MAX = 16 << 10,
+    LOG_UNUSED_BYTES = 3, /* in each part of a log */
 };
 
-/* The stored values of input_part.flags, and of its habits. */
+/* The stored values of input_part.flags. */
 enum {
     PART_TYPED = 1,    /* a word of the header stands above numbers, so it is no row of data */
     PART_FIXED = 2,    /* it neither lends nor takes a header, as after --fields */
     PART_BORROWED = 4, /* the header is a leader's */
 };
-enum { HABIT_BACKSLASH = 1, HABIT_UNQUOTED = 2, HABIT_POSTGRES = 4 };
 
 /* NOLINTBEGIN(bugprone-macro-parentheses): it declares its first argument */
 #define EACH_ENTRY(entry, parts, hash)                                                             \
@@ -142,32 +142,12 @@ continues(const struct input_part *part, const struct input_part *leader)
     return data && !have_common_name(part, leader);
 }
 
-/* The leader's habits that the part should have. */
-static int
-habits_missing(const struct input_part *part, const struct input_part *leader)
-{
-    const int habits = part->separator == leader->separator ? leader->habits & part->open : 0;
-
-    if (habits == 0 || is_series(leader->name, part->name))
-        return habits;
-    return headers_are_equal(part, leader) ? habits & ~part->feeble : 0;
-}
-
-static const char *
-habit_option(int habits)
-{
-    return (habits & HABIT_POSTGRES) != 0    ? "--escape postgres"
-           : (habits & HABIT_BACKSLASH) != 0 ? "--escape backslash"
-                                             : "--quote none";
-}
-
 /* Whether the part would have been read otherwise after this leader. */
 static bool
 is_misread(const struct input_part *part, const struct input_part *leader)
 {
-    return habits_missing(part, leader) != 0 || continues(part, leader) ||
-           ((part->flags & ~leader->flags & PART_BORROWED) != 0 && are_rivals(part, leader) &&
-            precedes(leader, part));
+    return continues(part, leader) || ((part->flags & ~leader->flags & PART_BORROWED) != 0 &&
+                                       are_rivals(part, leader) && precedes(leader, part));
 }
 
 /* Whether it may have been.  Without its header, a part may also seem to have another width. */
@@ -205,8 +185,7 @@ entry_find(const struct input_parts *parts, const struct input_part *part)
     EACH_ENTRY (entry, parts, part->folder) {
         count++;
         if (!headers_are_equal(entry, part) || entry->separator != part->separator ||
-            entry->flags != part->flags || entry->habits != part->habits ||
-            entry->open != part->open || entry->feeble != part->feeble)
+            entry->flags != part->flags)
             continue;
         if (is_series(entry->name, part->name))
             return entry;
@@ -222,18 +201,15 @@ entries_review(struct input_parts *parts, const struct input_part *part, bool re
 {
     *count_out = 0;
     EACH_ENTRY (entry, parts, part->folder) {
-        const int habits = habits_missing(entry, part);
-
         *count_out += !entry->retired;
         if (entry->retired || !reviews)
             continue;
         if (entry->stored && is_misread(entry, part))
             return FTK_FAIL(FTK_CONFLICT,
-                            "loaded parts of this export, such as %.40s, were read without %s; "
-                            "delete their records and load all parts with --restart, or add %s to "
-                            "leave them so",
-                            entry->name, habits != 0 ? "this dialect" : "this header",
-                            habits != 0 ? habit_option(habits) : "--skip 0");
+                            "loaded parts of this export, such as %.40s, were read without this "
+                            "header; delete their records and load all parts with --restart, or "
+                            "add --skip 0 to leave them so",
+                            entry->name);
         entry->retired = !entry->stored && (is_misread(entry, part) || is_in_doubt(entry, part));
         parts->unsettled |= entry->retired || is_misread(part, entry);
         *count_out -= entry->retired;
@@ -293,20 +269,13 @@ input_parts_release(struct input_parts *parts)
     ftk_buffer_release(&parts->log);
 }
 
-/* Whether both parts start with a row of data.  Headers such as city,2024 and city,2025 differ
- * from those by their common first cell. */
+/* Its first row has numbers or dates, and no leader has given it a header. */
 static bool
-lack_headers(const struct input_part *a, const struct input_part *b)
+may_lack_header(const struct input_part *part)
 {
-    struct ftk_text rows[] = {a->header, b->header};
-    const struct ftk_text first = cell_take(&rows[0], a->separator);
-    const struct ftk_text other = cell_take(&rows[1], b->separator);
-
-    if (b->stored && b->header.size == 0) /* --fields or --no-header has named its columns */
-        return a->flags == 0 && !a->retired && a->numbers > 0 && is_series(a->name, b->name);
-    return (a->flags | b->flags) == 0 && !a->retired && !b->retired && a->numbers > 0 &&
-           b->numbers > 0 && are_rivals(a, b) && is_series(a->name, b->name) &&
-           (first.size != other.size || memcmp(first.bytes, other.bytes, first.size) != 0);
+    if (part->stored || part->retired)
+        return false;
+    return part->flags == 0 && part->numbers > 0;
 }
 
 ftk_status
@@ -320,13 +289,11 @@ input_parts_check(const struct input_parts *parts)
         const struct input_part *part = (const void *)parts->buckets[i].bytes;
 
         for (size_t left = parts->buckets[i].size / sizeof(*part); left > 0; left--, part++)
-            EACH_ENTRY (other, parts, part->folder)
-                if (!part->stored && lack_headers(part, other))
-                    return FTK_FAIL(FTK_CONFLICT,
-                                    "the parts %.50s and %.50s start with rows of data, and none "
-                                    "has a header; add --fields or --no-header, or --skip 0 if "
-                                    "those rows are headers",
-                                    part->name, other->name);
+            if (may_lack_header(part))
+                return FTK_FAIL(FTK_CONFLICT,
+                                "the first row of %.80s may be data or the header; --no-header or "
+                                "--fields loads it as data, and --skip 0 as the header",
+                                part->name);
     }
     return FTK_OK;
 }
@@ -343,7 +310,7 @@ input_parts_begin(struct input_parts *parts)
 static void
 log_add(struct ftk_buffer *log, const struct input_part *part)
 {
-    const uint8_t bytes[] = {part->separator, part->flags, part->habits, part->open, part->feeble};
+    const uint8_t bytes[2 + LOG_UNUSED_BYTES] = {part->separator, part->flags};
     const size_t numbers[] = {part->width, part->numbers, part->words, strlen(part->name),
                               part->header.size};
 
@@ -363,14 +330,13 @@ input_parts_read(struct input_parts *parts, const char *real, struct ftk_span lo
 
     while (rc == FTK_OK && reader.left.size > 0) {
         struct input_part part = {.inner = ftk_reader_u64(&reader), .stored = stored}, *entry;
-        uint8_t *const bytes[] = {&part.separator, &part.flags, &part.habits, &part.open,
-                                  &part.feeble};
         uint32_t name_size, header_size;
         uint32_t *const numbers[] = {&part.width, &part.numbers, &part.words, &name_size,
                                      &header_size};
 
-        for (size_t i = 0; i < sizeof(bytes) / sizeof(bytes[0]); i++)
-            *bytes[i] = ftk_reader_u8(&reader);
+        part.separator = ftk_reader_u8(&reader);
+        part.flags = ftk_reader_u8(&reader);
+        (void)ftk_reader_span(&reader, LOG_UNUSED_BYTES);
         for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++)
             *numbers[i] = (uint32_t)ftk_reader_varint(&reader);
         reader.failed |= name_size >= sizeof(part.name);
@@ -516,6 +482,14 @@ input__part_begin(struct input_head *head, char *separator_inout)
     FTK_TRY(leader_choose(head, *separator_inout, &leader, &name));
     if (leader == NULL)
         goto out;
+    struct input_part own = *part;
+
+    header_describe(head, (char)leader->separator, input__pending(input), &own);
+    if (own.numbers == 0 && own.words > 0)
+        FTK_TRY(FTK_FAIL(FTK_CONFLICT,
+                         "the first row may be data under the header of %.80s, or another header; "
+                         "--fields with the columns loads it as data, and --skip 0 as the header",
+                         name));
     part->flags = PART_BORROWED | (leader->flags & PART_TYPED);
     *separator_inout = (char)leader->separator;
     head->borrowed = leader->header;
@@ -543,69 +517,21 @@ input__part_describe(struct input_head *head)
                         part);
     if ((flags & PART_BORROWED) != 0)
         part->flags = (uint8_t)flags;
-    if (input->dialect.gap != 0 || head->row_names || part->header.size > HEADER_BYTES_MAX ||
-        part->header.size == 0)
+    if (input->dialect.gap != 0 || input->options.row_names ||
+        part->header.size > HEADER_BYTES_MAX || part->header.size == 0)
         part->flags |= PART_FIXED;
     if (part->header.size > HEADER_BYTES_MAX)
         part->header.size = HEADER_BYTES_MAX;
 }
 
-/* A habit that an option has chosen is not lent, and none is taken against an option.  Doubled
- * quotation marks show the standard dialect.  The rest of a pipe may hold anything. */
-static void
-habits_describe(struct utils_input *input)
+bool
+input__part_may_follow(const struct utils_input *input)
 {
-    const struct utils_input_options *given = &input->source.given, *used = &input->options;
-    const struct input_dialect *dialect = &input->dialect;
-    const uint64_t *lines = input->event_lines;
-    const bool tabs = dialect->separator == '\t';
-    struct input_part *part = &input->part;
+    const bool has_others = input->options.several || input->decoder.member.archive != NULL;
 
-    if (given->escape != UTILS_INPUT_ESCAPE_DETECT || dialect->script || dialect->gap != 0 ||
-        input->dumped)
-        return;
-    part->habits = (used->escape == UTILS_INPUT_ESCAPE_BACKSLASH ? HABIT_BACKSLASH : 0) |
-                   (used->escape == UTILS_INPUT_ESCAPE_POSTGRES ? HABIT_POSTGRES : 0) |
-                   (used->quote != given->quote ? HABIT_UNQUOTED : 0);
-    if (input__has_backslashes(dialect) || lines[INPUT_EVENT_DOUBLED_QUOTE] != 0)
-        return;
-    part->open = (lines[INPUT_EVENT_ESCAPABLE] != 0 || input->sampled ? HABIT_BACKSLASH : 0) |
-                 (tabs && given->quote == 0 ? HABIT_POSTGRES : 0);
-    if (tabs && used->quote == 0 && !input->header_quoted &&
-        (lines[INPUT_EVENT_TSV_QUOTE] != 0 || input->sampled))
-        part->open |= HABIT_UNQUOTED;
-    part->feeble = part->open & ((lines[INPUT_EVENT_PLAIN_BACKSLASH] != 0 ? HABIT_BACKSLASH : 0) |
-                                 (lines[INPUT_EVENT_ESCAPE] == 0 ? HABIT_POSTGRES : 0));
-}
-
-/* Survey the part again with a leader's habits.  If that fails, it has shown that it lacks them. */
-static ftk_status
-habits_take(struct utils_input *input, int habits)
-{
-    const struct input_attempt own = {input->options, .unfit_line = input->unfit_line};
-    struct input_attempt attempt = own;
-    ftk_status rc;
-
-    if ((habits & HABIT_UNQUOTED) != 0)
-        attempt.options.quote = UTILS_INPUT_NO_QUOTE;
-    if ((habits & HABIT_BACKSLASH) != 0)
-        attempt.options.escape = UTILS_INPUT_ESCAPE_BACKSLASH;
-    if ((habits & HABIT_POSTGRES) != 0) {
-        attempt.options.escape = UTILS_INPUT_ESCAPE_POSTGRES;
-        attempt.options.quote = 0;
-    }
-    rc = input__attempt(input, &attempt);
-    if (rc == FTK_OK)
-        ftk_buffer_printf(
-            &input->notes,
-            "it is read with %s, which another part of the export needs; to prevent that, "
-            "load it alone with --escape double\n",
-            habit_option(habits));
-    else if ((rc == FTK_INVALID || rc == FTK_TOOBIG) && !input->source.replay.lost)
-        rc = input__attempt(input, &own);
-    habits_describe(input);
-    input->part.open = input->part.feeble = 0;
-    return rc;
+    if (input->options.parts == NULL || input->source.fd_start < 0)
+        return false;
+    return has_others && (input->part.flags & PART_FIXED) == 0;
 }
 
 ftk_status
@@ -613,14 +539,8 @@ input__part_join(struct utils_input *input)
 {
     struct input_parts *parts = input->options.parts;
     struct input_part *part = &input->part, *own;
-    int habits = 0;
-    ftk_status rc = FTK_OK;
+    ftk_status rc;
 
-    habits_describe(input);
-    EACH_ENTRY (entry, parts, part->folder)
-        habits |= entry->retired ? 0 : habits_missing(part, entry);
-    if (habits != 0 && !input->source.replay.lost)
-        FTK_TRY(habits_take(input, habits));
     part->stored = input->source.fd_start < 0; /* a member of a pipe is stored before the next */
     FTK_TRY(entry_add(parts, part, true, &own));
     if ((own == NULL || own->logged != parts->serial) && parts->log.size < LOG_BYTES_MAX)

@@ -11,9 +11,8 @@
  *     the part                                          takes from the leader
  *     starts with the leader's header                   the separator
  *     starts with a row of data of the same width       the separator and the header
- *     can be read with and without the leader's habit   that habit
  *
- * A *habit* is a dialect that only some cells show, such as backslashes before quotation marks.
+ * If only the names of the files suggest that a first row is data, the part is refused.
  *
  * A leader may come after its followers.  If they are only surveyed, the table becomes `unsettled`,
  * and the caller repeats the survey.  If they have stored records, the leader is refused.
@@ -33,9 +32,6 @@ struct input_part {
     struct ftk_text header;         /* without its line end; an entry owns a copy, with padding */
     uint32_t width, numbers, words; /* cells of the header; numbers include dates and booleans */
     uint8_t separator, flags;
-    uint8_t habits;       /* that the part is read with */
-    uint8_t open;         /* habits that would change a cell */
-    uint8_t feeble;       /* those of them that it takes only in a series */
     bool stored, retired; /* retired: a leader has outdated it, and no survey has confirmed it */
     uint64_t logged;      /* the last value of input_parts.serial whose log has it */
 };
@@ -63,7 +59,7 @@ void input_parts_begin(struct input_parts *parts);
  */
 ftk_status input_parts_read(struct input_parts *parts, const char *real, struct ftk_span log,
                             bool stored);
-/* After a settled survey.  Returns FTK_CONFLICT if no part of a series has a header, or if
+/* After a settled survey.  Returns FTK_CONFLICT if a part may have no header, or if
  * --fields has two meanings. */
 ftk_status input_parts_check(const struct input_parts *parts);
 

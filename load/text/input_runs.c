@@ -313,7 +313,7 @@ double_append(const struct input_chunk *chunk, struct input_field *field, struct
     if (!input__numeral_scan(value, comma ? ',' : '.', &numeral))
         return false;
     digits = input__numeral_digits(&numeral);
-    if (digits > INPUT_EXACT_MAX && numeral.places == 0)
+    if (digits > INPUT_EXACT_MAX && (numeral.places == 0 || digits >= INPUT_DIGITS_18))
         return false;
     if (FTK_UNLIKELY(chunk->input->sampled)) { /* the survey may not have seen this cell */
         const struct input_numeral copy = numeral;

@@ -229,7 +229,7 @@ words_are_cells(const struct sample *sample, const struct tally *tally)
 
 /* ---- detection ------------------------------------------------------------------------------- */
 
-/* Returns false if no guess is to be made.  A table under a comment waits for the next attempt. */
+/* Returns false if no guess is to be made.  A table under a comment needs --comment. */
 static bool
 sample_begin(struct sample *sample, struct input_dialect *dialect)
 {
@@ -240,7 +240,7 @@ sample_begin(struct sample *sample, struct input_dialect *dialect)
     *dialect = input->dialect;
     dialect->separator = ' ';
     dialect->gap = 1;
-    if (input->unfit_line != 0 || sample->line_count < 2 || (sample->tabs && !sample->padded))
+    if (sample->line_count < 2 || (sample->tabs && !sample->padded))
         return false;
     first = sample->lines[0].bytes;
     return first[0] != '#' || (first[1] != ' ' && first[1] != '#') ||

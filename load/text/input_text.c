@@ -2,22 +2,15 @@
 /*
  * load/text/input_text.c -- the reader of CSV and JSON as a source of rows.
  *
- * Its memo is the outcome of the survey: the guessed encoding, and the evidence of each field.  A
- * file that has needed any other guess gets no memo, and is surveyed again.  Only the same build of
- * the reader can use a memo, so it holds structs as they are in memory.
+ * Its memo is the outcome of the survey: the evidence of each field.  Only the same build of the
+ * reader can use a memo, so it holds structs as they are in memory.
  */
-#include <stdlib.h>
 #include <string.h>
 
 #include "load/source/input_source.h"
 #include "load/text/input_internal.h"
 
-enum { ENCODING_BYTES_MAX = 32, SKIP_BYTES = 1 << 20 };
-
-struct text_reader {
-    struct utils_input *input;
-    char encoding[ENCODING_BYTES_MAX]; /* from the memo */
-};
+enum { SKIP_BYTES = 1 << 20 };
 
 /* ---- the memo -------------------------------------------------------------------------------- */
 
@@ -25,7 +18,6 @@ struct memo_head {
     uint32_t build[4];
     uint64_t surveyed;
     uint64_t event_lines[INPUT_EVENT_COUNT];
-    char encoding[ENCODING_BYTES_MAX]; /* "": it was not guessed */
 };
 
 /* After the key of each field. */
@@ -65,22 +57,13 @@ struct_read(struct ftk_reader *memo, void *memory_out, size_t size)
     }
 }
 
-/* Whether the given options, with at most another encoding, read the file. */
+/* Whether one attempt with the given options restores the reader. */
 static bool
 is_plain(const struct utils_input *input)
 {
-    const char *encoding = input->options.encoding;
-    struct utils_input_options given, used;
-
-    memcpy(&given, &input->source.given, sizeof(given));
-    memcpy(&used, &input->options, sizeof(used));
-    used.encoding = given.encoding;
-    used.record_bytes_max = given.record_bytes_max;
-    /* Padding that differs only costs a second survey. */
-    return memcmp((const char *)&given, (const char *)&used, sizeof(given)) == 0 &&
-           (encoding == NULL || strlen(encoding) < ENCODING_BYTES_MAX) && !input->plain_ids &&
-           input->unfit_line == 0 && given.chosen == NULL && !input->reshape.active &&
-           input->source.fd_start >= 0;
+    if (input->source.fd_start < 0 || input->source.given.chosen != NULL)
+        return false;
+    return !input->plain_ids && !input->reshape.active;
 }
 
 static void
@@ -90,8 +73,6 @@ memo_write(const struct utils_input *input, struct ftk_buffer *memo)
 
     memcpy(head.build, build, sizeof(build));
     memcpy(head.event_lines, input->event_lines, sizeof(head.event_lines));
-    if (input->options.encoding != input->source.given.encoding)
-        snprintf(head.encoding, sizeof(head.encoding), "%s", input->options.encoding);
     struct_write(memo, &head, sizeof(head));
     for (uint32_t i = 0; i < input__field_count(&input->fields); i++) {
         const struct input_field *field = input__field(&input->fields, i);
@@ -141,77 +122,64 @@ static ftk_status
 text_open(int fd, const struct utils_input_options *options, struct ftk_span bytes,
           void **reader_out)
 {
-    struct text_reader *reader = calloc(1, sizeof(*reader));
     struct ftk_reader memo = {.left = bytes};
-    struct input_attempt attempt = {.surveyed = true};
+    struct utils_input *input = NULL;
     struct memo_head head;
     ftk_status rc;
 
-    *reader_out = reader;
-    if (reader == NULL)
-        return FTK_FAIL(FTK_NOMEM, "out of memory for the reader");
     struct_read(&memo, &head, sizeof(head));
-    if (memo.failed || memcmp(head.build, build, sizeof(build)) != 0)
-        return utils_input_open(fd, options, &reader->input);
-    FTK_TRY(input__create(fd, options, &reader->input));
-    attempt.options = reader->input->source.given;
-    memcpy(reader->encoding, head.encoding, sizeof(reader->encoding) - 1);
-    if (reader->encoding[0] != 0)
-        attempt.options.encoding = reader->encoding;
-    FTK_TRY(input__attempt(reader->input, &attempt));
-    reader->input->surveyed = head.surveyed;
-    memcpy(reader->input->event_lines, head.event_lines, sizeof(head.event_lines));
-    rc = fields_restore(reader->input, &memo);
+    if (memo.failed || memcmp(head.build, build, sizeof(build)) != 0) {
+        rc = utils_input_open(fd, options, &input);
+        goto out;
+    }
+    FTK_TRY(input__create(fd, options, &input));
+    FTK_TRY(input__attempt(input, &(struct input_attempt){input->source.given, .surveyed = true}));
+    input->surveyed = head.surveyed;
+    memcpy(input->event_lines, head.event_lines, sizeof(head.event_lines));
+    rc = fields_restore(input, &memo);
 out:
+    *reader_out = input;
     return rc;
-}
-
-static struct utils_input *
-input_of(const void *reader)
-{
-    return ((const struct text_reader *)reader)->input;
 }
 
 static void
 text_close(void *reader)
 {
-    if (reader != NULL)
-        utils_input_close(input_of(reader));
-    free(reader);
+    utils_input_close(reader);
 }
 
 static ftk_status
 text_describe(void *reader, struct input_columns *columns, struct ftk_buffer *memo)
 {
-    if (is_plain(input_of(reader)))
-        memo_write(input_of(reader), memo);
-    return input__fields_describe(input_of(reader), columns);
+    if (is_plain(reader))
+        memo_write(reader, memo);
+    return input__fields_describe(reader, columns);
 }
 
 static ftk_status
 text_bind(void *reader, kiln_txn *txn, struct load_target *target)
 {
-    return utils_input_bind(input_of(reader), txn, target);
+    return utils_input_bind(reader, txn, target);
 }
 
 static ftk_status
 text_next(void *reader, kiln_txn *txn, const kiln_record **record_out, uint64_t *id_out)
 {
-    return utils_input_next(input_of(reader), txn, record_out, id_out);
+    return utils_input_next(reader, txn, record_out, id_out);
 }
 
 static uint64_t
 text_place(void *reader, const char **unit_out)
 {
-    *unit_out = utils_input_line_unit(input_of(reader));
-    return utils_input_line(input_of(reader));
+    *unit_out = utils_input_line_unit(reader);
+    return utils_input_line(reader);
 }
 
 /* A row of CSV starts a line, so the lines above the last stored row need no parsing. */
 static ftk_status
 text_skip(void *reader, struct input_position position, uint64_t *rows_out)
 {
-    struct utils_input *input = input_of(reader);
+    struct utils_input *input = reader;
     const struct utils_input_options *options = &input->options;
     ftk_status rc = FTK_OK;
 
@@ -245,25 +213,27 @@ out:
 static void
 text_report(const void *reader, FILE *out)
 {
-    utils_input_report(input_of(reader), out);
+    utils_input_report(reader, out);
 }
 
 static json_t *
 text_report_json(const void *reader)
 {
-    return utils_input_report_json(input_of(reader));
+    return utils_input_report_json(reader);
 }
 
 static void
 text_notes(const void *reader, FILE *out)
 {
-    utils_input_notes(input_of(reader), out);
+    utils_input_notes(reader, out);
 }
 
 static const char *
 text_chosen(const void *reader)
 {
-    return input_of(reader)->options.chosen;
+    const struct utils_input *input = reader;
+
+    return input->options.chosen;
 }
 
 const struct input_source_ops input_text_source = {.chosen = text_chosen,

@@ -110,8 +110,9 @@ style_infer(const struct utils_input *input, const struct input_field *field)
     return FTK_DECIMAL_STYLE_COUNT;
 }
 
-bool
-input__point_is_doubtful(const struct utils_input *input, const struct input_field *field)
+/* Whether numbers such as 1.234 could also have a point that groups digits. */
+static bool
+point_is_doubtful(const struct utils_input *input, const struct input_field *field)
 {
     uint32_t readings = field->evidence.readings;
 
@@ -162,7 +163,7 @@ input__type_infer(const struct utils_input *input, const struct input_field *fie
         return KILN_INT;
     if (style != FTK_DECIMAL_STYLE_COUNT && (readings & INPUT_AS_DOUBLE(style)) != 0 &&
         (evidence->saw & (INPUT_SAW_DIGITS | INPUT_SAW_LITERAL)) != 0 &&
-        !input__point_is_doubtful(input, field))
+        !point_is_doubtful(input, field))
         return KILN_DOUBLE;
     if ((readings & INPUT_AS_BOOL) != 0)
         return KILN_BOOL;
@@ -196,7 +197,7 @@ alternatives_add(const struct utils_input *input, const struct input_field *fiel
     if (field->evidence.first.size == 3 && memcmp(field->evidence.first.text, "Nan", 3) == 0)
         return; /* without any number, that is a name */
     if (style != FTK_DECIMAL_STYLE_COUNT && (readings & INPUT_AS_DOUBLE(style)) != 0 &&
-        !input__point_is_doubtful(input, field)) {
+        !point_is_doubtful(input, field)) {
         column->holds |= INPUT_HOLDS(KILN_DOUBLE);
     } else if ((column->holds & INPUT_HOLDS(KILN_INT)) == 0 && (readings & usual) != 0) {
         column->doubtful |= INPUT_HOLDS(KILN_DOUBLE);
@@ -476,6 +477,20 @@ field_bind(const struct utils_input *input, struct input_field *field,
 }
 
 static ftk_status
+point_check(const struct utils_input *input, const struct input_field *field)
+{
+    const bool is_number = field->type == KILN_INT || field->type == KILN_DOUBLE;
+
+    if (!is_number || !point_is_doubtful(input, field))
+        return FTK_OK;
+    return input__fail_at(FTK_FAIL(FTK_INVALID,
+                                   "the point in '%.40s' may start decimals or group thousands; "
+                                   "use --decimal point or --decimal comma",
+                                   input__field_name(&input->fields, field)),
+                          field->place);
+}
+
+static ftk_status
 fit_fail(const struct utils_input *input, const struct input_field *field, ftk_status status)
 {
     char shown[INPUT_SHOWN_MAX];
@@ -540,6 +555,7 @@ input__fields_bind(struct utils_input *input, kiln_txn *txn)
         field_bind(input, field, &bindings[i]);
         input->retypes += field->late && field->type != KILN_ANY;
         field->late = false;
+        rc = point_check(input, field);
     }
 out:
     ftk_free(columns);

@@ -106,6 +106,31 @@ double_would_round(const struct ftk_decimal *number)
            (number->exponent != 0 || (uint64_t)(double)number->digits != number->digits);
 }
 
+static inline bool
+is_long_decimal(const struct ftk_decimal *number)
+{
+    return number->digits >= INPUT_DIGITS_18 && !number->whole;
+}
+
+/* A program may print a double with more digits than it needs.  Those are not lost. */
+bool
+input__loses_digits(struct ftk_text value, enum ftk_decimal_style style)
+{
+    struct ftk_text mantissa = {value.bytes, 0};
+    struct ftk_decimal number;
+
+    if (!ftk_decimal_scan(value, style, &number) || !is_long_decimal(&number))
+        return false;
+    while (mantissa.size < value.size && (value.bytes[mantissa.size] | 0x20) != 'e')
+        mantissa.size++;
+    const bool has_17_digits =
+        !number.truncated &&
+        number.digits % (number.digits >= 10 * INPUT_DIGITS_18 ? 100 : 10) == 0;
+
+    return !has_17_digits &&
+           !ftk_decimal_is_double(mantissa, number_to_double(&number, value, style));
+}
+
 /* Whether to infer a double.  A JSON number follows the rules of kiln_json(3).  A cell that would
  * be rounded to zero, or that has too many digits, is more likely a code. */
 static inline bool
@@ -115,6 +140,8 @@ double_holds(const struct ftk_decimal *number, struct ftk_text value, enum ftk_d
     bool rounds = double_would_round(number);
     double real;
 
+    if (FTK_UNLIKELY(is_long_decimal(number)) && !json && input__loses_digits(value, style))
+        return false;
     if (FTK_LIKELY(!rounds && (abs(number->exponent) <= 280 || number->digits == 0)))
         return true;
     if (rounds && !json)
@@ -163,10 +190,6 @@ number_readings(struct ftk_text value, bool json, uint32_t wanted, uint32_t *saw
         if ((wanted & INPUT_AS_ANY_DOUBLE) != 0 && double_holds(&number, value, style, json))
             found |= INPUT_AS_DOUBLE(FTK_DECIMAL_PLAIN);
         *saw |= INPUT_SAW_DIGITS | (fits ? 0 : INPUT_SAW_FRACTION);
-        if (number.digits >= INPUT_DIGITS_18 && !number.whole &&
-            (number.truncated ||
-             number.digits % (number.digits >= 10 * INPUT_DIGITS_18 ? 100 : 10) != 0))
-            *saw |= INPUT_SAW_LONG_DECIMAL;
         *saw |= found == 0 ? INPUT_SAW_CODE : 0;
         readings |= found << 2 * style;
         if (style == FTK_DECIMAL_PLAIN) /* every style reads bare digits alike */
@@ -371,30 +394,25 @@ input__dump_readings(struct ftk_text value, uint32_t wanted, struct ftk_buffer *
     return readings;
 }
 
-/* Unless the user has declared the type, no conversion may drop a leading zero or round an
- * integer.  CSV on standard input has always dropped the zeros, so there it is only noted. */
+/* Unless the user has declared the type, no conversion may drop a leading zero or digits. */
 static bool
-is_strict(const struct utils_input *input, const struct input_field *field)
-{
-    return !field->declared && (input->options.infer || input->format != INPUT_CSV);
-}
-
-static bool
-number_convert(const struct utils_input *input, struct input_field *field, struct ftk_text value,
+number_convert(const struct input_field *field, struct ftk_text value,
                const struct ftk_decimal *number, kiln_item *item_out)
 {
-    if (FTK_UNLIKELY(number->padded) && !field->declared) {
-        if (is_strict(input, field))
-            return false;
-        field->evidence.saw |= INPUT_SAW_ZEROS_DROPPED;
-    }
+    if (FTK_UNLIKELY(number->padded) && !field->declared)
+        return false;
     if (*value.bytes == '+' && number->whole && field->defined && !field->declared)
         return false; /* the survey would have made it text */
     if (field->type == KILN_INT)
         return ftk_decimal_to_int(number, 0, &item_out->integer);
     item_out->real = number_to_double(number, value, field->style);
-    return isfinite(item_out->real) && (!double_would_round(number) || !is_strict(input, field) ||
-                                        ftk_decimal_is_double(value, item_out->real));
+    if (!isfinite(item_out->real))
+        return false;
+    if (field->declared)
+        return true;
+    if (FTK_UNLIKELY(is_long_decimal(number)))
+        return !input__loses_digits(value, field->style);
+    return !double_would_round(number) || ftk_decimal_is_double(value, item_out->real);
 }
 
 bool
@@ -407,7 +425,8 @@ input__convert(const struct utils_input *input, struct input_field *field, struc
     if (field->type == KILN_ANY) { /* a cell: a number, or else a text as it is */
         if (!field->text_cells && ftk_decimal_scan(value, FTK_DECIMAL_PLAIN, &number) &&
             utils_value_read(KILN_ANY, value.bytes, value.size, scratch, item_out) == FTK_OK &&
-            (item_out->type != KILN_DOUBLE || !double_would_round(&number)))
+            (item_out->type != KILN_DOUBLE ||
+             !(double_would_round(&number) || input__loses_digits(value, FTK_DECIMAL_PLAIN))))
             return true;
         *item_out = (kiln_item){.type = KILN_TEXT, .data = {value.bytes, value.size}};
         return true;
@@ -420,7 +439,7 @@ input__convert(const struct utils_input *input, struct input_field *field, struc
     }
     if (field->type == KILN_INT || field->type == KILN_DOUBLE) {
         if (ftk_decimal_scan(value, field->style, &number))
-            return number_convert(input, field, value, &number, item_out);
+            return number_convert(field, value, &number, item_out);
         if (field->type == KILN_INT || ftk_decimal_scan(value, FTK_DECIMAL_PLAIN, &number))
             return false;
     }
@@ -451,11 +470,11 @@ misfit_reason(const struct utils_input *input, const struct input_field *field,
             return "needs the order of day and month: --date-format dmy or mdy";
         return "is not a date-time such as 2024-02-29T13:05:00Z; see --date-format and --null";
     }
-    if (numeric && number.padded && is_strict(input, field))
+    if (numeric && number.padded && !field->declared)
         return "would lose its leading zero; --type allows that";
     if (numeric)
         return field->type == KILN_INT ? "is not a whole number of 64 bits"
-                                       : "would change as a double";
+                                       : "would change as a double; --type allows that";
     if (ftk_decimal_scan(value, FTK_DECIMAL_COMMA, &number) ||
         ftk_decimal_scan(value, FTK_DECIMAL_POINT, &number))
         return "needs its decimal mark named: --decimal comma or --decimal point";

@@ -197,7 +197,6 @@ state_init(struct utils_input *input, const struct input_attempt *attempt)
     memset(input, 0, sizeof(*input));
     input->source = source;
     input->plain_ids = attempt->plain_ids;
-    input->unfit_line = attempt->unfit_line;
     input->options = options;
     input->body_place = (struct input_place){1, 1};
     input->readings = INPUT_AS_ANYTHING;

@@ -73,6 +73,7 @@ struct utils_input_options {
     enum utils_input_escape escape;
     enum utils_input_orient orient;
     bool no_header, keep_spaces, short_rows, long_rows;
+    bool row_names;   /* the header has no cell for the first column */
     bool raw_text;    /* the cells of a dump have no guards against formulas */
     bool fields_name; /* `fields` names the columns, whatever the first row has */
     bool skip_given;  /* skip `skip` lines instead of detecting title rows */

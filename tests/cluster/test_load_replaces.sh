@@ -60,7 +60,7 @@ for db in directory "kiln://$(address 0)/whole" "kiln://$(address 0)/parts"; do
 
     # A killed load does not meet its own ids, with or without --batch.
     "$kiln" record load "$db" killed many.jsonl --batch 50 >load.log 2>&1 &
-    [ "$db" = directory ] && sleep 0.1 || soon has_at_least killed 100
+    if [ "$db" = directory ]; then sleep 0.1; else soon has_at_least killed 100; fi
     { kill -9 $! && wait $!; } 2>/dev/null
     run record load "$db" killed many.jsonl
     prints 20000 count "$db" killed

@@ -4,7 +4,6 @@
  * Any input is read or refused with a message of one line, and the records do not depend on where
  * the input is cut into chunks.
  */
-#include "ftk/text_decode.h"
 #include "tests/support/input_testing.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -20,13 +19,6 @@ read_once(const uint8_t *data, size_t size, const struct utils_input_options *op
                result.status == FTK_TOOBIG || result.status == FTK_NOTFOUND);
     FTK_ASSERT(strchr(result.error, '\n') == NULL);
     return result;
-}
-
-/* A byte order mark is skipped in UTF-8 with stray bytes, but is text in Windows-1252. */
-static bool
-rows_depend_on_guess(const uint8_t *data, size_t size)
-{
-    return memmem(data, size, "\xef\xbb\xbf", 3) != NULL && ftk_utf8_prefix(data, size) < size;
 }
 
 int
@@ -53,6 +45,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         {.infer = true, .csv = true, .escape = UTILS_INPUT_ESCAPE_POSTGRES},
         {.infer = true, .csv = true, .escape = UTILS_INPUT_ESCAPE_MYSQL, .no_header = true},
         {.csv = true, .escape = UTILS_INPUT_ESCAPE_MYSQL, .separator = ',', .quote = '"'},
+        {.infer = true, .csv = true, .row_names = true},
     };
     struct utils_input_options options;
     struct input_result whole, cut;
@@ -65,12 +58,9 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     whole = read_once(data + 1, size - 1, &options);
     options.chunk_bytes = 1 + size % 23;
     cut = read_once(data + 1, size - 1, &options);
-    /* The guess of Windows-1252 sees only the chunk that has the first bad byte. */
-    if (rows_depend_on_guess(data + 1, size - 1))
-        return 0;
     if (strstr(whole.error, "not UTF-8") == NULL && strstr(cut.error, "not UTF-8") == NULL)
         FTK_ASSERT((whole.status == FTK_OK) == (cut.status == FTK_OK));
     if (whole.status == FTK_OK && cut.status == FTK_OK)
-        FTK_ASSERT(whole.count == cut.count && (whole.sum == cut.sum || whole.western));
+        FTK_ASSERT(whole.count == cut.count && whole.sum == cut.sum);
     return 0;
 }

@@ -13,7 +13,6 @@ struct input_result {
     ftk_status status;
     char error[FTK_ERROR_TEXT_MAX];
     uint64_t count;
-    bool western; /* some bytes were read as Windows-1252 */
     uint64_t sum; /* over the ids and the contents of the records, in their order */
     uint64_t notes_sum;
 };
@@ -60,7 +59,6 @@ out:
     utils_input_close(input);
     load_target_release(&target);
     fclose(out);
-    result.western = strstr(written, "Windows-1252") != NULL;
     if (strstr(written, "note: ") != NULL)
         result.notes_sum =
             ftk_checksum(strstr(written, "note: "), strlen(strstr(written, "note: ")), 0);

@@ -104,7 +104,7 @@ options_hash(const struct utils_call *call)
         UTILS_CSV,    UTILS_FIELDS,  UTILS_SEPARATOR,   UTILS_ENCODING,   UTILS_TYPE,
         UTILS_NULL,   UTILS_DECIMAL, UTILS_DATE_FORMAT, UTILS_SKIP,       UTILS_NO_HEADER,
         UTILS_QUOTE,  UTILS_ESCAPE,  UTILS_KEEP_SPACES, UTILS_SHORT_ROWS, UTILS_LONG_ROWS,
-        UTILS_MEMBER, UTILS_ORIENT,  UTILS_COMMENT,     UTILS_RAW_TEXT};
+        UTILS_MEMBER, UTILS_ORIENT,  UTILS_COMMENT,     UTILS_RAW_TEXT,   UTILS_ROW_NAMES};
     uint64_t hash = 0;
 
     for (size_t i = 0; i < sizeof(options) / sizeof(options[0]); i++)
@@ -123,7 +123,7 @@ options_take(const struct utils_call *call, const char *path, struct utils_input
     bool of_csv = (path == NULL && utils_given(call, UTILS_FIELDS)) ||
                   utils_given(call, UTILS_SEPARATOR) || utils_given(call, UTILS_NO_HEADER) ||
                   utils_given(call, UTILS_QUOTE) || utils_given(call, UTILS_ESCAPE) ||
-                  utils_given(call, UTILS_COMMENT);
+                  utils_given(call, UTILS_COMMENT) || utils_given(call, UTILS_ROW_NAMES);
 
     *options = (struct utils_input_options){
         .infer = path != NULL,
@@ -139,13 +139,17 @@ options_take(const struct utils_call *call, const char *path, struct utils_input
         .fields_name = utils_given(call, UTILS_NO_HEADER),
         .keep_spaces = utils_given(call, UTILS_KEEP_SPACES),
         .raw_text = utils_given(call, UTILS_RAW_TEXT),
+        .row_names = utils_given(call, UTILS_ROW_NAMES),
         .short_rows = utils_given(call, UTILS_SHORT_ROWS),
         .long_rows = utils_given(call, UTILS_LONG_ROWS),
         .skip_given = utils_given(call, UTILS_SKIP)};
     if (options->csv ? options->member != NULL || utils_given(call, UTILS_ORIENT) : of_csv) {
-        utils_complain(call,
-                       "--fields, --separator, --quote, --escape, --comment and --no-header need "
-                       "--csv, and --member and --orient need JSON");
+        utils_complain(call, "--fields, --separator, --quote, --escape, --comment, --no-header and "
+                             "--row-names need --csv, and --member and --orient need JSON");
+        return false;
+    }
+    if (options->row_names && (options->fields != NULL || options->no_header)) {
+        utils_complain(call, "--row-names excludes --fields and --no-header");
         return false;
     }
     return form_take(call, options) && character_take(call, UTILS_SEPARATOR, &options->separator) &&

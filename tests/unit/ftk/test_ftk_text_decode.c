@@ -52,7 +52,7 @@ every_form_gives_the_same_lines(void)
         {BYTES("x\r\rö\r"), NULL},
         {BYTES("\xef\xbb\xbfx\n\nö\n"), "latin1"},
         {BYTES("\xff\xfex\0\n\0\n\0\xf6\0"), NULL},
-        {BYTES("\0x\0\n\0\n\0\xf6"), NULL},
+        {BYTES("\0x\0\n\0\n\0\xf6"), "UTF-16BE"},
         {BYTES("x\n\n\xf6"), "windows-1252"},
     };
     struct ftk_buffer text = {0};
@@ -63,10 +63,8 @@ every_form_gives_the_same_lines(void)
     }
     CHECK_STATUS(lines_join(file_with(BYTES("\xff\xfex\0y")), NULL, 9, &text), FTK_INVALID);
     CHECK_STATUS(lines_join(file_with(BYTES("x\n\x81")), "cp1250", 9, &text), FTK_INVALID);
-    CHECK_OK(lines_join(file_with(BYTES("\x80\x81\xe9")), "cp1252", 9, &text));
-    CHECK_STR((char *)text.bytes, "€\xc2\x81é|");
-    CHECK_OK(lines_join(file_with(BYTES("é\xe9\n€\xc3")), FTK_ENCODING_MIXED, 9, &text));
-    CHECK_STR((char *)text.bytes, "éé|€Ã|");
+    CHECK_STATUS(lines_join(file_with(BYTES("\x80\x81")), "cp1252", 9, &text), FTK_INVALID);
+    CHECK_STATUS(lines_join(file_with(BYTES("\0x\0\n")), NULL, 9, &text), FTK_INVALID);
     CHECK_STATUS(lines_join(file_with(BYTES("x")), "no-such", 9, &text), FTK_INVALID);
     CHECK_STATUS(lines_join(file_with(BYTES("x\nlong\n")), NULL, 3, &text), FTK_TOOBIG);
     CHECK_STR((char *)text.bytes, "x|");

@@ -48,9 +48,9 @@ rotated() {
 
 parts_arrive_later() {
     numbers 1 5 | split -l 3 && stores 2 xaa && stores 3 xab && rm xa? &&
-        printf '%s\n' k,v '1,"C:\\dir, x"' >part-1.csv && stores 1 part-1.csv &&
-        printf '%s\n' k,v '2,"12\" pipe"' >part-2.csv && declines 'part-1.csv.*--restart' part-2.csv &&
-        stores 1 part-2.csv --escape backslash
+        printf '%s\n' a,b c,d >part-2.csv && stores 1 part-2.csv &&
+        printf '%s\n' k,v e,f >part-1.csv && declines 'part-2.csv.*--restart' part-1.csv &&
+        stores 1 part-1.csv --skip 0
 }
 
 # identities_try DATABASE

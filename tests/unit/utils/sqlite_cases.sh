@@ -197,7 +197,7 @@ loads_check() {
     run 0 record dump "$1" users
     mv out.txt users.jsonl
     run 0 sql "$1" "DELETE FROM users WHERE id = 1; UPDATE users SET name = 'x', day = '2000-01-01'"
-    run 0 record load "$1" users users.jsonl
+    run 0 record load "$1" users users.jsonl --replace
     run 0 record dump "$1" users
     cmp out.txt users.jsonl || fault "a dump of a declared table does not come back"
     rows "$1" 'SELECT id FROM seen' '1 2 3 1'

@@ -71,25 +71,40 @@ every_form_of_a_long_table_gives_the_same_records(void)
     enum { ROWS = 30000 };
     static const struct {
         const char *start, *before, *between, *after, *separator, *end;
+        struct utils_input_options options;
     } forms[] = {
-        {"n,s\n", "", ",\"a \"\"b\"\", c\"", "\n", "", ""},
-        {"n,s\n", "", ",\"a \\\"b\\\", c\"", "\n", "", ""},
-        {"n,s\r\n", "", ",\"a \"b\", c\"", "\r\n", "", ""},
-        {"n,s\r", "", ",\"a \"\"b\"\", c\"", "\r", "# it's \"\r", ""},
-        {"n      s\n", "", "      a \"b\", c", "\n", "", ""},
-        {"", "[{\"n\":", ",\"s\":\"a \\\"b\\\", c\"", "}]", "[]\n", ""},
-        {"{\"data\":[", "{\"n\":", ",\"s\":\"a \\\"b\\\", c\"", "}", ",", "],\"next\":[{}]}"},
-        {"{\"columns\":[\"n\",\"s\"],\"data\":[", "[", ",\"a \\\"b\\\", c\"", "]", ",", "]}"},
-        {"[[\"n\",\"s\"],", "[", ",\n\"a \\\"b\\\", c\"", "]", ",", "]"},
+        {"n,s\n", "", ",\"a \"\"b\"\", c\"", "\n", "", "", {0}},
+        {"n,s\n",
+         "",
+         ",\"a \\\"b\\\", c\"",
+         "\n",
+         "",
+         "",
+         {.escape = UTILS_INPUT_ESCAPE_BACKSLASH}},
+        {"n,s\r\n", "", ",\"a \"b\", c\"", "\r\n", "", "", {.escape = UTILS_INPUT_ESCAPE_NONE}},
+        {"n,s\r", "", ",\"a \"\"b\"\", c\"", "\r", "# it's \"\r", "", {.comment = "#"}},
+        {"n      s\n", "", "      a \"b\", c", "\n", "", "", {0}},
+        {"", "[{\"n\":", ",\"s\":\"a \\\"b\\\", c\"", "}]", "[]\n", "", {0}},
+        {"{\"data\":[",
+         "{\"n\":",
+         ",\"s\":\"a \\\"b\\\", c\"",
+         "}",
+         ",",
+         "],\"next\":[{}]}",
+         {.member = "data"}},
+        {"{\"columns\":[\"n\",\"s\"],\"data\":[", "[", ",\"a \\\"b\\\", c\"", "]", ",", "]}", {0}},
+        {"[[\"n\",\"s\"],", "[", ",\n\"a \\\"b\\\", c\"", "]", ",", "]", {0}},
     };
     struct ftk_buffer text = {0};
     uint64_t sum = 0;
 
     for (size_t i = 0; i < sizeof(forms) / sizeof(forms[0]); i++) {
-        const struct utils_input_options options = {
-            .infer = true, .threads = 1 + i % 2, .chunk_bytes = 3001};
+        struct utils_input_options options = forms[i].options;
         struct input_result result;
 
+        options.infer = true;
+        options.threads = 1 + i % 2;
+        options.chunk_bytes = 3001;
         ftk_buffer_clear(&text);
         ftk_buffer_printf(&text, "%s", forms[i].start);
         for (int row = 0; row < ROWS; row++)
@@ -107,7 +122,7 @@ every_form_of_a_long_table_gives_the_same_records(void)
 static void
 doubles_are_those_of_strtod(void)
 {
-    const struct utils_input_options options = {.infer = true, .create = true};
+    const struct utils_input_options options = {.infer = true, .create = true, .types = "x:double"};
     kiln_txn *txn = transfer_fuzz_begin();
     struct ftk_buffer text = {0};
     struct ftk_random random;
@@ -145,8 +160,7 @@ refused_memory_is_an_error(void)
     static const char *const inputs[] = {
         "Title row\n\na,a,,g:group\n\"x\"\"\",NaN,1,\"{\"\"k\"\":1}\"\n2,3.5,,\n",
         "[{\"a\":\"\\n\",\"g\":{\"h\":{\"$bytes\":\"00\"}},\"m\":[[1]]},{\"a\":1}]",
-        "# c\na  b\n1  \xe9\n# d\n2  y\n",
-        "{\"data\":{\"a\":{\"0\":\"\\n\",\"2\":\"x\"},\"b\":{\"0\":1,\"2\":2}}}",
+        "a  b\n1  x\n2  y\n", "{\"a\":{\"0\":\"\\n\",\"2\":\"x\"},\"b\":{\"0\":1,\"2\":2}}",
         "{\"k1\":{\"a\":\"\\n\"},\"k2\":{\n\"a\":\n\"x\"}}"};
     const struct utils_input_options options = {.infer = true};
     struct ftk_buffer text = {0};
@@ -209,7 +223,7 @@ the_loader_and_the_library_agree_on_numbers(void)
                                           "01",
                                           "2.0",
                                           "1e2",
-                                          "1.0000000000000000001",
+                                          "1.0000000000000001",
                                           "9007199254740993",
                                           "9007199254740993.0",
                                           "9223372036854775807",

@@ -204,7 +204,7 @@ blocks_give_the_cells_of_single_bytes(void)
         struct input_result results[2];
 
         ftk_buffer_clear(&text);
-        ftk_buffer_printf(&text, "a,b,c\n");
+        ftk_buffer_printf(&text, "a, b, c\n"); /* so cells are trimmed */
         for (int row = 0; row < 200; row++)
             row_add(&text);
         text.size -= round % 2;

@@ -37,7 +37,7 @@ for text in 'item,n\ntea,1\nKöln,2' 'item;n\r\ntea;1\r\nKöln;2\r\n' 'item\tn\r
     'item | n\ntea | 1\nKöln | 2\n' 'sep=:\nitem:n\ntea:1\nKöln:2\n' '"item", "n"\n"tea", "1"\nKöln,2' \
     '\n,\nitem,n\n\ntea,1\n  \n,\nKöln,2\n\n' 'item,n,\ntea,1,\nKöln,2\n' 'item,n\ntea,1,\nKöln,2,\n' \
     'Stock list\nitem,n\ntea,1\nKöln,2\n' 'Stock;\n;\nitem;n\ntea;1\nKöln;2\n' \
-    '\357\273\277item,n\ntea,1\nKöln,2' 'item,n\ntea,1\nK\366ln,2\n' \
+    '\357\273\277item,n\ntea,1\nKöln,2' \
     '{"item":"tea","n":1}\r{"item":"K\\u00f6ln","n":2}' '[{"item":"tea","n":1},\n{"item":"Köln","n":2}]' \
     '{\n  "item": "tea",\n  "n": 1\n}\n{\n  "item": "Köln",\n  "n": 2\n}\n'; do
     gives "$text" "$two"
@@ -55,8 +55,6 @@ gives 'a,b,,,,\nx,y,,,,\n\n,z,,,,\n' '{"a":"x","b":"y"}{"b":"z"}'
 gives 'a,b\n\nx,y,\n\nz,w,\n' '{"a":"x","b":"y"}{"a":"z","b":"w"}'
 gives 'Source,Bank\n\na,b,c\nx,y,z\n' '{"a":"x","b":"y","c":"z"}'
 says notes.txt '"Source,Bank" is skipped as a title'
-gives 'a\n0.50000000000000000001\n' '{"a":0.5}'
-says notes.txt 'more digits than a double holds'
 gives '1,x\n2,y\n' '{"column1":1,"column2":"x"}{"column1":2,"column2":"y"}' --no-header
 gives 'a\tb\n"x" y\t1\n' '{"a":"\"x\" y","b":1}' --quote none
 gives 'a,b\n1\n' '{"a":1}' --short-rows
@@ -94,8 +92,6 @@ gives 'a;b\n1,234;1.234\n' '{"a":1.234,"b":1234}' --decimal comma
 gives 'a,b\n007,1\n' '{"a":7,"b":"1"}' --type 'a:int,*:text'
 gives '{"a":"20240229","b":18446744073709551615}' '{"a":"20240229","b":18446744073709551615}'
 says notes.txt 'b: any'
-gives 'a\tb\n"x\t1\ny"\t2\n' '{"a":"x\t1\ny","b":2}'
-says notes.txt '--quote none'
 refused '["x"]' 'holds other values'
 refused '{"$id":0}' '$$id'
 refused 'a\n1.5\n' 'is not a whole number' --type a:int
@@ -135,6 +131,9 @@ run 0 record get db b 1
 prints out.txt '{"$id":1,"id":"A-1","zip":"01234"}'
 printf '{"zip":"01234"}' >in.txt
 run 1 record load db a
+says err.txt 'would lose its leading zero'
+printf 'zip\n01234\n' >in.txt
+run 1 record load db a --csv
 says err.txt 'would lose its leading zero'
 printf 'stock,note\n9, x \n' >in.txt
 run 1 record load db c --create

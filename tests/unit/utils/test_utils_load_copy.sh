@@ -43,7 +43,9 @@ gives '' '{"n":1,"t":"t"}{"n":2,"t":"f"}' '' "$pg --type t:text"
 gives '1\tf\n2\tm\n' '{"n":1,"t":"f"}{"n":2,"t":"m"}' 'is text because' "$pg"
 gives 'a;b\nx;y\n' '{"a;b":"x;y"}' 'see --separator' '--escape postgres'
 gives 'a\tb\nx\ty\n' '{"a":"x","b":"y"}' 'first row is read as the header' '--escape postgres'
-gives 'n\tt\n1\ta\\nb\n\\.\n' '{"n":1,"t":"a\nb"}' 'as with --escape postgres'
+gives 'n\tt\n1\ta\\nb\n\\.\n' '{"n":1,"t":"a\nb"}' 'as the header' '--escape postgres'
+run 1 record load none c f --dry-run
+says err.txt 'can be read with --escape postgres'
 # shellcheck disable=SC2086
 {
     refused '1\ta\n\\.\n2\tb\n' 'line 2, column 1: more data follows this end marker' $pg

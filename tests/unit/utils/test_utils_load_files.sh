@@ -47,9 +47,7 @@ together 'a;b\n3,500;x\n' 'a;b\n2,5;y\n' '{"a":3.5,"b":"x"}{"a":2.5,"b":"y"}'
 together 'a;b\n3,500;x\n' 'a,b\n2.5,y\n' '{"a":"3,500","b":"x"}{"a":"2.5","b":"y"}'
 together 'd,n\n01/02/2024,1\n' 'd,n\n13/02/2024,2\n' '{"d":@2024-02-01,"n":1}{"d":@2024-02-13,"n":2}'
 together 'd,n\n01/02/2024,1\n' 'd,n\n2024-02-13,2\n' '{"d":"01/02/2024","n":1}{"d":"2024-02-13","n":2}'
-together 'a,b\n\351,1\n' 'a,b\n\303\251,2\n' '{"a":"é","b":1}{"a":"é","b":2}'
-says notes.txt 'note: first: the input is not UTF-8'
-together '#x y\na,b\n1,"p\\"q"\n' 'a,b\n2,r\n' '{"a":1,"b":"p\"q"}{"a":2,"b":"r"}'
+together '\357\273\277a,b\né,1\n' 'a;b\né;2\n' '{"a":"é","b":1}{"a":"é","b":2}'
 
 # ---- formats mix
 together 'a,b\n1,x\n' '{"a":2.5,"g":{"h":1}}\n' '{"a":1.0,"b":"x"}{"a":2.5,"g":{"h":1}}'

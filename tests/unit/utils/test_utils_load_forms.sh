@@ -29,9 +29,8 @@ gives() {
 # suggested -- the options with which the first message that has some ends, quotes included
 suggested() {
     local valued='comment|decimal|encoding|escape|member|null|orient|quote|separator|skip|type'
-    local option="--(short-rows|long-rows|keep-spaces|($valued) ('([^']|'\\\\'')*'|[a-z0-9-]+))"
-    sed -E 's/--encoding, such as/--encoding/; s/\(--max-record\)//' notes.txt |
-        grep -Eo -m 1 -e "$option( $option)*" | tail -n 1
+    local option="--(short-rows|long-rows|no-header|row-names|($valued) ('([^']|'\\\\'')*'|[a-z0-9-]+))"
+    grep -Eo -m 1 -e "$option( $option)*" notes.txt | tail -n 1
 }
 
 # remedy TEXT RECORDS -- with the options that a note or the error suggests, it loads as these
@@ -41,12 +40,21 @@ remedy() {
     "$kiln" record load none c f --dry-run >out.txt 2>notes.txt
     options=$(suggested)
     [ -n "$options" ] || fault "$1: no option is suggested: $(cat notes.txt)"
-    eval "set -- \"\$2\" $options"
+    gives_with "$2" "$options"
+}
+
+# asks TEXT RECORDS OPTIONS -- it is refused with these options, and they load it as these records
+asks() {
+    refused "$1" "$3"
+    gives_with "$2" "$3"
+}
+gives_with() {
+    eval "set -- \"\$1\" $2"
     rm -rf remedy.db
     run 0 record load remedy.db c f "${@:2}" --durability lazy
     run 0 record dump remedy.db c
     [ "$(sed -E 's/^\{"\$id":[0-9]+,?/{/' out.txt | tr -d '\n')" = "$1" ] ||
-        fault "$(head -c 200 f | cat -v) $options: $(cat out.txt), not $1"
+        fault "$(head -c 200 f | cat -v) ${*:2}: $(cat out.txt), not $1"
 }
 
 # refused TEXT WORDS OPTION...
@@ -68,14 +76,14 @@ counts() {
 two='{"item":"tea","n":1}{"item":"rice","n":2}'
 
 # ---- quotes
-gives 'a,b\n"5\\" x, y",1\n"c:\\\\d\\e",2\nx\\,y,3\n' \
+asks 'a,b\n"5\\" x, y",1\n"c:\\\\d\\e",2\nx\\,y,3\n' \
     '{"a":"5\" x, y","b":1}{"a":"c:\\d\\e","b":2}{"a":"x,y","b":3}' '--escape backslash'
 gives 'a,b\n"c:\\d\\",1\n"\\\\",2\n' '{"a":"c:\\d\\","b":1}{"a":"\\\\","b":2}' ''
-gives 'a,b\n"a "b" c",1\n"Al" Y,"2"\n"say "hi", ok",3\n"x""\ny",4\n' \
+asks 'a,b\n"a "b" c",1\n"Al" Y,"2"\n"say "hi", ok",3\n"x""\ny",4\n' \
     '{"a":"a \"b\" c","b":1}{"a":"\"Al\" Y","b":2}{"a":"say \"hi\", ok","b":3}{"a":"x\"\ny","b":4}' \
     '--escape none'
-gives 'a\tb\n"x\t1\ny\t2\n' '{"a":"\"x","b":1}{"a":"y","b":2}' '--quote none'
-gives 'a,b\nx\ry,1\n' '{"a":"x\ry","b":1}' '--escape none'
+asks 'a\tb\n"x\t1\ny\t2\n' '{"a":"\"x","b":1}{"a":"y","b":2}' '--quote none'
+asks 'a,b\nx\ry,1\n' '{"a":"x\ry","b":1}' '--escape none'
 refused 'a,b\n"5\\" x",1\n' 'can be read with --escape backslash' --escape double
 remedy 'a,b\n1,"cut' '{"a":1,"b":"\"cut"}'
 refused 'a,b\n1,"x"\n"2,3","cut' 'never closed'
@@ -84,11 +92,15 @@ refused 'a,b\n1,"x"\n"2,3","cut' 'never closed'
 named='{"column1":1,"item":"tea","n":1}{"column1":2,"item":"rice","n":2}'
 for text in '"item" "n"\n"1" "tea" 1\n"2" "rice" 2\n' 'item n\n1 tea 1\n2 rice 2\n' \
     'item\tn\n1\ttea\t1\n2\trice\t2\n' '"item","n"\r\n"1","tea",1\r\n"2","rice",2\r\n' \
-    '"","item","n"\n"1","tea",1\n"2","rice",2\n' '  item n\n1  tea 1\n2 rice 2\n'; do
-    gives "$text" "$named" 'row names'
+    'item;n\n1;tea;1\n2;rice;2\n'; do
+    asks "$text" "$named" --row-names
 done
-gives '"x"\n"a b" 5\n"c" 6\n' '{"column1":"a b","x":5}{"column1":"c","x":6}' 'row names'
-gives '"x" "y"\n"1" "5\\" z" 2\n' '{"column1":1,"x":"5\" z","y":2}' '--escape backslash'
+gives '"","item","n"\n"1","tea",1\n"2","rice",2\n' "$named" 'row names'
+gives '  item n\n1  tea 1\n2 rice 2\n' "$named" 'row names'
+asks 'id;item\n1;tea;EUR\n2;rice;EUR\n' '{"id":1,"item":"tea","surplus":"EUR"}{"id":2,"item":"rice","surplus":"EUR"}' --long-rows
+remedy 'a,b\n1,2,3\n4,5\n' '{"a":1,"b":2,"surplus":3}{"a":4,"b":5}'
+asks '"x"\n"a b" 5\n"c" 6\n' '{"column1":"a b","x":5}{"column1":"c","x":6}' --row-names
+gives '"x" "y"\n"1" "5\\" z" 2\n' '{"column1":1,"x":"5\" z","y":2}' 'spaces' '--escape backslash --row-names'
 gives 'a\tb\nx\t1\t\ny\t2\t\n' '{"a":"x","b":1}{"a":"y","b":2}' ''
 gives '"My list"\n"a","b"\n"x","y"\n' '{"a":"x","b":"y"}' 'skipped as a title'
 remedy 'Place\tOslo\nh\tt\tw\n1\t2\t3\n4\t5\t6\n' '{"h":1,"t":2,"w":3}{"h":4,"t":5,"w":6}'
@@ -99,20 +111,34 @@ refused 'a\tb\nx\t1\t2\nx\t3\t4\n' 'the row has 3 cells'
 for text in '# c\nitem,n\ntea,1\n# a "b\nrice,2\n#end' 'item,n\ntea,1\n# x, y\nrice,2\n' \
     '// c\nitem;n\ntea;1\n// d\nrice;2\n' '%% c\n\nitem,n\ntea,1\nrice,2\n%%\n' \
     '# c, d, e\nitem  n\ntea   1\nrice  2\n' \
-    "$(printf '# a, b, c\\n%.0s' {1..150})"'item;n\ntea;1\nrice;2\n' \
-    '# c\n{"item":"tea","n":1}\n{"item":"rice","n":2}'; do
-    gives "$text" "$two" 'comment'
+    "$(printf '# a, b, c\\n%.0s' {1..150})"'item;n\ntea;1\nrice;2\n'; do
+    refused "$text" --comment
+    remedy '' "$two"
 done
+gives '# c\n{"item":"tea","n":1}\n{"item":"rice","n":2}' "$two" 'comment'
 gives '# place: north, height: 2\nitem,n\ntea,1\nrice,2\n' "$two" 'skipped as a title'
-gives '# c\n# x y\n1 2\n' '{"x":1,"y":2}' 'line 2 is read as the header'
-gives '# my list\nname\nx\n' '{"name":"x"}' 'skipped as comments'
-gives 'c,n\n#fff,w\n# note\n#000,b\n' '{"c":"#fff","n":"w"}{"c":"#000","n":"b"}' 'first line 3'
+asks '# my list\nname\nx\n' '{"name":"x"}' "--comment '#'"
+asks 'c,n\n#fff,w\n# note\n#000,b\n' '{"c":"#fff","n":"w"}{"c":"#000","n":"b"}' "--comment '# '"
+asks 'a,n\nx,3\n# of cups,no\n' '{"a":"x","n":"3"}{"a":"# of cups","n":"no"}' '--comment none'
+remedy 'n,a\n#1,tea\n#2,cup, large\n' '{"n":"#1","a":"tea"}{"n":"#2","a":"cup","surplus":" large"}'
+remedy 'k,a,b\nx,1,2\n%% change,5\n' '{"k":"x","a":1,"b":2}{"k":"% change","a":5}'
 gives '#,n\n1,x\n2,y\n' '{"#":1,"n":"x"}{"#":2,"n":"y"}' ''
 gives '# of cups,n\n1,x\n2,y\n' '{"# of cups":1,"n":"x"}{"# of cups":2,"n":"y"}' 'starts with #'
 gives '!a\nitem,n\ntea,1\n!b,c\nrice,2\n' "$two" '' '--comment !'
 refused 'a,b\n1,2\n# c\n' 'the row has 1 cells' --comment none
 remedy 'a,b\nx,y\n# c, d\n' '{"a":"x","b":"y"}'
 remedy '# a, b\nc, d\nx, y\n' '{"c":"x","d":"y"}'
+
+# ---- a first row that may be data, a title or the header
+asks '2024-01-05,tea\n2024-01-06,rice\n' '{"2024-01-05":{"$datetime":"2024-01-06T00:00:00Z"},"tea":"rice"}' '--skip 0'
+remedy '7,tea\n8,rice\n' '{"column1":7,"column2":"tea"}{"column1":8,"column2":"rice"}'
+remedy 'My list\nx,1,2\ny,3,4\n' \
+    '{"column1":"x","column2":1,"column3":2}{"column1":"y","column2":3,"column3":4}'
+gives 'n,2024\n1,2\n' '{"n":1,"2024":2}' ''
+asks 'k,,\na,b,c\nd,e,f\n' '{"k":"a","column2":"b","column3":"c"}{"k":"d","column2":"e","column3":"f"}' '--skip 0'
+asks '' '{"a":"d","b":"e","c":"f"}' '--skip 1'
+asks 'a\tb\n"x\t1\ny"\t2\n' '{"a":"x\t1\ny","b":2}' "--quote '\"'"
+asks '' '{"a":"\"x","b":1}{"a":"y\"","b":2}' '--quote none'
 
 # ---- aligned columns
 gives 'item  town      n\n----  --------  --\ntea   New York   3\nrice            14\n' \
@@ -122,8 +148,8 @@ gives 'Full name  Age\nAnna Berg  3\nJörg Doe   4\n' \
 gives 'a  b\nNew York  1\nRome  2\n' '{"a":"New York","b":1}{"a":"Rome","b":2}' 'spaces separate'
 gives 'n  s\n1  a, b\n2  c, d\n' '{"n":1,"s":"a, b"}{"n":2,"s":"c, d"}' 'aligned'
 gives 'Stock   list\nitem,n\ntea,1\nrice,2\n' "$two" 'skipped as a title'
-gives '#  s\n1  a\n2  b\n' '{"#":1,"s":"a"}{"#":2,"s":"b"}' 'aligned'
-gives '# of cups\n1\n2\n' '{"# of cups":1}{"# of cups":2}' 'read as the header'
+asks '#  s\n1  a\n2  b\n' '{"#":1,"s":"a"}{"#":2,"s":"b"}' '--comment none'
+asks '# of cups\n1\n2\n' '{"# of cups":1}{"# of cups":2}' '--comment none'
 gives 'x y\n1 2\n' '{"x":1,"y":2}' 'spaces separate'
 gives ' item | n\n------+---\n tea  | 1\n rice | 2\n' "$two" 'underlines'
 gives 'full name\nJo  Li\nAl Wu\nBo Yu\nEd Ma\n' \
@@ -136,8 +162,8 @@ remedy 'item\tn\ntea\t\t1\nrice\t2\n' "$two"
 counts 1501
 says out.txt 'b: int'
 echo 'that is all' >>f
-counts 1502
-says err.txt 'line 1503 does not fit'
+refused '' 'if it is one column, use --separator tab'
+counts 1502 --separator tab
 
 # ---- rows of the wrong width, empty rows, long names
 remedy 'Place,Oslo\nHeight,59\nh,t,w\n1,2,3\n4,5,6\n' '{"h":1,"t":2,"w":3}{"h":4,"t":5,"w":6}'
@@ -160,15 +186,12 @@ says out.txt '(empty): int'
 counts 1
 
 # ---- encodings and archives
-gives 'a\nCaf\351\nodd \201 byte\n' "$(printf '{"a":"Café"}{"a":"odd \302\201 byte"}')" Windows-1252
-gives 'a,b\nKöln,K\366ln\n' '{"a":"Köln","b":"Köln"}' 'stray bytes'
-gives '\357\273\277a\n\351t\351\n' '{"a":"été"}' 'stray bytes'
-{ printf 'a\nK\366ln\n'; yes x | head -n 200000; echo Köln; } >f
-counts 200002
-says out.txt 'UTF-8+Windows-1252'
-for sample in windows-1251:Москва cp932:こんにちは macintosh:München; do
+refused 'a\nx\n\357\273\277\351t\351\n' 'line 3, column 2: the text is not UTF-8 (byte 0xe9); name its --encoding'
+refused '\357\273\277a\n\351t\351\n' 'correct the input there'
+for sample in windows-1252:Café cp1250:Győr windows-1251:Москва cp932:こんにちは UTF-16BE:München; do
     printf 'a\n%s\n' "${sample#*:}" | iconv -f UTF-8 -t "${sample%:*}" >f
-    remedy '' "{\"a\":\"${sample#*:}\"}"
+    refused '' --encoding
+    gives_with "{\"a\":\"${sample#*:}\"}" "--encoding ${sample%:*}"
 done
 refused 'a\nx\n\230' 'line 3, column 1: the text is not in the encoding' --encoding windows-1251
 mkdir -p pack/deep
@@ -214,13 +237,25 @@ gives 'a,b,c\n1,1.5,1\n2,2.5,2\n03,2.5.1,3.5\n' \
     '{"a":"1","b":"1.5","c":1.0}{"a":"2","b":"2.5","c":2.0}{"a":"03","b":"2.5.1","c":3.5}' '"03" in line 4'
 gives 'a,b,c,d\n1.50,1.0,1,1e-07\n2.25,2.25,2.5,0.25\n' \
     '{"a":1.5,"b":1.0,"c":1.0,"d":1e-7}{"a":2.25,"b":2.25,"c":2.5,"d":0.25}' ''
-remedy 'a,b\nx,1\nx ,2\n' '{"a":"x","b":1}{"a":"x ","b":2}'
+
+# ---- cells keep their spaces and digits
+gives 'a,b\nx, 1\nx ,2 \n ,3\n' '{"a":"x","b":1}{"a":"x ","b":2}{"a":" ","b":3}' ''
+gives 'a ,b,c\n x,y,z\n' '{"a":" x","b":"y","c":"z"}' ''
+gives 'a, b\nx, "y, z"\n' '{"a":"x","b":"y, z"}' ''
+gives 'x, y\n' '{"a":"x","b":"y"}' '' '--fields a,b'
+gives 'x,y\nx, y\n' '{"a":"x","b":"y"}{"a":"x","b":" y"}' '' '--fields a,b'
+gives 'a,b\n0.12345678901234567891,1.000000000000000056e-01\n' '{"a":"0.12345678901234567891","b":0.1}' "'a' is text"
+asks '{"a":0.50000000000000000001}' '{"a":0.5}' "--type 'a:double'"
+asks '' '{"a":"0.50000000000000000001"}' "--type 'a:text'"
+gives '{"a":0.100000000000000005551}' '{"a":0.1}' ''
+asks 'a:double;b\n1.234;x\n' '{"a":1.234,"b":"x"}' '--decimal point'
+asks '' '{"a":1234.0,"b":"x"}' '--decimal comma'
 
 # ---- tables in JSON
 rows='[{"item":"tea","n":1},{"item":"rice","n":2}]'
 gives '[{"item":"tea","n":1}][]\n[{"item":"rice","n":2}]\n' "$two" 'another array'
-gives '{"meta":{"total":2},"data":{"items":'"$rows"'},"next":null}' "$two" "--member 'data.items'"
-gives '{"schema":{"fields":[{"name":"item"},{"name":"n"},{"name":"pad"}]},"data":'"$rows}" "$two" data
+asks '{"meta":{"total":2},"data":{"items":'"$rows"'},"next":null}' "$two" "--member 'data.items'"
+asks '{"schema":{"fields":[{"name":"item"},{"name":"n"},{"name":"pad"}]},"data":'"$rows}" "$two" "--member 'data'"
 gives '{"item":{"0":"tea","1":"rice"},"n":{"0":1,"1":2}}' "$two" '--orient columns'
 gives '{"columns":["item","n"],"index":[0,1],"data":[["tea",1],["rice",2]]}' "$two" '--orient split'
 gives '[["item","n"],\n["tea",1],["rice",2]]' "$two" 'names the fields'
@@ -234,12 +269,13 @@ gives '{"id":7,"items":[{"a":1},{"a":2}]}' '{"id":7,"items":[{"a":1},{"a":2}]}' 
 gives '{"name":"x","home":{"town":"y"}}' '{"name":"x","home":{"town":"y"}}' ''
 gives '{"data":[{"a":1},{"a":2}]}\n{"b":1}' '{"data":[{"a":1},{"a":2}]}{"b":1}' ''
 gives '{"by":{"$ref":"u","$id":{"$oid":"1f"}}}' '{"by":{"$ref":"u","$id":{"$oid":"1f"}}}' ''
+gives '{"$id":"1"}{"$id":"1"}' '{"$$id":"1"}{"$$id":"1"}' 'ordinary fields'
 gives '{"$id":"x"}' '{"$$id":"x"}' 'ordinary fields'
 remedy '{"id":7,"it'"'"'s":'"$rows}" "$two"
 remedy '{"item":["tea","rice"],"n":[1,2]}' "$two"
-remedy '{"data":[{"a":1},{"a":2}]}' '{"data":[{"a":1},{"a":2}]}'
+asks '{"data":[{"a":1},{"a":2}]}' '{"data":[{"a":1},{"a":2}]}' '--orient records'
 remedy '[1,2]' '{"column1":1}{"column1":2}'
-refused '{"data":[{"a":1},\n{"a":2},\n {"a":x}]}' 'line 3, column 7: this is not JSON'
+refused '{"data":[{"a":1},\n{"a":2},\n {"a":x}]}' 'line 3, column 7: this is not JSON' --member data
 refused '{"é":0,"d":[{"a":1},{"a":"x"}]}' 'line 1, column 22: ' --member d --type a:int
 refused '{"k1":{"a":1},"k2":{"a":"x"}}' 'record 2: ' --type a:int
 refused '{"d":[{"a":1}],"e":[' 'the text ends' --member d
