@@ -27,7 +27,7 @@ KILN_API kiln_status kiln_txn_continues(kiln_txn *txn, uint64_t reader_id);
 KILN_API kiln_status kiln_txn_follows_expiry(kiln_txn *txn, uint64_t reader_id);
 
 /* Internal, for SQL's VACUUM.  As kiln_erase, but it keeps the change feed, and a log that a
- * continuous backup holds.  Deleted data may remain in those. */
+ * continuous backup holds.  If deleted data may remain in those, it ends with KILN_STATE. */
 KILN_API kiln_status kiln_vacuum(kiln_db *db,
                                  int (*progress)(void *context, uint64_t done, uint64_t total),
                                  void *context);

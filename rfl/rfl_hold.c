@@ -128,24 +128,43 @@ rfl__hold_keeps(const struct rfl_log *log, const struct rfl__segment *segment)
 }
 
 static bool
-is_awaited(const struct rfl_log *log, uint64_t lsn)
+is_needed(const struct rfl_log *log, uint64_t lsn)
 {
     for (const struct rfl__segment *s = log->oldest; s != NULL && s->lsn_end <= lsn; s = s->next)
         if (rfl__hold_keeps(log, s))
-            return log->hold.running;
+            return true;
     return false;
 }
 
-void
-rfl__hold_yield(struct rfl_log *log, uint64_t lsn)
+/* The caller holds the mutex. */
+static void
+follower_await(struct rfl_log *log, uint64_t lsn)
 {
-    for (uint64_t waited_ns = 0; waited_ns < YIELD_WAIT_NS && is_awaited(log, lsn);
-         waited_ns += PAUSE_NS) {
+    for (uint64_t waited_ns = 0; waited_ns < YIELD_WAIT_NS; waited_ns += PAUSE_NS) {
+        if (!log->hold.running || !is_needed(log, lsn))
+            break;
         ftk_mutex_unlock(&log->mutex);
         ftk_clock_sleep_ns(PAUSE_NS);
         rfl_hold_refresh(log);
         ftk_mutex_lock(&log->mutex);
     }
+}
+
+bool
+rfl_hold_await(struct rfl_log *log, uint64_t lsn)
+{
+    rfl_hold_refresh(log);
+    ftk_mutex_lock(&log->mutex);
+    follower_await(log, lsn);
+    const bool is_sent = !is_needed(log, lsn);
+    ftk_mutex_unlock(&log->mutex);
+    return is_sent;
+}
+
+void
+rfl__hold_yield(struct rfl_log *log, uint64_t lsn)
+{
+    follower_await(log, lsn);
     if (lsn > log->hold.lsn_yielded)
         log->hold.lsn_yielded = lsn;
 }

@@ -44,6 +44,7 @@ struct feed_hooks {
     ftk_status (*fields_changed)(kiln_txn *, kiln_coll, kiln_container);
     ftk_status (*commit)(kiln_txn *);
     ftk_status (*purge)(kiln_db *);
+    ftk_status (*keeps_deleted)(kiln_db *, bool *);
     ftk_status (*check)(kiln_txn *, const struct extension_check_calls *);
     ftk_status (*repair)(kiln_txn *, bool);
 };

@@ -309,5 +309,6 @@ const struct feed_hooks feed_hooks = {.put = feed_put,
                                       .fields_changed = feed_fields_changed,
                                       .commit = feed_commit,
                                       .purge = feed_purge,
+                                      .keeps_deleted = feed_keeps_deleted,
                                       .check = feed_check,
                                       .repair = feed_repair};

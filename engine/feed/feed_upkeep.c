@@ -188,6 +188,69 @@ out:
     return rc;
 }
 
+/* An inserted record is live until a later change says otherwise, but only while its container is a
+ * source.  A schema change or a reset may have removed what was inserted before it. */
+static bool
+may_outdate(kiln_txn *txn, const struct feed_head *head, bool follows_insert)
+{
+    kiln_feed_info info = KILN_FEED_INFO_INIT;
+
+    switch (head->kind & FEED_KIND_MASK) {
+    case FEED_WRITE: return true;
+    case FEED_INSERT:
+        if ((head->kind & FEED_NAMED) == 0 && follows_insert)
+            return false; /* the previous change was an insert into the same source */
+        return kiln_feed_describe(txn, head->container, 0, &info) != KILN_OK ||
+               info.mode == KILN_FEED_OFF;
+    default: return follows_insert;
+    }
+}
+
+static ftk_status
+deleted_find(struct feed_rows *rows, bool *found_out)
+{
+    struct feed_head head;
+    bool more, follows_insert = false;
+    ftk_status rc;
+
+    FTK_TRY(feed_rows_seek(rows, 0));
+    *found_out = rows->row.flags == FEED_ROW_CONTINUED; /* the rest of that block is unreadable */
+    while (!*found_out && (rc = feed_rows_next(rows)) == FTK_OK) {
+        head.named = false;
+        while (!*found_out && (rc = feed_block_has_more(rows, &more)) == FTK_OK && more) {
+            FTK_TRY(feed_head_read(rows, &head));
+            FTK_TRY(feed_values_skip(rows, &head));
+            *found_out = may_outdate(rows->txn, &head, follows_insert);
+            follows_insert |= feed_head_has_values(&head);
+        }
+        FTK_TRY(rc);
+    }
+out:
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+ftk_status
+feed_keeps_deleted(kiln_db *db, bool *keeps_out)
+{
+    struct feed_rows rows = {0};
+    kiln_txn *txn = NULL;
+    kiln_coll coll;
+    ftk_status rc;
+
+    *keeps_out = false;
+    FTK_TRY(txn_begin(db, KILN_READ, KILN_DURABILITY_DEFAULT, 0, &txn));
+    FTK_TRY(feed_locate(txn, &coll, NULL));
+    if (coll == 0)
+        goto out;
+    FTK_TRY(feed_rows_open(txn, coll, &rows));
+    rc = deleted_find(&rows, keeps_out);
+out:
+    feed_rows_close(&rows);
+    if (txn != NULL)
+        txn_abort(txn);
+    return rc;
+}
+
 /* ---- check and rescue ------------------------------------------------------------------------ */
 
 static ftk_status

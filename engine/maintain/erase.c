@@ -31,6 +31,7 @@ struct erasure {
     int (*progress)(void *context, uint64_t done, uint64_t total);
     void *context;
     bool keeps_unread;             /* the feed and a held log, which others have yet to read */
+    const char *keeper;            /* the one of these that has deleted data; NULL: neither */
     uint64_t total;                /* bytes that were live at the beginning */
     uint64_t compacted, scrubbed;  /* of these; each counts for half of the work */
     struct tree_scrub_range range; /* of this step of the scrubbing */
@@ -130,6 +131,21 @@ out:
 }
 
 static ftk_status
+feed_erase(struct erasure *erasure)
+{
+    bool keeps_deleted;
+    ftk_status rc;
+
+    if (!erasure->keeps_unread)
+        return feed_hooks.purge(erasure->db);
+    FTK_TRY(feed_hooks.keeps_deleted(erasure->db, &keeps_deleted));
+    if (keeps_deleted)
+        erasure->keeper = "the change feed keeps for its readers";
+out:
+    return rc;
+}
+
+static ftk_status
 contents_purge(struct erasure *erasure)
 {
     kiln_db *db = erasure->db;
@@ -141,8 +157,7 @@ contents_purge(struct erasure *erasure)
         FTK_TRY(dictionaries_replace(db));
         FTK_TRY(extension_tasks_await(db, UINT32_MAX, tasks_look, erasure));
     }
-    if (!erasure->keeps_unread)
-        FTK_TRY(feed_hooks.purge(db));
+    FTK_TRY(feed_erase(erasure));
     rc = merger_settle(db, settle_progress, erasure);
 out:
     return rc;
@@ -173,14 +188,19 @@ out:
 }
 
 static ftk_status
-log_replace(kiln_db *db)
+log_replace(struct erasure *erasure)
 {
+    kiln_db *db = erasure->db;
     uint64_t lsn = 0;
     ftk_status rc;
 
     FTK_TRY(log_restart(db, &lsn));
     FTK_TRY(db_checkpoint_interruptible(db, false));
     FTK_ASSERT(atomic_load(&db->durable_lsn) >= lsn);
+    if (erasure->keeps_unread && !rfl_hold_await(db->log, lsn)) {
+        erasure->keeper = "the log keeps until the continuous backup has sent it";
+        goto out;
+    }
     FTK_TRY(rfl_erase_end(db->log, lsn));
     rc = ftk_dir_sync(db->dir); /* for the spool, or a stale ring that the open has removed */
 out:
@@ -377,13 +397,19 @@ erasure_run(struct erasure *erasure)
 
     FTK_ASSERT(erasure->total > 0 && atomic_load(&db->compacting));
     FTK_TRY(contents_purge(erasure));
-    if (db->log != NULL)
+    if (db->log != NULL) {
         rfl_hold_refresh(db->log);
-    if (db->log != NULL && !(erasure->keeps_unread && rfl_is_held(db->log)))
-        FTK_TRY(log_replace(db));
+        FTK_TRY(log_replace(erasure));
+    }
     FTK_TRY(compact_run_claimed(db, &options));
     FTK_TRY(free_pages_wipe(erasure));
     FTK_TRY(compact_log(db, &options));
+    if (erasure->keeper != NULL)
+        return FTK_FAIL(
+            FTK_STATE,
+            "VACUUM has returned the free space, but cannot erase deleted data that %s; "
+            "kiln compact --erase discards that too, and kiln compact only returns space",
+            erasure->keeper);
     if (erasure->progress != NULL)
         (void)erasure->progress(erasure->context, erasure->total, erasure->total);
 out:
@@ -462,11 +488,6 @@ kiln_status
 kiln_vacuum(kiln_db *db, int (*progress)(void *context, uint64_t done, uint64_t total),
             void *context)
 {
-    const ftk_status rc = erasure_place(
+    return erasure_place(
         db, &(struct db_job){.kind = DB_JOB_VACUUM, .progress = progress, .context = context});
-
-    /* An owner of an earlier release does not know the job. */
-    if (rc == FTK_INVALID && db->guest != NULL)
-        return kiln_compact(db, progress, context);
-    return rc;
 }

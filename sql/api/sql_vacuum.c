@@ -4,8 +4,6 @@
 
 #include "sql/sql_assert.h"
 
-enum { RETRY_MS = 10 };
-
 /* The token after VACUUM and an optional "main". */
 static struct sql_token
 rest_of(struct sql_token verb)
@@ -46,40 +44,6 @@ progress(void *sql, uint64_t done, uint64_t total)
     return done < total && sql_poll(sql, done, total) != KILN_OK;
 }
 
-/*
- * SQLite's VACUUM succeeds while a reader or a log still needs the deleted data, which then stays
- * in the files.  So where kiln_vacuum refuses, this only compacts.
- *
- * Returns KILN_STATE if another compaction is running.
- */
-static kiln_status
-erase_or_compact(kiln_sql *sql)
-{
-    const kiln_status rc = kiln_vacuum(sql->db, progress, sql);
-
-    return rc == KILN_STATE || rc == KILN_UNSUPPORTED ? kiln_compact(sql->db, progress, sql) : rc;
-}
-
-/* Another compaction counts as a writer, so the busy timeout applies. */
-static kiln_status
-space_return(kiln_sql *sql)
-{
-    const uint64_t begun_ns = sql_now_ns();
-    const uint32_t wait_ms = sql->options.wait_ms;
-    kiln_status rc;
-
-    while ((rc = erase_or_compact(sql)) == KILN_STATE) {
-        if (wait_ms != UINT32_MAX && (sql_now_ns() - begun_ns) / 1000000 >= wait_ms)
-            return sql_fail(sql, KILN_TIMEOUT, "database is locked: %s", kiln_error_last()->text);
-        if ((rc = sql_poll(sql, 0, 0)) != KILN_OK)
-            return rc;
-        sqlite3_sleep(RETRY_MS);
-    }
-    if (rc == KILN_CANCELED && sql->status != KILN_OK) /* sql_poll has the cause */
-        return sql->status;
-    return sql_kiln(sql, rc);
-}
-
 kiln_status
 sql_vacuum(kiln_sql *sql)
 {
@@ -98,7 +62,10 @@ sql_vacuum(kiln_sql *sql)
     SQL_TRY(sql_writer_begin(sql));
     sql_idle(sql);
     SQL_ASSERT(sql->txn == NULL); /* kiln_vacuum would wait for it */
-    rc = space_return(sql);
+    rc = kiln_vacuum(sql->db, progress, sql);
+    if (rc == KILN_CANCELED && sql->status != KILN_OK) /* sql_poll has the cause */
+        return sql->status;
+    rc = sql_kiln(sql, rc);
 out:
     return rc;
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* sql/api/sql_vacuum.h -- VACUUM of kiln's tables, which is kiln_vacuum, or else kiln_compact. */
+/* sql/api/sql_vacuum.h -- VACUUM of kiln's tables, which is kiln_vacuum. */
 #ifndef SQL_VACUUM_H
 #define SQL_VACUUM_H
 

@@ -147,12 +147,12 @@ test('records expire', async () => {
     db.close();
 });
 
-test('VACUUM keeps the change feed', async () => {
+test('VACUUM keeps the change feed, and fails if that has deleted data', async () => {
     const db = kiln.open(pathOf('vacuumed'), {create: true});
     const holds = () => readFileSync(`${pathOf('vacuumed')}/data.kdb`).includes('unread');
     db.sql("CREATE TABLE t(v, CONSTRAINT change_feed); INSERT INTO t VALUES ('unread'); DELETE FROM t");
-    db.sql('VACUUM');
-    await db.sqlAsync('VACUUM');
+    assert.throws(() => db.sql('VACUUM'), /change feed keeps/);
+    await assert.rejects(db.sqlAsync('VACUUM'), /change feed keeps/);
     assert.ok(holds());
     await db.erase();
     assert.ok(!holds());

@@ -46,6 +46,10 @@ class Erase(Case):
         self.assertTrue(holders())
         return connection
 
+    def refused(self, connection: kiln.dbapi.Connection, cause: str) -> None:
+        with self.assertRaisesRegex(sqlite3.DatabaseError, "cannot erase deleted.*" + cause):
+            connection.execute("VACUUM")
+
     def test_each_way_erases(self):
         with kiln.open("db", create=True) as db:
             reports = []
@@ -92,11 +96,36 @@ class Erase(Case):
             finally:
                 follower.terminate()
         connection.executescript(FILL + DELETE)
-        connection.execute("VACUUM")
+        self.refused(connection, "until the continuous backup has sent it")
         self.assertEqual({Path(name).suffix for name in holders()} & {".rfl", ".kdb"}, {".rfl"})
         with kiln.open("db", shared=True) as db:
             db.erase()
         self.assertEqual(holders(), [])
+
+    def test_vacuum_erases_the_log_that_a_follower_has_sent(self) -> None:
+        connection = self.connect()
+        connection.execute("CREATE TABLE t(v)")
+        follow = [PROGRAMS + "kiln", "backup", "db", "copy", "--follow"]
+        with subprocess.Popen(follow, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as follower:
+            try:
+                self.assertTrue(any(b"stored base" in line for line in follower.stdout))
+                connection.executescript(f"INSERT INTO t VALUES ('{MARK}'); DELETE FROM t")
+                for _ in range(20):  # a busy machine may delay the follower
+                    with contextlib.suppress(sqlite3.OperationalError):
+                        connection.execute("VACUUM")
+                        break
+                self.assertEqual(holders(), [])
+            finally:
+                follower.terminate()
+
+    def test_vacuum_fails_if_the_feed_keeps_deleted_data(self) -> None:
+        for number, removal in enumerate(("DELETE FROM f", "UPDATE f SET v = 1", "DROP TABLE f",
+                                          "ALTER TABLE f DROP COLUMN v")):
+            with self.subTest(removal):
+                connection = self.connect(f"db{number}")
+                connection.executescript("CREATE TABLE f(k, v, CONSTRAINT change_feed);"
+                                         f"INSERT INTO f VALUES (1, '{MARK}'); VACUUM; {removal}")
+                self.refused(connection, "change feed keeps.*--erase")
 
     def test_vacuum_returns_space(self):
         connection = self.deleted()
@@ -121,12 +150,13 @@ class Erase(Case):
         subprocess.run([sys.executable, "-c", script], check=True)
         self.assertEqual(holders(), [])
 
-    def test_vacuum_succeeds_while_another_connection_reads(self):
+    def test_vacuum_fails_while_another_connection_reads(self):
         connection = self.connect()
         connection.executescript(FILL)
         rows = self.connect().execute("SELECT v FROM t")
         rows.fetchone()
-        connection.executescript(DELETE + "; VACUUM")
+        connection.execute(DELETE)
+        self.refused(connection, "a read transaction of thread")
         self.assertEqual(sum(MARK in v for v, in rows), 19799)
         connection.execute("VACUUM")
         self.assertEqual(holders(), [])
@@ -148,24 +178,16 @@ class Erase(Case):
             compaction.result()
             self.assertEqual(holders(), [])
 
-    def shrinks(self, connection, directory):
-        data = Path(directory, "data.kdb")
-        before = data.stat().st_size
-        connection.execute("VACUUM")
-        self.assertLess(data.stat().st_size, before / 2)
-        self.assertEqual(connection.execute("SELECT count(*) FROM t").fetchall(), [(200,)])
-
-    def test_vacuum_compacts_without_the_archive_of_the_log(self):
+    def test_vacuum_fails_without_the_archive_of_the_log(self):
         Path("archive").mkdir()
         kiln.open("db", archive_dir="archive").close()
-        self.shrinks(self.deleted(), "db")
+        self.refused(self.deleted(), "archive")
 
-    def test_vacuum_compacts_a_replica(self):
+    def test_vacuum_fails_on_a_replica(self):
         with (kiln.open_node("node", *free_addresses(1), found=True) as node,
               node.database("d", create=True) as db):
             connection = self.connect(db)
-            connection.executescript(FILL + DELETE)
-            self.shrinks(connection, *Path("node/databases").glob("d*"))
+            self.refused(connection, "replica.*kiln_compact")
             self.assertRaisesRegex(kiln.Error, "replica", db.erase)
 
     def test_refusals(self):
