@@ -19,6 +19,7 @@
 #include "sql/sql_base.h"
 #include "sql/sql_classify.h"
 #include "sql/sql_common.h"
+#include "sql/sql_words.h"
 #include "utils/base/kiln_address.h"
 #include "utils/base/kiln_sql_options.h"
 #include "utils/cluster/kiln_link.h"
@@ -49,6 +50,7 @@ struct script {
     bool saves; /* the script has set a savepoint outside BEGIN */
     struct utils_output output;
     struct arrow_out *result; /* for --parquet and --arrow; it is printed last */
+    struct ftk_buffer words;  /* a kiln_datum for each VALUE argument */
     struct ftk_buffer input, values, out;
 };
 
@@ -83,6 +85,38 @@ datum_of_json(const json_t *value)
     return (kiln_datum){KILN_INT, .integer = json_is_true(value) + json_integer_value(value)};
 }
 
+static bool
+has_words(const struct script *script)
+{
+    return script->parameters == NULL && script->taken < positional_count(script);
+}
+
+/* Give the statement's VALUE arguments their types. */
+static ftk_status
+words_type(struct script *script, kiln_slice text)
+{
+    const struct utils_call *call = script->call;
+    const size_t count = positional_count(script);
+    ftk_status rc = FTK_OK;
+
+    if (!has_words(script))
+        return FTK_OK;
+    ftk_buffer_clear(&script->words);
+    for (size_t i = 0; i < count; i++) {
+        const char *word = call->arguments[2 + i];
+        const kiln_datum datum = {KILN_TEXT, (uint32_t)strlen(word), .data = word};
+
+        ftk_buffer_add(&script->words, &datum, sizeof(datum));
+    }
+    FTK_TRY(ftk_buffer_status(&script->words));
+    kiln_datum *words = (void *)script->words.bytes;
+
+    rc = sql_status(
+        script, sql_words_type(script->sql, text, words + script->taken, count - script->taken));
+out:
+    return rc;
+}
+
 static ftk_status
 parameter_take(struct script *script, const char *name, kiln_datum *datum_out)
 {
@@ -97,9 +131,7 @@ parameter_take(struct script *script, const char *name, kiln_datum *datum_out)
     } else if (script->parameters != NULL) {
         value = json_array_get(script->parameters, script->taken++);
     } else {
-        const char *text = script->call->arguments[2 + script->taken++];
-
-        *datum_out = (kiln_datum){KILN_TEXT, (uint32_t)strlen(text), .data = text};
+        *datum_out = ((const kiln_datum *)(void *)script->words.bytes)[script->taken++];
         return FTK_OK;
     }
     if (json_is_array(value) || json_is_object(value))
@@ -273,6 +305,21 @@ mirror_row(void *context, const kiln_datum *row, const char *const *types, size_
     return row == NULL ? rows_begin(context, types) : row_print(context, row, types, count);
 }
 
+/* The mirror has the schema of the partitions. */
+static ftk_status
+mirror_words_type(struct script *script, kiln_slice text)
+{
+    const kiln_sql_options options = utils_sql_options();
+    ftk_status rc;
+
+    FTK_TRY(sql_status(script, kiln_sql_open(script->call->mirror->db, &options, &script->sql)));
+    rc = words_type(script, text);
+out:
+    kiln_sql_close(script->sql);
+    script->sql = NULL;
+    return rc;
+}
+
 static ftk_status
 mirror_statement_run(struct script *script, kiln_slice text)
 {
@@ -281,6 +328,8 @@ mirror_statement_run(struct script *script, kiln_slice text)
 
     script->taken_before = script->taken;
     utils_output_forget(&script->output);
+    if (has_words(script))
+        FTK_TRY(mirror_words_type(script, text));
     FTK_TRY(utils_mirror_sql(script->call->mirror, text, &rows));
     FTK_TRY(utils_output_end(&script->output, &script->out));
     rc = out_flush(script);
@@ -401,6 +450,7 @@ statement_run(struct script *script, kiln_sql_kind kind, const char *text, size_
     script->saves |= !script->in_block && sql_token_is(sql_token_at(text), "SAVEPOINT");
     FTK_TRY(utils_interrupt_status());
     FTK_TRY(sql_status(script, kiln_sql_prepare(script->sql, text, size, NULL, &statement)));
+    FTK_TRY(words_type(script, (kiln_slice){text, size}));
     FTK_TRY(parameters_bind(script, statement));
     kiln_sql_keep_instants(statement, script->output.form == UTILS_FORM_COLUMNAR);
     rc = rows_print(script, statement);
@@ -686,6 +736,7 @@ utils_sql(const struct utils_call *call)
         utils_columnar_print(script.result) != FTK_OK)
         result = utils_complain(call, "%s", ftk_error_last()->text);
     arrow_out_release(script.result);
+    ftk_buffer_release(&script.words);
     json_decref(script.parameters);
     utils_output_release(&script.output);
     ftk_buffer_release(&script.values);

@@ -218,7 +218,7 @@ static struct sql_node *
 values_read(struct sql_parser *parser, bool is_inserted)
 {
     const uint64_t constants =
-        (TREE_BIT(TREE_COLUMN) - 1) | TREE_BIT(TREE_PREFIX) | TREE_BIT(TREE_ROW);
+        (TREE_BIT(TREE_PARAMETER) - 1) | TREE_BIT(TREE_PREFIX) | TREE_BIT(TREE_ROW);
     struct sql_node *values = sql_parser_begin(parser, TREE_VALUES);
 
     (void)sql_parser_advance(parser);

@@ -52,7 +52,7 @@ enum sql_kind {
     TREE_NAMES,  /* NAME... */
     TREE_NAME,
     TREE_SELECT,  /* RESULTS [FROM] [WHERE] [GROUP] [HAVING] WINDOW... */
-    TREE_VALUES,  /* ROW...; in an INSERT, later rows that have only constants are left out */
+    TREE_VALUES,  /* ROW...; in an INSERT, later rows that have only literals are left out */
     TREE_RESULTS, /* RESULT... */
     TREE_RESULT,  /* value; the name is the alias */
     TREE_FROM,    /* each SOURCE, with its ON or USING */

@@ -61,6 +61,8 @@ mirror__slice(const kiln_reply *reply)
 /* ---- mirror_arrow.c ---- */
 
 ftk_status mirror__arrow_fetch(struct mirror *mirror, kiln_txn *txn);
+/* The same, and the schema if kiln sql has VALUE arguments. */
+ftk_status mirror__sql_fetch(struct mirror *mirror, kiln_txn *txn);
 
 /* ---- mirror_requests.c ---- */
 

@@ -48,7 +48,7 @@ static const struct plan {
     {"record dump", ALL, mirror__arrow_fetch, NULL},
     {"index search", SCHEMA, NULL, NULL},
     {"index count", SCHEMA, NULL, NULL},
-    {"sql", 0, mirror__arrow_fetch, NULL},
+    {"sql", 0, mirror__sql_fetch, NULL},
     {"container define", SCHEMA, NULL, mirror__schema_send},
     {"container drop", SCHEMA, NULL, mirror__drop_send},
     {"compress", FIELDS | LISTING, NULL, mirror__compress_send},

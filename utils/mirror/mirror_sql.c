@@ -27,6 +27,21 @@ out:
 }
 
 ftk_status
+mirror__sql_fetch(struct mirror *mirror, kiln_txn *txn)
+{
+    ftk_status rc;
+
+    if (mirror->call->argument_count > 2) { /* the tables decide the types of the VALUE arguments */
+        FTK_TRY(load_sender_schema_fetch(&mirror->to));
+        FTK_TRY(
+            client_mirror_fill(&mirror->to.copy, txn, CLIENT_MIRROR_FIELDS | CLIENT_MIRROR_TEXTS));
+    }
+    rc = mirror__arrow_fetch(mirror, txn);
+out:
+    return rc;
+}
+
+ftk_status
 utils_mirror_sql_begin(struct utils_mirror *base)
 {
     struct mirror *mirror = mirror__of(base);

@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * sql/sql_words.h -- gives a type to values that a user has typed as words of a command line.
+ *
+ * A word that is spelled as a number may mean that number, or a text such as a postal code.  The
+ * places of its parameter in the statement decide, as they do in PostgreSQL:
+ *
+ *     WHERE price * count < ?     10      the number 10
+ *     WHERE zip = ?               007     the text '007'
+ *     SET untyped = ?             10      the number, which prints as it was typed
+ *     SET untyped = ?             007     refused
+ */
+#ifndef SQL_WORDS_H
+#define SQL_WORDS_H
+
+#include "kiln_sql.h"
+
+/*
+ * Turn the words for the parameters of one statement into numbers where they mean numbers.
+ *
+ * `words` begins with that of parameter 1, and may have more or fewer than the statement needs.
+ * Each has the type KILN_TEXT and a terminating zero.
+ *
+ * errors: KILN_INVALID (a word may mean either, and the results differ); those of reading the schema.
+ */
+kiln_status sql_words_type(kiln_sql *sql, kiln_slice text, kiln_datum *words, size_t count);
+
+#endif
