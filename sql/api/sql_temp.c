@@ -4,11 +4,12 @@
  *
  * SQLite opens a file without a name for a sort, an intermediate result, a statement journal or the
  * schema temp.  The engine chooses its directory, encrypts it, and bounds its size on a node.
- * Files with a name, such as those of ATTACH, are left to SQLite's VFS "unix".
+ * An attached database is opened by sql/attach.  Its journal and log are left to SQLite's VFS "unix".
  */
 #include <pthread.h>
 
 #include "sql/api/sql_fork.h"
+#include "sql/attach/sql_attached.h"
 #include "sql/sql_internal.h"
 
 enum { SECTOR_BYTES = 4096 };
@@ -17,6 +18,7 @@ struct temp_file {
     sqlite3_file base;
     kiln_temp *temp;
 };
+_Static_assert(sizeof(struct temp_file) <= SQL_ATTACHED_BYTES, "the VFS reserves this much");
 
 static sqlite3_vfs *unix_vfs, temp_vfs, encrypting_vfs;
 
@@ -144,6 +146,8 @@ temp_open(sqlite3_vfs *vfs, const char *name, sqlite3_file *base, int flags, int
 {
     struct temp_file *file = (struct temp_file *)base;
 
+    if (name != NULL && (flags & SQLITE_OPEN_MAIN_DB) != 0)
+        return sql_attached_open(name, base, flags, flags_out);
     if (name != NULL)
         return unix_vfs->xOpen(unix_vfs, name, base, flags, flags_out);
     kiln_status status = kiln_temp_open(vfs == &encrypting_vfs, &file->temp);
@@ -163,8 +167,8 @@ vfs_register(void)
     temp_vfs = *unix_vfs;
     temp_vfs.zName = "kiln";
     temp_vfs.xOpen = temp_open;
-    if (temp_vfs.szOsFile < (int)sizeof(struct temp_file))
-        temp_vfs.szOsFile = (int)sizeof(struct temp_file);
+    if (temp_vfs.szOsFile < SQL_ATTACHED_BYTES)
+        temp_vfs.szOsFile = SQL_ATTACHED_BYTES;
     encrypting_vfs = temp_vfs;
     encrypting_vfs.zName = "kiln-temp";
     (void)sqlite3_vfs_register(&temp_vfs, 0);

@@ -27,6 +27,12 @@ printf 'Peru\tLima\n' | xz | env -i LD_DEBUG=libs bundle/kiln load db capitals 2
 grep -q 'calling init: .*/kiln-libarchive' loaded.txt || fault "the bundled libarchive is not used"
 if compgen -G 'bundle/kiln-libicu*'; then fault "ICU is bundled"; fi
 
+# The bundled SQLite is a second copy beside Python's own.
+compgen -G 'bundle/kiln-libsqlite3*' || fault "SQLite is not bundled"
+cp "$KILN_BUILD/lib/_accelerator.abi3.so" bundle
+KILN_LIBRARY=$PWD/bundle/libkiln.so.0 PYTHONDONTWRITEBYTECODE=1 \
+    PYTHONPATH=$KILN_SRC/bindings/python:$KILN_SRC/bindings/python/tests python3 -m unittest test_attach
+
 if BUNDLE_PYTHON=1 PYTHON_INCLUDE=$PWD env -u MAKEFLAGS sh "$KILN_SRC/packaging/bundle.sh" refused \
     2>refused.txt; then
     fault "a wheel is built without Python.h"
