@@ -320,14 +320,13 @@ sizes_compare(void *unused, int a_size, const void *a, int b_size, const void *b
 static void
 clock_install(void)
 {
-    static sqlite3_vfs vfs;
+    static bool is_installed;
 
-    if (vfs.zName == NULL) {
-        vfs = *sqlite3_vfs_find(NULL);
-        vfs.zName = "ticking";
-        vfs.xCurrentTimeInt64 = clock_read;
-        REQUIRE_EQ(sqlite3_vfs_register(&vfs, 1), SQLITE_OK);
-    }
+    if (is_installed)
+        return;
+    for (sqlite3_vfs *vfs = sqlite3_vfs_find(NULL); vfs != NULL; vfs = vfs->pNext)
+        vfs->xCurrentTimeInt64 = clock_read; /* a session has a VFS of its own */
+    is_installed = true;
 }
 
 static void
