@@ -152,11 +152,12 @@ struct sql_items {
 /* The running write that the program steps itself. */
 struct sql_foreign {
     struct sql_clock clock;
-    bool is_open;            /* SQLite has reported its start, and will report its end */
-    bool returns;            /* it has a RETURNING */
-    sqlite3_stmt *statement; /* valid during a row, unless is_open; may be NULL */
-    uint64_t row_count;      /* so far, if is_open */
-    const char *insert;      /* its text, if it may read its rows while triggers write */
+    bool is_open;                   /* SQLite has reported its start, and will report its end */
+    bool returns;                   /* it has a RETURNING */
+    sqlite3_stmt *statement;        /* valid during a row, unless is_open; may be NULL */
+    uint64_t row_count;             /* so far, if is_open */
+    const char *insert;             /* its text, if it may read its rows while triggers write */
+    const struct sql_table *target; /* it is an INSERT into this table; NULL: unknown */
     const struct sql_table *changed_source; /* they have changed this table, which it reads */
 };
 

@@ -314,6 +314,12 @@ bool sql_unique_matches(const struct sql_table *table, const struct sql_unique *
 
 /* ---- sql_one_row.c --------------------------------------------------------------------------- */
 
+static inline bool
+sql_table_has_rowid_named(const struct sql_table *table, struct sql_token name)
+{
+    return !table->without_rowid && sql_token_names_rowid(name);
+}
+
 #define SQL_ROW_COLUMN "kiln$row" /* a hidden column that only the table of one row has */
 kiln_status sql_one_row_register(struct sql_table *table);
 /* Compiles a query that must give one result for each row, so it refuses aggregates. */
@@ -377,6 +383,9 @@ kiln_status sql_foreign_source_check(struct sql_row *row);
 void sql_foreign_source_note(const struct sql_row *row);
 /* As sql_write.copies_rows. */
 bool sql_foreign_copies_rows(const struct sql_row *row);
+/* A row without an old rowid is an INSERT's, unless this finds that it is the result of an aggregate
+ * over no rows in an UPDATE with FROM.  errors: KILN_INVALID (it may be either). */
+kiln_status sql_foreign_is_empty_group(const struct sql_row *row, bool *is_empty_out);
 /* Does the UPDATE assign the result of a JSON function to this column? */
 bool sql_foreign_assigns_json(const struct sql_row *row, int column);
 

@@ -47,6 +47,7 @@ struct remote_table {
     bool collated;     /* CREATE TABLE has given a column a collation */
     const char *rowid; /* a name of the record id that no column hides */
     bool hides_id;     /* here that name is a column, which repeats the INTEGER PRIMARY KEY */
+    bool has_aliases;  /* names of the rowid are hidden columns, which repeat that key */
     bool declared;     /* the partitions have its CREATE TABLE */
     bool is_flexible;  /* it was created with flexible types, which release 0.2.0 misreads */
     bool is_plain;     /* and that gives all its columns, so it needs no survey */
@@ -275,6 +276,9 @@ ftk_status client_sql_views_create(struct client_sql *sql);
 /* Add hidden columns for the paths in JSON columns that the statement and the views name.  If they
  * name oid, add that too, as an alias of column number `key`; -1: the table has no such aliases. */
 ftk_status client_sql_hidden_add(struct remote_table *table, int key);
+/* May SQLite here give a name of the rowid another meaning than a database's session does?  Every
+ * table has a rowid here, and nothing corrects its aliases (sql/parse/sql_rowids.h). */
+bool client_sql_may_misread_rowid(const struct client_sql *sql);
 
 /* ---- client_sql_pushdown.c: what may move to the partitions ---- */
 

@@ -170,8 +170,15 @@ original_compile(struct client_sql *sql)
 
         sql->wanted[0] = 0;
         rc = checked(sql, sqlite3_prepare_v2(sql->sqlite, sql->text, -1, &sql->original, NULL));
-        if (rc != FTK_INVALID)
+        if (rc != FTK_OK && rc != FTK_INVALID)
             return rc;
+        if (sql->wanted[0] == 0 && client_sql_may_misread_rowid(sql))
+            return client_sql_decline(
+                sql, "a rowid beside a WITHOUT ROWID table, or a bare one in a join");
+        if (rc == FTK_OK)
+            return rc;
+        if (client_sql_mentions(sql, SQL_RECORD_COLUMN))
+            return client_sql_decline(sql, SQL_RECORD_COLUMN);
         if (sqlite3_stricmp(sql->wanted, "kiln_search") == 0 &&
             !client_sql_schema_has(sql, "kiln_search", false))
             return search_refuse(sql);

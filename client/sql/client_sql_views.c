@@ -143,6 +143,7 @@ client_sql_hidden_add(struct remote_table *table, int key)
     for (size_t at = 0; at < texts->size; at += strlen((char *)texts->bytes + at) + 1)
         paths_find(table, (char *)texts->bytes + at, &count);
     FTK_TRY(ftk_buffer_status(&table->paths));
+    table->has_aliases = key >= 0;
     table->hides_id = key >= 0 && !table->sql->context.shows_record_ids &&
                       client_sql_mentions(table->sql, "oid") && !has_column(table, "oid");
     if (count == 0 && !table->hides_id)
@@ -172,4 +173,77 @@ client_sql_hidden_add(struct remote_table *table, int key)
 out:
     ftk_buffer_release(&declaration);
     return rc;
+}
+
+/* ---- names of the rowid ---- */
+
+static bool
+lacks_rowid(const struct remote_table *table)
+{
+    const struct sql_token create = sql_token_at(table->declaration);
+
+    return sql_token_names(sql_token_after(sql_token_after(create)), SQL_WITHOUT_ROWID_NAME);
+}
+
+static bool
+has_join(const struct sql_node *root)
+{
+    SQL_EACH_NODE (from, root, TREE_BIT(TREE_FROM))
+        if (from->count > 1)
+            return true;
+    return false;
+}
+
+static bool
+may_capture(const struct remote_table *table, const struct sql_node *root,
+            const struct sql_node *column)
+{
+    const bool is_bare = column->qualifier.size == 0;
+    char name[SQL_NAME_BYTES];
+
+    (void)sql_token_name(column->name, name);
+    SQL_EACH_NODE (source, root, TREE_BIT(TREE_SOURCE)) {
+        if (!sql_token_names(source->name, table->name))
+            continue;
+        if (!is_bare && !sql_tokens_name_alike(sql_source_name(source), column->qualifier))
+            continue;
+        if (lacks_rowid(table))
+            return !has_column(table, name);
+        if (table->has_aliases && !table->hides_id && sqlite3_stricmp(name, table->rowid) == 0)
+            return true; /* it is the record id, and not the key */
+        return table->has_aliases && is_bare && has_join(root);
+    }
+    return false;
+}
+
+static bool
+tree_may_misread(const struct client_sql *sql, const struct sql_node *root)
+{
+    SQL_EACH_NODE (at, root, TREE_BIT(TREE_COLUMN) | TREE_BIT(TREE_NAME)) {
+        if (!sql_token_names_rowid(at->name))
+            continue;
+        for (const struct remote_table *table = sql->tables; table != NULL; table = table->next)
+            if (table->rowid != NULL && may_capture(table, root, at))
+                return true;
+    }
+    return false;
+}
+
+bool
+client_sql_may_misread_rowid(const struct client_sql *sql)
+{
+    const char *texts = (const char *)sql->texts.bytes;
+    bool may = false;
+
+    if (sql->context.shows_record_ids)
+        return false;
+    for (size_t at = 0; at < sql->texts.size && !may; at += strlen(texts + at) + 1) {
+        if (!sql_contains(texts + at, "oid") && !sql_contains(texts + at, "rowid"))
+            continue;
+        struct sql_tree *tree = sql_tree_try(NULL, texts + at);
+
+        may = tree != NULL && tree_may_misread(sql, tree->root);
+        sql_tree_release(tree);
+    }
+    return may;
 }

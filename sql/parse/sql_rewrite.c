@@ -6,6 +6,7 @@
  *   table hides gets "main." in front, and a name in another schema is refused.
  * - sqlite_master and SQLite's other built-in tables describe its own, empty database.  So the first
  *   is redirected, and the others are refused.
+ * - The names of the rowid yield to declared columns (sql_rowids.h).
  * - SQLite refuses INDEXED BY.  It is removed if the index exists, because kiln chooses by itself.
  * - Some statements get a form that lets the tables read less (sql_tuning.c, sql_joins.h).
  * - Conditions that a partial index may serve get a spelling that SQLite offers (sql_partial.c).
@@ -18,6 +19,7 @@
 #include "sql/parse/sql_first_rows.h"
 #include "sql/parse/sql_index_use.h"
 #include "sql/parse/sql_joins.h"
+#include "sql/parse/sql_rowids.h"
 #include "sql/parse/sql_varying.h"
 #include "sql/schema/sql_partial.h"
 
@@ -159,6 +161,7 @@ prepare(kiln_sql *sql, const char *text, bool is_outermost, sqlite3_stmt **state
         SQL_TRY(correct(sql, sources_correct, text, &first));
         SQL_TRY(correct(sql, sql_master_redirect, text, &first));
     }
+    SQL_TRY(correct(sql, sql_rowids_correct, text, &first));
     bool is_short = strnlen(text, TUNED_BYTES_MAX) < TUNED_BYTES_MAX;
     if (is_short)
         SQL_TRY(correct(sql, sql_stars_drop, text, &first));

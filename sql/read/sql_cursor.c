@@ -13,7 +13,7 @@
 
 #include "sql/parse/sql_index_use.h"
 #include "sql/parse/sql_varying.h"
-#include "sql/read/sql_null_tests.h"
+#include "sql/read/sql_record_column.h"
 #include "sql/read/sql_seek.h"
 #include "sql/sql_assert.h"
 
@@ -472,6 +472,9 @@ table_connect(sqlite3 *sqlite, void *registered, int argc, const char *const *ar
         text =
             sqlite3_mprintf("%.*z, \"" SQL_NULL_TEST_PREFIX "%w\" HIDDEN)", (int)strlen(text) - 1,
                             text, table->columns[sql_null_tested(table, i)].name);
+    if (text != NULL && sql_record_column(table) >= 0)
+        text = sqlite3_mprintf("%.*z, " SQL_RECORD_COLUMN " INT HIDDEN PRIMARY KEY) WITHOUT ROWID",
+                               (int)strlen(text) - 1, text);
     int code = sql_vtab_new(table->sql, table, text, vtab_out);
     sqlite3_free(text);
     return code;
@@ -722,11 +725,18 @@ slot_value(const struct cursor *cursor, int slot)
                                               : &cursor->row[(uint32_t)slot - cursor->key_count];
 }
 
-/* A corrected statement uses the tested column too, so that has a slot. */
+/* The record column, or a null test.  A corrected statement uses the tested column too, so that has
+ * a slot. */
 __attribute__((noinline)) static int
-null_test_column(const struct cursor *cursor, sqlite3_context *context, int column)
+added_column(const struct cursor *cursor, sqlite3_context *context, int column)
 {
-    const int slot = cursor->slots[sql_null_tested(cursor->plan->table, column)];
+    const int tested = sql_null_tested(cursor->plan->table, column);
+
+    if (tested < 0) {
+        sqlite3_result_int64(context, (int64_t)*cursor->id);
+        return SQLITE_OK;
+    }
+    const int slot = cursor->slots[tested];
     const kiln_datum *value = slot >= 0 ? slot_value(cursor, slot) : NULL;
 
     if (value != NULL)
@@ -770,10 +780,10 @@ cursor_column(sqlite3_vtab_cursor *base, sqlite3_context *context, int column)
         if (code != SQLITE_OK)
             return code;
     }
+    if (column >= cursor->column_count)
+        return added_column(cursor, context, column);
     if (cursor->may_keep && sqlite3_vtab_nochange(context))
         return SQLITE_OK; /* an UPDATE keeps the column */
-    if (column >= cursor->column_count)
-        return null_test_column(cursor, context, column);
     const int slot = cursor->slots[column];
     if (slot < 0)
         return record_column(cursor, context, column);

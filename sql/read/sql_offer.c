@@ -5,6 +5,7 @@
 #include "sql/parse/sql_index_use.h"
 #include "sql/parse/sql_outlines.h"
 #include "sql/parse/sql_varying.h"
+#include "sql/read/sql_record_column.h"
 #include "sql/read/sql_seek.h"
 
 enum { FOLDED_ROWS = 10 };
@@ -174,8 +175,8 @@ out:
 }
 
 /* The choice is made on a copy of the constraints, in which hints are conditions on keys. */
-int
-sql_vtab_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
+static int
+hinted_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
 {
     struct sql_table *table = ((struct sql_vtab *)vtab)->table;
     struct sqlite3_index_constraint *given = info->aConstraint, *copy = NULL;
@@ -199,5 +200,28 @@ sql_vtab_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
     int code = best_index(vtab, info, used);
     info->aConstraint = given;
     sqlite3_free(copy);
+    return code;
+}
+
+static void
+column_renumber(sqlite3_index_info *info, int from, int to)
+{
+    for (int i = 0; i < info->nConstraint; i++)
+        if (info->aConstraint[i].iColumn == from)
+            info->aConstraint[i].iColumn = to;
+    for (int i = 0; i < info->nOrderBy; i++)
+        if (info->aOrderBy[i].iColumn == from)
+            info->aOrderBy[i].iColumn = to;
+}
+
+/* The record column is planned as a rowid, which SQLite numbers -1. */
+int
+sql_vtab_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
+{
+    const int record = sql_record_column(((struct sql_vtab *)vtab)->table);
+
+    column_renumber(info, record, -1);
+    const int code = hinted_best_index(vtab, info);
+    column_renumber(info, -1, record);
     return code;
 }

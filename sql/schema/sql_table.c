@@ -89,7 +89,9 @@ sql_table_text(const struct sql_table *table, enum sql_form form)
     sqlite3_str *text = sqlite3_str_new(NULL);
     bool is_virtual = form == SQL_FORM_VIRTUAL;
 
-    sqlite3_str_appendf(text, "CREATE TABLE \"%w\"(", is_virtual ? "x" : table->name);
+    const char *ignored = table->without_rowid ? SQL_WITHOUT_ROWID_NAME : "x";
+
+    sqlite3_str_appendf(text, "CREATE TABLE \"%w\"(", is_virtual ? ignored : table->name);
     for (uint32_t i = 0; i < table->column_count; i++) {
         const struct sql_column *column = &table->columns[i];
         bool time = is_virtual && sql_column_is_instant(column);
@@ -359,15 +361,18 @@ declared_load(struct sql_table *table)
 }
 
 /* A key of 0 or below is no record id, so these names must be columns.  A client that reads in
- * pages needs one name for the record id. */
+ * pages needs one name for the record id, and gets the last that is free. */
 static kiln_status
 aliases_add(struct sql_table *table, bool paged)
 {
     static const char *const names[] = {"rowid", "_rowid_", "oid"};
+    size_t count = sizeof(names) / sizeof(*names);
     struct sql_column *column;
     kiln_status rc = KILN_OK;
 
-    for (size_t i = 0; i < sizeof(names) / sizeof(*names) - paged; i++) {
+    while (count > 0 && sql_column_find(table, names[count - 1]) >= 0)
+        count--;
+    for (size_t i = 0; i + paged < count; i++) {
         if (sql_column_find(table, names[i]) >= 0 || table->column_count >= SQL_COLUMNS_MAX)
             continue;
         SQL_TRY(sql_column_add(table, &column));

@@ -7,6 +7,7 @@
  * names a changed table or view, directly or through other views.
  */
 #include "sql/parse/sql_index_use.h"
+#include "sql/parse/sql_rowids.h"
 #include "sql/parse/sql_varying.h"
 #include "sql/schema/sql_partial.h"
 #include "sql/sql_schema_internal.h"
@@ -137,7 +138,8 @@ static kiln_status
 corrections_find(kiln_sql *sql, struct sql_view *view)
 {
     kiln_status (*const corrections[])(kiln_sql *, const char *, char **) = {
-        sql_comparisons_correct, sql_partial_correct, sql_varying_correct, sql_index_view_correct};
+        sql_rowids_correct, sql_comparisons_correct, sql_partial_correct, sql_varying_correct,
+        sql_index_view_correct};
     kiln_status rc = KILN_OK;
     uint64_t hash = 1;
 

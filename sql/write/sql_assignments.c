@@ -46,7 +46,9 @@ excluded_column(const struct compiler *compiler, struct sql_token at)
         !sql_token_name(sql_token_after(dot), name))
         return NOT_EXCLUDED;
     int column = sql_column_find(compiler->write->table, name);
-    return column >= 0 || sql_token_names_rowid(sql_token_after(dot)) ? column : NOT_EXCLUDED;
+    if (column < 0 && !sql_table_has_rowid_named(compiler->write->table, sql_token_after(dot)))
+        return NOT_EXCLUDED;
+    return column;
 }
 
 /* The column kiln$row makes a subquery with excluded.x depend on the row. */
@@ -83,7 +85,7 @@ target_add(struct compiler *compiler, struct sql_token token, bool kept)
     if (!sql_token_name(token, name))
         return sql_syntax_fail(table->sql, token);
     int column = sql_column_find(table, name);
-    if (column < 0 && !sql_token_names_rowid(token))
+    if (column < 0 && !sql_table_has_rowid_named(table, token))
         return sql_fail(table->sql, KILN_INVALID, "no such column: %s", name);
     SQL_TRY(sql_grow(table->sql, (void *)&assignment->targets, sizeof(*assignment->targets),
                      assignment->target_count, &assignment->target_capacity));

@@ -241,7 +241,7 @@ lists_rowid(const struct sql_table *table, struct sql_token at)
 
     if (sql_token_after(name).text[0] == '.')
         name = sql_token_after(sql_token_after(name));
-    if (table->without_rowid || !sql_token_names_rowid(name) || !sql_token_name(name, own) ||
+    if (!sql_table_has_rowid_named(table, name) || !sql_token_name(name, own) ||
         sql_token_after(name).text[0] != ')')
         return false;
     int column = sql_column_find(table, own);

@@ -9,6 +9,7 @@
 
 #include <math.h>
 
+#include "sql/read/sql_record_column.h"
 #include "sql/sql_read_internal.h"
 #include "sql/sql_write_internal.h"
 
@@ -332,10 +333,14 @@ statement_write(const struct sql_load *load)
                                 : verb == UPDATE ? " SET ("
                                                  : "(",
                                 table->columns[i].name);
-    sqlite3_str_appendall(text, count == 0               ? " DEFAULT VALUES"
-                                : verb == INSERT_WITH_ID ? ", _rowid_) VALUES (?, ?"
-                                : verb == UPDATE         ? ") = (?"
-                                                         : ") VALUES (?");
+    const char *id = sql_record_column(table) >= 0 ? SQL_RECORD_COLUMN : "_rowid_";
+
+    if (count == 0)
+        sqlite3_str_appendall(text, " DEFAULT VALUES");
+    else if (verb == INSERT_WITH_ID)
+        sqlite3_str_appendf(text, ", %s) VALUES (?, ?", id);
+    else
+        sqlite3_str_appendall(text, verb == UPDATE ? ") = (?" : ") VALUES (?");
     for (; count > 0; count--)
         sqlite3_str_appendall(text, count > 1 ? ", ?" : ")");
     for (uint32_t i = 0; verb == UPDATE && i < load->count; i++) {
@@ -346,8 +351,7 @@ statement_write(const struct sql_load *load)
     }
     if (verb == UPDATE)
         sqlite3_str_appendf(text, " WHERE \"%w\" = ?",
-                            table->key_column >= 0 ? table->columns[table->key_column].name
-                                                   : "_rowid_");
+                            table->key_column >= 0 ? table->columns[table->key_column].name : id);
     return sqlite3_str_finish(text);
 }
 

@@ -29,7 +29,8 @@ row_connect(sqlite3 *sqlite, void *registered, int argc, const char *const *argv
     char *text = sql_table_text(table, SQL_FORM_VIRTUAL);
 
     if (text != NULL && table->column_count < SQL_COLUMNS_MAX)
-        text = sqlite3_mprintf("%.*z, " SQL_ROW_COLUMN " HIDDEN)", (int)strlen(text) - 1, text);
+        text = sqlite3_mprintf("%.*z, " SQL_ROW_COLUMN " HIDDEN%s", (int)strlen(text) - 1, text,
+                               table->without_rowid ? " PRIMARY KEY) WITHOUT ROWID" : ")");
     int code = sql_vtab_new(table->sql, table, text, vtab_out);
 
     (void)sqlite;

@@ -139,7 +139,7 @@ use_resolve(const struct compiler *compiler, struct use *use)
     (void)sql_token_name(use->name, name);
     use->column = table != NULL ? sql_column_find(table, name) : 0;
     if (compiler->routine->verb != (use->old ? SQL_INSERT : SQL_DELETE) &&
-        (use->column < 0 ? sql_token_names_rowid(use->name)
+        (use->column < 0 ? sql_table_has_rowid_named(table, use->name)
                          : table == NULL || table->columns[use->column].json_path == NULL))
         return KILN_OK;
     return sql_fail(compiler->sql, KILN_INVALID, "no such column: %s.%s", use->old ? "OLD" : "NEW",

@@ -7,6 +7,7 @@
  * needs more, such as triggers, is *guarded* by a kiln savepoint.
  */
 #include "kiln_feed.h"
+#include "sql/read/sql_record_column.h"
 #include "sql/sql_write_internal.h"
 
 enum { POLL_RECORDS = 1024 };
@@ -585,6 +586,27 @@ outcome_report(sqlite3_vtab *vtab, const struct sql_row *row, int native, kiln_s
     return SQLITE_MISMATCH;
 }
 
+/* SQLite passes no rowid in an INSERT into a WITHOUT ROWID table, but it has the record column. */
+static sqlite3_value *
+inserted_rowid(const struct sql_table *table, sqlite3_value **argv)
+{
+    const int record = sql_record_column(table);
+
+    return record >= 0 ? argv[2 + record] : argv[1];
+}
+
+/* An aggregate in the SET of an UPDATE with FROM gives one row even if the join has none.  SQLite
+ * drops that row for a native table.  Here it arrives without a rowid, as an inserted row does. */
+static kiln_status
+empty_group_skip(struct sql_row *row, sqlite3_value **argv)
+{
+    if (row->verb == SQL_UPDATE)
+        row->skipped = sqlite3_value_type(argv[0]) == SQLITE_NULL;
+    if (row->verb == SQL_INSERT && row->write == NULL)
+        return sql_foreign_is_empty_group(row, &row->skipped);
+    return KILN_OK;
+}
+
 static kiln_status
 row_write(struct sql_row *row, sqlite3_value **argv)
 {
@@ -603,7 +625,13 @@ row_write(struct sql_row *row, sqlite3_value **argv)
         SQL_TRY(sql_foreign_source_check(row));
     if (row->verb != SQL_DELETE && (row->write == NULL || !row->write->finds_by_delete))
         row->values = argv + 2;
-    rc = row->verb == SQL_INSERT ? row_insert(row, argv[1]) : row_change(row, argv);
+    SQL_TRY(empty_group_skip(row, argv));
+    if (row->skipped)
+        goto out;
+    if (row->verb == SQL_INSERT)
+        rc = row_insert(row, inserted_rowid(table, argv));
+    else
+        rc = row_change(row, argv);
 out:
     return rc;
 }
@@ -622,6 +650,27 @@ sql_row_run(struct sql_row *row)
     return sql_row_halt(row->sql, sql_row_leave(row, rc));
 }
 
+/* Makes the row one of the running write, if that has its table.  The verbs differ only if a
+ * program's function has run a statement of its own on the connection. */
+static kiln_status
+write_adopt(struct sql_row *row, struct sql_write *write)
+{
+    if (write == NULL || write->table != row->table)
+        return KILN_OK;
+    const bool is_empty_group = write->joins && row->verb == SQL_INSERT;
+
+    if (write->finds_by_update || write->finds_by_delete || is_empty_group)
+        row->verb = write->verb;
+    if (write->verb != row->verb)
+        return sql_fail(row->sql, KILN_STATE,
+                        "a function cannot write to table %s while its statement does",
+                        row->table->name);
+    row->write = write;
+    row->mode = write->mode;
+    row->given = write->given;
+    return KILN_OK;
+}
+
 int
 sql_vtab_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int64 *rowid_out)
 {
@@ -634,16 +683,11 @@ sql_vtab_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int6
     row.verb = argc == 1                                    ? SQL_DELETE
                : sqlite3_value_type(argv[0]) == SQLITE_NULL ? SQL_INSERT
                                                             : SQL_UPDATE;
+    if (rc == KILN_OK)
+        rc = write_adopt(&row, sql->writing->running);
     if (rc == KILN_OK && sql->writing->halt_status == KILN_OK) {
         struct sql_write *write = sql->writing->running;
         uint64_t row_writes = sql->writing->row_writes;
-        if (write != NULL && write->table == table) {
-            row.verb = write->finds_by_update || write->finds_by_delete ? write->verb : row.verb;
-            SQL_ASSERT(write->verb == row.verb);
-            row.write = write;
-            row.mode = write->mode;
-            row.given = write->given;
-        }
         if ((rc = sql_row_enter(&row)) == KILN_OK)
             rc = row_write(&row, argv);
         if (rc != KILN_OK && sql->action == SQLITE_FAIL && native != SQLITE_FAIL && write == NULL)
