@@ -19,27 +19,51 @@
 #include "ftk/local_file.h"
 #include "ftk/park_internal.h"
 
-ftk_status
-ftk_shared_map(const struct ftk_dir *dir, const char *name, const struct ftk_file *file,
-               size_t bytes, bool writable, void **memory_out)
+static bool
+overwrites_in_place(int fd)
 {
-    struct ftk_file *again = NULL;
-    void *memory;
+    return ftk__fd_is_on(fd, EXT4_SUPER_MAGIC) || ftk__fd_is_on(fd, TMPFS_MAGIC);
+}
+
+static ftk_status
+file_map(struct ftk_file *file, size_t bytes, bool writable, void **memory_out)
+{
+    const struct native_file *native = ftk__native_file(file);
+    const int protection = writable ? PROT_READ | PROT_WRITE : PROT_READ;
     ftk_status rc;
 
-    FTK_ASSERT(dir->disk == ftk_disk_native());
+    FTK_TRY(ftk__park_enter(native->park));
+    const bool is_safe = !writable || overwrites_in_place(native->fd);
+    void *memory = is_safe ? mmap(NULL, bytes, protection, MAP_SHARED, native->fd, 0) : MAP_FAILED;
+    const int err = errno;
+
+    ftk__park_leave(native->park);
+    if (!is_safe)
+        FTK_TRY(FTK_FAIL(FTK_UNSUPPORTED, "cannot map %s: only ext4 and tmpfs overwrite in place",
+                         file->path));
+    if (memory == MAP_FAILED)
+        FTK_TRY(FTK_FAIL_OS(err == ENOMEM ? FTK_NOMEM : FTK_UNSUPPORTED, err, "cannot map %s: %s",
+                            file->path, ftk__errno_text(err)));
+    (void)madvise(memory, bytes, MADV_RANDOM); /* a fault would read megabytes ahead */
+    *memory_out = memory;
+out:
+    return rc;
+}
+
+ftk_status
+ftk_shared_map(const struct ftk_dir *dir, const char *name, struct ftk_file *file, size_t bytes,
+               bool writable, void **memory_out)
+{
+    struct ftk_file *again = NULL;
+    ftk_status rc;
+
+    FTK_ASSERT(file->disk == ftk_disk_native());
+    if (dir == NULL)
+        return file_map(file, bytes, writable, memory_out);
     FTK_TRY(ftk_file_open_in(dir, name, writable ? 0 : FTK_OPEN_READ_ONLY, &again));
     if (!ftk_file_is(file, &again->identity))
         FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "%s was replaced", file->path));
-    FTK_TRY(ftk__park_enter(ftk__native_file(again)->park));
-    memory = mmap(NULL, bytes, writable ? PROT_READ | PROT_WRITE : PROT_READ, MAP_SHARED,
-                  ftk__native_file(again)->fd, 0);
-    ftk__park_leave(ftk__native_file(again)->park);
-    if (memory == MAP_FAILED)
-        FTK_TRY(FTK_FAIL_OS(errno == ENOMEM ? FTK_NOMEM : FTK_UNSUPPORTED, errno,
-                            "cannot map %s: %s", file->path, ftk__errno_text(errno)));
-    (void)madvise(memory, bytes, MADV_RANDOM); /* a fault would read megabytes ahead */
-    *memory_out = memory;
+    rc = file_map(again, bytes, writable, memory_out);
 out:
     ftk_file_close(again);
     return rc;
@@ -52,7 +76,6 @@ ftk_shared_unmap(void *memory, size_t bytes)
         (void)munmap(memory, bytes);
 }
 
-/* XFS copies on write once `cp` has shared a file's blocks, and OverlayFS hides its file system. */
 bool
 ftk_file_overwrites_in_place(struct ftk_file *file)
 {
@@ -60,8 +83,7 @@ ftk_file_overwrites_in_place(struct ftk_file *file)
 
     if (file->disk != ftk_disk_native() || ftk__park_enter(native->park) != FTK_OK)
         return false;
-    const bool does =
-        ftk__fd_is_on(native->fd, EXT4_SUPER_MAGIC) || ftk__fd_is_on(native->fd, TMPFS_MAGIC);
+    const bool does = overwrites_in_place(native->fd);
 
     ftk__park_leave(native->park);
     return does;

@@ -174,7 +174,8 @@ listen_errno(const struct ftk_dir *dir, const char *name, struct ftk_file *model
     if (fchmod(fd, S_IRUSR | S_IWUSR) != 0 ||
         bind(fd, (struct sockaddr *)&address, sizeof(address)) != 0)
         return errno;
-    rights_copy(dir, name, model, S_IROTH | S_IWOTH, S_IROTH | S_IWOTH);
+    if (model != NULL)
+        rights_copy(dir, name, model, S_IROTH | S_IWOTH, S_IROTH | S_IWOTH);
     if (listen(fd, BACKLOG) == 0)
         return 0;
     err = errno;

@@ -18,7 +18,7 @@ struct ftk_socket;
 
 /*
  * Listen under a name that is free.  Those may connect who may read and write the file `model`, by
- * its owner, group and mode.  The name stays when the socket is closed.
+ * its owner, group and mode; without a model only this user.  The name stays after the close.
  * errors: FTK_EXISTS, FTK_NOMEM (also descriptors), FTK_NOSPACE, FTK_IO.
  */
 ftk_status ftk_socket_listen(const struct ftk_dir *dir, const char *name, struct ftk_file *model,

@@ -14,7 +14,8 @@ DEPS_DOCS  := mkdocs mkdocs-material python3-pymdownx mandoc $(DEPS_NODE)
 DEPS_TEST  := wamerican unicode-data iso-codes tzdata python3 $(DEPS_NODE) iproute2 redis-tools python3-redis \
               zsh mypy cmake man-db python3-gevent sqlite3 chromium python3-prometheus-client openssl \
               libhiredis-dev gunicorn curl liblmdb-dev python3-django python3-sqlalchemy python3-pandas python3-pytest \
-              zstd xz-utils bzip2 zip lmdb-utils rocksdb-tools tmux patchelf rsync git python3-greenlet python3-alembic $(DEPS_DOCS)
+              zstd xz-utils bzip2 zip lmdb-utils rocksdb-tools tmux patchelf rsync git python3-greenlet python3-alembic \
+              btrfs-progs $(DEPS_DOCS)
 DEPS_LINT  := clang clang-tidy clang-format shellcheck flake8 mypy libsqlite3-dev libpq-dev libdb5.3-dev \
               librocksdb-dev libsqlcipher-dev
 DEPS_PEERS := liblmdb-dev librocksdb-dev libleveldb-dev libwiredtiger-dev wiredtiger libdb5.3-dev \

@@ -76,7 +76,7 @@ static ftk_status
 hints_remove(const kiln_db *db)
 {
     static const char *const names[] = {WARM_FILE,    HISTORY_FILE, STATUS_FILE,
-                                        CONTROL_FILE, RING_FILE,    SPOOL_FILE};
+                                        CONTROL_FILE, RING_FILE,    SPOOL_FILE, HANDOVER_FILE};
 
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
         ftk_status rc = ftk_dir_remove(db->dir, names[i]);

@@ -231,6 +231,8 @@ keeper_run(void *context)
     bool has_tasks;
 
     guest_lease_defend(guest);
+    if (atomic_load(&guest->attached))
+        ring_memory_offer(&guest->ring, guest->handle);
     ftk_mutex_lock(&guest->mutex);
     has_tasks = guest_tasks_lack_owner(guest);
     if (guest_views_reap(guest) < OLD_VIEWS_MAX || ownership_is_held(guest))

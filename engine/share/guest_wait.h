@@ -54,6 +54,9 @@ ftk_status guest_doubt_resolve(struct guest *guest);
  * errors: as for guest_wait_round. */
 ftk_status guest_level_await(struct guest_wait *wait, uint64_t sequence,
                              kiln_durability durability);
+/* spool_relay.c: give the owner a spool that is in memory.  The caller holds the ring's lock.
+ * errors: FTK_NOSPACE (the owner cannot hold it), and as for guest_wait_round. */
+ftk_status spool_relay(struct guest_wait *wait, const struct spool *spool);
 /* The handle has acknowledged this commit, or is about to, before the device has it. */
 void guest_unsynced_raise(struct guest *guest, uint64_t sequence);
 /* Wait until the device has those commits.  errors: FTK_TIMEOUT, those of guest_owner_ensure. */

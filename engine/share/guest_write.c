@@ -374,7 +374,8 @@ sink_fragment(kiln_txn *txn)
     ftk_status rc = spool_await(view_of(txn->db));
 
     if (rc == FTK_OK)
-        rc = spool_add(spool, txn->db, (struct ftk_span){writer->ops, writer->ops_size});
+        rc = spool_add(spool, txn->db, (struct ftk_span){writer->ops, writer->ops_size},
+                       writer->grows);
     if (rc == FTK_OK)
         writer->ops_size = 0;
     else if (writer->fragments == 0)
@@ -435,6 +436,16 @@ out:
 }
 
 static ftk_status
+spool_complete(kiln_txn *txn)
+{
+    struct view *view = view_of(txn->db);
+    struct guest_wait wait = guest_wait_begin(view->guest, view->guest->timeout_ms);
+    const ftk_status rc = sink_fragment(txn);
+
+    return rc == FTK_OK && view->spool.in_memory ? spool_relay(&wait, &view->spool) : rc;
+}
+
+static ftk_status
 commit_append(kiln_txn *txn, uint64_t generation)
 {
     struct view *view = view_of(txn->db);
@@ -446,8 +457,9 @@ commit_append(kiln_txn *txn, uint64_t generation)
 
     FTK_ASSERT(txn_is_deferred(txn) || (txn->db->unlocked == guest_unlock && /* steps 1 and 3 */
                                         txn->snapshot.sequence == atomic_load(&view->applied)));
-    if (txn->writer.fragments > 0) {
-        FTK_TRY(sink_fragment(txn));
+    if (txn->writer.fragments > 0 ||
+        !ring_can_hold(&guest->ring, commit.sequence, commit.ops.size)) {
+        FTK_TRY(spool_complete(txn));
         commit.flags = RING_LARGE;
         commit.other_bytes = view->spool.label.bytes;
         commit.ops = (struct ftk_span){(uint8_t *)&view->spool.label, sizeof(view->spool.label)};
@@ -464,6 +476,8 @@ commit_append(kiln_txn *txn, uint64_t generation)
     if (txn->writer.durability != KILN_FULL)
         guest_unsynced_raise(guest, commit.sequence);
 out:
+    if (rc != FTK_OK)
+        spool_remove(&view->spool, txn->db);
     return rc;
 }
 

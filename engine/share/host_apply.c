@@ -57,7 +57,7 @@ spool_apply(struct host *host, kiln_txn *txn, const struct ring_commit *commit)
     struct spool spool;
     ftk_status rc;
 
-    FTK_TRY(spool_open(&spool, host->db, commit->ops));
+    FTK_TRY(spool_open(&spool, host->db, commit->ops, &host->relayed));
     while (spool.offset < spool.label.bytes) {
         FTK_TRY(spool_next(&spool, &host->ops));
         FTK_TRY(recovery_stream_apply(host->replay, txn, ftk_buffer_span(&host->ops),
@@ -357,7 +357,7 @@ host_announce(kiln_txn *txn)
         FTK_ASSERT(txn->snapshot.sequence == commit.sequence);
         return FTK_OK;
     }
-    if (writer->fragments > 0) {
+    if (writer->fragments > 0 || !ring_can_hold(&host->ring, commit.sequence, commit.ops.size)) {
         commit.ops.size = 0;
         commit.other_bytes = rfl_lsn_end(db->log) - db->newest.lsn + writer->ops_size;
         commit.flags = RING_LARGE;

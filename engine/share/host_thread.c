@@ -93,20 +93,34 @@ commits_serve(struct host *host, struct pace *pace)
 
 /* A spool stays behind if its guest was killed, or its commit was skipped. */
 static void
-spool_sweep(struct host *host, struct pace *pace)
+spool_sweep(struct host *host)
+{
+    struct ftk_identity named;
+    const bool exists =
+        ftk_dir_identify(host->db->dir, SPOOL_FILE, &named) == FTK_OK || host_has_relayed(host);
+
+    if (!exists || !ring_lock_try(&host->ring))
+        return;
+    if (unapplied(host) == 0) {
+        (void)ftk_dir_remove(host->db->dir, SPOOL_FILE);
+        ftk_mutex_lock(&host->mutex);
+        spool_close(&host->relayed);
+        ftk_mutex_unlock(&host->mutex);
+    }
+    ring_unlock(&host->ring);
+}
+
+static void
+chores_do(struct host *host, struct pace *pace)
 {
     const uint64_t now_ns = ftk_clock_coarse_ns();
-    struct ftk_identity named;
 
     if (now_ns - pace->swept_ns < REST_NS / 2)
         return;
     pace->swept_ns = now_ns;
-    if (ftk_dir_identify(host->db->dir, SPOOL_FILE, &named) != FTK_OK ||
-        !ring_lock_try(&host->ring))
-        return;
-    if (unapplied(host) == 0)
-        (void)ftk_dir_remove(host->db->dir, SPOOL_FILE);
-    ring_unlock(&host->ring);
+    spool_sweep(host);
+    if (host->db->tenure == NULL) /* otherwise its handle's keeper does that */
+        ring_memory_offer(&host->ring, host->db);
 }
 
 static bool
@@ -121,8 +135,10 @@ sync_is_wanted(struct host *host)
 static bool
 has_work(struct host *host)
 {
+    const bool has_commits = unapplied(host) > 0 || atomic_load(&host->unsettled) > 0;
+
     return atomic_load(&host->db->failed) == FTK_OK &&
-           (unapplied(host) > 0 || atomic_load(&host->unsettled) > 0 || sync_is_wanted(host));
+           (has_commits || sync_is_wanted(host) || host_piece_is_offered(host));
 }
 
 /* Returns false if the tenure stays dormant.  `wake_at` may already be the next owner's. */
@@ -173,11 +189,12 @@ run(void *context)
         if (atomic_load(&host->db->failed) != FTK_OK)
             break;
         commits_serve(host, &pace);
+        host_piece_receive(host);
         (void)host_flush(host, sync_is_wanted(host) ? RFL_FULL : RFL_OS);
         host_checkpoint_serve(host);
         if (atomic_load(&shared->heir) != heir && (heir = atomic_load(&shared->heir)) != 0)
             ownership_review_soon(host->db);
-        spool_sweep(host, &pace);
+        chores_do(host, &pace);
         if (is_alone || ftk_job_is_starving())
             return is_alone ? 0 : ftk_clock_ns();
     }
@@ -200,7 +217,7 @@ sentinel_run(void *context)
 
     if (atomic_load(&host->db->failed) == FTK_OK)
         atomic_fetch_add(&host->ring.shared->pulse, 1);
-    if (has_work(host) || host_checkpoint_is_wanted(host))
+    if (has_work(host) || host_checkpoint_is_wanted(host) || ring_memory_is_wanted(&host->ring))
         (void)ftk_job_wake(&host->job);
     return pulse_next_ns(host);
 }

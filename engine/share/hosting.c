@@ -51,6 +51,7 @@ host_free(struct host *host)
     ring_detach(&host->ring);
     recovery_stream_close(host->replay);
     ftk_buffer_release(&host->ops);
+    spool_close(&host->relayed);
     ftk_mutex_release(&host->mutex);
     ftk_free(host);
 }

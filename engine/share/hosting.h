@@ -5,6 +5,7 @@
 
 #include "engine/db/txn.h"
 #include "engine/share/ring.h"
+#include "engine/share/spool.h"
 #include "ftk/job.h"
 
 /* The pace of the checkpoints for guests: host_checkpoints.c. */
@@ -39,6 +40,7 @@ struct host {
     struct txn_receipt receipt; /* of the last of those commits, */
     _Atomic uint32_t unsettled; /* so many of which wait for their durability */
     bool syncs;                 /* one of them is KILN_FULL */
+    struct spool relayed;       /* what it has of a guest's spool that is in memory */
 
     struct ftk_job job;      /* kiln-host; it runs while other processes are attached */
     struct ftk_job sentinel; /* the pulse; wakes it for a guest whose request is lost */
@@ -72,6 +74,12 @@ ftk_status host_begin_write(kiln_db *db, kiln_durability durability, uint32_t ti
 ftk_status host_erase(kiln_db *db);
 ftk_status host_announce(kiln_txn *txn);
 void host_logged(kiln_txn *txn, ftk_status status, uint64_t lsn_end);
+
+/* ---- spool_relay.c ---- */
+
+bool host_piece_is_offered(const struct host *host);
+void host_piece_receive(struct host *host); /* by kiln-host */
+bool host_has_relayed(struct host *host);   /* no other owner could apply that commit */
 
 /* ---- host_checkpoints.c ---- */
 

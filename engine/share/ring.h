@@ -21,13 +21,14 @@
 #define RING_PULSE_SLOW_NS (1000 * RING_MS)
 
 /* Marks on the file.  Each attached process has a random token from RING_TOKEN_MIN on. */
-enum { RING_MARK_READS_LOG = 1, RING_TOKEN_MIN = 2 };
+enum { RING_MARK_READS_LOG = 1, RING_MARK_WANTS_MEMORY = 2, RING_TOKEN_MIN = 3 };
 
 struct ring {
     struct ring_shared *shared; /* NULL: not attached */
     struct ftk_file *file;
-    const char *path;           /* of the database, for messages; borrowed */
-    const struct db_keys *keys; /* of the database; with a data key, commits are encrypted */
+    struct ftk_shared_memory apart; /* if `file` itself cannot be mapped */
+    const char *path;               /* of the database, for messages; borrowed */
+    const struct db_keys *keys;     /* of the database; with a data key, commits are encrypted */
     uint64_t token;
     uint64_t allocated; /* a bit for each step of shared->bytes that is known to have disk space */
     uint32_t process;   /* its id */
@@ -57,6 +58,16 @@ bool ring_is_alive(const struct ring *ring, uint64_t token);
 bool ring_is_named(const struct ring *ring, const kiln_db *db); /* it has not been removed */
 ftk_status ring_broken(const struct ring *ring); /* FTK_FAILED: it is retired or damaged */
 
+/* ---- ring_memory.c ---- */
+
+/* These two map the ring of ring->file.  After a failure the caller detaches it. */
+ftk_status ring_memory_create(struct ring *ring, kiln_db *db, const struct ring_label *label);
+/* errors: FTK_NOTFOUND (it is gone or damaged), FTK_TIMEOUT (no handover), and those of an open. */
+ftk_status ring_memory_open(struct ring *ring, const kiln_db *db);
+struct ftk_file *ring_memory(const struct ring *ring); /* the file that is mapped */
+bool ring_memory_is_wanted(const struct ring *ring);   /* a process waits for a handover */
+void ring_memory_offer(const struct ring *ring, const kiln_db *db); /* to those processes */
+
 /* ---- ring_commits.c ---- */
 
 struct ring_commit {
@@ -71,6 +82,13 @@ ftk_status ring_erase(struct ring *ring);
 /* By the lock's holder, before ring_has_room: find disk space for the next commit.  On a full disk
  * the commit goes to the start of the ring.  errors: FTK_NOSPACE, FTK_NOMEM, FTK_IO. */
 ftk_status ring_space_ensure(struct ring *ring, uint64_t sequence, size_t ops_bytes);
+/* False if that finds the disk full.  The commit must then be RING_LARGE. */
+static inline bool
+ring_can_hold(struct ring *ring, uint64_t sequence, size_t ops_bytes)
+{
+    return ops_bytes < RING_STEP_BYTES ||
+           ring_space_ensure(ring, sequence, ops_bytes) != FTK_NOSPACE;
+}
 /* By the holder of the lock, for the commit after `head`. */
 bool ring_has_room(const struct ring *ring, uint64_t sequence, size_t ops_bytes);
 void ring_append(struct ring *ring, const struct ring_commit *commit);

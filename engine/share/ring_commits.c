@@ -48,6 +48,13 @@ is_allocated(const struct ring *ring, uint64_t offset, size_t size)
     return (steps_of(offset, size) & ~ring->allocated) == 0;
 }
 
+/* A reader that is overtaken may combine the offset of one commit with the size of another. */
+static bool
+has_been_used(const struct ring *ring, uint64_t offset, size_t size)
+{
+    return (steps_of(offset, size) & ~LOAD(&ring->shared->allocated)) == 0;
+}
+
 static uint64_t
 offset_choose(const struct ring *ring, uint64_t sequence, size_t size)
 {
@@ -69,8 +76,8 @@ steps_allocate(struct ring *ring, uint64_t steps)
         const uint64_t step = (uint64_t)__builtin_ctzll(steps);
         const uint64_t at = offsetof(struct ring_shared, bytes) + step * RING_STEP_BYTES;
 
-        FTK_TRY(ftk_file_read(ring->file, bytes, RING_STEP_BYTES, at));
-        FTK_TRY(ftk_file_write(ring->file, bytes, RING_STEP_BYTES, at));
+        FTK_TRY(ftk_file_read(ring_memory(ring), bytes, RING_STEP_BYTES, at));
+        FTK_TRY(ftk_file_write(ring_memory(ring), bytes, RING_STEP_BYTES, at));
         ring->allocated |= UINT64_C(1) << step;
     }
 out:
@@ -139,12 +146,13 @@ ring_erase(struct ring *ring)
 
     FTK_TRY(ftk_alloc(RING_STEP_BYTES, (void **)&bytes));
     for (size_t at = 0; at < RING_BYTES; at += RING_STEP_BYTES) {
-        FTK_TRY(ftk_file_read(ring->file, bytes, RING_STEP_BYTES,
+        FTK_TRY(ftk_file_read(ring_memory(ring), bytes, RING_STEP_BYTES,
                               offsetof(struct ring_shared, bytes) + at));
         if (bytes[0] != 0 || memcmp(bytes, bytes + 1, RING_STEP_BYTES - 1) != 0)
             memset(ring->shared->bytes + at, 0, RING_STEP_BYTES);
     }
-    rc = ftk_file_sync(ring->file);
+    memset(ring->shared->relay.bytes, 0, RING_PIECE_BYTES);
+    rc = ftk_file_sync(ring_memory(ring));
 out:
     ftk_free(bytes);
     return rc;
@@ -196,8 +204,7 @@ is_background(uint32_t flags)
     return (flags & (RING_UPKEEP | RING_EXPIRES)) != 0;
 }
 
-/* Earlier releases do not set `streak`, and the entry may have been reused.  Then it has another
- * sequence, and the commit counts as a program's. */
+/* An entry that has been reused has another sequence, and the commit counts as a program's. */
 uint64_t
 ring_last_foreground(const struct ring *ring, uint64_t sequence)
 {
@@ -241,6 +248,8 @@ ring_append(struct ring *ring, const struct ring_commit *commit)
 
     FTK_ASSERT(ring->writable && commit->ops.size <= RING_COMMIT_BYTES_MAX);
     FTK_ASSERT(is_allocated(ring, offset, size));
+    if (!has_been_used(ring, offset, size))
+        atomic_fetch_or(&ring->shared->allocated, steps_of(offset, size));
     ring_lsn_clear(ring, commit->sequence);
     if (cipher != NULL)
         ftk_cipher_encrypt(cipher, NULL, commit_context(commit, &context), commit->ops, to);
@@ -267,8 +276,10 @@ ring_read(const struct ring *ring, uint64_t sequence, struct ftk_buffer *buffer,
 {
     struct ring_entry *entry = entry_at(ring, sequence);
     const uint64_t offset = LOAD(&entry->offset) % RING_BYTES, size = LOAD(&entry->size);
+    const bool fits =
+        size <= stored_bytes(ring, RING_COMMIT_BYTES_MAX) && offset + size <= RING_BYTES;
 
-    if (size <= stored_bytes(ring, RING_COMMIT_BYTES_MAX) && offset + size <= RING_BYTES) {
+    if (fits && has_been_used(ring, offset, size)) {
         ftk_buffer_clear(buffer);
         ftk_buffer_add(buffer, ring->shared->bytes + offset, size);
         if (buffer->failed)

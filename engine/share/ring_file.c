@@ -51,8 +51,6 @@ label_check(const struct ring *ring, const kiln_db *db)
                       "(layout %u): all its processes must use one release",
                       db->path, label.release[0], label.release[1], label.release[2], label.layout,
                       own.release[0], own.release[1], own.release[2], own.layout);
-    else if (size < sizeof(struct ring_shared))
-        rc = FTK_FAIL(FTK_NOTFOUND, "%s is truncated", ring->file->path);
 out:
     return rc;
 }
@@ -80,13 +78,6 @@ file_open(struct ring *ring, const kiln_db *db)
     return ftk_file_open_in(db->dir, RING_FILE, flags, &ring->file);
 }
 
-static ftk_status
-file_map(struct ring *ring, const kiln_db *db)
-{
-    return ftk_shared_map(db->dir, RING_FILE, ring->file, sizeof(*ring->shared), ring->writable,
-                          (void **)&ring->shared);
-}
-
 bool
 ring_is_attached_elsewhere(const struct ring *ring)
 {
@@ -99,6 +90,7 @@ files_remove(const kiln_db *db)
     const struct ftk_error before = *ftk_error_last();
 
     (void)ftk_dir_remove(db->dir, SPOOL_FILE);
+    (void)ftk_dir_remove(db->dir, HANDOVER_FILE);
     (void)ftk_dir_remove(db->dir, RING_FILE);
     ftk_error_set(&before);
 }
@@ -115,10 +107,10 @@ locality_check(const kiln_db *db)
                     db->path, kind);
 }
 
-/* No store into the mapping may meet a full disk.  ring_space_ensure allocates the later steps. */
 ftk_status
 ring_create(struct ring *ring, kiln_db *db, uint64_t sequence, uint64_t lsn)
 {
+    const struct ring_label label = label_make(db);
     struct ftk_file *file = NULL;
     struct ring_shared *shared;
     ftk_status rc;
@@ -128,14 +120,10 @@ ring_create(struct ring *ring, kiln_db *db, uint64_t sequence, uint64_t lsn)
     FTK_TRY(ftk_file_open_in(db->dir, RING_FILE,
                              FTK_OPEN_CREATE | FTK_OPEN_EXCLUSIVE | FTK_OPEN_PRIVATE, &file));
     ftk_file_rights_take(file, db->data, FTK_RIGHTS_SAME);
-    FTK_TRY(ftk_file_allocate(
-        file, 0, offsetof(struct ring_shared, bytes) + (size_t)RING_FIRST_STEPS * RING_STEP_BYTES));
-    FTK_TRY(ftk_file_truncate(file, sizeof(*shared)));
     FTK_TRY(file_open(ring, db));
-    FTK_TRY(file_map(ring, db));
+    FTK_TRY(ring_memory_create(ring, db, &label));
     ftk_file_allow_parking(ring->file, db->dir);
     shared = ring->shared;
-    shared->label = label_make(db);
     ring_lsn_set(ring, sequence, lsn);
     atomic_store(&shared->head, sequence);
     atomic_store(&shared->published, sequence);
@@ -168,10 +156,11 @@ ring_inherit(struct ring *ring, kiln_db *db)
 
     if (rc == FTK_OK)
         rc = label_check(ring, db);
-    if (rc == FTK_VERSION && !ring_is_attached_elsewhere(ring))
-        rc = FTK_ANSWER(FTK_NOTFOUND, "no other process uses " RING_FILE);
     if (rc == FTK_OK)
-        rc = file_map(ring, db);
+        rc = ring_memory_open(ring, db);
+    /* Another release may have left it, or a process that sees another type of file system. */
+    if ((rc == FTK_VERSION || rc == FTK_UNSUPPORTED) && !ring_is_attached_elsewhere(ring))
+        rc = FTK_ANSWER(FTK_NOTFOUND, "no other process uses " RING_FILE);
     if (rc == FTK_OK &&
         (!ring_has_others(ring) || atomic_load(&ring->shared->published) == RING_RETIRED))
         rc = FTK_ANSWER(FTK_NOTFOUND, "no other process uses " RING_FILE);
@@ -193,6 +182,14 @@ ring_admit(struct ring *ring)
     return ftk_file_mark(ring->file, ring->token, true);
 }
 
+/* An owner that finds no mark may be unable to reach a memory that is apart, and clear `admits`. */
+static bool
+is_admitted(const struct ring *ring)
+{
+    return atomic_load(&ring->shared->admits) == 1 &&
+           (ring->apart.file == NULL || ring_is_attached_elsewhere(ring));
+}
+
 ftk_status
 ring_attach(struct ring *ring, kiln_db *db)
 {
@@ -203,10 +200,10 @@ ring_attach(struct ring *ring, kiln_db *db)
         FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "%s is not in use", ring->file->path));
     FTK_TRY(locality_check(db));
     FTK_TRY(label_check(ring, db));
-    FTK_TRY(file_map(ring, db));
+    FTK_TRY(ring_memory_open(ring, db));
     ftk_file_allow_parking(ring->file, db->dir);
     FTK_TRY(ftk_file_mark(ring->file, ring->token, true));
-    if (atomic_load(&ring->shared->admits) != 1)
+    if (!is_admitted(ring))
         FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "%s is being removed", ring->file->path));
     rc = ftk_file_mark(db->data, ATTACHED_MARK, true);
 out:
@@ -241,6 +238,7 @@ ring_detach(struct ring *ring)
 {
     ftk_shared_unmap(ring->shared, sizeof(*ring->shared));
     ftk_file_close(ring->file);
+    ftk_shared_memory_close(&ring->apart); /* after the marks, which promise that it exists */
     ring->shared = NULL;
     ring->file = NULL;
 }

@@ -12,16 +12,17 @@
 #include <stdatomic.h>
 #include <stdint.h>
 
-#include "ftk/status.h"
+#include "ftk/shared_memory.h"
 
 #define RING_MAGIC "kilnring"
 #define RING_RETIRED UINT64_MAX /* in `published`: the file is no longer in use */
 
 enum {
-    RING_LAYOUT = 5,
+    RING_LAYOUT = 6,
     RING_ENTRIES = 8192,
     RING_BYTES = 4 << 20,
     RING_COMMIT_BYTES_MAX = 1 << 20,
+    RING_PIECE_BYTES = 32 << 10,
     RING_WAITERS = 1024, /* further waiters for the lock poll, and are not served in order */
 };
 
@@ -32,6 +33,12 @@ struct ring_label {
     uint64_t data_inode;
 };
 
+/* All of data.kdb.ring, if the ring is apart: ring_memory.c. */
+struct ring_pointer {
+    struct ring_label label;
+    struct ftk_memory_address address;
+};
+
 enum ring_flags {
     RING_DURABILITY = 3, /* a kiln_durability */
     RING_GROWS = 4,      /* it adds data, so it may not use the reserve of a full disk */
@@ -39,7 +46,7 @@ enum ring_flags {
     RING_TASKS = 16,     /* it may have created a task */
     RING_LARGE = 32,     /* its operations are in the log, and a guest's first in the spool file */
     RING_ALTERS = 64,    /* it creates, renames or drops a collection */
-    RING_EXPIRES = 128,  /* it only deletes due records; earlier releases ignore the flag */
+    RING_EXPIRES = 128,  /* it only deletes due records */
 };
 
 /* The low bits of ring_entry.claim.  One compare-and-swap decides between the last two. */
@@ -67,6 +74,14 @@ struct ring_verdict {
     _Atomic uint64_t status;
 };
 
+/* A piece of a spool on its way to the owner: spool_relay.c. */
+struct ring_relay {
+    _Atomic uint64_t offered, answered;  /* they count the pieces */
+    _Atomic uint64_t seed, offset, size; /* the spool's label, and the piece's place in it */
+    _Atomic uint64_t received;           /* the answer */
+    uint8_t bytes[RING_PIECE_BYTES];
+};
+
 /* ring_shared.has_tasks.  The last stands for commits that no checkpoint has. */
 enum { RING_LEFT_TASKS = 1, RING_LEFT_TIMED = 2, RING_LEFT_LOG = 4 };
 
@@ -88,6 +103,7 @@ struct ring_shared {
     _Atomic uint64_t checkpoint_sequence; /* its last commit */
     _Atomic uint64_t checkpoint_check;    /* ties that sequence to an LSN; 0: it is not known */
     _Atomic uint32_t checkpoint_bell;
+    _Atomic uint64_t allocated; /* a bit for each step of `bytes` that a commit has used */
 
     /* What a dormant owner has left on the device.  `opens` and the header's number, or 0. */
     _Atomic uint64_t vacated;
@@ -126,6 +142,7 @@ struct ring_shared {
     _Atomic uint64_t waiter_tokens[RING_WAITERS];
 
     _Atomic char reason[FTK_ERROR_TEXT_MAX]; /* of the last verdict or of the failure */
+    struct ring_relay relay;
     struct ring_verdict verdicts[RING_ENTRIES];
     struct ring_entry entries[RING_ENTRIES];
     uint8_t bytes[RING_BYTES];

@@ -111,8 +111,21 @@ tenure_quiet_await(const struct tenure *tenure, bool of_log)
     return true;
 }
 
-/* Returns false if it has undone its steps.  A checkpoint may release a segment to a slow archive
- * callback, for which db_suspend would wait while no process can commit. */
+/* A checkpoint may release a segment to a slow archive callback, for which db_suspend would wait
+ * while no process can commit. */
+static bool
+may_suspend(struct tenure *tenure)
+{
+    kiln_db *db = tenure->db;
+
+    if (tenure_has_failed(tenure))
+        return true;
+    if (db_has_host(db) && host_has_relayed(db->host))
+        return false;
+    return db->options.archive == NULL || tenure_quiet_await(tenure, true);
+}
+
+/* Returns false if it has undone its steps. */
 static bool
 suspend(struct tenure *tenure)
 {
@@ -123,8 +136,7 @@ suspend(struct tenure *tenure)
         host_quiesce(db->host);
     if (!tenure_has_failed(tenure) && db_suspension_needs_checkpoint(db))
         (void)checkpointer_run(db->checkpointer, false);
-    if (tenure_has_failed(tenure) || db->options.archive == NULL ||
-        tenure_quiet_await(tenure, true)) {
+    if (may_suspend(tenure)) {
         db_monitor.dormancy_set(db, is_last_owner);
         if (db_suspend(db, &tenure->suspension) == FTK_OK)
             return true;

@@ -145,7 +145,7 @@ view_close(struct view *view)
         view->pending = commit->next;
         ftk_free(commit);
     }
-    FTK_ASSERT(view->spool.file == NULL);
+    FTK_ASSERT(view->spool.file == NULL && !view->spool.in_memory);
     recovery_stream_close(view->replay);
     view->replay = NULL;
     ftk_buffer_release(&view->ops);

@@ -13,6 +13,7 @@
 
 #define RING_FILE "data.kdb.ring"
 #define SPOOL_FILE "data.kdb.spool"
+#define HANDOVER_FILE "data.kdb.handover" /* a socket: ftk/shared_memory.h */
 
 /* Guests set this mark on data.kdb.  Earlier releases take it for a reader of a later checkpoint,
  * and so refuse to open for writing.  On the file "lock" it says that the holder will share. */

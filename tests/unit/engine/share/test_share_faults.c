@@ -329,13 +329,14 @@ commits_continue_in_a_ring_that_cannot_grow(void)
         MUST(store_try(guest, 1, i, 50000, KILN_OS));
         CHECK_EQ(load(owner, 1), i);
     }
-    CHECK_EQ(store_try(guest, 1, 77, 300000, KILN_OS), KILN_NOSPACE);
+    MUST(store_try(guest, 1, 77, 300000, KILN_OS)); /* through the spool */
+    CHECK_EQ(load(owner, 1), 77);
     CHECK(ring_disk_bytes() < 5 << 18);
     both_write(owner, guest);
     MUST(kiln_close(guest));
     MUST(kiln_close(owner));
     disk->ops = before;
-    files_check(1, 39);
+    files_check(1, 77);
 }
 
 TEST_MAIN("share_faults", TEST(the_ring_takes_disk_space_as_commits_fill_it),

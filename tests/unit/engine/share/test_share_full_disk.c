@@ -40,6 +40,15 @@ ballast_fill(void)
 }
 
 static void
+ballast_shrink(off_t bytes)
+{
+    struct stat about;
+
+    INSIST(stat(test_path("ballast"), &about) == 0);
+    INSIST(truncate(test_path("ballast"), about.st_size - bytes) == 0);
+}
+
+static void
 keys_store(kiln_db *db)
 {
     for (uint64_t key = 1; key <= KEYS; key++)
@@ -380,7 +389,83 @@ a_busy_reader_neither_fails_nor_keeps_the_freed_space(void)
     scenario_run(with_poller);
 }
 
-TEST_MAIN("share_full_disk", TEST(processes_take_turns_without_space_for_a_ring),
+/* ---- transactions that do not fit in the ring ---- */
+
+enum { LONG_KEYS = 40000, LONG_KEY_BYTES = 60 };
+
+static uint32_t owner_flags;
+
+static void
+long_keys_change(kiln_db *db, bool deletes, uint64_t first, uint64_t count)
+{
+    uint8_t key[LONG_KEY_BYTES] = {0};
+    kiln_txn *txn;
+    kiln_coll coll;
+
+    MUST(write_try(db, KILN_FULL, PATIENCE_MS, &txn));
+    MUST(kiln_coll_open(txn, "long", KILN_COLL_CREATE, &coll));
+    for (uint64_t i = first; i < first + count; i++) {
+        ftk_put_be64(key + LONG_KEY_BYTES - 8, i);
+        MUST(deletes ? kiln_delete(txn, coll, key, sizeof(key))
+                     : kiln_put(txn, coll, key, sizeof(key), key, sizeof(key), 0));
+    }
+    MUST(kiln_txn_commit(txn));
+}
+
+static uint64_t
+long_keys_count(kiln_db *db)
+{
+    kiln_txn *txn = begin(db, KILN_READ);
+    kiln_coll coll;
+    uint64_t count;
+
+    MUST(kiln_coll_open(txn, "long", 0, &coll));
+    MUST(kiln_coll_count(txn, coll, &count));
+    kiln_txn_abort(txn);
+    return count;
+}
+
+/* 6,000 deletes are one log record, which exceeds the ring's first steps.  12,000 are several. */
+static void
+with_many_deletes(void)
+{
+    static const uint64_t counts[] = {6000, 6000, 12000, 12000};
+    kiln_db *dbs[2] = {open_with(KILN_CREATE | owner_flags)};
+    uint64_t deleted = 0;
+
+    long_keys_change(dbs[0], false, 0, LONG_KEYS);
+    STORE(dbs[0], 1, 1);
+    MUST(kiln_checkpoint(dbs[0]));
+    dbs[1] = open_guest(0);
+    if (owner_flags & KILN_SHARED)
+        AWAIT(has_left(dbs[0]));
+    for (size_t i = 0; i < sizeof(counts) / sizeof(counts[0]); i++) {
+        ballast_fill();
+        if (i == 2)
+            ballast_shrink(600 << 10); /* the spool's first record fits */
+        long_keys_change(dbs[i != 1], true, deleted, counts[i]);
+        deleted += counts[i];
+        INSIST(long_keys_count(dbs[0]) == LONG_KEYS - deleted);
+        INSIST(long_keys_count(dbs[1]) == LONG_KEYS - deleted);
+    }
+    ballast_fill();
+    GIVES(store_try(dbs[1], 1, 2, 20 << 20, KILN_OS), KILN_NOSPACE);
+    MUST(kiln_close(dbs[1]));
+    MUST(kiln_close(dbs[0]));
+    files_check(1, 1);
+}
+
+static void
+any_process_deletes_many_keys_at_once(void)
+{
+    owner_flags = KILN_SHARED;
+    scenario_run(with_many_deletes);
+    owner_flags = 0;
+    scenario_run(with_many_deletes);
+}
+
+TEST_MAIN("share_full_disk", TEST(any_process_deletes_many_keys_at_once),
+          TEST(processes_take_turns_without_space_for_a_ring),
           TEST(an_owner_without_a_ring_yields_to_arrivals), TEST(a_later_process_reads_and_deletes),
           TEST(no_commit_stays_in_memory_without_a_ring),
           TEST(a_busy_writer_without_a_ring_leaves_turns_to_others),
