@@ -352,7 +352,8 @@ option_take(struct parser *parser, int option, const char *word)
 
     /* Abbreviations are refused: a new option could make them ambiguous. */
     if (id < 0 || strcspn(word, "=") != 2 + strlen(entries[id].name))
-        return wrong(parser, "no such option: %.*s (gigatest --help lists them)", (int)strcspn(word, "="), word);
+        return wrong(parser, "no such option: %.*s (gigatest --help lists them)",
+                     (int)strcspn(word, "="), word);
     snprintf(what, sizeof(what), "--%s", entries[id].name);
     if (option == '?')
         return wrong(parser, "%s takes no argument", what);
@@ -366,7 +367,8 @@ option_take(struct parser *parser, int option, const char *word)
     if (id == GIGA_OPT_CLUSTER && ftk_url_login_take(optarg, &parser->options->login) != FTK_OK)
         return wrong(parser, "%s: %s", what, ftk_error_last()->text);
     if (ftk_url_path_check(optarg) != FTK_OK)
-        return wrong(parser, "%s: only --cluster takes a password, as USER:PASSWORD@HOST:PORT", what);
+        return wrong(parser, "%s: only --cluster takes a password, as USER:PASSWORD@HOST:PORT",
+                     what);
     parser->options->text[id] = optarg;
     return argument_take(parser, (enum giga_option)id, what, optarg);
 }
