@@ -49,7 +49,7 @@ remote_open(const struct utils_call *call, const char *addresses, const char *en
                                                        call->values[UTILS_TLS_KEY]},
                                                .user = call->values[UTILS_USER],
                                                .password_file = call->values[UTILS_PASSWORD_FILE],
- .login = utils_login_of(addresses)};
+                                               .login = utils_login_of(addresses)};
     struct net_credentials credentials;
     int result = UTILS_OK;
 
