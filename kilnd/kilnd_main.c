@@ -92,8 +92,6 @@ admission_log(struct kilnd *kilnd)
                 "refusing all clients on %s, because this node has no password and knows of no "
                 "user: restart it with --password-file, or add a user through another node",
                 text(kilnd, KILND_LISTEN));
-    if (!admits_nobody && kilnd->admits_nobody)
-        ftk_log(&kilnd->log, FTK_LOG_INFO, "admitting the cluster's users");
     kilnd->admits_nobody = admits_nobody;
 }
 

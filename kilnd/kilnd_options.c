@@ -19,7 +19,7 @@
 #define NO_BREAK_SPACE "\xc2\xa0" /* comes with text that is copied from a web page */
 #define LINE_MAX_BYTES (2 * KILND_VALUE_MAX)
 
-/* A SWITCH is a choice of "no|yes", and its name alone means yes. */
+/* A SWITCH is a choice of "no|yes", and on the command line its name alone means yes. */
 enum kind { FLAG, PATH, ADDRESS, NUMBER, CHOICE, SWITCH };
 
 struct row {
@@ -172,11 +172,9 @@ option_take(struct kilnd_options *options, enum kilnd_option option, const char 
     struct kilnd_address address;
     uint64_t number = row->kind == FLAG;
 
-    if (row->kind == SWITCH && text[0] == '\0')
-        text = "yes";
     if (row->kind == FLAG && text[0] != '\0')
         return FTK_FAIL(FTK_INVALID, "%s%s takes no value", where, row->name);
-    if (needs_value(row) && text[0] == '\0')
+    if (row->kind != FLAG && text[0] == '\0')
         return FTK_FAIL(FTK_INVALID, "%s%s needs a value: %s", where, row->name, row->shape);
     if (strlen(text) >= sizeof(value->text))
         return FTK_FAIL(FTK_INVALID, "%s%s: the value is too long", where, row->name);
@@ -229,6 +227,8 @@ argument_take(struct kilnd_options *options, int returned, const char *word)
         return FTK_FAIL(FTK_INVALID, "\"%.*s\" is not an option", (int)strcspn(word, "="), word);
     if (strchr(word, '=') == NULL && strncmp(text, "--", 2) == 0)
         text = ""; /* "--dir --new" lacks a directory */
+    if (rows[option].kind == SWITCH && strchr(word, '=') == NULL)
+        text = "yes";
     return option_take(options, (enum kilnd_option)option, text, KILND_BY_ARGUMENT, "--");
 }
 

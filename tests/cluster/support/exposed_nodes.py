@@ -93,6 +93,7 @@ def each_gap_is_named() -> None:
     assert gaps(*listen, "--new", *TLS) == ["client password"]
     assert gaps(*listen, *TLS, *PASSWORD, "--tls-clients", "no") == ["client TLS"]
     assert gaps(*listen, "--insecure=no") == ["peer TLS", "client TLS"]
+    expect(refusal(*listen, "--insecure="), "needs a value")
 
 
 def the_remedies_work() -> None:
