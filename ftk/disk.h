@@ -97,12 +97,6 @@ enum ftk_hint {
     FTK_HINT_RANDOM,    /* read nothing ahead for this open of the file */
 };
 
-/* What a new file takes from the file whose contents it gets. */
-enum ftk_rights {
-    FTK_RIGHTS_SAME,    /* its mode, and its group and owner as far as this process may give them */
-    FTK_RIGHTS_NO_MORE, /* group and others lose what they may not do with the model */
-};
-
 /*
  * Functions that take `dir` and `path`: a relative path is looked up in the directory, or, where
  * dir is NULL, in the working directory (of a simulated disk: the root).
@@ -187,7 +181,7 @@ struct ftk_disk_ops {
      * that is not known. */
     uint64_t (*written_end)(struct ftk_file *file);
     /* As far as the file system allows, and never an error; NULL: files have no rights. */
-    void (*rights_take)(struct ftk_file *file, struct ftk_file *model, enum ftk_rights how);
+    void (*rights_take)(struct ftk_file *file, struct ftk_file *model);
 };
 
 struct ftk_disk {
@@ -394,13 +388,14 @@ ftk_file_written_end(struct ftk_file *file)
     return file->disk->ops->written_end != NULL ? file->disk->ops->written_end(file) : UINT64_MAX;
 }
 
-/* model NULL, or of another disk: nothing is taken.  FTK_RIGHTS_SAME is only for a file that was
- * opened with FTK_OPEN_EXCLUSIVE, for another name may be a link to what must not be given away. */
+/* Give the file the model's mode, and its group and owner as far as this process may.  If `model`
+ * is NULL or of another disk, nothing is taken.  The file must have been opened with
+ * FTK_OPEN_EXCLUSIVE, because another name may be a link to what must not be given away. */
 static inline void
-ftk_file_rights_take(struct ftk_file *file, struct ftk_file *model, enum ftk_rights how)
+ftk_file_rights_take(struct ftk_file *file, struct ftk_file *model)
 {
     if (model != NULL && model->disk == file->disk && file->disk->ops->rights_take != NULL)
-        file->disk->ops->rights_take(file, model, how);
+        file->disk->ops->rights_take(file, model);
 }
 
 /* Of a file without direct I/O, as much as can be read: sectors that cannot, and what lies behind

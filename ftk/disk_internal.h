@@ -193,7 +193,7 @@ void ftk__rights_give_dir(const struct ftk_dir *dir, const char *path,
 uint32_t ftk__rights_group_mode(int dir_fd, struct ftk_file *model);
 /* The group's bits of this mode of the path.  With an ACL, they are those of the group's entry. */
 uint32_t ftk__rights_own_group_mode(const char *path, uint32_t mode);
-void ftk__native_rights_take(struct ftk_file *file, struct ftk_file *model, enum ftk_rights how);
+void ftk__native_rights_take(struct ftk_file *file, struct ftk_file *model);
 
 /* disk_withhold.c: clear these bits of the file's mode, if this process may. */
 void ftk__withhold(int descriptor, uint32_t withheld);

@@ -207,23 +207,12 @@ ftk__rights_give_dir(const struct ftk_dir *dir, const char *path, const struct f
 }
 
 void
-ftk__native_rights_take(struct ftk_file *file, struct ftk_file *model, enum ftk_rights how)
+ftk__native_rights_take(struct ftk_file *file, struct ftk_file *model)
 {
-    const int fd = ftk__native_file(file)->fd;
     struct ftk__rights rights;
-    struct stat now;
-    mode_t mode;
 
     rights_read(ftk__native_file(model)->fd, &rights);
-    if (how == FTK_RIGHTS_SAME) {
-        ftk__rights_give(fd, &rights);
-        return;
-    }
-    if (!rights.known || fstat(fd, &now) != 0)
-        return;
-    mode = (shared_mode(&rights, fd, &now) | S_IRWXU) & now.st_mode;
-    if (mode != (now.st_mode & (S_IRWXU | S_IRWXG | S_IRWXO)))
-        (void)fchmod(fd, mode);
+    ftk__rights_give(ftk__native_file(file)->fd, &rights);
 }
 
 /* A socket cannot be opened, so the ACL is set by name. */

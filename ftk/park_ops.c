@@ -268,11 +268,11 @@ parking_written_end(struct ftk_file *file)
 }
 
 static void
-parking_rights_take(struct ftk_file *file, struct ftk_file *model, enum ftk_rights how)
+parking_rights_take(struct ftk_file *file, struct ftk_file *model)
 {
     FTK_ASSERT(of_file(model) == NULL);
     if (enters(file)) {
-        ftk__native_ops.rights_take(file, model, how);
+        ftk__native_ops.rights_take(file, model);
         ftk__park_leave(of_file(file));
     }
 }

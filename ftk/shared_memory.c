@@ -173,7 +173,7 @@ ftk_shared_memory_create(struct ftk_shared_memory *memory, struct ftk_file *mode
         return rc;
     }
     use_announce(memory);
-    ftk_file_rights_take(memory->file, model, FTK_RIGHTS_SAME);
+    ftk_file_rights_take(memory->file, model);
     address->device = memory->file->identity.device;
     address->inode = memory->file->identity.inode;
     return FTK_OK;

@@ -71,7 +71,7 @@ file_create(const struct rfl_log *log, uint64_t number, void **memory_out)
         goto out;
     FTK_TRY(rfl__name_path("", number, RFL_NEW_SUFFIX, &name));
     FTK_TRY(rfl__file_open(log, name, flags, NULL, &file));
-    ftk_file_rights_take(file, log->model, FTK_RIGHTS_SAME);
+    ftk_file_rights_take(file, log->model);
     ftk_put_le32(header + RFL_SEGMENT_VERSION, RFL_MAPPED_VERSION);
     ftk_put_le64(header + RFL_SEGMENT_CHECKSUM, ftk_checksum(header, RFL_SEGMENT_CHECKSUM, 0));
     FTK_TRY(ftk_file_write(file, header, sizeof(header), 0));

@@ -443,7 +443,7 @@ spare_create(struct rfl_log *log, uint64_t file_number, uint64_t bytes,
     FTK_TRY(rfl__name_path(log->dir, file_number, RFL_NEW_SUFFIX, &spare->path));
     FTK_TRY(rfl__file_open(log, spare->path, flags, NULL, &file));
     spare->identity = file->identity;
-    ftk_file_rights_take(file, log->model, FTK_RIGHTS_SAME);
+    ftk_file_rights_take(file, log->model);
     rc = ftk_file_allocate(file, 0, bytes);
     if (rc != FTK_OK) {
         struct ftk_error why = *ftk_error_last();

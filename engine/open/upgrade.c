@@ -138,7 +138,7 @@ new_file_make(const kiln_db *db, struct ftk_file *old)
 
     FTK_TRY(remove_if_present(db, DATA_FILE_NEW));
     FTK_TRY(ftk_file_open_in(db->dir, DATA_FILE_NEW, FTK_OPEN_CREATE | FTK_OPEN_EXCLUSIVE, &file));
-    ftk_file_rights_take(file, old, FTK_RIGHTS_SAME);
+    ftk_file_rights_take(file, old);
 out:
     ftk_file_close(file);
     return rc;

@@ -119,7 +119,7 @@ ring_create(struct ring *ring, kiln_db *db, uint64_t sequence, uint64_t lsn)
     files_remove(db);
     FTK_TRY(ftk_file_open_in(db->dir, RING_FILE,
                              FTK_OPEN_CREATE | FTK_OPEN_EXCLUSIVE | FTK_OPEN_PRIVATE, &file));
-    ftk_file_rights_take(file, db->data, FTK_RIGHTS_SAME);
+    ftk_file_rights_take(file, db->data);
     FTK_TRY(file_open(ring, db));
     FTK_TRY(ring_memory_create(ring, db, &label));
     ftk_file_allow_parking(ring->file, db->dir);

@@ -43,7 +43,7 @@ file_append(struct spool *spool, const kiln_db *db, const struct record_head *he
     if (spool->file == NULL) {
         (void)ftk_dir_remove(db->dir, SPOOL_FILE); /* a killed process may have left one */
         FTK_TRY(ftk_file_open_in(db->dir, SPOOL_FILE, flags, &spool->file));
-        ftk_file_rights_take(spool->file, db->data, FTK_RIGHTS_SAME);
+        ftk_file_rights_take(spool->file, db->data);
     }
     FTK_TRY(ftk_file_write(spool->file, head, sizeof(*head), offset));
     if (head->size > 0)

@@ -259,7 +259,7 @@ hold_lock(const struct files *files, struct ftk_file **file_inout)
     rc = ftk_file_open_in(files->log, RFL_HOLD_NAME,
                           FTK_OPEN_CREATE | FTK_OPEN_EXCLUSIVE | FTK_OPEN_LOCKABLE, &file);
     if (rc == FTK_OK) /* the application may run as another user */
-        ftk_file_rights_take(file, files->data, FTK_RIGHTS_SAME);
+        ftk_file_rights_take(file, files->data);
     else if (rc == FTK_EXISTS)
         rc = ftk_file_open_in(files->log, RFL_HOLD_NAME, FTK_OPEN_LOCKABLE, &file);
     if (rc == FTK_OK && (rc = ftk_file_lock(file, true)) == FTK_INUSE)

@@ -57,7 +57,7 @@ note_write(struct ftk_dir *dir, const char *name, struct ftk_file *model,
     if (rc == FTK_NOTFOUND) {
         FTK_TRY(ftk_file_open_in(dir, name, FTK_OPEN_CREATE | FTK_OPEN_EXCLUSIVE, &file));
         if (model != NULL)
-            ftk_file_rights_take(file, model, FTK_RIGHTS_SAME);
+            ftk_file_rights_take(file, model);
         rc = ftk_dir_sync(dir);
     }
     if (rc == FTK_OK && (rc = ftk_file_write(file, note, NOTE_BYTES, 0)) == FTK_OK)
