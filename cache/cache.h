@@ -91,6 +91,8 @@ struct cache_slot {
     _Atomic uint64_t root_mark; /* of `snapshot`, and set before it */
 };
 
+struct cache_request;
+
 struct cache_options {
     struct ftk_file *file;
     struct ftk_iobufs *bufs;
@@ -114,6 +116,7 @@ struct cache_options {
      * thread, with locks of the cache held: only wake someone up.  (checkpointer_open asks for the
      * same on its own account; an engine with a checkpointer needs no hook.) */
     void (*pressure)(void *context);
+    const struct cache_request *request; /* of its database (cache_limit.h); may be NULL */
 };
 
 /* A table by page id, in chunks that double in size (cache_tables.c). */
@@ -200,7 +203,7 @@ void cache_close(struct cache *cache);
 const struct cache_fast *cache_fast(struct cache *cache);
 struct ftk_stalls *cache_stalls(const struct cache *cache);
 
-/* The process-wide limit in bytes, shared by all caches; see kiln_cache_limit. */
+/* The process-wide limit in bytes, shared by all caches (cache_limit.h). */
 ftk_status cache_limit_set(uint64_t bytes);
 uint64_t cache_limit(void);
 

@@ -178,6 +178,7 @@ struct cache {
     uint64_t (*in_use)(void *context, uint64_t first);
     bool (*seal)(void *context, uint64_t page_id, void *page, uint64_t limit);
     void *context;
+    const struct cache_request *request;
     uint32_t page_bytes;
     uint32_t run_pages; /* CACHE__RUN_BYTES in pages */
     bool polled;        /* completions may need us (see cache__wait_page) */
@@ -371,6 +372,8 @@ bool cache__charge_soon(struct cache *cache, uint64_t pages, bool patient);
 bool cache__charge_try(struct cache *cache, uint64_t pages); /* does not wait; legal in an epoch */
 void cache__charge_forced(struct cache *cache, uint64_t pages);
 void cache__uncharge(struct cache *cache, uint64_t pages);
+uint64_t cache__machine_bytes(void); /* physical memory, as the first call found it */
+void cache__pool_limit_apply(void);  /* the limit has changed */
 void cache__shrink(void); /* evict down to the limit, as far as possible without waiting */
 /* Evict about so many dead pages for their frames, if that takes no waiting.  Outside epochs. */
 void cache__recycle(struct cache *cache, uint64_t pages);

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cache/cache_pool.c -- the memory limit of the process: a list of all caches, and what they use.
- * With cache_frames.c the only global state of the folder
- * (design, section 8: the documented process-wide limit).
+ * cache/cache_pool.c -- a list of all caches of the process, which keeps them within its memory
+ * limit (cache_limit.h).
  *
  * 1. Memory is charged before it is used and uncharged after it was given back, so that what is
  *    used is never more than `used_bytes`.
@@ -11,7 +10,8 @@
  *    one eviction serves the next hundred misses.
  *    A prefetch, which may be called inside an epoch, sees to it in time that a batch is begun.
  * 3. Second chance runs over all caches as over one: the turn passes to the next cache when the
- *    hand of this one has come round.
+ *    hand of this one has come round.  But a cache that has more clean pages than its database asked
+ *    for is evicted first, so a small database does not push out the pages of a large one.
  * 4. When nothing can be evicted because everything is dirty, the pressure hooks are called and the
  *    thread naps until pages have been cleaned.  It gives up (FTK_NOMEM) when nothing was cleaned
  *    for STUCK_NS, or for STUCK_WRITING_NS while a write pass is under way (a device that hangs for
@@ -27,13 +27,17 @@
  *    Readers take that of their own cache's writer, too.  He does not: it is for what he is at.
  * 7. Memory is taken where it is found: nobody is told that there would be some.  Between a look
  *    and a use others may take it, and the limit may fall.
- * 8. The child of a fork has a pool of its own, empty and with its parent's limit.  Its parent's
- *    caches are not in it: no thread there ever leaves their slots or lets go the mutex.
+ * 8. The child of a fork has a pool of its own, which is empty.  Its parent's caches are not in
+ *    it: no thread there ever leaves their slots or lets go the mutex.
  * 9. A charge also needs address space for frames.  A cache that can get no more evicts its own
  *    pages, as if it had reached the limit.
+ * 10. Pages that were pinned or dirty when the limit fell may fill the lower one.  So the first time
+ *    after that when a reader finds nothing to evict, the budget grows by an *excess*, which leaves
+ *    a quarter of the lower budget free.  The excess only shrinks, as those pages become evictable.
  */
 
 #include "cache/cache_internal.h"
+#include "cache/cache_limit.h"
 #include "cache/cache_portion.h"
 #include "ftk/clock.h"
 #include "ftk/fork.h"
@@ -48,7 +52,7 @@
 #define NAP_NS_MAX 2000000u
 #define SWEEP_AGAIN_NS 10000000u /* something may have been unpinned */
 #define META_BYTES (CACHE__META_PAGES * (sizeof(struct cache_entry) + 1)) /* and the heat */
-#define MACHINE_BYTES_MIN (UINT64_C(256) << 20)
+#define PAGE_BYTES_LEAST 4096u
 #define BUDGET_BYTES_MAX (UINT64_C(1) << 42) /* 2^30 frames of 4 KiB */
 
 static struct {
@@ -56,10 +60,8 @@ static struct {
     struct cache *caches;
     struct cache *turn;
     _Atomic uint32_t count;         /* of caches */
-    _Atomic uint64_t limit_bytes;   /* 0: not set, the default holds */
-    _Atomic uint64_t full_bytes;    /* the default, before any of it was ceded; 0: not known */
-    _Atomic bool limit_given;       /* by the program; set under the mutex */
-    _Atomic uint64_t machine_bytes; /* 0: not asked for yet */
+    bool may_exceed; /* rule 10: the limit has changed; under the mutex */
+    _Atomic uint64_t excess_bytes; /* rule 10; set under the mutex */
     _Atomic uint64_t meta_bytes;    /* states of pages, once touched: never given back */
     _Atomic uint64_t waste_bytes;   /* cache_zones.c, rule 4 */
     _Atomic uint64_t buffer_bytes;  /* of cache_charge_buffers */
@@ -69,48 +71,12 @@ static struct {
     _Alignas(64) _Atomic uint64_t lent_bytes; /* granted to readers: see cache_lend */
 } pool = {.mutex = FTK_MUTEX_INIT};
 
-/* The machine's memory, as it was when somebody first asked. */
-static uint64_t
-machine_bytes(void)
-{
-    uint64_t known = atomic_load_explicit(&pool.machine_bytes, memory_order_relaxed), found;
-
-    if (FTK_LIKELY(known != 0))
-        return known;
-    found = ftk_machine_bytes();
-    if (found < MACHINE_BYTES_MIN)
-        found = MACHINE_BYTES_MIN;
-    return atomic_compare_exchange_strong(&pool.machine_bytes, &known, found) ? found : known;
-}
-
 static uint64_t
 budget_max(void)
 {
-    return machine_bytes() < BUDGET_BYTES_MAX / 2 ? 2 * machine_bytes() : BUDGET_BYTES_MAX;
-}
+    const uint64_t machine = cache__machine_bytes();
 
-/* A quarter of the memory that the process may use.  Not inlined: it would slow cache_limit. */
-static __attribute__((noinline, cold)) uint64_t
-limit_default(void)
-{
-    uint64_t usable = ftk_machine_usable_bytes();
-    uint64_t limit = (usable < machine_bytes() ? usable : machine_bytes()) / 4;
-
-    return limit > CACHE__LIMIT_BYTES_MIN ? limit : CACHE__LIMIT_BYTES_MIN;
-}
-
-uint64_t
-cache_limit(void)
-{
-    uint64_t limit = atomic_load_explicit(&pool.limit_bytes, memory_order_relaxed);
-
-    if (FTK_UNLIKELY(limit == 0)) {
-        limit = limit_default();
-        uint64_t set = 0;
-        if (!atomic_compare_exchange_strong(&pool.limit_bytes, &set, limit))
-            limit = set; /* somebody has set one meanwhile: the default does not take its place */
-    }
-    return limit;
+    return machine < BUDGET_BYTES_MAX / 2 ? 2 * machine : BUDGET_BYTES_MAX;
 }
 
 uint64_t
@@ -140,65 +106,6 @@ cache_buffer_bytes(size_t wanted)
     return ftk_machine_buffer_bytes(wanted < limit / 4 ? wanted : (size_t)(limit / 4), limit);
 }
 
-/* Reserves are recalled only when nothing can be evicted (rule 6), so those that idle writers have
- * kept could fill most of a lower limit indefinitely. */
-static void
-limit_apply(void)
-{
-    ftk_mutex_lock(&pool.mutex);
-    for (struct cache *cache = pool.caches; cache != NULL; cache = cache->next)
-        if (atomic_load(&cache->reserved) <= CACHE_RESERVE_KEPT)
-            cache_reserve_end(cache);
-    ftk_mutex_unlock(&pool.mutex);
-    cache__shrink();
-    cache__frames_trim();
-}
-
-ftk_status
-cache_limit_set(uint64_t bytes)
-{
-    if (bytes < CACHE__LIMIT_BYTES_MIN)
-        return FTK_FAIL(FTK_INVALID, "a cache of %llu bytes is too small: the minimum is %d",
-                        (unsigned long long)bytes, CACHE__LIMIT_BYTES_MIN);
-    ftk_mutex_lock(&pool.mutex);
-    atomic_store(&pool.limit_given, true);
-    atomic_store(&pool.limit_bytes, bytes);
-    ftk_mutex_unlock(&pool.mutex);
-    limit_apply();
-    return FTK_OK;
-}
-
-uint64_t
-cache_limit_default(void)
-{
-    const uint64_t limit = cache_limit(), full = atomic_load(&pool.full_bytes);
-
-    return atomic_load(&pool.limit_given) ? 0 : full != 0 ? full : limit;
-}
-
-/* Dirty pages then stay below the marks at which writers spill or are throttled. */
-void
-cache_limit_cede(uint64_t bytes)
-{
-    uint64_t full, before, least = 0;
-
-    FTK_ASSERT(bytes >= CACHE__LIMIT_BYTES_MIN);
-    ftk_mutex_lock(&pool.mutex);
-    full = cache_limit_default();
-    before = cache_limit();
-    for (struct cache *cache = pool.caches; cache != NULL; cache = cache->next)
-        least += 3 * cache_dirty_bytes(cache);
-    if (bytes < before && bytes < least)
-        bytes = least < before ? least : before;
-    if (full != 0) {
-        atomic_store(&pool.full_bytes, full);
-        atomic_store(&pool.limit_bytes, bytes < full ? bytes : full);
-    }
-    ftk_mutex_unlock(&pool.mutex);
-    if (cache_limit() < before)
-        limit_apply();
-}
-
 uint64_t
 cache_process_used_bytes(void)
 {
@@ -208,8 +115,8 @@ cache_process_used_bytes(void)
 /* What pages may use: the limit without the states, which count up to a quarter of it, so that a
  * small cache over a huge file still works.  With the waste, the buffers and the filters they
  * count up to a half. */
-uint64_t
-cache__budget(void)
+static uint64_t
+limit_budget(void)
 {
     uint64_t limit = cache_limit(), most = budget_max();
     uint64_t meta = atomic_load_explicit(&pool.meta_bytes, memory_order_relaxed);
@@ -222,6 +129,33 @@ cache__budget(void)
     lost += buffers < limit / 32 ? buffers : limit / 32;
     lost += atomic_load_explicit(&pool.filter_bytes, memory_order_relaxed);
     return limit - (lost < limit / 2 ? lost : limit / 2);
+}
+
+uint64_t
+cache__budget(void)
+{
+    return limit_budget() + atomic_load_explicit(&pool.excess_bytes, memory_order_relaxed);
+}
+
+/* Rule 10: the excess that would leave a quarter of the limit's budget free. */
+static uint64_t
+excess_needed(void)
+{
+    const uint64_t used = atomic_load(&pool.used_bytes), most = limit_budget() / 4 * 3;
+
+    return used > most ? used - most : 0;
+}
+
+/* Under the mutex. */
+static void
+excess_lower(void)
+{
+    const uint64_t needed = excess_needed();
+
+    if (needed < atomic_load(&pool.excess_bytes))
+        atomic_store(&pool.excess_bytes, needed);
+    if (needed == 0)
+        pool.may_exceed = false;
 }
 
 void
@@ -258,7 +192,7 @@ cache__process_bytes(void)
 bool
 cache__over(void)
 {
-    return atomic_load(&pool.used_bytes) > cache__budget();
+    return atomic_load(&pool.excess_bytes) != 0 || atomic_load(&pool.used_bytes) > cache__budget();
 }
 
 void
@@ -277,10 +211,10 @@ cache__charge_meta(struct cache *cache, uint64_t page_id)
 static void
 pool_begin_anew(void)
 {
-    if (!atomic_load(&pool.limit_given) && atomic_load(&pool.full_bytes) != 0)
-        atomic_store(&pool.limit_bytes, atomic_load(&pool.full_bytes));
     ftk_mutex_init(&pool.mutex); /* a thread that is not here may have it */
     pool.caches = pool.turn = NULL;
+    pool.may_exceed = false;
+    atomic_store(&pool.excess_bytes, 0);
     atomic_store(&pool.count, 0);
     atomic_store(&pool.meta_bytes, 0);
     atomic_store(&pool.waste_bytes, 0);
@@ -322,6 +256,7 @@ cache__pool_remove(struct cache *cache)
         pool.turn = NULL;
     atomic_fetch_sub(&pool.meta_bytes, atomic_load(&cache->meta_bytes));
     atomic_fetch_sub(&pool.used_bytes, atomic_load(&cache->used_pages) << cache->fast.page_shift);
+    excess_lower();
     /* What no cache uses is used by none. */
     FTK_ASSERT(pool.caches != NULL || atomic_load(&pool.used_bytes) == 0);
     FTK_ASSERT(pool.caches != NULL || atomic_load(&pool.meta_bytes) == 0);
@@ -445,14 +380,45 @@ cache_lend_end(struct cache *cache, uint32_t pages)
 
 /* ---- eviction -------------------------------------------------------------------------------- */
 
+/* Under the mutex: one eviction batch in this cache.  Returns the number of pages evicted. */
+static uint64_t
+evict_own(struct cache *cache)
+{
+    uint64_t pages = 0;
+
+    /* The rest of a round, second chances, eviction. */
+    for (unsigned rounds = 0; pages == 0 && rounds < 3;) {
+        bool wrapped = false;
+        pages = cache__evict(cache, cache__evict_pages(cache), &wrapped);
+        rounds += wrapped && !cache->batch.reprieved;
+    }
+    return pages;
+}
+
+/* Rule 3. */
+static bool
+exceeds_request(struct cache *cache)
+{
+    const uint64_t used = atomic_load(&cache->used_pages) << cache->fast.page_shift;
+    const uint64_t wanted = cache->request != NULL ? atomic_load(&cache->request->bytes) : 0;
+
+    if (wanted == 0 || wanted >= cache_limit())
+        return false;
+    return used > wanted + cache_dirty_bytes(cache) + cache_reserved_bytes(cache);
+}
+
 /* Under the mutex: one eviction batch somewhere; pages discarded, 0 when there are none to give. */
 static uint64_t
 evict_somewhere(void)
 {
     unsigned rounds = 0;
 
-    for (struct cache *cache = pool.caches; cache != NULL; cache = cache->next)
+    for (struct cache *cache = pool.caches; cache != NULL; cache = cache->next) {
+        const uint64_t pages = exceeds_request(cache) ? evict_own(cache) : 0;
+        if (pages > 0)
+            return pages;
         rounds += 2; /* the first time round takes away the second chances */
+    }
     while (rounds > 0) {
         bool wrapped = false;
         if (pool.turn == NULL)
@@ -491,17 +457,33 @@ lacks_frames(struct cache *cache, uint64_t bytes)
                                            (bytes >> cache->fast.page_shift));
 }
 
-/* Under the mutex: one eviction batch in this cache; false if nothing could be evicted. */
-static bool
-evict_own(struct cache *cache)
+/* Under the mutex, rule 10: evict up to half the limit, and lower the excess to what is still
+ * needed. */
+static void
+excess_review(void)
 {
-    for (unsigned rounds = 0; rounds < 3;) { /* the rest of a round, second chances, eviction */
-        bool wrapped = false;
-        if (cache__evict(cache, cache__evict_pages(cache), &wrapped) > 0)
-            return true;
-        rounds += wrapped && !cache->batch.reprieved;
-    }
-    return false;
+    uint64_t pages = 1;
+
+    if (atomic_load(&pool.excess_bytes) == 0)
+        return;
+    for (uint64_t done = 0; pages > 0 && done < cache_limit() / 2; done += pages * PAGE_BYTES_LEAST)
+        pages = excess_needed() > 0 ? evict_somewhere() : 0;
+    excess_lower();
+}
+
+/* Rule 10: nothing can be evicted for a reader.  Returns false unless this is the first time. */
+static bool
+excess_begin(void)
+{
+    bool begins;
+
+    ftk_mutex_lock(&pool.mutex);
+    begins = pool.may_exceed;
+    if (begins)
+        atomic_store(&pool.excess_bytes, excess_needed());
+    pool.may_exceed = false;
+    ftk_mutex_unlock(&pool.mutex);
+    return begins;
 }
 
 /* Make room for `bytes` more, for this cache; false when nothing could be evicted. */
@@ -511,10 +493,13 @@ make_room(struct cache *cache, uint64_t bytes)
     bool room = true;
 
     ftk_mutex_lock(&pool.mutex);
-    if (atomic_load(&pool.used_bytes) + bytes > cache__budget()) /* else someone did it meanwhile */
+    if (atomic_load(&pool.used_bytes) + bytes > cache__budget())
+        excess_review();
+    if (atomic_load(&pool.used_bytes) + bytes > cache__budget()) { /* else it was done meanwhile */
         room = evict_somewhere() > 0 || (cache != NULL && recall_reserves(cache));
-    else if (cache != NULL && lacks_frames(cache, bytes))
-        room = evict_own(cache);
+    } else if (cache != NULL && lacks_frames(cache, bytes)) {
+        room = evict_own(cache) > 0;
+    }
     ftk_mutex_unlock(&pool.mutex);
     return room;
 }
@@ -707,6 +692,8 @@ take_or_wait(struct cache *cache, uint64_t pages, bool writer)
             cache_unreserve(cache);
             continue;
         }
+        if (!writer && excess_begin())
+            continue;
         if (await_cleaning(&patience))
             continue;
         if (lacks_frames(cache, bytes))
@@ -834,9 +821,33 @@ cache_trim(struct cache *cache)
 void
 cache__shrink(void)
 {
-    while (cache__over())
+    uint64_t excess;
+
+    do {
+        ftk_mutex_lock(&pool.mutex);
+        excess = atomic_load(&pool.excess_bytes);
+        excess_review();
+        ftk_mutex_unlock(&pool.mutex);
+    } while (atomic_load(&pool.excess_bytes) < excess);
+    while (atomic_load(&pool.used_bytes) > cache__budget())
         if (!make_room(NULL, 0)) {
             (void)call_for_cleaning();
             return;
         }
+}
+
+/* Reserves are recalled only when nothing can be evicted (rule 6), so those that idle writers have
+ * kept could fill most of a lower limit indefinitely. */
+void
+cache__pool_limit_apply(void)
+{
+    ftk_mutex_lock(&pool.mutex);
+    for (struct cache *cache = pool.caches; cache != NULL; cache = cache->next)
+        if (atomic_load(&cache->reserved) <= CACHE_RESERVE_KEPT)
+            cache_reserve_end(cache);
+    pool.may_exceed = true;
+    excess_lower();
+    ftk_mutex_unlock(&pool.mutex);
+    cache__shrink();
+    cache__frames_trim();
 }

@@ -17,10 +17,10 @@
  */
 uint64_t cache_portion(const struct cache *cache);
 
-/* The default limit in full; 0 if the program has set a limit. */
+/* The default limit in full; 0 if the program has set one, or no database asks for it. */
 uint64_t cache_limit_default(void);
 /* Use only `bytes` of the default limit.  The limit does not fall below three times the dirty
- * pages, so repeat the call.  It has no effect once the program has set a limit. */
+ * pages, so repeat the call. */
 void cache_limit_cede(uint64_t bytes);
 uint64_t cache_process_used_bytes(void); /* by the pages of all caches */
 uint64_t cache_process_dirty_bytes(void);

@@ -121,6 +121,7 @@ fields_init(struct cache *cache, const struct cache_options *options)
     cache->context = options->context;
     cache->pressure_engine = options->pressure;
     cache->page_bytes = options->page_bytes;
+    cache->request = options->request;
     cache->run_pages = CACHE__RUN_BYTES / options->page_bytes;
     cache->sharing = (uint32_t)((ftk_system_page_bytes() - 1) / options->page_bytes + 1);
     atomic_store(&cache->fast.low, UINTPTR_MAX);

@@ -179,7 +179,7 @@ typedef struct kiln_options {
                                    (KILN_INVALID) */
     uint32_t flags;
     uint32_t page_bytes;        /* 4096..65536, a power of two; at creation only; 0: default */
-    uint64_t cache_bytes;       /* not 0: sets the process-wide cache limit (kiln_cache_limit) */
+    uint64_t cache_bytes;       /* the cache that it asks for; 0: the default.  See kiln_cache_limit */
     kiln_durability durability; /* of commits that do not say otherwise */
     uint32_t lazy_ms;           /* bound of KILN_LAZY; default 100 */
     const char *rfl_dir;        /* where the roll-forward log of a new database lives; NULL:
@@ -373,13 +373,18 @@ KILN_API kiln_status kiln_refresh(kiln_db *db);
  * kiln_close. */
 KILN_API const char *kiln_rfl_dir(const kiln_db *db);
 
-/* The memory limit of all page caches of this process together; takes effect at once, shrinking
- * happens as fast as pages can be cleaned.  The default is a quarter of the smallest of the
+/*
+ * The databases of a process share one cache.  Its limit is the largest kiln_options.cache_bytes of
+ * those that are open, where 0 counts as the default.  That is a quarter of the smallest of the
  * machine's memory, the cgroup limits, RLIMIT_AS and RLIMIT_DATA.
- * At least 4 MiB (KILN_INVALID), and to open a database 96 of its pages.  Transactions of
- * several databases share it, each of any size; count about 24 pages for each that writes.
- * An open write transaction cleans its pages only in its own calls: while one rests with more than
- * a lowered limit, calls of others that need a page answer KILN_NOMEM after some seconds. */
+ *
+ * This call replaces the default, and the cache_bytes of every open database.  So it is for the
+ * program, and a library uses cache_bytes.  The cache shrinks as fast as pages can be cleaned.
+ * Pages that are borrowed, or dirty in an open transaction, stay above the limit and fail no read.
+ *
+ * At least 4 MiB (KILN_INVALID), and to open a database 96 of its pages.  Count about 24 pages for
+ * each transaction that writes.
+ */
 KILN_API kiln_status kiln_cache_limit(uint64_t bytes);
 
 /*
@@ -637,8 +642,8 @@ enum { /* flags of puts */
 };
 
 /*
- * The value of a key.  *value_out is borrowed.  A value of more than KILN_LENT_VALUE_MAX bytes, or
- * an eighth of the cache limit, gives KILN_TOOBIG: read it with kiln_value_read.  Below, a value is
+ * The value of a key.  *value_out is borrowed.  A value of more than KILN_LENT_VALUE_MAX bytes
+ * gives KILN_TOOBIG: read it with kiln_value_read.  Below, a value is
  * *large* when it and its key together exceed 1,024 bytes and a quarter of a page, and the value 22
  * bytes, else *small*.
  *

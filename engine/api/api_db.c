@@ -90,6 +90,12 @@ api_open_unbound(const char *path, const kiln_options *options, kiln_db **db_out
     return open_as(path, options, false, db_out);
 }
 
+void
+api_cache_forgo(kiln_db *db)
+{
+    cache_request_end(&db->cache_request);
+}
+
 kiln_status
 api_lease_cover(kiln_db *db, const char *path)
 {

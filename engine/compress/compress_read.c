@@ -15,10 +15,9 @@ copy_make(const struct stored *stored, size_t extra, struct lent_copy **copy_out
 {
     struct lent_copies *copies = &stored->open->txn->copies;
     struct lent_copy *copy = NULL;
-    ftk_status rc = FTK_OK;
+    ftk_status rc;
 
-    if (stored->size > PIECE_BYTES) /* an eighth of the smallest cache is more */
-        FTK_TRY(txn_check_borrowable(stored->size));
+    FTK_TRY(txn_check_borrowable(stored->size));
     FTK_TRY(lent_copy_new(copies, (size_t)stored->size + extra, &copy));
     FTK_TRY(stored_read(stored, 0, copy->bytes, (size_t)stored->size));
     copy->size = (size_t)stored->size;

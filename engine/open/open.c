@@ -309,6 +309,7 @@ db_cache_open(kiln_db *db)
                                   .verify = verify_page,
                                   .seal = seal_page,
                                   .in_use = pages_in_use,
+                                  .request = &db->handle->cache_request,
                                   .context = db};
     uint64_t size = 0;
     ftk_status rc;
@@ -319,6 +320,7 @@ db_cache_open(kiln_db *db)
     if (!db->read_only) /* a copy may have holes where there were zeros: no write is to fill one */
         FTK_TRY(ftk_file_allocate(db->data, 0, size));
     FTK_TRY(cache_open(&cache, &db->cache));
+    atomic_store(&db->handle->cache_checked, true);
     db->fast = cache_fast(db->cache);
 out:
     return rc;
@@ -459,15 +461,19 @@ db_archiving_resolve(kiln_db *db, uint32_t header_flags)
                 db->path);
 }
 
+/* The views and tenures of a handle that is open are not refused, because that would fail reads. */
 ftk_status
 db_cache_check(const kiln_db *db, uint32_t page_bytes)
 {
-    if (cache_limit() / page_bytes >= CACHE_PAGES_MIN)
-        return FTK_OK;
-    return FTK_FAIL(
-        FTK_INVALID,
-        "%s has pages of %u bytes: a cache of %llu bytes is too small; the minimum is %u", db->path,
-        page_bytes, (unsigned long long)cache_limit(), CACHE_PAGES_MIN * page_bytes);
+    const uint64_t wanted = atomic_load(&db->handle->cache_request.bytes);
+    const uint64_t bytes = wanted != 0 ? wanted : cache_limit();
+
+    if (bytes / page_bytes < CACHE_PAGES_MIN && !atomic_load(&db->handle->cache_checked))
+        return FTK_FAIL(
+            FTK_INVALID,
+            "%s has pages of %u bytes: a cache of %llu bytes is too small; the minimum is %u",
+            db->path, page_bytes, (unsigned long long)bytes, CACHE_PAGES_MIN * page_bytes);
+    return FTK_OK;
 }
 
 /* The database's directory, made if that was asked for: the one use of its path. */
@@ -751,8 +757,6 @@ open_all(kiln_db *db)
 {
     ftk_status rc;
 
-    if (db->options.cache_bytes != 0)
-        FTK_TRY(cache_limit_set(db->options.cache_bytes));
     if (db->options.flags & KILN_MEMORY) {
         FTK_TRY(ftk_disk_memory_open(db->options.memory_bytes_max, &db->memory_disk));
         db->disk = db->memory_disk;
@@ -781,6 +785,7 @@ db_free(kiln_db *db)
     (void)rfl_abandon(db->log); /* only a database that has not failed closes its log */
     db_storage_close(db);
     db_host.end(db);
+    cache_request_end(&db->cache_request);
     ftk_error_set(&first);
     ftk_file_close(db->data);
     ftk_file_close(db->data_cached);
@@ -883,6 +888,8 @@ db_new(const char *path, const kiln_options *options, const struct db_environmen
         db->sink = environment->sink;
     }
     FTK_TRY(options_check(&db->options));
+    if (db->options.cache_bytes != 0 || (environment != NULL && environment->is_programs))
+        FTK_TRY(cache_request_set(&db->cache_request, db->options.cache_bytes));
     FTK_TRY(footprint_open(db));
     FTK_TRY(slab_census_open(db));
     FTK_TRY(path_trimmed(path, &db->path));

@@ -386,23 +386,21 @@ options_keep(struct guest *guest)
 ftk_status
 guest_open(const char *path, const kiln_options *options, kiln_db **handle_out)
 {
+    const struct db_environment exclusive = {.shares = true, .is_programs = true};
     struct share_patience patience = {0};
     kiln_db *handle = NULL;
     bool mandatory;
     ftk_status rc;
 
-    FTK_TRY(db_new(path, options, NULL, &handle));
-    if (handle->options.cache_bytes != 0)
-        FTK_TRY(cache_limit_set(handle->options.cache_bytes));
-    handle->options.cache_bytes = 0;
+    FTK_TRY(db_new(path, options, &(struct db_environment){.is_programs = true}, &handle));
+    handle->options.cache_bytes = 0; /* its views and tenures make no request of their own */
     FTK_TRY(guest_new(handle));
     FTK_TRY(db_dir_open(handle));
     handle->guest->on_nfs = ftk_dir_is_on(handle->dir, "NFS");
     /* Under mandatory locks a handle and its tenure would block each other's I/O.  So such a handle
      * could only read, and the caller waits for a holder by repeating the whole open. */
     mandatory = !handle->read_only && ftk_dir_is_on(handle->dir, "SMB");
-    if (mandatory &&
-        db_open(path, options, &(struct db_environment){.shares = true}, handle_out) == FTK_OK)
+    if (mandatory && db_open(path, options, &exclusive, handle_out) == FTK_OK)
         goto out;
     while ((rc = open_once(handle->guest)) == FTK_INUSE && !ftk_lease_refused() && !mandatory)
         FTK_TRY(share_owner_await(handle->dir, options, &patience));

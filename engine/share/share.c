@@ -30,7 +30,7 @@ static ftk_status
 exclusive_open(const char *path, const kiln_options *options, kiln_db **db_out)
 {
     const struct db_environment environment = {
-        .shares = !(options->flags & (UNSHARED_FLAGS | KILN_OPEN_READONLY))};
+        .shares = !(options->flags & (UNSHARED_FLAGS | KILN_OPEN_READONLY)), .is_programs = true};
 
     return db_open(path, options, &environment, db_out);
 }

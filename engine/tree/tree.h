@@ -547,8 +547,8 @@ void value_retire(kiln_txn *txn);
 /* Read a piece. */
 ftk_status value_read(kiln_txn *txn, const uint8_t *ref, uint64_t offset, void *buffer,
                       size_t size);
-/* Pin the whole value, which lies in *run_out (FTK_TOOBIG when it does not lie in one run or is too
- * large for the cache). */
+/* Pin the whole value, which lies in *run_out.  It is contiguous, and has at most
+ * LARGE_PIECE_BYTES. */
 ftk_status value_pin(kiln_txn *txn, const uint8_t *ref, struct lent_run *run_out,
                      kiln_slice *value_out);
 static inline uint64_t

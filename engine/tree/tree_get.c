@@ -135,6 +135,13 @@ tree_value_read(kiln_txn *txn, const struct tree *tree, kiln_slice key, struct t
     return rc;
 }
 
+/* A larger value is copied, so that one reader cannot fill the cache. */
+static bool
+may_pin(uint64_t size)
+{
+    return size <= LARGE_PIECE_BYTES && size <= cache_limit() / 8;
+}
+
 ftk_status
 value_borrow(kiln_txn *txn, const uint8_t *ref, struct lent_run *run_out, kiln_slice *value_out)
 {
@@ -142,8 +149,11 @@ value_borrow(kiln_txn *txn, const uint8_t *ref, struct lent_run *run_out, kiln_s
     struct lent_copy *copy = NULL;
     ftk_status rc;
 
-    if (FTK_LIKELY(value_is_contiguous(txn->db, ref)))
-        return value_pin(txn, ref, run_out, value_out);
+    if (FTK_LIKELY(value_is_contiguous(txn->db, ref) && may_pin(size))) {
+        rc = value_pin(txn, ref, run_out, value_out);
+        if (FTK_LIKELY(rc != FTK_NOMEM) || may_pin(size)) /* else the limit has just fallen */
+            return rc;
+    }
     FTK_TRY(txn_check_borrowable(size));
     FTK_TRY(lent_copy_new(&txn->copies, (size_t)size, &copy));
     FTK_TRY(value_read(txn, ref, 0, copy->bytes, copy->size));

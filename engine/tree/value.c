@@ -596,10 +596,7 @@ value_pin(kiln_txn *txn, const uint8_t *ref, struct lent_run *run_out, kiln_slic
 
     if (slab_ref_is(ref))
         return slab_value_pin(txn, ref, run_out, value_out);
-    if (size > LARGE_PIECE_BYTES || size > cache_limit() / 8)
-        return FTK_FAIL(FTK_TOOBIG,
-                        "a value of %llu bytes is too large to borrow: read it in pieces",
-                        (unsigned long long)size);
+    FTK_ASSERT(size <= LARGE_PIECE_BYTES);
     rc = run_find(txn, ref, 0, &run);
     if (rc == FTK_OK)
         rc = run_hold(txn, &run, 0, run.data_pages);

@@ -13,6 +13,7 @@
 #define ENGINE_DB_STATE_H
 
 #include "cache/cache.h"
+#include "cache/cache_limit.h"
 #include "cache/checkpointer.h"
 #include "engine/page/header.h"
 #include "engine/page/page_format.h"
@@ -228,6 +229,8 @@ struct db_presence {
 
 struct kiln_db {
     kiln_options options; /* resolved */
+    struct cache_request cache_request;
+    atomic_bool cache_checked; /* of a handle: db_cache_check has passed */
     char *path;
     char *rfl_path; /* how the log's directory was named: for messages */
     struct ftk_disk *disk;

@@ -52,7 +52,7 @@ txn_lend_small_copy(kiln_txn *txn, struct lent_copy *copy)
 ftk_status
 txn_check_borrowable(uint64_t size)
 {
-    if (size <= KILN_LENT_VALUE_MAX && size <= cache_limit() / 8)
+    if (size <= KILN_LENT_VALUE_MAX)
         return FTK_OK;
     return FTK_FAIL(FTK_TOOBIG, "a value of %llu bytes is too large to borrow: read it in pieces",
                     (unsigned long long)size);

@@ -314,7 +314,7 @@ room_that_was_taken_is_not_lost(void)
         REQUIRE_OK(cache_fetch(f.cache, id, 0));
     REQUIRE(cache_room_take(f.cache, ROOM, false, &room));
     REQUIRE_OK(cache_limit_set(4 * MIB));
-    CHECK_STATUS(cache_fetch(f.cache, FIRST, 0), FTK_NOMEM);
+    CHECK(!cache_room_take(f.cache, 1, false, &(struct cache_room){0}));
     REQUIRE_OK(cache_fetch_in(f.cache, FIRST, 0, &room));
     CHECK_EQ(room.pages, ROOM - 1);
     REQUIRE_OK(cache_fetch_in(f.cache, FIRST, 0, &room)); /* it is there: nothing is used */

@@ -219,7 +219,7 @@ values_at_every_seam_come_back_from_a_small_cache(void)
             kiln_slice whole;
             snprintf(key, sizeof key, "%u", seams[i] + d);
             value_check(txn, coll, key, (struct range){0, seams[i] + d, 50001}, seams[i] + d);
-            if (seams[i] + d <= 512 * KIB) { /* an eighth of the cache is lent as a whole */
+            if (seams[i] + d <= KILN_LENT_VALUE_MAX) {
                 uint8_t *wanted = malloc(seams[i] + d);
                 OK(kiln_get(txn, coll, key, strlen(key), &whole));
                 REQUIRE_EQ(whole.size, seams[i] + d);
