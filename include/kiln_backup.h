@@ -91,7 +91,8 @@ static inline void kiln_backup_options_init(kiln_backup_options *options)
  * returns.
  *
  * A database that is open for writing writes a checkpoint first, so the backup includes every
- * commit that returned before the call.  A secondary backs up the writer's last checkpoint.
+ * commit that returned before the call.  A replica of a cluster first catches up with its leader.
+ * A secondary backs up the writer's last checkpoint.
  *
  * A backup whose reads delay log syncs, in this process or in the writer's, pauses for up to five
  * sixths of the time.  That protects the rate of KILN_FULL commits.
@@ -104,6 +105,7 @@ static inline void kiln_backup_options_init(kiln_backup_options *options)
  *   KILN_INUSE     Another backup is being written to that path.
  *   KILN_FOREIGN   since belongs to another database, another history or a later state.
  *   KILN_STATE     The database is open read-only, and its log has commits that data.kdb lacks.
+ *   KILN_NOT_LEADER  No leader has confirmed that the replica has every commit.
  *   KILN_CORRUPT   The database is damaged.
  *   KILN_NOSPACE   The disk is full.  For an uncompressed full backup to a file, this is checked
  *                  first.

@@ -56,6 +56,7 @@ static inline void kiln_copy_options_init(kiln_copy_options *options) { KILN_SIZ
  * Returns:
  *   KILN_EXISTS    path already holds a database.
  *   KILN_INUSE     Another process is using path.
+ *   KILN_NOT_LEADER  The source is a replica, and no leader has confirmed that it has every commit.
  *   KILN_NOSPACE   The copy does not fit.
  *   KILN_CORRUPT   The source is damaged.  Use kiln_rescue.
  *   KILN_INVALID   An option is invalid.

@@ -17,4 +17,7 @@ void api_replica_readers_set(const struct api_replica_readers *readers);
 /* NULL: the database is not a replica of an embedded node. */
 const struct api_replica_readers *api_replica_readers(const kiln_db *db);
 
+/* The cluster library calls it before it returns `db`: see db_sink.catch_up. */
+void api_replica_catch_up_set(kiln_db *db, kiln_status (*catch_up)(kiln_db *db));
+
 #endif

@@ -74,8 +74,10 @@ pin_take(struct take *take)
     bool all = !(take->options.flags & KILN_BACKUP_NO_CHECKPOINT) && db->handle == db;
     ftk_status rc;
 
-    if (all && !db->read_only)
+    if (all && !db->read_only) {
+        FTK_TRY(db_catch_up(db));
         FTK_TRY(kiln_checkpoint(db));
+    }
     FTK_TRY(durable_pin_take(db, &take->pin));
     if (!all || !db->read_only || db->recovered_txns == 0)
         goto out;

@@ -241,6 +241,10 @@ kiln_copy(kiln_db *db, const char *path, const kiln_copy_options *options)
     ftk_status rc = copy_options_read(options, &copy.options);
 
     if (rc == FTK_OK)
+        rc = db_check_caller(db);
+    if (rc == FTK_OK)
+        rc = db_catch_up(db);
+    if (rc == FTK_OK)
         rc = txn_begin(db, KILN_READ, KILN_DURABILITY_DEFAULT, 0, &copy.txn);
     if (rc == FTK_OK)
         rc = copy_run(&copy, path);

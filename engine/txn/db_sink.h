@@ -49,6 +49,9 @@ struct db_sink {
     _Atomic bool cramped; /* this replica or a quorum is short of disk space, so builds wait */
     bool borrows;         /* it accepts writers as a follower too */
     _Atomic uint32_t older_members[3], format_known; /* changes_older_member_set */
+    /* Wait until this replica has every commit that has returned on any member.  It is NULL unless
+     * a program has the database.  errors: FTK_NOT_LEADER, FTK_NOTFOUND. */
+    kiln_status (*_Atomic catch_up)(kiln_db *db);
 
     /* Guarded by the writer lock. */
     bool forwards;   /* the open transaction commits on the leader, so its pages here are dropped */
@@ -57,6 +60,15 @@ struct db_sink {
     bool confined;   /* of an overlay: a writer fails with FTK_NOMEM where it would spill pages, */
     bool overflowed; /* and sets this */
 };
+
+/* A backup or a copy calls this first. */
+static inline ftk_status
+db_catch_up(kiln_db *db)
+{
+    if (db->sink == NULL || db->sink->catch_up == NULL)
+        return FTK_OK;
+    return db->sink->catch_up(db);
+}
 
 #define DB_REPLICA_FILE "position" /* CHANGES_REPLICA_FILE */
 

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "engine/api/api_replica.h"
 #include "ftk/random.h"
 #include "replication/api/cluster_api_internal.h"
 #include "replication/node/node_partitions.h"
@@ -54,6 +55,8 @@ change_await(struct database_call *call, struct node *node)
 
 /* ---- opening and creating ---- */
 
+static kiln_status replica_catch_up(kiln_db *db);
+
 static ftk_status
 open_step(struct call *call, struct node *node)
 {
@@ -73,7 +76,10 @@ open_step(struct call *call, struct node *node)
     if (open->listed && (status.role == NODE_LEADER ? !status.writable : status.leader == 0))
         return FTK_FAIL(FTK_WOULDBLOCK, "database %s was created, but has no quorum yet",
                         entry.name);
-    return databases_acquire(call->owner->host.databases, entry.id, &open->db);
+    rc = databases_acquire(call->owner->host.databases, entry.id, &open->db);
+    if (rc == FTK_OK)
+        api_replica_catch_up_set(open->db, replica_catch_up);
+    return rc;
 }
 
 kiln_status
@@ -285,17 +291,32 @@ barrier_step(struct call *call, struct node *node)
     return FTK_ANSWER(FTK_WOULDBLOCK, "the read barrier is not answered yet");
 }
 
-kiln_status
-kiln_txn_begin_linearizable(kiln_db *db, kiln_txn **txn_out)
+/* With `relays`, a follower asks its leader instead of failing. */
+static ftk_status
+barrier_pass(kiln_db *db, bool relays)
 {
-    struct barrier_call barrier = {.call.step = barrier_step,
-                                   .request = {.kind = NODE_READ, .done = barrier_done}};
+    struct barrier_call barrier = {
+        .call.step = barrier_step,
+        .request = {.kind = NODE_READ, .relays = relays, .done = barrier_done}};
     void *host;
     ftk_status rc = database_identify(db, &barrier.request.group, &host);
 
+    if (rc != FTK_OK)
+        return rc;
+    return call_run(((struct host *)host)->options.owner.context, &barrier.call, UINT32_MAX);
+}
+
+static kiln_status
+replica_catch_up(kiln_db *db)
+{
+    return barrier_pass(db, true);
+}
+
+kiln_status
+kiln_txn_begin_linearizable(kiln_db *db, kiln_txn **txn_out)
+{
+    const ftk_status rc = barrier_pass(db, database_borrows(db));
+
     *txn_out = NULL;
-    barrier.request.relays = database_borrows(db);
-    if (rc == FTK_OK)
-        rc = call_run(((struct host *)host)->options.owner.context, &barrier.call, UINT32_MAX);
     return rc != FTK_OK ? (kiln_status)rc : kiln_txn_begin(db, KILN_READ, txn_out);
 }

@@ -837,6 +837,43 @@ sole_voter_continues_after_losing_the_end_of_its_log(void)
 }
 
 static void
+backup_and_copy_of_a_replica_that_lags_are_complete(void)
+{
+    kiln_restore_options restore = KILN_RESTORE_OPTIONS_INIT;
+    kiln_backup_options backup = KILN_BACKUP_OPTIONS_INIT;
+    char path[1024];
+    kiln_db *db;
+
+    snprintf(path, sizeof(path), "%s", test_path("backup"));
+    backup.path = path;
+    restore.paths = &backup.path;
+    restore.count = 1;
+    embedded_open();
+    embedded_found(3);
+    write_on(0, index_define, 0);
+    embedded_check_equal(0);
+    for (int round = 0; round < 2; round++) {
+        kiln_status status = KILN_NOT_LEADER;
+
+        embedded_isolate(2, true);
+        write_on(0, records_add, 5);
+        embedded_isolate(2, false);
+        for (int tries = 0; tries < 10 && status == KILN_NOT_LEADER; tries++)
+            status = round == 0 ? kiln_backup(embedded[2].db, &backup, NULL)
+                                : kiln_copy(embedded[2].db, test_path("copy"), NULL);
+        REQUIRE_OK(status);
+    }
+    embedded_close();
+    REQUIRE_OK(kiln_restore(test_path("restored"), &restore, NULL));
+    REQUIRE_OK(kiln_open(test_path("restored"), NULL, &db));
+    index_check(db, 5);
+    CHECK_OK(kiln_close(db));
+    REQUIRE_OK(kiln_open(test_path("copy"), NULL, &db));
+    index_check(db, 10);
+    CHECK_OK(kiln_close(db));
+}
+
+static void
 found_on_a_bound_thread(void *socket_out)
 {
     CHECK_OK(kiln_thread_bind(socket_out));
@@ -873,4 +910,5 @@ TEST_MAIN("cluster_databases", TEST(records_and_every_operation_reach_all_replic
           TEST(read_replica_never_votes_until_it_is_promoted),
           TEST(import_that_times_out_leaves_nothing),
           TEST(sole_voter_continues_after_losing_the_end_of_its_log),
+          TEST(backup_and_copy_of_a_replica_that_lags_are_complete),
           TEST(node_outlives_the_bound_thread_that_opened_it))

@@ -123,8 +123,10 @@ part_verify(struct chain *chain, size_t last, const char *name)
     ftk_status rc;
 
     FTK_TRY(paths_list(chain, last, name, &options.count));
-    if (utils_is_set(chain->paths[0]))
-        return utils_chain_verify(chain->call, chain->words + 1, options.count);
+    if (utils_is_set(chain->paths[0])) {
+        result = utils_chain_verify(chain->call, chain->words + 1, options.count);
+        goto out;
+    }
     FTK_TRY(utils_secrets_take(chain->call, chain->paths[0], &secrets));
     options.paths = (const char *const *)chain->words + 1;
     options.progress = utils_staging_is_interrupted;
