@@ -142,14 +142,14 @@ const struct utils_command utils_commands[] = {
     {"load", "DIR COLLECTION [--create] [--replace] [--hex] [--batch N] [--compress]",
      "Store the lines of standard input, KEY tab VALUE, and print their number.", 2, 2,
      LOCAL "json progress create insert hex batch durability | help encoding max-record | compress "
-           "| replace accept-loss",
+           "| replace || accept-loss",
      utils_load, UTILS_READS_INPUT | WRITES},
     {"export", "DIR [--threads N] [--progress]",
      "Write the whole database as one stream that import reads.", 1, 1, LOCAL "progress threads",
      utils_export, READS},
     {"import", "DIR [FILE] [--create] [--progress]",
      "Import an export or a SQLite database atomically, from a file or standard input.", 1, 2,
-     LOCAL "json create progress new-ids id-map | accept-loss", utils_import,
+     LOCAL "json create progress new-ids id-map || accept-loss", utils_import,
      UTILS_READS_INPUT | UTILS_NAMES_INPUT | UTILS_TAKES_ADDRESS | WRITES},
     {"copy",
      "DIR NEW_DIR [--compact] [--page-size SIZE] [--new-key-file FILE | --decrypt] [--progress]",
@@ -189,8 +189,8 @@ const struct utils_command utils_commands[] = {
      "[--accept-loss] [--copies N] [--progress] [--json]",
      "Restore a database from a full backup, incremental backups in order, and archived log.", 2,
      INT_MAX,
-     "cache rfl-dir archive lost-log to-time to-txn accept-loss dry-run progress json secret | "
-     "timeout copies decrypt " NEW_SECRET,
+     "cache rfl-dir archive lost-log to-time to-txn dry-run progress json secret | "
+     "timeout copies decrypt " NEW_SECRET "|| accept-loss",
      utils_restore, UTILS_NOT_IN_SHELL | UTILS_TAKES_ADDRESS},
 
     {.name = "Maintenance"},
