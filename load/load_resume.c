@@ -598,7 +598,9 @@ load__resume(struct load *load)
     FTK_TRY(load__begin(load));
     FTK_TRY(marks_tidy(&resume));
     FTK_TRY(marks_each(&resume, mark_assign));
-    if (load->files->marked || load__may_be_moved(load, &resume.strays))
+    const bool is_known = load->files->marked || load__may_be_moved(load, &resume.strays);
+
+    if (is_known && !load->request.restarts) /* a failed restart leaves the mark as it is */
         load->resumable = load->remembers;
     if (load->resumable && !load->request.restarts)
         FTK_TRY(extents_check(&resume));

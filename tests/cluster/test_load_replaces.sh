@@ -93,6 +93,10 @@ for db in directory "kiln://$(address 0)/whole" "kiln://$(address 0)/parts"; do
     prints other get "$db" pairs k4000
 done
 
+# A restart that stores nothing leaves the file loaded.
+refused 'once.csv' record load directory once moved/once.csv --restart --type a:int
+prints 0 record load directory once moved/once.csv
+
 # An import adds to no collection or container that exists.
 run load source pairs --create < <(printf 'k1\timported\n')
 run record load other both north.jsonl

@@ -251,7 +251,7 @@ column_loads() {
         must "$kiln" record load "$db" early one.csv
         must "$kiln" record load "$db" early two.csv
         says '"v":3.5}' "$kiln" sql "$db" 'SELECT sum(n) v FROM early' || fail "$db: the old node"
-        says 'cannot convert' "$kiln" record load "$db" early one.csv --type day:text || fail "$db: --type"
+        says 'cannot convert' "$kiln" record load "$db" early one.csv --type day:text --restart || fail "$db: --type"
         must "$kiln" sql "$db" 'CREATE TABLE nulls(n INT, day DATE, none INT DEFAULT 7, absent DEFAULT 8)'
         must "$kiln" record load "$db" nulls one.csv
         [ -z "${ARROW_PREFIX:-}" ] || must env KILN_LIBRARY="$KILN_BUILD/lib/libkiln.so" \
@@ -274,7 +274,7 @@ column_loads() {
     node_stop 0
     node_start 0
     for db in "$at/whole" widened.db; do
-        must "$kiln" record load "$db" widened due.csv
+        must "$kiln" record load "$db" widened due.csv --restart
         says '"a":2' "$kiln" sql "$db" 'SELECT count(DISTINCT due) a FROM widened' || fail "$db: one date has two forms"
     done
     for db in "$at/whole" "$at/parts"; do

@@ -180,7 +180,7 @@ class Reading(Case):
         pq.write_table(nulls, "a")
         Path("b").write_bytes(ipc(nulls))
         pq.write_table(pa.table({"n": [1], "k": [2], "v": [{"k": 0.5}]}), "c")
-        load("a", "b", "c")
+        load("a", "b", "c", "--replace")
         self.assertEqual(json.dumps(stored()), '[{}, {"n": 1, "k": 2, "v": {"k": 0.5}}]')
 
     def test_integers_before_one_that_no_double_holds_stay_integers(self):
@@ -216,7 +216,7 @@ class Reading(Case):
         pq.write_table(pa.table({"day": [datetime.date(2025, 1, 30)]}), "a")
         pq.write_table(pa.table({"day": ["unknown"]}), "b")
         for name in "aba":
-            load(name)
+            load(name, "--restart")
         self.assertEqual(dumped()["day"].to_pylist(), ["2025-01-30", "unknown", "2025-01-30"])
 
     def test_long_numbers_need_a_declared_type(self):
@@ -396,7 +396,8 @@ class Writing(Case):
 
         records = stored()
         shutil.rmtree("db")
-        load(parquet, arrow)  # the second replaces the records of the first, by their ids
+        self.assertIn("--replace", refused(parquet, arrow))  # they have the same ids
+        load(parquet, arrow, "--replace")
         self.same(stored(), records)
 
     def test_fields_limit_and_sql(self):
