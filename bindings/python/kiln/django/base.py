@@ -10,7 +10,6 @@ import os
 import re
 import sqlite3
 import urllib.parse
-import warnings
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Self
 
@@ -18,6 +17,7 @@ from django.db import NotSupportedError
 from django.db.backends.base.client import BaseDatabaseClient
 from django.db.backends.sqlite3 import base, operations, schema
 from django.db.models.sql import compiler
+from django.db.transaction import TransactionManagementError
 from django.utils.functional import cached_property
 
 from .. import dbapi
@@ -74,9 +74,9 @@ class _Cursor(dbapi.Cursor):
         if FOR_UPDATE in query and not self.connection.in_transaction:
             if self.connection.isolation_level is not None:
                 super().execute(begin_text(self.connection, query))
-            elif query.startswith("SELECT"):  # no error, because SQLite's backend accepts it
-                warnings.warn("select_for_update() locks nothing outside a transaction; use "
-                              "transaction.atomic()", RuntimeWarning)
+            elif query.startswith("SELECT"):
+                raise TransactionManagementError("select_for_update() cannot lock outside a "
+                                                 "transaction; use transaction.atomic()")
         return super().execute(query, params)
 
     def executemany(self, query: str, param_list: Iterable[Any]) -> Self:

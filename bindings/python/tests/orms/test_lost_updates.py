@@ -25,7 +25,7 @@ from django.db import connection, models, transaction
 class T(models.Model):
     n = models.IntegerField()
     class Meta: app_label, db_table = "shop", "t"
-with unittest.TestCase().assertWarnsRegex(RuntimeWarning, "locks nothing"):
+with unittest.TestCase().assertRaisesRegex(transaction.TransactionManagementError, "cannot lock"):
     T.objects.select_for_update().get()
 with transaction.atomic():
     T.objects.select_for_update(nowait=True, of=["self"]).get().save()
