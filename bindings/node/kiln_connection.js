@@ -3,7 +3,7 @@
 // in README.md.
 'use strict';
 
-const {statSync} = require('node:fs');
+const {statSync, writeSync} = require('node:fs');
 const {setTimeout: pause} = require('node:timers/promises');
 const {isMainThread} = require('node:worker_threads');
 const {c, K, KilnError, check, unless, errorOf} = require('./kiln_native.js');
@@ -277,7 +277,7 @@ class Connection {
     // A SQL function that calls process.exit() is still inside a statement, so nothing can be done.
     closeAtExit() {
         if ([...this.sessions].some((session) => session.isBusy)) {
-            c.checkpoint(this.handle());
+            reportLoss(() => check(c.checkpoint(this.handle())));
             return;
         }
         this.stopWork();
@@ -285,18 +285,30 @@ class Connection {
             this.pending.clear();
             this.closeUnasked();
         } else if (this.#beginning === undefined || this.#abortBeginning()) {
-            c.checkpoint(this.handle());
+            reportLoss(() => check(c.checkpoint(this.handle())));
         }
     }
 
     // For the garbage collector and the exit, where no caller can catch an exception.
     closeUnasked() {
-        try {
-            this.close();
-        } catch (error) {
-            process.emitWarning(error);
-        }
+        const refusal = reportLoss(() => this.close());
+        if (refusal)
+            process.emitWarning(refusal);
     }
+}
+
+// A save that fails in storage may have lost the lazy commits, so the process must not succeed.  A
+// warning would not do, because Node prints none after the exit has begun.  Returns any other error.
+function reportLoss(save) {
+    try {
+        save();
+    } catch (error) {
+        if (!['KILN_IO', 'KILN_NOSPACE', 'KILN_CORRUPT'].includes(error.code))
+            return error;
+        process.exitCode ||= 1;
+        writeSync(2, `kiln: cannot save a database that was left open: ${error.message}\n`);
+    }
+    return undefined;
 }
 
 onThreadExit(() => {

@@ -58,6 +58,12 @@ test('the exit cancels a backup and keeps lazy commits', () => {
     }
 });
 
+test('an exit that cannot save the lazy commits fails', () => {
+    const limit = "require('node:child_process').execSync(`prlimit --pid ${process.pid} --fsize=0`);";
+    for (const [name, end] of [['unsaved', ''], ['unsaved_exit', 'process.exit(0);']])
+        assert.equal(run(program(name, `put('a'); ${limit} ${end}`)), 1);
+});
+
 test('exit listeners may use the database', () => {
     assert.equal(run(program('late', 'process.on("exit", () => put("a"));')), 0);
     assert.equal(run(program('late', 'process.on("exit", () => { put("b"); process.exit(); });')), 0);
