@@ -41,7 +41,7 @@ ftk_status rfl_hold_read(const struct ftk_dir *dir, const uint8_t identity[16],
  * previous hold stays.  The thread's last error is kept. */
 void rfl_hold_refresh(struct rfl_log *log);
 bool rfl_is_held(const struct rfl_log *log); /* the last refresh found a hold */
-/* Give a running follower a few seconds to send the log before `lsn`.  False: it still needs some. */
+/* Give a running follower a few seconds to send the log before `lsn`.  False: it has not. */
 bool rfl_hold_await(struct rfl_log *log, uint64_t lsn);
 
 #endif

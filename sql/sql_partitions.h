@@ -72,7 +72,7 @@ kiln_status sql_table_impose(kiln_sql *sql, const char *table, const struct sql_
 /* Then add the paths in its JSON columns that a text names, such as "doc.a".  Compiling the text
  * would add them too, but by loading the table again without the survey. */
 kiln_status sql_table_paths_add(kiln_sql *sql, const char *table, const char *text);
-/* SQLite ignores the name in a virtual table's declaration.  This one marks a WITHOUT ROWID table. */
+/* SQLite ignores the name in a virtual table's declaration.  This one means WITHOUT ROWID. */
 #define SQL_WITHOUT_ROWID_NAME "without_rowid"
 #define SQL_RECORD_COLUMN "kiln$record" /* sql/read/sql_record_column.h */
 /* These need sql_table_impose.  The first returns the text for sqlite3_declare_vtab, to be freed

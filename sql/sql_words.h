@@ -21,7 +21,7 @@
  * `words` begins with that of parameter 1, and may have more or fewer than the statement needs.
  * Each has the type KILN_TEXT and a terminating zero.
  *
- * errors: KILN_INVALID (a word may mean either, and the results differ); those of reading the schema.
+ * errors: KILN_INVALID (a word may mean either); those of reading the schema.
  */
 kiln_status sql_words_type(kiln_sql *sql, kiln_slice text, kiln_datum *words, size_t count);
 

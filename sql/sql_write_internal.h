@@ -383,8 +383,8 @@ kiln_status sql_foreign_source_check(struct sql_row *row);
 void sql_foreign_source_note(const struct sql_row *row);
 /* As sql_write.copies_rows. */
 bool sql_foreign_copies_rows(const struct sql_row *row);
-/* A row without an old rowid is an INSERT's, unless this finds that it is the result of an aggregate
- * over no rows in an UPDATE with FROM.  errors: KILN_INVALID (it may be either). */
+/* A row without an old rowid is an INSERT's, unless it is the result of an aggregate over no
+ * rows in an UPDATE with FROM.  errors: KILN_INVALID (it may be either). */
 kiln_status sql_foreign_is_empty_group(const struct sql_row *row, bool *is_empty_out);
 /* Does the UPDATE assign the result of a JSON function to this column? */
 bool sql_foreign_assigns_json(const struct sql_row *row, int column);

@@ -125,7 +125,7 @@ ftk_status feed_fields_changed(kiln_txn *txn, kiln_coll coll, kiln_container con
 ftk_status feed_trim(kiln_txn *txn, uint64_t limit, uint64_t end, uint8_t *shift_out);
 /* Trim everything, in a transaction of its own. */
 ftk_status feed_purge(kiln_db *db);
-/* May it have data that has since been deleted or replaced?  It reads in a transaction of its own. */
+/* May it have data that has since been deleted or replaced?  It begins its own transaction. */
 ftk_status feed_keeps_deleted(kiln_db *db, bool *keeps_out);
 ftk_status feed_check(kiln_txn *txn, const struct extension_check_calls *calls);
 /* At the end of a rescue.  If something is `lost`, the feed starts again, empty. */

@@ -405,11 +405,11 @@ erasure_run(struct erasure *erasure)
     FTK_TRY(free_pages_wipe(erasure));
     FTK_TRY(compact_log(db, &options));
     if (erasure->keeper != NULL)
-        return FTK_FAIL(
-            FTK_STATE,
-            "VACUUM has returned the free space, but cannot erase deleted data that %s; "
-            "kiln compact --erase discards that too, and kiln compact only returns space",
-            erasure->keeper);
+        FTK_TRY(FTK_FAIL(FTK_STATE,
+                         "VACUUM has returned the free space, but cannot erase deleted data that "
+                         "%s; kiln compact --erase discards that too, and kiln compact only "
+                         "returns space",
+                         erasure->keeper));
     if (erasure->progress != NULL)
         (void)erasure->progress(erasure->context, erasure->total, erasure->total);
 out:

@@ -4,7 +4,7 @@
  *
  * SQLite opens a file without a name for a sort, an intermediate result, a statement journal or the
  * schema temp.  The engine chooses its directory, encrypts it, and bounds its size on a node.
- * An attached database is opened by sql/attach.  Its journal and log are left to SQLite's VFS "unix".
+ * An attached database is opened by sql/attach.  Its journal and log are left to the VFS "unix".
  */
 #include <pthread.h>
 

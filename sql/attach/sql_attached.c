@@ -10,7 +10,7 @@
  *   pending    write               either         read
  *   exclusive  write               either         write
  *
- * In WAL mode the *index* is the mapped file NAME-shm.  It has one byte for each of the log's locks.
+ * In WAL mode the *index* is the mapped file NAME-shm.  It has a byte for each lock of the log.
  * Every user also holds a read lock on USERS_BYTE, so the first one knows that the index is stale.
  */
 #include "sql/attach/sql_attached.h"

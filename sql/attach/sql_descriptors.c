@@ -56,7 +56,7 @@ mutex_release(void)
     pthread_mutex_unlock(&mutex);
 }
 
-/* Invariant 3.  The child has no POSIX lock yet, and its SQLite may still read the mapped memory. */
+/* Invariant 3.  The child has no POSIX lock yet, and its SQLite may still read the mappings. */
 static void
 child_detach(void)
 {

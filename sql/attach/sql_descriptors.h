@@ -34,10 +34,10 @@ bool sql_descriptor_is_at(const struct sql_descriptor *descriptor, const char *p
  * Returns 0, EAGAIN if another lock is in the way, or another errno. */
 int sql_descriptor_lock(const struct sql_descriptor *descriptor, int type, off_t offset,
                         off_t size);
-/* The type of a lock that another descriptor has on these bytes: F_UNLCK if none; -1 on an error. */
+/* The type of another descriptor's lock on these bytes: F_UNLCK if none; -1 on an error. */
 int sql_descriptor_other_lock(const struct sql_descriptor *descriptor, off_t offset, off_t size);
 
-/* A shared mapping, which is valid until the release.  Each offset is mapped once.  NULL: it failed. */
+/* A shared mapping, valid until the release.  Each offset is mapped once.  NULL: it failed. */
 void *sql_descriptor_map(struct sql_descriptor *descriptor, off_t offset, size_t size);
 
 #endif

@@ -39,16 +39,41 @@ is_nested(const struct sql_node *source)
     return up->kind == TREE_UPDATE;
 }
 
+/* In some builds of SQLite, a view or a subquery has a rowid that competes with a table's. */
 static bool
-is_native_with_rowid(kiln_sql *sql, const struct sql_source *source)
+subqueries_have_rowid(kiln_sql *sql)
+{
+    sqlite3_stmt *probe = NULL;
+    const int code = sqlite3_prepare_v2(sql->sqlite, "SELECT rowid FROM sqlite_master, (SELECT 1)",
+                                        -1, &probe, NULL);
+
+    sqlite3_finalize(probe);
+    return code == SQLITE_ERROR;
+}
+
+static bool
+native_has_column(kiln_sql *sql, const struct sql_source *source, const char *column)
 {
     char schema[SQL_NAME_BYTES], table[SQL_NAME_BYTES];
     const bool has_schema = source->schema.size > 0 && sql_token_name(source->schema, schema);
 
-    if (source->query != NULL || !sql_token_name(source->name, table))
-        return false;
-    return sqlite3_table_column_metadata(sql->sqlite, has_schema ? schema : NULL, table, "rowid",
+    return sql_token_name(source->name, table) &&
+           sqlite3_table_column_metadata(sql->sqlite, has_schema ? schema : NULL, table, column,
                                          NULL, NULL, NULL, NULL, NULL) == SQLITE_OK;
+}
+
+/* For a source that is not a table of kiln.  A table of WITH has no rowid. */
+static bool
+other_has_rowid(kiln_sql *sql, const struct sql_source *source)
+{
+    if (source->query != NULL)
+        return source->name.size == 0 && subqueries_have_rowid(sql);
+    if (sql_node_child(source->node, TREE_ROW) != NULL)
+        return !sql_token_names(source->name, "kiln_search") &&
+               !sql_token_names(source->name, "kiln_each");
+    if (native_has_column(sql, source, NULL)) /* it is a table, and no view */
+        return native_has_column(sql, source, "rowid");
+    return subqueries_have_rowid(sql);
 }
 
 static enum meaning
@@ -79,13 +104,26 @@ meaning_find(struct corrector *corrector, const struct sql_source *source, struc
         SQL_TRY(sql_origins_of_source(&corrector->tracer, source, &origins));
         if (sql_origins_named(origins, name) != NULL)
             *meaning_out = DECLARED;
-        else if (is_native_with_rowid(sql, source))
+        else if (other_has_rowid(sql, source))
             *meaning_out = ROWID;
     }
     if (*meaning_out != DECLARED && is_nested(source->node))
         *meaning_out = NOTHING;
 out:
     return rc;
+}
+
+/* Does a join make the source's column one with that of an earlier source, whose value it has? */
+static bool
+is_merged_left(const struct sql_node *source, struct sql_token name)
+{
+    if ((source->op & TREE_RIGHT) != 0)
+        return false;
+    if (source->next != NULL && source->next->kind == TREE_USING)
+        SQL_EACH_CHILD (at, source->next)
+            if (sql_tokens_name_alike(at->name, name))
+                return true;
+    return (source->op & TREE_NATURAL) != 0;
 }
 
 static kiln_status
@@ -101,7 +139,9 @@ scope_search(struct corrector *corrector, const struct sql_node *scope, struct s
         SQL_TRY(meaning_find(corrector, at, search->column->name, &meaning));
         search->rowids += meaning == ROWID || meaning == ALIAS;
         search->has_alias |= meaning == ALIAS;
-        if (meaning == DECLARED) {
+        if (meaning != DECLARED)
+            continue;
+        if (search->declared == NULL || !is_merged_left(at->node, search->column->name)) {
             search->declared = at;
             search->declared_count++;
         }

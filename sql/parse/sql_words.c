@@ -34,7 +34,7 @@ static const char *const text_takers[] = {
 
 /* ---- what a place needs ---------------------------------------------------------------------- */
 
-/* For a value that meets others with these types.  With `converts`, their affinity applies to it. */
+/* For a value that meets others of these types.  With `converts`, their affinity applies. */
 static unsigned
 need_of_types(uint32_t types, bool converts)
 {
@@ -205,7 +205,7 @@ need_of_alias(const struct sql_node *result)
     return EITHER;
 }
 
-/* NOLINTBEGIN(misc-no-recursion): each call moves up the tree, whose height SQL_NESTING_MAX limits */
+/* NOLINTBEGIN(misc-no-recursion): each call moves up the tree, whose height is limited */
 static unsigned need_of(struct sql_tracer *tracer, const struct sql_node *value, uint32_t place);
 
 static unsigned
@@ -262,7 +262,7 @@ need_of_in(struct sql_tracer *tracer, const struct sql_node *operand, uint32_t p
     return need_at(tracer, in->last, place, false);
 }
 
-/* What the parent of a value needs of it.  If the value is a row or a query, that of column `place`. */
+/* What its parent needs of a value, or of column `place` of a row or a query. */
 static unsigned
 need_of(struct sql_tracer *tracer, const struct sql_node *value, uint32_t place)
 {
@@ -338,8 +338,8 @@ is_number(const char *word)
     return *end == '\0';
 }
 
-/* As the literal would be: an integer that does not fit is a real.  Returns true if SQLite prints the
- * number as the word. */
+/* As the literal would be: an integer that does not fit is a real.  Returns true if SQLite prints
+ * the number as the word. */
 static bool
 number_read(const char *word, kiln_datum *number_out)
 {

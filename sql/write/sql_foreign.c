@@ -46,7 +46,7 @@ sql_row_names(const struct sql_row *row, int column)
     return row->old_id != 0 && !sqlite3_value_nochange(row->values[column]);
 }
 
-/* Counts the statements that may have written a row, by the answer that each gives to a question. */
+/* Counts the statements that may have written a row, by their answers to a question. */
 struct census {
     const struct sql_row *row;
     int column;

@@ -236,6 +236,24 @@ test('what kiln lacks is refused by name', async () => {
     db.close();
 });
 
+test('an ATTACH sees the locks of the real better-sqlite3, and keeps them', () => {
+    for (const mode of ['delete', 'wal']) {
+        const path = pathOf(`attached ${mode}`), own = new Peer(path, {timeout: 0});
+        const attached = () => new Kiln(':memory:', {timeout: 0}).exec(`ATTACH '${path}' AS app`);
+        own.exec(`PRAGMA journal_mode = ${mode}; CREATE TABLE t(n); BEGIN; INSERT INTO t VALUES (1)`);
+        for (let round = 0; round < 2; round++) {
+            const db = attached();
+            assert.throws(() => db.exec('INSERT INTO app.t VALUES (2)'), {code: 'SQLITE_BUSY'});
+            db.close();
+        }
+        own.exec('COMMIT; INSERT INTO t VALUES (3)');
+        const db = attached();
+        assert.deepEqual(db.prepare('SELECT n FROM app.t').pluck().all(), [1, 3]);
+        db.close();
+        own.close();
+    }
+});
+
 test('the option kiln has the options of open', () => {
     const secret = {key: Buffer.alloc(32, 1)};
     new Kiln(pathOf('sealed'), {kiln: {secret}}).exec(SCHEMA).close();

@@ -47,6 +47,9 @@ JOINS = [
 OTHERS = ["SELECT * FROM tagged", "SELECT * FROM joined", "SELECT _rowid_ FROM named",
           "SELECT oid FROM joined, keyed",
           "SELECT count(*) FROM keyed JOIN owner USING (oid)",
+          "SELECT oid FROM owner LEFT JOIN named USING (oid), keyed",
+          *(f"SELECT v FROM owner WHERE EXISTS (SELECT 1 FROM keyed k, {other} WHERE k.doc = oid)"
+            for other in ("json_each('[1]')", "(SELECT 1)", "tagged")),
           "SELECT oid FROM owner, keyed UNION SELECT 1 ORDER BY oid",
           "INSERT INTO clustered(rowid, doc, v) VALUES (7, 8, 9)",
           "INSERT INTO clustered VALUES (10, 0) ON CONFLICT DO UPDATE SET v = excluded.oid",
