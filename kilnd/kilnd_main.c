@@ -196,12 +196,12 @@ host_begin(struct kilnd *kilnd)
                  .election_ms = number(kilnd, KILND_ELECTION),
                  .log_bytes_max = number(kilnd, KILND_LOG_MAX),
                  .repair_ms = number(kilnd, KILND_REPAIR_AFTER),
-                 .apply_bytes = number(kilnd, KILND_CACHE) / 256,
                  .snapshot_bytes_per_s = number(kilnd, KILND_SNAPSHOT_RATE)},
         .database = KILN_OPTIONS_INIT};
     ftk_status rc;
 
-    options.database.cache_bytes = number(kilnd, KILND_CACHE);
+    if (number(kilnd, KILND_CACHE) != 0)
+        FTK_TRY(kiln_cache_limit(number(kilnd, KILND_CACHE)));
     kilnd__services_init(kilnd);
     FTK_TRY(descriptors_share(kilnd, &options.lingering_max));
     FTK_TRY(host_open_with_secret(kilnd, &options));
@@ -245,7 +245,7 @@ serve(struct kilnd *kilnd)
     rc = host_begin(kilnd);
     no_member = rc == FTK_STATE || rc == FTK_BAD_SECRET;
     FTK_TRY(rc);
-    FTK_TRY(kilnd_temp_init(text(kilnd, KILND_DIR)));
+    kilnd_temp_init(text(kilnd, KILND_DIR));
     FTK_TRY(kilnd__sql_pool_open(kilnd));
     FTK_TRY(server_start(kilnd));
     ftk_log(&kilnd->log, FTK_LOG_INFO, "ready to accept connections on %s, and from peers on %s",
@@ -287,13 +287,13 @@ run(struct kilnd *kilnd)
     kilnd_workers_init(&kilnd->workers, kilnd->bell);
     kilnd_gateway_init(&kilnd->gateway, kilnd->bell);
     kilnd->gateway.listening = text(kilnd, KILND_LISTEN);
-    kilnd->shells = (struct kilnd_shells){
-        .host = &kilnd->host,
-        .dir = text(kilnd, KILND_DIR),
-        .bell = kilnd->bell,
-        .idle_ms_max = kilnd->options.at[KILND_IDLE_TIMEOUT].number,
-        .statement_ms_max = kilnd->options.at[KILND_STATEMENT_TIMEOUT].number,
-        .transactions_max = kilnd->options.at[KILND_TRANSACTIONS_MAX].number};
+    kilnd->shells =
+        (struct kilnd_shells){.host = &kilnd->host,
+                              .dir = text(kilnd, KILND_DIR),
+                              .bell = kilnd->bell,
+                              .idle_ms_max = kilnd->options.at[KILND_IDLE_TIMEOUT].number,
+                              .statement_ms_max = kilnd->options.at[KILND_STATEMENT_TIMEOUT].number,
+                              .transactions_max = kilnd->options.at[KILND_TRANSACTIONS_MAX].number};
     code = serve(kilnd);
     monitor_close(kilnd->monitor);
     host_stop(&kilnd->host, "the node has stopped");

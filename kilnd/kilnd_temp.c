@@ -20,10 +20,9 @@ kilnd_temp_charge(struct server_owner owner)
                                 DISK_RESERVE_BYTES, owner.writes});
 }
 
-ftk_status
+void
 kilnd_temp_init(const char *dir)
 {
     FTK_ASSERT(home == NULL);
     home = dir;
-    return FTK_OK;
 }

@@ -9,7 +9,7 @@
 #include "replication/server/server.h"
 
 /* Call once, before any request runs.  `dir` is the node's, and is borrowed. */
-ftk_status kilnd_temp_init(const char *dir);
+void kilnd_temp_init(const char *dir);
 /* From now on, the temporary files of the calling thread count for this owner's user. */
 void kilnd_temp_charge(struct server_owner owner);
 

@@ -25,12 +25,12 @@ await() {
     grep -qs "$3" "$2"
 }
 
-# start PORT [OPTION...]
+# start PORT [OPTION...] -- the nodes share this machine, so none gets the default cache
 start() {
     local port=$1
     shift
     rm -f "$dir/$port.log"
-    "$bin/kilnd" --dir "$dir/$port" --listen "127.0.0.1:$port" \
+    "$bin/kilnd" --dir "$dir/$port" --listen "127.0.0.1:$port" --cache 256m \
         --peer-listen "127.0.0.1:$((port + 1))" "$@" 2>"$dir/$port.log" &
     pids[$port]=$!
     await $! "$dir/$port.log" 'ready to accept'

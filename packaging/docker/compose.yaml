@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # A cluster of three nodes on one machine, with TLS and a random password.  See packaging/README.md.
+# Without --cache, each node would take up to a quarter of the machine's memory.
 name: kiln
 
 x-node: &node
@@ -26,7 +27,7 @@ services:
   kiln1:
     <<: *node
     command: >-
-      form_cluster.sh first /var/lib/kilnd/kiln1 --listen kiln1:7379
+      form_cluster.sh first /var/lib/kilnd/kiln1 --listen kiln1:7379 --cache 256m
       --tls-ca /var/lib/kiln-tls/ca.pem --password-file /var/lib/kiln-tls/password
       --tls-cert /var/lib/kiln-tls/node-kiln1.pem --tls-key /var/lib/kiln-tls/node-kiln1.key
     ports: ["127.0.0.1:7379:7379"]
@@ -34,7 +35,7 @@ services:
   kiln2:
     <<: *node
     command: >-
-      kilnd --dir /var/lib/kilnd/kiln2 --listen kiln2:7379
+      kilnd --dir /var/lib/kilnd/kiln2 --listen kiln2:7379 --cache 256m
       --tls-ca /var/lib/kiln-tls/ca.pem --password-file /var/lib/kiln-tls/password
       --tls-cert /var/lib/kiln-tls/node-kiln2.pem --tls-key /var/lib/kiln-tls/node-kiln2.key
     ports: ["127.0.0.1:7380:7379"]
@@ -42,7 +43,7 @@ services:
   kiln3:
     <<: *node
     command: >-
-      kilnd --dir /var/lib/kilnd/kiln3 --listen kiln3:7379
+      kilnd --dir /var/lib/kilnd/kiln3 --listen kiln3:7379 --cache 256m
       --tls-ca /var/lib/kiln-tls/ca.pem --password-file /var/lib/kiln-tls/password
       --tls-cert /var/lib/kiln-tls/node-kiln3.pem --tls-key /var/lib/kiln-tls/node-kiln3.key
     ports: ["127.0.0.1:7381:7379"]

@@ -242,11 +242,15 @@ host_listen(struct host *host, bool *exposed_out)
 ftk_status
 host_start(struct host *host)
 {
+    enum { APPLY_CACHE_PART = 256 }; /* see node_options.apply_bytes */
     struct node_options node = host->options.node;
+    kiln_stat stat = {.size = sizeof(stat)};
     ftk_status rc;
 
     FTK_TRY(kilnd_lanes_open(host->options.read_threads, host->options.bell, &host->lanes));
     FTK_TRY(directory_open(host));
+    FTK_TRY(kiln_stat_get(host->db, &stat));
+    node.apply_bytes = stat.cache_limit_bytes / APPLY_CACHE_PART;
     FTK_TRY(databases_start(host));
     if (host->secret != NULL)
         FTK_TRY(sample_make(host, &node.secret));

@@ -49,7 +49,7 @@ defaults_stay_on_loopback(void)
     CHECK_STR(TEXT(KILND_ANNOUNCE), "127.0.0.1:7379");
     CHECK_STR(TEXT(KILND_PEER_LISTEN), "127.0.0.1:17379");
     CHECK_STR(TEXT(KILND_PEER_ANNOUNCE), "127.0.0.1:17379");
-    CHECK_STR(TEXT(KILND_CACHE), "268435456");
+    CHECK_EQ(options.at[KILND_CACHE].number, 0);
     CHECK_STR(TEXT(KILND_ELECTION), "300ms");
     CHECK_EQ(options.at[KILND_LOG_LEVEL].number, 2);
     CHECK_EQ(options.at[KILND_CROSS_SLOT].number, 0);
