@@ -294,6 +294,9 @@ KILN_API kiln_status kiln_text_phrases(kiln_slice pattern, kiln_slice text,
                                        kiln_phrase *phrases_out, uint32_t *phrase_count_out,
                                        uint64_t *word_count_out);
 
+/* Internal.  Replace the kiln_options.cache_bytes of an open database.  Returns KILN_INVALID. */
+KILN_API kiln_status kiln_db_cache_set(kiln_db *db, uint64_t cache_bytes);
+
 /* As kiln_stat.encrypted, but it takes no time. */
 KILN_API bool kiln_db_is_encrypted(const kiln_db *db);
 

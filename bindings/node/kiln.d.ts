@@ -73,6 +73,7 @@ export interface OpenOptions extends IntegerOptions {
     durability?: Durability;
     rflDir?: string;
     pageBytes?: number;
+    /** The databases of a process share one cache, as large as the largest of them asks for. */
     cacheBytes?: Integer;
     memoryBytesMax?: Integer;
     lazyMs?: number;
@@ -87,6 +88,8 @@ export interface OpenOptions extends IntegerOptions {
 export function open(path: string, options?: OpenOptions): Database;
 /** A new database that touches no file and is gone with its close. */
 export function openMemory(options?: OpenOptions): Database;
+/** Replaces the default size of the cache, and the `cacheBytes` of every open database. */
+export function cacheLimit(bytes: Integer): void;
 
 export interface WriteOptions {
     durability?: Durability;

@@ -638,6 +638,10 @@ const openMemory = (options = {}) => open('memory', {...options, memory: true});
 const openNode = (path, options) => new ClusterNode(path, options, {Database, nativeOptions});
 const version = c.version();
 
+function cacheLimit(bytes) {
+    check(c.cache_limit(integer(bytes, 'bytes')));
+}
+
 function connect(target, options = {}) {
     if (target instanceof Database)
         return new Client(Database.connectionOf(target), options, target);
@@ -646,4 +650,4 @@ function connect(target, options = {}) {
     return new Client(target, options);
 }
 
-module.exports = {open, openMemory, openNode, connect, version, Batch, KeyFormat, KilnError};
+module.exports = {open, openMemory, openNode, connect, cacheLimit, version, Batch, KeyFormat, KilnError};

@@ -103,6 +103,7 @@ const prototypes = {
     version: 'str', status_name: 'str u32', status_text: 'str u32', error_last: 'ptr',
     db_error: 'ptr ptr', thread_bind: 'u32 ptr', thread_call: 'u32 i32 u32 u32 ptr ptr ptr',
     open: 'u32 ptr ptr ptr', close: 'u32 ptr', checkpoint: 'u32 ptr', refresh: 'u32 ptr',
+    cache_limit: 'u32 u64',
     secret_change: 'u32 ptr ptr', settle: 'u32 ptr ptr ptr', delete_blind: 'u32 ptr u32 ptr u64',
     erase: 'u32 ptr ptr ptr', vacuum: 'u32 ptr ptr ptr',
     compact: 'u32 ptr ptr ptr', stat_get: 'u32 ptr ptr', backup: 'u32 ptr ptr ptr',

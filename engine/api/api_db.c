@@ -17,6 +17,7 @@
 #include "ftk/interrupt.h"
 #include "ftk/lease.h"
 #include "kiln.h"
+#include "kiln_frontend.h"
 
 /*
  * A file lock cannot be awaited with a time limit, so the open is retried at growing intervals.
@@ -164,6 +165,12 @@ const char *
 kiln_rfl_dir(const kiln_db *db)
 {
     return db_has_log(db) && db->secondary == NULL ? db->rfl_path : NULL;
+}
+
+kiln_status
+kiln_db_cache_set(kiln_db *db, uint64_t cache_bytes)
+{
+    return cache_request_set(&db->cache_request, cache_bytes);
 }
 
 kiln_status

@@ -472,6 +472,17 @@ test('an array is not asked for its length', scratch((txn) => {
     }
 }));
 
+test('a side database takes no cache, and cacheLimit sets it', () => {
+    const program = script(`const main = kiln.openMemory({cacheBytes: 64 << 20});
+        const limit = () => console.log(Number(main.stat().cacheLimitBytes) >> 20);
+        kiln.openMemory({cacheBytes: 8 << 20});
+        limit();
+        kiln.cacheLimit(16 << 20);
+        limit();`);
+    assert.equal(execFileSync(process.execPath, ['-e', program]).toString(), '64\n16\n');
+    refused('INVALID', () => kiln.cacheLimit(1));
+});
+
 test('the program of the README runs', () => {
     const readme = fs.readFileSync(join(require.resolve('kiln'), '../README.md'), 'utf8');
     const program = /```js\n(.*?)```/s.exec(readme)[1];

@@ -154,7 +154,8 @@ def remove(path: Path, *, rfl_dir: Path | None = None) -> None:
 
 
 def cache_limit(size: int) -> None:
-    """Set the bytes that the caches of all databases of this process may take together."""
+    """Set the cache that all databases of this process share: it replaces the default, and the
+    cache_bytes of every open database.  Without it, the largest cache_bytes of those applies."""
     check(lib.kiln_cache_limit(unsigned(size)))
 
 

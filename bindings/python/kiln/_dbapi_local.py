@@ -62,7 +62,8 @@ def _shared(key: Callable[[], object], opener: Callable[[], Database]) -> Databa
     return database
 
 
-def open_directory(path: str, mode: str, timeout: float, secret: Secret | None) -> Database:
+def open_directory(path: str, mode: str, timeout: float, secret: Secret | None,
+                   cache_bytes: int) -> Database:
     """The secret must be the current one, even if another connection has the database open."""
     opened = None
 
@@ -73,7 +74,7 @@ def open_directory(path: str, mode: str, timeout: float, secret: Secret | None) 
     def opener() -> Database:
         nonlocal opened
         opened = _database.open(path, shared=True, create=mode == "rwc", readonly=mode == "ro",
-                                wait=timeout, secret=secret)
+                                wait=timeout, secret=secret, cache_bytes=cache_bytes)
         return opened
 
     # Only a passphrase is slow to check.  A key file or a function may give another key each time.

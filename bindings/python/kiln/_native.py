@@ -1079,6 +1079,7 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_savepoint_rollback": (ct.c_int, [ct.c_void_p]),
     "kiln_secret_change": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
     "kiln_secret_key_copy": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
+    "kiln_db_cache_set": (ct.c_int, [ct.c_void_p, ct.c_uint64]),
     "kiln_secret_stamp": (ct.c_uint64, [ct.c_char_p]),
     "kiln_settle": (ct.c_int, [ct.c_void_p, kiln_settle_progress, ct.c_void_p]),
     "kiln_sql_classify": (ct.c_int, [ct.c_char_p, ct.c_void_p]),

@@ -27,7 +27,7 @@ from typing import Any, Literal, NamedTuple, NoReturn, Self
 from . import _library
 from . import _native as c
 from ._accelerate import accelerator
-from ._database import Database, cache_limit
+from ._database import Database
 from ._dbapi_cursor import Cursor, Row, describe
 from ._dbapi_local import LocalSession, open_directory, open_memory
 from ._dbapi_remote import LIMITS, Query, RemoteSession, RemoteStatement, prepare
@@ -188,11 +188,13 @@ class Connection(sqlite3.Connection):
             if kind == "address":
                 self._session = RemoteSession(place, mode, self._timeout, self._credentials)
             else:
-                if self._cache_bytes:
-                    cache_limit(self._cache_bytes)
-                database = (open_directory(place, mode, self._timeout, self._secret)
+                database = (open_directory(place, mode, self._timeout, self._secret,
+                                           self._cache_bytes)
                             if kind == "directory"
                             else open_memory(place, self._secret) if kind == "memory" else place)
+                if self._cache_bytes:  # another connection may have opened it
+                    _library.check(database._handle.call(_library.lib.kiln_db_cache_set,
+                                                         self._cache_bytes))
                 session = LocalSession(database, self._timeout, mode == "ro", self._cached)
                 session.handle.serve_dbapi(database._handle.writers.open, self._checks_thread,
                                            self._detect_types)
@@ -468,8 +470,8 @@ def connect(database: _library.Path | Database, timeout: float = 5.0, detect_typ
     timeout: seconds to wait for the writer lock.
     keywords: autocommit, as in Python 3.12.  With flexible_types=True, the columns that the
         connection creates take any value, as in SQLite.  sqlite_defaults=True includes that, and
-        is what kiln.sqlite3 sets.  cache_bytes calls kiln.cache_limit(),
-        which applies to the whole process.  For a directory also secret, as in kiln.open().  For an
+        is what kiln.sqlite3 sets.  cache_bytes is as in kiln.open(), and applies
+        to all connections to the database.  For a directory also secret, as in kiln.open().  For an
         address user, password, tls_ca, tls_cert and tls_key, as in kiln.connect().
     """
     if isinstance(factory, type) and not issubclass(factory, Connection):

@@ -400,10 +400,12 @@ class Options(Case):
 
     def test_the_size_of_the_cache(self):
         database = self.db._session.database
-        self.addCleanup(kiln.cache_limit, database.stat()["cache_limit_bytes"])
-        for size in 32 << 20, 48 << 20, 0:
+        by_default = database.stat()["cache_limit_bytes"]
+        with contextlib.closing(dbapi.connect(self.path + "-side", cache_bytes=8 << 20)):
+            self.assertEqual(database.stat()["cache_limit_bytes"], by_default)
+        for size in 48 << 20, 32 << 20, 0:
             self.connect(cache_bytes=size)
-            self.assertEqual(database.stat()["cache_limit_bytes"], size or 48 << 20)
+            self.assertEqual(database.stat()["cache_limit_bytes"], size or 32 << 20)
 
     def test_the_schema_version_grows_for_every_connection(self):
         def version(db):
