@@ -46,6 +46,9 @@ main(int argc, char **argv)
         return UTILS_USAGE;
     }
     result = utils_words_parse(NULL, argc - 1, argv + 1, &call);
+    if (result == UTILS_OK && call.cache_bytes != 0 &&
+        kiln_cache_limit(call.cache_bytes) != KILN_OK)
+        result = utils_complain(&call, "--cache: %s", kiln_error_last()->text);
     if (result == UTILS_OK)
         result = utils_call_run(&call);
     utils_secrets_forget();

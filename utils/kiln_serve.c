@@ -7,6 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "ftk/cpus.h"
 #include "ftk/thread.h"
 #include "sql/sql_classify.h"
 #include "utils/base/kiln_address.h"
@@ -278,7 +279,7 @@ limits_apply(struct utils_call *call)
 {
     const char *threads = call->values[UTILS_THREADS];
 
-    if (threads == NULL ? sysconf(_SC_NPROCESSORS_ONLN) > 4 : strtol(threads, NULL, 10) != 1)
+    if (threads == NULL ? ftk_cpus() > 4 : strtol(threads, NULL, 10) != 1)
         call->values[UTILS_THREADS] = THREADS_MAX;
     if (!utils_given(call, UTILS_MAX_RECORD))
         call->values[UTILS_MAX_RECORD] = "64M";

@@ -103,7 +103,6 @@ utils_open_options(const struct utils_call *call, uint32_t flags)
     kiln_options options = KILN_OPTIONS_INIT;
 
     options.flags = KILN_NO_WARM | KILN_REPLAY_FIRST | KILN_MANUAL_TASKS | flags;
-    options.cache_bytes = call->cache_bytes;
     options.durability = call->durability;
     options.rfl_dir = call->values[UTILS_RFL_DIR];
     options.checkpoint_ms = UINT32_MAX; /* the close makes one; a secondary stays with its own */

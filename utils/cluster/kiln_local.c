@@ -4,7 +4,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <ftw.h>
 #include <netinet/in.h>
 #include <sched.h>
 #include <signal.h>
@@ -192,21 +191,4 @@ utils_local_await(struct utils_local *node, uint64_t wait_ms)
     }
     utils_remote_close(&remote);
     return rc;
-}
-
-static int
-entry_remove(const char *path, const struct stat *status, int type, struct FTW *walk)
-{
-    (void)status;
-    (void)type;
-    (void)walk;
-    return remove(path);
-}
-
-ftk_status
-utils_tree_remove(const char *path)
-{
-    if (nftw(path, entry_remove, 8, FTW_DEPTH | FTW_PHYS) != 0)
-        return FTK_FAIL_OS(FTK_IO, errno, "cannot remove %s", path);
-    return FTK_OK;
 }

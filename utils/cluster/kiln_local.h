@@ -39,7 +39,5 @@ void utils_local_kill(struct utils_local *node); /* SIGKILL, and it is gone */
 /* Start any program, by a path or from PATH, with both of its outputs added to a file. */
 ftk_status utils_spawn(const char *const *arguments, const char *output, int network,
                        pid_t *pid_out);
-/* Remove a directory with all that is in it. */
-ftk_status utils_tree_remove(const char *path);
 
 #endif

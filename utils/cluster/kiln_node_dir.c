@@ -384,9 +384,9 @@ utils_cluster_recover(const struct utils_call *call)
                                         utils_given(call, UTILS_WITHOUT_LOG), result_print,
                                         .context = &summary};
     char redis[PATH_MAX];
-    ftk_status rc = call->cache_bytes != 0 ? kiln_cache_limit(call->cache_bytes) : KILN_OK;
+    ftk_status rc = FTK_OK;
 
-    if (rc == FTK_OK && join(redis, recovery.dir, OFFLINE_REDIS_DIR))
+    if (join(redis, recovery.dir, OFFLINE_REDIS_DIR))
         rc = utils_secret_of_dir(call, redis, UTILS_SECRET_OPENS, &recovery.secret);
     if (rc == FTK_OK)
         rc = offline_recover(&recovery);

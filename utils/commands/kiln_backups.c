@@ -528,9 +528,7 @@ chain_run(const struct utils_call *call, const char *dir)
         options.archive_dir = call->values[UTILS_ARCHIVE];
         options.lost_rfl_dir = call->values[UTILS_LOST_LOG];
         options.rfl_dir = call->values[UTILS_RFL_DIR];
-        status = call->cache_bytes != 0 ? kiln_cache_limit(call->cache_bytes) : KILN_OK;
-        if (status == KILN_OK)
-            status = secret_choose(&run, &options.secret);
+        status = secret_choose(&run, &options.secret);
         if (status == KILN_OK)
             status = utils_restoring_begin(writes ? dir : NULL, &restoring);
         if (status == KILN_OK)

@@ -9,11 +9,11 @@
 
 #include "ftk/clock.h"
 #include "ftk/json.h"
+#include "load/base/kiln_text.h"
 #include "utils/base/kiln_command.h"
 #include "utils/base/kiln_progress.h"
 #include "utils/base/kiln_secret.h"
 #include "utils/base/kiln_terminal.h"
-#include "load/base/kiln_text.h"
 #include "utils/formats/kiln_record_json.h"
 
 struct report {
@@ -212,15 +212,14 @@ utils_rescue(const struct utils_call *call)
     struct report report = report_begin(call, "bytes");
     kiln_rescue_options options = KILN_RESCUE_OPTIONS_INIT;
     kiln_rescue_result result = KILN_RESCUE_RESULT_INIT;
-    kiln_status status = call->cache_bytes != 0 ? kiln_cache_limit(call->cache_bytes) : KILN_OK;
+    kiln_status status;
 
     options.rfl_dir = call->values[UTILS_RFL_DIR];
     options.loss = utils_given(call, UTILS_JSON) ? loss_write_json : loss_write;
     options.progress = report_progress;
     options.warn = report_warn;
     options.context = &report;
-    if (status == KILN_OK)
-        status = utils_secret_of_dir(call, call->arguments[0], UTILS_SECRET_OPENS, &options.secret);
+    status = utils_secret_of_dir(call, call->arguments[0], UTILS_SECRET_OPENS, &options.secret);
     if (status == KILN_OK)
         status = rescue_when_free(call, &options, &result);
     utils_progress_end(&report.progress);

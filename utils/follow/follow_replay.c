@@ -125,8 +125,6 @@ follow_directory_restore(struct follow_restore *restore)
     restore->origin.end = follow_fetch_reach(restore);
     if (restore->dir != NULL) /* first, so that every complete database has it */
         FTK_TRY(follow_origin_write(restore->dir, restore->identity, &restore->origin));
-    if (call->cache_bytes != 0)
-        FTK_TRY(kiln_cache_limit(call->cache_bytes));
     options.flags = restore->dry_run ? KILN_RESTORE_DRY_RUN : 0;
     options.paths = &(const char *){NULL};
     options.count = 1;

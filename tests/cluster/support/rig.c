@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "ftk/buffer.h"
+#include "ftk/temp_file.h"
 
 enum { OPTIONS_MAX = 24, SHOWN_BYTES = 2500, BALLAST_BYTES = 64 << 10 };
 
@@ -287,7 +288,7 @@ rig_stop(int place)
 void
 rig_wipe(int place)
 {
-    RIG_REQUIRE_OK(utils_tree_remove(rig_node(place)->dir));
+    RIG_REQUIRE_OK(ftk_tree_remove(rig_node(place)->dir));
 }
 
 bool
