@@ -176,7 +176,7 @@ typedef struct kiln_query_options {
     kiln_index index;           /* not 0: use this index if it applies, and no other */
     uint32_t reserved;          /* zero */
     uint64_t memory_bytes;      /* for sorts and groups, which spill beyond it; 0: 64 MiB */
-    const char *temp_dir;       /* for spill files, which have no name; NULL: $TMPDIR or /var/tmp */
+    const char *temp_dir;       /* for nameless spill files; NULL: $TMPDIR, /var/tmp or /tmp */
     /* May be NULL.  Called after every few thousand records, entries or sorted rows.  A return
      * other than 0 cancels the run.  It must not use the query or the transaction. */
     int (*progress)(void *context, const kiln_query_stat *stat);
