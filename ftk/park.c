@@ -55,7 +55,8 @@ struct ftk__park {
     struct native_file *file; /* NULL for a directory */
     int *fd;
     const struct ftk_dir *parent;
-    const char *path; /* its last part was the name */
+    const char *path; /* its last part was the name, */
+    bool is_absolute; /* or all of it */
     struct ftk_identity identity;
     unsigned forks;
     uid_t opener;
@@ -342,7 +343,7 @@ first_name(const struct ftk__park *park)
 {
     const char *slash = strrchr(park->path, '/');
 
-    return slash != NULL ? slash + 1 : park->path;
+    return slash != NULL && !park->is_absolute ? slash + 1 : park->path;
 }
 
 static void
@@ -577,8 +578,8 @@ park_new(const struct ftk__park *model)
     return park;
 }
 
-void
-ftk_file_allow_parking(struct ftk_file *base, const struct ftk_dir *dir)
+static void
+file_parking_allow(struct ftk_file *base, const struct ftk_dir *dir, bool is_absolute)
 {
     struct native_file *file = ftk__native_file(base);
 
@@ -591,8 +592,25 @@ ftk_file_allow_parking(struct ftk_file *base, const struct ftk_dir *dir)
                                               .fd = &file->fd,
                                               .parent = dir,
                                               .path = base->path,
+                                              .is_absolute = is_absolute,
                                               .identity = base->identity,
                                               .lockable = file->lockable});
+}
+
+void
+ftk_file_allow_parking(struct ftk_file *file, const struct ftk_dir *dir)
+{
+    file_parking_allow(file, dir, false);
+}
+
+void
+ftk_file_allow_parking_by_path(struct ftk_file *file, const struct ftk_dir *dir)
+{
+    const struct ftk__park model = {.parent = dir, .identity = file->identity};
+
+    FTK_ASSERT(file->path[0] == '/');
+    if (has_name(&model, file->path, AT_SYMLINK_NOFOLLOW))
+        file_parking_allow(file, dir, true);
 }
 
 void

@@ -21,6 +21,8 @@ enum { FTK_PARK_KEPT = 64 };
 /* Let `file` be parked.  It has a name in `dir`, which must stay open as long.  Call it before the
  * file is locked or marked, and before another thread uses it. */
 void ftk_file_allow_parking(struct ftk_file *file, const struct ftk_dir *dir);
+/* The same for a native file that was opened by an absolute path, unless that ends in a link. */
+void ftk_file_allow_parking_by_path(struct ftk_file *file, const struct ftk_dir *dir);
 /* Let the files be parked that are opened in `dir` from now on.  So is `dir` itself, if it has a
  * name in `parent`.  That may be NULL, and must otherwise stay open as long. */
 void ftk_dir_allow_parking(struct ftk_dir *dir, const struct ftk_dir *parent);

@@ -16,6 +16,7 @@
 
 #include "ftk/clock.h"
 #include "ftk/fork.h"
+#include "ftk/park_internal.h"
 #include "ftk/random.h"
 #include "ftk/socket_internal.h"
 
@@ -126,14 +127,27 @@ sweep(void)
 }
 
 /* A forked child shares its parent's lock. */
+static bool
+is_last_open(struct ftk_file *file)
+{
+    const struct native_file *native = ftk__native_file(file);
+    const struct ftk_error before = *ftk_error_last();
+    bool is_last = false;
+
+    if (native->forks == ftk_forks() && ftk__park_enter(native->park) == FTK_OK) {
+        is_last = flock(native->fd, LOCK_EX | LOCK_NB) == 0;
+        ftk__park_leave(native->park);
+    }
+    ftk_error_set(&before);
+    return is_last;
+}
+
 void
 ftk_shared_memory_close(struct ftk_shared_memory *memory)
 {
     if (memory->file == NULL)
         return;
-    const struct native_file *native = ftk__native_file(memory->file);
-
-    if (native->forks == ftk_forks() && flock(native->fd, LOCK_EX | LOCK_NB) == 0) {
+    if (is_last_open(memory->file)) {
         (void)unlink(file_path(&memory->address).text);
         (void)rmdir(directory_path(&memory->address).text);
     }
@@ -374,8 +388,13 @@ bool
 ftk_shared_memory_offer(const struct ftk_shared_memory *memory, const struct ftk_dir *dir,
                         const char *name)
 {
-    int fd = ftk__open_at(NULL, descriptor_path(ftk__native_file(memory->file)->fd).text, O_PATH);
+    const struct native_file *native = ftk__native_file(memory->file);
 
+    if (ftk__park_enter(native->park) != FTK_OK)
+        return false;
+    int fd = ftk__open_at(NULL, descriptor_path(native->fd).text, O_PATH);
+
+    ftk__park_leave(native->park);
     if (fd < 0)
         return false;
     const bool done = meet(dir, name, descriptor_send, &fd);

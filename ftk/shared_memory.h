@@ -7,8 +7,8 @@
  *
  * 1. Other users cannot list the memory's directory.  So the memory needs both its own permissions
  *    and the address, and is as private as a file in the caller's directory.
- * 2. Each open holds a shared flock.  The last close removes the memory.  After a crash, a later
- *    creation by the same user does.
+ * 2. Each open holds a shared flock, which its mapping keeps while the file is parked.  The last
+ *    close removes the memory.  After a crash, a later creation by the same user does.
  * 3. Another container has another /dev/shm.  Its process gets the memory by a *handover* from one
  *    that has it open.  Whichever of them may write the caller's directory listens at a socket.
  * 4. A handover passes an O_PATH descriptor, which grants no access.  The receiver opens it under

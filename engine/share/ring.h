@@ -82,12 +82,11 @@ ftk_status ring_erase(struct ring *ring);
 /* By the lock's holder, before ring_has_room: find disk space for the next commit.  On a full disk
  * the commit goes to the start of the ring.  errors: FTK_NOSPACE, FTK_NOMEM, FTK_IO. */
 ftk_status ring_space_ensure(struct ring *ring, uint64_t sequence, size_t ops_bytes);
-/* False if that finds the disk full.  The commit must then be RING_LARGE. */
+/* False if that fails.  The commit must then be RING_LARGE. */
 static inline bool
 ring_can_hold(struct ring *ring, uint64_t sequence, size_t ops_bytes)
 {
-    return ops_bytes < RING_STEP_BYTES ||
-           ring_space_ensure(ring, sequence, ops_bytes) != FTK_NOSPACE;
+    return ops_bytes < RING_STEP_BYTES || ring_space_ensure(ring, sequence, ops_bytes) == FTK_OK;
 }
 /* By the holder of the lock, for the commit after `head`. */
 bool ring_has_room(const struct ring *ring, uint64_t sequence, size_t ops_bytes);

@@ -10,6 +10,7 @@
 
 #include "engine/share/ring.h"
 #include "ftk/clock.h"
+#include "ftk/park.h"
 #include "ftk/shared_map.h"
 
 #define HANDOVER_NS (5000 * RING_MS) /* an owner without KILN_SHARED answers within two seconds */
@@ -24,10 +25,14 @@ ring_memory(const struct ring *ring)
 static ftk_status
 memory_map(struct ring *ring, const kiln_db *db)
 {
-    const struct ftk_dir *dir = ring->apart.file != NULL ? NULL : db->dir;
+    const bool is_apart = ring->apart.file != NULL;
+    const ftk_status rc =
+        ftk_shared_map(is_apart ? NULL : db->dir, RING_FILE, ring_memory(ring),
+                       sizeof(*ring->shared), ring->writable, (void **)&ring->shared);
 
-    return ftk_shared_map(dir, RING_FILE, ring_memory(ring), sizeof(*ring->shared), ring->writable,
-                          (void **)&ring->shared);
+    if (rc == FTK_OK && is_apart)
+        ftk_file_allow_parking_by_path(ring->apart.file, db->dir);
+    return rc;
 }
 
 /* ring_space_ensure allocates the later steps. */

@@ -271,11 +271,11 @@ a_deleted_ring_causes_no_stale_read(void)
 /* ---- the ring's disk space ---- */
 
 static uint64_t
-ring_disk_bytes(void)
+ring_disk_bytes(kiln_db *guest)
 {
     struct stat about;
 
-    REQUIRE(stat(file_path(RING_FILE), &about) == 0);
+    REQUIRE(stat(ring_memory(&guest->guest->ring)->path, &about) == 0);
     return (uint64_t)about.st_blocks * 512;
 }
 
@@ -287,12 +287,12 @@ the_ring_takes_disk_space_as_commits_fill_it(void)
 
     both_write(owner, guest);
     MUST(kiln_erase(owner, NULL, NULL));
-    CHECK(ring_disk_bytes() < 5 << 18);
+    CHECK(ring_disk_bytes(guest) < 5 << 18);
     for (uint64_t i = 0; i < 100; i++) {
         MUST(store_try(i % 3 == 0 ? guest : owner, 1, i, 50000, KILN_OS));
         CHECK_EQ(load(i % 3 == 0 ? owner : guest, 1), i);
     }
-    CHECK(ring_disk_bytes() > RING_BYTES);
+    CHECK(ring_disk_bytes(guest) > RING_BYTES);
     MUST(kiln_close(guest));
     MUST(kiln_close(owner));
     files_check(1, 99);
@@ -300,11 +300,12 @@ the_ring_takes_disk_space_as_commits_fill_it(void)
 
 static ftk_status (*write_before)(struct ftk_file *, const void *, size_t, uint64_t);
 static _Atomic bool ring_is_full;
+static struct ftk_identity full_ring;
 
 static ftk_status
 write_unless_ring(struct ftk_file *file, const void *memory, size_t size, uint64_t offset)
 {
-    if (ring_is_full && strstr(file->path, RING_FILE) != NULL)
+    if (ring_is_full && ftk_identity_same(&file->identity, &full_ring))
         return FTK_FAIL(FTK_NOSPACE, "no space for %s", file->path);
     return write_before(file, memory, size, offset);
 }
@@ -324,6 +325,7 @@ commits_continue_in_a_ring_that_cannot_grow(void)
     disk->ops = &ops; /* before any thread of kiln reads it */
     kiln_db *owner = open_owner(), *guest = open_guest(0);
 
+    full_ring = ring_memory(&guest->guest->ring)->identity;
     ring_is_full = true;
     for (uint64_t i = 0; i < 40; i++) {
         MUST(store_try(guest, 1, i, 50000, KILN_OS));
@@ -331,7 +333,7 @@ commits_continue_in_a_ring_that_cannot_grow(void)
     }
     MUST(store_try(guest, 1, 77, 300000, KILN_OS)); /* through the spool */
     CHECK_EQ(load(owner, 1), 77);
-    CHECK(ring_disk_bytes() < 5 << 18);
+    CHECK(ring_disk_bytes(guest) < 5 << 18);
     both_write(owner, guest);
     MUST(kiln_close(guest));
     MUST(kiln_close(owner));

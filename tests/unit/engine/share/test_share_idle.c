@@ -17,7 +17,7 @@ enum {
     SHARED_THREADS = 3,     /* the timer, kiln-poll, and the worker of a tick */
     SHARED_DESCRIPTORS = 2, /* of kiln-poll */
     IDLE_DESCRIPTORS = 4,   /* the directory, the owner's data.kdb and lock, and the socket */
-    OPEN_DESCRIPTORS = 13,
+    OPEN_DESCRIPTORS = 15,  /* with two for a ring in /dev/shm */
 };
 
 static unsigned descriptors;

@@ -106,7 +106,8 @@ another_release_is_refused_while_it_runs(void)
     case_begin();
     owner = owner_start();
     guest = open_guest(0);
-    ring_of(guest)->label.release[0] = 77;
+    MUST(ftk_file_write(guest->guest->ring.file, &(uint32_t){77}, sizeof(uint32_t),
+                        offsetof(struct ring_label, release)));
     GIVES(open_try(KILN_SHARED, &db), KILN_VERSION);
     ERROR_HAS("kiln 77.");
     GIVES(open_try(KILN_SHARED | KILN_OPEN_READONLY, &db), KILN_VERSION);
