@@ -173,7 +173,7 @@ kept_find(const struct batch *batch, struct batch_step *step, struct kept *kept)
     uint64_t sequence;
     ftk_status rc;
 
-    FTK_ASSERT(batch->client.size <= BATCH_CLIENT_MAX);
+    FTK_REQUIRE(batch->client.size <= BATCH_CLIENT_MAX);
     kept->key[0] = 'c';
     memcpy(kept->key + 1, batch->client.bytes, batch->client.size);
     kept->key_size = 1 + batch->client.size;
@@ -668,7 +668,7 @@ partition_read(const struct batch *batch, struct batch_step *step)
         rc = operations_run(batch, step);
         if (!step->locks.blocked || batch->await == NULL || waits == LOCK_WAITS_MAX)
             break;
-        FTK_ASSERT(batch->snapshot == NULL);
+        FTK_TRY(FTK_CHECK(batch->snapshot == NULL));
         FTK_TRY(kiln_txn_applied(step->txn, &sequence));
         kiln_txn_abort(step->txn);
         step->txn = NULL;

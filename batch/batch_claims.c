@@ -228,7 +228,7 @@ own_check(struct batch_step *step)
     for (size_t i = 0; i < step->claims.own.size / sizeof(*own); i++) {
         const struct global *global = global_find(&step->claims, ftk_get_be32(own[i].index));
 
-        FTK_ASSERT(global != NULL);
+        FTK_REQUIRE(global != NULL);
         FTK_TRY(claim_lock(step, global->container, &own[i]));
     }
     rc = kiln_records_flush(step->txn);

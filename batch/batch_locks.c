@@ -94,8 +94,8 @@ batch__locks_store(kiln_txn *txn, kiln_coll coll, const struct batch_locks *lock
     ftk_buffer_add(&row, locks->parts.bytes, locks->parts.size);
     FTK_TRY(ftk_buffer_status(&locks->parts));
     FTK_TRY(ftk_buffer_status(&row));
-    FTK_ASSERT(row.size == HEAD_BYTES || row.size >= HEAD_BYTES + PART_BYTES);
-    FTK_ASSERT(locks->split != BATCH_SEALED || locks->parts.size == 0);
+    FTK_TRY(FTK_CHECK(row.size == HEAD_BYTES || row.size >= HEAD_BYTES + PART_BYTES));
+    FTK_TRY(FTK_CHECK(locks->split != BATCH_SEALED || locks->parts.size == 0));
     FTK_DEBUG_ASSERT(parts_are_ordered(locks));
     rc = kiln_put(txn, coll, LOCKS_KEY, strlen(LOCKS_KEY), row.bytes, row.size, 0);
 out:
@@ -116,11 +116,11 @@ batch__locks_release(struct batch_locks *locks)
 ftk_status
 batch__locks_grant(struct batch_locks *locks, struct batch_pending part)
 {
-    FTK_ASSERT(locks->mode == BATCH_PREPARES && part.serial > locks->serial);
+    FTK_REQUIRE(locks->mode == BATCH_PREPARES && part.serial > locks->serial);
     if (locks->parts.size + locks->wanted.size > ROW_BYTES_MAX)
         return FTK_ANSWER(FTK_NOT_LEADER, "the partition has too many locks");
-    FTK_ASSERT(!locks->drains && locks->split < BATCH_SEALING && !locks->blocked);
-    FTK_ASSERT(locks->wanted.failed || locks->wanted.size % LOCK_BYTES == 0);
+    FTK_REQUIRE(!locks->drains && locks->split < BATCH_SEALING && !locks->blocked);
+    FTK_REQUIRE(locks->wanted.failed || locks->wanted.size % LOCK_BYTES == 0);
     locks->serial = part.serial;
     ftk_buffer_u64(&locks->parts, part.serial);
     ftk_buffer_u32(&locks->parts, part.home);
@@ -257,7 +257,7 @@ batch__lock(struct batch_step *step, struct batch_lock lock)
 {
     struct batch_locks *locks = &step->locks;
 
-    FTK_ASSERT(lock.space != 0 || (lock.flags & BATCH_LOCK_RANGE));
+    FTK_REQUIRE(lock.space != 0 || (lock.flags & BATCH_LOCK_RANGE));
     if (!batch__locks_matter(step))
         return FTK_OK;
     if (locks->wanted.size >= (size_t)PART_ITEMS_MAX * LOCK_BYTES) {

@@ -48,7 +48,7 @@ rules_read(const struct batch *batch, struct batch_step *step)
     kiln_coll coll;
     ftk_status rc;
 
-    FTK_ASSERT(batch->partition < batch->partition_count);
+    FTK_REQUIRE(batch->partition < batch->partition_count);
     *rules = (struct batch_rules){.partition = batch->partition,
                                   .count = batch->partition_count,
                                   .share = batch->share,
@@ -108,7 +108,7 @@ batch__key_of(const struct batch_step *step, kiln_container container)
 static ftk_status
 owner_check(struct batch_step *step, const char *what, uint32_t remainder)
 {
-    FTK_ASSERT(remainder < step->rules.share.modulus);
+    FTK_REQUIRE(remainder < step->rules.share.modulus);
     if (remainder == step->rules.share.remainder)
         return FTK_OK;
     step->code = "WRONGPARTITION";
@@ -274,7 +274,7 @@ id_choose(struct batch_step *step, uint64_t last, uint32_t slot, uint32_t slots,
     *id_out = last < INT64_MAX ? partition_id_next(last + 1, slot, slots) : 0;
     if (*id_out == 0 || *id_out > INT64_MAX)
         return FTK_FAIL(FTK_NOSPACE, "the partition has used all its record ids");
-    FTK_ASSERT(*id_out > last);
+    FTK_REQUIRE(*id_out > last);
     if (locks->mode == BATCH_PREPARES) {
         ftk_buffer_u32(&locks->chosen, step->container);
         ftk_buffer_u64(&locks->chosen, *id_out);

@@ -159,7 +159,7 @@ run_prepare(struct batch_step *step)
     kiln_coll coll;
     ftk_status rc;
 
-    FTK_ASSERT(locks->mode == BATCH_PREPARES && locks->rehearses);
+    FTK_REQUIRE(locks->mode == BATCH_PREPARES && locks->rehearses);
     if (part.serial < step->batch->wall_us)
         part.serial = step->batch->wall_us;
     FTK_TRY(other_take(step, &part.home));
@@ -173,8 +173,9 @@ run_prepare(struct batch_step *step)
     FTK_TRY(part_store(step, coll, part.serial));
     FTK_TRY(batch__locks_store(step->txn, coll, locks));
     /* The rehearsal has left nothing for a split or for the owners of claims. */
-    FTK_ASSERT(locks->notes.size == 0 && step->claims.own.size + step->claims.received.size == 0);
-    FTK_ASSERT(locks->serial == part.serial && oldest_of(locks, part.home) <= part.serial);
+    FTK_TRY(FTK_CHECK(locks->notes.size == 0 &&
+                      step->claims.own.size + step->claims.received.size == 0));
+    FTK_TRY(FTK_CHECK(locks->serial == part.serial && oldest_of(locks, part.home) <= part.serial));
     resp_array(step->out, 2);
     resp_integer(step->out, (int64_t)part.serial);
     resp_integer(step->out, (int64_t)oldest_of(locks, part.home));
@@ -215,7 +216,7 @@ part_load(kiln_txn *txn, kiln_coll coll, const uint8_t key[KEY_BYTES], struct ft
     (void)ftk_buffer_reserve(row, (size_t)size);
     FTK_TRY(ftk_buffer_status(row));
     FTK_TRY(kiln_value_read(txn, coll, key, KEY_BYTES, 0, row->bytes, (size_t)size, &row->size));
-    FTK_ASSERT(row->size == size);
+    FTK_TRY(FTK_CHECK(row->size == size));
 out:
     return rc;
 }
@@ -229,7 +230,7 @@ part_replay(struct batch_step *step, kiln_coll coll, const uint8_t key[KEY_BYTES
     struct ftk_reader reader;
     ftk_status rc;
 
-    FTK_ASSERT(!step->locks.rehearses && step->locks.split != BATCH_SEALED);
+    FTK_REQUIRE(!step->locks.rehearses && step->locks.split != BATCH_SEALED);
     FTK_TRY(part_load(step->txn, coll, key, &row));
     reader = (struct ftk_reader){.left = ftk_buffer_span(&row)};
     step->locks.replayed = (struct ftk_reader){
@@ -326,7 +327,7 @@ decisions_store(struct batch_step *step, const struct decisions *known, uint64_t
 
     if (rc != FTK_OK)
         return rc;
-    FTK_ASSERT(step->text.size % sizeof(uint64_t) == 0 && step->locks.mode == BATCH_OBEYS);
+    FTK_REQUIRE(step->text.size % sizeof(uint64_t) == 0 && step->locks.mode == BATCH_OBEYS);
     ftk_put_le64(step->text.bytes, floor > known->floor ? floor : known->floor);
     return kiln_put(step->txn, known->coll, known->key, KEY_BYTES, step->text.bytes,
                     step->text.size, 0);

@@ -460,7 +460,7 @@ row_write(struct spec *spec, const kiln_rows *row, struct batch_list *list)
     if (spec->select_count == 0)
         FTK_TRY(kiln_record_get(step->txn, step->container, row->ids[0], step->records[0]));
     if (step->batch != NULL && step->batch->arrow != NULL) {
-        FTK_ASSERT(!list->paged && step->rules.count == 0);
+        FTK_TRY(FTK_CHECK(!list->paged && step->rules.count == 0));
         resp_null(list->out);
         rc = spec->select_count == 0 ? arrow_out_document(step->batch->arrow, step->txn, NULL,
                                                           step->records[0], row->ids[0])

@@ -29,7 +29,7 @@ batch_query_value_write(struct ftk_buffer *row, const kiln_datum *value, size_t 
 {
     ftk_status rc;
 
-    FTK_ASSERT(index < width);
+    FTK_REQUIRE(index < width);
     if (!packs) {
         ftk_buffer_u8(row, index == 0 ? '[' : ',');
         FTK_TRY(partition_datum_json(row, value));
@@ -61,7 +61,7 @@ batch_query_record_pack(kiln_txn *txn, const kiln_record *record, uint64_t id,
     kiln_item *all = (void *)items->bytes;
     ftk_status rc = kiln_record_items_marked(record, all, items->capacity / sizeof(*all), &count);
 
-    FTK_ASSERT(row->size == 0 && items->size == 0);
+    FTK_REQUIRE(row->size == 0 && items->size == 0);
     if (rc == FTK_TRUNCATED) {
         all = (void *)ftk_buffer_reserve(items, count * sizeof(*all));
         FTK_TRY(ftk_buffer_status(items));

@@ -73,7 +73,7 @@ pending_commit(struct run *run, ftk_status status, bool is_complete)
     struct ftk_error own;
     ftk_status rc;
 
-    FTK_ASSERT(id.client.size > 0 && session->writes && !session->has_emitted);
+    FTK_TRY(FTK_CHECK(id.client.size > 0 && session->writes && !session->has_emitted));
     if (status == FTK_CANCELED || status == FTK_TIMEOUT || status == FTK_NOMEM)
         FTK_TRY(status);
     if (status != FTK_OK)

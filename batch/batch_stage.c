@@ -227,7 +227,7 @@ batch__staged_run(struct batch_step *step)
     struct ftk_reader reader;
     ftk_status rc;
 
-    FTK_ASSERT(step->locks.mode != BATCH_REPLAYS);
+    FTK_REQUIRE(step->locks.mode != BATCH_REPLAYS);
     FTK_TRY(stage_load(step, arguments, &bytes));
     step->out.buffer = &replies;
     step->arguments = words + 1;

@@ -162,7 +162,7 @@ partition_copy_record(struct partition_copier *copier, const struct partition_co
     struct ftk_error cause;
     ftk_status rc;
 
-    FTK_ASSERT(partition_share_has_id(copier->share, id));
+    FTK_REQUIRE(partition_share_has_id(copier->share, id));
     if (copier->filters && container->key != 0)
         FTK_TRY(key_check(copier, container, id));
     copier->bytes += partition_record_bytes(copier->record);
@@ -304,7 +304,7 @@ partition_copy_step(struct partition_copy *copy, struct ftk_span state)
     struct partition_copier copier = {.share = copy->share, .bytes_max = STEP_BYTES};
     ftk_status rc;
 
-    FTK_ASSERT(copy->share.remainder < copy->share.modulus && copy->from != copy->to);
+    FTK_REQUIRE(copy->share.remainder < copy->share.modulus && copy->from != copy->to);
     FTK_TRY(partition_schema_decode(state, &copier.schema));
     FTK_TRY(kiln_record_new(&copier.record));
     FTK_TRY(kiln_record_new(&copier.scratch));
@@ -319,7 +319,7 @@ partition_copy_step(struct partition_copy *copy, struct ftk_span state)
     rc = partition_copy_contents(&copier, &copy->at);
     copy->ended = rc == FTK_NOTFOUND;
     FTK_TRY(copy->ended ? indexes_each(&copier, build_restart) : rc);
-    FTK_ASSERT(copy->ended || copier.bytes >= STEP_BYTES);
+    FTK_TRY(FTK_CHECK(copy->ended || copier.bytes >= STEP_BYTES));
     rc = kiln_txn_commit(copier.to);
     copier.to = NULL;
 out:

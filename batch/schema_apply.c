@@ -112,7 +112,7 @@ index_define(kiln_txn *txn, const struct partition_index *index, const char *nam
     kiln_index number;
     ftk_status rc;
 
-    FTK_ASSERT(index->id != 0 && index->part_count <= KILN_INDEX_PARTS_MAX);
+    FTK_REQUIRE(index->id != 0 && index->part_count <= KILN_INDEX_PARTS_MAX);
     for (uint32_t i = 0; i < index->part_count; i++) {
         const struct partition_index_part *part = &index->parts[i];
 
@@ -309,7 +309,7 @@ difference_apply(kiln_txn *txn, const struct decoded *from, const struct partiti
     ftk_status rc;
 
     /* A trial starts from the current schema, without prepared indexes. */
-    FTK_ASSERT(build != BUILD_NEVER || from->pending.index_count == 0);
+    FTK_REQUIRE(build != BUILD_NEVER || from->pending.index_count == 0);
     if (schema_fill_last(&from->current, &from->pending) != 0)
         FTK_TRY(schema_fill_end(txn, keeps_concealed_field(from, to)));
     FTK_TRY(drops_apply(txn, from, to));
@@ -397,7 +397,7 @@ index_prepare(kiln_txn *txn, const struct partition_schema *current,
         current, (struct ftk_span){(const uint8_t *)index->name, strlen(index->name)});
     char temporary[TEMPORARY_BYTES];
 
-    FTK_ASSERT(!index->background && partition_container_of(current, index->container) != NULL);
+    FTK_REQUIRE(!index->background && partition_container_of(current, index->container) != NULL);
     (void)temporary_name(index->id, temporary);
     return index_define(txn, index,
                         other != NULL && other->id != index->id ? temporary : index->name, false);
@@ -413,7 +413,7 @@ prepare(kiln_txn *txn, const struct decoded *wanted)
     char name[TEMPORARY_BYTES];
     ftk_status rc;
 
-    FTK_ASSERT(wanted->state.pending.size > 0);
+    FTK_REQUIRE(wanted->state.pending.size > 0);
     FTK_TRY(keys_check(txn, wanted));
     FTK_TRY(kiln_savepoint(txn));
     FTK_TRY(change_apply(txn, &from, settings, BUILD_NEVER));

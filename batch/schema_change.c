@@ -49,7 +49,7 @@ schema_name_take(struct ftk_buffer *names, struct ftk_span text, const char **na
     char *name = (char *)names->bytes + names->size;
     ftk_status rc;
 
-    FTK_ASSERT(names->capacity - names->size > KILN_NAME_MAX);
+    FTK_REQUIRE(names->capacity - names->size > KILN_NAME_MAX);
     rc = batch__name(text, name);
     *name_out = name;
     for (size_t at = 0, size; rc == FTK_OK && at < text.size; at += size) {
@@ -153,7 +153,7 @@ edit_drop_container(struct edit *edit)
         if (schema->texts[i].container != id)
             schema->texts[texts++] = schema->texts[i];
     schema->text_count = texts;
-    FTK_ASSERT(containers < schema->container_count);
+    FTK_REQUIRE(containers < schema->container_count);
     schema->container_count = containers;
     schema->field_count = fields;
     schema->index_count = indexes;
@@ -229,7 +229,7 @@ field_define(struct edit *edit, uint32_t container, const struct ftk_span *argum
         FTK_TRY(hiding_check(edit, seen));
     FTK_TRY(schema_name_take(&edit->names, arguments[0], &field.name));
     FTK_TRY(ftk_realloc((void **)&schema->fields, (schema->field_count + 1) * sizeof(field)));
-    FTK_ASSERT(schema->field_last < PARTITION_SCHEMA_FIELD_MAX);
+    FTK_TRY(FTK_CHECK(schema->field_last < PARTITION_SCHEMA_FIELD_MAX));
     field.number = ++schema->field_last;
     schema->fields[schema->field_count++] = field;
 out:
@@ -512,7 +512,7 @@ operations_run(struct edit *edit, const struct batch *batch)
         if (number > OPERATIONS_MAX)
             return FTK_FAIL(FTK_TOOBIG, "a schema change has at most %d operations",
                             OPERATIONS_MAX);
-        FTK_ASSERT(operation != NULL && n + operation->arity < batch->count);
+        FTK_REQUIRE(operation != NULL && n + operation->arity < batch->count);
         edit->arguments = batch->arguments + n + 1;
         n += 1 + operation->arity;
         if ((rc = operation_run(edit, operation)) != FTK_OK) {
@@ -581,7 +581,7 @@ static ftk_status
 outcome_write(struct partition_schema_state state, struct ftk_span current,
               struct partition_outcome outcome, struct ftk_buffer *next)
 {
-    FTK_ASSERT(state.outcome_count <= PARTITION_SCHEMA_OUTCOMES_MAX);
+    FTK_REQUIRE(state.outcome_count <= PARTITION_SCHEMA_OUTCOMES_MAX);
     if (state.outcome_count == PARTITION_SCHEMA_OUTCOMES_MAX)
         memmove(state.outcomes, state.outcomes + 1, --state.outcome_count * sizeof(outcome));
     state.outcomes[state.outcome_count++] = outcome;
@@ -610,8 +610,8 @@ schema_change_begin(const struct partition_schema_state *state, const struct bat
     FTK_TRY(operations_run(&edit, batch));
     FTK_TRY(indexes_number(&edit, &current));
     /* A number is never given again. */
-    FTK_ASSERT(edit.schema.id_last >= current.id_last);
-    FTK_ASSERT(edit.schema.field_last >= current.field_last);
+    FTK_TRY(FTK_CHECK(edit.schema.id_last >= current.id_last));
+    FTK_TRY(FTK_CHECK(edit.schema.field_last >= current.field_last));
     FTK_TRY(uniqueness_check(&edit.schema));
     FTK_TRY(schema_columns_check(&current, &edit.schema));
     FTK_TRY(schema_settings_check(&edit.schema));
@@ -702,7 +702,7 @@ schema_change_end(const struct partition_schema_state *state, ftk_status status,
     struct ftk_buffer bytes = {0};
     ftk_status rc;
 
-    FTK_ASSERT(state->pending.size > 0 && strlen(message) <= PARTITION_SCHEMA_NAME_MAX);
+    FTK_REQUIRE(state->pending.size > 0 && strlen(message) <= PARTITION_SCHEMA_NAME_MAX);
     if (status == FTK_OK)
         return outcome_write(*state, state->pending, outcome, next);
     FTK_TRY(partition_schema_read(state->current, &current));

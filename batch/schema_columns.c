@@ -31,7 +31,7 @@ schema_columns_revise(const struct schema_columns_edit *edit, uint32_t container
     uint8_t value[8];
     struct partition_text text = {.container = container};
 
-    FTK_ASSERT(edit->revision > partition_revision_of(edit->current, container));
+    FTK_REQUIRE(edit->revision > partition_revision_of(edit->current, container));
     ftk_put_le64(value, edit->revision);
     text.key =
         schema_columns_stored(edit, partition_columns_key(PARTITION_REVISION, container, key));

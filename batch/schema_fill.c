@@ -326,7 +326,7 @@ schema_fill_begin(kiln_txn *txn, const struct partition_schema *schema,
     ftk_status rc;
 
     FTK_TRY(pass_open(txn, &pass));
-    FTK_ASSERT(pass.id == 0); /* all fields of a change are defined before its first step */
+    FTK_TRY(FTK_CHECK(pass.id == 0)); /* all fields of a change are defined before its first step */
     FTK_TRY(kiln_container_defaults(txn, field->container, pass.defaults));
     FTK_TRY(fill_append(partition_fill_of(schema, field->number), field->number, pass.defaults));
     FTK_TRY(kiln_container_set_defaults(txn, field->container, pass.defaults));

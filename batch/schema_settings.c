@@ -83,7 +83,7 @@ schema_setting_edit(struct partition_schema *schema, enum batch_operation_id ope
                     : operation == BATCH_OP_EXPIRE ? expiry_take(schema, arguments, &setting)
                                                    : mode_take(arguments, &setting);
 
-    FTK_ASSERT(names->capacity - names->size >= PARTITION_SETTING_BYTES_MAX);
+    FTK_REQUIRE(names->capacity - names->size >= PARTITION_SETTING_BYTES_MAX);
     names->size += PARTITION_SETTING_BYTES_MAX;
     return rc != FTK_OK ? rc : schema_text_set(schema, partition_setting_text(&setting, bytes));
 }
@@ -285,7 +285,7 @@ due_delete(struct batch_step *step)
         rc = batch_operation_run(delete, step);
         run->deleted += rc == FTK_OK;
         FTK_TRY(rc == FTK_NOT_LEADER ? FTK_OK : rc);
-        FTK_ASSERT(step->claims.own.size == 0);
+        FTK_TRY(FTK_CHECK(step->claims.own.size == 0));
     }
 out:
     step->arguments = NULL;
@@ -309,7 +309,7 @@ batch_expire(const struct batch *place, kiln_db *db, bool *more_out)
     struct ftk_buffer reply = {0};
     ftk_status rc;
 
-    FTK_ASSERT(place->partition_count > 0 && place->count == 0);
+    FTK_REQUIRE(place->partition_count > 0 && place->count == 0);
     *more_out = false;
     FTK_TRY(kiln_txn_begin(db, KILN_READ, &run.reader));
     rc = kiln_container_each(run.reader, due_list, &run);

@@ -118,7 +118,7 @@ progress_store(struct step *step)
     struct ftk_buffer *row = &step->row;
     ftk_status rc;
 
-    FTK_ASSERT(progress->added <= progress->deleted);
+    FTK_REQUIRE(progress->added <= progress->deleted);
     ftk_buffer_clear(row);
     ftk_buffer_u64(row, progress->sequence);
     ftk_buffer_u64(row, progress->deleted);
@@ -295,8 +295,8 @@ fill_end(struct step *step)
     struct batch_locks locks = {0};
     ftk_status rc;
 
-    FTK_ASSERT(step->source.order.seals && step->progress.added == step->source.notes);
-    FTK_ASSERT(!step->progress.lacks_feed);
+    FTK_REQUIRE(step->source.order.seals && step->progress.added == step->source.notes);
+    FTK_REQUIRE(!step->progress.lacks_feed);
     if ((rc = partition_copy_requests(copier, &step->progress.at)) != FTK_NOTFOUND)
         return rc;
     for (uint32_t i = 0; i < copier->schema.container_count; i++)
@@ -307,7 +307,7 @@ fill_end(struct step *step)
     FTK_TRY(feed_adopt(copier->from, copier->to));
     FTK_TRY(expiry_clock_copy(copier->from, copier->to));
     FTK_TRY(batch__locks_load(copier->from, step->notes, &locks));
-    FTK_ASSERT(locks.parts.size == 0);
+    FTK_TRY(FTK_CHECK(locks.parts.size == 0));
     FTK_TRY(batch__locks_store(copier->to, step->rules,
                                &(struct batch_locks){.serial = locks.serial, .is_filled = true}));
     step->fill->progress = SPLIT_COMPLETE;
@@ -399,7 +399,7 @@ step_run(struct step *step, bool *commits_out)
     rc = FTK_OK;
     if (step->source.order.id != step->fill->id || sequence < step->progress.sequence)
         goto out;
-    FTK_ASSERT(step->progress.deleted <= step->source.notes);
+    FTK_TRY(FTK_CHECK(step->progress.deleted <= step->source.notes));
     *commits_out = sequence > step->progress.sequence || !step->progress.scanned ||
                    step->progress.lacks_feed || step->progress.added < step->source.notes ||
                    step->source.order.seals;
@@ -420,7 +420,7 @@ split_fill_step(struct split_fill *fill)
     bool commits = false;
     ftk_status rc;
 
-    FTK_ASSERT(fill->id != 0 && fill->from != fill->to);
+    FTK_REQUIRE(fill->id != 0 && fill->from != fill->to);
     fill->progress = SPLIT_WAITS;
     fill->source_changed = false;
     FTK_TRY(FTK_NEW_ARRAY(&step.seen, SEEN_COUNT));

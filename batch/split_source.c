@@ -111,7 +111,7 @@ row_read(kiln_txn *txn, kiln_coll coll, const char *key, size_t size, struct ftk
     kiln_slice row = {zeros, size};
     ftk_status rc = kiln_get(txn, coll, key, strlen(key), &row);
 
-    FTK_ASSERT(size <= sizeof(zeros));
+    FTK_REQUIRE(size <= sizeof(zeros));
     *row_out = (struct ftk_reader){.left = {rc == FTK_OK ? row.data : zeros, size}};
     if (rc == FTK_OK && row.size != size)
         return FTK_FAIL(FTK_CORRUPT, "the collection " BATCH_RULES " has an invalid split");
@@ -152,7 +152,7 @@ order_store(kiln_txn *txn, struct split_order order, bool *waits_out)
     if (order.epoch < source.order.epoch)
         FTK_TRY(FTK_ANSWER(FTK_STATE, "the partition has followed a newer catalog"));
     /* Only a catalog without the split can unseal its source. */
-    FTK_ASSERT(order.seals || !source.order.seals || order.id != source.order.id);
+    FTK_TRY(FTK_CHECK(order.seals || !source.order.seals || order.id != source.order.id));
     if (order.id != source.order.id)
         FTK_TRY(notes_clear(txn, coll));
     FTK_TRY(batch__locks_load(txn, coll, &locks));
@@ -177,7 +177,7 @@ split_source_obey(kiln_db *db, struct split_order order)
     bool waits = false;
     ftk_status rc;
 
-    FTK_ASSERT(order.id != 0 || !order.seals);
+    FTK_REQUIRE(order.id != 0 || !order.seals);
     FTK_TRY(batch__writer_begin(db, &txn));
     FTK_TRY(order_store(txn, order, &waits));
     rc = kiln_txn_commit(txn);

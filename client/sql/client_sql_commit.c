@@ -41,7 +41,7 @@ client_sql_change(void *context, kiln_container container, uint64_t id)
     bool found;
     ftk_status rc;
 
-    FTK_ASSERT(id != 0);
+    FTK_REQUIRE(id != 0);
     if (workspace->txn.defines || workspace->txn.has_defined)
         return client_sql_mixture_refuse(workspace);
     if (++workspace->txn.changes > CHANGES_MAX)
@@ -78,7 +78,7 @@ client_sql_changes_each(struct client_workspace *workspace, kiln_container conta
                                container != 0 ? 5 : 1));
     for (rc = kiln_cursor_first(cursor); rc == FTK_OK; rc = kiln_cursor_next(cursor)) {
         FTK_TRY(kiln_cursor_item(cursor, &key, &value));
-        FTK_ASSERT(key.size == MARK_BYTES);
+        FTK_TRY(FTK_CHECK(key.size == MARK_BYTES));
         FTK_TRY(visit(context, ftk_get_le32((const uint8_t *)key.data + 1),
                       ftk_get_be64((const uint8_t *)key.data + 5)));
     }
@@ -204,7 +204,7 @@ change_add(void *context, kiln_container container, uint64_t id)
     ftk_status rc;
 
     commit->container = partition_container_of(&workspace->schema, container);
-    FTK_ASSERT(commit->container != NULL);
+    FTK_REQUIRE(commit->container != NULL);
     FTK_TRY(client_mark_find(workspace, client_mark(MARK_SEEN, container, id, mark), &existed,
                              &digest));
     commit->id = existed || commit->container->key == 0 || id < WORKSPACE_PROVISIONAL_ID ? id : 0;

@@ -173,7 +173,7 @@ txn_begin(struct batch_sql_session *session, const struct batch_sql_request *req
         FTK_TRY(FTK_NEW(&connection->concurrent));
     connection->concurrent_end = txn_end;
     txn = connection->concurrent;
-    FTK_ASSERT(connection->shared != NULL && txn->base.bytes == 0 && !has_workspace(txn));
+    FTK_TRY(FTK_CHECK(connection->shared != NULL && txn->base.bytes == 0 && !has_workspace(txn)));
     txn->base.connection = txn->direct.connection = connection;
     txn->base.step.db = session->client.db;
     txn->base.step.stop.canceled = session->canceled;
@@ -265,7 +265,7 @@ change_repeat(struct client_workspace *workspace, kiln_slice bytes)
     kiln_record *record = ftk_reader_u8(&entry) != 0 ? workspace->records[0] : NULL;
     ftk_status rc = FTK_OK;
 
-    FTK_ASSERT(!entry.failed && (record != NULL || entry.left.size == 0));
+    FTK_REQUIRE(!entry.failed && (record != NULL || entry.left.size == 0));
     if (record != NULL)
         FTK_TRY(batch_sql_record_read(entry.left, &workspace->items, record));
     rc = client_sql_status(&workspace->reading, workspace->remote.base,

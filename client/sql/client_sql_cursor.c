@@ -426,12 +426,12 @@ kiln_client_sql_open(kiln_client *client, const char *text, const kiln_item *par
     rc = source_open(cursor, text, &arguments, pinned);
     /* The text has had no effect.  Short rows are smaller when printed, so they may still fit. */
     if (rc == FTK_TOOBIG && cursor->has_packed) {
-        FTK_ASSERT(cursor->whole == NULL && cursor->first == NULL);
+        FTK_TRY(FTK_CHECK(cursor->whole == NULL && cursor->first == NULL));
         cursor->may_pack = false;
         rc = source_open(cursor, text, &arguments, pinned);
     }
     FTK_TRY(rc);
-    FTK_ASSERT(cursor->first != NULL);
+    FTK_TRY(FTK_CHECK(cursor->first != NULL));
     *cursor_out = cursor;
     cursor = NULL;
 out:

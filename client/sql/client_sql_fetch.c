@@ -616,7 +616,7 @@ holders_fetch(struct fetch *fetch)
     if (rc != FTK_OK || fetch->holders.used == 0)
         return rc;
     claims = (const void *)fetch->holders.claims.bytes;
-    FTK_ASSERT(fetch->holders.claims.size / sizeof(*claims) <= PARTITIONS_MAX / 2);
+    FTK_REQUIRE(fetch->holders.claims.size / sizeof(*claims) <= PARTITIONS_MAX / 2);
     for (size_t i = 0; i < fetch->holders.claims.size / sizeof(*claims); i++)
         if ((ids[count] = ftk_get_be64(claims[i].id)) != 0)
             client_partitions_add(&set, partition_map_of_id(map, ids[count++]));
@@ -638,7 +638,7 @@ round_send(struct fetch *fetch)
 
     client_sql_guard_add(fetch->workspace, 0, &fetch->guard_words); /* a node ignores the place */
     FTK_TRY(client_words_end(&fetch->guard_words, &fetch->guard, &count));
-    FTK_ASSERT(count == GUARD_WORDS);
+    FTK_TRY(FTK_CHECK(count == GUARD_WORDS));
     if (!routed)
         FTK_TRY(holders_fetch(fetch));
     if (fetch->holders.used != 0)

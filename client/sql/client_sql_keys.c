@@ -428,7 +428,7 @@ numbering_find(struct client_workspace *workspace, kiln_container container,
         (struct numbering){partition_container_of(&workspace->schema, container), .stride = 1};
     if (workspace->txn.defines || workspace->txn.has_defined)
         return client_sql_mixture_refuse(workspace);
-    FTK_ASSERT(numbering_out->container != NULL);
+    FTK_REQUIRE(numbering_out->container != NULL);
     return FTK_OK;
 }
 

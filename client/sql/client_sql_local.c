@@ -185,7 +185,7 @@ client_sql_local_start(struct client_sql_local *local, struct ftk_span text,
     if (*statement == NULL)
         FTK_TRY(checked(local, kiln_sql_prepare(local->session, (const char *)text.bytes, text.size,
                                                 NULL, statement)));
-    FTK_ASSERT(*statement != NULL);
+    FTK_TRY(FTK_CHECK(*statement != NULL));
     local->statement = *statement;
     kiln_sql_keep_instants(local->statement, local->reading->call->is_typed);
     rc = batch_sql_start(local->session, local->statement, values);

@@ -53,7 +53,7 @@ client_sql_paging_end(struct client_sql_paging *paging, ftk_status status,
         ftk_buffer_release(&paging->block);
         return status;
     }
-    struct client_sql_page *page = *page_out = (void *)paging->block.bytes;
+    struct client_sql_page *page = (void *)paging->block.bytes;
     const uint8_t *const start = paging->block.bytes + bytes_offset, *at = start;
     kiln_datum *value = page->values;
 
@@ -67,9 +67,15 @@ client_sql_paging_end(struct client_sql_paging *paging, ftk_status status,
     }
     page->names = page->values + page->row_count * page->width;
     page->types = value > page->names + page->width ? page->names + page->width : NULL;
-    FTK_ASSERT(at == paging->block.bytes + paging->block.size);
-    FTK_ASSERT(value == (page->types != NULL ? page->types : page->names) + page->width);
-    return FTK_OK;
+    status = FTK_CHECK(at == paging->block.bytes + paging->block.size);
+    if (status == FTK_OK)
+        status =
+            FTK_CHECK(value == (page->types != NULL ? page->types : page->names) + page->width);
+    if (status == FTK_OK)
+        *page_out = page;
+    else
+        ftk_buffer_release(&paging->block);
+    return status;
 }
 
 static ftk_status

@@ -308,7 +308,7 @@ noted_fetch(struct client_workspace *workspace)
         ftk_buffer_add(&sorted, &lookup, sizeof(lookup));
     }
     FTK_TRY(ftk_buffer_status(&sorted));
-    FTK_ASSERT(sorted.bytes != NULL);
+    FTK_TRY(FTK_CHECK(sorted.bytes != NULL));
     qsort(sorted.bytes, sorted.size / sizeof(*at), sizeof(*at), lookup_compare);
     workspace->txn.has_prefetched = true;
     for (at = (const void *)sorted.bytes, end = at + sorted.size / sizeof(*at); at < end;) {

@@ -156,7 +156,7 @@ client_sql_history_repeat(const struct client_sql_history *history, struct clien
                                       .is_resp2 = history->is_resp2};
     ftk_status rc = FTK_OK;
 
-    FTK_ASSERT(!history->is_broken);
+    FTK_REQUIRE(!history->is_broken);
     while (rc == FTK_OK && reader.left.size > 0) {
         const bool is_direct = ftk_reader_u8(&reader) != 0;
         const bool may_reorder = history->has_same_rows && !is_direct;
@@ -169,8 +169,8 @@ client_sql_history_repeat(const struct client_sql_history *history, struct clien
         const uint64_t expected = ftk_reader_u64(&reader);
         const uint64_t order = ftk_reader_u64(&reader);
 
-        FTK_ASSERT(!reader.failed);
-        if (workspace == NULL)
+        rc = FTK_CHECK(!reader.failed);
+        if (rc != FTK_OK || workspace == NULL)
             continue;
         sqlite3_set_last_insert_rowid(kiln_sql_sqlite(workspace->sql), last_id);
         sql_draws_watch(draw_repeat, &draws);

@@ -124,7 +124,7 @@ operands_read(struct cursor *cursor, sqlite3_value **argv)
         if (code != SQLITE_OK && code != SQLITE_DONE)
             FTK_TRY(FTK_FAIL(FTK_NOMEM, "out of memory for the values of IN"));
         cursor->at[n].size = cursor->operands.size - cursor->at[n].offset;
-        FTK_ASSERT(!condition->exact || (cursor->usable >> n & 1) != 0);
+        FTK_TRY(FTK_CHECK(!condition->exact || (cursor->usable >> n & 1) != 0));
     }
     if (scan->table->kind == REMOTE_EACH && (cursor->usable & 3) != 3)
         rc = FTK_FAIL(FTK_INVALID, "the arguments of kiln_each must be texts");

@@ -140,7 +140,8 @@ message_send(kiln_client_session *session, bool commits)
                              .message = ftk_buffer_span(&session->message)};
     ftk_status rc;
 
-    FTK_ASSERT(session->line.connection != NULL || !(session->in_txn || session->has_begun));
+    FTK_TRY(
+        FTK_CHECK(session->line.connection != NULL || !(session->in_txn || session->has_begun)));
     FTK_TRY(ftk_buffer_status(&session->message));
     rc = client__job_run(&session->call, &job);
     if (job.reply == NULL && commits)

@@ -63,7 +63,7 @@ client_sql_decline(const struct client_sql *sql, const char *cause)
 {
     struct client_call *call = sql->reading->call;
 
-    FTK_ASSERT(!sql->returned);
+    FTK_REQUIRE(!sql->returned);
     call->needs_workspace = call->map->partitioned;
     return FTK_FAIL(FTK_TOOBIG,
                     "a statement with %.64s is limited to the 8 MiB and 5 seconds of one request; "
@@ -526,7 +526,7 @@ client_sql_row_next(struct client_sql *sql, const kiln_datum **row_out)
         return rc;
     const int count = sqlite3_column_count(sql->running);
     kiln_datum *row = (void *)ftk_buffer_reserve(&sql->row, (size_t)count * sizeof(*row));
-    FTK_ASSERT(count == sqlite3_column_count(sql->original));
+    FTK_REQUIRE(count == sqlite3_column_count(sql->original));
     for (int i = 0; i < count; i++)
         if (row == NULL || !sql_datum_of_value(sqlite3_column_value(sql->running, i), &row[i]))
             return FTK_FAIL(FTK_NOMEM, "out of memory for a value");

@@ -63,7 +63,7 @@ client_sql_unique_route(const struct remote_table *table, const struct client_sq
     struct ftk_buffer values = {0};
     ftk_status rc;
 
-    FTK_ASSERT(count <= EQUALITIES_MAX);
+    FTK_REQUIRE(count <= EQUALITIES_MAX);
     *routed_out = false;
     if (count == 0 || !reading->call->map->partitioned || reading->call->stale ||
         reading->call->wants_snapshot || reading->call->snapshot != NULL ||

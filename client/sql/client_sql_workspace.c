@@ -102,7 +102,7 @@ client_mark_find(struct client_workspace *workspace, const uint8_t key[MARK_BYTE
 
     *found_out = rc == FTK_OK;
     if (rc == FTK_OK && digest_out != NULL) {
-        FTK_ASSERT(value.size == sizeof(*digest_out));
+        FTK_REQUIRE(value.size == sizeof(*digest_out));
         memcpy(digest_out, value.data, sizeof(*digest_out));
     }
     return rc == FTK_NOTFOUND ? FTK_OK : rc;
@@ -403,7 +403,7 @@ client_workspace_begin(struct client_workspace *workspace, uint64_t age_ms)
     struct partition_schema_state state;
     ftk_status rc;
 
-    FTK_ASSERT(workspace->txn.handle == NULL);
+    FTK_REQUIRE(workspace->txn.handle == NULL);
     FTK_TRY(client__map_take(call, age_ms));
     if (!call->map->partitioned)
         return FTK_FAIL(FTK_STATE, "the database is no longer partitioned");

@@ -120,7 +120,8 @@ evict(struct run *run)
 
     while (run->head.reply_bytes > ONCE_BYTES_MAX && oldest_take(run, 0, &keys, &client))
         retire(run, client);
-    while (!run->keeps_clients && run->head.clients_retired > ONCE_RETIRED_MAX && oldest_take(run, 1, &keys, &client)) {
+    while (!run->keeps_clients && run->head.clients_retired > ONCE_RETIRED_MAX &&
+           oldest_take(run, 1, &keys, &client)) {
         table__remove(&run->view, TABLE_CLIENTS, client);
         run->work += 3 * WORK_STORE;
         run->head.clients_retired--;

@@ -25,6 +25,15 @@ sql_message(kiln_sql *sql, const char *format, ...)
     sql->code = sql->action = 0;
 }
 
+void
+sql_check_failed(kiln_sql *sql, const char *condition, const char *file, int line)
+{
+    (void)fprintf(stderr, "kiln: bug: %s:%d: check failed: %s\n", file, line, condition);
+    if (sql != NULL)
+        (void)sql_fail(sql, KILN_INTERNAL, "internal error at %s:%d; please report this bug", file,
+                       line);
+}
+
 kiln_status
 sql_status_of_violation(int code)
 {

@@ -303,7 +303,7 @@ sql_guard_begin(kiln_sql *sql)
 {
     kiln_status rc = sql_sequence_save(sql);
 
-    SQL_ASSERT(!sql->guarded);
+    SQL_REQUIRE(sql, !sql->guarded);
     if (rc == KILN_OK)
         rc = sql_kiln(sql, kiln_savepoint(sql->txn));
     sql->guarded = rc == KILN_OK;

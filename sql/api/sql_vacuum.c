@@ -26,7 +26,7 @@ sql_vacuum_check(kiln_sql *sql, const char *text)
 {
     const struct sql_token verb = sql_token_at(text);
 
-    SQL_ASSERT(sql_token_is(verb, "VACUUM"));
+    SQL_REQUIRE(sql, sql_token_is(verb, "VACUUM"));
     if (sql_token_is(rest_of(verb), "INTO")) /* it would copy SQLite's own, empty database */
         return sql_fail(sql, KILN_INVALID, "VACUUM INTO is not allowed; use kiln backup or copy");
     if ((sql->options.flags & KILN_SQL_UNTRUSTED) != 0 || sql->remote != NULL ||
@@ -49,7 +49,7 @@ sql_vacuum(kiln_sql *sql)
 {
     kiln_status rc;
 
-    SQL_ASSERT(sql->remote == NULL && (sql->options.flags & KILN_SQL_UNTRUSTED) == 0);
+    SQL_REQUIRE(sql, sql->remote == NULL && (sql->options.flags & KILN_SQL_UNTRUSTED) == 0);
     if (sql->external || !sqlite3_get_autocommit(sql->sqlite))
         return sql_fail(sql, KILN_INVALID, "cannot VACUUM from within a transaction%s",
                         sql->external ? "; run it alone, outside of one" : "");
@@ -61,7 +61,7 @@ sql_vacuum(kiln_sql *sql)
     /* As any write, it is refused in a read-only session, and obeys the busy timeout. */
     SQL_TRY(sql_writer_begin(sql));
     sql_idle(sql);
-    SQL_ASSERT(sql->txn == NULL); /* kiln_vacuum would wait for it */
+    SQL_TRY(SQL_CHECK(sql, sql->txn == NULL)); /* kiln_vacuum would wait for it */
     rc = kiln_vacuum(sql->db, progress, sql);
     if (rc == KILN_CANCELED && sql->status != KILN_OK) /* sql_poll has the cause */
         return sql->status;

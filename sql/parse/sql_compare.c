@@ -65,7 +65,7 @@ part_enclose(struct corrector *corrector, struct part *part, char *before, char 
         sql_edit_enclose(&corrector->edits, part->node->span, before, after);
         return KILN_OK;
     }
-    SQL_ASSERT(part->before == NULL && part->after == NULL);
+    SQL_REQUIRE(corrector->sql, part->before == NULL && part->after == NULL);
     part->before = before;
     part->after = after;
     part->side->changes = true;
@@ -736,7 +736,7 @@ corrector_run(struct corrector *corrector, const char *text, char **text_out)
         SQL_TRY(at->kind == TREE_QUERY ? compound_correct(corrector, at)
                                        : node_correct(corrector, at));
     SQL_TRY(corrector->only_checks ? KILN_OK : sorts_correct(corrector, tree->root));
-    SQL_ASSERT(!corrector->only_checks || corrector->edits.count == 0);
+    SQL_TRY(SQL_CHECK(sql, !corrector->only_checks || corrector->edits.count == 0));
 out:
     rc = sql_edits_finish(sql, &corrector->edits, corrector->tracer.sources.tree, rc, text_out);
     sql_tracer_end(&corrector->tracer);

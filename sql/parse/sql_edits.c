@@ -63,7 +63,10 @@ sql_copy_numbered(const struct sql_node *node)
     SQL_EACH_NODE (at, node, TREE_BIT(TREE_PARAMETER)) {
         if (at->name.size > 1)
             continue;
-        SQL_ASSERT(at->span.text >= done);
+        if (SQL_CHECK(NULL, at->span.text >= done) != KILN_OK) {
+            sqlite3_free(sqlite3_str_finish(copy));
+            return NULL;
+        }
         sqlite3_str_appendf(copy, "%.*s%u", (int)(at->span.end - done), done, at->number);
         done = at->span.end;
     }
@@ -130,20 +133,25 @@ names_keep(struct sql_edits *edits, const struct sql_tree *tree)
     }
 }
 
-static char *
-edits_apply(struct sql_edits *edits, const char *text)
+static kiln_status
+edits_apply(kiln_sql *sql, struct sql_edits *edits, const char *text, char **text_out)
 {
     sqlite3_str *copy = sqlite3_str_new(NULL);
+    kiln_status rc = KILN_OK;
 
     qsort(edits->items, edits->count, sizeof(*edits->items), edit_order);
     for (const struct sql_edit *at = edits->items; at < edits->items + edits->count; at++) {
-        SQL_ASSERT(at->span.text >= text);
+        SQL_TRY(SQL_CHECK(sql, at->span.text >= text));
         sqlite3_str_append(copy, text, (int)(at->span.text - text));
         sqlite3_str_appendall(copy, at->text);
         text = at->span.end;
     }
     sqlite3_str_appendall(copy, text);
-    return sqlite3_str_finish(copy);
+out:
+    if (rc != KILN_OK)
+        sqlite3_str_reset(copy);
+    *text_out = sqlite3_str_finish(copy);
+    return rc == KILN_OK && *text_out == NULL ? sql_no_memory(sql) : rc;
 }
 
 kiln_status
@@ -153,8 +161,8 @@ sql_edits_finish(kiln_sql *sql, struct sql_edits *edits, const struct sql_tree *
     *text_out = NULL;
     if (rc == KILN_OK && edits->count > 0) {
         names_keep(edits, tree);
-        *text_out = !edits->has_failed ? edits_apply(edits, tree->text) : NULL;
-        edits->has_failed = *text_out == NULL;
+        if (!edits->has_failed)
+            rc = edits_apply(sql, edits, tree->text, text_out);
     }
     if (rc == KILN_OK && edits->has_failed)
         rc = sql_no_memory(sql);

@@ -93,7 +93,8 @@ list_search(const char *list, const char *name)
     uint32_t found = 0;
 
     for (const char *at = list; at != NULL && *at != '\0'; at += strlen(at) + 1) {
-        SQL_ASSERT((*at & ~ALL_TRAITS) == LISTED);
+        if (SQL_CHECK(NULL, (*at & ~ALL_TRAITS) == LISTED) != KILN_OK)
+            return ALL_TRAITS;
         if ((at[1] | 0x20) == (name[0] | 0x20) && sqlite3_stricmp(at + 1, name) == 0)
             found |= (uint32_t)*at;
     }
@@ -105,7 +106,8 @@ sql_function_traits(kiln_sql *sql, const struct sql_node *call)
 {
     char name[SQL_NAME_BYTES];
 
-    SQL_ASSERT(call->kind == TREE_CALL);
+    if (SQL_CHECK(NULL, call->kind == TREE_CALL) != KILN_OK)
+        return ALL_TRAITS;
     if ((sql->options.flags & KILN_SQL_UNTRUSTED) != 0 && sql->owns_sqlite)
         return 0; /* such a session has only the functions of kiln and SQLite */
     if (!sql_token_name(call->name, name))

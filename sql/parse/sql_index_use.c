@@ -210,7 +210,8 @@ sql_hint_resolve(const struct sql_table *table, struct sqlite3_index_constraint 
     if (code < 0 || constraint->iColumn < 0)
         return false;
     for (int left = code / HINT_OPS; !is_key(like) || left-- > 0; like++)
-        SQL_ASSERT(like + 1 < table->columns + table->column_count);
+        if (SQL_CHECK(NULL, like + 1 < table->columns + table->column_count) != KILN_OK)
+            return false;
     int key = key_find(table, key_hash(like), &table->columns[constraint->iColumn]);
     if (key >= 0) {
         constraint->iColumn = key;

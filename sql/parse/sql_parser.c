@@ -143,7 +143,8 @@ sql_parser_begin(struct sql_parser *parser, enum sql_kind kind)
 void
 sql_parser_add(struct sql_parser *parser, struct sql_node *parent, struct sql_node *child)
 {
-    SQL_ASSERT(parser->status != KILN_OK || (child->span.end != NULL && child->parent == NULL));
+    if (parser->status == KILN_OK)
+        parser->status = SQL_CHECK(NULL, child->span.end != NULL && child->parent == NULL);
     *(parent->last != NULL ? &parent->last->next : &parent->first) = child;
     parent->last = child;
     parent->count++;
@@ -216,7 +217,8 @@ parse(struct sql_span text, bool is_value, struct sql_tree **tree_out)
     else
         sql_parse_script(&parser, tree->root);
     (void)sql_parser_end(&parser, tree->root);
-    SQL_ASSERT(parser.depth == 0);
+    if (SQL_CHECK(NULL, parser.depth == 0) != KILN_OK)
+        parser.status = KILN_INTERNAL;
     tree->is_whole &= parser.at.kind == SQL_END;
     sqlite3_free(parser.parameters.names);
     if (parser.status == KILN_OK)

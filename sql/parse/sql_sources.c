@@ -74,7 +74,7 @@ sql_sources_find(kiln_sql *sql, const char *text, struct sql_sources *sources)
     if (sources->items == NULL)
         return sql_no_memory(sql);
     SQL_EACH_NODE (node, sources->tree->root, TREE_BIT(TREE_SOURCE)) {
-        SQL_ASSERT(node->number == sources->count);
+        SQL_REQUIRE(sql, node->number == sources->count);
         sources->items[sources->count++] = source_resolve(sources, node);
     }
     return KILN_OK;

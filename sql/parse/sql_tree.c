@@ -16,6 +16,8 @@ sql_tree_status(kiln_sql *sql, kiln_status status)
     if (status == KILN_TOOBIG)
         return sql_fail(sql, status, "the statement is nested more than %d levels deep",
                         SQL_NESTING_MAX);
+    if (status == KILN_INTERNAL)
+        return sql_fail(sql, status, "internal error in the parser; please report this bug");
     return status == KILN_OK ? KILN_OK : sql_no_memory(sql);
 }
 

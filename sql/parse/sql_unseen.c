@@ -49,7 +49,7 @@ values_check(kiln_sql *sql, struct sql_span value, const char *from, const struc
     sqlite3_stmt *check = NULL;
     kiln_status rc;
 
-    SQL_ASSERT(!sql->checks_rows);
+    SQL_TRY(SQL_CHECK(sql, !sql->checks_rows));
     sql->checks_rows = true;
     SQL_TRY(text != NULL ? KILN_OK : sql_no_memory(sql));
     const int code = sqlite3_prepare_v2(sql->sqlite, text, -1, &check, NULL);
@@ -291,7 +291,7 @@ sql_unseen_check(struct sql_tracer *tracer, const struct sql_node *value,
     kiln_sql *sql = tracer->sources.sql;
     bool watches = false;
 
-    SQL_ASSERT(sql_conversion_of(to->column) != SQL_CONVERTS_NOTHING);
+    SQL_REQUIRE(sql, sql_conversion_of(to->column) != SQL_CONVERTS_NOTHING);
     value = value != NULL ? sql_node_bare(value) : NULL;
     if (type_is_safe(value, origin, to->column))
         return KILN_OK;

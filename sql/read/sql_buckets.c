@@ -324,7 +324,8 @@ sql_buckets_sort(struct sql_buckets *buckets, uint32_t descending)
     }
     for (struct sql_bucket *bucket = buckets->newest; bucket != NULL; bucket = bucket->older)
         buckets->slots[--at] = bucket;
-    SQL_ASSERT(at == 0);
+    if (SQL_CHECK(NULL, at == 0) != KILN_OK)
+        return false;
     if (!sorted)
         qsort_r((void *)buckets->slots, buckets->count, sizeof(void *), bucket_order, &keys);
     return true;

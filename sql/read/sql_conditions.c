@@ -398,7 +398,7 @@ sql_operand_bind(const struct sql_binding *binding, const struct sql_table *tabl
 
     /* Only an operand without an affinity makes this exact, so the number becomes a text. */
     if (rc == KILN_OK && condition->exact && *op_out == SQL_ALWAYS) {
-        SQL_ASSERT(sql_column_is_textual(&table->columns[condition->column]));
+        SQL_REQUIRE(sql, sql_column_is_textual(&table->columns[condition->column]));
         *op_out = sql_op_of(condition->relation);
         *datum_out = (kiln_datum){KILN_TEXT, .data = sqlite3_value_text(value)};
         datum_out->size = (uint32_t)sqlite3_value_bytes(value);

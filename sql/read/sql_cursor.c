@@ -133,7 +133,7 @@ blank_end(struct cursor *cursor)
     uint64_t skipped = cursor->blank_count - cursor->left;
     kiln_status rc = sql_read(cursor->sql);
 
-    SQL_ASSERT(cursor->left <= cursor->blank_count && !cursor->touched);
+    SQL_REQUIRE(cursor->sql, cursor->left <= cursor->blank_count && !cursor->touched);
     cursor->source = QUERY;
     while (rc == KILN_OK && (rc = query_next(cursor, 0)) == KILN_OK && cursor->left > 0 &&
            cursor->left <= skipped)
@@ -222,8 +222,8 @@ static kiln_status
 ties_leave(struct cursor *cursor, kiln_status rc)
 {
     while (rc == KILN_OK && cursor->left == 0 && cursor->plan->ties > 0) {
-        sql_seek_select(cursor->plan, cursor->plan->ties - 1);
-        rc = sql_read(cursor->sql);
+        rc = sql_seek_select(cursor->plan, cursor->plan->ties - 1);
+        rc = rc == KILN_OK ? sql_read(cursor->sql) : rc;
         rc = rc == KILN_OK ? query_begin(cursor, SQL_FOR_ROWS) : rc;
     }
     return rc;
@@ -377,8 +377,8 @@ conditions_bind(struct sql_plan *plan, sqlite3_value **argv, uint32_t hazards, b
         if ((condition->folded && plan->ops[i] == KILN_OP_EQ) || misdescribed)
             plan->ops[i] = SQL_ALWAYS;
         /* Invariant 5: SQLite checks each condition that a run ignores or widens. */
-        SQL_ASSERT(!condition->exact ||
-                   (plan->ops[i] != SQL_ALWAYS && plan->ops[i] < SQL_OR_DIGITS));
+        SQL_TRY(SQL_CHECK(plan->table->sql, !condition->exact || (plan->ops[i] != SQL_ALWAYS &&
+                                                                  plan->ops[i] < SQL_OR_DIGITS)));
         /* An id from 2^63 on appears in SQL as a negative rowid. */
         if (condition->column == SQL_ROWID && plan->ops[i] == KILN_OP_EQ &&
             value->type == KILN_INT && value->integer < 0)
@@ -432,13 +432,15 @@ run_begin(struct cursor *cursor, sqlite3_value **argv)
         SQL_TRY(sql_seek_bind(plan, argv, &ties));
     if (joins)
         SQL_TRY(sql_join_prepare(plan));
-    if (plan->hashed) {
+    if (plan->hashed) { /* the hash table has the data that this run must see */
+        SQL_TRY(SQL_CHECK(cursor->sql, plan->epoch == cursor->sql->epoch &&
+                                           plan->changes == plan->table->changes));
         join_begin(cursor);
     } else if ((plan->choice.flags & SQL_PLAN_GROUPS) != 0) {
         rc = groups_begin(cursor);
     } else {
         if (ties > 0)
-            sql_seek_select(plan, ties);
+            SQL_TRY(sql_seek_select(plan, ties));
         rc = ties_leave(cursor, query_begin(cursor, SQL_FOR_ROWS));
     }
 out:
@@ -587,7 +589,7 @@ statement_inspect(struct cursor *cursor, char *inspection)
     if (first)
         *inspection = (char)(SQL_STATEMENT_SEEN | (parameters > pushed ? SQL_STATEMENT_BINDS : 0) |
                              (watches != 0 ? SQL_STATEMENT_WATCHES : 0) | (found & kept));
-    SQL_ASSERT((*inspection & SQL_STATEMENT_SEEN) != 0);
+    SQL_REQUIRE(sql, (*inspection & SQL_STATEMENT_SEEN) != 0);
     cursor->hazards = (uint32_t)*inspection & kept;
     return KILN_OK;
 }
@@ -616,7 +618,8 @@ cursor_filter(sqlite3_vtab_cursor *base, int code_offset, const char *text, int 
             SQL_TRY(statement_inspect(cursor, (char *)(uintptr_t)code - 1));
         cursor->code = code;
     }
-    SQL_ASSERT(cursor->sql->cursor_count > 0 && argc >= (int)cursor->plan->choice.condition_count);
+    SQL_TRY(SQL_CHECK(cursor->sql, cursor->sql->cursor_count > 0));
+    SQL_TRY(SQL_CHECK(cursor->sql, argc >= (int)cursor->plan->choice.condition_count));
     if (code[-1] >= (SQL_STATEMENT_SEEN | SQL_STATEMENT_WATCHES) && !cursor->sql->checks_rows)
         SQL_TRY(sql_watches_check(cursor->plan, argv));
     rc = run_begin(cursor, argv);

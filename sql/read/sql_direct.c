@@ -372,7 +372,7 @@ rows_fold(struct sql_direct *direct)
     kiln_rows rows;
     kiln_status rc;
 
-    SQL_ASSERT(direct->delivered == 0 && (width > 1 || direct->minimum));
+    SQL_REQUIRE(direct->vtab.sql, direct->delivered == 0 && (width > 1 || direct->minimum));
     for (uint32_t i = 0; i < width; i++)
         folded[i] =
             (kiln_datum){.type = direct->results[i].fold == KILN_SELECT_COUNT ? KILN_INT : 0};
@@ -448,7 +448,7 @@ sql_direct_read(struct sql_direct *direct, struct sql_arena *arena, bool keeps_i
                 value.data = memcpy(copy, value.data, value.size);
                 copy[value.size] = '\0';
             }
-            SQL_ASSERT(((const char *)value.data)[value.size] == '\0');
+            SQL_REQUIRE(direct->vtab.sql, ((const char *)value.data)[value.size] == '\0');
         } else if (value.type == KILN_BOOL) {
             value.type = KILN_INT;
         } else if (value.type == KILN_DOUBLE && isnan(value.real)) {

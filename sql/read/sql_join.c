@@ -338,9 +338,6 @@ sql_join_find(struct sql_plan *plan)
 {
     kiln_datum key[SQL_CONDITIONS_MAX];
 
-    /* The hash table has the data that this run must see. */
-    SQL_ASSERT(plan->hashed && plan->epoch == plan->table->sql->epoch &&
-               plan->changes == plan->table->changes);
     key_make(plan, 0, NULL, key);
     return sql_buckets_find(&plan->buckets, key);
 }

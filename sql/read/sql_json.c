@@ -93,7 +93,7 @@ sql_items_bind(kiln_sql *sql, struct sql_items *list, kiln_path path, bool *chan
         }
         if (action == KEEP)
             continue;
-        SQL_ASSERT(item->type == KILN_MARK);
+        SQL_TRY(SQL_CHECK(sql, item->type == KILN_MARK));
         if (action == BIND && item->integer != KILN_MARK_KEY)
             item->field = field;
         else

@@ -126,7 +126,7 @@ best_index(sqlite3_vtab *vtab, sqlite3_index_info *info, uint64_t used)
         offer.choice.flags |= SQL_PLAN_UNSEEN;
         offer.choice.notes = sql_varying_compile(table->sql);
     }
-    sql_offer_conditions(&offer);
+    SQL_TRY(sql_offer_conditions(&offer));
     SQL_TRY(sql_offer_draws_check(&offer));
     sql_seek_choose(info, &offer.choice);
     for (uint32_t i = 0; i < offer.choice.seek_count; i++)

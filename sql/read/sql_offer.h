@@ -48,7 +48,7 @@ sql_relation_has_value(int relation)
 /* ---- sql_offer_conditions.c ------------------------------------------------------------------ */
 
 /* Chooses the constraints that kiln evaluates, and those that SQLite need not check again. */
-void sql_offer_conditions(struct sql_offer *offer);
+kiln_status sql_offer_conditions(struct sql_offer *offer);
 /* Refuses a random operand that the text shows, and has xFilter look for any other. */
 kiln_status sql_offer_draws_check(struct sql_offer *offer);
 /* Asks for the operands that xFilter may have to check (sql_unseen.c), after all other arguments.

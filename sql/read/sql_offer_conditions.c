@@ -161,7 +161,7 @@ sql_offer_draws_check(struct sql_offer *offer)
     return KILN_OK;
 }
 
-void
+kiln_status
 sql_offer_conditions(struct sql_offer *offer)
 {
     sqlite3_index_info *info = offer->info;
@@ -238,8 +238,9 @@ sql_offer_conditions(struct sql_offer *offer)
          * A hash join leaves text searches to SQLite. */
         condition->exact &= condition->relation != SQL_IN &&
                             (condition->collation == 0 || (choice->flags & SQL_PLAN_JOINS) == 0);
-        SQL_ASSERT(!condition->exact || !(condition->folded || condition->guarded ||
-                                          condition->casts)); /* invariant 5 */
+        SQL_REQUIRE(offer->table->sql,
+                    !condition->exact || !(condition->folded || condition->guarded ||
+                                           condition->casts)); /* invariant 5 */
         info->aConstraintUsage[offer->constraints[i]].argvIndex = (int)i + 1;
         info->aConstraintUsage[offer->constraints[i]].omit =
             sql_probe_omits(offer->table->sql->probe, condition->exact,
@@ -248,6 +249,7 @@ sql_offer_conditions(struct sql_offer *offer)
             (condition->column == SQL_ROWID || offer->table->columns[condition->column].unique))
             info->idxFlags |= SQLITE_INDEX_SCAN_UNIQUE;
     }
+    return KILN_OK;
 }
 
 void

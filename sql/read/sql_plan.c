@@ -221,8 +221,8 @@ number_read(char **at)
     return strtoull(*at + 1, at, 16);
 }
 
-static void
-choice_read(char *at, struct sql_choice *choice)
+static kiln_status
+choice_read(kiln_sql *sql, char *at, struct sql_choice *choice)
 {
     choice->used = number_read(&at);
     choice->flags = (uint32_t)number_read(&at);
@@ -233,8 +233,8 @@ choice_read(char *at, struct sql_choice *choice)
     choice->limit = (uint32_t)number_read(&at);
     choice->notes = (uint32_t)number_read(&at);
     choice->seek_count = (uint32_t)number_read(&at);
-    SQL_ASSERT(choice->condition_count <= SQL_CONDITIONS_MAX &&
-               choice->order_count <= SQL_ORDER_MAX);
+    SQL_REQUIRE(sql, choice->condition_count <= SQL_CONDITIONS_MAX &&
+                         choice->order_count <= SQL_ORDER_MAX);
     for (uint32_t i = 0; i < choice->condition_count; i++) {
         choice->conditions[i].column = (int)number_read(&at) - 1;
         choice->conditions[i].relation = (int)number_read(&at);
@@ -249,6 +249,7 @@ choice_read(char *at, struct sql_choice *choice)
     for (uint32_t i = 0; i < choice->order_count; i++)
         choice->order[i] = (int)number_read(&at) - 1;
     choice->outlined = *at == ' ' ? number_read(&at) : 0;
+    return KILN_OK;
 }
 
 kiln_status
@@ -278,9 +279,10 @@ sql_plan_take(struct sql_table *table, const char *code, struct sql_plan **plan_
         return sql_no_memory(table->sql);
     plan->table = table;
     SQL_TRY(sql_copy(table->sql, code, &plan->code));
-    choice_read(plan->code, &plan->choice);
+    SQL_TRY(choice_read(table->sql, plan->code, &plan->choice));
     for (uint32_t i = 0; i < plan->choice.condition_count; i++) /* invariant 3 */
-        SQL_ASSERT(plan->choice.conditions[i].column < (int)table->column_count);
+        SQL_TRY(
+            SQL_CHECK(table->sql, plan->choice.conditions[i].column < (int)table->column_count));
     SQL_TRY(sql_plan_columns_select(plan));
     *plan_out = plan;
     plan = NULL;

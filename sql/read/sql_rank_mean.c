@@ -127,8 +127,9 @@ piece_add(struct taking *taking, struct piece piece)
 {
     struct census *census = taking->census;
 
-    SQL_ASSERT(census->count == 0 ? piece.id_first == 1
-                                  : piece.id_first > census->pieces[census->count - 1].id_first);
+    SQL_REQUIRE(taking->scorer->sql,
+                census->count == 0 ? piece.id_first == 1
+                                   : piece.id_first > census->pieces[census->count - 1].id_first);
     if (census->count == census->capacity) {
         uint32_t capacity = 2 * census->capacity + GROUP_PIECES;
         struct piece *pieces = realloc(census->pieces, capacity * sizeof(*pieces));
@@ -232,7 +233,7 @@ census_complete(const struct sql_scorer *scorer, struct census *census)
     for (uint32_t i = 0; i < census->count; i++) {
         struct piece *piece = &census->pieces[i];
 
-        SQL_ASSERT(piece->records <= PIECE_RECORDS);
+        SQL_REQUIRE(scorer->sql, piece->records <= PIECE_RECORDS);
         if (i % GROUP_PIECES == 0)
             SQL_TRY(pieces_stamp(scorer, census, i, GROUP_PIECES, &piece->group_stamp));
         if (piece->stamp == 0)

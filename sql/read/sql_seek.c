@@ -29,7 +29,8 @@ sql_seek_call(kiln_sql *sql, uint32_t place, bool descends, struct sql_span colu
 {
     char name[sizeof(SEEK_PREFIX) + 1];
 
-    SQL_ASSERT(place < SQL_SEEK_COLUMNS_MAX);
+    if (SQL_CHECK(NULL, place < SQL_SEEK_COLUMNS_MAX) != KILN_OK)
+        return NULL;
     sqlite3_snprintf(sizeof(name), name, SEEK_PREFIX "%u", 2 * place + descends);
     (void)sqlite3_overload_function(sql->sqlite, name, 2); /* it keeps a function that exists */
     return sqlite3_mprintf("%s(%.*s, ", name, SQL_SPAN(column));
@@ -283,7 +284,7 @@ out:
     return rc;
 }
 
-void
+kiln_status
 sql_seek_select(struct sql_plan *plan, uint32_t ties)
 {
     const struct sql_choice *choice = &plan->choice;
@@ -291,9 +292,11 @@ sql_seek_select(struct sql_plan *plan, uint32_t ties)
     const int relation = choice->conditions[first + ties].relation;
     const uint8_t beyond = op_descends(relation) ? KILN_OP_LT : KILN_OP_GT;
 
-    SQL_ASSERT(ties < choice->seek_count && (plan->ties == 0 ? ties > 0 : ties == plan->ties - 1));
+    SQL_REQUIRE(plan->table->sql,
+                ties < choice->seek_count && (plan->ties == 0 ? ties > 0 : ties == plan->ties - 1));
     for (uint32_t i = 0; i < choice->seek_count; i++)
         plan->ops[first + i] = i < ties ? KILN_OP_EQ : SQL_ALWAYS;
     plan->ops[first + ties] = plan->ties == 0 ? sql_op_of(relation) : beyond;
     plan->ties = ties;
+    return KILN_OK;
 }

@@ -48,6 +48,6 @@ void sql_seek_choose(sqlite3_index_info *info, struct sql_choice *choice);
  * rows that tie in so many columns. */
 kiln_status sql_seek_bind(struct sql_plan *plan, sqlite3_value **argv, uint32_t *ties_out);
 /* Makes them select the rows that tie in so many columns, and that no earlier step has had. */
-void sql_seek_select(struct sql_plan *plan, uint32_t ties);
+kiln_status sql_seek_select(struct sql_plan *plan, uint32_t ties);
 
 #endif

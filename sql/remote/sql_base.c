@@ -26,7 +26,8 @@ sql_base_read(kiln_sql *base, kiln_txn **txn_out)
 {
     kiln_status rc = sql_join(base);
 
-    SQL_ASSERT(!sqlite3_get_autocommit(base->sqlite) && !base->writes && base->cursor_count == 0);
+    SQL_REQUIRE(base,
+                !sqlite3_get_autocommit(base->sqlite) && !base->writes && base->cursor_count == 0);
     base->pinned = false;
     sql_idle(base);
     if (rc == KILN_OK)
@@ -73,7 +74,8 @@ sql_base_store(kiln_sql *workspace, kiln_container container, uint64_t id,
     int64_t sequence;
     kiln_status rc;
 
-    SQL_ASSERT(base->writes && own != NULL && table != NULL && (existed || record != NULL));
+    SQL_REQUIRE(base,
+                base->writes && own != NULL && table != NULL && (existed || record != NULL));
     SQL_TRY(sql_before_write(base));
     base->epoch++;
     kiln_txn_computes(base->txn, true);

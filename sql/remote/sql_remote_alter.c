@@ -203,7 +203,7 @@ sql_remote_rows_conform(const struct sql_table *table, const struct sql_table *a
     kiln_sql *sql = table->sql;
     kiln_status rc = KILN_OK;
 
-    SQL_ASSERT(added < (int)after->column_count);
+    SQL_REQUIRE(sql, added < (int)after->column_count);
     if (added >= 0) {
         sql->stamp_known = false;
         SQL_TRY(sql_sync(sql, NULL));

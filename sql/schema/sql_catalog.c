@@ -465,7 +465,7 @@ schema_follow(kiln_sql *sql)
 
     if (rc == KILN_EXISTS)
         rc = dictionary_follow(&changes);
-    SQL_ASSERT(rc != KILN_EXISTS);
+    SQL_REQUIRE(sql, rc != KILN_EXISTS);
     SQL_TRY(rc);
     SQL_TRY(sql_objects_sync(sql));
     SQL_TRY(declarations_compare(sql));

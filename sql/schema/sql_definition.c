@@ -296,7 +296,7 @@ sql_key_read(const struct sql_table *table, const char *text, struct sql_arena *
     struct answer answer = {0};
     kiln_status rc;
 
-    SQL_ASSERT(table->loaded);
+    SQL_REQUIRE(sql, table->loaded);
     if (sql_plain_index_read(table, text, arena, key_out, text_out))
         return KILN_OK;
     SQL_TRY(sql_shadow_open(sql, &inquiry.shadow));

@@ -167,7 +167,7 @@ sql_expiry_set_named(const struct sql_table *table, struct sql_token name, bool 
     struct action action;
     const bool is_read = name_read(name, &action);
 
-    SQL_ASSERT(is_read);
+    SQL_REQUIRE(table->sql, is_read);
     return expiry_set(table, is_on && is_read ? &action : NULL, is_on);
 }
 

@@ -133,7 +133,8 @@ term_read(const struct sql_node *node, struct term *term_out)
     if (!good || term_out->column->kind != TREE_COLUMN)
         return false;
     if (negated) {
-        SQL_ASSERT(comparison_find(term_out->relation) < COMPARISONS);
+        if (SQL_CHECK(NULL, comparison_find(term_out->relation) < COMPARISONS) != KILN_OK)
+            return false;
         term_out->relation = comparisons[comparison_find(term_out->relation) ^ 1].relation;
     }
     term_out->offered = !negated && (term_out->relation < IS_TRUE || term_out->relation == BETWEEN);
@@ -306,8 +307,7 @@ clause_end(struct translation *translation, uint32_t first, bool complete)
 
     if (complete && translation->marker != 0)
         complete = test_add(partial, translation->marker, KILN_OP_EXISTS, (kiln_datum){0});
-    SQL_ASSERT(!complete || partial->count > first);
-    if (complete)
+    if (complete && SQL_CHECK(NULL, partial->count > first) == KILN_OK)
         partial->tests[partial->count - 1].or_next = 0;
     else
         partial->count = first;

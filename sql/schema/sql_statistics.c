@@ -71,7 +71,7 @@ row_put(kiln_sql *sql, kiln_coll coll, const kiln_datum *key, const char *const 
     char next[KEY_BYTES + 1];
     kiln_status rc;
 
-    SQL_ASSERT(coll != 0);
+    SQL_TRY(SQL_CHECK(sql, coll != 0));
     for (size_t i = 0; i < TEXTS; i++) {
         if (texts[i] != NULL)
             sqlite3_str_appendf(value, "'%s", texts[i]);
@@ -135,7 +135,7 @@ out:
 kiln_status
 sql_statistics_forget(kiln_sql *sql, enum sql_stat1_column column, const char *name)
 {
-    SQL_ASSERT(column == SQL_STAT1_TABLE || column == SQL_STAT1_INDEX);
+    SQL_REQUIRE(sql, column == SQL_STAT1_TABLE || column == SQL_STAT1_INDEX);
     return rows_scan(sql, NULL, column, name);
 }
 
@@ -158,7 +158,7 @@ sql_statistics_change(kiln_sql *sql, const kiln_datum *old, sqlite3_value **valu
     if (coll == 0)
         SQL_TRY(sql_fail(sql, KILN_INVALID, "no such table: " SQL_STAT1));
     if (values == NULL) {
-        SQL_ASSERT(old != NULL);
+        SQL_TRY(SQL_CHECK(sql, old != NULL));
         SQL_KILN(sql, kiln_delete(sql->txn, coll, old[TEXTS].data, old[TEXTS].size));
         goto out;
     }
@@ -314,7 +314,7 @@ sql_statistics_gather(kiln_sql *sql, const char *name, kiln_container container)
     struct analysis analysis = {.sql = sql};
     kiln_status rc;
 
-    SQL_ASSERT(sql->sqlite_defaults && (name != NULL || container == 0));
+    SQL_REQUIRE(sql, sql->sqlite_defaults && (name != NULL || container == 0));
     SQL_TRY(sql_refresh(sql));
     SQL_KILN(sql, kiln_coll_open(sql->txn, COLLECTION, KILN_COLL_CREATE, &analysis.coll));
     if (name == NULL) {

@@ -218,7 +218,7 @@ sql_declaration_compare(struct sql_table *table)
     bool flexible;
     kiln_status rc = declaration_find(table, &text, &flexible);
 
-    SQL_ASSERT(table->stored.is_known);
+    SQL_REQUIRE(table->sql, table->stored.is_known);
     if (rc == KILN_OK &&
         (known == NULL || text.data == NULL
              ? known != text.data
@@ -288,7 +288,7 @@ sql_table_describe(struct sql_table *table, struct sql_definition *definition)
     kiln_sql *sql = table->sql;
     kiln_status rc;
 
-    SQL_ASSERT(table->definition == NULL && table->column_count == 0);
+    SQL_REQUIRE(sql, table->definition == NULL && table->column_count == 0);
     table->definition = definition;
     if (table->name == NULL)
         SQL_TRY(sql_copy(sql, definition->name, &table->name));
@@ -467,7 +467,8 @@ sql_table_load_from(struct sql_table *table, const struct sql_survey *survey)
     if (table->exact_rowid && table->key_column >= 0)
         SQL_TRY(aliases_add(table, survey != NULL));
     SQL_KILN(sql, sql_indexes_each(table, index_note, table));
-    SQL_ASSERT(table->column_count > 0 && table->key_column < (int)table->column_count);
+    SQL_TRY(
+        SQL_CHECK(sql, table->column_count > 0 && table->key_column < (int)table->column_count));
     SQL_KILN(sql, kiln_dictionary_stamp(sql->txn, &stamp));
     if (stamp != sql->stamp) /* sql_sync knows only the differences from its own dictionary */
         sql_table_outdate(table);

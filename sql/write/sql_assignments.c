@@ -315,7 +315,8 @@ sql_assignment_evaluate(struct sql_assignment *assignment, const struct sql_row 
             goto out;
     }
     SQL_TRY(sql_one_row_step(row->sql, assignment->statement, row->old, row->old_id, NULL));
-    SQL_ASSERT(sqlite3_data_count(assignment->statement) > 0 && writing->shown == NULL);
+    SQL_TRY(SQL_CHECK(row->sql,
+                      sqlite3_data_count(assignment->statement) > 0 && writing->shown == NULL));
     for (uint32_t i = 0; i < assignment->target_count; i++) {
         const struct sql_target *target = &assignment->targets[i];
         sqlite3_value *value = sqlite3_column_value(assignment->statement, (int)target->result);

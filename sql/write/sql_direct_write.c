@@ -343,11 +343,13 @@ sql_direct_write_run(struct sql_write *write, kiln_status *rc_out)
                           .mode = write->mode,
                           .items = write->values.items,
                           .given = write->given};
+    const bool may_write = sql->writes || sql->external;
     uint32_t records_used = sql->writing->records_used;
     uint64_t stamp;
 
     /* SQLite will report the end of the transaction, and its savepoints. */
-    SQL_ASSERT(sql->joined && (sql->writes || sql->external) && sql->writing->running == write);
+    if (SQL_CHECK(NULL, sql->joined && may_write && sql->writing->running == write) != KILN_OK)
+        return false;
     if (!sql->stamp_known || kiln_dictionary_stamp(sql->txn, &stamp) != KILN_OK ||
         stamp != sql->stamp)
         return false;

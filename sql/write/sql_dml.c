@@ -410,7 +410,7 @@ update_compile(const struct source *source, sqlite3_str *text, const char **rest
 }
 
 /* Appends the text up to the rows.  A table with generated columns needs a list of the others. */
-static void
+static kiln_status
 insert_begin(const struct source *source, sqlite3_str *text)
 {
     struct sql_write *write = source->write;
@@ -418,7 +418,7 @@ insert_begin(const struct source *source, sqlite3_str *text)
     struct sql_token at = source->head.rest;
     const char *separator = "(";
 
-    SQL_ASSERT(at.text != NULL);
+    SQL_REQUIRE(write->sql, at.text != NULL);
     if (at.text[0] == '(') {
         names_visit(at, name_mark, &(struct marking){.table = table, .given = write->given});
     } else if (!sql_token_is(at, "DEFAULT")) {
@@ -434,6 +434,7 @@ insert_begin(const struct source *source, sqlite3_str *text)
     write->single = sql_head_is_single(&source->head);
     write->copies_rows = !write->single && (table->rules->has_insert_trigger ||
                                             sql_keyword_find(at, "RETURNING").kind != SQL_END);
+    return KILN_OK;
 }
 
 /* If the table has triggers or the statement has a RETURNING, SQLite computes all rows of an INSERT
@@ -526,7 +527,7 @@ parts_compile(const struct source *source, sqlite3_str *text)
     if (write->clears) /* the text may end inside a comment */
         sqlite3_str_appendall(text, " /**/\n WHERE " SQL_CLEAR_FUNCTION "()");
     if (write->verb == SQL_INSERT)
-        insert_begin(source, text);
+        SQL_TRY(insert_begin(source, text));
     else if (write->verb == SQL_UPDATE)
         SQL_TRY(update_compile(source, text, &rest));
     if (write->verb == SQL_INSERT)

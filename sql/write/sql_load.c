@@ -226,7 +226,7 @@ json_take(struct sql_load *load, struct cell *cell, size_t count, bool is_array)
     while (cell->json[start] != '"')
         start += 1 + (cell->json[start] == '\\');
     start += strlen("\":");
-    SQL_ASSERT(cell->json[start - 1] == ':' && cell->json[size - 1] == '}');
+    SQL_TRY(SQL_CHECK(sql, cell->json[start - 1] == ':' && cell->json[size - 1] == '}'));
     if (is_array && cell->json[start] != '[') {
         cell->json[--start] = '[';
         cell->json[size++ - 1] = ']';

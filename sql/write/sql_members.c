@@ -327,7 +327,11 @@ sql_members_resolve(struct sql_table *table)
         uint32_t owner = 0;
         while (table->columns[owner].path[0] != column.path[0])
             owner++;
-        SQL_ASSERT(owner < kept && !table->columns[owner].hidden);
+        rc = SQL_CHECK(table->sql, owner < kept && !table->columns[owner].hidden);
+        if (rc != KILN_OK) {
+            sqlite3_free(name);
+            continue;
+        }
         if (column.repeated || strchr(name, '"') != NULL || sql_column_find(table, name) >= 0) {
             sqlite3_free(name);
             continue;

@@ -190,7 +190,7 @@ kiln_status
 sql_one_row_step(kiln_sql *sql, sqlite3_stmt *statement, const kiln_record *record, uint64_t id,
                  const struct sql_row *source)
 {
-    SQL_ASSERT(sql->depth > 0 && (source == NULL || source->record == record));
+    SQL_REQUIRE(sql, sql->depth > 0 && (source == NULL || source->record == record));
     sql->writing->shown_source = source;
     sql->writing->shown = record;
     sql->writing->shown_id = id;

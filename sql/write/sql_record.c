@@ -358,7 +358,7 @@ sql_column_supply(struct sql_row *row, const struct sql_column *column, sqlite3_
 {
     size_t number = (size_t)(column - row->table->columns);
 
-    SQL_ASSERT(number < row->table->column_count);
+    SQL_REQUIRE(row->sql, number < row->table->column_count);
     bool is_json = sqlite3_value_subtype(value) == SQL_JSON_SUBTYPE;
     if (is_json && row->is_json == NULL &&
         (row->is_json = sql_alloc(row->table->column_count * sizeof(bool))) == NULL)
@@ -510,7 +510,7 @@ sql_record_build(struct sql_row *row)
     kiln_item key;
     kiln_status rc = KILN_OK;
 
-    SQL_ASSERT((row->values != NULL) != (row->items != NULL));
+    SQL_REQUIRE(table->sql, (row->values != NULL) != (row->items != NULL));
     row->checks_unique = table->inferred;
     row->appends = row->verb == SQL_INSERT;
     if (row->appends) {

@@ -488,7 +488,7 @@ sql_default_set(struct sql_row *row, const struct sql_column *column)
     ptrdiff_t number = column - row->table->columns;
     kiln_sql *sql = row->sql;
 
-    SQL_ASSERT(column->default_text != NULL && rules->table == row->table);
+    SQL_REQUIRE(sql, column->default_text != NULL && rules->table == row->table);
     kiln_status rc = sql_foreign_returning_check(row, column->name);
     if (rc == KILN_OK && (rules->defaults == NULL || rules->defaults[number].statement == NULL))
         rc = default_load(rules, column);

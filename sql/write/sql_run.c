@@ -107,7 +107,7 @@ run(struct sql_write *write, int mode, bool is_direct)
     struct sql_writing *writing = sql->writing;
     kiln_status rc;
 
-    SQL_ASSERT(write->generation == sql->generation);
+    SQL_REQUIRE(sql, write->generation == sql->generation);
     write->mode = write->verb == SQL_DELETE ? 0 : mode != 0 ? mode : write->conflict;
     write->row_writes = writing->row_writes;
     write->changes = 0;

@@ -124,7 +124,8 @@ sql_term_add(struct sql_write *write, int column, const struct sql_node *value,
     if (column < 0 || table->columns[column].expression != NULL || sql_terms_have(terms, column) ||
         (value->parent->kind != TREE_ASSIGNMENT && sql_node_has(value, TREE_COLUMN)))
         return false;
-    SQL_ASSERT(terms->count < table->column_count);
+    if (SQL_CHECK(NULL, terms->count < table->column_count) != KILN_OK)
+        return false;
     terms->list[terms->count] = (struct sql_term){column, scalar_match(write, value)};
     return terms->list[terms->count++].value != NULL;
 }

@@ -316,7 +316,7 @@ span_translate(const struct compiler *compiler, struct sql_span span, sqlite3_st
                                                    : sql_tree_parse(span, &translation.tree)));
     SQL_EACH_INNER_FIRST (at, translation.tree->root, UINT64_MAX)
         SQL_TRY(node_translate(&translation, at));
-    SQL_ASSERT(translation.leaking_count == 0);
+    SQL_TRY(SQL_CHECK(compiler->sql, translation.leaking_count == 0));
 out:
     rc = sql_edits_finish(compiler->sql, &translation.edits, translation.tree, rc, &translated);
     if (rc == KILN_OK)
@@ -522,7 +522,7 @@ sql_routine_run(struct sql_routine *routine, struct sql_row *row, int mode)
     kiln_status rc = program_take(routine, row, &program);
     if (rc != KILN_OK)
         return rc;
-    SQL_ASSERT(sql->depth > 0 && !program->busy);
+    SQL_REQUIRE(sql, sql->depth > 0 && !program->busy);
     routine->running++;
     program->busy = true;
     rc = program_run(program, row, mode);

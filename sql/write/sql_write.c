@@ -97,7 +97,8 @@ record_store(struct sql_row *row)
     uint64_t previous = row->old_id != 0 ? row->old_id : row->replaced;
     kiln_status rc;
 
-    SQL_ASSERT(txn != NULL && (row->sql->writes || row->sql->external) && !row->skipped);
+    SQL_REQUIRE(table->sql,
+                txn != NULL && (row->sql->writes || row->sql->external) && !row->skipped);
     if (previous != 0 && previous != row->id &&
         (rc = sql_remote_change(table, previous)) != KILN_OK)
         return rc;
@@ -241,7 +242,8 @@ sql_row_move_note(const struct sql_row *row)
     kiln_datum key[2];
     struct sql_bucket *move = move_find(row, key);
 
-    SQL_ASSERT(sql_is_writing(row->sql) && row->id != row->old_id); /* its end frees the moves */
+    SQL_REQUIRE(row->sql,
+                sql_is_writing(row->sql) && row->id != row->old_id); /* its end frees the moves */
     moves->key_count = 2;
     if (move != NULL)
         move->first->ids[0] = row->id;
@@ -641,7 +643,9 @@ sql_row_run(struct sql_row *row)
 {
     kiln_status rc = sql_row_enter(row);
 
-    SQL_ASSERT(!row->is_foreign && (row->old == NULL) == (row->verb == SQL_INSERT));
+    if (rc == KILN_OK)
+        rc = SQL_CHECK(row->sql,
+                       !row->is_foreign && (row->old == NULL) == (row->verb == SQL_INSERT));
     row->rules = row->table->rules;
     if (rc == KILN_OK)
         rc = row->verb == SQL_INSERT   ? row_insert(row, NULL)

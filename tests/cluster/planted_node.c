@@ -8,6 +8,8 @@
  *   planted_check                                   a check fails, after the key was written
  *   planted_slow                                    the request takes a minute, if the file
  *                                                   "slow" exists; it removes that file
+ *
+ * A check also fails if SQL writes a row whose id is a multiple of 3 to the table "planted".
  */
 #include <signal.h>
 #include <stdlib.h>
@@ -15,7 +17,7 @@
 #include <unistd.h>
 
 #include "batch/schema_change.h"
-#include "kiln_sql.h"
+#include "sql/sql_write_internal.h"
 
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 #define WRAPPED(name) extern __typeof__(name) __real_##name, __wrap_##name
@@ -24,6 +26,7 @@ WRAPPED(kiln_put);
 WRAPPED(kiln_sql_prepare);
 WRAPPED(kiln_txn_commit);
 WRAPPED(schema_change_begin);
+WRAPPED(sql_record_build);
 
 static _Thread_local bool crashes_after_commit;
 
@@ -89,6 +92,17 @@ __wrap_kiln_txn_commit(kiln_txn *txn)
     if (crashes_after_commit)
         abort();
     return status;
+}
+
+/* The check is the product's own: a row has either values or items. */
+kiln_status
+__wrap_sql_record_build(struct sql_row *row)
+{
+    struct sql_row broken = {.sql = row->sql, .table = row->table};
+    const bool is_planted = row->values != NULL && strcmp(row->table->name, "planted") == 0;
+    const bool breaks = is_planted && sqlite3_value_int(row->values[0]) % 3 == 0;
+
+    return __real_sql_record_build(breaks ? &broken : row);
 }
 
 /* It runs on the loop's thread. */

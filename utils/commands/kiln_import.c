@@ -727,6 +727,8 @@ utils_export_import(const struct utils_call *call)
         result = utils_fail(call, status,
                             "the import is either complete or absent; the next open will show "
                             "which");
+    else if (status == FTK_IN_DOUBT)
+        result = utils_fail(call, status, "the import is either complete or absent");
     else if (status == FTK_EXISTS && call->mirror != NULL)
         result = utils_fail(call, status,
                             "nothing was imported; an import creates its tables, views and "

@@ -195,6 +195,8 @@ def cluster() -> list[Planted]:
     assert kiln("cluster", "join", *(node.address for node in nodes))[0] == 0
     Client(nodes[0]).change("KILN.DB", "CREATE", "parts", "PARTITIONS", 1)
     session(url_of(nodes, "shop")).execute("CREATE TABLE t(x)")
+    for name in "shop", "parts":
+        api.connect(url_of(nodes, name)).key_put("c", "quorum", "up")
     return nodes
 
 
@@ -237,6 +239,8 @@ def a_client_does_not_carry_a_crash_to_the_next_leader() -> None:
                      "INSERT INTO t VALUES ('planted_abort')")):
         expect(result := crash(call), "the node crashed while it ran this request")
         assert "InDoubt" not in result
+    (db := session(url_of(cluster(), "shop"))).execute("BEGIN IMMEDIATE")
+    expect(crash(lambda: db.execute("SELECT 'planted_segv'")), "OperationalError")  # no RetryError
     assert [key for key, _ in shop.key_scan("c")] == [b"quorum"]
     assert crash(lambda: shop.key_put("c", "planted_late", "v")) is None
     assert [key for key, _ in shop.key_scan("c")] == [b"planted_late", b"quorum"]
@@ -284,6 +288,24 @@ def a_failed_check_ends_only_its_request() -> None:
     assert all(node.process.poll() is None for node in cluster())
 
 
+def a_failed_check_ends_only_its_statement() -> None:
+    db = session(url := url_of(cluster(), "shop"))
+    db.execute("CREATE TABLE planted(id INTEGER PRIMARY KEY)")
+    db.execute("BEGIN")
+    db.execute("INSERT INTO planted VALUES (1)")
+    for text in ("INSERT INTO planted VALUES (2), (3)", "INSERT OR FAIL INTO planted VALUES (2), (3)",
+                 "INSERT OR IGNORE INTO planted VALUES (2), (3)", "UPDATE planted SET id = abs(6)"):
+        expect(outcome(db.execute, text), "internal error at sql/write/sql_record.c:")
+    db.execute("INSERT INTO planted VALUES (4)")
+    db.execute("COMMIT")
+    text = "INSERT INTO planted VALUES (5), (6)"
+    expect(outcome(db.execute, text), "internal error")
+    expect(outcome(api.connect(url).sql, text), "InternalError")
+    expect(kiln("sql", url, text), "(INTERNAL)")
+    assert db.execute("SELECT id FROM planted").fetchall() == [(1,), (4,)]
+    assert all(node.process.poll() is None for node in cluster())
+
+
 # ---- timeouts ----
 
 @contextlib.contextmanager
@@ -302,6 +324,7 @@ def statuses(place: str, *commands: str) -> list[int]:
         began = time.monotonic()
         status, output = kiln(*words.replace("@", place).split(), "--timeout", "2s", text=text)
         print(f"{time.monotonic() - began:5.1f} s: {status}: {command!r}: {output.strip()}")
+        assert "time" in output, output
         return status
 
     return list(threads.map(one, commands))
@@ -315,6 +338,7 @@ def the_timeout_ends_a_wait_for_the_writer_lock() -> None:
     for place in url_of(cluster(), "shop"), "held.db":
         holder = session(place)
         holder.execute("CREATE TABLE IF NOT EXISTS t(x)")
+        assert kiln("put", place, "c", "other", "v", "--create")[0] == 0
         holder.execute("BEGIN IMMEDIATE")
         holder.execute("INSERT INTO t VALUES (0)")
         assert set(statuses(place, *WRITES)) == {1}
@@ -331,7 +355,31 @@ def the_timeout_holds_against_frozen_nodes() -> None:
         assert 0 not in statuses(addresses, "cluster create @ new", "cluster user list @")
 
 
-def a_commit_without_a_quorum_is_in_doubt() -> None:
+def the_timeout_of_a_client_holds_without_a_quorum() -> None:
+    def timed(call: Callable[[], Any]) -> Any:
+        began, result = time.monotonic(), outcome(call)
+        print(f"{time.monotonic() - began:5.1f} s: {result}")
+        return result
+
+    nodes, leader = cluster(), one_of("shop", True)
+    for stopped in [node for node in nodes if node != leader], nodes:
+        shop, parts = (api.connect(url_of(nodes, name), timeout=2) for name in ("shop", "parts"))
+        calls = [functools.partial(shop.key_put, "c", "late", "v"),
+                 functools.partial(parts.key_put, "c", "late", "v"),
+                 functools.partial(kiln, "put", url_of(nodes, "shop"), "c", "late", "v",
+                                   "--timeout", "2s")]
+        for call in calls:
+            call()
+        with frozen(*(node.process for node in stopped)):
+            futures = [threads.submit(timed, call) for call in calls]
+            for future in futures[:2]:
+                expect(future.result(), "in time")
+            assert futures[2].result()[0] in (1, IN_DOUBT)
+        one_of("shop", True)
+        one_of("parts.0", True)
+
+
+def a_commit_on_a_frozen_leader_is_in_doubt() -> None:
     for name, group in ("shop", "shop"), ("parts", "parts.0"):
         leader = one_of(group, True)
         shell = subprocess.Popen(
@@ -354,7 +402,7 @@ def the_timeout_holds_against_a_frozen_owner() -> None:
                              stdout=subprocess.PIPE, text=True)
     atexit.register(owner.kill)
     assert owner.stdin is not None and owner.stdout is not None
-    print("put c a 1\nget c a", file=owner.stdin, flush=True)
+    print("put c a 1 --create\nget c a", file=owner.stdin, flush=True)
     assert owner.stdout.readline() == "1\n"
     with frozen(owner):
         assert set(statuses("owned.db", *WRITES)) <= {1, IN_DOUBT}
@@ -365,6 +413,8 @@ run([a_retry_with_a_forgotten_id_is_in_doubt,
      a_name_of_the_program_is_never_forgotten,
      a_client_does_not_carry_a_crash_to_the_next_leader, the_command_does_not_carry_a_crash,
      a_follower_or_gateway_does_not_carry_a_crash, a_killed_leader_stays_invisible,
-     a_failed_check_ends_only_its_request, the_timeout_ends_a_wait_for_the_writer_lock,
-     the_timeout_holds_against_frozen_nodes, a_commit_without_a_quorum_is_in_doubt,
+     a_failed_check_ends_only_its_request, a_failed_check_ends_only_its_statement,
+     the_timeout_ends_a_wait_for_the_writer_lock,
+     the_timeout_holds_against_frozen_nodes, the_timeout_of_a_client_holds_without_a_quorum,
+     a_commit_on_a_frozen_leader_is_in_doubt,
      the_timeout_holds_against_a_frozen_owner])

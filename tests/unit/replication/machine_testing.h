@@ -22,6 +22,7 @@
 enum { RIG_SHARD = 1, RIG_START_MS = 1000000, WORDS_MAX = 24 };
 
 struct rig {
+    bool keeps_clients; /* its entries have ENTRY_VERSION_KEEPS */
     kiln_db *db;
     struct store *store;
     struct machine *machine;
@@ -138,6 +139,7 @@ rig_submit(struct rig *rig, struct ftk_buffer *request)
         ftk_buffer_release(request);
     }
     request_entry_seal(&bytes, rig->now_ms, rig->index);
+    request_entry_keep_clients(&bytes, rig->keeps_clients, true);
     entry.bytes = ftk_buffer_span(&bytes);
     MUST(machine_apply(rig->machine, &entry, 1));
     FTK_ASSERT(!blind || rig_is_blind_reply(&reply));

@@ -389,6 +389,55 @@ ON_BOTH(a_silent_client_loses_its_replies_and_is_still_not_served_twice)
     CHECK_HAS(once(rig, "silent", 9, "incr n"), "-TOOOLD");
 }
 
+static void
+retired_count_set(struct rig *rig, uint64_t count)
+{
+    struct view view;
+    struct head head;
+
+    view__begin(&view, rig->store, true);
+    view__head_load(&view, RIG_SHARD, &head);
+    head.clients_retired = count;
+    view__head_save(&view, &head);
+    MUST(view__commit(&view));
+}
+
+ON_BOTH(only_an_entry_of_the_first_version_forgets_a_retired_client)
+{
+    SAYS("set big #20000", "+OK");
+    CHECK_STR(once(rig, "silent", 9, "incr n"), ":1");
+    rig->keeps_clients = true;
+    retired_count_set(rig, ONCE_RETIRED_MAX);
+    for (uint64_t n = 0; n < 4 * ONCE_WINDOW; n++)
+        once(rig, (const char *[]){"t", "u", "v", "w"}[n / ONCE_WINDOW], n, "get big");
+    CHECK_HAS(once(rig, "silent", 9, "incr n"), "-TOOOLD");
+    rig->keeps_clients = false; /* as a replica of release 0.4.0 applies it */
+    once(rig, "w", 4 * ONCE_WINDOW, "get big");
+    CHECK_STR(once(rig, "silent", 9, "incr n"), ":2");
+}
+
+static void
+a_leader_keeps_clients_only_if_every_replica_can(void)
+{
+    static const struct {
+        uint64_t retired;
+        bool all_support;
+        uint8_t version;
+    } rows[] = {{0, true, 1},
+                {1, true, 2},
+                {ONCE_RETIRED_MAX, false, 1},
+                {ONCE_RETIRED_MAX + 1, false, 2}};
+
+    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+        struct ftk_buffer entry = {0};
+
+        request_entry_begin(&entry);
+        request_entry_keep_clients(&entry, rows[i].retired, rows[i].all_support);
+        CHECK_EQ(entry.bytes[0], rows[i].version);
+        ftk_buffer_release(&entry);
+    }
+}
+
 /* ---- collections ---- */
 
 ON_BOTH(conditions_guard_items)
@@ -692,6 +741,8 @@ TEST_MAIN("machine_commands", TEST(only_the_clock_of_the_log_expires_a_key),
           TEST(an_entry_that_is_too_much_work_sends_the_rest_back),
           TEST(malformed_requests_change_nothing), TEST(a_request_with_an_id_is_done_once),
           TEST(a_silent_client_loses_its_replies_and_is_still_not_served_twice),
+          TEST(only_an_entry_of_the_first_version_forgets_a_retired_client),
+          TEST(a_leader_keeps_clients_only_if_every_replica_can),
           TEST(conditions_guard_items), TEST(a_batch_is_all_or_nothing),
           TEST(ranges_are_ordered_and_bounded),
           TEST(reads_stop_early_and_tell_what_their_replies_hold),
