@@ -133,7 +133,7 @@ UTILS_OPTION(STALE, "stale", NULL, "accept an older state: the last checkpoint, 
 UTILS_OPTION(THREADS, "threads", "N", "threads that compress (4) or convert records (one per CPU)")
 UTILS_OPTION(THROUGH, "through", "KEY", "only keys up to and including this one")
 UTILS_OPTION(TIMEOUT, "timeout", "TIME",
-             "wait this long for the writer, an index, a cluster change (5m) or a node (2s)")
+             "wait this long for a lock, an owner, a leader, an index or a cluster change")
 UTILS_OPTION(TLS_CA, "tls-ca", "FILE", "connect with TLS, and trust this CA certificate")
 UTILS_OPTION(TLS_CERT, "tls-cert", "FILE", "client certificate, for nodes that require one")
 UTILS_OPTION(TLS_KEY, "tls-key", "FILE", "private key of the client certificate")
