@@ -187,7 +187,8 @@ words_run(struct utils_shell *shell, const struct utils_words *words)
     fflush(stdout);
     result = utils_diversion_begin(&call, &in, fopen(in.path, "re"));
     if (result == UTILS_OK && out.path != NULL)
-        result = utils_diversion_begin(&call, &out, utils_output_open(&call, out.path, words->appends));
+        result =
+            utils_diversion_begin(&call, &out, utils_output_open(&call, out.path, words->appends));
     if (result == UTILS_OK)
         result = utils_call_run(&call);
     return utils_diversion_end(&call, &in, utils_diversion_end(&call, &out, result));
