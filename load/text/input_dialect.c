@@ -17,7 +17,7 @@ struct row {
     size_t count, filled; /* cells; count is 0 if the row is malformed */
     struct ftk_text first, last;
     uint64_t typed; /* a bit for each of the first cells that is a number, a date or a boolean */
-    bool after_blank, first_quoted, comment;
+    bool after_blank, comment;
     bool spaced; /* a space follows a separator */
 };
 
@@ -54,7 +54,6 @@ row_describe(const struct input_head *head, struct row *row)
     row->count = split->count;
     row->filled = split->filled;
     row->first = split->cells[0].text;
-    row->first_quoted = split->cells[0].quoted;
     row->last = split->cells[stored - 1].text;
     for (size_t i = 0; i < stored && i < 64; i++) {
         row->typed |= (uint64_t)input__is_typed(head->input, split->cells[i].text) << i;
