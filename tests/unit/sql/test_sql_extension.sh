@@ -108,6 +108,21 @@ for mode in "ro", "rw":
 first.close()
 second.close()
 
+# Only the mode 'stale' lacks commits, and no other connection gets its database.
+first = connect("SELECT kiln_attach('lag.db')")
+first.execute("SELECT kiln_ddl('CREATE TABLE t(a)')")
+first.close()
+old = connect("SELECT kiln_attach('lag.db', 'stale')")
+second = connect("SELECT kiln_attach('lag.db', 'ro')")
+first = connect("SELECT kiln_attach('lag.db')")
+assert old.execute("SELECT count(*) FROM t").fetchall() == [(0,)]
+first.execute("INSERT INTO t VALUES (1)")
+first.commit()
+assert second.execute("SELECT count(*) FROM t").fetchall() == [(1,)]
+refused(old, "INSERT INTO t VALUES (2)", "")
+for connection in first, second, old:
+    connection.close()
+
 OLD, NEW = f"'key', x'{'81' * 32}'", "'key_file', 'new.key'"
 with open("new.key", "w") as file:
     file.write("82" * 32)
