@@ -17,8 +17,12 @@ ftk_origin_find(struct ftk_dir *dir, char **origin_out)
     const struct ftk_error before = *ftk_error_last();
 
     *origin_out = NULL;
-    if (dir->disk == ftk_disk_native() && ftk_dir_locate(dir, origin_out) == FTK_NOMEM)
-        return FTK_NOMEM;
+    if (dir->disk != ftk_disk_native())
+        return FTK_OK;
+    const ftk_status rc = ftk_dir_locate(dir, origin_out);
+
+    if (rc == FTK_NOMEM)
+        return rc;
     ftk_error_set(&before);
     return FTK_OK;
 }

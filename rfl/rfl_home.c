@@ -77,7 +77,8 @@ ftk_status
 rfl_presence_check(struct rfl_log *log)
 {
     FTK_ASSERT(!log->read_only);
-    bool lost = ftk_file_is_lost(log->home, log->home_origin, RFL_LOCK_NAME, &log->lock_file->identity);
+    bool lost =
+        ftk_file_is_lost(log->home, log->home_origin, RFL_LOCK_NAME, &log->lock_file->identity);
 
     ftk_mutex_lock(&log->mutex);
     const struct rfl__segment *segment = log->buffers[log->active].segment;

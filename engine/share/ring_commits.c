@@ -421,7 +421,7 @@ ring_first_rejected(const struct ring *ring, uint64_t generation)
     return atomic_load(&verdict->successor) == generation + 1 ? first : 0;
 }
 
-/* Later commits were built on the rejected one.  A fault of the files would have stopped them too. */
+/* Later commits were built on the rejected one.  Some causes would have stopped them too. */
 static ftk_status
 rejection(const struct ring *ring, uint64_t generation, bool is_first)
 {

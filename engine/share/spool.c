@@ -138,21 +138,21 @@ out:
 ftk_status
 spool_open(struct spool *spool, const kiln_db *db, struct ftk_span label, struct spool *relayed)
 {
-    ftk_status rc = FTK_NOTFOUND;
+    const bool labeled = label.size == sizeof(spool->label); /* an owner's own commit is not */
+    ftk_status rc = FTK_OK;
 
     *spool = (struct spool){.cipher = db->keys.data};
-    if (label.size == sizeof(spool->label)) { /* an owner's own commit has no label */
+    if (labeled) {
         memcpy(&spool->label, label.bytes, label.size);
         spool->in_memory = relayed->memory.size > 0 && relayed->label.seed == spool->label.seed;
-        if (!spool->in_memory)
-            rc = ftk_file_open_in(db->dir, SPOOL_FILE, FTK_OPEN_READ_ONLY, &spool->file);
     }
     if (spool->in_memory) {
         spool->memory = relayed->memory;
         relayed->memory = (struct ftk_buffer){0};
-        rc = FTK_OK;
+    } else if (labeled) {
+        rc = ftk_file_open_in(db->dir, SPOOL_FILE, FTK_OPEN_READ_ONLY, &spool->file);
     }
-    if (rc == FTK_NOTFOUND)
+    if (!labeled || rc == FTK_NOTFOUND)
         return FTK_ANSWER(FTK_CONFLICT, "the process that was logging it has died");
     return rc == FTK_OK && spool->label.bytes == 0 ? damaged() : rc;
 }

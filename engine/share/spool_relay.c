@@ -56,8 +56,8 @@ spool_relay(struct guest_wait *wait, const struct spool *spool)
         const uint64_t received = atomic_load(&relay->received);
 
         if (received <= offset && ++setbacks == SETBACKS_MAX)
-            return FTK_FAIL(FTK_NOSPACE, "nothing was committed: the disk is full, and the owner "
-                                         "cannot hold the transaction; delete less at a time");
+            FTK_TRY(FTK_FAIL(FTK_NOSPACE, "nothing was committed: the disk is full, and the owner "
+                                          "cannot hold the transaction; delete less at a time"));
         offset = received;
     }
 out:

@@ -276,6 +276,22 @@ class Synchronous(unittest.TestCase):
             kiln.open(path + "/c", create=True, durability=kiln.Durability.OS))
         self.assertEqual(self.levels(kiln.dbapi.connect(database)), [1, 1, 3, 1, 1])
 
+    def test_a_full_commit_without_a_change_syncs_once(self):
+        path = self.enterContext(tempfile.TemporaryDirectory())
+        database = self.enterContext(kiln.open(path, create=True, durability=kiln.Durability.OS))
+        weak, full = (self.enterContext(contextlib.closing(
+            kiln.dbapi.connect(database, isolation_level=None))) for _ in range(2))
+        weak.execute("CREATE TABLE t(a PRIMARY KEY)")
+        full.execute("PRAGMA synchronous = FULL")
+        scripts = ("BEGIN IMMEDIATE; COMMIT", "INSERT OR IGNORE INTO t VALUES (0)",
+                   "DELETE FROM t WHERE a < 0")
+        for number, script in enumerate(scripts):
+            weak.execute("INSERT INTO t VALUES (?)", (number,))
+            before = database.stat()["rfl_syncs"]
+            full.executescript(script)
+            full.executescript(script)
+            self.assertEqual(database.stat()["rfl_syncs"], before + 1, script)
+
 
 class Tracing(unittest.TestCase):
     def trace(self, connection):

@@ -546,7 +546,8 @@ removed_log_accepts_nothing(void)
     (void)rfl_streams_close(streams);
 }
 
-TEST_MAIN("streams", TEST(removed_log_accepts_nothing), TEST(changes_are_kept), TEST(change_that_cannot_follow_is_not_written),
+TEST_MAIN("streams", TEST(removed_log_accepts_nothing), TEST(changes_are_kept),
+          TEST(change_that_cannot_follow_is_not_written),
           TEST(write_takes_one_sync), TEST(entry_takes_a_few_bytes_of_memory),
           TEST(state_of_an_idle_stream_outlives_its_segment),
           TEST(entry_of_one_stream_keeps_its_segment), TEST(replay_meets_cuts_below_its_start),

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/share/test_share_apart.c -- the ring on a file system that may copy on write. */
+/* tests/unit/engine/share/test_share_apart.c -- the ring where files may be copied on write. */
 #include <fcntl.h>
 #include <glob.h>
 
@@ -258,11 +258,12 @@ an_open_fails_if_no_process_answers(void)
 static void
 btrfs_body(void)
 {
+    const char *commands =
+        "mkdir disk && truncate -s 150M image && mkfs.btrfs image >log && mount -o loop image disk";
     const bool is_private =
         unshare(CLONE_NEWNS) == 0 && mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) == 0;
 
-    if (!is_private || !shell("mkdir disk && truncate -s 150M image && mkfs.btrfs image >log && "
-                              "mount -o loop image disk")) {
+    if (!is_private || !shell(commands)) {
         test_skip("this process cannot mount Btrfs");
         return;
     }
