@@ -137,11 +137,13 @@ class PartitionImport(OneNode):
         self.assertIn(b"already has a record", error)
         self.assertNotIn(b"2.csv", error)
 
-    def test_tables_of_the_first_release_arrive_as_records(self):
+    def test_tables_of_the_first_release_arrive_as_records_only_if_asked(self):
         target = self.partitions("target", 2)
         self.kiln("sql", "old", "--create", "CREATE TABLE t(id INTEGER PRIMARY KEY AUTOINCREMENT);"
                   "INSERT INTO t VALUES (5)")
         self.kiln("collection", "drop", "old", "kiln.schema")
-        self.assertIn("table t arrives as plain records", self.copy("old", target))
+        export = self.kiln("export", "old").stdout
+        self.assertIn(b"--accept-loss", self.kiln("import", target, data=export, status=1).stderr)
+        self.kiln("import", target, "--accept-loss", data=export)
         self.kiln("record", "load", target, "t", data=b'{"id":6}')
         self.assertEqual(self.outcomes(target, ["SELECT id FROM t"])[0][0][0], ["(5,)", "(6,)"])
