@@ -22,6 +22,8 @@
 /* Programs write "no date" as one in the year 1, 1753, 1899 or 1900. */
 #define DATE_MIN_TEXT "1901"
 #define DATE_MIN_US (INT64_C(-2177452800) * EXPIRY_SECOND)
+/* A date this near to 1970-01-01 is a 0 or a -1 that a program has converted, in any zone. */
+#define NEAR_ZERO_US (2 * DAY_SECONDS * EXPIRY_SECOND)
 
 /* Texts with different zones are not in the order of their times.  So a scan ends only after this
  * many that are not due. */
@@ -80,7 +82,9 @@ number_verdict(double number, uint8_t field_type, int64_t cutoff_us)
 static enum verdict
 date_verdict(int64_t us, int64_t cutoff_us)
 {
-    if (us < DATE_MIN_US)
+    const bool is_near_zero = us > -NEAR_ZERO_US && us < NEAR_ZERO_US;
+
+    if (us < DATE_MIN_US || is_near_zero)
         return NO_TIME;
     return us <= cutoff_us ? DUE : EARLY;
 }
@@ -138,6 +142,16 @@ integers_scan(const struct scan *scan, kiln_type type, int64_t low, int64_t high
 }
 
 static ftk_status
+dates_scan(const struct scan *scan)
+{
+    const ftk_status rc = integers_scan(scan, KILN_DATETIME, DATE_MIN_US, -NEAR_ZERO_US);
+
+    if (rc != FTK_OK)
+        return rc;
+    return integers_scan(scan, KILN_DATETIME, NEAR_ZERO_US, scan->cutoff_us);
+}
+
+static ftk_status
 numbers_scan(const struct scan *scan)
 {
     const double seconds = (double)scan->cutoff_us / EXPIRY_SECOND;
@@ -168,14 +182,16 @@ static ftk_status
 texts_scan(const struct scan *scan)
 {
     const int64_t seconds = seconds_of(scan->cutoff_us);
-    char texts[2][48];
+    char texts[4][48];
     const kiln_item middle = day_text(seconds, "T", texts[0]);
     const kiln_item first = {.type = KILN_TEXT, .data = {DATE_MIN_TEXT, strlen(DATE_MIN_TEXT)}};
-    const ftk_status rc = range_scan(scan, first, middle);
+    ftk_status rc;
 
-    if (rc != FTK_OK)
-        return rc;
-    return range_scan(scan, middle, day_text(seconds + 2 * DAY_SECONDS, "", texts[1]));
+    FTK_TRY(range_scan(scan, first, day_text(-DAY_SECONDS, "", texts[1])));
+    FTK_TRY(range_scan(scan, day_text(DAY_SECONDS, "", texts[2]), middle));
+    FTK_TRY(range_scan(scan, middle, day_text(seconds + 2 * DAY_SECONDS, "", texts[3])));
+out:
+    return rc;
 }
 
 static int
@@ -210,7 +226,7 @@ expiry__list(kiln_txn *txn, const struct expiry_setting *setting, int64_t now_us
     const uint8_t type = scan.index->parts[0].type;
 
     if (type == KILN_DATETIME || type == KILN_ANY)
-        FTK_TRY(integers_scan(&scan, KILN_DATETIME, DATE_MIN_US, scan.cutoff_us));
+        FTK_TRY(dates_scan(&scan));
     if (type == KILN_INT)
         FTK_TRY(integers_scan(&scan, KILN_INT, SECONDS_MIN, seconds_of(scan.cutoff_us)));
     if (type == KILN_DOUBLE || type == KILN_ANY)

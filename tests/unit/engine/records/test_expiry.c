@@ -20,6 +20,7 @@
 #define DAY (24 * HOUR)
 #define YEAR (365 * DAY)
 #define START INT64_C(1772366400) /* 2026-03-01 12:00:00 UTC */
+#define LONG_AGO INT64_C(1000000000)
 
 /* ---- the clocks: the wall and the boot clock stand still until a test moves them ---- */
 
@@ -316,9 +317,15 @@ an_implausible_time_never_expires(void)
                               real(20991231),
                               text_item("0001-01-01T00:00:00Z"),
                               text_item("1900-01-01 00:00:00"),
+                              text_item("1969-12-31 19:00:00"),
+                              text_item("1970-01-01T00:00:00Z"),
+                              instant(0),
+                              instant(-1),
                               instant(-62135596800)};
-    const kiln_item due[] = {integer(100000000), real(100000000), real(2441745),
-                             text_item("1901-01-01"), instant(-1)};
+    const kiln_item due[] = {integer(100000000),      real(100000000),
+                             real(2441745),           text_item("1901-01-01"),
+                             text_item("1969-12-30"), text_item("1970-01-03"),
+                             instant(-2 * DAY),       instant(2 * DAY)};
     const kiln_type types[] = {KILN_ANY, KILN_INT, KILN_DOUBLE, KILN_TEXT, KILN_DATETIME};
     struct shop shop = shop_open(KILN_MANUAL_TASKS, KILN_ANY, 0);
 
@@ -393,8 +400,8 @@ containers_take_turns(void)
     bool more;
 
     container_define(&small, "small", KILN_DATETIME, 0, 0);
-    add_many(&big, 1000, (kiln_item[]){instant(0)}, 1);
-    add(&small, instant(0));
+    add_many(&big, 1000, (kiln_item[]){instant(LONG_AGO)}, 1);
+    add(&small, instant(LONG_AGO));
     for (int i = 0; i < 8; i++)
         OK(kiln_tasks_step(big.db, 10, &more));
     CHECK_EQ(count(&small), 0);
@@ -457,7 +464,7 @@ the_setting_needs_its_index(void)
     OK(kiln_txn_commit(txn));
     CHECK_EQ(info_of(&shop).index, next);
     CHECK_EQ(info_of(&shop).after_seconds, DAY);
-    add(&shop, instant(0));
+    add(&shop, instant(LONG_AGO));
     CHECK_EQ(left(&shop), 0);
 
     txn = records_begin(shop.db, KILN_WRITE);
@@ -479,7 +486,7 @@ delegated_expiry_only_lists(void)
 
     OK(expiry_delegate(txn, shop.container, shop.at, 0));
     OK(kiln_txn_commit(txn));
-    add_many(&shop, 2, (kiln_item[]){instant(1), instant(0)}, 2);
+    add_many(&shop, 2, (kiln_item[]){instant(LONG_AGO + 1), instant(LONG_AGO)}, 2);
     add(&shop, instant(wall + 1));
     CHECK_EQ(left(&shop), 3);
     txn = records_begin(shop.db, KILN_READ);
@@ -503,7 +510,7 @@ a_bad_row_is_reported(void)
     kiln_coll coll;
     bool more;
 
-    add(&shop, instant(0));
+    add(&shop, instant(LONG_AGO));
     memset(row, 0xff, sizeof(row));
     row[0] = EXPIRY_ROW_FORM;
     for (uint8_t number = 0; number < 2; number++) {
@@ -809,7 +816,7 @@ a_durable_commit_starts_the_timer(void)
 
         OK(kiln_container_expire(txn, shop.container, 0, 0));
         OK(kiln_txn_commit(txn));
-        add(&shop, instant(0));
+        add(&shop, instant(LONG_AGO));
         OK(kiln_close(shop.db));
         shop.db = open_with(0);
         OK(kiln_txn_begin_with(shop.db, &options, &txn));
