@@ -8,7 +8,8 @@
 #include <unistd.h>
 
 #define SCHEME "kiln://"
-#define FORM SCHEME "USER:PASSWORD@HOST:PORT/DATABASE"
+/* The brackets keep ftk_url_conceal from taking this for a password. */
+#define FORM SCHEME "USER[:PASSWORD]@HOST:PORT/DATABASE"
 #define WORD_ENDS " \t\r\n\""
 #define HOST_BYTES "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_"
 

@@ -86,6 +86,9 @@ a_path_is_no_address(void)
 
     for (size_t i = 0; i < sizeof(refused) / sizeof(refused[0]); i++)
         CHECK_STATUS(ftk_url_path_check(refused[i]), FTK_INVALID);
+    struct ftk_error refusal = *ftk_error_last();
+
+    CHECK(!ftk_url_conceal(refusal.text)); /* the command must print the whole form */
     for (size_t i = 0; i < sizeof(paths) / sizeof(paths[0]); i++)
         CHECK_STATUS(ftk_url_path_check(paths[i]), FTK_OK);
 }
