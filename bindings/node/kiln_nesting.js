@@ -8,7 +8,7 @@
 'use strict';
 
 const {AsyncLocalStorage} = require('node:async_hooks');
-const {isAsyncFunction} = require('node:util').types;
+const {isAsyncFunction, isGeneratorFunction} = require('node:util').types;
 const {K, KilnError} = require('./kiln_native.js');
 
 const DEADLOCK_MS = 2000;
@@ -32,6 +32,8 @@ function enclosingTransaction(connection) {
 }
 
 function callWith(scopes, work, txn) {
+    if (isGeneratorFunction(work)) // its body would not run before the transaction has ended
+        throw new TypeError('the callback of a transaction cannot be a generator function');
     const outer = calling;
     calling = scopes;
     try {

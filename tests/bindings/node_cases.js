@@ -438,6 +438,14 @@ test('a function that returns a promise of another make is not committed by halv
     db.close();
 });
 
+test('a generator function is no callback, because its writes would never run', async () => {
+    const db = kiln.openMemory();
+    assert.throws(() => db.write(function* (txn) { yield things(txn); }), /generator/);
+    await assert.rejects(db.writeAsync(async function* (txn) { yield things(txn); }), /generator/);
+    db.write(things);
+    db.close();
+});
+
 test('closeAsync does not wait for a writer that nobody will end', async () => {
     const db = fresh('left'), left = db.beginWrite();
     things(left).put('left', '');
