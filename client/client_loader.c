@@ -232,7 +232,7 @@ kiln_client_loader_open(kiln_client *client, const kiln_client_call *options,
     *loader_out = loader;
     loader = NULL;
 out:
-    kiln_client_loader_close(loader);
+    kiln_client_loader_abort(loader);
     return client__leave(rc);
 }
 
@@ -345,6 +345,14 @@ kiln_client_loader_flush(kiln_client_loader *loader)
 
 void
 kiln_client_loader_close(kiln_client_loader *loader)
+{
+    if (loader != NULL && loader->error.status == FTK_OK)
+        (void)kiln_client_loader_flush(loader);
+    kiln_client_loader_abort(loader);
+}
+
+void
+kiln_client_loader_abort(kiln_client_loader *loader)
 {
     if (loader == NULL || (loader->call.map != NULL && loader->call.client->forks != client__forks))
         return;

@@ -408,7 +408,7 @@ work(void *context)
         cluster->added += added;
         ftk_mutex_unlock(&cluster->mutex);
     }
-    kiln_client_loader_close(worker->loader);
+    kiln_client_loader_abort(worker->loader);
     kiln_client_batch_free(batch);
 }
 

@@ -344,8 +344,11 @@ KILN_API kiln_status kiln_client_loader_add(kiln_client_loader *loader,
                                             const kiln_client_batch *batch);
 /* Wait until all operations have committed. */
 KILN_API kiln_status kiln_client_loader_flush(kiln_client_loader *loader);
-/* Free the loader without flushing it.  NULL is fine. */
+/* Flush the loader, and free it.  To learn whether all has committed, call
+ * kiln_client_loader_flush first.  NULL is fine. */
 KILN_API void kiln_client_loader_close(kiln_client_loader *loader);
+/* Free the loader, and discard the operations that have not been sent.  NULL is fine. */
+KILN_API void kiln_client_loader_abort(kiln_client_loader *loader);
 
 /* ---- the change feed ------------------------------------------------------------------------- */
 

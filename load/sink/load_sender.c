@@ -25,7 +25,7 @@ void
 load_sender_release(struct load_sender *sender)
 {
     sink__rounds_close(sender);
-    kiln_client_loader_close(sender->loader);
+    kiln_client_loader_abort(sender->loader);
     kiln_client_batch_free(sender->batch);
     client_mirror_release(&sender->copy);
     partition_schema_release(&sender->schema);

@@ -192,6 +192,20 @@ loader_check(void)
     CHECK_STATUS(kiln_client_loader_add(loader, batch), KILN_EXISTS);
     kiln_client_loader_close(loader);
     kiln_client_batch_clear(batch);
+
+    (void)kiln_client_batch_key_put(batch, "last", "n", 1, "end", 3);
+    MUST(kiln_client_loader_open(client, NULL, &loader));
+    MUST(kiln_client_loader_add(loader, batch));
+    kiln_client_loader_abort(loader);
+    kiln_client_batch_clear(batch);
+    CHECK_STR(run("KEYGET last n"), "(ok)");
+
+    (void)kiln_client_batch_key_put(batch, "last", "n", 1, "end", 3);
+    MUST(kiln_client_loader_open(client, NULL, &loader));
+    MUST(kiln_client_loader_add(loader, batch));
+    kiln_client_loader_close(loader);
+    kiln_client_batch_clear(batch);
+    CHECK_STR(run("KEYGET last n"), "(end)");
 }
 
 static void

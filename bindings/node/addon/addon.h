@@ -45,7 +45,7 @@
 #define ADDON_CLIENT_CALLS(X) \
     X(kiln_client_attach) X(kiln_client_batch_free) X(kiln_client_batch_new) \
     X(kiln_client_batch_words) X(kiln_client_close) X(kiln_client_create) X(kiln_client_drop) \
-    X(kiln_client_error) X(kiln_client_loader_add) X(kiln_client_loader_close) \
+    X(kiln_client_error) X(kiln_client_loader_add) X(kiln_client_loader_abort) \
     X(kiln_client_loader_flush) X(kiln_client_loader_open) X(kiln_client_open) \
     X(kiln_client_partitions) X(kiln_client_reply_free) X(kiln_client_split) \
     X(kiln_client_sql_close) X(kiln_client_sql_next) X(kiln_client_sql_open) \

@@ -72,7 +72,7 @@ static void
 handle_close(const struct addon_library *lib, struct handle *handle)
 {
     lib->kiln_client_sql_close(handle->cursor);
-    lib->kiln_client_loader_close(handle->loader);
+    lib->kiln_client_loader_abort(handle->loader);
     lib->kiln_client_feed_close(handle->feed);
     lib->kiln_client_close(handle->client);
     *handle = (struct handle){0};

@@ -53,7 +53,7 @@ class Loader:
 
     def __init__(self, client: Owner, call: c.kiln_client_call) -> None:
         def start(native: ct.c_void_p) -> Owner:
-            owner = Owner(Handle("loader", lib.kiln_client_loader_close, client.handle), client)
+            owner = Owner(Handle("loader", lib.kiln_client_loader_abort, client.handle), client)
             try:
                 owner.handle.call(lambda loader: check(
                     lib.kiln_client_loader_open(native, ct.byref(call), ct.byref(loader))))
