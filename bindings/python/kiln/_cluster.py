@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Replicated databases: a node of a cluster inside the program (kiln_cluster(3))."""
+import contextlib
 import ctypes as ct
 import logging
 import math
@@ -188,8 +189,14 @@ class Node:
         return not self._handle.pointer
 
     def close(self) -> None:
-        """Close its databases, hand over leadership and stop.  A second call does nothing."""
-        self._handle.close()
+        """Close its databases, hand over leadership and stop.  A second call does nothing.
+
+        The loaders of attached clients are flushed first.
+        """
+        with contextlib.ExitStack() as stack:
+            stack.callback(self._handle.close)
+            for replica in list(self._handle.replicas):
+                stack.callback(replica.flush_loaders, replica)
         self._inbox.drain()
 
     def __del__(self) -> None:

@@ -2,26 +2,39 @@
 """Close the open databases when the process exits, after all code that may still use them."""
 import atexit
 import contextlib
+import ctypes as ct
 import os
 import sys
 import threading
 
 from ._client_handles import close_directories, flush_loaders
 from ._handles import databases
-from ._library import interrupts
+from ._library import Error, interrupts
 
 _PATIENCE = 5.0  # seconds that the exit waits for the calls of daemon threads
 _watched_process = 0  # the multiprocessing child in which the finalizer is registered
 
 
-def _close_all() -> None:
+def _close_all() -> bool:
+    """Return False if the rows of a loader could not be stored."""
     with contextlib.ExitStack() as stack:  # the error of one does not keep the others open
         stack.callback(interrupts.stop)
         stack.callback(close_directories, _PATIENCE)
         for db in list(databases):
             if db.pointer:  # else a daemon thread is still opening it, with its inbox
                 stack.callback(db.close, _PATIENCE)
-        flush_loaders()
+        try:
+            flush_loaders()
+        except Error as error:
+            print(f"kiln: cannot store the rows of an open loader: {error}", file=sys.stderr)
+            return False
+    return True
+
+
+def _fail_after_shutdown() -> None:
+    """Set the exit status to 1.  os._exit() would keep the interpreter from flushing its files."""
+    libc = ct.CDLL(None)
+    libc.__cxa_atexit(libc._exit, ct.c_void_p(1), None)
 
 
 class _LastExitHandler:
@@ -35,8 +48,8 @@ class _LastExitHandler:
         self.exiting = True
 
     def __del__(self) -> None:
-        if self.exiting:
-            _close_all()
+        if self.exiting and not _close_all():
+            _fail_after_shutdown()
 
 
 def _other_threads() -> list[threading.Thread]:
@@ -47,7 +60,10 @@ def _other_threads() -> list[threading.Thread]:
 def _close_after_threads() -> None:
     while others := _other_threads():
         others[0].join()
-    _close_all()
+    if not _close_all():
+        with contextlib.suppress(AttributeError, OSError, ValueError):  # it may be None or closed
+            sys.stdout.flush()
+        os._exit(1)  # as multiprocessing is about to do, but with 0
 
 
 def _child_ends() -> None:
@@ -55,7 +71,7 @@ def _child_ends() -> None:
     if _other_threads():
         threading.Thread(target=_close_after_threads, name="kiln-exit", daemon=False).start()
     else:
-        _close_all()
+        _close_after_threads()
 
 
 def watch_forked_child() -> None:

@@ -306,7 +306,7 @@ def as_name(name: str) -> bytes:
     except TypeError:
         raise TypeError(f"a name must be a str, not {type(name).__name__}") from None
     if b"\0" in encoded:
-        raise InvalidError(f"the name {name!r} must not contain a zero byte")
+        raise InvalidError("a name, path or password must not contain a zero byte")
     return encoded
 
 

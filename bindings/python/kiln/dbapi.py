@@ -150,6 +150,8 @@ class Connection(sqlite3.Connection):
         for name, value in switches.items():
             if not isinstance(value, bool):
                 raise TypeError(f"{name} must be True or False")
+        if database in ("", b"") and not sqlite_defaults:  # probably a setting that is missing
+            raise ProgrammingError('the path is empty; for a database in memory, give ":memory:"')
         Connection.close(self)  # if it is initialized again
         self._target, self._credentials = _target(database, uri), credentials
         self._secret = checked_secret(secret)

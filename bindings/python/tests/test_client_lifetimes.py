@@ -12,6 +12,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import kiln
+import kiln.dbapi
 from kiln import _client_handles
 from support import Case
 from test_cluster import free_addresses
@@ -42,6 +43,12 @@ class Lifetimes(Case):
     def test_a_path_of_none_is_no_database_in_memory(self):
         self.assertRaisesRegex(TypeError, "without a path", kiln.open, None)
         self.assertRaisesRegex(TypeError, "without a path", kiln.open, path=None)
+        self.assertRaisesRegex(kiln.dbapi.ProgrammingError, "is empty", kiln.dbapi.connect, "")
+
+    def test_an_address_with_a_zero_byte_is_not_quoted(self):
+        with self.assertRaises(kiln.InvalidError) as caught:
+            kiln.connect("kiln://ada:fish@127.0.0.1:1/shop\0")
+        self.assertNotIn("fish", str(caught.exception))
 
     def test_every_end_of_a_loader_stores_its_rows_except_an_abort(self):
         ends = {"loader.close(); loader.close(); os._exit(0)": 1,
@@ -77,6 +84,32 @@ class Lifetimes(Case):
         client.loader().add("t", {"n": "no number"})
         self.assertRaises(kiln.InvalidError, self.db.close)
         self.assertTrue(self.db.closed)
+
+    def test_the_close_of_a_node_stores_the_rows_of_a_loader(self):
+        address = free_addresses(1)[0]
+        with kiln.open_node("node", address, found=True, timeout=120) as node:
+            loader = kiln.connect(node.database("shop", create=True)).loader()
+            loader.write(kiln.Batch().key_put("c", b"k", b"v"))
+        with kiln.open_node("node", address, timeout=120) as node:
+            self.assertEqual(kiln.connect(node.database("shop")).key_get("c", b"k"), b"v")
+
+    def test_an_exit_fails_if_a_loader_cannot_store_its_rows(self):
+        program = textwrap.dedent("""
+            import multiprocessing, sys, kiln
+            def load():
+                client = kiln.connect("shop")
+                client.create(exist_ok=True)
+                client.transact(kiln.Batch().define_container("t").define_field("n", int))
+                client.loader().add("t", {"n": "no number"})
+                print("buffered")
+            """)
+        in_child = ("child = multiprocessing.get_context('fork').Process(target=load); "
+                    "child.start(); child.join(); sys.exit(child.exitcode)")
+        for end in "load()", in_child:
+            with self.subTest(end=end):
+                ended = subprocess.run([sys.executable, "-c", program + end], capture_output=True)
+                self.assertEqual((ended.returncode, ended.stdout), (1, b"buffered\n"))
+                self.assertIn(b"cannot store the rows of an open loader", ended.stderr)
 
     def test_an_asynchronous_close_stores_the_rows_of_a_loader(self):
         async def load():
