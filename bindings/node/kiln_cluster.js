@@ -155,6 +155,8 @@ class NodeConnection extends Connection {
 // Opens the node, with its messages and events going to a new kiln_inbox.
 function openNative(memory, path, options, nativeOptions) {
     known(options, [...Object.keys(TEXTS), ...Object.keys(NUMBERS), 'found', 'insecure', 'shared', 'database']);
+    if (typeof options.insecure === 'string') // 'false', as from the environment, would be true
+        throw new TypeError('insecure must be true or false, not a string');
     const database = nativeOptions(memory, options.database ?? {}), out = memory.word();
     database.set({flags: database.get('flags') | (options.shared ? K.SHARED : 0)});
     const native = memory.sized('kiln_node_options', {

@@ -145,6 +145,7 @@ test('databases come from embedded ones and from backups', async (context) => {
     await assert.rejects(node.restoreDatabase('x', join(folder, 'missing')), /missing/);
     await assert.rejects(node.add('nonsense'), /HOST:PORT/);
     assert.throws(() => kiln.openNode(join(folder, 'other'), {}), /listen must be a string/);
+    assert.throws(() => kiln.openNode(join(folder, 'other'), {insecure: 'false'}), /true or false/);
 });
 
 test('nodes use TLS, and reload their certificates', async (context) => {

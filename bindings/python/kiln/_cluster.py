@@ -340,6 +340,8 @@ def open_node(path: Path, listen: str, *, found: bool = False, shared: bool = Fa
     on_event: gets the events of all databases, including EventKind.LEADER.
     tuning: for all databases, as in open().  The other arguments are in kiln_cluster(3).
     """
+    if not isinstance(insecure, bool):  # "false", as from the environment, would be true
+        raise TypeError("insecure must be True or False")
     database = tune(sized(c.kiln_options), tuning, "open_node")
     database.flags = c.KILN_SHARED if shared else 0
     flags = (c.KILN_NODE_FOUND if found else 0) | (c.KILN_NODE_INSECURE if insecure else 0)

@@ -156,6 +156,9 @@ class Cluster(Case):
         self.assertRaises(kiln.InvalidError, node.database, "no blanks", create=True)
         self.assertRaises(kiln.InUseError, kiln.open_node, "node0", free_addresses(1)[0])
 
+    def test_a_text_does_not_make_a_node_insecure(self):
+        self.assertRaises(TypeError, kiln.open_node, "node", free_addresses(1)[0], insecure="false")
+
     def test_tls_files_reach_the_node(self):
         with self.assertRaisesRegex(kiln.Error, "cannot read the TLS CA certificate ca.pem"):
             self.start(1, tls_ca="ca.pem", tls_cert="node.pem", tls_key="node.key")
