@@ -10,8 +10,8 @@
  *    one eviction serves the next hundred misses.
  *    A prefetch, which may be called inside an epoch, sees to it in time that a batch is begun.
  * 3. Second chance runs over all caches as over one: the turn passes to the next cache when the
- *    hand of this one has come round.  But a cache that has more clean pages than its database asked
- *    for is evicted first, so a small database does not push out the pages of a large one.
+ *    hand of this one has come round.  But a cache that has more clean pages than its database
+ *    asked for is evicted first, so a small database does not push out the pages of a large one.
  * 4. When nothing can be evicted because everything is dirty, the pressure hooks are called and the
  *    thread naps until pages have been cleaned.  It gives up (FTK_NOMEM) when nothing was cleaned
  *    for STUCK_NS, or for STUCK_WRITING_NS while a write pass is under way (a device that hangs for
@@ -31,9 +31,9 @@
  *    it: no thread there ever leaves their slots or lets go the mutex.
  * 9. A charge also needs address space for frames.  A cache that can get no more evicts its own
  *    pages, as if it had reached the limit.
- * 10. Pages that were pinned or dirty when the limit fell may fill the lower one.  So the first time
- *    after that when a reader finds nothing to evict, the budget grows by an *excess*, which leaves
- *    a quarter of the lower budget free.  The excess only shrinks, as those pages become evictable.
+ * 10. Pages that were pinned or dirty when the limit fell may fill the lower one.  So when a reader
+ *    first finds nothing to evict after that, the budget grows by an *excess*, which leaves a
+ *    quarter of the lower budget free.  The excess only shrinks, as those pages become evictable.
  */
 
 #include "cache/cache_internal.h"

@@ -62,7 +62,7 @@ ftk_status ftk_temp_file_open(const struct ftk_dir *parent, const char *path,
 /* Create "kiln-PURPOSE-XXXXXX" in `dir`, for this user only.  After an error the path is empty.
  * errors: FTK_IO. */
 ftk_status ftk_temp_dir_create(const char *dir, const char *purpose, char path_out[PATH_MAX]);
-/* Remove a file, or a directory with its contents.  It follows no symbolic link.  errors: FTK_IO. */
+/* Remove a file, or a directory with its contents.  It follows no link.  errors: FTK_IO. */
 ftk_status ftk_tree_remove(const char *path);
 
 #endif

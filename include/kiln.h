@@ -179,7 +179,7 @@ typedef struct kiln_options {
                                    (KILN_INVALID) */
     uint32_t flags;
     uint32_t page_bytes;        /* 4096..65536, a power of two; at creation only; 0: default */
-    uint64_t cache_bytes;       /* the cache that it asks for; 0: the default.  See kiln_cache_limit */
+    uint64_t cache_bytes;       /* the cache that it asks for (kiln_cache_limit); 0: default */
     kiln_durability durability; /* of commits that do not say otherwise */
     uint32_t lazy_ms;           /* bound of KILN_LAZY; default 100 */
     const char *rfl_dir;        /* where the roll-forward log of a new database lives; NULL:

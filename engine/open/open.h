@@ -32,7 +32,7 @@ struct db_environment {
     bool shares;            /* other processes may become its guests */
     kiln_db *handle;        /* the guest that it works for, whose directory it uses; may be NULL */
     struct tenure *tenure;  /* of an owner that works for `handle` */
-    bool is_programs; /* the program has opened it, so without cache_bytes it asks for the default */
+    bool is_programs; /* the program's: without cache_bytes it asks for the default */
     bool external_log;      /* as KILN_EXTERNAL_LOG, whatever the options say */
     struct db_sink *sink;   /* with external_log: it is replicated; may be NULL */
     const struct db_keys *keys; /* used in place of options.secret; may be NULL */

@@ -8,6 +8,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "engine/api/api_unbound.h"
 #include "engine/open/secret_held.h"
 #include "ftk/mem.h"
 #include "replication/database/database_internal.h"
@@ -258,7 +259,8 @@ databases_seed_read(struct databases *set, const struct catalog_database *entry,
     options.flags = KILN_OPEN_READONLY | KILN_EXTERNAL_LOG | KILN_NO_WARM;
     options.secret = set->options.place.secret;
     FTK_TRY(dir_path(set, entry, "", &path));
-    rc = kiln_open(path, &options, db_out);
+    FTK_TRY(kiln_open(path, &options, db_out));
+    api_cache_forgo(*db_out);
 out:
     ftk_free(path);
     return rc;

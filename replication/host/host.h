@@ -37,8 +37,8 @@ struct host_options {
     uint32_t read_threads, lingering_max;
     /* Of these the host fills in host, streams, machine, databases, secret, log and seed. */
     struct node_options node;
-    /* Of the replicated databases.  cache_bytes is for all together.  The secret is for all files of
-     * the node, and is borrowed until host_open returns. */
+    /* Of the replicated databases.  cache_bytes is for all together.  The secret is for all files
+     * of the node, and is borrowed until host_open returns. */
     kiln_options database;
 };
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/ftk/test_ftk_temp_file.c -- the place, the contents and the secrecy of temporary files. */
+/* tests/unit/ftk/test_ftk_temp_file.c -- the place, contents and secrecy of temporary files. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -126,7 +126,7 @@ a_file_behaves_as_an_array(void)
     model_compare(true);
 }
 
-/* `descriptor_out` is that of the stream's file: the second that was free, after the directory's. */
+/* `descriptor_out` is that of the stream's file: the second free one, after the directory's. */
 static FILE *
 stream_fill(bool encrypts, size_t size, int *descriptor_out)
 {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The databases of a process share one cache.  No open lowers its limit, and no limit fails a read. */
+/* Databases share one cache.  No open lowers its limit, and no limit fails a read. */
 #include "tests/unit/engine/engine_testing.h"
 
 #define MIB (UINT64_C(1) << 20)

@@ -339,7 +339,7 @@ small_cache_body(void)
     kiln_db *writer, *reader;
     kiln_txn *txn;
 
-    options.cache_bytes = 8 << 20;
+    MUST(kiln_cache_limit(8 << 20));
     MUST(kiln_open(path, &options, &writer));
     reader = open_guest(KILN_OPEN_READONLY);
     txn = begin(writer, KILN_WRITE);

@@ -125,7 +125,7 @@ readers_of_a_former_owner_keep_their_snapshots(void)
     kiln_db *first, *second;
 
     case_begin();
-    options.cache_bytes = 4 << 20;
+    MUST(kiln_cache_limit(4 << 20));
     MUST(kiln_open(path, &options, &first));
     second = open_guest(0);
     keys_store(first, 1);
@@ -164,7 +164,7 @@ a_secondary_does_not_hide_the_readers_of_a_former_owner(void)
     kiln_txn *older, *marked;
 
     case_begin();
-    options.cache_bytes = 4 << 20;
+    MUST(kiln_cache_limit(4 << 20));
     MUST(kiln_open(path, &options, &first));
     second = open_guest(0);
     keys_store(first, 1);
