@@ -83,6 +83,20 @@ tour_choose(const struct client_tour *tour, size_t count, bool *suspects_out)
     return next[next[0] == SIZE_MAX];
 }
 
+/* Only the time that silent members take counts, because the caller may work with one for long. */
+static bool
+tour_is_late(struct client_tour *tour)
+{
+    kiln_client *client = tour->channel->client;
+    const uint64_t now_ms = client__now_ms();
+
+    ftk_mutex_lock(&client->mutex);
+    if (client->suspect_ms[tour->node] > now_ms)
+        tour->silent_ms += now_ms - tour->asked_ms;
+    ftk_mutex_unlock(&client->mutex);
+    return tour->silent_ms >= client->timeout_ms || is_late(tour->channel);
+}
+
 bool
 client_tour_next(struct client_tour *tour)
 {
@@ -90,15 +104,17 @@ client_tour_next(struct client_tour *tour)
     bool suspects = false;
     size_t count, next;
 
-    if (tour->has_begun && is_late(tour->channel))
+    if (tour->asked_ms != 0 && tour_is_late(tour))
         return false;
-    tour->has_begun = true;
+    tour->asked_ms = client__now_ms();
     ftk_mutex_lock(&client->mutex);
     count = tour->count != 0 ? tour->count : client->cluster.count;
     FTK_ASSERT(count <= client->cluster.count);
     while ((next = tour_choose(tour, count, &suspects)) == SIZE_MAX && suspects && count > 1 &&
            tour->round < BRIEF_ROUNDS)
         tour->round++;
+    if (next != SIZE_MAX)
+        tour->node = client->members[next];
     ftk_mutex_unlock(&client->mutex);
     if (!client_member(client, next, tour->address))
         return false;
@@ -223,8 +239,11 @@ drive(struct client_channel *channel, bool receives)
             FTK_TRY(pass_over(channel));
         rc = client__path_watch(connection);
         limit_ms = connection->greetings > 0 ? channel->wait_ms : reply_ms(channel);
-        if (client__now_ms() - since_ms >= limit_ms || is_late(channel))
-            rc = FTK_FAIL(FTK_IO, "%s: timed out waiting for a reply", connection->address);
+        if (client__now_ms() - since_ms < limit_ms && !is_late(channel))
+            continue;
+        if (connection->greetings > 0)
+            FTK_TRY(pass_over(channel));
+        rc = FTK_FAIL(FTK_IO, "%s: timed out waiting for a reply", connection->address);
     }
 out:
     return rc;
@@ -529,7 +548,7 @@ follow(struct client_channel *channel, uint32_t partition, uint64_t patience_ms,
         channel->silence_ms = 0;
         if (channel->passed_over)
             until_ms = route.start_ms + channel->wait_ms;
-        was_connected = channel->reached;
+        was_connected = channel->reached && !channel->passed_over;
         channel->reached |= was_reached;
         if (rc == FTK_OK)
             return rc;

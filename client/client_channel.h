@@ -49,7 +49,7 @@ struct client_channel {
     enum route_reply outcome;      /* of the last command */
     size_t in_flight;              /* commands whose replies are still to be received */
     bool reached;                  /* some node has accepted a connection */
-    bool passed_over;              /* a connection has failed for its silence_ms */
+    bool passed_over;              /* a node has not answered the greetings in time */
     uint64_t waited_ms;            /* of client_channel_run's patience; an attempt may reset it */
 
     struct client_connection *connection; /* NULL: there is none */
@@ -63,7 +63,8 @@ struct client_channel {
 ftk_status client_node_ask(struct client_channel *channel, const char *address,
                            struct client_words words, kiln_reply_type type);
 /* To the cluster's leader, beginning at the channel's last node.  A command that may have run is
- * sent again only if it is `repeatable`.  Otherwise it is FTK_IN_DOUBT, with the outcome ROUTE_ERROR. */
+ * sent again only if it is `repeatable`.  Otherwise it is FTK_IN_DOUBT, with the outcome
+ * ROUTE_ERROR. */
 ftk_status client_leader_ask(struct client_channel *channel, struct client_words words,
                              kiln_reply_type type, bool repeatable, uint64_t patience_ms);
 
@@ -117,7 +118,8 @@ size_t client_member_add(kiln_client *client, const char *address);
 /*
  * A *tour* yields each member for the caller to ask, and sets the channel's silence_ms.  Members
  * that have just failed come last.  While there are such members, the tour makes a few more rounds,
- * and the last one waits for wait_ms.  Set the first members; the others start as zero.
+ * and the last one waits for wait_ms.  It ends once silent members have taken the client's timeout.
+ * Set the first members; the others start as zero.
  */
 struct client_tour {
     struct client_channel *channel;
@@ -126,7 +128,8 @@ struct client_tour {
 
     char address[NET_ADDRESS_MAX]; /* of the current member */
     unsigned round;
-    bool has_begun;
+    uint32_t node;                /* of the current member */
+    uint64_t asked_ms, silent_ms; /* when it was yielded; how long silent members have taken */
     uint8_t visits[4 * PARTITION_MAP_NODES_MAX];
 };
 

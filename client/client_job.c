@@ -429,7 +429,7 @@ is_undone(struct client_exchange *exchange, struct client_job *job, const kiln_r
     return undone;
 }
 
-/* The partition takes the job's id for a forgotten one.  No attempt has run, so a new id is safe. */
+/* The partition takes the job's id for a forgotten one.  No attempt has run, so it gets another. */
 static void
 id_renew(struct client_exchange *exchange, struct client_job *job, kiln_reply *refusal)
 {

@@ -303,7 +303,7 @@ result_status(const kiln_reply *reply)
     return status == FTK_OK ? FTK_OK : FTK_FAIL((ftk_status)status, "%s", message->data);
 }
 
-/* The leader has taken the id for a forgotten one.  A session sends an id once, so nothing has run. */
+/* The leader has taken the id for a forgotten one.  An id is sent only once, so nothing has run. */
 static ftk_status
 id_refusal_take(kiln_client_session *session)
 {

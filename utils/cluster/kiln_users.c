@@ -181,7 +181,7 @@ request_run(struct request *request, const struct verb *verb)
     if (rc != FTK_OK) {
         utils_complain(request->call, "%s",
                        channel->reply != NULL ? channel->reply->data : ftk_error_last()->text);
-        return utils_exit_of(request->call, rc);
+        return verb->done != NULL ? utils_exit_of(request->call, rc) : UTILS_FAILED;
     }
     if (verb->done == NULL)
         return list_print(request->call, channel->reply);

@@ -348,7 +348,11 @@ def the_timeout_ends_a_wait_for_the_writer_lock() -> None:
 
 def the_timeout_holds_against_frozen_nodes() -> None:
     nodes = cluster()
+    assert kiln("backup", url_of(nodes, "shop"), "shop.backup")[0] == 0
     with frozen(*(node.process for node in nodes)):
+        for given in nodes, nodes[:1]:
+            assert 0 not in statuses(url_of(given, "other"), "restore @ shop.backup",
+                                     "backup @ none", "feed @ c on")
         for name in "shop", "parts":
             assert set(statuses(url_of(nodes, name), *WRITES, "get @ c k")) == {1}
         addresses = ",".join(node.address for node in nodes)

@@ -84,11 +84,11 @@ def check_leader_commands():
     refusals = [b"-TRYAGAIN later\r\n", redirect]
     expect(kiln(0, b"CREATE", refusals, "cluster", "create", FIRST, "a")[1], [FIRST, FIRST, OTHER])
     for lost in b"-UNKNOWN maybe\r\n", DIE:
-        expect(kiln(1, b"DROP", [lost], "cluster", "drop", FIRST, "a")[1], [FIRST])
+        expect(kiln(10, b"DROP", [lost], "cluster", "drop", FIRST, "a")[1], [FIRST])
         expect(len(kiln(0, b"REBALANCE", [lost], "cluster", "rebalance", FIRST)[1]), 2)
         expect(kiln(1, b"KILN.USER", [lost], "cluster", "user", "list", FIRST)[1], [FIRST])
     # A second split would divide the half again, so the user must learn that the first may stand.
-    said, sent = kiln(1, b"SPLIT", [DIE], "cluster", "split", FIRST, "a.0")
+    said, sent = kiln(10, b"SPLIT", [DIE], "cluster", "split", FIRST, "a.0")
     assert "may have run" in said and sent == [FIRST], (said, sent)
     # Only the code of an error counts.
     expect(kiln(1, b"CREATE", [b"-STATE no TRYAGAIN\r\n"], "cluster", "create", FIRST, "a")[1],
@@ -106,8 +106,9 @@ def check_shells():
     kiln(0, b"WRITE", [], "record", "put", url, "p", "{}", "--create")
     expect(len(kiln(0, b"WRITE", [DIE], "record", "put", url, "p", "{}")[1]), 2)
     expect(kiln(0, b"READ", [], "count", url, "p")[0], "2\n")
-    # An attempt that runs for longer than the timeout is still repeated.
-    expect(kiln(0, b"READ", [SLOW], "count", url, "p", "--timeout", "1s")[0], "2\n")
+    # An attempt that fails late is repeated, but not after the timeout.
+    expect(kiln(0, b"READ", [SLOW], "count", url, "p")[0], "2\n")
+    expect(kiln(1, b"READ", [SLOW], "count", url, "p", "--timeout", "1s")[0].count("timed out"), 1)
     said, sent = kiln(1, b" put ", [DIE], "shell", url, "--keep-going",
                       stdin="begin\nrecord put p {}\nrecord put p {}\ncommit\n")
     expect((said.count("transaction is lost"), len(sent)), (3, 1))
@@ -133,7 +134,7 @@ def check_streams():
     expect(kiln(0, b"BACKUP DATABASE", [b":-1\r\n"], "backup", f"kiln://{OTHER},{FIRST}/shop",
                 "current")[1], [OTHER, FIRST])
     expect(len(kiln(0, b"BEGIN", [busy], "restore", url + "2", "one")[1]), 2)
-    said, sent = kiln(3, b"RESTORE END", [DIE], "restore", url + "3", "one")
+    said, sent = kiln(10, b"RESTORE END", [DIE], "restore", url + "3", "one")
     assert "may still be created" in said and len(sent) == 1, (said, sent)
     # A partition's stream starts again, but not for ever.
     url = f"kiln://{FIRST}/moved"
@@ -162,7 +163,7 @@ def check_silence():
            [FIRST])
     # Nodes that are all slow are still reached.
     Late.seconds = 0.4
-    kiln(0, b"READ", [], "count", f"kiln://{late},{later}/shop", "p", "--timeout", "100ms")
+    kiln(0, b"READ", [], "count", f"kiln://{late},{later}/shop", "p")
     kiln(0, b"STATUS", [], "cluster", "list", f"{late},{later}")
 
 
