@@ -31,8 +31,8 @@
  *     the parent has closed the database or died, others may open it, whatever the child still
  *     holds.
  *   - Paths are looked up once, in kiln_open.  After it the program may change its working
- *     directory, and the directories may be moved or replaced: a database goes on with its own
- *     files, or fails, and never touches others.  Descriptors 0 to 2 are never used.
+ *     directory, and the directories may be moved.  Once its files are removed or replaced, commits
+ *     fail with KILN_FOREIGN; it never touches other files.  Descriptors 0 to 2 are never used.
  */
 #ifndef KILN_H
 #define KILN_H
@@ -123,7 +123,7 @@ typedef struct kiln_cursor kiln_cursor;
  */
 typedef enum kiln_durability {
     KILN_DURABILITY_DEFAULT = 0, /* of a transaction: the database's; of a database: full */
-    KILN_FULL = 1,               /* on stable storage */
+    KILN_FULL = 1,               /* on stable storage with all earlier ones; an empty one syncs */
     KILN_OS = 2,                 /* handed to the operating system: survives the process */
     KILN_LAZY = 3                /* flushed in the background within lazy_ms */
 } kiln_durability;
