@@ -293,7 +293,8 @@ def a_failed_check_ends_only_its_statement() -> None:
     db.execute("CREATE TABLE planted(id INTEGER PRIMARY KEY)")
     db.execute("BEGIN")
     db.execute("INSERT INTO planted VALUES (1)")
-    for text in ("INSERT INTO planted VALUES (2), (3)", "INSERT OR FAIL INTO planted VALUES (2), (3)",
+    for text in ("INSERT INTO planted VALUES (2), (3)",
+                 "INSERT OR FAIL INTO planted VALUES (2), (3)",
                  "INSERT OR IGNORE INTO planted VALUES (2), (3)", "UPDATE planted SET id = abs(6)"):
         expect(outcome(db.execute, text), "internal error at sql/write/sql_record.c:")
     db.execute("INSERT INTO planted VALUES (4)")
