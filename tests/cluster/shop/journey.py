@@ -310,7 +310,10 @@ def run_a_script_for_sqlite3(shop):
                                               "WHERE id = :id", map(dict, rows)).rowcount)
                 db.execute("CREATE TABLE notes(id INTEGER PRIMARY KEY, stock INTEGER, name TEXT)")
                 db.execute("INSERT INTO notes(stock, name) VALUES ('plenty', x'00ff'), (7, 7)")
-            db.execute("VACUUM")
+            try:
+                db.execute("VACUUM")
+            except sqlite3.OperationalError as error:  # it must not take the cache's changes
+                assert module is kiln.sqlite3 and "cannot erase deleted data" in str(error), error
     assert changed[0] == changed[1] > 0
     shop.reports.append("SELECT * FROM notes")
     shop.compare()
