@@ -9,6 +9,7 @@
 #include "client/client_internal.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
+#include "protocol/resp/resp_parse.h"
 
 enum {
     RESOLVE_MS = 1000,          /* between lookups of one host name */
@@ -185,7 +186,7 @@ mode_write(struct client_connection *connection, bool read_only)
 static uint32_t
 greetings_count(const struct client_connection *connection, bool has_password)
 {
-    return (has_password ? 3U : 1U) + !connection->path.relays + connection->path.asks;
+    return (has_password ? 4U : 2U) + !connection->path.relays + connection->path.asks;
 }
 
 /*
@@ -206,7 +207,7 @@ greeting_write(const struct net_credentials *credentials, struct client_connecti
             resp_text(out, credentials->user);
         resp_text(out, credentials->password);
     }
-    ftk_buffer_printf(&connection->output, "HELLO 3\r\n");
+    ftk_buffer_printf(&connection->output, "HELLO 3\r\nTIME\r\n");
     if (!connection->path.relays)
         mode_write(connection, read_only);
     if (connection->path.asks)
@@ -235,19 +236,33 @@ refusal_may_pass(kiln_client *client, const struct client_connection *connection
     return may_pass;
 }
 
+/* With the mutex held.  Of the greetings, only TIME has an array as its reply.  The sequences of
+ * request ids follow that time (protocol/request_id.h). */
+static void
+time_take(kiln_client *client, const kiln_reply *reply)
+{
+    int64_t seconds, us;
+
+    if (reply->type != KILN_REPLY_ARRAY || reply->count != 2)
+        return;
+    for (size_t i = 0; i < 2; i++)
+        if (reply->elements[i].type != KILN_REPLY_BYTES || reply->elements[i].size == 0)
+            return;
+    if (resp_number(client_reply_span(&reply->elements[0]), &seconds) &&
+        resp_number(client_reply_span(&reply->elements[1]), &us))
+        client->epoch_us = (uint64_t)seconds * 1000000 + (uint64_t)us - ftk_clock_ns() / 1000;
+}
+
 static ftk_status
 greeting_check(kiln_client *client, struct client_connection *connection, const kiln_reply *reply)
 {
     const char *address = connection->address;
     const uint64_t took_ms = 1 + client__now_ms() - connection->opened_ms;
-    const bool is_hello = reply->type == KILN_REPLY_MAP;
-    const kiln_reply *time_us = is_hello ? client_reply_find(reply, "time_us") : NULL;
     bool has_password, has_user;
     uint32_t number;
 
     ftk_mutex_lock(&client->mutex);
-    if (time_us != NULL && time_us->integer > 0)
-        client->epoch_us = (uint64_t)time_us->integer - ftk_clock_ns() / 1000;
+    time_take(client, reply);
     has_password = client->credentials.has_password;
     has_user = client->credentials.user != NULL;
     if (client->greeted_ms == 0 || took_ms < client->greeted_ms)

@@ -230,7 +230,6 @@ hello_options(struct command *command)
 void
 server__hello(struct command *command)
 {
-    const struct server_host *host = &command->server->options.host;
     int64_t version = command->session->resp3 ? 3 : 2;
     struct resp_out out = command->out;
 
@@ -240,7 +239,7 @@ server__hello(struct command *command)
         resp_error(out, "NOPROTO unsupported protocol version");
     } else if (hello_options(command)) {
         out.resp3 = command->session->resp3 = version == 3;
-        resp_map(out, 8);
+        resp_map(out, 7);
         resp_text(out, "server");
         resp_text(out, "redis");
         resp_text(out, "version");
@@ -253,8 +252,6 @@ server__hello(struct command *command)
         resp_text(out, "cluster");
         resp_text(out, "role");
         resp_text(out, server__leads_any(command->server) ? "master" : "replica");
-        resp_text(out, "time_us"); /* for the sequences of protocol/request_id.h */
-        resp_integer(out, (int64_t)host->wall_us(host->context));
         resp_text(out, "modules");
         resp_array(out, 0);
     }

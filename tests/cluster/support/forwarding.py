@@ -46,7 +46,7 @@ def check_commands(follower: str) -> None:
     expect(wire.ask("KILN.TXN", "other", "SCHEMA"), "-NOTFOUND")
     wire.send("HELLO", 3)
     wire.send("GET", "absent")
-    assert b"_\r\n" in itertools.islice(wire.file, 30), "RESP3 has another null"
+    assert b"_\r\n" in itertools.islice(wire.file, 27), "RESP3 has another null"
 
 
 def check_watch(follower: str) -> None:

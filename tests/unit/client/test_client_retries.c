@@ -71,6 +71,8 @@ answer(int node, const char *line, struct ftk_buffer *scratch)
 
     if (strncmp(line, "HELLO", 5) == 0 || strncmp(line, "READ", 4) == 0)
         return mock.greeting;
+    if (strncmp(line, "TIME", 4) == 0) /* far ahead of the client's clock */
+        return "*2\r\n$10\r\n9000000000\r\n$1\r\n0\r\n";
     if (strncmp(line, "KILN.NODE", 9) == 0) {
         char text[200];
 
@@ -299,6 +301,23 @@ lost_write_is_repeated_with_its_id(void)
         CHECK(mock.log[mock.count - 1][0] == '2' && same_id(0, mock.count - 1));
         end();
     }
+}
+
+static void
+refused_id_is_replaced_only_if_no_attempt_can_have_run(void)
+{
+    static const char too_old[] = "-TOOOLD above 9500000000000000\r\n";
+
+    begin();
+    mock.probes[0] = ONE;
+    SCRIPT(0, too_old, ONE);
+    CHECK_OK(RUN("DELETE person 3"));
+    CHECK_HAS(mock.log[0], " 9000000"); /* the nodes' time */
+    CHECK_HAS(mock.log[1], " 9500000000000001 ");
+    SCRIPT(0, CLOSE, too_old);
+    CHECK_STATUS(RUN("DELETE person 3"), FTK_IN_DOUBT);
+    CHECK(same_id(0, mock.count - 1));
+    end();
 }
 
 static void
@@ -810,6 +829,7 @@ bad_input_and_bad_servers_are_errors(void)
 
 TEST_MAIN("client_retries", TEST(redirect_is_followed_and_remembered),
           TEST(lost_write_is_repeated_with_its_id),
+          TEST(refused_id_is_replaced_only_if_no_attempt_can_have_run),
           TEST(error_after_a_loss_is_confirmed_by_a_fence),
           TEST(timeout_says_whether_a_write_may_have_run),
           TEST(large_reply_is_requested_without_an_id),

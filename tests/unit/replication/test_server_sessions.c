@@ -398,7 +398,7 @@ a_password_is_asked_for(void)
                  '+') == NULL);
     CHECK_STR(manual_ask(&client, "auth secret\nget a\nreset\nget a\n"),
               "+OK|$-1|+RESET|-NOAUTH Authentication required.|");
-    CHECK_HAS(manual_ask(&client, "hello 3 auth default secret\n"), "%8|");
+    CHECK_HAS(manual_ask(&client, "hello 3 auth default secret\n"), "%7|");
     CHECK_STR(manual_ask(&other, "*11\r\n"),
               "-ERR Protocol error: unauthenticated multibulk length|");
     CHECK(other.session == NULL);
