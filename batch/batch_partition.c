@@ -318,8 +318,7 @@ batch__record_place(struct batch_step *step, const kiln_item *items, size_t coun
     if (key != NULL)
         rc = key_lock(step, key);
 out:
-    FTK_ASSERT(rc != FTK_OK || partition_share_has_id(share, *id_inout));
-    return rc;
+    return rc != FTK_OK ? rc : FTK_CHECK(partition_share_has_id(share, *id_inout));
 }
 
 static bool

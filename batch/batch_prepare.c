@@ -242,7 +242,7 @@ part_replay(struct batch_step *step, kiln_coll coll, const uint8_t key[KEY_BYTES
     if (reader.failed || !ftk_reader_ended(&step->locks.replayed))
         rc = row_invalid();
 out:
-    FTK_ASSERT(!step->locks.blocked); /* a committed part waits for no lock */
+    FTK_KEEP_FIRST(FTK_CHECK(!step->locks.blocked)); /* a committed part waits for no lock */
     step->locks.replayed = (struct ftk_reader){0};
     step->arguments = arguments;
     step->out = out;
