@@ -310,8 +310,18 @@ likely_header_keep(struct utils_input *input, const struct trial *trial)
             1;
 }
 
+/* Whether the row is one phrase and several empty cells, as a spreadsheet saves a title. */
+static bool
+is_padded_phrase(const struct row *row)
+{
+    const bool is_phrase = memchr(row->first.bytes, ' ', row->first.size) != NULL;
+
+    return is_phrase && row->filled == 1 && row->count > 2;
+}
+
 /* Whether one of so many titles could as well be the header or a row.  An empty row after the titles
- * shows that they are none, and so does a header of words above numbers. */
+ * shows that they are none, and so does a header of words above numbers.  A header does not leave
+ * several columns unnamed that the next row fills. */
 static bool
 titles_are_doubtful(const struct trial *trial, size_t count)
 {
@@ -320,9 +330,12 @@ titles_are_doubtful(const struct trial *trial, size_t count)
 
     if (header->after_blank || (header->typed == 0 && has_numbers_below))
         return false;
-    for (size_t i = 0; i < count; i++)
-        if (trial->rows[i].count == trial->width)
+    for (size_t i = 0; i < count; i++) {
+        const bool is_title = is_padded_phrase(&trial->rows[i]) && header->filled == header->count;
+
+        if (trial->rows[i].count == trial->width && !is_title)
             return true;
+    }
     return false;
 }
 

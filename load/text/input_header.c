@@ -242,16 +242,50 @@ is_padded(const struct input_split *split)
     return split->count > 1;
 }
 
+static bool
+keeps_spaces(const struct utils_input *input)
+{
+    return input->options.keep_spaces || input->dumped || input__is_copy(&input->dialect);
+}
+
 /* Spaces around cells are layout only if the first row has them throughout. */
 static void
 trim_choose(struct input_head *head)
 {
     struct utils_input *input = head->input;
 
-    if (input->options.keep_spaces || input->dumped || input__is_copy(&input->dialect))
+    if (keeps_spaces(input))
         input->dialect.trim = false;
     else
         input->dialect.trim = input->dialect.gap != 0 || is_padded(&head->split);
+}
+
+/* Rows such as `Ann, "Oslo, Norway"` may follow a header without spaces.  Their quotes open a cell
+ * only if the spaces are layout, so they are if every one of the first rows has them throughout. */
+static bool
+rows_pad_quotes(struct input_head *head)
+{
+    enum { ROWS_MAX = 20 };
+    const struct ftk_text text = input__pending(head->input);
+    const char *const end = text.bytes + text.size;
+    const size_t width = head->input->columns.size / sizeof(uint32_t);
+    struct input_dialect dialect = head->input->dialect;
+    struct input_split *split = &head->split;
+    bool has_quotes = false;
+
+    dialect.trim = true;
+    split->at = text.bytes;
+    for (size_t row = 0; row < ROWS_MAX && split->at < end; row++) {
+        if (input__csv_split(&dialect, end, split) != FTK_OK)
+            return false;
+        if (split->filled == 0)
+            continue;
+        if (split->count != width || !is_padded(split))
+            return false;
+        for (size_t i = 1; i < width; i++)
+            has_quotes |= split->cells[i].quoted;
+    }
+    return has_quotes;
 }
 
 /* With a list of fields, skip a first row that only repeats their names. */
@@ -373,6 +407,8 @@ header_read(struct input_head *head, struct ftk_text text)
     header_observe(head);
     input__skip(input, row.size);
     rule_skip(input);
+    if (!input->dialect.trim && !keeps_spaces(input))
+        input->dialect.trim = rows_pad_quotes(head);
 out:
     return input__fail_at(rc, place);
 }

@@ -670,7 +670,7 @@ struct utils_input {
     struct input_failure failure;
     const char *head_comment; /* the usual comment prefix that the input starts with, or NULL */
     uint64_t likely_skip;     /* lines above a later row that looks like the header */
-    uint64_t typed_header;    /* the line of a header that has numbers or dates, or 0 */
+    uint64_t typed_header;    /* the line of a header whose numbers or dates may be data, or 0 */
     bool header_quoted;
     struct input_part part;   /* its header is borrowed from `repeats` */
     struct input_shape shape; /* of a file that is one JSON value */

@@ -7,6 +7,7 @@
  * such a row may also be data, and so may the name of a single column.  These are loaded with a
  * note.
  */
+#include <stdlib.h>
 #include <string.h>
 
 #include "load/text/input_internal.h"
@@ -37,6 +38,75 @@ rows_are_typed(struct input_head *head, const struct input_cell *names, size_t c
                 !input__is_typed(input, names[i].text))
                 return true;
     return false;
+}
+
+/* The year that a cell of four digits may be, or 0. */
+static int
+year_of(struct ftk_text cell)
+{
+    enum { YEAR_MIN = 1700, YEAR_MAX = 2200 };
+    int year = 0;
+
+    for (size_t i = 0; cell.size == 4 && i < cell.size; i++) {
+        if (cell.bytes[i] < '0' || cell.bytes[i] > '9')
+            return 0;
+        year = 10 * year + cell.bytes[i] - '0';
+    }
+    return year >= YEAR_MIN && year <= YEAR_MAX ? year : 0;
+}
+
+/* Whether the names include a series of years: two consecutive ones, or three at equal steps. */
+static bool
+has_year_series(const struct input_cell *names, size_t count)
+{
+    for (size_t i = 1; i < count; i++) {
+        const int year = year_of(names[i].text), previous = year_of(names[i - 1].text);
+
+        if (year == 0 || previous == 0 || year == previous)
+            continue;
+        if (abs(year - previous) == 1)
+            return true;
+        if (i > 1 && previous - year_of(names[i - 2].text) == year - previous)
+            return true;
+    }
+    return false;
+}
+
+/* Whether the names are periods above amounts, as in "country,2020,2021".  In a row of data, a
+ * year or a date would stand above others of its kind. */
+static bool
+names_are_periods(struct input_head *head, const struct input_cell *names, size_t count)
+{
+    const struct utils_input *input = head->input;
+    const struct ftk_text text = input__pending(input);
+    const bool has_years = has_year_series(names, count);
+    struct input_split *split = &head->split;
+    size_t amounts = 0, years = 0;
+    uint32_t saw = 0;
+
+    split->at = text.bytes;
+    for (size_t row = 0; row < ROWS_MAX && split->at < text.bytes + text.size; row++) {
+        if (input__csv_split(&input->dialect, text.bytes + text.size, split) != FTK_OK)
+            break;
+        for (size_t i = 0; i < count && i < split->count; i++) {
+            const struct ftk_text name = names[i].text, cell = split->cells[i].text;
+            const uint32_t readings = input__readings(input, name, INPUT_AS_ANYTHING, &saw);
+            const bool is_year = has_years && year_of(name) != 0;
+            const bool is_date = readings != 0 && (readings & ~INPUT_AS_ANY_DATE) == 0;
+
+            if (readings == 0)
+                continue;
+            if (!is_year && !is_date)
+                return false;
+            if (is_date && input__readings(input, cell, INPUT_AS_ANY_DATE, &saw) != 0)
+                return false;
+            if (is_year && year_of(cell) != 0)
+                years++;
+            else if (input__readings(input, cell, INPUT_AS_ANY_NUMBER, &saw) != 0)
+                amounts++;
+        }
+    }
+    return amounts > years;
 }
 
 /* input_runs.c asks for a cell without any blanks, quotes and separators at its edges. */
@@ -74,6 +144,8 @@ input__header_keep(struct input_head *head)
         split.count + input->options.row_names != split.capacity ||
         split.count >= head->split.capacity)
         goto out;
+    if (input->typed_header != 0 && names_are_periods(head, split.cells, split.count))
+        input->typed_header = 0;
     for (size_t i = 0; i < split.count; i++)
         words += split.cells[i].text.size > 0 && !input__is_typed(input, split.cells[i].text);
     if (words == 0) /* it is more likely a row of data, which may well recur */

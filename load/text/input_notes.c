@@ -205,13 +205,14 @@ text_note(const struct utils_input *input, const struct input_field *field, cons
     }
 }
 
-/* The values are exact, but the column may hold codes, such as the versions 1.1 and 1.10. */
+/* The values are exact, but the column may hold codes.  No rule can tell: the same cells 1.1 and
+ * 1.10 are two versions, or one price in two spellings. */
 static void
 spellings_note(const struct utils_input *input, const struct input_field *field, const char *name,
                FILE *out)
 {
-    const char *what = "numbers in several spellings, so cells such as 1.1 and 1.10, or 12E3 and "
-                       "12000, become equal";
+    const char *what = "numbers in several spellings, so any codes such as the versions 1.1 "
+                       "and 1.10, or 12E3 and 12000, become equal";
     char quoted[INPUT_QUOTED_MAX];
 
     if (!field->column || !input__spellings_collide(field))

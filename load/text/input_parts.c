@@ -517,6 +517,8 @@ input__part_describe(struct input_head *head)
                         part);
     if ((flags & PART_BORROWED) != 0)
         part->flags = (uint8_t)flags;
+    else if (part->numbers > 0 && input->typed_header == 0) /* its names are periods */
+        part->flags |= PART_FIXED;
     if (input->dialect.gap != 0 || input->options.row_names ||
         part->header.size > HEADER_BYTES_MAX || part->header.size == 0)
         part->flags |= PART_FIXED;

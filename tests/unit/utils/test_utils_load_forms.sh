@@ -135,6 +135,16 @@ remedy '7,tea\n8,rice\n' '{"column1":7,"column2":"tea"}{"column1":8,"column2":"r
 remedy 'My list\nx,1,2\ny,3,4\n' \
     '{"column1":"x","column2":1,"column3":2}{"column1":"y","column2":3,"column3":4}'
 gives 'n,2024\n1,2\n' '{"n":1,"2024":2}' ''
+gives 'k,2020,2021\nx,5,1987\ny,6,7\n' '{"k":"x","2020":5,"2021":1987}{"k":"y","2020":6,"2021":7}' ''
+gives 'k;2020;2010;2000\nx;1;2;3\n' '{"k":"x","2020":1,"2010":2,"2000":3}' ''
+gives ',2020,2021\nx,5,6\n' '{"column1":"x","2020":5,"2021":6}' 'has no name'
+gives 'k,2024-01-31\nx,5\n' '{"k":"x","2024-01-31":5}' ''
+gives 'Sales of May,,\nk,2020,2021\nx,5,6\n' '{"k":"x","2020":5,"2021":6}' 'skipped as a title'
+gives 'Our staff,,\na,b,c\nd,e,f\n' '{"a":"d","b":"e","c":"f"}' 'skipped as a title'
+for text in 'Ann,2019,2020\nBob,1985,2019\n' 'rent,1950,2000\nfood,300,320\n' 'x,7,2020,2021\ny,8,5,6\n' \
+    'x,2024-01-31\ny,2024-02-01\n' 'rent,2020\nfood,300\n'; do
+    refused "$text" 'may be the header or data'
+done
 asks 'k,,\na,b,c\nd,e,f\n' '{"k":"a","column2":"b","column3":"c"}{"k":"d","column2":"e","column3":"f"}' '--skip 0'
 asks '' '{"a":"d","b":"e","c":"f"}' '--skip 1'
 asks 'a\tb\n"x\t1\ny"\t2\n' '{"a":"x\t1\ny","b":2}' "--quote '\"'"
@@ -242,6 +252,8 @@ gives 'a,b,c,d\n1.50,1.0,1,1e-07\n2.25,2.25,2.5,0.25\n' \
 gives 'a,b\nx, 1\nx ,2 \n ,3\n' '{"a":"x","b":1}{"a":"x ","b":2}{"a":" ","b":3}' ''
 gives 'a ,b,c\n x,y,z\n' '{"a":" x","b":"y","c":"z"}' ''
 gives 'a, b\nx, "y, z"\n' '{"a":"x","b":"y, z"}' ''
+gives 'a,b\nx, "y, z"\nv, w\n' '{"a":"x","b":"y, z"}{"a":"v","b":"w"}' ''
+gives 'a,b\nx, "y"\nv,w\n' '{"a":"x","b":" \"y\""}{"a":"v","b":"w"}' ''
 gives 'x, y\n' '{"a":"x","b":"y"}' '' '--fields a,b'
 gives 'x,y\nx, y\n' '{"a":"x","b":"y"}{"a":"x","b":" y"}' '' '--fields a,b'
 gives 'a,b\n0.12345678901234567891,1.000000000000000056e-01\n' '{"a":"0.12345678901234567891","b":0.1}' "'a' is text"

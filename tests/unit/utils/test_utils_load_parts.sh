@@ -93,6 +93,8 @@ always '"k":"a","t":"b" "u":"c","v":"d"'
 files 1.csv 'k,2024\na,1\n' 2.csv 'k,2025\nb,2\n'
 gives '"k":"a","2024":1 "k":"b","2025":2' 'record load c in' 'record load c in --skip 0'
 says err.txt '--skip 0 as the header'
+files 1.csv ',2020,2021\na,1,2\n' 2.csv ',2022,2023\nb,3,4\n'
+always '"column1":"a","2020":1,"2021":2 "column1":"b","2022":3,"2023":4'
 files 1.csv 'k,n\na,1\n' 2.csv 'Sales of May,\nk,n\nb,2\nc,3\n'
 always '"k":"a","n":1 "k":"b","n":2 "k":"c","n":3'
 
