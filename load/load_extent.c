@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * load/load_extent.c -- whether the records of an unfinished load are still stored.
+ * load/load_extent.c -- whether the records of an earlier load are still stored.
  *
  * A user may delete them before repeating the command.  So each mark has the load's *extent*: the
  * container's count and its highest id, both before the load and at the mark.
@@ -19,6 +19,25 @@
 #include "engine/records/store/records_loader.h"
 #include "kiln_ranges.h"
 #include "load/load_internal.h"
+
+/* The highest id below `end`, or of all if that is 0, and its hash.  The count stays as it is. */
+static ftk_status
+last_find(const struct load *load, uint64_t end, struct load_census *census)
+{
+    kiln_record_cursor *cursor = NULL;
+    kiln_record *record = NULL;
+    ftk_status rc;
+
+    census->id = census->hash = 0;
+    FTK_TRY(kiln_record_new(&record));
+    FTK_TRY(kiln_record_cursor_open(load->sink->txn, load->container, end, &cursor));
+    FTK_TRY(kiln_record_cursor_prev(cursor, &census->id, record));
+    census->hash = records_loader_hash(record, census->id);
+out:
+    kiln_record_cursor_close(cursor);
+    kiln_record_free(record);
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
 
 /* The count, the highest id and its hash: of the container, or of the ids that `within` spans. */
 static ftk_status
@@ -70,7 +89,40 @@ load__extent_write(const struct load *load, struct load_mark *mark)
     FTK_ASSERT(load->has_extent);
     mark->extent = load->extent;
     mark->extent.run = covers ? load->extent.run : 0;
-    return load->sink->ops != NULL ? FTK_OK : census_take(load, NULL, &mark->extent.after);
+    if (load->sink->ops != NULL)
+        return FTK_OK;
+    if (!load->resumable) /* after a large load, a count could read every key */
+        return last_find(load, 0, &mark->extent.after);
+    return census_take(load, NULL, &mark->extent.after);
+}
+
+ftk_status
+load__finished_check(const struct load *load, const struct load_mark *mark, bool *deleted_out)
+{
+    const struct load_extent *extent = &mark->extent;
+    const uint64_t added = extent->after.count - extent->before.count;
+    const bool is_known = extent->run != 0;
+    const bool is_dense = added > 0 && extent->after.id - extent->before.id == added;
+    const uint64_t expected = is_known && added < mark->position.rows ? added : mark->position.rows;
+    struct load_census census;
+    ftk_status rc = FTK_OK;
+
+    FTK_ASSERT((mark->flags & LOAD_MARK_DONE) != 0);
+    *deleted_out = false;
+    if (is_known && is_dense && load->sink->ops == NULL) {
+        FTK_TRY(last_find(load, extent->after.id + 1, &census));
+        *deleted_out = census.id <= extent->before.id;
+    }
+    if (*deleted_out || expected == 0 || load->request.allows_changes)
+        return FTK_OK;
+    FTK_TRY(census_take(load, NULL, &census));
+    if (census.count <= expected / 2)
+        rc = FTK_FAIL(FTK_CONFLICT,
+                      "the file was loaded with %" PRIu64 " records, but the container has only "
+                      "%" PRIu64 "; --restart loads it again, and --allow-changes skips it",
+                      mark->position.rows, census.count);
+out:
+    return rc;
 }
 
 /* The latest extent of the file's load.  For a mark without one, assume that only loads have

@@ -186,6 +186,10 @@ void load__strays_release(struct ftk_buffer *strays);
  * Unless its load must start over, this run continues the extent, and may be `in_doubt`. */
 ftk_status load__extent_check(struct load *load, const struct load_file *file, uint64_t marked,
                               bool *deleted_out);
+/* Find out whether all records of a finished file have been deleted.  Returns FTK_CONFLICT if that
+ * is not certain, but the container is too small to have most of them. */
+ftk_status load__finished_check(const struct load *load, const struct load_mark *mark,
+                                bool *deleted_out);
 /* Begin an extent before the first record, unless the run has one. */
 ftk_status load__extent_begin(struct load *load);
 /* Call it before the mark's position advances. */

@@ -211,6 +211,8 @@ orphan_adopt(void *context, const struct load_entry *entry)
     if (!is_orphan(load, &mark))
         return FTK_OK;
     mark.container = load->container;
+    if ((mark.flags & LOAD_MARK_DONE) != 0) /* its records may have other ids in the new table */
+        mark.extent.before.id = mark.extent.after.id = 0;
     FTK_TRY(kiln_container_id_last(load->sink->txn, load->container, &mark.id_last));
     rc = load_mark_put(load->sink->txn, entry->container, &entry->key, &mark, &entry->tail);
 out:
@@ -387,20 +389,42 @@ has_grown(const struct load_file *file)
            input_content_read(file->real, was->size).head == was->hash;
 }
 
+/* Read the last byte of the mark's content and the next one.  Returns false if the file is
+ * compressed, or has not grown. */
+static bool
+seam_read(const struct load_file *file, char seam[2])
+{
+    if (file->content.size != file->stamp.size || !has_grown(file))
+        return false;
+    const int fd = open(file->real, O_RDONLY | O_CLOEXEC);
+
+    if (fd < 0)
+        return false;
+    const ssize_t size = pread(fd, seam, 2, (off_t)file->mark.content.size - 1);
+
+    close(fd);
+    return size == 2;
+}
+
 /* Whether the file starts with the mark's content, and that ends with a whole line. */
 static bool
 is_extended(const struct load_file *file)
 {
-    const int fd = file->content.size == file->stamp.size && has_grown(file)
-                       ? open(file->real, O_RDONLY | O_CLOEXEC)
-                       : -1;
-    char last = 0;
+    char seam[2];
 
-    if (fd >= 0 && pread(fd, &last, 1, (off_t)file->mark.content.size - 1) != 1)
-        last = 0;
-    if (fd >= 0)
-        close(fd);
-    return last == '\n';
+    return seam_read(file, seam) && seam[0] == '\n';
+}
+
+/* Whether the last line of the mark's content has grown, because it was still being written.  A
+ * zero byte is part of a line end in UTF-16, and a brace ends a record of JSON. */
+static bool
+has_longer_line(const struct load_file *file)
+{
+    char seam[2];
+
+    if (!seam_read(file, seam))
+        return false;
+    return strchr("\r\n}]", seam[0]) == NULL && strchr("\r\n", seam[1]) == NULL;
 }
 
 bool
@@ -429,6 +453,11 @@ change_check(struct load *load, struct load_file *file)
                    file->path, mark->position.rows);
         return load__mark_forget(load, file);
     }
+    if (mark->digest == 0 && has_longer_line(file)) /* a digest would show that later */
+        return FTK_FAIL(FTK_CONFLICT,
+                        "the last of its %" PRIu64 " stored records was incomplete, and has grown; "
+                        "delete those records, and load the file alone with --restart",
+                        mark->position.rows);
     file->may_differ = load__is_done(file) ? guessed : !load->options.several && stopped;
     file->verifies = true;
     file->unsaved = resized || !load__is_done(file);
@@ -452,14 +481,30 @@ asks_for_other_records(const struct load *load, const struct load_file *file)
     return file->mark.options != load->request.options_hash;
 }
 
+/* Among several files, a finished one stays loaded, because its records may have expired. */
+static bool
+is_repeated_alone(const struct load *load, const struct load_file *file)
+{
+    if (load->options.several || !load__is_done(file))
+        return false;
+    return !load__is_touched(file) || load__has_content(file);
+}
+
 static ftk_status
 file_resume(struct load *load, struct load_file *file)
 {
     struct load_mark_tail tail;
+    bool is_deleted = false;
     ftk_status rc;
 
     if (!load->resumable || load->request.restarts)
         return load__mark_forget(load, file);
+    if (is_repeated_alone(load, file))
+        FTK_TRY(load__finished_check(load, &file->mark, &is_deleted));
+    if (is_deleted) {
+        load__note(load, "the file's records have been deleted, so it is loaded again");
+        return load__mark_forget(load, file);
+    }
     if (asks_for_other_records(load, file) && file->mark.position.rows == 0)
         return load__mark_forget(load, file);
     if (asks_for_other_records(load, file))

@@ -47,8 +47,7 @@ mark_advance(struct load *load, bool done, bool has_hint)
 
     FTK_ASSERT(load->position.rows >= mark->position.rows && !load->file->verifies);
     FTK_TRY(load__file_check(load));
-    if (load->resumable)
-        FTK_TRY(load__extent_write(load, mark));
+    FTK_TRY(load__extent_write(load, mark));
     mark->flags = done ? mark->flags | LOAD_MARK_DONE : mark->flags & ~LOAD_MARK_DONE;
     mark->position.rows = load->position.rows;
     mark->position.hint = has_hint ? load->source->place(load->reader, &unit) : 0;
@@ -377,7 +376,7 @@ file_store(struct load *load)
     ftk_status rc;
 
     FTK_TRY(file_continue(load));
-    if (load->resumable)
+    if (load->resumable || load->remembers)
         FTK_TRY(load__extent_begin(load));
     if (load->resumable && load->sink->stores_early && load->done + load->position.rows == 0)
         FTK_TRY(batch_commit(load)); /* so that no record is stored before a mark has the extent */

@@ -27,6 +27,24 @@ single_is_deleted() {
         "$kiln" sql "$database" "DELETE FROM $table" >"$log" 2>&1 && stores 3 2.csv && stores 2 .
 }
 
+sql_runs() { "$kiln" sql "$database" "$1" >"$log" 2>&1; }
+
+# Only a directory knows the ids of a file, and loads it again without being asked.
+single_is_missed() {
+    numbers 1 2 >1.csv && numbers 3 9 >2.csv && stores 2 1.csv && stores 7 2.csv &&
+        sql_runs "DELETE FROM $table WHERE n = 9" && stores 0 2.csv &&
+        sql_runs "DELETE FROM $table WHERE n > 3" && declines 'has only 3; --restart' 2.csv &&
+        stores 0 2.csv --allow-changes && sql_runs "DELETE FROM $table WHERE n = 3" && stores 0 . &&
+        if [ -d "$database" ]; then stores 7 2.csv; else stores 7 2.csv --restart; fi &&
+        stores 0 2.csv && stores 0 1.csv
+}
+
+single_was_incomplete() {
+    printf 'n\n1\n2' >1.csv && stores 2 1.csv && printf '\n3' >>1.csv &&
+        stores 1 1.csv --allow-changes && printf 'n\n4' >2.csv && stores 1 2.csv &&
+        printf '5\n6\n' >>2.csv && declines --restart 2.csv --allow-changes
+}
+
 renamed() {
     numbers 1 20000 >part-1f3a.csv && numbers 1 2 >b.csv && stores 20002 . &&
         gzip <part-1f3a.csv >other.gz && rm part-1f3a.csv && stores 0 . &&
@@ -57,7 +75,8 @@ parts_arrive_later() {
 identities_try() {
     local table log=$PWD/identities.log
     database=$1
-    for table in single_is_{remembered,changed,deleted} renamed copied rotated parts_arrive_later; do
+    for table in single_is_{remembered,changed,deleted,missed} single_was_incomplete renamed copied \
+        rotated parts_arrive_later; do
         (cd "$(mktemp -d -p .)" && "$table") || { echo "$table: $(cat "$log")"; return 1; }
     done
 }
