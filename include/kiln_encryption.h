@@ -6,6 +6,8 @@
  *
  * A database that is created with a *secret* is encrypted with a random *data key*.  Its header
  * holds the data key, encrypted with the secret.  Every later open needs that secret.
+ * If the caller gives no secret, the library uses the file that the environment variable
+ * KILN_KEY_FILE or KILN_PASSPHRASE_FILE names.  While one is set, every new database is encrypted.
  */
 #ifndef KILN_ENCRYPTION_H
 #define KILN_ENCRYPTION_H
@@ -20,10 +22,8 @@ extern "C" {
 
 #define KILN_SECRET_KEY_BYTES 32
 
-/*
- * Set exactly one of key_file, passphrase and callback.  A secret is borrowed during the call that
- * gets it.  That call may read the file, or call the callback, more than once.
- */
+/* Set exactly one of key_file, passphrase and callback.  A secret is borrowed during the call that
+ * gets it.  That call may read the file, or call the callback, more than once. */
 typedef struct kiln_secret {
     size_t size;
     const char *key_file;   /* a file of 32 random bytes, or of 64 hexadecimal digits */
