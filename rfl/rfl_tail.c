@@ -192,6 +192,33 @@ out:
     return rc;
 }
 
+bool
+rfl_runs_are_internal(struct ftk_span runs)
+{
+    struct ftk_reader reader = {.left = runs};
+
+    while (reader.left.size > 0) {
+        struct ftk_reader records = {0};
+
+        (void)ftk_reader_span(&reader, RUN_SIZE);
+        records.left = ftk_reader_span(&reader, ftk_reader_u64(&reader));
+        while (records.left.size > 0) {
+            const uint8_t *header = ftk_reader_span(&records, RFL_RECORD_HEADER).bytes;
+
+            if (records.failed || header[RFL_RECORD_KIND] != 0)
+                return false;
+            if (header[RFL_RECORD_FLAGS] & RFL_FLAG_FILLER) /* its body is not copied */
+                continue;
+            const uint64_t size = rfl__record_bytes(ftk_get_le32(header + RFL_RECORD_BODY_SIZE));
+
+            (void)ftk_reader_span(&records, size - RFL_RECORD_HEADER);
+        }
+        if (reader.failed || records.failed)
+            return false;
+    }
+    return true;
+}
+
 /* ---- rebuilding ------------------------------------------------------------------------------ */
 
 /* Write to the segment, and create it as a sparse file if it is new. */

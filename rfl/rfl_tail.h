@@ -36,6 +36,9 @@ struct rfl_tail {
 ftk_status rfl_tail_read(struct rfl_tail *tail, struct ftk_dir *dir, uint64_t lsn_known,
                          size_t size_max, struct ftk_buffer *runs, bool *more_out);
 
+/* Are these runs well-formed, and only of the log's internal records, such as that of a close? */
+bool rfl_runs_are_internal(struct ftk_span runs);
+
 /* Set the first three members; the others start as zero. */
 struct rfl_rebuild {
     struct ftk_dir *dir; /* empty; it becomes the `log_dir` of a view that starts at `lsn` */

@@ -61,6 +61,8 @@ struct follow_base; /* the upload of one base */
  * at most about `bytes`. */
 ftk_status follow_base_begin(struct follow_base *base, struct follow_position position,
                              uint64_t time_ns, uint64_t bytes);
+/* Before follow_base_begin: the database was restored, and this base has no later commit. */
+void follow_base_mark_as_restored(struct follow_base *base);
 ftk_status follow_base_write(struct follow_base *base, const void *bytes, size_t size);
 /* Poll it during waits.  A write then returns FTK_CANCELED. */
 bool follow_base_is_canceled(const struct follow_base *base);

@@ -109,6 +109,21 @@ struct taking {
     bool begun;
 };
 
+/* A database's oldest ancestor is the checkpoint that it was created with. */
+static bool
+is_as_restored(const uint8_t *manifest)
+{
+    struct header header;
+    const struct db_history *history = &header.history;
+
+    if (header_block_decode(manifest + MANIFEST_HEADER, &header) != FTK_OK ||
+        follow_identity_equal(history->origin, (const uint8_t[16]){0}))
+        return false;
+    if (history->ancestor_count == 0 || history->ancestor_count < history->generation)
+        return false;
+    return history->ancestors[0].txn_id == header.snapshot.id;
+}
+
 static kiln_status
 taking_write(void *context, const void *bytes, size_t size)
 {
@@ -121,6 +136,8 @@ taking_write(void *context, const void *bytes, size_t size)
         FTK_TRY(kiln_backup_info_decode(bytes, size, &info));
         if (memcmp(info.identity, taking->directory->source.identity, sizeof(info.identity)) != 0)
             FTK_TRY(FTK_FAIL(FTK_FOREIGN, "the database was replaced by another"));
+        if (is_as_restored(bytes))
+            follow_base_mark_as_restored(taking->base);
         FTK_TRY(follow_base_begin(taking->base,
                                   (struct follow_position){info.log_position, info.log_history},
                                   info.begun_ns, info.database_bytes));

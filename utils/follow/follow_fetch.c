@@ -2,6 +2,7 @@
 /* utils/follow/follow_fetch.c -- see utils/follow/follow_fetch.h. */
 #include "utils/follow/follow_fetch.h"
 
+#include "rfl/rfl_tail.h"
 #include "utils/base/kiln_terminal.h"
 
 /* A commit is read a little after its time, and a cluster's leader has another clock. */
@@ -128,11 +129,44 @@ absence_check(const struct follow_fetch *fetch, uint64_t number)
     return rc == FTK_NOTFOUND ? FTK_CORRUPT : rc;
 }
 
+/* README.md, invariant 6.  A chain's first piece stands for the base that it was begun for. */
+static bool
+may_have_commits(const struct follow_piece *piece, struct ftk_span log)
+{
+    if (piece->number == piece->chain)
+        return piece->from.order != 0;
+    return !rfl_runs_are_internal(log);
+}
+
+ftk_status
+follow_fetch_gap_note(struct follow_fetch *fetch, uint64_t number)
+{
+    struct ftk_buffer log = {0};
+    struct follow_piece piece;
+    ftk_status rc;
+
+    fetch->met_gap = true;
+    if (fetch->target_ns != 0 || fetch->prefix->kind != FOLLOW_DIRECTORY)
+        return FTK_OK;
+    do
+        rc = follow_piece_get(fetch->prefix, number++, &log, &piece);
+    while (rc == FTK_OK && !may_have_commits(&piece, ftk_buffer_span(&log)));
+    ftk_buffer_release(&log);
+    if (rc == FTK_OK)
+        return rc;
+    if (rc == FTK_NOTFOUND)
+        rc = follow_pieces_list(fetch->prefix, number, 1, piece_seen, NULL);
+    fetch->gap_is_empty = rc == FTK_OK;
+    if (rc == FTK_EXISTS || rc == FTK_CORRUPT) /* a missing or damaged piece may have had commits */
+        return FTK_OK;
+    return rc;
+}
+
 bool
 follow_fetch_is_covered(const struct follow_fetch *fetch)
 {
     if (fetch->target_ns == 0)
-        return !fetch->met_gap;
+        return !fetch->met_gap || fetch->gap_is_empty;
     return fetch->complete_ns / 1000 >= fetch->target_ns / 1000 ||
            (follow_base_is_current(fetch->prefix, &fetch->base) &&
             fetch->base.time_ns / 1000 == fetch->target_ns / 1000);
@@ -170,8 +204,9 @@ piece_next(struct follow_fetch *fetch, struct ftk_span *bytes_out)
     fetch->ended = true;
     if (rc != FTK_OK)
         return rc == FTK_NOTFOUND ? absence_check(fetch, number) : rc;
-    fetch->met_gap = previous->number != 0 && slot->piece.chain == number;
-    if (fetch->met_gap || (fetch->cuts && may_pass_target(fetch, slot)))
+    if (previous->number != 0 && slot->piece.chain == number)
+        return follow_fetch_gap_note(fetch, number);
+    if (fetch->cuts && may_pass_target(fetch, slot))
         return FTK_OK;
     if (!follow_identity_equal(slot->piece.identity, fetch->base.identity) ||
         (previous->number != 0 && !continues(&slot->piece, previous)))

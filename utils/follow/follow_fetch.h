@@ -34,6 +34,7 @@ struct follow_fetch {
 
     uint64_t complete_ns;   /* the log that was returned has every commit before this time */
     bool met_gap;           /* a later chain follows it */
+    bool gap_is_empty;      /* without target_ns: the later chains show no commit */
     struct ftk_error error; /* of follow_fetch_base or follow_fetch_log; FTK_OK: none */
 
     struct objects_reader *reader;
@@ -47,7 +48,9 @@ struct follow_fetch {
 
 void follow_fetch_begin(struct follow_fetch *fetch);
 void follow_fetch_end(struct follow_fetch *fetch);
-/* Do the base and the log that was returned reach target_ns, or without one end in no gap? */
+/* Note that a later chain begins at this piece.  errors: the store's. */
+ftk_status follow_fetch_gap_note(struct follow_fetch *fetch, uint64_t number);
+/* Do the base and the log that was returned reach target_ns, or without one every known commit? */
 bool follow_fetch_is_covered(const struct follow_fetch *fetch);
 /* The `end` of the restored database's origin, once the restore has read its log. */
 struct follow_position follow_fetch_reach(const struct follow_restore *restore);

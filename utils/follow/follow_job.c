@@ -55,6 +55,12 @@ out:
     return rc;
 }
 
+void
+follow_base_mark_as_restored(struct follow_base *base)
+{
+    base->is_as_restored = true;
+}
+
 ftk_status
 follow_base_begin(struct follow_base *base, struct follow_position position, uint64_t time_ns,
                   uint64_t bytes)
@@ -264,6 +270,7 @@ follow_job_start(struct follow_base *job, const struct follow_prefix *prefix,
 {
     FTK_ASSERT(!job->thread.running && !job->waits && !job->ended);
     job->takes_base = takes_base;
+    job->is_as_restored = false;
     job->prefix.kind = prefix->kind;
     memcpy(job->prefix.identity, prefix->identity, sizeof(prefix->identity));
     job->expected = *expected;

@@ -29,6 +29,7 @@ struct follow_base {
     char unfinished[FOLLOW_NAME_BYTES]; /* uploads whose names begin so may be left; or empty */
     struct follow_catalog catalog;
     struct follow_entry entry; /* the loop may read it while `waits` is set */
+    bool is_as_restored;       /* likewise; see follow_base_mark_as_restored */
     struct objects_writer *writer;
     bool stored;            /* the base is complete, even if pruning then failed */
     struct ftk_error error; /* FTK_OK if the job succeeded */

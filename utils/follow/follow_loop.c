@@ -267,6 +267,8 @@ piece_make(struct loop *loop, bool base_waits, uint64_t *time_out)
     FTK_TRY(ftk_buffer_status(&loop->object));
     if (loop->state == UNPLACED) { /* a chain begins with an empty piece */
         next->from = next->to = loop->job.entry.position;
+        if (loop->job.is_as_restored) /* README.md, invariant 6 */
+            next->from = (struct follow_position){0};
         next->chain = next->number;
         next->time_ns = 0;
         next->flags |= FOLLOW_PARTIAL;

@@ -158,7 +158,8 @@ single_base_check(struct backup *backup, const struct follow_restore *restore)
 
     if (restore->target == KILN_RESTORE_LATEST) {
         FTK_TRY(follow_end_read(&backup->prefix, &backup->catalog, &end));
-        fetch->met_gap = end.tip.number != 0;
+        if (end.tip.number != 0)
+            FTK_TRY(follow_fetch_gap_note(fetch, 1));
     }
     if (!restore->accepts_loss && !follow_fetch_is_covered(fetch))
         rc = FTK_FAIL(FTK_GAP,
@@ -210,7 +211,7 @@ cut_check(struct backup *backup, const struct follow_restore *restore)
             follow_fetch_is_covered(&backup->fetch))
             return rc;
     }
-    return FTK_FAIL(FTK_NOTFOUND, "%s, or add --accept-loss for an earlier state", cause.text);
+    return FTK_FAIL(FTK_NOTFOUND, "%.210s, or add --accept-loss for an earlier state", cause.text);
 }
 
 /* README.md, invariant 6: only `accepts_loss` permits another state than the target's. */
@@ -239,7 +240,7 @@ restore_show(const struct backup *backup, const struct follow_restore *restore)
     const struct follow_fetch *fetch = &backup->fetch;
     const kiln_restore_report *report = &restore->report;
     const bool latest = restore->target == KILN_RESTORE_LATEST && !fetch->cuts;
-    const bool gap = latest && fetch->met_gap, logged = fetch->complete_ns != 0;
+    const bool gap = latest && !follow_fetch_is_covered(fetch), logged = fetch->complete_ns != 0;
     const bool is_known = logged || follow_base_is_current(&backup->prefix, &fetch->base);
     char name[FOLLOW_NAME_BYTES], time[FOLLOW_TIME_BYTES], complete[2 * FOLLOW_TIME_BYTES];
 

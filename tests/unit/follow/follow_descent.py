@@ -52,6 +52,61 @@ def a_restored_database_continues_its_prefix(place):
     assert len(place.info()["ranges"]) == 3
 
 
+def host_killed_before_its_base(place, commits=0):
+    """A new host restores, commits, and begins to follow.  Then it is lost."""
+    shutil.rmtree(place.db)
+    kiln("restore", place.db, place.vault)
+    if commits:
+        commit(place, commits)
+    bases, log = place.objects("bases"), place.vault / "log"
+    pieces = len(place.objects("log")) if log.exists() else 0
+    follower = place.follower("--rate", "1k")
+    until(lambda: log.exists() and len(place.objects("log")) >= pieces + 2)
+    follower.stop(1)
+    assert place.objects("bases") == bases
+
+
+def large_database(place):
+    writer = place.writer("os")
+    writer("write", 500, 8000)
+    writer.close()
+
+
+@case
+def a_successor_without_base_and_commits_loses_nothing(place):
+    large_database(place)
+    place.follower().says("stored base").stop()
+    for _ in range(2):
+        host_killed_before_its_base(place)
+        assert place.restored() == 500 and not place.report["gap"]
+    host_killed_before_its_base(place, commits=1)
+    assert "--accept-loss" in place.refused()
+
+
+@case
+def a_single_base_outlives_a_successor_without_commits(place):
+    large_database(place)
+    kiln("backup", place.db, place.vault, "--keep", "7d")
+    host_killed_before_its_base(place)
+    follower = new_host(place)
+    commit(place, 1)
+    follower.stop()
+    assert place.restored() == 501
+
+
+@case
+def a_successors_commit_during_its_first_base_is_a_gap(place):
+    large_database(place)
+    place.follower().says("stored base").stop()
+    host_killed_before_its_base(place)
+    commit(place, 1)
+    pieces = len(place.objects("log"))
+    follower = place.follower("--rate", "1k")
+    until(lambda: any(map(log_size, place.objects("log")[pieces:])))
+    follower.stop(1)
+    assert "--accept-loss" in place.refused()
+
+
 @case
 def a_copy_never_ends_a_quiet_follower(place):
     writer, follower = place.begin()
