@@ -177,8 +177,12 @@ expiration_take(struct keys *keys)
 {
     const json_t *given = json_object_get(keys->reply, "Expiration");
     const struct value time = member(keys->reply, "Expiration");
+    int64_t us;
 
     if (given == NULL || json_is_null(given))
+        return FTK_OK;
+    if (time.size > 0 && ftk_datetime_parse(time.text, time.size, FTK_DATE_UNAMBIGUOUS, &us) &&
+        us >= INT64_MAX / 1000) /* such as the year 9999, which nanoseconds cannot hold */
         return FTK_OK;
     if (time.text == NULL || !ftk_instant_parse(time.text, time.size, &keys->expires_ns))
         return FTK_FAIL(FTK_IO, "the profile's credential_process printed an Expiration that is "

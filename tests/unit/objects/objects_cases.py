@@ -320,6 +320,9 @@ class Credentials(Case):
         store("put", "b", b"b")
         self.assertEqual((self.home / ".aws/runs").read_text(), "\n" * 4)
 
+    def test_an_expiration_in_the_year_9999_is_accepted(self):
+        self.open(keys_text(KEY_ID, Expiration="9999-12-31T23:59:59Z"))("put", "a", b"a")
+
     def test_expired_credentials_are_not_sent(self):
         expires = datetime.datetime.now(datetime.timezone.utc) + datetime.timedelta(seconds=8)
         store = self.open(keys_text("old", Expiration=expires.isoformat()))
