@@ -312,11 +312,12 @@ rights_restrict(const struct utils_call *call)
         utils_output_restrict(call);
     if (call->command->run == utils_cluster_extract)
         utils_umask_restrict_to_database(call, call->arguments[1]);
-    if (call->command->run == utils_import) {
-        const bool is_named = call->argument_count > 1 && strcmp(call->arguments[1], "-") != 0;
-
-        utils_umask_restrict(is_named ? call->arguments[1] : "/dev/stdin", call->arguments[0]);
-    }
+    if (call->command->run == utils_import)
+        utils_umask_restrict_to_inputs(call, 1);
+    if (call->command->run == utils_load || call->command->run == utils_record_load)
+        utils_umask_restrict_to_inputs(call, 2);
+    if (call->command->run == utils_sql && call->argument_count == 1) /* it may read a dump */
+        utils_umask_restrict_to_inputs(call, 1);
 }
 
 int

@@ -137,7 +137,8 @@ survivor() {
     refuses 'can only read it' put 1/databases/shop notes k v
     expect yes get 2/databases/shop notes late
 
-    run cluster extract 2 plain
+    (umask 022 && run cluster extract 2 plain) || fail "kiln cluster extract has failed"
+    [ -z "$(find plain -perm /077)" ] || fail "the extract of a private node is not private"
     expect hello get plain strings greeting
     expect 1 count plain expiry
     expect red get plain items.fruit apple

@@ -4,6 +4,7 @@
 
 #include <fcntl.h>
 #include <limits.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -29,10 +30,22 @@ utils_output_restrict(const struct utils_call *call)
     ftk_output_withhold(STDOUT_FILENO, data_path(call, path));
 }
 
-void
-utils_umask_restrict(const char *source, const char *destination)
+static void
+umask_restrict(const char *source, const char *destination)
 {
     (void)umask(umask(FTK_RIGHTS_SHARED) | ftk_rights_withheld(source, destination));
+}
+
+void
+utils_umask_restrict_to_inputs(const struct utils_call *call, int first)
+{
+    if (call->argument_count <= first)
+        umask_restrict("/dev/stdin", call->arguments[0]);
+    for (int i = first; i < call->argument_count; i++) {
+        const char *path = call->arguments[i];
+
+        umask_restrict(strcmp(path, "-") == 0 ? "/dev/stdin" : path, call->arguments[0]);
+    }
 }
 
 void
@@ -40,7 +53,7 @@ utils_umask_restrict_to_database(const struct utils_call *call, const char *dest
 {
     char path[PATH_MAX];
 
-    utils_umask_restrict(data_path(call, path), destination);
+    umask_restrict(data_path(call, path), destination);
 }
 
 FILE *

@@ -14,8 +14,9 @@
 
 /* Before a command that exports: restrict standard output, if that is an empty file. */
 void utils_output_restrict(const struct utils_call *call);
-/* Restrict all that this process creates from now on, for a copy of the file `source`. */
-void utils_umask_restrict(const char *source, const char *destination);
+/* Restrict all that this process creates from now on, for a database that is filled from files.
+ * They are the arguments from number `first` on, or else standard input. */
+void utils_umask_restrict_to_inputs(const struct utils_call *call, int first);
 /* The same for a copy of the call's database. */
 void utils_umask_restrict_to_database(const struct utils_call *call, const char *destination);
 /* Open the file of a redirection in kiln shell.  Returns NULL with errno. */

@@ -94,6 +94,20 @@ class Case(unittest.TestCase):
             self.assertEqual(left, right, f"row {number + 1}")
 
 
+class Rights(Case):
+    def test_output_is_no_more_readable_than_the_database(self):
+        load("--create", input=b'{"n":1}')
+        os.chmod("db", 0o755)
+        for mode in (0o644, 0o600):
+            os.chmod("db/data.kdb", mode)
+            for form in ("--parquet", "--arrow"):
+                for words in (("record", "dump", "db", "t"), ("sql", "db", "SELECT n FROM t")):
+                    with open("output", "wb") as file:
+                        os.chmod("output", 0o644)
+                        run(*words, form, stdout=file)
+                    self.assertEqual(os.stat("output").st_mode & 0o777, mode, (words, form))
+
+
 class Reading(Case):
     def test_every_writer_and_format_gives_the_same_values(self):
         table = mixed()

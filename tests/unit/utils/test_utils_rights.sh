@@ -53,6 +53,22 @@ run 0 import shown-too shown.export
 has %a 644 figures shown.export {shown,shown-too}/data.kdb
 has %a 755 shown shown/rfl shown-too
 
+# A database that is created from input follows the strictest input.
+echo '{"n":1}' | tee open.json >closed.json
+echo 'CREATE TABLE t(v);' | tee open.sql >closed.sql
+chmod 600 closed.*
+"$kiln" dump shown c >open.dump
+"$kiln" load closed-lines c --create <dumped >/dev/null
+"$kiln" dump db c | "$kiln" load closed-pipe c --create >/dev/null
+run 0 record load closed-records t open.json closed.json
+"$kiln" sql closed-sql --create <closed.sql >/dev/null
+all_private closed-{lines,pipe,records,sql}
+"$kiln" load open-lines c --create <open.dump >/dev/null
+run 0 record load open-records t open.json
+"$kiln" sql open-sql --create <open.sql >/dev/null
+run 0 record load shown t closed.json
+has %a 644 {open-lines,open-records,open-sql,shown}/data.kdb shown/rfl/0*
+
 # A private folder protects the source, but not a copy outside it.
 mkdir -m 700 home
 mv shown home
