@@ -344,5 +344,7 @@ main(int argc, char **argv)
     if (rc == FTK_OK)
         return run(&kilnd);
     fprintf(stderr, "kilnd: %s\nkilnd --help shows the options.\n", ftk_error_last()->text);
+    if (rc == FTK_BAD_SECRET)
+        return EXIT_NO_MEMBER;
     return rc == FTK_INVALID ? EXIT_USAGE : EXIT_FAILED;
 }

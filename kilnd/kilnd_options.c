@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "engine/open/secret.h"
 #include "ftk/mem.h"
 #include "ftk/number.h"
 #include "ftk/text_file.h"
@@ -472,24 +473,25 @@ out:
     return rc;
 }
 
+/* The default secret becomes an option, so that it can have a fallback and turns core dumps off. */
 static ftk_status
 secret_variables_take(struct kilnd_options *options)
 {
-    const char *key = getenv("KILN_KEY_FILE"), *passphrase = getenv("KILN_PASSPHRASE_FILE");
-    bool has_key = key != NULL && key[0] != '\0';
-    bool has_passphrase = passphrase != NULL && passphrase[0] != '\0';
+    enum secret_kind kind;
+    const char *path;
+    ftk_status rc;
 
     if (options->at[KILND_KEY_FILE].text[0] != '\0' ||
         options->at[KILND_PASSPHRASE_FILE].text[0] != '\0')
         return FTK_OK;
-    if (has_key && has_passphrase)
-        return FTK_FAIL(FTK_INVALID, "both KILN_KEY_FILE and KILN_PASSPHRASE_FILE are set; choose "
-                                     "one with --key-file or --passphrase-file");
-    if (has_key)
-        return option_take(options, KILND_KEY_FILE, key, KILND_BY_ENVIRONMENT, "--");
-    if (has_passphrase)
-        return option_take(options, KILND_PASSPHRASE_FILE, passphrase, KILND_BY_ENVIRONMENT, "--");
-    return FTK_OK;
+    FTK_TRY(secret_default_kind(&kind));
+    if (kind == SECRET_NONE)
+        goto out;
+    FTK_TRY(secret_default_path(kind, &path));
+    rc = option_take(options, kind == SECRET_KEY ? KILND_KEY_FILE : KILND_PASSPHRASE_FILE, path,
+                     KILND_BY_ENVIRONMENT, "--");
+out:
+    return rc;
 }
 
 ftk_status

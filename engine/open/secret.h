@@ -53,6 +53,8 @@ kiln_secret secret_of_bytes(enum secret_kind kind, void *bytes);
 const char *secret_default_variable(enum secret_kind kind);
 /* The kind for a new database.  It is SECRET_NONE if no variable is set. */
 ftk_status secret_default_kind(enum secret_kind *kind_out);
+/* The value of this kind's variable, which is checked to name a file.  It is borrowed. */
+ftk_status secret_default_path(enum secret_kind kind, const char **path_out);
 ftk_status secret_default_read(enum secret_kind kind, void *bytes_out); /* SECRET_BYTES bytes */
 /* As secret_hold.  SECRET_UNKNOWN: for a new database.  *held_out is NULL without the variable. */
 ftk_status secret_default_hold(enum secret_kind kind, kiln_secret **held_out);

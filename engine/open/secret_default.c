@@ -77,16 +77,28 @@ out:
 }
 
 ftk_status
-secret_default_read(enum secret_kind kind, void *bytes_out)
+secret_default_path(enum secret_kind kind, const char **path_out)
 {
-    const char *path = path_of(kind);
+    const char *path = *path_out = path_of(kind);
     struct stat about;
 
     /* The message omits the value, which may be the secret itself. */
     if (path == NULL || stat(path, &about) != 0)
         return FTK_FAIL(FTK_BAD_SECRET, "%s must name a file: %s", variables[kind],
                         strerror(path == NULL ? ENOENT : errno));
-    if (S_ISFIFO(about.st_mode))
+    return FTK_OK;
+}
+
+ftk_status
+secret_default_read(enum secret_kind kind, void *bytes_out)
+{
+    const char *path;
+    struct stat about;
+    const ftk_status rc = secret_default_path(kind, &path);
+
+    if (rc != FTK_OK)
+        return rc;
+    if (stat(path, &about) == 0 && S_ISFIFO(about.st_mode))
         return pipe_read(kind, path, &about, bytes_out);
     return secret_file_read(kind, path, bytes_out);
 }

@@ -169,7 +169,16 @@ def check_a_wrong_key_is_refused_and_changes_nothing():
     for options in (fallback(OLD), OLD + ("--passphrase-file", "phrase")):
         node.options = options
         assert node.attempt() == 2
-    node.start(*OLD)
+    ENVIRONMENT["KILN_PASSPHRASE_FILE"] = "the-secret-itself"
+    refuses_to_start(node, (), "KILN_PASSPHRASE_FILE must name a file")
+    assert "the-secret-itself" not in node.log()
+    ENVIRONMENT["KILN_KEY_FILE"] = NEW[1]
+    refuses_to_start(node, (), "both KILN_KEY_FILE and KILN_PASSPHRASE_FILE")
+    del ENVIRONMENT["KILN_PASSPHRASE_FILE"]
+    node.start(*fallback(OLD))
+    del ENVIRONMENT["KILN_KEY_FILE"]
+    node.stop()
+    node.start(*NEW, *fallback(OLD))
     node.stop()
 
 
