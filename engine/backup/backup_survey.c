@@ -3,6 +3,9 @@
  * engine/backup/backup_survey.c -- the log is read before a restore makes anything: where does the
  * replay end, and how far could it go?  README.md, rule 7.
  */
+#include <stdio.h>
+#include <string.h>
+
 #include "engine/backup/backup_internal.h"
 #include "engine/txn/log_ops.h"
 
@@ -167,16 +170,24 @@ target_check(struct survey *survey)
     return FTK_OK;
 }
 
-/* Add the nearest state to the error about a gap or damage in the log. */
+/* Add the nearest state to the error about a gap or damage in the log.  A long cause loses its
+ * middle, because its end has the segment's name and the problem. */
 static ftk_status
 damage_explain(const struct survey *survey)
 {
-    const struct ftk_error cause = *ftk_error_last();
+    enum { HEAD = 60, TAIL = 120 };
+    const char *text = ftk_error_last()->text;
+    const size_t size = strlen(text);
+    char cause[HEAD + sizeof("...") + TAIL];
 
+    if (size < sizeof(cause))
+        memcpy(cause, text, size + 1);
+    else
+        snprintf(cause, sizeof(cause), "%.*s...%.*s", HEAD, text, TAIL, text + size - TAIL);
     if (survey->report.commits == 0)
-        return FTK_FAIL(FTK_CORRUPT, "%s; the backups alone give the nearest state", cause.text);
-    return FTK_FAIL(FTK_CORRUPT, "%s; for the nearest state, restore to transaction %llu",
-                    cause.text, (unsigned long long)survey->report.txn_id);
+        return FTK_FAIL(FTK_CORRUPT, "%s; the backups alone give the nearest state", cause);
+    return FTK_FAIL(FTK_CORRUPT, "%s; for the nearest state, restore to transaction %llu", cause,
+                    (unsigned long long)survey->report.txn_id);
 }
 
 static void

@@ -115,6 +115,16 @@ for suffix in .rfl .rfl.gz; do
     rm links/*
 done
 
+# A long path pushes neither the problem nor the remedy out of the message.
+long=$(printf 'folder%.0s' {1..31})
+mkdir "$long"
+run 0 put busy c last --file value
+cp busy/rfl/*.rfl "$long"
+for segment in archive/*.rfl; do head -c 5000 "$segment" >"$long/${segment#*/}"; done
+run 1 restore cut busy.backup --archive "$long"
+says err.txt "is truncated"
+says err.txt "nearest state"
+
 # A signal cancels a restore whose stream stalls, and nothing is left.
 mkfifo stalled
 "$kiln" restore canceled stalled >/dev/null 2>err.txt &
