@@ -76,9 +76,10 @@ plain_check(const struct restore *restore)
     if (variable == NULL || restore->chain.keys.data != NULL || restore->environment.external_log)
         return FTK_OK;
     return FTK_FAIL(FTK_BAD_SECRET,
-                    "the backup is not encrypted, and %s forbids a plain database; restore without "
-                    "that variable, and then use kiln encrypt",
-                    variable);
+                    "the backup is not encrypted, and %s forbids a plain database; restore with "
+                    "that variable empty (%s= kiln restore ...), and then run kiln encrypt on a "
+                    "restored directory",
+                    variable, variable);
 }
 
 static ftk_status

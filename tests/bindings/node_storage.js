@@ -44,6 +44,20 @@ test('each kind of secret opens a database, and can be changed', async () => {
     assert.deepEqual(KEY, Buffer.alloc(32, 200));
 });
 
+test('KILN_KEY_FILE encrypts a new database, and opens it', () => {
+    writeFileSync(pathOf('default.key'), KEY);
+    process.env.KILN_KEY_FILE = pathOf('default.key');
+    try {
+        const db = kiln.open(pathOf('default'), {create: true});
+        db.sql("CREATE TABLE t(v); INSERT INTO t VALUES ('kept')");
+        db.close();
+        kiln.open(pathOf('default')).close();
+    } finally {
+        delete process.env.KILN_KEY_FILE;
+    }
+    assertNeeds('default', RIGHT);
+});
+
 test('no error shows a secret', () => {
     create('shown').close();
     const circle = {...WRONG};

@@ -31,6 +31,9 @@ run 0 --db encrypted --resume --encrypt --update 500 --mixed 1k --verify
 printf %02x {0..31} >public.key
 "$kiln" check encrypted --key-file public.key >/dev/null || fault "the manual's key does not fit"
 run 0 --db encrypted --verify --key-file public.key
+KILN_KEY_FILE=public.key run 0 2k --db by-variable --text --verify
+! grep -rlF "$phrase" by-variable || fault "KILN_KEY_FILE was ignored"
+"$kiln" check by-variable --key-file public.key >/dev/null || fault "KILN_KEY_FILE gave no key"
 run 0 100 --db encrypted --overwrite --encrypt --remove
 [ ! -e encrypted ] || fault "--remove has left an encrypted database"
 

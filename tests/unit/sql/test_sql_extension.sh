@@ -61,6 +61,13 @@ expect "the nested fields" $'1\nAlien\nHeat\n["crime","heist"]|Warner Bros.' "$(
     } | sqlite3 2>&1
 )"
 
+printf %02x {0..31} >default.key
+attached() { printf '%s\n' '.load kiln_sqlite' "SELECT kiln_attach('default.db');" "$1" | sqlite3 2>&1; }
+KILN_KEY_FILE=default.key attached "SELECT kiln_ddl('CREATE TABLE t(v)');" >/dev/null
+expect "an open with KILN_KEY_FILE" 0 \
+    "$(KILN_KEY_FILE=default.key attached 'SELECT count(*) FROM t;' | tail -n 1)"
+expect "an open without that key" 7 "$(kiln list default.db >/dev/null 2>&1; echo $?)"
+
 # Some builds of Python cannot load extensions.  That of Debian can.
 /usr/bin/python3 - <<'END' || faults=1
 import sqlite3

@@ -101,6 +101,14 @@ holds open
 KILN_KEY_FILE=a.key run 0 put by-variable c k $marker --create
 says err.txt 'is encrypted because KILN_KEY_FILE is set'
 encrypted by-variable
+echo "{\"text\":\"$marker\"}" >records.json
+KILN_KEY_FILE=a.key run 0 record load records-by-variable t records.json
+KILN_KEY_FILE=a.key run 0 load lines-by-variable c --create
+for name in records-by-variable lines-by-variable; do
+    encrypted $name
+    run 7 list $name
+    run 0 list $name --key-file a.key
+done
 KILN_KEY_FILE='' run 0 put unset c k $marker --create
 silent
 plain unset
@@ -126,6 +134,7 @@ run 7 restore new open.bak --key-file a.key
 says err.txt 'not restored: the backup is not encrypted'
 KILN_KEY_FILE=a.key run 7 restore new <(cat open.bak)
 says err.txt 'KILN_KEY_FILE forbids a plain database'
+says err.txt '(KILN_KEY_FILE= kiln restore ...), and then run kiln encrypt'
 KILN_KEY_FILE=a.key run 0 backup verify open.bak
 KILN_KEY_FILE=a.key run 0 copy open copied-by-variable
 KILN_KEY_FILE=a.key run 0 rescue open rescued-by-variable
