@@ -216,7 +216,7 @@ const struct utils_command utils_commands[] = {
      LOCAL "json without-log accept-loss log-moved", utils_recover, UTILS_NOT_IN_SHELL},
     {"rescue", "DIR NEW_DIR [--json] [--progress]",
      "Salvage a damaged database into a new one, and report what is lost.", 2, 2,
-     "cache rfl-dir wait json progress secret", utils_rescue, UTILS_NOT_IN_SHELL},
+     "cache rfl-dir stale wait json progress secret", utils_rescue, UTILS_NOT_IN_SHELL},
 
     {.name = "Encryption"},
     {"encrypt",
