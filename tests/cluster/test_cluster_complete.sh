@@ -89,6 +89,8 @@ directory_of_a_single_node() {
         # shellcheck disable=SC2086
         refuses 'kiln cluster recover' $command
     done
+    refuses 'kiln cluster recover' rescue 0/databases/shop wrong
+    run rescue 0/databases/shop rescued --stale
     refuses 'kiln cluster recover' sql 0/databases/shop 'SELECT 1'
     cp -a 0/databases/shop.* alone
     refuses "without its node's log" count alone keys
@@ -153,7 +155,7 @@ whole_cluster() {
     node_stop 1
 
     node_start 2 --new
-    refuses 'also has Redis keys' restore "$(url 2)" full
+    refuses 'also has Redis keys or users' restore "$(url 2)" full
     expect '' cluster list "$(address 2)"
     run restore "$(url 2)" full --accept-loss
     expect 200 count "$(url 2 parts)" keys
@@ -169,6 +171,35 @@ whole_cluster() {
     truncate -s -1 damaged/manifest
     refuses 'is damaged' backup info damaged
     [ -z "$(find . -name 'wrong*')" ] || fail "a failed command leaves a file"
+}
+
+users_of_a_cluster() {
+    echo the-password-of-the-nodes >password && chmod 600 password
+    local -x KILN_PASSWORD_FILE=password REDISCLI_AUTH=the-password-of-the-nodes
+    node_start 0 --new --password-file password
+    soon replies 0 0 dbsize
+    run cluster create "$(address 0)" shop
+    run cluster user add "$(address 0)" first shop=write <password
+    run backup "$(url 0)" full
+    run cluster user add "$(address 0)" second shop=read <password
+    run backup "$(url 0)" later --since full
+    node_stop 0
+
+    node_start 1 --new --password-file password
+    refuses 'also has Redis keys or users' restore "$(url 1)" full
+    node_stop 1
+
+    mkdir 2 3
+    run restore 2/db full
+    node_start 2 --new --password-file password
+    refuses 'not founded on this backup' restore "$(url 2)" full later
+    run restore "$(url 2)" full
+    node_stop 2
+
+    run restore 3/db full later
+    node_start 3 --new --password-file password
+    run restore "$(url 3)" full later
+    expect $'first\tshop=write\nsecond\tshop=read' cluster user list "$(address 3)"
 }
 
 golden_bundle() {
@@ -208,7 +239,7 @@ import_that_would_change_data() {
 }
 
 [ $# -gt 0 ] || set -- members_that_lag member_without_a_quorum directory_of_a_single_node \
-    whole_cluster golden_bundle import_that_would_change_data
+    whole_cluster users_of_a_cluster golden_bundle import_that_would_change_data
 for name; do
     mkdir "$name" && cd "$name" || exit 1
     "$name"

@@ -119,7 +119,7 @@ utils_bundle_write(struct utils_bundle *bundle)
     ftk_buffer_u32(&bytes, bundle->count);
     ftk_buffer_u64(&bytes, bundle->begun_ns);
     ftk_buffer_u64(&bytes, bundle->since);
-    ftk_buffer_u8(&bytes, bundle->has_keys);
+    ftk_buffer_u8(&bytes, bundle->has_redis_data);
     for (uint32_t n = 0; n < bundle->count; n++) {
         const struct utils_bundle_part *part = &bundle->parts[n];
 
@@ -178,7 +178,7 @@ manifest_decode(struct ftk_span bytes, struct utils_bundle *bundle)
         return damaged(bundle);
     bundle->begun_ns = ftk_reader_u64(&reader);
     bundle->since = ftk_reader_u64(&reader);
-    bundle->has_keys = ftk_reader_u8(&reader) != 0;
+    bundle->has_redis_data = ftk_reader_u8(&reader) != 0;
     FTK_TRY(FTK_NEW_ARRAY(&bundle->parts, count));
     bundle->count = count;
     for (uint32_t n = 0; n < count; n++)

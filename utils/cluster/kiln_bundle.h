@@ -30,9 +30,9 @@ struct utils_bundle_part {
 struct utils_bundle {
     const char *path; /* borrowed */
     uint64_t begun_ns;
-    uint64_t id;    /* the checksum of the manifest */
-    uint64_t since; /* the id of its base; 0: it is a full backup */
-    bool has_keys;  /* the Redis data is not empty */
+    uint64_t id;         /* the checksum of the manifest */
+    uint64_t since;      /* the id of its base; 0: it is a full backup */
+    bool has_redis_data; /* keys, ordered collections or users */
     uint32_t count;
     struct utils_bundle_part *parts; /* owned */
 };

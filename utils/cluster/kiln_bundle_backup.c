@@ -96,7 +96,7 @@ parts_list(const struct utils_inventory *inventory, struct utils_bundle *bundle)
     for (size_t at = 0; at < inventory->names.size; at++)
         capacity += names[at] == 0;
     FTK_TRY(FTK_NEW_ARRAY(&bundle->parts, capacity));
-    bundle->has_keys = inventory->has_keys;
+    bundle->has_redis_data = inventory->has_redis_data;
     bundle->count = 1;
     for (size_t at = 0; at < inventory->names.size; at += strlen(names + at) + 1) {
         const struct ftk_span text = {(const uint8_t *)names + at, strlen(names + at)};

@@ -228,6 +228,15 @@ redis_restore(struct chain *chain)
 
 /* ---- restoring all databases ---- */
 
+/* A restored database names its origin, and its oldest ancestor is the state that was restored. */
+static bool
+history_includes(const struct db_history *history, const kiln_backup_info *saved)
+{
+    if (memcmp(history->origin, saved->identity, sizeof(saved->identity)) != 0)
+        return false;
+    return history->ancestor_count > 0 && history->ancestors[0].txn_id >= saved->txn_id;
+}
+
 static bool
 member_descends(const struct utils_call *call, struct client_channel *channel, const char *address,
                 const kiln_backup_info *saved)
@@ -245,12 +254,12 @@ member_descends(const struct utils_call *call, struct client_channel *channel, c
         header_block_decode((const uint8_t *)channel->reply->data + MANIFEST_HEADER, &header) !=
             FTK_OK)
         return false;
-    return memcmp(header.history.origin, saved->identity, sizeof(saved->identity)) == 0;
+    return history_includes(&header.history, saved);
 }
 
-/* A restored database names its origin, so the founder's Redis data names the backup. */
+/* The member that founded the cluster must have begun with the backup's Redis data. */
 static ftk_status
-keys_check(const struct chain *chain, struct utils_remote *remote)
+founder_check(const struct chain *chain, struct utils_remote *remote)
 {
     kiln_backup_info saved = {.size = sizeof(saved)};
     struct client_tour tour = {.channel = &remote->channel};
@@ -265,10 +274,11 @@ keys_check(const struct chain *chain, struct utils_remote *remote)
     while (!is_found && client_tour_next(&tour))
         is_found = member_descends(chain->call, &remote->channel, tour.address, &saved);
     if (!is_found)
-        rc = FTK_ANSWER(FTK_STATE,
-                        "the backup also has Redis keys, which only a new cluster can take: "
-                        "restore it to NODE_DIR/db first, and start kilnd --new there; or add "
-                        "--accept-loss to restore only the databases");
+        rc = FTK_ANSWER(
+            FTK_STATE,
+            "the backup also has Redis keys or users, and the cluster is not founded on this backup: "
+            "restore it to NODE_DIR/db first, and start kilnd --new there; or add "
+            "--accept-loss to restore only the databases");
 out:
     return rc;
 }
@@ -290,8 +300,8 @@ target_check(const struct chain *chain, struct utils_remote *remote)
                              name));
         at += strlen(name) + 1;
     }
-    if (chain->last->has_keys && !utils_given(chain->call, UTILS_ACCEPT_LOSS))
-        rc = keys_check(chain, remote);
+    if (chain->last->has_redis_data && !utils_given(chain->call, UTILS_ACCEPT_LOSS))
+        rc = founder_check(chain, remote);
 out:
     ftk_buffer_release(&inventory.names);
     return rc;

@@ -21,7 +21,6 @@ enum {
     ANSWER_MS = 2000,  /* for a connection, or a node's status */
     LEADER_MS = 30000, /* for a leader, without --timeout */
     PAUSE_NS = 100 * 1000 * 1000,
-    LAG_MS_MAX = 5000,
 };
 
 struct transfer {
@@ -207,7 +206,8 @@ map_take(struct transfer *transfer)
     return rc;
 }
 
-/* A node that has confirmed its state replies 0.  One of release 0.4.0 only estimates its lag. */
+/* A node that has confirmed its state replies 0.  One of release 0.4.0 replies an estimate of its
+ * lag.  It must first serve a read that waits for a quorum, and then begin the backup again. */
 static ftk_status
 stream_ask(struct utils_stream *stream, const char *address, const char *name,
            struct ftk_span since)
@@ -218,10 +218,15 @@ stream_ask(struct utils_stream *stream, const char *address, const char *name,
     channel->reply_ms = utils_stream_reply_ms(stream->call);
     FTK_TRY(client_channel_aim(channel, address));
     FTK_TRY(utils_stream_backup_begin(stream, name, since));
-    if (channel->stale || (channel->reply->integer >= 0 && channel->reply->integer <= LAG_MS_MAX))
+    if (channel->stale || channel->reply->integer == 0)
         goto out;
-    channel->outcome = ROUTE_TRYAGAIN;
-    rc = FTK_FAIL(FTK_NOT_LEADER, "%s lags behind the leader", address);
+    FTK_TRY(client_channel_aim(channel, address)); /* a connection has one stream */
+    if (name[0] == 0)
+        FTK_TRY(client_channel_call(channel, CLIENT_WORDS("DBSIZE"), KILN_REPLY_INT));
+    else
+        FTK_TRY(client_channel_call(channel, CLIENT_WORDS("KILN.BACKUP", "LOG", name),
+                                    KILN_REPLY_ARRAY));
+    rc = utils_stream_backup_begin(stream, name, since);
 out:
     return rc;
 }
@@ -263,14 +268,16 @@ inventory_ask(void *context, const char *address)
         ftk_buffer_add(&inventory->names, row->elements[0].data, strlen(row->elements[0].data) + 1);
     }
     FTK_TRY(ftk_buffer_status(&inventory->names));
-    inventory->has_keys = true; /* a member that lags refuses the reads that could tell */
+    inventory->has_redis_data = true; /* a member that lags refuses the reads that could tell */
     if (channel->stale)
         goto out;
     FTK_TRY(client_channel_call(channel, CLIENT_WORDS("READONLY"), KILN_REPLY_STATUS));
     FTK_TRY(client_channel_call(channel, CLIENT_WORDS("DBSIZE"), KILN_REPLY_INT));
-    inventory->has_keys = channel->reply->integer > 0;
+    inventory->has_redis_data = channel->reply->integer > 0;
     FTK_TRY(client_channel_call(channel, CLIENT_WORDS("KILN.COLLECTIONS"), KILN_REPLY_ARRAY));
-    inventory->has_keys |= channel->reply->count > 0;
+    inventory->has_redis_data |= channel->reply->count > 0;
+    FTK_TRY(client_channel_call(channel, CLIENT_WORDS("KILN.USER", "LIST"), KILN_REPLY_ARRAY));
+    inventory->has_redis_data |= channel->reply->count > 0;
 out:
     return rc;
 }

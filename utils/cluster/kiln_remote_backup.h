@@ -21,7 +21,7 @@ struct utils_stream;
 /* What a cluster has.  It starts as zero; release `names`. */
 struct utils_inventory {
     struct ftk_buffer names; /* of its databases, each with a zero byte at its end */
-    bool has_keys;           /* Redis keys, or ordered collections */
+    bool has_redis_data;     /* keys, ordered collections or users */
 };
 /* Ask a member that has every acknowledged change, or with --stale any member. */
 ftk_status utils_inventory_take(const struct utils_call *call, struct utils_remote *remote,

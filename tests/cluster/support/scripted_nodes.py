@@ -130,9 +130,12 @@ def check_streams():
     url, busy = f"kiln://{FIRST}/shop", b"-TRYAGAIN busy\r\n"
     expect(kiln(0, b"BACKUP DATABASE", [busy], "backup", f"kiln://{OTHER},{FIRST}/shop", "one")[1],
            [OTHER, FIRST])
-    # A node that does not confirm its state reports its lag.
-    expect(kiln(0, b"BACKUP DATABASE", [b":-1\r\n"], "backup", f"kiln://{OTHER},{FIRST}/shop",
-                "current")[1], [OTHER, FIRST])
+    # A node that does not confirm its state reports its lag.  However small that is, the node must
+    # serve a read that waits for a quorum.
+    both, lag = f"kiln://{OTHER},{FIRST}/shop", b":1\r\n"
+    expect(kiln(0, b"BACKUP DATABASE", [lag], "backup", both, "confirmed")[1], [OTHER, OTHER])
+    expect(kiln(0, b"KILN.BACKUP", [lag, busy], "backup", both, "unconfirmed")[1][:3],
+           [OTHER, OTHER, FIRST])
     expect(len(kiln(0, b"BEGIN", [busy], "restore", url + "2", "one")[1]), 2)
     said, sent = kiln(10, b"RESTORE END", [DIE], "restore", url + "3", "one")
     assert "may still be created" in said and len(sent) == 1, (said, sent)
