@@ -3,6 +3,7 @@
 import ctypes as ct
 import io
 import os
+import stat
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -86,10 +87,19 @@ def prune_archive(archive_dir: Path, backup: Path, *, dry_run: bool = False) -> 
     return names
 
 
+def _is_regular_file(file: BinaryIO) -> bool:
+    """Do its bytes go unchanged to a regular file?  A subclass may transform them."""
+    raw = file.raw if type(file) in (io.BufferedWriter, io.BufferedRandom) else file  # type: ignore
+    return type(raw) is io.FileIO and stat.S_ISREG(os.fstat(raw.fileno()).st_mode)
+
+
 def write_backup(db: ct.c_void_p, options: c.kiln_backup_options, callbacks: Callbacks,
                  target: Source, since: Path | None) -> BackupInfo:
     if isinstance(target, _PATHS):
         options.path = as_path(target)
+    elif _is_regular_file(target):  # the library restricts its mode to that of the database
+        target.flush()
+        options.descriptor = target.fileno()
     else:
         file = target
 

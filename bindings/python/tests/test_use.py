@@ -323,6 +323,17 @@ class Care(Case):
         kiln.remove("copy")
         self.assertRaises(kiln.NotFoundError, kiln.open, "copy", create=False)
 
+    def test_a_backup_to_an_open_file_is_no_more_readable_than_the_database(self):
+        with kiln.open("db") as db:
+            self.filled(db, 10)
+            for mode in ("wb", "w+b"):
+                with open("backup", mode) as file:
+                    Path("db/data.kdb").chmod(0o600)
+                    Path("backup").chmod(0o644)
+                    self.assertEqual(db.backup(file).stream_bytes, file.tell())
+                self.assertEqual(Path("backup").stat().st_mode & 0o777, 0o600)
+                kiln.verify_backup("backup")
+
     def test_report_of_a_restore_after_a_copy_was_put_back(self):
         with kiln.open("db", archive_dir="archive") as db:
             db.backup("full")
