@@ -292,12 +292,17 @@ command_route(const struct utils_call *call)
 static bool
 exports(const struct utils_call *call)
 {
+    static int (*const printers_of_data[])(const struct utils_call *) = {
+        utils_export, utils_dump,       utils_record_dump,  utils_get,   utils_scan,
+        utils_sql,    utils_record_get, utils_index_search, utils_watch,
+    };
     int (*const run)(const struct utils_call *) = call->command->run;
 
     if (run == utils_backup)
         return strcmp(call->arguments[1], "-") == 0;
-    if (run == utils_export || run == utils_dump || run == utils_record_dump)
-        return true;
+    for (size_t i = 0; i < sizeof(printers_of_data) / sizeof(*printers_of_data); i++)
+        if (run == printers_of_data[i])
+            return true;
     return (call->command->flags & UTILS_READS_INPUT) == 0 &&
            (utils_given(call, UTILS_CSV) || utils_is_columnar(call));
 }

@@ -46,6 +46,10 @@ run 0 backup db folder --keep 1d
 run 0 restore from-folder folder
 all_private again restored from-pipe with-log streamed exported dumped table.csv redirected \
     imported import-of-pipe folder from-folder copied rescued
+"$kiln" scan db c >scanned
+"$kiln" get db c key --raw >value
+"$kiln" sql db 'SELECT 1' --json >rows
+all_private scanned value rows
 "$kiln" stat db >figures
 run 0 restore shown public
 "$kiln" export shown >shown.export
