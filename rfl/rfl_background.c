@@ -14,6 +14,7 @@
 #include "ftk/clock.h"
 #include "ftk/mem.h"
 #include "rfl/rfl_hold.h"
+#include "rfl/rfl_lazy.h"
 #include "rfl/rfl_mapped.h"
 
 #define SYNC_RETRY_NS 100000000u
@@ -83,6 +84,22 @@ static bool
 lazy_due(const struct rfl_log *log)
 {
     return log->lazy_deadline_ns != 0 && ftk_clock_ns() >= log->lazy_deadline_ns;
+}
+
+/* As sync_to. */
+static uint64_t
+lazy_flush(struct rfl_log *log)
+{
+    const uint64_t lsn = log->lsn_end;
+
+    log->lazy_deadline_ns = 0; /* the next lazy commit sets a new one */
+    rfl__lazy_period_begin(log);
+
+    const uint64_t retry_ns = sync_to(log, lsn);
+
+    if (log->lsn_durable >= lsn)
+        rfl__lazy_written_note(log);
+    return retry_ns;
 }
 
 static uint64_t
@@ -159,8 +176,7 @@ flusher_run(void *context)
     ftk_mutex_lock(&log->mutex);
     while (!log->stop && !log->failed && next_ns == 0) {
         if (lazy_due(log)) {
-            log->lazy_deadline_ns = 0; /* who commits from here on sets a new one */
-            next_ns = sync_to(log, log->lsn_end);
+            next_ns = lazy_flush(log);
         } else if (log->watermark_deadline_ns != 0 &&
                    ftk_clock_ns() >= log->watermark_deadline_ns) {
             rfl__watermark_sync(log);

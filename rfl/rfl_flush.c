@@ -22,6 +22,7 @@
 #include "ftk/clock.h"
 #include "ftk/spin.h"
 #include "rfl/rfl_hold.h"
+#include "rfl/rfl_lazy.h"
 #include "rfl/rfl_mapped.h"
 #include "rfl/rfl_unpark.h"
 
@@ -648,6 +649,8 @@ rfl_commit(struct rfl_log *log, uint64_t lsn_end, enum rfl_durability durability
         return FTK_OK;
     ftk_mutex_lock(&log->mutex);
     rc = log->failed ? rfl__failed(log) : FTK_OK;
+    if (log->background)
+        rfl__lazy_commit_note(log);
     if (log->background && log->lazy_deadline_ns == 0) {
         const bool hurries = log->lazy_ns > RFL_HELD_LAZY_NS && rfl_is_held(log);
 

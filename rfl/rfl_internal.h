@@ -242,6 +242,11 @@ struct rfl_log {
     bool stop;
     bool suspended; /* rfl_suspend.h */
     uint64_t stamp; /* of the open segment, at the suspension: ftk/origin.h */
+    struct { /* rfl_lazy.h */
+        struct ftk_file *file; /* NULL: no marks are shown */
+        uint64_t first, set;   /* `set` has a bit for each mark */
+        unsigned period;
+    } lazy_marks;
     uint64_t lazy_deadline_ns; /* 0: nothing lazy is waiting */
     uint64_t defer_ns;         /* until then: rfl_defer */
     /* or until then, while lsn_deferred is not durable: rfl_defer_hold */

@@ -22,6 +22,7 @@
 #include "engine/txn/events.h"
 #include "ftk/mem.h"
 #include "ftk/rights.h"
+#include "rfl/rfl_lazy.h"
 #include "rfl/rfl_peek.h"
 
 #define LOG_GAP (UINT64_C(1) << 40)
@@ -278,7 +279,9 @@ log_try(kiln_db *db, bool create, uint64_t lsn_start, struct log_findings *found
     /* What is being made may have had its log here, then elsewhere, and remembers two tokens. */
     if (!(db->options.flags & KILN_LOG_MOVED) && !(create && lsn_start == 0))
         FTK_TRY(log_fences_read(db, options.fences));
-    rc = rfl_open(&options, create, lsn_start, &db->log);
+    FTK_TRY(rfl_open(&options, create, lsn_start, &db->log));
+    if (!db->read_only)
+        rfl_lazy_show(db->log, db->lock_file, LAZY_MARK_MIN);
 out:
     return rc;
 }

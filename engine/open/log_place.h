@@ -6,8 +6,10 @@
 #ifndef ENGINE_LOG_PLACE_H
 #define ENGINE_LOG_PLACE_H
 
-#include "engine/txn/db_state.h"
+#include "engine/txn/db_share.h"
 
+/* On the file "lock": the first of the marks of rfl/rfl_lazy.h. */
+#define LAZY_MARK_MIN (MEMORY_MARK_MIN + MEMORY_MARKS)
 #define LOG_DIR "rfl" /* unless the header names another place */
 
 /* A database of which nothing is there yet: its log's place has no other log.  Nothing is changed.

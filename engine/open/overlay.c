@@ -15,6 +15,7 @@
 #include "ftk/lease.h"
 #include "ftk/local_file.h"
 #include "ftk/temp_file.h"
+#include "rfl/rfl_lazy.h"
 #include "rfl/rfl_peek.h"
 #include "rfl/rfl_tail.h"
 
@@ -328,8 +329,9 @@ out:
     return rc;
 }
 
+/* `*has_waited`: an earlier attempt has waited for the owner's lazy commits. */
 static ftk_status
-unshared_open(const char *path, const kiln_options *options, kiln_db **db_out)
+unshared_open(const char *path, const kiln_options *options, bool *has_waited, kiln_db **db_out)
 {
     const struct db_environment environment = {.aio_kind = FTK_AIO_THREADS};
     const kiln_options settings = settings_of(*options);
@@ -346,6 +348,9 @@ unshared_open(const char *path, const kiln_options *options, kiln_db **db_out)
     lock_file_reopen(db);
     root_mark(db, true);
     FTK_TRY(merger_recount(db));
+    if (!*has_waited && db->lock_file != NULL)
+        FTK_TRY(rfl_lazy_await(db->lock_file, LAZY_MARK_MIN, options->wait_ms));
+    *has_waited = true;
     FTK_TRY(log_end_find(db, &lsn_end));
     FTK_TRY(overlay_replay(db, db->newest.lsn, lsn_end));
     *db_out = db;
@@ -359,9 +364,11 @@ ftk_status
 overlay_open_unshared(const char *path, const kiln_options *options, kiln_db **db_out)
 {
     ftk_status rc = FTK_GAP;
+    bool has_waited = false;
 
     *db_out = NULL;
+    /* An attempt fails if the owner releases a segment meanwhile. */
     for (int n = 0; n < UNSHARED_ATTEMPTS && (rc == FTK_GAP || rc == FTK_CORRUPT); n++)
-        rc = unshared_open(path, options, db_out); /* the owner may have released a segment */
+        rc = unshared_open(path, options, &has_waited, db_out);
     return rc;
 }

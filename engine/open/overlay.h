@@ -37,9 +37,10 @@ ftk_status overlay_replay(kiln_db *db, uint64_t lsn_start, uint64_t lsn_end);
 /*
  * Open an overlay of its own, with all commits in the log, while an owner that serves no guest has
  * the database.  It needs only read permission, and nothing of the owner.  It keeps that state
- * until kiln_close.  A KILN_LAZY commit that is still in the owner's memory is missing.
+ * until kiln_close.  It waits up to wait_ms for KILN_LAZY commits that are only in the owner's
+ * memory.
  *
- * errors: those of kiln_open; FTK_GAP (the log cannot be read to its end).
+ * errors: those of kiln_open; FTK_GAP (the log cannot be read to its end); FTK_TIMEOUT.
  */
 ftk_status overlay_open_unshared(const char *path, const kiln_options *options, kiln_db **db_out);
 

@@ -17,7 +17,6 @@ enum {
     CHECKPOINT_MS = 60000, /* for the checkpoint that a reading command asks for */
     SETTLE_MS = 500,       /* for an owner that is opening or closing, and has no socket */
     SETTLE_PAUSE_NS = 10000000,
-    LAZY_FLUSH_NS = 200000000, /* twice the default time until a lazy commit is in the log */
     BRIEFLY_MS = 1, /* with a wait_ms of 0, a shared open waits 30 seconds for a busy owner */
 };
 
@@ -86,7 +85,7 @@ utils_sample_take(const struct utils_call *call, struct utils_sample *sample)
 
 /* ---- opens ----------------------------------------------------------------------------------- */
 
-/* How long a reading command waits for a checkpoint from an owner that is stopped. */
+/* How long a reading command waits for the commits of an owner that is stopped. */
 static uint32_t
 stopped_owner_ms(const struct utils_call *call)
 {
@@ -213,7 +212,7 @@ open_replayed(const struct utils_call *call, kiln_db **db_out)
 
     if (status != KILN_OK)
         return status;
-    ftk_clock_sleep_ns(LAZY_FLUSH_NS);
+    options.wait_ms = stopped_owner_ms(call);
     status = overlay_open_unshared(call->arguments[0], &options, db_out);
     if (status == KILN_OK || status == KILN_BAD_SECRET)
         return status;

@@ -274,11 +274,10 @@ founder_check(const struct chain *chain, struct utils_remote *remote)
     while (!is_found && client_tour_next(&tour))
         is_found = member_descends(chain->call, &remote->channel, tour.address, &saved);
     if (!is_found)
-        rc = FTK_ANSWER(
-            FTK_STATE,
-            "the backup also has Redis keys or users, and the cluster is not founded on this backup: "
-            "restore it to NODE_DIR/db first, and start kilnd --new there; or add "
-            "--accept-loss to restore only the databases");
+        rc = FTK_ANSWER(FTK_STATE,
+                        "the backup also has Redis keys or users, and the cluster is "
+                        "not founded on this backup: restore it to NODE_DIR/db first, and start "
+                        "kilnd --new there; or add --accept-loss to restore only the databases");
 out:
     return rc;
 }

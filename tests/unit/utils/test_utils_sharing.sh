@@ -22,6 +22,10 @@ int main(int argc, char **argv)
                     : strcmp(argv[argc - 1], "alone") == 0 ? KILN_NO_MONITOR
                                                            : 0;
     options.txn_timeout_ms = 60000;
+    if (sscanf(argv[argc - 1], "lazy=%u", &options.lazy_ms) == 1) {
+        options.flags = KILN_NO_MONITOR;
+        options.durability = KILN_LAZY;
+    }
     while (scanf("%15s", word) == 1) {
         kiln_status status;
         kiln_coll coll;
@@ -225,6 +229,21 @@ says err.txt "stop that process, or wait for it with --wait"
 "$kiln" put db c key late --wait 100s 3>&- &
 app_stop
 wait $! || fault "a put has not waited for the close"
+
+# ---- lazy commits that are only in the memory of an application that does not share
+app_start lazy=1000
+for word in first second; do
+    app begin $word commit
+    run 0 get db c app
+    prints out.txt $word
+done
+app_stop
+app_start lazy=3600000
+app begin unwritten commit
+run 1 get db c app --timeout 100ms
+says err.txt KILN_LAZY
+run 0 get db c app --stale
+app_stop
 
 # ---- a user who may only read, beside an application that has had no guest
 reader=(setpriv --reuid 65534 --regid 65534 --clear-groups "$kiln")
