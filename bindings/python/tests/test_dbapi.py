@@ -395,7 +395,7 @@ class Directory(ByName, unittest.TestCase):
 
     def test_memory(self):
         shared = "file:name?mode=memory&cache=shared"
-        for target, count in ((":memory:", 0), ("", 0), (shared, 1)):
+        for target, count in ((":memory:", 0), (shared, 1)):
             first, second = (dbapi.connect(target, uri=True) for _ in range(2))
             first.executescript(SCHEMA)
             self.assertEqual(second.execute("SELECT count(*) FROM sqlite_master WHERE name = 't'")

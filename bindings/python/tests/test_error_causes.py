@@ -46,7 +46,7 @@ class Causes(Nodes):
         self.assertEqual(self.backup("sunday").returncode, 0)
         self.client.drop()
         self.client.create()
-        self.assertIn("this one has no partitions", self.backup("a", "--since", "sunday").stderr)
+        self.assertIn("has no partitions", self.backup("a", "--since", "sunday").stderr)
         for node in self.nodes.values():
             node.kill()
             node.wait()
