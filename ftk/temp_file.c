@@ -9,6 +9,8 @@
  * 2. The bytes of a block past the file's size are zeros.
  * 3. Every block below the size is stored, or is the cached one.  There are no holes, so every
  *    block that is read from the disk must be authentic.
+ * 4. A long read or append bypasses the cached block, and moves a *batch* of blocks in each system
+ *    call.
  */
 #include "ftk/temp_file.h"
 
@@ -28,8 +30,10 @@
 
 #define NO_BLOCK UINT64_MAX
 enum {
-    BLOCK_BYTES = 4096,
+    BLOCK_BYTES = FTK_TEMP_BLOCK_BYTES,
     STORED_BYTES = BLOCK_BYTES + FTK_CIPHER_TRAILER_BYTES,
+    BATCH_BLOCKS_MIN = 2,
+    BATCH_BLOCKS_MAX = 64,
     CONTEXT_BYTES = 1 + sizeof(uint64_t),
     WALK_DESCRIPTORS = 8,
 };
@@ -41,10 +45,11 @@ struct ftk_temp {
     uint64_t size;
 
     struct ftk_cipher *cipher; /* NULL: the file is plain, and what follows is unused */
-    struct ftk_mutex mutex;    /* guards the cached block among readers */
+    struct ftk_mutex mutex;    /* guards the cached block and `batch` among readers */
     uint64_t cached;           /* the number of the block in `plain`, or NO_BLOCK */
     bool is_dirty;
     uint8_t plain[BLOCK_BYTES];
+    uint8_t *batch; /* of BATCH_BLOCKS_MAX stored blocks; NULL until it is needed */
 };
 
 static _Atomic bool must_encrypt;
@@ -180,6 +185,7 @@ ftk_temp_close(struct ftk_temp *temp)
         return;
     ftk_file_close(temp->file);
     ftk_cipher_close(temp->cipher);
+    ftk_free(temp->batch);
     ftk_temp_release(&temp->claim);
     ftk_mutex_release(&temp->mutex);
     ftk_free(temp->dir);
@@ -208,18 +214,38 @@ block_context(uint64_t number, uint8_t context_out[CONTEXT_BYTES])
     return (struct ftk_span){context_out, CONTEXT_BYTES};
 }
 
+static void
+block_encrypt(struct ftk_temp *temp, struct ftk_nonces *nonces, uint64_t number,
+              const uint8_t *plain, uint8_t *stored_out)
+{
+    uint8_t context[CONTEXT_BYTES];
+
+    ftk_cipher_encrypt(temp->cipher, nonces, block_context(number, context),
+                       (struct ftk_span){plain, BLOCK_BYTES}, stored_out);
+}
+
+static ftk_status
+block_decrypt(struct ftk_temp *temp, uint64_t number, const uint8_t *stored, uint8_t *plain_out)
+{
+    uint8_t context[CONTEXT_BYTES];
+
+    if (ftk_cipher_decrypt(temp->cipher, block_context(number, context),
+                           (struct ftk_span){stored, STORED_BYTES}, plain_out))
+        return FTK_OK;
+    return FTK_FAIL(FTK_IO, "cannot read a temporary file in %.120s: it was altered", temp->dir);
+}
+
 /* After an error the block stays dirty. */
 static ftk_status
 block_flush(struct ftk_temp *temp)
 {
-    uint8_t stored[STORED_BYTES], context[CONTEXT_BYTES];
+    uint8_t stored[STORED_BYTES];
     ftk_status rc;
 
     if (!temp->is_dirty)
         return FTK_OK;
     FTK_ASSERT(temp->cached != NO_BLOCK && temp->cached * BLOCK_BYTES < temp->size);
-    ftk_cipher_encrypt(temp->cipher, NULL, block_context(temp->cached, context),
-                       (struct ftk_span){temp->plain, BLOCK_BYTES}, stored);
+    block_encrypt(temp, NULL, temp->cached, temp->plain, stored);
     rc = ftk_file_write(temp->file, stored, STORED_BYTES, temp->cached * STORED_BYTES);
     temp->is_dirty = rc != FTK_OK;
     return rc;
@@ -229,7 +255,7 @@ block_flush(struct ftk_temp *temp)
 static ftk_status
 block_load(struct ftk_temp *temp, uint64_t number, bool replaces)
 {
-    uint8_t stored[STORED_BYTES], context[CONTEXT_BYTES];
+    uint8_t stored[STORED_BYTES];
     ftk_status rc;
 
     FTK_ASSERT(number * BLOCK_BYTES <= temp->size); /* rule 3 */
@@ -241,10 +267,7 @@ block_load(struct ftk_temp *temp, uint64_t number, bool replaces)
         memset(temp->plain, 0, BLOCK_BYTES);
     } else {
         FTK_TRY(ftk_file_read(temp->file, stored, STORED_BYTES, number * STORED_BYTES));
-        if (!ftk_cipher_decrypt(temp->cipher, block_context(number, context),
-                                (struct ftk_span){stored, STORED_BYTES}, temp->plain))
-            FTK_TRY(FTK_FAIL(FTK_IO, "cannot read a temporary file in %.120s: it was altered",
-                             temp->dir));
+        FTK_TRY(block_decrypt(temp, number, stored, temp->plain));
     }
     temp->cached = number;
 out:
@@ -260,15 +283,80 @@ piece_size(uint64_t at, uint64_t end)
     return (size_t)(end - at < rest ? end - at : rest);
 }
 
+/* Rule 4: the size of the batch that starts at `at` and does not pass `end`; 0: there is none. */
+static size_t
+batch_blocks(uint64_t at, uint64_t end)
+{
+    const uint64_t count = (end - at) / BLOCK_BYTES;
+
+    if (at % BLOCK_BYTES != 0 || count < BATCH_BLOCKS_MIN)
+        return 0;
+    return count < BATCH_BLOCKS_MAX ? (size_t)count : BATCH_BLOCKS_MAX;
+}
+
+/* Afterwards the disk has every block. */
+static ftk_status
+batch_begin(struct ftk_temp *temp)
+{
+    ftk_status rc = FTK_OK;
+
+    if (temp->batch == NULL)
+        FTK_TRY(FTK_NEW_ARRAY(&temp->batch, BATCH_BLOCKS_MAX * STORED_BYTES));
+    rc = block_flush(temp);
+out:
+    return rc;
+}
+
+static ftk_status
+batch_read(struct ftk_temp *temp, uint8_t *bytes, uint64_t first, size_t count)
+{
+    ftk_status rc;
+
+    FTK_TRY(batch_begin(temp));
+    FTK_TRY(ftk_file_read(temp->file, temp->batch, count * STORED_BYTES, first * STORED_BYTES));
+    for (size_t i = 0; i < count; i++)
+        FTK_TRY(block_decrypt(temp, first + i, temp->batch + i * STORED_BYTES,
+                              bytes + i * BLOCK_BYTES));
+out:
+    return rc;
+}
+
+/* A failure damages no block, because the batch lies past the file's size. */
+static ftk_status
+batch_append(struct ftk_temp *temp, const uint8_t *bytes, size_t count)
+{
+    const uint64_t first = temp->size / BLOCK_BYTES;
+    struct ftk_nonces nonces = {0};
+    ftk_status rc;
+
+    FTK_ASSERT(temp->size % BLOCK_BYTES == 0);
+    FTK_ASSERT(temp->cached == NO_BLOCK || temp->cached < first);
+    FTK_TRY(batch_begin(temp));
+    for (size_t i = 0; i < count; i++)
+        block_encrypt(temp, &nonces, first + i, bytes + i * BLOCK_BYTES,
+                      temp->batch + i * STORED_BYTES);
+    rc = ftk_file_write(temp->file, temp->batch, count * STORED_BYTES, first * STORED_BYTES);
+out:
+    return rc;
+}
+
 static ftk_status
 blocks_read(struct ftk_temp *temp, uint8_t *bytes, uint64_t offset, uint64_t end)
 {
     ftk_status rc = FTK_OK;
 
     ftk_mutex_lock(&temp->mutex);
-    for (uint64_t at = offset; at < end; at += piece_size(at, end)) {
-        FTK_TRY(block_load(temp, at / BLOCK_BYTES, false));
-        memcpy(bytes + (at - offset), temp->plain + at % BLOCK_BYTES, piece_size(at, end));
+    for (uint64_t at = offset; at < end;) {
+        const size_t count = batch_blocks(at, end);
+
+        if (count > 0) {
+            FTK_TRY(batch_read(temp, bytes + (at - offset), at / BLOCK_BYTES, count));
+            at += count * BLOCK_BYTES;
+        } else {
+            FTK_TRY(block_load(temp, at / BLOCK_BYTES, false));
+            memcpy(bytes + (at - offset), temp->plain + at % BLOCK_BYTES, piece_size(at, end));
+            at += piece_size(at, end);
+        }
     }
 out:
     ftk_mutex_unlock(&temp->mutex);
@@ -282,13 +370,18 @@ blocks_write(struct ftk_temp *temp, const uint8_t *bytes, uint64_t offset, uint6
     ftk_status rc = FTK_OK;
 
     for (uint64_t at = offset; at < end;) {
-        const size_t piece = piece_size(at, end);
+        const size_t piece = piece_size(at, end), count = batch_blocks(at, end);
 
-        FTK_TRY(block_load(temp, at / BLOCK_BYTES, piece == BLOCK_BYTES));
-        if (bytes != NULL)
-            memcpy(temp->plain + at % BLOCK_BYTES, bytes + (at - offset), piece);
-        temp->is_dirty = true;
-        at += piece;
+        if (count > 0 && bytes != NULL && at == temp->size) {
+            FTK_TRY(batch_append(temp, bytes + (at - offset), count));
+            at += count * BLOCK_BYTES;
+        } else {
+            FTK_TRY(block_load(temp, at / BLOCK_BYTES, piece == BLOCK_BYTES));
+            if (bytes != NULL)
+                memcpy(temp->plain + at % BLOCK_BYTES, bytes + (at - offset), piece);
+            temp->is_dirty = true;
+            at += piece;
+        }
         if (at > temp->size)
             temp->size = at;
     }

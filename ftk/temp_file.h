@@ -26,6 +26,8 @@ bool ftk_temp_must_encrypt(void);
 
 /* ---- files ---- */
 
+enum { FTK_TEMP_BLOCK_BYTES = 4096 }; /* the unit of encryption */
+
 struct ftk_temp; /* an array of bytes; threads may read it concurrently while none changes it */
 
 /*
@@ -39,10 +41,10 @@ void ftk_temp_close(struct ftk_temp *temp); /* NULL is fine */
 uint64_t ftk_temp_size(const struct ftk_temp *temp);
 
 /* A write past the end fills the gap with zeros.  A failed write may have stored a part.
- * errors: FTK_NOSPACE, FTK_IO. */
+ * errors: FTK_NOSPACE, FTK_IO, FTK_NOMEM. */
 ftk_status ftk_temp_write(struct ftk_temp *temp, const void *bytes, size_t size, uint64_t offset);
 /* errors: FTK_IO (also past the end, and for an encrypted file that was altered), FTK_NOSPACE (of
- * an earlier write that was buffered). */
+ * an earlier write that was buffered), FTK_NOMEM. */
 ftk_status ftk_temp_read(struct ftk_temp *temp, void *bytes, size_t size, uint64_t offset);
 /* Remove the bytes from `size` on, or append zeros up to it.  errors: as a write. */
 ftk_status ftk_temp_truncate(struct ftk_temp *temp, uint64_t size);

@@ -135,6 +135,8 @@ reader_fill(struct query_spill *spill, struct run_reader *reader)
         return FTK_FAIL(FTK_IO, "query: a run of the spill file is truncated");
     if (size == 0)
         return FTK_ANSWER(FTK_NOTFOUND, "no further row");
+    /* An encrypted block that two reads share would be read and decrypted twice. */
+    most += (size_t)(-(reader->left.start + most) % FTK_TEMP_BLOCK_BYTES);
     size = size < most ? size : most;
     if (reader->at > 0)
         ftk_buffer_consume(&reader->block, reader->at);

@@ -126,16 +126,24 @@ a_file_behaves_as_an_array(void)
     model_compare(true);
 }
 
-/* `descriptor_out` is that of the stream's file: the second free one, after the directory's. */
+/* The descriptor of the next temporary file: the second free one, after the directory's. */
+static int
+descriptor_predict(void)
+{
+    const int first = open("/dev/null", O_RDONLY | O_CLOEXEC);
+    const int second = open("/dev/null", O_RDONLY | O_CLOEXEC);
+
+    close(second);
+    close(first);
+    return second;
+}
+
 static FILE *
 stream_fill(bool encrypts, size_t size, int *descriptor_out)
 {
-    const int first = open("/dev/null", O_RDONLY | O_CLOEXEC);
     FILE *stream;
 
-    *descriptor_out = open("/dev/null", O_RDONLY | O_CLOEXEC);
-    close(*descriptor_out);
-    close(first);
+    *descriptor_out = descriptor_predict();
     REQUIRE_OK(ftk_temp_stream_open(test_dir(), encrypts, &stream));
     for (size_t i = 0; i < size; i++)
         model[i] = (uint8_t)marker[i % sizeof(marker)];
@@ -178,6 +186,33 @@ a_stream_that_has_lost_a_write_cannot_be_read(void)
     clearerr(stream);
     CHECK(fseek(stream, 0, SEEK_SET) != 0 && errno == EIO);
     (void)fclose(stream);
+}
+
+/* The sizes are on both sides of the longest batch, which has 64 blocks. */
+static void
+long_transfers_keep_their_bytes_and_detect_a_change(void)
+{
+    enum { TOTAL = 400 * BLOCK };
+    static const unsigned sizes[] = {2 * BLOCK, 64 * BLOCK + 1, 130 * BLOCK - 5};
+    static uint8_t written[TOTAL], found[TOTAL];
+    struct ftk_random random = test_random();
+
+    for (size_t i = 0; i < TOTAL; i++)
+        written[i] = (uint8_t)ftk_random_below(&random, 256);
+    for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
+        const int descriptor = descriptor_predict();
+        struct ftk_temp *temp;
+        size_t end = 0;
+
+        REQUIRE_OK(ftk_temp_open(test_dir(), true, &temp));
+        for (; end + sizes[i] <= TOTAL; end += sizes[i])
+            REQUIRE_OK(ftk_temp_write(temp, written + end, sizes[i], end));
+        REQUIRE_OK(ftk_temp_read(temp, found + i, end - i, i));
+        CHECK(memcmp(found + i, written + i, end - i) == 0);
+        REQUIRE(pwrite(descriptor, written, 16, (off_t)70 * STORED) == 16);
+        CHECK_STATUS(ftk_temp_read(temp, found, end, 0), FTK_IO);
+        ftk_temp_close(temp);
+    }
 }
 
 static void
@@ -224,5 +259,6 @@ TEST_MAIN("ftk_temp_file", TEST(a_temporary_file_never_has_a_name),
           TEST(a_directory_is_private_and_its_removal_follows_no_link),
           TEST(a_file_behaves_as_an_array), TEST(every_pass_of_a_stream_reads_what_was_written),
           TEST(a_stream_that_has_lost_a_write_cannot_be_read),
+          TEST(long_transfers_keep_their_bytes_and_detect_a_change),
           TEST(a_changed_moved_or_erased_block_is_an_error),
           TEST(only_a_plain_file_stores_plain_bytes))
