@@ -965,7 +965,7 @@ world_run(uint64_t seed)
     w.options.rfl_segment_bytes = below(2) ? 2 << 20 : 8 << 20;
     w.options.checkpoint_ms = UINT32_MAX;
     w.options.recovery_ms = UINT64_MAX;
-    w.options.cache_bytes = below(2) ? 256 << 20 : 8 << 20;
+    REQUIRE_OK(kiln_cache_limit(below(2) ? 256 << 20 : 8 << 20)); /* also of restores and rescues */
     w.archives = below(3) == 0;
     w.hasty = below(3) != 0;
     twin_open();

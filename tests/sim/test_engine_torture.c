@@ -426,7 +426,7 @@ writer_open(void)
     kiln_options options = engine_options(KILN_CREATE);
 
     options.page_bytes = 4096;
-    options.cache_bytes = 8 << 20;
+    MUST_OK(kiln_cache_limit(8 << 20)); /* also of the secondaries and restores */
     options.durability = KILN_OS;
     options.archive = kiln_archive_to_dir;
     options.archive_context = scene.archive;

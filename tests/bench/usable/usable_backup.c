@@ -287,7 +287,7 @@ int
 main(int argc, char **argv)
 {
     kiln_options options = {sizeof(options), .flags = KILN_CREATE | KILN_NO_WARM,
-                            .cache_bytes = 1 << 30, .durability = KILN_OS};
+                            .durability = KILN_OS};
     uint64_t mib = 2048;
     char dir[4096];
 
@@ -302,6 +302,7 @@ main(int argc, char **argv)
     snprintf(dir, sizeof(dir), "%s/usable_backup.XXXXXX",
              getenv("TMPDIR") != NULL ? getenv("TMPDIR") : "/tmp");
     must(mkdtemp(dir) != NULL && chdir(dir) == 0, "no temporary directory");
+    kiln(kiln_cache_limit(1 << 30)); /* also for the restore */
     kiln(kiln_open("db", &options, &db));
     load(mib * MIB);
     measure(mib * MIB);

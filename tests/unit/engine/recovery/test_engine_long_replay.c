@@ -27,7 +27,7 @@ open_long(uint32_t flags)
 
     options.durability = KILN_OS;
     options.checkpoint_ms = UINT32_MAX;
-    options.cache_bytes = UINT64_C(320) << 20;
+    OK(kiln_cache_limit(UINT64_C(320) << 20)); /* also of the later opens */
     OK(kiln_open(test_path("db"), &options, &db));
     return db;
 }

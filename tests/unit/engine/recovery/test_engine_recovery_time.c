@@ -21,7 +21,7 @@ open_with(uint64_t recovery_ms, uint64_t rfl_bytes_max)
     options.rfl_bytes_max = rfl_bytes_max;
     options.checkpoint_ms = UINT32_MAX;
     options.durability = KILN_OS;
-    options.cache_bytes = 256 << 20;
+    OK(kiln_cache_limit(256 << 20)); /* also of the later opens */
     disk = simdisk_new(NULL);
     REQUIRE_OK(engine_try_open(disk, &options, &db));
 }
@@ -96,7 +96,6 @@ started_cold(uint64_t step)
     open_with(0, 0);
     put(0, KEYS);
     db = engine_reopen(disk, db);
-    OK(kiln_cache_limit(256 << 20));
     count = engine_stat(db).checkpoints;
     for (uint64_t i = 0; i < KEYS / 40; i++)
         put(i * step % KEYS, i * step % KEYS + 1);
