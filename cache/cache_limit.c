@@ -157,6 +157,31 @@ cache_request_end(struct cache_request *request)
     change_end();
 }
 
+void
+cache_request_place(struct cache_request *request, uint64_t device, uint64_t inode)
+{
+    ftk_mutex_lock(&limit.mutex);
+    request->device = device;
+    request->inode = inode;
+    ftk_mutex_unlock(&limit.mutex);
+}
+
+uint64_t
+cache_request_find(uint64_t device, uint64_t inode)
+{
+    uint64_t bytes = 0;
+
+    ftk_mutex_lock(&limit.mutex);
+    for (const struct cache_request *each = limit.requests; each != NULL; each = each->next) {
+        const uint64_t wanted = atomic_load(&each->bytes);
+
+        if (each->device == device && each->inode == inode && wanted > bytes)
+            bytes = wanted;
+    }
+    ftk_mutex_unlock(&limit.mutex);
+    return bytes;
+}
+
 uint64_t
 cache_limit_default(void)
 {

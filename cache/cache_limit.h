@@ -23,11 +23,17 @@
 struct cache_request {
     struct cache_request *next;
     _Atomic uint64_t bytes; /* 0: the default */
+    uint64_t device, inode; /* of the database's directory; zeros: none, or not known yet */
     bool is_made;
 };
 
 /* Make or change a request, which is borrowed until it ends.  errors: FTK_INVALID (too small). */
 ftk_status cache_request_set(struct cache_request *request, uint64_t bytes);
 void cache_request_end(struct cache_request *request); /* also of one that was not made */
+
+/* Name the directory of a request's database. */
+void cache_request_place(struct cache_request *request, uint64_t device, uint64_t inode);
+/* The largest number of bytes that is requested for a directory; 0 if there is none. */
+uint64_t cache_request_find(uint64_t device, uint64_t inode);
 
 #endif

@@ -32,17 +32,13 @@ client_mirror_open(const char *dir, bool conceals, uint64_t memory_bytes_max, ki
 {
     const kiln_secret secret = {.size = sizeof(secret), .callback = key_draw};
     kiln_options options = KILN_OPTIONS_INIT;
-    ftk_status rc;
 
     options.flags = KILN_CREATE | KILN_MANUAL_TASKS | (dir == NULL ? KILN_MEMORY : 0);
     options.durability = KILN_LAZY;
     options.memory_bytes_max = memory_bytes_max;
     if (conceals || secret_default_variable(SECRET_UNKNOWN) != NULL) /* it needs no scrypt */
         options.secret = &secret;
-    rc = kiln_open(dir != NULL ? dir : "the client's workspace", &options, db_out);
-    if (rc == FTK_OK)
-        api_cache_forgo(*db_out);
-    return rc;
+    return api_open_auxiliary(dir != NULL ? dir : "the client's workspace", &options, db_out);
 }
 
 void

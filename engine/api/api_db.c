@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/api/api_db.c -- kiln.h: databases. */
+#include <sys/stat.h>
+
 #include "engine/api/api_internal.h"
 #include "engine/api/api_runtime.h"
 #include "engine/api/api_unbound.h"
@@ -56,8 +58,28 @@ open_waiting(const char *path, const kiln_options *options, kiln_db **db_out)
     return rc;
 }
 
+/* A further open of a database, such as a client's or one that checks a secret, must not lift the
+ * database's cache_bytes to the default.  So an open without cache_bytes inherits them. */
 static ftk_status
-open_as(const char *path, const kiln_options *options, bool may_bind, kiln_db **db_out)
+open_inheriting(const char *path, const kiln_options *options, kiln_db **db_out)
+{
+    const bool has_dir = path != NULL && !(options->flags & KILN_MEMORY);
+    kiln_options own = *options;
+    struct stat dir;
+    ftk_status rc;
+
+    if (has_dir && own.cache_bytes == 0 && stat(path, &dir) == 0)
+        own.cache_bytes = cache_request_find(dir.st_dev, dir.st_ino);
+    FTK_TRY(open_waiting(path, &own, db_out));
+    if (has_dir && stat(path, &dir) == 0) /* the open may have created it */
+        cache_request_place(&(*db_out)->cache_request, dir.st_dev, dir.st_ino);
+out:
+    return rc;
+}
+
+static ftk_status
+open_as(ftk_status (*open)(const char *, const kiln_options *, kiln_db **), const char *path,
+        const kiln_options *options, bool may_bind, kiln_db **db_out)
 {
     kiln_options known = KILN_OPTIONS_INIT;
     ftk_status rc = FTK_OK;
@@ -66,8 +88,7 @@ open_as(const char *path, const kiln_options *options, bool may_bind, kiln_db **
     if (options != NULL)
         rc = struct_options_read(options, "kiln_options", &known, sizeof(known));
     if (rc == FTK_OK)
-        rc = may_bind ? binding_open(open_waiting, path, &known, db_out)
-                      : open_waiting(path, &known, db_out);
+        rc = may_bind ? binding_open(open, path, &known, db_out) : open(path, &known, db_out);
     if (rc == FTK_OK) {
         /* The timer of expiry may already read it.  Its result is the same with every layout. */
         __atomic_store_n(&(*db_out)->caller_layout, (uint8_t)api_caller_layout(options),
@@ -82,19 +103,19 @@ open_as(const char *path, const kiln_options *options, bool may_bind, kiln_db **
 kiln_status
 kiln_open(const char *path, const kiln_options *options, kiln_db **db_out)
 {
-    return open_as(path, options, true, db_out);
+    return open_as(open_inheriting, path, options, true, db_out);
 }
 
 kiln_status
 api_open_unbound(const char *path, const kiln_options *options, kiln_db **db_out)
 {
-    return open_as(path, options, false, db_out);
+    return open_as(open_inheriting, path, options, false, db_out);
 }
 
-void
-api_cache_forgo(kiln_db *db)
+kiln_status
+api_open_auxiliary(const char *path, const kiln_options *options, kiln_db **db_out)
 {
-    cache_request_end(&db->cache_request);
+    return open_as(share_open_auxiliary, path, options, true, db_out);
 }
 
 kiln_status

@@ -8,8 +8,9 @@
 /* As kiln_open, but kiln_thread_bind has no effect on the database. */
 kiln_status api_open_unbound(const char *path, const kiln_options *options, kiln_db **db_out);
 
-/* The database only serves others, so it does not count for the cache limit. */
-void api_cache_forgo(kiln_db *db);
+/* As kiln_open without KILN_SHARED and wait_ms.  The database only serves others, so it does not
+ * count for the cache limit. */
+kiln_status api_open_auxiliary(const char *path, const kiln_options *options, kiln_db **db_out);
 
 /* The lease of this database also guards the directory `path`: ftk_lease_cover. */
 kiln_status api_lease_cover(kiln_db *db, const char *path);

@@ -26,11 +26,25 @@ enum {
     REPAIR_FLAGS = KILN_WITHOUT_LOG | KILN_ACCEPT_LOSS | KILN_LOG_MOVED,
 };
 
+static bool
+admits_guests(const kiln_options *options)
+{
+    return !(options->flags & (UNSHARED_FLAGS | KILN_OPEN_READONLY));
+}
+
 static ftk_status
 exclusive_open(const char *path, const kiln_options *options, kiln_db **db_out)
 {
-    const struct db_environment environment = {
-        .shares = !(options->flags & (UNSHARED_FLAGS | KILN_OPEN_READONLY)), .is_programs = true};
+    const struct db_environment environment = {.shares = admits_guests(options),
+                                               .is_programs = true};
+
+    return db_open(path, options, &environment, db_out);
+}
+
+ftk_status
+share_open_auxiliary(const char *path, const kiln_options *options, kiln_db **db_out)
+{
+    const struct db_environment environment = {.shares = admits_guests(options)};
 
     return db_open(path, options, &environment, db_out);
 }

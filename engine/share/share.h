@@ -8,6 +8,8 @@
 /* Open it as its owner, and start no monitor; or, with KILN_SHARED, as a guest.
  * errors: those of kiln_open. */
 ftk_status share_open(const char *path, const kiln_options *options, kiln_db **db_out);
+/* Open it as its owner, without a request for the default cache. */
+ftk_status share_open_auxiliary(const char *path, const kiln_options *options, kiln_db **db_out);
 /* As kiln_close, of either kind. */
 ftk_status share_close(kiln_db *db);
 

@@ -259,8 +259,7 @@ databases_seed_read(struct databases *set, const struct catalog_database *entry,
     options.flags = KILN_OPEN_READONLY | KILN_EXTERNAL_LOG | KILN_NO_WARM;
     options.secret = set->options.place.secret;
     FTK_TRY(dir_path(set, entry, "", &path));
-    FTK_TRY(kiln_open(path, &options, db_out));
-    api_cache_forgo(*db_out);
+    FTK_TRY(api_open_auxiliary(path, &options, db_out));
 out:
     ftk_free(path);
     return rc;

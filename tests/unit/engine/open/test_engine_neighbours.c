@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Databases share one cache.  No open lowers its limit, and no limit fails a read. */
+#include "engine/api/api_unbound.h"
+#include "kiln_encryption.h"
 #include "tests/unit/engine/engine_testing.h"
 
 #define MIB (UINT64_C(1) << 20)
@@ -146,6 +148,52 @@ the_views_of_a_guest_ask_for_nothing(void)
 }
 
 static void
+a_further_open_of_a_directory_inherits_its_request(void)
+{
+    const uint64_t by_default = cache_limit();
+    const kiln_options secondary = {.size = sizeof(secondary), .flags = KILN_SECONDARY};
+    kiln_db *db = open_with("db", KILN_SHARED, 16 * MIB), *other;
+    kiln_db *again = open_with("db/.", KILN_SHARED, 0);
+
+    REQUIRE_OK(kiln_open(test_path("db"), &secondary, &other));
+    CHECK_EQ(limit_of(db), 16 * MIB);
+    OK(kiln_close(other));
+    other = open_with("other", 0, 0);
+    CHECK_EQ(limit_of(db), by_default);
+    OK(kiln_close(other));
+    OK(kiln_close(db));
+    CHECK_EQ(limit_of(again), 16 * MIB);
+    OK(kiln_close(again));
+    db = open_with("db", 0, 0);
+    CHECK_EQ(limit_of(db), by_default);
+    OK(kiln_close(db));
+}
+
+/* The engine calls it in the middle of the open. */
+static kiln_status
+limit_note(void *limit_out, uint8_t *key_out)
+{
+    *(uint64_t *)limit_out = cache_limit();
+    memset(key_out, 1, KILN_SECRET_KEY_BYTES);
+    return KILN_OK;
+}
+
+static void
+an_auxiliary_database_never_raises_the_limit(void)
+{
+    uint64_t limit = 0;
+    const kiln_secret secret = {.size = sizeof(secret), .callback = limit_note, .context = &limit};
+    const kiln_options options = {.size = sizeof(options), .flags = KILN_MEMORY, .secret = &secret};
+    kiln_db *db = open_with("db", 0, 16 * MIB), *workspace;
+
+    REQUIRE_OK(api_open_auxiliary(NULL, &options, &workspace));
+    CHECK_EQ(limit, 16 * MIB);
+    CHECK_EQ(limit_of(db), 16 * MIB);
+    OK(kiln_close(workspace));
+    OK(kiln_close(db));
+}
+
+static void
 a_small_database_evicts_its_own_pages_first(void)
 {
     kiln_db *db = open_with("db", 0, 36 * MIB), *side = open_with("side", 0, 4 * MIB);
@@ -257,6 +305,8 @@ a_guest_with_large_pages_reads_under_the_lowest_limit(void)
 TEST_MAIN("engine_neighbours", TEST(the_limit_is_the_largest_request_in_any_order),
           TEST(requests_do_not_add_up_and_end_with_their_databases),
           TEST(the_views_of_a_guest_ask_for_nothing),
+          TEST(a_further_open_of_a_directory_inherits_its_request),
+          TEST(an_auxiliary_database_never_raises_the_limit),
           TEST(a_small_database_evicts_its_own_pages_first),
           TEST(the_explicit_limit_applies_to_every_open_database),
           TEST(a_value_that_exceeds_the_cache_is_read),
