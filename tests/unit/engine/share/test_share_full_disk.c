@@ -2,6 +2,7 @@
 /* tests/unit/engine/share/test_share_full_disk.c -- reads and deletes on a full disk. */
 #include <fcntl.h>
 
+#include "tests/support/forced_encryption.h"
 #include "tests/unit/engine/share/share_namespaces.h"
 
 enum { KEYS = 200, VALUE_BYTES = 100000, PART_KEYS = 40 };
@@ -464,7 +465,65 @@ any_process_deletes_many_keys_at_once(void)
     scenario_run(with_many_deletes);
 }
 
+static void
+deletes_are_relayed_in_an_encrypted_database(void)
+{
+    (void)test_encryption_set(true);
+    owner_flags = KILN_SHARED;
+    scenario_run(with_many_deletes);
+    test_encryption_reset();
+}
+
+static void
+long_keys_owner_body(void)
+{
+    kiln_db *db = open_owner();
+
+    long_keys_change(db, false, 0, LONG_KEYS);
+    STORE(db, 1, 1);
+    MUST(kiln_checkpoint(db));
+    stay(1);
+}
+
+static void *
+deleter_run(void *db)
+{
+    long_keys_change(db, true, 0, LONG_KEYS / 2);
+    return NULL;
+}
+
+/* The owner is stopped, so it dies while the guest waits for its answer to a piece. */
+static void
+with_dying_owner(void)
+{
+    pthread_t deleter;
+
+    ownership_pace_set(OWNERSHIP_STEADY);
+    const pid_t owner = child_start(long_keys_owner_body);
+
+    AWAIT(*stage >= 1);
+    kiln_db *guest = open_guest(0);
+
+    ballast_fill();
+    child_stop(owner);
+    INSIST(pthread_create(&deleter, NULL, deleter_run, guest) == 0);
+    AWAIT(atomic_load(&ring_of(guest)->relay.offered) > 0);
+    child_kill(owner);
+    INSIST(pthread_join(deleter, NULL) == 0);
+    INSIST(long_keys_count(guest) == LONG_KEYS / 2);
+    MUST(kiln_close(guest));
+    files_check(1, 1);
+}
+
+static void
+a_relay_continues_with_the_next_owner(void)
+{
+    scenario_run(with_dying_owner);
+}
+
 TEST_MAIN("share_full_disk", TEST(any_process_deletes_many_keys_at_once),
+          TEST(deletes_are_relayed_in_an_encrypted_database),
+          TEST(a_relay_continues_with_the_next_owner),
           TEST(processes_take_turns_without_space_for_a_ring),
           TEST(an_owner_without_a_ring_yields_to_arrivals), TEST(a_later_process_reads_and_deletes),
           TEST(no_commit_stays_in_memory_without_a_ring),
