@@ -12,6 +12,7 @@
 #include <sys/file.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "ftk/clock.h"
@@ -24,6 +25,7 @@
 #define PREFIX "kiln-"
 #define SWEEP_NS UINT64_C(10000000000) /* between sweeps, and the least age of what they remove */
 #define MEETING_NS UINT64_C(50000000)
+#define CONTAINER_BYTES (UINT64_C(64) << 20) /* the size of a container's /dev/shm */
 
 struct path {
     char text[64];
@@ -126,6 +128,19 @@ sweep(void)
     (void)closedir(stream);
 }
 
+void
+ftk_shared_memory_remove(const struct ftk_memory_address *address)
+{
+    const struct path directory = directory_path(address), file = file_path(address);
+    const int fd = open(directory.text, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+
+    if (fd < 0)
+        return;
+    unused_file_remove(fd, strrchr(file.text, '/') + 1);
+    (void)close(fd);
+    (void)rmdir(directory.text);
+}
+
 /* A forked child shares its parent's lock. */
 static bool
 is_last_open(struct ftk_file *file)
@@ -155,6 +170,39 @@ ftk_shared_memory_close(struct ftk_shared_memory *memory)
     memory->file = NULL;
 }
 
+/* ---- space: rule 5 ---- */
+
+enum { CREATION_PART = 8, GROWTH_PART = 2 };
+
+static ftk_status
+reserve_check(const struct statvfs *about, unsigned part)
+{
+    const uint64_t total = (uint64_t)about->f_blocks * about->f_frsize;
+    const uint64_t reserve = (total < CONTAINER_BYTES ? total : CONTAINER_BYTES) / part;
+
+    if ((uint64_t)about->f_bavail * about->f_frsize >= reserve)
+        return FTK_OK;
+    return FTK_FAIL(FTK_NOSPACE,
+                    "sharing on this file system needs %" PRIu64 " KiB free in " ROOT
+                    ": enlarge it, for example with Docker's --shm-size",
+                    reserve >> 10);
+}
+
+ftk_status
+ftk_shared_memory_growth_check(const struct ftk_shared_memory *memory)
+{
+    const struct native_file *native = ftk__native_file(memory->file);
+    struct statvfs about;
+    ftk_status rc;
+
+    FTK_TRY(ftk__park_enter(native->park));
+    if (fstatvfs(native->fd, &about) == 0)
+        rc = reserve_check(&about, GROWTH_PART);
+    ftk__park_leave(native->park);
+out:
+    return rc;
+}
+
 /* ---- creating and opening ---- */
 
 /* A refusal means that the name is being removed, which does not harm the memory. */
@@ -170,8 +218,11 @@ ftk_shared_memory_create(struct ftk_shared_memory *memory, struct ftk_file *mode
     const unsigned flags = FTK_OPEN_CREATE | FTK_OPEN_EXCLUSIVE | FTK_OPEN_PRIVATE;
     struct ftk_memory_address *address = &memory->address;
     struct ftk_disk *disk = ftk_disk_native();
+    struct statvfs about;
 
     sweep();
+    if (statvfs(ROOT, &about) == 0 && reserve_check(&about, CREATION_PART) != FTK_OK)
+        return FTK_NOSPACE;
     ftk_random_system(address, sizeof(*address));
     const struct path directory = directory_path(address);
 
@@ -179,7 +230,7 @@ ftk_shared_memory_create(struct ftk_shared_memory *memory, struct ftk_file *mode
         return FTK_FAIL_OS(FTK_NOSPACE, errno,
                            "sharing on this file system needs a writable " ROOT ": %s",
                            ftk__errno_text(errno));
-    (void)chmod(directory.text, S_IRWXU | S_IXGRP | S_IXOTH); /* rule 1 */
+    (void)chmod(directory.text, ACCESSPERMS & ~(S_IRGRP | S_IROTH)); /* rules 1 and 2 */
     const ftk_status rc = ftk_file_open(disk, file_path(address).text, flags, &memory->file);
 
     if (rc != FTK_OK) {

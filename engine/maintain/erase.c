@@ -173,8 +173,7 @@ log_restart(kiln_db *db, uint64_t *lsn_out)
     ftk_status rc;
 
     FTK_TRY(txn_begin(db, KILN_WRITE, KILN_FULL, UINT32_MAX, &txn));
-    if (db_has_host(db))
-        FTK_TRY(db_host.erase(db));
+    FTK_TRY(db_has_host(db) ? db_host.erase(db) : db_host.discard(db));
     rc = ftk_dir_remove(db->dir, SPOOL_FILE); /* of a guest that was killed */
     FTK_TRY(rc == FTK_NOTFOUND ? FTK_OK : rc);
     rc = rfl_erase_begin(db->log);

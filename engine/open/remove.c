@@ -75,15 +75,14 @@ is_nothing(ftk_status rc)
 static ftk_status
 hints_remove(const kiln_db *db)
 {
-    static const char *const names[] = {WARM_FILE,    HISTORY_FILE, STATUS_FILE,
-                                        CONTROL_FILE, RING_FILE,    SPOOL_FILE, HANDOVER_FILE};
+    static const char *const names[] = {WARM_FILE, HISTORY_FILE, STATUS_FILE, CONTROL_FILE};
 
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
         ftk_status rc = ftk_dir_remove(db->dir, names[i]);
         if (rc != FTK_OK && rc != FTK_NOTFOUND)
             return rc;
     }
-    return FTK_OK;
+    return db_host.discard(db);
 }
 
 /* The log, then what else there is, and the file that says where the log is. */

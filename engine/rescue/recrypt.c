@@ -90,17 +90,6 @@ old_check(const struct recrypt *recrypt)
     return old->archiving ? (ftk_status)kiln_archive_now(old) : FTK_OK;
 }
 
-/* Processes that were killed have left their commits there.  The open has shown that none lives. */
-static ftk_status
-shared_files_remove(const kiln_db *old)
-{
-    ftk_status rc = ftk_dir_remove(old->dir, RING_FILE);
-
-    if (rc == FTK_OK || rc == FTK_NOTFOUND)
-        rc = ftk_dir_remove(old->dir, SPOOL_FILE);
-    return rc == FTK_NOTFOUND ? FTK_OK : rc;
-}
-
 /* Up to the commit point. */
 static ftk_status
 old_replace(struct recrypt *recrypt)
@@ -119,7 +108,7 @@ old_replace(struct recrypt *recrypt)
     options.archive = recrypt->options.archive; /* only so that the header records it */
     options.recovery_ms = UINT64_MAX;
     options.secret = recrypt->copy.secret;
-    FTK_TRY(shared_files_remove(old));
+    FTK_TRY(db_host.discard(old)); /* the open has shown that no guest lives */
     FTK_TRY(txn_begin(old, KILN_READ, KILN_DURABILITY_DEFAULT, 0, &recrypt->reader));
     FTK_TRY(db_new(old->path, &options, &environment, &target));
     rc = upgrade_replace(old, target, fill, recrypt);

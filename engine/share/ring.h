@@ -21,7 +21,7 @@
 #define RING_PULSE_SLOW_NS (1000 * RING_MS)
 
 /* Marks on the file.  Each attached process has a random token from RING_TOKEN_MIN on. */
-enum { RING_MARK_READS_LOG = 1, RING_MARK_WANTS_MEMORY = 2, RING_TOKEN_MIN = 3 };
+enum { RING_MARK_READS_LOG = 1, RING_MARK_WANTS_MEMORY, RING_MARK_INHERITS, RING_TOKEN_MIN };
 
 struct ring {
     struct ring_shared *shared; /* NULL: not attached */
@@ -53,7 +53,8 @@ bool ring_is_attached_elsewhere(const struct ring *ring); /* by another open */
 bool ring_has_others(struct ring *ring);
 /* By the owner: remove the file.  Processes that still use it get an error. */
 void ring_retire(struct ring *ring, kiln_db *db);
-void ring_detach(struct ring *ring); /* also if it is not attached */
+ftk_status ring_files_remove(const kiln_db *db); /* db_host_ops.discard; it needs only db->dir */
+void ring_detach(struct ring *ring);             /* also if it is not attached */
 bool ring_is_alive(const struct ring *ring, uint64_t token);
 bool ring_is_named(const struct ring *ring, const kiln_db *db); /* it has not been removed */
 ftk_status ring_broken(const struct ring *ring); /* FTK_FAILED: it is retired or damaged */
@@ -64,6 +65,8 @@ ftk_status ring_broken(const struct ring *ring); /* FTK_FAILED: it is retired or
 ftk_status ring_memory_create(struct ring *ring, kiln_db *db, const struct ring_label *label);
 /* errors: FTK_NOTFOUND (it is gone or damaged), FTK_TIMEOUT (no handover), and those of an open. */
 ftk_status ring_memory_open(struct ring *ring, const kiln_db *db);
+/* Remove the memory that data.kdb.ring points to, unless a process has it open. */
+void ring_memory_remove(const kiln_db *db);
 struct ftk_file *ring_memory(const struct ring *ring); /* the file that is mapped */
 bool ring_memory_is_wanted(const struct ring *ring);   /* a process waits for a handover */
 void ring_memory_offer(const struct ring *ring, const kiln_db *db); /* to those processes */

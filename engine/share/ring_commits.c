@@ -71,6 +71,8 @@ steps_allocate(struct ring *ring, uint64_t steps)
     void *bytes = NULL;
     ftk_status rc;
 
+    if (ring->apart.file != NULL && (steps & ~LOAD(&ring->shared->allocated)) != 0)
+        FTK_TRY(ftk_shared_memory_growth_check(&ring->apart));
     FTK_TRY(ftk_alloc(RING_STEP_BYTES, &bytes));
     for (steps &= ~ring->allocated; steps != 0; steps &= steps - 1) {
         const uint64_t step = (uint64_t)__builtin_ctzll(steps);

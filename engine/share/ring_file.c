@@ -5,6 +5,9 @@
  * A file that nobody has marked may be left from before a reboot.  So a guest marks it only after
  * it has seen another process's mark.  It then checks `admits`, while an owner that wants to remove
  * the file clears `admits` and then checks the marks.  One of the two sees the other.
+ *
+ * A new owner does not open a memory that is apart unless it has found a mark, so it cannot clear
+ * `admits` there.  It sets RING_MARK_INHERITS instead, until it has joined or removed the ring.
  */
 #include <errno.h>
 #include <string.h>
@@ -84,14 +87,27 @@ ring_is_attached_elsewhere(const struct ring *ring)
     return ftk_file_is_marked(ring->file, RING_TOKEN_MIN, INT64_MAX);
 }
 
+ftk_status
+ring_files_remove(const kiln_db *db)
+{
+    static const char *const names[] = {RING_FILE, SPOOL_FILE, HANDOVER_FILE};
+
+    ring_memory_remove(db);
+    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+        const ftk_status rc = ftk_dir_remove(db->dir, names[i]);
+
+        if (rc != FTK_OK && rc != FTK_NOTFOUND)
+            return rc;
+    }
+    return FTK_OK;
+}
+
 static void
 files_remove(const kiln_db *db)
 {
     const struct ftk_error before = *ftk_error_last();
 
-    (void)ftk_dir_remove(db->dir, SPOOL_FILE);
-    (void)ftk_dir_remove(db->dir, HANDOVER_FILE);
-    (void)ftk_dir_remove(db->dir, RING_FILE);
+    (void)ring_files_remove(db);
     ftk_error_set(&before);
 }
 
@@ -157,6 +173,8 @@ ring_inherit(struct ring *ring, kiln_db *db)
     if (rc == FTK_OK)
         rc = label_check(ring, db);
     if (rc == FTK_OK)
+        rc = ftk_file_mark(ring->file, RING_MARK_INHERITS, true);
+    if (rc == FTK_OK)
         rc = ring_memory_open(ring, db);
     /* Another release may have left it, or a process that sees another type of file system. */
     if ((rc == FTK_VERSION || rc == FTK_UNSUPPORTED) && !ring_is_attached_elsewhere(ring))
@@ -168,6 +186,8 @@ ring_inherit(struct ring *ring, kiln_db *db)
         rc = ring_broken(ring);
     if (rc == FTK_NOTFOUND && ring->file != NULL)
         ring_retire(ring, db);
+    if (rc == FTK_OK)
+        rc = ftk_file_mark(ring->file, RING_MARK_INHERITS, false);
     if (rc == FTK_OK)
         ftk_file_allow_parking(ring->file, db->dir);
     else
@@ -182,12 +202,16 @@ ring_admit(struct ring *ring)
     return ftk_file_mark(ring->file, ring->token, true);
 }
 
-/* An owner that finds no mark may be unable to reach a memory that is apart, and clear `admits`. */
+/* A new owner removes the name before it releases its mark, so the name is checked last. */
 static bool
-is_admitted(const struct ring *ring)
+is_admitted(const struct ring *ring, const kiln_db *db)
 {
-    return atomic_load(&ring->shared->admits) == 1 &&
-           (ring->apart.file == NULL || ring_is_attached_elsewhere(ring));
+    if (atomic_load(&ring->shared->admits) != 1)
+        return false;
+    if (ring->apart.file == NULL)
+        return true;
+    return !ftk_file_is_marked(ring->file, RING_MARK_INHERITS, RING_MARK_INHERITS) &&
+           ring_is_named(ring, db);
 }
 
 ftk_status
@@ -203,7 +227,7 @@ ring_attach(struct ring *ring, kiln_db *db)
     FTK_TRY(ring_memory_open(ring, db));
     ftk_file_allow_parking(ring->file, db->dir);
     FTK_TRY(ftk_file_mark(ring->file, ring->token, true));
-    if (!is_admitted(ring))
+    if (!is_admitted(ring, db))
         FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "%s is being removed", ring->file->path));
     rc = ftk_file_mark(db->data, ATTACHED_MARK, true);
 out:

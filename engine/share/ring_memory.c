@@ -5,6 +5,9 @@
  * Where ftk/shared_map.h forbids mapping data.kdb.ring, the ring is *apart*.  That file then has
  * only a ring_pointer, and the marks.  A process that cannot reach the memory sets
  * RING_MARK_WANTS_MEMORY, and every attached process checks that mark regularly.
+ *
+ * A copy or a snapshot of the directory has the same pointer, while the original may be in use.  So
+ * a process opens the memory only if another one has marked the file that points to it.
  */
 #include <string.h>
 
@@ -60,6 +63,12 @@ out:
 }
 
 static ftk_status
+unused(const struct ring *ring)
+{
+    return FTK_FAIL(FTK_NOTFOUND, "%s is not in use", ring->file->path);
+}
+
+static ftk_status
 handover_await(struct ring *ring, const kiln_db *db)
 {
     const uint64_t deadline_ns = ftk_clock_ns() + HANDOVER_NS;
@@ -77,7 +86,7 @@ handover_await(struct ring *ring, const kiln_db *db)
             goto out;
         ftk_clock_sleep_ns(RING_POLL_NS);
     }
-    rc = FTK_FAIL(FTK_NOTFOUND, "%s is not in use", ring->file->path);
+    rc = unused(ring);
 out:
     (void)ftk_file_mark(ring->file, RING_MARK_WANTS_MEMORY, false);
     return rc;
@@ -90,6 +99,8 @@ apart_open(struct ring *ring, const kiln_db *db, uint64_t *size_out)
     struct ring_label label;
     ftk_status rc;
 
+    if (!ring_is_attached_elsewhere(ring))
+        return unused(ring);
     FTK_TRY(ftk_file_read(ring->file, &pointer, sizeof(pointer), 0));
     ring->apart.address = pointer.address;
     rc = ftk_shared_memory_open(&ring->apart, ring->writable);
@@ -116,6 +127,24 @@ ring_memory_open(struct ring *ring, const kiln_db *db)
     rc = memory_map(ring, db);
 out:
     return rc;
+}
+
+void
+ring_memory_remove(const kiln_db *db)
+{
+    struct ring_pointer pointer;
+    struct ftk_file *file;
+    uint64_t size = 0;
+
+    if (db->disk != ftk_disk_native())
+        return;
+    if (ftk_file_open_in(db->dir, RING_FILE, FTK_OPEN_READ_ONLY | FTK_OPEN_LOCKABLE, &file) !=
+        FTK_OK)
+        return;
+    (void)ftk_file_size(file, &size);
+    if (size == sizeof(pointer) && ftk_file_read(file, &pointer, sizeof(pointer), 0) == FTK_OK)
+        ftk_shared_memory_remove(&pointer.address);
+    ftk_file_close(file);
 }
 
 bool

@@ -59,6 +59,9 @@ struct db_host_ops {
     bool (*checkpointed)(kiln_db *db);
     /* In a write transaction without a window: overwrite the operations of all earlier commits. */
     ftk_status (*erase)(kiln_db *db);
+    /* Without a host, while other processes are kept out: remove the ring and the spool that killed
+     * processes have left.  They contain commits. */
+    ftk_status (*discard)(const kiln_db *db);
 
     /* Around a request of another process, which may write: have the ownership, and keep it.
      * errors: FTK_WOULDBLOCK (it is changing), FTK_NOTFOUND (another process has it now). */

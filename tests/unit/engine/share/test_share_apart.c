@@ -2,6 +2,8 @@
 /* tests/unit/engine/share/test_share_apart.c -- the ring where files may be copied on write. */
 #include <fcntl.h>
 #include <glob.h>
+#include <linux/capability.h>
+#include <sys/statvfs.h>
 
 #include "ftk/shared_map.h"
 #include "tests/unit/engine/share/share_namespaces.h"
@@ -81,7 +83,7 @@ lifetime(void)
         MUST(store_try(guest, 1, number, 100000, KILN_OS));
     GIVES(ftk_shared_map(guest->dir, RING_FILE, file, 8, true, &memory), FTK_UNSUPPORTED);
     INSIST(stat(file_path(RING_FILE), &about) == 0 && about.st_size == sizeof(struct ring_pointer));
-    INSIST(count_of(MEMORIES) == 1 && shell("test $(stat -c %a /dev/shm/kiln-*) = 711"));
+    INSIST(count_of(MEMORIES) == 1 && shell("test $(stat -c %a /dev/shm/kiln-*) = 733"));
     MUST(kiln_close(owner));
     STORE(guest, 1, 51);
     INSIST(count_of(MEMORIES) == 1);
@@ -120,6 +122,141 @@ static void
 the_memory_of_killed_processes_is_removed(void)
 {
     scenario_run(overlay_body, sweeping);
+}
+
+static void
+killed_owner_leave(void)
+{
+    *stage = 0;
+    child_kill(owner_start());
+    INSIST(count_of(MEMORIES) == 1);
+}
+
+static void
+discarding(void)
+{
+    killed_owner_leave();
+    kiln_db *db = open_with(KILN_NO_MONITOR); /* this open does not look for a ring */
+
+    MUST(kiln_erase(db, NULL, NULL));
+    INSIST(count_of("/dev/shm/*") == 0);
+    MUST(kiln_close(db));
+
+    killed_owner_leave();
+    INSIST(shell("cp -a disk/db disk/copy && rm -r disk/db && mv disk/copy disk/db"));
+    files_check(1, 1);
+    INSIST(count_of("/dev/shm/*") == 0);
+
+    killed_owner_leave();
+    MUST(kiln_remove(path, NULL));
+    INSIST(count_of("/dev/shm/*") == 0);
+}
+
+static void
+an_erase_a_move_or_a_removal_leaves_no_memory(void)
+{
+    scenario_run(overlay_body, discarding);
+}
+
+/* Root of a user namespace ignores the permissions of its own files only by its capabilities. */
+static void
+capabilities_drop(void)
+{
+    struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
+    struct __user_cap_data_struct none[_LINUX_CAPABILITY_U32S_3] = {0};
+
+    INSIST(syscall(SYS_capset, &header, none) == 0);
+}
+
+/* So it is after the directory has been given to another user. */
+static void
+denial(void)
+{
+    killed_owner_leave();
+    INSIST(shell("chmod 0 " MEMORIES));
+    capabilities_drop();
+    files_check(1, 1);
+}
+
+static void
+an_open_needs_no_access_to_the_memory_of_killed_processes(void)
+{
+    scenario_run(overlay_body, denial);
+}
+
+static void
+inheriting(void)
+{
+    kiln_db *owner = open_owner(), *guest = open_guest(0);
+    struct ring ring;
+
+    MUST(ftk_file_mark(guest->guest->ring.file, RING_MARK_INHERITS, true));
+    GIVES(ring_attach(&ring, owner), FTK_NOTFOUND);
+    MUST(ftk_file_mark(guest->guest->ring.file, RING_MARK_INHERITS, false));
+    MUST(ring_attach(&ring, owner));
+    ring_detach(&ring);
+    MUST(kiln_close(guest));
+    MUST(kiln_close(owner));
+}
+
+static void
+no_guest_attaches_while_a_new_owner_looks_for_guests(void)
+{
+    scenario_run(overlay_body, inheriting);
+}
+
+/* As systemd does at a logout. */
+static void
+removed_memory(void)
+{
+    const pid_t owner = owner_start();
+    kiln_db *guest = open_guest(0);
+
+    MUST(store_try(guest, 1, 2, 8, KILN_LAZY));
+    INSIST(shell("rm -r /dev/shm/kiln-*"));
+    child_kill(owner);
+    kiln_db *later = open_with(KILN_SHARED);
+
+    INSIST(load(later, 1) == 2);
+    both_write(later, guest);
+    INSIST(count_of("/dev/shm/*") == 0);
+    MUST(kiln_close(later));
+    MUST(kiln_close(guest));
+    files_check(1, 2);
+}
+
+static void
+a_removed_memory_stays_the_only_ring(void)
+{
+    scenario_run(overlay_body, removed_memory);
+}
+
+static void
+many_databases(void)
+{
+    kiln_db *dbs[10];
+    struct statvfs about;
+
+    container_enter("size=8m");
+    for (size_t i = 0; i < sizeof(dbs) / sizeof(dbs[0]); i++) {
+        char name[16];
+
+        (void)snprintf(name, sizeof(name), "disk/%zu", i);
+        path = test_path(name);
+        dbs[i] = open_owner();
+        for (uint64_t number = 1; number <= 50; number++)
+            MUST(store_try(dbs[i], 1, number, 100000, KILN_OS));
+    }
+    INSIST(count_of(MEMORIES) >= 3);
+    INSIST(statvfs("/dev/shm", &about) == 0 && about.f_bavail >= about.f_blocks / 16);
+    for (size_t i = 0; i < sizeof(dbs) / sizeof(dbs[0]); i++)
+        MUST(kiln_close(dbs[i]));
+}
+
+static void
+rings_leave_space_in_dev_shm_to_other_programs(void)
+{
+    scenario_run(overlay_body, many_databases);
 }
 
 static void
@@ -313,7 +450,37 @@ a_full_btrfs_ends_no_process(void)
     scenario_run(btrfs_body, full_btrfs);
 }
 
+/* A snapshot keeps the inode numbers, so its data.kdb.ring has the label of the original. */
+static void
+snapshot(void)
+{
+    kiln_db *owner = open_owner(), *guest = open_guest(0);
+    const char *original = path;
+
+    STORE(guest, 1, 1);
+    INSIST(shell("btrfs -q subvolume snapshot disk disk/snapshot"));
+    path = test_path("disk/snapshot/db");
+    files_check(1, 1);
+    path = original;
+    both_write(guest, owner);
+    MUST(kiln_close(open_guest(0)));
+    MUST(kiln_close(guest));
+    MUST(kiln_close(owner));
+}
+
+static void
+an_open_of_a_snapshot_leaves_the_ring_of_the_original_alone(void)
+{
+    scenario_run(btrfs_body, snapshot);
+}
+
 TEST_MAIN("share_apart", TEST(the_memory_lasts_until_the_last_close),
+          TEST(an_erase_a_move_or_a_removal_leaves_no_memory),
+          TEST(an_open_needs_no_access_to_the_memory_of_killed_processes),
+          TEST(no_guest_attaches_while_a_new_owner_looks_for_guests),
+          TEST(a_removed_memory_stays_the_only_ring),
+          TEST(rings_leave_space_in_dev_shm_to_other_programs),
+          TEST(an_open_of_a_snapshot_leaves_the_ring_of_the_original_alone),
           TEST(the_memory_of_killed_processes_is_removed),
           TEST(a_full_or_missing_dev_shm_fails_no_commit),
           TEST(another_container_gets_the_memory_from_any_owner),
