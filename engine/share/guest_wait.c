@@ -5,8 +5,10 @@
 #include <string.h>
 
 #include "engine/share/ownership.h"
+#include "engine/txn/presence.h"
 #include "ftk/clock.h"
 #include "ftk/lease.h"
+#include "ftk/origin.h"
 #include "ftk/shared_map.h"
 
 #define SILENCE_NS (1000 * RING_MS) /* beyond the period of the pulse */
@@ -289,6 +291,14 @@ level_round(struct guest *guest, uint64_t sequence, kiln_durability durability)
     return has_level(shared, sequence, durability) ? FTK_OK : guest_owner_ensure(guest);
 }
 
+/* The owner checks this only for commits that reach it. */
+static bool
+data_is_lost(const kiln_db *handle)
+{
+    return ftk_file_is_lost(handle->dir, handle->presence.origin, DATA_FILE,
+                            &handle->data->identity);
+}
+
 ftk_status
 guest_level_await(struct guest_wait *wait, uint64_t sequence, kiln_durability durability)
 {
@@ -302,6 +312,8 @@ guest_level_await(struct guest_wait *wait, uint64_t sequence, kiln_durability du
         FTK_TRY(guest_wait_check(wait));
         FTK_TRY(level_round(wait->guest, sequence, durability));
     }
+    if (durability == KILN_FULL && data_is_lost(wait->guest->handle))
+        rc = db_replaced(wait->guest->handle);
 out:
     return rc;
 }

@@ -51,7 +51,7 @@ ftk_status guest_outcome_await(struct guest_wait *wait, uint64_t generation, uin
  */
 ftk_status guest_doubt_resolve(struct guest *guest);
 /* For a commit without changes: wait until the published commits up to `sequence` have this level.
- * errors: as for guest_wait_round. */
+ * errors: FTK_FOREIGN, and those of guest_wait_round. */
 ftk_status guest_level_await(struct guest_wait *wait, uint64_t sequence,
                              kiln_durability durability);
 /* spool_relay.c: give the owner a spool that is in memory.  The caller holds the ring's lock.

@@ -127,6 +127,22 @@ an_owner_rejects_the_commits_of_a_guest(void)
     }
 }
 
+/* All commits are durable, so the guest has nothing to ask of the owner. */
+static void
+a_guest_reports_no_sync_of_a_replaced_directory(void)
+{
+    database_make();
+    kiln_db *owner = open_writer(), *guest = open_guest(0);
+    kiln_txn *txn;
+
+    MUST(store_try(guest, 1, 3, 8, KILN_FULL));
+    shell("rm -r db && cp -r old db");
+    MUST(write_try(guest, KILN_FULL, PATIENCE_MS, &txn));
+    GIVES(kiln_txn_commit(txn), KILN_FOREIGN);
+    (void)kiln_close(guest);
+    (void)kiln_close(owner);
+}
+
 static void
 a_guest_that_takes_over_refuses(void)
 {
@@ -190,5 +206,6 @@ an_acknowledged_commit_reaches_the_displaced_files(void)
 TEST_MAIN("share_replaced", TEST(an_active_owner_refuses), TEST(a_dormant_owner_refuses),
           TEST(a_dormant_owner_notices_a_copy_onto_its_files),
           TEST(an_owner_rejects_the_commits_of_a_guest), TEST(a_guest_that_takes_over_refuses),
+          TEST(a_guest_reports_no_sync_of_a_replaced_directory),
           TEST(a_moved_directory_keeps_working),
           TEST(an_acknowledged_commit_reaches_the_displaced_files))
