@@ -221,8 +221,10 @@ ftk_shared_memory_create(struct ftk_shared_memory *memory, struct ftk_file *mode
     struct statvfs about;
 
     sweep();
-    if (statvfs(ROOT, &about) == 0 && reserve_check(&about, CREATION_PART) != FTK_OK)
-        return FTK_NOSPACE;
+    ftk_status rc = statvfs(ROOT, &about) == 0 ? reserve_check(&about, CREATION_PART) : FTK_OK;
+
+    if (rc != FTK_OK)
+        return rc;
     ftk_random_system(address, sizeof(*address));
     const struct path directory = directory_path(address);
 
@@ -231,8 +233,7 @@ ftk_shared_memory_create(struct ftk_shared_memory *memory, struct ftk_file *mode
                            "sharing on this file system needs a writable " ROOT ": %s",
                            ftk__errno_text(errno));
     (void)chmod(directory.text, ACCESSPERMS & ~(S_IRGRP | S_IROTH)); /* rules 1 and 2 */
-    const ftk_status rc = ftk_file_open(disk, file_path(address).text, flags, &memory->file);
-
+    rc = ftk_file_open(disk, file_path(address).text, flags, &memory->file);
     if (rc != FTK_OK) {
         (void)rmdir(directory.text);
         return rc;
