@@ -206,7 +206,7 @@ databases_older_member_renew(struct node *node)
         ftk_log(
             node->options.log, FTK_LOG_WARNING,
             "node %" PRIu32 " runs an earlier release; until it is upgraded, databases keep "
-            "their dictionary format, and format 1 does not keep the nulls and brackets of JSON",
+            "their dictionary format, and refuse the values and definitions that need a later one",
             older[0]);
     memcpy(node->older_members, older, sizeof(older));
     EACH_GROUP (node, group)

@@ -46,10 +46,10 @@ append_again(const struct kiln_record *record, const struct record_types *dictio
     require(items != NULL);
     require(kiln_record_items_marked(record, items, record->item_count, &count) == KILN_OK);
     require(kiln_record_append(&again, items, count) == KILN_OK);
-    require(record_storable_copy(&boxed, &again, dictionary, true) == FTK_OK);
+    require(record_storable_copy(&boxed, &again, dictionary) == FTK_OK);
     for (uint32_t i = 0; i < record->item_count && wanted == record; i++)
         wanted = record_item_is_storable(dictionary, &record->items[i]) ? record : &unboxed;
-    require(record_storable_copy(&unboxed, record, dictionary, true) == FTK_OK);
+    require(record_storable_copy(&unboxed, record, dictionary) == FTK_OK);
     require(boxed.body_bytes == wanted->body_bytes);
     require(boxed.body_bytes == 0 || memcmp(boxed.body, wanted->body, boxed.body_bytes) == 0);
     record_release(&again);

@@ -162,7 +162,7 @@ leads() { says '^7$' ask "$1" KILN.SQL "$2" 'SELECT 7'; }
 
 documents_add() {
     must "$kiln_old" record load "$at/$1" c f.jsonl
-    says '^[0-9]+$' ask 0 -c KILN.TXN "$1" ADD c '{"a":null,"b":["y"],"d":"7"}' || fail "ADD to $1"
+    says '^[0-9]+$' ask 0 -c KILN.TXN "$1" ADD c '{"b":["y","z"],"d":"7"}' || fail "ADD to $1"
 }
 
 # Node 1 is upgraded and leads at first.  Nodes 2 and 3 run the release.
@@ -176,10 +176,12 @@ half_upgraded() {
     for name in new old; do must "$kiln" cluster create "$(address 0)" "$name"; done
     must "$kiln" cluster create "$(address 0)" split --partitions 3
 
-    printf '%s\n' '{"a":null,"b":["x"],"c":[],"d":[1,null,2],"e":1,"f":[[1]]}' \
-        '{"e":"one","g":18446744073709551617,"h":"2024-02-29","i":-0.0}' >f.jsonl
+    printf '%s\n' '{"b":["x","y"],"d":[1,2],"e":1,"f":[[1]]}' '{"e":"one","h":"2024-02-29"}' >f.jsonl
     soon leads 0 new
     for name in new split; do documents_add "$name"; done
+    for text in '{"a":null}' '{"b":["x"]}' '{"c":[]}'; do
+        says 'node [23] .* upgrade' ask 0 KILN.TXN new ADD c "$text" || fail "$text is not refused"
+    done
     must "$kiln" sql "$at/new" 'CREATE TABLE t(id INTEGER PRIMARY KEY, up INT REFERENCES t)'
     for text in 'CREATE TABLE u(x)' 'CREATE TABLE u(x INSTANT)' 'ALTER TABLE t ADD x DOCUMENT' \
         'CREATE INDEX i ON t(up + 1)' 'CREATE TRIGGER g AFTER INSERT ON t BEGIN SELECT 1; END'; do

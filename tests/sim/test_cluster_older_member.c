@@ -98,13 +98,14 @@ cluster_form(void)
 static void
 documents_keep_the_first_format_until_the_last_upgrade(void)
 {
-    static const char *const refused[] = {"{\"n\":[[1]]}", "{\"n\":true}", "{\"\":[null,1]}",
-                                          "{\"g\":{\"$id\":1}}"};
+    static const char *const refused[] = {"{\"n\":[[1]]}",       "{\"n\":true}", "{\"\":[null,1]}",
+                                          "{\"g\":{\"$id\":1}}", "{\"a\":null}", "{\"b\":[\"x\"]}",
+                                          "{\"c\":[]}",          "{\"d\":-0.0}"};
     static const char nulls[] = "{\"a\":null,\"b\":[\"x\"],\"c\":[],\"g\":[{\"n\":[1,null]}]}";
     struct sim *sim = cluster_form();
 
-    CHECK_STR(stored(sim, nulls), "{\"b\":\"x\",\"g\":{\"n\":1}}");
-    CHECK_STR(stored(sim, "{\"n\":\"7\",\"d\":-0.0}"), "{\"n\":7,\"d\":{\"$double\":\"-0\"}}");
+    CHECK_STR(stored(sim, "{\"b\":[\"x\",\"y\"]}"), "{\"b\":[\"x\",\"y\"]}");
+    CHECK_STR(stored(sim, "{\"n\":\"7\",\"d\":9.50}"), "{\"n\":7,\"d\":9.5}");
     for (size_t i = 0; i < sizeof(refused) / sizeof(*refused); i++)
         CHECK_MSG(strstr(stored(sim, refused[i]), "node 3") != NULL, "%s", refused[i]);
     CHECK_EQ(compression_try(sim), KILN_VERSION);

@@ -142,8 +142,6 @@ ftk_status record_mark_append(struct kiln_record *record, int64_t kind, kiln_fie
 bool record_item_is_storable(const struct record_types *types, const struct record_item *item);
 /* Copy a record, with the boxes that the dictionary requires.  It has all of the fields. */
 ftk_status record_storable_copy(struct kiln_record *to, const struct kiln_record *from,
-                                const struct record_types *types, bool keeps_marks);
-/* Would only nulls, the brackets of flat arrays and spellings be lost with the marks? */
-bool record_fits_without_marks(const struct kiln_record *record);
+                                const struct record_types *types);
 
 #endif

@@ -7,7 +7,6 @@
  */
 #include "engine/records/codec/record.h"
 #include "engine/records/codec/record_utf8.h"
-#include "ftk/decimal.h"
 
 ftk_status
 record_mark_append(struct kiln_record *record, int64_t kind, kiln_field field, kiln_slice text)
@@ -44,13 +43,13 @@ record_item_is_storable(const struct record_types *types, const struct record_it
 
 ftk_status
 record_storable_copy(struct kiln_record *to, const struct kiln_record *from,
-                     const struct record_types *types, bool keeps_marks)
+                     const struct record_types *types)
 {
     ftk_status rc = FTK_OK;
 
     FTK_ASSERT(to != from && from->depth == 0);
     kiln_record_clear(to);
-    to->marked = from->marked && keeps_marks;
+    to->marked = from->marked;
     for (uint32_t i = 0; i < from->item_count; i++) {
         struct record_item item = from->items[i];
         const uint8_t box[RECORD_BOX_BYTES] = {0, item.type};
@@ -60,66 +59,13 @@ record_storable_copy(struct kiln_record *to, const struct kiln_record *from,
         item.boxed = needs_box(types, &item);
         if (item.type == KILN_GROUP)
             FTK_TRY(kiln_record_group_begin(to, item.field));
-        else if (item.field != 0 || keeps_marks)
+        else
             FTK_TRY(record_append_stored(to, item, (struct ftk_span){box, item.boxed * sizeof(box)},
                                          (struct ftk_span){from->body + item.offset, item.bytes}));
     }
     while (to->depth > 0)
         FTK_TRY(kiln_record_group_end(to));
-    FTK_ASSERT(to->item_count == from->item_count || !keeps_marks);
+    FTK_ASSERT(to->item_count == from->item_count);
 out:
     return rc;
-}
-
-/* Is the mark the digits of an integer that the double before it has rounded? */
-static bool
-literal_is_rounded(const struct kiln_record *record, uint32_t mark)
-{
-    const struct ftk_span text = record_mark_text(record, mark);
-    double real;
-
-    if (mark == 0 || record->items[mark - 1].type != KILN_DOUBLE)
-        return false;
-    real = record_item_double(record, &record->items[mark - 1]);
-    return real != 0 &&
-           !ftk_decimal_is_double((struct ftk_text){(const char *)text.bytes, text.size}, real);
-}
-
-/* Does the member that a KEY mark begins have a value? */
-static bool
-key_has_value(const struct kiln_record *record, uint32_t key)
-{
-    bool in_array = false;
-
-    for (uint32_t i = key + 1; i < record->item_count; i++) {
-        const unsigned mark = record_item_mark(record, i);
-
-        if (mark == 0)
-            return true;
-        if (mark == KILN_MARK_CLOSE || (mark == KILN_MARK_NULL && !in_array))
-            break;
-        in_array |= mark == KILN_MARK_OPEN;
-    }
-    return false;
-}
-
-bool
-record_fits_without_marks(const struct kiln_record *record)
-{
-    bool in_array[KILN_RECORD_DEPTH_MAX + 1] = {false}, fits = true;
-
-    for (uint32_t i = 0; i < record->item_count && fits; i++) {
-        const unsigned mark = record_item_mark(record, i);
-        bool *inside = &in_array[record->items[i].depth];
-
-        if (mark == KILN_MARK_OPEN || mark == KILN_MARK_CLOSE) {
-            fits = mark == KILN_MARK_CLOSE || !*inside;
-            *inside = mark == KILN_MARK_OPEN;
-        } else if (mark == KILN_MARK_KEY) {
-            fits = !key_has_value(record, i);
-        } else if (mark == KILN_MARK_LITERAL) {
-            fits = !literal_is_rounded(record, i);
-        }
-    }
-    return fits;
 }

@@ -39,7 +39,7 @@ records_storable(struct records_txn *state, const struct kiln_record **record_in
 {
     const struct record_types *types = &state->dict->types;
     const struct kiln_record *record = *record_inout;
-    bool storable = true, marked = false, drops_marks;
+    bool storable = true, marked = false;
     ftk_status rc = FTK_OK;
 
     for (uint32_t i = 0; i < record->item_count; i++) {
@@ -48,11 +48,9 @@ records_storable(struct records_txn *state, const struct kiln_record **record_in
     }
     FTK_ASSERT(!marked || record->marked);
     if (marked)
-        rc = dict_format_raise(state->txn, state->dict_coll);
-    drops_marks = rc == FTK_VERSION && record_fits_without_marks(record);
-    FTK_TRY(drops_marks ? FTK_OK : rc);
-    if (!storable || drops_marks) {
-        FTK_TRY(record_storable_copy(&state->record_boxed, record, types, !drops_marks));
+        FTK_TRY(dict_format_raise(state->txn, state->dict_coll));
+    if (!storable) {
+        FTK_TRY(record_storable_copy(&state->record_boxed, record, types));
         *record_inout = &state->record_boxed;
     }
 out:
