@@ -161,6 +161,15 @@ reply_classify(const struct client_job *job, const struct client_connection *con
     return kind == ROUTE_STALEMAP ? ROUTE_ERROR : kind;
 }
 
+/* The requests of one call are alike, so the others may crash a node too.  A node reports only the
+ * first of them that crashes, and the rest merely lose their connections. */
+static void
+crash_share(struct client_exchange *exchange, const struct client_job *crashed)
+{
+    for (struct client_job *job = exchange->first; job != NULL; job = job->next)
+        job->met_crash |= job != crashed && job->command <= CLIENT_SQL;
+}
+
 /* An attempt has ended with a reply, or with the thread's last error. */
 static void
 attempt_report(struct client_exchange *exchange, struct client_job *job,
@@ -188,6 +197,8 @@ attempt_report(struct client_exchange *exchange, struct client_job *job,
                  connection->address, (int)(address.size < 80 ? address.size : 80), address.bytes);
     else if (kind != ROUTE_RESULT)
         snprintf(job->cause, sizeof(job->cause), "%s: %.120s", connection->address, reply->data);
+    if (has_crashed)
+        crash_share(exchange, job);
     exchange->reply_bytes += reply != NULL ? connection->reply_bytes : 0;
     ftk_mutex_lock(&client->mutex);
     /* The write may have committed before the crash.  A session resolves that doubt itself. */
@@ -425,6 +436,15 @@ may_cancel(const struct client_job *job)
 
 /* ---- steps ---- */
 
+/* After a crash, a write may still wait for its reply, or resolve its doubt with a fence. */
+static bool
+is_barred(const struct client_job *job)
+{
+    if (!job->met_crash || job->fenced != NULL)
+        return false;
+    return !client__job_writes(job) || awaited_find(job) == NULL;
+}
+
 /* Take the job's steps that are due.  Returns the time of its next one. */
 static uint64_t
 job_advance(struct client_exchange *exchange, struct client_job *job)
@@ -450,6 +470,10 @@ job_advance(struct client_exchange *exchange, struct client_job *job)
 
         if (job->line != NULL && !line_advance(exchange, job))
             return deadline_ms;
+        if (is_barred(job)) {
+            client__job_withdraw(exchange, job);
+            continue;
+        }
         ftk_mutex_lock(&client->mutex);
         view = view_of(exchange, job);
         if ((successor = successor_of(client, job, &view)) != 0) {

@@ -311,6 +311,7 @@ struct client_job {
     uint64_t sequence;
     kiln_reply *fenced; /* the error that the fence in `part` is to confirm */
     bool met_split, is_bound;
+    bool met_crash; /* another job of its exchange has crashed a node, so it is not sent again */
     struct client_part original; /* the request, once a fence has replaced it */
     bool is_trial;               /* of a silent partition */
     bool defining;               /* it waits for the exchange's `define` */
@@ -387,6 +388,8 @@ void client__job_end(struct client_exchange *exchange, struct client_job *job, k
 void client__job_fail(struct client_exchange *exchange, struct client_job *job, kiln_reply *error);
 void client__job_outcome(struct client_exchange *exchange, struct client_job *job,
                          enum route_verdict verdict, kiln_reply *reply);
+/* End a job with CRASHED, unless a fence finds that it has committed. */
+void client__job_withdraw(struct client_exchange *exchange, struct client_job *job);
 /* The job's partition was split, and its first successor has this generation. */
 void client__job_follow(struct client_exchange *exchange, struct client_job *job,
                         uint32_t generation);

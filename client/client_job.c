@@ -350,6 +350,18 @@ fence_end(struct client_exchange *exchange, struct client_job *job, kiln_reply *
     client__job_end(exchange, job, reply);
 }
 
+/* End a stopped job with the error.  If a fence can resolve its doubt, that comes first. */
+static void
+doubt_resolve(struct client_exchange *exchange, struct client_job *job, kiln_reply *error)
+{
+    const bool has_own_id = job->slot != 0 && job->route.kind == ROUTE_WRITE;
+
+    if (error != NULL && job->route.in_doubt && has_own_id)
+        fence_begin(exchange, job, error);
+    else
+        client__job_fail(exchange, job, error);
+}
+
 /* The first successor has the source's request ids, so a fence there resolves a doubt.  The request
  * itself cannot go there, because that successor has only half of the data. */
 void
@@ -366,11 +378,18 @@ client__job_follow(struct client_exchange *exchange, struct client_job *job, uin
     job->met_split = true;
     error = client__reply_error("WRONGPARTITION partition %s.%" PRIu32 " was split",
                                 exchange->call->client->database, job->partition);
-    if (error == NULL || !job->route.in_doubt || job->route.kind != ROUTE_WRITE || job->slot == 0) {
-        client__job_fail(exchange, job, error);
-        return;
-    }
-    fence_begin(exchange, job, error);
+    doubt_resolve(exchange, job, error);
+}
+
+void
+client__job_withdraw(struct client_exchange *exchange, struct client_job *job)
+{
+    kiln_reply *error = client__reply_error(
+        "CRASHED internal error: a node crashed while it ran a part of this request; do not repeat "
+        "the request, because it may crash another node");
+
+    job_stop(exchange, job);
+    doubt_resolve(exchange, job, error);
 }
 
 bool

@@ -3,12 +3,14 @@
 import atexit
 import contextlib
 import functools
+import gzip
 import itertools
 import os
 import resource
 import select
 import signal
 import socket
+import ssl
 import subprocess
 import threading
 import time
@@ -128,6 +130,49 @@ def a_retry_with_a_forgotten_id_is_in_doubt() -> None:
         else:
             expect(future.result(), "InDoubtError")
     assert rows(url) == list(calls)
+
+
+def forgotten(word: bytes, call: Callable[[], Any], *groups: str) -> Any:
+    """The outcome of a call whose reply is lost, and evicted before its retry."""
+    future = (node := single()).lose(word, "reply", call)
+    for group in groups:
+        crowd(node, group)
+    node.is_open.set()
+    return future.result()
+
+
+def a_commit_across_partitions_with_a_forgotten_id_is_in_doubt() -> None:
+    Client(node := single()).change("KILN.DB", "CREATE", "two", "PARTITIONS", 2, "COPIES", 1)
+    db = session(url := f"kiln://{node.announced}/two")
+    db.execute("CREATE TABLE t(id INTEGER PRIMARY KEY, n)")
+    db.execute("INSERT INTO t VALUES " + ", ".join(f"({key}, 0)" for key in range(1, 21)))
+    expect(forgotten(b"DECIDE", lambda: session(url).execute("UPDATE t SET n = n + 1"),
+                     "two.0", "two.1"), "InDoubtError")
+    assert db.execute("SELECT n, count(*) FROM t GROUP BY n").fetchall() == [(1, 20)]
+
+
+def a_load_with_a_forgotten_id_is_in_doubt() -> None:
+    Client(node := single()).change("KILN.DB", "CREATE", "one", "PARTITIONS", 1, "COPIES", 1)
+    name, whole, _ = counters(node)
+    session(parts := f"kiln://{node.announced}/one").execute(
+        "CREATE TABLE t(id INTEGER PRIMARY KEY, x)")
+    for url, word, group in (whole, b"\r\nWRITE\r\n", name), (parts, b"by_load", "one.0"):
+        load = functools.partial(kiln, "record", "load", url, "t", text='{"x": "by_load"}\n')
+        status, text = forgotten(word, load, group)
+        assert status == IN_DOUBT and rows(url) == [b"by_load"], (status, text, rows(url))
+
+
+def the_stored_sample_of_retired_ids_is_obeyed() -> None:
+    """It has the name "me" with sequence 7, and the horizon 1700000000000000."""
+    client = Client(node := single())
+    with gzip.open(os.environ["KILN_SRC"] + "/tests/golden/retired1/full.backup.gz") as sample, \
+            open("retired.backup", "wb") as copy:
+        copy.write(sample.read())
+    assert kiln("restore", f"kiln://{node.announced}/sample", "retired.backup")[0] == 0
+    put = "KILN.TXN", "sample", "KEYPUT", "c", "k", "v"
+    for name, last in ("me", 7), ("kiln@any", 1700000000000000):
+        expect(client.insist("KILN.ONCE", name, last, *put), "-TOOOLD")
+        assert isinstance(client.insist("KILN.ONCE", name, last + 1, *put), list)
 
 
 def a_lost_request_is_repeated_and_its_late_original_is_refused() -> None:
@@ -262,6 +307,48 @@ def a_follower_or_gateway_does_not_carry_a_crash() -> None:
     client, head = Client(one_of("shop", False)), ("KILN.SESSION", "shop", "WRITE", 0, 0, 5000)
     client.ask(*head, "BEGIN", "")
     expect(crash(lambda: client.ask(*head, "SELECT 'planted_abort'", "")), "-CRASHED")
+
+
+def supervised(call: Callable[[], Any]) -> Any:
+    """Restart the nodes that crash during the call.  None may crash twice."""
+    future, crashed = threads.submit(outcome, call), set()
+
+    def has_ended() -> bool:
+        is_done = future.done()
+        for node in cluster():
+            if node.process.poll() is not None:
+                assert node not in crashed, "a node has crashed twice"
+                crashed.add(node)
+                node.restart()
+        return is_done
+
+    soon(has_ended)
+    return future.result()
+
+
+def a_request_to_all_partitions_crashes_no_node_twice() -> None:
+    """Each node leads several partitions, and reports the crash of only one."""
+    nodes = cluster()
+    Client(nodes[0]).change("KILN.DB", "CREATE", "wide", "PARTITIONS", 9)
+    session(url := url_of(nodes, "wide")).execute("CREATE TABLE t(id INTEGER PRIMARY KEY, x)")
+    text, batch = "SELECT count(*) FROM t WHERE x || '' = 'planted_segv'", api.Batch()
+    for n in range(50):
+        batch.key_put("c", f"planted_segv{n}", "v")
+    for call in (lambda: session(url).execute(text).fetchall(), lambda: kiln("sql", url, text),
+                 lambda: api.connect(url).split(batch)):
+        expect(supervised(call), "crashed while it ran")
+        assert supervised(lambda: list(api.connect(url).sql("SELECT count(*) FROM t"))) == [(0,)]
+
+
+def a_crash_is_reported_over_tls() -> None:
+    assert kiln("cluster", "certs", "tls", "127.0.0.1")[0] == 0
+    node = Planted("secure", "--new", "--tls-ca", "tls/ca.pem", "--tls-cert",
+                   "tls/node-127.0.0.1.pem", "--tls-key", "tls/node-127.0.0.1.key",
+                   tls=ssl.create_default_context(cafile="tls/ca.pem"))
+    Client(node).change("KILN.DB", "CREATE", "shop")
+    shop = api.connect(url_of([node], "shop"), tls_ca="tls/ca.pem")
+    expect(outcome(shop.sql, "SELECT 'planted_segv'"), "InternalError")
+    assert node.process.wait(60) == -signal.SIGSEGV
 
 
 def a_killed_leader_stays_invisible() -> None:
@@ -414,10 +501,14 @@ def the_timeout_holds_against_a_frozen_owner() -> None:
 
 
 run([a_retry_with_a_forgotten_id_is_in_doubt,
+     a_commit_across_partitions_with_a_forgotten_id_is_in_doubt,
+     a_load_with_a_forgotten_id_is_in_doubt, the_stored_sample_of_retired_ids_is_obeyed,
      a_lost_request_is_repeated_and_its_late_original_is_refused,
      a_name_of_the_program_is_never_forgotten,
      a_client_does_not_carry_a_crash_to_the_next_leader, the_command_does_not_carry_a_crash,
-     a_follower_or_gateway_does_not_carry_a_crash, a_killed_leader_stays_invisible,
+     a_follower_or_gateway_does_not_carry_a_crash,
+     a_request_to_all_partitions_crashes_no_node_twice, a_crash_is_reported_over_tls,
+     a_killed_leader_stays_invisible,
      a_failed_check_ends_only_its_request, a_failed_check_ends_only_its_statement,
      the_timeout_ends_a_wait_for_the_writer_lock,
      the_timeout_holds_against_frozen_nodes, the_timeout_of_a_client_holds_without_a_quorum,

@@ -47,6 +47,28 @@ machine_stops_at_what_it_does_not_know(void)
     store->ops->close(store);
 }
 
+/* The stored bytes of an entry: the version, the time 1, the seed 1, and the request SET k v. */
+static void
+stored_entry_of_version_2_is_applied(void)
+{
+    static const char sample[] = "\2\1\0\0\0\0\0\0\0\1\0\0\0\0\0\0\0"
+                                 "\15\1\0\0\2\3\6set\2k\2v";
+    struct machine_entry entry = {.shard = 1, .type = MACHINE_REQUESTS, .index = 1, .term = 1};
+    struct machine_position position;
+    struct machine *machine;
+    struct store *store;
+
+    REQUIRE_OK(store_memory_open(&store));
+    REQUIRE_OK(machine_open(store, &machine));
+    machine_refuse_unknown(machine);
+    entry.bytes = (struct ftk_span){(const uint8_t *)sample, sizeof(sample) - 1};
+    CHECK_OK(machine_apply(machine, &entry, 1));
+    CHECK_OK(machine_position(machine, 1, &position, NULL));
+    CHECK(position.clock_ms == 1 && position.keys == 1);
+    machine_close(machine);
+    store->ops->close(store);
+}
+
 static void
 catalog_of_a_later_version_is_refused(void)
 {
@@ -59,4 +81,4 @@ catalog_of_a_later_version_is_refused(void)
 }
 
 TEST_MAIN("machine_version", TEST(machine_stops_at_what_it_does_not_know),
-          TEST(catalog_of_a_later_version_is_refused))
+          TEST(stored_entry_of_version_2_is_applied), TEST(catalog_of_a_later_version_is_refused))
