@@ -19,5 +19,9 @@
 /* *text_out is NULL if nothing changes.
  * errors: KILN_INVALID (a name is ambiguous); those of sql_origins_of_source. */
 kiln_status sql_rowids_correct(kiln_sql *sql, const char *text, char **text_out);
+/* A program's own connection compiles its statements without that correction.  Call this when one
+ * of them first reads a table.  `used` is sqlite3_index_info.colUsed.
+ * errors: KILN_INVALID (a running statement needs the correction); those of sql_unseen_script. */
+kiln_status sql_rowids_check(const struct sql_table *table, uint64_t used);
 
 #endif

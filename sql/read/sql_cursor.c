@@ -12,6 +12,7 @@
 #include <math.h>
 
 #include "sql/parse/sql_index_use.h"
+#include "sql/parse/sql_rowids.h"
 #include "sql/parse/sql_varying.h"
 #include "sql/read/sql_record_column.h"
 #include "sql/read/sql_seek.h"
@@ -613,6 +614,7 @@ cursor_filter(sqlite3_vtab_cursor *base, int code_offset, const char *text, int 
             const int checked = notes_check(base->pVtab, &cursor->plan->choice.notes);
             if (checked != SQLITE_OK)
                 return checked;
+            SQL_TRY(sql_rowids_check(cursor->plan->table, cursor->plan->choice.used));
         }
         if ((cursor->plan->choice.flags & PLAN_INSPECTED) != 0 && !cursor->sql->checks_rows)
             SQL_TRY(statement_inspect(cursor, (char *)(uintptr_t)code - 1));

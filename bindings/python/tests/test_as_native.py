@@ -137,6 +137,19 @@ class AsNative(OneNode):
     def test_extension(self) -> None:
         self.compare(self.extension(), spelled(SUBQUERIES) + OTHERS[:3] + UPDATES)
 
+    def test_the_extension_refuses_a_rowid_that_it_would_misread(self) -> None:
+        db, native = self.extension(), self.filled(sqlite3, ":memory:")
+        inner = "SELECT 1 FROM {a} x, {b} y WHERE y.doc = {n}"
+        view = "CREATE TEMP VIEW mixed AS SELECT oid FROM plain, keyed"
+        writes = [f"DELETE FROM owner WHERE NOT EXISTS ({inner})",
+                  f"UPDATE owner SET v = 0 WHERE EXISTS ({inner})"]
+        for connection in db, native:
+            connection.execute(view)
+        for text in spelled(JOINS + writes) + OTHERS + ["SELECT * FROM mixed"]:
+            self.assertIn(outcome(db, text), (None, outcome(native, text)), text)
+        self.compare(db, ["SELECT k.rowid FROM plain, keyed k", "SELECT oid FROM clustered, keyed",
+                          "UPDATE keyed SET v = oid"])
+
     def test_native_triggers_of_the_extension(self) -> None:
         db = self.extension()
         db.executescript("CREATE TEMP TABLE t(n); CREATE TEMP TRIGGER sums AFTER INSERT ON t BEGIN "
