@@ -9,6 +9,7 @@
  *     WHERE zip = ?               007     the text '007'
  *     SET untyped = ?             10      the number, which prints as it was typed
  *     SET untyped = ?             007     refused
+ *     WHERE untyped = ?           10      the number, or the text if only that is stored there
  */
 #ifndef SQL_WORDS_H
 #define SQL_WORDS_H
@@ -24,5 +25,8 @@
  * errors: KILN_INVALID (a word may mean either); those of reading the schema.
  */
 kiln_status sql_words_type(kiln_sql *sql, kiln_slice text, kiln_datum *words, size_t count);
+/* The same for one word that is compared with a column. */
+kiln_status sql_word_type_for(kiln_sql *sql, const char *table, const char *column,
+                              kiln_datum *word);
 
 #endif

@@ -391,7 +391,8 @@ static kiln_status
 view_trace(struct sql_tracer *outer, const char *text, bool is_stored, struct known *known)
 {
     kiln_status rc = sql_sources_find(outer->sources.sql, text, &known->view);
-    struct sql_tracer tracer = {known->view, outer->trace, is_stored, outer->draws_find};
+    struct sql_tracer tracer = {known->view, outer->trace, is_stored, outer->draws_find,
+                                outer->types_find};
     const struct sql_node *view = rc == KILN_OK ? known->view.tree->root->first : NULL;
 
     if (view == NULL)
@@ -785,6 +786,8 @@ sql_origin_find(struct sql_tracer *tracer, const struct sql_node *value,
          value = value->first)
         collated |= value->kind == TREE_COLLATE;
     *origin_out = origin_of_form(value);
+    if (origin_out->types == 0 && tracer->types_find != NULL)
+        origin_out->types = tracer->types_find(value);
     kiln_status rc = level_enter(tracer);
     if (rc == KILN_OK)
         rc = value_trace(tracer, value, origin_out);

@@ -49,6 +49,8 @@ struct sql_tracer {
     /* Sets sql_origin.draws for the value of a result.  May be NULL. */
     kiln_status (*draws_find)(struct sql_tracer *tracer, const struct sql_node *value,
                               uint8_t *draws_out);
+    /* Returns the types of a value whose form shows none to this module, or 0.  May be NULL. */
+    uint32_t (*types_find)(const struct sql_node *value);
 };
 
 /* Call sql_tracer_end after an error too.  A session with a database must have a transaction. */

@@ -15,12 +15,13 @@ enum {
     NUMBER = 4,   /* likewise with a number */
     UNKNOWN = 8,
     USED = 16,
+    SHOWN = 32, /* as in a result, it takes a number only if that prints as the word */
 };
 
 static const char *const text_results[] = {
-    "substr",   "substring", "replace",   "ltrim",      "rtrim", "hex",
-    "quote",    "char",      "format",    "date",       "time",  "datetime",
-    "strftime", "concat",    "concat_ws", "string_agg", NULL};
+    "substr",    "substring",  "replace", "ltrim",    "rtrim",    "hex",      "quote",
+    "char",      "format",     "date",    "time",     "datetime", "strftime", "concat",
+    "concat_ws", "string_agg", "typeof",  "timediff", "soundex",  NULL};
 static const char *const number_results[] = {"instr",     "unicode",           "julianday",
                                              "unixepoch", "json_array_length", "row_number",
                                              "rank",      "dense_rank",        NULL};
@@ -28,11 +29,30 @@ static const char *const arithmetic[] = {
     "abs",   "round", "sum", "total", "avg",     "sign",    "floor", "ceil", "ceiling",
     "trunc", "sqrt",  "pow", "power", "exp",     "ln",      "log",   "log2", "log10",
     "mod",   "sin",   "cos", "tan",   "radians", "degrees", NULL};
+static const char *const integer_takers[] = {"char", "zeroblob", "randomblob", "ntile", NULL};
 static const char *const text_takers[] = {
-    "lower", "upper", "trim",    "ltrim",  "rtrim",     "length", "replace",   "instr", "like",
-    "glob",  "hex",   "unicode", "concat", "concat_ws", "substr", "substring", NULL};
+    "lower",        "upper",      "trim",      "ltrim",      "rtrim",  "length",
+    "replace",      "instr",      "like",      "glob",       "hex",    "unicode",
+    "concat",       "concat_ws",  "substr",    "substring",  "printf", "format",
+    "group_concat", "string_agg", "json",      "json_valid", "date",   "time",
+    "datetime",     "julianday",  "unixepoch", "strftime",   NULL};
 
 /* ---- what a place needs ---------------------------------------------------------------------- */
+
+/* A sql_tracer.types_find, so it also applies inside views, subqueries and named results. */
+static uint32_t
+types_of_form(const struct sql_node *value)
+{
+    if (sql_node_calls(value, text_results))
+        return 1 << KILN_TEXT;
+    if (sql_node_calls(value, number_results) || sql_node_calls(value, arithmetic))
+        return SQL_TYPES_NUMBER;
+    if (value->kind == TREE_INFIX && sql_token_is(value->name, "->"))
+        return 1 << KILN_TEXT;
+    if (value->kind == TREE_PREFIX || (value->kind >= TREE_EXISTS && value->kind <= TREE_OR))
+        return SQL_TYPES_NUMBER;
+    return 0;
+}
 
 /* For a value that meets others of these types.  With `converts`, their affinity applies. */
 static unsigned
@@ -81,6 +101,51 @@ need_of_field(const struct sql_sources *sources, const struct sql_node *column, 
     return need_of_types(types, may_convert);
 }
 
+/* `names` is a NAME, a COLUMN, NAMES, or NULL for all columns that an INSERT can give. */
+static unsigned
+need_of_target(struct sql_tracer *tracer, const struct sql_node *write,
+               const struct sql_node *names, uint32_t place, bool may_convert)
+{
+    const struct sql_node *target = sql_node_child(write, TREE_SOURCE);
+    const struct sql_source *source = &tracer->sources.items[target->number];
+    struct sql_origins origins;
+
+    if (sql_origins_of_source(tracer, source, &origins) != KILN_OK)
+        return UNKNOWN;
+    if (names != NULL && names->kind == TREE_NAMES) {
+        for (names = names->first; names != NULL && place > 0; place--)
+            names = names->next;
+        if (names == NULL)
+            return UNKNOWN;
+    }
+    for (const struct sql_origin *at = origins.items; at != SQL_ITEMS_END(&origins); at++) {
+        const bool is_generated = at->column != NULL && at->column->expression != NULL;
+        bool is_meant = false;
+
+        if (names != NULL)
+            is_meant = at->name != NULL && sql_token_names(names->name, at->name);
+        else if (!is_generated || source->table == NULL)
+            is_meant = place-- == 0;
+        if (is_meant)
+            return need_of_types(at->types, may_convert && source->table != NULL);
+    }
+    return names != NULL ? need_of_types(types_of_field(source, names->name), may_convert)
+                         : UNKNOWN;
+}
+
+/* The INSERT whose upsert has `column` as a column of `excluded`.  NULL: it is no such column. */
+static const struct sql_node *
+upsert_of(const struct sql_node *column)
+{
+    const struct sql_node *at = column;
+
+    if (column->kind != TREE_COLUMN || !sql_token_names(column->qualifier, "excluded"))
+        return NULL;
+    while (at != NULL && at->kind != TREE_UPSERT)
+        at = at->parent;
+    return at != NULL ? at->parent : NULL;
+}
+
 /* An error leaves the need unknown.  If it lasts, the statement itself reports it. */
 static unsigned
 need_beside(struct sql_tracer *tracer, const struct sql_node *other, bool may_convert)
@@ -88,12 +153,8 @@ need_beside(struct sql_tracer *tracer, const struct sql_node *other, bool may_co
     struct sql_origin origin;
 
     other = sql_node_bare(other);
-    if (sql_node_calls(other, text_results))
-        return TEXT;
-    if (sql_node_calls(other, number_results) || sql_node_calls(other, arithmetic))
-        return NUMBER;
-    if (other->kind == TREE_PREFIX && !sql_token_is(other->name, "+"))
-        return NUMBER;
+    if (upsert_of(other) != NULL)
+        return need_of_target(tracer, upsert_of(other), other, 0, false);
     if (sql_origin_find(tracer, other, &origin) != KILN_OK)
         return UNKNOWN;
     if (other->kind == TREE_COLUMN && origin.source == NULL && origin.types == 0)
@@ -119,6 +180,17 @@ need_at(struct sql_tracer *tracer, const struct sql_node *other, uint32_t place,
     return sql_node_is_value(other) ? need_beside(tracer, other, may_convert) : UNKNOWN;
 }
 
+/* No form of a number equals a literal such as '' or 'all', which a statement tests for a default. */
+static bool
+never_equals(const struct sql_node *other)
+{
+    static const char *const ordering[] = {"min", "max", NULL};
+
+    if (sql_node_orders(other->parent) || sql_node_calls(other->parent, ordering))
+        return false;
+    return other->kind == TREE_STRING && strchr("0123456789+-.", other->name.text[1]) == NULL;
+}
+
 /* For an operand that is compared with each of its siblings.  Other parameters decide nothing. */
 static unsigned
 need_of_siblings(struct sql_tracer *tracer, const struct sql_node *first,
@@ -127,40 +199,9 @@ need_of_siblings(struct sql_tracer *tracer, const struct sql_node *first,
     unsigned need = EITHER;
 
     for (const struct sql_node *at = first; sql_node_is_value(at); at = at->next)
-        if (at != operand && at->kind != TREE_PARAMETER)
+        if (at != operand && at->kind != TREE_PARAMETER && !never_equals(at))
             need |= need_at(tracer, at, place, may_convert);
     return need;
-}
-
-/* `names` is a NAME, NAMES, or NULL for all columns that an INSERT can give. */
-static unsigned
-need_of_target(struct sql_tracer *tracer, const struct sql_node *write,
-               const struct sql_node *names, uint32_t place)
-{
-    const struct sql_node *target = sql_node_child(write, TREE_SOURCE);
-    const struct sql_source *source = &tracer->sources.items[target->number];
-    struct sql_origins origins;
-
-    if (sql_origins_of_source(tracer, source, &origins) != KILN_OK)
-        return UNKNOWN;
-    if (names != NULL && names->kind == TREE_NAMES) {
-        for (names = names->first; names != NULL && place > 0; place--)
-            names = names->next;
-        if (names == NULL)
-            return UNKNOWN;
-    }
-    for (const struct sql_origin *at = origins.items; at != SQL_ITEMS_END(&origins); at++) {
-        const bool is_generated = at->column != NULL && at->column->expression != NULL;
-        bool is_meant = false;
-
-        if (names != NULL)
-            is_meant = at->name != NULL && sql_token_names(names->name, at->name);
-        else if (!is_generated || source->table == NULL)
-            is_meant = place-- == 0;
-        if (is_meant)
-            return need_of_types(at->types, source->table != NULL);
-    }
-    return names != NULL ? need_of_types(types_of_field(source, names->name), true) : UNKNOWN;
 }
 
 static const struct sql_node *
@@ -219,7 +260,7 @@ need_of_argument(struct sql_tracer *tracer, const struct sql_node *value)
         return need_of_siblings(tracer, call->first, value, 0, false) | need_of(tracer, call, 0);
     if (sql_node_calls(call, choosing))
         return need_of(tracer, call, 0);
-    if (sql_node_calls(call, arithmetic))
+    if (sql_node_calls(call, arithmetic) || sql_node_calls(call, integer_takers))
         return EITHER;
     return sql_node_calls(call, text_takers) ? SPELLING : UNKNOWN;
 }
@@ -231,9 +272,9 @@ need_of_result(struct sql_tracer *tracer, const struct sql_node *query, uint32_t
     const struct sql_node *up = query->parent;
 
     if (up->kind == TREE_INSERT)
-        return need_of_target(tracer, up, sql_node_child(up, TREE_NAMES), place);
+        return need_of_target(tracer, up, sql_node_child(up, TREE_NAMES), place, true);
     if (up->kind == TREE_SCRIPT)
-        return NUMBER;
+        return SHOWN;
     return need_of(tracer, query, place);
 }
 
@@ -245,6 +286,8 @@ need_of_item(struct sql_tracer *tracer, const struct sql_node *item, uint32_t pl
 
     if (up->kind == TREE_VALUES)
         return need_of_result(tracer, up->parent, sql_node_place(item));
+    if (up->kind == TREE_SOURCE)
+        return SPELLING;
     if (up->kind == TREE_IN && row == up->last)
         return need_at(tracer, up->first, place, true);
     return need_of(tracer, row, sql_node_place(item));
@@ -289,10 +332,10 @@ need_of(struct sql_tracer *tracer, const struct sql_node *value, uint32_t place)
         if (value == up->last)
             return need_of(tracer, up->parent, 0);
         return need_of_case(tracer, up->parent, value);
-    case TREE_ASSIGNMENT: return need_of_target(tracer, write_of(up), up->first, place);
+    case TREE_ASSIGNMENT: return need_of_target(tracer, write_of(up), up->first, place, true);
     case TREE_RESULT:
         if (up->parent->parent->kind != TREE_SELECT)
-            return NUMBER; /* RETURNING */
+            return SHOWN; /* RETURNING */
         if (sql_node_has(up->parent, TREE_STAR))
             return UNKNOWN; /* the places of the results are not those of the columns */
         return need_of_result(tracer, up->parent->parent->parent, sql_node_place(up)) |
@@ -302,6 +345,9 @@ need_of(struct sql_tracer *tracer, const struct sql_node *value, uint32_t place)
     case TREE_AND:
     case TREE_OR:
     case TREE_WHERE:
+    case TREE_ON:
+    case TREE_HAVING:
+    case TREE_FILTER:
     case TREE_LIMIT: return EITHER;
     default: return UNKNOWN;
     }
@@ -363,6 +409,7 @@ word_type(kiln_sql *sql, unsigned needs, kiln_datum *word)
     const bool is_exact = number_read(word->data, &number);
     const bool needs_number = (needs & (NUMBER | UNKNOWN)) != 0;
     const bool needs_text = (needs & (is_exact ? TEXT : TEXT | SPELLING | UNKNOWN)) != 0;
+    const unsigned spelled = is_exact ? TEXT | SPELLING : TEXT | SPELLING | SHOWN;
 
     if (needs_number && needs_text)
         return sql_fail(
@@ -370,9 +417,71 @@ word_type(kiln_sql *sql, unsigned needs, kiln_datum *word)
             "the value %.64s may mean a number or a text here; write CAST(? AS NUMERIC) "
             "or CAST(? AS TEXT), or give the values as JSON with --parameters",
             (const char *)word->data);
-    if (needs_number || (needs & (TEXT | SPELLING)) == 0)
+    if (needs_number || (needs & spelled) == 0)
         *word = number;
     return KILN_OK;
+}
+
+/* The value that a parameter is tested against by =, <>, IS or an IN list.  NULL: there is none. */
+static const struct sql_node *
+equated_find(const struct sql_node *parameter)
+{
+    const struct sql_node *up = parameter->parent;
+
+    if (up->kind == TREE_COMPARE && !sql_node_orders(up))
+        return parameter == up->first ? up->last : up->first;
+    if (up->kind == TREE_ROW && up->parent->kind == TREE_IN && up == up->parent->last)
+        return up->parent->first;
+    return NULL;
+}
+
+enum { HAS_ROWS = 1, HAS_TEXT = 2, HAS_NUMBER = 4 };
+
+/* In which forms does a table hold the word as this value?  0: it lacks the value's columns. */
+static int
+forms_find(kiln_sql *sql, const struct sql_source *source, struct sql_span value, const char *word)
+{
+    char *query =
+        sqlite3_mprintf("WITH kiln$all AS NOT MATERIALIZED (SELECT %.*s AS v FROM %.*s) "
+                        "SELECT EXISTS (SELECT 1 FROM kiln$all) + "
+                        "2 * EXISTS (SELECT 1 FROM kiln$all WHERE v = %Q AND typeof(v) = 'text') + "
+                        "4 * EXISTS (SELECT 1 FROM kiln$all WHERE v = %s AND typeof(v) <> 'text')",
+                        SQL_SPAN(value), SQL_SPAN(source->node->span), word, word);
+    const int forms = sql_ask(sql, query);
+
+    sqlite3_free(query);
+    return forms > 0 ? forms : 0;
+}
+
+/* The word is tested for equality with a value of unknown type, so the stored values decide. */
+static unsigned
+need_of_stored(const struct sql_sources *sources, const struct sql_node *value, const char *word)
+{
+    const struct sql_node *scope = sql_scope_of(value);
+    int forms = 0;
+
+    for (const struct sql_source *at = sources->items; at != SQL_ITEMS_END(sources); at++)
+        if (at->scope == scope && at->query == NULL)
+            forms |= forms_find(sources->sql, at, value->span, word);
+    switch (forms) {
+    case HAS_ROWS: return SHOWN; /* neither form matches */
+    case HAS_ROWS | HAS_TEXT: return TEXT;
+    case HAS_ROWS | HAS_TEXT | HAS_NUMBER: return TEXT | NUMBER;
+    default: return UNKNOWN; /* 007 need not mean a stored 7, and a mirror has no rows */
+    }
+}
+
+static unsigned
+need_of_parameter(struct sql_tracer *tracer, const struct sql_node *parameter, const char *word)
+{
+    if (!tracer->sources.tree->is_whole)
+        return UNKNOWN;
+    const unsigned need = need_of(tracer, parameter, 0);
+    const struct sql_node *other = equated_find(parameter);
+
+    if (need != UNKNOWN || other == NULL || sql_node_has(other, TREE_PARAMETER))
+        return need;
+    return need_of_stored(&tracer->sources, other, word);
 }
 
 static void
@@ -383,14 +492,14 @@ needs_find(struct sql_tracer *tracer, const kiln_datum *words, unsigned *needs, 
     SQL_EACH_NODE (at, tree->root, TREE_BIT(TREE_PARAMETER)) {
         if (at->number == 0 || at->number > count || !is_number(words[at->number - 1].data))
             continue;
-        needs[at->number - 1] |= USED | (tree->is_whole ? need_of(tracer, at, 0) : UNKNOWN);
+        needs[at->number - 1] |= USED | need_of_parameter(tracer, at, words[at->number - 1].data);
     }
 }
 
 kiln_status
 sql_words_type(kiln_sql *sql, kiln_slice text, kiln_datum *words, size_t count)
 {
-    struct sql_tracer tracer = {0};
+    struct sql_tracer tracer = {.types_find = types_of_form};
     char *copy = sqlite3_mprintf("%.*s", (int)text.size, (const char *)text.data);
     unsigned *needs = sql_alloc((count + 1) * sizeof(*needs));
     kiln_status rc;
@@ -411,5 +520,18 @@ out:
     sql_cursor_end(sql);
     sqlite3_free(needs);
     sqlite3_free(copy);
+    return rc;
+}
+
+kiln_status
+sql_word_type_for(kiln_sql *sql, const char *table, const char *column, kiln_datum *word)
+{
+    char *text = sqlite3_mprintf("SELECT 1 FROM \"%w\" WHERE \"%w\" < ?", table, column);
+
+    if (text == NULL)
+        return sql_no_memory(sql);
+    const kiln_status rc = sql_words_type(sql, (kiln_slice){text, strlen(text)}, word, 1);
+
+    sqlite3_free(text);
     return rc;
 }

@@ -3,7 +3,9 @@
 #include <string.h>
 
 #include "ftk/json.h"
+#include "sql/sql_words.h"
 #include "utils/base/kiln_command.h"
+#include "utils/base/kiln_sql_options.h"
 #include "utils/base/kiln_terminal.h"
 #include "load/base/kiln_text.h"
 #include "utils/formats/kiln_output.h"
@@ -23,6 +25,8 @@ struct search {
     kiln_index_range range;
     kiln_item values[VALUES_MAX];
     struct ftk_buffer scratch[VALUES_MAX]; /* what they borrow */
+    const char *texts[VALUES_MAX];         /* their text forms; NULL: none is given */
+    struct ftk_buffer words[VALUES_MAX];   /* those that differ from the arguments */
     uint64_t limit;                        /* entries */
     char after[2 * KILN_INDEX_POSITION_MAX + 1];
     size_t after_size;
@@ -38,6 +42,52 @@ struct search {
 
 /* ---- the range ------------------------------------------------------------------------------- */
 
+/* The engine has the type "any" for a column such as NUMERIC, so only SQL knows whether 007 means
+ * 7 there.  Where SQL does not know either, the word stays as it is. */
+static ftk_status
+word_respell(struct search *search, const char *column, uint32_t place)
+{
+    const kiln_sql_options options = utils_sql_options();
+    const char *text = search->texts[place];
+    kiln_datum word = {KILN_TEXT, (uint32_t)strlen(text), .data = text};
+    struct ftk_buffer *out = &search->words[place];
+    char table[KILN_NAME_MAX + 1];
+    kiln_sql *sql = NULL;
+    ftk_status rc;
+
+    FTK_TRY(kiln_container_name(search->txn, search->index.container, table, sizeof(table)));
+    FTK_TRY(kiln_sql_open(search->session->db, &options, &sql));
+    FTK_TRY(kiln_sql_use(sql, search->txn));
+    if (sql_word_type_for(sql, table, column, &word) != KILN_OK)
+        goto out;
+    if (word.type == KILN_TEXT)
+        ftk_buffer_printf(out, "\"%s\"", text);
+    else if (word.type == KILN_INT)
+        ftk_buffer_printf(out, "%" PRId64, word.integer);
+    else
+        utils_value_write(out, &(kiln_item){.type = KILN_DOUBLE, .real = word.real});
+    ftk_buffer_add(out, "", 1);
+    FTK_TRY(ftk_buffer_status(out));
+    search->texts[place] = (const char *)out->bytes;
+out:
+    kiln_sql_close(sql);
+    return rc;
+}
+
+/* Is the word a value of a table's column, and does it begin as a number does? */
+static bool
+may_be_sql_number(const struct search *search, uint32_t part, uint32_t place)
+{
+    const kiln_index_part *about = &search->index.parts[part];
+    const uint32_t transform = about->flags & KILN_TRANSFORM_MASK;
+
+    if (search->index.container == 0 || about->path_count > 0 || place == PREFIX)
+        return false;
+    if (transform == KILN_WORDS || transform == KILN_TRIGRAMS)
+        return false;
+    return strspn(search->texts[place], "0123456789+-.") > 0;
+}
+
 /* A text as the value of a part; NULL is none. */
 static ftk_status
 value_take(struct search *search, const char *text, uint32_t part, uint32_t place)
@@ -52,6 +102,10 @@ value_take(struct search *search, const char *text, uint32_t part, uint32_t plac
     FTK_TRY(kiln_field_describe(search->txn, search->index.parts[part].field, &field));
     FTK_TRY(kiln_container_field_find(search->txn, search->index.container, field.name, NULL,
                                       &field.type));
+    search->texts[place] = text;
+    if (field.type == KILN_ANY && may_be_sql_number(search, part, place))
+        FTK_TRY(word_respell(search, field.name, place));
+    text = search->texts[place];
     rc = utils_value_read(field.type, text, strlen(text), &search->scratch[place],
                           &search->values[place]);
     rc = utils_error_at(rc, "%s", field.name);
@@ -122,13 +176,14 @@ static struct utils_find_options
 find_options(const struct search *search)
 {
     const struct utils_call *call = search->call;
+    const bool excludes_high = utils_given(call, UTILS_TO);
 
     return (struct utils_find_options){.index = call->arguments[1],
-                                       .equal = call->arguments + 2,
+                                       .equal = search->texts,
                                        .equal_count = (size_t)call->argument_count - 2,
-                                       .from = call->values[UTILS_FROM],
-                                       .to = call->values[UTILS_TO],
-                                       .through = call->values[UTILS_THROUGH],
+                                       .from = search->texts[LOW],
+                                       .to = excludes_high ? search->texts[HIGH] : NULL,
+                                       .through = excludes_high ? NULL : search->texts[HIGH],
                                        .prefix = call->values[UTILS_PREFIX],
                                        .is_text = search->pattern != NULL,
                                        .reverse = utils_given(call, UTILS_REVERSE),
@@ -420,8 +475,10 @@ search_run(const struct utils_call *call, uint64_t *count_out)
             kiln_index_range_estimate(search.txn, search.index.index, &search.range, count_out);
     else if (status == FTK_OK)
         status = kiln_index_range_count(search.txn, search.index.index, &search.range, count_out);
-    for (size_t i = 0; i < VALUES_MAX; i++)
+    for (size_t i = 0; i < VALUES_MAX; i++) {
         ftk_buffer_release(&search.scratch[i]);
+        ftk_buffer_release(&search.words[i]);
+    }
     ftk_buffer_release(&search.line);
     utils_output_release(&search.output);
     kiln_record_free(search.record);

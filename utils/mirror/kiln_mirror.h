@@ -92,7 +92,7 @@ void utils_mirror_index_state(const struct utils_mirror *mirror, kiln_index_info
 /* A search of an index, in the terms of the command line.  Values are in their text form. */
 struct utils_find_options {
     const char *index;
-    char *const *equal;
+    const char *const *equal;
     size_t equal_count;
     const char *from, *to, *through, *prefix; /* NULL: not given */
     bool is_text;                             /* equal[0] is a text to search for */
