@@ -33,7 +33,7 @@ serves() {
 
 load() {
     head -c 600000 /dev/urandom | base64 -w 8000 | nl -n ln -w 1 >pairs.txt
-    run load "$(url "$1")" c <pairs.txt
+    run load "$(url "$1")" c --replace <pairs.txt
 }
 
 # The stops write checkpoints, so the next load compacts the log past the third node.

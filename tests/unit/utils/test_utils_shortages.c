@@ -97,6 +97,8 @@ command_run(const struct command *command, enum ftk_fault fault, uint64_t n, str
 
     for (int i = 0; i < UTILS_OPTION_COUNT && i < 64; i++)
         call.values[i] = command->options >> i & 1 ? "" : NULL;
+    if (command->run == utils_load) /* the same keys are loaded with new values */
+        call.values[UTILS_REPLACE] = "";
     for (int i = 0; i < command->argument_count; i++)
         arguments[1 + i] = (char *)(uintptr_t)command->arguments[i];
     FILE *standard = stdin;
