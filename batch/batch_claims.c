@@ -130,7 +130,7 @@ holder_compare(const void *a, const void *b)
     return memcmp(a, b, offsetof(struct partition_claim, takes));
 }
 
-static void
+static ftk_status
 own_cancel(struct ftk_buffer *own)
 {
     struct partition_claim *claims = (void *)own->bytes;
@@ -143,13 +143,14 @@ own_cancel(struct ftk_buffer *own)
 
         for (end = first; end < count && holder_compare(&claims[first], &claims[end]) == 0; end++)
             sum += claims[end].takes ? 1 : -1;
-        FTK_ASSERT(sum >= -1 && sum <= 1);
+        FTK_REQUIRE(sum >= -1 && sum <= 1);
         if (sum != 0) {
             claims[kept] = claims[first];
             claims[kept++].takes = sum > 0;
         }
     }
     own->size = kept * sizeof(*claims);
+    return FTK_OK;
 }
 
 static ftk_status
@@ -174,7 +175,8 @@ batch__claims_gather(struct batch_step *step, kiln_index index, uint64_t id, boo
     if (rc != FTK_OK || digests->size == 0)
         return rc == FTK_NOTFOUND ? FTK_OK : rc;
     if (own->size / sizeof(claim) > GATHERED_MAX) {
-        own_cancel(own);
+        if ((rc = own_cancel(own)) != FTK_OK)
+            return rc;
         if (own->size / sizeof(claim) > GATHERED_MAX / 2)
             return changes_refuse();
     }
@@ -224,7 +226,7 @@ own_check(struct batch_step *step)
     const struct partition_claim *own = (const void *)step->claims.own.bytes;
     ftk_status rc;
 
-    own_cancel(&step->claims.own);
+    FTK_TRY(own_cancel(&step->claims.own));
     for (size_t i = 0; i < step->claims.own.size / sizeof(*own); i++) {
         const struct global *global = global_find(&step->claims, ftk_get_be32(own[i].index));
 

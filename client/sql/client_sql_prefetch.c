@@ -201,7 +201,7 @@ struct group {
     struct ftk_buffer lists[SQL_MATCHES_MAX]; /* the values of each equality */
 };
 
-static void
+static ftk_status
 group_begin(struct group *group, struct ftk_span lookup)
 {
     struct ftk_reader reader = {.left = lookup};
@@ -223,8 +223,9 @@ group_begin(struct group *group, struct ftk_span lookup)
             match->value = partition_datum_get(&reader);
         ftk_buffer_clear(&group->lists[i]);
     }
-    FTK_ASSERT(!reader.failed && reader.left.size > 0);
+    FTK_REQUIRE(!reader.failed && reader.left.size > 0);
     group->shape = (struct ftk_span){lookup.bytes, lookup.size - reader.left.size};
+    return FTK_OK;
 }
 
 static bool
@@ -314,7 +315,7 @@ noted_fetch(struct client_workspace *workspace)
     for (at = (const void *)sorted.bytes, end = at + sorted.size / sizeof(*at); at < end;) {
         const struct ftk_span *first = at;
 
-        group_begin(&group, *at);
+        FTK_TRY(group_begin(&group, *at));
         while (group_add(&group, *at++) && at < end && at->size > group.shape.size &&
                memcmp(at->bytes, group.shape.bytes, group.shape.size) == 0)
             continue;
