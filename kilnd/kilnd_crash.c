@@ -13,7 +13,7 @@
 
 #include "replication/server/server_crash.h"
 
-enum { REPORT_SECONDS = 2, CRASHES_MAX = 16, STACK_BYTES = 128 << 10 };
+enum { REPORT_SECONDS = 2, END_SECONDS = 30, CRASHES_MAX = 16, STACK_BYTES = 128 << 10 };
 
 static const int faults[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGABRT};
 enum { FAULTS = sizeof(faults) / sizeof(faults[0]) };
@@ -69,7 +69,8 @@ on_fault(int number, siginfo_t *info, void *context)
     (void)context;
     if (work != NULL && (!is_sent || info->si_pid == getpid()))
         report_await(work);
-    alarm(0); /* a core dump may take long */
+    /* A fault need not recur, and the loop may have stopped.  A core dump ignores the alarm. */
+    alarm(END_SECONDS);
     for (size_t i = 0; i < FAULTS; i++)
         sigaction(faults[i], &crash.before[i], NULL);
     if (is_sent) /* otherwise the instruction runs again */
