@@ -109,6 +109,16 @@ kilnd__shell_emit(void *context, int stream, struct ftk_span bytes)
     ftk_mutex_unlock(&shell->mutex);
 }
 
+static void
+advance_note(void *context)
+{
+    struct server_shell *shell = context;
+
+    ftk_mutex_lock(&shell->mutex);
+    shell->has_advanced = true;
+    ftk_mutex_unlock(&shell->mutex);
+}
+
 static struct batch
 request_id(const struct server_shell *shell)
 {
@@ -147,6 +157,7 @@ command_run(struct server_shell *shell, int *exit_status_out)
                                     .describe = activity_describe,
                                     .context = shell,
                                     .emit = kilnd__shell_emit,
+                                    .advanced = advance_note,
                                     .recall = identified ? recall : NULL,
                                     .remember = identified ? remember : NULL};
     char *word = (char *)shell->request.bytes.bytes;
@@ -433,6 +444,13 @@ reply_write(struct server_shell *shell, enum shell_state state, struct resp_out 
         resp_error(out, "%s %s", unknown ? "UNKNOWN" : code, shell->failure.text);
         return;
     }
+    /* The client's --timeout counts any output as progress, also an empty one. */
+    if (state == SHELL_RUNNING && shell->has_advanced) {
+        resp_integer((struct resp_out){&shell->output, false}, STDERR_FILENO);
+        resp_text((struct resp_out){&shell->output, false}, "");
+        shell->pairs++;
+    }
+    shell->has_advanced = false;
     if (state != SHELL_RUNNING && shell->result.size > 0) {
         ftk_buffer_add(out.buffer, shell->result.bytes, shell->result.size);
         ftk_buffer_release(&shell->result);

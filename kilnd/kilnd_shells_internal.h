@@ -57,6 +57,7 @@ struct server_shell {
     struct ftk_buffer result; /* that reply instead, if it is one RESP value */
     struct ftk_buffer output; /* RESP: pairs of a stream and its bytes */
     size_t pairs;
+    bool has_advanced;    /* a load has committed a batch since the last reply */
     int exit_status, txn; /* of the last request, as in the reply */
     enum shell_state outcome;
     struct ftk_error failure; /* once it is set, the thread has ended or is about to */

@@ -185,6 +185,8 @@ service_commit(struct utils_service *service, uint64_t count)
     FTK_TRY(mark_store(run, MARK_PARTIAL, count));
     FTK_TRY(txn_commit(run));
     run->committed = count;
+    if (run->request->advanced != NULL)
+        run->request->advanced(run->request->context);
     rc = service_begin(service);
 out:
     run->failure = rc;

@@ -40,6 +40,8 @@ struct utils_request {
     void *context;
     /* Deliver output; `stream` is 1 or 2.  It may wait for the client. */
     void (*emit)(void *context, int stream, struct ftk_span bytes);
+    /* A load has committed another batch.  May be NULL. */
+    void (*advanced)(void *context);
     /* Read and write the request's mark, which is empty at first.  NULL: it has no request id. */
     ftk_status (*recall)(void *context, kiln_txn *txn, struct ftk_span *mark_out);
     ftk_status (*remember)(void *context, kiln_txn *txn, struct ftk_span mark);

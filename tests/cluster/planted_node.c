@@ -6,6 +6,7 @@
  *   planted_segv, planted_abort, planted_overflow   the thread crashes at once
  *   planted_late                                    it crashes once its transaction has committed
  *   planted_check                                   a check fails, after the key was written
+ *   planted_pause                                   the key takes a tenth of a second
  *   planted_slow                                    the request takes a minute, if the file
  *                                                   "slow" exists; it removes that file
  *
@@ -53,6 +54,8 @@ meet(const void *bytes, size_t size)
         abort();
     if (has(bytes, size, "planted_overflow"))
         (void)overflow(bytes, 0);
+    if (has(bytes, size, "planted_pause"))
+        usleep(100000);
     if (has(bytes, size, "planted_slow") && unlink("slow") == 0)
         sleep(60);
     crashes_after_commit |= has(bytes, size, "planted_late");

@@ -162,6 +162,12 @@ def a_load_with_a_forgotten_id_is_in_doubt() -> None:
         assert status == IN_DOUBT and rows(url) == [b"by_load"], (status, text, rows(url))
 
 
+def gigatest_with_a_forgotten_id_is_in_doubt() -> None:
+    words = [BIN + "/gigatest", "300", "--cluster", single().announced, "--db", "giga",
+             "--threads", "1", "--partitions", "1", "--copies", "1"]
+    assert forgotten(b"EXPECT", lambda: subprocess.call(words), "giga.0") == IN_DOUBT
+
+
 def the_stored_sample_of_retired_ids_is_obeyed() -> None:
     """It has the name "me" with sequence 7, and the horizon 1700000000000000."""
     client = Client(node := single())
@@ -434,6 +440,15 @@ def the_timeout_ends_a_wait_for_the_writer_lock() -> None:
         assert kiln("get", place, "c", "k")[0] == 1
 
 
+def the_timeout_spares_a_load_that_commits() -> None:
+    url = url_of(cluster(), "shop")
+    lines = "".join(f"planted_pause{n}\tv\n" for n in range(80))
+    status, text = kiln("load", url, "slow", "--create", "--batch", "1", "--timeout", "4s",
+                        text=lines)
+    assert status == 0, text
+    assert kiln("count", url, "slow") == (0, "80\n")
+
+
 def the_timeout_holds_against_frozen_nodes() -> None:
     nodes = cluster()
     assert kiln("backup", url_of(nodes, "shop"), "shop.backup")[0] == 0
@@ -502,7 +517,8 @@ def the_timeout_holds_against_a_frozen_owner() -> None:
 
 run([a_retry_with_a_forgotten_id_is_in_doubt,
      a_commit_across_partitions_with_a_forgotten_id_is_in_doubt,
-     a_load_with_a_forgotten_id_is_in_doubt, the_stored_sample_of_retired_ids_is_obeyed,
+     a_load_with_a_forgotten_id_is_in_doubt, gigatest_with_a_forgotten_id_is_in_doubt,
+     the_stored_sample_of_retired_ids_is_obeyed,
      a_lost_request_is_repeated_and_its_late_original_is_refused,
      a_name_of_the_program_is_never_forgotten,
      a_client_does_not_carry_a_crash_to_the_next_leader, the_command_does_not_carry_a_crash,
@@ -510,7 +526,7 @@ run([a_retry_with_a_forgotten_id_is_in_doubt,
      a_request_to_all_partitions_crashes_no_node_twice, a_crash_is_reported_over_tls,
      a_killed_leader_stays_invisible,
      a_failed_check_ends_only_its_request, a_failed_check_ends_only_its_statement,
-     the_timeout_ends_a_wait_for_the_writer_lock,
+     the_timeout_ends_a_wait_for_the_writer_lock, the_timeout_spares_a_load_that_commits,
      the_timeout_holds_against_frozen_nodes, the_timeout_of_a_client_holds_without_a_quorum,
      a_commit_on_a_frozen_leader_is_in_doubt,
      the_timeout_holds_against_a_frozen_owner])
