@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/feed/feed_upkeep.c -- trimming, and the feed in an erasure, a check and a rescue. */
+#include <stdlib.h>
+
 #include "engine/db/extension_timed.h"
 #include "engine/feed/feed_internal.h"
+#include "ftk/checksum.h"
 #include "ftk/clock.h"
 
 /* ---- trimming -------------------------------------------------------------------------------- */
@@ -188,44 +191,92 @@ out:
     return rc;
 }
 
-/* An inserted record is live until a later change says otherwise, but only while its container is a
- * source.  A schema change or a reset may have removed what was inserted before it. */
+/*
+ * A value in the feed is live until a later change of its key, but only while its source stays on.
+ * A schema change or a reset may have removed the values before it.  A delete keeps its key.
+ */
+struct audit {
+    struct ftk_buffer keys; /* a hash of the source and key of each value, up to AUDIT_BYTES_MAX */
+    bool has_writes;        /* a change may repeat a key, which inserts alone cannot */
+    bool has_deleted;
+};
+enum { AUDIT_BYTES_MAX = 32 << 20 };
+
 static bool
-may_outdate(kiln_txn *txn, const struct feed_head *head, bool follows_insert)
+is_source(kiln_txn *txn, const struct feed_head *head)
 {
     kiln_feed_info info = KILN_FEED_INFO_INIT;
+    kiln_coll coll = 0;
 
-    switch (head->kind & FEED_KIND_MASK) {
-    case FEED_WRITE: return true;
-    case FEED_INSERT:
-        if ((head->kind & FEED_NAMED) == 0 && follows_insert)
-            return false; /* the previous change was an insert into the same source */
-        return kiln_feed_describe(txn, head->container, 0, &info) != KILN_OK ||
-               info.mode == KILN_FEED_OFF;
-    default: return follows_insert;
+    if (head->container == 0 && coll_find(txn, head->name, head->name_size, &coll) != FTK_OK)
+        return false;
+    return kiln_feed_describe(txn, head->container, coll, &info) == KILN_OK &&
+           info.mode != KILN_FEED_OFF;
+}
+
+static ftk_status
+change_audit(struct feed_rows *rows, struct feed_head *head, struct audit *audit)
+{
+    struct feed_value old = {0}, value;
+    ftk_status rc;
+
+    FTK_TRY(feed_head_read(rows, head));
+    if (!feed_head_has_values(head)) {
+        audit->has_deleted = audit->keys.size > 0;
+        goto out;
     }
+    if (head->kind & FEED_WITH_OLD)
+        FTK_TRY(feed_value_read(rows, head, NULL, &old));
+    FTK_TRY(feed_value_read(rows, head, NULL, &value));
+    audit->has_writes |= (head->kind & FEED_KIND_MASK) == FEED_WRITE;
+    audit->has_deleted = old.present || !value.present;
+    if ((head->kind & FEED_NAMED) != 0 || audit->keys.size == 0)
+        audit->has_deleted |= !is_source(rows->txn, head);
+    uint64_t hash = ftk_checksum(head->name, head->name_size, head->container);
+
+    hash = ftk_checksum(head->key, head->key_size, hash ^ head->id);
+    if (audit->keys.size < AUDIT_BYTES_MAX)
+        ftk_buffer_add(&audit->keys, &hash, sizeof(hash));
+    rc = ftk_buffer_status(&audit->keys);
+out:
+    return rc;
+}
+
+static bool
+may_repeat_key(struct audit *audit)
+{
+    uint64_t *hashes = (void *)audit->keys.bytes;
+    const size_t count = audit->keys.size / sizeof(*hashes);
+
+    if (!audit->has_writes)
+        return false;
+    qsort(hashes, count, sizeof(*hashes), ftk_u64_order);
+    for (size_t i = 1; i < count; i++)
+        if (hashes[i] == hashes[i - 1])
+            return true;
+    return audit->keys.size >= AUDIT_BYTES_MAX;
 }
 
 static ftk_status
 deleted_find(struct feed_rows *rows, bool *found_out)
 {
+    struct audit audit = {0};
     struct feed_head head;
-    bool more, follows_insert = false;
+    bool more;
     ftk_status rc;
 
     FTK_TRY(feed_rows_seek(rows, 0));
-    *found_out = rows->row.flags == FEED_ROW_CONTINUED; /* the rest of that block is unreadable */
-    while (!*found_out && (rc = feed_rows_next(rows)) == FTK_OK) {
+    /* The rest of a block that has lost its start is unreadable. */
+    audit.has_deleted = rows->row.flags == FEED_ROW_CONTINUED;
+    while (!audit.has_deleted && (rc = feed_rows_next(rows)) == FTK_OK) {
         head.named = false;
-        while (!*found_out && (rc = feed_block_has_more(rows, &more)) == FTK_OK && more) {
-            FTK_TRY(feed_head_read(rows, &head));
-            FTK_TRY(feed_values_skip(rows, &head));
-            *found_out = may_outdate(rows->txn, &head, follows_insert);
-            follows_insert |= feed_head_has_values(&head);
-        }
+        while (!audit.has_deleted && (rc = feed_block_has_more(rows, &more)) == FTK_OK && more)
+            FTK_TRY(change_audit(rows, &head, &audit));
         FTK_TRY(rc);
     }
+    *found_out = audit.has_deleted || may_repeat_key(&audit);
 out:
+    ftk_buffer_release(&audit.keys);
     return rc == FTK_NOTFOUND ? FTK_OK : rc;
 }
 

@@ -127,6 +127,28 @@ class Erase(Case):
                                          f"INSERT INTO f VALUES (1, '{MARK}'); VACUUM; {removal}")
                 self.refused(connection, "change feed keeps.*--erase")
 
+    def test_vacuum_succeeds_if_the_feed_has_only_live_data(self) -> None:
+        for number, removal in enumerate(("put", "delete", "off")):
+            with self.subTest(removal), kiln.open(f"db{number}", create=True) as db:
+                db.sql(f"CREATE TABLE t(v); INSERT INTO t VALUES ('{MARK}')")
+                with db.write() as txn:
+                    txn.container("t").feed()
+                    events = txn.collection("events", create=True)
+                    events.feed()
+                    events[b"a"] = events[b"b"] = b"live"
+                db.sql("UPDATE t SET v = 'new'; INSERT INTO t VALUES ('more')")
+                db.sql("VACUUM")
+                self.assertNotIn(MARK.encode(), Path(f"db{number}/data.kdb").read_bytes())
+                with db.write() as txn:
+                    events = txn.collection("events")
+                    if removal == "put":
+                        events[b"a"] = b"newer"
+                    elif removal == "delete":
+                        del events[b"b"]
+                    else:
+                        events.feed(False)
+                self.assertRaisesRegex(kiln.Error, "change feed keeps", db.sql, "VACUUM")
+
     def test_vacuum_returns_space(self):
         connection = self.deleted()
         before = Path("db/data.kdb").stat().st_size
