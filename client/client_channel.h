@@ -15,7 +15,7 @@
 #define CLIENT_CHANNEL_H
 
 #include "client/client.h"
-#include "net/net_credentials.h"
+#include "protocol/net/net_credentials.h"
 #include "protocol/partitions/partition_route.h"
 
 struct client_words {

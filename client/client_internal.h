@@ -9,7 +9,7 @@
 #include "ftk/random.h"
 #include "ftk/spin_poll.h"
 #include "ftk/thread.h"
-#include "net/net_stream.h"
+#include "protocol/net/net_stream.h"
 #include "protocol/operations.h"
 #include "protocol/partitions/partition_route.h"
 #include "protocol/partitions/partition_schema.h"

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # mk/cluster.mk -- libkiln-cluster: the node without its Redis server, and libraft.
 
-CLUSTER_LIB_OBJ := $(PROTOCOL_OBJ) $(BUILD)/obj/net/net_tls.o $(filter-out $(BUILD)/obj/replication/server/% $(BUILD)/obj/replication/offline/%,$(REPL_OBJ))
+CLUSTER_LIB_OBJ := $(PROTOCOL_OBJ) $(BUILD)/obj/protocol/net/net_tls.o $(filter-out $(BUILD)/obj/replication/server/% $(BUILD)/obj/replication/offline/%,$(REPL_OBJ))
 CLUSTER_LIBS    := $(LIBS) -luv -lssl -lcrypto
 CLUSTER_STATIC  := $(BUILD)/lib/libkiln-cluster.a
 CLUSTER_SHARED  := $(BUILD)/lib/libkiln-cluster.so.$(VERSION)

@@ -8,7 +8,7 @@ USE_ENGINE  := -Wl,-rpath,'$$ORIGIN' $(ENGINE).link.so
 
 # The words in the sources of the other libraries, and in the macros and inline functions of ftk.
 # They are read from the text, so libkiln builds without those libraries' dependencies.
-ENGINE_USERS := $(wildcard ftk/*.h $(foreach folder,batch client load net parquet protocol replication, \
+ENGINE_USERS := $(wildcard ftk/*.h $(foreach folder,batch client load protocol replication, \
                 $(folder)/*.[ch] $(folder)/*/*.[ch]))
 $(ENGINE).words: $(ENGINE_USERS)
 	@mkdir -p $(@D)

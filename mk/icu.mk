@@ -9,7 +9,7 @@ all build-tests: icu
 icu: $(if $(ICU_LIBS),$(ICU_PLUGIN))
 	@:
 
-$(ICU_PLUGIN): $(call obj,$(wildcard icu/*.c))
+$(ICU_PLUGIN): $(call obj,$(wildcard engine/icu/*.c))
 	@mkdir -p $(@D)
 	$(call say,LD,$@)
 	$(Q)$(CC) -shared -Wl,-soname,$(@F) -Wl,-z,nodelete -o $@ $^ $(LDFLAGS_ALL) -Wl,--as-needed $(ICU_LIBS)

@@ -55,8 +55,8 @@ install: all $(if $(PYTHONDIR),install-python)
 	set -e; if [ -f '$(BUILD)/bin/kilnd' ]; then \
 	    install -d '$(DESTDIR)$(UNITDIR)'; \
 	    install -m 755 '$(BUILD)/bin/kilnd' '$(DESTDIR)$(BINDIR)/'; \
-	    install -m 644 kilnd/kilnd.conf '$(DESTDIR)$(DOCDIR)/'; \
-	    sed 's|@BINDIR@|$(BINDIR)|' kilnd/kilnd.service.in \
+	    install -m 644 utils/kilnd/kilnd.conf '$(DESTDIR)$(DOCDIR)/'; \
+	    sed 's|@BINDIR@|$(BINDIR)|' utils/kilnd/kilnd.service.in \
 	        >'$(DESTDIR)$(UNITDIR)/kilnd.service'; \
 	    chmod 644 '$(DESTDIR)$(UNITDIR)/kilnd.service'; fi
 	sh docs/man/install_pages.sh install '$(DESTDIR)$(MANDIR)' $(MAN_PAGES)

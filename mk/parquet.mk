@@ -19,8 +19,8 @@ HAS_ARROW := $(if $(ARROW_PREFIX),$(wildcard $(ARROW_PREFIX)/lib/libparquet.so),
 
 PARQUET_PLUGIN   := $(BUILD)/bin/kiln-parquet
 PARQUET_HOST     := $(BUILD)/lib/libkiln-parquet-host.so
-PARQUET_HOST_OBJ := $(call obj,$(wildcard parquet/*.c))
-PARQUET_OBJ      := $(call obj,parquet/parquet_plugin.cc)
+PARQUET_HOST_OBJ := $(call obj,$(wildcard load/parquet/*.c))
+PARQUET_OBJ      := $(call obj,load/parquet/parquet_plugin.cc)
 
 # `make parquet` and `make test` first install Arrow if it is missing.  The other targets never do.
 .PHONY: arrow parquet parquet-if-possible install-parquet uninstall-parquet

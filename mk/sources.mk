@@ -3,16 +3,16 @@
 
 # A folder that is not there, or is empty, is no error: what depends on it is left out.
 
-LIB_SRC     := $(filter-out $(if $(SCHEDULE),ftk/thread.c,ftk/schedule%), \
+LIB_SRC     := $(filter-out engine/icu/% $(if $(SCHEDULE),ftk/thread.c,ftk/schedule%), \
                $(wildcard ftk/*.c cache/*.c rfl/*.c engine/*/*.c engine/*/*/*.c))
-NET_SRC     := $(wildcard net/*.c)
+NET_SRC     := $(wildcard protocol/net/*.c)
 CLIENT_SRC  := $(wildcard client/*.c client/*/*.c)
-PROTOCOL_SRC := $(wildcard protocol/*.c protocol/*/*.c)
+PROTOCOL_SRC := $(filter-out $(NET_SRC),$(wildcard protocol/*.c protocol/*/*.c))
 BATCH_SRC   := $(wildcard batch/*.c)
-LOAD_SRC    := $(wildcard load/*.c load/*/*.c parquet/parquet_send.c parquet/parquet_receive.c)
-UTILS_SRC   := $(wildcard utils/*.c utils/*/*.c)
+LOAD_SRC    := $(filter-out load/parquet/parquet_host.c,$(wildcard load/*.c load/*/*.c))
+UTILS_SRC   := $(filter-out utils/kilnd/%,$(wildcard utils/*.c utils/*/*.c))
 GIGA_SRC    := $(wildcard gigatest/*.c)
-KILND_SRC   := $(wildcard kilnd/*.c replication/monitor/*.c)
+KILND_SRC   := $(wildcard utils/kilnd/*.c replication/monitor/*.c)
 REPL_SRC    := $(filter-out $(KILND_SRC),$(wildcard replication/*.c replication/*/*.c))
 # What the kiln command needs for the directory of a stopped node.  None of it uses libraft.
 OFFLINE_SRC := $(wildcard $(addprefix replication/,catalog.c members.c users.c \

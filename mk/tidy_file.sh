@@ -20,7 +20,7 @@ checks+=',-bugprone-sizeof-expression'
 
 # The atomic operations of a schedule build need GCC; FTK_SCHEDULE_QUIET keeps the plain ones.
 case $file in
-parquet/*.cc)
+load/parquet/*.cc)
     [ -n "${ARROW_PREFIX:-}" ] || { echo "lint: no clang-tidy on $file without ARROW_PREFIX"; exit 0; }
     set -- -std=c++20 -isystem "$ARROW_PREFIX/include" "$@"
     ;;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine/text/text_plugin.h -- the interface between libkiln and libkiln-icu.so (icu/). */
+/* engine/text/text_plugin.h -- the interface between libkiln and libkiln-icu.so (engine/icu/). */
 #ifndef ENGINE_TEXT_PLUGIN_H
 #define ENGINE_TEXT_PLUGIN_H
 

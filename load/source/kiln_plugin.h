@@ -2,15 +2,15 @@
 /*
  * load/source/kiln_plugin.h -- the process that reads and writes Parquet and Arrow files.
  *
- * parquet/README.md describes the plug-in.  One thread at a time may use a process.
+ * load/parquet/README.md describes the plug-in.  One thread at a time may use a process.
  */
 #ifndef UTILS_KILN_PLUGIN_H
 #define UTILS_KILN_PLUGIN_H
 
 #include <sys/types.h>
 
-#include "parquet/parquet_host.h"
-#include "parquet/parquet_wire.h"
+#include "load/parquet/parquet_host.h"
+#include "load/parquet/parquet_wire.h"
 
 /* All zero: there is no process. */
 struct utils_plugin {

@@ -20,7 +20,7 @@
 #include "ftk/buffer.h"
 #include "ftk/spin_poll.h"
 #include "ftk/thread.h"
-#include "net/net_tls.h"
+#include "protocol/net/net_tls.h"
 
 struct kilnd_socket;
 

@@ -13,7 +13,7 @@
 
 #include "ftk/buffer.h"
 #include "ftk/log.h"
-#include "net/net_tls.h"
+#include "protocol/net/net_tls.h"
 
 struct kilnd_net;    /* opaque: kilnd_net_open to kilnd_net_close */
 struct kilnd_socket; /* opaque */

@@ -6,7 +6,7 @@
 
 #include "ftk/clock.h"
 #include "ftk/thread.h"
-#include "net/net_certificates.h"
+#include "protocol/net/net_certificates.h"
 #include "tests/cluster/support/embedded.h"
 
 enum { VALUE_BYTES = 3 << 20, LOG_BYTES = 16 << 10 };

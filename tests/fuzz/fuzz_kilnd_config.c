@@ -5,7 +5,7 @@
  */
 #include <string.h>
 
-#include "kilnd/kilnd_options.h"
+#include "utils/kilnd/kilnd_options.h"
 #include "replication/host/kilnd_address.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size);

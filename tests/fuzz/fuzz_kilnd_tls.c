@@ -7,7 +7,7 @@
 #include <sys/epoll.h>
 #include <unistd.h>
 
-#include "net/net_certificates.h"
+#include "protocol/net/net_certificates.h"
 #include "replication/host/kilnd_net_internal.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -11,8 +11,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "kilnd/kilnd_sessions.h"
 #include "protocol/resp/resp_scan.h"
+#include "utils/kilnd/kilnd_sessions.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -15,7 +15,7 @@
 
 #include "batch/batch.h"
 #include "client/client_internal.h"
-#include "net/net_credentials.h"
+#include "protocol/net/net_credentials.h"
 #include "replication/database/databases.h"
 #include "tests/sim/cluster/sim_bank.h"
 #include "tests/support/test.h"

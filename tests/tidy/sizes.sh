@@ -76,5 +76,5 @@ measure() {
 
 LC_ALL=C
 export LC_ALL
-measure code include ftk cache rfl engine net protocol batch kilnd parquet replication utils gigatest examples
+measure code include ftk cache rfl engine protocol batch load/parquet replication utils gigatest examples
 measure tests tests

@@ -5,7 +5,7 @@ set -u
 check=$KILN_SRC/tests/tidy/dialect.sh
 faults=0
 
-(cd "$KILN_SRC" && sh tests/tidy/dialect.sh ftk cache rfl engine net protocol batch kilnd parquet replication gigatest utils) ||
+(cd "$KILN_SRC" && sh tests/tidy/dialect.sh ftk cache rfl engine protocol batch load/parquet replication gigatest utils) ||
     { echo "another dialect, see above"; faults=1; }
 
 . "$KILN_SRC/tests/tidy/line_canary.sh"

@@ -5,7 +5,7 @@ set -u
 check=$KILN_SRC/tests/tidy/early_returns.sh
 faults=0
 
-(cd "$KILN_SRC" && sh tests/tidy/early_returns.sh ftk cache rfl engine net protocol batch kilnd parquet replication utils gigatest) ||
+(cd "$KILN_SRC" && sh tests/tidy/early_returns.sh ftk cache rfl engine protocol batch load/parquet replication utils gigatest) ||
     { echo "returns behind an FTK_TRY, see above: go to the label"; faults=1; }
 
 canary() { # WANTED LINE... (of a function's body)

@@ -7,7 +7,7 @@ faults=0
 
 # These only reword a message, except that SQLite reports its limits in no other way.
 rewords='/(client_stream|client_sql_statement|mirror_requests|sql_(names|errors|conflicts))\.c:'
-if (cd "$KILN_SRC" && sh "$check" client net kilnd batch replication protocol gigatest sql utils) |
+if (cd "$KILN_SRC" && sh "$check" client batch replication protocol gigatest sql utils) |
     grep -vE "$rewords"; then
     echo "matches of an error's message, see above: use its status or code, or ask for the state"
     faults=1

@@ -74,7 +74,7 @@ if [ -x "$KILN_BUILD/bin/kilnd" ]; then
     "$KILN_BUILD/bin/kilnd" --help | sed -n 's/^  \(--[a-z-]*\).*/\1/p' >options.txt
     sed -n 's/^\.It Fl -\([a-z-]*\).*/--\1/p' "$man/kilnd.8" | diff options.txt - ||
         fault "options of kilnd --help (<) and of kilnd.8 (>) differ"
-    sed -n 's/^#\{0,1\}\([a-z][a-z-]*\) .*/--\1/p' "$KILN_SRC/kilnd/kilnd.conf" | sort |
+    sed -n 's/^#\{0,1\}\([a-z][a-z-]*\) .*/--\1/p' "$KILN_SRC/utils/kilnd/kilnd.conf" | sort |
         diff <(sed '/^--config/,$d' options.txt | sort) - ||
         fault "options of kilnd --help (<) and of kilnd.conf (>) differ"
 fi

@@ -5,7 +5,7 @@ set -u
 check=$KILN_SRC/tests/tidy/plain_asserts.sh
 faults=0
 
-(cd "$KILN_SRC" && sh tests/tidy/plain_asserts.sh ftk cache rfl engine net protocol batch kilnd parquet replication utils gigatest) ||
+(cd "$KILN_SRC" && sh tests/tidy/plain_asserts.sh ftk cache rfl engine protocol batch load/parquet replication utils gigatest) ||
     { echo "assertions that do something, see above: do it first, assert what came of it"; faults=1; }
 
 . "$KILN_SRC/tests/tidy/line_canary.sh"

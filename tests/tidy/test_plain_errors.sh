@@ -5,7 +5,7 @@ set -u
 check=$KILN_SRC/tests/tidy/plain_errors.sh
 faults=0
 
-(cd "$KILN_SRC" && sh tests/tidy/plain_errors.sh ftk cache rfl engine protocol batch kilnd replication) ||
+(cd "$KILN_SRC" && sh tests/tidy/plain_errors.sh ftk cache rfl engine protocol batch utils/kilnd replication) ||
     { echo "errors without words, see above: use FTK_FAIL or FTK_ANSWER"; faults=1; }
 
 . "$KILN_SRC/tests/tidy/line_canary.sh"

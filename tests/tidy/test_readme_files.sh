@@ -29,7 +29,7 @@ look() {
 }
 
 folders=$(cd "$KILN_SRC" && ls -d ftk cache rfl utils utils/*/ engine/*/ engine/*/*/ replication replication/*/ \
-    protocol protocol/*/ batch kilnd parquet client client/*/ sql sql/*/ | sed 's|/$||')
+    protocol protocol/*/ batch load/parquet client client/*/ sql sql/*/ | sed 's|/$||')
 for folder in $folders; do
     said=$(look "$KILN_SRC" "$folder")
     [ -z "$said" ] || { echo "$said"; faults=1; }

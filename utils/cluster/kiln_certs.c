@@ -7,7 +7,7 @@
 #include <sys/stat.h>
 
 #include "ftk/random.h"
-#include "net/net_certificates.h"
+#include "protocol/net/net_certificates.h"
 #include "utils/cluster/kiln_security.h"
 
 enum { DAYS_DEFAULT = 730, DIR_MAX = PATH_MAX - 256, NAME_BYTES = 160 };

@@ -2,9 +2,10 @@
 /*
  * utils/formats/kiln_columnar.h -- --parquet and --arrow: a command's rows as such a file.
  *
- * The command prints its rows as a transfer (parquet/parquet_wire.h), also when a node runs it.
- * The user's process passes that output to the plug-in, which writes the file to standard output.
- * Only a command that succeeds ends the transfer, so any other leaves a file without a footer.
+ * The command prints its rows as a transfer (load/parquet/parquet_wire.h), also when a node runs
+ * it.  The user's process passes that output to the plug-in, which writes the file to standard
+ * output.  Only a command that succeeds ends the transfer, so any other leaves a file without a
+ * footer.
  */
 #ifndef UTILS_KILN_COLUMNAR_H
 #define UTILS_KILN_COLUMNAR_H

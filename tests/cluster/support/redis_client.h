@@ -10,7 +10,7 @@
 #include <hiredis/hiredis.h>
 #include <string.h>
 
-#include "net/net_credentials.h"
+#include "protocol/net/net_credentials.h"
 
 /* `wait_ms` limits the connection and each reply.  Free the connection with redisFree. */
 static inline ftk_status

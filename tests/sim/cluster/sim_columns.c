@@ -13,7 +13,7 @@
 #include <stdlib.h>
 
 #include "client/client_internal.h"
-#include "net/net_credentials.h"
+#include "protocol/net/net_credentials.h"
 
 enum { ALTERER = SIM_PROCESSES_MAX - 1, WRITER = SIM_PROCESSES_MAX - 2 };
 enum { ROWS = 24, OWN_COLUMNS = 2, PATIENCE_MS = 60000 };

@@ -8,7 +8,7 @@
 #include <ucontext.h>
 
 #include "ftk/interrupt.h"
-#include "net/net_stream.h"
+#include "protocol/net/net_stream.h"
 #include "replication/server/server.h"
 #include "sql/sql_common.h"
 

@@ -3,7 +3,7 @@
  * tests/sim/cluster/sim_processes.h -- client processes, which run the real client library.
  *
  * A *process* has a stack of its own, and yields where the library would block.  The test program
- * is linked so that poll, ftk_clock_sleep_ns and the calls of net/net_stream.h come here
+ * is linked so that poll, ftk_clock_sleep_ns and the calls of protocol/net/net_stream.h come here
  * (SIM_WRAPS in mk/test.mk).  Its connections lead to the servers of sim_servers.c.
  */
 #ifndef TESTS_SIM_CLUSTER_SIM_PROCESSES_H

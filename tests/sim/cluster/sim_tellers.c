@@ -6,7 +6,7 @@
 
 #include "client/client_internal.h"
 #include "client/client_snapshot.h"
-#include "net/net_credentials.h"
+#include "protocol/net/net_credentials.h"
 #include "tests/sim/cluster/sim_bank.h"
 
 #define EVERYTHING "SCAN item 1 9999 SCAN note 1 9999 KEYRANGE lists - + 99"

@@ -8,8 +8,8 @@
 
 #include "ftk/thread.h"
 #include "kiln_client.h"
-#include "net/net_certificates.h"
-#include "net/net_tls.h"
+#include "protocol/net/net_certificates.h"
+#include "protocol/net/net_tls.h"
 #include "tests/support/test.h"
 
 enum { THREADS = 24, REJECTIONS = 3 /* until a call fails */ };

@@ -10,8 +10,8 @@
 #include <unistd.h>
 
 #include "ftk/thread.h"
-#include "net/net_certificates.h"
-#include "net/net_stream.h"
+#include "protocol/net/net_certificates.h"
+#include "protocol/net/net_stream.h"
 #include "tests/support/test.h"
 
 enum { ROUNDS = 100, RECORDS_MAX = 10, LARGE_BYTES = 8 << 20, WAIT_MS = 60000 };

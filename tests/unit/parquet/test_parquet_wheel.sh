@@ -11,7 +11,7 @@ fi
 
 mkdir -p site/kiln bin
 cp "$KILN_BUILD/bin/kiln" "$KILN_BUILD/lib/libkiln-parquet-host.so" \
-    "$KILN_SRC/parquet/parquet_pyarrow.py" site/kiln/
+    "$KILN_SRC/load/parquet/parquet_pyarrow.py" site/kiln/
 sed "1s|.*|#!$python|" "$KILN_SRC/packaging/wheel_command.py" >bin/kiln
 chmod +x bin/kiln
 export PYTHONPATH=$PWD/site PATH=/usr/bin:/bin

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "ftk/mem.h"
-#include "parquet/parquet_wire.h"
+#include "load/parquet/parquet_wire.h"
 #include "tests/support/test.h"
 
 /* Row n is a list of the texts 2n and 2n + 1, and is null if 3 divides n. */

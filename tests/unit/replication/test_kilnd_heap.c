@@ -2,8 +2,8 @@
 /* tests/unit/replication/test_kilnd_heap.c -- the users' parts of SQLite's heap. */
 #include <sqlite3.h>
 
-#include "kilnd/kilnd_heap.h"
 #include "tests/support/test.h"
+#include "utils/kilnd/kilnd_heap.h"
 
 enum { BLOCK_BYTES = 15 << 20, BLOCKS_MAX = KILND_HEAP_BYTES_MAX / BLOCK_BYTES + 1 };
 

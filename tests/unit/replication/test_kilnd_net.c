@@ -13,7 +13,7 @@
 
 #include "ftk/clock.h"
 #include "ftk/thread.h"
-#include "kilnd/kilnd_log.h"
+#include "utils/kilnd/kilnd_log.h"
 #include "replication/host/kilnd_lanes.h"
 #include "replication/host/kilnd_net.h"
 #include "tests/support/test.h"

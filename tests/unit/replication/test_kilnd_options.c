@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "kilnd/kilnd_options.h"
+#include "utils/kilnd/kilnd_options.h"
 #include "replication/host/kilnd_address.h"
 #include "tests/support/test.h"
 

@@ -134,7 +134,7 @@ ends 1
 
 # ---- the example file, a password, and few descriptors
 echo secret >password
-before="prlimit --nofile=128:256" start --config "$KILN_SRC/kilnd/kilnd.conf" --dir node \
+before="prlimit --nofile=128:256" start --config "$KILN_SRC/utils/kilnd/kilnd.conf" --dir node \
     --password-file password
 grep -q 'clients-max is lowered to 64' log.txt || { fault "clients-max is not lowered"; cat log.txt; }
 cli get first | grep -q NOAUTH || fault "no password is asked for"

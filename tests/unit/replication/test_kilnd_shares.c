@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tests/unit/replication/test_kilnd_shares.c -- the order in which the jobs of users start. */
-#include "kilnd/kilnd_shares.h"
 #include "tests/support/test.h"
+#include "utils/kilnd/kilnd_shares.h"
 
 enum { JOBS_MAX = 4096 };
 
