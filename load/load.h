@@ -14,9 +14,9 @@
 
 /* The options have the meaning of those of `kiln record load`.  The load borrows all pointers. */
 struct load_request {
-    struct utils_input_options options; /* the loader sets those that concern one file */
-    uint64_t options_hash;              /* of those that decide which records a file gives */
-    char *const *paths;                 /* none: options.frame, or else `input` */
+    struct load_input_options options; /* the loader sets those that concern one file */
+    uint64_t options_hash;             /* of those that decide which records a file gives */
+    char *const *paths;                /* none: options.frame, or else `input` */
     int path_count;
     int input;       /* a descriptor.  In a served load it has the file that `paths` names */
     bool forces_csv; /* whatever the names of the files say */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* load/load_files.h -- from the arguments of `kiln record load` to a list of files. */
-#ifndef UTILS_LOAD_FILES_H
-#define UTILS_LOAD_FILES_H
+#ifndef LOAD_LOAD_FILES_H
+#define LOAD_LOAD_FILES_H
 
 #include <stddef.h>
 #include <stdint.h>

@@ -57,7 +57,7 @@ void load_gain_release(struct load_gain *gain);
 struct load {
     struct load_request request;
     struct load_sink *sink;
-    struct utils_input_options options;
+    struct load_input_options options;
     bool resumable;   /* it writes a mark in each transaction */
     bool remembers;   /* it writes one at the end of a file */
     bool untidy;      /* it has rolled back the removal of outdated marks */
@@ -218,7 +218,7 @@ ftk_status load__store(struct load *load);
 /* ---- what the user sees (load_messages.c) ---- */
 
 void load__meter_begin(struct load *load, bool storing);
-/* For utils_input_options.progress. */
+/* For load_input_options.progress. */
 ftk_status load__meter_show(void *context, uint64_t done, uint64_t total);
 /* Count a file as through. */
 void load__meter_pass(struct load *load, const struct load_file *file);

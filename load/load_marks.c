@@ -199,7 +199,7 @@ load_marks_each(kiln_txn *txn, const char *container,
         kiln_slice stored, value;
 
         FTK_TRY(kiln_cursor_item(cursor, &stored, &value));
-        if (*(const uint8_t *)stored.data == UTILS_WITNESS_PREFIX)
+        if (*(const uint8_t *)stored.data == LOAD_WITNESS_PREFIX)
             break;
         if (stored.size > sizeof(first.bytes) ||
             strnlen(stored.data, stored.size) + 1 + LOAD_KEY_BYTES != stored.size)

@@ -30,8 +30,8 @@ load__commit(struct load *load)
     const ftk_status rc = load_sink_commit(load->sink, load->done);
 
     if (rc == FTK_FAILED && load->done > load->committed)
-        return utils_error_at(rc, "the next %" PRIu64 " are either all committed or all absent",
-                              load->done - load->committed);
+        return load_error_at(rc, "the next %" PRIu64 " are either all committed or all absent",
+                             load->done - load->committed);
     if (rc == FTK_OK)
         load->committed = load->done;
     return rc;
@@ -224,7 +224,7 @@ records_store(struct load *load)
             load->position.rows--;
             load->digest = digest;
             id = load->source->place(load->reader, &unit);
-            FTK_TRY(utils_error_at(rc, "%s %" PRIu64, unit, id));
+            FTK_TRY(load_error_at(rc, "%s %" PRIu64, unit, id));
         }
         load->extent.after.count += count;
         load->extent.appends += id == 0 || !load->request.replaces ? count : 0;

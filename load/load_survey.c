@@ -203,7 +203,7 @@ ftk_status
 load__reader_open(struct load *load)
 {
     const char *path = load->file->path;
-    struct utils_input_options options = load->options;
+    struct load_input_options options = load->options;
     ftk_status rc;
 
     FTK_ASSERT(load->fd < 0 && load->reader == NULL);
@@ -221,7 +221,7 @@ load__reader_open(struct load *load)
         if (has_extension(path, ".json") || has_extension(path, ".ndjson"))
             options.csv = false;
         else if (has_extension(path, ".csv") || has_extension(path, ".tsv"))
-            options.csv |= options.member != NULL || options.orient != UTILS_INPUT_ORIENT_DETECT;
+            options.csv |= options.member != NULL || options.orient != LOAD_INPUT_ORIENT_DETECT;
     }
     load->fd = is_named(load, path) ? open(path, O_RDONLY | O_CLOEXEC) : load->request.input;
     if (load->fd < 0 && !options.several) {

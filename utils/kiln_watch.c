@@ -182,7 +182,7 @@ feed_print(const struct utils_call *call, const kiln_reply *schema)
                                                 "kind", kinds[k][1], "mode", mode->data));
             if (json)
                 continue;
-            utils_write_escaped(stdout, name->data, name->size);
+            load_write_escaped(stdout, name->data, name->size);
             printf("\t%s\t%s\n", kinds[k][1], mode->data);
         }
     }
@@ -260,11 +260,11 @@ bytes_add(struct ftk_buffer *line, const char *name, kiln_slice bytes, bool hex)
 
     name_add(line, name);
     if (!hex) {
-        utils_value_json(line, &item);
+        load_value_json(line, &item);
         return;
     }
     ftk_buffer_u8(line, '"');
-    utils_value_write(line, &item);
+    load_value_write(line, &item);
     ftk_buffer_u8(line, '"');
 }
 
@@ -310,8 +310,8 @@ change_print(struct watch *watch, const kiln_change *change)
     value_add(watch, change, "old", change->old_value);
     if (change->time_ns != 0) {
         ftk_buffer_printf(line, ",\"time\":\"");
-        utils_value_write(line, &(kiln_item){.type = KILN_DATETIME,
-                                             .integer = (int64_t)(change->time_ns / 1000)});
+        load_value_write(line, &(kiln_item){.type = KILN_DATETIME,
+                                            .integer = (int64_t)(change->time_ns / 1000)});
         ftk_buffer_u8(line, '"');
     }
     if (change->flags & KILN_CHANGE_SNAPSHOT)

@@ -37,7 +37,7 @@ escape_take(struct split *split)
 
     if (left >= 2 && is_among(split->at[1], signs))
         copy[0] = split->at[1];
-    else if (left < size || !utils_read_escaped(memcpy(copy, split->at, size), size, &bytes))
+    else if (left < size || !load_read_escaped(memcpy(copy, split->at, size), size, &bytes))
         return fault(split,
                      "invalid escape: a backslash must be followed by t, n, r, xHH, punctuation "
                      "or a space");

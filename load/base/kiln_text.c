@@ -12,7 +12,7 @@ static const char digits[] = "0123456789abcdef";
 /* ---- write ---------------------------------------------------------------------------------- */
 
 size_t
-utils_put_escaped(char *text, const void *data, size_t size)
+load_put_escaped(char *text, const void *data, size_t size)
 {
     static const char letters[] = {
         ['\t'] = 't', ['\n'] = 'n', ['\r'] = 'r', ['\\'] = '\\', [0x7f] = 0};
@@ -29,13 +29,13 @@ utils_put_escaped(char *text, const void *data, size_t size)
         *to++ = '\\';
         *to++ = letters[byte] != 0 ? letters[byte] : 'x';
         if (letters[byte] == 0)
-            to += utils_put_hex(to, &byte, 1);
+            to += load_put_hex(to, &byte, 1);
     }
     return (size_t)(to - text);
 }
 
 size_t
-utils_put_hex(char *text, const void *data, size_t size)
+load_put_hex(char *text, const void *data, size_t size)
 {
     const uint8_t *bytes = data;
 
@@ -51,7 +51,7 @@ static void
 write_with(FILE *out, size_t (*put)(char *, const void *, size_t), const uint8_t *data, size_t size)
 {
     enum { PIECE_BYTES = 1024 };
-    char text[UTILS_ESCAPED_MAX * PIECE_BYTES];
+    char text[LOAD_ESCAPED_MAX * PIECE_BYTES];
 
     for (size_t done = 0; done < size; done += PIECE_BYTES)
         fwrite(text, 1,
@@ -59,15 +59,15 @@ write_with(FILE *out, size_t (*put)(char *, const void *, size_t), const uint8_t
 }
 
 void
-utils_write_escaped(FILE *out, const void *data, size_t size)
+load_write_escaped(FILE *out, const void *data, size_t size)
 {
-    write_with(out, utils_put_escaped, data, size);
+    write_with(out, load_put_escaped, data, size);
 }
 
 void
-utils_write_hex(FILE *out, const void *data, size_t size)
+load_write_hex(FILE *out, const void *data, size_t size)
 {
-    write_with(out, utils_put_hex, data, size);
+    write_with(out, load_put_hex, data, size);
 }
 
 /* ---- read ----------------------------------------------------------------------------------- */
@@ -110,7 +110,7 @@ escape_value(const char *from, size_t size, size_t *used_out)
 }
 
 bool
-utils_read_escaped(char *text, size_t size, size_t *size_out)
+load_read_escaped(char *text, size_t size, size_t *size_out)
 {
     size_t to = 0, used;
 
@@ -130,7 +130,7 @@ utils_read_escaped(char *text, size_t size, size_t *size_out)
 }
 
 bool
-utils_read_hex(char *text, size_t size, size_t *size_out)
+load_read_hex(char *text, size_t size, size_t *size_out)
 {
     *size_out = 0;
     if (size % 2 != 0)
@@ -149,7 +149,7 @@ const char *
 input__show(char shown[INPUT_SHOWN_MAX], struct ftk_text value)
 {
     size_t size = ftk_utf8_prefix(value.bytes, value.size < 32 ? value.size : 32);
-    char *end = shown + utils_put_escaped(shown, value.bytes, size);
+    char *end = shown + load_put_escaped(shown, value.bytes, size);
 
     memcpy(end, "...", 4);
     if (size == value.size)

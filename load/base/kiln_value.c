@@ -16,14 +16,14 @@ static const char *const type_names[] = {
 };
 
 const char *
-utils_type_name(kiln_type type)
+load_type_name(kiln_type type)
 {
     FTK_ASSERT(type >= KILN_TEXT && type <= KILN_ANY);
     return type_names[type];
 }
 
 kiln_type
-utils_type_find(const char *name, size_t name_size)
+load_type_find(const char *name, size_t name_size)
 {
     for (kiln_type type = KILN_TEXT; type <= KILN_ANY; type++)
         if (strlen(type_names[type]) == name_size && memcmp(type_names[type], name, name_size) == 0)
@@ -32,7 +32,7 @@ utils_type_find(const char *name, size_t name_size)
 }
 
 bool
-utils_is_formula(struct ftk_text text)
+load_is_formula(struct ftk_text text)
 {
     size_t at = 0;
 
@@ -44,7 +44,7 @@ utils_is_formula(struct ftk_text text)
 }
 
 ftk_status
-utils_error_at(ftk_status status, const char *format, ...)
+load_error_at(ftk_status status, const char *format, ...)
 {
     char place[FTK_ERROR_TEXT_MAX];
     struct ftk_error error;
@@ -80,13 +80,13 @@ item_write(struct ftk_buffer *out, const kiln_item *item,
 }
 
 void
-utils_value_write(struct ftk_buffer *out, const kiln_item *item)
+load_value_write(struct ftk_buffer *out, const kiln_item *item)
 {
     item_write(out, item, kiln_item_to_text);
 }
 
 void
-utils_value_json(struct ftk_buffer *out, const kiln_item *item)
+load_value_json(struct ftk_buffer *out, const kiln_item *item)
 {
     item_write(out, item, kiln_item_to_json);
 }
@@ -96,16 +96,16 @@ static ftk_status
 value_refuse(const char *text, size_t size, const char *wanted)
 {
     enum { SHOWN = 32 };
-    char shown[UTILS_ESCAPED_MAX * SHOWN];
-    size_t shown_size = utils_put_escaped(shown, text, size < SHOWN ? size : SHOWN);
+    char shown[LOAD_ESCAPED_MAX * SHOWN];
+    size_t shown_size = load_put_escaped(shown, text, size < SHOWN ? size : SHOWN);
 
     return FTK_FAIL(FTK_INVALID, "\"%.*s%s\" is not %s", (int)shown_size, shown,
                     size > SHOWN ? "..." : "", wanted);
 }
 
 ftk_status
-utils_value_read(kiln_type type, const char *text, size_t size, struct ftk_buffer *scratch,
-                 kiln_item *item_out)
+load_value_read(kiln_type type, const char *text, size_t size, struct ftk_buffer *scratch,
+                kiln_item *item_out)
 {
     void *own = NULL;
 
@@ -117,7 +117,7 @@ utils_value_read(kiln_type type, const char *text, size_t size, struct ftk_buffe
 }
 
 ftk_status
-utils_id_read(const char *text, size_t size, uint64_t *id_out)
+load_id_read(const char *text, size_t size, uint64_t *id_out)
 {
     bool good = true;
 
@@ -129,7 +129,7 @@ utils_id_read(const char *text, size_t size, uint64_t *id_out)
 }
 
 ftk_status
-utils_value_append(kiln_record *record, kiln_field field, const kiln_item *item)
+load_value_append(kiln_record *record, kiln_field field, const kiln_item *item)
 {
     switch ((int)item->type) {
     case KILN_TEXT: return kiln_record_text(record, field, item->data.data, item->data.size);
@@ -147,7 +147,7 @@ utils_value_append(kiln_record *record, kiln_field field, const kiln_item *item)
 }
 
 ftk_status
-utils_record_json(struct ftk_buffer *out, kiln_txn *txn, const kiln_record *record, uint64_t id)
+load_record_json(struct ftk_buffer *out, kiln_txn *txn, const kiln_record *record, uint64_t id)
 {
     ftk_status rc = FTK_TRUNCATED;
     size_t size = 1024;

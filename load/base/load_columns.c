@@ -198,8 +198,8 @@ input_columns_add(struct input_columns *columns, const struct input_column *colu
         FTK_TRY(FTK_FAIL(FTK_INVALID,
                          "column '%.60s' is declared as %s, and as %s in an earlier file; choose "
                          "one with --type",
-                         column->name, utils_type_name(input_column_type(column)),
-                         utils_type_name(input_column_type(merged))));
+                         column->name, load_type_name(input_column_type(column)),
+                         load_type_name(input_column_type(merged))));
     input_column_merge(merged, *column);
     if (entry->key != 0 && (merged->flags & INPUT_COLUMN_KEY) == 0)
         input_column_merge(&entry_at(columns, entry->key)->column, *column);

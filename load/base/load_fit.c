@@ -376,7 +376,7 @@ type_declare(const struct fit *fit, struct choice *choice)
     if (rc == FTK_CONSTRAINT || (rc == FTK_OK && choice->column.type != wanted))
         return FTK_FAIL(FTK_INVALID,
                         "field '%s' is of type %s, not %s; %s load into a new container",
-                        choice->field.name, utils_type_name(type), utils_type_name(wanted),
+                        choice->field.name, load_type_name(type), load_type_name(wanted),
                         fit->target->is_table ? "SQL has declared that, so" : "omit that type, or");
     return rc;
 }
@@ -385,14 +385,14 @@ type_declare(const struct fit *fit, struct choice *choice)
 static ftk_status
 widening_refuse(const struct fit *fit, const struct choice *choice, kiln_type wider)
 {
-    const char *name = choice->field.name, *stored = utils_type_name(choice->column.type);
+    const char *name = choice->field.name, *stored = load_type_name(choice->column.type);
     const char *use = fit->target->is_strict ? "load this data from a file, with" : "use";
 
     if (wider != KILN_TEXT)
         return FTK_FAIL(FTK_INVALID,
                         "the column would now be of type %s, but earlier files were read as %s; "
                         "reload them all, or %s --type '%s:text' or :any",
-                        utils_type_name(wider), stored, use, name);
+                        load_type_name(wider), stored, use, name);
     if (choice->own->word.size == 0)
         return FTK_FAIL(FTK_INVALID,
                         "the column now gets text, but its %s values have lost their spelling; "
@@ -436,7 +436,7 @@ any_convert(const struct fit *fit, struct choice *choice)
         ftk_buffer_printf(
             &fit->target->notes,
             "note: '%s' was of type %s, and is widened to any; each value keeps its own type%s\n",
-            name, utils_type_name(choice->column.type),
+            name, load_type_name(choice->column.type),
             has_times ? ", and SQL compares a date-time as the text 2025-01-31 00:00:00"
             : choice->column.type == KILN_BYTES || choice->column.type == KILN_GROUP
                 ? ""
@@ -507,7 +507,7 @@ adoption_note(const struct fit *fit, const struct choice *choice)
         ftk_buffer_printf(
             &fit->target->notes,
             "note: '%s' is of type %s, so its cells are read as %s; to prevent that, load with --type '%s:any'\n",
-            choice->field.name, utils_type_name(type),
+            choice->field.name, load_type_name(type),
             type == KILN_BYTES ? "hexadecimal" : "microseconds since 1970", own->name);
 }
 
@@ -670,7 +670,7 @@ column_fit(struct fit *fit, const struct input_column *own, struct input_binding
         (own->flags & INPUT_COLUMN_LATE) == 0)
         ftk_buffer_printf(
             &fit->target->notes, "note: the stored values of '%s' are converted from %s to %s\n",
-            choice.field.name, utils_type_name(before), utils_type_name(choice.column.type));
+            choice.field.name, load_type_name(before), load_type_name(choice.column.type));
     column_list(fit, &choice);
     *binding =
         (struct input_binding){.field = choice.column.field,

@@ -122,7 +122,7 @@ input__types_each(const char *list,
                      (struct ftk_text){colon + 1, (size_t)(end - colon) - 1}));
     }
 out:
-    return utils_error_at(rc, "--type");
+    return load_error_at(rc, "--type");
 }
 
 bool
@@ -144,7 +144,7 @@ load_fields_next(const char **list_inout, char name[KILN_NAME_MAX + 1], kiln_typ
     name[size] = 0;
     *list_inout = *at != 0 ? at + 1 : NULL;
     colon = strrchr(name, ':');
-    *type_out = colon != NULL ? utils_type_find(colon + 1, strlen(colon + 1)) : 0;
+    *type_out = colon != NULL ? load_type_find(colon + 1, strlen(colon + 1)) : 0;
     if (*type_out != 0)
         *colon = 0;
     return true;

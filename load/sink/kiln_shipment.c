@@ -10,7 +10,7 @@
 enum { HEAD_BYTES = 5, PACKET_BYTES_MAX = 256 << 20 };
 
 ftk_status
-utils_packet_write(FILE *out, enum utils_packet kind, struct ftk_buffer *bytes)
+load_packet_write(FILE *out, enum load_packet kind, struct ftk_buffer *bytes)
 {
     uint8_t head[HEAD_BYTES] = {(uint8_t)kind};
     const size_t size = bytes->size;
@@ -30,26 +30,26 @@ utils_packet_write(FILE *out, enum utils_packet kind, struct ftk_buffer *bytes)
 }
 
 ftk_status
-utils_packet_malformed(void)
+load_packet_malformed(void)
 {
     return FTK_FAIL(FTK_INVALID, "a message of the load is truncated or malformed");
 }
 
 ftk_status
-utils_packet_read(FILE *in, enum utils_packet *kind_out, struct ftk_buffer *bytes)
+load_packet_read(FILE *in, enum load_packet *kind_out, struct ftk_buffer *bytes)
 {
     uint8_t head[HEAD_BYTES];
     size_t size;
 
-    *kind_out = UTILS_PACKET_END;
+    *kind_out = LOAD_PACKET_END;
     ftk_buffer_clear(bytes);
     if (fread(head, 1, sizeof(head), in) != sizeof(head) ||
         (size = ftk_get_le32(head + 1)) > PACKET_BYTES_MAX)
-        return utils_packet_malformed();
+        return load_packet_malformed();
     if (ftk_buffer_reserve(bytes, size + 1) == NULL)
         return ftk_buffer_status(bytes);
     if (fread(bytes->bytes, 1, size, in) != size)
-        return utils_packet_malformed();
+        return load_packet_malformed();
     bytes->bytes[size] = 0; /* a name may end the packet */
     bytes->size = size;
     *kind_out = head[0];
@@ -57,7 +57,7 @@ utils_packet_read(FILE *in, enum utils_packet *kind_out, struct ftk_buffer *byte
 }
 
 void
-utils_packet_type_note(struct ftk_buffer *types, uint32_t field, uint8_t type)
+load_packet_type_note(struct ftk_buffer *types, uint32_t field, uint8_t type)
 {
     while (!types->failed && types->size <= field)
         ftk_buffer_u8(types, 0);
@@ -84,17 +84,17 @@ value_read(struct ftk_reader *reader)
 }
 
 void
-utils_change_write(struct ftk_buffer *bytes, struct utils_change change)
+load_change_write(struct ftk_buffer *bytes, struct load_change change)
 {
     value_write(bytes, change.key);
     value_write(bytes, change.old);
     value_write(bytes, change.value);
 }
 
-struct utils_change
-utils_change_read(struct ftk_reader *reader)
+struct load_change
+load_change_read(struct ftk_reader *reader)
 {
-    struct utils_change change;
+    struct load_change change;
 
     change.key = value_read(reader);
     change.old = value_read(reader);

@@ -364,7 +364,7 @@ json_write(struct load_sender *sender, kiln_txn *txn, uint64_t id)
     ftk_buffer_clear(&sender->text);
     FTK_TRY(kiln_record_new(&record));
     FTK_TRY(kiln_record_append(record, items, kept));
-    FTK_TRY(utils_record_json(&sender->text, txn, record, id));
+    FTK_TRY(load_record_json(&sender->text, txn, record, id));
     rc = load_size_check(sender->text.size);
 out:
     kiln_record_free(record);

@@ -60,7 +60,7 @@ ftk_status sink__arrow_fetch(struct load_sink *sink);
 ftk_status sink__mark_keep(kiln_txn *txn, struct ftk_span key, struct ftk_span value);
 /* The mark that the database has.  It is borrowed from the transaction, or has NULL bytes. */
 ftk_status sink__mark_known(kiln_txn *txn, struct ftk_span key, struct ftk_span *value_out);
-/* Write the changes of marks since the last call, as struct utils_change. */
+/* Write the changes of marks since the last call, as struct load_change. */
 ftk_status sink__marks_changes(kiln_txn *txn, struct ftk_buffer *changes);
 
 /* ---- partitions: sink_partitions.c, sink_schema.c, sink_progress.c ---- */

@@ -289,8 +289,8 @@ changes_find(kiln_txn *txn, bool of_known, struct ftk_buffer *changes)
         FTK_TRY(row_get(txn, of_known ? LOAD_MARKS : KNOWN, name, &other));
         if (other.bytes == NULL ||
             (!of_known && ftk_bytes_compare(mine.bytes, mine.size, other.bytes, other.size) != 0))
-            utils_change_write(changes, of_known ? (struct utils_change){name, mine, other}
-                                                 : (struct utils_change){name, other, mine});
+            load_change_write(changes, of_known ? (struct load_change){name, mine, other}
+                                                : (struct load_change){name, other, mine});
     }
 out:
     kiln_cursor_close(cursor);
@@ -307,7 +307,7 @@ sink__marks_changes(kiln_txn *txn, struct ftk_buffer *changes)
     FTK_TRY(changes_find(txn, false, changes));
     FTK_TRY(changes_find(txn, true, changes));
     for (reader = (struct ftk_reader){.left = ftk_buffer_span(changes)}; reader.left.size > 0;) {
-        const struct utils_change change = utils_change_read(&reader);
+        const struct load_change change = load_change_read(&reader);
 
         rc = sink__mark_keep(txn, change.key, change.value);
         FTK_TRY(rc == FTK_NOTFOUND ? FTK_OK : rc);

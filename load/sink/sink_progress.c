@@ -247,7 +247,7 @@ sink__progress_send(struct sink_partitions *partitions)
         FTK_TRY(tag_learn(partitions));
     FTK_TRY(sink__ledger_open(&ledger, partitions->to.client, &partitions->to.options));
     for (reader = (struct ftk_reader){.left = ftk_buffer_span(&changes)}; reader.left.size > 0;) {
-        const struct utils_change change = utils_change_read(&reader);
+        const struct load_change change = load_change_read(&reader);
         const struct ftk_span key = key_write(partitions, 'p', change.key, &bytes);
 
         sink__ledger_expect(&ledger, key, change.old);

@@ -59,11 +59,11 @@ failure_of(struct replicas *replicas)
         struct ftk_reader packet = {.left = ftk_reader_span(&packets, ftk_reader_u32(&packets))};
         const ftk_status status = (ftk_status)ftk_reader_u32(&packet);
 
-        if (kind == UTILS_PACKET_ERROR && !packet.failed && status != FTK_OK)
+        if (kind == LOAD_PACKET_ERROR && !packet.failed && status != FTK_OK)
             return FTK_FAIL(status, "%.*s", (int)packet.left.size, packet.left.bytes);
     }
     if (messages->size == 0)
-        return utils_packet_malformed();
+        return load_packet_malformed();
     messages->bytes[messages->size - 1] = 0;
     text = strstr((const char *)messages->bytes, "LOADER ");
     text = text != NULL && strstr(text, ": ") != NULL ? strstr(text, ": ") + 2
@@ -123,7 +123,7 @@ command_run(struct replicas *replicas, FILE *input)
 static ftk_status
 writers_wait(struct replicas *replicas)
 {
-    char end[5] = {UTILS_PACKET_END};
+    char end[5] = {LOAD_PACKET_END};
     FILE *input = fmemopen(end, sizeof(end), "r");
     ftk_status rc;
 
@@ -157,14 +157,14 @@ field_take(struct description *description, struct ftk_reader *reader)
     field.type = ftk_reader_u8(reader);
     const uint8_t flags = ftk_reader_u8(reader);
 
-    if (reader->failed || field.number >= UTILS_FIELDS_MAX)
-        return utils_packet_malformed();
-    field.inferred = (flags & UTILS_FIELD_INFERRED) != 0;
-    if (flags & UTILS_FIELD_LOCAL)
-        field.container = flags & UTILS_FIELD_USED_ELSEWHERE ? OTHER : OWN;
-    if (flags & UTILS_FIELD_USED)
+    if (reader->failed || field.number >= LOAD_FIELDS_MAX)
+        return load_packet_malformed();
+    field.inferred = (flags & LOAD_FIELD_INFERRED) != 0;
+    if (flags & LOAD_FIELD_LOCAL)
+        field.container = flags & LOAD_FIELD_USED_ELSEWHERE ? OTHER : OWN;
+    if (flags & LOAD_FIELD_USED)
         ftk_buffer_add(&description->columns[OWN], &column, sizeof(column));
-    if ((flags & UTILS_FIELD_USED_ELSEWHERE) != 0 && field.container == 0 && !field.inferred)
+    if ((flags & LOAD_FIELD_USED_ELSEWHERE) != 0 && field.container == 0 && !field.inferred)
         ftk_buffer_add(&description->columns[OTHER], &column, sizeof(column));
     FTK_ASSERT(names->capacity - names->size > reader->left.size);
     field.name = (const char *)names->bytes + names->size;
@@ -176,7 +176,7 @@ field_take(struct description *description, struct ftk_reader *reader)
 static ftk_status
 affinity_set(struct replicas *replicas, kiln_field field, uint8_t affinity)
 {
-    utils_packet_type_note(&replicas->affinities, field, 0);
+    load_packet_type_note(&replicas->affinities, field, 0);
     if (!replicas->affinities.failed)
         replicas->affinities.bytes[field] = affinity;
     return ftk_buffer_status(&replicas->affinities);
@@ -188,7 +188,7 @@ details_take(struct description *description, struct ftk_span bytes)
     struct partition_field *field;
 
     if (bytes.size < 5 || description->fields.size == 0)
-        return utils_packet_malformed();
+        return load_packet_malformed();
     field =
         (struct partition_field *)(void *)(description->fields.bytes + description->fields.size) -
         1;
@@ -206,25 +206,25 @@ details_take(struct description *description, struct ftk_span bytes)
 }
 
 static ftk_status
-packet_take(struct description *description, enum utils_packet kind, struct ftk_reader *reader)
+packet_take(struct description *description, enum load_packet kind, struct ftk_reader *reader)
 {
     struct replicas *replicas = description->replicas;
-    struct utils_change change;
+    struct load_change change;
 
     switch (kind) {
-    case UTILS_PACKET_FIELD: return field_take(description, reader);
-    case UTILS_PACKET_DETAILS: return details_take(description, reader->left);
-    case UTILS_PACKET_VERSION:
+    case LOAD_PACKET_FIELD: return field_take(description, reader);
+    case LOAD_PACKET_DETAILS: return details_take(description, reader->left);
+    case LOAD_PACKET_VERSION:
         replicas->is_current = true;
         replicas->is_table = ftk_reader_u8(reader) != 0;
         return FTK_OK;
-    case UTILS_PACKET_CONTAINER:
+    case LOAD_PACKET_CONTAINER:
         description->exists = true;
         replicas->sink->count = ftk_reader_u64(reader);
         description->compressed = ftk_reader_u8(reader) != 0;
         return FTK_OK;
-    case UTILS_PACKET_CHANGE:
-        change = utils_change_read(reader);
+    case LOAD_PACKET_CHANGE:
+        change = load_change_read(reader);
         return sink__mark_keep(replicas->sink->txn, change.key, change.value);
     default: return FTK_OK;
     }
@@ -331,7 +331,7 @@ mirror_fill(struct replicas *replicas)
 {
     struct description description = {.replicas = replicas};
     struct load_sink *sink = replicas->sink;
-    enum utils_packet kind;
+    enum load_packet kind;
     FILE *in = NULL;
     ftk_status rc;
 
@@ -340,8 +340,8 @@ mirror_fill(struct replicas *replicas)
         return FTK_FAIL(FTK_NOMEM, "out of memory for the container's description");
     (void)ftk_buffer_reserve(&description.names, 2 * replicas->output[0].size);
     FTK_TRY(ftk_buffer_status(&description.names));
-    while ((rc = utils_packet_read(in, &kind, &replicas->packet)) == FTK_OK &&
-           kind != UTILS_PACKET_END)
+    while ((rc = load_packet_read(in, &kind, &replicas->packet)) == FTK_OK &&
+           kind != LOAD_PACKET_END)
         FTK_TRY(packet_take(&description, kind,
                             &(struct ftk_reader){.left = ftk_buffer_span(&replicas->packet)}));
     FTK_TRY(rc);
@@ -369,15 +369,15 @@ bodies_write(struct replicas *replicas)
 {
     if (replicas->bodies.size == 0)
         return ftk_buffer_status(&replicas->bodies);
-    return utils_packet_write(replicas->shipment, UTILS_PACKET_BODIES, &replicas->bodies);
+    return load_packet_write(replicas->shipment, LOAD_PACKET_BODIES, &replicas->bodies);
 }
 
 static ftk_status
-packet_write(struct replicas *replicas, enum utils_packet kind)
+packet_write(struct replicas *replicas, enum load_packet kind)
 {
     const ftk_status rc = bodies_write(replicas);
 
-    return rc == FTK_OK ? utils_packet_write(replicas->shipment, kind, &replicas->packet) : rc;
+    return rc == FTK_OK ? load_packet_write(replicas->shipment, kind, &replicas->packet) : rc;
 }
 
 /* A leader of 0.3.0 cannot convert a column, and widens it instead. */
@@ -396,17 +396,16 @@ field_write(void *context, const struct sink_change *change)
     ftk_buffer_u8(&replicas->packet, widens   ? KILN_ANY
                                      : is_old ? (uint8_t)change->type
                                               : change->named.column.base);
-    ftk_buffer_u8(&replicas->packet,
-                  (uint8_t)((change->is_new || widens ? UTILS_FIELD_CHANGED : 0) |
-                            (info->container != 0 ? UTILS_FIELD_LOCAL : 0) |
-                            (is_inferred ? UTILS_FIELD_INFERRED : 0) |
-                            (is_old ? 0 : UTILS_FIELD_LISTED)));
+    ftk_buffer_u8(&replicas->packet, (uint8_t)((change->is_new || widens ? LOAD_FIELD_CHANGED : 0) |
+                                               (info->container != 0 ? LOAD_FIELD_LOCAL : 0) |
+                                               (is_inferred ? LOAD_FIELD_INFERRED : 0) |
+                                               (is_old ? 0 : LOAD_FIELD_LISTED)));
     ftk_buffer_add(&replicas->packet, info->name, strlen(info->name));
     if (!is_old)
-        utils_packet_type_note(&replicas->types, info->field, change->named.column.base);
+        load_packet_type_note(&replicas->types, info->field, change->named.column.base);
     if (change->is_listed && !is_old)
         schema_named_write(&replicas->named, change->named);
-    return packet_write(replicas, UTILS_PACKET_FIELD);
+    return packet_write(replicas, LOAD_PACKET_FIELD);
 }
 
 static ftk_status
@@ -421,7 +420,7 @@ shipment_open(struct replicas *replicas)
     if (rc != FTK_OK || sink->sql_settings == NULL || !replicas->is_table)
         return rc;
     ftk_buffer_printf(&replicas->packet, "%s", sink->sql_settings);
-    return packet_write(replicas, UTILS_PACKET_SETTINGS);
+    return packet_write(replicas, LOAD_PACKET_SETTINGS);
 }
 
 /* Begin a shipment if there is none, and give it the columns if they have changed. */
@@ -441,12 +440,12 @@ shipment_prepare(struct replicas *replicas)
         FTK_TRY(sink__changes_take(&replicas->known, sink, field_write, replicas));
     FTK_ASSERT(replicas->named.size == 0 || replicas->bodies.size == 0); /* fields came between */
     if (replicas->named.size > 0 || replicas->named.failed)
-        FTK_TRY(utils_packet_write(replicas->shipment, UTILS_PACKET_COLUMNS, &replicas->named));
+        FTK_TRY(load_packet_write(replicas->shipment, LOAD_PACKET_COLUMNS, &replicas->named));
     if (replicas->is_table && replicas->is_current && replicas->given_fits != sink->target.fits) {
         replicas->given_fits = sink->target.fits;
         ftk_buffer_u8(&replicas->packet, sink->target.is_lenient);
         ftk_buffer_add(&replicas->packet, sink->target.given.bytes, sink->target.given.size);
-        rc = packet_write(replicas, UTILS_PACKET_GIVEN);
+        rc = packet_write(replicas, LOAD_PACKET_GIVEN);
     }
 out:
     return rc;
@@ -518,7 +517,7 @@ record_write(struct replicas *replicas, const kiln_record *record, uint64_t id, 
     ftk_status rc;
 
     ftk_buffer_varint(packet, id);
-    ftk_buffer_u8(packet, replaces ? UTILS_REPLACES_BY_KEY : UTILS_REPLACES_NOTHING);
+    ftk_buffer_u8(packet, replaces ? LOAD_REPLACES_BY_KEY : LOAD_REPLACES_NOTHING);
     if (is_plain) {
         ftk_buffer_varint(packet, body.size);
         ftk_buffer_add(packet, body.data, body.size);
@@ -529,7 +528,7 @@ record_write(struct replicas *replicas, const kiln_record *record, uint64_t id, 
         FTK_TRY(nulls_add(replicas));
     batch_sql_items_write((const void *)replicas->items.bytes,
                           replicas->items.size / sizeof(kiln_item), packet);
-    rc = packet_write(replicas, UTILS_PACKET_RECORD);
+    rc = packet_write(replicas, LOAD_PACKET_RECORD);
 out:
     return rc;
 }
@@ -545,14 +544,14 @@ replicas_store(struct load_sink *sink, const kiln_record *record, uint64_t id, b
     if (!replicas->place_sent) {
         ftk_buffer_u64(packet, replicas->place.row);
         ftk_buffer_printf(packet, "%s", replicas->place.name != NULL ? replicas->place.name : "");
-        FTK_TRY(packet_write(replicas, UTILS_PACKET_PLACE));
+        FTK_TRY(packet_write(replicas, LOAD_PACKET_PLACE));
         replicas->place_sent = true;
         replicas->line_next = 0;
     }
     if (sink->wants_lines && sink->line != replicas->line_next) {
         ftk_buffer_u64(packet, sink->line);
         ftk_buffer_printf(packet, "%s", sink->unit);
-        FTK_TRY(packet_write(replicas, UTILS_PACKET_LINE));
+        FTK_TRY(packet_write(replicas, LOAD_PACKET_LINE));
     }
     replicas->line_next = sink->line + 1;
     FTK_TRY(record_write(replicas, record, id, replaces));
@@ -572,11 +571,11 @@ replicas_send(struct load_sink *sink)
     if (!replicas->is_settled)
         FTK_TRY(sink__arrow_take(sink, &replicas->packet));
     if (replicas->packet.size > 0)
-        FTK_TRY(packet_write(replicas, UTILS_PACKET_TYPES));
+        FTK_TRY(packet_write(replicas, LOAD_PACKET_TYPES));
     FTK_TRY(sink__marks_changes(sink->txn, &replicas->packet));
     if (replicas->packet.size > 0)
-        FTK_TRY(packet_write(replicas, UTILS_PACKET_CHANGE));
-    FTK_TRY(packet_write(replicas, UTILS_PACKET_END));
+        FTK_TRY(packet_write(replicas, LOAD_PACKET_CHANGE));
+    FTK_TRY(packet_write(replicas, LOAD_PACKET_END));
     if (fseek(replicas->shipment, 0, SEEK_SET) != 0)
         FTK_TRY(FTK_FAIL(FTK_IO, "cannot write a temporary file in %s: %s", ftk_temp_dir(),
                          strerror(errno)));
@@ -616,7 +615,7 @@ replicas_witnesses(struct load_sink *sink, kiln_slice mark, struct ftk_buffer *v
 {
     ftk_status rc;
 
-    ftk_buffer_u8(values, UTILS_WITNESS_PREFIX);
+    ftk_buffer_u8(values, LOAD_WITNESS_PREFIX);
     ftk_buffer_add(values, mark.data, mark.size);
     FTK_TRY(ftk_buffer_status(values));
     rc = sink__key_fetch(sink, LOAD_MARKS, ftk_buffer_span(values), values);

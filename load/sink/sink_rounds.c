@@ -249,9 +249,9 @@ duplicate_locate(struct sink_rounds *rounds)
     ftk_error_set(&error);
     line = bad - good == 1 ? row_line(round, good) : 0;
     if (line != 0)
-        (void)utils_error_at(FTK_EXISTS, "%s %" PRIu64, round->unit, line);
+        (void)load_error_at(FTK_EXISTS, "%s %" PRIu64, round->unit, line);
     if (round->name != NULL)
-        (void)utils_error_at(FTK_EXISTS, "%.100s", round->name);
+        (void)load_error_at(FTK_EXISTS, "%.100s", round->name);
     return FTK_EXISTS;
 }
 

@@ -190,8 +190,7 @@ alter_singly(const struct alter *alter)
         FTK_TRY(ftk_buffer_status(&bytes));
         rc = alter_try(alter->partitions, ftk_buffer_span(&bytes));
         repeats = rc == FTK_CONSTRAINT;
-        FTK_TRY(
-            utils_error_at(repeats ? schema_named_widen(&one) : rc, "column '%.64s'", one.name));
+        FTK_TRY(load_error_at(repeats ? schema_named_widen(&one) : rc, "column '%.64s'", one.name));
     }
 out:
     ftk_buffer_release(&bytes);
@@ -228,7 +227,7 @@ field_widen(struct sink_partitions *partitions, const struct schema_named *named
         rc = action_send(partitions, "WIDEN",
                          client_mirror_field_number(&partitions->to.copy, field));
 out:
-    return utils_error_at(rc, "cannot widen field '%.64s'", named->name);
+    return load_error_at(rc, "cannot widen field '%.64s'", named->name);
 }
 
 static ftk_status

@@ -33,7 +33,7 @@ enum { MEMORY_RECORDS = 16 }; /* the plug-in may allocate so many times --max-re
 static const size_t PREFETCH_ROWS = 8;
 
 struct reader {
-    struct utils_input_options options;
+    struct load_input_options options;
     int fd;
     enum parquet_format format;
     uint64_t file_bytes; /* 0 for a pipe */
@@ -43,7 +43,7 @@ struct reader {
     uint8_t *fillings;        /* enum arrow_filling of each column in `fields` */
 
     /* These belong to the thread that the converter has chosen to call the stream. */
-    struct utils_plugin plugin;
+    struct load_plugin plugin;
     atomic_bool is_sending; /* the plug-in has a request that it has not answered fully */
     bool has_requested;
     struct ftk_error failure;
@@ -162,11 +162,11 @@ stream_next(struct ArrowArrayStream *stream, struct ArrowArray *batch_out)
     if (!reader->has_requested) {
         reader->has_requested = true;
         reader->is_sending = true;
-        FTK_TRY(utils_plugin_request(&reader->plugin, PARQUET_ROWS,
-                                     (struct parquet_request){.skip = reader->first_row}, -1));
+        FTK_TRY(load_plugin_request(&reader->plugin, PARQUET_ROWS,
+                                    (struct parquet_request){.skip = reader->first_row}, -1));
     }
     FTK_ASSERT(reader->is_sending);
-    FTK_TRY(utils_plugin_receive(&reader->plugin, &message));
+    FTK_TRY(load_plugin_receive(&reader->plugin, &message));
     if (message->header.kind == PARQUET_END) {
         reader->is_sending = false;
         goto out;
@@ -251,7 +251,7 @@ declaration_match(void *context, struct ftk_text name, struct ftk_text type_name
     struct declaration *declaration = context;
     const struct reader *reader = declaration->reader;
     const kiln_type type =
-        name_is(type_name, "json") ? KILN_TEXT : utils_type_find(type_name.bytes, type_name.size);
+        name_is(type_name, "json") ? KILN_TEXT : load_type_find(type_name.bytes, type_name.size);
     bool exists = name_is(name, "*");
     char shown[INPUT_SHOWN_MAX];
 
@@ -460,7 +460,7 @@ out:
 static ftk_status
 columns_choose(struct reader *reader, const struct ArrowSchema *schema)
 {
-    const struct utils_input_options *options = &reader->options;
+    const struct load_input_options *options = &reader->options;
     char name[KILN_NAME_MAX + 1];
     kiln_type type;
 
@@ -498,14 +498,14 @@ schema_read(struct reader *reader)
     struct ArrowSchema schema = {0};
     ftk_status rc;
 
-    request.memory_bytes = UTILS_INPUT_RECORD_BYTES_DEFAULT;
+    request.memory_bytes = LOAD_INPUT_RECORD_BYTES_DEFAULT;
     if (record_bytes > request.memory_bytes)
         request.memory_bytes = record_bytes < UINT64_C(1) << 40 ? record_bytes : UINT64_C(1) << 40;
     request.memory_bytes *= MEMORY_RECORDS;
     reader->is_sending = true;
-    FTK_TRY(utils_plugin_start(request.memory_bytes, &reader->plugin));
-    FTK_TRY(utils_plugin_request(&reader->plugin, PARQUET_OPEN, request, reader->fd));
-    FTK_TRY(utils_plugin_receive(&reader->plugin, &reader->schema));
+    FTK_TRY(load_plugin_start(request.memory_bytes, &reader->plugin));
+    FTK_TRY(load_plugin_request(&reader->plugin, PARQUET_OPEN, request, reader->fd));
+    FTK_TRY(load_plugin_receive(&reader->plugin, &reader->schema));
     reader->is_sending = false;
     FTK_TRY(parquet_schema_take(reader->schema, &schema, &reader->file_rows));
     FTK_TRY(FTK_NEW_ARRAY(&reader->fillings, (size_t)schema.n_children + 1));
@@ -517,7 +517,7 @@ out:
 }
 
 static ftk_status
-arrow_open(int fd, const struct utils_input_options *options, struct ftk_span memo,
+arrow_open(int fd, const struct load_input_options *options, struct ftk_span memo,
            void **reader_out)
 {
     uint8_t head[INPUT_MAGIC_BYTES];
@@ -558,7 +558,7 @@ arrow_close(void *context)
         (void)shutdown(reader->plugin.socket, SHUT_RDWR);
     if (reader->options.frame == NULL)
         kiln_arrow_close(reader->converter);
-    utils_plugin_stop(&reader->plugin, is_idle && !reader->options.is_served);
+    load_plugin_stop(&reader->plugin, is_idle && !reader->options.is_served);
     ftk_buffer_release(&reader->chosen);
     parquet_message_release(reader->schema);
     ftk_free(reader->fillings);
@@ -578,7 +578,7 @@ arrow_skip(void *context, struct input_position position, uint64_t *rows_out)
 static ftk_status
 progress_report(const struct reader *reader)
 {
-    const struct utils_input_options *options = &reader->options;
+    const struct load_input_options *options = &reader->options;
     const uint64_t rows = reader->rows.first + reader->rows.count;
     double done = 0;
 
@@ -669,7 +669,7 @@ arrow_report(const void *context, FILE *out)
         const kiln_arrow_field *field = &reader->fields[i];
 
         if (field->field != 0)
-            fprintf(out, "field      %s: %s (%s)\n", field->name, utils_type_name(field->type),
+            fprintf(out, "field      %s: %s (%s)\n", field->name, load_type_name(field->type),
                     field->arrow_type);
     }
 }
@@ -689,7 +689,7 @@ arrow_notes(const void *context, FILE *out)
             fprintf(out,
                     "note: '%s' has %s values here, but its field is of type any, in which only "
                     "numbers compare across types; --type in the first load gives it one type\n",
-                    field->name, utils_type_name(field->natural));
+                    field->name, load_type_name(field->natural));
     }
 }
 
@@ -702,7 +702,7 @@ arrow_report_json(const void *context)
     for (size_t i = 0; i < reader->field_count; i++)
         if (reader->fields[i].field != 0)
             ftk_json_set(&types, reader->fields[i].name,
-                         json_string(utils_type_name(reader->fields[i].type)));
+                         json_string(load_type_name(reader->fields[i].type)));
     ftk_json_set(&report, "fields", types);
     return report;
 }
@@ -714,7 +714,7 @@ arrow_chosen(const void *context)
 }
 
 static ftk_status
-frame_open(int fd, const struct utils_input_options *options, struct ftk_span memo,
+frame_open(int fd, const struct load_input_options *options, struct ftk_span memo,
            void **reader_out)
 {
     struct reader *reader = NULL;

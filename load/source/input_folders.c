@@ -136,7 +136,7 @@ static ftk_status
 type_declare(void *context, struct ftk_text name, struct ftk_text type_name)
 {
     struct folders *folders = context;
-    const kiln_type type = utils_type_find(type_name.bytes, type_name.size);
+    const kiln_type type = load_type_find(type_name.bytes, type_name.size);
 
     if (name.size == 1 && name.bytes[0] == '*')
         folders->default_type = type;
@@ -172,7 +172,7 @@ folder_describe(const struct folders *folders, const struct folder *folder)
 
 /* Keep the folders that are wanted, and that the file has no column for. */
 static ftk_status
-columns_choose(struct folders *folders, const struct utils_input_options *options)
+columns_choose(struct folders *folders, const struct load_input_options *options)
 {
     const char *chosen = folders->inner->chosen(folders->reader);
     struct input_columns *own = NULL;
@@ -218,9 +218,9 @@ item_add(struct folders *folders, const struct folder *folder, const struct inpu
     *item = (kiln_item){.type = KILN_TEXT, .data = {text.bytes, text.size}};
     if (type != KILN_TEXT &&
         (type == KILN_BYTES || type == KILN_GROUP ||
-         utils_value_read(type, text.bytes, text.size, &folders->scratch, item) != FTK_OK))
+         load_value_read(type, text.bytes, text.size, &folders->scratch, item) != FTK_OK))
         return FTK_FAIL(FTK_CONSTRAINT, "field '%.60s' is of type %s, and its folder has \"%.60s\"",
-                        folder->name, utils_type_name(type), folder->text.bytes);
+                        folder->name, load_type_name(type), folder->text.bytes);
     item->field = binding->field;
     folders->item_count++;
     return FTK_OK;
@@ -229,10 +229,10 @@ item_add(struct folders *folders, const struct folder *folder, const struct inpu
 /* ---- the source ------------------------------------------------------------------------------ */
 
 static ftk_status
-folders_open(int fd, const struct utils_input_options *options, struct ftk_span memo,
+folders_open(int fd, const struct load_input_options *options, struct ftk_span memo,
              void **reader_out)
 {
-    struct utils_input_options own = *options;
+    struct load_input_options own = *options;
     struct folders *folders;
     ftk_status rc;
 
@@ -335,7 +335,7 @@ folders_report(const void *reader, FILE *out)
     for (size_t i = 0; i < folders->count; i++)
         if (folders->bindings[i].field != 0)
             fprintf(out, "field      %s: %s (from the path)\n", folders->of[i].name,
-                    utils_type_name(folders->bindings[i].type));
+                    load_type_name(folders->bindings[i].type));
 }
 
 static json_t *
@@ -347,7 +347,7 @@ folders_report_json(const void *reader)
     for (size_t i = 0; i < folders->count && report != NULL; i++)
         if (folders->bindings[i].field != 0 &&
             json_object_set_new(json_object_get(report, "fields"), folders->of[i].name,
-                                json_string(utils_type_name(folders->bindings[i].type))) != 0) {
+                                json_string(load_type_name(folders->bindings[i].type))) != 0) {
             json_decref(report);
             report = NULL;
         }

@@ -17,7 +17,7 @@ input_members_init(struct input_members *members, int fd, bool several, struct f
 
     *members = (struct input_members){.options = {.fd = fd,
                                                   .offset = -1,
-                                                  .formats = utils_archive_formats,
+                                                  .formats = load_archive_formats,
                                                   .several = several,
                                                   .interrupted = load_interrupted,
                                                   .content = content}};
@@ -94,7 +94,7 @@ input_content_read(const char *path, uint64_t head_bytes)
 {
     struct ftk_content content = {0};
     const struct ftk_unpack_options options = {.fd = open(path, O_RDONLY | O_CLOEXEC),
-                                               .formats = utils_stream_formats,
+                                               .formats = load_stream_formats,
                                                .content = &content,
                                                .head_bytes = head_bytes};
     struct ftk_unpacker *unpacker = NULL;

@@ -6,8 +6,8 @@
  * times.  So a few unpackers pass through the archive, one after the other, and the work does not
  * grow with the square of the number of members.  A pipe has one unpacker.
  */
-#ifndef UTILS_INPUT_MEMBERS_H
-#define UTILS_INPUT_MEMBERS_H
+#ifndef LOAD_INPUT_MEMBERS_H
+#define LOAD_INPUT_MEMBERS_H
 
 #include "ftk/unpack.h"
 

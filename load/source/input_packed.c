@@ -26,7 +26,7 @@ enum {
 
 struct packed {
     struct input_members members;
-    struct utils_input_options options;
+    struct load_input_options options;
     const struct input_source_ops *text; /* the text source, perhaps with folders */
     struct ftk_buffer path;              /* of the member, behind that of the archive */
     void *reader;                        /* of the member options.member_index */
@@ -62,7 +62,7 @@ name_shown(const struct packed *packed)
 static ftk_status
 member_status(const struct packed *packed, ftk_status status)
 {
-    return packed->member.archive != NULL ? utils_error_at(status, "%s", name_shown(packed))
+    return packed->member.archive != NULL ? load_error_at(status, "%s", name_shown(packed))
                                           : status;
 }
 
@@ -107,7 +107,7 @@ member_seek(struct packed *packed, uint64_t index)
 static ftk_status
 member_open(struct packed *packed, struct ftk_span memo)
 {
-    struct utils_input_options options = packed->options;
+    struct load_input_options options = packed->options;
 
     packed->text->close(packed->reader);
     options.folders = (const char *)packed->path.bytes;
@@ -315,11 +315,11 @@ static bool
 packed_recognizes(const char *name, struct ftk_span head)
 {
     (void)name;
-    return ftk_unpack_detect(utils_archive_formats, head) != NULL;
+    return ftk_unpack_detect(load_archive_formats, head) != NULL;
 }
 
 static ftk_status
-packed_open(int fd, const struct utils_input_options *options, struct ftk_span memo,
+packed_open(int fd, const struct load_input_options *options, struct ftk_span memo,
             void **reader_out)
 {
     struct packed *packed = *reader_out = calloc(1, sizeof(*packed));

@@ -15,8 +15,8 @@
  * The loader has one reader open at a time, and calls it from one thread.  It adds the name of the
  * file to every error.  A reader adds the row and the column.
  */
-#ifndef UTILS_INPUT_SOURCE_H
-#define UTILS_INPUT_SOURCE_H
+#ifndef LOAD_INPUT_SOURCE_H
+#define LOAD_INPUT_SOURCE_H
 
 #include "ftk/buffer.h"
 #include "load/text/kiln_input.h"
@@ -42,7 +42,7 @@ struct input_source_ops {
      *
      * `memo` is empty, or what `describe` wrote for the same file and options.
      */
-    ftk_status (*open)(int fd, const struct utils_input_options *options, struct ftk_span memo,
+    ftk_status (*open)(int fd, const struct load_input_options *options, struct ftk_span memo,
                        void **reader_out);
     void (*close)(void *reader); /* NULL is fine */
 
@@ -52,7 +52,7 @@ struct input_source_ops {
     /* Give the columns to load_fit.  The reader borrows the target until `close`. */
     ftk_status (*bind)(void *reader, kiln_txn *txn, struct load_target *target);
 
-    /* As utils_input_next.  `txn` changes between calls when the loader commits. */
+    /* As load_input_next.  `txn` changes between calls when the loader commits. */
     ftk_status (*next)(void *reader, kiln_txn *txn, const kiln_record **record_out,
                        uint64_t *id_out);
 
@@ -64,7 +64,7 @@ struct input_source_ops {
      * cheap, such as whole row groups.  The loader reads and drops the rest. */
     ftk_status (*skip)(void *reader, struct input_position position, uint64_t *rows_out);
 
-    /* After `bind`: as utils_input_report, utils_input_report_json and utils_input_notes. */
+    /* After `bind`: as load_input_report, load_input_report_json and load_input_notes. */
     void (*report)(const void *reader, FILE *out);
     json_t *(*report_json)(const void *reader);
     void (*notes)(const void *reader, FILE *out);

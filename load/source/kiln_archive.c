@@ -425,9 +425,9 @@ zip_next(struct ftk_unpack_layer *layer, const char **name_out)
 #define FORMAT(...) (&(const struct ftk_unpack_format){__VA_ARGS__, reader_close})
 #define STREAM(name) FORMAT(#name, name##_detect, stream_open, stream_read, NULL)
 
-const struct ftk_unpack_format *const utils_stream_formats[] = {STREAM(zstd), STREAM(xz),
-                                                                STREAM(bzip2), NULL};
-const struct ftk_unpack_format *const utils_archive_formats[] = {
+const struct ftk_unpack_format *const load_stream_formats[] = {STREAM(zstd), STREAM(xz),
+                                                               STREAM(bzip2), NULL};
+const struct ftk_unpack_format *const load_archive_formats[] = {
     STREAM(zstd),
     STREAM(xz),
     STREAM(bzip2),

@@ -5,14 +5,14 @@
  * libarchive is loaded at the first use, because it brings libxml2 and ICU, which would slow the
  * start of every command.
  */
-#ifndef UTILS_KILN_ARCHIVE_H
-#define UTILS_KILN_ARCHIVE_H
+#ifndef LOAD_KILN_ARCHIVE_H
+#define LOAD_KILN_ARCHIVE_H
 
 #include "ftk/unpack.h"
 
 /* For ftk_unpack_options.formats. */
-extern const struct ftk_unpack_format *const utils_archive_formats[];
+extern const struct ftk_unpack_format *const load_archive_formats[];
 /* The same without zip and tar. */
-extern const struct ftk_unpack_format *const utils_stream_formats[];
+extern const struct ftk_unpack_format *const load_stream_formats[];
 
 #endif

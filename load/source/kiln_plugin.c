@@ -22,7 +22,7 @@ enum { SOCKET_BYTES = 4 << 20 }; /* the system may allow less */
 
 /* Arrow's libraries take long to load, so the files of a load share a process.  Threads of kilnd do
  * not use this. */
-static struct utils_plugin idle;
+static struct load_plugin idle;
 
 static ftk_status
 missing(void)
@@ -93,19 +93,19 @@ plugin_spawn(int socket, pid_t *pid_out)
 static void
 idle_stop(void)
 {
-    utils_plugin_stop(&idle, false);
+    load_plugin_stop(&idle, false);
 }
 
 ftk_status
-utils_plugin_start(uint64_t memory_bytes, struct utils_plugin *plugin_out)
+load_plugin_start(uint64_t memory_bytes, struct load_plugin *plugin_out)
 {
     int sockets[2];
     ftk_status rc;
 
-    *plugin_out = (struct utils_plugin){0};
+    *plugin_out = (struct load_plugin){0};
     if (idle.pid != 0 && idle.memory_bytes == memory_bytes) {
         *plugin_out = idle;
-        idle = (struct utils_plugin){0};
+        idle = (struct load_plugin){0};
         return FTK_OK;
     }
     if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, sockets) != 0)
@@ -117,12 +117,12 @@ utils_plugin_start(uint64_t memory_bytes, struct utils_plugin *plugin_out)
     if (rc != FTK_OK)
         close(sockets[0]);
     else
-        *plugin_out = (struct utils_plugin){plugin_out->pid, sockets[0], memory_bytes};
+        *plugin_out = (struct load_plugin){plugin_out->pid, sockets[0], memory_bytes};
     return rc;
 }
 
 void
-utils_plugin_stop(struct utils_plugin *plugin, bool is_idle)
+load_plugin_stop(struct load_plugin *plugin, bool is_idle)
 {
     static bool stops_at_exit;
 
@@ -138,12 +138,12 @@ utils_plugin_stop(struct utils_plugin *plugin, bool is_idle)
         while (waitpid(plugin->pid, NULL, 0) < 0 && errno == EINTR)
             continue;
     }
-    *plugin = (struct utils_plugin){0};
+    *plugin = (struct load_plugin){0};
 }
 
-/* The process has closed its socket without a message.  It stays for utils_plugin_stop. */
+/* The process has closed its socket without a message.  It stays for load_plugin_stop. */
 static ftk_status
-ending_explain(const struct utils_plugin *plugin)
+ending_explain(const struct load_plugin *plugin)
 {
     siginfo_t info = {0};
 
@@ -159,7 +159,7 @@ ending_explain(const struct utils_plugin *plugin)
 }
 
 ftk_status
-utils_plugin_receive(struct utils_plugin *plugin, struct parquet_message **message_out)
+load_plugin_receive(struct load_plugin *plugin, struct parquet_message **message_out)
 {
     const ftk_status rc =
         parquet_message_receive(plugin->socket, load_interrupt_status, message_out);
@@ -168,7 +168,7 @@ utils_plugin_receive(struct utils_plugin *plugin, struct parquet_message **messa
 }
 
 static ftk_status
-bytes_send(struct utils_plugin *plugin, struct ftk_span bytes, int descriptor)
+bytes_send(struct load_plugin *plugin, struct ftk_span bytes, int descriptor)
 {
     _Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(int))] = {0};
     struct parquet_message *message;
@@ -194,7 +194,7 @@ bytes_send(struct utils_plugin *plugin, struct ftk_span bytes, int descriptor)
         } else if (errno == EINTR) {
             rc = load_interrupt_status();
         } else if (errno == EPIPE || errno == ECONNRESET) {
-            while ((rc = utils_plugin_receive(plugin, &message)) == FTK_OK)
+            while ((rc = load_plugin_receive(plugin, &message)) == FTK_OK)
                 parquet_message_release(message);
         } else {
             rc = FTK_FAIL(FTK_IO, "cannot write to the plug-in: %s", strerror(errno));
@@ -204,14 +204,14 @@ bytes_send(struct utils_plugin *plugin, struct ftk_span bytes, int descriptor)
 }
 
 ftk_status
-utils_plugin_send(struct utils_plugin *plugin, struct ftk_span bytes)
+load_plugin_send(struct load_plugin *plugin, struct ftk_span bytes)
 {
     return bytes_send(plugin, bytes, -1);
 }
 
 ftk_status
-utils_plugin_request(struct utils_plugin *plugin, enum parquet_kind kind,
-                     struct parquet_request request, int descriptor)
+load_plugin_request(struct load_plugin *plugin, enum parquet_kind kind,
+                    struct parquet_request request, int descriptor)
 {
     const struct {
         struct parquet_header header;

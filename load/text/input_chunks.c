@@ -60,7 +60,7 @@ input__advance(struct input_place place, struct ftk_text text, char line_end)
 }
 
 struct input_place
-input__locate(struct utils_input *input, size_t offset)
+input__locate(struct load_input *input, size_t offset)
 {
     const struct input_chunk *chunk = &input->chunks[input->current];
     struct ftk_text text;
@@ -85,12 +85,12 @@ ftk_status
 input__fail_at(ftk_status status, struct input_place place)
 {
     if (place.column == 0)
-        return utils_error_at(status, "record %" PRIu64, place.line);
-    return utils_error_at(status, "line %" PRIu64 ", column %" PRIu64, place.line, place.column);
+        return load_error_at(status, "record %" PRIu64, place.line);
+    return load_error_at(status, "line %" PRIu64 ", column %" PRIu64, place.line, place.column);
 }
 
 ftk_status
-input__not_utf8(const struct utils_input *input, char byte)
+input__not_utf8(const struct load_input *input, char byte)
 {
     return FTK_FAIL(FTK_INVALID, "the text is not UTF-8 (byte 0x%02x); %s", (uint8_t)byte,
                     input->decoder.marked
@@ -99,7 +99,7 @@ input__not_utf8(const struct utils_input *input, char byte)
 }
 
 ftk_status
-input__too_long(const struct utils_input *input, ftk_status status)
+input__too_long(const struct load_input *input, ftk_status status)
 {
     char limit[FTK_NUMBER_TEXT_MAX];
 
@@ -115,13 +115,13 @@ input__too_long(const struct utils_input *input, ftk_status status)
 }
 
 bool
-input__counts_records(const struct utils_input *input)
+input__counts_records(const struct load_input *input)
 {
-    return input->reshape.active && input->reshape.orient > UTILS_INPUT_ORIENT_RECORDS;
+    return input->reshape.active && input->reshape.orient > LOAD_INPUT_ORIENT_RECORDS;
 }
 
 const char *
-utils_input_line_unit(const struct utils_input *input)
+load_input_line_unit(const struct load_input *input)
 {
     return input__counts_records(input) ? "record" : "line";
 }
@@ -129,20 +129,20 @@ utils_input_line_unit(const struct utils_input *input)
 /* ---- reading --------------------------------------------------------------------------------- */
 
 bool
-input__ended(const struct utils_input *input)
+input__ended(const struct load_input *input)
 {
     return input->reshape.active ? input->reshape.ended : input->decoder.ended;
 }
 
 struct ftk_text
-input__pending(const struct utils_input *input)
+input__pending(const struct load_input *input)
 {
     return (struct ftk_text){(const char *)input->pending.bytes + input->taken,
                              input->pending.size - input->taken};
 }
 
 ftk_status
-input__fill(struct utils_input *input, size_t size, bool once)
+input__fill(struct load_input *input, size_t size, bool once)
 {
     struct ftk_buffer *pending = &input->pending;
     ftk_status rc = FTK_OK;
@@ -171,7 +171,7 @@ input__fill(struct utils_input *input, size_t size, bool once)
 }
 
 void
-input__skip(struct utils_input *input, size_t size)
+input__skip(struct load_input *input, size_t size)
 {
     struct ftk_text text = {input__pending(input).bytes, size};
 
@@ -183,7 +183,7 @@ input__skip(struct utils_input *input, size_t size)
 /* Read at least one whole record.  *size_out is the size of the whole records, also after an
  * error, which comes after them. */
 static ftk_status
-records_read(struct utils_input *input, size_t window, size_t *size_out, bool *last_out)
+records_read(struct load_input *input, size_t window, size_t *size_out, bool *last_out)
 {
     size_t limit = (size_t)input->options.record_bytes_max;
     bool prompt = input->options.batch != 0;
@@ -310,7 +310,7 @@ out:
 static void
 records_parse(struct input_chunk *chunk, bool surveys)
 {
-    const struct utils_input *input = chunk->input;
+    const struct load_input *input = chunk->input;
     const char *before, *valid = (const char *)chunk->text.bytes + chunk->valid_size;
     struct input_run run;
     size_t singles = 0;
@@ -403,7 +403,7 @@ chunk_reset(struct input_chunk *chunk)
 /* Move pending text to an empty buffer with space for it.  If a rewind must read the input again
  * anyway, the buffers are exchanged, and only the rest of the pending text is copied. */
 static void
-pending_move(struct utils_input *input, size_t size, struct ftk_buffer *to)
+pending_move(struct load_input *input, size_t size, struct ftk_buffer *to)
 {
     const struct ftk_buffer pending = input->pending;
 
@@ -424,7 +424,7 @@ pending_move(struct utils_input *input, size_t size, struct ftk_buffer *to)
 
 /* Give a chunk the next records.  After the last ones chunk->end stays NULL. */
 static void
-chunk_read(struct utils_input *input, struct input_chunk *chunk)
+chunk_read(struct load_input *input, struct input_chunk *chunk)
 {
     size_t size = 0;
     ftk_status rc;
@@ -457,7 +457,7 @@ chunk_read(struct utils_input *input, struct input_chunk *chunk)
 /* Read the chunks up to `last`, unless the earlier ones have too much text.  With `oldest`, only
  * wait for other threads to do so, and no longer than until that chunk is filled. */
 static void
-chunks_read(struct utils_input *input, const struct input_chunk *last,
+chunks_read(struct load_input *input, const struct input_chunk *last,
             const struct input_chunk *oldest)
 {
     ftk_mutex_lock(&input->mutex);
@@ -483,7 +483,7 @@ chunks_read(struct utils_input *input, const struct input_chunk *last,
 
 /* Threads read a packed pipe.  Its earlier records and errors must not wait for later text. */
 static bool
-may_stall(const struct utils_input *input)
+may_stall(const struct load_input *input)
 {
     return input->source.fd_start < 0 && !input->caller_reads;
 }
@@ -493,7 +493,7 @@ static void
 chunk_fill(void *context, struct ftk_task *task, uint32_t thread)
 {
     struct input_chunk *chunk = (void *)task;
-    struct utils_input *input = context;
+    struct load_input *input = context;
     const struct input_chunk *oldest =
         thread == 0 && may_stall(input) && chunk->number % input->chunk_count != input->current
             ? &input->chunks[input->current]
@@ -515,11 +515,11 @@ chunk_finish(void *input, struct ftk_task *task, uint32_t thread)
 {
     (void)thread;
     records_block_finish(&((struct input_chunk *)(void *)task)->block,
-                         &((struct utils_input *)input)->blocks, task->first_item);
+                         &((struct load_input *)input)->blocks, task->first_item);
 }
 
 static struct input_chunk *
-chunk_take(struct utils_input *input)
+chunk_take(struct load_input *input)
 {
     input->current = (size_t)(input->submitted % input->chunk_count);
     struct input_chunk *chunk = &input->chunks[input->current];
@@ -535,13 +535,13 @@ chunk_take(struct utils_input *input)
 }
 
 static bool
-takes_blocks(const struct utils_input *input)
+takes_blocks(const struct load_input *input)
 {
     return input->target != NULL && input->target->takes_blocks && !may_stall(input);
 }
 
 static void
-chunk_submit(struct utils_input *input, struct input_chunk *chunk, bool surveys)
+chunk_submit(struct load_input *input, struct input_chunk *chunk, bool surveys)
 {
     const bool prepares = !surveys && input->pipeline != NULL && takes_blocks(input);
 
@@ -567,7 +567,7 @@ chunk_submit(struct utils_input *input, struct input_chunk *chunk, bool surveys)
 /* The caller reads a plain pipe itself, and also a sample, which it ends.  A wait for a packed pipe
  * can be canceled.  A pipe that is loaded in batches is not read ahead. */
 static void
-chunks_start(struct utils_input *input, bool surveys)
+chunks_start(struct load_input *input, bool surveys)
 {
     const size_t threads = input->options.batch == 0 ? input->options.threads : 1;
     const size_t slots = kiln_buffer_limit(INPUT_CHUNKS_MAX * (size_t)SLOT_BYTES) / SLOT_BYTES;
@@ -594,7 +594,7 @@ chunks_start(struct utils_input *input, bool surveys)
 }
 
 static void
-chunks_stop(struct utils_input *input)
+chunks_stop(struct load_input *input)
 {
     if (input->chunk_count == 0)
         return;
@@ -606,7 +606,7 @@ chunks_stop(struct utils_input *input)
 }
 
 static ftk_status
-progress_report(const struct utils_input *input)
+progress_report(const struct load_input *input)
 {
     if (input->options.progress == NULL)
         return FTK_OK;
@@ -616,7 +616,7 @@ progress_report(const struct utils_input *input)
 
 /* Finish with the current chunk and wait for the next one. */
 static struct input_chunk *
-chunk_next(struct utils_input *input, bool surveys)
+chunk_next(struct load_input *input, bool surveys)
 {
     struct input_chunk *chunk = &input->chunks[input->current];
 
@@ -641,7 +641,7 @@ chunk_next(struct utils_input *input, bool surveys)
 
 /* The error that follows the records of the current chunk, with its place. */
 static ftk_status
-chunk_status(struct utils_input *input, const struct input_chunk *chunk)
+chunk_status(struct load_input *input, const struct input_chunk *chunk)
 {
     const struct ftk_error *error = chunk->error.status != FTK_OK ? &chunk->error : &chunk->failure;
     const struct ftk_text text = {(const char *)chunk->text.bytes, chunk->text.size};
@@ -669,7 +669,7 @@ chunk_status(struct utils_input *input, const struct input_chunk *chunk)
 }
 
 void
-input__chunks_release(struct utils_input *input)
+input__chunks_release(struct load_input *input)
 {
     chunks_stop(input);
     for (struct input_chunk *chunk = input->chunks; chunk < input->chunks + INPUT_CHUNKS_MAX;
@@ -691,9 +691,9 @@ input__chunks_release(struct utils_input *input)
 /* ---- the survey ------------------------------------------------------------------------------ */
 
 ftk_status
-input__survey(struct utils_input *input)
+input__survey(struct load_input *input)
 {
-    const struct utils_input_options *options = &input->options;
+    const struct load_input_options *options = &input->options;
     bool infers = options->infer || (options->create && input->format != INPUT_CSV);
     size_t sample = infers ? SAMPLE_BYTES : NOTE_SAMPLE_BYTES;
     struct input_chunk *chunk;
@@ -727,7 +727,7 @@ input__survey(struct utils_input *input)
 
 /* Decode a regular file again, until the text at `offset` is the start of the pending text. */
 static ftk_status
-file_reread(struct utils_input *input, uint64_t offset)
+file_reread(struct load_input *input, uint64_t offset)
 {
     ftk_status rc;
 
@@ -747,7 +747,7 @@ out:
 }
 
 ftk_status
-input__rewind(struct utils_input *input)
+input__rewind(struct load_input *input)
 {
     ftk_status rc = FTK_OK;
 
@@ -774,7 +774,7 @@ out:
 /* The chunk has stopped at a field that is not bound: survey the rest of it, and bind.  A record
  * that the survey cannot finish ends the conversion with the survey's error. */
 static ftk_status
-chunk_bind(struct utils_input *input, struct input_chunk *chunk, kiln_txn *txn)
+chunk_bind(struct load_input *input, struct input_chunk *chunk, kiln_txn *txn)
 {
     const char *at = chunk->at;
     uint64_t records = chunk->records;
@@ -805,7 +805,7 @@ has_misfit(const struct input_fields *fields)
 
 /* Make more rows available, after all of the current ones were returned. */
 static ftk_status
-rows_advance(struct utils_input *input, kiln_txn *txn)
+rows_advance(struct load_input *input, kiln_txn *txn)
 {
     struct input_chunk *chunk = &input->chunks[input->current];
     bool unbound = input->consuming && chunk->error.status == FTK_WOULDBLOCK;
@@ -845,8 +845,8 @@ out:
 }
 
 ftk_status
-utils_input_next(struct utils_input *input, kiln_txn *txn, const kiln_record **record_out,
-                 uint64_t *id_out)
+load_input_next(struct load_input *input, kiln_txn *txn, const kiln_record **record_out,
+                uint64_t *id_out)
 {
     struct input_chunk *chunk = &input->chunks[input->current];
     const struct input_row *row;
@@ -883,7 +883,7 @@ out:
 }
 
 uint64_t
-utils_input_line(struct utils_input *input)
+load_input_line(struct load_input *input)
 {
     const struct input_chunk *chunk = &input->chunks[input->current];
     const size_t *offsets = (const void *)chunk->offsets.bytes;

@@ -43,7 +43,7 @@ statement_find(struct ftk_text text)
 static ftk_status
 script_begin(struct input_head *head)
 {
-    struct utils_input *input = head->input;
+    struct load_input *input = head->input;
     const struct ftk_text text = input__pending(input), line = statement_find(text);
     const char *at = line.bytes, *end, *next;
     ftk_status rc = FTK_OK;
@@ -54,7 +54,7 @@ script_begin(struct input_head *head)
     end = at + line.size - strlen(STATEMENT_END);
     for (bool quoted = false; at < end && (quoted || at[-(at > line.bytes)] != '('); at++)
         quoted ^= *at == '"';
-    input->dialect.escape = UTILS_INPUT_ESCAPE_POSTGRES;
+    input->dialect.escape = LOAD_INPUT_ESCAPE_POSTGRES;
     input->dialect.script = true;
     if (input->options.fields == NULL)
         FTK_TRY(input__list_read(head, (struct ftk_text){at, (size_t)(end - at)}, true));
@@ -94,29 +94,28 @@ rows_end_in_crlf(struct ftk_text text, char separator)
 ftk_status
 input__copy_begin(struct input_head *head)
 {
-    struct utils_input *input = head->input;
-    const struct utils_input_options *options = &input->options;
+    struct load_input *input = head->input;
+    const struct load_input_options *options = &input->options;
     struct input_dialect *dialect = &input->dialect;
     const struct ftk_text text = input__pending(input);
     const char *second = text.bytes + strspn(text.bytes, "-\r\n");
     ftk_status rc = FTK_OK;
 
-    if ((options->infer || dialect->escape == UTILS_INPUT_ESCAPE_POSTGRES) &&
-        !options->skip_given &&
+    if ((options->infer || dialect->escape == LOAD_INPUT_ESCAPE_POSTGRES) && !options->skip_given &&
         (strncmp(second, " PostgreSQL database dump", 25) == 0 ||
          (strncmp(text.bytes, "COPY ", 5) == 0 && statement_find(text).bytes == text.bytes)))
         rc = script_begin(head);
     if (!input__is_copy(dialect))
         return rc;
     dialect->separator = (char)(options->separator != 0 ? options->separator : '\t');
-    dialect->quote = (char)(options->quote != 0 ? options->quote : UTILS_INPUT_NO_QUOTE);
+    dialect->quote = (char)(options->quote != 0 ? options->quote : LOAD_INPUT_NO_QUOTE);
     dialect->trim = false;
     dialect->marks = input->decoder.marked;
     if (memchr(text.bytes, '\n', text.size) != NULL)
         dialect->line_end = '\n';
     dialect->crlf =
-        dialect->escape == UTILS_INPUT_ESCAPE_MYSQL && rows_end_in_crlf(text, dialect->separator);
-    if (rc == FTK_OK && options->separator == UTILS_INPUT_SPACES)
+        dialect->escape == LOAD_INPUT_ESCAPE_MYSQL && rows_end_in_crlf(text, dialect->separator);
+    if (rc == FTK_OK && options->separator == LOAD_INPUT_SPACES)
         rc = FTK_FAIL(FTK_INVALID, "--escape postgres and mysql need one character as --separator");
     return rc;
 }
@@ -124,7 +123,7 @@ input__copy_begin(struct input_head *head)
 bool
 input__is_end_marker(const struct input_dialect *dialect, const char *at, const char *end)
 {
-    return dialect->escape == UTILS_INPUT_ESCAPE_POSTGRES && end - at >= 2 && at[0] == '\\' &&
+    return dialect->escape == LOAD_INPUT_ESCAPE_POSTGRES && end - at >= 2 && at[0] == '\\' &&
            at[1] == '.' && (at + 2 == end || at[2] == '\n' || at[2] == '\r');
 }
 
@@ -158,7 +157,7 @@ byte_take(const char **at, const char *end, unsigned base, size_t digits_max)
 char
 input__escape_take(const struct input_dialect *dialect, const char **at, const char *end)
 {
-    bool postgres = dialect->escape == UTILS_INPUT_ESCAPE_POSTGRES;
+    bool postgres = dialect->escape == LOAD_INPUT_ESCAPE_POSTGRES;
     const char *letters = postgres ? "bnrtfv" : "bnrt0Z";
     const char *values = postgres ? "\b\n\r\t\f\v" : "\b\n\r\t\0\x1a";
     const char *first = *at + 1, *letter;
@@ -201,7 +200,7 @@ input__copy_value(kiln_type type, struct ftk_text value)
 void
 input__escapes_observe(struct input_chunk *chunk, struct ftk_text text)
 {
-    const struct utils_input *input = chunk->input;
+    const struct load_input *input = chunk->input;
     const struct input_dialect *dialect = &input->dialect;
     const char *end = text.bytes + text.size, *escapes = "N\\bnrtfv0";
     const char *at = input->format == INPUT_CSV && !input->dumped && !input__is_copy(dialect)
@@ -213,7 +212,7 @@ input__escapes_observe(struct input_chunk *chunk, struct ftk_text text)
         escapes = "N";
     for (; at != NULL && at + 1 < end; at = memchr(at + 2, '\\', (size_t)(end - at) - 2)) {
         if ((at[1] == 'N' && input__is_null(input, (struct ftk_text){at, 2})) ||
-            (at[1] == '\\' && dialect->escape == UTILS_INPUT_ESCAPE_BACKSLASH))
+            (at[1] == '\\' && dialect->escape == LOAD_INPUT_ESCAPE_BACKSLASH))
             continue;
         if (at[1] == '0' || at[1] == '\t' || at[1] == '\n' || at[1] == '"')
             input__event(chunk, INPUT_EVENT_MYSQL_ESCAPE, at);
@@ -226,7 +225,7 @@ input__escapes_observe(struct input_chunk *chunk, struct ftk_text text)
 }
 
 static void
-booleans_note(const struct utils_input *input, FILE *out)
+booleans_note(const struct load_input *input, FILE *out)
 {
     for (uint32_t i = 0; i < input__field_count(&input->fields); i++) {
         const struct input_field *field = input__field(&input->fields, i);
@@ -241,7 +240,7 @@ booleans_note(const struct utils_input *input, FILE *out)
 }
 
 void
-input__escapes_note(const struct utils_input *input, FILE *out)
+input__escapes_note(const struct load_input *input, FILE *out)
 {
     const struct input_dialect *dialect = &input->dialect;
     const uint64_t *lines = input->event_lines;
@@ -257,7 +256,7 @@ input__escapes_note(const struct utils_input *input, FILE *out)
         input->options.separator == 0 &&
         strpbrk(input__field_name(&input->fields, input__field(&input->fields, 0)), ",;|") != NULL)
         fputs("note: the input has no tabs, and is read as one column; see --separator\n", out);
-    if (dialect->escape == UTILS_INPUT_ESCAPE_POSTGRES)
+    if (dialect->escape == LOAD_INPUT_ESCAPE_POSTGRES)
         booleans_note(input, out);
     if (dialect->crlf)
         fputs("note: rows are read as ending in CR LF, so the CR is no part of the last cell\n",

@@ -81,10 +81,10 @@ input__csv_cut(const struct input_dialect *dialect, struct ftk_text text)
 
     if (input__is_irregular(dialect))
         return input__irregular_cut(dialect, text);
-    if (dialect->quote != UTILS_INPUT_NO_QUOTE && memchr(at, dialect->quote, text.size) != NULL)
+    if (dialect->quote != LOAD_INPUT_NO_QUOTE && memchr(at, dialect->quote, text.size) != NULL)
         at = cut = blocks_cut(dialect, at, end);
     while (at < end) {
-        const char *quote = dialect->quote == UTILS_INPUT_NO_QUOTE
+        const char *quote = dialect->quote == LOAD_INPUT_NO_QUOTE
                                 ? NULL
                                 : memchr(at, dialect->quote, (size_t)(end - at));
         const char *line_end =
@@ -139,7 +139,7 @@ cell_take(const struct input_dialect *dialect, const char *at, const char *stop,
     while (FTK_UNLIKELY(is_blank(dialect, *at)) && dialect->trim)
         at++;
     cell->escaped = false;
-    cell->quoted = *at == dialect->quote && dialect->quote != UTILS_INPUT_NO_QUOTE;
+    cell->quoted = *at == dialect->quote && dialect->quote != LOAD_INPUT_NO_QUOTE;
     first = at + cell->quoted;
     if (cell->quoted) {
         last = quote_close(dialect->quote, first, end, &cell->escaped);
@@ -270,7 +270,7 @@ input__cell_text(const struct input_dialect *dialect, const struct input_cell *c
 static bool
 line_is_skipped(struct input_chunk *chunk, const struct input_split *split)
 {
-    const struct utils_input *input = chunk->input;
+    const struct load_input *input = chunk->input;
     const struct ftk_text text = split->cells[0].text;
     size_t blanks = 0, marks = 0;
 
@@ -345,7 +345,7 @@ FTK_INLINE void
 cell_observe(struct input_chunk *chunk, struct input_field *field, const struct input_cell *cell,
              struct ftk_text value)
 {
-    const struct utils_input *input = chunk->input;
+    const struct load_input *input = chunk->input;
     uint32_t allowed = input->readings;
 
     field->evidence.saw |= value.size > 0 ? INPUT_SAW_TEXT : INPUT_SAW_EMPTY;
@@ -366,11 +366,11 @@ cell_observe(struct input_chunk *chunk, struct input_field *field, const struct 
 }
 
 struct ftk_text
-input__guard_remove(const struct utils_input *input, struct ftk_text value)
+input__guard_remove(const struct load_input *input, struct ftk_text value)
 {
     const bool may_have_guards = input->dumped && !input->options.raw_text;
 
-    if (may_have_guards && utils_is_formula(value) && value.bytes[0] == '\'')
+    if (may_have_guards && load_is_formula(value) && value.bytes[0] == '\'')
         return (struct ftk_text){value.bytes + 1, value.size - 1};
     return value;
 }
@@ -378,7 +378,7 @@ input__guard_remove(const struct utils_input *input, struct ftk_text value)
 FTK_INLINE ftk_status
 cell_read(struct input_chunk *chunk, uint32_t index, const struct input_cell *cell)
 {
-    const struct utils_input *input = chunk->input;
+    const struct load_input *input = chunk->input;
     struct input_field *field = input__field(&chunk->fields, index);
     struct ftk_text value = cell->text;
 
@@ -394,12 +394,12 @@ cell_read(struct input_chunk *chunk, uint32_t index, const struct input_cell *ce
         (FTK_UNLIKELY(input->options.chosen != NULL) &&
          input__is_omitted(input, &chunk->fields, field)))
         return FTK_OK;
-    if (FTK_UNLIKELY(input->dialect.escape == UTILS_INPUT_ESCAPE_POSTGRES))
+    if (FTK_UNLIKELY(input->dialect.escape == LOAD_INPUT_ESCAPE_POSTGRES))
         value = input__copy_value(field->type, value);
     if (FTK_UNLIKELY(input->dumped))
         value = input__guard_remove(input, value);
     if (FTK_UNLIKELY(field->kind == INPUT_KEY_ID))
-        return value.size > 0 ? utils_id_read(value.bytes, value.size, &chunk->id) : FTK_OK;
+        return value.size > 0 ? load_id_read(value.bytes, value.size, &chunk->id) : FTK_OK;
     if (FTK_UNLIKELY(cell->quoted || !input->dialect.trim) &&
         (chunk->record == NULL || (field->type != KILN_TEXT && !field->widened)))
         value = blanks_trim(value);
@@ -470,7 +470,7 @@ out:
 FTK_INLINE ftk_status
 row_find(struct input_chunk *chunk, struct input_split *split)
 {
-    const struct utils_input *input = chunk->input;
+    const struct load_input *input = chunk->input;
     const struct input_dialect *dialect = &input->dialect;
     ftk_status rc = FTK_OK;
 
@@ -497,7 +497,7 @@ row_find(struct input_chunk *chunk, struct input_split *split)
 ftk_status
 input__csv_record(struct input_chunk *chunk)
 {
-    const struct utils_input *input = chunk->input;
+    const struct load_input *input = chunk->input;
     const uint32_t *columns = (const uint32_t *)(const void *)input->columns.bytes;
     const uint32_t *order = (const uint32_t *)(const void *)input->order.bytes;
     struct input_split split = {.capacity = input->columns.size / sizeof(*columns),

@@ -28,7 +28,7 @@ struct trial {
 };
 
 static const char *
-text_end(const struct utils_input *input)
+text_end(const struct load_input *input)
 {
     struct ftk_text text = input__pending(input);
 
@@ -38,7 +38,7 @@ text_end(const struct utils_input *input)
 /* ---- separator ------------------------------------------------------------------------------- */
 
 bool
-input__is_typed(const struct utils_input *input, struct ftk_text value)
+input__is_typed(const struct load_input *input, struct ftk_text value)
 {
     uint32_t saw = 0;
 
@@ -201,7 +201,7 @@ trial_is_plausible(const struct trial *trial, size_t width, bool one_column)
 static ftk_status
 separator_detect(struct input_head *head, size_t width, char *separator_out, char *doubtful_out)
 {
-    struct utils_input *input = head->input;
+    struct load_input *input = head->input;
     char best = 0, rival = 0;
     struct trial trial;
     size_t score = 0;
@@ -240,7 +240,7 @@ separator_detect(struct input_head *head, size_t width, char *separator_out, cha
 
 /* Excel's first line "sep=;".  Returns the separator, or 0. */
 static char
-separator_line_take(struct utils_input *input)
+separator_line_take(struct load_input *input)
 {
     struct ftk_text text = input__pending(input);
     size_t quotes = text.bytes[0] == '"', size = 5 + 2 * quotes;
@@ -260,7 +260,7 @@ separator_line_take(struct utils_input *input)
 static ftk_status
 separator_choose(struct input_head *head, char given, size_t width)
 {
-    struct utils_input *input = head->input;
+    struct load_input *input = head->input;
     bool guesses = input->options.infer && width == 0;
     char separator = given, doubtful = 0;
     struct trial trial;
@@ -273,7 +273,7 @@ separator_choose(struct input_head *head, char given, size_t width)
         if (trial.rows[0].count == 1 && input__aligned_detect(head))
             goto out;
     }
-    if (given == UTILS_INPUT_SPACES || (separator == 0 && input->options.infer && width != 1))
+    if (given == LOAD_INPUT_SPACES || (separator == 0 && input->options.infer && width != 1))
         if (input__spaces_detect(head, given != 0))
             goto out;
     if (separator == 0 && doubtful != 0 && doubtful != ',')
@@ -292,7 +292,7 @@ out:
 
 /* Remember a later row that looks like the header, in case the first one proves wrong. */
 static void
-likely_header_keep(struct utils_input *input, const struct trial *trial)
+likely_header_keep(struct load_input *input, const struct trial *trial)
 {
     size_t header = header_find(trial);
     const char *start = input__pending(input).bytes;
@@ -343,8 +343,8 @@ titles_are_doubtful(const struct trial *trial, size_t count)
 static ftk_status
 titles_skip(struct input_head *head, bool has_header)
 {
-    struct utils_input *input = head->input;
-    const struct utils_input_options *options = &input->options;
+    struct load_input *input = head->input;
+    const struct load_input_options *options = &input->options;
     const char *start = input__pending(input).bytes;
     char shown[INPUT_SHOWN_MAX];
     struct trial trial;
@@ -385,7 +385,7 @@ titles_skip(struct input_head *head, bool has_header)
 
 /* Read on until the pending text has a header and a row, however wide they are. */
 static ftk_status
-head_extend(struct utils_input *input)
+head_extend(struct load_input *input)
 {
     struct ftk_text text = input__pending(input);
     ftk_status rc = FTK_OK;
@@ -402,9 +402,9 @@ head_extend(struct utils_input *input)
 }
 
 ftk_status
-input__csv_begin(struct utils_input *input)
+input__csv_begin(struct load_input *input)
 {
-    const struct utils_input_options *options = &input->options;
+    const struct load_input_options *options = &input->options;
     struct input_head head = {.input = input};
     struct ftk_text text = input__pending(input);
     char separator;

@@ -242,7 +242,7 @@ input__classify(struct input_chunk *chunk, struct input_field *field, struct ftk
 }
 
 static void
-example_merge(struct utils_input *input, struct input_example *to, const struct input_example *from)
+example_merge(struct load_input *input, struct input_example *to, const struct input_example *from)
 {
     if (to->size == 0 && from->size > 0) {
         *to = *from;
@@ -251,7 +251,7 @@ example_merge(struct utils_input *input, struct input_example *to, const struct 
 }
 
 ftk_status
-input__evidence_merge(struct utils_input *input, struct input_chunk *chunk)
+input__evidence_merge(struct load_input *input, struct input_chunk *chunk)
 {
     ftk_status rc = FTK_OK;
     uint32_t index;
@@ -339,13 +339,13 @@ widened_append(struct input_chunk *chunk, struct input_field *field, struct ftk_
     if (value.size == 0 && field->base != KILN_TEXT)
         return FTK_OK;
     if (field->base != KILN_TEXT && convert_as(chunk, field, field->base, value, &item))
-        return utils_value_append(chunk->record, field->field, &item);
+        return load_value_append(chunk->record, field->field, &item);
     readings = input__readings(chunk->input, value, INPUT_AS_NUMBER(field->style), &saw);
     if (field->base != KILN_TEXT && readings != 0 &&
         convert_as(chunk, field,
                    (readings & INPUT_AS_INT(field->style)) != 0 ? KILN_INT : KILN_DOUBLE, value,
                    &item))
-        return utils_value_append(chunk->record, field->field, &item);
+        return load_value_append(chunk->record, field->field, &item);
     if (chunk->scratch.failed)
         return ftk_buffer_status(&chunk->scratch);
     return kiln_record_text(chunk->record, field->field, cell.bytes, cell.size);
@@ -370,7 +370,7 @@ input__append(struct input_chunk *chunk, struct input_field *field, struct ftk_t
             field->evidence.saw |= INPUT_SAW_TEXT; /* the survey may not have seen this cell */
             input__spelling_observe(&field->evidence, value, INPUT_AS_DOUBLE(field->style));
         }
-        return utils_value_append(chunk->record, field->field, &item);
+        return load_value_append(chunk->record, field->field, &item);
     }
     if (chunk->scratch.failed)
         return ftk_buffer_status(&chunk->scratch);

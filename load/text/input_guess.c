@@ -24,7 +24,7 @@ struct change {
 };
 
 struct search {
-    struct utils_input *input;
+    struct load_input *input;
     struct input_attempt kept;
     struct input_failure failure; /* of `kept` */
     struct ftk_error error;
@@ -59,7 +59,7 @@ has_cells(const struct input_dialect *dialect, struct ftk_text row)
 }
 
 void
-input__failure_keep(struct utils_input *input, enum input_cause cause, struct ftk_text row,
+input__failure_keep(struct load_input *input, enum input_cause cause, struct ftk_text row,
                     uint64_t line)
 {
     const struct input_dialect *dialect = &input->dialect;
@@ -85,7 +85,7 @@ input__failure_keep(struct utils_input *input, enum input_cause cause, struct ft
 /* ---- the changes that may help --------------------------------------------------------------- */
 
 /* Add a change, and return its options, which start as those of the kept attempt. */
-static struct utils_input_options *
+static struct load_input_options *
 change_add(struct search *search, bool must_pass, const char *condition)
 {
     struct change *change = &search->changes[search->change_count++];
@@ -98,19 +98,19 @@ change_add(struct search *search, bool must_pass, const char *condition)
 static void
 quotes_propose(struct search *search)
 {
-    const struct utils_input *input = search->input;
-    const struct utils_input_options *kept = &search->kept.options;
+    const struct load_input *input = search->input;
+    const struct load_input_options *kept = &search->kept.options;
     const bool is_plain_tsv = input->dialect.separator == '\t' && !input->header_quoted;
     const bool quotes = kept->quote == 0 && search->failure.cause != INPUT_CAUSE_CR;
-    struct utils_input_options *options;
+    struct load_input_options *options;
 
-    if (quotes && is_plain_tsv && input->source.given.escape == UTILS_INPUT_ESCAPE_DETECT)
-        change_add(search, false, NULL)->quote = UTILS_INPUT_NO_QUOTE;
-    if (kept->escape != UTILS_INPUT_ESCAPE_NONE)
-        change_add(search, false, NULL)->escape = UTILS_INPUT_ESCAPE_NONE;
+    if (quotes && is_plain_tsv && input->source.given.escape == LOAD_INPUT_ESCAPE_DETECT)
+        change_add(search, false, NULL)->quote = LOAD_INPUT_NO_QUOTE;
+    if (kept->escape != LOAD_INPUT_ESCAPE_NONE)
+        change_add(search, false, NULL)->escape = LOAD_INPUT_ESCAPE_NONE;
     if (quotes) {
         options = change_add(search, false, NULL);
-        options->quote = UTILS_INPUT_NO_QUOTE;
+        options->quote = LOAD_INPUT_NO_QUOTE;
         options->escape = input->source.given.escape;
     }
 }
@@ -119,14 +119,14 @@ quotes_propose(struct search *search)
 static void
 mysql_propose(struct search *search)
 {
-    const struct utils_input *input = search->input;
-    struct utils_input_options *options;
+    const struct load_input *input = search->input;
+    struct load_input_options *options;
 
     if (input->event_lines[INPUT_EVENT_MYSQL_ESCAPE] == 0 || input->dialect.gap != 0 ||
         input->event_lines[INPUT_EVENT_PLAIN_BACKSLASH] != 0)
         return;
     options = change_add(search, true, NULL);
-    options->escape = UTILS_INPUT_ESCAPE_MYSQL;
+    options->escape = LOAD_INPUT_ESCAPE_MYSQL;
     options->quote = input->source.given.quote;
     options->comment = input->source.given.comment;
     if (input->dialect.separator == '\t')
@@ -138,10 +138,10 @@ mysql_propose(struct search *search)
 static void
 widths_propose(struct search *search)
 {
-    const struct utils_input *input = search->input;
+    const struct load_input *input = search->input;
     const bool detects = search->kept.options.separator == 0;
     const bool is_long = search->failure.cause == INPUT_CAUSE_LONG_ROW;
-    struct utils_input_options *options;
+    struct load_input_options *options;
 
     mysql_propose(search);
     if (input->likely_skip > 0 && search->failure.line <= input->likely_skip + 1) {
@@ -150,7 +150,7 @@ widths_propose(struct search *search)
         options->skip = input->likely_skip;
     }
     if (detects && is_long && input->dialect.separator == '\t') /* aligned with several tabs */
-        change_add(search, true, NULL)->separator = UTILS_INPUT_SPACES;
+        change_add(search, true, NULL)->separator = LOAD_INPUT_SPACES;
     if (detects && input->columns.size == sizeof(uint32_t)) /* its values have commas */
         change_add(search, true, NULL)->separator = '\t';
     if (is_long)
@@ -174,8 +174,8 @@ comments_propose(struct search *search, const char *prefix)
 static void
 row_names_propose(struct search *search)
 {
-    const struct utils_input *input = search->input;
-    const struct utils_input_options *kept = &search->kept.options;
+    const struct load_input *input = search->input;
+    const struct load_input_options *kept = &search->kept.options;
     const bool has_header = kept->fields == NULL && !kept->no_header;
     const bool is_first_row = search->failure.line == input->body_place.line;
     const bool is_one_column = input->columns.size == sizeof(uint32_t) && !input->header_quoted;
@@ -189,12 +189,12 @@ row_names_propose(struct search *search)
 static void
 csv_propose(struct search *search)
 {
-    const struct utils_input *input = search->input;
+    const struct load_input *input = search->input;
     const struct input_failure *failure = &search->failure;
-    const struct utils_input_options *given = &input->source.given, *kept = &search->kept.options;
+    const struct load_input_options *given = &input->source.given, *kept = &search->kept.options;
     const bool is_width =
         failure->cause == INPUT_CAUSE_SHORT_ROW || failure->cause == INPUT_CAUSE_LONG_ROW;
-    struct utils_input_options *options;
+    struct load_input_options *options;
 
     if (input__is_copy(&input->dialect)) {
         if (is_width)
@@ -203,15 +203,15 @@ csv_propose(struct search *search)
     }
     if (failure->end_marker && input->dialect.separator == '\t') {
         options = change_add(search, false, NULL);
-        options->escape = UTILS_INPUT_ESCAPE_POSTGRES;
+        options->escape = LOAD_INPUT_ESCAPE_POSTGRES;
         options->quote = given->quote;
     }
     comments_propose(search, failure->comment != NULL ? failure->comment : input->head_comment);
     if (failure->cause == INPUT_CAUSE_NONE)
         return;
     if (failure->backslash && kept->escape == given->escape &&
-        kept->escape != UTILS_INPUT_ESCAPE_BACKSLASH)
-        change_add(search, false, NULL)->escape = UTILS_INPUT_ESCAPE_BACKSLASH;
+        kept->escape != LOAD_INPUT_ESCAPE_BACKSLASH)
+        change_add(search, false, NULL)->escape = LOAD_INPUT_ESCAPE_BACKSLASH;
     row_names_propose(search);
     if (input->dialect.gap != 0 && kept->separator == 0)
         change_add(search, true, "it is one column")->separator = '\t';
@@ -226,24 +226,24 @@ csv_propose(struct search *search)
 static void
 json_propose(struct search *search, ftk_status status)
 {
-    const struct utils_input *input = search->input;
-    const struct utils_input_options *kept = &search->kept.options;
-    struct utils_input_options *options;
+    const struct load_input *input = search->input;
+    const struct load_input_options *kept = &search->kept.options;
+    struct load_input_options *options;
 
     if (search->failure.cause == INPUT_CAUSE_ID && !search->kept.plain_ids) {
         (void)change_add(search, false, NULL);
         search->changes[search->change_count - 1].attempt.plain_ids = true;
     }
-    if (kept->member != NULL || kept->orient != UTILS_INPUT_ORIENT_DETECT)
+    if (kept->member != NULL || kept->orient != LOAD_INPUT_ORIENT_DETECT)
         return;
     if (input->shape.certain) {
         if (input->reshape.active) /* the rest of the input does not have the shape of its start */
-            change_add(search, true, NULL)->orient = UTILS_INPUT_ORIENT_RECORDS;
+            change_add(search, true, NULL)->orient = LOAD_INPUT_ORIENT_RECORDS;
     } else if (status == FTK_TOOBIG && input->format == INPUT_JSON_SEQUENCE &&
                search->failure.cause == INPUT_CAUSE_NONE && input->surveyed == 0) {
         search->shape = input->shape; /* of an object that is too long, or has too many keys */
-        if (search->shape.orient == UTILS_INPUT_ORIENT_DETECT)
-            search->shape.orient = UTILS_INPUT_ORIENT_INDEX;
+        if (search->shape.orient == LOAD_INPUT_ORIENT_DETECT)
+            search->shape.orient = LOAD_INPUT_ORIENT_INDEX;
         options = change_add(search, true, NULL);
         options->orient = search->shape.orient;
         options->member = search->shape.path[0] != 0 ? search->shape.path : NULL;
@@ -257,8 +257,8 @@ static void
 advice_write(const struct search *search, struct ftk_buffer *out)
 {
     static const char *const escapes[] = {"", "double", "backslash", "none", "postgres", "mysql"};
-    const struct utils_input_options *given = &search->input->source.given;
-    const struct utils_input_options *kept = &search->kept.options;
+    const struct load_input_options *given = &search->input->source.given;
+    const struct load_input_options *kept = &search->kept.options;
     char shape[INPUT_QUOTED_MAX + 32];
 
     if (kept->skip != given->skip)
@@ -272,7 +272,7 @@ advice_write(const struct search *search, struct ftk_buffer *out)
     if (kept->separator != given->separator) {
         if (kept->separator == '\t')
             ftk_buffer_printf(out, " --separator tab");
-        else if (kept->separator == UTILS_INPUT_SPACES)
+        else if (kept->separator == LOAD_INPUT_SPACES)
             ftk_buffer_printf(out, " --separator spaces");
         else
             ftk_buffer_printf(out, " --separator '%c'", kept->separator);
@@ -283,7 +283,7 @@ advice_write(const struct search *search, struct ftk_buffer *out)
         ftk_buffer_printf(out, " --short-rows");
     if (kept->long_rows != given->long_rows)
         ftk_buffer_printf(out, " --long-rows");
-    if (search->shape.orient != UTILS_INPUT_ORIENT_DETECT)
+    if (search->shape.orient != LOAD_INPUT_ORIENT_DETECT)
         ftk_buffer_printf(out, "%s", input__shape_options(shape, &search->shape));
     else if (kept->orient != given->orient)
         ftk_buffer_printf(out, " --orient records");
@@ -323,7 +323,7 @@ out:
 
 /* A first row with numbers or dates is a header only if one of its words stands above such values. */
 static ftk_status
-header_check(const struct utils_input *input)
+header_check(const struct load_input *input)
 {
     if (input->typed_header == 0 || input->repeats.typed || input->dumped)
         return FTK_OK;
@@ -345,7 +345,7 @@ header_check(const struct utils_input *input)
 /* The line that seems to be a comment, because it is the only column name or makes a column text.
  * Returns 0 if there is none. */
 static uint64_t
-comment_find(const struct utils_input *input)
+comment_find(const struct load_input *input)
 {
     const struct input_field *field = input__field(&input->fields, 0);
     const char *name = input__field_key(&input->fields, field).bytes;
@@ -361,7 +361,7 @@ comment_find(const struct utils_input *input)
 }
 
 static ftk_status
-comments_check(const struct utils_input *input)
+comments_check(const struct load_input *input)
 {
     if (!input->options.infer || input->options.comment != NULL)
         return FTK_OK;
@@ -379,7 +379,7 @@ comments_check(const struct utils_input *input)
 
 /* In TSV without quoting, two quotation marks may enclose whole rows by chance. */
 static ftk_status
-quoted_rows_check(const struct utils_input *input)
+quoted_rows_check(const struct load_input *input)
 {
     if (!input->options.infer || input->options.quote != 0)
         return FTK_OK;
@@ -399,7 +399,7 @@ quoted_rows_check(const struct utils_input *input)
 }
 
 static ftk_status
-readings_check(const struct utils_input *input)
+readings_check(const struct load_input *input)
 {
     ftk_status rc;
 
@@ -448,7 +448,7 @@ change_keep(struct search *search, const struct change *change)
 static bool
 round_run(struct search *search, ftk_status *status)
 {
-    struct utils_input *input = search->input;
+    struct load_input *input = search->input;
 
     search->failure = input->failure;
     ftk_error_copy(&search->error, *status);
@@ -471,7 +471,7 @@ round_run(struct search *search, ftk_status *status)
 }
 
 ftk_status
-input__guess(struct utils_input *input)
+input__guess(struct load_input *input)
 {
     struct search search = {.input = input, .kept.options = input->source.given};
     ftk_status rc = input__attempt(input, &search.kept);

@@ -20,7 +20,7 @@ name_take(struct input_head *head, const struct input_dialect *dialect,
 
     *type_out = 0;
     if (colon != NULL)
-        *type_out = utils_type_find(colon + 1, (size_t)(text.bytes + text.size - colon) - 1);
+        *type_out = load_type_find(colon + 1, (size_t)(text.bytes + text.size - colon) - 1);
     if (*type_out != 0)
         text.size = (size_t)(colon - text.bytes);
     ftk_buffer_clear(name);
@@ -107,7 +107,7 @@ name_invent(struct input_head *head, size_t column)
 static ftk_status
 column_add(struct input_head *head, kiln_type type, struct input_place place)
 {
-    struct utils_input *input = head->input;
+    struct load_input *input = head->input;
     size_t column = input->columns.size / sizeof(uint32_t) + 1;
     bool named = head->name.size > 0;
     struct input_field *field;
@@ -211,12 +211,12 @@ input__list_read(struct input_head *head, struct ftk_text list, bool spaced)
     FTK_TRY(columns_add(head, &dialect, &place));
 out:
     ftk_buffer_release(&padded);
-    return utils_error_at(rc, spaced ? "the columns of COPY" : "--fields");
+    return load_error_at(rc, spaced ? "the columns of COPY" : "--fields");
 }
 
 /* Pass over the line that underlines the header in the output of psql, sqlite3 and others. */
 static void
-rule_skip(struct utils_input *input)
+rule_skip(struct load_input *input)
 {
     const struct ftk_text text = input__pending(input);
     const char *next;
@@ -243,7 +243,7 @@ is_padded(const struct input_split *split)
 }
 
 static bool
-keeps_spaces(const struct utils_input *input)
+keeps_spaces(const struct load_input *input)
 {
     return input->options.keep_spaces || input->dumped || input__is_copy(&input->dialect);
 }
@@ -252,7 +252,7 @@ keeps_spaces(const struct utils_input *input)
 static void
 trim_choose(struct input_head *head)
 {
-    struct utils_input *input = head->input;
+    struct load_input *input = head->input;
 
     if (keeps_spaces(input))
         input->dialect.trim = false;
@@ -292,7 +292,7 @@ rows_pad_quotes(struct input_head *head)
 static void
 listed_header_skip(struct input_head *head)
 {
-    struct utils_input *input = head->input;
+    struct load_input *input = head->input;
     const uint32_t *columns = (const uint32_t *)(const void *)input->columns.bytes;
     struct ftk_text text = input__pending(input);
     struct input_place place = input->body_place;
@@ -330,7 +330,7 @@ listed_header_skip(struct input_head *head)
 static void
 dump_detect(struct input_head *head)
 {
-    struct utils_input *input = head->input;
+    struct load_input *input = head->input;
     bool typed = true;
     kiln_type type;
 
@@ -348,7 +348,7 @@ dump_detect(struct input_head *head)
 static void
 header_observe(const struct input_head *head)
 {
-    struct utils_input *input = head->input;
+    struct load_input *input = head->input;
     const struct input_cell *first = &head->split.cells[0];
     const char *name = input__field_name(&input->fields, input__field(&input->fields, 0));
     const uint64_t line = input->body_place.line;
@@ -373,7 +373,7 @@ header_observe(const struct input_head *head)
 static ftk_status
 header_read(struct input_head *head, struct ftk_text text)
 {
-    struct utils_input *input = head->input;
+    struct load_input *input = head->input;
     struct input_dialect dialect = input->dialect;
     struct ftk_text row = text;
     struct input_place place = input->body_place;
@@ -421,7 +421,7 @@ out:
  * Reading them in that order saves building each record twice.
  */
 static uint64_t
-column_rank(const struct utils_input *input, uint32_t column)
+column_rank(const struct load_input *input, uint32_t column)
 {
     const uint32_t index = ((const uint32_t *)(const void *)input->columns.bytes)[column];
     uint64_t rank = 0;
@@ -444,7 +444,7 @@ ranks_compare(const void *a, const void *b, void *input)
 }
 
 ftk_status
-input__order_choose(struct utils_input *input)
+input__order_choose(struct load_input *input)
 {
     uint32_t count = (uint32_t)(input->columns.size / sizeof(uint32_t));
     uint32_t *order = (uint32_t *)(void *)ftk_buffer_reserve(&input->order, input->columns.size);
@@ -461,7 +461,7 @@ input__order_choose(struct utils_input *input)
 static ftk_status
 surplus_add(struct input_head *head)
 {
-    struct utils_input *input = head->input;
+    struct load_input *input = head->input;
     ftk_status rc;
 
     ftk_buffer_clear(&head->name);
@@ -479,7 +479,7 @@ out:
 ftk_status
 input__header_read(struct input_head *head)
 {
-    struct utils_input *input = head->input;
+    struct load_input *input = head->input;
     ftk_status rc;
 
     if (input->options.fields == NULL && !input->dialect.script)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* load/text/input_internal.h -- what the files of the reader share; README.md has the terms. */
-#ifndef UTILS_INPUT_INTERNAL_H
-#define UTILS_INPUT_INTERNAL_H
+#ifndef LOAD_INPUT_INTERNAL_H
+#define LOAD_INPUT_INTERNAL_H
 
 #include <sys/types.h>
 
@@ -160,20 +160,20 @@ double input__quotient(uint64_t digits, size_t places);
 ftk_status input__dates_choose(const char *format, struct input_dates *dates_out);
 /* Whether the value is one of the words that commas separate in `list`, which may be NULL. */
 bool input__is_listed(const char *list, struct ftk_text value);
-bool input__is_null(const struct utils_input *input, struct ftk_text value);
+bool input__is_null(const struct load_input *input, struct ftk_text value);
 /* Those of the `wanted` readings that fit the value.  Adds to *saw. */
-uint32_t input__readings(const struct utils_input *input, struct ftk_text value, uint32_t wanted,
+uint32_t input__readings(const struct load_input *input, struct ftk_text value, uint32_t wanted,
                          uint32_t *saw);
 /* Those of the `wanted` readings under which a dump writes the value exactly like this. */
 uint32_t input__dump_readings(struct ftk_text value, uint32_t wanted, struct ftk_buffer *scratch);
 /* Convert a value to the field's type, which is no group.  item_out->data is borrowed from the
  * value or from `scratch`.  Returns false if the value does not fit. */
-bool input__convert(const struct utils_input *input, struct input_field *field,
+bool input__convert(const struct load_input *input, struct input_field *field,
                     struct ftk_text value, struct ftk_buffer *scratch, kiln_item *item_out);
 /* Whether a decimal of 18 digits or more would lose some of them as a double. */
 bool input__loses_digits(struct ftk_text value, enum ftk_decimal_style style);
 /* The error for a value that does not fit. */
-ftk_status input__misfit(const struct utils_input *input, const struct input_field *field,
+ftk_status input__misfit(const struct load_input *input, const struct input_field *field,
                          const char *name, struct ftk_text value);
 
 /* ---- spellings (input_spelling.c) ------------------------------------------------------------ */
@@ -252,7 +252,7 @@ struct input_chunk {
     _Alignas(128) struct ftk_task task; /* its items are its records */
     uint64_t number;                    /* in this pass */
     bool is_parsed, is_filled;          /* the latter: its first stage has ended */
-    const struct utils_input *input;
+    const struct load_input *input;
     struct input_fields fields; /* a private copy */
     struct ftk_buffer text;
     bool first, last, after_array;
@@ -308,27 +308,27 @@ input__observe(struct input_chunk *chunk, struct input_field *field, struct ftk_
 ftk_status input__append(struct input_chunk *chunk, struct input_field *field,
                          struct ftk_text value);
 /* Add the chunk's evidence to the reader's. */
-ftk_status input__evidence_merge(struct utils_input *input, struct input_chunk *chunk);
+ftk_status input__evidence_merge(struct load_input *input, struct input_chunk *chunk);
 
 /* Read until `size` bytes are pending or the input ends.  With `once`, one read is enough. */
-ftk_status input__fill(struct utils_input *input, size_t size, bool once);
+ftk_status input__fill(struct load_input *input, size_t size, bool once);
 /* Whether all of the text has been pending. */
-bool input__ended(const struct utils_input *input);
-struct ftk_text input__pending(const struct utils_input *input);
+bool input__ended(const struct load_input *input);
+struct ftk_text input__pending(const struct load_input *input);
 /* Pass over pending text that precedes the records. */
-void input__skip(struct utils_input *input, size_t size);
+void input__skip(struct load_input *input, size_t size);
 struct input_place input__advance(struct input_place place, struct ftk_text text, char line_end);
 /* The place of an offset in the chunk that the caller's thread is consuming. */
-struct input_place input__locate(struct utils_input *input, size_t offset);
+struct input_place input__locate(struct load_input *input, size_t offset);
 /* Put a place before the message of the last error. */
 ftk_status input__fail_at(ftk_status status, struct input_place place);
-ftk_status input__not_utf8(const struct utils_input *input, char byte);
-ftk_status input__too_long(const struct utils_input *input, ftk_status status);
+ftk_status input__not_utf8(const struct load_input *input, char byte);
+ftk_status input__too_long(const struct load_input *input, ftk_status status);
 
-ftk_status input__survey(struct utils_input *input);
+ftk_status input__survey(struct load_input *input);
 /* Stop all threads, and go back to the first record. */
-ftk_status input__rewind(struct utils_input *input);
-void input__chunks_release(struct utils_input *input);
+ftk_status input__rewind(struct load_input *input);
+void input__chunks_release(struct load_input *input);
 
 /* ---- CSV (input_csv.c, input_irregular.c) ---------------------------------------------------- */
 
@@ -345,7 +345,7 @@ struct input_dialect {
     bool script; /* pg_dump has written SQL around the rows */
 
     /* With any of these, input_irregular.c splits the rows. */
-    enum utils_input_escape escape;
+    enum load_input_escape escape;
     const char *comment; /* or NULL */
     size_t gap;          /* if not 0, so many blanks or a tab separate cells */
     const struct input_gutter *gutters;
@@ -355,13 +355,13 @@ struct input_dialect {
 static inline bool
 input__is_copy(const struct input_dialect *dialect)
 {
-    return dialect->escape >= UTILS_INPUT_ESCAPE_POSTGRES;
+    return dialect->escape >= LOAD_INPUT_ESCAPE_POSTGRES;
 }
 
 static inline bool
 input__has_backslashes(const struct input_dialect *dialect)
 {
-    return dialect->escape == UTILS_INPUT_ESCAPE_BACKSLASH || input__is_copy(dialect);
+    return dialect->escape == LOAD_INPUT_ESCAPE_BACKSLASH || input__is_copy(dialect);
 }
 
 /* Pass over the byte order marks with which joined files start. */
@@ -377,7 +377,7 @@ input__marks_skip(const struct input_dialect *dialect, const char *at, const cha
 static inline bool
 input__is_irregular(const struct input_dialect *dialect)
 {
-    return dialect->escape > UTILS_INPUT_ESCAPE_DOUBLE || dialect->comment != NULL ||
+    return dialect->escape > LOAD_INPUT_ESCAPE_DOUBLE || dialect->comment != NULL ||
            dialect->gap != 0;
 }
 
@@ -408,7 +408,7 @@ size_t input__csv_cut(const struct input_dialect *dialect, struct ftk_text text)
 /* Parse one well-formed cell of the field `index`, given with its quotes and blanks. */
 ftk_status input__csv_cell(struct input_chunk *chunk, uint32_t index, struct ftk_text written);
 /* A cell of a dump without the apostrophe that guards a formula.  Other cells stay as they are. */
-struct ftk_text input__guard_remove(const struct utils_input *input, struct ftk_text value);
+struct ftk_text input__guard_remove(const struct load_input *input, struct ftk_text value);
 /* Parse one record.  chunk->start is NULL afterwards if the chunk had no more. */
 ftk_status input__csv_record(struct input_chunk *chunk);
 
@@ -425,16 +425,16 @@ bool input__is_rule(struct ftk_text line);
 /* ---- the start of CSV (input_dialect.c, input_spaces.c, input_header.c) ---------------------- */
 
 struct input_head {
-    struct utils_input *input;
+    struct load_input *input;
     struct input_split split;
     struct ftk_buffer cells, cell, name;
     struct ftk_text borrowed; /* the header of another part; bytes NULL: the input has its own */
 };
 
 /* Detect the dialect, and consume the title rows and the header. */
-ftk_status input__csv_begin(struct utils_input *input);
+ftk_status input__csv_begin(struct load_input *input);
 /* Whether the text is a number, a date or a boolean. */
-bool input__is_typed(const struct utils_input *input, struct ftk_text value);
+bool input__is_typed(const struct load_input *input, struct ftk_text value);
 /* Set the dialect if blanks separate the cells, or if the user says so.  Returns whether it did. */
 bool input__spaces_detect(struct input_head *head, bool given);
 /* The same, but only for columns that are aligned under the first line. */
@@ -444,7 +444,7 @@ ftk_status input__list_read(struct input_head *head, struct ftk_text list, bool 
 /* Consume the header, if there is one, and complete the columns. */
 ftk_status input__header_read(struct input_head *head);
 /* Choose the order in which the cells of a row are read.  No chunk may be in flight. */
-ftk_status input__order_choose(struct utils_input *input);
+ftk_status input__order_choose(struct load_input *input);
 
 /* ---- the parts of an export (input_parts.c); only with options.parts ------------------------- */
 
@@ -454,10 +454,10 @@ ftk_status input__part_begin(struct input_head *head, char *separator_inout);
 /* After the header is read: complete input->part. */
 void input__part_describe(struct input_head *head);
 /* Whether a later part may give it a header.  input_parts_check then refuses it if none does. */
-bool input__part_may_follow(const struct utils_input *input);
+bool input__part_may_follow(const struct load_input *input);
 /* After the survey: add the part to the table.
  * Returns FTK_CONFLICT if it shows that a stored part was misread. */
-ftk_status input__part_join(struct utils_input *input);
+ftk_status input__part_join(struct load_input *input);
 
 /* ---- COPY text (input_copy.c) ---------------------------------------------------------------- */
 
@@ -473,7 +473,7 @@ bool input__end_marker_is_last(const struct input_dialect *dialect, struct ftk_t
 struct ftk_text input__copy_value(kiln_type type, struct ftk_text value);
 /* Record the events that show whether backslashes, which another dialect keeps, are escapes. */
 void input__escapes_observe(struct input_chunk *chunk, struct ftk_text text);
-void input__escapes_note(const struct utils_input *input, FILE *out);
+void input__escapes_note(const struct load_input *input, FILE *out);
 
 /* ---- joined files (input_joined.c) ----------------------------------------------------------- */
 
@@ -525,8 +525,8 @@ struct input_items input__items(struct ftk_text value, struct ftk_buffer *scratc
 bool input__items_next(struct input_items *items);
 /* Whether the current key is exactly this word. */
 bool input__key_is(const struct input_items *items, const char *word);
-ftk_status input__json_begin(struct utils_input *input);
-size_t input__json_cut(struct utils_input *input, struct ftk_text text);
+ftk_status input__json_begin(struct load_input *input);
+size_t input__json_cut(struct load_input *input, struct ftk_text text);
 ftk_status input__json_record(struct input_chunk *chunk);
 /* Parse a cell of CSV as the group of a field. */
 ftk_status input__json_group(struct input_chunk *chunk, uint32_t index, struct ftk_text text);
@@ -537,15 +537,15 @@ enum { INPUT_SHAPE_BYTES = 8 << 20 }; /* from which a shape is detected */
 
 /* Where one JSON value has its records. */
 struct input_shape {
-    enum utils_input_orient orient; /* UTILS_INPUT_ORIENT_DETECT: it has none */
-    char path[KILN_NAME_MAX + 1];   /* for --member, or "" */
-    bool certain;                   /* the value cannot well be one record */
+    enum load_input_orient orient; /* LOAD_INPUT_ORIENT_DETECT: it has none */
+    char path[KILN_NAME_MAX + 1];  /* for --member, or "" */
+    bool certain;                  /* the value cannot well be one record */
 };
 
 /* Find the records in the start of a value.  `scratch` may fail. */
 struct input_shape input__shape_find(struct ftk_text value, struct ftk_buffer *scratch);
 /* The orient of a value that is known to hold the records. */
-enum utils_input_orient input__orient_find(struct ftk_text value, struct ftk_buffer *scratch);
+enum load_input_orient input__orient_find(struct ftk_text value, struct ftk_buffer *scratch);
 /* Whether the first row of an array of arrays names the columns. */
 bool input__values_have_header(struct ftk_text value, struct ftk_buffer *scratch);
 /* The members "columns", "index" and "data" of the orient "split"; false if it is not that. */
@@ -554,7 +554,7 @@ bool input__split_find(struct ftk_text value, struct ftk_buffer *scratch, struct
 /* Rewrites the records of any shape as a sequence of objects, between decoder and pending text. */
 struct input_reshape {
     bool active, ended;
-    enum utils_input_orient orient;
+    enum load_input_orient orient;
     const char *key_name; /* of the field for the keys or the index; NULL: there is none */
     bool header;          /* of the orient "values" */
     uint64_t offset;      /* of the JSON in the decoded text */
@@ -563,33 +563,33 @@ struct input_reshape {
 };
 
 /* Take over the pending text, and move to the first record. */
-ftk_status input__reshape_begin(struct utils_input *input);
+ftk_status input__reshape_begin(struct load_input *input);
 /* Append about `size` bytes to the pending text. */
-ftk_status input__reshape_read(struct utils_input *input, size_t size);
+ftk_status input__reshape_read(struct load_input *input, size_t size);
 void input__reshape_release(struct input_reshape *reshape);
 
 /* ---- types (input_types.c) ------------------------------------------------------------------- */
 
 /* The type that the values suggest. */
-kiln_type input__type_infer(const struct utils_input *input, const struct input_field *field);
-ftk_status input__types_declare(struct utils_input *input);
+kiln_type input__type_infer(const struct load_input *input, const struct input_field *field);
+ftk_status input__types_declare(struct load_input *input);
 /* Whether --fields leaves out this column, or this key of a record. */
-bool input__is_omitted(const struct utils_input *input, const struct input_fields *fields,
+bool input__is_omitted(const struct load_input *input, const struct input_fields *fields,
                        struct input_field *field);
 /* Add the fields that have values, with the types that hold them. */
-ftk_status input__fields_describe(const struct utils_input *input, struct input_columns *columns);
+ftk_status input__fields_describe(const struct load_input *input, struct input_columns *columns);
 /* Discard the type and the evidence of each field that has met a value that does not fit. */
-void input__misfits_unbind(struct utils_input *input);
+void input__misfits_unbind(struct load_input *input);
 /* Bind every field that has a value and is not bound yet. */
-ftk_status input__fields_bind(struct utils_input *input, kiln_txn *txn);
+ftk_status input__fields_bind(struct load_input *input, kiln_txn *txn);
 
 /* ---- the reader ------------------------------------------------------------------------------ */
 
 /* Whether the name of the file ends so, apart from an ending such as ".gz". */
-bool input__has_extension(const struct utils_input *input, const char *extension);
+bool input__has_extension(const struct load_input *input, const char *extension);
 
 /* Whether places count records, because the text has been rewritten with one on each line. */
-bool input__counts_records(const struct utils_input *input);
+bool input__counts_records(const struct load_input *input);
 /* `word` and `suffix` as one word of the shell, for an option in a message.  Returns `quoted`. */
 const char *input__quote(char quoted[INPUT_QUOTED_MAX], const char *word, const char *suffix);
 
@@ -599,7 +599,7 @@ const char *input__shape_options(char options[INPUT_QUOTED_MAX + 32],
 
 /* The options of one attempt to read the input: the user's, or those that may become advice. */
 struct input_attempt {
-    struct utils_input_options options;
+    struct load_input_options options;
     bool plain_ids; /* "$id" and "$version" are ordinary fields */
     bool surveyed;  /* the caller has the outcome of an earlier survey */
 };
@@ -614,16 +614,16 @@ struct input_failure {
 };
 
 /* Start the decoder again at the first byte. */
-ftk_status input__decoder_open(struct utils_input *input);
-/* As utils_input_open, but it reads nothing (kiln_input.c). */
-ftk_status input__create(int fd, const struct utils_input_options *options,
-                         struct utils_input **input_out);
+ftk_status input__decoder_open(struct load_input *input);
+/* As load_input_open, but it reads nothing (kiln_input.c). */
+ftk_status input__create(int fd, const struct load_input_options *options,
+                         struct load_input **input_out);
 /* Start again from the first byte, and run the survey (kiln_input.c). */
-ftk_status input__attempt(struct utils_input *input, const struct input_attempt *attempt);
+ftk_status input__attempt(struct load_input *input, const struct input_attempt *attempt);
 /* Survey the input, or refuse it with the options that read it (input_guess.c). */
-ftk_status input__guess(struct utils_input *input);
+ftk_status input__guess(struct load_input *input);
 /* Describe the row that an attempt has failed at. */
-void input__failure_keep(struct utils_input *input, enum input_cause cause, struct ftk_text row,
+void input__failure_keep(struct load_input *input, enum input_cause cause, struct ftk_text row,
                          uint64_t line);
 /* The usual comment prefix that the text starts with, or NULL. */
 const char *input__comment_prefix(struct ftk_text text);
@@ -632,7 +632,7 @@ enum input_format { INPUT_CSV, INPUT_JSON_SEQUENCE, INPUT_JSON_ARRAY };
 
 /* What stays the same in all attempts. */
 struct input_source {
-    struct utils_input_options given;
+    struct load_input_options given;
     int fd;
     off_t fd_start; /* -1: not a regular file */
     uint64_t fd_bytes;
@@ -640,11 +640,11 @@ struct input_source {
     struct ftk_decoder_replay replay; /* of a pipe */
 };
 
-struct utils_input {
+struct load_input {
     struct input_source source;
 
     /* Constant while threads run. */
-    struct utils_input_options options;
+    struct load_input_options options;
     bool plain_ids;
     enum input_format format;
     struct input_dialect dialect;

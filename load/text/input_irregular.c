@@ -57,9 +57,9 @@ ends_row(const struct scan *scan, const char *at)
     const struct input_dialect *dialect = scan->dialect;
 
     if (at < scan->end && *at == '\r' && dialect->line_end == '\n') {
-        if (dialect->escape == UTILS_INPUT_ESCAPE_NONE)
+        if (dialect->escape == LOAD_INPUT_ESCAPE_NONE)
             return at + 1 == scan->end || at[1] == '\n' || at[1] == '\r';
-        if (dialect->escape == UTILS_INPUT_ESCAPE_MYSQL)
+        if (dialect->escape == LOAD_INPUT_ESCAPE_MYSQL)
             return dialect->crlf && at + 1 < scan->end && at[1] == '\n';
     }
     return at == scan->end || (*at == '\n' && !dialect->crlf) || *at == '\r';
@@ -146,9 +146,9 @@ cell_take(const struct scan *scan, const char *at, struct input_cell *cell)
     size_t inner;
 
     *cell = (struct input_cell){.start = at};
-    if (first < scan->end && *first == dialect->quote && dialect->quote != UTILS_INPUT_NO_QUOTE) {
+    if (first < scan->end && *first == dialect->quote && dialect->quote != LOAD_INPUT_NO_QUOTE) {
         last = quote_find(scan, first + 1, &cell->escaped);
-        if (dialect->escape == UTILS_INPUT_ESCAPE_NONE &&
+        if (dialect->escape == LOAD_INPUT_ESCAPE_NONE &&
             (last == NULL ? !scan->open : !ends_cell(scan, blanks_skip(scan, last + 1)))) {
             cell->escaped = false;
             last = loose_quote_find(scan, first + 1, &inner);

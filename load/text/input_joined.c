@@ -25,7 +25,7 @@ cells_are_equal(const struct input_cell *a, const struct input_cell *b)
 static bool
 rows_are_typed(struct input_head *head, const struct input_cell *names, size_t count)
 {
-    const struct utils_input *input = head->input;
+    const struct load_input *input = head->input;
     const struct ftk_text text = input__pending(input);
     struct input_split *split = &head->split;
 
@@ -77,7 +77,7 @@ has_year_series(const struct input_cell *names, size_t count)
 static bool
 names_are_periods(struct input_head *head, const struct input_cell *names, size_t count)
 {
-    const struct utils_input *input = head->input;
+    const struct load_input *input = head->input;
     const struct ftk_text text = input__pending(input);
     const bool has_years = has_year_series(names, count);
     struct input_split *split = &head->split;
@@ -111,7 +111,7 @@ names_are_periods(struct input_head *head, const struct input_cell *names, size_
 
 /* input_runs.c asks for a cell without any blanks, quotes and separators at its edges. */
 static void
-filter_add(struct utils_input *input, struct ftk_text name)
+filter_add(struct load_input *input, struct ftk_text name)
 {
     const char edges[] = {' ', '\t', '\r', input->dialect.separator, input->dialect.quote};
     struct ftk_text bare = name;
@@ -128,7 +128,7 @@ ftk_status
 input__header_keep(struct input_head *head)
 {
     static const char padding[INPUT_PADDING];
-    struct utils_input *input = head->input;
+    struct load_input *input = head->input;
     struct input_repeats *repeats = &input->repeats;
     struct input_split split = {.capacity = input->columns.size / sizeof(uint32_t)};
     size_t size = repeats->text.size, words = 0;

@@ -69,7 +69,7 @@ shape_refuse(struct parser *parser, struct input_field *field, const char *shape
     return at_key(parser, FTK_FAIL(FTK_INVALID,
                                    "field '%.40s' is of type %s, which cannot hold %s; --type "
                                    "'%.40s:any' lets it hold every value",
-                                   name, utils_type_name(field->type), shape, name));
+                                   name, load_type_name(field->type), shape, name));
 }
 
 static ftk_status
@@ -274,7 +274,7 @@ exact_convert(struct parser *parser, const struct input_field *field, struct ftk
         return true;
     }
     if (any && own.type == KILN_DOUBLE) /* it may round an integer, whose literal is kept */
-        return utils_value_read(own.type, text.bytes, text.size, &chunk->scratch, item_out) ==
+        return load_value_read(own.type, text.bytes, text.size, &chunk->scratch, item_out) ==
                FTK_OK;
     return (own.type == KILN_INT || own.type == KILN_DOUBLE) &&
            input__convert(chunk->input, &own, text, &chunk->scratch, item_out);
@@ -303,13 +303,13 @@ exact_append(struct parser *parser, uint32_t index, struct ftk_text text, bool s
         FTK_TRY(mark_append(parser, index, KILN_MARK_NULL, text));
         literal = true;
     } else if (exact_convert(parser, field, text, string, &item)) {
-        FTK_TRY(utils_value_append(parser->chunk->record, field->field, &item));
+        FTK_TRY(load_value_append(parser->chunk->record, field->field, &item));
         literal = string ? item.type == KILN_DATETIME
                          : ftk_json_number_needs_literal(text) ||
                                (field->base == KILN_INT && is_kept_integer(&item, text));
     } else if (field->type == KILN_ANY) {
-        FTK_TRY(at_key(parser, utils_error_at(FTK_INVALID, "field '%.40s'",
-                                              input__field_name(&parser->chunk->fields, field))));
+        FTK_TRY(at_key(parser, load_error_at(FTK_INVALID, "field '%.40s'",
+                                             input__field_name(&parser->chunk->fields, field))));
     } else {
         FTK_TRY(field_await(field));
     }
@@ -408,10 +408,10 @@ tagged_read(struct parser *parser, uint32_t index, kiln_type tag)
         rc = at_key(parser, input__append(chunk, field, text));
         goto out;
     }
-    rc = utils_value_read(tag, text.bytes, text.size, &chunk->scratch, &item);
+    rc = load_value_read(tag, text.bytes, text.size, &chunk->scratch, &item);
     if (rc == FTK_OK)
-        rc = utils_value_append(chunk->record, field->field, &item);
-    rc = at_key(parser, utils_error_at(rc, "field '%s'", input__field_name(&chunk->fields, field)));
+        rc = load_value_append(chunk->record, field->field, &item);
+    rc = at_key(parser, load_error_at(rc, "field '%s'", input__field_name(&chunk->fields, field)));
 out:
     return rc;
 }
@@ -585,13 +585,13 @@ special_read(struct parser *parser, uint32_t index, enum object_kind kind, char 
                                        key, key));
     rc = token_read(parser, first, &text);
     if (rc == FTK_OK)
-        rc = utils_id_read(text.bytes, text.size, number);
+        rc = load_id_read(text.bytes, text.size, number);
     /* A dump writes a string only where a double would round the number.  .NET writes "1". */
     if (rc == FTK_OK && first == '"' && *number < INPUT_EXACT_MAX)
         rc = FTK_FAIL(FTK_INVALID, "an id below 2^53 is a number, not a string");
     if (rc == FTK_INVALID && (first == '"' || first == '{'))
         parser->chunk->cause = INPUT_CAUSE_ID;
-    return at_key(parser, utils_error_at(rc, "%s (a field of that name is written $%s)", key, key));
+    return at_key(parser, load_error_at(rc, "%s (a field of that name is written $%s)", key, key));
 }
 
 /* ---- objects --------------------------------------------------------------------------------- */

@@ -74,7 +74,7 @@ padding_add(struct ftk_buffer *buffer)
 
 /* Read once, and on until `size` bytes are unread.  A pipe in batches is not waited for. */
 static ftk_status
-raw_fill(struct utils_input *input, size_t size)
+raw_fill(struct load_input *input, size_t size)
 {
     struct input_reshape_state *state = input->reshape.state;
     ftk_status rc;
@@ -91,14 +91,14 @@ raw_fill(struct utils_input *input, size_t size)
 }
 
 static bool
-keeps_places(const struct utils_input *input)
+keeps_places(const struct load_input *input)
 {
-    return input->reshape.state->started && input->reshape.orient == UTILS_INPUT_ORIENT_RECORDS;
+    return input->reshape.state->started && input->reshape.orient == LOAD_INPUT_ORIENT_RECORDS;
 }
 
 /* Consume raw text.  Where places are kept, it is copied or becomes blanks. */
 static void
-raw_pass(struct utils_input *input, size_t size, bool copies)
+raw_pass(struct load_input *input, size_t size, bool copies)
 {
     struct input_reshape_state *state = input->reshape.state;
     const struct ftk_text text = {raw_text(state).bytes, size};
@@ -133,7 +133,7 @@ expected(const struct input_reshape_state *state, const char *what)
 
 /* Pass over white space, and get the next character; 0 at the end. */
 static ftk_status
-raw_peek(struct utils_input *input, char *next_out)
+raw_peek(struct load_input *input, char *next_out)
 {
     struct input_reshape_state *state = input->reshape.state;
     ftk_status rc = FTK_OK;
@@ -157,7 +157,7 @@ out:
 
 /* Read and validate the value at the start of the raw text.  It is not consumed. */
 static ftk_status
-value_read(struct utils_input *input, struct ftk_text *value_out)
+value_read(struct load_input *input, struct ftk_text *value_out)
 {
     struct input_reshape_state *state = input->reshape.state;
     size_t limit = (size_t)input->options.record_bytes_max;
@@ -189,7 +189,7 @@ value_read(struct utils_input *input, struct ftk_text *value_out)
 /* ---- records --------------------------------------------------------------------------------- */
 
 static void
-text_add(struct utils_input *input, struct ftk_text text)
+text_add(struct load_input *input, struct ftk_text text)
 {
     struct ftk_buffer *scratch = &input->reshape.state->scratch;
 
@@ -200,7 +200,7 @@ text_add(struct utils_input *input, struct ftk_text text)
 
 /* Start a record, with its key or index if `key` is not empty. */
 static void
-record_begin(struct utils_input *input, struct ftk_text key)
+record_begin(struct load_input *input, struct ftk_text key)
 {
     ftk_buffer_u8(&input->pending, '{');
     if (key.size == 0)
@@ -210,7 +210,7 @@ record_begin(struct utils_input *input, struct ftk_text key)
 }
 
 static void
-comma_add(struct utils_input *input)
+comma_add(struct load_input *input)
 {
     if (!input->pending.failed && input->pending.bytes[input->pending.size - 1] != '{')
         ftk_buffer_u8(&input->pending, ',');
@@ -218,7 +218,7 @@ comma_add(struct utils_input *input)
 
 /* `name` is a JSON value.  If it is no string or number, the field is named after its position. */
 static void
-member_add(struct utils_input *input, struct ftk_text name, size_t position, struct ftk_text value)
+member_add(struct load_input *input, struct ftk_text name, size_t position, struct ftk_text value)
 {
     comma_add(input);
     if (name.size > 2 && *name.bytes == '"')
@@ -232,7 +232,7 @@ member_add(struct utils_input *input, struct ftk_text name, size_t position, str
 }
 
 static void
-record_end(struct utils_input *input)
+record_end(struct load_input *input)
 {
     ftk_buffer_u8(&input->pending, '}');
     ftk_buffer_u8(&input->pending, (uint8_t)input->dialect.line_end);
@@ -240,7 +240,7 @@ record_end(struct utils_input *input)
 }
 
 static void
-keyed_write(struct utils_input *input, struct ftk_text value)
+keyed_write(struct load_input *input, struct ftk_text value)
 {
     struct input_reshape_state *state = input->reshape.state;
     struct ftk_json_scan json = {value.bytes + 1, value.bytes + value.size};
@@ -257,7 +257,7 @@ keyed_write(struct utils_input *input, struct ftk_text value)
 
 /* An array of cells, or a single value. */
 static void
-row_write(struct utils_input *input, struct ftk_text index, struct ftk_text row)
+row_write(struct load_input *input, struct ftk_text index, struct ftk_text row)
 {
     struct input_reshape_state *state = input->reshape.state;
     const struct ftk_text none = {"", 0},
@@ -303,7 +303,7 @@ counts_from_zero(struct input_items items)
 }
 
 static ftk_status
-columns_open(struct utils_input *input, struct ftk_text table)
+columns_open(struct load_input *input, struct ftk_text table)
 {
     struct input_reshape_state *state = input->reshape.state;
     struct input_items members = input__items(table, &state->scratch);
@@ -329,7 +329,7 @@ columns_open(struct utils_input *input, struct ftk_text table)
 }
 
 static ftk_status
-split_open(struct utils_input *input, struct ftk_text table)
+split_open(struct load_input *input, struct ftk_text table)
 {
     struct input_reshape_state *state = input->reshape.state;
     struct ftk_text parts[3];
@@ -348,7 +348,7 @@ split_open(struct utils_input *input, struct ftk_text table)
 
 /* The index becomes a field, unless it only counts the rows. */
 static ftk_status
-table_open(struct utils_input *input)
+table_open(struct load_input *input)
 {
     struct input_reshape *reshape = &input->reshape;
     const char *earlier = reshape->key_name;
@@ -358,8 +358,8 @@ table_open(struct utils_input *input)
     FTK_TRY(value_read(input, &table));
     reshape->key_name = "index";
     reshape->state->indexed = false;
-    FTK_TRY(reshape->orient == UTILS_INPUT_ORIENT_SPLIT ? split_open(input, table)
-                                                        : columns_open(input, table));
+    FTK_TRY(reshape->orient == LOAD_INPUT_ORIENT_SPLIT ? split_open(input, table)
+                                                       : columns_open(input, table));
     reshape->key_name = reshape->state->indexed ? reshape->key_name : earlier;
     reshape->state->table_size = table.size;
 out:
@@ -367,7 +367,7 @@ out:
 }
 
 static ftk_status
-columns_step(struct utils_input *input, bool *more_out)
+columns_step(struct load_input *input, bool *more_out)
 {
     struct input_reshape_state *state = input->reshape.state;
     struct column *columns = (struct column *)(void *)state->columns.bytes;
@@ -398,14 +398,14 @@ columns_step(struct utils_input *input, bool *more_out)
 }
 
 static ftk_status
-table_step(struct utils_input *input)
+table_step(struct load_input *input)
 {
     struct input_reshape_state *state = input->reshape.state;
     size_t size = state->table_size;
     ftk_status rc = FTK_OK;
     bool more;
 
-    if (input->reshape.orient == UTILS_INPUT_ORIENT_COLUMNS) {
+    if (input->reshape.orient == LOAD_INPUT_ORIENT_COLUMNS) {
         FTK_TRY(columns_step(input, &more));
     } else {
         more = input__items_next(&state->rows);
@@ -426,7 +426,7 @@ out:
 /* ---- the traversal --------------------------------------------------------------------------- */
 
 static ftk_status
-level_open(struct utils_input *input, char open, bool target, const char *rest)
+level_open(struct load_input *input, char open, bool target, const char *rest)
 {
     struct input_reshape_state *state = input->reshape.state;
 
@@ -457,7 +457,7 @@ records_have_key(struct ftk_text target, struct ftk_buffer *scratch)
 
 /* At the first target, decide how all of them are read. */
 static ftk_status
-orient_choose(struct utils_input *input, char open)
+orient_choose(struct load_input *input, char open)
 {
     struct input_reshape *reshape = &input->reshape;
     struct input_reshape_state *state = reshape->state;
@@ -466,12 +466,12 @@ orient_choose(struct utils_input *input, char open)
 
     if (input->options.batch == 0 && raw_text(state).size < sample)
         FTK_TRY(raw_fill(input, sample));
-    if (reshape->orient == UTILS_INPUT_ORIENT_DETECT)
+    if (reshape->orient == LOAD_INPUT_ORIENT_DETECT)
         reshape->orient = input__orient_find(raw_text(state), &state->scratch);
-    if (reshape->orient == UTILS_INPUT_ORIENT_INDEX && open == '{' && reshape->key_name == NULL)
+    if (reshape->orient == LOAD_INPUT_ORIENT_INDEX && open == '{' && reshape->key_name == NULL)
         reshape->key_name = records_have_key(raw_text(state), &state->scratch) ? "_key" : "key";
-    if (reshape->orient == UTILS_INPUT_ORIENT_VALUES && open == '[' &&
-        input->options.orient == UTILS_INPUT_ORIENT_DETECT)
+    if (reshape->orient == LOAD_INPUT_ORIENT_VALUES && open == '[' &&
+        input->options.orient == LOAD_INPUT_ORIENT_DETECT)
         reshape->header = input__values_have_header(raw_text(state), &state->scratch);
     state->started = true;
     input->body_place = keeps_places(input) ? state->place : (struct input_place){1, 1};
@@ -481,23 +481,23 @@ out:
 
 /* An item of the target, or the target itself if it is one record. */
 static ftk_status
-record_take(struct utils_input *input, char open)
+record_take(struct load_input *input, char open)
 {
     struct input_reshape *reshape = &input->reshape;
     struct ftk_text value;
     ftk_status rc;
 
-    if (reshape->orient == UTILS_INPUT_ORIENT_RECORDS && open == '[')
+    if (reshape->orient == LOAD_INPUT_ORIENT_RECORDS && open == '[')
         return level_open(input, open, true, NULL);
-    if (reshape->orient == UTILS_INPUT_ORIENT_RECORDS && open != '{' && open != ']' && open != 0)
+    if (reshape->orient == LOAD_INPUT_ORIENT_RECORDS && open != '{' && open != ']' && open != 0)
         return FTK_FAIL(FTK_INVALID, "a record is a JSON object, and this array holds other "
                                      "values; --orient values loads them");
     FTK_TRY(value_read(input, &value));
-    if (reshape->orient == UTILS_INPUT_ORIENT_INDEX)
+    if (reshape->orient == LOAD_INPUT_ORIENT_INDEX)
         keyed_write(input, value);
     else if (reshape->header && reshape->state->after_open && open == '[')
         FTK_TRY(names_keep(reshape->state, value));
-    else if (reshape->orient == UTILS_INPUT_ORIENT_VALUES)
+    else if (reshape->orient == LOAD_INPUT_ORIENT_VALUES)
         row_write(input, (struct ftk_text){"", 0}, value);
     else
         reshape->state->records++;
@@ -507,7 +507,7 @@ out:
 }
 
 static ftk_status
-target_take(struct utils_input *input, char open)
+target_take(struct load_input *input, char open)
 {
     struct input_reshape *reshape = &input->reshape;
     ftk_status rc = FTK_OK;
@@ -515,14 +515,14 @@ target_take(struct utils_input *input, char open)
 
     if (!reshape->state->started && (open == '{' || open == '['))
         FTK_TRY(orient_choose(input, open));
-    array = reshape->orient == UTILS_INPUT_ORIENT_VALUES ||
-            reshape->orient <= UTILS_INPUT_ORIENT_RECORDS;
-    if (reshape->orient == UTILS_INPUT_ORIENT_RECORDS && open == '{')
+    array =
+        reshape->orient == LOAD_INPUT_ORIENT_VALUES || reshape->orient <= LOAD_INPUT_ORIENT_RECORDS;
+    if (reshape->orient == LOAD_INPUT_ORIENT_RECORDS && open == '{')
         rc = record_take(input, open);
     else if (open != (array ? '[' : '{'))
         rc = FTK_FAIL(FTK_INVALID, "the records must be in a JSON %s here",
                       array ? "array" : "object");
-    else if (array || reshape->orient == UTILS_INPUT_ORIENT_INDEX)
+    else if (array || reshape->orient == LOAD_INPUT_ORIENT_INDEX)
         rc = level_open(input, open, true, NULL);
     else
         rc = table_open(input);
@@ -532,7 +532,7 @@ out:
 
 /* Pass over a key and its colon.  *rest becomes what is left of the path after this key. */
 static ftk_status
-key_take(struct utils_input *input, const char **rest)
+key_take(struct load_input *input, const char **rest)
 {
     struct input_reshape_state *state = input->reshape.state;
     struct ftk_json_scan json;
@@ -563,14 +563,14 @@ out:
 }
 
 static const char *
-path_of(const struct utils_input *input)
+path_of(const struct load_input *input)
 {
     return input->options.member != NULL ? input->options.member : "";
 }
 
 /* A member, an element, or a top-level value.  Of an object or an array only the start. */
 static ftk_status
-item_take(struct utils_input *input, char next)
+item_take(struct load_input *input, char next)
 {
     struct input_reshape_state *state = input->reshape.state;
     const struct level *level = state->depth > 0 ? &state->levels[state->depth - 1] : NULL;
@@ -601,7 +601,7 @@ out:
 }
 
 static ftk_status
-step(struct utils_input *input)
+step(struct load_input *input)
 {
     struct input_reshape_state *state = input->reshape.state;
     char close = (char)(state->depth > 0 ? state->levels[state->depth - 1].close : 0), next;
@@ -638,7 +638,7 @@ out:
 
 /* One step, with the place of an error unless the pending text shows it. */
 static ftk_status
-step_placed(struct utils_input *input)
+step_placed(struct load_input *input)
 {
     struct input_reshape_state *state = input->reshape.state;
     ftk_status rc = step(input);
@@ -649,7 +649,7 @@ step_placed(struct utils_input *input)
 }
 
 ftk_status
-input__reshape_read(struct utils_input *input, size_t size)
+input__reshape_read(struct load_input *input, size_t size)
 {
     const struct input_reshape_state *state = input->reshape.state;
     size_t before = input->pending.size;
@@ -663,7 +663,7 @@ input__reshape_read(struct utils_input *input, size_t size)
 }
 
 ftk_status
-input__reshape_begin(struct utils_input *input)
+input__reshape_begin(struct load_input *input)
 {
     struct input_reshape *reshape = &input->reshape;
     const struct ftk_text text = input__pending(input);
@@ -686,8 +686,8 @@ input__reshape_begin(struct utils_input *input)
         if (rc != FTK_OK)
             FTK_TRY(keeps_places(input) ? input__fail_at(rc, state->place) : rc);
     }
-    if (reshape->orient == UTILS_INPUT_ORIENT_DETECT) /* each target was null */
-        reshape->orient = UTILS_INPUT_ORIENT_RECORDS;
+    if (reshape->orient == LOAD_INPUT_ORIENT_DETECT) /* each target was null */
+        reshape->orient = LOAD_INPUT_ORIENT_RECORDS;
     rc = input__fill(input, 0, false);
 out:
     return rc;

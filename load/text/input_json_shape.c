@@ -130,10 +130,10 @@ columns_shape(const struct grid *grid)
     bool tall = several && !grid->mixed && !grid->outer_ids && grid->inner_count > grid->count;
     bool numbered = grid->inner_numbers && (from_zero || !grid->outer_numbers);
     bool wrapper = grid->count == 1 && (grid->types & TYPE_OBJECT) != 0;
-    struct input_shape shape = {.orient = UTILS_INPUT_ORIENT_DETECT};
+    struct input_shape shape = {.orient = LOAD_INPUT_ORIENT_DETECT};
 
     if (grid->same_keys && !wrapper && (numbered || ((typed || tall) && !grid->outer_numbers))) {
-        shape.orient = UTILS_INPUT_ORIENT_COLUMNS;
+        shape.orient = LOAD_INPUT_ORIENT_COLUMNS;
         shape.certain = from_zero || typed || (numbered && several) || grid->inner_count >= MANY;
     }
     return shape;
@@ -145,10 +145,10 @@ index_shape(const struct grid *grid)
 {
     bool alike = grid->mixed ? grid->same_keys || grid->count > 4
                              : grid->same_keys && grid->count > 2 * grid->inner_count;
-    struct input_shape shape = {.orient = UTILS_INPUT_ORIENT_DETECT};
+    struct input_shape shape = {.orient = LOAD_INPUT_ORIENT_DETECT};
 
     if (grid->count > 1 || grid->outer_numbers)
-        shape.orient = UTILS_INPUT_ORIENT_INDEX;
+        shape.orient = LOAD_INPUT_ORIENT_INDEX;
     alike &= grid->count > 2 && grid->related == grid->count;
     shape.certain = grid->count > 1 && (grid->outer_ids || grid->count >= MANY || alike);
     return shape;
@@ -161,7 +161,7 @@ grid_shape(struct ftk_text value, struct ftk_buffer *scratch)
     struct grid grid = {
         .outer_ids = true, .outer_numbers = true, .inner_numbers = true, .same_keys = true};
     struct input_items items = input__items(value, scratch);
-    struct input_shape shape = {.orient = UTILS_INPUT_ORIENT_DETECT};
+    struct input_shape shape = {.orient = LOAD_INPUT_ORIENT_DETECT};
 
     while (input__items_next(&items)) {
         if (*items.value.bytes != '{')
@@ -171,7 +171,7 @@ grid_shape(struct ftk_text value, struct ftk_buffer *scratch)
     if (grid.inner_count == 0 || 5 * grid.related < 4 * grid.count)
         return shape;
     shape = columns_shape(&grid);
-    return shape.orient != UTILS_INPUT_ORIENT_DETECT ? shape : index_shape(&grid);
+    return shape.orient != LOAD_INPUT_ORIENT_DETECT ? shape : index_shape(&grid);
 }
 
 /* ---- arrays in an object --------------------------------------------------------------------- */
@@ -250,34 +250,34 @@ input__values_have_header(struct ftk_text value, struct ftk_buffer *scratch)
 static struct input_shape
 own_shape(struct ftk_text value, struct ftk_buffer *scratch)
 {
-    struct input_shape shape = {.orient = UTILS_INPUT_ORIENT_DETECT};
+    struct input_shape shape = {.orient = LOAD_INPUT_ORIENT_DETECT};
     struct ftk_text parts[3], first;
 
     if (*value.bytes == '[') {
         first = first_item(value, scratch);
         if (*first.bytes == '[' && *first_item(first, scratch).bytes != '{' &&
             elements_count(value, '[', scratch) > 0)
-            shape.orient = UTILS_INPUT_ORIENT_VALUES;
+            shape.orient = LOAD_INPUT_ORIENT_VALUES;
         else if (is_container(first) && elements_count(value, *first.bytes, scratch) > 0)
-            shape.orient = UTILS_INPUT_ORIENT_RECORDS;
-        shape.certain = shape.orient != UTILS_INPUT_ORIENT_DETECT;
+            shape.orient = LOAD_INPUT_ORIENT_RECORDS;
+        shape.certain = shape.orient != LOAD_INPUT_ORIENT_DETECT;
     } else if (input__split_find(value, scratch, parts)) {
-        shape = (struct input_shape){.orient = UTILS_INPUT_ORIENT_SPLIT, .certain = true};
+        shape = (struct input_shape){.orient = LOAD_INPUT_ORIENT_SPLIT, .certain = true};
     } else if (has_parallel_arrays(value, scratch)) {
-        shape.orient = UTILS_INPUT_ORIENT_COLUMNS;
+        shape.orient = LOAD_INPUT_ORIENT_COLUMNS;
     } else {
         shape = grid_shape(value, scratch);
     }
     return shape;
 }
 
-enum utils_input_orient
+enum load_input_orient
 input__orient_find(struct ftk_text value, struct ftk_buffer *scratch)
 {
-    enum utils_input_orient orient =
-        is_container(value) ? own_shape(value, scratch).orient : UTILS_INPUT_ORIENT_DETECT;
+    enum load_input_orient orient =
+        is_container(value) ? own_shape(value, scratch).orient : LOAD_INPUT_ORIENT_DETECT;
 
-    return orient != UTILS_INPUT_ORIENT_DETECT ? orient : UTILS_INPUT_ORIENT_RECORDS;
+    return orient != LOAD_INPUT_ORIENT_DETECT ? orient : LOAD_INPUT_ORIENT_RECORDS;
 }
 
 /* ---- wrappers -------------------------------------------------------------------------------- */
@@ -329,14 +329,14 @@ static void
 wrapper_add(struct wrapper *wrapper, const struct input_items *member, int depth)
 {
     bool metadata = is_metadata(member->key), holds;
-    struct input_shape shape = {.orient = UTILS_INPUT_ORIENT_DETECT};
+    struct input_shape shape = {.orient = LOAD_INPUT_ORIENT_DETECT};
 
     if (is_container(member->value) && member->key.size > 2 &&
         memchr(member->key.bytes, '\\', member->key.size) == NULL)
         shape = shape_find(member->value, member->scratch, depth + 1);
-    holds = shape.orient != UTILS_INPUT_ORIENT_DETECT &&
+    holds = shape.orient != LOAD_INPUT_ORIENT_DETECT &&
             member->key.size + strlen(shape.path) < sizeof(shape.path);
-    if (shape.orient == UTILS_INPUT_ORIENT_VALUES && shape.path[0] == 0) /* or coordinates */
+    if (shape.orient == LOAD_INPUT_ORIENT_VALUES && shape.path[0] == 0) /* or coordinates */
         shape.certain = key_is_among(member->key, "data rows values records results");
     wrapper->identified |= key_is_among(member->key, "id uuid") && !is_container(member->value);
     wrapper->named |= key_is_among(member->key, "name title");
@@ -367,7 +367,7 @@ static struct input_shape
 wrapper_shape(struct ftk_text value, struct ftk_buffer *scratch, int depth)
 {
     struct input_items items = input__items(value, scratch);
-    struct wrapper wrapper = {.best.orient = UTILS_INPUT_ORIENT_DETECT};
+    struct wrapper wrapper = {.best.orient = LOAD_INPUT_ORIENT_DETECT};
     struct input_shape shape;
     size_t count, size;
     bool usual;
@@ -400,7 +400,7 @@ shape_find(struct ftk_text value, struct ftk_buffer *scratch, int depth)
     if (own.certain || *value.bytes != '{' || depth == DEPTH_MAX)
         return own;
     nested = wrapper_shape(value, scratch, depth);
-    return nested.certain || own.orient == UTILS_INPUT_ORIENT_DETECT ? nested : own;
+    return nested.certain || own.orient == LOAD_INPUT_ORIENT_DETECT ? nested : own;
 }
 
 struct input_shape

@@ -128,7 +128,7 @@ input__key_is(const struct input_items *items, const char *word)
 
 /* Pass over white space, and in a file that the user names also over comment lines. */
 static void
-preamble_skip(struct utils_input *input)
+preamble_skip(struct load_input *input)
 {
     const struct ftk_text text = input__pending(input);
     const char *at = text.bytes + strspn(text.bytes, " \t\r\n"), *first = at;
@@ -145,7 +145,7 @@ preamble_skip(struct utils_input *input)
 
 /* Set input->shape if the input is an array of arrays, or seems to be one object. */
 static ftk_status
-shape_detect(struct utils_input *input, struct ftk_buffer *scratch)
+shape_detect(struct load_input *input, struct ftk_buffer *scratch)
 {
     struct ftk_text text = input__pending(input);
     struct ftk_json_scan json = {text.bytes + 1, text.bytes + text.size};
@@ -185,21 +185,21 @@ wrapper_refuse(const struct input_shape *shape)
 }
 
 ftk_status
-input__json_begin(struct utils_input *input)
+input__json_begin(struct load_input *input)
 {
-    const struct utils_input_options *options = &input->options;
+    const struct load_input_options *options = &input->options;
     struct input_reshape *reshape = &input->reshape;
     struct ftk_buffer scratch = {0};
     ftk_status rc = FTK_OK;
 
     input->format = INPUT_JSON_SEQUENCE;
     preamble_skip(input);
-    if (options->infer && options->member == NULL && options->orient == UTILS_INPUT_ORIENT_DETECT)
+    if (options->infer && options->member == NULL && options->orient == LOAD_INPUT_ORIENT_DETECT)
         FTK_TRY(shape_detect(input, &scratch));
     FTK_TRY(ftk_buffer_status(&scratch));
     if (input->shape.certain && input->shape.path[0] != 0)
         FTK_TRY(wrapper_refuse(&input->shape));
-    if (options->member != NULL || options->orient > UTILS_INPUT_ORIENT_RECORDS ||
+    if (options->member != NULL || options->orient > LOAD_INPUT_ORIENT_RECORDS ||
         input->shape.certain) {
         reshape->orient = input->shape.certain ? input->shape.orient : options->orient;
         reshape->offset = input->body_offset;
@@ -276,7 +276,7 @@ blanks_count(struct ftk_text text)
 }
 
 size_t
-input__json_cut(struct utils_input *input, struct ftk_text text)
+input__json_cut(struct load_input *input, struct ftk_text text)
 {
     bool prompt = input->options.batch != 0, closed = false;
     size_t size;

@@ -31,7 +31,7 @@ static const char *const orients[] = {"", "records", "index", "columns", "split"
 const char *
 input__shape_options(char options[INPUT_QUOTED_MAX + 32], const struct input_shape *shape)
 {
-    bool oriented = shape->orient > UTILS_INPUT_ORIENT_RECORDS, nested = shape->path[0] != 0;
+    bool oriented = shape->orient > LOAD_INPUT_ORIENT_RECORDS, nested = shape->path[0] != 0;
     char quoted[INPUT_QUOTED_MAX];
 
     snprintf(options, INPUT_QUOTED_MAX + 32, "%s%s%s%s", nested ? " --member " : "",
@@ -42,7 +42,7 @@ input__shape_options(char options[INPUT_QUOTED_MAX + 32], const struct input_sha
 
 /* The value of --type that gives the field a type. */
 static const char *
-type_quote(char quoted[INPUT_QUOTED_MAX], const struct utils_input *input,
+type_quote(char quoted[INPUT_QUOTED_MAX], const struct load_input *input,
            const struct input_field *field, const char *type)
 {
     char suffix[16];
@@ -95,7 +95,7 @@ resembles_number(const struct input_example *example)
 
 /* The field has values with a type, and others without one.  Returns false if it needs no note. */
 static bool
-mixture_note(const struct utils_input *input, const struct input_field *field, const char *name,
+mixture_note(const struct load_input *input, const struct input_field *field, const char *name,
              FILE *out)
 {
     const struct input_evidence *evidence = &field->evidence;
@@ -113,12 +113,12 @@ mixture_note(const struct utils_input *input, const struct input_field *field, c
         (type == KILN_TEXT && 2 * evidence->typed + evidence->marked < evidence->judged))
         return false;
     fprintf(out, "note: '%s' is text because of \"%s\" in %s %" PRIu64, name,
-            example_show(shown, &evidence->odd), utils_input_line_unit(input), evidence->odd.line);
+            example_show(shown, &evidence->odd), load_input_line_unit(input), evidence->odd.line);
     if (type != KILN_TEXT) {
         snprintf(words, sizeof(words), "%.150s%s%s", nulls, input->options.nulls != NULL ? "," : "",
                  evidence->words);
         fprintf(out, "; with --null %s it is of type %s\n", input__quote(quoted, words, ""),
-                utils_type_name(type));
+                load_type_name(type));
     } else if ((evidence->saw & INPUT_SAW_CODE) != 0) {
         fputs("; a number would not keep all of its values as they are written\n", out);
     } else {
@@ -142,7 +142,7 @@ marks_note(const struct input_evidence *evidence, const char *name, FILE *out)
 
 /* Why a field that resembles numbers or dates is text. */
 static void
-text_note(const struct utils_input *input, const struct input_field *field, const char *name,
+text_note(const struct load_input *input, const struct input_field *field, const char *name,
           FILE *out)
 {
     const struct input_evidence *evidence = &field->evidence;
@@ -164,12 +164,12 @@ text_note(const struct utils_input *input, const struct input_field *field, cons
             fprintf(out,
                     "note: '%s' is loaded as text; --type %s, or naming the file instead "
                     "of redirecting it, gives it its type\n",
-                    name, type_quote(quoted, input, field, utils_type_name(inferred)));
+                    name, type_quote(quoted, input, field, load_type_name(inferred)));
         else if ((evidence->saw & INPUT_SAW_LITERAL) != 0 || input->options.infer)
             fprintf(out,
                     "note: '%s' looks like %s, but the field exists as text, and has one type "
                     "in a container\n",
-                    name, utils_type_name(inferred));
+                    name, load_type_name(inferred));
     } else if (field->json) {
         fprintf(out, "note: '%s' is stored as JSON text, because the field is declared as text\n",
                 name);
@@ -208,7 +208,7 @@ text_note(const struct utils_input *input, const struct input_field *field, cons
 /* The values are exact, but the column may hold codes.  No rule can tell: the same cells 1.1 and
  * 1.10 are two versions, or one price in two spellings. */
 static void
-spellings_note(const struct utils_input *input, const struct input_field *field, const char *name,
+spellings_note(const struct load_input *input, const struct input_field *field, const char *name,
                FILE *out)
 {
     const char *what = "numbers in several spellings, so any codes such as the versions 1.1 "
@@ -227,7 +227,7 @@ spellings_note(const struct utils_input *input, const struct input_field *field,
 }
 
 static void
-field_notes(const struct utils_input *input, const struct input_field *field, FILE *out)
+field_notes(const struct load_input *input, const struct input_field *field, FILE *out)
 {
     const char *name = input__field_name(&input->fields, field);
     const struct input_evidence *evidence = &field->evidence;
@@ -245,7 +245,7 @@ field_notes(const struct utils_input *input, const struct input_field *field, FI
         fprintf(
             out,
             "note: '%s' was inferred as %s, and is widened to %s, because a cell does not fit%s\n",
-            name, utils_type_name(field->base), utils_type_name(field->type),
+            name, load_type_name(field->base), load_type_name(field->type),
             field->widened ? "; each value keeps its own type" : "");
     spellings_note(input, field, name, out);
     if (field->type == KILN_TEXT)
@@ -259,7 +259,7 @@ field_notes(const struct utils_input *input, const struct input_field *field, FI
 /* ---- the input as a whole -------------------------------------------------------------------- */
 
 static void
-event_notes(const struct utils_input *input, FILE *out)
+event_notes(const struct load_input *input, FILE *out)
 {
     static const char *const texts[INPUT_EVENT_COUNT] = {
         [INPUT_EVENT_COMMENT_LOADED] =
@@ -282,13 +282,13 @@ event_notes(const struct utils_input *input, FILE *out)
             (i != INPUT_EVENT_COMMENT_LOADED ||
              (input->options.infer && !input->dumped && input->options.comment == NULL &&
               !input__is_copy(&input->dialect))))
-            fprintf(out, "note: %s %" PRIu64 " %s\n", utils_input_line_unit(input),
+            fprintf(out, "note: %s %" PRIu64 " %s\n", load_input_line_unit(input),
                     input->event_lines[i], texts[i]);
 }
 
 /* The first row is the only one with text in the columns of numbers or dates. */
 static void
-second_header_note(const struct utils_input *input, FILE *out)
+second_header_note(const struct load_input *input, FILE *out)
 {
     uint64_t line = input->body_place.line;
     bool found = false;
@@ -312,36 +312,36 @@ second_header_note(const struct utils_input *input, FILE *out)
 }
 
 static void
-shape_notes(const struct utils_input *input, FILE *out)
+shape_notes(const struct load_input *input, FILE *out)
 {
     const struct input_shape *shape = &input->shape;
     const struct input_reshape *reshape = &input->reshape;
     char options[INPUT_QUOTED_MAX + 32];
     bool small = input->shape_is_whole && input->surveyed < INPUT_FIELDS_MAX / 2;
-    bool oriented = shape->orient > UTILS_INPUT_ORIENT_RECORDS;
+    bool oriented = shape->orient > LOAD_INPUT_ORIENT_RECORDS;
 
     input__shape_options(options, shape);
-    if (shape->certain && (!oriented || shape->orient == UTILS_INPUT_ORIENT_VALUES))
+    if (shape->certain && (!oriented || shape->orient == LOAD_INPUT_ORIENT_VALUES))
         fprintf(out, "note: each inner array is read as %s\n",
                 oriented ? "a record" : "a list of records");
     else if (shape->certain)
         fprintf(out, "note: the input is read as with%s%s\n", options,
                 small ? "; --orient records loads it as one record" : "");
-    else if (shape->orient != UTILS_INPUT_ORIENT_DETECT && input->surveyed == 1)
+    else if (shape->orient != LOAD_INPUT_ORIENT_DETECT && input->surveyed == 1)
         fprintf(out, "note: the input is loaded as one record; if it holds a table, use%s\n",
                 options);
-    else if (input->options.orient == UTILS_INPUT_ORIENT_DETECT && input__counts_records(input))
+    else if (input->options.orient == LOAD_INPUT_ORIENT_DETECT && input__counts_records(input))
         fprintf(out, "note: the member is read as with --orient %s\n", orients[reshape->orient]);
     if (reshape->header)
         fputs("note: the first array names the fields; --orient values loads it as a record\n",
               out);
     if (reshape->key_name != NULL)
         fprintf(out, "note: the %s of each record is loaded as the field '%s'\n",
-                reshape->orient == UTILS_INPUT_ORIENT_INDEX ? "key" : "index", reshape->key_name);
+                reshape->orient == LOAD_INPUT_ORIENT_INDEX ? "key" : "index", reshape->key_name);
 }
 
 void
-utils_input_notes(const struct utils_input *input, FILE *out)
+load_input_notes(const struct load_input *input, FILE *out)
 {
     const char *notes = (const char *)input->notes.bytes, *end;
     bool has_dates = false, inferred = false;

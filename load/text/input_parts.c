@@ -366,7 +366,7 @@ static void
 header_describe(struct input_head *head, char separator, struct ftk_text text,
                 struct input_part *part)
 {
-    const struct utils_input *input = head->input;
+    const struct load_input *input = head->input;
     const struct ftk_text body = input__pending(input);
     struct input_dialect dialect = input->dialect;
     struct input_split *split = &head->split;
@@ -417,7 +417,7 @@ static ftk_status
 leader_choose(struct input_head *head, char separator, const struct input_part **leader_out,
               const char **name_out)
 {
-    const struct utils_input *input = head->input;
+    const struct load_input *input = head->input;
     const struct ftk_text text = input__pending(input);
     const struct input_part *best = NULL, *rival = NULL;
     struct input_part part = input->part;
@@ -451,8 +451,8 @@ leader_choose(struct input_head *head, char separator, const struct input_part *
 ftk_status
 input__part_begin(struct input_head *head, char *separator_inout)
 {
-    struct utils_input *input = head->input;
-    const struct utils_input_options *options = &input->options;
+    struct load_input *input = head->input;
+    const struct load_input_options *options = &input->options;
     const struct ftk_buffer *member = &input->decoder.unpacker->path;
     const char *path = member->size > 0 ? (const char *)member->bytes : options->real;
     struct ftk_text text = input__pending(input);
@@ -504,7 +504,7 @@ out:
 void
 input__part_describe(struct input_head *head)
 {
-    struct utils_input *input = head->input;
+    struct load_input *input = head->input;
     const struct ftk_buffer *kept = &input->repeats.text;
     struct input_part *part = &input->part;
     const int flags = part->flags;
@@ -527,7 +527,7 @@ input__part_describe(struct input_head *head)
 }
 
 bool
-input__part_may_follow(const struct utils_input *input)
+input__part_may_follow(const struct load_input *input)
 {
     const bool has_others = input->options.several || input->decoder.member.archive != NULL;
 
@@ -537,7 +537,7 @@ input__part_may_follow(const struct utils_input *input)
 }
 
 ftk_status
-input__part_join(struct utils_input *input)
+input__part_join(struct load_input *input)
 {
     struct input_parts *parts = input->options.parts;
     struct input_part *part = &input->part, *own;

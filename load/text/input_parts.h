@@ -17,8 +17,8 @@
  * A leader may come after its followers.  If they are only surveyed, the table becomes `unsettled`,
  * and the caller repeats the survey.  If they have stored records, the leader is refused.
  */
-#ifndef UTILS_INPUT_PARTS_H
-#define UTILS_INPUT_PARTS_H
+#ifndef LOAD_INPUT_PARTS_H
+#define LOAD_INPUT_PARTS_H
 
 #include "ftk/buffer.h"
 #include "ftk/text.h"

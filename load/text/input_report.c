@@ -7,18 +7,18 @@
 #include "load/text/input_internal.h"
 
 static const char *
-format_name(const struct utils_input *input)
+format_name(const struct load_input *input)
 {
-    static const char *const orients[] = {[UTILS_INPUT_ORIENT_RECORDS] = "JSON array",
-                                          [UTILS_INPUT_ORIENT_INDEX] = "JSON keyed by id",
-                                          [UTILS_INPUT_ORIENT_COLUMNS] = "JSON columns",
-                                          [UTILS_INPUT_ORIENT_SPLIT] = "JSON names and rows",
-                                          [UTILS_INPUT_ORIENT_VALUES] = "JSON rows"};
+    static const char *const orients[] = {[LOAD_INPUT_ORIENT_RECORDS] = "JSON array",
+                                          [LOAD_INPUT_ORIENT_INDEX] = "JSON keyed by id",
+                                          [LOAD_INPUT_ORIENT_COLUMNS] = "JSON columns",
+                                          [LOAD_INPUT_ORIENT_SPLIT] = "JSON names and rows",
+                                          [LOAD_INPUT_ORIENT_VALUES] = "JSON rows"};
 
     if (input->reshape.active)
         return orients[input->reshape.orient];
     if (input__is_copy(&input->dialect))
-        return input->dialect.escape == UTILS_INPUT_ESCAPE_MYSQL ? "MySQL text" : "COPY text";
+        return input->dialect.escape == LOAD_INPUT_ESCAPE_MYSQL ? "MySQL text" : "COPY text";
     if (input->format == INPUT_CSV)
         return input->dialect.separator == '\t' ? "TSV" : "CSV";
     return input->format == INPUT_JSON_ARRAY ? "JSON array" : "JSON objects";
@@ -41,7 +41,7 @@ field_detail(const struct input_field *field)
 }
 
 void
-utils_input_report(const struct utils_input *input, FILE *out)
+load_input_report(const struct load_input *input, FILE *out)
 {
     const struct input_fields *fields = &input->fields;
     char separator = input->dialect.separator;
@@ -60,13 +60,13 @@ utils_input_report(const struct utils_input *input, FILE *out)
         if (field->field == 0)
             continue;
         fprintf(out, "field      %s: %s", input__field_name(fields, field),
-                utils_type_name(field->type));
+                load_type_name(field->type));
         fprintf(out, detail != NULL ? " (%s)\n" : "\n", detail);
     }
 }
 
 json_t *
-utils_input_report_json(const struct utils_input *input)
+load_input_report_json(const struct load_input *input)
 {
     const struct input_fields *fields = &input->fields;
     json_t *types = json_object(), *report;
@@ -74,7 +74,7 @@ utils_input_report_json(const struct utils_input *input)
     for (uint32_t i = 0; i < input__field_count(fields); i++)
         if (input__field(fields, i)->field != 0)
             ftk_json_set(&types, input__field_name(fields, input__field(fields, i)),
-                         json_string(utils_type_name(input__field(fields, i)->type)));
+                         json_string(load_type_name(input__field(fields, i)->type)));
     report = json_pack("{sssbss}", "format", format_name(input), "gzip",
                        strstr(input->decoder.member.formats, "gzip") != NULL, "encoding",
                        input->decoder.encoding);

@@ -15,7 +15,7 @@ enum {
 enum { RUN_BYTES_MAX = 1 << 20, BYTE_ORDER_MARK_START = 0xef };
 
 static const uint32_t *
-columns_of(const struct utils_input *input)
+columns_of(const struct load_input *input)
 {
     return (const uint32_t *)(const void *)input->columns.bytes;
 }
@@ -25,7 +25,7 @@ columns_of(const struct utils_input *input)
 static size_t
 width_choose(const struct input_chunk *chunk)
 {
-    const struct utils_input *input = chunk->input;
+    const struct load_input *input = chunk->input;
     const struct input_dialect *dialect = &input->dialect;
     const uint32_t *columns = columns_of(input);
     const size_t width = input->columns.size / sizeof(*columns);
@@ -63,7 +63,7 @@ input__run_init(struct input_run *run, struct input_chunk *chunk)
     kinds['\r'] = KIND_FILLER;
     kinds['#'] = kinds[BYTE_ORDER_MARK_START] = KIND_SPECIAL;
     kinds[(uint8_t)dialect->separator] |= KIND_FILLER;
-    if (dialect->quote != UTILS_INPUT_NO_QUOTE)
+    if (dialect->quote != LOAD_INPUT_NO_QUOTE)
         kinds[(uint8_t)dialect->quote] = KIND_QUOTE | KIND_FILLER;
     for (const char *word = chunk->input->options.nulls; word != NULL; word = strchr(word, ',')) {
         word += *word == ',';
@@ -152,7 +152,7 @@ row_may_be_header(const struct input_run *run, const int32_t *stops)
 size_t
 input__run_split(struct input_run *run, size_t rows_max)
 {
-    const struct utils_input *input = run->chunk->input;
+    const struct load_input *input = run->chunk->input;
     const char *text = run->chunk->at;
     const size_t width = run->width;
     struct blocks blocks = {.text = text,
@@ -164,7 +164,7 @@ input__run_split(struct input_run *run, size_t rows_max)
     uint64_t stops = 0;
 
     FTK_ASSERT(width > 0 && rows_max <= INPUT_RUN_ROWS_MAX);
-    if (blocks.quote == UTILS_INPUT_NO_QUOTE)
+    if (blocks.quote == LOAD_INPUT_NO_QUOTE)
         blocks.quote = '\r';
     if (blocks.limit - text > RUN_BYTES_MAX)
         blocks.limit = text + RUN_BYTES_MAX;
@@ -234,7 +234,7 @@ cell_unwrap(const struct input_run *run, struct ftk_text *cell)
 
 /* Count a number, date or boolean in a field that has had nothing else.  Returns false if not. */
 FTK_INLINE bool
-alike_observe(const struct utils_input *input, struct input_evidence *evidence,
+alike_observe(const struct load_input *input, struct input_evidence *evidence,
               struct ftk_text value)
 {
     int64_t time;
@@ -257,7 +257,7 @@ static ftk_status
 column_survey(const struct input_run *run, size_t column)
 {
     struct input_chunk *chunk = run->chunk;
-    const struct utils_input *input = chunk->input;
+    const struct load_input *input = chunk->input;
     const uint32_t index = columns_of(input)[column], allowed = input->readings;
     struct input_field *field = input__field(&chunk->fields, index);
     struct input_evidence *evidence = &field->evidence;
@@ -409,7 +409,7 @@ cells_convert(const struct input_run *run, size_t column, kiln_type type,
 static size_t
 column_convert(const struct input_run *run, size_t column, const struct input_row *rows)
 {
-    const struct utils_input *input = run->chunk->input;
+    const struct load_input *input = run->chunk->input;
     const struct input_field *field = input__field(&run->chunk->fields, columns_of(input)[column]);
     const struct input_dates *dates = &input->dates;
 

@@ -9,8 +9,8 @@
  * The result is that of input__csv_record.  That function takes every other row, and so it is the
  * only one that reports malformed input.
  */
-#ifndef UTILS_INPUT_RUNS_H
-#define UTILS_INPUT_RUNS_H
+#ifndef LOAD_INPUT_RUNS_H
+#define LOAD_INPUT_RUNS_H
 
 #include "load/text/input_internal.h"
 

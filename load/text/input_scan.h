@@ -5,8 +5,8 @@
  * A loop over the bytes of a cell costs a mispredicted branch at its end, which takes longer than
  * all other work on that cell.  These functions have no such loop.
  */
-#ifndef UTILS_INPUT_SCAN_H
-#define UTILS_INPUT_SCAN_H
+#ifndef LOAD_INPUT_SCAN_H
+#define LOAD_INPUT_SCAN_H
 
 #include <stdbool.h>
 #ifdef __SSE2__

@@ -51,7 +51,7 @@ is_padded(struct ftk_text line)
 static void
 sample_take(struct sample *sample)
 {
-    const struct utils_input *input = sample->head->input;
+    const struct load_input *input = sample->head->input;
     const struct ftk_text text = input__pending(input);
     const char *at = text.bytes, *end = at + text.size, *comment = input->dialect.comment;
     size_t padded = 0;
@@ -173,7 +173,7 @@ gutters_collect(const uint8_t used[POSITIONS_MAX], struct ftk_buffer *gutters)
 static bool
 aligned_detect(const struct sample *sample, struct input_dialect *dialect)
 {
-    struct utils_input *input = sample->head->input;
+    struct load_input *input = sample->head->input;
     uint8_t used[POSITIONS_MAX] = {0};
     struct tally tally;
 
@@ -200,7 +200,7 @@ aligned_detect(const struct sample *sample, struct input_dialect *dialect)
 static bool
 resembles_one_column(const struct sample *sample)
 {
-    const struct utils_input *input = sample->head->input;
+    const struct load_input *input = sample->head->input;
     const struct ftk_text header = sample->lines[0];
     const char *space = memchr(header.bytes, ' ', header.size);
 
@@ -233,7 +233,7 @@ words_are_cells(const struct sample *sample, const struct tally *tally)
 static bool
 sample_begin(struct sample *sample, struct input_dialect *dialect)
 {
-    const struct utils_input *input = sample->head->input;
+    const struct load_input *input = sample->head->input;
     const char *first;
 
     sample_take(sample);
@@ -250,7 +250,7 @@ sample_begin(struct sample *sample, struct input_dialect *dialect)
 static void
 guess_note(const struct sample *sample)
 {
-    struct utils_input *input = sample->head->input;
+    struct load_input *input = sample->head->input;
 
     ftk_buffer_printf(
         &input->notes, "%s%s\n",

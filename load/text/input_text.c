@@ -59,7 +59,7 @@ struct_read(struct ftk_reader *memo, void *memory_out, size_t size)
 
 /* Whether one attempt with the given options restores the reader. */
 static bool
-is_plain(const struct utils_input *input)
+is_plain(const struct load_input *input)
 {
     if (input->source.fd_start < 0 || input->source.given.chosen != NULL)
         return false;
@@ -67,7 +67,7 @@ is_plain(const struct utils_input *input)
 }
 
 static void
-memo_write(const struct utils_input *input, struct ftk_buffer *memo)
+memo_write(const struct load_input *input, struct ftk_buffer *memo)
 {
     struct memo_head head = {.surveyed = input->surveyed};
 
@@ -85,7 +85,7 @@ memo_write(const struct utils_input *input, struct ftk_buffer *memo)
 }
 
 static ftk_status
-fields_restore(struct utils_input *input, struct ftk_reader *memo)
+fields_restore(struct load_input *input, struct ftk_reader *memo)
 {
     ftk_status rc = FTK_OK;
 
@@ -119,17 +119,17 @@ text_recognizes(const char *name, struct ftk_span head)
 }
 
 static ftk_status
-text_open(int fd, const struct utils_input_options *options, struct ftk_span bytes,
+text_open(int fd, const struct load_input_options *options, struct ftk_span bytes,
           void **reader_out)
 {
     struct ftk_reader memo = {.left = bytes};
-    struct utils_input *input = NULL;
+    struct load_input *input = NULL;
     struct memo_head head;
     ftk_status rc;
 
     struct_read(&memo, &head, sizeof(head));
     if (memo.failed || memcmp(head.build, build, sizeof(build)) != 0) {
-        rc = utils_input_open(fd, options, &input);
+        rc = load_input_open(fd, options, &input);
         goto out;
     }
     FTK_TRY(input__create(fd, options, &input));
@@ -145,7 +145,7 @@ out:
 static void
 text_close(void *reader)
 {
-    utils_input_close(reader);
+    load_input_close(reader);
 }
 
 static ftk_status
@@ -159,28 +159,28 @@ text_describe(void *reader, struct input_columns *columns, struct ftk_buffer *me
 static ftk_status
 text_bind(void *reader, kiln_txn *txn, struct load_target *target)
 {
-    return utils_input_bind(reader, txn, target);
+    return load_input_bind(reader, txn, target);
 }
 
 static ftk_status
 text_next(void *reader, kiln_txn *txn, const kiln_record **record_out, uint64_t *id_out)
 {
-    return utils_input_next(reader, txn, record_out, id_out);
+    return load_input_next(reader, txn, record_out, id_out);
 }
 
 static uint64_t
 text_place(void *reader, const char **unit_out)
 {
-    *unit_out = utils_input_line_unit(reader);
-    return utils_input_line(reader);
+    *unit_out = load_input_line_unit(reader);
+    return load_input_line(reader);
 }
 
 /* A row of CSV starts a line, so the lines above the last stored row need no parsing. */
 static ftk_status
 text_skip(void *reader, struct input_position position, uint64_t *rows_out)
 {
-    struct utils_input *input = reader;
-    const struct utils_input_options *options = &input->options;
+    struct load_input *input = reader;
+    const struct load_input_options *options = &input->options;
     ftk_status rc = FTK_OK;
 
     *rows_out = 0;
@@ -213,25 +213,25 @@ out:
 static void
 text_report(const void *reader, FILE *out)
 {
-    utils_input_report(reader, out);
+    load_input_report(reader, out);
 }
 
 static json_t *
 text_report_json(const void *reader)
 {
-    return utils_input_report_json(reader);
+    return load_input_report_json(reader);
 }
 
 static void
 text_notes(const void *reader, FILE *out)
 {
-    utils_input_notes(reader, out);
+    load_input_notes(reader, out);
 }
 
 static const char *
 text_chosen(const void *reader)
 {
-    const struct utils_input *input = reader;
+    const struct load_input *input = reader;
 
     return input->options.chosen;
 }

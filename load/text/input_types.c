@@ -16,7 +16,7 @@ enum {
 
 /* *name_inout gets the spelling of the header. */
 static bool
-column_find(const struct utils_input *input, struct ftk_text *name_inout)
+column_find(const struct load_input *input, struct ftk_text *name_inout)
 {
     uint32_t index;
 
@@ -39,9 +39,9 @@ column_find(const struct utils_input *input, struct ftk_text *name_inout)
 static ftk_status
 type_declare(void *context, struct ftk_text name, struct ftk_text type_name)
 {
-    struct utils_input *input = context;
+    struct load_input *input = context;
     bool json = type_name.size == 4 && memcmp(type_name.bytes, "json", 4) == 0;
-    kiln_type type = json ? KILN_TEXT : utils_type_find(type_name.bytes, type_name.size);
+    kiln_type type = json ? KILN_TEXT : load_type_find(type_name.bytes, type_name.size);
     char shown[INPUT_SHOWN_MAX], fitted[KILN_NAME_MAX + 1];
     struct input_field *field;
     uint32_t index;
@@ -75,7 +75,7 @@ out:
 }
 
 ftk_status
-input__types_declare(struct utils_input *input)
+input__types_declare(struct load_input *input)
 {
     char name[KILN_NAME_MAX + 1];
     kiln_type type;
@@ -84,9 +84,9 @@ input__types_declare(struct utils_input *input)
     for (const char *list = input->options.chosen;
          rc == FTK_OK && load_fields_next(&list, name, &type);)
         if (type != 0)
-            rc = type_declare(
-                input, (struct ftk_text){name, strlen(name)},
-                (struct ftk_text){utils_type_name(type), strlen(utils_type_name(type))});
+            rc =
+                type_declare(input, (struct ftk_text){name, strlen(name)},
+                             (struct ftk_text){load_type_name(type), strlen(load_type_name(type))});
     return rc == FTK_OK ? input__types_each(input->options.types, type_declare, input) : rc;
 }
 
@@ -95,7 +95,7 @@ input__types_declare(struct utils_input *input)
 /* The style that reads all numbers of a field, or FTK_DECIMAL_STYLE_COUNT if none or several do.
  * Without --decimal, a grouping mark alone proves nothing: 192.168.100.200 is no number. */
 static enum ftk_decimal_style
-style_infer(const struct utils_input *input, const struct input_field *field)
+style_infer(const struct load_input *input, const struct input_field *field)
 {
     uint32_t numbers = field->evidence.readings & INPUT_AS_ANY_NUMBER;
 
@@ -112,7 +112,7 @@ style_infer(const struct utils_input *input, const struct input_field *field)
 
 /* Whether numbers such as 1.234 could also have a point that groups digits. */
 static bool
-point_is_doubtful(const struct utils_input *input, const struct input_field *field)
+point_is_doubtful(const struct load_input *input, const struct input_field *field)
 {
     uint32_t readings = field->evidence.readings;
 
@@ -123,7 +123,7 @@ point_is_doubtful(const struct utils_input *input, const struct input_field *fie
 
 /* The order of day and month is taken only if some value rules out the other one. */
 static enum ftk_date_order
-order_infer(const struct utils_input *input, const struct input_field *field)
+order_infer(const struct load_input *input, const struct input_field *field)
 {
     switch (field->evidence.readings & INPUT_AS_ANY_DATE) {
     case INPUT_AS_DAY_FIRST: return FTK_DATE_DAY_FIRST;
@@ -134,13 +134,13 @@ order_infer(const struct utils_input *input, const struct input_field *field)
 
 /* Dictionary format 1 cannot hold an array in an array.  Only binding finds out the format. */
 static bool
-nests_as_text(const struct utils_input *input, const struct input_field *field)
+nests_as_text(const struct load_input *input, const struct input_field *field)
 {
     return input->first_format && (field->evidence.saw & INPUT_SAW_NESTED_ARRAY) != 0;
 }
 
 kiln_type
-input__type_infer(const struct utils_input *input, const struct input_field *field)
+input__type_infer(const struct load_input *input, const struct input_field *field)
 {
     const struct input_evidence *evidence = &field->evidence;
     enum ftk_decimal_style style = style_infer(input, field);
@@ -185,7 +185,7 @@ has_values(const struct input_field *field)
 
 /* Add the other types that hold the values of a field whose own type is int or text. */
 static void
-alternatives_add(const struct utils_input *input, const struct input_field *field,
+alternatives_add(const struct load_input *input, const struct input_field *field,
                  struct input_column *column)
 {
     const enum ftk_decimal_style style = style_infer(input, field);
@@ -211,7 +211,7 @@ alternatives_add(const struct utils_input *input, const struct input_field *fiel
 }
 
 static uint8_t
-origin_infer(const struct utils_input *input, const struct input_field *field, kiln_type type)
+origin_infer(const struct load_input *input, const struct input_field *field, kiln_type type)
 {
     if (type == KILN_TEXT || type == KILN_GROUP || type == KILN_ANY ||
         (field->evidence.saw & INPUT_SAW_LITERAL) != 0 || field->evidence.tag != 0)
@@ -224,7 +224,7 @@ origin_infer(const struct utils_input *input, const struct input_field *field, k
 
 /* `lists_keys`: the keys of JSON records are listed.  Otherwise the records show their order. */
 static struct input_column
-field_describe(const struct utils_input *input, const struct input_field *field, bool lists_keys)
+field_describe(const struct load_input *input, const struct input_field *field, bool lists_keys)
 {
     const struct input_evidence *evidence = &field->evidence;
     const kiln_type own = input__type_infer(input, field);
@@ -266,7 +266,7 @@ field_describe(const struct utils_input *input, const struct input_field *field,
 /* A null has no field of its own, so a record does not show where its column belongs.  And
  * a record would insert a new column among those that the container has. */
 static bool
-lists_keys(const struct utils_input *input)
+lists_keys(const struct load_input *input)
 {
     const uint32_t top_null = INPUT_SAW_TOP | INPUT_SAW_NULL;
     size_t count = 0;
@@ -285,7 +285,7 @@ lists_keys(const struct utils_input *input)
 }
 
 bool
-input__is_omitted(const struct utils_input *input, const struct input_fields *fields,
+input__is_omitted(const struct load_input *input, const struct input_fields *fields,
                   struct input_field *field)
 {
     if (!field->is_looked_up)
@@ -297,7 +297,7 @@ input__is_omitted(const struct utils_input *input, const struct input_fields *fi
 }
 
 static bool
-is_described(const struct utils_input *input, struct input_field *field, bool lists)
+is_described(const struct load_input *input, struct input_field *field, bool lists)
 {
     if (field->kind != INPUT_KEY_FIELD ||
         (field->column && input__is_omitted(input, &input->fields, field)))
@@ -307,7 +307,7 @@ is_described(const struct utils_input *input, struct input_field *field, bool li
 }
 
 ftk_status
-input__fields_describe(const struct utils_input *input, struct input_columns *columns)
+input__fields_describe(const struct load_input *input, struct input_columns *columns)
 {
     const bool lists = lists_keys(input);
     ftk_status rc = FTK_OK;
@@ -329,7 +329,7 @@ input__fields_describe(const struct utils_input *input, struct input_columns *co
 /* The field takes the declaration of the load's other files, and their readings if its own leave a
  * doubt.  Returns the type that they all give it, or 0. */
 static kiln_type
-merged_adopt(const struct utils_input *input, struct input_field *field)
+merged_adopt(const struct load_input *input, struct input_field *field)
 {
     const struct input_column *merged = input_columns_find(
         input->target->merged, input__field_name(&input->fields, field), field->column);
@@ -344,7 +344,7 @@ merged_adopt(const struct utils_input *input, struct input_field *field)
 
 /* Whether a field that exists with another type than the inferred one suits the values. */
 static bool
-type_suits(const struct utils_input *input, const struct input_field *field, kiln_type type,
+type_suits(const struct load_input *input, const struct input_field *field, kiln_type type,
            kiln_type inferred)
 {
     const struct input_example *examples[] = {&field->evidence.first, &field->evidence.odd};
@@ -383,7 +383,7 @@ type_suits(const struct utils_input *input, const struct input_field *field, kil
 
 /* On standard input the first JSON value sets the type if it holds the others: 1 and 2.0. */
 static bool
-starts_as_int(const struct utils_input *input, const struct input_field *field)
+starts_as_int(const struct load_input *input, const struct input_field *field)
 {
     const struct ftk_text first = {field->evidence.first.text, field->evidence.first.size};
     uint32_t saw = field->evidence.saw;
@@ -394,7 +394,7 @@ starts_as_int(const struct utils_input *input, const struct input_field *field)
 
 /* What load_fit needs to know about a field. */
 static struct input_column
-field_offer(const struct utils_input *input, struct input_field *field, bool lists)
+field_offer(const struct load_input *input, struct input_field *field, bool lists)
 {
     const kiln_type merged = merged_adopt(input, field), own = input__type_infer(input, field);
     const enum ftk_decimal_style style = style_infer(input, field);
@@ -437,7 +437,7 @@ is_scalar(kiln_type type)
 /* Decide how a field takes values that do not fit.  A text field that cannot be widened takes
  * objects and nested arrays as their JSON text. */
 static void
-field_bind(const struct utils_input *input, struct input_field *field,
+field_bind(const struct load_input *input, struct input_field *field,
            const struct input_binding *binding)
 {
     const uint32_t saw = field->evidence.saw;
@@ -477,7 +477,7 @@ field_bind(const struct utils_input *input, struct input_field *field,
 }
 
 static ftk_status
-point_check(const struct utils_input *input, const struct input_field *field)
+point_check(const struct load_input *input, const struct input_field *field)
 {
     const bool is_number = field->type == KILN_INT || field->type == KILN_DOUBLE;
 
@@ -491,13 +491,13 @@ point_check(const struct utils_input *input, const struct input_field *field)
 }
 
 static ftk_status
-fit_fail(const struct utils_input *input, const struct input_field *field, ftk_status status)
+fit_fail(const struct load_input *input, const struct input_field *field, ftk_status status)
 {
     char shown[INPUT_SHOWN_MAX];
 
     if (status == FTK_INVALID && !field->declared)
-        status = utils_error_at(status, "\"%s\"",
-                                input__show(shown, input__field_key(&input->fields, field)));
+        status = load_error_at(status, "\"%s\"",
+                               input__show(shown, input__field_key(&input->fields, field)));
     return input__fail_at(status, field->place);
 }
 
@@ -522,7 +522,7 @@ keys_sort(const struct input_fields *fields, uint32_t *indexes, size_t count)
 }
 
 ftk_status
-input__fields_bind(struct utils_input *input, kiln_txn *txn)
+input__fields_bind(struct load_input *input, kiln_txn *txn)
 {
     const uint32_t field_count = input__field_count(&input->fields);
     const bool lists = !input->consuming && lists_keys(input);
@@ -565,7 +565,7 @@ out:
 }
 
 void
-input__misfits_unbind(struct utils_input *input)
+input__misfits_unbind(struct load_input *input)
 {
     for (uint32_t i = 0; i < input__field_count(&input->fields); i++) {
         struct input_field *field = input__field(&input->fields, i);
@@ -582,7 +582,7 @@ input__misfits_unbind(struct utils_input *input)
 }
 
 ftk_status
-utils_input_bind(struct utils_input *input, kiln_txn *txn, struct load_target *target)
+load_input_bind(struct load_input *input, kiln_txn *txn, struct load_target *target)
 {
     uint32_t format_max;
     ftk_status rc = kiln_dictionary_format(txn, NULL, &format_max);

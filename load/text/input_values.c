@@ -343,13 +343,13 @@ input__is_listed(const char *list, struct ftk_text value)
 }
 
 bool
-input__is_null(const struct utils_input *input, struct ftk_text value)
+input__is_null(const struct load_input *input, struct ftk_text value)
 {
     return input__is_listed(input->options.nulls, value);
 }
 
 uint32_t
-input__readings(const struct utils_input *input, struct ftk_text value, uint32_t wanted,
+input__readings(const struct load_input *input, struct ftk_text value, uint32_t wanted,
                 uint32_t *saw)
 {
     uint32_t readings = 0;
@@ -381,7 +381,7 @@ input__dump_readings(struct ftk_text value, uint32_t wanted, struct ftk_buffer *
 
     for (size_t i = 0; i < sizeof(types) / sizeof(types[0]) && value.size < sizeof(written); i++) {
         if ((wanted & types[i].reading) == 0 ||
-            utils_value_read(types[i].type, value.bytes, value.size, scratch, &item) != FTK_OK ||
+            load_value_read(types[i].type, value.bytes, value.size, scratch, &item) != FTK_OK ||
             kiln_item_to_text(&item, written, sizeof(written), &size) != KILN_OK ||
             size != value.size || memcmp(written, value.bytes, size) != 0)
             continue;
@@ -416,7 +416,7 @@ number_convert(const struct input_field *field, struct ftk_text value,
 }
 
 bool
-input__convert(const struct utils_input *input, struct input_field *field, struct ftk_text value,
+input__convert(const struct load_input *input, struct input_field *field, struct ftk_text value,
                struct ftk_buffer *scratch, kiln_item *item_out)
 {
     struct ftk_decimal number;
@@ -424,7 +424,7 @@ input__convert(const struct utils_input *input, struct input_field *field, struc
     item_out->type = field->type;
     if (field->type == KILN_ANY) { /* a cell: a number, or else a text as it is */
         if (!field->text_cells && ftk_decimal_scan(value, FTK_DECIMAL_PLAIN, &number) &&
-            utils_value_read(KILN_ANY, value.bytes, value.size, scratch, item_out) == FTK_OK &&
+            load_value_read(KILN_ANY, value.bytes, value.size, scratch, item_out) == FTK_OK &&
             (item_out->type != KILN_DOUBLE ||
              !(double_would_round(&number) || input__loses_digits(value, FTK_DECIMAL_PLAIN))))
             return true;
@@ -443,11 +443,11 @@ input__convert(const struct utils_input *input, struct input_field *field, struc
         if (field->type == KILN_INT || ftk_decimal_scan(value, FTK_DECIMAL_PLAIN, &number))
             return false;
     }
-    return utils_value_read(field->type, value.bytes, value.size, scratch, item_out) == FTK_OK;
+    return load_value_read(field->type, value.bytes, value.size, scratch, item_out) == FTK_OK;
 }
 
 static const char *
-misfit_reason(const struct utils_input *input, const struct input_field *field,
+misfit_reason(const struct load_input *input, const struct input_field *field,
               struct ftk_text value)
 {
     struct ftk_decimal number;
@@ -483,7 +483,7 @@ misfit_reason(const struct utils_input *input, const struct input_field *field,
 }
 
 ftk_status
-input__misfit(const struct utils_input *input, const struct input_field *field, const char *name,
+input__misfit(const struct load_input *input, const struct input_field *field, const char *name,
               struct ftk_text value)
 {
     char shown[INPUT_SHOWN_MAX];
@@ -493,8 +493,8 @@ input__misfit(const struct utils_input *input, const struct input_field *field, 
             FTK_INVALID,
             "field '%.40s' is of type %s, inferred from the start of a pipe, and cannot "
             "hold \"%s\"; use --type, or load from a file",
-            name, utils_type_name(field->type), input__show(shown, value));
+            name, load_type_name(field->type), input__show(shown, value));
     return FTK_FAIL(FTK_INVALID, "field '%.40s' is of type %s: \"%s\" %s", name,
-                    utils_type_name(field->type), input__show(shown, value),
+                    load_type_name(field->type), input__show(shown, value),
                     misfit_reason(input, field, value));
 }

@@ -43,7 +43,7 @@ foreign_refuse(struct ftk_text text)
 }
 
 size_t
-utils_input_plain_name_size(const char *name)
+load_input_plain_name_size(const char *name)
 {
     static const char *const packed[] = {".gz", ".zst", ".xz", ".bz2"};
     const char *ending = strrchr(name, '.');
@@ -55,18 +55,18 @@ utils_input_plain_name_size(const char *name)
 }
 
 bool
-input__has_extension(const struct utils_input *input, const char *extension)
+input__has_extension(const struct load_input *input, const char *extension)
 {
     const char *name = input->decoder.member.archive != NULL ? input->decoder.member.name
                        : input->options.name != NULL         ? input->options.name
                                                              : "";
-    const size_t size = utils_input_plain_name_size(name), wanted = strlen(extension);
+    const size_t size = load_input_plain_name_size(name), wanted = strlen(extension);
 
     return size >= wanted && strncasecmp(name + size - wanted, extension, wanted) == 0;
 }
 
 static bool
-is_csv(const struct utils_input *input)
+is_csv(const struct load_input *input)
 {
     const char *at = input__pending(input).bytes;
 
@@ -74,7 +74,7 @@ is_csv(const struct utils_input *input)
         return false;
     if (input->options.csv || !input->options.infer)
         return input->options.csv;
-    if (input->options.member != NULL || input->options.orient != UTILS_INPUT_ORIENT_DETECT ||
+    if (input->options.member != NULL || input->options.orient != LOAD_INPUT_ORIENT_DETECT ||
         input__has_extension(input, ".json") || input__has_extension(input, ".jsonl") ||
         input__has_extension(input, ".ndjson"))
         return false;
@@ -115,7 +115,7 @@ line_end_detect(struct ftk_text text)
 /* Read the start of the input.  A pipe that is loaded in batches is not read past the first batch,
  * which may be all that its writer sends for a while. */
 static ftk_status
-head_read(struct utils_input *input)
+head_read(struct load_input *input)
 {
     uint64_t batch = input->options.batch, lines = 0;
     struct ftk_text text = {"", 0};
@@ -138,7 +138,7 @@ out:
 }
 
 static ftk_status
-lines_skip(struct utils_input *input)
+lines_skip(struct load_input *input)
 {
     ftk_status rc = FTK_OK;
 
@@ -160,18 +160,18 @@ out:
 /* A dump must load back, so its default limit is the longest text of a record: 1 GiB, with each
  * byte written as an escape of six. */
 static void
-limit_choose(struct utils_input *input)
+limit_choose(struct load_input *input)
 {
     const uint64_t dump_max = SIZE_MAX > UINT32_MAX ? UINT64_C(8) << 30 : SIZE_MAX / 8;
     struct ftk_text text = input__pending(input);
     bool dump = starts_with(text, "{\"$id\":") || starts_with(text, "$id");
 
     if (input->options.record_bytes_max == 0)
-        input->options.record_bytes_max = dump ? dump_max : UTILS_INPUT_RECORD_BYTES_DEFAULT;
+        input->options.record_bytes_max = dump ? dump_max : LOAD_INPUT_RECORD_BYTES_DEFAULT;
 }
 
 static void
-state_release(struct utils_input *input)
+state_release(struct load_input *input)
 {
     if (input->chunk_count > 0 && !input->caller_reads && input->source.fd_start < 0)
         ftk_unpack_cancel(input->decoder.unpacker); /* a thread may wait for the pipe */
@@ -189,9 +189,9 @@ state_release(struct utils_input *input)
 }
 
 static void
-state_init(struct utils_input *input, const struct input_attempt *attempt)
+state_init(struct load_input *input, const struct input_attempt *attempt)
 {
-    const struct utils_input_options options = attempt->options;
+    const struct load_input_options options = attempt->options;
     const struct input_source source = input->source;
 
     memset(input, 0, sizeof(*input));
@@ -207,7 +207,7 @@ state_init(struct utils_input *input, const struct input_attempt *attempt)
 }
 
 ftk_status
-input__decoder_open(struct utils_input *input)
+input__decoder_open(struct load_input *input)
 {
     struct input_source *source = &input->source;
     struct ftk_unpacker *unpacker;
@@ -224,7 +224,7 @@ input__decoder_open(struct utils_input *input)
 }
 
 ftk_status
-input__attempt(struct utils_input *input, const struct input_attempt *attempt)
+input__attempt(struct load_input *input, const struct input_attempt *attempt)
 {
     ftk_status rc;
 
@@ -248,9 +248,9 @@ out:
 }
 
 ftk_status
-input__create(int fd, const struct utils_input_options *options, struct utils_input **input_out)
+input__create(int fd, const struct load_input_options *options, struct load_input **input_out)
 {
-    struct utils_input *input = aligned_alloc(_Alignof(struct utils_input), sizeof(*input));
+    struct load_input *input = aligned_alloc(_Alignof(struct load_input), sizeof(*input));
     struct input_source *source;
 
     *input_out = input;
@@ -280,7 +280,7 @@ struct overlap {
 };
 
 static struct overlap
-overlap_measure(const struct utils_input *input, const char *list)
+overlap_measure(const struct load_input *input, const char *list)
 {
     const uint32_t width = input__field_count(&input->fields);
     struct overlap overlap = {0};
@@ -311,9 +311,9 @@ overlap_measure(const struct utils_input *input, const char *list)
  * if the list cannot name its cells, or if other files or folders may have the missing names.
  */
 static void
-fields_interpret(struct utils_input *input)
+fields_interpret(struct load_input *input)
 {
-    struct utils_input_options *given = &input->source.given;
+    struct load_input_options *given = &input->source.given;
     struct input_attempt attempt = {.options = *given, .surveyed = true};
     struct overlap overlap;
     bool selects, fits;
@@ -348,7 +348,7 @@ fields_interpret(struct utils_input *input)
 }
 
 ftk_status
-utils_input_open(int fd, const struct utils_input_options *options, struct utils_input **input_out)
+load_input_open(int fd, const struct load_input_options *options, struct load_input **input_out)
 {
     ftk_status rc = input__create(fd, options, input_out);
 
@@ -363,7 +363,7 @@ utils_input_open(int fd, const struct utils_input_options *options, struct utils
 }
 
 void
-utils_input_close(struct utils_input *input)
+load_input_close(struct load_input *input)
 {
     if (input == NULL)
         return;

@@ -2,16 +2,16 @@
 /*
  * load/text/kiln_input.h -- read records from CSV or JSON, in a stream and in bounded memory.
  *
- *     utils_input_open    detects the format and surveys the values; it needs no database
- *     utils_input_bind    gives each field its type and its number in the dictionary
- *     utils_input_next    converts the records, in the order of the input
+ *     load_input_open    detects the format and surveys the values; it needs no database
+ *     load_input_bind    gives each field its type and its number in the dictionary
+ *     load_input_next    converts the records, in the order of the input
  *
  * The survey reads all of a regular file, so a type holds for the last row too.  Of a pipe it reads
  * the start, and a later value that does not fit widens an inferred type.
  * docs/reference/transfer.md has the rules.
  */
-#ifndef UTILS_KILN_INPUT_H
-#define UTILS_KILN_INPUT_H
+#ifndef LOAD_KILN_INPUT_H
+#define LOAD_KILN_INPUT_H
 
 #include <jansson.h>
 #include <stdio.h>
@@ -20,30 +20,30 @@
 #include "kiln.h"
 #include "load/base/load_fit.h"
 
-enum { UTILS_INPUT_RECORD_BYTES_DEFAULT = 64 << 20 };
+enum { LOAD_INPUT_RECORD_BYTES_DEFAULT = 64 << 20 };
 
 /* How a quotation mark is written inside a quoted cell. */
-enum utils_input_escape {
-    UTILS_INPUT_ESCAPE_DETECT,
-    UTILS_INPUT_ESCAPE_DOUBLE,
-    UTILS_INPUT_ESCAPE_BACKSLASH,
-    UTILS_INPUT_ESCAPE_NONE,
-    UTILS_INPUT_ESCAPE_POSTGRES, /* no quotes: the text format of COPY */
-    UTILS_INPUT_ESCAPE_MYSQL,    /* that of INTO OUTFILE */
+enum load_input_escape {
+    LOAD_INPUT_ESCAPE_DETECT,
+    LOAD_INPUT_ESCAPE_DOUBLE,
+    LOAD_INPUT_ESCAPE_BACKSLASH,
+    LOAD_INPUT_ESCAPE_NONE,
+    LOAD_INPUT_ESCAPE_POSTGRES, /* no quotes: the text format of COPY */
+    LOAD_INPUT_ESCAPE_MYSQL,    /* that of INTO OUTFILE */
 };
 
 /* How JSON holds a table.  The names are those of pandas. */
-enum utils_input_orient {
-    UTILS_INPUT_ORIENT_DETECT,
-    UTILS_INPUT_ORIENT_RECORDS, /* [{"a": 1}, ...], or objects that are one record each */
-    UTILS_INPUT_ORIENT_INDEX,   /* {"x": {"a": 1}, ...} */
-    UTILS_INPUT_ORIENT_COLUMNS, /* {"a": {"x": 1, ...}}, or {"a": [1, ...]} */
-    UTILS_INPUT_ORIENT_SPLIT,   /* {"columns": ["a"], "index": ["x", ...], "data": [[1], ...]} */
-    UTILS_INPUT_ORIENT_VALUES,  /* [[1], ...] */
+enum load_input_orient {
+    LOAD_INPUT_ORIENT_DETECT,
+    LOAD_INPUT_ORIENT_RECORDS, /* [{"a": 1}, ...], or objects that are one record each */
+    LOAD_INPUT_ORIENT_INDEX,   /* {"x": {"a": 1}, ...} */
+    LOAD_INPUT_ORIENT_COLUMNS, /* {"a": {"x": 1, ...}}, or {"a": [1, ...]} */
+    LOAD_INPUT_ORIENT_SPLIT,   /* {"columns": ["a"], "index": ["x", ...], "data": [[1], ...]} */
+    LOAD_INPUT_ORIENT_VALUES,  /* [[1], ...] */
 };
 
 /* All zero reads JSON on the caller's thread.  The reader borrows the strings. */
-struct utils_input_options {
+struct load_input_options {
     /* Set for a file that the user names: detect the format, and infer types from text as well. */
     bool infer;
     bool csv;
@@ -68,10 +68,10 @@ struct utils_input_options {
     const char *comment;     /* CSV lines that start with this are skipped; "": none are */
     const char *fields;      /* the columns, in the form of a header line */
     const char *chosen;      /* such a list, of the only columns or keys that are loaded */
-    char separator, decimal; /* 0: detect; the separator may be UTILS_INPUT_SPACES */
-    char quote;              /* 0: a double quote; UTILS_INPUT_NO_QUOTE: none */
-    enum utils_input_escape escape;
-    enum utils_input_orient orient;
+    char separator, decimal; /* 0: detect; the separator may be LOAD_INPUT_SPACES */
+    char quote;              /* 0: a double quote; LOAD_INPUT_NO_QUOTE: none */
+    enum load_input_escape escape;
+    enum load_input_orient orient;
     bool no_header, keep_spaces, short_rows, long_rows;
     bool row_names;   /* the header has no cell for the first column */
     bool raw_text;    /* the cells of a dump have no guards against formulas */
@@ -87,48 +87,48 @@ struct utils_input_options {
     ftk_status (*progress)(void *context, uint64_t bytes_done, uint64_t bytes_total);
     void *context;
 };
-#define UTILS_INPUT_NO_QUOTE '\n'
-#define UTILS_INPUT_SPACES '\n' /* aligned columns, or cells between runs of blanks */
+#define LOAD_INPUT_NO_QUOTE '\n'
+#define LOAD_INPUT_SPACES '\n' /* aligned columns, or cells between runs of blanks */
 
-struct utils_input;
+struct load_input;
 
 /*
  * Start reading at the descriptor's position.  The caller keeps the descriptor, and closes
  * *input_out also after an error.  With `infer`, a syntax error that the survey meets is returned
- * here; otherwise utils_input_next returns it after the records that precede it.
+ * here; otherwise load_input_next returns it after the records that precede it.
  *
  * Returns, as do the next two functions, with the line and column in the message:
  *   FTK_INVALID  the input is malformed or ambiguous, or a value does not fit its field
  *   FTK_TOOBIG   the input exceeds a limit
  *   FTK_IO, FTK_NOMEM, FTK_CANCELED
  */
-ftk_status utils_input_open(int fd, const struct utils_input_options *options,
-                            struct utils_input **input_out);
-void utils_input_close(struct utils_input *input); /* NULL is fine */
+ftk_status load_input_open(int fd, const struct load_input_options *options,
+                           struct load_input **input_out);
+void load_input_close(struct load_input *input); /* NULL is fine */
 
 /* Also returns the errors of load_fit.  The reader borrows the target. */
-ftk_status utils_input_bind(struct utils_input *input, kiln_txn *txn, struct load_target *target);
+ftk_status load_input_bind(struct load_input *input, kiln_txn *txn, struct load_target *target);
 
 /*
  * The next record, borrowed until the next call, or NULL at the end.  *id_out is 0 if the record
  * has no "$id".  Fields that the survey has not seen are defined in `txn`.  After an error the
  * reader can only be closed.
  */
-ftk_status utils_input_next(struct utils_input *input, kiln_txn *txn,
-                            const kiln_record **record_out, uint64_t *id_out);
+ftk_status load_input_next(struct load_input *input, kiln_txn *txn, const kiln_record **record_out,
+                           uint64_t *id_out);
 /* The line on which the last record began.  In JSON whose orient is not "records", its number. */
-uint64_t utils_input_line(struct utils_input *input);
-/* What utils_input_line counts: "line" or "record". */
-const char *utils_input_line_unit(const struct utils_input *input);
+uint64_t load_input_line(struct load_input *input);
+/* What load_input_line counts: "line" or "record". */
+const char *load_input_line_unit(const struct load_input *input);
 
-/* After utils_input_bind: write the format, the encoding, the separator and each field's type. */
-void utils_input_report(const struct utils_input *input, FILE *out);
+/* After load_input_bind: write the format, the encoding, the separator and each field's type. */
+void load_input_report(const struct load_input *input, FILE *out);
 /* The same as an object, which the caller owns; NULL if memory is short. */
-json_t *utils_input_report_json(const struct utils_input *input);
+json_t *load_input_report_json(const struct load_input *input);
 /* Write one line, starting with "note: ", for each decision that the user may want to change. */
-void utils_input_notes(const struct utils_input *input, FILE *out);
+void load_input_notes(const struct load_input *input, FILE *out);
 
 /* The size of a file's name without an ending such as ".gz". */
-size_t utils_input_plain_name_size(const char *name);
+size_t load_input_plain_name_size(const char *name);
 
 #endif

@@ -9,7 +9,7 @@
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static struct input_result
-read_once(const uint8_t *data, size_t size, const struct utils_input_options *options)
+read_once(const uint8_t *data, size_t size, const struct load_input_options *options)
 {
     kiln_txn *txn = transfer_fuzz_begin();
     struct input_result result = input_read_all(txn, data, size, options);
@@ -24,7 +24,7 @@ read_once(const uint8_t *data, size_t size, const struct utils_input_options *op
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    static const struct utils_input_options choices[] = {
+    static const struct load_input_options choices[] = {
         {.infer = true},
         {.csv = true},
         {.csv = false},
@@ -33,21 +33,21 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         {.infer = true, .csv = true, .no_header = true, .short_rows = true, .quote = '\''},
         {.csv = true, .fields = "a:int,b:datetime,c:group", .date_format = "excel"},
         {.infer = true, .types = "*:double", .skip_given = true, .skip = 1},
-        {.csv = true, .escape = UTILS_INPUT_ESCAPE_BACKSLASH, .comment = "#", .long_rows = true},
-        {.csv = true, .escape = UTILS_INPUT_ESCAPE_NONE, .short_rows = true},
-        {.infer = true, .csv = true, .separator = UTILS_INPUT_SPACES, .short_rows = true},
-        {.infer = true, .orient = UTILS_INPUT_ORIENT_INDEX},
-        {.infer = true, .orient = UTILS_INPUT_ORIENT_COLUMNS},
-        {.infer = true, .orient = UTILS_INPUT_ORIENT_SPLIT},
-        {.orient = UTILS_INPUT_ORIENT_VALUES},
+        {.csv = true, .escape = LOAD_INPUT_ESCAPE_BACKSLASH, .comment = "#", .long_rows = true},
+        {.csv = true, .escape = LOAD_INPUT_ESCAPE_NONE, .short_rows = true},
+        {.infer = true, .csv = true, .separator = LOAD_INPUT_SPACES, .short_rows = true},
+        {.infer = true, .orient = LOAD_INPUT_ORIENT_INDEX},
+        {.infer = true, .orient = LOAD_INPUT_ORIENT_COLUMNS},
+        {.infer = true, .orient = LOAD_INPUT_ORIENT_SPLIT},
+        {.orient = LOAD_INPUT_ORIENT_VALUES},
         {.member = "a.b"},
-        {.csv = true, .escape = UTILS_INPUT_ESCAPE_POSTGRES, .fields = "a,b:bytes,c:bool"},
-        {.infer = true, .csv = true, .escape = UTILS_INPUT_ESCAPE_POSTGRES},
-        {.infer = true, .csv = true, .escape = UTILS_INPUT_ESCAPE_MYSQL, .no_header = true},
-        {.csv = true, .escape = UTILS_INPUT_ESCAPE_MYSQL, .separator = ',', .quote = '"'},
+        {.csv = true, .escape = LOAD_INPUT_ESCAPE_POSTGRES, .fields = "a,b:bytes,c:bool"},
+        {.infer = true, .csv = true, .escape = LOAD_INPUT_ESCAPE_POSTGRES},
+        {.infer = true, .csv = true, .escape = LOAD_INPUT_ESCAPE_MYSQL, .no_header = true},
+        {.csv = true, .escape = LOAD_INPUT_ESCAPE_MYSQL, .separator = ',', .quote = '"'},
         {.infer = true, .csv = true, .row_names = true},
     };
-    struct utils_input_options options;
+    struct load_input_options options;
     struct input_result whole, cut;
 
     if (size == 0)

@@ -23,7 +23,7 @@ int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     bool hex = size > 0 && data[0] % 2 != 0;
-    bool (*decode)(char *, size_t, size_t *) = hex ? utils_read_hex : utils_read_escaped;
+    bool (*decode)(char *, size_t, size_t *) = hex ? load_read_hex : load_read_escaped;
     char *text, *again = NULL;
     size_t bytes, again_size, again_bytes;
     FILE *out;
@@ -37,7 +37,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         require(bytes < size);
         out = open_memstream(&again, &again_size);
         require(out != NULL);
-        (hex ? utils_write_hex : utils_write_escaped)(out, text, bytes);
+        (hex ? load_write_hex : load_write_escaped)(out, text, bytes);
         require(fclose(out) == 0);
         require(hex || memchr(again, '\t', again_size) == NULL);
         require(decode(again, again_size, &again_bytes));

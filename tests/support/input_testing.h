@@ -28,11 +28,11 @@ input_sum_add(uint64_t sum, kiln_txn *txn, const kiln_record *record, uint64_t i
 /* Read all records of the text, as from a regular file, for the container "c". */
 static inline struct input_result
 input_read_all(kiln_txn *txn, const void *text, size_t size,
-               const struct utils_input_options *options)
+               const struct load_input_options *options)
 {
     struct input_result result = {.status = FTK_OK};
     int fd = memfd_create("input", 0);
-    struct utils_input *input = NULL;
+    struct load_input *input = NULL;
     const kiln_record *record;
     struct load_target target = {.creates = options->create};
     char *written = NULL;
@@ -43,20 +43,20 @@ input_read_all(kiln_txn *txn, const void *text, size_t size,
 
     FTK_ASSERT(fd >= 0 && out != NULL && pwrite(fd, text, size, 0) == (ssize_t)size);
     FTK_TRY(kiln_container_define(txn, "c", &target.container));
-    FTK_TRY(utils_input_open(fd, options, &input));
-    FTK_TRY(utils_input_bind(input, txn, &target));
-    while ((rc = utils_input_next(input, txn, &record, &id)) == FTK_OK && record != NULL) {
-        FTK_ASSERT(utils_input_line(input) >= 1);
+    FTK_TRY(load_input_open(fd, options, &input));
+    FTK_TRY(load_input_bind(input, txn, &target));
+    while ((rc = load_input_next(input, txn, &record, &id)) == FTK_OK && record != NULL) {
+        FTK_ASSERT(load_input_line(input) >= 1);
         result.sum = input_sum_add(result.sum, txn, record, id);
         result.count++;
     }
-    utils_input_report(input, out);
-    utils_input_notes(input, out);
+    load_input_report(input, out);
+    load_input_notes(input, out);
 out:
     result.status = rc;
     if (rc != FTK_OK)
         memcpy(result.error, ftk_error_last()->text, sizeof(result.error));
-    utils_input_close(input);
+    load_input_close(input);
     load_target_release(&target);
     fclose(out);
     if (strstr(written, "note: ") != NULL)

@@ -20,7 +20,7 @@ enum stage { TO_BE_ASKED, UNDER_WAY, THROUGH, IMPOSSIBLE };
 
 struct run {
     struct utils_remote *remote;
-    const struct utils_change *change;
+    const struct load_change *change;
     struct utils_view leader, joiner;
     uint64_t leader_first; /* who led at the first look */
     uint64_t id;           /* the member that it is about, once the cluster has named it */
@@ -208,7 +208,7 @@ heir_choose(const struct run *run, const struct utils_member **heir_out)
 static ftk_status
 request_send(struct run *run, const struct utils_member *heir)
 {
-    const struct utils_change *change = run->change;
+    const struct load_change *change = run->change;
     const struct utils_view *node = &run->joiner;
     const char *to =
         heir == NULL || heir->id == run->leader.id ? run->leader.address : heir->client;
@@ -328,7 +328,7 @@ joiner_ask(struct run *run)
 }
 
 ftk_status
-utils_change_run(struct utils_remote *remote, const struct utils_change *change, uint64_t *id_out)
+utils_change_run(struct utils_remote *remote, const struct load_change *change, uint64_t *id_out)
 {
     struct run run = {.remote = remote, .change = change, .deadline_ns = change->deadline_ns};
     bool through = false;

@@ -16,7 +16,7 @@ enum utils_change_kind { UTILS_JOIN, UTILS_REMOVE, UTILS_TRANSFER, UTILS_ROLE };
 #define UTILS_OUTRUN_TEXT                                                                          \
     "new writes outrun its snapshots: raise --log-max or --snapshot-rate, or write less"
 
-struct utils_change {
+struct load_change {
     enum utils_change_kind kind;
     const char *address; /* UTILS_JOIN: the client address of the new node */
     uint64_t id;         /* who is replaced (or 0), who is removed, who is to lead (0: any other) */
@@ -32,7 +32,7 @@ struct utils_change {
  * errors: FTK_TIMEOUT (the change may still go through), FTK_STATE (the cluster refuses it), and
  * those of utils/cluster/kiln_remote.h when no member, or the new node, answers at the beginning.
  */
-ftk_status utils_change_run(struct utils_remote *remote, const struct utils_change *change,
+ftk_status utils_change_run(struct utils_remote *remote, const struct load_change *change,
                             uint64_t *id_out);
 
 #endif

@@ -121,7 +121,7 @@ role_of(struct utils_job *job, uint64_t id, const char *asked)
 }
 
 int
-utils_job_change(struct utils_job *job, struct utils_change change, uint64_t *id_out)
+utils_job_change(struct utils_job *job, struct load_change change, uint64_t *id_out)
 {
     const char *role = change.read_replica ? "read replica" : "voter";
     uint64_t id;
@@ -158,8 +158,8 @@ utils_job_change(struct utils_job *job, struct utils_change change, uint64_t *id
 int
 utils_cluster_join(const struct utils_call *call)
 {
-    struct utils_change change = {.kind = UTILS_JOIN,
-                                  .read_replica = utils_given(call, UTILS_READ_REPLICA)};
+    struct load_change change = {.kind = UTILS_JOIN,
+                                 .read_replica = utils_given(call, UTILS_READ_REPLICA)};
     struct utils_job job;
     int result;
 
@@ -177,7 +177,7 @@ utils_cluster_join(const struct utils_call *call)
 
 /* The second argument, where there is one, is the id that the change is about. */
 static int
-change_of_id(const struct utils_call *call, struct utils_change change)
+change_of_id(const struct utils_call *call, struct load_change change)
 {
     struct utils_job job;
     int result;
@@ -195,19 +195,19 @@ change_of_id(const struct utils_call *call, struct utils_change change)
 int
 utils_cluster_remove(const struct utils_call *call)
 {
-    return change_of_id(call, (struct utils_change){.kind = UTILS_REMOVE});
+    return change_of_id(call, (struct load_change){.kind = UTILS_REMOVE});
 }
 
 int
 utils_cluster_promote(const struct utils_call *call)
 {
-    return change_of_id(call, (struct utils_change){.kind = UTILS_ROLE});
+    return change_of_id(call, (struct load_change){.kind = UTILS_ROLE});
 }
 
 int
 utils_cluster_demote(const struct utils_call *call)
 {
-    return change_of_id(call, (struct utils_change){.kind = UTILS_ROLE, .read_replica = true});
+    return change_of_id(call, (struct load_change){.kind = UTILS_ROLE, .read_replica = true});
 }
 
 int
@@ -217,13 +217,13 @@ utils_cluster_replace(const struct utils_call *call)
 
     if (!utils_address_check(call, address))
         return UTILS_USAGE;
-    return change_of_id(call, (struct utils_change){.kind = UTILS_JOIN, .address = address});
+    return change_of_id(call, (struct load_change){.kind = UTILS_JOIN, .address = address});
 }
 
 int
 utils_cluster_transfer(const struct utils_call *call)
 {
-    return change_of_id(call, (struct utils_change){.kind = UTILS_TRANSFER});
+    return change_of_id(call, (struct load_change){.kind = UTILS_TRANSFER});
 }
 
 /* ---- databases ------------------------------------------------------------------------------ */

@@ -34,7 +34,7 @@ int utils_job_begin_optional(const struct utils_call *call, int count, struct ut
 void utils_job_progress(void *context, const char *words);
 int utils_job_unfinished(const struct utils_job *job); /* the last error says what it waited for */
 /* Run a change of members, and print its result. */
-int utils_job_change(struct utils_job *job, struct utils_change change, uint64_t *id_out);
+int utils_job_change(struct utils_job *job, struct load_change change, uint64_t *id_out);
 /* Send a command to the cluster's leader, and again while it has had no effect.  With `repeatable`,
  * also when its outcome is unknown.  The reply is that of the remote's channel. */
 int utils_job_ask(struct utils_job *job, bool repeatable, const char *const *words);

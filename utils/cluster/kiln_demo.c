@@ -291,7 +291,7 @@ cluster_form(struct demo *demo)
     printf("Three kilnd nodes form a cluster in %s\n\n", demo->dir);
     for (size_t i = 0; i < NODES; i++) {
         struct utils_local *node = &demo->nodes[demo->node_count++];
-        struct utils_change join = {.kind = UTILS_JOIN, .address = node->address};
+        struct load_change join = {.kind = UTILS_JOIN, .address = node->address};
         char name[] = {'n', 'o', 'd', 'e', (char)('1' + i), 0};
         uint64_t id = 1;
 

@@ -241,7 +241,7 @@ newcomers_add(struct utils_job *job, struct utils_plan *plan)
         result = plan_ask(job, newcomers_request(call, text), plan);
     for (int i = 1; result == UTILS_OK && i < call->argument_count; i++) {
         result = utils_job_change(
-            job, (struct utils_change){.kind = UTILS_JOIN, .address = call->arguments[i]}, &id);
+            job, (struct load_change){.kind = UTILS_JOIN, .address = call->arguments[i]}, &id);
         snprintf(text, sizeof(text), "%" PRIu64, id);
         if (result == UTILS_OK)
             result = plan_ask(

@@ -20,7 +20,7 @@ argument_bytes(const struct utils_call *call, int n, kiln_slice *slice)
     char *text = call->arguments[n];
     size_t size = strlen(text);
 
-    if (utils_given(call, UTILS_HEX) && !utils_read_hex(text, size, &size)) {
+    if (utils_given(call, UTILS_HEX) && !load_read_hex(text, size, &size)) {
         utils_complain(call, "\"%s\" is not pairs of hexadecimal digits", text);
         return UTILS_USAGE;
     }
@@ -56,7 +56,7 @@ get_pieces(const struct utils_call *call, const struct utils_session *session, k
         if (status != KILN_OK)
             break;
         if (utils_given(call, UTILS_HEX))
-            utils_write_hex(stdout, piece, count);
+            load_write_hex(stdout, piece, count);
         else
             fwrite(piece, 1, count, stdout);
         offset += count;

@@ -63,7 +63,7 @@ time_text(char text[TIME_TEXT_MAX], uint64_t ns)
     kiln_item item = {.type = KILN_DATETIME, .integer = (int64_t)(ns / 1000)};
     struct ftk_buffer written = {0};
 
-    utils_value_write(&written, &item);
+    load_value_write(&written, &item);
     if (ns == 0 || written.failed)
         snprintf(text, TIME_TEXT_MAX, "an unknown time");
     else
@@ -191,7 +191,7 @@ info_show(const struct utils_call *call, const char *name, const kiln_backup_inf
     bool incremental = info->flags & KILN_BACKUP_INCREMENTAL, whole = info->stream_bytes > 0;
     bool encrypted = info->flags & KILN_BACKUP_ENCRYPTED;
 
-    identity[utils_put_hex(identity, info->identity, sizeof(info->identity))] = 0;
+    identity[load_put_hex(identity, info->identity, sizeof(info->identity))] = 0;
     if (utils_given(call, UTILS_JSON))
         return utils_json_print(
             call, json_pack("{ss so so so so sb so so so so so sb}", "identity", identity, "txn_id",
@@ -377,7 +377,7 @@ prune_tell(void *context, const char *name)
     const struct run *run = context;
 
     if (!utils_given(run->call, UTILS_JSON)) {
-        utils_write_escaped(stdout, name, strlen(name));
+        load_write_escaped(stdout, name, strlen(name));
         putchar('\n');
     }
     return utils_interrupted();

@@ -47,8 +47,8 @@ container_define(const struct utils_call *call, kiln_txn *txn, char **words)
     if (defaults != NULL) {
         reader.container = container;
         FTK_TRY(kiln_record_new(&reader.record));
-        FTK_TRY(utils_error_at(utils_group_from_json(&reader, defaults, strlen(defaults)),
-                               "--defaults"));
+        FTK_TRY(load_error_at(utils_group_from_json(&reader, defaults, strlen(defaults)),
+                              "--defaults"));
         FTK_TRY(kiln_container_set_defaults(txn, container, reader.record));
     }
 out:
@@ -76,7 +76,7 @@ type_declared(const char *word)
 {
     const char *colon = strrchr(word, ':');
 
-    return colon == NULL ? 0 : utils_type_find(colon + 1, strlen(colon + 1));
+    return colon == NULL ? 0 : load_type_find(colon + 1, strlen(colon + 1));
 }
 
 static ftk_status

@@ -54,7 +54,7 @@ key_write(int descriptor, const char *path)
 
     FTK_TRY(ftk_secret_alloc(sizeof(*text), (void **)&text));
     ftk_random_system(text->key, sizeof(text->key));
-    text->line[utils_put_hex(text->line, text->key, sizeof(text->key))] = '\n';
+    text->line[load_put_hex(text->line, text->key, sizeof(text->key))] = '\n';
     FTK_TRY(ftk_descriptor_write(descriptor, text->line, sizeof(text->line)));
     rc = fsync(descriptor) == 0 ? name_sync(path)
                                 : FTK_FAIL(FTK_IO, "cannot sync it: %s", strerror(errno));

@@ -304,7 +304,7 @@ item_read(struct import *import, struct known field)
     }
     if (import->frames.status != FTK_OK)
         return import->frames.status;
-    return utils_value_append(import->record, field.number, &item);
+    return load_value_append(import->record, field.number, &item);
 }
 
 static ftk_status

@@ -52,7 +52,7 @@ row_print_human(const struct list *list, const struct row *row)
     if (row->coll != 0 && list->mirror == NULL)
         ftk_bytes_text(size, pages * list->page_bytes);
     printf(HUMAN_COLUMNS, row->kind, count, size);
-    utils_write_escaped(stdout, row->name, strlen(row->name));
+    load_write_escaped(stdout, row->name, strlen(row->name));
     if (list->about.size > 0)
         printf(" (%.*s)", (int)list->about.size, (const char *)list->about.bytes);
     putchar('\n');
@@ -68,7 +68,7 @@ row_print(const struct list *list, const struct row *row)
         printf("%" PRIu64 "\t", row->count);
     else
         fputs("-\t", stdout);
-    utils_write_escaped(stdout, row->name, strlen(row->name));
+    load_write_escaped(stdout, row->name, strlen(row->name));
     if (strcmp(row->kind, "collection") != 0)
         printf("\t%s", row->kind);
     if (list->about.size > 0)
@@ -171,7 +171,7 @@ container_list(struct list *list, kiln_container container)
     }
     FTK_TRY(kiln_record_new(&record));
     FTK_TRY(kiln_container_defaults(list->txn, container, record));
-    FTK_TRY(utils_record_json(&text, list->txn, record, 0));
+    FTK_TRY(load_record_json(&text, list->txn, record, 0));
     defaults = json_loadb((const char *)text.bytes, text.size, JSON_ALLOW_NUL, NULL);
     versions = (info.flags & KILN_CONTAINER_VERSIONS) != 0;
     ftk_buffer_printf(&list->about, "last id %" PRIu64 "%s", id_last, versions ? ", versions" : "");
@@ -292,8 +292,8 @@ field_list(struct list *list, kiln_field field)
     if (rc != FTK_OK)
         return rc;
     row.object = json_pack("{ss so ss}", "name", info.name, "number", ftk_json_count(field), "type",
-                           utils_type_name(info.type));
-    ftk_buffer_printf(&list->about, "%s", utils_type_name(info.type));
+                           load_type_name(info.type));
+    ftk_buffer_printf(&list->about, "%s", load_type_name(info.type));
     if (info.container != 0) {
         ftk_json_set(&row.object, "container", json_string(container));
         ftk_buffer_printf(&list->about, ", local to %s", container);

@@ -73,8 +73,8 @@ value_read(kiln_txn *txn, kiln_container container, kiln_field field, const char
         FTK_TRY(utils_group_from_json(&reader, text, strlen(text)));
         FTK_TRY(kiln_record_group_end(reader.record));
     } else {
-        FTK_TRY(utils_value_read(info.type, text, strlen(text), &reader.scratch, &item));
-        FTK_TRY(utils_value_append(reader.record, field, &item));
+        FTK_TRY(load_value_read(info.type, text, strlen(text), &reader.scratch, &item));
+        FTK_TRY(load_value_append(reader.record, field, &item));
     }
 out:
     utils_reader_release(&reader);
@@ -135,14 +135,14 @@ patch_make(const struct utils_call *call, kiln_txn *txn, uint64_t version)
     ftk_status rc;
 
     FTK_TRY(kiln_container_find(txn, call->arguments[1], &container));
-    FTK_TRY(utils_id_read(call->arguments[2], strlen(call->arguments[2]), &id));
+    FTK_TRY(load_id_read(call->arguments[2], strlen(call->arguments[2]), &id));
     FTK_TRY(FTK_NEW_ARRAY(&rooms, count));
     FTK_TRY(FTK_NEW_ARRAY(&edits, count));
     for (size_t i = 0; i < count; i++) {
         const char *text = call->arguments[3 + i];
 
         FTK_TRY(
-            utils_error_at(edit_read(txn, container, text, &rooms[i], &edits[i]), "%.60s", text));
+            load_error_at(edit_read(txn, container, text, &rooms[i], &edits[i]), "%.60s", text));
     }
     rc = kiln_record_patch(txn, container, id, edits, count, version != 0 ? &version : NULL);
 out:

@@ -87,11 +87,11 @@ tree_print(struct work *work, uint64_t id)
     while ((rc = kiln_walk_next(&walk, &item)) == FTK_OK) {
         FTK_TRY(kiln_field_describe(work->session.txn, item.field, &info));
         if (item.type != KILN_GROUP)
-            utils_value_write(&work->out, &item);
+            load_value_write(&work->out, &item);
         FTK_TRY(ftk_buffer_status(&work->out));
-        printf("%*s%s (%s)%s", 2 + 2 * (int)item.depth, "", info.name, utils_type_name(item.type),
+        printf("%*s%s (%s)%s", 2 + 2 * (int)item.depth, "", info.name, load_type_name(item.type),
                work->out.size > 0 ? ": " : "");
-        utils_write_escaped(stdout, work->out.bytes, work->out.size);
+        load_write_escaped(stdout, work->out.bytes, work->out.size);
         putchar('\n');
         ftk_buffer_clear(&work->out);
     }
@@ -112,7 +112,7 @@ ids_visit(struct work *work, ftk_status (*write)(struct work *work, uint64_t id)
     for (int i = 2; i < work->call->argument_count; i++) {
         const char *word = work->call->arguments[i];
 
-        FTK_TRY(utils_id_read(word, strlen(word), &id));
+        FTK_TRY(load_id_read(word, strlen(word), &id));
         if (write == NULL) {
             FTK_TRY(kiln_record_delete(work->session.txn, work->container, id));
             continue;
@@ -180,8 +180,8 @@ record_store(struct work *work)
 static ftk_status
 place_tell(const struct work *work, ftk_status status)
 {
-    return utils_error_at(status, "line %" PRIu64 ", column %" PRIu64, work->reader.line,
-                          work->reader.column);
+    return load_error_at(status, "line %" PRIu64 ", column %" PRIu64, work->reader.line,
+                         work->reader.column);
 }
 
 /* A record that says its version replaces only that one. */

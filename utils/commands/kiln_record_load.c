@@ -26,8 +26,8 @@ character_take(const struct utils_call *call, enum utils_option option, char *ch
         char character;
     } words[] = {{"tab", UTILS_SEPARATOR, '\t'},
                  {"\\t", UTILS_SEPARATOR, '\t'},
-                 {"spaces", UTILS_SEPARATOR, UTILS_INPUT_SPACES},
-                 {"none", UTILS_QUOTE, UTILS_INPUT_NO_QUOTE},
+                 {"spaces", UTILS_SEPARATOR, LOAD_INPUT_SPACES},
+                 {"none", UTILS_QUOTE, LOAD_INPUT_NO_QUOTE},
                  {"comma", UTILS_DECIMAL, ','},
                  {"point", UTILS_DECIMAL, '.'}};
     const char *value = call->values[option];
@@ -78,7 +78,7 @@ word_take(const struct utils_call *call, enum utils_option option, const char *l
 
 /* --escape, --orient and --comment.  false: reported. */
 static bool
-form_take(const struct utils_call *call, struct utils_input_options *options)
+form_take(const struct utils_call *call, struct load_input_options *options)
 {
     const char *comment = call->values[UTILS_COMMENT];
     int escape, orient;
@@ -86,12 +86,12 @@ form_take(const struct utils_call *call, struct utils_input_options *options)
     if (!word_take(call, UTILS_ESCAPE, "double backslash none postgres mysql", &escape) ||
         !word_take(call, UTILS_ORIENT, "records index columns split values table", &orient))
         return false;
-    if (orient > UTILS_INPUT_ORIENT_VALUES) {
-        orient = UTILS_INPUT_ORIENT_RECORDS;
+    if (orient > LOAD_INPUT_ORIENT_VALUES) {
+        orient = LOAD_INPUT_ORIENT_RECORDS;
         options->member = options->member != NULL ? options->member : "data";
     }
-    options->escape = (enum utils_input_escape)escape;
-    options->orient = (enum utils_input_orient)orient;
+    options->escape = (enum load_input_escape)escape;
+    options->orient = (enum load_input_orient)orient;
     options->comment = comment != NULL && strcmp(comment, "none") == 0 ? "" : comment;
     return true;
 }
@@ -116,7 +116,7 @@ options_hash(const struct utils_call *call)
 
 /* false: reported. */
 static bool
-options_take(const struct utils_call *call, const char *path, struct utils_input_options *options)
+options_take(const struct utils_call *call, const char *path, struct load_input_options *options)
 {
     static const struct ftk_number_rule skip = {FTK_NUMBER_COUNT, 0, INT64_MAX};
     static const struct ftk_number_rule limit = {FTK_NUMBER_SIZE, 1, SIZE_MAX / 8};
@@ -125,7 +125,7 @@ options_take(const struct utils_call *call, const char *path, struct utils_input
                   utils_given(call, UTILS_QUOTE) || utils_given(call, UTILS_ESCAPE) ||
                   utils_given(call, UTILS_COMMENT) || utils_given(call, UTILS_ROW_NAMES);
 
-    *options = (struct utils_input_options){
+    *options = (struct load_input_options){
         .infer = path != NULL,
         .csv = utils_given(call, UTILS_CSV) || (path != NULL && of_csv),
         .is_served = utils_is_served(call),
@@ -221,7 +221,7 @@ session_begin(void *context, kiln_db **db_out, kiln_txn **txn_out)
         command->sink.is_absent) {
         options.flags = KILN_CREATE | KILN_MEMORY | KILN_MANUAL_TASKS;
         *session = (struct utils_session){.kind = KILN_WRITE};
-        FTK_TRY(utils_error_at(kiln_open("dry-run", &options, &session->db), "--dry-run"));
+        FTK_TRY(load_error_at(kiln_open("dry-run", &options, &session->db), "--dry-run"));
     }
     if (session->db != NULL) {
         rc = utils_txn_begin(session);
@@ -266,7 +266,7 @@ answer_print(const struct command *command, struct load *load)
     return result;
 }
 
-/* Not through utils_error_at, which would truncate a long message before its remedy. */
+/* Not through load_error_at, which would truncate a long message before its remedy. */
 static int
 failure_print(const struct command *command, struct load *load, ftk_status status)
 {

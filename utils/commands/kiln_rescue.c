@@ -94,7 +94,7 @@ key_write(const char *before, kiln_slice key, const char *open_end)
     printf("%s%s", before, key.data == NULL ? open_end : "\"");
     if (key.data == NULL)
         return;
-    utils_write_escaped(stdout, key.data, key.size);
+    load_write_escaped(stdout, key.data, key.size);
     putchar('"');
 }
 
@@ -136,7 +136,7 @@ key_to_json(kiln_slice key)
 
     if (key.data == NULL)
         return json_null();
-    utils_put_hex(text, key.data, key.size < KILN_KEY_MAX ? key.size : KILN_KEY_MAX);
+    load_put_hex(text, key.data, key.size < KILN_KEY_MAX ? key.size : KILN_KEY_MAX);
     return json_string(text);
 }
 

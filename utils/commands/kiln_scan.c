@@ -41,7 +41,7 @@ bound_read(const struct utils_call *call, enum utils_option option, kiln_key *ke
         return false;
     }
     memcpy(copy, text, key->size);
-    if (hex && !utils_read_hex(copy, key->size, &key->size)) {
+    if (hex && !load_read_hex(copy, key->size, &key->size)) {
         utils_complain(call, "\"%s\" is not pairs of hexadecimal digits", text);
         return false;
     }
@@ -103,11 +103,11 @@ bytes_json(struct scan *scan, kiln_slice bytes)
     const kiln_item item = {.type = is_text ? KILN_TEXT : KILN_BYTES, .data = bytes};
 
     if (!scan->hex) {
-        utils_value_json(&scan->line, &item);
+        load_value_json(&scan->line, &item);
         return;
     }
     ftk_buffer_u8(&scan->line, '"');
-    utils_value_write(&scan->line, &item);
+    load_value_write(&scan->line, &item);
     ftk_buffer_u8(&scan->line, '"');
 }
 
@@ -131,7 +131,7 @@ static ftk_status
 pair_write(void *context, kiln_slice key, kiln_slice value)
 {
     struct scan *scan = context;
-    void (*write)(FILE *, const void *, size_t) = scan->hex ? utils_write_hex : utils_write_escaped;
+    void (*write)(FILE *, const void *, size_t) = scan->hex ? load_write_hex : load_write_escaped;
 
     if (scan->json)
         return json_line(scan, key, value);

@@ -65,7 +65,7 @@ word_respell(struct search *search, const char *column, uint32_t place)
     else if (word.type == KILN_INT)
         ftk_buffer_printf(out, "%" PRId64, word.integer);
     else
-        utils_value_write(out, &(kiln_item){.type = KILN_DOUBLE, .real = word.real});
+        load_value_write(out, &(kiln_item){.type = KILN_DOUBLE, .real = word.real});
     ftk_buffer_add(out, "", 1);
     FTK_TRY(ftk_buffer_status(out));
     search->texts[place] = (const char *)out->bytes;
@@ -106,9 +106,9 @@ value_take(struct search *search, const char *text, uint32_t part, uint32_t plac
     if (field.type == KILN_ANY && may_be_sql_number(search, part, place))
         FTK_TRY(word_respell(search, field.name, place));
     text = search->texts[place];
-    rc = utils_value_read(field.type, text, strlen(text), &search->scratch[place],
-                          &search->values[place]);
-    rc = utils_error_at(rc, "%s", field.name);
+    rc = load_value_read(field.type, text, strlen(text), &search->scratch[place],
+                         &search->values[place]);
+    rc = load_error_at(rc, "%s", field.name);
 out:
     return rc;
 }
@@ -214,10 +214,10 @@ entry_write_json(struct search *search, uint64_t id, const char *container, cons
     ftk_buffer_printf(line, "{\"id\":");
     utils_id_json(line, id);
     ftk_buffer_printf(line, ",\"container\":");
-    utils_value_json(line, &name);
+    load_value_json(line, &name);
     for (uint32_t i = 0; i < search->index.part_count; i++) {
         ftk_buffer_printf(line, i == 0 ? ",\"values\":[" : ",");
-        utils_value_json(line, &values[i]);
+        load_value_json(line, &values[i]);
     }
     ftk_buffer_printf(line, "]}\n");
     return line_print(search, ftk_buffer_status(line));
@@ -233,14 +233,14 @@ entry_write(struct search *search, uint64_t id, kiln_container container, const 
     if (rc != FTK_OK || utils_given(search->call, UTILS_JSON))
         return rc != FTK_OK ? rc : entry_write_json(search, id, name, values);
     printf("%" PRIu64 "\t", id);
-    utils_write_escaped(stdout, name, strlen(name));
+    load_write_escaped(stdout, name, strlen(name));
     for (uint32_t i = 0; i < search->index.part_count; i++) {
         ftk_buffer_clear(&search->line);
         if (values[i].type != 0)
-            utils_value_write(&search->line, &values[i]);
+            load_value_write(&search->line, &values[i]);
         FTK_TRY(ftk_buffer_status(&search->line));
         putchar('\t');
-        utils_write_escaped(stdout, search->line.bytes, search->line.size);
+        load_write_escaped(stdout, search->line.bytes, search->line.size);
     }
     putchar('\n');
 out:
@@ -316,7 +316,7 @@ token_write(struct search *search, kiln_index_cursor *cursor)
         FTK_TRY(kiln_index_cursor_position(cursor, position, sizeof(position), &size));
     }
     FTK_TRY(cursor_step(search, cursor, &id, &container, values));
-    search->after[utils_put_hex(search->after, position, size)] = 0;
+    search->after[load_put_hex(search->after, position, size)] = 0;
     if (!utils_given(search->call, UTILS_JSON))
         utils_complain(search->call, "more results: --after %s", search->after);
     else if (!ftk_json_print(stdout, json_pack("{ss}", "$after", search->after), JSON_COMPACT))
@@ -340,7 +340,7 @@ record_take(struct search *search, uint64_t id, kiln_container container, const 
         if (values[i].type != 0 &&
             (values[i].type != KILN_BYTES ||
              (search->index.parts[i].flags & KILN_TRANSFORM_MASK) == 0)) /* no sort key */
-            rc = utils_value_append(search->record, search->index.parts[i].field, &values[i]);
+            rc = load_value_append(search->record, search->index.parts[i].field, &values[i]);
     return rc;
 }
 
@@ -384,8 +384,8 @@ entries_visit(struct search *search, bool measuring)
     if (search->call->mirror != NULL)
         FTK_TRY(utils_find_open(search->session, &options, &search->find));
     else if (cursor != NULL && utils_given(search->call, UTILS_AFTER))
-        FTK_TRY(utils_error_at(kiln_index_cursor_resume(cursor, search->after, search->after_size),
-                               "--after"));
+        FTK_TRY(load_error_at(kiln_index_cursor_resume(cursor, search->after, search->after_size),
+                              "--after"));
     if (!measuring)
         FTK_TRY(line_print(search, utils_output_begin(&search->output, &search->line)));
     for (; left > 0 && !ferror(stdout); left--) {
@@ -440,8 +440,8 @@ options_take(const struct utils_call *call, struct search *search)
     if (utils_given(call, UTILS_TO) && utils_given(call, UTILS_THROUGH))
         return utils_usage_fault(call, "--to and --through cannot be combined");
     if (after != NULL && (strlen(after) >= sizeof(search->after) ||
-                          !utils_read_hex(memcpy(search->after, after, strlen(after)),
-                                          strlen(after), &search->after_size)))
+                          !load_read_hex(memcpy(search->after, after, strlen(after)), strlen(after),
+                                         &search->after_size)))
         return utils_usage_fault(call, "--after needs the token printed by a search with --limit");
     return utils_number(call, UTILS_LIMIT, limit, &search->limit) ? UTILS_OK : UTILS_USAGE;
 }

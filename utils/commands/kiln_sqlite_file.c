@@ -126,7 +126,7 @@ objects_visit(struct copy *copy, const char *query,
         if (object.name == NULL || object.type == NULL || object.text == NULL ||
             object.table == NULL)
             FTK_TRY(file_status(copy->file, SQLITE_NOMEM));
-        FTK_TRY(utils_error_at(visit(copy, &object), "%s %.64s", object.type, object.name));
+        FTK_TRY(load_error_at(visit(copy, &object), "%s %.64s", object.type, object.name));
         FTK_TRY(utils_interrupt_status());
     }
     rc = file_status(copy->file, code);
@@ -376,7 +376,7 @@ rows_copy(struct copy *copy, const char *table)
 
     FTK_TRY(rows_prepare(copy, &rows));
     for (uint64_t number = 1; (code = sqlite3_step(rows.select)) == SQLITE_ROW; number++)
-        FTK_TRY(utils_error_at(row_copy(copy, &rows), "row %" PRIu64, number));
+        FTK_TRY(load_error_at(row_copy(copy, &rows), "row %" PRIu64, number));
     rc = file_status(copy->file, code);
 out:
     ftk_free(rows.values);
@@ -522,8 +522,8 @@ object_check(struct copy *copy, const struct utils_sqlite_object *object)
                                    &query);
     kiln_sql_finalize(query);
     ftk_buffer_consume(&copy->working, 1);
-    return utils_error_at(rc, "it works in SQLite, but not in kiln; change or drop it in a copy "
-                              "of the file");
+    return load_error_at(rc, "it works in SQLite, but not in kiln; change or drop it in a copy "
+                             "of the file");
 }
 
 static ftk_status

@@ -231,7 +231,7 @@ lines_write(json_t *object, const char *prefix)
         }
         printf("%-30s ", name);
         if (json_is_string(value))
-            utils_write_escaped(stdout, json_string_value(value), json_string_length(value));
+            load_write_escaped(stdout, json_string_value(value), json_string_length(value));
         else if (json_is_real(value))
             printf("%.2f", json_real_value(value));
         else
@@ -405,7 +405,7 @@ lag_write(json_t *lag)
            json_integer_value(json_object_get(lag, "running")) != 0 ? "" : "; not running");
     if (error != NULL && *error != 0) {
         fputs("; ", stdout);
-        utils_write_escaped(stdout, error, strlen(error));
+        load_write_escaped(stdout, error, strlen(error));
     }
     putchar('\n');
     json_decref(lag);

@@ -23,7 +23,7 @@ static void
 text_write(const char *before, const char *text, const char *after)
 {
     fputs(before, stdout);
-    utils_write_escaped(stdout, text, strlen(text));
+    load_write_escaped(stdout, text, strlen(text));
     fputs(after, stdout);
 }
 

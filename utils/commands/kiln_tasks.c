@@ -44,11 +44,11 @@ index_status_write(struct status *status, const kiln_index_info *info)
                                   ftk_json_text(explained ? info->reason : NULL)));
         return 0;
     }
-    utils_write_escaped(stdout, info->name, strlen(info->name));
+    load_write_escaped(stdout, info->name, strlen(info->name));
     printf("\t%s", state);
     if (explained) {
         putchar('\t');
-        utils_write_escaped(stdout, info->reason, strlen(info->reason));
+        load_write_escaped(stdout, info->reason, strlen(info->reason));
     } else if (info->state != KILN_INDEX_READY) {
         printf("\t%" PRIu64 " of %" PRIu64 " records", info->records_done, info->records_total);
     }

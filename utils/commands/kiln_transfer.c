@@ -154,7 +154,7 @@ utils_dump(const struct utils_call *call)
 {
     bool hex = utils_given(call, UTILS_HEX);
     struct utils_session session;
-    struct dump dump = {&session, hex ? utils_write_hex : utils_write_escaped, {0, 0}};
+    struct dump dump = {&session, hex ? load_write_hex : load_write_escaped, {0, 0}};
     kiln_status status;
     int result = utils_begin(call, KILN_READ, &session);
 
@@ -250,7 +250,7 @@ load_mark(struct load *load)
 {
     load->marked = true;
     if (!utils_given(load->call, UTILS_MAX_RECORD))
-        load->line_bytes_max = UTILS_ESCAPED_MAX * ((uint64_t)KILN_KEY_MAX + KILN_VALUE_MAX) + 1;
+        load->line_bytes_max = LOAD_ESCAPED_MAX * ((uint64_t)KILN_KEY_MAX + KILN_VALUE_MAX) + 1;
 }
 
 /* The first line of a dump. */
@@ -362,7 +362,7 @@ load_pair(struct load *load, kiln_slice key, kiln_slice value)
 static int
 load_item(struct load *load, char *line, size_t size, char *tab)
 {
-    bool (*decode)(char *, size_t, size_t *) = load->hex ? utils_read_hex : utils_read_escaped;
+    bool (*decode)(char *, size_t, size_t *) = load->hex ? load_read_hex : load_read_escaped;
     size_t key_size, value_size;
 
     if (!load->marked && load->table_line == 0 &&
@@ -491,7 +491,7 @@ dump_measure(FILE *in)
     ssize_t size = getline(&line, &capacity, in);
     bool hex = size > 0 && is(line, (size_t)size, MARK_BEGIN MARK_VERSION "hex\n");
     bool marked = hex || (size > 0 && is(line, (size_t)size, MARK_BEGIN MARK_VERSION "escaped\n"));
-    bool (*decode)(char *, size_t, size_t *) = hex ? utils_read_hex : utils_read_escaped;
+    bool (*decode)(char *, size_t, size_t *) = hex ? load_read_hex : load_read_escaped;
     uint64_t bytes = 0;
 
     while (marked && (size = getline(&line, &capacity, in)) > 0 && line[size - 1] == '\n' &&
@@ -545,7 +545,7 @@ load_all(struct load *load)
 
     if (ftello(stdin) >= 0) /* load_room_check may have read ahead: reposition the descriptor */
         fflush(stdin);
-    status = ftk_decoder_open_packed(&decoder, fileno(stdin), utils_archive_formats,
+    status = ftk_decoder_open_packed(&decoder, fileno(stdin), load_archive_formats,
                                      load->call->values[UTILS_ENCODING]);
     while (result == UTILS_OK && status == FTK_OK) {
         status = ftk_decoder_line(&decoder, (size_t)load->line_bytes_max, &line);

@@ -25,7 +25,7 @@ struct receiver {
     struct load_sink sink;
     kiln_record *record, *decoded;
     struct ftk_buffer packet, items, settings;
-    /* A word for each field.  In a description: its UTILS_FIELD_USED flags.  In a shipment, by the
+    /* A word for each field.  In a description: its LOAD_FIELD_USED flags.  In a shipment, by the
      * client's number: the database's number. */
     struct ftk_buffer fields;
     struct ftk_buffer types; /* of a shipment's fields */
@@ -43,7 +43,7 @@ struct receiver {
 static uint32_t *
 word_of(struct receiver *receiver, uint32_t field)
 {
-    while (field < UTILS_FIELDS_MAX && !receiver->fields.failed &&
+    while (field < LOAD_FIELDS_MAX && !receiver->fields.failed &&
            receiver->fields.size / sizeof(uint32_t) <= field)
         ftk_buffer_u32(&receiver->fields, 0);
     return field < receiver->fields.size / sizeof(uint32_t)
@@ -60,7 +60,7 @@ column_note(void *context, const kiln_column_info *column)
     uint32_t *flags = word_of(receiver, column->field);
 
     if (flags != NULL)
-        *flags |= receiver->is_own ? UTILS_FIELD_USED : UTILS_FIELD_USED_ELSEWHERE;
+        *flags |= receiver->is_own ? LOAD_FIELD_USED : LOAD_FIELD_USED_ELSEWHERE;
     return KILN_OK;
 }
 
@@ -105,7 +105,7 @@ details_write(struct receiver *receiver, const kiln_field_info *info, bool is_us
     ftk_buffer_u8(&receiver->packet, target->is_table && info->container != 0
                                          ? (uint8_t)target->affinity(target->context, info->field)
                                          : 0);
-    return rc == FTK_OK ? utils_packet_write(stdout, UTILS_PACKET_DETAILS, &receiver->packet) : rc;
+    return rc == FTK_OK ? load_packet_write(stdout, LOAD_PACKET_DETAILS, &receiver->packet) : rc;
 }
 
 static int
@@ -118,16 +118,16 @@ field_describe(void *context, const kiln_field_info *info)
     ftk_buffer_u32(&receiver->packet, info->field);
     ftk_buffer_u8(&receiver->packet, (uint8_t)info->type);
     ftk_buffer_u8(&receiver->packet,
-                  (uint8_t)((info->container != 0 ? UTILS_FIELD_LOCAL : 0) |
-                            (info->flags & KILN_FIELD_INFERRED ? UTILS_FIELD_INFERRED : 0) |
-                            (is_foreign     ? UTILS_FIELD_USED_ELSEWHERE
+                  (uint8_t)((info->container != 0 ? LOAD_FIELD_LOCAL : 0) |
+                            (info->flags & KILN_FIELD_INFERRED ? LOAD_FIELD_INFERRED : 0) |
+                            (is_foreign     ? LOAD_FIELD_USED_ELSEWHERE
                              : used != NULL ? *used
                                             : 0)));
     ftk_buffer_add(&receiver->packet, info->name, strlen(info->name));
-    receiver->status = utils_packet_write(stdout, UTILS_PACKET_FIELD, &receiver->packet);
+    receiver->status = load_packet_write(stdout, LOAD_PACKET_FIELD, &receiver->packet);
     if (receiver->status == FTK_OK && !is_foreign)
         receiver->status =
-            details_write(receiver, info, used != NULL && (*used & UTILS_FIELD_USED) != 0);
+            details_write(receiver, info, used != NULL && (*used & LOAD_FIELD_USED) != 0);
     return receiver->status != FTK_OK;
 }
 
@@ -156,11 +156,11 @@ progress_describe(struct receiver *receiver)
         FTK_TRY(kiln_cursor_item(cursor, &key, &value));
         if (!is_progress_key(receiver, key.data, key.size))
             break;
-        utils_change_write(
+        load_change_write(
             &receiver->packet,
-            (struct utils_change){.key = {key.data, key.size},
-                                  .value = {value.size > 0 ? value.data : key.data, value.size}});
-        FTK_TRY(utils_packet_write(stdout, UTILS_PACKET_CHANGE, &receiver->packet));
+            (struct load_change){.key = {key.data, key.size},
+                                 .value = {value.size > 0 ? value.data : key.data, value.size}});
+        FTK_TRY(load_packet_write(stdout, LOAD_PACKET_CHANGE, &receiver->packet));
     }
 out:
     kiln_cursor_close(cursor);
@@ -183,10 +183,10 @@ describe(struct receiver *receiver)
             kiln_container_compression(txn, receiver->container, KILN_MEASURE_NONE, &compression));
         ftk_buffer_u64(&receiver->packet, count);
         ftk_buffer_u8(&receiver->packet, compression.enabled != 0);
-        FTK_TRY(utils_packet_write(stdout, UTILS_PACKET_CONTAINER, &receiver->packet));
+        FTK_TRY(load_packet_write(stdout, LOAD_PACKET_CONTAINER, &receiver->packet));
     }
     ftk_buffer_u8(&receiver->packet, receiver->sink.target.is_table);
-    FTK_TRY(utils_packet_write(stdout, UTILS_PACKET_VERSION, &receiver->packet));
+    FTK_TRY(load_packet_write(stdout, LOAD_PACKET_VERSION, &receiver->packet));
     rc = kiln_container_each(txn, container_note, receiver);
     FTK_TRY(receiver->status != FTK_OK ? receiver->status : rc);
     rc = kiln_field_each(txn, field_describe, receiver);
@@ -211,22 +211,22 @@ field_store(struct receiver *receiver, struct ftk_reader *reader)
     ftk_status rc = FTK_OK;
 
     if (reader->failed || number == NULL || given == 0 || type > KILN_ANY)
-        return utils_packet_malformed();
-    const bool infers = (flags & UTILS_FIELD_INFERRED) != 0;
+        return load_packet_malformed();
+    const bool infers = (flags & LOAD_FIELD_INFERRED) != 0;
 
-    receiver->has_lists = (flags & UTILS_FIELD_LISTED) != 0;
-    if ((flags & UTILS_FIELD_CHANGED) != 0)
+    receiver->has_lists = (flags & LOAD_FIELD_LISTED) != 0;
+    if ((flags & LOAD_FIELD_CHANGED) != 0)
         rc = kiln_container_field_define(
             txn, receiver->container, name, type,
             (infers ? KILN_FIELD_INFERRED : 0) |
                 (type == KILN_ANY || (infers && !receiver->has_lists) ? KILN_FIELD_WIDEN : 0) |
-                ((flags & UTILS_FIELD_LOCAL) != 0 ? KILN_FIELD_LOCAL : 0),
+                ((flags & LOAD_FIELD_LOCAL) != 0 ? KILN_FIELD_LOCAL : 0),
             number);
     FTK_TRY(rc == FTK_EXISTS && receiver->has_lists ? FTK_OK : rc); /* another load was first */
     rc = kiln_container_field_find(txn, receiver->container, name, number, &stored);
     FTK_TRY(rc == FTK_NOTFOUND ? FTK_OK : rc); /* it was dropped, and may not be needed */
     receiver->renumbers |= *number != given || (stored != type && stored != KILN_ANY);
-    utils_packet_type_note(&receiver->types, given, (uint8_t)type);
+    load_packet_type_note(&receiver->types, given, (uint8_t)type);
     rc = ftk_buffer_status(&receiver->types);
 out:
     return rc;
@@ -250,7 +250,7 @@ column_take(struct receiver *receiver, struct schema_named *named, bool singly)
     step = *column;
     step.flags &= KILN_COLUMN_DECLARED;
     if (singly && (rc = kiln_columns_set(txn, container, &step, 1)) == FTK_CONSTRAINT)
-        rc = utils_error_at(schema_named_widen(named), "column '%.64s'", named->name);
+        rc = load_error_at(schema_named_widen(named), "column '%.64s'", named->name);
 out:
     return rc;
 }
@@ -269,7 +269,7 @@ columns_store(struct receiver *receiver, struct ftk_reader reader, bool singly)
         named.column.flags |= KILN_COLUMN_LAST;
         ftk_buffer_add(columns, &named.column, sizeof(named.column));
     }
-    FTK_TRY(reader.failed ? utils_packet_malformed() : ftk_buffer_status(columns));
+    FTK_TRY(reader.failed ? load_packet_malformed() : ftk_buffer_status(columns));
     rc = kiln_columns_set(receiver->session.txn, receiver->container, (void *)columns->bytes,
                           columns->size / sizeof(named.column));
 out:
@@ -288,7 +288,7 @@ given_store(struct receiver *receiver, struct ftk_reader *reader)
 
         ftk_buffer_u32(&target->given, number != NULL ? *number : 0);
     }
-    return reader->failed ? utils_packet_malformed() : ftk_buffer_status(&target->given);
+    return reader->failed ? load_packet_malformed() : ftk_buffer_status(&target->given);
 }
 
 /* From receiver->items to receiver->record, with the database's numbers and types. */
@@ -320,8 +320,7 @@ record_store(struct receiver *receiver, struct ftk_reader *reader, bool is_body)
 {
     const uint64_t id = ftk_reader_varint(reader);
     const uint8_t scope = ftk_reader_u8(reader);
-    const bool replaces =
-        id != 0 ? scope != UTILS_REPLACES_NOTHING : scope == UTILS_REPLACES_BY_KEY;
+    const bool replaces = id != 0 ? scope != LOAD_REPLACES_NOTHING : scope == LOAD_REPLACES_BY_KEY;
     const struct ftk_span bytes =
         ftk_reader_span(reader, is_body ? ftk_reader_varint(reader) : reader->left.size);
     const kiln_slice types = {receiver->types.bytes, receiver->types.size};
@@ -335,7 +334,7 @@ record_store(struct receiver *receiver, struct ftk_reader *reader, bool is_body)
                                                          (kiln_slice){bytes.bytes, bytes.size})
                      : batch_sql_items_read(bytes, &receiver->items);
     if (reader->failed || rc != FTK_OK)
-        FTK_TRY(rc == FTK_NOMEM ? rc : utils_packet_malformed());
+        FTK_TRY(rc == FTK_NOMEM ? rc : load_packet_malformed());
     if (is_body && renumbers)
         FTK_TRY(load_items_take(record, &receiver->items));
     if (renumbers)
@@ -344,19 +343,19 @@ record_store(struct receiver *receiver, struct ftk_reader *reader, bool is_body)
 out:
     if (rc == FTK_OK)
         return rc;
-    return utils_error_at(rc, "%s%s %" PRIu64, receiver->file, receiver->unit, receiver->row);
+    return load_error_at(rc, "%s%s %" PRIu64, receiver->file, receiver->unit, receiver->row);
 }
 
 /* The file that a shipment leaves unfinished has its last record. */
 static ftk_status
-witness_store(struct receiver *receiver, kiln_coll coll, struct utils_change change)
+witness_store(struct receiver *receiver, kiln_coll coll, struct load_change change)
 {
     struct ftk_buffer *key = &receiver->items;
     kiln_txn *txn = receiver->session.txn;
     ftk_status rc;
 
     ftk_buffer_clear(key);
-    ftk_buffer_u8(key, UTILS_WITNESS_PREFIX);
+    ftk_buffer_u8(key, LOAD_WITNESS_PREFIX);
     ftk_buffer_add(key, change.key.bytes, change.key.size);
     FTK_TRY(ftk_buffer_status(key));
     if (change.value.bytes == NULL || !load_mark_is_open(change.value))
@@ -369,14 +368,14 @@ out:
 }
 
 static ftk_status
-change_store(struct receiver *receiver, kiln_coll coll, struct utils_change change)
+change_store(struct receiver *receiver, kiln_coll coll, struct load_change change)
 {
     kiln_txn *txn = receiver->session.txn;
     kiln_slice stored = {0};
     ftk_status rc;
 
     if (!is_progress_key(receiver, change.key.bytes, change.key.size))
-        return utils_packet_malformed();
+        return load_packet_malformed();
     rc = kiln_get(txn, coll, change.key.bytes, change.key.size, &stored);
     if (rc != FTK_OK && rc != FTK_NOTFOUND)
         return rc;
@@ -399,9 +398,9 @@ changes_store(struct receiver *receiver, struct ftk_reader *reader)
     ftk_status rc = kiln_coll_open(receiver->session.txn, UTILS_LOADS, KILN_COLL_CREATE, &coll);
 
     while (rc == FTK_OK && reader->left.size > 0) {
-        const struct utils_change change = utils_change_read(reader);
+        const struct load_change change = load_change_read(reader);
 
-        rc = reader->failed ? utils_packet_malformed() : change_store(receiver, coll, change);
+        rc = reader->failed ? load_packet_malformed() : change_store(receiver, coll, change);
     }
     return rc;
 }
@@ -418,40 +417,40 @@ types_store(struct receiver *receiver, struct ftk_span types)
 }
 
 static ftk_status
-packet_store(struct receiver *receiver, enum utils_packet kind)
+packet_store(struct receiver *receiver, enum load_packet kind)
 {
     struct ftk_reader reader = {.left = ftk_buffer_span(&receiver->packet)};
     ftk_status rc = FTK_OK;
 
     switch (kind) {
-    case UTILS_PACKET_FIELD: return field_store(receiver, &reader);
-    case UTILS_PACKET_COLUMNS:
+    case LOAD_PACKET_FIELD: return field_store(receiver, &reader);
+    case LOAD_PACKET_COLUMNS:
         rc = columns_store(receiver, reader, false);
         return rc == FTK_CONSTRAINT ? columns_store(receiver, reader, true) : rc;
-    case UTILS_PACKET_GIVEN: return given_store(receiver, &reader);
-    case UTILS_PACKET_CHANGE: return changes_store(receiver, &reader);
-    case UTILS_PACKET_TYPES: return types_store(receiver, reader.left);
-    case UTILS_PACKET_PLACE:
+    case LOAD_PACKET_GIVEN: return given_store(receiver, &reader);
+    case LOAD_PACKET_CHANGE: return changes_store(receiver, &reader);
+    case LOAD_PACKET_TYPES: return types_store(receiver, reader.left);
+    case LOAD_PACKET_PLACE:
         receiver->row = ftk_reader_u64(&reader);
         if (reader.failed)
-            return utils_packet_malformed();
+            return load_packet_malformed();
         snprintf(receiver->file, sizeof(receiver->file), "%s%s",
                  (const char *)reader.left.bytes +
                      (reader.left.size > 100 ? reader.left.size - 100 : 0),
                  reader.left.size > 0 ? ": " : "");
         return FTK_OK;
-    case UTILS_PACKET_LINE:
+    case LOAD_PACKET_LINE:
         receiver->row = ftk_reader_u64(&reader) - 1;
         if (reader.failed)
-            return utils_packet_malformed();
+            return load_packet_malformed();
         snprintf(receiver->unit, sizeof(receiver->unit), "%s", (const char *)reader.left.bytes);
         return FTK_OK;
-    case UTILS_PACKET_RECORD: return record_store(receiver, &reader, false);
-    case UTILS_PACKET_BODIES:
+    case LOAD_PACKET_RECORD: return record_store(receiver, &reader, false);
+    case LOAD_PACKET_BODIES:
         while (rc == FTK_OK && reader.left.size > 0)
             rc = record_store(receiver, &reader, true);
         return rc;
-    default: return utils_packet_malformed();
+    default: return load_packet_malformed();
     }
 }
 
@@ -460,26 +459,26 @@ store(struct receiver *receiver)
 {
     const struct utils_call *call = receiver->call;
     struct load_sink *sink = &receiver->sink;
-    enum utils_packet kind;
+    enum load_packet kind;
     ftk_status rc;
 
     FTK_TRY(kiln_record_new(&receiver->record));
     FTK_TRY(kiln_record_new(&receiver->decoded));
-    FTK_TRY(utils_packet_read(stdin, &kind, &receiver->packet));
-    if (kind == UTILS_PACKET_SETTINGS) {
+    FTK_TRY(load_packet_read(stdin, &kind, &receiver->packet));
+    if (kind == LOAD_PACKET_SETTINGS) {
         ftk_buffer_printf(&receiver->settings, "%s", (const char *)receiver->packet.bytes);
         FTK_TRY(ftk_buffer_status(&receiver->settings));
         sink->sql_settings = (const char *)receiver->settings.bytes;
-        FTK_TRY(utils_packet_read(stdin, &kind, &receiver->packet));
+        FTK_TRY(load_packet_read(stdin, &kind, &receiver->packet));
     }
     FTK_TRY(load_sink_start(sink, utils_given(call, UTILS_CREATE)));
     receiver->container = sink->target.container;
     if (utils_given(call, UTILS_COMPRESS))
         FTK_TRY(kiln_container_compress(sink->txn, receiver->container, KILN_COMPRESS_ON));
-    while (kind != UTILS_PACKET_END) {
+    while (kind != LOAD_PACKET_END) {
         FTK_TRY(utils_interrupt_status());
         FTK_TRY(packet_store(receiver, kind));
-        FTK_TRY(utils_packet_read(stdin, &kind, &receiver->packet));
+        FTK_TRY(load_packet_read(stdin, &kind, &receiver->packet));
     }
     rc = load_sink_commit(sink, 0);
 out:
@@ -527,8 +526,8 @@ receiver_run(const struct utils_call *call)
     }
     load_sink_release(&receiver.sink);
     ftk_buffer_release(&receiver.settings);
-    (void)utils_packet_write(stdout, rc == FTK_OK ? UTILS_PACKET_END : UTILS_PACKET_ERROR,
-                             &receiver.packet);
+    (void)load_packet_write(stdout, rc == FTK_OK ? LOAD_PACKET_END : LOAD_PACKET_ERROR,
+                            &receiver.packet);
     kiln_record_free(receiver.record);
     kiln_record_free(receiver.decoded);
     ftk_buffer_release(&receiver.types);

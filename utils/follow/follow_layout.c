@@ -43,7 +43,7 @@ marker_encode(const struct follow_prefix *prefix, long version, char text[MARKER
 {
     size_t size = (size_t)sprintf(text, MARKER_HEAD "%ld %s ", version, kind_names[prefix->kind]);
 
-    size += utils_put_hex(text + size, prefix->identity, sizeof(prefix->identity));
+    size += load_put_hex(text + size, prefix->identity, sizeof(prefix->identity));
     text[size++] = '\n';
     return (struct ftk_span){(const uint8_t *)text, size};
 }
@@ -211,7 +211,7 @@ follow_base_name(char name_out[FOLLOW_NAME_BYTES], const struct follow_entry *ba
 
     if (base->version != 1) {
         at += sprintf(at, "-%d-", (int)base->kind);
-        at[utils_put_hex(at, base->identity, sizeof(base->identity))] = 0;
+        at[load_put_hex(at, base->identity, sizeof(base->identity))] = 0;
     }
     return name_out;
 }

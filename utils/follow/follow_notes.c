@@ -121,7 +121,7 @@ origin_name(char name_out[ORIGIN_NAME_BYTES], const uint8_t heir[16])
 {
     char *at = stpcpy(name_out, "origins/");
 
-    at[utils_put_hex(at, heir, 16)] = 0;
+    at[load_put_hex(at, heir, 16)] = 0;
     return name_out;
 }
 

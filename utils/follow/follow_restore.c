@@ -468,7 +468,7 @@ survey_show(const struct survey *survey, bool verifies)
     char identity[2 * sizeof(newest.identity) + 1], bytes[FTK_NUMBER_TEXT_MAX];
     uint64_t base_bytes = 0;
 
-    identity[utils_put_hex(identity, newest.identity, sizeof(newest.identity))] = 0;
+    identity[load_put_hex(identity, newest.identity, sizeof(newest.identity))] = 0;
     for (size_t i = 0; i < backup->catalog.count; i++)
         base_bytes += backup->catalog.bases[i].bytes;
     if (utils_given(backup->call, UTILS_JSON))

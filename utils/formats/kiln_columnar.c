@@ -19,7 +19,7 @@ enum { RESULT_BYTES = 64 << 20 }; /* more goes to a temporary file */
 /* ---- in the user's process ------------------------------------------------------------------- */
 
 struct writing {
-    struct utils_plugin plugin;
+    struct load_plugin plugin;
     struct ftk_error failure;
 };
 
@@ -30,7 +30,7 @@ plugin_write(void *context, const char *bytes, size_t size)
     ftk_status rc = writing->failure.status;
 
     if (rc == FTK_OK)
-        rc = utils_plugin_send(&writing->plugin, (struct ftk_span){(const uint8_t *)bytes, size});
+        rc = load_plugin_send(&writing->plugin, (struct ftk_span){(const uint8_t *)bytes, size});
     if (rc == FTK_OK)
         return (ssize_t)size;
     if (writing->failure.status == FTK_OK)
@@ -40,10 +40,10 @@ plugin_write(void *context, const char *bytes, size_t size)
 }
 
 static ftk_status
-end_receive(struct utils_plugin *plugin)
+end_receive(struct load_plugin *plugin)
 {
     struct parquet_message *message;
-    const ftk_status rc = utils_plugin_receive(plugin, &message);
+    const ftk_status rc = load_plugin_receive(plugin, &message);
 
     FTK_ASSERT(rc != FTK_OK || message->header.kind == PARQUET_END);
     parquet_message_release(message);
@@ -57,8 +57,8 @@ writing_begin(const struct utils_call *call, struct writing *writing, FILE **fil
         .format = utils_given(call, UTILS_PARQUET) ? PARQUET_FORMAT_PARQUET : PARQUET_FORMAT_FILE};
     ftk_status rc;
 
-    FTK_TRY(utils_plugin_start(0, &writing->plugin));
-    FTK_TRY(utils_plugin_request(&writing->plugin, PARQUET_WRITE, request, STDOUT_FILENO));
+    FTK_TRY(load_plugin_start(0, &writing->plugin));
+    FTK_TRY(load_plugin_request(&writing->plugin, PARQUET_WRITE, request, STDOUT_FILENO));
     FTK_TRY(end_receive(&writing->plugin));
     *file_out = fopencookie(writing, "w", (cookie_io_functions_t){.write = plugin_write});
     if (*file_out == NULL)
@@ -72,7 +72,7 @@ writing_end(struct writing *writing)
 {
     static const struct parquet_header end = {PARQUET_MAGIC, PARQUET_END, 0};
     const ftk_status rc =
-        utils_plugin_send(&writing->plugin, (struct ftk_span){(const uint8_t *)&end, sizeof(end)});
+        load_plugin_send(&writing->plugin, (struct ftk_span){(const uint8_t *)&end, sizeof(end)});
 
     return rc == FTK_OK ? end_receive(&writing->plugin) : rc;
 }
@@ -93,7 +93,7 @@ utils_columnar_run(const struct utils_call *call, int (*run)(const struct utils_
     if (fflush(stdout) != 0 || fcntl(STDOUT_FILENO, F_GETFD) < 0)
         return utils_complain(call, "standard output: %s", strerror(errno));
     if ((rc = writing_begin(call, &writing, &file)) != FTK_OK) {
-        utils_plugin_stop(&writing.plugin, false);
+        load_plugin_stop(&writing.plugin, false);
         return utils_fail(call, rc, option);
     }
     stdout = file;
@@ -103,7 +103,7 @@ utils_columnar_run(const struct utils_call *call, int (*run)(const struct utils_
     if (result == UTILS_OK && writing.failure.status == FTK_OK &&
         (rc = writing_end(&writing)) != FTK_OK)
         ftk_error_copy(&writing.failure, rc);
-    utils_plugin_stop(&writing.plugin, false);
+    load_plugin_stop(&writing.plugin, false);
     if (writing.failure.status == FTK_OK)
         return result;
     return utils_complain(call, "standard output: %s; the file is incomplete",

@@ -75,8 +75,7 @@ printable_decode(const struct utils_foreign *dump, char *text, size_t size, size
             i++;
         } else if (text[i] == '\\') {
             if (size - i < 3 || strspn(text + i + 1, "0123456789abcdef") < 2 ||
-                !utils_read_hex(text + i + 1, 2, &one) ||
-                (text[i + 1] >= ' ' && text[i + 1] < 0x7f))
+                !load_read_hex(text + i + 1, 2, &one) || (text[i + 1] >= ' ' && text[i + 1] < 0x7f))
                 return FTK_FAIL(FTK_INVALID,
                                 "the data has a backslash, which is ambiguous because some "
                                 "versions of mdb_dump -p do not escape it; dump without -p");
@@ -100,9 +99,9 @@ duplicate_refuse(const struct utils_foreign *dump)
 {
     enum { SHOWN_MAX = 16 };
     size_t size = dump->key.size < SHOWN_MAX ? dump->key.size : SHOWN_MAX;
-    char key[UTILS_ESCAPED_MAX * SHOWN_MAX + 1] = {0};
+    char key[LOAD_ESCAPED_MAX * SHOWN_MAX + 1] = {0};
 
-    utils_put_escaped(key, dump->key.bytes, size);
+    load_put_escaped(key, dump->key.bytes, size);
     return FTK_FAIL(
         FTK_INVALID,
         "the key \"%s%s\" has several values in the database \"%.40s\" (dupsort), and a "
@@ -129,7 +128,7 @@ data_line(struct utils_foreign *dump, struct ftk_line line, struct utils_foreign
                         is_key ? "key" : "value");
     if (dump->printable)
         FTK_TRY(printable_decode(dump, bytes, line.size - 1, &size));
-    else if (!utils_read_hex(bytes, line.size - 1, &size))
+    else if (!load_read_hex(bytes, line.size - 1, &size))
         FTK_TRY(FTK_FAIL(FTK_INVALID, "the dump is damaged: not pairs of hexadecimal digits"));
     dump->state = is_key ? UTILS_FOREIGN_MDB_VALUE : UTILS_FOREIGN_MDB_KEY;
     if (!is_key) {
@@ -179,9 +178,8 @@ ldb_line(struct utils_foreign *dump, struct ftk_line line, struct utils_foreign_
     if (key_length == 0 || strncmp(line.text + key_length, between, strlen(between)) != 0 ||
         value_start == line.size ||
         value_start + hex_length(line.text + value_start) != line.size ||
-        !utils_read_hex(line.text + 2, key_length - 2, &item->key.size) ||
-        !utils_read_hex(line.text + value_start + 2, line.size - value_start - 2,
-                        &item->value.size))
+        !load_read_hex(line.text + 2, key_length - 2, &item->key.size) ||
+        !load_read_hex(line.text + value_start + 2, line.size - value_start - 2, &item->value.size))
         return FTK_FAIL(FTK_INVALID,
                         "the line is not 0xKEY%s0xVALUE; other output of ldb is ambiguous, so use "
                         "ldb dump --hex",

@@ -33,14 +33,14 @@ utils_grid_release(struct utils_grid *grid)
 static size_t
 character_add(struct ftk_buffer *out, struct ftk_span *text)
 {
-    char escape[UTILS_ESCAPED_MAX];
+    char escape[LOAD_ESCAPED_MAX];
     mbstate_t state = {0};
     size_t size = 1, before = out->size;
     wchar_t wide;
     int width = -1;
 
     if (text->bytes[0] < 0x80) {
-        ftk_buffer_add(out, escape, utils_put_escaped(escape, text->bytes, 1));
+        ftk_buffer_add(out, escape, load_put_escaped(escape, text->bytes, 1));
     } else {
         size = mbrtowc(&wide, (const char *)text->bytes, text->size, &state);
         width = size <= text->size ? wcwidth(wide) : -1;

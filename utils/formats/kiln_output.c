@@ -292,7 +292,7 @@ static ftk_status
 listed_add(struct utils_output *output, kiln_txn *txn, kiln_container container, char *key)
 {
     char *colon = strrchr(key, ':');
-    kiln_type declared = colon != NULL ? utils_type_find(colon + 1, strlen(colon + 1)) : 0;
+    kiln_type declared = colon != NULL ? load_type_find(colon + 1, strlen(colon + 1)) : 0;
     struct wanted wanted = {NULL, 0};
     ftk_status rc;
 
@@ -311,7 +311,7 @@ listed_add(struct utils_output *output, kiln_txn *txn, kiln_container container,
         rc = FTK_FAIL(FTK_NOTFOUND, "there is no field '%s'", wanted.name);
     if (rc == FTK_OK && declared != 0 && declared != wanted.type)
         rc = FTK_FAIL(FTK_INVALID, "field '%s' is of type %s, not %s", wanted.name,
-                      utils_type_name(wanted.type), utils_type_name(declared));
+                      load_type_name(wanted.type), load_type_name(declared));
     return rc != FTK_OK ? rc : column_add(output, key, wanted.type);
 }
 
@@ -349,7 +349,7 @@ utils_output_select(struct utils_output *output, kiln_txn *txn, kiln_container c
         FTK_TRY(listed_add(output, txn, container, (char *)output->text.bytes));
     } while (*list++ == ',');
 out:
-    return utils_error_at(rc, "--fields");
+    return load_error_at(rc, "--fields");
 }
 
 size_t
@@ -406,14 +406,14 @@ value_write(struct utils_output *output, kiln_txn *txn, kiln_item *items, size_t
     ftk_status rc;
 
     if (items[0].type != KILN_GROUP) {
-        utils_value_write(&output->text, items);
+        load_value_write(&output->text, items);
         return FTK_OK;
     }
     for (size_t i = 1; i < count; i++)
         items[i].depth--;
     FTK_TRY(part_clear(output));
     FTK_TRY(kiln_record_append(output->part, items + 1, count - 1));
-    FTK_TRY(utils_record_json(&output->text, txn, output->part, 0));
+    FTK_TRY(load_record_json(&output->text, txn, output->part, 0));
 out:
     return rc;
 }
@@ -482,7 +482,7 @@ cells_fill(struct utils_output *output, kiln_txn *txn, const kiln_record *record
         cell = cell_begin(output, column, items[at].type == KILN_TEXT);
         if (output->types && column_at(output, column)->type == KILN_ANY &&
             items[at].type != KILN_GROUP)
-            utils_value_json(&output->text, &items[at]);
+            load_value_json(&output->text, &items[at]);
         else
             FTK_TRY(value_write(output, txn, items + at, next - at));
         cell_end(output, cell);
@@ -513,7 +513,7 @@ csv_cell_write(const struct utils_output *output, const struct cell *cell, struc
 {
     const uint8_t *text = cell->size > 0 ? output->text.bytes + cell->offset : (const uint8_t *)"";
     const bool escaped = cell->is_text && !output->raw_text &&
-                         utils_is_formula((struct ftk_text){(const char *)text, cell->size});
+                         load_is_formula((struct ftk_text){(const char *)text, cell->size});
 
     if (!escaped && !needs_quotes(output, text, cell->size)) {
         ftk_buffer_add(out, text, cell->size);
@@ -555,7 +555,7 @@ csv_header_write(struct utils_output *output, struct ftk_buffer *out)
 
         ftk_buffer_printf(&output->text, "%s", column->key);
         if (column->type != 0 && (output->types || strchr(column->key, ':') != NULL))
-            ftk_buffer_printf(&output->text, ":%s", utils_type_name(column->type));
+            ftk_buffer_printf(&output->text, ":%s", load_type_name(column->type));
         cell_end(output, cell);
     }
     FTK_TRY(ftk_buffer_status(&output->text));
@@ -676,12 +676,12 @@ json_row_write(const struct utils_output *output, const kiln_item *items, struct
         const char *key = column_at(output, i + 1)->key;
 
         ftk_buffer_u8(out, i == 0 ? '{' : ',');
-        utils_value_json(out, &(kiln_item){.type = KILN_TEXT, .data = {key, strlen(key)}});
+        load_value_json(out, &(kiln_item){.type = KILN_TEXT, .data = {key, strlen(key)}});
         ftk_buffer_u8(out, ':');
         if (items[i].type == KILN_GROUP)
             ftk_buffer_add(out, items[i].data.data, items[i].data.size);
         else
-            utils_value_json(out, &items[i]);
+            load_value_json(out, &items[i]);
     }
     ftk_buffer_add(out, "}\n", 2);
     return ftk_buffer_status(out);
@@ -705,7 +705,7 @@ utils_output_row(struct utils_output *output, const kiln_item *items, struct ftk
         if (items[i].type == KILN_GROUP)
             ftk_buffer_add(&output->text, items[i].data.data, items[i].data.size);
         else
-            utils_value_write(&output->text, &items[i]);
+            load_value_write(&output->text, &items[i]);
         cell_end(output, cell);
     }
     FTK_TRY(ftk_buffer_status(&output->text));

@@ -55,7 +55,7 @@ utils_id_to_json(uint64_t id)
 ftk_status
 utils_record_line(struct ftk_buffer *out, kiln_txn *txn, const kiln_record *record, uint64_t id)
 {
-    ftk_status rc = utils_record_json(out, txn, record, id);
+    ftk_status rc = load_record_json(out, txn, record, id);
 
     if (rc != FTK_OK)
         return rc;

@@ -111,7 +111,7 @@ static ftk_status
 key_take(struct alter *alter, const char *given, char name[KILN_NAME_MAX + 2])
 {
     const char *colon = strrchr(given, ':');
-    kiln_type type = colon != NULL ? utils_type_find(colon + 1, strlen(colon + 1)) : 0, found = 0;
+    kiln_type type = colon != NULL ? load_type_find(colon + 1, strlen(colon + 1)) : 0, found = 0;
     kiln_container container;
     kiln_field field;
     ftk_status rc;
@@ -125,7 +125,7 @@ key_take(struct alter *alter, const char *given, char name[KILN_NAME_MAX + 2])
     else if (type != 0 && type != found)
         rc = kiln_container_field_define(alter->txn, container, name, type, 0, &field);
 out:
-    return utils_error_at(rc, "--partition-key");
+    return load_error_at(rc, "--partition-key");
 }
 
 /* An index that the database has is sent again if this command has defined it too.  The partitions

@@ -21,7 +21,7 @@ string_add(struct ftk_buffer *json, const char *before, const char *text)
     if (text == NULL)
         return;
     ftk_buffer_printf(json, "%s", before);
-    utils_value_json(json, &(kiln_item){.type = KILN_TEXT, .data = {text, strlen(text)}});
+    load_value_json(json, &(kiln_item){.type = KILN_TEXT, .data = {text, strlen(text)}});
 }
 
 static ftk_status
@@ -73,7 +73,7 @@ page_fetch(struct utils_find *find)
                  ftk_buffer_span(&find->position));
         rc = load_sender_split(&mirror->to, &find->reply);
     } while (load_page_shrinks(rc, &find->rows));
-    FTK_TRY(rc == FTK_NOTFOUND ? utils_error_at(FTK_STATE, "the index was dropped") : rc);
+    FTK_TRY(rc == FTK_NOTFOUND ? load_error_at(FTK_STATE, "the index was dropped") : rc);
     FTK_TRY(load_array_check(find->reply->elements, 2));
     find->page = &find->reply->elements->elements[1];
     find->next = 0;
@@ -115,8 +115,8 @@ values_read(struct utils_find *find, kiln_item values_out[KILN_INDEX_PARTS_MAX])
         const kiln_reply *type = &row->elements[2 + 2 * i], *text = type + 1;
 
         if (type->integer != 0)
-            rc = utils_value_read((kiln_type)type->integer, text->data, text->size,
-                                  &find->scratch[i], &values_out[i]);
+            rc = load_value_read((kiln_type)type->integer, text->data, text->size,
+                                 &find->scratch[i], &values_out[i]);
     }
     return rc;
 }

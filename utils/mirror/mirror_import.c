@@ -77,7 +77,7 @@ collection_send(struct copy *copy, const char *name)
         rc = empty && !copy->checks ? mirror__collection_create(copy->mirror, name) : FTK_OK;
 out:
     kiln_cursor_close(cursor);
-    return copy->checks ? utils_error_at(rc, "collection '%.64s'", name) : rc;
+    return copy->checks ? load_error_at(rc, "collection '%.64s'", name) : rc;
 }
 
 /* True for a table whose rowid is its INTEGER PRIMARY KEY, or that has none. */
@@ -236,7 +236,7 @@ container_send(struct copy *copy, kiln_container container)
         fprintf(stderr, "note: rows of %s keep their keys, but get new record ids\n", info.name);
 out:
     kiln_record_cursor_close(cursor);
-    return copy->checks ? utils_error_at(rc, "container '%.64s'", info.name) : rc;
+    return copy->checks ? load_error_at(rc, "container '%.64s'", info.name) : rc;
 }
 
 static ftk_status

@@ -22,7 +22,7 @@ key_take(struct mirror *mirror)
     if (call->argument_count > 2)
         ftk_buffer_add(key, call->arguments[2], strlen(call->arguments[2]));
     if (key->size > 0 && utils_given(call, UTILS_HEX) &&
-        !utils_read_hex((char *)key->bytes, key->size, &key->size))
+        !load_read_hex((char *)key->bytes, key->size, &key->size))
         key->size = 0;
     if (key->size > KILN_KEY_MAX)
         key->size = 0;
@@ -170,7 +170,7 @@ utils_mirror_keys_count(struct utils_mirror *base, kiln_slice low, kiln_slice hi
 static ftk_status
 partly_deleted(ftk_status status)
 {
-    return utils_error_at(status, "some partitions may have deleted their keys");
+    return load_error_at(status, "some partitions may have deleted their keys");
 }
 
 ftk_status

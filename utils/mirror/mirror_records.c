@@ -80,7 +80,7 @@ ids_take(struct mirror *mirror, kiln_txn *txn, kiln_record *record)
 
         if (call->command->run == utils_record_put)
             id = json_id(txn, call->arguments[1], word, record);
-        else if (utils_id_read(word, strlen(word), &id) != FTK_OK || id > INT64_MAX)
+        else if (load_id_read(word, strlen(word), &id) != FTK_OK || id > INT64_MAX)
             id = 0;
         for (size_t n = 0; n < id_count(mirror) && id != 0; n++)
             id = id_at(mirror, n) != id ? id : 0;
@@ -146,7 +146,7 @@ change_add(struct mirror *mirror, kiln_txn *txn, kiln_container container, size_
                                                                   : client_reply_span(before);
     ftk_buffer_clear(&mirror->to.text);
     FTK_TRY(rc);
-    FTK_TRY(utils_record_json(&mirror->to.text, txn, record, 0));
+    FTK_TRY(load_record_json(&mirror->to.text, txn, record, 0));
     LOAD_ADD(&mirror->to, load_text("EXPECT"), name, id, condition);
     LOAD_ADD(&mirror->to, load_text("PUT"), name, id, ftk_buffer_span(&mirror->to.text));
 out:
@@ -205,7 +205,7 @@ utils_mirror_record_add(const struct utils_session *session, kiln_container cont
     FTK_TRY(mirror__record_check(mirror, session->txn, container, record, 0));
     FTK_TRY(mirror__schema_send(mirror, session->txn));
     ftk_buffer_clear(&mirror->to.text);
-    FTK_TRY(utils_record_json(&mirror->to.text, session->txn, record, 0));
+    FTK_TRY(load_record_json(&mirror->to.text, session->txn, record, 0));
     LOAD_ADD(&mirror->to, load_text("ADD"), load_text(mirror->call->arguments[1]),
              ftk_buffer_span(&mirror->to.text));
     FTK_TRY(load_sender_transact(&mirror->to, &reply));

@@ -263,8 +263,8 @@ table_plan(struct planning *planning, kiln_container container)
     ftk_buffer_add(&mirror->tables, &table, sizeof(table));
     rc = ftk_buffer_status(&mirror->tables);
 out:
-    return utils_error_at(rc, "table %.64s%s", planning->table,
-                          rc == FTK_UNSUPPORTED ? " must first be changed in the source" : "");
+    return load_error_at(rc, "table %.64s%s", planning->table,
+                         rc == FTK_UNSUPPORTED ? " must first be changed in the source" : "");
 }
 
 ftk_status

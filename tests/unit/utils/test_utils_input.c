@@ -9,7 +9,7 @@
 #include "tests/support/test.h"
 
 static struct input_result
-read_text(const struct ftk_buffer *text, struct utils_input_options options)
+read_text(const struct ftk_buffer *text, struct load_input_options options)
 {
     kiln_txn *txn = transfer_fuzz_begin();
     struct input_result result;
@@ -40,7 +40,7 @@ formats_threads_and_chunks_give_the_same_records(void)
     ftk_buffer_printf(&texts[1], "{\"n\":0.5}");
     ftk_buffer_printf(&texts[2], "{\"n\":0.5}]");
     for (size_t round = 0; round < 9; round++) {
-        struct utils_input_options options = {
+        struct load_input_options options = {
             .infer = true, .threads = 1 + round % 4, .chunk_bytes = chunks[round / 3]};
         struct input_result result;
 
@@ -55,7 +55,7 @@ formats_threads_and_chunks_give_the_same_records(void)
     ftk_buffer_printf(&texts[1], "\n\n{\"n\":]");
     for (size_t threads = 1; threads <= 3; threads += 2) {
         struct input_result result =
-            read_text(&texts[1], (struct utils_input_options){.threads = threads});
+            read_text(&texts[1], (struct load_input_options){.threads = threads});
 
         CHECK_EQ(result.count, ROWS + 1);
         CHECK_HAS(result.error, "line 20003, column 6: this is not JSON");
@@ -71,17 +71,11 @@ every_form_of_a_long_table_gives_the_same_records(void)
     enum { ROWS = 30000 };
     static const struct {
         const char *start, *before, *between, *after, *separator, *end;
-        struct utils_input_options options;
+        struct load_input_options options;
     } forms[] = {
         {"n,s\n", "", ",\"a \"\"b\"\", c\"", "\n", "", "", {0}},
-        {"n,s\n",
-         "",
-         ",\"a \\\"b\\\", c\"",
-         "\n",
-         "",
-         "",
-         {.escape = UTILS_INPUT_ESCAPE_BACKSLASH}},
-        {"n,s\r\n", "", ",\"a \"b\", c\"", "\r\n", "", "", {.escape = UTILS_INPUT_ESCAPE_NONE}},
+        {"n,s\n", "", ",\"a \\\"b\\\", c\"", "\n", "", "", {.escape = LOAD_INPUT_ESCAPE_BACKSLASH}},
+        {"n,s\r\n", "", ",\"a \"b\", c\"", "\r\n", "", "", {.escape = LOAD_INPUT_ESCAPE_NONE}},
         {"n,s\r", "", ",\"a \"\"b\"\", c\"", "\r", "# it's \"\r", "", {.comment = "#"}},
         {"n      s\n", "", "      a \"b\", c", "\n", "", "", {0}},
         {"", "[{\"n\":", ",\"s\":\"a \\\"b\\\", c\"", "}]", "[]\n", "", {0}},
@@ -99,7 +93,7 @@ every_form_of_a_long_table_gives_the_same_records(void)
     uint64_t sum = 0;
 
     for (size_t i = 0; i < sizeof(forms) / sizeof(forms[0]); i++) {
-        struct utils_input_options options = forms[i].options;
+        struct load_input_options options = forms[i].options;
         struct input_result result;
 
         options.infer = true;
@@ -122,7 +116,7 @@ every_form_of_a_long_table_gives_the_same_records(void)
 static void
 doubles_are_those_of_strtod(void)
 {
-    const struct utils_input_options options = {.infer = true, .create = true, .types = "x:double"};
+    const struct load_input_options options = {.infer = true, .create = true, .types = "x:double"};
     kiln_txn *txn = transfer_fuzz_begin();
     struct ftk_buffer text = {0};
     struct ftk_random random;
@@ -162,7 +156,7 @@ refused_memory_is_an_error(void)
         "[{\"a\":\"\\n\",\"g\":{\"h\":{\"$bytes\":\"00\"}},\"m\":[[1]]},{\"a\":1}]",
         "a  b\n1  x\n2  y\n", "{\"a\":{\"0\":\"\\n\",\"2\":\"x\"},\"b\":{\"0\":1,\"2\":2}}",
         "{\"k1\":{\"a\":\"\\n\"},\"k2\":{\n\"a\":\n\"x\"}}"};
-    const struct utils_input_options options = {.infer = true};
+    const struct load_input_options options = {.infer = true};
     struct ftk_buffer text = {0};
 
     for (size_t i = 0; i < sizeof(inputs) / sizeof(inputs[0]); i++) {
@@ -174,7 +168,7 @@ refused_memory_is_an_error(void)
         wanted = read_text(&text, options);
         REQUIRE_MSG(wanted.status == FTK_OK && wanted.count == 2, "%s", wanted.error);
         for (uint64_t seed = 0; seed < 300; seed++) {
-            struct utils_input_options creating = {.infer = true, .create = true};
+            struct load_input_options creating = {.infer = true, .create = true};
             kiln_txn *txn = transfer_fuzz_begin();
 
             ftk_fault_arm_chance(FTK_FAULT_ALLOC, 60, test_seed() + seed);
@@ -248,7 +242,7 @@ the_loader_and_the_library_agree_on_numbers(void)
         library = library_read((const char *const[]){firsts[i % 3], line}, 2);
         ftk_buffer_clear(&text);
         ftk_buffer_printf(&text, "%s\n%s\n", firsts[i % 3], line);
-        loader = read_text(&text, (struct utils_input_options){.infer = true});
+        loader = read_text(&text, (struct load_input_options){.infer = true});
         refused += library.status != FTK_OK;
         if (library.status == FTK_OK)
             CHECK_MSG(loader.status == FTK_OK && loader.sum == library.sum, "%s %s", firsts[i % 3],
@@ -260,7 +254,7 @@ the_loader_and_the_library_agree_on_numbers(void)
     ftk_buffer_release(&text);
 }
 
-TEST_MAIN("utils_input", TEST(formats_threads_and_chunks_give_the_same_records),
+TEST_MAIN("load_input", TEST(formats_threads_and_chunks_give_the_same_records),
           TEST(every_form_of_a_long_table_gives_the_same_records),
           TEST(doubles_are_those_of_strtod), TEST(refused_memory_is_an_error),
           TEST(the_loader_and_the_library_agree_on_numbers))

@@ -93,7 +93,7 @@ long_numerals_round_to_even(void)
 static void
 general_observe(struct input_evidence *evidence, struct ftk_text value)
 {
-    static const struct utils_input input = {.format = INPUT_CSV};
+    static const struct load_input input = {.format = INPUT_CSV};
     const uint32_t readings = input__readings(&input, value, evidence->readings, &evidence->saw);
 
     evidence->readings &= readings;
@@ -194,13 +194,13 @@ blocks_give_the_cells_of_single_bytes(void)
 
     ftk_random_seed(&randomness, test_seed());
     for (size_t round = 0; round < 60; round++) {
-        struct utils_input_options options = {.csv = true,
-                                              .infer = true,
-                                              .create = true,
-                                              .separator = ',',
-                                              .skip_given = true,
-                                              .threads = 1 + round % 5,
-                                              .chunk_bytes = 100 + below(1000)};
+        struct load_input_options options = {.csv = true,
+                                             .infer = true,
+                                             .create = true,
+                                             .separator = ',',
+                                             .skip_given = true,
+                                             .threads = 1 + round % 5,
+                                             .chunk_bytes = 100 + below(1000)};
         struct input_result results[2];
 
         ftk_buffer_clear(&text);
@@ -262,17 +262,17 @@ runs_give_the_records_notes_and_errors_of_single_rows(void)
     ftk_random_seed(&randomness, test_seed());
     for (size_t round = 0; round < 1000; round++) {
         const size_t kinds[] = {below(2), below(4), below(6), below(6)}, odds = 20 << below(8);
-        struct utils_input_options options = {.csv = true,
-                                              .infer = round % 7 != 0,
-                                              .create = true,
-                                              .separator = ',',
-                                              .escape = UTILS_INPUT_ESCAPE_DOUBLE,
-                                              .skip_given = true,
-                                              .types = types[below(5)],
-                                              .nulls = below(3) == 0 ? "NA,-999" : NULL,
-                                              .keep_spaces = below(4) == 0,
-                                              .short_rows = below(2) == 0,
-                                              .chunk_bytes = 300 + below(5000)};
+        struct load_input_options options = {.csv = true,
+                                             .infer = round % 7 != 0,
+                                             .create = true,
+                                             .separator = ',',
+                                             .escape = LOAD_INPUT_ESCAPE_DOUBLE,
+                                             .skip_given = true,
+                                             .types = types[below(5)],
+                                             .nulls = below(3) == 0 ? "NA,-999" : NULL,
+                                             .keep_spaces = below(4) == 0,
+                                             .short_rows = below(2) == 0,
+                                             .chunk_bytes = 300 + below(5000)};
         struct input_result results[2];
 
         ftk_buffer_clear(&text);
@@ -317,11 +317,11 @@ long_rows_write(void *fd)
 static void
 the_caller_reads_a_pipe_ahead_up_to_a_limit(void)
 {
-    const struct utils_input_options options = {.create = true, .threads = 4};
+    const struct load_input_options options = {.create = true, .threads = 4};
     struct load_target target = {.creates = true};
     kiln_txn *txn = transfer_fuzz_begin();
     struct ftk_thread writer = {0};
-    struct utils_input *input;
+    struct load_input *input;
     const kiln_record *record;
     uint64_t id;
     int fds[2];
@@ -329,16 +329,16 @@ the_caller_reads_a_pipe_ahead_up_to_a_limit(void)
     REQUIRE(pipe(fds) == 0);
     REQUIRE_OK(ftk_thread_start(&writer, "rows", long_rows_write, &fds[1]));
     REQUIRE_OK(kiln_container_define(txn, "c", &target.container));
-    REQUIRE_OK(utils_input_open(fds[0], &options, &input));
-    REQUIRE_OK(utils_input_bind(input, txn, &target));
+    REQUIRE_OK(load_input_open(fds[0], &options, &input));
+    REQUIRE_OK(load_input_bind(input, txn, &target));
     for (uint64_t row = 0; row < LONG_ROWS; row++) {
-        REQUIRE_OK(utils_input_next(input, txn, &record, &id));
-        CHECK_EQ(utils_input_line(input), row + 1);
+        REQUIRE_OK(load_input_next(input, txn, &record, &id));
+        CHECK_EQ(load_input_line(input), row + 1);
         if (row + 6 <= LONG_ROWS)
             CHECK_EQ(input->chunks_read - row, input->chunk_count < 6 ? input->chunk_count : 6);
     }
     ftk_thread_join(&writer);
-    utils_input_close(input);
+    load_input_close(input);
     load_target_release(&target);
     kiln_txn_abort(txn);
     close(fds[0]);

@@ -99,7 +99,7 @@ value_add(struct model *model, size_t which)
         item.integer = integers[below(model, sizeof(integers) / sizeof(integers[0]))];
         item.real = reals[below(model, sizeof(reals) / sizeof(reals[0]))];
     }
-    OK(utils_value_append(model->record, model->fields[which], &item));
+    OK(load_value_append(model->record, model->fields[which], &item));
 }
 
 /* sorted: the fields of the top level ascend. */
@@ -151,7 +151,7 @@ json_lines_lose_nothing(void)
     struct model model = model_begin();
     kiln_db *other = database_make("other");
     struct utils_reader reader = learner_begin(other);
-    const struct utils_input_options options = {.infer = true, .create = true};
+    const struct load_input_options options = {.infer = true, .create = true};
     struct ftk_buffer line = {0}, lines = {0};
     struct input_result loaded;
     uint64_t sum = 0;
@@ -190,7 +190,7 @@ csv_loses_nothing_of_records_in_the_order_of_its_columns(void)
     kiln_db *other = database_make("other");
     struct utils_reader reader = learner_begin(other);
     struct utils_output written = {.form = UTILS_FORM_CSV, .separator = ',', .types = true};
-    const struct utils_input_options options = {.infer = true, .create = true};
+    const struct load_input_options options = {.infer = true, .create = true};
     struct ftk_buffer text = {0};
     struct input_result read;
     uint64_t sum = 0;
@@ -240,11 +240,11 @@ date_times_are_read_as_rfc_3339_says(void)
     kiln_item item;
 
     for (size_t i = 0; i < sizeof(same) / sizeof(same[0]); i++) {
-        OK(utils_value_read(KILN_DATETIME, same[i], strlen(same[i]), &scratch, &item));
+        OK(load_value_read(KILN_DATETIME, same[i], strlen(same[i]), &scratch, &item));
         CHECK_EQ(item.integer, 951868799500000);
     }
     for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++)
-        CHECK_MSG(utils_value_read(KILN_DATETIME, wrong[i], strlen(wrong[i]), &scratch, &item) ==
+        CHECK_MSG(load_value_read(KILN_DATETIME, wrong[i], strlen(wrong[i]), &scratch, &item) ==
                       FTK_INVALID,
                   "%s", wrong[i]);
     ftk_buffer_release(&scratch);
