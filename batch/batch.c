@@ -6,7 +6,7 @@
 #include "batch/batch_internal.h"
 #include "batch/batch_sql.h"
 #include "ftk/clock.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 #include "protocol/resp/resp_parse.h"
 
 /*

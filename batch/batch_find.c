@@ -9,7 +9,7 @@
 #include "batch/batch_internal.h"
 #include "engine/query/query_merging.h"
 #include "ftk/mem.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 #include "protocol/partitions/partition_page.h"
 
 enum { LOW = KILN_INDEX_PARTS_MAX, HIGH, PREFIX, VALUES_MAX }; /* the equal values come first */

@@ -11,7 +11,7 @@
 #include "batch/schema_fill.h"
 #include "batch/schema_lists.h"
 #include "engine/query/query_merging.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 #include "protocol/partitions/partition_page.h"
 #include "protocol/partitions/partition_schema.h"
 #include "protocol/resp/resp_parse.h"

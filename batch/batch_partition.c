@@ -11,7 +11,7 @@
 
 #include "batch/batch_internal.h"
 #include "engine/records/schema/dict_numbers.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 #include "protocol/partitions/partition_schema.h"
 #include "protocol/resp/resp_parse.h"
 

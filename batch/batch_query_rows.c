@@ -6,7 +6,7 @@
 
 #include "batch/batch_sql.h"
 #include "engine/arrow/arrow_out.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 #include "protocol/partitions/partition_page.h"
 
 enum { ROW_VALUES, ROW_RECORD };     /* the first byte of a packed row */

@@ -13,6 +13,7 @@
 #include "batch/batch_sql_connection.h"
 #include "ftk/interrupt.h"
 #include "ftk/mem.h"
+#include "internal/kiln_sql_frontend.h"
 #include "protocol/partitions/partition_page.h"
 #include "sql/sql_classify.h"
 #include "sql/sql_partitions.h"

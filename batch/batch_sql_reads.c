@@ -18,7 +18,7 @@
 #include "batch/schema_fill.h"
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 #include "protocol/partitions/partition_page.h"
 #include "sql/sql_partitions.h"
 

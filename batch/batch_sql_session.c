@@ -7,6 +7,7 @@
 #include "batch/batch_internal.h"
 #include "batch/batch_sql.h"
 #include "ftk/clock.h"
+#include "internal/kiln_sql_frontend.h"
 #include "protocol/resp/resp_parse.h"
 #include "sql/sql_reuse.h"
 

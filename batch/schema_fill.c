@@ -7,7 +7,7 @@
 #include "batch/batch_internal.h"
 #include "batch/partition_copy.h"
 #include "ftk/mem.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 #include "sql/sql_partitions.h"
 
 enum { STEP_RECORDS = 1024, STEP_BYTES = 1 << 20, POSITION_BYTES = 12 };

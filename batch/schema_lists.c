@@ -6,7 +6,7 @@
 
 #include "batch/schema_change.h"
 #include "ftk/mem.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 #include "protocol/partitions/partition_claim.h"
 #include "sql/sql_partitions.h"
 

@@ -5,7 +5,7 @@
 #define BATCH_SCHEMA_LISTS_H
 
 #include "batch/schema_columns.h"
-#include "kiln_columns.h"
+#include "internal/kiln_columns.h"
 
 /* That a change may take from schema_columns_edit.storage for its lists. */
 enum { SCHEMA_LISTS_BYTES_MAX = 16 * PARTITION_SCHEMA_BYTES_MAX };

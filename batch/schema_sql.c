@@ -9,7 +9,7 @@
 #include "batch/schema_change.h"
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 #include "protocol/partitions/partition_columns.h"
 #include "sql/sql_partitions.h"
 

@@ -20,7 +20,7 @@
 #include "ftk/fork.h"
 #include "ftk/interrupt.h"
 #include "ftk/mem.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 
 enum { PAUSE_NS = 1000000 }; /* between checks of a wait */
 

@@ -17,6 +17,7 @@
 #include "ftk/checksum.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
+#include "internal/kiln_client_frontend.h"
 #include "kiln_sql.h"
 
 enum {

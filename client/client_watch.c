@@ -6,6 +6,7 @@
 #include "client/client_feed.h"
 #include "ftk/interrupt.h"
 #include "ftk/mem.h"
+#include "internal/kiln_client_frontend.h"
 
 enum { PAGE_BYTES = 256 << 10 }; /* a page ends with the change that reaches it */
 

@@ -339,10 +339,9 @@ struct Compression : kiln_compression_info {
     // plain_space_bytes / stored_space_bytes, or 1 if nothing is stored.
     double ratio() const noexcept
     {
-        // A library of an earlier release reports only the sizes of the values.
-        const auto plain = stored_space_bytes != 0 ? plain_space_bytes : plain_bytes;
-        const auto stored = stored_space_bytes != 0 ? stored_space_bytes : stored_bytes;
-        return stored != 0 ? static_cast<double>(plain) / static_cast<double>(stored) : 1;
+        if (stored_space_bytes == 0)
+            return 1;
+        return static_cast<double>(plain_space_bytes) / static_cast<double>(stored_space_bytes);
     }
 };
 

@@ -198,8 +198,8 @@ enum { /* kiln_client_call.flags */
     KILN_CLIENT_PARTITION = 2, /* send all operations to `partition`, and see only its data */
     KILN_CLIENT_WRITE = 4,     /* kiln_client_sql_open may run statements that write */
     /* All that the call or its cursor reads is one state of the database, and not stale.  Taking it
-     * briefly delays the writers of all partitions.  errors: KILN_VERSION (a node is too old),
-     * KILN_CONFLICT (a cursor has lost a node, or was idle for a minute). */
+     * briefly delays the writers of all partitions.  errors: KILN_CONFLICT (a cursor has lost a
+     * node, or was idle for a minute). */
     KILN_CLIENT_SNAPSHOT = 8
 };
 
@@ -315,8 +315,7 @@ KILN_API kiln_status kiln_client_session_open(kiln_client *client, const kiln_cl
  *
  * errors: those of kiln_sql_step; KILN_IN_DOUBT (a commit's reply was lost, and could not be
  * recovered); KILN_IO and KILN_NOT_LEADER (the leader was lost); KILN_TIMEOUT (also: the
- * transaction was idle for too long); KILN_INUSE (the node has too many open transactions);
- * KILN_UNSUPPORTED (the leader runs an earlier release).
+ * transaction was idle for too long); KILN_INUSE (the node has too many open transactions).
  */
 KILN_API kiln_status kiln_client_session_sql(kiln_client_session *session, const char *text,
                                              const kiln_item *parameters, size_t count,
@@ -362,7 +361,7 @@ struct kiln_feed_options;
  *
  * `call` holds for all the reader's requests.  It may have KILN_CLIENT_STALE, and then `node`.
  *
- * errors: those of kiln_feed_open and of any call; KILN_VERSION (the node runs an earlier release).
+ * errors: those of kiln_feed_open and of any call.
  */
 KILN_API kiln_status kiln_client_feed_open(kiln_client *client,
                                            const struct kiln_feed_options *options,
@@ -383,76 +382,6 @@ KILN_API kiln_status kiln_client_feed_next(kiln_client_feed *feed, uint32_t time
 /* As kiln_feed_position.  Without partitions, the two kinds of reader accept each other's. */
 KILN_API const char *kiln_client_feed_position(kiln_client_feed *feed);
 KILN_API void kiln_client_feed_close(kiln_client_feed *feed); /* NULL is fine */
-
-/* ---- internal: for the bindings' readers of the change feed ---------------------------------- */
-
-/* Internal.  As kiln_client_feed_open.  A name is that of a container or a collection.  If there
- * are both, it means those whose feed is on. */
-KILN_API kiln_status kiln_client_watch_open(kiln_client *client, const char *const *names,
-                                            size_t count, uint32_t flags, const char *position,
-                                            const kiln_client_call *call,
-                                            kiln_client_feed **feed_out);
-/*
- * Internal.  Wait as kiln_client_feed_next does, and return the changes that have arrived as one
- * blob.  Another thread cancels the wait by setting *stop; `stop` may be NULL.
- *
- * An entry has 32 bits each of type and flags, and 64 bits each of id, time and five sizes, all
- * little-endian.  The source's name, the key, the value, the old value and the position follow.
- * Each size is 1 too high, or 0 if that part is absent.  A timeout gives one entry of type 0, with
- * only a position.  After KILN_NOMEM changes may be lost, so close the reader.
- */
-KILN_API kiln_status kiln_client_watch_page(kiln_client_feed *feed, uint32_t timeout_ms,
-                                            const uint32_t *stop, kiln_reply **page_out);
-
-/* Internal.  As kiln_client_split, for one QUERY.  It also adds the rows to `result`, a struct
- * arrow_out.  A database in this process replies a null for each. */
-KILN_API kiln_status kiln_client_query_arrow(kiln_client *client, const kiln_client_batch *batch,
-                                             const kiln_client_call *call, void *result,
-                                             kiln_reply **reply_out);
-
-/* ---- internal: for the bindings' loads of Arrow data ----------------------------------------- */
-
-/* Internal.  Borrow the database of a client in this process until kiln_client_db_release.  For a
- * cluster *db_out is NULL.  A timeout of 0 is replaced with the client's. */
-KILN_API kiln_status kiln_client_db_use(kiln_client *client, uint32_t *timeout_ms_inout,
-                                        kiln_db **db_out, void **use_out);
-KILN_API void kiln_client_db_release(void *use); /* NULL is fine */
-
-/* Internal.  Has CREATE TABLE made this container of a partitioned database? */
-KILN_API kiln_status kiln_client_is_table(kiln_client *client, const char *container,
-                                          bool *is_table_out);
-
-struct kiln_arrow_rows;
-typedef struct kiln_client_records {
-    const char *container;
-    kiln_txn *txn;                      /* whose dictionary has the fields of the records */
-    const struct kiln_arrow_rows *rows; /* kiln_arrow.h */
-    const kiln_item *fields; /* by a field of `txn`: its number and type in the client's database */
-    size_t field_count;
-    size_t taken; /* rows that are in a batch; the call raises it */
-    bool defines; /* the call sets it if a record may define or widen a field */
-} kiln_client_records;
-/* Internal.  Add the remaining rows, until the batch has about 1 MiB.  A record joins a LOAD if it
- * can, and is otherwise an ADD. */
-KILN_API kiln_status kiln_client_batch_records(kiln_client_batch *batch,
-                                               kiln_client_records *records);
-
-/* Internal.  Where kiln_client_load stores its rows, and how far it has come. */
-struct kiln_arrow_reader;
-typedef struct kiln_client_loading {
-    const char *container;
-    struct kiln_arrow_reader *reader; /* kiln_arrow.h; it is not bound yet */
-    kiln_txn *txn;                    /* NULL: the client's cluster */
-    void *sql;             /* for a table in `txn`: a kiln_sql that uses it, until the return */
-    const void *sql_calls; /* kiln_sql_load_calls of that session's library */
-    const char *settings;  /* for a table in a cluster: pragmas, separated by semicolons; or NULL */
-    uint64_t committed;    /* set by the call; in `txn`, the rows that are stored */
-    uint64_t open;         /* after an error: further rows, any of which may be committed */
-} kiln_client_loading;
-/* Internal.  Load Arrow data as `kiln record load` loads a file.  With `txn`, the client and the
- * options may be NULL. */
-KILN_API kiln_status kiln_client_load(kiln_client *client, const kiln_client_call *options,
-                                      kiln_client_loading *loading);
 
 #ifdef __cplusplus
 }

@@ -31,7 +31,7 @@
  *   - KILN_NOT_LEADER from a change or a commit means that an election or a broken connection has
  *     interrupted the transaction.  Nothing was committed, so run it again.
  *   - A commit is KILN_IN_DOUBT only if this node reaches no leader for 20 election times.
- *   - A begin is KILN_NOT_LEADER if the leader runs an earlier release, or the database is dropped.
+ *   - A begin is KILN_NOT_LEADER if the database is dropped.
  *
  * All calls may be made from any thread.  The library starts threads of its own, and changes no
  * signal disposition, resource limit or allocator setting.
@@ -154,8 +154,7 @@ KILN_API kiln_status kiln_node_remove(kiln_node *node, uint32_t id);
  * wait for it.  These calls add one, turn a read replica into a voter, and turn a voter into a read
  * replica.  They wait until the member has its role in every database.
  *
- * errors: as kiln_node_add; KILN_VERSION (a member must be upgraded first); KILN_STATE also when no
- * quorum would remain.
+ * errors: as kiln_node_add; KILN_STATE also when no quorum would remain.
  */
 KILN_API kiln_status kiln_node_add_read_replica(kiln_node *node, const char *address,
                                                 uint32_t *id_out);
@@ -209,8 +208,8 @@ KILN_API kiln_status kiln_node_lead(kiln_node *node, const char *database, uint3
  * flags: KILN_CREATE, KILN_EXCLUSIVE.  The call waits for a new member's first snapshot, and for
  * the first leader of a database that it creates.
  *
- * errors: KILN_NOTFOUND, KILN_EXISTS, KILN_INVALID, KILN_TOOBIG (the catalog is full), KILN_VERSION
- * (a member must be upgraded first); KILN_TIMEOUT, after which it may still be created.
+ * errors: KILN_NOTFOUND, KILN_EXISTS, KILN_INVALID, KILN_TOOBIG (the catalog is full);
+ * KILN_TIMEOUT, after which it may still be created.
  */
 KILN_API kiln_status kiln_node_db(kiln_node *node, const char *name, uint32_t flags,
                                   kiln_db **db_out);

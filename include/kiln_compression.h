@@ -30,13 +30,13 @@ enum { /* modes */
  *
  * The call converts no value.  A task (kiln_schema.h) does that after the commit, while others read
  * and write; kiln_tasks_wait waits for it.  Setting the present mode again changes nothing.
- * The first use in a database writes a checkpoint, after which earlier releases refuse to open it.
+ *
+ * The first use in a database writes a checkpoint.
  *
  * Returns:
  *   KILN_NOTFOUND     there is no such collection or container
  *   KILN_INVALID      the mode is unknown
  *   KILN_UNSUPPORTED  libzstd.so.1 cannot be loaded
- *   KILN_VERSION      a member of the cluster runs a release without compression
  *   the errors of kiln_put and kiln_checkpoint
  */
 KILN_API kiln_status kiln_coll_compress(kiln_txn *txn, kiln_coll coll, uint32_t mode);

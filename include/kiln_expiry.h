@@ -22,8 +22,7 @@ extern "C" {
 
 /*
  * Let the records of a container expire `after_seconds` after the time in `field`, as a part of the
- * transaction.  Field 0 turns expiry off.  After the first use, earlier releases refuse the
- * records.
+ * transaction.  Field 0 turns expiry off.
  *
  * A time is a KILN_DATETIME or an ISO 8601 text from 1901 on, or at least 100,000,000 seconds since
  * 1970.  A record without a time never expires, and one with several expires by the earliest.  The
@@ -34,7 +33,6 @@ extern "C" {
  *   KILN_NOTFOUND  there is no such container or field
  *   KILN_INVALID   the field's type cannot hold a time, or the delay exceeds the limit
  *   KILN_STATE     there is no such index, or SQL has a delete trigger or foreign key for the table
- *   KILN_VERSION   a member of the cluster runs a release without expiry
  */
 KILN_API kiln_status kiln_container_expire(kiln_txn *txn, kiln_container container,
                                            kiln_field field, uint64_t after_seconds);

@@ -28,9 +28,7 @@ enum { /* modes */
 
 /*
  * Turn a feed on or off, as a part of the transaction.  Setting the present mode changes nothing.
- * After the first use, earlier releases refuse to open the database.
- * errors: KILN_NOTFOUND, KILN_INVALID (the mode), KILN_VERSION (a member of the cluster runs a
- * release without feeds), and those of kiln_put.
+ * errors: KILN_NOTFOUND, KILN_INVALID (the mode), and those of kiln_put.
  */
 KILN_API kiln_status kiln_coll_feed(kiln_txn *txn, kiln_coll coll, uint32_t mode);
 KILN_API kiln_status kiln_container_feed(kiln_txn *txn, kiln_container container, uint32_t mode);

@@ -238,13 +238,6 @@ KILN_API kiln_status kiln_sql_reset(kiln_sql_statement *statement);
 /* The rows that the last finished run inserted, updated or deleted. */
 KILN_API uint64_t kiln_sql_changes(const kiln_sql_statement *statement);
 
-/* Internal.  The address of a struct sql_load_calls (sql/sql_load.h) of this library. */
-KILN_API const void *kiln_sql_load_calls(void);
-
-/* Internal, for results in Arrow.  While `keeps` is set, a column of type INSTANT or DATETIME TEXT
- * may have a KILN_DATETIME instead of its text.  One that passes through SQLite is a text. */
-KILN_API void kiln_sql_keep_instants(kiln_sql_statement *statement, bool keeps);
-
 #ifdef __cplusplus
 }
 #endif

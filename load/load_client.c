@@ -2,6 +2,7 @@
 /* load/load_client.c -- kiln_client_load, by which the bindings call the loader. */
 #include "client/client_command.h"
 #include "client/client_link.h"
+#include "internal/kiln_client_frontend.h"
 #include "load/load.h"
 
 enum { ADDRESS_BYTES = NET_ADDRESS_MAX + PARTITION_NAME_BYTES + 16 };

@@ -10,7 +10,7 @@
 
 #include <stdatomic.h>
 
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 #include "sql/sql_assert.h"
 #include "sql/sql_base.h"
 #include "sql/sql_partitions.h"

@@ -16,6 +16,7 @@
 #include "batch/batch_sql_concurrent.h"
 #include "ftk/mem.h"
 #include "ftk/text_decode.h"
+#include "internal/kiln_sql_frontend.h"
 #include "sql/sql_base.h"
 #include "sql/sql_classify.h"
 #include "sql/sql_common.h"

@@ -10,6 +10,7 @@
 #include "ftk/interrupt.h"
 #include "ftk/json.h"
 #include "ftk/text_decode.h"
+#include "internal/kiln_client_frontend.h"
 #include "kiln_feed.h"
 #include "load/base/kiln_text.h"
 #include "load/base/kiln_value.h"

@@ -25,8 +25,10 @@
 #include <stddef.h>
 #include <string.h>
 
+#include "internal/kiln_arrow.h"
+#include "internal/kiln_client_frontend.h"
+#include "internal/kiln_sql_frontend.h"
 #include "kiln.h"
-#include "kiln_arrow.h"
 #include "kiln_client.h"
 #include "kiln_collections.h"
 #include "kiln_runtime.h"

@@ -34,7 +34,7 @@ def split(text):
 
 class Headers:
     def __init__(self, folder):
-        text = "".join(path.read_text() for path in sorted(folder.glob("*.h")))
+        text = "".join(path.read_text() for path in sorted(folder.rglob("*.h")))
         text = re.sub(r"/\*.*?\*/", "", text, flags=re.S)
         self.constants = dict(re.findall(
             r"#define (KILN_\w+) (?:\(\(\w+\))?(0x[0-9a-f]+|\d+)u?\)? *\n", text))
@@ -99,8 +99,8 @@ def main():
             headers.type(name)
     prototypes = [headers.prototype(name) for name in used if name in headers.functions]
     table = ["PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {", *prototypes, "}"]
-    cluster = "".join((HERE.parents[1] / "include" / header).read_text()
-                      for header in ("kiln_client.h", "kiln_cluster.h", "kiln_sql.h"))
+    cluster = "".join(path.read_text() for library in ("client", "cluster", "sql")
+                      for path in (HERE.parents[1] / "include").rglob(f"kiln_{library}*.h"))
     optional = [f'"{name}"' for name in used
                 if name in headers.functions and re.search(rf"KILN_API [^;(]*\b{name}\(", cluster)]
     table += ["", "# Only libkiln-client, libkiln-cluster or libkiln-sql has these.",

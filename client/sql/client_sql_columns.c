@@ -8,7 +8,7 @@
 
 #include <stdio.h>
 
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 
 /* ---- tables that must be empty ---- */
 

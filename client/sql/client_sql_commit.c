@@ -2,7 +2,7 @@
 /* client/sql/client_sql_commit.c -- turns the changes of a workspace into one batch. */
 #include "client/client_stage.h"
 #include "client/sql/client_sql_write_internal.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 
 enum { CHANGES_MAX = 250000 }; /* so that a commit holds its locks for seconds at most */
 

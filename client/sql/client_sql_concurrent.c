@@ -11,7 +11,7 @@
 #include "batch/batch_sql_session.h"
 #include "client/sql/client_sql_write_internal.h"
 #include "ftk/mem.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 #include "sql/sql_classify.h"
 
 #define FOR_UPDATE "/* kiln: FOR UPDATE */" /* as the ORMs' dialects write that clause */

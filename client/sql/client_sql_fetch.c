@@ -3,7 +3,7 @@
 #include "client/client_holders.h"
 #include "client/sql/client_sql_write_internal.h"
 #include "ftk/mem.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 #include "protocol/partitions/partition_page.h"
 
 enum {

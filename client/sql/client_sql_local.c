@@ -14,6 +14,7 @@
 #include "client/sql/client_sql_internal.h"
 #include "engine/api/api_replica.h"
 #include "ftk/mem.h"
+#include "internal/kiln_sql_frontend.h"
 #include "sql/sql_reuse.h"
 
 enum {

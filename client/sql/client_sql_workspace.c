@@ -7,7 +7,7 @@
 #include "client/sql/client_sql_columns.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 #include "sql/sql_reuse.h"
 
 #define MARKS "kiln.marks"

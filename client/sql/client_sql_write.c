@@ -7,7 +7,8 @@
 #include "client/sql/client_sql_write_internal.h"
 #include "ftk/checksum.h"
 #include "ftk/clock.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
+#include "internal/kiln_sql_frontend.h"
 
 enum { BACKOFF_US_MIN = 500, BACKOFF_DOUBLINGS = 7, STARVED_ATTEMPTS_MIN = 3, IDLE_MAX = 16 };
 

@@ -2,7 +2,7 @@
 /* engine/api/api_cipher.c -- encryption and temporary files for kiln's own layers. */
 #include "engine/txn/db_state.h"
 #include "ftk/temp_file.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 
 bool
 kiln_db_is_encrypted(const kiln_db *db)

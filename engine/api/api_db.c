@@ -18,8 +18,8 @@
 #include "ftk/dir_queue.h"
 #include "ftk/interrupt.h"
 #include "ftk/lease.h"
+#include "internal/kiln_frontend.h"
 #include "kiln.h"
-#include "kiln_frontend.h"
 
 /*
  * A file lock cannot be awaited with a time limit, so the open is retried at growing intervals.

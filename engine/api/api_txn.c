@@ -5,7 +5,7 @@
 #include "engine/api/api_runtime.h"
 #include "engine/db/confirm.h"
 #include "engine/db/txn.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 
 static inline bool
 is_bound(kiln_db *db)

@@ -26,8 +26,8 @@
 #define ENGINE_ARROW_OUT_H
 
 #include "ftk/status.h"
+#include "internal/kiln_arrow.h"
 #include "kiln.h"
-#include "kiln_arrow.h"
 #include "kiln_query.h"
 
 struct arrow_out;

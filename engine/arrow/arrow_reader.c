@@ -592,24 +592,6 @@ kiln_arrow_next(kiln_arrow_reader *reader, kiln_txn *txn, kiln_arrow_rows *rows_
 }
 
 kiln_status
-kiln_arrow_store(kiln_arrow_reader *reader, kiln_txn *txn, uint64_t *count_out)
-{
-    kiln_arrow_rows rows;
-    size_t done;
-    ftk_status rc;
-
-    *count_out = 0;
-    while ((rc = kiln_arrow_next(reader, txn, &rows)) == FTK_OK && rows.count > 0) {
-        rc =
-            kiln_record_add_many(txn, reader->container, rows.records, rows.count, rows.ids, &done);
-        *count_out += done;
-        if (rc != FTK_OK)
-            return arrow__at_row(rc, rows.first + done);
-    }
-    return rc;
-}
-
-kiln_status
 kiln_arrow_values(kiln_arrow_reader *reader, kiln_txn *txn, const kiln_arrow_rows *rows,
                   const kiln_item **values_out)
 {

@@ -8,7 +8,7 @@
 #include "engine/arrow/arrow_out.h"
 #include "engine/arrow/arrow_reader_internal.h"
 #include "ftk/mem.h"
-#include "kiln_columns.h"
+#include "internal/kiln_columns.h"
 
 /* A column and a member may have the same name, and then have the same field. */
 static void

@@ -13,7 +13,7 @@
 
 #include "engine/records/codec/record.h"
 #include "ftk/text.h"
-#include "kiln_arrow.h"
+#include "internal/kiln_arrow.h"
 
 enum {
     ARROW_NESTING_MAX = 64,

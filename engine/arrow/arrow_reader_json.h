@@ -4,7 +4,7 @@
 #define ENGINE_ARROW_READER_JSON_H
 
 #include "ftk/text.h"
-#include "kiln_arrow.h"
+#include "internal/kiln_arrow.h"
 
 /* Before kiln_arrow_bind: the lists and structs of this name, in any case, become texts.  Their
  * members lose their fields, so call kiln_arrow_fields afterwards. */

@@ -12,7 +12,7 @@
 #include "engine/tree/layers_scan.h"
 #include "engine/txn/db_sink.h"
 #include "engine/txn/txn_state.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 
 struct extension_txn
 extension_txn(kiln_txn *txn)

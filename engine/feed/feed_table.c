@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "engine/records/store/stored_sql.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 
 enum role { PLAIN, ARRAY, INDEX_KEY };
 

@@ -13,7 +13,7 @@
 #include "engine/txn/db_share.h"
 #include "engine/txn/events.h"
 #include "ftk/clock.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 #include "rfl/rfl_erase.h"
 #include "rfl/rfl_hold.h"
 

@@ -23,7 +23,7 @@
 #include "ftk/clock.h"
 #include "ftk/interrupt.h"
 #include "ftk/process.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 
 enum { TASKS_WAIT_MS = 50, PROGRESS_NS = 20000000 };
 

@@ -6,7 +6,7 @@
 #include "engine/open/format1.h"
 #include "engine/open/open.h"
 #include "ftk/checksum.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 
 static enum secret_kind
 kind_read(const char *path, struct header *header)

@@ -11,7 +11,7 @@
 #include "engine/query/query_partial.h"
 #include "ftk/interrupt.h"
 #include "ftk/mem.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 
 enum {
     BATCH_ROWS_FIRST = 32,

@@ -4,7 +4,7 @@
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
 #include "ftk/mem_limit.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 
 enum { MEMORY_BYTES_DEFAULT = 64 << 20 };
 

@@ -5,7 +5,7 @@
 #include <math.h>
 
 #include "engine/records/search/index_range.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 
 enum { LATER_SEEKS_MAX = 64 };
 

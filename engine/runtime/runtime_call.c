@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/runtime/runtime_call.c -- kiln_thread_call: blocking calls on a library thread. */
 #include "engine/api/api_runtime.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 
 static kiln_status
 call_make(uint32_t kind, void *const argument[3])

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "engine/text/text_unicode.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 
 /* ---- parsing --------------------------------------------------------------------------------- */
 

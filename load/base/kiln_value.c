@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 #include "load/base/kiln_text.h"
 
 static const char *const type_names[] = {

@@ -5,7 +5,7 @@
 
 #include "ftk/buffer.h"
 #include "ftk/text.h"
-#include "kiln_columns.h"
+#include "internal/kiln_columns.h"
 
 #define INPUT_HOLDS(type) (1u << (type))
 #define INPUT_HOLDS_ALL UINT32_MAX /* of a column without values; it is text if no file has any */

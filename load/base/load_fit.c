@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "ftk/mem.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 #include "load/base/kiln_text.h"
 #include "load/base/kiln_value.h"
 #include "load/base/load_names.h"

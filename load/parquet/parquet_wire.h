@@ -12,7 +12,7 @@
 #define PARQUET_WIRE_H
 
 #include "ftk/buffer.h"
-#include "kiln_arrow.h"
+#include "internal/kiln_arrow.h"
 
 enum { PARQUET_MAGIC = 0x3152414b, PARQUET_DEPTH_MAX = 128, PARQUET_ALIGNMENT = 8 };
 #define PARQUET_ABSENT UINT64_MAX /* the size of a NULL pointer; an unknown number of rows */

@@ -5,7 +5,7 @@
 #include <inttypes.h>
 
 #include "batch/batch_sql.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 #include "load/base/kiln_value.h"
 #include "load/base/load_interrupt.h"
 #include "load/sink/sink_tallies.h"

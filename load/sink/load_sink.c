@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* load/sink/load_sink.c -- see load_sink.h.  It stores records in the loader's own transaction. */
 #include "batch/batch_witness.h"
+#include "internal/kiln_sql_frontend.h"
 #include "load/base/load_interrupt.h"
 #include "load/sink/sink_internal.h"
 

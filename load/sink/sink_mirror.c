@@ -7,7 +7,7 @@
  * on the condition that the database still has the known values.
  */
 #include "engine/arrow/arrow_out.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 #include "load/sink/kiln_shipment.h"
 #include "load/sink/sink_internal.h"
 

@@ -10,7 +10,7 @@
 
 #include "engine/arrow/arrow_out.h"
 #include "ftk/mem.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 #include "load/sink/sink_internal.h"
 #include "load/sink/sink_tallies.h"
 

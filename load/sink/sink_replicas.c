@@ -15,7 +15,7 @@
 #include "engine/records/store/records_loader.h"
 #include "ftk/mem.h"
 #include "ftk/temp_file.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 #include "load/base/load_interrupt.h"
 #include "load/sink/kiln_shipment.h"
 #include "load/sink/sink_internal.h"

@@ -9,7 +9,7 @@
 
 #include "batch/schema_lists.h"
 #include "ftk/mem.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 #include "load/base/kiln_value.h"
 #include "load/sink/sink_internal.h"
 #include "load/sink/sink_tallies.h"

@@ -20,7 +20,7 @@
 #include "engine/records/store/records_block.h"
 #include "ftk/json.h"
 #include "ftk/mem.h"
-#include "kiln_arrow.h"
+#include "internal/kiln_arrow.h"
 #include "load/base/kiln_text.h"
 #include "load/base/kiln_value.h"
 #include "load/base/load_names.h"

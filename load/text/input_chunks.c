@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 #include "ftk/number.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 #include "load/base/kiln_value.h"
 #include "load/text/input_runs.h"
 

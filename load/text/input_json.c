@@ -8,7 +8,7 @@
 #include <math.h>
 #include <string.h>
 
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 #include "load/base/kiln_value.h"
 #include "load/text/input_internal.h"
 

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "ftk/mem.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 #include "load/base/kiln_value.h"
 #include "load/text/input_internal.h"
 

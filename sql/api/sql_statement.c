@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sql/api/sql_statement.c -- the public calls on a statement. */
+#include "internal/kiln_sql_frontend.h"
 #include "sql/parse/sql_index_use.h"
 #include "sql/sql_pooled.h"
 #include "sql/sql_write_internal.h"

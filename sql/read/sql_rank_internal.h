@@ -3,7 +3,7 @@
 #ifndef BINDINGS_SQL_RANK_INTERNAL_H
 #define BINDINGS_SQL_RANK_INTERNAL_H
 
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 #include "sql/sql_read_internal.h"
 
 enum { SQL_SCORER_COLUMNS_MAX = 64 };

@@ -9,6 +9,7 @@
 
 #include <math.h>
 
+#include "internal/kiln_sql_frontend.h"
 #include "sql/read/sql_record_column.h"
 #include "sql/sql_read_internal.h"
 #include "sql/sql_write_internal.h"

@@ -7,11 +7,11 @@ const {SONAME, constants, structs, functions, clusterFunctions, sqlFunctions} =
 const {version} = require('../../bindings/node/package.json');
 
 // An integer may differ in its sign only as an enumeration, whose sign is the compiler's choice.
-console.log(`#include <kiln_client.h>
+console.log(`#include <internal/kiln_client_frontend.h>
 #include <kiln_cluster.h>
 #include <kiln_expiry.h>
 #include <kiln_feed.h>
-#include <kiln_frontend.h>
+#include <internal/kiln_frontend.h>
 #include <kiln_sql.h>
 #include <type_traits>
 using namespace std;

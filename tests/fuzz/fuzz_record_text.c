@@ -3,7 +3,7 @@
  * tests/fuzz/fuzz_record_text.c -- the JSON of kiln record put: any text is refused with its place,
  * or becomes a record that is written and read back unchanged.
  */
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 #include "tests/support/transfer_testing.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

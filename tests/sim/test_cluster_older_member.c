@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "engine/txn/db_state.h"
+#include "internal/kiln_frontend.h"
 #include "kiln_expiry.h"
-#include "kiln_frontend.h"
 #include "replication/node/frame_format.h"
 #include "tests/sim/cluster/sim_database.h"
 #include "tests/support/test.h"

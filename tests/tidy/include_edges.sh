@@ -44,7 +44,7 @@ done | sort | cut -c "$((${#root} + 2))-" |
         from = place(path)
 
         if (name ~ /(^|\/)\.\.?\//) { wrong("\"" name "\" is relative: start at the top of the tree"); next }
-        if (name in public_header) name = "include/" name
+        if (name in public_header || name ~ /^internal\//) name = "include/" name
         to = place(name)
         if (!(from in known)) { wrong("lies in no folder of the list"); next }
         if (!(to in known)) {

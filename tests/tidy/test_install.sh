@@ -34,9 +34,13 @@ fi
 [ -z "$(find "$stage" -xtype l)" ] || { echo "a link leads nowhere"; faults=1; }
 grep -n '@[A-Z]*@' "$stage/usr/lib/pkgconfig/kiln.pc" && faults=1
 
-# Every function of the library has a page that describes it, and whose NAME section names it.
+# The installed headers need no other file of the tree.
+[ -z "$(find "$stage" -name 'kiln_*frontend*')" ] || { echo "an internal header or its page is installed"; faults=1; }
+"${KILN_CC:-gcc}" -std=c11 -fsyntax-only "$stage"/usr/include/*.h || faults=1
+
+# Every public function has a page that describes it, and whose NAME section names it.
 man3=$stage/usr/share/man/man3
-nm -D --defined-only "$KILN_BUILD/lib/libkiln.so" | sed -n 's/.* T \(kiln_[a-z0-9_]*\)@@KILN_[0-9].*/\1/p' >functions.txt
+sed -n 's/^KILN_API[^(]*\b\(kiln_[a-z0-9_]*\)(.*/\1/p' "$stage"/usr/include/*.h >functions.txt
 grep -qx kiln_put functions.txt || { echo "the functions of the library were not found"; faults=1; }
 find "$man3" -type f -exec lexgrog {} + >names.txt || { echo "a NAME section cannot be read"; faults=1; }
 while read -r name; do

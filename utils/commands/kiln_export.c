@@ -13,9 +13,9 @@
 #include <unistd.h>
 
 #include "ftk/mem.h"
+#include "internal/kiln_frontend.h"
 #include "kiln_expiry.h"
 #include "kiln_feed.h"
-#include "kiln_frontend.h"
 #include "load/load_marks.h"
 #include "utils/base/kiln_command.h"
 #include "utils/base/kiln_names.h"

@@ -10,9 +10,10 @@
 #include <unistd.h>
 
 #include "ftk/mem.h"
+#include "internal/kiln_frontend.h"
 #include "kiln_expiry.h"
 #include "kiln_feed.h"
-#include "kiln_frontend.h"
+#include "load/base/kiln_value.h"
 #include "utils/base/kiln_command.h"
 #include "utils/base/kiln_gain.h"
 #include "utils/base/kiln_room.h"
@@ -22,7 +23,6 @@
 #include "utils/commands/kiln_sql_merge.h"
 #include "utils/formats/kiln_export_format.h"
 #include "utils/formats/kiln_frames.h"
-#include "load/base/kiln_value.h"
 
 /* A field or a container of the stream, as the database knows it. */
 struct known {

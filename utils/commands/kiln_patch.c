@@ -10,11 +10,11 @@
 #include <string.h>
 
 #include "ftk/mem.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
+#include "load/base/kiln_value.h"
 #include "utils/base/kiln_command.h"
 #include "utils/base/kiln_names.h"
 #include "utils/formats/kiln_record_json.h"
-#include "load/base/kiln_value.h"
 
 enum { STEPS_MAX = KILN_RECORD_DEPTH_MAX + 1 };
 

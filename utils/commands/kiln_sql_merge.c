@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "ftk/buffer.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 
 #define TABLES "kiln.sql"
 #define OBJECTS "kiln.schema"

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "ftk/mem.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 #include "load/source/kiln_plugin.h"
 #include "utils/base/kiln_streams.h"
 #include "utils/base/kiln_terminal.h"

@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "ftk/text_decode.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 #include "load/base/kiln_value.h"
 #include "utils/base/kiln_streams.h"
 #include "utils/formats/kiln_record_json.h"

@@ -15,8 +15,9 @@
 #include <sqlite3.h>
 #include <stdatomic.h>
 
+#include "internal/kiln_client_frontend.h"
+#include "internal/kiln_frontend.h"
 #include "kiln_client.h"
-#include "kiln_frontend.h"
 #include "kiln_runtime.h"
 #include "kiln_sql.h"
 

@@ -17,13 +17,13 @@ PACKAGE = Path(__file__).resolve().parents[1]
 
 # It is C++ because templates can take a prototype apart.  Each type is printed as shape() does it.
 PROGRAM = r"""
-#include <kiln_arrow.h>
-#include <kiln_client.h>
+#include <internal/kiln_arrow.h>
+#include <internal/kiln_client_frontend.h>
+#include <internal/kiln_frontend.h>
+#include <internal/kiln_sql_frontend.h>
 #include <kiln_cluster.h>
 #include <kiln_expiry.h>
 #include <kiln_feed.h>
-#include <kiln_frontend.h>
-#include <kiln_sql.h>
 #include <iostream>
 #include <string>
 #include <type_traits>

@@ -20,7 +20,7 @@
 #include "ftk/buffer.h"
 #include "ftk/bytes.h"
 #include "ftk/status.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 
 struct record_item {
     uint32_t field;

@@ -26,7 +26,7 @@
 #include "engine/records/dict/index_plan.h"
 #include "engine/text/text_transform.h"
 #include "ftk/status.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 
 struct dict_part {
     uint32_t field;

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "engine/records/schema/records_schema.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 
 struct comparison {
     const struct dict *before, *after;

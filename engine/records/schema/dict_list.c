@@ -12,7 +12,7 @@
 #include "engine/records/schema/records_schema.h"
 #include "engine/records/store/task.h"
 #include "ftk/mem.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 
 /* ---- one ------------------------------------------------------------------------------------- */
 

@@ -18,7 +18,7 @@
 #include "engine/records/store/records_state.h"
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 
 enum { CHAIN_MAX = 16, SLOTS_MIN = 256, SHOWN_BYTES_MAX = 60 };
 

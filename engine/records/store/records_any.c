@@ -4,7 +4,7 @@
  * KILN_ANY fields, or marks.
  */
 #include "engine/records/store/records_state.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 
 void
 kiln_txn_computes(kiln_txn *txn, bool computes)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/records/store/records_feed.c -- passes the changes of records to the change feed. */
 #include "engine/records/store/records_state.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 
 kiln_status
 kiln_txn_reindexes(kiln_txn *txn, bool reindexes)

@@ -7,7 +7,7 @@
 #include <xxhash.h>
 
 #include "ftk/datetime.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 
 enum { ID, CUSTOMER, CREATED, NAME, CITY, QUANTITY, PRICE, LATITUDE, PAID, NOTE };
 enum { YEAR_2025 = 1735689600, ROWS_PER_SECOND = 8, MICROSECONDS = 1000000 };

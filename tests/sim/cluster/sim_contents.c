@@ -8,7 +8,7 @@
 
 #include "engine/db/txn.h"
 #include "ftk/checksum.h"
-#include "kiln_columns.h"
+#include "internal/kiln_columns.h"
 #include "tests/sim/cluster/sim_database.h"
 
 enum { VALUE_BYTES_MAX = 2 << 20, SEEDS = 251, SAMPLE_BYTES = 64 };

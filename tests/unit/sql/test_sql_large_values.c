@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tests/unit/sql/test_sql_large_values.c -- a query does not read the large values that it does not
  * need. */
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 #include "tests/support/forced_layers.h"
 #include "tests/unit/sql/sql_testing.h"
 

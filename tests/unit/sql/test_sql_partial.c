@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tests/unit/sql/test_sql_partial.c -- which rows an index holds, and which queries it serves. */
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 #include "tests/support/forced_layers.h"
 #include "tests/unit/sql/sql_testing.h"
 

@@ -2,7 +2,7 @@
 /* tests/unit/sql/test_sql_rank.c -- kiln_search, compared with bm25() of SQLite's FTS5. */
 #include <math.h>
 
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 #include "tests/support/forced_layers.h"
 #include "tests/unit/sql/sql_testing.h"
 

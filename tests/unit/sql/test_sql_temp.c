@@ -5,7 +5,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 #include "sql/sql_internal.h"
 #include "tests/unit/sql/sql_testing.h"
 

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "kiln_arrow.h"
+#include "internal/kiln_arrow.h"
 #include "tests/support/record_testing.h"
 
 /* ---- building arrays ------------------------------------------------------------------------- */
@@ -159,6 +159,7 @@ load_run(struct load *load)
                                       &source};
     const kiln_arrow_input input = {&stream, .threads = load->threads, .flags = load->flags};
     kiln_arrow_reader *reader;
+    kiln_arrow_rows rows;
     ftk_status rc;
 
     unreleased = 1;
@@ -166,7 +167,15 @@ load_run(struct load *load)
     source.step = source.step != 0 ? source.step : INT32_MAX;
     FTK_TRY(kiln_arrow_open(&input, &reader));
     FTK_TRY(kiln_arrow_bind(reader, load->txn, load->container));
-    rc = kiln_arrow_store(reader, load->txn, &load->count);
+    do {
+        size_t added = 0;
+
+        FTK_TRY(kiln_arrow_next(reader, load->txn, &rows));
+        if (rows.count > 0)
+            rc = kiln_record_add_many(load->txn, load->container, rows.records, rows.count,
+                                      rows.ids, &added);
+        load->count += added;
+    } while (rc == FTK_OK && rows.count > 0);
 out:
     kiln_arrow_close(reader);
     CHECK(stream.release == NULL);

@@ -4,7 +4,7 @@
 #define TESTS_FEED_TESTING_H
 
 #include "engine/feed/feed.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 #include "tests/unit/engine/engine_testing.h"
 
 /* The sources are the container "r" and the collection "k". */

@@ -10,8 +10,8 @@
 #include "engine/records/expiry/expiry_delegate.h"
 #include "ftk/boot_clock.h"
 #include "ftk/clock.h"
+#include "internal/kiln_frontend.h"
 #include "kiln_backup.h"
-#include "kiln_frontend.h"
 #include "tests/support/record_testing.h"
 #include "tests/support/simdisk.h"
 

@@ -2,7 +2,7 @@
 /* tests/unit/engine/records/test_index_limits.c -- many indexes; conditions that are refused. */
 #include <stdio.h>
 
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 #include "tests/support/test.h"
 
 static kiln_db *db;

@@ -3,7 +3,7 @@
 #include <math.h>
 
 #include "engine/records/check/records_check.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 #include "tests/unit/engine/records/edit_testing.h"
 
 #define INT(n)                                                                                     \

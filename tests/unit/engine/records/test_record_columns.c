@@ -2,8 +2,8 @@
 /* tests/unit/engine/records/test_record_columns.c -- the columns of a container. */
 #include "engine/records/check/records_check.h"
 #include "ftk/mem.h"
+#include "internal/kiln_frontend.h"
 #include "kiln_expiry.h"
-#include "kiln_frontend.h"
 #include "tests/support/record_testing.h"
 
 struct listing {

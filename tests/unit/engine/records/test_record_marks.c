@@ -2,7 +2,7 @@
 /* tests/unit/engine/records/test_record_marks.c -- the marks of JSON documents, under edits. */
 #include <stdio.h>
 
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 #include "tests/unit/engine/records/edit_testing.h"
 
 static struct {

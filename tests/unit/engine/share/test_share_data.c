@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tests/unit/engine/share/test_share_data.c -- every kind of change works in a guest. */
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 #include "tests/support/record_testing.h"
 #include "tests/unit/engine/share/share_testing.h"
 

@@ -15,7 +15,7 @@
 #include "ftk/clock.h"
 #include "ftk/random.h"
 #include "ftk/thread.h"
-#include "kiln_frontend.h"
+#include "internal/kiln_frontend.h"
 #include "tests/unit/engine/engine_testing.h"
 
 enum { KEYS_MAX = 120000, SMALL_CACHE = 4 << 20, LARGE_BYTES = 5000, VALUE_BYTES = 100 };

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * kiln_arrow.h -- internal: Arrow's C stream interface, for the bindings and the kiln command.
+ * kiln_arrow.h -- Arrow's C stream interface, for the bindings and the kiln command.
  * kiln.h has the conventions, and does not include this header.  docs/reference/arrow.md has the
  * table of types.
  */
@@ -134,10 +134,6 @@ KILN_API kiln_status kiln_arrow_bind(kiln_arrow_reader *reader, kiln_txn *txn,
  */
 KILN_API kiln_status kiln_arrow_next(kiln_arrow_reader *reader, kiln_txn *txn,
                                      kiln_arrow_rows *rows_out);
-
-/* Add all remaining rows to the bound container.  After an error, *count_out of them stay. */
-KILN_API kiln_status kiln_arrow_store(kiln_arrow_reader *reader, kiln_txn *txn,
-                                      uint64_t *count_out);
 
 /*
  * The rows of the last kiln_arrow_next as parameters of SQL: one item for each column of each row.

@@ -6,8 +6,8 @@
 #ifndef KILN_FRONTEND_H
 #define KILN_FRONTEND_H
 
+#include "internal/kiln_columns.h"
 #include "kiln.h"
-#include "kiln_columns.h"
 
 /* clang-format off */ /* laid out by hand */
 
@@ -22,27 +22,27 @@ extern "C" {
  * Returns KILN_CONFLICT if something was, and KILN_READONLY for a reader.
  */
 KILN_API kiln_status kiln_txn_continues(kiln_txn *txn, uint64_t reader_id);
-/* Internal.  The same, but the deletes of expiry do not count either.  After KILN_OK, a container
+/* The same, but the deletes of expiry do not count either.  After KILN_OK, a container
  * is unchanged exactly if it has as many records as the reader saw. */
 KILN_API kiln_status kiln_txn_follows_expiry(kiln_txn *txn, uint64_t reader_id);
 
-/* Internal, for SQL's VACUUM.  As kiln_erase, but it keeps the change feed, and a log that a
+/* For SQL's VACUUM.  As kiln_erase, but it keeps the change feed, and a log that a
  * continuous backup holds.  If deleted data may remain in those, it ends with KILN_STATE. */
 KILN_API kiln_status kiln_vacuum(kiln_db *db,
                                  int (*progress)(void *context, uint64_t done, uint64_t total),
                                  void *context);
 
 /*
- * Internal.  Return `status`.  If it is KILN_OK or depends on data, first wait until the commits
+ * Return `status`.  If it is KILN_OK or depends on data, first wait until the commits
  * that the writer has read are confirmed.  If they are not, return an error of kiln_txn_rollback.
  */
 KILN_API kiln_status kiln_txn_confirm(kiln_txn *txn, kiln_status status);
-/* Internal.  With `defers`, only the end of the transaction waits for those commits.  It is for a
+/* With `defers`, only the end of the transaction waits for those commits.  It is for a
  * layer that handles errors itself.  Returns the previous setting. */
 KILN_API bool kiln_txn_confirm_defer(kiln_txn *txn, bool defers);
 
 /*
- * Internal.  The bytes that a buffer outside the cache may take: `wanted`, or less if memory is
+ * The bytes that a buffer outside the cache may take: `wanted`, or less if memory is
  * short.  The limits are a quarter of the cache, and 1/12 of what the cache leaves of the machine's
  * memory, the cgroup limit, RLIMIT_AS and RLIMIT_DATA.  Neither is below 1 MiB.
  */
@@ -55,14 +55,14 @@ KILN_API size_t kiln_buffer_limit(size_t wanted);
  */
 KILN_API kiln_status kiln_dictionary_stamp(kiln_txn *txn, uint64_t *stamp_out);
 
-/* Internal.  A number that every committed change of the dictionary raises.  It is stored. */
+/* A number that every committed change of the dictionary raises.  It is stored. */
 KILN_API kiln_status kiln_dictionary_version(kiln_txn *txn, uint64_t *version_out);
 
 /* One version of a dictionary.  It outlives its transaction and its database. */
 typedef struct kiln_dictionary kiln_dictionary;
 
 /*
- * Internal.  Report how the transaction's dictionary differs from an earlier one, in any order.
+ * Report how the transaction's dictionary differs from an earlier one, in any order.
  *
  * With `field` 0, `each` reports a container that was defined, dropped or renamed, or whose
  * settings or indexes differ.  Container 0 stands for the indexes over all containers.  Otherwise
@@ -95,7 +95,7 @@ KILN_API kiln_status kiln_dictionary_format(kiln_txn *txn, uint32_t *format_out,
 KILN_API kiln_status kiln_dictionary_raise(kiln_txn *txn);
 
 /*
- * Internal.  List the numbers of some indexes, in ascending order.  The cost does not depend on the
+ * List the numbers of some indexes, in ascending order.  The cost does not depend on the
  * other indexes.  With a name, they are those that have it, in any case of its ASCII letters.  With
  * name NULL, they are those over this container and those over all containers.
  *
@@ -106,7 +106,7 @@ KILN_API kiln_status kiln_index_numbers(kiln_txn *txn, kiln_container container,
                                         kiln_index *numbers_out, uint32_t *count_out);
 
 /*
- * Internal, for kiln_index_options.flags.  A *total* index also has an entry for a record that
+ * For kiln_index_options.flags.  A *total* index also has an entry for a record that
  * lacks all of its parts.  Only queries see such entries; index cursors and counts leave them out.
  * It needs dictionary format 3, and one container, and has no words or trigrams.
  */
@@ -127,7 +127,7 @@ typedef struct kiln_index_test {
 #define KILN_INDEX_TEST_TEXTS_MAX 1024 /* bytes in the values of all tests together */
 
 /*
- * Internal.  Give an index a condition, make it total, and build it again inside this transaction.
+ * Give an index a condition, make it total, and build it again inside this transaction.
  * With tests it is *partial*: it has entries only for the records that satisfy the condition, and a
  * query uses it only if its filter implies that.  Nothing happens if the index is ready, total and
  * has this condition.  The tests are copied.
@@ -141,20 +141,20 @@ KILN_API kiln_status kiln_index_restrict(kiln_txn *txn, kiln_index index,
                                          const kiln_index_test *tests, uint32_t test_count);
 
 /*
- * Internal.  As kiln_record_get, but a large record may lack other top-level fields than these,
+ * As kiln_record_get, but a large record may lack other top-level fields than these,
  * whose pages are then not read.  With `fields` NULL it is an *outline*: it has all items, but
  * large top-level texts and bytes may be replaced by empty values.  Neither may be stored again.
  */
 KILN_API kiln_status kiln_record_get_fields(kiln_txn *txn, kiln_container container, uint64_t id,
                                             const kiln_field *fields, uint32_t field_count,
                                             kiln_record *record);
-/* Internal.  The type and size of the first occurrence of a top-level field, without its value,
+/* The type and size of the first occurrence of a top-level field, without its value,
  * which is not read if it is large.  A record without the field gives null. */
 KILN_API kiln_status kiln_record_measure(kiln_txn *txn, kiln_container container, uint64_t id,
                                          kiln_field field, kiln_datum *measure_out);
 
 /*
- * Internal.  A hash that identifies the records with ids from id_first to id_last.  Within one
+ * A hash that identifies the records with ids from id_first to id_last.  Within one
  * process, equal stamps of a range mean equal records.  A change of nearby records may change the
  * stamp too.  It is 0 if the transaction's own changes may lie in the range.  The call reads a few
  * pages, however long the range is.
@@ -172,7 +172,7 @@ enum { KILN_FIELD_COMPUTED = 4 };
  * KILN_CONSTRAINT.  Deleting is always allowed.
  */
 KILN_API void kiln_txn_computes(kiln_txn *txn, bool computes);
-/* Internal.  Declare whether the transaction's updates from now on change only the computed keys of
+/* Declare whether the transaction's updates from now on change only the computed keys of
  * indexes.  The change feed omits those updates.  A transaction begins with false. */
 KILN_API kiln_status kiln_txn_reindexes(kiln_txn *txn, bool reindexes);
 
@@ -195,7 +195,7 @@ KILN_API kiln_status kiln_record_check_unique(kiln_txn *txn, kiln_container cont
                                               const kiln_record *record, uint64_t *other_out);
 
 /*
- * Internal.  Find the record that kiln_record_check_unique would name, without building a message.
+ * Find the record that kiln_record_check_unique would name, without building a message.
  * With `index` other than 0, only that unique index is searched, and `record` needs only its parts.
  *
  * Returns KILN_NOTFOUND if there is no such record, KILN_STATE if the index is not a ready unique
@@ -206,7 +206,7 @@ KILN_API kiln_status kiln_record_find_unique(kiln_txn *txn, kiln_container conta
                                              const kiln_record *record, uint64_t *other_out);
 
 /*
- * Internal.  kiln_record_update, or with `record` NULL kiln_record_delete, for a caller that has
+ * kiln_record_update, or with `record` NULL kiln_record_delete, for a caller that has
  * the stored record.  `old` must be from kiln_record_get of this id in this transaction, and
  * unmodified.  The record is read again only if the transaction has changed any record since.
  */
@@ -214,7 +214,7 @@ KILN_API kiln_status kiln_record_replace(kiln_txn *txn, kiln_container container
                                          const kiln_record *old, const kiln_record *record);
 
 /*
- * Internal.  Append the one top-level value of `tail` to some consecutive records after the id
+ * Append the one top-level value of `tail` to some consecutive records after the id
  * *id_inout, which becomes that of the last.  They are neither decoded nor searched one by one.
  *
  * It ends early at a record that needs kiln_record_update, so *count_out may be 0.  That is every
@@ -226,7 +226,7 @@ KILN_API kiln_status kiln_records_extend(kiln_txn *txn, kiln_container container
                                          uint32_t *count_out);
 
 /*
- * Internal.  Delete all records of a container, and count them.  Whole pages are unlinked, and no
+ * Delete all records of a container, and count them.  Whole pages are unlinked, and no
  * record is read.  The ids stay used.  After an error nothing has been deleted.
  *
  * Returns KILN_UNSUPPORTED if the container keeps versions, or has an index that is not ready or
@@ -241,12 +241,12 @@ KILN_API kiln_status kiln_container_clear(kiln_txn *txn, kiln_container containe
  * change the result.
  */
 KILN_API void kiln_query_expect(kiln_query *query, uint64_t rows);
-/* Internal.  A flag of an order key of a query without groups: null sorts above every value. */
+/* A flag of an order key of a query without groups: null sorts above every value. */
 enum { KILN_ORDER_NULL_HIGH = 1 << 30 };
-/* Internal.  A flag of a selected column of such a query: a large text or bytes may be left unread,
+/* A flag of a selected column of such a query: a large text or bytes may be left unread,
  * and is then returned as an empty text or bytes. */
 enum { KILN_SELECT_OUTLINE = 1 << 29 };
-/* Internal.  A flag of a query: for its filter and order, a field whose first occurrence is a NaN
+/* A flag of a query: for its filter and order, a field whose first occurrence is a NaN
  * is missing.  A column may be either.  No parameter may be a NaN.  Only EXISTS may have NOT. */
 enum { KILN_QUERY_NAN_MISSING = 1 << 30 };
 
@@ -294,7 +294,7 @@ KILN_API kiln_status kiln_text_phrases(kiln_slice pattern, kiln_slice text,
                                        kiln_phrase *phrases_out, uint32_t *phrase_count_out,
                                        uint64_t *word_count_out);
 
-/* Internal.  Replace the kiln_options.cache_bytes of an open database.  Returns KILN_INVALID. */
+/* Replace the kiln_options.cache_bytes of an open database.  Returns KILN_INVALID. */
 KILN_API kiln_status kiln_db_cache_set(kiln_db *db, uint64_t cache_bytes);
 
 /* As kiln_stat.encrypted, but it takes no time. */
@@ -303,7 +303,7 @@ KILN_API bool kiln_db_is_encrypted(const kiln_db *db);
 /* Has this process opened an encrypted database?  Any temporary file may then hold its data. */
 KILN_API bool kiln_temp_must_encrypt(void);
 
-/* Internal.  A hash that every change of a database's secret alters.  It reads the header without a
+/* A hash that every change of a database's secret alters.  It reads the header without a
  * lock or a key.  It is 0 if the database is not encrypted, or its header cannot be read. */
 KILN_API uint64_t kiln_secret_stamp(const char *path);
 
@@ -311,7 +311,7 @@ KILN_API uint64_t kiln_secret_stamp(const char *path);
 KILN_API kiln_status kiln_secret_key_copy(void *key, uint8_t *key_out);
 
 /*
- * Internal.  A file without a name in $TMPDIR, /var/tmp or /tmp, which one thread uses at a time.
+ * A file without a name in $TMPDIR, /var/tmp or /tmp, which one thread uses at a time.
  * With `encrypts`, or if kiln_temp_must_encrypt, it is encrypted with a random key.
  *
  * A write or truncation past the end appends zeros.  A read past the end is KILN_IO.  The calls

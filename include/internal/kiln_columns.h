@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * kiln_columns.h -- internal: the columns of a container, for SQL, the loader and exports.
+ * kiln_columns.h -- the columns of a container, for SQL, the loader and exports.
  * kiln.h has the conventions.  kiln_frontend.h includes this header.
  *
  * A *column* is a path of fields that the container has had in a record, or that was added with
