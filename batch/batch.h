@@ -78,7 +78,6 @@ struct batch {
     void (*await)(kiln_db *db, uint64_t sequence, uint32_t timeout_ms);
 
     struct batch_journal *journal; /* may be NULL; the first batch's holds for a run */
-    bool has_older_member;         /* a node that may become the leader lacks HOLDER */
 
     kiln_txn *snapshot; /* a reading batch runs in this transaction, and leaves it; may be NULL */
 

@@ -453,7 +453,7 @@ batch__holder_run(struct batch_step *step)
         FTK_TRY(FTK_FAIL(FTK_CONFLICT, "a record has taken the unique value"));
     if (checks)
         resp_status(step->out, "OK");
-    else if (knows && !step->batch->has_older_member)
+    else if (knows)
         resp_integer(step->out, (int64_t)id);
     else
         resp_null(step->out);

@@ -12,7 +12,6 @@
 #include "protocol/resp/resp_parse.h"
 
 enum { KEY_BYTES = 12, CHOSEN_BYTES = 12 };
-enum { OLDER_PART_BYTES_MAX = 2 << 20 }; /* an earlier release cannot finish a much larger part */
 
 static ftk_status
 row_invalid(void)
@@ -104,7 +103,6 @@ part_store(struct batch_step *step, kiln_coll coll, uint64_t serial)
     const struct batch_operation *operation;
     struct ftk_buffer *row = &step->text;
     uint8_t key[KEY_BYTES];
-    bool is_staged = false;
     ftk_status rc;
 
     FTK_TRY(ftk_buffer_status(chosen));
@@ -118,7 +116,6 @@ part_store(struct batch_step *step, kiln_coll coll, uint64_t serial)
          words += 1 + operation->arity) {
         if (operation->id == BATCH_OP_STAGED) {
             FTK_TRY(batch__staged_writes_copy(step, words + 1, row));
-            is_staged = true;
             continue;
         }
         for (size_t i = 0; operation->writes && i <= operation->arity; i++) {
@@ -127,10 +124,6 @@ part_store(struct batch_step *step, kiln_coll coll, uint64_t serial)
         }
     }
     FTK_TRY(ftk_buffer_status(row));
-    if (is_staged && row->size > OLDER_PART_BYTES_MAX && step->batch->has_older_member)
-        FTK_TRY(FTK_FAIL(FTK_VERSION, "the transaction writes over 2 MiB in a partition, but a "
-                                      "node runs an earlier release; upgrade it, or change fewer "
-                                      "rows"));
     rc =
         kiln_put(step->txn, coll, key_of("part", serial, key), KEY_BYTES, row->bytes, row->size, 0);
 out:

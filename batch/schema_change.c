@@ -645,52 +645,6 @@ out:
     return rc;
 }
 
-/* A schema that cannot be read counts as `otherwise`. */
-static bool
-has_new_feature(struct ftk_span bytes, bool otherwise)
-{
-    struct partition_schema schema = {0};
-    bool found = partition_schema_read(bytes, &schema) != FTK_OK && otherwise;
-
-    for (uint32_t i = 0; i < schema.field_count; i++)
-        found |= schema.fields[i].type == PARTITION_ANY;
-    for (uint32_t i = 0; i < schema.index_count; i++)
-        found |= partition_index_is_global(&schema, &schema.indexes[i]);
-    found |= partition_schema_has_compression(&schema);
-    partition_schema_release(&schema);
-    return found;
-}
-
-bool
-schema_change_needs_upgrade(const struct partition_schema_state *state, struct ftk_span next)
-{
-    struct partition_schema_state following;
-
-    return !has_new_feature(state->current, false) &&
-           (partition_schema_state_decode(next, &following) != FTK_OK ||
-            has_new_feature(following.current, true) || has_new_feature(following.pending, true));
-}
-
-static bool
-has_columns(struct ftk_span bytes)
-{
-    struct partition_schema schema;
-    bool found = partition_schema_read(bytes, &schema) != FTK_OK || partition_columns_any(&schema);
-
-    partition_schema_release(&schema);
-    return found;
-}
-
-bool
-schema_change_needs_columns(const struct partition_schema_state *state, struct ftk_span next)
-{
-    struct partition_schema_state following;
-
-    return !has_columns(state->current) &&
-           (partition_schema_state_decode(next, &following) != FTK_OK ||
-            has_columns(following.pending));
-}
-
 /* An undone change keeps its ids, because partitions may have built its indexes.  It likewise keeps
  * the numbers of its concealed fields. */
 ftk_status

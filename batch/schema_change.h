@@ -43,11 +43,6 @@ const struct partition_outcome *schema_change_outcome(const struct partition_sch
 /* A checksum that changes when a container or index is dropped or undone, a partition key is set,
  * or a table gets a revision.  Other definitions leave it as it is.  0: it cannot be computed. */
 uint64_t schema_change_losses(const struct partition_schema_state *state);
-/* Does the encoded state `next` bring what an earlier release lacks?  That is the database's first
- * field of type any, its first global index, or its first use of compression. */
-bool schema_change_needs_upgrade(const struct partition_schema_state *state, struct ftk_span next);
-/* Does it bring the database's first fill, revision of a table or setting (partition_columns.h)? */
-bool schema_change_needs_columns(const struct partition_schema_state *state, struct ftk_span next);
 /* Write the reply of a committed change, as KILN.TXN would. */
 ftk_status schema_change_reply(const struct partition_schema_state *state,
                                const struct batch *batch, struct resp_out out);

@@ -356,27 +356,6 @@ schema_lists_widen(const struct schema_columns_edit *edit, struct ftk_span name,
     return rc;
 }
 
-static bool
-has_list(struct ftk_span bytes)
-{
-    struct partition_schema schema = {0};
-    bool has = partition_schema_read(bytes, &schema) != FTK_OK;
-
-    for (uint32_t i = 0; i < schema.text_count; i++)
-        has |= partition_is_list_key(schema.texts[i].key);
-    partition_schema_release(&schema);
-    return has;
-}
-
-bool
-schema_lists_begin(const struct partition_schema_state *state, struct ftk_span next)
-{
-    struct partition_schema_state following;
-
-    return !has_list(state->current) && partition_schema_state_decode(next, &following) == FTK_OK &&
-           (has_list(following.current) || has_list(following.pending));
-}
-
 /* ---- in a partition, or a mirror ------------------------------------------------------------- */
 
 /* A committed change cannot be refused.  A copy that has missed the trial, as a revived one may,

@@ -53,9 +53,6 @@ ftk_status schema_lists_edit(const struct schema_columns_edit *edit, struct ftk_
 ftk_status schema_lists_widen(const struct schema_columns_edit *edit, struct ftk_span container,
                               uint32_t field);
 
-/* Does the change set the first list? */
-bool schema_lists_begin(const struct partition_schema_state *state, struct ftk_span next);
-
 /* The type of a field in the containers that have not widened it. */
 kiln_type schema_lists_base(const struct partition_schema *schema,
                             const struct partition_field *field);

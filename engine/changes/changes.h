@@ -83,15 +83,6 @@ void changes_stop(struct changes *changes, const char *refusal);
  * `transaction_bytes_max`, unless that is 0.  With `refuses_data`, so does any that puts data.
  * Index builds pause while there is a limit. */
 void changes_limit(struct changes *changes, uint64_t transaction_bytes_max, bool refuses_data);
-/* older[n] is a member of the cluster that cannot read dictionary format n + 2, or 0.  No writer
- * may raise the format to that.  Every member is known to read `format_known`, and from 3 on also
- * data format 9.  Any thread may call it. */
-void changes_older_member_set(struct changes *changes, const uint32_t older[3],
-                              uint32_t format_known);
-/* Has the database ever had a compressed collection?  Any thread may call it. */
-bool changes_db_has_compression(const kiln_db *db);
-/* Do its pages have data format 9?  Any thread may call it. */
-bool changes_db_has_slabs(const kiln_db *db);
 /*
  * After changes_follow: undo the pending commits, so that a checkpoint is possible.  They return
  * FTK_IN_DOUBT, and take effect if their entries are applied later.  The owner continues as after

@@ -173,11 +173,6 @@ loan_ask(struct borrower *borrower, const struct loan_view *view)
 static void
 view_note(struct borrower *borrower, const struct loan_view *view)
 {
-    bool is_old = view->leader != 0 && view->leader_is_old;
-
-    if (is_old != borrower->leader_is_old)
-        ftk_cond_broadcast(&borrower->changed);
-    borrower->leader_is_old = is_old;
     borrower->has_leader = view->leader != 0;
     if (borrower->state != BORROW_NONE &&
         (view->term != borrower->term || view->leader != borrower->leader))
@@ -205,7 +200,7 @@ borrower__turn(struct changes *changes, const struct loan_view *view, struct loa
         borrower->state = BORROW_NONE;
     }
     if (borrower->state == BORROW_NONE && borrower->txn == NULL && view->leader != 0 &&
-        !view->leader_is_old && (borrower->waiters != NULL || borrower->asks_ahead))
+        (borrower->waiters != NULL || borrower->asks_ahead))
         loan_ask(borrower, view);
     borrower->asks_ahead = false;
     if (borrower->state != BORROW_NONE && view->now_ms >= borrower->renew_ms) {
@@ -322,10 +317,6 @@ borrow_try(struct changes *changes, struct borrow_wait *wait, kiln_txn **txn_out
 
     if (changes->stopped)
         return FTK_FAIL(FTK_NOT_LEADER, "%s", changes->refusal);
-    if (borrower->leader_is_old)
-        return FTK_FAIL(FTK_NOT_LEADER,
-                        "%.130s; its release accepts no writes from followers: upgrade it",
-                        changes->refusal);
     if (wait->expired)
         return wait_timed_out(changes, wait);
     if (borrower->waiters == wait && borrower->state == BORROW_GRANTED)

@@ -66,8 +66,8 @@ struct borrower {
     kiln_txn *txn;               /* open, and its commit is not queued */
     struct db_commit *commits;   /* queued or sent, whose threads wait for the outcome */
     struct loan_records outbox;
-    bool has_leader, leader_is_old; /* as of the last turn */
-    bool asks_ahead;                /* the next turn asks for a loan, even without a waiter */
+    bool has_leader; /* as of the last turn */
+    bool asks_ahead; /* the next turn asks for a loan, even without a waiter */
 
     enum borrow_state state; /* of the loan that the fields down to `error` describe */
     uint32_t leader;
@@ -105,7 +105,6 @@ struct lender {
     struct ftk_cond changed;
     struct ftk_thread thread;
     bool running; /* the thread has not decided to end */
-    bool may_void;
     struct lend_peer *peers;
     uint32_t peer_count;
     uint64_t tickets;

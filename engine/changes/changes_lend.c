@@ -238,7 +238,6 @@ loan_abort(struct changes *changes)
     struct lender *lender = &changes->lender;
     const uint64_t term = lender->loan.term;
     const bool reserves = !lender->loan.released && term == changes->lead_term;
-    const bool voids = reserves && lender->may_void;
     kiln_txn *txn = lender->txn;
 
     if (reserves)
@@ -248,12 +247,12 @@ loan_abort(struct changes *changes)
     ftk_mutex_unlock(&changes->mutex);
     lender->txn = NULL;
     recovery_stream_forget(lender->replay);
-    if (voids)
+    if (reserves) {
         txn_abort_keeping_lock(txn);
-    else
+        reservation_end(changes, void_commit(changes, term) == FTK_OK);
+    } else {
         txn_abort(txn);
-    if (reserves)
-        reservation_end(changes, voids && void_commit(changes, term) == FTK_OK);
+    }
 }
 
 /* A record enters the stream only after all its operations have taken effect here. */
@@ -292,20 +291,19 @@ loan_commit(struct changes *changes, const struct loan_message *record)
     struct lender *lender = &changes->lender;
     kiln_txn *txn = lender->txn;
     kiln_db *db = changes->db;
-    bool voids;
+    bool voided;
 
     db->worker.job_stale = true;
     if (record->has_task)
         worker_wake(db);
     ftk_mutex_lock(&changes->mutex);
     lender->reserved_term = record->term;
-    voids = lender->may_void;
     ftk_mutex_unlock(&changes->mutex);
     lender->txn = NULL;
     if (txn_submit(changes, txn, record->bytes) == FTK_OK)
         return;
-    voids = voids && lock_await(changes) == FTK_OK;
-    reservation_end(changes, voids && void_commit(changes, record->term) == FTK_OK);
+    voided = lock_await(changes) == FTK_OK && void_commit(changes, record->term) == FTK_OK;
+    reservation_end(changes, voided);
     worker_wake(db); /* it stops when it is refused */
 }
 
@@ -497,7 +495,6 @@ lender__receive(struct changes *changes, const struct loan_view *view,
     if (changes->lead_term == 0 || message->term != changes->lead_term ||
         (peer == NULL && (peer = peer_add(lender, message->peer)) == NULL))
         return;
-    lender->may_void = view->may_void;
     if (message->peer == lender->loan.peer && message->loan == lender->loan.number &&
         !loan_is_over(changes)) {
         lender->loan.heard_ms = view->now_ms;
@@ -538,7 +535,6 @@ lender__turn(struct changes *changes, const struct loan_view *view, struct loan_
     struct lend_loan *loan = &lender->loan;
 
     report->spent_term = lender->spent_term;
-    lender->may_void = view->may_void;
     for (uint32_t i = 0; i < lender->peer_count; i++) {
         struct lend_peer *peer = &lender->peers[i];
 

@@ -55,10 +55,8 @@ struct loan_view {
     uint64_t silence_ms; /* without them, after which the lender ends either */
     uint64_t first_loan; /* higher than every loan of this node's earlier runs */
     uint64_t term;
-    uint32_t leader;    /* another node, from which this replica can apply entries; 0: none */
-    bool leader_is_old; /* its release does not lend */
-    bool retiring;      /* this node is about to stop */
-    bool may_void;      /* on the leader: every member knows void commits */
+    uint32_t leader; /* another node, from which this replica can apply entries; 0: none */
+    bool retiring;   /* this node is about to stop */
     void *context;
     /* false: the link is too busy for a record, and it was not sent. */
     bool (*send)(void *context, const struct loan_message *message);

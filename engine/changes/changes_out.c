@@ -286,26 +286,6 @@ changes_limit(struct changes *changes, uint64_t transaction_bytes_max, bool refu
         atomic_store(&changes->sink.cramped, transaction_bytes_max != 0);
 }
 
-void
-changes_older_member_set(struct changes *changes, const uint32_t older[3], uint32_t format_known)
-{
-    atomic_store(&changes->sink.format_known, format_known);
-    for (size_t i = 0; i < 3; i++)
-        atomic_store_explicit(&changes->sink.older_members[i], older[i], memory_order_relaxed);
-}
-
-bool
-changes_db_has_compression(const kiln_db *db)
-{
-    return atomic_load(&db->compression.used);
-}
-
-bool
-changes_db_has_slabs(const kiln_db *db)
-{
-    return atomic_load(&db->slabs.used);
-}
-
 ftk_status
 changes__limits_check(struct changes *changes, const kiln_txn *txn)
 {

@@ -78,8 +78,6 @@ out:
 ftk_status
 extension_compress(kiln_txn *txn, kiln_coll coll, uint32_t mode)
 {
-    const uint32_t older =
-        txn->db->sink != NULL ? atomic_load(&txn->db->sink->older_members[0]) : 0;
     struct tree *tree;
     ftk_status rc;
 
@@ -89,10 +87,6 @@ extension_compress(kiln_txn *txn, kiln_coll coll, uint32_t mode)
     FTK_TRY(txn_tree(txn, coll, &tree));
     if (mode == KILN_COMPRESS_OFF && !tree_is_compressed(tree))
         goto out;
-    if (older != 0 && !tree_is_compressed(tree))
-        FTK_TRY(FTK_FAIL(FTK_VERSION,
-                         "node %u of the cluster cannot read compressed values; upgrade that node",
-                         older));
     FTK_TRY(ftk_zstd_load());
     rc = txn_statement(txn, mode_change, &(struct mode_change){coll, mode});
 out:

@@ -59,21 +59,6 @@ extension_page_bytes(const kiln_txn *txn)
     return txn->db->page_bytes;
 }
 
-uint32_t
-extension_older_member(const kiln_txn *txn, uint32_t format)
-{
-    struct db_sink *sink = txn->db->sink;
-
-    FTK_ASSERT(format >= 2 && format <= 4);
-    return sink != NULL ? atomic_load(&sink->older_members[format - 2]) : 0;
-}
-
-bool
-extension_members_read(const kiln_txn *txn, uint32_t format)
-{
-    return txn->db->sink == NULL || atomic_load(&txn->db->sink->format_known) >= format;
-}
-
 uint64_t
 extension_misses(const kiln_txn *txn)
 {

@@ -194,10 +194,6 @@ ftk_status extension_count_set(kiln_txn *txn, kiln_coll coll, uint64_t count);
  * of the largest one, and may have been deleted. */
 ftk_status extension_keys_sample(kiln_txn *txn, kiln_coll coll, kiln_entries *keys_inout);
 size_t extension_page_bytes(const kiln_txn *txn);
-/* A member of the cluster that cannot read this dictionary format; 0: there is none. */
-uint32_t extension_older_member(const kiln_txn *txn, uint32_t format);
-/* Has every member reported a release that reads it? */
-bool extension_members_read(const kiln_txn *txn, uint32_t format);
 /* As kiln_coll_compress.  The extension makes it a part of a statement. */
 ftk_status extension_compress(kiln_txn *txn, kiln_coll coll, uint32_t mode);
 /* As kiln_coll_compression, for the sum of several collections. */

@@ -22,19 +22,6 @@ feed_mode_read(kiln_txn *txn, kiln_coll coll, uint32_t *mode_out)
     return rc;
 }
 
-static ftk_status
-members_check(const kiln_txn *txn)
-{
-    const uint32_t older = extension_older_member(txn, 3);
-
-    if (older == 0)
-        return FTK_OK;
-    return FTK_FAIL(FTK_VERSION,
-                    "cannot use a change feed: node %u of the cluster runs a release without "
-                    "feeds; upgrade that node",
-                    older);
-}
-
 /* ---- modes ----------------------------------------------------------------------------------- */
 
 struct setting {
@@ -91,8 +78,6 @@ feed_mode_set(kiln_txn *txn, kiln_coll coll, kiln_container container, uint32_t 
     FTK_TRY(feed_mode_read(txn, coll, &present));
     if (mode == present)
         goto out;
-    if (present == KILN_FEED_OFF)
-        FTK_TRY(members_check(txn));
     rc = txn_statement(txn, mode_statement, &(struct setting){coll, container, mode, {0}});
 out:
     return rc;
@@ -230,8 +215,6 @@ kiln_feed_keep(kiln_txn *txn, uint64_t seconds, uint64_t bytes)
 
     if (wanted.seconds == present.seconds && wanted.bytes == present.bytes)
         goto out;
-    if (coll == 0)
-        FTK_TRY(members_check(txn));
     rc = txn_statement(txn, keep_statement, &wanted);
 out:
     return write_answer(txn, rc);

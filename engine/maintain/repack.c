@@ -333,10 +333,8 @@ out:
 ftk_status
 repack_run(kiln_db *db, const struct repack_options *options, bool *more_out)
 {
-    const bool converts =
-        options->converts && (atomic_load(&db->slabs.used) || slabs_may_begin(db));
     bool ordered;
-    ftk_status rc = sparse_empty(db, options, converts, more_out, &ordered);
+    ftk_status rc = sparse_empty(db, options, options->converts, more_out, &ordered);
 
     if (rc == FTK_OK && ordered && !*more_out) /* the values that stay have left sparse slabs */
         rc = sparse_empty(db, options, false, more_out, &ordered);

@@ -30,9 +30,6 @@
 
 /* A large value of this size would waste too much of its own pages. */
 bool slab_saves(const kiln_db *db, uint64_t size);
-/* The database may get its first slab.  A replica may not while a member could be unable to read
- * its snapshots. */
-bool slabs_may_begin(const kiln_db *db);
 /* A new large value of this size, in this tree, goes to slabs. */
 bool slab_takes(const kiln_db *db, const struct tree *tree, uint64_t size);
 /*

@@ -25,17 +25,11 @@ slab_saves(const kiln_db *db, uint64_t size)
     return (run_bytes - size) * WASTE_PART > size;
 }
 
-bool
-slabs_may_begin(const kiln_db *db)
-{
-    return db->sink == NULL || atomic_load(&db->sink->format_known) >= 3;
-}
-
 /* Whoever keeps an external log may send the pages to an earlier release. */
 static bool
 puts_may_begin_slabs(const kiln_db *db)
 {
-    return atomic_load(&db->slabs.tagged) && slabs_may_begin(db) &&
+    return atomic_load(&db->slabs.tagged) &&
            (db->sink != NULL || (db->options.flags & KILN_EXTERNAL_LOG) == 0);
 }
 

@@ -48,7 +48,6 @@ struct db_sink {
     const struct db_sink_ops *ops;
     _Atomic bool cramped; /* this replica or a quorum is short of disk space, so builds wait */
     bool borrows;         /* it accepts writers as a follower too */
-    _Atomic uint32_t older_members[3], format_known; /* changes_older_member_set */
     /* Wait until this replica has every commit that has returned on any member.  It is NULL unless
      * a program has the database.  errors: FTK_NOT_LEADER, FTK_NOTFOUND. */
     kiln_status (*_Atomic catch_up)(kiln_db *db);

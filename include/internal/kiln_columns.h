@@ -90,9 +90,8 @@ KILN_API kiln_status kiln_column_describe(kiln_txn *txn, kiln_container containe
  *
  * Another type converts the stored values of all these fields in one scan: integers to doubles, and
  * scalars to texts, written as the former origin says.  For KILN_ANY, the date-times that were
- * strings of JSON become those again.  A field is only widened to KILN_ANY:
- *   - while a member of the cluster is too old for lists;
- *   - if it is neither listed nor declared, and the list has too many types, as from a map's keys.
+ * strings of JSON become those again.  A field is only widened to KILN_ANY if it is neither
+ * listed nor declared, and the list has too many types, as from a map's keys.
  *
  * Returns KILN_CONSTRAINT if a stored value cannot be converted exactly.  A conversion to text
  * counts as exact if the column is to be declared, unless a record would then no longer expire.

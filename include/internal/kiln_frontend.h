@@ -80,18 +80,12 @@ KILN_API kiln_status kiln_dictionary_compare(kiln_txn *txn, const kiln_dictionar
                                              void *context, kiln_dictionary **current_out);
 KILN_API void kiln_dictionary_release(kiln_dictionary *dictionary); /* NULL is fine */
 
-/*
- * The format of the dictionary, and the highest that the transaction may store.  Format 2 is for
- * KILN_ANY fields, computed fields and marks.  A replicated database cannot get it while a member
- * of the cluster runs a release that reads only format 1.  Likewise format 3 is for total and
- * partial indexes, and for more than 1,024 indexes, and format 4 for lists of columns.  Either
- * pointer may be NULL.
- */
+/* The format of the dictionary: docs/reference/format.md.  Without format_out, the highest one. */
 KILN_API kiln_status kiln_dictionary_format(kiln_txn *txn, uint32_t *format_out,
                                             uint32_t *format_max_out);
 
 /* Give the dictionary format 2, so that earlier releases refuse the records.  Nothing happens if
- * nothing has been defined.  Returns KILN_VERSION if a member of the cluster is too old. */
+ * nothing has been defined. */
 KILN_API kiln_status kiln_dictionary_raise(kiln_txn *txn);
 
 /*

@@ -15,8 +15,6 @@
 struct fit {
     struct load_target *target;
     kiln_txn *txn;
-    bool has_lists;        /* no member of the cluster is too old for them */
-    bool has_any;          /* nor for the type any */
     bool is_listed;        /* the container has no column that its list lacks */
     bool defers;           /* conversions wait for the end of the call, and then share one scan */
     struct load_names own; /* of the file's columns, as they are written */
@@ -289,9 +287,9 @@ type_convert(const struct fit *fit, struct choice *choice, kiln_type type)
 static ftk_status
 field_define(const struct fit *fit, struct choice *choice)
 {
-    const bool widens = choice->wanted == KILN_ANY && fit->has_lists;
+    const bool widens = choice->wanted == KILN_ANY;
     const kiln_type first = choice->column.type == KILN_TEXT ? KILN_INT : KILN_TEXT;
-    uint32_t flags = fit->has_lists || !choice->all.declared ? KILN_FIELD_INFERRED : 0;
+    uint32_t flags = KILN_FIELD_INFERRED;
     kiln_field field;
     ftk_status rc;
 
@@ -333,7 +331,7 @@ field_separate(const struct fit *fit, struct choice *choice)
     /* Programs find a shared field by its name alone, and expect to if it could hold the values.
      * On partitions they name the container too, and a partition key cannot be widened. */
     if (!is_declared &&
-        (is_narrow(choice) || (fit->has_lists && !target->is_partitioned && !choice->all.declared &&
+        (is_narrow(choice) || (!target->is_partitioned && !choice->all.declared &&
                                (choice->own->adopts & INPUT_HOLDS(choice->column.type)) != 0)))
         return type_set(fit, choice, choice->wanted);
     if (is_declared && target->users_learn != NULL)
@@ -352,7 +350,7 @@ blank_separate(const struct fit *fit, struct choice *choice)
     ftk_status rc;
 
     FTK_ASSERT(!has_values(&choice->all) && !is_own(choice));
-    if (!fit->has_lists || !fit->is_listed || (choice->column.flags & KILN_COLUMN_DECLARED) != 0)
+    if (!fit->is_listed || (choice->column.flags & KILN_COLUMN_DECLARED) != 0)
         return FTK_OK;
     if (is_partitioned)
         choice->wanted = KILN_ANY;
@@ -367,7 +365,7 @@ static ftk_status
 type_declare(const struct fit *fit, struct choice *choice)
 {
     const kiln_type type = choice->column.type, wanted = choice->wanted;
-    const bool converts = fit->has_lists && (choice->own->flags & INPUT_COLUMN_HEADER) == 0 &&
+    const bool converts = (choice->own->flags & INPUT_COLUMN_HEADER) == 0 &&
                           (choice->field.flags & KILN_FIELD_INFERRED) != 0;
     ftk_status rc = FTK_OK;
 
@@ -426,7 +424,7 @@ any_convert(const struct fit *fit, struct choice *choice)
         choice->column.type == KILN_DATETIME && choice->column.origin != KILN_ORIGIN_LITERAL;
     const char *name = choice->field.name;
 
-    if (has_times && is_tabular && own->excluded != 0 && fit->has_lists)
+    if (has_times && is_tabular && own->excluded != 0)
         return FTK_FAIL(
             FTK_INVALID,
             "the column has date-times, and now gets other cells; use --null, or --type '%s:text' or :any, "
@@ -471,8 +469,7 @@ type_widen(const struct fit *fit, struct choice *choice)
         return FTK_OK;
 
     /* A pipe cannot be read again, and SQL compares numbers in a column of type any. */
-    if (!fit->has_lists ||
-        (is_late && stored != KILN_DATETIME && !is_convertible(fit, &choice->column, wider)))
+    if (is_late && stored != KILN_DATETIME && !is_convertible(fit, &choice->column, wider))
         wider = KILN_ANY;
     if (!is_convertible(fit, &choice->column, wider))
         return widening_refuse(fit, choice, wider);
@@ -542,12 +539,12 @@ type_fit(const struct fit *fit, struct choice *choice)
         return FTK_OK;
     if (choice->all.declared)
         return type_declare(fit, choice);
-    if ((choice->column.flags & KILN_COLUMN_DECLARED) != 0 || !may_change || !fit->has_any)
+    if ((choice->column.flags & KILN_COLUMN_DECLARED) != 0 || !may_change)
         return FTK_OK;
     if (is_placeholder(&choice->column) && stored != KILN_ANY && !target->is_empty &&
         target->is_filled != NULL && target->is_filled(target->context, choice->field.name))
         choice->column.origin = KILN_ORIGIN_TYPED;
-    if (fit->has_lists && !is_late && (is_narrow(choice) || stored != KILN_ANY) &&
+    if (!is_late && (is_narrow(choice) || stored != KILN_ANY) &&
         (is_placeholder(&choice->column) ||
          (target->is_empty && is_own(choice) && !choice->is_preferred &&
           !(stored == KILN_DOUBLE && choice->wanted == KILN_INT))) &&
@@ -581,10 +578,8 @@ choice_begin(const struct fit *fit, const struct input_column *own, struct choic
     choice->is_preferred =
         own->preferred != 0 && !all->declared && has_values(own) == has_values(all);
     choice->wanted = choice->is_preferred ? own->preferred : input_column_type(all);
-    if (choice->wanted == KILN_ANY && !fit->has_any && !all->declared)
-        choice->wanted = KILN_TEXT;
     /* Documents may yet give a key that is always null any type, in every container. */
-    if (!has_values(all) && (own->flags & INPUT_COLUMN_KEY) != 0 && fit->has_lists)
+    if (!has_values(all) && (own->flags & INPUT_COLUMN_KEY) != 0)
         choice->wanted = KILN_ANY;
 }
 
@@ -677,7 +672,7 @@ column_fit(struct fit *fit, const struct input_column *own, struct input_binding
                                .type = choice.column.type,
                                .base = (kiln_type)choice.column.base,
                                .is_fixed = (choice.column.flags & KILN_COLUMN_DECLARED) != 0 ||
-                                           choice.all.declared || !target->creates || !fit->has_any,
+                                           choice.all.declared || !target->creates,
                                .is_declared = choice.all.declared,
                                .is_new = choice.is_new,
                                .is_converted = before != choice.column.type,
@@ -720,16 +715,11 @@ load_fit(struct load_target *target, kiln_txn *txn, const struct input_column *c
          size_t count, struct input_binding *bindings_out, size_t *failed_out)
 {
     const struct load_target before = *target;
-    struct fit fit = {.target = target, .txn = txn};
-    uint32_t format_max;
+    struct fit fit = {.target = target, .txn = txn, .defers = !target->is_table};
     ftk_status rc;
 
     *failed_out = count;
     memset(bindings_out, 0, count * sizeof(*bindings_out));
-    FTK_TRY(kiln_dictionary_format(txn, NULL, &format_max));
-    fit.has_any = format_max >= 2;
-    fit.has_lists = format_max >= 4;
-    fit.defers = fit.has_lists && !target->is_table;
     rc = fit_attempt(target, fit, columns, count, bindings_out, failed_out);
     if (rc == FTK_CONSTRAINT && fit.defers) { /* find the column that cannot be converted */
         target->listed.size = before.listed.size;
@@ -738,7 +728,6 @@ load_fit(struct load_target *target, kiln_txn *txn, const struct input_column *c
         fit.defers = false;
         rc = fit_attempt(target, fit, columns, count, bindings_out, failed_out);
     }
-out:
     return rc;
 }
 

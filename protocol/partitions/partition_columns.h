@@ -29,7 +29,7 @@ struct ftk_span partition_columns_key(enum partition_columns_kind kind, uint32_t
                                       char key[PARTITION_COLUMNS_KEY_BYTES]);
 /* Is it that of a fill, a revision or a setting (partition_settings.h)?  No client sets those. */
 bool partition_columns_is_key(struct ftk_span key);
-/* Has the schema any such text other than a list?  Nodes before 0.3.0 cannot apply it then. */
+/* Has the schema any such text other than a list? */
 bool partition_columns_any(const struct partition_schema *schema);
 
 /* A record, as SQLREAD returns one.  It is empty if the field has no fill. */

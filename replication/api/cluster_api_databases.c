@@ -12,7 +12,6 @@ struct database_call {
     struct call call;
     struct catalog_database wish;
     uint32_t flags;
-    uint32_t older_member, member_without_slabs;
     bool listed; /* the catalog has this call's database */
     kiln_db *db;
     struct ftk_error reason; /* why the last request was not made */
@@ -119,14 +118,6 @@ absent_step(struct call *call, struct node *node)
 }
 
 static ftk_status
-older_member_step(struct call *call, struct node *node)
-{
-    ((struct database_call *)call)->older_member = node_older_member(node);
-    ((struct database_call *)call)->member_without_slabs = node_member_without_slabs(node);
-    return FTK_OK;
-}
-
-static ftk_status
 seeded_create(kiln_node *node, const char *name, kiln_db *source,
               const kiln_restore_options *restore, kiln_db **db_out)
 {
@@ -137,14 +128,8 @@ seeded_create(kiln_node *node, const char *name, kiln_db *source,
     FTK_TRY(database_call_init(&open, name));
     FTK_TRY(call_run(node, &open.call, node->options.timeout_ms));
     FTK_TRY(databases_seed(node->host.databases, &open.wish, source, restore));
-    open.call.step = older_member_step;
-    rc = call_run(node, &open.call, node->options.timeout_ms);
-    if (rc == FTK_OK)
-        rc = databases_seed_check(node->host.databases, &open.wish, open.older_member,
-                                  open.member_without_slabs);
     open.call.step = open_step;
-    if (rc == FTK_OK)
-        rc = call_run(node, &open.call, node->options.timeout_ms);
+    rc = call_run(node, &open.call, node->options.timeout_ms);
     if (rc != FTK_OK && !open.listed)
         databases_unseed(node->host.databases, &open.wish);
 out:

@@ -335,23 +335,6 @@ changes_get(void *state)
     return changes;
 }
 
-static void
-older_member(void *state, const uint32_t older[3], uint32_t format_known)
-{
-    struct changes *changes = changes_get(state);
-
-    if (changes != NULL)
-        changes_older_member_set(changes, older, format_known);
-}
-
-static bool
-has_compression(void *state)
-{
-    struct changes *changes = changes_get(state);
-
-    return changes != NULL && changes_db_has_compression(changes_db(changes));
-}
-
 static ftk_status
 health(void *state)
 {
@@ -384,8 +367,6 @@ const struct node_machine_ops database__machine = {.snapshot_window = NODE_SNAPS
                                                    .spare_bytes = spare_bytes,
                                                    .health = health,
                                                    .limit = limit,
-                                                   .older_member = older_member,
-                                                   .has_compression = has_compression,
                                                    .revert = revert,
                                                    .trim = trim,
                                                    .loans = changes_get};

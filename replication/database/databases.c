@@ -265,34 +265,6 @@ out:
     return rc;
 }
 
-ftk_status
-databases_seed_check(struct databases *set, const struct catalog_database *entry, uint32_t older,
-                     uint32_t without_slabs)
-{
-    kiln_db *db;
-    bool compressed, has_slabs;
-    ftk_status rc;
-
-    if (older == 0 && without_slabs == 0)
-        return FTK_OK;
-    FTK_TRY(databases_seed_read(set, entry, &db));
-    compressed = changes_db_has_compression(db);
-    has_slabs = changes_db_has_slabs(db);
-    FTK_TRY(kiln_close(db));
-    if (compressed && older != 0)
-        rc = FTK_FAIL(FTK_VERSION,
-                      "the database has used compression, and node %u of the cluster cannot read "
-                      "compressed values; upgrade that node",
-                      older);
-    else if (has_slabs && without_slabs != 0)
-        rc = FTK_FAIL(FTK_VERSION,
-                      "the database has data format 9, which node %u of the cluster cannot read; "
-                      "upgrade that node",
-                      without_slabs);
-out:
-    return rc;
-}
-
 void
 databases_unseed(struct databases *set, const struct catalog_database *entry)
 {

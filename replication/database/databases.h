@@ -55,11 +55,6 @@ ftk_status databases_seed_open(struct databases *databases, const struct catalog
 /* Open a complete seed on the native disk read-only.  Close it with kiln_close. */
 ftk_status databases_seed_read(struct databases *databases, const struct catalog_database *entry,
                                kiln_db **db_out);
-/* Can all members read the complete seed?  The member `older` cannot read compressed values, and
- * `without_slabs` data format 9.  0: there is no such member.
- * errors: FTK_VERSION, and those of databases_seed_read. */
-ftk_status databases_seed_check(struct databases *databases, const struct catalog_database *entry,
-                                uint32_t older, uint32_t without_slabs);
 /* Remove the seed, unless it has become a database.  If the catalog gets the database later, the
  * node drops it. */
 void databases_unseed(struct databases *databases, const struct catalog_database *entry);

@@ -241,7 +241,7 @@ struct node_change {
  * committed the cluster carries it through by itself, whoever leads; until node_group_status shows
  * that, ask again, which does no harm.  *id_out: the member that it is about.
  * errors: FTK_READONLY (not the leader), FTK_INUSE (another change is under way: ask again),
- * FTK_NOTFOUND (no such member), FTK_INVALID, FTK_STATE and FTK_VERSION (refused, with the reason).
+ * FTK_NOTFOUND (no such member), FTK_INVALID and FTK_STATE (refused, with the reason).
  */
 ftk_status node_change(struct node *node, const struct node_change *change, uint32_t *id_out);
 
@@ -271,7 +271,7 @@ void node_ask_lead(struct node *node, uint32_t group);
  * Ask the node at a peer address, which waits to be joined, for the uuid and addresses that
  * NODE_JOIN needs.  Call it again until the answer has come; one address is asked at a time.
  * errors: FTK_WOULDBLOCK (no answer yet), FTK_BAD_SECRET (the two nodes have different keys),
- * FTK_VERSION (it runs an earlier release, and a database has used compression).
+ * FTK_VERSION (it is below FRAME_VERSION_MIN).
  */
 ftk_status node_identify(struct node *node, const char *peer_address, struct member *member_out);
 
@@ -290,12 +290,12 @@ bool node_has_group(const struct node *node, uint32_t group);
  * Propose a change of the catalog, or ask the leader of group 1 to.  Of `wish`, name, nonce and
  * seeded are used.  The proposal may be lost, so ask again until node_catalog shows it.
  * errors: FTK_INUSE (ask again), FTK_EXISTS, FTK_NOTFOUND,
- * FTK_INVALID, FTK_TOOBIG, FTK_VERSION (a member is too old for databases), FTK_NOMEM.
+ * FTK_INVALID, FTK_TOOBIG, FTK_NOMEM.
  */
 ftk_status node_database_create(struct node *node, const struct catalog_database *wish);
 ftk_status node_database_drop(struct node *node, uint32_t id);
 /* On the leader of group 1: propose the catalog with this table of users (users.h).
- * errors: FTK_INUSE (not proposed; ask again), FTK_TOOBIG, FTK_VERSION, FTK_NOMEM. */
+ * errors: FTK_INUSE (not proposed; ask again), FTK_TOOBIG, FTK_NOMEM. */
 ftk_status node_users_set(struct node *node, struct ftk_span users);
 /* False while a greeting says that the cluster has users, and this node has yet to catch up. */
 bool node_knows_users(const struct node *node);

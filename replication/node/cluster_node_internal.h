@@ -479,7 +479,6 @@ struct node {
     struct ftk_buffer catalog;
     bool catalog_stale, catalog_loading;    /* a newer one is applied; a checkpoint job reads it */
     uint64_t catalog_term, catalog_index;   /* of the last one that this node proposed */
-    uint32_t older_members[3], format_known; /* changes_older_member_set */
     struct node_note notes[NODE_NOTES_MAX]; /* received, and not taken yet */
     uint32_t note_count;
     uint64_t version_greeted; /* the highest cluster version in an accepted greeting */
@@ -531,8 +530,6 @@ void node__clock(struct node *node);
 bool node__due(struct node *node, uint64_t at_ms);
 /* Unless the status is FTK_OK, the node stops for good with the thread's last error. */
 bool node__check(struct node *node, ftk_status status);
-/* Has every member greeted this node, with at least this version of frames? */
-bool node__members_have(const struct node *node, uint32_t version);
 bool node__lacks_room(const struct node *node);
 bool node__is_stalled(const struct node *node);
 void node__observe(struct group *group, struct node_event event);
@@ -582,6 +579,9 @@ ftk_status secret_sample_check(struct node *node, struct ftk_span sample, const 
 struct peer *peer_find(struct node *node, uint32_t id); /* NULL: none */
 struct peer *peer_add(struct node *node, uint32_t id);  /* or find; NULL: too many */
 bool link_is_ready(const struct node_link *link);       /* NULL is not */
+/* Has every member greeted this node with at least this version?  A silent member may have only
+ * FRAME_VERSION_MIN, so no request may fail because this is false. */
+bool peers_have_version(const struct node *node, uint32_t version);
 /* May the group send another large frame?  It has one held at a time, so groups take turns. */
 bool link_takes_data(const struct node_link *link, uint32_t group);
 void link_add(struct node_link *link, struct frame *frame); /* without any limit or pacing */
@@ -771,12 +771,11 @@ struct group *group_find(const struct node *node, uint32_t id);  /* NULL: none *
 ftk_status catalog_open(struct node *node);                      /* at a start, after the shards */
 void catalog_adopt(struct node *node, struct ftk_buffer *newer); /* a checkpoint has it; moved */
 void catalog_asked(struct node *node, uint32_t peer, const struct frame *frame);
-/* On the leader of group 1.  errors: FTK_INUSE (ask again), FTK_VERSION (a member is too old). */
+/* On the leader of group 1.  errors: FTK_INUSE (ask again). */
 ftk_status catalog_version_require(struct node *node);
-/* The steps of a change, on the leader of group 1.  errors: FTK_INUSE (ask again), FTK_VERSION,
+/* The steps of a change, on the leader of group 1.  errors: FTK_INUSE (ask again),
  * FTK_EXISTS. */
 ftk_status catalog_change_check(struct node *node);
-ftk_status catalog_support_check(struct node *node, uint32_t version);
 ftk_status catalog_absence_check(const struct node *node, const char *name);
 void catalog_propose(struct node *node, const struct ftk_buffer *next);
 ftk_status catalog_leader_ask(struct node *node, struct frame frame); /* on any other node */
@@ -817,14 +816,13 @@ ftk_status splits_edit(struct node *node, struct layout *layout,
                        const struct node_plan_change *change);
 
 /* node_revival.c; those that return a bool accept any group */
-/* On the leader of group 1.  errors: FTK_NOTFOUND, FTK_STATE, FTK_VERSION. */
+/* On the leader of group 1.  errors: FTK_NOTFOUND, FTK_STATE. */
 ftk_status revival_plan(struct node *node, struct layout *layout,
                         const struct node_plan_change *change);
 /* Likewise: the partition has a leader, although most of its copies may be down. */
 bool revival_lacks_voters(const struct node *node, const struct layout_database *database,
                           uint32_t n);
 bool revival_ignores(struct group *group, const struct frame *frame);
-bool revival_shuns(const struct group *group, uint32_t version); /* a peer would break the rules */
 bool revival_needs_checkpoint(const struct group *group);        /* before it offers a snapshot */
 bool revival_is_due(const struct group *group); /* this copy is a survivor, and has yet to act */
 void revival_turn(struct group *group);
@@ -870,10 +868,6 @@ void relay_turn(struct group *group);
 void database_turn(struct group *group);
 void notes_receive(struct node *node, const struct frame *frame);
 
-/* Pass a change of node->older_members to the databases. */
-void databases_older_member_renew(struct node *node);
-/* May the node at `address`, which runs an earlier release, be a member?  errors: FTK_VERSION. */
-ftk_status databases_older_member_check(const struct node *node, const char *address);
 void database_role_turn(struct group *group);
 bool database_job_ended(struct job *job, bool changed); /* as apply_ended */
 

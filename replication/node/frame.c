@@ -76,7 +76,7 @@ frame_decode(struct ftk_span bytes, struct frame *frame_out)
     frame_out->group = ftk_reader_u8(&reader);
     frame_out->flags = ftk_reader_u8(&reader);
     ftk_reader_u64(&reader);
-    if (frame_out->group == FRAME_GROUP_WIDE && frame_out->version >= 2) {
+    if (frame_out->group == FRAME_GROUP_WIDE) {
         frame_out->group = ftk_reader_u32(&reader);
         reader.failed |= frame_out->group <= FRAME_GROUP_WIDE;
     }
@@ -90,10 +90,7 @@ frame_decode(struct ftk_span bytes, struct frame *frame_out)
         frame_out->bytes = ftk_reader_span(&reader, reader.left.size);
     if (!ftk_reader_ended(&reader) || (frame_out->flags & ~shape->flags) != 0 ||
         (frame_out->group != 0) != (kind >= FRAME_APPEND) ||
-        (frame_out->version != 0) != (kind > FRAME_REFUSE) ||
-        (kind >= FRAME_LOAN && frame_out->version < FRAME_VERSION_LOANS) ||
-        (kind >= FRAME_NOTE && frame_out->version < FRAME_VERSION_NOTES) ||
-        (kind >= FRAME_PIECE && frame_out->version < FRAME_VERSION_PIECES) ||
+        (kind <= FRAME_REFUSE ? frame_out->version != 0 : frame_out->version < FRAME_VERSION_MIN) ||
         frame_out->version > FRAME_VERSION_MAX)
         return FTK_FAIL(FTK_CORRUPT, "a frame of kind %u is malformed", kind);
     return FTK_OK;

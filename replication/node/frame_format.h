@@ -19,26 +19,11 @@
 
 #include "replication/members.h"
 
-#define FRAME_VERSION_MIN 1
-/* Version 2 adds the groups of databases and the kinds ASK_*.  Version 3 adds users.  Version 4
- * adds partitions, zones and clusters of more than 16 nodes.  Version 5 adds the kinds from LOAN
- * on; it is not a cluster version, because it changes nothing that is stored.  Version 6 adds
- * NOTE, SPLIT, and free space and repair in REPORT and OVERVIEW.  It also shows that a node reads
- * dictionary format 2, a schema with a field of type any, and compressed values.  Only it has
- * samples of secrets.  Version 7 has the same frames, and shows that a node reads dictionary
- * format 3, and renames, drops and fills the columns of a partition.  Version 8 adds PIECE and
- * RECEIPT, and shows that a node reads dictionary format 4, and sets the columns of a partition.
- * Version 9 has the same frames, and shows that a node applies Redis entries of version 2. */
+/* Version 8 is that of release 0.4.0.  Version 9 has the same frames, and shows that a node applies
+ * Redis entries of version 2. */
+#define FRAME_VERSION_MIN 8
 #define FRAME_VERSION_MAX 9
 #define FRAME_VERSION_KEEPS 9
-#define FRAME_VERSION_PIECES 8
-#define FRAME_VERSION_LISTS 8
-#define FRAME_VERSION_CONDITIONS 7
-#define FRAME_VERSION_COLUMNS 7
-#define FRAME_VERSION_ANY 6
-#define FRAME_VERSION_NOTES 6
-#define FRAME_VERSION_REPAIR 6
-#define FRAME_VERSION_LOANS 5
 #define FRAME_GROUP_WIDE 255u
 #define FRAME_HEADER_BYTES 16u
 #define FRAME_BYTES_MAX ((1u << 20) + 4096) /* a chunk of a snapshot and its numbers */
@@ -129,7 +114,7 @@ enum frame_reason {
     /* In place of a greeting, because the addressee is not known (node_identify). */
     FRAME_IDENTIFY = 4,   /* which node is this?  Its bytes are the sender's sample, if any */
     FRAME_IDENTITY = 5,   /* the answer: the uuid, the two addresses, and likewise the sample */
-    FRAME_BAD_SECRET = 6, /* the answer if the samples do not match; its bytes are words */
+    FRAME_UNFIT = 6,      /* the answer if the samples or versions do not match, with a message */
 };
 
 #define FRAME_STARTS_MAX 32

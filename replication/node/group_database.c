@@ -137,118 +137,6 @@ commit_tell(struct group *group)
         group->feeds[i].beat = true;
 }
 
-/* ---- members of an earlier release ---- */
-
-static void
-older_member_tell(const struct group *group)
-{
-    const struct node_machine *machine = &group->machine;
-
-    if (machine->ops != NULL && machine->ops->older_member != NULL)
-        machine->ops->older_member(machine->state, group->node->older_members,
-                                   group->node->format_known);
-}
-
-uint32_t
-node_older_member(const struct node *node)
-{
-    return node->older_members[0];
-}
-
-uint32_t
-node_member_without_slabs(const struct node *node)
-{
-    return node->older_members[1];
-}
-
-uint32_t
-node_member_without_lists(const struct node *node)
-{
-    return node->older_members[2];
-}
-
-/* A member that has not greeted since this node started does not count.  Otherwise one stopped node
- * would change how a cluster of this release stores documents. */
-static uint32_t
-member_below(const struct node *node, uint32_t version)
-{
-    for (const struct peer *peer = node->peers; peer < node->peers + node->peer_end; peer++) {
-        if (peer->wanted && peer->version != 0 && peer->version < version)
-            return peer->id;
-    }
-    return 0;
-}
-
-bool
-node__members_have(const struct node *node, uint32_t version)
-{
-    for (const struct peer *peer = node->peers; peer < node->peers + node->peer_end; peer++) {
-        if (peer->wanted && peer->version < version)
-            return false;
-    }
-    return true;
-}
-
-void
-databases_older_member_renew(struct node *node)
-{
-    const uint32_t older[3] = {member_below(node, FRAME_VERSION_ANY),
-                               member_below(node, FRAME_VERSION_CONDITIONS),
-                               member_below(node, FRAME_VERSION_LISTS)};
-    const uint32_t known = node__members_have(node, FRAME_VERSION_LISTS)        ? 4
-                           : node__members_have(node, FRAME_VERSION_CONDITIONS) ? 3
-                                                                                : 0;
-
-    if (memcmp(older, node->older_members, sizeof(older)) == 0 && known == node->format_known)
-        return;
-    node->format_known = known;
-    if (older[0] != 0 && older[0] != node->older_members[0])
-        ftk_log(
-            node->options.log, FTK_LOG_WARNING,
-            "node %" PRIu32 " runs an earlier release; until it is upgraded, databases keep "
-            "their dictionary format, and refuse the values and definitions that need a later one",
-            older[0]);
-    memcpy(node->older_members, older, sizeof(older));
-    EACH_GROUP (node, group)
-        older_member_tell(group);
-}
-
-/* The name of a database that has ever used compression; NULL: there is none.  Every node has all
- * unpartitioned databases, and the schemas of the others. */
-static const char *
-compressed_database(const struct node *node)
-{
-    for (uint32_t i = 0; i < node->layout.database_count; i++) {
-        const struct layout_database *database = &node->layout.databases[i];
-        struct partition_schema_state state;
-
-        if (partition_schema_state_decode(ftk_buffer_span(&database->schema), &state) == FTK_OK &&
-            state.has_compression)
-            return database->name;
-    }
-    EACH_GROUP (node, group) {
-        const struct node_machine *machine = &group->machine;
-
-        if (machine->ops != NULL && machine->ops->has_compression != NULL &&
-            machine->ops->has_compression(machine->state))
-            return group->database.entry.name;
-    }
-    return NULL;
-}
-
-ftk_status
-databases_older_member_check(const struct node *node, const char *address)
-{
-    const char *name = compressed_database(node);
-
-    if (name == NULL)
-        return FTK_OK;
-    return FTK_FAIL(FTK_VERSION,
-                    "%.80s runs an earlier release, which cannot read database %s because that has "
-                    "used compression; upgrade the node",
-                    address, name);
-}
-
 /* ---- errors of the program's calls ---- */
 
 static bool
@@ -618,7 +506,6 @@ database_turn(struct group *group)
 {
     if (group->consensus == NULL)
         return;
-    older_member_tell(group); /* the replica may be new */
     health_turn(group);
     loans_turn(group);
     database_role_turn(group);

@@ -510,7 +510,7 @@ feeds_turn(struct group *group)
         if (!feed->beat && feed->sent == group->log.last)
             continue;
         peer = peer_find(group->node, feed->id);
-        if (peer != NULL && link_is_ready(peer->link) && !revival_shuns(group, peer->link->version))
+        if (peer != NULL && link_is_ready(peer->link))
             feed_turn(group, feed, peer->link);
     }
 }

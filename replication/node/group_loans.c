@@ -40,7 +40,7 @@ message_send(void *context, const struct loan_message *message)
     struct group *group = context;
     const struct peer *peer = peer_find(group->node, message->peer);
 
-    if (peer == NULL || !link_is_ready(peer->link) || peer->link->version < FRAME_VERSION_LOANS)
+    if (peer == NULL || !link_is_ready(peer->link))
         return true; /* it is lost */
     if ((message->step == LOAN_RECORD || message->step == LOAN_COMMIT) &&
         (!link_takes_data(peer->link, group->id) || !group_may_send(group)))
@@ -55,20 +55,6 @@ message_send(void *context, const struct loan_message *message)
                               .commit = message->sequence,
                               .index = message->count,
                               .bytes = message->bytes});
-    return true;
-}
-
-/* An older release would report a void commit as the borrower's.  A member that has not greeted
- * may run one. */
-static bool
-members_know_voids(struct group *group)
-{
-    for (const struct feed *feed = group->feeds; feed < group->feeds + group->feed_count; feed++) {
-        const struct peer *peer = peer_find(group->node, feed->id);
-
-        if (peer == NULL || peer->version < FRAME_VERSION_LOANS)
-            return false;
-    }
     return true;
 }
 
@@ -87,10 +73,7 @@ view_of(struct group *group)
                               .first_loan = node__first_number(node),
                               .term = consensus_term(group->consensus),
                               .leader = linked && !node__lacks_room(node) ? id : 0,
-                              .leader_is_old =
-                                  linked && leader->link->version < FRAME_VERSION_LOANS,
                               .retiring = node->retiring,
-                              .may_void = members_know_voids(group),
                               .context = group,
                               .send = message_send};
 }

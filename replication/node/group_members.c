@@ -233,20 +233,6 @@ members_others_agree(const struct node *node, uint32_t id, bool stays)
     return true;
 }
 
-/* An earlier release stops at the first compressed value, so a quorum must not depend on it.  Its
- * join is refused, unless it was not reachable then or compression began afterwards. */
-static bool
-is_too_old(struct node *node, uint32_t id)
-{
-    const struct peer *peer = peer_find(node, id);
-
-    if (peer->version >= FRAME_VERSION_ANY ||
-        databases_older_member_check(node, peer->peer_address) == FTK_OK)
-        return false;
-    node__complain(node, "node %" PRIu32 " stays a learner: %s", id, ftk_error_last()->text);
-    return true;
-}
-
 /* It must have the configuration that names it: a node that is not in its own gives no vote, and
  * its vote may be needed before it hears of another entry. */
 bool
@@ -256,8 +242,7 @@ members_has_caught_up(struct group *group, uint32_t id)
     uint64_t named = group_log_configuration(&group->log, group->log.last)->index;
 
     return feed != NULL && feed_is_alive(group, feed) && !feed->stalled && !feed->full &&
-           feed->match >= named && feed->match >= max_u64(group->beat_commit, group->lead_index) &&
-           !is_too_old(group->node, id);
+           feed->match >= named && feed->match >= max_u64(group->beat_commit, group->lead_index);
 }
 
 /* The addresses that a member has announced; false: the configuration has them, or they are not
@@ -532,7 +517,6 @@ growth_allow(struct node *node)
     ftk_status rc;
 
     FTK_TRY(catalog_change_check(node));
-    FTK_TRY(catalog_support_check(node, CATALOG_VERSION_PARTITIONS));
     FTK_TRY(catalog_set_layout(node_catalog(node), &node->layout, &next));
     catalog_propose(node, &next);
     rc = FTK_ANSWER(FTK_INUSE, "the cluster version is being raised");
@@ -678,17 +662,13 @@ void
 node_ask_lead(struct node *node, uint32_t id)
 {
     struct group *group = group_find(node, id);
-    const struct peer *leader;
 
     FTK_ASSERT(group != NULL);
     node__clock(node);
     if (group->lead_term != 0 || group_leader(group) == 0)
         return;
-    leader = peer_find(node, group_leader(group));
-    if (leader != NULL && leader->version >= 2)
-        group_send(
-            group, leader->id,
-            (struct frame){.kind = FRAME_ASK_LEAD, .term = consensus_term(group->consensus)});
+    group_send(group, group_leader(group),
+               (struct frame){.kind = FRAME_ASK_LEAD, .term = consensus_term(group->consensus)});
 }
 
 /* The databases follow the cluster's leader, which is becoming node `to`. */

@@ -24,7 +24,7 @@
 #include "ftk/checksum.h"
 #include "replication/node/cluster_node_internal.h"
 
-enum { QUIET_VERSION = 4, SWEEP_ELECTIONS = 4 };
+enum { SWEEP_ELECTIONS = 4 };
 
 /* ---- the list of active groups ---- */
 
@@ -245,9 +245,8 @@ feeds_are_idle(const struct group *group)
 
         if (peer == NULL)
             continue;
-        if (peer->link->version < QUIET_VERSION || !feed_is_alive(group, feed) || feed->probing ||
-            feed->match != group->log.last || feed->stalled || feed->full || feed->behind ||
-            feed->distant)
+        if (!feed_is_alive(group, feed) || feed->probing || feed->match != group->log.last ||
+            feed->stalled || feed->full || feed->behind || feed->distant)
             return false;
         voters += feed->voter;
     }
@@ -362,7 +361,7 @@ pulses_send(struct node *node)
     for (struct peer *peer = node->peers; peer < node->peers + node->peer_end; peer++) {
         if (!peer->pulse.expected && !peer->pulse.objects)
             continue;
-        if (link_is_ready(peer->link) && peer->link->version >= QUIET_VERSION)
+        if (link_is_ready(peer->link))
             link_send(peer->link, (struct frame){.kind = FRAME_PULSE,
                                                  .group = 1,
                                                  .flags = peer->pulse.objects ? FRAME_WAKE : 0,

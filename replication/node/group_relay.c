@@ -102,9 +102,7 @@ question_ask(struct group *group)
     }
     if (relay->asking.head == NULL || leader == NULL || !link_is_ready(leader->link))
         return;
-    if (leader->link->version < FRAME_VERSION_LOANS) {
-        node__finish_all(node, &relay->asking, NODE_NOT_LEADER);
-    } else if (node__due(node, relay->ask_ms)) {
+    if (node__due(node, relay->ask_ms)) {
         group_send(group, id, (struct frame){.kind = FRAME_ASK_INDEX, .number = relay->number});
         relay->ask_ms = node->now_ms + node->options.heartbeat_ms;
         (void)node__due(node, relay->ask_ms);

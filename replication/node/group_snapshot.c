@@ -66,15 +66,6 @@ window_of(const struct group *group)
     return group->machine.ops->snapshot_window;
 }
 
-/* A receiver of frame version 1 drops every chunk but the one that it asked for. */
-static uint32_t
-serving_window(const struct serving *serving)
-{
-    const struct peer *peer = peer_find(serving->group->node, serving->peer);
-
-    return peer != NULL && peer->version >= 2 ? window_of(serving->group) : 1;
-}
-
 static struct ftk_buffer *
 serving_chunk(struct serving *serving, uint64_t number)
 {
@@ -242,7 +233,7 @@ serving_turn(struct node *node, struct serving *serving)
         serving->dropped = true;
     } else if (!serving_send(node, serving)) {
         return;
-    } else if (serving->last || serving->made >= serving->wanted + serving_window(serving)) {
+    } else if (serving->last || serving->made >= serving->wanted + window_of(serving->group)) {
         serving->owed = false;
     } else if (node__due(node, node->serve_us / 1000) &&
                (export = node__job_new(node, sizeof(*export))) != NULL) {

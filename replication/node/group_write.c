@@ -92,7 +92,7 @@ entry_propose(struct group *group)
         return;
     request_entry_seal(entry, feeds_wall_ms(group), ftk_random_next(&node->random));
     request_entry_keep_clients(entry, group->applied.clients_retired,
-                               node__members_have(node, FRAME_VERSION_KEEPS));
+                               peers_have_version(node, FRAME_VERSION_KEEPS));
     group->entry_ms = node->now_ms;
     group_propose(group, MACHINE_REQUESTS, ftk_buffer_span(entry), NULL);
 }

@@ -15,7 +15,8 @@
 
 _Static_assert(CATALOG_STREAM_FIRST > NODE_GROUPS_MAX && CATALOG_STREAM_END <= RFL_STREAMS_MAX,
                "databases have streams of their own");
-_Static_assert(CATALOG_VERSION <= FRAME_VERSION_MAX, "a greeting tells the cluster versions");
+_Static_assert(CATALOG_VERSION <= FRAME_VERSION_MIN,
+               "a leader raises the cluster version without asking the members");
 
 struct open_job {
     struct job job;
@@ -535,51 +536,6 @@ catalog_propose(struct node *node, const struct ftk_buffer *next)
     node->catalog_index = first->log.last;
 }
 
-/* The cluster version is raised only if every member supports the new one. */
-ftk_status
-catalog_support_check(struct node *node, uint32_t version)
-{
-    const struct members *members = group_members(node->groups);
-    const char *what =
-        version == FRAME_VERSION_COLUMNS
-            ? "feeds, expiry, and renamed, dropped and filled columns in partitions"
-        : version == FRAME_VERSION_ANY
-            ? "splits, and global unique indexes, compression and fields of type any in partitions,"
-        : version == CATALOG_VERSION_PARTITIONS ? "partitions and zones"
-        : version == CATALOG_VERSION_USERS      ? "users"
-                                                : "databases and read replicas";
-
-    for (uint32_t i = 0; catalog_version(node_catalog(node)) < version && i < members->count; i++) {
-        const struct member *member = &members->at[i];
-        const struct peer *peer = peer_find(node, member->id);
-
-        if (member->id == node->identity.id || (peer != NULL && peer->version >= version))
-            continue;
-        if (peer == NULL || peer->version == 0)
-            return FTK_FAIL(FTK_INUSE,
-                            "%s need cluster version %" PRIu32 ", but node %" PRIu32
-                            " at %s has not responded; start or remove it",
-                            what, version, member->id, member->peer_address);
-        return FTK_FAIL(FTK_VERSION,
-                        "%s need cluster version %" PRIu32 ", and node %" PRIu32
-                        " at %s supports only %" PRIu32 "; upgrade it",
-                        what, version, member->id, member->peer_address, peer->version);
-    }
-    return FTK_OK;
-}
-
-ftk_status
-node_any_fields_check(struct node *node)
-{
-    return catalog_support_check(node, FRAME_VERSION_ANY);
-}
-
-ftk_status
-node_columns_check(struct node *node)
-{
-    return catalog_support_check(node, FRAME_VERSION_COLUMNS);
-}
-
 bool
 node_knows_users(const struct node *node)
 {
@@ -597,7 +553,6 @@ node_users_set(struct node *node, struct ftk_span users)
     FTK_ASSERT(users_are_valid(users));
     node__clock(node);
     FTK_TRY(catalog_change_check(node));
-    FTK_TRY(catalog_support_check(node, CATALOG_VERSION_USERS));
     FTK_TRY(catalog_set_users(node_catalog(node), users, &next));
     catalog_propose(node, &next);
 out:
@@ -614,7 +569,6 @@ catalog_version_require(struct node *node)
     if (node->catalog.size > 0)
         return FTK_OK;
     FTK_TRY(catalog_change_check(node));
-    FTK_TRY(catalog_support_check(node, CATALOG_VERSION_DATABASES));
     FTK_TRY(catalog_empty(node_catalog(node), &next));
     catalog_propose(node, &next);
     rc = FTK_ANSWER(FTK_INUSE, "the cluster version is being raised");
@@ -659,7 +613,6 @@ create_propose(struct node *node, const struct catalog_database *wish, uint32_t 
     FTK_TRY(catalog_name_check(wish->name));
     FTK_TRY(catalog_change_check(node));
     FTK_TRY(catalog_absence_check(node, wish->name));
-    FTK_TRY(catalog_support_check(node, CATALOG_VERSION_DATABASES));
     FTK_TRY(placement_stream_check(node));
     entry = *wish;
     entry.founder = founder;
@@ -705,7 +658,7 @@ catalog_asked(struct node *node, uint32_t peer, const struct frame *frame)
         memcpy(wish.name, frame->bytes.bytes, frame->bytes.size);
         rc = create_propose(node, &wish, peer);
     }
-    if (rc == FTK_VERSION || rc == FTK_TOOBIG)
+    if (rc == FTK_TOOBIG)
         node__complain(node, "node %" PRIu32 " cannot create a database: %s", peer,
                        ftk_error_last()->text);
 }
@@ -720,8 +673,6 @@ catalog_leader_ask(struct node *node, struct frame frame)
         return FTK_ANSWER(FTK_INUSE, "this node has not been added to a cluster");
     if (peer == NULL || !link_is_ready(peer->link))
         return FTK_ANSWER(FTK_INUSE, "the cluster has no leader");
-    if (peer->version < CATALOG_VERSION_DATABASES)
-        return catalog_support_check(node, CATALOG_VERSION_DATABASES);
     group_send(node->groups, leader, frame);
     return FTK_OK;
 }

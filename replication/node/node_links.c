@@ -73,6 +73,16 @@ peer_add(struct node *node, uint32_t id)
     return peer;
 }
 
+bool
+peers_have_version(const struct node *node, uint32_t version)
+{
+    for (const struct peer *peer = node->peers; peer < node->peers + node->peer_end; peer++) {
+        if (peer->wanted && peer->version < version)
+            return false;
+    }
+    return true;
+}
+
 /* The lower id dials first, by more than a greeting takes: two links that cross end each other. */
 static uint64_t
 dial_time(struct node *node, const struct peer *peer)
@@ -282,6 +292,18 @@ links_end_of_earlier_run(struct peer *peer)
     }
 }
 
+/* The only check of a peer's release.  `version` is the highest that `who` supports. */
+static ftk_status
+version_check(const char *who, uint64_t version)
+{
+    if (version >= FRAME_VERSION_MIN)
+        return FTK_OK;
+    return FTK_FAIL(FTK_VERSION,
+                    "%.80s runs a release before 0.4.0; upgrade every node to 0.4.0 first, or stop "
+                    "all nodes and upgrade them together",
+                    who);
+}
+
 static ftk_status
 hello_receive(struct node_link *link, const struct frame *frame)
 {
@@ -290,13 +312,15 @@ hello_receive(struct node_link *link, const struct frame *frame)
     struct peer *peer;
     ftk_status rc;
 
-    if (frame->version_min > FRAME_VERSION_MAX || frame->version_max < link->node->identity.version)
+    if (frame->version_min > FRAME_VERSION_MAX)
         return FTK_FAIL(FTK_VERSION,
                         "%s supports protocol versions %d to %d, the other node %" PRIu64
                         " to %" PRIu64,
-                        link->node->peer_address, (int)link->node->identity.version,
-                        FRAME_VERSION_MAX, frame->version_min, frame->version_max);
+                        link->node->peer_address, FRAME_VERSION_MIN, FRAME_VERSION_MAX,
+                        frame->version_min, frame->version_max);
     rc = frame_hello_decode(frame->bytes, &hello);
+    if (rc == FTK_OK)
+        rc = version_check(hello.peer_address, frame->version_max);
     if (rc != FTK_OK)
         return rc;
     if (link->dialed && (link->identifies || link->hello_owed || hello.id != link->peer->id ||
@@ -350,15 +374,15 @@ node_identify(struct node *node, const char *peer_address, struct member *member
                         peer_address);
     if (node->identify.refusal[0] != '\0')
         rc = FTK_FAIL(FTK_BAD_SECRET, "%s", node->identify.refusal);
-    else if (node->identify.version < FRAME_VERSION_ANY)
-        rc = databases_older_member_check(node, peer_address);
+    else
+        rc = version_check(peer_address, node->identify.version);
     *member_out = node->identify.member;
     memset(&node->identify, 0, sizeof(node->identify));
     return rc;
 }
 
 /* A request and its reply end with an optional sample, and then one byte with the sender's highest
- * version.  Removes that byte and returns it; 0: the sender is a release that sends none. */
+ * version.  Removes that byte and returns it; 0: there is none. */
 static uint8_t
 version_take(struct ftk_span *tail)
 {
@@ -391,12 +415,13 @@ static void
 identify_answer(struct node_link *link, struct ftk_span sample)
 {
     struct node *node = link->node;
-    uint8_t version = version_take(&sample);
-    ftk_status rc = secret_sample_check(node, sample, "the leader");
+    ftk_status rc = version_check("the leader", version_take(&sample));
     size_t place;
 
-    if (rc == FTK_BAD_SECRET)
-        link_refuse(link, FRAME_BAD_SECRET);
+    if (rc == FTK_OK)
+        rc = secret_sample_check(node, sample, "the leader");
+    if (rc == FTK_VERSION || rc == FTK_BAD_SECRET)
+        link_refuse(link, FRAME_UNFIT);
     if (rc != FTK_OK)
         return;
     sample = secret_sample(node);
@@ -406,8 +431,7 @@ identify_answer(struct node_link *link, struct ftk_span sample)
     members_address_encode(node->peer_address, &link->out);
     members_address_encode(node->client_address, &link->out);
     ftk_buffer_add(&link->out, sample.bytes, sample.size);
-    if (version != 0) /* an earlier release would discard the reply */
-        ftk_buffer_u8(&link->out, FRAME_VERSION_MAX);
+    ftk_buffer_u8(&link->out, FRAME_VERSION_MAX);
     frame_end(&link->out, place);
 }
 
@@ -447,7 +471,7 @@ identify_receive(struct node_link *link, const struct frame *frame, const char *
         identify_answer(link, frame->bytes);
     else if (frame->reason == FRAME_IDENTITY && link->identifies)
         identity_receive(link->node, frame->bytes);
-    else if (frame->reason == FRAME_BAD_SECRET && link->identifies)
+    else if (frame->reason == FRAME_UNFIT && link->identifies)
         identify_refuse(link->node, words);
 }
 
@@ -761,7 +785,6 @@ links_turn(struct node *node)
     identify_turn(node);
     if (!node__due(node, node->links_ms))
         return;
-    databases_older_member_renew(node);
     wake_ms = node->wake_ms;
     node->links_ms = node->wake_ms = node->now_ms + node->options.election_ms;
     if (links_scan(node))

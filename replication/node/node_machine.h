@@ -56,9 +56,6 @@ struct node_machine_ops {
     uint64_t (*spare_bytes)(void *state);                              /* changes_spare_bytes */
     ftk_status (*health)(void *state);                                 /* changes_health */
     void (*limit)(void *state, uint64_t bytes_max, bool refuses_data); /* changes_limit */
-    /* changes_older_member_set.  May be NULL. */
-    void (*older_member)(void *state, const uint32_t older[3], uint32_t format_known);
-    bool (*has_compression)(void *state); /* changes_db_has_compression.  May be NULL */
     /* changes_revert, in a job in place of apply.  The position goes back by `unfinished`. */
     ftk_status (*revert)(void *state);
     void (*trim)(void *state); /* changes_trim; a job calls it, in place of apply.  May be NULL */

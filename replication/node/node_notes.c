@@ -12,7 +12,7 @@ frame_send(struct node *node, uint32_t id, const struct node_note *note, uint32_
 {
     const struct peer *peer = peer_find(node, id);
 
-    if (peer == NULL || !link_is_ready(peer->link) || peer->link->version < FRAME_VERSION_NOTES)
+    if (peer == NULL || !link_is_ready(peer->link))
         return false;
     group_send(node->groups, id,
                (struct frame){.kind = FRAME_NOTE,

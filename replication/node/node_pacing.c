@@ -70,7 +70,7 @@ pacing_admit(struct node_link *link, uint32_t group, size_t place)
     const bool fits = pacing->sent + size <= pacing->acknowledged + window;
     const bool may_pass = before == NULL && pacing->passed + size <= window / WINDOW_PIECES;
 
-    if (link->version < FRAME_VERSION_PIECES || link->out.failed)
+    if (link->out.failed)
         return;
     if (pacing->held == NULL ? fits : may_pass) {
         pacing->sent += size;

@@ -29,18 +29,6 @@ ftk_status node_partitions_create(struct node *node, const struct layout_databas
 ftk_status node_schema_swap(struct node *node, uint32_t id, uint64_t version,
                             struct ftk_span schema);
 
-/* May a schema have a field of type any?  errors: FTK_VERSION (a member is too old), FTK_INUSE (one
- * has not responded). */
-ftk_status node_any_fields_check(struct node *node);
-ftk_status node_columns_check(struct node *node); /* likewise for partition_columns.h */
-
-/* A member that this node knows to run an earlier release; 0: none. */
-uint32_t node_older_member(const struct node *node);
-/* Likewise, one that cannot read data format 9. */
-uint32_t node_member_without_slabs(const struct node *node);
-/* Likewise one that cannot read dictionary format 4. */
-uint32_t node_member_without_lists(const struct node *node);
-
 /* A message between the leaders of two partitions, about a prepared part (batch/README.md).  It
  * may be lost or repeated, and other copies of the partition may get it too. */
 struct node_note {

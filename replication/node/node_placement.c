@@ -183,7 +183,6 @@ draft_begin(struct node *node, struct draft *draft)
     draft->layout = (struct layout){0};
     node__clock(node);
     FTK_TRY(change_check(node));
-    FTK_TRY(catalog_support_check(node, CATALOG_VERSION_PARTITIONS));
     (void)node_overview(node);
     rc = draft_open(node, draft);
 out:
@@ -301,8 +300,6 @@ node_partitions_create(struct node *node, const struct layout_database *wish)
     numbered.id = catalog_id_next(node_catalog(node));
     FTK_TRY(draft_begin(node, &draft));
     FTK_TRY(catalog_absence_check(node, wish->name));
-    if (wish->partitions != NULL)
-        FTK_TRY(catalog_support_check(node, CATALOG_VERSION_SPLITS));
     FTK_TRY(layout_database_add(&draft.layout, &numbered, &database));
     if (wish->schema.size > 0)
         FTK_TRY(schema_set(database, ftk_buffer_span(&wish->schema)));

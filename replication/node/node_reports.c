@@ -208,13 +208,10 @@ static void
 sender_store(struct node *node, uint32_t from, const struct frame *frame, struct ftk_reader *reader)
 {
     struct overview *overview = &node->reports.overview;
-    uint64_t free_bytes = UINT64_MAX, repair_ms = NEVER;
+    const uint64_t free_bytes = ftk_reader_varint(reader);
+    const uint64_t repair_ms = number_read(reader, INT64_MAX);
     struct overview_node *entry;
 
-    if (frame->version >= FRAME_VERSION_REPAIR) {
-        free_bytes = ftk_reader_varint(reader);
-        repair_ms = number_read(reader, INT64_MAX);
-    }
     if (node->reports.lead_term != frame->term || overview_node_find(overview, from) == NULL)
         (void)nodes_renew(node);
     entry = overview_node_find(overview, from);
@@ -303,8 +300,6 @@ overview_send(struct node *node, uint32_t to)
 
         ftk_buffer_varint(&bytes, entry->id);
         ftk_buffer_u8(&bytes, (entry->reachable ? IS_REACHABLE : 0) | (entry->full ? IS_FULL : 0));
-        if (link->version < FRAME_VERSION_REPAIR)
-            continue;
         ftk_buffer_varint(&bytes, entry->free_bytes);
         ftk_buffer_varint(&bytes, entry->repair);
         ftk_buffer_varint(&bytes, entry->repair_in_ms);
@@ -337,8 +332,6 @@ overview_take(struct node *node, const struct frame *frame)
         flags = ftk_reader_u8(&reader);
         entry->reachable = flags & IS_REACHABLE;
         entry->full = flags & IS_FULL;
-        if (frame->version < FRAME_VERSION_REPAIR)
-            continue;
         entry->free_bytes = ftk_reader_varint(&reader);
         entry->repair = (enum overview_repair)number_read(&reader, REPAIR_STATES - 1);
         entry->repair_in_ms = number_read(&reader, INT64_MAX);
@@ -411,8 +404,6 @@ report_turn(struct node *node, uint32_t leader)
     struct node_reports *reports = &node->reports;
     bool leads = leader == node->identity.id;
     struct frame frame = {.kind = FRAME_REPORT,
-                          .version =
-                              leads ? FRAME_VERSION_MAX : peer_find(node, leader)->link->version,
                           .flags = (node->options.embedded ? FRAME_EMBEDDED : 0) |
                                    (lacks_space(node) ? FRAME_NO_SPACE : 0),
                           .term = reports->term,
@@ -421,10 +412,8 @@ report_turn(struct node *node, uint32_t leader)
     size_t head;
     uint64_t hash;
 
-    if (frame.version >= FRAME_VERSION_REPAIR) {
-        ftk_buffer_varint(&bytes, node__free_bytes(node));
-        ftk_buffer_varint(&bytes, node->options.repair_ms);
-    }
+    ftk_buffer_varint(&bytes, node__free_bytes(node));
+    ftk_buffer_varint(&bytes, node->options.repair_ms);
     head = bytes.size;
     EACH_DATABASE (node, group) {
         if (!group_is_partition(group) || group->database.writer_term == 0)
@@ -455,8 +444,7 @@ introduce_turn(struct node *node)
         return;
     node->reports.introduce_ms = node->now_ms + node->options.heartbeat_ms;
     for (struct peer *peer = node->peers; peer < node->peers + node->peer_end; peer++) {
-        if (!link_is_ready(peer->link) || peer->link->introduced ||
-            peer->link->version < CATALOG_VERSION_PARTITIONS)
+        if (!link_is_ready(peer->link) || peer->link->introduced)
             continue;
         peer->link->introduced = true;
         link_send(peer->link,
@@ -481,8 +469,7 @@ reports_turn(struct node *node)
     bool leads = leader == node->identity.id;
 
     introduce_turn(node);
-    if (leader == 0 || !node__reaches(node, leader) || !group_may_send(node->groups) ||
-        (!leads && peer_find(node, leader)->link->version < CATALOG_VERSION_PARTITIONS))
+    if (leader == 0 || !node__reaches(node, leader) || !group_may_send(node->groups))
         return;
     if (reports->wanted && node__due(node, reports->ask_ms)) {
         reports->wanted = false;

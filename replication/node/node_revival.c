@@ -101,10 +101,6 @@ revival_check(struct node *node, const struct layout_database *database,
         !node__reaches(node, change->node))
         return FTK_FAIL(FTK_STATE, "node %" PRIu32 " has no reachable copy of %s.%" PRIu32,
                         change->node, database->name, n);
-    for (const struct peer *peer = node->peers; peer < node->peers + node->peer_end; peer++)
-        if (peer->wanted && link_is_ready(peer->link) && peer->version < FRAME_VERSION_REPAIR)
-            return FTK_FAIL(FTK_VERSION, "node %" PRIu32 " runs an earlier release; upgrade it",
-                            peer->id);
     return FTK_OK;
 }
 
@@ -144,12 +140,6 @@ revivals_of(const struct group *group)
     return layout_revivals(group->partition.layout->floor_term);
 }
 
-bool
-revival_shuns(const struct group *group, uint32_t version)
-{
-    return group_is_partition(group) && revivals_of(group) > 0 && version < FRAME_VERSION_REPAIR;
-}
-
 /* Rule 4. */
 static bool
 is_wary(struct group *group)
@@ -174,8 +164,7 @@ revival_ignores(struct group *group, const struct frame *frame)
         group->partition.revivals_heard = sent;
     if (sent != revivals_of(group) || group->partition.revivals_heard > sent) /* rules 1 and 3 */
         return true;
-    return revival_shuns(group, frame->version) ||
-           (frame->kind == FRAME_VOTED && (frame->flags & FRAME_PRE_VOTE) && is_wary(group));
+    return frame->kind == FRAME_VOTED && (frame->flags & FRAME_PRE_VOTE) && is_wary(group);
 }
 
 bool

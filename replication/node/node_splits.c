@@ -322,11 +322,10 @@ ftk_status
 splits_edit(struct node *node, struct layout *layout, const struct node_plan_change *change)
 {
     struct layout_database *database = layout_find(layout, change->name.database);
-    ftk_status rc;
+    ftk_status rc = FTK_OK;
 
     if (database == NULL)
         return FTK_FAIL(FTK_NOTFOUND, "there is no partitioned database %s", change->name.database);
-    FTK_TRY(catalog_support_check(node, CATALOG_VERSION_SPLITS));
     database->split.is_used = true;
     if (change->kind == NODE_PLAN_SPLIT) {
         rc = wishes_add(layout, database, change->name.partition);
@@ -339,6 +338,5 @@ splits_edit(struct node *node, struct layout *layout, const struct node_plan_cha
         database->split.above = change->split_above;
         node->placement.splits.rest_ms = 0;
     }
-out:
     return rc;
 }

@@ -58,7 +58,6 @@ struct backup_stream {
 
     struct catalog_database entry;
     struct changes_import *import;
-    uint32_t older_member, member_without_slabs; /* of the node, when the backup ended */
     /* The restore of a partition copies the seed into its group, and then removes it. */
     uint32_t group; /* 0: the seed becomes a database */
     struct partition_copy copy;
@@ -668,17 +667,6 @@ end_step(struct backup_stream *stream)
     return changes_import_end(stream->import);
 }
 
-static ftk_status
-seed_step(struct backup_stream *stream)
-{
-    ftk_status rc = end_step(stream);
-
-    if (rc != FTK_OK)
-        return rc;
-    return databases_seed_check(stream->server->options.host.databases, &stream->entry,
-                                stream->older_member, stream->member_without_slabs);
-}
-
 /* `chunk` has the schema state. */
 static ftk_status
 copy_step(struct backup_stream *stream)
@@ -767,11 +755,7 @@ server__restore_end(struct command *command)
         partition_end(command, stream);
         return;
     }
-    if (stream != NULL && !stream->issued) {
-        stream->older_member = node_older_member(command->server->options.node);
-        stream->member_without_slabs = node_member_without_slabs(command->server->options.node);
-    }
-    if (stream == NULL || (!stream->ended && !job_await(command, stream, seed_step)))
+    if (stream == NULL || (!stream->ended && !job_await(command, stream, end_step)))
         return;
     if (!stream->ended)
         session->wait_ms = command->server->now_ms;

@@ -744,8 +744,6 @@ hosted_build(const struct command *command, const struct target *target, struct 
                                    .sequence = command->head.sequence};
     if (target->layout != NULL) {
         server__batch_place(&hosted->batch, target->layout, target->name.partition);
-        hosted->batch.has_older_member =
-            node_member_without_slabs(command->server->options.node) != 0;
         hosted->batch.stale = command->session->read_only;
         hosted->batch.await = host->await;
         hosted->batch.wall_us = host->wall_us(host->context);
@@ -775,21 +773,6 @@ server__database_serves(struct command *command, uint32_t group, bool writes)
     if (!serves)
         server__not_leader(server, command->out, group);
     return serves;
-}
-
-/* A leader of an earlier release would ignore the locks.  Returns false after writing the error. */
-static bool
-commit_admit(struct command *command, const struct batch *batch)
-{
-    const struct server_options *options = &command->server->options;
-    uint32_t older = batch->prepares || batch->decides ? node_older_member(options->node) : 0;
-
-    if (older != 0)
-        resp_error(command->out,
-                   "VERSION node %" PRIu32 " runs an earlier release, which has no transactions "
-                   "across partitions",
-                   older);
-    return older == 0;
 }
 
 /* Returns true after acknowledging a RENEW, or a FINISH that is to share a later commit. */
@@ -828,7 +811,6 @@ hosted_begin(struct command *command, const struct target *target, struct hosted
                      writes ? USERS_WRITE : USERS_READ) ||
         (hosted->batch.snapshot == NULL &&
          !server__database_serves(command, target->group, writes)) ||
-        !commit_admit(command, &hosted->batch) ||
         finish_defer(command, target->group, &hosted->batch))
         return NULL;
     task->kind = TASK_BATCH;

@@ -205,8 +205,7 @@ begin_change(struct command *command, const struct node_change *change)
                    ftk_error_last()->text);
 }
 
-/* A plain leader waits only briefly, because it also adds a node that is unreachable or too old to
- * reply.  Its refusal is an ERR, which every release of the kiln command prints. */
+/* A plain leader waits only briefly, because it also adds a node that is unreachable. */
 static bool
 plain_leader_admits(struct command *command, ftk_status identified)
 {

@@ -64,22 +64,9 @@ partitions_take(struct command *command, struct layout_database *wish)
 static ftk_status
 database_propose(struct node *node, struct ftk_span backup, struct layout_database *wish)
 {
-    struct partition_schema_state state;
-    struct partition_schema schema = {0};
-    struct partition_setting setting;
-    ftk_status rc;
+    ftk_status rc = state_write(backup, RESTORE_COPYING, &wish->schema);
 
-    FTK_TRY(state_write(backup, RESTORE_COPYING, &wish->schema));
-    FTK_TRY(partition_schema_state_decode(ftk_buffer_span(&wish->schema), &state));
-    if (state.has_compression)
-        FTK_TRY(node_any_fields_check(node));
-    FTK_TRY(partition_schema_read(state.current, &schema));
-    if (partition_setting_next(&schema, &(uint32_t){0}, &setting))
-        FTK_TRY(node_columns_check(node));
-    rc = node_partitions_create(node, wish);
-out:
-    partition_schema_release(&schema);
-    return rc;
+    return rc == FTK_OK ? node_partitions_create(node, wish) : rc;
 }
 
 static void

@@ -14,13 +14,11 @@
 #include <stdio.h>
 
 #include "batch/schema_change.h"
-#include "batch/schema_lists.h"
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
 #include "replication/server/server_partitions.h"
 
 enum { CHANGE_MS = 30000, ASK_MS = 50, FIRST_OPERATION = 3 };
-enum { GREETING_MS = 3000 }; /* that a change waits for a member whose release is unknown */
 enum { MARK_BYTES = 18 }; /* ':', a revision, the losses, and 1 if the change has nothing to do */
 enum { MARK_NONE, MARK_STORED, MARK_FAILED, MARK_TOO_OLD }; /* progress.mark */
 
@@ -161,46 +159,6 @@ mark_store(struct alter *alter)
     }
 }
 
-/* A node of an earlier release cannot read a state that has SQL's definitions. */
-static ftk_status
-sql_check(const struct alter *alter, struct ftk_span next)
-{
-    uint32_t older = node_older_member(alter->command->server->options.node);
-    struct partition_schema_state state;
-    ftk_status rc = partition_schema_state_decode(next, &state);
-
-    if (rc != FTK_OK || older == 0 || !state.has_sql || alter->state.has_sql)
-        return rc;
-    return FTK_FAIL(FTK_VERSION,
-                    "node %" PRIu32 " runs an earlier release, whose partitioned databases "
-                    "cannot store the definitions of SQL",
-                    older);
-}
-
-/* Can every member apply the state?  It is worth asking again after FTK_INUSE. */
-static ftk_status
-support_check(const struct alter *alter, struct ftk_span next)
-{
-    struct node *node = alter->command->server->options.node;
-    struct ftk_error cause;
-    ftk_status rc = FTK_OK;
-
-    if (node_member_without_lists(node) != 0 && schema_lists_begin(&alter->state, next))
-        return FTK_FAIL(FTK_VERSION,
-                        "node %" PRIu32 " runs an earlier release, which cannot store the columns "
-                        "of a load; upgrade that node",
-                        node_member_without_lists(node));
-    if (schema_change_needs_upgrade(&alter->state, next))
-        rc = node_any_fields_check(node);
-    if (rc == FTK_OK && schema_change_needs_columns(&alter->state, next))
-        rc = node_columns_check(node);
-    if (rc == FTK_INUSE && waited_ms(alter->command) >= GREETING_MS) {
-        ftk_error_copy(&cause, rc);
-        return FTK_FAIL(FTK_TIMEOUT, "%s", cause.text);
-    }
-    return rc != FTK_OK ? rc : sql_check(alter, next);
-}
-
 /* Returns true if the schema needs no change. */
 static bool
 propose(struct alter *alter)
@@ -216,8 +174,6 @@ propose(struct alter *alter)
         return false;
     rc = schema_change_begin(&alter->state, &alter->batch, progress->change, &next);
     unchanged = rc == FTK_OK && next.size == 0;
-    if (rc == FTK_OK && !unchanged)
-        rc = support_check(alter, ftk_buffer_span(&next));
     if (rc == FTK_OK && !unchanged && !progress->proposed && alter->batch.adds &&
         !server__may_add(command, 1)) {
         ftk_buffer_release(&next);

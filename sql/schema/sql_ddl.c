@@ -182,27 +182,20 @@ object_drop(const struct ddl *ddl)
 
 /* ---- tables ---------------------------------------------------------------------------------- */
 
-/* Earlier releases create foreign keys too, so a cluster with such a member still accepts them. */
 kiln_status
 sql_format_require(const struct sql_table *table, uint32_t first, const char *before)
 {
     kiln_sql *sql = table->sql;
-    uint32_t format_max;
-    kiln_status rc;
+    bool raises =
+        sql_has_keyword(table->declaration, "REFERENCES") && !sql_has_keyword(before, "REFERENCES");
 
-    SQL_KILN(sql, kiln_dictionary_format(sql->txn, NULL, &format_max));
-    bool raises = format_max > 1 && sql_has_keyword(table->declaration, "REFERENCES") &&
-                  !sql_has_keyword(before, "REFERENCES");
     for (uint32_t i = first; i < table->column_count; i++) {
         const struct sql_column *column = &table->columns[i];
         raises |= column->type != sql_type_fixed(column->declared) ||
                   sqlite3_strlike("INSTANT%", column->declared, 0) == 0 ||
                   sqlite3_strlike("DOCUMENT%", column->declared, 0) == 0;
     }
-    if (raises)
-        rc = sql_kiln(sql, kiln_dictionary_raise(sql->txn));
-out:
-    return rc;
+    return raises ? sql_kiln(sql, kiln_dictionary_raise(sql->txn)) : KILN_OK;
 }
 
 static kiln_status

@@ -364,7 +364,6 @@ sql_partial_read(const struct sql_table *table, const char *text, const kiln_ind
     struct sql_tree *tree = NULL;
     struct sql_span condition;
     bool nullable = true;
-    uint32_t format_max;
     kiln_status rc = KILN_OK;
 
     partial_out->total = false;
@@ -375,8 +374,7 @@ sql_partial_read(const struct sql_table *table, const char *text, const kiln_ind
             return rc;
         nullable = nullable && may_be_null(table, &index->parts[p]);
     }
-    SQL_KILN(sql, kiln_dictionary_format(sql->txn, NULL, &format_max));
-    if (format_max < 3 || sql->remote != NULL || sql->partition != NULL)
+    if (sql->remote != NULL || sql->partition != NULL)
         goto out;
     if (text == NULL || !sql_index_part(text, -1, &condition)) {
         partial_out->total = nullable;

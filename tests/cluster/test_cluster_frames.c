@@ -341,6 +341,7 @@ wrong_greetings_are_told_why(void)
     attack_begin(&attack, true);
     hello = hello_of_stranger(&attack, false);
     greeting_is_refused(&attack, hello, FRAME_VERSION_MAX + 1, "supports protocol versions");
+    greeting_is_refused(&attack, hello, FRAME_VERSION_MIN - 1, "upgrade every node to 0.4.0 first");
     hello.id = hello.to_id % 3 + 1;
     greeting_is_refused(&attack, hello, FRAME_VERSION_MAX, "has another directory");
     hello.cluster[0] ^= 1;

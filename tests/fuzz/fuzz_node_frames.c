@@ -117,7 +117,7 @@ deliver(struct host *host, struct socket *socket, size_t place)
 static struct socket *
 greeted(struct host *host, bool bulk)
 {
-    struct frame frame = {.kind = FRAME_HELLO, .version_min = 1, .version_max = 1};
+    struct frame frame = {.kind = FRAME_HELLO, .version_min = 1, .version_max = FRAME_VERSION_MAX};
     struct frame_hello hello = {.bulk = bulk,
                                 .groups = 1,
                                 .id = PEER,
@@ -199,7 +199,7 @@ static void
 frame_move(struct host *host, enum frame_kind kind)
 {
     struct socket *socket = greeted(host, kind >= FRAME_FETCH);
-    struct frame frame = {.kind = kind, .version = 1, .group = 1};
+    struct frame frame = {.kind = kind, .version = FRAME_VERSION_MAX, .group = 1};
     struct node_group_status group;
     uint8_t flags = ftk_reader_u8(&host->input);
     size_t place;

@@ -302,32 +302,21 @@ voter_gets_a_snapshot_from_a_leader_that_has_not_committed_the_floor(void)
     run(uncommitted_floor_script);
 }
 
-static uint32_t turns; /* of the partition on the host 0, whose every turn makes this call */
-
-static void
-turn_count(void *state, const uint32_t older[3], uint32_t format_known)
-{
-    (void)state, (void)older, (void)format_known;
-    turns++;
-}
-
-/* The node takes a turn every millisecond, for two heartbeats. */
+/* The node takes a turn every millisecond, for two heartbeats.  A turn of the group shows in its
+ * report of loans, which it renews. */
 static uint32_t
 turns_of_partition(struct sim *sim, struct group *group, bool stirs)
 {
-    const struct node_machine_ops *own = group->machine.ops;
-    struct node_machine_ops counting = *own;
+    uint32_t turns = 0;
 
-    counting.older_member = turn_count;
-    group->machine.ops = &counting;
-    turns = 0;
     for (uint64_t ms = 0; ms < 2 * group->node->options.heartbeat_ms; ms++) {
         if (stirs)
             group_stir(group);
+        group->database.loans.wake_ms = NEVER - 1;
         sim_host_wake(H(0));
         sim_run_for(sim, SIM_MS);
+        turns += group->database.loans.wake_ms == NEVER;
     }
-    group->machine.ops = own;
     return turns;
 }
 

@@ -13,7 +13,6 @@
 enum { BYTES_PER_MS = 2500 }; /* 20 Mbit/s */
 
 static struct {
-    bool is_older;  /* the greetings announce a version without pieces */
     bool is_joined; /* the next frame has been counted as pieces */
     uint64_t votes, rejections, pieces, bytes, writes, longest_ms;
 } seen;
@@ -26,10 +25,6 @@ frame_watch(struct sim *sim, uint32_t from, uint32_t to, uint8_t *bytes, size_t 
 
     (void)sim, (void)from, (void)to;
     FTK_ASSERT(frame_decode((struct ftk_span){bytes, size}, &frame) == FTK_OK);
-    if (frame.kind == FRAME_HELLO && seen.is_older) {
-        ftk_put_le64(bytes + FRAME_HEADER_BYTES + 8, FRAME_VERSION_PIECES - 1);
-        frame_end(&(struct ftk_buffer){.bytes = bytes, .size = size}, 0);
-    }
     seen.votes += frame.kind == FRAME_VOTE;
     seen.rejections += frame.kind == FRAME_APPENDED && frame.rejected != 0;
     seen.pieces += frame.kind == FRAME_PIECE;
@@ -39,7 +34,7 @@ frame_watch(struct sim *sim, uint32_t from, uint32_t to, uint8_t *bytes, size_t 
 }
 
 static struct sim *
-begin(uint32_t nodes, bool is_older)
+begin(uint32_t nodes)
 {
     struct sim_plan plan = sim_plan_quiet(1, nodes);
     struct sim *sim;
@@ -53,7 +48,6 @@ begin(uint32_t nodes, bool is_older)
     sim = sim_open(&plan);
     sim->calm = true;
     sim->filter = frame_watch;
-    seen.is_older = is_older;
     sim_operator_form(sim);
     REQUIRE(sim_run_until(sim, sim_operator_idle, 0, 60 * SIM_SECOND));
     sim_run_for(sim, SIM_SECOND);
@@ -114,7 +108,7 @@ static void
 large_entries_do_not_disturb_a_neighbour(void)
 {
     for (uint32_t nodes = 3; nodes <= 5; nodes += 2) {
-        struct sim *sim = begin(nodes, false);
+        struct sim *sim = begin(nodes);
 
         CHECK(load(sim, SIM_CLIENTS - 1, 5000) >= 90);
         CHECK_EQ(seen.votes + seen.rejections, 0);
@@ -123,22 +117,10 @@ large_entries_do_not_disturb_a_neighbour(void)
     }
 }
 
-/* This also shows that the load is one that causes elections. */
-static void
-an_older_node_gets_whole_frames(void)
-{
-    struct sim *sim = begin(3, true);
-
-    (void)load(sim, SIM_CLIENTS - 1, 3000);
-    CHECK_EQ(seen.pieces, 0);
-    CHECK(seen.votes > 0);
-    end(sim);
-}
-
 static void
 a_link_that_has_become_long_is_filled(void)
 {
-    struct sim *sim = begin(3, false);
+    struct sim *sim = begin(3);
 
     (void)load(sim, 1, 500);
     sim->plan.net_distance = 80 * SIM_MS;
@@ -151,7 +133,7 @@ a_link_that_has_become_long_is_filled(void)
 static void
 an_idle_link_forgets_its_speed(void)
 {
-    struct sim *sim = begin(3, false);
+    struct sim *sim = begin(3);
 
     sim->plan.net_bytes_per_ms = 100000;
     (void)load(sim, SIM_CLIENTS - 1, 200);
@@ -166,7 +148,7 @@ an_idle_link_forgets_its_speed(void)
 static void
 a_snapshot_does_not_disturb_a_neighbour(void)
 {
-    struct sim *sim = begin(3, false);
+    struct sim *sim = begin(3);
 
     (void)load(sim, 1, 10);
     sim_run_for(sim, 60 * SIM_SECOND);
@@ -180,5 +162,5 @@ a_snapshot_does_not_disturb_a_neighbour(void)
 }
 
 TEST_MAIN("cluster_slow_links", TEST(large_entries_do_not_disturb_a_neighbour),
-          TEST(an_older_node_gets_whole_frames), TEST(a_link_that_has_become_long_is_filled),
-          TEST(an_idle_link_forgets_its_speed), TEST(a_snapshot_does_not_disturb_a_neighbour))
+          TEST(a_link_that_has_become_long_is_filled), TEST(an_idle_link_forgets_its_speed),
+          TEST(a_snapshot_does_not_disturb_a_neighbour))

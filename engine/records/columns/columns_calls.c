@@ -3,41 +3,26 @@
 #include "engine/records/columns/columns_convert.h"
 #include "engine/records/store/records_columns.h"
 
-enum { POLL_RECORDS = 256, SAMPLE_RUNS = 64 };
+enum { POLL_RECORDS = 256 };
 
-/*
- * Add the paths of the stored records to a list.
- *
- * While a member of the cluster is too old for lists, each request would read the whole container.
- * So evenly spaced runs of it are read instead, as that member does.
- */
+/* Add the paths of the stored records to a list. */
 static ftk_status
 records_learn(struct records_txn *state, kiln_container container, struct column_list *list,
               const kiln_column_visitor *visitor)
 {
     kiln_record_cursor *cursor = NULL;
     struct kiln_record record;
-    uint64_t count, id, first = 0, last;
+    uint64_t count, id;
     ftk_status rc;
 
     record_init(&record);
     FTK_TRY(kiln_container_count(state->txn, container, &count));
-    FTK_TRY(kiln_container_id_last(state->txn, container, &last));
     FTK_TRY(kiln_record_cursor_open(state->txn, container, 0, &cursor));
-    const bool samples = !visitor->thorough && count > (uint64_t)SAMPLE_RUNS * POLL_RECORDS &&
-                         !records_columns_allowed(state, false);
     for (uint64_t n = 1; (rc = kiln_record_cursor_next(cursor, &id, NULL)) == FTK_OK; n++) {
         FTK_TRY(kiln_record_get_fields(state->txn, container, id, NULL, 0, &record));
         FTK_TRY(column_list_learn(state->dict, list, id, &record));
-        first = n == 1 ? id : first;
-        if (n % POLL_RECORDS != 0)
-            continue;
-        FTK_TRY(visitor->poll(visitor->context, n, count));
-        const uint64_t runs = n / POLL_RECORDS;
-        const uint64_t next = runs < SAMPLE_RUNS - 1 ? first + (last - first) / SAMPLE_RUNS * runs
-                                                     : last - POLL_RECORDS + 1;
-        if (samples && next > id)
-            FTK_TRY(kiln_record_cursor_seek(cursor, next, KILN_SEEK_BEFORE));
+        if (n % POLL_RECORDS == 0)
+            FTK_TRY(visitor->poll(visitor->context, n, count));
     }
     rc = rc == FTK_NOTFOUND ? FTK_OK : rc;
 out:

@@ -304,7 +304,7 @@ uint16_t dict_text_limit(const struct dict_index *index);
 /* Write the header row; dict->version grows by one. */
 ftk_status dict_header_write(kiln_txn *txn, kiln_coll coll, struct dict *dict);
 /* The format of the stored header, and its change to DICT_FORMAT_ANY, which is never taken back.
- * errors: FTK_NOTFOUND (there is no header), FTK_VERSION (a member of the cluster is too old). */
+ * errors: FTK_NOTFOUND (there is no header). */
 ftk_status dict_format_read(kiln_txn *txn, kiln_coll coll, uint32_t *format_out);
 ftk_status dict_format_raise(kiln_txn *txn, kiln_coll coll);
 /* The same for any format. */

@@ -101,17 +101,11 @@ ftk_status
 dict_format_require(kiln_txn *txn, kiln_coll coll, uint32_t format)
 {
     static const uint8_t key[1] = {DICT_KIND_HEADER};
-    const uint32_t older = extension_older_member(txn, format);
     struct dict_header_row row;
     ftk_status rc = header_row_read(txn, coll, &row);
 
     if (rc != FTK_OK || ftk_get_le32(row.format) >= format)
         return rc;
-    if (older != 0)
-        return FTK_FAIL(FTK_VERSION,
-                        "this value or definition needs dictionary format %u, which node %u of the "
-                        "cluster cannot read; upgrade that node",
-                        format, older);
     ftk_put_le32(row.format, format);
     return extension_put(txn, coll, (kiln_slice){key, sizeof(key)}, (kiln_slice){&row, sizeof(row)},
                          KILN_PUT_REPLACE);

@@ -213,14 +213,11 @@ static ftk_status
 field_is_inferred(struct reader *reader, kiln_field field, bool *inferred_out)
 {
     kiln_column_info column;
-    uint32_t format_max = 0;
     ftk_status rc =
         kiln_column_describe(reader->state->txn, reader->reading.container, field, &column);
 
-    if (rc == FTK_OK)
-        rc = kiln_dictionary_format(reader->state->txn, NULL, &format_max);
     extension_enter(reader->state->txn);
-    *inferred_out = (column.flags & KILN_COLUMN_DECLARED) == 0 && format_max > DICT_FORMAT_FIRST;
+    *inferred_out = (column.flags & KILN_COLUMN_DECLARED) == 0;
     return rc;
 }
 

@@ -174,9 +174,8 @@ column_retype(struct setting *setting, const kiln_column_info *to)
     if (to->type == from.type)
         goto out;
     FTK_TRY(dict_field_type_widen(state, to->field, true));
-    if (!records_columns_allowed(state, false) ||
-        (to->type == KILN_ANY && from.type != KILN_DATETIME && from.type != KILN_DOUBLE &&
-         from.origin != KILN_ORIGIN_EMPTY))
+    if (to->type == KILN_ANY && from.type != KILN_DATETIME && from.type != KILN_DOUBLE &&
+        from.origin != KILN_ORIGIN_EMPTY)
         goto out;
     if (!dict_field_is_narrow(state->dict, to->field))
         FTK_TRY(FTK_FAIL(FTK_CONSTRAINT, "the field was defined with the type any, and keeps it"));
@@ -199,8 +198,7 @@ setting_run(kiln_txn *txn, void *context)
 
     FTK_TRY(records_enter_write(txn, &setting->state));
     FTK_TRY(FTK_NEW_ARRAY(&setting->changes, setting->state->dict->types.count + 1));
-    if (records_columns_allowed(setting->state, false))
-        FTK_TRY(records_columns_start(setting->state));
+    FTK_TRY(records_columns_start(setting->state));
     for (size_t i = setting->count; i > 0; i--) /* a field's last type is the one that stays */
         FTK_TRY(column_retype(setting, &setting->columns[i - 1]));
     if (setting->converts) {

@@ -228,8 +228,7 @@ container_define(kiln_txn *txn, void *context)
         state->dict->container_next = number + 1;
     FTK_TRY(records_dict_changed(state, rc));
     wanted->number = number;
-    if (state->dict->listed_count + 1 < state->dict->containers.count ||
-        !records_columns_allowed(state, true))
+    if (state->dict->listed_count + 1 < state->dict->containers.count)
         goto out; /* it gets its list together with the others */
     FTK_TRY(column_list_copy(state->dict, number, NULL, &list));
     list->complete = true;

@@ -346,21 +346,18 @@ kiln_dictionary_version(kiln_txn *txn, uint64_t *version_out)
 kiln_status
 kiln_dictionary_format(kiln_txn *txn, uint32_t *format_out, uint32_t *format_max_out)
 {
-    uint32_t format = DICT_FORMAT_FIRST, format_max = DICT_FORMAT_FIRST;
     struct records_txn *state;
     ftk_status rc;
 
+    if (format_out == NULL) {
+        *format_max_out = DICT_FORMAT;
+        return KILN_OK;
+    }
+    *format_out = DICT_FORMAT_FIRST;
     FTK_TRY(records_enter(txn, &state));
     if (state->dict->version > 0)
-        FTK_TRY(dict_format_read(txn, state->dict_coll, &format));
-    for (format_max = format; format_max < DICT_FORMAT; format_max++)
-        if (extension_older_member(txn, format_max + 1) != 0)
-            break;
+        rc = dict_format_read(txn, state->dict_coll, format_out);
 out:
-    if (format_out != NULL)
-        *format_out = format;
-    if (format_max_out != NULL)
-        *format_max_out = format_max;
     return extension_answer(txn, rc);
 }
 

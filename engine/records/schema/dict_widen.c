@@ -123,7 +123,6 @@ dict_field_type_widen(struct records_txn *state, uint32_t field, bool narrow)
 {
     ftk_status rc;
 
-    narrow = narrow && records_columns_allowed(state, false);
     if (state->dict->types.types[field] == KILN_ANY &&
         (narrow || !dict_field_is_narrow(state->dict, field)))
         return FTK_OK;

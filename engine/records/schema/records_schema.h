@@ -33,7 +33,7 @@ ftk_status dict_local_fields_drop(struct records_txn *state, uint32_t container)
 ftk_status dict_field_inferred_get(struct records_txn *state, uint32_t field, bool *inferred_out);
 ftk_status dict_field_inferred_set(struct records_txn *state, uint32_t field, bool inferred);
 /* Change a field's type to KILN_ANY, and rebuild its indexes.  A definition.  With `narrow`, the
- * columns keep their types, unless a member of the cluster is too old for that. */
+ * columns keep their types. */
 ftk_status dict_field_type_widen(struct records_txn *state, uint32_t field, bool narrow);
 
 /* columns.c.  kiln_column_describe and kiln_columns_set, inside the records layer. */

@@ -102,15 +102,6 @@ out:
 
 /* ---- containers of earlier releases ---------------------------------------------------------- */
 
-bool
-records_columns_allowed(struct records_txn *state, bool unasked)
-{
-    if (state->dict->listed_count > 0)
-        return true;
-    return unasked ? extension_members_read(state->txn, DICT_FORMAT_COLUMNS)
-                   : extension_older_member(state->txn, DICT_FORMAT_COLUMNS) == 0;
-}
-
 /* A new list begins with the container's first records.  Otherwise a writer that precedes the task
  * would decide the order of the columns. */
 struct seed {

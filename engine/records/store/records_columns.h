@@ -56,10 +56,6 @@ records_columns_cover(struct records_txn *state, const struct dict_container *co
 ftk_status records_columns_put(struct records_txn *state, struct column_list *list);
 ftk_status records_columns_store(struct records_txn *state, struct column_list *list);
 
-/* May the transaction store lists?  `unasked`: only if that is certain to harm no member of the
- * cluster, because each has reported its release. */
-bool records_columns_allowed(struct records_txn *state, bool unasked);
-
 /* Give each container a list, and add a task for the large ones.  It may be a definition. */
 ftk_status records_columns_start(struct records_txn *state);
 
@@ -70,8 +66,7 @@ ftk_status records_columns_prune(struct records_txn *state);
 static inline bool
 records_columns_due(struct records_txn *state)
 {
-    return state->dict->listed_count < state->dict->containers.count &&
-           records_columns_allowed(state, true);
+    return state->dict->listed_count < state->dict->containers.count;
 }
 
 /* The task has read all records.  It is a definition. */

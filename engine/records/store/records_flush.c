@@ -334,7 +334,5 @@ records_enter_write(kiln_txn *txn, struct records_txn **state_out)
         rc = extension_check_write(txn);
     if (rc == FTK_OK && FTK_UNLIKELY((*state_out)->dict->outdated_count > 0))
         rc = indexes_renew(*state_out);
-    if (rc == FTK_OK && FTK_UNLIKELY(records_columns_due(*state_out)))
-        (void)extension_tasks_wake(txn); /* the last member of a cluster has been upgraded */
     return rc;
 }

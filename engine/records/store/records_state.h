@@ -340,9 +340,7 @@ records_feeds(const struct records_txn *state, const struct dict_container *cont
 /* Before a record of the container is added or changed.  errors: FTK_CONSTRAINT. */
 ftk_status records_computed_check(struct records_txn *state, kiln_container container);
 /* After state->scan has found the record unusual.  *record_inout becomes state->record_boxed if its
- * boxes are not those that the dictionary requires.  A mark raises the dictionary's format.  While
- * a member of the cluster is too old for that, the marks are dropped, as its release does.
- * errors: FTK_VERSION (that release would refuse the document). */
+ * boxes are not those that the dictionary requires.  A mark raises the dictionary's format. */
 ftk_status records_storable(struct records_txn *state, const struct kiln_record **record_inout);
 /* Give the members without a field those that have been defined for their keys since. */
 void records_marks_bind(const struct dict *dict, kiln_container container,

@@ -265,6 +265,25 @@ def check_an_abandoned_restore() -> None:
         soon(lambda: b"left" not in databases())
 
 
+def check_changes_after_a_power_cut() -> None:
+    """One node does not return, so the others never learn its release.  They refuse nothing."""
+    url = "kiln://%s/cut" % ",".join(NODES)
+    expect(anywhere("KILN.DB", "CREATE", "cut", "PARTITIONS", 2, "COPIES", 3), "OK")
+    kiln("sql", url, "CREATE TABLE orders(id INTEGER PRIMARY KEY, item TEXT)")
+    kiln("sql", url, "INSERT INTO orders VALUES (1, 'tea')")
+    addresses = list(NODES)
+    for address in addresses:
+        kill(address)
+    assert start(addresses[0]) and start(addresses[1])
+    for change in ("ADD COLUMN paid INTEGER DEFAULT 7", "RENAME COLUMN item TO product",
+                   "ADD CONSTRAINT change_feed"):
+        kiln("sql", url, "ALTER TABLE orders " + change, "--timeout", "60s")
+    assert "tea7" in kiln("sql", url, "SELECT product || paid FROM orders")
+    expect(alter("COMPRESS orders ON", "cut"), ["OK"])
+    kiln("cluster", "split", addresses[0], "cut", "--above", "1g")  # raises the cluster version
+    assert start(addresses[2])
+
+
 def main() -> None:
     os.environ["TMPDIR"] = os.getcwd()
     try:
@@ -280,6 +299,7 @@ def main() -> None:
         check_golden_backups()
         check_a_restore_in_many_steps()
         check_an_abandoned_restore()
+        check_changes_after_a_power_cut()
     finally:
         for node in NODES.values():
             node.kill()

@@ -56,7 +56,6 @@ def set_up() -> None:
     ok("create", "shop", "--partitions", 2)
     ok("create", "four", "--partitions", 1, "--copies", 4)
     ok("create", "halves", "--partitions", 1)
-    ok("split", "halves", "--above", "1g")  # it raises the cluster version, which needs all nodes
     ok("place", "halves.0", 4, 5, 3, "--background")
     ok("place", "shop.0", 4, 5, 3, "--background")
     ok("place", "shop.1", 1, 2, 3, "--background")

@@ -79,20 +79,6 @@ node_is_full(const struct node *node, uint32_t group)
 }
 
 ftk_status
-node_any_fields_check(struct node *node)
-{
-    (void)node;
-    return FTK_OK;
-}
-
-ftk_status
-node_columns_check(struct node *node)
-{
-    (void)node;
-    return FTK_OK;
-}
-
-ftk_status
 node_change(struct node *node, const struct node_change *change, uint32_t *id_out)
 {
     node->change = *change;
@@ -277,27 +263,6 @@ node_schema_report(struct node *node, uint32_t group, uint64_t version)
 {
     (void)node, (void)group, (void)version;
     return FTK_ANSWER(FTK_NOTFOUND, "the mock has no partitions");
-}
-
-uint32_t
-node_member_without_slabs(const struct node *node)
-{
-    (void)node;
-    return 0;
-}
-
-uint32_t
-node_member_without_lists(const struct node *node)
-{
-    (void)node;
-    return 0;
-}
-
-uint32_t
-node_older_member(const struct node *node)
-{
-    (void)node;
-    return 0;
 }
 
 void

@@ -281,21 +281,15 @@ the_schema_keeps_its_format(void)
                                  "\x01\x0f"
                                  "ocolumn/table/1"
                                  "\x08\x04\0\0\0\0\0\0\0";
-    struct partition_schema_state before;
-    struct ftk_buffer bytes = {0};
 
     table_open(1);
-    ftk_buffer_add(&bytes, shop.bytes.bytes, shop.bytes.size);
-    REQUIRE_OK(partition_schema_state_decode(ftk_buffer_span(&bytes), &before));
     fill_begin();
-    CHECK(schema_change_needs_columns(&before, ftk_buffer_span(&shop.bytes)));
     end(FTK_OK);
     REQUIRE_OK(alter("SQLSCHEMA FIELD  1 m"));
     CHECK_EQ(shop.bytes.bytes[0], 2);
     CHECK_EQ(ftk_bytes_compare(shop.state.current.bytes, shop.state.current.size,
                                (const uint8_t *)golden, sizeof(golden) - 1),
              0);
-    ftk_buffer_release(&bytes);
     shop_close();
 }
 

@@ -326,17 +326,10 @@ compressed_count(uint32_t partition)
 }
 
 static void
-compression_needs_an_upgrade_and_reaches_a_partition_that_skips_states(void)
+compression_reaches_a_partition_that_skips_states(void)
 {
-    struct batch batch;
-    struct ftk_buffer next = {0};
-
     shop_open("CONTAINER c KEYCOMPRESS k OFF COMPRESS c OFF");
     CHECK_EQ(shop.bytes.bytes[0], 1); /* the format */
-    batch = batch_of("KEYCOMPRESS k ON");
-    CHECK_OK(schema_change_begin(&shop.state, &batch, 99, &next));
-    CHECK(schema_change_needs_upgrade(&shop.state, ftk_buffer_span(&next)));
-    ftk_buffer_release(&next);
     CHECK(has(run(0, "KEYPUT k %d v", key_in(0, 0)), "+OK"));
     CHECK_OK(begin("COMPRESS c ON KEYCOMPRESS k ON"));
     CHECK_OK(apply(ALL));
@@ -387,5 +380,5 @@ TEST_MAIN("partition_schema", TEST(a_partition_takes_only_its_own),
           TEST(a_change_that_fails_in_one_partition_is_undone_in_all),
           TEST(a_partition_that_missed_a_drop_loses_no_new_record),
           TEST(partitions_that_skip_states_converge),
-          TEST(compression_needs_an_upgrade_and_reaches_a_partition_that_skips_states),
+          TEST(compression_reaches_a_partition_that_skips_states),
           TEST(a_damaged_state_is_refused_or_consistent))

@@ -11,7 +11,6 @@
 #define OK "*1\r\n+OK\r\n"
 
 static uint64_t now_ms;
-static bool has_older_member;
 static struct batch_reservations reservations;
 
 /* The word `@` stands for `bytes`. */
@@ -25,7 +24,6 @@ run_with(const char *text, struct ftk_span bytes)
             shop.arguments[i] = bytes;
     batch.wall_us = now_ms * 1000;
     batch.reservations = &reservations;
-    batch.has_older_member = has_older_member;
     return batch_reply(1, batch);
 }
 
@@ -114,21 +112,6 @@ a_part_that_is_too_large_to_borrow_is_finished(void)
     REQUIRE(reply[0] == '*');
     CHECK_STR(run(1, "FINISH 0 %llu COMMIT", strtoull(strchr(reply, ':') + 1, NULL, 10)), OK);
     CHECK_STR(run(1, "COUNT t"), "*1\r\n:17\r\n");
-    shop_close();
-}
-
-static void
-a_part_that_an_older_leader_could_not_finish_is_refused(void)
-{
-    const char *reply;
-
-    shop_open(SCHEMA);
-    has_older_member = true;
-    reply = large_part_prepare(3);
-    CHECK(has(reply, "-VERSION") && has(reply, "upgrade"));
-    CHECK_STR(run(1, "COUNT t"), "*1\r\n:0\r\n");
-    CHECK(large_part_prepare(1)[0] == '*');
-    has_older_member = false;
     shop_close();
 }
 
@@ -238,6 +221,5 @@ silent_transactions_delay_others_only_briefly(void)
 TEST_MAIN("partition_stages", TEST(a_stage_has_no_effect_until_it_runs_as_a_whole),
           TEST(a_prepared_part_outlasts_its_stage), TEST(an_abandoned_stage_is_removed),
           TEST(a_part_that_is_too_large_to_borrow_is_finished),
-          TEST(a_part_that_an_older_leader_could_not_finish_is_refused),
           TEST(malformed_requests_are_refused), TEST(a_reservation_passes_on_in_order),
           TEST(silent_transactions_delay_others_only_briefly))

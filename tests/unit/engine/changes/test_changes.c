@@ -230,8 +230,6 @@ each_replica_cleans_its_slabs(void)
     struct space_stats space;
 
     replicas_open();
-    for (int n = 0; n < 2; n++)
-        changes_older_member_set(replicas[n].changes, (uint32_t[3]){0}, 3);
     for (uint64_t term = 1; term <= 20; term++) {
         struct changes *leader = elect(0, term);
 
