@@ -376,7 +376,8 @@ KILN_API const char *kiln_rfl_dir(const kiln_db *db);
 /*
  * The databases of a process share one cache.  Its limit is the largest kiln_options.cache_bytes of
  * those that are open, where 0 counts as the default.  That is a quarter of the smallest of the
- * machine's memory, the cgroup limits, RLIMIT_AS and RLIMIT_DATA.
+ * machine's memory, the cgroup limits, RLIMIT_AS and RLIMIT_DATA.  An open with 0 inherits the
+ * cache_bytes of the process's other opens of its directory, if there are any.
  *
  * This call replaces the default, and the cache_bytes of every open database.  So it is for the
  * program, and a library uses cache_bytes.  The cache shrinks as fast as pages can be cleaned.
