@@ -59,6 +59,11 @@ batch_check(struct batch *batch, struct resp_out out)
         }
         if ((operation->flags & BATCH_LAST) && !commit_step_check(batch, operation, n, out))
             return false;
+        if ((operation->flags & BATCH_SESSION) && batch->session == NULL) {
+            resp_error(out, "INVALID %s runs only in the transaction of a session",
+                       operation->name);
+            return false;
+        }
         n++;
         if (operation->scope == BATCH_BY_SCHEMA && batch->partition_count > 0) {
             resp_error(out, "INVALID %s cannot be sent to one partition; use KILN.DB ALTER",
@@ -705,4 +710,20 @@ out:
     if (batch->snapshot != NULL)
         step.txn = NULL;
     step_close(&step, batch->scratch);
+}
+
+ftk_status
+batch__run_inside(const struct batch *batch, kiln_db *db, kiln_txn *txn, struct resp_out out)
+{
+    struct batch_step step = {
+        .db = db, .txn = txn, .out = out, .stop.full = batch->full, .writer = batch->writes};
+    ftk_status rc;
+
+    FTK_ASSERT(batch->session != NULL && batch->client.size == 0 && batch->partition_count == 0);
+    FTK_TRY(step_open(&step, NULL));
+    rc = batch->writes ? changes_make(batch, &step) : operations_run(batch, &step);
+out:
+    step.txn = NULL;
+    step_close(&step, NULL);
+    return rc;
 }

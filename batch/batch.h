@@ -18,9 +18,10 @@
 
 enum {
     BATCH_REPLY_MAX = 8 << 20,
-    BATCH_KEPT_REPLY_MAX = 64 << 10, /* of a batch with a request id */
-    BATCH_CLIENTS_MAX = 16384,       /* whose last reply a database stores */
-    BATCH_CLIENT_MAX = 64,           /* bytes of a client's name */
+    BATCH_SESSION_REPLY_MAX = 512 << 20, /* of a session's batch that returns one record */
+    BATCH_KEPT_REPLY_MAX = 64 << 10,     /* of a batch with a request id */
+    BATCH_CLIENTS_MAX = 16384,           /* whose last reply a database stores */
+    BATCH_CLIENT_MAX = 64,               /* bytes of a client's name */
 };
 
 #define BATCH_NO_ROOM                                                                              \
@@ -46,6 +47,12 @@ struct batch_scratch {
 };
 
 void batch_scratch_release(struct batch_scratch *scratch);
+
+/* What the batches in one transaction of a SQL session share (batch_sql_session.h). */
+struct batch_session {
+    struct kiln_sql *sql;     /* the session's connection */
+    struct kiln_temp *upload; /* the pieces of a large value; may be NULL */
+};
 
 struct batch_step;
 
@@ -81,6 +88,7 @@ struct batch {
 
     kiln_txn *snapshot; /* a reading batch runs in this transaction, and leaves it; may be NULL */
 
+    struct batch_session *session;   /* NULL: the batch is a transaction of its own */
     struct batch_sql_pool *sql_pool; /* its SQL runs on a connection of this pool; may be NULL */
     uint64_t user;                   /* as in struct batch_sql_client */
 

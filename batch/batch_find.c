@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * batch/batch_find.c -- FIND, REVFIND and FINDCOUNT: the searches of kiln index search
- * on a partition.  docs/reference/wire.md describes them.
+ * batch/batch_find.c -- FIND, REVFIND and FINDCOUNT: the searches of kiln index search.
+ * docs/reference/wire.md describes them.
+ *
+ * A partition returns a page, which the client merges.  Without PAGE, the reply has the position
+ * that the command prints for a directory.
  */
 #include <jansson.h>
 #include <string.h>
@@ -24,6 +27,9 @@ struct find {
     void *scratch[VALUES_MAX];
     kiln_slice text; /* of a text search; otherwise its data is NULL */
     struct batch_list list;
+    struct ftk_span after; /* the position at which a list without PAGE begins; may be empty */
+    uint8_t position[KILN_INDEX_POSITION_MAX]; /* at which it has ended */
+    size_t position_size;
 };
 
 /* `string` is the text form of a value for this part, or NULL. */
@@ -128,7 +134,7 @@ row_reply(struct find *find, uint64_t id, kiln_container container, const kiln_i
     uint32_t count = values != NULL ? find->index.part_count : 0;
     ftk_status rc = FTK_OK;
 
-    resp_array(find->list.out, 2 + 2 * (uint64_t)count);
+    resp_array(find->list.out, 2 + 2 * (uint64_t)count + !find->list.paged);
     resp_integer(find->list.out, (int64_t)id);
     if (values == NULL) {
         FTK_TRY(kiln_record_get(step->txn, container, id, step->records[0]));
@@ -138,6 +144,8 @@ row_reply(struct find *find, uint64_t id, kiln_container container, const kiln_i
     }
     for (uint32_t i = 0; i < count; i++)
         FTK_TRY(value_reply(find, &values[i]));
+    if (!find->list.paged)
+        resp_integer(find->list.out, container);
 out:
     return rc;
 }
@@ -157,6 +165,8 @@ entries_list(struct find *find, bool reverse)
         kiln_index_cursor_open_range(find->step->txn, find->index.index, &find->range, &cursor));
     if (find->list.resumes)
         FTK_TRY(query_merging_entry_resume(cursor, find->list.after));
+    else if (find->after.size > 0)
+        FTK_TRY(kiln_index_cursor_resume(cursor, find->after.bytes, find->after.size));
     while (!batch__list_is_full(&find->list)) {
         FTK_TRY((reverse ? kiln_index_cursor_prev : kiln_index_cursor_next)(
             cursor, &id, &container, values, keys ? find->index.part_count : 0));
@@ -164,6 +174,8 @@ entries_list(struct find *find, bool reverse)
         FTK_TRY(query_merging_entry_key(cursor, &key));
         batch__list_add(&find->list, key);
     }
+    rc = kiln_index_cursor_position(cursor, find->position, sizeof(find->position),
+                                    &find->position_size);
 out:
     kiln_index_cursor_close(cursor);
     return rc;
@@ -173,11 +185,12 @@ out:
 static ftk_status
 matches_visit(struct find *find, uint64_t *count_inout)
 {
-    uint64_t ids[MATCHES_MAX], after = find->list.resumes ? partition_key_id(find->list.after) : 0;
+    uint64_t ids[MATCHES_MAX];
+    uint64_t after = partition_key_id(find->list.resumes ? find->list.after : find->after);
     size_t count = MATCHES_MAX;
-    uint8_t key[sizeof(uint64_t)];
     ftk_status rc = FTK_OK;
 
+    find->position_size = sizeof(after);
     while (count == MATCHES_MAX) {
         FTK_TRY(batch__stop_check(find->step));
         FTK_TRY(
@@ -186,7 +199,7 @@ matches_visit(struct find *find, uint64_t *count_inout)
             if (batch__list_is_full(&find->list))
                 goto out;
             FTK_TRY(row_reply(find, ids[i], find->index.container, NULL));
-            batch__list_add(&find->list, partition_id_key(ids[i], key));
+            batch__list_add(&find->list, partition_id_key(ids[i], find->position));
         }
         if (count_inout != NULL)
             *count_inout += count;
@@ -200,16 +213,24 @@ static ftk_status
 find_list(struct batch_step *step, bool reverse)
 {
     struct find find;
+    uint64_t limit = 0;
     ftk_status rc;
 
     FTK_TRY(find_open(step, &find));
-    if (step->page.rows == 0)
-        FTK_TRY(FTK_FAIL(FTK_INVALID, "the operation must follow PAGE"));
+    if (step->page.rows == 0) {
+        FTK_TRY(batch__number(step->arguments[2], "a limit", BATCH_LIMIT_MAX, &limit));
+        find.after = step->arguments[3];
+    }
     if (reverse && find.text.data != NULL)
         FTK_TRY(FTK_FAIL(FTK_INVALID, "a text search cannot be reversed"));
-    batch__list_open(step, 0, &find.list);
-    rc = batch__list_end(&find.list, find.text.data != NULL ? matches_visit(&find, NULL)
-                                                            : entries_list(&find, reverse));
+    batch__list_open(step, limit, &find.list);
+    rc = find.text.data != NULL ? matches_visit(&find, NULL) : entries_list(&find, reverse);
+    if (!find.list.paged) {
+        resp_array(step->out, 2);
+        resp_bulk(step->out, find.position,
+                  batch__list_is_full(&find.list) ? find.position_size : 0);
+    }
+    rc = batch__list_end(&find.list, rc);
 out:
     find_close(&find);
     return rc;

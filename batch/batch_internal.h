@@ -10,6 +10,11 @@
 /* Store a reply under the request id of `id`.  errors: FTK_STATE (it or a later one is used),
  * FTK_GAP (it is forgotten). */
 ftk_status batch__remember_first(const struct batch *id, kiln_txn *txn, struct ftk_buffer *reply);
+/* Run a checked batch in its session's transaction.  After an error, the reply is incomplete, and
+ * the transaction may have a part of the batch's changes. */
+ftk_status batch__run_inside(const struct batch *batch, kiln_db *db, kiln_txn *txn,
+                             struct resp_out out);
+
 #define BATCH_RULES "kiln.partition" /* the collection with a partition's schema and rules */
 
 #define BATCH_HOME_PREFIX "home"   /* there: of the keys of a home's decisions */
@@ -37,6 +42,8 @@ struct batch_parts {
 
 ftk_status batch__parts(struct batch_step *step, struct ftk_span text, struct batch_parts *parts);
 bool batch__is_reserved(const struct batch_step *step, const char *collection);
+/* errors: FTK_INVALID (it is reserved). */
+ftk_status batch__collection_check(const struct batch_step *step, const char *collection);
 
 /* batch_compress.c */
 ftk_status batch__compress_run(struct batch_step *step);

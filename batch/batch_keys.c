@@ -9,7 +9,10 @@
 
 #include "batch/batch_internal.h"
 #include "batch/batch_witness.h"
+#include "internal/kiln_frontend.h"
 #include "kiln_feed.h"
+
+enum { PIECE_BYTES = 4 << 20 }; /* of a large value */
 
 _Static_assert(KILN_COLLECTION_NAME_MAX == KILN_NAME_MAX, "batch__name checks both");
 
@@ -21,6 +24,14 @@ batch__is_reserved(const struct batch_step *step, const char *collection)
             (strcmp(collection, BATCH_RULES) == 0 || strcmp(collection, BATCH_CLAIMS) == 0));
 }
 
+ftk_status
+batch__collection_check(const struct batch_step *step, const char *collection)
+{
+    if (batch__is_reserved(step, collection))
+        return FTK_FAIL(FTK_INVALID, "the collection %.20s is reserved", collection);
+    return FTK_OK;
+}
+
 /* The first argument names it.  *coll_out is 0 if it does not exist. */
 static ftk_status
 collection_take(struct batch_step *step, uint32_t flags, kiln_coll *coll_out)
@@ -30,8 +41,7 @@ collection_take(struct batch_step *step, uint32_t flags, kiln_coll *coll_out)
 
     *coll_out = 0;
     FTK_TRY(batch__name(step->arguments[0], name));
-    if (batch__is_reserved(step, name))
-        FTK_TRY(FTK_FAIL(FTK_INVALID, "the collection %.20s is reserved", name));
+    FTK_TRY(batch__collection_check(step, name));
     if (flags == KILN_COLL_CREATE && step->rules.count > 0)
         rc = batch__partition_collection(step->txn, name, coll_out);
     else
@@ -377,6 +387,145 @@ run_drop(struct batch_step *step)
     return batch__number_reply(step, rc, &existed);
 }
 
+/* ---- only in a session ---- */
+
+static ftk_status
+run_clear(struct batch_step *step)
+{
+    kiln_coll coll;
+    ftk_status rc = collection_take(step, 0, &coll);
+
+    if (rc == FTK_OK && coll != 0)
+        rc = kiln_coll_clear(step->txn, coll);
+    return batch__ok_reply(step, rc);
+}
+
+static ftk_status
+run_rename(struct batch_step *step)
+{
+    char name[KILN_NAME_MAX + 1];
+    kiln_coll coll;
+    ftk_status rc;
+
+    FTK_TRY(collection_take(step, 0, &coll));
+    FTK_TRY(batch__name(step->arguments[1], name));
+    FTK_TRY(batch__collection_check(step, name));
+    rc = coll != 0 ? (ftk_status)kiln_coll_rename(step->txn, coll, name)
+                   : FTK_FAIL(FTK_NOTFOUND, "there is no such collection");
+out:
+    return batch__ok_reply(step, rc);
+}
+
+static ftk_status
+piece_reply(struct batch_step *step, kiln_coll coll, kiln_slice key, uint64_t offset)
+{
+    struct ftk_buffer *piece = &step->text;
+    uint64_t size;
+    ftk_status rc;
+
+    ftk_buffer_clear(piece);
+    (void)ftk_buffer_reserve(piece, PIECE_BYTES);
+    FTK_TRY(ftk_buffer_status(piece));
+    FTK_TRY(kiln_value_size(step->txn, coll, key.data, key.size, &size));
+    if (offset < size)
+        FTK_TRY(kiln_value_read(step->txn, coll, key.data, key.size, offset, piece->bytes,
+                                PIECE_BYTES, &piece->size));
+    resp_array(step->out, 3);
+    resp_bulk(step->out, key.data, key.size);
+    resp_integer(step->out, (int64_t)size);
+    resp_bulk(step->out, piece->bytes, piece->size);
+out:
+    return rc;
+}
+
+/* The range is followed by FIRST or LAST, and by an offset in the value of that key. */
+static ftk_status
+run_piece(struct batch_step *step)
+{
+    const bool is_last = batch__is_word(step->arguments[3], "LAST");
+    uint8_t copy[KILN_KEY_MAX];
+    kiln_cursor *cursor = NULL;
+    struct range range;
+    kiln_slice key;
+    int64_t offset;
+    ftk_status rc;
+
+    FTK_TRY(range_take(step, &range));
+    if (!batch__integer(step->arguments[4], &offset) || offset < 0)
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "an offset is a number from 0"));
+    if (range.coll == 0)
+        FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "the range has no key"));
+    FTK_TRY(kiln_cursor_open(step->txn, range.coll, 0, &cursor));
+    FTK_TRY(kiln_cursor_bounds(cursor, range.low, range.high));
+    FTK_TRY(is_last ? kiln_cursor_prev(cursor) : kiln_cursor_next(cursor));
+    FTK_TRY(kiln_cursor_item(cursor, &key, NULL));
+    key.data = memcpy(copy, key.data, key.size);
+    rc = piece_reply(step, range.coll, key, (uint64_t)offset);
+out:
+    kiln_cursor_close(cursor);
+    return rc;
+}
+
+static ftk_status
+run_upload(struct batch_step *step)
+{
+    const struct ftk_span piece = step->arguments[1];
+    kiln_temp **upload = &step->batch->session->upload;
+    ftk_status rc;
+
+    if (*upload == NULL)
+        FTK_TRY(kiln_temp_open(kiln_db_is_encrypted(step->db), upload));
+    if (batch__is_word(step->arguments[0], "FIRST"))
+        FTK_TRY(kiln_temp_truncate(*upload, 0));
+    if (kiln_temp_size(*upload) + piece.size > KILN_VALUE_MAX)
+        FTK_TRY(FTK_FAIL(FTK_TOOBIG, "a value has at most %u bytes", KILN_VALUE_MAX));
+    rc = kiln_temp_write(*upload, piece.bytes, piece.size, kiln_temp_size(*upload));
+out:
+    return batch__ok_reply(step, rc);
+}
+
+struct upload_reader {
+    struct batch_step *step;
+    uint64_t offset;
+    struct ftk_error error;
+};
+
+static int
+upload_read(void *context, void *buffer, size_t size)
+{
+    struct upload_reader *reader = context;
+    ftk_status rc = batch__stop_check(reader->step);
+
+    if (rc == FTK_OK)
+        rc = kiln_temp_read(reader->step->batch->session->upload, buffer, size, reader->offset);
+    if (rc != FTK_OK)
+        ftk_error_copy(&reader->error, rc);
+    reader->offset += size;
+    return rc != FTK_OK;
+}
+
+static ftk_status
+run_put_uploaded(struct batch_step *step)
+{
+    const struct ftk_span key = step->arguments[1];
+    kiln_temp **upload = &step->batch->session->upload;
+    struct upload_reader reader = {.step = step};
+    kiln_coll coll;
+    ftk_status rc;
+
+    if (*upload == NULL)
+        return FTK_FAIL(FTK_STATE, "no value has been uploaded");
+    FTK_TRY(collection_take(step, KILN_COLL_CREATE, &coll));
+    rc = kiln_value_write(step->txn, coll, key.bytes, key.size, kiln_temp_size(*upload),
+                          upload_read, &reader);
+    if (reader.error.status != FTK_OK)
+        rc = FTK_FAIL(reader.error.status, "%s", reader.error.text);
+out:
+    kiln_temp_close(*upload);
+    *upload = NULL;
+    return batch__ok_reply(step, rc);
+}
+
 const batch_runner batch__key_runners[BATCH_OPS] = {
     [BATCH_OP_KEYGET] = run_get,
     [BATCH_OP_KEYPUT] = run_put,
@@ -390,4 +539,9 @@ const batch_runner batch__key_runners[BATCH_OPS] = {
     [BATCH_OP_KEYCOUNT] = run_count,
     [BATCH_OP_KEYDELETERANGE] = run_delete_range,
     [BATCH_OP_DROPCOLLECTION] = run_drop,
+    [BATCH_OP_CLEARCOLLECTION] = run_clear,
+    [BATCH_OP_RENAMECOLLECTION] = run_rename,
+    [BATCH_OP_KEYPIECE] = run_piece,
+    [BATCH_OP_UPLOAD] = run_upload,
+    [BATCH_OP_KEYUPLOADED] = run_put_uploaded,
 };

@@ -4,10 +4,12 @@
 #include <string.h>
 #include <strings.h>
 
+#include "batch/batch_define.h"
 #include "batch/batch_expiry.h"
 #include "batch/batch_internal.h"
 #include "batch/batch_reserve.h"
 #include "batch/batch_stage.h"
+#include "batch/batch_stat.h"
 #include "batch/schema_fill.h"
 #include "batch/schema_lists.h"
 #include "engine/query/query_merging.h"
@@ -16,7 +18,7 @@
 #include "protocol/partitions/partition_schema.h"
 #include "protocol/resp/resp_parse.h"
 
-enum { TEXT_BYTES_FIRST = 1024 };
+enum { TEXT_BYTES_FIRST = 1024, HEADS_BYTES_MAX = 64 };
 
 /* ---- arguments and replies ---- */
 
@@ -115,6 +117,15 @@ batch__too_big(void)
     return FTK_FAIL(FTK_TOOBIG, "the reply of a batch is limited to %d bytes", BATCH_REPLY_MAX);
 }
 
+/* A session's reply travels in parts.  So its first record may exceed the usual limit. */
+static size_t
+reply_limit(const struct batch_step *step, bool is_first)
+{
+    const bool in_session = step->batch != NULL && step->batch->session != NULL;
+
+    return in_session && is_first ? BATCH_SESSION_REPLY_MAX : BATCH_REPLY_MAX;
+}
+
 ftk_status
 batch__record_reply(struct batch_step *step, uint64_t id, struct resp_out out)
 {
@@ -131,7 +142,7 @@ batch__record_reply(struct batch_step *step, uint64_t id, struct resp_out out)
         if ((text = (char *)ftk_buffer_reserve(&step->text, size + 1)) == NULL)
             return FTK_FAIL(FTK_NOMEM, "out of memory for a record");
         rc = kiln_record_to_json(step->txn, step->records[0], id, text, size + 1, &size);
-        if (used + size > BATCH_REPLY_MAX)
+        if (used + size > reply_limit(step, used <= HEADS_BYTES_MAX))
             return batch__too_big();
     } while (rc == FTK_TRUNCATED);
     if (rc == FTK_OK)
@@ -757,6 +768,11 @@ static const batch_runner record_runners[BATCH_OPS] = {
     [BATCH_OP_CLAIMS] = batch__claims_run,
     [BATCH_OP_CLAIM] = batch__claim_run,
     [BATCH_OP_BACKFILL] = batch__backfill_run,
+    [BATCH_OP_STAT] = batch__stat_run,
+    [BATCH_OP_DICTIONARY] = batch__dictionary_run,
+    [BATCH_OP_DEFAULTS] = batch__defaults_run,
+    [BATCH_OP_DEFINEINDEX] = batch__define_index_run,
+    [BATCH_OP_ALTER] = batch__alter_run,
     [BATCH_OP_TOKEN] = run_token,
     [BATCH_OP_AFTER] = run_after,
 };
@@ -778,6 +794,7 @@ ftk_status
 batch_operation_run(const struct batch_operation *operation, struct batch_step *step)
 {
     bool changes_record = operation->scope == BATCH_BY_ID && operation->writes;
+    const bool is_first = step->out.buffer->size <= HEADS_BYTES_MAX;
     char name[KILN_NAME_MAX + 1];
     ftk_status rc;
 
@@ -801,7 +818,7 @@ batch_operation_run(const struct batch_operation *operation, struct batch_step *
         FTK_TRY(batch__claims_note(step, step->id, true));
     if (operation->id == BATCH_OP_PATCH || operation->id == BATCH_OP_INCREMENT)
         FTK_TRY(batch_sql_id_check(step));
-    if (step->out.buffer->size > BATCH_REPLY_MAX)
+    if (step->out.buffer->size > reply_limit(step, is_first))
         rc = batch__too_big();
 out:
     return rc;

@@ -7,12 +7,14 @@
 #include "batch/batch_internal.h"
 #include "batch/batch_sql.h"
 #include "ftk/clock.h"
+#include "internal/kiln_frontend.h"
 #include "internal/kiln_sql_frontend.h"
+#include "protocol/partitions/partition_page.h"
 #include "protocol/resp/resp_parse.h"
 #include "sql/sql_reuse.h"
 
 enum { DATABASE, MODE, SETTINGS, LAST_ID, WAIT_MS, TEXT, VALUES };
-enum { RESULT_BYTES_MAX = 256 << 20 };
+enum { RESULT_BYTES_MAX = 256 << 20, WORDS_MAX = 1 << 20 };
 
 _Static_assert(VALUES + 1 == BATCH_SQL_REQUEST_WORDS, "the words of a request");
 
@@ -55,6 +57,12 @@ batch_sql_request_read(const struct ftk_span words[BATCH_SQL_REQUEST_WORDS],
                                               .text = words[TEXT],
                                               .values = words[VALUES]};
     return FTK_OK;
+}
+
+bool
+batch_sql_request_has_batch(const struct batch_sql_request *request)
+{
+    return batch__is_word(request->text, BATCH_SQL_OPERATIONS);
 }
 
 /* ---- a commit with a request id ---- */
@@ -266,6 +274,81 @@ statement_run(struct run *run)
                                  "delete data or add disk space");
 }
 
+/* ---- a batch ---- */
+
+/* `words` gets spans into the request.  `error` is scratch. */
+static ftk_status
+batch_read(struct ftk_span values, struct ftk_buffer *words, struct ftk_buffer *error,
+           struct batch *batch)
+{
+    struct ftk_reader reader = {.left = values};
+    ftk_status rc;
+
+    while (reader.left.size > 0) {
+        const kiln_datum word = partition_datum_get(&reader);
+
+        if (reader.failed || word.type != KILN_BYTES || batch->count == WORDS_MAX)
+            return FTK_FAIL(FTK_INVALID, "a batch has up to %d words of bytes", WORDS_MAX);
+        ftk_buffer_add(words, &(struct ftk_span){word.data, word.size}, sizeof(struct ftk_span));
+        batch->count++;
+    }
+    FTK_TRY(ftk_buffer_status(words));
+    batch->arguments = (const void *)words->bytes;
+    if (batch_check(batch, (struct resp_out){error, true}))
+        goto out;
+    FTK_TRY(ftk_buffer_status(error));
+    rc = FTK_FAIL(FTK_INVALID, "%.*s", (int)(error->size - strlen("-\r\n")), error->bytes + 1);
+out:
+    return rc;
+}
+
+static void
+rows_emit(struct batch_sql_session *session)
+{
+    if (session->rows.size < BATCH_SQL_PART_BYTES || session->rows.failed)
+        return;
+    session->emit(session->context, ftk_buffer_span(&session->rows));
+    session->has_emitted = true;
+    ftk_buffer_release(&session->rows);
+}
+
+/* The result is one row, which has the reply of each operation. */
+static ftk_status
+batch_take(struct run *run)
+{
+    struct batch_sql_session *session = run->session;
+    kiln_sql *sql = session->connection->sql;
+    struct batch batch = {.session = &session->batches,
+                          .sql_pool = session->client.pool,
+                          .user = session->client.user,
+                          .revoked = session->canceled,
+                          .full = session->full};
+    struct ftk_buffer words = {0};
+    kiln_txn *txn;
+    ftk_status rc;
+
+    FTK_TRY(batch_read(run->request->values, &words, &session->rows, &batch));
+    if ((rc = sql_txn_borrow(sql, batch.writes, &txn)) != FTK_OK)
+        FTK_TRY(FTK_FAIL(rc, "%s", kiln_sql_error(sql)));
+    session->batches.sql = sql;
+    locks_set(session, session->locks || batch.writes);
+    rc = batch__run_inside(&batch, session->client.db, txn,
+                           (struct resp_out){&session->rows, run->request->resp3});
+    FTK_TRY(sql_txn_return(sql, batch.writes, rc));
+    run->row_count = 1;
+    rows_emit(session);
+out:
+    ftk_buffer_release(&words);
+    return rc;
+}
+
+static void
+batches_end(struct batch_sql_session *session)
+{
+    kiln_temp_close(session->batches.upload);
+    session->batches = (struct batch_session){0};
+}
+
 static ftk_status
 statement_route(struct run *run)
 {
@@ -279,7 +362,7 @@ statement_route(struct run *run)
     if (route == BATCH_SQL_LOCKED)
         locks_set(session, true);
     if (route != BATCH_SQL_ANSWERED)
-        return statement_run(run);
+        return batch_sql_request_has_batch(run->request) ? batch_take(run) : statement_run(run);
     run->row_count = run->answer.row_count;
     run->changes = run->answer.changes;
     for (; rc == FTK_OK && rows.left.size >= BATCH_SQL_PART_BYTES; session->has_emitted = true)
@@ -384,6 +467,7 @@ batch_sql_session_run(struct batch_sql_session *session, const struct batch_sql_
         ftk_buffer_clear(&session->rows);
     batch_sql_finish(session->connection, run.statement, rc, kept_bytes(&run));
     if (session->connection != NULL && !kiln_sql_in_transaction(session->connection->sql)) {
+        batches_end(session);
         batch_sql_disconnect(session->connection);
         session->connection = NULL;
     }
@@ -396,6 +480,7 @@ void
 batch_sql_session_end(struct batch_sql_session *session)
 {
     locks_set(session, false);
+    batches_end(session);
     batch_sql_disconnect(session->connection);
     session->connection = NULL;
     ftk_buffer_release(&session->head);

@@ -6,6 +6,9 @@
  * request, and has a connection (batch_sql_connection.h) only during a request or a transaction.
  * The client keeps what outlasts a transaction, and sends it with each request.
  *
+ * Inside a transaction, a request may have a batch of operations instead of a statement.  If that
+ * batch fails, the client must roll back, because a part of it may have run.
+ *
  * A commit that changes something stores its reply under its request's id, as a batch does.  It
  * fails if that id is used, because the client may have concluded from a fence that it never ran.
  */
@@ -14,6 +17,7 @@
 
 #include <stdatomic.h>
 
+#include "batch/batch.h"
 #include "batch/batch_sql_concurrent.h"
 #include "batch/batch_sql_connection.h"
 
@@ -39,6 +43,9 @@ struct batch_sql_request {
 ftk_status batch_sql_request_read(const struct ftk_span words[BATCH_SQL_REQUEST_WORDS],
                                   struct batch_sql_request *request_out);
 
+/* Does it have a batch instead of a statement? */
+bool batch_sql_request_has_batch(const struct batch_sql_request *request);
+
 /* Set the first members; the others start as zero. */
 struct batch_sql_session {
     struct batch_sql_client client;
@@ -58,6 +65,7 @@ struct batch_sql_session {
     struct batch_sql_connection *connection; /* between requests: NULL, or it has a transaction */
     bool writes;                             /* that transaction may write */
     bool locks; /* it has the writer lock or waits for it, and has not begun to commit */
+    struct batch_session batches; /* its `sql` is set once the transaction has run a batch */
 
     /* The last reply is `head`, the emitted parts and `rows`.  If it has failed, it is `head`. */
     struct ftk_buffer head, rows;

@@ -123,16 +123,22 @@ out:
 }
 
 void
+client_batch_add(kiln_client_batch *batch, const struct ftk_span *words, size_t count)
+{
+    client__enter();
+    for (size_t n = 0; n < count; n++)
+        word_add(batch, words[n].bytes, words[n].size);
+    (void)added(batch, FTK_OK);
+}
+
+void
 client_batch_sql_schema(kiln_client_batch *batch, const char *action, struct ftk_span container,
                         struct ftk_span key, struct ftk_span value)
 {
     const struct ftk_span words[] = {client__text("SQLSCHEMA"), client__text(action), container,
                                      key, value};
 
-    client__enter();
-    for (size_t n = 0; n < sizeof(words) / sizeof(words[0]); n++)
-        word_add(batch, words[n].bytes, words[n].size);
-    (void)added(batch, FTK_OK);
+    client_batch_add(batch, words, sizeof(words) / sizeof(words[0]));
 }
 
 static kiln_slice

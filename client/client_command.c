@@ -75,6 +75,36 @@ out:
     return rc;
 }
 
+ftk_status
+client_session_batch(kiln_client_session *session, const kiln_client_batch *batch,
+                     kiln_reply **reply_out)
+{
+    const struct ftk_span *words;
+    const kiln_reply *rows;
+    kiln_reply *result = NULL;
+    kiln_item *items = NULL;
+    size_t count;
+    ftk_status rc;
+
+    *reply_out = NULL;
+    FTK_TRY(client__batch_words(batch, &words, &count));
+    FTK_TRY(FTK_NEW_ARRAY(&items, count + 1));
+    for (size_t n = 0; n < count; n++)
+        items[n] = (kiln_item){.type = KILN_BYTES, .data = {words[n].bytes, words[n].size}};
+    FTK_TRY(kiln_client_session_sql(session, BATCH_SQL_OPERATIONS, items, count, &result));
+    rows = client_reply_find(result, "rows");
+    if (rows == NULL || rows->count != 1) /* it has taken the text for a comment */
+        FTK_TRY(FTK_FAIL(FTK_VERSION, "the leader runs kiln 0.4.0; use the kiln program of that "
+                                      "release until the nodes are upgraded"));
+    *result = rows->elements[0]; /* the whole tree is one allocation */
+    *reply_out = result;
+    result = NULL;
+out:
+    kiln_client_reply_free(result);
+    ftk_free(items);
+    return rc;
+}
+
 /* Free *items_out also after an error. */
 static ftk_status
 items_bind(const char *text, const struct client_binder *binder, kiln_item **items_out,

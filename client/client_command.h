@@ -22,6 +22,18 @@ ftk_status client_parts_send(kiln_client *client, const kiln_client_call *option
 ftk_status client_fields_fetch(kiln_client *client, const kiln_client_call *options,
                                const char *container, struct ftk_buffer *fields);
 
+/* Add one operation, which may be an internal one.  An error is returned when the batch runs. */
+void client_batch_add(kiln_client_batch *batch, const struct ftk_span *words, size_t count);
+/*
+ * Run a batch in the open transaction of a session on a database without partitions.  It has up to
+ * 16 MiB.  *reply_out is as for kiln_client_transact, or NULL after an error.
+ *
+ * A batch that fails may have changed the transaction, so roll back, at least to a savepoint.  The
+ * errors are those of kiln_client_session_sql, and FTK_VERSION if the leader runs 0.4.0.
+ */
+ftk_status client_session_batch(kiln_client_session *session, const kiln_client_batch *batch,
+                                kiln_reply **reply_out);
+
 /* Add the internal operation SQLSCHEMA (docs/reference/wire.md).  Only client_schema_send runs that
  * batch. */
 void client_batch_sql_schema(kiln_client_batch *batch, const char *action,

@@ -25,12 +25,16 @@ enum { /* batch_operation.flags */
        BATCH_CONTAINER = 4, /* the first argument names a container */
        BATCH_ID = 8,        /* the second is the id of a record */
        BATCH_LAST = 16,     /* a step of two-phase commit, which ends its batch */
+       BATCH_SESSION = 32,  /* it runs only in a session's transaction */
        BATCH_REMOVES = BATCH_WRITES | BATCH_FREES,
        BATCH_RECORD = BATCH_CONTAINER | BATCH_ID,
 };
 
 /* The text of KILN.SQL may begin with this comment, which has its time limit in milliseconds. */
 #define BATCH_SQL_WITHIN "/*within "
+
+/* A KILN.SESSION with this text has the words of a batch as its values. */
+#define BATCH_SQL_OPERATIONS "/*operations*/"
 
 enum { BATCH_ARITY_MAX = 6 };
 
@@ -108,7 +112,17 @@ enum { BATCH_ARITY_MAX = 6 };
     X(PAGE, 3, CLIENT, 0)                                                                          \
     X(SQLSCHEMA, 4, CLIENT, BATCH_WRITES)                                                          \
     X(SQLTABLE, 3, CLIENT, 0)                                                                      \
-    X(SQLPAGE, 6, CLIENT, 0)
+    X(SQLPAGE, 6, CLIENT, 0)                                                                       \
+    X(STAT, 3, CLIENT, BATCH_SESSION)                                                              \
+    X(DICTIONARY, 1, CLIENT, BATCH_SESSION)                                                        \
+    X(DEFAULTS, 2, CLIENT, BATCH_SESSION | BATCH_WRITES | BATCH_CONTAINER)                         \
+    X(DEFINEINDEX, 2, CLIENT, BATCH_SESSION | BATCH_WRITES)                                        \
+    X(ALTER, 3, CLIENT, BATCH_SESSION | BATCH_REMOVES)                                             \
+    X(CLEARCOLLECTION, 1, CLIENT, BATCH_SESSION | BATCH_REMOVES)                                   \
+    X(RENAMECOLLECTION, 2, CLIENT, BATCH_SESSION | BATCH_REMOVES)                                  \
+    X(KEYPIECE, 5, CLIENT, BATCH_SESSION)                                                          \
+    X(UPLOAD, 2, CLIENT, BATCH_SESSION | BATCH_WRITES)                                             \
+    X(KEYUPLOADED, 2, CLIENT, BATCH_SESSION | BATCH_WRITES)
 
 #define BATCH_OPERATION_ID(name, arity, scope, flags) BATCH_OP_##name,
 enum batch_operation_id { BATCH_OPERATIONS(BATCH_OPERATION_ID) BATCH_OPS };

@@ -28,4 +28,15 @@ kiln_status sql_reuse_refresh(kiln_sql *sql);
 void sql_commit_divert(kiln_sql *sql, kiln_status (*commit)(void *context, kiln_txn *txn),
                        void *context);
 
+/*
+ * Borrow the kiln transaction of an open BEGIN or SAVEPOINT, between two statements.  With `writes`
+ * it takes the writer lock, and SQL's savepoints cover the caller's changes.  The borrow ends with
+ * sql_txn_return.  errors: KILN_STATE (no transaction is open), and those of a statement.
+ */
+kiln_status sql_txn_borrow(kiln_sql *sql, bool writes, kiln_txn **txn_out);
+/* `status` is the outcome of the caller's work.  Unless that is a change that the commit will
+ * confirm, this waits until the commits that it has read are durable.  It returns `status` or its own
+ * error. */
+kiln_status sql_txn_return(kiln_sql *sql, bool has_written, kiln_status status);
+
 #endif

@@ -542,7 +542,9 @@ client_sql_route(struct batch_sql_session *session, const struct batch_sql_reque
         verb = sql_token_after(verb);
     result->bytes_max = WORKSPACE_RESULT_BYTES_MAX;
     result->is_resp2 = !request->resp3;
-    if (is_open && *session->full && sql_statement_adds(text)) {
+    if (is_open && batch_sql_request_has_batch(request)) {
+        *status_out = FTK_FAIL(FTK_STATE, "a concurrent transaction takes only SQL");
+    } else if (is_open && *session->full && sql_statement_adds(text)) {
         *status_out = FTK_FAIL(FTK_NOSPACE, BATCH_NO_ROOM);
     } else if (is_open) {
         txn->call = (struct client_call){.deadline_ms = client__now_ms() + request->wait_ms,

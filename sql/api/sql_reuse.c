@@ -2,7 +2,7 @@
 /* sql/api/sql_reuse.c -- see sql_reuse.h. */
 #include "sql/sql_reuse.h"
 
-#include "sql/sql_schema_internal.h"
+#include "sql/sql_write_internal.h"
 
 bool
 sql_is_reusable(const kiln_sql *sql)
@@ -45,4 +45,35 @@ sql_commit_divert(kiln_sql *sql, kiln_status (*commit)(void *context, kiln_txn *
 {
     sql->commit = commit;
     sql->commit_context = context;
+}
+
+kiln_status
+sql_txn_borrow(kiln_sql *sql, bool writes, kiln_txn **txn_out)
+{
+    kiln_status rc;
+
+    *txn_out = NULL;
+    if (!kiln_sql_in_transaction(sql) || sql->doomed)
+        return sql_fail(sql, KILN_STATE, "no transaction is open");
+    SQL_TRY(sql_join(sql));
+    SQL_TRY(writes ? sql_writer_begin(sql) : sql_read(sql));
+    sql->pinned = true;
+    SQL_TRY(sql_read_note(sql, 0));
+    if (writes)
+        SQL_TRY(sql_before_write(sql));
+    SQL_TRY(sql_sequence_save(sql));
+    *txn_out = sql->txn;
+out:
+    return rc;
+}
+
+kiln_status
+sql_txn_return(kiln_sql *sql, bool has_written, kiln_status status)
+{
+    SQL_ASSERT(sql->txn != NULL && sql->joined);
+    if (has_written) { /* the caller may have changed anything */
+        sql->defined = true;
+        sql->epoch++;
+    }
+    return has_written && status == KILN_OK ? status : sql_confirm(sql, status);
 }

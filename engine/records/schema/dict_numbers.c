@@ -2,6 +2,7 @@
 /* engine/records/schema/dict_numbers.c -- see dict_numbers.h. */
 #include "engine/records/schema/dict_numbers.h"
 
+#include "engine/records/codec/expiry_format.h"
 #include "engine/records/store/records_state.h"
 #include "ftk/bytes.h"
 
@@ -17,37 +18,108 @@ dict_number_next_set(kiln_txn *txn, enum dict_numbered kind, uint32_t number)
     return extension_change_answer(txn, rc);
 }
 
-/* With `creates`, the row of a container or an index gets its empty collection. */
-static ftk_status
-rows_copy(kiln_txn *from, kiln_txn *to, const char *name, bool creates)
+/* A copied row is the number of its collection (1 byte), its key and its value.  Each of those two
+ * is a varint with its size, and its bytes. */
+enum { OF_DICTIONARY, OF_TASKS, OF_EXPIRY, COLLECTIONS };
+static const char *const collections[] = {DICT_COLLECTION, TASK_COLLECTION, EXPIRY_COLLECTION};
+
+/* A writer needs the task of an index that is not ready, and no other. */
+static bool
+is_wanted(int collection, kiln_slice key, enum dict_rows rows)
 {
+    const uint8_t *kind = key.data;
+
+    if (collection == OF_EXPIRY)
+        return rows == DICT_ROWS_ALL;
+    if (collection == OF_TASKS)
+        return rows != DICT_ROWS_FIELDS && *kind == TASK_KIND_BUILD;
+    if (*kind == DICT_KIND_TRAITS && key.size == 5 && (ftk_get_be32(kind + 1) & DICT_INFERRED_BIT))
+        return true;
+    return rows != DICT_ROWS_FIELDS || (*kind != DICT_KIND_INDEX && *kind != DICT_KIND_TRAITS);
+}
+
+static ftk_status
+collection_write(kiln_txn *txn, int collection, enum dict_rows rows, struct ftk_buffer *bytes)
+{
+    const char *name = collections[collection];
     kiln_cursor *cursor = NULL;
     kiln_slice key, row;
     kiln_coll coll;
     ftk_status rc;
 
-    FTK_TRY(coll_open_internal(from, name, strlen(name), 0, &coll));
-    FTK_TRY(kiln_cursor_open(from, coll, 0, &cursor));
-    FTK_TRY(coll_open_internal(to, name, strlen(name), KILN_COLL_CREATE, &coll));
+    FTK_TRY(coll_open_internal(txn, name, strlen(name), 0, &coll));
+    FTK_TRY(kiln_cursor_open(txn, coll, 0, &cursor));
     for (rc = kiln_cursor_first(cursor); rc == FTK_OK; rc = kiln_cursor_next(cursor)) {
         FTK_TRY(kiln_cursor_item(cursor, &key, &row));
-        const uint8_t *kind = key.data;
-
-        FTK_TRY(extension_put(to, coll, key, row, KILN_PUT_REPLACE));
-        if (creates && key.size == 5 && (*kind == DICT_KIND_CONTAINER || *kind == DICT_KIND_INDEX))
-            FTK_TRY(dict_coll_open(to, *kind == DICT_KIND_INDEX ? 'i' : 'c', ftk_get_be32(kind + 1),
-                                   KILN_COLL_CREATE, &(kiln_coll){0}));
+        if (!is_wanted(collection, key, rows))
+            continue;
+        ftk_buffer_u8(bytes, (uint8_t)collection);
+        ftk_buffer_varint(bytes, key.size);
+        ftk_buffer_add(bytes, key.data, key.size);
+        ftk_buffer_varint(bytes, row.size);
+        ftk_buffer_add(bytes, row.data, row.size);
     }
 out:
     kiln_cursor_close(cursor);
     return rc == FTK_NOTFOUND ? FTK_OK : rc;
 }
 
-/* A writer needs the task of an index that is not ready. */
+kiln_status
+dict_rows_write(kiln_txn *txn, enum dict_rows rows, struct ftk_buffer *bytes)
+{
+    ftk_status rc = FTK_OK;
+
+    for (int collection = 0; collection < COLLECTIONS && rc == FTK_OK; collection++)
+        rc = collection_write(txn, collection, rows, bytes);
+    return rc != FTK_OK ? rc : ftk_buffer_status(bytes);
+}
+
+/* The row of a container or an index gets its empty collection. */
+static ftk_status
+row_store(kiln_txn *txn, int collection, struct ftk_span key, struct ftk_span row)
+{
+    const char *name = collections[collection];
+    kiln_coll coll;
+    ftk_status rc;
+
+    FTK_TRY(coll_open_internal(txn, name, strlen(name), KILN_COLL_CREATE, &coll));
+    FTK_TRY(extension_put(txn, coll, (kiln_slice){key.bytes, key.size},
+                          (kiln_slice){row.bytes, row.size}, KILN_PUT_REPLACE));
+    if (collection != OF_DICTIONARY || key.size != 5)
+        goto out;
+    if (key.bytes[0] == DICT_KIND_CONTAINER || key.bytes[0] == DICT_KIND_INDEX)
+        rc = dict_coll_open(txn, key.bytes[0] == DICT_KIND_INDEX ? 'i' : 'c',
+                            ftk_get_be32(key.bytes + 1), KILN_COLL_CREATE, &coll);
+out:
+    return rc;
+}
+
+kiln_status
+dict_rows_store(kiln_txn *txn, struct ftk_span bytes)
+{
+    struct ftk_reader reader = {.left = bytes};
+    ftk_status rc = FTK_OK;
+
+    while (reader.left.size > 0 && rc == FTK_OK) {
+        const int collection = ftk_reader_u8(&reader);
+        const struct ftk_span key = ftk_reader_span(&reader, ftk_reader_varint(&reader));
+        const struct ftk_span row = ftk_reader_span(&reader, ftk_reader_varint(&reader));
+
+        if (reader.failed || collection >= COLLECTIONS)
+            return FTK_FAIL(FTK_INVALID, "the copy of the dictionary is malformed");
+        rc = row_store(txn, collection, key, row);
+    }
+    return rc;
+}
+
 kiln_status
 dict_rows_copy(kiln_txn *from, kiln_txn *to)
 {
-    const ftk_status rc = rows_copy(from, to, DICT_COLLECTION, true);
+    struct ftk_buffer bytes = {0};
+    ftk_status rc = dict_rows_write(from, DICT_ROWS_INDEXES, &bytes);
 
-    return rc != FTK_OK ? rc : rows_copy(from, to, TASK_COLLECTION, false);
+    if (rc == FTK_OK)
+        rc = dict_rows_store(to, ftk_buffer_span(&bytes));
+    ftk_buffer_release(&bytes);
+    return rc;
 }

@@ -3,6 +3,7 @@
 #ifndef ENGINE_DICT_NUMBERS_H
 #define ENGINE_DICT_NUMBERS_H
 
+#include "ftk/buffer.h"
 #include "kiln.h"
 
 enum dict_numbered { DICT_NUMBERED_FIELD, DICT_NUMBERED_CONTAINER, DICT_NUMBERED_INDEX };
@@ -14,7 +15,20 @@ enum dict_numbered { DICT_NUMBERED_FIELD, DICT_NUMBERED_CONTAINER, DICT_NUMBERED
  * leave more than 65,536 field numbers unused.
  */
 kiln_status dict_number_next_set(kiln_txn *txn, enum dict_numbered kind, uint32_t number);
-/* Give a new database the dictionary that `from` sees.  Commit `to` before it uses records. */
+
+/* Each includes the previous one. */
+enum dict_rows {
+    DICT_ROWS_FIELDS,  /* with the containers */
+    DICT_ROWS_INDEXES, /* with the progress of their builds */
+    DICT_ROWS_ALL,     /* with the settings of expiry */
+};
+
+/* Append the stored rows of the dictionary, for dict_rows_store. */
+kiln_status dict_rows_write(kiln_txn *txn, enum dict_rows rows, struct ftk_buffer *bytes);
+/* Give a new database that dictionary.  Commit the transaction before it uses records.
+ * errors: KILN_INVALID (the bytes are malformed), and those of a write. */
+kiln_status dict_rows_store(kiln_txn *txn, struct ftk_span bytes);
+/* Both, with DICT_ROWS_INDEXES. */
 kiln_status dict_rows_copy(kiln_txn *from, kiln_txn *to);
 
 #endif
