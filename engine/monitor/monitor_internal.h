@@ -124,7 +124,6 @@ struct monitor {
     struct ftk_identity listener_identity;
     bool listener_named;       /* it has not removed the name */
     bool on_demand;            /* see monitor_listener.c */
-    bool keeps_name;           /* its rule 3 */
     bool refuses, refusal_told; /* it could not create the socket since the last look */
     struct ftk_socket *wakeup; /* NULL: none */
     uint64_t accept_ns; /* not before: it has failed */

@@ -19,12 +19,8 @@
  * 2. A dormant owner answers without taking the database's locks.  So one that has just been
  *    displaced may race with its successor for the name.  The client keeps its mark until it has
  *    connected, and the successor checks the name at each run, so a lost name is created again.
- * 3. A client of release 0.2.0 sets no mark.  With KILN_SOCKET=always in its environment, the owner
- *    acts as if a client were always waiting.
  */
 #include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 
 #include "engine/monitor/monitor_internal.h"
 #include "ftk/rights.h"
@@ -103,10 +99,8 @@ out:
 void
 monitor__listener_begin(struct monitor *monitor)
 {
-    const char *wish = secure_getenv("KILN_SOCKET");
     char name[WAKEUP_NAME_BYTES];
 
-    monitor->keeps_name = wish != NULL && strcmp(wish, "always") == 0;
     monitor->on_demand = monitor->db->tenure != NULL && monitor->page_file != NULL &&
                          ftk_file_mark(monitor->page_file, STATUS_MARK_ON_DEMAND, true) == FTK_OK;
     if (!monitor->on_demand) {
@@ -115,15 +109,12 @@ monitor__listener_begin(struct monitor *monitor)
     }
     monitor__wakeup_name(monitor->page_file, name);
     (void)ftk_socket_listen_abstract(name, &monitor->wakeup); /* rule 1 */
-    if (monitor->keeps_name)
-        (void)listener_open(monitor);
 }
 
 static bool
 is_awaited(const struct monitor *monitor)
 {
-    return monitor->keeps_name ||
-           ftk_file_is_marked(monitor->page_file, STATUS_MARK_WAITING, STATUS_MARK_WAITING);
+    return ftk_file_is_marked(monitor->page_file, STATUS_MARK_WAITING, STATUS_MARK_WAITING);
 }
 
 /* Without its mark the clients stop waiting. */

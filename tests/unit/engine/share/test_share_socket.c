@@ -115,48 +115,6 @@ the_mark_alone_brings_the_socket(void)
     MUST(kiln_close(db));
 }
 
-/* As a client of release 0.2.0 does. */
-static bool
-connects_without_a_mark(kiln_db *db)
-{
-    struct ftk_socket *socket;
-    const ftk_status rc = ftk_socket_connect(db->dir, CONTROL_FILE, &socket);
-
-    ftk_socket_close(socket);
-    return rc == FTK_OK;
-}
-
-static void
-lasting_socket_body(void)
-{
-    kiln_db *first, *second;
-    kiln_owner *client;
-
-    INSIST(setenv("KILN_SOCKET", "always", 1) == 0);
-    first = open_with(KILN_SHARED | KILN_CREATE);
-    second = open_with(KILN_SHARED);
-    client = client_open(PATIENCE_MS);
-    STORE(first, 1, 1);
-    INSIST(connects_without_a_mark(first));
-    AWAIT(is_dormant(first));
-    INSIST(client_load(client, 1) == 1 && connects_without_a_mark(first));
-    displace(second);
-    STORE(second, 1, 2);
-    MUST(kiln_close(first));
-    AWAIT(connects_without_a_mark(second));
-    INSIST(client_load(client, 1) == 2);
-    kiln_owner_close(client);
-    MUST(kiln_close(second));
-    INSIST(!file_exists(CONTROL_FILE));
-}
-
-static void
-the_environment_can_ask_for_a_lasting_socket(void)
-{
-    socket_case_begin(OWNERSHIP_NORMAL);
-    child_join(child_start(lasting_socket_body));
-}
-
 static void
 a_stopped_owner_that_is_dormant_counts_as_none(void)
 {
@@ -241,7 +199,6 @@ a_displaced_owner_does_not_answer(void)
 TEST_MAIN("share_socket", TEST(a_killed_owner_leaves_no_socket),
           TEST(a_dormant_owner_answers_reads_without_its_locks),
           TEST(the_mark_alone_brings_the_socket),
-          TEST(the_environment_can_ask_for_a_lasting_socket),
           TEST(a_stopped_owner_that_is_dormant_counts_as_none),
           TEST(a_stopped_owner_that_is_active_times_out),
           TEST(a_displaced_owner_leaves_its_successor_alone),
