@@ -58,8 +58,6 @@ compression_write(struct export *export, kiln_coll coll, kiln_container containe
     kiln_compression_info info = KILN_COMPRESSION_INFO_INIT;
     ftk_status rc;
 
-    if (export->frames.version < EXPORT_VERSION_COMPRESSION)
-        return FTK_OK;
     rc = coll != 0 ? kiln_coll_compression(export->txn, coll, KILN_MEASURE_NONE, &info)
                    : kiln_container_compression(export->txn, container, KILN_MEASURE_NONE, &info);
     number_write(export, info.enabled);
@@ -136,7 +134,7 @@ fields_write(struct export *export, kiln_container container)
 
     while (end < export->field_count && export->field_order[end] >> 32 == container)
         end++;
-    if (container != 0 && export->frames.version >= EXPORT_VERSION_LOCAL_FIELDS)
+    if (container != 0)
         number_write(export, end - export->fields_written);
     while (export->fields_written < end) {
         kiln_field field = (kiln_field) export->field_order[export->fields_written++];
@@ -148,8 +146,6 @@ fields_write(struct export *export, kiln_container container)
         export->field_is_any[export->fields_written] = info.type == KILN_ANY;
         FTK_TRY(kiln_column_describe(export->txn, 0, field, &column));
         info.flags |= (column.flags & KILN_COLUMN_DECLARED) == 0 ? KILN_FIELD_INFERRED : 0;
-        if (export->frames.version < EXPORT_VERSION_ANY)
-            info.flags = 0;
         number_write(export,
                      column.base | (column.base != info.type ? EXPORT_FIELD_NARROW : 0) |
                          ((info.flags & KILN_FIELD_COMPUTED) != 0 ? EXPORT_FIELD_COMPUTED : 0) |
@@ -264,8 +260,7 @@ item_write(const struct export *export, const kiln_item *item, struct ftk_buffer
 
     if (to == NULL)
         return;
-    FTK_ASSERT(!mark || export->frames.version >= EXPORT_VERSION_ANY);
-    to = ftk_varint_put(to, export->frames.version < EXPORT_VERSION_ANY ? place : 2 * place + mark);
+    to = ftk_varint_put(to, 2 * place + mark);
     if (mark || export->field_is_any[place])
         *to++ = (uint8_t)(mark ? item->integer : item->type);
     switch ((int)item->type) {
@@ -415,8 +410,7 @@ container_write(struct export *export, kiln_container container)
     entry_begin(export, EXPORT_CONTAINER, info.name);
     FTK_TRY(compression_write(export, 0, container));
     FTK_TRY(fields_write(export, container));
-    if (export->frames.version >= EXPORT_VERSION_COLUMNS)
-        FTK_TRY(columns_write(export, container));
+    FTK_TRY(columns_write(export, container));
     number_write(export, id);
     export->versions = (info.flags & KILN_CONTAINER_VERSIONS) != 0;
     number_write(export, export->versions);
@@ -515,15 +509,6 @@ record_feed_write(struct export *export, kiln_container container)
     return rc != FTK_OK ? rc : feed_write(export, container, 0, name);
 }
 
-static int
-transforms_note(void *version, const kiln_index_info *info)
-{
-    for (uint32_t i = 0; i < info->part_count; i++)
-        if ((info->parts[i].flags & KILN_TRANSFORM_MASK) != 0)
-            *(uint32_t *)version = EXPORT_VERSION_TRANSFORMS;
-    return 0;
-}
-
 static ftk_status
 container_count(struct export *export, kiln_container container)
 {
@@ -567,11 +552,7 @@ utils_export_write(kiln_txn *txn, FILE *out, struct utils_progress *progress, ki
                    size_t threads)
 {
     struct export export = {.txn = txn, .progress = progress};
-    kiln_compression_info compression = KILN_COMPRESSION_INFO_INIT;
-    kiln_expiry_info expiry = KILN_EXPIRY_INFO_INIT;
     kiln_feed_info feed = KILN_FEED_INFO_INIT;
-    uint32_t version, format;
-    bool has_local;
     ftk_status rc;
 
     export.spans = (struct utils_spans){db, threads, record_write, records_take, &export};
@@ -580,18 +561,8 @@ utils_export_write(kiln_txn *txn, FILE *out, struct utils_progress *progress, ki
     FTK_TRY(numbers_visit(&export, &export.numbers.containers, container_count));
     export.total += export.numbers.indexes.size / sizeof(uint64_t);
     FTK_TRY(fields_arrange(&export));
-    has_local = export.field_count > 0 && export.field_order[export.field_count - 1] >> 32 != 0;
-    version = has_local ? EXPORT_VERSION_LOCAL_FIELDS : EXPORT_VERSION_FIRST;
-    FTK_TRY(kiln_index_each(txn, transforms_note, &version));
-    FTK_TRY(kiln_dictionary_format(txn, &format, NULL));
-    version = format > 1 ? EXPORT_VERSION_ANY : version;
-    FTK_TRY(kiln_coll_compression(txn, 0, KILN_MEASURE_NONE, &compression));
-    version = compression.enabled ? EXPORT_VERSION_COMPRESSION : version;
-    FTK_TRY(kiln_container_expiry(txn, 0, &expiry));
     FTK_TRY(kiln_feed_describe(txn, 0, 0, &feed));
-    version = expiry.containers > 0 || feed.sources > 0 ? EXPORT_VERSION_SETTINGS : version;
-    version = format > 3 ? EXPORT_VERSION_COLUMNS : version;
-    utils_frames_write_begin(&export.frames, out, version);
+    utils_frames_write_begin(&export.frames, out, EXPORT_VERSION);
     number_write(&export, export.total);
     FTK_TRY(export.frames.status);
     FTK_TRY(fields_write(&export, 0));

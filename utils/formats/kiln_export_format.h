@@ -91,7 +91,7 @@
 #define EXPORT_VERSION_COMPRESSION 5u
 #define EXPORT_VERSION_SETTINGS 6u
 #define EXPORT_VERSION_COLUMNS 7u
-#define EXPORT_VERSION 7u /* the newest; a writer uses the lowest that holds the database */
+#define EXPORT_VERSION 7u /* the one that is written */
 /* Small enough to be summed and copied while it is in the processor's cache. */
 #define EXPORT_FRAME_BYTES_MAX (256u << 10)
 

@@ -81,6 +81,8 @@ done
 cp "$golden/exports/version4" in.txt
 run 0 import imported --create
 : >in.txt
+run 0 export imported
+mv out.txt imported.export
 run 0 rescue sample rescued
 run 0 copy sample copied
 for db in sample imported rescued copied; do
@@ -90,8 +92,9 @@ for db in sample imported rescued copied; do
     run 0 index search $db by_n 1 --fields '$id'
     prints out.txt '{"$id":1}
 {"$id":3}'
-    run 0 export $db
-    [ $db = imported ] || cmp -s out.txt "$golden/exports/version4" || fault "$db: the bytes of export format 4 have changed"
+    "$kiln" export $db 2>err.txt | "$kiln" import $db.copy --create >out.txt 2>err.txt
+    run 0 export $db.copy
+    cmp -s out.txt imported.export || fault "$db: its export holds something else than that of format 4"
     run 1 record put $db computed '{}'
     says err.txt "computed field 'twice'"
 done
