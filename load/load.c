@@ -22,7 +22,6 @@ load_run(const struct load_request *request, struct load_sink *sink, struct load
                           .meter.percent = -1};
     load->options.several =
         !load->options.is_served && load_names_several(request->paths, request->path_count);
-    load->options.create = request->creates;
     load->options.batch = request->batch;
     load->options.progress = load__meter_show;
     load->options.context = load;

@@ -85,7 +85,7 @@ load__meter_show(void *context, uint64_t done, uint64_t total)
                                       (done < total ? (double)done / (double)total : 1))
                          : 0;
     meter->bytes_done = meter->bytes_before + done;
-    if (!meter->wanted && load->options.infer && load->request.has_terminal)
+    if (!meter->wanted && load->request.has_terminal)
         meter->wanted = meter->bytes_total >= PROGRESS_BYTES_MIN || done >= PROGRESS_BYTES_MIN;
     if (meter->wanted && meter->bytes_total > 0) {
         meter_print(load, false);

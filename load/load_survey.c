@@ -213,7 +213,7 @@ load__reader_open(struct load *load)
     }
     options.name = options.folders = path;
     options.real = load->file->real != NULL ? load->file->real : "";
-    options.parts = options.infer && !load->file->apart ? &load->parts : NULL;
+    options.parts = load->file->apart ? NULL : &load->parts;
     options.content = load->remembers && !load->meter.storing ? &load->file->content : NULL;
     input_parts_begin(&load->parts);
     /* Among mixed files, an option of CSV or of JSON does not force its format on the others. */

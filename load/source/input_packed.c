@@ -114,9 +114,8 @@ member_open(struct packed *packed, struct ftk_span memo)
     packed->text =
         input_path_has_columns(options.folders) ? &input_folders_source : &input_text_source;
     options.several |= packed->several;
-    if (packed->several && options.infer &&
-        (strcasestr(packed->member.name, ".json") != NULL ||
-         strcasestr(packed->member.name, ".ndjson") != NULL))
+    if (packed->several && (strcasestr(packed->member.name, ".json") != NULL ||
+                            strcasestr(packed->member.name, ".ndjson") != NULL))
         options.csv = false; /* an option of CSV does not force its format on the others */
     return member_status(
         packed, packed->text->open(packed->members.options.fd, &options, memo, &packed->reader));

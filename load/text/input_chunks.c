@@ -27,8 +27,7 @@ enum {
     ROWS_MAX = 8192,                       /* records in memory for each chunk */
     KEPT_BYTES_MAX = 4 << 20,              /* a larger buffer is released after its chunk */
     KEPT_RECORD_MAX = 2 << 10,             /* and so is the record of a longer text */
-    SAMPLE_BYTES = 16 << 20,               /* of a pipe, from which types are inferred */
-    NOTE_SAMPLE_BYTES = 1 << 20            /* where the survey only serves notes */
+    SAMPLE_BYTES = 16 << 20                /* of a pipe, from which types are inferred */
 };
 
 /* ---- places and errors ----------------------------------------------------------------------- */
@@ -694,12 +693,10 @@ ftk_status
 input__survey(struct load_input *input)
 {
     const struct load_input_options *options = &input->options;
-    bool infers = options->infer || (options->create && input->format != INPUT_CSV);
-    size_t sample = infers ? SAMPLE_BYTES : NOTE_SAMPLE_BYTES;
     struct input_chunk *chunk;
     ftk_status rc;
 
-    input->keeps = input->source.fd_start < 0 || !infers;
+    input->keeps = input->source.fd_start < 0;
     input->place = input->body_place;
     input->surveyed = 0;
     do {
@@ -713,15 +710,12 @@ input__survey(struct load_input *input)
         rc = chunk_status(input, chunk);
         if (rc == FTK_OK && !input->keeps)
             rc = progress_report(input);
-        if (input->keeps &&
-            (input->taken > sample || (options->batch != 0 && input->surveyed >= options->batch)))
+        if (input->keeps && (input->taken > SAMPLE_BYTES ||
+                             (options->batch != 0 && input->surveyed >= options->batch)))
             input->fed_all = true;
     } while (rc == FTK_OK && chunk->end != NULL && !chunk->last);
     chunks_stop(input);
     input->sampled = input->source.fd_start < 0 && !(chunk->end != NULL && chunk->last);
-    /* The conversion meets the same error again, after it has returned the records before it. */
-    if (!options->infer && (rc == FTK_INVALID || rc == FTK_TOOBIG) && chunk->error.status != FTK_OK)
-        rc = FTK_OK;
     return rc;
 }
 

@@ -101,7 +101,7 @@ input__copy_begin(struct input_head *head)
     const char *second = text.bytes + strspn(text.bytes, "-\r\n");
     ftk_status rc = FTK_OK;
 
-    if ((options->infer || dialect->escape == LOAD_INPUT_ESCAPE_POSTGRES) && !options->skip_given &&
+    if (!options->skip_given &&
         (strncmp(second, " PostgreSQL database dump", 25) == 0 ||
          (strncmp(text.bytes, "COPY ", 5) == 0 && statement_find(text).bytes == text.bytes)))
         rc = script_begin(head);

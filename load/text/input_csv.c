@@ -278,7 +278,7 @@ line_is_skipped(struct input_chunk *chunk, const struct input_split *split)
         blanks++;
     while (marks < text.size && (text.bytes[marks] == 0 || text.bytes[marks] == 0x1a))
         marks++;
-    if (marks > 0 && marks == text.size && input->options.infer) {
+    if (marks > 0 && marks == text.size) {
         input__event(chunk, INPUT_EVENT_END_MARK, chunk->start);
         return true;
     }
@@ -296,7 +296,7 @@ line_is_skipped(struct input_chunk *chunk, const struct input_split *split)
 static bool
 row_is_skipped(struct input_chunk *chunk, const struct input_split *split)
 {
-    bool exact = chunk->input->dumped || !chunk->input->options.infer;
+    const bool exact = chunk->input->dumped;
 
     if (split->comment) {
         if (*chunk->start == '\\')
@@ -355,8 +355,8 @@ cell_observe(struct input_chunk *chunk, struct input_field *field, const struct 
         memchr(value.bytes, '\t', value.size) != NULL &&
         memchr(value.bytes, input->dialect.line_end, value.size) != NULL)
         field->evidence.saw |= INPUT_SAW_QUOTED_ROWS;
-    if (FTK_UNLIKELY(input->dumped) && input->options.infer && !field->declared &&
-        input->options.decimal == 0 && input->options.date_format == NULL) {
+    if (FTK_UNLIKELY(input->dumped) && !field->declared && input->options.decimal == 0 &&
+        input->options.date_format == NULL) {
         allowed = input__dump_readings(cell->text, field->evidence.readings, &chunk->scratch);
         value = cell->text;
     } else if (value.size == 0) {

@@ -174,28 +174,15 @@ titles_count(const struct trial *trial)
     return header;
 }
 
-/* Whether the rows are a table as they are: a name for each column, and that many cells in all. */
-static bool
-trial_is_regular(const struct trial *trial)
-{
-    for (size_t i = 0; i < trial->row_count; i++)
-        if (trial->rows[i].count != trial->rows[0].filled)
-            return false;
-    return true;
-}
-
 /* With a list of fields the width is known, and there is no header to compare. */
 static bool
-trial_is_plausible(const struct trial *trial, size_t width, bool one_column)
+trial_is_plausible(const struct trial *trial, size_t width)
 {
-    size_t titles;
-
     if (width != 0)
         return trial->width == width || (width > 1 && trial->width == width + 1);
     if (trial->score == 0 || trial->rows[0].count > 1)
         return trial->score > 0;
-    titles = titles_count(trial);
-    return titles > 0 && (!one_column || trial->rows[titles].after_blank);
+    return titles_count(trial) > 0;
 }
 
 static ftk_status
@@ -205,22 +192,14 @@ separator_detect(struct input_head *head, size_t width, char *separator_out, cha
     char best = 0, rival = 0;
     struct trial trial;
     size_t score = 0;
-    bool one_column;
 
-    /* A script's single column may hold separators, so its header is not taken for a title. */
-    trial_run(head, ',', &trial);
-    one_column = !input->options.infer && trial.width == 0;
     for (const char *candidate = "\t,;|"; *candidate != 0; candidate++) {
         trial_run(head, *candidate, &trial);
         const bool has_names = input->options.row_names && trial.score > 0;
 
-        if (!has_names && !trial_is_plausible(&trial, width, one_column)) {
+        if (!has_names && !trial_is_plausible(&trial, width)) {
             if (width == 0 && trial.score > 1 && 2 * trial.score > trial.row_count)
                 *doubtful_out = *candidate;
-        } else if (*candidate == ',' && !input->options.infer && trial.score == trial.row_count) {
-            best = ','; /* standard input has always had commas, where they fit */
-            rival = 0;
-            break;
         } else if (trial.score > score) {
             best = *candidate;
             score = trial.score;
@@ -261,19 +240,19 @@ static ftk_status
 separator_choose(struct input_head *head, char given, size_t width)
 {
     struct load_input *input = head->input;
-    bool guesses = input->options.infer && width == 0;
     char separator = given, doubtful = 0;
     struct trial trial;
     ftk_status rc = FTK_OK;
 
     if (given == 0)
         FTK_TRY(separator_detect(head, width, &separator, &doubtful));
-    if (separator != 0 && given == 0 && guesses) { /* a title, or the header of aligned columns? */
+    if (separator != 0 && given == 0 &&
+        width == 0) { /* a title, or the header of aligned columns? */
         trial_run(head, separator, &trial);
         if (trial.rows[0].count == 1 && input__aligned_detect(head))
             goto out;
     }
-    if (given == LOAD_INPUT_SPACES || (separator == 0 && input->options.infer && width != 1))
+    if (given == LOAD_INPUT_SPACES || (separator == 0 && width != 1))
         if (input__spaces_detect(head, given != 0))
             goto out;
     if (separator == 0 && doubtful != 0 && doubtful != ',')
@@ -358,11 +337,8 @@ titles_skip(struct input_head *head, bool has_header)
             input__skip(input, (size_t)(trial.rows[0].start - start));
         return FTK_OK;
     }
-    if (!options->skip_given && !options->row_names &&
-        (options->infer || !trial_is_regular(&trial)))
+    if (!options->skip_given && !options->row_names)
         count = titles_count(&trial);
-    if (count == 0 && trial.width == 0 && !options->infer && input->dialect.comment == NULL)
-        return FTK_OK; /* a single column, whose name may be a space */
     if (count == 0)
         likely_header_keep(input, &trial);
     input__skip(input, (size_t)(trial.rows[count].start - start));

@@ -363,7 +363,7 @@ comment_find(const struct load_input *input)
 static ftk_status
 comments_check(const struct load_input *input)
 {
-    if (!input->options.infer || input->options.comment != NULL)
+    if (input->options.comment != NULL)
         return FTK_OK;
     if (input->dumped || input__is_copy(&input->dialect))
         return FTK_OK;
@@ -381,7 +381,7 @@ comments_check(const struct load_input *input)
 static ftk_status
 quoted_rows_check(const struct load_input *input)
 {
-    if (!input->options.infer || input->options.quote != 0)
+    if (input->options.quote != 0)
         return FTK_OK;
     if (input->dumped || input->header_quoted || input__is_copy(&input->dialect))
         return FTK_OK;
@@ -477,8 +477,7 @@ input__guess(struct load_input *input)
     ftk_status rc = input__attempt(input, &search.kept);
     bool is_exhausted = false;
 
-    for (int round = 0; round < ROUNDS_MAX && search.kept.options.infer && is_refusal(rc);
-         round++) {
+    for (int round = 0; round < ROUNDS_MAX && is_refusal(rc); round++) {
         is_exhausted = !round_run(&search, &rc);
         if (is_exhausted)
             break;

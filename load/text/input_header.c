@@ -118,8 +118,7 @@ column_add(struct input_head *head, kiln_type type, struct input_place place)
     if (repeated && input__field(&input->fields, index)->kind == INPUT_KEY_ID)
         return FTK_FAIL(FTK_INVALID, "there are two columns $id");
     /* A dump, and a list of fields, write a repeated field as columns of one name. */
-    if (!named ||
-        (repeated && input->options.infer && !input->dumped && input->options.fields == NULL))
+    if (!named || (repeated && !input->dumped && input->options.fields == NULL))
         FTK_TRY(name_invent(head, column));
     FTK_TRY(input__field_add(&input->fields, name_text(head), &index));
     field = input__field(&input->fields, index);
@@ -221,7 +220,7 @@ rule_skip(struct load_input *input)
     const struct ftk_text text = input__pending(input);
     const char *next;
 
-    if ((input->dialect.gap == 0 && (input->dialect.separator != '|' || !input->options.infer)) ||
+    if ((input->dialect.gap == 0 && input->dialect.separator != '|') ||
         !input__is_rule(input__line(&input->dialect, text.bytes, text.bytes + text.size, &next)))
         return;
     ftk_buffer_printf(&input->notes, "line %" PRIu64 " underlines the header, and is skipped\n",
@@ -299,12 +298,12 @@ listed_header_skip(struct input_head *head)
     kiln_type type;
     struct input_dialect dialect = input->dialect;
 
-    dialect.trim = input->options.infer && !input->options.keep_spaces && !input__is_copy(&dialect);
+    dialect.trim = !input->options.keep_spaces && !input__is_copy(&dialect);
     const bool is_row = row_split(head, &dialect, text, &place) == FTK_OK;
     bool same = is_row && !input->options.skip_given &&
                 head->split.count == input->columns.size / sizeof(*columns);
 
-    if (is_row && input->options.infer)
+    if (is_row)
         trim_choose(head);
     input->failure.cause = INPUT_CAUSE_NONE; /* a malformed row is reported as a record */
     for (size_t i = 0; same && i < head->split.count; i++) {
@@ -363,7 +362,7 @@ header_observe(const struct input_head *head)
                           "the first column has no name, as row names and an index have none, "
                           "and is loaded as '%s'\n",
                           name);
-    if (*first->start == '#' && first->text.size > 1 && input->options.infer)
+    if (*first->start == '#' && first->text.size > 1)
         ftk_buffer_printf(&input->notes,
                           "the header starts with #; if it is a comment, use --skip %" PRIu64 "\n",
                           line);
@@ -428,8 +427,7 @@ column_rank(const struct load_input *input, uint32_t column)
 
     if (input->dumped)
         rank = index;
-    else if (input->target != NULL && input->target->is_table && !input->target->has_old_digest &&
-             input->options.infer)
+    else if (input->target != NULL && input->target->is_table && !input->target->has_old_digest)
         rank = input__field(&input->fields, index)->field;
     return rank * INPUT_FIELDS_MAX + column;
 }

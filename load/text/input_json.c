@@ -215,7 +215,7 @@ static inline void
 scalar_observe(struct input_chunk *chunk, struct input_field *field, struct ftk_text text,
                bool string)
 {
-    bool dates = chunk->input->options.infer && chunk->id == 0;
+    bool dates = chunk->id == 0;
     struct ftk_decimal number;
 
     field->evidence.saw |= INPUT_SAW_KIND(string           ? KILN_TEXT

@@ -126,14 +126,14 @@ input__key_is(const struct input_items *items, const char *word)
 
 /* ---- the start of the input ------------------------------------------------------------------ */
 
-/* Pass over white space, and in a file that the user names also over comment lines. */
+/* Pass over white space and comment lines. */
 static void
 preamble_skip(struct load_input *input)
 {
     const struct ftk_text text = input__pending(input);
     const char *at = text.bytes + strspn(text.bytes, " \t\r\n"), *first = at;
 
-    while (input->options.infer && (*at == '#' || (at[0] == '/' && at[1] == '/'))) {
+    while (*at == '#' || (at[0] == '/' && at[1] == '/')) {
         at += strcspn(at, "\r\n");
         at += strspn(at, " \t\r\n");
     }
@@ -194,7 +194,7 @@ input__json_begin(struct load_input *input)
 
     input->format = INPUT_JSON_SEQUENCE;
     preamble_skip(input);
-    if (options->infer && options->member == NULL && options->orient == LOAD_INPUT_ORIENT_DETECT)
+    if (options->member == NULL && options->orient == LOAD_INPUT_ORIENT_DETECT)
         FTK_TRY(shape_detect(input, &scratch));
     FTK_TRY(ftk_buffer_status(&scratch));
     if (input->shape.certain && input->shape.path[0] != 0)

@@ -161,11 +161,9 @@ text_note(const struct load_input *input, const struct input_field *field, const
         if (input->target->is_table)
             return;
         if (field->defined)
-            fprintf(out,
-                    "note: '%s' is loaded as text; --type %s, or naming the file instead "
-                    "of redirecting it, gives it its type\n",
-                    name, type_quote(quoted, input, field, load_type_name(inferred)));
-        else if ((evidence->saw & INPUT_SAW_LITERAL) != 0 || input->options.infer)
+            fprintf(out, "note: '%s' is loaded as text; --type %s gives it its type\n", name,
+                    type_quote(quoted, input, field, load_type_name(inferred)));
+        else
             fprintf(out,
                     "note: '%s' looks like %s, but the field exists as text, and has one type "
                     "in a container\n",
@@ -279,9 +277,8 @@ event_notes(const struct load_input *input, FILE *out)
 
     for (size_t i = 0; i < INPUT_EVENT_COUNT; i++)
         if (input->event_lines[i] != 0 && texts[i] != NULL &&
-            (i != INPUT_EVENT_COMMENT_LOADED ||
-             (input->options.infer && !input->dumped && input->options.comment == NULL &&
-              !input__is_copy(&input->dialect))))
+            (i != INPUT_EVENT_COMMENT_LOADED || (!input->dumped && input->options.comment == NULL &&
+                                                 !input__is_copy(&input->dialect))))
             fprintf(out, "note: %s %" PRIu64 " %s\n", load_input_line_unit(input),
                     input->event_lines[i], texts[i]);
 }
@@ -365,7 +362,7 @@ load_input_notes(const struct load_input *input, FILE *out)
         inferred |= field->column && field->defined && !field->declared;
         field_notes(input, field, out);
     }
-    if (inferred && input->dumped && input->options.infer)
+    if (inferred && input->dumped)
         fputs("note: the file looks like a dump without types, so a column is text unless "
               "its cells are written as kiln writes them; "
               "dump it with --types, or use --type\n",

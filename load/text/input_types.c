@@ -280,7 +280,6 @@ lists_keys(const struct load_input *input)
     }
     return (has_null ||
             (input->target != NULL && !input->target->is_empty && !input->target->is_table)) &&
-           (input->options.infer || (input->target != NULL && input->target->is_table)) &&
            count < KILN_COLUMNS_TOP_MAX;
 }
 
@@ -368,7 +367,7 @@ type_suits(const struct load_input *input, const struct input_field *field, kiln
     if ((type == KILN_TEXT && (saw & INPUT_SAW_TEXT) == 0) ||
         (type == KILN_INT && (saw & INPUT_SAW_FRACTION) != 0))
         return false;
-    if (input->options.infer && !input->dumped && type != KILN_BYTES && type != KILN_DATETIME &&
+    if (!input->dumped && type != KILN_BYTES && type != KILN_DATETIME &&
         !(type == KILN_DOUBLE && inferred == KILN_INT))
         return false;
     trial.type = type;
@@ -379,17 +378,6 @@ type_suits(const struct load_input *input, const struct input_field *field, kiln
     }
     ftk_buffer_release(&scratch);
     return suits;
-}
-
-/* On standard input the first JSON value sets the type if it holds the others: 1 and 2.0. */
-static bool
-starts_as_int(const struct load_input *input, const struct input_field *field)
-{
-    const struct ftk_text first = {field->evidence.first.text, field->evidence.first.size};
-    uint32_t saw = field->evidence.saw;
-
-    return field->evidence.tag == 0 && (saw & INPUT_SAW_FRACTION) == 0 &&
-           input__readings(input, first, INPUT_AS_INT(FTK_DECIMAL_PLAIN), &saw) != 0;
 }
 
 /* What load_fit needs to know about a field. */
@@ -404,10 +392,8 @@ field_offer(const struct load_input *input, struct input_field *field, bool list
         field->style = style != FTK_DECIMAL_STYLE_COUNT ? style : FTK_DECIMAL_PLAIN;
         field->order = order_infer(input, field);
     }
-    if ((field->column && !input->options.infer) || nests_as_text(input, field))
+    if (nests_as_text(input, field))
         column.preferred = KILN_TEXT;
-    else if (own == KILN_DOUBLE && !input->options.infer && starts_as_int(input, field))
-        column.preferred = KILN_INT;
     if (column.origin == KILN_ORIGIN_LITERAL && input->target->is_partitioned) {
         column.origin = input->sampled ? KILN_ORIGIN_VARIOUS : input__origin(&field->evidence, own);
         column.flags |= INPUT_COLUMN_CELLS;
@@ -420,11 +406,9 @@ field_offer(const struct load_input *input, struct input_field *field, bool list
     for (kiln_type type = KILN_TEXT; type <= KILN_ANY && (merged == 0 || merged == own); type++)
         if (type_suits(input, field, type, column.preferred != 0 ? column.preferred : own))
             column.adopts |= INPUT_HOLDS(type);
-    column.borrows = input->options.infer && !input->dumped ? 0 : column.adopts;
+    column.borrows = input->dumped ? column.adopts : 0;
     if (input->options.date_format != NULL && field->column) /* a misfit is then an error */
         column.adopts |= INPUT_HOLDS(KILN_DATETIME) * (own != KILN_TEXT);
-    if (!input->options.infer && field->column && column.declared == field->declared)
-        column.flags &= (uint8_t)~INPUT_COLUMN_CELLS;
     return column;
 }
 
@@ -462,16 +446,12 @@ field_bind(const struct load_input *input, struct input_field *field,
             (binding->base == KILN_ANY || input->sampled || !has_values(field)))
             field->base = KILN_INT;
     }
-    /* Plain standard input returns 1.0 for the 1 that it has among fractions, as in 0.3.0. */
     if (!field->column && !field->late && field->type == KILN_DOUBLE)
-        field->base = !input->target->has_old_digest &&
-                              (input->options.infer || input__type_infer(input, field) == KILN_INT)
-                          ? KILN_INT
-                          : binding->base;
+        field->base = !input->target->has_old_digest ? KILN_INT : binding->base;
     field->text_cells =
         field->type == KILN_ANY && binding->is_local && input->target->is_table && !field->declared;
     field->json &= field->type == KILN_TEXT;
-    field->json |= field->type == KILN_TEXT && !field->widens && input->options.infer &&
+    field->json |= field->type == KILN_TEXT && !field->widens &&
                    ((saw & INPUT_SAW_NESTED_ARRAY) != 0 ||
                     ((saw & INPUT_SAW_GROUP) != 0 && (saw & (SAW_SCALAR | INPUT_SAW_EMPTY)) != 0));
 }

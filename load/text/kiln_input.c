@@ -72,8 +72,8 @@ is_csv(const struct load_input *input)
 
     if (input->options.several && input__pending(input).size == 0) /* a part without rows */
         return false;
-    if (input->options.csv || !input->options.infer)
-        return input->options.csv;
+    if (input->options.csv)
+        return true;
     if (input->options.member != NULL || input->options.orient != LOAD_INPUT_ORIENT_DETECT ||
         input__has_extension(input, ".json") || input__has_extension(input, ".jsonl") ||
         input__has_extension(input, ".ndjson"))
@@ -233,8 +233,7 @@ input__attempt(struct load_input *input, const struct input_attempt *attempt)
     FTK_TRY(input__dates_choose(input->options.date_format, &input->dates));
     FTK_TRY(input__decoder_open(input));
     FTK_TRY(head_read(input));
-    if (input->options.infer || input->options.fields == NULL) /* a script's rows start anyhow */
-        FTK_TRY(foreign_refuse(input__pending(input)));
+    FTK_TRY(foreign_refuse(input__pending(input)));
     limit_choose(input);
     FTK_TRY(lines_skip(input));
     FTK_TRY(is_csv(input) ? input__csv_begin(input) : input__json_begin(input));
@@ -267,7 +266,7 @@ input__create(int fd, const struct load_input_options *options, struct load_inpu
     source->fd_bytes = source->members->bytes;
     if (source->fd_start >= 0)
         source->given.batch = 0;
-    else if (options->infer)
+    else
         source->replay.size_max = REPLAY_BYTES_MAX;
     return FTK_OK;
 }
@@ -318,8 +317,7 @@ fields_interpret(struct load_input *input)
     struct overlap overlap;
     bool selects, fits;
 
-    if (given->fields == NULL || !given->infer || given->fields_name ||
-        (given->skip_given && given->skip == 0))
+    if (given->fields == NULL || given->fields_name || (given->skip_given && given->skip == 0))
         return;
     attempt.options.fields = attempt.options.types = NULL;
     if (input__attempt(input, &attempt) != FTK_OK)

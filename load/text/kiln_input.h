@@ -42,12 +42,9 @@ enum load_input_orient {
     LOAD_INPUT_ORIENT_VALUES,  /* [[1], ...] */
 };
 
-/* All zero reads JSON on the caller's thread.  The reader borrows the strings. */
+/* All zero detects the format, and reads on the caller's thread.  The reader borrows the strings. */
 struct load_input_options {
-    /* Set for a file that the user names: detect the format, and infer types from text as well. */
-    bool infer;
     bool csv;
-    bool create;      /* the load defines the fields that the dictionary lacks */
     bool several;     /* the load has other files, which may have the columns that `types` names */
     bool has_folders; /* so may its path */
     const char *name; /* of the file, whose extension is a hint; may be NULL */
@@ -94,8 +91,8 @@ struct load_input;
 
 /*
  * Start reading at the descriptor's position.  The caller keeps the descriptor, and closes
- * *input_out also after an error.  With `infer`, a syntax error that the survey meets is returned
- * here; otherwise load_input_next returns it after the records that precede it.
+ * *input_out also after an error.  A syntax error that the survey meets is returned here.
+ * load_input_next returns a later one of a pipe, after the records that precede it.
  *
  * Returns, as do the next two functions, with the line and column in the message:
  *   FTK_INVALID  the input is malformed or ambiguous, or a value does not fit its field

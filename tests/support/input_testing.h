@@ -34,7 +34,7 @@ input_read_all(kiln_txn *txn, const void *text, size_t size,
     int fd = memfd_create("input", 0);
     struct load_input *input = NULL;
     const kiln_record *record;
-    struct load_target target = {.creates = options->create};
+    struct load_target target = {.creates = true};
     char *written = NULL;
     size_t written_size;
     FILE *out = open_memstream(&written, &written_size);

@@ -90,6 +90,9 @@ form_take(const struct utils_call *call, struct load_input_options *options)
         orient = LOAD_INPUT_ORIENT_RECORDS;
         options->member = options->member != NULL ? options->member : "data";
     }
+    /* Without a file argument, the input is JSON records unless an option says otherwise. */
+    if (call->argument_count == 2 && orient == 0 && !options->csv && options->member == NULL)
+        orient = LOAD_INPUT_ORIENT_RECORDS;
     options->escape = (enum load_input_escape)escape;
     options->orient = (enum load_input_orient)orient;
     options->comment = comment != NULL && strcmp(comment, "none") == 0 ? "" : comment;
@@ -116,36 +119,34 @@ options_hash(const struct utils_call *call)
 
 /* false: reported. */
 static bool
-options_take(const struct utils_call *call, const char *path, struct load_input_options *options)
+options_take(const struct utils_call *call, struct load_input_options *options)
 {
     static const struct ftk_number_rule skip = {FTK_NUMBER_COUNT, 0, INT64_MAX};
     static const struct ftk_number_rule limit = {FTK_NUMBER_SIZE, 1, SIZE_MAX / 8};
-    bool of_csv = (path == NULL && utils_given(call, UTILS_FIELDS)) ||
-                  utils_given(call, UTILS_SEPARATOR) || utils_given(call, UTILS_NO_HEADER) ||
+    bool of_csv = utils_given(call, UTILS_SEPARATOR) || utils_given(call, UTILS_NO_HEADER) ||
                   utils_given(call, UTILS_QUOTE) || utils_given(call, UTILS_ESCAPE) ||
                   utils_given(call, UTILS_COMMENT) || utils_given(call, UTILS_ROW_NAMES);
 
-    *options = (struct load_input_options){
-        .infer = path != NULL,
-        .csv = utils_given(call, UTILS_CSV) || (path != NULL && of_csv),
-        .is_served = utils_is_served(call),
-        .encoding = call->values[UTILS_ENCODING],
-        .types = call->values[UTILS_TYPE],
-        .nulls = call->values[UTILS_NULL],
-        .date_format = call->values[UTILS_DATE_FORMAT],
-        .member = call->values[UTILS_MEMBER],
-        .fields = call->values[UTILS_FIELDS],
-        .no_header = utils_given(call, UTILS_NO_HEADER) && !utils_given(call, UTILS_FIELDS),
-        .fields_name = utils_given(call, UTILS_NO_HEADER),
-        .keep_spaces = utils_given(call, UTILS_KEEP_SPACES),
-        .raw_text = utils_given(call, UTILS_RAW_TEXT),
-        .row_names = utils_given(call, UTILS_ROW_NAMES),
-        .short_rows = utils_given(call, UTILS_SHORT_ROWS),
-        .long_rows = utils_given(call, UTILS_LONG_ROWS),
-        .skip_given = utils_given(call, UTILS_SKIP)};
-    if (options->csv ? options->member != NULL || utils_given(call, UTILS_ORIENT) : of_csv) {
-        utils_complain(call, "--fields, --separator, --quote, --escape, --comment, --no-header and "
-                             "--row-names need --csv, and --member and --orient need JSON");
+    *options = (struct load_input_options){.csv = utils_given(call, UTILS_CSV) || of_csv,
+                                           .is_served = utils_is_served(call),
+                                           .encoding = call->values[UTILS_ENCODING],
+                                           .types = call->values[UTILS_TYPE],
+                                           .nulls = call->values[UTILS_NULL],
+                                           .date_format = call->values[UTILS_DATE_FORMAT],
+                                           .member = call->values[UTILS_MEMBER],
+                                           .fields = call->values[UTILS_FIELDS],
+                                           .no_header = utils_given(call, UTILS_NO_HEADER) &&
+                                                        !utils_given(call, UTILS_FIELDS),
+                                           .fields_name = utils_given(call, UTILS_NO_HEADER),
+                                           .keep_spaces = utils_given(call, UTILS_KEEP_SPACES),
+                                           .raw_text = utils_given(call, UTILS_RAW_TEXT),
+                                           .row_names = utils_given(call, UTILS_ROW_NAMES),
+                                           .short_rows = utils_given(call, UTILS_SHORT_ROWS),
+                                           .long_rows = utils_given(call, UTILS_LONG_ROWS),
+                                           .skip_given = utils_given(call, UTILS_SKIP)};
+    if (options->csv && (options->member != NULL || utils_given(call, UTILS_ORIENT))) {
+        utils_complain(call, "--member and --orient need JSON, and exclude --csv, --separator, "
+                             "--quote, --escape, --comment, --no-header and --row-names");
         return false;
     }
     if (options->row_names && (options->fields != NULL || options->no_header)) {
@@ -195,7 +196,7 @@ request_take(const struct utils_call *call, struct load_request *request)
         utils_complain(call, "--replace excludes --insert and --new-ids");
         return false;
     }
-    return options_take(call, path, &request->options);
+    return options_take(call, &request->options);
 }
 
 /* ---- the load -------------------------------------------------------------------------------- */

@@ -14,7 +14,6 @@ read_text(const struct ftk_buffer *text, struct load_input_options options)
     kiln_txn *txn = transfer_fuzz_begin();
     struct input_result result;
 
-    options.create = true;
     result = input_read_all(txn, text->bytes, text->size, &options);
     kiln_txn_abort(txn);
     return result;
@@ -40,8 +39,8 @@ formats_threads_and_chunks_give_the_same_records(void)
     ftk_buffer_printf(&texts[1], "{\"n\":0.5}");
     ftk_buffer_printf(&texts[2], "{\"n\":0.5}]");
     for (size_t round = 0; round < 9; round++) {
-        struct load_input_options options = {
-            .infer = true, .threads = 1 + round % 4, .chunk_bytes = chunks[round / 3]};
+        struct load_input_options options = {.threads = 1 + round % 4,
+                                             .chunk_bytes = chunks[round / 3]};
         struct input_result result;
 
         if (round % 2 == 1)
@@ -57,7 +56,6 @@ formats_threads_and_chunks_give_the_same_records(void)
         struct input_result result =
             read_text(&texts[1], (struct load_input_options){.threads = threads});
 
-        CHECK_EQ(result.count, ROWS + 1);
         CHECK_HAS(result.error, "line 20003, column 6: this is not JSON");
     }
     for (size_t i = 0; i < 3; i++)
@@ -96,7 +94,6 @@ every_form_of_a_long_table_gives_the_same_records(void)
         struct load_input_options options = forms[i].options;
         struct input_result result;
 
-        options.infer = true;
         options.threads = 1 + i % 2;
         options.chunk_bytes = 3001;
         ftk_buffer_clear(&text);
@@ -116,7 +113,7 @@ every_form_of_a_long_table_gives_the_same_records(void)
 static void
 doubles_are_those_of_strtod(void)
 {
-    const struct load_input_options options = {.infer = true, .create = true, .types = "x:double"};
+    const struct load_input_options options = {.types = "x:double"};
     kiln_txn *txn = transfer_fuzz_begin();
     struct ftk_buffer text = {0};
     struct ftk_random random;
@@ -156,7 +153,7 @@ refused_memory_is_an_error(void)
         "[{\"a\":\"\\n\",\"g\":{\"h\":{\"$bytes\":\"00\"}},\"m\":[[1]]},{\"a\":1}]",
         "a  b\n1  x\n2  y\n", "{\"a\":{\"0\":\"\\n\",\"2\":\"x\"},\"b\":{\"0\":1,\"2\":2}}",
         "{\"k1\":{\"a\":\"\\n\"},\"k2\":{\n\"a\":\n\"x\"}}"};
-    const struct load_input_options options = {.infer = true};
+    const struct load_input_options options = {0};
     struct ftk_buffer text = {0};
 
     for (size_t i = 0; i < sizeof(inputs) / sizeof(inputs[0]); i++) {
@@ -168,11 +165,10 @@ refused_memory_is_an_error(void)
         wanted = read_text(&text, options);
         REQUIRE_MSG(wanted.status == FTK_OK && wanted.count == 2, "%s", wanted.error);
         for (uint64_t seed = 0; seed < 300; seed++) {
-            struct load_input_options creating = {.infer = true, .create = true};
             kiln_txn *txn = transfer_fuzz_begin();
 
             ftk_fault_arm_chance(FTK_FAULT_ALLOC, 60, test_seed() + seed);
-            result = input_read_all(txn, text.bytes, text.size, &creating);
+            result = input_read_all(txn, text.bytes, text.size, &options);
             ftk_fault_disarm();
             kiln_txn_abort(txn);
             failures += result.status != FTK_OK;
@@ -242,7 +238,7 @@ the_loader_and_the_library_agree_on_numbers(void)
         library = library_read((const char *const[]){firsts[i % 3], line}, 2);
         ftk_buffer_clear(&text);
         ftk_buffer_printf(&text, "%s\n%s\n", firsts[i % 3], line);
-        loader = read_text(&text, (struct load_input_options){.infer = true});
+        loader = read_text(&text, (struct load_input_options){0});
         refused += library.status != FTK_OK;
         if (library.status == FTK_OK)
             CHECK_MSG(loader.status == FTK_OK && loader.sum == library.sum, "%s %s", firsts[i % 3],

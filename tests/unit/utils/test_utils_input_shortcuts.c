@@ -195,8 +195,6 @@ blocks_give_the_cells_of_single_bytes(void)
     ftk_random_seed(&randomness, test_seed());
     for (size_t round = 0; round < 60; round++) {
         struct load_input_options options = {.csv = true,
-                                             .infer = true,
-                                             .create = true,
                                              .separator = ',',
                                              .skip_given = true,
                                              .threads = 1 + round % 5,
@@ -263,8 +261,6 @@ runs_give_the_records_notes_and_errors_of_single_rows(void)
     for (size_t round = 0; round < 1000; round++) {
         const size_t kinds[] = {below(2), below(4), below(6), below(6)}, odds = 20 << below(8);
         struct load_input_options options = {.csv = true,
-                                             .infer = round % 7 != 0,
-                                             .create = true,
                                              .separator = ',',
                                              .escape = LOAD_INPUT_ESCAPE_DOUBLE,
                                              .skip_given = true,
@@ -317,7 +313,7 @@ long_rows_write(void *fd)
 static void
 the_caller_reads_a_pipe_ahead_up_to_a_limit(void)
 {
-    const struct load_input_options options = {.create = true, .threads = 4};
+    const struct load_input_options options = {.threads = 4};
     struct load_target target = {.creates = true};
     kiln_txn *txn = transfer_fuzz_begin();
     struct ftk_thread writer = {0};
@@ -344,7 +340,7 @@ the_caller_reads_a_pipe_ahead_up_to_a_limit(void)
     close(fds[0]);
 }
 
-TEST_MAIN("utils_input_shortcuts", TEST(the_caller_reads_a_pipe_ahead_up_to_a_limit),
+TEST_MAIN("load_input_shortcuts", TEST(the_caller_reads_a_pipe_ahead_up_to_a_limit),
           TEST(numerals_are_the_numbers_of_strtod), TEST(long_numerals_round_to_even),
           TEST(a_numeral_leaves_the_evidence_of_any_number), TEST(iso_dates_are_read_like_others),
           TEST(blocks_give_the_cells_of_single_bytes),

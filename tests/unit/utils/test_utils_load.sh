@@ -139,9 +139,8 @@ printf 'stock,note\n9, x \n' >in.txt
 run 1 record load db c --create
 says err.txt --csv
 run 0 record load db c --create --csv
-says err.txt "--type 'stock:int'"
 run 0 record get db c 1
-prints out.txt '{"$id":1,"stock":"9","note":" x "}'
+prints out.txt '{"$id":1,"stock":9,"note":" x "}'
 run 2 record load db c --type a:int --type b:int
 
 printf 'a\t1\n\t\nb\t2\t3\n' >in.txt
@@ -159,14 +158,18 @@ input_gives() {
     [ "$(sed -E 's/"\$id":[0-9]+,?//' out.txt | tr -d '\n')" = "$2" ] || fault "$1: $(cat out.txt)"
 }
 
-# A valid table with commas, or of one column, loses no row as a title.
-input_gives 'cmd\na|b|c\nd|e|f\n' '{"cmd":"a|b|c"}{"cmd":"d|e|f"}' --csv
-says notes.txt --skip
-input_gives '#id,n\n#a,x\nb,y\nc,z\n' '{"#id":"#a","n":"x"}{"#id":"b","n":"y"}{"#id":"c","n":"z"}' --csv
+# CSV gives the same table whether it is named, piped with -, or piped without a file argument.
+printf 'name,amount\nAda,9\nDan,10\nEve,120\n' >f
+for source in f - ''; do
+    rm -rf sales
+    "$kiln" record load sales sales ${source:+"$source"} --csv --create < <(cat f) >out.txt 2>err.txt
+    run 0 sql sales 'SELECT max(amount) AS most, sum(amount > 50) AS large FROM sales'
+    prints out.txt '{"most":120,"large":1}'
+done
+input_gives 'cmd\na|b|c\nd|e|f\n' '{"cmd":"a|b|c"}{"cmd":"d|e|f"}' --separator , --skip 0
 input_gives 'Stock\n\na;b\nx;y\n' '{"a":"x","b":"y"}' --csv
-input_gives '<?xml\n' '{"w":"<?xml"}' --csv --fields w
-input_gives '{"a":1,"b":1,"c":1}{"a":2.0,"b":2.5,"c":NaN}' \
-    '{"a":1,"b":1.0,"c":1.0}{"a":2,"b":2.5,"c":{"$double":"NaN"}}'
+input_gives '{"a":1}{"a":2.5}' '{"a":1}{"a":2.5}'
+input_gives '{"a":[1,2],"b":[3,4]}' '{"a":[1,2],"b":[3,4]}' # a record, and not a table
 input_gives '{"d":{"$datetime":5}}' '{"d":{"$datetime":"1970-01-01T00:00:00.000005Z"}}' \
     --date-format unix-us
 

@@ -72,7 +72,7 @@ refused 'a record is a JSON object' '[[]]' db empty
 refused 'line 1: ' '{"$id":9,"born":1}' db people
 run 0 record dump db empty
 [ -s out.txt ] && fault "a load that failed has left records"
-refused '2 records are committed: line 4' '{}\n{}\n{}\nx\n' db empty --batch 2
+refused '2 records are committed: line 4' '{}\n{}\n{}\n{"born":1.5}\n' db empty --batch 2
 printf '\xef\xbb\xbf{"born":1}\r\n{"born":"2"}' >in.txt
 run 0 record load db empty --progress
 prints out.txt 2
@@ -87,11 +87,11 @@ printf 'name;tag;tag;$id\r\nAda;a;b;1\r\nEve;;;7\r\n' | cmp -s - out.txt || faul
 run 0 record load csv.db people --csv --create
 run 0 record get csv.db people 1
 prints out.txt "${ada/\"none\":null,/}" # CSV has no null
-printf '\xef\xbb\xbf"a",n:int\n"x\n""y""",1\r\n\n"",\n5" disk,-2' >in.txt
+printf '\xef\xbb\xbf"a",n:int\n"x\n""y""",1\r\n\n"",0\n5" disk,-2' >in.txt
 run 0 record load csv.db c --csv --create
 run 0 record dump csv.db c
 prints out.txt '{"$id":1,"a":"x\n\"y\"","n":1}
-{"$id":2,"a":""}
+{"$id":2,"a":"","n":0}
 {"$id":3,"a":"5\" disk","n":-2}'
 refused "line 3, column 4: field 'n' is of type int: \"z\" is not a whole number" 'a,n\n"\né",z\n' csv.db c --csv
 refused 'line 2, column 3: the quotation mark that begins here' 'n,a\n1,"x\n\n' csv.db c --csv

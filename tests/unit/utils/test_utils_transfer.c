@@ -2,11 +2,11 @@
 /* tests/unit/utils/test_utils_transfer.c -- random records come back from JSON, CSV and exports. */
 #include <math.h>
 
+#include "load/base/kiln_value.h"
 #include "tests/support/input_testing.h"
 #include "tests/support/record_testing.h"
 #include "utils/formats/kiln_export_format.h"
 #include "utils/formats/kiln_output.h"
-#include "load/base/kiln_value.h"
 
 /* Two of each type, in the order of the types, with names that the formats must take care of. */
 static const char *const names[] = {"$id",   "$$items",  "a,\"b\"", "x:int",        "$bytes",
@@ -151,7 +151,7 @@ json_lines_lose_nothing(void)
     struct model model = model_begin();
     kiln_db *other = database_make("other");
     struct utils_reader reader = learner_begin(other);
-    const struct load_input_options options = {.infer = true, .create = true};
+    const struct load_input_options options = {0};
     struct ftk_buffer line = {0}, lines = {0};
     struct input_result loaded;
     uint64_t sum = 0;
@@ -190,7 +190,7 @@ csv_loses_nothing_of_records_in_the_order_of_its_columns(void)
     kiln_db *other = database_make("other");
     struct utils_reader reader = learner_begin(other);
     struct utils_output written = {.form = UTILS_FORM_CSV, .separator = ',', .types = true};
-    const struct load_input_options options = {.infer = true, .create = true};
+    const struct load_input_options options = {0};
     struct ftk_buffer text = {0};
     struct input_result read;
     uint64_t sum = 0;
