@@ -508,22 +508,6 @@ adoption_note(const struct fit *fit, const struct choice *choice)
             type == KILN_BYTES ? "hexadecimal" : "microseconds since 1970", own->name);
 }
 
-/* Cells that would have taken the shared field's type still do so after a load without values. */
-static bool
-blank_borrow(const struct fit *fit, struct choice *choice)
-{
-    kiln_column_info shared;
-    kiln_field field;
-
-    if (choice->column.origin != KILN_ORIGIN_NONE || choice->all.declared ||
-        kiln_field_find(fit->txn, choice->field.name, &field, NULL) != KILN_OK ||
-        kiln_column_describe(fit->txn, 0, field, &shared) != KILN_OK || shared.base == KILN_TEXT ||
-        (choice->own->borrows & INPUT_HOLDS(shared.base)) == 0)
-        return false;
-    choice->wanted = (kiln_type)shared.base;
-    return true;
-}
-
 /* The container has the field, or must take it. */
 static ftk_status
 type_fit(const struct fit *fit, struct choice *choice)
@@ -532,7 +516,8 @@ type_fit(const struct fit *fit, struct choice *choice)
     const struct input_column *own = choice->own;
     const kiln_type stored = choice->column.type;
     const bool is_late = (own->flags & INPUT_COLUMN_LATE) != 0;
-    const bool may_change = (!own->has_literals && blank_borrow(fit, choice)) || target->creates;
+    const bool is_first_cell = !own->has_literals && choice->column.origin == KILN_ORIGIN_NONE;
+    const bool may_change = target->creates || is_first_cell;
     ftk_status rc;
 
     if (stored == choice->wanted && !is_late)
