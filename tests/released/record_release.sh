@@ -1,7 +1,8 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
-# record_release.sh CHECKOUT NAME -- record a release in tests/golden/NAME. CHECKOUT is a built
-# checkout of it. Run this once for each release; the files are not regenerated later.
+# record_release.sh CHECKOUT NAME -- record a release, of which CHECKOUT is a built checkout.  Its
+# data goes to tests/golden/NAME, and is never regenerated.  Its names, headers and examples replace
+# those of the previous release in this folder.
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 from=$(cd "$1" && pwd)
@@ -20,7 +21,7 @@ node_pid=
 # pack ARCHIVE DIR NAME...
 pack() {
     tar -c --sparse --hole-detection=raw --sort=name --owner=0 --group=0 --numeric-owner --mtime=@0 -C "$2" "${@:3}" |
-        gzip -9n >"$to/$1"
+        gzip -9n >"$1"
 }
 
 # node_end SIGNAL
@@ -66,15 +67,16 @@ cluster_record() {
     tables_write "kiln://$at/whole"
     orders_write "kiln://$at/split"
     cluster_read "$at" >cluster.txt
-    node_cli COMMAND LIST | LC_ALL=C sort >commands.txt
     node_end KILL
 }
 
-# put_and_kill DIR -- leaves a commit that only the log has
+# put_and_kill DIR [OPTION...] -- runs the commands on standard input, and then leaves a commit that
+# only the log has
 put_and_kill() {
     local line pid
-    coproc shell { exec "$kiln" shell "$1"; }
+    coproc shell { exec "$kiln" shell "$@"; }
     pid=$!
+    cat >&"${shell[1]}"
     printf '%s\n' 'put notes last "only in the log"' 'get notes last' >&"${shell[1]}"
     read -r line <&"${shell[0]}"
     kill -KILL "$pid"
@@ -86,7 +88,7 @@ storage_record() {
     compressed_write "$1" >/dev/null
     "$kiln" backup "$1" "$1.full" --compress
     objects_write "$1"
-    put_and_kill "$1"
+    put_and_kill "$1" </dev/null
     cp -r "$1" ../recovered
     storage_read ../recovered >"$1.txt"
     "$kiln" backup "$1" "$1.more" --since "$1.full" --compress
@@ -125,41 +127,42 @@ followed_record() {
     pages_write followed >followed.position
     loads_stop followed
     "$kiln" put followed notes first value --create
-    put_and_kill followed
+    put_and_kill followed </dev/null
     "$kiln" backup followed followed.full --compress
 }
 
+# A killed database with loaded files, and with commits in the log's mapped buffer.
+loaded_record() {
+    columns_write loaded >/dev/null
+    columns_read loaded >loaded.txt
+    "$kiln" export loaded >loaded.export
+    "$kiln" put loaded notes first value --create
+    buffered_puts | put_and_kill loaded --durability os
+    [ -s loaded/rfl/ffffffffffffffff.rfl ]
+}
+
 mkdir -p "$to" "$scratch/data"
-[ -e "$to/interface.txt" ] || "$here/interface.py" list "$from" "$from/build" >"$to/interface.txt"
-pack sources.tar.gz "$from" include examples
+"$here/names.sh" "$from" "$from/build" >"$here/names.txt"
+pack "$here/sources.tar.gz" "$from" include examples
 cc -I"$from/include" "$here/stored.c" -o "$scratch/stored" -L"$from/build/lib" -Wl,-rpath,"$from/build/lib" -lkiln
 cd "$scratch/data"
 for kind in closed killed huge; do
     ../stored $kind $kind
 done
-if "$kiln" help | grep -qw backup; then
-    "$kiln" backup closed full.backup
-    "$kiln" export closed >all.export
-fi
-if [ -x "$from/build/bin/kilnd" ]; then
-    node_start "$from/build/bin/kilnd" node --new
-    node_await OK SET key1 value1
-    for i in $(seq 300); do echo "SET key$i value$i"; done | node_cli >/dev/null
-    node_end KILL
-fi
-if "$kiln" help all 2>/dev/null | grep -qe --partition-key; then
-    layers_record
-    features_record
-    cluster_record
-fi
-if "$kiln" help all 2>/dev/null | grep -qe --key-file; then
-    storage_record compressed
-    parted_record parted
-    encryption_record
-fi
-if "$kiln" help all 2>/dev/null | grep -qe --allow-changes; then
-    followed_record
-fi
+"$kiln" backup closed full.backup
+"$kiln" export closed >all.export
+node_start "$from/build/bin/kilnd" node --new
+node_await OK SET key1 value1
+for i in $(seq 300); do echo "SET key$i value$i"; done | node_cli >/dev/null
+node_end KILL
+layers_record
+features_record
+cluster_record
+storage_record compressed
+parted_record parted
+encryption_record
+followed_record
+loaded_record
 find . \( -name '*.spare' -o -name '*.status' -o -type s \) -delete
 find . -type f -size +64k -exec fallocate --dig-holes {} \;
-pack data.tar.gz . .
+pack "$to/data.tar.gz" . .

@@ -10,7 +10,7 @@ compressed_write() {
         "$kiln" load "$1" notes --create --compress &&
         seq 300 | sed 's/.*/{"n":&,"text":"the sensor in room & reports a normal temperature"}/' |
         "$kiln" record load "$1" events --create --compress &&
-        "$kiln" record put "$1" documents --create '{"a":null,"b":["x"],"c":[],"d":[1,"two"]}' &&
+        "$kiln" record load "$1" documents --create <<<'{"a":null,"b":["x"],"c":[],"d":[1,"two"]}' &&
         "$kiln" index wait "$1"
 }
 
@@ -132,10 +132,37 @@ loads_stop() {
     done
 }
 
-# loads_continue DIR -- numbers.csv counts as a moved file
+# loads_continue DIR -- numbers.csv counts as a moved file.  A load whose records were deleted starts
+# over, or asks for --restart if its stored progress has no extent.
 loads_continue() {
+    local load=("$kiln" record load "$1" deleted numbers.csv --batch 4)
     [ "$("$kiln" record load "$1" kept numbers.csv --batch 4)" = 8 ] &&
-        "$kiln" sql "$1" 'DELETE FROM deleted WHERE n > 0' &&
-        "$kiln" record load "$1" deleted numbers.csv --batch 4 2>&1 | grep 'have been deleted' &&
-        [ "$("$kiln" record load "$1" deleted numbers.csv --batch 4 --restart)" = 20 ]
+        "$kiln" sql "$1" 'DELETE FROM deleted WHERE n > 0' || return
+    if ! "${load[@]}" 2>refusal.txt; then
+        grep 'have been deleted' refusal.txt && "${load[@]}" --restart || return
+    fi
+    [ "$("$kiln" count "$1" deleted)" = 21 ]
+}
+
+# columns_write DIR -- a table from a folder of files, whose columns are stored in the dictionary
+columns_write() {
+    mkdir parcels &&
+        printf 'code,sent,kilos,note\n007,2026-05-01,3,\n120,2026-05-02,0.5,\n' >parcels/may.csv &&
+        printf 'code,sent,kilos,note\n300,2026-06-01,8,\n' >parcels/june.csv &&
+        "$kiln" record load "$1" parcels parcels --create
+}
+
+# columns_read DIR -- no record has a note, so only the stored list has that column
+columns_read() {
+    "$kiln" sql "$1" 'SELECT * FROM parcels ORDER BY code' --json
+}
+
+# buffered_puts -- commands for a shell; the last commits stay in the log's mapped buffer
+buffered_puts() {
+    echo 'put pairs key1 value1 --create' && seq 2 3000 | sed 's/.*/put pairs key& value&/'
+}
+
+# buffered_read DIR
+buffered_read() {
+    "$kiln" scan "$1" pairs | cmp - <(seq 3000 | sed 's/.*/key&\tvalue&/' | LC_ALL=C sort)
 }

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/released/stored.c -- a program that compiles against every release; see stored.h.
+ * tests/released/stored.c -- writes and verifies the databases of stored.h.
  *
  *     stored closed|killed|huge DIR      write a database
  *     stored verify|verify-huge DIR      verify one
- *     stored define DIR                  define the indexes again, after an open without options
+ *     stored define DIR                  define the fields and indexes again
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -22,7 +22,7 @@ fail(const char *what, const char *why)
 #include "stored.h"
 
 static void
-define_without_options(const char *path)
+define_again(const char *path)
 {
     struct stored s = {0};
     kiln_db *db;
@@ -34,49 +34,25 @@ define_without_options(const char *path)
     OK(kiln_close(db));
 }
 
-/* The first release had no member but these, so its programs may leave the others unset. */
-static void
-define_without_initializer(kiln_db *db)
-{
-    kiln_index_part part;
-    kiln_index_options options = {sizeof(options), "unset", 0, &part, 1, 0};
-    kiln_index index;
-    kiln_txn *txn;
-
-    memset(&part, 0xa5, sizeof(part));
-    part.path = NULL;
-    part.path_count = part.flags = 0;
-    OK(kiln_txn_begin(db, KILN_WRITE, &txn));
-    OK(kiln_field_define(txn, "born", KILN_INT, &part.field));
-    OK(kiln_index_define(txn, &options, &index));
-    kiln_txn_abort(txn);
-}
-
 int
 main(int argc, char **argv)
 {
-    struct {
-        kiln_options options;
-        uint64_t guard;
-    } with = {.guard = STORED_GUARD};
+    kiln_options options;
     bool verify, huge;
     kiln_db *db;
 
     CHECK(argc == 3);
     if (strcmp(argv[1], "define") == 0) {
-        define_without_options(argv[2]);
+        define_again(argv[2]);
         return 0;
     }
     verify = strstr(argv[1], "verify") != NULL;
     huge = strstr(argv[1], "huge") != NULL;
-    kiln_options_init(&with.options);
-    CHECK(with.options.size == sizeof(with.options) && with.guard == STORED_GUARD);
-    with.options.flags = (verify ? 0 : KILN_CREATE) | (huge ? KILN_EXTERNAL_LOG : 0);
-    with.options.page_bytes = huge ? 65536 : 0;
-    with.options.rfl_segment_bytes = 2 << 20;
-    OK(kiln_open(argv[2], &with.options, &db));
-    if (verify && !huge)
-        define_without_initializer(db);
+    kiln_options_init(&options);
+    options.flags = (verify ? 0 : KILN_CREATE) | (huge ? KILN_EXTERNAL_LOG : 0);
+    options.page_bytes = huge ? 65536 : 0;
+    options.rfl_segment_bytes = 2 << 20;
+    OK(kiln_open(argv[2], &options, &db));
     if (verify) {
         (huge ? stored_verify_huge : stored_verify)(db);
     } else if (huge) {

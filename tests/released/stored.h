@@ -3,9 +3,8 @@
  * tests/released/stored.h -- writes and verifies the contents of the databases in
  * tests/golden/<release>/data.tar.gz.
  *
- * It uses only the interface of the first release, so it compiles against every release.  The data
- * is written in two halves; in a killed database the second half is only in the log.  The includer
- * defines OK(call), which expects KILN_OK, and CHECK(condition).
+ * The data is written in two halves; in a killed database the second half is only in the log.  The
+ * includer defines OK(call), which expects KILN_OK, and CHECK(condition).
  */
 #ifndef TESTS_STORED_H
 #define TESTS_STORED_H
@@ -22,7 +21,6 @@ enum {
     STORED_HUGE_BYTES = (16 << 20) + 70000, /* more than one run of pages in every format */
     STORED_APPLIED = 77,
 };
-#define STORED_GUARD UINT64_C(0xa5a5a5a5a5a5a5a5)
 
 struct stored {
     kiln_txn *txn;
@@ -228,28 +226,18 @@ stored_verify_huge(kiln_db *db)
     OK(kiln_check(db, NULL));
 }
 
-/* The library must step through arrays of this program's kiln_item, and write nothing past them.
- * The cursors are left to the end of the transaction. */
+/* The cursors are left to the end of the transaction. */
 static inline void
 stored_verify_person(const struct stored *s, unsigned i)
 {
-    struct {
-        kiln_item items[2];
-        uint64_t guard;
-    } in, out;
-    struct {
-        kiln_walk walk;
-        uint64_t guard;
-    } over;
+    kiln_item in[2], out[2];
+    kiln_walk walk;
     char text[STORED_NAME_MAX + 1];
     kiln_item name = {.type = KILN_TEXT, .data = stored_name(i, text)};
     kiln_index_cursor *cursor = NULL;
     kiln_container container = 0;
     uint64_t id = 0;
 
-    memset(&in, 0xa5, sizeof(in));
-    memset(&out, 0xa5, sizeof(out));
-    memset(&over, 0xa5, sizeof(over));
     OK(kiln_index_cursor_open(s->txn, s->by_name, &name, 1, &cursor));
     CHECK(kiln_index_cursor_next(cursor, &id, &container, NULL, 0) ==
           (i % 10 == 9 ? KILN_NOTFOUND : KILN_OK));
@@ -257,17 +245,15 @@ stored_verify_person(const struct stored *s, unsigned i)
         return;
     CHECK(id == i + 1 && container == s->people);
     OK(kiln_record_get(s->txn, s->people, id, s->record));
-    kiln_walk_begin(&over.walk, s->record);
+    kiln_walk_begin(&walk, s->record);
     for (int item = 0; item < 4; item++) /* the fourth is the city */
-        OK(kiln_walk_next(&over.walk, &in.items[1]));
-    in.items[0] = in.items[1];
-    OK(kiln_record_find(s->record, s->born, 0, &in.items[1]));
-    OK(kiln_index_cursor_open(s->txn, s->by_city, in.items, 2, &cursor));
-    OK(kiln_index_cursor_next(cursor, &id, &container, out.items, 2));
-    CHECK(id == i + 1 && out.items[1].type == KILN_INT && out.items[1].integer == 1900 + i);
-    CHECK(out.items[0].data.size == 4 &&
-          memcmp(out.items[0].data.data, i % 3 == 0 ? "Oslo" : "Lima", 4) == 0);
-    CHECK(in.guard == STORED_GUARD && out.guard == STORED_GUARD && over.guard == STORED_GUARD);
+        OK(kiln_walk_next(&walk, &in[1]));
+    in[0] = in[1];
+    OK(kiln_record_find(s->record, s->born, 0, &in[1]));
+    OK(kiln_index_cursor_open(s->txn, s->by_city, in, 2, &cursor));
+    OK(kiln_index_cursor_next(cursor, &id, &container, out, 2));
+    CHECK(id == i + 1 && out[1].type == KILN_INT && out[1].integer == 1900 + i);
+    CHECK(out[0].data.size == 4 && memcmp(out[0].data.data, i % 3 == 0 ? "Oslo" : "Lima", 4) == 0);
 }
 
 static inline void

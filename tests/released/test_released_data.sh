@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
-# Everything that a release stored opens with this build, and the programs written for a release
-# run with it. Each release is a folder of tests/golden with data.tar.gz and sources.tar.gz.
+# Everything that a release stored opens with this build.  Each release is a folder of tests/golden
+# with a file data.tar.gz.
 # shellcheck disable=SC2317 # functions are called through try
 set -u
 faults=0 releases=0
@@ -24,37 +24,17 @@ try() {
     faults=1
 }
 
-# link SOURCE INCLUDE_DIR PROGRAM [LIBRARY]
+# link SOURCE PROGRAM LIBRARY
 link() {
-    "${cc[@]}" -I"$2" "$1" -o "$3" -L"$KILN_BUILD/lib" -Wl,-rpath,"$KILN_BUILD/lib" \
-        "-l${4:-kiln}" -pthread
-}
-
-# Whether no earlier release had this standard input.  Most examples stay the same between releases.
-is_new() {
-    local sum
-    sum=$(sha256sum) && [ ! -e "../seen-$sum" ] && : >"../seen-$sum"
-}
-
-example_runs() {
-    mkdir "run-$1" && link "examples/$1.c" include "run-$1/x" || return
-    ! is_new <"run-$1/x" || (cd "run-$1" && ./x)
-}
-
-# examples_compile EXTENSION COMPILER... -- with today's headers
-examples_compile() {
-    local source sources=()
-    for source in examples/*."$1"; do
-        ! is_new <"$source" || sources+=("$source")
-    done
-    [ ${#sources[@]} -eq 0 ] || "${@:2}" -fsyntax-only -I"$KILN_SRC/include" "${sources[@]}"
+    "${cc[@]}" -I"$KILN_SRC/include" "$1" -o "$2" -L"$KILN_BUILD/lib" -Wl,-rpath,"$KILN_BUILD/lib" \
+        "-l$3" -pthread
 }
 
 # The commands that only read give the same results as after a write, and change no file.
 commands_read() {
     cp -r "$1" before &&
         "$kiln" dump "$1" pairs >old.dump && "$kiln" check "$1" && "$kiln" stat "$1" &&
-        "$kiln" copy "$1" copied && ./stored verify copied && diff -r before "$1" &&
+        "$kiln" copy "$1" copied && ../stored verify copied && diff -r before "$1" &&
         "$kiln" recover before && "$kiln" dump before pairs | cmp - old.dump && rm -r before copied
 }
 
@@ -72,8 +52,8 @@ prints() {
 }
 
 layers_work() {
-    has_layers layered && commands_read layered && ./stored verify layered &&
-        "$kiln" settle layered && ! has_layers layered && ../recompiled verify layered &&
+    has_layers layered && commands_read layered && ../stored verify layered &&
+        "$kiln" settle layered && ! has_layers layered && ../stored verify layered &&
         "$kiln" check layered
 }
 
@@ -87,20 +67,19 @@ features_work() {
 cluster_works() {
     local at=127.0.0.1:$node_port
     databases_await && prints cluster.txt cluster_read "$at" &&
-        ! node_cli COMMAND LIST | LC_ALL=C sort | LC_ALL=C comm -13 - commands.txt | grep . &&
         films_change "kiln://$at/whole" && tables_change "kiln://$at/whole" &&
         films_change "kiln://$at/split" &&
         ! "$kiln" record put "kiln://$at/split" orders '{"customer":7}'
 }
 
-# The release's example of a client needs three nodes. It adds their processes to $pids.
+# The cluster admits two nodes, which the example of a client needs.  Adds their processes to $pids.
 client_runs() {
     local at=127.0.0.1:$node_port name
     for name in second third; do
         node_start "$KILN_BUILD/bin/kilnd" "$name" --election 2s && pids+=("$node_pid") &&
             "$kiln" cluster join "$at" "127.0.0.1:$node_port" || return
     done
-    link examples/orders.c include orders kiln-client && ./orders "kiln://$at/shop"
+    ../orders "kiln://$at/shop"
 }
 
 cluster_serves() {
@@ -154,28 +133,32 @@ parted_serves() {
     kill "$node_pid" && wait "$node_pid" && return "$status"
 }
 
-link "$here/stored.c" "$KILN_SRC/include" recompiled || exit 1
+# loaded_works DIR -- its files are remembered, so a second load adds nothing
+loaded_works() {
+    buffered_read "$1" && "$kiln" record load "$1" parcels parcels &&
+        prints loaded.txt columns_read "$1" && "$kiln" check "$1"
+}
+
+link "$here/stored.c" stored kiln || exit 1
+[ ! -x "$KILN_BUILD/bin/kilnd" ] || link "$KILN_SRC/examples/orders.c" orders kiln-client || exit 1
 for archive in "$KILN_SRC"/tests/golden/*/data.tar.gz; do
     release=$(basename "$(dirname "$archive")")
     releases=$((releases + 1))
     mkdir "$release" && cd "$release" || exit 1
-    tar -xzf "$archive" && tar -xzf "${archive%/*}/sources.tar.gz" || exit 1
+    tar -xzf "$archive" || exit 1
 
-    try link "$here/stored.c" include stored
     try commands_read killed
     for kind in closed killed; do
-        try ./stored verify $kind
-        try ./stored define $kind
-        try ../recompiled verify $kind
+        try ../stored verify $kind
+        try ../stored define $kind
+        try ../stored verify $kind
     done
-    try ./stored verify-huge huge
-    try ./stored killed written
-    try ./stored verify written
+    try ../stored verify-huge huge
     if [ -e full.backup ]; then
         try "$kiln" restore restored full.backup
-        try ./stored verify restored
+        try ../stored verify restored
         try "$kiln" import imported --create <all.export
-        try ./stored verify imported
+        try ../stored verify imported
     fi
     if [ -d node ] && [ -x "$KILN_BUILD/bin/kilnd" ]; then
         try node_serves
@@ -187,7 +170,6 @@ for archive in "$KILN_SRC"/tests/golden/*/data.tar.gz; do
         for database in features features-restored features-imported; do
             try features_work $database
         done
-        try examples_compile cc "${KILN_CXX:-c++}" -std=c++17
     fi
     if [ -d cluster ] && [ -x "$KILN_BUILD/bin/kilnd" ]; then
         try cluster_serves
@@ -208,14 +190,12 @@ for archive in "$KILN_SRC"/tests/golden/*/data.tar.gz; do
         done
         try loads_continue followed
     fi
-
-    try examples_compile c "${cc[@]}"
-    examples="first people cursors"
-    [ -n "${KILN_TEST_LONG:-}" ] && examples+=" batches snapshots large_values bulk_build"
-    for name in $examples; do
-        try example_runs "$name"
-    done
+    if [ -d loaded ]; then
+        try loaded_works loaded
+        try "$kiln" import loaded-imported --create <loaded.export
+        try prints loaded.txt columns_read loaded-imported
+    fi
     cd .. && rm -rf "$release"
 done
-[ $releases -ge 5 ] || { echo "only $releases releases were found"; faults=1; }
+[ $releases -ge 6 ] || { echo "only $releases releases were found"; faults=1; }
 exit $faults

@@ -15,8 +15,8 @@ from pathlib import Path
 from typing import Iterator
 
 TEXT_FILES = r"Makefile|.*\.(md|[1-8]|3\.in|c|h|cc|hpp|py|js|ts|sh|mk|txt|mutant|yml)"
-PAGE_NAME = r"(?<!old/)\bdocs/[\w/-]+\.(?:md|svg)"  # $old is the tree of an earlier release
-RELEASE = (r"\b(169082c|26080bd|b76a61b9|3ce63f37|aea99c24|0\.[12]\.0"
+PAGE_NAME = r"\bdocs/[\w/-]+\.(?:md|svg)"
+RELEASE = (r"\b(169082c|26080bd|b76a61b9|3ce63f37|aea99c24|52c0cdae|0\.[12]\.0"
            r"|(earlier|older)\s+releases?)\b")
 COMPATIBILITY = "compatibility.md"
 
