@@ -14,7 +14,7 @@
 
 #define LOCAL "cache rfl-dir stale timeout wait secret "
 #define NEW_SECRET "new-key-file new-passphrase-file ask-new-passphrase "
-#define REMOTE "timeout | user password-file tls-ca tls-cert tls-key "
+#define REMOTE "timeout user password-file tls-ca tls-cert tls-key "
 #define MOVING REMOTE "dry-run background "
 #define FORM "[--fields LIST] [--limit N] [--json | --human | --csv ...]"
 #define RANGE "[--from KEY] [--to KEY] [--prefix KEY]"
@@ -28,7 +28,7 @@ const struct utils_command utils_commands[] = {
      1, LOCAL "json human", utils_list, READS},
     {"stat", "DIR [COLLECTION|CONTAINER] [--human | --all | --json]",
      "Print statistics for a database, a collection or a container.", 1, 2,
-     LOCAL "json | human all", utils_stat, READS},
+     LOCAL "json human all", utils_stat, READS},
     {"top", "DIR [--interval TIME] [--samples N] [--json]",
      "Monitor the process that has a database open for writing.", 1, 1,
      "interval samples json stale timeout wait", utils_top,
@@ -39,20 +39,20 @@ const struct utils_command utils_commands[] = {
 
     {.name = "Keys"},
     {"get", "DIR COLLECTION KEY [--raw | --json] [--hex]",
-     "Print the value of a key, followed by a newline.", 3, 3, LOCAL "raw hex json | help",
+     "Print the value of a key, followed by a newline.", 3, 3, LOCAL "raw hex json",
      utils_get, READS},
     {"put", "DIR COLLECTION KEY VALUE | --file FILE [--create] [--insert] [--hex]",
-     "Store a value, replacing any existing one.", 3, 4, LOCAL "create insert hex file | help",
+     "Store a value, replacing any existing one.", 3, 4, LOCAL "create insert hex file",
      utils_put, WRITES},
     {"delete", "DIR COLLECTION KEY | " RANGE " [--hex]",
      "Delete a key; or delete a range of keys, and print their number.", 2, 3,
-     LOCAL "json from to prefix hex | help", utils_delete, WRITES},
+     LOCAL "json from to prefix hex", utils_delete, WRITES},
     {"scan", "DIR COLLECTION " RANGE " [--reverse] [--limit N] [--keys]",
      "Print the keys and values of a range, one pair per line.", 2, 2,
-     LOCAL "from to prefix reverse limit keys hex json | snapshot", utils_scan, READS},
+     LOCAL "from to prefix reverse limit keys hex json snapshot", utils_scan, READS},
     {"count", "DIR COLLECTION|CONTAINER " RANGE " [--estimate]",
      "Print the number of keys in a range, or of records in a container.", 2, 2,
-     LOCAL "from to prefix estimate hex json | snapshot", utils_count, READS},
+     LOCAL "from to prefix estimate hex json snapshot", utils_count, READS},
     {"collection clear", "DIR COLLECTION", "Delete every key of a collection.", 2, 2, LOCAL,
      utils_collection_clear, WRITES},
     {"collection drop", "DIR COLLECTION", "Remove a collection with all its keys.", 2, 2, LOCAL,
@@ -63,9 +63,9 @@ const struct utils_command utils_commands[] = {
     {.name = "Records"},
     {"record show", "DIR CONTAINER ID ...",
      "Print records in readable form: one line per field, with its type.", 3, INT_MAX,
-     LOCAL "| snapshot", utils_record_show, READS},
+     LOCAL "snapshot", utils_record_show, READS},
     {"record get", "DIR CONTAINER ID ...", "Print records as JSON, one per line.", 3, INT_MAX,
-     LOCAL "| snapshot", utils_record_get, READS},
+     LOCAL "snapshot", utils_record_get, READS},
     {"record put", "DIR CONTAINER JSON [--create] [--insert]",
      "Add a record, or replace the one that \"$id\" names, and print its id.", 3, 3,
      LOCAL "json create insert", utils_record_put, WRITES},
@@ -76,37 +76,37 @@ const struct utils_command utils_commands[] = {
      utils_record_delete, WRITES},
     {"record dump", "DIR CONTAINER " FORM,
      "Print all records as JSON lines, CSV, Parquet or Arrow, or on a terminal as a table.", 2, 2,
-     LOCAL "fields csv separator types progress threads | limit json human escape-formulas "
-           "| snapshot || parquet arrow | raw-text",
+     LOCAL "fields csv separator types progress threads limit json human escape-formulas "
+           "snapshot parquet arrow raw-text",
      utils_record_dump, READS},
     {"record load",
      "DIR CONTAINER [FILE ...] [--dry-run] [--type LIST] [--create] [--csv] [--compress] ...",
      "Load files, folders or standard input, and print the number of records.", 2, INT_MAX,
-     LOCAL "json create insert batch csv fields separator progress durability threads | dry-run "
+     LOCAL "json create insert batch csv fields separator progress durability threads dry-run "
            "encoding type null decimal date-format skip no-header quote keep-spaces short-rows "
-           "member max-record new-ids | comment escape long-rows orient | compress "
-           "|| restart allow-changes | raw-text replace row-names",
+           "member max-record new-ids comment escape long-rows orient compress "
+           "restart allow-changes raw-text replace row-names",
      utils_record_load, UTILS_READS_INPUT | UTILS_NAMES_INPUT | WRITES},
     {"index search", "DIR INDEX " VALUES " [--reverse] [--after TOKEN] [--keys] " FORM,
      "Print the records that match the leading parts of an index, and a range on the next.", 2,
      2 + KILN_INDEX_PARTS_MAX,
-     LOCAL "from to through prefix reverse after keys limit json | fields human csv separator "
-           "types escape-formulas | snapshot | raw-text",
+     LOCAL "from to through prefix reverse after keys limit json fields human csv separator "
+           "types escape-formulas snapshot raw-text",
      utils_index_search, READS},
     {"index count", "DIR INDEX " VALUES " [--estimate]",
      "Print the number of index entries that match a search.", 2, 2 + KILN_INDEX_PARTS_MAX,
-     LOCAL "from to through prefix estimate json | snapshot", utils_index_count, READS},
+     LOCAL "from to through prefix estimate json snapshot", utils_index_count, READS},
     {"sql", "DIR [TEXT [VALUE ...]] [--parameters JSON] [--create] [--json | --human | --csv ...]",
      "Run SQL statements, or those of standard input, as one transaction.", 1, INT_MAX,
-     LOCAL "parameters create read-only json human csv separator escape-formulas | snapshot "
-           "|| parquet arrow | raw-text",
+     LOCAL "parameters create read-only json human csv separator escape-formulas snapshot "
+           "parquet arrow raw-text",
      utils_sql, UTILS_TAKES_ADDRESS | WRITES},
 
     {.name = "Schema"},
     {"container define",
      "DIR CONTAINER [--create] [--versions] [--compress] [--defaults JSON] [--partition-key FIELD]",
      "Define a container of records, or change its settings.", 2, 2,
-     LOCAL "create versions defaults partition-key | compress", utils_container_define, WRITES},
+     LOCAL "create versions defaults partition-key compress", utils_container_define, WRITES},
     {"container rename", "DIR CONTAINER NEW_NAME", "Rename a container.", 3, 3, LOCAL, utils_alter,
      WRITES},
     {"container drop", "DIR CONTAINER [--background]",
@@ -114,11 +114,11 @@ const struct utils_command utils_commands[] = {
      WRITES},
     {"field define", "DIR NAME:TYPE ... [--container CONTAINER] [--create]",
      "Define fields; types are text, int, double, bool, bytes, datetime, group, any.", 2, INT_MAX,
-     LOCAL "create | container", utils_field_define, WRITES},
+     LOCAL "create container", utils_field_define, WRITES},
     {"field rename", "DIR FIELD NEW_NAME [--container CONTAINER]", "Rename a field.", 3, 3,
-     LOCAL "| container", utils_alter, WRITES},
+     LOCAL "container", utils_alter, WRITES},
     {"field drop", "DIR FIELD [--container CONTAINER] [--background]",
-     "Drop a field from the dictionary and from all records.", 2, 2, LOCAL "background | container",
+     "Drop a field from the dictionary and from all records.", 2, 2, LOCAL "background container",
      utils_drop, WRITES},
     {"index define", "DIR NAME CONTAINER PART ... [--unique] [--background]",
      "Define and build an index; a part is [GROUP.]FIELD[:desc][:required][:fold|:words|...].", 4,
@@ -138,23 +138,23 @@ const struct utils_command utils_commands[] = {
 
     {.name = "Transfer"},
     {"dump", "DIR COLLECTION [--hex]", "Print all keys and values in the format that load reads.",
-     2, 2, LOCAL "hex | help snapshot", utils_dump, READS},
+     2, 2, LOCAL "hex snapshot", utils_dump, READS},
     {"load", "DIR COLLECTION [--create] [--replace] [--hex] [--batch N] [--compress]",
      "Store the lines of standard input, KEY tab VALUE, and print their number.", 2, 2,
-     LOCAL "json progress create insert hex batch durability | help encoding max-record | compress "
-           "| replace || accept-loss",
+     LOCAL "json progress create insert hex batch durability encoding max-record compress "
+           "replace accept-loss",
      utils_load, UTILS_READS_INPUT | WRITES},
     {"export", "DIR [--threads N] [--progress]",
      "Write the whole database as one stream that import reads.", 1, 1, LOCAL "progress threads",
      utils_export, READS},
     {"import", "DIR [FILE] [--create] [--progress]",
      "Import an export or a SQLite database atomically, from a file or standard input.", 1, 2,
-     LOCAL "json create progress new-ids id-map || accept-loss", utils_import,
+     LOCAL "json create progress new-ids id-map accept-loss", utils_import,
      UTILS_READS_INPUT | UTILS_NAMES_INPUT | UTILS_TAKES_ADDRESS | WRITES},
     {"copy",
      "DIR NEW_DIR [--compact] [--page-size SIZE] [--new-key-file FILE | --decrypt] [--progress]",
      "Copy a database to a directory, in key order and with full pages, or to a cluster.", 2, 2,
-     LOCAL "compact page-size progress | decrypt " NEW_SECRET, utils_copy,
+     LOCAL "compact page-size progress decrypt " NEW_SECRET, utils_copy,
      UTILS_NOT_IN_TXN | UTILS_MAY_CONNECT},
     {"feed", "DIR [COLLECTION|CONTAINER on|old|off] [--keep TIME] [--keep-bytes SIZE] [--json]",
      "Turn the change feed on or off and set its limits, or print its settings and size.", 1, 3,
@@ -170,8 +170,8 @@ const struct utils_command utils_commands[] = {
      "[--follow] [--keep TIME] [--progress] [--json]",
      "Back up a live database to a new file (-: standard output), a folder or s3://BUCKET/PREFIX.",
      2, 2,
-     LOCAL "since compress level threads rate urgent progress json || follow keep every hold "
-           "| interval | redis",
+     LOCAL "since compress level threads rate urgent progress json follow keep every hold "
+           "interval redis",
      utils_backup, UTILS_NOT_IN_TXN | UTILS_TAKES_ADDRESS | UTILS_MAY_CONNECT},
     {"backup info", "FILE [--json]",
      "Print the manifest of a backup, or the times that a continuous one restores.", 1, 1, "json",
@@ -189,8 +189,8 @@ const struct utils_command utils_commands[] = {
      "[--accept-loss] [--copies N] [--progress] [--json]",
      "Restore a database from a full backup, incremental backups in order, and archived log.", 2,
      INT_MAX,
-     "cache rfl-dir archive lost-log to-time to-txn dry-run progress json secret | "
-     "timeout copies decrypt " NEW_SECRET "|| accept-loss",
+     "cache rfl-dir archive lost-log to-time to-txn dry-run progress json secret "
+     "timeout copies decrypt " NEW_SECRET "accept-loss",
      utils_restore, UTILS_NOT_IN_SHELL | UTILS_TAKES_ADDRESS},
 
     {.name = "Maintenance"},

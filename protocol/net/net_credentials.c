@@ -82,7 +82,7 @@ tls_load(const struct net_tls_files *files, struct net_credentials *credentials)
     return net_tls_context(files, &credentials->tls);
 }
 
-/* A missing file is not named, because "--password SECRET" abbreviates --password-file. */
+/* A missing file is not named, because a user may have given the password in its place. */
 static ftk_status
 password_read(const char *path, struct net_credentials *credentials)
 {

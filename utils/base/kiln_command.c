@@ -30,7 +30,6 @@ const struct utils_option_row utils_options[UTILS_OPTION_COUNT] = {
 
 /* What getopt_long returns for an argument; and for option 0, above all characters. */
 enum { GETOPT_ARGUMENT = 1, GETOPT_FIRST = 256 };
-enum { SECRET_GROUP = 100 };
 
 static bool
 is_of_connecting(int option)
@@ -55,24 +54,19 @@ is_of_opening(int option)
            is_of_secret(option);
 }
 
-/* The option's group in the command's list, from 0; -1 if the list lacks it. */
-static int
-option_group(const struct utils_command *command, int option)
+static bool
+is_listed(const struct utils_command *command, int option)
 {
     const char *name = is_of_secret(option) ? "secret" : utils_options[option].name;
-    int group = 0;
 
     for (const char *at = command->options; *at != 0; at += strspn(at, " ")) {
         size_t size = strcspn(at, " ");
 
         if (size == strlen(name) && memcmp(at, name, size) == 0)
-            return is_of_secret(option) ? SECRET_GROUP : group;
-        group += *at == '|';
-        if (at[0] == '|' && at[1] == '|')
-            group += SECRET_GROUP;
+            return true;
         at += size;
     }
-    return -1;
+    return false;
 }
 
 bool
@@ -80,7 +74,7 @@ utils_command_takes(const struct utils_command *command, int option, bool in_she
 {
     if (in_shell && is_of_opening(option))
         return false;
-    return option == UTILS_HELP || option_group(command, option) >= 0;
+    return option == UTILS_HELP || is_listed(command, option);
 }
 
 static bool
@@ -108,39 +102,35 @@ call_connects(const struct utils_call *call, int argc, char **argv)
     return false;
 }
 
-/*
- * Fill `options` with those that `word` can mean, and return their number.  That is the option of
- * this name, or else the options that it abbreviates in the first group that has any.
- */
+/* The option that `word` names in full, as --NAME or --NAME=VALUE; -1 if there is none. */
 static int
-long_options_make(const struct utils_call *call, bool connects, const char *word,
-                  struct option *options)
+option_named(const char *word)
 {
-    const char *given = strncmp(word, "--", 2) == 0 ? word + 2 : "";
-    size_t size = strcspn(given, "=");
-    int count = 0, best = INT_MAX;
+    const char *name = strncmp(word, "--", 2) == 0 ? word + 2 : "";
+    size_t size = strcspn(name, "=");
 
-    for (int i = 0; size > 0 && i < UTILS_OPTION_COUNT; i++) {
-        const struct utils_option_row *row = &utils_options[i];
-        int group, rank;
+    for (int i = 0; i < UTILS_OPTION_COUNT; i++)
+        if (strlen(utils_options[i].name) == size && memcmp(utils_options[i].name, name, size) == 0)
+            return i;
+    return -1;
+}
 
-        if (strncmp(row->name, given, size) != 0 ||
-            !(utils_command_takes(call->command, i, call->shell != NULL) ||
-              (connects && is_of_connecting(i))))
-            continue;
-        group = option_group(call->command, i);
-        rank = row->name[size] == 0 ? -1 : group > 0 ? group : 0;
-        if (rank < best) {
-            best = rank;
-            count = 0;
-        }
-        if (rank == best)
-            options[count++] =
-                (struct option){row->name, row->argument != NULL ? required_argument : no_argument,
-                                NULL, GETOPT_FIRST + i};
-    }
-    options[count] = (struct option){NULL, 0, NULL, 0};
-    return count;
+/*
+ * The entry for getopt_long of the option `named`, or the end of a list if the call does not take
+ * it.  getopt_long gets no other entry, because it would accept any prefix of one.
+ */
+static struct option
+getopt_entry(const struct utils_call *call, bool connects, int named)
+{
+    const bool is_taken =
+        named >= 0 && (utils_command_takes(call->command, named, call->shell != NULL) ||
+                       (connects && is_of_connecting(named)));
+
+    if (!is_taken)
+        return (struct option){0};
+    return (struct option){utils_options[named].name,
+                           utils_options[named].argument != NULL ? required_argument : no_argument,
+                           NULL, GETOPT_FIRST + named};
 }
 
 /* ---- help ----------------------------------------------------------------------------------- */
@@ -390,29 +380,13 @@ secrets_check(const struct utils_call *call)
     return old <= 1 && new <= 1;
 }
 
-/* Report the word that getopt_long has refused; it could mean `count` options. */
+/* Report the word that getopt_long has refused.  `named` is its option_named. */
 static int
-option_refuse(const struct utils_call *call, const char *word, const struct option *options,
-              int count)
+option_refuse(const struct utils_call *call, int named)
 {
-    const char *given = strncmp(word, "--", 2) == 0 ? word + 2 : "";
-    size_t size = strcspn(given, "=");
-
-    for (int i = 0; i < UTILS_OPTION_COUNT; i++) {
-        const char *name = utils_options[i].name;
-
-        if (strlen(name) == size && memcmp(name, given, size) == 0 &&
-            needs_address(call->command, i, call->shell != NULL)) {
-            utils_complain(call, "--%s needs an address, such as kiln://HOST:PORT/DATABASE", name);
-            return UTILS_USAGE;
-        }
-    }
-    if (count > 1) {
-        complaint_begin(call);
-        fputs("an abbreviated option is ambiguous; write one of:", stderr);
-        for (int i = 0; i < count; i++)
-            fprintf(stderr, " --%s", options[i].name);
-        fputc('\n', stderr);
+    if (named >= 0 && needs_address(call->command, named, call->shell != NULL)) {
+        utils_complain(call, "--%s needs an address, such as kiln://HOST:PORT/DATABASE",
+                       utils_options[named].name);
         return UTILS_USAGE;
     }
     return utils_usage_fault(
@@ -425,7 +399,6 @@ int
 utils_call_parse(struct utils_call *call, int argc, char **argv)
 {
     const struct utils_command *command = call->command;
-    struct option long_options[UTILS_OPTION_COUNT + 1];
     bool connects = call_connects(call, argc, argv);
     int end = 1; /* the arguments are gathered in argv, from 1 up to end */
 
@@ -438,7 +411,8 @@ utils_call_parse(struct utils_call *call, int argc, char **argv)
     /* With the hyphen getopt gives arguments in their turn; else POSIXLY_CORRECT would make it take
      * all options behind the first argument for arguments. */
     for (int at = 1;; at = optind) {
-        int count = long_options_make(call, connects, at < argc ? argv[at] : "", long_options);
+        const int named = option_named(at < argc ? argv[at] : "");
+        const struct option long_options[2] = {getopt_entry(call, connects, named)};
         int option = getopt_long(argc, argv, "-:h", long_options, NULL);
 
         if (option == -1)
@@ -452,7 +426,7 @@ utils_call_parse(struct utils_call *call, int argc, char **argv)
             return UTILS_USAGE;
         }
         if (option == '?')
-            return option_refuse(call, argv[at], long_options, count);
+            return option_refuse(call, named);
         option = option == 'h' ? UTILS_HELP : option - GETOPT_FIRST;
         if ((option == UTILS_TYPE || option == UTILS_NULL) && call->values[option] != NULL)
             return utils_usage_fault(call, "--type and --null each take one comma-separated list");

@@ -70,11 +70,8 @@ struct utils_command {
     const char *synopsis; /* completion knows an argument by its word here, such as INDEX */
     const char *about;    /* a sentence */
     int arguments_min, arguments_max;
-    /* Their names, with blanks between; every command takes "help".  A "|" starts a group of later
-     * options.  An abbreviation means an option of the first group that has a match, so adding
-     * options in a new group keeps the abbreviations that a release accepted.  The word
-     * "secret" stands for the options of kiln_secret.h, in a group after all others except
-     * those that follow a "||". */
+    /* Their names, with blanks between; every command takes "help".  The word "secret" stands for
+     * the options of kiln_secret.h. */
     const char *options;
     int (*run)(const struct utils_call *call);
     uint32_t flags;

@@ -85,6 +85,9 @@ says err.txt FOREIGN
 
 # ---- put, get, delete
 run 1 put db c k v
+run 2 put --cre db c k v
+says err.txt 'no such option'
+run 2 get db c k --cach=1m
 run 0 put --create db c k 'a value'
 run 0 get db c k
 prints out.txt 'a value'
