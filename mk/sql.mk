@@ -13,13 +13,10 @@ SQL_STATIC    := $(BUILD)/lib/libkiln-sql.a
 SQL_SHARED    := $(BUILD)/lib/libkiln-sql.so.$(VERSION)
 SQL_SONAME    := libkiln-sql.so.$(SOVERSION)
 SQL_EXTENSION := $(BUILD)/lib/kiln_sqlite.so
-# Empty libraries that depend on libkiln-sql: the first release of the bindings loads them by name.
-# Symbolic links would not do, because ldconfig lists a library only under its SONAME.
-SQL_OLD_NAMES := $(patsubst %,$(BUILD)/lib/libkiln-sql-%.so.$(SOVERSION),local cluster)
 
 .PHONY: sql
 all build-tests: sql
-sql: $(SQL_STATIC) $(BUILD)/lib/libkiln-sql.so $(SQL_EXTENSION) $(SQL_OLD_NAMES)
+sql: $(SQL_STATIC) $(BUILD)/lib/libkiln-sql.so $(SQL_EXTENSION)
 	@:
 
 $(BUILD)/obj/extension/%.o: %.c $(BUILD)/flags
@@ -41,10 +38,6 @@ $(SQL_SHARED): $(BUILD)/internal/kiln-sql.o $(ENGINE).link.so
 	$(call say,LD,$@)
 	$(Q)$(LINK_SHARED) -Wl,-soname,$(SQL_SONAME) -Wl,--version-script=packaging/kiln.map $< $(LIB_LINK) \
 	    $(USE_ENGINE) $(SQL_LIBS)
-
-$(SQL_OLD_NAMES): $(BUILD)/lib/libkiln-sql.so
-	$(call say,LD,$@)
-	$(Q)$(LINK_SHARED) -Wl,-soname,$(@F) -Wl,-rpath,'$$ORIGIN' -Wl,--no-as-needed $<
 
 $(SQL_EXTENSION): $(SQL_EXTENSION_OBJ) $(ENGINE).link.so
 	$(call say,LD,$@)
@@ -70,7 +63,7 @@ install: install-sql
 install-sql: all
 	install -d '$(DESTDIR)$(LIBDIR)/pkgconfig'
 	install -m 644 $(SQL_STATIC) '$(DESTDIR)$(LIBDIR)/'
-	install -m 755 $(SQL_SHARED) $(SQL_EXTENSION) $(SQL_OLD_NAMES) '$(DESTDIR)$(LIBDIR)/'
+	install -m 755 $(SQL_SHARED) $(SQL_EXTENSION) '$(DESTDIR)$(LIBDIR)/'
 	ln -sf $(notdir $(SQL_SHARED)) '$(DESTDIR)$(LIBDIR)/$(SQL_SONAME)'
 	ln -sf $(SQL_SONAME) '$(DESTDIR)$(LIBDIR)/libkiln-sql.so'
 	sed -e 's|@LIBS@|$(SQL_LIBS)|' -e 's|-lkiln$$|&-sql|' -e 's|^Name: .*|&-sql|' \
@@ -81,4 +74,4 @@ install-sql: all
 uninstall: uninstall-sql
 uninstall-sql:
 	rm -f $(foreach file,libkiln-sql.a libkiln-sql.so $(SQL_SONAME) $(notdir $(SQL_SHARED)) \
-	    $(notdir $(SQL_EXTENSION) $(SQL_OLD_NAMES)) pkgconfig/kiln-sql.pc,'$(DESTDIR)$(LIBDIR)/$(file)')
+	    $(notdir $(SQL_EXTENSION)) pkgconfig/kiln-sql.pc,'$(DESTDIR)$(LIBDIR)/$(file)')

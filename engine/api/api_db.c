@@ -89,13 +89,8 @@ open_as(ftk_status (*open)(const char *, const kiln_options *, kiln_db **), cons
         rc = struct_options_read(options, "kiln_options", &known, sizeof(known));
     if (rc == FTK_OK)
         rc = may_bind ? binding_open(open, path, &known, db_out) : open(path, &known, db_out);
-    if (rc == FTK_OK) {
-        /* The timer of expiry may already read it.  Its result is the same with every layout. */
-        __atomic_store_n(&(*db_out)->caller_layout, (uint8_t)api_caller_layout(options),
-                         __ATOMIC_RELAXED);
-        if ((*db_out)->guest == NULL)
-            db_monitor.begin(*db_out);
-    }
+    if (rc == FTK_OK && (*db_out)->guest == NULL)
+        db_monitor.begin(*db_out);
     FTK_ASSERT((rc == FTK_OK) == (*db_out != NULL));
     return rc;
 }

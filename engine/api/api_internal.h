@@ -16,7 +16,5 @@ ftk_status api_key_change(kiln_txn *txn, struct tree *tree, kiln_slice key,
 ftk_status api_key_check(const void *key, size_t size);
 /* What the caller has set can be used; what the call answers is set to 0.  errors: FTK_INVALID. */
 ftk_status api_entries_check(kiln_entries *entries);
-/* Which release the program that passes these options to kiln_open was built against. */
-enum caller_layout api_caller_layout(const kiln_options *options);
 
 #endif

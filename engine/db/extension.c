@@ -123,12 +123,6 @@ extension_statement(kiln_txn *txn, ftk_status (*change)(kiln_txn *txn, void *con
     return rc != FTK_OK ? rc : txn_statement(txn, change, context);
 }
 
-enum caller_layout
-extension_layout(const kiln_txn *txn)
-{
-    return (enum caller_layout)__atomic_load_n(&txn->db->handle->caller_layout, __ATOMIC_RELAXED);
-}
-
 void
 extension_cursor_own(kiln_cursor *cursor, void *owner, void (*owner_free)(void *owner))
 {

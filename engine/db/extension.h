@@ -97,13 +97,6 @@ uint64_t extension_txn_birth(const kiln_txn *txn);
  * compare-and-swap.
  */
 void **extension_db(kiln_txn *txn);
-/* The sizes of kiln_item and kiln_index_part in the program that opened the database. */
-enum caller_layout {
-    LAYOUT_CURRENT,
-    LAYOUT_FIRST,  /* those of the first release */
-    LAYOUT_UNKNOWN /* it passed no options */
-};
-enum caller_layout extension_layout(const kiln_txn *txn);
 /* Make `owner` part of the cursor: owner_free is called after the cursor has been closed, by
  * kiln_cursor_close or by the end of its transaction. */
 void extension_cursor_own(kiln_cursor *cursor, void *owner, void (*owner_free)(void *owner));

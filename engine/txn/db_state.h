@@ -239,8 +239,7 @@ struct kiln_db {
     struct ftk_dir *dir; /* all names of files are looked up in it: the path is used once */
     struct ftk_log log_to;
     struct ftk_stalls stalls;
-    unsigned forks;        /* ftk_forks() at the open */
-    uint8_t caller_layout; /* enum caller_layout, engine/db/extension.h */
+    unsigned forks; /* ftk_forks() at the open */
     bool read_only;
     int denial; /* the errno that has made it read-only; 0: none */
     bool archiving; /* log segments leave through an archive function alone: HEADER_ARCHIVING */

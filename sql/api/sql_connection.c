@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sql/api/sql_connection.c -- joins a kiln database to a SQLite connection. */
-#include <dlfcn.h>
 #include <stdio.h>
 #include <time.h>
 #include <unistd.h>
@@ -254,23 +253,6 @@ out:
     return rc;
 }
 
-/* A program that contains the static libkiln of b76a61b9 supplies the calls that existed then.  The
- * newer ones would come from libkiln.so, and get handles of another layout. */
-static bool
-engines_are_mixed(void)
-{
-    static atomic_bool checked; /* dladdr is slow, and its result never changes */
-    Dl_info older, newer;
-
-    if (atomic_load_explicit(&checked, memory_order_relaxed))
-        return false;
-    bool mixed = dladdr((const void *)kiln_savepoint_rollback, &older) != 0 &&
-                 dladdr((const void *)kiln_temp_must_encrypt, &newer) != 0 &&
-                 older.dli_fbase != newer.dli_fbase;
-    atomic_store_explicit(&checked, !mixed, memory_order_relaxed);
-    return mixed;
-}
-
 /* SQLite notices a fork only when it opens a file, and these connections open none. */
 void
 sql_random_reseed(void)
@@ -294,9 +276,6 @@ sql_connect(sqlite3 *sqlite, bool owned, kiln_db *db, const kiln_sql_options *op
     *sql_out = NULL;
     if (sqlite3_libversion_number() < SQLITE_VERSION_MIN)
         return sql_open_fail(KILN_UNSUPPORTED, "kiln needs SQLite 3.38 or later");
-    if (engines_are_mixed())
-        return sql_open_fail(KILN_VERSION, "this program contains an earlier libkiln, which the "
-                                           "shared libkiln-sql cannot use: link it again");
     if (!sql_clock_install(sqlite))
         return sql_open_fail(KILN_UNSUPPORTED, "cannot attach: the process uses too many SQLite "
                                                "VFSs that have a clock of their own");

@@ -38,9 +38,7 @@ if [ -n "$sources" ]; then
         echo "these internal names have a public version"
         faults=1
     fi
-    # kiln_options_init writes the size of the first release, the only one that calls it.
-    if nm -D --defined-only "$shared" | grep -v -e ' kiln_options_init@' -e @KILN_PRIVATE_ |
-        grep -E ' kiln_[a-z_]*_init(@|$)'; then
+    if nm -D --defined-only "$shared" | grep -v @KILN_PRIVATE_ | grep -E ' kiln_[a-z_]*_init(@|$)'; then
         echo "these would write the library's size of a struct into the shorter one of an older program"
         faults=1
     fi

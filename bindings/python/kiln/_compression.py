@@ -27,9 +27,7 @@ class Compression:
     @property
     def ratio(self) -> float:
         """How many times less space the data takes, or 1 if nothing is stored."""
-        if self.stored_space_bytes:
-            return self.plain_space_bytes / self.stored_space_bytes
-        return self.plain_bytes / self.stored_bytes if self.stored_bytes else 1.0
+        return self.plain_space_bytes / self.stored_space_bytes if self.stored_space_bytes else 1.0
 
 
 def compression_mode(enabled: bool, retrain: bool) -> int:

@@ -12,7 +12,6 @@
 
 #include <string.h>
 
-#include "engine/records/codec/first_layouts.h"
 #include "engine/records/codec/record_utf8.h"
 #include "ftk/bytes.h"
 #include "ftk/bytes_short.h"
@@ -443,11 +442,10 @@ record_item_double(const struct kiln_record *record, const struct record_item *i
     return value;
 }
 
-/* Leaves `reserved` alone, which the caller's struct may lack (first_layouts.h). */
 static inline void
 item_fill(const struct kiln_record *record, const struct record_item *item, kiln_item *item_out)
 {
-    memset(item_out, 0, FIRST_ITEM_BYTES);
+    *item_out = (kiln_item){0};
     item_out->field = item->field;
     item_out->type = (kiln_type)item->type;
     item_out->depth = item->depth;
@@ -478,7 +476,6 @@ record_item_value(const struct kiln_record *record, const struct record_item *it
         item_out->integer = record_item_mark(record, number);
         item_out->data = (kiln_slice){text.bytes, text.size};
     }
-    memset(item_out->reserved, 0, sizeof(item_out->reserved));
 }
 
 void
@@ -499,7 +496,7 @@ kiln_walk_next(kiln_walk *walk, kiln_item *item_out)
     const struct record_item *item;
 
     if (item_out != NULL)
-        memset(item_out, 0, FIRST_ITEM_BYTES);
+        *item_out = (kiln_item){0};
     if (walk == NULL || item_out == NULL || walk->record == NULL)
         return FTK_FAIL(FTK_INVALID, "walk, its record or item_out is NULL");
     do {
@@ -518,7 +515,7 @@ kiln_record_find(const kiln_record *record, kiln_field field, uint32_t nth, kiln
     const struct record_item *item;
 
     if (item_out != NULL)
-        memset(item_out, 0, FIRST_ITEM_BYTES);
+        *item_out = (kiln_item){0};
     if (record == NULL || item_out == NULL)
         return FTK_FAIL(FTK_INVALID, "record or item_out is NULL");
     for (uint32_t i = 0; i < record->item_count && field != 0; i++) {

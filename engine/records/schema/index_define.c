@@ -3,7 +3,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/records/codec/first_layouts.h"
 #include "engine/records/dict/index_condition.h"
 #include "engine/records/store/expiry_rows.h"
 #include "engine/records/schema/records_schema.h"
@@ -207,7 +206,6 @@ kiln_status
 kiln_index_define(kiln_txn *txn, const kiln_index_options *options, kiln_index *index_out)
 {
     kiln_index_options known = KILN_INDEX_OPTIONS_INIT;
-    kiln_index_part parts[KILN_INDEX_PARTS_MAX];
     char own[KILN_NAME_MAX + 1];
     struct records_txn *state;
     const struct dict_index *found;
@@ -222,7 +220,6 @@ kiln_index_define(kiln_txn *txn, const kiln_index_options *options, kiln_index *
     FTK_TRY(dict_name_take("index", known.name, own));
     known.name = own;
     FTK_TRY(records_enter_write(txn, &state));
-    known.parts = layout_parts_read(extension_layout(txn), known.parts, known.part_count, parts);
     FTK_TRY(options_read(state->dict, &known, &model));
     FTK_ASSERT(model.name != NULL);
     number = dict_find(state->dict, DICT_KIND_INDEX, model.name, strlen(model.name));

@@ -7,7 +7,6 @@
  * the record is read, for the values returned and for the comparison with the range.
  */
 #include "engine/records/search/index_cursor.h"
-#include "engine/records/codec/first_layouts.h"
 
 #include "engine/records/codec/keycode.h"
 #include "engine/records/search/records_search.h"
@@ -138,13 +137,7 @@ kiln_index_cursor_open(kiln_txn *txn, kiln_index index, const kiln_item *values,
                        uint32_t value_count, kiln_index_cursor **cursor_out)
 {
     kiln_index_range range = {.size = sizeof(range), .equal = values, .equal_count = value_count};
-    kiln_item copies[KILN_INDEX_PARTS_MAX];
 
-    if (txn != NULL && extension_layout(txn) != LAYOUT_CURRENT && values != NULL &&
-        value_count <= KILN_INDEX_PARTS_MAX) {
-        layout_items_read(extension_layout(txn), values, value_count, copies);
-        range.equal = copies;
-    }
     return kiln_index_cursor_open_range(txn, index, &range, cursor_out);
 }
 
@@ -462,52 +455,30 @@ move_of(enum place_move way, kiln_item *values_out, uint32_t value_max)
                                .value_count = room};
 }
 
-/* `rc` and `cursor` are the results of index_cursor_resolve. */
-FTK_INLINE kiln_status
-give_resolved(ftk_status rc, kiln_index_cursor *cursor, struct index_move *move, uint64_t *id_out,
-              kiln_container *container_out)
-{
-    kiln_item *const values_out = move->values;
-    const uint32_t room = move->value_count;
-
-    if (FTK_LIKELY(rc == FTK_OK))
-        rc = extension_answer(cursor->txn, move_one(cursor, move));
-    if (id_out != NULL)
-        *id_out = rc == FTK_OK ? move->id : 0;
-    if (container_out != NULL)
-        *container_out = rc == FTK_OK ? move->container : 0;
-    for (uint32_t i = rc == FTK_OK ? move->value_count : 0; i < room; i++)
-        values_out[i] = (kiln_item){0};
-    return rc;
-}
-
 static kiln_status
 give(kiln_index_cursor *cursor, enum place_move way, uint64_t *id_out,
      kiln_container *container_out, kiln_item *values_out, uint32_t value_max)
 {
     struct index_move move = move_of(way, values_out, value_max);
+    const uint32_t room = move.value_count;
     ftk_status rc = index_cursor_resolve(&cursor);
 
-    return give_resolved(rc, cursor, &move, id_out, container_out);
+    if (FTK_LIKELY(rc == FTK_OK))
+        rc = extension_answer(cursor->txn, move_one(cursor, &move));
+    if (id_out != NULL)
+        *id_out = rc == FTK_OK ? move.id : 0;
+    if (container_out != NULL)
+        *container_out = rc == FTK_OK ? move.container : 0;
+    for (uint32_t i = rc == FTK_OK ? move.value_count : 0; i < room; i++)
+        values_out[i] = (kiln_item){0};
+    return rc;
 }
 
 kiln_status
 kiln_index_cursor_next(kiln_index_cursor *cursor, uint64_t *id_out, kiln_container *container_out,
                        kiln_item *values_out, uint32_t value_max)
 {
-    struct index_move move = move_of(PLACE_NEXT, values_out, value_max);
-    ftk_status rc = index_cursor_resolve(&cursor);
-    /* After the transaction the layout is unknown; the first one never writes past an array. */
-    enum caller_layout layout = rc == FTK_OK ? extension_layout(cursor->txn) : LAYOUT_FIRST;
-    kiln_item values[KILN_INDEX_PARTS_MAX];
-
-    if (FTK_LIKELY(layout == LAYOUT_CURRENT) || values_out == NULL)
-        return give_resolved(rc, cursor, &move, id_out, container_out);
-    value_max = move.value_count;
-    move.values = values;
-    rc = give_resolved(rc, cursor, &move, id_out, container_out);
-    layout_items_write(layout, values, value_max, values_out);
-    return rc;
+    return give(cursor, PLACE_NEXT, id_out, container_out, values_out, value_max);
 }
 
 kiln_status
