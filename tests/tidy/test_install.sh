@@ -36,7 +36,7 @@ grep -n '@[A-Z]*@' "$stage/usr/lib/pkgconfig/kiln.pc" && faults=1
 
 # The installed headers need no other file of the tree.
 [ -z "$(find "$stage" -name 'kiln_*frontend*')" ] || { echo "an internal header or its page is installed"; faults=1; }
-"${KILN_CC:-gcc}" -std=c11 -fsyntax-only "$stage"/usr/include/*.h || faults=1
+"${KILN_CC:-gcc}" -std=c11 -fsyntax-only -include "$stage/usr/include/kiln.h" "$stage"/usr/include/*.h || faults=1
 
 # Every public function has a page that describes it, and whose NAME section names it.
 man3=$stage/usr/share/man/man3
