@@ -53,7 +53,6 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (size == 0)
         return 0;
     options = choices[(uint8_t)(data[0] - '0') % (sizeof(choices) / sizeof(choices[0]))];
-    options.create = true;
     options.record_bytes_max = 1 << 16;
     whole = read_once(data + 1, size - 1, &options);
     options.chunk_bytes = 1 + size % 23;
