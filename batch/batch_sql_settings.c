@@ -14,8 +14,8 @@
 enum { TEXT_BYTES = 64 };
 
 /* Bit n is the value of pragma n.  Nodes send the bits to clients, so only append to this list. */
-static const char *const pragmas[] = {"foreign_keys",   "recursive_triggers", "legacy_alter_table",
-                                      "flexible_types", "read_uncommitted",   "writable_schema"};
+static const char *const pragmas[] = {"foreign_keys",    "recursive_triggers", "legacy_alter_table",
+                                      "sqlite_defaults", "read_uncommitted",   "writable_schema"};
 enum { PRAGMA_COUNT = sizeof(pragmas) / sizeof(pragmas[0]) };
 
 /* The number of the setting that a statement names, or PRAGMA_COUNT.  Sets the token after it. */
@@ -33,9 +33,11 @@ pragma_find(const char *statement, struct sql_token *next_out)
     at = sql_token_after(at);
     if (sql_token_is(sql_token_after(at), "."))
         at = sql_token_after(sql_token_after(at));
+    *next_out = sql_token_after(at);
+    if (sql_token_names(at, "flexible_types")) /* its second name */
+        at = sql_token_at("sqlite_defaults");
     while (number < PRAGMA_COUNT && !sql_token_names(at, pragmas[number]))
         number++;
-    *next_out = sql_token_after(at);
     return number;
 }
 

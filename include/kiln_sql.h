@@ -44,9 +44,7 @@ enum { /* kiln_sql_options.flags */
                               json_tree, and pragmas that tune SQLite.  Lower
                               SQLite's limits on the size of a statement.  Set the three limits
                               below as well, and kiln_sql_heap_limit */
-    KILN_SQL_SQLITE_TYPES = 4 /* new DATE, DATETIME, TIMESTAMP, NUMERIC, DECIMAL, BINARY and JSON
-                              columns take any value, as in SQLite.  Without it they are
-                              instants, doubles, bytes and documents */
+    KILN_SQL_SQLITE_TYPES = 4 /* has no effect; PRAGMA sqlite_defaults selects the dialect */
 };
 
 typedef struct kiln_sql_options {
@@ -90,7 +88,7 @@ KILN_API void kiln_sql_close(kiln_sql *sql);
  * Make the containers of `db` tables of the program's own SQLite connection.  The program keeps
  * using SQLite's API, and changes the schema with SELECT kiln_ddl('...').  The connection owns the
  * session, which ends with sqlite3_close; kiln_sql_close does nothing.  Of the options, only
- * KILN_SQL_READONLY, KILN_SQL_SQLITE_TYPES, durability, wait_ms and memory_bytes_max apply.
+ * KILN_SQL_READONLY, durability, wait_ms and memory_bytes_max apply.
  * sql_out may be NULL.
  *
  * For an encrypted database it sets PRAGMA temp_store = MEMORY, which must stay.  It returns

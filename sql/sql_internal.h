@@ -114,7 +114,7 @@ struct sql_table {
     uint64_t null_tests, null_tests_next; /* sql_null_tests.h: of this version, and of the next */
     bool exact_rowid; /* rowid is chosen as in SQLite; false for tables of earlier releases */
     bool has_unique, autoincrement, without_rowid, strict;
-    bool flexible;        /* a column takes any value, although its declared type is a strict one */
+    bool flexible;        /* it was created with SQLite's defaults, and is not STRICT */
     uint64_t autoindexes; /* bit n: SQLite would have sqlite_autoindex_TABLE_n */
     int key_column;       /* the INTEGER PRIMARY KEY; -1: none */
     int64_t key_max;      /* the highest key or else record id, while key_epoch is the session's */
@@ -171,8 +171,7 @@ struct kiln_sql {
     void (*db_release)(kiln_db *db); /* may be NULL */
     const char *partition;           /* see sql_partition_use; NULL: the database is none */
     const struct sql_remote *remote; /* NULL: the database has all records */
-    bool flexible_types;             /* the pragma */
-    bool sqlite_defaults;            /* likewise */
+    bool sqlite_defaults;            /* the dialect; false: kiln's */
     bool syncs_rarely;               /* with that, PRAGMA synchronous has asked for KILN_OS */
     bool has_query_only;             /* a statement has named that pragma */
     bool syncs_fully;                /* PRAGMA synchronous has asked for KILN_FULL */
@@ -693,7 +692,7 @@ const char *sql_type_name(kiln_type type);
 void sql_type_choose(struct sql_column *column, bool strict);
 /* The type that earlier releases gave such a column, and that an array's elements have; or 0. */
 kiln_type sql_type_fixed(const char *declared);
-/* Gives a described column the type that the session's settings choose, before it is defined. */
+/* Gives a described column the type that its table's dialect chooses, before it is defined. */
 void sql_type_settle(struct sql_table *table, struct sql_column *column);
 /* Gives a described column the type of its field.  False if the declaration cannot have made it. */
 bool sql_type_adopt(const struct sql_table *table, struct sql_column *column, kiln_type type);
@@ -842,6 +841,9 @@ kiln_status sql_pragma_route(kiln_sql *sql, char **text_inout, bool *sets_out);
 kiln_status sql_pragma_set(kiln_sql *sql, const char *text);
 /* Does the statement store a value in the database? */
 bool sql_pragma_writes(const char *text);
+/* Do SQLite's defaults also apply to syncing, sqlite_stat1 and the pragmas about files?  A node's
+ * clients must not lower its durability, or check its files. */
+bool sql_has_file_defaults(const kiln_sql *sql);
 /* Does it set PRAGMA flexible_types? */
 bool sql_pragma_is_flexible(const char *text);
 

@@ -60,13 +60,11 @@ views_add(struct client_sql *sql)
     return sql->texts.size > size;
 }
 
+/* SQLite would find one of kiln's tables in any schema. */
 static bool
-names_temporary_table(const struct client_sql *sql, const struct sql_node *source)
+names_other_schema(const struct sql_node *source)
 {
-    char name[SQL_NAME_BYTES];
-
-    return sql_token_names(source->qualifier, "temp") && sql_token_name(source->name, name) &&
-           client_sql_schema_has(sql, name, false);
+    return source->qualifier.size > 0 && !sql_token_names(source->qualifier, "main");
 }
 
 /* The collations of the outermost ORDER BY compare nothing with a table. */
@@ -82,7 +80,7 @@ facts_note(struct client_sql *sql, const struct sql_node *root)
                             (order == NULL || at->span.text < order->span.text ||
                              at->span.end > order->span.end || sql_node_has(order, TREE_QUERY));
         sql->needs_catalog |= (at->kind == TREE_INDEXED && !at->negated) ||
-                              (at->kind == TREE_SOURCE && names_temporary_table(sql, at));
+                              (at->kind == TREE_SOURCE && names_other_schema(at));
         if (at->kind != TREE_IN)
             continue;
         const bool is_row = sql_node_bare(at->first)->kind == TREE_ROW;

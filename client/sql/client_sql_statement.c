@@ -131,7 +131,14 @@ may_be_missed(void *context, const char *column, const char *field)
     return false;
 }
 
-/* The statement is invalid.  Returns FTK_OK if another attempt may succeed. */
+static bool
+has_double_quotes(const struct client_sql *sql)
+{
+    return sql->texts.size > 0 && memchr(sql->texts.bytes, '"', sql->texts.size) != NULL;
+}
+
+/* The statement is invalid.  This connection has kiln's dialect, so it may be valid in a session or
+ * a view with SQLite's defaults.  Returns FTK_OK if another attempt may succeed. */
 static ftk_status
 error_resolve(struct client_sql *sql)
 {
@@ -144,8 +151,10 @@ error_resolve(struct client_sql *sql)
     FTK_TRY(client_sql_tables_survey(sql, SURVEY_SAMPLE, NULL, &changed));
     if (!changed && sql_blamed_each(sql->text, offset, may_be_missed, sql))
         FTK_TRY(client_sql_tables_survey(sql, SURVEY_THOROUGH, NULL, &changed));
-    if (!changed)
-        rc = error_explain(sql, &error);
+    if (changed)
+        goto out;
+    rc = has_double_quotes(sql) ? client_sql_decline(sql, "a text in double quotes")
+                                : error_explain(sql, &error);
 out:
     return rc;
 }
@@ -344,7 +353,8 @@ partitions_asked(const struct client_sql *sql)
     return NULL;
 }
 
-/* Only a query runs here.  No setting changes the result of one, so setting it does nothing. */
+/* Only a query runs here.  No setting changes the result of one that compiles, so setting it does
+ * nothing. */
 static ftk_status
 text_take(struct client_sql *sql, struct ftk_span text)
 {
@@ -435,7 +445,7 @@ client_sql_open(struct client_reading *reading, struct ftk_span text, struct ftk
         FTK_TRY(client_sql_schema_load(sql));
     FTK_TRY(client_sql_texts_examine(sql));
     if (sql->needs_catalog)
-        FTK_TRY(client_sql_decline(sql, "INDEXED BY or the schema temp"));
+        FTK_TRY(client_sql_decline(sql, "INDEXED BY or a schema other than main"));
     for (size_t at = 0; at < sql->texts.size; at += strlen((char *)sql->texts.bytes + at) + 1)
         FTK_TRY(placeholders_add(sql, (char *)sql->texts.bytes + at));
     FTK_TRY(original_compile(sql));

@@ -156,9 +156,11 @@ sql_writer_begin(kiln_sql *sql)
     if (sql->writes || sql->external)
         return KILN_OK;
     options.kind = KILN_WRITE;
-    options.durability = sql->syncs_fully    ? KILN_FULL
-                         : sql->syncs_rarely ? KILN_OS
-                                             : sql->options.durability;
+    options.durability = sql->options.durability;
+    if (sql->syncs_fully)
+        options.durability = KILN_FULL;
+    else if (sql->syncs_rarely && sql->sqlite_defaults)
+        options.durability = KILN_OS;
     options.timeout_ms = wait_ms(sql);
     kiln_status rc = sql_kiln(sql, kiln_txn_begin_with(sql->db, &options, &writer));
     if (rc != KILN_OK)

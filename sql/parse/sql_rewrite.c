@@ -27,11 +27,8 @@ enum { TUNED_BYTES_MAX = 16 << 10 }; /* a longer text gets no correction that on
 
 /* ---- the tables of a statement --------------------------------------------------------------- */
 
-/* Released programs may SELECT from a table in any schema, such as the name of its database.
- * None of them has set sqlite_defaults. */
 static kiln_status
-source_correct(kiln_sql *sql, const struct sql_source *source, bool takes_any_schema,
-               struct sql_edits *edits)
+source_correct(kiln_sql *sql, const struct sql_source *source, struct sql_edits *edits)
 {
     const struct sql_node *indexed = sql_node_child(source->node, TREE_INDEXED);
     const char *name = source->table->name;
@@ -42,8 +39,7 @@ source_correct(kiln_sql *sql, const struct sql_source *source, bool takes_any_sc
         return KILN_OK;
     if (source->schema.size > 0 && !sql_token_names(source->schema, "main")) {
         (void)sql_token_name(source->schema, other);
-        if ((takes_any_schema && !sql->has_native_names && sqlite3_stricmp(other, "temp") != 0) ||
-            sql_schema_has(sql, other, name))
+        if (sql_schema_has(sql, other, name))
             return KILN_OK;
         return sql_fail(sql, KILN_INVALID, "no such table: %s.%s", other, name);
     }
@@ -66,16 +62,13 @@ source_correct(kiln_sql *sql, const struct sql_source *source, bool takes_any_sc
 static kiln_status
 sources_correct(kiln_sql *sql, const char *text, char **text_out)
 {
-    const bool takes_any_schema =
-        !sql->sqlite_defaults && sql_token_is(sql_token_at(text), "SELECT");
     struct sql_sources sources;
     struct sql_edits edits = {0};
     kiln_status rc = sql_sources_find(sql, text, &sources);
 
     for (uint32_t i = 0; i < sources.count && rc == KILN_OK; i++)
-        rc = sources.items[i].table != NULL
-                 ? source_correct(sql, &sources.items[i], takes_any_schema, &edits)
-                 : sql_allowed_source(sql, &sources.items[i]);
+        rc = sources.items[i].table != NULL ? source_correct(sql, &sources.items[i], &edits)
+                                            : sql_allowed_source(sql, &sources.items[i]);
     rc = sql_edits_finish(sql, &edits, sources.tree, rc, text_out);
     sql_sources_free(&sources);
     return rc;

@@ -131,24 +131,16 @@ is_partition_key(const struct sql_table *table, const struct sql_column *column)
     return false;
 }
 
-/* As in SQLite, a STRICT table and an INTEGER PRIMARY KEY are never flexible.  Neither is a
- * partition key, which is hashed by its type. */
+/* As in SQLite, an INTEGER PRIMARY KEY is never flexible.  Neither is a partition key, which is
+ * hashed by its type. */
 void
 sql_type_settle(struct sql_table *table, struct sql_column *column)
 {
-    const kiln_sql *sql = table->sql;
-    kiln_type type = column->type, fixed = sql_type_fixed(column->declared);
+    const bool is_key = column - table->columns == table->key_column;
 
-    if (sql->flexible_types || table->flexible) {
-        if (!table->strict && column - table->columns != table->key_column &&
-            !is_partition_key(table, column))
-            type = KILN_ANY;
-        table->flexible |= type != column->type;
-    } else if ((sql->options.flags & KILN_SQL_SQLITE_TYPES) == 0 && fixed != 0 &&
-               column->expression == NULL) {
-        type = fixed;
-    }
-    bool adopted = sql_type_adopt(table, column, type);
+    if (!table->flexible || is_key || is_partition_key(table, column))
+        return;
+    const bool adopted = sql_type_adopt(table, column, KILN_ANY);
     SQL_ASSERT(adopted);
 }
 
@@ -359,14 +351,16 @@ mismatch_fail(const struct sql_table *table, const struct sql_column *column, sq
     if (type != KILN_BYTES)
         sqlite3_snprintf(sizeof(shown), shown, type == KILN_TEXT ? " '%!.*s'" : " %!.*s",
                          SHOWN_CHARACTERS_MAX, sqlite3_value_text(value));
-    bool is_key = column - table->columns == table->key_column;
+    const bool is_key = column - table->columns == table->key_column;
+    const bool is_always_strict = is_key || table->strict || table->flexible;
+    const char *remedy =
+        is_always_strict || table->declaration == NULL
+            ? ""
+            : "; a table that is created after PRAGMA sqlite_defaults = ON takes any value";
+
     return sql_violation(table->sql, is_key ? SQLITE_MISMATCH : SQLITE_CONSTRAINT_DATATYPE, 0,
                          "cannot store %s value%s in %s column %s.%s%s", sql_type_name(type), shown,
-                         sql_type_name(column->type), table->name, column->name,
-                         is_key || table->strict || table->declaration == NULL
-                             ? ""
-                             : "; a table that is created after PRAGMA flexible_types = ON takes "
-                               "any value");
+                         sql_type_name(column->type), table->name, column->name, remedy);
 }
 
 bool

@@ -504,7 +504,7 @@ sql_alter(struct sql_table *current, const char *text, struct sql_token action)
     SQL_TRY(sql_shadow_run(sql, shadow, text));
     if (adds && table.columns[0].path_count == 0)
         SQL_TRY(placeholder_drop(&table, shadow));
-    after.flexible = table.flexible;
+    after.flexible = table.declaration != NULL ? table.flexible : sql->sqlite_defaults;
     SQL_TRY(sql_definition_of_shadow(sql, shadow, &definition));
     SQL_TRY(sql_table_describe(&after, definition));
     SQL_TRY(sql_remote_table_check(&after));

@@ -225,9 +225,9 @@ out:
 }
 
 static kiln_status
-table_create(kiln_sql *sql, const char *text)
+table_create(kiln_sql *sql, const char *text, bool is_flexible)
 {
-    struct sql_table table = {.sql = sql};
+    struct sql_table table = {.sql = sql, .flexible = is_flexible};
     struct sql_definition *definition;
     char *shortened = NULL;
     kiln_status rc;
@@ -280,8 +280,8 @@ type_copy(kiln_sql *sql, const char *declared, const char *affinity, const uint3
             declared = "";
         else if (strcmp(first, "REAL") == 0)
             declared = (set & SQL_TYPES_NUMERIC) == 0 ? "REAL" : "";
-        else /* INT would refuse a fraction, and without this flag NUM is a double */
-            declared = (sql->options.flags & KILN_SQL_SQLITE_TYPES) != 0 ? "NUM" : "";
+        else /* INT would refuse a fraction */
+            declared = "NUM";
     }
     return sql_copy(sql, strcmp(declared, "DATETIME TEXT") == 0 ? "INSTANT" : declared,
                     &column->declared);
@@ -346,11 +346,10 @@ table_create_as(const struct ddl *ddl)
         column->type = KILN_ANY;
     }
     text = sql_table_text(&table, SQL_FORM_VISIBLE);
-    bool flexible = sql->flexible_types;
-    sql->flexible_types |= sql->flexible_plans != flexible_plans; /* it must take their values */
-    rc = text != NULL ? table_create(sql, text) : sql_no_memory(sql);
-    sql->flexible_types = flexible;
-    SQL_TRY(rc);
+    if (text == NULL)
+        SQL_TRY(sql_no_memory(sql));
+    const bool reads_flexible = sql->flexible_plans != flexible_plans; /* it needs their types */
+    SQL_TRY(table_create(sql, text, sql->sqlite_defaults || reads_flexible));
     SQL_TRY(sql_sync(sql, NULL));
     int64_t last_id = sqlite3_last_insert_rowid(sql->sqlite);
     sqlite3_finalize(select);
@@ -426,7 +425,9 @@ dictionary_change(const struct ddl *ddl)
         kiln_status rc = sql_name_check(sql, ddl->name);
         if (rc != KILN_OK)
             return rc;
-        return sql_token_is(ddl->rest, "AS") ? table_create_as(ddl) : table_create(sql, ddl->text);
+        if (sql_token_is(ddl->rest, "AS"))
+            return table_create_as(ddl);
+        return table_create(sql, ddl->text, sql->sqlite_defaults);
     }
     if (is_view)
         return sql_fail(sql, KILN_INVALID, "%s is a view, not a table", ddl->table);

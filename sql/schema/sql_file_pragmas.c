@@ -12,7 +12,7 @@ enum { FINDINGS_MAX = 100 }; /* as in SQLite */
 static kiln_status
 defaults_check(kiln_sql *sql)
 {
-    return sql->sqlite_defaults
+    return sql_has_file_defaults(sql)
                ? KILN_OK
                : sql_fail(sql, KILN_INVALID, "names that begin with kiln$ are reserved");
 }

@@ -253,11 +253,9 @@ out:
 }
 
 static kiln_status
-flexible_fill(struct sql_scan *scan)
+dialect_fill(struct sql_scan *scan)
 {
-    const bool is_flexible = strcmp(pragma_of(scan), "flexible_types") == 0;
-    kiln_datum value =
-        sql_integer_datum(is_flexible ? scan->sql->flexible_types : scan->sql->sqlite_defaults);
+    kiln_datum value = sql_integer_datum(scan->sql->sqlite_defaults);
 
     return sql_rows_add(scan->sql, scan->rows, &value, 1);
 }
@@ -319,8 +317,8 @@ const struct sql_listing sql_pragma_listings[] = {
     {PREFIX "user_version", "user_version", 1, false, number_fill, NULL},
     {PREFIX "application_id", "application_id", 1, false, number_fill, NULL},
     {PREFIX "schema_version", "schema_version", 1, false, version_fill, NULL},
-    {PREFIX "flexible_types", "flexible_types", 1, false, flexible_fill, NULL},
-    {PREFIX "sqlite_defaults", "sqlite_defaults", 1, false, flexible_fill, NULL},
+    {PREFIX "sqlite_defaults", "sqlite_defaults", 1, false, dialect_fill, NULL},
+    {PREFIX "flexible_types", "flexible_types", 1, false, dialect_fill, NULL},
     {"kiln$pages", "page_count, freelist_count", 2, false, sql_pages_fill, NULL},
     {"kiln$findings", "finding", 1, false, sql_findings_fill, NULL},
     {PREFIX "journal_mode", "journal_mode", 1, true, property_fill, NULL},
@@ -386,6 +384,12 @@ is_about_kiln(const struct pragma *pragma)
 }
 
 static bool
+is_dialect(const struct pragma *pragma)
+{
+    return is_named(pragma, "sqlite_defaults") || is_named(pragma, "flexible_types");
+}
+
+static bool
 is_stored(const struct pragma *pragma)
 {
     return is_about_kiln(pragma) &&
@@ -442,8 +446,7 @@ is_setting(const struct pragma *pragma, const struct sql_listing *listing)
         return false;
     if (is_listed(pragma, listing) && listing->fill == property_fill)
         return !is_named(pragma, "journal_mode") && !is_named(pragma, "locking_mode");
-    return is_stored(pragma) || is_named(pragma, "foreign_keys") ||
-           is_named(pragma, "flexible_types") || is_named(pragma, "sqlite_defaults") ||
+    return is_stored(pragma) || is_named(pragma, "foreign_keys") || is_dialect(pragma) ||
            (is_about_kiln(pragma) && is_named(pragma, "synchronous"));
 }
 
@@ -462,7 +465,7 @@ sql_pragma_route(kiln_sql *sql, char **text_inout, bool *sets_out)
     }
     if (!pragma_read(*text_inout, &pragma))
         return sql_attach_key_check(sql, *text_inout);
-    if (sql->sqlite_defaults && pragma.well_formed && is_about_kiln(&pragma) &&
+    if (sql_has_file_defaults(sql) && pragma.well_formed && is_about_kiln(&pragma) &&
         sql_file_pragma_query(pragma.name) != NULL) {
         sqlite3_free(*text_inout);
         return sql_copy(sql, sql_file_pragma_query(pragma.name), text_inout);
@@ -483,8 +486,8 @@ sql_pragma_route(kiln_sql *sql, char **text_inout, bool *sets_out)
     sqlite3_str_appendf(query, "SELECT * FROM %s WHERE 1", listing->name);
     if (pragma.has_value && listing->fill != property_fill)
         sqlite3_str_appendf(query, " AND arg = %Q", pragma.value);
-    if (pragma.schema[0] != '\0' && listing->fill != number_fill &&
-        listing->fill != flexible_fill && listing->fill != version_fill)
+    if (pragma.schema[0] != '\0' && listing->fill != number_fill && listing->fill != dialect_fill &&
+        listing->fill != version_fill)
         sqlite3_str_appendf(query, " AND schema = %Q", pragma.schema);
     sqlite3_free(*text_inout);
     *text_inout = sqlite3_str_finish(query);
@@ -503,39 +506,31 @@ number_store(void *context)
     return sql_number_put(pragma->sql, "pragma", pragma->name, &number);
 }
 
+/* SQLite compiles all statements again when its rule for double quotes changes. */
 static kiln_status
-switch_set(const struct pragma *pragma, bool *switch_out)
+dialect_set(const struct pragma *pragma)
 {
     static const char *const words[] = {"0", "1", "off", "on", "no", "yes", "false", "true"};
+    kiln_sql *sql = pragma->sql;
 
     for (size_t i = 0; i < sizeof(words) / sizeof(*words); i++) {
-        if (sqlite3_stricmp(pragma->value, words[i]) == 0) {
-            *switch_out = i % 2 != 0;
-            return KILN_OK;
-        }
+        if (sqlite3_stricmp(pragma->value, words[i]) != 0)
+            continue;
+        sql->sqlite_defaults = i % 2 != 0;
+        if (sql->owns_sqlite)
+            sqlite3_db_config(sql->sqlite, SQLITE_DBCONFIG_DQS_DML, (int)sql->sqlite_defaults,
+                              NULL);
+        return KILN_OK;
     }
-    return sql_fail(pragma->sql, KILN_INVALID, "PRAGMA %s is ON or OFF, not %s", pragma->name,
+    return sql_fail(sql, KILN_INVALID, "PRAGMA %s is ON or OFF, not %s", pragma->name,
                     pragma->value);
 }
 
-/* A node's clients must not lower its durability, or check its files. */
-static kiln_status
-defaults_set(const struct pragma *pragma)
+bool
+sql_has_file_defaults(const kiln_sql *sql)
 {
-    kiln_sql *sql = pragma->sql;
-
-    if ((sql->options.flags & KILN_SQL_UNTRUSTED) != 0 || sql->remote != NULL || !sql->owns_sqlite)
-        return sql_fail(
-            sql, KILN_UNSUPPORTED,
-            "PRAGMA sqlite_defaults applies only to a database that this process has opened");
-    const kiln_status rc = switch_set(pragma, &sql->sqlite_defaults);
-
-    if (rc == KILN_OK) {
-        sql->flexible_types = sql->sqlite_defaults;
-        sql->syncs_rarely &= sql->sqlite_defaults;
-        sqlite3_db_config(sql->sqlite, SQLITE_DBCONFIG_DQS_DML, (int)sql->sqlite_defaults, NULL);
-    }
-    return rc;
+    return sql->sqlite_defaults && (sql->options.flags & KILN_SQL_UNTRUSTED) == 0 &&
+           sql->remote == NULL;
 }
 
 /* FULL and EXTRA make commits durable.  A lower level takes effect only with sqlite_defaults. */
@@ -549,7 +544,7 @@ synchronous_set(kiln_sql *sql, const char *text)
         const int level = sql_ask(sql, "PRAGMA synchronous");
 
         sql->syncs_fully = level >= FULL;
-        sql->syncs_rarely = sql->sqlite_defaults && level >= 0 && level < FULL;
+        sql->syncs_rarely = sql_has_file_defaults(sql) && level >= 0 && level < FULL;
     }
     return rc;
 }
@@ -565,10 +560,8 @@ sql_pragma_set(kiln_sql *sql, const char *text)
         return sql_vacuum(sql);
     if (pragma_read(text, &pragma) && is_stored(&pragma))
         return sql_atomically(sql, number_store, &pragma);
-    if (is_named(&pragma, "flexible_types"))
-        return switch_set(&pragma, &sql->flexible_types);
-    if (is_named(&pragma, "sqlite_defaults"))
-        return defaults_set(&pragma);
+    if (is_dialect(&pragma))
+        return dialect_set(&pragma);
     if (is_named(&pragma, "synchronous"))
         return synchronous_set(sql, text);
     if (is_named(&pragma, "auto_vacuum"))

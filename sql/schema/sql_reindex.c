@@ -180,7 +180,7 @@ analyze(kiln_sql *sql, const char *text, struct sql_token at, bool in_main)
     if (!is_own) {
         sql->has_native_names = true; /* SQLite creates its table of statistics */
         rc = sql_run(sql, sql->sqlite, text);
-    } else if (sql->sqlite_defaults) {
+    } else if (sql_has_file_defaults(sql)) {
         rc = sql_atomically(sql, statistics_gather, &request);
     }
 out:

@@ -91,7 +91,7 @@ kiln_status
 sql_statistics_exist(kiln_sql *sql, bool *exists_out)
 {
     kiln_coll coll = 0;
-    const kiln_status rc = sql->sqlite_defaults ? collection_find(sql, &coll) : KILN_OK;
+    const kiln_status rc = sql_has_file_defaults(sql) ? collection_find(sql, &coll) : KILN_OK;
 
     *exists_out = coll != 0;
     return rc;
@@ -142,7 +142,7 @@ sql_statistics_forget(kiln_sql *sql, enum sql_stat1_column column, const char *n
 kiln_status
 sql_statistics_fill(struct sql_scan *scan)
 {
-    return scan->sql->sqlite_defaults ? rows_scan(scan->sql, scan->rows, 0, "") : KILN_OK;
+    return sql_has_file_defaults(scan->sql) ? rows_scan(scan->sql, scan->rows, 0, "") : KILN_OK;
 }
 
 kiln_status
@@ -152,7 +152,7 @@ sql_statistics_change(kiln_sql *sql, const kiln_datum *old, sqlite3_value **valu
     kiln_coll coll;
     kiln_status rc;
 
-    if (!sql->sqlite_defaults)
+    if (!sql_has_file_defaults(sql))
         return KILN_OK;
     SQL_TRY(collection_find(sql, &coll));
     if (coll == 0)
@@ -314,7 +314,7 @@ sql_statistics_gather(kiln_sql *sql, const char *name, kiln_container container)
     struct analysis analysis = {.sql = sql};
     kiln_status rc;
 
-    SQL_REQUIRE(sql, sql->sqlite_defaults && (name != NULL || container == 0));
+    SQL_REQUIRE(sql, sql_has_file_defaults(sql) && (name != NULL || container == 0));
     SQL_TRY(sql_refresh(sql));
     SQL_KILN(sql, kiln_coll_open(sql->txn, COLLECTION, KILN_COLL_CREATE, &analysis.coll));
     if (name == NULL) {

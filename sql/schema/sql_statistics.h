@@ -2,8 +2,8 @@
 /*
  * sql/schema/sql_statistics.h -- the table sqlite_stat1, which ANALYZE fills for programs to read.
  *
- * kiln's planner does not use it.  Only a session with sqlite_defaults has it: in any other it is
- * empty and ignores writes, so that a dump of a SQLite database still loads.
+ * kiln's planner does not use it.  A session has it only if sql_has_file_defaults is true.  In any
+ * other it is empty and ignores writes, so that a dump of a SQLite database still loads.
  */
 #ifndef BINDINGS_SQL_STATISTICS_H
 #define BINDINGS_SQL_STATISTICS_H

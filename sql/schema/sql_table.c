@@ -273,8 +273,7 @@ column_describe(struct sql_table *table, const struct sql_defined_column *define
     if (defined->default_text != NULL)
         SQL_TRY(sql_copy(sql, defined->default_text, &column->default_text));
     if (sqlite3_stricmp(defined->collation, "BINARY") != 0 &&
-        (column->type == KILN_TEXT || column->type == KILN_ANY || table->flexible ||
-         sql->flexible_types)) {
+        (column->type == KILN_TEXT || column->type == KILN_ANY || table->flexible)) {
         SQL_TRY(sql_transform_find(sql, defined->collation, &column->transform));
         rc = sql_copy(sql, defined->collation, &column->collation);
     }
@@ -297,6 +296,7 @@ sql_table_describe(struct sql_table *table, struct sql_definition *definition)
     SQL_TRY(sql_copy(sql, definition->text, &table->declaration));
     table->key_column = definition->key_column;
     table->strict = definition->strict;
+    table->flexible &= !table->strict;
     table->without_rowid = definition->without_rowid;
     table->autoincrement = definition->autoincrement;
     for (const struct sql_key *key = definition->keys; key != NULL; key = key->next) {

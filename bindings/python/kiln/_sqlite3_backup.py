@@ -3,7 +3,7 @@
 
 The target is open, and may be in memory or in use, so the copy runs as SQL in one transaction.
 It refuses a database with data that SQL cannot reproduce exactly.  iterdump() shares its knowledge
-of flexible tables.
+of each object's dialect.
 """
 import contextlib
 from collections.abc import Iterator
@@ -14,9 +14,11 @@ from ._dbapi_local import LocalSession
 
 _DECLARATIONS = "kiln.sql"  # SQL_DECLARATIONS: the statement of each table, by its name
 _FLEXIBLE_MARK = b"\n;VALUES('flexible types')"  # SQL_FLEXIBLE_MARK
+_SCHEMA = "kiln.schema"  # SQL_OBJECTS: a row for each view and trigger, among others
+_STRICT_MARK = b" strict"  # SQL_STRICT_MARK, which ends the first text of such a row
 _OBJECTS = ("SELECT type, name, sql FROM main.sqlite_master "
             "WHERE sql IS NOT NULL AND name NOT IN ('sqlite_sequence', 'sqlite_stat1')")
-_SWITCHES = {"foreign_keys": 0, "ignore_check_constraints": 1, "flexible_types": 0}
+_SWITCHES = {"foreign_keys": 0, "ignore_check_constraints": 1, "sqlite_defaults": 1}
 
 
 def _rows(session: LocalSession, text: str, *values: object) -> Iterator[tuple[Any, ...]]:
@@ -48,9 +50,27 @@ def _declarations(session: LocalSession) -> dict[str, bytes | None]:
                 for name in txn.containers()}
 
 
-def _flexible_tables(session: LocalSession) -> set[str]:
-    return {name for name, text in _declarations(session).items()
-            if text and text.endswith(_FLEXIBLE_MARK)}
+def _strict_statements(session: LocalSession) -> set[bytes]:
+    """Those of the views and triggers that were created in kiln's dialect."""
+    assert session.database is not None
+    with session.database.read() as txn:
+        rows = txn.collection(_SCHEMA).values() if _SCHEMA in txn.collections() else ()
+        split = [row.split(b"\0") for row in rows]
+    return {texts[-1] for texts in split if texts[0].endswith(_STRICT_MARK)}
+
+
+def _with_sqlite_defaults(session: LocalSession) -> set[str]:
+    """The CREATE statements that may need SQLite's defaults to keep their meaning."""
+    flexible = {name for name, text in _declarations(session).items()
+                if text and text.endswith(_FLEXIBLE_MARK)}
+    strict = _strict_statements(session)
+    found = set()
+    for kind, name, text in _run(session, _OBJECTS):
+        if kind == "table" and name in flexible:
+            found.add(text)
+        elif kind in ("view", "trigger") and '"' in text and text.encode() not in strict:
+            found.add(text)
+    return found
 
 
 def _check_declared(session: LocalSession) -> None:
@@ -64,13 +84,12 @@ def _check_declared(session: LocalSession) -> None:
 
 
 def with_types(session: LocalSession, dump: Iterator[str]) -> Iterator[str]:
-    """Make a dump create the flexible tables as such.  SQLite ignores the pragma."""
-    names = set() if _run(session, "PRAGMA flexible_types") == [(1,)] else _flexible_tables(session)
-    flexible = {f"{text};" for kind, name, text in _run(session, _OBJECTS)
-                if kind == "table" and name in names}
+    """Make a dump in kiln's dialect create each object in its own.  SQLite ignores the pragma."""
+    is_strict = _run(session, "PRAGMA sqlite_defaults") == [(0,)]
+    lenient = _with_sqlite_defaults(session) if is_strict else set()
     for line in dump:
-        if line in flexible:
-            yield from ("PRAGMA flexible_types = ON;", line, "PRAGMA flexible_types = OFF;")
+        if line.removesuffix(";") in lenient:
+            yield from ("PRAGMA sqlite_defaults = ON;", line, "PRAGMA sqlite_defaults = OFF;")
         else:
             yield line
 
@@ -95,18 +114,20 @@ def _replace(source: LocalSession, target: LocalSession) -> None:
     objects = _run(source, _OBJECTS)
     _check_declared(source)
     _check_declared(target)
-    flexible = _flexible_tables(source)
+    lenient = _with_sqlite_defaults(source)
     for kind, name, _ in _run(target, _OBJECTS):
         if kind in ("table", "view"):
             _run(target, f"DROP {kind} main.{_quoted(name)}")
     for kind, name, text in objects:
         if kind == "table":
-            _run(target, f"PRAGMA flexible_types = {name in flexible}")
+            _run(target, f"PRAGMA sqlite_defaults = {text in lenient}")
             _run(target, text)
-            _copy_rows(source, target, name, name in flexible)
+            _copy_rows(source, target, name, text in lenient)
     for wanted in "index", "view", "trigger":
         for text in [text for kind, _, text in objects if kind == wanted]:
+            _run(target, f"PRAGMA sqlite_defaults = {text in lenient}")
             _run(target, text)
+    _run(target, "PRAGMA sqlite_defaults = ON")  # for sqlite_stat1
     if _run(source, "SELECT 1 FROM main.sqlite_master WHERE name = 'sqlite_sequence'"):
         _run(target, "DELETE FROM main.sqlite_sequence")
         for row in _run(source, "SELECT name, seq FROM main.sqlite_sequence"):

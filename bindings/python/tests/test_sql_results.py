@@ -252,11 +252,11 @@ class Lists(unittest.TestCase):
 
 
 class Schemas(unittest.TestCase):
-    def test_only_a_select_without_sqlites_defaults_ignores_an_unknown_one(self) -> None:
+    def test_a_table_is_found_only_in_its_own(self) -> None:
         ours = connected(self, kiln.dbapi)
         ours.executescript("CREATE TABLE t(n); INSERT INTO t VALUES (1)")
-        self.assertEqual(ours.execute("SELECT n FROM shop.t").fetchall(), [(1,)])
-        for text in "DELETE FROM shop.t", "PRAGMA sqlite_defaults = ON; SELECT * FROM shop.t":
+        for text in ("SELECT count(*) FROM shop.t", "SELECT 1 IN shop.t", "DELETE FROM shop.t",
+                     "PRAGMA sqlite_defaults = ON; SELECT * FROM shop.t"):
             with self.assertRaisesRegex(sqlite3.Error, "no such table: shop.t"):
                 ours.executescript(text)
 

@@ -16,7 +16,6 @@ session_open(kiln_sql_options options)
     kiln_sql *opened;
 
     options.size = sizeof(options);
-    options.flags |= KILN_SQL_SQLITE_TYPES;
     REQUIRE_EQ(kiln_sql_open(db, &options, &opened), KILN_OK);
     return opened;
 }
@@ -114,7 +113,7 @@ scripts_give_their_results(void)
 {
     scripts_run("scripts.txt", 100);
     scripts_run("edge_cases.txt", 15);
-    scripts_run("flexible_types.txt", 20);
+    scripts_run("dialects.txt", 20);
     scripts_run("own_types.txt", 30);
     scripts_run("own_database.txt", 25);
     scripts_run("schemas.txt", 70);
@@ -560,30 +559,25 @@ a_chain_of_common_tables_is_bounded_in_untrusted_sql(void)
     finish();
 }
 
-/* Another session, with the flag, reads the same types. */
 static void
-a_session_without_sqlite_types_creates_the_released_types(void)
+a_session_without_options_has_the_types_of_every_other(void)
 {
-    kiln_sql *released;
+    kiln_sql *plain, *flagged;
 
     start(NULL);
-    REQUIRE_EQ(kiln_sql_open(db, NULL, &released), KILN_OK);
-    CHECK_STR(ask(released, "CREATE TABLE s(day DATE COLLATE NOCASE UNIQUE, n NUMERIC, j JSON);"
-                            "ALTER TABLE s ADD at TIMESTAMP; CREATE TABLE c(day TEXT);"
-                            "INSERT INTO c VALUES ('2024-03-01');"
-                            "INSERT INTO s VALUES ('2024-03-01', 1, '{\"a\": 1}', '2024-03-01'),"
-                            " ('2023-12-24', 2, NULL, NULL)"),
-              "");
+    REQUIRE_EQ(kiln_sql_open(db, NULL, &plain), KILN_OK);
+    flagged = session_open((kiln_sql_options){.flags = KILN_SQL_SQLITE_TYPES});
     for (int i = 0; i < 2; i++) {
-        kiln_sql *session = i == 0 ? sql : released;
+        kiln_sql *session = i == 0 ? plain : flagged;
 
-        CHECK_STR(ask(session, "SELECT count(*) FROM s CROSS JOIN c WHERE c.day = s.day"), "1");
-        CHECK_STR(ask(session, "SELECT day, typeof(n), j, at FROM s WHERE day >= '2024'"),
-                  "2024-03-01 00:00:00|real|{\"a\":1}|2024-03-01 00:00:00");
+        CHECK_STR(ask(session, "CREATE TABLE t(n NUMERIC, day DATE); ALTER TABLE t ADD j JSON;"
+                               "INSERT INTO t VALUES (7, '2024-03-01', '{\"a\": 1}');"
+                               "SELECT n / 2, day, j FROM t"),
+                  "3|2024-03-01|{\"a\": 1}");
+        CHECK_STR(ask(session, "DROP TABLE t"), "");
     }
-    CHECK_STR(ask(sql, "CREATE TABLE t(day DATE); INSERT INTO t VALUES ('2023-12-24')"), "");
-    CHECK_STR(ask(released, "SELECT day FROM t WHERE day >= '2024'"), "2023-12-24");
-    kiln_sql_close(released);
+    kiln_sql_close(plain);
+    kiln_sql_close(flagged);
     finish();
 }
 
@@ -664,7 +658,7 @@ the_programs_own_connection_keeps_misdescribed_conditions(void)
 
 TEST_MAIN("sql", TEST(the_programs_own_connection_keeps_misdescribed_conditions),
           TEST(a_later_run_may_bind_a_word_for_a_boolean), TEST(nested_keys_hide_no_column),
-          TEST(a_session_without_sqlite_types_creates_the_released_types),
+          TEST(a_session_without_options_has_the_types_of_every_other),
           TEST(a_chain_of_common_tables_is_bounded_in_untrusted_sql),
           TEST(a_stopped_statement_keeps_the_earlier_ones_and_their_deferred_keys),
           TEST(a_parameter_may_be_named_like_a_keyword),
