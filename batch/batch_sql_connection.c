@@ -55,8 +55,7 @@ batch_sql_connect(const struct batch_sql_client *client, kiln_sql_options option
         client->pool != NULL ? batch__sql_pool_take(client, settings) : NULL;
     ftk_status rc;
 
-    options.flags =
-        (options.flags & KILN_SQL_READONLY) | KILN_SQL_UNTRUSTED | KILN_SQL_SQLITE_TYPES;
+    options.flags = (options.flags & KILN_SQL_READONLY) | KILN_SQL_UNTRUSTED;
     options.memory_bytes_max = BATCH_SQL_MEMORY_MAX;
     if (connection != NULL) {
         sql_reuse(connection->sql, &options);

@@ -71,7 +71,6 @@ frame_load(kiln_client *client, const kiln_client_call *options, kiln_client_loa
     struct ftk_error error;
     ftk_status rc = FTK_OK;
 
-    sink.sql_options.flags = KILN_SQL_SQLITE_TYPES;
     if (options != NULL)
         sink.call = *options;
     if (loading->txn == NULL)

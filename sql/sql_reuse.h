@@ -12,8 +12,8 @@ bool sql_is_reusable(const kiln_sql *sql);
 /* It has no transaction: not its own, not the program's, and not the reader of a statement. */
 bool sql_is_idle(const kiln_sql *sql);
 
-/* Give an idle session other options, and set its counters to 0.  KILN_SQL_UNTRUSTED,
- * KILN_SQL_SQLITE_TYPES and memory_bytes_max must stay as they are. */
+/* Give an idle session other options, and set its counters to 0.  KILN_SQL_UNTRUSTED and
+ * memory_bytes_max must stay as they are. */
 void sql_reuse(kiln_sql *sql, const kiln_sql_options *options);
 
 /* Call it just before the first step of a statement that was compiled earlier.  The statement then

@@ -106,7 +106,7 @@ class SqlSession {
      */
     constructor(db, flags, waitMs, errorOf) {
         linkSql();
-        const [address, handle] = addon.open(db, K.SQL_SQLITE_TYPES | flags, waitMs, errorOf);
+        const [address, handle] = addon.open(db, flags, waitMs, errorOf);
         this.address = address; // 0 once it is closed
         this.handle = handle; // the kiln_sql
     }

@@ -20,7 +20,7 @@ client_sql_options(struct client_reading *reading)
 {
     kiln_sql_options options = KILN_SQL_OPTIONS_INIT;
 
-    options.flags = KILN_SQL_UNTRUSTED | KILN_SQL_SQLITE_TYPES | KILN_SQL_READONLY;
+    options.flags = KILN_SQL_UNTRUSTED | KILN_SQL_READONLY;
     options.memory_bytes_max = BATCH_SQL_MEMORY_MAX;
     options.progress = client_sql_is_late;
     options.progress_context = reading;

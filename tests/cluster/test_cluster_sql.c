@@ -187,7 +187,7 @@ reference_print(const char *sql_text, const kiln_item *items, size_t count,
     kiln_status status;
     kiln_sql *sql;
 
-    options.flags = KILN_SQL_UNTRUSTED | KILN_SQL_SQLITE_TYPES;
+    options.flags = KILN_SQL_UNTRUSTED;
     REQUIRE_OK(kiln_sql_open(reference, &options, &sql));
     status = kiln_sql_prepare(sql, sql_text, strlen(sql_text), NULL, &statement);
     if (status == KILN_OK)

@@ -14,7 +14,7 @@ static const char *const steps[] = {
     ("WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 40) "
      "INSERT INTO t(s, n) SELECT 's' || i, i % 7 + 1 FROM n"),
     "CREATE INDEX by_n ON t(n DESC, s)",
-    "ALTER TABLE t ADD g JSON DEFAULT '{\"x\":1}'",
+    "ALTER TABLE t ADD g DOCUMENT DEFAULT '{\"x\":1}'",
     "ALTER TABLE t RENAME n TO m",
     "CREATE TABLE u AS SELECT s, m * 2 AS d FROM t",
     "ALTER TABLE u DROP d",

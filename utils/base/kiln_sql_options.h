@@ -22,7 +22,6 @@ utils_sql_options(void)
 {
     kiln_sql_options options = KILN_SQL_OPTIONS_INIT;
 
-    options.flags = KILN_SQL_SQLITE_TYPES;
     options.progress = utils_sql_interrupted;
     if (utils_thread != NULL) {
         options.flags |= KILN_SQL_UNTRUSTED;

@@ -153,7 +153,7 @@ class LocalSession:
         self.handle = handle = _SessionHandle(database._handle, timeout)
         self.database: Database | None = database
         self._callbacks: dict[object, object] = {}
-        flags = c.KILN_SQL_SQLITE_TYPES | (c.KILN_SQL_READONLY if readonly else 0)
+        flags = c.KILN_SQL_READONLY if readonly else 0
 
         def open_session(db: ct.c_void_p) -> None:
             handle.db.transactions.add(handle)

@@ -121,7 +121,7 @@ def parameter(value: Any) -> tuple[int, Any]:
 
 class _Session(Session):
     def __init__(self, db: DbHandle, flags: int = 0) -> None:
-        self._db, self._state, self._flags = db, db.sql, c.KILN_SQL_SQLITE_TYPES | flags
+        self._db, self._state, self._flags = db, db.sql, flags
         self.lease: _Lease | None = None
         self.settings: dict[bytes, Setting] = {}  # those that it has run
 

@@ -59,7 +59,7 @@ _CREDENTIALS = frozenset(("user", "password", "tls_ca", "tls_cert", "tls_key"))
 _SETTING = re.compile(rb"PRAGMA\s+([\w.]+)\s*(?:=|\(\s*(?:on|off|true|false|\d+)\s*\))", re.I)
 # A quick test of whether _note() needs to parse a statement.
 _LASTING = re.compile(r"temp|attach|=|\(\s*(?:on|off|true|false|\d+)\s*\)", re.I)
-_SETS_LEVEL = re.compile(r"(?:synchronous|sqlite_defaults)\W*[=(]", re.I)
+_SETS_LEVEL = re.compile(r"(?:synchronous|sqlite_defaults|flexible_types)\W*[=(]", re.I)
 _TEMPORARY = re.compile(rb"\bTEMP(ORARY)?\b", re.I)
 _CONCURRENT = "?transactions=concurrent"
 _forks = 0  # between the process that imported the module and this one
@@ -470,9 +470,9 @@ def connect(database: _library.Path | Database, timeout: float = 5.0, detect_typ
         that of a node in this program.  A missing database is created, unless an address or a
         "file:" URI ends with "?mode=rw" or "?mode=ro".
     timeout: seconds to wait for the writer lock.
-    keywords: autocommit, as in Python 3.12.  With flexible_types=True, the columns that the
-        connection creates take any value, as in SQLite.  sqlite_defaults=True includes that, and
-        is what kiln.sqlite3 sets.  cache_bytes is as in kiln.open(), and applies
+    keywords: autocommit, as in Python 3.12.  sqlite_defaults=True, or by its second name
+        flexible_types=True, selects the dialect of kiln.sqlite3, in which new tables take any
+        value and "word" may be a text.  cache_bytes is as in kiln.open(), and applies
         to all connections to the database.  For a directory also secret, as in kiln.open().  For an
         address user, password, tls_ca, tls_cert and tls_key, as in kiln.connect().
     """

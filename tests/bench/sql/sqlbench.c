@@ -128,7 +128,6 @@ both_open(const char *name)
     kiln_sql_options session = KILN_SQL_OPTIONS_INIT;
     char path[PATH_BYTES];
 
-    session.flags = KILN_SQL_SQLITE_TYPES;
     (void)snprintf(path, sizeof(path), "%s/%s.kiln", directory, name);
     bool fresh = access(path, F_OK) != 0;
     OK(kiln_open(path, &options, &db));

@@ -157,7 +157,6 @@ side_open(enum side side, const char *path)
     kiln_options options = {.size = sizeof(options), .flags = KILN_CREATE};
     kiln_sql_options session = KILN_SQL_OPTIONS_INIT;
 
-    session.flags = KILN_SQL_SQLITE_TYPES;
     session.durability = KILN_FULL;
     if (side == KILN) {
         OK(kiln_open(path, &options, &db));

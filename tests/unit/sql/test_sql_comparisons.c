@@ -506,7 +506,7 @@ static void
 round_run(void)
 {
     kiln_options options = {.size = sizeof(options), .flags = KILN_MEMORY};
-    kiln_sql_options types = {.size = sizeof(types), .flags = KILN_SQL_SQLITE_TYPES};
+    kiln_sql_options types = {.size = sizeof(types)};
     kiln_sql *session;
     kiln_db *db;
 

@@ -710,7 +710,7 @@ static void
 costs_are_near_those_of_native_tables(void)
 {
     kiln_options options = {.size = sizeof(options), .flags = KILN_MEMORY};
-    kiln_sql_options sql_options = {.size = sizeof(sql_options), .flags = KILN_SQL_SQLITE_TYPES};
+    kiln_sql_options sql_options = {.size = sizeof(sql_options)};
     static struct shape shapes[SHAPES_MAX];
     const uint32_t count = shapes_read(shapes);
     kiln_db *db;

@@ -34,8 +34,7 @@ static void
 start(void)
 {
     kiln_options options = {.size = sizeof(options), .flags = KILN_MEMORY};
-    kiln_sql_options session = {
-        .size = sizeof(session), .flags = KILN_SQL_SQLITE_TYPES, .progress = call_count};
+    kiln_sql_options session = {.size = sizeof(session), .progress = call_count};
 
     REQUIRE_EQ(kiln_open(NULL, &options, &db), KILN_OK);
     REQUIRE_EQ(kiln_sql_open(db, &session, &sql), KILN_OK);

@@ -13,7 +13,7 @@ static kiln_sql *sql;
 static kiln_sql *
 session_open(void)
 {
-    kiln_sql_options options = {.size = sizeof(options), .flags = KILN_SQL_SQLITE_TYPES};
+    kiln_sql_options options = {.size = sizeof(options)};
     kiln_sql *session;
 
     REQUIRE_OK(kiln_sql_open(db, &options, &session));

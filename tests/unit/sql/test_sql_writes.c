@@ -554,7 +554,7 @@ statement_agrees(const char *template, bool defined)
 static void
 sides_open(kiln_db *db)
 {
-    kiln_sql_options session = {.size = sizeof(session), .flags = KILN_SQL_SQLITE_TYPES};
+    kiln_sql_options session = {.size = sizeof(session)};
 
     clock_install();
     attached = NULL;
