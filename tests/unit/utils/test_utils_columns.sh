@@ -107,4 +107,11 @@ printf 'x\n2.5\n' >rows
 gives 'SELECT * FROM second' '{"x":1,"y":2,"z":7}'
 run 0 check db
 
+# ---- 0.3.0 has loaded the cells 2025-01-30 and "unknown", and so has widened the field to any
+tar -xzf "$KILN_SRC/tests/golden/widened1/widened.tar.gz"
+printf 'due,k\n2025-01-30,3\n' >rows
+run 0 record load widened c rows
+run 0 sql widened 'SELECT count(*) AS n, count(DISTINCT due) AS forms FROM c'
+prints out.txt '{"n":3,"forms":2}'
+
 [ "$faults" -eq 0 ]
