@@ -2,8 +2,8 @@
 /*
  * batch/batch_query_rows.h -- the rows of QUERY: JSON, or packed for a result in Arrow.
  *
- * A client asks for packed rows with a prefix of the query.  That is white space in JSON, so a node
- * of an earlier release ignores it.  Bytes: docs/reference/wire.md, "Packed rows".
+ * A client asks for packed rows with a prefix of the query, which is white space in JSON.
+ * Bytes: docs/reference/wire.md, "Packed rows".
  */
 #ifndef BATCH_QUERY_ROWS_H
 #define BATCH_QUERY_ROWS_H

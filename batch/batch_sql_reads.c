@@ -531,7 +531,7 @@ read_check(struct scan *scan)
     return batch__number_reply(scan->step, rc, &scan->examined);
 }
 
-/* A client of an earlier release asks for no page, and expects only the records. */
+/* Without a page size, the reply has only the records. */
 static ftk_status
 read_reply(struct scan *scan)
 {

@@ -137,29 +137,21 @@ schema_columns_is_action(struct ftk_span word)
 {
     return batch__is_word(word, "TABLE") || batch__is_word(word, "FIELD") ||
            batch__is_word(word, "FILL") || batch__is_word(word, "COLUMNS") ||
-           batch__is_word(word, "WIDEN") || batch__is_word(word, "LIST");
+           batch__is_word(word, "LIST");
 }
 
 ftk_status
 schema_columns_run(const struct schema_columns_edit *edit, const struct ftk_span *arguments)
 {
-    uint64_t number;
-
     if (batch__is_word(arguments[ACTION], "TABLE"))
         return table_rename(edit, arguments);
     if (batch__is_word(arguments[ACTION], "FIELD"))
         return field_rename(edit, arguments);
     if (batch__is_word(arguments[ACTION], "FILL"))
         return field_fill(edit, arguments);
-    if (batch__is_word(arguments[ACTION], "WIDEN")) {
-        const ftk_status rc =
-            batch__number(arguments[KEY], "a field's number", PARTITION_SCHEMA_FIELD_MAX, &number);
-
-        return rc == FTK_OK ? schema_lists_widen(edit, arguments[CONTAINER], (uint32_t)number) : rc;
-    }
     if (batch__is_word(arguments[ACTION], "LIST"))
         return schema_lists_edit(edit, arguments[CONTAINER], arguments[VALUE]);
-    return FTK_OK; /* COLUMNS only shows that the node has these actions */
+    return FTK_OK; /* COLUMNS, which clients of 0.4.0 send after an error */
 }
 
 /* ---- the result ---- */

@@ -103,23 +103,17 @@ schema_named_widen(struct schema_named *named)
     return FTK_OK;
 }
 
-/* A client of 0.3.0 sees the type any, and so sends dates and booleans as texts. */
 static bool
 item_convert(kiln_item *item, kiln_type type)
 {
-    kiln_item to = {.type = type, .real = (double)item->integer};
-    char scratch[64];
-    bool fits = false;
+    if (item->type != KILN_INT || type != KILN_DOUBLE)
+        return false;
+    const double real = (double)item->integer;
 
-    if (item->type == KILN_INT && type == KILN_DOUBLE)
-        fits = to.real < 0x1p63 && (int64_t)to.real == item->integer;
-    else if (item->type == KILN_TEXT && (type == KILN_DATETIME || type == KILN_BOOL))
-        fits = item->data.size < sizeof(scratch) &&
-               kiln_item_from_text(type, item->data.data, item->data.size, scratch, &to) == KILN_OK;
-    to.field = item->field;
-    to.depth = item->depth;
-    *item = fits ? to : *item;
-    return fits;
+    if (real >= 0x1p63 || (int64_t)real != item->integer)
+        return false;
+    *item = (kiln_item){.field = item->field, .depth = item->depth, .type = type, .real = real};
+    return true;
 }
 
 ftk_status
@@ -333,26 +327,6 @@ schema_lists_edit(const struct schema_columns_edit *edit, struct ftk_span name,
 out:
     ftk_buffer_release(&bases.entries);
     ftk_buffer_release(&list.entries);
-    return rc;
-}
-
-ftk_status
-schema_lists_widen(const struct schema_columns_edit *edit, struct ftk_span name, uint32_t number)
-{
-    const struct partition_container *container = partition_container_find(edit->schema, name);
-    const struct partition_field *field = partition_field_of(edit->schema, number);
-    struct ftk_buffer named = {0};
-    ftk_status rc;
-
-    if (container == NULL || field == NULL || number > edit->current->field_last ||
-        (field->container != 0 && field->container != container->id))
-        return FTK_FAIL(FTK_NOTFOUND, "the container has no field with this number");
-    if (partition_column_of(edit->schema, 0, number) == NULL)
-        return field->type != PARTITION_ANY ? field_widen(edit, container->id, field) : FTK_OK;
-    schema_named_write(&named, (struct schema_named){.column.type = KILN_ANY, .name = field->name});
-    rc = named.failed ? ftk_buffer_status(&named)
-                      : schema_lists_edit(edit, name, ftk_buffer_span(&named));
-    ftk_buffer_release(&named);
     return rc;
 }
 

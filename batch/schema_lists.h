@@ -49,10 +49,6 @@ ftk_status schema_items_fit(kiln_txn *txn, kiln_container container, struct sche
 ftk_status schema_lists_edit(const struct schema_columns_edit *edit, struct ftk_span container,
                              struct ftk_span named);
 
-/* Give a field the type any, for the clients of earlier releases. */
-ftk_status schema_lists_widen(const struct schema_columns_edit *edit, struct ftk_span container,
-                              uint32_t field);
-
 /* The type of a field in the containers that have not widened it. */
 kiln_type schema_lists_base(const struct partition_schema *schema,
                             const struct partition_field *field);

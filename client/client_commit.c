@@ -102,7 +102,7 @@ vote_take(struct attempt *attempt, uint32_t i)
 
 /* ---- waiting ---- */
 
-/* The reply does not matter.  A node of an earlier release refuses the operation. */
+/* The reply does not matter. */
 static void
 parts_renew(struct attempt *attempt)
 {

@@ -717,10 +717,8 @@ client_send(struct client_call *call, struct client_request *requests, size_t co
         for (size_t n = 0;
              has_operations && n < request->count &&
              client__operation(request->arguments + n, request->count - n, &operation) == FTK_OK;
-             n += 1 + operation->arity) {
+             n += 1 + operation->arity)
             jobs[i].part.operations++;
-            jobs[i].drops |= request->command == CLIENT_ALTER && (operation->flags & BATCH_FREES);
-        }
         backfills |= client__defines_unique(request);
         client__exchange_add(&exchange, &jobs[i]);
     }

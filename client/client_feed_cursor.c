@@ -145,11 +145,6 @@ client_feed_cursor_take(const struct client_feed_query *query, struct client_fee
 
     cursor->page_checksum = 0;
     cursor->is_busy = false;
-    if (client__reply_is(reply, "ERR"))
-        return FTK_FAIL(FTK_VERSION,
-                        "cannot read the feed: the node may run a release without "
-                        "change feeds, so upgrade every node (%.100s)",
-                        reply->data);
     /* An embedded follower cannot ask the leader, so it waits for its own copy. */
     if (cursor->has_lagged && client__reply_is(reply, "NOT_LEADER")) {
         cursor->needs_leader = cursor->has_more = cursor->has_lagged = false;

@@ -92,7 +92,7 @@ out:
 
 /* ---- asking the owners ---- */
 
-/* Returns false if the owner cannot tell.  A node of an earlier release replies with ERR. */
+/* Returns false if the owner cannot tell. */
 static bool
 holder_take(const kiln_reply *reply, struct partition_claim *claim)
 {
@@ -138,7 +138,7 @@ owners_ask(struct client_holders *holders)
     for (size_t i = 0; i < count; i++) {
         if (!holder_take(requests[i].reply, &claims[i]))
             holders->used = 0;
-        if (client__reply_is(requests[i].reply, "ERR") || requests[i].retired)
+        if (requests[i].retired)
             rc = FTK_OK;
         kiln_client_reply_free(requests[i].reply);
     }

@@ -34,7 +34,7 @@ struct client_holders {
 
 /*
  * Find the holders of all values that up to 32 equalities allow.  holders->used stays 0 if no
- * global index fits them, asking all partitions is cheaper, or a node runs an earlier release.
+ * global index fits them, or asking all partitions is cheaper.
  * Release holders->claims also after an error.
  */
 ftk_status client_holders_find(struct client_holders *holders,

@@ -293,7 +293,6 @@ struct client_job {
     uint64_t deadline_ms;
     uint32_t patience_ms; /* as in struct client_request */
     bool any_node;        /* with CLIENT_CLUSTER: it is a read that every node serves */
-    bool drops;           /* with CLIENT_ALTER: it drops a container or an index */
     /* With CLIENT_SQL; or NULL.  The caller sets `message`, and the job is alone in its exchange.
      * It is not sent again once it is in doubt. */
     struct client_line *line;

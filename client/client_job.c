@@ -76,11 +76,8 @@ client__job_begin(struct client_exchange *exchange, struct client_job *job)
 
     if (in_partition && job->generation == 0)
         job->generation = partition_map_generation(call->map, job->partition);
-    /* Older nodes remember few schema changes, and a drop that ran twice could lose records. */
     if (job->part.writes)
-        kind = job->command == CLIENT_CLUSTER || (job->drops && call->id_client.size == 0)
-                   ? ROUTE_BARE_WRITE
-                   : ROUTE_WRITE;
+        kind = job->command == CLIENT_CLUSTER ? ROUTE_BARE_WRITE : ROUTE_WRITE;
     else if (job->any_node || (in_partition && call->stale))
         kind = ROUTE_STALE_READ;
     route_begin(&job->route, kind, client__now_ms(), (uint32_t)ftk_random_next(&client->random));

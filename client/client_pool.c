@@ -5,6 +5,7 @@
  */
 #include <openssl/crypto.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "client/client_internal.h"
 #include "ftk/clock.h"
@@ -17,6 +18,7 @@ enum {
     REPLY_BYTES_MAX = 16 << 20, /* twice a node's limit */
     IDLE_BYTES_MAX = 64 << 10,  /* of input buffer that an idle connection keeps */
     NODE_PROBES_MAX = 2,        /* connections to a node beyond its limit for requests */
+    NODE_MINOR_MIN = 4,         /* the oldest release of a node is 0.4.0 */
 };
 
 /* ---- the pool ---- */
@@ -186,7 +188,7 @@ mode_write(struct client_connection *connection, bool read_only)
 static uint32_t
 greetings_count(const struct client_connection *connection, bool has_password)
 {
-    return (has_password ? 4U : 2U) + !connection->path.relays + connection->path.asks;
+    return (has_password ? 5U : 3U) + !connection->path.relays + connection->path.asks;
 }
 
 /*
@@ -207,7 +209,7 @@ greeting_write(const struct net_credentials *credentials, struct client_connecti
             resp_text(out, credentials->user);
         resp_text(out, credentials->password);
     }
-    ftk_buffer_printf(&connection->output, "HELLO 3\r\nTIME\r\n");
+    ftk_buffer_printf(&connection->output, "HELLO 3\r\nTIME\r\nINFO server\r\n");
     if (!connection->path.relays)
         mode_write(connection, read_only);
     if (connection->path.asks)
@@ -253,6 +255,16 @@ time_take(kiln_client *client, const kiln_reply *reply)
         client->epoch_us = (uint64_t)seconds * 1000000 + (uint64_t)us - ftk_clock_ns() / 1000;
 }
 
+/* The only check of a node's release, which the reply to INFO names. */
+static bool
+shows_old_release(const kiln_reply *reply)
+{
+    static const char field[] = "\nkiln_version:0.";
+    const char *found = reply->type == KILN_REPLY_BYTES ? strstr(reply->data, field) : NULL;
+
+    return found != NULL && strtol(found + strlen(field), NULL, 10) < NODE_MINOR_MIN;
+}
+
 static ftk_status
 greeting_check(kiln_client *client, struct client_connection *connection, const kiln_reply *reply)
 {
@@ -276,6 +288,10 @@ greeting_check(kiln_client *client, struct client_connection *connection, const 
                         address);
     if (client__reply_is(reply, "NOTMEMBER"))
         return FTK_FAIL(FTK_IO, "%s: %s", address, reply->data);
+    if (shows_old_release(reply))
+        return FTK_FAIL(FTK_INVALID,
+                        "%s runs a release before 0.4.0; upgrade the nodes before their clients",
+                        address);
     if (--connection->greetings == 0 && connection->path.asks)
         return client__path_check(client, connection, reply);
     if (reply->type != KILN_REPLY_ERROR || (number == 0 && client__reply_is(reply, "NOAUTH")))

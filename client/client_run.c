@@ -142,8 +142,8 @@ whole_send(struct run *run, enum client_command command, uint32_t partition, kil
 
 /*
  * Send SQL as one request.  If that exceeds the node's own time limit, it has had no effect, and is
- * sent again with the call's.  So short statements reach older nodes unchanged.  A read of a whole
- * database is left to its cursor, which then takes pages.
+ * sent again with the call's.  A read of a whole database is left to its cursor, which then takes
+ * pages.
  */
 static ftk_status
 sql_send(struct run *run, uint32_t partition, kiln_reply **reply_out)
@@ -405,7 +405,7 @@ out:
     return rc;
 }
 
-/* A node shortens a page only for its own operation, and older nodes never do. */
+/* A node shortens a page only for its own operation. */
 static ftk_status
 pages_run(struct run *run, kiln_reply **reply_out)
 {

@@ -153,8 +153,9 @@ out:
 }
 
 /* Any node's catalog may lag, so take the newest of the cluster's leader and the other nodes. */
-ftk_status
-client_snapshot_schema_read(struct client_snapshot *snapshot)
+/* errors: FTK_CONFLICT (the schema may not fit the pins). */
+static ftk_status
+schema_read(struct client_snapshot *snapshot)
 {
     const struct client_words words = CLIENT_WORDS("KILN.DB", "MAP", snapshot->client->database);
     struct client_channel leader = channel_new(snapshot);
@@ -302,7 +303,7 @@ out:
     return rc;
 }
 
-/* Connect before any writer waits, and learn whether a node is too old. */
+/* Connect before any writer waits. */
 static ftk_status
 nodes_connect(struct client_snapshot *snapshot)
 {
@@ -311,11 +312,7 @@ nodes_connect(struct client_snapshot *snapshot)
         ftk_status rc =
             client_channel_call(channel, CLIENT_WORDS("KILN.SNAPSHOT", "HELP"), KILN_REPLY_ARRAY);
 
-        if (rc != FTK_OK && channel->reply != NULL &&
-            resp_code_is(client_reply_span(channel->reply), "ERR") &&
-            strstr(channel->reply->data, "unknown command") != NULL)
-            memcpy(snapshot->older, channel->address, sizeof(snapshot->older));
-        else if (rc != FTK_OK)
+        if (rc != FTK_OK)
             return outcome_note(snapshot, channel, rc);
         client_channel_wait(channel, WAIT_MS + snapshot->hold_ms);
     }
@@ -490,7 +487,6 @@ pins_close(struct client_snapshot *snapshot)
     ftk_free(snapshot->parts);
     snapshot->nodes = NULL;
     snapshot->parts = NULL;
-    snapshot->older[0] = 0;
 }
 
 /* Rule 5.  A pin that lags causes another attempt, and one that is ahead also needs a new map. */
@@ -527,12 +523,6 @@ attempt(struct client_snapshot *snapshot, struct client_call *call)
     FTK_TRY(parts_locate(snapshot, call));
     channels_bind(snapshot, call);
     FTK_TRY(nodes_connect(snapshot));
-    if (snapshot->older[0] != 0 && snapshot->use == CLIENT_SNAPSHOT_QUERY)
-        FTK_TRY(FTK_FAIL(FTK_VERSION,
-                         "cannot take a snapshot: the node %s runs an earlier release; upgrade it",
-                         snapshot->older));
-    if (snapshot->older[0] != 0)
-        goto out;
     for (size_t i = 0; i < sizeof(rounds) / sizeof(rounds[0]); i++)
         FTK_TRY(round_run(snapshot, &rounds[i]));
     if (snapshot->use != CLIENT_SNAPSHOT_BACKUP && snapshot->map->partition_count > 1)
@@ -540,7 +530,7 @@ attempt(struct client_snapshot *snapshot, struct client_call *call)
     snapshot->renew_ns = ftk_clock_ns() + (uint64_t)RENEW_MS * NS_PER_MS;
     snapshot->may_retry = true;
     if (snapshot->use != CLIENT_SNAPSHOT_QUERY)
-        rc = client_snapshot_schema_read(snapshot);
+        rc = schema_read(snapshot);
 out:
     channels_bind(snapshot, NULL);
     return rc;

@@ -33,7 +33,6 @@ struct client_snapshot {
 
     const struct partition_map *map; /* from before the pins */
     struct ftk_buffer schema;        /* the encoded state, from after them; a query has none */
-    char older[NET_ADDRESS_MAX]; /* not empty: this node has no snapshots, so nothing is pinned */
 
     struct client_call own; /* it keeps the map, unless the snapshot is a call's */
     struct snapshot_node *nodes;
@@ -48,8 +47,8 @@ struct client_snapshot {
 /*
  * Take a snapshot of a partitioned database, in place of any earlier one.  Release it in any case.
  *
- * errors: FTK_VERSION (a query needs a node that has no snapshots), FTK_TIMEOUT, FTK_CANCELED,
- * FTK_INUSE (a restore or a schema change), and those of client_channel.h.
+ * errors: FTK_TIMEOUT, FTK_CANCELED, FTK_INUSE (a restore or a schema change), and those of
+ * client_channel.h.
  */
 ftk_status client_snapshot_take(struct client_snapshot *snapshot, uint64_t patience_ms);
 /* Until the release, the client's calls with KILN_CLIENT_SNAPSHOT read these pins, and use this
@@ -60,11 +59,9 @@ void client_snapshot_release(struct client_snapshot *snapshot);
 static inline bool
 client_snapshot_is_pinned(const struct client_snapshot *snapshot)
 {
-    return snapshot->parts != NULL && snapshot->older[0] == 0;
+    return snapshot->parts != NULL;
 }
 
-/* Read `schema` again, for data that was not pinned.  errors: FTK_CONFLICT (it may not fit). */
-ftk_status client_snapshot_schema_read(struct client_snapshot *snapshot);
 /* Keep the pins.  Call it every few seconds; more calls cost nothing.  Each read calls it. */
 void client_snapshot_renew(struct client_snapshot *snapshot);
 

@@ -115,14 +115,8 @@ requests_send(struct staging *staging, uint32_t count)
 {
     ftk_status rc = client_send(staging->call, staging->requests, count);
 
-    for (uint32_t i = 0; i < count; i++) {
-        if (client__reply_is(staging->requests[i].reply, "ERR"))
-            rc = FTK_FAIL(FTK_UNSUPPORTED,
-                          "the transaction needs over 2 MiB in a partition, but the leader of "
-                          "partition %u runs an earlier release; upgrade it, or change fewer rows",
-                          staging->requests[i].partition);
+    for (uint32_t i = 0; i < count; i++)
         kiln_client_reply_free(staging->requests[i].reply);
-    }
     if (rc == FTK_IN_DOUBT) /* the transaction itself has not begun */
         return FTK_FAIL(FTK_TIMEOUT, "the transaction could not be uploaded, and has no effect");
     if (rc == FTK_NOSPACE) /* also if it only deletes, because the upload would use the reserve */

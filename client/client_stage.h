@@ -12,9 +12,8 @@
  * partitioned database, and may have none afterwards.
  *
  * Returns the errors of client_run, and:
- *   FTK_TOOBIG       the operations exceed BATCH_STAGE_BYTES_MAX; nothing was sent
- *   FTK_UNSUPPORTED  a partition's leader runs an earlier release
- *   FTK_CONFLICT     also if a partition was split meanwhile
+ *   FTK_TOOBIG    the operations exceed BATCH_STAGE_BYTES_MAX; nothing was sent
+ *   FTK_CONFLICT  also if a partition was split meanwhile
  */
 ftk_status client_stage_run(struct client_call *call, const struct ftk_span *words, size_t count);
 /* errors: FTK_TOOBIG (the operations of one transaction cannot have this many bytes). */

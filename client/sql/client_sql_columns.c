@@ -92,7 +92,6 @@ rename_add(struct client_columns *columns, const char *action, uint32_t number, 
     client_words_texts(columns->words, "", NULL);
     client_words_number(columns->words, number);
     client_words_texts(columns->words, name, NULL);
-    columns->renames = true;
 }
 
 static ftk_status
@@ -141,8 +140,6 @@ static const char *
 obstacle_find(const struct client_columns *columns, const struct partition_container *container,
               kiln_field field)
 {
-    if (columns->has_older_node)
-        return "a node runs an earlier release; upgrade all nodes";
     if (container->versions)
         return "it keeps versions of its records";
     if (kiln_index_each(columns->workspace->txn.handle, is_unique_on, &field) == KILN_CANCELED)
@@ -166,7 +163,7 @@ fill_add(struct client_columns *columns, const struct partition_container *conta
     FTK_TRY(kiln_field_describe(workspace->txn.handle, items->field, &field));
     if (obstacle != NULL) {
         if ((rc = client_sql_require_empty(workspace, container->id)) == FTK_EXISTS)
-            rc = FTK_FAIL(columns->has_older_node ? FTK_VERSION : FTK_UNSUPPORTED,
+            rc = FTK_FAIL(FTK_UNSUPPORTED,
                           "the rows of table %.48s cannot get the default of column %.48s, "
                           "because %s",
                           table, field.name, obstacle);
@@ -181,7 +178,6 @@ fill_add(struct client_columns *columns, const struct partition_container *conta
     client_words_texts(columns->words, "SQLSCHEMA", "FILL");
     client_words_texts(columns->words, table, field.name);
     client_words_add(columns->words, ftk_buffer_span(&value));
-    columns->fills = true;
 out:
     ftk_buffer_release(&scratch);
     ftk_buffer_release(&value);
@@ -221,36 +217,9 @@ client_sql_columns_add(struct client_columns *columns)
     const struct partition_schema *schema = &columns->workspace->schema;
     ftk_status rc;
 
-    columns->renames = columns->fills = false;
     FTK_TRY(renames_add(columns));
-    if (columns->renames && columns->has_older_node)
-        return FTK_FAIL(FTK_VERSION, "renaming a table, or renaming or dropping a column, needs "
-                                     "this release on every node; upgrade them");
     for (uint32_t i = 0; i < schema->container_count; i++)
         FTK_TRY(fills_add(columns, &schema->containers[i]));
 out:
     return rc;
-}
-
-/* A leader of this release refuses with FTK_VERSION.  An earlier one does not know the actions. */
-bool
-client_sql_columns_met_older_node(const struct client_columns *columns, ftk_status status)
-{
-    const struct ftk_span words[] = {client__text("SQLSCHEMA"), client__text("COLUMNS"),
-                                     client__text(""), client__text(""), client__text("")};
-    struct client_request probe = {.command = CLIENT_ALTER,
-                                   .writes = true,
-                                   .arguments = words,
-                                   .count = sizeof(words) / sizeof(words[0])};
-    struct ftk_error error;
-
-    if (columns->has_older_node || !(columns->renames || columns->fills))
-        return false;
-    if (status != FTK_INVALID)
-        return status == FTK_VERSION;
-    ftk_error_copy(&error, status);
-    status = client_send(columns->workspace->reading.call, &probe, 1);
-    kiln_client_reply_free(probe.reply);
-    ftk_error_set(&error);
-    return status == FTK_INVALID;
 }

@@ -238,10 +238,9 @@ out:
     return rc;
 }
 
-static ftk_status
-change_try(struct client_columns *columns)
+ftk_status
+client_sql_define(struct client_workspace *workspace)
 {
-    struct client_workspace *workspace = columns->workspace;
     struct change change = {
         .workspace = workspace, .schema = &workspace->schema, .txn = workspace->txn.handle};
     struct partition_schema_state state;
@@ -252,28 +251,13 @@ change_try(struct client_columns *columns)
     ftk_put_le64(expected, ftk_checksum(state.current.bytes, state.current.size, 0));
     sql_add(&change, "EXPECT", "", client__text(""), (struct ftk_span){expected, sizeof(expected)});
     FTK_TRY(drops_add(&change));
-    columns->words = &change.words;
-    FTK_TRY(client_sql_columns_add(columns));
+    FTK_TRY(client_sql_columns_add(&(struct client_columns){workspace, &change.words}));
     FTK_TRY(definitions_add(&change));
     FTK_TRY(texts_add(&change, SQL_DECLARATIONS, SQL_TEXT_DECLARATION));
     FTK_TRY(texts_add(&change, SQL_OBJECTS, SQL_TEXT_OBJECT));
     rc = change_send(&change);
 out:
-    columns->words = NULL;
     client_words_release(&change.words);
     ftk_buffer_release(&change.numbers);
     return rc;
-}
-
-/* A node of an earlier release can still add a column with a default to an empty table. */
-ftk_status
-client_sql_define(struct client_workspace *workspace)
-{
-    struct client_columns columns = {.workspace = workspace};
-    ftk_status rc = change_try(&columns);
-
-    if (!client_sql_columns_met_older_node(&columns, rc))
-        return rc;
-    columns.has_older_node = true;
-    return change_try(&columns);
 }

@@ -252,15 +252,13 @@ limit_choose(struct fetch *fetch, const struct sql_filter *given)
 {
     struct client_workspace *workspace = fetch->workspace;
 
-    if (given->first.limit == 0 || fetch->filter.count < given->count ||
-        workspace->txn.has_defined || client__now_ms() < workspace->kept.unlimited_ms)
+    if (given->first.limit == 0 || fetch->filter.count < given->count || workspace->txn.has_defined)
         return;
     for (uint32_t i = 0; i < given->first.count; i++)
         if (given->first.keys[i] != 0 && !field_is_known(workspace, given->first.keys[i]))
             return;
     fetch->filter.first = given->first;
     fetch->filter.first.limit += workspace->txn.changed[fetch->container->id % 64];
-    workspace->txn.has_novelty = true;
 }
 
 /* A match is left out if it has a field that only this transaction has defined.
@@ -416,19 +414,17 @@ ids_filter_write(struct sql_filter matches, const uint64_t *ids, size_t count,
     ftk_free(list);
 }
 
-/* A node of an earlier release returns all records at once, as a string. */
 static ftk_status
 page_take(struct fetch *fetch, struct source *source, const kiln_reply *reply)
 {
     const kiln_reply *page =
         reply->count == (fetch->row.id != 0 ? 3 : 2) ? &reply->elements[1] : NULL;
-    const bool has_rest = page != NULL && page->type == KILN_REPLY_ARRAY;
     struct ftk_reader rest = {0};
     struct ftk_span records;
 
-    if (page == NULL || (has_rest && page->count != 3))
+    if (page == NULL || page->type != KILN_REPLY_ARRAY || page->count != 3)
         return client_answer_malformed();
-    records = client_reply_span(has_rest ? &page->elements[0] : page);
+    records = client_reply_span(&page->elements[0]);
     if (fetch->row.id != 0 && reply->elements[2].count == 2 &&
         reply->elements[2].elements[0].integer == 0 &&
         reply->elements[2].elements[1].integer == 0) { /* first in line, and the row is current */
@@ -436,15 +432,14 @@ page_take(struct fetch *fetch, struct source *source, const kiln_reply *reply)
         fetch->workspace->kept.reservations.count = 1;
     }
     ftk_buffer_add(&source->records, records.bytes, records.size);
-    if (has_rest)
-        rest.left = client_reply_span(&page->elements[1]);
+    rest.left = client_reply_span(&page->elements[1]);
     for (uint64_t id = 0; rest.left.size > 0 && !rest.failed;) {
         id = partition_id_step_get(&rest, id);
         ftk_buffer_add(&source->rest, &id, sizeof(id));
     }
-    if (rest.failed || (has_rest && page->elements[1].size > 0 && records.size == 0))
+    if (rest.failed || (page->elements[1].size > 0 && records.size == 0))
         return client_answer_malformed();
-    if (has_rest && !source->is_paged && page->elements[2].size == sizeof(source->bookmark)) {
+    if (!source->is_paged && page->elements[2].size == sizeof(source->bookmark)) {
         memcpy(source->bookmark, page->elements[2].data, sizeof(source->bookmark));
         source->has_bookmark = true;
     }
@@ -658,11 +653,9 @@ requests_send(struct fetch *fetch)
     ftk_status rc;
 
     if (workspace->txn.reserves_next && fetch->ids.size == sizeof(kiln_datum) &&
-        workspace->kept.reservations.count == 0 &&
-        client__now_ms() >= workspace->kept.unlimited_ms) {
+        workspace->kept.reservations.count == 0) {
         fetch->row = (struct workspace_reserved){
             fetch->container->id, .id = (uint64_t)fetch->filter.matches->value.list->integer};
-        workspace->txn.has_novelty = true;
     }
     FTK_TRY(client_workspace_map(workspace, UINT64_MAX));
     do {

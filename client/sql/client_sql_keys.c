@@ -16,7 +16,6 @@
 #include "client/sql/client_sql_write_internal.h"
 #include "ftk/mem.h"
 #include "protocol/partitions/partition_page.h"
-#include "protocol/resp/resp_parse.h"
 
 #define SEQUENCES "kiln.sequences"
 
@@ -141,7 +140,7 @@ out:
  * Reserve a block in one round of requests.  With `refreshes`, that also asks each partition for its
  * highest key, which may leave the block empty.
  *
- * errors: FTK_CONFLICT (try again), FTK_INVALID (a node may be of an earlier release).
+ * errors: FTK_CONFLICT (try again).
  */
 static ftk_status
 block_reserve(struct client_workspace *workspace, struct numbering numbering,
@@ -192,74 +191,6 @@ out:
     return rc == FTK_IN_DOUBT ? FTK_CONFLICT : rc;
 }
 
-/* ---- the same on nodes of earlier releases ---- */
-
-/* Here oid is the record's id, and _rowid_ the INTEGER PRIMARY KEY if there is one. */
-static ftk_status
-highest_read(struct client_workspace *workspace, const struct partition_container *container,
-             int64_t *highest_out)
-{
-    const char *name = container->id_field != 0 ? "oid" : "_rowid_";
-    struct ftk_reader none = {0};
-    struct ftk_buffer text = {0};
-    uint32_t round = 0;
-    bool more = false;
-    ftk_status rc;
-
-    *highest_out = 0;
-    ftk_buffer_printf(&text, "SELECT %s FROM ", name);
-    client_sql_name_write(&text, container->name);
-    ftk_buffer_printf(&text, " WHERE %s < %" PRId64 " ORDER BY %s DESC LIMIT 1", name,
-                      PARTITION_KEYS_END, name);
-    FTK_TRY(ftk_buffer_status(&text));
-    FTK_TRY(client_workspace_map(workspace, UINT64_MAX));
-    do {
-        struct client_sql *sql = NULL;
-
-        rc = client_sql_open(&workspace->reading, ftk_buffer_span(&text), &none,
-                             &(struct client_sql_context){.shows_record_ids = true}, &sql);
-        if (rc == FTK_OK && (rc = client_sql_step(sql, &more)) == FTK_OK && more)
-            *highest_out = sqlite3_column_int64(sql->running, 0);
-        client_sql_close(sql);
-    } while (client_workspace_follow(workspace, round++, &rc));
-out:
-    ftk_buffer_release(&text);
-    return rc;
-}
-
-/* The counter is the first number after all blocks.  A reservation in doubt only leaves a gap.
- * errors: FTK_CONFLICT (try again). */
-static ftk_status
-block_try(struct client_workspace *workspace, struct sequence *sequence, int64_t size)
-{
-    struct words words = {0};
-    const kiln_reply *old;
-    kiln_reply *reply = NULL;
-    int64_t first = 0;
-    ftk_status rc;
-
-    counter_name("KEYGET", sequence->container, &words);
-    FTK_TRY(client_workspace_send(workspace, &words, &reply));
-    old = &reply->elements[0];
-    if (old->size == 0 || !resp_number(client_reply_span(old), &first) || first < sequence->next)
-        first = sequence->next;
-    if (first >= PARTITION_KEYS_END)
-        FTK_TRY(FTK_FAIL(FTK_TOOBIG, "the table has no next key"));
-    counter_name(old->type == KILN_REPLY_NULL ? "KEYEXPECT" : "KEYEQUALS", sequence->container,
-                 &words);
-    client_words_add(&words, old->type == KILN_REPLY_NULL ? client__text("ABSENT")
-                                                          : client_reply_span(old));
-    counter_name("KEYPUT", sequence->container, &words);
-    client_words_number(&words, (uint64_t)(first + size));
-    rc = client_workspace_send(workspace, &words, NULL);
-    FTK_TRY(rc == FTK_IN_DOUBT ? FTK_CONFLICT : rc);
-    sequence->next = first;
-    sequence->end = first + size;
-out:
-    kiln_client_reply_free(reply);
-    return rc;
-}
-
 /* ---- taking a number ---- */
 
 static ftk_status
@@ -271,24 +202,15 @@ number_take(struct client_workspace *workspace, struct numbering numbering,
                                                       : BLOCK_MAX;
     bool refreshes =
         sequence->size == 0 || (!sequence->is_fresh && sequence->lookups == LOOKUPS_MAX);
-    bool is_older = false;
     uint32_t round = 0;
-    int64_t highest;
     ftk_status rc = FTK_OK;
 
     while (refreshes || sequence->next >= sequence->end) {
         FTK_TRY(client_call_check(workspace->reading.call));
         FTK_TRY(client_workspace_map(workspace, UINT64_MAX));
-        if (!is_older)
-            rc = block_reserve(workspace, numbering, sequence, size, refreshes);
-        else if (!refreshes)
-            rc = block_try(workspace, sequence, size);
-        else if ((rc = highest_read(workspace, numbering.container, &highest)) == FTK_OK)
-            sequence_pass(sequence, numbering, highest);
+        rc = block_reserve(workspace, numbering, sequence, size, refreshes);
         if (client_workspace_follow(workspace, round, &rc)) {
             round++;
-        } else if (!is_older && client_map_may_cause(rc)) {
-            is_older = true;
         } else if (rc != FTK_CONFLICT) {
             FTK_TRY(rc);
             sequence->is_fresh |= refreshes;

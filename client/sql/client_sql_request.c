@@ -91,8 +91,6 @@ split_write(const struct scan *scan, bool is_sent, struct request *request)
     }
     columns_write(scan, ", ", request->before);
     client_sql_append(request->before, &split->partials);
-    if (is_sent && scan->table->is_flexible)
-        ftk_buffer_printf(request->before, ", " CLIENT_SQL_FLEXIBLE_CHECK);
     client_sql_append(request->before, &split->source);
     if (checks_version) {
         ftk_buffer_printf(request->before, split->has_where ? " AND " : " WHERE ");
@@ -125,8 +123,6 @@ client_scan_request_write(const struct scan *scan, struct cursor *cursor, uint32
     }
     ftk_buffer_printf(request->before, "SELECT %s", table->rowid);
     columns_write(scan, ", ", request->before);
-    if (cursor != NULL && table->is_flexible)
-        ftk_buffer_printf(request->before, ", " CLIENT_SQL_FLEXIBLE_CHECK);
     ftk_buffer_printf(request->before, " FROM ");
     client_sql_name_write(request->before, table->name);
     client_scan_where_write(scan, cursor, mask, false, request->before);

@@ -120,8 +120,6 @@ queue_poll(struct client_workspace *workspace, struct client_call *call,
         ahead = request.reply->elements->elements[0].integer;
         *is_stale_out = request.reply->elements->elements[1].integer != 0;
     }
-    if (client__reply_is(request.reply, "ERR"))
-        workspace->kept.reservations.refused_ms = client__now_ms() + WORKSPACE_REFUSED_MS;
     kiln_client_reply_free(request.reply);
     return ahead;
 }
@@ -185,8 +183,7 @@ client_sql_reserve(struct client_workspace *workspace)
         uint8_t key[MARK_BYTES];
         uint64_t digest = 0;
 
-        if (reservations->count == WORKSPACE_RESERVED_MAX ||
-            client__now_ms() < reservations->refused_ms)
+        if (reservations->count == WORKSPACE_RESERVED_MAX)
             break;
         (void)client_mark_find(workspace, client_mark(MARK_SEEN, row->container, row->id, key),
                                &is_wanted, &digest);

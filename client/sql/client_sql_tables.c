@@ -367,27 +367,6 @@ out:
     return rc;
 }
 
-/* A node of release 0.2.0 would give a table with flexible types other columns. */
-static ftk_status
-flexible_check(const struct remote_table *table, const struct client_partitions *partitions)
-{
-    struct ftk_span words[CLIENT_STREAM_WORDS_MAX] = {client__text("SQLPAGE")};
-    struct client_stream_options options = {
-        .words = words, .count = CLIENT_STREAM_WORDS_MAX, .partitions = partitions};
-    struct client_stream *stream = NULL;
-    ftk_status rc;
-
-    words[3] = client__text("SELECT 1, " CLIENT_SQL_FLEXIBLE_CHECK);
-    rc = client_stream_open(table->sql->reading, &options, &stream);
-    client_stream_close(stream);
-    if (rc != FTK_INVALID)
-        return rc;
-    return FTK_FAIL(FTK_VERSION,
-                    "table %.64s has flexible types, which a node of an earlier release cannot "
-                    "read; upgrade all nodes",
-                    table->name);
-}
-
 /* A partition whose leader has an idle connection; otherwise the first. */
 static uint32_t
 partition_at_hand(const struct client_call *call)
@@ -424,15 +403,13 @@ columns_ask(struct remote_table *table)
     ftk_status rc;
 
     client_partitions_add(&first, guards ? partition_at_hand(reading->call) : 0);
-    if (table->is_flexible && (rc = flexible_check(table, &first)) != FTK_OK)
-        return rc;
     reading->doubts_schema &= !guards;
     rc = client_ask(reading, &first, guards ? words : words + 3, guards ? 7 : 4, NULL, &answers);
     reading->call->outdated |= guards && rc == FTK_STATE;
     if (rc == FTK_INVALID && !partitioned)
-        rc = FTK_FAIL(FTK_TOOBIG,
-                      "the statement exceeds the 8 MiB or 5 seconds of one request, and "
-                      "the node cannot read it in pages; use LIMIT, or upgrade the node");
+        rc =
+            FTK_FAIL(FTK_TOOBIG, "the statement exceeds the 8 MiB or 5 seconds of one request, and "
+                                 "the node cannot read it in pages; use LIMIT");
     FTK_TRY(rc);
     client_reply_write(client_answer(&answers, 0) + guards, (struct resp_out){&bytes, true});
     FTK_TRY(ftk_buffer_status(&bytes));
@@ -554,7 +531,6 @@ declaration_find(struct remote_table *table)
             sqlite3_strnicmp((const char *)text->key.bytes + 1, table->name, (int)size) != 0)
             continue;
         table->declared = table->is_plain = true;
-        table->is_flexible = sql_declaration_is_flexible(text->value.bytes, text->value.size);
         for (uint32_t f = 0; f < schema->field_count; f++)
             if (schema->fields[f].type == PARTITION_GROUP &&
                 (schema->fields[f].container == text->container ||

@@ -74,8 +74,6 @@ client_sql_views_create(struct client_sql *sql)
     if (sql->reading->call->map->partitioned)
         return stored_views_create(sql, &sql->schema);
     rc = client_stream_open(sql->reading, &options, &stream);
-    if (rc == FTK_INVALID) /* the node is too old for views, and for long reads */
-        return FTK_OK;
     while (rc == FTK_OK && (rc = client_stream_next(stream, &row)) == FTK_OK && !row.ended)
         rc = view_create(sql, partition_datum_get(&(struct ftk_reader){.left = row.bytes}));
     client_stream_close(stream);
@@ -144,8 +142,8 @@ client_sql_hidden_add(struct remote_table *table, int key)
         paths_find(table, (char *)texts->bytes + at, &count);
     FTK_TRY(ftk_buffer_status(&table->paths));
     table->has_aliases = key >= 0;
-    table->hides_id = key >= 0 && !table->sql->context.shows_record_ids &&
-                      client_sql_mentions(table->sql, "oid") && !has_column(table, "oid");
+    table->hides_id =
+        key >= 0 && client_sql_mentions(table->sql, "oid") && !has_column(table, "oid");
     if (count == 0 && !table->hides_id)
         goto out;
     ftk_buffer_printf(&declaration, "%.*s", (int)strlen(table->declaration) - 1,
@@ -235,8 +233,6 @@ client_sql_may_misread_rowid(const struct client_sql *sql)
     const char *texts = (const char *)sql->texts.bytes;
     bool may = false;
 
-    if (sql->context.shows_record_ids)
-        return false;
     for (size_t at = 0; at < sql->texts.size && !may; at += strlen(texts + at) + 1) {
         if (!sql_contains(texts + at, "oid") && !sql_contains(texts + at, "rowid"))
             continue;

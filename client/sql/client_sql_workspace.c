@@ -62,26 +62,6 @@ client_words_release(struct words *words)
     ftk_buffer_release(&words->spans);
 }
 
-ftk_status
-client_workspace_send(struct client_workspace *workspace, struct words *words,
-                      kiln_reply **reply_out)
-{
-    const struct ftk_span *spans;
-    kiln_reply *reply = NULL;
-    size_t count;
-    ftk_status rc = client_words_end(words, &spans, &count);
-
-    if (rc == FTK_OK)
-        rc = client_run(workspace->reading.call, CLIENT_RUN_TRANSACT, PARTITION_NONE, spans, count,
-                        &reply);
-    if (reply_out != NULL)
-        *reply_out = reply;
-    else
-        kiln_client_reply_free(reply);
-    client_words_release(words);
-    return rc == FTK_OK ? rc : client_error_unnumber(rc, "operation ");
-}
-
 /* ---- marks ---- */
 
 const uint8_t *
@@ -188,10 +168,6 @@ client_workspace_failure_check(struct client_workspace *workspace, ftk_status st
         return status;
     ftk_error_copy(&cause, status);
     FTK_TRY(client_workspace_schema_check(workspace, false));
-    if (status == FTK_INVALID && workspace->txn.has_novelty) {
-        workspace->kept.unlimited_ms = client__now_ms() + WORKSPACE_REFUSED_MS;
-        FTK_TRY(client_workspace_conflict("the leader of a partition"));
-    }
     ftk_error_set(&cause);
     rc = status;
 out:

@@ -57,9 +57,8 @@ enum {
     WORKSPACE_COLLISIONS_MAX = 4,
     WORKSPACE_RECORD_BYTES = 64, /* that a limit counts for each record, besides its size */
     WORKSPACE_RESULT_BYTES_MAX = 256 << 20,
-    WORKSPACE_REFUSED_MS = 10000, /* without a request that a node of an earlier release lacks */
-    WORKSPACE_WANTED_MAX = 16,    /* rows of a statement; one that writes more reserves none */
-    WORKSPACE_RESERVED_MAX = 32,  /* rows of a transaction */
+    WORKSPACE_WANTED_MAX = 16,   /* rows of a statement; one that writes more reserves none */
+    WORKSPACE_RESERVED_MAX = 32, /* rows of a transaction */
 };
 
 struct workspace_reserved {
@@ -70,7 +69,6 @@ struct workspace_reserved {
 
 struct workspace_reservations {
     uint64_t session, transaction; /* a random number, or 0 at first; a counter */
-    uint64_t refused_ms;           /* none is requested until then */
     bool covers_reads;             /* BEGIN IMMEDIATE: a query reserves single rows too */
     uint32_t count;
     struct workspace_reserved rows[WORKSPACE_RESERVED_MAX];
@@ -80,8 +78,7 @@ struct workspace_reservations {
 struct workspace_kept {
     uint64_t cluster; /* with `generation`, the database of the sequences */
     uint32_t generation;
-    uint32_t collisions;   /* consecutive commits that may have failed because of a new key */
-    uint64_t unlimited_ms; /* no fetch has a limit or RESERVE until then */
+    uint32_t collisions; /* consecutive commits that may have failed because of a new key */
     struct ftk_buffer sequences;
     struct ftk_buffer keys; /* that the transaction has generated; it gets them again */
     struct workspace_reservations reservations;
@@ -122,9 +119,8 @@ struct workspace_txn {
     bool has_defined; /* one has changed the schema */
     bool queries;     /* the running statement only reads */
     bool has_prefetched;
-    bool has_old_schema; /* a partition has a newer one than the map */
-    bool has_novelty;    /* a fetch has had a limit or RESERVE, which an earlier release may lack */
-    bool reserves_next;  /* the next fetch finds the rows that the statement changes */
+    bool has_old_schema;  /* a partition has a newer one than the map */
+    bool reserves_next;   /* the next fetch finds the rows that the statement changes */
     uint32_t changed[64]; /* by container % 64: at least the number of its changed records */
     size_t keys_used;     /* bytes of kept.keys */
     uint32_t wanted_count;
@@ -193,9 +189,6 @@ ftk_status client_workspace_schema_check(struct client_workspace *workspace, boo
 /* A request with SQLGUARD has returned `status`.  Returns FTK_CONFLICT instead if that is due to an
  * outdated schema. */
 ftk_status client_workspace_failure_check(struct client_workspace *workspace, ftk_status status);
-/* Run the words as a transaction, and release them.  reply_out may be NULL. */
-ftk_status client_workspace_send(struct client_workspace *workspace, struct words *words,
-                                 kiln_reply **reply_out);
 /* The key of a mark with an id. */
 const uint8_t *client_mark(uint8_t kind, kiln_container container, uint64_t id,
                            uint8_t key[MARK_BYTES]);

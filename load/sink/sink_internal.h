@@ -70,7 +70,6 @@ struct sink_partitions {
     struct load_sink *sink;
     struct sink_known known;
     bool knows_users; /* of the shared fields */
-    bool lacks_lists; /* a node is too old for them */
     bool is_settled;
     kiln_record *row; /* of a table */
     struct sql_load_runner runner;

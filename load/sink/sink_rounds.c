@@ -60,7 +60,6 @@ struct sink_rounds {
     struct round sending;
     struct part *parts; /* [PARTITIONS_MAX] */
     struct client_request *requests;
-    bool lacks_witnesses; /* a node is too old for them */
     struct ftk_error error;
 };
 
@@ -131,7 +130,7 @@ part_end(struct sink_rounds *rounds, uint32_t partition, size_t *count_inout)
     size_t count, offset = 0;
 
     load_end(rounds, part);
-    if (part->words.size > TALLY_WORDS * sizeof(*words) && !rounds->lacks_witnesses) {
+    if (part->words.size > TALLY_WORDS * sizeof(*words)) {
         word_add(part, load_text("KEYWITNESS"));
         word_add(part, load_text(LOAD_MARKS));
         word_add(part, load_text(rounds->sending.tallies->tallies[partition].witness_key));
@@ -263,10 +262,6 @@ round_send(void *context)
     bool split;
     ftk_status rc = round_try(rounds, &split);
 
-    if (rc == FTK_INVALID && !split && !rounds->lacks_witnesses) { /* any other cause recurs */
-        rounds->lacks_witnesses = true;
-        rc = round_try(rounds, &split);
-    }
     for (unsigned divisions = 1; split && divisions < DIVISIONS_MAX; divisions++) {
         FTK_TRY(sink__tallies_claim(rounds->sending.tallies));
         rc = round_try(rounds, &split);

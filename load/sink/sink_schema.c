@@ -2,11 +2,9 @@
 /*
  * load/sink/sink_schema.c -- the columns of a load into partitions: into the mirror, and back.
  *
- * While a node runs 0.3.0, the schema cannot have lists.  A changed type is then widened to any, and
- * a *guess*, a row of LOAD_MARKS, says that a field's type is inferred.
+ * The schema's lists say which types are inferred.  For a field that has no entry there, a stored
+ * *guess*, a row of LOAD_MARKS, may say so.  No load writes guesses.
  */
-#include <inttypes.h>
-
 #include "batch/schema_lists.h"
 #include "ftk/mem.h"
 #include "internal/kiln_frontend.h"
@@ -134,7 +132,7 @@ out:
 struct alter {
     struct sink_partitions *partitions;
     struct ftk_buffer named, retyped; /* named columns: all, and those with a new type */
-    struct ftk_buffer guessed;        /* kiln_field */
+    size_t inferred_count;            /* of new fields */
 };
 
 static ftk_status
@@ -151,8 +149,8 @@ change_note(void *context, const struct sink_change *change)
     if (change->type != named.former_type)
         schema_named_write(&alter->retyped, named);
     if (change->is_new && is_inferred && (named.column.flags & KILN_COLUMN_DECLARED) == 0)
-        ftk_buffer_u32(&alter->guessed, named.column.field);
-    alter->named.failed |= alter->retyped.failed || alter->guessed.failed;
+        alter->inferred_count++;
+    alter->named.failed |= alter->retyped.failed;
     return ftk_buffer_status(&alter->named);
 }
 
@@ -197,68 +195,6 @@ out:
     return rc;
 }
 
-static ftk_status
-action_send(struct sink_partitions *partitions, const char *action, uint32_t number)
-{
-    char text[LOAD_NUMBER_BYTES];
-
-    client_batch_sql_schema(partitions->to.batch, action, load_text(partitions->sink->name),
-                            load_number(text, number), load_text(""));
-    ftk_buffer_u32(&partitions->to.defined, 0);
-    return load_sender_alter(&partitions->to, true);
-}
-
-/* COLUMNS changes nothing, and only a node that has WIDEN accepts it. */
-static ftk_status
-field_widen(struct sink_partitions *partitions, const struct schema_named *named)
-{
-    const struct load_sink *sink = partitions->sink;
-    kiln_field field;
-    ftk_status rc;
-
-    if ((named->column.flags & KILN_COLUMN_DECLARED) != 0 && named->column.type != KILN_ANY)
-        return sink__conversion_refuse(named->name);
-    FTK_TRY(
-        kiln_container_field_find(sink->txn, sink->target.container, named->name, &field, NULL));
-    rc = action_send(partitions, "COLUMNS", 0);
-    if (rc == FTK_INVALID)
-        rc = FTK_FAIL(FTK_VERSION, "the cluster's leader runs an earlier release; upgrade it");
-    if (rc == FTK_OK)
-        rc = action_send(partitions, "WIDEN",
-                         client_mirror_field_number(&partitions->to.copy, field));
-out:
-    return load_error_at(rc, "cannot widen field '%.64s'", named->name);
-}
-
-static ftk_status
-alter_without_lists(const struct alter *alter)
-{
-    struct load_sender *to = &alter->partitions->to;
-    struct sink_ledger ledger = {0};
-    char key[LOAD_NUMBER_BYTES];
-    struct ftk_reader retyped = {.left = ftk_buffer_span(&alter->retyped)};
-    uint8_t value[4];
-    ftk_status rc;
-
-    FTK_TRY(alter_try(alter->partitions, (struct ftk_span){0}));
-    for (struct schema_named named; schema_named_read(&retyped, &named);)
-        FTK_TRY(field_widen(alter->partitions, &named));
-    FTK_TRY(sink__ledger_open(&ledger, to->client, &to->options));
-    for (size_t i = 1; i * sizeof(kiln_field) <= alter->guessed.size; i++) {
-        const kiln_field field = ftk_get_le32(alter->guessed.bytes + (i - 1) * sizeof(field));
-
-        ftk_put_le32(value, client_mirror_field_number(&to->copy, field));
-        snprintf(key, sizeof(key), LOAD_GUESS_PREFIX "%" PRIu32, ftk_get_le32(value));
-        sink__ledger_add(&ledger, "KEYPUT", load_text(key),
-                         (struct ftk_span){value, sizeof(value)});
-        if (i % OPERATIONS_MAX == 0 || i * sizeof(field) == alter->guessed.size)
-            FTK_TRY(sink__ledger_run(&ledger, NULL));
-    }
-out:
-    sink__ledger_close(&ledger);
-    return rc;
-}
-
 /* Queued records have the former types, so they are stored before the partitions convert them. */
 ftk_status
 sink__schema_send(struct sink_partitions *partitions)
@@ -274,21 +210,10 @@ sink__schema_send(struct sink_partitions *partitions)
     FTK_TRY(sink__changes_take(&partitions->known, partitions->sink, change_note, &alter));
     if (alter.retyped.size > 0)
         FTK_TRY(load_sender_flush(to));
-    if (!partitions->lacks_lists)
-        rc = alter_try(partitions, ftk_buffer_span(&alter.named));
+    rc = alter_try(partitions, ftk_buffer_span(&alter.named));
     if (rc == FTK_CONSTRAINT && alter.retyped.size > 0)
         rc = alter_singly(&alter);
-    if (rc == FTK_INVALID) { /* a leader that knows lists accepts an empty one */
-        const struct ftk_error refusal = *ftk_error_last();
-
-        load_sender_list(to, "", load_text(""));
-        partitions->lacks_lists = load_sender_alter(to, true) == FTK_INVALID;
-        ftk_error_set(&refusal);
-    }
-    partitions->lacks_lists |= rc == FTK_VERSION;
-    if (partitions->lacks_lists)
-        rc = alter_without_lists(&alter);
-    if (rc == FTK_TOOBIG && alter.guessed.size / sizeof(kiln_field) > OPERATIONS_MAX)
+    if (rc == FTK_TOOBIG && alter.inferred_count > OPERATIONS_MAX)
         rc = FTK_FAIL(rc, "%.100s; first load CSV headers with up to %d of the new columns each",
                       ftk_error_last()->text, OPERATIONS_MAX);
     if (rc == FTK_EXISTS)
@@ -303,6 +228,5 @@ out:
     partitions->is_settled |= rc != FTK_OK; /* the database lacks what is now taken as known */
     ftk_buffer_release(&alter.named);
     ftk_buffer_release(&alter.retyped);
-    ftk_buffer_release(&alter.guessed);
     return rc;
 }

@@ -759,7 +759,6 @@ take(const char *bytes, size_t size)
 static void
 a_reply_that_is_no_page_is_an_error(void)
 {
-    CHECK_STATUS(TAKE("-ERR unknown operation 'CHANGES'\r\n"), KILN_VERSION);
     CHECK_STATUS(TAKE("*1\r\n:1\r\n"), KILN_CORRUPT);
     CHECK_STATUS(TAKE(PAGE("19", CHANGE("\1"))), KILN_OK);
     CHECK_STATUS(TAKE(PAGE("19", CHANGE("\2"))), KILN_CORRUPT);

@@ -3,7 +3,6 @@
  * utils/cluster/kiln_partition_backup.c -- kiln backup of a partitioned database.
  *
  * All partitions are read from one snapshot, and the backup begins again if it loses a source.
- * If a node is too old for snapshots, each partition is read as it is when its turn comes.
  */
 #include <fcntl.h>
 #include <inttypes.h>
@@ -45,28 +44,6 @@ node_find(const struct partition_map *map, uint32_t id, const char *address)
     return NULL;
 }
 
-/* Turn to `node`, or if it is NULL stay with the leader, once it has every acknowledged write. */
-static ftk_status
-source_await(struct utils_job *job, const struct partition_map_node *node)
-{
-    struct client_channel *channel = &job->channel;
-    uint64_t token;
-    ftk_status rc;
-
-    FTK_TRY(client_channel_call(channel, CLIENT_WORDS("KILN.TXN", job->name, "TOKEN"),
-                                KILN_REPLY_ARRAY));
-    if (node == NULL || channel->reply->count != 1)
-        goto out;
-    token = (uint64_t)channel->reply->elements[0].integer;
-    FTK_TRY(client_channel_aim(channel, node->address));
-    channel->stale = true;
-    rc = client_channel_call(
-        channel, CLIENT_WORDS("KILN.TXN", job->name, "AFTER", UTILS_WORD(token)), KILN_REPLY_ARRAY);
-    channel->stale = false;
-out:
-    return rc;
-}
-
 static ftk_status
 chunk_note(struct utils_stream *stream, struct ftk_span chunk)
 {
@@ -95,12 +72,8 @@ source_choose(struct utils_job *job, struct utils_set_part *part_out)
 
     if (job->partition < backup->base.count && job->failures < BASE_ATTEMPTS)
         base = node_find(map, backup->base.parts[job->partition].node, NULL);
-    if (client_snapshot_is_pinned(&backup->snapshot))
-        rc = client_channel_aim(
-            &job->channel,
-            client_snapshot_source(&backup->snapshot, job->partition, &job->stream.pin));
-    else
-        rc = source_await(job, base);
+    rc = client_channel_aim(
+        &job->channel, client_snapshot_source(&backup->snapshot, job->partition, &job->stream.pin));
     node = node_find(map, 0, job->channel.address);
     *part_out = (struct utils_set_part){.node = node != NULL ? node->id : 0,
                                         .incremental = base != NULL && node == base};
@@ -129,20 +102,6 @@ failure_weigh(struct utils_job *job, bool incremental, ftk_status status)
     return FTK_FAIL(FTK_CONFLICT, "%s", cause.text);
 }
 
-/* A node of an earlier release replies ERR to SEALED. */
-static ftk_status
-stream_begin(struct utils_job *job, struct ftk_span since)
-{
-    ftk_status rc;
-
-    job->stream.sealed = true;
-    rc = utils_stream_backup_begin(&job->stream, job->name, since);
-    if (rc == FTK_OK || !utils_reply_is(job->channel.reply, "ERR"))
-        return rc;
-    job->stream.sealed = false;
-    return utils_stream_backup_begin(&job->stream, job->name, since);
-}
-
 static ftk_status
 partition_attempt(struct utils_job *job)
 {
@@ -159,7 +118,10 @@ partition_attempt(struct utils_job *job)
     job->stream.level = backup->level;
     job->stream.rate = backup->rate;
     job->stream.moved = chunk_note;
-    FTK_TRY(stream_begin(job, (struct ftk_span){part->incremental ? since : NULL, sizeof(since)}));
+    job->stream.sealed = true;
+    FTK_TRY(utils_stream_backup_begin(
+        &job->stream, job->name,
+        (struct ftk_span){part->incremental ? since : NULL, sizeof(since)}));
     utils_job_stream(job);
     FTK_TRY(utils_set_path(&backup->set, job->partition, path));
     descriptor = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
@@ -206,8 +168,6 @@ partitions_save(struct backup *backup)
     jobs.attempt = partition_attempt;
     jobs.tick = pins_renew;
     FTK_TRY(utils_jobs_run(&jobs, backup->rate > 0 ? 1 : UINT32_MAX));
-    if (!client_snapshot_is_pinned(snapshot))
-        FTK_TRY(client_snapshot_schema_read(snapshot));
     ftk_buffer_add(&backup->set.schema, snapshot->schema.bytes, snapshot->schema.size);
     rc = ftk_buffer_status(&backup->set.schema);
 out:
@@ -226,9 +186,8 @@ manifest_seal(struct backup *backup)
         n++;
     set->sealed = n < set->count;
     if (!set->sealed && backup->base.sealed)
-        return FTK_FAIL(FTK_VERSION,
-                        "the nodes run an earlier release than when %.150s was taken; take a full "
-                        "backup",
+        return FTK_FAIL(FTK_FOREIGN,
+                        "%.150s is encrypted, and the cluster is not; take a full backup",
                         backup->base.path);
     if (!set->sealed)
         return FTK_OK;

@@ -34,8 +34,8 @@ out:
 
 /* ---- by a node ---- */
 
-/* Ask the node at `first`, unless it is NULL, and then each member.  One of an earlier release
- * replies ERR.  *may_retry_out says that some member may accept later. */
+/* Ask the node at `first`, unless it is NULL, and then each member.  *may_retry_out says that some
+ * member may accept later. */
 static ftk_status
 members_ask_once(struct client_channel *channel, const char *first, struct client_words words,
                  bool *may_retry_out)
@@ -51,14 +51,10 @@ members_ask_once(struct client_channel *channel, const char *first, struct clien
     do {
         ftk_status rc = client_node_ask(channel, tour.address, words, KILN_REPLY_BYTES);
 
-        if (client_channel_may_retry(channel))
-            ftk_error_copy(&cause, rc);
-        else if (!utils_reply_is(channel->reply, "ERR"))
+        if (!client_channel_may_retry(channel))
             return rc;
+        ftk_error_copy(&cause, rc);
     } while (client_tour_next(&tour));
-    if (cause.status == FTK_OK)
-        return FTK_FAIL(FTK_VERSION, "no node can handle the manifest of an encrypted backup; "
-                                     "upgrade the cluster, or restore with --key-file");
     *may_retry_out = true;
     ftk_error_set(&cause);
     return cause.status;

@@ -11,7 +11,7 @@
 
 /* Have a node encrypt the schema of a sealed set whose parts are complete.  The node at `address`
  * is asked first, unless that is NULL.
- * errors: FTK_BAD_SECRET, FTK_VERSION, and those of client_channel.h. */
+ * errors: FTK_BAD_SECRET, and those of client_channel.h. */
 ftk_status utils_set_seal(const struct utils_call *call, struct utils_remote *remote,
                           const char *address, struct utils_set *set);
 /* Print a warning if a set that is not sealed is encrypted. */

@@ -332,7 +332,7 @@ json_print(const struct utils_view *view, const struct row *rows, uint64_t leade
     return ftk_json_print(stdout, json, JSON_INDENT(2));
 }
 
-/* The plan stays empty if the node is too old to have one. */
+/* The plan stays empty if the node does not reply. */
 static void
 plan_ask(struct utils_job *job, const struct utils_view *view, struct utils_plan *plan_out)
 {

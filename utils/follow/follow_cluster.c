@@ -73,14 +73,6 @@ log_attempt(void *context)
                      from != NULL ? UTILS_WORD(from->detail) : NULL),
         KILN_REPLY_ARRAY);
 
-    if (rc != FTK_OK && utils_reply_is(channel->reply, "ERR")) {
-        /* A node without this command still names the leader, which may have it. */
-        rc = client_channel_call(channel, CLIENT_WORDS("KILN.WATCH"), KILN_REPLY_NULL);
-        if (rc != FTK_OK && client_channel_may_retry(channel))
-            return rc;
-        return FTK_FAIL(FTK_STATE, "%s has no continuous backup: upgrade every node",
-                        channel->address);
-    }
     if (rc == FTK_OK &&
         (channel->reply->count < LOG_ELEMENTS ||
          channel->reply->elements[LOG_IDENTITY].size != sizeof(question->cluster->source.identity)))

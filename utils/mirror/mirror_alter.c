@@ -14,7 +14,6 @@ struct alter {
     kiln_txn *txn;
     bool has_sql;            /* the batch has internal operations */
     struct ftk_buffer named; /* columns */
-    bool is_narrow;          /* one of them has another type than its field */
 };
 
 static void
@@ -172,7 +171,7 @@ mirror__schema_send(struct mirror *mirror, kiln_txn *txn)
 }
 
 /* The arguments are NAME:TYPE.  A load no longer widens these fields.  Only a schema with lists
- * needs to be told so, and 0.3.0 has a row for it. */
+ * needs to be told so, and a stored guess (sink_schema.c) is deleted. */
 ftk_status
 mirror__field_declare(struct mirror *mirror, kiln_txn *txn)
 {
@@ -212,7 +211,7 @@ out:
     return rc;
 }
 
-/* The columns that an import has set.  A cluster with a node of 0.3.0 does without them. */
+/* The columns that an import has set. */
 static kiln_status
 column_write(void *context, const kiln_column_info *given)
 {
@@ -222,7 +221,6 @@ column_write(void *context, const kiln_column_info *given)
     const kiln_status rc = kiln_field_describe(alter->txn, column.field, &info);
     const bool is_inferred = (info.flags & KILN_FIELD_INFERRED) != 0;
 
-    alter->is_narrow |= column.type != column.base;
     column.flags &= (uint8_t)~KILN_COLUMN_USED;
     column.flags |= is_inferred ? SCHEMA_NAMED_INFERRED : 0;
     column.flags |= column.parent == 0 && column.first_id != 0 ? SCHEMA_NAMED_BROUGHT : 0;
@@ -245,8 +243,6 @@ mirror__columns_send(struct mirror *mirror, kiln_txn *txn, kiln_container contai
     if (alter.named.size > 0)
         load_sender_list(&mirror->to, name, ftk_buffer_span(&alter.named));
     rc = load_sender_alter(&mirror->to, true);
-    if ((rc == FTK_VERSION || rc == FTK_INVALID) && !alter.is_narrow)
-        rc = FTK_OK;
 out:
     ftk_buffer_release(&alter.named);
     return rc;

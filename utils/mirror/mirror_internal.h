@@ -68,7 +68,7 @@ ftk_status mirror__sql_fetch(struct mirror *mirror, kiln_txn *txn);
 
 /* Run a batch of one operation whose reply is a number. */
 ftk_status mirror__number_ask(struct mirror *mirror, uint64_t *number_out);
-/* Make all further reads use one snapshot, unless it is an export's and a node is too old. */
+/* Make all further reads use one snapshot. */
 ftk_status mirror__snapshot_take(struct mirror *mirror, enum client_snapshot_use use);
 
 /* ---- mirror_schema.c ---- */

@@ -14,11 +14,6 @@ utils_snapshot_take(const struct utils_call *call, struct client_snapshot *snaps
         snapshot, utils_given(call, UTILS_TIMEOUT) ? call->timeout_ms : UTILS_PATIENCE_MS);
 
     (void)ftk_interrupt_set(outer.interrupted, outer.context);
-    if (rc == FTK_OK && !client_snapshot_is_pinned(snapshot) && !utils_given(call, UTILS_STALE))
-        rc = FTK_FAIL(FTK_VERSION,
-                      "the node %s runs an earlier release, so the partitions cannot be read at "
-                      "one instant; upgrade every node, or stop the writers and add --stale",
-                      snapshot->older);
     return rc;
 }
 

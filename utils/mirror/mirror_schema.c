@@ -84,9 +84,8 @@ state_of(const kiln_reply *row)
     return KILN_INDEX_READY;
 }
 
-/* An older node does not name the status.  A unique index is then presumed to have a duplicate. */
 static kiln_status
-failure_of(const kiln_reply *row, bool is_unique)
+failure_of(const kiln_reply *row)
 {
     static const kiln_status causes[] = {KILN_EXISTS, KILN_CONSTRAINT, KILN_TOOBIG, KILN_CORRUPT};
     const char *name = member_of(row, "failure")->data;
@@ -94,7 +93,7 @@ failure_of(const kiln_reply *row, bool is_unique)
     for (size_t i = 0; i < sizeof(causes) / sizeof(causes[0]); i++)
         if (strcmp(name, kiln_status_name(causes[i])) == 0)
             return causes[i];
-    return name[0] == 0 && is_unique ? KILN_EXISTS : KILN_FAILED;
+    return KILN_FAILED;
 }
 
 void
@@ -110,7 +109,7 @@ utils_mirror_index_state(const struct utils_mirror *base, kiln_index_info *info)
     info->records_total = (uint64_t)member_of(row, "records_total")->integer;
     snprintf(info->reason, sizeof(info->reason), "%s", member_of(row, "reason")->data);
     if (info->state == KILN_INDEX_FAILED)
-        info->failure = failure_of(row, (info->flags & KILN_UNIQUE) != 0);
+        info->failure = failure_of(row);
 }
 
 /* Returns FTK_TIMEOUT while the index `name`, or with NULL any index, is being built. */

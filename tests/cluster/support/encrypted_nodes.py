@@ -222,7 +222,7 @@ def asks_to_join(cluster, node):
 
 
 def check_a_plain_leader_refuses_an_encrypted_node():
-    """The kiln command of an earlier release does not compare the two nodes itself."""
+    """The leader does not rely on the kiln command to compare the two nodes."""
     leader = Node("plainly", new=True)
     ENVIRONMENT["KILN_KEY_FILE"] = OLD[1]
     node = Node("keyed")

@@ -144,13 +144,7 @@ def check_streams():
     assert len(kiln(0, b"BACKUP NEXT", [DIE], "backup", url, "set")[1]) > 2
     kiln(1, b"BACKUP NEXT", [DIE] * 99, "backup", url, "never")
     assert len(SCRIPT[b"BACKUP NEXT"]) >= 99 - 2 * 5 * 4  # partitions, streams, snapshots
-    # Without snapshots a query and a backup fail.  A query that loses its pins fails too.
-    older = [b"-ERR unknown command 'KILN.SNAPSHOT'\r\n"]
-    for words in ("scan", url, "c"), ("sql", url, "SELECT 1"):
-        output = kiln(1, b"SNAPSHOT HELP", older, *words, "--snapshot")[0]
-        assert "earlier release; upgrade" in output
-    assert "one instant" in kiln(1, b"SNAPSHOT HELP", older, "backup", url, "loose")[0]
-    kiln(0, b"SNAPSHOT HELP", older, "backup", url, "loose", "--stale")
+    # A query that loses its pins fails.
     assert "snapshot has lost" in kiln(1, b"KEYRANGE", [DIE], "scan", url, "c", "--snapshot")[0]
     expect(kiln(0, b"SNAPSHOT", [], "count", f"kiln://{FIRST}/shop", "p", "--snapshot"),
            ("2\n", []))

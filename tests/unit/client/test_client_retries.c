@@ -37,7 +37,7 @@ static struct mock {
 
     const char *scripts[NODES][SCRIPT_MAX + 1]; /* replies to batches; the last one repeats */
     const char *probes[NODES];
-    const char *greeting;
+    const char *greeting, *info;
     bool late; /* a link that owes a reply sends TWO before its next one */
     bool owes[LINKS_MAX];
     struct partition_map map;
@@ -71,6 +71,10 @@ answer(int node, const char *line, struct ftk_buffer *scratch)
 
     if (strncmp(line, "HELLO", 5) == 0 || strncmp(line, "READ", 4) == 0)
         return mock.greeting;
+    if (strncmp(line, "INFO", 4) == 0) {
+        resp_text((struct resp_out){scratch, true}, mock.info);
+        return NULL;
+    }
     if (strncmp(line, "TIME", 4) == 0) /* far ahead of the client's clock */
         return "*2\r\n$10\r\n9000000000\r\n$1\r\n0\r\n";
     if (strncmp(line, "KILN.NODE", 9) == 0) {
@@ -196,6 +200,7 @@ begin(void)
 
     memset(&mock, 0, sizeof(mock));
     mock.greeting = "+OK\r\n";
+    mock.info = "# Server\r\nkiln_version:0.4.0\r\n";
     ftk_mutex_init(&mock.mutex);
     REQUIRE_OK(partition_map_init(&mock.map, NODES, NODES));
     mock.map.epoch = mock.map.generation = 7;
@@ -390,7 +395,6 @@ slow_statement_gets_the_time_of_its_call(void)
     end();
 }
 
-/* Older nodes do not shorten a page themselves. */
 static void
 large_page_is_requested_with_fewer_rows(void)
 {
@@ -519,17 +523,16 @@ error_of_a_repeated_schema_change_is_in_doubt(void)
     end();
 }
 
-/* The cluster may have forgotten its request id, and would then drop the new container. */
 static void
-lost_drop_is_not_repeated(void)
+lost_drop_is_repeated_with_its_id(void)
 {
     begin();
     mock.probes[0] = ONE;
     SCRIPT(0, CLOSE, TWO);
-    CHECK_STATUS(RUN("DROPCONTAINER c CONTAINER c"), FTK_IN_DOUBT);
-    CHECK_EQ(mock.count, 1);
-    SCRIPT(0, "-TRYAGAIN later\r\n", ONE);
-    CHECK_OK(RUN("DROPINDEX i"));
+    CHECK_OK(RUN("DROPCONTAINER c CONTAINER c"));
+    CHECK_EQ(mock.count, 2);
+    CHECK_HAS(mock.log[0], "KILN.ONCE");
+    CHECK_STR(mock.log[1], mock.log[0]);
     end();
 }
 
@@ -797,6 +800,34 @@ node_that_refuses_every_connection_is_given_up(void)
     end();
 }
 
+static ftk_status
+open_with_info(const char *info)
+{
+    uint32_t partitions;
+    char url[100];
+    ftk_status rc;
+
+    mock.info = info;
+    kiln_client_close(client);
+    snprintf(url, sizeof(url), "kiln://%s/shop", mock.addresses[0]);
+    ftk_mutex_unlock(&mock.mutex);
+    REQUIRE_OK(kiln_client_open(url, NULL, &client));
+    rc = kiln_client_partitions(client, &partitions);
+    ftk_mutex_lock(&mock.mutex);
+    return rc;
+}
+
+static void
+node_of_an_old_release_is_refused_with_the_remedy(void)
+{
+    begin();
+    CHECK_STATUS(open_with_info("# Server\r\nkiln_version:0.3.0\r\n"), FTK_INVALID);
+    CHECK_HAS(kiln_client_error()->text, "before 0.4.0; upgrade the nodes");
+    CHECK_OK(open_with_info("# Server\r\nkiln_version:0.10.0\r\n"));
+    CHECK_OK(open_with_info("# Server\r\nkiln_version:1.0.0\r\n"));
+    end();
+}
+
 static void
 bad_input_and_bad_servers_are_errors(void)
 {
@@ -837,8 +868,8 @@ TEST_MAIN("client_retries", TEST(redirect_is_followed_and_remembered),
           TEST(large_page_is_requested_with_fewer_rows), TEST(map_of_a_rebuilt_cluster_is_taken),
           TEST(stale_read_passes_silent_and_closed_copies), TEST(split_batch_reports_each_part),
           TEST(missing_fields_are_defined), TEST(only_a_write_without_effect_is_deferred),
-          TEST(error_of_a_repeated_schema_change_is_in_doubt), TEST(lost_drop_is_not_repeated),
-          TEST(refused_drop_does_not_disturb_other_calls),
+          TEST(error_of_a_repeated_schema_change_is_in_doubt),
+          TEST(lost_drop_is_repeated_with_its_id), TEST(refused_drop_does_not_disturb_other_calls),
           TEST(database_that_has_become_partitioned_is_noticed),
           TEST(loader_sends_changes_of_records_one_part_at_a_time),
           TEST(writes_in_flight_have_different_client_names),
@@ -846,4 +877,5 @@ TEST_MAIN("client_retries", TEST(redirect_is_followed_and_remembered),
           TEST(batch_with_an_effect_is_not_planned_again),
           TEST(abandoned_attempt_closes_its_connection), TEST(alias_serves_only_its_own_node),
           TEST(node_that_refuses_every_connection_is_given_up),
+          TEST(node_of_an_old_release_is_refused_with_the_remedy),
           TEST(bad_input_and_bad_servers_are_errors))

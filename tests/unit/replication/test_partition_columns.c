@@ -233,21 +233,6 @@ a_partition_may_skip_renames_and_drops(void)
     shop_close();
 }
 
-/* A client of 0.3.0 widens a field with this action, and sends no list of columns. */
-static void
-a_widened_field_takes_other_types(void)
-{
-    table_open(1);
-    CHECK(has(run(0, "PUT t 6 {\"n\":\"many\"}"), "-"));
-    REQUIRE_OK(begin("SQLSCHEMA WIDEN t 1  CONTAINER t"));
-    REQUIRE_OK(apply(ALL));
-    end(FTK_OK);
-    REQUIRE_OK(apply(ALL));
-    CHECK(has(run(0, "PUT t 6 {\"n\":\"many\"} GET t 6"), "\"n\":\"many\"}"));
-    CHECK(has(run(0, "GET t 3"), "\"n\":0}"));
-    shop_close();
-}
-
 static void
 invalid_actions_are_refused(void)
 {
@@ -301,4 +286,4 @@ TEST_MAIN("partition_columns", TEST(batches_run_during_a_fill_and_do_not_see_it)
           TEST(a_successor_copies_records_that_its_source_has_not_filled),
           TEST(a_backup_from_during_a_fill_restores_without_it),
           TEST(a_partition_may_skip_renames_and_drops), TEST(invalid_actions_are_refused),
-          TEST(a_widened_field_takes_other_types), TEST(the_schema_keeps_its_format))
+          TEST(the_schema_keeps_its_format))

@@ -5,7 +5,6 @@
 Its vendor is still "sqlite", so that expressions are compiled for SQLite.
 """
 import contextlib
-import json
 import os
 import re
 import sqlite3
@@ -25,7 +24,6 @@ from .._dbapi_local import LocalSession
 from .._orm_transactions import FOR_UPDATE, begin_text
 from .creation import DatabaseCreation, is_address, kept_open
 from .features import DatabaseFeatures
-from .node_functions import expand, has_call
 
 _PLACEHOLDER = re.compile(r"(?<!%)%s")
 # Before version 5, Django's introspection writes this text in double quotes, which kiln refuses.
@@ -42,15 +40,6 @@ def _expiry_by(field: Any) -> str:
 
 class _Connection(dbapi.Connection):
     _skips_functions = True  # until Django has registered its own
-    _found_functions = False
-
-    def _has_functions(self) -> bool:
-        """Has the node Django's functions?  One without them is asked again, for an upgrade."""
-        if not self._found_functions:
-            with contextlib.suppress(dbapi.OperationalError):
-                self.execute("SELECT django_time_diff(NULL, NULL)").fetchall()
-                self._found_functions = True
-        return self._found_functions
 
 
 class _Cursor(dbapi.Cursor):
@@ -67,10 +56,6 @@ class _Cursor(dbapi.Cursor):
         if params is None and (found := _NAME_AS_TEXT.fullmatch(query)):
             query, params = found[1] + "%s", [found[2].replace('""', '"')]
         query, params = (query, ()) if params is None else (self._convert(query, params), params)
-        if (self.connection._target.kind == "address" and not isinstance(params, Mapping)
-                and not self.connection._found_functions and has_call(query)
-                and not self.connection._has_functions()):
-            query, params = expand(query, params)
         if FOR_UPDATE in query and not self.connection.in_transaction:
             if self.connection.isolation_level is not None:
                 super().execute(begin_text(self.connection, query))
@@ -112,21 +97,6 @@ class DatabaseOperations(operations.DatabaseOperations):
             return super()._quote_params_for_last_executed_query(params)
         with contextlib.closing(sqlite3.connect(":memory:")) as local:
             return tuple(local.execute("SELECT quote(?)", [each]).fetchone()[0] for each in params)
-
-    def sql_flush(self, style: Any, tables: list[str], *, reset_sequences: bool = False,
-                  allow_cascade: bool = False) -> Any:
-        """Django's search for the referring tables needs REGEXP, which release 0.2.0 lacks."""
-        if tables and allow_cascade:
-            with self.connection.cursor() as cursor:
-                tables = [name for name, in cursor.execute("""
-                    WITH keys AS MATERIALIZED (
-                        SELECT name, "table" AS parent
-                        FROM sqlite_master, pragma_foreign_key_list(name) WHERE type = 'table'),
-                    found(name) AS (
-                        SELECT value FROM json_each(%s) UNION
-                        SELECT keys.name FROM keys, found WHERE parent = found.name COLLATE NOCASE)
-                    SELECT name FROM found""", [json.dumps(list(tables))])]
-        return super().sql_flush(style, tables, reset_sequences=reset_sequences)
 
 
 class DatabaseSchemaEditor(schema.DatabaseSchemaEditor):

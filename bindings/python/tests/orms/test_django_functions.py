@@ -10,7 +10,7 @@ from unittest import mock
 import django
 from django.conf import settings
 from django.core.management.color import no_style
-from django.db import DatabaseError, NotSupportedError, connections, models
+from django.db import DatabaseError, connections, models
 from django.db.models import Count, ExpressionWrapper, F, Max, StdDev, Value, Variance, Window
 from django.db.models.functions import Extract, Random, Trunc, TruncDate, TruncTime
 from django.utils import timezone
@@ -147,26 +147,6 @@ class Functions(unittest.TestCase):
             self.assertIs(getattr(node.features, name), has_feature)
             self.assertIsNone(node.connection)
         self.assertFalse(features._depends_on_version("supports_transactions"))
-
-    def test_a_node_of_an_earlier_release_gets_plain_sql(self):
-        connections["node"].close()
-        self.enterContext(mock.patch.object(_Connection, "_has_functions", return_value=False))
-        self.test_parts()
-        self.test_arithmetic()
-        self.test_in_clauses()
-        rows = Event.objects.using("node")
-        with timezone.override(zoneinfo.ZoneInfo("Europe/Oslo")):
-            self.assertRaisesRegex(NotSupportedError, "from UTC to Europe/Oslo",
-                                   rows.filter(at__month=1).count)
-            self.same(lambda rows: rows.filter(at__year=2020, day__month=1).values_list("id"))
-        self.assertRaisesRegex(DatabaseError, "invalid operand or result",
-                               rows.filter(at__lt=F("at") + dt.timedelta(10**6)).count)
-        nested = F("at")
-        for depth in range(12):
-            if depth == 2:
-                self.same_values(nested)
-            nested = ExpressionWrapper(nested + STEPS[4], models.DateTimeField())
-        self.assertRaisesRegex(DatabaseError, "too deeply", rows.filter(at__lt=nested).count)
 
     def test_a_closed_connection_is_unusable(self):
         node = connections["node"]
