@@ -21,7 +21,7 @@ texts='.*_MAGIC|.*_MAGIC_TEXT|.*_NAME|.*_NAME_BEGUN|.*_COLLECTION|IDENTITY_TAG|S
 
 # assertions DOCUMENT -- a C program of static assertions
 assertions() {
-    for header in $headers kiln_frontend.h; do echo "#include \"$header\""; done
+    for header in $headers internal/kiln_frontend.h; do echo "#include \"$header\""; done
     awk -F '|' '
         function trim(s) { gsub(/^ +| +$/, "", s); return s }
         /^\|/ {
