@@ -295,18 +295,24 @@ static void
 doubt_body(void)
 {
     kiln_db *dbs[2] = {lazy_owner_open(), open_guest(0)};
+    unsigned doubts = 0;
 
     for (uint64_t key = 2; key < 6; key++) {
         kiln_db *owner = dbs[is_owner(dbs[1])], *looker = dbs[is_owner(dbs[1]) ^ (key % 2)];
 
         writes_fail(true);
-        GIVES(store_try(owner, key, key, 8, KILN_FULL), KILN_FAILED);
+        const kiln_status status = store_try(owner, key, key, 8, KILN_FULL);
+
         writes_fail(false);
         const uint64_t seen = load(looker, key);
 
+        /* An owner that has become idle fails earlier, as it resumes, and commits nothing. */
+        INSIST(status == KILN_FAILED || (status != KILN_OK && seen == 0));
+        doubts += status == KILN_FAILED;
         STORE(looker, 0, key);
         INSIST(load(owner, key) == seen);
     }
+    INSIST(doubts > 0);
     MUST(kiln_close(dbs[0]));
     MUST(kiln_close(dbs[1]));
 }
