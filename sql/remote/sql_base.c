@@ -74,8 +74,7 @@ sql_base_store(kiln_sql *workspace, kiln_container container, uint64_t id,
     int64_t sequence;
     kiln_status rc;
 
-    SQL_REQUIRE(base,
-                base->writes && own != NULL && table != NULL && (existed || record != NULL));
+    SQL_REQUIRE(base, base->writes && own != NULL && table != NULL && (existed || record != NULL));
     SQL_TRY(sql_before_write(base));
     base->epoch++;
     kiln_txn_computes(base->txn, true);

@@ -36,7 +36,8 @@ _PACKED = b"/*packed_rows*/"  # BATCH_SQL_PACKED in batch/batch_sql.h
 _DML = frozenset(("INSERT", "UPDATE", "DELETE", "REPLACE"))
 _LISTS: tuple[type, ...] = (type(iter([])), type(iter(())))  # they cannot read the database
 # A transaction that is lost with one of these would fail again.
-_NOT_PASSING = (c.KILN_INTERNAL, c.KILN_CANCELED, c.KILN_INVALID, c.KILN_NOMEM, c.KILN_NOSPACE, c.KILN_TOOBIG)
+_NOT_PASSING = (c.KILN_INTERNAL, c.KILN_CANCELED, c.KILN_INVALID, c.KILN_NOMEM, c.KILN_NOSPACE,
+                c.KILN_TOOBIG)
 _PARAMETERS_MAX = 250_000  # as in SQLite
 # What getlimit() reports: a node's own limits (sql/api/sql_guard.c), then SQLite's defaults.
 LIMITS = {sqlite3.SQLITE_LIMIT_LENGTH: _VALUES_BYTES_MAX, sqlite3.SQLITE_LIMIT_ATTACHED: 0,
