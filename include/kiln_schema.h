@@ -111,8 +111,7 @@ KILN_API kiln_status kiln_index_resume(kiln_txn *txn, kiln_index index);
 
 /*
  * Wait until an index is ready, in the same way as kiln_tasks_wait.  Its definition must be
- * committed.  A ready word index may still need an upgrade to the present rules for words.  If this
- * process can do that work, the call waits for it too, but returns KILN_OK at the timeout.
+ * committed.
  *
  *  - `progress`: receives record counts about 20 times a second, outside any transaction.  It
  *    returns nonzero to stop waiting.  May be NULL.

@@ -71,7 +71,7 @@ slot_of_part(const struct kiln_query *query, const struct dict_part *part)
 static bool
 index_is_allowed(const struct kiln_query *query, const struct dict_index *index)
 {
-    return dict_index_serves_queries(index) && (query->options.flags & KILN_QUERY_NO_INDEX) == 0 &&
+    return dict_index_is_usable(index) && (query->options.flags & KILN_QUERY_NO_INDEX) == 0 &&
            (query->options.index == 0 || query->options.index == index->number);
 }
 

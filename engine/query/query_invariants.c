@@ -70,7 +70,7 @@ range_check(const struct kiln_query *query, const struct query_range *range)
     const uint32_t parts = range->fixed + (range->bounds > 0);
 
     /* 4 */
-    FTK_ASSERT(dict_index_serves_queries(index->index));
+    FTK_ASSERT(dict_index_is_usable(index->index));
     FTK_ASSERT(index->used && index->flush_epoch == query->epoch);
     FTK_ASSERT((query->options.flags & KILN_QUERY_NO_INDEX) == 0);
     FTK_ASSERT(query->options.index == 0 || query->options.index == index->index->number);

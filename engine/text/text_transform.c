@@ -36,7 +36,6 @@ static const char *const built_in_names[BUILT_IN_COUNT] = {"nocase", "casefold",
 static struct ftk_mutex table_mutex = FTK_MUTEX_INIT; /* guards additions, and the plug-in */
 static struct text_transform table[TRANSFORMS_MAX];
 static _Atomic uint32_t table_count;
-static struct text_transform former_words;
 static const struct text_plugin *plugin;
 static const struct text_checker *checker;
 static char plugin_problem[200]; /* set if loading has failed */
@@ -134,7 +133,6 @@ digest_compute(struct text_transform *transform)
     }
     FTK_TRY(ftk_buffer_status(&keys));
     transform->digest = ftk_checksum(keys.bytes, keys.size, 0) | 1;
-    transform->upgrade_digest = ftk_checksum(keys.bytes, keys.size, 1) | 1;
 out:
     ftk_buffer_release(&keys);
     return rc;
@@ -147,25 +145,18 @@ version_set(struct text_transform *transform, int revision)
                    utf8proc_unicode_version(), revision);
 }
 
-static ftk_status
+static void
 built_in_open(struct text_transform *transform)
 {
-    ftk_status rc = FTK_OK;
-
     version_set(transform, TEXT_RULES_REVISION);
     if (transform->number == KILN_NOCASE) {
         (void)snprintf(transform->version, sizeof(transform->version), "ASCII");
     } else if (transform->number == KILN_TRIGRAMS) {
         transform->key_next = text_trigram_next;
     } else if (transform->number == KILN_WORDS) {
-        former_words = *transform;
-        former_words.key_next = text_former_key_next;
-        rc = digest_compute(&former_words);
         version_set(transform, TEXT_WORDS_REVISION);
         transform->key_next = text_word_key_next;
-        transform->former = &former_words;
     }
-    return rc;
 }
 
 /* errors: FTK_NOTFOUND (a program has misspelled a part of the tag). */
@@ -205,7 +196,10 @@ table_add(const char *name, enum origin origin)
                         FOUND_MAX - BUILT_IN_COUNT);
     *transform = (struct text_transform){.number = (count + 1) * NUMBER_STEP, .digest = 1};
     (void)snprintf(transform->name, sizeof(transform->name), "%s", name);
-    FTK_TRY(count < BUILT_IN_COUNT ? built_in_open(transform) : collator_open(transform, origin));
+    if (count < BUILT_IN_COUNT)
+        built_in_open(transform);
+    else
+        FTK_TRY(collator_open(transform, origin));
     if (transform->problem == NULL)
         FTK_TRY(digest_compute(transform));
     else if (!stored && transform->problem == plugin_problem)

@@ -5,9 +5,6 @@
  * A transform is never changed or freed.  Its *digest* identifies the keys that it makes: it is a
  * hash of its version and of the keys of some probe texts.  An index stores the digest that it was
  * built with.
- *
- * A transform may have a *former* one: its previous revision, which this process keeps so that an
- * index of an earlier release stays usable while it is upgraded.
  */
 #ifndef ENGINE_TEXT_TRANSFORM_H
 #define ENGINE_TEXT_TRANSFORM_H
@@ -25,8 +22,6 @@ struct text_transform {
     const char *problem;  /* why it is unavailable; NULL: it is available */
     /* Of words and trigrams: take the next key off what text_key_append gave. */
     bool (*key_next)(struct ftk_span *text_inout, struct ftk_span *key_out);
-    const struct text_transform *former; /* NULL: none */
-    uint64_t upgrade_digest;             /* of an index that may have the keys of both */
 };
 
 /* An available transform; NULL for 0.  errors: FTK_INVALID, FTK_UNSUPPORTED. */
@@ -48,13 +43,6 @@ static inline bool
 text_has_many_keys(const struct text_transform *transform)
 {
     return text_number(transform) == KILN_WORDS || text_number(transform) == KILN_TRIGRAMS;
-}
-
-/* The former transform, or else the transform itself. */
-static inline const struct text_transform *
-text_former(const struct text_transform *transform)
-{
-    return transform != NULL && transform->former != NULL ? transform->former : transform;
 }
 
 /* Its keys are not text, and the key of a prefix is no prefix of the key. */

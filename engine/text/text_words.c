@@ -185,29 +185,28 @@ enum role {
     ROLE_UNSPACED /* begins a cluster */
 };
 
-/* The letters that are not ROLE_LETTER, in ascending order, and the revision that added them. */
+/* The letters that are not ROLE_LETTER, in ascending order. */
 static const struct script {
     int32_t first, last;
     enum role role;
-    int revision;
 } scripts[] = {
-    {0xe00, 0xeff, ROLE_UNSPACED, 2},     /* Thai, Lao */
-    {0x1000, 0x109f, ROLE_UNSPACED, 2},   /* Myanmar */
-    {0x1780, 0x17ff, ROLE_UNSPACED, 2},   /* Khmer */
-    {0x1950, 0x1aaf, ROLE_UNSPACED, 2},   /* Tai Le, New Tai Lue, Buginese, Tai Tham */
-    {0x1b00, 0x1b7f, ROLE_UNSPACED, 2},   /* Balinese */
-    {0x1bc0, 0x1bff, ROLE_UNSPACED, 2},   /* Batak */
-    {0x3005, 0x303f, ROLE_ALONE, 2},      /* iteration marks, ideographic numerals */
-    {0x3040, 0x30ff, ROLE_ALONE, 1},      /* kana */
-    {0x3100, 0x31ff, ROLE_ALONE, 2},      /* Bopomofo, small kana */
-    {0x3400, 0x9fff, ROLE_ALONE, 1},      /* Han */
-    {0xa000, 0xa48f, ROLE_ALONE, 2},      /* Yi */
-    {0xa980, 0xa9ff, ROLE_UNSPACED, 2},   /* Javanese, Myanmar */
-    {0xaa60, 0xaadf, ROLE_UNSPACED, 2},   /* Myanmar, Tai Viet */
-    {0xf900, 0xfaff, ROLE_ALONE, 1},      /* Han */
-    {0x11700, 0x1174f, ROLE_UNSPACED, 2}, /* Ahom */
-    {0x17000, 0x1b2ff, ROLE_ALONE, 2},    /* Tangut, Khitan, historic kana, Nushu */
-    {0x20000, 0x3ffff, ROLE_ALONE, 1},    /* Han */
+    {0xe00, 0xeff, ROLE_UNSPACED},     /* Thai, Lao */
+    {0x1000, 0x109f, ROLE_UNSPACED},   /* Myanmar */
+    {0x1780, 0x17ff, ROLE_UNSPACED},   /* Khmer */
+    {0x1950, 0x1aaf, ROLE_UNSPACED},   /* Tai Le, New Tai Lue, Buginese, Tai Tham */
+    {0x1b00, 0x1b7f, ROLE_UNSPACED},   /* Balinese */
+    {0x1bc0, 0x1bff, ROLE_UNSPACED},   /* Batak */
+    {0x3005, 0x303f, ROLE_ALONE},      /* iteration marks, ideographic numerals */
+    {0x3040, 0x30ff, ROLE_ALONE},      /* kana */
+    {0x3100, 0x31ff, ROLE_ALONE},      /* Bopomofo, small kana */
+    {0x3400, 0x9fff, ROLE_ALONE},      /* Han */
+    {0xa000, 0xa48f, ROLE_ALONE},      /* Yi */
+    {0xa980, 0xa9ff, ROLE_UNSPACED},   /* Javanese, Myanmar */
+    {0xaa60, 0xaadf, ROLE_UNSPACED},   /* Myanmar, Tai Viet */
+    {0xf900, 0xfaff, ROLE_ALONE},      /* Han */
+    {0x11700, 0x1174f, ROLE_UNSPACED}, /* Ahom */
+    {0x17000, 0x1b2ff, ROLE_ALONE},    /* Tangut, Khitan, historic kana, Nushu */
+    {0x20000, 0x3ffff, ROLE_ALONE},    /* Han */
 };
 
 struct character {
@@ -217,7 +216,7 @@ struct character {
 };
 
 FTK_NOINLINE struct character
-unicode_classify(const uint8_t *at, const uint8_t *end, int revision)
+unicode_classify(const uint8_t *at, const uint8_t *end)
 {
     struct character read = {.role = ROLE_SEPARATOR};
     utf8proc_category_t category;
@@ -230,16 +229,16 @@ unicode_classify(const uint8_t *at, const uint8_t *end, int revision)
     for (size_t i = 0; i < sizeof(scripts) / sizeof(*scripts) && read.role == ROLE_LETTER &&
                        read.point >= scripts[i].first;
          i++)
-        if (read.point <= scripts[i].last && revision >= scripts[i].revision)
+        if (read.point <= scripts[i].last)
             read.role = scripts[i].role;
     return read;
 }
 
 static inline struct character
-classify(const uint8_t *at, const uint8_t *end, int revision)
+classify(const uint8_t *at, const uint8_t *end)
 {
     if (FTK_UNLIKELY(*at >= 0x80))
-        return unicode_classify(at, end, revision);
+        return unicode_classify(at, end);
     return (struct character){
         (uint8_t)(*at - 'a') < 26 || (uint8_t)(*at - '0') < 10 ? ROLE_LETTER : ROLE_SEPARATOR, *at,
         1};
@@ -257,12 +256,12 @@ are_inseparable(int32_t before, int32_t after)
 
 /* The end of the token whose first character is at `at`. */
 static inline const uint8_t *
-token_end(const uint8_t *at, const uint8_t *end, struct character first, int revision)
+token_end(const uint8_t *at, const uint8_t *end, struct character first)
 {
     struct character last = first;
 
     for (at += first.size; at < end; at += last.size) {
-        struct character next = classify(at, end, revision);
+        struct character next = classify(at, end);
         bool continues = next.role == ROLE_MARK ||
                          (next.role == first.role &&
                           (first.role == ROLE_LETTER || (first.role == ROLE_UNSPACED &&
@@ -275,27 +274,21 @@ token_end(const uint8_t *at, const uint8_t *end, struct character first, int rev
     return at;
 }
 
-static inline enum text_token
-token_take(struct ftk_span *text_inout, int revision, struct ftk_span *token_out)
+enum text_token
+text_token_next(struct ftk_span *text_inout, struct ftk_span *token_out)
 {
     const uint8_t *at = text_inout->bytes, *end = at + text_inout->size, *after;
     struct character first = {0};
 
-    while (at < end && (first = classify(at, end, revision)).role < ROLE_LETTER)
+    while (at < end && (first = classify(at, end)).role < ROLE_LETTER)
         at += first.size;
-    after = at < end ? token_end(at, end, first, revision) : end;
+    after = at < end ? token_end(at, end, first) : end;
     FTK_ASSERT(after <= end);
     *token_out = (struct ftk_span){at, (size_t)(after - at)};
     *text_inout = (struct ftk_span){after, (size_t)(end - after)};
     if (at == end)
         return TEXT_TOKEN_NONE;
     return first.role == ROLE_UNSPACED ? TEXT_TOKEN_CLUSTER : TEXT_TOKEN_WORD;
-}
-
-enum text_token
-text_token_next(struct ftk_span *text_inout, struct ftk_span *token_out)
-{
-    return token_take(text_inout, TEXT_WORDS_REVISION, token_out);
 }
 
 uint64_t
@@ -330,9 +323,9 @@ text_cluster_join(struct ftk_span *text_inout, struct ftk_span *run_inout)
     struct character first;
 
     FTK_ASSERT(run_inout->bytes + run_inout->size == at);
-    if (at == end || (first = classify(at, end, TEXT_WORDS_REVISION)).role != ROLE_UNSPACED)
+    if (at == end || (first = classify(at, end)).role != ROLE_UNSPACED)
         return false;
-    after = token_end(at, end, first, TEXT_WORDS_REVISION);
+    after = token_end(at, end, first);
     run_inout->size += (size_t)(after - at);
     *text_inout = (struct ftk_span){after, (size_t)(end - after)};
     return true;
@@ -349,10 +342,4 @@ text_word_key_next(struct ftk_span *text_inout, struct ftk_span *key_out)
     if (token == TEXT_TOKEN_CLUSTER)
         (void)text_cluster_join(&ahead, key_out);
     return token != TEXT_TOKEN_NONE;
-}
-
-bool
-text_former_key_next(struct ftk_span *text_inout, struct ftk_span *key_out)
-{
-    return token_take(text_inout, 1, key_out) != TEXT_TOKEN_NONE;
 }

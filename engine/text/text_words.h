@@ -35,7 +35,5 @@ bool text_cluster_join(struct ftk_span *text_inout, struct ftk_span *run_inout);
 
 /* Take the next token off a folded text, and give its key.  False: there is none. */
 bool text_word_key_next(struct ftk_span *text_inout, struct ftk_span *key_out);
-/* The same by revision 1, whose texts are folded by KILN_FOLD and have no clusters. */
-bool text_former_key_next(struct ftk_span *text_inout, struct ftk_span *key_out);
 
 #endif

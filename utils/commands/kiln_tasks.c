@@ -31,7 +31,6 @@ index_status_write(struct status *status, const kiln_index_info *info)
 {
     const char *state = utils_index_state_name(info->state);
     bool failed = info->state == KILN_INDEX_FAILED;
-    bool explained = failed || (info->state == KILN_INDEX_READY && info->reason[0] != '\0');
 
     if (status->name != NULL && strcmp(status->name, info->name) != 0)
         return 0;
@@ -41,12 +40,12 @@ index_status_write(struct status *status, const kiln_index_info *info)
                                   "records_done", ftk_json_count(info->records_done),
                                   "records_total", ftk_json_count(info->records_total), "failure",
                                   failed ? kiln_status_name(info->failure) : NULL, "reason",
-                                  ftk_json_text(explained ? info->reason : NULL)));
+                                  ftk_json_text(failed ? info->reason : NULL)));
         return 0;
     }
     load_write_escaped(stdout, info->name, strlen(info->name));
     printf("\t%s", state);
-    if (explained) {
+    if (failed) {
         putchar('\t');
         load_write_escaped(stdout, info->reason, strlen(info->reason));
     } else if (info->state != KILN_INDEX_READY) {

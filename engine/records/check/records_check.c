@@ -346,8 +346,7 @@ build_check(struct check *check, const struct dict_index *index)
             goto out;
     }
     FTK_TRY(batch_check(check, index));
-    if (index->upgrade != DICT_UPGRADE_RUNNING) /* else it may have former keys */
-        FTK_TRY(index_walk(check));
+    FTK_TRY(index_walk(check));
     rc = unique_check(check, index);
 out:
     return rc;

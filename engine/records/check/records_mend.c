@@ -321,11 +321,7 @@ index_fill(kiln_txn *txn, void *context)
 
     FTK_ASSERT(mend->state->txn == txn);
     FTK_TRY(records_index_any(mend->state, mend->index, &index));
-    if (index->upgrade == DICT_UPGRADE_RUNNING) { /* it counts as ready, so it needs its entries */
-        FTK_TRY(task_remove(txn, TASK_KIND_BUILD, mend->index));
-        FTK_TRY(upgrade_finish(mend->state, mend->index));
-        rc = index_build(mend->state, dict_index_of(mend->state->dict, mend->index));
-    } else if (index->state == DICT_INDEX_READY) {
+    if (index->state == DICT_INDEX_READY) {
         rc = dict_index_is_usable(index) ? index_build(mend->state, index)
                                          : index_defer(mend->state, mend->index);
     } else if (index->state == DICT_INDEX_FAILED) {
@@ -333,8 +329,6 @@ index_fill(kiln_txn *txn, void *context)
     } else {
         FTK_TRY(task_plan(mend->state, TASK_KIND_BUILD, index->number, index->container, &task));
         FTK_TRY(task_put(txn, &task));
-        if (index->keys == DICT_KEYS_UNAVAILABLE) /* its digest may be that of an upgrade */
-            rc = index_defer(mend->state, mend->index);
     }
 out:
     return rc;

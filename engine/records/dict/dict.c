@@ -664,40 +664,21 @@ dict_part_transform_set(struct dict_part *part, const struct text_transform *tra
     }
 }
 
-/* Only an index that has all its entries can be upgraded; any other one is restarted. */
-static uint8_t
-part_upgrade(const struct dict_index *index, const struct dict_part *part)
-{
-    if (part->transform == NULL || part->transform->former == NULL)
-        return DICT_UPGRADE_NONE;
-    if (index->state == DICT_INDEX_READY && part->digest == part->transform->former->digest)
-        return DICT_UPGRADE_PENDING;
-    if (index->state == DICT_INDEX_BUILDING && part->digest == part->transform->upgrade_digest)
-        return DICT_UPGRADE_RUNNING;
-    return DICT_UPGRADE_NONE;
-}
-
 static void
 index_keys_assess(struct dict_index *index)
 {
     index->keys = DICT_KEYS_CURRENT;
-    index->upgrade = DICT_UPGRADE_NONE;
     index->transformed = false;
     for (uint32_t i = 0; i < index->part_count; i++) {
         const struct text_transform *transform = index->parts[i].transform;
-        uint8_t upgrade = part_upgrade(index, &index->parts[i]);
 
         index->transformed |= transform != NULL;
         if (transform != NULL && transform->problem != NULL)
             index->keys = DICT_KEYS_UNAVAILABLE;
-        else if (upgrade != DICT_UPGRADE_NONE)
-            index->upgrade = upgrade;
         else if (transform != NULL && transform->digest != index->parts[i].digest &&
                  index->keys == DICT_KEYS_CURRENT)
             index->keys = DICT_KEYS_OUTDATED;
     }
-    if (index->keys != DICT_KEYS_CURRENT)
-        index->upgrade = DICT_UPGRADE_NONE;
 }
 
 /* Copies of its tests, its paths and the texts of its tests follow the struct. */

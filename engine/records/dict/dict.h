@@ -45,14 +45,6 @@ void dict_part_transform_set(struct dict_part *part, const struct text_transform
 /* Can this process make the keys that an index holds? */
 enum { DICT_KEYS_CURRENT, DICT_KEYS_OUTDATED, DICT_KEYS_UNAVAILABLE };
 
-/* An *upgrade* converts a ready index in place from the former rules of a transform, which this
- * process also has, to the current ones (store/index_upgrade.c). */
-enum {
-    DICT_UPGRADE_NONE,
-    DICT_UPGRADE_PENDING, /* every record has the keys of the former rules */
-    DICT_UPGRADE_RUNNING  /* a record has those of either, or of both */
-};
-
 /* A name of a field, container or index. */
 struct dict_name {
     struct dict_entry entry;
@@ -79,7 +71,6 @@ struct dict_index {
     uint8_t flags;      /* KILN_UNIQUE */
     uint8_t state;      /* DICT_INDEX_* */
     uint8_t keys;       /* DICT_KEYS_*; not stored */
-    uint8_t upgrade;    /* DICT_UPGRADE_*; not stored */
     bool rebuilding;    /* it was ready until a transform changed */
     bool transformed;   /* some part has a transform; not stored */
     bool total;         /* a record that lacks all parts has an entry too */
@@ -242,20 +233,6 @@ static inline bool
 dict_index_is_usable(const struct dict_index *index)
 {
     return index != NULL && index->state == DICT_INDEX_READY && index->keys == DICT_KEYS_CURRENT;
-}
-/* The transform that made the keys of a part.  While an upgrade runs, that of the new keys. */
-static inline const struct text_transform *
-dict_part_rules(const struct dict_index *index, uint32_t part)
-{
-    const struct text_transform *transform = index->parts[part].transform;
-
-    return index->upgrade == DICT_UPGRADE_PENDING ? text_former(transform) : transform;
-}
-/* Does it give a query the same result as a scan? */
-static inline bool
-dict_index_serves_queries(const struct dict_index *index)
-{
-    return dict_index_is_usable(index) && index->upgrade == DICT_UPGRADE_NONE;
 }
 /* Was it ready until a transform changed?  Then a text search scans instead of failing. */
 static inline bool

@@ -104,8 +104,6 @@ indexes_check(const struct dict *dict)
                    index->text_limit <= dict_text_limit(index));
         for (uint32_t p = 0; p < index->part_count; p++)
             FTK_ASSERT(dict->types.types[index->parts[p].field] == index->parts[p].type);
-        FTK_ASSERT(index->upgrade == DICT_UPGRADE_NONE ||
-                   (index->keys == DICT_KEYS_CURRENT && (index->flags & KILN_UNIQUE) == 0));
         count++;
     }
     FTK_ASSERT(count == dict->index_map.count && outdated == dict->outdated_count);

@@ -90,18 +90,6 @@ derived_slot(struct index_plan *plan, uint16_t source, const struct text_transfo
     return plan->derived[i].slot;
 }
 
-/* Fill `former`, the twin of a use whose index is being upgraded. */
-static void
-former_plan(struct index_plan *plan, struct index_plan_use *use, struct index_plan_use *former)
-{
-    FTK_ASSERT(use < former);
-    *former = *use;
-    for (uint32_t p = 0; p < use->index->part_count; p++)
-        former->slots[p] =
-            derived_slot(plan, use->sources[p], text_former(use->index->parts[p].transform));
-    use->former = former;
-}
-
 static void
 refusal_note(struct index_plan *plan, const struct dict_index *index)
 {
@@ -130,12 +118,11 @@ plan_new(const struct dict *dict, const struct applying *applying, struct index_
         const struct dict_index *index = dict->indexes[applying->positions[i]];
         if (!dict_index_concerns(index, applying->container))
             continue;
-        uses += index->upgrade == DICT_UPGRADE_RUNNING ? 2 : 1;
+        uses++;
         tests += index->test_count;
         for (uint32_t p = 0; p < index->part_count; p++) {
             edges += index->parts[p].path_count + 1u;
             derived += index->parts[p].transform != NULL;
-            derived += index->upgrade == DICT_UPGRADE_RUNNING;
         }
     }
     edges = edges + tests > INDEX_EDGES_MAX ? INDEX_EDGES_MAX + 1 : edges + tests;
@@ -168,7 +155,7 @@ use_add(struct index_plan *plan, const struct dict_index *index, uint16_t *teste
     use->tested = index->test_count > 0 ? tested : NULL;
     for (uint32_t p = 0; p < index->part_count; p++) {
         FTK_TRY(part_slot(plan, &index->parts[p], &use->sources[p]));
-        use->slots[p] = derived_slot(plan, use->sources[p], dict_part_rules(index, p));
+        use->slots[p] = derived_slot(plan, use->sources[p], index->parts[p].transform);
     }
     for (uint32_t t = 0; t < index->test_count; t++)
         FTK_TRY(part_slot(plan, &(struct dict_part){.field = index->tests[t].field}, &tested[t]));
@@ -218,9 +205,6 @@ index_plan_make(const struct dict *dict, uint32_t container, struct index_plan *
         FTK_TRY(use_add(plan, index, tested));
         tested += index->test_count;
     }
-    for (uint32_t u = 0, twin = plan->use_count; u < plan->use_count; u++)
-        if (plan->uses[u].index->upgrade == DICT_UPGRADE_RUNNING)
-            former_plan(plan, &plan->uses[u], &plan->uses[twin++]);
     roots_link(plan);
     plan->round = dict->plan == NULL ? 1 : dict->plan->round + (container == 0);
     *plan_out = plan;

@@ -35,8 +35,6 @@ struct index_plan_use {
     uint16_t slots[KILN_INDEX_PARTS_MAX];   /* by part */
     uint16_t sources[KILN_INDEX_PARTS_MAX]; /* likewise, before the part's transform */
     const uint16_t *tested;                 /* by test of its condition; NULL: it has none */
-    /* While the index is upgraded: the slots of the keys that the former rules gave.  Else NULL. */
-    const struct index_plan_use *former;
 };
 
 struct index_plan_derived {

@@ -29,11 +29,6 @@ index_alter(kiln_txn *txn, void *context)
     FTK_ASSERT(wanted->state->txn == txn);
     FTK_TRY(records_dict_change(wanted->state));
     FTK_TRY(records_index_any(wanted->state, wanted->number, &index));
-    if (wanted->name == NULL && wanted->index_state == DICT_INDEX_READY &&
-        index->upgrade == DICT_UPGRADE_RUNNING) {
-        rc = upgrade_finish(wanted->state, wanted->number);
-        goto out;
-    }
     dict_index_model(index, &model);
     if (wanted->name != NULL)
         model.name = wanted->name;

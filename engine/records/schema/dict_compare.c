@@ -36,8 +36,8 @@ indexes_equal(const struct dict_index *a, const struct dict_index *b)
     uint8_t a_row[DICT_ROW_BYTES_MAX], b_row[DICT_ROW_BYTES_MAX];
     size_t size = dict_index_row_put(a_row, a);
 
-    return a->coll == b->coll && a->keys == b->keys && a->upgrade == b->upgrade &&
-           size == dict_index_row_put(b_row, b) && memcmp(a_row, b_row, size) == 0;
+    return a->coll == b->coll && a->keys == b->keys && size == dict_index_row_put(b_row, b) &&
+           memcmp(a_row, b_row, size) == 0;
 }
 
 static void

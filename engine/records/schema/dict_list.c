@@ -131,15 +131,6 @@ stale_describe(const struct dict_index *index, kiln_index_info *info)
     }
 }
 
-/* Every call works during an upgrade, so the index counts as ready. */
-static void
-upgrade_describe(kiln_index_info *info)
-{
-    info->state = KILN_INDEX_READY;
-    (void)snprintf(info->reason, sizeof(info->reason),
-                   "word searches scan until a background task has upgraded the index");
-}
-
 kiln_status
 kiln_index_describe(kiln_txn *txn, kiln_index index, kiln_index_info *info_inout)
 {
@@ -158,8 +149,6 @@ kiln_index_describe(kiln_txn *txn, kiln_index index, kiln_index_info *info_inout
         FTK_TRY(build_describe(state, found, &info));
     if (found->keys != DICT_KEYS_CURRENT && found->state != DICT_INDEX_FAILED)
         stale_describe(found, &info);
-    if (found->upgrade != DICT_UPGRADE_NONE)
-        upgrade_describe(&info);
     info.part_count = found->part_count;
     for (uint32_t i = 0; i < found->part_count; i++) {
         const struct dict_part *part = &found->parts[i];

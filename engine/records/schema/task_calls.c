@@ -28,7 +28,7 @@ kiln_tasks_count(kiln_txn *txn, uint64_t *count_out)
         count += due;
     }
     if (rc == FTK_NOTFOUND) {
-        *count_out = count + state->dict->outdated_count + upgrades_pending(state->dict) +
+        *count_out = count + state->dict->outdated_count +
                      records_columns_due(state);
         rc = FTK_OK;
     }
@@ -73,7 +73,6 @@ struct waiter {
     int (*progress)(void *context, uint64_t done, uint64_t total);
     void *context;
     uint64_t total; /* as it was told last */
-    bool ready;     /* though an upgrade may be unfinished */
 };
 
 static ftk_status
@@ -81,15 +80,11 @@ index_look(kiln_db *db, void *context, bool *done_out)
 {
     struct waiter *waiter = context;
     kiln_index_info info = {.size = sizeof(info)};
-    struct records_txn *state;
     kiln_txn *txn = NULL;
-    bool upgrades = false;
     ftk_status rc = kiln_txn_begin(db, KILN_READ, &txn);
 
     if (rc == FTK_OK)
         rc = kiln_index_describe(txn, waiter->index, &info);
-    if (rc == FTK_OK && (rc = records_enter(txn, &state)) == FTK_OK)
-        upgrades = dict_index_of(state->dict, waiter->index)->upgrade != DICT_UPGRADE_NONE;
     kiln_txn_abort(txn);
     if (rc != FTK_OK)
         return rc;
@@ -97,8 +92,7 @@ index_look(kiln_db *db, void *context, bool *done_out)
         return FTK_FAIL(info.failure, "%s", info.reason);
     if (info.state == KILN_INDEX_SUSPENDED)
         return FTK_FAIL(FTK_STATE, "the build of index '%s' is suspended", info.name);
-    waiter->ready = info.state == KILN_INDEX_READY;
-    *done_out = waiter->ready && !(upgrades && extension_tasks_run_here(db));
+    *done_out = info.state == KILN_INDEX_READY;
     if (!*done_out)
         waiter->total = info.records_total;
     if (waiter->progress != NULL &&
@@ -113,10 +107,9 @@ kiln_status
 kiln_index_wait(kiln_db *db, kiln_index index, uint32_t timeout_ms,
                 int (*progress)(void *context, uint64_t done, uint64_t total), void *context)
 {
-    struct waiter waiter = {index, progress, context, 0, false};
-    ftk_status rc = extension_tasks_await(db, timeout_ms, index_look, &waiter);
+    struct waiter waiter = {index, progress, context, 0};
 
-    return rc == FTK_TIMEOUT && waiter.ready ? FTK_OK : rc;
+    return extension_tasks_await(db, timeout_ms, index_look, &waiter);
 }
 
 kiln_status
@@ -128,10 +121,7 @@ kiln_index_suspend(kiln_txn *txn, kiln_index index)
 
     FTK_TRY(records_enter_write(txn, &state));
     FTK_TRY(records_index_any(state, index, &found));
-    if (found->upgrade != DICT_UPGRADE_NONE)
-        rc = FTK_FAIL(FTK_STATE, "index '%s' is ready; its upgrade cannot be suspended",
-                      found->name);
-    else if (found->state == DICT_INDEX_BUILDING)
+    if (found->state == DICT_INDEX_BUILDING)
         rc = dict_index_state_set(state, index, DICT_INDEX_SUSPENDED);
     else if (found->state != DICT_INDEX_SUSPENDED)
         rc = FTK_FAIL(FTK_STATE, "index '%s' %s", found->name,

@@ -312,7 +312,6 @@ whole_read(kiln_index_cursor *cursor, struct index_move *move, kiln_slice key)
         move->whole = true;
         return FTK_OK;
     }
-    met |= rc == FTK_OK && index->upgrade == DICT_UPGRADE_RUNNING; /* a former key */
     return met ? FTK_ANSWER(FTK_NOTFOUND, "no such entry")
                : FTK_FAIL(FTK_CORRUPT, "index '%s': record %llu has no such entry", index->name,
                           (unsigned long long)move->id);

@@ -188,30 +188,6 @@ text_convert(const struct text_transform *transform, kiln_slice *text_inout,
     text_inout->size = keys->size - before;
 }
 
-/* While an upgrade runs, the entries of a text are in two places if the rules give it two keys. */
-static ftk_status
-upgrade_check(const struct dict_index *index, uint32_t part, kiln_slice text)
-{
-    const struct text_transform *transform = index->parts[part].transform;
-    struct ftk_buffer keys = {0};
-    kiln_slice former = text;
-    ftk_status rc = FTK_OK;
-
-    if (index->upgrade != DICT_UPGRADE_RUNNING || text_former(transform) == transform)
-        return rc;
-    text_convert(text_former(transform), &former, &keys);
-    text_convert(transform, &text, &keys);
-    FTK_TRY(ftk_buffer_status(&keys));
-    if (ftk_bytes_compare(keys.bytes, former.size, keys.bytes + former.size, text.size) != 0)
-        rc = FTK_FAIL(FTK_STATE,
-                      "index '%.80s': the key of this word is being upgraded; use a text search, "
-                      "or wait for the index",
-                      index->name);
-out:
-    ftk_buffer_release(&keys);
-    return rc;
-}
-
 /* Replace the texts of the copy by their keys, of type KILN_BYTES unless the part is KILN_ANY. */
 static ftk_status
 range_transform(struct index_range *range, const struct dict_index *index)
@@ -220,28 +196,23 @@ range_transform(struct index_range *range, const struct dict_index *index)
     uint32_t lows_end = asked->equal_count + asked->low_count, count = lows_end + asked->high_count;
     struct ftk_buffer keys = {0};
     const uint8_t *at;
-    ftk_status rc = FTK_OK;
+    ftk_status rc;
 
     ftk_buffer_reserve(&keys, 1);
     for (uint32_t i = 0; i < count; i++) {
         uint32_t part = i < lows_end ? i : i - asked->low_count;
         kiln_item *item = &range->items[i];
         const struct text_transform *rules =
-            item->type == KILN_TEXT ? dict_part_rules(index, part) : NULL;
+            item->type == KILN_TEXT ? index->parts[part].transform : NULL;
 
-        if (rules != NULL && rc == FTK_OK)
-            rc = upgrade_check(index, part, item->data);
         if (index_type_has_text(item->type))
             text_convert(rules, &item->data, &keys);
         if (rules != NULL && index->parts[part].type != KILN_ANY)
             item->type = KILN_BYTES;
     }
-    if (asked->prefix.data != NULL && rc == FTK_OK) {
-        rc = upgrade_check(index, asked->equal_count, asked->prefix);
-        text_convert(dict_part_rules(index, asked->equal_count), &asked->prefix, &keys);
-    }
-    if (rc == FTK_OK)
-        rc = ftk_buffer_status(&keys);
+    if (asked->prefix.data != NULL)
+        text_convert(index->parts[asked->equal_count].transform, &asked->prefix, &keys);
+    rc = ftk_buffer_status(&keys);
     ftk_free(range->text_long);
     at = range->text_long = keys.bytes;
     for (uint32_t i = 0; i < count && rc == FTK_OK; i++) {

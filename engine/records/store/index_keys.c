@@ -587,11 +587,6 @@ index_keys_push_stored(struct index_batch *batch, const struct index_scan *scan,
 {
     uint64_t combinations = 1;
 
-    if (FTK_UNLIKELY(use->former != NULL)) {
-        ftk_status rc = index_keys_push_stored(batch, scan, use->former, container, id, flags);
-        if (rc != FTK_OK)
-            return rc;
-    }
     for (uint32_t p = 0; use->index->state != DICT_INDEX_READY && p < use->index->part_count; p++) {
         uint32_t count = scan->slots[use->slots[p]].count;
         combinations *= count > 0 ? count : 1;

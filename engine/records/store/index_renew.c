@@ -140,6 +140,5 @@ indexes_may_be_outdated(kiln_txn *read_txn)
     }
 out:
     kiln_cursor_close(cursor);
-    return found && records_enter(read_txn, &state) == FTK_OK &&
-           (state->dict->outdated_count > 0 || upgrades_pending(state->dict) > 0);
+    return found && records_enter(read_txn, &state) == FTK_OK && state->dict->outdated_count > 0;
 }

@@ -51,8 +51,7 @@ index_flush_tallied(struct records_txn *state, const struct dict_index *index,
         FTK_TRY(extension_count_estimate(state->txn, index->coll, &batch->entries_before,
                                          &batch->entries_exact));
     batch->flush_begun = true;
-    known =
-        batch->entries_exact && dict_index_serves_queries(index) && entries_after(batch, &entries);
+    known = batch->entries_exact && dict_index_is_usable(index) && entries_after(batch, &entries);
     FTK_TRY(index_flush(state, index, batch));
     FTK_ASSERT(batch->count == 0 && !batch->flush_begun);
     FTK_TRY(extension_count_estimate(state->txn, index->coll, &estimate, &exact));

@@ -343,11 +343,7 @@ records_indexes_begin(struct records_txn *state, const struct dict_container *co
             continue;
         index_batch_clear(&state->keys_old);
         index_batch_clear(&state->keys_new);
-        if (FTK_UNLIKELY(use->former != NULL)) /* no old key is sure to be there, so none is kept */
-            FTK_TRY(index_keys_push_stored(&state->batches[use->index->position], &state->scan_old,
-                                           use, container->number, id, INDEX_CHANGE_DELETE));
-        else
-            FTK_TRY(index_keys_push_stored(&state->keys_old, &state->scan_old, use,
+        FTK_TRY(index_keys_push_stored(&state->keys_old, &state->scan_old, use,
                                            container->number, id, 0));
         FTK_TRY(index_keys_push(&state->keys_new, &state->scan, use, container->number, id, 0));
         FTK_TRY(index_traits_add(state, use->index->number, &state->keys_new.traits,
@@ -575,7 +571,7 @@ keys_may_be_kept(const struct index_plan *plan, const struct kiln_record *old)
     if (old->stored.in_parts || plan->refusing != NULL)
         return false;
     for (uint32_t u = 0; u < plan->use_count; u++) /* such an index may refuse the old values */
-        if (plan->uses[u].index->state != DICT_INDEX_READY || plan->uses[u].former != NULL)
+        if (plan->uses[u].index->state != DICT_INDEX_READY)
             return false;
     return true;
 }

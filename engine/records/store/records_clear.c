@@ -16,8 +16,7 @@ clearable_check(const struct records_txn *state, const struct dict_container *co
 
     for (uint32_t u = 0; u < plan->use_count; u++) {
         const struct dict_index *index = plan->uses[u].index;
-        clearable &= index->container == container->number && index->state == DICT_INDEX_READY &&
-                     index->upgrade == DICT_UPGRADE_NONE;
+        clearable &= index->container == container->number && index->state == DICT_INDEX_READY;
     }
     if (clearable)
         return FTK_OK;

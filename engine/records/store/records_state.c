@@ -707,8 +707,7 @@ records_index(const struct records_txn *state, kiln_index number,
     if (rc == FTK_OK && FTK_UNLIKELY((*index_out)->keys != DICT_KEYS_CURRENT) &&
         (*index_out)->state != DICT_INDEX_FAILED)
         rc = index_stale_fail(*index_out);
-    else if (rc == FTK_OK && FTK_UNLIKELY((*index_out)->state != DICT_INDEX_READY) &&
-             (*index_out)->upgrade != DICT_UPGRADE_RUNNING)
+    else if (rc == FTK_OK && FTK_UNLIKELY((*index_out)->state != DICT_INDEX_READY))
         rc = FTK_FAIL(FTK_STATE, "index '%s' is not ready: %s", (*index_out)->name,
                       why[(*index_out)->state]);
     return rc;

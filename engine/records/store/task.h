@@ -76,15 +76,6 @@ bool tasks_may_be_there(kiln_txn *read_txn);
 uint64_t tasks_drops_count(kiln_txn *read_txn);
 ftk_status tasks_removals_count(kiln_txn *read_txn, uint64_t *count_out);
 
-/* ---- index_upgrade.c ------------------------------------------------------------------------- */
-
-/* The indexes whose upgrade is pending.  Each counts as a task, although it has no row yet. */
-uint32_t upgrades_pending(const struct dict *dict);
-/* Start those upgrades.  Each is a definition. */
-ftk_status upgrades_start(struct records_txn *state);
-/* Inside a definition, which it ends: the index has only the keys of the current rules. */
-ftk_status upgrade_finish(struct records_txn *state, kiln_index number);
-
 /* ---- task_job.c ------------------------------------------------------------------------------ */
 
 enum job_phase { JOB_CHOOSE, JOB_SCAN, JOB_APPLY, JOB_END };

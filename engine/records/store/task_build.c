@@ -7,12 +7,8 @@
  * with its record as it is now.  A bit too many, of another key or of a transaction that was rolled
  * back, costs only that comparison.  Writers in other processes and on other replicas set no bits.
  * After one of their commits, every remaining key of the run is compared.
- *
- * An upgrade (index_upgrade.c) also deletes the keys that only the former rules give.  A writer may
- * have put such a key since, so each is compared with its record.
  */
 #include "engine/records/store/task.h"
-#include "ftk/bytes.h"
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
 
@@ -59,27 +55,6 @@ build_note(struct records_txn *state, const struct dict_index *index, const kiln
     }
 }
 
-/* Delete the former keys of the scanned record, and put the current ones.  The sort keeps only the
- * put of a key that is both.  Most records have the same keys by both rules, and need nothing. */
-static ftk_status
-upgrade_take(struct index_batch *keys, const struct index_scan *scan,
-             const struct index_plan_use *use, kiln_container container, uint64_t id)
-{
-    size_t split;
-    ftk_status rc;
-
-    index_batch_mark(keys);
-    FTK_TRY(index_keys_push(keys, scan, use->former, container, id, INDEX_CHANGE_DELETE));
-    split = keys->keys_bytes;
-    FTK_TRY(index_keys_push(keys, scan, use, container, id, 0));
-    if (split > keys->mark_bytes &&
-        ftk_bytes_compare(keys->keys + keys->mark_bytes, split - keys->mark_bytes,
-                          keys->keys + split, keys->keys_bytes - split) == 0)
-        index_batch_cut(keys);
-out:
-    return rc;
-}
-
 ftk_status
 build_take(struct job *job, struct records_txn *state, const struct dict_container *container,
            uint64_t id, bool *full_out)
@@ -95,9 +70,7 @@ build_take(struct job *job, struct records_txn *state, const struct dict_contain
                         job->task.number, container->name);
     FTK_TRY(index_scan_stored(&state->scan, state->dict, plan, &job->record));
     FTK_TRY(index_required_check(&state->scan, state->dict, use));
-    FTK_TRY(use->former != NULL
-                ? upgrade_take(&job->keys, &state->scan, use, container->number, id)
-                : index_keys_push(&job->keys, &state->scan, use, container->number, id, 0));
+    FTK_TRY(index_keys_push(&job->keys, &state->scan, use, container->number, id, 0));
     *full_out = job->keys.count >= job->run_keys ||
                 job->keys.keys_bytes + (size_t)job->keys.count * RUN_KEY_BYTES >=
                     index_sort_bytes_max(RUN_BYTES);
@@ -138,16 +111,16 @@ build_apply(struct job *job, struct records_txn *state, uint32_t first, uint32_t
     for (uint32_t i = first; i < first + count; i++) {
         const struct index_change *change = &job->keys.changes[job->order[i].index];
         uint32_t bit;
-        bool deletes = (change->flags & INDEX_CHANGE_DELETE) != 0, holds = true;
+        bool holds = true;
 
         if (i + 16 < job->count) { /* in their order, keys lie all over the run's memory */
             __builtin_prefetch(&job->keys.changes[job->order[i + 16].index]);
             __builtin_prefetch(job->keys.keys + job->keys.changes[job->order[i + 8].index].offset);
         }
         bit = bit_of(job, job->keys.keys + change->offset, change->key_bytes);
-        if (deletes || job->missed || (job->deleted[bit / 64] >> bit % 64 & 1) != 0)
+        if (job->missed || (job->deleted[bit / 64] >> bit % 64 & 1) != 0)
             FTK_TRY(key_holds(job, state, index, change, &holds));
-        if (holds != deletes)
+        if (holds)
             FTK_TRY(index_batch_copy(&job->slice, &job->keys, change, 0));
     }
     FTK_TRY(index_traits_add(state, index->number, &job->keys.traits, &job->slice.traits_stored));

@@ -2,6 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 # A database and an export of release b76a61b9, which has revision 1 of the word rules and accepts
 # misspelled ICU tags.  Its unique index has values that only the current word rules make equal.
+# The sample "upgrading" is that database with an unfinished conversion of its word index in place,
+# as 0.2.0 to 0.4.0 can leave it.
 set -u
 # shellcheck source=tests/unit/utils/utils_testing.sh
 . "$KILN_SRC/tests/unit/utils/utils_testing.sh"
@@ -35,25 +37,28 @@ misspelled_tags_work() {
 }
 
 golden=$KILN_SRC/tests/golden/words1
-mkdir -p db/rfl
-zcat "$golden/data.kdb.gz" >db/data.kdb
-zcat "$golden/0000000000000002.rfl.gz" >db/rfl/0000000000000002.rfl
-searches_work db read-only
+mkdir -p released/rfl upgrading/rfl
+zcat "$golden/data.kdb.gz" >released/data.kdb
+zcat "$golden/0000000000000002.rfl.gz" >released/rfl/0000000000000002.rfl
+zcat "$golden/upgrading.kdb.gz" >upgrading/data.kdb
+zcat "$golden/upgrading.rfl.gz" >upgrading/rfl/0000000000000002.rfl
 
-# With other versions of utf8proc or ICU, the indexes need a rebuild instead.
-run 0 index status db
-if ! grep -q building out.txt; then
-    says out.txt 'word searches scan until'
-    run 0 export db
-    cmp -s out.txt "$golden/export" || fault "the export differs from that of the release"
-    run 0 sql db "INSERT INTO notes(body) VALUES ('Bahn hof'); DELETE FROM notes WHERE id = 8"
-else
-    run 0 index wait db
-fi
-run 0 index status db by_word
-prints out.txt $'by_word\tready'
-searches_work db
-misspelled_tags_work db
+for db in released upgrading; do
+    searches_work $db read-only
+    run 0 index status $db by_word
+    says out.txt building
+    run 0 rescue $db $db.rescued
+    searches_work $db.rescued read-only
+    run 0 sql $db "INSERT INTO notes(body) VALUES ('Bahn hof'); DELETE FROM notes WHERE id = 8"
+    searches_work $db read-only
+    for rebuilt in $db $db.rescued; do
+        run 0 index wait "$rebuilt"
+        run 0 index status "$rebuilt" by_word
+        prints out.txt $'by_word\tready'
+        searches_work "$rebuilt"
+        misspelled_tags_work "$rebuilt"
+    done
+done
 
 cp "$golden/export" in.txt
 run 0 import imported --create
