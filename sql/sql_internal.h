@@ -142,6 +142,7 @@ struct sql_object {
     enum sql_object_type type;
     uint64_t order; /* of creation */
     const char *name, *table, *text;
+    bool is_strict; /* a view or a trigger in kiln's dialect; see sql_quotes.h */
 };
 
 struct sql_items {
@@ -451,6 +452,12 @@ void sql_duplicate_explain(const struct sql_table *table, const kiln_index_optio
 /* If an invalid statement names a field that a table's survey may have missed, arranges for all
  * records to be read, and returns true.  `offset` is that of sqlite3_error_offset, or -1. */
 bool sql_look_harder(kiln_sql *sql, const char *text, int offset);
+/* Might sql_look_harder give a loaded table a column of this name? */
+bool sql_table_may_gain(const struct sql_table *table, const char *name);
+/* Outdates each loaded table that lacks a column for a JSON path in the text.  False: none does. */
+bool sql_paths_note(kiln_sql *sql, const char *text);
+/* Adds those columns now.  With SQLite's defaults, no error would ask for them. */
+kiln_status sql_paths_expect(kiln_sql *sql, const char *text);
 
 /* ---- sql_connection.c ------------------------------------------------------------------------ */
 
@@ -580,6 +587,13 @@ kiln_status sql_number_get(kiln_sql *sql, const char *kind, const char *name, in
 /* NULL deletes it. */
 kiln_status sql_number_put(kiln_sql *sql, const char *kind, const char *name,
                            const int64_t *number);
+
+/* ---- sql_triggers.c -------------------------------------------------------------------------- */
+
+struct sql_routine;
+/* As sql_routine_new, for a stored trigger in its own dialect. */
+kiln_status sql_routine_of_trigger(kiln_sql *sql, const struct sql_object *trigger,
+                                   struct sql_routine **routine_out);
 
 /* ---- sql_sequence.c, sql_views.c, sql_paths.c ------------------------------------------------ */
 

@@ -169,6 +169,13 @@ may_be_missed(void *context, const char *column, const char *field)
            kiln_field_each(table->sql->txn, field_match, (void *)&field) == KILN_CANCELED;
 }
 
+bool
+sql_table_may_gain(const struct sql_table *table, const char *name)
+{
+    return sql_path_owner(table, name) >= 0 ||
+           may_be_missed((void *)(uintptr_t)table, name, last_component(name));
+}
+
 /* Has the table's next version get all paths in JSON columns that a text names. */
 static bool
 paths_note(struct sql_table *table, const char *text)
@@ -188,6 +195,56 @@ paths_note(struct sql_table *table, const char *text)
     return found;
 }
 
+static bool
+may_name_path(const char *text)
+{
+    if (strpbrk(text, "\"`[") == NULL)
+        return false;
+    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at))
+        if (at.kind == SQL_QUOTED && at.text[0] != '\'' && memchr(at.text, '.', at.size) != NULL)
+            return true;
+    return false;
+}
+
+bool
+sql_paths_note(kiln_sql *sql, const char *text)
+{
+    const struct sql_table *previous = NULL;
+    bool found = false;
+
+    if (!may_name_path(text))
+        return false;
+    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at)) {
+        struct sql_table *table = sql_table_of_token(sql, at);
+        if (table == NULL || !table->loaded || table == previous)
+            continue;
+        previous = table;
+        if (paths_note(table, text))
+            found = table->outdated = true;
+    }
+    return found;
+}
+
+kiln_status
+sql_paths_expect(kiln_sql *sql, const char *text)
+{
+    kiln_status rc = KILN_OK;
+
+    if (!may_name_path(text))
+        return KILN_OK;
+    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at)) {
+        struct sql_table *table = sql_table_of_token(sql, at);
+        if (table != NULL)
+            SQL_TRY(sql_table_load(table));
+    }
+    if (sql_paths_note(sql, text)) {
+        sql->stamp_known = false;
+        rc = sql_refresh(sql);
+    }
+out:
+    return rc;
+}
+
 bool
 sql_look_harder(kiln_sql *sql, const char *text, int offset)
 {
@@ -204,9 +261,9 @@ sql_look_harder(kiln_sql *sql, const char *text, int offset)
             again = table->thorough = true;
             sql_table_outdate(table);
         }
-        if (paths_note(table, text))
-            again = table->outdated = true;
     }
+    if (sql->txn != NULL && sql_paths_note(sql, text))
+        again = true;
     sql->stamp_known &= !again;
     return again;
 }

@@ -195,6 +195,8 @@ statement_compile(kiln_sql_statement *statement)
     for (bool again = true, is_first = true; again; is_first = false) {
         if (statement->kind == PLAIN)
             SQL_TRY(sql_refresh(sql));
+        if (statement->kind == PLAIN && sql->sqlite_defaults)
+            SQL_TRY(sql_paths_expect(sql, statement->text));
         const bool was_known = statement->kind == PLAIN && sql->stamp_known;
         uint64_t unconverted = sql->unconverted_parameters;
         sql->has_plain_parameters = !statement->converts;

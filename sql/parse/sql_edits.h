@@ -15,6 +15,7 @@ struct sql_edits {
     struct sql_edit *items;
     uint32_t count, capacity;
     bool has_failed;
+    bool names_columns; /* the caller itself keeps the name of a result that is only a column */
 };
 
 /* With an empty span, the text precedes what begins there. */

@@ -125,6 +125,30 @@ out:
     return rc;
 }
 
+/* A statement that uses a view or a trigger does not name its paths. */
+static kiln_status
+objects_add(struct sql_table *table)
+{
+    const kiln_sql *sql = table->sql;
+    bool has_documents = false;
+    char name[SQL_NAME_BYTES];
+    kiln_status rc = KILN_OK;
+
+    for (uint32_t i = 0; i < table->column_count; i++)
+        has_documents |= is_document(&table->columns[i]);
+    for (uint32_t i = 0; i < sql->object_count && has_documents; i++) {
+        const char *text = sql->objects[i]->text;
+
+        if (!sql_mentions(text, table->name))
+            continue;
+        for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at))
+            if (at.text[0] != '\'' && sql_token_name(at, name))
+                SQL_TRY(sql_path_add(table, name, 0));
+    }
+out:
+    return rc;
+}
+
 kiln_status
 sql_paths_add(struct sql_table *table)
 {
@@ -134,6 +158,7 @@ sql_paths_add(struct sql_table *table)
     for (const char *at = table->paths; at != NULL && *at != '\0'; at = strchr(at, '\n') + 1)
         SQL_TRY(sql_path_add(
             table, sqlite3_snprintf(sizeof(name), name, "%.*s", (int)strcspn(at, "\n"), at), 0));
+    SQL_TRY(objects_add(table));
     for (uint32_t i = 0; i < table->column_count && !table->sql->owns_sqlite; i++)
         if (is_document(&table->columns[i]))
             SQL_TRY(sample_add(table, (int)i));

@@ -9,6 +9,7 @@
 #include "kiln_expiry.h"
 #include "sql/remote/sql_remote_alter.h"
 #include "sql/schema/sql_indexes.h"
+#include "sql/schema/sql_quotes.h"
 #include "sql/sql_schema_internal.h"
 
 enum { POLL_RECORDS = 1024 };
@@ -275,8 +276,11 @@ table_rename(const struct sql_table *table, const struct sql_table *after)
     SQL_TRY(sql_number_put(sql, "sequence", after->name, found ? &sequence : NULL));
     if (mark != NULL) {
         SQL_TRY(sql_object_delete(sql, SQL_TABLE, table->name));
-        SQL_TRY(sql_object_put(
-            sql, (struct sql_object){SQL_TABLE, mark->order, after->name, after->name, ""}));
+        SQL_TRY(sql_object_put(sql, (struct sql_object){.type = SQL_TABLE,
+                                                        .order = mark->order,
+                                                        .name = after->name,
+                                                        .table = after->name,
+                                                        .text = ""}));
     }
     rc = sql_declaration_put(sql, table->name, NULL, false);
 out:
@@ -335,6 +339,22 @@ out:
     return rc;
 }
 
+static kiln_status
+object_replace(kiln_sql *sql, const struct sql_object *old, struct sql_object now)
+{
+    char *restored = NULL;
+    kiln_status rc;
+
+    SQL_TRY(sql_quotes_restore(sql, old, now.text, &restored));
+    now.order = old->order;
+    now.is_strict = old->is_strict;
+    now.text = restored != NULL ? restored : now.text;
+    rc = sql_object_put(sql, now);
+out:
+    sqlite3_free(restored);
+    return rc;
+}
+
 /* SQLite has rewritten their texts in the shadow.  Its first row is the altered table. */
 static kiln_status
 dependents_store(kiln_sql *sql, sqlite3 *shadow)
@@ -350,10 +370,10 @@ dependents_store(kiln_sql *sql, sqlite3 *shadow)
                        "FROM sqlite_master WHERE rowid > 1 AND sql NOT NULL",
                        NULL, &rows));
     while ((code = sqlite3_step(rows)) == SQLITE_ROW) {
-        struct sql_object now = {(enum sql_object_type)sqlite3_column_int(rows, 0), 0,
-                                 (const char *)sqlite3_column_text(rows, 1),
-                                 (const char *)sqlite3_column_text(rows, 2),
-                                 (const char *)sqlite3_column_text(rows, 3)};
+        struct sql_object now = {.type = (enum sql_object_type)sqlite3_column_int(rows, 0),
+                                 .name = (const char *)sqlite3_column_text(rows, 1),
+                                 .table = (const char *)sqlite3_column_text(rows, 2),
+                                 .text = (const char *)sqlite3_column_text(rows, 3)};
         if (now.name == NULL || now.table == NULL || now.text == NULL)
             SQL_TRY(sql_no_memory(sql));
         const struct sql_object *old = sql_object_find(sql, now.type, now.name);
@@ -363,8 +383,7 @@ dependents_store(kiln_sql *sql, sqlite3 *shadow)
                 strcmp(table->declaration, now.text) != 0)
                 SQL_TRY(sql_declaration_put(sql, table->name, now.text, table->flexible));
         } else if (old != NULL && strcmp(old->text, now.text) != 0) {
-            now.order = old->order;
-            SQL_TRY(sql_object_put(sql, now));
+            SQL_TRY(object_replace(sql, old, now));
         }
     }
     rc = sql_sqlite(sql, shadow, code);

@@ -157,7 +157,11 @@ object_create(const struct ddl *ddl)
         SQL_TRY(sql_fail(sql, KILN_TOOBIG, "a name can have at most %d bytes", KILN_NAME_MAX));
     if (!is_view) /* an earlier release would write without firing it */
         SQL_KILN(sql, kiln_dictionary_raise(sql->txn));
-    rc = sql_object_put(sql, (struct sql_object){ddl->type, 0, ddl->name, ddl->table, text});
+    rc = sql_object_put(sql, (struct sql_object){.type = ddl->type,
+                                                 .name = ddl->name,
+                                                 .table = ddl->table,
+                                                 .text = text,
+                                                 .is_strict = !sql->sqlite_defaults});
 out:
     sqlite3_finalize(row);
     sqlite3_close(shadow);
@@ -218,7 +222,9 @@ table_define(struct sql_table *table)
     SQL_TRY(sql_format_require(table, 0, ""));
     SQL_TRY(sql_constraints_define(table));
     SQL_TRY(sql_objects_purge(sql, table->name));
-    SQL_TRY(sql_object_put(sql, (struct sql_object){SQL_TABLE, 0, table->name, table->name, ""}));
+    SQL_TRY(sql_object_put(
+        sql, (struct sql_object){
+                 .type = SQL_TABLE, .name = table->name, .table = table->name, .text = ""}));
     rc = sql_declaration_put(sql, table->name, table->declaration, table->flexible);
 out:
     return rc;
@@ -326,6 +332,7 @@ table_create_as(const struct ddl *ddl)
     query = sqlite3_mprintf("SELECT * FROM (%s\n)", ddl->rest.text + ddl->rest.size);
     if (query == NULL)
         SQL_TRY(sql_no_memory(sql));
+    SQL_TRY(sql_paths_expect(sql, query));
     uint64_t flexible_plans = sql->flexible_plans;
     SQL_TRY(sql_prepare(sql, query, &select));
     SQL_TRY(arguments_bind(ddl, select));

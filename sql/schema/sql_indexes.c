@@ -9,6 +9,7 @@
 #include "sql/schema/sql_indexes.h"
 
 #include "sql/schema/sql_partial.h"
+#include "sql/schema/sql_quotes.h"
 #include "sql/schema/sql_statistics.h"
 #include "sql/sql_write_internal.h"
 
@@ -465,6 +466,26 @@ names_hidden_column(const struct sql_table *table, const char *text)
     return false;
 }
 
+/* As sql_key_read.  With SQLite's defaults, the statement's texts get single quotes if necessary. */
+static kiln_status
+key_read(const struct sql_table *table, const char *name, const char *text, struct sql_arena *arena,
+         struct sql_key **key_out, const char **text_out)
+{
+    char *requoted = NULL;
+    kiln_status rc = sql_key_read(table, text, arena, key_out, text_out);
+
+    if (rc != KILN_INVALID || !table->sql->sqlite_defaults)
+        return rc;
+    table->sql->status = KILN_OK;
+    SQL_TRY(sql_quotes_of_index(table->sql, name, text, &requoted));
+    if (requoted != NULL && (text = sql_arena_text(arena, requoted, strlen(requoted))) == NULL)
+        SQL_TRY(sql_no_memory(table->sql));
+    rc = sql_key_read(table, text, arena, key_out, text_out);
+out:
+    sqlite3_free(requoted);
+    return rc;
+}
+
 kiln_status
 sql_index_create(struct sql_table *table, const char *name, const char *text)
 {
@@ -476,15 +497,17 @@ sql_index_create(struct sql_table *table, const char *name, const char *text)
     kiln_status rc;
 
     SQL_TRY(sql_table_load(table));
-    SQL_TRY(sql_key_read(table, text, &arena, &key, &text));
+    SQL_TRY(key_read(table, name, text, &arena, &key, &text));
     SQL_TRY(index_mirror(&mirror, key, text));
     mirror.foreign |= table->declaration == NULL || names_hidden_column(table, text);
     if (mirror.foreign && mirror.expressions)
         SQL_TRY(sql_fail(sql, KILN_INVALID,
                          "an index with an expression cannot have nested fields or word keys"));
-    SQL_TRY(mirror.foreign
-                ? sql_object_delete(sql, SQL_INDEX, name)
-                : sql_object_put(sql, (struct sql_object){SQL_INDEX, 0, name, table->name, text}));
+    SQL_TRY(mirror.foreign ? sql_object_delete(sql, SQL_INDEX, name)
+                           : sql_object_put(sql, (struct sql_object){.type = SQL_INDEX,
+                                                                     .name = name,
+                                                                     .table = table->name,
+                                                                     .text = text}));
     if (mirror.computes) {
         SQL_TRY(sql_sync(sql, NULL));
         rc = sql_keys_rewrite(sql_table_of_container(sql, container), false);

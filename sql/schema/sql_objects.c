@@ -5,6 +5,8 @@
 
 #include "sql/sql_schema_internal.h"
 
+#define SQL_STRICT_MARK " strict" /* it follows the order of creation */
+
 enum { KEY_BYTES = SQL_NAME_BYTES + 24, NUMBER_BYTES = 24 };
 
 /* The session's copy of a row.  Its value and its key follow, each with zeros after it. */
@@ -126,6 +128,8 @@ users_outdate(kiln_sql *sql, const struct sql_object *object)
         sql_table_outdate(table);
     if (object->type == SQL_VIEW)
         sql_views_note(sql, object->name);
+    if (object->type >= SQL_TRIGGER)
+        (void)sql_paths_note(sql, object->text);
 }
 
 static void
@@ -188,7 +192,9 @@ copy_insert(kiln_sql *sql, uint32_t at, enum sql_object_type type, const char *k
     copy->key = memcpy(texts + value.size + 4, key, key_size);
     copy->size = value.size;
     object->type = type;
-    object->order = strtoull(texts, NULL, 10);
+    char *mark;
+    object->order = strtoull(texts, &mark, 10);
+    object->is_strict = strcmp(mark, SQL_STRICT_MARK) == 0;
     object->name = texts + strlen(texts) + 1;
     object->table = object->name + strlen(object->name) + 1;
     object->text = object->table + strlen(object->table) + 1;
@@ -351,7 +357,8 @@ sql_object_put(kiln_sql *sql, struct sql_object object)
 
     if (object.order == 0)
         object.order = sql->object_index->order_max + 1;
-    sqlite3_str_appendf(value, "%llu", (unsigned long long)object.order);
+    sqlite3_str_appendf(value, "%llu%s", (unsigned long long)object.order,
+                        object.is_strict ? SQL_STRICT_MARK : "");
     for (size_t i = 0; i < 3; i++) {
         sqlite3_str_appendchar(value, 1, '\0');
         sqlite3_str_appendall(value, texts[i]);

@@ -10,6 +10,7 @@
 #include "sql/parse/sql_rowids.h"
 #include "sql/parse/sql_varying.h"
 #include "sql/schema/sql_partial.h"
+#include "sql/schema/sql_quotes.h"
 #include "sql/sql_schema_internal.h"
 
 static void
@@ -140,15 +141,18 @@ corrections_find(kiln_sql *sql, struct sql_view *view)
     kiln_status (*const corrections[])(kiln_sql *, const char *, char **) = {
         sql_rowids_correct, sql_comparisons_correct, sql_partial_correct, sql_varying_correct,
         sql_index_view_correct};
-    kiln_status rc = KILN_OK;
-    uint64_t hash = 1;
+    char *requoted = NULL;
+    kiln_status rc = sql_quotes_correct(sql, view->object, &requoted);
+    const char *text = requoted != NULL ? requoted : view->object->text;
+    uint64_t hash = sql_hash_add(1, requoted != NULL ? requoted : "");
 
     for (size_t i = 0; i < sizeof(corrections) / sizeof(*corrections) && rc == KILN_OK; i++) {
         char *corrected = NULL;
-        rc = corrections[i](sql, view->object->text, &corrected);
+        rc = corrections[i](sql, text, &corrected);
         hash = sql_hash_add(hash, corrected != NULL ? corrected : rc != KILN_OK ? "-" : "");
         sqlite3_free(corrected);
     }
+    sqlite3_free(requoted);
     if (rc != KILN_OK && !sql_view_is_left_out(rc))
         return rc;
     view->corrections = hash;

@@ -7,6 +7,7 @@
  * While the marker is the one that the session has made last, only changed views are replaced.
  */
 #include "sql/parse/sql_index_use.h"
+#include "sql/schema/sql_quotes.h"
 #include "sql/sql_schema_internal.h"
 #include "sql/sql_write_internal.h"
 
@@ -188,14 +189,17 @@ view_create(kiln_sql *sql, const struct sql_object *view)
         (!sql->owns_sqlite && sql_stored_text_check(sql, view->text) != KILN_OK))
         return KILN_INVALID;
     sqlite3_stmt *statement = NULL;
-    char *keyed = NULL;
-    kiln_status rc = sql_index_view_correct(sql, view->text, &keyed);
+    char *requoted = NULL, *keyed = NULL;
+    kiln_status rc = sql_quotes_correct(sql, view, &requoted);
+    const char *text = requoted != NULL ? requoted : view->text;
     if (rc == KILN_OK)
-        rc =
-            sql_prepare_owned(sql,
-                              sqlite3_mprintf("CREATE %sVIEW %s", sql->owns_sqlite ? "" : "TEMP ",
-                                              (keyed != NULL ? keyed : view->text) + strlen(start)),
-                              &statement);
+        rc = sql_index_view_correct(sql, text, &keyed);
+    if (rc == KILN_OK)
+        rc = sql_prepare_owned(sql,
+                               sqlite3_mprintf("CREATE %sVIEW %s", sql->owns_sqlite ? "" : "TEMP ",
+                                               (keyed != NULL ? keyed : text) + strlen(start)),
+                               &statement);
+    sqlite3_free(requoted);
     sqlite3_free(keyed);
     if (rc == KILN_OK)
         rc = sql_sqlite(sql, sql->sqlite, sqlite3_step(statement));

@@ -382,7 +382,7 @@ triggers_load(struct sql_rules *rules)
         struct sql_routine *trigger;
         if (object->type != SQL_TRIGGER || sqlite3_stricmp(object->table, rules->table->name) != 0)
             continue;
-        SQL_TRY(sql_routine_new(sql, object->name, object->text, &trigger));
+        SQL_TRY(sql_routine_of_trigger(sql, object, &trigger));
         rules->has_insert_trigger |= trigger->verb == SQL_INSERT;
         rules->has_json |= trigger->has_json;
         trigger->next = rules->triggers;

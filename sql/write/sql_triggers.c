@@ -5,6 +5,7 @@
  * Each statement of a trigger is compiled by itself.  OLD.x and NEW.x become parameters, and RAISE
  * becomes a function.  A view gets a native trigger that calls the stored one.
  */
+#include "sql/schema/sql_quotes.h"
 #include "sql/sql_write_internal.h"
 
 enum { ROWID = -1, STUB_ARGUMENTS_MAX = 126 };
@@ -74,6 +75,20 @@ sql_routine_new(kiln_sql *sql, const char *name, const char *text, struct sql_ro
             routine->body.end = at.text;
     *routine_out = routine;
     return KILN_OK;
+}
+
+kiln_status
+sql_routine_of_trigger(kiln_sql *sql, const struct sql_object *trigger,
+                       struct sql_routine **routine_out)
+{
+    char *requoted = NULL;
+    kiln_status rc = sql_quotes_correct(sql, trigger, &requoted);
+
+    if (rc == KILN_OK)
+        rc = sql_routine_new(sql, trigger->name, requoted != NULL ? requoted : trigger->text,
+                             routine_out);
+    sqlite3_free(requoted);
+    return rc;
 }
 
 static void
@@ -421,7 +436,7 @@ sql_trigger_check(kiln_sql *sql, const char *name)
         row.table->references++;
         SQL_TRY(sql_table_load(row.table));
     }
-    SQL_TRY(sql_routine_new(sql, name, trigger->text, &routine));
+    SQL_TRY(sql_routine_of_trigger(sql, trigger, &routine));
     routine->view = row.table == NULL ? trigger->table : NULL;
     SQL_TRY(program_take(routine, &row, &program));
     if (row.table == NULL && program->use_count > STUB_ARGUMENTS_MAX)
@@ -661,7 +676,7 @@ view_trigger_run(struct sql_row *row, const char *name, uint32_t value_count)
     while (routine != NULL && routine->name != object->name)
         routine = routine->next;
     if (routine == NULL) {
-        SQL_TRY(sql_routine_new(sql, object->name, object->text, &routine));
+        SQL_TRY(sql_routine_of_trigger(sql, object, &routine));
         routine->view = object->table;
         routine->next = writing->view_triggers;
         writing->view_triggers = routine;

@@ -363,6 +363,19 @@ class Backup(unittest.TestCase):
         self.assertRaises(sqlite3.IntegrityError, target.execute, "INSERT INTO t VALUES ('a')")
         target.executescript("CREATE TABLE u(n INTEGER); INSERT INTO u VALUES ('a')")
 
+    def test_views_and_triggers_keep_their_dialects(self):
+        source, copied, loaded = pair(self)[1], pair(self)[1], pair(self)[1]
+        source.executescript("""CREATE TABLE t(a); CREATE VIEW loose AS SELECT "word";
+            CREATE TRIGGER noted AFTER INSERT ON t BEGIN UPDATE t SET a = "set"; END;
+            PRAGMA sqlite_defaults = OFF; CREATE VIEW typo AS SELECT "b" FROM t""")
+        source.backup(copied)
+        loaded.executescript("PRAGMA sqlite_defaults = OFF;" + "\n".join(source.iterdump()))
+        for copy, setting in (copied, "ON"), (copied, "OFF"), (loaded, "ON"), (loaded, "OFF"):
+            copy.executescript(f"PRAGMA sqlite_defaults = {setting}; INSERT INTO t VALUES (1)")
+            self.assertEqual(copy.execute("SELECT * FROM loose, t").fetchone(), ("word", "set"))
+            with self.assertRaisesRegex(sqlite3.Error, "no such column: b"):
+                copy.execute("SELECT * FROM typo")
+
     def test_a_refusal_leaves_the_target_unchanged(self):
         target = pair(self)[1]
         target.executescript("CREATE TABLE old(a); INSERT INTO old VALUES (1)")

@@ -100,6 +100,26 @@ for db in sample imported rescued copied; do
 done
 exports_alike imported
 
+# ---- objects of 0.4.0: a table with C's types of then, and views and a trigger of both dialects,
+# which have no mark.  Only the view typo has one.
+mkdir -p dialects/rfl
+zcat "$golden/dialects1/data.kdb.gz" >dialects/data.kdb
+zcat "$golden"/dialects1/*.rfl.gz >dialects/rfl/0000000000000002.rfl
+run 0 export dialects
+cp out.txt in.txt
+run 0 import dialects_imported --create
+: >in.txt
+for db in dialects dialects_imported; do
+    for dialect in 'PRAGMA sqlite_defaults = OFF' 'PRAGMA sqlite_defaults = ON'; do
+        run 0 sql $db "$dialect; DELETE FROM log; UPDATE t SET n = n; SELECT * FROM toys, named, log"
+        prints out.txt '{"n":1,"kind":"toy","a":1,"what":"changed"}'
+        run 0 sql $db "$dialect; SELECT day, n / 2 AS half FROM t"
+        prints out.txt '{"day":"2024-03-01 00:00:00","half":3.5}'
+        run 1 sql $db "$dialect; SELECT * FROM typo"
+        says err.txt "no such column: knid"
+    done
+done
+
 # ---- a flexible table, and a document with a key that is the name of its column
 mkdir -p flexible/rfl
 zcat "$golden/flexible1/data.kdb.gz" >flexible/data.kdb

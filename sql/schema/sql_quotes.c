@@ -1,0 +1,257 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* sql/schema/sql_quotes.c -- see sql/schema/sql_quotes.h. */
+#include "sql/schema/sql_quotes.h"
+
+#include "sql/parse/sql_edits.h"
+#include "sql/parse/sql_origin.h"
+
+/* Write a quoted token with other quotes.  The blanks keep it from merging with a neighbour. */
+static char *
+requoted(struct sql_token token, char quote)
+{
+    sqlite3_str *text = sqlite3_str_new(NULL);
+
+    sqlite3_str_appendf(text, " %c", quote);
+    for (size_t i = 1; i + 1 < token.size; i++) {
+        sqlite3_str_appendchar(text, token.text[i] == quote ? 2 : 1, token.text[i]);
+        i += token.text[i] == token.text[0];
+    }
+    sqlite3_str_appendf(text, "%c ", quote);
+    return sqlite3_str_finish(text);
+}
+
+/* ---- which values are texts ------------------------------------------------------------------ */
+
+/* A shadow lacks hidden columns such as "doc.id", and fields that no sampled record has. */
+static bool
+shadow_may_lack(kiln_sql *sql, const char *definition, struct sql_token token)
+{
+    char name[SQL_NAME_BYTES];
+
+    if (!sql_token_name(token, name))
+        return false;
+    for (struct sql_token at = sql_token_at(definition); at.kind != SQL_END;
+         at = sql_token_after(at)) {
+        const struct sql_table *table = sql_table_of_token(sql, at);
+
+        if (table == NULL)
+            continue;
+        const int column = sql_column_find(table, name);
+
+        if (column >= 0 ? table->columns[column].hidden : sql_table_may_gain(table, name))
+            return true;
+    }
+    return false;
+}
+
+/* `given` is a token of the object's statement, and `fixed` is what ALTER TABLE has made of it. */
+static bool
+is_text(kiln_sql *sql, const struct sql_object *object, struct sql_token given,
+        struct sql_token fixed)
+{
+    return !object->is_strict && fixed.text[0] == '\'' &&
+           !shadow_may_lack(sql, object->text, given);
+}
+
+kiln_status
+sql_quotes_restore(kiln_sql *sql, const struct sql_object *object, const char *altered,
+                   char **text_out)
+{
+    sqlite3_str *text = sqlite3_str_new(NULL);
+    struct sql_token given = sql_token_at(object->text), fixed = sql_token_at(altered);
+    const char *done = altered;
+
+    for (; given.kind != SQL_END && fixed.kind != SQL_END;
+         given = sql_token_after(given), fixed = sql_token_after(fixed)) {
+        if (given.text[0] != '"' || fixed.text[0] != '\'' || is_text(sql, object, given, fixed))
+            continue;
+        sqlite3_str_append(text, done, (int)(fixed.text - done));
+        sqlite3_str_append(text, given.text, (int)given.size);
+        done = fixed.text + fixed.size;
+    }
+    if (done != altered)
+        sqlite3_str_appendall(text, done);
+    *text_out = sqlite3_str_finish(text);
+    return done != altered && *text_out == NULL ? sql_no_memory(sql) : KILN_OK;
+}
+
+/* When SQLite renames any column, it gives single quotes to the texts of all definitions.  With a
+ * writable schema, it skips a definition that it cannot resolve. */
+static kiln_status
+shadow_requote(kiln_sql *sql, sqlite3 *shadow)
+{
+    sqlite3_db_config(shadow, SQLITE_DBCONFIG_DEFENSIVE, 0, NULL);
+    sqlite3_db_config(shadow, SQLITE_DBCONFIG_WRITABLE_SCHEMA, 1, NULL);
+    return sql_run(sql, shadow,
+                   "CREATE TABLE kiln$quotes(a); ALTER TABLE kiln$quotes RENAME a TO b");
+}
+
+/* SQLite's version of a statement, with single quotes around each text.  NULL if it is invalid. */
+static kiln_status
+texts_resolve(kiln_sql *sql, const struct sql_object *object, char **text_out)
+{
+    static const char of_view[] = "SELECT sql FROM sqlite_master WHERE name = ?1 AND type = 'view'";
+    static const char of_other[] =
+        "SELECT sql FROM sqlite_master WHERE name = ?1 AND type IN ('index', 'trigger') "
+        "ORDER BY rowid DESC";
+    sqlite3_stmt *row = NULL;
+    sqlite3 *shadow = NULL;
+    kiln_status rc;
+
+    *text_out = NULL;
+    SQL_TRY(sql_shadow_open(sql, &shadow));
+    sqlite3_db_config(shadow, SQLITE_DBCONFIG_DQS_DML, 1, NULL);
+    sql_collations_offer(shadow, SQL_COLLATIONS_STORED);
+    SQL_TRY(sql_shadow_add_named(sql, shadow, object->text)); /* a view names itself */
+    if (object->type != SQL_VIEW)
+        SQL_TRY(sql_shadow_run(sql, shadow, object->text));
+    SQL_TRY(shadow_requote(sql, shadow));
+    SQL_TRY(sql_shadow_ask(sql, shadow, object->type == SQL_VIEW ? of_view : of_other, object->name,
+                           &row));
+    SQL_TRY(sql_sqlite(sql, shadow, sqlite3_step(row)));
+    const char *fixed = (const char *)sqlite3_column_text(row, 0);
+
+    rc = fixed != NULL ? sql_copy(sql, fixed, text_out) : sql_no_memory(sql);
+out:
+    sqlite3_finalize(row);
+    sqlite3_close(shadow);
+    if (rc == KILN_INVALID)
+        rc = sql->status = KILN_OK;
+    return rc;
+}
+
+kiln_status
+sql_quotes_of_index(kiln_sql *sql, const char *name, const char *text, char **text_out)
+{
+    const struct sql_object index = {.type = SQL_INDEX, .name = name, .text = text};
+
+    *text_out = NULL;
+    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at))
+        if (at.text[0] == '"' && shadow_may_lack(sql, text, at))
+            return KILN_OK;
+    return texts_resolve(sql, &index, text_out);
+}
+
+/* ---- the copy -------------------------------------------------------------------------------- */
+
+/* In RAISE(ABORT, "x"), SQLite always takes a text. */
+static bool
+is_ambiguous(const struct sql_node *column)
+{
+    const struct sql_node *up = column->parent;
+
+    if (column->qualifier.size > 0 || column->name.size == 0 || column->name.text[0] != '"')
+        return false;
+    return up->kind != TREE_CALL || !sql_token_is(up->name, "RAISE");
+}
+
+/* Is each ambiguous value certainly a column?  That is usual, and saves building a shadow. */
+static kiln_status
+columns_confirm(struct sql_tracer *tracer, bool *all_out)
+{
+    struct sql_origin origin;
+    kiln_status rc = KILN_OK;
+
+    *all_out = false;
+    SQL_EACH_NODE (column, tracer->sources.tree->root, TREE_BIT(TREE_COLUMN)) {
+        if (!is_ambiguous(column))
+            continue;
+        SQL_TRY(sql_origin_find(tracer, column, &origin));
+        if (origin.source == NULL)
+            goto out;
+    }
+    *all_out = true;
+out:
+    return rc;
+}
+
+/* SQLite names a view's result "x" with its quotes, and that of an inner query without them. */
+static void
+text_name_keep(struct sql_edits *edits, const struct sql_node *column)
+{
+    const struct sql_node *value = column;
+
+    while (value->parent->kind == TREE_PARENS || value->parent->kind == TREE_COLLATE)
+        value = value->parent;
+    const struct sql_node *result = value->parent;
+
+    if (result->kind != TREE_RESULT || result->name.size > 0)
+        return;
+    const struct sql_node *query = result->parent->parent->parent;
+
+    if (query->parent != NULL && query->parent->kind == TREE_OTHER) {
+        char *name = sqlite3_mprintf("%.*s", SQL_SPAN(value->span));
+
+        sql_edit_append(edits, value->span.end,
+                        name != NULL ? sqlite3_mprintf(" AS \"%w\" ", name) : NULL);
+        sqlite3_free(name);
+    } else {
+        sql_edit_append(edits, value->span.end,
+                        sqlite3_mprintf(" AS %.*s ", (int)column->name.size, column->name.text));
+    }
+}
+
+/* Both texts have the same tokens, except for their quotes. */
+struct pairing {
+    const char *given_text, *fixed_text;
+    struct sql_token given, fixed;
+};
+
+/* Move to the pair of this given token.  The tree lists the tokens almost in their order. */
+static void
+pairing_seek(struct pairing *pairing, struct sql_token token)
+{
+    if (pairing->given.text == NULL || pairing->given.text > token.text) {
+        pairing->given = sql_token_at(pairing->given_text);
+        pairing->fixed = sql_token_at(pairing->fixed_text);
+    }
+    while (pairing->given.kind != SQL_END && pairing->given.text < token.text) {
+        pairing->given = sql_token_after(pairing->given);
+        pairing->fixed = sql_token_after(pairing->fixed);
+    }
+}
+
+/* `fixed` is from texts_resolve; NULL: the statement has no text in double quotes. */
+static void
+values_edit(kiln_sql *sql, const struct sql_object *object, const struct sql_tree *tree,
+            const char *fixed, struct sql_edits *edits)
+{
+    struct pairing pairing = {tree->text, fixed != NULL ? fixed : tree->text, {0}, {0}};
+
+    SQL_EACH_NODE (column, tree->root, TREE_BIT(TREE_COLUMN)) {
+        if (!is_ambiguous(column))
+            continue;
+        pairing_seek(&pairing, column->name);
+        if (is_text(sql, object, column->name, pairing.fixed)) {
+            sql_edit_replace(edits, column->span, requoted(column->name, '\''));
+            text_name_keep(edits, column);
+        } else {
+            sql_edit_replace(edits, column->span, requoted(column->name, '`'));
+        }
+    }
+}
+
+kiln_status
+sql_quotes_correct(kiln_sql *sql, const struct sql_object *object, char **text_out)
+{
+    struct sql_edits edits = {.names_columns = true};
+    struct sql_tracer tracer = {0};
+    bool has_only_names = object->is_strict;
+    char *fixed = NULL;
+    kiln_status rc;
+
+    *text_out = NULL;
+    if (strchr(object->text, '"') == NULL)
+        return KILN_OK;
+    SQL_TRY(sql_tracer_begin(sql, object->text, &tracer));
+    if (!has_only_names)
+        SQL_TRY(columns_confirm(&tracer, &has_only_names));
+    if (!has_only_names)
+        SQL_TRY(texts_resolve(sql, object, &fixed));
+    values_edit(sql, object, tracer.sources.tree, fixed, &edits);
+out:
+    rc = sql_edits_finish(sql, &edits, tracer.sources.tree, rc, text_out);
+    sql_tracer_end(&tracer);
+    sqlite3_free(fixed);
+    return rc;
+}
