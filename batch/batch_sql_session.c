@@ -7,10 +7,12 @@
 #include "batch/batch_internal.h"
 #include "batch/batch_sql.h"
 #include "ftk/clock.h"
+#include "ftk/mem.h"
 #include "internal/kiln_frontend.h"
 #include "internal/kiln_sql_frontend.h"
 #include "protocol/partitions/partition_page.h"
 #include "protocol/resp/resp_parse.h"
+#include "sql/sql_partitions.h"
 #include "sql/sql_reuse.h"
 
 enum { DATABASE, MODE, SETTINGS, LAST_ID, WAIT_MS, TEXT, VALUES };
@@ -21,9 +23,11 @@ _Static_assert(VALUES + 1 == BATCH_SQL_REQUEST_WORDS, "the words of a request");
 struct run {
     struct batch_sql_session *session;
     const struct batch_sql_request *request;
+    struct ftk_span text;                  /* of the current statement */
     struct batch_sql_statement *statement; /* may be NULL */
     struct workspace_result answer;        /* without a statement */
     uint64_t row_count, changes;
+    uint64_t done_count; /* of the statements of a script's request */
     size_t result_bytes;
     bool sql_failed;   /* the connection has the error */
     kiln_txn *pending; /* SQL has finished it, and it is still to be committed */
@@ -56,6 +60,7 @@ batch_sql_request_read(const struct ftk_span words[BATCH_SQL_REQUEST_WORDS],
                                               .last_id = last_id,
                                               .text = words[TEXT],
                                               .values = words[VALUES]};
+    request_out->script = batch_sql_script_read(&request_out->text);
     return FTK_OK;
 }
 
@@ -149,21 +154,50 @@ is_canceled(void *context, uint64_t done, uint64_t total)
 static ftk_status
 session_connect(struct batch_sql_session *session, const struct batch_sql_request *request)
 {
+    const struct batch_sql_script *script = &request->script;
+    struct batch_sql_client client = session->client;
     kiln_sql_options options = KILN_SQL_OPTIONS_INIT;
     ftk_status rc;
 
+    client.is_session &= !script->is_given;
     options.flags = request->writes ? 0 : KILN_SQL_READONLY;
     options.wait_ms = request->wait_ms;
     options.time_ms_max = session->time_ms_max;
-    options.result_bytes_max = RESULT_BYTES_MAX;
+    options.result_bytes_max = script->is_given ? 0 : RESULT_BYTES_MAX;
     options.progress = is_canceled;
     options.progress_context = session;
     session->writes = request->writes;
-    FTK_TRY(batch_sql_connect(&session->client, options, request->settings & ~BATCH_SQL_BEGINS,
+    FTK_TRY(batch_sql_connect(&client, options, request->settings & ~BATCH_SQL_BEGINS,
                               &session->connection));
-    sqlite3_set_last_insert_rowid(kiln_sql_sqlite(session->connection->sql), request->last_id);
+    sql_counters_set(
+        session->connection->sql,
+        (struct sql_counters){script->changes, script->total_changes, request->last_id});
 out:
     return rc;
+}
+
+/* Emit the rows so far.  A page begins with a head of its own, so the client can use it at once. */
+static ftk_status
+rows_emit(struct run *run)
+{
+    struct batch_sql_session *session = run->session;
+
+    if ((run->request->script.flags & BATCH_SQL_PAGES) != 0) {
+        uint8_t mark[5] = {BATCH_SQL_PAGE_MARK};
+
+        head_write(run, FTK_OK);
+        if (session->head.failed)
+            return ftk_buffer_status(&session->head);
+        ftk_put_le32(mark + 1, (uint32_t)(session->head.size + session->rows.size));
+        session->emit(session->context, (struct ftk_span){mark, sizeof(mark)});
+        session->emit(session->context, ftk_buffer_span(&session->head));
+        ftk_buffer_clear(&session->head);
+        run->row_count = 0;
+    }
+    session->emit(session->context, ftk_buffer_span(&session->rows));
+    session->has_emitted = true;
+    ftk_buffer_clear(&session->rows);
+    return FTK_OK;
 }
 
 static ftk_status
@@ -172,11 +206,12 @@ rows_write(struct run *run)
     struct batch_sql_session *session = run->session;
     kiln_sql_statement *compiled = run->statement->compiled;
     struct resp_out out = {&session->rows, run->request->resp3};
-    const bool packs = out.resp3 && batch_sql_packs(run->request->text);
+    const struct batch_sql_script *script = &run->request->script;
+    const bool packs = out.resp3 && (script->is_given || batch_sql_packs(run->request->text));
     const kiln_datum *row;
     kiln_status status;
 
-    kiln_sql_keep_instants(compiled, false); /* KILN.SQL may have used the cached statement */
+    kiln_sql_keep_instants(compiled, packs && (script->flags & BATCH_SQL_INSTANTS) != 0);
     while ((status = batch_sql_step(compiled, &row)) == KILN_OK) {
         size_t size = session->rows.size;
 
@@ -186,9 +221,8 @@ rows_write(struct run *run)
         if (session->rows.size >= BATCH_SQL_PART_BYTES && !session->rows.failed) {
             if (run->pending != NULL && (status = pending_commit(run, FTK_OK, false)) != KILN_OK)
                 return status;
-            session->emit(session->context, ftk_buffer_span(&session->rows));
-            session->has_emitted = true;
-            ftk_buffer_clear(&session->rows);
+            if ((status = rows_emit(run)) != KILN_OK)
+                return status;
         }
     }
     run->changes += kiln_sql_changes(compiled);
@@ -202,8 +236,16 @@ sets_run(struct run *run)
     struct batch_sql_connection *connection = run->session->connection;
     kiln_sql_statement *compiled = run->statement->compiled;
     struct ftk_reader values = {.left = run->request->values};
+    struct ftk_buffer typed = {0};
     ftk_status rc;
 
+    if ((run->request->script.flags & BATCH_SQL_WORDS) != 0) {
+        FTK_TRY(batch_sql_words_type(connection->sql, run->text, values.left, &typed));
+        values.left = ftk_buffer_span(&typed);
+    }
+    if ((run->request->script.flags & BATCH_SQL_OUTERMOST) != 0)
+        FTK_TRY(
+            sql_status(run, batch_sql_outermost_prepare(connection->sql, run->statement->text)));
     for (bool is_first = true; is_first || values.left.size > 0; is_first = false) {
         FTK_TRY(batch_sql_start(connection->sql, compiled, &values));
         if (values.left.size > 0 &&
@@ -217,6 +259,7 @@ sets_run(struct run *run)
     }
     rc = sql_status(run, batch_sql_settle(connection, run->statement));
 out:
+    ftk_buffer_release(&typed);
     return rc;
 }
 
@@ -256,7 +299,7 @@ static ftk_status
 statement_run(struct run *run)
 {
     struct batch_sql_session *session = run->session;
-    ftk_status rc = batch_sql_prepare(session->connection, run->request->text, &run->statement);
+    ftk_status rc = batch_sql_prepare(session->connection, run->text, &run->statement);
     bool adds, locked = session->locks;
 
     if (rc != FTK_OK || run->statement->compiled == NULL)
@@ -272,6 +315,45 @@ statement_run(struct run *run)
     run->sql_failed = false;
     return FTK_FAIL(FTK_NOSPACE, "cannot add data, because the disks are nearly full (OOM); "
                                  "delete data or add disk space");
+}
+
+/* Such a statement has no rows and cannot commit, so another may follow it in the same request. */
+static bool
+may_precede(const struct run *run, const char *statement)
+{
+    return kiln_sql_in_transaction(run->session->connection->sql) &&
+           sql_token_is(sql_token_at(statement), "INSERT") && run->request->values.size == 0;
+}
+
+/* A script's text may have several statements.  The first that fails ends the request. */
+static ftk_status
+statements_run(struct run *run)
+{
+    const struct ftk_span all = run->request->text;
+    char *copy = NULL;
+    size_t used, next;
+    ftk_status rc;
+
+    FTK_TRY(ftk_zalloc(all.size + 1, (void **)&copy));
+    const char *at = memcpy(copy, all.bytes, all.size);
+
+    for (; may_precede(run, at); at += used, run->done_count++) {
+        (void)kiln_sql_classify(at, &used);
+        if (kiln_sql_classify(at + used, &next) == KILN_SQL_EMPTY)
+            break;
+        run->text = (struct ftk_span){all.bytes + (at - copy), used};
+        FTK_TRY(statement_run(run));
+        if (kiln_sql_column_count(run->statement->compiled) > 0)
+            FTK_TRY(FTK_FAIL(FTK_INVALID, "only the last statement of a request may have rows"));
+        batch_sql_finish(run->session->connection, run->statement, FTK_OK, 0);
+        run->statement = NULL;
+    }
+    run->text = (struct ftk_span){all.bytes + (at - copy), all.size - (size_t)(at - copy)};
+    FTK_TRY(statement_run(run));
+    run->done_count++;
+out:
+    ftk_free(copy);
+    return rc;
 }
 
 /* ---- a batch ---- */
@@ -303,7 +385,7 @@ out:
 }
 
 static void
-rows_emit(struct batch_sql_session *session)
+replies_emit(struct batch_sql_session *session)
 {
     if (session->rows.size < BATCH_SQL_PART_BYTES || session->rows.failed)
         return;
@@ -336,7 +418,7 @@ batch_take(struct run *run)
                            (struct resp_out){&session->rows, run->request->resp3});
     FTK_TRY(sql_txn_return(sql, batch.writes, rc));
     run->row_count = 1;
-    rows_emit(session);
+    replies_emit(session);
 out:
     ftk_buffer_release(&words);
     return rc;
@@ -361,8 +443,10 @@ statement_route(struct run *run)
 
     if (route == BATCH_SQL_LOCKED)
         locks_set(session, true);
+    if (route != BATCH_SQL_ANSWERED && batch_sql_request_has_batch(run->request))
+        return batch_take(run);
     if (route != BATCH_SQL_ANSWERED)
-        return batch_sql_request_has_batch(run->request) ? batch_take(run) : statement_run(run);
+        return run->request->script.is_given ? statements_run(run) : statement_run(run);
     run->row_count = run->answer.row_count;
     run->changes = run->answer.changes;
     for (; rc == FTK_OK && rows.left.size >= BATCH_SQL_PART_BYTES; session->has_emitted = true)
@@ -390,6 +474,18 @@ columns_write(struct resp_out out, const char *name, const kiln_sql_statement *c
     }
 }
 
+static void
+script_state_write(const struct run *run, const kiln_sql *sql, struct resp_out out)
+{
+    const struct batch_sql_script *script = &run->request->script;
+
+    batch_sql_number(out, "statements", (int64_t)run->done_count);
+    batch_sql_number(out, "last_changes",
+                     sql != NULL ? sql_counters_get(sql).changes : script->changes);
+    batch_sql_number(out, "total_changes",
+                     sql != NULL ? sql_counters_get(sql).total_changes : script->total_changes);
+}
+
 /* The head is the reply up to its first row. */
 static void
 head_write(const struct run *run, ftk_status status)
@@ -400,7 +496,7 @@ head_write(const struct run *run, ftk_status status)
         status == FTK_OK && run->statement != NULL ? run->statement->compiled : NULL;
     struct resp_out out = {&run->session->head, run->request->resp3};
 
-    resp_map(out, 10);
+    resp_map(out, run->request->script.is_given ? 13 : 10);
     batch_sql_number(out, "status", status);
     resp_text(out, "message");
     resp_text(out, run->sql_failed         ? kiln_sql_error(sql)
@@ -414,6 +510,8 @@ head_write(const struct run *run, ftk_status status)
     batch_sql_number(out, "settings", sql != NULL ? connection->settings : run->request->settings);
     batch_sql_number(out, "changes", (int64_t)run->changes);
     batch_sql_number(out, "last_id", sql != NULL ? kiln_sql_last_id(sql) : run->request->last_id);
+    if (run->request->script.is_given)
+        script_state_write(run, sql, out);
     if (run->answer.width > 0) {
         batch_sql_list_write(out, "columns", run->answer.width, &run->answer.columns);
         batch_sql_list_write(out, "types", run->answer.width, &run->answer.types);
@@ -438,7 +536,7 @@ kept_bytes(const struct run *run)
 ftk_status
 batch_sql_session_run(struct batch_sql_session *session, const struct batch_sql_request *request)
 {
-    struct run run = {.session = session, .request = request};
+    struct run run = {.session = session, .request = request, .text = request->text};
     const uint64_t due_ms = ftk_clock_ns() / 1000000 + session->time_ms_max;
     ftk_status rc = FTK_OK;
 

@@ -20,6 +20,7 @@
 #include "batch/batch.h"
 #include "batch/batch_sql_concurrent.h"
 #include "batch/batch_sql_connection.h"
+#include "batch/batch_sql_script.h"
 
 enum {
     BATCH_SQL_REQUEST_WORDS = 7,     /* after the command's name */
@@ -37,6 +38,7 @@ struct batch_sql_request {
     struct ftk_span text, values; /* the latter as partition_datum_put writes them */
     struct ftk_span client;       /* with `sequence`, the request id; empty: there is none */
     uint64_t sequence;
+    struct batch_sql_script script; /* `text` is without its preamble */
 };
 
 /* Parse DATABASE MODE SETTINGS LAST_ID WAIT_MS TEXT VALUES.  errors: FTK_INVALID. */

@@ -76,9 +76,10 @@ out:
 }
 
 ftk_status
-client_session_batch(kiln_client_session *session, const kiln_client_batch *batch,
+client_session_batch(kiln_client_session *session, const kiln_client_batch *batch, uint64_t due_ms,
                      kiln_reply **reply_out)
 {
+    struct client_statement statement = {.text = BATCH_SQL_OPERATIONS, .due_ms = due_ms};
     const struct ftk_span *words;
     const kiln_reply *rows;
     kiln_reply *result = NULL;
@@ -91,7 +92,7 @@ client_session_batch(kiln_client_session *session, const kiln_client_batch *batc
     FTK_TRY(FTK_NEW_ARRAY(&items, count + 1));
     for (size_t n = 0; n < count; n++)
         items[n] = (kiln_item){.type = KILN_BYTES, .data = {words[n].bytes, words[n].size}};
-    FTK_TRY(kiln_client_session_sql(session, BATCH_SQL_OPERATIONS, items, count, &result));
+    FTK_TRY(client__session_call(session, &statement, items, count, &result));
     rows = client_reply_find(result, "rows");
     if (rows == NULL || rows->count != 1) /* it has taken the text for a comment */
         FTK_TRY(FTK_FAIL(FTK_VERSION, "the leader runs kiln 0.4.0; use the kiln program of that "
@@ -99,78 +100,6 @@ client_session_batch(kiln_client_session *session, const kiln_client_batch *batc
     *result = rows->elements[0]; /* the whole tree is one allocation */
     *reply_out = result;
     result = NULL;
-out:
-    kiln_client_reply_free(result);
-    ftk_free(items);
-    return rc;
-}
-
-/* Free *items_out also after an error. */
-static ftk_status
-items_bind(const char *text, const struct client_binder *binder, kiln_item **items_out,
-           size_t *count_out)
-{
-    struct sql_token *names = NULL;
-    kiln_item *items = NULL;
-    char name[SQL_NAME_BYTES];
-    size_t count = 0;
-    ftk_status rc;
-
-    FTK_TRY(client_sql_parameters_find(text, &names, &count));
-    FTK_TRY(FTK_NEW_ARRAY(&items, count + 1));
-    for (uint32_t i = 0; i < count; i++) {
-        kiln_datum value;
-
-        sqlite3_snprintf(sizeof(name), name, "%.*s", (int)names[i].size, names[i].text);
-        FTK_TRY(binder->parameter(binder->context, i, names[i].size > 0 ? name : NULL, &value));
-        items[i].type = (kiln_type)value.type;
-        if (value.type == KILN_TEXT || value.type == KILN_BYTES)
-            items[i].data = (kiln_slice){value.data, value.size};
-        else if (value.type == KILN_DOUBLE)
-            items[i].real = value.real;
-        else
-            items[i].integer = value.integer;
-    }
-out:
-    sqlite3_free(names);
-    *items_out = items;
-    *count_out = count;
-    return rc;
-}
-
-ftk_status
-client_cursor_open(kiln_client *client, const char *text, const struct client_binder *binder,
-                   const kiln_client_call *given, kiln_client_cursor **cursor_out)
-{
-    kiln_item *items = NULL;
-    kiln_client_call options;
-    size_t count;
-    ftk_status rc;
-
-    FTK_TRY(client__options_copy(given, &options, sizeof(options)));
-    options.size = sizeof(options);
-    options.flags |= KILN_CLIENT_WRITE | CLIENT_SQL_TYPED;
-    FTK_TRY(items_bind(text, binder, &items, &count));
-    rc = kiln_client_sql_open(client, text, items, count, &options, cursor_out);
-out:
-    ftk_free(items);
-    return rc;
-}
-
-ftk_status
-client_session_run(kiln_client_session *session, const char *text,
-                   const struct client_binder *binder, kiln_reply **page_out)
-{
-    struct client_sql_page *page = NULL;
-    kiln_reply *result = NULL;
-    kiln_item *items = NULL;
-    size_t count;
-    ftk_status rc;
-
-    FTK_TRY(items_bind(text, binder, &items, &count));
-    FTK_TRY(kiln_client_session_sql(session, text, items, count, &result));
-    FTK_TRY(client_sql_page_of_result(result, (struct client_sql_page){0}, &page));
-    *page_out = &page->reply;
 out:
     kiln_client_reply_free(result);
     ftk_free(items);

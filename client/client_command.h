@@ -26,13 +26,14 @@ ftk_status client_fields_fetch(kiln_client *client, const kiln_client_call *opti
 void client_batch_add(kiln_client_batch *batch, const struct ftk_span *words, size_t count);
 /*
  * Run a batch in the open transaction of a session on a database without partitions.  It has up to
- * 16 MiB.  *reply_out is as for kiln_client_transact, or NULL after an error.
+ * 16 MiB.  *reply_out is as for kiln_client_transact, or NULL after an error.  `due_ms` is as in
+ * struct client_statement.
  *
  * A batch that fails may have changed the transaction, so roll back, at least to a savepoint.  The
  * errors are those of kiln_client_session_sql, and FTK_VERSION if the leader runs 0.4.0.
  */
 ftk_status client_session_batch(kiln_client_session *session, const kiln_client_batch *batch,
-                                kiln_reply **reply_out);
+                                uint64_t due_ms, kiln_reply **reply_out);
 
 /* Add the internal operation SQLSCHEMA (docs/reference/wire.md).  Only client_schema_send runs that
  * batch. */
@@ -41,20 +42,5 @@ void client_batch_sql_schema(kiln_client_batch *batch, const char *action,
 /* Run a batch as one schema change.  Free *reply_out also after an error. */
 ftk_status client_schema_send(kiln_client *client, const kiln_client_batch *batch,
                               const kiln_client_call *options, kiln_reply **reply_out);
-
-/* Supplies the parameters of a statement.  They are numbered from 0, and `name` may be NULL.  They
- * are requested in order, and their bytes must last until the cursor is open. */
-struct client_binder {
-    ftk_status (*parameter)(void *context, uint32_t number, const char *name, kiln_datum *out);
-    void *context;
-};
-
-/* As kiln_client_sql_open with KILN_CLIENT_WRITE and CLIENT_SQL_TYPED. */
-ftk_status client_cursor_open(kiln_client *client, const char *text,
-                              const struct client_binder *binder, const kiln_client_call *options,
-                              kiln_client_cursor **cursor_out);
-/* As kiln_client_session_sql, but *page_out is a typed page. */
-ftk_status client_session_run(kiln_client_session *session, const char *text,
-                              const struct client_binder *binder, kiln_reply **page_out);
 
 #endif

@@ -393,8 +393,6 @@ line_send(struct client_exchange *exchange, struct client_job *job)
 
     FTK_ASSERT(job->route.count == 0 && connection->greetings == 0 && job->message.size > 0);
     job->is_bound = true;
-    if (job->line->lacks_ids && job->part.writes)
-        job->route.kind = ROUTE_BARE_WRITE;
     job->route.attempts[job->route.count++] =
         (struct route_attempt){connection->node, false, job->route.start_ms};
     connection->message = job->message;

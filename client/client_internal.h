@@ -280,7 +280,6 @@ ftk_status client__batch_words(const kiln_client_batch *batch, const struct ftk_
 struct client_line {
     struct client_connection *connection; /* detached; close it after a job has failed */
     struct ftk_spin_poll *spin;           /* if it is set, a wait spins first */
-    bool lacks_ids;                       /* its node takes no request id for a session */
     uint64_t active_ms;                   /* when bytes of a request or its reply last moved */
 };
 

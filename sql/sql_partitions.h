@@ -233,6 +233,9 @@ void sql_counters_set(kiln_sql *sql, struct sql_counters counters);
 
 /* errors: KILN_CONSTRAINT (a deferred foreign key is violated); the transaction stays usable. */
 kiln_status sql_deferred_check(kiln_sql *sql);
+/* If the statement sets PRAGMA foreign_keys, do that check, and change the setting also inside
+ * BEGIN.  Any other statement is ignored. */
+kiln_status sql_references_switch(kiln_sql *sql, const char *statement);
 
 /* What decides the partition of a table's rows.  At most one field is set. */
 struct sql_placement {

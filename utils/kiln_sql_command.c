@@ -3,18 +3,21 @@
  * utils/kiln_sql_command.c -- kiln sql.
  *
  * Like any command, it is one transaction, or one savepoint of the shell's transaction.  BEGIN,
- * COMMIT and ROLLBACK in its text therefore act on a savepoint.  In kilnd the SQL is untrusted.
+ * COMMIT and ROLLBACK in its text therefore act on a savepoint.  With an address, the statements
+ * run in a client's session (cluster/kiln_cluster_sql.h), and the script may be repeated.
  *
  * Standard input is read through a *window*.  A script that fits in the first one is checked for
- * writes in advance.  A longer one is taken to write, and runs while it is read.
+ * writes in advance.  A longer one is taken to write.  On a directory it runs while it is read.
  */
 #include <assert.h>
 #include <errno.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "batch/batch_sql.h"
 #include "batch/batch_sql_concurrent.h"
 #include "ftk/mem.h"
+#include "ftk/temp_file.h"
 #include "ftk/text_decode.h"
 #include "internal/kiln_sql_frontend.h"
 #include "sql/sql_base.h"
@@ -23,12 +26,14 @@
 #include "sql/sql_words.h"
 #include "utils/base/kiln_address.h"
 #include "utils/base/kiln_sql_options.h"
+#include "utils/cluster/kiln_cluster_sql.h"
 #include "utils/cluster/kiln_link.h"
 #include "utils/formats/kiln_columnar.h"
-#include "utils/mirror/kiln_mirror.h"
 
 enum {
     FLUSH_BYTES = 64 << 10,
+    HELD_BYTES_MAX = 16 << 20,   /* of output that waits for a commit */
+    GROUP_BYTES_MAX = 256 << 10, /* of statements that travel together */
     PRAGMA_VALUE_BYTES_MAX = 20,
     WINDOW_BYTES = 16 << 20,
     SERVED_WINDOW_BYTES = 1 << 20,
@@ -39,14 +44,25 @@ enum {
 
 struct script {
     const struct utils_call *call;
-    const char *text;    /* the statements that have not run */
-    bool continues;      /* standard input has more of them */
-    json_t *parameters;  /* an array, an object, or NULL: the arguments are the values */
-    size_t taken;        /* positional values */
-    size_t taken_before; /* by earlier statements */
-    bool holds_output;   /* a mirror's transaction may run again, so it prints after its commit */
+    FILE *stream;       /* standard input, or its copy */
+    const char *text;   /* the statements that have not run */
+    bool continues;     /* the stream has more of them */
+    size_t number;      /* of the current statement, from 1 */
+    json_t *parameters; /* an array, an object, or NULL: the arguments are the values */
+    size_t taken;       /* positional values */
+
+    /* With an address. */
+    struct utils_cluster_sql *cluster;
+    struct client_statement statement;
+    struct ftk_buffer statement_text;
+    bool has_columns;  /* the statement has had a page */
+    bool holds_output; /* the script may run again, so it prints after its commit */
+    bool has_printed;
+
+    /* With a directory. */
     kiln_sql *sql;
     kiln_txn *txn;
+
     bool in_block;
     bool saves; /* the script has set a savepoint outside BEGIN */
     struct utils_output output;
@@ -92,7 +108,7 @@ has_words(const struct script *script)
     return script->parameters == NULL && script->taken < positional_count(script);
 }
 
-/* Give the statement's VALUE arguments their types. */
+/* Give the statement's VALUE arguments their types.  A client's session does that itself. */
 static ftk_status
 words_type(struct script *script, kiln_slice text)
 {
@@ -110,17 +126,18 @@ words_type(struct script *script, kiln_slice text)
         ftk_buffer_add(&script->words, &datum, sizeof(datum));
     }
     FTK_TRY(ftk_buffer_status(&script->words));
-    kiln_datum *words = (void *)script->words.bytes;
+    kiln_datum *words = (kiln_datum *)(void *)script->words.bytes + script->taken;
 
-    rc = sql_status(
-        script, sql_words_type(script->sql, text, words + script->taken, count - script->taken));
+    if (script->cluster == NULL)
+        rc = sql_status(script, sql_words_type(script->sql, text, words, count - script->taken));
 out:
     return rc;
 }
 
 static ftk_status
-parameter_take(struct script *script, const char *name, kiln_datum *datum_out)
+parameter_take(void *context, const char *name, kiln_datum *datum_out)
 {
+    struct script *script = context;
     const json_t *value;
 
     if (json_is_object(script->parameters)) {
@@ -200,8 +217,9 @@ out_flush(struct script *script)
 {
     ftk_status rc = ftk_buffer_status(&script->out);
 
-    if (script->holds_output)
+    if (script->holds_output && script->out.size < HELD_BYTES_MAX)
         return rc;
+    script->has_printed |= script->out.size > 0;
     if (rc == FTK_OK && script->out.size > 0 &&
         fwrite(script->out.bytes, 1, script->out.size, stdout) != script->out.size)
         rc = FTK_FAIL(FTK_IO, "standard output: %s", strerror(errno));
@@ -213,19 +231,18 @@ out_flush(struct script *script)
 static ftk_status
 rows_begin(struct script *script, const char *const *types)
 {
-    kiln_txn *mirrored = NULL;
     ftk_status rc;
 
     if (script->output.form != UTILS_FORM_COLUMNAR)
         return utils_output_begin(&script->output, &script->out);
     if (script->result != NULL)
         return FTK_FAIL(FTK_INVALID, "a file holds the rows of only one statement");
-    rc = utils_columnar_begin(&script->output, types, &script->result);
-    if (rc == FTK_OK && script->call->mirror != NULL)
-        rc = kiln_txn_begin(script->call->mirror->db, KILN_READ, &mirrored);
-    if (rc == FTK_OK)
-        rc = arrow_out_recall(script->result, mirrored ? mirrored : script->txn, script->text);
-    kiln_txn_abort(mirrored);
+    FTK_TRY(utils_columnar_begin(&script->output, types, &script->result));
+    if (script->cluster != NULL)
+        rc = utils_cluster_sql_recall(script->cluster, script->result, script->text);
+    else
+        rc = arrow_out_recall(script->result, script->txn, script->text);
+out:
     return rc;
 }
 
@@ -280,81 +297,95 @@ out:
     return rc;
 }
 
-/* ---- a partitioned database ---- */
+/* ---- a statement on a cluster ---- */
 
 static ftk_status
-mirror_parameter(void *context, uint32_t number, const char *name, kiln_datum *datum_out)
+page_print(void *context, const struct client_sql_page *page)
 {
     struct script *script = context;
-
-    if (number == 0)
-        script->taken = script->taken_before;
-    return parameter_take(script, name, datum_out);
-}
-
-static ftk_status
-mirror_column(void *context, const char *name)
-{
-    struct script *script = context;
-
-    return utils_output_name(&script->output, name);
-}
-
-static ftk_status
-mirror_row(void *context, const kiln_datum *row, const char *const *types, size_t count)
-{
-    return row == NULL ? rows_begin(context, types) : row_print(context, row, types, count);
-}
-
-/* The mirror has the schema of the partitions. */
-static ftk_status
-mirror_words_type(struct script *script, kiln_slice text)
-{
-    const kiln_sql_options options = utils_sql_options();
+    const char **types = NULL;
     ftk_status rc;
 
-    FTK_TRY(sql_status(script, kiln_sql_open(script->call->mirror->db, &options, &script->sql)));
-    rc = words_type(script, text);
+    if (page->width == 0)
+        return FTK_OK;
+    FTK_TRY(FTK_NEW_ARRAY(&types, page->width));
+    for (size_t i = 0; i < page->width; i++) {
+        types[i] = page->types != NULL && page->types[i].size > 0 ? page->types[i].data : NULL;
+        if (!script->has_columns)
+            FTK_TRY(utils_output_name(&script->output, page->names[i].data));
+    }
+    if (!script->has_columns)
+        FTK_TRY(rows_begin(script, types));
+    script->has_columns = true;
+    for (size_t i = 0; i < page->row_count; i++)
+        FTK_TRY(row_print(script, page->values + i * page->width, types, page->width));
+    script->statement.due_ms = utils_cluster_sql_advance(script->cluster);
 out:
-    kiln_sql_close(script->sql);
-    script->sql = NULL;
+    ftk_free((void *)types);
     return rc;
 }
 
 static ftk_status
-mirror_statement_run(struct script *script, kiln_slice text)
+cluster_run(struct script *script, kiln_slice text)
 {
-    const struct utils_rows rows = {mirror_parameter, mirror_column, mirror_row, script};
+    struct client_statement *statement = &script->statement;
     ftk_status rc;
 
-    script->taken_before = script->taken;
-    utils_output_forget(&script->output);
+    ftk_buffer_clear(&script->statement_text);
+    ftk_buffer_add(&script->statement_text, text.data, text.size);
+    ftk_buffer_u8(&script->statement_text, 0);
+    *statement = (struct client_statement){.text = (const char *)script->statement_text.bytes,
+                                           .parameter = parameter_take,
+                                           .take = page_print,
+                                           .context = script};
     if (has_words(script))
-        FTK_TRY(mirror_words_type(script, text));
-    FTK_TRY(utils_mirror_sql(script->call->mirror, text, &rows));
-    FTK_TRY(utils_output_end(&script->output, &script->out));
+        statement->flags |= BATCH_SQL_WORDS;
+    if (script->output.form == UTILS_FORM_COLUMNAR)
+        statement->flags |= BATCH_SQL_INSTANTS;
+    if (!script->in_block && !script->saves)
+        statement->flags |= BATCH_SQL_OUTERMOST;
+    script->has_columns = false;
+    utils_output_forget(&script->output);
+    FTK_TRY(ftk_buffer_status(&script->statement_text));
+    FTK_TRY(words_type(script, text));
+    rc = utils_cluster_sql_run(script->cluster, statement);
+    if (statement->done_count > 0) /* the last statement that has begun */
+        script->number += statement->done_count - (rc == FTK_OK);
+    FTK_TRY(rc);
+    if (script->has_columns)
+        FTK_TRY(utils_output_end(&script->output, &script->out));
     rc = out_flush(script);
 out:
     return rc;
 }
 
-static ftk_status
-mirror_exec(struct script *script, const char *text)
+/* Is it a complete INSERT without parameters and without rows? */
+static bool
+is_plain_insert(const char *text, size_t size)
 {
-    ftk_status rc = FTK_OK;
+    struct sql_token at = sql_token_at(text);
 
-    for (size_t used; rc == FTK_OK && kiln_sql_classify(text, &used) != KILN_SQL_EMPTY;
-         text += used)
-        rc = mirror_statement_run(script, (kiln_slice){text, used});
-    return rc;
+    if (!sql_token_is(at, "INSERT") || text[size] == 0)
+        return false;
+    for (; at.kind != SQL_END && at.text < text + size; at = sql_token_after(at))
+        if (strchr("?:@$#", at.text[0]) != NULL || sql_token_is(at, "RETURNING"))
+            return false;
+    return true;
 }
 
-static int
-mirror_fail(const struct script *script, ftk_status status, const char *what)
+/* The size of the statements that travel with the next one, which has `size` bytes.  A dump would
+ * otherwise hold the writer lock for a round trip per row. */
+static size_t
+group_size(const struct script *script, size_t size)
 {
-    if (script->call->mirror != NULL && script->call->mirror->repeats)
-        return UTILS_UNFINISHED;
-    return utils_fail(script->call, status, what);
+    if (script->cluster == NULL || !client_session_takes_many(script->cluster->session) ||
+        !is_plain_insert(script->text, size))
+        return size;
+    for (size_t next;; size += next) {
+        (void)kiln_sql_classify(script->text + size, &next);
+        if (size + next > GROUP_BYTES_MAX || !is_plain_insert(script->text + size, next))
+            return size;
+    }
 }
 
 /* ---- standard input ---- */
@@ -376,13 +407,38 @@ input_read(struct script *script)
     script->input.size = kept;
     if ((to = ftk_buffer_reserve(&script->input, wanted + 1)) == NULL)
         return FTK_FAIL(FTK_NOMEM, "out of memory for the SQL");
-    size = fread(to, 1, wanted, stdin);
+    size = fread(to, 1, wanted, script->stream);
     to[size] = 0;
     script->text = (const char *)script->input.bytes;
     script->continues = size == wanted;
     if (memchr(to, 0, size) != NULL)
         return FTK_FAIL(FTK_INVALID, "standard input contains a zero byte; SQL must be UTF-8");
-    return ferror(stdin) ? FTK_FAIL(FTK_IO, "standard input: %s", strerror(errno)) : FTK_OK;
+    if (ferror(script->stream))
+        return FTK_FAIL(FTK_IO, "standard input: %s", strerror(errno));
+    return FTK_OK;
+}
+
+/* Copy the whole script to a temporary file.  It can then be read again, and a slow pipe does not
+ * keep the writer lock. */
+static ftk_status
+input_spool(struct script *script, bool encrypts)
+{
+    char piece[FLUSH_BYTES];
+    FILE *spool;
+    ftk_status rc = ftk_temp_stream_open(NULL, encrypts, &spool);
+
+    if (rc != FTK_OK)
+        return rc;
+    script->stream = spool;
+    (void)fputs(script->text, spool);
+    for (size_t size; !ferror(spool) && (size = fread(piece, 1, sizeof(piece), stdin)) > 0;)
+        (void)fwrite(piece, 1, size, spool);
+    if (ferror(stdin))
+        return FTK_FAIL(FTK_IO, "standard input: %s", strerror(errno));
+    if (ferror(spool) || fflush(spool) != 0)
+        return FTK_FAIL(FTK_IO, "cannot write a temporary file in %s: %s", ftk_temp_dir(),
+                        strerror(errno));
+    return FTK_OK;
 }
 
 /* As kiln_sql_classify, for the next statement.  One that reaches the window's end may continue. */
@@ -414,25 +470,31 @@ begins_by_creating(const char *text)
 /* ---- statements ---- */
 
 static ftk_status
+control_run(struct script *script, const char *text)
+{
+    if (script->cluster != NULL)
+        return cluster_run(script, (kiln_slice){text, strlen(text)});
+    return sql_status(script, kiln_sql_exec(script->sql, text));
+}
+
+static ftk_status
 block_run(struct script *script, kiln_sql_kind kind)
 {
-    const char *text = kind == KILN_SQL_BEGIN    ? "SAVEPOINT " BLOCK
-                       : kind == KILN_SQL_COMMIT ? "RELEASE " BLOCK
-                                                 : "ROLLBACK TO " BLOCK "; RELEASE " BLOCK;
+    ftk_status rc;
 
     if (script->in_block == (kind == KILN_SQL_BEGIN))
         return FTK_FAIL(FTK_STATE, "%s",
                         script->in_block ? "BEGIN cannot be nested; use SAVEPOINT"
                                          : "there is no BEGIN before this statement");
+    if (kind == KILN_SQL_ROLLBACK)
+        FTK_TRY(control_run(script, "ROLLBACK TO " BLOCK));
     script->in_block = !script->in_block;
-    if (script->call->mirror != NULL)
-        return mirror_exec(script, text);
-    kiln_status status = kiln_sql_exec(script->sql, text);
-    bool ends = !script->in_block && !script->saves;
-
-    if (status == KILN_OK && ends) /* as a commit does, this checks the deferred foreign keys */
-        status = kiln_sql_use(script->sql, script->txn);
-    return sql_status(script, status);
+    FTK_TRY(control_run(script, script->in_block ? "SAVEPOINT " BLOCK : "RELEASE " BLOCK));
+    /* As a commit does, this checks the deferred foreign keys. */
+    if (script->cluster == NULL && !script->in_block && !script->saves)
+        rc = sql_status(script, kiln_sql_use(script->sql, script->txn));
+out:
+    return rc;
 }
 
 static ftk_status
@@ -443,12 +505,11 @@ statement_run(struct script *script, kiln_sql_kind kind, const char *text, size_
 
     if (kind == KILN_SQL_EMPTY)
         return FTK_OK;
-    if (kind != KILN_SQL_READS && kind != KILN_SQL_WRITES &&
-        (script->call->mirror == NULL || script->holds_output))
+    if (kind != KILN_SQL_READS && kind != KILN_SQL_WRITES)
         return block_run(script, kind);
-    if (script->call->mirror != NULL)
-        return mirror_statement_run(script, (kiln_slice){text, size});
     script->saves |= !script->in_block && sql_token_is(sql_token_at(text), "SAVEPOINT");
+    if (script->cluster != NULL)
+        return cluster_run(script, (kiln_slice){text, size});
     FTK_TRY(utils_interrupt_status());
     FTK_TRY(sql_status(script, kiln_sql_prepare(script->sql, text, size, NULL, &statement)));
     FTK_TRY(words_type(script, (kiln_slice){text, size}));
@@ -460,21 +521,46 @@ out:
     return rc;
 }
 
+static bool
+will_repeat(const struct script *script)
+{
+    return script->cluster != NULL && script->cluster->may_repeat && !script->has_printed;
+}
+
+/* Held output is printed first, as a directory has printed it by now. */
+static int
+statement_fail(struct script *script, ftk_status status)
+{
+    const struct ftk_error cause = *ftk_error_last();
+    char what[40];
+
+    if (will_repeat(script))
+        return UTILS_UNFINISHED;
+    if (script->holds_output && !script->cluster->is_lost) {
+        script->holds_output = false;
+        (void)out_flush(script);
+        ftk_error_set(&cause);
+    }
+    if (script->cluster != NULL && script->cluster->is_lost)
+        return utils_fail(script->call, status, script->call->arguments[0]);
+    snprintf(what, sizeof(what), "statement %zu", script->number);
+    return utils_fail(script->call, status, what);
+}
+
 static int
 statements_run(struct script *script)
 {
-    for (size_t number = 0, used; *script->text != 0; script->text += used) {
+    for (size_t used; *script->text != 0; script->text += used) {
         kiln_sql_kind kind;
         ftk_status rc = statement_find(script, &kind, &used);
-        char what[40];
 
-        number += strncmp(script->text, REPEATED, strlen(REPEATED)) != 0;
-        if (rc == FTK_OK)
+        script->number += strncmp(script->text, REPEATED, strlen(REPEATED)) != 0;
+        if (rc == FTK_OK) {
+            used = group_size(script, used);
             rc = statement_run(script, kind, script->text, used);
-        if (rc == FTK_OK)
-            continue;
-        snprintf(what, sizeof(what), "statement %zu", number);
-        return mirror_fail(script, rc, what);
+        }
+        if (rc != FTK_OK)
+            return statement_fail(script, rc);
     }
     if (script->in_block)
         return utils_complain(script->call, "BEGIN has no COMMIT; nothing was changed");
@@ -490,22 +576,7 @@ statements_run(struct script *script)
     return UTILS_OK;
 }
 
-static int
-mirror_write(struct script *script)
-{
-    ftk_status rc = utils_mirror_sql_begin(script->call->mirror);
-    int result;
-
-    script->holds_output = true;
-    if (rc == FTK_OK && (result = statements_run(script)) != UTILS_OK)
-        return result;
-    if (rc == FTK_OK)
-        rc = mirror_exec(script, "COMMIT");
-    script->holds_output = false;
-    if (rc == FTK_OK && (rc = out_flush(script)) == FTK_OK && fflush(stdout) != 0)
-        rc = FTK_FAIL(FTK_IO, "standard output: %s", strerror(errno));
-    return rc == FTK_OK ? UTILS_OK : mirror_fail(script, rc, script->call->arguments[0]);
-}
+/* ---- a script on a directory ---- */
 
 /* A writable shell keeps one SQL session, and with it the temporary tables. */
 static int
@@ -536,15 +607,20 @@ session_run(struct script *script, const struct utils_session *session)
     return result;
 }
 
-/* A VACUUM cannot run in a transaction, so it must be the only statement. */
 static bool
-is_lone_vacuum(const struct script *script)
+is_single(const struct script *script)
 {
     size_t used;
 
     (void)kiln_sql_classify(script->text, &used);
-    return !script->continues && sql_token_is(sql_token_at(script->text), "VACUUM") &&
-           kiln_sql_classify(script->text + used, &used) == KILN_SQL_EMPTY;
+    return !script->continues && kiln_sql_classify(script->text + used, &used) == KILN_SQL_EMPTY;
+}
+
+/* A VACUUM cannot run in a transaction, so it must be the only statement. */
+static bool
+is_lone_vacuum(const struct script *script)
+{
+    return sql_token_is(sql_token_at(script->text), "VACUUM") && is_single(script);
 }
 
 /* Definitions with IF succeed in a reader if they have nothing to do. */
@@ -586,7 +662,62 @@ local_run(struct script *script, bool writes)
     return utils_end(script->call, &session, session_run(script, &session));
 }
 
-/* ---- on a node ---- */
+/* ---- a script on a cluster ---- */
+
+static int
+attempt_run(struct script *script, const char *text)
+{
+    ftk_status rc;
+    int result;
+
+    script->text = text;
+    script->number = script->taken = 0;
+    script->in_block = script->saves = false;
+    script->holds_output = script->cluster->writes;
+    arrow_out_release(script->result);
+    script->result = NULL;
+    ftk_buffer_clear(&script->out);
+    if (script->stream != stdin) {
+        rewind(script->stream);
+        script->text = "";
+        if ((rc = input_read(script)) != FTK_OK)
+            return statement_fail(script, rc);
+    }
+    if ((result = statements_run(script)) != UTILS_OK)
+        return result;
+    if ((rc = utils_cluster_sql_commit(script->cluster)) != FTK_OK)
+        return statement_fail(script, rc);
+    script->holds_output = false;
+    if (out_flush(script) != FTK_OK || fflush(stdout) != 0)
+        return utils_complain(script->call,
+                              "the change was applied, but its result is lost: standard output: %s",
+                              strerror(errno));
+    return UTILS_OK;
+}
+
+/* A script runs again after a conflict or the loss of its leader, unless it has printed. */
+static int
+attempts_run(struct script *script, bool writes)
+{
+    struct utils_cluster_sql cluster = {script->call, writes, .is_single = is_single(script)};
+    const char *text = script->text;
+    int result = utils_cluster_sql_open(&cluster);
+
+    if (result == UTILS_OK && script->continues) {
+        if (input_spool(script, utils_link_is_encrypted(cluster.link)) != FTK_OK)
+            result = utils_complain(script->call, "%s", ftk_error_last()->text);
+        (void)utils_cluster_sql_advance(&cluster);
+    }
+    script->cluster = &cluster;
+    if (result == UTILS_OK)
+        while ((result = attempt_run(script, text)) != UTILS_OK && will_repeat(script))
+            utils_cluster_sql_rewind(&cluster);
+    script->cluster = NULL;
+    utils_cluster_sql_close(&cluster);
+    return result;
+}
+
+/* ---- in a transaction of a shell that a node serves ---- */
 
 /* A node opens a session for each command, and the leader may change.  So the shell keeps the last
  * statement of a text that sets each of these pragmas. */
@@ -635,9 +766,8 @@ script_spool(const struct utils_call *call, void *start, FILE *spool, bool encry
     return ferror(stdin) ? utils_complain(call, "standard input: %s", strerror(errno)) : UTILS_OK;
 }
 
-/* A short text travels as an argument, which nodes of every release accept. */
 static int
-remote_run(const struct script *script, bool writes)
+served_run(const struct script *script, bool writes)
 {
     struct utils_call call = *script->call;
     struct utils_shell *shell = call.shell;
@@ -662,10 +792,22 @@ remote_run(const struct script *script, bool writes)
         call.argument_count += call.argument_count == 1;
         result = utils_link_run(&call);
     }
-    if (result == UTILS_OK && shell != NULL)
-        pragmas_note(shell, script->text);
     ftk_buffer_release(&text);
     ftk_buffer_release(&arguments);
+    return result;
+}
+
+static int
+remote_run(struct script *script, bool writes)
+{
+    struct utils_shell *shell = script->call->shell;
+    const char *text = script->continues ? "" : script->text;
+    const bool is_served = shell != NULL && utils_link_txn(shell->link) != CLIENT_LINK_IDLE &&
+                           !(is_single(script) && batch_sql_setting_of(text) != 0);
+    const int result = is_served ? served_run(script, writes) : attempts_run(script, writes);
+
+    if (result == UTILS_OK && shell != NULL)
+        pragmas_note(shell, text);
     return result;
 }
 
@@ -711,7 +853,7 @@ int
 utils_sql(const struct utils_call *call)
 {
     struct utils_call own = *call;
-    struct script script = {.call = &own};
+    struct script script = {.call = &own, .stream = stdin};
     bool remote =
         call->shell != NULL ? call->shell->link != NULL : utils_is_url(call->arguments[0]);
     int result = options_take(&script);
@@ -721,22 +863,22 @@ utils_sql(const struct utils_call *call)
     if (result == UTILS_OK) {
         bool read_only = utils_given(call, UTILS_READ_ONLY);
         bool writes = kiln_sql_text_writes(script.text) || utils_given(call, UTILS_CREATE) ||
-                      (script.continues && !read_only) ||
-                      (!remote && call->mirror == NULL && is_lone_vacuum(&script));
+                      (script.continues && !read_only) || (!remote && is_lone_vacuum(&script));
 
         if (call->argument_count == 1 && begins_by_creating(script.text))
             own.values[UTILS_CREATE] = "";
         if (writes && read_only)
             result = utils_complain(call, "the SQL would write, but access is read-only");
-        else if (call->mirror != NULL)
-            result = writes ? mirror_write(&script) : statements_run(&script);
         else
             result = remote ? remote_run(&script, writes) : local_run(&script, writes);
     }
     if (result == UTILS_OK && script.result != NULL &&
         utils_columnar_print(script.result) != FTK_OK)
         result = utils_complain(call, "%s", ftk_error_last()->text);
+    if (script.stream != stdin)
+        (void)fclose(script.stream);
     arrow_out_release(script.result);
+    ftk_buffer_release(&script.statement_text);
     ftk_buffer_release(&script.words);
     json_decref(script.parameters);
     utils_output_release(&script.output);

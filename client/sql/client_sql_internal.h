@@ -8,7 +8,7 @@
 
 #include "batch/batch_sql.h"
 #include "client/client_stream.h"
-#include "client/sql/client_sql_page.h"
+#include "client/sql/client_sql_script.h"
 #include "protocol/partitions/partition_schema.h"
 #include "sql/parse/sql_tree.h"
 #include "sql/sql_partitions.h"
@@ -227,11 +227,28 @@ int client_sql_bind(sqlite3_stmt *statement, struct ftk_span values);
 struct client_sql_session;
 /* Close *session_out also after an error. */
 ftk_status client_sql_session_open(bool may_write, struct client_sql_session **session_out);
-/* As kiln_client_session_sql.  `values` are as partition_datum_put writes them. */
+/* One call of a session.  All is borrowed. */
+struct client_sql_request {
+    const char *text;       /* a script's begins with its preamble */
+    struct ftk_span values; /* as partition_datum_put writes them */
+    /* Receives the results that precede the reply, if the preamble asks for pages. */
+    ftk_status (*page_take)(void *context, const kiln_reply *result);
+    void *context;
+};
+/* As kiln_client_session_sql. */
 ftk_status client_sql_session_run(struct client_sql_session *session, struct client_call *call,
-                                  const char *text, struct ftk_span values, kiln_reply **reply_out);
+                                  const struct client_sql_request *request, kiln_reply **reply_out);
+struct client_session_state client_sql_session_state(const struct client_sql_session *session);
+void client_sql_session_restore(struct client_sql_session *session,
+                                struct client_session_state state);
 void client_sql_session_rollback(struct client_sql_session *session);
 void client_sql_session_close(struct client_sql_session *session); /* NULL is fine */
+
+/* ---- client_sql_session.c ---- */
+
+/* client_session_run, once the parameters are bound.  Free *reply_out also after an error. */
+ftk_status client__session_call(kiln_client_session *session, struct client_statement *statement,
+                                const kiln_item *parameters, size_t count, kiln_reply **reply_out);
 
 /* ---- client_sql_tables.c ---- */
 

@@ -10,6 +10,7 @@
  * either returns it, or ensures that the commit never happens.  A statement outside a transaction
  * then runs again, with a new id.
  */
+#include <inttypes.h>
 #include <poll.h>
 #include <sys/socket.h>
 
@@ -28,16 +29,12 @@ enum {
     RESTARTS_MAX = 20,    /* attempts whose running time does not count toward the timeout */
     RETRY_NS = 10000000,
     VALUES_BYTES_MAX = 16 << 20,
-    WORDS_BYTES_MAX =
-        2000 << 10,        /* of the text and the values in hexadecimal; 2 MiB less the rest */
-    PIECE_BYTES = 1 << 20, /* of input */
+    WORDS_BYTES_MAX = 2000 << 10, /* of the text and the values; 2 MiB less the rest */
+    PIECE_BYTES = 1 << 20,        /* of input */
     OUTPUT_BYTES_MAX = 1 << 30,
     NUMBER_BYTES = 24,
     KEPT_BYTES_MAX = 16 << 10, /* of a buffer, between calls */
 };
-
-/* The forms of a request.  A node refuses one that it lacks with ERR, and then gets the next. */
-enum form { FORM_WITH_ID, FORM_0_3, FORM_0_2 };
 
 struct kiln_client_session {
     kiln_client *client;
@@ -48,20 +45,27 @@ struct kiln_client_session {
     bool by_savepoint; /* SAVEPOINT began the transaction, so RELEASE may commit it */
     bool has_lock;     /* the transaction writes, so other writers wait for its round trips */
     bool is_concurrent;
-    bool may_defer;  /* a node of this release has accepted a transaction that may write */
+    bool may_defer;  /* the node has accepted a transaction that may write */
     bool owes_begin; /* the program's BEGIN travels with its next statement, to save a round trip */
     struct ftk_spin_poll spin;
-    enum form form; /* of the line's node */
     uint32_t wait_ms;
-    int64_t settings, last_id;
+    struct client_session_state state;
+
+    /* See client_sql_script.h. */
+    bool is_script, is_stale;
+    bool takes_many;
+    uint32_t partition; /* the only one that it reads, or PARTITION_NONE */
 
     /* The current call. */
     const char *text;
+    struct client_statement *statement; /* NULL: it is a public call */
     struct client_call call;
     struct ftk_buffer values, message;
-    bool uses_input;      /* the values are too large for a word, and are sent ahead */
-    bool writes, commits; /* it may */
-    bool needs_barrier;   /* it begins a transaction that reads without the writer lock */
+    struct ftk_buffer script; /* the text with its preamble */
+    bool has_paged;           /* the caller has had rows, so the statement must not run again */
+    bool uses_input;          /* the values are too large for a word, and are sent ahead */
+    bool writes, commits;     /* it may */
+    bool needs_barrier;       /* it begins a transaction that reads without the writer lock */
     unsigned attempts;
 
     /* Its current attempt. */
@@ -85,6 +89,69 @@ reply_set(kiln_client_session *session, kiln_reply *reply)
     session->reply = reply;
 }
 
+static uint64_t
+due_ms_of(const kiln_client_session *session)
+{
+    const struct client_statement *statement = session->statement;
+
+    return statement != NULL && statement->due_ms != 0 ? statement->due_ms : UINT64_MAX;
+}
+
+/* From now on, the call may wait for `wait_ms`, but not past the time at which it is due. */
+static void
+deadline_renew(kiln_client_session *session, uint64_t wait_ms)
+{
+    const uint64_t deadline_ms = client__now_ms() + wait_ms, due_ms = due_ms_of(session);
+
+    session->call.deadline_ms = deadline_ms < due_ms ? deadline_ms : due_ms;
+}
+
+/* ---- pages ---- */
+
+static ftk_status
+page_take(void *context, const kiln_reply *result)
+{
+    kiln_client_session *session = context;
+    const struct client_statement *statement = session->statement;
+    struct client_sql_page *page = NULL;
+    ftk_status rc;
+
+    if (statement == NULL || statement->take == NULL)
+        return FTK_OK;
+    session->has_paged = true;
+    FTK_TRY(client_sql_page_of_result(result, (struct client_sql_page){0}, &page));
+    FTK_TRY(statement->take(statement->context, page));
+    deadline_renew(session, session->client->timeout_ms);
+out:
+    ftk_free(page);
+    return rc;
+}
+
+/* Deliver the complete pages at the start of the stream of rows, and remove them. */
+static ftk_status
+pages_take(kiln_client_session *session, struct ftk_buffer *rows)
+{
+    struct ftk_reader reader = {.left = ftk_buffer_span(rows)};
+    size_t left = rows->size;
+    ftk_status rc = ftk_buffer_status(rows);
+
+    while (rc == FTK_OK && ftk_reader_u8(&reader) == BATCH_SQL_PAGE_MARK) {
+        const struct ftk_span bytes = ftk_reader_span(&reader, ftk_reader_u32(&reader));
+        kiln_reply *result = NULL;
+
+        if (reader.failed)
+            break;
+        left = reader.left.size;
+        if ((rc = client_reply_parse(bytes, &result)) == FTK_OK)
+            rc = page_take(session, result);
+        kiln_client_reply_free(result);
+    }
+    if (left < rows->size)
+        memmove(rows->bytes, rows->bytes + rows->size - left, left);
+    rows->size = left;
+    return rc;
+}
+
 /* ---- the line ---- */
 
 /* A forked child may have a copy of the socket, so a close alone would not end the transaction. */
@@ -99,7 +166,6 @@ line_close(kiln_client_session *session)
         client__connection_free(connection);
     }
     session->line = (struct client_line){0};
-    session->form = FORM_WITH_ID;
 }
 
 /* A commit on a connection that the node has closed would be in doubt for no reason. */
@@ -129,15 +195,17 @@ static ftk_status
 message_send(kiln_client_session *session, bool commits)
 {
     const uint64_t now_ms = session->line.active_ms = client__now_ms();
+    const bool is_patient = session->has_begun && due_ms_of(session) == UINT64_MAX;
     const uint64_t due_ms =
-        session->has_begun ? now_ms + session->client->timeout_ms : session->call.deadline_ms;
-    struct client_job job = {.command = CLIENT_SQL,
-                             .part.writes = commits,
-                             .deadline_ms = due_ms < now_ms + REPLY_MS ? due_ms : now_ms + REPLY_MS,
-                             .patience_ms =
-                                 session->in_txn || session->has_begun ? PROBE_MS : FIRST_PROBE_MS,
-                             .line = &session->line,
-                             .message = ftk_buffer_span(&session->message)};
+        is_patient ? now_ms + session->client->timeout_ms : session->call.deadline_ms;
+    struct client_job job = {
+        .command = CLIENT_SQL,
+        .partition = session->partition != PARTITION_NONE ? session->partition : 0,
+        .part.writes = commits,
+        .deadline_ms = due_ms < now_ms + REPLY_MS ? due_ms : now_ms + REPLY_MS,
+        .patience_ms = session->in_txn || session->has_begun ? PROBE_MS : FIRST_PROBE_MS,
+        .line = &session->line,
+        .message = ftk_buffer_span(&session->message)};
     ftk_status rc;
 
     FTK_TRY(
@@ -154,17 +222,19 @@ out:
 /* ---- one attempt ---- */
 
 /*
- * Send the message, and wait for its result.  That is usually one map.  A result that is large, or
- * that is of KILN.SHELL, arrives as two streams, of which the second is its beginning.  While a
- * statement runs, the node sends an empty part every second.
+ * Send the message, and wait for its result.  That is usually one map.  A large result arrives as
+ * two streams, of which the second is its beginning.  While a statement runs, the node sends an
+ * empty part every second.  A statement that is due gets one more reply, because only the node can
+ * say that its cancellation has left no doubt.
  */
 static ftk_status
 result_receive(kiln_client_session *session, bool is_statement)
 {
     struct ftk_buffer streams[2] = {{0}};
+    bool is_late = false;
     ftk_status rc;
 
-    for (int64_t exit_status = -1; exit_status < 0;) {
+    for (int64_t exit_status;;) {
         FTK_TRY(message_send(session, is_statement && session->commits));
         const kiln_reply *parts = session->reply->elements;
         size_t count = session->reply->count;
@@ -173,16 +243,21 @@ result_receive(kiln_client_session *session, bool is_statement)
             goto out;
         session->has_begun = is_statement;
         if (session->attempts < RESTARTS_MAX)
-            session->call.deadline_ms = client__now_ms() + session->client->timeout_ms;
+            deadline_renew(session, session->client->timeout_ms);
         for (size_t i = 2; i + 1 < count; i += 2)
             ftk_buffer_add(&streams[parts[i].integer == 2], parts[i + 1].data, parts[i + 1].size);
         if (count < 2 || streams[0].size + streams[1].size > OUTPUT_BYTES_MAX)
             FTK_TRY(FTK_FAIL(FTK_INVALID, "the node's result is malformed"));
+        FTK_TRY(pages_take(session, &streams[0]));
         if ((exit_status = parts[0].integer) == 0)
             ftk_buffer_add(&streams[1], streams[0].bytes, streams[0].size);
-        if (exit_status < 0)
-            message_begin(session, 2, "KILN.SHELL",
-                          ftk_interrupt_check() == FTK_OK ? "MORE" : "CANCEL");
+        if (exit_status >= 0)
+            break;
+        if (is_late)
+            FTK_TRY(FTK_FAIL(FTK_TIMEOUT, "the node has not finished in time"));
+        is_late = client__now_ms() >= due_ms_of(session);
+        message_begin(session, 2, "KILN.SHELL",
+                      is_late || ftk_interrupt_check() != FTK_OK ? "CANCEL" : "MORE");
     }
     reply_set(session, NULL);
     FTK_TRY(ftk_buffer_status(&streams[0]));
@@ -226,37 +301,24 @@ number_write(struct resp_out out, int64_t number)
 }
 
 static void
-request_write(kiln_client_session *session, const char *mode, const char *text, size_t value_bytes)
+request_write(kiln_client_session *session)
 {
-    const char *database = session->client->database;
-    struct resp_out out;
+    const char *mode = session->needs_barrier ? "BEGIN" : session->writes ? "WRITE" : "READ";
+    const size_t value_bytes = session->uses_input ? 0 : session->values.size;
+    const struct resp_out out = message_begin(session, 11, "KILN.ONCE", session->presence.name);
+    char name[PARTITION_NAME_BYTES];
 
-    if (session->form == FORM_WITH_ID) {
-        out = message_begin(session, 11, "KILN.ONCE", session->presence.name);
-        number_write(out, (int64_t)session->sequence);
-        resp_text(out, "KILN.SESSION");
-        resp_text(out, database);
-    } else if (session->form == FORM_0_3) {
-        out = message_begin(session, 8, "KILN.SESSION", database);
-    } else {
-        out = message_begin(session, 9, "KILN.SHELL", mode);
-        resp_text(out, database);
-    }
-    resp_text(out, session->form == FORM_0_2 ? "SQL" : mode);
-    number_write(out, session->settings | (session->owes_begin ? BATCH_SQL_BEGINS : 0));
-    number_write(out, session->last_id);
+    number_write(out, (int64_t)session->sequence);
+    resp_text(out, "KILN.SESSION");
+    if (session->partition != PARTITION_NONE)
+        client__partition_name(&session->call, session->partition, 0, name);
+    resp_text(out, session->partition != PARTITION_NONE ? name : session->client->database);
+    resp_text(out, mode);
+    number_write(out, session->state.settings | (session->owes_begin ? BATCH_SQL_BEGINS : 0));
+    number_write(out, session->state.last_id);
     number_write(out, session->wait_ms);
-    resp_text(out, text);
-    if (session->form != FORM_0_2) {
-        resp_bulk(out, value_bytes > 0 ? session->values.bytes : (const uint8_t *)"", value_bytes);
-        return;
-    }
-    ftk_buffer_printf(out.buffer, "$%zu\r\n", 2 * value_bytes);
-    for (size_t i = 0; i < 2 * value_bytes; i++)
-        ftk_buffer_u8(
-            out.buffer,
-            (uint8_t) "0123456789abcdef"[session->values.bytes[i / 2] >> (i % 2 ? 0 : 4) & 15]);
-    ftk_buffer_add(out.buffer, "\r\n", 2);
+    resp_text(out, session->text);
+    resp_bulk(out, value_bytes > 0 ? session->values.bytes : (const uint8_t *)"", value_bytes);
 }
 
 /* The token after BEGIN; no keyword for any other statement. */
@@ -266,30 +328,6 @@ begin_mode(const char *text)
     const struct sql_token first = sql_token_at(text);
 
     return sql_token_is(first, "BEGIN") ? sql_token_after(first) : sql_token_at("?");
-}
-
-/* A node of an earlier release has no concurrent transactions, and locks instead. */
-static ftk_status
-request_send(kiln_client_session *session)
-{
-    const char *mode = session->writes ? "WRITE" : "READ", *text = session->text;
-    ftk_status rc;
-
-    if (session->form != FORM_WITH_ID && session->owes_begin)
-        return FTK_FAIL(FTK_CONFLICT,
-                        "the transaction is lost, and has no effect: the leader has changed");
-    if (session->form != FORM_WITH_ID && sql_token_is(begin_mode(text), "CONCURRENT"))
-        text = session->writes ? "BEGIN IMMEDIATE" : "BEGIN";
-    if (session->needs_barrier && session->form == FORM_0_2) { /* a linearizable read of nothing */
-        request_write(session, "READ", "", 0);
-        FTK_TRY(result_receive(session, false));
-    } else if (session->needs_barrier) {
-        mode = "BEGIN";
-    }
-    request_write(session, mode, text, session->uses_input ? 0 : session->values.size);
-    rc = result_receive(session, true);
-out:
-    return rc;
 }
 
 static ftk_status
@@ -318,7 +356,6 @@ static ftk_status
 commit_resolve(kiln_client_session *session, ftk_status status)
 {
     struct client_call call = session->call;
-    const bool has_id = session->form == FORM_WITH_ID;
     struct ftk_error cause;
     kiln_reply *stored;
 
@@ -326,7 +363,7 @@ commit_resolve(kiln_client_session *session, ftk_status status)
     line_close(session); /* the fence needs the writer lock */
     call.id_client = client__text(session->presence.name);
     call.id_sequence = session->sequence;
-    if (!has_id || client__fence(&call, &stored) != FTK_OK)
+    if (client__fence(&call, &stored) != FTK_OK)
         return FTK_FAIL(FTK_IN_DOUBT, "the commit may or may not take effect: %.200s", cause.text);
     reply_set(session, stored);
     if (stored == NULL)
@@ -356,7 +393,7 @@ attempt_run(kiln_client_session *session)
     session->sequence = client_presence_sequence(&session->presence);
     session->has_begun = session->call.outdated = false;
     FTK_TRY(client__map_take(&session->call, UINT64_MAX));
-    if (session->call.map->partitioned)
+    if (session->call.map->partitioned && session->partition == PARTITION_NONE)
         FTK_TRY(FTK_FAIL(FTK_STATE,
                          "database %s was dropped and created again with partitions; connect again",
                          session->client->database));
@@ -364,11 +401,8 @@ attempt_run(kiln_client_session *session)
         FTK_TRY(line_check(session->line.connection));
     if (session->uses_input)
         FTK_TRY(input_send(session));
-    while ((rc = request_send(session)) != FTK_OK && !session->has_begun &&
-           session->form != FORM_0_2 && client__reply_is(session->reply, "ERR")) {
-        session->form++;
-        session->line.lacks_ids = true;
-    }
+    request_write(session);
+    rc = result_receive(session, true);
     if (rc == FTK_OK && session->commits && result_status(session->reply) == FTK_GAP)
         rc = id_refusal_take(session);
     else if (rc == FTK_OK &&
@@ -376,9 +410,6 @@ attempt_run(kiln_client_session *session)
         rc = rc == FTK_NOT_LEADER && !session->in_txn ? rc : FTK_OK;
     else if (session->commits && may_have_committed(session, rc))
         rc = commit_resolve(session, rc);
-    else if (session->form == FORM_0_2 && client__reply_is(session->reply, "INVALID"))
-        rc = FTK_FAIL(FTK_UNSUPPORTED,
-                      "the leader runs an earlier release, which has no SQL sessions");
 out:
     return rc;
 }
@@ -392,13 +423,14 @@ attempts_run(kiln_client_session *session)
     ftk_status rc;
 
     *call = (struct client_call){.client = session->client,
-                                 .deadline_ms = client__now_ms() + session->client->timeout_ms};
+                                 .stale = session->is_stale && !session->writes};
+    deadline_renew(session, session->client->timeout_ms);
     session->line.spin =
         session->in_txn && session->has_lock && !session->commits ? &session->spin : NULL;
     for (session->attempts = 0; (rc = attempt_run(session)) != FTK_OK; session->attempts++) {
         ftk_error_copy(&cause, rc);
         line_close(session);
-        if (session->in_txn || rc == FTK_IN_DOUBT ||
+        if (session->in_txn || session->has_paged || rc == FTK_IN_DOUBT ||
             !(rc == FTK_NOT_LEADER || rc == FTK_IO || rc == FTK_TIMEOUT || call->outdated))
             break;
         if (session->attempts > 0)
@@ -413,8 +445,7 @@ attempts_run(kiln_client_session *session)
                           ? "the transaction is lost, and has no effect: "
                           : "",
                       cause.text);
-    else if (session->writes && session->form == FORM_WITH_ID &&
-             number_of(session->reply, "in_transaction") == 1)
+    else if (session->writes && number_of(session->reply, "in_transaction") == 1)
         rc = client_presence_pause(&session->presence, session->line.connection);
 out:
     client__map_release(call);
@@ -446,7 +477,7 @@ values_encode(kiln_client_session *session, const kiln_item *items, size_t count
             FTK_TRY(FTK_FAIL(FTK_TOOBIG, "the parameters exceed 16 MiB"));
         partition_datum_put(bytes, &datum);
     }
-    session->uses_input = strlen(session->text) + 2 * bytes->size > WORDS_BYTES_MAX;
+    session->uses_input = strlen(session->text) + bytes->size > WORDS_BYTES_MAX;
     rc = ftk_buffer_status(bytes);
 out:
     return rc;
@@ -514,9 +545,9 @@ begin_answer(kiln_client_session *session)
     resp_text(out, "");
     batch_sql_number(out, "error_code", 0);
     batch_sql_number(out, "in_transaction", 1);
-    batch_sql_number(out, "settings", session->settings);
+    batch_sql_number(out, "settings", session->state.settings);
     batch_sql_number(out, "changes", 0);
-    batch_sql_number(out, "last_id", session->last_id);
+    batch_sql_number(out, "last_id", session->state.last_id);
     for (size_t i = 0; i < 3; i++)
         batch_sql_list_write(out, lists[i], 0, &(struct ftk_buffer){0});
     return out.buffer->failed ? ftk_buffer_status(out.buffer)
@@ -526,37 +557,76 @@ begin_answer(kiln_client_session *session)
 static ftk_status
 partitioned_run(kiln_client_session *session, kiln_reply **reply_out)
 {
+    const struct client_sql_request request = {session->text, ftk_buffer_span(&session->values),
+                                               session->is_script ? page_take : NULL, session};
+    const bool is_alone = !session->in_txn && !session->writes;
     kiln_client *client = session->client;
     kiln_client_call options = KILN_CLIENT_CALL_INIT;
-    struct client_call call;
     uint32_t pinned;
     ftk_status rc;
 
-    options.timeout_ms = session->wait_ms > client->timeout_ms ? session->wait_ms : 0;
-    FTK_TRY(client__call_begin(client, &options, &call, &pinned));
-    rc = client_sql_session_run(session->partitioned, &call, session->text,
-                                ftk_buffer_span(&session->values), reply_out);
-    client__map_release(&call);
+    if (is_alone && session->is_stale)
+        options.flags |= KILN_CLIENT_STALE;
+    if (is_alone && session->statement != NULL && session->statement->is_snapshot)
+        options.flags |= KILN_CLIENT_SNAPSHOT;
+    FTK_TRY(client__call_begin(client, &options, &session->call, &pinned));
+    deadline_renew(session, session->wait_ms > client->timeout_ms && !session->is_script
+                                ? session->wait_ms
+                                : client->timeout_ms);
+    rc = client_sql_session_run(session->partitioned, &session->call, &request, reply_out);
+    client__map_release(&session->call);
 out:
     return rc;
 }
 
-kiln_status
-kiln_client_session_sql(kiln_client_session *session, const char *text, const kiln_item *parameters,
-                        size_t count, kiln_reply **reply_out)
+/* A workspace keeps its counters itself, and finds a compiled statement by its whole text. */
+static ftk_status
+preamble_add(kiln_client_session *session, const char **text_inout)
+{
+    struct batch_sql_script script = {.is_given = true};
+
+    if (session->statement != NULL)
+        script.flags = session->statement->flags | BATCH_SQL_PAGES;
+    if (session->partitioned == NULL) {
+        script.changes = session->state.changes;
+        script.total_changes = session->state.total_changes;
+    }
+    batch_sql_script_write(&script, &session->script);
+    ftk_buffer_add(&session->script, *text_inout, strlen(*text_inout) + 1);
+    *text_inout = (const char *)session->script.bytes;
+    return ftk_buffer_status(&session->script);
+}
+
+static void
+state_take(kiln_client_session *session, const kiln_reply *reply)
+{
+    session->state.settings = number_of(reply, "settings") & ~(int64_t)BATCH_SQL_BEGINS;
+    session->state.last_id = number_of(reply, "last_id");
+    session->takes_many = session->is_script && number_of(reply, "statements") >= 0;
+    if (session->takes_many) {
+        session->state.changes = number_of(reply, "last_changes");
+        session->state.total_changes = number_of(reply, "total_changes");
+    }
+}
+
+static ftk_status
+call_run(kiln_client_session *session, const char *text, const kiln_item *parameters, size_t count,
+         kiln_reply **reply_out)
 {
     bool defers = false;
     ftk_status rc;
 
-    client__enter();
     *reply_out = NULL;
     if ((rc = client__process_check(session->client)) != FTK_OK)
-        return client__leave(rc);
+        return rc;
     client_presence_resume(&session->presence);
-    call_plan(session, text);
+    session->has_paged = false;
     if (strlen(text) > KILN_SQL_UNTRUSTED_TEXT_MAX)
         FTK_TRY(FTK_FAIL(FTK_TOOBIG, "the statement exceeds the limit of %d bytes",
                          KILN_SQL_UNTRUSTED_TEXT_MAX));
+    if (session->is_script)
+        FTK_TRY(preamble_add(session, &text));
+    call_plan(session, text);
     FTK_TRY(values_encode(session, parameters, count));
     if (session->partitioned != NULL) {
         rc = partitioned_run(session, reply_out);
@@ -564,16 +634,15 @@ kiln_client_session_sql(kiln_client_session *session, const char *text, const ki
     }
     defers = begin_defers(session);
     FTK_TRY(defers ? begin_answer(session) : attempts_run(session));
-    session->settings = number_of(session->reply, "settings") & ~(int64_t)BATCH_SQL_BEGINS;
-    session->last_id = number_of(session->reply, "last_id");
+    state_take(session, session->reply);
     rc = result_status(session->reply);
     *reply_out = session->reply;
     session->reply = NULL;
 out:
     session->owes_begin = *reply_out != NULL && defers;
     session->in_txn = *reply_out != NULL && !defers && number_of(*reply_out, "in_transaction") == 1;
-    session->may_defer = *reply_out != NULL && session->form == FORM_WITH_ID &&
-                         (session->may_defer || (session->in_txn && session->writes));
+    session->may_defer =
+        *reply_out != NULL && (session->may_defer || (session->in_txn && session->writes));
     if (*reply_out == NULL)
         line_close(session);
     if (*reply_out == NULL && session->partitioned != NULL)
@@ -586,18 +655,130 @@ out:
     ftk_buffer_clear(&session->values);
     if (session->values.capacity > KEPT_BYTES_MAX)
         ftk_buffer_release(&session->values);
-    return client__leave(rc);
+    ftk_buffer_release(&session->script);
+    return rc;
+}
+
+kiln_status
+kiln_client_session_sql(kiln_client_session *session, const char *text, const kiln_item *parameters,
+                        size_t count, kiln_reply **reply_out)
+{
+    client__enter();
+    return client__leave(call_run(session, text, parameters, count, reply_out));
+}
+
+ftk_status
+client__session_call(kiln_client_session *session, struct client_statement *statement,
+                     const kiln_item *parameters, size_t count, kiln_reply **reply_out)
+{
+    kiln_reply *reply = NULL;
+    ftk_status rc;
+
+    FTK_ASSERT(session->statement == NULL);
+    session->statement = statement;
+    rc = call_run(session, statement->text, parameters, count, &reply);
+    statement->is_lost = reply == NULL || rc == FTK_NOT_LEADER;
+    if (number_of(reply, "statements") > 0)
+        statement->done_count = (size_t)number_of(reply, "statements");
+    if (rc == FTK_CANCELED && client__now_ms() >= due_ms_of(session))
+        rc = FTK_FAIL(FTK_TIMEOUT, "the statement has not finished in time, and was canceled");
+    if (rc == FTK_OK)
+        rc = page_take(session, reply);
+    session->statement = NULL;
+    *reply_out = reply;
+    return rc;
+}
+
+/* ---- the session ---- */
+
+bool
+client_session_in_transaction(const kiln_client_session *session)
+{
+    return session->in_txn || session->owes_begin;
+}
+
+bool
+client_session_is_partitioned(const kiln_client_session *session)
+{
+    return session->partitioned != NULL;
+}
+
+bool
+client_session_allow_writes(kiln_client_session *session, bool may_write)
+{
+    const bool before = session->may_write;
+
+    session->may_write = may_write;
+    return before;
+}
+
+bool
+client_session_takes_many(const kiln_client_session *session)
+{
+    return session->in_txn && session->takes_many && !session->is_concurrent;
+}
+
+struct client_session_state
+client_session_state(const kiln_client_session *session)
+{
+    return session->partitioned != NULL ? client_sql_session_state(session->partitioned)
+                                        : session->state;
+}
+
+void
+client_session_restore(kiln_client_session *session, struct client_session_state state)
+{
+    FTK_ASSERT(!session->in_txn);
+    if (session->partitioned != NULL)
+        client_sql_session_restore(session->partitioned, state);
+    else
+        session->state = state;
+}
+
+static ftk_status
+session_open(kiln_client *client, const kiln_client_call *options,
+             kiln_client_session **session_out)
+{
+    const bool may_write = (options->flags & KILN_CLIENT_WRITE) != 0;
+    struct client_call call = {0};
+    struct client_sql_session *partitioned = NULL;
+    kiln_client_session *session;
+    uint32_t pinned;
+    ftk_status rc;
+
+    FTK_TRY(client__call_begin(client, options, &call, &pinned));
+    call.deadline_ms = client__now_ms() + client->timeout_ms;
+    FTK_TRY(client__map_take(&call, 0));
+    if (client__is_local(client))
+        FTK_TRY(FTK_FAIL(FTK_UNSUPPORTED, "a SQL session needs the kiln:// address of a database"));
+    if (pinned != PARTITION_NONE && (!call.map->partitioned || pinned >= call.map->partition_count))
+        FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "database %s has no partition %" PRIu32, client->database,
+                         pinned));
+    if (call.map->partitioned && pinned == PARTITION_NONE)
+        FTK_TRY(client_sql_session_open(may_write, &partitioned));
+    FTK_TRY(FTK_NEW(&session));
+    session->partitioned = partitioned;
+    partitioned = NULL;
+    session->client = client;
+    client_presence_open(&session->presence, client);
+    session->state.settings = client->is_concurrent ? BATCH_SQL_CONCURRENT : 0;
+    session->may_write = may_write;
+    session->is_stale = call.stale;
+    session->partition = pinned;
+    session->wait_ms = options->timeout_ms != 0 ? options->timeout_ms : client->timeout_ms;
+    client->references++;
+    *session_out = session;
+out:
+    client_sql_session_close(partitioned);
+    client__map_release(&call);
+    return rc;
 }
 
 kiln_status
 kiln_client_session_open(kiln_client *client, const kiln_client_call *given,
                          kiln_client_session **session_out)
 {
-    struct client_call call = {0};
     kiln_client_call options;
-    struct client_sql_session *partitioned = NULL;
-    kiln_client_session *session;
-    uint32_t pinned;
     ftk_status rc;
 
     client__enter();
@@ -605,26 +786,25 @@ kiln_client_session_open(kiln_client *client, const kiln_client_call *given,
     FTK_TRY(client__options_copy(given, &options, sizeof(options)));
     if ((options.flags & ~(uint32_t)KILN_CLIENT_WRITE) != 0 || options.names != NULL)
         FTK_TRY(FTK_FAIL(FTK_INVALID, "a session takes only a timeout and KILN_CLIENT_WRITE"));
-    FTK_TRY(client__call_begin(client, NULL, &call, &pinned));
-    FTK_TRY(client__map_take(&call, 0));
-    if (client__is_local(client))
-        FTK_TRY(FTK_FAIL(FTK_UNSUPPORTED, "a SQL session needs the kiln:// address of a database"));
-    if (call.map->partitioned)
-        FTK_TRY(client_sql_session_open(options.flags != 0, &partitioned));
-    FTK_TRY(FTK_NEW(&session));
-    session->partitioned = partitioned;
-    partitioned = NULL;
-    session->client = client;
-    client_presence_open(&session->presence, client);
-    session->settings = client->is_concurrent ? BATCH_SQL_CONCURRENT : 0;
-    session->may_write = options.flags != 0;
-    session->wait_ms = options.timeout_ms != 0 ? options.timeout_ms : client->timeout_ms;
-    client->references++;
-    *session_out = session;
+    options = (kiln_client_call){
+        .size = sizeof(options), .flags = options.flags, .timeout_ms = options.timeout_ms};
+    rc = session_open(client, &options, session_out);
 out:
-    client_sql_session_close(partitioned);
-    client__map_release(&call);
     return client__leave(rc);
+}
+
+ftk_status
+client_session_open(kiln_client *client, const kiln_client_call *options,
+                    kiln_client_session **session_out)
+{
+    ftk_status rc;
+
+    *session_out = NULL;
+    FTK_TRY(session_open(client, options, session_out));
+    (*session_out)->is_script = true;
+    (*session_out)->wait_ms = UINT32_MAX;
+out:
+    return rc;
 }
 
 void

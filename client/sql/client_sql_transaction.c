@@ -6,7 +6,7 @@
 #include "client/sql/client_sql_write_internal.h"
 #include "ftk/mem.h"
 
-enum { RESULT_BYTES_MAX = WORKSPACE_RESULT_BYTES_MAX };
+enum { RESULT_BYTES_MAX = WORKSPACE_RESULT_BYTES_MAX, PAGE_BYTES = 1 << 20 };
 
 struct client_sql_session {
     struct client_workspace *workspace; /* a replay replaces it */
@@ -16,11 +16,18 @@ struct client_sql_session {
     struct ftk_buffer savepoints; /* their names, each in SQL_NAME_BYTES */
 
     /* The current call. */
+    const struct client_sql_request *request;
     const char *text;
+    uint32_t flags; /* of its preamble */
     struct sql_token verb;
     struct ftk_span values;
+    struct ftk_buffer typed; /* the values, if the request has words */
     struct workspace_result result;
+    bool has_paged;
 };
+
+static ftk_status reply_build(struct client_sql_session *session, ftk_status status,
+                              kiln_reply **reply_out);
 
 ftk_status
 client_sql_session_open(bool may_write, struct client_sql_session **session_out)
@@ -56,6 +63,23 @@ client_sql_session_close(struct client_sql_session *session)
     client_sql_history_release(&session->history);
     client_workspaces_free(session->workspace);
     ftk_free(session);
+}
+
+struct client_session_state
+client_sql_session_state(const struct client_sql_session *session)
+{
+    const struct sql_counters *counters = &session->workspace->counters;
+
+    return (struct client_session_state){session->workspace->settings, counters->changes,
+                                         counters->total_changes, counters->last_id};
+}
+
+void
+client_sql_session_restore(struct client_sql_session *session, struct client_session_state state)
+{
+    session->workspace->settings = (uint32_t)state.settings;
+    session->workspace->counters =
+        (struct sql_counters){state.changes, state.total_changes, state.last_id};
 }
 
 /* ---- statements ---- */
@@ -153,11 +177,27 @@ is_query(const struct client_sql_session *session, kiln_sql_kind kind)
     return true;
 }
 
+/* Deliver the rows so far. */
+static ftk_status
+page_deliver(struct client_sql_session *session)
+{
+    kiln_reply *page = NULL;
+    ftk_status rc;
+
+    FTK_TRY(reply_build(session, FTK_OK, &page));
+    session->has_paged = true;
+    rc = session->request->page_take(session->request->context, page);
+out:
+    kiln_client_reply_free(page);
+    return rc;
+}
+
 static ftk_status
 query_try(struct client_sql_session *session)
 {
     struct workspace_result *result = &session->result;
     struct ftk_reader values = {.left = session->values};
+    const bool pages = (session->flags & BATCH_SQL_PAGES) != 0;
     struct client_sql *sql = NULL;
     bool more = false;
     ftk_status rc;
@@ -169,8 +209,14 @@ query_try(struct client_sql_session *session)
                             &sql));
     if (values.left.size > 0)
         FTK_TRY(FTK_FAIL(FTK_INVALID, "the statement has more values than parameters"));
-    FTK_TRY(client_sql_result_read(sql, (size_t)RESULT_BYTES_MAX * BATCH_SQL_GROWTH(result->packs),
-                                   result, &more));
+    const size_t bytes =
+        pages ? PAGE_BYTES : (size_t)RESULT_BYTES_MAX * BATCH_SQL_GROWTH(result->packs);
+
+    FTK_TRY(client_sql_result_read(sql, bytes, result, &more));
+    while (more && pages) {
+        FTK_TRY(page_deliver(session));
+        FTK_TRY(client_sql_result_read(sql, bytes, result, &more));
+    }
     if (more)
         FTK_TRY(FTK_FAIL(FTK_TOOBIG, "the result exceeds the limit of %d bytes; use LIMIT",
                          RESULT_BYTES_MAX));
@@ -190,6 +236,8 @@ query_run(struct client_sql_session *session)
     FTK_TRY(client__map_take(call, CLIENT_SCHEMA_AGE_MS));
     do {
         rc = query_try(session);
+        if (session->has_paged)
+            break;
         call->outdated |= round == 0 && client_map_may_cause(rc) && !call->needs_workspace;
     } while (client_workspace_follow(session->workspace, round++, &rc));
 out:
@@ -342,6 +390,32 @@ control_run(struct client_sql_session *session, kiln_sql_kind kind)
 }
 
 static ftk_status
+words_type(void *context)
+{
+    struct client_sql_session *session = context;
+
+    ftk_buffer_clear(&session->typed);
+    return batch_sql_words_type(session->workspace->sql, client__text(session->text),
+                                session->request->values, &session->typed);
+}
+
+/* The workspace has the schema, with the transaction's own definitions. */
+static ftk_status
+values_type(struct client_sql_session *session)
+{
+    ftk_status rc;
+
+    if (session->workspace->txn.handle != NULL) {
+        rc = words_type(session);
+    } else {
+        rc = client_sql_attempts(session->workspace, false, words_type, session);
+        client_workspace_end(session->workspace);
+    }
+    session->values = ftk_buffer_span(&session->typed);
+    return rc;
+}
+
+static ftk_status
 statement_route(struct client_sql_session *session)
 {
     struct client_workspace *workspace = session->workspace;
@@ -355,15 +429,25 @@ statement_route(struct client_sql_session *session)
         return FTK_FAIL(FTK_INVALID, "the text has more than one statement");
     if (kind != KILN_SQL_READS && kind != KILN_SQL_WRITES)
         return control_run(session, kind);
+    if ((session->flags & BATCH_SQL_WORDS) != 0 && (rc = values_type(session)) != FTK_OK)
+        return rc;
     if (!session->in_txn && sql_token_is(session->verb, "SAVEPOINT"))
         session->in_txn = session->by_savepoint = true;
+    if (session->in_txn && sets_foreign_keys(session->verb) &&
+        (session->flags & BATCH_SQL_OUTERMOST) == 0)
+        return FTK_OK;
     if (session->in_txn)
-        return sets_foreign_keys(session->verb) ? FTK_OK : transaction_step(session);
+        return transaction_step(session);
     if (is_query(session, kind)) {
         if ((rc = query_run(session)) == FTK_OK || !workspace->reading.call->needs_workspace)
             return rc;
+        if (workspace->reading.call->shares_snapshot)
+            return FTK_FAIL(FTK_UNSUPPORTED, "a snapshot of partitions cannot serve a statement "
+                                             "with a pragma or INDEXED BY; omit the snapshot");
         workspace->only_queries = true;
     }
+    workspace->reading.call->stale = workspace->reading.call->wants_snapshot = false;
+    workspace->reading.call->snapshot = NULL;
     rc = client_sql_attempts(workspace, true, alone_run, session);
     workspace->only_queries = false;
     state_keep(workspace);
@@ -395,27 +479,44 @@ reply_write(struct client_sql_session *session, ftk_status status, struct resp_o
     batch_sql_list_write(out, "rows", result->row_count, &result->rows);
 }
 
-ftk_status
-client_sql_session_run(struct client_sql_session *session, struct client_call *call,
-                       const char *text, struct ftk_span values, kiln_reply **reply_out)
+/* It clears the result. */
+static ftk_status
+reply_build(struct client_sql_session *session, ftk_status status, kiln_reply **reply_out)
 {
     struct ftk_buffer bytes = {0};
     ftk_status rc;
 
+    reply_write(session, status, (struct resp_out){&bytes, true});
+    batch_sql_result_clear(&session->result);
+    FTK_TRY(ftk_buffer_status(&bytes));
+    rc = client_reply_parse(ftk_buffer_span(&bytes), reply_out);
+out:
+    ftk_buffer_release(&bytes);
+    return rc;
+}
+
+ftk_status
+client_sql_session_run(struct client_sql_session *session, struct client_call *call,
+                       const struct client_sql_request *request, kiln_reply **reply_out)
+{
+    struct ftk_span text = client__text(request->text);
+    ftk_status rc;
+
     session->workspace->reading = (struct client_reading){.call = call};
-    session->text = text;
-    session->values = values;
-    for (session->verb = sql_token_at(text); sql_token_is(session->verb, ";");)
+    session->request = request;
+    session->text = request->text;
+    session->flags = request->page_take != NULL ? batch_sql_script_read(&text).flags : 0;
+    session->values = request->values;
+    session->has_paged = false;
+    for (session->verb = sql_token_at(session->text); sql_token_is(session->verb, ";");)
         session->verb = sql_token_after(session->verb);
     rc = statement_route(session);
-    reply_write(session, rc, (struct resp_out){&bytes, true});
-    batch_sql_result_clear(&session->result);
-    if (bytes.failed || client_reply_parse(ftk_buffer_span(&bytes), reply_out) != FTK_OK) {
+    if (reply_build(session, rc, reply_out) != FTK_OK) {
         rc = FTK_FAIL(session->in_txn ? FTK_NOMEM : FTK_IN_DOUBT, "out of memory for the result");
         transaction_end(session);
     }
     FTK_ASSERT(session->in_txn || session->workspace->txn.handle == NULL);
-    ftk_buffer_release(&bytes);
+    ftk_buffer_release(&session->typed);
     return rc;
 }
 

@@ -3,6 +3,7 @@
  * a conflict. */
 #include <stdio.h>
 
+#include "batch/batch_sql_script.h"
 #include "client/client_snapshot.h"
 #include "client/sql/client_sql_write_internal.h"
 #include "ftk/checksum.h"
@@ -151,6 +152,7 @@ client_sql_execute(struct client_workspace *workspace, struct ftk_span text,
     struct sql_token first = sql_token_at((const char *)text.bytes);
     struct workspace_txn *txn = &workspace->txn;
     const size_t values_bytes = values->left.size;
+    const uint32_t flags = batch_sql_script_read(&text).flags;
     struct batch_sql_statement *cached = NULL;
     kiln_sql_statement *statement;
     uint64_t before = 0, after = 0;
@@ -167,6 +169,8 @@ client_sql_execute(struct client_workspace *workspace, struct ftk_span text,
     if ((statement = cached->compiled) == NULL)
         goto out;
     kiln_sql_keep_instants(statement, false);
+    if ((flags & BATCH_SQL_OUTERMOST) != 0)
+        FTK_TRY(checked(workspace, result, batch_sql_outermost_prepare(workspace->sql, first.text)));
     txn->defines = (is_pragma || sql_token_defines(first)) && kiln_sql_writes(statement);
     txn->queries = !kiln_sql_writes(statement);
     txn->drops = sql_token_is(first, "DROP");

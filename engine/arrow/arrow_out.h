@@ -64,6 +64,8 @@ ftk_status arrow_out_remember(struct arrow_out *result, kiln_slice types);
  * instead, and the types are those of each container that it names.  Its expressions take none.
  * With `txn` NULL the call only notes those, and arrow_out_remember may follow. */
 ftk_status arrow_out_recall(struct arrow_out *result, kiln_txn *txn, const char *source);
+/* Does a statement name this container? */
+bool arrow_out_names(const char *statement, kiln_slice container);
 
 /* Add rows for the fixed columns, as kiln_rows.values has them.  A value is null, a scalar of any
  * kiln_type, or a list of scalars. */

@@ -280,6 +280,12 @@ is_alias(const char *sql, const char *name)
     return false;
 }
 
+bool
+arrow_out_names(const char *statement, kiln_slice container)
+{
+    return word_find(statement, statement, container) != NULL;
+}
+
 ftk_status
 arrow_out_recall(struct arrow_out *result, kiln_txn *txn, const char *source)
 {
@@ -305,7 +311,7 @@ arrow_out_recall(struct arrow_out *result, kiln_txn *txn, const char *source)
     FTK_TRY(kiln_cursor_open(txn, coll, 0, &cursor));
     while ((rc = kiln_cursor_next(cursor)) == KILN_OK) {
         FTK_TRY(kiln_cursor_item(cursor, &name, &types));
-        if (word_find(source, source, name) != NULL)
+        if (arrow_out_names(source, name))
             FTK_TRY(arrow_out_remember(result, types));
     }
 out:

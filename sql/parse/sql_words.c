@@ -460,6 +460,8 @@ need_of_stored(const struct sql_sources *sources, const struct sql_node *value, 
     const struct sql_node *scope = sql_scope_of(value);
     int forms = 0;
 
+    if (sources->sql->remote != NULL) /* it would fetch whole tables from the partitions */
+        return UNKNOWN;
     for (const struct sql_source *at = sources->items; at != SQL_ITEMS_END(sources); at++)
         if (at->scope == scope && at->query == NULL)
             forms |= forms_find(sources->sql, at, value->span, word);
@@ -467,7 +469,7 @@ need_of_stored(const struct sql_sources *sources, const struct sql_node *value, 
     case HAS_ROWS: return SHOWN; /* neither form matches */
     case HAS_ROWS | HAS_TEXT: return TEXT;
     case HAS_ROWS | HAS_TEXT | HAS_NUMBER: return TEXT | NUMBER;
-    default: return UNKNOWN; /* 007 need not mean a stored 7, and a mirror has no rows */
+    default: return UNKNOWN; /* 007 need not mean a stored 7 */
     }
 }
 

@@ -549,6 +549,25 @@ synchronous_set(kiln_sql *sql, const char *text)
     return rc;
 }
 
+kiln_status
+sql_references_switch(kiln_sql *sql, const char *statement)
+{
+    static const char *const truths[] = {"on", "yes", "true", NULL};
+    struct pragma pragma = {.sql = sql};
+    kiln_status rc;
+
+    if (sqlite3_get_autocommit(sql->sqlite) || !pragma_read(statement, &pragma) ||
+        !pragma.has_value || !is_named(&pragma, "foreign_keys"))
+        return KILN_OK;
+    const bool enforces = strtol(pragma.value, NULL, 10) > 0 || sql_is_among(pragma.value, truths);
+
+    SQL_TRY(sql_deferred_check(sql));
+    sqlite3_db_config(sql->sqlite, SQLITE_DBCONFIG_ENABLE_FKEY, enforces, NULL);
+    sql->epoch++; /* writes remember the setting until then */
+out:
+    return rc;
+}
+
 /* SQLite ignores PRAGMA foreign_keys inside BEGIN.  The BEGIN of kiln_sql_use is not the user's. */
 kiln_status
 sql_pragma_set(kiln_sql *sql, const char *text)

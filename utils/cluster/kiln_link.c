@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "client/sql/client_sql_script.h"
 #include "ftk/buffer.h"
 #include "ftk/temp_file.h"
 #include "load/sink/load_sink.h"
@@ -22,6 +23,7 @@
 struct utils_link {
     struct utils_remote remote;
     struct client_link to;
+    kiln_client_session *session; /* NULL until its first use */
 };
 
 struct errand {
@@ -269,8 +271,37 @@ utils_link_close(struct utils_link *link)
 {
     if (link == NULL)
         return;
+    kiln_client_session_close(link->session);
     utils_remote_close(&link->remote);
     free(link);
+}
+
+kiln_client *
+utils_link_client(const struct utils_link *link)
+{
+    return link->remote.channel.client;
+}
+
+int
+utils_link_session(const struct utils_call *call, struct utils_link *link,
+                   kiln_client_session **session_out)
+{
+    const struct utils_call *outer = call->shell != NULL ? call->shell->call : call;
+    kiln_client_call options = KILN_CLIENT_CALL_INIT;
+    ftk_status rc = FTK_OK;
+
+    if (!utils_given(outer, UTILS_READ_ONLY))
+        options.flags |= KILN_CLIENT_WRITE;
+    if (utils_given(outer, UTILS_STALE))
+        options.flags |= KILN_CLIENT_STALE;
+    if (link->remote.name.partition != PARTITION_NONE) {
+        options.flags |= KILN_CLIENT_PARTITION;
+        options.partition = link->remote.name.partition;
+    }
+    if (link->session == NULL)
+        rc = client_session_open(utils_link_client(link), &options, &link->session);
+    *session_out = link->session;
+    return rc == FTK_OK ? UTILS_OK : utils_fail(call, rc, outer->arguments[0]);
 }
 
 enum client_link_txn

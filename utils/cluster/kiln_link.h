@@ -17,6 +17,12 @@ int utils_link_open(const struct utils_call *call, struct utils_link **link_out)
 void utils_link_close(struct utils_link *link); /* NULL is allowed */
 enum client_link_txn utils_link_txn(const struct utils_link *link);
 
+kiln_client *utils_link_client(const struct utils_link *link); /* borrowed */
+/* Borrow the link's SQL session, which the first call opens (client/sql/client_sql_script.h).
+ * Reports errors, and returns an exit status. */
+int utils_link_session(const struct utils_call *call, struct utils_link *link,
+                       kiln_client_session **session_out);
+
 /* Run a command through its shell's link, or else through a link of its own. */
 int utils_link_run(const struct utils_call *call);
 

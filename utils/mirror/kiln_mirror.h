@@ -117,22 +117,4 @@ ftk_status utils_find_record(struct utils_find *find, kiln_container container,
 kiln_slice utils_find_position(const struct utils_find *find);
 void utils_find_close(struct utils_find *find); /* NULL is fine */
 
-/* ---- SQL ---- */
-
-struct utils_rows {
-    /* Parameters are numbered from 0.  They may be requested more than once, in order. */
-    ftk_status (*parameter)(void *context, uint32_t number, const char *name, kiln_datum *out);
-    ftk_status (*column)(void *context, const char *name);
-    /* types[i] is the declared type of column i, or NULL.  The first call has no row. */
-    ftk_status (*row)(void *context, const kiln_datum *row, const char *const *types, size_t count);
-    void *context;
-};
-
-/* Begin a transaction.  If its commit or one of its statements sets `repeats`, the command must
- * have printed nothing. */
-ftk_status utils_mirror_sql_begin(struct utils_mirror *mirror);
-/* Run one statement of that transaction, or else one that only reads. */
-ftk_status utils_mirror_sql(struct utils_mirror *mirror, kiln_slice text,
-                            const struct utils_rows *rows);
-
 #endif

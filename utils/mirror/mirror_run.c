@@ -48,7 +48,6 @@ static const struct plan {
     {"record dump", ALL, mirror__arrow_fetch, NULL},
     {"index search", SCHEMA | TEXTS, NULL, NULL},
     {"index count", SCHEMA | TEXTS, NULL, NULL},
-    {"sql", 0, mirror__sql_fetch, NULL},
     {"container define", SCHEMA, NULL, mirror__schema_send},
     {"container drop", SCHEMA, NULL, mirror__drop_send},
     {"compress", FIELDS | LISTING, NULL, mirror__compress_send},
@@ -103,9 +102,6 @@ refusal_of(const struct utils_call *call)
         if (strcmp(refusals[i].command, call->command->name) == 0 &&
             (refusals[i].option == UTILS_HELP || utils_given(call, refusals[i].option)))
             return refusals[i].reason;
-    if (call->command->run == utils_sql && utils_given(call, UTILS_SNAPSHOT) &&
-        !utils_given(call, UTILS_READ_ONLY))
-        return "--snapshot is for SQL that only reads; add --read-only if it does";
     return NULL;
 }
 
@@ -158,7 +154,6 @@ static void
 mirror_release(struct mirror *mirror)
 {
     client_snapshot_release(&mirror->snapshot);
-    kiln_client_session_close(mirror->session);
     load_sender_release(&mirror->to);
     kiln_client_reply_free(mirror->listing);
     kiln_client_reply_free(mirror->fetched);
@@ -218,7 +213,7 @@ attempts(const struct utils_call *call, const struct plan *plan, kiln_client *cl
          const char *database, const char *dir)
 {
     bool reads = plan->send == NULL;
-    bool depends = plan->fetch != NULL || call->command->run == utils_sql; /* on what it reads */
+    bool depends = plan->fetch != NULL; /* on what it reads */
 
     for (uint64_t count = 1;; count++) {
         struct mirror mirror = {

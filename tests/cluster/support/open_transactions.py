@@ -112,8 +112,9 @@ def waiters_name_the_holder_and_continue_when_it_is_canceled():
     waiters = [pool.submit(session, name, "INSERT INTO t(x) VALUES (1)"),
                pool.submit(Client(node).ask, "KILN.SQL", name, "INSERT INTO t(x) VALUES (2)"),
                pool.submit(kiln, "sql", url(name), "INSERT INTO t(x) VALUES (?)", "3")]
-    for kind in "sql", "batch", "shell":
-        one(name, kind=kind, state="waiting", waits_for=held["id"], statement=held["statement"])
+    for kind, statement in ("sql", held["statement"]), ("batch", held["statement"]), \
+            ("sql", "BEGIN IMMEDIATE"):
+        one(name, kind=kind, state="waiting", waits_for=held["id"], statement=statement)
     one(name, state="idle", holds_lock=False, waits_for=None)
     status, table = command()
     assert status == 0 and table.split().count(held["id"]) == 4 and held["address"] in table

@@ -3,7 +3,6 @@
 import contextlib
 import glob
 import itertools
-import select
 import signal
 import socket
 import ssl
@@ -338,44 +337,6 @@ def such_statements_can_be_interrupted_and_closed():
     assert handle._free is None, "the call has not freed the session"
 
 
-def relay(listener, server, seen):
-    """Forward to the node, but rename KILN.SESSION, as if the node were of release 0.2.0."""
-    others = {}
-    while True:
-        for ready in select.select([listener, *others], [], [])[0]:
-            if ready is listener:
-                near = listener.accept()[0]
-                far = socket.create_connection((server.host, server.port))
-                others.update({near: far, far: near})
-            elif ready in others:
-                try:
-                    data = ready.recv(1 << 20)
-                    seen.extend(w for w in (b"KILN.SESSION", b"$3\r\nSQL\r\n") if w in data)
-                    others[ready].sendall(data.replace(b"KILN.SESSION", b"KILN.UNKNOWN"))
-                except OSError:
-                    data = b""
-                if not data:
-                    others.pop(others.pop(ready)).close()
-
-
-def both_ends_speak_the_form_of_release_0_2():
-    listener, seen = socket.create_server(("127.0.0.1", 0)), []
-    address = f"127.0.0.1:{listener.getsockname()[1]}"
-    server = Node("relayed", "--new", "--announce", address)
-    threading.Thread(target=relay, args=(listener, server, seen), daemon=True).start()
-    db = session(database(Client(server)), address)
-    db.execute("PRAGMA foreign_keys = ON")
-    db.execute("BEGIN")
-    values = [None, -1, 0.5, "é", b"\0", bytes(2 << 20)]
-    db.executemany("INSERT INTO t(x) VALUES (?)", zip(values))
-    expect(failure(db.execute, "INSERT INTO t VALUES (1, 0)"), "IntegrityError")
-    db.commit()
-    assert db.execute("SELECT x FROM t").fetchall() == [*zip(values)]
-    assert db.execute("PRAGMA foreign_keys").fetchall() == [(1,)]
-    assert seen.count(b"KILN.SESSION") == 2 and len(seen) > 8
-    server.stop()
-
-
 def rights_hold_inside_a_transaction():
     """It adds users, so it must be the last check."""
     name = database()
@@ -416,6 +377,5 @@ run([statements_stay_compiled_for_all_clients, a_reused_connection_has_no_state_
      a_commit_does_not_wait_long_for_those_that_are_expected, idle_sessions_take_no_place,
      an_abandoned_session_leaves_nothing, a_dropped_database_is_removed_and_named,
      executemany_sends_batches, ordinary_statements_are_sent_without_python_code,
-     such_statements_can_be_interrupted_and_closed, both_ends_speak_the_form_of_release_0_2,
-     rights_hold_inside_a_transaction])
+     such_statements_can_be_interrupted_and_closed, rights_hold_inside_a_transaction])
 node.stop()

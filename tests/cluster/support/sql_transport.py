@@ -34,7 +34,7 @@ class Proxied(Node):
         self.listener = socket.create_server(("127.0.0.1", 0))
         self.announced = f"127.0.0.1:{self.listener.getsockname()[1]}"
         self.fault = self.held = None
-        self.hides, self.lacks_ids, self.names, self.sessions = False, False, set(), set()
+        self.hides, self.names, self.sessions = False, set(), set()
         super().__init__(directory, "--announce", self.announced, *options)
         threading.Thread(target=self.accept, daemon=True).start()
 
@@ -52,7 +52,6 @@ class Proxied(Node):
                 if b"KILN.SESSION" in data:
                     self.sessions.add(near)
                     self.names.update(re.findall(rb"ONCE\r\n\S+\r\n(\S+)", data))
-                    data = data.replace(b"KILN.ONCE", b"KILN.NONE") if self.lacks_ids else data
                 if ready is near and self.fault and self.fault[0] in data:
                     (_, lost), self.fault = self.fault, None
                     if lost == "request":
@@ -197,16 +196,6 @@ def a_delayed_request_cannot_commit_after_its_fence():
     assert values(db) == [1]
 
 
-def a_node_without_ids_leaves_the_doubt():
-    node = single()
-    node.lacks_ids = True
-    values(db := session(database(node.announced)))
-    with losing(node, b"INSERT", "reply"):
-        expect(failure(db.execute, "INSERT INTO t(x) VALUES (1)"), "InDoubtError")
-    assert values(db) == [1]
-    node.lacks_ids = False
-
-
 def a_process_reuses_its_own_client_names():
     node = single()
     url = database(node.announced)
@@ -315,7 +304,7 @@ def a_frozen_host_is_passed_over():
 
 
 run([a_lost_reply_is_recovered, a_delayed_request_cannot_commit_after_its_fence,
-     a_node_without_ids_leaves_the_doubt, a_process_reuses_its_own_client_names,
+     a_process_reuses_its_own_client_names,
      only_a_silent_client_loses_the_lock, five_hundred_readers_leave_room_for_a_writer,
      each_limit_is_refused_by_name, a_planned_change_of_leader_leaves_no_doubt,
      a_follower_relays_a_session, a_frozen_host_is_passed_over])
