@@ -79,7 +79,7 @@ class Proxied(Node):
 
     def lose(self, word: bytes, part: str, call: Callable[[], Any]) -> "Future[Any]":
         """Start the call, and lose the "request" or "reply" of its message with this word."""
-        self.fault = word, part
+        self.fault = b"COMMIT" if word == b"by_command" else word, part  # that carries the id
         future = threads.submit(outcome, call)
         soon(lambda: self.fault is None)
         return future
@@ -130,6 +130,15 @@ def a_retry_with_a_forgotten_id_is_in_doubt() -> None:
         else:
             expect(future.result(), "InDoubtError")
     assert rows(url) == list(calls)
+
+
+def a_script_that_loses_its_transaction_runs_again() -> None:
+    _, url, _ = counters(node := single())
+    text = "INSERT INTO t(x) VALUES ('a') RETURNING x; INSERT INTO t(x) VALUES ('lost_once')"
+    future = node.lose(b"lost_once", "reply", lambda: kiln("sql", url, text))
+    node.is_open.set()
+    assert future.result()[0] == 0 and future.result()[1].split() == ['{"x":"a"}'], future.result()
+    assert rows(url) == [b"a", b"lost_once"]
 
 
 def forgotten(word: bytes, call: Callable[[], Any], *groups: str) -> Any:
@@ -516,6 +525,7 @@ def the_timeout_holds_against_a_frozen_owner() -> None:
 
 
 run([a_retry_with_a_forgotten_id_is_in_doubt,
+     a_script_that_loses_its_transaction_runs_again,
      a_commit_across_partitions_with_a_forgotten_id_is_in_doubt,
      a_load_with_a_forgotten_id_is_in_doubt, gigatest_with_a_forgotten_id_is_in_doubt,
      the_stored_sample_of_retired_ids_is_obeyed,
