@@ -27,6 +27,29 @@ enum { TUNED_BYTES_MAX = 16 << 10 }; /* a longer text gets no correction that on
 
 /* ---- the tables of a statement --------------------------------------------------------------- */
 
+static bool
+is_in_other_schema(const struct sql_source *source)
+{
+    return source->schema.size > 0 && !sql_token_names(source->schema, "main");
+}
+
+/* SQLite would find a table of kiln in any schema that lacks its name. */
+static kiln_status
+schema_check(kiln_sql *sql, const struct sql_source *source)
+{
+    static const char *const listings[] = {"sqlite_sequence", "sqlite_stat1", "kiln_schema", NULL};
+    char schema[SQL_NAME_BYTES], name[SQL_NAME_BYTES];
+
+    if (!is_in_other_schema(source) || !sql_token_name(source->name, name))
+        return KILN_OK;
+    if (source->table == NULL && !sql_is_among(name, listings))
+        return KILN_OK;
+    (void)sql_token_name(source->schema, schema);
+    if (sql_schema_has(sql, schema, name))
+        return KILN_OK;
+    return sql_fail(sql, KILN_INVALID, "no such table: %s.%s", schema, name);
+}
+
 static kiln_status
 source_correct(kiln_sql *sql, const struct sql_source *source, struct sql_edits *edits)
 {
@@ -37,12 +60,8 @@ source_correct(kiln_sql *sql, const struct sql_source *source, struct sql_edits 
 
     if (!sql_token_names(source->name, name)) /* the table of one row */
         return KILN_OK;
-    if (source->schema.size > 0 && !sql_token_names(source->schema, "main")) {
-        (void)sql_token_name(source->schema, other);
-        if (sql_schema_has(sql, other, name))
-            return KILN_OK;
-        return sql_fail(sql, KILN_INVALID, "no such table: %s.%s", other, name);
-    }
+    if (is_in_other_schema(source))
+        return KILN_OK;
     if (source->schema.size == 0 && sql_name_is_native(sql, name))
         return KILN_OK;
     if (source->schema.size == 0 && sql->has_attached)
@@ -66,9 +85,14 @@ sources_correct(kiln_sql *sql, const char *text, char **text_out)
     struct sql_edits edits = {0};
     kiln_status rc = sql_sources_find(sql, text, &sources);
 
-    for (uint32_t i = 0; i < sources.count && rc == KILN_OK; i++)
-        rc = sources.items[i].table != NULL ? source_correct(sql, &sources.items[i], &edits)
-                                            : sql_allowed_source(sql, &sources.items[i]);
+    for (uint32_t i = 0; i < sources.count && rc == KILN_OK; i++) {
+        const struct sql_source *source = &sources.items[i];
+
+        SQL_TRY(schema_check(sql, source));
+        rc = source->table != NULL ? source_correct(sql, source, &edits)
+                                   : sql_allowed_source(sql, source);
+    }
+out:
     rc = sql_edits_finish(sql, &edits, sources.tree, rc, text_out);
     sql_sources_free(&sources);
     return rc;

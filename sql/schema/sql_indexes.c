@@ -466,7 +466,7 @@ names_hidden_column(const struct sql_table *table, const char *text)
     return false;
 }
 
-/* As sql_key_read.  With SQLite's defaults, the statement's texts get single quotes if necessary. */
+/* As sql_key_read.  With SQLite's defaults, a text in double quotes gets single ones. */
 static kiln_status
 key_read(const struct sql_table *table, const char *name, const char *text, struct sql_arena *arena,
          struct sql_key **key_out, const char **text_out)

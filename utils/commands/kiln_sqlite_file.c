@@ -418,9 +418,9 @@ flexible_create(struct copy *copy, const char *table, const char *reason)
     ftk_status rc;
 
     ftk_buffer_printf(copy->notes, "table %s: it gets flexible types, for %s\n", table, reason);
-    FTK_TRY(session_run(copy, sqlite3_mprintf("PRAGMA flexible_types = ON"), NULL));
+    FTK_TRY(session_run(copy, sqlite3_mprintf("PRAGMA sqlite_defaults = ON"), NULL));
     FTK_TRY(text_run(copy));
-    rc = session_run(copy, sqlite3_mprintf("PRAGMA flexible_types = OFF"), NULL);
+    rc = session_run(copy, sqlite3_mprintf("PRAGMA sqlite_defaults = OFF"), NULL);
 out:
     return rc;
 }

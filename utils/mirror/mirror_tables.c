@@ -224,9 +224,9 @@ table_try(struct planning *planning, struct ftk_span declaration)
     if (!sql_declaration_is_flexible(declaration.bytes, declaration.size))
         return statement_try(planning, declaration);
     declaration.size -= strlen(SQL_FLEXIBLE_MARK);
-    FTK_TRY(statement_try(planning, load_text("PRAGMA flexible_types = ON")));
+    FTK_TRY(statement_try(planning, load_text("PRAGMA sqlite_defaults = ON")));
     FTK_TRY(statement_try(planning, declaration));
-    rc = statement_try(planning, load_text("PRAGMA flexible_types = OFF"));
+    rc = statement_try(planning, load_text("PRAGMA sqlite_defaults = OFF"));
 out:
     return rc;
 }
