@@ -5,8 +5,8 @@
  * frames with right checksums.
  */
 #include "tests/support/transfer_testing.h"
-#include "utils/formats/kiln_export_format.h"
-#include "utils/formats/kiln_frames.h"
+#include "batch/export/export_format.h"
+#include "batch/export/export_frames.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -40,7 +40,7 @@ stream_try(const void *stream, size_t size)
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct utils_frames frames;
+    struct export_frames frames;
     size_t stream_size;
     char *stream;
     FILE *out;
@@ -50,10 +50,10 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     stream_try(data, size);
     out = open_memstream(&stream, &stream_size);
     FTK_ASSERT(out != NULL);
-    utils_frames_write_begin(&frames, out, size % 4 == 0 ? EXPORT_VERSION : EXPORT_VERSION_FIRST);
-    utils_frames_write(&frames, data, size);
-    FTK_ASSERT(utils_frames_write_end(&frames) == FTK_OK && fclose(out) == 0);
-    utils_frames_release(&frames);
+    export_frames_write_begin(&frames, out, size % 4 == 0 ? EXPORT_VERSION : EXPORT_VERSION_FIRST);
+    export_frames_write(&frames, data, size);
+    FTK_ASSERT(export_frames_write_end(&frames) == FTK_OK && fclose(out) == 0);
+    export_frames_release(&frames);
     stream_try(stream, stream_size);
     free(stream);
     return 0;

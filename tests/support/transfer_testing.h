@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "batch/export/export_read.h"
 #include "ftk/checksum.h"
 #include "utils/commands/kiln_export.h"
 #include "utils/formats/kiln_record_json.h"
@@ -60,7 +61,7 @@ transfer_import(kiln_txn *txn, const void *bytes, size_t size)
 {
     FILE *in = transfer_input(bytes, size);
     uint64_t count;
-    ftk_status rc = utils_export_read(txn, in, NULL, &count);
+    ftk_status rc = export_read(txn, in, (struct export_reading){0}, &count);
 
     fclose(in);
     return rc;

@@ -122,17 +122,3 @@ utils_room_check(const struct utils_call *call, kiln_db *db, struct utils_need n
                     copies > 1 ? ", half of it for the log" : "",
                     ftk_bytes_text(there, room_bytes));
 }
-
-size_t
-utils_key_bytes_new(struct utils_key_before *before, kiln_slice key)
-{
-    const uint8_t *bytes = key.data;
-    size_t shared = 0;
-
-    FTK_ASSERT(key.size <= sizeof(before->bytes));
-    while (shared < key.size && shared < before->size && bytes[shared] == before->bytes[shared])
-        shared++;
-    memcpy(before->bytes, bytes, key.size);
-    before->size = key.size;
-    return key.size - shared;
-}

@@ -24,12 +24,4 @@ struct utils_need {
  * is where it was.  errors: FTK_NOSPACE, FTK_IO. */
 ftk_status utils_room_check(const struct utils_call *call, kiln_db *db, struct utils_need need);
 
-/* For `measure`: the keys of a page share their beginning, so only the rest of each is certain. */
-struct utils_key_before {
-    uint8_t bytes[KILN_KEY_MAX];
-    size_t size;
-};
-/* key.size is at most KILN_KEY_MAX; it becomes the key before. */
-size_t utils_key_bytes_new(struct utils_key_before *before, kiln_slice key);
-
 #endif

@@ -19,14 +19,14 @@
 #include "load/load_marks.h"
 #include "utils/base/kiln_command.h"
 #include "utils/base/kiln_names.h"
-#include "utils/formats/kiln_export_format.h"
-#include "utils/formats/kiln_frames.h"
+#include "batch/export/export_format.h"
+#include "batch/export/export_frames.h"
 #include "utils/formats/kiln_spans.h"
 
 struct export
 {
     kiln_txn *txn;
-    struct utils_frames frames;
+    struct export_frames frames;
     struct utils_progress *progress;
     uint64_t done, total;
     struct utils_numbers numbers;
@@ -41,14 +41,14 @@ struct export
 static void
 number_write(struct export *export, uint64_t number)
 {
-    utils_frames_write_number(&export->frames, number);
+    export_frames_write_number(&export->frames, number);
 }
 
 static void
 entry_begin(struct export *export, int kind, const char *name)
 {
     number_write(export, (uint64_t)kind);
-    utils_frames_write_string(&export->frames, name, strlen(name));
+    export_frames_write_string(&export->frames, name, strlen(name));
 }
 
 /* Of the collection, or else of the container. */
@@ -142,7 +142,7 @@ fields_write(struct export *export, kiln_container container)
         FTK_TRY(kiln_field_describe(export->txn, field, &info));
         if (container == 0)
             number_write(export, EXPORT_FIELD);
-        utils_frames_write_string(&export->frames, info.name, strlen(info.name));
+        export_frames_write_string(&export->frames, info.name, strlen(info.name));
         export->field_is_any[export->fields_written] = info.type == KILN_ANY;
         FTK_TRY(kiln_column_describe(export->txn, 0, field, &column));
         info.flags |= (column.flags & KILN_COLUMN_DECLARED) == 0 ? KILN_FIELD_INFERRED : 0;
@@ -173,7 +173,7 @@ large_write(struct export *export, kiln_coll coll, kiln_slice key)
     for (; offset < size && export->frames.status == FTK_OK; offset += count) {
         FTK_TRY(kiln_value_read(export->txn, coll, key.data, key.size, offset, piece,
                                 EXPORT_FRAME_BYTES_MAX, &count));
-        utils_frames_write(&export->frames, piece, count);
+        export_frames_write(&export->frames, piece, count);
     }
 out:
     ftk_free(piece);
@@ -188,11 +188,11 @@ pair_write(struct export *export, kiln_coll coll, kiln_cursor *cursor)
     bool large = rc == FTK_TOOBIG;
 
     FTK_TRY(large ? (ftk_status)kiln_cursor_item(cursor, &key, NULL) : rc);
-    utils_frames_write_string(&export->frames, key.data, key.size);
+    export_frames_write_string(&export->frames, key.data, key.size);
     if (large)
         FTK_TRY(large_write(export, coll, key));
     else
-        utils_frames_write_string(&export->frames, value.data, value.size);
+        export_frames_write_string(&export->frames, value.data, value.size);
     rc = step(export, 1);
 out:
     return rc;
@@ -331,7 +331,7 @@ records_take(void *context, struct ftk_span bytes, uint64_t count)
 {
     struct export *export = context;
 
-    utils_frames_write(&export->frames, bytes.bytes, bytes.size);
+    export_frames_write(&export->frames, bytes.bytes, bytes.size);
     return step(export, count);
 }
 
@@ -416,7 +416,7 @@ container_write(struct export *export, kiln_container container)
     number_write(export, export->versions);
     if (export->versions)
         number_write(export, info.version_gone);
-    utils_frames_write(&export->frames, items.bytes, items.size);
+    export_frames_write(&export->frames, items.bytes, items.size);
     FTK_TRY(export->frames.status);
     FTK_TRY(utils_spans_run(&export->spans, export->txn, container));
     number_write(export, 0);
@@ -458,7 +458,7 @@ index_write(struct export *export, kiln_index index)
             number_write(export,
                          field_place(export, i < part->path_count ? part->path[i] : part->field));
         if (transform != 0)
-            utils_frames_write_string(&export->frames, name, strlen(name));
+            export_frames_write_string(&export->frames, name, strlen(name));
     }
     return step(export, 1);
 }
@@ -562,7 +562,7 @@ utils_export_write(kiln_txn *txn, FILE *out, struct utils_progress *progress, ki
     export.total += export.numbers.indexes.size / sizeof(uint64_t);
     FTK_TRY(fields_arrange(&export));
     FTK_TRY(kiln_feed_describe(txn, 0, 0, &feed));
-    utils_frames_write_begin(&export.frames, out, EXPORT_VERSION);
+    export_frames_write_begin(&export.frames, out, EXPORT_VERSION);
     number_write(&export, export.total);
     FTK_TRY(export.frames.status);
     FTK_TRY(fields_write(&export, 0));
@@ -577,9 +577,9 @@ utils_export_write(kiln_txn *txn, FILE *out, struct utils_progress *progress, ki
                          "the database counts %llu pairs, records and indexes, but contains %llu",
                          (unsigned long long)export.total, (unsigned long long)export.done));
     number_write(&export, EXPORT_END);
-    FTK_TRY(utils_frames_write_end(&export.frames));
+    FTK_TRY(export_frames_write_end(&export.frames));
 out:
-    utils_frames_release(&export.frames);
+    export_frames_release(&export.frames);
     utils_numbers_release(&export.numbers);
     ftk_free(export.field_order);
     ftk_free(export.field_places);

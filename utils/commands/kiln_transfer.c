@@ -18,6 +18,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "batch/export/export_read.h"
 #include "ftk/checksum.h"
 #include "ftk/text_decode.h"
 #include "utils/base/kiln_command.h"
@@ -485,7 +486,7 @@ batch_is_full(const struct load *load)
 static uint64_t
 dump_measure(FILE *in)
 {
-    struct utils_key_before before = {.size = 0};
+    struct export_key_before before = {.size = 0};
     size_t capacity = 0, key_size, value_size;
     char *line = NULL, *tab;
     ssize_t size = getline(&line, &capacity, in);
@@ -498,7 +499,7 @@ dump_measure(FILE *in)
            (tab = memchr(line, '\t', (size_t)size)) != NULL &&
            decode(line, (size_t)(tab - line), &key_size) && key_size <= KILN_KEY_MAX &&
            decode(tab + 1, (size_t)(line + size - tab) - 2, &value_size))
-        bytes += utils_key_bytes_new(&before, (kiln_slice){line, key_size}) + value_size;
+        bytes += export_key_bytes_new(&before, (kiln_slice){line, key_size}) + value_size;
     free(line);
     return bytes;
 }

@@ -12,7 +12,7 @@
 #include "sql/sql_partitions.h"
 #include "utils/base/kiln_names.h"
 #include "utils/base/kiln_terminal.h"
-#include "utils/formats/kiln_export_format.h"
+#include "batch/export/export_format.h"
 #include "utils/mirror/mirror_internal.h"
 
 struct copy {

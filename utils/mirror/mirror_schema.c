@@ -2,7 +2,7 @@
 /* utils/mirror/mirror_schema.c -- the database's schema, collections and partition keys. */
 #include "ftk/clock.h"
 #include "utils/base/kiln_names.h"
-#include "utils/formats/kiln_export_format.h"
+#include "batch/export/export_format.h"
 #include "utils/mirror/mirror_internal.h"
 
 enum { POLL_NS = 100 * 1000 * 1000 };

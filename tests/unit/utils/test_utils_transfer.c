@@ -5,7 +5,7 @@
 #include "load/base/kiln_value.h"
 #include "tests/support/input_testing.h"
 #include "tests/support/record_testing.h"
-#include "utils/formats/kiln_export_format.h"
+#include "batch/export/export_format.h"
 #include "utils/formats/kiln_output.h"
 
 /* Two of each type, in the order of the types, with names that the formats must take care of. */

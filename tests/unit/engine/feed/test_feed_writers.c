@@ -2,6 +2,7 @@
 /* tests/unit/engine/feed/test_feed_writers.c -- SQL, exports and restores with a change feed. */
 #include <stdlib.h>
 
+#include "batch/export/export_read.h"
 #include "kiln_sql.h"
 #include "tests/unit/engine/feed/feed_testing.h"
 #include "utils/commands/kiln_export.h"
@@ -99,7 +100,7 @@ an_export_carries_the_settings_and_a_backup_the_positions(void)
     kiln_txn_abort(txn);
     rewind(stream);
     txn = engine_begin(imported, KILN_WRITE);
-    OK(utils_export_read(txn, stream, &progress, &count));
+    OK(export_read(txn, stream, (struct export_reading){0}, &count));
     OK(kiln_feed_describe(txn, container_of(txn, "r"), 0, &info));
     CHECK(info.mode == KILN_FEED_OLD && info.keep_seconds == 77 && info.keep_bytes == 88888);
     OK(kiln_feed_describe(txn, 0, engine_coll(txn, "k"), &info));

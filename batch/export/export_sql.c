@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* utils/commands/kiln_sql_merge.c -- see kiln_sql_merge.h. */
-#include "utils/commands/kiln_sql_merge.h"
+/* batch/export/export_sql.c -- see export_sql.h. */
+#include "batch/export/export_sql.h"
 
 #include <string.h>
 
@@ -12,15 +12,15 @@
 #define VIEW "view/"
 
 bool
-utils_coll_is_of_sql(const char *name)
+export_coll_is_of_sql(const char *name)
 {
     return strcmp(name, TABLES) == 0 || strcmp(name, OBJECTS) == 0;
 }
 
 /* A key of TABLES begins with a container's name, and is obsolete without that container. */
 ftk_status
-utils_sql_pair_merge(kiln_txn *txn, const char *collection, kiln_coll coll, kiln_slice key,
-                     kiln_slice value)
+export_sql_pair_merge(kiln_txn *txn, const char *collection, kiln_coll coll, kiln_slice key,
+                      kiln_slice value)
 {
     char name[KILN_NAME_MAX + 1] = "";
     kiln_container container;
@@ -79,12 +79,12 @@ hiding_find(kiln_txn *txn, struct hiding *hiding_out)
 }
 
 ftk_status
-utils_sql_merge_begin(kiln_txn *txn, struct utils_sql_merge *merge_out)
+export_sql_merge_begin(kiln_txn *txn, struct export_sql_merge *merge_out)
 {
     struct hiding hiding;
     ftk_status rc = hiding_find(txn, &hiding);
 
-    *merge_out = (struct utils_sql_merge){.hidden = hiding.count};
+    *merge_out = (struct export_sql_merge){.hidden = hiding.count};
     if (rc == FTK_OK)
         rc = kiln_dictionary_stamp(txn, &merge_out->stamp);
     return rc;
@@ -92,7 +92,7 @@ utils_sql_merge_begin(kiln_txn *txn, struct utils_sql_merge *merge_out)
 
 /* Open sessions read the schema again only when the dictionary has changed. */
 ftk_status
-utils_sql_merge_end(kiln_txn *txn, const struct utils_sql_merge *merge)
+export_sql_merge_end(kiln_txn *txn, const struct export_sql_merge *merge)
 {
     kiln_container container;
     struct hiding hiding;

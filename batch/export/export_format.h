@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * utils/formats/kiln_export_format.h -- every byte of the stream of kiln export.  It knows nothing
+ * batch/export/export_format.h -- every byte of the stream of kiln export.  It knows nothing
  * of pages or of how records are stored, so it carries a database from one file format to the next.
  *
  * Integers are little-endian; "varint" is LEB128; "string" is a varint size and so many bytes.
@@ -74,8 +74,8 @@
  *    each a varint field, type, flags, origin and first id; then a varint 0.  A nested one is
  *    written only if the container has set its type.
  */
-#ifndef UTILS_KILN_EXPORT_FORMAT_H
-#define UTILS_KILN_EXPORT_FORMAT_H
+#ifndef EXPORT_FORMAT_H
+#define EXPORT_FORMAT_H
 
 #include <assert.h>
 #include <stddef.h>

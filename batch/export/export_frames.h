@@ -1,20 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * utils/formats/kiln_frames.h -- bytes written and read through the frames of kiln_export_format.h.
+ * batch/export/export_frames.h -- bytes written and read through the frames of export_format.h.
  *
  * A reader gives out no byte before the checksum of its frame has been found right, and takes
  * memory only for bytes that have come.  Both sides remember their first error in `status` and do
  * nothing after it (numbers that are read are 0), so a caller makes a row of calls and asks once.
  */
-#ifndef UTILS_KILN_FRAMES_H
-#define UTILS_KILN_FRAMES_H
+#ifndef EXPORT_FRAMES_H
+#define EXPORT_FRAMES_H
 
 #include <stdio.h>
 
 #include "ftk/buffer.h"
 #include "kiln.h"
 
-struct utils_frames {
+struct export_frames {
     FILE *file;
     ftk_status status;
     uint32_t version;         /* of the stream */
@@ -24,28 +24,28 @@ struct utils_frames {
     uint64_t offset;          /* of a reader: bytes of the stream that were read */
     struct ftk_buffer joined; /* of a reader: a string that lay in several frames */
 };
-void utils_frames_release(struct utils_frames *frames);
+void export_frames_release(struct export_frames *frames);
 
 /* errors: FTK_NOMEM, FTK_IO, FTK_NOSPACE. */
-void utils_frames_write_begin(struct utils_frames *frames_out, FILE *out, uint32_t version);
-void utils_frames_write(struct utils_frames *frames, const void *bytes, size_t size);
-void utils_frames_write_number(struct utils_frames *frames, uint64_t number);
-void utils_frames_write_string(struct utils_frames *frames, const void *bytes, size_t size);
+void export_frames_write_begin(struct export_frames *frames_out, FILE *out, uint32_t version);
+void export_frames_write(struct export_frames *frames, const void *bytes, size_t size);
+void export_frames_write_number(struct export_frames *frames, uint64_t number);
+void export_frames_write_string(struct export_frames *frames, const void *bytes, size_t size);
 /* The last frame and the end mark; the file is flushed.  Returns the status. */
-ftk_status utils_frames_write_end(struct utils_frames *frames);
+ftk_status export_frames_write_end(struct export_frames *frames);
 
 /* errors: FTK_FOREIGN, FTK_VERSION, FTK_CORRUPT (cut, damaged, malformed), FTK_IO, FTK_NOMEM. */
-void utils_frames_read_begin(struct utils_frames *frames_out, FILE *in);
-void utils_frames_read(struct utils_frames *frames, void *bytes_out, size_t size);
-void utils_frames_skip(struct utils_frames *frames, uint64_t size);
+void export_frames_read_begin(struct export_frames *frames_out, FILE *in);
+void export_frames_read(struct export_frames *frames, void *bytes_out, size_t size);
+void export_frames_skip(struct export_frames *frames, uint64_t size);
 /* One above max is malformed. */
-uint64_t utils_frames_read_number(struct utils_frames *frames, uint64_t max);
+uint64_t export_frames_read_number(struct export_frames *frames, uint64_t max);
 /* So many bytes in one piece, borrowed until the next call; after an error none. */
-kiln_slice utils_frames_read_slice(struct utils_frames *frames, size_t size);
+kiln_slice export_frames_read_slice(struct export_frames *frames, size_t size);
 /* What was read is not as the format says, unless there was an error before.  Returns the
  * status. */
-ftk_status utils_frames_malformed(struct utils_frames *frames, const char *what);
+ftk_status export_frames_malformed(struct export_frames *frames, const char *what);
 /* The end mark comes next, and nothing behind it.  Returns the status. */
-ftk_status utils_frames_read_end(struct utils_frames *frames);
+ftk_status export_frames_read_end(struct export_frames *frames);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* utils/formats/kiln_frames.c -- see kiln_frames.h. */
-#include "utils/formats/kiln_frames.h"
+/* batch/export/export_frames.c -- see export_frames.h. */
+#include "batch/export/export_frames.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -8,17 +8,17 @@
 
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
-#include "utils/formats/kiln_export_format.h"
+#include "batch/export/export_format.h"
 
 static void
-begin(struct utils_frames *frames, FILE *file)
+begin(struct export_frames *frames, FILE *file)
 {
-    *frames = (struct utils_frames){.file = file};
+    *frames = (struct export_frames){.file = file};
     frames->status = ftk_alloc(EXPORT_FRAME_BYTES_MAX, (void **)&frames->payload);
 }
 
 void
-utils_frames_release(struct utils_frames *frames)
+export_frames_release(struct export_frames *frames)
 {
     ftk_free(frames->payload);
     ftk_buffer_release(&frames->joined);
@@ -26,7 +26,7 @@ utils_frames_release(struct utils_frames *frames)
 }
 
 static void
-file_fail(struct utils_frames *frames, const char *verb)
+file_fail(struct export_frames *frames, const char *verb)
 {
     int reason = errno != 0 ? errno : EIO;
 
@@ -35,7 +35,7 @@ file_fail(struct utils_frames *frames, const char *verb)
 }
 
 static uint64_t
-checksum_next(struct utils_frames *frames, size_t size)
+checksum_next(struct export_frames *frames, size_t size)
 {
     FTK_ASSERT(size <= EXPORT_FRAME_BYTES_MAX);
     frames->checksum = ftk_checksum(frames->payload, size, frames->checksum + size);
@@ -45,14 +45,14 @@ checksum_next(struct utils_frames *frames, size_t size)
 /* ---- write ----------------------------------------------------------------------------------- */
 
 static void
-file_write(struct utils_frames *frames, const void *bytes, size_t size)
+file_write(struct export_frames *frames, const void *bytes, size_t size)
 {
     if (frames->status == FTK_OK && fwrite(bytes, 1, size, frames->file) != size)
         file_fail(frames, "written");
 }
 
 static void
-frame_write(struct utils_frames *frames)
+frame_write(struct export_frames *frames)
 {
     struct export_frame frame;
 
@@ -64,7 +64,7 @@ frame_write(struct utils_frames *frames)
 }
 
 void
-utils_frames_write_begin(struct utils_frames *frames, FILE *out, uint32_t version)
+export_frames_write_begin(struct export_frames *frames, FILE *out, uint32_t version)
 {
     struct export_header header = {{0}, {0}, {0}};
 
@@ -77,7 +77,7 @@ utils_frames_write_begin(struct utils_frames *frames, FILE *out, uint32_t versio
 }
 
 void
-utils_frames_write(struct utils_frames *frames, const void *bytes, size_t size)
+export_frames_write(struct export_frames *frames, const void *bytes, size_t size)
 {
     while (size > 0 && frames->status == FTK_OK) {
         size_t room = EXPORT_FRAME_BYTES_MAX - frames->size, part = size < room ? size : room;
@@ -92,7 +92,7 @@ utils_frames_write(struct utils_frames *frames, const void *bytes, size_t size)
 }
 
 void
-utils_frames_write_number(struct utils_frames *frames, uint64_t number)
+export_frames_write_number(struct export_frames *frames, uint64_t number)
 {
     uint8_t bytes[FTK_VARINT_MAX];
 
@@ -100,18 +100,18 @@ utils_frames_write_number(struct utils_frames *frames, uint64_t number)
         frames->size =
             (size_t)(ftk_varint_put(frames->payload + frames->size, number) - frames->payload);
     else
-        utils_frames_write(frames, bytes, (size_t)(ftk_varint_put(bytes, number) - bytes));
+        export_frames_write(frames, bytes, (size_t)(ftk_varint_put(bytes, number) - bytes));
 }
 
 void
-utils_frames_write_string(struct utils_frames *frames, const void *bytes, size_t size)
+export_frames_write_string(struct export_frames *frames, const void *bytes, size_t size)
 {
-    utils_frames_write_number(frames, size);
-    utils_frames_write(frames, bytes, size);
+    export_frames_write_number(frames, size);
+    export_frames_write(frames, bytes, size);
 }
 
 ftk_status
-utils_frames_write_end(struct utils_frames *frames)
+export_frames_write_end(struct export_frames *frames)
 {
     if (frames->status == FTK_OK && frames->size > 0)
         frame_write(frames);
@@ -125,7 +125,7 @@ utils_frames_write_end(struct utils_frames *frames)
 /* ---- read ------------------------------------------------------------------------------------ */
 
 static bool
-file_read(struct utils_frames *frames, void *bytes_out, size_t size)
+file_read(struct export_frames *frames, void *bytes_out, size_t size)
 {
     size_t count = frames->status == FTK_OK ? fread(bytes_out, 1, size, frames->file) : size;
 
@@ -141,7 +141,7 @@ file_read(struct utils_frames *frames, void *bytes_out, size_t size)
 
 /* The frame in hand has no bytes after an error, and when it is the end mark. */
 static void
-frame_read(struct utils_frames *frames)
+frame_read(struct export_frames *frames)
 {
     uint64_t offset = frames->offset;
     struct export_frame frame;
@@ -162,7 +162,7 @@ frame_read(struct utils_frames *frames)
 }
 
 void
-utils_frames_read_begin(struct utils_frames *frames, FILE *in)
+export_frames_read_begin(struct export_frames *frames, FILE *in)
 {
     struct export_header header;
 
@@ -179,7 +179,7 @@ utils_frames_read_begin(struct utils_frames *frames, FILE *in)
 }
 
 ftk_status
-utils_frames_malformed(struct utils_frames *frames, const char *what)
+export_frames_malformed(struct export_frames *frames, const char *what)
 {
     if (frames->status == FTK_OK)
         frames->status =
@@ -191,12 +191,12 @@ utils_frames_malformed(struct utils_frames *frames, const char *what)
 
 /* The next bytes that lie in one frame, at most `size`; none only after an error. */
 static kiln_slice
-part_take(struct utils_frames *frames, size_t size)
+part_take(struct export_frames *frames, size_t size)
 {
     if (frames->position == frames->size) {
         frame_read(frames);
         if (frames->size == 0)
-            utils_frames_malformed(frames, "the end marker comes too early");
+            export_frames_malformed(frames, "the end marker comes too early");
     }
     if (frames->status != FTK_OK)
         return (kiln_slice){"", 0};
@@ -207,7 +207,7 @@ part_take(struct utils_frames *frames, size_t size)
 }
 
 void
-utils_frames_read(struct utils_frames *frames, void *bytes_out, size_t size)
+export_frames_read(struct export_frames *frames, void *bytes_out, size_t size)
 {
     size_t done = 0;
 
@@ -221,14 +221,14 @@ utils_frames_read(struct utils_frames *frames, void *bytes_out, size_t size)
 }
 
 void
-utils_frames_skip(struct utils_frames *frames, uint64_t size)
+export_frames_skip(struct export_frames *frames, uint64_t size)
 {
     while (size > 0 && frames->status == FTK_OK)
         size -= part_take(frames, size < SIZE_MAX ? (size_t)size : SIZE_MAX).size;
 }
 
 uint64_t
-utils_frames_read_number(struct utils_frames *frames, uint64_t max)
+export_frames_read_number(struct export_frames *frames, uint64_t max)
 {
     uint8_t bytes[FTK_VARINT_MAX];
     uint64_t number = 0;
@@ -241,15 +241,15 @@ utils_frames_read_number(struct utils_frames *frames, uint64_t max)
         if (frames->position < frames->size)
             bytes[size] = frames->payload[frames->position++];
         else
-            utils_frames_read(frames, &bytes[size], 1);
+            export_frames_read(frames, &bytes[size], 1);
     } while (bytes[size++] >= 0x80 && size < sizeof(bytes));
     if (ftk_varint_get(bytes, bytes + size, &number) == NULL || number > max)
-        utils_frames_malformed(frames, "a number is out of range");
+        export_frames_malformed(frames, "a number is out of range");
     return frames->status == FTK_OK ? number : 0;
 }
 
 kiln_slice
-utils_frames_read_slice(struct utils_frames *frames, size_t size)
+export_frames_read_slice(struct export_frames *frames, size_t size)
 {
     struct ftk_buffer *joined = &frames->joined;
     kiln_slice part = size > 0 ? part_take(frames, size) : (kiln_slice){"", 0};
@@ -268,14 +268,14 @@ utils_frames_read_slice(struct utils_frames *frames, size_t size)
 }
 
 ftk_status
-utils_frames_read_end(struct utils_frames *frames)
+export_frames_read_end(struct export_frames *frames)
 {
     if (frames->position == frames->size)
         frame_read(frames);
     if (frames->size != 0)
-        return utils_frames_malformed(frames, "unexpected data after its last entry");
+        return export_frames_malformed(frames, "unexpected data after its last entry");
     if (frames->status == FTK_OK && getc(frames->file) != EOF)
-        return utils_frames_malformed(frames, "unexpected data after its end marker");
+        return export_frames_malformed(frames, "unexpected data after its end marker");
     if (frames->status == FTK_OK && ferror(frames->file))
         file_fail(frames, "read");
     return frames->status;
