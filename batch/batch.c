@@ -348,7 +348,8 @@ operations_run_all(const struct batch *batch, struct batch_step *step)
         step->changed |= operation->writes;
         rc = batch_operation_run(operation, step);
         /* The client sends these by itself, so their names would mean nothing to its caller. */
-        if (rc != FTK_OK && ((operation->flags & BATCH_LAST) || operation->id == BATCH_OP_CHANGES))
+        if (rc != FTK_OK && ((operation->flags & (BATCH_LAST | BATCH_SESSION)) ||
+                             operation->id == BATCH_OP_CHANGES))
             return rc;
         if (rc != FTK_OK) {
             ftk_error_copy(&cause, rc);

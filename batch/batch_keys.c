@@ -477,8 +477,6 @@ run_upload(struct batch_step *step)
         FTK_TRY(kiln_temp_open(kiln_db_is_encrypted(step->db), upload));
     if (batch__is_word(step->arguments[0], "FIRST"))
         FTK_TRY(kiln_temp_truncate(*upload, 0));
-    if (kiln_temp_size(*upload) + piece.size > KILN_VALUE_MAX)
-        FTK_TRY(FTK_FAIL(FTK_TOOBIG, "a value has at most %u bytes", KILN_VALUE_MAX));
     rc = kiln_temp_write(*upload, piece.bytes, piece.size, kiln_temp_size(*upload));
 out:
     return batch__ok_reply(step, rc);

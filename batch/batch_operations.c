@@ -7,6 +7,7 @@
 #include "batch/batch_define.h"
 #include "batch/batch_expiry.h"
 #include "batch/batch_internal.h"
+#include "batch/batch_load.h"
 #include "batch/batch_reserve.h"
 #include "batch/batch_stage.h"
 #include "batch/batch_stat.h"
@@ -773,6 +774,9 @@ static const batch_runner record_runners[BATCH_OPS] = {
     [BATCH_OP_DEFAULTS] = batch__defaults_run,
     [BATCH_OP_DEFINEINDEX] = batch__define_index_run,
     [BATCH_OP_ALTER] = batch__alter_run,
+    [BATCH_OP_ROWS] = batch__rows_run,
+    [BATCH_OP_PAIRS] = batch__pairs_run,
+    [BATCH_OP_IMPORT] = batch__import_run,
     [BATCH_OP_TOKEN] = run_token,
     [BATCH_OP_AFTER] = run_after,
 };

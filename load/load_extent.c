@@ -49,7 +49,7 @@ census_take(const struct load *load, const struct load_extent *within, struct lo
     ftk_status rc;
 
     *out = (struct load_census){0};
-    if (load->sink->ops != NULL) {
+    if (load->sink->cluster != NULL) {
         out->count = load->sink->count;
         return FTK_OK;
     }
@@ -89,7 +89,7 @@ load__extent_write(const struct load *load, struct load_mark *mark)
     FTK_ASSERT(load->has_extent);
     mark->extent = load->extent;
     mark->extent.run = covers ? load->extent.run : 0;
-    if (load->sink->ops != NULL)
+    if (load->sink->cluster != NULL)
         return FTK_OK;
     if (!load->resumable) /* after a large load, a count could read every key */
         return last_find(load, 0, &mark->extent.after);
@@ -109,7 +109,7 @@ load__finished_check(const struct load *load, const struct load_mark *mark, bool
 
     FTK_ASSERT((mark->flags & LOAD_MARK_DONE) != 0);
     *deleted_out = false;
-    if (is_known && is_dense && load->sink->ops == NULL) {
+    if (is_known && is_dense && load->sink->cluster == NULL) {
         FTK_TRY(last_find(load, extent->after.id + 1, &census));
         *deleted_out = census.id <= extent->before.id;
     }

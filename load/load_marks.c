@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "ftk/checksum.h"
-#include "load/sink/kiln_shipment.h"
 #include "load/sink/load_sink.h"
 
 enum { MARK_FORM = 1 };

@@ -72,7 +72,7 @@ load__place_begin(const struct load *load)
     uint64_t checksum = 0;
     ftk_status rc;
 
-    if (load->sink->ops == NULL || (stores_early && !load->resumable))
+    if (load->sink->cluster == NULL || (stores_early && !load->resumable))
         return FTK_OK;
     if (load->request.restarts) /* a single file may have had no mark */
         FTK_TRY(load__place_move(load, &load->file->key, NULL));

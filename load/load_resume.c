@@ -71,7 +71,7 @@ load__mark_write(struct load *load, struct load_file *file)
 
     file->marked = true;
     mark->flags &= ~LOAD_MARK_STOPPED;
-    mark->container = load->sink->ops == NULL ? load->container : 0;
+    mark->container = load->sink->cluster == NULL ? load->container : 0;
     mark->load = load->options.several ? load->id : mark->load;
     mark->options = load->request.options_hash;
     mark->stamp = file->stamp;
@@ -181,7 +181,8 @@ mark_tidy(void *context, const struct load_entry *entry)
 static bool
 is_orphan(const struct load *load, const struct load_mark *mark)
 {
-    return load->sink->ops == NULL && mark->container != 0 && mark->container != load->container;
+    return load->sink->cluster == NULL && mark->container != 0 &&
+           mark->container != load->container;
 }
 
 static ftk_status
@@ -258,7 +259,7 @@ cleared_check(const struct resume *resume, bool *cleared_out)
     *cleared_out = resume->rows > 0;
     if (resume->rows == 0 || load->container == 0)
         return FTK_OK;
-    if (load->sink->ops != NULL) {
+    if (load->sink->cluster != NULL) {
         *cleared_out = load->sink->count == 0;
         return FTK_OK;
     }
@@ -297,7 +298,7 @@ marks_tidy(struct resume *resume)
 
     if (rc != FTK_OK && rc != FTK_NOTFOUND)
         return rc;
-    if (load->sink->ops == NULL)
+    if (load->sink->cluster == NULL)
         FTK_TRY(load_marks_each(load->sink->txn, NULL, mark_tidy, load));
     FTK_TRY(marks_each(resume, mark_measure));
     FTK_TRY(resume->orphans.any ? orphans_settle(resume, &cleared)

@@ -52,7 +52,7 @@ mark_advance(struct load *load, bool done, bool has_hint)
     mark->position.rows = load->position.rows;
     mark->position.hint = has_hint ? load->source->place(load->reader, &unit) : 0;
     mark->digest = load->digest;
-    if (load->sink->ops == NULL)
+    if (load->sink->cluster == NULL)
         FTK_TRY(kiln_container_id_last(load->sink->txn, load->container, &mark->id_last));
     rc = load__mark_write(load, load->file);
 out:
@@ -98,7 +98,7 @@ batch_commit(struct load *load)
     struct load_mark_tail tail;
     ftk_status rc;
 
-    if (load->sink->ops == NULL)
+    if (load->sink->cluster == NULL)
         FTK_TRY(kiln_columns_each(load->sink->txn, load->container,
                                   &(kiln_column_visitor){.each = type_note, .context = &types}));
     if (load->resumable)
@@ -151,7 +151,7 @@ record_next(struct load *load, const kiln_record **record_out, uint64_t *id_out)
 static bool
 takes_blocks(const struct load *load)
 {
-    return load->sink->ops == NULL && !load->sink->target.is_table &&
+    return load->sink->cluster == NULL && !load->sink->target.is_table &&
            (load->batch == 0 || load->batch >= BLOCKS_BATCH_MIN) &&
            (load->file->mark.flags & LOAD_MARK_NAMED) == 0 &&
            (!load->may_suggest || load_gain_is_complete(&load->gain));
@@ -177,7 +177,6 @@ record_store(struct load *load, const kiln_record *record, uint64_t id, uint64_t
     if (last_id == 0)
         return rc == FTK_OK ? load_sink_store(sink, record, id, load->request.replaces) : rc;
     FTK_ASSERT(id == 0 && takes_blocks(load) && !sink->target.is_empty);
-    sink->id_stored = last_id;
     *count_out = block->count;
     load->done += block->count - 1;
     load->position.rows += block->count - 1;
@@ -295,7 +294,7 @@ file_open(struct load *load)
     load->position = (struct input_position){0};
     load->digest = 0;
     /* A mirror numbers a new field itself, and the next run may get another number. */
-    if (load->sink->ops != NULL && file->mark.position.rows == 0)
+    if (load->sink->cluster != NULL && file->mark.position.rows == 0)
         file->mark.flags |= LOAD_MARK_NAMED;
     load_target_restart(&load->sink->target);
     load->sink->target.merged = load->columns;
@@ -428,7 +427,7 @@ load__store(struct load *load)
     load->sink->is_resumable = load->resumable;
     FTK_TRY(load_sink_start(load->sink, load->request.creates));
     load->container = load->sink->target.container;
-    if (load->earlier > 0 && load->container != resumed && load->sink->ops == NULL)
+    if (load->earlier > 0 && load->container != resumed && load->sink->cluster == NULL)
         FTK_TRY(FTK_FAIL(FTK_STATE, "the container has been dropped during the load"));
     FTK_TRY(compression_prepare(load));
     if (load->resumable && load->options.several)
@@ -439,7 +438,7 @@ load__store(struct load *load)
     }
     load->batch = load->request.batch;
     if (load->batch == 0 &&
-        (load->options.several || (load->options.frame != NULL && load->sink->ops != NULL)))
+        (load->options.several || (load->options.frame != NULL && load->sink->cluster != NULL)))
         load->batch = BATCH_FIRST;
     if (load->batch == 0 && load->sink->spills_early)
         txn_spill_early(load->sink->txn); /* the close follows this one transaction */

@@ -51,7 +51,8 @@ $(filter $(REPL_TESTS),$(TESTS) $(patsubst tests/fuzz/%.c,$(BUILD)/fuzzers/%,$(F
 
 # kilnd with planted bugs: tests/cluster/planted_node.c.
 PLANTED_WRAPS := kiln_get kiln_put kiln_sql_prepare kiln_txn_commit schema_change_begin sql_record_build
-build-tests tests/cluster/test_server_request_faults.sh.run: $(BUILD)/tests/cluster/planted_node
+build-tests tests/cluster/test_server_request_faults.sh.run tests/cluster/test_load_atomic.sh.run: \
+    $(BUILD)/tests/cluster/planted_node
 $(BUILD)/tests/cluster/planted_node: $(BUILD)/obj/tests/cluster/planted_node.o $(KILND_OBJ) \
     $(BUILD)/internal/libutils.a $(LOAD) $(CLIENT) $(REPLICATION) $(INTERNAL)
 	@mkdir -p $(@D)

@@ -121,6 +121,9 @@ enum { BATCH_ARITY_MAX = 6 };
     X(CLEARCOLLECTION, 1, CLIENT, BATCH_SESSION | BATCH_REMOVES)                                   \
     X(RENAMECOLLECTION, 2, CLIENT, BATCH_SESSION | BATCH_REMOVES)                                  \
     X(KEYPIECE, 5, CLIENT, BATCH_SESSION)                                                          \
+    X(ROWS, 4, CLIENT, BATCH_SESSION | BATCH_WRITES | BATCH_CONTAINER)                             \
+    X(PAIRS, 3, CLIENT, BATCH_SESSION | BATCH_WRITES)                                              \
+    X(IMPORT, 0, CLIENT, BATCH_SESSION | BATCH_WRITES)                                             \
     X(UPLOAD, 2, CLIENT, BATCH_SESSION | BATCH_WRITES)                                             \
     X(KEYUPLOADED, 2, CLIENT, BATCH_SESSION | BATCH_WRITES)
 

@@ -12,7 +12,6 @@
 #include "sql/sql_classify.h"
 #include "utils/base/kiln_address.h"
 #include "utils/base/kiln_streams.h"
-#include "utils/commands/load_receive.h"
 #include "utils/kiln_table.h"
 
 /*
@@ -341,11 +340,7 @@ command_run(struct run *run, struct utils_call *call)
         return UTILS_OK;
     run->holds = true; /* so that no message waits for the client under the mutex */
     ftk_mutex_lock(&getopt_mutex);
-    if (request->count > 4)
-        call->command = load_command_find(request->words[3], request->words[4]);
-    result = call->command != NULL
-                 ? utils_call_parse(call, request->count - 4, request->words + 4)
-                 : utils_words_parse(run->shell, request->count - 3, request->words + 3, call);
+    result = utils_words_parse(run->shell, request->count - 3, request->words + 3, call);
     ftk_mutex_unlock(&getopt_mutex);
     if (result != UTILS_OK)
         return result;

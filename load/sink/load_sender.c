@@ -4,6 +4,7 @@
 
 #include <inttypes.h>
 
+#include "batch/batch_load.h"
 #include "batch/batch_sql.h"
 #include "internal/kiln_frontend.h"
 #include "load/base/kiln_value.h"
@@ -72,6 +73,16 @@ load_plain(ftk_status status)
     if (status == FTK_IN_DOUBT)
         return FTK_FAIL(status, "%.200s; the change may or may not have been made", error.text);
     return rest != NULL ? FTK_FAIL(status, "%s", rest + 3) : status;
+}
+
+ftk_status
+load_batch_run(kiln_client *client, kiln_client_session *outer, const kiln_client_batch *batch,
+               const kiln_client_call *options, kiln_reply **reply_out)
+{
+    FTK_ASSERT(outer == NULL || reply_out != NULL);
+    if (outer != NULL)
+        return client_session_batch(outer, batch, 0, reply_out);
+    return kiln_client_split(client, batch, options, reply_out);
 }
 
 static ftk_status
@@ -252,24 +263,6 @@ out:
 }
 
 ftk_status
-load_items_take(const kiln_record *record, struct ftk_buffer *items)
-{
-    size_t count = 0;
-    ftk_status rc = kiln_record_items_marked(record, (void *)items->bytes,
-                                             items->capacity / sizeof(kiln_item), &count);
-
-    ftk_buffer_clear(items);
-    if (rc == FTK_TRUNCATED) {
-        (void)ftk_buffer_reserve(items, count * sizeof(kiln_item));
-        FTK_TRY(ftk_buffer_status(items));
-        rc = kiln_record_items_marked(record, (void *)items->bytes, count, &count);
-    }
-    items->size = rc == FTK_OK ? count * sizeof(kiln_item) : 0;
-out:
-    return rc;
-}
-
-ftk_status
 load_sender_aim(struct load_sender *sender, kiln_txn *txn, kiln_container container,
                 const char *key)
 {
@@ -320,7 +313,7 @@ load_sender_check(struct load_sender *sender, const kiln_record *record, uint64_
     if (id > INT64_MAX)
         return FTK_FAIL(FTK_INVALID, "an id in a partitioned database is at most %" PRId64,
                         INT64_MAX);
-    FTK_TRY(load_items_take(record, &sender->items));
+    FTK_TRY(batch_items_take(record, &sender->items));
     items = (const void *)sender->items.bytes;
     for (size_t i = 0; i < sender->items.size / sizeof(*items); i++) {
         size += ITEM_HEAD_BYTES + items[i].data.size;

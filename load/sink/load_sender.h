@@ -83,6 +83,11 @@ void load_sender_add(struct load_sender *sender, const struct ftk_span *words, s
 ftk_status load_sender_split(struct load_sender *sender, kiln_reply **reply_inout);
 ftk_status load_sender_transact(struct load_sender *sender, kiln_reply **reply_inout);
 
+/* Run a batch in the open transaction of `outer` or, if that is NULL, as kiln_client_split. */
+ftk_status load_batch_run(kiln_client *client, kiln_client_session *outer,
+                          const kiln_client_batch *batch, const kiln_client_call *options,
+                          kiln_reply **reply_out);
+
 /* Remove the name of the failed operation from the last error. */
 ftk_status load_plain(ftk_status status);
 /* True if a page was too large, and should be requested again with the lowered *rows_inout. */
@@ -125,8 +130,5 @@ ftk_status load_sender_key_add(struct load_sender *sender, const char *collectio
 ftk_status load_sender_pairs_send(struct load_sender *sender);
 /* Wait until all queued items have committed. */
 ftk_status load_sender_flush(struct load_sender *sender);
-
-/* Put the record's items, with its marks, into a buffer. */
-ftk_status load_items_take(const kiln_record *record, struct ftk_buffer *items);
 
 #endif

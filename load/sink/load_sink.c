@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* load/sink/load_sink.c -- see load_sink.h.  It stores records in the loader's own transaction. */
-#include "batch/batch_witness.h"
 #include "internal/kiln_sql_frontend.h"
 #include "load/base/load_interrupt.h"
 #include "load/sink/sink_internal.h"
@@ -26,7 +25,7 @@ sink__table_open(struct load_sink *sink)
         sink->owns_sql = true;
         sink->sql_calls = kiln_sql_load_calls();
         FTK_TRY(checked(sink, kiln_sql_open(sink->db, &sink->sql_options, &sink->sql)));
-        if (sink->sql_settings != NULL && sink->ops == NULL)
+        if (sink->sql_settings != NULL && sink->cluster == NULL)
             FTK_TRY(checked(sink, kiln_sql_exec(sink->sql, sink->sql_settings)));
     }
     if (sink->owns_sql)
@@ -85,7 +84,8 @@ mirror_commit(void *context, uint64_t count)
 
     (void)count;
     if (rc == FTK_OK && kiln_container_find(sink->txn, sink->name, &(kiln_container){0}) == KILN_OK)
-        rc = sink->ops->send(sink); /* marks wait until the loader has defined the container */
+        rc = sink__cluster_send(
+            sink->cluster); /* marks wait until the loader has defined the container */
     if (rc == FTK_OK)
         return kiln_txn_commit(sink->txn);
     kiln_txn_abort(sink->txn);
@@ -99,12 +99,10 @@ mirror_abort(void *context)
 }
 
 ftk_status
-sink__mirror_open(struct load_sink *sink, const struct load_sink_ops *ops, void *state)
+sink__mirror_open(struct load_sink *sink)
 {
     ftk_status rc;
 
-    sink->ops = ops;
-    sink->state = state;
     sink->host = (struct load_host){mirror_begin, mirror_commit, mirror_abort, sink};
     rc = client_mirror_open(NULL, false, 0, &sink->db);
     return rc == FTK_OK ? load_sink_begin(sink) : rc;
@@ -119,20 +117,12 @@ sink__mirror_filled(struct load_sink *sink)
     return kiln_txn_commit(txn);
 }
 
-/* A sink that leaves the rows of a table to its cluster has its own affinity. */
-static bool
-runs_sql(const struct load_sink *sink)
-{
-    return sink->target.is_table && sink->target.affinity == affinity_of;
-}
-
 ftk_status
 load_sink_begin(struct load_sink *sink)
 {
     const ftk_status rc = sink->host.begin(sink->host.context, &sink->db, &sink->txn);
 
-    sink->id_stored = 0;
-    return rc == FTK_OK && runs_sql(sink) ? sink__table_open(sink) : rc;
+    return rc == FTK_OK && sink->target.is_table ? sink__table_open(sink) : rc;
 }
 
 ftk_status
@@ -169,12 +159,12 @@ load_sink_release(struct load_sink *sink)
     sink->owns_sql = false;
     load_target_release(&sink->target);
     ftk_buffer_release(&sink->retyped);
-    if (sink->ops == NULL)
+    if (sink->cluster == NULL)
         return;
-    sink->ops->release(sink);
+    sink__cluster_close(sink->cluster);
     if (sink->db != NULL)
         (void)kiln_close(sink->db); /* it is discarded */
-    sink->ops = NULL;
+    sink->cluster = NULL;
     sink->db = NULL;
 }
 
@@ -191,13 +181,13 @@ load_sink_start(struct load_sink *sink, bool creates)
 
     FTK_TRY((creates ? kiln_container_define : kiln_container_find)(sink->txn, sink->name,
                                                                     &target->container));
-    if (sink->ops == NULL)
+    if (sink->cluster == NULL)
         FTK_TRY(kiln_container_count(sink->txn, target->container, &count));
     target->creates = creates;
     target->is_empty = count == 0;
     target->is_partitioned = sink->stores_early;
     target->context = sink;
-    target->is_filled = sink->ops != NULL && sink->client != NULL ? sink__is_filled : NULL;
+    target->is_filled = sink->cluster != NULL ? sink__is_filled : NULL;
     if ((rc = kiln_coll_open(sink->txn, SINK_DECLARATIONS, 0, &coll)) == FTK_OK)
         rc = kiln_get(sink->txn, coll, sink->name, strlen(sink->name), &declaration);
     if (rc != FTK_NOTFOUND) {
@@ -206,7 +196,7 @@ load_sink_start(struct load_sink *sink, bool creates)
         target->affinity = affinity_of;
         FTK_TRY(sink__table_open(sink));
     }
-    rc = sink->ops != NULL ? sink->ops->start(sink) : FTK_OK;
+    rc = sink->cluster != NULL ? sink__cluster_start(sink->cluster) : FTK_OK;
 out:
     return rc;
 }
@@ -223,7 +213,6 @@ sink__store_here(struct load_sink *sink, const kiln_record *record, uint64_t id,
         rc = kiln_record_add(sink->txn, container, record, &id);
     else
         rc = kiln_record_upsert(sink->txn, container, id, record, NULL);
-    sink->id_stored = id != 0 ? id : sink->id_stored;
     return rc;
 }
 
@@ -231,79 +220,19 @@ ftk_status
 load_sink_store(struct load_sink *sink, const kiln_record *record, uint64_t id, bool replaces)
 {
     sink->target.is_empty = false;
-    return (sink->ops != NULL ? sink->ops->store : sink__store_here)(sink, record, id, replaces);
+    return sink->cluster != NULL ? sink__cluster_store(sink->cluster, record, id, replaces)
+                                 : sink__store_here(sink, record, id, replaces);
 }
 
 uint64_t
 load_sink_settle(struct load_sink *sink, uint64_t *committed_inout)
 {
     const struct ftk_error error = *ftk_error_last();
-    const uint64_t open = sink->ops != NULL ? sink->ops->settle(sink, committed_inout) : 0;
+    const uint64_t open =
+        sink->cluster != NULL ? sink__cluster_settle(sink->cluster, committed_inout) : 0;
 
     ftk_error_set(&error);
     load_sink_abort(sink);
     sink->target.is_table = false; /* no further row is stored */
     return open;
-}
-
-/* ---- resuming in a cluster ------------------------------------------------------------------- */
-
-ftk_status
-load_sink_place(struct load_sink *sink, const struct load_place *place)
-{
-    return sink->ops != NULL ? sink->ops->place(sink, place) : FTK_OK;
-}
-
-ftk_status
-load_sink_move(struct load_sink *sink, kiln_slice key, kiln_slice to)
-{
-    return sink->ops != NULL && sink->ops->move != NULL ? sink->ops->move(sink, key, to) : FTK_OK;
-}
-
-ftk_status
-load_sink_claim(struct load_sink *sink, kiln_slice key, bool *begun_inout)
-{
-    return sink->ops != NULL && sink->ops->claim != NULL ? sink->ops->claim(sink, key, begun_inout)
-                                                         : FTK_OK;
-}
-
-/* A record that is too large for a reply is there, at least. */
-static ftk_status
-witness_check(const struct load_sink *sink, struct batch_witness witness,
-              struct load_witnesses *witnesses)
-{
-    kiln_client_batch *batch = NULL;
-    kiln_reply *reply = NULL;
-    ftk_status rc;
-
-    FTK_TRY(kiln_client_batch_new(&batch));
-    FTK_TRY(kiln_client_batch_get(batch, sink->name, witness.id));
-    FTK_TRY(kiln_client_transact(sink->client, batch, &sink->call, &reply));
-    FTK_TRY(load_array_check(reply, 1));
-    if (reply->elements->type == KILN_REPLY_NULL)
-        witnesses->gone++;
-    else if (batch_witness_hash(client_reply_span(reply->elements)) == witness.hash)
-        witnesses->same++;
-    else
-        witnesses->changed++;
-out:
-    witnesses->same += rc == FTK_TOOBIG;
-    witnesses->gone += rc == FTK_NOTFOUND;
-    kiln_client_reply_free(reply);
-    kiln_client_batch_free(batch);
-    return rc == FTK_NOTFOUND || rc == FTK_TOOBIG ? FTK_OK : rc;
-}
-
-ftk_status
-load_sink_witnesses(struct load_sink *sink, kiln_slice key, struct load_witnesses *witnesses_out)
-{
-    struct ftk_buffer values = {0};
-    ftk_status rc = sink->ops != NULL ? sink->ops->witnesses(sink, key, &values) : FTK_OK;
-    struct ftk_reader reader = {.left = ftk_buffer_span(&values)};
-
-    *witnesses_out = (struct load_witnesses){0};
-    while (rc == FTK_OK && reader.left.size >= BATCH_WITNESS_BYTES)
-        rc = witness_check(sink, batch_witness_read(&reader), witnesses_out);
-    ftk_buffer_release(&values);
-    return rc;
 }

@@ -14,6 +14,8 @@
 #include "sql/sql_load.h"
 
 #define LOAD_MARKS "kiln.loads" /* the collection with the progress of loads */
+/* Without partitions, it precedes the key of a mark in that of its witnesses (batch_witness.h). */
+enum { LOAD_WITNESS_PREFIX = 0xff };
 
 /* Where the next records of a resumable load come from. */
 struct load_place {
@@ -33,24 +35,7 @@ struct load_host {
     void *context;
 };
 
-struct load_sink;
-
-/* What a sink for a cluster does.  See the functions below; `move` and `claim` may be NULL. */
-struct load_sink_ops {
-    ftk_status (*start)(struct load_sink *sink);
-    ftk_status (*store)(struct load_sink *sink, const kiln_record *record, uint64_t id,
-                        bool replaces);
-    ftk_status (*send)(struct load_sink *sink); /* before the mirror commits */
-    uint64_t (*settle)(struct load_sink *sink, uint64_t *committed_out);
-    ftk_status (*place)(struct load_sink *sink, const struct load_place *place);
-    ftk_status (*move)(struct load_sink *sink, kiln_slice key, kiln_slice to);
-    ftk_status (*claim)(struct load_sink *sink, kiln_slice key, bool *begun_inout);
-    /* Append the values of batch_witness.h for the file with this mark. */
-    ftk_status (*witnesses)(struct load_sink *sink, kiln_slice key, struct ftk_buffer *values);
-    void (*release)(struct load_sink *sink);
-};
-
-/* Zero it, and set the first members.  Then set `host`, or call one of the functions for a cluster. */
+/* Zero it, and set the first members.  Then set `host`, or call load_sink_connect. */
 struct load_sink {
     const char *name; /* of the container */
     FILE *messages;   /* may be NULL */
@@ -65,13 +50,16 @@ struct load_sink {
     bool is_absent;    /* the host would have to create its database */
     bool spills_early; /* that is closed after the load */
 
-    const struct load_sink_ops *ops; /* NULL: the records are stored in `txn` */
-    void *state;                     /* of those */
-    kiln_client *client;
+    kiln_client *client; /* of a cluster */
     kiln_client_call call;
-    bool stores_early;  /* records may take effect before the commit, as in partitions */
-    const bool *failed; /* a request has failed; may be NULL */
-    bool wants_lines;   /* the loader then sets `line` and `unit` before every record */
+    kiln_client_session *outer; /* the load joins its open transaction; may be NULL */
+    /* The loader sets it.  Is this the mark of a file that has some of its records stored? */
+    bool (*is_unfinished)(struct ftk_span mark);
+
+    struct sink_cluster *cluster; /* NULL: the records are stored in `txn` */
+    bool stores_early;            /* records may take effect before the commit, as in partitions */
+    const bool *failed;           /* a request has failed; may be NULL */
+    bool wants_lines;             /* the loader then sets `line` and `unit` before every record */
     uint64_t line;
     const char *unit; /* such as "line" or "row" */
     uint64_t count;   /* in a cluster: the container's records, at the start or the last claim */
@@ -84,27 +72,11 @@ struct load_sink {
     const struct sql_load_runner *runner;
     struct sql_load *table; /* open from the first row of a transaction to its end */
     uint64_t given_fits;    /* target.fits, when the table has got its columns */
-    uint64_t id_stored;     /* of a recent record in `txn`; 0: none is known */
 };
 
-/* ---- clusters ---- */
-
-struct client_link;
-
-/* How a request reaches the leader of a replicated database. */
-struct load_route {
-    struct client_link *link;
-    const char *address; /* for the leader's messages */
-    int64_t line;        /* likewise: of a script, or -1 */
-    uint64_t patience_ms;
-    bool creates_database, creates, compresses;
-    bool has_marks; /* the load may continue another */
-};
-
-/* Returns FTK_VERSION if the leader is older than 0.3.0.  The sink borrows the route. */
-ftk_status load_sink_replicas(struct load_sink *sink, const struct load_route *route);
-/* It uses sink->client and sink->call. */
-ftk_status load_sink_partitions(struct load_sink *sink, bool has_marks);
+/* Make it the sink of sink->client's database, and fill its mirror.  `has_marks`: the load may
+ * continue another.  Release the sink also after an error. */
+ftk_status load_sink_connect(struct load_sink *sink, bool has_marks);
 
 /* ---- the loader's calls ---- */
 

@@ -1,18 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* load/sink/sink_internal.h -- what the sinks share. */
+/* load/sink/sink_internal.h -- what the files of the sink share. */
 #ifndef LOAD_SINK_INTERNAL_H
 #define LOAD_SINK_INTERNAL_H
 
 #include "batch/schema_lists.h"
 #include "load/sink/load_sender.h"
 #include "load/sink/load_sink.h"
+#include "load/sink/load_spool.h"
 
 #define SINK_DECLARATIONS "kiln.sql" /* the collection with each table's CREATE TABLE */
 
 /* ---- load_sink.c ---- */
 
 /* Open an empty mirror, and begin its transaction.  Fill it, and commit that with the next call. */
-ftk_status sink__mirror_open(struct load_sink *sink, const struct load_sink_ops *ops, void *state);
+ftk_status sink__mirror_open(struct load_sink *sink);
 ftk_status sink__mirror_filled(struct load_sink *sink);
 /* Store a record in sink->txn. */
 ftk_status sink__store_here(struct load_sink *sink, const kiln_record *record, uint64_t id,
@@ -42,58 +43,102 @@ ftk_status sink__changes_take(struct sink_known *known, struct load_sink *sink,
                               ftk_status (*visit)(void *context, const struct sink_change *change),
                               void *context);
 
-/* The error of a declared conversion while a node is too old for lists. */
-ftk_status sink__conversion_refuse(const char *name);
 /* load_target.is_filled */
 bool sink__is_filled(void *sink, const char *name);
 
-/* Read a key of the database.  `value` may hold the key.  errors: FTK_NOTFOUND. */
-ftk_status sink__key_fetch(const struct load_sink *sink, const char *collection,
-                           struct ftk_span key, struct ftk_buffer *value);
+/* Run one operation that reads.  Free *reply_out also after an error. */
+ftk_status sink__read(const struct load_sink *sink, const struct ftk_span *words, size_t count,
+                      kiln_reply **reply_out);
+#define SINK_READ(sink, reply_out, ...)                                                            \
+    sink__read(sink, (const struct ftk_span[]){__VA_ARGS__},                                       \
+               sizeof((const struct ftk_span[]){__VA_ARGS__}) / sizeof(struct ftk_span),           \
+               reply_out)
+/* Give the mirror the value that a collection has under the container's name, if it has one. */
+ftk_status sink__key_copy(struct load_sink *sink, const char *collection);
 
 /* Move the Arrow types that the last file has left in the mirror to `types`. */
 ftk_status sink__arrow_take(struct load_sink *sink, struct ftk_buffer *types);
-/* Give the mirror those that the database has. */
-ftk_status sink__arrow_fetch(struct load_sink *sink);
 
 /* Give the mirror a mark that the database has or, with NULL bytes, lacks. */
 ftk_status sink__mark_keep(kiln_txn *txn, struct ftk_span key, struct ftk_span value);
 /* The mark that the database has.  It is borrowed from the transaction, or has NULL bytes. */
 ftk_status sink__mark_known(kiln_txn *txn, struct ftk_span key, struct ftk_span *value_out);
-/* Write the changes of marks since the last call, as struct load_change. */
+
+/* The change of a mark.  A value with NULL bytes means that the mark is absent. */
+struct load_change {
+    struct ftk_span key, old, value;
+};
+
+struct load_change load_change_read(struct ftk_reader *reader);
+/* Write the changes of marks since the last call, for load_change_read. */
 ftk_status sink__marks_changes(kiln_txn *txn, struct ftk_buffer *changes);
 
-/* ---- partitions: sink_partitions.c, sink_schema.c, sink_progress.c ---- */
+/* ---- the sink of a cluster ---- */
 
-struct sink_partitions {
-    struct load_sender to;
+/* The operation ROWS that is being written (sink_rows.c). */
+struct sink_rows {
+    bool is_open, replaces;
+    bool has_container; /* an earlier operation of this commit has defined it */
+    struct ftk_buffer entries;
+    size_t full_bytes;               /* at which it ends */
+    struct ftk_buffer types;         /* of the fields that it has named */
+    struct ftk_buffer fields, named; /* scratch */
+    const char *file;                /* load_place.name */
+    bool has_file;                   /* the entries have that name */
+    uint64_t line_next;              /* as the leader counts */
+};
+
+struct sink_cluster {
+    struct load_sender to; /* without partitions, only its counts and buffers are used */
     struct load_sink *sink;
     struct sink_known known;
-    bool knows_users; /* of the shared fields */
     bool is_settled;
+
+    /* Without partitions. */
+    struct load_spool spool;
+    struct sink_rows rows;
+    bool is_compressed; /* the container, once the spool has committed */
+
+    /* With partitions. */
+    bool knows_users; /* of the shared fields */
     kiln_record *row; /* of a table */
     struct sql_load_runner runner;
     kiln_client_session *session; /* it stores the rows of a table that needs the partitions' SQL */
-
-    uint32_t tag;                             /* the container's id; 0: not known yet */
+    uint32_t tag;                 /* the container's id; 0: not known yet */
     struct ftk_buffer head_open, heads_ended; /* keys and values; the next commit deletes those */
     struct ftk_buffer heads;                  /* when the load began */
 };
 
-/* Fill the mirror. */
-ftk_status sink__schema_fetch(struct sink_partitions *partitions);
-ftk_status sink__users_learn(void *sink);
-/* Send what the loader has defined or changed since the last call. */
-ftk_status sink__schema_send(struct sink_partitions *partitions);
+/* sink_cluster.c; see the functions of load_sink.h. */
+ftk_status sink__cluster_start(struct sink_cluster *cluster);
+ftk_status sink__cluster_store(struct sink_cluster *cluster, const kiln_record *record, uint64_t id,
+                               bool replaces);
+ftk_status sink__cluster_send(struct sink_cluster *cluster); /* before the mirror commits */
+uint64_t sink__cluster_settle(struct sink_cluster *cluster, uint64_t *committed_out);
+void sink__cluster_close(struct sink_cluster *cluster);
 
-ftk_status sink__count_fetch(struct sink_partitions *partitions);
-ftk_status sink__progress_fetch(struct sink_partitions *partitions);
-ftk_status sink__progress_place(struct sink_partitions *partitions, const struct load_place *place);
-/* Call it once all queued rows have committed. */
-ftk_status sink__progress_send(struct sink_partitions *partitions);
-ftk_status sink__progress_move(struct load_sink *sink, kiln_slice key, kiln_slice to);
-ftk_status sink__progress_claim(struct load_sink *sink, kiln_slice key, bool *begun_inout);
-ftk_status sink__progress_witnesses(struct load_sink *sink, kiln_slice key,
-                                    struct ftk_buffer *values);
+/* sink_rows.c.  The second ends the commit's records.  `witness` is the key under which the last of
+ * them is noted, or empty. */
+ftk_status sink__rows_add(struct sink_cluster *cluster, const kiln_record *record, uint64_t id,
+                          bool replaces);
+ftk_status sink__rows_end(struct sink_cluster *cluster, struct ftk_span witness);
+void sink__rows_release(struct sink_rows *rows);
+
+/* sink_schema.c.  The first fills the mirror. */
+ftk_status sink__schema_fetch(struct sink_cluster *cluster, bool has_marks);
+ftk_status sink__users_learn(void *sink);
+/* Send partitions what the loader has defined or changed since the last call. */
+ftk_status sink__schema_send(struct sink_cluster *cluster);
+
+/* sink_progress.c */
+ftk_status sink__count_fetch(struct sink_cluster *cluster);
+ftk_status sink__progress_fetch(struct sink_cluster *cluster);
+ftk_status sink__progress_place(struct sink_cluster *cluster, const struct load_place *place);
+/* Send the changes of marks.  Call it once the rows that they count are stored or spooled. */
+ftk_status sink__progress_send(struct sink_cluster *cluster, struct ftk_span changes);
+/* Without partitions: write the key of the witnesses of the file that the changes leave unfinished,
+ * if there is one. */
+void sink__witness_key_find(const struct sink_cluster *cluster, struct ftk_span changes,
+                            struct ftk_buffer *key);
 
 #endif

@@ -8,7 +8,6 @@
  */
 #include "engine/arrow/arrow_out.h"
 #include "internal/kiln_frontend.h"
-#include "load/sink/kiln_shipment.h"
 #include "load/sink/sink_internal.h"
 
 #define KNOWN LOAD_MARKS ".known"
@@ -128,15 +127,6 @@ out:
     return rc;
 }
 
-ftk_status
-sink__conversion_refuse(const char *name)
-{
-    return FTK_FAIL(
-        FTK_VERSION,
-        "a node runs an earlier release, which cannot convert column '%.64s'; upgrade it, or declare the type any",
-        name);
-}
-
 static void
 identifier_add(struct ftk_buffer *text, const char *before, const char *name)
 {
@@ -161,9 +151,13 @@ sink__is_filled(void *context, const char *name)
     identifier_add(&text, " IS NOT NULL AND length(", name);
     ftk_buffer_printf(&text, ") > 0 LIMIT 1");
     ftk_buffer_u8(&text, 0);
-    if (!text.failed &&
-        kiln_client_sql(sink->client, (const char *)text.bytes, NULL, 0, &sink->call, &reply) ==
-            KILN_OK &&
+    const char *query = (const char *)text.bytes;
+
+    if (!text.failed && sink->outer != NULL &&
+        kiln_client_session_sql(sink->outer, query, NULL, 0, &reply) == KILN_OK)
+        rows = client_reply_find(reply, "rows");
+    if (!text.failed && sink->outer == NULL &&
+        kiln_client_sql(sink->client, query, NULL, 0, &sink->call, &reply) == KILN_OK &&
         load_array_check(reply, 1) == FTK_OK)
         rows = client_reply_find(reply->elements, "rows");
     const bool is_filled = rows != NULL && rows->count > 0;
@@ -173,42 +167,42 @@ sink__is_filled(void *context, const char *name)
     return is_filled;
 }
 
-/* ---- Arrow types ----------------------------------------------------------------------------- */
+/* ---- reads and Arrow types ------------------------------------------------------------------- */
 
 ftk_status
-sink__key_fetch(const struct load_sink *sink, const char *collection, struct ftk_span key,
-                struct ftk_buffer *value)
+sink__read(const struct load_sink *sink, const struct ftk_span *words, size_t count,
+           kiln_reply **reply_out)
 {
     kiln_client_batch *batch = NULL;
-    kiln_reply *reply = NULL;
     ftk_status rc;
 
+    *reply_out = NULL;
     FTK_TRY(kiln_client_batch_new(&batch));
-    FTK_TRY(kiln_client_batch_key_get(batch, collection, key.bytes, key.size));
-    ftk_buffer_clear(value);
-    FTK_TRY(kiln_client_transact(sink->client, batch, &sink->call, &reply));
-    FTK_TRY(load_array_check(reply, 1));
-    ftk_buffer_add(value, reply->elements->data, reply->elements->size);
-    rc = reply->elements->type == KILN_REPLY_NULL ? FTK_NOTFOUND : ftk_buffer_status(value);
+    client_batch_add(batch, words, count);
+    FTK_TRY(load_plain(load_batch_run(sink->client, sink->outer, batch, &sink->call, reply_out)));
+    rc = load_array_check(*reply_out, 1);
 out:
-    kiln_client_reply_free(reply);
     kiln_client_batch_free(batch);
     return rc;
 }
 
 ftk_status
-sink__arrow_fetch(struct load_sink *sink)
+sink__key_copy(struct load_sink *sink, const char *collection)
 {
-    struct ftk_buffer types = {0};
+    kiln_reply *reply = NULL;
     kiln_coll coll;
     ftk_status rc;
 
-    FTK_TRY(sink__key_fetch(sink, ARROW_TYPES_COLLECTION, load_text(sink->name), &types));
-    FTK_TRY(kiln_coll_open(sink->txn, ARROW_TYPES_COLLECTION, KILN_COLL_CREATE, &coll));
-    rc = kiln_put(sink->txn, coll, sink->name, strlen(sink->name), types.bytes, types.size, 0);
+    FTK_TRY(
+        SINK_READ(sink, &reply, load_text("KEYGET"), load_text(collection), load_text(sink->name)));
+    if (reply->elements->type == KILN_REPLY_NULL)
+        goto out;
+    FTK_TRY(kiln_coll_open(sink->txn, collection, KILN_COLL_CREATE, &coll));
+    rc = kiln_put(sink->txn, coll, sink->name, strlen(sink->name), reply->elements->data,
+                  reply->elements->size, 0);
 out:
-    ftk_buffer_release(&types);
-    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+    kiln_client_reply_free(reply);
+    return rc;
 }
 
 ftk_status
@@ -231,6 +225,41 @@ out:
 }
 
 /* ---- marks ----------------------------------------------------------------------------------- */
+
+/* The size is stored plus one, so that 0 means absent. */
+static void
+value_write(struct ftk_buffer *bytes, struct ftk_span value)
+{
+    ftk_buffer_varint(bytes, value.bytes != NULL ? value.size + 1 : 0);
+    ftk_buffer_add(bytes, value.bytes, value.size);
+}
+
+static struct ftk_span
+value_read(struct ftk_reader *reader)
+{
+    const uint64_t size = ftk_reader_varint(reader);
+
+    return size > 0 ? ftk_reader_span(reader, size - 1) : (struct ftk_span){0};
+}
+
+static void
+load_change_write(struct ftk_buffer *bytes, struct load_change change)
+{
+    value_write(bytes, change.key);
+    value_write(bytes, change.old);
+    value_write(bytes, change.value);
+}
+
+struct load_change
+load_change_read(struct ftk_reader *reader)
+{
+    struct load_change change;
+
+    change.key = value_read(reader);
+    change.old = value_read(reader);
+    change.value = value_read(reader);
+    return change;
+}
 
 ftk_status
 sink__mark_keep(kiln_txn *txn, struct ftk_span key, struct ftk_span value)

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * load/sink/sink_schema.c -- the columns of a load into partitions: into the mirror, and back.
+ * load/sink/sink_schema.c -- the columns of a load into a cluster: into the mirror, and back to
+ * partitions.  Without partitions they travel with the records (sink_rows.c).
  *
- * The schema's lists say which types are inferred.  For a field that has no entry there, a stored
+ * A partitioned schema's lists say which types are inferred.  For a field that has no entry there, a stored
  * *guess*, a row of LOAD_MARKS, may say so.  No load writes guesses.
  */
 #include "batch/schema_lists.h"
+#include "engine/records/schema/dict_numbers.h"
 #include "ftk/mem.h"
 #include "internal/kiln_frontend.h"
 #include "load/base/kiln_value.h"
@@ -48,7 +50,7 @@ inferred_fetch(struct load_sender *to)
     (void)partition_list_of(&to->schema, 0, &count);
     if (to->schema.field_count > count) {
         FTK_TRY(sink__ledger_open(&ledger, to->client, &to->options));
-        FTK_TRY(sink__ledger_read(&ledger, LOAD_GUESS_PREFIX, &rows));
+        FTK_TRY(sink__ledger_read(&ledger, load_text(LOAD_GUESS_PREFIX), &rows));
     }
     for (struct ftk_reader reader = {.left = ftk_buffer_span(&rows)}; reader.left.size > 0;) {
         (void)partition_span_get(&reader);
@@ -66,22 +68,23 @@ out:
 /* Only the partitions know the fields that programs have written, and the nested ones.  The mirror
  * lists them all at the top level. */
 static ftk_status
-fields_learn(struct sink_partitions *partitions, const struct partition_container *container)
+fields_learn(struct sink_cluster *cluster, const char *name, kiln_container container)
 {
-    struct load_sender *to = &partitions->to;
+    struct load_sender *to = &cluster->to;
     struct ftk_buffer fields = {0}, columns = {0};
     ftk_status rc;
 
-    FTK_TRY(client_fields_fetch(to->client, &to->options, container->name, &fields));
+    FTK_TRY(client_fields_fetch(to->client, &to->options, name, &fields));
     for (size_t at = 0; at < fields.size; at += sizeof(kiln_field)) {
         const kiln_column_info column = {ftk_get_le32(fields.bytes + at), .flags = KILN_COLUMN_TOP};
+        kiln_field_info info = {.size = sizeof(info)};
 
-        if (partition_field_of(&to->schema, column.field) != NULL)
+        if (kiln_field_describe(cluster->sink->txn, column.field, &info) == KILN_OK)
             ftk_buffer_add(&columns, &column, sizeof(column));
     }
     FTK_TRY(ftk_buffer_status(&columns));
     if (columns.size > 0)
-        rc = kiln_columns_set(partitions->sink->txn, container->id, (const void *)columns.bytes,
+        rc = kiln_columns_set(cluster->sink->txn, container, (const void *)columns.bytes,
                               columns.size / sizeof(kiln_column_info));
 out:
     ftk_buffer_release(&fields);
@@ -89,24 +92,110 @@ out:
     return rc;
 }
 
-ftk_status
-sink__schema_fetch(struct sink_partitions *partitions)
+static ftk_status
+partitioned_fetch(struct sink_cluster *cluster)
 {
-    struct load_sink *sink = partitions->sink;
-    struct load_sender *to = &partitions->to;
+    struct load_sink *sink = cluster->sink;
+    struct load_sender *to = &cluster->to;
     const struct partition_container *own;
     ftk_status rc;
 
-    FTK_TRY(load_sender_schema_fetch(to));
     FTK_TRY(inferred_fetch(to));
     FTK_TRY(client_mirror_fill(&to->copy, sink->txn,
                                CLIENT_MIRROR_FIELDS | CLIENT_MIRROR_INDEXES | CLIENT_MIRROR_TEXTS));
     own = partition_container_find(&to->schema, load_text(sink->name));
     if (own != NULL)
-        FTK_TRY(fields_learn(partitions, own));
+        FTK_TRY(fields_learn(cluster, own->name, own->id));
     sink->target.container = own != NULL ? own->id : 0;
-    rc = sink__changes_take(&partitions->known, sink, NULL, NULL);
-    partitions->known.stamp -= own == NULL;
+out:
+    return rc;
+}
+
+/* The last transaction of a killed load may still be committing.  A load that may continue it takes
+ * the writer lock here, and so sees its marks. */
+static ftk_status
+dictionary_fetch(struct sink_cluster *cluster, bool has_marks)
+{
+    struct load_sink *sink = cluster->sink;
+    kiln_reply *reply = NULL;
+    ftk_status rc;
+
+    cluster->spool.only_reads = !has_marks || sink->is_dry_run;
+    (void)LOAD_SPOOL_ADD(&cluster->spool, load_text("DICTIONARY"), load_text("ALL"));
+    rc = load_spool_commit(&cluster->spool, &reply);
+    cluster->spool.only_reads = false;
+    FTK_TRY(rc);
+    FTK_TRY(load_array_check(reply, 1));
+    FTK_TRY(dict_rows_store(sink->txn, client_reply_span(reply->elements)));
+    FTK_TRY(sink__mirror_filled(sink));
+    rc = load_sink_begin(sink);
+out:
+    kiln_client_reply_free(reply);
+    return rc;
+}
+
+static ftk_status
+compression_fetch(struct sink_cluster *cluster)
+{
+    const struct load_sink *sink = cluster->sink;
+    const kiln_reply *containers;
+    kiln_reply *reply = NULL;
+    ftk_status rc;
+
+    FTK_TRY(SINK_READ(sink, &reply, load_text("SCHEMA")));
+    containers = client_reply_find(reply->elements, "containers");
+    for (size_t i = 0; containers != NULL && i < containers->count; i++) {
+        const kiln_reply *name = client_reply_find(&containers->elements[i], "name");
+
+        if (name != NULL && name->data != NULL && strcmp(name->data, sink->name) == 0)
+            cluster->is_compressed =
+                client_reply_find(&containers->elements[i], "compressed") != NULL;
+    }
+    if (cluster->is_compressed)
+        rc = kiln_container_compress(sink->txn, sink->target.container, KILN_COMPRESS_ON);
+out:
+    kiln_client_reply_free(reply);
+    return rc;
+}
+
+static kiln_status
+column_skip(void *context, const kiln_column_info *column)
+{
+    (void)context, (void)column;
+    return KILN_OK;
+}
+
+/* A container of an earlier release may have no list of its columns yet. */
+static ftk_status
+unpartitioned_fetch(struct sink_cluster *cluster, bool has_marks)
+{
+    struct load_sink *sink = cluster->sink;
+    kiln_column_visitor list = {.each = column_skip};
+    ftk_status rc;
+
+    FTK_TRY(dictionary_fetch(cluster, has_marks));
+    rc = kiln_container_find(sink->txn, sink->name, &sink->target.container);
+    if (rc != FTK_OK)
+        return rc == FTK_NOTFOUND ? FTK_OK : rc;
+    FTK_TRY(sink__key_copy(sink, SINK_DECLARATIONS));
+    FTK_TRY(kiln_columns_each(sink->txn, sink->target.container, &list));
+    if (!list.is_stored)
+        FTK_TRY(fields_learn(cluster, sink->name, sink->target.container));
+    rc = compression_fetch(cluster);
+out:
+    return rc;
+}
+
+ftk_status
+sink__schema_fetch(struct sink_cluster *cluster, bool has_marks)
+{
+    struct load_sink *sink = cluster->sink;
+    ftk_status rc;
+
+    FTK_TRY(sink->stores_early ? partitioned_fetch(cluster)
+                               : unpartitioned_fetch(cluster, has_marks));
+    rc = sink__changes_take(&cluster->known, sink, NULL, NULL);
+    cluster->known.stamp -= sink->target.container == 0;
 out:
     return rc;
 }
@@ -115,14 +204,14 @@ ftk_status
 sink__users_learn(void *context)
 {
     const struct load_sink *sink = context;
-    struct sink_partitions *partitions = sink->state;
-    const struct partition_schema *schema = &partitions->to.schema;
+    struct sink_cluster *cluster = sink->cluster;
+    const struct partition_schema *schema = &cluster->to.schema;
     ftk_status rc = FTK_OK;
 
-    for (uint32_t i = 0; i < schema->container_count && !partitions->knows_users; i++)
+    for (uint32_t i = 0; i < schema->container_count && !cluster->knows_users; i++)
         if (schema->containers[i].id != sink->target.container)
-            FTK_TRY(fields_learn(partitions, &schema->containers[i]));
-    partitions->knows_users = true;
+            FTK_TRY(fields_learn(cluster, schema->containers[i].name, schema->containers[i].id));
+    cluster->knows_users = true;
 out:
     return rc;
 }
@@ -130,7 +219,7 @@ out:
 /* ---- out ------------------------------------------------------------------------------------- */
 
 struct alter {
-    struct sink_partitions *partitions;
+    struct sink_cluster *cluster;
     struct ftk_buffer named, retyped; /* named columns: all, and those with a new type */
     size_t inferred_count;            /* of new fields */
 };
@@ -155,13 +244,13 @@ change_note(void *context, const struct sink_change *change)
 }
 
 static ftk_status
-alter_try(struct sink_partitions *partitions, struct ftk_span named)
+alter_try(struct sink_cluster *cluster, struct ftk_span named)
 {
-    struct load_sender *to = &partitions->to;
-    const ftk_status rc = client_mirror_fields_add(&to->copy, partitions->sink->txn);
+    struct load_sender *to = &cluster->to;
+    const ftk_status rc = client_mirror_fields_add(&to->copy, cluster->sink->txn);
 
     if (rc == FTK_OK && named.size > 0)
-        load_sender_list(to, partitions->sink->name, named);
+        load_sender_list(to, cluster->sink->name, named);
     return rc == FTK_OK ? load_sender_alter(to, named.size > 0) : rc;
 }
 
@@ -186,7 +275,7 @@ alter_singly(const struct alter *alter)
             schema_named_write(&bytes, each);
         }
         FTK_TRY(ftk_buffer_status(&bytes));
-        rc = alter_try(alter->partitions, ftk_buffer_span(&bytes));
+        rc = alter_try(alter->cluster, ftk_buffer_span(&bytes));
         repeats = rc == FTK_CONSTRAINT;
         FTK_TRY(load_error_at(repeats ? schema_named_widen(&one) : rc, "column '%.64s'", one.name));
     }
@@ -197,20 +286,20 @@ out:
 
 /* Queued records have the former types, so they are stored before the partitions convert them. */
 ftk_status
-sink__schema_send(struct sink_partitions *partitions)
+sink__schema_send(struct sink_cluster *cluster)
 {
-    struct load_sender *to = &partitions->to;
+    struct load_sender *to = &cluster->to;
     const uint32_t timeout_ms = to->options.timeout_ms;
-    struct alter alter = {.partitions = partitions};
+    struct alter alter = {.cluster = cluster};
     ftk_status rc;
 
-    if (!sink__has_changes(&partitions->known, partitions->sink) || partitions->session != NULL)
+    if (!sink__has_changes(&cluster->known, cluster->sink) || cluster->session != NULL)
         return FTK_OK;
     to->options.timeout_ms = timeout_ms != 0 ? timeout_ms : LOAD_PATIENCE_MS;
-    FTK_TRY(sink__changes_take(&partitions->known, partitions->sink, change_note, &alter));
+    FTK_TRY(sink__changes_take(&cluster->known, cluster->sink, change_note, &alter));
     if (alter.retyped.size > 0)
         FTK_TRY(load_sender_flush(to));
-    rc = alter_try(partitions, ftk_buffer_span(&alter.named));
+    rc = alter_try(cluster, ftk_buffer_span(&alter.named));
     if (rc == FTK_CONSTRAINT && alter.retyped.size > 0)
         rc = alter_singly(&alter);
     if (rc == FTK_TOOBIG && alter.inferred_count > OPERATIONS_MAX)
@@ -222,10 +311,10 @@ sink__schema_send(struct sink_partitions *partitions)
     struct ftk_reader retyped = {.left = ftk_buffer_span(&alter.retyped)};
 
     for (struct schema_named named; rc == FTK_OK && schema_named_read(&retyped, &named);)
-        ftk_buffer_printf(&partitions->sink->retyped, " '%s'", named.name);
+        ftk_buffer_printf(&cluster->sink->retyped, " '%s'", named.name);
 out:
     to->options.timeout_ms = timeout_ms;
-    partitions->is_settled |= rc != FTK_OK; /* the database lacks what is now taken as known */
+    cluster->is_settled |= rc != FTK_OK; /* the database lacks what is now taken as known */
     ftk_buffer_release(&alter.named);
     ftk_buffer_release(&alter.retyped);
     return rc;

@@ -32,10 +32,13 @@ void
 sink__ledger_add(struct sink_ledger *ledger, const char *name, struct ftk_span key,
                  struct ftk_span word)
 {
-    const char *texts[] = {name, LOAD_MARKS, (const char *)key.bytes, (const char *)word.bytes};
-    const size_t sizes[] = {strlen(name), strlen(LOAD_MARKS), key.size, word.size};
+    const struct ftk_span words[] = {load_text(name), load_text(LOAD_MARKS), key, word};
+    const size_t count = word.bytes != NULL ? 4 : 3;
 
-    (void)kiln_client_batch_words(ledger->batch, word.bytes != NULL ? 4 : 3, texts, sizes);
+    if (ledger->spool != NULL)
+        (void)load_spool_add(ledger->spool, words, count);
+    else
+        client_batch_add(ledger->batch, words, count);
 }
 
 void
@@ -58,14 +61,17 @@ sink__ledger_overtaken(void)
 ftk_status
 sink__ledger_run(struct sink_ledger *ledger, kiln_reply **reply_out)
 {
-    ftk_status rc = kiln_client_split(ledger->client, ledger->batch, &ledger->options, reply_out);
+    ftk_status rc;
 
+    if (ledger->spool != NULL)
+        return FTK_OK;
+    rc = load_batch_run(ledger->client, ledger->outer, ledger->batch, &ledger->options, reply_out);
     kiln_client_batch_clear(ledger->batch);
     return rc == FTK_CONFLICT ? sink__ledger_overtaken() : load_plain(rc);
 }
 
 ftk_status
-sink__ledger_read(struct sink_ledger *ledger, const char *prefix, struct ftk_buffer *rows)
+sink__ledger_read(struct sink_ledger *ledger, struct ftk_span prefix, struct ftk_buffer *rows)
 {
     struct ftk_buffer low = {0}, high = {0};
     uint64_t limit = LOAD_PAGE_ROWS;
@@ -73,9 +79,14 @@ sink__ledger_read(struct sink_ledger *ledger, const char *prefix, struct ftk_buf
     bool more = true;
     ftk_status rc;
 
-    ftk_buffer_printf(&low, "[%s", prefix);
-    ftk_buffer_printf(&high, "(%s", prefix);
+    ftk_buffer_u8(&low, '[');
+    ftk_buffer_add(&low, prefix.bytes, prefix.size);
+    ftk_buffer_u8(&high, '(');
+    ftk_buffer_add(&high, prefix.bytes, prefix.size);
     FTK_TRY(ftk_buffer_status(&high));
+    while (high.bytes[high.size - 1] == UINT8_MAX)
+        high.size--;
+    FTK_ASSERT(high.size > 1);
     high.bytes[high.size - 1]++;
     while (more && (rc = ftk_buffer_status(&low)) == FTK_OK) {
         char number[LOAD_NUMBER_BYTES];
@@ -145,7 +156,7 @@ sink__witnesses_read(struct sink_ledger *ledger, struct ftk_span head, struct ft
     char prefix[PREFIX_BYTES];
 
     prefix_write('w', head, prefix);
-    return sink__ledger_read(ledger, prefix, rows);
+    return sink__ledger_read(ledger, load_text(prefix), rows);
 }
 
 void
@@ -230,7 +241,7 @@ claim_try(struct sink_tallies *tallies, bool reads, bool *again_out)
     FTK_TRY(FTK_NEW_ARRAY(&requests, tallies->map.partition_count));
     prefix_write('t', ftk_buffer_span(&tallies->head), prefix);
     if (reads)
-        FTK_TRY(sink__ledger_read(ledger, prefix, &stored));
+        FTK_TRY(sink__ledger_read(ledger, load_text(prefix), &stored));
     for (; count < tallies->map.partition_count; count++) {
         struct ftk_span *own = words + (size_t)CLAIM_WORDS * count;
 

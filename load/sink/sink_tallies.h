@@ -25,12 +25,16 @@
 
 #include "load/sink/load_sender.h"
 #include "load/sink/load_sink.h"
+#include "load/sink/load_spool.h"
 
 /* Requests about the collection LOAD_MARKS.  It belongs to one thread at a time. */
 struct sink_ledger {
     kiln_client *client;
     kiln_client_call options;
     kiln_client_batch *batch; /* owned */
+    /* Set these after the open, for a database without partitions.  Each may be NULL. */
+    kiln_client_session *outer; /* reads run in its open transaction */
+    struct load_spool *spool;   /* operations are added to it, and run at its commit */
 };
 
 ftk_status sink__ledger_open(struct sink_ledger *ledger, kiln_client *client,
@@ -44,7 +48,7 @@ void sink__ledger_expect(struct sink_ledger *ledger, struct ftk_span key, struct
 /* Run the operations, each partition's as one transaction.  reply_out may be NULL. */
 ftk_status sink__ledger_run(struct sink_ledger *ledger, kiln_reply **reply_out);
 /* Append a span for the key and one for the value of each row whose key has this prefix. */
-ftk_status sink__ledger_read(struct sink_ledger *ledger, const char *prefix,
+ftk_status sink__ledger_read(struct sink_ledger *ledger, struct ftk_span prefix,
                              struct ftk_buffer *rows);
 /* The error of a failed condition. */
 ftk_status sink__ledger_overtaken(void);

@@ -14,7 +14,8 @@ export TMPDIR=$PWD/tmp
 "$kiln" key create node.key >/dev/null || fail "key create"
 node_start 0 --new
 node_start 1 --new --key-file node.key
-seq 20000 | sed "s/.*/key&\t$marker &/" >pairs.txt
+padding=$(printf '%0250d' 0) # so that the load needs several batches
+seq 20000 | sed "s/.*/key&\t$marker $padding/" >pairs.txt
 {
     echo 'CREATE TABLE t (id INTEGER PRIMARY KEY, note TEXT); BEGIN;'
     seq 3000 | sed "s/.*/INSERT INTO t VALUES (&, '$marker $(printf '%0800d' 0)');/"
@@ -47,14 +48,14 @@ watched() {
     grep -F " $TMPDIR/" writes.txt | cut -d' ' -f1 | sort -u | paste -sd' '
 }
 
-# The plain node shows that the search would find the marker.
+# The plain node shows that the search would find the marker.  The spool of a load is always encrypted.
 for node in 0 1; do
     at=kiln://$(address $node)
-    [ $node = 0 ] && lines='^[1-9][0-9]*$' writes='clean found' || lines='^0$' writes=clean
+    [ $node = 0 ] && writes='clean found' || writes=clean
     "$kiln" cluster create "$(address $node)" parts --partitions 2 --copies 1 >command.log 2>&1 ||
         fail "cluster create"
-    [[ $(spooled pairs.txt load "$at/db" c --create) =~ $lines ]] || fail "the spool of load"
-    [ "$("$kiln" get "$at/db" c key20000)" = "$marker 20000" ] || fail "the load"
+    [ "$(spooled pairs.txt load "$at/db" c --create --batch 30000)" = 0 ] || fail "the spool of load"
+    [ "$("$kiln" get "$at/db" c key20000)" = "$marker $padding" ] || fail "the load"
     "$kiln" sql "$at/script" <script.sql >command.log 2>&1 || fail "a script that needs a spool"
     [ "$(watched import "$at/file" source.sqlite)" = "$writes" ] || fail "the import of a file"
     [ "$(watched import "$at/parts" source.sqlite)" = "$writes" ] || fail "the mirror of import"

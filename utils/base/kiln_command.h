@@ -254,11 +254,16 @@ kiln_status utils_coll_next(kiln_txn *txn, kiln_coll after, char *name, size_t n
 /* As kiln_tasks_wait; Ctrl-C in a shell ends it with KILN_CANCELED. */
 kiln_status utils_tasks_wait(kiln_db *db, uint32_t timeout_ms);
 
-/* `record load` on a cluster.  It sets *is_served_out, and does nothing, if the leader is so old
- * that it must read the input itself. */
-struct load_route;
-int utils_record_load_remote(const struct utils_call *call, const struct load_route *route,
-                             bool *is_served_out);
+/* The database of an address, for the commands that load. */
+struct utils_cluster {
+    struct kiln_client *client;
+    struct kiln_client_session *outer; /* the shell's, if it has a transaction open; else NULL */
+    uint32_t timeout_ms;               /* of --timeout, or 0 */
+};
+int utils_record_load_remote(const struct utils_call *call, const struct utils_cluster *cluster);
+/* These two need a database without partitions. */
+int utils_load_remote(const struct utils_call *call, const struct utils_cluster *cluster);
+int utils_import_remote(const struct utils_call *call, const struct utils_cluster *cluster);
 
 /* The commands. */
 int utils_help(const struct utils_call *call);

@@ -14,7 +14,6 @@
 #include "client/sql/client_sql_script.h"
 #include "ftk/buffer.h"
 #include "ftk/temp_file.h"
-#include "load/sink/load_sink.h"
 #include "utils/base/kiln_diversion.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/cluster/kiln_remote.h"
@@ -361,22 +360,36 @@ served_run(const struct utils_call *call, struct utils_link *link, const char *a
     return result;
 }
 
-/* A leader before 0.3.0 can only read one file of CSV or JSON itself. */
-static int
-load_run(const struct utils_call *call, struct utils_link *link, const char *address)
+static bool
+is_load(const struct utils_call *call, const struct utils_link *link)
 {
-    const struct load_route route = {.link = &link->to,
-                                     .address = address,
-                                     .line = line_of(call),
-                                     .patience_ms = patience_of(call),
-                                     .creates_database = creates_database(call)};
-    bool is_served = false;
+    if (call->command->run == utils_load || call->command->run == utils_import)
+        return !link->to.partitioned;
+    return call->command->run == utils_record_load;
+}
+
+static int
+load_run(const struct utils_call *call, struct utils_link *link)
+{
+    const struct utils_cluster cluster = {
+        .client = link->remote.channel.client,
+        .timeout_ms = utils_given(call, UTILS_TIMEOUT) ? (uint32_t)call->timeout_ms : 0};
+    uint32_t partitions;
+    kiln_status status;
 
     if (!needs_writer(call, link) && !utils_given(call, UTILS_DRY_RUN))
         return utils_complain(call, "the shell or its transaction is read-only");
-    const int result = utils_record_load_remote(call, &route, &is_served);
-
-    return is_served ? served_run(call, link, address) : result;
+    if (creates_database(call) && !link->to.partitioned &&
+        kiln_client_partitions(cluster.client, &partitions) == KILN_NOTFOUND) {
+        status = kiln_client_create(cluster.client, 0, 0);
+        if (status != KILN_OK && status != KILN_EXISTS)
+            return utils_fail(call, status, call->arguments[0]);
+    }
+    if (call->command->run == utils_record_load)
+        return utils_record_load_remote(call, &cluster);
+    if (call->command->run == utils_load)
+        return utils_load_remote(call, &cluster);
+    return utils_import_remote(call, &cluster);
 }
 
 /* The map must be known before any input is consumed.  A shell knows it from the start. */
@@ -390,8 +403,8 @@ command_run(const struct utils_call *call, struct utils_link *link)
     probe.sent.probes = true;
     if (call->shell == NULL && input_name(call) != NULL)
         result = errand_run(&probe, address);
-    if (result == UTILS_OK && call->command->run == utils_record_load)
-        return load_run(call, link, address);
+    if (result == UTILS_OK && is_load(call, link) && link->to.txn == CLIENT_LINK_IDLE)
+        return load_run(call, link);
     if (result == UTILS_OK && !link->to.partitioned)
         result = served_run(call, link, address);
     if (result == UTILS_OK && link->to.partitioned) {

@@ -5,7 +5,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client/client_link.h"
 #include "ftk/checksum.h"
 #include "load/base/kiln_value.h"
 #include "load/base/load_interrupt.h"
@@ -345,28 +344,20 @@ utils_record_load(const struct utils_call *call)
 }
 
 int
-utils_record_load_remote(const struct utils_call *call, const struct load_route *given,
-                         bool *is_served_out)
+utils_record_load_remote(const struct utils_call *call, const struct utils_cluster *cluster)
 {
-    struct load_route route = *given;
     struct command command;
     ftk_status rc;
+    int result;
 
     if (!command_begin(call, &command))
         return UTILS_USAGE;
-    route.creates = command.request.creates;
-    route.compresses = command.request.compresses;
-    route.has_marks = call->argument_count > 2;
-    command.sink.client = route.link->channel->client;
-    command.sink.call.timeout_ms =
-        utils_given(call, UTILS_TIMEOUT) ? (uint32_t)call->timeout_ms : 0;
-    rc = route.link->partitioned ? load_sink_partitions(&command.sink, route.has_marks)
-                                 : load_sink_replicas(&command.sink, &route);
-    if (rc == FTK_OK)
+    command.sink.client = cluster->client;
+    command.sink.outer = cluster->outer;
+    command.sink.call.timeout_ms = cluster->timeout_ms;
+    if ((rc = load_sink_connect(&command.sink, call->argument_count > 2)) == FTK_OK)
         return command_run(&command);
+    result = utils_fail(call, rc, call->arguments[0]);
     load_sink_release(&command.sink);
-    *is_served_out = rc == FTK_VERSION && !route.link->partitioned && !command.request.restarts &&
-                     !command.request.allows_changes &&
-                     !load_names_several(command.request.paths, command.request.path_count);
-    return *is_served_out ? UTILS_OK : utils_fail(call, rc, call->arguments[0]);
+    return result;
 }

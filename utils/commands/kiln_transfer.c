@@ -18,6 +18,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "batch/batch_load.h"
 #include "batch/export/export_read.h"
 #include "ftk/checksum.h"
 #include "ftk/text_decode.h"
@@ -27,6 +28,9 @@
 #include "utils/base/kiln_room.h"
 #include "utils/base/kiln_terminal.h"
 #include "load/base/kiln_text.h"
+#include "load/base/load_interrupt.h"
+#include "load/sink/load_sender.h"
+#include "load/sink/load_spool.h"
 #include "load/source/kiln_archive.h"
 #include "utils/formats/kiln_foreign.h"
 #include "utils/mirror/kiln_mirror.h"
@@ -179,7 +183,10 @@ utils_dump(const struct utils_call *call)
 
 struct load {
     const struct utils_call *call;
-    struct utils_session *session;
+    struct utils_session *session; /* all zero with a spool */
+    struct load_spool *spool;      /* for a replicated database; else NULL */
+    struct ftk_buffer pairs;       /* entries of PAIRS that are not in the spool yet */
+    uint32_t flags;                /* of PAIRS */
     uint64_t line; /* the one in hand, from 1; 0: none yet */
     uint64_t line_bytes_max;
     uint64_t table_line; /* the first that looks like a row of a table, or 0 */
@@ -223,14 +230,19 @@ static int
 load_status(struct load *load, kiln_status status)
 {
     const kiln_error *error = kiln_error_last();
+    const char *words = error->status == status ? error->text : kiln_status_text(status);
+    char *end;
 
-    if (status != KILN_EXISTS) {
-        (void)load_fail(load, error->status == status ? error->text : kiln_status_text(status));
-        return utils_exit_of(load->call, status);
-    }
-    if (load->session->mirror != NULL)
+    if (status == KILN_EXISTS && load->session->mirror != NULL) {
         load->line = utils_mirror_load_line(load->session->mirror);
-    return load_fail(load, "the key already exists; --replace replaces its value");
+        words = BATCH_PAIR_EXISTS;
+    }
+    if (load->spool != NULL && strncmp(words, "line ", strlen("line ")) == 0) { /* the leader's */
+        load->line = strtoull(words + strlen("line "), &end, 10);
+        words = end + strspn(end, ": ");
+    }
+    (void)load_fail(load, words);
+    return utils_exit_of(load->call, status);
 }
 
 static bool
@@ -290,14 +302,49 @@ load_compress(const struct load *load)
                : KILN_OK;
 }
 
+/* End the operation with the pairs of the collection in hand.  It finds or creates that. */
+static kiln_status
+pairs_spool(struct load *load)
+{
+    const struct ftk_span collection = load_text(load->collection);
+    char flags[LOAD_NUMBER_BYTES];
+    ftk_status rc;
+
+    FTK_TRY(ftk_buffer_status(&load->pairs));
+    rc = LOAD_SPOOL_ADD(load->spool, load_text("PAIRS"), collection,
+                        load_number(flags, load->flags), ftk_buffer_span(&load->pairs));
+out:
+    ftk_buffer_clear(&load->pairs);
+    return rc;
+}
+
+static kiln_status
+spool_begin(struct load *load)
+{
+    ftk_status rc = FTK_OK;
+
+    if (load->opened)
+        return rc;
+    load->opened = true;
+    FTK_TRY(pairs_spool(load));
+    if (utils_given(load->call, UTILS_COMPRESS))
+        rc = LOAD_SPOOL_ADD(load->spool, load_text("KEYCOMPRESS"), load_text(load->collection),
+                            load_text("ON"));
+out:
+    return rc;
+}
+
 /* A load begins a transaction only when it has a line, so idle input blocks no other writer. */
 static kiln_status
 load_begin(struct load *load)
 {
     struct utils_session *session = load->session;
     uint32_t flags = utils_given(load->call, UTILS_CREATE) ? KILN_COLL_CREATE : 0;
-    kiln_status status = session->txn == NULL ? utils_txn_begin(session) : KILN_OK;
+    kiln_status status;
 
+    if (load->spool != NULL)
+        return spool_begin(load);
+    status = session->txn == NULL ? utils_txn_begin(session) : KILN_OK;
     if (status != KILN_OK || load->opened)
         return status;
     status = kiln_coll_open(session->txn, load->collection, flags, &session->coll);
@@ -305,43 +352,25 @@ load_begin(struct load *load)
     return status == KILN_OK ? load_compress(load) : status;
 }
 
-/* KILN_OK if the key has this value, and KILN_EXISTS if it has another. */
 static kiln_status
-value_compare(const struct utils_session *session, kiln_slice key, kiln_slice value)
-{
-    char piece[16 << 10];
-    uint64_t size;
-    size_t count = 0;
-    kiln_status status = kiln_value_size(session->txn, session->coll, key.data, key.size, &size);
-
-    if (status == KILN_OK && size != value.size)
-        return KILN_EXISTS;
-    for (size_t at = 0; status == KILN_OK && at < size; at += count) {
-        status = kiln_value_read(session->txn, session->coll, key.data, key.size, at, piece,
-                                 sizeof(piece), &count);
-        if (status == KILN_OK && memcmp(piece, (const char *)value.data + at, count) != 0)
-            return KILN_EXISTS;
-    }
-    return status;
-}
-
-/* A pair that is already stored replaces nothing, so an interrupted load can be repeated. */
-static kiln_status
-pair_store(const struct load *load, kiln_slice key, kiln_slice value)
+pair_store(struct load *load, kiln_slice key, kiln_slice value)
 {
     const struct utils_session *session = load->session;
-    const bool replaces = utils_given(load->call, UTILS_REPLACE);
-    kiln_status status;
 
-    if (session->mirror != NULL && replaces)
+    if (load->spool != NULL) {
+        batch_entry_write(&load->pairs,
+                          (struct batch_entry){BATCH_ENTRY_KEY, load->line, {key.data, key.size}});
+        batch_entry_write(&load->pairs,
+                          (struct batch_entry){BATCH_ENTRY_VALUE, 0, {value.data, value.size}});
+        if (load->pairs.size >= LOAD_SPOOL_BATCH_BYTES)
+            return pairs_spool(load);
+        return ftk_buffer_status(&load->pairs);
+    }
+    if (session->mirror == NULL)
+        return batch_pair_store(session->txn, session->coll, key, value, load->flags);
+    if ((load->flags & BATCH_LOAD_REPLACES) != 0)
         return utils_mirror_key_load(session->mirror, load->collection, key, value);
-    if (session->mirror != NULL)
-        return utils_mirror_key_add(session->mirror, load->collection, key, value, load->line);
-    status = kiln_put(session->txn, session->coll, key.data, key.size, value.data, value.size,
-                      replaces ? KILN_PUT_REPLACE : KILN_PUT_INSERT);
-    if (status == KILN_EXISTS && !utils_given(load->call, UTILS_INSERT))
-        return value_compare(session, key, value);
-    return status;
+    return utils_mirror_key_add(session->mirror, load->collection, key, value, load->line);
 }
 
 static int
@@ -403,6 +432,8 @@ load_database(struct load *load)
                         database[0] == 0
                             ? "the database of the dump has no name"
                             : "a partitioned database loads one mdb_dump -s at a time");
+    if (load->pairs.size > 0 && pairs_spool(load) != KILN_OK)
+        return ftk_error_last()->status;
     snprintf(load->named, sizeof(load->named), "%.*s%s%s", (int)(star - pattern), pattern, database,
              star + 1);
     load->collection = load->named;
@@ -462,7 +493,9 @@ load_commit(struct load *load)
 {
     kiln_status status = load_begin(load);
 
-    if (status == KILN_OK)
+    if (status == KILN_OK && load->spool != NULL && (status = pairs_spool(load)) == KILN_OK)
+        status = load_spool_commit(load->spool, NULL);
+    else if (status == KILN_OK)
         status = utils_batch_commit(load->session, load->contents.count);
     if (status == KILN_FAILED || status == KILN_IN_DOUBT)
         load->in_doubt = load->contents.count - load->committed;
@@ -475,11 +508,12 @@ load_commit(struct load *load)
 static bool
 batch_is_full(const struct load *load)
 {
+    const bool is_nested =
+        load->spool != NULL ? load->spool->outer != NULL : utils_in_shell_txn(load->session);
+
     return load->contents.count > load->committed &&
            load->contents.count % load->call->batch == 0 &&
-           ((!load->marked && !utils_in_shell_txn(load->session)) ||
-            utils_given(load->call, UTILS_BATCH)) &&
-           !load->ended;
+           ((!load->marked && !is_nested) || utils_given(load->call, UTILS_BATCH)) && !load->ended;
 }
 
 /* Of a dump alone, whose keys ascend: other lines may put one key again and again. */
@@ -575,6 +609,18 @@ load_all(struct load *load)
     return result;
 }
 
+static int
+load_answer(struct load *load)
+{
+    if (load->table_line != 0)
+        fprintf(stderr,
+                "note: line %" PRIu64 " has a second tab or a quoted key, which is stored "
+                "as it is; kiln record load reads tables\n",
+                load->table_line);
+    utils_foreign_notes(&load->foreign, stderr);
+    return utils_change_answer(load->call, "count", load->committed);
+}
+
 /* All is committed; what a close can still fail at changes nothing about that. */
 static int
 load_close(struct load *load)
@@ -587,41 +633,50 @@ load_close(struct load *load)
     if (status != KILN_OK)
         return utils_complain(load->call, "close: %s; %llu lines are committed",
                               kiln_error_last()->text, (unsigned long long)load->committed);
-    if (load->table_line != 0)
-        fprintf(stderr,
-                "note: line %" PRIu64 " has a second tab or a quoted key, which is stored "
-                "as it is; kiln record load reads tables\n",
-                load->table_line);
-    utils_foreign_notes(&load->foreign, stderr);
-    return utils_change_answer(load->call, "count", load->committed);
+    return load_answer(load);
+}
+
+/* Reports an error, and returns an exit status. */
+static int
+options_take(struct load *load)
+{
+    static const struct ftk_number_rule line_rule = {FTK_NUMBER_SIZE, 1, 1ull << 36};
+    const struct utils_call *call = load->call;
+
+    load->collection = call->arguments[1];
+    load->hex = utils_given(call, UTILS_HEX);
+    load->line_bytes_max = LINE_BYTES_DEFAULT;
+    load->flags |= utils_given(call, UTILS_REPLACE) ? BATCH_LOAD_REPLACES : 0;
+    load->flags |= utils_given(call, UTILS_INSERT) ? BATCH_LOAD_INSERTS : 0;
+    load->flags |= utils_given(call, UTILS_CREATE) ? BATCH_LOAD_CREATES : 0;
+    if (!utils_number(call, UTILS_MAX_RECORD, line_rule, &load->line_bytes_max))
+        return UTILS_USAGE;
+    if (utils_given(call, UTILS_REPLACE) && utils_given(call, UTILS_INSERT))
+        return utils_usage_fault(call, "--replace excludes --insert");
+    return UTILS_OK;
 }
 
 int
 utils_load(const struct utils_call *call)
 {
-    static const struct ftk_number_rule line_rule = {FTK_NUMBER_SIZE, 1, 1ull << 36};
     struct utils_session session;
-    struct load load = {.call = call, .session = &session, .line_bytes_max = LINE_BYTES_DEFAULT};
+    struct load load = {.call = call, .session = &session};
     const bool creates = utils_given(call, UTILS_CREATE);
     const bool pattern = strchr(call->arguments[1], '*') != NULL;
     kiln_status status;
     bool deferred; /* the transaction ends until there is a line */
-    int result;
+    int result = options_take(&load);
 
-    if (!utils_number(call, UTILS_MAX_RECORD, line_rule, &load.line_bytes_max))
-        return UTILS_USAGE;
-    if (utils_given(call, UTILS_REPLACE) && utils_given(call, UTILS_INSERT))
-        return utils_usage_fault(call, "--replace excludes --insert");
+    if (result != UTILS_OK)
+        return result;
     result = utils_begin_database(call, KILN_WRITE, &session);
     if (result != UTILS_OK)
         return result;
     deferred = session.lent == NULL && session.mirror == NULL;
-    load.collection = call->arguments[1];
     status = deferred || pattern ? kiln_coll_open(session.txn, load.collection, 0, &session.coll)
                                  : load_begin(&load);
     if (status != KILN_OK && !(status == KILN_NOTFOUND && (pattern || (creates && deferred))))
         return utils_end_with(call, &session, status);
-    load.hex = utils_given(call, UTILS_HEX);
     result = load_room_check(&load);
     if (deferred)
         utils_txn_abort(&session);
@@ -630,4 +685,30 @@ utils_load(const struct utils_call *call)
     if (result == UTILS_OK)
         result = load_commit(&load);
     return result == UTILS_OK ? load_close(&load) : utils_end(call, &session, result);
+}
+
+/* A missing collection is reported before the input is read. */
+int
+utils_load_remote(const struct utils_call *call, const struct utils_cluster *cluster)
+{
+    struct load_spool spool = {
+        .client = cluster->client, .outer = cluster->outer, .timeout_ms = cluster->timeout_ms};
+    struct load load = {.call = call, .session = &(struct utils_session){0}, .spool = &spool};
+    int result = options_take(&load);
+    kiln_status status;
+
+    load_interrupt_set(utils_interrupted);
+    if (result == UTILS_OK && !utils_given(call, UTILS_CREATE) &&
+        strchr(load.collection, '*') == NULL) {
+        (void)pairs_spool(&load); /* the commit returns its error */
+        if ((status = load_spool_commit(&spool, NULL)) != KILN_OK)
+            result = utils_fail(call, status, call->arguments[0]);
+    }
+    if (result == UTILS_OK)
+        result = load_all(&load);
+    if (result == UTILS_OK)
+        result = load_commit(&load);
+    load_spool_release(&spool);
+    ftk_buffer_release(&load.pairs);
+    return result == UTILS_OK ? load_answer(&load) : result;
 }

@@ -77,7 +77,7 @@ def additions_are_refused_and_deletes_work():
                   ("record", "put", url, "t", "{}"), ("restore", url + "2", "shop.backup")]:
         status, output = kiln(*words)
         assert status != 0 and FULL in output, (words, output)
-    expect(kiln("load", url, "c", text="k\tv\n")[1], "the disk is too full")
+    expect(kiln("load", url, "c", text="k\tv\n")[1], FULL)
     expect(client.ask("KILN.ONCE", "me", 1, "KILN.TXN", "shop", *PUT), "['OK']")
 
     assert client.ask("KILN.TXN", "shop", "KEYDELETE", "c", "k1", "DELETE", "t", 1) == [1, 1]

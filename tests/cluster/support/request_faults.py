@@ -165,7 +165,7 @@ def a_load_with_a_forgotten_id_is_in_doubt() -> None:
     name, whole, _ = counters(node)
     session(parts := f"kiln://{node.announced}/one").execute(
         "CREATE TABLE t(id INTEGER PRIMARY KEY, x)")
-    for url, word, group in (whole, b"\r\nWRITE\r\n", name), (parts, b"by_load", "one.0"):
+    for url, word, group in (whole, b"COMMIT", name), (parts, b"by_load", "one.0"):
         load = functools.partial(kiln, "record", "load", url, "t", text='{"x": "by_load"}\n')
         status, text = forgotten(word, load, group)
         assert status == IN_DOUBT and rows(url) == [b"by_load"], (status, text, rows(url))

@@ -1,0 +1,395 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * load/sink/sink_cluster.c -- the sink for a database of a cluster.
+ *
+ * Without partitions, a commit is one transaction of a spool (load_spool.h), and the leader's SQL
+ * inserts the rows of a table.  With partitions, records are sent at once, and commit separately.
+ *
+ * There, a row of a table is first inserted into the mirror's, which applies its defaults, types and
+ * checks.  The partitions check the unique indexes.  Triggers, foreign keys and ON CONFLICT need the
+ * stored rows, so such a table gets its rows through a SQL session, unless the load is resumable.
+ */
+#include <strings.h>
+
+#include "engine/arrow/arrow_out.h"
+#include "ftk/mem.h"
+#include "internal/kiln_frontend.h"
+#include "load/sink/sink_internal.h"
+#include "load/sink/sink_tallies.h"
+
+enum { SESSION_ROWS = 4096 }; /* of one transaction */
+
+/* ---- records --------------------------------------------------------------------------------- */
+
+static ftk_status
+record_send(struct sink_cluster *cluster, const kiln_record *record, uint64_t id, bool replaces)
+{
+    const struct load_sink *sink = cluster->sink;
+    struct load_sender *to = &cluster->to;
+    ftk_status rc;
+
+    if (to->container == 0) {
+        const struct partition_container *own =
+            partition_container_find(&to->schema, load_text(sink->name));
+
+        FTK_TRY(load_sender_aim(
+            to, sink->txn, sink->target.container,
+            own != NULL && own->key != 0 ? partition_field_of(&to->schema, own->key)->name : ""));
+    }
+    FTK_TRY(load_sender_check(to, record, id));
+    FTK_TRY(sink__schema_send(cluster));
+    rc = load_sender_record(to, sink->txn, id, replaces);
+out:
+    return rc;
+}
+
+/* ---- rows of tables -------------------------------------------------------------------------- */
+
+/* Does the record give this column a value?  SQL matches names in any case. */
+static bool
+has_column(kiln_txn *txn, const kiln_record *record, const struct partition_field *column)
+{
+    char name[KILN_NAME_MAX + 1];
+    kiln_walk walk;
+    kiln_item item;
+
+    if (kiln_record_find(record, column->number, 0, &item) == KILN_OK)
+        return true;
+    for (kiln_walk_begin(&walk, record); kiln_walk_next(&walk, &item) == KILN_OK;)
+        if (item.depth == 0 && kiln_field_name(txn, item.field, name, sizeof(name)) == KILN_OK &&
+            strcasecmp(name, column->name) == 0)
+            return true;
+    return false;
+}
+
+/* An INTEGER PRIMARY KEY gives the id of cluster->row.  One that the mirror has generated is
+ * removed, so that the partition chooses it. */
+static ftk_status
+key_adapt(struct sink_cluster *cluster, kiln_txn *txn, kiln_field field, const kiln_record *given,
+          uint64_t *id_inout)
+{
+    const kiln_step path = {field, KILN_EVERY};
+    const kiln_edit edit = {.kind = KILN_EDIT_REMOVE, .path_count = 1, .path = &path};
+    kiln_item key;
+
+    if (*id_inout == 0 && !has_column(txn, given, partition_field_of(&cluster->to.schema, field)))
+        return kiln_record_edit(cluster->row, &edit, 1);
+    if (kiln_record_find(cluster->row, field, 0, &key) != KILN_OK ||
+        (*id_inout = partition_id_of_key(key.integer)) == 0)
+        return FTK_FAIL(FTK_CONSTRAINT, "in a partitioned database, an INTEGER PRIMARY KEY lies "
+                                        "between -2^62 and 2^62");
+    return FTK_OK;
+}
+
+/* The mirror's table has the row, and is emptied again. */
+static ftk_status
+row_send(struct sink_cluster *cluster, const kiln_record *record, uint64_t id, bool replaces)
+{
+    const struct partition_schema *schema = &cluster->to.schema;
+    const kiln_container container = cluster->sink->target.container;
+    const struct partition_container *table = partition_container_of(schema, container);
+    kiln_txn *txn = cluster->sink->txn;
+    kiln_record_cursor *cursor = NULL;
+    uint64_t stored = 0;
+    ftk_status rc;
+
+    FTK_TRY(kiln_record_cursor_open(txn, container, 0, &cursor));
+    rc = kiln_record_cursor_next(cursor, &stored, cluster->row);
+    if (rc == FTK_NOTFOUND) { /* by ON CONFLICT IGNORE */
+        rc = cluster->to.has_file ? sink__rounds_add(&cluster->to, SINK_ROW_NONE, 0, load_text(""))
+                                  : FTK_OK;
+        goto out;
+    }
+    FTK_TRY(rc);
+    /* A default may differ between runs, and the row would then be in two partitions. */
+    if (table->key != 0 && cluster->to.has_file &&
+        !has_column(txn, record, partition_field_of(schema, table->key)))
+        FTK_TRY(FTK_FAIL(FTK_UNSUPPORTED,
+                         "the partition key '%.64s' has only its default, so the load could not "
+                         "continue after a kill; add that column, or load from a pipe",
+                         partition_field_of(schema, table->key)->name));
+    if (table->id_field != 0)
+        FTK_TRY(key_adapt(cluster, txn, table->id_field, record, &id));
+    FTK_TRY(record_send(cluster, cluster->row, id, replaces));
+    rc = kiln_record_delete(txn, container, stored);
+out:
+    kiln_record_cursor_close(cursor);
+    return rc;
+}
+
+/* ---- through a SQL session ------------------------------------------------------------------- */
+
+static kiln_status
+session_run(void *context, const char *text, const kiln_datum *values, uint32_t count,
+            uint64_t *changes_out)
+{
+    struct sink_cluster *cluster = context;
+    struct ftk_buffer *buffer = &cluster->to.items;
+    kiln_item *items = (void *)ftk_buffer_reserve(buffer, (count + 1) * sizeof(*items));
+    const kiln_reply *changes;
+    kiln_reply *reply = NULL;
+    ftk_status rc;
+
+    FTK_TRY(ftk_buffer_status(buffer));
+    for (uint32_t i = 0; i < count; i++) {
+        items[i] = (kiln_item){
+            .type = values[i].type, .integer = values[i].integer, .real = values[i].real};
+        if (values[i].type == KILN_TEXT || values[i].type == KILN_BYTES)
+            items[i].data = (kiln_slice){values[i].data, values[i].size};
+    }
+    FTK_TRY(kiln_client_session_sql(cluster->session, text, items, count, &reply));
+    changes = client_reply_find(reply, "changes");
+    *changes_out = changes != NULL ? (uint64_t)changes->integer : 0;
+out:
+    kiln_client_reply_free(reply);
+    return rc;
+}
+
+static ftk_status
+session_commit(struct sink_cluster *cluster)
+{
+    struct load_sender *to = &cluster->to;
+    const ftk_status rc = to->queued > to->committed
+                              ? session_run(cluster, "COMMIT", NULL, 0, &(uint64_t){0})
+                              : FTK_OK;
+
+    if (rc == FTK_OK)
+        to->committed = to->queued;
+    else if (rc != FTK_IN_DOUBT)
+        to->queued = to->committed;
+    to->failed |= rc != FTK_OK;
+    return rc;
+}
+
+static ftk_status
+session_store(struct sink_cluster *cluster, const kiln_record *record, uint64_t id, bool replaces)
+{
+    struct load_sender *to = &cluster->to;
+    ftk_status rc;
+
+    if (to->queued == to->committed)
+        FTK_TRY(session_run(cluster, "BEGIN IMMEDIATE", NULL, 0, &(uint64_t){0}));
+    FTK_TRY(sink__store_here(cluster->sink, record, id, replaces));
+    if (++to->queued - to->committed == SESSION_ROWS)
+        rc = session_commit(cluster);
+out:
+    return rc;
+}
+
+static ftk_status
+session_open(struct sink_cluster *cluster)
+{
+    struct load_sink *sink = cluster->sink;
+    ftk_status rc;
+
+    FTK_TRY(load_session_open(sink->client, sink->call.timeout_ms, sink->sql_settings,
+                              &cluster->session));
+    cluster->runner = (struct sql_load_runner){session_run, cluster};
+    sink->runner = &cluster->runner;
+    FTK_TRY(sink__table_close(sink));
+    rc = sink__table_open(sink);
+out:
+    return rc;
+}
+
+/* ---- the sink -------------------------------------------------------------------------------- */
+
+ftk_status
+sink__cluster_start(struct sink_cluster *cluster)
+{
+    const struct load_sink *sink = cluster->sink;
+    const enum sql_load_needs needs =
+        sink->table != NULL ? sink->sql_calls->needs(sink->table) : SQL_LOAD_NOTHING;
+
+    if (!sink->stores_early)
+        return FTK_OK;
+    if (sink->is_resumable && needs == SQL_LOAD_TRIGGERS)
+        return FTK_FAIL(FTK_UNSUPPORTED,
+                        "a load of files into a partitioned database cannot apply the triggers of "
+                        "table %.64s; drop the triggers for the load, or load from a pipe",
+                        sink->name);
+    if (sink->table != NULL && !sink->is_resumable && !sink->is_dry_run &&
+        (needs != SQL_LOAD_NOTHING || sink->sql_settings != NULL))
+        return session_open(cluster);
+    return FTK_OK;
+}
+
+ftk_status
+sink__cluster_store(struct sink_cluster *cluster, const kiln_record *record, uint64_t id,
+                    bool replaces)
+{
+    struct load_sink *sink = cluster->sink;
+    ftk_status rc;
+
+    if (!sink->stores_early)
+        return sink__rows_add(cluster, record, id, replaces);
+    cluster->to.line = sink->line;
+    cluster->to.unit = sink->unit;
+    sink->line = 0;
+    if (sink->table == NULL)
+        return record_send(cluster, record, id, replaces);
+    if (cluster->session != NULL)
+        return session_store(cluster, record, id, replaces);
+    rc = sink__store_here(sink, record, id, replaces);
+    return rc == FTK_OK ? row_send(cluster, record, id, replaces) : rc;
+}
+
+/* The types are only a hint, so in partitions they need not commit with the records. */
+static ftk_status
+types_send(struct sink_cluster *cluster)
+{
+    struct load_sender *to = &cluster->to;
+    const char *name = cluster->sink->name;
+    kiln_reply *reply = NULL;
+    ftk_status rc = sink__arrow_take(cluster->sink, &to->text);
+
+    if (rc != FTK_OK || to->text.size == 0)
+        return rc;
+    const struct ftk_span words[] = {load_text("KEYPUT"), load_text(ARROW_TYPES_COLLECTION),
+                                     load_text(name), ftk_buffer_span(&to->text)};
+
+    if (!cluster->sink->stores_early)
+        return load_spool_add(&cluster->spool, words, 4);
+    load_sender_add(to, words, 4);
+    rc = load_sender_transact(to, &reply);
+    kiln_client_reply_free(reply);
+    return rc;
+}
+
+/* Afterwards the records and their columns are stored, or in the spool. */
+static ftk_status
+records_end(struct sink_cluster *cluster, struct ftk_span changes)
+{
+    struct ftk_buffer witness = {0};
+    ftk_status rc;
+
+    if (cluster->sink->stores_early) {
+        FTK_TRY(cluster->session != NULL ? session_commit(cluster)
+                                         : load_sender_flush(&cluster->to));
+        return sink__schema_send(cluster);
+    }
+    sink__witness_key_find(cluster, changes, &witness);
+    FTK_TRY(ftk_buffer_status(&witness));
+    rc = sink__rows_end(cluster, ftk_buffer_span(&witness));
+out:
+    ftk_buffer_release(&witness);
+    return rc;
+}
+
+/* Of the spool's operations, only the conditions on marks report a conflict with their name. */
+static ftk_status
+spool_commit(struct sink_cluster *cluster)
+{
+    struct load_sender *to = &cluster->to;
+    const ftk_status rc = load_spool_commit(&cluster->spool, NULL);
+
+    if (rc == FTK_OK)
+        to->committed = to->queued;
+    to->failed = rc == FTK_IN_DOUBT;
+    if (rc == FTK_CONFLICT && strstr(ftk_error_last()->text, " (KEYE") != NULL)
+        return sink__ledger_overtaken();
+    return rc == FTK_IN_DOUBT ? rc : load_plain(rc);
+}
+
+ftk_status
+sink__cluster_send(struct sink_cluster *cluster)
+{
+    struct ftk_buffer changes = {0};
+    ftk_status rc;
+
+    FTK_TRY(sink__marks_changes(cluster->sink->txn, &changes));
+    if (!cluster->is_settled) {
+        FTK_TRY(records_end(cluster, ftk_buffer_span(&changes)));
+        FTK_TRY(types_send(cluster));
+    }
+    FTK_TRY(sink__progress_send(cluster, ftk_buffer_span(&changes)));
+    if (!cluster->sink->stores_early)
+        rc = spool_commit(cluster);
+out:
+    ftk_buffer_release(&changes);
+    return rc;
+}
+
+uint64_t
+sink__cluster_settle(struct sink_cluster *cluster, uint64_t *committed_out)
+{
+    struct load_sender *to = &cluster->to;
+
+    if (cluster->sink->stores_early && cluster->session == NULL)
+        (void)load_sender_flush(to); /* the counts show its outcome */
+    else if (!to->failed)
+        to->queued = to->committed; /* their transaction never commits */
+    load_spool_discard(&cluster->spool);
+    cluster->is_settled = true;
+    ftk_buffer_clear(&cluster->heads_ended); /* their marks are rolled back */
+    *committed_out = to->committed;
+    return to->queued - to->committed;
+}
+
+ftk_status
+load_sink_place(struct load_sink *sink, const struct load_place *place)
+{
+    struct sink_cluster *cluster = sink->cluster;
+    ftk_status rc = FTK_OK;
+
+    if (sink->stores_early) {
+        if (place != NULL)
+            FTK_TRY(sink__schema_send(cluster));
+        rc = sink__progress_place(cluster, place);
+    } else if (cluster != NULL) {
+        cluster->rows.file = place != NULL ? place->name : NULL;
+        cluster->rows.has_file = false;
+    }
+out:
+    return rc;
+}
+
+void
+sink__cluster_close(struct sink_cluster *cluster)
+{
+    kiln_client_session_close(cluster->session);
+    load_sender_release(&cluster->to);
+    load_spool_release(&cluster->spool);
+    sink__rows_release(&cluster->rows);
+    kiln_record_free(cluster->row);
+    ftk_buffer_release(&cluster->known.columns);
+    ftk_buffer_release(&cluster->head_open);
+    ftk_buffer_release(&cluster->heads_ended);
+    ftk_buffer_release(&cluster->heads);
+    ftk_free(cluster);
+}
+
+ftk_status
+load_sink_connect(struct load_sink *sink, bool has_marks)
+{
+    struct sink_cluster *cluster;
+    ftk_status rc;
+
+    FTK_TRY(FTK_NEW(&cluster));
+    sink->cluster = cluster;
+    cluster->sink = sink;
+    cluster->to = (struct load_sender){
+        .client = sink->client, .options = sink->call, .messages = sink->messages};
+    cluster->spool = (struct load_spool){.client = sink->client,
+                                         .outer = sink->outer,
+                                         .settings = sink->sql_settings,
+                                         .timeout_ms = sink->call.timeout_ms};
+    FTK_TRY(sink__mirror_open(sink));
+    FTK_TRY(load_sender_open(&cluster->to));
+    FTK_TRY(kiln_record_new(&cluster->row));
+    rc = load_sender_schema_fetch(&cluster->to);
+    FTK_TRY(rc == FTK_STATE ? FTK_OK : rc); /* it has no partitions */
+    sink->stores_early = cluster->to.map.partitioned;
+    sink->wants_lines = !sink->stores_early;
+    if (sink->stores_early) {
+        sink->failed = &cluster->to.failed;
+        sink->target.users_learn = sink__users_learn;
+    }
+    FTK_TRY(sink__schema_fetch(cluster, has_marks));
+    FTK_TRY(has_marks ? sink__progress_fetch(cluster) : sink__count_fetch(cluster));
+    if (sink->count > 0)
+        FTK_TRY(sink__key_copy(sink, ARROW_TYPES_COLLECTION));
+    rc = sink__mirror_filled(sink);
+out:
+    return rc;
+}

@@ -1,0 +1,101 @@
+#!/bin/bash
+# SPDX-License-Identifier: Apache-2.0
+# A load or import that needs many requests is one transaction of a replicated database.  It has no
+# effect after an error, and takes effect once if its leader is lost.
+set -u
+# shellcheck source=/dev/null
+. "$(dirname "$(realpath "$0")")/support/nodes.sh"
+kiln=$KILN_BUILD/bin/kiln
+declare -a pids # of nodes.sh
+# shellcheck disable=SC2034 # node_start runs it
+program=$KILN_BUILD/tests/cluster/planted_node
+mkdir tmp && export TMPDIR=$PWD/tmp
+
+node_start 0 --new
+node_start 1
+node_start 2
+nodes_join 0 1 2
+db=kiln://$(address 0),$(address 1),$(address 2)/db
+
+run() { "$kiln" "$@" >out.log 2>err.log || fail "kiln $*"; }
+refused() { # TEXT ARGUMENT...
+    "$kiln" "${@:2}" >out.log 2>err.log && fail "kiln ${*:2} succeeds"
+    has_logged err "$1" || fail "kiln ${*:2} does not say: $1"
+}
+counts() { # NAME COUNT
+    run count "$db" "$1"
+    [ "$(cat out.log)" = "$2" ] || fail "$1 does not have $2 items"
+}
+
+# Each input has over 5 MB, and a request has at most 2 MiB.
+rows=5000 padding=$(printf '%01000d' 0)
+{ echo n,text && seq $rows | sed "s/\$/,t$padding/"; } >rows.csv
+seq $rows | sed "s/\$/\t$padding/" >pairs.txt
+run load source pairs --create <pairs.txt
+run record load source rows rows.csv
+"$kiln" dump source pairs >pairs.dump || fail "dump"
+"$kiln" export source >source.export || fail "export"
+
+# ---- an error in the last request ----
+
+run sql "$db" --create "CREATE TABLE t(n INTEGER PRIMARY KEY, text TEXT); INSERT INTO t(n) VALUES ($rows)"
+refused "line $((rows + 1)): " record load "$db" t rows.csv
+counts t 1
+run put "$db" taken 999 other --create # the last key of the dump
+refused "line $((rows + 1)): the key already exists" load "$db" taken <pairs.dump
+counts taken 1
+refused 'nothing was imported' import "$db" < <(head -c -1 source.export)
+refused pairs count "$db" pairs
+
+# The client finds this error while earlier records are in its spool.
+run sql "$db" 'CREATE TABLE strict(n INTEGER, text TEXT)'
+{ cat rows.csv && echo '1,"open'; } >bad.csv
+refused '0 records are committed' record load "$db" strict - <bad.csv
+counts strict 0
+run container define "$db" typed
+run field define "$db" --container typed amount:int
+{ echo amount,text && seq $rows | sed "s/\$/,t$padding/" && echo many,t; } >typed.csv
+refused amount record load "$db" typed typed.csv --batch $((rows + 2))
+counts typed 0
+
+# ---- an item that exceeds a batch ----
+
+{ printf 'large\t' && head -c 20000000 /dev/zero | tr '\0' v && echo; } >large.txt
+run load "$db" large --create <large.txt
+[ "$("$kiln" dump "$db" large | sed -n 2p | cksum)" = "$(cksum <large.txt)" ] || fail "a large value"
+{ printf 'key\ttext\n' && cat large.txt; } >large.tsv
+run record load "$db" wide large.tsv
+counts wide 1
+rm large.txt large.tsv
+
+# ---- the leader is lost in the last request ----
+
+# planted_node.c stops at this key while the file "slow" exists, and removes that file.
+printf 'planted_slow\tv\n' | run load source pairs
+"$kiln" dump source pairs >pairs.dump || fail "dump"
+"$kiln" export source >source.export || fail "export"
+leader_find() {
+    for leader in 0 1 2; do ask 0 KILN.DB LIST | grep -qxF "$(address $leader)" && return; done
+    return 1
+}
+survives() { # INPUT ARGUMENT...
+    local command
+    : >slow
+    "$kiln" "${@:2}" <"$1" >out.log 2>err.log &
+    command=$!
+    soon test ! -e slow
+    soon leader_find
+    { kill -9 "${pids[leader]}" && wait "${pids[leader]}"; } 2>/dev/null
+    wait $command || fail "kiln ${*:2} has not survived its leader"
+    node_start "$leader"
+}
+survives pairs.dump load "$db" again --create --insert
+counts again $((rows + 1))
+survives source.export import "$db"
+counts rows $rows
+
+# ---- a load that crashes its leader is not sent to the next one ----
+
+printf 'planted_abort\tv\n' | "$kiln" load "$db" again >out.log 2>err.log && fail "it succeeds"
+counts again $((rows + 1))
+[ -z "$(ls tmp)" ] || fail "temporary files remain: $(ls tmp)"
