@@ -85,11 +85,11 @@ KILN_API kiln_status kiln_sql_open(kiln_db *db, const kiln_sql_options *options,
 KILN_API void kiln_sql_close(kiln_sql *sql);
 
 /*
- * Make the containers of `db` tables of the program's own SQLite connection.  The program keeps
- * using SQLite's API, and changes the schema with SELECT kiln_ddl('...').  The connection owns the
- * session, which ends with sqlite3_close; kiln_sql_close does nothing.  Of the options, only
- * KILN_SQL_READONLY, durability, wait_ms and memory_bytes_max apply.
- * sql_out may be NULL.
+ * Let the program's own SQLite connection read the containers of `db` as tables.  They compare as
+ * native tables with the values that they show.  A write to one fails with SQLITE_READONLY; use
+ * kiln_sql_open for that.  The program keeps using SQLite's API.  The connection owns the session,
+ * which ends with sqlite3_close; kiln_sql_close does nothing.  Of the options, only
+ * memory_bytes_max applies.  sql_out may be NULL.
  *
  * For an encrypted database it sets PRAGMA temp_store = MEMORY, which must stay.  It returns
  * KILN_STATE if that would drop temporary objects.

@@ -47,8 +47,9 @@ $(SQL_EXTENSION): $(SQL_EXTENSION_OBJ) $(ENGINE).link.so
 $(BUILD)/tests/sim/test_cluster_column_seeds: TEST_LDFLAGS = \
     $(SIM_WRAPS:%=-Wl,--wrap=%) -Wl,--wrap=sql_clock_enter,--wrap=sql_clock_leave
 
-# It counts what the queries of a statement read.
-$(BUILD)/tests/unit/sql/test_sql_differential: TEST_LDFLAGS := -Wl,--wrap=kiln_query_next
+# They count what the queries of a statement read.
+$(BUILD)/tests/unit/sql/test_sql_attach $(BUILD)/tests/unit/sql/test_sql_differential: \
+    TEST_LDFLAGS := -Wl,--wrap=kiln_query_next
 
 # Short writes against native SQLite tables: tests/bench/sql/README.md.
 WRITEBENCH := $(BUILD)/tests/bench/sql/writebench

@@ -188,7 +188,6 @@ struct sql_clock {
     int64_t time; /* as SQLite counts it; 0: the first reading sets it */
     uint64_t readings;
     struct sql_clock *outer;
-    const struct sql_foreign *foreign;
 };
 /* Makes a connection obey clocks.  False: the process has too many VFSs with their own time. */
 bool sql_clock_install(sqlite3 *sqlite);

@@ -32,12 +32,14 @@ enum {
     SQL_MESSAGE_BYTES = 768,
     SQL_TRANSFORMS_MAX = 8,
     SQL_TEMPLATES_MAX = 128,
-    SQL_NOTES_MAX = 64,
 };
 
-/* Both compare as BINARY does.  SQLite puts no constant in place of a column that has the first.
- * sql_varying.h explains the second. */
-#define SQL_BYTES_COLLATION "kiln$bytes"
+/* The refusal of every write in a program's own connection. */
+#define SQL_ONLY_READS                                                                             \
+    "cannot write to kiln: the extension and kiln_sql_attach only read; use kiln sql, "            \
+    "kiln.sqlite3 in Python, kiln's driver in Node, or kiln_sql_open in C"
+
+/* It compares as BINARY does; sql_varying.h explains it. */
 #define SQL_DRAWN_COLLATION "kiln$drawn"
 
 struct sql_definition;
@@ -73,11 +75,12 @@ struct sql_column {
     bool hidden;   /* a nested path, an alias, or a computed key of an index */
     bool alias;    /* rowid, oid or _rowid_, for the INTEGER PRIMARY KEY */
     bool not_null;
-    bool is_stored;  /* a generated column that is STORED */
-    int null_action; /* its ON CONFLICT; 0: none */
-    bool unique;     /* it is the only part of a unique index */
-    bool in_unique;  /* it is any part of one */
-    bool in_index;   /* it is a part of any index */
+    bool is_stored;       /* a generated column that is STORED */
+    int null_action;      /* its ON CONFLICT; 0: none */
+    bool unique;          /* it is the only part of a unique index */
+    bool in_unique;       /* it is any part of one */
+    bool in_index;        /* it is a part of any index */
+    bool lacks_far_times; /* see sql/read/sql_shown_times.h */
     struct {
         bool is_known;
         uint64_t hash;          /* 0: the expression can have no hint */
@@ -148,18 +151,6 @@ struct sql_object {
 struct sql_items {
     kiln_item *items;
     size_t count, capacity;
-};
-
-/* The running write that the program steps itself. */
-struct sql_foreign {
-    struct sql_clock clock;
-    bool is_open;                   /* SQLite has reported its start, and will report its end */
-    bool returns;                   /* it has a RETURNING */
-    sqlite3_stmt *statement;        /* valid during a row, unless is_open; may be NULL */
-    uint64_t row_count;             /* so far, if is_open */
-    const char *insert;             /* its text, if it may read its rows while triggers write */
-    const struct sql_table *target; /* it is an INSERT into this table; NULL: unknown */
-    const struct sql_table *changed_source; /* they have changed this table, which it reads */
 };
 
 struct kiln_sql {
@@ -237,6 +228,10 @@ struct kiln_sql {
     const char *compiling; /* the text that SQLite is compiling; NULL: unknown */
     struct sql_tree *tree; /* of the last text that was parsed; may be NULL */
     enum sql_probe probe;
+    struct {
+        const struct sql_table *table;
+        int column;
+    } probed; /* by sql_column_may_draw */
 
     /* sql_functions.c */
     struct {
@@ -245,21 +240,11 @@ struct kiln_sql {
         atomic_bool may_change;
     } functions;
 
-    /* sql_varying.c */
+    /* sql_shown_times.c */
     struct {
-        struct sql_note {
-            kiln_container container;
-            uint32_t column, drawing;
-        } items[SQL_NOTES_MAX]; /* for the statement that SQLite is about to compile again */
-        uint32_t count;
-        uint64_t idle_steps; /* the instructions of the idle statements, at the last compilation */
-        bool has_each;       /* a column of kiln_each would need a note */
-        bool is_due; /* the program has compiled a statement since a cursor was last opened */
-    } notes;
-
-    /* sql_compare.c */
-    bool checks_rows;      /* the running statement is one of sql_unseen.c */
-    uint64_t rows_checked; /* a hash of the last run whose rows have passed; 0: none */
+        bool are_excluded;   /* for some column */
+        uint64_t checked_id; /* that holds in the transaction with this id; 0: none */
+    } far_times;
 
     /* sql_stored.c, without a database */
     sql_stored_asker *stored_ask;
@@ -275,7 +260,6 @@ struct kiln_sql {
     void *key_context;
 
     /* sql_clock.c */
-    struct sql_foreign foreign;
     int64_t pinned_time; /* 0: none */
 
     uint64_t statement_epoch; /* grows when the last cursor closes */
@@ -323,6 +307,14 @@ sql_step(kiln_sql *sql, sqlite3_stmt *statement)
     const int code = sqlite3_step(statement);
     sql->innermost = outer;
     return code;
+}
+
+/* A program's own connection never passes a rowid to xUpdate, so that need not be the record id. */
+static inline bool
+sql_rowid_is_key(const struct sql_table *table)
+{
+    return !table->sql->owns_sqlite && table->exact_rowid && table->key_column >= 0 &&
+           !table->without_rowid;
 }
 
 static inline bool
@@ -420,11 +412,6 @@ kiln_status sql_plans_tune(kiln_sql *sql, const char *text, char **text_out);
 #define SQL_STORED_FUNCTION "kiln$stored"
 /* Makes comparisons with kiln's own types convert.  *text_out is NULL if nothing changes. */
 kiln_status sql_comparisons_correct(kiln_sql *sql, const char *text, char **text_out);
-/* In a program's own connection, refuses running statements that would need a conversion.  The
- * count is that of the parameters that a later run may bind to such a value, or UINT32_MAX if
- * each run must check its rows.  sql_unseen.c explains watching. */
-kiln_status sql_comparisons_check(kiln_sql *sql, uint32_t *parameter_count_out,
-                                  uint32_t *watches_out);
 /* For a stand-in of a column, such as the parameter for NEW.x.  If the column converts, this appends
  * a "(" with a comment that names it, and returns true.  The caller then appends the ")". */
 bool sql_column_note(const struct sql_table *table, const struct sql_column *column,
@@ -434,8 +421,7 @@ kiln_status sql_view_column_note(kiln_sql *sql, const char *view, struct sql_tok
 bool sql_has_origin_note(const char *text);
 enum {
     SQL_STORED_CHECKS = 1 << 9, /* a value that would change is an error */
-    SQL_STORED_FINDS = 1 << 10, /* so is one that is stored as null, because nothing equals it */
-    SQL_STORED_STARTS = 1 << 11 /* except for an instant whose stored text begins with it */
+    SQL_STORED_FINDS = 1 << 10  /* so is one that is stored as null, because nothing equals it */
 };
 /* The rest of a call after its value; free it with sqlite3_free.  NULL if memory is short. */
 char *sql_stored_arguments(const struct sql_table *table, const struct sql_column *column,
@@ -476,14 +462,6 @@ uint64_t sql_now_ns(void);
 
 /* ---- sql_clock.c ----------------------------------------------------------------------------- */
 
-/* For the methods by which SQLite may report the start or the end of a statement. */
-void sql_foreign_open(kiln_sql *sql);
-void sql_foreign_close(kiln_sql *sql);
-/* Around an outermost row of a statement that the session does not run itself. */
-void sql_foreign_row_enter(kiln_sql *sql);
-void sql_foreign_row_leave(kiln_sql *sql);
-/* The next running statement that writes; `at` NULL gives the newest.  It is in sql_foreign.c. */
-sqlite3_stmt *sql_writer_next(sqlite3 *sqlite, sqlite3_stmt *at);
 /* Grows whenever SQLite reads the thread's innermost clock. */
 uint64_t sql_clock_readings(void);
 
@@ -858,8 +836,6 @@ bool sql_pragma_writes(const char *text);
 /* Do SQLite's defaults also apply to syncing, sqlite_stat1 and the pragmas about files?  A node's
  * clients must not lower its durability, or check its files. */
 bool sql_has_file_defaults(const kiln_sql *sql);
-/* Does it set PRAGMA flexible_types? */
-bool sql_pragma_is_flexible(const char *text);
 
 /* ---- sql_ddl.c, sql_alter.c, sql_guard.c, sql_session.c -------------------------------------- */
 
@@ -884,8 +860,8 @@ kiln_status sql_external_begin(kiln_sql *sql);
 
 /* ---- sql_plan.c, sql_join.c ------------------------------------------------------------------ */
 
-/* For xBestIndex.  Returns the conversions of the columns that are used, a bit for each. */
-uint32_t sql_conversions_note(const struct sql_table *table, uint64_t used);
+/* For xBestIndex.  Counts the plan if a column that it uses converts. */
+void sql_conversions_note(const struct sql_table *table, uint64_t used);
 void sql_plans_free(struct sql_table *table);
 /* Frees the hash tables of idle plans. */
 void sql_joins_free(kiln_sql *sql);

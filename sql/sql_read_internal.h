@@ -92,10 +92,11 @@ enum {                   /* a bound condition is a kiln_op or one of these */
        SQL_ALWAYS = 100, /* it cannot be pushed down; SQLite checks it */
        SQL_NEVER,
        SQL_MISSING,
-       SQL_OR_DIGITS = 128 /* added to a kiln_op: texts that may look like numbers also match */
+       SQL_OR_DIGITS = 128, /* added to a kiln_op: texts that may look like numbers also match */
+       SQL_OR_LATE = 192    /* likewise for the instants after the year 9999 */
 };
-/* The values of a query end with the bounds of those texts. */
-enum { SQL_VALUES = SQL_CONDITIONS_MAX + 2 };
+/* The values of a query end with the bounds of those texts, and the first of those instants. */
+enum { SQL_VALUES = SQL_CONDITIONS_MAX + 3 };
 /* The kinds of KILN_ANY columns, in addition to kiln_type.  An inferred one may also hold booleans,
  * date-times and groups, which SQL shows as numbers and texts. */
 #define SQL_NUMERIC ((kiln_type)32) /* with numeric affinity */
@@ -141,17 +142,16 @@ kiln_status sql_condition_bind(const struct sql_binding *binding, kiln_type type
 kiln_status sql_operand_bind(const struct sql_binding *binding, const struct sql_table *table,
                              const struct sql_condition *condition, sqlite3_value *value,
                              uint8_t *op_out, kiln_datum *datum_out);
-/* Sets the last two of SQL_VALUES values. */
-void sql_digits_bind(kiln_datum *values);
+/* Sets the last three of SQL_VALUES values. */
+void sql_bounds_bind(kiln_datum *values);
 /* The statement that is being compiled; NULL if it is unknown. */
 const char *sql_text_compiled(const kiln_sql *sql);
 /* May the text name a stored or temporary view? */
 bool sql_names_view(kiln_sql *sql, const char *text);
 /* May the statement have the column in a row value before an IN with this hazard? */
 bool sql_may_be_in_row(kiln_sql *sql, const char *text, const char *column, uint32_t hazard);
-/* In a connection of the program: refuses a row value before IN that would lose rows. */
-kiln_status sql_row_in_check(const struct sql_table *table, const struct sql_condition *condition,
-                             sqlite3_value *value, uint32_t hazards);
+/* The same for one text, without the views that it names.  `column` NULL is any. */
+bool sql_text_has_in_row(kiln_sql *sql, const char *text, const char *column, uint32_t hazard);
 /* Does a value satisfy a bound condition other than IN? */
 bool sql_condition_holds(uint8_t op, const kiln_datum *value, const kiln_datum *operand);
 /* Appends the terms of a bound condition; at most two, or five with an added flag. */
@@ -163,8 +163,6 @@ uint32_t sql_condition_terms(uint8_t op, kiln_path path, uint32_t parameter, kil
 const struct sql_node *sql_affinity_source(const struct sql_node *value);
 /* May a CAST be an operand of one of the statement's comparisons? */
 bool sql_may_compare_cast(kiln_sql *sql, const char *text);
-/* May the statement compare the column with a CAST of a parameter? */
-bool sql_may_cast_parameter(kiln_sql *sql, const char *text, const char *column);
 /* May a parameter that is compared with the column have an affinity?  `text` NULL: unknown. */
 bool sql_parameter_may_convert(kiln_sql *sql, const char *text, const struct sql_column *column);
 /* May a bound of the column be a text from a column with numeric affinity?  `text` may be NULL. */
@@ -181,8 +179,6 @@ bool sql_statement_draws_for(kiln_sql *sql, const char *text, const char *column
 kiln_status sql_running_draws_check(kiln_sql *sql, bool is_seen);
 /* sql_text_hazards for a statement with its views.  With NULL, for all that are running. */
 uint32_t sql_statement_hazards(kiln_sql *sql, const char *text, uint32_t sought);
-/* Does a running statement use a view or a trigger with the hazard, directly or through others? */
-bool sql_running_reaches(kiln_sql *sql, uint32_t hazard);
 
 /* ---- sql_text.c ------------------------------------------------------------------------------ */
 
@@ -197,7 +193,6 @@ kiln_status sql_search_bind(kiln_sql *sql, int relation, sqlite3_value *value, u
 
 enum {
     SQL_PLAN_MEASURES = 1 << 17, /* an outlined column needs its size (sql/parse/sql_outlines.h) */
-    SQL_PLAN_UNSEEN = 1 << 24,   /* the program has compiled the statement itself */
     SQL_PLAN_GROUPS = 1,         /* the order comes from hashing */
     SQL_PLAN_SORTS =
         2, /* the order needs a sort, which is done for a portion of the rows at a time */
@@ -206,20 +201,10 @@ enum {
     SQL_PLAN_JOINS = 16,    /* it may be the inner loop of a join on equality */
     SQL_PLAN_GROUP_BY = 32, /* the order is that of a GROUP BY, whatever provides it */
     SQL_PLAN_REFUSED = 64,  /* SQLite would compare a date-time column as a plain text */
-    /* With these three, xBestIndex has not seen the statement, so xFilter must inspect it. */
-    SQL_PLAN_CONVERTS = 128, /* it reads one of kiln's own types */
+    /* With these three, xFilter must inspect the statement (sql/read/sql_inspect.h). */
     SQL_PLAN_DOUBTS = 256,   /* a condition is open to a hazard */
     SQL_PLAN_MAY_DRAW = 512, /* a condition would be wrong with a random operand */
     SQL_PLAN_DRAWS = 1024    /* likewise, but xBestIndex has seen that the statement may have one */
-};
-
-/* The byte before the code of a plan, in the text that one compiled statement owns.  After the
- * inspection it has SQL_STATEMENT_SEEN and the statement's hazards. */
-enum {
-    SQL_STATEMENT_UNSEEN = ' ',
-    SQL_STATEMENT_SEEN = 0x40,
-    SQL_STATEMENT_WATCHES = 0x20, /* with SEEN: so must the watched operands (sql_unseen.c) */
-    SQL_STATEMENT_BINDS = 0x10    /* each run's parameters must be inspected */
 };
 
 /* What xBestIndex has decided. */
@@ -231,7 +216,6 @@ struct sql_choice {
     uint32_t seek_count;            /* so many last conditions are a seek */
     uint32_t descending, null_high; /* a bit for each key of the order */
     uint32_t limit;                 /* a guess from the text, if SQLite offers none; 0: unknown */
-    uint32_t notes;                 /* from sql_varying_compile */
     struct sql_condition conditions[SQL_CONDITIONS_MAX];
     int order[SQL_ORDER_MAX];
 };
@@ -317,8 +301,6 @@ int sql_vtab_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info);
 kiln_status sql_growth_check(struct sql_table *table);
 /* An idle plan with this code, or a new one. */
 kiln_status sql_plan_take(struct sql_table *table, const char *code, struct sql_plan **plan_out);
-/* Checks the watched operands (sql_unseen.c) among the arguments of xFilter. */
-kiln_status sql_watches_check(const struct sql_plan *plan, sqlite3_value **argv);
 /* Without `stop` its queries keep their cursors, until the transaction ends. */
 void sql_plan_return(struct sql_plan *plan, bool stop);
 /* Options with the session's limits and progress callback. */

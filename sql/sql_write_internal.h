@@ -254,8 +254,7 @@ struct sql_row {
     bool claims_id;     /* the statement gives it a rowid that it did not have */
     bool key_is_new;    /* a remote has chosen its key, so no other row has that */
     bool skipped;
-    bool is_foreign; /* it has entered the clock of a statement that the program steps */
-    bool *is_json;   /* by column, for defaults and generated values; owned; NULL: none is JSON */
+    bool *is_json; /* by column, for defaults and generated values; owned; NULL: none is JSON */
     uint32_t records_used; /* before it began */
 };
 
@@ -368,26 +367,15 @@ unsigned sql_row_subtype(const struct sql_row *row, int column);
 kiln_status sql_record_value(const struct sql_table *table, const kiln_record *record, int column,
                              struct sql_arena *arena, kiln_datum *value_out);
 
-/* ---- sql_foreign.c --------------------------------------------------------------------------- */
+/* ---- sql_temp_triggers.c --------------------------------------------------------------------- */
 
 /* Does the statement give or assign this column? */
 bool sql_row_names(const struct sql_row *row, int column);
 /* Is the null in this column of an INSERT there because the statement omits the column? */
 kiln_status sql_row_omits(const struct sql_row *row, int column, bool *omits_out);
-/* Refuses a foreign RETURNING of a column or the rowid, if kiln supplies or converts its value.
- * `name` is NULL for a skipped row. */
-kiln_status sql_foreign_returning_check(const struct sql_row *row, const char *name);
-/* Before each foreign row: refuses it if a trigger has changed the table that it comes from. */
-kiln_status sql_foreign_source_check(struct sql_row *row);
-/* For each row that is stored while sql->foreign.insert is set. */
-void sql_foreign_source_note(const struct sql_row *row);
-/* As sql_write.copies_rows. */
-bool sql_foreign_copies_rows(const struct sql_row *row);
 /* A row without an old rowid is an INSERT's, unless it is the result of an aggregate over no
  * rows in an UPDATE with FROM.  errors: KILN_INVALID (it may be either). */
-kiln_status sql_foreign_is_empty_group(const struct sql_row *row, bool *is_empty_out);
-/* Does the UPDATE assign the result of a JSON function to this column? */
-bool sql_foreign_assigns_json(const struct sql_row *row, int column);
+kiln_status sql_row_is_empty_group(const struct sql_row *row, bool *is_empty_out);
 
 /* ---- sql_operands.c -------------------------------------------------------------------------- */
 
@@ -427,9 +415,6 @@ kiln_status sql_row_enter(struct sql_row *row);
 kiln_status sql_row_leave(struct sql_row *row, kiln_status rc);
 /* Turns a FAIL into KILN_OK, if a statement of the session's own will report it at its end. */
 kiln_status sql_row_halt(kiln_sql *sql, kiln_status rc);
-/* Turns the FAIL of a foreign statement into an ABORT.  The message says so if changes are lost.
- * `row_writes` is the session's count before the row. */
-void sql_fail_abort(kiln_sql *sql, uint64_t row_writes);
 /* Skips the row, replaces others, runs its upsert, or fails. */
 kiln_status sql_conflicts_resolve(struct sql_row *row);
 /* Puts SQLite's message before the session's, which is about a unique index that could not be

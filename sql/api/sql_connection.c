@@ -122,26 +122,15 @@ sql_function_end(sqlite3_context *context, kiln_sql *sql, kiln_status rc)
     }
 }
 
+/* kiln_ddl only tells its caller where the schema can be changed. */
 static void
 ddl_function(sqlite3_context *context, int argc, sqlite3_value **argv)
 {
     kiln_sql *sql = sqlite3_user_data(context);
-    char *text = sqlite3_mprintf("%s", sqlite3_value_text(argv[0]));
-    kiln_status rc = text != NULL ? KILN_OK : sql_no_memory(sql);
 
     (void)argc;
-    sql->status = rc;
-    for (char *at = text; rc == KILN_OK && at != NULL;) {
-        char *end = at + (sql_statement_end(at) - at), *next = *end == ';' ? end + 1 : NULL;
-        *end = '\0';
-        if (sql_pragma_is_flexible(at))
-            rc = sql_pragma_set(sql, at);
-        else if (sql_token_at(at).kind != SQL_END)
-            rc = sql_ddl(sql, at, NULL, 0);
-        at = next;
-    }
-    sqlite3_free(text);
-    sql_function_end(context, sql, rc);
+    (void)argv;
+    sql_function_end(context, sql, sql_fail(sql, KILN_READONLY, SQL_ONLY_READS));
 }
 
 static void
@@ -233,14 +222,13 @@ register_all(kiln_sql *sql)
     SQL_TRY(sql_sqlite(sql, sql->sqlite,
                        sqlite3_create_collation(sql->sqlite, SQL_TIME_COLLATION, SQLITE_UTF8, NULL,
                                                 sql_time_collate)));
-    for (int i = 0; i < 2; i++)
-        SQL_TRY(sql_sqlite(sql, sql->sqlite,
-                           sqlite3_create_collation(
-                               sql->sqlite, i == 0 ? SQL_BYTES_COLLATION : SQL_DRAWN_COLLATION,
-                               SQLITE_UTF8, NULL, sql_bytes_collate)));
+    SQL_TRY(sql_sqlite(sql, sql->sqlite,
+                       sqlite3_create_collation(sql->sqlite, SQL_DRAWN_COLLATION, SQLITE_UTF8, NULL,
+                                                sql_bytes_collate)));
     sql_collations_offer(sql->sqlite, SQL_COLLATIONS_SESSION);
     SQL_TRY(sql_listings_register(sql));
-    SQL_TRY(sql_writing_register(sql));
+    if (sql->owns_sqlite)
+        SQL_TRY(sql_writing_register(sql));
     SQL_TRY(sql_expiry_register(sql));
     SQL_TRY(sql_module_register(sql, "kiln_each", &sql_each_module));
     SQL_TRY(sql_module_register(sql, SQL_SEARCH_NAME, &sql_search_module));
@@ -276,8 +264,8 @@ sql_connect(sqlite3 *sqlite, bool owned, kiln_db *db, const kiln_sql_options *op
     *sql_out = NULL;
     if (sqlite3_libversion_number() < SQLITE_VERSION_MIN)
         return sql_open_fail(KILN_UNSUPPORTED, "kiln needs SQLite 3.38 or later");
-    if (!sql_clock_install(sqlite))
-        return sql_open_fail(KILN_UNSUPPORTED, "cannot attach: the process uses too many SQLite "
+    if (owned && !sql_clock_install(sqlite))
+        return sql_open_fail(KILN_UNSUPPORTED, "cannot open: the process uses too many SQLite "
                                                "VFSs that have a clock of their own");
     sql_random_reseed();
     sql = sql_alloc(sizeof(*sql));

@@ -2,9 +2,9 @@
 /*
  * sql/api/sql_extension.c -- the entry point of the loadable extension, kiln_sqlite.so.
  *
- * It adds kiln_attach(path [, mode [, kind, secret]...]).  All connections of a process to one
- * directory share a kiln_db, and with it the cached pages.  Other processes join through
- * KILN_SHARED.
+ * It adds kiln_attach(path [, mode [, kind, secret]...]), which opens a database for reading.  All
+ * connections of a process to one directory share a kiln_db, and with it the cached pages.  They see
+ * the commits of the writers through KILN_SHARED.
  */
 #include <pthread.h>
 #include <stdlib.h>
@@ -76,12 +76,8 @@ secret_check(const char *path, const kiln_secret *secret)
 static bool
 shared_serves(const struct shared *shared, const struct stat *dir, uint32_t flags)
 {
-    if (shared->process != getpid() || shared->device != dir->st_dev ||
-        shared->inode != dir->st_ino)
-        return false;
-    if ((shared->flags & KILN_SECONDARY) != (flags & KILN_SECONDARY))
-        return false;
-    return (shared->flags & KILN_OPEN_READONLY) == 0 || (flags & KILN_OPEN_READONLY) != 0;
+    return shared->process == getpid() && shared->device == dir->st_dev &&
+           shared->inode == dir->st_ino && shared->flags == flags;
 }
 
 /* The caller holds shared_mutex. */
@@ -116,17 +112,14 @@ shared_open(const char *path, uint32_t flags, const kiln_secret *secret, kiln_db
     return KILN_OK;
 }
 
-/* The first column of a statement's first row; -1 if it cannot be compiled. */
-static int
-integer_ask(sqlite3 *sqlite, const char *text)
+static bool
+has_database(sqlite3 *sqlite)
 {
     sqlite3_stmt *statement = NULL;
-    int value = -1;
+    const int code = sqlite3_prepare_v2(sqlite, "SELECT 1 FROM kiln_schema", -1, &statement, NULL);
 
-    if (sqlite3_prepare_v2(sqlite, text, -1, &statement, NULL) == SQLITE_OK)
-        value = sqlite3_step(statement) == SQLITE_ROW ? sqlite3_column_int(statement, 0) : 0;
     sqlite3_finalize(statement);
-    return value;
+    return code == SQLITE_OK;
 }
 
 /* It borrows the value.  A message must not have either argument, because they may be swapped. */
@@ -161,57 +154,41 @@ secret_read(sqlite3_value *kind_value, sqlite3_value *value, kiln_secret *secret
 static void
 secret_change_function(sqlite3_context *context, int argc, sqlite3_value **argv)
 {
-    kiln_sql *sql = sqlite3_user_data(context);
-    kiln_secret secret;
-    kiln_status rc = secret_read(argv[0], argv[1], &secret);
-
     (void)argc;
-    if (rc != KILN_OK)
-        SQL_TRY(sql_fail(sql, rc, "%s", sql_open_message()));
-    if ((sql->options.flags & KILN_SQL_READONLY) != 0)
-        SQL_TRY(sql_fail(sql, KILN_READONLY, "the database is attached read-only"));
-    if (sql->txn != NULL || !sqlite3_get_autocommit(sql->sqlite))
-        SQL_TRY(sql_fail(sql, KILN_STATE, "the secret cannot be changed inside a transaction"));
-    rc = sql_kiln(sql, kiln_secret_change(sql->db, &secret));
-out:
-    sql_function_end(context, sql, rc);
+    (void)argv;
+    sqlite3_result_error(
+        context, "cannot change the secret: the extension only reads; use kiln key change", -1);
 }
 
+/* SQLite's modes for writing are accepted too, so that a write gets the message with the remedy. */
 static bool
 mode_parse(const char *mode, uint32_t *flags_out)
 {
-    *flags_out = 0;
-    if (strcmp(mode, "rwc") == 0)
-        *flags_out = KILN_CREATE;
-    else if (strcmp(mode, "ro") == 0)
-        *flags_out = KILN_OPEN_READONLY;
-    else if (strcmp(mode, "stale") == 0)
-        *flags_out = KILN_OPEN_READONLY | KILN_SECONDARY;
-    return *flags_out != 0 || strcmp(mode, "rw") == 0;
+    const bool is_stale = strcmp(mode, "stale") == 0;
+
+    *flags_out = KILN_OPEN_READONLY | (is_stale ? KILN_SECONDARY : 0);
+    return is_stale || strcmp(mode, "ro") == 0 || strcmp(mode, "rw") == 0 ||
+           strcmp(mode, "rwc") == 0;
 }
 
 static kiln_status
 attach(sqlite3 *sqlite, const char *path, const char *mode, const kiln_secret *secret,
        kiln_sql **sql_out)
 {
-    kiln_sql_options options = KILN_SQL_OPTIONS_INIT;
-    int wait_ms = integer_ask(sqlite, "PRAGMA busy_timeout");
     uint32_t flags;
     kiln_db *db = NULL;
 
     if (path == NULL || mode == NULL || !mode_parse(mode, &flags))
         return sql_open_fail(KILN_INVALID,
-                             "kiln_attach takes a path, and 'rwc', 'rw', 'ro' or 'stale'");
-    if (integer_ask(sqlite, "SELECT 1 FROM kiln_schema WHERE 0") >= 0)
+                             "kiln_attach takes a path, and the mode 'ro' or 'stale'");
+    if (has_database(sqlite))
         return sql_open_fail(KILN_STATE, "the connection already has a kiln database");
-    options.flags = KILN_SQL_SQLITE_TYPES | (flags & KILN_OPEN_READONLY ? KILN_SQL_READONLY : 0);
-    options.wait_ms = wait_ms > 0 ? (uint32_t)wait_ms : 0;
     pthread_mutex_lock(&shared_mutex);
     kiln_status rc = shared_open(path, flags, secret, &db);
     pthread_mutex_unlock(&shared_mutex);
     if (rc != KILN_OK)
         return rc;
-    rc = sql_connect(sqlite, false, db, &options, sql_out);
+    rc = sql_connect(sqlite, false, db, NULL, sql_out);
     if (*sql_out != NULL)
         (*sql_out)->db_release = shared_release;
     else
@@ -225,7 +202,7 @@ attach(sqlite3 *sqlite, const char *path, const char *mode, const kiln_secret *s
 static void
 attach_function(sqlite3_context *context, int argc, sqlite3_value **argv)
 {
-    const char *mode = argc > 1 ? (const char *)sqlite3_value_text(argv[1]) : "rwc";
+    const char *mode = argc > 1 ? (const char *)sqlite3_value_text(argv[1]) : "ro";
     kiln_secret secrets[SECRETS_MAX];
     kiln_sql *sql = NULL;
     kiln_status rc = KILN_OK;

@@ -10,6 +10,7 @@
  * savepoint flushes buffered records, so it is set only when a write follows.  It then *covers* all
  * levels that have been opened since the previous write.
  */
+#include "sql/read/sql_shown_times.h"
 #include "sql/sql_write_internal.h"
 
 static kiln_sql *
@@ -27,13 +28,6 @@ txn_set(kiln_sql *sql, kiln_txn *txn, bool writes)
     sql->pinned = sql->has_changed = false;
     sql->read_count = 0;
     sql->epoch++;
-}
-
-/* The changes are still there, but nothing may see or commit them. */
-static kiln_status
-doomed_fail(kiln_sql *sql)
-{
-    return sql_fail(sql, KILN_STATE, "an earlier error has rolled the transaction back");
 }
 
 kiln_status
@@ -151,6 +145,8 @@ sql_writer_begin(kiln_sql *sql)
     kiln_txn_options options = KILN_TXN_OPTIONS_INIT;
     kiln_txn *writer;
 
+    if (!sql->owns_sqlite)
+        return sql_fail(sql, KILN_READONLY, SQL_ONLY_READS);
     if ((sql->options.flags & KILN_SQL_READONLY) != 0)
         return sql_fail(sql, KILN_READONLY, "cannot write: the session is read-only");
     if (sql->writes || sql->external)
@@ -240,18 +236,14 @@ sql_cursor_begin(sqlite3_vtab *vtab)
 
     if (sql->needs_temp_in_memory && sql->cursor_count == 0 && sql_temp_store_check(sql) != KILN_OK)
         return sql_report(vtab, sql->status);
-    if (sql->doomed && !sql->owns_sqlite)
-        return sql_report(vtab, doomed_fail(sql));
     /* The join fails on a read-only connection, where each statement then has its own snapshot. */
     if (inside && !sql->joined)
         (void)sql_join(sql);
     int code = sql_report(vtab, sql_read(sql));
     if (code == SQLITE_OK && sql->cursor_count == 0)
         code = schema_check(vtab, table != NULL);
-    /* The ROLLBACK of a program's own connection cannot fail, so its queries wait instead. */
-    if (code == SQLITE_OK && !sql->owns_sqlite && sql->writes &&
-        sql_writer_next(sql->sqlite, NULL) == NULL)
-        code = sql_report(vtab, sql_confirm(sql, KILN_OK));
+    if (code == SQLITE_OK && sql->cursor_count == 0 && sql_far_times_notice(sql))
+        code = SQLITE_SCHEMA;
     if (code != SQLITE_OK) {
         sql_idle(sql);
         return code;
@@ -284,8 +276,6 @@ sql_before_write(kiln_sql *sql)
 
     if (!sql->writes && !sql->external)
         return sql_fail(sql, KILN_STATE, "the transaction has already ended");
-    if (sql->doomed && !sql->owns_sqlite)
-        return doomed_fail(sql);
     sql->has_changed = true;
     /* The failure of a nested or guarded statement is undone with the row or statement around
      * it. */
@@ -354,20 +344,11 @@ levels_rollback(kiln_sql *sql, uint32_t level)
     sql->level_count = level + 1;
 }
 
-/* A table whose DROP was undone must exist before the next statement is compiled. */
-static void
-tables_restore(kiln_sql *sql)
-{
-    if (sql->defined && !sql->owns_sqlite && sql_read(sql) == KILN_OK)
-        (void)sql_sync(sql, NULL);
-}
-
 int
 sql_vtab_savepoint(sqlite3_vtab *vtab, int savepoint)
 {
     kiln_sql *sql = session_of(vtab);
 
-    sql_foreign_open(sql);
     if (sql->level_count < (uint32_t)savepoint + 2)
         sql->level_count = (uint32_t)savepoint + 2;
     return SQLITE_OK;
@@ -376,7 +357,6 @@ sql_vtab_savepoint(sqlite3_vtab *vtab, int savepoint)
 int
 sql_vtab_release(sqlite3_vtab *vtab, int savepoint)
 {
-    sql_foreign_close(session_of(vtab));
     levels_release(session_of(vtab), (uint32_t)(savepoint + 1));
     return SQLITE_OK;
 }
@@ -384,9 +364,7 @@ sql_vtab_release(sqlite3_vtab *vtab, int savepoint)
 int
 sql_vtab_rollback_to(sqlite3_vtab *vtab, int savepoint)
 {
-    sql_foreign_close(session_of(vtab));
     levels_rollback(session_of(vtab), (uint32_t)(savepoint + 1));
-    tables_restore(session_of(vtab));
     return SQLITE_OK;
 }
 
@@ -415,8 +393,6 @@ begin(sqlite3_vtab *vtab, bool writes)
             return code;
         }
     }
-    if (sqlite3_get_autocommit(sql->sqlite))
-        sql_foreign_open(sql);
     if (!sql->joined) {
         bool autocommit = sqlite3_get_autocommit(sql->sqlite);
         sql->joined = true;
@@ -446,9 +422,9 @@ sql_vtab_sync(sqlite3_vtab *vtab)
 {
     kiln_sql *sql = session_of(vtab);
 
-    sql_foreign_close(sql);
-    if (sql->doomed)
-        return sql_report(vtab, doomed_fail(sql));
+    if (sql->doomed) /* the changes are still there, but must not be committed */
+        return sql_report(
+            vtab, sql_fail(sql, KILN_STATE, "an earlier error has rolled the transaction back"));
     kiln_status rc = sql_doubts_settle(sql, true);
     if (rc == KILN_OK)
         rc = sql_sequence_save(sql);
@@ -469,7 +445,6 @@ sql_vtab_sync(sqlite3_vtab *vtab)
 static int
 transaction_end(kiln_sql *sql, bool keeps_doubts)
 {
-    sql_foreign_close(sql);
     sql->joined = sql->pinned = sql->no_base = sql->defined = sql->doomed = false;
     sql->level_count = sql->levels_covered = sql->mark_count = 0;
     sql_doubts_forget(sql, !keeps_doubts);
@@ -504,6 +479,5 @@ sql_vtab_rollback(sqlite3_vtab *vtab)
                              kiln_error_last()->text);
         txn_set(sql, NULL, false);
     }
-    tables_restore(sql);
     return transaction_end(sql, keeps);
 }

@@ -80,49 +80,6 @@ sql_affinity_source(const struct sql_node *value)
     return value;
 }
 
-/* A column of a subquery or a view can pass a parameter on. */
-static bool
-may_hold_parameter(const struct sql_sources *sources, const struct sql_node *value)
-{
-    const struct sql_source *source;
-
-    SQL_EACH_NODE (at, value, TREE_BIT(TREE_PARAMETER) | TREE_BIT(TREE_COLUMN))
-        if (sql_sources_resolve(sources, at, &source) == NULL)
-            return true;
-    return false;
-}
-
-static bool
-may_compare_column(const struct sql_sources *sources, const struct sql_node *user,
-                   const char *column)
-{
-    bool may = user->kind != TREE_COMPARE && user->kind != TREE_BETWEEN;
-
-    SQL_EACH_CHILD (child, user) {
-        const struct sql_node *operand = sql_affinity_source(child);
-        const struct sql_source *source;
-
-        may |= operand->kind == TREE_COLUMN &&
-               (sql_token_names(operand->name, column) ||
-                sql_sources_resolve(sources, operand, &source) == NULL);
-    }
-    return may;
-}
-
-bool
-sql_may_cast_parameter(kiln_sql *sql, const char *text, const char *column)
-{
-    struct sql_sources sources = {0};
-    bool may = sql_sources_find(sql, text, &sources) != KILN_OK || !sources.tree->is_whole;
-
-    for (const struct sql_node *cast = NULL;
-         !may && (cast = sql_node_find(sources.tree->root, cast, TREE_BIT(TREE_CAST))) != NULL;)
-        may = may_be_operand(cast, sources.tree->root) && may_hold_parameter(&sources, cast) &&
-              may_compare_column(&sources, user_of(cast), column);
-    sql_sources_free(&sources);
-    return may;
-}
-
 /* May `own` be the column, and `other` have numeric affinity?  With `is_text` it must be a text. */
 static bool
 pair_may_convert(const struct sql_sources *sources, const struct sql_column *column,

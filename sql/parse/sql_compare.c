@@ -15,20 +15,19 @@
  *     keep ... EXCEPT SELECT a    keep ... EXCEPT SELECT kiln$stored(a, ...)
  *
  * If a converted operand would also be compared with other values, as in `? IN (keep, name)`, it is
- * only *checked*: the statement fails if the conversion would change it.  A program's own
- * connection compiles its statements without kiln, so sql_unseen.c checks all their operands.
+ * only *checked*: the statement fails if the conversion would change it.
+ *
+ * A program's own connection compiles its statements without kiln.  Only its copies of the stored
+ * views are corrected, so that they keep their meaning.
  */
 #include "sql/parse/sql_edits.h"
 #include "sql/parse/sql_origin.h"
-#include "sql/parse/sql_unseen.h"
 #include "sql/sql_assert.h"
 
 struct corrector {
     kiln_sql *sql;
     struct sql_tracer tracer;
     struct sql_edits edits;
-    bool only_checks;
-    struct sql_unseen pass; /* with only_checks */
 };
 
 /* A COMPARE, BETWEEN, IN, CASE or nullif.  All but the first use their left operand again. */
@@ -49,8 +48,7 @@ struct side {
 /* One value of a side. */
 struct part {
     struct side *side;
-    const struct sql_node *node;   /* NULL in a query */
-    const struct sql_node *result; /* its value there; may be NULL */
+    const struct sql_node *node; /* NULL in a query */
     struct sql_origin origin;
     const char *collation; /* that a conversion must keep; may be NULL */
     char *before, *after;  /* in a query, the texts around its name */
@@ -78,14 +76,6 @@ part_is(const struct part *part, enum sql_kind kind)
     return part->node != NULL && part->node->kind == kind;
 }
 
-static kiln_status
-part_check(struct corrector *corrector, const struct part *part, const struct sql_origin *to,
-           uint32_t flags)
-{
-    return sql_unseen_check(&corrector->tracer, part->node != NULL ? part->node : part->result,
-                            &part->origin, to, flags, &corrector->pass);
-}
-
 /* Converts a part for the column of `to`.  flags: of sql_stored_arguments. */
 static kiln_status
 part_convert(struct corrector *corrector, struct part *part, const struct sql_origin *to,
@@ -107,14 +97,12 @@ part_convert(struct corrector *corrector, struct part *part, const struct sql_or
         /* The other side is converted too, which makes a number of its '0' or '1'. */
         if (!parsed && !(named && to->mixed && strlen(word) == 1))
             return KILN_OK;
-        if (parsed && (flags & SQL_STORED_CHECKS) == 0 && !corrector->only_checks) {
+        if (parsed && (flags & SQL_STORED_CHECKS) == 0) {
             sql_edit_replace(&corrector->edits, part->node->span,
                              sqlite3_mprintf(" %d ", (int)value));
             return KILN_OK;
         }
     }
-    if (corrector->only_checks)
-        return part_check(corrector, part, to, flags);
     char *after = sql_stored_arguments(to->table, to->column, flags);
 
     if (after != NULL && part->collation != NULL)
@@ -128,31 +116,11 @@ is_instant(const struct part *part)
     return sql_conversion_of(part->origin.column) == SQL_CONVERTS_INSTANTS;
 }
 
-/* Without the collation of instants, both texts must be those that the column would store.  A bound
- * that is included from below, or excluded from above, may be the start of one. */
-static kiln_status
-instants_check(struct corrector *corrector, const struct part *left, const struct part *right,
-               const struct sql_node *comparison, bool listed)
+/* In a program's own connection, no column has the collation of instants. */
+static bool
+columns_have_collation(const struct corrector *corrector)
 {
-    const struct sql_origin *to = is_instant(left) ? &left->origin : &right->origin;
-    const struct sql_node *core = left->node;
-    const int op = comparison->kind == TREE_COMPARE ? comparison->op : 0;
-
-    while (core != NULL &&
-           (core->kind == TREE_PARENS || core->kind == TREE_CAST || core->kind == TREE_PREFIX))
-        core = core->first;
-    const struct part *deciding =
-        listed || core == NULL || core->kind == TREE_COLUMN ? left : right;
-
-    if (left->origin.collated || (right->origin.collated && !listed) ||
-        (is_instant(deciding) && deciding->origin.inherits))
-        return KILN_OK;
-    const bool left_starts = op == SQLITE_INDEX_CONSTRAINT_LE || op == SQLITE_INDEX_CONSTRAINT_GT;
-    const bool right_starts = op == SQLITE_INDEX_CONSTRAINT_GE || op == SQLITE_INDEX_CONSTRAINT_LT;
-    const kiln_status rc = part_check(corrector, left, to, left_starts ? SQL_STORED_STARTS : 0);
-
-    return rc != KILN_OK ? rc
-                         : part_check(corrector, right, to, right_starts ? SQL_STORED_STARTS : 0);
+    return corrector->sql->owns_sqlite || corrector->sql->db == NULL;
 }
 
 /* SQLite takes the collation from the left operand, and a function or a subquery drops it. */
@@ -161,7 +129,8 @@ instants_collate(struct corrector *corrector, struct part *left, struct part *ri
 {
     struct part *part = is_instant(left) ? left : right;
 
-    if (part->origin.collated || (part == left && left->origin.direct))
+    if (part->origin.collated ||
+        (part == left && left->origin.direct && columns_have_collation(corrector)))
         return KILN_OK;
     if (listed || part->side->results != NULL) /* IN looks only at the left operand */
         part = part == right || listed ? left : right;
@@ -241,9 +210,7 @@ pair_correct(struct corrector *corrector, struct part *left, struct part *right,
     kiln_status rc = KILN_OK;
 
     if (own == SQL_CONVERTS_INSTANTS || others == SQL_CONVERTS_INSTANTS)
-        return corrector->only_checks
-                   ? instants_check(corrector, left, right, comparison->node, listed)
-                   : instants_collate(corrector, left, right, listed);
+        return instants_collate(corrector, left, right, listed);
     if (own == SQL_CONVERTS_NOTHING && others == SQL_CONVERTS_NOTHING)
         return KILN_OK;
     const struct part *column = own != SQL_CONVERTS_NOTHING ? left : right;
@@ -254,9 +221,8 @@ pair_correct(struct corrector *corrector, struct part *left, struct part *right,
     if (rc != KILN_OK || (own != SQL_CONVERTS_NOTHING && !left->origin.mixed))
         return rc;
     bool checks = shared && own == SQL_CONVERTS_NOTHING;
-    if (checks && !corrector->only_checks && !to.mixed && !left->origin.no_text &&
-        !left->origin.settled && is_column(left) && is_column(right) &&
-        (!right->origin.collated || others == SQL_CONVERTS_BOOLEANS))
+    if (checks && !to.mixed && !left->origin.no_text && !left->origin.settled && is_column(left) &&
+        is_column(right) && (!right->origin.collated || others == SQL_CONVERTS_BOOLEANS))
         return column_check(corrector, left, right, flags);
     rc = part_convert(corrector, left, &to, flags | (checks ? SQL_STORED_CHECKS : 0));
     left->origin.settled = true;
@@ -283,18 +249,6 @@ side_open(struct corrector *corrector, const struct sql_node *node, bool rows, s
     return rc;
 }
 
-/* The value of a result; NULL if the query is compound, or has a *. */
-static const struct sql_node *
-result_find(const struct sql_node *query, uint32_t number)
-{
-    const struct sql_node *select = query->kind == TREE_QUERY ? sql_query_select(query) : NULL;
-    const struct sql_node *result = select != NULL ? select->first->first : NULL;
-
-    while (result != NULL && result->first->kind != TREE_STAR && number-- > 0)
-        result = result->next;
-    return result != NULL && result->first->kind != TREE_STAR ? result->first : NULL;
-}
-
 /* *found_out is false after the last part. */
 static kiln_status
 part_take(struct corrector *corrector, struct side *side, uint32_t number, struct part *part,
@@ -304,7 +258,6 @@ part_take(struct corrector *corrector, struct side *side, uint32_t number, struc
     if (side->results != NULL) {
         *found_out = number < side->origins.count;
         part->origin = *found_out ? side->origins.items[number] : part->origin;
-        part->result = result_find(side->node, number);
         part->origin.collated &= side->node->kind != TREE_SOURCE;
         return KILN_OK;
     }
@@ -469,10 +422,11 @@ result_convert(struct corrector *corrector, struct part *part, struct sql_origin
         return sql_conversion_of(part->origin.column) == SQL_CONVERTS_NOTHING || part->origin.mixed
                    ? part_convert(corrector, part, to, 0)
                    : KILN_OK;
-    if (is_first && (part->origin.collated || (is_instant(part) && part->origin.inherits)))
+    const bool inherits =
+        is_instant(part) && part->origin.inherits && columns_have_collation(corrector);
+
+    if (is_first && (part->origin.collated || inherits))
         to->mixed = false;
-    else if (corrector->only_checks)
-        return part_check(corrector, part, to, 0);
     else if (is_first)
         return part_enclose(corrector, part, sqlite3_mprintf(" "),
                             sqlite3_mprintf(" COLLATE " SQL_TIME_COLLATION " "));
@@ -486,8 +440,8 @@ row_convert(struct corrector *corrector, const struct sql_node *row, struct sql_
             bool is_first)
 {
     const struct sql_node *arm = row->parent, *item = row->first;
-    const bool may_lack_rows = arm->kind == TREE_VALUES && is_first && !corrector->only_checks &&
-                               arm->parent->parent->kind == TREE_INSERT;
+    const bool may_lack_rows =
+        arm->kind == TREE_VALUES && is_first && arm->parent->parent->kind == TREE_INSERT;
     struct side side = {.node = arm};
     bool encloses = may_lack_rows;
     kiln_status rc = sql_origins_of_row(&corrector->tracer, row, &side.origins);
@@ -590,7 +544,7 @@ compound_correct(struct corrector *corrector, const struct sql_node *query)
     }
     for (row = first; row != NULL; row = row_next(last, row))
         SQL_TRY(row_convert(corrector, row, wanted, row->parent == first->parent));
-    if (!corrector->only_checks && sql_node_child(query, TREE_ORDER) != NULL)
+    if (sql_node_child(query, TREE_ORDER) != NULL)
         SQL_EACH_CHILD (key, sql_node_child(query, TREE_ORDER))
             key_renumber(corrector, key, last, wanted);
 out:
@@ -637,7 +591,8 @@ value_collate(struct corrector *corrector, const struct sql_node *value, bool me
     if (rc == KILN_OK && value->parent->kind == TREE_KEY &&
         value->parent->parent->parent->kind == TREE_QUERY)
         rc = key_trace(corrector, value, &part.origin);
-    const bool may_drop = !is_result && !part.origin.inherits;
+    const bool may_drop =
+        !is_result && !(part.origin.inherits && columns_have_collation(corrector));
 
     while (is_result && part.node->kind == TREE_QUERY && part.node->first->kind == TREE_SELECT)
         part.node = sql_node_bare(part.node->first->first->first->first);
@@ -735,8 +690,7 @@ corrector_run(struct corrector *corrector, const char *text, char **text_out)
     SQL_EACH_INNER_FIRST (at, tree->root, comparing)
         SQL_TRY(at->kind == TREE_QUERY ? compound_correct(corrector, at)
                                        : node_correct(corrector, at));
-    SQL_TRY(corrector->only_checks ? KILN_OK : sorts_correct(corrector, tree->root));
-    SQL_TRY(SQL_CHECK(sql, !corrector->only_checks || corrector->edits.count == 0));
+    rc = sorts_correct(corrector, tree->root);
 out:
     rc = sql_edits_finish(sql, &corrector->edits, corrector->tracer.sources.tree, rc, text_out);
     sql_tracer_end(&corrector->tracer);
@@ -747,68 +701,4 @@ kiln_status
 sql_comparisons_correct(kiln_sql *sql, const char *text, char **text_out)
 {
     return corrector_run(&(struct corrector){.sql = sql}, text, text_out);
-}
-
-/* `text` is from sqlite3_malloc, and is freed.  NULL is KILN_NOMEM. */
-static kiln_status
-pass_run(kiln_sql *sql, char *text, struct sql_unseen *pass)
-{
-    struct corrector corrector = {.sql = sql, .only_checks = true, .pass = *pass};
-    char *none, *script = NULL;
-    kiln_status rc =
-        text != NULL ? sql_unseen_script(sql, text, false, &script) : sql_no_memory(sql);
-
-    rc = rc == KILN_OK ? corrector_run(&corrector, script, &none) : rc;
-    *pass = corrector.pass;
-    sqlite3_free(script);
-    sqlite3_free(text);
-    return rc;
-}
-
-/* A subquery may open its cursor for each outer row, but a run need check its rows only once. */
-static uint64_t
-run_hash(const kiln_sql *sql, sqlite3_stmt *statement, const char *expanded)
-{
-    const uint64_t parts[] = {(uintptr_t)statement, sql->statement_epoch,
-                              (uint64_t)sqlite3_stmt_status(statement, SQLITE_STMTSTATUS_RUN, 0),
-                              (uint64_t)sqlite3_total_changes64(sql->sqlite)};
-    uint64_t hash = 0xcbf29ce484222325u;
-
-    for (size_t i = 0; i < sizeof(parts) / sizeof(*parts); i++)
-        hash = (hash ^ parts[i]) * 0x100000001b3u;
-    for (const char *at = expanded; at != NULL && *at != '\0'; at++)
-        hash = (hash ^ (uint8_t)*at) * 0x100000001b3u;
-    return hash;
-}
-
-kiln_status
-sql_comparisons_check(kiln_sql *sql, uint32_t *parameter_count_out, uint32_t *watches_out)
-{
-    bool needs_rows = false;
-    kiln_status rc = KILN_OK;
-
-    *parameter_count_out = 0;
-    *watches_out = 0;
-    for (sqlite3_stmt *at = sqlite3_next_stmt(sql->sqlite, NULL); at != NULL && rc == KILN_OK;
-         at = sqlite3_next_stmt(sql->sqlite, at)) {
-        struct sql_unseen written = {0};
-
-        if (!sqlite3_stmt_busy(at) || sqlite3_sql(at) == NULL)
-            continue;
-        rc = pass_run(sql, sqlite3_mprintf("%s", sqlite3_sql(at)), &written);
-        *parameter_count_out += written.parameter_count;
-        *watches_out |= written.watches;
-        needs_rows |= written.needs_rows;
-        if (rc != KILN_OK || (written.parameter_count == 0 && !written.needs_rows))
-            continue;
-        char *expanded = sqlite3_expanded_sql(at);
-        const uint64_t run = run_hash(sql, at, expanded);
-
-        rc = pass_run(
-            sql, expanded,
-            &(struct sql_unseen){.is_bound = true, .skips_rows = run == sql->rows_checked});
-        sql->rows_checked = rc == KILN_OK && written.needs_rows ? run : sql->rows_checked;
-    }
-    *parameter_count_out = needs_rows ? UINT32_MAX : *parameter_count_out;
-    return rc;
 }

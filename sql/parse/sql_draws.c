@@ -6,7 +6,8 @@
  * is compiled twice more.  In one *probe* SQLite checks every doubtful condition again, and in the
  * other none.  Their programs differ in the number of draws only if such a condition has one.
  */
-#include "sql/sql_common.h"
+#include "sql/parse/sql_functions.h"
+#include "sql/sql_internal.h"
 
 enum { EXPLAIN_ADDRESS, EXPLAIN_OPCODE, EXPLAIN_P1, EXPLAIN_P2, EXPLAIN_P3, EXPLAIN_P4 };
 
@@ -20,7 +21,24 @@ struct instruction {
 struct program {
     struct instruction *at;
     int count, capacity;
+    kiln_sql *sql; /* whose functions draw if they vary; NULL: only the random ones do */
 };
+
+/* `function` is as EXPLAIN shows it, such as "f(2)".  SQLite lists MATCH as one that varies. */
+static bool
+function_draws(const struct program *program, const char *function)
+{
+    const char *end = strrchr(function, '(');
+    char name[SQL_NAME_BYTES];
+
+    if (sql_token_among(sql_token_at(function), sql_random_functions))
+        return true;
+    if (program->sql == NULL || end == NULL)
+        return false;
+    sqlite3_snprintf(sizeof(name), name, "%.*s", (int)(end - function), function);
+    return sqlite3_stricmp(name, "match") != 0 &&
+           (sql_function_name_traits(program->sql, name) & SQL_FUNCTION_VARIES) != 0;
+}
 
 /* Does each call draw?  What a Once instruction skips runs in the first call only. */
 static bool
@@ -47,7 +65,7 @@ instruction_add(struct program *program, sqlite3_stmt *row)
     if (opcode == NULL || (strcmp(opcode, "Function") == 0 && function == NULL))
         return SQLITE_NOMEM;
     if (strcmp(opcode, "Function") == 0) {
-        next.kind = sql_token_among(sql_token_at(function), sql_random_functions) ? DRAW : OTHER;
+        next.kind = function_draws(program, function) ? DRAW : OTHER;
     } else if (strcmp(opcode, "Return") == 0) {
         next.kind = RETURN;
     } else if (strcmp(opcode, "Once") == 0) {
@@ -69,9 +87,9 @@ instruction_add(struct program *program, sqlite3_stmt *row)
 }
 
 static int
-draws_count(sqlite3 *sqlite, const char *explain, int *count_out)
+draws_count(kiln_sql *sql, sqlite3 *sqlite, const char *explain, int *count_out)
 {
-    struct program program = {0};
+    struct program program = {.sql = sql};
     sqlite3_stmt *rows = NULL;
     int code = sqlite3_prepare_v2(sqlite, explain, -1, &rows, NULL);
 
@@ -91,8 +109,8 @@ sql_probe_omits(enum sql_probe probe, bool is_exact, bool has_index)
     return probe == SQL_PROBE_OMITS || (is_exact && (has_index || probe == SQL_PROBE_NONE));
 }
 
-int
-sql_draws_probe(sqlite3_stmt *statement, enum sql_probe *probe, bool *found_out)
+static int
+probe_run(kiln_sql *sql, sqlite3_stmt *statement, enum sql_probe *probe, bool *found_out)
 {
     static const char *const verbs[] = {"SELECT", "VALUES", "WITH",   "INSERT", "REPLACE",
                                         "UPDATE", "DELETE", "CREATE", NULL};
@@ -109,12 +127,24 @@ sql_draws_probe(sqlite3_stmt *statement, enum sql_probe *probe, bool *found_out)
     if (explain == NULL)
         return SQLITE_NOMEM;
     *probe = SQL_PROBE_CHECKS;
-    int code = draws_count(sqlite3_db_handle(statement), explain, &checked);
+    int code = draws_count(sql, sqlite3_db_handle(statement), explain, &checked);
     *probe = SQL_PROBE_OMITS;
     if (code == SQLITE_OK && checked > 0)
-        code = draws_count(sqlite3_db_handle(statement), explain, &omitted);
+        code = draws_count(sql, sqlite3_db_handle(statement), explain, &omitted);
     *probe = SQL_PROBE_NONE;
     *found_out = code == SQLITE_OK && checked != omitted;
     sqlite3_free(explain);
     return code;
+}
+
+int
+sql_draws_probe(sqlite3_stmt *statement, enum sql_probe *probe, bool *found_out)
+{
+    return probe_run(NULL, statement, probe, found_out);
+}
+
+int
+sql_varying_probe(kiln_sql *sql, sqlite3_stmt *statement, bool *found_out)
+{
+    return probe_run(sql, statement, &sql->probe, found_out);
 }

@@ -110,8 +110,12 @@ sql_function_traits(kiln_sql *sql, const struct sql_node *call)
         return ALL_TRAITS;
     if ((sql->options.flags & KILN_SQL_UNTRUSTED) != 0 && sql->owns_sqlite)
         return 0; /* such a session has only the functions of kiln and SQLite */
-    if (!sql_token_name(call->name, name))
-        return ALL_TRAITS;
+    return sql_token_name(call->name, name) ? sql_function_name_traits(sql, name) : ALL_TRAITS;
+}
+
+uint32_t
+sql_function_name_traits(kiln_sql *sql, const char *name)
+{
     if (sqlite3_strnicmp(name, "kiln$", 5) == 0)
         return 0;
     uint32_t found = list_is_current(sql) ? list_search(sql->functions.list, name) : 0;

@@ -14,6 +14,10 @@ enum {
 /* The traits of the program's functions with the name of this CALL; 0 if only SQLite has that
  * name.  An unknown name has all traits, because a view may precede its functions. */
 uint32_t sql_function_traits(kiln_sql *sql, const struct sql_node *call);
+/* The same by a name. */
+uint32_t sql_function_name_traits(kiln_sql *sql, const char *name);
+/* sql_draws_probe, in which each function that varies counts as random.  It is in sql_draws.c. */
+int sql_varying_probe(kiln_sql *sql, sqlite3_stmt *statement, bool *found_out);
 /* Is it a CALL of a common function that is certainly scalar and deterministic? */
 bool sql_call_is_plain(kiln_sql *sql, const struct sql_node *call);
 /* Call it before the connection is closed. */

@@ -6,7 +6,7 @@
  * xBestIndex cannot tell such a condition from an ordinary one.  So the statement's tree is searched
  * for a *hazard*, and then all conditions of that kind are left to SQLite.
  */
-#include "sql/schema/sql_rows.h"
+#include "sql/parse/sql_running.h"
 #include "sql/sql_read_internal.h"
 
 /* This version is known to offer the conditions of an ON only to the tables that they may filter. */
@@ -164,93 +164,18 @@ sql_condition_hazards(kiln_type type, const struct sql_condition *condition)
     }
 }
 
-/* In a program's own connection, any of its views and triggers may be the one that runs. */
-static uint32_t
-running_hazards(kiln_sql *sql, uint32_t sought)
-{
-    static const char query[] =
-        "SELECT sql FROM main.sqlite_master WHERE type IN ('view', "
-        "'trigger') UNION ALL SELECT sql FROM sqlite_temp_master WHERE type "
-        "IN ('view', 'trigger')";
-    static const char attached[] = "SELECT 1 FROM pragma_database_list WHERE seq > 1";
-    sqlite3_stmt *at = NULL;
-    uint32_t found = 0;
-
-    while ((at = sqlite3_next_stmt(sql->sqlite, at)) != NULL)
-        if (sqlite3_stmt_busy(at) && sqlite3_sql(at) != NULL)
-            found |= sql_text_hazards(sqlite3_sql(at), sought);
-    int code = sqlite3_prepare_v2(sql->sqlite, query, -1, &at, NULL);
-    while (code != SQLITE_DONE && at != NULL && (code = sqlite3_step(at)) == SQLITE_ROW) {
-        const char *text = (const char *)sqlite3_column_text(at, 0);
-        found |= text != NULL ? sql_text_hazards(text, sought) : sought;
-    }
-    sqlite3_finalize(at);
-    /* So may a view of an attached database. */
-    if ((sought & ~found & SQL_HAZARD_RANDOM) != 0 &&
-        (sql->owns_sqlite ? sql->has_attached : sql_ask(sql, attached) != 0))
-        found |= SQL_HAZARD_RANDOM;
-    return code == SQLITE_DONE ? found : sought;
-}
-
-/* The rows are pairs: a view or a trigger's table, and the definition.  Each is followed once. */
-static bool
-text_reaches(struct sql_rows *objects, const char *text, uint32_t hazard)
-{
-    size_t reached = 0, followed = 0;
-
-    for (;;) {
-        for (size_t i = reached; i < objects->count; i += 2) {
-            kiln_datum *at = &objects->values[i], *first = &objects->values[reached];
-            const kiln_datum name = at[0], definition = at[1];
-
-            if (!sql_mentions(text, name.data))
-                continue;
-            if (sql_text_hazards(definition.data, hazard) != 0)
-                return true;
-            at[0] = first[0], at[1] = first[1];
-            first[0] = name, first[1] = definition;
-            reached += 2;
-        }
-        if (followed == reached)
-            return false;
-        text = objects->values[followed + 1].data;
-        followed += 2;
-    }
-}
-
-bool
-sql_running_reaches(kiln_sql *sql, uint32_t hazard)
-{
-    /* The rows' texts have no terminator of their own. */
-    static const char query[] =
-        "SELECT tbl_name || char(0), sql || char(0) FROM (SELECT * FROM main.sqlite_master UNION "
-        "ALL SELECT * FROM sqlite_temp_master) WHERE type = 'view' OR (type = 'trigger' AND ?)";
-    sqlite3_stmt *at = NULL, *list = NULL;
-    const int code = sqlite3_prepare_v2(sql->sqlite, query, -1, &list, NULL);
-    bool reaches = code != SQLITE_OK;
-
-    if (code == SQLITE_AUTH) /* the program hides its own views */
-        return (sql->view_hazards & hazard) != 0;
-    while (!reaches && (at = sqlite3_next_stmt(sql->sqlite, at)) != NULL) {
-        struct sql_rows objects = {0};
-
-        if (!sqlite3_stmt_busy(at) || sqlite3_sql(at) == NULL)
-            continue;
-        sqlite3_bind_int(list, 1, !sqlite3_stmt_readonly(at));
-        reaches = sql_rows_collect(sql, &objects, list) != KILN_OK ||
-                  text_reaches(&objects, sqlite3_sql(at), hazard);
-        sqlite3_reset(list);
-        sql_rows_free(&objects);
-    }
-    sqlite3_finalize(list);
-    return reaches;
-}
-
 uint32_t
 sql_statement_hazards(kiln_sql *sql, const char *text, uint32_t sought)
 {
-    if (text == NULL)
-        return running_hazards(sql, sought);
+    if (text == NULL) {
+        struct sql_running running;
+
+        sql_running_read(sql, &running);
+        const uint32_t found = sql_running_hazards(&running, sought);
+
+        sql_running_free(&running);
+        return found;
+    }
     uint32_t of_views = sql->view_hazards & sought;
     return text_hazards(sql, text, sought) |
            (of_views != 0 && sql_names_view(sql, text) ? of_views : 0);

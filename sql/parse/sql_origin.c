@@ -4,7 +4,6 @@
 
 #include <stdlib.h>
 
-#include "sql/parse/sql_unseen.h"
 #include "sql/sql_assert.h"
 
 #define NOTE_START "(/*kiln$ "
@@ -300,9 +299,6 @@ view_find(struct sql_tracer *tracer, const struct sql_source *source, const char
 {
     static const char query[] =
         "SELECT sql FROM %s.sqlite_master WHERE type = 'view' AND name = %Q COLLATE NOCASE";
-    static const char attached[] =
-        "SELECT sql FROM (SELECT * FROM %z WHERE type IN ('table', 'view') AND name = %Q COLLATE "
-        "NOCASE AND coalesce(db = %Q COLLATE NOCASE, 1) ORDER BY seq LIMIT 1) WHERE type = 'view'";
     kiln_sql *sql = tracer->sources.sql;
     bool in_main = source->schema.size == 0 || sql_token_names(source->schema, "main");
     bool in_temp = source->schema.size == 0 || sql_token_names(source->schema, "temp");
@@ -319,17 +315,6 @@ view_find(struct sql_tracer *tracer, const struct sql_source *source, const char
         rc = names_ask(tracer, sqlite3_mprintf(query, "temp", name), 0, &texts);
     if (rc == KILN_OK && in_main && has_own)
         rc = names_ask(tracer, sqlite3_mprintf(query, "main", name), 0, &texts);
-    if (rc == KILN_OK && texts.origins.count == 0 && sql->db != NULL && !sql->owns_sqlite &&
-        sql_unseen_may_be_attached(sql, source)) {
-        char *objects = sql_unseen_objects(sql, true), schema[SQL_NAME_BYTES];
-        const bool has_schema = source->schema.size > 0 && sql_token_name(source->schema, schema);
-
-        rc = names_ask(tracer,
-                       objects == NULL
-                           ? NULL
-                           : sqlite3_mprintf(attached, objects, name, has_schema ? schema : NULL),
-                       0, &texts);
-    }
     *text_out = texts.origins.count > 0 ? texts.origins.items[0].name : NULL;
     return rc;
 }

@@ -3,7 +3,7 @@
 #include "sql/parse/sql_rowids.h"
 
 #include "sql/parse/sql_edits.h"
-#include "sql/parse/sql_unseen.h"
+#include "sql/parse/sql_origin.h"
 
 #define SOURCE_ALIAS "kiln$source%u"
 
@@ -312,48 +312,5 @@ out:
     rc = sql_edits_finish(sql, &corrector.edits, sources->tree, rc, text_out);
     sqlite3_free(corrector.has_new_alias);
     sql_tracer_end(&corrector.tracer);
-    return rc;
-}
-
-/* The last bit of `used` stands for all later columns too. */
-static bool
-uses_alias(const struct sql_table *table, uint64_t used)
-{
-    for (uint32_t i = 0; i < table->column_count; i++)
-        if (table->columns[i].alias && (used >> (i < 63 ? i : 63) & 1) != 0)
-            return true;
-    return false;
-}
-
-static kiln_status
-statement_check(kiln_sql *sql, const char *text)
-{
-    char *script = NULL, *corrected = NULL;
-    kiln_status rc;
-
-    SQL_TRY(sql_unseen_script(sql, text, false, &script));
-    SQL_TRY(sql_rowids_correct(sql, script, &corrected));
-    if (corrected != NULL)
-        rc = sql_fail(sql, KILN_INVALID,
-                      "in the extension, rowid, oid or _rowid_ is ambiguous in this statement; "
-                      "write the name of its table before it");
-out:
-    sqlite3_free(corrected);
-    sqlite3_free(script);
-    return rc;
-}
-
-kiln_status
-sql_rowids_check(const struct sql_table *table, uint64_t used)
-{
-    sqlite3 *sqlite = table->sql->sqlite;
-    sqlite3_stmt *at = NULL;
-    kiln_status rc = KILN_OK;
-
-    if (!uses_alias(table, used))
-        return KILN_OK;
-    while (rc == KILN_OK && (at = sqlite3_next_stmt(sqlite, at)) != NULL)
-        if (sqlite3_stmt_busy(at) && sqlite3_sql(at) != NULL)
-            rc = statement_check(table->sql, sqlite3_sql(at));
     return rc;
 }

@@ -10,6 +10,7 @@
  *     SELECT oid FROM docs, notes      becomes      SELECT docs.oid FROM docs, notes
  *
  * A WITHOUT ROWID table needs no correction, because its virtual table has no rowid either.
+ * Neither does a program's own connection, which writes nothing: there the rowid is the key itself.
  */
 #ifndef SQL_ROWIDS_H
 #define SQL_ROWIDS_H
@@ -19,9 +20,5 @@
 /* *text_out is NULL if nothing changes.
  * errors: KILN_INVALID (a name is ambiguous); those of sql_origins_of_source. */
 kiln_status sql_rowids_correct(kiln_sql *sql, const char *text, char **text_out);
-/* A program's own connection compiles its statements without that correction.  Call this when one
- * of them first reads a table.  `used` is sqlite3_index_info.colUsed.
- * errors: KILN_INVALID (a running statement needs the correction); those of sql_unseen_script. */
-kiln_status sql_rowids_check(const struct sql_table *table, uint64_t used);
 
 #endif

@@ -116,23 +116,6 @@ json_result(kiln_sql *sql, sqlite3_value **argv, const kiln_datum *given, sqlite
     return rc;
 }
 
-/* An instant is only checked, because its collation converts it. */
-static kiln_status
-instant_check(kiln_sql *sql, sqlite3_value **argv, const kiln_datum *given)
-{
-    char stored[SQL_TIME_BYTES];
-    int64_t time;
-
-    if (given->type != KILN_TEXT || !sql_time_parse(given->data, given->size, &time))
-        return KILN_NOTFOUND;
-    stored[sql_time_format(time, stored)] = '\0';
-    const bool starts = (sqlite3_value_int(argv[CODE]) & SQL_STORED_STARTS) != 0;
-
-    return strncmp(stored, given->data, given->size + !starts) != 0
-               ? change_refuse(sql, argv, stored)
-               : KILN_NOTFOUND;
-}
-
 void
 sql_stored_function(sqlite3_context *context, int argc, sqlite3_value **argv)
 {
@@ -144,8 +127,6 @@ sql_stored_function(sqlite3_context *context, int argc, sqlite3_value **argv)
 
     if (!sql_datum_of_value(argv[VALUE], &given)) {
         rc = sql_no_memory(sql);
-    } else if ((code & (CODE_TYPE | CODE_REPEATED)) == KILN_DATETIME) {
-        rc = instant_check(sql, argv, &given);
     } else if ((code & (CODE_TYPE | CODE_REPEATED)) != KILN_BOOL) {
         if (given.type != KILN_DATUM_NULL && given.type != KILN_BYTES)
             rc = json_result(sql, argv, &given, context);

@@ -4,7 +4,7 @@
 
 #include "sql/parse/sql_edits.h"
 #include "sql/parse/sql_functions.h"
-#include "sql/parse/sql_unseen.h"
+#include "sql/parse/sql_origin.h"
 
 #define COMPARING                                                                                  \
     (TREE_BIT(TREE_COMPARE) | TREE_BIT(TREE_BETWEEN) | TREE_BIT(TREE_IN) | TREE_BIT(TREE_PATTERN))
@@ -226,7 +226,7 @@ may_draw(kiln_sql *sql, const char *text)
                         up->parent->parent->span.text == tree->root->span.text) &&
                       sql_call_varies(sql, call));
     }
-    may = may || (sql->owns_sqlite && sql_names_view(sql, text));
+    may = may || sql_names_view(sql, text);
 out:
     sql_tree_release(tree);
     return may;
@@ -293,218 +293,21 @@ out:
     return rc;
 }
 
-/* ---- notes ----------------------------------------------------------------------------------- */
-
-/* Column 0 of container 0 stands for the rowid of every table. */
-static struct sql_note
-note_of(const struct sql_table *table, const struct sql_column *column)
-{
-    return column != NULL
-               ? (struct sql_note){table->container, (uint32_t)(column - table->columns), 0}
-               : (struct sql_note){0};
-}
-
-static uint32_t
-note_find(const kiln_sql *sql, struct sql_note note)
-{
-    uint32_t at = 0;
-
-    while (at < sql->notes.count && (sql->notes.items[at].container != note.container ||
-                                     sql->notes.items[at].column != note.column))
-        at++;
-    return at;
-}
+/* ---- a corrected condition ------------------------------------------------------------------- */
 
 enum sql_drawing
 sql_varying_drawing(const struct sql_table *table, const struct sql_condition *condition,
                     const char *collation)
 {
-    const kiln_sql *sql = table->sql;
     const kiln_type type = sql_type_of(table, condition->column);
-    const bool is_seen = sql_text_compiled(sql) != NULL;
-    const uint32_t at = note_find(
-        sql,
-        note_of(table, condition->column != SQL_ROWID ? &table->columns[condition->column] : NULL));
-    enum sql_drawing drawing = !is_seen && at < sql->notes.count
-                                   ? (enum sql_drawing)sql->notes.items[at].drawing
-                                   : SQL_DRAWS_NOTHING;
+    const bool is_seen = sql_text_compiled(table->sql) != NULL;
 
-    if (strcmp(collation, SQL_DRAWN_COLLATION) == 0)
-        drawing = SQL_DRAWS_ONCE;
-    if (drawing == SQL_DRAWS_NOTHING || condition->literal ||
+    if (strcmp(collation, SQL_DRAWN_COLLATION) != 0 || condition->literal ||
         condition->relation == SQLITE_INDEX_CONSTRAINT_ISNULL ||
         condition->relation == SQLITE_INDEX_CONSTRAINT_ISNOTNULL)
         return SQL_DRAWS_NOTHING;
     return condition->relation == SQL_IN || condition->folded || condition->collation != 0 ||
                    type == SQL_INFERRED || (!is_seen && sql_condition_hazards(type, condition) != 0)
                ? SQL_DRAWS_EACH_ROW
-               : drawing;
-}
-
-static uint32_t
-digest_of(const kiln_sql *sql)
-{
-    uint32_t digest = 0;
-
-    for (const struct sql_note *at = sql->notes.items; at < sql->notes.items + sql->notes.count;
-         at++)
-        digest = ((digest * 65599 + at->container) * 65599 + at->column) * 4 + at->drawing;
-    return digest;
-}
-
-/* A note applies to all conditions on its column.  Has none of them an operand with an affinity? */
-static kiln_status
-is_plainly_compared(struct sql_tracer *tracer, const struct sql_column *column, bool *is_out)
-{
-    const struct sql_tree *tree = tracer->sources.tree;
-    struct sql_origin origin;
-    kiln_status rc = KILN_OK;
-
-    *is_out = !sql_node_has(tree->root, TREE_USING) && (tree->joins & TREE_NATURAL) == 0;
-    SQL_EACH_NODE (name, tree->root, TREE_BIT(TREE_COLUMN)) {
-        const struct sql_node *side = name;
-
-        while (side->parent->kind == TREE_ROW || sql_affinity_source(side->parent) != side->parent)
-            side = side->parent;
-        if ((TREE_BIT(side->parent->kind) & COMPARING) == 0)
-            continue;
-        SQL_TRY(sql_origin_find(tracer, name, &origin));
-        SQL_EACH_CHILD (operand, side->parent) {
-            uint8_t draws;
-
-            if (operand == side || origin.column != column || !may_have_affinity(operand))
-                continue;
-            SQL_TRY(draws_find(tracer, operand, &draws));
-            *is_out &= draws != 0 && (draws & DRAWS_WITH_AFFINITY) == 0;
-        }
-    }
-out:
-    return rc;
-}
-
-static kiln_status
-note_add(struct sql_tracer *tracer, const struct drawn *drawn, bool is_alone)
-{
-    kiln_sql *sql = tracer->sources.sql;
-    const enum form form = form_choose(&tracer->sources, drawn);
-    struct sql_note note = note_of(drawn->origin.table, drawn->origin.column);
-    const uint32_t at = note_find(sql, note);
-    bool is_exact = false;
-    kiln_status rc = KILN_OK;
-
-    sql->notes.has_each |= drawn->origin.of_each;
-    if (drawn->origin.of_each && drawn->origin.column == NULL)
-        return rc;
-    if (form == AS_WRITTEN &&
-        (drawn->origin.column == NULL || !sql_column_is_instant(drawn->origin.column)))
-        return rc;
-    if (form != FOR_EACH_ROW && is_alone && drawn->comparison->kind == TREE_COMPARE)
-        SQL_TRY(is_plainly_compared(tracer, drawn->origin.column, &is_exact));
-    if (at == SQL_NOTES_MAX)
-        SQL_TRY(sql_fail(sql, KILN_TOOBIG,
-                         "the extension can compare at most %d columns with functions that are not "
-                         "deterministic",
-                         SQL_NOTES_MAX));
-    is_exact &= at == sql->notes.count || sql->notes.items[at].drawing == SQL_DRAWS_ONCE;
-    note.drawing = is_exact ? SQL_DRAWS_ONCE : SQL_DRAWS_EACH_ROW;
-    sql->notes.items[at] = note;
-    sql->notes.count += at == sql->notes.count;
-out:
-    return rc;
-}
-
-static kiln_status
-notes_make(kiln_sql *sql, sqlite3_stmt *statement, bool is_alone)
-{
-    struct sql_tracer tracer = {0};
-    struct drawn drawn = {0};
-    char *script = NULL;
-    kiln_status rc;
-
-    SQL_TRY(sql_unseen_script(sql, sqlite3_sql(statement), true, &script));
-    if (!may_draw(sql, script))
-        goto out;
-    SQL_TRY(sql_read(sql));
-    SQL_TRY(sql_tracer_begin(sql, script, &tracer));
-    while ((rc = drawn_next(&tracer, &drawn)) == KILN_OK && drawn.comparison != NULL)
-        SQL_TRY(note_add(&tracer, &drawn, is_alone));
-out:
-    sql_tracer_end(&tracer);
-    sqlite3_free(script);
-    return rc;
-}
-
-/* A statement that has a current row waits for the program, or in newer versions of SQLite may be
- * looking for its next one. */
-static bool
-may_be_running(sqlite3_stmt *statement, bool with_row)
-{
-    return sqlite3_stmt_busy(statement) && sqlite3_sql(statement) != NULL &&
-           (with_row || sqlite3_data_count(statement) == 0);
-}
-
-kiln_status
-sql_varying_each_check(kiln_sql *sql, bool *draws_out)
-{
-    kiln_status rc = KILN_OK;
-
-    sql->notes.has_each = false;
-    for (sqlite3_stmt *at = NULL;
-         rc == KILN_OK && (at = sqlite3_next_stmt(sql->sqlite, at)) != NULL;)
-        if (may_be_running(at, true))
-            rc = notes_make(sql, at, false);
-    sql->notes.count = 0;
-    *draws_out = sql->notes.has_each;
-    return rc;
-}
-
-/* SQLite adds to a statement's count of instructions only when a step ends. */
-static uint64_t
-steps_of(sqlite3_stmt *statement)
-{
-    return (uint32_t)sqlite3_stmt_status(statement, SQLITE_STMTSTATUS_VM_STEP, 0);
-}
-
-uint32_t
-sql_varying_compile(kiln_sql *sql)
-{
-    sql->notes.is_due = sql->notes.count == 0;
-    sql->notes.idle_steps = 0;
-    for (sqlite3_stmt *at = NULL; (at = sqlite3_next_stmt(sql->sqlite, at)) != NULL;)
-        sql->notes.idle_steps += sqlite3_stmt_busy(at) ? 0 : steps_of(at);
-    return digest_of(sql);
-}
-
-/* A statement has returned no row if it has never ended a step, or if none has since it was idle.
- * SQLite undoes a write that fails, and returns its rows only at the end. */
-kiln_status
-sql_varying_check(kiln_sql *sql, const uint32_t *digest, bool *restarts_out)
-{
-    uint64_t steps = 0;
-    uint32_t count = 0;
-    bool is_fresh = true;
-    sqlite3_stmt *at = NULL;
-    kiln_status rc = KILN_OK;
-
-    while ((at = sqlite3_next_stmt(sql->sqlite, at)) != NULL) {
-        const bool runs = may_be_running(at, false);
-
-        count += runs;
-        steps += runs || !sqlite3_stmt_busy(at) ? steps_of(at) : 0;
-        is_fresh &= !runs || steps_of(at) == 0 || !sqlite3_stmt_readonly(at);
-    }
-    sql->notes.count = 0;
-    while (rc == KILN_OK && (at = sqlite3_next_stmt(sql->sqlite, at)) != NULL)
-        if (may_be_running(at, count == 0))
-            rc = notes_make(sql, at, count <= 1);
-    const bool differs = rc == KILN_OK && digest_of(sql) != (digest != NULL ? *digest : 0);
-
-    *restarts_out = differs && count > 0 && (is_fresh || steps == sql->notes.idle_steps);
-    if (!*restarts_out)
-        sql->notes.count = 0;
-    if (differs && !*restarts_out && digest != NULL)
-        rc = sql_fail(sql, KILN_UNSUPPORTED,
-                      "the extension cannot compare a column here with a function that is not "
-                      "deterministic; register the function as deterministic, or use libkiln-sql");
-    return rc;
+               : SQL_DRAWS_ONCE;
 }

@@ -13,9 +13,6 @@
  *     note = f()    +(note = f())               there is no index, so SQLite calls f for each row
  *
  * The last form is right for every comparison, and is taken where no other is.
- *
- * The statements of a program's own connection cannot be changed.  Before one returns a row, kiln
- * *notes* how to treat the conditions on each such column, and has SQLite compile it again.
  */
 #ifndef SQL_VARYING_H
 #define SQL_VARYING_H
@@ -36,21 +33,5 @@ kiln_status sql_varying_correct(kiln_sql *sql, const char *text, char **text_out
 /* For a condition that the table can take.  `collation` is the one that SQLite reports. */
 enum sql_drawing sql_varying_drawing(const struct sql_table *table,
                                      const struct sql_condition *condition, const char *collation);
-
-/* For xBestIndex in a statement that the program compiles.  Returns a digest of the notes that apply
- * to it; 0 if there are none. */
-uint32_t sql_varying_compile(kiln_sql *sql);
-/*
- * Make the notes for the running statement of a program's own connection.
- *
- * If their digest is not the one that it was compiled with, the session keeps them and
- * *restarts_out is true.  The caller then returns SQLITE_SCHEMA.  `digest` is NULL if it is unknown;
- * then nothing is refused.
- *
- * errors: KILN_UNSUPPORTED (the statement may have returned a row, so it cannot begin again).
- */
-kiln_status sql_varying_check(kiln_sql *sql, const uint32_t *digest, bool *restarts_out);
-/* May a running statement compare a column of kiln_each with such a function? */
-kiln_status sql_varying_each_check(kiln_sql *sql, bool *draws_out);
 
 #endif

@@ -15,7 +15,7 @@
 #include <math.h>
 
 #include "sql/parse/sql_sources.h"
-#include "sql/sql_read_internal.h"
+#include "sql/read/sql_shown_times.h"
 
 #define DIGITS_END ":"
 
@@ -154,6 +154,20 @@ sql_op_of(int relation)
     }
 }
 
+/* Numeric affinity makes an integer of a far instant's text, which may then equal a double. */
+static bool
+far_time_of_real(sqlite3_value *value, kiln_datum *datum_out)
+{
+    int64_t time;
+
+    if (sqlite3_value_type(value) != SQLITE_FLOAT ||
+        !sql_double_is_integer(sqlite3_value_double(value), &time) ||
+        (time >= SQL_TIME_FIRST && time < SQL_TIME_END))
+        return false;
+    *datum_out = (kiln_datum){.type = KILN_DATETIME, .integer = time};
+    return true;
+}
+
 static kiln_status
 comparison_bind(kiln_sql *sql, kiln_type type, int relation, sqlite3_value *value, uint8_t *op_out,
                 kiln_datum *datum_out)
@@ -161,6 +175,10 @@ comparison_bind(kiln_sql *sql, kiln_type type, int relation, sqlite3_value *valu
     uint8_t op = sql_op_of(relation);
     enum side side = operand_convert(type, value, datum_out);
 
+    if (side == UNCONVERTED && !sql->owns_sqlite) /* there it is a text like any other */
+        side = ABOVE;
+    if (type == KILN_DATETIME && !sql->owns_sqlite && far_time_of_real(value, datum_out))
+        side = SAME;
     switch (side) {
     case SAME: *op_out = type == KILN_BOOL ? bool_convert(op, datum_out) : op; break;
     case BETWEEN:
@@ -263,9 +281,9 @@ row_may_have(const struct sql_node *row, const struct sql_node *root, const char
     return false;
 }
 
-/* `hazard` is one of the two for row values.  It ignores those in the definitions of views. */
-static bool
-may_be_in_row(kiln_sql *sql, const char *text, const char *column, uint32_t hazard)
+/* `hazard` is one of the two for row values. */
+bool
+sql_text_has_in_row(kiln_sql *sql, const char *text, const char *column, uint32_t hazard)
 {
     struct sql_tree *tree = sql_tree_try(sql, text);
     bool may = false, has_row = false;
@@ -276,7 +294,7 @@ may_be_in_row(kiln_sql *sql, const char *text, const char *column, uint32_t haza
         if ((sql_node_row_hazards(at) & hazard) == 0)
             continue;
         has_row = true;
-        may = may || row_may_have(at->first, tree->root, column);
+        may = may || column == NULL || row_may_have(at->first, tree->root, column);
     }
     sql_tree_release(tree);
     return may || (has_row && sql_names_view(sql, text));
@@ -285,20 +303,8 @@ may_be_in_row(kiln_sql *sql, const char *text, const char *column, uint32_t haza
 bool
 sql_may_be_in_row(kiln_sql *sql, const char *text, const char *column, uint32_t hazard)
 {
-    return may_be_in_row(sql, text, column, hazard) ||
+    return sql_text_has_in_row(sql, text, column, hazard) ||
            ((sql->view_hazards & hazard) != 0 && sql_names_view(sql, text));
-}
-
-static bool
-may_be_in_any_row(kiln_sql *sql, const char *text, const char *column)
-{
-    return sql_may_be_in_row(sql, text, column, SQL_HAZARD_ROW_IN);
-}
-
-static bool
-may_be_in_collated_row(kiln_sql *sql, const char *text, const char *column)
-{
-    return may_be_in_row(sql, text, column, SQL_HAZARD_COLLATED_ROW_IN);
 }
 
 const char *
@@ -310,64 +316,12 @@ sql_text_compiled(const kiln_sql *sql)
     return sql->compiling;
 }
 
-/* In a program's own connection, xBestIndex sees no statement, so a run asks those that run. */
-static bool
-running_may(kiln_sql *sql, bool (*may)(kiln_sql *, const char *, const char *), const char *column)
-{
-    sqlite3_stmt *statement = NULL;
-
-    while (!sql->owns_sqlite && (statement = sqlite3_next_stmt(sql->sqlite, statement)) != NULL)
-        if (sqlite3_stmt_busy(statement) && sqlite3_sql(statement) != NULL &&
-            may(sql, sqlite3_sql(statement), column))
-            return true;
-    return false;
-}
-
-/* SQLite checks a part of a row value with the column's affinity and collation alone, and so loses
- * rows.  Where xBestIndex sees the statement, it leaves such a part to SQLite. */
-kiln_status
-sql_row_in_check(const struct sql_table *table, const struct sql_condition *condition,
-                 sqlite3_value *value, uint32_t hazards)
-{
-    kiln_sql *sql = table->sql;
-
-    if (sql->owns_sqlite || condition->literal || condition->column == SQL_ROWID ||
-        condition->relation != SQLITE_INDEX_CONSTRAINT_EQ || sqlite3_value_frombind(value))
-        return KILN_OK;
-    const char *column = table->columns[condition->column].name;
-
-    if (sql_condition_is_key(condition) && !condition->exact &&
-        sqlite3_value_type(value) <= SQLITE_FLOAT && running_may(sql, may_be_in_any_row, column))
-        return sql_fail(
-            sql, KILN_UNSUPPORTED,
-            "cannot compare column %s with a number in a row value before IN; use EXISTS", column);
-    if (sql_type_has_texts(sql_type_of(table, condition->column)) &&
-        (running_may(sql, may_be_in_collated_row, column) ||
-         (((hazards | sql->view_hazards) & SQL_HAZARD_COLLATED_ROW_IN) != 0 &&
-          sql_running_reaches(sql, SQL_HAZARD_COLLATED_ROW_IN))))
-        return sql_fail(
-            sql, KILN_UNSUPPORTED,
-            "cannot compare column %s in a row value before an IN with COLLATE; use EXISTS",
-            column);
-    return KILN_OK;
-}
-
-static kiln_status
-cast_parameter_check(kiln_sql *sql, const char *column)
-{
-    if (running_may(sql, sql_may_cast_parameter, column))
-        return sql_fail(sql, KILN_UNSUPPORTED,
-                        "cannot compare date-time column %s with a bound number that may be in a "
-                        "CAST; bind a text",
-                        column);
-    return KILN_OK;
-}
-
 void
-sql_digits_bind(kiln_datum *values)
+sql_bounds_bind(kiln_datum *values)
 {
     values[SQL_CONDITIONS_MAX] = (kiln_datum){.type = KILN_TEXT, .data = ""};
     values[SQL_CONDITIONS_MAX + 1] = (kiln_datum){.type = KILN_TEXT, .size = 1, .data = DIGITS_END};
+    values[SQL_CONDITIONS_MAX + 2] = (kiln_datum){.type = KILN_DATETIME, .integer = SQL_TIME_END};
 }
 
 /* SQLite checks the rows again.  The text is a copy, so that the value stays a number. */
@@ -392,6 +346,15 @@ sql_operand_bind(const struct sql_binding *binding, const struct sql_table *tabl
 {
     kiln_type type = sql_type_of(table, condition->column);
     kiln_sql *sql = binding->sql;
+
+    if (type == KILN_DATETIME && !sql->owns_sqlite) {
+        const uint8_t op = sql_op_of(condition->relation);
+
+        /* An equal text is the same instant, so an equality needs no widening. */
+        if (op == KILN_OP_EQ || op == KILN_OP_IN)
+            return sql_condition_bind(binding, type, condition->relation, value, op_out, datum_out);
+        return sql_shown_range_bind(table, condition, value, op_out, datum_out);
+    }
     kiln_status rc =
         sql_condition_bind(binding, type, condition->relation, value, op_out, datum_out);
     bool below = *op_out == KILN_OP_LT || *op_out == KILN_OP_LE;
@@ -422,14 +385,11 @@ sql_operand_bind(const struct sql_binding *binding, const struct sql_table *tabl
         *op_out = SQL_ALWAYS;
         return rc;
     }
-    if (type == KILN_DATETIME && value != NULL && sqlite3_value_frombind(value) &&
-        sqlite3_value_type(value) <= SQLITE_FLOAT)
-        return cast_parameter_check(sql, table->columns[condition->column].name);
     if (value == NULL ||
         (sqlite3_value_frombind(value) && (!condition->casts || type == KILN_DATETIME)))
         return rc;
     if (type == KILN_DATETIME && !condition->literal && sqlite3_value_type(value) <= SQLITE_FLOAT &&
-        (sql->cursor_count > 1 || sql->has_native_names || !sql->owns_sqlite))
+        (sql->cursor_count > 1 || sql->has_native_names))
         return sql_fail(sql, KILN_UNSUPPORTED,
                         "cannot compare date-time column %s.%s with a number that may come from "
                         "a column; use CAST(... AS TEXT)",
@@ -451,6 +411,12 @@ sql_condition_terms(uint8_t op, kiln_path path, uint32_t parameter, kiln_term *t
 {
     if (op == SQL_ALWAYS || op == SQL_NEVER)
         return 0;
+    if (op >= SQL_OR_LATE) {
+        terms[0] = (kiln_term){.op = op - SQL_OR_LATE, .parameter = parameter, .path = path};
+        terms[1] = (kiln_term){.op = KILN_OP_GE, .parameter = SQL_CONDITIONS_MAX + 2, .path = path};
+        terms[2] = (kiln_term){.op = KILN_OP_OR, .operands = 2};
+        return 3;
+    }
     if (op >= SQL_OR_DIGITS) {
         terms[0] = (kiln_term){.op = op - SQL_OR_DIGITS, .parameter = parameter, .path = path};
         terms[1] = (kiln_term){.op = KILN_OP_GE, .parameter = SQL_CONDITIONS_MAX, .path = path};

@@ -12,8 +12,7 @@
 #include <math.h>
 
 #include "sql/parse/sql_index_use.h"
-#include "sql/parse/sql_rowids.h"
-#include "sql/parse/sql_varying.h"
+#include "sql/read/sql_inspect.h"
 #include "sql/read/sql_record_column.h"
 #include "sql/read/sql_seek.h"
 #include "sql/sql_assert.h"
@@ -24,10 +23,9 @@ enum {
     FIRST_BATCH_ROWS_MAX = 1024,
     INNER_LIST_MAX = 64,
     SHORT_RUN_READS = 256,
-    PROPAGATES_CONSTANTS = 0x8000, /* SQLITE_PropagateConst, which sqlite3.h lacks */
-    SQLITE_TERMINATES = 3043000,   /* from this version on, that needs no allocation */
-    PROBE_ROWS = 2,                /* a driver that wants one row may read one ahead */
-    PORTION_SPARE_ROWS = 4,        /* SQLite drops those before the bound of a row value */
+    SQLITE_TERMINATES = 3043000, /* from this version on, that needs no allocation */
+    PROBE_ROWS = 2,              /* a driver that wants one row may read one ahead */
+    PORTION_SPARE_ROWS = 4,      /* SQLite drops those before the bound of a row value */
     PORTION_GROWTH_MAX = 32,
     PORTION_ROWS_MAX = 1 << 17
 };
@@ -51,8 +49,8 @@ struct cursor {
     kiln_sql *sql;
     struct sql_plan *plan;
     const char *code;
+    struct sql_inspection inspection;
     kiln_query *query;  /* of the current run; NULL: it uses none */
-    uint32_t hazards;   /* of its statement, if xBestIndex has not seen that */
     bool last;          /* the query has no further batch */
     uint64_t delivered; /* rows that the query has returned since its start */
     uint64_t wanted;    /* LIMIT plus OFFSET; 0: unknown */
@@ -350,7 +348,8 @@ run_end(struct cursor *cursor)
 
 /* The values are copied, because a later query of the run needs them too. */
 static kiln_status
-conditions_bind(struct sql_plan *plan, sqlite3_value **argv, uint32_t hazards, bool *never_out)
+conditions_bind(struct sql_plan *plan, sqlite3_value **argv, struct sql_inspection inspection,
+                bool *never_out)
 {
     struct sql_binding binding = {.sql = plan->table->sql, .arena = &plan->lists};
     kiln_status rc = KILN_OK;
@@ -363,19 +362,12 @@ conditions_bind(struct sql_plan *plan, sqlite3_value **argv, uint32_t hazards, b
         binding.list_max =
             plan->runs > 0 ? INNER_LIST_MAX : KILN_QUERY_LIST_MAX / plan->choice.condition_count;
         SQL_TRY(sql_operand_bind(&binding, plan->table, condition, argv[i], &plan->ops[i], value));
-        if (plan->runs == 0)
-            SQL_TRY(sql_row_in_check(plan->table, condition, argv[i], hazards));
+        if ((inspection.in_row >> i & 1) != 0 && sqlite3_value_type(argv[i]) <= SQLITE_FLOAT &&
+            !sqlite3_value_frombind(argv[i]))
+            SQL_TRY(sql_row_number_refuse(plan->table, condition->column));
         if (!sql_arena_keep(&plan->lists, value))
             SQL_TRY(sql_no_memory(binding.sql));
-        bool misdescribed =
-            hazards != 0 &&
-            (sql_condition_hazards(sql_type_of(plan->table, condition->column), condition) &
-             hazards);
-        if (misdescribed && condition->exact)
-            SQL_TRY(sql_fail(binding.sql, KILN_UNSUPPORTED,
-                             "the extension cannot search with MATCH while the ON of an outer join "
-                             "has <>, IS NOT, LIKE or MATCH on its outer table; use libkiln-sql"));
-        if ((condition->folded && plan->ops[i] == KILN_OP_EQ) || misdescribed)
+        if ((condition->folded && plan->ops[i] == KILN_OP_EQ) || (inspection.ignored >> i & 1) != 0)
             plan->ops[i] = SQL_ALWAYS;
         /* Invariant 5: SQLite checks each condition that a run ignores or widens. */
         SQL_TRY(SQL_CHECK(plan->table->sql, !condition->exact || (plan->ops[i] != SQL_ALWAYS &&
@@ -401,11 +393,24 @@ rows_wanted(const struct sql_choice *choice, sqlite3_value **argv)
     return limit > 0 ? (uint64_t)limit + (uint64_t)(offset > 0 ? offset : 0) : 0;
 }
 
+static bool
+ignores_key(const struct cursor *cursor)
+{
+    for (uint32_t i = 0; cursor->inspection.ignored >> i != 0; i++)
+        if ((cursor->inspection.ignored >> i & 1) != 0 &&
+            sql_condition_is_key(&cursor->plan->choice.conditions[i]))
+            return true;
+    return false;
+}
+
 static kiln_status
 run_begin(struct cursor *cursor, sqlite3_value **argv)
 {
     struct sql_plan *plan = cursor->plan;
-    bool joins = (plan->choice.flags & SQL_PLAN_JOINS) != 0 && cursor->sql->remote == NULL, never;
+    /* A hash join would use an ignored equality as its key. */
+    const bool joins = (plan->choice.flags & SQL_PLAN_JOINS) != 0 && cursor->sql->remote == NULL &&
+                       !ignores_key(cursor);
+    bool never;
     uint32_t ties = 0;
     kiln_status rc;
 
@@ -426,14 +431,14 @@ run_begin(struct cursor *cursor, sqlite3_value **argv)
     SQL_TRY(sql_read(cursor->sql));
     if (joins)
         sql_join_validate(plan);
-    SQL_TRY(conditions_bind(plan, argv, cursor->hazards, &never));
+    SQL_TRY(conditions_bind(plan, argv, cursor->inspection, &never));
     if (never)
         goto out;
     if (plan->choice.seek_count > 0)
         SQL_TRY(sql_seek_bind(plan, argv, &ties));
     if (joins)
         SQL_TRY(sql_join_prepare(plan));
-    if (plan->hashed) { /* the hash table has the data that this run must see */
+    if (joins && plan->hashed) { /* the hash table has the data that this run must see */
         SQL_TRY(SQL_CHECK(cursor->sql, plan->epoch == cursor->sql->epoch &&
                                            plan->changes == plan->table->changes));
         join_begin(cursor);
@@ -457,6 +462,7 @@ table_connect(sqlite3 *sqlite, void *registered, int argc, const char *const *ar
     struct sql_table *table = registered;
     kiln_status rc = sql_table_load(table);
 
+    (void)sqlite;
     (void)argc;
     (void)argv;
     sql_idle(table->sql);
@@ -465,11 +471,6 @@ table_connect(sqlite3 *sqlite, void *registered, int argc, const char *const *ar
         *error_out = sqlite3_mprintf("%s", table->sql->message);
         return sql_code(rc);
     }
-    /* Given `keep = 1 COLLATE BINARY AND keep = 'true'`, SQLite would put 1 in place of the second
-     * `keep`, and end before kiln can refuse the statement.  It has no other switch for that. */
-    for (uint32_t i = 0; !table->sql->owns_sqlite && i < table->column_count; i++)
-        if (sql_conversion_of(&table->columns[i]) != SQL_CONVERTS_NOTHING)
-            sqlite3_test_control(SQLITE_TESTCTRL_OPTIMIZATIONS, sqlite, PROPAGATES_CONSTANTS);
     char *text = sql_table_text(table, SQL_FORM_VIRTUAL);
     for (int i = (int)table->column_count; text != NULL && sql_null_tested(table, i) >= 0; i++)
         text =
@@ -483,16 +484,6 @@ table_connect(sqlite3 *sqlite, void *registered, int argc, const char *const *ar
     return code;
 }
 
-/* SQLITE_SCHEMA makes SQLite compile the statement again, with the notes that it needs. */
-static int
-notes_check(sqlite3_vtab *vtab, const uint32_t *digest)
-{
-    bool restarts;
-    const kiln_status rc = sql_varying_check(((struct sql_vtab *)vtab)->sql, digest, &restarts);
-
-    return restarts ? SQLITE_SCHEMA : sql_report(vtab, rc);
-}
-
 static int
 cursor_open(sqlite3_vtab *vtab, sqlite3_vtab_cursor **cursor_out)
 {
@@ -501,14 +492,6 @@ cursor_open(sqlite3_vtab *vtab, sqlite3_vtab_cursor **cursor_out)
 
     if (code != SQLITE_OK)
         return code;
-    /* xFilter checks the notes too, but only after SQLite has called the functions once. */
-    const bool is_due = sql->notes.is_due && sql->cursor_count == 1;
-
-    sql->notes.count = sql->notes.is_due = false;
-    if (is_due && (code = notes_check(vtab, NULL)) != SQLITE_OK) {
-        sql_cursor_end(sql);
-        return code;
-    }
     struct cursor *cursor = sql->spare_cursor;
     if (cursor == NULL)
         cursor = sqlite3_malloc(sizeof(*cursor));
@@ -550,50 +533,7 @@ cursor_close(sqlite3_vtab_cursor *base)
     return SQLITE_OK;
 }
 
-enum {
-    PLAN_INSPECTED =
-        SQL_PLAN_CONVERTS | SQL_PLAN_DOUBTS | SQL_PLAN_MAY_DRAW | SQL_PLAN_DRAWS | SQL_PLAN_UNSEEN
-};
-
-/* Checks what xBestIndex could not see.  A pushed condition checks its own value, so only further
- * parameters need an inspection in each run. */
-static kiln_status
-statement_inspect(struct cursor *cursor, char *inspection)
-{
-    struct sql_plan *plan = cursor->plan;
-    const struct sql_choice *choice = &plan->choice;
-    kiln_sql *sql = cursor->sql;
-    const uint32_t kept = SQL_HAZARDS | SQL_HAZARD_COLLATED_ROW_IN;
-    bool first = *inspection == SQL_STATEMENT_UNSEEN;
-    uint32_t parameters = 0, watches = 0, pushed = 0, sought = 0;
-
-    if ((choice->flags & SQL_PLAN_CONVERTS) != 0 &&
-        (first || (*inspection & SQL_STATEMENT_BINDS) != 0)) {
-        kiln_status rc = sql_comparisons_check(sql, &parameters, &watches);
-        if (rc != KILN_OK)
-            return rc;
-    }
-    for (uint32_t i = 0; first && i < choice->condition_count; i++) {
-        kiln_type type = sql_type_of(plan->table, choice->conditions[i].column);
-        pushed += type == KILN_BOOL && !choice->conditions[i].literal;
-        if ((choice->flags & SQL_PLAN_DOUBTS) != 0)
-            sought |= sql_condition_hazards(type, &choice->conditions[i]);
-    }
-    if (first && (choice->flags & (SQL_PLAN_MAY_DRAW | SQL_PLAN_DRAWS)) != 0)
-        sought |= SQL_HAZARD_RANDOM | (sql->owns_sqlite ? 0 : SQL_HAZARD_COLLATED_ROW_IN);
-    uint32_t found = sought != 0 ? sql_statement_hazards(sql, NULL, sought) : 0;
-    if ((found & SQL_HAZARD_RANDOM) != 0) {
-        kiln_status rc = sql_running_draws_check(sql, (choice->flags & SQL_PLAN_DRAWS) != 0);
-        if (rc != KILN_OK)
-            return rc;
-    }
-    if (first)
-        *inspection = (char)(SQL_STATEMENT_SEEN | (parameters > pushed ? SQL_STATEMENT_BINDS : 0) |
-                             (watches != 0 ? SQL_STATEMENT_WATCHES : 0) | (found & kept));
-    SQL_REQUIRE(sql, (*inspection & SQL_STATEMENT_SEEN) != 0);
-    cursor->hazards = (uint32_t)*inspection & kept;
-    return KILN_OK;
-}
+enum { PLAN_INSPECTED = SQL_PLAN_DOUBTS | SQL_PLAN_MAY_DRAW | SQL_PLAN_DRAWS };
 
 static int
 cursor_filter(sqlite3_vtab_cursor *base, int code_offset, const char *text, int argc,
@@ -608,22 +548,13 @@ cursor_filter(sqlite3_vtab_cursor *base, int code_offset, const char *text, int 
     } else {
         plan_leave(cursor);
         SQL_TRY(sql_plan_take(((struct sql_vtab *)base->pVtab)->table, code, &cursor->plan));
-        cursor->hazards = 0;
-        if ((cursor->plan->choice.flags & SQL_PLAN_UNSEEN) != 0 &&
-            code[-1] == SQL_STATEMENT_UNSEEN) {
-            const int checked = notes_check(base->pVtab, &cursor->plan->choice.notes);
-            if (checked != SQLITE_OK)
-                return checked;
-            SQL_TRY(sql_rowids_check(cursor->plan->table, cursor->plan->choice.used));
-        }
-        if ((cursor->plan->choice.flags & PLAN_INSPECTED) != 0 && !cursor->sql->checks_rows)
-            SQL_TRY(statement_inspect(cursor, (char *)(uintptr_t)code - 1));
+        cursor->inspection = (struct sql_inspection){0};
+        if ((cursor->plan->choice.flags & PLAN_INSPECTED) != 0)
+            SQL_TRY(sql_inspect(cursor->plan, code, &cursor->inspection));
         cursor->code = code;
     }
     SQL_TRY(SQL_CHECK(cursor->sql, cursor->sql->cursor_count > 0));
     SQL_TRY(SQL_CHECK(cursor->sql, argc >= (int)cursor->plan->choice.condition_count));
-    if (code[-1] >= (SQL_STATEMENT_SEEN | SQL_STATEMENT_WATCHES) && !cursor->sql->checks_rows)
-        SQL_TRY(sql_watches_check(cursor->plan, argv));
     rc = run_begin(cursor, argv);
 out:
     return sql_report(base->pVtab, rc);
@@ -809,6 +740,30 @@ cursor_column(sqlite3_vtab_cursor *base, sqlite3_context *context, int column)
     return SQLITE_OK;
 }
 
+/* Replaces the record id by the INTEGER PRIMARY KEY, if the record has one. */
+static kiln_status
+key_read(struct cursor *cursor, sqlite3_int64 *rowid_inout)
+{
+    const struct sql_table *table = cursor->plan->table;
+    const kiln_field *field = table->columns[table->key_column].path;
+    const int slot = cursor->slots[table->key_column];
+    kiln_sql *sql = cursor->sql;
+    kiln_item key;
+
+    if (slot >= 0) {
+        if (slot_value(cursor, slot)->type == KILN_INT)
+            *rowid_inout = slot_value(cursor, slot)->integer;
+        return KILN_OK;
+    }
+    kiln_status rc = sql_read(sql);
+
+    if (rc == KILN_OK)
+        rc = kiln_record_get_fields(sql->txn, table->container, *cursor->id, field, 1, sql->record);
+    if (rc == KILN_OK && (rc = kiln_record_find(sql->record, *field, 0, &key)) == KILN_OK)
+        *rowid_inout = key.integer;
+    return rc == KILN_NOTFOUND ? KILN_OK : sql_kiln(sql, rc);
+}
+
 static int
 cursor_rowid(sqlite3_vtab_cursor *base, sqlite3_int64 *rowid_out)
 {
@@ -816,6 +771,8 @@ cursor_rowid(sqlite3_vtab_cursor *base, sqlite3_int64 *rowid_out)
     int code = cursor->touched ? SQLITE_OK : first_touch(cursor);
 
     *rowid_out = code == SQLITE_OK ? (int64_t)*cursor->id : 0;
+    if (code == SQLITE_OK && sql_rowid_is_key(cursor->plan->table))
+        code = sql_report(base->pVtab, key_read(cursor, rowid_out));
     return code;
 }
 

@@ -5,14 +5,14 @@
  * A query finds the records that have a fitting occurrence, through an index if there is one.  All
  * their occurrences become rows, and SQLite checks the conditions on `value` again.
  */
-#include "sql/parse/sql_varying.h"
+#include "sql/read/sql_inspect.h"
 
 enum { RECORD, POSITION, VALUE, TABLE, PATH };
 enum { CONDITIONS_MAX = 4, TYPICAL_ROWS = 1000000, READ_COST = 10 };
 /* After its text, a code has a byte that tells whether an operand may be random.  A search would
- * then find other rows than SQLite's check accepts. */
+ * then find other rows than SQLite's check accepts.  It has a bit for each such column. */
 enum { CODE_STATE = 2 * CONDITIONS_MAX + 1 };
-enum { UNINSPECTED, SEARCHES, DRAWS };
+enum { INSPECTED = 1 << TABLE };
 
 struct cursor {
     sqlite3_vtab_cursor base;
@@ -93,6 +93,7 @@ value_is_indexed(kiln_sql *sql, sqlite3_value **arguments)
 static int
 each_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
 {
+    kiln_sql *sql = ((struct sql_vtab *)vtab)->sql;
     char code[CODE_STATE + 1] = "";
     unsigned given = 0, mentioned = 0;
     size_t count = 0;
@@ -116,6 +117,9 @@ each_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
             code[2 * count] = constraint->iColumn == RECORD ? 'r' : 'v';
             code[2 * count + 1] = (char)('0' + (list ? SQL_IN : constraint->op));
             info->aConstraintUsage[i].argvIndex = (int)++count + 2;
+            info->aConstraintUsage[i].omit =
+                !sql->owns_sqlite &&
+                sql_column_probe(sql, NULL, constraint->iColumn) == SQL_PROBE_OMITS;
             shares[constraint->iColumn] /= !equal ? 3 : constraint->iColumn == RECORD ? 1e5 : 1e4;
         }
     }
@@ -123,17 +127,17 @@ each_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
     if (given != 3 && (mentioned == 3 || (mentioned == 0 && info->nConstraint > 0)))
         return SQLITE_CONSTRAINT;
     if (given != 3)
-        return sql_report(vtab, sql_fail(((struct sql_vtab *)vtab)->sql, KILN_INVALID,
+        return sql_report(vtab, sql_fail(sql, KILN_INVALID,
                                          "kiln_each needs a table and a path, as in "
                                          "kiln_each('films', 'cast.name')"));
     double reads = TYPICAL_ROWS * shares[RECORD];
     info->estimatedRows = (int64_t)(reads * shares[VALUE]) + 1;
     /* Without an index, an inner loop on `value` would read the whole table each time. */
-    if (shares[VALUE] < 1 && value_is_indexed(((struct sql_vtab *)vtab)->sql, arguments))
+    if (shares[VALUE] < 1 && value_is_indexed(sql, arguments))
         reads *= shares[VALUE];
     info->estimatedCost = READ_COST * reads + 1;
-    if (count == 0 || ((struct sql_vtab *)vtab)->sql->owns_sqlite)
-        code[CODE_STATE] = SEARCHES;
+    if (count == 0 || sql->owns_sqlite)
+        code[CODE_STATE] = INSPECTED;
     if ((info->idxStr = sqlite3_malloc(sizeof(code))) != NULL)
         memcpy(info->idxStr, code, sizeof(code));
     info->needToFreeIdxStr = 1;
@@ -355,6 +359,19 @@ has_number(const kiln_datum *list)
     return false;
 }
 
+/* The last byte of a code, in a program's own connection. */
+static char
+state_inspect(kiln_sql *sql)
+{
+    int state = INSPECTED;
+
+    if (sql_statement_hazards(sql, NULL, SQL_HAZARD_RANDOM) != 0) {
+        state |= sql_column_may_draw(sql, NULL, RECORD) ? 1 << RECORD : 0;
+        state |= sql_column_may_draw(sql, NULL, VALUE) ? 1 << VALUE : 0;
+    }
+    return (char)state;
+}
+
 static int
 each_filter(sqlite3_vtab_cursor *base, int unused, const char *code, int argc, sqlite3_value **argv)
 {
@@ -370,18 +387,15 @@ each_filter(sqlite3_vtab_cursor *base, int unused, const char *code, int argc, s
     cursor->done = true;
     sql_arena_reset(&cursor->lists);
     SQL_TRY(sql_read(sql));
-    if (code[CODE_STATE] == UNINSPECTED) {
-        bool draws;
-
-        SQL_TRY(sql_varying_each_check(sql, &draws));
-        ((char *)(uintptr_t)code)[CODE_STATE] = draws ? DRAWS : SEARCHES;
-    }
+    if (code[CODE_STATE] == 0)
+        ((char *)(uintptr_t)code)[CODE_STATE] = state_inspect(sql);
     SQL_TRY(arguments_resolve(cursor, argv));
     for (size_t i = 0; i + 2 < (size_t)argc; i++) {
         kiln_type type = code[2 * i] == 'r' ? KILN_INT : cursor->type;
         int relation = code[2 * i + 1] - '0';
+        const bool draws = (code[CODE_STATE] >> (code[2 * i] == 'r' ? RECORD : VALUE) & 1) != 0;
         ops[i] = SQL_ALWAYS;
-        if (code[CODE_STATE] == SEARCHES && is_searchable(sql, type, relation, argv[i + 2]))
+        if (!draws && is_searchable(sql, type, relation, argv[i + 2]))
             SQL_TRY(sql_condition_bind(&binding, type == KILN_ANY ? SQL_INFERRED : type, relation,
                                        argv[i + 2], &ops[i], &values[i]));
         if (type == KILN_ANY && relation == SQL_IN && ops[i] == KILN_OP_IN &&

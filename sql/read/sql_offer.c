@@ -4,7 +4,7 @@
 
 #include "sql/parse/sql_index_use.h"
 #include "sql/parse/sql_outlines.h"
-#include "sql/parse/sql_varying.h"
+#include "sql/read/sql_inspect.h"
 #include "sql/read/sql_record_column.h"
 #include "sql/read/sql_seek.h"
 
@@ -94,17 +94,15 @@ finds_by_id(const struct sql_offer *offer)
     return false;
 }
 
-uint32_t
+void
 sql_conversions_note(const struct sql_table *table, uint64_t used)
 {
-    uint32_t conversions = 0;
+    bool converts = false;
 
     for (uint32_t i = 0; i < table->column_count; i++)
         if ((used >> (i < SQL_LAST_USED_BIT ? i : SQL_LAST_USED_BIT) & 1) != 0)
-            conversions |= 1u << sql_conversion_of(&table->columns[i]);
-    conversions &= ~(1u << SQL_CONVERTS_NOTHING);
-    table->sql->converting_plans += conversions != 0;
-    return conversions;
+            converts |= sql_conversion_of(&table->columns[i]) != SQL_CONVERTS_NOTHING;
+    table->sql->converting_plans += converts;
 }
 
 static int
@@ -117,15 +115,8 @@ best_index(sqlite3_vtab *vtab, sqlite3_index_info *info, uint64_t used)
 
     SQL_ASSERT(table->loaded && table->references > 0);
     table->sql->flexible_plans += table->flexible;
-    uint32_t conversions = sql_conversions_note(table, info->colUsed);
-    if (sql_text_compiled(table->sql) == NULL && conversions != 0)
-        offer.choice.flags |= SQL_PLAN_CONVERTS;
+    sql_conversions_note(table, info->colUsed);
     sql_outlines_choose(table, &offer.choice);
-    if (sql_text_compiled(table->sql) == NULL && !table->sql->owns_sqlite &&
-        table->sql->probe == SQL_PROBE_NONE && !table->sql->checks_rows) {
-        offer.choice.flags |= SQL_PLAN_UNSEEN;
-        offer.choice.notes = sql_varying_compile(table->sql);
-    }
     SQL_TRY(sql_offer_conditions(&offer));
     SQL_TRY(sql_offer_draws_check(&offer));
     sql_seek_choose(info, &offer.choice);
@@ -156,13 +147,11 @@ best_index(sqlite3_vtab *vtab, sqlite3_index_info *info, uint64_t used)
     info->estimatedCost =
         (offer.choice.flags & SQL_PLAN_JOINS) != 0 ? offer.cost * 0.75 : offer.cost;
     text = sqlite3_str_new(NULL);
-    sqlite3_str_appendf(text, "%s%s%c", offer.text != NULL ? offer.text : "",
-                        (offer.choice.flags & SQL_PLAN_GROUPS) != 0 ? ", hash groups" : "",
-                        SQL_STATEMENT_UNSEEN);
+    sqlite3_str_appendf(text, "%s%s ", offer.text != NULL ? offer.text : "",
+                        (offer.choice.flags & SQL_PLAN_GROUPS) != 0 ? ", hash groups" : "");
     info->idxNum = sqlite3_str_length(text); /* where the code begins */
     sql_choice_write(&offer.choice, text);
-    if ((offer.choice.flags & SQL_PLAN_UNSEEN) != 0)
-        sql_offer_watches_write(&offer, text);
+    sql_inspection_reserve(text);
     info->idxStr = sqlite3_str_finish(text);
     info->needToFreeIdxStr = 1;
     if (info->idxStr == NULL)
@@ -176,12 +165,11 @@ out:
 
 /* The choice is made on a copy of the constraints, in which hints are conditions on keys. */
 static int
-hinted_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
+hinted_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info, uint64_t used)
 {
     struct sql_table *table = ((struct sql_vtab *)vtab)->table;
     struct sqlite3_index_constraint *given = info->aConstraint, *copy = NULL;
     const size_t bytes = (size_t)info->nConstraint * sizeof(*given);
-    uint64_t used = info->colUsed;
 
     sql_templates_note(table);
     for (int i = 0; i < info->nConstraint; i++) {
@@ -203,25 +191,40 @@ hinted_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
     return code;
 }
 
-static void
+/* Returns whether a constraint or the order has the column. */
+static bool
 column_renumber(sqlite3_index_info *info, int from, int to)
 {
-    for (int i = 0; i < info->nConstraint; i++)
-        if (info->aConstraint[i].iColumn == from)
+    bool found = false;
+
+    for (int i = 0; i < info->nConstraint; i++) {
+        if (info->aConstraint[i].iColumn == from) {
             info->aConstraint[i].iColumn = to;
-    for (int i = 0; i < info->nOrderBy; i++)
-        if (info->aOrderBy[i].iColumn == from)
+            found = true;
+        }
+    }
+    for (int i = 0; i < info->nOrderBy; i++) {
+        if (info->aOrderBy[i].iColumn == from) {
             info->aOrderBy[i].iColumn = to;
+            found = true;
+        }
+    }
+    return found;
 }
 
-/* The record column is planned as a rowid, which SQLite numbers -1. */
+/* The record column is planned as a rowid, which SQLite numbers -1.  A rowid that is the key is
+ * planned as that column, also in SQLite's later offers. */
 int
 sql_vtab_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
 {
-    const int record = sql_record_column(((struct sql_vtab *)vtab)->table);
+    const struct sql_table *table = ((struct sql_vtab *)vtab)->table;
+    const int record = sql_record_column(table), key = table->key_column;
+    uint64_t used = info->colUsed;
 
-    column_renumber(info, record, -1);
-    const int code = hinted_best_index(vtab, info);
-    column_renumber(info, -1, record);
+    if (sql_rowid_is_key(table) && column_renumber(info, -1, key))
+        used |= UINT64_C(1) << (key < SQL_LAST_USED_BIT ? key : SQL_LAST_USED_BIT);
+    (void)column_renumber(info, record, -1);
+    const int code = hinted_best_index(vtab, info, used);
+    (void)column_renumber(info, -1, record);
     return code;
 }

@@ -51,9 +51,6 @@ sql_relation_has_value(int relation)
 kiln_status sql_offer_conditions(struct sql_offer *offer);
 /* Refuses a random operand that the text shows, and has xFilter look for any other. */
 kiln_status sql_offer_draws_check(struct sql_offer *offer);
-/* Asks for the operands that xFilter may have to check (sql_unseen.c), after all other arguments.
- * The code ends with the place, column and relation of each. */
-void sql_offer_watches_write(const struct sql_offer *offer, sqlite3_str *text);
 
 /* ---- sql_offer_order.c ----------------------------------------------------------------------- */
 

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sql/read/sql_offer_conditions.c -- decides which constraints are pushed down to kiln_query. */
-#include "sql/parse/sql_unseen.h"
 #include "sql/parse/sql_varying.h"
+#include "sql/read/sql_inspect.h"
 #include "sql/read/sql_offer.h"
 #include "sql/read/sql_seek.h"
+#include "sql/read/sql_shown_times.h"
 
 static bool
 op_compares(int op)
@@ -56,7 +57,22 @@ texts_constraint_fits(const struct sql_offer *offer, int number, struct sql_cond
     return condition->folded;
 }
 
-/* A date-time column compares as instants, whichever operand it is. */
+/* A comparison with an instant in a program's own connection (sql/read/sql_shown_times.h). */
+static bool
+shown_time_fits(const struct sql_offer *offer, int number)
+{
+    const char *collation = sqlite3_vtab_collation(offer->info, number);
+    const struct sqlite3_index_constraint *constraint = &offer->info->aConstraint[number];
+
+    if (constraint->op == SQLITE_INDEX_CONSTRAINT_LT ||
+        constraint->op == SQLITE_INDEX_CONSTRAINT_LE)
+        (void)sql_far_times_exclude(offer->table, constraint->iColumn);
+    return op_compares(constraint->op) && (sqlite3_stricmp(collation, "BINARY") == 0 ||
+                                           sqlite3_stricmp(collation, SQL_TIME_COLLATION) == 0);
+}
+
+/* In a session's own connection, a date-time column compares as instants, whichever operand it
+ * is. */
 static bool
 constraint_fits(struct sql_offer *offer, int number, struct sql_condition *condition)
 {
@@ -67,7 +83,8 @@ constraint_fits(struct sql_offer *offer, int number, struct sql_condition *condi
         sql_column_is_json(&offer->table->columns[condition->column]))
         return false;
     if (!constraint->usable) {
-        if (type == KILN_DATETIME && op_compares(constraint->op) &&
+        if (type == KILN_DATETIME && offer->table->sql->owns_sqlite &&
+            op_compares(constraint->op) &&
             sqlite3_stricmp(sqlite3_vtab_collation(offer->info, number), SQL_TIME_COLLATION) != 0)
             offer->choice.flags |= SQL_PLAN_REFUSED;
         return false;
@@ -83,6 +100,8 @@ constraint_fits(struct sql_offer *offer, int number, struct sql_condition *condi
         return false;
     if (sql_type_has_texts(type))
         return texts_constraint_fits(offer, number, condition);
+    if (type == KILN_DATETIME && !offer->table->sql->owns_sqlite)
+        return shown_time_fits(offer, number);
     if (constraint->op ==
         SQLITE_INDEX_CONSTRAINT_NE) /* SQLite 3.40 does not report its collation */
         return type != KILN_DATETIME;
@@ -161,6 +180,18 @@ sql_offer_draws_check(struct sql_offer *offer)
     return KILN_OK;
 }
 
+/* In a program's own connection: must SQLite check the condition, although its type is exact? */
+static bool
+needs_check(const struct sql_table *table, const struct sql_condition *condition)
+{
+    if (table->sql->owns_sqlite || !sql_relation_has_value(condition->relation))
+        return false;
+    if (sql_type_of(table, condition->column) == KILN_DATETIME)
+        return true;
+    /* The operand may be random, and without an index each row must get its own. */
+    return !condition->literal && !sql_column_has_index(table, condition->column);
+}
+
 kiln_status
 sql_offer_conditions(struct sql_offer *offer)
 {
@@ -214,11 +245,8 @@ sql_offer_conditions(struct sql_offer *offer)
              condition->relation == SQLITE_INDEX_CONSTRAINT_LE) &&
             sql_may_meet_numeric_text(sql, text, &offer->table->columns[condition->column]);
         if (type == KILN_DATETIME) {
-            /* Without the text, a constant number may be in a CAST.  A run checks a parameter. */
-            condition->casts =
-                sql_relation_has_value(condition->relation) &&
-                (text != NULL ? sql_may_compare_cast(sql, text)
-                              : *literal != NULL && sqlite3_value_type(*literal) <= SQLITE_FLOAT);
+            condition->casts = sql_relation_has_value(condition->relation) &&
+                               (text == NULL || sql_may_compare_cast(sql, text));
             condition->exact &= !condition->casts;
         } else {
             condition->casts =
@@ -237,45 +265,18 @@ sql_offer_conditions(struct sql_offer *offer)
         /* SQLite checks IN again, so that a run is free to ignore a list that is too long.
          * A hash join leaves text searches to SQLite. */
         condition->exact &= condition->relation != SQL_IN &&
+                            !needs_check(offer->table, condition) &&
                             (condition->collation == 0 || (choice->flags & SQL_PLAN_JOINS) == 0);
         SQL_REQUIRE(offer->table->sql,
                     !condition->exact || !(condition->folded || condition->guarded ||
                                            condition->casts)); /* invariant 5 */
         info->aConstraintUsage[offer->constraints[i]].argvIndex = (int)i + 1;
-        info->aConstraintUsage[offer->constraints[i]].omit =
-            sql_probe_omits(offer->table->sql->probe, condition->exact,
-                            sql_column_has_index(offer->table, condition->column));
+        info->aConstraintUsage[offer->constraints[i]].omit = sql_probe_omits(
+            sql_column_probe(offer->table->sql, offer->table, condition->column), condition->exact,
+            sql_column_has_index(offer->table, condition->column));
         if (condition->relation == SQLITE_INDEX_CONSTRAINT_EQ && condition->exact &&
             (condition->column == SQL_ROWID || offer->table->columns[condition->column].unique))
             info->idxFlags |= SQLITE_INDEX_SCAN_UNIQUE;
     }
     return KILN_OK;
-}
-
-void
-sql_offer_watches_write(const struct sql_offer *offer, sqlite3_str *text)
-{
-    sqlite3_index_info *info = offer->info;
-    const struct sql_table *table = offer->table;
-    sqlite3_value *literal;
-    int count = 0;
-
-    for (int i = 0; i < info->nConstraint; i++)
-        count += info->aConstraintUsage[i].argvIndex > 0;
-    for (int i = 0; i < info->nConstraint; i++) {
-        const struct sqlite3_index_constraint *at = &info->aConstraint[i];
-
-        if (!at->usable || info->aConstraintUsage[i].argvIndex > 0 || at->iColumn < 0 ||
-            at->iColumn >= (int)table->column_count ||
-            !(op_compares(at->op) || at->op == SQLITE_INDEX_CONSTRAINT_NE ||
-              at->op == SQLITE_INDEX_CONSTRAINT_ISNOT) ||
-            sql_conversion_of(&table->columns[at->iColumn]) == SQL_CONVERTS_NOTHING ||
-            sqlite3_stricmp(sqlite3_vtab_collation(info, i), SQL_TIME_COLLATION) == 0 ||
-            sqlite3_vtab_rhs_value(info, i, &literal) == SQLITE_OK ||
-            !sql_unseen_has_trigger(table->sql))
-            continue;
-        sqlite3_str_appendf(text, " %x.%x.%x", count, at->iColumn,
-                            sqlite3_vtab_in(info, i, 1) ? SQL_IN : at->op);
-        info->aConstraintUsage[i].argvIndex = ++count;
-    }
 }

@@ -2,6 +2,7 @@
 /* sql/read/sql_offer_order.c -- decides whether kiln provides an order or a grouping, and how. */
 #include "sql/read/sql_null_tests.h"
 #include "sql/read/sql_offer.h"
+#include "sql/read/sql_shown_times.h"
 
 static bool
 column_is_comparable(const struct sql_table *table, int column)
@@ -9,6 +10,14 @@ column_is_comparable(const struct sql_table *table, int column)
     return column == SQL_ROWID ||
            (!sql_column_is_json(&table->columns[column]) &&
             table->columns[column].collation == NULL && sql_type_of(table, column) != SQL_INFERRED);
+}
+
+/* Does kiln's order of the column differ from that of the values which SQLite sees? */
+static bool
+may_sort_otherwise(struct sql_table *table, int column)
+{
+    return !table->sql->owns_sqlite && sql_type_of(table, column) == KILN_DATETIME &&
+           !sql_far_times_exclude(table, column);
 }
 
 /* SQLite applies both itself.  They are only hints, because it may offer them although it filters
@@ -75,6 +84,8 @@ order_choose(struct sql_offer *offer)
         if (!column_is_comparable(offer->table, choice->order[i]) &&
             (offer->table->columns[choice->order[i]].transform == 0 ||
              offer->table->columns[choice->order[i]].repeated || !offer->is_plain_order))
+            return;
+        if (may_sort_otherwise(offer->table, choice->order[i]))
             return;
     }
     choice->order_count = i;

@@ -2,7 +2,6 @@
 /* sql/read/sql_plan.c -- keeps the choices of xBestIndex as plans, and compiles their queries. */
 #include <stdlib.h>
 
-#include "sql/parse/sql_unseen.h"
 #include "sql/read/sql_offer.h"
 
 enum { IDLE_PLANS_MAX = 32, OUTGROWN_FACTOR = 8 };
@@ -175,7 +174,7 @@ sql_plan_columns_select(struct sql_plan *plan)
     if (plan->slots == NULL || plan->columns == NULL)
         return sql_no_memory(table->sql);
     memset(plan->slots, 0xff, table->column_count * sizeof(*plan->slots));
-    sql_digits_bind(plan->values);
+    sql_bounds_bind(plan->values);
     for (uint32_t i = 0; i < choice->order_count && (choice->flags & SQL_PLAN_GROUPS) != 0; i++) {
         column_select(plan, choice->order[i]);
         if (sql_type_of(table, choice->order[i]) == SQL_UNTYPED) /* a group may have 1 and 1.0 */
@@ -203,8 +202,7 @@ sql_choice_write(const struct sql_choice *choice, sqlite3_str *text)
 {
     sqlite3_str_appendf(text, "[%llx %x %x %x %x", (unsigned long long)choice->used, choice->flags,
                         choice->condition_count, choice->order_count, choice->descending);
-    sqlite3_str_appendf(text, " %x %x %x %x", choice->null_high, choice->limit, choice->notes,
-                        choice->seek_count);
+    sqlite3_str_appendf(text, " %x %x %x", choice->null_high, choice->limit, choice->seek_count);
     for (uint32_t i = 0; i < choice->condition_count; i++)
         sqlite3_str_appendf(text, " %x.%x.%x", choice->conditions[i].column + 1,
                             choice->conditions[i].relation, kind_of(&choice->conditions[i]));
@@ -231,7 +229,6 @@ choice_read(kiln_sql *sql, char *at, struct sql_choice *choice)
     choice->descending = (uint32_t)number_read(&at);
     choice->null_high = (uint32_t)number_read(&at);
     choice->limit = (uint32_t)number_read(&at);
-    choice->notes = (uint32_t)number_read(&at);
     choice->seek_count = (uint32_t)number_read(&at);
     SQL_REQUIRE(sql, choice->condition_count <= SQL_CONDITIONS_MAX &&
                          choice->order_count <= SQL_ORDER_MAX);
@@ -316,18 +313,4 @@ sql_growth_check(struct sql_table *table)
         table->planned_rows = 0;
     }
     return rc == KILN_NOTFOUND ? KILN_OK : sql_kiln(table->sql, rc);
-}
-
-kiln_status
-sql_watches_check(const struct sql_plan *plan, sqlite3_value **argv)
-{
-    kiln_status rc = KILN_OK;
-
-    for (char *at = strchr(plan->code, ']') + 1; rc == KILN_OK && *at != '\0';) {
-        sqlite3_value *operand = argv[number_read(&at)];
-        const int column = (int)number_read(&at);
-
-        rc = sql_unseen_operand_check(plan->table, column, (int)number_read(&at), operand);
-    }
-    return rc;
 }

@@ -410,9 +410,7 @@ temporaries_check(kiln_sql *sql, const char *name)
         const char *text = (const char *)sqlite3_column_text(rows, 2);
         if (type == NULL || own == NULL || text == NULL)
             SQL_TRY(sql_no_memory(sql));
-        bool is_copy = !sql->owns_sqlite &&
-                       sql_object_find(sql, *type == 'v' ? SQL_VIEW : SQL_TRIGGER, own) != NULL;
-        if (!is_copy && sql_mentions(text, name))
+        if (sql_mentions(text, name))
             SQL_TRY(sql_fail(sql, KILN_INVALID, "the temporary %s %s names %s; drop it first", type,
                              own, name));
     }

@@ -299,7 +299,7 @@ arguments_bind(const struct ddl *ddl, sqlite3_stmt *statement)
     int count = sqlite3_bind_parameter_count(statement), code = SQLITE_OK;
 
     if ((uint32_t)count != ddl->argument_count)
-        return sql_fail(ddl->sql, KILN_INVALID, "kiln_ddl cannot run a text with parameters");
+        return sql_fail(ddl->sql, KILN_INVALID, "parameters are not allowed in this statement");
     for (int i = 0; i < count && code == SQLITE_OK; i++)
         code = sql_bind(statement, i + 1, &ddl->arguments[i], SQLITE_STATIC);
     return sql_sqlite(ddl->sql, ddl->sql->sqlite, code);
@@ -560,7 +560,6 @@ sql_atomically(kiln_sql *sql, kiln_status (*change)(void *context), void *contex
 out:
     if (rc != KILN_OK) {
         bool running = sql->running;
-        rc = sql->owns_sqlite ? rc : sql_confirm(sql, rc);
         sql->running = false; /* nothing may interrupt this */
         int code = sqlite3_exec(sql->sqlite,
                                 outermost ? "ROLLBACK" : "ROLLBACK TO kiln_ddl; RELEASE kiln_ddl",
@@ -586,21 +585,18 @@ is_native(const struct ddl *ddl)
         return !sql_token_is(ddl->kind, "VIRTUAL");
     if (ddl->action == CREATE_OBJECT && ddl->type == SQL_VIEW)
         return false;
-    if (ddl->sql->owns_sqlite && ddl->schema[0] != '\0')
+    if (ddl->schema[0] != '\0')
         return false;
     if (ddl->action != DROP_INDEX && ddl->action != DROP_OBJECT)
         return sql_name_is_native(ddl->sql, ddl->table);
-    if (ddl->sql->owns_sqlite
-            ? !ddl->sql->has_native_names
-            : ddl->action == DROP_OBJECT && sql_object_find(ddl->sql, ddl->type, ddl->name) != NULL)
+    if (!ddl->sql->has_native_names)
         return false;
     kiln_index_info own;
     if (ddl->sql->has_attached && ddl->action == DROP_INDEX &&
         sql_index_find(ddl->sql, ddl->name, &own) == KILN_OK && own.index != 0)
         return false;
     char *text = sqlite3_mprintf("DROP %.*s %s\"%w\"", (int)ddl->kind.size, ddl->kind.text,
-                                 ddl->action == DROP_OBJECT && ddl->sql->owns_sqlite ? "temp." : "",
-                                 ddl->name);
+                                 ddl->action == DROP_OBJECT ? "temp." : "", ddl->name);
     bool found =
         text != NULL && sqlite3_prepare_v2(sqlite, text, -1, &statement, NULL) == SQLITE_OK;
     sqlite3_finalize(statement);
@@ -626,9 +622,9 @@ native_run(const struct ddl *ddl)
     if (ddl->action == DROP_TABLE && ddl->conditional && ddl->schema[0] != '\0' &&
         !sql_schema_has(sql, ddl->schema, ddl->name))
         return KILN_OK;
-    if (sql->owns_sqlite && sql_token_is(ddl->kind, "VIRTUAL"))
+    if (sql_token_is(ddl->kind, "VIRTUAL"))
         SQL_TRY(sql_allowed_module(sql, ddl->rest));
-    if (ddl->action != CREATE_TABLE && (ddl->action != CREATE_OBJECT || !sql->owns_sqlite))
+    if (ddl->action != CREATE_TABLE && ddl->action != CREATE_OBJECT)
         return sql_run(sql, sql->sqlite, ddl->text);
     SQL_TRY(sql_prepare(sql, ddl->text, &statement));
     SQL_TRY(arguments_bind(ddl, statement));
@@ -644,8 +640,9 @@ sql_ddl(kiln_sql *sql, const char *text, const kiln_datum *arguments, uint32_t c
     struct ddl ddl = {.sql = sql, .text = text, .arguments = arguments, .argument_count = count};
     bool is_done = false;
 
-    if (!sql_token_defines(sql_token_at(text)))
-        return sql_fail(sql, KILN_INVALID, "kiln_ddl runs only CREATE, DROP and ALTER");
+    SQL_REQUIRE(sql, sql_token_defines(sql_token_at(text)));
+    if (!sql->owns_sqlite)
+        return sql_fail(sql, KILN_READONLY, SQL_ONLY_READS);
     if (sql->depth > 0)
         return sql_fail(sql, KILN_INVALID, "the schema cannot be changed during a write");
     head_read(&ddl);
@@ -659,7 +656,5 @@ sql_ddl(kiln_sql *sql, const char *text, const kiln_datum *arguments, uint32_t c
                         "kiln stores no virtual tables; create it in the schema temp, "
                         "where it lasts until the session ends");
     kiln_status rc = ddl.conditional ? done_check(&ddl, &is_done) : KILN_OK;
-    if (!sql->owns_sqlite)
-        sql_idle(sql);
     return rc != KILN_OK || is_done ? rc : sql_atomically(sql, ddl_run, &ddl);
 }

@@ -404,15 +404,6 @@ sql_pragma_writes(const char *text)
     return pragma_read(text, &pragma) && pragma.has_value && is_stored(&pragma);
 }
 
-bool
-sql_pragma_is_flexible(const char *text)
-{
-    struct pragma pragma;
-
-    return pragma_read(text, &pragma) && pragma.well_formed && pragma.has_value &&
-           is_named(&pragma, "flexible_types");
-}
-
 static const struct sql_listing *
 listing_of(const struct pragma *pragma)
 {

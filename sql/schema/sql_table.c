@@ -107,11 +107,9 @@ sql_table_text(const struct sql_table *table, enum sql_form form)
                                     ? "BLOB" /* HIDDEN alone would have numeric affinity */
                                     : sql_type_name(column->type),
                                 time ? " TEXT" : "", column->repeated ? " ARRAY" : "", hidden);
-        const char *collation = time ? SQL_TIME_COLLATION : column->collation;
-        /* SQLite would decide `keep = 1 AND keep = 'true'` by itself, before kiln can refuse it. */
-        if (collation == NULL && is_virtual && !table->sql->owns_sqlite &&
-            sql_conversion_of(column) != SQL_CONVERTS_NOTHING)
-            collation = SQL_BYTES_COLLATION;
+        /* In a program's own connection, an instant is the text that it shows. */
+        const char *collation =
+            time && table->sql->owns_sqlite ? SQL_TIME_COLLATION : column->collation;
         if (collation != NULL)
             sqlite3_str_appendf(text, " COLLATE \"%w\"", collation);
     }
@@ -464,7 +462,7 @@ sql_table_load_from(struct sql_table *table, const struct sql_survey *survey)
         SQL_TRY(sql_indexes_visit(sql, table, sql_index_columns_add, table));
         SQL_TRY(sql_paths_add(table));
     }
-    if (table->exact_rowid && table->key_column >= 0)
+    if (table->exact_rowid && table->key_column >= 0 && !sql_rowid_is_key(table))
         SQL_TRY(aliases_add(table, survey != NULL));
     SQL_KILN(sql, sql_indexes_each(table, index_note, table));
     SQL_TRY(

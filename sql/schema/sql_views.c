@@ -207,6 +207,21 @@ view_create(kiln_sql *sql, const struct sql_object *view)
     return rc;
 }
 
+/* A program's own connection runs no stored trigger.  It gets three that refuse the write. */
+static kiln_status
+refusals_create(kiln_sql *sql, const char *view)
+{
+    static const char *const verbs[] = {"INSERT", "UPDATE", "DELETE"};
+    kiln_status rc = KILN_OK;
+
+    for (size_t i = 0; i < sizeof(verbs) / sizeof(*verbs) && rc == KILN_OK; i++)
+        rc = sql_run_owned(sql, sql->sqlite,
+                           sqlite3_mprintf("CREATE TEMP TRIGGER \"kiln$%s %w\" INSTEAD OF %s ON "
+                                           "\"%w\" BEGIN SELECT RAISE(ABORT, %Q); END",
+                                           verbs[i], view, verbs[i], view, SQL_ONLY_READS));
+    return rc;
+}
+
 static kiln_status
 triggers_create(kiln_sql *sql, const char *view)
 {
@@ -217,6 +232,8 @@ triggers_create(kiln_sql *sql, const char *view)
         if (sql->objects[i]->type != SQL_TRIGGER ||
             sqlite3_stricmp(sql->objects[i]->table, view) != 0)
             continue;
+        if (!sql->owns_sqlite)
+            return refusals_create(sql, view);
         rc = sql_trigger_stub(sql, sql->objects[i], &text);
         if (rc == KILN_OK)
             rc = sql_run(sql, sql->sqlite, text);

@@ -102,7 +102,7 @@ static bool
 table_is_plain(const struct sql_table *table)
 {
     return table->declaration != NULL && !table->inferred && table->refusal == NULL &&
-           !table->rules->has_json && table->sql->owns_sqlite;
+           !table->rules->has_json;
 }
 
 /* Only the last clause can have copies after it in write->upserts, and then it has a subquery. */

@@ -13,13 +13,8 @@ sql_row_subtype(const struct sql_row *row, int column)
     if (row->values == NULL || (row->given != NULL && !row->given[column]))
         return 0;
     unsigned subtype = sqlite3_value_subtype(row->values[column]);
-    if (row->verb == SQL_UPDATE)
-        return subtype == 0 && row->is_foreign && sql_foreign_assigns_json(row, column)
-                   ? SQL_JSON_SUBTYPE
-                   : subtype;
     /* For a native table, such rows pass through a temporary table, which drops subtypes. */
-    if (subtype != 0 &&
-        (row->write != NULL ? row->write->copies_rows : sql_foreign_copies_rows(row)))
+    if (row->verb != SQL_UPDATE && row->write != NULL && row->write->copies_rows)
         return 0;
     return subtype;
 }
@@ -180,7 +175,6 @@ sql_key_choose(struct sql_row *row)
     row->key = key;
     row->key_is_new = true;
     row->lacks_key = false;
-    SQL_TRY(sql_foreign_returning_check(row, table->columns[table->key_column].name));
     SQL_KILN(sql,
              kiln_record_int(row->record, table->columns[table->key_column].path[0], row->key));
 out:
@@ -264,27 +258,12 @@ json_set(struct sql_row *row, const struct sql_column *column, sqlite3_value *va
         rc = sql_json_read(row->table, column, value, KILN_JSON_DEFINE);
     }
     SQL_TRY(rc);
-    SQL_TRY(sql_foreign_returning_check(row, column->name));
     rc = kiln_record_find(row->sql->part, column->path[column->path_count - 1], 0, &first);
     row->has_null |= rc != KILN_OK;
     (void)kiln_record_items_marked(row->sql->part, NULL, 0, &count); /* [] has only marks */
     rc = column_replace(row, column, NULL, count > 0 ? row->sql->part : NULL);
 out:
     return rc;
-}
-
-/* Would SQL read the item as another value than the one of this SQLite type that gave it? */
-static bool
-is_converted(int type, const kiln_item *item)
-{
-    switch (item->type) {
-    case KILN_BOOL:
-    case KILN_INT: return type != SQLITE_INTEGER;
-    case KILN_DOUBLE: return type != SQLITE_FLOAT;
-    case KILN_TEXT: return type != SQLITE_TEXT;
-    case KILN_BYTES: return type != SQLITE_BLOB;
-    default: return true;
-    }
 }
 
 /* An UPDATE that stores a key again cannot make it conflict.  Programs often set all columns. */
@@ -339,12 +318,7 @@ value_set(struct sql_row *row, const struct sql_column *column, sqlite3_value *v
         return json_set(row, column, value);
     }
     kiln_status rc = sql_item_of_value(table, column, value, &item);
-    if (rc != KILN_OK)
-        return rc;
-    if (row->is_foreign && is_converted(type, &item) &&
-        (rc = sql_foreign_returning_check(row, column->name)) != KILN_OK)
-        return rc;
-    return item_set(row, column, &item, appends);
+    return rc == KILN_OK ? item_set(row, column, &item, appends) : rc;
 }
 
 kiln_status
@@ -398,7 +372,7 @@ column_insert(struct sql_row *row, int number)
     if (column->json_of != 0)
         return path_set(row, number, value);
     if (column->expression != NULL && is_null && !sql_row_names(row, number))
-        return sql_foreign_returning_check(row, column->name);
+        return KILN_OK;
     if (column->expression != NULL)
         return sql_fail(row->sql, KILN_INVALID, "cannot INSERT into generated column \"%s\"",
                         column->name);

@@ -489,8 +489,8 @@ sql_default_set(struct sql_row *row, const struct sql_column *column)
     kiln_sql *sql = row->sql;
 
     SQL_REQUIRE(sql, column->default_text != NULL && rules->table == row->table);
-    kiln_status rc = sql_foreign_returning_check(row, column->name);
-    if (rc == KILN_OK && (rules->defaults == NULL || rules->defaults[number].statement == NULL))
+    kiln_status rc = KILN_OK;
+    if (rules->defaults == NULL || rules->defaults[number].statement == NULL)
         rc = default_load(rules, column);
     if (rc != KILN_OK)
         return rc;

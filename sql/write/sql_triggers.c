@@ -487,7 +487,7 @@ step_recheck(const struct sql_write *step)
 {
     if (sqlite3_stmt_status(step->main, SQLITE_STMTSTATUS_REPREPARE, false) == 0)
         return KILN_OK;
-    kiln_status rc = step->sql->owns_sqlite && !step->sql->has_native_names
+    kiln_status rc = !step->sql->has_native_names
                          ? KILN_OK
                          : sql_stored_text_check(step->sql, sqlite3_sql(step->main));
     (void)sqlite3_stmt_status(step->main, SQLITE_STMTSTATUS_REPREPARE, rc == KILN_OK);
@@ -639,9 +639,8 @@ sql_trigger_stub(kiln_sql *sql, const struct sql_object *trigger, char **text_ou
             sql_fail(sql, KILN_INVALID, "a trigger on a view can use at most %d values of its rows",
                      STUB_ARGUMENTS_MAX);
     sqlite3_str_reset(text);
-    sqlite3_str_appendf(text, "CREATE %sTRIGGER \"%w\" INSTEAD OF %.*s\nON \"%w\" BEGIN ",
-                        sql->owns_sqlite ? "" : "TEMP ", trigger->name, SQL_SPAN(routine->event),
-                        trigger->table);
+    sqlite3_str_appendf(text, "CREATE TRIGGER \"%w\" INSTEAD OF %.*s\nON \"%w\" BEGIN ",
+                        trigger->name, SQL_SPAN(routine->event), trigger->table);
     if (rc == KILN_INVALID) {
         sqlite3_str_appendf(text, "SELECT RAISE(ABORT, %Q); END", sql->message);
         rc = KILN_OK;
@@ -699,15 +698,8 @@ fire_function(sqlite3_context *context, int argc, sqlite3_value **argv)
     kiln_status rc = sql_writing_begin(sql);
 
     if (rc == KILN_OK && sql->writing->halt_status == KILN_OK) {
-        uint64_t row_writes = sql->writing->row_writes;
         if ((rc = sql_row_enter(&row)) == KILN_OK)
             rc = view_trigger_run(&row, name != NULL ? name : "", (uint32_t)argc - 1);
-        if (rc != KILN_OK && !sql_is_writing(sql)) {
-            sql->doomed |= sql->action == SQLITE_ROLLBACK;
-            if (sql->action == SQLITE_FAIL)
-                sql_fail_abort(sql, row_writes);
-            sql->action = 0;
-        }
         rc = sql_row_halt(sql, sql_row_leave(&row, rc));
     }
     sqlite3_result_int(context,
@@ -721,8 +713,7 @@ sql_writing_register(kiln_sql *sql)
     kiln_status rc = sql_function_register(sql, "kiln$raise", -1, 0, raise_function);
 
     if (rc == KILN_OK)
-        rc = sql_function_register(sql, "kiln$fire", -1, sql->owns_sqlite ? SQLITE_INNOCUOUS : 0,
-                                   fire_function);
+        rc = sql_function_register(sql, "kiln$fire", -1, SQLITE_INNOCUOUS, fire_function);
     if (rc == KILN_OK)
         rc = sql_function_register(sql, "kiln$typed", 2, SQL_SETS_SUBTYPE, typed_function);
     rc = rc == KILN_OK ? sql_collation_probe_register(sql) : rc;

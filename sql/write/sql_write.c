@@ -194,8 +194,6 @@ row_apply(struct sql_row *row, bool fires)
     if (fires || returns_last || (row->old_id != 0 && row->id != 0 && row->id != row->old_id))
         SQL_TRY(sql_row_guard(row));
     SQL_TRY(row->verb == SQL_DELETE ? record_delete(row) : record_store(row));
-    if (sql->foreign.insert != NULL)
-        sql_foreign_source_note(row);
     sql_rows_count(table, write, 1);
     if (row->verb == SQL_INSERT && !table->without_rowid)
         sqlite3_set_last_insert_rowid(sql->sqlite,
@@ -305,7 +303,7 @@ row_insert(struct sql_row *row, sqlite3_value *rowid)
         SQL_TRY(sql_row_compute(row));
         SQL_TRY(sql_triggers_fire(row, SQL_BEFORE));
         if (row->skipped)
-            return sql_foreign_returning_check(row, NULL);
+            goto out;
     }
     if (row->lacks_key || (table->key_column < 0 && table->exact_rowid && row->id == 0))
         SQL_TRY(sql_key_choose(row));
@@ -314,13 +312,9 @@ row_insert(struct sql_row *row, sqlite3_value *rowid)
         SQL_TRY(sql_row_guard(row));
         SQL_TRY(sql_sequence_raise(table, row->key));
     }
-    if (row->is_foreign && sqlite3_value_type(rowid) == SQLITE_NULL)
-        SQL_TRY(sql_foreign_returning_check(row, "")); /* SQLite would return the rowid -1 */
     SQL_TRY(row_store(row));
     if (table->autoincrement)
         SQL_TRY(sql_sequence_raise(table, row->key));
-    if (row->skipped)
-        rc = sql_foreign_returning_check(row, NULL);
 out:
     return rc;
 }
@@ -500,13 +494,10 @@ sql_row_enter(struct sql_row *row)
     if (rc == KILN_OK && sql->depth >= SQL_DEPTH_MAX)
         rc = sql_fail(sql, KILN_TOOBIG, "too many levels of trigger recursion; the limit is %d",
                       SQL_DEPTH_MAX);
-    row->is_foreign = sql->depth == 0 && !sql->running && !sql_is_writing(sql);
-    if (row->is_foreign)
-        sql_foreign_row_enter(sql);
     sql->depth++;
     row->records_used = writing->records_used;
-    /* The pragma has no effect inside a transaction, but a program can configure its connection. */
-    if (writing->references_epoch != sql->epoch || !sql->owns_sqlite)
+    /* The pragma has no effect inside a transaction. */
+    if (writing->references_epoch != sql->epoch)
         writing->references = sql_enforces_references(sql);
     writing->references_epoch = sql->epoch;
     row->references = writing->references;
@@ -525,8 +516,6 @@ sql_row_leave(struct sql_row *row, kiln_status rc)
     if (row->is_json != NULL)
         sqlite3_free(row->is_json);
     row->is_json = NULL;
-    if (row->is_foreign)
-        sql_foreign_row_leave(sql);
     if (--sql->depth > 0 || !writing->row_guarded)
         return rc;
     if (rc == KILN_OK || sql->action == SQLITE_FAIL) {
@@ -555,21 +544,8 @@ sql_row_halt(kiln_sql *sql, kiln_status rc)
     return sql_sequence_set(writing->running->table, writing->running->sequence);
 }
 
-void
-sql_fail_abort(kiln_sql *sql, uint64_t row_writes)
-{
-    int code = sql->code;
-
-    if (sql->writing->row_writes != row_writes || sql->foreign.row_count > 0)
-        sql_message(sql, "%s (in the extension, FAIL also undoes the statement's earlier changes)",
-                    sql->message);
-    sql->code = code;
-    sql->action = 0;
-}
-
 /* SQLite applies its statement's OR to any violated constraint, so other failures need a code that
- * is not one.  In a program's own connection, only a doomed transaction can stand for a
- * ROLLBACK. */
+ * is not one. */
 static int
 outcome_report(sqlite3_vtab *vtab, const struct sql_row *row, int native, kiln_status rc)
 {
@@ -578,12 +554,9 @@ outcome_report(sqlite3_vtab *vtab, const struct sql_row *row, int native, kiln_s
 
     if (rc == KILN_OK)
         return row->skipped && native == SQLITE_IGNORE ? SQLITE_CONSTRAINT : SQLITE_OK;
-    if (sql->action == SQLITE_ROLLBACK && !sql_is_writing(sql))
-        sql->doomed = true;
     if ((code & 0xff) != SQLITE_CONSTRAINT)
         return code;
-    if (native == SQLITE_ABORT || native == SQLITE_REPLACE ||
-        (native == sql->action && !sql_is_writing(sql)))
+    if (native == SQLITE_ABORT || native == SQLITE_REPLACE)
         return sql->code != 0 ? sql->code : code;
     return SQLITE_MISMATCH;
 }
@@ -605,7 +578,7 @@ empty_group_skip(struct sql_row *row, sqlite3_value **argv)
     if (row->verb == SQL_UPDATE)
         row->skipped = sqlite3_value_type(argv[0]) == SQLITE_NULL;
     if (row->verb == SQL_INSERT && row->write == NULL)
-        return sql_foreign_is_empty_group(row, &row->skipped);
+        return sql_row_is_empty_group(row, &row->skipped);
     return KILN_OK;
 }
 
@@ -623,8 +596,6 @@ row_write(struct sql_row *row, sqlite3_value **argv)
                         table->name, table->refusal);
     SQL_TRY(sql_rules_load(table));
     row->rules = table->rules;
-    if (row->is_foreign)
-        SQL_TRY(sql_foreign_source_check(row));
     if (row->verb != SQL_DELETE && (row->write == NULL || !row->write->finds_by_delete))
         row->values = argv + 2;
     SQL_TRY(empty_group_skip(row, argv));
@@ -644,8 +615,7 @@ sql_row_run(struct sql_row *row)
     kiln_status rc = sql_row_enter(row);
 
     if (rc == KILN_OK)
-        rc = SQL_CHECK(row->sql,
-                       !row->is_foreign && (row->old == NULL) == (row->verb == SQL_INSERT));
+        rc = SQL_CHECK(row->sql, (row->old == NULL) == (row->verb == SQL_INSERT));
     row->rules = row->table->rules;
     if (rc == KILN_OK)
         rc = row->verb == SQL_INSERT   ? row_insert(row, NULL)
@@ -687,15 +657,15 @@ sql_vtab_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int6
     row.verb = argc == 1                                    ? SQL_DELETE
                : sqlite3_value_type(argv[0]) == SQLITE_NULL ? SQL_INSERT
                                                             : SQL_UPDATE;
+    if (rc == KILN_OK && sql->depth == 0 && !sql->running && !sql_is_writing(sql))
+        rc = sql_fail(sql, KILN_STATE,
+                      "cannot write through the connection of kiln_sql_sqlite; use "
+                      "kiln_sql_prepare or kiln_sql_exec");
     if (rc == KILN_OK)
         rc = write_adopt(&row, sql->writing->running);
     if (rc == KILN_OK && sql->writing->halt_status == KILN_OK) {
-        struct sql_write *write = sql->writing->running;
-        uint64_t row_writes = sql->writing->row_writes;
         if ((rc = sql_row_enter(&row)) == KILN_OK)
             rc = row_write(&row, argv);
-        if (rc != KILN_OK && sql->action == SQLITE_FAIL && native != SQLITE_FAIL && write == NULL)
-            sql_fail_abort(sql, row_writes);
         rc = sql_row_halt(sql, sql_row_leave(&row, rc));
     }
     *rowid_out = sqlite3_last_insert_rowid(sql->sqlite);

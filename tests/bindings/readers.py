@@ -48,7 +48,7 @@ def extension():
     with contextlib.closing(sqlite3.connect(":memory:")) as db:
         db.enable_load_extension(True)
         db.load_extension(os.environ["KILN_BUILD"] + "/lib/kiln_sqlite")
-        db.execute("SELECT kiln_attach('db'%s)" % (", 'rwc', 'key_file', 'key'" if SECRET else ""))
+        db.execute("SELECT kiln_attach('db'%s)" % (", 'ro', 'key_file', 'key'" if SECRET else ""))
         yield db.execute
 
 
@@ -88,7 +88,8 @@ def use(interface):
             try:
                 list(run(INSERT))
             except Exception as error:
-                assert "no write permission" in str(error), error
+                reason = "only read" if interface is extension else "no write permission"
+                assert reason in str(error), error
             else:
                 raise AssertionError("it has written")
 

@@ -135,23 +135,11 @@ class AsNative(OneNode):
         self.assertEqual(len(set(db.execute("SELECT kiln$record FROM clustered"))), 2)
 
     def test_extension(self) -> None:
-        self.compare(self.extension(), spelled(SUBQUERIES) + OTHERS[:3] + UPDATES)
+        texts = spelled(ONE_TABLE + SUBQUERIES + JOINS) + OTHERS
+        self.compare(self.extension(), [text for text in texts if text.startswith("SELECT")])
 
-    def test_the_extension_refuses_a_rowid_that_it_would_misread(self) -> None:
-        db, native = self.extension(), self.filled(sqlite3, ":memory:")
-        inner = "SELECT 1 FROM {a} x, {b} y WHERE y.doc = {n}"
-        view = "CREATE TEMP VIEW mixed AS SELECT oid FROM plain, keyed"
-        writes = [f"DELETE FROM owner WHERE NOT EXISTS ({inner})",
-                  f"UPDATE owner SET v = 0 WHERE EXISTS ({inner})"]
-        for connection in db, native:
-            connection.execute(view)
-        for text in spelled(JOINS + writes) + OTHERS + ["SELECT * FROM mixed"]:
-            self.assertIn(outcome(db, text), (None, outcome(native, text)), text)
-        self.compare(db, ["SELECT k.rowid FROM plain, keyed k", "SELECT oid FROM clustered, keyed",
-                          "UPDATE keyed SET v = oid"])
-
-    def test_native_triggers_of_the_extension(self) -> None:
-        db = self.extension()
+    def test_temporary_triggers(self) -> None:
+        db = self.filled(kiln.dbapi, "db")
         db.executescript("CREATE TEMP TABLE t(n); CREATE TEMP TRIGGER sums AFTER INSERT ON t BEGIN "
                          "UPDATE plain SET v = count(n) FROM t WHERE doc = 99; END;"
                          "INSERT INTO t VALUES (1), (2);"
@@ -160,6 +148,40 @@ class AsNative(OneNode):
         self.assertRaisesRegex(sqlite3.Error, "cannot tell", db.execute, "INSERT INTO t VALUES (3)")
         self.assertEqual(db.execute("SELECT doc FROM plain ORDER BY 1").fetchall(),
                          [(1,), (2,), (20,), (30,)])
+
+    def test_a_null_that_a_temporary_trigger_gives_is_no_default(self) -> None:
+        db = self.filled(kiln.dbapi, "db")
+        db.executescript("""
+            CREATE TABLE t(n INT, d DEFAULT 'x'); CREATE TEMP TABLE own(a);
+            CREATE TEMP TRIGGER one AFTER INSERT ON own
+            BEGIN INSERT INTO t(n, d) VALUES (1, new.a); END; INSERT INTO own VALUES (NULL);
+            CREATE TEMP TRIGGER two AFTER DELETE ON own BEGIN INSERT INTO t(n) VALUES (2); END""")
+        self.assertRaisesRegex(sqlite3.Error, "cannot tell NULL from the DEFAULT", db.execute,
+                               "DELETE FROM own")
+        db.executescript("DROP TRIGGER one; DELETE FROM own")
+        self.assertEqual(db.execute("SELECT * FROM t ORDER BY n").fetchall(), [(1, None), (2, "x")])
+
+    def test_fail_and_rollback_under_a_temporary_trigger(self) -> None:
+        db = self.filled(kiln.dbapi, "db")
+        db.executescript("""
+            CREATE TABLE u(n); CREATE TRIGGER stop AFTER INSERT ON u BEGIN SELECT CASE new.n
+            WHEN 2 THEN RAISE(FAIL, 'two') WHEN 3 THEN RAISE(ROLLBACK, 'three') END; END;
+            CREATE TEMP TABLE own(n);
+            CREATE TEMP TRIGGER copy AFTER INSERT ON own BEGIN INSERT INTO u VALUES (new.n); END""")
+        self.assertRaisesRegex(sqlite3.Error, "two", db.execute, "INSERT INTO own VALUES (1), (2)")
+        db.executescript("BEGIN; INSERT INTO own VALUES (1)")
+        self.assertRaisesRegex(sqlite3.Error, "three", db.execute, "INSERT INTO own VALUES (3)")
+        self.assertEqual(db.execute("SELECT * FROM u").fetchall(), [(1,), (2,)])
+
+    def test_an_untrusted_schema_cannot_call_the_programs_functions(self) -> None:
+        db = self.filled(kiln.dbapi, "db")
+        db.create_function("own", 0, lambda: 5)
+        db.executescript("""
+            CREATE TABLE w(a DEFAULT (own()), b); CREATE VIEW v AS SELECT a FROM w;
+            INSERT INTO w(b) VALUES (1); PRAGMA trusted_schema = OFF""")
+        self.assertEqual(db.execute("SELECT * FROM v").fetchall(), [(5,)])
+        self.assertRaisesRegex(sqlite3.Error, "unsafe use of own", db.execute,
+                               "INSERT INTO w(b) VALUES (1)")
 
     def test_the_record_column_joins_a_search(self) -> None:
         db = self.filled(kiln.dbapi, "db")

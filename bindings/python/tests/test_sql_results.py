@@ -283,148 +283,65 @@ class VaryingFunctionsInTheExtension(unittest.TestCase):
         self.native.executescript(SCHEMA)
         for connection in self.native, self.ours:
             connection.executescript("""
-                CREATE TEMP VIEW mine AS SELECT * FROM t WHERE sku = 's' || draw();
                 CREATE TEMP TABLE own(id); INSERT INTO own VALUES (1), (2)""")
 
-    def test_a_function_is_called_as_often_as_in_sqlite(self) -> None:
-        conditions = ["id = draw()", "k = draw()", "sku = 's' || draw()", "'s' || draw() = sku",
-                      "u = draw()", "n = draw()", "w = 'w' || draw()", "n <= draw()",
-                      "n IN (draw(), 0)", "k <> draw()"]
-        texts = [form.format(condition) for condition in conditions for form in (
-            "SELECT id FROM t WHERE {} ORDER BY 1", "SELECT count(*) FROM every WHERE {}",
-            "INSERT INTO own SELECT id FROM t WHERE {}",
-            "SELECT 0 FROM t WHERE id = 1 UNION ALL SELECT count(*) FROM t WHERE {}")]
-        texts += [form.format(condition) for condition in JOINED for form in JOINS]
-        for text in texts + ["SELECT id FROM mine", "SELECT id FROM one", NUMBERED,
-                             "SELECT count(*) FROM own", "DELETE FROM t WHERE n = draw()",
-                             "SELECT count(*) FROM t"]:
+    def test_a_search_for_a_number_draws_once(self) -> None:
+        texts = [f"SELECT id FROM {source} WHERE {name} = draw()"
+                 for source in ("t", "every") for name in ("id", "k")]
+        texts += [form.format("b.k = draw(a.n)") for form in JOINS] + ["SELECT id FROM one"]
+        for text in texts:
             self.assertEqual(drawn(self.ours, text), drawn(self.native, text), text)
 
-    def test_a_statement_is_noted_whenever_it_was_compiled(self) -> None:
-        numbers = itertools.count()
-        self.ours.create_function("draw", -1, lambda: next(numbers) % ROWS + 1)
-        text = "SELECT count(*) FROM mine"
-        rows = self.ours.execute("SELECT id FROM t")  # its cursor stays open
-        self.assertEqual(self.ours.execute(text).fetchall(), [(1,)])
-        self.assertEqual(len(rows.fetchall()), ROWS)
-        for change in ("SELECT 1", "CREATE TEMP TABLE a(x)", "BEGIN", "CREATE TEMP TABLE b(x)",
-                       "EXPLAIN SELECT * FROM t", "COMMIT"):
-            self.ours.execute(change)
-            self.assertEqual(self.ours.execute(text).fetchall(), [(1,)], change)
+    def test_any_other_condition_draws_for_each_row(self) -> None:
+        # SQLite makes one call for a search, which the table ignores.  So row n draws n + 1.
+        self.ours.executescript("""
+            ATTACH ':memory:' AS aux; CREATE TABLE aux.start(x); CREATE TABLE aux.found(n);
+            CREATE VIEW aux.far AS SELECT * FROM t WHERE w = 'w' || (draw() - 1);
+            CREATE TEMP VIEW near AS SELECT w AS word FROM t;
+            CREATE TRIGGER aux.counts AFTER INSERT ON start
+            BEGIN INSERT INTO found SELECT count(*) FROM t WHERE n = draw() - 1; END""")
+        for source in ("t WHERE n = draw() - 1", "t WHERE sku = 's' || (draw() - 1) AND +n",
+                       "every WHERE u = draw() - 1", "near WHERE word = 'w' || (draw() - 1)", "far",
+                       "kiln_each('t', 'n') WHERE value = draw() - 1",
+                       "(SELECT value FROM kiln_each('t', 'n')) WHERE value = draw() - 1"):
+            text = f"SELECT 0 FROM own WHERE id = 1 UNION ALL SELECT count(*) FROM {source}"
+            self.assertEqual(drawn(self.ours, text), [(0,), (ROWS,)], text)
+        drawn(self.ours, "INSERT INTO start VALUES (1)")
+        self.assertEqual(drawn(self.ours, "SELECT n FROM found"), [(ROWS,)])
 
-    def test_kiln_each_checks_each_row_with_a_value_of_its_own(self) -> None:
-        for source in "kiln_each('t', 'n')", "(SELECT value FROM kiln_each('t', 'n'))":
-            # SQLite makes one call for a search, which the table ignores.
-            text = f"SELECT count(*) FROM {source} WHERE value = draw() - 1"
-            self.assertEqual(drawn(self.ours, text), [(ROWS,)], text)
-
-    def test_a_statement_that_has_returned_a_row_is_refused(self) -> None:
-        with self.assertRaisesRegex(sqlite3.Error, "register the function as deterministic"):
-            drawn(self.ours, "SELECT id FROM own UNION ALL SELECT id FROM t WHERE n = draw()")
+    def test_a_function_that_is_not_random_gives_the_rows_of_sqlite(self) -> None:
+        for text in [form.format(condition) for condition in JOINED for form in JOINS]:
+            for connection in self.native, self.ours:
+                connection.create_function("draw", -1, lambda value: value)
+            self.assertEqual(self.ours.execute(text).fetchall(),
+                             self.native.execute(text).fetchall(), text)
 
 
 @unittest.skipIf(os.environ.get("KILN_SANITIZE"), "a plain program cannot load the extension")
 class Extension(unittest.TestCase):
     def setUp(self) -> None:
         self.connection = attached(self, """
-            CREATE TABLE p(keep BOOLEAN, tags TEXT ARRAY, at INSTANT, word TEXT, n INTEGER);
-            CREATE VIEW latest AS SELECT max(at) AS m FROM p;
-            INSERT INTO p VALUES ('true', '["a", "b"]', '2024-03-01', '2024-03-01T00:00Z', 1);
-            CREATE TABLE q(id INTEGER PRIMARY KEY, flag TEXT, list TEXT, day TEXT);
-            INSERT INTO q VALUES (1, '1', '["a","b"]', '2024-03-01 00:00:00')""")
+            CREATE TABLE p(keep BOOLEAN, word TEXT, n INTEGER);
+            CREATE VIEW kept AS SELECT n FROM p WHERE keep = 'true';
+            INSERT INTO p VALUES ('true', 'Fox', 1)""")
+
+    def test_a_hidden_collation_is_found_in_an_attached_view(self) -> None:
         self.connection.executescript("""
-            CREATE TEMP TABLE own AS SELECT * FROM q;
-            CREATE TEMP VIEW mine AS SELECT count(*) FROM p, q WHERE tags = list""")
+            ATTACH ':memory:' AS aux;
+            CREATE VIEW aux.far AS SELECT n FROM p WHERE word IN (SELECT 'fox' COLLATE NOCASE);
+            CREATE TEMP VIEW near AS SELECT * FROM far""")
+        for source in "far", "aux.far", "near":
+            self.assertEqual(self.connection.execute(f"SELECT * FROM {source}").fetchall(), [(1,)])
 
-    def test_a_comparison_that_may_need_a_conversion_is_refused(self) -> None:
-        for value in ["keep = lower('TRUE')", "coalesce(keep, 'false') = n",
-                      "tags = '[\"a\", ' || '\"b\"]'", "word = at",
-                      "word IN (SELECT at FROM p)", "'2024-03-01T00:00Z' IN (at, NULL)",
-                      "max(at) > '2024-03-01'", "max(at) >= '2024-03-01T00:00Z'",
-                      "(SELECT keep FROM p EXCEPT SELECT 'true')", "keep = group_concat(word)",
-                      "(SELECT word FROM p INTERSECT SELECT at FROM p)"]:
-            with self.assertRaisesRegex(sqlite3.Error, "cannot compare column p", msg=value):
-                self.connection.execute(f"SELECT {value} FROM p").fetchall()
-
-    def test_sqlite_does_not_decide_a_comparison_by_itself(self) -> None:
-        for condition, values in [("keep = 1 AND keep = 'true'", []),
-                                  ("keep = 1 COLLATE BINARY AND keep = 'true'", []),
-                                  ("keep = ? COLLATE BINARY AND +keep = ?", [1, "true"]),
-                                  ("keep = ? AND keep IN (?, 7)", [1, "true"]),
-                                  ("tags = ? AND tags = ?", ['["a","b"]', '["a", "b"]'])]:
-            with self.assertRaisesRegex(sqlite3.Error, "cannot compare", msg=condition):
-                self.connection.execute(f"SELECT n FROM p WHERE {condition}", values).fetchall()
-
-    def test_the_values_of_rows_are_refused_only_if_one_needs_a_conversion(self) -> None:
-        texts = [f"SELECT count(*) FROM p, {table} WHERE {condition}" for table in ("q", "own")
-                 for condition in ("keep = flag", "tags = list", "list = tags", "day = at",
-                                   "tags = trim(list)", "coalesce(flag, 0) + 0 = 1 AND keep = flag"
-                                   " OR keep = coalesce(flag, 0)")]
-        texts += ["SELECT count(*) FROM p WHERE tags IN (SELECT list FROM own)",
-                  "SELECT count(*) FROM p WHERE tags = (SELECT min(list) FROM q)",
-                  "WITH w AS (SELECT list FROM q) SELECT count(*) FROM p, w WHERE tags = list",
-                  "SELECT count(*) FROM (SELECT tags FROM p INTERSECT SELECT list FROM q)",
-                  "SELECT * FROM mine"]
-        for text in texts:
-            self.assertEqual(self.connection.execute(text).fetchall(), [(1,)], text)
-        for table in "q", "own":
-            self.connection.execute(
-                f"""INSERT INTO {table} VALUES (2, 'true', '["a", "b"]', '2024-03-01T00:00Z')""")
-        for text in texts:
-            with self.assertRaisesRegex(sqlite3.Error, "stores that as|with 'true'", msg=text):
-                self.connection.execute(text).fetchall()
-        text = "SELECT count(*) FROM p, q WHERE id = ? AND tags = list"
-        self.assertEqual(self.connection.execute(text, [1]).fetchall(), [(1,)])
-        with self.assertRaisesRegex(sqlite3.Error, "stores that as"):
-            self.connection.execute(text, [2]).fetchall()
-
-    def test_the_views_and_triggers_of_an_attached_database_are_checked(self) -> None:
+    def test_a_hidden_collation_is_found_in_a_trigger_that_a_cascade_fires(self) -> None:
         self.connection.executescript("""
-            ATTACH ':memory:' AS aux; CREATE TABLE aux.cause(x);
-            CREATE VIEW aux.lists AS SELECT tags AS l FROM p;
-            CREATE VIEW aux.spaced AS SELECT n FROM p WHERE tags = '["a", "b"]';
-            CREATE TRIGGER aux.mark AFTER INSERT ON cause
-            BEGIN UPDATE p SET n = 2 WHERE tags = '["a", "b"]'; END""")
-        for form in ("SELECT 1 FROM lists WHERE l = ?", "SELECT 1 FROM aux.lists WHERE l = ?",
-                     "SELECT 1 FROM aux.p WHERE tags = ?"):
-            self.assertEqual(self.connection.execute(form, ['["a","b"]']).fetchall(), [(1,)])
-            with self.assertRaisesRegex(sqlite3.Error, "stores that as", msg=form):
-                self.connection.execute(form, ['["a", "b"]'])
-        for text in "SELECT * FROM spaced", "INSERT INTO cause VALUES (1)":
-            with self.assertRaisesRegex(sqlite3.Error, "stores that as", msg=text):
-                self.connection.execute(text)
-
-    def fired(self, query: str, value: str) -> Any:
-        self.connection.executescript(f"""
-            DROP TABLE IF EXISTS cause; CREATE TABLE cause(x, y);
-            CREATE TRIGGER mark AFTER INSERT ON cause BEGIN UPDATE cause SET y = ({query}); END""")
-        self.connection.execute("INSERT INTO cause(x) VALUES (NULL), (?)", [value])
-        return self.connection.execute("SELECT max(y) FROM cause").fetchone()[0]
-
-    def test_a_native_trigger_is_refused_only_for_a_value_that_needs_a_conversion(self) -> None:
-        forms = ["p WHERE {} = NEW.x", "p WHERE n = 1 AND (NEW.x = {})", "p WHERE {} IS NEW.x",
-                 "p WHERE {} IN (NEW.x, NULL)", "p WHERE {} BETWEEN NEW.x AND NEW.x",
-                 "q LEFT JOIN p ON {} = coalesce(NEW.x, NULL)", "p WHERE {} = (SELECT NEW.x)"]
-        for column, stored, other in [("keep", "1", "true"), ("tags", '["a","b"]', '["a", "b"]')]:
-            for form in forms + ["p WHERE {} <> NEW.x", "p WHERE NEW.x IS NOT {} AND NEW.x > ''"]:
-                query = "SELECT count(n) FROM " + form.format(column)
-                self.assertEqual(self.fired(query, stored), form in forms, query)
-                with self.assertRaisesRegex(sqlite3.Error, "stores that|with 'true'", msg=query):
-                    self.fired(query, other)
-        for form in forms:
-            query = "SELECT count(n) FROM " + form.format("at")
-            self.assertEqual(self.fired(query, "2024-03-01T00:00Z"), 1, query)
-        with self.assertRaisesRegex(sqlite3.Error, "stores that as"):
-            self.fired("SELECT n FROM p WHERE NEW.x <> at", "2024-03-01T00:00Z")
-
-    def test_a_native_trigger_runs_if_no_table_receives_its_value(self) -> None:
-        for query, value in [("SELECT keep = NEW.x FROM p", "1"),
-                             ("SELECT n FROM p WHERE tags = NEW.x OR n = 7", '["a","b"]'),
-                             ("SELECT n FROM p WHERE NEW.x IS NULL OR keep = NEW.x", "1")]:
-            self.assertEqual(self.fired(query, value), 1, query)
-        both = """SELECT count(*) + (SELECT count(*) FROM p WHERE keep = NEW.y)
-                  FROM p WHERE at <> NEW.x"""
-        self.assertEqual(self.fired(both, "2024-03-01"), 0)
+            PRAGMA foreign_keys = ON; CREATE TABLE parent(id INTEGER PRIMARY KEY);
+            CREATE TABLE child(id REFERENCES parent ON DELETE CASCADE, x); CREATE TABLE found(n);
+            CREATE TRIGGER gone AFTER DELETE ON child BEGIN
+            INSERT INTO found SELECT n FROM p WHERE word IN (SELECT OLD.x COLLATE NOCASE); END;
+            INSERT INTO parent VALUES (1); INSERT INTO child VALUES (1, 'fox');
+            DELETE FROM parent""")
+        self.assertEqual(self.connection.execute("SELECT * FROM found").fetchall(), [(1,)])
 
     def test_an_attached_database_that_no_statement_uses_is_not_locked(self) -> None:
         folder = tempfile.TemporaryDirectory()
@@ -437,32 +354,13 @@ class Extension(unittest.TestCase):
             CREATE TABLE near(x); INSERT INTO near VALUES (1); SELECT * FROM z;
             CREATE VIEW seen AS SELECT * FROM near; PRAGMA busy_timeout = 0""")
         other.execute("BEGIN EXCLUSIVE")
+        traced: list[str] = []
+        self.connection.set_trace_callback(traced.append)
         for source in "near", "seen", "(SELECT value AS x FROM json_each('[1]'))":
-            text = f"SELECT n FROM p, {source} WHERE n = x AND keep = 1"
+            text = f"SELECT n FROM {source} CROSS JOIN p WHERE n = x AND keep = 1"
             self.assertEqual(self.connection.execute(text).fetchall(), [(1,)], text)
+        self.assertEqual([text for text in traced if '"aux"' in text], [])
 
-    def test_a_trigger_that_a_cascade_fires_is_checked(self) -> None:
-        self.connection.executescript("""
-            PRAGMA foreign_keys = ON; CREATE TABLE parent(id INTEGER PRIMARY KEY);
-            CREATE TABLE child(id REFERENCES parent ON DELETE CASCADE, x);
-            CREATE TRIGGER gone AFTER DELETE ON child BEGIN DELETE FROM p WHERE tags = OLD.x; END;
-            INSERT INTO parent VALUES (1); INSERT INTO child VALUES (1, '["a", "b"]')""")
-        with self.assertRaisesRegex(sqlite3.Error, "stores that as"):
-            self.connection.execute("DELETE FROM parent")
-
-    def test_each_run_checks_its_parameters(self) -> None:
-        text = "SELECT max(at) = trim(?) FROM p"
-        self.assertEqual(self.connection.execute(text, ["2024-03-01 00:00:00"]).fetchall(), [(1,)])
-        with self.assertRaisesRegex(sqlite3.Error, "stores that as 2024-03-01 00:00:00"):
-            self.connection.execute(text, ["2024-03-01T00:00Z"]).fetchall()
-
-    def test_any_other_comparison_is_answered(self) -> None:
-        for value in ["keep = n", "keep = (n IS NOT NULL)", "coalesce(keep, 0) = 1", "at = word",
-                      "tags = json_array('a', 'b')", "coalesce(tags, '[]') <> '[]'", "tags <> n",
-                      "'2024-03-01T00:00Z' = at", "word COLLATE kiln_time = at",
-                      "max(at) >= '2024-03-01'", "'2025' > max(at)", "max(at) = datetime(word)",
-                      "keep <> CAST(word AS INTEGER)", "CAST(tags AS TEXT) <> word",
-                      "(SELECT count(*) FROM latest WHERE m = '2024-03-01T00:00Z')",
-                      "EXISTS (SELECT at FROM p INTERSECT SELECT word FROM p)"]:
-            self.assertEqual(self.connection.execute(f"SELECT {value} FROM p").fetchall(), [(1,)],
-                             value)
+    def test_a_stored_view_is_read_without_a_trusted_schema(self) -> None:
+        self.connection.executescript("PRAGMA trusted_schema = OFF; SELECT kiln_refresh()")
+        self.assertEqual(self.connection.execute("SELECT * FROM kept").fetchall(), [(1,)])

@@ -6,10 +6,11 @@ set -eu
 unset KILN_TEST_LONG KILN_TEST_DIVISOR
 first=${KILN_SEED:-1}
 
-# 78,000 and 24,000 statements
+# 78,000, 24,000 and 38,400 statements
 statements_run() {
     KILN_TEST_SCALE=26 "$KILN_BUILD/tests/unit/sql/test_sql_differential"
     KILN_TEST_SCALE=4 "$KILN_BUILD/tests/unit/sql/test_sql_comparisons"
+    KILN_TEST_SCALE=4 "$KILN_BUILD/tests/unit/sql/test_sql_attach"
 }
 
 for step in {0..9}; do

@@ -4,7 +4,6 @@
  * (engine/db/confirm.h).  That commit waits for a sync or for a quorum, and succeeds or fails.
  */
 #include <errno.h>
-#include <sqlite3.h>
 
 #include "engine/changes/changes.h"
 #include "engine/db/txn.h"
@@ -226,30 +225,6 @@ sql_errors_and_rollbacks_wait(void)
     answer_check(by_sql, "BEGIN IMMEDIATE; SELECT * FROM t; ROLLBACK", KILN_OK);
 }
 
-/* SQLite has no codes for kiln's failures, so this translates the message back. */
-static kiln_status
-by_own_connection(const char *text)
-{
-    sqlite3 *sqlite;
-
-    REQUIRE(sqlite3_open(":memory:", &sqlite) == SQLITE_OK);
-    OK(kiln_sql_attach(sqlite, db, NULL, NULL));
-    const int code = sqlite3_exec(sqlite, text, NULL, NULL, NULL);
-    const bool unconfirmed = strstr(sqlite3_errmsg(sqlite), "is not confirmed") != NULL;
-    sqlite3_close(sqlite);
-    if (code == SQLITE_ERROR && unconfirmed)
-        return leader != NULL ? KILN_NOT_LEADER : KILN_FAILED;
-    return code == SQLITE_OK ? KILN_OK : code == SQLITE_CONSTRAINT ? KILN_CONSTRAINT : KILN_INVALID;
-}
-
-static void
-own_connection_waits(void)
-{
-    answer_check(by_own_connection, "INSERT INTO t VALUES (7, 0)", KILN_CONSTRAINT);
-    answer_check(by_own_connection, "SELECT kiln_ddl('CREATE TABLE fresh(a)')", KILN_INVALID);
-    answer_check(by_own_connection, "BEGIN; INSERT INTO t VALUES (8, 0); SELECT * FROM t", KILN_OK);
-}
-
 #define UPSERTS                                                                                    \
     "SELECT * FROM t; INSERT OR IGNORE INTO t VALUES (7, 0); REPLACE INTO t VALUES (7, 1);"        \
     "INSERT INTO t VALUES (7, 0) ON CONFLICT (k) DO UPDATE SET n = 2; DELETE FROM t WHERE k = 2;"
@@ -287,12 +262,11 @@ successes_share_the_sync_of_the_pending_commit(void)
         else if (round < 6)
             OK(by_sql("INSERT INTO t VALUES (7, 0) ON CONFLICT (k) DO UPDATE SET n = 2"));
         else
-            OK(by_own_connection(
-                "BEGIN; INSERT OR IGNORE INTO t VALUES (7, 0); UPDATE t SET n = 1; COMMIT"));
+            OK(by_sql("BEGIN; INSERT OR IGNORE INTO t VALUES (7, 0); UPDATE t SET n = 1; COMMIT"));
         CHECK_EQ(syncs() - before, 1);
         end();
     }
 }
 
 TEST_MAIN("confirmed", TEST(refused_changes_wait), TEST(sql_errors_and_rollbacks_wait),
-          TEST(own_connection_waits), TEST(successes_share_the_sync_of_the_pending_commit))
+          TEST(successes_share_the_sync_of_the_pending_commit))

@@ -372,21 +372,12 @@ limits_and_interrupts(void)
 }
 
 static void
-the_programs_own_connection(void)
+a_write_through_the_sessions_connection_is_refused(void)
 {
-    sqlite3 *sqlite;
-
     start(NULL);
-    REQUIRE_EQ(sqlite3_open(":memory:", &sqlite), SQLITE_OK);
-    CHECK_EQ(kiln_sql_attach(sqlite, db, NULL, NULL), KILN_OK);
-    CHECK_EQ(sqlite3_exec(sqlite,
-                          "CREATE TABLE native(a); INSERT INTO native VALUES (4);"
-                          "SELECT kiln_ddl('CREATE TABLE t(a INT)');"
-                          "BEGIN; SELECT kiln_ddl('DROP TABLE t'); ROLLBACK;"
-                          "INSERT INTO t SELECT a FROM native; BEGIN; DELETE FROM t",
-                          NULL, NULL, NULL),
-             SQLITE_OK);
-    CHECK_EQ(sqlite3_close(sqlite), SQLITE_OK);
+    CHECK_STR(ask(sql, "CREATE TABLE t(a INT); INSERT INTO t VALUES (4)"), "");
+    CHECK_EQ(sqlite3_exec(kiln_sql_sqlite(sql), "DELETE FROM t", NULL, NULL, NULL), SQLITE_ERROR);
+    CHECK_HAS(sqlite3_errmsg(kiln_sql_sqlite(sql)), "use kiln_sql_prepare");
     CHECK_STR(ask(sql, "SELECT * FROM t"), "4");
     finish();
 }
@@ -669,4 +660,4 @@ TEST_MAIN("sql", TEST(the_programs_own_connection_keeps_misdescribed_conditions)
           TEST(background_tasks_cause_no_conflict), TEST(secondary_and_read_only_sessions),
           TEST(a_field_of_one_record_is_a_column), TEST(joins_without_an_index_are_not_quadratic),
           TEST(an_index_gives_the_first_rows_of_an_order), TEST(limits_and_interrupts),
-          TEST(the_programs_own_connection))
+          TEST(a_write_through_the_sessions_connection_is_refused))

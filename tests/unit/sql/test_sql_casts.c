@@ -30,18 +30,18 @@ the_programs_connection_compares_instants_with_a_cast(void)
 {
     static const struct {
         const char *condition;
-        int count; /* -1: refused */
+        int count;
     } cases[] = {{"at < 3", 1},
                  {"at < ?", 1},
                  {"at <= CAST(3 AS INTEGER)", 0},
                  {"at > CAST(3 AS NUMERIC)", 1},
                  {"at BETWEEN 1 AND CAST(3 AS INT)", 0},
-                 {"at < CAST(? AS INTEGER)", -1},
-                 {"at > CAST(? AS REAL)", -1},
-                 {"(CAST(? AS REAL)) < at", -1},
-                 {"at BETWEEN 1 AND CAST(coalesce(?, 1) AS INT)", -1},
-                 {"at < (SELECT CAST(? AS INT))", -1},
-                 {"EXISTS (SELECT 1 FROM seen WHERE moment < CAST(? AS INT))", -1},
+                 {"at < CAST(? AS INTEGER)", 0},
+                 {"at > CAST(? AS REAL)", 1},
+                 {"(CAST(? AS REAL)) < at", 1},
+                 {"at BETWEEN 1 AND CAST(coalesce(?, 1) AS INT)", 0},
+                 {"at < (SELECT CAST(? AS INT))", 0},
+                 {"EXISTS (SELECT 1 FROM seen WHERE moment < CAST(? AS INT))", 0},
                  {"at < ?1 AND n = CAST(?1 AS INTEGER)", 1},
                  {"at < ? AND CAST(n AS TEXT) = '3'", 1},
                  {"at < ? AND at > CAST((2017 + n) || '-01-01' AS TEXT)", 1},
@@ -68,8 +68,6 @@ the_programs_connection_compares_instants_with_a_cast(void)
         (void)sqlite3_bind_int(statement, 1, 3);
         int count = sqlite3_step(statement) == SQLITE_ROW ? sqlite3_column_int(statement, 0) : -1;
         CHECK_MSG(count == cases[i % COUNT(cases)].count, "%s: %d", condition, count);
-        if (count < 0)
-            CHECK_HAS(sqlite3_errmsg(native), "bind a text");
         sqlite3_finalize(statement);
         sqlite3_free(text);
     }

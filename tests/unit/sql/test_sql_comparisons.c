@@ -23,13 +23,12 @@ enum { ROUND_STATEMENTS = 1000, QUICK_ROUNDS = 6, LONG_ROUNDS = 1000, ROWS = 24 
 enum mode {
     STRICT,   /* kiln's types */
     FLEXIBLE, /* PRAGMA flexible_types: any value in any column, and no spelling is converted */
-    ATTACHED  /* a connection of the program, which refuses the spellings of constants */
 };
 
 static enum mode mode;
 static sqlite3_str *own, *model, *arguments;
-static uint32_t argument_count, compared; /* the second has a bit for each letter */
-static sqlite3 *native, *attached;
+static uint32_t argument_count;
+static sqlite3 *native;
 static kiln_sql *sql;
 static uint64_t statement_count, refusal_count, failure_count, row_count;
 static uint64_t naming; /* for keywords_put */
@@ -65,20 +64,10 @@ letter_of(const char *letters)
     return letters[below((uint32_t)strlen(letters))];
 }
 
-/*
- * A program's own connection cannot refuse two spellings that SQLite finds contradictory, because
- * then no table is read.  So there a statement has each of kiln's types only once.
- */
 static char
 column_any(void)
 {
-    char name = letter_of(PLAIN "ssff" OWN);
-    uint32_t bit = mode == ATTACHED && is_own(name) ? 1u << (name - 'a') : 0;
-
-    if ((compared & bit) != 0)
-        return 's';
-    compared |= bit;
-    return name;
+    return letter_of(PLAIN "ssff" OWN);
 }
 
 static struct literal
@@ -244,7 +233,7 @@ static void
 row_comparison(char name, bool joins)
 {
     const char names[] = {name, column_any(), '\0'};
-    uint32_t form = below(mode == ATTACHED ? 3 : 5);
+    uint32_t form = below(5);
 
     both("(x.%c, x.%c)", names[0], names[1]);
     if (form == 0 || form == 4) {
@@ -426,16 +415,6 @@ renamed(const char *text)
     return keywords_put(text, PLAIN OWN, naming);
 }
 
-static struct outcome
-own_run(const char *text, sqlite3_stmt *bound_row)
-{
-    if (mode != ATTACHED)
-        return kiln_run(sql, text, bound_row, false);
-    struct outcome outcome = native_run(attached, text, bound_row, false);
-    outcome.refused = outcome.failed && strstr(kiln_sql_error(sql), "cannot compare") != NULL;
-    return outcome;
-}
-
 static void
 both_run(void)
 {
@@ -446,7 +425,7 @@ both_run(void)
     REQUIRE_EQ(sqlite3_step(bound_row), SQLITE_ROW);
     if (getenv("KILN_SQL_ROUND") != NULL)
         printf("%s; -- %s\n", renamed(sqlite3_str_value(own)), select);
-    struct outcome got = own_run(renamed(sqlite3_str_value(own)), bound_row);
+    struct outcome got = kiln_run(sql, renamed(sqlite3_str_value(own)), bound_row, false);
     struct outcome wanted = native_run(native, renamed(sqlite3_str_value(model)), NULL, false);
     CHECK_MSG(got.refused || outcomes_agree(got, wanted),
               "statement %llu: %s -- %s\n  kiln: %llu rows, %s\n  model: %llu rows, %s",
@@ -462,7 +441,7 @@ both_run(void)
     sqlite3_str_reset(own);
     sqlite3_str_reset(model);
     sqlite3_str_reset(arguments);
-    argument_count = compared = 0;
+    argument_count = 0;
 }
 
 /* Takes over a text from sqlite3_mprintf. */
@@ -517,10 +496,6 @@ round_run(void)
     define(session, sqlite3_mprintf("PRAGMA flexible_types = %d", mode == FLEXIBLE));
     tables_create(session);
     sql = session;
-    if (mode == ATTACHED) {
-        REQUIRE_EQ(sqlite3_open(":memory:", &attached), SQLITE_OK);
-        REQUIRE_EQ(kiln_sql_attach(attached, db, &types, &sql), KILN_OK);
-    }
     for (uint32_t i = 0; i < ROUND_STATEMENTS; i++) {
         if (i < 2 * ROWS)
             insert(i % 2, 1 + i / 2);
@@ -528,8 +503,6 @@ round_run(void)
             statement();
         both_run();
     }
-    if (mode == ATTACHED)
-        CHECK_EQ(sqlite3_close(attached), SQLITE_OK);
     kiln_sql_close(session);
     sqlite3_close(native);
     CHECK_EQ(kiln_close(db), KILN_OK);
@@ -538,7 +511,7 @@ round_run(void)
 static void
 comparisons_give_the_results_of_native_tables(void)
 {
-    static const enum mode modes[] = {STRICT, FLEXIBLE, STRICT, ATTACHED, STRICT, STRICT};
+    static const enum mode modes[] = {STRICT, FLEXIBLE, STRICT, STRICT, STRICT, STRICT};
     const char *only = getenv("KILN_SQL_ROUND");
     uint64_t rounds = test_rounds(getenv("KILN_TEST_LONG") != NULL ? LONG_ROUNDS : QUICK_ROUNDS);
 

@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 # The examples of docs/tasks/using-sql.md run, with libkiln and with libkiln-cluster; and the
-# loadable extension works in sqlite3 and in Python.
+# loadable extension reads in sqlite3 and in Python.
 set -u
 page=$KILN_SRC/docs/tasks/using-sql.md
 export PATH=$KILN_BUILD/bin:$PATH LD_LIBRARY_PATH=$KILN_BUILD/lib
@@ -52,30 +52,27 @@ fi
 
 expect "the console example" "$(blocks console | sed '/^\$ /d')" \
     "$(blocks console | sed -n 's/^\$ //p' | sh -e 2>&1)"
-expect "the nested fields" $'1\nAlien\nHeat\n["crime","heist"]|Warner Bros.' "$(
-    {
-        echo ".load kiln_sqlite"
-        echo "SELECT kiln_attach('films.db');"
-        blocks sql | sed "s/^CREATE.*/&'/; s/^CREATE/SELECT 1 WHERE kiln_ddl('&/; s/;'$/');/"
-        echo "SELECT tags, \"studio.name\" FROM films WHERE rowid = 2;"
-    } | sqlite3 2>&1
-)"
+attached() { printf '%s\n' '.load kiln_sqlite' "SELECT kiln_attach('$1');" "$2" | sqlite3 2>&1; }
+
+kiln sql films.db "$(blocks sql)" >/dev/null
+expect "the nested fields" $'1\nAlien\nHeat\n["crime","heist"]|Warner Bros.' "$(attached films.db \
+    "$(blocks sql | grep ^SELECT) SELECT tags, \"studio.name\" FROM films WHERE rowid = 2;")"
 
 printf %02x {0..31} >default.key
-attached() { printf '%s\n' '.load kiln_sqlite' "SELECT kiln_attach('default.db');" "$1" | sqlite3 2>&1; }
-KILN_KEY_FILE=default.key attached "SELECT kiln_ddl('CREATE TABLE t(v)');" >/dev/null
+KILN_KEY_FILE=default.key kiln sql default.db --create 'CREATE TABLE t(v)' >/dev/null
 expect "an open with KILN_KEY_FILE" 0 \
-    "$(KILN_KEY_FILE=default.key attached 'SELECT count(*) FROM t;' | tail -n 1)"
+    "$(KILN_KEY_FILE=default.key attached default.db 'SELECT count(*) FROM t;' | tail -n 1)"
 expect "an open without that key" 7 "$(kiln list default.db >/dev/null 2>&1; echo $?)"
 
 # Some builds of Python cannot load extensions.  That of Debian can.
 /usr/bin/python3 - <<'END' || faults=1
+import os
 import sqlite3
 import subprocess
 
 
 def connect(attach="SELECT kiln_attach('two.db')"):
-    connection = sqlite3.connect(":memory:", timeout=0.01)
+    connection = sqlite3.connect(":memory:", isolation_level=None)
     connection.enable_load_extension(True)
     connection.load_extension("kiln_sqlite")
     connection.execute(attach)
@@ -91,52 +88,56 @@ def refused(connection, text, part):
         raise AssertionError(text)
 
 
+def kiln(*words):
+    subprocess.run(["kiln", *words], check=True, stdout=subprocess.DEVNULL)
+
+
+for mode in "", ", 'rwc'":
+    refused(connect("SELECT 1"), f"SELECT kiln_attach('two.db'{mode})", "two.db")
+assert not os.path.exists("two.db")
+kiln("sql", "two.db", "--create", "CREATE TABLE first(a)")
 first, second = connect(), connect()
 refused(first, "SELECT kiln_attach('other.db')", "already has")
-first.execute("SELECT kiln_ddl('CREATE TABLE t(a INT UNIQUE, b TEXT DEFAULT ''x'')')")
+kiln("sql", "two.db", "CREATE TABLE t(a INT UNIQUE, b TEXT DEFAULT 'x'); "
+     "INSERT INTO t(a) VALUES (1), (2)")
 second.execute("SELECT kiln_refresh()")
-first.executemany("INSERT INTO t(a) VALUES (?)", [(1,), (2,)])
-refused(first, "INSERT INTO t(a) VALUES (3), (1)", "already has a = 1")
-assert second.execute("SELECT * FROM t").fetchall() == []
-first.commit()
 assert second.execute("SELECT * FROM t").fetchall() == [(1, "x"), (2, "x")]
-first.execute("SELECT kiln_ddl('ALTER TABLE t DROP b')")
+kiln("sql", "two.db", "ALTER TABLE t DROP b")
 assert second.execute("SELECT * FROM t").fetchall() == [(1,), (2,)]
 second.execute("BEGIN")
 second.execute("SELECT * FROM t").fetchall()
-first.execute("DELETE FROM t")
-first.commit()
+kiln("sql", "two.db", "DELETE FROM t")
 assert second.execute("SELECT count(*) FROM t").fetchall() == [(2,)]
-refused(second, "INSERT INTO t VALUES (5)", "another writer has committed")
-for mode in "ro", "rw":
-    other = subprocess.run(["sqlite3", ":memory:", ".load kiln_sqlite",
-                            f"SELECT kiln_attach('two.db', '{mode}')"], capture_output=True)
-    assert other.returncode == 0, other
+second.execute("COMMIT")
+assert second.execute("SELECT count(*) FROM t").fetchall() == [(0,)]
+for mode in "ro", "rw", "rwc", "stale":
+    other = connect(f"SELECT kiln_attach('two.db', '{mode}')")
+    refused(other, "INSERT INTO t VALUES (5)", "only read; use kiln sql")
+    refused(other, "SELECT kiln_ddl('DROP TABLE t')", "only read; use kiln sql")
+    other.close()
+refused(connect("SELECT 1"), "SELECT kiln_attach('two.db', 'w')", "'ro' or 'stale'")
 first.close()
 second.close()
 
 # Only the mode 'stale' lacks commits, and no other connection gets its database.
-first = connect("SELECT kiln_attach('lag.db')")
-first.execute("SELECT kiln_ddl('CREATE TABLE t(a)')")
-first.close()
-old = connect("SELECT kiln_attach('lag.db', 'stale')")
-second = connect("SELECT kiln_attach('lag.db', 'ro')")
-first = connect("SELECT kiln_attach('lag.db')")
+kiln("sql", "lag.db", "--create", "CREATE TABLE t(a)")
+old, fresh = connect("SELECT kiln_attach('lag.db', 'stale')"), connect("SELECT kiln_attach('lag.db')")
 assert old.execute("SELECT count(*) FROM t").fetchall() == [(0,)]
-first.execute("INSERT INTO t VALUES (1)")
-first.commit()
-assert second.execute("SELECT count(*) FROM t").fetchall() == [(1,)]
-refused(old, "INSERT INTO t VALUES (2)", "")
-for connection in first, second, old:
-    connection.close()
+kiln("sql", "lag.db", "INSERT INTO t VALUES (1)")
+assert fresh.execute("SELECT count(*) FROM t").fetchall() == [(1,)]
+assert old.execute("SELECT count(*) FROM t").fetchall() == [(0,)]
+old.close()
+fresh.close()
 
 OLD, NEW = f"'key', x'{'81' * 32}'", "'key_file', 'new.key'"
-with open("new.key", "w") as file:
-    file.write("82" * 32)
-first = connect(f"SELECT kiln_attach('secret.db', 'rwc', {OLD})")
+for name, byte in ("old.key", "81"), ("new.key", "82"):
+    with open(os.open(name, os.O_WRONLY | os.O_CREAT, 0o600), "w") as file:
+        file.write(byte * 32)
+kiln("sql", "secret.db", "--create", "--key-file", "old.key", "CREATE TABLE t(a)")
+first = connect(f"SELECT kiln_attach('secret.db', 'ro', {OLD})")
 assert first.execute("PRAGMA temp_store").fetchall() == [(2,)]
-first.execute("SELECT kiln_ddl('CREATE TABLE t(a)')")
-first.execute(f"SELECT kiln_secret_change({NEW})")
+refused(first, f"SELECT kiln_secret_change({NEW})", "use kiln key change")
+kiln("key", "change", "secret.db", "--key-file", "old.key", "--new-key-file", "new.key")
 second = connect("SELECT 1")
 for secret, part in (("", "is needed"), (f", {OLD}", "is wrong"), (", 'key', 'text'", "32 bytes"),
                      (", 'passphrase', NULL", "NULL"), (", NULL, 'x'", "begins with"),
@@ -144,7 +145,6 @@ for secret, part in (("", "is needed"), (f", {OLD}", "is wrong"), (", 'key', 'te
     refused(second, f"SELECT kiln_attach('secret.db', 'ro'{secret})", part)
 second.execute(f"SELECT kiln_attach('secret.db', 'ro', {OLD}, {NEW})")
 assert second.execute("SELECT count(*) FROM t").fetchall() == [(0,)]
-refused(second, f"SELECT kiln_secret_change({OLD})", "read-only")
 first.close()
 second.close()
 refused(connect("SELECT 1"), f"SELECT kiln_attach('secret.db', 'ro', {OLD})", "is wrong")

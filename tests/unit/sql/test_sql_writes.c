@@ -7,12 +7,11 @@
  * statements visit their rows in rowid order, because SQL defines no other.
  * SQL_WRITES_SEEDS=first-last selects the seeds.
  *
- * There are four suites:
+ * There are three suites:
  * - constraints, conflicts and foreign keys;
  * - writes of one row with parameters, most of which run without SQLite's virtual machine;
  * - the context of a statement: its clock, the connection's state, and the collations and JSON
- *   values that reach defaults and triggers;
- * - the same on a program's own connection, which is what the extension has.
+ *   values that reach defaults and triggers.
  */
 #include <math.h>
 #include <stdlib.h>
@@ -25,7 +24,7 @@ enum { SEEDS = 25, STATEMENTS = 200 };
 
 static struct ftk_random generator;
 static kiln_sql *sql;
-static sqlite3 *native, *attached; /* the second: NULL, or the connection of `sql` */
+static sqlite3 *native;
 static sqlite3_str *history;
 static unsigned compared, failed, excuses;
 static uint64_t direct_runs;
@@ -228,8 +227,6 @@ static const char *const context_additions[] = {
     "CREATE INDEX IF NOT EXISTS by_b ON e(j)",
 };
 
-/* The extension can run the first FOREIGN_STATEMENTS of these. */
-enum { FOREIGN_STATEMENTS = 10 };
 static const char *const context_statements[] = {
     "INSERT INTO e(a, b, j) VALUES @e{||, @e, @e}",
     "INSERT INTO e(a, b) SELECT s, {t|@N} FROM z",
@@ -257,8 +254,7 @@ struct suite {
     const char *const *schema, *const *additions, *const *statements;
     size_t schema_count, addition_count, statement_count;
     const char *contents; /* a query for all rows */
-    bool attaches;
-    bool binds; /* its statements have parameters */
+    bool binds;           /* its statements have parameters */
 };
 
 /* NOLINTEND(bugprone-suspicious-missing-comma) */
@@ -432,18 +428,6 @@ native_run(const char *script)
 }
 
 static char *
-attached_run(const char *script)
-{
-    sqlite3_str *text = sqlite3_str_new(NULL);
-    bool defines = strncmp(script, "CREATE", 6) == 0;
-    char *own = sqlite3_mprintf(defines ? "SELECT 1 WHERE kiln_ddl(%Q)" : "%s", script);
-    int code = sqlite3_exec(attached, own, row_append, text, NULL);
-
-    sqlite3_free(own);
-    return outcome_finish(text, code, !sqlite3_get_autocommit(attached));
-}
-
-static char *
 own_run(const char *script)
 {
     sqlite3_str *text = sqlite3_str_new(NULL);
@@ -516,7 +500,7 @@ agree(const char *script)
     char *wanted = native_run(script);
 
     clock_readings = 0;
-    char *got = attached != NULL ? attached_run(script) : own_run(script);
+    char *got = own_run(script);
     bool same = strcmp(wanted, got) == 0;
     excused = !same && native_is_wrong(script, wanted, got);
     excuses += excused;
@@ -539,8 +523,7 @@ statement_agrees(const char *template, bool defined)
     sqlite3_str_appendf(history, "%s;\n", script);
     bool same = agree(script);
     compared++;
-    if (same && defined && attached == NULL && failed == failed_before &&
-        strchr("IUD", script[0]) != NULL)
+    if (same && defined && failed == failed_before && strchr("IUD", script[0]) != NULL)
         same = agree("SELECT changes()");
     if (same && failed == failed_before && script[0] == 'I' && sqlite3_changes(native) > 0 &&
         strstr(script, "DO UPDATE") == NULL)
@@ -557,13 +540,7 @@ sides_open(kiln_db *db)
     kiln_sql_options session = {.size = sizeof(session)};
 
     clock_install();
-    attached = NULL;
-    if (suite->attaches) {
-        REQUIRE_EQ(sqlite3_open(":memory:", &attached), SQLITE_OK);
-        REQUIRE_EQ(kiln_sql_attach(attached, db, &session, &sql), KILN_OK);
-    } else {
-        REQUIRE_EQ(kiln_sql_open(db, &session, &sql), KILN_OK);
-    }
+    REQUIRE_EQ(kiln_sql_open(db, &session, &sql), KILN_OK);
     REQUIRE_EQ(sqlite3_open(":memory:", &native), SQLITE_OK);
     functions_add(native);
     functions_add(kiln_sql_sqlite(sql));
@@ -592,14 +569,13 @@ seed_agrees(unsigned seed)
                 : suite->additions[ftk_random_next(&generator) % suite->addition_count],
             true);
     }
-    same = same && (attached != NULL || agree("SELECT type, name, tbl_name, sql FROM sqlite_master "
-                                              "WHERE name NOT LIKE 'sqlite_stat%'"));
+    same = same && agree("SELECT type, name, tbl_name, sql FROM sqlite_master "
+                         "WHERE name NOT LIKE 'sqlite_stat%'");
     sqlite3_free(sqlite3_str_finish(history));
     sqlite3_close(native);
     direct_runs += sql->writing != NULL ? sql->writing->direct_runs : 0;
     CHECK_EQ(kiln_check(db, NULL), KILN_OK);
     kiln_sql_close(sql);
-    sqlite3_close(attached);
     CHECK_EQ(kiln_close(db), KILN_OK);
     return same || excused;
 }
@@ -634,7 +610,7 @@ writes_agree_with_native_tables(void)
         "SELECT rowid AS r, *, typeof(d), typeof(x), typeof(j) FROM p ORDER BY 1; "
         "SELECT rowid AS r, *, typeof(m) FROM c ORDER BY 1; "
         "SELECT rowid AS r, *, typeof(b) FROM log ORDER BY 1",
-        false, false});
+        false});
 }
 
 static void
@@ -647,34 +623,21 @@ direct_writes_agree_with_native_tables(void)
         "ORDER BY rowid; SELECT * FROM c ORDER BY 1; SELECT * FROM log ORDER BY 1, 2, 3; "
         "SELECT count(*) AS n FROM k WHERE n >= 0; SELECT count(*) AS n FROM c WHERE kid > 0; "
         "SELECT count(*) AS n FROM k WHERE n + r > 4",
-        false, true});
+        true});
     printf("    %llu runs were direct\n", (unsigned long long)direct_runs);
     CHECK(direct_runs > compared / 5);
 }
 
 static void
-context_run(bool attaches)
+a_statement_has_one_context(void)
 {
     suite_run(&(struct suite){context_schema, context_additions, context_statements,
                               COUNT(context_schema), COUNT(context_additions),
-                              attaches ? FOREIGN_STATEMENTS : COUNT(context_statements),
+                              COUNT(context_statements),
                               "SELECT rowid AS r, * FROM e ORDER BY 1; SELECT * FROM w ORDER BY n; "
                               "SELECT rowid AS r, * FROM log ORDER BY 1",
-                              attaches, false});
-}
-
-static void
-a_statement_has_one_context(void)
-{
-    context_run(false);
-}
-
-static void
-a_statement_of_the_programs_connection_has_one_context(void)
-{
-    context_run(true);
+                              false});
 }
 
 TEST_MAIN("sql_writes", TEST(writes_agree_with_native_tables),
-          TEST(direct_writes_agree_with_native_tables), TEST(a_statement_has_one_context),
-          TEST(a_statement_of_the_programs_connection_has_one_context))
+          TEST(direct_writes_agree_with_native_tables), TEST(a_statement_has_one_context))

@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * sql/parse/sql_running.h -- the texts that a connection is running.
+ *
+ * SQLite does not show a statement to xBestIndex, and does not tell xFilter which one is calling.
+ * So a table that has not seen its statement reads all busy statements of the connection, with the
+ * views and triggers that they may use.
+ */
+#ifndef SQL_RUNNING_H
+#define SQL_RUNNING_H
+
+#include "sql/sql_internal.h"
+
+struct sql_running {
+    kiln_sql *sql;
+    char **texts; /* the statements, then the definitions of their views and triggers */
+    uint32_t count, capacity;
+    bool writes;     /* one of the statements does, so triggers may run */
+    bool has_view;   /* so a column may have another name in another text */
+    bool is_partial; /* a definition is missing, as when an authorizer hides it */
+};
+
+/* Call sql_running_free afterwards.  An error sets is_partial. */
+void sql_running_read(kiln_sql *sql, struct sql_running *running_out);
+void sql_running_free(struct sql_running *running);
+/* Those of the hazards `sought` that the texts may have.  In a program's own connection, a call of
+ * any function that is not deterministic counts as SQL_HAZARD_RANDOM. */
+uint32_t sql_running_hazards(const struct sql_running *running, uint32_t sought);
+
+#endif

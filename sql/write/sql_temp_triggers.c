@@ -1,0 +1,140 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * sql/write/sql_temp_triggers.c -- rows that a temporary trigger writes to one of kiln's tables.
+ *
+ * SQLite compiles and runs such a trigger itself, so its rows reach xUpdate without a sql_write.
+ * Only the triggers' texts show which columns they name.  If those disagree, the row is refused.
+ */
+#include "sql/sql_write_internal.h"
+
+/* ---- the columns that it names --------------------------------------------------------------- */
+
+/* SQLite passes null for a column that an INSERT omits, so only the statement's text shows the
+ * difference. */
+bool
+sql_row_names(const struct sql_row *row, int column)
+{
+    if (row->given != NULL)
+        return row->given[column];
+    return row->old_id != 0 && !sqlite3_value_nochange(row->values[column]);
+}
+
+/* Counts the statements that may have written a row, by their answers to a question. */
+struct census {
+    const struct sql_row *row;
+    int column;
+    void (*count)(struct census *census, const struct sql_head *head);
+    uint32_t yes, no;
+};
+
+static void
+trigger_count(struct census *census, const char *trigger)
+{
+    struct sql_head head;
+
+    for (struct sql_token at = sql_token_at(trigger); at.kind != SQL_END; at = sql_token_after(at))
+        if ((at.text[0] == ';' || sql_token_is(at, "BEGIN")) &&
+            sql_head_read(at.text + at.size, &head) &&
+            sql_token_names(head.table, census->row->table->name))
+            census->count(census, &head);
+}
+
+/* Counts the statements of the temporary triggers that write to the row's table. */
+static kiln_status
+triggers_count(struct census *census)
+{
+    kiln_sql *sql = census->row->sql;
+    sqlite3_stmt *triggers = NULL;
+    int code =
+        sqlite3_prepare_v2(sql->sqlite, "SELECT sql FROM sqlite_temp_master WHERE type = 'trigger'",
+                           -1, &triggers, NULL);
+
+    while (triggers != NULL && (code = sqlite3_step(triggers)) == SQLITE_ROW &&
+           sqlite3_column_text(triggers, 0) != NULL)
+        trigger_count(census, (const char *)sqlite3_column_text(triggers, 0));
+    kiln_status rc = sql_sqlite(sql, sql->sqlite, code);
+    sqlite3_finalize(triggers);
+    return rc;
+}
+
+/* Does an INSERT name the column? */
+static void
+naming_count(struct census *census, const struct sql_head *head)
+{
+    if (head->verb != SQL_INSERT)
+        return;
+    if (sql_head_names(head, census->row->table, census->column))
+        census->yes++;
+    else
+        census->no++;
+}
+
+/* SQLite does not say which trigger is running, so all of them must agree. */
+kiln_status
+sql_row_omits(const struct sql_row *row, int column, bool *omits_out)
+{
+    struct census census = {.row = row, .column = column, .count = naming_count};
+
+    if (row->given != NULL) {
+        *omits_out = !row->given[column];
+        return KILN_OK;
+    }
+    kiln_status rc = triggers_count(&census);
+    *omits_out = census.yes == 0;
+    if (rc == KILN_OK && census.yes > 0 && census.no > 0)
+        rc = sql_fail(row->sql, KILN_INVALID,
+                      "cannot tell NULL from the DEFAULT of %s.%s, because only some of SQLite's "
+                      "own triggers name that column; name it in all of them",
+                      row->table->name, row->table->columns[column].name);
+    return rc;
+}
+
+/* ---- an aggregate over no rows --------------------------------------------------------------- */
+
+static bool
+sets_from_call(const struct sql_head *head)
+{
+    struct sql_tree *tree = NULL;
+    const struct sql_span text = {head->start, sql_statement_end(head->start)};
+    bool may = true;
+
+    if (sql_tree_parse(text, &tree) == KILN_OK && tree->is_whole) {
+        const struct sql_node *update = tree->root->first;
+
+        may = sql_node_child(update, TREE_FROM) != NULL &&
+              sql_node_has(sql_node_child(update, TREE_SET), TREE_CALL);
+    }
+    sql_tree_release(tree);
+    return may;
+}
+
+/* Is it an UPDATE that can give this row for no match?  Its other columns are null then. */
+static void
+empty_group_count(struct census *census, const struct sql_head *head)
+{
+    const struct sql_row *row = census->row;
+
+    census->no += head->verb == SQL_INSERT;
+    if (head->verb != SQL_UPDATE)
+        return;
+    for (int i = 0; i < (int)row->table->column_count; i++)
+        if (sqlite3_value_type(row->values[i]) != SQLITE_NULL &&
+            !sql_head_names(head, row->table, i))
+            return;
+    census->yes += sets_from_call(head);
+}
+
+kiln_status
+sql_row_is_empty_group(const struct sql_row *row, bool *is_empty_out)
+{
+    struct census census = {.row = row, .count = empty_group_count};
+    kiln_status rc = triggers_count(&census);
+
+    *is_empty_out = census.yes > 0;
+    if (rc == KILN_OK && census.yes > 0 && census.no > 0)
+        rc = sql_fail(row->sql, KILN_INVALID,
+                      "cannot tell an INSERT into %s from an UPDATE with FROM that has no match, "
+                      "because SQLite's own triggers have both; use a subquery in the SET instead",
+                      row->table->name);
+    return rc;
+}
