@@ -68,8 +68,8 @@ statement_run(struct transfer *transfer, const char *format, ...)
     kiln_client_reply_free(transfer->reply);
     transfer->reply = NULL;
     call_begin(transfer, &call);
-    rc = client_sql_session_run(transfer->session, &call, text, (struct ftk_span){0},
-                                &transfer->reply);
+    rc = client_sql_session_run(transfer->session, &call,
+                                &(struct client_sql_request){.text = text}, &transfer->reply);
     client__map_release(&call);
     return rc;
 }
