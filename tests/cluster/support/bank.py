@@ -4,8 +4,6 @@
 Accounts and lists are the objects, and each write raises an object's version by one.  Each
 transaction that writes also adds its receipt.  A teller logs a transaction before it sends it, and
 again with its outcome, so the history survives its death.
-
-    python3 bank.py URL NAME BANK    a teller without ACROSS, which also runs on release b76a61b9
 """
 import collections
 import glob
@@ -14,7 +12,6 @@ import json
 import math
 import os
 import random
-import sys
 import threading
 import time
 
@@ -127,10 +124,6 @@ class Teller:
         else:
             self.transact(accounts + lists[:kind % 2], accounts)
 
-    def plain_step(self):
-        one = [self.random.choice(LISTS)]
-        self.transact(one) and self.transact(one, one)
-
     def work(self, step, pause=0.06):
         """Until the file `closed` exists."""
         while not os.path.exists(self.directory + "/closed"):
@@ -215,8 +208,3 @@ def history_check(url, directory, snapshots):
     order_check([txn for txn in book.values() if txn["outcome"] == "acknowledged"
                  or txn["name"] in last["receipts"]] + [*snapshots, last], last)
     return tally
-
-
-if __name__ == "__main__":
-    TELLER = Teller(*sys.argv[1:], 30)
-    TELLER.work(TELLER.plain_step)

@@ -12,7 +12,6 @@ import time
 
 BUILD = sys.argv[1]
 ZONES, ADDRESSES, HOLDERS, PROCESSES = {}, {}, {}, {}  # by node
-BUILDS = {}  # of the nodes that run another release
 
 
 def shell(script):
@@ -55,13 +54,11 @@ def network_create():
 
 
 def start(node, *options):
-    program = BUILDS.get(node, BUILD) + "/bin/kilnd"
-    if b"--insecure" in subprocess.check_output([program, "--help"]):  # an earlier release lacks it
-        options += ("--insecure",)
     with open("%d.log" % node, "ab") as log:
         PROCESSES[node] = subprocess.Popen(
             ["nsenter", "--net=/proc/%d/ns/net" % HOLDERS[node].pid,
-             program, "--dir", str(node), "--listen", ADDRESSES[node], "--cache", "32m", *options],
+             BUILD + "/bin/kilnd", "--dir", str(node), "--listen", ADDRESSES[node], "--cache",
+             "32m", "--insecure", *options],
             stderr=log)
 
 
