@@ -55,7 +55,6 @@ ftk_status batch__partition_collection(kiln_txn *txn, const char *name, kiln_col
 
 /* The row BATCH_RULES_KEY is a head, and a rule for each container that has a key or a flag. */
 #define BATCH_RULES_KEY "rules"
-/* An earlier release takes any flag for the first, so it never writes without claims. */
 enum { BATCH_RULE_FROZEN = 1, BATCH_RULE_GLOBAL = 2 /* it has a global index */ };
 void batch__rules_head_add(struct ftk_buffer *row, uint64_t version, kiln_field field_last);
 void batch__rule_add(struct ftk_buffer *row, kiln_container container, kiln_field key,

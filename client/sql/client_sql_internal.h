@@ -13,9 +13,6 @@
 #include "sql/parse/sql_tree.h"
 #include "sql/sql_partitions.h"
 
-/* It is 0, but a node without flexible types does not compile it. */
-#define CLIENT_SQL_FLEXIBLE_CHECK "(SELECT 0 FROM pragma_flexible_types)"
-
 enum remote_kind { REMOTE_RECORDS, REMOTE_EACH, REMOTE_SCHEMA };
 
 /* How current a table's columns are. */
@@ -49,7 +46,6 @@ struct remote_table {
     bool hides_id;     /* here that name is a column, which repeats the INTEGER PRIMARY KEY */
     bool has_aliases;  /* names of the rowid are hidden columns, which repeat that key */
     bool declared;     /* the partitions have its CREATE TABLE */
-    bool is_flexible;  /* it was created with flexible types, which release 0.2.0 misreads */
     bool is_plain;     /* and that gives all its columns, so it needs no survey */
     int id_column;     /* the INTEGER PRIMARY KEY that gives the record id; -1: none */
     int key_column;    /* the partition key; -1: none */
@@ -79,13 +75,11 @@ struct split {
     bool has_where, uses_rowid;
     bool versioned; /* the partitions must have the client's version of SQLite */
     bool has_dates; /* they may read 'now', so they get the statement's instant */
-    bool has_now;   /* they do read it, so they must be able to take that instant */
 };
 
 /* What a statement inherits from its caller. */
 struct client_sql_context {
     struct sql_counters counters;
-    bool shows_record_ids; /* oid is the record's id, even in a table with an INTEGER PRIMARY KEY */
 };
 
 struct client_sql {
@@ -308,17 +302,16 @@ bool client_sql_constraint_is_plain(const struct client_sql *sql, sqlite3_index_
                                     int number, bool has_texts);
 /* sql_tree_draws_for for the statement and its views. */
 bool client_sql_draws_for(const struct client_sql *sql, const char *column, bool is_list);
-/* Do the calls in this part of sql->split give the same values in a partition as here?  It adds to
- * has_dates and has_now. */
+/* Do the calls in this part of sql->split give the same values in a partition as here?  It may set
+ * has_dates. */
 bool client_sql_calls_can_move(struct client_sql *sql, const struct ftk_buffer *part);
 
 /* ---- client_sql_versions.c ---- */
 
 /* Could the partitions' part of the split give another result with another version of SQLite? */
 bool client_sql_depends_on_version(const struct client_sql *sql);
-/* Append a condition that is true with the client's version, and an error with any other.  With
- * split.has_now, it is also an error in a node that has not taken the statement's instant. */
-void client_sql_version_check_write(const struct client_sql *sql, struct ftk_buffer *text);
+/* Append a condition that is true with the client's version, and an error with any other. */
+void client_sql_version_check_write(struct ftk_buffer *text);
 
 /* ---- client_sql_stored.c ---- */
 

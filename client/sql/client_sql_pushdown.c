@@ -221,25 +221,12 @@ ignores_time_zone(const struct client_sql *sql, struct sql_span modifier)
     return joins && has_other;
 }
 
-static bool
-names_now(const struct client_sql *sql, struct sql_span argument)
-{
-    char text[SQL_NAME_BYTES];
-
-    for (struct sql_token at = sql_token_at(argument.text); at.text < argument.end;
-         at = sql_token_after(at))
-        if (constant_read(sql, at, text) &&
-            (sqlite3_stricmp(text, "now") == 0 || sqlite3_strnicmp(text, "subsec", 6) == 0))
-            return true;
-    return argument.text == argument.end;
-}
-
 /* The nodes may have another time zone than the client. */
 static bool
 date_call_can_move(struct client_sql *sql, struct sql_token name)
 {
-    int time_first = sql_token_names(name, "strftime");
-    int time_last = time_first + sql_token_names(name, "timediff"), number = 0;
+    const int time_last = sql_token_names(name, "strftime") || sql_token_names(name, "timediff");
+    int number = 0;
     struct sql_token list = sql_token_after(name);
     struct sql_span argument;
 
@@ -247,9 +234,7 @@ date_call_can_move(struct client_sql *sql, struct sql_token name)
     for (; sql_list_next(&list, &argument); number++) {
         if (number > time_last && !ignores_time_zone(sql, argument))
             return false;
-        sql->split.has_now |= number >= time_first && names_now(sql, argument);
     }
-    sql->split.has_now |= number <= time_first;
     return true;
 }
 
@@ -298,7 +283,7 @@ client_sql_calls_can_move(struct client_sql *sql, const struct ftk_buffer *part)
     for (struct sql_token at = sql_token_at(can_move ? (const char *)text.bytes : "");
          at.kind != SQL_END && can_move; previous = at, at = sql_token_after(at)) {
         if (is_listed(at, " current_time current_date current_timestamp "))
-            sql->split.has_dates = sql->split.has_now = true;
+            sql->split.has_dates = true;
         else if (at.kind != SQL_OTHER && sql_token_after(at).text[0] == '(' &&
                  !sql_token_is(previous, "AS")) /* a type, such as VARCHAR(9) */
             can_move = call_can_move(sql, at);

@@ -94,7 +94,7 @@ split_write(const struct scan *scan, bool is_sent, struct request *request)
     client_sql_append(request->before, &split->source);
     if (checks_version) {
         ftk_buffer_printf(request->before, split->has_where ? " AND " : " WHERE ");
-        client_sql_version_check_write(scan->table->sql, request->before);
+        client_sql_version_check_write(request->before);
     }
     client_sql_append(split->kind == SPLIT_TOP ? request->before : request->after, &split->tail);
     if (split->kind == SPLIT_TOP) {

@@ -6,8 +6,6 @@
  * partitions' statement may depend on either, it checks the version first.  After a failed check
  * the client evaluates the statement itself, and sends only comparisons.
  */
-#include <inttypes.h>
-
 #include "client/sql/client_sql_internal.h"
 
 enum { TEXT = 1, DOUBLE = 2, BOTH = TEXT | DOUBLE };
@@ -100,18 +98,15 @@ client_sql_depends_on_version(const struct client_sql *sql)
 {
     const struct split *split = &sql->split;
 
-    return split->has_now || terms_depend(sql, &split->source, 1) ||
-           terms_depend(sql, &split->partials, 0) || terms_depend(sql, &split->tail, 0);
+    return terms_depend(sql, &split->source, 1) || terms_depend(sql, &split->partials, 0) ||
+           terms_depend(sql, &split->tail, 0);
 }
 
 /* SQL has no function that raises an error, but the error of a malformed path repeats the path. */
 void
-client_sql_version_check_write(const struct client_sql *sql, struct ftk_buffer *text)
+client_sql_version_check_write(struct ftk_buffer *text)
 {
     ftk_buffer_printf(text, "CASE WHEN sqlite_version() = '%s'", sqlite3_libversion());
-    if (sql->split.has_now)
-        ftk_buffer_printf(text, " AND round(julianday('now') * 86400000) = %" PRId64,
-                          sql_clock_time_of(sql->now_ms));
     ftk_buffer_printf(text, " THEN 1 ELSE json_extract('{}', 'a partition has moved to a node with "
-                            "another version of SQLite or kiln; repeat the statement') END");
+                            "another version of SQLite; repeat the statement') END");
 }

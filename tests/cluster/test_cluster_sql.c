@@ -594,7 +594,7 @@ a_result_may_have_any_size(void)
     int64_t rows;
 
     targets_open();
-    /* Earlier releases promise that a replicated database returns up to 8 MiB as one page. */
+    /* A replicated database returns up to 8 MiB as one page. */
     MUST(kiln_client_sql_open(clients[REPLICATED], "SELECT zeroblob(100000) FROM t", NULL, 0, NULL,
                               &cursor));
     MUST(kiln_client_sql_next(cursor, &page));

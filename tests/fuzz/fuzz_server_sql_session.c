@@ -5,7 +5,6 @@
  *
  * The input is requests, separated by the byte 0xff.  The first byte of each selects its form:
  *   '*'       RESP, as a shell's thread receives it
- *   'o', 'O'  the words of KILN.SHELL READ or WRITE, separated by '|'
  *   other     the words of KILN.SESSION, separated by '|'
  */
 #include <stdlib.h>
@@ -50,25 +49,18 @@ request_decode(char *text, size_t size, struct resp_parser *parser,
     const struct batch_sql_request first = {
         .database = {(const uint8_t *)"d", 1}, .writes = true, .resp3 = true};
     struct ftk_span words[BATCH_SQL_REQUEST_WORDS] = {{(uint8_t *)text, 0}};
-    bool is_old = text[0] == 'o' || text[0] == 'O';
     size_t count = 1;
 
     if (text[0] == '*')
         return kilnd_session_continues(&first, (struct ftk_span){(uint8_t *)text, size}, parser,
                                        request_out);
     for (size_t i = 0; i < size; i++) {
-        if (is_old && (text[i] == '|' || text[i] == 0)) {
-            text[i] = 0;
-            count++;
-        } else if (!is_old && text[i] == '|' && count < BATCH_SQL_REQUEST_WORDS) {
+        if (text[i] == '|' && count < BATCH_SQL_REQUEST_WORDS) {
             words[count++] = (struct ftk_span){(uint8_t *)text + i + 1, 0};
-        } else if (!is_old) {
+        } else {
             words[count - 1].size++;
         }
     }
-    if (is_old)
-        return kilnd_session_is_meant(text + 1, count) &&
-               kilnd_session_words_read(text + 1, count, text[0] == 'O', request_out) == FTK_OK;
     return count == BATCH_SQL_REQUEST_WORDS && batch_sql_request_read(words, request_out) == FTK_OK;
 }
 

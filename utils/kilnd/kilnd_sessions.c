@@ -36,51 +36,12 @@
 #include "utils/kilnd/kilnd_shells_internal.h"
 
 enum { STREAM_ROWS = 1, STREAM_HEAD = 2 };
-enum { OLD_SQL, OLD_SETTINGS, OLD_LAST_ID, OLD_WAIT_MS, OLD_TEXT, OLD_VALUES, OLD_WORDS };
 enum {
     LISTEN_MS = 20,           /* for the next request; a closed shell keeps its lock so long */
     KEPT_BYTES_MAX = 32 << 10 /* of a buffer between requests */
 };
 
-/* ---- the forms of a request ---- */
-
-bool
-kilnd_session_is_meant(const char *words, size_t count)
-{
-    return count > 0 && strcmp(words, "SQL") == 0;
-}
-
-static bool
-hex_decode(char *text, struct ftk_span *bytes_out)
-{
-    static const char digits[] = "0123456789abcdef";
-    size_t size = strspn(text, digits);
-
-    if (text[size] != 0 || size % 2 != 0)
-        return false;
-    for (size_t i = 0; i < size; i += 2)
-        text[i / 2] = (char)((strchr(digits, text[i]) - digits) << 4 |
-                             (strchr(digits, text[i + 1]) - digits));
-    *bytes_out = (struct ftk_span){(const uint8_t *)text, size / 2};
-    return true;
-}
-
-ftk_status
-kilnd_session_words_read(char *words, size_t count, bool writes,
-                         struct batch_sql_request *request_out)
-{
-    const char *mode = writes ? "WRITE" : "READ";
-    struct ftk_span spans[1 + OLD_WORDS] = {{0}}; /* the mode takes the place of the word SQL */
-
-    _Static_assert(1 + OLD_WORDS == BATCH_SQL_REQUEST_WORDS, "only the database is missing");
-    for (size_t n = 0; count == OLD_WORDS && n < OLD_VALUES; n++, words += strlen(words) + 1)
-        spans[1 + n] = (struct ftk_span){(const uint8_t *)words, strlen(words)};
-    spans[1 + OLD_SQL] = (struct ftk_span){(const uint8_t *)mode, strlen(mode)};
-    if (count != OLD_WORDS || !hex_decode(words, &spans[1 + OLD_VALUES]) ||
-        batch_sql_request_read(spans, request_out) != FTK_OK)
-        return FTK_FAIL(FTK_INVALID, "SQL takes three numbers, a text, and values in hexadecimal");
-    return FTK_OK;
-}
+/* ---- the next request of a transaction ---- */
 
 static bool
 is_named(struct ftk_span word, const char *name)
@@ -310,17 +271,12 @@ kilnd__session_serve(struct server_shell *shell, int *exit_status_out)
 {
     struct batch_sql_session *session = &shell->sql;
     struct arrival next = {shell, shell->request.sql};
-    char *words = (char *)shell->request.bytes.bytes;
     ftk_status rc;
 
-    if (shell->state.txn != NULL ||
-        (!shell->request.is_sql && !kilnd_session_is_meant(words, shell->request.count)))
+    if (shell->state.txn != NULL || !shell->request.is_sql)
         return FTK_FAIL(FTK_STATE, "a transaction takes either SQL or commands, not both");
-    if (!shell->request.is_sql)
-        FTK_TRY(kilnd_session_words_read(words, shell->request.count,
-                                         shell->request.kind == SHELL_WRITE, &next.request));
     FTK_TRY(first_run(shell, next.request));
-    while (shell->request.is_sql && !session->has_emitted) {
+    while (!session->has_emitted) {
         ftk_buffer_add(&session->head, session->rows.bytes, session->rows.size);
         if (session->head.failed)
             FTK_TRY(FTK_FAIL(FTK_IN_DOUBT, "out of memory for the result"));

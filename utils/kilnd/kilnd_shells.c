@@ -189,8 +189,7 @@ is_command(const struct server_shell *shell)
 {
     const struct shell_request *request = &shell->request;
 
-    return request->kind != SHELL_INPUT && !request->is_sql && shell->sql.connection == NULL &&
-           !kilnd_session_is_meant((const char *)request->bytes.bytes, request->count);
+    return request->kind != SHELL_INPUT && !request->is_sql && shell->sql.connection == NULL;
 }
 
 static void
