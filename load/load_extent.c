@@ -176,7 +176,7 @@ load__extent_check(struct load *load, const struct load_file *file, uint64_t mar
         doubt = dense ? left.count < added : now.count < extent.after.count && !is_intact;
         doubt |= known && left.hash != extent.after.hash;
         doubt |= found.gone + found.changed > 0 && !is_updated;
-        /* A node before 0.4.0 keeps no witnesses, and other writers can hide a deletion. */
+        /* A stored extent may lack witnesses, and other writers can hide a deletion. */
         doubt |= !witnessed && left.count == 0 && (corrected || !known) &&
                  now.count > extent.after.count && now.count != marked;
         doubt &= !load->request.allows_changes;

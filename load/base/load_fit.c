@@ -260,7 +260,7 @@ stored_describe(const kiln_column_info *stored)
 
 /* ---- fields ---------------------------------------------------------------------------------- */
 
-/* Converts the stored values.  While a member of the cluster is too old, it only widens. */
+/* Converts the stored values. */
 static ftk_status
 type_set(const struct fit *fit, struct choice *choice, kiln_type type)
 {

@@ -72,7 +72,7 @@ layout_revivals(uint64_t term)
 }
 
 struct layout_split {
-    bool is_used; /* otherwise all that concerns splits is zero, and older nodes read the layout */
+    bool is_used; /* otherwise all that concerns splits is zero, and is not stored */
     bool runs;    /* the fields up to `successors` are valid */
     uint32_t source;
     bool seals; /* the source must stop serving, so that its successors can complete */

@@ -6,7 +6,7 @@
 
 #include "ftk/mem.h"
 
-enum { MAP_VERSION = 1, MAP_VERSION_SLOTS }; /* older clients read only the first */
+enum { MAP_VERSION = 1, MAP_VERSION_SLOTS }; /* the second is for a database that was split */
 
 ftk_status
 partition_map_init(struct partition_map *map, uint32_t nodes, uint32_t partitions)

@@ -7,7 +7,7 @@
  * 2. When the replies outgrow ONCE_BYTES_MAX, the client that was silent longest is *retired*: its
  *    replies go, and sequences up to its highest are refused from then on.
  * 3. A retired client is kept for good.  Only an entry of version 1 forgets those beyond
- *    ONCE_RETIRED_MAX, because a replica of an earlier release would.
+ *    ONCE_RETIRED_MAX, because a replica of release 0.4.0 would.
  */
 #include "replication/machine/machine_internal.h"
 

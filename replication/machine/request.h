@@ -118,7 +118,7 @@ void request_entry_add(struct ftk_buffer *entry, struct ftk_span request);
 /* What must not differ between replicas: the leader's time (ms since 1970) and a random seed. */
 void request_entry_seal(struct ftk_buffer *entry, uint64_t time_ms, uint64_t seed);
 /* Make a sealed entry forget no client's request ids, if the shard has retired any.  That needs a
- * version of entries which earlier releases refuse; `all_support`: every member knows it. */
+ * version of entries which release 0.4.0 refuses; `all_support`: every member knows it. */
 void request_entry_keep_clients(struct ftk_buffer *entry, uint64_t clients_retired,
                                 bool all_support);
 

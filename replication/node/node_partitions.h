@@ -20,7 +20,7 @@ const struct layout *node_layout(const struct node *node);
  */
 
 /* Of `wish`, the name, nonce, two counts and schema are used.  node_database_drop drops it.
- * errors: FTK_EXISTS, FTK_INVALID, FTK_STATE (too few zones), FTK_VERSION (a member is too old). */
+ * errors: FTK_EXISTS, FTK_INVALID, FTK_STATE (too few zones). */
 ftk_status node_partitions_create(struct node *node, const struct layout_database *wish);
 
 /* Replace the schema of the database `id`, if its schema_version is still `version`.  The new
