@@ -339,6 +339,19 @@ integer_text_bind(const struct sql_binding *binding, sqlite3_value *value, uint8
     return KILN_OK;
 }
 
+/* Is it a text with a NUL character, or a list that has one? */
+static bool
+has_nul(const kiln_datum *operand)
+{
+    const bool is_list = operand->type == KILN_DATUM_LIST;
+    const kiln_datum *values = is_list ? operand->list : operand;
+
+    for (uint32_t i = 0; i < (is_list ? operand->size : 1); i++)
+        if (values[i].type == KILN_TEXT && memchr(values[i].data, '\0', values[i].size) != NULL)
+            return true;
+    return false;
+}
+
 kiln_status
 sql_operand_bind(const struct sql_binding *binding, const struct sql_table *table,
                  const struct sql_condition *condition, sqlite3_value *value, uint8_t *op_out,
@@ -369,6 +382,10 @@ sql_operand_bind(const struct sql_binding *binding, const struct sql_table *tabl
     }
     if (rc != KILN_OK || (condition->exact && type != KILN_DATETIME))
         return rc;
+    if (condition->collation != 0 && !sql->owns_sqlite && has_nul(datum_out)) {
+        *op_out = SQL_ALWAYS; /* SQLite's NOCASE ends at a NUL, and that of an index does not */
+        return rc;
+    }
     if (*op_out == SQL_ALWAYS && condition->relation == SQLITE_INDEX_CONSTRAINT_EQ &&
         (type == KILN_TEXT || type == SQL_TEXTUAL) && !condition->casts &&
         sqlite3_value_type(value) == SQLITE_INTEGER &&

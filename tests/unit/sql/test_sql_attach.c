@@ -273,12 +273,14 @@ tables_create(void)
     records_add();
     for (uint32_t n = below(30); n > 0; n--) {
         const char *table = kiln_table();
+        const char *key = ONE_OF("i", "r", "s", "c", "b", "n", "u", "f", "a", "a", "a DESC", "s, i",
+                                 "f, a", "u, s", "s COLLATE NOCASE", "c COLLATE BINARY");
+        const char *where = ONE_OF("", "", "", "", "WHERE f = 1", "WHERE i > 0", "WHERE s NOTNULL");
 
-        store(sqlite3_mprintf("CREATE INDEX n%u ON %s(%s)", n, table,
-                              ONE_OF("i", "r", "s", "c", "b", "n", "u", "f", "a", "a", "a DESC",
-                                     "s, i", "f, a", "u, s", "s COLLATE NOCASE",
-                                     "c COLLATE BINARY")));
+        store(sqlite3_mprintf("CREATE INDEX n%u ON %s(%s) %s", n, table, key, where));
     }
+    if (below(2) == 0)
+        store(sqlite3_mprintf("CREATE INDEX parts ON keyed(s COLLATE trigrams)"));
     run(attached, sqlite3_mprintf("SELECT kiln_refresh()"));
     REQUIRE_EQ(sqlite3_open(":memory:", &native), SQLITE_OK);
     table_copy("keyed", "(k INTEGER PRIMARY KEY, " SHOWN ")", true);
@@ -344,9 +346,9 @@ condition(void)
                   "$C IN (SELECT $Z$L FROM $U z WHERE z.k < 5)",
                   "$C IN (SELECT $V UNION SELECT $V$L)", "($C = $O OR $C = $O)", "$C IS NULL",
                   "$C NOTNULL", "($C, $X) $= ($O, $O)", "($C, $X) IN (SELECT $Z, $Z FROM $U z)",
-                  "($X, $C) IN (VALUES ($V, $V), ($V, $V))", "^$C LIKE 'a%'", "^$C GLOB '2024*'",
-                  "NOT $C", "$C = $X AND $C = $V", "EXISTS (SELECT 1 FROM $T z WHERE $Z $= $C)",
-                  "CASE $C WHEN $O THEN 1 END");
+                  "($X, $C) IN (VALUES ($V, $V), ($V, $V))", "^$C LIKE 'a%'", "^$C LIKE '%ALS%'",
+                  "^$C GLOB '2024*'", "NOT $C", "$C = $X AND $C = $V",
+                  "EXISTS (SELECT 1 FROM $T z WHERE $Z $= $C)", "CASE $C WHEN $O THEN 1 END");
 }
 
 /* NOLINTBEGIN(misc-no-recursion): no part contains itself */
@@ -636,6 +638,18 @@ an_index_gives_the_order_of_instants_until_one_is_far(void)
     finish();
 }
 
+static void
+nocase_ends_at_a_nul_with_an_index_too(void)
+{
+    start("CREATE TABLE t(c TEXT COLLATE NOCASE); CREATE INDEX by_c ON t(c);"
+          "INSERT INTO t VALUES ('a' || char(0) || 'b'), ('x')");
+    CHECK_STR(read_back("SELECT count(*) FROM t WHERE c = 'A' || char(0) || 'c';"
+                        "SELECT count(*) FROM t WHERE c <= 'A' || char(0) || 'a';"
+                        "SELECT count(*) FROM t WHERE c IN ('y', 'z', 'A' || char(0) || 'c')"),
+              "1;1;1");
+    finish();
+}
+
 static uint64_t reads;
 
 kiln_status __real_kiln_query_next(kiln_query *query, kiln_txn *txn, uint32_t row_max,
@@ -687,4 +701,4 @@ an_index_serves_the_usual_conditions(void)
 TEST_MAIN("sql_attach", TEST(generated_statements_give_the_rows_of_native_copies),
           TEST(every_write_is_refused_with_the_alternative), TEST(a_stored_view_keeps_its_meaning),
           TEST(an_index_gives_the_order_of_instants_until_one_is_far),
-          TEST(an_index_serves_the_usual_conditions))
+          TEST(nocase_ends_at_a_nul_with_an_index_too), TEST(an_index_serves_the_usual_conditions))
