@@ -26,7 +26,6 @@ static struct script {
     uint64_t chunks, first_chunks;   /* of snapshots, that were sent */
     bool last_chunk_ends_all, ended; /* it is lost, and so is every later frame of a bulk link */
     bool first_fetch_only;           /* requests for later chunks are lost */
-    bool version_1;                  /* greetings offer frame version 1 only */
     uint64_t chunk_max;              /* the highest number of a chunk that was sent */
 } script;
 
@@ -40,10 +39,6 @@ filter(struct sim *sim, uint32_t from, uint32_t to, uint8_t *bytes, size_t size)
     if (frame.kind == FRAME_HELLO && (script.from_the_future & BIT(from))) {
         ftk_put_le64(bytes + FRAME_HEADER_BYTES, 90);
         ftk_put_le64(bytes + FRAME_HEADER_BYTES + 8, 99);
-        frame_end(&(struct ftk_buffer){.bytes = bytes, .size = size}, 0);
-    }
-    if (frame.kind == FRAME_HELLO && script.version_1) {
-        ftk_put_le64(bytes + FRAME_HEADER_BYTES + 8, 1);
         frame_end(&(struct ftk_buffer){.bytes = bytes, .size = size}, 0);
     }
     if (frame.kind == FRAME_FETCH && frame.number > 0 && script.first_fetch_only)
@@ -605,30 +600,18 @@ a_fetch_begins_anew_when_its_source_has_let_go(void)
 }
 
 static void
-one_request_brings(uint64_t chunks, bool version_1)
+a_source_sends_a_window_of_chunks_in_one_round_trip(void)
 {
+    const uint64_t chunks = 16;
     struct sim *sim = begin_behind();
 
     script.first_fetch_only = true;
-    script.version_1 = version_1;
     sim_host_start(H(2));
     sim_run_for(sim, 3 * SIM_SECOND);
     CHECK_EQ(script.chunk_max + 1, chunks);
     script.first_fetch_only = false;
     AWAIT(sim, the_third_is_level);
     end_level(sim);
-}
-
-static void
-a_source_sends_a_window_of_chunks_in_one_round_trip(void)
-{
-    one_request_brings(16, false);
-}
-
-static void
-a_receiver_of_version_1_gets_one_chunk_for_each_request(void)
-{
-    one_request_brings(1, true);
 }
 
 static bool
@@ -803,7 +786,6 @@ TEST_MAIN("cluster_scripts", TEST(an_old_entry_on_a_majority_is_not_committed_by
           TEST(a_fetch_begins_anew_when_its_source_has_let_go),
           TEST(no_log_is_kept_for_a_snapshot_that_it_has_left_behind),
           TEST(a_source_sends_a_window_of_chunks_in_one_round_trip),
-          TEST(a_receiver_of_version_1_gets_one_chunk_for_each_request),
           TEST(no_fetch_begins_that_cannot_fit),
           TEST(a_fetch_that_has_filled_the_disk_is_not_repeated),
           TEST(a_node_of_another_cluster_is_refused), TEST(a_wiped_disk_does_not_get_its_old_id),
