@@ -95,14 +95,14 @@ out:
 }
 
 static ftk_status
-survey_reply(struct session *session, bool thorough)
+survey_reply(struct session *session)
 {
     struct batch_step *step = session->step;
     struct sql_survey survey;
     uint64_t records;
     ftk_status rc;
 
-    FTK_TRY(checked(session, sql_table_survey(session->sql, session->table, thorough, &survey)));
+    FTK_TRY(checked(session, sql_table_survey(session->sql, session->table, &survey)));
     batch_fill_survey_conceal(step, &survey);
     FTK_TRY(kiln_container_count(step->txn, session->container, &records));
     ftk_buffer_clear(&step->text);
@@ -168,10 +168,9 @@ batch__sql_table_run(struct batch_step *step)
     session.declared = batch__is_word(action, "DECLARED");
     if (session.declared || batch__is_word(action, "COLUMNS"))
         rc = columns_reply(&session);
-    else if (batch__is_word(action, "FEW") || batch__is_word(action, "SAMPLE"))
-        rc = survey_reply(&session, false);
-    else if (batch__is_word(action, "ALL"))
-        rc = survey_reply(&session, true);
+    else if (batch__is_word(action, "ALL") || batch__is_word(action, "FEW") ||
+             batch__is_word(action, "SAMPLE"))
+        rc = survey_reply(&session);
     else
         rc = FTK_FAIL(FTK_INVALID, "the action is FEW, SAMPLE, ALL, COLUMNS or DECLARED");
 out:

@@ -96,7 +96,6 @@ struct sql_table {
     char *name;
     bool registered; /* as a module */
     bool outdated;   /* the next sql_sync replaces it */
-    bool thorough;   /* see kiln_column_visitor */
     struct {
         bool is_known, is_flexible;
         char *text;              /* NULL: there is none */
@@ -626,7 +625,7 @@ kiln_status sql_declaration_get(struct sql_table *table, char **text_out);
 kiln_status sql_declaration_put(kiln_sql *sql, const char *name, const char *text, bool flexible);
 /* Adds the columns that the records have: all, or for a declared table the nested ones. */
 kiln_status sql_infer(struct sql_table *table, const struct sql_survey *survey);
-kiln_status sql_infer_survey(struct sql_table *table, bool thorough, struct sql_survey *survey_out);
+kiln_status sql_infer_survey(struct sql_table *table, struct sql_survey *survey_out);
 /* Lists the table's columns in its container.  `added` may be NULL.  Otherwise it follows them, and
  * their types become declared, because a widened column would no longer match the declaration. */
 kiln_status sql_columns_store(const struct sql_table *table, const struct sql_column *added);
@@ -843,9 +842,6 @@ bool sql_has_file_defaults(const kiln_sql *sql);
 kiln_status sql_atomically(kiln_sql *sql, kiln_status (*change)(void *context), void *context);
 /* errors: KILN_INVALID (a table, view or index has this name, or it is reserved). */
 kiln_status sql_name_check(kiln_sql *sql, const char *name);
-/* Raises the dictionary's format if an earlier release would not enforce the columns from `first`
- * on.  `before` is the declaration without them.  errors: KILN_VERSION. */
-kiln_status sql_format_require(const struct sql_table *table, uint32_t first, const char *before);
 /* In untrusted SQL, refuses a text with too many queries; for a view, together with all others. */
 kiln_status sql_queries_check(kiln_sql *sql, const char *text, bool is_view);
 /* Runs one CREATE, DROP or ALTER statement, atomically.  The arguments are for CREATE TABLE AS. */

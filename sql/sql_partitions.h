@@ -64,9 +64,8 @@ void sql_partition_use(kiln_sql *sql, const char *collection);
 
 /* errors: KILN_INVALID (no such table; the message has the nearest name). */
 kiln_status sql_table_container(kiln_sql *sql, const char *table, kiln_container *container_out);
-/* Free the nodes with sqlite3_free.  `thorough`: see kiln_column_visitor. */
-kiln_status sql_table_survey(kiln_sql *sql, const char *table, bool thorough,
-                             struct sql_survey *survey_out);
+/* Free the nodes with sqlite3_free. */
+kiln_status sql_table_survey(kiln_sql *sql, const char *table, struct sql_survey *survey_out);
 /* Give a table the columns of a survey.  No statement may have used it yet. */
 kiln_status sql_table_impose(kiln_sql *sql, const char *table, const struct sql_survey *survey);
 /* Then add the paths in its JSON columns that a text names, such as "doc.a".  Compiling the text
@@ -213,7 +212,7 @@ struct sql_remote {
     /* Set placing->id.  `key` is the INTEGER PRIMARY KEY, or 0. */
     kiln_status (*place)(void *context, struct sql_placing *placing, kiln_field key);
     /* The merged survey of a table, borrowed until the next call. */
-    kiln_status (*survey)(void *context, kiln_container container, const char *table, bool thorough,
+    kiln_status (*survey)(void *context, kiln_container container, const char *table,
                           struct sql_survey *survey_out);
 };
 

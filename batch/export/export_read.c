@@ -692,8 +692,6 @@ export_read(kiln_txn *txn, FILE *in, struct export_reading reading, uint64_t *co
     import.total = number_read(&import, UINT64_MAX);
     FTK_TRY(entries_read(&import));
     FTK_TRY(export_sql_merge_end(txn, &merge));
-    if (import.frames.version >= EXPORT_VERSION_ANY) /* its triggers may be the only reason */
-        FTK_TRY(kiln_dictionary_raise(txn));
     *count_out = import.done - import.definitions;
 out:
     export_frames_release(&import.frames);

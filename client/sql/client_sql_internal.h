@@ -15,13 +15,6 @@
 
 enum remote_kind { REMOTE_RECORDS, REMOTE_EACH, REMOTE_SCHEMA };
 
-/* How current a table's columns are. */
-enum remote_survey {
-    SURVEY_CACHED,   /* from an earlier statement */
-    SURVEY_SAMPLE,   /* from all partitions */
-    SURVEY_THOROUGH, /* from all records */
-};
-
 struct remote_column {
     const char *name;
     uint32_t type; /* a kiln_type; KILN_GROUP for any JSON; 0: its values have any type */
@@ -34,7 +27,7 @@ struct remote_table {
     struct client_sql *sql;
     char name[SQL_NAME_BYTES];
     enum remote_kind kind;
-    enum remote_survey surveyed;
+    bool is_surveyed;         /* otherwise its columns are from an earlier statement */
     struct ftk_buffer survey; /* merged */
     kiln_reply *described;    /* it owns the declaration and the names */
     struct ftk_buffer paths;  /* names in JSON columns, and then the declaration with them */
@@ -253,9 +246,9 @@ ftk_status client_sql_table_add(struct client_sql *sql, const char *name);
 /* The same for every container that is not known yet. */
 ftk_status client_sql_tables_add_all(struct client_sql *sql);
 struct remote_table *client_sql_table_find(const struct client_sql *sql, const char *name);
-/* Bring all tables to at least this level.  Cached columns are kept if `partitions` (NULL: all)
+/* Survey the tables whose columns are cached.  Cached columns are kept if `partitions` (NULL: all)
  * show no others.  If *changed_out is set, statements must be compiled again. */
-ftk_status client_sql_tables_survey(struct client_sql *sql, enum remote_survey level,
+ftk_status client_sql_tables_survey(struct client_sql *sql,
                                     const struct client_partitions *partitions, bool *changed_out);
 /* Have SQLite ask for the table's declaration again. */
 ftk_status client_sql_table_register(struct remote_table *table);
@@ -265,12 +258,12 @@ void client_sql_surveys_write(const struct client_sql *sql, const struct remote_
 /* End a statement of SQLPAGE so that it fails once the names of a partitioned table have changed. */
 void client_sql_revision_write(const struct remote_table *table, struct ftk_buffer *text);
 /* Ask all partitions, and append the merged survey as an array of struct sql_survey_node. */
-ftk_status client_sql_survey_fetch(struct client_reading *reading, const char *table, bool thorough,
+ftk_status client_sql_survey_fetch(struct client_reading *reading, const char *table,
                                    struct ftk_buffer *nodes);
 /* Is it kiln_schema, or a redirected sqlite_master? */
 bool client_sql_lists_schema(const char *name);
-/* Has the schema a container, or a field, with this name in any case? */
-bool client_sql_schema_has(const struct client_sql *sql, const char *name, bool field);
+/* Has the schema a container with this name in any case? */
+bool client_sql_schema_has(const struct client_sql *sql, const char *name);
 void client_sql_tables_free(struct client_sql *sql);
 
 /* ---- client_sql_split.c ---- */

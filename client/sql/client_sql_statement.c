@@ -114,23 +114,6 @@ error_explain(struct client_sql *sql, const struct ftk_error *error)
     return error->status;
 }
 
-/* Is this name a field that the sample of a table may have missed? */
-static bool
-may_be_missed(void *context, const char *column, const char *field)
-{
-    const struct client_sql *sql = context;
-
-    for (const struct remote_table *table = sql->tables; table != NULL; table = table->next) {
-        uint32_t i = 0;
-
-        while (i < table->column_count && sqlite3_stricmp(table->columns[i].name, column) != 0)
-            i++;
-        if (i == table->column_count && table->kind == REMOTE_RECORDS)
-            return client_sql_schema_has(sql, field, true);
-    }
-    return false;
-}
-
 static bool
 has_double_quotes(const struct client_sql *sql)
 {
@@ -142,15 +125,12 @@ has_double_quotes(const struct client_sql *sql)
 static ftk_status
 error_resolve(struct client_sql *sql)
 {
-    int offset = sqlite3_error_offset(sql->sqlite);
     bool changed = false;
     struct ftk_error error;
     ftk_status rc;
 
     ftk_error_copy(&error, FTK_INVALID);
-    FTK_TRY(client_sql_tables_survey(sql, SURVEY_SAMPLE, NULL, &changed));
-    if (!changed && sql_blamed_each(sql->text, offset, may_be_missed, sql))
-        FTK_TRY(client_sql_tables_survey(sql, SURVEY_THOROUGH, NULL, &changed));
+    FTK_TRY(client_sql_tables_survey(sql, NULL, &changed));
     if (changed)
         goto out;
     rc = has_double_quotes(sql) ? client_sql_decline(sql, "a text in double quotes")
@@ -189,9 +169,9 @@ original_compile(struct client_sql *sql)
         if (client_sql_mentions(sql, SQL_RECORD_COLUMN))
             return client_sql_decline(sql, SQL_RECORD_COLUMN);
         if (sqlite3_stricmp(sql->wanted, "kiln_search") == 0 &&
-            !client_sql_schema_has(sql, "kiln_search", false))
+            !client_sql_schema_has(sql, "kiln_search"))
             return search_refuse(sql);
-        if (client_sql_is_builtin(sql->wanted) && !client_sql_schema_has(sql, sql->wanted, false))
+        if (client_sql_is_builtin(sql->wanted) && !client_sql_schema_has(sql, sql->wanted))
             return client_sql_decline(sql, sql->wanted);
         rc = sql->wanted[0] != 0 ? client_sql_table_add(sql, sql->wanted) : error_resolve(sql);
         if (rc != FTK_OK)
@@ -221,11 +201,11 @@ may_be_table(const struct client_sql *sql, const char *name)
 
     if (sqlite3_stricmp(name, "kiln_each") == 0 || client_sql_lists_schema(name) ||
         sqlite3_stricmp(name, "kiln_search") == 0 || client_sql_is_builtin(name) ||
-        client_sql_schema_has(sql, name, false))
+        client_sql_schema_has(sql, name))
         return true;
     if (colon != NULL)
         sqlite3_snprintf(sizeof(container), container, "%.*s", (int)(colon - name), name);
-    return colon != NULL && client_sql_schema_has(sql, container, false);
+    return colon != NULL && client_sql_schema_has(sql, container);
 }
 
 /* Give each possible table a placeholder.  Those of SQLite's own tables keep it from answering
@@ -451,7 +431,7 @@ client_sql_open(struct client_reading *reading, struct ftk_span text, struct ftk
     FTK_TRY(original_compile(sql));
     FTK_TRY(values_take(sql, values));
     FTK_TRY(running_compile(sql, true));
-    FTK_TRY(client_sql_tables_survey(sql, SURVEY_SAMPLE, partitions_asked(sql), &changed));
+    FTK_TRY(client_sql_tables_survey(sql, partitions_asked(sql), &changed));
     if (changed)
         FTK_TRY(compile_again(sql, true));
     *sql_out = sql;

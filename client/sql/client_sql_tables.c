@@ -443,16 +443,15 @@ out:
 }
 
 static ftk_status
-table_survey(struct remote_table *table, enum remote_survey level, bool *changed_out)
+table_survey(struct remote_table *table, bool *changed_out)
 {
     struct merger merger = {0};
     struct ftk_buffer survey = {0};
     ftk_status rc;
 
-    FTK_TRY(surveys_merge(table, level == SURVEY_THOROUGH ? "ALL" : "SAMPLE", NULL, &merger,
-                          &table->records));
+    FTK_TRY(surveys_merge(table, "ALL", NULL, &merger, &table->records));
     FTK_TRY(merger_write(&merger, &survey));
-    table->surveyed = level;
+    table->is_surveyed = true;
     if (table->described == NULL ||
         ftk_bytes_compare(survey.bytes, survey.size, table->survey.bytes, table->survey.size) !=
             0) {
@@ -472,28 +471,27 @@ out:
 }
 
 ftk_status
-client_sql_tables_survey(struct client_sql *sql, enum remote_survey level,
-                         const struct client_partitions *partitions, bool *changed_out)
+client_sql_tables_survey(struct client_sql *sql, const struct client_partitions *partitions,
+                         bool *changed_out)
 {
     ftk_status rc = FTK_OK;
 
     *changed_out = false;
     for (struct remote_table *table = sql->tables; table != NULL; table = table->next) {
-        bool confirmed = table->kind != REMOTE_RECORDS || table->surveyed >= level ||
+        bool confirmed = table->kind != REMOTE_RECORDS || table->is_surveyed ||
                          (table->is_plain && partitions != NULL);
 
-        if (!confirmed && level == SURVEY_SAMPLE && partitions != NULL)
+        if (!confirmed && partitions != NULL)
             FTK_TRY(cache_confirm(table, partitions, &confirmed));
         if (!confirmed)
-            FTK_TRY(table_survey(table, level, changed_out));
+            FTK_TRY(table_survey(table, changed_out));
     }
 out:
     return rc;
 }
 
 ftk_status
-client_sql_survey_fetch(struct client_reading *reading, const char *name, bool thorough,
-                        struct ftk_buffer *nodes)
+client_sql_survey_fetch(struct client_reading *reading, const char *name, struct ftk_buffer *nodes)
 {
     struct remote_table table = {.sql = &(struct client_sql){.reading = reading}};
     struct ftk_buffer survey = {0};
@@ -501,7 +499,7 @@ client_sql_survey_fetch(struct client_reading *reading, const char *name, bool t
     ftk_status rc;
 
     sqlite3_snprintf(sizeof(table.name), table.name, "%s", name);
-    FTK_TRY(surveys_merge(&table, thorough ? "ALL" : "SAMPLE", NULL, &merger, &table.records));
+    FTK_TRY(surveys_merge(&table, "ALL", NULL, &merger, &table.records));
     FTK_TRY(merger_write(&merger, &survey));
     for (struct ftk_reader reader = {.left = ftk_buffer_span(&survey)}; reader.left.size > 0;) {
         struct sql_survey_node node = node_read(&reader);
@@ -622,7 +620,7 @@ table_add(struct client_sql *sql, const char *name)
     for (struct remote_table *at = table; at != NULL; at = at->next)
         if (at->declaration == NULL || (table->next != NULL && at->is_plain &&
                                         at->survey.size == 0 && at->records == UNKNOWN_RECORDS))
-            FTK_TRY(table_survey(at, SURVEY_SAMPLE, &changed));
+            FTK_TRY(table_survey(at, &changed));
 out:
     return rc;
 }
@@ -695,12 +693,12 @@ client_sql_lists_schema(const char *name)
 }
 
 bool
-client_sql_schema_has(const struct client_sql *sql, const char *name, bool field)
+client_sql_schema_has(const struct client_sql *sql, const char *name)
 {
     const struct partition_schema *schema = &sql->schema;
 
-    for (uint32_t i = 0; i < (field ? schema->field_count : schema->container_count); i++)
-        if (sqlite3_stricmp(name, field ? schema->fields[i].name : schema->containers[i].name) == 0)
+    for (uint32_t i = 0; i < schema->container_count; i++)
+        if (sqlite3_stricmp(name, schema->containers[i].name) == 0)
             return true;
     return false;
 }

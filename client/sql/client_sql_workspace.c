@@ -192,7 +192,7 @@ survey_check(const struct client_workspace *workspace)
 }
 
 static kiln_status
-survey_take(void *context, kiln_container container, const char *table, bool thorough,
+survey_take(void *context, kiln_container container, const char *table,
             struct sql_survey *survey_out)
 {
     struct client_workspace *workspace = context;
@@ -203,7 +203,7 @@ survey_take(void *context, kiln_container container, const char *table, bool tho
     if (partition_container_of(&workspace->schema, container) != NULL) {
         FTK_TRY(client_workspace_map(workspace, UINT64_MAX));
         do
-            rc = client_sql_survey_fetch(&workspace->reading, table, thorough, &workspace->nodes);
+            rc = client_sql_survey_fetch(&workspace->reading, table, &workspace->nodes);
         while (client_workspace_follow(workspace, round++, &rc));
         FTK_TRY(rc);
         FTK_TRY(survey_check(workspace));

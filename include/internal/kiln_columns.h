@@ -65,7 +65,6 @@ typedef struct kiln_column_visitor {
     /* Called now and then during a scan.  With NULL, no record is read. */
     kiln_status (*poll)(void *context, uint64_t done, uint64_t total);
     void *context;
-    bool thorough;  /* scan all records, even while a member of the cluster is too old for lists */
     bool is_stored; /* set by the call: the list is complete without a scan */
 } kiln_column_visitor;
 

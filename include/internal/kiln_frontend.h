@@ -80,14 +80,6 @@ KILN_API kiln_status kiln_dictionary_compare(kiln_txn *txn, const kiln_dictionar
                                              void *context, kiln_dictionary **current_out);
 KILN_API void kiln_dictionary_release(kiln_dictionary *dictionary); /* NULL is fine */
 
-/* The format of the dictionary: docs/reference/format.md.  Without format_out, the highest one. */
-KILN_API kiln_status kiln_dictionary_format(kiln_txn *txn, uint32_t *format_out,
-                                            uint32_t *format_max_out);
-
-/* Give the dictionary format 2, so that earlier releases refuse the records.  Nothing happens if
- * nothing has been defined. */
-KILN_API kiln_status kiln_dictionary_raise(kiln_txn *txn);
-
 /*
  * List the numbers of some indexes, in ascending order.  The cost does not depend on the
  * other indexes.  With a name, they are those that have it, in any case of its ASCII letters.  With

@@ -661,7 +661,6 @@ struct load_input {
 
     /* The rest belongs to the caller's thread. */
     _Alignas(128) struct input_fields fields;
-    bool first_format; /* the dictionary must stay in format 1, so no field gets the type any */
     struct load_target *target;
     uint32_t retypes; /* counts the bindings that outdate the chunks which were parsed before */
     kiln_type default_type;  /* of --type "*:TYPE", or 0 */

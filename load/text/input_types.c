@@ -132,13 +132,6 @@ order_infer(const struct load_input *input, const struct input_field *field)
     }
 }
 
-/* Dictionary format 1 cannot hold an array in an array.  Only binding finds out the format. */
-static bool
-nests_as_text(const struct load_input *input, const struct input_field *field)
-{
-    return input->first_format && (field->evidence.saw & INPUT_SAW_NESTED_ARRAY) != 0;
-}
-
 kiln_type
 input__type_infer(const struct load_input *input, const struct input_field *field)
 {
@@ -146,10 +139,10 @@ input__type_infer(const struct load_input *input, const struct input_field *fiel
     enum ftk_decimal_style style = style_infer(input, field);
     uint32_t readings = evidence->readings, kinds = evidence->saw & INPUT_SAW_KINDS;
 
-    if (field->json || nests_as_text(input, field))
+    if (field->json)
         return KILN_TEXT;
     if ((kinds & (kinds - 1)) != 0)
-        return input->first_format ? KILN_TEXT : KILN_ANY;
+        return KILN_ANY;
     if ((evidence->saw & INPUT_SAW_GROUP) != 0)
         return KILN_GROUP;
     if (evidence->tag != 0)
@@ -170,7 +163,7 @@ input__type_infer(const struct load_input *input, const struct input_field *fiel
     if ((readings & INPUT_AS_DATE) != 0 ||
         ((readings & INPUT_AS_ANY_DATE) != 0 && order_infer(input, field) != FTK_DATE_UNAMBIGUOUS))
         return KILN_DATETIME;
-    if (kinds == INPUT_SAW_KIND(KILN_INT) && !input->first_format) /* no one type is exact */
+    if (kinds == INPUT_SAW_KIND(KILN_INT)) /* no one type is exact */
         return KILN_ANY;
     return KILN_TEXT;
 }
@@ -392,8 +385,6 @@ field_offer(const struct load_input *input, struct input_field *field, bool list
         field->style = style != FTK_DECIMAL_STYLE_COUNT ? style : FTK_DECIMAL_PLAIN;
         field->order = order_infer(input, field);
     }
-    if (nests_as_text(input, field))
-        column.preferred = KILN_TEXT;
     if (column.origin == KILN_ORIGIN_LITERAL && input->target->is_partitioned) {
         column.origin = input->sampled ? KILN_ORIGIN_VARIOUS : input__origin(&field->evidence, own);
         column.flags |= INPUT_COLUMN_CELLS;
@@ -404,7 +395,7 @@ field_offer(const struct load_input *input, struct input_field *field, bool list
     if (field->late)
         column.flags |= INPUT_COLUMN_LATE;
     for (kiln_type type = KILN_TEXT; type <= KILN_ANY && (merged == 0 || merged == own); type++)
-        if (type_suits(input, field, type, column.preferred != 0 ? column.preferred : own))
+        if (type_suits(input, field, type, own))
             column.adopts |= INPUT_HOLDS(type);
     column.borrows = input->dumped ? column.adopts : 0;
     if (input->options.date_format != NULL && field->column) /* a misfit is then an error */
@@ -564,13 +555,10 @@ input__misfits_unbind(struct load_input *input)
 ftk_status
 load_input_bind(struct load_input *input, kiln_txn *txn, struct load_target *target)
 {
-    uint32_t format_max;
-    ftk_status rc = kiln_dictionary_format(txn, NULL, &format_max);
+    ftk_status rc;
 
     input->target = target;
-    input->first_format = format_max == 1;
     target->is_lenient = input->format == INPUT_CSV && !input__is_copy(&input->dialect);
-    if (rc == FTK_OK)
-        rc = input__fields_bind(input, txn);
+    rc = input__fields_bind(input, txn);
     return rc == FTK_OK && input->format == INPUT_CSV ? input__order_choose(input) : rc;
 }

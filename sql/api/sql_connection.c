@@ -145,10 +145,8 @@ refresh_function(sqlite3_context *context, int argc, sqlite3_value **argv)
         SQL_TRY(sql_fail(sql, KILN_INVALID, "kiln_refresh() cannot be called during a write"));
     SQL_KILN(sql, kiln_refresh(sql->db));
     SQL_TRY(sql_refresh(sql));
-    for (size_t i = 0; i < sql->table_count; i++) {
-        sql->tables[i]->thorough = true;
+    for (size_t i = 0; i < sql->table_count; i++)
         sql_table_outdate(sql->tables[i]);
-    }
     sql->stamp_known = false;
     SQL_TRY(sql_refresh(sql));
     sqlite3_result_int64(context, (int64_t)sql->table_count);

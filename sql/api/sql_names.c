@@ -258,7 +258,7 @@ sql_look_harder(kiln_sql *sql, const char *text, int offset)
             continue;
         previous = table;
         if (sql_blamed_each(text, offset, may_be_missed, table)) {
-            again = table->thorough = true;
+            again = true;
             sql_table_outdate(table);
         }
     }

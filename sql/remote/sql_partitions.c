@@ -33,7 +33,7 @@ sql_table_container(kiln_sql *sql, const char *name, kiln_container *container_o
 }
 
 kiln_status
-sql_table_survey(kiln_sql *sql, const char *name, bool thorough, struct sql_survey *survey_out)
+sql_table_survey(kiln_sql *sql, const char *name, struct sql_survey *survey_out)
 {
     struct sql_table *table;
     char *declaration = NULL;
@@ -47,7 +47,7 @@ sql_table_survey(kiln_sql *sql, const char *name, bool thorough, struct sql_surv
         strcasestr(declaration, "JSON") == NULL) /* its records add no columns */
         goto out;
     sql->running = true; /* for the progress callback */
-    rc = sql_infer_survey(table, thorough, survey_out);
+    rc = sql_infer_survey(table, survey_out);
     sql->running = false;
 out:
     sqlite3_free(declaration);

@@ -461,9 +461,6 @@ difference_apply(struct sql_table *table, struct sql_table *after, sqlite3 *shad
     if (adds)
         SQL_TRY(sql_columns_store(
             table, &(struct sql_column){.path = {field}, .type = after->columns[count].type}));
-    if (adds)
-        SQL_TRY(
-            sql_format_require(after, count, table->declaration != NULL ? table->declaration : ""));
     if (table->declaration != NULL || adds || (!renames && same == count))
         SQL_TRY(sql_declaration_put(sql, after->name, after->declaration, after->flexible));
     SQL_TRY(dependents_store(sql, shadow));
@@ -498,7 +495,6 @@ sql_alter(struct sql_table *current, const char *text, struct sql_token action)
     if (sql->remote != NULL && sql_names_partition_key(action))
         return sql_remote_refuse(sql, "adding a partition key", "name it in CREATE TABLE");
     SQL_TRY(sql_table_load(current)); /* for the nearest name */
-    table.thorough = current->thorough || (adds && current->declaration == NULL);
     SQL_TRY(sql_copy(sql, current->name, &table.name));
     SQL_TRY(sql_table_load(&table));
     if (table.refusal != NULL)

@@ -242,7 +242,6 @@ table_renew(struct sql_table *old)
 
     if (rc != KILN_OK)
         return rc;
-    table->thorough = old->thorough;
     table->null_tests = old->null_tests | old->null_tests_next;
     table->paths = old->paths;
     old->paths = NULL;

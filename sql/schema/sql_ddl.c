@@ -155,8 +155,6 @@ object_create(const struct ddl *ddl)
     const char *text = (const char *)sqlite3_column_text(row, 0);
     if (text == NULL || strlen(ddl->name) > KILN_NAME_MAX)
         SQL_TRY(sql_fail(sql, KILN_TOOBIG, "a name can have at most %d bytes", KILN_NAME_MAX));
-    if (!is_view) /* an earlier release would write without firing it */
-        SQL_KILN(sql, kiln_dictionary_raise(sql->txn));
     rc = sql_object_put(sql, (struct sql_object){.type = ddl->type,
                                                  .name = ddl->name,
                                                  .table = ddl->table,
@@ -186,22 +184,6 @@ object_drop(const struct ddl *ddl)
 
 /* ---- tables ---------------------------------------------------------------------------------- */
 
-kiln_status
-sql_format_require(const struct sql_table *table, uint32_t first, const char *before)
-{
-    kiln_sql *sql = table->sql;
-    bool raises =
-        sql_has_keyword(table->declaration, "REFERENCES") && !sql_has_keyword(before, "REFERENCES");
-
-    for (uint32_t i = first; i < table->column_count; i++) {
-        const struct sql_column *column = &table->columns[i];
-        raises |= column->type != sql_type_fixed(column->declared) ||
-                  sqlite3_strlike("INSTANT%", column->declared, 0) == 0 ||
-                  sqlite3_strlike("DOCUMENT%", column->declared, 0) == 0;
-    }
-    return raises ? sql_kiln(sql, kiln_dictionary_raise(sql->txn)) : KILN_OK;
-}
-
 static kiln_status
 table_define(struct sql_table *table)
 {
@@ -219,7 +201,6 @@ table_define(struct sql_table *table)
                                                   column->type, flags, column->path));
     }
     SQL_TRY(sql_columns_store(table, NULL));
-    SQL_TRY(sql_format_require(table, 0, ""));
     SQL_TRY(sql_constraints_define(table));
     SQL_TRY(sql_objects_purge(sql, table->name));
     SQL_TRY(sql_object_put(

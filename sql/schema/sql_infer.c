@@ -220,10 +220,10 @@ survey_poll(void *context, uint64_t done, uint64_t total)
 }
 
 kiln_status
-sql_infer_survey(struct sql_table *table, bool thorough, struct sql_survey *survey_out)
+sql_infer_survey(struct sql_table *table, struct sql_survey *survey_out)
 {
     struct surveyor surveyor = {.sql = table->sql, .survey = survey_out};
-    kiln_column_visitor visitor = {column_survey, survey_poll, &surveyor, .thorough = thorough};
+    kiln_column_visitor visitor = {column_survey, survey_poll, .context = &surveyor};
     kiln_status rc = kiln_columns_each(table->sql->txn, table->container, &visitor);
 
     survey_out->is_scanned = !visitor.is_stored;
@@ -414,11 +414,11 @@ sql_infer(struct sql_table *table, const struct sql_survey *given)
     SQL_TRY(sql_grow(sql, (void *)&tree.nodes, sizeof(*tree.nodes), 0, &tree.capacity));
     tree.nodes[tree.count++] = (struct node){0};
     if (given == NULL && sql->remote != NULL && sql->remote->base == NULL) {
-        SQL_KILN(sql, sql->remote->survey(sql->remote->context, table->container, table->name,
-                                          table->thorough, &merged));
+        SQL_KILN(sql,
+                 sql->remote->survey(sql->remote->context, table->container, table->name, &merged));
         survey = &merged;
     } else if (given == NULL) {
-        SQL_TRY(sql_infer_survey(table, table->thorough, &own));
+        SQL_TRY(sql_infer_survey(table, &own));
         if (own.is_scanned && sql->remote != NULL)
             SQL_TRY(sql_base_refuse(sql));
         survey = &own;

@@ -60,7 +60,6 @@ sql_table_unload(struct sql_table *table)
                                 .name = table->name,
                                 .registered = table->registered,
                                 .outdated = table->outdated,
-                                .thorough = table->thorough,
                                 .stored = table->stored,
                                 .paths = table->paths,
                                 .null_tests = table->null_tests,

@@ -61,12 +61,11 @@ odd_host_restart(struct sim *sim, uint8_t version)
     sim_run_for(sim, 5 * SIM_SECOND);
 }
 
-/* Create the first database, which raises the cluster version, and use the newest format. */
+/* Create the first database, which raises the cluster version, and define a container. */
 static void
 features_check(struct sim *sim)
 {
     kiln_container container;
-    uint32_t format;
     kiln_txn *txn;
     kiln_db *db;
 
@@ -76,8 +75,6 @@ features_check(struct sim *sim)
     db = sim_database_replica(sim_leader(sim, SIM_DATABASE));
     REQUIRE_OK(kiln_txn_begin(db, KILN_WRITE, &txn));
     REQUIRE_OK(kiln_container_define(txn, "c", &container));
-    REQUIRE_OK(kiln_dictionary_format(txn, &format, NULL));
-    CHECK_EQ(format, 4);
     kiln_txn_abort(txn);
 }
 

@@ -34,7 +34,6 @@ struct mend {
     uint32_t field_gaps; /* as the header says */
     uint32_t fields;     /* that have a row */
     uint8_t *types;      /* by number: FIELD_UNKNOWN, FIELD_KNOWN, or the type that was made up */
-    bool unusual;        /* something needs DICT_FORMAT_ANY */
     uint32_t state_count;
     uint32_t versioned; /* the container that was last seen to keep versions */
     uint8_t renamed[5]; /* the row that last gave up its name */
@@ -140,7 +139,6 @@ field_make_up(struct mend *mend, uint32_t field, kiln_type type)
 
     if (type == KILN_ANY)
         row.type |= KILN_BYTES << DICT_FIELD_BASE_SHIFT;
-    mend->unusual |= type == KILN_ANY;
     FTK_TRY(row_make_up(mend, DICT_KIND_FIELD, field, (kiln_slice){&row, sizeof(row)},
                         (kiln_slice){0}, name));
     FTK_TRY(field_note(mend, field, (uint8_t)type));
@@ -192,7 +190,6 @@ item_look(struct mend *mend, uint32_t number)
     const bool unusual = item->boxed || item->field == 0;
     const kiln_type type = unusual ? KILN_ANY : item->type == KILN_GROUP ? KILN_GROUP : KILN_BYTES;
 
-    mend->unusual |= unusual;
     if (field == 0 || field > FIELD_MADE_UP_MAX)
         return FTK_OK;
     if (field_lacks_row(mend, field))
@@ -369,11 +366,7 @@ rows_look(struct mend *mend)
         const struct dict_header_row *row = value.data;
         if (key.size == 5) {
             uint32_t owner = bytes[0] == DICT_KIND_FIELD ? field_owner(value) : 0;
-            const struct dict_field_row *field = value.data;
 
-            mend->unusual |=
-                bytes[0] == DICT_KIND_FIELD && value.size >= sizeof(*field) &&
-                (field->type > KILN_GROUP || (field->flags & DICT_FIELD_COMPUTED) != 0);
             FTK_TRY(row_look(mend, bytes[0], ftk_get_be32(bytes + 1)));
             if (owner != 0)
                 FTK_TRY(container_adopt(mend, owner));
@@ -410,9 +403,7 @@ header_write(struct mend *mend)
     header.field_gaps = mend->field_next - 1 - mend->fields;
     if (mend->changed || mend->version == 0 || header.field_gaps != mend->field_gaps ||
         next_sum(mend) != mend->next_sum)
-        FTK_TRY(dict_header_write(mend->txn, mend->coll, &header));
-    if (mend->unusual)
-        rc = dict_format_raise(mend->txn, mend->coll);
+        rc = dict_header_write(mend->txn, mend->coll, &header);
 out:
     return rc;
 }
@@ -560,8 +551,6 @@ indexes_sift(struct mend *mend)
     }
     for (uint32_t i = 0; rc == FTK_OK && i < dict->index_count; i++) {
         const struct dict_index *index = dict->indexes[i];
-        if (index != NULL && (index->total || i >= DICT_FORMAT_ANY_INDEXES))
-            FTK_TRY(dict_format_require(mend->txn, mend->coll, DICT_FORMAT_TOTAL));
         if (index == NULL || !has_made_up_field(mend, index))
             continue;
         snprintf(why, sizeof(why), "index '%s' has a field whose type is lost", index->name);

@@ -210,7 +210,6 @@ static ftk_status
 container_mend(struct mend *mend, const struct dict_container *container)
 {
     uint64_t gone;
-    uint32_t format;
     ftk_status rc;
 
     mend->version_max = mend->id_lost = 0;
@@ -224,10 +223,8 @@ container_mend(struct mend *mend, const struct dict_container *container)
     if (rc == FTK_CORRUPT || (rc == FTK_OK && mend->id_lost != 0 && gone < mend->version_max))
         rc = records_version_gone_set(mend->state, container, mend->version_max);
     FTK_TRY(rc);
-    FTK_TRY(dict_format_read(mend->state->txn, mend->state->dict_coll, &format));
     mend->list->complete = true;
-    if (format >= DICT_FORMAT_COLUMNS ? !column_lists_equal(mend->list, container->columns)
-                                      : mend->state->dict->listed_count > 0) /* a lost header */
+    if (!column_lists_equal(mend->list, container->columns))
         rc = records_columns_store(mend->state, mend->list);
 out:
     column_list_release(mend->list);

@@ -30,10 +30,8 @@
  *
  *    Header row, 32 bytes:
  *      OFFSET SIZE FIELD            MEANING
- *      0      4    format           DICT_FORMAT_FIRST; DICT_FORMAT_ANY from the first field of type
- *                                   any, computed field or mark (3) on; DICT_FORMAT_TOTAL from the
- *                                   first total index, or index beyond DICT_FORMAT_ANY_INDEXES, on;
- *                                   DICT_FORMAT_COLUMNS from the first row of columns on
+ *      0      4    format           DICT_FORMAT_FIRST to DICT_FORMAT; each only adds to the one
+ *                                   before.  DICT_FORMAT_COLUMNS: every container has a list
  *      4      4    field_gaps       so many numbers below field_next that no field has
  *      8      8    version          grows by one with every change of the dictionary
  *      16     4    field_next       the next number of a field ...
@@ -266,7 +264,6 @@
 #define DICT_FORMAT_COLUMNS 4u
 #define DICT_FORMAT DICT_FORMAT_COLUMNS
 #define DICT_COLUMNS_COMPLETE 1u
-#define DICT_FORMAT_ANY_INDEXES 1024u
 #define DICT_INFERRED_BIT 0x80000000u
 #define DICT_ROW_FORM 1u
 #define DICT_INDEX_FORM_TEXT 2u

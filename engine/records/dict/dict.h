@@ -278,14 +278,11 @@ bool dict_name_is_good(const char *name, size_t name_bytes);
 /* The most key bytes that each text part of the index may take, so that every key fits. */
 uint16_t dict_text_limit(const struct dict_index *index);
 
-/* Write the header row; dict->version grows by one. */
+/* Write the header row; dict->version grows by one.  It gets the newest format, unless containers
+ * still lack their lists of columns: by that an open knows that the conversion is due. */
 ftk_status dict_header_write(kiln_txn *txn, kiln_coll coll, struct dict *dict);
-/* The format of the stored header, and its change to DICT_FORMAT_ANY, which is never taken back.
- * errors: FTK_NOTFOUND (there is no header). */
+/* The format of the stored header.  errors: FTK_NOTFOUND (there is none). */
 ftk_status dict_format_read(kiln_txn *txn, kiln_coll coll, uint32_t *format_out);
-ftk_status dict_format_raise(kiln_txn *txn, kiln_coll coll);
-/* The same for any format. */
-ftk_status dict_format_require(kiln_txn *txn, kiln_coll coll, uint32_t format);
 /* Key of a row: into 5 bytes. */
 void dict_key_put(uint8_t key[5], int kind, uint32_t number);
 /* The row of an index; room for DICT_ROW_BYTES_MAX.  Returns its size. */

@@ -96,40 +96,17 @@ dict_format_read(kiln_txn *txn, kiln_coll coll, uint32_t *format_out)
     return rc;
 }
 
-/* The version stays, because struct dict does not hold the format. */
-ftk_status
-dict_format_require(kiln_txn *txn, kiln_coll coll, uint32_t format)
-{
-    static const uint8_t key[1] = {DICT_KIND_HEADER};
-    struct dict_header_row row;
-    ftk_status rc = header_row_read(txn, coll, &row);
-
-    if (rc != FTK_OK || ftk_get_le32(row.format) >= format)
-        return rc;
-    ftk_put_le32(row.format, format);
-    return extension_put(txn, coll, (kiln_slice){key, sizeof(key)}, (kiln_slice){&row, sizeof(row)},
-                         KILN_PUT_REPLACE);
-}
-
-ftk_status
-dict_format_raise(kiln_txn *txn, kiln_coll coll)
-{
-    return dict_format_require(txn, coll, DICT_FORMAT_ANY);
-}
-
 ftk_status
 dict_header_write(kiln_txn *txn, kiln_coll coll, struct dict *dict)
 {
     static const uint8_t key[1] = {DICT_KIND_HEADER};
     struct dict_header_row row = {{0}, {0}, {0}, {0}, {0}, {0}, {0}};
-    uint32_t format;
-    ftk_status rc = dict_format_read(txn, coll, &format);
+    const bool has_lists = dict->listed_count == dict->containers.count;
+    ftk_status rc;
 
     FTK_ASSERT(dict->field_gaps < dict->field_next);
     FTK_ASSERT(dict->container_next > 0 && dict->index_next > 0);
-    if (rc != FTK_OK && rc != FTK_NOTFOUND && rc != FTK_CORRUPT) /* a rescue replaces a bad row */
-        return rc;
-    ftk_put_le32(row.format, format);
+    ftk_put_le32(row.format, has_lists ? DICT_FORMAT : DICT_FORMAT_TOTAL);
     ftk_put_le64(row.version, dict->version + 1);
     ftk_put_le32(row.field_gaps, dict->field_gaps);
     ftk_put_le32(row.field_next, dict->field_next);

@@ -41,7 +41,6 @@ setting_store(kiln_txn *txn, const struct change *change)
     struct expiry_clock clock;
     ftk_status rc;
 
-    FTK_TRY(dict_format_require(txn, change->state->dict_coll, DICT_FORMAT_TOTAL));
     FTK_TRY(expiry__clock_read(txn, &clock));
     FTK_TRY(expiry_setting_put(txn, &change->setting));
     FTK_TRY(expiry__clock_store(txn, &clock));
@@ -191,7 +190,6 @@ expiry_repair(struct records_txn *state, const struct extension_mend_calls *call
     ftk_status rc;
 
     FTK_TRY(expiry_open(state->txn, 0, &coll));
-    FTK_TRY(dict_format_require(state->txn, state->dict_coll, DICT_FORMAT_TOTAL));
     rc = expiry__clock_read(state->txn, &clock);
     if (rc == FTK_CORRUPT)
         rc = expiry__clock_store(state->txn, &clock);

@@ -206,8 +206,7 @@ setting_run(kiln_txn *txn, void *context)
         FTK_TRY(setting->convert(txn, setting->container, setting->changes));
         FTK_TRY(records_enter_write(txn, &setting->state)); /* its calls have left the layer */
     }
-    if (setting->state->dict->listed_count > 0)
-        rc = list_change(setting, false);
+    rc = list_change(setting, false);
 out:
     ftk_free(setting->changes);
     return rc;

@@ -152,8 +152,6 @@ field_define(kiln_txn *txn, void *context)
     state->dict->field_gaps += number - state->dict->field_next;
     state->dict->field_next = number + 1;
     FTK_TRY(records_dict_changed(state, dict_field_row_write(state, number, false)));
-    if (any || computed)
-        FTK_TRY(dict_format_raise(txn, state->dict_coll));
     if (!any && (wanted->flags & KILN_FIELD_INFERRED) != 0)
         FTK_TRY(dict_field_inferred_set(state, number, true));
     wanted->number = number;
@@ -226,13 +224,15 @@ container_define(kiln_txn *txn, void *context)
     FTK_ASSERT(rc != FTK_OK || number >= state->dict->container_next);
     if (rc == FTK_OK)
         state->dict->container_next = number + 1;
+    FTK_TRY(rc);
+    /* While other containers lack their lists, it gets its own together with them. */
+    if (state->dict->listed_count + 1 == state->dict->containers.count) {
+        FTK_TRY(column_list_copy(state->dict, number, NULL, &list));
+        list->complete = true;
+        rc = records_columns_put(state, list);
+    }
     FTK_TRY(records_dict_changed(state, rc));
     wanted->number = number;
-    if (state->dict->listed_count + 1 < state->dict->containers.count)
-        goto out; /* it gets its list together with the others */
-    FTK_TRY(column_list_copy(state->dict, number, NULL, &list));
-    list->complete = true;
-    rc = records_columns_put(state, list);
 out:
     column_list_release(list);
     return rc;

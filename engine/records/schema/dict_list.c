@@ -331,34 +331,3 @@ kiln_dictionary_version(kiln_txn *txn, uint64_t *version_out)
     *version_out = rc == FTK_OK ? state->dict->version : 0;
     return extension_answer(txn, rc);
 }
-
-kiln_status
-kiln_dictionary_format(kiln_txn *txn, uint32_t *format_out, uint32_t *format_max_out)
-{
-    struct records_txn *state;
-    ftk_status rc;
-
-    if (format_out == NULL) {
-        *format_max_out = DICT_FORMAT;
-        return KILN_OK;
-    }
-    *format_out = DICT_FORMAT_FIRST;
-    FTK_TRY(records_enter(txn, &state));
-    if (state->dict->version > 0)
-        rc = dict_format_read(txn, state->dict_coll, format_out);
-out:
-    return extension_answer(txn, rc);
-}
-
-kiln_status
-kiln_dictionary_raise(kiln_txn *txn)
-{
-    struct records_txn *state;
-    ftk_status rc;
-
-    FTK_TRY(records_enter_write(txn, &state));
-    if (state->dict->version > 0)
-        rc = dict_format_raise(txn, state->dict_coll);
-out:
-    return extension_change_answer(txn, rc);
-}

@@ -93,6 +93,7 @@ widen(kiln_txn *txn, void *context)
     struct dict *dict;
     ftk_status rc;
 
+    FTK_ASSERT(state->txn == txn);
     FTK_TRY(records_dict_change(state));
     dict = state->dict;
     if (rekeys)
@@ -101,8 +102,6 @@ widen(kiln_txn *txn, void *context)
     FTK_TRY(dict_field_row_write(state, wanted->field, false));
     if (!wanted->narrow)
         FTK_TRY(dict_field_inferred_set(state, wanted->field, false));
-    FTK_TRY(dict_format_require(txn, state->dict_coll,
-                                wanted->narrow ? DICT_FORMAT_COLUMNS : DICT_FORMAT_ANY));
     for (uint32_t i = 0; i < dict->index_count && rekeys; i++) {
         if (!has_part(dict->indexes[i], wanted->field))
             continue;

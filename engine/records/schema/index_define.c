@@ -140,16 +140,6 @@ struct definition {
     struct dict_index *model; /* gets its number */
 };
 
-static ftk_status
-row_define(struct records_txn *state, struct dict_index *model)
-{
-    ftk_status rc = FTK_OK;
-
-    if (model->total || state->dict->index_map.count >= DICT_FORMAT_ANY_INDEXES)
-        rc = dict_format_require(state->txn, state->dict_coll, DICT_FORMAT_TOTAL);
-    return rc == FTK_OK ? dict_index_define(state, model) : rc;
-}
-
 /* Define and build; the records may not allow it. */
 static ftk_status
 define(kiln_txn *txn, void *context)
@@ -159,7 +149,7 @@ define(kiln_txn *txn, void *context)
     ftk_status rc;
 
     FTK_ASSERT(wanted->state->txn == txn);
-    FTK_TRY(row_define(wanted->state, wanted->model));
+    FTK_TRY(dict_index_define(wanted->state, wanted->model));
     FTK_TRY(records_index(wanted->state, wanted->model->number, &index));
     FTK_ASSERT(same_meaning(index, wanted->model) && index->coll == wanted->model->coll);
     rc = index_build(wanted->state, index);
@@ -179,7 +169,7 @@ define_for_later(kiln_txn *txn, void *context)
     FTK_TRY(task_plan(wanted->state, TASK_KIND_BUILD, 0, wanted->model->container, &task));
     if (task.total == 0)
         wanted->model->state = DICT_INDEX_READY;
-    FTK_TRY(row_define(wanted->state, wanted->model));
+    FTK_TRY(dict_index_define(wanted->state, wanted->model));
     task.number = wanted->model->number;
     if (task.total > 0)
         rc = task_add(wanted->state, &task);
@@ -245,8 +235,8 @@ restriction_make(kiln_txn *txn, void *context)
     const struct dict_index *index;
     ftk_status rc;
 
+    FTK_ASSERT(state->txn == txn);
     FTK_TRY(records_dict_change(state));
-    FTK_TRY(dict_format_require(txn, state->dict_coll, DICT_FORMAT_TOTAL));
     FTK_TRY(index_entries_discard(state, wanted->model, false));
     FTK_TRY(dict_index_replace(state, wanted->model));
     FTK_TRY(records_index(state, wanted->model->number, &index));

@@ -39,16 +39,11 @@ records_storable(struct records_txn *state, const struct kiln_record **record_in
 {
     const struct record_types *types = &state->dict->types;
     const struct kiln_record *record = *record_inout;
-    bool storable = true, marked = false;
+    bool storable = true;
     ftk_status rc = FTK_OK;
 
-    for (uint32_t i = 0; i < record->item_count; i++) {
+    for (uint32_t i = 0; i < record->item_count; i++)
         storable &= record_item_is_storable(types, &record->items[i]);
-        marked |= record->items[i].field == 0;
-    }
-    FTK_ASSERT(!marked || record->marked);
-    if (marked)
-        FTK_TRY(dict_format_raise(state->txn, state->dict_coll));
     if (!storable) {
         FTK_TRY(record_storable_copy(&state->record_boxed, record, types));
         *record_inout = &state->record_boxed;

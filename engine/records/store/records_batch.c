@@ -63,7 +63,7 @@ records_batch_reset(struct records_batch **batch_inout, struct records_plan *pla
     batch->first_id = first_id;
     batch->unsorted = plan->unsorted;
     batch->alone = alone;
-    batch->finished = batch->has_marks = false;
+    batch->finished = false;
     batch->records.high = batch->records.count = batch->records.bodies_bytes = 0;
     ftk_buffer_clear(&batch->deferred);
     for (uint32_t u = 0; u < plan->indexes->use_count; u++)
@@ -160,8 +160,6 @@ prepare(struct records_batch *batch, const struct kiln_record *record, uint64_t 
             index_batch_cut(&batch->keys[pushed]);
         return false;
     }
-    for (uint32_t i = 0; record->marked && !batch->has_marks && i < record->item_count; i++)
-        batch->has_marks = record->items[i].field == 0;
     record_gather_append(records, id, record);
     records_run_teach(&batch->run,
                       &(struct records_lesson){batch->plan->dict, indexes, &batch->scan, records,

@@ -37,7 +37,7 @@ struct records_batch {
     struct records_plan *plan;
     uint64_t first_id; /* of the generated ones */
     uint64_t unsorted; /* the plan's, at the reset */
-    bool alone, generates, has_marks;
+    bool alone, generates;
     bool finished; /* `puts` has the prepared records, and the keys are theirs */
     struct record_gather records;
     struct prepared_puts *puts;

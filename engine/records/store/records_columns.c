@@ -24,7 +24,6 @@ records_columns_put(struct records_txn *state, struct column_list *list)
     dict_key_put(key, DICT_KIND_COLUMNS, list->container);
     column_list_write(list, &row);
     FTK_TRY(ftk_buffer_status(&row));
-    FTK_TRY(dict_format_require(state->txn, state->dict_coll, DICT_FORMAT_COLUMNS));
     FTK_TRY(extension_put(state->txn, state->dict_coll, (kiln_slice){key, sizeof(key)},
                           (kiln_slice){row.bytes, row.size}, KILN_PUT_REPLACE));
     rc = dict_set_columns(state->dict, list->container, list);

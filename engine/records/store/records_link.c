@@ -141,8 +141,6 @@ records_batch_link_prepared(kiln_txn *txn, struct records_batch *batch,
         records_batch_finish(batch, record_gather_last(gather) + 1, scratch_inout);
     if (!batch->finished || ftk_get_be64(records->keys) <= gather->high)
         goto out;
-    if (batch->has_marks)
-        FTK_TRY(dict_format_raise(txn, state->dict_coll));
     FTK_TRY(records_flush_container(state, gather->container));
     FTK_TRY(prepared_puts_link(txn, batch->puts, &linked));
     batch->plan->outdated = !linked;

@@ -455,7 +455,46 @@ a_writer_before_the_task_keeps_the_order(void)
     records_close(db);
 }
 
-TEST_MAIN("record_columns", TEST(a_writer_before_the_task_keeps_the_order),
+static uint32_t
+format_of(kiln_txn *txn)
+{
+    struct records_txn *state;
+    uint32_t format = 0;
+
+    OK(records_enter(txn, &state));
+    OK(dict_format_read(txn, state->dict_coll, &format));
+    return format;
+}
+
+/* An open reads only the header to learn whether lists are missing. */
+static void
+the_format_shows_whether_all_containers_have_lists(void)
+{
+    kiln_db *db = records_open();
+    kiln_txn *txn = records_begin(db, KILN_WRITE);
+    const kiln_container t = container_of(txn, "t");
+
+    CHECK_EQ(format_of(txn), DICT_FORMAT);
+    OK(json_add(txn, t, 0, "{\"a\":1}"));
+    db = list_lose(db, txn);
+    txn = records_begin(db, KILN_WRITE);
+    const kiln_container u = container_of(txn, "u");
+
+    CHECK(format_of(txn) < DICT_FORMAT_COLUMNS);
+    OK(kiln_txn_commit(txn));
+    records_close(db);
+    db = records_open();
+    OK(kiln_tasks_wait(db, UINT32_MAX));
+    txn = records_begin(db, KILN_READ);
+    CHECK_EQ(format_of(txn), DICT_FORMAT);
+    COLUMNS_ARE(txn, t, "a:int");
+    COLUMNS_ARE(txn, u, "");
+    kiln_txn_abort(txn);
+    records_close(db);
+}
+
+TEST_MAIN("record_columns", TEST(the_format_shows_whether_all_containers_have_lists),
+          TEST(a_writer_before_the_task_keeps_the_order),
           TEST(records_bring_their_columns_for_good), TEST(an_abort_takes_its_columns_back),
           TEST(a_new_type_concerns_one_container), TEST(a_conversion_is_exact_or_has_no_effect),
           TEST(the_keys_of_a_map_leave_room_for_columns), TEST(a_failed_call_changes_no_column),
