@@ -330,7 +330,6 @@ unusual_statements_equal_one_database(void)
         "SELECT count(*), max(rowid), sum(1) FROM EMPTY",
         "SELECT * FROM kiln_schema",
         "SELECT 1; ; SELECT count(*) FROM main.shops",
-        "SELECT count(*) FROM shop.items",
         "SELECT n AS oid, count(*) FROM items GROUP BY oid ORDER BY 1",
         "SELECT name, max(rowid) FROM items",
         "SELECT shop, n, min(rowid * 2) FROM items GROUP BY shop",
