@@ -311,6 +311,14 @@ host_pause(void *context, void *socket, bool paused)
     (void)paused;
 }
 
+static void
+host_info(void *context, const char *section, struct ftk_buffer *text)
+{
+    (void)context;
+    (void)section;
+    (void)text;
+}
+
 static ftk_status
 host_database(void *context, uint32_t id, kiln_db **db_out)
 {
@@ -327,6 +335,7 @@ sim_server_open(struct sim_host *host)
                                               .queued = host_queued,
                                               .pause = host_pause,
                                               .close = host_close,
+                                              .info = host_info,
                                               .database = host_database,
                                               .submit = host_submit,
                                               .databases = host->databases},
