@@ -105,7 +105,7 @@ ftk_status arrow_types_write(const struct ArrowSchema *schema, char (*names)[KIL
  * of a failure is in kiln_error_last. */
 /* clang-format off */
 #define ARROW_OUT_FUNCTIONS(X) \
-    X(new) X(release) X(columns) X(remember) X(recall) X(rows) X(container) X(json) \
+    X(new) X(release) X(columns) X(remember) X(recall) X(rows) X(json) \
     X(finish) X(stream)
 #define ARROW_OUT_MEMBER(name) __typeof__(arrow_out_##name) *name;
 struct arrow_out_calls {
