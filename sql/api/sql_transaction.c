@@ -276,6 +276,7 @@ sql_before_write(kiln_sql *sql)
 
     if (!sql->writes && !sql->external)
         return sql_fail(sql, KILN_STATE, "the transaction has already ended");
+    SQL_REQUIRE(sql, sql->owns_sqlite); /* invariant 15 */
     sql->has_changed = true;
     /* The failure of a nested or guarded statement is undone with the row or statement around
      * it. */

@@ -517,6 +517,8 @@ parts_compile(const struct source *source, sqlite3_str *text)
     struct sql_token at = tail_find(source->head.rest);
     kiln_status rc;
 
+    if (!write->sql->owns_sqlite) /* a direct write would not pass xBegin */
+        return sql_fail(write->sql, KILN_READONLY, SQL_ONLY_READS);
     SQL_TRY(sql_rules_load(write->table));
     write->given = sql_alloc(write->table->column_count * sizeof(bool));
     if (write->given == NULL)

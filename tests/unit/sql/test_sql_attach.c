@@ -22,7 +22,7 @@ enum { QUICK_ROUNDS = 24, LONG_ROUNDS = 1000, ROUND_STATEMENTS = 400, ROWS = 24 
 
 static struct ftk_random generator;
 static kiln_db *db;
-static kiln_sql *session;
+static kiln_sql *session, *reader; /* the second is that of `attached` */
 static sqlite3 *attached, *native;
 static sqlite3_str *text;
 static bool has_far_instants;
@@ -59,7 +59,7 @@ start(const char *schema)
     REQUIRE_OK(kiln_sql_open(db, NULL, &session));
     store(sqlite3_mprintf("%s", schema));
     REQUIRE_EQ(sqlite3_open(":memory:", &attached), SQLITE_OK);
-    REQUIRE_OK(kiln_sql_attach(attached, db, NULL, NULL));
+    REQUIRE_OK(kiln_sql_attach(attached, db, NULL, &reader));
 }
 
 static void
@@ -600,6 +600,45 @@ every_write_is_refused_with_the_alternative(void)
 }
 
 static void
+the_calls_of_the_session_do_not_write_either(void)
+{
+    static const char *const writes[] = {"INSERT INTO t VALUES (2, 2)",
+                                         "UPDATE t SET a = 2 WHERE k = 1",
+                                         "DELETE FROM t WHERE k = 1",
+                                         "DELETE FROM t",
+                                         "DROP TABLE t",
+
+                                         "PRAGMA user_version = 1"};
+    kiln_txn *txn;
+
+    start("CREATE TABLE t(k INTEGER PRIMARY KEY, a INT); INSERT INTO t VALUES (1, 1)");
+    for (size_t i = 0; i < COUNT(writes); i++)
+        CHECK_MSG(strstr(ask(reader, writes[i]), "only read") != NULL, "%s", writes[i]);
+    REQUIRE_OK(kiln_txn_begin(db, KILN_WRITE, &txn));
+    REQUIRE_OK(kiln_sql_use(reader, txn));
+    CHECK_STR(read_back("SELECT a FROM t; DELETE FROM kiln_schema WHERE 0"), "1");
+    for (size_t i = 0; i < COUNT(writes); i++)
+        CHECK_MSG(strstr(ask(reader, writes[i]), "only read") != NULL, "%s", writes[i]);
+    CHECK_OK(kiln_sql_use(reader, NULL));
+    CHECK_OK(kiln_txn_commit(txn));
+    CHECK_STR(ask(session, "SELECT * FROM t"), "1|1");
+    finish();
+}
+
+static void
+the_pragmas_that_describe_tables_work(void)
+{
+    start("CREATE TABLE p(k INTEGER PRIMARY KEY);"
+          "CREATE TABLE c(k REFERENCES p, n DEFAULT (1 + 1) CHECK (n > 0), j AS (json_array(n)));"
+          "CREATE TRIGGER g AFTER INSERT ON c BEGIN SELECT RAISE(FAIL, 'no') WHERE NEW.n = 9; END;"
+          "INSERT INTO c(k) VALUES (7)");
+    CHECK_STR(read_back("SELECT parent FROM pragma_foreign_key_check('c');"
+                        "SELECT name FROM pragma_table_info('c'); SELECT j FROM c"),
+              "p;k;n;[2]");
+    finish();
+}
+
+static void
 a_stored_view_keeps_its_meaning(void)
 {
     start("CREATE TABLE t(at INSTANT, keep BOOLEAN, tags TEXT ARRAY);"
@@ -699,6 +738,8 @@ an_index_serves_the_usual_conditions(void)
 }
 
 TEST_MAIN("sql_attach", TEST(generated_statements_give_the_rows_of_native_copies),
-          TEST(every_write_is_refused_with_the_alternative), TEST(a_stored_view_keeps_its_meaning),
+          TEST(every_write_is_refused_with_the_alternative),
+          TEST(the_calls_of_the_session_do_not_write_either),
+          TEST(the_pragmas_that_describe_tables_work), TEST(a_stored_view_keeps_its_meaning),
           TEST(an_index_gives_the_order_of_instants_until_one_is_far),
           TEST(nocase_ends_at_a_nul_with_an_index_too), TEST(an_index_serves_the_usual_conditions))
