@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* batch/batch_operations.c -- a batch's operations on records. */
+#include <errno.h>
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
@@ -794,6 +796,23 @@ runner_of(enum batch_operation_id id)
     return runner;
 }
 
+/* A program may have stored an id that exceeds a RESP integer.  The kiln command must reach it. */
+static ftk_status
+id_take(struct batch_step *step)
+{
+    const struct ftk_span word = step->arguments[1];
+    const ftk_status rc = batch__number(word, "an id", INT64_MAX, &step->id);
+    char text[24] = "", *end;
+
+    if (rc == FTK_OK || step->batch == NULL || step->batch->session == NULL)
+        return rc;
+    if (word.size > 0 && word.size < sizeof(text) && word.bytes[0] != '-')
+        memcpy(text, word.bytes, word.size);
+    errno = 0;
+    step->id = strtoull(text, &end, 10);
+    return errno == 0 && *end == 0 && step->id != 0 ? FTK_OK : rc;
+}
+
 ftk_status
 batch_operation_run(const struct batch_operation *operation, struct batch_step *step)
 {
@@ -807,7 +826,7 @@ batch_operation_run(const struct batch_operation *operation, struct batch_step *
         FTK_TRY(kiln_container_find(step->txn, name, &step->container));
     }
     if (operation->flags & BATCH_ID)
-        FTK_TRY(batch__number(step->arguments[1], "an id", INT64_MAX, &step->id));
+        FTK_TRY(id_take(step));
     if (step->rules.count > 0)
         FTK_TRY(batch__rules_check(operation, step));
     if (changes_record || operation->id == BATCH_OP_ADD || operation->id == BATCH_OP_LOAD)

@@ -2,9 +2,29 @@
 /* client/client_command.c -- see client_command.h. */
 #include "client/client_command.h"
 
+#include "client/client_channel.h"
 #include "client/client_internal.h"
 #include "client/sql/client_sql_internal.h"
 #include "ftk/mem.h"
+
+/* The members are asked in turn. */
+bool
+client_is_encrypted(kiln_client *client)
+{
+    enum { ASK_MS = 2000 };
+    struct client_channel channel = {
+        .client = client, .wait_ms = ASK_MS, .deadline_ms = client__now_ms() + ASK_MS};
+    struct client_tour tour = {.channel = &channel};
+    bool is_known = false, is_encrypted = true;
+
+    while (!is_known && client_tour_next(&tour))
+        is_known = client_node_ask(&channel, tour.address, CLIENT_WORDS("KILN.NODE"),
+                                   KILN_REPLY_BYTES) == FTK_OK;
+    if (is_known)
+        is_encrypted = strstr(channel.reply->data, "\nencrypted:1") != NULL;
+    client_channel_close(&channel);
+    return is_encrypted;
+}
 
 ftk_status
 client_map_fetch(kiln_client *client, const kiln_client_call *options,

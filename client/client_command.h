@@ -22,6 +22,9 @@ ftk_status client_parts_send(kiln_client *client, const kiln_client_call *option
 ftk_status client_fields_fetch(kiln_client *client, const kiln_client_call *options,
                                const char *container, struct ftk_buffer *fields);
 
+/* True if the nodes encrypt their files, or if none answers the question. */
+bool client_is_encrypted(kiln_client *client);
+
 /* Add one operation, which may be an internal one.  An error is returned when the batch runs. */
 void client_batch_add(kiln_client_batch *batch, const struct ftk_span *words, size_t count);
 /*

@@ -21,8 +21,7 @@ load_run(const struct load_request *request, struct load_sink *sink, struct load
                           .fd = -1,
                           .meter.percent = -1};
     sink->is_unfinished = load_mark_is_open;
-    load->options.several =
-        !load->options.is_served && load_names_several(request->paths, request->path_count);
+    load->options.several = load_names_several(request->paths, request->path_count);
     load->options.batch = request->batch;
     load->options.progress = load__meter_show;
     load->options.context = load;

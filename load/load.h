@@ -22,7 +22,6 @@ struct load_request {
     bool forces_csv; /* whatever the names of the files say */
 
     uint64_t batch; /* 0: the loader chooses */
-    uint64_t skip;  /* records that an earlier attempt of a served load has committed */
     bool creates, replaces, renumbers, compresses, restarts, allows_changes, is_dry_run;
 
     FILE *messages; /* for the progress line and the notes; NULL: nothing is written */

@@ -208,10 +208,6 @@ records_store(struct load *load)
             load_gain_add(&load->gain, record);
         if (load->request.is_dry_run)
             continue;
-        if (load->done <= load->request.skip) {
-            load->committed = load->done;
-            continue;
-        }
         id = load->request.renumbers ? 0 : id;
         load->has_ids |= id != 0;
         if (wants_line(load->sink, id))

@@ -31,9 +31,9 @@ load__stamp_of(const struct stat *info)
 }
 
 static bool
-is_named(const struct load *load, const char *path)
+is_named(const char *path)
 {
-    return path != NULL && strcmp(path, "-") != 0 && !load->options.is_served;
+    return path != NULL && strcmp(path, "-") != 0;
 }
 
 /* /dev/stdin may be a regular file that has no name. */
@@ -52,7 +52,7 @@ is_lasting_file(const char *path)
 static ftk_status
 delta_check(struct load *load, const struct load_file *file)
 {
-    const size_t size = is_named(load, file->real) ? load_folder_size(file->real) : 0;
+    const size_t size = is_named(file->real) ? load_folder_size(file->real) : 0;
 
     if (size == 0 || (file > load->files && strncmp(file->real, file[-1].real, size) == 0) ||
         !load_is_in_delta_table(file->real))
@@ -83,8 +83,7 @@ file_add(void *context, const char *path)
     *load->file = (struct load_file){.path = path != NULL ? strdup(path) : NULL};
     if (path != NULL && load->file->path == NULL)
         return FTK_FAIL(FTK_NOMEM, "out of memory for the list of files");
-    if (path != NULL &&
-        (load->options.several || (is_named(load, path) && is_lasting_file(path)))) {
+    if (path != NULL && (load->options.several || (is_named(path) && is_lasting_file(path)))) {
         load->file->real = realpath(path, NULL);
         if (load->file->real == NULL || stat(path, &info) != 0)
             return FTK_FAIL(FTK_IO, "%s", strerror(errno));
@@ -159,7 +158,7 @@ load__files_list(struct load *load)
     load->resumable =
         !load->request.is_dry_run &&
         (load->options.several || ((request->batch != 0 || load->sink->stores_early) &&
-                                   is_named(load, path) && is_lasting_file(path)));
+                                   is_named(path) && is_lasting_file(path)));
     if (!load->options.several)
         return file_add(load, path);
     FTK_TRY(load_files_find(&finder, request->paths, request->path_count));
@@ -223,9 +222,9 @@ load__reader_open(struct load *load)
         else if (has_extension(path, ".csv") || has_extension(path, ".tsv"))
             options.csv |= options.member != NULL || options.orient != LOAD_INPUT_ORIENT_DETECT;
     }
-    load->fd = is_named(load, path) ? open(path, O_RDONLY | O_CLOEXEC) : load->request.input;
+    load->fd = is_named(path) ? open(path, O_RDONLY | O_CLOEXEC) : load->request.input;
     if (load->fd < 0 && !options.several) {
-        ftk_buffer_printf(&load->failure, "%s: %s", is_named(load, path) ? path : "standard input",
+        ftk_buffer_printf(&load->failure, "%s: %s", is_named(path) ? path : "standard input",
                           strerror(errno));
         return FTK_FAIL(FTK_IO, "the input cannot be opened");
     }
@@ -245,7 +244,7 @@ load__reader_close(struct load *load)
 {
     if (load->reader != NULL)
         load->source->close(load->reader);
-    if (load->fd >= 0 && is_named(load, load->file->path))
+    if (load->fd >= 0 && is_named(load->file->path))
         close(load->fd);
     load->reader = NULL;
     load->fd = -1;
@@ -310,7 +309,7 @@ file_survey(struct load *load, struct load_file *file)
     load->parts.selects |= load->source == &input_arrow_source;
     if (!load->options.several && !load->remembers && !load->parts.selects)
         goto out;
-    if (load->remembers && file->content.hash == 0 && is_named(load, file->real))
+    if (load->remembers && file->content.hash == 0 && is_named(file->real))
         file->content = input_content_read(file->real, 0); /* the plug-in has the other pass */
     ftk_buffer_add(&file->parts, load->parts.log.bytes, load->parts.log.size);
     FTK_TRY(ftk_buffer_status(&file->parts));
@@ -396,7 +395,7 @@ out:
 ftk_status
 load__survey(struct load *load)
 {
-    const bool named = is_named(load, load->files->path);
+    const bool named = is_named(load->files->path);
     const off_t start = named ? 0 : lseek(load->request.input, 0, SEEK_CUR);
     ftk_status rc;
 

@@ -125,7 +125,7 @@ $(BUILD)/internal/lib%.a: $(BUILD)/sources
 
 $(BUILD)/bin/kiln: $(UTILS_OBJ) $(LOAD) $(CLIENT) $(OFFLINE) $(INTERNAL)
 $(BUILD)/bin/gigatest: $(GIGA_OBJ) $(CLIENT) $(OFFLINE) $(INTERNAL)
-$(BUILD)/bin/kilnd: $(KILND_OBJ) $(BUILD)/internal/libutils.a $(LOAD) $(CLIENT) $(REPLICATION) $(INTERNAL)
+$(BUILD)/bin/kilnd: $(KILND_OBJ) $(CLIENT) $(REPLICATION) $(INTERNAL)
 $(BUILD)/bin/kiln $(BUILD)/bin/gigatest $(BUILD)/bin/kilnd:
 	@mkdir -p $(@D)
 	$(call say,LD,$@)

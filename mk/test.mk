@@ -54,7 +54,7 @@ PLANTED_WRAPS := kiln_get kiln_put kiln_sql_prepare kiln_txn_commit schema_chang
 build-tests tests/cluster/test_server_request_faults.sh.run tests/cluster/test_load_atomic.sh.run: \
     $(BUILD)/tests/cluster/planted_node
 $(BUILD)/tests/cluster/planted_node: $(BUILD)/obj/tests/cluster/planted_node.o $(KILND_OBJ) \
-    $(BUILD)/internal/libutils.a $(LOAD) $(CLIENT) $(REPLICATION) $(INTERNAL)
+    $(CLIENT) $(REPLICATION) $(INTERNAL)
 	@mkdir -p $(@D)
 	$(call say,LD,$@)
 	$(Q)$(CC) -o $@ $^ $(LDFLAGS_ALL) $(PLANTED_WRAPS:%=-Wl,--wrap=%) $(LIBS_PROGRAM) $(LIBS_AS_NEEDED)

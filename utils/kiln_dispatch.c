@@ -228,15 +228,15 @@ output_finish(const struct utils_call *call, int result)
                           errno != 0 ? strerror(errno) : "a write failed");
 }
 
-/* With an address in place of DIR, most commands run in kilnd. */
+/* With an address in place of DIR, most commands run through a link. */
 static int
 command_route(const struct utils_call *call)
 {
     const struct utils_command *command = call->command;
-    bool served = (command->flags & (UTILS_SERVED_READ | UTILS_SERVED_WRITE)) != 0;
+    bool has_link = (command->flags & (UTILS_LINK_READS | UTILS_LINK_WRITES)) != 0;
     bool takes_dir = utils_synopsis(command, true) != utils_synopsis(command, false);
     bool remote = call->shell != NULL
-                      ? call->shell->link != NULL && (takes_dir || served)
+                      ? call->shell->link != NULL && (takes_dir || has_link)
                       : takes_dir && call->argument_count > 0 && utils_is_url(call->arguments[0]);
 
     /* A program's target serves the command too, whose own transactions take the writer lock. */
@@ -283,7 +283,7 @@ command_route(const struct utils_call *call)
         return utils_remote_restore(call);
     if (!remote || (command->flags & UTILS_TAKES_ADDRESS) != 0)
         return utils_node_dir_run(call);
-    if (served)
+    if (has_link)
         return utils_link_run(call);
     utils_complain(call, "this command needs a directory, not an address");
     return UTILS_USAGE;
@@ -311,7 +311,7 @@ exports(const struct utils_call *call)
 static void
 rights_restrict(const struct utils_call *call)
 {
-    if (utils_is_served(call) || call->shell != NULL || utils_given(call, UTILS_HELP))
+    if (call->shell != NULL || utils_given(call, UTILS_HELP))
         return;
     if (exports(call))
         utils_output_restrict(call);
@@ -338,7 +338,7 @@ utils_call_run(const struct utils_call *call)
     }
     if (utils_given(call, UTILS_HELP))
         utils_help_write(stdout, call->command, call->shell != NULL);
-    else if (utils_is_columnar(call) && !utils_is_served(call))
+    else if (utils_is_columnar(call))
         result = utils_columnar_run(call, command_route);
     else
         result = command_route(call);

@@ -141,7 +141,7 @@ utils_import(const struct utils_call *call)
     struct utils_call own = *call;
 
     own.argument_count = 1;
-    if (utils_is_served(call) || call->mirror != NULL)
+    if (call->mirror != NULL)
         return utils_export_import(&own);
     if (path != NULL)
         own.values[UTILS_CREATE] = "";

@@ -24,7 +24,7 @@
 bool
 utils_shell_in_txn(const struct utils_shell *shell)
 {
-    return shell->link != NULL ? utils_link_txn(shell->link) != CLIENT_LINK_IDLE
+    return shell->link != NULL ? utils_link_txn(shell->link) != UTILS_LINK_IDLE
                                : shell->txn != NULL;
 }
 
@@ -143,6 +143,18 @@ is_of_a_database(const char *path)
     return is;
 }
 
+/* The command would run outside the transaction that the user believes to be open. */
+static bool
+needs_lost_txn(const struct utils_call *call)
+{
+    const struct utils_link *link = call->shell->link;
+
+    if (call->command->run == utils_shell_commit || call->command->run == utils_shell_abort)
+        return false;
+    return link != NULL && utils_link_txn(link) == UTILS_LINK_LOST &&
+           (call->command->flags & (UTILS_LINK_READS | UTILS_LINK_WRITES)) != 0;
+}
+
 /* Why the command cannot run now; NULL: it can. */
 static const char *
 obstacle(const struct utils_call *call, const struct utils_words *words)
@@ -157,6 +169,8 @@ obstacle(const struct utils_call *call, const struct utils_words *words)
         return "a transaction is open; commit or abort it first";
     if ((flags & UTILS_ONLY_IN_TXN) != 0 && !in_txn)
         return "no transaction is open; see begin";
+    if (needs_lost_txn(call))
+        return "the transaction is lost; abort it";
     if ((flags & UTILS_NAMES_INPUT) != 0 && call->argument_count > call->command->arguments_min) {
         file = call->arguments[call->argument_count - 1];
         flags &= ~(uint32_t)UTILS_READS_INPUT;
@@ -441,7 +455,7 @@ utils_shell(const struct utils_call *call)
     kiln_sql_close(shell.sql);
     utils_interrupt_forget();
     if ((shell.txn != NULL && shell.txn_writes) ||
-        (shell.link != NULL && utils_link_txn(shell.link) >= CLIENT_LINK_WRITING)) {
+        (shell.link != NULL && utils_link_txn(shell.link) >= UTILS_LINK_WRITING)) {
         utils_complain(call, "the transaction was not committed; its changes are discarded");
         result = result != UTILS_OK ? result : UTILS_FAILED;
     }

@@ -15,12 +15,10 @@
 #include <unistd.h>
 
 #include "batch/batch_sql.h"
-#include "batch/batch_sql_concurrent.h"
 #include "ftk/mem.h"
 #include "ftk/temp_file.h"
 #include "ftk/text_decode.h"
 #include "internal/kiln_sql_frontend.h"
-#include "sql/sql_base.h"
 #include "sql/sql_classify.h"
 #include "sql/sql_common.h"
 #include "sql/sql_words.h"
@@ -34,14 +32,9 @@ enum {
     FLUSH_BYTES = 64 << 10,
     HELD_BYTES_MAX = 16 << 20,   /* of output that waits for a commit */
     GROUP_BYTES_MAX = 256 << 10, /* of statements that travel together */
-    PRAGMA_VALUE_BYTES_MAX = 20,
     WINDOW_BYTES = 16 << 20,
-    SERVED_WINDOW_BYTES = 1 << 20,
-    ARGUMENT_BYTES_MAX = (2 << 20) - (16 << 10), /* a request has 2 MiB */
 };
-#define BLOCK "kiln_begin"   /* the savepoint that stands for BEGIN */
-#define REPEATED "/*shell*/" /* begins a statement that the user has not typed with this text */
-
+#define BLOCK "kiln_begin" /* the savepoint that stands for BEGIN */
 struct script {
     const struct utils_call *call;
     FILE *stream;       /* standard input, or its copy */
@@ -394,14 +387,13 @@ group_size(const struct script *script, size_t size)
 static ftk_status
 input_read(struct script *script)
 {
-    bool served = utils_is_served(script->call);
     size_t kept = strlen(script->text), size;
-    size_t wanted = kept + (served ? SERVED_WINDOW_BYTES : WINDOW_BYTES);
-    int limit = served ? KILN_SQL_UNTRUSTED_TEXT_MAX : KILN_SQL_TEXT_MAX;
+    size_t wanted = kept + WINDOW_BYTES;
     uint8_t *to;
 
-    if (kept > (size_t)limit)
-        return FTK_FAIL(FTK_TOOBIG, "the statement exceeds the limit of %d bytes", limit);
+    if (kept > KILN_SQL_TEXT_MAX)
+        return FTK_FAIL(FTK_TOOBIG, "the statement exceeds the limit of %d bytes",
+                        KILN_SQL_TEXT_MAX);
     if (kept > 0)
         memmove(script->input.bytes, script->text, kept);
     script->input.size = kept;
@@ -554,7 +546,7 @@ statements_run(struct script *script)
         kiln_sql_kind kind;
         ftk_status rc = statement_find(script, &kind, &used);
 
-        script->number += strncmp(script->text, REPEATED, strlen(REPEATED)) != 0;
+        script->number++;
         if (rc == FTK_OK) {
             used = group_size(script, used);
             rc = statement_run(script, kind, script->text, used);
@@ -583,7 +575,7 @@ static int
 session_run(struct script *script, const struct utils_session *session)
 {
     const struct utils_call *call = script->call;
-    bool kept = call->shell != NULL && call->shell->writable && !utils_is_served(call);
+    bool kept = call->shell != NULL && call->shell->writable;
     kiln_sql_options options = utils_sql_options();
     kiln_status status;
     int result;
@@ -591,8 +583,6 @@ session_run(struct script *script, const struct utils_session *session)
     script->txn = session->txn;
     script->sql = kept ? call->shell->sql : NULL;
     status = script->sql != NULL ? KILN_OK : kiln_sql_open(session->db, &options, &script->sql);
-    if (status == KILN_OK && utils_is_served(call))
-        sql_keys_watch(script->sql, batch_sql_key_choose, session->db);
     if (status == KILN_OK)
         status = kiln_sql_use(script->sql, session->txn);
     result = status == KILN_OK ? statements_run(script)
@@ -657,7 +647,7 @@ local_run(struct script *script, bool writes)
     result = utils_begin_database(call, writes ? KILN_WRITE : KILN_READ, &session);
     if (result != UTILS_OK)
         return result;
-    if (is_lone_vacuum(script) && !utils_is_served(script->call) && !utils_in_shell_txn(&session))
+    if (is_lone_vacuum(script) && !utils_in_shell_txn(&session))
         utils_txn_abort(&session);
     return utils_end(script->call, &session, session_run(script, &session));
 }
@@ -717,100 +707,6 @@ attempts_run(struct script *script, bool writes)
     return result;
 }
 
-/* ---- in a transaction of a shell that a node serves ---- */
-
-/* A node opens a session for each command, and the leader may change.  So the shell keeps the last
- * statement of a text that sets each of these pragmas. */
-static void
-pragmas_note(struct utils_shell *shell, const char *text)
-{
-    static const char *const names[] = {"foreign_keys", "recursive_triggers", "legacy_alter_table",
-                                        "flexible_types"};
-    static_assert(sizeof(names) / sizeof(*names) ==
-                      sizeof(shell->pragmas) / sizeof(*shell->pragmas),
-                  "one statement for each name");
-    char name[SQL_NAME_BYTES];
-
-    for (size_t used; kiln_sql_classify(text, &used) != KILN_SQL_EMPTY; text += used) {
-        struct sql_token first = sql_token_at(text), at = sql_token_after(first), value;
-
-        if (sql_token_is(sql_token_after(at), "."))
-            at = sql_token_after(sql_token_after(at));
-        if (!sql_token_is(first, "PRAGMA") || !sql_token_name(at, name))
-            continue;
-        at = sql_token_after(at);
-        value = sql_token_after(at);
-        if (!sql_token_is(at, "=") && !sql_token_is(at, "("))
-            continue;
-        if (sql_token_is(value, "+"))
-            value = sql_token_after(value);
-        if (value.kind == SQL_OTHER || value.size > PRAGMA_VALUE_BYTES_MAX)
-            value = sql_token_at("0"); /* as SQLite reads a negative number or an unknown word */
-        for (size_t i = 0; i < sizeof(names) / sizeof(*names); i++)
-            if (strcasecmp(name, names[i]) == 0)
-                snprintf(shell->pragmas[i], sizeof(shell->pragmas[i]), REPEATED "PRAGMA %s=%.*s;",
-                         names[i], (int)value.size, value.text);
-    }
-}
-
-/* The whole script becomes the command's input.  `start` has been read already. */
-static int
-script_spool(const struct utils_call *call, void *start, FILE *spool, bool encrypted)
-{
-    char piece[FLUSH_BYTES];
-    bool good = fputs(start, spool) >= 0;
-
-    (void)encrypted;
-    for (size_t size; good && (size = fread(piece, 1, sizeof(piece), stdin)) > 0;)
-        good = fwrite(piece, 1, size, spool) == size;
-    return ferror(stdin) ? utils_complain(call, "standard input: %s", strerror(errno)) : UTILS_OK;
-}
-
-static int
-served_run(const struct script *script, bool writes)
-{
-    struct utils_call call = *script->call;
-    struct utils_shell *shell = call.shell;
-    struct ftk_buffer text = {0}, arguments = {0};
-    int result;
-
-    for (size_t i = 0; shell != NULL && i < sizeof(shell->pragmas) / sizeof(*shell->pragmas); i++)
-        ftk_buffer_printf(&text, "%s", shell->pragmas[i]);
-    ftk_buffer_add(&text, script->text, strlen(script->text) + 1);
-    for (int i = 0; i < call.argument_count || i < 2; i++)
-        ftk_buffer_add(&arguments, i == 1 ? (void *)&text.bytes : (void *)&call.arguments[i],
-                       sizeof(char *));
-    if (!writes)
-        call.values[UTILS_READ_ONLY] = "";
-    if (text.failed || arguments.failed) {
-        result = utils_complain(&call, "out of memory for the SQL");
-    } else if (call.argument_count == 1 && text.size > ARGUMENT_BYTES_MAX) {
-        call.values[UTILS_FILE] = "-";
-        result = utils_link_run_with(&call, &(struct utils_link_input){script_spool, text.bytes});
-    } else {
-        call.arguments = (char **)(void *)arguments.bytes;
-        call.argument_count += call.argument_count == 1;
-        result = utils_link_run(&call);
-    }
-    ftk_buffer_release(&text);
-    ftk_buffer_release(&arguments);
-    return result;
-}
-
-static int
-remote_run(struct script *script, bool writes)
-{
-    struct utils_shell *shell = script->call->shell;
-    const char *text = script->continues ? "" : script->text;
-    const bool is_served = shell != NULL && utils_link_txn(shell->link) != CLIENT_LINK_IDLE &&
-                           !(is_single(script) && batch_sql_setting_of(text) != 0);
-    const int result = is_served ? served_run(script, writes) : attempts_run(script, writes);
-
-    if (result == UTILS_OK && shell != NULL)
-        pragmas_note(shell, text);
-    return result;
-}
-
 /* ---- the command ---- */
 
 static int
@@ -824,9 +720,7 @@ text_take(struct script *script)
     if (input_read(script) != FTK_OK)
         return utils_complain(call, "%s", ftk_error_last()->text);
     if (*script->text == 0 && call->shell != NULL)
-        return utils_usage_fault(call, utils_is_served(call)
-                                           ? "TEXT is missing"
-                                           : "specify TEXT, or redirect the input with < FILE");
+        return utils_usage_fault(call, "specify TEXT, or redirect the input with < FILE");
     return UTILS_OK;
 }
 
@@ -870,7 +764,7 @@ utils_sql(const struct utils_call *call)
         if (writes && read_only)
             result = utils_complain(call, "the SQL would write, but access is read-only");
         else
-            result = remote ? remote_run(&script, writes) : local_run(&script, writes);
+            result = remote ? attempts_run(&script, writes) : local_run(&script, writes);
     }
     if (result == UTILS_OK && script.result != NULL &&
         utils_columnar_print(script.result) != FTK_OK)

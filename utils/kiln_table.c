@@ -19,8 +19,8 @@
 #define FORM "[--fields LIST] [--limit N] [--json | --human | --csv ...]"
 #define RANGE "[--from KEY] [--to KEY] [--prefix KEY]"
 #define VALUES "[VALUE ...] [--from KEY] [--to KEY | --through KEY] [--prefix KEY]"
-#define READS UTILS_SERVED_READ
-#define WRITES UTILS_SERVED_WRITE
+#define READS UTILS_LINK_READS
+#define WRITES UTILS_LINK_WRITES
 
 const struct utils_command utils_commands[] = {
     {.name = "Inspection"},

@@ -558,7 +558,7 @@ arrow_close(void *context)
         (void)shutdown(reader->plugin.socket, SHUT_RDWR);
     if (reader->options.frame == NULL)
         kiln_arrow_close(reader->converter);
-    load_plugin_stop(&reader->plugin, is_idle && !reader->options.is_served);
+    load_plugin_stop(&reader->plugin, is_idle);
     ftk_buffer_release(&reader->chosen);
     parquet_message_release(reader->schema);
     ftk_free(reader->fillings);

@@ -78,7 +78,6 @@ struct load_input_options {
     uint64_t record_bytes_max; /* 0: the default */
     uint64_t batch;            /* if not 0, so many records of a pipe never wait for later ones */
     size_t threads;
-    bool is_served;     /* the process outlives the load, and has other threads that load */
     size_t chunk_bytes; /* 0: the default; tests use small chunks */
     /* Called between chunks.  bytes_total is 0 for a pipe.  An error ends the read. */
     ftk_status (*progress)(void *context, uint64_t bytes_done, uint64_t bytes_total);

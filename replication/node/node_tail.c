@@ -91,6 +91,14 @@ node_tail_lag(const struct node *node, uint32_t database, uint64_t *bytes_out)
     return worst;
 }
 
+bool
+node_tail_is_running(const struct node *node, const struct tail_report *report)
+{
+    enum { SILENCE_MS = 10000 }; /* a backup reports about once a second */
+
+    return node->now_ms < report->heard_ms + SILENCE_MS;
+}
+
 /* ---- what the log keeps ---- */
 
 uint64_t

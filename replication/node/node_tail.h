@@ -29,6 +29,7 @@ void node_tail_forget(struct node *node, uint32_t database); /* all its reports 
  * about the size of the committed entries that it lacks. */
 const struct tail_report *node_tail_lag(const struct node *node, uint32_t database,
                                         uint64_t *bytes_out);
+bool node_tail_is_running(const struct node *node, const struct tail_report *report);
 
 struct tail_entry {
     uint64_t term, time_ns;

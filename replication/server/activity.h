@@ -2,7 +2,7 @@
 /*
  * replication/server/activity.h -- the process's registry of its clients' open transactions.
  *
- * An *activity* is one client's work on one database: a SQL session, a shell or a batch.  It has a
+ * An *activity* is one client's work on one database: a SQL session or a batch.  It has a
  * transaction from activity_begin until an activity_finish that leaves none open.  The registry
  * also counts lock waits and the latency of sessions, and logs slow statements.
  *
@@ -30,7 +30,6 @@ struct activity; /* opaque: activity_open to activity_close */
 enum activity_kind {
     ACTIVITY_SQL,        /* a session that takes the writer lock for its writes */
     ACTIVITY_CONCURRENT, /* a session in a concurrent transaction */
-    ACTIVITY_SHELL,      /* a command of the kiln program */
     ACTIVITY_BATCH,      /* KILN.TXN or KILN.SQL */
 };
 

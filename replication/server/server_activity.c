@@ -82,7 +82,7 @@ static json_t *
 transaction_json(const struct server *server, struct activity *activity,
                  const struct activity_view *view, const struct ftk_buffer *holders)
 {
-    static const char *const kinds[] = {"sql", "concurrent", "shell", "batch"};
+    static const char *const kinds[] = {"sql", "concurrent", "batch"};
     const struct activity_view *holder = (const void *)holders->bytes;
     const char *state = view->lock == WRITER_WAITS ? "waiting" : view->runs ? "running" : "idle";
     uint64_t now_ns = ftk_clock_ns(), awaited = 0;

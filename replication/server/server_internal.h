@@ -116,7 +116,7 @@ struct progress {
     uint32_t routed; /* arguments whose keys are in `route` */
     struct route route;
     bool accepted;
-    bool confirmed; /* by the read barrier of KILN.SHELL READ */
+    bool confirmed; /* by the read barrier of KILN.SESSION */
     bool killed_itself;
     bool admitted;            /* its rights were checked, once for all its steps */
     bool slow_done, proposed; /* its slow job has ended; it has proposed a table of users */
@@ -523,8 +523,7 @@ uint64_t server__batches_start(struct server *server);
 /* The name of the database that the session's shell uses.  false: it was dropped. */
 bool server__shell_database(const struct session *session, char name_out[CATALOG_NAME_MAX + 1]);
 void server__shell_input(struct command *command);
-void server__shell_read(struct command *command);
-void server__shell_write(struct command *command);
+void server__shell_refuse(struct command *command); /* KILN.SHELL READ and WRITE */
 void server__shell_sql(struct command *command); /* KILN.SESSION */
 void server__shell_more(struct command *command);
 void server__shell_cancel(struct command *command);

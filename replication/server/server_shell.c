@@ -8,9 +8,8 @@
 #include "replication/server/server_shell.h"
 
 #include <stdio.h>
-#include <string.h>
 
-#include "replication/server/server_tail.h"
+#include "replication/server/server_partitions.h"
 
 enum { REPLY_MS = 1000 }; /* so that the client can distinguish a slow command from a dead node */
 
@@ -120,55 +119,6 @@ shell_prepare(struct command *command, size_t n, enum shell_kind kind, bool need
     return true;
 }
 
-/* Returns false after writing the error. */
-static bool
-request_build(struct command *command, struct shell_request *request)
-{
-    _Static_assert(sizeof(request->client) == REQUEST_CLIENT_MAX, "KILN.ONCE checks the size");
-
-    request->client_size = command->head.client.size;
-    request->sequence = command->head.sequence;
-    if (request->client_size > 0)
-        memcpy(request->client, command->head.client.bytes, request->client_size);
-    for (size_t n = 3; n < command->count; n++, request->count++) {
-        struct ftk_span word = command->arguments[n].bytes;
-
-        ftk_buffer_add(&request->bytes, word.bytes, word.size);
-        if (request->kind == SHELL_INPUT)
-            break;
-        if (word.size > 0 && memchr(word.bytes, 0, word.size) != NULL) {
-            resp_error(command->out, "INVALID a word must not contain a zero byte");
-            return false;
-        }
-        ftk_buffer_u8(&request->bytes, 0);
-    }
-    if (request->kind == SHELL_READ)
-        server__tail_lag_add(command->server, command->session->shell.group, &request->bytes);
-    if (request->bytes.failed)
-        resp_error(command->out, "NOMEM out of memory for the request");
-    return !request->bytes.failed;
-}
-
-static void
-request_run(struct command *command, enum shell_kind kind)
-{
-    struct session *session = command->session;
-    struct shell_request request = {.kind = kind};
-
-    if (!session->waiting) {
-        if (!shell_prepare(command, 2, kind, kind == SHELL_READ))
-            return;
-        if (!request_build(command, &request)) {
-            ftk_buffer_release(&request.bytes);
-            server__shell_close(session);
-            return;
-        }
-        session->shell.writes |= kind != SHELL_READ;
-        command->server->options.host.shells->submit(session->shell.host, request);
-    }
-    reply_await(command);
-}
-
 /* Rule 23: nothing else is to be sent or parsed before this command's reply. */
 static bool
 may_lend_socket(const struct command *command)
@@ -188,7 +138,7 @@ sql_submit(struct command *command)
 {
     struct session *session = command->session;
     struct ftk_span words[BATCH_SQL_REQUEST_WORDS];
-    struct shell_request request = {.is_sql = true};
+    struct shell_request request = {0};
     struct batch_sql_request *sql = &request.sql;
     size_t size;
 
@@ -230,19 +180,30 @@ server__shell_sql(struct command *command)
 void
 server__shell_input(struct command *command)
 {
-    request_run(command, SHELL_INPUT);
+    struct session *session = command->session;
+    struct shell_request request = {.kind = SHELL_INPUT};
+    const struct ftk_span piece = command->arguments[3].bytes;
+
+    if (!session->waiting) {
+        if (!shell_prepare(command, 2, SHELL_INPUT, false))
+            return;
+        ftk_buffer_add(&request.bytes, piece.bytes, piece.size);
+        if (request.bytes.failed) {
+            resp_error(command->out, "NOMEM out of memory for the request");
+            ftk_buffer_release(&request.bytes);
+            server__shell_close(session);
+            return;
+        }
+        session->shell.writes = true;
+        command->server->options.host.shells->submit(session->shell.host, request);
+    }
+    reply_await(command);
 }
 
 void
-server__shell_read(struct command *command)
+server__shell_refuse(struct command *command)
 {
-    request_run(command, SHELL_READ);
-}
-
-void
-server__shell_write(struct command *command)
-{
-    request_run(command, SHELL_WRITE);
+    resp_error(command->out, "ERR this node runs no command lines; " SHELL_UPGRADE_ADVICE);
 }
 
 bool

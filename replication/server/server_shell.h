@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * replication/server/server_shell.h -- what the host provides for KILN.SHELL and KILN.SESSION.
+ * replication/server/server_shell.h -- what the host provides for KILN.SESSION and KILN.SHELL.
  *
- * A *shell* is a thread of the host that works for one session on one database.  It runs commands
- * of the kiln program, or the statements of a SQL session.  It takes one request at a time.  The
- * loop makes all calls, and none of them waits.
+ * A *shell* is a thread of the host that works for one session on one database.  It runs the
+ * statements and batches of a SQL session, one request at a time.  The loop makes all calls, and
+ * none of them waits.
  */
 #ifndef REPLICATION_SERVER_SHELL_H
 #define REPLICATION_SERVER_SHELL_H
@@ -15,16 +15,13 @@
 
 struct server_shell; /* the host's */
 
+#define SHELL_UPGRADE_ADVICE "upgrade the kiln program and its bindings to the release of the nodes"
+
 enum shell_kind { SHELL_INPUT, SHELL_READ, SHELL_WRITE };
 
 struct shell_request {
     enum shell_kind kind;
-    struct ftk_buffer bytes; /* the input, or else words that each end with a zero byte */
-    size_t count;            /* of the words; one more may follow, with the lag of a backup */
-    uint8_t client[64];      /* with `sequence`, the request id */
-    size_t client_size;      /* 0: there is none */
-    uint64_t sequence;
-    bool is_sql;                  /* it is KILN.SESSION, and has no words */
+    struct ftk_buffer bytes;      /* with SHELL_INPUT, a piece of the next request's values */
     struct batch_sql_request sql; /* its spans point into `bytes` */
     /* If it is not NULL, the shell may borrow the session's socket.  It then sends the reply
      * itself, and serves the transaction's further requests of the same kind (rule 23). */
@@ -47,7 +44,7 @@ struct server_shell_ops {
     /* Write the reply if the request has finished, much output waits, or the reply is `due`.
      * Nothing is written if the shell has sent it.  Any state but SHELL_SILENT ends a loan. */
     enum shell_state (*reply)(struct server_shell *shell, bool due, struct resp_out out);
-    void (*cancel)(struct server_shell *shell); /* interrupts the command */
+    void (*cancel)(struct server_shell *shell); /* interrupts the request */
     void (*close)(struct server_shell *shell);  /* at any time; it aborts the transaction */
     void (*hear)(struct server_shell *shell);   /* its client has sent some bytes */
 };

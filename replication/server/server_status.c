@@ -118,6 +118,7 @@ backup_add(const struct survey *survey, uint32_t id, json_t **json)
     lag_ns = survey->wall_ns > report->stored_ns ? survey->wall_ns - report->stored_ns : 0;
     ftk_json_set(json, "backup_lag_ms", number_if(report->stored_ns != 0, lag_ns / 1000000));
     ftk_json_set(json, "backup_lag_bytes", number_if(report->index != 0, bytes));
+    ftk_json_set(json, "backup_running", json_boolean(node_tail_is_running(survey->node, report)));
     ftk_json_set(json, "backup_failing", json_boolean(report->problem[0] != 0));
     ftk_json_set(json, "backup_error", ftk_json_text(report->problem));
 }

@@ -15,8 +15,6 @@
 #define CHECK_SEQUENCE UINT64_C(0x7fffff0000000000) /* that the next piece must have */
 enum { CHECK_SEQUENCE_SHIFT = 40 };
 
-enum { SILENCE_MS = 10000 }; /* after which a backup no longer counts as running */
-
 /* The id of the database that argument 2 names as a whole; 0: the error is written. */
 static uint32_t
 database_take(struct command *command, uint8_t identity_out[SECTION_IDENTITY_BYTES])
@@ -229,32 +227,4 @@ server__backup_report(struct command *command)
         resp_status(command->out, "OK");
     else
         resp_error(command->out, "NOMEM out of memory for the report");
-}
-
-void
-server__tail_lag_add(const struct server *server, uint32_t group, struct ftk_buffer *text)
-{
-    const struct server_host *host = &server->options.host;
-    const struct node *node = server->options.node;
-    const struct layout_database *partitioned = layout_find_group(node_layout(node), group);
-    uint64_t bytes, now_ns, lag_ms;
-    const struct tail_report *report =
-        node_tail_lag(node, partitioned != NULL ? partitioned->id : group, &bytes);
-
-    if (report == NULL)
-        return;
-    now_ns = host->wall_us(host->context) * 1000;
-    lag_ms = report->stored_ns != 0 && now_ns > report->stored_ns
-                 ? (now_ns - report->stored_ns) / 1000000
-                 : 0;
-    ftk_buffer_printf(text,
-                      "{\"running\":%d,\"lag_seconds\":%" PRIu64 ".%03" PRIu64
-                      ",\"lag_bytes\":%" PRIu64 ",\"error\":\"",
-                      server->now_ms < report->heard_ms + SILENCE_MS, lag_ms / 1000, lag_ms % 1000,
-                      bytes);
-    if (report->stored_ns == 0)
-        ftk_buffer_printf(text, "no base is known to be stored%s", report->problem[0] ? ": " : "");
-    for (const char *at = report->problem; *at != 0; at++)
-        ftk_buffer_printf(text, "%s%c", *at == '"' || *at == '\\' ? "\\" : "", *at);
-    ftk_buffer_add(text, "\"}", 3);
 }

@@ -32,8 +32,6 @@ void server__tail_reply(struct command *command, const struct tail_read *read);
 void server__tail_release(struct tail_read *read);
 
 void server__backup_report(struct command *command);
-/* If the group's database has a backup, append its lag for kiln stat: JSON, and a zero byte. */
-void server__tail_lag_add(const struct server *server, uint32_t group, struct ftk_buffer *text);
 
 /* ---- server_backup.c ---- */
 

@@ -19,14 +19,21 @@ nodes=kiln://$(address 1),$(address 2),$(address 0)
 printf 'name;age;born\nAda;36;1815-12-10\n"Bo;b";41;1900-01-02\n' >people.csv
 seq 30000 | sed 's/.*/key&\tvalue &/' >pairs.txt
 seq 400000 >large.txt
+printf 'few\t1\n' >few.txt
 cat >script.txt <<'END'
 begin
 put c in-txn 1
 savepoint
 put c undone 1
 rollback
-record put p '{"name":"Ada"}'
 record put p '{"name":"Eve"}'
+record put p '{"name":"Ada"}'
+container define inside
+record put inside '{"name":"Gus"}'
+INSERT INTO inside(name) VALUES ('Hal');
+load c < few.txt
+record dump inside
+SELECT count(*) FROM inside;
 get c in-txn
 index wait
 commit
@@ -114,8 +121,67 @@ commands() {
     k record put DB p '{"name":"Ada"}'
 }
 
-db=dir-db && commands | sed "s|$db|DB|g" >dir.txt
-db=$nodes/shop && commands | sed "s|$db|DB|g" >address.txt
+# What partitions refuse: defaults, renames, any index, values beyond a request, and statistics.
+# shellcheck disable=SC2016
+beyond_partitions() {
+    k put DB3 big huge --file - --create < <(seq 2600000)
+    k put DB3 big a 1
+    k put DB3 big z 2
+    k put DB3 big huge 1 --insert
+    k get DB3 big huge --raw | cksum
+    k scan DB3 big --reverse | cksum
+    k stat DB3 big --json | grep 'keys\|value_bytes'
+    k stat DB3 absent
+    k container define DB3 a --defaults '{"colour":"red"}'
+    k container define DB3 a --defaults '{"colour":"red"}' --create --versions --compress
+    k record put DB3 a '{"n":1,"a,b":2}' --create
+    k record put DB3 b '{"n":1,"colour":"blue"}' --create
+    k record put DB3 b '{"$id":"18446744073709551614","n":2}'
+    k record put DB3 a '{"$id":9,"n":1}'
+    k record patch DB3 a 9 colour-
+    k record put DB3 a '{"$id":9,"$version":1}'
+    k record dump DB3 a
+    k record delete DB3 a 9
+    k record get DB3 b 18446744073709551614
+    k index define DB3 everywhere '' n colour:required:fold
+    k index define DB3 odd a '"a,b"'
+    k index define DB3 twice '' n --unique
+    k index search DB3 everywhere --keys
+    k index search DB3 everywhere --limit 1 --json
+    k index define DB3 late '' n --unique --background
+    k index wait DB3 late
+    k index status DB3 late
+    k index rename DB3 late failed
+    k index drop DB3 failed
+    k container rename DB3 b c
+    k field define DB3 at:datetime gone:text --container c
+    k field drop DB3 gone --container c
+    k field drop DB3 n
+    k index define DB3 by_time c at
+    k expire DB3 c at --after 1d
+    k expire DB3
+    k feed DB3 c old
+    k compress DB3 packed --create
+    k sql DB3 'CREATE TABLE t(id INTEGER PRIMARY KEY, x NUMERIC, y TEXT); CREATE INDEX low ON t(lower(y));
+        CREATE INDEX by_x ON t(x); INSERT INTO t VALUES (5, 7, 12), (-1, 1.5, NULL)'
+    k record get DB3 t 5
+    k record put DB3 t '{"x":1}'
+    k record dump DB3 t
+    printf '{"long":"%010000000d"}\n{"long":"short"}\n' 0 | k record load DB3 large --create
+    k record patch DB3 large 1 colour=green
+    k record dump DB3 large | cksum
+    k index search DB3 by_x 007
+    k index wait DB3
+    k list DB3
+    k export DB3 | cksum
+    k expire DB3 --off --all
+    k expire DB3
+    k delete DB3 big huge
+}
+
+run() { { commands && beyond_partitions; } | sed "s|$db|DB|g; s/: commit: /: DB: /"; }
+db=dir-db && run >dir.txt
+db=$nodes/shop && run >address.txt
 diff dir.txt address.txt || fail "an address and a directory differ"
 grep -q '"name":"Fay"' address.txt || fail "the commands did not run"
 
@@ -139,37 +205,36 @@ leader() { # [DATABASE] -- prints the node that leads it, or else shop
     done
     return 1
 }
-served() { ask "$(leader)" kiln.shell write shop "$db" -1 0 "$@"; }
 
-# The server opens no file that a client names.
-served put c file --file "$PWD/pairs.txt" >/dev/null
-[ -z "$("$kiln" get "$db" c file)" ] || fail "the server has read a client's file"
-[[ $(served backup "$PWD/stolen") = *'needs a directory'* && ! -e stolen ]] || fail "backup"
-[[ $(ask "$(leader)" kiln.shell read shop "$db" -1 0 put c a b) = *read-only* ]] || fail "READ writes"
-
-# The terminal is the client's, not the server's.
-on_terminal() { ask "$(leader)" kiln.shell read shop "$db" -1 2 "$@" | head -c 2000 | tr -d '\0'; }
-[[ $(on_terminal export) = *'an export is binary'* ]] || fail "export writes to a terminal"
-[[ $(on_terminal list) = *"$("$kiln" list "$db" --human | head -n 1)"* ]] || fail "list on a terminal"
+# The kiln program of 0.4.0 sends its command line, and is told to upgrade.
+for mode in read write; do
+    [[ $(ask 0 kiln.shell $mode shop "$db" -1 0 get c key) = *'upgrade the kiln program'* ]] ||
+        fail "a command line is not refused"
+done
+[[ $(ask "$(leader)" kiln.txn shop dictionary all) = *'only in the transaction of a session'* ]] ||
+    fail "an operation of sessions runs outside one"
+[[ $("$kiln" list "$db" --human) =~ [0-9]\ [KM]iB\ +many ]] || fail "list shows no size"
+"$kiln" stat "$db" --json | grep -q '"page_bytes": [1-9]' || fail "stat"
 
 # Request ids are out of a command's reach, and an import leaves out those of another database.
 says 'is reserved' collection drop "$db" kiln.requests
 says 'is reserved' collection rename "$db" c kiln.requests
 "$kiln" backup "kiln://$(address "$(leader shop2)")/shop2" - 2>backup.log |
     "$kiln" restore restored - >restore.log || fail "restore"
-"$kiln" export restored | "$kiln" import "${db}3" --create >import.log 2>&1 || fail "import"
-[ "$("$kiln" list "${db}3")" = "$("$kiln" list "${db}2")" ] || fail "the import differs"
+"$kiln" export restored | "$kiln" import "${db}4" --create >import.log 2>&1 || fail "import"
+[ "$("$kiln" list "${db}4")" = "$("$kiln" list "${db}2")" ] || fail "the import differs"
 
-# RESET ends a transaction.
-printf '%s\n' "kiln.shell write shop $db -1 0 "{begin,'put c reset 1'} reset \
-    "kiln.shell write shop $db -1 0 commit" | ask "$(leader)" >reset.log
-has_logged reset 'transaction is lost' || fail "a transaction survives RESET"
-
-# A repeated request prints the same, and changes nothing.
-once() { ask "$(leader)" kiln.once me 1 kiln.shell write shop "$db" -1 0 record put p '{}'; }
-count=$("$kiln" count "$db" p)
-[ "$(once)" = "$(once)" ] || fail "a repeated request differs"
-[ "$("$kiln" count "$db" p)" = $((count + 1)) ] || fail "a repeated request ran again"
+# A transaction that only reads has the snapshot of its begin.
+mkfifo reading
+"$kiln" shell "$db" <reading >reading.txt 2>&1 &
+exec 3>reading
+printf 'begin --read-only\nversion\n' >&3
+soon grep -q kiln reading.txt
+"$kiln" put "$db" c key newer || fail "put"
+printf 'get c key\nabort\nget c key\n' >&3
+exec 3>&-
+wait $!
+[ "$(tail -n 2 reading.txt | xargs)" = 'value newer' ] || fail "the snapshot: $(cat reading.txt)"
 
 # ---- failovers ----
 

@@ -84,7 +84,7 @@ expect NOPERM as reader 0 kiln.once client 1 del k
 expect EXECABORT as reader 0 <<<$'multi\nset k w\nexec'
 for command in flushall shutdown 'kiln.db drop shop' 'kiln.txn private count c' 'kiln.user list' \
     'kiln.user password root x' 'kiln.user grant writer @all admin' 'kiln.cluster remove 2' \
-    kiln.reload 'client kill user root' 'kiln.shell read private a 0 0 list'; do
+    kiln.reload 'client kill user root' 'kiln.session private read 0 0 0 BEGIN x'; do
     read -ra words <<<"$command"
     expect NOPERM as writer 0 "${words[@]}"
 done
@@ -95,12 +95,16 @@ expect 'needs the write right on shop' kiln_as reader put "$url" c k w
 kiln_as reader expire "$url" || fail "a reader cannot list the settings of expiry"
 expect 'needs the write right on shop' kiln_as reader expire "$url" --accept-clock
 expect NOPERM as reader 0 kiln.txn shop container c2
-# Any node may lead a database, and a follower runs KILN.SHELL READ only after READONLY.
-shell_read() { printf '%s\n' readonly "kiln.shell read $1 $url -1 0 $2"; } # DATABASE COMMAND
-is_refused() { shell_read shop "$1" | as reader 0 | grep -qa 'this shell is read-only'; }
-for command in 'put c k w' 'delete c k' 'collection drop c' 'container define c2' 'load c'; do
-    soon is_refused "$command"
+for command in 'put c k w' 'delete c k' 'collection drop c' 'container define c2' 'load c' begin; do
+    expect 'needs the write right on shop' kiln_as reader shell "$url" <<<"$command </dev/null"
 done
+# A transaction that only reads takes no operation that writes.  Any node may lead the database.
+is_refused() {
+    printf '%s\n' readonly 'kiln.session shop read 0 0 0 BEGIN ""' \
+        'kiln.session shop read 0 0 0 /*operations*/ "\x05\x0eDROPCOLLECTION\x05\x01c"' |
+        as reader 0 | grep -qa 'the session is read-only'
+}
+soon is_refused
 expect v kiln_as reader get "$url" c k
 
 # A large value crosses three TLS connections, and is not staged for a user who may not write it.
@@ -122,7 +126,8 @@ then_reader() { printf '%s\n' "$1" 'auth reader reader-secret' "$2" | as root 0 
 expect 'admin right on private' then_reader 'kiln.backup database private' 'kiln.backup next'
 expect 'admin right on @all' then_reader 'kiln.backup redis' 'kiln.backup next'
 expect 'admin right on new' then_reader 'kiln.restore begin new' 'kiln.restore data x'
-soon prints 'read right on private' then_reader "$(shell_read private 'get c secret')" 'kiln.shell more'
+large_read=$'readonly\nkiln.session private read 0 0 0 "SELECT zeroblob(3000000)" ""'
+soon prints 'read right on private' then_reader "$large_read" 'kiln.shell more'
 
 # Changes apply to open connections, and to a transaction that is already queued.
 coproc open { as writer 0; }

@@ -1,6 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
-# The kiln command on a partitioned database prints what it prints for a directory.
+# One script of kiln commands prints the same for a directory, replicas and partitions. The rest
+# tests what only partitions do or refuse.
 set -u
 # shellcheck source=/dev/null
 . "$(dirname "$(realpath "$0")")/support/nodes.sh"
@@ -143,7 +144,9 @@ searches() {
 
 run() { { keys && records && searches; } | sed "s|$db|DB|g"; }
 db=dir-db && run >dir.txt
+db=$nodes/replicas && run >replicas.txt
 db=$nodes/shop && run >address.txt
+diff dir.txt replicas.txt || fail "a replicated database and a directory differ"
 diff dir.txt address.txt || fail "a partitioned database and a directory differ"
 grep -q '"n":"local"' address.txt || fail "the commands did not run"
 
@@ -164,6 +167,7 @@ contents() { "$kiln" list "$1" && "$kiln" scan "$1" c && "$kiln" record dump "$1
 "$kiln" export dir-db >dir.export
 "$kiln" export "$db" >shop.export
 cmp dir.export shop.export || fail "the exports differ"
+"$kiln" export "$nodes/replicas" | cmp dir.export - || fail "the export of replicas differs"
 head -c -20 shop.export >cut.export
 says 'nothing was imported' import "$nodes/other" <cut.export
 prints '' list "$nodes/other"
@@ -237,7 +241,7 @@ prints 100 count "$db" part
 # ---- what is refused ----
 
 says 'both the schema and rows' sql "$db" 'DELETE FROM p; CREATE TABLE x(y)'
-says 'cannot keep a transaction open' shell "$db" <<<begin
+says 'takes only SQL' shell "$db" <<<$'begin\nput c key value'
 says 'delete them one by one' record delete "$db" p 1 2
 says 'cannot rename' field rename "$db" age years
 says 'has no defaults' container define "$db" p --defaults '{"age":1}'

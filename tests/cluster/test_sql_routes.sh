@@ -60,6 +60,25 @@ END
     is "{\"n\":1} $ok" sql 'DELETE FROM orders WHERE id = 20; SELECT changes() n'
 }
 
+transactions() {
+    is "{\"who\":50} {\"id\":50} $ok" shell <<'END'
+begin
+INSERT INTO users(id) VALUES (50);
+INSERT INTO orders VALUES (50, last_insert_rowid());
+savepoint
+DELETE FROM orders WHERE id = 50;
+rollback
+SELECT who FROM orders WHERE id = 50;
+commit
+BEGIN;
+INSERT INTO users(id) VALUES (51);
+ROLLBACK;
+DELETE FROM orders WHERE id = 50;
+SELECT id FROM users WHERE id IN (50, 51);
+DELETE FROM users WHERE id = 50;
+END
+}
+
 atomicity() {
     is '{"id":30} *statement 2: UNIQUE* 1' sql \
         'INSERT INTO users(id) VALUES (30) RETURNING id; INSERT OR FAIL INTO users(id) VALUES (31), (3)'
@@ -96,6 +115,7 @@ for kind in directory replicas partitions; do
         CREATE TABLE notes(id INTEGER PRIMARY KEY, who INTEGER REFERENCES users DEFERRABLE INITIALLY DEFERRED)'
     foreign_keys
     counters
+    transactions
     atomicity
     values
     sizes

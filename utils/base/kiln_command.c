@@ -15,7 +15,6 @@
 #include "ftk/cpus.h"
 #include "ftk/json.h"
 #include "ftk/url.h"
-#include "protocol/request_id.h"
 #include "utils/base/kiln_address.h"
 #include "utils/base/kiln_beside.h"
 #include "utils/base/kiln_secret.h"
@@ -80,7 +79,7 @@ utils_command_takes(const struct utils_command *command, int option, bool in_she
 static bool
 takes_address(const struct utils_command *command)
 {
-    return (command->flags & (UTILS_SERVED_READ | UTILS_SERVED_WRITE | UTILS_TAKES_ADDRESS |
+    return (command->flags & (UTILS_LINK_READS | UTILS_LINK_WRITES | UTILS_TAKES_ADDRESS |
                               UTILS_MAY_CONNECT)) != 0;
 }
 
@@ -196,19 +195,13 @@ utils_help_write(FILE *out, const struct utils_command *command, bool in_shell)
 
 /* ---- messages and answers ------------------------------------------------------------------- */
 
-static bool
-user_is_in_shell(const struct utils_call *call)
-{
-    return call->shell != NULL && !(utils_is_served(call) && call->shell->service->single);
-}
-
 static void
 complaint_begin(const struct utils_call *call)
 {
     const char *name = call->command != NULL ? call->command->name : NULL;
 
     fflush(stdout);
-    if (!user_is_in_shell(call))
+    if (call->shell == NULL)
         fputs(name != NULL ? "kiln " : "kiln: ", stderr);
     else if (call->shell->line > 0)
         fprintf(stderr, "kiln shell: line %" PRIu64 ": ", call->shell->line);
@@ -239,7 +232,7 @@ utils_usage_fault(const struct utils_call *call, const char *words)
 {
     complaint_begin(call);
     fprintf(stderr, "%s%susage: ", words != NULL ? words : "", words != NULL ? "; " : "");
-    utils_synopsis_write(stderr, call->command, user_is_in_shell(call));
+    utils_synopsis_write(stderr, call->command, call->shell != NULL);
     fputc('\n', stderr);
     return UTILS_USAGE;
 }
@@ -293,7 +286,7 @@ utils_fail(const struct utils_call *call, kiln_status status, const char *what)
         const bool named = begins_with_name(words, what);
 
         utils_complain(call, "%s%s%s%s (%s)", named ? "" : what, named ? "" : ": ", words,
-                       utils_secret_advice(call), kiln_status_name(status));
+                       utils_secret_advice(), kiln_status_name(status));
         return UTILS_BAD_SECRET;
     }
     if (status == KILN_INUSE && call->command != NULL &&
@@ -446,7 +439,7 @@ utils_call_parse(struct utils_call *call, int argc, char **argv)
     if (call->argument_count < command->arguments_min ||
         call->argument_count > command->arguments_max)
         return utils_usage_fault(call, NULL);
-    return utils_is_served(call) ? UTILS_OK : utils_logins_take(call);
+    return utils_logins_take(call);
 }
 
 /* ---- sessions ------------------------------------------------------------------------------- */
@@ -468,9 +461,6 @@ open_database(const struct utils_call *call, struct utils_session *session)
     kiln_status status;
 
     if (call->mirror != NULL) {
-        if (shell != NULL && session->kind == KILN_WRITE &&
-            utils_given(shell->call, UTILS_READ_ONLY))
-            return utils_complain(call, "this shell is read-only");
         session->mirror = call->mirror;
         session->db = call->mirror->db;
         session->db_lent = true;
@@ -480,14 +470,7 @@ open_database(const struct utils_call *call, struct utils_session *session)
         return utils_complain(call, "this shell is read-only");
     if (shell != NULL && session->kind == KILN_WRITE && shell->txn != NULL && !shell->txn_writes)
         return utils_complain(call, "this transaction is read-only");
-    if (utils_is_served(call) && session->kind == KILN_WRITE && shell->txn == NULL) {
-        if (!shell->service->may_write)
-            return utils_complain(call, "this shell is read-only");
-        if ((status = shell->service->begin(shell->service)) != KILN_OK)
-            return utils_fail(call, status, call->arguments[0]);
-    }
     if (shell != NULL && shell->db != NULL) {
-        session->served = utils_is_served(call) && shell->service->owns_txn ? shell : NULL;
         session->db = shell->db;
         session->db_lent = true;
         session->lent = shell->txn;
@@ -555,31 +538,6 @@ utils_txn_commit(struct utils_session *session)
     return status;
 }
 
-kiln_status
-utils_batch_commit(struct utils_session *session, uint64_t count)
-{
-    struct utils_shell *shell = session->served;
-    kiln_status status = utils_txn_commit(session);
-
-    if (status != KILN_OK || shell == NULL)
-        return status;
-    status = shell->service->commit(shell->service, count);
-    session->lent = shell->txn;
-    return status;
-}
-
-uint64_t
-utils_batch_resumed(const struct utils_session *session)
-{
-    return session->served != NULL ? session->served->service->resumed : 0;
-}
-
-bool
-utils_coll_is_reserved(const char *name)
-{
-    return utils_thread != NULL && request_id_is_collection(name);
-}
-
 /* Whether a key has one of the forms that loads write, in a directory or in a partition. */
 static bool
 is_load_key(kiln_slice key)
@@ -618,7 +576,7 @@ utils_coll_next(kiln_txn *txn, kiln_coll after, char *name, size_t name_size, ki
 {
     kiln_status status = kiln_coll_next(txn, after, name, name_size, coll_out);
 
-    while (status == KILN_OK && (utils_coll_is_reserved(name) || holds_loads(txn, *coll_out, name)))
+    while (status == KILN_OK && holds_loads(txn, *coll_out, name))
         status = kiln_coll_next(txn, *coll_out, name, name_size, coll_out);
     return status;
 }

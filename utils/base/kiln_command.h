@@ -57,10 +57,10 @@ enum { /* utils_command.flags */
        UTILS_READS_INPUT = 16,
        UTILS_OWNS_TERMINAL = 32, /* its output goes through no guard (kiln_terminal.h) */
        UTILS_NAMES_INPUT = 64,   /* its optional arguments are files to read instead */
-       UTILS_ONLY_READS = 128,   /* it stores no data; UTILS_SERVED_READ implies that */
+       UTILS_ONLY_READS = 128,   /* it stores no data; UTILS_LINK_READS implies that */
        /* With an address in place of DIR: */
-       UTILS_SERVED_READ = 1 << 16,   /* kilnd runs it; it must open no file (kiln_serve.h) */
-       UTILS_SERVED_WRITE = 1 << 17,  /* the same, on the leader and with a request id */
+       UTILS_LINK_READS = 1 << 16,  /* it reads through a link (utils/cluster/kiln_link.h) */
+       UTILS_LINK_WRITES = 1 << 17, /* the same, and it may write */
        UTILS_TAKES_ADDRESS = 1 << 18, /* it runs in this process, and handles the address */
        UTILS_MAY_CONNECT = 1 << 19,   /* another function runs it, or the address is its target */
 };
@@ -77,25 +77,12 @@ struct utils_command {
     uint32_t flags;
 };
 
-/* What kilnd adds to a shell while it runs a client's command (utils/kiln_serve.h). */
-struct utils_service {
-    bool single; /* the client was given it on the command line, not in a shell */
-    bool may_write;
-    bool owns_txn;    /* the shell's transaction is the server's, not the user's */
-    uint64_t resumed; /* items that earlier attempts of a load have committed */
-    /* For kiln stat, as JSON; NULL if the database has no continuous backup. */
-    const char *backup_lag;
-    /* Both leave a new write transaction in the shell.  `count` includes the resumed items. */
-    ftk_status (*begin)(struct utils_service *service);
-    ftk_status (*commit)(struct utils_service *service, uint64_t count);
-};
-
-/* The temporary database on which a command for a partitioned one runs (utils/mirror). */
+/* The temporary database on which a command for a cluster runs (utils/mirror). */
 struct utils_mirror {
     kiln_db *db;
     /* Send the changes of `txn`, which is about to commit. */
     ftk_status (*commit)(struct utils_mirror *mirror, kiln_txn *txn);
-    bool repeats; /* the commit has met a conflict; the command fails silently, and runs again */
+    bool repeats; /* after a conflict or a lost leader, the command fails silently and runs again */
     bool changed; /* an import or an addition has taken effect, at least partly */
 };
 
@@ -115,16 +102,14 @@ struct utils_shell {
     bool ended;
     bool continues;                /* a SQL statement awaits its next line */
     struct kiln_sql *sql;          /* kept between commands, if it `owns` */
-    char pragmas[4][64];           /* with a link: the SQL settings, which each command repeats */
     struct utils_link *link;       /* to the database, if DIR is an address */
-    struct utils_service *service; /* in kilnd */
 };
 
 /* A command line, understood. */
 struct utils_call {
     const struct utils_command *command;
     struct utils_shell *shell;              /* NULL: it is in none; else DIR is the shell's */
-    struct utils_mirror *mirror;            /* NULL unless DIR is a partitioned database */
+    struct utils_mirror *mirror;            /* NULL unless DIR is an address */
     const char *values[UTILS_OPTION_COUNT]; /* NULL: not given; "": one that takes no value */
     uint64_t batch;                         /* default 10000 */
     uint64_t cache_bytes;
@@ -139,12 +124,6 @@ static inline bool
 utils_given(const struct utils_call *call, enum utils_option option)
 {
     return call->values[option] != NULL;
-}
-
-static inline bool
-utils_is_served(const struct utils_call *call)
-{
-    return call->shell != NULL && call->shell->service != NULL;
 }
 
 /* The value of an option as a number; *number_inout stays when the option is not given.  false:
@@ -180,7 +159,7 @@ int utils_fail(const struct utils_call *call, kiln_status status, const char *wh
 static inline int
 utils_exit_of(const struct utils_call *call, kiln_status status)
 {
-    const uint32_t may_commit = UTILS_SERVED_WRITE | UTILS_ONLY_IN_TXN;
+    const uint32_t may_commit = UTILS_LINK_WRITES | UTILS_ONLY_IN_TXN;
     const bool writes = call->command != NULL && (call->command->flags & may_commit) != 0;
 
     if (status == KILN_IN_DOUBT || (status == KILN_FAILED && writes))
@@ -210,7 +189,6 @@ struct utils_session {
     uint32_t kind;
     bool db_lent;   /* by the shell */
     kiln_txn *lent; /* the shell's, or NULL; in it a savepoint stands for a write transaction */
-    struct utils_shell *served;  /* NULL unless `lent` is kilnd's own transaction */
     struct utils_mirror *mirror; /* the call's; with one, `txn` can always write */
 };
 
@@ -218,7 +196,7 @@ struct utils_session {
 static inline bool
 utils_in_shell_txn(const struct utils_session *session)
 {
-    return session->lent != NULL && session->served == NULL;
+    return session->lent != NULL;
 }
 
 /* kind: KILN_READ (as utils_open_reading opens it) or KILN_WRITE.  Reports errors. */
@@ -238,16 +216,10 @@ int utils_end_with(const struct utils_call *call, struct utils_session *session,
 kiln_status utils_txn_begin(struct utils_session *session);
 kiln_status utils_txn_commit(struct utils_session *session);
 void utils_txn_abort(struct utils_session *session);
-/* As utils_txn_commit, for a load that has now stored `count` items in all.  After a failover the
- * load runs again, and must skip as many items as utils_batch_resumed returns. */
-kiln_status utils_batch_commit(struct utils_session *session, uint64_t count);
-uint64_t utils_batch_resumed(const struct utils_session *session);
 
 #define UTILS_LOADS "kiln.loads" /* the collection with the progress of loads of records */
 
-/* In kilnd, the collection of request ids is reserved. */
-bool utils_coll_is_reserved(const char *name);
-/* As kiln_coll_next, but it skips a reserved collection and the progress of loads. */
+/* As kiln_coll_next, but it skips the progress of loads. */
 kiln_status utils_coll_next(kiln_txn *txn, kiln_coll after, char *name, size_t name_size,
                             kiln_coll *coll_out);
 

@@ -84,8 +84,7 @@ places_look(const struct utils_call *call, kiln_db *db, bool replaces, struct pl
     kiln_stat stat = {.size = sizeof(stat)};
     uint64_t used_bytes = 0;
 
-    if (utils_is_served(call) ||
-        (call->shell != NULL && utils_given(call->shell->call, UTILS_MEMORY)) ||
+    if ((call->shell != NULL && utils_given(call->shell->call, UTILS_MEMORY)) ||
         kiln_stat_get(db, &stat) != KILN_OK)
         return false;
     /* A shell may have dropped something in its transaction, whose pages are not counted yet. */

@@ -104,7 +104,6 @@ source_get(const struct utils_call *call, enum source source, bool is_new,
     void *memory = NULL;
     ftk_status rc = FTK_OK;
 
-    FTK_ASSERT(utils_thread == NULL);
     *secret_out = NULL;
     if (source == FROM_NOWHERE)
         return FTK_OK;
@@ -146,7 +145,7 @@ utils_dir_is_encrypted(const char *dir)
 static bool
 only_reads(const struct utils_call *call)
 {
-    return (call->command->flags & (UTILS_SERVED_READ | UTILS_ONLY_READS)) != 0 ||
+    return (call->command->flags & (UTILS_LINK_READS | UTILS_ONLY_READS)) != 0 ||
            utils_given(call, UTILS_READ_ONLY) || utils_given(call, UTILS_DRY_RUN) ||
            call->shell != NULL;
 }
@@ -325,9 +324,9 @@ utils_secret_variable(const kiln_secret *secret)
 }
 
 const char *
-utils_secret_advice(const struct utils_call *call)
+utils_secret_advice(void)
 {
-    return utils_is_served(call) ? "" : advice;
+    return advice;
 }
 
 void

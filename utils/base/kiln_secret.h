@@ -55,7 +55,7 @@ bool utils_secrets_equal(const kiln_secret *a, const kiln_secret *b); /* both fr
 const char *utils_secret_variable(const kiln_secret *secret);
 bool utils_dir_is_encrypted(const char *dir);
 /* What the user can do about the last FTK_BAD_SECRET: empty, or a text that begins with "; ". */
-const char *utils_secret_advice(const struct utils_call *call);
+const char *utils_secret_advice(void);
 
 void utils_secrets_forget(void);
 

@@ -125,7 +125,7 @@ utils_interrupt_catch(int number, bool once)
 bool
 utils_interrupted(void)
 {
-    return utils_thread != NULL ? *utils_thread->interrupted : interrupted;
+    return interrupted;
 }
 
 int

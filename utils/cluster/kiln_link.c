@@ -1,232 +1,119 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* utils/cluster/kiln_link.c -- see kiln_link.h.  docs/reference/commands.md describes
- * KILN.SHELL. */
+/* utils/cluster/kiln_link.c -- see kiln_link.h. */
 #include "utils/cluster/kiln_link.h"
 
 #include <errno.h>
-#include <fcntl.h>
-#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "client/client_command.h"
 #include "client/sql/client_sql_script.h"
-#include "ftk/buffer.h"
+#include "ftk/clock.h"
+#include "ftk/interrupt.h"
 #include "ftk/temp_file.h"
 #include "utils/base/kiln_diversion.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/cluster/kiln_remote.h"
 #include "utils/mirror/kiln_mirror.h"
 
+#define SAVEPOINT "kiln_shell"
+
+enum { REPLY_MS = 10000 }; /* of a node, to the first request */
+
 struct utils_link {
     struct utils_remote remote;
-    struct client_link to;
     kiln_client_session *session; /* NULL until its first use */
+    bool creates;                 /* the database, if it is missing */
+    bool is_partitioned;          /* and the address names no single partition */
+    enum utils_link_txn txn;      /* as the user has begun it; never UTILS_LINK_LOST */
+    bool could_write;             /* the session's setting before that transaction */
 };
 
-struct errand {
-    struct client_errand sent;
-    const struct utils_call *call;
-};
+/* ---- opening ---- */
 
-/* ---- input ---- */
-
-/* Copy a pipe to a temporary file, because another attempt must read it again. */
+/* The map also has the members, so a command survives the loss of the only node it was given. */
 static ftk_status
-input_spool(struct errand *errand, int from)
+map_learn(struct utils_link *link)
 {
-    const char *dir = ftk_temp_dir();
-    char piece[64 << 10];
-    ssize_t size;
+    struct client_channel *channel = &link->remote.channel;
+    const struct partition_name *name = &link->remote.name;
+    struct partition_map map = {0};
     ftk_status rc;
 
-    FTK_TRY(ftk_temp_stream_open(NULL, client_link_is_encrypted(errand->sent.link),
-                                 &errand->sent.input));
-    while ((size = read(from, piece, sizeof(piece))) > 0 &&
-           fwrite(piece, 1, (size_t)size, errand->sent.input) == (size_t)size)
-        continue;
-    if (size < 0)
-        rc = FTK_FAIL(FTK_IO, "%s", strerror(errno));
-    else if (size > 0 || fseek(errand->sent.input, 0, SEEK_SET) != 0)
-        rc = FTK_FAIL(FTK_IO, "cannot write a temporary file in %s: %s", dir, strerror(errno));
+    FTK_TRY(client_channel_call(channel, CLIENT_WORDS("KILN.DB", "MAP", name->database),
+                                KILN_REPLY_BYTES));
+    FTK_TRY(partition_map_decode(client_reply_span(channel->reply), &map));
+    link->is_partitioned = map.partitioned && name->partition == PARTITION_NONE;
+    for (uint32_t i = 0; i < map.node_count; i++)
+        (void)client_member_add(channel->client, map.nodes[i].address);
 out:
+    partition_map_release(&map);
     return rc;
+}
+
+static ftk_status
+database_find(void *context)
+{
+    struct utils_link *link = context;
+    struct client_channel *channel = &link->remote.channel;
+    char name[PARTITION_NAME_BYTES];
+    ftk_status rc = map_learn(link);
+
+    if (rc != FTK_NOTFOUND || !link->creates)
+        return rc;
+    partition_name_format(&link->remote.name, name);
+    rc = client_channel_call(channel, CLIENT_WORDS("KILN.DB", "CREATE", name), KILN_REPLY_NULL);
+    if (rc != FTK_OK && rc != FTK_EXISTS)
+        return rc;
+    channel->outcome = ROUTE_TRYAGAIN;
+    return FTK_FAIL(FTK_NOT_LEADER, "the new database has no leader yet");
+}
+
+static bool
+is_uninterrupted(void *context)
+{
+    (void)context;
+    return !utils_interrupted();
+}
+
+/* Unlike the client's calls, this gives up at once if no node can be reached. */
+static int
+database_reach(const struct utils_call *call, struct utils_link *link)
+{
+    const bool is_bounded = utils_given(call, UTILS_TIMEOUT);
+    const uint64_t patience_ms = is_bounded ? call->timeout_ms : UTILS_PATIENCE_MS;
+    struct client_channel *channel = &link->remote.channel;
+    const char *cause;
+    int result = UTILS_OK;
+
+    channel->continues = is_uninterrupted;
+    channel->context = link;
+    channel->deadline_ms = ftk_clock_ns() / 1000000 + patience_ms;
+    if (client_channel_run(channel, PARTITION_NONE, patience_ms, database_find) != FTK_OK) {
+        cause = ftk_error_last()->text;
+        if (channel->reply != NULL && channel->reply->type == KILN_REPLY_ERROR)
+            cause = utils_reply_message(channel->reply);
+        result = utils_complain(call, "%s: %s", call->arguments[0], cause);
+    }
+    client_channel_close(channel);
+    return result;
 }
 
 static bool
 names_input(const struct utils_call *call)
 {
     return (call->command->flags & UTILS_NAMES_INPUT) != 0 &&
-           (call->command->run == utils_record_load
-                ? call->argument_count > 2
-                : call->argument_count == call->command->arguments_max);
-}
-
-/* The file that the command reads, "-" for standard input, or NULL. */
-static const char *
-input_name(const struct utils_call *call)
-{
-    uint32_t flags = call->command->flags;
-
-    if (names_input(call))
-        return call->arguments[call->argument_count - 1];
-    if (call->command->run == utils_import && isatty(STDIN_FILENO))
-        return NULL; /* it refuses a terminal */
-    return (flags & UTILS_READS_INPUT) != 0 ? "-" : call->values[UTILS_FILE];
+           call->argument_count > call->command->arguments_min;
 }
 
 static int
-input_open(struct errand *errand)
-{
-    const char *name = input_name(errand->call);
-    bool named = name != NULL && strcmp(name, "-") != 0;
-    struct stat info;
-    ftk_status rc;
-    int fd;
-
-    if (name == NULL)
-        return UTILS_OK;
-    if (!named && fileno(stdin) < 0) { /* a temporary stream */
-        errand->sent.input = stdin;
-        return UTILS_OK;
-    }
-    fd = named ? open(name, O_RDONLY | O_CLOEXEC) : fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 3);
-    if (fd < 0)
-        return utils_complain(errand->call, "%s: %s", name, strerror(errno));
-    if (fstat(fd, &info) == 0 && S_ISREG(info.st_mode) && info.st_size > 0 &&
-        (errand->sent.input = fdopen(fd, "r")) != NULL) {
-        setvbuf(errand->sent.input, NULL, _IONBF, 0);
-        errand->sent.input_start = lseek(fd, 0, SEEK_CUR);
-        return UTILS_OK;
-    }
-    rc = input_spool(errand, fd);
-    close(fd);
-    return rc == FTK_OK ? UTILS_OK
-                        : utils_complain(errand->call, "%s: %s", named ? name : "standard input",
-                                         ftk_error_last()->text);
-}
-
-/* ---- commands ---- */
-
-static bool
-reply_print(bool is_output, struct ftk_span bytes)
-{
-    if (!is_output)
-        fflush(stdout);
-    fwrite(bytes.bytes, 1, bytes.size, is_output ? stdout : stderr);
-    return !ferror(stdout);
-}
-
-static uint64_t
-patience_of(const struct utils_call *call)
-{
-    return utils_given(call, UTILS_TIMEOUT) ? call->timeout_ms : CLIENT_LINK_RETRY_MS;
-}
-
-/* The node itself applies the --timeout of index wait. */
-static bool
-is_bounded(const struct utils_call *call)
-{
-    return utils_given(call, UTILS_TIMEOUT) && call->command->run != utils_index_wait;
-}
-
-static int64_t
-line_of(const struct utils_call *call)
-{
-    return call->shell != NULL ? (int64_t)call->shell->line : -1;
-}
-
-static struct errand
-errand_new(const struct utils_call *call, struct utils_link *link)
-{
-    return (struct errand){.call = call,
-                           .sent = {.link = &link->to,
-                                    .patience_ms = patience_of(call),
-                                    .is_bounded = is_bounded(call),
-                                    .commits = call->command->run == utils_shell_commit,
-                                    .interrupted = utils_interrupted,
-                                    .print = reply_print}};
-}
-
-static void
-head_add(struct errand *errand, const char *address)
-{
-    client_errand_begin(&errand->sent, address, line_of(errand->call),
-                        isatty(STDIN_FILENO) | isatty(STDOUT_FILENO) << 1 |
-                            isatty(STDERR_FILENO) << 2);
-}
-
-/* The command as a line of the shell, without the options that concern only this process.
- * A node runs it in one transaction, so it needs no --snapshot. */
-static void
-command_add(struct errand *errand)
-{
-    const struct utils_call *call = errand->call;
-    const char *name = call->command->name;
-    size_t first = strcspn(name, " ");
-
-    client_errand_add(&errand->sent, "%.*s", (int)first, name);
-    if (name[first] != 0)
-        client_errand_add(&errand->sent, "%s", name + first + 1);
-    for (int i = 0; i < UTILS_OPTION_COUNT; i++)
-        if (call->values[i] != NULL && i != UTILS_SNAPSHOT &&
-            utils_command_takes(call->command, i, true))
-            client_errand_add(&errand->sent, "--%s%s%s", utils_options[i].name,
-                              utils_options[i].argument != NULL ? "=" : "", call->values[i]);
-    client_errand_add(&errand->sent, "--");
-    for (int i = 1; i < call->argument_count; i++)
-        client_errand_add(&errand->sent, "%s", call->arguments[i]);
-}
-
-/* The errand has ended with the thread's last error. */
-static int
-errand_fail(const struct errand *errand, const char *address)
-{
-    const struct utils_call *call = errand->call;
-    const char *cause = ftk_error_last()->text;
-
-    if (errand->sent.link->txn == CLIENT_LINK_LOST)
-        return utils_complain(call, "%s: %s; the transaction is lost", address, cause);
-    if (errand->sent.in_doubt && call->command->run != utils_shell_begin) {
-        utils_complain(call, "%s: %s; the change may or may not have been made", address, cause);
-        return UTILS_IN_DOUBT;
-    }
-    return utils_complain(call, "%s: %s%s", address, cause,
-                          errand->sent.printed ? "; the output is incomplete" : "");
-}
-
-static int
-errand_run(struct errand *errand, const char *address)
-{
-    const ftk_status rc = client_errand_run(&errand->sent);
-
-    if (errand->sent.link->partitioned ||
-        (errand->sent.probes && (rc == FTK_OK || rc == FTK_NOTFOUND)))
-        return UTILS_OK;
-    if (rc == FTK_OK && errand->sent.writes && errand->sent.result == UTILS_OK &&
-        (fflush(stdout) != 0 || ferror(stdout)))
-        return utils_complain(errand->call,
-                              "the change was applied, but its result is lost: standard output: %s",
-                              strerror(errno));
-    if (rc == FTK_OK) /* the dispatcher reports the error of standard output */
-        return ferror(stdout) && !errand->sent.writes ? UTILS_OK : errand->sent.result;
-    return errand_fail(errand, address);
-}
-
-/* ---- links ---- */
-
-static int
-link_new(const struct utils_call *call, struct utils_link **link_out)
+link_prepare(const struct utils_call *call, struct utils_link *link)
 {
     static const enum utils_option local[] = {UTILS_CACHE, UTILS_RFL_DIR, UTILS_WAIT};
-    struct utils_link *link = *link_out = calloc(1, sizeof(*link));
     int result;
 
-    if (link == NULL) {
-        utils_complain(call, "out of memory for a connection");
-        return UTILS_FAILED;
-    }
     for (size_t i = 0; i < sizeof(local) / sizeof(local[0]); i++) {
         if (utils_given(call, local[i])) {
             utils_complain(call, "--%s needs a directory, not an address",
@@ -234,31 +121,26 @@ link_new(const struct utils_call *call, struct utils_link **link_out)
             return UTILS_USAGE;
         }
     }
-    result = utils_remote_open_url(call, call->arguments[0], CLIENT_LINK_REPLY_MS, &link->remote);
+    result = utils_remote_open_url(call, call->arguments[0], REPLY_MS, &link->remote);
     if (result != UTILS_OK)
         return result;
     if (link->remote.name.database[0] == 0) {
         utils_complain(call, "%s: the address must end with /DATABASE", call->arguments[0]);
         return UTILS_USAGE;
     }
-    client_link_init(&link->to, &link->remote.channel, &link->remote.name);
-    link->remote.channel.stale = utils_given(call, UTILS_STALE);
-    return UTILS_OK;
+    link->creates =
+        (utils_given(call, UTILS_CREATE) || names_input(call)) && !utils_given(call, UTILS_DRY_RUN);
+    return database_reach(call, link);
 }
 
 int
 utils_link_open(const struct utils_call *call, struct utils_link **link_out)
 {
-    int result = link_new(call, link_out);
+    int result;
 
-    if (result == UTILS_OK) {
-        struct errand errand = errand_new(call, *link_out);
-
-        errand.sent.creates = utils_given(call, UTILS_CREATE);
-        head_add(&errand, call->arguments[0]);
-        result = errand_run(&errand, call->arguments[0]);
-    }
-    if (result != UTILS_OK) {
+    if ((*link_out = calloc(1, sizeof(**link_out))) == NULL)
+        return utils_complain(call, "out of memory for a connection");
+    if ((result = link_prepare(call, *link_out)) != UTILS_OK) {
         utils_link_close(*link_out);
         *link_out = NULL;
     }
@@ -303,117 +185,168 @@ utils_link_session(const struct utils_call *call, struct utils_link *link,
     return rc == FTK_OK ? UTILS_OK : utils_fail(call, rc, outer->arguments[0]);
 }
 
-enum client_link_txn
-utils_link_txn(const struct utils_link *link)
-{
-    return link->to.txn;
-}
-
 bool
 utils_link_is_encrypted(struct utils_link *link)
 {
-    return client_link_is_encrypted(&link->to);
+    return client_is_encrypted(utils_link_client(link));
 }
 
-/* kiln expire without a field or an action prints the settings. */
-static bool
-lists_expiry(const struct utils_call *call)
+/* ---- the shell's transaction ---- */
+
+enum utils_link_txn
+utils_link_txn(const struct utils_link *link)
 {
-    return strcmp(call->command->name, "expire") == 0 && call->argument_count < 3 &&
-           !utils_given(call, UTILS_OFF) && !utils_given(call, UTILS_NOW) &&
-           !utils_given(call, UTILS_ACCEPT_CLOCK);
+    if (link->txn != UTILS_LINK_IDLE && !client_session_in_transaction(link->session))
+        return UTILS_LINK_LOST;
+    return link->txn;
 }
 
-static bool
-needs_writer(const struct utils_call *call, const struct utils_link *link)
+static uint64_t
+due_ms_of(const struct utils_call *call)
 {
-    if (call->shell != NULL && utils_given(call->shell->call, UTILS_READ_ONLY))
-        return false;
-    if (link->to.txn != CLIENT_LINK_IDLE)
-        return link->to.txn == CLIENT_LINK_WRITING;
-    return (call->command->flags & UTILS_SERVED_WRITE) != 0 &&
-           !utils_given(call, UTILS_READ_ONLY) && !lists_expiry(call);
+    return utils_given(call, UTILS_TIMEOUT) ? ftk_clock_ns() / 1000000 + call->timeout_ms : 0;
 }
 
-static bool
-creates_database(const struct utils_call *call)
+static ftk_status
+statement_run(const struct utils_call *call, struct utils_link *link, const char *text)
 {
-    return (utils_given(call, UTILS_CREATE) || names_input(call)) && call->shell == NULL &&
-           !utils_given(call, UTILS_DRY_RUN);
+    return client_session_run(link->session,
+                              &(struct client_statement){.text = text, .due_ms = due_ms_of(call)});
+}
+
+/* A rollback that fails has lost the connection, which ends the transaction too. */
+static void
+txn_end(const struct utils_call *call, struct utils_link *link)
+{
+    if (client_session_in_transaction(link->session))
+        (void)statement_run(call, link, "ROLLBACK");
+    (void)client_session_allow_writes(link->session, link->could_write);
+    link->txn = UTILS_LINK_IDLE;
+    call->shell->savepoints = 0;
+}
+
+/* SQL would take its snapshot only at the first read. */
+static ftk_status
+snapshot_pin(const struct utils_call *call, struct utils_link *link)
+{
+    kiln_client_batch *batch = NULL;
+    kiln_reply *reply = NULL;
+    ftk_status rc;
+
+    FTK_TRY(kiln_client_batch_new(&batch));
+    client_batch_add(batch, &(struct ftk_span){(const uint8_t *)"TOKEN", strlen("TOKEN")}, 1);
+    rc = client_session_batch(link->session, batch, due_ms_of(call), &reply);
+out:
+    kiln_client_reply_free(reply);
+    kiln_client_batch_free(batch);
+    return rc;
 }
 
 static int
-served_run(const struct utils_call *call, struct utils_link *link, const char *address)
+txn_begin(const struct utils_call *call, struct utils_link *link)
 {
-    struct errand errand = errand_new(call, link);
-    int result = input_open(&errand);
+    const bool writes =
+        !utils_given(call, UTILS_READ_ONLY) && !utils_given(call->shell->call, UTILS_READ_ONLY);
+    const bool locks = writes && !link->is_partitioned;
+    ftk_status rc;
+    int result;
 
-    errand.sent.writes = needs_writer(call, link);
-    errand.sent.creates = creates_database(call);
-    if (result == UTILS_OK) {
-        head_add(&errand, address);
-        command_add(&errand);
-        result = errand_run(&errand, address);
-    }
-    if (errand.sent.input != NULL && errand.sent.input != stdin)
-        (void)fclose(errand.sent.input);
+    link->could_write = client_session_allow_writes(link->session, writes);
+    link->txn = writes ? UTILS_LINK_WRITING : UTILS_LINK_READING;
+    rc = statement_run(call, link, locks ? "BEGIN EXCLUSIVE" : "BEGIN");
+    if (rc == FTK_OK && !writes && !link->is_partitioned)
+        rc = snapshot_pin(call, link);
+    if (rc == FTK_OK)
+        return UTILS_OK;
+    result = utils_fail(call, rc, call->shell->dir);
+    txn_end(call, link);
     return result;
 }
 
-static bool
-is_load(const struct utils_call *call, const struct utils_link *link)
+static int
+txn_finish(const struct utils_call *call, struct utils_link *link, bool commits)
 {
-    if (call->command->run == utils_load || call->command->run == utils_import)
-        return !link->to.partitioned;
-    return call->command->run == utils_record_load;
+    int result = UTILS_OK;
+    ftk_status rc;
+
+    if (commits && utils_link_txn(link) == UTILS_LINK_LOST)
+        result = utils_complain(call, "the transaction is lost, and has no effect");
+    else if (commits && (rc = statement_run(call, link, "COMMIT")) != FTK_OK)
+        result = utils_fail(call, rc, "the transaction has ended");
+    txn_end(call, link);
+    return result;
 }
 
 static int
-load_run(const struct utils_call *call, struct utils_link *link)
+savepoint_change(const struct utils_call *call, struct utils_link *link)
 {
-    const struct utils_cluster cluster = {
-        .client = link->remote.channel.client,
-        .timeout_ms = utils_given(call, UTILS_TIMEOUT) ? (uint32_t)call->timeout_ms : 0};
-    uint32_t partitions;
-    kiln_status status;
+    struct utils_shell *shell = call->shell;
+    const bool sets = call->command->run == utils_shell_savepoint;
+    ftk_status rc;
 
-    if (!needs_writer(call, link) && !utils_given(call, UTILS_DRY_RUN))
-        return utils_complain(call, "the shell or its transaction is read-only");
-    if (creates_database(call) && !link->to.partitioned &&
-        kiln_client_partitions(cluster.client, &partitions) == KILN_NOTFOUND) {
-        status = kiln_client_create(cluster.client, 0, 0);
-        if (status != KILN_OK && status != KILN_EXISTS)
-            return utils_fail(call, status, call->arguments[0]);
-    }
-    if (call->command->run == utils_record_load)
-        return utils_record_load_remote(call, &cluster);
-    if (call->command->run == utils_load)
-        return utils_load_remote(call, &cluster);
-    return utils_import_remote(call, &cluster);
+    if (!sets && shell->savepoints == 0)
+        return utils_complain(call, "there is no savepoint; commit and abort end the transaction");
+    if (call->command->run == utils_shell_rollback)
+        FTK_TRY(statement_run(call, link, "ROLLBACK TO " SAVEPOINT));
+    FTK_TRY(statement_run(call, link, sets ? "SAVEPOINT " SAVEPOINT : "RELEASE " SAVEPOINT));
+    shell->savepoints = sets ? shell->savepoints + 1 : shell->savepoints - 1;
+out:
+    return rc == FTK_OK ? UTILS_OK : utils_fail(call, rc, shell->dir);
 }
 
-/* The map must be known before any input is consumed.  A shell knows it from the start. */
+static int
+txn_command_run(const struct utils_call *call, struct utils_link *link)
+{
+    if (call->command->run == utils_shell_begin)
+        return txn_begin(call, link);
+    if (call->command->run == utils_shell_commit || call->command->run == utils_shell_abort)
+        return txn_finish(call, link, call->command->run == utils_shell_commit);
+    return savepoint_change(call, link);
+}
+
+/* ---- commands ---- */
+
+/* Why the command cannot run now; NULL: it can. */
+static const char *
+obstacle(const struct utils_call *call, const struct utils_link *link)
+{
+    if (link->txn != UTILS_LINK_IDLE && link->is_partitioned)
+        return "a transaction on a partitioned database takes only SQL; commit or abort it first";
+    if (!utils_mirror_writes(call))
+        return NULL;
+    if (call->shell != NULL && utils_given(call->shell->call, UTILS_READ_ONLY))
+        return "this shell is read-only";
+    if (link->txn == UTILS_LINK_READING)
+        return "this transaction is read-only";
+    if (link->remote.name.partition != PARTITION_NONE)
+        return "this command can only read a partition; write through the name of its database";
+    return NULL;
+}
+
 static int
 command_run(const struct utils_call *call, struct utils_link *link)
 {
-    const char *address = call->shell != NULL ? call->shell->dir : call->arguments[0];
-    struct errand probe = errand_new(call, link);
+    const struct utils_cluster cluster = {
+        .client = utils_link_client(link),
+        .outer = link->txn != UTILS_LINK_IDLE ? link->session : NULL,
+        .timeout_ms = utils_given(call, UTILS_TIMEOUT) ? (uint32_t)call->timeout_ms : 0};
+    kiln_client_session *replicas = NULL;
+    struct utils_call own = *call;
     int result = UTILS_OK;
 
-    probe.sent.probes = true;
-    if (call->shell == NULL && input_name(call) != NULL)
-        result = errand_run(&probe, address);
-    if (result == UTILS_OK && is_load(call, link) && link->to.txn == CLIENT_LINK_IDLE)
-        return load_run(call, link);
-    if (result == UTILS_OK && !link->to.partitioned)
-        result = served_run(call, link, address);
-    if (result == UTILS_OK && link->to.partitioned) {
-        struct utils_call own = *call;
-
-        own.conceals = client_link_is_encrypted(&link->to);
-        result = utils_mirror_run(&own, link->remote.channel.client, link->remote.name.database);
-    }
-    return result;
+    if (call->command->run == utils_record_load)
+        return utils_record_load_remote(call, &cluster);
+    if (call->command->run == utils_load && !link->is_partitioned)
+        return utils_load_remote(call, &cluster);
+    if (call->command->run == utils_import && !link->is_partitioned)
+        return utils_import_remote(call, &cluster);
+    if (link->is_partitioned)
+        own.conceals = utils_link_is_encrypted(link);
+    else /* its mirror is in memory */
+        result = utils_link_session(call, link, &replicas);
+    if (result != UTILS_OK)
+        return result;
+    return utils_mirror_run(&own, cluster.client, replicas, link->remote.name.database);
 }
 
 static int
@@ -421,14 +354,11 @@ spooled_run(const struct utils_call *call, struct utils_link *link,
             const struct utils_link_input *input)
 {
     struct utils_diversion in = {&stdin, STDIN_FILENO, .path = ftk_temp_dir()};
-    bool encrypts;
+    const bool encrypts = utils_link_is_encrypted(link);
     FILE *spool;
     ftk_status status;
     int result;
 
-    if (input == NULL)
-        return command_run(call, link);
-    encrypts = client_link_is_encrypted(&link->to);
     if ((status = ftk_temp_stream_open(NULL, encrypts, &spool)) != FTK_OK)
         return utils_fail(call, status, "nothing was changed");
     result = input->write(call, input->context, spool, encrypts);
@@ -443,6 +373,89 @@ spooled_run(const struct utils_call *call, struct utils_link *link,
     return result != UTILS_OK ? result : utils_diversion_end(call, &in, command_run(call, link));
 }
 
+/* One byte more than a value may have shows the command that it is too large. */
+static int
+value_spool(const struct utils_call *call, void *name, FILE *spool, bool encrypted)
+{
+    const bool is_named = strcmp(name, "-") != 0;
+    FILE *in = is_named ? fopen(name, "re") : stdin;
+    char piece[64 << 10];
+    int result = UTILS_OK;
+    size_t size;
+
+    (void)encrypted;
+    if (in == NULL)
+        return utils_complain(call, "%s: %s", (char *)name, strerror(errno));
+    for (uint64_t total = 0; total <= KILN_VALUE_MAX && !ferror(spool); total += size) {
+        if ((size = fread(piece, 1, sizeof(piece), in)) == 0)
+            break;
+        fwrite(piece, 1, size, spool);
+    }
+    if (ferror(in))
+        result = utils_complain(call, "%s: %s", (char *)name, strerror(errno));
+    if (is_named)
+        (void)fclose(in);
+    return result;
+}
+
+/* A put on replicas holds the writer lock, and runs again if it loses its leader.  So it must not
+ * wait for a pipe, or find it consumed. */
+static bool
+needs_value_spool(const struct utils_call *call, const struct utils_link *link)
+{
+    const char *file = call->values[UTILS_FILE];
+    struct stat info;
+
+    if (call->command->run != utils_put || file == NULL || link->is_partitioned)
+        return false;
+    return strcmp(file, "-") == 0 || (stat(file, &info) == 0 && !S_ISREG(info.st_mode));
+}
+
+/* While a shell is open, its database may be dropped and created again as the other kind. */
+static int
+kind_refresh(const struct utils_call *call, struct utils_link *link)
+{
+    uint32_t count;
+    const kiln_status status = kiln_client_partitions(utils_link_client(link), &count);
+    const bool is_partitioned = count > 0 && link->remote.name.partition == PARTITION_NONE;
+
+    if (status != KILN_OK)
+        return utils_fail(call, status, call->shell->dir);
+    if (is_partitioned != link->is_partitioned) {
+        kiln_client_session_close(link->session);
+        link->session = NULL;
+    }
+    link->is_partitioned = is_partitioned;
+    return UTILS_OK;
+}
+
+static int
+linked_run(const struct utils_call *call, struct utils_link *link,
+           const struct utils_link_input *input)
+{
+    struct utils_call own = *call;
+    kiln_client_session *session;
+    int result;
+
+    if (call->shell != NULL && link->txn == UTILS_LINK_IDLE &&
+        (result = kind_refresh(call, link)) != UTILS_OK)
+        return result;
+    if ((call->command->flags & UTILS_ONLY_IN_SHELL) != 0) {
+        result = utils_link_session(call, link, &session);
+        return result != UTILS_OK ? result : txn_command_run(call, link);
+    }
+    if (obstacle(call, link) != NULL)
+        return utils_complain(call, "%s", obstacle(call, link));
+    if (input != NULL)
+        return spooled_run(call, link, input);
+    if (!needs_value_spool(call, link))
+        return command_run(call, link);
+    own.values[UTILS_FILE] = "-";
+    return spooled_run(
+        &own, link,
+        &(struct utils_link_input){value_spool, (void *)(uintptr_t)call->values[UTILS_FILE]});
+}
+
 int
 utils_link_run(const struct utils_call *call)
 {
@@ -452,21 +465,13 @@ utils_link_run(const struct utils_call *call)
 int
 utils_link_run_with(const struct utils_call *call, const struct utils_link_input *input)
 {
-    struct utils_link *link = call->shell != NULL ? call->shell->link : NULL;
-    bool aborts = call->command->run == utils_shell_abort;
-    int result;
+    const struct ftk_interrupt outer = ftk_interrupt_set(utils_interrupt_poll, NULL);
+    struct utils_link *own = NULL;
+    int result = call->shell == NULL ? utils_link_open(call, &own) : UTILS_OK;
 
-    if (link == NULL) {
-        result = link_new(call, &link);
-        if (result == UTILS_OK)
-            result = spooled_run(call, link, input);
-        utils_link_close(link);
-        return result;
-    }
-    if (link->to.txn != CLIENT_LINK_LOST)
-        return spooled_run(call, link, input);
-    if (!aborts && call->command->run != utils_shell_commit)
-        return utils_complain(call, "the transaction is lost; abort it");
-    link->to.txn = CLIENT_LINK_IDLE;
-    return aborts ? UTILS_OK : utils_complain(call, "the transaction is lost, and has no effect");
+    if (result == UTILS_OK)
+        result = linked_run(call, call->shell != NULL ? call->shell->link : own, input);
+    utils_link_close(own);
+    (void)ftk_interrupt_set(outer.interrupted, outer.context);
+    return result;
 }

@@ -1,21 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * utils/cluster/kiln_link.h -- runs commands on a replicated database.
+ * utils/cluster/kiln_link.h -- runs the data commands on a database of a cluster.
  *
- * The database's leader executes the command (utils/kiln_serve.h), and client/client_link.h carries
- * it there.  If the database's map has partitions, it runs in this process instead (utils/mirror).
+ * A *link* is the client and the one SQL session of a command or a shell.  Every command runs in
+ * this process: SQL on that session, a load through the loader, and the others on a mirror
+ * (utils/mirror).  The shell's transaction is a transaction of the session.
  */
 #ifndef UTILS_KILN_LINK_H
 #define UTILS_KILN_LINK_H
 
-#include "client/client_link.h"
+#include "kiln_client.h"
 #include "utils/base/kiln_command.h"
 
-/* Check that the database at the call's first argument can be reached, for a shell.  With --create,
- * create it.  Reports errors, and returns an exit status. */
+enum utils_link_txn {
+    UTILS_LINK_IDLE,
+    UTILS_LINK_READING,
+    UTILS_LINK_WRITING,
+    UTILS_LINK_LOST, /* it has ended by itself; commands fail until commit or abort */
+};
+
+/* Check that the database at the call's first argument can be reached.  Create it if the call says
+ * so.  Reports errors, and returns an exit status. */
 int utils_link_open(const struct utils_call *call, struct utils_link **link_out);
 void utils_link_close(struct utils_link *link); /* NULL is allowed */
-enum client_link_txn utils_link_txn(const struct utils_link *link);
+enum utils_link_txn utils_link_txn(const struct utils_link *link);
 
 kiln_client *utils_link_client(const struct utils_link *link); /* borrowed */
 /* Borrow the link's SQL session, which the first call opens (client/sql/client_sql_script.h).

@@ -106,7 +106,7 @@ needs_every_commit(const struct utils_call *call)
         return false;
     if (run == utils_compact || run == utils_settle || run == utils_recover)
         return false;
-    return run == utils_sql || (call->command->flags & UTILS_SERVED_WRITE) == 0;
+    return run == utils_sql || (call->command->flags & UTILS_LINK_WRITES) == 0;
 }
 
 /* kiln cluster recover has applied the log, and left an empty position. */

@@ -158,7 +158,7 @@ source_read(void *context, void *buffer, size_t buffer_size)
 static kiln_status
 size_check(const struct utils_session *session, uint64_t size)
 {
-    return session->mirror != NULL ? (kiln_status)load_size_check(size) : KILN_OK;
+    return utils_mirror_is_partitioned(session->mirror) ? (kiln_status)load_size_check(size) : KILN_OK;
 }
 
 static int
@@ -206,7 +206,7 @@ put_file(const struct utils_call *call, const struct utils_session *session, kil
     if (utils_given(call, UTILS_INSERT) &&
         kiln_value_size(session->txn, session->coll, key.data, key.size, &size) == KILN_OK)
         return access_fail(call, KILN_EXISTS);
-    source.in = strcmp(call->values[UTILS_FILE], "-") == 0 || utils_is_served(call)
+    source.in = strcmp(call->values[UTILS_FILE], "-") == 0
                     ? stdin
                     : fopen(call->values[UTILS_FILE], "rb");
     if (source.in == NULL)

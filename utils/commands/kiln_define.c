@@ -5,10 +5,12 @@
  */
 #include <string.h>
 
+#include "batch/batch_define.h"
 #include "utils/base/kiln_command.h"
 #include "utils/base/kiln_gain.h"
 #include "utils/base/kiln_names.h"
 #include "utils/formats/kiln_record_json.h"
+#include "utils/mirror/kiln_mirror.h"
 #include "load/base/kiln_value.h"
 
 /* Make a change in a transaction of its own.  words: the arguments behind the directory. */
@@ -60,7 +62,7 @@ out:
 int
 utils_container_define(const struct utils_call *call)
 {
-    if (utils_given(call, UTILS_PARTITION_KEY) && call->mirror == NULL) {
+    if (utils_given(call, UTILS_PARTITION_KEY) && !utils_mirror_is_partitioned(call->mirror)) {
         utils_complain(call,
                        "--partition-key needs a partitioned database; see kiln cluster create");
         return UTILS_USAGE;
@@ -148,12 +150,6 @@ utils_index_define(const struct utils_call *call)
 
 /* ---- changes of one that is there ------------------------------------------------------------ */
 
-static kiln_status
-field_find(kiln_txn *txn, const char *name, kiln_field *field_out)
-{
-    return kiln_field_find(txn, name, field_out, NULL);
-}
-
 /* Never a shared field: a change of that would reach beyond the container. */
 static ftk_status
 local_field_find(kiln_txn *txn, const char *owner, const char *name, kiln_field *field_out)
@@ -172,42 +168,31 @@ out:
     return rc;
 }
 
-/* A command has `change` or `rename`. */
-static const struct {
-    const char *command;
-    kiln_status (*find)(kiln_txn *txn, const char *name, uint32_t *number_out);
-    kiln_status (*change)(kiln_txn *txn, uint32_t number);
-    kiln_status (*rename)(kiln_txn *txn, uint32_t number, const char *name);
-} alterations[] = {
-    {"container drop", kiln_container_find, kiln_container_drop, NULL},
-    {"container rename", kiln_container_find, NULL, kiln_container_rename},
-    {"field drop", field_find, kiln_field_drop, NULL},
-    {"field rename", field_find, NULL, kiln_field_rename},
-    {"index drop", kiln_index_find, kiln_index_drop, NULL},
-    {"index rename", kiln_index_find, NULL, kiln_index_rename},
-    {"index suspend", kiln_index_find, kiln_index_suspend, NULL},
-    {"index resume", kiln_index_find, kiln_index_resume, NULL},
-};
+/* The first word of the command says what the name is of. */
+static ftk_status
+definition_find(const struct utils_call *call, kiln_txn *txn, const char *name,
+                uint32_t *number_out)
+{
+    if (utils_given(call, UTILS_CONTAINER))
+        return local_field_find(txn, call->values[UTILS_CONTAINER], name, number_out);
+    if (strncmp(call->command->name, "field ", strlen("field ")) == 0)
+        return kiln_field_find(txn, name, number_out, NULL);
+    if (strncmp(call->command->name, "index ", strlen("index ")) == 0)
+        return kiln_index_find(txn, name, number_out);
+    return kiln_container_find(txn, name, number_out);
+}
 
 static ftk_status
 alter(const struct utils_call *call, kiln_txn *txn, char **words)
 {
-    size_t which = 0;
+    const char *action = call->command->name;
     uint32_t number;
     ftk_status rc;
 
-    while (strcmp(alterations[which].command, call->command->name) != 0) {
-        which++;
-        FTK_ASSERT(which < sizeof(alterations) / sizeof(alterations[0]));
-    }
-    if (utils_given(call, UTILS_CONTAINER))
-        FTK_TRY(local_field_find(txn, call->values[UTILS_CONTAINER], words[0], &number));
-    else
-        FTK_TRY(alterations[which].find(txn, words[0], &number));
-    if (alterations[which].change != NULL)
-        FTK_TRY(alterations[which].change(txn, number));
-    else
-        FTK_TRY(alterations[which].rename(txn, number, words[1]));
+    FTK_TRY(definition_find(call, txn, words[0], &number));
+    utils_mirror_alter_note(call->mirror, number);
+    rc = batch_alter(txn, (struct ftk_span){(const uint8_t *)action, strlen(action)}, number,
+                     words[1]);
 out:
     return rc;
 }
@@ -230,7 +215,8 @@ utils_drop(const struct utils_call *call)
         return result;
     FTK_TRY(alter(call, session.txn, call->arguments + 1));
     rc = utils_txn_commit(&session);
-    if (rc == FTK_OK && session.lent == NULL && !utils_given(call, UTILS_BACKGROUND)) {
+    if (rc == FTK_OK && session.lent == NULL && session.mirror == NULL &&
+        !utils_given(call, UTILS_BACKGROUND)) {
         what = "dropped, but its background tasks did not finish";
         rc = utils_tasks_wait(session.db, UINT32_MAX);
     }

@@ -36,7 +36,7 @@ records_count(const struct listing *listing, const char *name, kiln_container co
         rc = utils_mirror_expiry_count(session->mirror, name, field, info->after_seconds,
                                        &counts_out->due, &counts_out->unreadable);
     counts_out->is_known = rc == FTK_OK;
-    if (rc == FTK_OK || session->mirror == NULL)
+    if (rc == FTK_OK || !utils_mirror_is_partitioned(session->mirror))
         return rc;
     utils_complain(listing->call, "warning: cannot count the due records of '%s': %s", name,
                    ftk_error_last()->text);
@@ -124,7 +124,7 @@ settings_print(const struct utils_call *call, const struct utils_session *sessio
 
     FTK_TRY(listing.status != FTK_OK ? listing.status : rc);
     FTK_TRY(kiln_container_expiry(txn, 0, &info));
-    if (info.lag_seconds > 0)
+    if (info.lag_seconds > 0 && session->mirror == NULL) /* the nodes have other clocks */
         utils_complain(call,
                        "warning: expiry is %" PRIu64 " seconds behind the system clock, which has "
                        "jumped; if the clock is right, use --accept-clock",

@@ -22,11 +22,14 @@
 #include "batch/export/export_format.h"
 #include "batch/export/export_frames.h"
 #include "utils/formats/kiln_spans.h"
+#include "utils/mirror/kiln_mirror.h"
 
 struct export
 {
     kiln_txn *txn;
     struct export_frames frames;
+    /* If it is set, `txn` has only the definitions, and its mirror fetches the data. */
+    const struct utils_session *remote;
     struct utils_progress *progress;
     uint64_t done, total;
     struct utils_numbers numbers;
@@ -199,23 +202,47 @@ out:
 }
 
 static ftk_status
+fetched_write(void *context, kiln_slice key, kiln_slice value)
+{
+    struct export *export = context;
+
+    export_frames_write_string(&export->frames, key.data, key.size);
+    export_frames_write_string(&export->frames, value.data, value.size);
+    return step(export, 1);
+}
+
+static ftk_status
+pairs_write(struct export *export, kiln_coll coll, const char *name)
+{
+    const struct utils_keys keys = {
+        .limit = UINT64_MAX, .visit = fetched_write, .context = export, .collection = name};
+    kiln_cursor *cursor = NULL;
+    ftk_status rc;
+
+    if (export->remote != NULL)
+        return utils_mirror_keys_visit(export->remote->mirror, &keys);
+    FTK_TRY(kiln_cursor_open(export->txn, coll, KILN_CURSOR_SCAN, &cursor));
+    while ((rc = kiln_cursor_next(cursor)) == FTK_OK)
+        FTK_TRY(pair_write(export, coll, cursor));
+    if (rc == FTK_NOTFOUND)
+        rc = FTK_OK;
+out:
+    kiln_cursor_close(cursor);
+    return rc;
+}
+
+static ftk_status
 collection_write(struct export *export, kiln_coll coll, const char *name)
 {
-    kiln_cursor *cursor = NULL;
     ftk_status rc;
 
     entry_begin(export, EXPORT_COLLECTION, name);
     FTK_TRY(compression_write(export, coll, 0));
     FTK_TRY(export->frames.status);
-    FTK_TRY(kiln_cursor_open(export->txn, coll, KILN_CURSOR_SCAN, &cursor));
-    while ((rc = kiln_cursor_next(cursor)) == FTK_OK)
-        FTK_TRY(pair_write(export, coll, cursor));
-    if (rc != FTK_NOTFOUND)
-        goto out;
+    FTK_TRY(pairs_write(export, coll, name));
     number_write(export, 0);
     rc = export->frames.status;
 out:
-    kiln_cursor_close(cursor);
     return rc;
 }
 
@@ -225,7 +252,8 @@ collection_count(struct export *export, kiln_coll coll, const char *name)
     uint64_t count;
     ftk_status rc = kiln_coll_count(export->txn, coll, &count);
 
-    (void)name;
+    if (export->remote != NULL)
+        count = utils_mirror_count(export->remote->mirror, name, false);
     export->total += count;
     return rc;
 }
@@ -418,7 +446,10 @@ container_write(struct export *export, kiln_container container)
         number_write(export, info.version_gone);
     export_frames_write(&export->frames, items.bytes, items.size);
     FTK_TRY(export->frames.status);
-    FTK_TRY(utils_spans_run(&export->spans, export->txn, container));
+    if (export->remote != NULL)
+        FTK_TRY(utils_mirror_records_visit(export->remote, container, &export->spans, UINT64_MAX));
+    else
+        FTK_TRY(utils_spans_run(&export->spans, export->txn, container));
     number_write(export, 0);
     rc = export->frames.status;
 out:
@@ -512,9 +543,14 @@ record_feed_write(struct export *export, kiln_container container)
 static ftk_status
 container_count(struct export *export, kiln_container container)
 {
-    uint64_t count;
-    ftk_status rc = kiln_container_count(export->txn, container, &count);
+    char name[KILN_NAME_MAX + 1];
+    uint64_t count = 0;
+    ftk_status rc;
 
+    if (export->remote == NULL)
+        rc = kiln_container_count(export->txn, container, &count);
+    else if ((rc = kiln_container_name(export->txn, container, name, sizeof(name))) == FTK_OK)
+        count = utils_mirror_count(export->remote->mirror, name, true);
     export->total += count;
     return rc;
 }
@@ -547,15 +583,17 @@ feeds_write(struct export *export, const kiln_feed_info *info)
                         : numbers_visit(export, &export->numbers.containers, record_feed_write);
 }
 
-ftk_status
-utils_export_write(kiln_txn *txn, FILE *out, struct utils_progress *progress, kiln_db *db,
-                   size_t threads)
+static ftk_status
+session_write(const struct utils_session *session, FILE *out, struct utils_progress *progress,
+              size_t threads)
 {
+    kiln_txn *txn = session->txn;
     struct export export = {.txn = txn, .progress = progress};
     kiln_feed_info feed = KILN_FEED_INFO_INIT;
     ftk_status rc;
 
-    export.spans = (struct utils_spans){db, threads, record_write, records_take, &export};
+    export.remote = utils_mirror_is_replicated(session->mirror) ? session : NULL;
+    export.spans = (struct utils_spans){session->db, threads, record_write, records_take, &export};
     FTK_TRY(utils_numbers_take(txn, &export.numbers));
     FTK_TRY(collections_visit(&export, collection_count));
     FTK_TRY(numbers_visit(&export, &export.numbers.containers, container_count));
@@ -585,6 +623,13 @@ out:
     ftk_free(export.field_places);
     ftk_free(export.field_is_any);
     return rc;
+}
+
+ftk_status
+utils_export_write(kiln_txn *txn, FILE *out, struct utils_progress *progress, kiln_db *db,
+                   size_t threads)
+{
+    return session_write(&(struct utils_session){.db = db, .txn = txn}, out, progress, threads);
 }
 
 /* Marks depend on ids and on the kind of database, so an import could not use them. */
@@ -620,14 +665,14 @@ utils_export(const struct utils_call *call)
 
     if (!utils_threads_take(call, &threads))
         return UTILS_USAGE;
-    if (utils_is_terminal(STDOUT_FILENO)) {
+    if (isatty(STDOUT_FILENO)) {
         utils_complain(call, "an export is binary: redirect it to a file or a pipe");
         return UTILS_USAGE;
     }
     result = utils_begin_database(call, KILN_READ, &session);
     if (result != UTILS_OK)
         return result;
-    status = utils_export_write(session.txn, stdout, &progress, session.db, threads);
+    status = session_write(&session, stdout, &progress, threads);
     utils_progress_end(&progress);
     if (status == FTK_OK)
         loads_warn(session.txn);

@@ -24,7 +24,7 @@ import_advanced(void *progress, uint64_t done, uint64_t total)
 static bool
 usage_is_good(const struct utils_call *call)
 {
-    if (utils_is_terminal(STDIN_FILENO)) {
+    if (isatty(STDIN_FILENO)) {
         utils_complain(call, "cannot read an export from a terminal: redirect standard input");
         return false;
     }
@@ -43,7 +43,7 @@ int
 utils_export_import(const struct utils_call *call)
 {
     struct utils_progress progress = utils_progress_begin(call, UTILS_EXPORT_UNIT);
-    const struct export_reading reading = {utils_is_served(call), import_advanced, &progress};
+    const struct export_reading reading = {false, import_advanced, &progress};
     struct utils_session session;
     uint64_t count = 0;
     ftk_status status = FTK_OK;

@@ -18,7 +18,7 @@
 
 struct list {
     kiln_txn *txn;
-    struct utils_mirror *mirror; /* if it is not NULL, it has the counts, and there are no sizes */
+    struct utils_mirror *mirror; /* if it is not NULL, it has the counts */
     bool json, human;
     uint64_t page_bytes;
     json_t *objects;         /* of the kind in hand, for --json */
@@ -27,8 +27,8 @@ struct list {
 
 struct row {
     const char *kind, *name;
-    kiln_coll coll;       /* 0: it has neither a count nor a size */
-    kiln_coll parts_coll; /* of a container; may be 0 */
+    enum batch_stat_subject subject;
+    kiln_coll coll; /* 0: it has neither a count nor a size */
     uint64_t count;
     json_t *object; /* moved */
 };
@@ -37,20 +37,21 @@ static ftk_status
 row_print_human(const struct list *list, const struct row *row)
 {
     char count[FTK_NUMBER_TEXT_MAX] = "", size[FTK_NUMBER_TEXT_MAX] = "";
-    const kiln_coll colls[] = {row->coll, row->parts_coll, 0};
-    uint64_t pages = 0;
+    struct batch_stat stat;
+    const kiln_coll_stat *tree = &stat.tree;
     ftk_status rc = FTK_OK;
 
-    for (const kiln_coll *coll = colls; *coll != 0; coll++) {
-        kiln_coll_stat stat = {.size = sizeof(stat)};
-
-        FTK_TRY(kiln_coll_stat_get(list->txn, *coll, &stat));
-        pages += stat.leaf_pages + stat.inner_pages + stat.large_pages;
-    }
     if (row->coll != 0)
         ftk_count_text(count, row->count);
-    if (row->coll != 0 && list->mirror == NULL)
-        ftk_bytes_text(size, pages * list->page_bytes);
+    if (row->coll != 0 && !utils_mirror_is_partitioned(list->mirror)) {
+        if (list->mirror != NULL)
+            rc = utils_mirror_stat(list->mirror, row->subject, row->name, BATCH_STAT_PAGES, &stat);
+        else
+            rc = batch_stat_of_tree(list->txn, row->subject, row->name, BATCH_STAT_PAGES, &stat);
+        FTK_TRY(rc);
+        ftk_bytes_text(size, (tree->leaf_pages + tree->inner_pages + tree->large_pages) *
+                                 list->page_bytes);
+    }
     printf(HUMAN_COLUMNS, row->kind, count, size);
     load_write_escaped(stdout, row->name, strlen(row->name));
     if (list->about.size > 0)
@@ -113,7 +114,7 @@ static ftk_status
 collections_list(struct list *list)
 {
     char name[KILN_COLLECTION_NAME_MAX + 1];
-    struct row row = {.kind = "collection", .name = name};
+    struct row row = {"collection", name, .subject = BATCH_STAT_COLLECTION};
     ftk_status rc;
 
     while ((rc = utils_coll_next(list->txn, row.coll, name, sizeof(name), &row.coll)) == FTK_OK) {
@@ -152,7 +153,7 @@ static ftk_status
 container_list(struct list *list, kiln_container container)
 {
     kiln_container_info info = {.size = sizeof(info)};
-    struct row row = {.kind = "container", .name = info.name};
+    struct row row = {"container", info.name, .subject = BATCH_STAT_CONTAINER};
     kiln_record *record = NULL;
     struct ftk_buffer text = {0};
     json_t *defaults = NULL;
@@ -164,8 +165,9 @@ container_list(struct list *list, kiln_container container)
     FTK_TRY(kiln_container_describe(list->txn, container, &info));
     FTK_TRY(kiln_container_count(list->txn, container, &row.count));
     FTK_TRY(kiln_container_id_last(list->txn, container, &id_last));
-    if (list->mirror != NULL) {
+    if (list->mirror != NULL)
         row.count = utils_mirror_count(list->mirror, info.name, true);
+    if (utils_mirror_is_partitioned(list->mirror)) {
         key = utils_mirror_key_name(list->mirror, info.name);
         FTK_TRY(utils_mirror_id_last(list->mirror, info.name, &id_last));
     }
@@ -180,7 +182,6 @@ container_list(struct list *list, kiln_container container)
         ftk_buffer_add(&list->about, text.bytes, text.size);
     }
     row.coll = info.coll;
-    row.parts_coll = info.parts_coll;
     row.object =
         json_pack("{ss so so so sb sO}", "name", info.name, "number", ftk_json_count(container),
                   "records", ftk_json_count(row.count), "id_last", utils_id_to_json(id_last),
@@ -244,7 +245,7 @@ static ftk_status
 index_list(struct list *list, kiln_index index)
 {
     kiln_index_info info = {.size = sizeof(info)};
-    struct row row = {.kind = "index", .name = info.name};
+    struct row row = {"index", info.name, .subject = BATCH_STAT_INDEX};
     char container[KILN_NAME_MAX + 1] = "all containers";
     json_t *parts = json_array();
     bool unique;
@@ -350,8 +351,8 @@ utils_list(const struct utils_call *call)
     struct list list = {.json = utils_given(call, UTILS_JSON),
                         .human =
                             utils_given(call, UTILS_HUMAN) ||
-                            (!utils_given(call, UTILS_JSON) && utils_is_terminal(STDOUT_FILENO))};
-    kiln_stat stat = {.size = sizeof(stat)};
+                            (!utils_given(call, UTILS_JSON) && isatty(STDOUT_FILENO))};
+    struct batch_stat stat = {.database.size = sizeof(stat.database)};
     struct utils_session session;
     ftk_status status;
     int result;
@@ -365,8 +366,11 @@ utils_list(const struct utils_call *call)
         return result;
     list.txn = session.txn;
     list.mirror = session.mirror;
-    status = kiln_stat_get(session.db, &stat);
-    list.page_bytes = stat.page_bytes;
+    if (utils_mirror_is_replicated(session.mirror))
+        status = utils_mirror_stat(session.mirror, BATCH_STAT_DATABASE, "", BATCH_STAT_COUNTERS, &stat);
+    else
+        status = kiln_stat_get(session.db, &stat.database);
+    list.page_bytes = stat.database.page_bytes;
     if (list.human)
         printf(HUMAN_COLUMNS "%s\n", "KIND", "COUNT", "SIZE", "NAME");
     if (status == FTK_OK)

@@ -127,7 +127,6 @@ options_take(const struct utils_call *call, struct load_input_options *options)
                   utils_given(call, UTILS_COMMENT) || utils_given(call, UTILS_ROW_NAMES);
 
     *options = (struct load_input_options){.csv = utils_given(call, UTILS_CSV) || of_csv,
-                                           .is_served = utils_is_served(call),
                                            .encoding = call->values[UTILS_ENCODING],
                                            .types = call->values[UTILS_TYPE],
                                            .nulls = call->values[UTILS_NULL],
@@ -167,28 +166,26 @@ request_take(const struct utils_call *call, struct load_request *request)
     const char *path = call->argument_count > 2 ? call->arguments[2] : NULL;
     const bool is_dry_run = utils_given(call, UTILS_DRY_RUN), json = utils_given(call, UTILS_JSON);
 
-    *request =
-        (struct load_request){.options_hash = options_hash(call),
-                              .paths = call->arguments + 2,
-                              .path_count = call->argument_count - 2,
-                              .input = fileno(stdin),
-                              .forces_csv = utils_given(call, UTILS_CSV),
-                              .batch = utils_given(call, UTILS_BATCH) ? call->batch : 0,
-                              .skip = utils_is_served(call) ? call->shell->service->resumed : 0,
-                              .creates = path != NULL || utils_given(call, UTILS_CREATE),
-                              .replaces = utils_given(call, UTILS_REPLACE),
-                              .renumbers = utils_given(call, UTILS_NEW_IDS),
-                              .compresses = utils_given(call, UTILS_COMPRESS),
-                              .restarts = utils_given(call, UTILS_RESTART),
-                              .allows_changes = utils_given(call, UTILS_ALLOW_CHANGES),
-                              .is_dry_run = is_dry_run,
-                              .messages = stderr,
-                              .report = is_dry_run     ? stdout
-                                        : path != NULL ? stderr
-                                                       : NULL,
-                              .reports_json = json,
-                              .shows_progress = utils_given(call, UTILS_PROGRESS),
-                              .has_terminal = utils_is_terminal(STDERR_FILENO)};
+    *request = (struct load_request){.options_hash = options_hash(call),
+                                     .paths = call->arguments + 2,
+                                     .path_count = call->argument_count - 2,
+                                     .input = fileno(stdin),
+                                     .forces_csv = utils_given(call, UTILS_CSV),
+                                     .batch = utils_given(call, UTILS_BATCH) ? call->batch : 0,
+                                     .creates = path != NULL || utils_given(call, UTILS_CREATE),
+                                     .replaces = utils_given(call, UTILS_REPLACE),
+                                     .renumbers = utils_given(call, UTILS_NEW_IDS),
+                                     .compresses = utils_given(call, UTILS_COMPRESS),
+                                     .restarts = utils_given(call, UTILS_RESTART),
+                                     .allows_changes = utils_given(call, UTILS_ALLOW_CHANGES),
+                                     .is_dry_run = is_dry_run,
+                                     .messages = stderr,
+                                     .report = is_dry_run     ? stdout
+                                               : path != NULL ? stderr
+                                                              : NULL,
+                                     .reports_json = json,
+                                     .shows_progress = utils_given(call, UTILS_PROGRESS),
+                                     .has_terminal = isatty(STDERR_FILENO)};
     request->suggests_compression = !json && (path != NULL || request->has_terminal);
     load_interrupt_set(utils_interrupted);
     if (request->replaces && (request->renumbers || utils_given(call, UTILS_INSERT))) {
@@ -239,7 +236,8 @@ out:
 static ftk_status
 session_commit(void *context, uint64_t count)
 {
-    return utils_batch_commit(&((struct command *)context)->session, count);
+    (void)count;
+    return utils_txn_commit(&((struct command *)context)->session);
 }
 
 static void
@@ -332,8 +330,6 @@ utils_record_load(const struct utils_call *call)
     struct command command;
     char data[PATH_MAX];
 
-    if (utils_is_served(call) && call->argument_count > 3)
-        return utils_usage_fault(call, "a node loads one input at a time");
     if (!command_begin(call, &command))
         return UTILS_USAGE;
     snprintf(data, sizeof(data), "%s/data.kdb", call->arguments[0]);

@@ -193,7 +193,7 @@ range_write(const struct utils_call *call, const struct utils_session *session, 
     if (session->mirror != NULL && call->command->run == utils_scan) {
         rc = utils_mirror_keys_visit(
             session->mirror, &(struct utils_keys){low, high, utils_given(call, UTILS_REVERSE),
-                                                  limit, pair_write, &scan});
+                                                  limit, pair_write, &scan, NULL});
         goto out;
     }
     FTK_TRY(kiln_cursor_open(session->txn, session->coll, KILN_CURSOR_SCAN, &cursor));

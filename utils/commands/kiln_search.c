@@ -165,7 +165,7 @@ range_take(struct search *search)
     search->pattern = pattern_of(search);
     if (search->pattern != NULL && utils_given(call, UTILS_REVERSE))
         rc = FTK_FAIL(FTK_INVALID, "a text search cannot be reversed");
-    else if (search->pattern != NULL && utils_given(call, UTILS_AFTER) && call->mirror == NULL &&
+    else if (search->pattern != NULL && utils_given(call, UTILS_AFTER) && !utils_mirror_is_partitioned(call->mirror) &&
              search->after_size != sizeof(uint64_t))
         rc = FTK_FAIL(FTK_INVALID, "--after: the token is not that of a text search");
 out:
@@ -286,7 +286,7 @@ cursor_step(struct search *search, kiln_index_cursor *cursor, uint64_t *id_out,
 {
     *container_out = search->index.container;
     if (search->find != NULL)
-        return utils_find_next(search->find, id_out, values_out);
+        return utils_find_next(search->find, id_out, container_out, values_out);
     if (cursor == NULL)
         return match_step(search, id_out);
     return (utils_given(search->call, UTILS_REVERSE) ? kiln_index_cursor_prev

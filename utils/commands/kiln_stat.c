@@ -16,6 +16,7 @@
 #include "utils/base/kiln_streams.h"
 #include "load/base/kiln_text.h"
 #include "utils/follow/follow.h"
+#include "utils/mirror/kiln_mirror.h"
 
 struct sheet {
     json_t *all;
@@ -364,7 +365,7 @@ sample_of_shell(const struct utils_call *call, struct utils_sample *sample)
 {
     const struct utils_shell *shell = call->shell;
 
-    if (!utils_is_served(call) && !utils_given(shell->call, UTILS_MEMORY) &&
+    if (!utils_given(shell->call, UTILS_MEMORY) &&
         utils_sample_take(call, sample) == KILN_OK && sample->report.alive &&
         sample->report.pid != (uint32_t)getpid())
         return KILN_INUSE;
@@ -374,22 +375,35 @@ sample_of_shell(const struct utils_call *call, struct utils_sample *sample)
     return kiln_report_get(shell->db, &sample->report, &sample->stat);
 }
 
+static kiln_status
+sample_of_node(struct utils_mirror *mirror, struct utils_sample *sample)
+{
+    struct batch_stat stat;
+    const ftk_status rc =
+        utils_mirror_stat(mirror, BATCH_STAT_DATABASE, "", BATCH_STAT_COMPRESSION, &stat);
+
+    *sample = (struct utils_sample){.report = stat.report,
+                                    .stat = stat.database,
+                                    .compression = stat.compression,
+                                    .expiry = stat.expiry,
+                                    .feed = stat.feed};
+    return (kiln_status)rc;
+}
+
 static bool
 wants_summary(const struct utils_call *call)
 {
     if (utils_given(call, UTILS_JSON) || utils_given(call, UTILS_ALL))
         return false;
-    return utils_given(call, UTILS_HUMAN) || utils_is_terminal(STDOUT_FILENO);
+    return utils_given(call, UTILS_HUMAN) || isatty(STDOUT_FILENO);
 }
 
-/* Owned; NULL if the database has no continuous backup.  A served command opens no file. */
+/* Owned; NULL if the database has no continuous backup. */
 static json_t *
 backup_lag(const struct utils_call *call)
 {
-    if (utils_is_served(call) && call->shell->service->backup_lag != NULL)
-        return json_loads(call->shell->service->backup_lag, 0, NULL);
-    if (utils_is_served(call) || call->mirror != NULL)
-        return NULL;
+    if (call->mirror != NULL)
+        return utils_mirror_backup_lag(call->mirror);
     return follow_directory_lag(call->arguments[0]);
 }
 
@@ -416,13 +430,17 @@ stat_database(const struct utils_call *call)
 {
     struct utils_sample sample;
     struct sheet sheet;
-    kiln_status status = call->shell != NULL && call->shell->writable
-                             ? sample_of_shell(call, &sample)
-                             : sample_alone(call, &sample);
+    kiln_status status;
     bool of_owner = false;
     json_t *lag;
 
-    if (status == KILN_INUSE) {
+    if (call->mirror != NULL)
+        status = sample_of_node(call->mirror, &sample);
+    else if (call->shell != NULL && call->shell->writable)
+        status = sample_of_shell(call, &sample);
+    else
+        status = sample_alone(call, &sample);
+    if (status == KILN_INUSE && call->mirror == NULL) {
         status = utils_sample_take(call, &sample);
         of_owner = status == KILN_OK && sample.report.alive;
         if (status == KILN_NOTFOUND || (status == KILN_OK && !of_owner))
@@ -449,37 +467,6 @@ stat_database(const struct utils_call *call)
     return sheet_end(call, &sheet, JSON_INDENT(1));
 }
 
-/* Pages and bytes are also those of the tree that has the parts of its large records. */
-static ftk_status
-container_stat(kiln_txn *txn, kiln_container container, kiln_coll_stat *stat)
-{
-    kiln_container_info info = {.size = sizeof(info)};
-    kiln_coll_stat parts = {.size = sizeof(parts)};
-    ftk_status rc;
-
-    FTK_TRY(kiln_container_describe(txn, container, &info));
-    FTK_TRY(kiln_coll_stat_get(txn, info.coll, stat));
-    FTK_TRY(kiln_container_count(txn, container, &stat->keys));
-    if (info.parts_coll != 0)
-        FTK_TRY(kiln_coll_stat_get(txn, info.parts_coll, &parts));
-    stat->leaf_pages += parts.leaf_pages;
-    stat->inner_pages += parts.inner_pages;
-    stat->large_pages += parts.large_pages;
-    stat->key_bytes += parts.key_bytes;
-    stat->value_bytes += parts.value_bytes;
-    stat->used_bytes += parts.used_bytes;
-out:
-    return rc;
-}
-
-static kiln_status
-compression_get(const struct utils_session *session, uint32_t measure, kiln_compression_info *info)
-{
-    return session->container != 0
-               ? kiln_container_compression(session->txn, session->container, measure, info)
-               : kiln_coll_compression(session->txn, session->coll, measure, info);
-}
-
 static int
 tree_write(const struct utils_call *call, const char *count_name, const kiln_coll_stat *stat,
            const kiln_compression_info *compression)
@@ -501,8 +488,8 @@ tree_write(const struct utils_call *call, const char *count_name, const kiln_col
 int
 utils_stat(const struct utils_call *call)
 {
-    kiln_coll_stat stat = {.size = sizeof(stat)};
-    kiln_compression_info compression = KILN_COMPRESSION_INFO_INIT;
+    enum batch_stat_subject subject;
+    struct batch_stat stat;
     struct utils_session session;
     kiln_status status;
     int result;
@@ -515,16 +502,16 @@ utils_stat(const struct utils_call *call)
     result = utils_begin_either(call, &session);
     if (result != UTILS_OK)
         return result;
-    if (session.container != 0)
-        status = container_stat(session.txn, session.container, &stat);
+    subject = session.container != 0 ? BATCH_STAT_CONTAINER : BATCH_STAT_COLLECTION;
+    if (session.mirror != NULL)
+        status = utils_mirror_stat(session.mirror, subject, call->arguments[1],
+                                   BATCH_STAT_COMPRESSION, &stat);
     else
-        status = kiln_coll_stat_get(session.txn, session.coll, &stat);
+        status = batch_stat_of_tree(session.txn, subject, call->arguments[1],
+                                    BATCH_STAT_COMPRESSION, &stat);
     if (status == KILN_OK)
-        status = compression_get(&session, KILN_MEASURE_NONE, &compression);
-    if (status == KILN_OK && (compression.enabled || compression.pending))
-        status = compression_get(&session, KILN_MEASURE_ALL, &compression);
-    if (status == KILN_OK)
-        result = tree_write(call, session.container != 0 ? "records" : "keys", &stat, &compression);
+        result = tree_write(call, session.container != 0 ? "records" : "keys", &stat.tree,
+                            &stat.compression);
     else
         result = utils_fail(call, status, call->arguments[0]);
     return utils_end(call, &session, result);

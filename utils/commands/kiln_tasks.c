@@ -23,7 +23,7 @@ struct status {
     const char *name; /* NULL: all */
     bool json;
     json_t *objects;
-    const struct utils_mirror *mirror;
+    struct utils_mirror *mirror;
 };
 
 static int
@@ -74,7 +74,10 @@ status_write(kiln_txn *txn, struct status *status)
 
     if (status->name != NULL)
         FTK_TRY(kiln_index_find(txn, status->name, &index));
-    FTK_TRY(kiln_tasks_count(txn, &tasks));
+    if (utils_mirror_is_replicated(status->mirror))
+        FTK_TRY(utils_mirror_tasks_count(status->mirror, &tasks));
+    else
+        FTK_TRY(kiln_tasks_count(txn, &tasks));
     FTK_TRY(kiln_index_each(txn, status_each, status));
     if (status->json && !ftk_json_print(stdout,
                                         json_pack("{sO so}", "indexes", status->objects, "tasks",

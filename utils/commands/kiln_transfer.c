@@ -378,10 +378,7 @@ load_pair(struct load *load, kiln_slice key, kiln_slice value)
 {
     kiln_status status;
 
-    if (++load->contents.count <= utils_batch_resumed(load->session)) {
-        load->committed = load->contents.count;
-        return UTILS_OK;
-    }
+    load->contents.count++;
     if ((status = load_begin(load)) != KILN_OK)
         return load_status(load, status);
     status = pair_store(load, key, value);
@@ -496,7 +493,7 @@ load_commit(struct load *load)
     if (status == KILN_OK && load->spool != NULL && (status = pairs_spool(load)) == KILN_OK)
         status = load_spool_commit(load->spool, NULL);
     else if (status == KILN_OK)
-        status = utils_batch_commit(load->session, load->contents.count);
+        status = utils_txn_commit(load->session);
     if (status == KILN_FAILED || status == KILN_IN_DOUBT)
         load->in_doubt = load->contents.count - load->committed;
     if (status == KILN_OK)

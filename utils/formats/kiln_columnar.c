@@ -86,7 +86,7 @@ utils_columnar_run(const struct utils_call *call, int (*run)(const struct utils_
     ftk_status rc;
     int result;
 
-    if (utils_is_terminal(STDOUT_FILENO)) {
+    if (isatty(STDOUT_FILENO)) {
         utils_complain(call, "%s writes a binary file; redirect the output with > FILE", option);
         return UTILS_USAGE;
     }

@@ -51,7 +51,7 @@ utils_output_options(const struct utils_call *call, struct utils_output *output)
         output->form = UTILS_FORM_CSV;
     else if (columnar > 0)
         output->form = UTILS_FORM_COLUMNAR;
-    else if (human || (!json && utils_is_terminal(STDOUT_FILENO)))
+    else if (human || (!json && isatty(STDOUT_FILENO)))
         output->form = UTILS_FORM_TABLE;
     if (csv + json + human > 1)
         fault = "specify only one of --csv, --json and --human";

@@ -22,13 +22,10 @@
  */
 #include "utils/kilnd/kilnd_sessions.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <string.h>
 #include <strings.h>
 #include <sys/eventfd.h>
-#include <sys/mman.h>
-#include <sys/stat.h>
 
 #include "client/sql/client_sql_concurrent.h"
 #include "ftk/clock.h"
@@ -37,8 +34,9 @@
 
 enum { STREAM_ROWS = 1, STREAM_HEAD = 2 };
 enum {
-    LISTEN_MS = 20,           /* for the next request; a closed shell keeps its lock so long */
-    KEPT_BYTES_MAX = 32 << 10 /* of a buffer between requests */
+    INPUT_BYTES_MAX = 17 << 20, /* 16 MiB of values, with their types and sizes */
+    LISTEN_MS = 20,             /* for the next request; a closed shell keeps its lock so long */
+    KEPT_BYTES_MAX = 32 << 10   /* of a buffer between requests */
 };
 
 /* ---- the next request of a transaction ---- */
@@ -92,26 +90,35 @@ kilnd_session_continues(const struct batch_sql_request *first, struct ftk_span b
 
 /* ---- one request ---- */
 
-/* Values that are too large for a request arrive before it, as the shell's input. */
-static ftk_status
-input_map(struct server_shell *shell, struct ftk_span *values_out)
+/* Values that are too large for a request arrive before it.  They wait in a temporary file, so that
+ * they count toward the user's limit of those. */
+ftk_status
+kilnd__session_input_add(struct server_shell *shell, struct ftk_span bytes)
 {
-    struct stat status;
-    FILE *stream;
-    void *bytes = NULL;
+    const struct kilnd_shells *shells = shell->shells;
     ftk_status rc;
 
-    FTK_TRY(kilnd_input_read(&shell->input, &stream));
-    if (fstat(fileno(stream), &status) != 0 ||
-        (status.st_size > 0 && (bytes = mmap(NULL, (size_t)status.st_size, PROT_READ, MAP_PRIVATE,
-                                             fileno(stream), 0)) == MAP_FAILED))
-        FTK_TRY(FTK_FAIL(FTK_NOMEM, "the node cannot read the parameters: %s", strerror(errno)));
-    if (S_ISSOCK(status.st_mode))
-        FTK_TRY(FTK_FAIL(FTK_TOOBIG, "an encrypted node accepts up to %u MiB of parameters",
-                         KILND_INPUT_MEMORY_MAX >> 20));
-    *values_out = (struct ftk_span){bytes, (size_t)status.st_size};
+    if (shell->input == NULL)
+        FTK_TRY(ftk_temp_open(shells->dir, shells->host->secret != NULL, &shell->input));
+    if (ftk_temp_size(shell->input) + bytes.size > INPUT_BYTES_MAX)
+        return FTK_FAIL(FTK_TOOBIG, "the values of a statement are limited to 16 MiB; if this is "
+                                    "the input of a command, " SHELL_UPGRADE_ADVICE);
+    rc = ftk_temp_write(shell->input, bytes.bytes, bytes.size, ftk_temp_size(shell->input));
 out:
-    return rc;
+    if (rc == FTK_OK)
+        return rc;
+    return FTK_FAIL(rc, "the node cannot store the input: %.200s", ftk_error_last()->text);
+}
+
+static ftk_status
+input_read(struct ftk_temp *input, struct ftk_buffer *values)
+{
+    const size_t size = (size_t)ftk_temp_size(input);
+
+    if (ftk_buffer_reserve(values, size + 1) == NULL)
+        return FTK_FAIL(FTK_NOMEM, "out of memory for the parameters");
+    values->size = size;
+    return ftk_temp_read(input, values->bytes, size, 0);
 }
 
 static void
@@ -187,11 +194,11 @@ static ftk_status
 first_run(struct server_shell *shell, struct batch_sql_request request)
 {
     struct batch_sql_session *session = &shell->sql;
-    struct ftk_span mapped = {0};
+    struct ftk_buffer values = {0};
     ftk_status rc;
 
-    session->client = (struct batch_sql_client){shell->shells->sql_pool, shell->state.db,
-                                                shell->owner.user, true};
+    session->client =
+        (struct batch_sql_client){shell->shells->sql_pool, shell->db, shell->owner.user, true};
     session->time_ms_max = (uint32_t)shell->shells->statement_ms_max;
     session->canceled = &shell->canceled;
     session->full = &shell->full;
@@ -200,15 +207,15 @@ first_run(struct server_shell *shell, struct batch_sql_request request)
     session->locks_note = locks_note;
     session->router = client_sql_route;
     session->context = shell;
-    if (shell->input.held && request.values.size == 0) {
-        FTK_TRY(input_map(shell, &mapped));
-        request.values = mapped;
+    if (shell->input != NULL && request.values.size == 0) {
+        FTK_TRY(input_read(shell->input, &values));
+        request.values = ftk_buffer_span(&values);
     }
     rc = statement_run(shell, &request);
 out:
-    if (mapped.size > 0)
-        munmap((void *)(uintptr_t)mapped.bytes, mapped.size);
-    kilnd_input_end(&shell->input);
+    ftk_buffer_release(&values);
+    ftk_temp_close(shell->input);
+    shell->input = NULL;
     return rc;
 }
 
@@ -273,8 +280,6 @@ kilnd__session_serve(struct server_shell *shell, int *exit_status_out)
     struct arrival next = {shell, shell->request.sql};
     ftk_status rc;
 
-    if (shell->state.txn != NULL || !shell->request.is_sql)
-        return FTK_FAIL(FTK_STATE, "a transaction takes either SQL or commands, not both");
     FTK_TRY(first_run(shell, next.request));
     while (!session->has_emitted) {
         ftk_buffer_add(&session->head, session->rows.bytes, session->rows.size);

@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
-#include <unistd.h>
 
 #include "batch/batch.h"
 #include "ftk/clock.h"
@@ -30,8 +29,6 @@ enum {
     EXPECTED_MIN = 3,
 };
 
-_Static_assert((int)UTILS_SERVE_MARK_BYTES_MAX <= (int)BATCH_KEPT_REPLY_MAX, "a mark is kept");
-
 static const struct shell_dismissal
     by_operator = {FTK_CANCELED, "an operator has canceled the transaction"},
     by_silence = {FTK_TIMEOUT, "the client was silent for 5 seconds, and has lost the writer lock"},
@@ -43,9 +40,7 @@ static const struct shell_dismissal
 static int
 txn_kind(const struct server_shell *shell)
 {
-    if (shell->sql.connection != NULL)
-        return 1 + shell->sql.writes;
-    return shell->state.txn == NULL ? 0 : 1 + shell->state.txn_writes;
+    return shell->sql.connection != NULL ? 1 + shell->sql.writes : 0;
 }
 
 static void
@@ -60,9 +55,12 @@ static bool
 client_await(struct server_shell *shell, uint64_t since_ns)
 {
     bool writes = txn_kind(shell) == 2;
-    bool has_result = !shell->ran_command && shell->output.size + shell->result.size > 0;
+    bool has_result = shell->output.size + shell->result.size > 0;
     /* Such a statement commits before it sends its rows, so no error may claim otherwise. */
-    bool has_committed = shell->writing && !shell->in_sql_txn && !shell->ran_command;
+    bool has_committed = shell->writing && !shell->in_sql_txn;
+    /* The kiln command reads its pages as slowly as its own output is read. */
+    bool is_paging = !writes && shell->sql.batches.sql != NULL;
+    bool is_idle = shell->sql.connection == NULL && shell->input == NULL && !has_result;
     const struct shell_dismissal *dismissal = shell->dismissal;
     const uint64_t idle_ms = shell->shells->idle_ms_max;
 
@@ -72,7 +70,7 @@ client_await(struct server_shell *shell, uint64_t since_ns)
         ftk_error_copy(&shell->failure, FTK_FAIL(FTK_NOT_LEADER, "the leader has changed"));
     else if (dismissal != NULL && !has_committed && (txn_kind(shell) != 0 || shell->submitted))
         ftk_error_copy(&shell->failure, FTK_FAIL(dismissal->status, "%s", dismissal->text));
-    else if (!writes && shell->sql.connection == NULL && !shell->input.held && !has_result)
+    else if (is_idle || is_paging)
         ftk_cond_wait(&shell->wake, &shell->mutex);
     else if (!ftk_cond_wait_until(&shell->wake, &shell->mutex, since_ns + idle_ms * 1000000))
         ftk_error_copy(&shell->failure,
@@ -109,105 +107,26 @@ kilnd__shell_emit(void *context, int stream, struct ftk_span bytes)
     ftk_mutex_unlock(&shell->mutex);
 }
 
-static void
-advance_note(void *context)
-{
-    struct server_shell *shell = context;
-
-    ftk_mutex_lock(&shell->mutex);
-    shell->has_advanced = true;
-    ftk_mutex_unlock(&shell->mutex);
-}
-
-static struct batch
-request_id(const struct server_shell *shell)
-{
-    return (struct batch){.client = {shell->request.client, shell->request.client_size},
-                          .sequence = shell->request.sequence};
-}
-
-static ftk_status
-recall(void *context, kiln_txn *txn, struct ftk_span *mark_out)
-{
-    struct server_shell *shell = context;
-    struct batch id = request_id(shell);
-    ftk_status rc = batch_recall(&id, txn, &shell->mark);
-
-    *mark_out = ftk_buffer_span(&shell->mark);
-    return rc;
-}
-
-static ftk_status
-remember(void *context, kiln_txn *txn, struct ftk_span mark)
-{
-    struct batch id = request_id(context);
-
-    return batch_remember(&id, txn, mark);
-}
-
-static ftk_status
-command_run(struct server_shell *shell, int *exit_status_out)
-{
-    bool identified = shell->request.client_size > 0;
-    struct utils_request request = {.count = (int)shell->request.count,
-                                    .writes = shell->request.kind == SHELL_WRITE,
-                                    .canceled = &shell->canceled,
-                                    .adding = &shell->adding,
-                                    .full = &shell->full,
-                                    .describe = activity_describe,
-                                    .context = shell,
-                                    .emit = kilnd__shell_emit,
-                                    .advanced = advance_note,
-                                    .recall = identified ? recall : NULL,
-                                    .remember = identified ? remember : NULL};
-    char *word = (char *)shell->request.bytes.bytes;
-    ftk_status rc;
-
-    FTK_TRY(kilnd_input_read(&shell->input, &request.input));
-    FTK_TRY(ftk_zalloc((shell->request.count + 1) * sizeof(char *), (void **)&request.words));
-    for (int i = 0; i < request.count; i++, word += strlen(word) + 1)
-        request.words[i] = word;
-    if (word < (char *)shell->request.bytes.bytes + shell->request.bytes.size)
-        request.backup_lag = word;
-    activity_begin(shell->activity, ACTIVITY_SHELL, (struct ftk_span){0});
-    rc = utils_serve(&shell->state, &request, exit_status_out);
-    activity_finish(shell->activity, ACTIVITY_SHELL, shell->state.txn != NULL);
-out:
-    kilnd_input_end(&shell->input);
-    ftk_free(request.words);
-    return rc;
-}
-
 int
 kilnd__shell_is_canceled(void *shell)
 {
     return ((const struct server_shell *)shell)->canceled;
 }
 
-static bool
-is_command(const struct server_shell *shell)
-{
-    const struct shell_request *request = &shell->request;
-
-    return request->kind != SHELL_INPUT && !request->is_sql && shell->sql.connection == NULL;
-}
-
 static void
 database_release(struct server_shell *shell)
 {
-    (void)kiln_close(shell->state.db); /* it only releases the handle */
-    shell->state.db = NULL;
+    (void)kiln_close(shell->db); /* it only releases the handle */
+    shell->db = NULL;
 }
 
 /* With the mutex held, which it releases meanwhile. */
 static void
 request_serve(struct server_shell *shell)
 {
-    bool runs_command = is_command(shell);
     int exit_status = 0;
     ftk_status rc;
 
-    shell->ran_command |= runs_command;
     ftk_mutex_unlock(&shell->mutex);
     ftk_interrupt_set(kilnd__shell_is_canceled, shell); /* SQL may have removed it */
     kilnd_heap_charge(shell->owner.user);
@@ -215,14 +134,12 @@ request_serve(struct server_shell *shell)
     server_work_set(shell);
     activity_attach(shell->activity);
     if (shell->request.kind == SHELL_INPUT)
-        rc = kilnd_input_add(&shell->input, ftk_buffer_span(&shell->request.bytes));
-    else if (runs_command)
-        rc = command_run(shell, &exit_status);
+        rc = kilnd__session_input_add(shell, ftk_buffer_span(&shell->request.bytes));
     else
         rc = kilnd__session_serve(shell, &exit_status);
     activity_attach(NULL);
     server_work_set(NULL);
-    if (rc == FTK_OK && txn_kind(shell) == 0 && !shell->input.held)
+    if (rc == FTK_OK && txn_kind(shell) == 0 && shell->input == NULL)
         database_release(shell);
     ftk_mutex_lock(&shell->mutex);
     if (rc != FTK_OK)
@@ -232,9 +149,9 @@ request_serve(struct server_shell *shell)
     shell->writing = false;
     shell->exit_status = exit_status;
     shell->txn = txn_kind(shell);
-    shell->outcome = shell->txn != 0     ? SHELL_IN_TXN
-                     : shell->input.held ? SHELL_HOLDING
-                                         : SHELL_ENDED;
+    shell->outcome = shell->txn != 0        ? SHELL_IN_TXN
+                     : shell->input != NULL ? SHELL_HOLDING
+                                            : SHELL_ENDED;
     /* After a reply that the client has, the loop's next turn is soon enough. */
     shell->has_news = true;
     if (!shell->answered || !kilnd_loan_is_calm(&shell->loan))
@@ -263,10 +180,9 @@ shell_work(void *context)
     ftk_mutex_unlock(&shell->mutex);
     ftk_interrupt_set(NULL, NULL);
     kilnd__session_end(shell);
-    kiln_txn_abort(shell->state.txn);
-    activity_finish(shell->activity, ACTIVITY_SHELL, false);
+    activity_finish(shell->activity, ACTIVITY_SQL, false);
     database_release(shell);
-    kilnd_input_end(&shell->input);
+    ftk_temp_close(shell->input);
     kilnd_crash_stack_end(stack);
     shell->exited = true;
     loop_wake(shell);
@@ -279,7 +195,6 @@ shell_free(struct server_shell *shell)
 {
     ftk_thread_join(&shell->thread);
     activity_close(shell->activity);
-    ftk_buffer_release(&shell->mark);
     kilnd_loan_release(&shell->loan);
     ftk_cond_release(&shell->wake);
     ftk_mutex_release(&shell->mutex);
@@ -304,7 +219,7 @@ place_check(const struct kilnd_shells *shells, struct server_owner owner, bool *
     *is_modest_out = others > 0 && own < KILND_SHARE_PLACES;
     if (kilnd_share_may_take(by_all, by_user, by_share))
         return FTK_OK;
-    return FTK_FAIL(FTK_INUSE, "the node already runs %zu commands, %zu of them for this user",
+    return FTK_FAIL(FTK_INUSE, "the node already runs %zu statements, %zu of them for this user",
                     by_all, by_user);
 }
 
@@ -317,8 +232,6 @@ shell_start(struct kilnd_shells *shells, struct server_shell **shell_out)
     if (rc != FTK_OK)
         return rc;
     shell->shells = shells;
-    shell->input =
-        (struct kilnd_input){.dir = shells->dir, .encrypts = shells->host->secret != NULL};
     ftk_mutex_init(&shell->mutex);
     ftk_cond_init(&shell->wake);
     kilnd_loan_init(&shell->loan);
@@ -380,7 +293,7 @@ shell_open(void *context, struct session *session, uint32_t group, struct server
     FTK_TRY(databases_acquire(shells->host->databases, group, &db));
     if (shell == NULL)
         FTK_TRY(shell_start(shells, &shell));
-    FTK_ASSERT(shell->session == NULL && shell->state.db == NULL);
+    FTK_ASSERT(shell->session == NULL && shell->db == NULL);
     shells->parked -= shell->parked_ms != 0;
     shell->parked_ms = 0;
     shell->session = session;
@@ -392,7 +305,7 @@ shell_open(void *context, struct session *session, uint32_t group, struct server
     shell->is_modest = is_modest;
     activity_close(shell->activity); /* of a parked shell's last session */
     shell->activity = session_activity_open(session, operator_cancel, shell);
-    shell->state.db = db;
+    shell->db = db;
     *shell_out = shell;
 out:
     if (rc != FTK_OK)
@@ -411,7 +324,7 @@ is_full(const struct server_shell *shell)
 static void
 shell_submit(struct server_shell *shell, struct shell_request request)
 {
-    if (request.is_sql)
+    if (request.kind != SHELL_INPUT)
         shell->has_heartbeats = request.sql.client.size > 0;
     shell_hear(shell);
     shell->full = request.kind == SHELL_WRITE && is_full(shell);
@@ -437,19 +350,11 @@ reply_write(struct server_shell *shell, enum shell_state state, struct resp_out 
     ftk_status status = shell->failure.status;
 
     if (state == SHELL_ENDED && status != FTK_OK) {
-        bool unknown = (status == FTK_NOT_LEADER && shell->ran_command) || status == FTK_IN_DOUBT;
         const char *code = status == FTK_GAP ? "TOOOLD" : kiln_status_name(status);
 
-        resp_error(out, "%s %s", unknown ? "UNKNOWN" : code, shell->failure.text);
+        resp_error(out, "%s %s", status == FTK_IN_DOUBT ? "UNKNOWN" : code, shell->failure.text);
         return;
     }
-    /* The client's --timeout counts any output as progress, also an empty one. */
-    if (state == SHELL_RUNNING && shell->has_advanced) {
-        resp_integer((struct resp_out){&shell->output, false}, STDERR_FILENO);
-        resp_text((struct resp_out){&shell->output, false}, "");
-        shell->pairs++;
-    }
-    shell->has_advanced = false;
     if (state != SHELL_RUNNING && shell->result.size > 0) {
         ftk_buffer_add(out.buffer, shell->result.bytes, shell->result.size);
         ftk_buffer_release(&shell->result);
@@ -507,8 +412,7 @@ thread_stop(struct server_shell *shell)
     ftk_mutex_unlock(&shell->mutex);
 }
 
-/* To start a thread costs more than a simple statement.  So one that has run only SQL, and holds
- * nothing, is parked. */
+/* To start a thread costs more than a simple statement.  So one that holds nothing is parked. */
 static void
 shell_close(struct server_shell *shell)
 {
@@ -517,10 +421,9 @@ shell_close(struct server_shell *shell)
     shell->session = NULL;
     ftk_mutex_lock(&shell->mutex);
     kilnd_loan_end(&shell->loan);
-    parks = !shell->submitted && !shell->closed && !shell->ran_command &&
-            shell->outcome == SHELL_ENDED && shell->failure.status == FTK_OK &&
-            shell->state.db == NULL && shell->output.size + shell->result.size == 0 &&
-            shell->shells->parked < PARKED_MAX;
+    parks = !shell->submitted && !shell->closed && shell->outcome == SHELL_ENDED &&
+            shell->failure.status == FTK_OK && shell->db == NULL &&
+            shell->output.size + shell->result.size == 0 && shell->shells->parked < PARKED_MAX;
     if (parks) {
         shell->answered = false;
         ftk_buffer_release(&shell->output);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * utils/kilnd/kilnd_shells.h -- the threads that run commands of the kiln program and SQL sessions.
- * Each shell has its own, because a transaction waits for its client.  The loop makes all calls.
+ * utils/kilnd/kilnd_shells.h -- the threads that run SQL sessions.  Each such *shell* has its own,
+ * because a transaction waits for its client.  The loop makes all calls.
  */
 #ifndef REPLICATION_KILND_SHELLS_H
 #define REPLICATION_KILND_SHELLS_H
@@ -27,7 +27,7 @@ extern const struct server_shell_ops kilnd_shell_ops;
  * the node which databases will soon have further commits. */
 void kilnd_shells_wake(struct kilnd_shells *shells);
 /* Call after each turn of the server.  It frees closed shells, ends idle writers on a deposed
- * leader and those of silent clients, and stops commands that fill the disk.  Returns when it is
+ * leader and those of silent clients, and stops statements that fill the disk.  Returns when it is
  * due again. */
 uint64_t kilnd_shells_turn(struct kilnd_shells *shells);
 /* Call before waiting for other threads, which may need the writer lock that a shell holds. */

@@ -5,11 +5,11 @@
 #ifndef KILND_SHELLS_INTERNAL_H
 #define KILND_SHELLS_INTERNAL_H
 
+#include "ftk/temp_file.h"
+#include "ftk/thread.h"
 #include "protocol/resp/resp_parse.h"
 #include "replication/host/kilnd_loan.h"
 #include "replication/server/server_activity.h"
-#include "utils/kiln_serve.h"
-#include "utils/kilnd/kilnd_input.h"
 #include "utils/kilnd/kilnd_shells.h"
 
 /* Why the loop ends a shell's statement and transaction. */
@@ -19,7 +19,7 @@ struct shell_dismissal {
 };
 
 struct server_shell {
-    /* The loop's own.  It sets `owner` and `state.db` while the thread is idle. */
+    /* The loop's own.  It sets `owner` and `db` while the thread is idle. */
     struct kilnd_shells *shells;
     struct server_shell *next;
     struct session *session; /* NULL: it is closed or parked */
@@ -37,16 +37,15 @@ struct server_shell {
     atomic_bool in_sql_txn;   /* it counts in shells->transactions, and holds no place */
     atomic_bool has_news;     /* its session is to be woken */
     atomic_bool writing;      /* it has a request of the kind SHELL_WRITE */
-    atomic_bool adding, full; /* as in struct utils_request */
+    atomic_bool adding, full; /* as in struct batch_sql_session */
     atomic_bool locks;        /* as in struct batch_sql_session */
     atomic_bool is_expected;  /* the node was told to expect its commit */
     struct kilnd_loan loan;
 
     /* The thread's own. */
-    struct utils_shell state;
+    kiln_db *db;
     struct batch_sql_session sql;
-    struct kilnd_input input;
-    struct ftk_buffer mark;
+    struct ftk_temp *input;    /* the values of the next request, if they have arrived before it */
     struct resp_parser parser; /* of the requests that it receives itself */
     struct ftk_spin_poll spin; /* for those, while it holds the writer lock */
 
@@ -54,12 +53,10 @@ struct server_shell {
     struct ftk_cond wake;
     struct shell_request request; /* the thread's while `submitted` */
     bool submitted, closed;
-    bool ran_command;         /* of the kiln program, so it is never parked */
     bool answered;            /* the thread has sent the last request's reply itself */
     struct ftk_buffer result; /* that reply instead, if it is one RESP value */
     struct ftk_buffer output; /* RESP: pairs of a stream and its bytes */
     size_t pairs;
-    bool has_advanced;    /* a load has committed a batch since the last reply */
     int exit_status, txn; /* of the last request, as in the reply */
     enum shell_state outcome;
     struct ftk_error failure; /* once it is set, the thread has ended or is about to */
@@ -71,8 +68,9 @@ int kilnd__shell_is_canceled(void *shell);
 /* Deliver output to the client, which may make the thread wait. */
 void kilnd__shell_emit(void *shell, int stream, struct ftk_span bytes);
 
-/* kilnd_sessions.c: on the thread, serve shell->request, which is SQL of either form.  After an
- * error the shell must end. */
+/* kilnd_sessions.c: on the thread, serve shell->request, or store its input.  After an error the
+ * shell must end. */
+ftk_status kilnd__session_input_add(struct server_shell *shell, struct ftk_span bytes);
 ftk_status kilnd__session_serve(struct server_shell *shell, int *exit_status_out);
 void kilnd__session_end(struct server_shell *shell); /* rolls its transaction back */
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * utils/mirror/kiln_mirror.h -- runs the data commands on a partitioned database.
+ * utils/mirror/kiln_mirror.h -- runs the data commands on a database of a cluster.
  *
  * The command runs in this process, on a *mirror*: a temporary database with the same schema, and
  * with the keys or records that the command names.  When the command commits, the client library
@@ -12,11 +12,12 @@
 #ifndef UTILS_KILN_MIRROR_H
 #define UTILS_KILN_MIRROR_H
 
-#include "kiln_sql.h"
+#include "batch/batch_stat.h"
 #include "utils/base/kiln_command.h"
 #include "utils/formats/kiln_spans.h"
 
 struct kiln_client;
+struct kiln_client_session;
 struct client_snapshot;
 
 enum {
@@ -27,9 +28,28 @@ enum {
 /* As client_snapshot_take, within the command's --timeout.  It warns if nothing is pinned. */
 ftk_status utils_snapshot_take(const struct utils_call *call, struct client_snapshot *snapshot);
 
-/* Reports errors, and returns an exit status. */
+/* `replicas` is the session of a database without partitions, or else NULL.  Reports errors, and
+ * returns an exit status. */
 int utils_mirror_run(const struct utils_call *call, struct kiln_client *client,
-                     const char *database);
+                     struct kiln_client_session *replicas, const char *database);
+/* Would the command change the database? */
+bool utils_mirror_writes(const struct utils_call *call);
+
+/* `mirror` may be NULL, and both are then false. */
+bool utils_mirror_is_partitioned(const struct utils_mirror *mirror);
+bool utils_mirror_is_replicated(const struct utils_mirror *mirror);
+
+/* ---- only on replicas ---- */
+
+/* As batch_stat_of_tree, or for the whole database. */
+ftk_status utils_mirror_stat(struct utils_mirror *mirror, enum batch_stat_subject subject,
+                             const char *name, enum batch_stat_detail detail,
+                             struct batch_stat *stat_out);
+ftk_status utils_mirror_tasks_count(struct utils_mirror *mirror, uint64_t *count_out);
+/* As follow_directory_lag. */
+json_t *utils_mirror_backup_lag(struct utils_mirror *mirror);
+/* The command drops, renames, suspends or resumes this definition.  `mirror` may be NULL. */
+void utils_mirror_alter_note(struct utils_mirror *mirror, uint32_t number);
 
 /* ---- keys ---- */
 
@@ -39,6 +59,7 @@ struct utils_keys {
     uint64_t limit;
     ftk_status (*visit)(void *context, kiln_slice key, kiln_slice value);
     void *context;
+    const char *collection; /* NULL: the command's */
 };
 
 /* It ends early, without an error, once standard output has failed. */
@@ -107,8 +128,10 @@ ftk_status utils_find_count(struct utils_mirror *mirror, const struct utils_find
 /* Close *find_out also after an error. */
 ftk_status utils_find_open(const struct utils_session *session,
                            const struct utils_find_options *options, struct utils_find **find_out);
-/* The values are borrowed until the next call.  Returns FTK_NOTFOUND only at the end. */
+/* The values are borrowed until the next call.  *container_inout is that of the index at first.
+ * Returns FTK_NOTFOUND only at the end. */
 ftk_status utils_find_next(struct utils_find *find, uint64_t *id_out,
+                           kiln_container *container_inout,
                            kiln_item values_out[KILN_INDEX_PARTS_MAX]);
 /* The record of the last entry, unless options.keys was set. */
 ftk_status utils_find_record(struct utils_find *find, kiln_container container,

@@ -195,8 +195,8 @@ mirror__field_declare(struct mirror *mirror, kiln_txn *txn)
         if (field == NULL || colon == NULL || (field->container != 0) != (local != NULL))
             continue;
         snprintf(key, sizeof(key), LOAD_GUESS_PREFIX "%" PRIu32, field->number);
-        LOAD_ADD(&mirror->to, load_text("KEYDELETE"), load_text(UTILS_LOADS), load_text(key));
-        FTK_TRY(load_sender_split(&mirror->to, &reply));
+        MIRROR_ADD(mirror, load_text("KEYDELETE"), load_text(UTILS_LOADS), load_text(key));
+        FTK_TRY(mirror__split(mirror, &reply));
         if (partition_column_of(schema, 0, field->number) != NULL && strcmp(colon, ":any") != 0)
             schema_named_write(&named, (struct schema_named){.column.flags = SCHEMA_NAMED_DEFINED,
                                                              .name = field->name});
@@ -256,9 +256,9 @@ mirror__drop_send(struct mirror *mirror, kiln_txn *txn)
     ftk_status rc;
 
     (void)txn;
-    LOAD_ADD(&mirror->to, load_text(of_index ? "DROPINDEX" : "DROPCONTAINER"),
-             load_text(mirror->call->arguments[1]));
-    rc = load_sender_transact(&mirror->to, &reply);
+    MIRROR_ADD(mirror, load_text(of_index ? "DROPINDEX" : "DROPCONTAINER"),
+               load_text(mirror->call->arguments[1]));
+    rc = mirror__transact(mirror, &reply);
     kiln_client_reply_free(reply);
     return rc;
 }
@@ -275,8 +275,8 @@ mirror__expiry_fetch(struct mirror *mirror, kiln_txn *txn)
     if (mirror->call->argument_count > 1)
         return rc;
     if (utils_given(mirror->call, UTILS_ACCEPT_CLOCK)) {
-        LOAD_ADD(&mirror->to, load_text("ACCEPTCLOCK"));
-        FTK_TRY(load_sender_split(&mirror->to, &reply));
+        MIRROR_ADD(mirror, load_text("ACCEPTCLOCK"));
+        FTK_TRY(mirror__split(mirror, &reply));
     }
     FTK_TRY(mirror__listing_fetch(mirror));
     rows = mirror__list(mirror, "containers");
@@ -287,9 +287,9 @@ mirror__expiry_fetch(struct mirror *mirror, kiln_txn *txn)
     }
     if (lag_seconds > 0)
         utils_complain(mirror->call,
-                       "warning: the expiry of a partition is %" PRId64
-                       " seconds behind the system "
+                       "warning: %s is %" PRId64 " seconds behind the system "
                        "clock, which has jumped; if the clock is right, use --accept-clock",
+                       mirror->replicas != NULL ? "expiry" : "the expiry of a partition",
                        lag_seconds);
 out:
     kiln_client_reply_free(reply);
@@ -308,11 +308,12 @@ mirror__compress_send(struct mirror *mirror, kiln_txn *txn)
     kiln_reply *reply = NULL;
     ftk_status rc;
 
-    LOAD_ADD(&mirror->to, load_text(is_collection ? "KEYCOMPRESS" : "COMPRESS"), load_text(name),
-             load_text(mode));
-    rc = load_sender_transact(&mirror->to, &reply);
+    MIRROR_ADD(mirror, load_text(is_collection ? "KEYCOMPRESS" : "COMPRESS"), load_text(name),
+               load_text(mode));
+    rc = mirror__transact(mirror, &reply);
     kiln_client_reply_free(reply);
-    if (rc == FTK_OK && is_collection && mirror__row(mirror, "collections", name) == NULL)
+    if (rc == FTK_OK && is_collection && mirror->replicas == NULL &&
+        mirror__row(mirror, "collections", name) == NULL)
         rc = mirror__collection_create(mirror, name);
     return rc;
 }

@@ -6,6 +6,8 @@
  * snapshot, one partition at a time.  Without a snapshot it is read from the whole database, which
  * then counts as the only *part*.
  */
+#include <unistd.h>
+
 #include "ftk/mem.h"
 #include "utils/base/kiln_names.h"
 #include "utils/base/kiln_streams.h"
@@ -199,7 +201,7 @@ mirror__all_fetch(struct mirror *mirror, kiln_txn *txn)
     struct fetch fetch = {.mirror = mirror, .session = {.txn = txn, .mirror = &mirror->base}};
     ftk_status rc;
 
-    if (utils_is_terminal(1)) /* the command refuses it */
+    if (isatty(STDOUT_FILENO)) /* the command refuses it */
         return FTK_OK;
     FTK_TRY(kiln_record_new(&fetch.record));
     FTK_TRY(parts_begin(&fetch));

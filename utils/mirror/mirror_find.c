@@ -50,8 +50,8 @@ utils_find_count(struct utils_mirror *base, const struct utils_find_options *opt
 
     ftk_buffer_clear(&mirror->to.text);
     FTK_TRY(range_write(options, &mirror->to.text));
-    LOAD_ADD(&mirror->to, load_text("FINDCOUNT"), load_text(options->index),
-             ftk_buffer_span(&mirror->to.text));
+    MIRROR_ADD(mirror, load_text("FINDCOUNT"), load_text(options->index),
+               ftk_buffer_span(&mirror->to.text));
     rc = mirror__number_ask(mirror, count_out);
 out:
     return rc;
@@ -68,10 +68,10 @@ page_fetch(struct utils_find *find)
     find->page = NULL;
     find->rows = find->left >= find->rows ? find->rows : find->left > 0 ? find->left : 1;
     do {
-        LOAD_ADD(&mirror->to, load_text(find->operation), load_text(find->index),
-                 ftk_buffer_span(&find->range), load_number(number, find->rows),
-                 ftk_buffer_span(&find->position));
-        rc = load_sender_split(&mirror->to, &find->reply);
+        MIRROR_ADD(mirror, load_text(find->operation), load_text(find->index),
+                   ftk_buffer_span(&find->range), load_number(number, find->rows),
+                   ftk_buffer_span(&find->position));
+        rc = mirror__split(mirror, &find->reply);
     } while (load_page_shrinks(rc, &find->rows));
     FTK_TRY(rc == FTK_NOTFOUND ? load_error_at(FTK_STATE, "the index was dropped") : rc);
     FTK_TRY(load_array_check(find->reply->elements, 2));
@@ -122,7 +122,7 @@ values_read(struct utils_find *find, kiln_item values_out[KILN_INDEX_PARTS_MAX])
 }
 
 ftk_status
-utils_find_next(struct utils_find *find, uint64_t *id_out,
+utils_find_next(struct utils_find *find, uint64_t *id_out, kiln_container *container_inout,
                 kiln_item values_out[KILN_INDEX_PARTS_MAX])
 {
     ftk_status rc;
@@ -142,6 +142,8 @@ utils_find_next(struct utils_find *find, uint64_t *id_out,
     FTK_TRY(ftk_buffer_status(&find->position));
     FTK_TRY(load_array_check(find->row, 2));
     *id_out = (uint64_t)find->row->elements[0].integer;
+    if (find->row->count % 2 == 1) /* an index of replicas may be over all containers */
+        *container_inout = (kiln_container)find->row->elements[find->row->count - 1].integer;
     rc = values_read(find, values_out);
 out:
     return rc;

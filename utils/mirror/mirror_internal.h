@@ -21,11 +21,20 @@ struct mirror {
     struct utils_mirror base; /* first */
     const struct utils_call *call;
     const char *database;
-    struct load_sender to; /* the client, its batch and the schema */
+    struct load_sender to;         /* the client, its batch and the schema */
+    kiln_client_session *replicas; /* borrowed; NULL: the database is partitioned */
     /* Add the operations for the command's changes to `batch`, or send them.  May be NULL. */
     ftk_status (*send)(struct mirror *mirror, kiln_txn *txn);
     bool may_repeat;
     uint64_t attempt; /* from 1 */
+
+    /* On replicas (mirror_transaction.c). */
+    enum { MIRROR_IDLE, MIRROR_OWN, MIRROR_NESTED /* in the shell's */ } txn;
+    bool writes;
+    bool could_write;          /* the session's setting before that transaction */
+    bool has_printed;          /* or may have, so the command must not run again */
+    uint64_t repeats_until_ns; /* of ftk_clock_ns() */
+    uint32_t altered;          /* see utils_mirror_alter_note */
 
     struct client_snapshot snapshot; /* `options` select it while it is pinned */
 
@@ -34,8 +43,7 @@ struct mirror {
     kiln_reply *fetched; /* one element for each key or id that the command names */
     struct ftk_buffer key, ids;
 
-    kiln_client_session *session; /* of SQL that writes */
-    bool compresses;              /* --compress of a load of keys has been sent */
+    bool compresses; /* --compress of a load of keys has been sent */
 
     struct ftk_buffer tables; /* struct mirror_table */
 };
@@ -58,11 +66,46 @@ mirror__slice(const kiln_reply *reply)
     return (kiln_slice){reply->data, reply->size};
 }
 
+/* Add one operation to mirror->to.batch.  An error is returned when the batch runs. */
+#define MIRROR_ADD(mirror, ...)                                                                    \
+    client_batch_add((mirror)->to.batch, (const struct ftk_span[]){__VA_ARGS__},                   \
+                     sizeof((const struct ftk_span[]){__VA_ARGS__}) / sizeof(struct ftk_span))
+
+/* The rows to ask for after a full page.  One large item must not keep all later pages short. */
+static inline uint64_t
+mirror__page_grow(uint64_t rows)
+{
+    return rows < LOAD_PAGE_ROWS / 2 ? 2 * rows : LOAD_PAGE_ROWS;
+}
+
+/* ---- mirror_transaction.c ---- */
+
+/* As load_sender_split and load_sender_transact, on partitions and on replicas. */
+ftk_status mirror__split(struct mirror *mirror, kiln_reply **reply_inout);
+ftk_status mirror__transact(struct mirror *mirror, kiln_reply **reply_inout);
+ftk_status mirror__change(struct mirror *mirror); /* the second, without the reply */
+/* On partitions, these two do nothing.  The second rolls back, and keeps the last error. */
+ftk_status mirror__transaction_commit(struct mirror *mirror);
+void mirror__transaction_end(struct mirror *mirror);
+
+/* ---- mirror_dictionary.c; only for replicas ---- */
+
+/* Give the empty mirror the dictionary, in a transaction of its own. */
+ftk_status mirror__dictionary_fetch(struct mirror *mirror, bool has_indexes);
+/* Copy the rest that list and export show: compression, feeds and last ids.  It needs the listing. */
+ftk_status mirror__settings_copy(struct mirror *mirror, kiln_txn *txn);
+/* Each sends the change of the command that its name says. */
+ftk_status mirror__container_define(struct mirror *mirror, kiln_txn *txn);
+ftk_status mirror__fields_define(struct mirror *mirror, kiln_txn *txn);
+ftk_status mirror__index_define(struct mirror *mirror, kiln_txn *txn);
+ftk_status mirror__definition_alter(struct mirror *mirror, kiln_txn *txn);
+ftk_status mirror__collection_clear(struct mirror *mirror, kiln_txn *txn);
+ftk_status mirror__collection_rename(struct mirror *mirror, kiln_txn *txn);
+ftk_status mirror__expiry_set(struct mirror *mirror, kiln_txn *txn);
+
 /* ---- mirror_arrow.c ---- */
 
 ftk_status mirror__arrow_fetch(struct mirror *mirror, kiln_txn *txn);
-/* The same, and the schema if kiln sql has VALUE arguments. */
-ftk_status mirror__sql_fetch(struct mirror *mirror, kiln_txn *txn);
 
 /* ---- mirror_requests.c ---- */
 
@@ -74,6 +117,8 @@ ftk_status mirror__snapshot_take(struct mirror *mirror, enum client_snapshot_use
 /* ---- mirror_schema.c ---- */
 
 ftk_status mirror__listing_fetch(struct mirror *mirror);
+const kiln_reply *mirror__member(const kiln_reply *map, const char *name); /* missing: a null */
+uint32_t mirror__feed_mode(const kiln_reply *row);
 /* One of the lists of mirror->listing; and its row with this name, or NULL. */
 const kiln_reply *mirror__list(const struct mirror *mirror, const char *list);
 const kiln_reply *mirror__row(const struct mirror *mirror, const char *list, const char *name);
@@ -90,7 +135,7 @@ ftk_status mirror__key_name(const struct mirror *mirror, kiln_txn *txn, const ch
 /* Store the schema's partition keys in the mirror, for an export. */
 ftk_status mirror__key_names_store(const struct mirror *mirror, kiln_txn *txn);
 ftk_status mirror__key_name_store(kiln_txn *txn, const char *container, const char *key);
-ftk_status mirror__indexes_wait(struct mirror *mirror, kiln_txn *txn);
+ftk_status mirror__indexes_wait(struct mirror *mirror);
 
 /* ---- mirror_tables.c ---- */
 
@@ -121,6 +166,11 @@ ftk_status mirror__columns_send(struct mirror *mirror, kiln_txn *txn, kiln_conta
 /* ---- mirror_keys.c, mirror_records.c ---- */
 
 ftk_status mirror__key_fetch(struct mirror *mirror, kiln_txn *txn);
+/* On replicas: the collection of the second argument, if it exists; that and the command's key. */
+ftk_status mirror__collection_fetch(struct mirror *mirror, kiln_txn *txn);
+ftk_status mirror__value_fetch(struct mirror *mirror, kiln_txn *txn);
+ftk_status mirror__collection_copy(struct mirror *mirror, kiln_txn *txn, const char *name,
+                                   uint64_t limit);
 ftk_status mirror__key_send(struct mirror *mirror, kiln_txn *txn);
 ftk_status mirror__clear_send(struct mirror *mirror, kiln_txn *txn);
 ftk_status mirror__collection_drop_send(struct mirror *mirror, kiln_txn *txn);

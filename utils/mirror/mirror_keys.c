@@ -10,6 +10,72 @@ collection_of(const struct mirror *mirror)
     return load_text(mirror->call->arguments[1]);
 }
 
+struct bound {
+    uint8_t bytes[1 + KILN_KEY_MAX];
+    size_t size;
+};
+
+/* `kind` is '[' or '(', and `open` is '-' or '+'. */
+static struct ftk_span
+bound_set(struct bound *bound, kiln_slice key, uint8_t kind, uint8_t open)
+{
+    bound->bytes[0] = key.data != NULL ? kind : open;
+    bound->size = 1 + (key.data == NULL ? 0 : key.size < KILN_KEY_MAX ? key.size : KILN_KEY_MAX);
+    if (bound->size > 1)
+        memcpy(bound->bytes + 1, key.data, bound->size - 1);
+    return (struct ftk_span){bound->bytes, bound->size};
+}
+
+/* ---- values that exceed a request, which only replicas can have ---- */
+
+struct large {
+    const char *collection;
+    struct ftk_span ends[2]; /* of a range */
+    bool reverse;            /* the last pair of that range is wanted, and not the first */
+    uint64_t bytes_max;      /* no piece is fetched once the value has so many */
+    struct ftk_buffer key, value;
+};
+
+/* errors: FTK_NOTFOUND (the range is empty). */
+static ftk_status
+large_fetch(struct mirror *mirror, struct large *large)
+{
+    char offset[LOAD_NUMBER_BYTES];
+    const kiln_reply *parts; /* the key, the size of its value, and a piece */
+    kiln_reply *reply = NULL;
+    ftk_status rc;
+
+    do {
+        MIRROR_ADD(mirror, load_text("KEYPIECE"), load_text(large->collection), large->ends[0],
+                   large->ends[1], load_text(large->reverse ? "LAST" : "FIRST"),
+                   load_number(offset, large->value.size));
+        FTK_TRY(mirror__split(mirror, &reply));
+        FTK_TRY(load_array_check(reply->elements, 3));
+        parts = reply->elements->elements;
+        ftk_buffer_add(&large->value, parts[2].data, parts[2].size);
+        FTK_TRY(ftk_buffer_status(&large->value));
+    } while (parts[2].size > 0 && large->value.size < (uint64_t)parts[1].integer &&
+             large->value.size < large->bytes_max);
+    ftk_buffer_add(&large->key, parts[0].data, parts[0].size);
+    rc = ftk_buffer_status(&large->key);
+out:
+    kiln_client_reply_free(reply);
+    return rc;
+}
+
+static void
+large_release(struct large *large)
+{
+    ftk_buffer_release(&large->key);
+    ftk_buffer_release(&large->value);
+}
+
+static kiln_slice
+slice_of(const struct ftk_buffer *buffer)
+{
+    return (kiln_slice){buffer->bytes, buffer->size};
+}
+
 /* ---- the key of get, put and delete ---- */
 
 /* mirror->key stays empty if the command names no valid key; the command then reports that. */
@@ -67,9 +133,9 @@ mirror__key_fetch(struct mirror *mirror, kiln_txn *txn)
     FTK_TRY(key_take(mirror));
     if (mirror->key.size > 0 &&
         (call->command->run != utils_put || utils_given(call, UTILS_INSERT))) {
-        LOAD_ADD(&mirror->to, load_text("KEYGET"), collection_of(mirror),
-                 ftk_buffer_span(&mirror->key));
-        FTK_TRY(load_sender_transact(&mirror->to, &mirror->fetched));
+        MIRROR_ADD(mirror, load_text("KEYGET"), collection_of(mirror),
+                   ftk_buffer_span(&mirror->key));
+        FTK_TRY(mirror__transact(mirror, &mirror->fetched));
         if (mirror->fetched->elements[0].type != KILN_REPLY_NULL)
             value = mirror->fetched->elements;
     }
@@ -83,24 +149,78 @@ out:
     return rc;
 }
 
-/* Copy the key's value in the mirror to mirror->to.text. */
-static ftk_status
-value_read(struct mirror *mirror, kiln_txn *txn)
+ftk_status
+mirror__collection_fetch(struct mirror *mirror, kiln_txn *txn)
 {
-    const struct ftk_buffer *key = &mirror->key;
+    const char *name = mirror->call->arguments[1];
+    struct batch_stat stat;
+    ftk_status rc;
+
+    if (name == NULL || name[0] == 0 || strlen(name) > KILN_COLLECTION_NAME_MAX)
+        return FTK_OK; /* the command needs none, or refuses this name */
+    rc = utils_mirror_stat(&mirror->base, BATCH_STAT_COLLECTION, name, BATCH_STAT_COUNTERS, &stat);
+    if (rc != FTK_OK)
+        return rc == FTK_NOTFOUND ? FTK_OK : rc; /* the command reports that, or creates it */
+    return kiln_coll_open(txn, name, KILN_COLL_CREATE, &(kiln_coll){0});
+}
+
+/* Only get needs more than the key's presence. */
+ftk_status
+mirror__value_fetch(struct mirror *mirror, kiln_txn *txn)
+{
+    const struct utils_call *call = mirror->call;
+    struct large large = {.collection = call->arguments[1],
+                          .bytes_max = call->command->run == utils_get ? UINT64_MAX : 0};
+    struct bound bound;
+    kiln_coll coll;
+    ftk_status rc;
+
+    FTK_TRY(key_take(mirror));
+    FTK_TRY(mirror__collection_fetch(mirror, txn));
+    if (mirror->key.size == 0 ||
+        (call->command->run == utils_put && !utils_given(call, UTILS_INSERT)))
+        goto out;
+    large.ends[0] = large.ends[1] = bound_set(&bound, slice_of(&mirror->key), '[', 0);
+    FTK_TRY(large_fetch(mirror, &large));
+    FTK_TRY(kiln_coll_open(txn, large.collection, 0, &coll));
+    rc = kiln_put(txn, coll, large.key.bytes, large.key.size, large.value.bytes, large.value.size,
+                  0);
+out:
+    large_release(&large);
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+/* Add the operation that stores the key's value in the mirror.  A large one is uploaded first. */
+static ftk_status
+value_add(struct mirror *mirror, kiln_txn *txn)
+{
+    const size_t piece_bytes = mirror->replicas != NULL ? 1 << 20 : LOAD_ITEM_BYTES_MAX;
+    const struct ftk_span key = ftk_buffer_span(&mirror->key);
+    struct ftk_buffer *piece = &mirror->to.text;
     uint64_t size;
     kiln_coll coll;
-    uint8_t *to;
     ftk_status rc;
 
     FTK_TRY(kiln_coll_open(txn, mirror->call->arguments[1], 0, &coll));
-    FTK_TRY(kiln_value_size(txn, coll, key->bytes, key->size, &size));
-    FTK_TRY(load_size_check(size));
-    to = ftk_buffer_reserve(&mirror->to.text, (size_t)size + 1);
-    FTK_TRY(ftk_buffer_status(&mirror->to.text));
-    if (size > 0)
-        rc = kiln_value_read(txn, coll, key->bytes, key->size, 0, to, (size_t)size,
-                             &mirror->to.text.size);
+    FTK_TRY(kiln_value_size(txn, coll, key.bytes, key.size, &size));
+    if (mirror->replicas == NULL)
+        FTK_TRY(load_size_check(size));
+    ftk_buffer_clear(piece);
+    (void)ftk_buffer_reserve(piece, size < piece_bytes ? (size_t)size + 1 : piece_bytes);
+    FTK_TRY(ftk_buffer_status(piece));
+    for (uint64_t offset = 0; offset < size; offset += piece->size) {
+        FTK_TRY(kiln_value_read(txn, coll, key.bytes, key.size, offset, piece->bytes,
+                                size < piece_bytes ? (size_t)size : piece_bytes, &piece->size));
+        if (size <= piece_bytes)
+            break;
+        MIRROR_ADD(mirror, load_text("UPLOAD"), load_text(offset == 0 ? "FIRST" : "NEXT"),
+                   ftk_buffer_span(piece));
+        FTK_TRY(mirror__change(mirror));
+    }
+    if (size <= piece_bytes)
+        MIRROR_ADD(mirror, load_text("KEYPUT"), collection_of(mirror), key, ftk_buffer_span(piece));
+    else
+        MIRROR_ADD(mirror, load_text("KEYUPLOADED"), collection_of(mirror), key);
 out:
     return rc;
 }
@@ -110,44 +230,23 @@ mirror__key_send(struct mirror *mirror, kiln_txn *txn)
 {
     struct ftk_span key = ftk_buffer_span(&mirror->key);
     bool puts = mirror->call->command->run == utils_put;
-    kiln_reply *reply = NULL;
     ftk_status rc;
 
     if (key.size == 0) /* it has deleted a range */
         return FTK_OK;
     if (mirror->fetched != NULL)
-        LOAD_ADD(&mirror->to, load_text("KEYEXPECT"), collection_of(mirror), key,
-                 load_text(puts ? "ABSENT" : "PRESENT"));
-    if (puts) {
-        FTK_TRY(value_read(mirror, txn));
-        LOAD_ADD(&mirror->to, load_text("KEYPUT"), collection_of(mirror), key,
-                 ftk_buffer_span(&mirror->to.text));
-    } else {
-        LOAD_ADD(&mirror->to, load_text("KEYDELETE"), collection_of(mirror), key);
-    }
-    rc = load_sender_transact(&mirror->to, &reply);
+        MIRROR_ADD(mirror, load_text("KEYEXPECT"), collection_of(mirror), key,
+                   load_text(puts ? "ABSENT" : "PRESENT"));
+    if (puts)
+        FTK_TRY(value_add(mirror, txn));
+    else
+        MIRROR_ADD(mirror, load_text("KEYDELETE"), collection_of(mirror), key);
+    rc = mirror__change(mirror);
 out:
-    kiln_client_reply_free(reply);
     return rc;
 }
 
 /* ---- ranges ---- */
-
-struct bound {
-    uint8_t bytes[1 + KILN_KEY_MAX];
-    size_t size;
-};
-
-/* `kind` is '[' or '(', and `open` is '-' or '+'. */
-static struct ftk_span
-bound_set(struct bound *bound, kiln_slice key, uint8_t kind, uint8_t open)
-{
-    bound->bytes[0] = key.data != NULL ? kind : open;
-    bound->size = 1 + (key.data == NULL ? 0 : key.size < KILN_KEY_MAX ? key.size : KILN_KEY_MAX);
-    if (bound->size > 1)
-        memcpy(bound->bytes + 1, key.data, bound->size - 1);
-    return (struct ftk_span){bound->bytes, bound->size};
-}
 
 static ftk_status
 range_ask(struct mirror *mirror, const char *operation, kiln_slice low, kiln_slice high,
@@ -155,8 +254,8 @@ range_ask(struct mirror *mirror, const char *operation, kiln_slice low, kiln_sli
 {
     struct bound bounds[2];
 
-    LOAD_ADD(&mirror->to, load_text(operation), collection_of(mirror),
-             bound_set(&bounds[0], low, '[', '-'), bound_set(&bounds[1], high, '(', '+'));
+    MIRROR_ADD(mirror, load_text(operation), collection_of(mirror),
+               bound_set(&bounds[0], low, '[', '-'), bound_set(&bounds[1], high, '(', '+'));
     return mirror__number_ask(mirror, count_out);
 }
 
@@ -168,8 +267,10 @@ utils_mirror_keys_count(struct utils_mirror *base, kiln_slice low, kiln_slice hi
 }
 
 static ftk_status
-partly_deleted(ftk_status status)
+partly_deleted(const struct mirror *mirror, ftk_status status)
 {
+    if (mirror->replicas != NULL)
+        return status;
     return load_error_at(status, "some partitions may have deleted their keys");
 }
 
@@ -177,7 +278,25 @@ ftk_status
 utils_mirror_keys_delete(struct utils_mirror *base, kiln_slice low, kiln_slice high,
                          uint64_t *count_out)
 {
-    return partly_deleted(range_ask(mirror__of(base), "KEYDELETERANGE", low, high, count_out));
+    struct mirror *mirror = mirror__of(base);
+
+    return partly_deleted(mirror, range_ask(mirror, "KEYDELETERANGE", low, high, count_out));
+}
+
+/* Visit the next pair of the range, and move that end past it. */
+static ftk_status
+large_visit(struct mirror *mirror, const char *collection, const struct utils_keys *keys,
+            struct ftk_span ends[2], struct bound *moved)
+{
+    struct large large = {collection, {ends[0], ends[1]}, keys->reverse, .bytes_max = UINT64_MAX};
+    ftk_status rc;
+
+    FTK_TRY(large_fetch(mirror, &large));
+    FTK_TRY(keys->visit(keys->context, slice_of(&large.key), slice_of(&large.value)));
+    ends[keys->reverse] = bound_set(moved, slice_of(&large.key), '(', 0);
+out:
+    large_release(&large);
+    return rc;
 }
 
 ftk_status
@@ -195,11 +314,16 @@ mirror__keys_visit(struct mirror *mirror, const char *collection, const struct u
         const kiln_reply *page;
 
         rows = left < rows ? left : rows;
-        LOAD_ADD(&mirror->to, load_text(keys->reverse ? "KEYREVRANGE" : "KEYRANGE"),
-                 load_text(collection), ends[0], ends[1], load_number(number, rows));
-        rc = load_sender_split(&mirror->to, &reply);
+        MIRROR_ADD(mirror, load_text(keys->reverse ? "KEYREVRANGE" : "KEYRANGE"),
+                   load_text(collection), ends[0], ends[1], load_number(number, rows));
+        rc = mirror__split(mirror, &reply);
         if (load_page_shrinks(rc, &rows))
             continue;
+        if (rc == FTK_TOOBIG && mirror->replicas != NULL) {
+            FTK_TRY(large_visit(mirror, collection, keys, ends, &bounds[keys->reverse]));
+            left--;
+            continue;
+        }
         FTK_TRY(rc);
         page = reply->elements;
         for (size_t i = 0; i < page->count && left > 0; i++, left--) {
@@ -211,6 +335,7 @@ mirror__keys_visit(struct mirror *mirror, const char *collection, const struct u
         }
         if (page->count < rows)
             break;
+        rows = mirror__page_grow(rows);
     }
 out:
     kiln_client_reply_free(reply);
@@ -220,10 +345,39 @@ out:
 ftk_status
 utils_mirror_keys_visit(struct utils_mirror *base, const struct utils_keys *keys)
 {
-    return mirror__keys_visit(mirror__of(base), mirror__of(base)->call->arguments[1], keys);
+    struct mirror *mirror = mirror__of(base);
+
+    return mirror__keys_visit(
+        mirror, keys->collection != NULL ? keys->collection : mirror->call->arguments[1], keys);
 }
 
 /* ---- whole collections ---- */
+
+struct copy {
+    kiln_txn *txn;
+    const char *name;
+};
+
+static ftk_status
+pair_copy(void *context, kiln_slice key, kiln_slice value)
+{
+    const struct copy *copy = context;
+    kiln_coll coll;
+    const kiln_status rc = kiln_coll_open(copy->txn, copy->name, KILN_COLL_CREATE, &coll);
+
+    if (rc != KILN_OK)
+        return rc;
+    return kiln_put(copy->txn, coll, key.data, key.size, value.data, value.size, 0);
+}
+
+ftk_status
+mirror__collection_copy(struct mirror *mirror, kiln_txn *txn, const char *name, uint64_t limit)
+{
+    const struct utils_keys keys = {
+        .limit = limit, .visit = pair_copy, .context = &(struct copy){txn, name}};
+
+    return mirror__keys_visit(mirror, name, &keys);
+}
 
 ftk_status
 mirror__clear_send(struct mirror *mirror, kiln_txn *txn)
@@ -241,8 +395,8 @@ mirror__collection_drop_send(struct mirror *mirror, kiln_txn *txn)
     uint64_t count;
 
     (void)txn;
-    LOAD_ADD(&mirror->to, load_text("DROPCOLLECTION"), collection_of(mirror));
-    return partly_deleted(mirror__number_ask(mirror, &count));
+    MIRROR_ADD(mirror, load_text("DROPCOLLECTION"), collection_of(mirror));
+    return partly_deleted(mirror, mirror__number_ask(mirror, &count));
 }
 
 /* Only a write creates a collection, so one transaction adds a key and deletes it. */
@@ -253,10 +407,10 @@ mirror__collection_create(struct mirror *mirror, const char *name)
     kiln_reply *reply = NULL;
     ftk_status rc;
 
-    LOAD_ADD(&mirror->to, load_text("KEYEXPECT"), collection, key, load_text("ABSENT"));
-    LOAD_ADD(&mirror->to, load_text("KEYPUT"), collection, key, key);
-    LOAD_ADD(&mirror->to, load_text("KEYDELETE"), collection, key);
-    rc = load_sender_transact(&mirror->to, &reply);
+    MIRROR_ADD(mirror, load_text("KEYEXPECT"), collection, key, load_text("ABSENT"));
+    MIRROR_ADD(mirror, load_text("KEYPUT"), collection, key, key);
+    MIRROR_ADD(mirror, load_text("KEYDELETE"), collection, key);
+    rc = mirror__transact(mirror, &reply);
     kiln_client_reply_free(reply);
     return rc == FTK_CONFLICT ? FTK_OK : rc;
 }

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "internal/kiln_frontend.h"
 #include "load/base/kiln_value.h"
 #include "utils/formats/kiln_record_json.h"
 #include "utils/mirror/mirror_internal.h"
@@ -17,7 +18,7 @@ mirror__record_read(const struct utils_session *session, kiln_container containe
     kiln_txn *txn = session->txn;
     ftk_status rc = kiln_record_from_json(txn, json.data, json.size, &reading, record);
 
-    if (rc == FTK_NOTFOUND) {
+    if (rc == FTK_NOTFOUND && mirror->replicas == NULL) {
         FTK_TRY(load_sender_schema_fetch(&mirror->to));
         FTK_TRY(mirror__fields_copy(mirror, txn));
         rc = kiln_record_from_json(txn, json.data, json.size, &reading, record);
@@ -29,7 +30,10 @@ mirror__record_read(const struct utils_session *session, kiln_container containe
         FTK_TRY(kiln_container_keep_versions(txn, container, 0));
     if (!keep)
         FTK_TRY(kiln_savepoint(txn));
-    FTK_TRY(kiln_record_restore(txn, container, reading.id, record, reading.version));
+    kiln_txn_computes(txn, true); /* the record has the values of its computed fields */
+    rc = kiln_record_restore(txn, container, reading.id, record, reading.version);
+    kiln_txn_computes(txn, false);
+    FTK_TRY(rc);
     if (keep)
         goto out;
     FTK_TRY(kiln_record_get(txn, container, reading.id, record));
@@ -67,6 +71,12 @@ id_at(const struct mirror *mirror, size_t place)
     return ((const uint64_t *)(const void *)mirror->ids.bytes)[place];
 }
 
+static uint64_t
+id_max(const struct mirror *mirror)
+{
+    return mirror->replicas != NULL ? UINT64_MAX : INT64_MAX;
+}
+
 /* The command itself reports a malformed id, and one that no partition can have. */
 static ftk_status
 ids_take(struct mirror *mirror, kiln_txn *txn, kiln_record *record)
@@ -80,7 +90,7 @@ ids_take(struct mirror *mirror, kiln_txn *txn, kiln_record *record)
 
         if (call->command->run == utils_record_put)
             id = json_id(txn, call->arguments[1], word, record);
-        else if (load_id_read(word, strlen(word), &id) != FTK_OK || id > INT64_MAX)
+        else if (load_id_read(word, strlen(word), &id) != FTK_OK || id > id_max(mirror))
             id = 0;
         for (size_t n = 0; n < id_count(mirror) && id != 0; n++)
             id = id_at(mirror, n) != id ? id : 0;
@@ -97,6 +107,7 @@ mirror__records_fetch(struct mirror *mirror, kiln_txn *txn)
     const char *name = mirror->call->arguments[1];
     kiln_container container = 0;
     uint64_t rows = LOAD_PAGE_ROWS, id;
+    char number[LOAD_NUMBER_BYTES];
     kiln_record *record = NULL;
     ftk_status rc;
 
@@ -107,8 +118,9 @@ mirror__records_fetch(struct mirror *mirror, kiln_txn *txn)
     for (size_t first = 0; container != 0 && first < id_count(mirror);) {
         rows = id_count(mirror) - first < rows ? id_count(mirror) - first : rows;
         for (size_t i = 0; i < rows; i++)
-            (void)kiln_client_batch_get(mirror->to.batch, name, id_at(mirror, first + i));
-        rc = load_sender_split(&mirror->to, &mirror->fetched);
+            MIRROR_ADD(mirror, load_text("GET"), load_text(name),
+                       load_number(number, id_at(mirror, first + i)));
+        rc = mirror__split(mirror, &mirror->fetched);
         if (load_page_shrinks(rc, &rows))
             continue;
         FTK_TRY(rc);
@@ -125,8 +137,8 @@ out:
     return rc;
 }
 
-/* The change applies only if the record is still as it was fetched.  Only a deletion names several
- * records, so mirror->fetched has any other. */
+/* On partitions, the change applies only if the record is still as it was fetched.  Only a deletion
+ * names several records, so mirror->fetched has any other. */
 static ftk_status
 change_add(struct mirror *mirror, kiln_txn *txn, kiln_container container, size_t place,
            kiln_record *record)
@@ -138,8 +150,8 @@ change_add(struct mirror *mirror, kiln_txn *txn, kiln_container container, size_
     ftk_status rc = kiln_record_get(txn, container, id_at(mirror, place), record);
 
     if (rc == FTK_NOTFOUND) {
-        LOAD_ADD(&mirror->to, load_text("EXPECT"), name, id, load_text("PRESENT"));
-        LOAD_ADD(&mirror->to, load_text("DELETE"), name, id);
+        MIRROR_ADD(mirror, load_text("EXPECT"), name, id, load_text("PRESENT"));
+        MIRROR_ADD(mirror, load_text("DELETE"), name, id);
         return FTK_OK;
     }
     condition = before == NULL || before->type == KILN_REPLY_NULL ? load_text("ABSENT")
@@ -147,8 +159,9 @@ change_add(struct mirror *mirror, kiln_txn *txn, kiln_container container, size_
     ftk_buffer_clear(&mirror->to.text);
     FTK_TRY(rc);
     FTK_TRY(load_record_json(&mirror->to.text, txn, record, 0));
-    LOAD_ADD(&mirror->to, load_text("EXPECT"), name, id, condition);
-    LOAD_ADD(&mirror->to, load_text("PUT"), name, id, ftk_buffer_span(&mirror->to.text));
+    if (mirror->replicas == NULL)
+        MIRROR_ADD(mirror, load_text("EXPECT"), name, id, condition);
+    MIRROR_ADD(mirror, load_text("PUT"), name, id, ftk_buffer_span(&mirror->to.text));
 out:
     return rc;
 }
@@ -167,6 +180,31 @@ one_partition_check(const struct mirror *mirror)
     return FTK_OK;
 }
 
+/* The leader reads the JSON as the command has, so it defines the same fields. */
+static ftk_status
+text_send(struct mirror *mirror, uint64_t *id_inout)
+{
+    const struct ftk_span name = load_text(mirror->call->arguments[1]);
+    const struct ftk_span json = load_text(mirror->call->arguments[2]);
+    char number[LOAD_NUMBER_BYTES];
+    kiln_reply *reply = NULL;
+    ftk_status rc;
+
+    if (utils_given(mirror->call, UTILS_CREATE))
+        MIRROR_ADD(mirror, load_text("CONTAINER"), name);
+    if (*id_inout != 0)
+        MIRROR_ADD(mirror, load_text("PUT"), name, load_number(number, *id_inout), json);
+    else
+        MIRROR_ADD(mirror, load_text("ADD"), name, json);
+    FTK_TRY(mirror__transact(mirror, &reply));
+    mirror->base.changed = true;
+    if (*id_inout == 0)
+        *id_inout = (uint64_t)reply->elements[reply->count - 1].integer;
+out:
+    kiln_client_reply_free(reply);
+    return rc;
+}
+
 ftk_status
 mirror__records_send(struct mirror *mirror, kiln_txn *txn)
 {
@@ -177,7 +215,10 @@ mirror__records_send(struct mirror *mirror, kiln_txn *txn)
 
     if (id_count(mirror) == 0)
         return mirror->base.changed ? FTK_OK : FTK_FAIL(FTK_NOMEM, "out of memory for the id");
-    FTK_TRY(one_partition_check(mirror));
+    if (mirror->replicas != NULL && mirror->call->command->run == utils_record_put)
+        return text_send(mirror, &(uint64_t){id_at(mirror, 0)});
+    if (mirror->replicas == NULL)
+        FTK_TRY(one_partition_check(mirror));
     FTK_TRY(kiln_record_new(&record));
     FTK_TRY(kiln_container_find(txn, mirror->call->arguments[1], &container));
     if (mirror->call->command->run == utils_record_put) {
@@ -187,7 +228,7 @@ mirror__records_send(struct mirror *mirror, kiln_txn *txn)
     }
     for (size_t i = 0; i < id_count(mirror); i++)
         FTK_TRY(change_add(mirror, txn, container, i, record));
-    rc = load_sender_transact(&mirror->to, &reply);
+    rc = mirror__transact(mirror, &reply);
 out:
     kiln_client_reply_free(reply);
     kiln_record_free(record);
@@ -202,13 +243,15 @@ utils_mirror_record_add(const struct utils_session *session, kiln_container cont
     kiln_reply *reply = NULL;
     ftk_status rc;
 
+    if (mirror->replicas != NULL)
+        return text_send(mirror, id_out);
     FTK_TRY(mirror__record_check(mirror, session->txn, container, record, 0));
     FTK_TRY(mirror__schema_send(mirror, session->txn));
     ftk_buffer_clear(&mirror->to.text);
     FTK_TRY(load_record_json(&mirror->to.text, session->txn, record, 0));
-    LOAD_ADD(&mirror->to, load_text("ADD"), load_text(mirror->call->arguments[1]),
-             ftk_buffer_span(&mirror->to.text));
-    FTK_TRY(load_sender_transact(&mirror->to, &reply));
+    MIRROR_ADD(mirror, load_text("ADD"), load_text(mirror->call->arguments[1]),
+               ftk_buffer_span(&mirror->to.text));
+    FTK_TRY(mirror__transact(mirror, &reply));
     mirror->base.changed = true;
     *id_out = (uint64_t)reply->elements[0].integer;
 out:
@@ -234,13 +277,13 @@ mirror__pages_visit(struct mirror *mirror, const char *container, uint64_t from,
     kiln_reply *reply = NULL;
     ftk_status rc = FTK_OK;
 
-    while (limit > 0 && from <= INT64_MAX) {
+    while (limit > 0 && from != 0 && from <= id_max(mirror)) {
         const kiln_reply *page;
 
         rows = limit < rows ? limit : rows;
-        LOAD_ADD(&mirror->to, load_text("SCAN"), load_text(container),
-                 load_number(numbers[0], from), load_number(numbers[1], rows));
-        rc = load_sender_split(&mirror->to, &reply);
+        MIRROR_ADD(mirror, load_text("SCAN"), load_text(container), load_number(numbers[0], from),
+                   load_number(numbers[1], rows));
+        rc = mirror__split(mirror, &reply);
         if (load_page_shrinks(rc, &rows))
             continue;
         FTK_TRY(rc);
@@ -249,6 +292,7 @@ mirror__pages_visit(struct mirror *mirror, const char *container, uint64_t from,
         if (page->count < rows)
             break;
         limit -= rows;
+        rows = mirror__page_grow(rows);
         from = first_number(&page->elements[page->count - 1]) + 1;
     }
 out:
@@ -290,11 +334,14 @@ utils_mirror_records_visit(const struct utils_session *session, kiln_container c
 {
     struct mirror *mirror = mirror__of(session->mirror);
     struct scan scan = {.session = session, .spans = spans, .container = container};
-    ftk_status rc = kiln_record_new(&scan.record);
+    char name[KILN_NAME_MAX + 1];
+    ftk_status rc;
 
+    FTK_TRY(kiln_container_name(session->txn, container, name, sizeof(name)));
+    FTK_TRY(kiln_record_new(&scan.record));
     scan.met = (struct utils_met){.txn = session->txn, .record = scan.record};
-    if (rc == FTK_OK)
-        rc = mirror__pages_visit(mirror, mirror->call->arguments[1], 1, limit, page_write, &scan);
+    rc = mirror__pages_visit(mirror, name, 1, limit, page_write, &scan);
+out:
     kiln_record_free(scan.record);
     ftk_buffer_release(&scan.bytes);
     return rc;
@@ -310,7 +357,7 @@ utils_mirror_id_last(struct utils_mirror *base, const char *container, uint64_t 
 
     (void)kiln_client_batch_query(mirror->to.batch, container,
                                   "{\"select\":[\"$id\"],\"order\":[\"-$id\"]}", 1, "", 0);
-    FTK_TRY(load_sender_split(&mirror->to, &reply));
+    FTK_TRY(mirror__split(mirror, &reply));
     FTK_TRY(load_array_check(reply->elements, 2));
     rows = &reply->elements->elements[1];
     *id_out = rows->count > 0 ? first_number(rows->elements) : 0;
@@ -329,9 +376,9 @@ utils_mirror_expiry_count(struct utils_mirror *base, const char *container, cons
     ftk_status rc;
 
     snprintf(seconds, sizeof(seconds), "%" PRIu64, after_seconds);
-    LOAD_ADD(&mirror->to, load_text("EXPIRYCOUNT"), load_text(container), load_text(field),
-             load_text(seconds));
-    FTK_TRY(load_sender_split(&mirror->to, &reply));
+    MIRROR_ADD(mirror, load_text("EXPIRYCOUNT"), load_text(container), load_text(field),
+               load_text(seconds));
+    FTK_TRY(mirror__split(mirror, &reply));
     FTK_TRY(load_array_check(reply->elements, 2));
     *due_out = (uint64_t)reply->elements->elements[0].integer;
     *unreadable_out = (uint64_t)reply->elements->elements[1].integer;

@@ -35,7 +35,7 @@ ftk_status
 mirror__number_ask(struct mirror *mirror, uint64_t *number_out)
 {
     kiln_reply *reply = NULL;
-    ftk_status rc = load_sender_split(&mirror->to, &reply);
+    ftk_status rc = mirror__split(mirror, &reply);
 
     *number_out = rc == FTK_OK ? (uint64_t)reply->elements[0].integer : 0;
     kiln_client_reply_free(reply);

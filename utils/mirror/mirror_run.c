@@ -10,6 +10,7 @@
 #include "ftk/random.h"
 #include "ftk/temp_file.h"
 #include "load/base/load_interrupt.h"
+#include "sql/sql_partitions.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/mirror/mirror_internal.h"
 
@@ -22,17 +23,50 @@ enum {
     SETTINGS = CLIENT_MIRROR_SETTINGS,
     LISTING = 16, /* it has all collections, which takes a request to every partition */
     ON_DISK = 32, /* it holds a whole database */
+    PRINTS = 64,  /* it prints before its last request */
+    WAITS = 128,  /* for the builds of indexes, before anything is fetched */
     SCHEMA = FIELDS | INDEXES,
     ALL = SCHEMA | LISTING,
 };
 
-static const struct plan {
+struct plan {
     const char *command;
     uint32_t flags;
     ftk_status (*fetch)(struct mirror *mirror, kiln_txn *txn); /* before the command runs */
     ftk_status (*send)(struct mirror *mirror, kiln_txn *txn);  /* when it commits a change */
-} plans[] = {
-    {"list", ALL | SETTINGS, NULL, NULL},
+};
+
+/* A replicated database has its own plan where the command needs less there, or can do more. */
+static const struct plan replica_plans[] = {
+    {"stat", FIELDS, mirror__collection_fetch, NULL},
+    {"get", 0, mirror__value_fetch, NULL},
+    {"put", 0, mirror__value_fetch, mirror__key_send},
+    {"delete", 0, mirror__value_fetch, mirror__key_send},
+    {"scan", PRINTS, mirror__collection_fetch, NULL},
+    {"collection clear", 0, mirror__collection_fetch, mirror__collection_clear},
+    {"collection drop", 0, mirror__collection_fetch, mirror__collection_drop_send},
+    {"collection rename", 0, mirror__collection_fetch, mirror__collection_rename},
+    {"container define", SCHEMA, NULL, mirror__container_define},
+    {"container rename", SCHEMA, NULL, mirror__definition_alter},
+    {"container drop", SCHEMA, NULL, mirror__definition_alter},
+    {"compress", FIELDS, mirror__collection_fetch, mirror__compress_send},
+    {"expire", SCHEMA | PRINTS, mirror__expiry_fetch, mirror__expiry_set},
+    {"field define", SCHEMA, NULL, mirror__fields_define},
+    {"field rename", SCHEMA, NULL, mirror__definition_alter},
+    {"field drop", SCHEMA, NULL, mirror__definition_alter},
+    {"index define", SCHEMA, NULL, mirror__index_define},
+    {"index rename", SCHEMA, NULL, mirror__definition_alter},
+    {"index drop", SCHEMA, NULL, mirror__definition_alter},
+    {"index status", SCHEMA, NULL, NULL},
+    {"index suspend", SCHEMA, NULL, mirror__definition_alter},
+    {"index resume", SCHEMA, NULL, mirror__definition_alter},
+    {"dump", PRINTS, mirror__collection_fetch, NULL},
+    {"export", ALL | SETTINGS | PRINTS, NULL, NULL},
+    {NULL, 0, NULL, NULL},
+};
+
+static const struct plan plans[] = {
+    {"list", ALL | SETTINGS | PRINTS, NULL, NULL},
     {"get", 0, mirror__key_fetch, NULL},
     {"put", 0, mirror__key_fetch, mirror__key_send},
     {"delete", 0, mirror__key_fetch, mirror__key_send},
@@ -45,8 +79,8 @@ static const struct plan {
     {"record put", FIELDS, mirror__records_fetch, mirror__records_send},
     {"record patch", FIELDS, mirror__records_fetch, mirror__records_send},
     {"record delete", FIELDS, mirror__records_fetch, mirror__records_send},
-    {"record dump", ALL, mirror__arrow_fetch, NULL},
-    {"index search", SCHEMA | TEXTS, NULL, NULL},
+    {"record dump", ALL | PRINTS, mirror__arrow_fetch, NULL},
+    {"index search", SCHEMA | TEXTS | PRINTS, NULL, NULL},
     {"index count", SCHEMA | TEXTS, NULL, NULL},
     {"container define", SCHEMA, NULL, mirror__schema_send},
     {"container drop", SCHEMA, NULL, mirror__drop_send},
@@ -56,12 +90,43 @@ static const struct plan {
     {"index define", SCHEMA, NULL, mirror__schema_send},
     {"index drop", SCHEMA, NULL, mirror__drop_send},
     {"index status", ALL, NULL, NULL},
-    {"index wait", SCHEMA, mirror__indexes_wait, NULL},
+    {"index wait", SCHEMA | WAITS, NULL, NULL},
     {"dump", LISTING, NULL, NULL},
     {"load", LISTING, NULL, mirror__load_send},
     {"export", LISTING | ON_DISK, mirror__all_fetch, NULL},
     {"import", ALL | TEXTS | ON_DISK, NULL, mirror__all_send},
+    {NULL, 0, NULL, NULL},
 };
+
+static const struct plan *
+plan_find(const struct plan *plan, const struct utils_call *call)
+{
+    while (plan->command != NULL && strcmp(plan->command, call->command->name) != 0)
+        plan++;
+    return plan->command != NULL ? plan : NULL;
+}
+
+/* kiln expire without a field or an action prints the settings. */
+bool
+utils_mirror_writes(const struct utils_call *call)
+{
+    if (strcmp(call->command->name, "expire") != 0)
+        return (call->command->flags & UTILS_LINK_WRITES) != 0 && !utils_given(call, UTILS_DRY_RUN);
+    return call->argument_count == 3 || utils_given(call, UTILS_OFF) ||
+           utils_given(call, UTILS_NOW) || utils_given(call, UTILS_ACCEPT_CLOCK);
+}
+
+bool
+utils_mirror_is_partitioned(const struct utils_mirror *mirror)
+{
+    return mirror != NULL && mirror__of_const(mirror)->replicas == NULL;
+}
+
+bool
+utils_mirror_is_replicated(const struct utils_mirror *mirror)
+{
+    return mirror != NULL && mirror__of_const(mirror)->replicas != NULL;
+}
 
 /* ---- refusals ---- */
 
@@ -113,7 +178,38 @@ changes_send(struct utils_mirror *base, kiln_txn *txn)
     struct mirror *mirror = mirror__of(base);
     ftk_status rc = mirror->send != NULL ? mirror->send(mirror, txn) : FTK_OK;
 
+    if (mirror->replicas != NULL)
+        return rc == FTK_OK ? mirror__transaction_commit(mirror) : rc;
     base->repeats = rc == FTK_CONFLICT && mirror->may_repeat;
+    return rc;
+}
+
+static ftk_status
+partitions_fill(struct mirror *mirror, uint32_t flags, kiln_txn *txn)
+{
+    ftk_status rc = FTK_OK;
+
+    if (flags & FIELDS) {
+        FTK_TRY(load_sender_schema_fetch(&mirror->to));
+        rc = client_mirror_fill(&mirror->to.copy, txn, flags & (SCHEMA | TEXTS | SETTINGS));
+    }
+out:
+    return rc;
+}
+
+/* The mirror already has the dictionary. */
+static ftk_status
+replicas_fill(struct mirror *mirror, uint32_t flags, kiln_txn *txn)
+{
+    ftk_status rc = FTK_OK;
+
+    if (flags & TEXTS) {
+        FTK_TRY(mirror__collection_copy(mirror, txn, SQL_DECLARATIONS, UINT64_MAX));
+        FTK_TRY(mirror__collection_copy(mirror, txn, SQL_OBJECTS, UINT64_MAX));
+    }
+    if (flags & SETTINGS)
+        rc = mirror__settings_copy(mirror, txn);
+out:
     return rc;
 }
 
@@ -129,18 +225,18 @@ mirror_fill(struct mirror *mirror, const struct plan *plan, const char *dir)
                                .has_settings = (plan->flags & SETTINGS) != 0};
     FTK_TRY(load_sender_open(&mirror->to));
     FTK_TRY(client_mirror_open(dir, mirror->call->conceals, 0, &mirror->base.db));
+    if (plan->flags & WAITS)
+        FTK_TRY(mirror__indexes_wait(mirror));
+    if (mirror->replicas != NULL && (plan->flags & FIELDS))
+        FTK_TRY(mirror__dictionary_fetch(mirror, (plan->flags & INDEXES) != 0));
     FTK_TRY(kiln_txn_begin(mirror->base.db, KILN_WRITE, &txn));
-    if (utils_given(mirror->call, UTILS_SNAPSHOT))
+    if (mirror->replicas == NULL && utils_given(mirror->call, UTILS_SNAPSHOT))
         FTK_TRY(mirror__snapshot_take(mirror, CLIENT_SNAPSHOT_QUERY));
     if (plan->flags & LISTING) {
         FTK_TRY(mirror__listing_fetch(mirror));
         FTK_TRY(mirror__collections_copy(mirror, txn));
     }
-    if (plan->flags & FIELDS) {
-        FTK_TRY(load_sender_schema_fetch(&mirror->to));
-        FTK_TRY(
-            client_mirror_fill(&mirror->to.copy, txn, plan->flags & (SCHEMA | TEXTS | SETTINGS)));
-    }
+    FTK_TRY((mirror->replicas != NULL ? replicas_fill : partitions_fill)(mirror, plan->flags, txn));
     if (plan->fetch != NULL)
         FTK_TRY(plan->fetch(mirror, txn));
     rc = kiln_txn_commit(txn);
@@ -153,6 +249,7 @@ out:
 static void
 mirror_release(struct mirror *mirror)
 {
+    mirror__transaction_end(mirror);
     client_snapshot_release(&mirror->snapshot);
     load_sender_release(&mirror->to);
     kiln_client_reply_free(mirror->listing);
@@ -190,6 +287,8 @@ attempt(struct mirror *mirror, const struct plan *plan, const char *dir)
     if (rc == FTK_OK) {
         call.arguments = arguments;
         call.mirror = &mirror->base;
+        mirror->has_printed =
+            (plan->flags & PRINTS) && (!mirror->writes || utils_given(&call, UTILS_ALL));
         result = call.command->run(&call);
     } else if (mirror->base.repeats) {
         result = UTILS_UNFINISHED;
@@ -207,32 +306,43 @@ attempt(struct mirror *mirror, const struct plan *plan, const char *dir)
 
 /* ---- all attempts ---- */
 
-/* A command runs again if another client has changed what it fetched.  Input is read only once. */
-static int
-attempts(const struct utils_call *call, const struct plan *plan, kiln_client *client,
-         const char *database, const char *dir)
+/* Returns false if the input of put --file cannot be read again. */
+static bool
+input_rewind(const struct utils_call *call)
 {
-    bool reads = plan->send == NULL;
-    bool depends = plan->fetch != NULL; /* on what it reads */
+    const char *file = call->values[UTILS_FILE];
 
+    return file == NULL || strcmp(file, "-") != 0 || fseek(stdin, 0, SEEK_SET) == 0;
+}
+
+/* A command runs again if another client has changed what it fetched from partitions, or if its
+ * transaction on replicas was lost.  `model` has what all attempts share. */
+static int
+attempts(struct mirror model, const struct plan *plan, const char *dir)
+{
+    const struct utils_call *call = model.call;
+    const bool is_bounded = utils_given(call, UTILS_TIMEOUT);
+    const bool depends = plan->fetch != NULL && !utils_given(call, UTILS_FILE);
+
+    model.base.commit = changes_send;
+    model.send = plan->send;
+    model.writes = utils_mirror_writes(call);
+    model.repeats_until_ns = is_bounded ? ftk_clock_ns() + call->timeout_ms * 1000000 : UINT64_MAX;
+    model.to.options = (kiln_client_call)KILN_CLIENT_CALL_INIT;
+    model.to.options.flags =
+        !model.writes && utils_given(call, UTILS_STALE) ? KILN_CLIENT_STALE : 0;
+    if (is_bounded && call->command->run != utils_index_wait)
+        model.to.options.timeout_ms = (uint32_t)call->timeout_ms;
+    model.to.messages = stderr;
+    model.to.id_remedy = call->command->run == utils_record_put ? "omit \"$id\"" : NULL;
     for (uint64_t count = 1;; count++) {
-        struct mirror mirror = {
-            .base.commit = changes_send,
-            .call = call,
-            .to = {.client = client,
-                   .options = KILN_CLIENT_CALL_INIT,
-                   .messages = stderr,
-                   .id_remedy = call->command->run == utils_record_put ? "omit \"$id\"" : NULL},
-            .database = database,
-            .attempt = count,
-            .send = plan->send,
-            .may_repeat = depends && count < ATTEMPTS_MAX && !utils_given(call, UTILS_FILE)};
+        struct mirror mirror = model;
         uint64_t random;
         int result;
 
-        mirror.to.options.flags = reads && utils_given(call, UTILS_STALE) ? KILN_CLIENT_STALE : 0;
-        if (utils_given(call, UTILS_TIMEOUT) && call->command->run != utils_index_wait)
-            mirror.to.options.timeout_ms = (uint32_t)call->timeout_ms;
+        mirror.attempt = count;
+        mirror.may_repeat =
+            count < ATTEMPTS_MAX && (mirror.replicas != NULL ? input_rewind(call) : depends);
         result = attempt(&mirror, plan, dir);
         if (!mirror.base.repeats)
             return result;
@@ -243,9 +353,9 @@ attempts(const struct utils_call *call, const struct plan *plan, kiln_client *cl
 
 /* Signals are caught meanwhile, so that the directory is removed. */
 static int
-on_disk_run(const struct utils_call *call, const struct plan *plan, kiln_client *client,
-            const char *database)
+on_disk_run(struct mirror model, const struct plan *plan)
 {
+    const struct utils_call *call = model.call;
     void (*before)(int);
     char dir[PATH_MAX];
     int result;
@@ -255,7 +365,7 @@ on_disk_run(const struct utils_call *call, const struct plan *plan, kiln_client 
     before = signal(SIGPIPE, SIG_IGN);
     if (call->shell == NULL)
         utils_endings_catch();
-    result = attempts(call, plan, client, database, dir);
+    result = attempts(model, plan, dir);
     if (ftk_tree_remove(dir) != FTK_OK)
         utils_complain(call, "warning: %s", ftk_error_last()->text);
     signal(SIGPIPE, before);
@@ -263,19 +373,21 @@ on_disk_run(const struct utils_call *call, const struct plan *plan, kiln_client 
 }
 
 int
-utils_mirror_run(const struct utils_call *call, struct kiln_client *client, const char *database)
+utils_mirror_run(const struct utils_call *call, struct kiln_client *client,
+                 struct kiln_client_session *replicas, const char *database)
 {
-    const struct plan *plan = NULL;
-    const char *refusal = refusal_of(call);
+    const struct mirror model = {
+        .call = call, .database = database, .to.client = client, .replicas = replicas};
+    const struct plan *plan = replicas != NULL ? plan_find(replica_plans, call) : NULL;
+    const char *refusal = replicas == NULL ? refusal_of(call) : NULL;
 
-    for (size_t i = 0; i < sizeof(plans) / sizeof(plans[0]); i++)
-        if (strcmp(plans[i].command, call->command->name) == 0)
-            plan = &plans[i];
-    if (refusal != NULL || plan == NULL) {
-        utils_complain(call, "%s", refusal != NULL ? refusal : "the database is partitioned");
+    if (refusal != NULL) {
+        utils_complain(call, "%s", refusal);
         return UTILS_USAGE;
     }
+    if (plan == NULL)
+        plan = plan_find(plans, call);
+    FTK_ASSERT(plan != NULL);
     load_interrupt_set(utils_interrupted);
-    return plan->flags & ON_DISK ? on_disk_run(call, plan, client, database)
-                                 : attempts(call, plan, client, database, NULL);
+    return plan->flags & ON_DISK ? on_disk_run(model, plan) : attempts(model, plan, NULL);
 }

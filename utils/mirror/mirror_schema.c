@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* utils/mirror/mirror_schema.c -- the database's schema, collections and partition keys. */
+#include "batch/export/export_format.h"
 #include "ftk/clock.h"
 #include "utils/base/kiln_names.h"
-#include "batch/export/export_format.h"
+#include "utils/base/kiln_progress.h"
 #include "utils/mirror/mirror_internal.h"
 
 enum { POLL_NS = 100 * 1000 * 1000 };
@@ -12,13 +13,12 @@ enum { POLL_NS = 100 * 1000 * 1000 };
 ftk_status
 mirror__listing_fetch(struct mirror *mirror)
 {
-    LOAD_ADD(&mirror->to, load_text("SCHEMA"));
-    return load_sender_split(&mirror->to, &mirror->listing);
+    MIRROR_ADD(mirror, load_text("SCHEMA"));
+    return mirror__split(mirror, &mirror->listing);
 }
 
-/* A missing member reads as null. */
-static const kiln_reply *
-member_of(const kiln_reply *map, const char *name)
+const kiln_reply *
+mirror__member(const kiln_reply *map, const char *name)
 {
     static const kiln_reply null = {.data = ""};
     const kiln_reply *member = map != NULL ? client_reply_find(map, name) : NULL;
@@ -29,7 +29,7 @@ member_of(const kiln_reply *map, const char *name)
 static const kiln_reply *
 list_of(const kiln_reply *listing, const char *list)
 {
-    return member_of(listing != NULL ? listing->elements : NULL, list);
+    return mirror__member(listing != NULL ? listing->elements : NULL, list);
 }
 
 const kiln_reply *
@@ -50,9 +50,19 @@ mirror__listing_row(const kiln_reply *listing, const char *list, const char *nam
     const kiln_reply *rows = list_of(listing, list);
 
     for (size_t i = 0; i < rows->count; i++)
-        if (strcmp(member_of(&rows->elements[i], "name")->data, name) == 0)
+        if (strcmp(mirror__member(&rows->elements[i], "name")->data, name) == 0)
             return &rows->elements[i];
     return NULL;
+}
+
+uint32_t
+mirror__feed_mode(const kiln_reply *row)
+{
+    const char *mode = mirror__member(row, "feed")->data;
+
+    if (mode[0] == 0)
+        return KILN_FEED_OFF;
+    return strcmp(mode, "old") == 0 ? KILN_FEED_OLD : KILN_FEED_ON;
 }
 
 uint64_t
@@ -61,7 +71,7 @@ utils_mirror_count(const struct utils_mirror *base, const char *name, bool is_co
     const kiln_reply *row =
         mirror__row(mirror__of_const(base), is_container ? "containers" : "collections", name);
 
-    return (uint64_t)member_of(row, is_container ? "records" : "keys")->integer;
+    return (uint64_t)mirror__member(row, is_container ? "records" : "keys")->integer;
 }
 
 const char *
@@ -79,7 +89,7 @@ static kiln_index_state
 state_of(const kiln_reply *row)
 {
     for (kiln_index_state state = KILN_INDEX_BUILDING; state <= KILN_INDEX_FAILED; state++)
-        if (strcmp(member_of(row, "state")->data, utils_index_state_name(state)) == 0)
+        if (strcmp(mirror__member(row, "state")->data, utils_index_state_name(state)) == 0)
             return state;
     return KILN_INDEX_READY;
 }
@@ -88,7 +98,7 @@ static kiln_status
 failure_of(const kiln_reply *row)
 {
     static const kiln_status causes[] = {KILN_EXISTS, KILN_CONSTRAINT, KILN_TOOBIG, KILN_CORRUPT};
-    const char *name = member_of(row, "failure")->data;
+    const char *name = mirror__member(row, "failure")->data;
 
     for (size_t i = 0; i < sizeof(causes) / sizeof(causes[0]); i++)
         if (strcmp(name, kiln_status_name(causes[i])) == 0)
@@ -105,46 +115,61 @@ utils_mirror_index_state(const struct utils_mirror *base, kiln_index_info *info)
     if (row == NULL)
         return;
     info->state = state_of(row);
-    info->records_done = (uint64_t)member_of(row, "records_done")->integer;
-    info->records_total = (uint64_t)member_of(row, "records_total")->integer;
-    snprintf(info->reason, sizeof(info->reason), "%s", member_of(row, "reason")->data);
+    info->records_done = (uint64_t)mirror__member(row, "records_done")->integer;
+    info->records_total = (uint64_t)mirror__member(row, "records_total")->integer;
+    snprintf(info->reason, sizeof(info->reason), "%s", mirror__member(row, "reason")->data);
     if (info->state == KILN_INDEX_FAILED)
         info->failure = failure_of(row);
 }
 
-/* Returns FTK_TIMEOUT while the index `name`, or with NULL any index, is being built. */
+/* Returns FTK_TIMEOUT while the index `name`, or with NULL any index, is being built.  A mirror of
+ * replicas has the states of its indexes, so the command itself reports a failed one. */
 static ftk_status
-builds_check(const struct mirror *mirror, const char *name)
+builds_check(struct mirror *mirror, const char *name, struct utils_progress *progress)
 {
-    const kiln_reply *rows = mirror__list(mirror, "indexes");
+    const kiln_reply *rows;
+    uint64_t tasks = 0;
+    ftk_status rc;
 
+    FTK_TRY(mirror__listing_fetch(mirror));
+    rows = mirror__list(mirror, "indexes");
     for (const kiln_reply *row = rows->elements; row < rows->elements + rows->count; row++) {
-        if (name != NULL && strcmp(member_of(row, "name")->data, name) != 0)
+        if (name != NULL && strcmp(mirror__member(row, "name")->data, name) != 0)
             continue;
+        if (name != NULL && state_of(row) == KILN_INDEX_BUILDING)
+            utils_progress_show(progress, (uint64_t)mirror__member(row, "records_done")->integer,
+                                (uint64_t)mirror__member(row, "records_total")->integer);
         if (state_of(row) == KILN_INDEX_BUILDING)
-            return FTK_FAIL(FTK_TIMEOUT, "timed out; the partitions continue the build");
-        if (name != NULL && state_of(row) != KILN_INDEX_READY)
+            return FTK_FAIL(FTK_TIMEOUT, "timed out; the nodes continue the build");
+        if (name != NULL && state_of(row) != KILN_INDEX_READY && mirror->replicas == NULL)
             return FTK_FAIL(FTK_STATE, "the build has failed: %.200s",
-                            member_of(row, "reason")->data);
+                            mirror__member(row, "reason")->data);
     }
-    return FTK_OK;
+    if (name == NULL && mirror->replicas != NULL)
+        FTK_TRY(utils_mirror_tasks_count(&mirror->base, &tasks));
+    if (tasks > 0)
+        rc = FTK_FAIL(FTK_TIMEOUT, "timed out; the leader continues the tasks");
+out:
+    return rc;
 }
 
 ftk_status
-mirror__indexes_wait(struct mirror *mirror, kiln_txn *txn)
+mirror__indexes_wait(struct mirror *mirror)
 {
     const struct utils_call *call = mirror->call;
-    uint64_t start_ns = ftk_clock_ns();
+    struct utils_progress progress = utils_progress_begin(call, "records");
+    const char *name = call->argument_count > 1 ? call->arguments[1] : NULL;
+    const uint64_t start_ns = ftk_clock_ns();
     ftk_status rc;
 
-    (void)txn;
-    while ((rc = mirror__listing_fetch(mirror)) == FTK_OK) {
-        rc = builds_check(mirror, call->argument_count > 1 ? call->arguments[1] : NULL);
-        if (rc != FTK_TIMEOUT || (utils_given(call, UTILS_TIMEOUT) &&
-                                  (ftk_clock_ns() - start_ns) / 1000000 >= call->timeout_ms))
+    while ((rc = builds_check(mirror, name, &progress)) == FTK_TIMEOUT && mirror->listing != NULL) {
+        if (utils_given(call, UTILS_TIMEOUT) &&
+            (ftk_clock_ns() - start_ns) / 1000000 >= call->timeout_ms)
             break;
+        mirror__transaction_end(mirror); /* the next poll needs a new snapshot */
         ftk_clock_sleep_ns(POLL_NS);
     }
+    utils_progress_end(&progress);
     return rc;
 }
 
@@ -225,8 +250,8 @@ mirror__collections_copy(struct mirror *mirror, kiln_txn *txn)
     for (size_t i = 0; i < rows->count && rc == FTK_OK; i++) {
         const kiln_reply *row = &rows->elements[i];
 
-        rc = kiln_coll_open(txn, member_of(row, "name")->data, KILN_COLL_CREATE, &coll);
-        if (rc == FTK_OK && member_of(row, "compressed")->integer != 0)
+        rc = kiln_coll_open(txn, mirror__member(row, "name")->data, KILN_COLL_CREATE, &coll);
+        if (rc == FTK_OK && mirror__member(row, "compressed")->integer != 0)
             rc = kiln_coll_compress(txn, coll, KILN_COMPRESS_ON);
     }
     return rc;

@@ -74,6 +74,28 @@ dict_rows_write(kiln_txn *txn, enum dict_rows rows, struct ftk_buffer *bytes)
     return rc != FTK_OK ? rc : ftk_buffer_status(bytes);
 }
 
+/* A container with versions must have the highest version of a deleted record, here 0. */
+static ftk_status
+versions_begin(kiln_txn *txn, kiln_container container)
+{
+    static const uint8_t zeros[16];
+    kiln_coll coll;
+    ftk_status rc = dict_coll_open(txn, 'p', container, KILN_COLL_CREATE, &coll);
+
+    if (rc == FTK_OK)
+        rc = extension_put(txn, coll, (kiln_slice){zeros, sizeof(zeros)},
+                           (kiln_slice){zeros, sizeof(uint64_t)}, KILN_PUT_REPLACE);
+    return rc;
+}
+
+static bool
+keeps_versions(struct ftk_span settings)
+{
+    const struct dict_settings_row *row = (const void *)settings.bytes;
+
+    return settings.size >= sizeof(*row) && (row->flags & DICT_SETTINGS_VERSIONS) != 0;
+}
+
 /* The row of a container or an index gets its empty collection. */
 static ftk_status
 row_store(kiln_txn *txn, int collection, struct ftk_span key, struct ftk_span row)
@@ -90,6 +112,8 @@ row_store(kiln_txn *txn, int collection, struct ftk_span key, struct ftk_span ro
     if (key.bytes[0] == DICT_KIND_CONTAINER || key.bytes[0] == DICT_KIND_INDEX)
         rc = dict_coll_open(txn, key.bytes[0] == DICT_KIND_INDEX ? 'i' : 'c',
                             ftk_get_be32(key.bytes + 1), KILN_COLL_CREATE, &coll);
+    else if (key.bytes[0] == DICT_KIND_SETTINGS && keeps_versions(row))
+        rc = versions_begin(txn, ftk_get_be32(key.bytes + 1));
 out:
     return rc;
 }

@@ -52,12 +52,14 @@ def temporary_files_leave_the_reserve():
         expect(client.ask("KILN.SQL", "shop", distinct % 400), "[[400]]")
         for database in "shop", "parts":
             exceeds_the_quota("KILN.SQL", database, distinct % 30000)
-        expect(client.shell("READ", "shop", "sql", distinct % 30000), "temporary files")
+        expect(client.session("READ", "shop", distinct % 30000), "temporary files")
     by_text = '{"order":["-text"],"select":["text","text"],"offset":799}'
     exceeds_the_quota("KILN.TXN", "shop", "QUERY", "wide", by_text, 1, "")
-    loader, piece = Client(node), b"x" * (1 << 20)
-    replies = (loader.shell("INPUT", "shop", piece) for _ in range(DISK_MIB // 4))
+    loaders, piece = [Client(node) for _ in range(8)], b"x" * (1 << 20)
+    replies = (each.ask("KILN.SHELL", "INPUT", "shop", piece) for each in loaders * 16)
     expect(next(reply for reply in replies if isinstance(reply, str)), "cannot store the input")
+    for each in loaders:
+        each.close()
     unfill()
 
 
@@ -116,12 +118,13 @@ def a_large_delete_on_partitions_says_how_to_proceed():
 
 def a_statement_stops_at_the_reserve():
     """The limit on a transaction's log, or on a slow machine the time limit, may come first."""
-    insert = f"CREATE TABLE t(b BLOB); {ENDLESS} INSERT INTO t SELECT zeroblob(4000) FROM n"
+    insert = f"{ENDLESS} INSERT INTO t SELECT zeroblob(4000) FROM n"
     causes = FULL, "too large for the remaining disk space", "time limit"
-    for name in "shell", "batch":
+    for name in "session", "batch":
         client.change("KILN.DB", "CREATE", name)
+        soon(lambda: "changes" in str(client.ask("KILN.SQL", name, "CREATE TABLE t(b BLOB)")))
         leave_free(DISK_MIB // 2 + 10)
-        reply = (client.shell("WRITE", name, "sql", insert) if name == "shell"
+        reply = (client.session("WRITE", name, insert) if name == "session"
                  else client.ask("KILN.SQL", name, insert))
         assert any(cause in str(reply) for cause in causes), reply
         assert free_mib() > DISK_MIB // 8
@@ -153,7 +156,7 @@ def a_running_statement_learns_of_a_full_disk():
         return FULL in str(reply)
 
     assert any(stops("KILN.SQL", "shop", insert) for _ in range(5))
-    assert stops("KILN.SHELL", "WRITE", "shop", "kiln://h:1/shop", 1, 0, "sql", insert)
+    assert stops("KILN.SESSION", "shop", "WRITE", 0, 0, 50000, insert, "")
     unfill()
 
 
@@ -165,12 +168,11 @@ def a_background_build_waits_for_space():
     expect(client.ask("KILN.SQL", "shop", "CREATE TABLE big(n INTEGER);"
                       " INSERT INTO big VALUES (1), (2)"), "changes")
     holder = Client(node)
-    assert holder.shell("WRITE", "shop", "begin") == [0, 2]
-    expect(holder.shell("WRITE", "shop", "index", "define", "by_n", "big", "n", "--background"),
-           "[0, 2")
+    assert holder.begins("WRITE", "shop")
+    expect(holder.session_batch("WRITE", "shop", "BUILDINDEX", "big", "by_n", "n"), "[['OK']]")
     leave_free(100)
     soon(lambda: client.ask("SET", "k", "v").startswith("-OOM"))
-    expect(holder.shell("WRITE", "shop", "commit"), "[0, 0")
+    expect(holder.session("WRITE", "shop", "COMMIT"), "b'status', 0")
     time.sleep(1)
     expect(state(), "b'building'")
     unfill()
@@ -186,10 +188,10 @@ client, url = Client(node), f"kiln://{node.address}/shop"
 client.change("KILN.DB", "CREATE", "shop")
 client.change("KILN.DB", "CREATE", "parts", "PARTITIONS", 1, "COPIES", 1)
 expect(client.ask("KILN.TXN", "shop", "KEYPUT", "c", "k1", "v", "KEYPUT", "c", "k2", "v"), "OK")
-expect(client.shell("WRITE", "shop", "sql", f"""
+expect(client.ask("KILN.SQL", "shop", f"""
     CREATE TABLE t(a INTEGER, b INTEGER); INSERT INTO t VALUES (1, 1), (2, 2);
     CREATE TABLE wide(text TEXT);
-    {ENDLESS} INSERT INTO wide SELECT i || hex(zeroblob(25000)) FROM n LIMIT 800"""), "[0, 0")
+    {ENDLESS} INSERT INTO wide SELECT i || hex(zeroblob(25000)) FROM n LIMIT 800"""), "changes")
 run([temporary_files_leave_the_reserve, additions_are_refused_and_deletes_work,
      a_large_delete_on_partitions_says_how_to_proceed, a_statement_stops_at_the_reserve,
      a_running_statement_learns_of_a_full_disk, a_background_build_waits_for_space])

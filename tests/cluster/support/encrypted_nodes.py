@@ -92,6 +92,9 @@ def live(name, key):
     fill(cluster, 1000, 1)
     cluster.add(late := Node(name + "/c", *key, *SMALL_LOG))
     assert late.info("raft_snapshots_installed") >= 2
+    large = MARKER * (3000000 // len(MARKER))  # the leader keeps both in temporary files
+    kiln("put", cluster.url("shop"), "large", "key", "--create", "--file", "-", text=large)
+    kiln("shell", cluster.url("shop"), text=f"sql 'SELECT length(?)' {large}\n")
     late.lose()
     for seed in range(2, 6):  # the leader compacts its log past the killed node
         kiln("record", "load", cluster.url("shop"), "notes", "-", text=rows(500, seed))
@@ -122,7 +125,7 @@ def live(name, key):
 def kinds_missing(paths):
     kinds = ["/a/log/", "/c/log/", "/a/db/data", "/c/db/data", r"/c/databases/shop\.\w+/data",
              r"/c/databases/shop\.\w+\.new/data", r"/databases/parts\.2.*/data",
-             r"/[abc]/(#\d+|kiln-spill-\w+) \(deleted",  # a command's input
+             r"/[abc]/(#\d+|kiln-spill-\w+) \(deleted",  # a statement's large values
              r"/databases/shop2\.\w+/data", r"/databases/parts2\.\w{16}/data",
              r"/tmp/(#\d+|kiln-spill-\w+) \(deleted",  # a sort
              "/shop.backup", "/parts.backup", "/redis.backup", "/recovered"]

@@ -45,12 +45,12 @@ def abandoned_gateway_requests_are_canceled():
 
 
 def abandoned_commands_are_canceled():
-    abandon(leader, 1, "KILN.SHELL", "READ", "shop", "kiln://h:1/shop", 1, 0, "sql", SPIN)
+    abandon(leader, 1, "KILN.SESSION", "shop", "READ", 0, 0, 50000, SPIN, "")
 
 
 def a_short_write_commits_after_its_client_has_gone():
     holder = Client(leader, "root")
-    assert holder.shell("WRITE", "shop", "begin") == [0, 2]
+    assert holder.begins("WRITE", "shop")
     client = Client(leader, "writer")
     listed = b"id=%d " % client.ask("CLIENT", "ID")
     client.send("KILN.TXN", "shop", "KEYPUT", "c", "left", "v").close()
@@ -99,10 +99,10 @@ def one_user_cannot_hold_all_backup_streams():
 
 def one_user_cannot_hold_all_shells():
     held = [Client(leader, "writer") for _ in range(40)]
-    replies = [client.shell("READ", "shop", "begin", "--read-only") for client in held]
-    assert replies[0] == [0, 1]
+    replies = [client.ask("KILN.SHELL", "INPUT", "shop", "x") for client in held]
+    assert replies[0] == [0, 0]
     expect(replies[-1], "-TRYAGAIN the node already runs")
-    expect(root.shell("READ", "shop", "get", "c", "k"), "[0, 0, 1, b'v\\n']")
+    expect(root.session("READ", "shop", "SELECT 7"), "[[7]]")
     for client in held:
         client.close()
 
@@ -112,8 +112,8 @@ def a_removed_user_loses_its_connections_on_every_node():
     holder, queued, idle = (Client(node, "leaver") for node in (leader, leader, follower))
     reader = Client(follower, "leaver")
     expect(reader.ask("READONLY"), "OK")
-    soon(lambda: reader.shell("READ", "shop", "begin", "--read-only") == [0, 1])
-    assert holder.shell("WRITE", "shop", "begin") == [0, 2]
+    soon(lambda: reader.begins("READ", "shop"))
+    assert holder.begins("WRITE", "shop")
     expect(queued.ask("CLIENT", "SETNAME", "queued"), "OK")
     queued.send("KILN.TXN", "shop", "KEYPUT", "c", "queued", "v")
     soon(lambda: any(b"name=queued" in line and b"cmd=kiln.txn" in line
@@ -128,12 +128,13 @@ def a_removed_user_loses_its_connections_on_every_node():
 def a_lost_right_ends_only_the_work_that_needs_it():
     user_add("demoted", "shop", "write")
     holder, reader, idle = (Client(leader, "demoted") for _ in range(3))
-    assert holder.shell("WRITE", "shop", "begin") == [0, 2]
-    assert reader.shell("READ", "shop", "begin", "--read-only") == [0, 1]
+    assert holder.begins("WRITE", "shop")
+    assert reader.begins("READ", "shop")
     root.change("KILN.USER", "GRANT", "demoted", "shop", "read")
     assert [holder.read()[:7], holder.read()] == ["-NOPERM", CLOSED]
     expect(root.ask("KILN.TXN", "shop", "KEYPUT", "c", "k", "v"), "['OK']")
-    expect(reader.shell("READ", "shop", "get", "c", "k"), "[0, 1, ")
+    expect(reader.session_batch("READ", "shop", "KEYGET", "c", "k"), "[[b'v']]")
+    expect(reader.ask("PING"), "PONG")
     root.change("KILN.USER", "PASSWORD", "demoted", "another")
     assert [reader.read()[:7], reader.read()] == ["-NOAUTH", CLOSED]
     expect(idle.ask("AUTH", "demoted", "another"), "OK")

@@ -43,7 +43,7 @@ def replies_are_exact(node, count):
 def a_closed_client_is_noticed(node):
     """Its write waits for the lock, so no reply can reveal that it has gone."""
     holder, client = Client(node), Client(node)
-    assert holder.shell("WRITE", "shop", "begin") == [0, 2]
+    assert holder.begins("WRITE", "shop")
     listed = b"id=%d " % client.ask("CLIENT", "ID")
     client.send("KILN.TXN", "shop", "KEYPUT", "c", "left", "v").close()
     soon(lambda: listed not in holder.ask("CLIENT", "LIST"))

@@ -181,17 +181,18 @@ def a_concurrent_transaction_holds_no_lock_and_can_be_canceled():
 
 def a_shell_shows_its_command_without_the_data():
     name, shell = database(), Client(node)
-    for words in ["begin"], ["put", "--create", "c", "key", "value"]:
-        assert shell.shell("WRITE", name, *words)[:2] == [0, 2]
-    cancel(row := one(name, kind="shell", holds_lock=True, statement="put"))
+    assert shell.begins("WRITE", name)
+    expect(shell.session_batch("WRITE", name, "KEYPUT", "c", "key", "value"), "OK")
+    cancel(row := one(name, kind="sql", holds_lock=True))
+    assert "value" not in str(row), row
     gone(row)
-    expect(shell.shell("WRITE", name, "commit"), "operator")
+    expect(shell.session("WRITE", name, "COMMIT"), "operator")
     assert kiln("get", url(name), "c", "key")[0] != 0
 
 
 def a_closed_connection_leaves_the_list():
     name, shell = database(), Client(node)
-    shell.shell("WRITE", name, "begin")
+    shell.begins("WRITE", name)
     row = one(name)
     shell.close()
     gone(row)
@@ -209,7 +210,7 @@ def every_member_is_asked_and_a_frozen_one_is_named():
     assert kiln("cluster", "join", node.address, follower.address, "--read-replica")[0] == 0
     holder, reader = session(name, "BEGIN IMMEDIATE"), Client(follower)
     reader.ask("READONLY")
-    soon(lambda: reader.shell("READ", name, "begin", "--read-only")[:2] == [0, 1], 20)
+    soon(lambda: reader.begins("READ", name), 20)
     rows = json.loads(kiln("cluster", "transactions", follower.address, "--json")[1])
     assert [row["id"][:2] for row in rows] == ["1.", "2."], rows
     cancel(rows[1])
@@ -238,7 +239,7 @@ def other_users_transactions_need_the_admin_right():
     root.change("KILN.USER", "ADD", "bob", "secret", name, "write", other, "write")
     ann, bob, *shells = (Client(node, user) for user in ("ann", "bob", "bob", "bob"))
     for shell, where in zip(shells, (name, other)):
-        shell.shell("WRITE", where, "begin")
+        shell.begins("WRITE", where)
     expect(Client(node).ask("KILN.DB", "TRANSACTIONS"), "-NOAUTH")
     for client, where, count in (ann, name, 0), (ann, other, 1), (bob, name, 1):
         number = one(where, user="bob")["id"].split(".")[1]

@@ -104,12 +104,18 @@ def check_leader_commands():
 def check_shells():
     url = f"kiln://{FIRST}/shop"
     kiln(0, b"WRITE", [], "record", "put", url, "p", "{}", "--create")
-    expect(len(kiln(0, b"WRITE", [DIE], "record", "put", url, "p", "{}")[1]), 2)
+    # A commit whose reply is lost is not repeated, and a transaction that is lost is.
+    expect(len(kiln(0, b"COMMIT", [DIE], "record", "put", url, "p", "{}")[1]), 1)
+    expect(len(kiln(0, b"BEGIN EXCLUSIVE", [DIE], "record", "delete", url, "p", "2")[1]), 2)
+    expect(len(kiln(0, b"ADD", [DIE], "record", "put", url, "p", "{}")[1]), 2)
     expect(kiln(0, b"READ", [], "count", url, "p")[0], "2\n")
+    expect(kiln(0, b"SCHEMA", [DIE], "count", url, "p")[0], "2\n")
+    # A read that may have printed does not begin again.
+    assert "output is incomplete" in kiln(1, b"SCAN", [DIE], "record", "dump", url, "p")[0]
     # An attempt that fails late is repeated, but not after the timeout.
     expect(kiln(0, b"READ", [SLOW], "count", url, "p")[0], "2\n")
-    expect(kiln(1, b"READ", [SLOW], "count", url, "p", "--timeout", "1s")[0].count("timed out"), 1)
-    said, sent = kiln(1, b" put ", [DIE], "shell", url, "--keep-going",
+    expect(kiln(1, b"READ", [SLOW], "count", url, "p", "--timeout", "1s")[0].count("TIMEOUT"), 1)
+    said, sent = kiln(1, b"ADD", [DIE], "shell", url, "--keep-going",
                       stdin="begin\nrecord put p {}\nrecord put p {}\ncommit\n")
     expect((said.count("transaction is lost"), len(sent)), (3, 1))
     # The map says whether a database is partitioned, and a message does not.
@@ -154,7 +160,7 @@ def check_streams():
 
 def check_silence():
     late, later = front(Late), front(Late)
-    expect(kiln(0, b"READ", [], "count", f"kiln://{late},{FIRST}/shop", "p")[1], [FIRST])
+    expect(set(kiln(0, b"READ", [], "count", f"kiln://{late},{FIRST}/shop", "p")[1]), {FIRST})
     expect(kiln(0, b"STATUS", [], "cluster", "list", f"{late},{FIRST}")[1][0], FIRST)
     expect(kiln(0, b"BACKUP DATABASE", [], "backup", f"kiln://{late},{FIRST}/shop", "two")[1],
            [FIRST])

@@ -72,15 +72,26 @@ class Client:
         reply = str(self.insist(*words))
         assert reply == "OK" or reply.isdigit(), (words, reply)
 
-    def shell(self, kind, database, *words):
-        """The exit status, the state of the transaction and the output; or an error."""
-        head = () if kind == "INPUT" else (f"kiln://h:1/{database}", 1, 0)
-        reply = self.ask("KILN.SHELL", kind, database, *head, *words)
-        output = []
+    def session(self, mode, database, text, values=b""):
+        """One request of a SQL session.  Returns its result as a text, or an error."""
+        reply = self.ask("KILN.SESSION", database, mode, 0, 0, 50000, text, values)
+        parts = []
         while isinstance(reply, list) and reply[0] == -1:
-            output += reply[2:]
+            parts += reply[2:]
             reply = self.ask("KILN.SHELL", "MORE")
-        return reply + output if isinstance(reply, list) else reply
+        return str(reply + parts) if isinstance(reply, list) else reply
+
+    def begins(self, mode, database):
+        """Opens a transaction.  With the mode WRITE, it takes the writer lock."""
+        text = "BEGIN IMMEDIATE" if mode == "WRITE" else "BEGIN"
+        is_open = "b'in_transaction', 1" in self.session(mode, database, text)
+        return self.ask("PING") == "PONG" and is_open  # which also makes the connection idle
+
+    def session_batch(self, mode, database, *words):
+        """Runs operations in the open transaction.  Each word has fewer than 128 bytes."""
+        kiln_bytes = 5
+        values = b"".join(bytes([kiln_bytes, len(word)]) + word.encode() for word in words)
+        return self.session(mode, database, "/*operations*/", values)
 
     def close(self):
         self.file.close()

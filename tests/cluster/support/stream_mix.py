@@ -17,9 +17,10 @@ def encode(command: Command) -> bytes:
     return b"*%d\r\n" % len(command) + b"".join(b"$%d\r\n%b\r\n" % (len(w), w) for w in command)
 
 
-def shell(kind: str, database: str, line: str) -> Command:
-    address = f"kiln://localhost:1/{database}"  # it only appears in messages
-    return f"KILN.SHELL {kind} {database} {address} -1 0 {line}".encode().split()
+def session(mode: str, database: str, text: str, *words: str) -> Command:
+    """With `words`, the request has a batch."""
+    values = b"".join(bytes([5, len(word)]) + word.encode() for word in words)
+    return [*f"KILN.SESSION {database} {mode} 0 0 1000".encode().split(), text.encode(), values]
 
 
 def restore(rng: random.Random, backup: bytes) -> list[Command]:
@@ -44,10 +45,13 @@ def scene(rng: random.Random, backup: bytes) -> list[Command]:
         [f"KILN.BACKUP DATABASE {name} LEVEL {rng.randrange(2)}".encode().split(), *chunks],
         [[b"KILN.BACKUP", b"REDIS"], *chunks],
         restore(rng, backup),
-        [shell("READ", name, rng.choice(["dump many", "export", "index wait", "begin"])), *more],
-        [[b"KILN.SHELL", b"INPUT", name.encode(), b"k\tv\n" * 3000],
-         shell("WRITE", name, "load c --create --batch 1000"), *more],
-        [shell("WRITE", name, line) for line in ("begin", "put c k v --create", "commit")],
+        [session("READ", name, "BEGIN"),
+         session("READ", name, "/*operations*/", "KEYRANGE", "many", "-", "+", "100000"), *more],
+        [[b"KILN.SHELL", b"INPUT", name.encode(), b"\x01\x01k"],
+         session("WRITE", name, "SELECT ?"), *more],
+        [session("WRITE", name, "BEGIN IMMEDIATE"),
+         session("WRITE", name, "/*operations*/", "KEYPUT", "c", "k", "v"),
+         session("WRITE", name, "COMMIT")],
         [rng.choice(single).encode().split()],
     ])
 
