@@ -83,6 +83,11 @@ ftk_status arrow_out_document(struct arrow_out *result, kiln_txn *txn, const kil
 /* The number of fixed columns, or 0. */
 size_t arrow_out_width(const struct arrow_out *result);
 
+/* Add up to count_max records of a container, from the id *id_inout on.  That becomes the id to
+ * continue with, or 0 after the last record. */
+ftk_status arrow_out_container(struct arrow_out *result, kiln_txn *txn, kiln_container container,
+                               uint64_t count_max, uint64_t *id_inout);
+
 /* Add a record in the form of kiln_json(3), or an array with a value for each fixed column.
  * Returns FTK_INVALID for other text. */
 ftk_status arrow_out_json(struct arrow_out *result, kiln_slice text);
@@ -105,7 +110,7 @@ ftk_status arrow_types_write(const struct ArrowSchema *schema, char (*names)[KIL
  * of a failure is in kiln_error_last. */
 /* clang-format off */
 #define ARROW_OUT_FUNCTIONS(X) \
-    X(new) X(release) X(columns) X(remember) X(recall) X(rows) X(json) \
+    X(new) X(release) X(columns) X(remember) X(recall) X(rows) X(container) X(json) \
     X(finish) X(stream)
 #define ARROW_OUT_MEMBER(name) __typeof__(arrow_out_##name) *name;
 struct arrow_out_calls {

@@ -239,3 +239,31 @@ arrow__columns_add(struct arrow_out *result, kiln_txn *txn, const char *name)
 
     return rc == KILN_OK ? kiln_columns_each(txn, container, &visitor) : rc;
 }
+
+ftk_status
+arrow_out_container(struct arrow_out *result, kiln_txn *txn, kiln_container container,
+                    uint64_t count_max, uint64_t *id_inout)
+{
+    kiln_record_cursor *cursor = NULL;
+    kiln_record *record = NULL;
+    uint64_t id = 0;
+    ftk_status rc;
+
+    FTK_TRY(kiln_record_new(&record));
+    FTK_TRY(kiln_record_cursor_open(txn, container, *id_inout, &cursor));
+    for (; count_max > 0; count_max--) {
+        rc = kiln_record_cursor_next(cursor, &id, record);
+        if (rc == KILN_NOTFOUND) {
+            *id_inout = 0;
+            rc = FTK_OK;
+            break;
+        }
+        FTK_TRY(rc);
+        FTK_TRY(arrow_out_record(result, txn, record, id));
+        *id_inout = id + 1;
+    }
+out:
+    kiln_record_cursor_close(cursor);
+    kiln_record_free(record);
+    return rc;
+}

@@ -190,27 +190,6 @@ struct job {
     kiln_txn *txn;            /* not NULL: its container 1 has them */
 };
 
-/* Add all records of container 1. */
-static ftk_status
-records_add(struct arrow_out *result, kiln_txn *txn)
-{
-    kiln_record_cursor *cursor = NULL;
-    kiln_record *record = NULL;
-    uint64_t id;
-    ftk_status rc;
-
-    FTK_TRY(kiln_record_new(&record));
-    FTK_TRY(kiln_record_cursor_open(txn, 1, 1, &cursor));
-    while ((rc = kiln_record_cursor_next(cursor, &id, record)) == KILN_OK)
-        FTK_TRY(arrow_out_record(result, txn, record, id));
-    if (rc == KILN_NOTFOUND)
-        rc = FTK_OK;
-out:
-    kiln_record_cursor_close(cursor);
-    kiln_record_free(record);
-    return rc;
-}
-
 static ftk_status
 job_run(void *context)
 {
@@ -220,8 +199,8 @@ job_run(void *context)
 
     FTK_TRY(arrow_out_new(&job->options, &result));
     FTK_TRY(arrow_out_remember(result, (kiln_slice){job->types, strlen(job->types)}));
-    if (job->txn != NULL)
-        FTK_TRY(records_add(result, job->txn));
+    for (uint64_t id = 1; job->txn != NULL && id != 0;)
+        FTK_TRY(arrow_out_container(result, job->txn, 1, 2, &id));
     for (const char *const *text = job->texts; job->txn == NULL && *text != NULL; text++)
         FTK_TRY(arrow_out_json(result, (kiln_slice){*text, strlen(*text)}));
     return result_show(result);
@@ -461,10 +440,11 @@ fields_and_ids_can_be_selected(void)
                                         "{\"$id\":\"18446744073709551615\",\"m\":true}"),
                                   &db);
     struct arrow_out *result;
+    uint64_t id = 1;
 
     REQUIRE_OK(arrow_out_new(&(struct arrow_out_options){.batch_rows = 1}, &result));
     REQUIRE_OK(arrow_out_columns(result, TEXTS("b", "$id", "a", "none"), NULL, 4));
-    REQUIRE_OK(records_add(result, txn));
+    REQUIRE_OK(arrow_out_container(result, txn, 1, 9, &id));
     outcome_check(result_show(result),
                   "b=+L<item=l> $id=L a=l none=n {b:[3],$id:1,a:1} {$id:18446744073709551615}");
     kiln_txn_abort(txn);
