@@ -132,8 +132,8 @@ struct sql_bare_column {
     kiln_type type;           /* KILN_GROUP for any JSON */
 };
 
-/* Call it for each parameter first.  A node of release 0.2.0 cannot convert one, so a comparison
- * with a boolean is corrected only if a parameter needs that. */
+/* Call it for each parameter first.  As in a session with a database, a comparison with a
+ * boolean is corrected only if a parameter needs that. */
 void sql_bare_parameter_note(kiln_sql *sql, const kiln_datum *value);
 
 /*
