@@ -150,6 +150,13 @@ header_find(const struct trial *trial)
     return i;
 }
 
+static bool
+is_one_word(const struct row *row)
+{
+    return row->count == 1 && !row->comment &&
+           memchr(row->first.bytes, ' ', row->first.size) == NULL;
+}
+
 /*
  * The number of title rows before the header.  Each is a comment, has one value, or has fewer
  * values than a header that follows an empty row.  One word directly above rows of two cells is no
@@ -176,19 +183,20 @@ titles_count(const struct trial *trial)
 
 /* With a list of fields the width is known, and there is no header to compare. */
 static bool
-trial_is_plausible(const struct trial *trial, size_t width)
+trial_is_plausible(const struct trial *trial, size_t width, bool may_have_titles)
 {
     if (width != 0)
         return trial->width == width || (width > 1 && trial->width == width + 1);
     if (trial->score == 0 || trial->rows[0].count > 1)
         return trial->score > 0;
-    return titles_count(trial) > 0;
+    return may_have_titles && titles_count(trial) > 0;
 }
 
 static ftk_status
 separator_detect(struct input_head *head, size_t width, char *separator_out, char *doubtful_out)
 {
     struct load_input *input = head->input;
+    const bool may_have_titles = !input->options.skip_given || input->options.skip > 0;
     char best = 0, rival = 0;
     struct trial trial;
     size_t score = 0;
@@ -197,7 +205,7 @@ separator_detect(struct input_head *head, size_t width, char *separator_out, cha
         trial_run(head, *candidate, &trial);
         const bool has_names = input->options.row_names && trial.score > 0;
 
-        if (!has_names && !trial_is_plausible(&trial, width)) {
+        if (!has_names && !trial_is_plausible(&trial, width, may_have_titles)) {
             if (width == 0 && trial.score > 1 && 2 * trial.score > trial.row_count)
                 *doubtful_out = *candidate;
         } else if (trial.score > score) {
@@ -313,6 +321,8 @@ titles_are_doubtful(const struct trial *trial, size_t count)
         const bool is_title = is_padded_phrase(&trial->rows[i]) && header->filled == header->count;
 
         if (trial->rows[i].count == trial->width && !is_title)
+            return true;
+        if (count == 1 && is_one_word(&trial->rows[i])) /* it may name the only column */
             return true;
     }
     return false;

@@ -166,7 +166,10 @@ for source in f - ''; do
     run 0 sql sales 'SELECT max(amount) AS most, sum(amount > 50) AS large FROM sales'
     prints out.txt '{"most":120,"large":1}'
 done
-input_gives 'cmd\na|b|c\nd|e|f\n' '{"cmd":"a|b|c"}{"cmd":"d|e|f"}' --separator , --skip 0
+printf 'cmd\na|b|c\nd|e|f\n' >in.txt
+run 1 record load db commands --csv --create
+says err.txt 'may be the header'
+input_gives 'cmd\na|b|c\nd|e|f\n' '{"cmd":"a|b|c"}{"cmd":"d|e|f"}' --csv --skip 0
 input_gives 'Stock\n\na;b\nx;y\n' '{"a":"x","b":"y"}' --csv
 input_gives '{"a":1}{"a":2.5}' '{"a":1}{"a":2.5}'
 input_gives '{"a":[1,2],"b":[3,4]}' '{"a":[1,2],"b":[3,4]}' # a record, and not a table
