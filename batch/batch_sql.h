@@ -37,15 +37,6 @@ ftk_status batch_sql_each(struct ftk_span text,
  * partition_datum_put writes them. */
 ftk_status batch_sql_start(kiln_sql *sql, kiln_sql_statement *statement, struct ftk_reader *values);
 
-/* ---- settings: the pragmas that last for a session, as one bit each ---- */
-
-/* The setting that a statement plainly turns on or off; 0 if it is any other statement. */
-uint32_t batch_sql_setting_of(const char *statement);
-/* Change a session from one set of settings to another.  The session has the error message. */
-kiln_status batch_sql_settings_apply(kiln_sql *sql, uint32_t present, uint32_t wanted);
-/* After a statement has run, update the settings that it names.  Errors are as above. */
-kiln_status batch_sql_settings_read(kiln_sql *sql, const char *statement, uint32_t *settings_inout);
-
 /* ---- SQL that writes to partitions (client/sql/README.md) ---- */
 
 struct sql_filter;

@@ -14,6 +14,7 @@
 #include "sql/sql_classify.h"
 #include "sql/sql_partitions.h"
 #include "sql/sql_reuse.h"
+#include "sql/sql_switches.h"
 
 /* ---- connections ---- */
 
@@ -64,7 +65,7 @@ batch_sql_connect(const struct batch_sql_client *client, kiln_sql_options option
         connection->client = *client;
         FTK_TRY(connection_open(connection, &options));
     }
-    if ((rc = batch_sql_settings_apply(connection->sql, connection->settings, settings)) != FTK_OK)
+    if ((rc = sql_switches_apply(connection->sql, connection->settings, settings)) != FTK_OK)
         FTK_TRY(FTK_FAIL(rc, "%s", kiln_sql_error(connection->sql)));
     connection->settings = settings;
 out:
@@ -201,7 +202,7 @@ statement_compile(struct batch_sql_connection *connection, struct batch_sql_stat
 
     statement_classify(statement);
     connection->is_spent |=
-        statement->kind == BATCH_SQL_OTHER && batch_sql_setting_of(statement->text) == 0;
+        statement->kind == BATCH_SQL_OTHER && sql_switch_of(statement->text) == 0;
     batch__sql_pool_count(connection->client.pool, 0, 1);
     status = kiln_sql_prepare(connection->sql, statement->text, statement->size, NULL,
                               &statement->compiled);
@@ -248,7 +249,7 @@ batch_sql_settle(struct batch_sql_connection *connection,
 {
     if (statement->kind != BATCH_SQL_OTHER)
         return KILN_OK;
-    return batch_sql_settings_read(connection->sql, statement->text, &connection->settings);
+    return sql_switches_update(connection->sql, statement->text, &connection->settings);
 }
 
 void

@@ -76,6 +76,7 @@ struct kiln_client {
     unsigned forks;     /* client__forks at the open */
     bool is_concurrent; /* the address has transactions=concurrent */
     atomic_bool interrupted;
+    atomic_uint switches;   /* see client/sql/client_sql_switches.h */
     atomic_uint references; /* the program's, and one for each cursor */
     atomic_uint waits;      /* requests that may be waiting on a node (client_feed.h) */
     /* A database in this process has one of these. */

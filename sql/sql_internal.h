@@ -187,6 +187,12 @@ struct kiln_sql {
     bool guarded;              /* a further savepoint covers the running row or statement */
     struct sql_table *unsaved; /* its sequence has not been stored yet */
 
+    /* sql_state.c */
+    struct kiln_sql_state *state; /* NULL: it shares none */
+    uint64_t state_serial;        /* of the last setting that it has */
+    bool follows_state;           /* it is running such a setting */
+    bool has_new_names;           /* its temporary or attached objects may have changed */
+
     /* sql_catalog.c */
     struct sql_table **tables; /* by name, ignoring case */
     struct sql_table **tables_by_container;

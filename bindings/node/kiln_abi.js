@@ -30,6 +30,8 @@ const constants = {
     CALL_BACKUP: 6, CALL_SETTLE: 7, CALL_ERASE: 8, CALL_VACUUM: 9,
     NODE_FOUND: 1, NODE_INSECURE: 2, LEAD_ASK: 1, LEADER: 1, DB_NAME_MAX: 63, EVENT_LEADER: 11,
     SQL_EMPTY: 0, SQL_READONLY: 1,
+    SQL_HAS_SETTING: 16, SQL_IS_PRIVATE: 32, SQL_IS_CONDITIONAL: 64, SQL_ENDS_DEFERRING: 128,
+    SQL_HAS_NAMES: 1, SQL_ENFORCES_KEYS: 2,
     CLIENT_STALE: 1, CLIENT_WRITE: 4, CLIENT_SNAPSHOT: 8,
     COMPRESS_OFF: 0, COMPRESS_ON: 1, COMPRESS_RETRAIN: 2, MEASURE_SAMPLE: 1, MEASURE_ALL: 2,
     FEED_OFF: 0, FEED_ON: 1, FEED_OLD: 2, FEED_SNAPSHOT: 1, FEED_WITH_OLD: 2, CHANGE_SNAPSHOT: 2, NOMEM: 4,
@@ -175,7 +177,9 @@ const clusterPrototypes = {
 const sqlPrototypes = {
     sql_error: 'ptr ptr', sql_last_id: 'i64 ptr', sql_changes: 'u64 ptr',
     sql_interrupt: 'void ptr', sql_time_limit: 'void ptr u32',
-    sql_classify: 'u32 ptr ptr', sql_text_writes: 'u8 ptr',
+    sql_classify: 'u32 ptr ptr', sql_text_writes: 'u8 ptr', sql_traits: 'u32 ptr',
+    sql_state_new: 'ptr', sql_state_release: 'void ptr', sql_state_join: 'void ptr ptr',
+    sql_state_flags: 'u32 ptr', sql_state_is_named: 'u8 ptr ptr',
     sql_step: 'u32 ptr ptr', sql_next: 'u32 ptr u32 ptr',
 };
 

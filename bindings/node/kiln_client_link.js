@@ -11,7 +11,6 @@ const {K, Memory, KilnError} = require('./kiln_native.js');
 const {addon, linkClient} = require('./kiln_addon.js');
 const {onThreadExit} = require('./kiln_exit.js');
 const {nativeSecret} = require('./kiln_secret.js');
-const {ClientState} = require('./kiln_sql_state.js');
 
 /** @typedef {InstanceType<typeof import('./kiln_connection.js').Connection>} Connection */
 /** @typedef {{address: number, close: () => void}} Handle */
@@ -117,7 +116,6 @@ function nativeOptions(memory, {timeoutMs, texts, secret}) {
 class Link {
     /** @type {Set<Link>} */
     static open = new Set();
-    sql = new ClientState();
     #queue;
     #connection; // of the attached database, if there is one
     #isLocal; // a read needs no network

@@ -14,11 +14,11 @@ const {statementParameters, parameterCopy, distinctNames, sqlResult, runResult} 
 const RUNS_AFTER_FAILURE = 64; // on a thread, after an attempt on the event loop has failed
 
 // What SQL_OPEN takes.  As for a database, a name that the text does not use may have any value.
-function valuesOf(source, text, parameters) {
+function valuesOf(text, parameters) {
     if (Array.isArray(parameters))
-        return [source, 0, ...parameters.map(parameterCopy)];
+        return [text.source, 0, ...parameters.map(parameterCopy)];
     const names = [...new Set(text.parameterNames())].filter((name) => parameters.has(name));
-    return [source, 1, ...names, ...names.map((name, i) => parameterCopy(parameters.get(name), i))];
+    return [text.source, 1, ...names, ...names.map((name, i) => parameterCopy(parameters.get(name), i))];
 }
 
 const shapes = new WeakMap(); // SqlText -> the column names and the rowOf of its last page
@@ -45,9 +45,8 @@ class Execution {
      * @param {SqlText} text
      */
     static start(link, text, parameters, {int, options}) {
-        const source = link.sql.sourceFor(text);
         const request = {
-            operation: OPERATIONS.SQL_OPEN, options, values: valuesOf(source, text, parameters), writes: text.mayWrite,
+            operation: OPERATIONS.SQL_OPEN, options, values: valuesOf(text, parameters), writes: text.mayWrite,
             adopt: (first) => new Execution(link, text, int, first),
         };
         if (text.isQuery && !text.mayWrite && text.runsOnThread-- <= 0) {
@@ -64,7 +63,6 @@ class Execution {
         this.#int = int;
         this.#page = pageOf(text, first);
         this.#cursor = first[5] === 0 ? undefined : link.own(first[5]);
-        link.sql.note(text);
     }
 
     #rows() {

@@ -14,7 +14,7 @@ const {integersOf, conversionOf} = require('./kiln_values.js');
 const {appendRows} = require('./kiln_rows.js');
 const {PooledSession, shapeOf} = require('./kiln_sql_pool.js');
 const {boundValues, distinctNames, sqlResult} = require('./kiln_sql_shared.js');
-const {effectsOf, movesToMain, setsSomething} = require('./kiln_sql_state.js');
+const {sqlTraits, movesToMain, setsSomething} = require('./kiln_sql_state.js');
 
 const IDLE_SESSIONS_MAX = 4;
 const BATCH_ROWS = 1024;
@@ -27,12 +27,8 @@ function sqlWrites(text) {
 }
 
 // CREATE and DROP with IF need no writer lock if they have nothing to do, so a reader tries them
-// first.  A failed attempt must leave the session unchanged.
-function sqlIsConditional(text) {
-    const start = /^(?:\s|--.*\n|\/\*(?:[^*]|\*(?!\/))*\*\/|PRAGMA\s[^;]*;)*/i.exec(text)[0];
-    return /^(?:CREATE|DROP)\s+(?:UNIQUE\s+)?\w+\s+IF\s/i.test(text.slice(start.length)) &&
-        !/\b(?:TEMP|TEMPORARY|ATTACH|DETACH)\b/i.test(text);
-}
+// first.
+const sqlIsConditional = (text) => (sqlTraits(text) & K.SQL_IS_CONDITIONAL) !== 0;
 
 function sqlSettings(connection, options, ...others) {
     const {timeoutMs, integers} = known(options, ['timeoutMs', 'integers', ...others]);
@@ -95,23 +91,6 @@ class Run {
         addon.use(this.#session.address, 0);
     }
 
-    // One statement of the text has succeeded.
-    note(text, source = this.#compiled.source) {
-        if (this.#session === this.#connection.sql.main && effectsOf(text).settings.length > 0)
-            this.#connection.sql.note(source);
-    }
-
-    learnNames() {
-        const rows = [];
-        this.#release();
-        this.#settings = {};
-        this.prepare('PRAGMA table_list');
-        this.bind([]);
-        while (!this.done)
-            rows.push(...this.next());
-        this.#connection.sql.setNames(rows);
-    }
-
     prepare(source) {
         this.#release();
         this.#compiled = this.#session.take(source, Boolean(this.#settings.keep));
@@ -135,10 +114,8 @@ class Run {
     start(text, parameters, mayBeSeveral) {
         const statements = this.#settings.keep ? [text.source] : checkedStatements(text, mayBeSeveral);
         const last = statements.pop();
-        for (const source of statements) {
+        for (const source of statements)
             addon.exec(this.#session.address, source);
-            this.note(text, source);
-        }
         this.prepare(last);
         this.bind(parameters);
     }
@@ -214,6 +191,8 @@ class Run {
         this.#release();
         session.isTaken = false;
         session.unpark();
+        if (session === state.main)
+            state.update();
         if (session.address !== 0 && session !== state.main && state.idle.push(session) > IDLE_SESSIONS_MAX) {
             const oldest = state.idle.shift();
             oldest.unpark();
@@ -266,21 +245,13 @@ function sqlCompile(access, text, settings) {
 
 function sqlAll(access, text, parameters, settings, firstOnly = false) {
     const isMain = usesMain(access, text);
-    const namesChange = isMain && access.session.connection.sql.mayChangeNames(text);
     const {run, owned} = runIn(access, isMain && setsSomething(text) ? {...settings, keep: false} : settings, isMain);
     try {
-        let result;
-        try {
-            run.start(text, parameters, isEmpty(parameters));
-            const rows = run.next(firstOnly);
-            while (!run.done && !firstOnly)
-                rows.push(...run.next());
-            run.note(text);
-            result = run.result(text, rows);
-        } finally {
-            if (namesChange)
-                run.learnNames();
-        }
+        run.start(text, parameters, isEmpty(parameters));
+        const rows = run.next(firstOnly);
+        while (!run.done && !firstOnly)
+            rows.push(...run.next());
+        const result = run.result(text, rows);
         if (isMain)
             run.leave();
         return result;
@@ -380,7 +351,6 @@ async function sqlWriteAsync(access, text, parameters, settings) {
                 return outcome();
             while (!run.done)
                 rows.push(...run.next());
-            run.note(text);
         }
         rows = run.result(text, rows);
         run.leave();

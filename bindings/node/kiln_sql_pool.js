@@ -54,14 +54,13 @@ class PooledSession extends SqlSession {
     #hasParkedWrites = false;
     /** @type {Host | undefined} */
     #host;
-    /** @type {Map<string, import('./kiln_sql_state.js').Setting>} those that it has applied */
-    settings = new Map();
     isTaken = false; // by a Run of kiln_sql.js
 
     /** @param {Connection} connection  @param {boolean} isMain */
     constructor(connection, isMain) {
         super(connection.handle(), isMain ? SOLE_WRITER : SOLE_WRITER | POOLED, DEFAULT_WAIT, errorOf);
         this.#state = connection.sql;
+        this.#state.join(this.handle);
     }
 
     /**
@@ -90,21 +89,8 @@ class PooledSession extends SqlSession {
 
     /** @param {number} timeoutMs */
     adjust(timeoutMs) {
-        const wanted = this.#state.settings;
         if (this.#timeoutMs !== timeoutMs)
             c.sql_time_limit(this.handle, this.#timeoutMs = timeoutMs);
-        if (this.settings === wanted)
-            return;
-        for (const [name, setting] of wanted) {
-            try {
-                if (this.settings.get(name) !== setting)
-                    addon.exec(this.address, setting.source);
-            } catch (error) { // a pragma that only an attached file has
-                if (!(error instanceof KilnError && error.status === K.INVALID))
-                    throw error;
-            }
-        }
-        this.settings = wanted;
     }
 
     /** @param {Host} host */

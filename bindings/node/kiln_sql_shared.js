@@ -29,7 +29,8 @@ class SqlText {
     /** @type {(string | undefined)[] | undefined} */
     #parameterNames;
     runsOnThread = 1; // before a client tries it on the event loop (kiln_client_sql.js)
-    effects; // kept here by kiln_sql_state.js
+    /** @type {number | undefined} */
+    traits; // kept here by kiln_sql_state.js
 
     /** @param {string} source */
     constructor(source) {

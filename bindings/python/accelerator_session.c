@@ -437,11 +437,12 @@ session_open(PyObject *self, PyObject *args)
     kiln_sql_options options = KILN_SQL_OPTIONS_INIT;
     struct call call;
     kiln_sql *sql = NULL;
-    PyObject *db;
+    PyObject *db, *shared = NULL;
+    void *state = NULL;
 
-    if (!PyArg_ParseTuple(args, "OIIn", &db, &options.flags, &options.wait_ms,
-                          &session->cache_max) ||
-        !pointer_read(db, &session->db))
+    if (!PyArg_ParseTuple(args, "OIIn|O", &db, &options.flags, &options.wait_ms,
+                          &session->cache_max, &shared) ||
+        !pointer_read(db, &session->db) || (shared != NULL && !pointer_read(shared, &state)))
         return NULL;
     if (lib.kiln_sql_open == NULL || session->sql != NULL || session->cache_max < 0 ||
         !call_try(&call, session))
@@ -451,6 +452,8 @@ session_open(PyObject *self, PyObject *args)
     call_detach(&call);
     kiln_status status = lib.kiln_sql_open(session->db, &options, &sql);
     call_attach(&call);
+    if (sql != NULL && state != NULL)
+        lib.kiln_sql_state_join(state, sql);
     session->sql = sql;
     (void)call_check(&call, status);
     return call_leave(&call) ? NONE : NULL;

@@ -4,8 +4,10 @@
 #include "client/client_internal.h"
 #include "client/client_snapshot.h"
 #include "client/sql/client_sql_internal.h"
+#include "client/sql/client_sql_switches.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
+#include "internal/kiln_client_frontend.h"
 
 enum { PAGE_BYTES = 1 << 20 };
 
@@ -399,6 +401,7 @@ kiln_client_sql_open(kiln_client *client, const char *text, const kiln_item *par
                      size_t count, const kiln_client_call *given, kiln_client_cursor **cursor_out)
 {
     struct client_sql_arguments arguments = {0};
+    struct ftk_buffer copy = {0};
     kiln_client_cursor *cursor = NULL;
     kiln_client_call options;
     uint32_t pinned;
@@ -413,6 +416,11 @@ kiln_client_sql_open(kiln_client *client, const char *text, const kiln_item *par
     FTK_TRY(client__options_copy(given, &options, sizeof(options)));
     FTK_TRY(client_sql_text_check(text));
     FTK_TRY(statements_check(text, &options, count));
+    const bool keeps_pragmas = (options.flags & KILN_CLIENT_KEEPS_PRAGMAS) != 0;
+    const char *const own_text = text;
+
+    if (keeps_pragmas)
+        FTK_TRY(client_sql_switches_add(client, &text, &copy));
     FTK_TRY(client_sql_arguments_build(text, parameters, count, options.names, &arguments));
     cursor->reading.call = &cursor->call;
     cursor->call.is_typed = (options.flags & CLIENT_SQL_TYPED) != 0;
@@ -432,11 +440,14 @@ kiln_client_sql_open(kiln_client *client, const char *text, const kiln_item *par
     }
     FTK_TRY(rc);
     FTK_TRY(FTK_CHECK(cursor->first != NULL));
+    if (keeps_pragmas)
+        client_sql_switches_note(client, own_text);
     *cursor_out = cursor;
     cursor = NULL;
 out:
     kiln_client_sql_close(cursor);
     ftk_free(arguments.words);
+    ftk_buffer_release(&copy);
     return client__leave(rc);
 }
 

@@ -26,7 +26,7 @@ enum { /* internal flags of kiln_client_sql_open */
 struct client_sql_page {
     kiln_reply reply;        /* a null, for kiln_client_reply_free */
     const kiln_datum *names; /* [width] */
-    const kiln_datum *types; /* [width], declared or empty; NULL: an older node has sent none */
+    const kiln_datum *types; /* [width], declared or empty; NULL: the reply has none */
     size_t width, row_count;
     int64_t changes, last_id;
     bool has_more;

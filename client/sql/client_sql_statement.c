@@ -3,6 +3,7 @@
 #include "client/sql/client_sql_internal.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
+#include "sql/sql_switches.h"
 
 static ftk_status
 checked(struct client_sql *sql, int code)
@@ -346,7 +347,7 @@ text_take(struct client_sql *sql, struct ftk_span text)
     FTK_TRY(client_sql_text_check(sql->text));
     if (kiln_sql_text_writes(sql->text))
         return FTK_FAIL(FTK_READONLY, "a statement that writes cannot be read in pages");
-    if (batch_sql_setting_of(sql->text) != 0) {
+    if (sql_switch_of(sql->text) != 0) {
         ftk_free(sql->text);
         return ftk_strdup("PRAGMA recursive_triggers = OFF", &sql->text);
     }

@@ -9,6 +9,7 @@
 #include "ftk/mem.h"
 #include "internal/kiln_frontend.h"
 #include "sql/sql_reuse.h"
+#include "sql/sql_switches.h"
 
 #define MARKS "kiln.marks"
 
@@ -349,7 +350,7 @@ static ftk_status
 settings_apply(struct client_workspace *workspace)
 {
     kiln_status status =
-        batch_sql_settings_apply(workspace->sql, workspace->applied, workspace->settings);
+        sql_switches_apply(workspace->sql, workspace->applied, workspace->settings);
 
     workspace->applied = workspace->settings;
     workspace->is_stale |= status != KILN_OK;

@@ -10,6 +10,7 @@
 #include "ftk/clock.h"
 #include "internal/kiln_frontend.h"
 #include "internal/kiln_sql_frontend.h"
+#include "sql/sql_switches.h"
 
 enum { BACKOFF_US_MIN = 500, BACKOFF_DOUBLINGS = 7, STARVED_ATTEMPTS_MIN = 3, IDLE_MAX = 16 };
 
@@ -170,7 +171,8 @@ client_sql_execute(struct client_workspace *workspace, struct ftk_span text,
         goto out;
     kiln_sql_keep_instants(statement, false);
     if ((flags & BATCH_SQL_OUTERMOST) != 0)
-        FTK_TRY(checked(workspace, result, batch_sql_outermost_prepare(workspace->sql, first.text)));
+        FTK_TRY(
+            checked(workspace, result, batch_sql_outermost_prepare(workspace->sql, first.text)));
     txn->defines = (is_pragma || sql_token_defines(first)) && kiln_sql_writes(statement);
     txn->queries = !kiln_sql_writes(statement);
     txn->drops = sql_token_is(first, "DROP");
@@ -189,7 +191,7 @@ client_sql_execute(struct client_workspace *workspace, struct ftk_span text,
             is_pragma || kiln_dictionary_stamp(txn->handle, &after) != KILN_OK || after != before;
     if (is_pragma) {
         rc = checked(workspace, result,
-                     batch_sql_settings_read(workspace->sql, first.text, &workspace->applied));
+                     sql_switches_update(workspace->sql, first.text, &workspace->applied));
         workspace->is_stale |= rc != FTK_OK;
     }
 out:

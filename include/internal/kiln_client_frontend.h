@@ -37,6 +37,14 @@ KILN_API kiln_status kiln_client_query_arrow(kiln_client *client, const kiln_cli
                                              const kiln_client_call *call, void *result,
                                              kiln_reply **reply_out);
 
+/* ---- SQL ------------------------------------------------------------------------------------- */
+
+/* A flag of kiln_client_sql_open.  The client keeps the pragmas at the end of the text for later
+ * calls with this flag.  It refuses a text that needs other state of an earlier call. */
+enum { KILN_CLIENT_KEEPS_PRAGMAS = 1 << 26 };
+/* The statements that set those pragmas.  They are borrowed until the thread calls it again. */
+KILN_API const char *kiln_client_pragmas(const kiln_client *client);
+
 /* ---- loads of Arrow data --------------------------------------------------------------------- */
 
 /* Borrow the database of a client in this process until kiln_client_db_release.  For a

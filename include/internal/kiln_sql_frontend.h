@@ -18,6 +18,48 @@ KILN_API const void *kiln_sql_load_calls(void);
  * may have a KILN_DATETIME instead of its text.  One that passes through SQLite is a text. */
 KILN_API void kiln_sql_keep_instants(kiln_sql_statement *statement, bool keeps);
 
+/* ---- what a binding must know of a text ------------------------------------------------------ */
+
+enum {
+    KILN_SQL_MAY_WRITE = 1,    /* as kiln_sql_text_writes */
+    KILN_SQL_MAY_INSERT = 2,   /* otherwise kiln_sql_last_id is that of an earlier text */
+    KILN_SQL_ONLY_QUERIES = 4, /* each statement is a SELECT or VALUES */
+    KILN_SQL_IS_SIMPLE = 8,    /* it is one query, INSERT, UPDATE or DELETE */
+    KILN_SQL_HAS_SETTING = 16, /* a PRAGMA changes the session, maybe when it is compiled */
+    /* It attaches a file, or uses the temporary schema or a counter such as changes(). */
+    KILN_SQL_IS_PRIVATE = 32,
+    /* It is not private, and after any pragmas it begins with a CREATE or DROP with IF.  So it may
+     * have nothing to do, and is worth trying in a reader. */
+    KILN_SQL_IS_CONDITIONAL = 64,
+    /* Its last statement turns defer_foreign_keys on, which the next commit undoes. */
+    KILN_SQL_ENDS_DEFERRING = 128
+};
+KILN_API uint32_t kiln_sql_traits(const char *text);
+
+/* ---- many sessions that act as one ----------------------------------------------------------- */
+
+/*
+ * A binding runs the SQL of one database in a main session, and in a pool for queries
+ * (sql/sql_pooled.h).  Their *state* has the pragmas that the main session has run, and each session
+ * applies those before its next statement.  It also has the names of the main session's temporary
+ * and attached objects, as of its last kiln_sql_use with NULL.  Any thread may use it.
+ */
+typedef struct kiln_sql_state kiln_sql_state;
+
+KILN_API kiln_sql_state *kiln_sql_state_new(void); /* NULL: out of memory */
+/* The state lasts until its sessions are closed too.  NULL is fine. */
+KILN_API void kiln_sql_state_release(kiln_sql_state *state);
+/* Add a session from kiln_sql_open that has no statement yet. */
+KILN_API void kiln_sql_state_join(kiln_sql_state *state, kiln_sql *sql);
+
+enum {
+    KILN_SQL_HAS_NAMES = 1,    /* otherwise kiln_sql_state_is_named is always false */
+    KILN_SQL_ENFORCES_KEYS = 2 /* PRAGMA foreign_keys is on */
+};
+KILN_API uint32_t kiln_sql_state_flags(const kiln_sql_state *state);
+/* May the text use a temporary or attached object?  A name in a string counts too. */
+KILN_API bool kiln_sql_state_is_named(kiln_sql_state *state, const char *text);
+
 #ifdef __cplusplus
 }
 #endif

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sql/api/sql_session.c -- the public calls on a session. */
+#include "internal/kiln_sql_frontend.h"
+#include "sql/api/sql_state.h"
 #include "sql/parse/sql_functions.h"
 #include "sql/sql_internal.h"
 
@@ -45,6 +47,7 @@ kiln_sql_close(kiln_sql *sql)
         kiln_sql_finalize(sql->statements);
     (void)kiln_sql_use(sql, NULL);
     sql_functions_forget(sql);
+    kiln_sql_state_release(sql->state);
     sqlite3_close(sql->sqlite); /* this frees the session */
 }
 
@@ -55,6 +58,8 @@ kiln_sql_use(kiln_sql *sql, kiln_txn *txn)
 
     sql->status = KILN_OK;
     if (sql->external) {
+        if (sql->state != NULL)
+            sql_state_leave(sql);
         rc = sql_deferred_check(sql);
         rc = rc == KILN_OK ? rc : sql_confirm(sql, rc);
         sql_doubts_forget(sql, true);

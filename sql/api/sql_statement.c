@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sql/api/sql_statement.c -- the public calls on a statement. */
 #include "internal/kiln_sql_frontend.h"
+#include "sql/api/sql_state.h"
 #include "sql/parse/sql_index_use.h"
 #include "sql/sql_pooled.h"
 #include "sql/sql_write_internal.h"
@@ -37,6 +38,7 @@ struct kiln_sql_statement {
     bool may_convert;     /* a parameter is compared with a BOOLEAN, and is not converted ... */
     bool converts;        /* ... until a run has given it 'true' or 'false' */
     bool names_savepoint; /* it is SAVEPOINT, RELEASE or ROLLBACK TO */
+    bool changes_state;   /* it may change the session's kiln_sql_state */
     uint32_t parameter_count;
     uint64_t generation; /* of the schema that a query was compiled for */
     uint64_t outgrowths; /* likewise */
@@ -288,6 +290,8 @@ kiln_sql_prepare(kiln_sql *sql, const char *text, size_t text_size, size_t *used
     if (statement->next != NULL)
         statement->next->link = &statement->next;
     sql->statements = statement;
+    if (sql->state != NULL)
+        SQL_TRY(sql_state_apply(sql));
     SQL_TRY(statement_find(sql, text, text_size, &used, &statement->text));
     if (used_out == NULL)
         SQL_TRY(only_statement_check(sql, text + used, text_size - used));
@@ -307,6 +311,7 @@ kiln_sql_prepare(kiln_sql *sql, const char *text, size_t text_size, size_t *used
     if (statement->kind == DDL)
         SQL_TRY(names_keep(statement));
     statement->bound = statement->parameter_count == 0;
+    statement->changes_state = sql->state != NULL && sql_state_concerns(statement->text);
     *statement_out = statement;
     statement = NULL;
 out:
@@ -544,6 +549,8 @@ run_begin(kiln_sql_statement *statement)
                         "and ROLLBACK are not available, but SAVEPOINT is");
     if ((sql->options.flags & KILN_SQL_READONLY) != 0 && statement->kind == BEGIN_IMMEDIATE)
         return sql_writer_begin(sql);
+    if (sql->state != NULL)
+        SQL_TRY(sql_state_apply(sql));
     if (sql->doomed && !sqlite3_get_autocommit(sql->sqlite))
         SQL_TRY(sql_run(sql, sql->sqlite, "ROLLBACK"));
     sql->doomed = false;
@@ -764,7 +771,9 @@ row_step(kiln_sql_statement *statement)
         sql_idle(sql);
     if (first && rc == KILN_OK)
         direct_renew(statement);
-    if (code == SQLITE_ROW)
+    if (first && rc == KILN_OK && statement->changes_state)
+        rc = sql_state_note(sql, statement->text);
+    if (code == SQLITE_ROW && rc == KILN_OK)
         return KILN_OK;
 out:
     statement->state = FINISHED;

@@ -4,11 +4,11 @@
 
 #include <string.h>
 
-#include "batch/batch_sql.h"
 #include "ftk/clock.h"
 #include "ftk/interrupt.h"
 #include "ftk/random.h"
 #include "protocol/partitions/partition_page.h"
+#include "sql/sql_switches.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/cluster/kiln_link.h"
 #include "utils/formats/kiln_columnar.h"
@@ -159,7 +159,7 @@ utils_cluster_sql_run(struct utils_cluster_sql *sql, struct client_statement *st
     const char *opening = frame_opening(sql);
     ftk_status rc;
 
-    if (!sql->is_framed && opening != NULL && batch_sql_setting_of(statement->text) == 0) {
+    if (!sql->is_framed && opening != NULL && sql_switch_of(statement->text) == 0) {
         FTK_TRY(frame_send(sql, opening));
         sql->is_framed = true;
     }

@@ -9,7 +9,6 @@ from ._client_calls import check
 from ._database import Database
 from ._handles import DbHandle
 from ._library import Error, as_name, lib
-from ._sql_state import client_text
 
 if TYPE_CHECKING:
     from ._client import Client
@@ -19,13 +18,14 @@ def _load_here(native: ct.c_void_p, client: "Client", name: str, reader: ct.c_vo
     """A Database borrows the client's pointer, and its close only ends the loan."""
     handle, use, timeout_ms = DbHandle(), ct.c_void_p(), ct.c_uint32(client._call.timeout_ms)
     handle.close_pointer = lambda pointer: c.KILN_OK
-    handle.sql.settings = client._settings
     if client._handle.database is not None:
         client._handle.database.prepare_to_write()
     try:
         with Database(handle, None, None) as database:
             check(lib.kiln_client_db_use(native, ct.byref(timeout_ms), ct.byref(handle.pointer),
                                          ct.byref(use)))
+            if pragmas := lib.kiln_client_pragmas(native):
+                database.sql(pragmas.decode())
             with database.write(timeout=timeout_ms.value / 1000) as transaction:
                 return load(transaction.container(name, create=True), reader)
     finally:
@@ -35,9 +35,8 @@ def _load_here(native: ct.c_void_p, client: "Client", name: str, reader: ct.c_vo
 def send(native: ct.c_void_p, client: "Client", name: str, reader: ct.c_void_p) -> int:
     if client._handle.in_process:
         return _load_here(native, client, name, reader)
-    settings = client_text(client._settings, b"INSERT INTO t VALUES (1)")[0]
     loading = c.kiln_client_loading(container=as_name(name), reader=reader,
-                                    settings=b";".join(each.text for each in settings) or None)
+                                    settings=lib.kiln_client_pragmas(native) or None)
     try:
         check(lib.kiln_client_load(native, ct.byref(client._call), ct.byref(loading)))
     except Error as error:

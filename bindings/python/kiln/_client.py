@@ -24,7 +24,6 @@ from ._library import (Bytes, Error, ExistsError, InvalidError, NotFoundError, P
                        as_name, as_path, lib, milliseconds, sized, unsigned)
 from ._secret import Secret, native_secret
 from ._sql import Parameters, Rows
-from ._sql_state import Settings
 from ._watch import Watcher
 
 _PAGE = 1000  # rows
@@ -124,8 +123,8 @@ class Client:
     After any error except InDoubtError, a transaction has had no effect.
     """
 
-    def __init__(self, owner: Owner, call: c.kiln_client_call, settings: Settings) -> None:
-        self._owner, self._handle, self._call, self._settings = owner, owner.handle, call, settings
+    def __init__(self, owner: Owner, call: c.kiln_client_call) -> None:
+        self._owner, self._handle, self._call = owner, owner.handle, call
 
     def options(self, *, stale: bool = False, timeout: float | None = None,
                 partition: int | None = None, node: str | None = None,
@@ -142,8 +141,7 @@ class Client:
         return Client(self._owner, sized(
             c.kiln_client_call, flags=flags | c.KILN_CLIENT_PARTITION * (partition is not None),
             timeout_ms=0 if timeout is None else max(1, milliseconds(timeout)),
-            partition=unsigned(partition or 0, 32), node=None if node is None else as_name(node)),
-            self._settings)
+            partition=unsigned(partition or 0, 32), node=None if node is None else as_name(node)))
 
     def close(self) -> None:
         """Calls in progress, loaders and SQL iterators finish first.  A Database stays open.
@@ -348,7 +346,7 @@ class Client:
         this returns.  A PRAGMA that is sent alone lasts until the close, and one that precedes
         another statement lasts for the call.
         """
-        return run_sql(self._owner, self._settings, self._call, text, parameters)
+        return run_sql(self._owner, self._call, text, parameters)
 
     def watch(self, *sources: str, position: str | None = None, snapshot: bool = False,
               old: bool = False, wait: float | None = None) -> Watcher:
@@ -391,4 +389,4 @@ def connect(url: Path | Database, *, timeout: float = 30, user: str | None = Non
     except BaseException:
         handle.close()
         raise
-    return Client(owner, sized(c.kiln_client_call), Settings())
+    return Client(owner, sized(c.kiln_client_call))

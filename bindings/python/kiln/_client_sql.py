@@ -13,7 +13,6 @@ from ._export import Export
 from ._library import as_name, lib
 from ._sql import (TOKEN, Parameters, Row, Rows, _row_class, check_parameters, encode, parameter,
                    writes)
-from ._sql_state import Settings, client_text
 
 
 def _names(text: str, parameters: Mapping[str, object]) -> list[str]:
@@ -26,7 +25,7 @@ class _Cursor:
     """One statement, whose rows arrive in pages.  It has a handle only if there are several."""
     _handle: Handle | None = None
     columns: tuple[str, ...] = ()
-    types: tuple[str, ...] | None = None  # an older node does not send them
+    types: tuple[str, ...] | None = None  # a node sends none with unpacked rows
     changes, last_id, done = 0, 0, False
     _page: object = None  # it has arrived, and has not been read
     _has_more = False
@@ -79,11 +78,10 @@ class _Cursor:
             self._handle.close()
 
 
-def run_sql(client: Owner, settings: Settings, options: c.kiln_client_call, text: str,
-            parameters: Parameters) -> Rows:
+def run_sql(client: Owner, options: c.kiln_client_call, text: str, parameters: Parameters) -> Rows:
     encoded, call = encode(text), c.kiln_client_call.from_buffer_copy(options)
     check_parameters(parameters)
-    call.flags |= c.KILN_CLIENT_WRITE
+    call.flags |= c.KILN_CLIENT_WRITE | c.KILN_CLIENT_KEEPS_PRAGMAS
     if not isinstance(parameters, (tuple, list)) and isinstance(parameters, Mapping):
         names = _names(text, parameters)
         array = (ct.c_char_p * (len(names) + 1))(*(as_name(name) for name in names))
@@ -91,10 +89,5 @@ def run_sql(client: Owner, settings: Settings, options: c.kiln_client_call, text
         vars(call)["kept"] = array  # a conversion to Arrow uses the call again
     if client.handle.database is not None and writes(text):
         client.handle.database.prepare_to_write()
-    repeated, lasting = client_text(settings, encoded)
-    if repeated:
-        encoded = b"".join([*(setting.text for setting in repeated), encoded])
-    rows = client.handle.call(_Cursor().start, client, encoded, tuple(parameters), call)
-    for setting in lasting:
-        settings.add(setting)
+    rows: Rows = client.handle.call(_Cursor().start, client, encoded, tuple(parameters), call)
     return rows

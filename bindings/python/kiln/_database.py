@@ -18,7 +18,6 @@ from ._backup import BackupInfo, write_backup
 from ._collections import Collection, members
 from ._commit_wait import wait_for_commit
 from ._compression import Compression, measure
-from ._conditional import is_conditional
 from ._dictionary import Dictionary, Type, as_type, by_name
 from ._events import Event, Inbox
 from ._exit import watch_forked_child
@@ -31,7 +30,7 @@ from ._library import (Callbacks, CanceledError, CorruptError, NotFoundError, Pa
                        interrupts, lib, milliseconds, number, sized, unsigned)
 from ._records import Container
 from ._secret import Secret, native_secret
-from ._sql import Parameters, Rows, run_query, run_simple, run_sql, writes
+from ._sql import Parameters, Rows, is_conditional, run_query, run_simple, run_sql, writes
 from ._vacuum import AFTER_VACUUM, VACUUM
 
 if TYPE_CHECKING:

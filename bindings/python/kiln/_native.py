@@ -21,6 +21,7 @@ KILN_CHANGE_SCHEMA = 5
 KILN_CHANGE_SNAPSHOT = 2
 KILN_CHANGE_UPDATE = 2
 KILN_CHECK_PAGES = 1
+KILN_CLIENT_KEEPS_PRAGMAS = 1 << 26
 KILN_CLIENT_PARTITION = 2
 KILN_CLIENT_SNAPSHOT = 8
 KILN_CLIENT_STALE = 1
@@ -144,6 +145,14 @@ KILN_SEEK_BEFORE = 0
 KILN_SHARED = 65536
 KILN_SQL_COMMIT = 4
 KILN_SQL_EMPTY = 0
+KILN_SQL_ENDS_DEFERRING = 128
+KILN_SQL_HAS_NAMES = 1
+KILN_SQL_IS_CONDITIONAL = 64
+KILN_SQL_IS_PRIVATE = 32
+KILN_SQL_IS_SIMPLE = 8
+KILN_SQL_MAY_INSERT = 2
+KILN_SQL_MAY_WRITE = 1
+KILN_SQL_ONLY_QUERIES = 4
 KILN_SQL_READONLY = 1
 KILN_SQL_READS = 1
 KILN_SQL_ROLLBACK = 5
@@ -891,6 +900,7 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_client_loader_open": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p]),
     "kiln_client_open": (ct.c_int, [ct.c_char_p, ct.c_void_p, ct.c_void_p]),
     "kiln_client_partitions": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
+    "kiln_client_pragmas": (ct.c_char_p, [ct.c_void_p]),
     "kiln_client_query_arrow": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p, ct.c_void_p,
         ct.c_void_p]),
     "kiln_client_reply_free": (None, [ct.c_void_p]),
@@ -1083,7 +1093,12 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_settle": (ct.c_int, [ct.c_void_p, kiln_settle_progress, ct.c_void_p]),
     "kiln_sql_classify": (ct.c_int, [ct.c_char_p, ct.c_void_p]),
     "kiln_sql_load_calls": (ct.c_void_p, []),
+    "kiln_sql_state_flags": (ct.c_uint32, [ct.c_void_p]),
+    "kiln_sql_state_is_named": (ct.c_bool, [ct.c_void_p, ct.c_char_p]),
+    "kiln_sql_state_new": (ct.c_void_p, []),
+    "kiln_sql_state_release": (None, [ct.c_void_p]),
     "kiln_sql_text_writes": (ct.c_bool, [ct.c_char_p]),
+    "kiln_sql_traits": (ct.c_uint32, [ct.c_char_p]),
     "kiln_stat_get": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
     "kiln_status_text": (ct.c_char_p, [ct.c_int]),
     "kiln_tasks_wait": (ct.c_int, [ct.c_void_p, ct.c_uint32]),
@@ -1121,7 +1136,7 @@ OPTIONAL = {"kiln_client_attach", "kiln_client_batch_free", "kiln_client_batch_n
     "kiln_client_db_use", "kiln_client_drop", "kiln_client_error", "kiln_client_feed_close",
     "kiln_client_feed_position", "kiln_client_load", "kiln_client_loader_abort",
     "kiln_client_loader_add", "kiln_client_loader_flush", "kiln_client_loader_open",
-    "kiln_client_open", "kiln_client_partitions", "kiln_client_query_arrow",
+    "kiln_client_open", "kiln_client_partitions", "kiln_client_pragmas", "kiln_client_query_arrow",
     "kiln_client_reply_free", "kiln_client_session_close", "kiln_client_session_open",
     "kiln_client_split", "kiln_client_sql_close", "kiln_client_transact", "kiln_client_watch_open",
     "kiln_client_watch_page", "kiln_client_where", "kiln_node_add", "kiln_node_add_read_replica",
@@ -1129,5 +1144,6 @@ OPTIONAL = {"kiln_client_attach", "kiln_client_batch_free", "kiln_client_batch_n
     "kiln_node_db_next", "kiln_node_db_restore", "kiln_node_demote", "kiln_node_info",
     "kiln_node_lead", "kiln_node_members", "kiln_node_open", "kiln_node_promote",
     "kiln_node_reload", "kiln_node_remove", "kiln_sql_classify", "kiln_sql_load_calls",
-    "kiln_sql_text_writes", "kiln_token_wait", "kiln_txn_begin_after",
-    "kiln_txn_begin_linearizable", "kiln_txn_commit_token"}
+    "kiln_sql_state_flags", "kiln_sql_state_is_named", "kiln_sql_state_new",
+    "kiln_sql_state_release", "kiln_sql_text_writes", "kiln_sql_traits", "kiln_token_wait",
+    "kiln_txn_begin_after", "kiln_txn_begin_linearizable", "kiln_txn_commit_token"}

@@ -62,8 +62,9 @@ class Session:
     holder: Literal["self", "other"] | None   # the thread that is inside a call
     begins: str | None                        # the BEGIN that precedes a write of kiln.dbapi
 
-    def open(self, db: ct.c_void_p, flags: int, wait_ms: int, cached: int, /) -> None:
-        """load_sql() must have been called."""
+    def open(self, db: ct.c_void_p, flags: int, wait_ms: int, cached: int,
+             state: ct.c_void_p = ..., /) -> None:
+        """load_sql() must have been called.  `state` is a kiln_sql_state to join."""
 
     def serve_dbapi(self, writers: set[Any], checks_thread: bool, detect_types: int, /) -> None:
         """The session is a member of `writers` while its transaction has written."""

@@ -26,7 +26,7 @@ from ._handles import Child, DbHandle, TxnHandle, reading
 from ._library import (CanceledError, Error, InvalidError, ReadOnlyError, StateError, as_bytes,
                        error_of, interrupts, lib, microseconds, signed)
 from ._session import Query, Session, load_sql
-from ._sql_state import Setting, Statements, Text, refuse_lone_deferral
+from ._sql_state import Text
 
 Parameters = Sequence[object] | Mapping[str, object]
 
@@ -49,17 +49,22 @@ def encode(text: str) -> bytes:
 
 @functools.lru_cache(maxsize=256)
 def _parse_short(text: str) -> Text:
-    return Text(text, encode(text))
+    return Text(encode(text))
 
 
 def _parse(text: str) -> Text:
-    return _parse_short(text) if len(text) <= _CACHED_TEXT_MAX else Text(text, encode(text))
+    return _parse_short(text) if len(text) <= _CACHED_TEXT_MAX else Text(encode(text))
 
 
 def writes(text: str) -> bool:
     if len(text) <= _CACHED_TEXT_MAX:
         return _parse_short(text).writes
     return bool(lib.kiln_sql_text_writes(encode(text)))
+
+
+def is_conditional(text: str) -> bool:
+    """Is the text worth trying in a reader?"""
+    return bool(_parse(text).traits & c.KILN_SQL_IS_CONDITIONAL)
 
 
 class Row(tuple[Any, ...]):
@@ -123,7 +128,6 @@ class _Session(Session):
     def __init__(self, db: DbHandle, flags: int = 0) -> None:
         self._db, self._state, self._flags = db, db.sql, flags
         self.lease: _Lease | None = None
-        self.settings: dict[bytes, Setting] = {}  # those that it has run
 
     def _error(self, status: int, message: str | None, code: int) -> Exception:
         return error_of(status)(message or self._db.ended)
@@ -156,18 +160,11 @@ class _Session(Session):
         """Without a transaction, each query begins its own."""
         if not self.is_open:
             load_sql()
-            self.settings = {}
             self._state.sessions.add(self)
-            self.open(self._db.pointer, self._flags, _library.FOREVER, _STATEMENTS_MAX)
+            self.open(self._db.pointer, self._flags, _library.FOREVER, _STATEMENTS_MAX,
+                      ct.c_void_p(self._state.shared()))
         if txn is not None:
             self.use(txn.pointer)
-        wanted = self._state.settings.current
-        if self.settings is not wanted:
-            for name, setting in wanted.items():
-                if self.settings.get(name) is not setting:
-                    with contextlib.suppress(InvalidError):  # only an attached file has the pragma
-                        self.run(setting.text)
-            self.settings = wanted
 
     def leave(self) -> None:
         """The first attempt may fail for a deferred foreign key, and still end the transaction."""
@@ -177,7 +174,7 @@ class _Session(Session):
         self.close()
 
     def start_alone(self, db: ct.c_void_p, text: str, parameters: Parameters) -> Query:
-        if not self.is_open or self.settings is not self._state.settings.current:
+        if not self.is_open:
             self.join(None)
         return self.query(text, parameters)
 
@@ -251,19 +248,15 @@ class _Run:
             self._handle.dropped.append(self._lease)
 
     @reading
-    def start(self, statements: Statements, parameters: Parameters, is_main: bool,
-              has_settings: bool = False) -> list[Row]:
+    def start(self, statements: list[bytes], parameters: Parameters, is_main: bool) -> list[Row]:
         """Run all statements except the last, and return the first batch of that."""
         interrupts.start()
         lease = self._lease = _Lease(self._handle, is_main)
-        session, state = lease.session, self._handle.db.sql
+        session = lease.session
         assert session is not None
-        for text, _ in statements[:-1]:
+        for text in statements[:-1]:
             session.run(text)
-            if has_settings:
-                state.note(text)
-                session.settings = state.settings.current
-        query = lease.query = session.query(statements[-1][0].decode(), parameters)
+        query = lease.query = session.query(statements[-1].decode(), parameters)
         self.columns, self.changes, self.last_id = query.columns, query.changes, query.last_id
         self.types = query.types
         return self._batch()
@@ -436,36 +429,19 @@ class Rows(Exports):
         self.close()
 
 
-def _learn_names(transaction: Any) -> None:
-    run = _Run(transaction, owns=False)
-    try:
-        batch = run.start([(b"PRAGMA table_list", c.KILN_SQL_READS)], (), is_main=True)
-        transaction._handle.db.sql.set_names(row[:2] for row in _rows(run, [iter(batch)]))
-    finally:
-        run.close()
-
-
 def _run_in_main(transaction: Any, text: Text, parameters: Parameters) -> tuple[_Run, list[Row]]:
     state, run = transaction._handle.db.sql, _Run(transaction, owns=False)
-    statements, has_settings, last = text.statements, text.may_set, text.statements[-1][0]
-    if has_settings:
-        refuse_lone_deferral(last)
+    text.refuse_lone_deferral()
     with state.lock:
         try:
-            batch = run.start(statements, parameters, True, has_settings)
+            batch = run.start(text.statements, parameters, is_main=True)
             while not run.done:
                 batch += run.next()
-            if has_settings:
-                state.note(last)
-                state.main.settings = state.settings.current
         except BaseException:
             run.close()
-            if len(statements) > 1 and state.may_change_names(text):
-                with contextlib.suppress(Error):  # the first error is the one to report
-                    _learn_names(transaction)
             raise
-        if state.may_change_names(text):
-            _learn_names(transaction)
+        finally:
+            state.update()
     return run, batch
 
 
@@ -477,7 +453,7 @@ def _run_simple(transaction: Any, text: str, parameters: Parameters) -> Query:
     with state.lock:
         session = state.main = state.main or _Session(handle.db)
         session.check_free()
-        if not session.is_open or session.settings is not state.settings.current:
+        if not session.is_open:
             session.join(None)
         query: Query = session.query(text, parameters, handle.pointer)
     return query
@@ -495,16 +471,9 @@ def run_simple(transaction: Any, text: str, parameters: Parameters) -> Rows | No
         if parsed.writes:
             transaction._jump()
     rows = Rows(query, _fetch(query), (_declare, transaction._handle, text))
-    if rows.last_id and not _inserts(text):
+    if rows.last_id and not parsed.traits & c.KILN_SQL_MAY_INSERT:
         rows.last_id = 0
     return rows
-
-
-def _inserts(text: str) -> bool:
-    """Otherwise `last_id` is from an earlier text of the session."""
-    upper = text.upper()
-    return upper.startswith("INSERT ") or ("INTO" in upper and any(
-        token[0] == "INTO" for token in TOKEN.finditer(upper)))
 
 
 def run_query(database: Any, text: str, parameters: Parameters) -> Rows | None:
@@ -562,6 +531,6 @@ def run_sql(transaction: Any, text: str, parameters: Parameters, owns: bool) -> 
         elif run is not None:
             run.close()
         raise
-    if run.last_id and not _inserts(text):
+    if run.last_id and not parsed.traits & c.KILN_SQL_MAY_INSERT:
         run.last_id = 0
     return Rows(run, batch, (_declare, handle, text))
