@@ -10,6 +10,8 @@
 #ifndef BATCH_LOAD_H
 #define BATCH_LOAD_H
 
+#include <string.h>
+
 #include "batch/batch.h"
 
 #define BATCH_LOADS "kiln.loads" /* the collection with the progress of loads */
@@ -17,16 +19,16 @@
 /* The last argument of ROWS and PAIRS is a sequence of *entries*.  Each has a kind (1 byte), a
  * number (varint) and a string. */
 enum batch_entry_kind {
-    /* The kind              its number         its string */
-    BATCH_ENTRY_FIELD = 'F',   /* the client's    the type (1), flags (1), and the name */
-    BATCH_ENTRY_COLUMNS = 'C', /* 0             named columns (schema_lists.h) */
-    BATCH_ENTRY_GIVEN = 'G',   /* 1 if lenient    the fields (4 each) that the next rows have */
-    BATCH_ENTRY_FILE = 'P',    /* 0               the name of the next records' file */
-    BATCH_ENTRY_LINE = 'N',    /* of the next record, and its unit; later records count on */
-    BATCH_ENTRY_BODY = 'B',    /* an id, or 0     a stored body without marks or boxes */
-    BATCH_ENTRY_ITEMS = 'I',   /* an id, or 0     items, as SQLREAD returns them */
-    BATCH_ENTRY_KEY = 'K',     /* its line        a key */
-    BATCH_ENTRY_VALUE = 'V',   /* 0               the value of that key */
+    /* Each comment has the number; the string. */
+    BATCH_ENTRY_FIELD = 'F',   /* the client's number; its type (1), flags (1) and name */
+    BATCH_ENTRY_COLUMNS = 'C', /* 0; named columns (schema_lists.h) */
+    BATCH_ENTRY_GIVEN = 'G',   /* `lenient` of sql_load.h; the fields (4 each) of the next rows */
+    BATCH_ENTRY_FILE = 'P',    /* 0; the name of the next records' file */
+    BATCH_ENTRY_LINE = 'N',    /* the next record's line, from which later ones count; its unit */
+    BATCH_ENTRY_BODY = 'B',    /* an id, or 0; a stored body without marks or boxes */
+    BATCH_ENTRY_ITEMS = 'I',   /* an id, or 0; items, as SQLREAD returns them */
+    BATCH_ENTRY_KEY = 'K',     /* its line; a key */
+    BATCH_ENTRY_VALUE = 'V',   /* 0; the value of that key */
 };
 
 /* In place of entries, this word stands for the session's upload. */
@@ -55,10 +57,15 @@ struct batch_entry {
 static inline void
 batch_entry_write(struct ftk_buffer *bytes, struct batch_entry entry)
 {
-    ftk_buffer_u8(bytes, (uint8_t)entry.kind);
-    ftk_buffer_varint(bytes, entry.number);
-    ftk_buffer_varint(bytes, entry.string.size);
-    ftk_buffer_add(bytes, entry.string.bytes, entry.string.size);
+    uint8_t *at = ftk_buffer_reserve(bytes, 1 + 2 * (size_t)FTK_VARINT_MAX + entry.string.size);
+
+    if (at == NULL)
+        return;
+    *at++ = (uint8_t)entry.kind;
+    at = ftk_varint_put(ftk_varint_put(at, entry.number), entry.string.size);
+    if (entry.string.size > 0)
+        memcpy(at, entry.string.bytes, entry.string.size);
+    bytes->size = (size_t)(at - bytes->bytes) + entry.string.size;
 }
 
 /* The string is borrowed.  A truncated entry has the kind 0. */

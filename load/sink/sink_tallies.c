@@ -63,6 +63,7 @@ sink__ledger_run(struct sink_ledger *ledger, kiln_reply **reply_out)
 {
     ftk_status rc;
 
+    FTK_ASSERT(ledger->spool == NULL || reply_out == NULL);
     if (ledger->spool != NULL)
         return FTK_OK;
     rc = load_batch_run(ledger->client, ledger->outer, ledger->batch, &ledger->options, reply_out);

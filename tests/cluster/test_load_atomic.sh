@@ -58,6 +58,19 @@ run field define "$db" --container typed amount:int
 refused amount record load "$db" typed typed.csv --batch $((rows + 2))
 counts typed 0
 
+# ---- in a shell's transaction ----
+
+# The first load fails in its last request, and is undone alone.
+for ending in abort commit; do
+    printf '%s\n' begin "sql 'CREATE TABLE nested(n INTEGER PRIMARY KEY, text TEXT)'" \
+        'record load t rows.csv' 'record load nested rows.csv' 'count nested' $ending |
+        "$kiln" shell "$db" --keep-going >out.log 2>err.log
+    [ "$(tail -n 1 out.log)" = $rows ] || fail "the transaction does not see its load"
+    counts t 1
+    [ $ending = commit ] || refused nested count "$db" nested
+done
+counts nested $rows
+
 # ---- an item that exceeds a batch ----
 
 { printf 'large\t' && head -c 20000000 /dev/zero | tr '\0' v && echo; } >large.txt
