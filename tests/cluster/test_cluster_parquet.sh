@@ -37,3 +37,21 @@ for name in sys.argv[1:]:
 for name in ("none-whole.parquet", "none-parts.parquet"):
     assert pq.read_table(name) == expected.select(["day", "far"])[:0], name
 END
+
+# A frame obeys the client's pragmas.  Its first row refers to one in a later request.
+KILN_LIBRARY=$KILN_BUILD/lib/libkiln.so PYTHONPATH=$KILN_SRC/bindings/python \
+    "$python" -B - "kiln://$(address 0)/whole" <<'END' || fail "deferred foreign keys"
+import sys, kiln, pyarrow as pa
+client = kiln.connect(sys.argv[1])
+client.sql("PRAGMA foreign_keys = ON")
+client.sql("CREATE TABLE f(id INTEGER PRIMARY KEY, next INTEGER REFERENCES f DEFERRABLE "
+           "INITIALLY DEFERRED, text TEXT)")
+def frame(target):
+    return pa.table({"id": range(1, 4001), "next": [target] * 4000, "text": ["t" * 1000] * 4000})
+try:
+    client.load("f", frame(4001))
+    sys.exit("a missing parent is accepted")
+except kiln.Error as error:
+    assert "FOREIGN KEY" in str(error) and "0 rows are committed" in str(error), error
+assert client.load("f", frame(4000)) == 4000
+END
