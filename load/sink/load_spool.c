@@ -3,7 +3,6 @@
 #include "load/sink/load_spool.h"
 
 #include <errno.h>
-#include <sys/stat.h>
 
 #include "batch/batch_load.h"
 #include "client/sql/client_sql_script.h"
@@ -146,15 +145,13 @@ load_spool_upload(struct load_spool *spool, FILE *in)
     struct ftk_buffer piece = {0};
     struct ftk_span words[3];
     bool is_first = true;
-    struct stat info;
     ftk_status rc;
 
     FTK_ASSERT(spool->words.size == 0 && spool->file == NULL);
-    if (start >= 0 && fstat(fileno(in), &info) == 0 && S_ISREG(info.st_mode) &&
-        info.st_size > start) {
+    if (start >= 0 && fseeko(in, 0, SEEK_END) == 0 && ftello(in) > start) {
         spool->upload = in;
         spool->upload_start = start;
-        spool->upload_bytes = (uint64_t)(info.st_size - start);
+        spool->upload_bytes = (uint64_t)(ftello(in) - start);
         return FTK_OK;
     }
     do {

@@ -50,8 +50,8 @@ ftk_status load_spool_add(struct load_spool *spool, const struct ftk_span *words
     load_spool_add(spool, (const struct ftk_span[]){__VA_ARGS__},                                  \
                    sizeof((const struct ftk_span[]){__VA_ARGS__}) / sizeof(struct ftk_span))
 
-/* Make the rest of a stream the transaction's upload, before any operation is added.  A regular
- * file is not copied, but borrowed until the commit. */
+/* Make the rest of a stream the transaction's upload, before any operation is added.  A seekable
+ * stream is not copied, but borrowed until the commit. */
 ftk_status load_spool_upload(struct load_spool *spool, FILE *in);
 
 /*
