@@ -306,17 +306,14 @@ out:
 /* ---- committing ---- */
 
 ftk_status
-load_session_open(kiln_client *client, uint32_t wait_ms, const char *settings,
+load_session_open(kiln_client *client, const kiln_client_call *call, const char *settings,
                   kiln_client_session **session_out)
 {
-    kiln_client_call call = KILN_CLIENT_CALL_INIT;
     kiln_reply *reply = NULL;
     char setting[128];
     ftk_status rc;
 
-    call.flags = KILN_CLIENT_WRITE;
-    call.timeout_ms = wait_ms;
-    rc = kiln_client_session_open(client, &call, session_out);
+    rc = kiln_client_session_open(client, call, session_out);
     for (const char *at = settings; rc == FTK_OK && at != NULL && *at != 0; at += strspn(at, ";")) {
         snprintf(setting, sizeof(setting), "%.*s", (int)strcspn(at, ";"), at);
         at += strcspn(at, ";");
@@ -346,13 +343,16 @@ own_commit(struct attempt *attempt)
     struct load_spool *spool = attempt->spool;
     const char *begin = spool->only_reads ? "BEGIN" : "BEGIN EXCLUSIVE";
     const char *end = spool->only_reads ? "ROLLBACK" : "COMMIT";
+    kiln_client_call call = KILN_CLIENT_CALL_INIT;
     ftk_status rc = FTK_OK;
     bool repeats = true;
 
+    call.flags = spool->is_read_only ? 0 : KILN_CLIENT_WRITE;
+    call.timeout_ms = WAIT_MS_MAX;
     for (unsigned count = 0; repeats && count < ATTEMPTS_MAX; count++) {
         attempt->has_begun = false;
         if (spool->own == NULL)
-            rc = load_session_open(spool->client, WAIT_MS_MAX, spool->settings, &spool->own);
+            rc = load_session_open(spool->client, &call, spool->settings, &spool->own);
         else
             rc = FTK_OK;
         attempt->session = spool->own;

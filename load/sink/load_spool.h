@@ -27,7 +27,8 @@ struct load_spool {
     kiln_client_session *outer; /* if set, a commit is a savepoint in its open transaction */
     const char *settings;       /* pragmas for the spool's own session, or NULL */
     uint32_t timeout_ms;        /* of each request; 0: as long as the leader answers */
-    bool only_reads;            /* so a commit does not take the writer lock */
+    bool is_read_only;          /* every commit only reads, so it needs no right to write */
+    bool only_reads;            /* the next one does, and takes no writer lock */
     /* Called as the file is sent.  May be NULL. */
     void (*advanced)(void *context, uint64_t done_bytes, uint64_t total_bytes);
     void *context;
@@ -66,9 +67,9 @@ ftk_status load_spool_upload(struct load_spool *spool, FILE *in);
 ftk_status load_spool_commit(struct load_spool *spool, kiln_reply **reply_out);
 void load_spool_discard(struct load_spool *spool);
 
-/* Open a session that may write, and give it these pragmas.  `settings` may be NULL.  Close
+/* Open a session, and give it these pragmas.  `settings` may be NULL.  Close
  * *session_out also after an error. */
-ftk_status load_session_open(kiln_client *client, uint32_t wait_ms, const char *settings,
-                             kiln_client_session **session_out);
+ftk_status load_session_open(kiln_client *client, const kiln_client_call *call,
+                             const char *settings, kiln_client_session **session_out);
 
 #endif

@@ -180,10 +180,11 @@ static ftk_status
 session_open(struct sink_cluster *cluster)
 {
     struct load_sink *sink = cluster->sink;
+    kiln_client_call call = sink->call;
     ftk_status rc;
 
-    FTK_TRY(load_session_open(sink->client, sink->call.timeout_ms, sink->sql_settings,
-                              &cluster->session));
+    call.flags |= KILN_CLIENT_WRITE;
+    FTK_TRY(load_session_open(sink->client, &call, sink->sql_settings, &cluster->session));
     cluster->runner = (struct sql_load_runner){session_run, cluster};
     sink->runner = &cluster->runner;
     FTK_TRY(sink__table_close(sink));
@@ -373,6 +374,7 @@ load_sink_connect(struct load_sink *sink, bool has_marks)
     cluster->spool = (struct load_spool){.client = sink->client,
                                          .outer = sink->outer,
                                          .settings = sink->sql_settings,
+                                         .is_read_only = sink->is_dry_run,
                                          .timeout_ms = sink->call.timeout_ms};
     FTK_TRY(sink__mirror_open(sink));
     FTK_TRY(load_sender_open(&cluster->to));

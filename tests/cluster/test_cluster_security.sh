@@ -92,6 +92,10 @@ prints private as reader 0 kiln.db list && fail "the list names a database witho
 kiln_as writer put "$url" c k v --create >put.log 2>&1 || fail "put"
 expect v kiln_as reader get "$url" c k
 expect 'needs the write right on shop' kiln_as reader put "$url" c k w
+printf 'n\n1\n' >one.csv
+expect 'records    1' kiln_as reader record load "$url" loaded one.csv --dry-run
+expect 'needs the write right on shop' kiln_as reader record load "$url" loaded one.csv
+kiln_as writer record load "$url" loaded one.csv >load.log 2>&1 || fail "a writer cannot load"
 kiln_as reader expire "$url" || fail "a reader cannot list the settings of expiry"
 expect 'needs the write right on shop' kiln_as reader expire "$url" --accept-clock
 expect NOPERM as reader 0 kiln.txn shop container c2
