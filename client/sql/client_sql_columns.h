@@ -3,7 +3,7 @@
 #ifndef CLIENT_SQL_COLUMNS_H
 #define CLIENT_SQL_COLUMNS_H
 
-#include "client/sql/client_sql_write_internal.h"
+#include "client/sql/client_sql_workspace.h"
 
 struct client_columns {
     struct client_workspace *workspace;

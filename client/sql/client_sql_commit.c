@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client/sql/client_sql_commit.c -- turns the changes of a workspace into one batch. */
 #include "client/client_stage.h"
-#include "client/sql/client_sql_write_internal.h"
+#include "client/sql/client_sql_workspace.h"
 #include "internal/kiln_frontend.h"
 
 enum { CHANGES_MAX = 250000 }; /* so that a commit holds its locks for seconds at most */

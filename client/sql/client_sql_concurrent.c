@@ -9,7 +9,7 @@
 #include "client/sql/client_sql_concurrent.h"
 
 #include "batch/batch_sql_session.h"
-#include "client/sql/client_sql_write_internal.h"
+#include "client/sql/client_sql_workspace.h"
 #include "ftk/mem.h"
 #include "internal/kiln_frontend.h"
 #include "sql/sql_classify.h"
@@ -43,8 +43,8 @@ struct client_concurrent {
 
 static atomic_uint_least64_t node_bytes;
 
-uint64_t
-client_base_bytes_left(const struct workspace_base *base)
+static uint64_t
+base_bytes_left(const struct workspace_base *base)
 {
     const uint64_t others = node_bytes - base->bytes;
     uint64_t most = others < NODE_BYTES_MAX - SMALL_BYTES ? NODE_BYTES_MAX - others : SMALL_BYTES;
@@ -53,10 +53,10 @@ client_base_bytes_left(const struct workspace_base *base)
     return most > base->bytes ? most - base->bytes : 0;
 }
 
-ftk_status
-client_base_charge(struct workspace_base *base, uint64_t bytes)
+static ftk_status
+base_charge(struct workspace_base *base, uint64_t bytes)
 {
-    if (bytes > client_base_bytes_left(base))
+    if (bytes > base_bytes_left(base))
         return FTK_FAIL(
             FTK_TOOBIG,
             "a concurrent transaction may hold %d MiB of rows and statements, and all of "
@@ -67,12 +67,41 @@ client_base_charge(struct workspace_base *base, uint64_t bytes)
     return FTK_OK;
 }
 
-void
-client_base_refund(struct workspace_base *base, uint64_t bytes)
+static void
+base_refund(struct workspace_base *base, uint64_t bytes)
 {
     FTK_ASSERT(bytes <= base->bytes);
     base->bytes -= bytes;
     node_bytes -= bytes;
+}
+
+/* ---- the journal ---- */
+
+/* The commit repeats each change in its order, so a change feed gets what the statements would have
+ * given it on the base.  The entries are marks, so a rollback to a savepoint removes them.  An error
+ * here leaves a change out, but its status is not repeatable, and so fails the transaction. */
+static kiln_status
+base_change_note(void *context, kiln_container container, uint64_t id, const kiln_record *record,
+                 bool existed)
+{
+    struct client_workspace *workspace = context;
+    struct ftk_buffer *entry = &workspace->bytes;
+    uint8_t key[MARK_BYTES];
+    ftk_status rc;
+
+    ftk_buffer_clear(entry);
+    ftk_buffer_u32(entry, container);
+    ftk_buffer_u64(entry, id);
+    ftk_buffer_u8(entry, existed);
+    ftk_buffer_u8(entry, record != NULL);
+    FTK_TRY(record != NULL ? batch_sql_record_write(record, &workspace->items, entry) : FTK_OK);
+    FTK_TRY(ftk_buffer_status(entry));
+    FTK_TRY(base_charge(workspace->base, MARK_BYTES + entry->size));
+    rc = kiln_put(workspace->txn.handle, workspace->marks,
+                  client_mark(MARK_JOURNAL, 0, ++workspace->txn.journaled, key), MARK_BYTES,
+                  entry->bytes, entry->size, 0);
+out:
+    return rc;
 }
 
 /* ---- beginning and ending ---- */
@@ -108,7 +137,7 @@ txn_end(struct client_concurrent *txn, bool closes)
         ftk_buffer_release(&step->text);
     }
     client_sql_history_release(&txn->history);
-    client_base_refund(&txn->base, txn->base.bytes);
+    base_refund(&txn->base, txn->base.bytes);
     step->txn = NULL;
     txn->base.shown = 0;
     txn->state = ORDINARY;
@@ -177,6 +206,10 @@ txn_begin(struct batch_sql_session *session, const struct batch_sql_request *req
     txn->base.connection = txn->direct.connection = connection;
     txn->base.step.db = session->client.db;
     txn->base.step.stop.canceled = session->canceled;
+    txn->base.charge = base_charge;
+    txn->base.refund = base_refund;
+    txn->base.bytes_left = base_bytes_left;
+    txn->base.change_note = base_change_note;
     txn->direct.base = &txn->base;
     txn->direct.sql = connection->sql;
     txn->direct.reading = (struct client_reading){&txn->call, .interrupted = true};
@@ -227,33 +260,6 @@ history_repeat(struct client_concurrent *txn, struct client_workspace *workspace
 }
 
 /* ---- the journal ---- */
-
-/* The commit repeats each change in its order, so a change feed gets what the statements would have
- * given it on the base.  The entries are marks, so a rollback to a savepoint removes them.  An error
- * here leaves a change out, but its status is not repeatable, and so fails the transaction. */
-kiln_status
-client_base_change_note(void *context, kiln_container container, uint64_t id,
-                        const kiln_record *record, bool existed)
-{
-    struct client_workspace *workspace = context;
-    struct ftk_buffer *entry = &workspace->bytes;
-    uint8_t key[MARK_BYTES];
-    ftk_status rc;
-
-    ftk_buffer_clear(entry);
-    ftk_buffer_u32(entry, container);
-    ftk_buffer_u64(entry, id);
-    ftk_buffer_u8(entry, existed);
-    ftk_buffer_u8(entry, record != NULL);
-    FTK_TRY(record != NULL ? batch_sql_record_write(record, &workspace->items, entry) : FTK_OK);
-    FTK_TRY(ftk_buffer_status(entry));
-    FTK_TRY(client_base_charge(workspace->base, MARK_BYTES + entry->size));
-    rc = kiln_put(workspace->txn.handle, workspace->marks,
-                  client_mark(MARK_JOURNAL, 0, ++workspace->txn.journaled, key), MARK_BYTES,
-                  entry->bytes, entry->size, 0);
-out:
-    return rc;
-}
 
 static ftk_status
 change_repeat(struct client_workspace *workspace, kiln_slice bytes)
@@ -387,7 +393,7 @@ snapshot_renew(struct client_concurrent *txn)
     ftk_status rc;
 
     client_workspace_end(txn->workspace);
-    client_base_refund(&txn->base, txn->base.bytes - txn->history.statements.size);
+    base_refund(&txn->base, txn->base.bytes - txn->history.statements.size);
     FTK_TRY(base_status(txn, sql_base_read(txn->direct.sql, &txn->base.step.txn)));
     FTK_TRY(workspace_begin(txn));
     rc = history_repeat(txn, txn->workspace);
@@ -435,7 +441,7 @@ statement_run(struct client_concurrent *txn, const char *text, struct ftk_span v
     client_sql_history_add(&txn->history, place, text, values, *status_out, result);
     rc = txn->history.is_broken
              ? FTK_FAIL(FTK_NOMEM, "out of memory for the transaction's statements")
-             : client_base_charge(&txn->base, txn->history.statements.size - history_bytes);
+             : base_charge(&txn->base, txn->history.statements.size - history_bytes);
 out:
     return rc;
 }
@@ -509,15 +515,15 @@ open_route(struct client_concurrent *txn, const char *text, struct sql_token ver
 }
 
 bool
-client_sql_is_concurrent(const struct batch_sql_session *session)
+kilnd_concurrent_is_open(const struct batch_sql_session *session)
 {
     return session->connection != NULL && session->connection->concurrent != NULL &&
            session->connection->concurrent->state != ORDINARY;
 }
 
 enum batch_sql_route
-client_sql_route(struct batch_sql_session *session, const struct batch_sql_request *request,
-                 struct workspace_result *result, ftk_status *status_out)
+kilnd_concurrent_route(struct batch_sql_session *session, const struct batch_sql_request *request,
+                       struct workspace_result *result, ftk_status *status_out)
 {
     struct batch_sql_connection *connection = session->connection;
     enum batch_sql_route route = BATCH_SQL_ANSWERED;
@@ -529,7 +535,7 @@ client_sql_route(struct batch_sql_session *session, const struct batch_sql_reque
                                  result)) != FTK_OK)
         return route;
     struct client_concurrent *txn = connection->concurrent;
-    const bool is_open = client_sql_is_concurrent(session);
+    const bool is_open = kilnd_concurrent_is_open(session);
 
     if ((!is_open && kiln_sql_in_transaction(connection->sql)) || request->text.size == 0 ||
         memchr(request->text.bytes, 0, request->text.size) != NULL) /* the session refuses that */

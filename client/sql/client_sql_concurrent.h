@@ -5,8 +5,8 @@
 
 #include "batch/batch_sql_concurrent.h"
 
-batch_sql_router client_sql_route; /* the session needs a pool */
+batch_sql_router kilnd_concurrent_route; /* the session needs a pool */
 /* Has it a concurrent transaction that has not locked? */
-bool client_sql_is_concurrent(const struct batch_sql_session *session);
+bool kilnd_concurrent_is_open(const struct batch_sql_session *session);
 
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client/sql/client_sql_fetch.c -- brings records into a workspace, and notes what was read. */
 #include "client/client_holders.h"
-#include "client/sql/client_sql_write_internal.h"
+#include "client/sql/client_sql_workspace.h"
 #include "ftk/mem.h"
 #include "internal/kiln_frontend.h"
 #include "protocol/partitions/partition_page.h"
@@ -680,11 +680,10 @@ base_ask(struct fetch *fetch)
     FTK_TRY(FTK_NEW(&fetch->sources));
     fetch->source_count = 1;
     base->step.container = fetch->container->id;
-    rc = batch_sql_select(&base->step, filter_bytes(fetch), client_base_bytes_left(base),
+    rc = batch_sql_select(&base->step, filter_bytes(fetch), base->bytes_left(base),
                           &fetch->sources->records, &(uint64_t){0});
-    const ftk_status charged =
-        client_base_charge(base, fetch->sources->records.size + fetch->sent.size +
-                                     (1 + records_count(fetch)) * RECORD_BYTES);
+    const ftk_status charged = base->charge(base, fetch->sources->records.size + fetch->sent.size +
+                                                      (1 + records_count(fetch)) * RECORD_BYTES);
 
     rc = charged != FTK_OK ? charged : rc;
 out:

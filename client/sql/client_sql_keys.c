@@ -13,7 +13,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "client/sql/client_sql_write_internal.h"
+#include "client/sql/client_sql_workspace.h"
 #include "ftk/mem.h"
 #include "protocol/partitions/partition_page.h"
 
@@ -293,7 +293,8 @@ client_sql_key_choose(void *context, kiln_container container, int64_t proposed)
         return given->number;
     }
     proposed = batch_sql_key_choose(workspace->base->step.db, container, proposed);
-    if (client_base_charge(workspace->base, sizeof(*given)) == FTK_OK) /* or a replay diverges */
+    if (workspace->base->charge(workspace->base, sizeof(*given)) ==
+        FTK_OK) /* or a replay diverges */
         (void)given_add(workspace, (struct given){container, proposed});
     return proposed;
 }
@@ -440,8 +441,8 @@ client_sql_place(void *context, struct sql_placing *placing, kiln_field key)
         ftk_buffer_clear(&workspace->bytes);
         rc = batch_sql_record_write(placing->record, &workspace->items, &workspace->bytes);
         return rc != FTK_OK ? rc
-                            : client_base_charge(workspace->base,
-                                                 workspace->bytes.size + WORKSPACE_RECORD_BYTES);
+                            : workspace->base->charge(workspace->base, workspace->bytes.size +
+                                                                           WORKSPACE_RECORD_BYTES);
     }
     FTK_TRY(numbering_find(workspace, placing->container, &numbering));
     if (key != 0 && kiln_record_find(placing->record, key, 0, &item) == KILN_OK)

@@ -18,7 +18,7 @@
  */
 #include <stdlib.h>
 
-#include "client/sql/client_sql_write_internal.h"
+#include "client/sql/client_sql_workspace.h"
 #include "protocol/partitions/partition_page.h"
 
 enum {

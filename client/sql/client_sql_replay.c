@@ -12,7 +12,7 @@
  *
  * A replay uses a spare workspace.  So the transaction stays as it was if the replay *diverges*.
  */
-#include "client/sql/client_sql_write_internal.h"
+#include "client/sql/client_sql_workspace.h"
 #include "ftk/checksum.h"
 #include "ftk/clock.h"
 #include "protocol/partitions/partition_page.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client/sql/client_sql_reply.c -- KILN.SQL on a partitioned database: all rows in one reply. */
 #include "client/client_query.h"
-#include "client/sql/client_sql_write_internal.h"
+#include "client/sql/client_sql_workspace.h"
 
 ftk_status
 client_sql_values_encode(const struct ftk_span *words, size_t count, struct ftk_buffer *values)

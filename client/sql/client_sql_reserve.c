@@ -10,7 +10,7 @@
 #include <stdio.h>
 
 #include "batch/batch_reserve.h"
-#include "client/sql/client_sql_write_internal.h"
+#include "client/sql/client_sql_workspace.h"
 #include "ftk/clock.h"
 
 enum {

@@ -3,7 +3,7 @@
  * in its own workspace, so the nodes know nothing of it before the commit. */
 #include <stdio.h>
 
-#include "client/sql/client_sql_write_internal.h"
+#include "client/sql/client_sql_workspace.h"
 #include "ftk/mem.h"
 
 enum { RESULT_BYTES_MAX = WORKSPACE_RESULT_BYTES_MAX, PAGE_BYTES = 1 << 20 };

@@ -252,7 +252,6 @@ session_open(struct client_workspace *workspace)
     workspace->remote = (struct sql_remote){.context = workspace,
                                             .fetch = client_sql_lookup,
                                             .change = client_sql_change,
-                                            .changed = client_base_change_note,
                                             .rewrite = client_sql_require_empty,
                                             .key_next = client_sql_key_next,
                                             .place = client_sql_place,
@@ -410,6 +409,7 @@ client_workspace_begin_on_base(struct client_workspace *workspace)
         workspace->version = version;
         FTK_TRY(mirror_open(workspace));
         workspace->remote.base = base->connection->sql;
+        workspace->remote.changed = base->change_note;
         sql_keys_watch(workspace->sql, client_sql_key_choose, workspace);
     }
     sql_reuse(workspace->sql, &options);

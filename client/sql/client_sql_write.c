@@ -5,7 +5,7 @@
 
 #include "batch/batch_sql_script.h"
 #include "client/client_snapshot.h"
-#include "client/sql/client_sql_write_internal.h"
+#include "client/sql/client_sql_workspace.h"
 #include "ftk/checksum.h"
 #include "ftk/clock.h"
 #include "internal/kiln_frontend.h"
@@ -48,7 +48,7 @@ rows_take(struct client_workspace *workspace, kiln_sql_statement *statement,
         if (workspace->base != NULL) {
             result->rows_sum +=
                 ftk_checksum(result->rows.bytes + size, result->rows.size - size, 0);
-            FTK_TRY(client_base_charge(workspace->base, result->rows.size - size));
+            FTK_TRY(workspace->base->charge(workspace->base, result->rows.size - size));
             workspace->base->result_bytes += result->rows.size - size;
         }
         if (result->rows.size > result->bytes_max * BATCH_SQL_GROWTH(result->packs))
@@ -198,7 +198,7 @@ out:
     batch_sql_finish(workspace->connection, cached, rc,
                      values_bytes + (txn->queries ? 0 : result->rows.size));
     if (workspace->base != NULL) {
-        client_base_refund(workspace->base, workspace->base->result_bytes);
+        workspace->base->refund(workspace->base, workspace->base->result_bytes);
         workspace->base->result_bytes = 0;
     }
     txn->defines = false;

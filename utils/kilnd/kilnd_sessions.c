@@ -169,7 +169,7 @@ kilnd__session_end(struct server_shell *shell)
 static enum activity_kind
 kind_of(const struct server_shell *shell)
 {
-    return client_sql_is_concurrent(&shell->sql) ? ACTIVITY_CONCURRENT : ACTIVITY_SQL;
+    return kilnd_concurrent_is_open(&shell->sql) ? ACTIVITY_CONCURRENT : ACTIVITY_SQL;
 }
 
 static ftk_status
@@ -205,7 +205,7 @@ first_run(struct server_shell *shell, struct batch_sql_request request)
     session->adding = &shell->adding;
     session->emit = rows_emit;
     session->locks_note = locks_note;
-    session->router = client_sql_route;
+    session->router = kilnd_concurrent_route;
     session->context = shell;
     if (shell->input != NULL && request.values.size == 0) {
         FTK_TRY(input_read(shell->input, &values));

@@ -6,7 +6,7 @@
 
 #include "client/client_internal.h"
 #include "client/client_stage.h"
-#include "client/sql/client_sql_write_internal.h"
+#include "client/sql/client_sql_workspace.h"
 #include "tests/sim/cluster/sim_bank.h"
 
 struct transfer {

@@ -129,7 +129,7 @@ transaction_run(struct visit *visit)
     if (rows_change(visit))
         ask(visit, "UPDATE receipts SET counts = 1 WHERE id = ?", own.key);
     if (visit->status == FTK_OK &&
-        client_sql_is_concurrent(&visit->session)) /* so that others commit */
+        kilnd_concurrent_is_open(&visit->session)) /* so that others commit */
         (void)sim_job_pause(visit->program->host, 1 + sim_below(sim, 2 * sim->plan.database.think));
     earlier = *receipt_at(sim, other);
     ask(visit, "COMMIT", 0);
@@ -161,7 +161,7 @@ sim_session_act(struct sim_program *program)
                                       .canceled = &never,
                                       .full = &never,
                                       .adding = &adding,
-                                      .router = client_sql_route}};
+                                      .router = kilnd_concurrent_route}};
 
     FTK_ASSERT(batch_sql_pool_open(never_hold, NULL, &visit.session.client.pool) == FTK_OK);
     transaction_run(&visit);

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * client/sql/client_sql_write_internal.h -- SQL that writes in a workspace.  README.md
+ * client/sql/client_sql_workspace.h -- SQL that writes in a workspace.  README.md
  * has the design.
  */
-#ifndef CLIENT_SQL_WRITE_INTERNAL_H
-#define CLIENT_SQL_WRITE_INTERNAL_H
+#ifndef CLIENT_SQL_WORKSPACE_H
+#define CLIENT_SQL_WORKSPACE_H
 
 #include "batch/batch_sql_concurrent.h"
 #include "batch/batch_sql_connection.h"
@@ -91,6 +91,14 @@ struct workspace_base {
     uint64_t bytes;         /* of memory that the transaction has been charged */
     uint64_t result_bytes;  /* of those, for the rows of the last statement */
     uint64_t shown;         /* bit (container % 64): the program has had values of it */
+
+    /* These count memory against the limits of the transaction and the node.  errors: FTK_TOOBIG. */
+    ftk_status (*charge)(struct workspace_base *base, uint64_t bytes);
+    void (*refund)(struct workspace_base *base, uint64_t bytes);
+    uint64_t (*bytes_left)(const struct workspace_base *base);
+    /* sql_remote.changed: add the change to the journal. */
+    kiln_status (*change_note)(void *workspace, kiln_container container, uint64_t id,
+                               const kiln_record *record, bool existed);
 };
 
 /* The running statement (client_sql_prefetch.c). */
@@ -135,7 +143,7 @@ struct client_workspace {
     struct workspace_base *base;   /* NULL: the records are in partitions */
     bool may_write;
     bool only_queries; /* it stands in for a cursor, whose reads need no check at the end */
-    uint32_t settings, applied;   /* as in batch_sql.h: those wanted, and those of `sql` */
+    uint32_t settings, applied;   /* as in sql_switches.h: those wanted, and those of `sql` */
     struct sql_counters counters; /* with which the next transaction begins */
     struct workspace_kept kept;
 
@@ -352,15 +360,5 @@ void client_sql_history_release(struct client_sql_history *history);
 bool client_sql_replay(struct client_sql_history *history,
                        struct client_workspace **workspace_inout, ftk_status (*run)(void *context),
                        void *context, ftk_status *status_out);
-
-/* ---- client_sql_concurrent.c ---- */
-
-/* Count memory against the limits of the transaction and the node.  errors: FTK_TOOBIG. */
-ftk_status client_base_charge(struct workspace_base *base, uint64_t bytes);
-void client_base_refund(struct workspace_base *base, uint64_t bytes);
-uint64_t client_base_bytes_left(const struct workspace_base *base);
-/* sql_remote.changed: add the change to the journal. */
-kiln_status client_base_change_note(void *context, kiln_container container, uint64_t id,
-                                    const kiln_record *record, bool existed);
 
 #endif
