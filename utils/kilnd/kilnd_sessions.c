@@ -27,9 +27,9 @@
 #include <strings.h>
 #include <sys/eventfd.h>
 
-#include "client/sql/client_sql_concurrent.h"
 #include "ftk/clock.h"
 #include "ftk/interrupt.h"
+#include "utils/kilnd/kilnd_concurrent.h"
 #include "utils/kilnd/kilnd_shells_internal.h"
 
 enum { STREAM_ROWS = 1, STREAM_HEAD = 2 };

@@ -10,8 +10,8 @@
 
 #include "batch/batch_sql_session.h"
 #include "client/client.h"
-#include "client/sql/client_sql_concurrent.h"
 #include "tests/sim/cluster/sim_database.h"
+#include "utils/kilnd/kilnd_concurrent.h"
 
 /* Write skew, a phantom, and lost updates of a value that was read, and of one that was not. */
 #define AUDIT                                                                                      \

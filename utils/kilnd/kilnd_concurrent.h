@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* client/sql/client_sql_concurrent.h -- runs a node's concurrent transactions in workspaces. */
-#ifndef CLIENT_SQL_CONCURRENT_H
-#define CLIENT_SQL_CONCURRENT_H
+/* utils/kilnd/kilnd_concurrent.h -- runs a node's concurrent transactions in workspaces. */
+#ifndef KILND_CONCURRENT_H
+#define KILND_CONCURRENT_H
 
 #include "batch/batch_sql_concurrent.h"
 

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * client/sql/client_sql_concurrent.c -- a concurrent transaction on the leader of a database
- * without partitions.  README.md has its rules, which the assertions cite.
+ * utils/kilnd/kilnd_concurrent.c -- a concurrent transaction on the leader of a database
+ * without partitions.  client/sql/README.md has its rules, which the assertions cite.
  *
  * The workspace fetches from the snapshot of the session's connection, its *base*.  A query that
  * names no changed table is *direct*: it runs on the base, and copies nothing.
  */
-#include "client/sql/client_sql_concurrent.h"
+#include "utils/kilnd/kilnd_concurrent.h"
 
 #include "batch/batch_sql_session.h"
 #include "client/sql/client_sql_workspace.h"
