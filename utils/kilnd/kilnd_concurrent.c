@@ -75,7 +75,7 @@ base_refund(struct workspace_base *base, uint64_t bytes)
     node_bytes -= bytes;
 }
 
-/* ---- the journal ---- */
+/* ---- noting changes ---- */
 
 /* The commit repeats each change in its order, so a change feed gets what the statements would have
  * given it on the base.  The entries are marks, so a rollback to a savepoint removes them.  An error
