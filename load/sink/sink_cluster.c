@@ -390,7 +390,7 @@ load_sink_connect(struct load_sink *sink, bool has_marks)
     FTK_TRY(sink__schema_fetch(cluster, has_marks));
     FTK_TRY(has_marks ? sink__progress_fetch(cluster) : sink__count_fetch(cluster));
     if (sink->count > 0)
-        FTK_TRY(sink__key_copy(sink, ARROW_TYPES_COLLECTION));
+        FTK_TRY(sink__key_copy(sink, ARROW_TYPES_COLLECTION, sink->name));
     rc = sink__mirror_filled(sink);
 out:
     return rc;

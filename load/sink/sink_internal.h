@@ -9,6 +9,7 @@
 #include "load/sink/load_spool.h"
 
 #define SINK_DECLARATIONS "kiln.sql" /* the collection with each table's CREATE TABLE */
+#define SINK_OBJECTS "kiln.schema"   /* with the rest of SQL's schema */
 
 /* ---- load_sink.c ---- */
 
@@ -53,8 +54,8 @@ ftk_status sink__read(const struct load_sink *sink, const struct ftk_span *words
     sink__read(sink, (const struct ftk_span[]){__VA_ARGS__},                                       \
                sizeof((const struct ftk_span[]){__VA_ARGS__}) / sizeof(struct ftk_span),           \
                reply_out)
-/* Give the mirror the value that a collection has under the container's name, if it has one. */
-ftk_status sink__key_copy(struct load_sink *sink, const char *collection);
+/* Give the mirror the value of a key, if the database has one. */
+ftk_status sink__key_copy(struct load_sink *sink, const char *collection, const char *key);
 
 /* Move the Arrow types that the last file has left in the mirror to `types`. */
 ftk_status sink__arrow_take(struct load_sink *sink, struct ftk_buffer *types);

@@ -187,19 +187,18 @@ out:
 }
 
 ftk_status
-sink__key_copy(struct load_sink *sink, const char *collection)
+sink__key_copy(struct load_sink *sink, const char *collection, const char *key)
 {
     kiln_reply *reply = NULL;
     kiln_coll coll;
     ftk_status rc;
 
-    FTK_TRY(
-        SINK_READ(sink, &reply, load_text("KEYGET"), load_text(collection), load_text(sink->name)));
+    FTK_TRY(SINK_READ(sink, &reply, load_text("KEYGET"), load_text(collection), load_text(key)));
     if (reply->elements->type == KILN_REPLY_NULL)
         goto out;
     FTK_TRY(kiln_coll_open(sink->txn, collection, KILN_COLL_CREATE, &coll));
-    rc = kiln_put(sink->txn, coll, sink->name, strlen(sink->name), reply->elements->data,
-                  reply->elements->size, 0);
+    rc = kiln_put(sink->txn, coll, key, strlen(key), reply->elements->data, reply->elements->size,
+                  0);
 out:
     kiln_client_reply_free(reply);
     return rc;

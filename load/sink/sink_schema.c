@@ -158,6 +158,20 @@ out:
     return rc;
 }
 
+/* SQL needs both rows to give a table's columns their declared types (docs/reference/format.md). */
+static ftk_status
+table_fetch(struct load_sink *sink)
+{
+    char key[sizeof("table/") + KILN_NAME_MAX];
+    const ftk_status rc = sink__key_copy(sink, SINK_DECLARATIONS, sink->name);
+
+    snprintf(key, sizeof(key), "table/%s", sink->name);
+    for (char *at = key; *at != 0; at++)
+        if (*at >= 'A' && *at <= 'Z')
+            *at = (char)(*at - 'A' + 'a');
+    return rc == FTK_OK ? sink__key_copy(sink, SINK_OBJECTS, key) : rc;
+}
+
 static kiln_status
 column_skip(void *context, const kiln_column_info *column)
 {
@@ -177,7 +191,7 @@ unpartitioned_fetch(struct sink_cluster *cluster, bool has_marks)
     rc = kiln_container_find(sink->txn, sink->name, &sink->target.container);
     if (rc != FTK_OK)
         return rc == FTK_NOTFOUND ? FTK_OK : rc;
-    FTK_TRY(sink__key_copy(sink, SINK_DECLARATIONS));
+    FTK_TRY(table_fetch(sink));
     FTK_TRY(kiln_columns_each(sink->txn, sink->target.container, &list));
     if (!list.is_stored)
         FTK_TRY(fields_learn(cluster, sink->name, sink->target.container));

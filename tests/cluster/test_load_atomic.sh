@@ -58,6 +58,16 @@ run field define "$db" --container typed amount:int
 refused amount record load "$db" typed typed.csv --batch $((rows + 2))
 counts typed 0
 
+# ---- the client knows the declared types of a table ----
+
+printf 'a,b,c,d\n007,1.50,9007199254740993,2025-01-31\n' >declared.csv
+for place in local "$db"; do
+    run sql "$place" --create 'CREATE TABLE Declared(a TEXT, b TEXT, c INTEGER, d TEXT)'
+    run record load "$place" Declared declared.csv
+    run sql "$place" 'SELECT * FROM Declared' --csv
+    tr -d '\r' <out.log | cmp - declared.csv || fail "$place changes the cells of a table"
+done
+
 # ---- in a shell's transaction ----
 
 # The first load fails in its last request, and is undone alone.
