@@ -557,6 +557,35 @@ out:
     return rc;
 }
 
+/* As SCAN, but without JSON, for a client that has a copy of the dictionary. */
+static ftk_status
+run_items(struct batch_step *step)
+{
+    enum { PAGE_BYTES = 1 << 20 };
+    struct ftk_buffer page = {0};
+    kiln_record_cursor *cursor = NULL;
+    uint64_t limit, id;
+    ftk_status rc;
+
+    FTK_TRY(batch__number(step->arguments[2], "a limit", INT64_MAX, &limit));
+    FTK_TRY(kiln_record_cursor_open(step->txn, step->container, step->id, &cursor));
+    for (; limit > 0 && page.size < PAGE_BYTES && !page.failed; limit--) {
+        if ((rc = kiln_record_cursor_next(cursor, &id, step->records[0])) != FTK_OK)
+            break;
+        ftk_buffer_clear(&step->text);
+        FTK_TRY(batch_sql_record_write(step->records[0], &step->items, &step->text));
+        ftk_buffer_varint(&page, id);
+        ftk_buffer_varint(&page, kiln_record_version(step->records[0]));
+        partition_span_put(&page, ftk_buffer_span(&step->text));
+    }
+    FTK_TRY(rc == FTK_NOTFOUND || rc == FTK_OK ? ftk_buffer_status(&page) : rc);
+    resp_bulk(step->out, page.bytes, page.size);
+out:
+    kiln_record_cursor_close(cursor);
+    ftk_buffer_release(&page);
+    return rc;
+}
+
 /* Argument 1 + n is a JSON object with values for the parts from `first` on, in their order. */
 static ftk_status
 bound_take(struct batch_step *step, size_t n, const kiln_index_info *info, uint32_t first,
@@ -754,6 +783,7 @@ static const batch_runner record_runners[BATCH_OPS] = {
     [BATCH_OP_EXPECT] = run_expect,
     [BATCH_OP_COUNT] = run_count,
     [BATCH_OP_SCAN] = run_scan,
+    [BATCH_OP_ITEMS] = run_items,
     [BATCH_OP_SEARCH] = run_search,
     [BATCH_OP_ENTRIES] = run_entries,
     [BATCH_OP_QUERY] = batch__query_run,

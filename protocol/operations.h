@@ -120,6 +120,7 @@ enum { BATCH_ARITY_MAX = 6 };
     X(ALTER, 3, CLIENT, BATCH_SESSION | BATCH_REMOVES)                                             \
     X(CLEARCOLLECTION, 1, CLIENT, BATCH_SESSION | BATCH_REMOVES)                                   \
     X(RENAMECOLLECTION, 2, CLIENT, BATCH_SESSION | BATCH_REMOVES)                                  \
+    X(ITEMS, 3, CLIENT, BATCH_SESSION | BATCH_RECORD)                                              \
     X(KEYPIECE, 5, CLIENT, BATCH_SESSION)                                                          \
     X(ROWS, 4, CLIENT, BATCH_SESSION | BATCH_WRITES | BATCH_CONTAINER)                             \
     X(PAIRS, 3, CLIENT, BATCH_SESSION | BATCH_WRITES)                                              \

@@ -286,6 +286,9 @@ KILN_API kiln_status kiln_db_cache_set(kiln_db *db, uint64_t cache_bytes);
 /* As kiln_stat.encrypted, but it takes no time. */
 KILN_API bool kiln_db_is_encrypted(const kiln_db *db);
 
+/* Set what kiln_record_version returns, for a record that was read from another database. */
+KILN_API void kiln_record_version_set(kiln_record *record, uint64_t version);
+
 /* Has this process opened an encrypted database?  Any temporary file may then hold its data. */
 KILN_API bool kiln_temp_must_encrypt(void);
 

@@ -75,7 +75,7 @@ mirror__slice(const kiln_reply *reply)
 static inline uint64_t
 mirror__page_grow(uint64_t rows)
 {
-    return rows < LOAD_PAGE_ROWS / 2 ? 2 * rows : LOAD_PAGE_ROWS;
+    return rows < 2 * LOAD_PAGE_ROWS ? 2 * rows : 4 * LOAD_PAGE_ROWS;
 }
 
 /* ---- mirror_transaction.c ---- */

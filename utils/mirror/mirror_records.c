@@ -3,12 +3,14 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "batch/batch_sql.h"
 #include "internal/kiln_frontend.h"
 #include "load/base/kiln_value.h"
+#include "protocol/partitions/partition_page.h"
 #include "utils/formats/kiln_record_json.h"
 #include "utils/mirror/mirror_internal.h"
 
-/* A field may be newer than the mirror's schema.  Only a stored record can have a version. */
+/* A field may be newer than the mirror's schema. */
 ftk_status
 mirror__record_read(const struct utils_session *session, kiln_container container, kiln_slice json,
                     bool keep, kiln_record *record, uint64_t *id_out)
@@ -24,20 +26,15 @@ mirror__record_read(const struct utils_session *session, kiln_container containe
         rc = kiln_record_from_json(txn, json.data, json.size, &reading, record);
     }
     *id_out = reading.id;
-    if (rc != FTK_OK || (!keep && reading.version == 0))
+    FTK_TRY(rc);
+    kiln_record_version_set(record, reading.version);
+    if (!keep)
         goto out;
     if (reading.version != 0)
         FTK_TRY(kiln_container_keep_versions(txn, container, 0));
-    if (!keep)
-        FTK_TRY(kiln_savepoint(txn));
     kiln_txn_computes(txn, true); /* the record has the values of its computed fields */
     rc = kiln_record_restore(txn, container, reading.id, record, reading.version);
     kiln_txn_computes(txn, false);
-    FTK_TRY(rc);
-    if (keep)
-        goto out;
-    FTK_TRY(kiln_record_get(txn, container, reading.id, record));
-    rc = kiln_savepoint_rollback(txn);
 out:
     return rc;
 }
@@ -277,7 +274,7 @@ mirror__pages_visit(struct mirror *mirror, const char *container, uint64_t from,
     kiln_reply *reply = NULL;
     ftk_status rc = FTK_OK;
 
-    while (limit > 0 && from != 0 && from <= id_max(mirror)) {
+    while (limit > 0 && from <= INT64_MAX) {
         const kiln_reply *page;
 
         rows = limit < rows ? limit : rows;
@@ -328,6 +325,49 @@ out:
     return rc;
 }
 
+/* A page of ITEMS has the id, the version and the items of each record. */
+static ftk_status
+items_write(struct scan *scan, struct ftk_span bytes, uint64_t *count_out)
+{
+    struct ftk_buffer *items = &mirror__of(scan->session->mirror)->to.items;
+    struct ftk_reader page = {.left = bytes};
+    ftk_status rc;
+
+    ftk_buffer_clear(&scan->bytes);
+    for (*count_out = 0; page.left.size > 0; ++*count_out) {
+        const uint64_t id = ftk_reader_varint(&page), version = ftk_reader_varint(&page);
+
+        FTK_TRY(batch_sql_record_read(partition_span_get(&page), items, scan->record));
+        kiln_record_version_set(scan->record, version);
+        scan->met.id_before = scan->met.id;
+        scan->met.id = id;
+        FTK_TRY(scan->spans->write(scan->spans->context, &scan->met, &scan->bytes));
+    }
+    rc = scan->spans->take(scan->spans->context, ftk_buffer_span(&scan->bytes), *count_out);
+out:
+    return rc;
+}
+
+/* The mirror of replicas numbers its fields as they do, so their records need no JSON. */
+static ftk_status
+items_visit(struct mirror *mirror, const char *container, uint64_t limit, struct scan *scan)
+{
+    char numbers[2][LOAD_NUMBER_BYTES];
+    kiln_reply *reply = NULL;
+    ftk_status rc = FTK_OK;
+
+    for (uint64_t count = 1; count > 0 && limit > 0 && scan->met.id < UINT64_MAX; limit -= count) {
+        MIRROR_ADD(mirror, load_text("ITEMS"), load_text(container),
+                   load_number(numbers[0], scan->met.id + 1),
+                   load_number(numbers[1], limit < INT64_MAX ? limit : INT64_MAX));
+        FTK_TRY(mirror__split(mirror, &reply));
+        FTK_TRY(items_write(scan, client_reply_span(reply->elements), &count));
+    }
+out:
+    kiln_client_reply_free(reply);
+    return rc;
+}
+
 ftk_status
 utils_mirror_records_visit(const struct utils_session *session, kiln_container container,
                            const struct utils_spans *spans, uint64_t limit)
@@ -340,7 +380,10 @@ utils_mirror_records_visit(const struct utils_session *session, kiln_container c
     FTK_TRY(kiln_container_name(session->txn, container, name, sizeof(name)));
     FTK_TRY(kiln_record_new(&scan.record));
     scan.met = (struct utils_met){.txn = session->txn, .record = scan.record};
-    rc = mirror__pages_visit(mirror, name, 1, limit, page_write, &scan);
+    if (mirror->replicas != NULL)
+        rc = items_visit(mirror, name, limit, &scan);
+    else
+        rc = mirror__pages_visit(mirror, name, 1, limit, page_write, &scan);
 out:
     kiln_record_free(scan.record);
     ftk_buffer_release(&scan.bytes);

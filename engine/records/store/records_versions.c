@@ -19,6 +19,12 @@ kiln_record_version(const kiln_record *record)
     return record == NULL ? 0 : record->stored.version;
 }
 
+void
+kiln_record_version_set(kiln_record *record, uint64_t version)
+{
+    record->stored.version = version;
+}
+
 ftk_status
 records_version_gone(struct records_txn *state, const struct dict_container *container,
                      uint64_t *version_out)

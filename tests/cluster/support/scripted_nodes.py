@@ -111,7 +111,7 @@ def check_shells():
     expect(kiln(0, b"READ", [], "count", url, "p")[0], "2\n")
     expect(kiln(0, b"SCHEMA", [DIE], "count", url, "p")[0], "2\n")
     # A read that may have printed does not begin again.
-    assert "output is incomplete" in kiln(1, b"SCAN", [DIE], "record", "dump", url, "p")[0]
+    assert "output is incomplete" in kiln(1, b"ITEMS", [DIE], "record", "dump", url, "p")[0]
     # An attempt that fails late is repeated, but not after the timeout.
     expect(kiln(0, b"READ", [SLOW], "count", url, "p")[0], "2\n")
     expect(kiln(1, b"READ", [SLOW], "count", url, "p", "--timeout", "1s")[0].count("TIMEOUT"), 1)
