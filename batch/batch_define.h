@@ -14,8 +14,8 @@
 /* Append an index's flags and parts, as the last argument of DEFINEINDEX. */
 void batch_index_write(const kiln_index_info *index, uint32_t flags, struct ftk_buffer *bytes);
 
-/* Drop, rename, suspend or resume the definition with this number.  `action` is the name of the kiln
- * command that does so, such as "index drop".  Only a rename uses `name`. */
+/* Drop, rename, suspend or resume the definition with this number.  `action` is the name of the
+ * kiln command that does so, such as "index drop".  Only a rename uses `name`. */
 ftk_status batch_alter(kiln_txn *txn, struct ftk_span action, uint32_t number, const char *name);
 
 ftk_status batch__dictionary_run(struct batch_step *step);

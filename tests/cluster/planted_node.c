@@ -9,6 +9,7 @@
  *   planted_pause                                   the key takes a tenth of a second
  *   planted_slow                                    the request takes a minute, if the file
  *                                                   "slow" exists; it removes that file
+ *   planted_stall                                   the same, but only once it begins to commit
  *
  * A check also fails if SQL writes a row whose id is a multiple of 3 to the table "planted".
  */
@@ -29,7 +30,7 @@ WRAPPED(kiln_txn_commit);
 WRAPPED(schema_change_begin);
 WRAPPED(sql_record_build);
 
-static _Thread_local bool crashes_after_commit;
+static _Thread_local bool crashes_after_commit, stalls_in_commit;
 
 static bool
 has(const void *bytes, size_t size, const char *word)
@@ -59,6 +60,7 @@ meet(const void *bytes, size_t size)
     if (has(bytes, size, "planted_slow") && unlink("slow") == 0)
         sleep(60);
     crashes_after_commit |= has(bytes, size, "planted_late");
+    stalls_in_commit |= has(bytes, size, "planted_stall");
 }
 
 kiln_status
@@ -90,8 +92,11 @@ __wrap_kiln_sql_prepare(kiln_sql *sql, const char *text, size_t size, size_t *us
 kiln_status
 __wrap_kiln_txn_commit(kiln_txn *txn)
 {
-    const kiln_status status = __real_kiln_txn_commit(txn);
+    kiln_status status;
 
+    if (stalls_in_commit && unlink("slow") == 0)
+        sleep(60);
+    status = __real_kiln_txn_commit(txn);
     if (crashes_after_commit)
         abort();
     return status;

@@ -158,7 +158,9 @@ source_read(void *context, void *buffer, size_t buffer_size)
 static kiln_status
 size_check(const struct utils_session *session, uint64_t size)
 {
-    return utils_mirror_is_partitioned(session->mirror) ? (kiln_status)load_size_check(size) : KILN_OK;
+    if (utils_mirror_is_partitioned(session->mirror))
+        return (kiln_status)load_size_check(size);
+    return KILN_OK;
 }
 
 static int

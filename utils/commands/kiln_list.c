@@ -367,7 +367,8 @@ utils_list(const struct utils_call *call)
     list.txn = session.txn;
     list.mirror = session.mirror;
     if (utils_mirror_is_replicated(session.mirror))
-        status = utils_mirror_stat(session.mirror, BATCH_STAT_DATABASE, "", BATCH_STAT_COUNTERS, &stat);
+        status =
+            utils_mirror_stat(session.mirror, BATCH_STAT_DATABASE, "", BATCH_STAT_COUNTERS, &stat);
     else
         status = kiln_stat_get(session.db, &stat.database);
     list.page_bytes = stat.database.page_bytes;

@@ -165,7 +165,8 @@ range_take(struct search *search)
     search->pattern = pattern_of(search);
     if (search->pattern != NULL && utils_given(call, UTILS_REVERSE))
         rc = FTK_FAIL(FTK_INVALID, "a text search cannot be reversed");
-    else if (search->pattern != NULL && utils_given(call, UTILS_AFTER) && !utils_mirror_is_partitioned(call->mirror) &&
+    else if (search->pattern != NULL && utils_given(call, UTILS_AFTER) &&
+             !utils_mirror_is_partitioned(call->mirror) &&
              search->after_size != sizeof(uint64_t))
         rc = FTK_FAIL(FTK_INVALID, "--after: the token is not that of a text search");
 out:

@@ -92,7 +92,7 @@ void mirror__transaction_end(struct mirror *mirror);
 
 /* Give the empty mirror the dictionary, in a transaction of its own. */
 ftk_status mirror__dictionary_fetch(struct mirror *mirror, bool has_indexes);
-/* Copy the rest that list and export show: compression, feeds and last ids.  It needs the listing. */
+/* Copy compression, feeds and last ids, which list and export show.  It needs the listing. */
 ftk_status mirror__settings_copy(struct mirror *mirror, kiln_txn *txn);
 /* Each sends the change of the command that its name says. */
 ftk_status mirror__container_define(struct mirror *mirror, kiln_txn *txn);

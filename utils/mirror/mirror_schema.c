@@ -140,10 +140,10 @@ builds_check(struct mirror *mirror, const char *name, struct utils_progress *pro
             utils_progress_show(progress, (uint64_t)mirror__member(row, "records_done")->integer,
                                 (uint64_t)mirror__member(row, "records_total")->integer);
         if (state_of(row) == KILN_INDEX_BUILDING)
-            return FTK_FAIL(FTK_TIMEOUT, "timed out; the nodes continue the build");
+            FTK_TRY(FTK_FAIL(FTK_TIMEOUT, "timed out; the nodes continue the build"));
         if (name != NULL && state_of(row) != KILN_INDEX_READY && mirror->replicas == NULL)
-            return FTK_FAIL(FTK_STATE, "the build has failed: %.200s",
-                            mirror__member(row, "reason")->data);
+            FTK_TRY(FTK_FAIL(FTK_STATE, "the build has failed: %.200s",
+                             mirror__member(row, "reason")->data));
     }
     if (name == NULL && mirror->replicas != NULL)
         FTK_TRY(utils_mirror_tasks_count(&mirror->base, &tasks));

@@ -311,7 +311,7 @@ def a_client_does_not_carry_a_crash_to_the_next_leader() -> None:
 def the_command_does_not_carry_a_crash() -> None:
     url = url_of(cluster(), "shop")
     status, text = crash(lambda: kiln("put", url, "c", "planted_segv", "v"))
-    assert status == IN_DOUBT and "crashed" in text, text
+    assert status == 1 and "has no effect" in text and "crashed" in text, text
     status, text = crash(lambda: kiln("sql", url, "--read-only", "SELECT 'planted_overflow'"))
     assert status == 1 and "crashed" in text, text
 
@@ -504,7 +504,7 @@ def a_commit_on_a_frozen_leader_is_in_doubt() -> None:
             stdin=subprocess.PIPE, text=True)
         open("slow", "w").close()
         assert shell.stdin is not None
-        shell.stdin.write("get c missing\nput c planted_slow v\n")
+        shell.stdin.write("get c missing\nput c planted_stall v\n")
         shell.stdin.close()
         soon(lambda: not os.path.exists("slow"))
         with frozen(*(node.process for node in cluster())):
