@@ -98,11 +98,11 @@ kilnd__session_input_add(struct server_shell *shell, struct ftk_span bytes)
     const struct kilnd_shells *shells = shell->shells;
     ftk_status rc;
 
-    if (shell->input == NULL)
-        FTK_TRY(ftk_temp_open(shells->dir, shells->host->secret != NULL, &shell->input));
-    if (ftk_temp_size(shell->input) + bytes.size > INPUT_BYTES_MAX)
+    if ((shell->input == NULL ? 0 : ftk_temp_size(shell->input)) + bytes.size > INPUT_BYTES_MAX)
         return FTK_FAIL(FTK_TOOBIG, "the values of a statement are limited to 16 MiB; if this is "
                                     "the input of a command, " SHELL_UPGRADE_ADVICE);
+    if (shell->input == NULL)
+        FTK_TRY(ftk_temp_open(shells->dir, shells->host->secret != NULL, &shell->input));
     rc = ftk_temp_write(shell->input, bytes.bytes, bytes.size, ftk_temp_size(shell->input));
 out:
     if (rc == FTK_OK)
