@@ -277,37 +277,6 @@ out:
 }
 
 ftk_status
-batch_recall(const struct batch *id, kiln_txn *txn, struct ftk_buffer *bytes_out)
-{
-    struct batch_step step = {.txn = txn, .out = {bytes_out, false}};
-    struct kept kept = {0};
-    ftk_status rc;
-
-    ftk_buffer_clear(bytes_out);
-    rc = kept_find(id, &step, &kept);
-    return rc != FTK_OK ? rc : ftk_buffer_status(bytes_out);
-}
-
-ftk_status
-batch_remember(const struct batch *id, kiln_txn *txn, struct ftk_span bytes)
-{
-    struct ftk_buffer reply = {0};
-    struct batch_step step = {.txn = txn, .out = {&reply, false}};
-    struct kept kept = {0};
-    ftk_status rc;
-
-    FTK_TRY(kept_find(id, &step, &kept));
-    ftk_buffer_clear(&reply);
-    ftk_buffer_add(&reply, bytes.bytes, bytes.size);
-    FTK_TRY(ftk_buffer_status(&reply));
-    rc = kept_store(id, &step, &kept);
-out:
-    ftk_buffer_release(&reply);
-    ftk_buffer_release(&step.text);
-    return rc;
-}
-
-ftk_status
 batch__remember_first(const struct batch *id, kiln_txn *txn, struct ftk_buffer *reply)
 {
     struct batch_step step = {.txn = txn, .out = {reply, id->out.resp3}};

@@ -139,12 +139,6 @@ void batch_run(const struct batch *batch, kiln_db *db, struct resp_out out);
  */
 struct batch *batch_run_together(struct batch *first, kiln_db *db);
 
-/* For a request that is not a batch: read or store the bytes kept under the request id of `id`.
- * They are empty at first.  errors: FTK_STATE (the client has made a later request), FTK_GAP (the
- * id is forgotten, so the request may have run; see protocol/request_id.h). */
-ftk_status batch_recall(const struct batch *id, kiln_txn *txn, struct ftk_buffer *bytes_out);
-ftk_status batch_remember(const struct batch *id, kiln_txn *txn, struct ftk_span bytes);
-
 /* A prepared part of a transaction across partitions (README.md). */
 struct batch_pending {
     uint64_t serial;

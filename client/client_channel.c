@@ -27,12 +27,6 @@ is_late(const struct client_channel *channel)
 
 /* ---- members ---- */
 
-const char *
-client_database(const kiln_client *client)
-{
-    return client->database;
-}
-
 bool
 client_member(kiln_client *client, size_t index, char address[NET_ADDRESS_MAX])
 {

@@ -111,7 +111,6 @@ bool client_channel_is_in_doubt(const struct client_channel *channel);
 
 /* Returns false if there are only `index` members. */
 bool client_member(kiln_client *client, size_t index, char address_out[NET_ADDRESS_MAX]);
-const char *client_database(const kiln_client *client);
 /* Learn an address that a member announces.  Returns its index, or SIZE_MAX if it is invalid. */
 size_t client_member_add(kiln_client *client, const char *address);
 

@@ -8,7 +8,6 @@
 /* May the first statement of the text add data?  Every writing one may, except for DELETE, DROP
  * and ALTER TABLE ... DROP. */
 bool sql_statement_adds(const char *text);
-bool sql_text_adds(const char *text); /* may any of its statements? */
 /* Is each statement a CREATE or DROP with IF, which may need no writer? */
 bool sql_text_is_conditional(const char *text);
 

@@ -190,15 +190,6 @@ text_set(struct activity *activity, const void *text, size_t size)
 }
 
 void
-activity_describe(const char *statement)
-{
-    ftk_mutex_lock(&registry.mutex);
-    if (attached != NULL)
-        text_set(attached, statement, strnlen(statement, ACTIVITY_TEXT_BYTES));
-    ftk_mutex_unlock(&registry.mutex);
-}
-
-void
 activity_begin(struct activity *activity, enum activity_kind kind, struct ftk_span statement)
 {
     if (activity == NULL)

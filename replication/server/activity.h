@@ -77,6 +77,5 @@ void activity_finish(struct activity *activity, enum activity_kind kind, bool in
 void activity_attach(struct activity *activity);
 /* The same for a thread that holds the lock, which passes to this activity. */
 void activity_pass(struct activity *activity);
-void activity_describe(const char *statement); /* replaces that of the attached activity */
 
 #endif

@@ -76,15 +76,6 @@ sql_statement_adds(const char *text)
 }
 
 bool
-sql_text_adds(const char *text)
-{
-    for (size_t used; kiln_sql_classify(text, &used) != KILN_SQL_EMPTY; text += used)
-        if (sql_statement_adds(text))
-            return true;
-    return false;
-}
-
-bool
 sql_text_is_conditional(const char *text)
 {
     for (size_t used; kiln_sql_classify(text, &used) != KILN_SQL_EMPTY; text += used) {
