@@ -37,7 +37,7 @@ timeout 200 "$kiln" put "$db" many next 1 3>&- || fail "the next writer still wa
 printf 'put many late 1\ncommit\n' >&3
 exec 3>&-
 wait $shell && fail "the shell reports no failure"
-has_logged shell 'waited 60 seconds for the client (--idle-timeout); the transaction is lost' ||
+has_logged shell 'lost, and has no effect: the node has waited 60 seconds for the client' ||
     fail "no reason"
 [ "$("$kiln" count "$db" many)" = 40001 ] || fail "the lost transaction has an effect"
 node_stop 0
