@@ -40,9 +40,9 @@ KILN_API uint32_t kiln_sql_traits(const char *text);
 
 /*
  * A binding runs the SQL of one database in a main session, and in a pool for queries
- * (sql/sql_pooled.h).  Their *state* has the pragmas that the main session has run, and each session
- * applies those before its next statement.  It also has the names of the main session's temporary
- * and attached objects, as of its last kiln_sql_use with NULL.  Any thread may use it.
+ * (sql/sql_pooled.h).  Their *state* has the pragmas that the main session has run, and each
+ * session applies those before its next statement.  It also has the names of the main session's
+ * temporary and attached objects, as of its last kiln_sql_use with NULL.  Any thread may use it.
  */
 typedef struct kiln_sql_state kiln_sql_state;
 

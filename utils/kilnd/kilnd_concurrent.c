@@ -78,8 +78,8 @@ base_refund(struct workspace_base *base, uint64_t bytes)
 /* ---- noting changes ---- */
 
 /* The commit repeats each change in its order, so a change feed gets what the statements would have
- * given it on the base.  The entries are marks, so a rollback to a savepoint removes them.  An error
- * here leaves a change out, but its status is not repeatable, and so fails the transaction. */
+ * given it on the base.  The entries are marks, so a rollback to a savepoint removes them.  An
+ * error here leaves a change out, but it also fails the transaction. */
 static kiln_status
 base_change_note(void *context, kiln_container container, uint64_t id, const kiln_record *record,
                  bool existed)
@@ -316,7 +316,7 @@ change_check(void *context, kiln_container container, uint64_t id)
         return rc;
     return kiln_record_get(base, container, id, workspace->records[0]) == KILN_NOTFOUND
                ? FTK_OK
-               : FTK_CONFLICT;
+               : FTK_ANSWER(FTK_CONFLICT, "another transaction has taken the id of a new row");
 }
 
 static bool
@@ -370,7 +370,7 @@ change_want(void *context, kiln_container container, uint64_t id)
 
     txn->names_changes = true;
     if (txn->base.shown >> container % 64 & 1) /* it has had its turn */
-        return FTK_EXISTS;
+        return FTK_ANSWER(FTK_EXISTS, "the program has had values of this table");
     client_sql_reservation_want(txn->workspace, container, id);
     return FTK_OK;
 }
@@ -398,7 +398,9 @@ snapshot_renew(struct client_concurrent *txn)
     FTK_TRY(workspace_begin(txn));
     rc = history_repeat(txn, txn->workspace);
 out:
-    return rc == FTK_OK || rc == FTK_CANCELED ? rc : FTK_CONFLICT;
+    if (rc == FTK_OK || rc == FTK_CANCELED)
+        return rc;
+    return FTK_ANSWER(FTK_CONFLICT, "the transaction cannot be replayed on the newest rows");
 }
 
 /* *status_out is the statement's own.  After an error, the workspace is of no further use. */
