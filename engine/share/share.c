@@ -123,15 +123,13 @@ share_owner_await(struct ftk_dir *dir, const kiln_options *options, struct share
         ftk_error_set(&answer);
         return rc;
     }
-    if (rc == FTK_UNSUPPORTED)
-        return refusal(&in_use, "it runs an earlier release of kiln, which cannot share it");
     if (rc != FTK_OK && answer.os_errno == EACCES && ++patience->refusals > REFUSALS_MAX)
         return refusal(&in_use, "a user without write permission can read it only if that "
                                 "process has opened it with KILN_SHARED");
     if (rc != FTK_OK && !on_nfs && !holder_will_share(patience) &&
         ++patience->refusals > REFUSALS_MAX)
-        return refusal(&in_use, "that open does not share it: it is read-only, a replica, has "
-                                "KILN_NO_MONITOR, or is of an earlier release");
+        return refusal(&in_use, "that open does not share it: it is read-only, a replica, or has "
+                                "KILN_NO_MONITOR");
     if (ftk_clock_ns() - patience->since_ns > patience_ms * RING_MS)
         return refusal(&in_use, on_nfs ? "processes cannot share a database on NFS"
                                        : "it is stopped or in a long transaction; open it with "
