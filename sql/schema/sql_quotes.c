@@ -20,6 +20,97 @@ requoted(struct sql_token token, char quote)
     return sqlite3_str_finish(text);
 }
 
+/* ---- which values may be columns ------------------------------------------------------------- */
+
+/* Does a result give its column this name?  Without an alias, that is a column's name or its text. */
+static bool
+result_may_name(const struct sql_node *result, const struct sql_node *column, const char *name)
+{
+    const struct sql_node *value = result->first;
+
+    if (result->name.size > 0)
+        return sql_token_names(result->name, name);
+    while (value->kind == TREE_PARENS || value->kind == TREE_COLLATE)
+        value = value->first;
+    if (value->kind == TREE_COLUMN && value != column && sql_token_names(value->name, name))
+        return true;
+    const struct sql_span text = result->first->span;
+
+    return sqlite3_strnicmp(name, text.text, (int)(text.end - text.text)) == 0;
+}
+
+/* Does the statement itself define such a column?  SQLite also invents "column1" and "a:1". */
+static bool
+tree_may_name(const struct sql_tree *tree, const struct sql_node *column, const char *name)
+{
+    if (!tree->is_whole || sqlite3_strnicmp(name, "column", 6) == 0 || strchr(name, ':') != NULL)
+        return true;
+    SQL_EACH_NODE (node, tree->root, TREE_BIT(TREE_RESULT) | TREE_BIT(TREE_NAME)) {
+        if (node->kind == TREE_NAME ? sql_token_names(node->name, name)
+                                    : result_may_name(node, column, name))
+            return true;
+    }
+    return false;
+}
+
+/* Could anything in the statement have a column of this name, whatever its scope?  A view or a
+ * table-valued function counts as having any. */
+static kiln_status
+column_is_possible(const struct sql_sources *sources, const struct sql_node *column,
+                   bool *possible_out)
+{
+    char name[SQL_NAME_BYTES];
+    kiln_status rc = KILN_OK;
+
+    *possible_out = true;
+    if (!sql_token_name(column->name, name) || sql_token_names_rowid(column->name) ||
+        tree_may_name(sources->tree, column, name))
+        return KILN_OK;
+    for (const struct sql_source *at = sources->items; at != SQL_ITEMS_END(sources); at++) {
+        if (at->query != NULL)
+            continue;
+        if (at->table == NULL)
+            goto out;
+        SQL_TRY(sql_table_load(at->table));
+        if (sql_column_find(at->table, name) >= 0 || sql_table_may_gain(at->table, name))
+            goto out;
+    }
+    *possible_out = false;
+out:
+    return rc;
+}
+
+/* Is the source in a subquery that is a value, and so sees the columns of an outer query? */
+static bool
+is_in_value(const struct sql_node *source)
+{
+    const uint64_t holders = TREE_BIT(TREE_SOURCE) | TREE_BIT(TREE_COMMON) | TREE_BIT(TREE_INSERT) |
+                             TREE_BIT(TREE_OTHER) | TREE_BIT(TREE_SCRIPT);
+
+    for (const struct sql_node *at = source; at->parent != NULL; at = at->parent)
+        if (at->parent->kind == TREE_IN ||
+            (at->kind == TREE_QUERY && (TREE_BIT(at->parent->kind) & holders) == 0))
+            return true;
+    return false;
+}
+
+/* A table of WITH sees the outer columns of the subquery that uses it.  SQLite's ALTER TABLE
+ * resolves it without those, and takes their names for texts.  Is the token in such a table? */
+static bool
+may_see_outer(const struct sql_sources *sources, struct sql_token token)
+{
+    bool is_in_common = false;
+
+    SQL_EACH_NODE (common, sources->tree->root, TREE_BIT(TREE_COMMON))
+        is_in_common |= token.text >= common->span.text && token.text < common->span.end;
+    if (!is_in_common)
+        return false;
+    for (const struct sql_source *at = sources->items; at != SQL_ITEMS_END(sources); at++)
+        if (at->query != NULL && at->query->parent->kind == TREE_COMMON && is_in_value(at->node))
+            return true;
+    return false;
+}
+
 /* ---- which values are texts ------------------------------------------------------------------ */
 
 /* A shadow lacks hidden columns such as "doc.id", and fields that no sampled record has. */
@@ -57,18 +148,29 @@ kiln_status
 sql_quotes_restore(kiln_sql *sql, const struct sql_object *object, const char *altered,
                    char **text_out)
 {
+    struct sql_sources sources;
+    const kiln_status rc = sql_sources_find(sql, object->text, &sources);
+
+    *text_out = NULL;
+    if (rc != KILN_OK) {
+        sql_sources_free(&sources);
+        return rc;
+    }
     sqlite3_str *text = sqlite3_str_new(NULL);
-    struct sql_token given = sql_token_at(object->text), fixed = sql_token_at(altered);
+    struct sql_token given = sql_token_at(sources.tree->text), fixed = sql_token_at(altered);
     const char *done = altered;
 
     for (; given.kind != SQL_END && fixed.kind != SQL_END;
          given = sql_token_after(given), fixed = sql_token_after(fixed)) {
-        if (given.text[0] != '"' || fixed.text[0] != '\'' || is_text(sql, object, given, fixed))
+        if (given.text[0] != '"' || fixed.text[0] != '\'')
+            continue;
+        if (is_text(sql, object, given, fixed) && !may_see_outer(&sources, given))
             continue;
         sqlite3_str_append(text, done, (int)(fixed.text - done));
         sqlite3_str_append(text, given.text, (int)given.size);
         done = fixed.text + fixed.size;
     }
+    sql_sources_free(&sources);
     if (done != altered)
         sqlite3_str_appendall(text, done);
     *text_out = sqlite3_str_finish(text);
@@ -145,22 +247,22 @@ is_ambiguous(const struct sql_node *column)
     return up->kind != TREE_CALL || !sql_token_is(up->name, "RAISE");
 }
 
-/* Is each ambiguous value certainly a column?  That is usual, and saves building a shadow. */
+enum meaning { NAME, TEXT, UNKNOWN };
+
+/* What the tree shows of an ambiguous value.  That is usually enough, and saves building a shadow. */
 static kiln_status
-columns_confirm(struct sql_tracer *tracer, bool *all_out)
+meaning_find(struct sql_tracer *tracer, const struct sql_node *column, enum meaning *meaning_out)
 {
     struct sql_origin origin;
-    kiln_status rc = KILN_OK;
+    bool is_possible;
+    kiln_status rc;
 
-    *all_out = false;
-    SQL_EACH_NODE (column, tracer->sources.tree->root, TREE_BIT(TREE_COLUMN)) {
-        if (!is_ambiguous(column))
-            continue;
-        SQL_TRY(sql_origin_find(tracer, column, &origin));
-        if (origin.source == NULL)
-            goto out;
-    }
-    *all_out = true;
+    *meaning_out = NAME;
+    SQL_TRY(sql_origin_find(tracer, column, &origin));
+    if (origin.source != NULL)
+        goto out;
+    SQL_TRY(column_is_possible(&tracer->sources, column, &is_possible));
+    *meaning_out = is_possible ? UNKNOWN : TEXT;
 out:
     return rc;
 }
@@ -211,24 +313,43 @@ pairing_seek(struct pairing *pairing, struct sql_token token)
     }
 }
 
-/* `fixed` is from texts_resolve; NULL: the statement has no text in double quotes. */
-static void
-values_edit(kiln_sql *sql, const struct sql_object *object, const struct sql_tree *tree,
-            const char *fixed, struct sql_edits *edits)
+/* A value that stays UNKNOWN keeps its quotes.  SQLite then finds its column in every session. */
+static kiln_status
+values_edit(const struct sql_object *object, struct sql_tracer *tracer, struct sql_edits *edits)
 {
-    struct pairing pairing = {tree->text, fixed != NULL ? fixed : tree->text, {0}, {0}};
+    const struct sql_tree *tree = tracer->sources.tree;
+    kiln_sql *sql = tracer->sources.sql;
+    struct pairing pairing = {.given_text = tree->text};
+    char *fixed = NULL;
+    kiln_status rc = KILN_OK;
 
     SQL_EACH_NODE (column, tree->root, TREE_BIT(TREE_COLUMN)) {
+        enum meaning meaning = NAME;
+
         if (!is_ambiguous(column))
             continue;
-        pairing_seek(&pairing, column->name);
-        if (is_text(sql, object, column->name, pairing.fixed)) {
-            sql_edit_replace(edits, column->span, requoted(column->name, '\''));
-            text_name_keep(edits, column);
-        } else {
-            sql_edit_replace(edits, column->span, requoted(column->name, '`'));
+        if (!object->is_strict)
+            SQL_TRY(meaning_find(tracer, column, &meaning));
+        if (meaning == UNKNOWN && pairing.fixed_text == NULL) {
+            SQL_TRY(texts_resolve(sql, object, &fixed));
+            pairing.fixed_text = fixed != NULL ? fixed : tree->text;
         }
+        if (meaning == UNKNOWN) {
+            pairing_seek(&pairing, column->name);
+            if (!is_text(sql, object, column->name, pairing.fixed))
+                meaning = NAME;
+            else if (!may_see_outer(&tracer->sources, column->name))
+                meaning = TEXT;
+        }
+        if (meaning != UNKNOWN)
+            sql_edit_replace(edits, column->span,
+                             requoted(column->name, meaning == TEXT ? '\'' : '`'));
+        if (meaning == TEXT)
+            text_name_keep(edits, column);
     }
+out:
+    sqlite3_free(fixed);
+    return rc;
 }
 
 kiln_status
@@ -236,22 +357,15 @@ sql_quotes_correct(kiln_sql *sql, const struct sql_object *object, char **text_o
 {
     struct sql_edits edits = {.names_columns = true};
     struct sql_tracer tracer = {0};
-    bool has_only_names = object->is_strict;
-    char *fixed = NULL;
     kiln_status rc;
 
     *text_out = NULL;
     if (strchr(object->text, '"') == NULL)
         return KILN_OK;
     SQL_TRY(sql_tracer_begin(sql, object->text, &tracer));
-    if (!has_only_names)
-        SQL_TRY(columns_confirm(&tracer, &has_only_names));
-    if (!has_only_names)
-        SQL_TRY(texts_resolve(sql, object, &fixed));
-    values_edit(sql, object, tracer.sources.tree, fixed, &edits);
+    rc = values_edit(object, &tracer, &edits);
 out:
     rc = sql_edits_finish(sql, &edits, tracer.sources.tree, rc, text_out);
     sql_tracer_end(&tracer);
-    sqlite3_free(fixed);
     return rc;
 }
