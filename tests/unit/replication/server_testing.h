@@ -154,6 +154,13 @@ node_tail_lag(const struct node *node, uint32_t database, uint64_t *bytes_out)
     return NULL;
 }
 
+bool
+node_tail_is_running(const struct node *node, const struct tail_report *report)
+{
+    (void)node, (void)report;
+    return false;
+}
+
 ftk_status
 node_tail_choose(struct node *node, uint32_t group, uint64_t after, struct tail *tail_out)
 {
