@@ -281,7 +281,7 @@ struct kiln_sql {
     sqlite3_stmt *innermost; /* in sql_step; it may be a trigger's or a foreign key's */
     uint64_t deadline_ns;    /* 0: none */
     atomic_bool interrupted;
-    char (*savepoints)[SQL_NAME_BYTES]; /* none, unless the first has begun the transaction */
+    char (*savepoints)[SQL_NAME_BYTES]; /* none inside a BEGIN of the program */
     uint32_t savepoint_count, savepoint_capacity;
     bool savepoint_begins; /* the running statement is outside a transaction */
 

@@ -4,6 +4,9 @@
  *
  * Releasing the first one commits.  Deferred keys must be checked before SQLite runs that, because
  * a failure within its commit would end the transaction.  SQLite tells a table no names.
+ *
+ * The names are also kept during kiln_sql_use, where no RELEASE commits.  SQLite reports a savepoint
+ * only once a statement writes, but PRAGMA foreign_keys must know of it earlier.
  */
 #include "sql/sql_internal.h"
 
@@ -29,6 +32,12 @@ depth_of(const kiln_sql *sql, const char *text)
     return depth;
 }
 
+static bool
+keeps_names(const kiln_sql *sql)
+{
+    return sql->savepoint_begins || sql->savepoint_count > 0 || sql->external;
+}
+
 kiln_status
 sql_savepoint_prepare(kiln_sql *sql, const char *text, bool *commits_out)
 {
@@ -37,8 +46,8 @@ sql_savepoint_prepare(kiln_sql *sql, const char *text, bool *commits_out)
     sql->savepoint_begins = sqlite3_get_autocommit(sql->sqlite) != 0;
     if (sql->savepoint_begins)
         sql->savepoint_count = 0;
-    *commits_out = sql_token_is(verb, "RELEASE") && depth_of(sql, text) == 1;
-    if (!sql_token_is(verb, "SAVEPOINT") || (!sql->savepoint_begins && sql->savepoint_count == 0))
+    *commits_out = !sql->external && sql_token_is(verb, "RELEASE") && depth_of(sql, text) == 1;
+    if (!sql_token_is(verb, "SAVEPOINT") || !keeps_names(sql))
         return KILN_OK;
     return sql_grow(sql, &sql->savepoints, sizeof(*sql->savepoints), sql->savepoint_count,
                     &sql->savepoint_capacity);
@@ -54,7 +63,7 @@ sql_savepoint_note(kiln_sql *sql, const char *text)
 
         if (depth > 0)
             sql->savepoint_count = depth - sql_token_is(verb, "RELEASE");
-    } else if (sql->savepoint_begins || sql->savepoint_count > 0) {
+    } else if (keeps_names(sql)) {
         SQL_ASSERT(sql->savepoint_count < sql->savepoint_capacity);
         char *name = sql->savepoints[sql->savepoint_count++];
 

@@ -558,7 +558,6 @@ run_begin(kiln_sql_statement *statement)
     statement->deadline_ns = time_ns != 0 ? sql_now_ns() + time_ns : 0;
     statement->result_bytes = statement->changes = 0;
     if (sql->external) { /* the program may have changed anything */
-        sql->savepoint_count = 0;
         sql->epoch += (sql->options.flags & SQL_SOLE_WRITER) == 0;
         SQL_TRY(sql_external_begin(sql));
     }

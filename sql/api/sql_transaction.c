@@ -80,6 +80,7 @@ sql_external_begin(kiln_sql *sql)
     if (!sql->external || !sqlite3_get_autocommit(sql->sqlite))
         return KILN_OK;
     sql->no_base = true;
+    sql->savepoint_count = 0;
     return sql_run(sql, sql->sqlite, "BEGIN");
 }
 

@@ -579,7 +579,7 @@ sql_pragma_set(kiln_sql *sql, const char *text)
             strcmp(pragma.value, "1") == 0 || sqlite3_stricmp(pragma.value, "FULL") == 0;
     if (!is_named(&pragma, "foreign_keys")) /* a property */
         return KILN_OK;
-    if (sql->external && sql->level_count <= 1)
+    if (sql->external && sql->savepoint_count == 0)
         SQL_TRY(sql_run(sql, sql->sqlite, "COMMIT"));
     SQL_TRY(sql_run(sql, sql->sqlite, text));
     rc = sql_external_begin(sql);

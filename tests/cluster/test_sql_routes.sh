@@ -41,6 +41,12 @@ foreign_keys() {
     is '*statement 3: FOREIGN KEY* 1' sql \
         'INSERT INTO users(id) VALUES (4); PRAGMA foreign_keys(1); INSERT INTO orders VALUES (4, 9)'
     is "{\"foreign_keys\":0} $ok" sql 'PRAGMA foreign_keys'
+    # As in SQLite, it does nothing inside BEGIN or a savepoint, also before their first write.
+    is "{\"foreign_keys\":0} $ok" sql 'BEGIN; PRAGMA foreign_keys = ON;
+        INSERT INTO orders VALUES (4, 9); ROLLBACK; PRAGMA foreign_keys'
+    is "{\"id\":3} $ok" sql 'SAVEPOINT a; PRAGMA foreign_keys = OFF; DELETE FROM orders;
+        ROLLBACK TO a; RELEASE a; SELECT id FROM orders'
+    is "{\"foreign_keys\":1} $ok" sql 'BEGIN; COMMIT; PRAGMA foreign_keys = ON; PRAGMA foreign_keys'
     # A deferred key is checked at a COMMIT in the script, and at its end.
     is '*statement 4: FOREIGN KEY* 1' sql 'PRAGMA foreign_keys = ON;
         BEGIN; INSERT INTO notes VALUES (1, 7); COMMIT; INSERT INTO users(id) VALUES (7)'
