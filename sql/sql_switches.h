@@ -17,7 +17,8 @@ struct sql_setting {
     char name[SQL_NAME_BYTES]; /* without its schema, which another session may lack */
     const char *value;         /* in the statement, with its sign and quotes */
     size_t value_size;
-    bool is_on; /* as SQLite reads a boolean */
+    bool is_on;    /* as SQLite reads a boolean */
+    bool is_plain; /* the value is 0, 1 or a word such as ON, which every switch accepts */
 };
 
 /* Returns false if the first statement of the text is no setting. */

@@ -340,6 +340,7 @@ static ftk_status
 text_take(struct client_sql *sql, struct ftk_span text)
 {
     static const char *const verbs[] = {"SELECT", "VALUES", NULL};
+    struct sql_setting setting;
     ftk_status rc;
 
     FTK_TRY(ftk_zalloc(text.size + 1, (void **)&sql->text));
@@ -347,7 +348,8 @@ text_take(struct client_sql *sql, struct ftk_span text)
     FTK_TRY(client_sql_text_check(sql->text));
     if (kiln_sql_text_writes(sql->text))
         return FTK_FAIL(FTK_READONLY, "a statement that writes cannot be read in pages");
-    if (sql_switch_of(sql->text) != 0) {
+    if (sql_switch_of(sql->text) != 0 && sql_setting_read(sql->text, &setting) &&
+        setting.is_plain) {
         ftk_free(sql->text);
         return ftk_strdup("PRAGMA recursive_triggers = OFF", &sql->text);
     }

@@ -41,6 +41,7 @@ bool
 sql_setting_read(const char *text, struct sql_setting *setting_out)
 {
     static const char *const truths[] = {"on", "yes", "true", NULL};
+    static const char *const plain[] = {"0", "1", "off", "on", "no", "yes", "false", "true", NULL};
     struct sql_token at = first_token(text);
     char word[SQL_NAME_BYTES];
 
@@ -63,6 +64,7 @@ sql_setting_read(const char *text, struct sql_setting *setting_out)
     setting_out->value_size = (size_t)(value.text + value.size - sign.text);
     (void)sql_token_name(value, word);
     setting_out->is_on = !is_negative && (strtol(word, NULL, 10) > 0 || sql_is_among(word, truths));
+    setting_out->is_plain = !is_negative && sql_is_among(word, plain);
     return true;
 }
 
