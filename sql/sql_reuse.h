@@ -31,7 +31,9 @@ void sql_commit_divert(kiln_sql *sql, kiln_status (*commit)(void *context, kiln_
 /*
  * Borrow the kiln transaction of an open BEGIN or SAVEPOINT, between two statements.  With `writes`
  * it takes the writer lock, and SQL's savepoints cover the caller's changes.  The borrow ends with
- * sql_txn_return.  errors: KILN_STATE (no transaction is open), and those of a statement.
+ * sql_txn_return.  A statement that fails meanwhile may end the transaction, as RAISE(ROLLBACK) and an
+ * interrupt do, so the caller must not use it after such an error.
+ * errors: KILN_STATE (no transaction is open), and those of a statement.
  */
 kiln_status sql_txn_borrow(kiln_sql *sql, bool writes, kiln_txn **txn_out);
 /* `status` is the outcome of the caller's work.  Unless that is a change that the commit will

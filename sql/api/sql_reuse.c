@@ -70,6 +70,10 @@ out:
 kiln_status
 sql_txn_return(kiln_sql *sql, bool has_written, kiln_status status)
 {
+    if (!kiln_sql_in_transaction(sql)) { /* a statement of the caller has rolled it back */
+        SQL_ASSERT(status != KILN_OK);
+        return status;
+    }
     SQL_ASSERT(sql->txn != NULL && sql->joined);
     if (has_written) { /* the caller may have changed anything */
         sql->defined = true;

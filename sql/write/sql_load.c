@@ -416,6 +416,8 @@ row_run(struct sql_load *load, uint64_t *id_inout, bool replaces)
     kiln_status rc;
 
     checks_end(load);
+    if (load->sql->txn == NULL) /* SQLite has rolled back, because a CHECK ran out of memory */
+        return sql_no_memory(load->sql);
     /* Direct rows have not told the session of their keys. */
     struct sql_table *current = sql_table_of_container(load->sql, table->container);
     if (load->is_plain && current != NULL)

@@ -58,6 +58,29 @@ run field define "$db" --container typed amount:int
 refused amount record load "$db" typed typed.csv --batch $((rows + 2))
 counts typed 0
 
+# ---- a row ends the whole transaction ----
+
+printf 'k\na\nb\na\n' >twice.csv
+run sql "$db" "CREATE TABLE conflicts(k TEXT UNIQUE ON CONFLICT ROLLBACK);
+    CREATE TABLE raises(k TEXT); CREATE TABLE endless(k TEXT);
+    CREATE TRIGGER raise BEFORE INSERT ON raises WHEN new.k = 'b' BEGIN
+        SELECT RAISE(ROLLBACK, 'no b');
+    END;
+    CREATE TRIGGER spin AFTER INSERT ON endless BEGIN
+        SELECT (WITH RECURSIVE c(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c) SELECT max(n) FROM c);
+    END"
+refused 'line 4: UNIQUE' record load "$db" conflicts twice.csv
+counts conflicts 0
+refused 'line 3: no b' record load "$db" raises twice.csv --batch 1
+counts raises 1
+refused TIMEOUT record load "$db" endless twice.csv --timeout 2s # SQLite rolls back when it is stopped
+run sql "$db" 'DELETE FROM raises'
+counts endless 0
+printf '%s\n' begin "sql 'INSERT INTO raises VALUES (1)'" 'record load conflicts twice.csv' commit |
+    "$kiln" shell "$db" --keep-going >out.log 2>err.log && fail "the shell hides a rollback"
+counts raises 0
+grep -q 'has crashed' [012].log && fail "a rollback has crashed a node"
+
 # ---- the client knows the declared types of a table ----
 
 printf 'a,b,c,d\n007,1.50,9007199254740993,2025-01-31\n' >declared.csv
