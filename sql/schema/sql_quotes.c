@@ -4,6 +4,7 @@
 
 #include "sql/parse/sql_edits.h"
 #include "sql/parse/sql_origin.h"
+#include "sql/schema/sql_rows.h"
 
 /* Write a quoted token with other quotes.  The blanks keep it from merging with a neighbour. */
 static char *
@@ -177,15 +178,39 @@ sql_quotes_restore(kiln_sql *sql, const struct sql_object *object, const char *a
     return done != altered && *text_out == NULL ? sql_no_memory(sql) : KILN_OK;
 }
 
+/* Give the shadow the lists that a text names, such as kiln_schema and sqlite_stat1. */
+static kiln_status
+listings_add(kiln_sql *sql, sqlite3 *shadow, const char *text)
+{
+    char name[SQL_NAME_BYTES];
+    kiln_status rc = KILN_OK;
+
+    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at)) {
+        const struct sql_listing *listing =
+            sql_token_name(at, name) ? sql_listing_find(name) : NULL;
+
+        if (listing != NULL && !listing->has_arguments)
+            SQL_TRY(sql_run_owned(
+                sql, shadow,
+                sqlite3_mprintf("CREATE TABLE IF NOT EXISTS \"%w\"(%s)", name, listing->columns)));
+    }
+out:
+    return rc;
+}
+
 /* When SQLite renames any column, it gives single quotes to the texts of all definitions.  With a
  * writable schema, it skips a definition that it cannot resolve. */
 static kiln_status
-shadow_requote(kiln_sql *sql, sqlite3 *shadow)
+shadow_requote(kiln_sql *sql, sqlite3 *shadow, const char *text)
 {
+    kiln_status rc;
+
     sqlite3_db_config(shadow, SQLITE_DBCONFIG_DEFENSIVE, 0, NULL);
     sqlite3_db_config(shadow, SQLITE_DBCONFIG_WRITABLE_SCHEMA, 1, NULL);
-    return sql_run(sql, shadow,
-                   "CREATE TABLE kiln$quotes(a); ALTER TABLE kiln$quotes RENAME a TO b");
+    SQL_TRY(listings_add(sql, shadow, text));
+    rc = sql_run(sql, shadow, "CREATE TABLE kiln$quotes(a); ALTER TABLE kiln$quotes RENAME a TO b");
+out:
+    return rc;
 }
 
 /* SQLite's version of a statement, with single quotes around each text.  NULL if it is invalid. */
@@ -207,7 +232,7 @@ texts_resolve(kiln_sql *sql, const struct sql_object *object, char **text_out)
     SQL_TRY(sql_shadow_add_named(sql, shadow, object->text)); /* a view names itself */
     if (object->type != SQL_VIEW)
         SQL_TRY(sql_shadow_run(sql, shadow, object->text));
-    SQL_TRY(shadow_requote(sql, shadow));
+    SQL_TRY(shadow_requote(sql, shadow, object->text));
     SQL_TRY(sql_shadow_ask(sql, shadow, object->type == SQL_VIEW ? of_view : of_other, object->name,
                            &row));
     SQL_TRY(sql_sqlite(sql, shadow, sqlite3_step(row)));
@@ -313,7 +338,8 @@ pairing_seek(struct pairing *pairing, struct sql_token token)
     }
 }
 
-/* A value that stays UNKNOWN keeps its quotes.  SQLite then finds its column in every session. */
+/* A value that stays UNKNOWN keeps its quotes.  If it is a column, every session finds that.  If it
+ * is a text, kiln's dialect reports an error. */
 static kiln_status
 values_edit(const struct sql_object *object, struct sql_tracer *tracer, struct sql_edits *edits)
 {
@@ -336,9 +362,10 @@ values_edit(const struct sql_object *object, struct sql_tracer *tracer, struct s
         }
         if (meaning == UNKNOWN) {
             pairing_seek(&pairing, column->name);
-            if (!is_text(sql, object, column->name, pairing.fixed))
+            if (shadow_may_lack(sql, object->text, column->name))
                 meaning = NAME;
-            else if (!may_see_outer(&tracer->sources, column->name))
+            else if (pairing.fixed.text[0] == '\'' &&
+                     !may_see_outer(&tracer->sources, column->name))
                 meaning = TEXT;
         }
         if (meaning != UNKNOWN)

@@ -134,4 +134,4 @@ done
 
 # An address with a number reads one partition.
 count() { "$kiln" sql "$db$1" 'SELECT count(*) FROM users' --csv | tail -n 1 | tr -d '\r'; }
-[ "$(count .0)" -gt 0 ] && [ $(($(count .0) + $(count .1))) = "$(count '')" ] || fail "one partition"
+[[ $(count .0) -gt 0 && $(($(count .0) + $(count .1))) = "$(count '')" ]] || fail "one partition"
