@@ -25,29 +25,52 @@ struct find {
     kiln_index_range range;
     kiln_item values[VALUES_MAX];
     void *scratch[VALUES_MAX];
-    kiln_slice text; /* of a text search; otherwise its data is NULL */
+    void *decoded[VALUES_MAX + 1]; /* the texts that are not UTF-8; the last is a text search's */
+    kiln_slice text;               /* of a text search; otherwise its data is NULL */
     struct batch_list list;
     struct ftk_span after; /* the position at which a list without PAGE begins; may be empty */
     uint8_t position[KILN_INDEX_POSITION_MAX]; /* at which it has ended */
     size_t position_size;
 };
 
+/* `json` is a string, or {"$bytes": HEX} for a text that is not UTF-8. */
+static ftk_status
+text_take(const json_t *json, void **decoded_out, kiln_slice *text_out)
+{
+    const json_t *hex = json_object_get(json, "$bytes");
+    kiln_item bytes;
+    ftk_status rc;
+
+    *text_out = (kiln_slice){json_string_value(json), json_string_length(json)};
+    if (json_is_string(json))
+        return FTK_OK;
+    if (!json_is_string(hex))
+        return FTK_FAIL(FTK_INVALID, "a range needs strings");
+    FTK_TRY(ftk_alloc(json_string_length(hex) + 1, decoded_out));
+    FTK_TRY(kiln_item_from_text(KILN_BYTES, json_string_value(hex), json_string_length(hex),
+                                *decoded_out, &bytes));
+    *text_out = bytes.data;
+out:
+    return rc;
+}
+
 /* `string` is the text form of a value for this part, or NULL. */
 static ftk_status
 value_take(struct find *find, const json_t *string, size_t part, size_t place)
 {
     kiln_column_info field;
-    size_t size = json_string_length(string);
+    kiln_slice text;
     ftk_status rc;
 
     if (string == NULL)
         return FTK_OK;
-    if (!json_is_string(string) || part >= find->index.part_count)
+    if (part >= find->index.part_count)
         return FTK_FAIL(FTK_INVALID, "a range needs strings, at most one for each part");
+    FTK_TRY(text_take(string, &find->decoded[place], &text));
     FTK_TRY(kiln_column_describe(find->step->txn, find->index.container,
                                  find->index.parts[part].field, &field));
-    FTK_TRY(ftk_alloc(size + 1, &find->scratch[place]));
-    rc = kiln_item_from_text(field.type, json_string_value(string), size, find->scratch[place],
+    FTK_TRY(ftk_alloc(text.size + 1, &find->scratch[place]));
+    rc = kiln_item_from_text(field.type, text.data, text.size, find->scratch[place],
                              &find->values[place]);
 out:
     return rc;
@@ -93,7 +116,8 @@ find_open(struct batch_step *step, struct find *find)
                                      .high_count = high != NULL,
                                      .flags = to != NULL ? KILN_HIGH_EXCLUSIVE : 0,
                                      .prefix = find->values[PREFIX].data};
-    find->text = (kiln_slice){json_string_value(pattern), json_string_length(pattern)};
+    if (pattern != NULL)
+        rc = text_take(pattern, &find->decoded[VALUES_MAX], &find->text);
 out:
     return rc;
 }
@@ -105,6 +129,8 @@ find_close(struct find *find)
     json_decref(find->json);
     for (size_t i = 0; i < VALUES_MAX; i++)
         ftk_free(find->scratch[i]);
+    for (size_t i = 0; i <= VALUES_MAX; i++)
+        ftk_free(find->decoded[i]);
 }
 
 static ftk_status
@@ -118,7 +144,7 @@ value_reply(struct find *find, const kiln_item *value)
     ftk_buffer_clear(text);
     (void)ftk_buffer_reserve(text, size);
     FTK_TRY(ftk_buffer_status(text));
-    if (value->type != 0)
+    if (value->type != 0 && value->type != KILN_GROUP)
         FTK_TRY(kiln_item_to_text(value, (char *)text->bytes, size, &text->size));
     resp_integer(find->list.out, value->type);
     resp_bulk(find->list.out, text->bytes, text->size);

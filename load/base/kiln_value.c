@@ -137,6 +137,8 @@ load_value_append(kiln_record *record, kiln_field field, const kiln_item *item)
     case KILN_DOUBLE: return kiln_record_double(record, field, item->real);
     case KILN_BOOL: return kiln_record_bool(record, field, item->integer != 0);
     case KILN_BYTES: return kiln_record_bytes(record, field, item->data.data, item->data.size);
+    case KILN_GROUP:
+        return kiln_record_append(record, &(kiln_item){.field = field, .type = KILN_GROUP}, 1);
     case KILN_MARK:
         FTK_ASSERT(item->field == field && item->depth == 0);
         return kiln_record_append(record, item, 1);

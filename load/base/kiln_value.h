@@ -29,7 +29,7 @@ void load_value_json(struct ftk_buffer *out, const kiln_item *item);
  */
 ftk_status load_value_read(kiln_type type, const char *text, size_t size,
                            struct ftk_buffer *scratch, kiln_item *item_out);
-/* Append an item that is no group to a record.  errors: those of kiln_record_text. */
+/* Append an item to a record; a group gets no members.  errors: those of kiln_record_text. */
 ftk_status load_value_append(kiln_record *record, kiln_field field, const kiln_item *item);
 
 /* Append what kiln_record_to_json writes. */

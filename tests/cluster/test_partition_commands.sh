@@ -92,6 +92,7 @@ records() {
     k record get DB q 7
     k container drop DB q
     k container define DB p --versions
+    k field define DB mixed:any
     k field define DB note:text n:text --container p
     k field define DB age:text
     k field define DB colour:text # in a directory, its type was only inferred
@@ -109,6 +110,7 @@ records() {
     k record dump DB many | cksum
 }
 
+# shellcheck disable=SC2016
 searches() {
     k index define DB by_name p name:fold
     k index define DB by_name p age
@@ -124,6 +126,15 @@ searches() {
     k index search DB by_n --keys --reverse | cksum
     k index search DB by_n x
     k index search DB absent
+    k index search DB by_name --from b --to $'c\xff' --keys
+    k index count DB by_name --prefix $'\xc3'
+    k record put DB many '{"$id":5000,"mixed":{"age":1}}'
+    k index define DB by_mixed many mixed
+    k index search DB by_mixed --keys
+    k index search DB by_mixed --keys --json
+    k index search DB by_mixed --keys --csv
+    k index drop DB by_mixed
+    k record delete DB many 5000
     pages by_n 3 --through w11 --limit 15 --reverse
     pages by_word 'all w7' --limit 45
     k index count DB by_n --from 5
@@ -148,6 +159,7 @@ db=$nodes/replicas && run >replicas.txt
 db=$nodes/shop && run >address.txt
 diff dir.txt replicas.txt || fail "a replicated database and a directory differ"
 diff dir.txt address.txt || fail "a partitioned database and a directory differ"
+grep -qF '"values":[{}]' address.txt || fail "an entry of a group is not printed"
 grep -q '"n":"local"' address.txt || fail "the commands did not run"
 
 # ---- copies ----

@@ -206,6 +206,18 @@ line_print(struct search *search, ftk_status status)
     return status;
 }
 
+/* An entry has none of a group's members. */
+static void
+value_write(struct ftk_buffer *line, const kiln_item *value, bool is_json)
+{
+    if (value->type == KILN_GROUP)
+        ftk_buffer_printf(line, "{}");
+    else if (is_json)
+        load_value_json(line, value);
+    else if (value->type != 0)
+        load_value_write(line, value);
+}
+
 static ftk_status
 entry_write_json(struct search *search, uint64_t id, const char *container, const kiln_item *values)
 {
@@ -218,7 +230,7 @@ entry_write_json(struct search *search, uint64_t id, const char *container, cons
     load_value_json(line, &name);
     for (uint32_t i = 0; i < search->index.part_count; i++) {
         ftk_buffer_printf(line, i == 0 ? ",\"values\":[" : ",");
-        load_value_json(line, &values[i]);
+        value_write(line, &values[i], true);
     }
     ftk_buffer_printf(line, "]}\n");
     return line_print(search, ftk_buffer_status(line));
@@ -237,8 +249,7 @@ entry_write(struct search *search, uint64_t id, kiln_container container, const 
     load_write_escaped(stdout, name, strlen(name));
     for (uint32_t i = 0; i < search->index.part_count; i++) {
         ftk_buffer_clear(&search->line);
-        if (values[i].type != 0)
-            load_value_write(&search->line, &values[i]);
+        value_write(&search->line, &values[i], false);
         FTK_TRY(ftk_buffer_status(&search->line));
         putchar('\t');
         load_write_escaped(stdout, search->line.bytes, search->line.size);

@@ -2,6 +2,7 @@
 /* utils/mirror/mirror_find.c -- searches of an index, with the operation FIND
  * (docs/reference/wire.md). */
 #include "ftk/mem.h"
+#include "ftk/text_decode.h"
 #include "load/base/kiln_value.h"
 #include "utils/mirror/mirror_internal.h"
 
@@ -15,13 +16,17 @@ struct utils_find {
     size_t next;
 };
 
+/* A bound such as "abc\xff" is not UTF-8, so no JSON string can hold it. */
 static void
 string_add(struct ftk_buffer *json, const char *before, const char *text)
 {
+    kiln_item item = {.data = {text, text != NULL ? strlen(text) : 0}};
+
     if (text == NULL)
         return;
+    item.type = ftk_utf8_prefix(text, item.data.size) == item.data.size ? KILN_TEXT : KILN_BYTES;
     ftk_buffer_printf(json, "%s", before);
-    load_value_json(json, &(kiln_item){.type = KILN_TEXT, .data = {text, strlen(text)}});
+    load_value_json(json, &item);
 }
 
 static ftk_status
@@ -114,7 +119,9 @@ values_read(struct utils_find *find, kiln_item values_out[KILN_INDEX_PARTS_MAX])
     for (size_t i = 0; i < KILN_INDEX_PARTS_MAX && 3 + 2 * i < row->count && rc == FTK_OK; i++) {
         const kiln_reply *type = &row->elements[2 + 2 * i], *text = type + 1;
 
-        if (type->integer != 0)
+        if (type->integer == KILN_GROUP)
+            values_out[i].type = KILN_GROUP;
+        else if (type->integer != 0)
             rc = load_value_read((kiln_type)type->integer, text->data, text->size,
                                  &find->scratch[i], &values_out[i]);
     }
