@@ -318,7 +318,7 @@ range_resume(struct range *range, bool backward, struct ftk_span after)
 }
 
 static ftk_status
-range_list(struct batch_step *step, bool backward)
+range_list(struct batch_step *step, bool backward, bool has_values)
 {
     kiln_status (*move)(kiln_cursor *) = backward ? kiln_cursor_prev : kiln_cursor_next;
     struct batch_list list = {0};
@@ -337,9 +337,9 @@ range_list(struct batch_step *step, bool backward)
         FTK_TRY(kiln_cursor_bounds(cursor, range.low, range.high));
     }
     while (cursor != NULL && !batch__list_is_full(&list) && (rc = move(cursor)) == FTK_OK) {
-        kiln_slice key, value;
+        kiln_slice key, value = {"", 0};
 
-        FTK_TRY(kiln_cursor_item(cursor, &key, &value));
+        FTK_TRY(kiln_cursor_item(cursor, &key, has_values ? &value : NULL));
         if (step->out.buffer->size + list.rows.size + value.size > BATCH_REPLY_MAX)
             FTK_TRY(batch__too_big());
         resp_array(list.out, 2);
@@ -357,13 +357,13 @@ out:
 static ftk_status
 run_range(struct batch_step *step)
 {
-    return range_list(step, false);
+    return range_list(step, false, true);
 }
 
 static ftk_status
 run_reverse_range(struct batch_step *step)
 {
-    return range_list(step, true);
+    return range_list(step, true, true);
 }
 
 /* A collection with a feed is a part of a partitioned database's schema, so it is only emptied. */
@@ -388,6 +388,18 @@ run_drop(struct batch_step *step)
 }
 
 /* ---- only in a session ---- */
+
+static ftk_status
+run_keys(struct batch_step *step)
+{
+    return range_list(step, false, false);
+}
+
+static ftk_status
+run_reverse_keys(struct batch_step *step)
+{
+    return range_list(step, true, false);
+}
 
 static ftk_status
 run_clear(struct batch_step *step)
@@ -539,6 +551,8 @@ const batch_runner batch__key_runners[BATCH_OPS] = {
     [BATCH_OP_DROPCOLLECTION] = run_drop,
     [BATCH_OP_CLEARCOLLECTION] = run_clear,
     [BATCH_OP_RENAMECOLLECTION] = run_rename,
+    [BATCH_OP_KEYS] = run_keys,
+    [BATCH_OP_REVKEYS] = run_reverse_keys,
     [BATCH_OP_KEYPIECE] = run_piece,
     [BATCH_OP_UPLOAD] = run_upload,
     [BATCH_OP_KEYUPLOADED] = run_put_uploaded,

@@ -218,7 +218,11 @@ run_add(struct batch_step *step)
                                   : batch_sql_id_choose(step, &id));
     FTK_TRY(batch_sql_key_fill(step, id));
     FTK_TRY(kiln_record_add(step->txn, step->container, step->records[0], &id));
-    rc = batch__number_reply(step, batch__claims_note(step, id, true), &id);
+    FTK_TRY(batch__claims_note(step, id, true));
+    if (step->batch != NULL && step->batch->session != NULL)
+        resp_integer(step->out, (int64_t)id); /* any id fits, as in FIND */
+    else
+        rc = batch__number_reply(step, FTK_OK, &id);
 out:
     return rc;
 }

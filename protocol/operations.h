@@ -121,6 +121,8 @@ enum { BATCH_ARITY_MAX = 6 };
     X(CLEARCOLLECTION, 1, CLIENT, BATCH_SESSION | BATCH_REMOVES)                                   \
     X(RENAMECOLLECTION, 2, CLIENT, BATCH_SESSION | BATCH_REMOVES)                                  \
     X(ITEMS, 3, CLIENT, BATCH_SESSION | BATCH_RECORD)                                              \
+    X(KEYS, 4, CLIENT, BATCH_SESSION)                                                              \
+    X(REVKEYS, 4, CLIENT, BATCH_SESSION)                                                           \
     X(KEYPIECE, 5, CLIENT, BATCH_SESSION)                                                          \
     X(ROWS, 4, CLIENT, BATCH_SESSION | BATCH_WRITES | BATCH_CONTAINER)                             \
     X(PAIRS, 3, CLIENT, BATCH_SESSION | BATCH_WRITES)                                              \

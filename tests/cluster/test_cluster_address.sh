@@ -130,6 +130,10 @@ beyond_partitions() {
     k put DB3 big huge 1 --insert
     k get DB3 big huge --raw | cksum
     k scan DB3 big --reverse | cksum
+    k scan DB3 big --reverse --keys --to z
+    k get DB3 big huge --json | cksum
+    k put DB3 big '' 1
+    k get DB3 big absent
     k stat DB3 big --json | grep 'keys\|value_bytes'
     k stat DB3 absent
     k container define DB3 a --defaults '{"colour":"red"}'
@@ -137,6 +141,7 @@ beyond_partitions() {
     k record put DB3 a '{"n":1,"a,b":2}' --create
     k record put DB3 b '{"n":1,"colour":"blue"}' --create
     k record put DB3 b '{"$id":"18446744073709551614","n":2}'
+    k record put DB3 b '{"n":3}'
     k record put DB3 a '{"$id":9,"n":1}'
     k record patch DB3 a 9 colour-
     k record put DB3 a '{"$id":9,"$version":1}'

@@ -289,7 +289,7 @@ utils_fail(const struct utils_call *call, kiln_status status, const char *what)
                        utils_secret_advice(), kiln_status_name(status));
         return UTILS_BAD_SECRET;
     }
-    if (status == KILN_INUSE && call->command != NULL &&
+    if (status == KILN_INUSE && call->command != NULL && !utils_is_url(what) &&
         utils_command_takes(call->command, UTILS_WAIT, false))
         return utils_complain(call, "%s: %s; stop that process, or wait for it with --wait (%s)",
                               what, words, kiln_status_name(status));

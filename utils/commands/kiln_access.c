@@ -40,25 +40,32 @@ access_fail(const struct utils_call *call, kiln_status status)
 
 /* ---- get ------------------------------------------------------------------------------------ */
 
+static void
+raw_write(FILE *out, const void *bytes, size_t size)
+{
+    fwrite(bytes, 1, size, out);
+}
+
 static int
 get_pieces(const struct utils_call *call, const struct utils_session *session, kiln_slice key)
 {
-    uint64_t offset = 0, size;
+    void (*write)(FILE *, const void *, size_t) =
+        utils_given(call, UTILS_HEX) ? load_write_hex : raw_write;
+    uint64_t offset = 0, size = 0;
     char *piece = malloc(PIECE_BYTES);
     kiln_status status = KILN_NOMEM;
     size_t count;
 
     if (piece != NULL)
         status = kiln_value_size(session->txn, session->coll, key.data, key.size, &size);
+    if (status == KILN_NOTFOUND && utils_mirror_is_replicated(session->mirror))
+        status = (kiln_status)utils_mirror_value_print(session->mirror, write);
     while (status == KILN_OK && offset < size && !ferror(stdout) && !utils_interrupted()) {
         status = kiln_value_read(session->txn, session->coll, key.data, key.size, offset, piece,
                                  PIECE_BYTES, &count);
         if (status != KILN_OK)
             break;
-        if (utils_given(call, UTILS_HEX))
-            load_write_hex(stdout, piece, count);
-        else
-            fwrite(piece, 1, count, stdout);
+        write(stdout, piece, count);
         offset += count;
     }
     free(piece);
@@ -101,7 +108,7 @@ utils_get(const struct utils_call *call)
  */
 struct source {
     FILE *in;
-    char *head; /* owned */
+    char *head; /* owned, unless `in` is NULL */
     size_t head_size, head_done;
 };
 
@@ -150,9 +157,23 @@ source_read(void *context, void *buffer, size_t buffer_size)
 
     memcpy(buffer, source->head + source->head_done, count);
     source->head_done += count;
-    return fread((char *)buffer + count, 1, buffer_size - count, source->in) !=
-               buffer_size - count ||
-           utils_interrupted();
+    if (count < buffer_size)
+        count += fread((char *)buffer + count, 1, buffer_size - count, source->in);
+    return count != buffer_size || utils_interrupted();
+}
+
+/* The mirror of replicas only checks the key, and a size that is too large. */
+static kiln_status
+source_store(const struct utils_session *session, kiln_slice key, uint64_t size,
+             struct source *source)
+{
+    const bool sends = utils_mirror_is_replicated(session->mirror) && size <= KILN_VALUE_MAX;
+    const kiln_status status = kiln_value_write(session->txn, session->coll, key.data, key.size,
+                                                sends ? 0 : size, source_read, source);
+
+    if (status != KILN_OK || !sends)
+        return status;
+    return (kiln_status)utils_mirror_value_write(session->mirror, size, source_read, source);
 }
 
 static kiln_status
@@ -182,11 +203,10 @@ put_source(const struct utils_call *call, const struct utils_session *session, k
         size = source->head_size;
     if ((status = size_check(session, size)) != KILN_OK)
         return access_fail(call, status);
-    status = kiln_value_write(session->txn, session->coll, key.data, key.size, size, source_read,
-                              source);
+    status = source_store(session, key, size, source);
     if (utils_interrupted())
         return access_fail(call, utils_interrupt_status());
-    if (status == KILN_CANCELED)
+    if (status == KILN_CANCELED && is_at_end(source) && source->head_size < size)
         return utils_complain(call, "%s: %s", call->values[UTILS_FILE],
                               ferror(source->in) ? strerror(errno)
                                                  : "the file shrank while it was read");
@@ -225,9 +245,12 @@ put_value(const struct utils_call *call, const struct utils_session *session, ki
           kiln_slice value)
 {
     uint32_t flags = utils_given(call, UTILS_INSERT) ? KILN_PUT_INSERT : KILN_PUT_REPLACE;
+    struct source source = {.head = (char *)(uintptr_t)value.data, .head_size = value.size};
     kiln_status status =
         kiln_put(session->txn, session->coll, key.data, key.size, value.data, value.size, flags);
 
+    if (status == KILN_OK && utils_mirror_is_replicated(session->mirror))
+        status = source_store(session, key, value.size, &source);
     return status == KILN_OK ? UTILS_OK : access_fail(call, status);
 }
 

@@ -191,9 +191,15 @@ range_write(const struct utils_call *call, const struct utils_session *session, 
 
     scan.entries.flags = utils_given(call, UTILS_KEYS) ? KILN_ENTRIES_KEYS : 0;
     if (session->mirror != NULL && call->command->run == utils_scan) {
-        rc = utils_mirror_keys_visit(
-            session->mirror, &(struct utils_keys){low, high, utils_given(call, UTILS_REVERSE),
-                                                  limit, pair_write, &scan, NULL});
+        const struct utils_keys keys = {.low = low,
+                                        .high = high,
+                                        .reverse = utils_given(call, UTILS_REVERSE),
+                                        .limit = limit,
+                                        .visit = pair_write,
+                                        .context = &scan,
+                                        .is_keys_only = utils_given(call, UTILS_KEYS)};
+
+        rc = utils_mirror_keys_visit(session->mirror, &keys);
         goto out;
     }
     FTK_TRY(kiln_cursor_open(session->txn, session->coll, KILN_CURSOR_SCAN, &cursor));

@@ -60,10 +60,19 @@ struct utils_keys {
     ftk_status (*visit)(void *context, kiln_slice key, kiln_slice value);
     void *context;
     const char *collection; /* NULL: the command's */
+    bool is_keys_only;      /* `visit` ignores the values, so they may be empty */
 };
 
 /* It ends early, without an error, once standard output has failed. */
 ftk_status utils_mirror_keys_visit(struct utils_mirror *mirror, const struct utils_keys *keys);
+/* On replicas, the value of the command's key passes in pieces, and is never in the mirror.
+ * errors: FTK_NOTFOUND (no such key). */
+ftk_status utils_mirror_value_print(struct utils_mirror *mirror,
+                                    void (*print)(FILE *out, const void *bytes, size_t size));
+/* As kiln_value_write. */
+ftk_status utils_mirror_value_write(struct utils_mirror *mirror, uint64_t size,
+                                    int (*read)(void *context, void *buffer, size_t buffer_size),
+                                    void *context);
 ftk_status utils_mirror_keys_count(struct utils_mirror *mirror, kiln_slice low, kiln_slice high,
                                    uint64_t *count_out);
 ftk_status utils_mirror_keys_delete(struct utils_mirror *mirror, kiln_slice low, kiln_slice high,

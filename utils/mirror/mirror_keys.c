@@ -32,34 +32,46 @@ struct large {
     const char *collection;
     struct ftk_span ends[2]; /* of a range */
     bool reverse;            /* the last pair of that range is wanted, and not the first */
-    uint64_t bytes_max;      /* no piece is fetched once the value has so many */
+    uint64_t offset;         /* of the next piece */
+    bool has_more;
     struct ftk_buffer key, value;
 };
 
-/* errors: FTK_NOTFOUND (the range is empty). */
+/* Append the next piece to large->value.  errors: FTK_NOTFOUND (the range is empty). */
 static ftk_status
-large_fetch(struct mirror *mirror, struct large *large)
+piece_fetch(struct mirror *mirror, struct large *large)
 {
     char offset[LOAD_NUMBER_BYTES];
     const kiln_reply *parts; /* the key, the size of its value, and a piece */
     kiln_reply *reply = NULL;
     ftk_status rc;
 
-    do {
-        MIRROR_ADD(mirror, load_text("KEYPIECE"), load_text(large->collection), large->ends[0],
-                   large->ends[1], load_text(large->reverse ? "LAST" : "FIRST"),
-                   load_number(offset, large->value.size));
-        FTK_TRY(mirror__split(mirror, &reply));
-        FTK_TRY(load_array_check(reply->elements, 3));
-        parts = reply->elements->elements;
-        ftk_buffer_add(&large->value, parts[2].data, parts[2].size);
-        FTK_TRY(ftk_buffer_status(&large->value));
-    } while (parts[2].size > 0 && large->value.size < (uint64_t)parts[1].integer &&
-             large->value.size < large->bytes_max);
-    ftk_buffer_add(&large->key, parts[0].data, parts[0].size);
-    rc = ftk_buffer_status(&large->key);
+    MIRROR_ADD(mirror, load_text("KEYPIECE"), load_text(large->collection), large->ends[0],
+               large->ends[1], load_text(large->reverse ? "LAST" : "FIRST"),
+               load_number(offset, large->offset));
+    FTK_TRY(mirror__split(mirror, &reply));
+    FTK_TRY(load_array_check(reply->elements, 3));
+    parts = reply->elements->elements;
+    if (large->offset == 0)
+        ftk_buffer_add(&large->key, parts[0].data, parts[0].size);
+    ftk_buffer_add(&large->value, parts[2].data, parts[2].size);
+    large->offset += parts[2].size;
+    large->has_more = parts[2].size > 0 && large->offset < (uint64_t)parts[1].integer;
+    FTK_TRY(ftk_buffer_status(&large->key));
+    rc = ftk_buffer_status(&large->value);
 out:
     kiln_client_reply_free(reply);
+    return rc;
+}
+
+static ftk_status
+large_fetch(struct mirror *mirror, struct large *large)
+{
+    ftk_status rc;
+
+    do
+        rc = piece_fetch(mirror, large);
+    while (rc == FTK_OK && large->has_more);
     return rc;
 }
 
@@ -164,24 +176,24 @@ mirror__collection_fetch(struct mirror *mirror, kiln_txn *txn)
     return kiln_coll_open(txn, name, KILN_COLL_CREATE, &(kiln_coll){0});
 }
 
-/* Only get needs more than the key's presence. */
+/* Only get --json needs the value in the mirror.  delete and put --insert need the key. */
 ftk_status
 mirror__value_fetch(struct mirror *mirror, kiln_txn *txn)
 {
     const struct utils_call *call = mirror->call;
-    struct large large = {.collection = call->arguments[1],
-                          .bytes_max = call->command->run == utils_get ? UINT64_MAX : 0};
+    const bool needs_value = utils_given(call, UTILS_JSON);
+    const bool needs_key = call->command->run == utils_delete || utils_given(call, UTILS_INSERT);
+    struct large large = {.collection = call->arguments[1]};
     struct bound bound;
     kiln_coll coll;
     ftk_status rc;
 
     FTK_TRY(key_take(mirror));
     FTK_TRY(mirror__collection_fetch(mirror, txn));
-    if (mirror->key.size == 0 ||
-        (call->command->run == utils_put && !utils_given(call, UTILS_INSERT)))
+    if (mirror->key.size == 0 || !(needs_value || needs_key))
         goto out;
     large.ends[0] = large.ends[1] = bound_set(&bound, slice_of(&mirror->key), '[', 0);
-    FTK_TRY(large_fetch(mirror, &large));
+    FTK_TRY(needs_value ? large_fetch(mirror, &large) : piece_fetch(mirror, &large));
     FTK_TRY(kiln_coll_open(txn, large.collection, 0, &coll));
     rc = kiln_put(txn, coll, large.key.bytes, large.key.size, large.value.bytes, large.value.size,
                   0);
@@ -190,37 +202,84 @@ out:
     return rc == FTK_NOTFOUND ? FTK_OK : rc;
 }
 
-/* Add the operation that stores the key's value in the mirror.  A large one is uploaded first. */
+ftk_status
+utils_mirror_value_print(struct utils_mirror *base,
+                         void (*print)(FILE *out, const void *bytes, size_t size))
+{
+    struct mirror *mirror = mirror__of(base);
+    struct large large = {.collection = mirror->call->arguments[1]};
+    struct bound bound;
+    ftk_status rc;
+
+    FTK_ASSERT(mirror->replicas != NULL && mirror->key.size > 0);
+    large.ends[0] = large.ends[1] = bound_set(&bound, slice_of(&mirror->key), '[', 0);
+    do {
+        ftk_buffer_clear(&large.value);
+        FTK_TRY(piece_fetch(mirror, &large));
+        mirror->has_printed = true;
+        if (large.value.size > 0)
+            print(stdout, large.value.bytes, large.value.size);
+    } while (large.has_more && !ferror(stdout));
+out:
+    large_release(&large);
+    return rc;
+}
+
+/* A value of several pieces is uploaded first. */
+ftk_status
+utils_mirror_value_write(struct utils_mirror *base, uint64_t size,
+                         int (*read)(void *context, void *buffer, size_t buffer_size),
+                         void *context)
+{
+    enum { PIECE_BYTES = 1 << 20 };
+    struct mirror *mirror = mirror__of(base);
+    const struct ftk_span key = ftk_buffer_span(&mirror->key);
+    struct ftk_buffer *piece = &mirror->to.text;
+    ftk_status rc;
+
+    FTK_ASSERT(mirror->replicas != NULL && key.size > 0);
+    ftk_buffer_clear(piece);
+    (void)ftk_buffer_reserve(piece, size < PIECE_BYTES ? (size_t)size + 1 : PIECE_BYTES);
+    FTK_TRY(ftk_buffer_status(piece));
+    for (uint64_t offset = 0; offset < size; offset += piece->size) {
+        piece->size = size - offset < PIECE_BYTES ? (size_t)(size - offset) : PIECE_BYTES;
+        if (read(context, piece->bytes, piece->size) != 0)
+            FTK_TRY(FTK_FAIL(FTK_CANCELED, "the value cannot be read"));
+        if (size <= PIECE_BYTES)
+            break;
+        MIRROR_ADD(mirror, load_text("UPLOAD"), load_text(offset == 0 ? "FIRST" : "NEXT"),
+                   ftk_buffer_span(piece));
+        FTK_TRY(mirror__change(mirror));
+    }
+    if (size <= PIECE_BYTES)
+        MIRROR_ADD(mirror, load_text("KEYPUT"), collection_of(mirror), key, ftk_buffer_span(piece));
+    else
+        MIRROR_ADD(mirror, load_text("KEYUPLOADED"), collection_of(mirror), key);
+    rc = mirror__change(mirror);
+out:
+    return rc;
+}
+
+/* Add the operation that sends the key's value in the mirror to its partition. */
 static ftk_status
 value_add(struct mirror *mirror, kiln_txn *txn)
 {
-    const size_t piece_bytes = mirror->replicas != NULL ? 1 << 20 : LOAD_ITEM_BYTES_MAX;
     const struct ftk_span key = ftk_buffer_span(&mirror->key);
-    struct ftk_buffer *piece = &mirror->to.text;
+    struct ftk_buffer *value = &mirror->to.text;
     uint64_t size;
     kiln_coll coll;
     ftk_status rc;
 
     FTK_TRY(kiln_coll_open(txn, mirror->call->arguments[1], 0, &coll));
     FTK_TRY(kiln_value_size(txn, coll, key.bytes, key.size, &size));
-    if (mirror->replicas == NULL)
-        FTK_TRY(load_size_check(size));
-    ftk_buffer_clear(piece);
-    (void)ftk_buffer_reserve(piece, size < piece_bytes ? (size_t)size + 1 : piece_bytes);
-    FTK_TRY(ftk_buffer_status(piece));
-    for (uint64_t offset = 0; offset < size; offset += piece->size) {
-        FTK_TRY(kiln_value_read(txn, coll, key.bytes, key.size, offset, piece->bytes,
-                                size < piece_bytes ? (size_t)size : piece_bytes, &piece->size));
-        if (size <= piece_bytes)
-            break;
-        MIRROR_ADD(mirror, load_text("UPLOAD"), load_text(offset == 0 ? "FIRST" : "NEXT"),
-                   ftk_buffer_span(piece));
-        FTK_TRY(mirror__change(mirror));
-    }
-    if (size <= piece_bytes)
-        MIRROR_ADD(mirror, load_text("KEYPUT"), collection_of(mirror), key, ftk_buffer_span(piece));
-    else
-        MIRROR_ADD(mirror, load_text("KEYUPLOADED"), collection_of(mirror), key);
+    FTK_TRY(load_size_check(size));
+    ftk_buffer_clear(value);
+    (void)ftk_buffer_reserve(value, (size_t)size + 1);
+    FTK_TRY(ftk_buffer_status(value));
+    if (size > 0)
+        FTK_TRY(kiln_value_read(txn, coll, key.bytes, key.size, 0, value->bytes, (size_t)size,
+                                &value->size));
+    MIRROR_ADD(mirror, load_text("KEYPUT"), collection_of(mirror), key, ftk_buffer_span(value));
 out:
     return rc;
 }
@@ -288,7 +347,7 @@ static ftk_status
 large_visit(struct mirror *mirror, const char *collection, const struct utils_keys *keys,
             struct ftk_span ends[2], struct bound *moved)
 {
-    struct large large = {collection, {ends[0], ends[1]}, keys->reverse, .bytes_max = UINT64_MAX};
+    struct large large = {collection, {ends[0], ends[1]}, .reverse = keys->reverse};
     ftk_status rc;
 
     FTK_TRY(large_fetch(mirror, &large));
@@ -302,6 +361,8 @@ out:
 ftk_status
 mirror__keys_visit(struct mirror *mirror, const char *collection, const struct utils_keys *keys)
 {
+    static const char *const operations[2][2] = {{"KEYRANGE", "KEYREVRANGE"}, {"KEYS", "REVKEYS"}};
+    const bool omits_values = keys->is_keys_only && mirror->replicas != NULL;
     struct bound bounds[2];
     struct ftk_span ends[] = {bound_set(&bounds[0], keys->low, '[', '-'),
                               bound_set(&bounds[1], keys->high, '(', '+')};
@@ -314,7 +375,7 @@ mirror__keys_visit(struct mirror *mirror, const char *collection, const struct u
         const kiln_reply *page;
 
         rows = left < rows ? left : rows;
-        MIRROR_ADD(mirror, load_text(keys->reverse ? "KEYREVRANGE" : "KEYRANGE"),
+        MIRROR_ADD(mirror, load_text(operations[omits_values][keys->reverse]),
                    load_text(collection), ends[0], ends[1], load_number(number, rows));
         rc = mirror__split(mirror, &reply);
         if (load_page_shrinks(rc, &rows))

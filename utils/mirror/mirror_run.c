@@ -40,7 +40,7 @@ struct plan {
 static const struct plan replica_plans[] = {
     {"stat", FIELDS, mirror__collection_fetch, NULL},
     {"get", 0, mirror__value_fetch, NULL},
-    {"put", 0, mirror__value_fetch, mirror__key_send},
+    {"put", 0, mirror__value_fetch, NULL},
     {"delete", 0, mirror__value_fetch, mirror__key_send},
     {"scan", PRINTS, mirror__collection_fetch, NULL},
     {"collection clear", 0, mirror__collection_fetch, mirror__collection_clear},

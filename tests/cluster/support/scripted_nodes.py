@@ -112,6 +112,14 @@ def check_shells():
     expect(kiln(0, b"SCHEMA", [DIE], "count", url, "p")[0], "2\n")
     # A read that may have printed does not begin again.
     assert "output is incomplete" in kiln(1, b"ITEMS", [DIE], "record", "dump", url, "p")[0]
+    # A large value is printed piece by piece, and a scan of keys does not fetch it.
+    kiln(0, b"UPLOAD", [DIE], "put", url, "large", "k", "--file", "-", "--create",
+         stdin="x" * 9_000_000)
+    expect(len(kiln(0, b"KEYPIECE", [DIE], "get", url, "large", "k", "--raw")[0]), 9_000_000)
+    said, _ = kiln(1, b"KEYPIECE", [None, DIE], "get", url, "large", "k")
+    assert said.startswith("xxx") and "output is incomplete" in said, said[-200:]
+    expect(kiln(0, b"KEYPIECE", [], "scan", url, "large", "--keys"), ("k\n", []))
+    kiln(0, b"WRITE", [], "collection", "drop", url, "large")
     # An attempt that fails late is repeated, but not after the timeout.
     expect(kiln(0, b"READ", [SLOW], "count", url, "p")[0], "2\n")
     expect(kiln(1, b"READ", [SLOW], "count", url, "p", "--timeout", "1s")[0].count("TIMEOUT"), 1)
