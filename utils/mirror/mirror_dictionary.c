@@ -31,6 +31,25 @@ out:
     return rc;
 }
 
+static void
+stat_add(struct mirror *mirror, enum batch_stat_subject subject, const char *name,
+         enum batch_stat_detail detail)
+{
+    MIRROR_ADD(mirror, load_text("STAT"), load_text(batch_stat_subjects[subject]), load_text(name),
+               load_text(batch_stat_details[detail]));
+}
+
+static void
+stat_read(const kiln_reply *map, struct batch_stat *stat_out)
+{
+    *stat_out = (struct batch_stat){0};
+    for (size_t i = 0; i + 1 < map->count; i += 2) {
+        const kiln_reply *entry = &map->elements[i];
+
+        batch_stat_set(stat_out, entry[0].data, entry[1].integer, entry[1].data);
+    }
+}
+
 ftk_status
 utils_mirror_stat(struct utils_mirror *base, enum batch_stat_subject subject, const char *name,
                   enum batch_stat_detail detail, struct batch_stat *stat_out)
@@ -40,14 +59,9 @@ utils_mirror_stat(struct utils_mirror *base, enum batch_stat_subject subject, co
     ftk_status rc;
 
     *stat_out = (struct batch_stat){0};
-    MIRROR_ADD(mirror, load_text("STAT"), load_text(batch_stat_subjects[subject]), load_text(name),
-               load_text(batch_stat_details[detail]));
+    stat_add(mirror, subject, name, detail);
     FTK_TRY(mirror__split(mirror, &reply));
-    for (size_t i = 0; i + 1 < reply->elements->count; i += 2) {
-        const kiln_reply *entry = &reply->elements->elements[i];
-
-        batch_stat_set(stat_out, entry[0].data, entry[1].integer, entry[1].data);
-    }
+    stat_read(reply->elements, stat_out);
 out:
     kiln_client_reply_free(reply);
     return rc;
@@ -103,17 +117,17 @@ utils_mirror_backup_lag(struct utils_mirror *base)
     return lag;
 }
 
+/* `row` is the container's in the listing, and `map` is its reply to STAT. */
 static ftk_status
-container_settings_copy(struct mirror *mirror, kiln_txn *txn, const kiln_reply *row)
+container_settings_copy(kiln_txn *txn, const kiln_reply *row, const kiln_reply *map)
 {
     const char *name = mirror__member(row, "name")->data;
     kiln_container container;
     struct batch_stat stat;
     ftk_status rc;
 
+    stat_read(map, &stat);
     FTK_TRY(kiln_container_find(txn, name, &container));
-    FTK_TRY(
-        utils_mirror_stat(&mirror->base, BATCH_STAT_CONTAINER, name, BATCH_STAT_COUNTERS, &stat));
     if (stat.id_last != 0)
         FTK_TRY(kiln_container_id_reserve(txn, container, stat.id_last));
     if (stat.version_gone != 0)
@@ -126,11 +140,35 @@ out:
     return rc;
 }
 
+static ftk_status
+containers_copy(struct mirror *mirror, kiln_txn *txn)
+{
+    const kiln_reply *containers = mirror__list(mirror, "containers");
+    kiln_reply *reply = NULL;
+    ftk_status rc = FTK_OK;
+
+    for (size_t first = 0; first < containers->count; first += LOAD_PAGE_ROWS) {
+        const kiln_reply *rows = &containers->elements[first];
+        const size_t left = containers->count - first;
+        const size_t count = left < LOAD_PAGE_ROWS ? left : LOAD_PAGE_ROWS;
+
+        for (size_t i = 0; i < count; i++)
+            stat_add(mirror, BATCH_STAT_CONTAINER, mirror__member(&rows[i], "name")->data,
+                     BATCH_STAT_COUNTERS);
+        FTK_TRY(mirror__split(mirror, &reply));
+        FTK_TRY(load_array_check(reply, count));
+        for (size_t i = 0; i < count; i++)
+            FTK_TRY(container_settings_copy(txn, &rows[i], &reply->elements[i]));
+    }
+out:
+    kiln_client_reply_free(reply);
+    return rc;
+}
+
 /* The first row of kiln.loads tells the loader's collection from a user's of that name. */
 ftk_status
 mirror__settings_copy(struct mirror *mirror, kiln_txn *txn)
 {
-    const kiln_reply *containers = mirror__list(mirror, "containers");
     const kiln_reply *collections = mirror__list(mirror, "collections");
     const kiln_reply *feed = mirror__row(mirror, "feed", "feed");
     kiln_coll coll;
@@ -141,8 +179,7 @@ mirror__settings_copy(struct mirror *mirror, kiln_txn *txn)
     if (feed != NULL)
         FTK_TRY(kiln_feed_keep(txn, (uint64_t)mirror__member(feed, "keep_seconds")->integer,
                                (uint64_t)mirror__member(feed, "keep_bytes")->integer));
-    for (size_t i = 0; i < containers->count; i++)
-        FTK_TRY(container_settings_copy(mirror, txn, &containers->elements[i]));
+    FTK_TRY(containers_copy(mirror, txn));
     for (size_t i = 0; i < collections->count; i++) {
         const kiln_reply *row = &collections->elements[i];
 

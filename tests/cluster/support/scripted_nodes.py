@@ -120,6 +120,11 @@ def check_shells():
     assert said.startswith("xxx") and "output is incomplete" in said, said[-200:]
     expect(kiln(0, b"KEYPIECE", [], "scan", url, "large", "--keys"), ("k\n", []))
     kiln(0, b"WRITE", [], "collection", "drop", url, "large")
+    # A listing takes no round trip for each container.
+    kiln(0, b"WRITE", [], "shell", url + "_many", "--create",
+         stdin="".join(f"record put c{n} '{{\"$id\":{n}}}' --create\n" for n in range(1, 21)))
+    said, sent = kiln(0, b"STAT", [], "list", url + "_many")
+    assert "c17\tcontainer\tlast id 17" in said and len(sent) < 5, (said, sent)
     # An attempt that fails late is repeated, but not after the timeout.
     expect(kiln(0, b"READ", [SLOW], "count", url, "p")[0], "2\n")
     expect(kiln(1, b"READ", [SLOW], "count", url, "p", "--timeout", "1s")[0].count("TIMEOUT"), 1)
