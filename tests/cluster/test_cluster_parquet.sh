@@ -39,7 +39,9 @@ for name in ("none-whole.parquet", "none-parts.parquet"):
 END
 
 # A frame obeys the client's pragmas.  Its first row refers to one in a later request.
-KILN_LIBRARY=$KILN_BUILD/lib/libkiln.so PYTHONPATH=$KILN_SRC/bindings/python \
+# pyarrow is not built for a sanitizer.
+[ -n "${KILN_SANITIZE:-}" ] ||
+    KILN_LIBRARY=$KILN_BUILD/lib/libkiln.so PYTHONPATH=$KILN_SRC/bindings/python \
     "$python" -B - "kiln://$(address 0)/whole" <<'END' || fail "deferred foreign keys"
 import sys, kiln, pyarrow as pa
 client = kiln.connect(sys.argv[1])
