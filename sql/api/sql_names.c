@@ -116,9 +116,22 @@ is_double_quoted(const char *text, const char *name)
     return false;
 }
 
+/* A newer SQLite quotes the name and adds a hint, which would count as a part of the name. */
+static void
+hint_remove(kiln_sql *sql)
+{
+    const char *name = text_after(sql->message, "no such column: \"");
+    const char *end = name != NULL ? strstr(name, "\" - should this be a string literal") : NULL;
+
+    if (end != NULL)
+        sql_message(sql, "%.*s%.*s", (int)(name - 1 - sql->message), sql->message,
+                    (int)(end - name), name);
+}
+
 void
 sql_suggest(kiln_sql *sql, const char *text)
 {
+    hint_remove(sql);
     const char *table = text_after(sql->message, "no such table: ");
     const char *index = text_after(sql->message, "no such index: ");
     const char *column = unknown_column(sql->message);
