@@ -134,8 +134,11 @@ error_resolve(struct client_sql *sql)
     FTK_TRY(client_sql_tables_survey(sql, NULL, &changed));
     if (changed)
         goto out;
-    rc = has_double_quotes(sql) ? client_sql_decline(sql, "a text in double quotes")
-                                : error_explain(sql, &error);
+    /* A workspace cannot read a shared snapshot. */
+    if (has_double_quotes(sql) && !sql->reading->call->shares_snapshot)
+        rc = client_sql_decline(sql, "a text in double quotes");
+    else
+        rc = error_explain(sql, &error);
 out:
     return rc;
 }

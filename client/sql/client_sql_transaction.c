@@ -24,6 +24,7 @@ struct client_sql_session {
     struct ftk_buffer typed; /* the values, if the request has words */
     struct workspace_result result;
     bool has_paged;
+    bool needs_older_rows; /* it has a shared snapshot, which the workspace cannot read */
 };
 
 static ftk_status reply_build(struct client_sql_session *session, ftk_status status,
@@ -127,6 +128,10 @@ alone_run(void *context)
     if (status != FTK_OK &&
         ((status != FTK_EXISTS && status != FTK_CONSTRAINT) || is_rolled_back(session)))
         return client_sql_failure_check(workspace, status);
+    if (session->needs_older_rows && workspace->reads.size > 0)
+        return FTK_FAIL(FTK_UNSUPPORTED,
+                        "a snapshot of partitions cannot serve a statement that "
+                        "reads rows and has a pragma or INDEXED BY; omit the snapshot");
     if (status != FTK_OK)
         ftk_error_copy(&cause, status);
     if ((rc = client_sql_settle(workspace, &session->result)) != FTK_OK)
@@ -162,15 +167,18 @@ inside_run(void *context)
 }
 
 /* A query on rows, outside a transaction, is that of a cursor.  So it may read any amount.  The
- * workspace has the schema, so it answers a query about that with fewer requests. */
+ * workspace has the schema, so it answers a query about that with fewer requests, unless the query
+ * must read a shared snapshot. */
 static bool
 is_query(const struct client_sql_session *session, kiln_sql_kind kind)
 {
-    static const char *const verbs[] = {"SELECT", "WITH", "EXPLAIN", NULL};
+    static const char *const verbs[] = {"SELECT", "WITH", "VALUES", "EXPLAIN", NULL};
     char name[SQL_NAME_BYTES];
 
     if (kind != KILN_SQL_READS || !sql_token_among(session->verb, verbs))
         return false;
+    if (session->workspace->reading.call->shares_snapshot)
+        return true;
     for (struct sql_token at = session->verb; at.kind != SQL_END; at = sql_token_after(at))
         if (at.text[0] != '\'' && sql_token_name(at, name) && client_sql_is_builtin(name))
             return false;
@@ -441,12 +449,11 @@ statement_route(struct client_sql_session *session)
     if (is_query(session, kind)) {
         if ((rc = query_run(session)) == FTK_OK || !workspace->reading.call->needs_workspace)
             return rc;
-        if (workspace->reading.call->shares_snapshot)
-            return FTK_FAIL(FTK_UNSUPPORTED, "a snapshot of partitions cannot serve a statement "
-                                             "with a pragma or INDEXED BY; omit the snapshot");
         workspace->only_queries = true;
     }
+    session->needs_older_rows = workspace->reading.call->shares_snapshot;
     workspace->reading.call->stale = workspace->reading.call->wants_snapshot = false;
+    workspace->reading.call->shares_snapshot = false;
     workspace->reading.call->snapshot = NULL;
     rc = client_sql_attempts(workspace, true, alone_run, session);
     workspace->only_queries = false;

@@ -430,7 +430,7 @@ client_sql_write(struct client_call *call, const struct ftk_span *arguments, siz
     script.result.packs = batch_sql_packs(script.text);
     script.needs_older_rows = call->needs_workspace && call->shares_snapshot;
     client__snapshot_end(call); /* the check of the reads takes its place */
-    call->stale = call->may_defer = call->wants_snapshot = false;
+    call->stale = call->may_defer = call->wants_snapshot = call->shares_snapshot = false;
     call->node = NULL;
     call->snapshot = NULL;
     FTK_TRY(client_sql_values_encode(arguments + 1, count - 1, &values));

@@ -152,6 +152,15 @@ frame_opening(const struct utils_cluster_sql *sql)
     return sql->writes ? "BEGIN IMMEDIATE" : "BEGIN";
 }
 
+/* A savepoint would begin a transaction, which reads outside the snapshot.  Nothing writes here. */
+static bool
+is_skipped(const struct utils_cluster_sql *sql, const char *text)
+{
+    static const char *const verbs[] = {"SAVEPOINT", "RELEASE", "ROLLBACK", NULL};
+
+    return client_snapshot_is_pinned(&sql->snapshot) && sql_token_among(sql_token_at(text), verbs);
+}
+
 /* A setting needs no frame, and there it takes effect also on a node that skips the preamble. */
 ftk_status
 utils_cluster_sql_run(struct utils_cluster_sql *sql, struct client_statement *statement)
@@ -159,6 +168,8 @@ utils_cluster_sql_run(struct utils_cluster_sql *sql, struct client_statement *st
     const char *opening = frame_opening(sql);
     ftk_status rc;
 
+    if (is_skipped(sql, statement->text))
+        return FTK_OK;
     if (!sql->is_framed && opening != NULL && sql_switch_of(statement->text) == 0) {
         FTK_TRY(frame_send(sql, opening));
         sql->is_framed = true;
