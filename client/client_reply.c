@@ -145,23 +145,68 @@ line_read(struct parser *parser, struct ftk_span *line_out)
     return end != NULL && !parser->reader.failed;
 }
 
-static void
+/* Most lines are a short size or count.  Their end is found without a search. */
+static inline bool
+number_read(struct parser *parser, int64_t *number_out)
+{
+    enum { DIGITS_MAX = 18 }; /* that cannot overflow */
+    const struct ftk_span left = parser->reader.left;
+    const size_t end = left.size < DIGITS_MAX ? left.size : DIGITS_MAX;
+    struct ftk_span line;
+    int64_t number = 0;
+
+    for (size_t n = 0; n < end && (unsigned)(left.bytes[n] - '0') <= 9;) {
+        number = 10 * number + (left.bytes[n++] - '0');
+        if (n + 2 <= left.size && left.bytes[n] == '\r') {
+            parser->reader.left = (struct ftk_span){left.bytes + n + 2, left.size - n - 2};
+            *number_out = number;
+            return true;
+        }
+        if (number == 0) /* a leading zero */
+            break;
+    }
+    return line_read(parser, &line) && resp_number(line, number_out);
+}
+
+static inline void
 text_set(const struct parser *parser, kiln_reply *node, kiln_reply_type type, struct ftk_span text)
 {
-    char scratch[DOUBLE_BYTES_MAX], *data;
-    const char *message;
-    kiln_item item;
+    char *data;
 
     if (parser->nodes == NULL)
         return;
     data = parser->copy + (text.bytes - parser->start);
     data[text.size] = 0;
-    *node = (kiln_reply){.type = type, .data = data, .size = text.size};
-    if (type == KILN_REPLY_ERROR)
-        node->status = error_status(data, &message);
-    if (type == KILN_REPLY_DOUBLE && text.size < sizeof(scratch) &&
-        kiln_item_from_text(KILN_DOUBLE, data, text.size, scratch, &item) == KILN_OK)
-        node->real = item.real;
+    node->type = type;
+    node->data = data;
+    node->size = text.size;
+}
+
+/* A status, an error, a double or a null. */
+static bool
+line_parse(struct parser *parser, kiln_reply *node, uint8_t type)
+{
+    char scratch[DOUBLE_BYTES_MAX];
+    struct ftk_span line;
+    const char *message;
+    kiln_item item;
+
+    if (!line_read(parser, &line))
+        return false;
+    if (parser->nodes == NULL || type == '_')
+        return true;
+    if (type == '+') {
+        text_set(parser, node, KILN_REPLY_STATUS, line);
+    } else if (type == '-') {
+        text_set(parser, node, KILN_REPLY_ERROR, line);
+        node->status = error_status(node->data, &message);
+    } else {
+        text_set(parser, node, KILN_REPLY_DOUBLE, line);
+        if (line.size < sizeof(scratch) &&
+            kiln_item_from_text(KILN_DOUBLE, node->data, line.size, scratch, &item) == KILN_OK)
+            node->real = item.real;
+    }
+    return true;
 }
 
 /* A packed row becomes an array, whose doubles have no text. */
@@ -192,73 +237,91 @@ row_unpack(struct parser *parser, kiln_reply *row, struct ftk_span bytes)
     return !values.failed;
 }
 
+/* A string that begins with its format. */
 static bool
-node_parse(struct parser *parser, kiln_reply *node, unsigned depth) /* NOLINT(misc-no-recursion) */
+verbatim_parse(struct parser *parser, kiln_reply *node, uint64_t size)
 {
-    uint8_t type = ftk_reader_u8(&parser->reader);
-    struct ftk_span line;
-    int64_t number = 0;
-    size_t first = parser->count;
+    const struct ftk_span format = ftk_reader_span(&parser->reader, 4);
+    const struct ftk_span text = ftk_reader_span(&parser->reader, size - format.size);
 
-    *node = (kiln_reply){.data = ""};
-    if (!line_read(parser, &line) || depth == DEPTH_MAX)
+    ftk_reader_span(&parser->reader, 2);
+    if (parser->reader.failed)
         return false;
-    if (type == '+' || type == '-' || type == ',')
-        text_set(parser, node,
-                 type == '+'   ? KILN_REPLY_STATUS
-                 : type == '-' ? KILN_REPLY_ERROR
-                               : KILN_REPLY_DOUBLE,
-                 line);
-    if (type == '+' || type == '-' || type == ',' || type == '_')
-        return true;
-    if (line.size == 0 || !resp_number(line, &number))
-        return false;
-    if (type == ':')
-        *node = (kiln_reply){.type = KILN_REPLY_INT, .integer = number, .data = ""};
-    if (type == ':' || number < 0)
-        return true;
-    if (type == '$' || type == '=') {
-        struct ftk_span format = ftk_reader_span(&parser->reader, type == '=' ? 4 : 0);
-        bool blob = type == '=' && format.size == 4 && memcmp(format.bytes, "bin:", 4) == 0;
-
-        line = ftk_reader_span(&parser->reader, (uint64_t)number - format.size);
-        ftk_reader_span(&parser->reader, 2);
-        if (format.size == 4 && memcmp(format.bytes, BATCH_SQL_PACKED_FORMAT, 4) == 0)
-            return !parser->reader.failed && row_unpack(parser, node, line);
-        text_set(parser, node, blob ? KILN_REPLY_BLOB : KILN_REPLY_BYTES, line);
-        return !parser->reader.failed;
-    }
-    if ((type != '*' && type != '%' && type != '~') || (size_t)number > parser->reader.left.size)
-        return false;
-    node->type = type == '%' ? KILN_REPLY_MAP : KILN_REPLY_ARRAY;
-    node->count = (size_t)number * (type == '%' ? 2 : 1);
-    node->elements = parser->nodes != NULL ? parser->nodes + first : NULL;
-    parser->count += node->count;
-    for (size_t i = 0; i < node->count; i++) {
-        kiln_reply ignored;
-
-        if (!node_parse(parser, parser->nodes != NULL ? &parser->nodes[first + i] : &ignored,
-                        depth + 1))
-            return false;
-    }
+    if (memcmp(format.bytes, BATCH_SQL_PACKED_FORMAT, 4) == 0)
+        return row_unpack(parser, node, text);
+    text_set(parser, node,
+             memcmp(format.bytes, "bin:", 4) == 0 ? KILN_REPLY_BLOB : KILN_REPLY_BYTES, text);
     return true;
+}
+
+static inline bool
+bulk_parse(struct parser *parser, kiln_reply *node, uint64_t size)
+{
+    const struct ftk_span bytes = ftk_reader_span(&parser->reader, size + 2);
+
+    if (parser->reader.failed)
+        return false;
+    text_set(parser, node, KILN_REPLY_BYTES, (struct ftk_span){bytes.bytes, (size_t)size});
+    return true;
+}
+
+/* Parse `count` values into the nodes from number `first` on. */
+static bool /* NOLINTNEXTLINE(misc-no-recursion) */
+nodes_parse(struct parser *parser, size_t first, size_t count, unsigned depth)
+{
+    static const kiln_reply null = {.type = KILN_REPLY_NULL, .data = ""};
+    bool is_valid = count == 0 || depth < DEPTH_MAX;
+    kiln_reply ignored;
+
+    for (size_t i = first; i < first + count && is_valid; i++) {
+        kiln_reply *node = parser->nodes != NULL ? &parser->nodes[i] : &ignored;
+        const uint8_t type = ftk_reader_u8(&parser->reader);
+        int64_t number;
+
+        *node = null;
+        if (type == '+' || type == '-' || type == ',' || type == '_') {
+            is_valid = line_parse(parser, node, type);
+        } else if (!number_read(parser, &number)) {
+            is_valid = false;
+        } else if (type == ':') {
+            node->type = KILN_REPLY_INT;
+            node->integer = number;
+        } else if (number < 0) {
+            continue; /* a null of RESP2 */
+        } else if (type == '$') {
+            is_valid = bulk_parse(parser, node, (uint64_t)number);
+        } else if (type == '=') {
+            is_valid = verbatim_parse(parser, node, (uint64_t)number);
+        } else if (type == '*' || type == '%' || type == '~') {
+            const size_t start = parser->count;
+
+            node->type = type == '%' ? KILN_REPLY_MAP : KILN_REPLY_ARRAY;
+            node->count = (size_t)number * (type == '%' ? 2 : 1);
+            node->elements = parser->nodes != NULL ? parser->nodes + start : NULL;
+            parser->count += node->count;
+            is_valid = (uint64_t)number <= parser->reader.left.size &&
+                       nodes_parse(parser, start, node->count, depth + 1);
+        } else {
+            is_valid = false;
+        }
+    }
+    return is_valid;
 }
 
 ftk_status
 client_reply_parse(struct ftk_span bytes, kiln_reply **reply_out)
 {
     struct parser parser = {.reader = {.left = bytes}, .start = bytes.bytes, .count = 1};
-    kiln_reply root;
     ftk_status rc;
 
     *reply_out = NULL;
-    if (!node_parse(&parser, &root, 0) || !ftk_reader_ended(&parser.reader))
+    if (!nodes_parse(&parser, 0, 1, 0) || !ftk_reader_ended(&parser.reader))
         return FTK_FAIL(FTK_CORRUPT, "the reply is not valid RESP");
     FTK_TRY(ftk_alloc(parser.count * sizeof(kiln_reply) + bytes.size, (void **)&parser.nodes));
     parser.copy = memcpy(parser.nodes + parser.count, bytes.bytes, bytes.size);
     parser.reader.left = bytes;
     parser.count = 1;
-    (void)node_parse(&parser, parser.nodes, 0);
+    (void)nodes_parse(&parser, 0, 1, 0);
     *reply_out = parser.nodes;
 out:
     return rc;

@@ -50,24 +50,32 @@ byte_take(struct resp_scanner *scanner, uint8_t byte)
     return scanner->number <= NUMBER_MAX && scanner->values <= NUMBER_MAX;
 }
 
+/* It works on a copy of the scanner, which the compiler can keep in registers. */
 enum resp_scan
 resp_scan(struct resp_scanner *scanner, struct ftk_span *input)
 {
-    while (input->size > 0) {
-        size_t size = 1;
-        bool valid = true;
+    struct resp_scanner own = *scanner;
+    const struct ftk_span all = *input;
+    enum resp_scan result = RESP_SCAN_MORE;
+    size_t at = 0;
 
-        if (scanner->skip > 0) {
-            size = scanner->skip < input->size ? (size_t)scanner->skip : input->size;
-            scanner->skip -= size;
-            scanner->values -= scanner->skip == 0;
-        } else {
-            valid = byte_take(scanner, input->bytes[0]);
+    if (all.size == 0)
+        return result;
+    while (at < all.size && result == RESP_SCAN_MORE) {
+        if (own.skip > 0) {
+            const size_t size = own.skip < all.size - at ? (size_t)own.skip : all.size - at;
+
+            at += size;
+            own.skip -= size;
+            own.values -= own.skip == 0;
+        } else if (!byte_take(&own, all.bytes[at++])) {
+            result = RESP_SCAN_BROKEN;
+            break;
         }
-        input->bytes += size;
-        input->size -= size;
-        if (!valid || scanner->values == 0)
-            return valid ? RESP_SCAN_END : RESP_SCAN_BROKEN;
+        if (own.values == 0)
+            result = RESP_SCAN_END;
     }
-    return RESP_SCAN_MORE;
+    *scanner = own;
+    *input = (struct ftk_span){all.bytes + at, all.size - at};
+    return result;
 }

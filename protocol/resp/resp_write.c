@@ -4,25 +4,42 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <string.h>
 
 enum { ERROR_MAX = 512 }; /* bytes of the text of an error; a longer one is cut */
 
-/* A mark, a decimal number and the end of the line: most replies, so no printf. */
-static void
-number_line(struct resp_out out, char mark, bool negative, uint64_t magnitude)
+/*
+ * Add a mark, a decimal number and the end of the line: most replies, so no printf.  Returns the
+ * `following` bytes after it, which the caller must fill, or NULL if the buffer has failed.  It
+ * reserves no more than it adds, because some buffers cannot grow.
+ */
+static inline uint8_t *
+number_line_add(struct resp_out out, char mark, bool negative, uint64_t magnitude, size_t following)
 {
-    char line[24];
-    char *at = line + sizeof(line);
+    size_t size = sizeof(":0\r\n") - 1 + negative;
+    uint8_t *line, *at;
 
+    for (uint64_t left = magnitude; left >= 10; left /= 10)
+        size++;
+    if ((line = ftk_buffer_reserve(out.buffer, size + following)) == NULL)
+        return NULL;
+    out.buffer->size += size + following;
+    at = line + size;
     *--at = '\n';
     *--at = '\r';
     do
-        *--at = (char)('0' + magnitude % 10);
+        *--at = (uint8_t)('0' + magnitude % 10);
     while ((magnitude /= 10) > 0);
     if (negative)
         *--at = '-';
-    *--at = mark;
-    ftk_buffer_add(out.buffer, at, (size_t)(line + sizeof(line) - at));
+    *--at = (uint8_t)mark;
+    return line + size;
+}
+
+static void
+number_line(struct resp_out out, char mark, bool negative, uint64_t magnitude)
+{
+    (void)number_line_add(out, mark, negative, magnitude, 0);
 }
 
 static void
@@ -74,9 +91,14 @@ resp_bulk_end(struct resp_out out)
 void
 resp_bulk(struct resp_out out, const void *bytes, size_t size)
 {
-    resp_bulk_begin(out, size);
-    ftk_buffer_add(out.buffer, bytes, size);
-    resp_bulk_end(out);
+    uint8_t *to = number_line_add(out, '$', false, size, size + 2);
+
+    if (to == NULL)
+        return;
+    if (size > 0)
+        memcpy(to, bytes, size);
+    to[size] = '\r';
+    to[size + 1] = '\n';
 }
 
 void

@@ -639,17 +639,54 @@ a_packed_row_is_an_array_of_values(void)
     kiln_client_close(client);
 }
 
-TEST_MAIN(
-    "client_local", TEST(a_packed_row_is_an_array_of_values),
-    TEST(a_mistyped_address_is_no_directory), TEST(only_create_makes_the_directory_of_the_open),
-    TEST(clients_share_a_directory_under_any_name), TEST(a_drop_removes_only_its_own_database),
-    TEST(a_drop_ends_the_open_cursors), TEST(a_closed_client_lives_until_its_last_cursor_closes),
-    TEST(a_large_row_may_follow_others_in_a_page), TEST(only_the_timeout_limits_a_call),
-    TEST(a_typed_page_has_values_and_outlives_its_client), TEST(a_late_write_has_no_effect),
-    TEST(batches_on_a_sql_table_keep_no_memory), TEST(threads_open_create_drop_and_close_together),
-    TEST(a_change_of_the_schema_keeps_the_interrupt_callback),
-    TEST(a_call_can_be_interrupted_and_delays_a_drop),
-    TEST(a_call_in_the_interrupt_callback_does_not_poll_it), TEST(the_timeout_ends_waits_and_work),
-    TEST(a_write_is_synced_or_in_doubt), TEST(the_two_last_errors_stay_apart),
-    TEST(a_forked_child_cannot_use_the_parents_database),
-    TEST(a_read_survives_each_failed_allocation))
+static ftk_status
+text_parse(const char *text, size_t size, kiln_reply **reply_out)
+{
+    return client_reply_parse((struct ftk_span){(const uint8_t *)text, size}, reply_out);
+}
+
+static void
+a_reply_is_parsed_only_if_it_is_complete_and_valid(void)
+{
+    static const char whole[] = "*9\r\n:0\r\n:999999999999999999\r\n:9223372036854775807\r\n"
+                                ":-9223372036854775808\r\n$0\r\n\r\n$10\r\n0123456789\r\n"
+                                "=5\r\nbin:x\r\n%1\r\n+a\r\n_\r\n*0\r\n";
+    static const char *const malformed[] = {":01\r\n",
+                                            ":\r\n",
+                                            ":1x\r\n",
+                                            "=3\r\nbin\r\n",
+                                            "?1\r\n",
+                                            ":9223372036854775808\r\n",
+                                            "$9223372036854775807\r\n",
+                                            "%9223372036854775807\r\n"};
+    struct ftk_buffer bytes = {0};
+    kiln_reply *reply;
+
+    MUST(text_parse(whole, strlen(whole), &reply));
+    client_reply_write(reply, (struct resp_out){&bytes, true});
+    CHECK(bytes.size == strlen(whole) && memcmp(bytes.bytes, whole, bytes.size) == 0);
+    ftk_buffer_release(&bytes);
+    kiln_client_reply_free(reply);
+    for (size_t size = 0; size < strlen(whole); size++)
+        CHECK(text_parse(whole, size, &reply) == FTK_CORRUPT);
+    for (size_t i = 0; i < sizeof(malformed) / sizeof(malformed[0]); i++)
+        CHECK(text_parse(malformed[i], strlen(malformed[i]), &reply) == FTK_CORRUPT);
+}
+
+TEST_MAIN("client_local", TEST(a_reply_is_parsed_only_if_it_is_complete_and_valid),
+          TEST(a_packed_row_is_an_array_of_values), TEST(a_mistyped_address_is_no_directory),
+          TEST(only_create_makes_the_directory_of_the_open),
+          TEST(clients_share_a_directory_under_any_name),
+          TEST(a_drop_removes_only_its_own_database), TEST(a_drop_ends_the_open_cursors),
+          TEST(a_closed_client_lives_until_its_last_cursor_closes),
+          TEST(a_large_row_may_follow_others_in_a_page), TEST(only_the_timeout_limits_a_call),
+          TEST(a_typed_page_has_values_and_outlives_its_client), TEST(a_late_write_has_no_effect),
+          TEST(batches_on_a_sql_table_keep_no_memory),
+          TEST(threads_open_create_drop_and_close_together),
+          TEST(a_change_of_the_schema_keeps_the_interrupt_callback),
+          TEST(a_call_can_be_interrupted_and_delays_a_drop),
+          TEST(a_call_in_the_interrupt_callback_does_not_poll_it),
+          TEST(the_timeout_ends_waits_and_work), TEST(a_write_is_synced_or_in_doubt),
+          TEST(the_two_last_errors_stay_apart),
+          TEST(a_forked_child_cannot_use_the_parents_database),
+          TEST(a_read_survives_each_failed_allocation))
