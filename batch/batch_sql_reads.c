@@ -106,13 +106,15 @@ batch_sql_record_write(const kiln_record *record, struct ftk_buffer *items,
 {
     size_t count = 0;
     kiln_item *array;
-    ftk_status rc = kiln_record_items_marked(record, NULL, 0, &count);
+    ftk_status rc;
 
-    FTK_TRY(rc == FTK_TRUNCATED ? FTK_OK : rc);
     ftk_buffer_clear(items);
-    array = (void *)ftk_buffer_reserve(items, (count + 1) * sizeof(*array));
-    FTK_TRY(ftk_buffer_status(items));
-    FTK_TRY(kiln_record_items_marked(record, array, count, &count));
+    do { /* the buffer of the previous record is usually large enough */
+        array = (void *)ftk_buffer_reserve(items, (count + 1) * sizeof(*array));
+        FTK_TRY(ftk_buffer_status(items));
+        rc = kiln_record_items_marked(record, array, items->capacity / sizeof(*array), &count);
+    } while (rc == FTK_TRUNCATED);
+    FTK_TRY(rc);
     items->size = count * sizeof(*array);
     batch_sql_items_write(array, count, bytes);
     rc = ftk_buffer_status(bytes);
