@@ -384,10 +384,13 @@ out:
     return rc;
 }
 
+/* Parts cost round trips and copies, and the reply is complete anyway.  So a page has none. */
 static void
 replies_emit(struct batch_sql_session *session)
 {
-    if (session->rows.size < BATCH_SQL_PART_BYTES || session->rows.failed)
+    enum { WHOLE_BYTES_MAX = 1 << 20 };
+
+    if (session->rows.size <= WHOLE_BYTES_MAX || session->rows.failed)
         return;
     session->emit(session->context, ftk_buffer_span(&session->rows));
     session->has_emitted = true;
