@@ -358,6 +358,24 @@ out:
     return rc;
 }
 
+/* The client has a thread for heartbeats, so each call of stdio would otherwise take the lock. */
+static ftk_status
+page_visit(const struct utils_keys *keys, const kiln_reply *page, uint64_t limit)
+{
+    ftk_status rc = FTK_OK;
+
+    flockfile(stdout);
+    for (size_t i = 0; i < page->count && i < limit; i++) {
+        const kiln_reply *pair = page->elements[i].elements;
+
+        FTK_TRY(load_array_check(&page->elements[i], 2));
+        FTK_TRY(keys->visit(keys->context, mirror__slice(&pair[0]), mirror__slice(&pair[1])));
+    }
+out:
+    funlockfile(stdout);
+    return rc;
+}
+
 ftk_status
 mirror__keys_visit(struct mirror *mirror, const char *collection, const struct utils_keys *keys)
 {
@@ -387,15 +405,12 @@ mirror__keys_visit(struct mirror *mirror, const char *collection, const struct u
         }
         FTK_TRY(rc);
         page = reply->elements;
-        for (size_t i = 0; i < page->count && left > 0; i++, left--) {
-            const kiln_reply *pair = page->elements[i].elements;
-
-            FTK_TRY(load_array_check(&page->elements[i], 2));
-            FTK_TRY(keys->visit(keys->context, mirror__slice(&pair[0]), mirror__slice(&pair[1])));
-            ends[keys->reverse] = bound_set(&bounds[keys->reverse], mirror__slice(pair), '(', 0);
-        }
+        FTK_TRY(page_visit(keys, page, rows));
         if (page->count < rows)
             break;
+        left -= rows;
+        ends[keys->reverse] = bound_set(&bounds[keys->reverse],
+                                        mirror__slice(page->elements[rows - 1].elements), '(', 0);
         rows = mirror__page_grow(rows);
     }
 out:
