@@ -16,6 +16,7 @@
 #include "batch/schema_fill.h"
 #include "batch/schema_lists.h"
 #include "engine/query/query_merging.h"
+#include "engine/records/schema/dict_numbers.h"
 #include "internal/kiln_frontend.h"
 #include "protocol/partitions/partition_page.h"
 #include "protocol/partitions/partition_schema.h"
@@ -561,11 +562,11 @@ out:
     return rc;
 }
 
-/* As SCAN, but without JSON, for a client that has a copy of the dictionary. */
+/* As SCAN, but with the stored form, for a client that has a copy of the dictionary. */
 static ftk_status
 run_items(struct batch_step *step)
 {
-    enum { PAGE_BYTES = 1 << 20 };
+    enum { PAGE_BYTES = 512 << 10 };
     struct ftk_buffer page = {0};
     kiln_record_cursor *cursor = NULL;
     uint64_t limit, id;
@@ -576,11 +577,9 @@ run_items(struct batch_step *step)
     for (; limit > 0 && page.size < PAGE_BYTES && !page.failed; limit--) {
         if ((rc = kiln_record_cursor_next(cursor, &id, step->records[0])) != FTK_OK)
             break;
-        ftk_buffer_clear(&step->text);
-        FTK_TRY(batch_sql_record_write(step->records[0], &step->items, &step->text));
         ftk_buffer_varint(&page, id);
         ftk_buffer_varint(&page, kiln_record_version(step->records[0]));
-        partition_span_put(&page, ftk_buffer_span(&step->text));
+        partition_span_put(&page, dict_record_body(step->records[0]));
     }
     FTK_TRY(rc == FTK_NOTFOUND || rc == FTK_OK ? ftk_buffer_status(&page) : rc);
     resp_bulk(step->out, page.bytes, page.size);

@@ -175,6 +175,10 @@ beyond_partitions() {
     printf '{"long":"%010000000d"}\n{"long":"short"}\n' 0 | k record load DB3 large --create
     k record patch DB3 large 1 colour=green
     k record dump DB3 large | cksum
+    printf '%s\n' '{"v":1,"g":{"v":[],"old":2},"old":1}' '{"v":"x","g":null}' '{}' '{"v":[1.5,[true]]}' |
+        k record load DB3 mixed --create
+    k field drop DB3 old --container mixed
+    k record dump DB3 mixed
     k index search DB3 by_x 007
     k index wait DB3
     k list DB3

@@ -3,7 +3,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "batch/batch_sql.h"
+#include "engine/records/schema/dict_numbers.h"
 #include "internal/kiln_frontend.h"
 #include "load/base/kiln_value.h"
 #include "protocol/partitions/partition_page.h"
@@ -325,19 +325,21 @@ out:
     return rc;
 }
 
-/* A page of ITEMS has the id, the version and the items of each record. */
+/* A page of ITEMS has the id, the version and the stored form of each record. */
 static ftk_status
 items_write(struct scan *scan, struct ftk_span bytes, uint64_t *count_out)
 {
-    struct ftk_buffer *items = &mirror__of(scan->session->mirror)->to.items;
     struct ftk_reader page = {.left = bytes};
     ftk_status rc;
 
     ftk_buffer_clear(&scan->bytes);
     for (*count_out = 0; page.left.size > 0; ++*count_out) {
         const uint64_t id = ftk_reader_varint(&page), version = ftk_reader_varint(&page);
+        const struct ftk_span body = partition_span_get(&page);
 
-        FTK_TRY(batch_sql_record_read(partition_span_get(&page), items, scan->record));
+        if (page.failed)
+            FTK_TRY(FTK_FAIL(FTK_CORRUPT, "the node has sent a truncated page of records"));
+        FTK_TRY(dict_record_read(scan->session->txn, body, scan->record));
         kiln_record_version_set(scan->record, version);
         scan->met.id_before = scan->met.id;
         scan->met.id = id;
@@ -348,7 +350,7 @@ out:
     return rc;
 }
 
-/* The mirror of replicas numbers its fields as they do, so their records need no JSON. */
+/* The mirror of replicas has their dictionary, so it reads their records as they are stored. */
 static ftk_status
 items_visit(struct mirror *mirror, const char *container, uint64_t limit, struct scan *scan)
 {

@@ -147,3 +147,21 @@ dict_rows_copy(kiln_txn *from, kiln_txn *to)
     ftk_buffer_release(&bytes);
     return rc;
 }
+
+struct ftk_span
+dict_record_body(const kiln_record *record)
+{
+    FTK_ASSERT(record->depth == 0 && record->stored.directory_bytes == 0);
+    return (struct ftk_span){record->body, record->body_bytes};
+}
+
+kiln_status
+dict_record_read(kiln_txn *txn, struct ftk_span body, kiln_record *record)
+{
+    struct records_txn *state;
+    ftk_status rc = records_enter(txn, &state);
+
+    if (rc == FTK_OK)
+        rc = record_decode(record, &state->dict->types, body.bytes, body.size);
+    return extension_answer(txn, rc);
+}

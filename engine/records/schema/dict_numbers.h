@@ -31,4 +31,10 @@ kiln_status dict_rows_store(kiln_txn *txn, struct ftk_span bytes);
 /* Both, with DICT_ROWS_INDEXES. */
 kiln_status dict_rows_copy(kiln_txn *from, kiln_txn *to);
 
+/* The stored form of a record that was read from a database.  It is borrowed from the record. */
+struct ftk_span dict_record_body(const kiln_record *record);
+/* Read that form in a database with a copy of the dictionary.  The record has no version.
+ * errors: KILN_CORRUPT (the body is malformed, or does not fit the dictionary), KILN_NOMEM. */
+kiln_status dict_record_read(kiln_txn *txn, struct ftk_span body, kiln_record *record);
+
 #endif
