@@ -140,9 +140,6 @@ static const struct {
     {"stat", UTILS_HELP,
      "each partition has its own statistics; name one by adding .0, .1, ... to the address, or "
      "see kiln cluster status"},
-    {"begin", UTILS_HELP,
-     "the shell cannot keep a transaction open on a partitioned database, so each command commits "
-     "by itself; give several statements to one sql command, or use a batch with ACROSS"},
     {"collection rename", UTILS_HELP, NO_RENAME "copy the keys with dump and load"},
     {"container rename", UTILS_HELP, NO_RENAME "copy the records with record dump and record load"},
     {"field rename", UTILS_HELP, NO_RENAME "export it, and rename the field in a directory"},
