@@ -156,6 +156,10 @@ ftk_status load__surveys_recall(struct load *load);
 bool load__has_stored_start(const struct load *load, const struct load_file *file);
 /* Remove the marks whose records are gone, in a transaction. */
 ftk_status load__marks_tidy(struct load *load);
+/* In a transaction, move the marks of a cluster's renamed containers (load_rename.c). */
+ftk_status load__marks_follow(struct load *load);
+/* After the last commit to replicas, give the files' marks the number of their container. */
+ftk_status load__marks_number(struct load *load);
 /* Read the file's mark again.  Returns FTK_CONFLICT if another load has advanced it. */
 ftk_status load__mark_check(const struct load *load, const struct load_file *file,
                             struct load_mark_tail *tail_out);

@@ -71,7 +71,7 @@ load__mark_write(struct load *load, struct load_file *file)
 
     file->marked = true;
     mark->flags &= ~LOAD_MARK_STOPPED;
-    mark->container = load->sink->cluster == NULL ? load->container : 0;
+    mark->container = load->sink->cluster == NULL ? load->container : load->sink->number;
     mark->load = load->options.several ? load->id : mark->load;
     mark->options = load->request.options_hash;
     mark->stamp = file->stamp;
@@ -300,6 +300,8 @@ marks_tidy(struct resume *resume)
         return rc;
     if (load->sink->cluster == NULL)
         FTK_TRY(load_marks_each(load->sink->txn, NULL, mark_tidy, load));
+    else
+        FTK_TRY(load__marks_follow(load));
     FTK_TRY(marks_each(resume, mark_measure));
     FTK_TRY(resume->orphans.any ? orphans_settle(resume, &cleared)
                                 : cleared_check(resume, &cleared));

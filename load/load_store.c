@@ -449,7 +449,8 @@ load__store(struct load *load)
     if (load->options.several) /* an error of the commit may concern any file of the batch */
         load->file = NULL;
     if (!load->request.is_dry_run)
-        rc = load__commit(load);
+        FTK_TRY(load__commit(load));
+    (void)load__marks_number(load); /* every record is stored, and the next load tries again */
 out:
     load__meter_end(load);
     return rc;

@@ -58,6 +58,7 @@ struct load_sink {
 
     struct sink_cluster *cluster; /* NULL: the records are stored in `txn` */
     bool stores_early;            /* records may take effect before the commit, as in partitions */
+    kiln_container number;        /* of the container on replicas; 0: it is not known */
     const bool *failed;           /* a request has failed; may be NULL */
     bool wants_lines;             /* the loader then sets `line` and `unit` before every record */
     uint64_t line;
@@ -88,6 +89,9 @@ void load_sink_abort(struct load_sink *sink);
 
 /* Find or define the container, and set up the target. */
 ftk_status load_sink_start(struct load_sink *sink, bool creates);
+
+/* Set sink->number, which is not known if this load has created the container. */
+ftk_status load_sink_number_learn(struct load_sink *sink);
 
 /* With an id of 0 the database chooses one.  A taken id or INTEGER PRIMARY KEY is FTK_EXISTS,
  * unless the record `replaces`. */

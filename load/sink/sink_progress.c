@@ -186,7 +186,8 @@ out:
     return rc;
 }
 
-/* In a directory, the key of a mark begins with the container's name and a zero byte. */
+/* In a directory, the key of a mark begins with the container's name and a zero byte.  A container
+ * that exists may have had another name, so it needs all marks. */
 ftk_status
 sink__progress_fetch(struct sink_cluster *cluster)
 {
@@ -198,7 +199,7 @@ sink__progress_fetch(struct sink_cluster *cluster)
     FTK_TRY(sink__ledger_open(&ledger, sink->client, &sink->call));
     ledger.outer = sink->outer;
     if (!sink->stores_early)
-        rc = marks_fetch(cluster, &ledger, name);
+        rc = marks_fetch(cluster, &ledger, sink->number != 0 ? load_text("") : name);
     else if (sink->target.container != 0)
         rc = partitioned_fetch(cluster, &ledger);
 out:

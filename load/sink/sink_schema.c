@@ -111,26 +111,57 @@ out:
     return rc;
 }
 
+/* Copy the dictionary of replicas into an empty database. */
+static ftk_status
+dictionary_copy(struct sink_cluster *cluster, bool only_reads, kiln_txn *txn)
+{
+    kiln_reply *reply = NULL;
+    ftk_status rc;
+
+    cluster->spool.only_reads = only_reads;
+    (void)LOAD_SPOOL_ADD(&cluster->spool, load_text("DICTIONARY"), load_text("ALL"));
+    rc = load_spool_commit(&cluster->spool, &reply);
+    cluster->spool.only_reads = false;
+    FTK_TRY(rc);
+    FTK_TRY(load_array_check(reply, 1));
+    rc = dict_rows_store(txn, client_reply_span(reply->elements));
+out:
+    kiln_client_reply_free(reply);
+    return rc;
+}
+
 /* The last transaction of a killed load may still be committing.  A load that may continue it takes
  * the writer lock here, and so sees its marks. */
 static ftk_status
 dictionary_fetch(struct sink_cluster *cluster, bool has_marks)
 {
     struct load_sink *sink = cluster->sink;
-    kiln_reply *reply = NULL;
     ftk_status rc;
 
-    cluster->spool.only_reads = !has_marks || sink->is_dry_run;
-    (void)LOAD_SPOOL_ADD(&cluster->spool, load_text("DICTIONARY"), load_text("ALL"));
-    rc = load_spool_commit(&cluster->spool, &reply);
-    cluster->spool.only_reads = false;
-    FTK_TRY(rc);
-    FTK_TRY(load_array_check(reply, 1));
-    FTK_TRY(dict_rows_store(sink->txn, client_reply_span(reply->elements)));
+    FTK_TRY(dictionary_copy(cluster, !has_marks || sink->is_dry_run, sink->txn));
     FTK_TRY(sink__mirror_filled(sink));
     rc = load_sink_begin(sink);
 out:
-    kiln_client_reply_free(reply);
+    return rc;
+}
+
+/* The mirror's number is wrong if another writer has created a container meanwhile. */
+ftk_status
+load_sink_number_learn(struct load_sink *sink)
+{
+    struct load_sink fresh = {0};
+    ftk_status rc;
+
+    if (sink->number != 0)
+        return FTK_OK;
+    FTK_TRY(sink__mirror_open(&fresh));
+    FTK_TRY(dictionary_copy(sink->cluster, true, fresh.txn));
+    FTK_TRY(sink__mirror_filled(&fresh));
+    FTK_TRY(load_sink_begin(&fresh));
+    rc = kiln_container_find(fresh.txn, sink->name, &sink->number);
+out:
+    load_sink_abort(&fresh);
+    (void)kiln_close(fresh.db); /* it is temporary */
     return rc;
 }
 
@@ -191,6 +222,7 @@ unpartitioned_fetch(struct sink_cluster *cluster, bool has_marks)
     rc = kiln_container_find(sink->txn, sink->name, &sink->target.container);
     if (rc != FTK_OK)
         return rc == FTK_NOTFOUND ? FTK_OK : rc;
+    sink->number = sink->target.container;
     FTK_TRY(table_fetch(sink));
     FTK_TRY(kiln_columns_each(sink->txn, sink->target.container, &list));
     if (!list.is_stored)

@@ -84,6 +84,8 @@ sink__ledger_read(struct sink_ledger *ledger, struct ftk_span prefix, struct ftk
     ftk_buffer_add(&low, prefix.bytes, prefix.size);
     ftk_buffer_u8(&high, '(');
     ftk_buffer_add(&high, prefix.bytes, prefix.size);
+    if (prefix.size == 0) /* all marks, and no witness */
+        ftk_buffer_u8(&high, LOAD_WITNESS_PREFIX - 1);
     FTK_TRY(ftk_buffer_status(&high));
     while (high.bytes[high.size - 1] == UINT8_MAX)
         high.size--;

@@ -106,3 +106,26 @@ for db in directory "kiln://$(address 0)/whole" "kiln://$(address 0)/parts"; do
     prints v1 get "$db" pairs k1
     gives "sum(shop = 'north') AS v FROM both" 50
 done
+
+# The list of loaded files follows a renamed table, and a new table of the former name has none.
+{ echo n && seq 30; } >first.csv
+{ echo n && seq 31 50; } >second.csv
+{ echo n && seq 51 3000 && echo 1 && seq 3001 3100; } >stops.csv
+for db in directory "kiln://$(address 0)/whole" "kiln://$(address 0)/parts"; do
+    prints 30 record load "$db" made first.csv
+    run sql "$db" 'ALTER TABLE made RENAME TO kept'
+    prints 20 record load "$db" kept second.csv
+    prints 0 record load "$db" kept first.csv second.csv
+    gives 'count(*) AS v FROM kept' 50
+
+    run sql "$db" 'CREATE TABLE today(n INTEGER PRIMARY KEY)'
+    prints 30 record load "$db" today first.csv
+    refused 'stops.csv' record load "$db" today stops.csv --batch 500
+    run sql "$db" 'ALTER TABLE today RENAME TO yesterday; CREATE TABLE today(n INTEGER PRIMARY KEY)'
+    run sql "$db" 'INSERT INTO today VALUES (0)'
+    prints 30 record load "$db" today first.csv
+    prints 0 record load "$db" yesterday first.csv
+    run sql "$db" 'DELETE FROM yesterday WHERE n = 1'
+    run record load "$db" yesterday stops.csv --batch 500 --allow-changes
+    gives 'count(*) AS v FROM yesterday' 3080
+done
