@@ -7,7 +7,6 @@
 // @ts-check
 'use strict';
 
-const {K} = require('./kiln_native.js');
 const {addon, linkSql, outcome, valuesOf, START, ARRAY, ARGUMENTS_MAX, DONE, HAS_NEW_COLUMNS} = require('./kiln_addon.js');
 const {appendRows} = require('./kiln_rows.js');
 

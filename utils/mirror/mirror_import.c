@@ -7,12 +7,12 @@
 #include <errno.h>
 #include <inttypes.h>
 
+#include "batch/export/export_format.h"
 #include "load/base/kiln_value.h"
 #include "protocol/request_id.h"
 #include "sql/sql_partitions.h"
 #include "utils/base/kiln_names.h"
 #include "utils/base/kiln_terminal.h"
-#include "batch/export/export_format.h"
 #include "utils/mirror/mirror_internal.h"
 
 struct copy {

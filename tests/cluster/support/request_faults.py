@@ -364,7 +364,7 @@ def a_crash_is_reported_over_tls() -> None:
     Client(node).change("KILN.DB", "CREATE", "shop")
     shop = api.connect(url_of([node], "shop"), tls_ca="tls/ca.pem")
     expect(outcome(shop.sql, "SELECT 'planted_segv'"), "InternalError")
-    assert node.process.wait(60) == -signal.SIGSEGV
+    assert node.process.wait(60) in (-signal.SIGSEGV, -signal.SIGABRT)  # ASan aborts
 
 
 def a_killed_leader_stays_invisible() -> None:
