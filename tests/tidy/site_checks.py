@@ -112,7 +112,7 @@ def check_tabs(browser):
 
 def check_search(browser):
     def results(words):
-        """Type the words, and return the pages found.  The index loads in the background."""
+        """Type the words, and return the pages found."""
         return browser.value("""{
             const input = document.querySelector('.md-search__input');
             input.focus();
@@ -121,6 +121,9 @@ def check_search(browser):
             [...document.querySelectorAll('.md-search-result__item > a')]
                 .map(link => link.pathname.slice(1))}""" % json.dumps(words))
 
+    # The index loads in the background, and words that are typed meanwhile may be lost.
+    soon("the index is loaded", lambda: "Type to start" in browser.value(
+        "document.querySelector('.md-search-result__meta').textContent"))
     for words, page in SEARCHES.items():
         soon(f"'{words}' finds {page}", lambda: page in results(words))
     for words, page in GUIDES.items():
