@@ -74,6 +74,9 @@ member_without_a_quorum() {
     keys_load "$(url 0 shop)" 1 10
     run backup "$(url 1 shop)" full
     crash 0
+    # The node itself refuses, and not only the command.
+    ask 1 KILN.BACKUP DATABASE shop >reply.log
+    grep -qE '^(NOTLEADER|TRYAGAIN|CLUSTERDOWN) ' reply.log || fail "it replies $(cat reply.log)"
     refuses 'no member can confirm' backup "$(url 1 shop)" wrong --timeout 3s
 }
 
