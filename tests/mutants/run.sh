@@ -45,6 +45,8 @@ run_tests() {
         case $test in
         tests/unit/objects/*.sh) targets+=(build/tests/unit/objects/objects_tool) paths+=("$test") ;;
         tests/unit/follow/*.sh) targets+=(all build/tests/unit/follow/follow_writer) paths+=("$test") ;;
+        tests/cluster/test_load_atomic.sh | tests/cluster/test_server_request_faults.sh)
+            targets+=(all build/tests/cluster/planted_node) paths+=("$test") ;;
         tests/tidy/test_runner_skips.sh) targets+=(build/tests/tidy/skipping_cases) paths+=("$test") ;;
         *.sh) targets+=(all) paths+=("$test") ;; # a script may use any program or library
         *) targets+=("build/$test") paths+=("build/$test") ;;
