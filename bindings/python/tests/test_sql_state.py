@@ -62,6 +62,16 @@ class State(Case):
                                      outcome(oracle.execute, text), (form, name, text))
                     self.occupy()
 
+    def test_a_setting_reaches_compiled_statements(self):
+        def run_in_five_sessions():
+            text = "SELECT 'a' LIKE 'A' FROM users"
+            results = [self.enterContext(self.db.sql(text)) for _ in range(5)]
+            return {row[0] for rows in results for row in rows}
+
+        self.assertEqual(run_in_five_sessions(), {1})
+        self.db.sql("PRAGMA case_sensitive_like = ON")
+        self.assertEqual(run_in_five_sessions(), {0})
+
     def test_a_setting_outlasts_its_transaction_and_a_later_error(self):
         with self.db.read() as txn:
             self.assertRaises(kiln.InvalidError, txn.sql, "PRAGMA case_sensitive_like=1; SELECT x")
