@@ -13,8 +13,6 @@
 enum {
     POLL_MS = 50,      /* between checks of a path's time limit */
     SOCKET_MS = 15000, /* of net_stream.h */
-    WORKING_MS = 1000, /* after which an attempt counts as one that has worked */
-    RESTARTS_MAX = 20, /* of such attempts */
     SUSPECT_MS = 2000, /* for which a silent node is asked last */
     BRIEF_ROUNDS = 3,  /* of a tour; together they outlast an election with the default timeout */
 };
@@ -133,18 +131,12 @@ disconnect(struct client_channel *channel, bool keep)
     channel->connection = NULL;
 }
 
-static void
-abandon(struct client_channel *channel)
+void
+client_channel_close(struct client_channel *channel)
 {
     disconnect(channel, false);
     ftk_buffer_release(&channel->output);
     channel->in_flight = 0;
-}
-
-void
-client_channel_close(struct client_channel *channel)
-{
-    abandon(channel);
     kiln_client_reply_free(channel->reply);
     channel->reply = NULL;
 }
@@ -371,11 +363,25 @@ client_channel_flush(struct client_channel *channel)
                : connection_end(channel, rc, channel->in_flight > 1 ? ROUTE_LOST : ROUTE_UNSENT);
 }
 
+/* Set the outcome from the reply that has just arrived. */
+static ftk_status
+reply_check(struct client_channel *channel, kiln_reply_type type)
+{
+    const kiln_reply *reply = channel->reply;
+
+    if (reply->type == KILN_REPLY_ERROR) {
+        channel->outcome = route_classify(client_reply_span(reply), &(struct ftk_span){0});
+        return FTK_FAIL(reply->status, "%s: %s", channel->address, reply->data);
+    }
+    channel->outcome = ROUTE_RESULT;
+    if (type != KILN_REPLY_NULL && reply->type != type)
+        return FTK_FAIL(FTK_INVALID, "%s has sent an unexpected reply", channel->address);
+    return FTK_OK;
+}
+
 ftk_status
 client_channel_receive(struct client_channel *channel, kiln_reply_type type)
 {
-    const kiln_reply *reply;
-    struct ftk_span named;
     ftk_status rc;
 
     FTK_ASSERT(channel->in_flight > 0);
@@ -384,17 +390,7 @@ client_channel_receive(struct client_channel *channel, kiln_reply_type type)
     if ((rc = drive(channel, true)) != FTK_OK)
         return connection_end(channel, rc, ROUTE_LOST);
     channel->in_flight--;
-    channel->outcome = ROUTE_RESULT;
-    reply = channel->reply;
-    if (reply->type != KILN_REPLY_ERROR)
-        return type == KILN_REPLY_NULL || reply->type == type
-                   ? FTK_OK
-                   : FTK_FAIL(FTK_INVALID, "%s has sent an unexpected reply", channel->address);
-    channel->outcome = route_classify(client_reply_span(reply), &named);
-    ftk_mutex_lock(&channel->client->mutex);
-    channel->named = client__node(channel->client, named);
-    ftk_mutex_unlock(&channel->client->mutex);
-    return FTK_FAIL(reply->status, "%s: %s", channel->address, reply->data);
+    return reply_check(channel, type);
 }
 
 ftk_status
@@ -424,83 +420,201 @@ client_channel_is_in_doubt(const struct client_channel *channel)
            client__reply_is(channel->reply, "CRASHED");
 }
 
-/* ---- following the leader ---- */
+/* ---- a command that the exchange routes ---- */
 
-/* With the mutex held, because the client's arrays move.  A dropped database has no copies. */
-static struct route_view
-view_of(const kiln_client *client, uint32_t partition, struct route_group *group)
+/* One job on a plain line (client_internal.h), in an exchange of its own. */
+struct routing {
+    struct client_channel *channel;
+    struct client_call call;
+    struct client_exchange exchange;
+    struct client_line line;
+    struct client_job job;
+    uint32_t member_count;
+};
+
+static void
+routing_begin(struct routing *routing, const struct client_target *target)
 {
-    bool has_copies = client->view != NULL && partition < client->view->map.partition_count;
-    const struct route_group *own = has_copies ? &client->groups[partition] : &client->cluster;
+    struct client_channel *channel = routing->channel;
+    kiln_client *client = channel->client;
+    struct client_job *job = &routing->job;
 
-    if (group->count == 0 && group->leader == ROUTE_NO_NODE &&
-        client->suspect_ms[own->nodes[0]] <= client__now_ms())
-        group->leader = own->nodes[0];
-    group->nodes = own->nodes;
-    group->count = own->count;
-    return (struct route_view){group, client->suspect_ms, client__now_ms(), client->hedge_ms};
+    routing->call =
+        (struct client_call){client, .deadline_ms = client__now_ms() + channel->wait_ms};
+    if (target->kind == CLIENT_TO_COPIES)
+        (void)client__map_take(&routing->call, UINT64_MAX); /* the members serve without it */
+    routing->exchange.call = &routing->call;
+    routing->line.is_plain = true;
+    routing->line.needs_leader = target->kind == CLIENT_TO_LEADER;
+    job->command = CLIENT_CLUSTER;
+    job->partition = target->kind == CLIENT_TO_COPIES ? target->partition : PARTITION_NONE;
+    job->part.writes = target->only_once;
+    job->line = &routing->line;
+    job->message = ftk_buffer_span(&channel->output);
+    job->deadline_ms = client__now_ms() + CLIENT_SILENCE_MS; /* so that there is one attempt */
+    if (target->patience_ms > CLIENT_SILENCE_MS)
+        job->deadline_ms = client__now_ms() + target->patience_ms;
+    if (channel->deadline_ms != 0 && channel->deadline_ms < job->deadline_ms)
+        job->deadline_ms = channel->deadline_ms;
+    client__exchange_add(&routing->exchange, job);
+    job->route.cursor = 0;
+    if (channel->address[0] != 0)
+        job->route.hint = channel->node;
+    if (target->kind == CLIENT_TO_AIMED) {
+        job->single_node = channel->node;
+        route_group_update(&job->single, &job->single_node, 1);
+    }
+    ftk_mutex_lock(&client->mutex);
+    routing->member_count = client->cluster.count;
+    ftk_mutex_unlock(&client->mutex);
+}
+
+/* How long the node of an attempt may be silent. */
+static uint64_t
+silence_max_ms(const struct routing *routing, const struct client_connection *connection)
+{
+    const struct client_channel *channel = routing->channel;
+    const struct route_state *route = &routing->job.route;
+    const bool has_alternative = routing->member_count > 1 || route->failures > 0;
+    /* It grows, so that a node that is only slow is reached in the end. */
+    const uint64_t brief_ms = CLIENT_SILENCE_MS + (routing->line.active_ms - route->start_ms) / 4;
+
+    if (connection->greetings == 0 && !connection->is_probe)
+        return reply_ms(channel);
+    if (connection->greetings == 0 || connection->reply_bytes > 0 || !has_alternative)
+        return channel->wait_ms;
+    return brief_ms < channel->wait_ms ? brief_ms : channel->wait_ms;
 }
 
 static void
-map_renew(const struct client_channel *channel, uint64_t age_ms)
+attempt_watch(struct routing *routing)
 {
-    struct client_call call = {.client = channel->client,
-                               .deadline_ms = client__now_ms() + channel->wait_ms};
+    struct client_channel *channel = routing->channel;
+    struct client_connection *connection = routing->job.connections[0];
 
-    (void)client__map_take(&call, age_ms); /* without it, the known nodes are tried */
-    client__map_release(&call);
+    if (connection == NULL)
+        return;
+    if (client__now_ms() - routing->line.active_ms < silence_max_ms(routing, connection) &&
+        !is_late(channel))
+        return;
+    channel->passed_over |= connection->greetings > 0;
+    (void)FTK_FAIL(FTK_IO, "%s: timed out waiting for a reply", connection->address);
+    client__attempt_fail(&routing->exchange, &routing->job, connection);
 }
 
-/* Wait for the route's next attempt, and aim the channel at its node. */
-static uint32_t
-node_choose(struct client_channel *channel, uint32_t partition, struct route_state *route,
-            struct route_group *group)
+/* A wrong address must not take the whole patience.  A slow network gets wait_ms. */
+static bool
+is_unreachable(const struct routing *routing)
 {
-    kiln_client *client = channel->client;
+    const struct client_channel *channel = routing->channel;
+    const struct route_state *route = &routing->job.route;
 
-    for (;;) {
-        struct route_view view;
-        struct route_step step;
-
-        ftk_mutex_lock(&client->mutex);
-        view = view_of(client, partition, group);
-        step = route_next(route, &view);
-        route_take(route, &view, step);
-        if (step.action != ROUTE_WAIT)
-            memcpy(channel->address, client->nodes[step.node].address, NET_ADDRESS_MAX);
-        ftk_mutex_unlock(&client->mutex);
-        if (step.action != ROUTE_WAIT) {
-            FTK_ASSERT(channel->connection == NULL || step.node == channel->node);
-            return channel->node = step.node;
-        }
-        ftk_clock_sleep_ns((step.until_ms - view.now_ms) * 1000000);
-    }
+    if (channel->reached || route->failures < routing->member_count)
+        return false;
+    return !channel->passed_over || client__now_ms() >= route->start_ms + channel->wait_ms;
 }
 
-struct question {
-    struct client_channel *channel;
-    struct client_words words;
-    kiln_reply_type type;
-    bool repeatable;
-};
+/* An attempt has failed.  May another follow? */
+static bool
+routing_continues(struct routing *routing)
+{
+    struct client_channel *channel = routing->channel;
 
-/* Only the leader answers the probe.  A node that does not know it gets the command anyway. */
+    channel->reached |= routing->line.has_connected;
+    channel->outcome = routing->line.failure;
+    if (routing->job.rejections > 0 || is_unreachable(routing))
+        return false;
+    (void)FTK_FAIL(FTK_IO, "%s", routing->job.cause);
+    return channel->continues == NULL || channel->continues(channel->context);
+}
+
+/* Returns once the job is done, or the channel has given it up. */
 static ftk_status
-question_put(void *context)
+routing_wait(struct routing *routing)
 {
-    const struct question *question = context;
-    struct client_channel *channel = question->channel;
-    uint64_t long_ms = channel->reply_ms;
+    const struct client_call *limit = routing->channel->call;
+    const struct client_job *job = &routing->job;
+    ftk_status rc = FTK_OK;
+
+    while (rc == FTK_OK && !job->done) {
+        const uint32_t failures = job->route.failures;
+
+        client__exchange_turn(&routing->exchange, true);
+        attempt_watch(routing);
+        if (job->done || (job->route.failures > failures && !routing_continues(routing)))
+            break;
+        if (limit != NULL)
+            rc = client_call_check(limit);
+    }
+    return rc;
+}
+
+/* The job has ended without a node's outcome. */
+static ftk_status
+routing_fail(const struct routing *routing)
+{
+    struct client_channel *channel = routing->channel;
+    const struct client_job *job = &routing->job;
+
+    if (job->rejections > 0)
+        return FTK_FAIL(FTK_INVALID, "%s", job->cause);
+    if (job->route.failures == 0) {
+        channel->outcome = ROUTE_UNSENT;
+        return FTK_FAIL(FTK_IO, "timed out before a node could be asked");
+    }
+    channel->outcome = routing->line.failure;
+    return FTK_FAIL(FTK_IO, "%s", job->cause);
+}
+
+/* The channel takes the connection that has the outcome, and the reply. */
+static ftk_status
+routing_take(struct routing *routing, kiln_reply_type type)
+{
+    struct client_channel *channel = routing->channel;
+
+    channel->connection = routing->line.connection;
+    channel->node = channel->connection->node;
+    ftk_mutex_lock(&channel->client->mutex);
+    memcpy(channel->address, channel->client->nodes[channel->node].address, NET_ADDRESS_MAX);
+    ftk_mutex_unlock(&channel->client->mutex);
+    client_channel_wait(channel, channel->reply_ms);
+    channel->reply = routing->job.reply;
+    routing->job.reply = NULL;
+    return reply_check(channel, type);
+}
+
+ftk_status
+client_channel_route(struct client_channel *channel, struct client_target target,
+                     struct client_words words, kiln_reply_type type)
+{
+    struct routing routing = {.channel = channel};
     struct ftk_error cause;
+    bool has_crashed;
     ftk_status rc;
 
-    channel->reply_ms = 0;
-    rc = client_channel_call(channel, CLIENT_WORDS("KILN.WATCH"), KILN_REPLY_NULL);
-    channel->reply_ms = long_ms;
-    if (rc != FTK_OK && (channel->reply == NULL || client_channel_may_retry(channel)))
-        return rc;
-    rc = client_channel_call(channel, question->words, question->type);
-    if (!client_channel_is_in_doubt(channel) || question->repeatable)
+    FTK_ASSERT(!target.only_once || target.kind == CLIENT_TO_LEADER);
+    client_channel_close(channel);
+    channel->passed_over = false;
+    client_channel_add(channel, words);
+    if ((rc = ftk_buffer_status(&channel->output)) != FTK_OK)
+        return connection_end(channel, rc, ROUTE_ERROR);
+    routing_begin(&routing, &target);
+    rc = routing_wait(&routing);
+    client__exchange_release(&routing.exchange);
+    client__map_release(&routing.call);
+    ftk_buffer_clear(&channel->output);
+    channel->in_flight = 0;
+    channel->reached |= routing.line.has_connected;
+    channel->outcome = ROUTE_ERROR;
+    if (routing.line.connection != NULL)
+        rc = routing_take(&routing, type);
+    else if (rc == FTK_OK)
+        rc = routing_fail(&routing);
+    has_crashed = client__reply_is(channel->reply, "CRASHED");
+    client__job_release(&routing.job);
+    if (rc != FTK_OK || !target.reserves)
+        disconnect(channel, rc == FTK_OK);
+    if (!target.only_once || !(routing.job.route.in_doubt || has_crashed))
         return rc;
     channel->outcome = ROUTE_ERROR;
     ftk_error_copy(&cause, rc);
@@ -508,77 +622,11 @@ question_put(void *context)
                     cause.text);
 }
 
-static ftk_status
-follow(struct client_channel *channel, uint32_t partition, uint64_t patience_ms,
-       ftk_status (*attempt)(void *context), void *context)
-{
-    kiln_client *client = channel->client;
-    struct route_group group = {.leader = channel->address[0] != 0 ? channel->node : ROUTE_NO_NODE};
-    uint64_t since_ms = client__now_ms(), until_ms = 0;
-    struct route_state route;
-
-    channel->waited_ms = 0;
-    route_begin(&route, ROUTE_READ, since_ms, 0);
-    for (;;) {
-        struct route_view view;
-        uint64_t start_ms;
-        bool was_reached = channel->reached, was_connected;
-        uint32_t node;
-        ftk_status rc;
-
-        if (partition != PARTITION_NONE)
-            map_renew(channel, route.wants_map ? 0 : UINT64_MAX);
-        route.wants_map = false;
-        node = node_choose(channel, partition, &route, &group);
-        start_ms = client__now_ms();
-        channel->waited_ms += start_ms - since_ms;
-        channel->outcome = ROUTE_RESULT;
-        channel->reached = channel->connection != NULL;
-        channel->passed_over = false;
-        /* The limit grows, so that a node that is only slow is reached in the end. */
-        if (group.count > 1 || route.failures > 0)
-            channel->silence_ms = CLIENT_SILENCE_MS + (start_ms - route.start_ms) / 4;
-        rc = attempt(context);
-        channel->silence_ms = 0;
-        if (channel->passed_over)
-            until_ms = route.start_ms + channel->wait_ms;
-        was_connected = channel->reached && !channel->passed_over;
-        channel->reached |= was_reached;
-        if (rc == FTK_OK)
-            return rc;
-        abandon(channel);
-        if (!client_channel_may_retry(channel) || is_late(channel))
-            return rc;
-        ftk_mutex_lock(&client->mutex);
-        view = view_of(client, partition, &group);
-        (void)route_reply(&route, &view, node, channel->outcome, channel->named);
-        ftk_mutex_unlock(&client->mutex);
-        since_ms = view.now_ms;
-        if (attempt != question_put && was_connected && since_ms - start_ms > WORKING_MS)
-            channel->waited_ms += patience_ms / RESTARTS_MAX;
-        else
-            channel->waited_ms += since_ms - start_ms;
-        if ((since_ms >= until_ms && (channel->waited_ms >= patience_ms ||
-                                      (!channel->reached && route.failures >= group.count))) ||
-            (channel->continues != NULL && !channel->continues(channel->context)))
-            return rc;
-    }
-}
-
-ftk_status
-client_channel_run(struct client_channel *channel, uint32_t partition, uint64_t patience_ms,
-                   ftk_status (*attempt)(void *context))
-{
-    return follow(channel, partition, patience_ms, attempt, channel->context);
-}
-
 ftk_status
 client_leader_ask(struct client_channel *channel, struct client_words words, kiln_reply_type type,
                   bool repeatable, uint64_t patience_ms)
 {
-    struct question question = {channel, words, type, repeatable};
-    ftk_status rc = follow(channel, PARTITION_NONE, patience_ms, question_put, &question);
+    const struct client_target leader = {CLIENT_TO_LEADER, patience_ms, .only_once = !repeatable};
 
-    disconnect(channel, rc == FTK_OK);
-    return rc;
+    return client_channel_route(channel, leader, words, type);
 }

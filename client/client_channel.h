@@ -39,7 +39,7 @@ struct client_channel {
     uint64_t deadline_ms; /* of ftk_clock_ns() / 1000000: no wait or retry outlasts it; 0: none */
     bool stale;           /* any member may serve reads */
     bool newcomer;        /* the node may be no member yet, so it is dialed directly */
-    /* Called before each retry, with the cause as the last error.  false stops.  May be NULL. */
+    /* Called before each retry, with `outcome` and the last error set.  false stops.  May be NULL. */
     bool (*continues)(void *context);
     void *context;
     const struct client_call *call; /* no wait outlasts it (client_call_check); may be NULL */
@@ -50,10 +50,9 @@ struct client_channel {
     size_t in_flight;              /* commands whose replies are still to be received */
     bool reached;                  /* some node has accepted a connection */
     bool passed_over;              /* a node has not answered the greetings in time */
-    uint64_t waited_ms;            /* of client_channel_run's patience; an attempt may reset it */
 
     struct client_connection *connection; /* NULL: there is none */
-    uint32_t node, named;                 /* its node; the leader that the last reply names */
+    uint32_t node;                        /* at `address` */
     struct ftk_buffer output;
 };
 
@@ -62,9 +61,32 @@ struct client_channel {
 /* The reply must have this type.  KILN_REPLY_NULL accepts any but an error. */
 ftk_status client_node_ask(struct client_channel *channel, const char *address,
                            struct client_words words, kiln_reply_type type);
-/* To the cluster's leader, beginning at the channel's last node.  A command that may have run is
- * sent again only if it is `repeatable`.  Otherwise it is FTK_IN_DOUBT, with the outcome
- * ROUTE_ERROR. */
+
+/* Where a command may go.  The channel's last node is tried first. */
+struct client_target {
+    enum {
+        CLIENT_TO_LEADER,  /* the cluster's, once it has answered a probe */
+        CLIENT_TO_MEMBERS, /* each in turn, or the one that a refusal names */
+        CLIENT_TO_COPIES,  /* likewise, among the copies of `partition` */
+        CLIENT_TO_AIMED,   /* only the channel's node */
+    } kind;
+    uint64_t patience_ms; /* no attempt begins later */
+    uint32_t partition;
+    bool only_once; /* to the leader: it is not sent again once it may have run */
+    bool reserves;  /* the channel keeps the connection that has replied */
+};
+
+/*
+ * Send a command until a node serves it, with the retries of every call (client_exchange.c).
+ *
+ * It gives up at once if no member has ever been reachable, or if one rejects the credentials.  A
+ * node that does not greet is passed over after CLIENT_SILENCE_MS.  A failure closes the connection.
+ *
+ * errors: also FTK_IN_DOUBT, with the outcome ROUTE_ERROR (an `only_once` command may have run).
+ */
+ftk_status client_channel_route(struct client_channel *channel, struct client_target target,
+                                struct client_words words, kiln_reply_type type);
+/* Route it to the cluster's leader. */
 ftk_status client_leader_ask(struct client_channel *channel, struct client_words words,
                              kiln_reply_type type, bool repeatable, uint64_t patience_ms);
 
@@ -83,19 +105,6 @@ ftk_status client_channel_call(struct client_channel *channel, struct client_wor
                                kiln_reply_type type);
 /* Free the connection and the reply.  The channel can be used again. */
 void client_channel_close(struct client_channel *channel);
-
-/*
- * Run `attempt` with the channel's context, until it succeeds or no retry can.  Each failure closes
- * the connection, and aims the channel at the likely leader among the copies of `partition`, or
- * with PARTITION_NONE among the members.  An attempt prevents a retry by setting the outcome to
- * ROUTE_ERROR.
- *
- * It gives up after `patience_ms`, or at once if no member has ever been reachable.  An attempt
- * that was connected for over a second uses only a twentieth of the patience.  A silent node is
- * passed over after CLIENT_SILENCE_MS, and then the attempts continue for at least wait_ms.
- */
-ftk_status client_channel_run(struct client_channel *channel, uint32_t partition,
-                              uint64_t patience_ms, ftk_status (*attempt)(void *context));
 
 /* The last command has failed, but another node or a later attempt may succeed. */
 static inline bool

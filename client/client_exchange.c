@@ -56,6 +56,17 @@ client__exchange_add(struct client_exchange *exchange, struct client_job *job)
 
 /* ---- attempts ---- */
 
+/* With the mutex held.  Without a map, the members name a partition's leader. */
+static struct route_group *
+plain_group(kiln_client *client, struct client_job *job)
+{
+    if (job->single.count > 0)
+        return &job->single;
+    if (client->view != NULL && job->partition < client->view->map.partition_count)
+        return &client->groups[job->partition];
+    return &client->cluster;
+}
+
 /* With the mutex held.  The group is NULL if the job's database is gone. */
 static struct route_view
 view_of(const struct client_exchange *exchange, struct client_job *job)
@@ -64,6 +75,8 @@ view_of(const struct client_exchange *exchange, struct client_job *job)
     struct route_view view = {&client->cluster, client->suspect_ms, client__now_ms(),
                               client->hedge_ms};
 
+    if (client__job_is_plain(job))
+        view.group = plain_group(client, job);
     if (job->command != CLIENT_TXN && job->command != CLIENT_SQL)
         return view;
     /* A distant partition is not late yet, and probes would use up the open connections. */
@@ -94,6 +107,8 @@ client__attempt_end(struct client_exchange *exchange, struct client_job *job, ui
     struct client_connection **at = connection_at(job, node);
 
     FTK_ASSERT(*at != NULL);
+    if (client__job_is_plain(job))
+        job->line->has_connected |= net_stream_is_connected(&(*at)->stream);
     if (!(*at)->is_probe && !job->is_bound) {
         exchange->node_loads.bytes[node]--;
         exchange->connections--;
@@ -170,6 +185,23 @@ crash_share(struct client_exchange *exchange, const struct client_job *crashed)
         job->met_crash |= job != crashed && job->command <= CLIENT_SQL;
 }
 
+/* With the mutex held.  The line keeps the connection that has the outcome. */
+static void
+line_note(kiln_client *client, struct client_line *line, struct client_connection *connection,
+          enum route_reply kind)
+{
+    if (kind != ROUTE_RESULT && kind != ROUTE_ERROR) {
+        line->failure = kind;
+        return;
+    }
+    if (connection->is_probe)
+        return;
+    line->connection = connection;
+    client__path_end(client, connection, true);
+    if (!line->is_plain)
+        client__connection_detach(client, connection);
+}
+
 /* An attempt has ended with a reply, or with the thread's last error. */
 static void
 attempt_report(struct client_exchange *exchange, struct client_job *job,
@@ -196,7 +228,7 @@ attempt_report(struct client_exchange *exchange, struct client_job *job,
         snprintf(job->cause, sizeof(job->cause), "%s does not lead, and names %.*s as the leader",
                  connection->address, (int)(address.size < 80 ? address.size : 80), address.bytes);
     else if (kind != ROUTE_RESULT)
-        snprintf(job->cause, sizeof(job->cause), "%s: %.120s", connection->address, reply->data);
+        snprintf(job->cause, sizeof(job->cause), "%.70s: %.180s", connection->address, reply->data);
     if (has_crashed)
         crash_share(exchange, job);
     exchange->reply_bytes += reply != NULL ? connection->reply_bytes : 0;
@@ -206,10 +238,8 @@ attempt_report(struct client_exchange *exchange, struct client_job *job,
         has_crashed && is_outcome && job->line == NULL && client__job_writes(job);
     named = client__node(client, address);
     view = view_of(exchange, job);
-    if (is_outcome && job->line != NULL) {
-        client__connection_detach(client, connection);
-        job->line->connection = connection;
-    }
+    if (job->line != NULL)
+        line_note(client, job->line, connection, kind);
     client__attempt_end(exchange, job, node, reply != NULL && kind != ROUTE_UNSENT && !has_crashed);
     if (view.group != NULL) {
         verdict = route_reply(&job->route, &view, node, kind, named);
@@ -232,6 +262,13 @@ attempt_report(struct client_exchange *exchange, struct client_job *job,
     kiln_client_reply_free(reply);
     if (verdict == ROUTE_IN_DOUBT || job->rejections == REJECTIONS_MAX)
         client__job_fail(exchange, job, client__reply_error("INVALID %s", job->cause));
+}
+
+void
+client__attempt_fail(struct client_exchange *exchange, struct client_job *job,
+                     struct client_connection *connection)
+{
+    attempt_report(exchange, job, connection, FTK_IO, NULL);
 }
 
 /* With the mutex held.  NULL: the attempt must wait. */
@@ -341,21 +378,35 @@ job_expire(struct client_exchange *exchange, struct client_job *job)
 static bool
 may_relay(const struct client_exchange *exchange, const struct client_job *job)
 {
-    return job->route.kind != ROUTE_STALE_READ &&
-           (job->command > CLIENT_SQL || !exchange->call->map->partitioned);
+    if (job->route.kind == ROUTE_STALE_READ || client__job_is_plain(job))
+        return false;
+    return job->command > CLIENT_SQL || !exchange->call->map->partitioned;
+}
+
+/* A small read need not wait for the replies to the greetings. */
+static bool
+is_eager(const struct client_exchange *exchange, const struct client_job *job)
+{
+    if (job->command != CLIENT_TXN || job->part.writes)
+        return job->any_node;
+    return !may_relay(exchange, job) && job->message.size <= EAGER_BYTES_MAX;
 }
 
 static void
 attempt_send(struct client_exchange *exchange, struct client_job *job,
              struct client_connection *connection)
 {
-    connection->is_eager =
-        job->any_node || (job->command == CLIENT_TXN && !job->part.writes &&
-                          !may_relay(exchange, job) && job->message.size <= EAGER_BYTES_MAX);
-    ftk_status rc = client__connection_begin(
-        exchange->call->client, connection, job->route.kind == ROUTE_STALE_READ,
-        may_relay(exchange, job), connection->is_probe ? probe_of(exchange, job) : job->message);
+    const bool is_plain = client__job_is_plain(job);
+    const bool is_stale = job->route.kind == ROUTE_STALE_READ && !is_plain;
+    ftk_status rc;
 
+    FTK_ASSERT(!is_plain || job->route.count == 1);
+    if (is_plain)
+        job->line->active_ms = client__now_ms();
+    connection->is_eager = is_eager(exchange, job);
+    rc = client__connection_begin(exchange->call->client, connection, is_stale,
+                                  may_relay(exchange, job),
+                                  connection->is_probe ? probe_of(exchange, job) : job->message);
     if (rc != FTK_OK)
         attempt_report(exchange, job, connection, rc, NULL);
 }
@@ -365,7 +416,7 @@ paths_watch(struct client_exchange *exchange, struct client_job *job)
 {
     for (size_t i = 0; i < ROUTE_ATTEMPTS_MAX; i++)
         if (job->connections[i] != NULL && client__path_watch(job->connections[i]) != FTK_OK)
-            attempt_report(exchange, job, job->connections[i], FTK_IO, NULL);
+            client__attempt_fail(exchange, job, job->connections[i]);
 }
 
 /* With the mutex held.  The generation that has replaced the job's; 0: none, or a reply is due. */
@@ -409,27 +460,42 @@ line_advance(struct client_exchange *exchange, struct client_job *job)
 
     if (job->route.in_doubt || (job->is_bound && job->connections[0] == NULL))
         client__job_fail(exchange, job, client__reply_error("NOT_LEADER %s", job->cause));
-    return !job->done && (awaited == NULL || !awaited->path.relays);
+    if (job->done)
+        return false;
+    if (job->line->is_plain)
+        return job->route.count == 0;
+    return awaited == NULL || !awaited->path.relays;
 }
 
 /* A session's statement may outlast the deadline, for as long as its node shows signs of life. */
 static uint64_t
 deadline_of(const struct client_job *job)
 {
-    for (size_t i = 0; job->line != NULL && i < ROUTE_ATTEMPTS_MAX; i++)
-        if (job->connections[i] != NULL && !job->connections[i]->is_probe &&
-            job->connections[i]->greetings == 0 &&
-            job->line->active_ms + LINE_MS > job->deadline_ms)
+    if (job->line == NULL)
+        return job->deadline_ms;
+    if (job->line->is_plain)
+        return job->route.count > 0 ? UINT64_MAX : job->deadline_ms;
+    for (size_t i = 0; i < ROUTE_ATTEMPTS_MAX; i++) {
+        const struct client_connection *connection = job->connections[i];
+
+        if (connection == NULL || connection->is_probe || connection->greetings > 0)
+            continue;
+        if (job->line->active_ms + LINE_MS > job->deadline_ms)
             return job->line->active_ms + LINE_MS;
+    }
     return job->deadline_ms;
 }
 
-/* A session asks the node to interrupt its statement, which keeps the transaction. */
+/* A session asks the node to interrupt its statement, which keeps the transaction.  A channel
+ * decides for itself, because a command may have to undo its work after an interrupt. */
 static bool
 may_cancel(const struct client_job *job)
 {
-    return job->line == NULL || (job->line->connection == NULL && awaited_find(job) == NULL &&
-                                 job->route.count + job->route.failures > 0);
+    if (job->line == NULL)
+        return true;
+    if (job->line->is_plain || job->line->connection != NULL)
+        return false;
+    return awaited_find(job) == NULL && job->route.count + job->route.failures > 0;
 }
 
 /* ---- steps ---- */
@@ -604,13 +670,14 @@ events_take(struct client_exchange *exchange, uint64_t until_ms)
         return;
     for (size_t i = 0; i < count; i++) {
         struct client_connection *connection = owners[i].job->connections[owners[i].index];
+        struct client_line *own = owners[i].job->line;
         kiln_reply *reply;
         ftk_status rc;
 
         if (polls[i].revents == 0 || connection == NULL)
             continue;
-        if (owners[i].job->line != NULL && !connection->is_probe)
-            owners[i].job->line->active_ms = now_ms;
+        if (own != NULL && (own->is_plain || !connection->is_probe))
+            own->active_ms = client__now_ms();
         rc = client__connection_step(exchange->call->client, connection, &reply);
         if (rc != FTK_OK || reply != NULL)
             attempt_report(exchange, owners[i].job, connection, rc, reply);

@@ -273,15 +273,24 @@ ftk_status client__batch_words(const kiln_client_batch *batch, const struct ftk_
 /* ---- jobs: client_job.c, client_exchange.c ---- */
 
 /*
- * A *line* is the connection of a SQL session, on which a node keeps the session's transaction.
- * If it has none, its job finds the leader as any other, and leaves it the connection that has
+ * A *line* is a connection on which a node keeps state: a SQL session's transaction, or a stream.
+ * If it has none, its job finds a node as any other, and leaves it the connection that has
  * replied.  Otherwise the job is *bound*: it has one attempt, on that connection, and fails with
  * NOT_LEADER if that is lost or refused, or if probes find another leader.
+ *
+ * A *plain* line is that of a channel (client_channel.h), whose command may be any.  Its job is
+ * never relayed, and has one attempt at a time, because two addresses may lead to one node.  The
+ * channel limits each attempt, and the job's deadline applies only between them.
  */
 struct client_line {
-    struct client_connection *connection; /* detached; close it after a job has failed */
+    struct client_connection *connection; /* detached unless plain; close it after a failed job */
     struct ftk_spin_poll *spin;           /* if it is set, a wait spins first */
     uint64_t active_ms;                   /* when bytes of a request or its reply last moved */
+
+    bool is_plain;
+    bool needs_leader;        /* the command waits for a probe that finds the leader */
+    bool has_connected;       /* some node has accepted a connection */
+    enum route_reply failure; /* of the last attempt that has failed */
 };
 
 /* A request in progress.  The caller sets the first members, and the others are zero. */
@@ -293,8 +302,8 @@ struct client_job {
     uint64_t deadline_ms;
     uint32_t patience_ms; /* as in struct client_request */
     bool any_node;        /* with CLIENT_CLUSTER: it is a read that every node serves */
-    /* With CLIENT_SQL; or NULL.  The caller sets `message`, and the job is alone in its exchange.
-     * It is not sent again once it is in doubt. */
+    /* With CLIENT_SQL, or a plain one with CLIENT_CLUSTER; or NULL.  The caller sets `message`, and
+     * the job is alone in its exchange.  It is not sent again once it is in doubt. */
     struct client_line *line;
 
     bool done;
@@ -340,6 +349,9 @@ struct client_exchange {
 void client__exchange_add(struct client_exchange *exchange, struct client_job *job);
 /* Send what is due, and take what has arrived.  With `waits` it blocks until something happens. */
 void client__exchange_turn(struct client_exchange *exchange, bool waits);
+/* End an attempt that has no reply, with the thread's last error as the cause. */
+void client__attempt_fail(struct client_exchange *exchange, struct client_job *job,
+                          struct client_connection *connection);
 /* Run until all jobs are done, and release the exchange. */
 void client__exchange_finish(struct client_exchange *exchange);
 /* Abandon the jobs that are not done. */
@@ -361,6 +373,12 @@ static inline bool
 client__job_writes(const struct client_job *job)
 {
     return job->route.kind == ROUTE_WRITE || job->route.kind == ROUTE_BARE_WRITE;
+}
+
+static inline bool
+client__job_is_plain(const struct client_job *job)
+{
+    return job->line != NULL && job->line->is_plain;
 }
 
 static inline bool

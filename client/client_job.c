@@ -66,27 +66,37 @@ slots_of(kiln_client *client, const struct client_job *job)
     return &client->slots[job->command == CLIENT_ALTER ? PARTITIONS_MAX : job->partition];
 }
 
+static enum route_kind
+kind_of(const struct client_call *call, const struct client_job *job)
+{
+    bool needs_leader = !job->any_node;
+
+    if (job->part.writes)
+        return job->command == CLIENT_CLUSTER ? ROUTE_BARE_WRITE : ROUTE_WRITE;
+    if (job->command == CLIENT_TXN || job->command == CLIENT_SQL)
+        needs_leader = !call->stale;
+    else if (client__job_is_plain(job))
+        needs_leader = job->line->needs_leader;
+    return needs_leader ? ROUTE_READ : ROUTE_STALE_READ;
+}
+
 void
 client__job_begin(struct client_exchange *exchange, struct client_job *job)
 {
     const struct client_call *call = exchange->call;
     kiln_client *client = call->client;
-    bool in_partition = job->command == CLIENT_TXN || job->command == CLIENT_SQL;
-    enum route_kind kind = ROUTE_READ;
+    const bool in_partition = job->command == CLIENT_TXN || job->command == CLIENT_SQL;
+    const enum route_kind kind = kind_of(call, job);
 
     if (in_partition && job->generation == 0)
         job->generation = partition_map_generation(call->map, job->partition);
-    if (job->part.writes)
-        kind = job->command == CLIENT_CLUSTER ? ROUTE_BARE_WRITE : ROUTE_WRITE;
-    else if (job->any_node || (in_partition && call->stale))
-        kind = ROUTE_STALE_READ;
     route_begin(&job->route, kind, client__now_ms(), (uint32_t)ftk_random_next(&client->random));
     job->route.patience_ms = job->patience_ms;
     /* The cluster's leader has the newest map.  A write that cannot be repeated probes first. */
     if (job->any_node && client->cluster.leader != ROUTE_NO_NODE &&
         client->suspect_ms[client->cluster.leader] <= job->route.start_ms)
         job->route.hint = client->cluster.leader;
-    if (kind == ROUTE_BARE_WRITE) {
+    if (kind == ROUTE_BARE_WRITE || (job->line != NULL && job->line->needs_leader)) {
         job->route.hint = client->cluster.leader;
         client->cluster.leader = ROUTE_NO_NODE;
         client->cluster.confirmed_ms = client->cluster.probe_ms = 0;
@@ -156,12 +166,13 @@ client__job_prepare(struct client_exchange *exchange, struct client_job *job)
     kiln_client *client = exchange->call->client;
     uint8_t words[CLIENT_HEAD_BYTES], *start;
     struct ftk_buffer head = {.bytes = words, .capacity = sizeof(words)}; /* it never grows */
-    uint64_t *slots = slots_of(client, job);
     size_t count, size;
 
     if (job->message.size > 0)
         return true;
     if (job->route.kind == ROUTE_WRITE && exchange->call->id_client.size == 0 && job->slot == 0) {
+        uint64_t *slots = slots_of(client, job);
+
         if (*slots == UINT64_MAX)
             return false;
         job->slot = (uint32_t)__builtin_ctzll(~*slots) + 1;

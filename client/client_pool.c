@@ -45,7 +45,6 @@ connection_free(kiln_client *client, struct client_connection *connection)
 void
 client__connection_detach(kiln_client *client, struct client_connection *connection)
 {
-    client__path_end(client, connection, true);
     client->nodes[connection->node].connections--;
     client->connections--;
     client->busy--;

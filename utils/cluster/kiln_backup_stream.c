@@ -36,6 +36,8 @@ ftk_status
 utils_stream_backup_begin(struct utils_stream *stream, const char *name, struct ftk_span since)
 {
     const char *words[11] = {"KILN.BACKUP", name[0] != 0 ? "DATABASE" : "REDIS", name};
+    const struct client_words command = {words, since};
+    const struct client_target aimed = {CLIENT_TO_AIMED, stream->patience_ms, .reserves = true};
     size_t count = name[0] != 0 ? 3 : 2;
     char pin[24];
 
@@ -50,8 +52,9 @@ utils_stream_backup_begin(struct utils_stream *stream, const char *name, struct 
         words[count++] = utils_word(pin, stream->pin);
     }
     words[count] = since.bytes != NULL ? "SINCE" : NULL;
-    return client_channel_call(stream->channel, (struct client_words){words, since},
-                               KILN_REPLY_INT);
+    if (stream->patience_ms == 0)
+        return client_channel_call(stream->channel, command, KILN_REPLY_INT);
+    return client_channel_route(stream->channel, aimed, command, KILN_REPLY_INT);
 }
 
 static ftk_status

@@ -16,6 +16,7 @@ struct utils_stream {
     uint64_t level, rate; /* of a backup; the rate is in bytes a second, or 0 */
     uint64_t pin;         /* of a backup: the snapshot that it reads, or 0 */
     bool sealed;          /* of a backup: it is a part of a set that is sealed if it is encrypted */
+    uint64_t patience_ms; /* for a node that does not begin a backup; 0: it is asked once */
     /* Called for each chunk, and with an empty one while it waits.  An error ends the stream. */
     ftk_status (*moved)(struct utils_stream *stream, struct ftk_span chunk);
     void *context;

@@ -84,9 +84,9 @@ value_make(char value[VALUE_BYTES], const char *key)
 
 /* One pipeline of writes.  It succeeds if the last one is acknowledged. */
 static ftk_status
-client_write(void *context)
+client_write(struct client *client)
 {
-    struct client *client = context;
+    static const struct client_target members = {CLIENT_TO_MEMBERS, PATIENCE_MS, .reserves = true};
     struct client_channel *channel = &client->channel;
     struct demo *demo = client->demo;
     bool after_death = demo->dead_ns != 0;
@@ -94,9 +94,10 @@ client_write(void *context)
     char key[KEY_MAX], value[VALUE_BYTES];
     ftk_status rc = FTK_OK;
 
-    /* Writes to a node that is down would count as in doubt. */
+    /* Only the leader answers this.  Writes to a node that is down would count as in doubt. */
     if (channel->connection == NULL)
-        FTK_TRY(client_channel_call(channel, CLIENT_WORDS("PING"), KILN_REPLY_STATUS));
+        FTK_TRY(
+            client_channel_route(channel, members, CLIENT_WORDS("KILN.WATCH"), KILN_REPLY_NULL));
     for (size_t i = 0; i < PIPELINE; i++) {
         key_make(key, client->number, client->fates.size + i);
         value_make(value, key);
@@ -140,9 +141,12 @@ client_load(void *context)
     channel->reply_ms = PATIENCE_MS;
     channel->continues = client_continues;
     channel->context = client;
-    while (client_continues(client))
-        if (client_channel_run(channel, PARTITION_NONE, PATIENCE_MS, client_write) != FTK_OK)
-            ftk_clock_sleep_ns(2 * MS);
+    while (client_continues(client)) {
+        if (client_write(client) == FTK_OK)
+            continue;
+        client_channel_close(channel);
+        ftk_clock_sleep_ns(2 * MS);
+    }
     client_channel_close(channel);
 }
 

@@ -35,15 +35,15 @@ struct utils_link {
 
 /* The map also has the members, so a command survives the loss of the only node it was given. */
 static ftk_status
-map_learn(struct utils_link *link)
+map_learn(struct utils_link *link, struct client_target target)
 {
     struct client_channel *channel = &link->remote.channel;
     const struct partition_name *name = &link->remote.name;
     struct partition_map map = {0};
     ftk_status rc;
 
-    FTK_TRY(client_channel_call(channel, CLIENT_WORDS("KILN.DB", "MAP", name->database),
-                                KILN_REPLY_BYTES));
+    FTK_TRY(client_channel_route(channel, target, CLIENT_WORDS("KILN.DB", "MAP", name->database),
+                                 KILN_REPLY_BYTES));
     FTK_TRY(partition_map_decode(client_reply_span(channel->reply), &map));
     link->is_partitioned = map.partitioned && name->partition == PARTITION_NONE;
     for (uint32_t i = 0; i < map.node_count; i++)
@@ -54,21 +54,21 @@ out:
 }
 
 static ftk_status
-database_find(void *context)
+database_find(struct utils_link *link, uint64_t patience_ms)
 {
-    struct utils_link *link = context;
-    struct client_channel *channel = &link->remote.channel;
+    const struct client_target leader = {CLIENT_TO_LEADER, .patience_ms = patience_ms};
     char name[PARTITION_NAME_BYTES];
-    ftk_status rc = map_learn(link);
+    ftk_status rc =
+        map_learn(link, (struct client_target){CLIENT_TO_MEMBERS, .patience_ms = patience_ms});
 
     if (rc != FTK_NOTFOUND || !link->creates)
         return rc;
     partition_name_format(&link->remote.name, name);
-    rc = client_channel_call(channel, CLIENT_WORDS("KILN.DB", "CREATE", name), KILN_REPLY_NULL);
+    rc = client_channel_route(&link->remote.channel, leader,
+                              CLIENT_WORDS("KILN.DB", "CREATE", name), KILN_REPLY_NULL);
     if (rc != FTK_OK && rc != FTK_EXISTS)
         return rc;
-    channel->outcome = ROUTE_TRYAGAIN;
-    return FTK_FAIL(FTK_NOT_LEADER, "the new database has no leader yet");
+    return map_learn(link, leader);
 }
 
 static bool
@@ -89,9 +89,8 @@ database_reach(const struct utils_call *call, struct utils_link *link)
     int result = UTILS_OK;
 
     channel->continues = is_uninterrupted;
-    channel->context = link;
     channel->deadline_ms = ftk_clock_ns() / 1000000 + patience_ms;
-    if (client_channel_run(channel, PARTITION_NONE, patience_ms, database_find) != FTK_OK) {
+    if (database_find(link, patience_ms) != FTK_OK) {
         cause = ftk_error_last()->text;
         if (channel->reply != NULL && channel->reply->type == KILN_REPLY_ERROR)
             cause = utils_reply_message(channel->reply);

@@ -19,10 +19,7 @@
 #include "utils/cluster/kiln_set_seal.h"
 #include "utils/mirror/kiln_mirror.h"
 
-enum {
-    BASE_ATTEMPTS = 3,   /* of a partition, before it is saved in full */
-    SOURCE_ATTEMPTS = 5, /* before its pin counts as lost */
-};
+enum { BASE_STREAMS = 3 }; /* of a partition that break, before it is saved in full */
 
 struct backup {
     struct utils_jobs jobs;
@@ -63,14 +60,14 @@ chunk_note(struct utils_stream *stream, struct ftk_span chunk)
 
 /* Aim the channel at the copy to read.  Only the copy that gave the base can continue it. */
 static ftk_status
-source_choose(struct utils_job *job, struct utils_set_part *part_out)
+source_choose(struct utils_job *job, bool continues, struct utils_set_part *part_out)
 {
     const struct backup *backup = job->jobs->context;
     const struct partition_map *map = backup->snapshot.map;
     const struct partition_map_node *base = NULL, *node;
     ftk_status rc;
 
-    if (job->partition < backup->base.count && job->failures < BASE_ATTEMPTS)
+    if (job->partition < backup->base.count && continues)
         base = node_find(map, backup->base.parts[job->partition].node, NULL);
     rc = client_channel_aim(
         &job->channel, client_snapshot_source(&backup->snapshot, job->partition, &job->stream.pin));
@@ -82,28 +79,8 @@ source_choose(struct utils_job *job, struct utils_set_part *part_out)
     return rc;
 }
 
-/* No other copy can take the place of a pinned one. */
 static ftk_status
-failure_weigh(struct utils_job *job, bool incremental, ftk_status status)
-{
-    struct ftk_error cause;
-
-    if (incremental && utils_reply_is(job->channel.reply, "FOREIGN")) {
-        job->failures = BASE_ATTEMPTS;
-        job->channel.outcome = ROUTE_TRYAGAIN;
-        return status;
-    }
-    if (job->stream.pin == 0 || !client_channel_may_retry(&job->channel) ||
-        job->failures + 1 < SOURCE_ATTEMPTS ||
-        (job->channel.outcome == ROUTE_TRYAGAIN && job->channel.reply_ms == 0))
-        return status;
-    job->channel.outcome = ROUTE_ERROR;
-    ftk_error_copy(&cause, status);
-    return FTK_FAIL(FTK_CONFLICT, "%s", cause.text);
-}
-
-static ftk_status
-partition_attempt(struct utils_job *job)
+part_save(struct utils_job *job, bool continues)
 {
     struct backup *backup = job->jobs->context;
     struct utils_set_part *part = &backup->set.parts[job->partition];
@@ -112,7 +89,7 @@ partition_attempt(struct utils_job *job)
     int descriptor = -1;
     ftk_status rc;
 
-    FTK_TRY(source_choose(job, part));
+    FTK_TRY(source_choose(job, continues, part));
     if (part->incremental)
         FTK_TRY(utils_set_head(&backup->base, job->partition, since));
     job->stream.level = backup->level;
@@ -132,7 +109,37 @@ partition_attempt(struct utils_job *job)
 out:
     if (descriptor >= 0)
         close(descriptor);
-    return rc != FTK_OK ? failure_weigh(job, part->incremental, rc) : rc;
+    return rc;
+}
+
+/* After a failure.  Only a new snapshot can replace a source that is lost. */
+static bool
+is_source_lost(const struct utils_job *job)
+{
+    if (job->stream.pin == 0 || !client_channel_may_retry(&job->channel))
+        return false;
+    if (job->is_streaming)
+        return job->broken + 1 == UTILS_STREAMS_MAX;
+    return job->channel.outcome != ROUTE_TRYAGAIN;
+}
+
+static ftk_status
+partition_attempt(struct utils_job *job)
+{
+    const struct backup *backup = job->jobs->context;
+    ftk_status rc = part_save(job, job->broken < BASE_STREAMS);
+    struct ftk_error cause;
+
+    if (backup->set.parts[job->partition].incremental &&
+        utils_reply_is(job->channel.reply, "FOREIGN")) {
+        utils_job_reset(job);
+        rc = part_save(job, false);
+    }
+    if (rc == FTK_OK || !is_source_lost(job))
+        return rc;
+    job->channel.outcome = ROUTE_ERROR;
+    ftk_error_copy(&cause, rc);
+    return FTK_FAIL(FTK_CONFLICT, "%s", cause.text);
 }
 
 /* ---- all partitions ---- */

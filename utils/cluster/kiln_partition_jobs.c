@@ -13,7 +13,6 @@
 
 enum {
     TICK_NS = 10 * 1000 * 1000,
-    STREAMS_BROKEN_MAX = 5, /* of one partition */
     THREADS_MAX = 16,
     THREADS_PER_NODE = 2,
 };
@@ -29,6 +28,7 @@ utils_jobs_patience_ms(const struct utils_call *call)
 void
 utils_job_stream(struct utils_job *job)
 {
+    job->is_streaming = true;
     client_channel_wait(&job->channel, utils_stream_reply_ms(job->jobs->call));
 }
 
@@ -42,35 +42,51 @@ utils_job_moved(struct utils_stream *stream, struct ftk_span chunk)
     return jobs->failed ? FTK_ANSWER(FTK_CANCELED, "another partition has failed") : FTK_OK;
 }
 
-/* Neither a broken stream, nor a node that is busy with other partitions, uses up the patience. */
-static ftk_status
-job_attempt(void *context)
+void
+utils_job_reset(struct utils_job *job)
 {
-    struct utils_job *job = context;
-    struct client_channel *channel = &job->channel;
-    bool has_streamed, is_busy;
-    ftk_status rc;
-
-    client_channel_wait(channel, 0);
-    job->stream = (struct utils_stream){
-        .call = job->jobs->call, .channel = channel, .moved = utils_job_moved, .context = job};
-    rc = job->jobs->attempt(job);
-    has_streamed = channel->reply_ms != 0;
-    is_busy = !has_streamed && channel->outcome == ROUTE_TRYAGAIN;
-    if (has_streamed || (is_busy && job->replies != job->jobs->replies))
-        channel->waited_ms = 0;
-    job->replies = job->jobs->replies;
-    job->broken += has_streamed;
-    job->failures += !is_busy;
-    return rc;
+    client_channel_close(&job->channel);
+    job->channel.reply_ms = 0;
+    job->channel.outcome = ROUTE_RESULT;
+    job->is_streaming = false;
+    job->begun_ns = ftk_clock_ns();
+    job->stream = (struct utils_stream){.call = job->jobs->call,
+                                        .channel = &job->channel,
+                                        .patience_ms = utils_jobs_patience_ms(job->jobs->call),
+                                        .moved = utils_job_moved,
+                                        .context = job};
 }
 
+/* No other node can take the place of one that has a pin, so only a busy one gets the patience. */
 static bool
-job_continues(void *context)
+job_waits(void *context)
 {
     const struct utils_job *job = context;
 
-    return !job->jobs->failed && job->broken < STREAMS_BROKEN_MAX;
+    if (job->jobs->failed)
+        return false;
+    if (job->stream.pin == 0 || job->channel.outcome == ROUTE_TRYAGAIN)
+        return true;
+    return ftk_clock_ns() - job->begun_ns < job->channel.wait_ms * 1000000;
+}
+
+static ftk_status
+job_run(struct utils_job *job)
+{
+    struct utils_jobs *jobs = job->jobs;
+
+    for (;;) {
+        const uint64_t replies = jobs->replies;
+        ftk_status rc;
+
+        utils_job_reset(job);
+        rc = jobs->attempt(job);
+        if (rc == FTK_OK || jobs->failed || !client_channel_may_retry(&job->channel))
+            return rc;
+        job->broken += job->is_streaming;
+        if (job->broken == UTILS_STREAMS_MAX || (!job->is_streaming && jobs->replies == replies))
+            return rc;
+    }
 }
 
 /* ---- all jobs ---- */
@@ -97,10 +113,9 @@ worker_run(void *context)
         name.generation = partition_map_generation(jobs->map, name.partition);
         partition_name_format(&name, job.name);
         job.channel.reached = true;
-        job.channel.continues = job_continues;
+        job.channel.continues = job_waits;
         job.channel.context = &job;
-        rc = client_channel_run(&job.channel, job.partition, utils_jobs_patience_ms(jobs->call),
-                                job_attempt);
+        rc = job_run(&job);
         client_channel_close(&job.channel);
         if (rc != FTK_OK) {
             ftk_error_copy(&cause, rc);

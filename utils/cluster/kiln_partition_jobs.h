@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * utils/cluster/kiln_partition_jobs.h -- runs one job for each partition of a database, on several
- * threads.  A job that fails because a node is down or a leader changes starts again.
+ * threads.  An attempt routes the command that begins its stream, so it waits for a node by itself.
+ * A job starts again in two cases:
+ *   - its stream has broken, at most UTILS_STREAMS_MAX times;
+ *   - no node has begun its stream, but other streams have moved, which may keep the nodes busy.
  */
 #ifndef UTILS_KILN_PARTITION_JOBS_H
 #define UTILS_KILN_PARTITION_JOBS_H
@@ -9,6 +12,8 @@
 #include <stdatomic.h>
 
 #include "utils/cluster/kiln_backup_stream.h"
+
+enum { UTILS_STREAMS_MAX = 5 }; /* of one partition */
 
 struct utils_job;
 
@@ -33,19 +38,21 @@ struct utils_job {
     struct utils_jobs *jobs;
     uint32_t partition;
     char name[PARTITION_NAME_BYTES];
-    uint32_t failures; /* of its attempts, without those that met a busy node */
-    void *kept;        /* by the attempts, from one to the next */
+    void *kept; /* by the attempts, from one to the next */
 
-    struct client_channel channel; /* an attempt finds it aimed at the likely leader */
-    struct utils_stream stream;    /* of the current attempt */
-    uint32_t broken;               /* streams */
-    uint64_t replies;              /* of all jobs, when its last attempt ended */
+    struct client_channel channel;
+    struct utils_stream stream; /* of the current attempt */
+    uint64_t begun_ns;          /* likewise */
+    bool is_streaming;          /* a node has accepted that stream */
+    uint32_t broken;            /* streams before it */
 };
 
 /* How long to wait for a leader or a node. */
 uint64_t utils_jobs_patience_ms(const struct utils_call *call);
 /* Returns when all jobs have succeeded, or one has failed for good and the others have stopped. */
 ftk_status utils_jobs_run(struct utils_jobs *jobs, uint32_t threads_max);
+/* Close its connection, and prepare a new stream.  An attempt begins in this state. */
+void utils_job_reset(struct utils_job *job);
 /* The node has accepted the job's stream, so replies may take as long as --timeout allows. */
 void utils_job_stream(struct utils_job *job);
 /* The `moved` of a job's stream.  errors: FTK_CANCELED (another job has failed). */

@@ -46,6 +46,8 @@ static ftk_status
 stream_run(struct utils_job *job, kiln_db *db)
 {
     const struct restore *restore = job->jobs->context;
+    const struct client_target copies = {CLIENT_TO_COPIES, job->stream.patience_ms, job->partition,
+                                         .reserves = true};
     char path[PATH_MAX];
     int descriptor = -1;
     ftk_status rc;
@@ -53,8 +55,9 @@ stream_run(struct utils_job *job, kiln_db *db)
     FTK_TRY(utils_set_path(restore->last, job->partition, path));
     if (db == NULL && (descriptor = open(path, O_RDONLY | O_CLOEXEC)) < 0)
         FTK_TRY(utils_file_fail(path));
-    FTK_TRY(client_channel_call(&job->channel, CLIENT_WORDS("KILN.RESTORE", "BEGIN", job->name),
-                                KILN_REPLY_STATUS));
+    FTK_TRY(client_channel_route(&job->channel, copies,
+                                 CLIENT_WORDS("KILN.RESTORE", "BEGIN", job->name),
+                                 KILN_REPLY_STATUS));
     utils_job_stream(job);
     rc = utils_stream_send(&job->stream, db, KILN_BACKUP_URGENT, descriptor);
 out:

@@ -34,6 +34,12 @@ struct transfer {
     struct ftk_span since; /* in `manifest` */
 };
 
+static uint64_t
+patience_ms_of(const struct utils_call *call)
+{
+    return utils_given(call, UTILS_TIMEOUT) ? call->timeout_ms : LEADER_MS;
+}
+
 /* The first chunk begins with the manifest, which gives the size. */
 static ftk_status
 progress_show(struct utils_stream *stream, struct ftk_span chunk)
@@ -156,8 +162,7 @@ static ftk_status
 members_ask(struct question question)
 {
     const struct utils_call *call = question.call;
-    const uint64_t patience_ms = utils_given(call, UTILS_TIMEOUT) ? call->timeout_ms : LEADER_MS;
-    const uint64_t deadline_ns = ftk_clock_ns() + patience_ms * 1000000;
+    const uint64_t deadline_ns = ftk_clock_ns() + patience_ms_of(call) * 1000000;
     struct client_channel *channel = &question.remote->channel;
     struct ftk_error cause;
     ftk_status rc;
@@ -399,18 +404,10 @@ utils_remote_backup(const struct utils_call *call)
 /* ---- restore and copy ---- */
 
 static ftk_status
-restore_ask(void *context)
-{
-    struct utils_remote *remote = context;
-
-    return client_channel_call(&remote->channel,
-                               CLIENT_WORDS("KILN.RESTORE", "BEGIN", remote->name.database),
-                               KILN_REPLY_STATUS);
-}
-
-static ftk_status
 restore_begin(const struct utils_call *call, struct utils_remote *remote)
 {
+    const struct client_target members = {CLIENT_TO_MEMBERS, patience_ms_of(call),
+                                          .reserves = true};
     struct utils_view leader;
     ftk_status rc;
 
@@ -421,10 +418,9 @@ restore_begin(const struct utils_call *call, struct utils_remote *remote)
     if ((rc = utils_leader_view(remote, &leader)) != FTK_OK && rc != FTK_NOTFOUND)
         return rc;
     remote->channel.reply_ms = utils_stream_reply_ms(call);
-    remote->channel.context = remote;
-    rc = client_channel_run(&remote->channel, PARTITION_NONE,
-                            utils_given(call, UTILS_TIMEOUT) ? call->timeout_ms : LEADER_MS,
-                            restore_ask);
+    rc = client_channel_route(&remote->channel, members,
+                              CLIENT_WORDS("KILN.RESTORE", "BEGIN", remote->name.database),
+                              KILN_REPLY_STATUS);
     if (client_channel_may_retry(&remote->channel))
         utils_leaderless_explain(remote);
     return rc;

@@ -54,32 +54,6 @@ struct cluster {
 
 /* ---- KILN.BACKUP LOG ---- */
 
-struct question {
-    const struct cluster *cluster;
-    struct client_channel *channel;
-    const struct follow_position *from; /* NULL: it asks for the position of a base */
-};
-
-static ftk_status
-log_attempt(void *context)
-{
-    const struct question *question = context;
-    const struct follow_position *from = question->from;
-    const char *name = question->cluster->model.name.database;
-    struct client_channel *channel = question->channel;
-    ftk_status rc = client_channel_call(
-        channel,
-        CLIENT_WORDS("KILN.BACKUP", "LOG", name, from != NULL ? UTILS_WORD(from->order) : NULL,
-                     from != NULL ? UTILS_WORD(from->detail) : NULL),
-        KILN_REPLY_ARRAY);
-
-    if (rc == FTK_OK &&
-        (channel->reply->count < LOG_ELEMENTS ||
-         channel->reply->elements[LOG_IDENTITY].size != sizeof(question->cluster->source.identity)))
-        return FTK_FAIL(FTK_CORRUPT, "%s has sent a malformed reply", channel->address);
-    return rc;
-}
-
 static bool
 is_wanted(void *context)
 {
@@ -87,26 +61,38 @@ is_wanted(void *context)
     return !utils_interrupted();
 }
 
-/* The channel keeps the reply, and its connection to that node. */
+/* The channel keeps the reply.  With `from` NULL it asks for the position of a base, and the
+ * channel also keeps its connection to that node. */
 static ftk_status
-log_ask(struct question question)
+log_ask(const struct cluster *cluster, struct client_channel *channel,
+        const struct follow_position *from)
 {
-    struct client_channel *channel = question.channel;
+    const struct client_target members = {CLIENT_TO_MEMBERS, LEADER_MS, .reserves = from == NULL};
+    const char *name = cluster->model.name.database;
+    const char *words[6] = {"KILN.BACKUP", "LOG", name};
+    const kiln_reply *identity;
+    char order[24], detail[24];
     ftk_status rc;
 
-    channel->context = &question;
+    if (from != NULL) {
+        words[3] = utils_word(order, from->order);
+        words[4] = utils_word(detail, from->detail);
+    }
     channel->continues = is_wanted;
-    rc = client_channel_run(channel, PARTITION_NONE, LEADER_MS, log_attempt);
-    channel->context = NULL;
-    if (rc == FTK_OK && question.cluster->source.kind != 0 &&
-        memcmp(channel->reply->elements[LOG_IDENTITY].data, question.cluster->source.identity,
-               sizeof(question.cluster->source.identity)) != 0)
-        return FTK_FAIL(
-            FTK_FOREIGN,
-            "%s is now another database; start again if it was restored from this prefix, or "
-            "else use another",
-            question.cluster->model.name.database);
-    return rc;
+    rc = client_channel_route(channel, members, (struct client_words){.texts = words},
+                              KILN_REPLY_ARRAY);
+    if (rc != FTK_OK)
+        return rc;
+    identity = &channel->reply->elements[LOG_IDENTITY];
+    if (channel->reply->count < LOG_ELEMENTS || identity->size != sizeof(cluster->source.identity))
+        return FTK_FAIL(FTK_CORRUPT, "%s has sent a malformed reply", channel->address);
+    if (cluster->source.kind != 0 &&
+        memcmp(identity->data, cluster->source.identity, identity->size) != 0)
+        return FTK_FAIL(FTK_FOREIGN,
+                        "%s is now another database; start again if it was restored from this "
+                        "prefix, or else use another",
+                        name);
+    return FTK_OK;
 }
 
 static struct follow_position
@@ -121,7 +107,7 @@ cluster_read(struct follow_source *source, struct follow_read *read)
 {
     struct cluster *cluster = (struct cluster *)source;
     struct client_channel *channel = &cluster->remote.channel;
-    ftk_status rc = log_ask((struct question){cluster, channel, &read->from});
+    ftk_status rc = log_ask(cluster, channel, &read->from);
     const kiln_reply *section;
 
     if (rc != FTK_OK)
@@ -184,7 +170,7 @@ cluster_base(struct follow_source *source, struct follow_base *base)
     ftk_status rc;
 
     remote.channel.call = &limit;
-    FTK_TRY(log_ask((struct question){cluster, &remote.channel, NULL}));
+    FTK_TRY(log_ask(cluster, &remote.channel, NULL));
     if (source->kind == FOLLOW_PARTITIONED) {
         rc = follow_set_save(&remote, &stream, cluster->backup, base);
         goto out;
@@ -338,7 +324,7 @@ source_identify(struct cluster *cluster)
 
     cluster->model = cluster->remote;
     cluster->model.channel = utils_channel(&cluster->remote);
-    if (log_ask((struct question){cluster, channel, NULL}) != FTK_OK)
+    if (log_ask(cluster, channel, NULL) != FTK_OK)
         return utils_complain(cluster->call, "%s", ftk_error_last()->text);
     memcpy(source->identity, channel->reply->elements[LOG_IDENTITY].data, sizeof(source->identity));
     source->kind = position_of(channel->reply).order != 0 ? FOLLOW_REPLICATED : FOLLOW_PARTITIONED;

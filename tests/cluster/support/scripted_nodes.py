@@ -90,6 +90,10 @@ def check_leader_commands():
     # A second split would divide the half again, so the user must learn that the first may stand.
     said, sent = kiln(10, b"SPLIT", [DIE], "cluster", "split", FIRST, "a.0")
     assert "may have run" in said and sent == [FIRST], (said, sent)
+    # Both fronts lead to one node, so a command whose reply is late must not go to the other.
+    both = f"{FIRST},{OTHER}"
+    expect(kiln(10, b"DROP", [SLOW], "cluster", "drop", both, "a", "--timeout", "1s")[1], [FIRST])
+    expect(kiln(0, b"REBALANCE", [SLOW], "cluster", "rebalance", both)[1], [FIRST, FIRST])
     # Only the code of an error counts.
     expect(kiln(1, b"CREATE", [b"-STATE no TRYAGAIN\r\n"], "cluster", "create", FIRST, "a")[1],
            [FIRST])
