@@ -74,8 +74,10 @@ is_bad_input(ftk_status status)
 
 /* A violation of a unique index has the same status as a taken id. */
 static const char *
-id_advice(const struct load *load, ftk_status status)
+advice(const struct load *load, ftk_status status)
 {
+    if (status == FTK_CONSTRAINT && (load->sink->needs & SQL_LOAD_PARENTS) != 0)
+        return "; if a parent row is missing, load it first or add --no-foreign-keys";
     if (status != FTK_EXISTS || load->request.replaces)
         return "";
     if (load->sink->target.is_table && load->done > 0)
@@ -116,7 +118,7 @@ load_fail(struct load *load, ftk_status status)
     failure.path = file != NULL ? file->path : NULL;
     failure.committed = load->committed;
     failure.whole = load->failure.size > 0 ? (const char *)load->failure.bytes : NULL;
-    failure.advice = id_advice(load, status);
+    failure.advice = advice(load, status);
     failure.open = load_sink_settle(load->sink, &failure.committed);
     failure.committed += load->earlier;
     if (load->sink->retyped.size > 0 && load->sink->count > 0)

@@ -54,6 +54,9 @@ struct sql_write;
 
 enum sql_affinity { SQL_AFFINITY_NONE, SQL_AFFINITY_NUMERIC, SQL_AFFINITY_REAL, SQL_AFFINITY_TEXT };
 
+/* What PRAGMA foreign_keys has said.  By default they are on, except with SQLite's defaults. */
+enum sql_references { SQL_REFERENCES_DEFAULT, SQL_REFERENCES_ON, SQL_REFERENCES_OFF };
+
 struct sql_column {
     char *name;
     char *declared;                       /* its type as written; NULL: use that of its field */
@@ -164,9 +167,11 @@ struct kiln_sql {
     const struct sql_remote *remote; /* NULL: the database has all records */
     bool sqlite_defaults;            /* the dialect; false: kiln's */
     bool syncs_rarely;               /* with that, PRAGMA synchronous has asked for KILN_OS */
-    bool has_query_only;             /* a statement has named that pragma */
-    bool syncs_fully;                /* PRAGMA synchronous has asked for KILN_FULL */
-    bool omits_free_pages;           /* from page_count, after PRAGMA auto_vacuum = FULL */
+    enum sql_references foreign_keys;
+    bool is_loading;       /* a row of a load is being inserted */
+    bool has_query_only;   /* a statement has named that pragma */
+    bool syncs_fully;      /* PRAGMA synchronous has asked for KILN_FULL */
+    bool omits_free_pages; /* from page_count, after PRAGMA auto_vacuum = FULL */
 
     /* sql_transaction.c */
     kiln_txn *txn; /* NULL: none */
@@ -505,6 +510,8 @@ void sql_guard_end(kiln_sql *sql, bool keeps);
 /* Takes the writer lock within SQLite's transaction, and brings the tables up to date. */
 kiln_status sql_writer_join(kiln_sql *sql);
 bool sql_enforces_references(const kiln_sql *sql);
+/* Takes effect at once, also inside a transaction.  Call it again after a change of the dialect. */
+void sql_references_choose(kiln_sql *sql, enum sql_references choice);
 /* For xOpen and xClose.  The first returns a SQLite code. */
 int sql_cursor_begin(sqlite3_vtab *vtab);
 /* Call it before reading rows, unless sql_cursor_begin has got their table.  0: any container. */
@@ -779,7 +786,7 @@ bool sql_is_writing(const kiln_sql *sql);
 /* Checks the foreign keys that are in doubt: those of the statement, or also the deferred ones. */
 kiln_status sql_doubts_settle(kiln_sql *sql, bool all);
 void sql_doubts_forget(kiln_sql *sql, bool all);
-/* With foreign keys on, deletes the rows of a table that is about to be dropped. */
+/* Applies the foreign keys that refer to a table that is about to be dropped. */
 kiln_status sql_references_release(struct sql_table *table);
 /* Computes the fields of all records again.  `added` gets its default; -1: no column does.
  * With `checks`, each must satisfy NOT NULL and CHECK.  Without, an added column's are checked as

@@ -20,8 +20,8 @@ struct sql_load_runner {
     void *context;
 };
 
-/* What an INSERT does with the table's other rows, apart from checking its keys. */
-enum sql_load_needs { SQL_LOAD_NOTHING, SQL_LOAD_CONFLICTS, SQL_LOAD_TRIGGERS };
+/* Why an INSERT needs other rows, apart from checking its keys. */
+enum { SQL_LOAD_CONFLICTS = 1, SQL_LOAD_TRIGGERS = 2, SQL_LOAD_PARENTS = 4 };
 
 /* A process may have several copies of this folder, and a session must stay with its own.
  * kiln_sql_load_calls returns these. */
@@ -32,7 +32,7 @@ struct sql_load_calls {
     void (*close)(struct sql_load *load); /* NULL is fine */
     kiln_status (*use)(kiln_sql *sql, kiln_txn *txn);
 
-    enum sql_load_needs (*needs)(const struct sql_load *load);
+    uint32_t (*needs)(const struct sql_load *load);
     /* Of a column: KILN_INT, KILN_DOUBLE, KILN_TEXT, KILN_ANY without a declared type, or else 0. */
     kiln_type (*affinity)(const struct sql_load *load, kiln_field field);
 

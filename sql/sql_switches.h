@@ -7,6 +7,7 @@
  * transaction on a cluster.  Their owner keeps the settings, and gives them to each session.
  *
  * The settings that untrusted SQL may change are on or off.  These *switches* are one bit each.
+ * foreign_keys has one bit for ON and one for OFF.  With neither, it follows the dialect.
  */
 #ifndef KILN_SQL_SWITCHES_H
 #define KILN_SQL_SWITCHES_H
@@ -27,15 +28,19 @@ bool sql_setting_read(const char *text, struct sql_setting *setting_out);
 /* ---- switches ---- */
 
 enum {
+    SQL_SWITCH_KEYS_ON = 1 << 0,
     SQL_SWITCH_DIALECT = 1 << 3, /* the only one that changes the result of a query */
-    SQL_SWITCHES_BYTES = 192,    /* of their text */
+    SQL_SWITCH_KEYS_OFF = 1 << 6,
+    SQL_SWITCH_KEYS = SQL_SWITCH_KEYS_ON | SQL_SWITCH_KEYS_OFF,
+    SQL_SWITCHES_BYTES = 192, /* of their text */
 };
 
 /* The switch that the first statement of the text sets, or 0. */
 uint32_t sql_switch_of(const char *text);
-/* Write the statements that change a session from one set of switches to another. */
+/* Write the statements that change a session from one set of switches to another.  No statement
+ * returns foreign_keys to its default. */
 void sql_switches_write(uint32_t present, uint32_t wanted, char text_out[SQL_SWITCHES_BYTES]);
-/* Run those statements.  The session has the error message. */
+/* Make that change, also for foreign_keys.  The session has the error message. */
 kiln_status sql_switches_apply(kiln_sql *sql, uint32_t present, uint32_t wanted);
 /* After a statement has run, ask the session for the switch that it sets.  Errors are as above. */
 kiln_status sql_switches_update(kiln_sql *sql, const char *statement, uint32_t *switches_inout);

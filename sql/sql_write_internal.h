@@ -276,8 +276,6 @@ struct sql_writing {
     kiln_record **records;             /* a stack */
     uint32_t record_count, record_capacity, records_used;
     uint64_t row_writes, direct_runs;
-    bool references;             /* foreign keys are on, ... */
-    uint64_t references_epoch;   /* ... as of this epoch of the session */
     sqlite3_stmt *join;          /* of sql_join; it is dropped with the rules */
     char probed[SQL_NAME_BYTES]; /* the result of sql_view_collation's probe */
     bool row_guarded;            /* the session's guard ends with the outermost row */

@@ -85,7 +85,7 @@ const struct utils_command utils_commands[] = {
      LOCAL "json create insert batch csv fields separator progress durability threads dry-run "
            "encoding type null decimal date-format skip no-header quote keep-spaces short-rows "
            "member max-record new-ids comment escape long-rows orient compress "
-           "restart allow-changes raw-text replace row-names",
+           "restart allow-changes raw-text replace row-names no-foreign-keys",
      utils_record_load, UTILS_READS_INPUT | UTILS_NAMES_INPUT | WRITES},
     {"index search", "DIR INDEX " VALUES " [--reverse] [--after TOKEN] [--keys] " FORM,
      "Print the records that match the leading parts of an index, and a range on the next.", 2,

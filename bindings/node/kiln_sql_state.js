@@ -41,7 +41,7 @@ class DatabaseState {
     /** @type {any} */
     main;
     #shared; // the kiln_sql_state
-    #flags = 0;
+    #flags = K.SQL_ENFORCES_KEYS;
 
     get hasPrivateTables() {
         return (this.#flags & K.SQL_HAS_NAMES) !== 0;
@@ -81,7 +81,7 @@ class DatabaseState {
         if (this.#shared)
             c.sql_state_release(this.#shared);
         this.main = this.#shared = undefined;
-        this.#flags = 0;
+        this.#flags = K.SQL_ENFORCES_KEYS;
     }
 }
 

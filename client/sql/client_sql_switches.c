@@ -85,6 +85,10 @@ client_sql_switches_note(kiln_client *client, const char *text)
             off |= bit;
         }
     }
+    if ((on & SQL_SWITCH_KEYS_ON) != 0)
+        off |= SQL_SWITCH_KEYS_OFF;
+    else if ((off & SQL_SWITCH_KEYS_ON) != 0)
+        on |= SQL_SWITCH_KEYS_OFF;
     client->switches |= on;
     client->switches &= ~off;
 }

@@ -25,13 +25,17 @@ sink__table_open(struct load_sink *sink)
         sink->owns_sql = true;
         sink->sql_calls = kiln_sql_load_calls();
         FTK_TRY(checked(sink, kiln_sql_open(sink->db, &sink->sql_options, &sink->sql)));
-        if (sink->sql_settings != NULL && sink->cluster == NULL)
+        if (sink->cluster != NULL) /* a mirror has no parent rows */
+            FTK_TRY(checked(sink, kiln_sql_exec(sink->sql, "PRAGMA foreign_keys = OFF")));
+        else if (sink->sql_settings != NULL)
             FTK_TRY(checked(sink, kiln_sql_exec(sink->sql, sink->sql_settings)));
     }
     if (sink->owns_sql)
         FTK_TRY(checked(sink, sink->sql_calls->use(sink->sql, sink->txn)));
     sink->given_fits = sink->target.fits - 1;
-    rc = checked(sink, sink->sql_calls->open(sink->sql, sink->name, sink->runner, &sink->table));
+    FTK_TRY(
+        checked(sink, sink->sql_calls->open(sink->sql, sink->name, sink->runner, &sink->table)));
+    sink->needs = sink->sql_calls->needs(sink->table);
 out:
     return rc;
 }

@@ -46,6 +46,7 @@ struct load_sink {
     /* The caller's own session, which already uses the transaction; or NULL. */
     kiln_sql *sql;
     const struct sql_load_calls *sql_calls;
+    uint32_t needs; /* SQL_LOAD_*, once the sink has opened a table */
     struct load_host host;
     bool is_absent;    /* the host would have to create its database */
     bool spills_early; /* that is closed after the load */

@@ -199,18 +199,22 @@ ftk_status
 sink__cluster_start(struct sink_cluster *cluster)
 {
     const struct load_sink *sink = cluster->sink;
-    const enum sql_load_needs needs =
-        sink->table != NULL ? sink->sql_calls->needs(sink->table) : SQL_LOAD_NOTHING;
+    const uint32_t needs = sink->needs;
 
     if (!sink->stores_early)
         return FTK_OK;
-    if (sink->is_resumable && needs == SQL_LOAD_TRIGGERS)
+    if (sink->is_resumable && (needs & SQL_LOAD_TRIGGERS) != 0)
         return FTK_FAIL(FTK_UNSUPPORTED,
                         "a load of files into a partitioned database cannot apply the triggers of "
                         "table %.64s; drop the triggers for the load, or load from a pipe",
                         sink->name);
+    if (sink->is_resumable && (needs & SQL_LOAD_PARENTS) != 0 && sink->sql_settings == NULL)
+        return FTK_FAIL(FTK_UNSUPPORTED,
+                        "a load of files into a partitioned database cannot check the foreign keys "
+                        "of table %.64s; load from a pipe, or add --no-foreign-keys",
+                        sink->name);
     if (sink->table != NULL && !sink->is_resumable && !sink->is_dry_run &&
-        (needs != SQL_LOAD_NOTHING || sink->sql_settings != NULL))
+        (needs != 0 || sink->sql_settings != NULL))
         return session_open(cluster);
     return FTK_OK;
 }

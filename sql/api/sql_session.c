@@ -15,6 +15,7 @@ kiln_sql_open(kiln_db *db, const kiln_sql_options *options, kiln_sql **sql_out)
     if (sql_sqlite_open(":memory:", kiln_temp_must_encrypt(), &sqlite) != SQLITE_OK)
         SQL_TRY(sql_open_fail(KILN_NOMEM, "out of memory"));
     SQL_TRY(sql_connect(sqlite, true, db, options, sql_out));
+    sql_references_choose(*sql_out, SQL_REFERENCES_DEFAULT);
     rc = sql_guard(*sql_out);
     if (rc != KILN_OK)
         (void)sql_open_fail(rc, (*sql_out)->message);

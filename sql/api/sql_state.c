@@ -74,6 +74,7 @@ kiln_sql_state_new(void)
 
     if (state != NULL) {
         state->references = 1;
+        state->flags = KILN_SQL_ENFORCES_KEYS;
         pthread_mutex_init(&state->mutex, NULL);
     }
     return state;

@@ -91,6 +91,8 @@ sql_switches_write(uint32_t present, uint32_t wanted, char text_out[SQL_SWITCHES
     int size = 0;
 
     text_out[0] = '\0';
+    if ((wanted & ~present & SQL_SWITCH_KEYS_OFF) != 0)
+        present |= SQL_SWITCH_KEYS_ON;
     for (uint32_t i = 0; i < SWITCH_COUNT; i++) {
         if (((present ^ wanted) >> i & 1) == 0)
             continue;
@@ -106,7 +108,13 @@ sql_switches_apply(kiln_sql *sql, uint32_t present, uint32_t wanted)
 {
     char text[SQL_SWITCHES_BYTES];
 
-    sql_switches_write(present, wanted, text);
+    if ((wanted & SQL_SWITCH_KEYS_ON) != 0)
+        sql_references_choose(sql, SQL_REFERENCES_ON);
+    else if ((wanted & SQL_SWITCH_KEYS_OFF) != 0)
+        sql_references_choose(sql, SQL_REFERENCES_OFF);
+    else
+        sql_references_choose(sql, SQL_REFERENCES_DEFAULT);
+    sql_switches_write(present & ~SQL_SWITCH_KEYS, wanted & ~SQL_SWITCH_KEYS, text);
     return kiln_sql_exec(sql, text);
 }
 
@@ -120,7 +128,11 @@ sql_switches_update(kiln_sql *sql, const char *statement, uint32_t *switches_ino
     const kiln_datum *row;
     kiln_status rc;
 
-    if (bit == 0)
+    if (bit == SQL_SWITCH_KEYS_ON && sql->foreign_keys != SQL_REFERENCES_DEFAULT) {
+        *switches_inout &= ~(uint32_t)SQL_SWITCH_KEYS;
+        *switches_inout |= sql_enforces_references(sql) ? SQL_SWITCH_KEYS_ON : SQL_SWITCH_KEYS_OFF;
+    }
+    if (bit == 0 || bit == SQL_SWITCH_KEYS_ON)
         return KILN_OK;
     sqlite3_snprintf(sizeof(text), text, "PRAGMA %s", switches[__builtin_ctz(bit)]);
     SQL_TRY(kiln_sql_prepare(sql, text, strlen(text), NULL, &query));

@@ -87,10 +87,19 @@ sql_external_begin(kiln_sql *sql)
 bool
 sql_enforces_references(const kiln_sql *sql)
 {
-    int enabled = 0;
+    if (sql->foreign_keys == SQL_REFERENCES_DEFAULT)
+        return !sql->sqlite_defaults;
+    return sql->foreign_keys == SQL_REFERENCES_ON;
+}
 
-    sqlite3_db_config(sql->sqlite, SQLITE_DBCONFIG_ENABLE_FKEY, -1, &enabled);
-    return enabled != 0;
+/* SQLite's own flag answers the pragma, and applies to temporary and attached tables. */
+void
+sql_references_choose(kiln_sql *sql, enum sql_references choice)
+{
+    sql->foreign_keys = choice;
+    if (sql->owns_sqlite)
+        sqlite3_db_config(sql->sqlite, SQLITE_DBCONFIG_ENABLE_FKEY,
+                          (int)sql_enforces_references(sql), NULL);
 }
 
 /* The wait for the writer lock, within the statement's time limit. */
@@ -460,13 +469,13 @@ sql_vtab_commit(sqlite3_vtab *vtab)
     return transaction_end(session_of(vtab), false);
 }
 
-/* SQLite ends its whole transaction if a statement is interrupted.  In the program's transaction,
- * the earlier statements stay. */
+/* SQLite ends its whole transaction if a statement is interrupted, or fails with OR ROLLBACK.  In
+ * the program's transaction, the earlier statements stay. */
 int
 sql_vtab_rollback(sqlite3_vtab *vtab)
 {
     kiln_sql *sql = session_of(vtab);
-    bool keeps = sql->external && sql->running;
+    bool keeps = sql->external && (sql->running || sql->action == SQLITE_ROLLBACK);
 
     sql_guard_end(sql, false);
     sql_sequence_forget(sql);

@@ -503,7 +503,8 @@ sql_alter(struct sql_table *current, const char *text, struct sql_token action)
     SQL_TRY(sql_shadow_open(sql, &shadow));
     if (sql_ask(sql, "PRAGMA legacy_alter_table") > 0) {
         sqlite3_db_config(shadow, SQLITE_DBCONFIG_LEGACY_ALTER_TABLE, 1, NULL);
-        sqlite3_db_config(shadow, SQLITE_DBCONFIG_ENABLE_FKEY, sql_enforces_references(sql), NULL);
+        sqlite3_db_config(shadow, SQLITE_DBCONFIG_ENABLE_FKEY,
+                          sql->foreign_keys == SQL_REFERENCES_ON, NULL);
     }
     SQL_TRY(txn_check(sql));
     if (table.declaration != NULL)

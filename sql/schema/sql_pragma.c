@@ -511,6 +511,7 @@ dialect_set(const struct pragma *pragma)
         if (sql->owns_sqlite)
             sqlite3_db_config(sql->sqlite, SQLITE_DBCONFIG_DQS_DML, (int)sql->sqlite_defaults,
                               NULL);
+        sql_references_choose(sql, sql->foreign_keys);
         return KILN_OK;
     }
     return sql_fail(sql, KILN_INVALID, "PRAGMA %s is ON or OFF, not %s", pragma->name,
@@ -553,8 +554,7 @@ sql_references_switch(kiln_sql *sql, const char *statement)
     const bool enforces = strtol(pragma.value, NULL, 10) > 0 || sql_is_among(pragma.value, truths);
 
     SQL_TRY(sql_deferred_check(sql));
-    sqlite3_db_config(sql->sqlite, SQLITE_DBCONFIG_ENABLE_FKEY, enforces, NULL);
-    sql->epoch++; /* writes remember the setting until then */
+    sql_references_choose(sql, enforces ? SQL_REFERENCES_ON : SQL_REFERENCES_OFF);
 out:
     return rc;
 }
@@ -581,7 +581,13 @@ sql_pragma_set(kiln_sql *sql, const char *text)
         return KILN_OK;
     if (sql->external && sql->savepoint_count == 0)
         SQL_TRY(sql_run(sql, sql->sqlite, "COMMIT"));
-    SQL_TRY(sql_run(sql, sql->sqlite, text));
+    if (sqlite3_get_autocommit(sql->sqlite)) {
+        int enforces = 0;
+
+        SQL_TRY(sql_run(sql, sql->sqlite, text));
+        sqlite3_db_config(sql->sqlite, SQLITE_DBCONFIG_ENABLE_FKEY, -1, &enforces);
+        sql_references_choose(sql, enforces ? SQL_REFERENCES_ON : SQL_REFERENCES_OFF);
+    }
     rc = sql_external_begin(sql);
 out:
     return rc;

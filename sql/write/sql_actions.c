@@ -28,12 +28,23 @@ defers_all(kiln_sql *sql)
     return !sqlite3_get_autocommit(sql->sqlite) && sql_ask(sql, "PRAGMA defer_foreign_keys") > 0;
 }
 
+/* A load may give a row before its parent in the same table. */
+static bool
+is_deferred(const struct sql_reference *reference)
+{
+    kiln_sql *sql = reference->child->sql;
+
+    if (sql->is_loading && reference->parent == reference->child)
+        return true;
+    return reference->deferred || defers_all(sql);
+}
+
 /* Beyond the memory limit, the whole table is checked instead. */
 static kiln_status
 doubt_add(struct sql_row *row, const struct sql_reference *reference, const kiln_datum *key)
 {
     kiln_sql *sql = row->sql;
-    bool deferred = reference->deferred || defers_all(sql);
+    bool deferred = is_deferred(reference);
     struct sql_doubts *doubts = &sql->writing->doubts[deferred];
     bool fits = doubts->keys.bytes < DOUBT_BYTES_MAX;
     kiln_datum doubt[DOUBT_HEAD + KILN_INDEX_PARTS_MAX] = {
@@ -411,6 +422,26 @@ out:
     return rc;
 }
 
+/* A migration rebuilds a table: it drops it, and gives its name to a copy.  So unless the program
+ * has turned foreign keys on itself, DROP TABLE runs no action, and the commit checks the children. */
+static kiln_status
+children_doubt(const struct sql_rules *rules)
+{
+    kiln_sql *sql = rules->table->sql;
+    kiln_status rc = KILN_OK;
+
+    for (uint32_t i = 0; i < rules->child_count && rc == KILN_OK; i++) {
+        const struct sql_reference *reference = rules->children[i];
+        const kiln_datum doubt[DOUBT_HEAD] = {sql_integer_datum(reference->child->container),
+                                              sql_integer_datum(reference->number),
+                                              sql_integer_datum(0)};
+
+        if (!reference->mismatched)
+            rc = sql_rows_add(sql, &sql->writing->doubts[true].whole, doubt, DOUBT_HEAD);
+    }
+    return rc;
+}
+
 kiln_status
 sql_references_release(struct sql_table *table)
 {
@@ -427,6 +458,8 @@ sql_references_release(struct sql_table *table)
         referred |= row.rules->children[i]->child != table && !row.rules->children[i]->mismatched;
     if (!referred)
         return rc;
+    if (sql->foreign_keys == SQL_REFERENCES_DEFAULT)
+        return children_doubt(row.rules);
     SQL_TRY(sql_row_enter(&row));
     SQL_TRY(sql_row_guard(&row));
     SQL_TRY(sql_remote_fetch_all(table));

@@ -83,7 +83,7 @@ table_take(struct sql_load *load, const char *name)
     load->is_plain = load->runner.run == NULL && table->exact_rowid && !table->inferred &&
                      table->refusal == NULL && !table->autoincrement && !table->without_rowid &&
                      rules->triggers == NULL && !rules->has_actions && rules->computed_count == 0 &&
-                     !sql_enforces_references(sql);
+                     (table->stored.parents == 0 || !sql_enforces_references(sql));
     load->has_checks = rules->check != NULL;
     load->checks_unique = rules->unique_count > (table->key_column >= 0);
 out:
@@ -177,15 +177,19 @@ load_given(struct sql_load *load, const kiln_field *fields, size_t count, bool l
     }
 }
 
-static enum sql_load_needs
+static uint32_t
 load_needs(const struct sql_load *load)
 {
-    const char *declaration = load->table->declaration;
+    const struct sql_table *table = load->table;
+    uint32_t needs = 0;
 
-    if (load->table->rules->triggers != NULL)
-        return SQL_LOAD_TRIGGERS;
-    return declaration != NULL && strcasestr(declaration, "CONFLICT") != NULL ? SQL_LOAD_CONFLICTS
-                                                                              : SQL_LOAD_NOTHING;
+    if (table->rules->triggers != NULL)
+        needs |= SQL_LOAD_TRIGGERS;
+    if (table->stored.parents != 0)
+        needs |= SQL_LOAD_PARENTS;
+    if (table->declaration != NULL && strcasestr(table->declaration, "CONFLICT") != NULL)
+        needs |= SQL_LOAD_CONFLICTS;
+    return needs;
 }
 
 static kiln_type
@@ -398,7 +402,9 @@ statement_run(struct sql_load *load, enum verb verb, kiln_datum rowid, uint64_t 
         return sql_kiln(load->sql, load->runner.run(load->runner.context, statement->text,
                                                     load->values, count, changes_out));
     SQL_TRY(kiln_sql_start(statement->compiled, load->values, count));
+    load->sql->is_loading = true;
     rc = kiln_sql_step(statement->compiled, NULL);
+    load->sql->is_loading = false;
     rc = rc == KILN_NOTFOUND ? KILN_OK : rc;
     *changes_out = kiln_sql_changes(statement->compiled);
 out:

@@ -496,11 +496,7 @@ sql_row_enter(struct sql_row *row)
                       SQL_DEPTH_MAX);
     sql->depth++;
     row->records_used = writing->records_used;
-    /* The pragma has no effect inside a transaction. */
-    if (writing->references_epoch != sql->epoch)
-        writing->references = sql_enforces_references(sql);
-    writing->references_epoch = sql->epoch;
-    row->references = writing->references;
+    row->references = sql_enforces_references(sql);
     return rc;
 }
 

@@ -276,6 +276,7 @@ test('a session that stays in its transaction behaves as one that leaves', () =>
 
 test('a writer does not commit if its session cannot leave', () => {
     const db = table(), insert = db.prepare('INSERT INTO t(v) VALUES (1)'), {use} = addon, failure = new Error('full');
+    db.sql('PRAGMA foreign_keys = OFF'); // so that the session stays after its first write
     assert.throws(() => db.write(() => {
         insert.run();
         addon.use = () => {
@@ -327,7 +328,7 @@ test('a client looks up on the event loop, lets it turn, and leaves long queries
     await client.create();
     await client.sql("CREATE TABLE t(v, id); INSERT INTO t VALUES ('c', 1)");
     assert.deepEqual(await select.get(1), {v: 'c'});
-    assert.deepEqual(column(await client.sql('PRAGMA foreign_keys = ON; PRAGMA foreign_keys')), [1]);
-    assert.deepEqual(column(await client.sql('PRAGMA foreign_keys')), [0]);
+    assert.deepEqual(column(await client.sql('PRAGMA foreign_keys = OFF; PRAGMA foreign_keys')), [0]);
+    assert.deepEqual(column(await client.sql('PRAGMA foreign_keys')), [1]);
     await client.close();
 });

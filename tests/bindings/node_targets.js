@@ -107,6 +107,8 @@ function cases(kind) {
     it('keeps a lone pragma, and refuses the counters of an earlier call', async () => {
         const own = kiln.connect(target, PATIENT), insert = own.prepare('INSERT INTO pets VALUES (?)');
         await own.sql('CREATE TABLE owners(id INTEGER PRIMARY KEY); CREATE TABLE pets(p REFERENCES owners)');
+        await assert.rejects(insert.run(1), /FOREIGN KEY/);
+        await own.sql('PRAGMA foreign_keys = OFF');
         await own.sql('PRAGMA foreign_keys = ON; SELECT 1');
         await insert.run(1);
         await own.sql('PRAGMA foreign_keys = ON');

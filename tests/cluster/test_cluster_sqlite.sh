@@ -54,8 +54,8 @@ def refusal(client, text):
 
 with kiln.connect(sys.argv[1] + "/imported") as client:
     orphan = 'INSERT INTO "the ""book"(author, price) VALUES (78, 4) RETURNING twice'
-    assert "FOREIGN KEY" in refusal(client, "PRAGMA foreign_keys = ON; " + orphan)
-    assert rows(client, orphan) == [(8,)]
+    assert "FOREIGN KEY" in refusal(client, orphan)
+    assert rows(client, "PRAGMA foreign_keys = OFF; " + orphan) == [(8,)]
     assert rows(client, "INSERT INTO author(name) VALUES ('Ada') ON CONFLICT DO UPDATE "
                         "SET born = 1 RETURNING id, born") == [(1, 1)]
     rows(client, "PRAGMA user_version = 12")

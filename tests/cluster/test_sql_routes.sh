@@ -32,17 +32,19 @@ ok='exit status 0'
 foreign_keys() {
     is "$ok" sql "INSERT INTO users(id) VALUES (1), (2), (3);
                   INSERT INTO orders VALUES (1, 1), (2, 2), (3, 3)"
-    is "$ok" sql 'PRAGMA foreign_keys = ON; DELETE FROM users WHERE id = 1'
-    is "$ok" shell <<<$'PRAGMA foreign_keys = ON;\nDELETE FROM users WHERE id = 2;'
+    is "$ok" sql 'DELETE FROM users WHERE id = 1'
+    is "$ok" shell <<<$'DELETE FROM users WHERE id = 2;'
     is "{\"id\":3} $ok" sql 'SELECT id FROM orders'
     is '*statement 2: FOREIGN KEY* 1' sql 'PRAGMA foreign_keys = ON; INSERT INTO orders VALUES (4, 9)'
-    is '*FOREIGN KEY* 1' shell <<<$'PRAGMA foreign_keys = ON;\nINSERT INTO orders VALUES (4, 9);'
+    is '*FOREIGN KEY* 1' shell <<<$'INSERT INTO orders VALUES (4, 9);'
     # The pragma takes effect after a write too, and ends with the command.
-    is '*statement 3: FOREIGN KEY* 1' sql \
-        'INSERT INTO users(id) VALUES (4); PRAGMA foreign_keys(1); INSERT INTO orders VALUES (4, 9)'
-    is "{\"foreign_keys\":0} $ok" sql 'PRAGMA foreign_keys'
+    is '*statement 4: FOREIGN KEY* 1' sql 'PRAGMA foreign_keys = OFF;
+        INSERT INTO users(id) VALUES (4); PRAGMA foreign_keys(1); INSERT INTO orders VALUES (4, 9)'
+    is "{\"foreign_keys\":0} $ok" sql 'PRAGMA foreign_keys = OFF; PRAGMA foreign_keys'
+    is "{\"foreign_keys\":0} $ok" sql 'PRAGMA sqlite_defaults = ON; PRAGMA foreign_keys'
+    is "{\"foreign_keys\":1} $ok" sql 'PRAGMA foreign_keys'
     # As in SQLite, it does nothing inside BEGIN or a savepoint, also before their first write.
-    is "{\"foreign_keys\":0} $ok" sql 'BEGIN; PRAGMA foreign_keys = ON;
+    is "{\"foreign_keys\":0} $ok" sql 'PRAGMA foreign_keys = OFF; BEGIN; PRAGMA foreign_keys = ON;
         INSERT INTO orders VALUES (4, 9); ROLLBACK; PRAGMA foreign_keys'
     is "{\"id\":3} $ok" sql 'SAVEPOINT a; PRAGMA foreign_keys = OFF; DELETE FROM orders;
         ROLLBACK TO a; RELEASE a; SELECT id FROM orders'

@@ -87,6 +87,7 @@ UTILS_OPTION(NEW_IDS, "new-ids", NULL, "ignore the ids of the input, and choose 
 UTILS_OPTION(NEW_KEY_FILE, "new-key-file", "FILE", "encrypt with the key in this file")
 UTILS_OPTION(NEW_PASSPHRASE_FILE, "new-passphrase-file", "FILE",
              "encrypt with the passphrase in this file")
+UTILS_OPTION(NO_FOREIGN_KEYS, "no-foreign-keys", NULL, "do not check that the rows have parents")
 UTILS_OPTION(NO_HEADER, "no-header", NULL, "the first row is data; the fields are column1, ...")
 UTILS_OPTION(NOW, "now", NULL, "delete the records that are due, and wait for that")
 UTILS_OPTION(NULL, "null", "WORDS", "values that mean null, such as NA,NULL")

@@ -597,6 +597,7 @@ utils_sqlite_file_copy(sqlite3 *file, kiln_db *db, kiln_txn *txn, struct utils_p
 
     *rows_out = 0;
     FTK_TRY(session_status(&copy, kiln_sql_open(db, &options, &copy.sql)));
+    FTK_TRY(session_status(&copy, kiln_sql_exec(copy.sql, "PRAGMA foreign_keys = OFF")));
     FTK_TRY(session_status(&copy, kiln_sql_use(copy.sql, txn)));
     FTK_TRY(progress->wanted ? objects_visit(&copy, TABLES, rows_count) : FTK_OK);
     FTK_TRY(number_copy(&copy, "user_version"));

@@ -59,6 +59,8 @@ _CREDENTIALS = frozenset(("user", "password", "tls_ca", "tls_cert", "tls_key"))
 _SETTING = re.compile(rb"PRAGMA\s+([\w.]+)\s*(?:=|\(\s*(?:on|off|true|false|\d+)\s*\))", re.I)
 # A quick test of whether _note() needs to parse a statement.
 _LASTING = re.compile(r"temp|attach|=|\(\s*(?:on|off|true|false|\d+)\s*\)", re.I)
+_NEEDS_KEYS_OFF = ("SELECT 1 FROM sqlite_master, pragma_sqlite_defaults "
+                   "WHERE NOT sqlite_defaults AND sql LIKE '%references%' LIMIT 1")
 _SETS_LEVEL = re.compile(r"(?:synchronous|sqlite_defaults|flexible_types)\W*[=(]", re.I)
 _TEMPORARY = re.compile(rb"\bTEMP(ORARY)?\b", re.I)
 _CONCURRENT = "?transactions=concurrent"
@@ -396,6 +398,9 @@ class Connection(sqlite3.Connection):
 
     def iterdump(self, **options: Any) -> Any:
         session, dump = self._current(), _iterdump(self, **options)
+        if self.execute(_NEEDS_KEYS_OFF).fetchall():  # a row may precede its parent
+            dump = (line for part in (["PRAGMA foreign_keys=OFF;"], dump,
+                                      ["PRAGMA foreign_keys=ON;"]) for line in part)
         return with_types(session, dump) if isinstance(session, LocalSession) else dump
 
     # What needs SQLite in this process

@@ -178,7 +178,7 @@ class Statements(OneNode):
         self.client.sql("ALTER TABLE users DROP x")
         self.client.sql("ALTER TABLE users ADD x INTEGER")
         self.client.sql("UPDATE users SET x = 2 WHERE id = 1")
-        self.assertEqual(self.ours.execute("DELETE FROM users WHERE x = 2").rowcount, 1)
+        self.assertEqual(self.ours.execute("UPDATE users SET x = 3 WHERE x = 2").rowcount, 1)
 
     def test_a_cursor_never_continues_in_another_column(self):
         self.client.sql("CREATE TABLE wide(id INTEGER PRIMARY KEY, a TEXT, b TEXT)")

@@ -157,7 +157,8 @@ class Directory(Unpartitioned, Case):
 
     def test_only_an_array_column_is_a_list(self) -> None:
         db = self.connect()
-        db.executescript("""CREATE TABLE t(a ARRAY, "b,(" /* , */ VARCHAR ARRAY NOT NULL,
+        db.executescript("""PRAGMA foreign_keys = OFF;
+            CREATE TABLE t(a ARRAY, "b,(" /* , */ VARCHAR ARRAY NOT NULL,
                 c INT REFERENCES array, d [INT] CHECK (d <> [array]), array INT, e INSTANT ARRAY,
                 CONSTRAINT change_feed);
             INSERT INTO t VALUES (1, '["x"]', 3, 4, 5, '["2020-01-01T00:00:00Z"]');

@@ -223,9 +223,11 @@ class Cases:
     def test_a_lone_pragma_lasts(self):
         sql = self.client.sql
         sql("CREATE TABLE owners(id INTEGER PRIMARY KEY); CREATE TABLE pets(p REFERENCES owners)")
+        self.assertRaises(kiln.ConstraintError, sql, "INSERT INTO pets VALUES (1)")
+        self.addCleanup(sql, "PRAGMA foreign_keys = ON")
+        sql("PRAGMA foreign_keys = OFF")
         sql("PRAGMA foreign_keys = ON; SELECT 1")
         sql("INSERT INTO pets VALUES (1)")
-        self.addCleanup(sql, "PRAGMA foreign_keys = OFF")
         sql("PRAGMA foreign_keys = ON")
         self.assertRaises(kiln.InvalidError, sql, "PRAGMA cache_size = 5")
         self.assertRaisesRegex(kiln.InvalidError, "one call", sql, "PRAGMA defer_foreign_keys = 1")

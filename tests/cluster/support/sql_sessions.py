@@ -91,6 +91,7 @@ def a_reused_connection_has_no_state_of_another_client():
     name = database()
     first, second = session(name), session(name)
     first.execute("CREATE TABLE child(id INTEGER REFERENCES t)")
+    second.execute("PRAGMA foreign_keys = OFF")
     for setting in "PRAGMA foreign_keys = ON", "PRAGMA foreign_keys(1)":
         first.execute("PRAGMA foreign_keys = OFF")
         first.execute(setting)
@@ -105,8 +106,8 @@ def a_reused_connection_has_no_state_of_another_client():
     for _ in range(2):
         counters = "SELECT changes(), total_changes(), last_insert_rowid()"
         expect(root.ask("KILN.SQL", name, counters), "[[0, 0, 0]]")
-        expect(root.ask("KILN.SQL", name, "PRAGMA foreign_keys"), "[[0]]")
-        expect(root.ask("KILN.SQL", name, "PRAGMA foreign_keys = ON; INSERT INTO t(x) VALUES (1)"),
+        expect(root.ask("KILN.SQL", name, "PRAGMA foreign_keys"), "[[1]]")
+        expect(root.ask("KILN.SQL", name, "PRAGMA foreign_keys = OFF; INSERT INTO t(x) VALUES (1)"),
                "changes")
         expect(failure(first.execute, "SELECT changes()"), "not available")
 

@@ -628,7 +628,7 @@ the_calls_of_the_session_do_not_write_either(void)
 static void
 the_pragmas_that_describe_tables_work(void)
 {
-    start("CREATE TABLE p(k INTEGER PRIMARY KEY);"
+    start("PRAGMA foreign_keys = OFF; CREATE TABLE p(k INTEGER PRIMARY KEY);"
           "CREATE TABLE c(k REFERENCES p, n DEFAULT (1 + 1) CHECK (n > 0), j AS (json_array(n)));"
           "CREATE TRIGGER g AFTER INSERT ON c BEGIN SELECT RAISE(FAIL, 'no') WHERE NEW.n = 9; END;"
           "INSERT INTO c(k) VALUES (7)");

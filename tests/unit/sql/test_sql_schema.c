@@ -368,7 +368,8 @@ a_small_table_is_checked_without_its_rules(void)
               "");
     CHECK_STR(ask(other, "PRAGMA foreign_key_check"), "");
     CHECK(sql_table_find(other, "c")->rules == NULL);
-    CHECK_STR(ask(sql, "INSERT INTO c VALUES (3, 'a'), (1, 'B'); PRAGMA foreign_key_check"),
+    CHECK_STR(ask(sql, "PRAGMA foreign_keys = OFF; INSERT INTO c VALUES (3, 'a'), (1, 'B');"
+                       "PRAGMA foreign_key_check"),
               "c|5|p|0;c|4|p|1");
     CHECK(strstr(ask(sql, "DELETE FROM c; DROP INDEX p_name_key; PRAGMA foreign_key_check"),
                  "foreign key mismatch") != NULL);

@@ -152,7 +152,7 @@ statements_check() {
     printf '%s\n' 'PRAGMA foreign_keys = ON;' 'PRAGMA foreign_keys = OFF;' "$orphan" >in.txt
     run 0 shell "$1"
     : >in.txt
-    run 0 sql "$1" "$orphan"
+    run 0 sql "$1" "PRAGMA foreign_keys = OFF; $orphan"
     rows "$1" 'SELECT author FROM "the ""book"' '1 77 77'
 }
 
