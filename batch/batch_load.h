@@ -48,6 +48,10 @@ enum { /* the flags of ROWS and PAIRS, as a decimal number */
        BATCH_LOAD_FLAGS = 7,
 };
 
+/* The error of a ROWS whose records are for a type that another writer has changed.  It is not
+ * FTK_CONFLICT, which in a load's transaction means only that a condition on a key has failed. */
+#define BATCH_LOAD_RETYPED FTK_FOREIGN
+
 struct batch_entry {
     enum batch_entry_kind kind;
     uint64_t number;

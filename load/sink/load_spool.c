@@ -333,7 +333,7 @@ is_lost(const struct attempt *attempt, ftk_status status)
         return false;
     if (attempt->due_ms != 0 && ftk_clock_ns() / 1000000 >= attempt->due_ms)
         return false;
-    return status == FTK_NOT_LEADER || status == FTK_IO || status == FTK_TIMEOUT;
+    return client_is_unavailable(status);
 }
 
 /* Closing a session rolls its transaction back. */

@@ -11,6 +11,7 @@
  */
 #include <strings.h>
 
+#include "batch/batch_load.h"
 #include "engine/arrow/arrow_out.h"
 #include "ftk/mem.h"
 #include "internal/kiln_frontend.h"
@@ -281,19 +282,25 @@ out:
     return rc;
 }
 
-/* Of the spool's operations, only the conditions on marks report a conflict with their name. */
+/* The spool's only conditions are those on marks. */
 static ftk_status
 spool_commit(struct sink_cluster *cluster)
 {
     struct load_sender *to = &cluster->to;
     const ftk_status rc = load_spool_commit(&cluster->spool, NULL);
+    struct ftk_error cause;
 
     if (rc == FTK_OK)
         to->committed = to->queued;
     to->failed = rc == FTK_IN_DOUBT;
-    if (rc == FTK_CONFLICT && strstr(ftk_error_last()->text, " (KEYE") != NULL)
-        return sink__ledger_overtaken();
-    return rc == FTK_IN_DOUBT ? rc : load_plain(rc);
+    switch (rc) {
+    case FTK_CONFLICT: return sink__ledger_overtaken();
+    case FTK_IN_DOUBT: return rc;
+    case BATCH_LOAD_RETYPED:
+        ftk_error_copy(&cause, load_plain(rc));
+        return FTK_FAIL(FTK_CONFLICT, "%s", cause.text);
+    default: return load_plain(rc);
+    }
 }
 
 ftk_status
