@@ -133,10 +133,9 @@ has_share(struct client_exchange *exchange, const struct client_job *job, uint32
         return false;
     if (job == exchange->fetch || job == exchange->define)
         return true;
-    return exchange->connections < half &&
-           loads->bytes[node] < (share < 1               ? 1
-                                 : share < NODE_LOAD_MAX ? share
-                                                         : NODE_LOAD_MAX);
+    if (share > NODE_LOAD_MAX)
+        share = NODE_LOAD_MAX;
+    return exchange->connections < half && (loads->bytes[node] == 0 || loads->bytes[node] < share);
 }
 
 static struct ftk_span
@@ -509,6 +508,32 @@ is_barred(const struct client_job *job)
     return !client__job_writes(job) || awaited_find(job) == NULL;
 }
 
+static bool
+has_too_many_bytes(const struct client_exchange *exchange)
+{
+    return exchange->reply_bytes_max != 0 && exchange->reply_bytes > exchange->reply_bytes_max;
+}
+
+static bool
+is_over(struct client_call *call, struct client_job *job, uint64_t deadline_ms)
+{
+    if (client__now_ms() >= deadline_ms)
+        return true;
+    if (call->client->interrupted || client_call_is_canceled(call))
+        return true;
+    return client__stall_defers(call, job);
+}
+
+/* Have the nodes rejected another job's credentials since this one began?  Jobs take turns to
+ * probe, so each would otherwise wait for rejections of its own. */
+static bool
+shares_rejection(const struct client_job *job, const struct route_group *group)
+{
+    if (group == NULL || job->route.count > 0)
+        return false;
+    return group->leader == ROUTE_NO_NODE && group->rejected_ms > job->route.start_ms;
+}
+
 /* Take the job's steps that are due.  Returns the time of its next one. */
 static uint64_t
 job_advance(struct client_exchange *exchange, struct client_job *job)
@@ -517,12 +542,9 @@ job_advance(struct client_exchange *exchange, struct client_job *job)
     struct route_step step = {ROUTE_SEND, 0, 0};
     uint64_t deadline_ms = deadline_of(job);
 
-    if (!job->done && !job->any_node && exchange->reply_bytes_max != 0 &&
-        exchange->reply_bytes > exchange->reply_bytes_max)
+    if (!job->done && !job->any_node && has_too_many_bytes(exchange))
         client__job_end(exchange, job, client__reply_too_big(exchange->reply_bytes_max));
-    if (!job->done &&
-        (client__now_ms() >= deadline_ms || client->interrupted ||
-         client_call_is_canceled(exchange->call) || client__stall_defers(exchange->call, job)))
+    if (!job->done && is_over(exchange->call, job, deadline_ms))
         job_expire(exchange, job);
     paths_watch(exchange, job);
     job->defining = job->defining && client__now_ms() < job->defining_ms;
@@ -552,10 +574,7 @@ job_advance(struct client_exchange *exchange, struct client_job *job)
         else if (view.group != NULL && step.action != ROUTE_WAIT &&
                  (connection = attempt_begin(exchange, job, &view, step)) == NULL)
             step = (struct route_step){ROUTE_WAIT, 0, view.now_ms + BUSY_MS};
-        /* Jobs take turns to probe, so each would otherwise wait for rejections of its own. */
-        rejected = view.group != NULL && step.action == ROUTE_WAIT && job->route.count == 0 &&
-                   view.group->leader == ROUTE_NO_NODE &&
-                   view.group->rejected_ms > job->route.start_ms;
+        rejected = step.action == ROUTE_WAIT && shares_rejection(job, view.group);
         if (rejected)
             memcpy(job->cause, client->rejection, sizeof(job->cause));
         ftk_mutex_unlock(&client->mutex);
@@ -573,9 +592,9 @@ job_advance(struct client_exchange *exchange, struct client_job *job)
     if (!job->done && job->route.wants_map)
         fetch_begin(exchange, job);
     job->route.wants_map = false;
-    return job->done                                      ? 0
-           : job->defining || step.until_ms > deadline_ms ? deadline_ms
-                                                          : step.until_ms;
+    if (job->done)
+        return 0;
+    return job->defining || step.until_ms > deadline_ms ? deadline_ms : step.until_ms;
 }
 
 /* An EXISTS means that another client has defined a field with another type, which may do. */

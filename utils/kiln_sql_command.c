@@ -631,6 +631,18 @@ reader_try(const struct script *script, bool *done_out)
     return utils_end(script->call, &session, UTILS_OK);
 }
 
+/* A script of conditional statements, such as CREATE TABLE IF NOT EXISTS, may change nothing. */
+static bool
+may_need_no_writer(const struct script *script)
+{
+    const struct utils_call *call = script->call;
+    const bool is_argument = call->shell == NULL && call->argument_count == 2;
+
+    if (!is_argument || utils_is_columnar(call) || utils_given(call, UTILS_CREATE))
+        return false;
+    return sql_text_is_conditional(script->text);
+}
+
 static int
 local_run(struct script *script, bool writes)
 {
@@ -639,8 +651,7 @@ local_run(struct script *script, bool writes)
     bool done = false;
     int result = UTILS_OK;
 
-    if (writes && call->shell == NULL && call->argument_count == 2 && !utils_is_columnar(call) &&
-        !utils_given(call, UTILS_CREATE) && sql_text_is_conditional(script->text))
+    if (writes && may_need_no_writer(script))
         result = reader_try(script, &done);
     if (result != UTILS_OK || done)
         return result;
@@ -743,6 +754,16 @@ options_take(struct script *script)
     return UTILS_USAGE;
 }
 
+static bool
+may_write(const struct script *script, bool is_remote)
+{
+    if (kiln_sql_text_writes(script->text) || utils_given(script->call, UTILS_CREATE))
+        return true;
+    if (script->continues && !utils_given(script->call, UTILS_READ_ONLY))
+        return true; /* the rest is not read yet */
+    return !is_remote && is_lone_vacuum(script);
+}
+
 int
 utils_sql(const struct utils_call *call)
 {
@@ -756,8 +777,7 @@ utils_sql(const struct utils_call *call)
         result = text_take(&script);
     if (result == UTILS_OK) {
         bool read_only = utils_given(call, UTILS_READ_ONLY);
-        bool writes = kiln_sql_text_writes(script.text) || utils_given(call, UTILS_CREATE) ||
-                      (script.continues && !read_only) || (!remote && is_lone_vacuum(&script));
+        bool writes = may_write(&script, remote);
 
         if (call->argument_count == 1 && begins_by_creating(script.text))
             own.values[UTILS_CREATE] = "";

@@ -60,4 +60,11 @@ struct client_statement {
  */
 ftk_status client_session_run(kiln_client_session *session, struct client_statement *statement);
 
+/* Does this error mean that the leader was not reached, so that a new attempt may succeed? */
+static inline bool
+client_is_unavailable(ftk_status status)
+{
+    return status == FTK_NOT_LEADER || status == FTK_IO || status == FTK_TIMEOUT;
+}
+
 #endif

@@ -300,10 +300,17 @@ number_write(struct resp_out out, int64_t number)
     resp_bulk(out, at, (size_t)(end - at));
 }
 
+static const char *
+mode_of(const kiln_client_session *session)
+{
+    if (session->needs_barrier)
+        return "BEGIN";
+    return session->writes ? "WRITE" : "READ";
+}
+
 static void
 request_write(kiln_client_session *session)
 {
-    const char *mode = session->needs_barrier ? "BEGIN" : session->writes ? "WRITE" : "READ";
     const size_t value_bytes = session->uses_input ? 0 : session->values.size;
     const struct resp_out out = message_begin(session, 11, "KILN.ONCE", session->presence.name);
     char name[PARTITION_NAME_BYTES];
@@ -313,7 +320,7 @@ request_write(kiln_client_session *session)
     if (session->partition != PARTITION_NONE)
         client__partition_name(&session->call, session->partition, 0, name);
     resp_text(out, session->partition != PARTITION_NONE ? name : session->client->database);
-    resp_text(out, mode);
+    resp_text(out, mode_of(session));
     number_write(out, session->state.settings | (session->owes_begin ? BATCH_SQL_BEGINS : 0));
     number_write(out, session->state.last_id);
     number_write(out, session->wait_ms);
@@ -383,6 +390,21 @@ may_have_committed(const kiln_client_session *session, ftk_status status)
     return session->has_begun && status != FTK_CANCELED;
 }
 
+/* A result has arrived.  Returns FTK_OK if it is the statement's outcome, even a failure. */
+static ftk_status
+result_check(kiln_client_session *session)
+{
+    const ftk_status status = result_status(session->reply);
+
+    switch (status) {
+    case FTK_GAP: return session->commits ? id_refusal_take(session) : FTK_OK;
+    case FTK_IN_DOUBT: return session->commits ? commit_resolve(session, status) : FTK_OK;
+    case FTK_NOT_LEADER: /* a transaction cannot follow the leader */
+        return session->in_txn ? FTK_OK : status;
+    default: return FTK_OK;
+    }
+}
+
 /* With FTK_OK, session->reply is the result, also if the statement has failed.  Any other status
  * but FTK_IN_DOUBT means that nothing was committed. */
 static ftk_status
@@ -403,21 +425,32 @@ attempt_run(kiln_client_session *session)
         FTK_TRY(input_send(session));
     request_write(session);
     rc = result_receive(session, true);
-    if (rc == FTK_OK && session->commits && result_status(session->reply) == FTK_GAP)
-        rc = id_refusal_take(session);
-    else if (rc == FTK_OK &&
-             ((rc = result_status(session->reply)) != FTK_IN_DOUBT || !session->commits))
-        rc = rc == FTK_NOT_LEADER && !session->in_txn ? rc : FTK_OK;
+    if (rc == FTK_OK)
+        rc = result_check(session);
     else if (session->commits && may_have_committed(session, rc))
         rc = commit_resolve(session, rc);
 out:
     return rc;
 }
 
+/* An attempt has failed with this status. */
+static bool
+may_run_again(const kiln_client_session *session, ftk_status status)
+{
+    if (session->in_txn) /* the transaction has ended with its connection */
+        return false;
+    if (session->has_paged) /* the caller would get rows twice */
+        return false;
+    if (status == FTK_IN_DOUBT)
+        return false;
+    return client_is_unavailable(status) || session->call.outdated;
+}
+
 /* Outside a transaction, it follows the leader until the deadline. */
 static ftk_status
 attempts_run(kiln_client_session *session)
 {
+    const bool delays_writers = session->in_txn && session->has_lock && !session->commits;
     struct client_call *call = &session->call;
     struct ftk_error cause;
     ftk_status rc;
@@ -425,13 +458,11 @@ attempts_run(kiln_client_session *session)
     *call = (struct client_call){.client = session->client,
                                  .stale = session->is_stale && !session->writes};
     deadline_renew(session, session->client->timeout_ms);
-    session->line.spin =
-        session->in_txn && session->has_lock && !session->commits ? &session->spin : NULL;
+    session->line.spin = delays_writers ? &session->spin : NULL;
     for (session->attempts = 0; (rc = attempt_run(session)) != FTK_OK; session->attempts++) {
         ftk_error_copy(&cause, rc);
         line_close(session);
-        if (session->in_txn || session->has_paged || rc == FTK_IN_DOUBT ||
-            !(rc == FTK_NOT_LEADER || rc == FTK_IO || rc == FTK_TIMEOUT || call->outdated))
+        if (!may_run_again(session, rc))
             break;
         if (session->attempts > 0)
             ftk_clock_sleep_ns(RETRY_NS);
@@ -483,49 +514,59 @@ out:
     return rc;
 }
 
+/* A statement begins a transaction that may write.  A concurrent one never has the writer lock. */
+static void
+begin_plan(kiln_client_session *session, const char *text)
+{
+    if (session->client->is_concurrent)
+        session->is_concurrent = !sql_has_keyword(text, "EXCLUSIVE");
+    else
+        session->is_concurrent = sql_token_is(begin_mode(text), "CONCURRENT");
+    if (!session->is_concurrent && !session->by_savepoint)
+        session->has_lock = sql_has_keyword(text, "IMMEDIATE");
+    session->needs_barrier = !session->has_lock;
+}
+
 static void
 call_plan(kiln_client_session *session, const char *text)
 {
     struct sql_token first = sql_token_at(text);
     size_t used;
-    kiln_sql_kind kind = kiln_sql_classify(text, &used);
+    const kiln_sql_kind kind = kiln_sql_classify(text, &used);
+    bool begins;
 
     while (sql_token_is(first, ";"))
         first = sql_token_after(first);
     session->text = text;
     if (session->owes_begin) /* the plan of the BEGIN holds */
         return;
+    session->needs_barrier = false;
     if (session->in_txn) {
-        session->needs_barrier = false;
+        const bool may_release = session->by_savepoint && sql_token_is(first, "RELEASE");
+
         session->has_lock |= session->writes && !session->is_concurrent && kind == KILN_SQL_WRITES;
-        session->commits =
-            session->writes &&
-            (kind == KILN_SQL_COMMIT || (session->by_savepoint && sql_token_is(first, "RELEASE")));
+        session->commits = session->writes && (kind == KILN_SQL_COMMIT || may_release);
         return;
     }
     session->by_savepoint = sql_token_is(first, "SAVEPOINT");
-    bool begins = session->by_savepoint || kind == KILN_SQL_BEGIN;
-
+    begins = session->by_savepoint || kind == KILN_SQL_BEGIN;
     session->writes = session->may_write && (begins || kind == KILN_SQL_WRITES);
     session->commits = session->writes && !begins;
-    session->is_concurrent =
-        session->writes && begins &&
-        (session->client->is_concurrent ? !sql_has_keyword(text, "EXCLUSIVE")
-                                        : sql_token_is(begin_mode(text), "CONCURRENT"));
-    session->needs_barrier =
-        session->writes && begins &&
-        (session->by_savepoint || session->is_concurrent || !sql_has_keyword(text, "IMMEDIATE"));
-    session->has_lock = session->writes && begins && !session->needs_barrier;
+    session->is_concurrent = session->has_lock = false;
+    if (session->writes && begins)
+        begin_plan(session, text);
 }
 
+/* May the statement wait for the next one?  Only a plain BEGIN that cannot fail may. */
 static bool
 begin_defers(const kiln_client_session *session)
 {
     static const char *const modes[] = {"DEFERRED", "IMMEDIATE", "CONCURRENT", NULL};
+    const bool is_idle = !session->in_txn && !session->owes_begin;
+    const bool cannot_fail = session->is_concurrent && session->may_defer;
     struct sql_token at;
 
-    if (session->in_txn || session->owes_begin || !session->is_concurrent || !session->may_defer ||
-        session->values.size > 0)
+    if (!is_idle || !cannot_fail || session->values.size > 0)
         return false;
     at = begin_mode(session->text);
     return (sql_token_among(at, modes) ? sql_token_after(at) : at).kind == SQL_END;
@@ -609,6 +650,16 @@ state_take(kiln_client_session *session, const kiln_reply *reply)
     }
 }
 
+/* A call has failed without a result. */
+static void
+transaction_lose(kiln_client_session *session)
+{
+    session->owes_begin = session->in_txn = session->may_defer = false;
+    line_close(session);
+    if (session->partitioned != NULL)
+        client_sql_session_rollback(session->partitioned);
+}
+
 static ftk_status
 call_run(kiln_client_session *session, const char *text, const kiln_item *parameters, size_t count,
          kiln_reply **reply_out)
@@ -639,14 +690,13 @@ call_run(kiln_client_session *session, const char *text, const kiln_item *parame
     *reply_out = session->reply;
     session->reply = NULL;
 out:
-    session->owes_begin = *reply_out != NULL && defers;
-    session->in_txn = *reply_out != NULL && !defers && number_of(*reply_out, "in_transaction") == 1;
-    session->may_defer =
-        *reply_out != NULL && (session->may_defer || (session->in_txn && session->writes));
-    if (*reply_out == NULL)
-        line_close(session);
-    if (*reply_out == NULL && session->partitioned != NULL)
-        client_sql_session_rollback(session->partitioned);
+    if (*reply_out == NULL) {
+        transaction_lose(session);
+    } else {
+        session->owes_begin = defers;
+        session->in_txn = !defers && number_of(*reply_out, "in_transaction") == 1;
+        session->may_defer |= session->in_txn && session->writes;
+    }
     FTK_ASSERT(!session->in_txn || session->partitioned != NULL ||
                session->line.connection != NULL);
     reply_set(session, NULL);

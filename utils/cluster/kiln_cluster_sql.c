@@ -98,15 +98,16 @@ utils_cluster_sql_advance(struct utils_cluster_sql *sql)
     return sql->due_ms;
 }
 
-/* Outside a transaction, the session itself has already tried again. */
 static bool
 is_transient(const struct utils_cluster_sql *sql, ftk_status status)
 {
-    if (!sql->is_framed || sql->is_nested || sql->attempts + 1 >= ATTEMPTS_MAX || is_late(sql))
+    if (!sql->is_framed) /* the session itself has already tried again */
         return false;
-    if (status == FTK_CONFLICT)
-        return true;
-    return sql->is_lost && (status == FTK_NOT_LEADER || status == FTK_IO || status == FTK_TIMEOUT);
+    if (sql->is_nested) /* the transaction is the shell's */
+        return false;
+    if (sql->attempts + 1 >= ATTEMPTS_MAX || is_late(sql))
+        return false;
+    return status == FTK_CONFLICT || (sql->is_lost && client_is_unavailable(status));
 }
 
 static ftk_status

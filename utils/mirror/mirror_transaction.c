@@ -51,17 +51,26 @@ transaction_begin(struct mirror *mirror)
     return rc;
 }
 
-/* The command may run again if its own transaction was lost without effect. */
+/* The leader was not reached.  The command may run again if that has had no effect. */
+static bool
+may_run_again(const struct mirror *mirror)
+{
+    if (mirror->txn != MIRROR_OWN) /* the transaction is the shell's */
+        return false;
+    if (client_session_in_transaction(mirror->replicas)) /* only a request has failed */
+        return false;
+    if (!mirror->may_repeat || mirror->has_printed)
+        return false;
+    return ftk_clock_ns() < mirror->repeats_until_ns && !utils_interrupted();
+}
+
 static ftk_status
 loss_note(struct mirror *mirror, ftk_status status)
 {
-    const bool is_passing = status == FTK_NOT_LEADER || status == FTK_IO || status == FTK_TIMEOUT;
-    const bool is_lost =
-        mirror->txn == MIRROR_OWN && !client_session_in_transaction(mirror->replicas);
+    const bool is_unavailable = client_is_unavailable(status);
 
-    mirror->base.repeats = is_passing && is_lost && mirror->may_repeat && !mirror->has_printed &&
-                           ftk_clock_ns() < mirror->repeats_until_ns && !utils_interrupted();
-    if (is_passing && mirror->has_printed && !mirror->writes)
+    mirror->base.repeats = is_unavailable && may_run_again(mirror);
+    if (is_unavailable && mirror->has_printed && !mirror->writes)
         return FTK_FAIL(status, "%.200s; the output is incomplete", ftk_error_last()->text);
     return load_plain(status);
 }
