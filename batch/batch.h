@@ -87,6 +87,10 @@ struct batch {
     struct batch_journal *journal; /* may be NULL; the first batch's holds for a run */
 
     kiln_txn *snapshot; /* a reading batch runs in this transaction, and leaves it; may be NULL */
+    /* See batch_cursor.h.  Each may be NULL.  `suspended` belongs to `snapshot`: it keeps a QUERY
+     * after PAGE, so that the batch with the next page continues that query. */
+    struct batch_cursor *cursor;
+    struct batch_suspended *suspended;
 
     struct batch_session *session;   /* NULL: the batch is a transaction of its own */
     struct batch_sql_pool *sql_pool; /* its SQL runs on a connection of this pool; may be NULL */

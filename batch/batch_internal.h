@@ -204,15 +204,17 @@ struct batch_list {
     struct batch_step *step;
     struct resp_out out; /* to `rows` */
     uint64_t count, limit;
-    bool paged;
+    bool paged;   /* it is a page with a continuation: for a merge, or else of a cursor */
+    bool merges;  /* the batch has PAGE */
     bool resumes; /* the page begins after the sort key `after` */
     struct ftk_span after;
     struct ftk_buffer rows, index, next, head; /* the parts of a page */
+    struct ftk_buffer done;                    /* of a cursor: the rows before the current one */
     size_t indexed_bytes;                      /* of `rows`, up to the last row that was added */
 };
 
 ftk_status batch__page_run(struct batch_step *step);
-/* A page has the limits of PAGE instead of `limit`. */
+/* After PAGE, its limits replace `limit`. */
 void batch__list_open(struct batch_step *step, uint64_t limit, struct batch_list *list);
 bool batch__list_is_full(const struct batch_list *list);
 /*
@@ -229,6 +231,17 @@ void batch__list_clear(struct batch_list *list); /* removes the rows */
 /* Write the reply.  `status` is that of the cursor's last move. */
 ftk_status batch__list_end(struct batch_list *list, ftk_status status);
 void batch__list_close(struct batch_list *list);
+
+/* ---- batch_cursor.c ---- */
+
+ftk_status batch__cursor_open_run(struct batch_step *step);
+ftk_status batch__cursor_next_run(struct batch_step *step);
+ftk_status batch__cursor_keep_run(struct batch_step *step);
+ftk_status batch__cursor_close_run(struct batch_step *step);
+/* The batch's last action.  If more rows follow its first page, the cursor takes step->txn. */
+void batch__cursor_page_end(struct batch_step *step, bool has_more);
+/* Write the next page of the cursor's statement (batch_sql.c). */
+ftk_status batch__sql_resume(struct batch_step *step);
 
 /* ---- batch_query.c, batch_sql_pages.c ---- */
 

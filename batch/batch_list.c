@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * batch/batch_list.c -- the reply of an operation that lists rows.  It is an array or,
- * after the operation PAGE, a page for a client that merges partitions (partition_page.h).
+ * batch/batch_list.c -- the reply of an operation that lists rows.  It is an array, a page of a
+ * cursor (batch_cursor.h) or, after PAGE, a page for a client that merges partitions
+ * (partition_page.h).
  */
+#include "batch/batch_cursor.h"
 #include "batch/batch_internal.h"
 #include "protocol/partitions/partition_page.h"
 
@@ -30,8 +32,9 @@ batch__list_open(struct batch_step *step, uint64_t limit, struct batch_list *lis
     struct ftk_span continuation = step->page.continuation;
 
     *list = (struct batch_list){.step = step, .out = {&list->rows, step->out.resp3}};
-    list->paged = step->page.rows > 0;
-    list->limit = list->paged ? step->page.rows : limit;
+    list->merges = step->page.rows > 0;
+    list->paged = list->merges || (step->batch != NULL && step->batch->cursor != NULL);
+    list->limit = list->merges ? step->page.rows : limit;
     list->resumes = continuation.size > 0 && continuation.bytes[0] == PARTITION_PAGE_AFTER;
     if (list->resumes)
         list->after = (struct ftk_span){continuation.bytes + 1, continuation.size - 1};
@@ -40,8 +43,11 @@ batch__list_open(struct batch_step *step, uint64_t limit, struct batch_list *lis
 bool
 batch__list_is_full(const struct batch_list *list)
 {
-    return list->count == list->limit ||
-           (list->paged && list->rows.size + list->index.size >= list->step->page.bytes);
+    if (list->count == list->limit)
+        return true;
+    if (list->merges)
+        return list->rows.size + list->index.size >= list->step->page.bytes;
+    return list->done.size >= BATCH_CURSOR_PAGE_BYTES;
 }
 
 bool
@@ -73,8 +79,13 @@ batch__list_add(struct batch_list *list, struct ftk_span key)
     list->indexed_bytes = list->rows.size;
     if (!list->paged)
         return;
-    partition_span_put(&list->index, key);
-    ftk_buffer_varint(&list->index, size);
+    if (list->merges) {
+        partition_span_put(&list->index, key);
+        ftk_buffer_varint(&list->index, size);
+    } else { /* so the limit of a reply applies to each row alone */
+        ftk_buffer_add(&list->done, list->rows.bytes, list->rows.size);
+        list->rows.size = list->indexed_bytes = 0;
+    }
     if (batch__list_is_full(list)) {
         ftk_buffer_clear(&list->next);
         ftk_buffer_u8(&list->next, PARTITION_PAGE_AFTER);
@@ -91,6 +102,30 @@ batch__list_clear(struct batch_list *list)
     list->count = list->indexed_bytes = 0;
 }
 
+static ftk_status
+cursor_page_write(struct batch_list *list)
+{
+    struct batch_step *step = list->step;
+    struct ftk_buffer *continuation = &step->batch->cursor->continuation;
+    const bool has_more = list->next.size > 0;
+    ftk_status rc;
+
+    FTK_TRY(ftk_buffer_status(&list->rows));
+    FTK_TRY(ftk_buffer_status(&list->done));
+    FTK_TRY(ftk_buffer_status(&list->next));
+    ftk_buffer_clear(continuation);
+    ftk_buffer_add(continuation, list->next.bytes, list->next.size);
+    FTK_TRY(ftk_buffer_status(continuation));
+    resp_map(step->out, 2);
+    batch_sql_number(step->out, "more", has_more);
+    resp_text(step->out, "rows");
+    resp_array(step->out, list->count);
+    ftk_buffer_add(step->out.buffer, list->done.bytes, list->done.size);
+    batch__cursor_page_end(step, has_more);
+out:
+    return rc;
+}
+
 ftk_status
 batch__list_end(struct batch_list *list, ftk_status status)
 {
@@ -100,6 +135,8 @@ batch__list_end(struct batch_list *list, ftk_status status)
 
     if (!list->paged || (status != FTK_OK && status != FTK_NOTFOUND))
         return batch__list_reply(list->step, status, &list->rows, list->count);
+    if (!list->merges)
+        return cursor_page_write(list);
     for (size_t i = 0; i < 3; i++) {
         size += ftk_varint_size(parts[i]->size) + parts[i]->size;
         list->rows.failed |= parts[i]->failed;
@@ -119,4 +156,5 @@ batch__list_close(struct batch_list *list)
     ftk_buffer_release(&list->index);
     ftk_buffer_release(&list->next);
     ftk_buffer_release(&list->head);
+    ftk_buffer_release(&list->done);
 }

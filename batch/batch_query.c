@@ -2,13 +2,14 @@
 /*
  * batch/batch_query.c -- the operation QUERY: a kiln_query, written as JSON.
  *
- * In a page, a query with groups returns *partial groups*.  They are in the order of the group
+ * After PAGE, a query with groups returns *partial groups*.  They are in the order of the group
  * keys, and have the selected columns and the keys of the order as binary values.
  */
 #include <inttypes.h>
 #include <jansson.h>
 #include <string.h>
 
+#include "batch/batch_cursor.h"
 #include "batch/batch_internal.h"
 #include "batch/batch_query_rows.h"
 #include "batch/schema_fill.h"
@@ -29,6 +30,15 @@ struct spec {
     uint64_t offset;
     struct ftk_buffer items; /* of a record that is being packed */
     bool grouped, packs;
+};
+
+/* A query in progress.  While it is suspended, spec.step is not valid. */
+struct query_run {
+    struct spec spec;
+    kiln_query *query;
+    /* Of a suspended one: a request continues it if it has the same three. */
+    kiln_container container;
+    struct ftk_buffer text, continuation;
 };
 
 static ftk_status
@@ -340,16 +350,12 @@ out:
 static uint64_t
 time_limit_ms(const struct batch *batch)
 {
-    const size_t prefix_size = strlen(BATCH_SQL_WITHIN);
-    struct ftk_span text;
-    uint64_t ms = 0;
+    uint64_t ms = TIME_MS_MAX;
 
-    if (batch == NULL || !batch->is_sql || (text = batch->arguments[0]).size < prefix_size ||
-        memcmp(text.bytes, BATCH_SQL_WITHIN, prefix_size) != 0)
-        return TIME_MS_MAX;
-    for (size_t at = prefix_size;
-         at < text.size && text.bytes[at] >= '0' && text.bytes[at] <= '9' && ms <= UINT32_MAX; at++)
-        ms = 10 * ms + (text.bytes[at] - '0');
+    if (batch != NULL && batch->is_sql)
+        (void)batch_sql_within(batch->arguments[0], &ms);
+    else if (batch != NULL && batch->cursor != NULL)
+        ms = batch->cursor->time_ms;
     return ms;
 }
 
@@ -374,10 +380,12 @@ query_time_check(struct batch_step *step)
 }
 
 static int
-is_late(void *step, const kiln_query_stat *stat)
+is_late(void *context, const kiln_query_stat *stat)
 {
+    const struct spec *spec = context;
+
     (void)stat;
-    return query_time_check(step) != FTK_OK;
+    return query_time_check(spec->step) != FTK_OK;
 }
 
 static void
@@ -411,18 +419,21 @@ query_compile(struct spec *spec, struct batch_list *list, kiln_query **query_out
                                   .group = (const void *)spec->group.bytes,
                                   .group_count = (uint32_t)(spec->group.size / sizeof(kiln_path)),
                                   .progress = is_late,
-                                  .progress_context = spec->step};
+                                  .progress_context = spec};
     ftk_status rc;
 
+    if (list->paged && !list->merges)
+        options.memory_bytes = spec->step->batch->cursor->sort_bytes;
     FTK_TRY(kiln_query_new(spec->step->txn, &options, query_out));
-    if (list->paged)
-        head_write(spec, &list->head);
-    if (!list->paged || !spec->grouped)
+    if (!list->merges || !spec->grouped)
         goto out;
     /* The query is valid, so compile the one for its partial groups. */
     kiln_query_free(*query_out);
+    *query_out = NULL;
     options.column_count += options.order_count;
     options.order_count = 0;
+    FTK_TRY(spec_alloc(spec, spec->columns.size, (void **)&columns));
+    options.columns = memcpy(columns, spec->columns.bytes, spec->columns.size);
     for (uint32_t i = 0; i < options.column_count; i++)
         columns[i].flags = 0;
     FTK_TRY(kiln_query_new(spec->step->txn, &options, query_out));
@@ -460,7 +471,7 @@ row_write(struct spec *spec, const kiln_rows *row, struct batch_list *list)
     if (spec->select_count == 0)
         FTK_TRY(kiln_record_get(step->txn, step->container, row->ids[0], step->records[0]));
     if (step->batch != NULL && step->batch->arrow != NULL) {
-        FTK_TRY(FTK_CHECK(!list->paged && step->rules.count == 0));
+        FTK_TRY(FTK_CHECK(!list->merges && step->rules.count == 0));
         resp_null(list->out);
         rc = spec->select_count == 0 ? arrow_out_document(step->batch->arrow, step->txn, NULL,
                                                           step->records[0], row->ids[0])
@@ -477,13 +488,13 @@ row_write(struct spec *spec, const kiln_rows *row, struct batch_list *list)
         rc = batch__record_reply(step, row->ids[0], list->out);
         goto out;
     }
-    for (uint32_t i = 0; i < spec->select_count && !(list->paged && spec->grouped); i++) {
+    for (uint32_t i = 0; i < spec->select_count && !(list->merges && spec->grouped); i++) {
         FTK_TRY(batch_query_value_write(&step->text, &row->values[i], i, spec->select_count,
                                         spec->packs));
         if (step->text.size > BATCH_REPLY_MAX)
             FTK_TRY(batch__too_big());
     }
-    if (list->paged && spec->grouped)
+    if (list->merges && spec->grouped)
         partial_write(spec, row->values, &list->rows);
     else
         resp_bulk(list->out, step->text.bytes, step->text.size);
@@ -491,6 +502,15 @@ row_write(struct spec *spec, const kiln_rows *row, struct batch_list *list)
         rc = batch__too_big();
 out:
     return rc;
+}
+
+/* Most merges need only their first page, which is found faster with a limit. */
+static bool
+may_suspend(const struct batch_list *list)
+{
+    if (!list->paged || list->step->batch->suspended == NULL)
+        return false;
+    return !list->merges || list->resumes;
 }
 
 static ftk_status
@@ -501,7 +521,7 @@ query_start(const struct spec *spec, const struct batch_list *list, kiln_query *
     kiln_query_args args = {.size = sizeof(args),
                             .values = (const void *)spec->values.bytes,
                             .value_count = (uint32_t)(spec->values.size / sizeof(kiln_datum)),
-                            .limit = list->limit};
+                            .limit = may_suspend(list) ? 0 : list->limit};
     ftk_status rc;
 
     if (list->resumes) {
@@ -509,7 +529,7 @@ query_start(const struct spec *spec, const struct batch_list *list, kiln_query *
         position = ftk_buffer_span(&step->text);
     }
     args.after = (kiln_slice){position.bytes, position.size};
-    args.offset = list->paged || position.size > 0 ? 0 : spec->offset;
+    args.offset = list->merges || position.size > 0 ? 0 : spec->offset;
     rc = kiln_query_start(query, step->txn, &args);
 out:
     return rc;
@@ -539,7 +559,83 @@ rows_list(struct spec *spec, kiln_query *query, struct batch_list *list, kiln_sl
                                    : rc);
         batch__list_add(list, query_merging_row_key(query));
     }
-    rc = kiln_query_position(query, position_out);
+    rc = list->paged ? FTK_OK : kiln_query_position(query, position_out);
+out:
+    return rc;
+}
+
+static void
+run_free(void *context)
+{
+    struct query_run *run = context;
+
+    if (run == NULL)
+        return;
+    kiln_query_free(run->query);
+    spec_release(&run->spec);
+    ftk_buffer_release(&run->text);
+    ftk_buffer_release(&run->continuation);
+    ftk_free(run);
+}
+
+static bool
+has_bytes(const struct ftk_buffer *buffer, struct ftk_span bytes)
+{
+    return buffer->size == bytes.size && memcmp(buffer->bytes, bytes.bytes, bytes.size) == 0;
+}
+
+/* Take the suspended query if this page is its next.  Otherwise returns NULL. */
+static struct query_run *
+run_resume(struct batch_step *step, const struct batch_list *list)
+{
+    struct batch_suspended *suspended = may_suspend(list) ? step->batch->suspended : NULL;
+    struct query_run *run = suspended != NULL ? suspended->run : NULL;
+
+    if (run == NULL || suspended->release != run_free || run->container != step->container)
+        return NULL;
+    if (!has_bytes(&run->text, step->arguments[1]) ||
+        !has_bytes(&run->continuation, step->page.continuation))
+        return NULL;
+    *suspended = (struct batch_suspended){0};
+    run->spec.step = step;
+    return run;
+}
+
+/* Free the run also after an error. */
+static ftk_status
+run_begin(struct batch_step *step, struct batch_list *list, struct query_run **run_out)
+{
+    struct query_run *run;
+    ftk_status rc;
+
+    FTK_TRY(FTK_CHECK(list->merges || !list->resumes)); /* rule 2 of batch_cursor.h */
+    FTK_TRY(FTK_NEW(run_out));
+    run = *run_out;
+    run->spec.step = step;
+    run->container = step->container;
+    FTK_TRY(spec_read(&run->spec, step->arguments[1]));
+    FTK_TRY(query_compile(&run->spec, list, &run->query));
+    rc = query_start(&run->spec, list, run->query);
+out:
+    return rc;
+}
+
+/* It takes the run, unless it fails. */
+static ftk_status
+run_suspend(struct query_run *run, const struct batch_list *list)
+{
+    const struct batch_step *step = run->spec.step;
+    ftk_status rc;
+
+    if (run->text.size == 0)
+        ftk_buffer_add(&run->text, step->arguments[1].bytes, step->arguments[1].size);
+    ftk_buffer_clear(&run->continuation);
+    ftk_buffer_add(&run->continuation, list->next.bytes, list->next.size);
+    FTK_TRY(ftk_buffer_status(&run->text));
+    FTK_TRY(ftk_buffer_status(&run->continuation));
+    batch_suspended_release(step->batch->suspended);
+    *step->batch->suspended = (struct batch_suspended){run, run_free};
+    run->spec.step = NULL;
 out:
     return rc;
 }
@@ -547,30 +643,33 @@ out:
 ftk_status
 batch__query_run(struct batch_step *step)
 {
-    struct spec spec = {.step = step};
     struct batch_list list = {0};
+    struct query_run *run = NULL;
     kiln_slice position = {0};
-    kiln_query *query = NULL;
     uint64_t limit;
     ftk_status rc;
 
     FTK_TRY(batch__number(step->arguments[2], "a limit", BATCH_LIMIT_MAX, &limit));
     batch__list_open(step, limit, &list);
     FTK_TRY(query_time_check(step));
-    FTK_TRY(spec_read(&spec, step->arguments[1]));
-    FTK_TRY(query_compile(&spec, &list, &query));
-    FTK_TRY(query_start(&spec, &list, query));
-    rc = rows_list(&spec, query, &list, &position);
+    if ((run = run_resume(step, &list)) == NULL)
+        FTK_TRY(run_begin(step, &list, &run));
+    if (list.merges)
+        head_write(&run->spec, &list.head);
+    rc = rows_list(&run->spec, run->query, &list, &position);
     if (!list.paged) {
         resp_array(step->out, 2);
         resp_bulk(step->out, position.data, position.size);
     }
-    rc = batch__list_end(&list, rc);
+    FTK_TRY(batch__list_end(&list, rc));
+    if (may_suspend(&list) && list.next.size > 0) {
+        FTK_TRY(run_suspend(run, &list));
+        run = NULL;
+    }
 out:
-    if (rc == FTK_CANCELED && is_late(step, NULL))
+    if (rc == FTK_CANCELED && query_time_check(step) != FTK_OK)
         rc = query_time_check(step);
-    kiln_query_free(query);
+    run_free(run);
     batch__list_close(&list);
-    spec_release(&spec);
     return rc;
 }

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "batch/batch_cursor.h"
 #include "batch/batch_internal.h"
 #include "batch/batch_sql_connection.h"
 #include "ftk/interrupt.h"
@@ -20,10 +21,12 @@
 
 enum { DOUBLE_TEXT_MAX = 40, FEW_VALUES = 32 };
 
+/* A cursor keeps it while its last statement is suspended, and then sets `batch` and `step` again. */
 struct script {
     const struct batch *batch;
     struct batch_step *step;
     struct batch_sql_connection *connection;
+    struct batch_sql_statement *suspended;
     size_t next; /* the argument with the type of the next parameter */
     struct ftk_buffer rows, values;
     bool packs;
@@ -62,6 +65,14 @@ is_late(void *step, uint64_t done, uint64_t total)
     return batch__time_check(step) != FTK_OK;
 }
 
+static int
+script_is_late(void *context, uint64_t done, uint64_t total)
+{
+    const struct script *script = context;
+
+    return script->step != NULL && is_late(script->step, done, total);
+}
+
 ftk_status
 batch__sql_status(struct batch_step *step, const kiln_sql *sql, kiln_status status)
 {
@@ -70,22 +81,17 @@ batch__sql_status(struct batch_step *step, const kiln_sql *sql, kiln_status stat
     return status == KILN_OK ? FTK_OK : FTK_FAIL(status, "%s", kiln_sql_error(sql));
 }
 
-ftk_status
-batch__sql_open(struct batch_step *step, bool writes, uint64_t result_bytes_max,
+static ftk_status
+connection_open(struct batch_step *step, kiln_sql_options options,
                 struct batch_sql_connection **connection_out)
 {
     /* A partition's tables also depend on its rules, which are not part of the schema. */
     const struct batch_sql_client client = {step->rules.count == 0 ? step->batch->sql_pool : NULL,
                                             step->db, step->batch->user, false};
-    kiln_sql_options options = KILN_SQL_OPTIONS_INIT;
     kiln_sql *sql;
     ftk_status rc;
 
     *connection_out = NULL;
-    options.flags = writes ? 0 : KILN_SQL_READONLY;
-    options.result_bytes_max = result_bytes_max;
-    options.progress = is_late;
-    options.progress_context = step;
     FTK_TRY(batch__time_check(step));
     FTK_TRY(batch_sql_connect(&client, options, 0, connection_out));
     sql = (*connection_out)->sql;
@@ -94,6 +100,19 @@ batch__sql_open(struct batch_step *step, bool writes, uint64_t result_bytes_max,
     rc = batch__sql_status(step, sql, kiln_sql_use(sql, step->txn));
 out:
     return rc;
+}
+
+ftk_status
+batch__sql_open(struct batch_step *step, bool writes, uint64_t result_bytes_max,
+                struct batch_sql_connection **connection_out)
+{
+    kiln_sql_options options = KILN_SQL_OPTIONS_INIT;
+
+    options.flags = writes ? 0 : KILN_SQL_READONLY;
+    options.result_bytes_max = result_bytes_max;
+    options.progress = is_late;
+    options.progress_context = step;
+    return connection_open(step, options, connection_out);
 }
 
 static ftk_status
@@ -208,6 +227,27 @@ begins_with(struct ftk_span text, const char *prefix)
     return text.size >= strlen(prefix) && memcmp(text.bytes, prefix, strlen(prefix)) == 0;
 }
 
+struct ftk_span
+batch_sql_within(struct ftk_span text, uint64_t *ms_inout)
+{
+    size_t at = strlen(BATCH_SQL_WITHIN);
+
+    if (!begins_with(text, BATCH_SQL_WITHIN))
+        return (struct ftk_span){0};
+    for (*ms_inout = 0; at < text.size && *ms_inout <= UINT32_MAX; at++) {
+        if (text.bytes[at] < '0' || text.bytes[at] > '9')
+            break;
+        *ms_inout = 10 * *ms_inout + (text.bytes[at] - '0');
+    }
+    return (struct ftk_span){text.bytes + at, text.size - at};
+}
+
+bool
+batch_sql_is_paged(struct ftk_span text)
+{
+    return begins_with(batch_sql_within(text, &(uint64_t){0}), BATCH_SQL_PAGED);
+}
+
 bool
 batch_sql_packs(struct ftk_span text)
 {
@@ -272,25 +312,44 @@ batch_sql_step(kiln_sql_statement *statement, const kiln_datum **row_out)
     return status;
 }
 
+/*
+ * Write rows to script->rows until they have `bytes_max`.  `used` is the size of the reply so far,
+ * and counts toward that limit.
+ */
 static ftk_status
-result_write(struct script *script, kiln_sql_statement *statement, struct resp_out out)
+rows_write(struct script *script, kiln_sql_statement *statement, size_t used, size_t bytes_max,
+           uint64_t *count_out, bool *has_more_out)
 {
+    const struct resp_out out = {&script->rows, script->step->out.resp3};
     const kiln_datum *row;
-    uint64_t count = 0;
-    kiln_status status;
 
     ftk_buffer_clear(&script->rows);
-    /* A gateway may print the reply of a partition, and RESP has no instants. */
-    kiln_sql_keep_instants(statement, script->packs && script->step->rules.count == 0);
-    for (; (status = batch_sql_step(statement, &row)) == KILN_OK; count++) {
-        batch_sql_row_write((struct resp_out){&script->rows, out.resp3}, row,
-                            kiln_sql_column_count(statement), script->packs);
-        if (out.buffer->size + script->rows.size > BATCH_REPLY_MAX)
-            return batch_sql_too_big();
+    *has_more_out = true;
+    for (*count_out = 0; used + script->rows.size <= bytes_max; ++*count_out) {
+        const kiln_status status = batch_sql_step(statement, &row);
+        const size_t size = script->rows.size;
+
+        *has_more_out = status == KILN_OK;
+        if (status != KILN_OK)
+            return status == KILN_NOTFOUND ? FTK_OK : sql_status(script, status);
+        batch_sql_row_write(out, row, kiln_sql_column_count(statement), script->packs);
+        if (script->rows.failed)
+            return ftk_buffer_status(&script->rows);
+        if (script->batch->cursor != NULL && script->rows.size - size > BATCH_REPLY_MAX)
+            return FTK_FAIL(FTK_TOOBIG, "a row is limited to %d bytes; select less",
+                            BATCH_REPLY_MAX);
     }
-    if (status != KILN_NOTFOUND)
-        return sql_status(script, status);
-    resp_map(out, script->packs ? 5 : 4);
+    return FTK_OK;
+}
+
+/* `has_more` is written only for a cursor. */
+static void
+result_write(const struct script *script, const kiln_sql_statement *statement, uint64_t count,
+             bool has_more, struct resp_out out)
+{
+    resp_map(out, 4 + script->packs + (script->batch->cursor != NULL));
+    if (script->batch->cursor != NULL)
+        batch_sql_number(out, "more", has_more);
     if (script->packs) {
         resp_text(out, "types");
         resp_array(out, kiln_sql_column_count(statement));
@@ -310,8 +369,44 @@ result_write(struct script *script, kiln_sql_statement *statement, struct resp_o
     resp_integer(out, (int64_t)kiln_sql_changes(statement));
     resp_text(out, "last_id");
     resp_integer(out, kiln_sql_last_id(script->connection->sql));
-    return out.buffer->size > BATCH_REPLY_MAX ? batch_sql_too_big()
-                                              : ftk_buffer_status(&script->rows);
+}
+
+static bool
+is_last(struct ftk_span statement)
+{
+    size_t used;
+
+    return kiln_sql_classify((const char *)statement.bytes + statement.size, &used) ==
+           KILN_SQL_EMPTY;
+}
+
+/* Write the whole result.  A cursor gets the rows of its last statement only, and of those as many
+ * as fill a reply. */
+static ftk_status
+first_page_write(struct script *script, kiln_sql_statement *statement, struct ftk_span text,
+                 struct resp_out out, bool *has_more_out)
+{
+    const bool is_cursor = script->batch->cursor != NULL;
+    const bool discards = is_cursor && !is_last(text);
+    uint64_t count;
+    ftk_status rc;
+
+    /* A gateway may print the reply of a partition, and RESP has no instants. */
+    kiln_sql_keep_instants(statement, script->packs && script->step->rules.count == 0);
+    do
+        rc = rows_write(script, statement, is_cursor ? 0 : out.buffer->size, BATCH_REPLY_MAX,
+                        &count, has_more_out);
+    while (rc == FTK_OK && *has_more_out && discards);
+    FTK_TRY(rc);
+    if (discards) {
+        ftk_buffer_clear(&script->rows);
+        count = 0;
+    }
+    result_write(script, statement, count, *has_more_out, out);
+    if (!is_cursor && (*has_more_out || out.buffer->size > BATCH_REPLY_MAX))
+        rc = batch_sql_too_big();
+out:
+    return rc;
 }
 
 static ftk_status
@@ -320,6 +415,7 @@ statement_run(void *context, struct ftk_span text, struct resp_out out)
     struct script *script = context;
     struct batch_sql_statement *statement = NULL;
     size_t first = script->next, kept_bytes = 0;
+    bool has_more = false;
     ftk_status rc;
 
     script->step->stop.adds = script->batch->writes && sql_statement_adds((const char *)text.bytes);
@@ -330,7 +426,12 @@ statement_run(void *context, struct ftk_span text, struct resp_out out)
                               : FTK_FAIL(rc, "out of memory for the statement"));
     FTK_TRY(parameters_bind(script, statement->compiled));
     FTK_TRY(sql_status(script, batch_sql_refresh(script->connection, statement)));
-    FTK_TRY(result_write(script, statement->compiled, out));
+    FTK_TRY(first_page_write(script, statement->compiled, text, out, &has_more));
+    if (has_more) {
+        script->suspended = statement;
+        statement = NULL;
+        goto out;
+    }
     kept_bytes = kiln_sql_writes(statement->compiled) ? script->rows.size : 0;
     rc = sql_status(script, batch_sql_settle(script->connection, statement));
 out:
@@ -373,24 +474,75 @@ out:
     return rc;
 }
 
+static void
+script_free(void *context)
+{
+    struct script *script = context;
+
+    if (script == NULL)
+        return;
+    script->step = NULL;
+    batch_sql_finish(script->connection, script->suspended, FTK_OK, SIZE_MAX);
+    batch_sql_disconnect(script->connection);
+    ftk_buffer_release(&script->rows);
+    ftk_buffer_release(&script->values);
+    ftk_free(script);
+}
+
 ftk_status
 batch__sql_run(const struct batch *batch, struct batch_step *step)
 {
-    struct script script = {.batch = batch, .step = step, .next = 1};
+    kiln_sql_options options = KILN_SQL_OPTIONS_INIT;
+    struct batch_cursor *cursor = batch->cursor;
+    struct script *script = NULL;
     ftk_status rc;
 
-    script.packs = step->out.resp3 && batch_sql_packs(batch->arguments[0]);
+    FTK_TRY(FTK_NEW(&script));
+    *script = (struct script){.batch = batch, .step = step, .next = 1};
+    script->packs = step->out.resp3 && batch_sql_packs(batch->arguments[0]);
+    options.flags = batch->writes ? 0 : KILN_SQL_READONLY;
     /* A session counts 16 bytes for each value of a result. */
-    FTK_TRY(
-        batch__sql_open(step, batch->writes, 4 * (uint64_t)BATCH_REPLY_MAX, &script.connection));
-    FTK_TRY(batch_sql_each(batch->arguments[0], statement_run, &script, step->out));
-    if (script.next < batch->count)
-        FTK_TRY(FTK_FAIL(FTK_INVALID, "there are %zu parameters, but %zu values", script.next / 2,
+    options.result_bytes_max = cursor != NULL ? 0 : 4 * (uint64_t)BATCH_REPLY_MAX;
+    options.progress = script_is_late;
+    options.progress_context = script;
+    FTK_TRY(connection_open(step, options, &script->connection));
+    FTK_TRY(batch_sql_each(batch->arguments[0], statement_run, script, step->out));
+    if (script->next < batch->count)
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "there are %zu parameters, but %zu values", script->next / 2,
                          batch->count / 2));
-    rc = sql_status(&script, kiln_sql_use(script.connection->sql, NULL));
+    if (script->suspended == NULL) {
+        rc = sql_status(script, kiln_sql_use(script->connection->sql, NULL));
+        goto out;
+    }
+    FTK_ASSERT(cursor != NULL && cursor->suspended.run == NULL);
+    ftk_buffer_release(&script->rows);
+    script->step = NULL;
+    cursor->is_sql = true;
+    (void)batch_sql_within(batch->arguments[0], &cursor->time_ms);
+    cursor->suspended = (struct batch_suspended){script, script_free};
+    script = NULL;
+    batch__cursor_page_end(step, true);
 out:
-    batch_sql_disconnect(script.connection);
-    ftk_buffer_release(&script.rows);
-    ftk_buffer_release(&script.values);
+    script_free(script);
+    return rc;
+}
+
+ftk_status
+batch__sql_resume(struct batch_step *step)
+{
+    struct script *script = step->batch->cursor->suspended.run;
+    kiln_sql_statement *statement = script->suspended->compiled;
+    bool has_more = false;
+    uint64_t count;
+    ftk_status rc;
+
+    script->batch = step->batch;
+    script->step = step;
+    FTK_TRY(rows_write(script, statement, 0, BATCH_CURSOR_PAGE_BYTES, &count, &has_more));
+    result_write(script, statement, count, has_more, step->out);
+    batch__cursor_page_end(step, has_more);
+out:
+    ftk_buffer_release(&script->rows);
+    script->step = NULL;
     return rc;
 }

@@ -20,7 +20,11 @@ enum { BATCH_SQL_RANGE_AFTER = 'r' };
 
 /* Parse the two arguments of a parameter.  Its bytes are borrowed.  errors: FTK_INVALID. */
 ftk_status batch_sql_value_read(struct ftk_span type, struct ftk_span value, kiln_datum *datum);
-bool batch_sql_packs(struct ftk_span text); /* BATCH_SQL_WITHIN may precede the comment */
+/* If the text begins with BATCH_SQL_WITHIN, set the limit.  Returns the text after the number, or an
+ * empty one. */
+struct ftk_span batch_sql_within(struct ftk_span text, uint64_t *ms_inout);
+bool batch_sql_is_paged(struct ftk_span text); /* BATCH_SQL_PAGED */
+bool batch_sql_packs(struct ftk_span text);    /* BATCH_SQL_WITHIN may precede the comment */
 void batch_sql_row_write(struct resp_out out, const kiln_datum *row, uint32_t width, bool packs);
 void batch_sql_double_write(struct resp_out out, double real);
 /* kiln_sql_step, but a change of the schema does not remove the thread's interrupt callback. */

@@ -26,12 +26,20 @@ enum { /* batch_operation.flags */
        BATCH_ID = 8,        /* the second is the id of a record */
        BATCH_LAST = 16,     /* a step of two-phase commit, which ends its batch */
        BATCH_SESSION = 32,  /* it runs only in a session's transaction */
+       BATCH_CURSOR = 64,   /* it opens or uses a cursor (batch/batch_cursor.h) */
+       BATCH_LISTS = 128,   /* a cursor can list its rows */
        BATCH_REMOVES = BATCH_WRITES | BATCH_FREES,
        BATCH_RECORD = BATCH_CONTAINER | BATCH_ID,
 };
 
 /* The text of KILN.SQL may begin with this comment, which has its time limit in milliseconds. */
 #define BATCH_SQL_WITHIN "/*within "
+/* If that comment ends with this, a long read opens a cursor, and the limit is for each page. */
+#define BATCH_SQL_PAGED " paged*/"
+
+enum { CURSOR_IDLE_MS = 10 * 60 * 1000 }; /* after which an unused cursor loses its snapshot */
+#define CURSOR_IDLE_TEXT                                                                           \
+    "the cursor was released, because it was not used for 10 minutes; start the read again"
 
 /* A KILN.SESSION with this text has the words of a batch as its values. */
 #define BATCH_SQL_OPERATIONS "/*operations*/"
@@ -76,15 +84,15 @@ enum { BATCH_ARITY_MAX = 6 };
     X(AFTER, 1, OTHERS, 0)                                                                         \
     X(ROUTED, 4, OTHERS, 0)                                                                        \
     X(COUNT, 1, RANGE, BATCH_CONTAINER)                                                            \
-    X(SCAN, 3, RANGE, BATCH_RECORD)                                                                \
-    X(SEARCH, 6, RANGE, 0)                                                                         \
-    X(ENTRIES, 6, RANGE, 0)                                                                        \
-    X(QUERY, 4, RANGE, BATCH_CONTAINER)                                                            \
+    X(SCAN, 3, RANGE, BATCH_RECORD | BATCH_LISTS)                                                  \
+    X(SEARCH, 6, RANGE, BATCH_LISTS)                                                               \
+    X(ENTRIES, 6, RANGE, BATCH_LISTS)                                                              \
+    X(QUERY, 4, RANGE, BATCH_CONTAINER | BATCH_LISTS)                                              \
     X(FIND, 4, RANGE, 0)                                                                           \
     X(REVFIND, 4, RANGE, 0)                                                                        \
     X(FINDCOUNT, 2, RANGE, 0)                                                                      \
-    X(KEYRANGE, 4, RANGE, 0)                                                                       \
-    X(KEYREVRANGE, 4, RANGE, 0)                                                                    \
+    X(KEYRANGE, 4, RANGE, BATCH_LISTS)                                                             \
+    X(KEYREVRANGE, 4, RANGE, BATCH_LISTS)                                                          \
     X(KEYCOUNT, 3, RANGE, 0)                                                                       \
     X(KEYDELETERANGE, 3, RANGE, BATCH_REMOVES)                                                     \
     X(DROPCOLLECTION, 1, RANGE, BATCH_REMOVES)                                                     \
@@ -110,6 +118,10 @@ enum { BATCH_ARITY_MAX = 6 };
     X(DROPINDEX, 1, SCHEMA, BATCH_REMOVES)                                                         \
     X(CHANGES, 3, CLIENT, 0)                                                                       \
     X(PAGE, 3, CLIENT, 0)                                                                          \
+    X(CURSOR, 0, CLIENT, BATCH_CURSOR)                                                             \
+    X(NEXT, 0, CLIENT, BATCH_CURSOR)                                                               \
+    X(KEEP, 0, CLIENT, BATCH_CURSOR)                                                               \
+    X(CLOSE, 0, CLIENT, BATCH_CURSOR)                                                              \
     X(SQLSCHEMA, 4, CLIENT, BATCH_WRITES)                                                          \
     X(SQLTABLE, 3, CLIENT, 0)                                                                      \
     X(SQLPAGE, 6, CLIENT, 0)                                                                       \
