@@ -23,21 +23,41 @@ requoted(struct sql_token token, char quote)
 
 /* ---- which values may be columns ------------------------------------------------------------- */
 
+/* The value without the parentheses and COLLATE that SQLite skips for the name of a column. */
+static const struct sql_node *
+value_named(const struct sql_node *value)
+{
+    while (value->kind == TREE_PARENS || value->kind == TREE_COLLATE)
+        value = value->first;
+    return value;
+}
+
 /* Does a result give its column this name?  Without an alias, that is a column's name or its text. */
 static bool
 result_may_name(const struct sql_node *result, const struct sql_node *column, const char *name)
 {
-    const struct sql_node *value = result->first;
+    const struct sql_node *value = value_named(result->first);
 
     if (result->name.size > 0)
         return sql_token_names(result->name, name);
-    while (value->kind == TREE_PARENS || value->kind == TREE_COLLATE)
-        value = value->first;
     if (value->kind == TREE_COLUMN && value != column && sql_token_names(value->name, name))
         return true;
     const struct sql_span text = result->first->span;
 
     return sqlite3_strnicmp(name, text.text, (int)(text.end - text.text)) == 0;
+}
+
+/* A value in a row of VALUES may give its name to a column too. */
+static bool
+values_may_name(const struct sql_node *values, const struct sql_node *column, const char *name)
+{
+    SQL_EACH_CHILD (value, values->first) {
+        const struct sql_node *named = value_named(value);
+
+        if (named->kind == TREE_COLUMN && named != column && sql_token_names(named->name, name))
+            return true;
+    }
+    return false;
 }
 
 /* Does the statement itself define such a column?  SQLite also invents "column1" and "a:1". */
@@ -51,6 +71,9 @@ tree_may_name(const struct sql_tree *tree, const struct sql_node *column, const 
                                     : result_may_name(node, column, name))
             return true;
     }
+    SQL_EACH_NODE (values, tree->root, TREE_BIT(TREE_VALUES))
+        if (values->parent->parent->kind != TREE_INSERT && values_may_name(values, column, name))
+            return true;
     return false;
 }
 
@@ -292,6 +315,49 @@ out:
     return rc;
 }
 
+/* Is it the start of a table in FROM or WITH, and may a text in its first row name a column? */
+static bool
+values_have_name(const struct sql_node *values)
+{
+    const struct sql_node *query = values->parent;
+    const bool is_first =
+        query->first == values || (query->first->kind == TREE_WITH && query->first->next == values);
+
+    if (!is_first || (query->parent->kind != TREE_SOURCE && query->parent->kind != TREE_COMMON))
+        return false;
+    SQL_EACH_CHILD (value, values->first)
+        if (value_named(value)->kind == TREE_COLUMN && is_ambiguous(value_named(value)))
+            return true;
+    return false;
+}
+
+/* VALUES has no aliases.  So VALUES ("a", 1), ... becomes
+ * SELECT 'a' AS "a", 1 AS column2 UNION ALL VALUES ... */
+static void
+values_names_keep(struct sql_edits *edits, const struct sql_node *values)
+{
+    const struct sql_node *row = values->first;
+    const char *row_end = row->last->span.end;
+
+    sql_edit_replace(edits, (struct sql_span){values->span.text, row->first->span.text},
+                     sqlite3_mprintf("SELECT "));
+    SQL_EACH_CHILD (value, row) {
+        const struct sql_node *named = value_named(value);
+
+        if (named->kind != TREE_COLUMN)
+            sql_edit_append(edits, value->span.end,
+                            sqlite3_mprintf(" AS column%u ", sql_node_place(value) + 1));
+        else if (is_ambiguous(named))
+            sql_edit_append(edits, value->span.end,
+                            sqlite3_mprintf(" AS %.*s ", (int)named->name.size, named->name.text));
+    }
+    if (row->next == NULL)
+        sql_edit_replace(edits, (struct sql_span){row_end, row->span.end}, sqlite3_mprintf(" "));
+    else
+        sql_edit_replace(edits, (struct sql_span){row_end, row->next->span.text},
+                         sqlite3_mprintf(" UNION ALL VALUES "));
+}
+
 /* SQLite names a view's result "x" with its quotes, and that of an inner query without them. */
 static void
 text_name_keep(struct sql_edits *edits, const struct sql_node *column)
@@ -374,6 +440,9 @@ values_edit(const struct sql_object *object, struct sql_tracer *tracer, struct s
         if (meaning == TEXT)
             text_name_keep(edits, column);
     }
+    SQL_EACH_NODE (values, tree->root, TREE_BIT(TREE_VALUES))
+        if (!object->is_strict && tree->is_whole && values_have_name(values))
+            values_names_keep(edits, values);
 out:
     sqlite3_free(fixed);
     return rc;
