@@ -16,15 +16,14 @@ const {Collection} = require('./kiln_collections.js');
 const {feedLimits} = require('./kiln_feed.js');
 const {measure} = require('./kiln_compression.js');
 const {Fields, Container, Index} = require('./kiln_records.js');
-const {sqlWrites, sqlIsConditional, sqlIsSingle, sqlSettings, sqlAll, sqlEach, sqlReadAsync, sqlWriteAsync} =
-    require('./kiln_sql.js');
-const {SqlText, plainParameters} = require('./kiln_sql_shared.js');
+const {sqlSettings, sqlAll, sqlEach, sqlReadAsync, sqlWriteAsync} = require('./kiln_sql.js');
+const {plainParameters} = require('./kiln_sql_shared.js');
+const {SqlText} = require('./kiln_sql_text.js');
 const {movesToMain} = require('./kiln_sql_state.js');
 const {nativeSecret} = require('./kiln_secret.js');
 const {Statement} = require('./kiln_statement.js');
 const {KeyFormat, typeNamed, integersOf} = require('./kiln_values.js');
 const {Batch, Client} = require('./kiln_client.js');
-const {isVacuum, AFTER_VACUUM} = require('./kiln_vacuum.js');
 
 const OPEN_FLAGS = {
     create: K.CREATE, exclusive: K.EXCLUSIVE, readOnly: K.OPEN_READONLY, secondary: K.SECONDARY,
@@ -164,8 +163,11 @@ function synchronous(result, instead) {
     return result;
 }
 
+// It gives the result of a VACUUM, which has no columns and no rows.
+const AFTER_VACUUM = 'PRAGMA shrink_memory';
+
 const sqlRequest = (connection, text, parameters, options, ...others) =>
-    [new SqlText(text), plainParameters(parameters), sqlSettings(connection, options, ...others)];
+    [text instanceof SqlText ? text : new SqlText(text), plainParameters(parameters), sqlSettings(connection, options, ...others)];
 
 let accessOf; // of a Transaction
 
@@ -229,10 +231,10 @@ class Transaction {
     sql(text, parameters = [], options = {}) {
         const request = sqlRequest(this.#session.connection, text, parameters, options);
         const run = () => sqlAll(this.#access, ...request);
-        if (!this.#session.writes || !sqlWrites(text))
+        if (!this.#session.writes || !request[0].mayWrite)
             return run();
         this.#access.fields.forget();
-        return /;\s*[^\s;]/.test(text) ? this.savepoint(run) : run(); // one statement is atomic
+        return request[0].isSingle ? run() : this.savepoint(run); // one statement is atomic
     }
 
     // A writer fetches all rows first, because the program may write between them.
@@ -460,17 +462,18 @@ class Database {
         return guardNesting(this.#connection, (verify) => this.#connection.track(run(verify)));
     }
 
-    sql(text, parameters = [], options = {}) {
-        if (isVacuum(text)) {
+    sql(source, parameters = [], options = {}) {
+        const text = new SqlText(source);
+        if (text.has(K.SQL_IS_VACUUM)) {
             this.write(() => {}, sqlWriterOf(options)); // it throws if this thread has the writer lock
             check(c.vacuum(this.#connection.handle(), 0, 0));
             return this.sql(AFTER_VACUUM, parameters, options);
         }
         const run = (txn) => txn.sql(text, parameters, options);
-        if (!sqlWrites(text))
+        if (!text.mayWrite)
             return this.read(run);
         try {
-            if (sqlIsConditional(text) && !this.#connection.sql.isPrivate(new SqlText(text)))
+            if (text.isConditional && !this.#connection.sql.isPrivate(text))
                 return this.read(run);
         } catch (error) {
             if (error.code !== 'KILN_READONLY')
@@ -483,12 +486,12 @@ class Database {
         const connection = this.#connection;
         const request = sqlRequest(connection, text, parameters, options, 'signal');
         const {signal} = options;
-        if (isVacuum(text)) {
+        if (request[0].has(K.SQL_IS_VACUUM)) {
             signal?.throwIfAborted();
             await connection.offloadLong(null, c.vacuum, 0, 0);
             return this.sqlAsync(AFTER_VACUUM, parameters, options);
         }
-        const writes = sqlWrites(text);
+        const writes = request[0].mayWrite;
         const readNow = () => {
             signal?.throwIfAborted();
             return this.read((txn) => sqlAll(accessOf(txn), ...request));
@@ -500,7 +503,7 @@ class Database {
         if (!writes)
             return readNow();
         try { // sqlReadAsync has no transaction, so the statement would begin a writer of its own
-            if (sqlIsConditional(text) && sqlIsSingle(request[0]) && !connection.sql.needsMain(request[0]))
+            if (request[0].isConditional && request[0].isSingle && !connection.sql.needsMain(request[0]))
                 return readNow();
         } catch (error) {
             if (error.code !== 'KILN_READONLY')

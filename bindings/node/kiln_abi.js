@@ -30,7 +30,10 @@ const constants = {
     CALL_BACKUP: 6, CALL_SETTLE: 7, CALL_ERASE: 8, CALL_VACUUM: 9,
     NODE_FOUND: 1, NODE_INSECURE: 2, LEAD_ASK: 1, LEADER: 1, DB_NAME_MAX: 63, EVENT_LEADER: 11,
     SQL_EMPTY: 0, SQL_READONLY: 1,
+    SQL_MAY_WRITE: 1, SQL_MAY_INSERT: 2, SQL_ONLY_QUERIES: 4, SQL_IS_SIMPLE: 8,
     SQL_HAS_SETTING: 16, SQL_IS_PRIVATE: 32, SQL_IS_CONDITIONAL: 64, SQL_ENDS_DEFERRING: 128,
+    SQL_IS_SINGLE: 256, SQL_RETURNS_ROWS: 512, SQL_IS_VACUUM: 1024,
+    VERB_LOCK: 6, VERB_SAVEPOINT: 7, VERB_CONTROL: 8, PART_PARAMETERS: 0, PART_RETURNING: 3,
     SQL_HAS_NAMES: 1, SQL_ENFORCES_KEYS: 2,
     CLIENT_STALE: 1, CLIENT_WRITE: 4, CLIENT_SNAPSHOT: 8,
     COMPRESS_OFF: 0, COMPRESS_ON: 1, COMPRESS_RETRAIN: 2, MEASURE_SAMPLE: 1, MEASURE_ALL: 2,
@@ -97,6 +100,7 @@ const declarations = {
     kiln_group_info: `u64 size u32 id leader role cluster_version u64 term lag_ms snapshots
         u32 member_count members[1056]`,
     kiln_token: 'u64 term sequence',
+    kiln_sql_place: 'u64 start end number',
     kiln_rows: 'ptr values ids u32 count last',
 };
 
@@ -175,9 +179,10 @@ const clusterPrototypes = {
 
 // Those of libkiln-sql that the addon does not make.
 const sqlPrototypes = {
-    sql_error: 'ptr ptr', sql_last_id: 'i64 ptr', sql_changes: 'u64 ptr',
+    sql_error: 'ptr ptr', sql_error_code: 'i32 ptr', sql_last_id: 'i64 ptr', sql_changes: 'u64 ptr',
     sql_interrupt: 'void ptr', sql_time_limit: 'void ptr u32',
-    sql_classify: 'u32 ptr ptr', sql_text_writes: 'u8 ptr', sql_traits: 'u32 ptr',
+    sql_classify: 'u32 ptr ptr', sql_traits: 'u32 ptr', sql_verb_of: 'u32 ptr',
+    sql_find: 'i64 ptr u32 ptr u64',
     sql_state_new: 'ptr', sql_state_release: 'void ptr', sql_state_join: 'void ptr ptr',
     sql_state_flags: 'u32 ptr', sql_state_is_named: 'u8 ptr ptr',
     sql_step: 'u32 ptr ptr', sql_next: 'u32 ptr u32 ptr',

@@ -8,8 +8,7 @@ const {open, openMemory} = require('./kiln.js');
 const {K} = require('./kiln_native.js');
 const {addon, RESET, DISCARD} = require('./kiln_addon.js');
 const {SqlSession} = require('./kiln_sql_session.js');
-const {SqlText} = require('./kiln_sql_shared.js');
-const {statementsOf} = require('./kiln_sql.js');
+const {SqlText} = require('./kiln_sql_text.js');
 const {errorOf, translated} = require('./kiln_better_errors.js');
 
 /** @typedef {InstanceType<typeof import('./kiln_sql_session.js').Compiled>} Compiled */
@@ -18,7 +17,6 @@ const {errorOf, translated} = require('./kiln_better_errors.js');
 // `prepare` reuses a compiled statement for this long.  Then it plans for the present sizes of the tables.
 const REUSE_MS = 1000;
 const TEXTS_MAX = 1024, TEXT_LENGTH_MAX = 4096;
-const CONTROL = ['BEGIN', 'COMMIT', 'END', 'ROLLBACK', 'SAVEPOINT', 'RELEASE'];
 const BUSY = 'This database connection is busy executing a query';
 
 // The database's close, and so the exit and the garbage collector, end it like a transaction.
@@ -108,9 +106,11 @@ class Engine {
         const known = this.#texts.get(source);
         if (known !== undefined)
             return known;
-        const text = new SqlText(source), count = statementsOf(source).length;
-        if (count !== 1)
-            throw new RangeError(`The supplied SQL string contains ${count === 0 ? 'no statements' : 'more than one statement'}`);
+        const text = new SqlText(source);
+        if (!text.isSingle) {
+            throw new RangeError('The supplied SQL string contains ' +
+                (text.statements().length === 0 ? 'no statements' : 'more than one statement'));
+        }
         if (this.#texts.size === TEXTS_MAX)
             this.#texts.clear();
         if (source.length <= TEXT_LENGTH_MAX)
@@ -120,7 +120,7 @@ class Engine {
 
     /** SQLite applies a pragma when it compiles it, so only these stay compiled.  @param {Text} text */
     static keeps(text) {
-        return text.isPlain || CONTROL.includes(text.verb);
+        return text.isPlain || text.controls;
     }
 
     noteDefinition() {
@@ -169,10 +169,10 @@ class Engine {
 
     /** @param {string} script */
     exec(script) {
-        const {source} = new SqlText(script);
+        const text = new SqlText(script);
         this.#whileBusy(() => {
             this.noteDefinition();
-            for (const part of this.isVerbose ? statementsOf(source) : [source]) {
+            for (const part of this.isVerbose ? text.statements() : [text.source]) {
                 this.log(part.trimStart());
                 addon.exec(this.session.address, part);
             }

@@ -20,8 +20,6 @@ const {Binder, expanded} = require('./kiln_better_values.js');
 /** @typedef {'flat' | 'pluck' | 'raw' | 'expand'} Mode */
 
 const PERMISSION = Symbol('prepare');
-const NAME = String.raw`(?:"(?:[^"]|"")*"|\x60[^\x60]*\x60|\[[^\]]*\]|[^ ]+)`;
-const TARGET = new RegExp(`^(?:INTO|FROM|UPDATE(?: OR \\w+)?) (${NAME}(?: \\. ${NAME})?)`, 'i');
 
 /** The argument of a switch, which is true without one.  @param {unknown[]} given */
 function booleanArgument(given) {
@@ -30,27 +28,13 @@ function booleanArgument(given) {
     return given[0] !== false;
 }
 
-/** A query with the same columns as the statement.  @param {Text} text */
-function queryOf(text) {
-    if (text.isQuery)
-        return text.source;
-    let depth = 0;
-    const tokens = [...text.tokens()], outer = tokens.map((token) => {
-        depth += Number(token === '(') - Number(token === ')');
-        return depth === 0 ? token.toUpperCase() : '';
-    });
-    const start = outer.findIndex((token) => ['INTO', 'FROM', 'UPDATE'].includes(token));
-    const [, table] = TARGET.exec(tokens.slice(start, start + 6).join(' ')) ?? [];
-    return `SELECT ${text.sourceAfter(outer.indexOf('RETURNING'))}\nFROM ${table}`;
-}
-
 /**
  * The column, table and database of each of its columns.
  * @param {State} engine  @param {Text} text  @param {number} width
  * @returns {(string | null)[][]}
  */
 function originsOf(engine, text, width) {
-    const origins = text.isPlain ? addon.origins(engine.session.address, queryOf(text))
+    const origins = text.isPlain ? addon.origins(engine.session.address, text.asQuery())
         : Array(width).fill([null, null, null]);
     if (typeof origins === 'string' || origins.length !== width) {
         throw new TypeError('kiln does not support columns() and expand() for this statement: ' +
@@ -74,7 +58,6 @@ class Statement {
     #text;
     #keeps;
     #binder;
-    #parameters;
     #isReader;
     #flags;
     /** @type {Compiled | undefined} of the last run */
@@ -102,7 +85,7 @@ class Statement {
         this.#engine = engine;
         this.#keeps = Engine.keeps(text);
         this.#compiled = compiled;
-        this.#binder = new Binder(this.#parameters = compiled.parameters);
+        this.#binder = new Binder(compiled.parameters);
         this.#flags = BIND_DOUBLES | (engine.safeIntegers ? 0 : ALL_NUMBERS);
         this.reader = this.#isReader = compiled.returnsRows || isPragma;
         this.readonly = !compiled.writes;
@@ -150,7 +133,7 @@ class Statement {
     /** @param {Bindable[]} values */
     #log(values) {
         if (this.#engine.isVerbose)
-            this.#engine.log(expanded(this.#text, this.#parameters, values));
+            this.#engine.log(expanded(this.#text, values));
     }
 
     /** @param {Compiled} compiled  @returns {RowOf} */

@@ -132,16 +132,9 @@ function literal(value) {
 
 /**
  * The text with its values, for the option `verbose`.
- * @param {InstanceType<typeof import('./kiln_sql_shared.js').SqlText>} text
- * @param {(string | null)[]} names  @param {Bindable[]} values
+ * @param {InstanceType<typeof import('./kiln_sql_text.js').SqlText>} text
+ * @param {Bindable[]} values
  */
-function expanded(text, names, values) {
-    let next = 0;
-    return text.replaceParameters((/** @type {string} */ token) => {
-        const index = token === '?' ? next : token[0] === '?' ? Number(token.slice(1)) - 1 : names.indexOf(token);
-        next = Math.max(next, index + 1);
-        return literal(values[index]);
-    });
-}
+const expanded = (text, values) => text.replaceParameters((index) => literal(values[index]));
 
 module.exports = {Binder, functionResult, expanded};

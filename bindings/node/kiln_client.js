@@ -5,7 +5,8 @@
 
 const {K, KilnError, integer, known, isUint8Array, wellFormed} = require('./kiln_native.js');
 const {exact, integersOf} = require('./kiln_values.js');
-const {SqlText, plainParameters} = require('./kiln_sql_shared.js');
+const {plainParameters} = require('./kiln_sql_shared.js');
+const {SqlText} = require('./kiln_sql_text.js');
 const {Link, OPERATIONS} = require('./kiln_client_link.js');
 const {compressionMode} = require('./kiln_compression.js');
 const {feedMode, feedLimits} = require('./kiln_feed.js');

@@ -9,7 +9,7 @@ const {statementParameters, parameterCopy, distinctNames, sqlResult, runResult} 
     require('./kiln_sql_shared.js');
 
 /** @typedef {import('./kiln_client_link.js').Link} Link */
-/** @typedef {InstanceType<typeof import('./kiln_sql_shared.js').SqlText>} SqlText */
+/** @typedef {InstanceType<typeof import('./kiln_sql_text.js').SqlText>} SqlText */
 
 const RUNS_AFTER_FAILURE = 64; // on a thread, after an attempt on the event loop has failed
 
@@ -49,7 +49,7 @@ class Execution {
             operation: OPERATIONS.SQL_OPEN, options, values: valuesOf(text, parameters), writes: text.mayWrite,
             adopt: (first) => new Execution(link, text, int, first),
         };
-        if (text.isQuery && !text.mayWrite && text.runsOnThread-- <= 0) {
+        if (text.isQuery && text.runsOnThread-- <= 0) {
             const execution = link.attempt(request);
             text.runsOnThread = execution ? 0 : RUNS_AFTER_FAILURE;
             return execution ?? link.call(request);

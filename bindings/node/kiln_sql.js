@@ -7,28 +7,19 @@
 
 const {setImmediate: yieldToLoop} = require('node:timers/promises');
 const {isMainThread} = require('node:worker_threads');
-const {c, K, Memory, KilnError, scope, copyOf, textAt, check, integer, known} = require('./kiln_native.js');
+const {c, K, Memory, KilnError, textAt, check, integer, known} = require('./kiln_native.js');
 const {addon, linkSql, outcome, RESET, DONE, DISCARD} = require('./kiln_addon.js');
 const {commitMustBlock} = require('./kiln_connection.js');
 const {integersOf, conversionOf} = require('./kiln_values.js');
 const {appendRows} = require('./kiln_rows.js');
 const {PooledSession, shapeOf} = require('./kiln_sql_pool.js');
 const {boundValues, distinctNames, sqlResult} = require('./kiln_sql_shared.js');
-const {sqlTraits, movesToMain, setsSomething} = require('./kiln_sql_state.js');
+const {errorOf, movesToMain, setsSomething} = require('./kiln_sql_state.js');
 
 const IDLE_SESSIONS_MAX = 4;
 const BATCH_ROWS = 1024;
 const INTERRUPT_MS = 10; // it is repeated, because it does not affect a run that starts later
 const STEPPING = 1; // kiln_sql_step replaces this with an address or NULL as its last action
-
-function sqlWrites(text) {
-    linkSql();
-    return scope((memory) => c.sql_text_writes(memory.name(text, 'the SQL')) !== 0);
-}
-
-// CREATE and DROP with IF need no writer lock if they have nothing to do, so a reader tries them
-// first.
-const sqlIsConditional = (text) => (sqlTraits(text) & K.SQL_IS_CONDITIONAL) !== 0;
 
 function sqlSettings(connection, options, ...others) {
     const {timeoutMs, integers} = known(options, ['timeoutMs', 'integers', ...others]);
@@ -38,27 +29,13 @@ function sqlSettings(connection, options, ...others) {
     };
 }
 
-/** @param {string} source  @returns {string[]} */
-function statementsOf(source) {
-    linkSql();
-    return scope((memory) => {
-        const used = memory.word(), list = [];
-        let at = memory.name(source);
-        for (; c.sql_classify(at, used.address) !== K.SQL_EMPTY; at += used.read('u64'))
-            list.push(copyOf(at, used.read('u64')).toString());
-        return list;
-    });
-}
-
 // Only a text without parameters may have several statements.
 function checkedStatements(text, mayBeSeveral) {
-    const statements = statementsOf(text.source);
+    const statements = text.isPlain ? [text.source] : text.statements();
     if (statements.length === 0 || (statements.length > 1 && !mayBeSeveral))
         throw new KilnError(K.INVALID, 'the text must be one statement');
     return statements;
 }
-
-const sqlIsSingle = (text) => checkedStatements(text, true).length === 1;
 
 // The run of a text, and the session that it has borrowed.
 class Run {
@@ -139,7 +116,7 @@ class Run {
     // The `count` rows at `address`, which a step in the pool has returned with this status.
     #poolRows(status, address, count) {
         if (status !== K.OK && status !== K.NOTFOUND)
-            throw new KilnError(status, textAt(c.sql_error(this.#session.handle)));
+            throw errorOf(status, textAt(c.sql_error(this.#session.handle)), c.sql_error_code(this.#session.handle));
         this.done = status === K.NOTFOUND;
         const {length} = this.#compiled.columns = addon.columns(this.#compiled.address, 0);
         return this.#rows(addon.values(address, count * length, conversionOf(this.#settings.int)));
@@ -367,7 +344,4 @@ async function sqlWriteAsync(access, text, parameters, settings) {
     return rows;
 }
 
-module.exports = {
-    sqlWrites, sqlIsConditional, sqlIsSingle, sqlSettings, sqlCompile, sqlAll, sqlEach,
-    sqlReadAsync, sqlWriteAsync, statementsOf,
-};
+module.exports = {sqlSettings, sqlCompile, sqlAll, sqlEach, sqlReadAsync, sqlWriteAsync};

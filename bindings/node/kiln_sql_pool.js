@@ -15,11 +15,12 @@ const {addon, outcome, lastId, RESET, DISCARD, REFRESH, CHANGES} = require('./ki
 const {SqlSession, ALL_ROWS} = require('./kiln_sql_session.js');
 const {objectRows} = require('./kiln_rows.js');
 const {distinctNames, boundValues, sqlResult} = require('./kiln_sql_shared.js');
+const {errorOf} = require('./kiln_sql_state.js');
 const {conversionOf} = require('./kiln_values.js');
 
 /** @typedef {InstanceType<typeof import('./kiln_sql_session.js').Compiled>} Compiled */
 /** @typedef {InstanceType<typeof import('./kiln_connection.js').Connection>} Connection */
-/** @typedef {InstanceType<typeof import('./kiln_sql_shared.js').SqlText>} SqlText */
+/** @typedef {InstanceType<typeof import('./kiln_sql_text.js').SqlText>} SqlText */
 /** @typedef {import('./kiln_sql_shared.js').Parameters} Parameters */
 /** @typedef {{timeoutMs: number, int: (value: bigint) => bigint | number, writes: boolean}} Settings */
 
@@ -37,9 +38,6 @@ const POOLED = 1 << 24, SOLE_WRITER = 1 << 25; // sql/sql_pooled.h
 const DEFAULT_WAIT = 0xffffffff;
 const CHECKED_WRITES_MIN = 16; // then it pays to search the schema, and again at each power of 2
 const DEFERRED_KEYS = 'SELECT 1 FROM sqlite_master WHERE instr(lower(sql), \'deferred\')';
-
-/** @type {import('./kiln_addon.js').ErrorOf} */
-const errorOf = (status, message) => new KilnError(status, message ?? undefined);
 
 /** How a Database returns the rows of a statement.  @param {Compiled} compiled */
 function shapeOf(compiled) {

@@ -6,138 +6,10 @@ const {isDate} = require('node:util').types;
 const {K, KilnError, integer, isUint8Array, wellFormed} = require('./kiln_native.js');
 
 /** @typedef {unknown[] | Map<string, unknown>} Parameters by position, or by name */
-
-const TOKEN = new RegExp([
-    /(--[^\n]*|\/\*[^]*?(?:\*\/|$))/, /'[^']*'?|"[^"]*"?|`[^`]*`?|\[[^\]]*\]?/,
-    /\?\d*|[:@$](?:[\w$\x80-\uffff]|::)+(?:\([^\s)]*\))?/, /[\w$\x80-\uffff]+|\S/,
-].map((part) => part.source).join('|'), 'g');
-const PREFIX = /^[:@$]/;
-const WRITING = /^(INSERT|REPLACE|UPDATE|DELETE|CREATE|DROP|ALTER)$/i;
-const PLAIN_VERBS = ['SELECT', 'VALUES', 'INSERT', 'REPLACE', 'UPDATE', 'DELETE'];
-// These pragmas return their value also when they set it.
-const REPORTING = /^(analysis_limit|busy_timeout|(hard|soft)_heap_limit|journal_(mode|size_limit)|locking_mode|max_page_count|mmap_size|secure_delete|threads|wal_autocheckpoint)$/i;
+/** @typedef {InstanceType<typeof import('./kiln_sql_text.js').SqlText>} SqlText */
 
 const isObject = (value) => Object.prototype.toString.call(value) === '[object Object]';
 const isScalar = (value) => typeof value !== 'object' || value === null || isUint8Array(value);
-
-// What the binding needs to know of a text without compiling it.
-class SqlText {
-    #inserts;
-    #writes;
-    /** @type {string | undefined} */
-    #verb;
-    /** @type {(string | undefined)[] | undefined} */
-    #parameterNames;
-    runsOnThread = 1; // before a client tries it on the event loop (kiln_client_sql.js)
-    /** @type {number | undefined} */
-    traits; // kept here by kiln_sql_state.js
-
-    /** @param {string} source */
-    constructor(source) {
-        if (typeof source !== 'string' || source.includes('\0'))
-            throw new TypeError('the SQL must be a string without NUL characters');
-        this.source = wellFormed(source);
-    }
-
-    /** @returns {Generator<string>} the tokens, without comments */
-    *tokens() {
-        for (const [token, comment] of this.source.matchAll(TOKEN)) {
-            if (comment === undefined)
-                yield token;
-        }
-    }
-
-    /** The source of the tokens after the one with this index, up to a semicolon.  @param {number} index */
-    sourceAfter(index) {
-        const [before, ...rest] = [...this.source.matchAll(TOKEN)].filter(([, comment]) => comment === undefined).slice(index);
-        return this.source.slice(before.index + before[0].length, rest.find(([token]) => token === ';')?.index);
-    }
-
-    /** @param {(parameter: string) => string} replace */
-    replaceParameters(replace) {
-        return this.source.replace(TOKEN, (token) => /^[?:@$]/.test(token) ? replace(token) : token);
-    }
-
-    /** @param {RegExp} keywords  A word before "(" is a function, such as replace(). */
-    #has(keywords) {
-        let previous = '';
-        for (const token of this.tokens()) {
-            if (keywords.test(previous) && token !== '(')
-                return true;
-            previous = token;
-        }
-        return false;
-    }
-
-    get inserts() {
-        return this.#inserts ??= this.#has(/^(INSERT|REPLACE)$/i);
-    }
-
-    get mayWrite() {
-        return this.#writes ??= this.#has(WRITING);
-    }
-
-    /** The first keyword in upper case, or the one after a WITH clause. */
-    get verb() {
-        if (this.#verb !== undefined)
-            return this.#verb;
-        let depth = 0, previous = '';
-        for (const token of this.tokens()) {
-            const word = token.toUpperCase();
-            if (previous === '' ? word !== 'WITH' && word !== ';' : previous === ')' && depth === 0 && PLAIN_VERBS.includes(word))
-                return this.#verb = word;
-            depth += Number(token === '(') - Number(token === ')');
-            previous = token === ';' ? '' : token;
-        }
-        return this.#verb = '';
-    }
-
-    /** Is it a query, an INSERT, an UPDATE or a DELETE? */
-    get isPlain() {
-        return PLAIN_VERBS.includes(this.verb);
-    }
-
-    get isQuery() {
-        return this.verb === 'SELECT' || this.verb === 'VALUES';
-    }
-
-    /** Has the statement a result, even an empty one? */
-    get returnsRows() {
-        if (this.isQuery || this.verb === 'EXPLAIN')
-            return true;
-        const tokens = this.isPlain || this.verb === 'PRAGMA' ? [...this.tokens()] : [];
-        return this.verb === 'PRAGMA' ? !tokens.includes('=') || REPORTING.test(tokens[tokens.indexOf('=') - 1])
-            : tokens.some((token) => /^returning$/i.test(token));
-    }
-
-    requireOneStatement() {
-        let count = 0, previous = ';';
-        for (const token of this.tokens()) {
-            count += Number(previous === ';' && token !== ';');
-            previous = token;
-        }
-        if (count !== 1)
-            throw new KilnError(K.INVALID, 'the text must be one statement');
-        return this;
-    }
-
-    /** @returns {(string | undefined)[]} the name of each parameter, numbered as SQLite does */
-    parameterNames() {
-        if (this.#parameterNames !== undefined)
-            return this.#parameterNames;
-        const names = [], seen = new Set();
-        for (const token of this.tokens()) {
-            if (token === '?')
-                names.push(undefined);
-            else if (token[0] === '?')
-                names[Math.min(Number(token.slice(1)), 1 << 18) - 1] ??= token;
-            else if (PREFIX.test(token) && !seen.has(token))
-                names.push(token);
-            seen.add(token);
-        }
-        return this.#parameterNames = Array.from(names, (name) => name?.slice(1));
-    }
-}
 
 /**
  * A copy of the program's parameters.  This runs its getters before any handle is fetched (rule 2).
@@ -267,6 +139,5 @@ function sqlResult(rows, text, int, {columns, changes, lastId}) {
 const runResult = ({changes, lastId}) => ({changes, lastInsertRowid: lastId});
 
 module.exports = {
-    SqlText, plainParameters, statementParameters, boundValues, parameterCopy, distinctNames,
-    sqlResult, runResult,
+    plainParameters, statementParameters, boundValues, parameterCopy, distinctNames, sqlResult, runResult,
 };

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The SQL sessions of a Database, and what the library says about a text.
+// The SQL sessions of a Database.
 //
 // The library gives every session the Database's pragmas (kiln_sql_state in kiln_sql_frontend.h).
 // Temporary objects, attached files and counters such as changes() exist only in the *main session*,
@@ -7,32 +7,35 @@
 'use strict';
 
 const {c, K, KilnError, scope} = require('./kiln_native.js');
-const {linkSql} = require('./kiln_addon.js');
 
-/** @param {string} source  @returns {number} as kiln_sql_traits */
-function sqlTraits(source) {
-    linkSql();
-    return scope((memory) => c.sql_traits(memory.name(source, 'the SQL')));
-}
+/** @typedef {InstanceType<typeof import('./kiln_sql_text.js').SqlText>} SqlText */
 
-/** @param {InstanceType<typeof import('./kiln_sql_shared.js').SqlText>} text */
-function traitsOf(text) {
-    text.traits ??= sqlTraits(text.source);
-    if ((text.traits & K.SQL_ENDS_DEFERRING) !== 0) {
+const SQLITE_AUTH = 23; // see sql/sql_pooled.h
+
+// A query of the pool uses a view that calls a counter, such as changes().
+class NeedsMain extends KilnError {}
+
+/** @type {import('./kiln_addon.js').ErrorOf} */
+const errorOf = (status, message, code) => new (code === SQLITE_AUTH ? NeedsMain : KilnError)(status, message ?? undefined);
+
+/** @param {SqlText} text */
+function refuseLoneDeferral(text) {
+    if (text.has(K.SQL_ENDS_DEFERRING)) {
         throw new KilnError(K.INVALID,
             'PRAGMA defer_foreign_keys lasts for one call; put the statements that need it after it in the same text');
     }
-    return text.traits;
 }
 
-const setsSomething = (text) => (traitsOf(text) & K.SQL_HAS_SETTING) !== 0;
+/** @param {SqlText} text */
+function setsSomething(text) {
+    refuseLoneDeferral(text);
+    return text.has(K.SQL_HAS_SETTING);
+}
 
-/** Has a view called a counter in the pool (sql/sql_pooled.h)?  Then the text moves to the main session. */
+/** After this error of the pool, does the text move to the main session?  @param {SqlText} text */
 function movesToMain(text, error) {
-    if (!(error instanceof KilnError) || !error.message.includes('unsafe use of'))
-        return false;
-    text.traits = traitsOf(text) | K.SQL_IS_PRIVATE;
-    return true;
+    text.usesCounter ||= error instanceof NeedsMain;
+    return error instanceof NeedsMain;
 }
 
 class DatabaseState {
@@ -66,7 +69,8 @@ class DatabaseState {
 
     /** Does it use state that only the main session has? */
     isPrivate(text) {
-        return (traitsOf(text) & K.SQL_IS_PRIVATE) !== 0 || (this.hasPrivateTables &&
+        refuseLoneDeferral(text);
+        return text.usesCounter || text.has(K.SQL_IS_PRIVATE) || (this.hasPrivateTables &&
             scope((memory) => c.sql_state_is_named(this.#shared, memory.name(text.source))) !== 0);
     }
 
@@ -85,4 +89,4 @@ class DatabaseState {
     }
 }
 
-module.exports = {DatabaseState, sqlTraits, movesToMain, setsSomething};
+module.exports = {DatabaseState, errorOf, movesToMain, setsSomething};

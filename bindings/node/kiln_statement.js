@@ -6,8 +6,9 @@
 'use strict';
 
 const {begun} = require('./kiln_collections.js');
-const {sqlWrites, sqlCompile, sqlAll, sqlEach, sqlSettings} = require('./kiln_sql.js');
-const {SqlText, statementParameters, runResult} = require('./kiln_sql_shared.js');
+const {sqlCompile, sqlAll, sqlEach, sqlSettings} = require('./kiln_sql.js');
+const {statementParameters, runResult} = require('./kiln_sql_shared.js');
+const {SqlText} = require('./kiln_sql_text.js');
 const {PooledSession} = require('./kiln_sql_pool.js');
 const {movesToMain} = require('./kiln_sql_state.js');
 
@@ -31,7 +32,7 @@ class Statement {
         this.#host = host;
         this.#connection = connection;
         this.#text = new SqlText(source).requireOneStatement();
-        this.#settings = {...sqlSettings(connection, options), keep: true, writes: sqlWrites(source)};
+        this.#settings = {...sqlSettings(connection, options), keep: true, writes: this.#text.mayWrite};
         this.#writes = this.#settings.writes;
         this.#isPlain = this.#text.isPlain;
         this.#within(false, (access) => sqlCompile(access, this.#text, this.#settings));

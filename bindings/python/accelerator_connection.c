@@ -60,8 +60,8 @@ connection_check(const struct state *state, PyObject *connection, struct session
 static bool
 needs_begin(const struct session *session, const struct statement *statement)
 {
-    return statement->verb == VERB_DML && !session->in_transaction && session->begins != NULL &&
-           session->begins != Py_None;
+    return statement->verb == KILN_VERB_CHANGE && !session->in_transaction &&
+           session->begins != NULL && session->begins != Py_None;
 }
 
 bool
@@ -98,7 +98,11 @@ write_prepare(struct session *session, const struct statement *statement)
 bool
 run_note(PyObject *connection, const struct session *session, const struct statement *statement)
 {
-    return (statement->verb != VERB_NOTED && statement->verb != VERB_PRAGMA) ||
+    const kiln_sql_verb verb = statement->verb;
+    const bool may_last =
+        verb == KILN_VERB_CREATE_TEMP || verb == KILN_VERB_ATTACH || verb == KILN_VERB_PRAGMA;
+
+    return !may_last ||
            succeeded(CALL_METHOD(session->state, connection, _note, statement->text, NULL));
 }
 

@@ -88,7 +88,7 @@ execute_bound(struct cursor *cursor, struct result *result, const struct paramet
         statement_run(&call, statement, parameters, BATCH_ROWS_FIRST, result) &&
         statement_columns_update(statement, (session->detect_types & PARSE_DECLTYPES) != 0)) {
         last_id = lib.kiln_sql_last_id(session->sql);
-        if (statement->verb == VERB_DML)
+        if (statement->verb == KILN_VERB_CHANGE)
             rowcount = (long long)lib.kiln_sql_changes(statement->compiled);
     }
     statement->result = NULL; /* it must stay ours until it is described */
@@ -197,10 +197,10 @@ execute_many_local(struct cursor *cursor, PyObject *text, PyObject *iterator, bo
     if (ok && (result.statement == NULL || result.statement->kind != KILN_SQL_WRITES))
         ok = succeeded(PyErr_Format(cursor->state->imports[IMPORT_ProgrammingError],
                                     "executemany() can only execute DML statements."));
-    ok =
-        ok && transaction_prepare(session, result.statement) &&
-        sets_iterate(&result, iterator, is_list, &changes) &&
-        number_set(&cursor->rowcount, result.statement->verb == VERB_DML ? (long long)changes : -1);
+    ok = ok && transaction_prepare(session, result.statement) &&
+         sets_iterate(&result, iterator, is_list, &changes) &&
+         number_set(&cursor->rowcount,
+                    result.statement->verb == KILN_VERB_CHANGE ? (long long)changes : -1);
     result_free(&result);
     return ok;
 }

@@ -110,6 +110,18 @@ export_remember(PyObject *self, PyObject *types)
     return bytes_pass(self, types, arrow->remember);
 }
 
+/* Take a statement and the name of a container. */
+static PyObject *
+export_is_named(PyObject *self, PyObject *args)
+{
+    const char *statement, *name;
+
+    (void)self;
+    if (!PyArg_ParseTuple(args, "sy", &statement, &name))
+        return NULL;
+    return PyBool_FromLong(arrow->names(statement, (kiln_slice){name, strlen(name)}));
+}
+
 /* Take a ctypes pointer; the container's name or the SQL; and whether the pointer is a transaction.
  * Otherwise it is a database. */
 static PyObject *
@@ -276,6 +288,7 @@ export_stream(PyObject *self, PyObject *unused)
 static PyMethodDef export_methods[] = {
     {"columns", export_columns, METH_VARARGS, NULL},
     {"remember", export_remember, METH_O, NULL},
+    {"is_named", export_is_named, METH_VARARGS, NULL},
     {"recall", export_recall, METH_VARARGS, NULL},
     {"add_tuples", export_add_tuples, METH_O, NULL},
     {"add_page", export_add_page, METH_O, NULL},

@@ -71,15 +71,6 @@ struct session {
     uint64_t polled_ms;
 };
 
-/* The first word of a statement, as far as kiln.dbapi depends on it. */
-enum verb {
-    VERB_OTHER,
-    VERB_QUERY, /* SELECT, WITH or VALUES */
-    VERB_DML,   /* INSERT, UPDATE, DELETE or REPLACE */
-    VERB_NOTED, /* CREATE or ATTACH, of which a forked child must know */
-    VERB_PRAGMA /* likewise; and it may take effect when it is compiled, so it is not cached */
-};
-
 struct statement {
     struct statement *newer, *older, *next_dropped;
     kiln_sql_statement *compiled; /* NULL once the session is closed */
@@ -89,7 +80,7 @@ struct statement {
     PyObject *described;       /* what the import `describe` returns for them, or NULL */
     struct result *result;     /* that reads it; may be NULL */
     kiln_sql_kind kind;
-    enum verb verb;
+    kiln_sql_verb verb;
     uint32_t fetched; /* rows of this run, up to a limit */
     bool writes, is_cached, is_used, is_running;
 };

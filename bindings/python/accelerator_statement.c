@@ -2,8 +2,6 @@
 /* A session's statements: their cache, their runs, and the results that buffer their rows. */
 #include "accelerator_sql.h"
 
-#include <ctype.h>
-
 enum {
     START_STEPS = 16,     /* what a progress handler counts for the start of a run */
     FETCHED_MAX = 1 << 20 /* `fetched` stops here */
@@ -160,43 +158,6 @@ statement_release(struct session *session, struct statement *statement)
 
 /* ---- compiling ------------------------------------------------------------------------------- */
 
-static const char *
-blanks_skip(const char *text)
-{
-    for (;;) {
-        const char *end = NULL;
-        if (text[0] == '/' && text[1] == '*')
-            end = strstr(text + 2, "*/");
-        if (end != NULL)
-            text = end + 2;
-        else if (text[0] == '-' && text[1] == '-')
-            text += strcspn(text, "\n");
-        else if (isspace((unsigned char)text[0]))
-            text++;
-        else
-            return text;
-    }
-}
-
-static enum verb
-verb_of(const char *text)
-{
-    static const struct {
-        const char *word;
-        enum verb verb;
-    } verbs[] = {{"INSERT", VERB_DML},    {"UPDATE", VERB_DML},   {"DELETE", VERB_DML},
-                 {"REPLACE", VERB_DML},   {"CREATE", VERB_NOTED}, {"ATTACH", VERB_NOTED},
-                 {"PRAGMA", VERB_PRAGMA}, {"SELECT", VERB_QUERY}, {"WITH", VERB_QUERY},
-                 {"VALUES", VERB_QUERY}};
-
-    text = blanks_skip(text);
-    for (size_t i = 0; i < sizeof(verbs) / sizeof(verbs[0]); i++) {
-        if (lib.sqlite3_strnicmp(text, verbs[i].word, (int)strlen(verbs[i].word)) == 0)
-            return verbs[i].verb;
-    }
-    return VERB_OTHER;
-}
-
 /* A tuple of `count` texts.  `absent` stands for NULL, or is NULL for an empty text. */
 static PyObject *
 texts_new(const kiln_sql_statement *compiled, uint32_t count,
@@ -241,8 +202,10 @@ statement_parse(const struct session *session, PyObject *text, size_t *size_out)
     struct statement *statement = PyMem_Malloc(sizeof(*statement));
     if (statement == NULL)
         return (struct statement *)PyErr_NoMemory();
-    *statement = (struct statement){
-        .text = Py_NewRef(text), .kind = kind, .verb = verb_of(bytes), .is_used = true};
+    *statement = (struct statement){.text = Py_NewRef(text),
+                                    .kind = kind,
+                                    .verb = lib.kiln_sql_verb_of(bytes),
+                                    .is_used = true};
     return statement;
 }
 
@@ -269,7 +232,8 @@ statement_compile(struct call *call, struct statement *statement, size_t size)
         statement_destroy(call, statement);
         return NULL;
     }
-    if (statement->verb == VERB_PRAGMA || session->cache_max == 0)
+    /* A pragma may take effect when it is compiled. */
+    if (statement->verb == KILN_VERB_PRAGMA || session->cache_max == 0)
         return statement;
     PyObject *address = PyLong_FromVoidPtr(statement);
     statement->is_cached = address != NULL &&
@@ -383,8 +347,7 @@ run_trace(struct call *call, const struct statement *statement, const kiln_datum
     (void)callback_enter();
     PyObject *row = row_of_data(values, (uint32_t)count, &has_bad_text);
     if (row == NULL ||
-        !succeeded(PyObject_CallMethod(&call->session->base, "_trace", "OOO", statement->text,
-                                       statement->parameter_names, row)))
+        !succeeded(PyObject_CallMethod(&call->session->base, "_trace", "OO", statement->text, row)))
         callback_fail(call, true);
     Py_XDECREF(row);
     call_detach(call);
@@ -611,7 +574,7 @@ results_read_ahead(struct call *call, const struct statement *next)
 
     if (session->reader_count == 0 || !session->is_dbapi || short_result_find(session) == NULL)
         return true;
-    if (next != NULL && next->kind == KILN_SQL_READS && next->verb == VERB_QUERY && !next->writes &&
+    if (next != NULL && next->verb == KILN_VERB_QUERY && !next->writes &&
         (session->in_transaction || !has_changed(call)))
         return true;
     for (struct statement *open; (open = short_result_find(session)) != NULL;) {

@@ -111,7 +111,7 @@ ftk_status arrow_types_write(const struct ArrowSchema *schema, char (*names)[KIL
 /* clang-format off */
 #define ARROW_OUT_FUNCTIONS(X) \
     X(new) X(release) X(columns) X(remember) X(recall) X(rows) X(container) X(json) \
-    X(finish) X(stream)
+    X(finish) X(stream) X(names)
 #define ARROW_OUT_MEMBER(name) __typeof__(arrow_out_##name) *name;
 struct arrow_out_calls {
     ARROW_OUT_FUNCTIONS(ARROW_OUT_MEMBER)

@@ -32,9 +32,49 @@ enum {
      * have nothing to do, and is worth trying in a reader. */
     KILN_SQL_IS_CONDITIONAL = 64,
     /* Its last statement turns defer_foreign_keys on, which the next commit undoes. */
-    KILN_SQL_ENDS_DEFERRING = 128
+    KILN_SQL_ENDS_DEFERRING = 128,
+    KILN_SQL_IS_SINGLE = 256,    /* it is one statement */
+    KILN_SQL_RETURNS_ROWS = 512, /* it is one statement that has a result, even an empty one */
+    KILN_SQL_IS_VACUUM = 1024    /* it is one VACUUM that kiln_vacuum can run */
 };
 KILN_API uint32_t kiln_sql_traits(const char *text);
+
+typedef enum kiln_sql_verb {
+    KILN_VERB_OTHER,
+    KILN_VERB_QUERY,       /* SELECT or VALUES, also after a WITH clause */
+    KILN_VERB_CHANGE,      /* INSERT, REPLACE, UPDATE or DELETE */
+    KILN_VERB_WITH_CHANGE, /* the same after a WITH clause, which Python's sqlite3 does not count */
+    KILN_VERB_CREATE_TEMP, /* CREATE in the temporary schema */
+    KILN_VERB_DEFINE,      /* any other CREATE, DROP or ALTER */
+    KILN_VERB_LOCK,        /* BEGIN IMMEDIATE or EXCLUSIVE */
+    KILN_VERB_SAVEPOINT,
+    KILN_VERB_CONTROL,     /* any other BEGIN, COMMIT, END, ROLLBACK or RELEASE */
+    KILN_VERB_PRAGMA,
+    KILN_VERB_ATTACH,
+    KILN_VERB_DETACH,
+    KILN_VERB_VACUUM
+} kiln_sql_verb;
+/* Of the first statement.  It reads only the first words, and a WITH clause. */
+KILN_API kiln_sql_verb kiln_sql_verb_of(const char *text);
+
+typedef enum kiln_sql_part {
+    KILN_PART_PARAMETERS, /* each use of a parameter, with its first character */
+    KILN_PART_FORMATS,    /* each %s in the place of a value, which is a syntax error */
+    KILN_PART_SETTING,    /* the name of the first statement's PRAGMA, if it changes the session */
+    KILN_PART_RETURNING,  /* the list of the first statement's RETURNING, and then its table */
+    /* For these two, a text that the parser cannot follow is one place as a whole. */
+    KILN_PART_TABLES,     /* each table that is read, unless it lists the schema or a pragma */
+    KILN_PART_VARYING     /* each random value, and each returned value that may be the time */
+} kiln_sql_part;
+
+typedef struct kiln_sql_place {
+    size_t start, end; /* offsets in the text */
+    size_t number;     /* of a parameter, from 1, as in SQLite.  Later statements continue it */
+} kiln_sql_place;
+
+/* Store the first `capacity` places of a part, and return the count of all.  -1: out of memory. */
+KILN_API int64_t kiln_sql_find(const char *text, kiln_sql_part part, kiln_sql_place *places_out,
+                               size_t capacity);
 
 /* ---- many sessions that act as one ----------------------------------------------------------- */
 

@@ -94,24 +94,28 @@ changes_function(sqlite3_context *context, int argc, sqlite3_value **argv)
     sqlite3_result_int64(context, *(const int64_t *)sqlite3_user_data(context));
 }
 
-static void
-absent_counter_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+/* The query fails when it is compiled, before any row. */
+static int
+counters_refuse(void *session, int action, const char *first, const char *function,
+                const char *schema, const char *view)
 {
-    (void)argc;
-    (void)argv;
-    sqlite3_result_error(context, "unsafe use of a counter in a pooled session", -1);
+    kiln_sql *sql = session;
+
+    (void)first, (void)schema, (void)view;
+    if (action != SQLITE_FUNCTION || !sql_is_among(function, sql_counters))
+        return SQLITE_OK;
+    (void)sql_fail(sql, KILN_STATE, "%s() needs the database's main session", function);
+    sql->code = SQLITE_AUTH;
+    sql->reported = true;
+    return SQLITE_DENY;
 }
 
 static void
 counters_register(kiln_sql *sql)
 {
-    static const char *const names[] = {"changes", "total_changes", "last_insert_rowid"};
-
     if ((sql->options.flags & SQL_POOLED) != 0) {
-        /* With SQLITE_DIRECTONLY the query fails when it is compiled, before any row. */
-        for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++)
-            sqlite3_create_function(sql->sqlite, names[i], 0, SQLITE_UTF8 | SQLITE_DIRECTONLY, NULL,
-                                    absent_counter_function, NULL, NULL);
+        SQL_ASSERT((sql->options.flags & KILN_SQL_UNTRUSTED) == 0); /* that has an authorizer too */
+        sqlite3_set_authorizer(sql->sqlite, counters_refuse, sql);
         return;
     }
     sqlite3_create_function(sql->sqlite, "changes", 0, SQLITE_UTF8 | SQLITE_INNOCUOUS,

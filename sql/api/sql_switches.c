@@ -1,27 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* sql/api/sql_switches.c -- see sql/sql_switches.h.  It also has kiln_sql_traits. */
+/* sql/api/sql_switches.c -- see sql/sql_switches.h. */
 #include "sql/sql_switches.h"
 
-#include <stdlib.h>
-
-#include "internal/kiln_sql_frontend.h"
 #include "sql/api/sql_allowed.h"
+#include "sql/parse/sql_pragma_value.h"
 
 /* Bit n is switch n.  Nodes send the bits to clients, so only append to this list.  flexible_types
  * is the name of sqlite_defaults that every node accepts. */
 static const char *const switches[] = {"foreign_keys",   "recursive_triggers", "legacy_alter_table",
                                        "flexible_types", "read_uncommitted",   "writable_schema"};
 enum { SWITCH_COUNT = sizeof(switches) / sizeof(*switches) };
-
-static struct sql_token
-first_token(const char *text)
-{
-    struct sql_token first = sql_token_at(text);
-
-    while (sql_token_is(first, ";"))
-        first = sql_token_after(first);
-    return first;
-}
 
 /* ---- settings -------------------------------------------------------------------------------- */
 
@@ -40,11 +28,13 @@ is_about_database(const char *name)
 bool
 sql_setting_read(const char *text, struct sql_setting *setting_out)
 {
-    static const char *const truths[] = {"on", "yes", "true", NULL};
     static const char *const plain[] = {"0", "1", "off", "on", "no", "yes", "false", "true", NULL};
-    struct sql_token at = first_token(text);
+    struct sql_token at = sql_token_at(text);
     char word[SQL_NAME_BYTES];
+    struct sql_span value;
 
+    while (sql_token_is(at, ";"))
+        at = sql_token_after(at);
     if (!sql_token_is(at, "PRAGMA"))
         return false;
     at = sql_token_after(at);
@@ -55,16 +45,11 @@ sql_setting_read(const char *text, struct sql_setting *setting_out)
     at = sql_token_after(at);
     if (!sql_token_is(at, "=") && !sql_token_is(at, "("))
         return false;
-    const struct sql_token sign = sql_token_after(at);
-    const bool is_negative = sql_token_is(sign, "-");
-    const struct sql_token value =
-        is_negative || sql_token_is(sign, "+") ? sql_token_after(sign) : sign;
-
-    setting_out->value = sign.text;
-    setting_out->value_size = (size_t)(value.text + value.size - sign.text);
-    (void)sql_token_name(value, word);
-    setting_out->is_on = !is_negative && (strtol(word, NULL, 10) > 0 || sql_is_among(word, truths));
-    setting_out->is_plain = !is_negative && sql_is_among(word, plain);
+    (void)sql_pragma_value_read(at, word, &value);
+    setting_out->value = value.text;
+    setting_out->value_size = (size_t)(value.end - value.text);
+    setting_out->is_on = sql_pragma_is_on(word);
+    setting_out->is_plain = sql_is_among(word, plain);
     return true;
 }
 
@@ -141,116 +126,4 @@ sql_switches_update(kiln_sql *sql, const char *statement, uint32_t *switches_ino
 out:
     kiln_sql_finalize(query);
     return rc;
-}
-
-/* ---- the traits of a text -------------------------------------------------------------------- */
-
-static bool
-is_call_of(struct sql_token name, const char *function)
-{
-    const struct sql_token opening = sql_token_after(name);
-
-    return sql_token_is(opening, "(") && sql_token_is(sql_token_after(opening), ")") &&
-           sql_token_names(name, function);
-}
-
-const char *
-sql_counter_find(const char *text, const char *end)
-{
-    static const char *const counters[] = {"changes", "total_changes", "last_insert_rowid"};
-
-    if (!sql_contains(text, "changes") && !sql_contains(text, "last_insert_rowid"))
-        return NULL;
-    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END && at.text < end;
-         at = sql_token_after(at))
-        for (size_t i = 0; i < sizeof(counters) / sizeof(*counters); i++)
-            if (is_call_of(at, counters[i]))
-                return counters[i];
-    return NULL;
-}
-
-/* Does the token attach, create or list something that only its session has? */
-static bool
-is_private(struct sql_token previous, struct sql_token token)
-{
-    static const char *const verbs[] = {"ATTACH", "DETACH", NULL};
-    static const char *const temporary[] = {"TEMP", "TEMPORARY", NULL};
-    const char *name = token.text + (token.kind == SQL_QUOTED);
-
-    if (sql_token_is(previous, ";") && sql_token_among(token, verbs))
-        return true;
-    if (sql_token_is(previous, "CREATE") && sql_token_among(token, temporary))
-        return true;
-    if (sql_token_is(token, ".") && sql_token_names(previous, "temp"))
-        return true;
-    if (token.text[0] == '\'')
-        return false;
-    return sqlite3_strnicmp(name, "pragma_", 7) == 0 ||
-           sqlite3_strnicmp(name, "sqlite_temp_", 12) == 0 || is_call_of(token, "kiln_refresh");
-}
-
-static bool
-has_private(const char *text)
-{
-    struct sql_token previous = sql_token_at(";");
-
-    if (sql_counter_find(text, text + strlen(text)) != NULL)
-        return true;
-    if (!sql_contains(text, "temp") && !sql_contains(text, "tach") &&
-        !sql_contains(text, "pragma_") && !sql_contains(text, "kiln_refresh"))
-        return false;
-    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at)) {
-        if (is_private(previous, at))
-            return true;
-        previous = at;
-    }
-    return false;
-}
-
-/* CREATE [UNIQUE] kind IF, or DROP kind IF. */
-static bool
-is_conditional(struct sql_token verb)
-{
-    struct sql_token kind = sql_token_after(verb);
-
-    if (sql_token_is(kind, "UNIQUE"))
-        kind = sql_token_after(kind);
-    return sql_token_defines(verb) && sql_token_is(sql_token_after(kind), "IF");
-}
-
-uint32_t
-kiln_sql_traits(const char *text)
-{
-    static const char *const queries[] = {"SELECT", "VALUES", NULL};
-    static const char *const inserts[] = {"INSERT", "REPLACE", NULL};
-    static const char *const changes[] = {"UPDATE", "DELETE", NULL};
-    uint32_t traits = has_private(text) ? KILN_SQL_IS_PRIVATE : 0;
-    size_t count = 0, pragma_count = 0, query_count = 0, change_count = 0, used;
-
-    for (kiln_sql_kind kind; (kind = kiln_sql_classify(text, &used)) != KILN_SQL_EMPTY;
-         text += used, count++) {
-        const struct sql_token verb = sql_token_verb(first_token(text).text);
-        struct sql_setting setting;
-
-        traits &= ~(uint32_t)KILN_SQL_ENDS_DEFERRING;
-        if (kind == KILN_SQL_WRITES)
-            traits |= KILN_SQL_MAY_WRITE;
-        if (sql_token_among(verb, inserts))
-            traits |= KILN_SQL_MAY_INSERT;
-        if (count == pragma_count && is_conditional(verb) && (traits & KILN_SQL_IS_PRIVATE) == 0)
-            traits |= KILN_SQL_IS_CONDITIONAL;
-        if (sql_setting_read(text, &setting)) {
-            traits |= KILN_SQL_HAS_SETTING;
-            if (setting.is_on && sqlite3_stricmp(setting.name, "defer_foreign_keys") == 0)
-                traits |= KILN_SQL_ENDS_DEFERRING;
-        }
-        pragma_count += sql_token_is(verb, "PRAGMA");
-        query_count += sql_token_among(verb, queries);
-        change_count += sql_token_among(verb, inserts) || sql_token_among(verb, changes);
-    }
-    if (query_count == count)
-        traits |= KILN_SQL_ONLY_QUERIES;
-    if (count == 1 && query_count + change_count == 1)
-        traits |= KILN_SQL_IS_SIMPLE;
-    return traits;
 }

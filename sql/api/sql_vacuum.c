@@ -18,7 +18,9 @@ sql_vacuum_is(const char *text)
 {
     const struct sql_token verb = sql_token_at(text);
 
-    return sql_token_is(verb, "VACUUM") && rest_of(verb).kind == SQL_END;
+    if (!sql_token_is(verb, "VACUUM"))
+        return false;
+    return rest_of(verb).kind == SQL_END || sql_token_is(rest_of(verb), ";");
 }
 
 kiln_status

@@ -5,9 +5,13 @@
  * "?" and a new name take the number after the highest so far.  "?NNN" takes that number, and a
  * repeated name takes the number that it has.  A number keeps its first name.
  */
+#include "sql/parse/sql_parameters.h"
+
 #include <stdlib.h>
 
 #include "sql/sql_internal.h"
+
+enum { VARIABLES_MAX = 1 << 18 }; /* builds of SQLite allow up to 250,000 */
 
 /* The end of a name that begins with ':', '@', '$' or '#'.  It may have Tcl's "::" and "(...)". */
 static const char *
@@ -58,13 +62,14 @@ sql_parameter_extend(struct sql_token *at)
     return true;
 }
 
-kiln_status
-sql_parameter_add(struct sql_parameters *list, struct sql_token name, size_t *number_out)
+static kiln_status
+parameter_add(struct sql_parameters *list, struct sql_token name, size_t count_max,
+              size_t *number_out)
 {
     const size_t number = number_of(list, name), end = list->first + number;
 
     *number_out = 0;
-    if (number > SQL_PARAMETERS_MAX - list->first)
+    if (number > count_max - list->first)
         return KILN_TOOBIG;
     if (end > list->capacity) {
         struct sql_token *names = sqlite3_realloc64(list->names, 2 * end * sizeof(*names));
@@ -82,6 +87,12 @@ sql_parameter_add(struct sql_parameters *list, struct sql_token name, size_t *nu
     return KILN_OK;
 }
 
+kiln_status
+sql_parameter_add(struct sql_parameters *list, struct sql_token name, size_t *number_out)
+{
+    return parameter_add(list, name, SQL_PARAMETERS_MAX, number_out);
+}
+
 /* CREATE TABLE AS is the only definition that can have parameters. */
 static bool
 creates_from_query(struct sql_token at)
@@ -96,26 +107,52 @@ creates_from_query(struct sql_token at)
     return sql_token_is(at, "AS");
 }
 
-kiln_status
-sql_parameters_find(const char *text, struct sql_token **names_out, size_t *count_out)
+/* `visit` may be NULL. */
+static kiln_status
+parameters_scan(const char *text, size_t count_max, struct sql_parameters *list,
+                void (*visit)(void *context, struct sql_token name, size_t number), void *context)
 {
-    struct sql_parameters list = {0};
     kiln_status rc = KILN_OK;
 
     for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at)) {
         const char *end = sql_statement_end(at.text);
         bool defines = sql_token_defines(at) && !creates_from_query(at);
 
-        list.first = list.count;
+        list->first = list->count;
         for (; at.text < end; at = sql_token_after(at)) {
+            size_t number = 0;
+
             if (!defines && sql_parameter_extend(&at))
-                SQL_TRY(sql_parameter_add(&list, at, &(size_t){0}));
+                SQL_TRY(parameter_add(list, at, count_max, &number));
+            if (number > 0 && visit != NULL)
+                visit(context, at, list->first + number);
         }
     }
 out:
+    return rc;
+}
+
+kiln_status
+sql_parameters_find(const char *text, struct sql_token **names_out, size_t *count_out)
+{
+    struct sql_parameters list = {0};
+    const kiln_status rc = parameters_scan(text, SQL_PARAMETERS_MAX, &list, NULL, NULL);
+
     *names_out = list.names;
     *count_out = list.count;
     return rc;
+}
+
+kiln_status
+sql_parameters_each(const char *text,
+                    void (*visit)(void *context, struct sql_token name, size_t number),
+                    void *context)
+{
+    struct sql_parameters list = {0};
+    const kiln_status rc = parameters_scan(text, VARIABLES_MAX, &list, visit, context);
+
+    sqlite3_free(list.names);
+    return rc == KILN_TOOBIG ? KILN_OK : rc;
 }
 
 kiln_status

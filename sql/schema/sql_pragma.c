@@ -5,11 +5,10 @@
  * SQLite would answer them about its own empty database.  So listings take the place of its
  * table-valued pragma functions, and a PRAGMA statement becomes a query on one of them.
  */
-#include <stdlib.h>
-
 #include "kiln_monitor.h"
 #include "sql/api/sql_allowed.h"
 #include "sql/api/sql_vacuum.h"
+#include "sql/parse/sql_pragma_value.h"
 #include "sql/schema/sql_statistics.h"
 
 #define PREFIX "pragma_"
@@ -357,13 +356,10 @@ pragma_read(const char *text, struct pragma *pragma)
     bool enclosed = sql_token_is(at, "(");
     pragma->has_value = enclosed || sql_token_is(at, "=");
     if (pragma->has_value) {
-        char word[SQL_NAME_BYTES];
-        at = sql_token_after(at);
-        bool negative = sql_token_is(at, "-");
-        at = negative || sql_token_is(at, "+") ? sql_token_after(at) : at;
-        pragma->well_formed &= sql_token_name(at, word);
-        sqlite3_snprintf(SQL_NAME_BYTES, pragma->value, "%s%s", negative ? "-" : "", word);
-        at = sql_token_after(at);
+        struct sql_span value;
+
+        pragma->well_formed &= sql_pragma_value_read(at, pragma->value, &value);
+        at = sql_token_at(value.end);
         pragma->well_formed &= !enclosed || sql_token_is(at, ")");
         at = enclosed ? sql_token_after(at) : at;
     }
@@ -470,7 +466,7 @@ sql_pragma_route(kiln_sql *sql, char **text_inout, bool *sets_out)
     if (pragma.has_value && is_named(&pragma, "busy_timeout") &&
         (sql->options.flags & KILN_SQL_UNTRUSTED) == 0)
         sql->options.wait_ms =
-            pragma.value[0] != '-' ? (uint32_t)strtoul(pragma.value, NULL, 0) : 0;
+            sql_pragma_integer(pragma.value) > 0 ? (uint32_t)sql_pragma_integer(pragma.value) : 0;
     if (*sets_out || !is_listed(&pragma, listing))
         return effect_check(sql, &pragma);
     sqlite3_str *query = sqlite3_str_new(NULL);
@@ -485,15 +481,12 @@ sql_pragma_route(kiln_sql *sql, char **text_inout, bool *sets_out)
     return *text_inout != NULL ? KILN_OK : sql_no_memory(sql);
 }
 
-/* As in SQLite, a value that is no integer of 32 bits is 0. */
 static kiln_status
 number_store(void *context)
 {
     const struct pragma *pragma = context;
-    bool hexadecimal = sqlite3_strnicmp(pragma->value, "0x", 2) == 0;
-    int64_t number = strtoll(pragma->value, NULL, hexadecimal ? 16 : 10);
+    int64_t number = sql_pragma_integer(pragma->value);
 
-    number = number >= INT32_MIN && number <= INT32_MAX ? number : 0;
     return sql_number_put(pragma->sql, "pragma", pragma->name, &number);
 }
 
@@ -544,14 +537,13 @@ synchronous_set(kiln_sql *sql, const char *text)
 kiln_status
 sql_references_switch(kiln_sql *sql, const char *statement)
 {
-    static const char *const truths[] = {"on", "yes", "true", NULL};
     struct pragma pragma = {.sql = sql};
     kiln_status rc;
 
     if (sqlite3_get_autocommit(sql->sqlite) || !pragma_read(statement, &pragma) ||
         !pragma.has_value || !is_named(&pragma, "foreign_keys"))
         return KILN_OK;
-    const bool enforces = strtol(pragma.value, NULL, 10) > 0 || sql_is_among(pragma.value, truths);
+    const bool enforces = sql_pragma_is_on(pragma.value);
 
     SQL_TRY(sql_deferred_check(sql));
     sql_references_choose(sql, enforces ? SQL_REFERENCES_ON : SQL_REFERENCES_OFF);
@@ -576,7 +568,7 @@ sql_pragma_set(kiln_sql *sql, const char *text)
         return synchronous_set(sql, text);
     if (is_named(&pragma, "auto_vacuum"))
         sql->omits_free_pages =
-            strcmp(pragma.value, "1") == 0 || sqlite3_stricmp(pragma.value, "FULL") == 0;
+            sql_pragma_integer(pragma.value) == 1 || sqlite3_stricmp(pragma.value, "FULL") == 0;
     if (!is_named(&pragma, "foreign_keys")) /* a property */
         return KILN_OK;
     if (sql->external && sql->savepoint_count == 0)

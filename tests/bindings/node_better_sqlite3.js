@@ -116,6 +116,7 @@ same('forms of rows', (db, see) => {
         () => join.safeIntegers(false).get(), () => join.columns(), () => db.prepare('SELECT * FROM adults').columns(),
         () => db.prepare('PRAGMA user_version').columns(), () => db.prepare('SELECT * FROM posts').columns(),
         () => db.prepare('UPDATE OR ABORT main."users" SET age = 1 RETURNING name, age + 1 next; -- a').columns(),
+        () => db.prepare('/* é FROM x */ with w AS (SELECT 1 FROM posts) delete FROM [users] WHERE \'RETURNING\' = 0 returning age').columns(),
         () => db.prepare("INSERT INTO users(name) VALUES ('a') RETURNING id, 1").expand().get(),
         () => db.defaultSafeIntegers().prepare("INSERT INTO users(name) VALUES ('b')").run(), () => db.pragma('user_version'));
 });
@@ -219,6 +220,7 @@ same('verbose', (_, see, Database) => {
     const lines = [], db = new Database('', {verbose: (line) => lines.push(line)});
     db.exec('CREATE TABLE t(a); SELECT 1');
     db.transaction(() => db.prepare("SELECT ?, :a, '?', ?, ?, :a, ?").get(1, 'it\'s', Buffer.from([1]), 'x'.repeat(40), {a: null}))();
+    db.prepare('/* é? */ SELECT :é [:é], ? -- ?').get(1, {é: 'ü'});
     see(() => [...db.prepare('SELECT ?').iterate(2n)], () => lines);
     db.close();
 });

@@ -37,6 +37,20 @@ test('values and names', filled((db) => {
     assert.deepEqual([changes, lastId], [1, 3001n]);
 }));
 
+test('a statement is known by its tokens', filled((db) => {
+    const readers = ['/* UPDATE; */ values (1)', 'with "insert" AS (SELECT 1) SELECT * FROM "insert";;', 'PRAGMA table_info = t',
+        'DELETE FROM t WHERE 0 /**/Returning id', 'pragma busy_timeout(5)', 'EXPLAIN DELETE FROM t'];
+    const others = ['-- SELECT\nDELETE FROM t WHERE v = \'returning\'', 'WITH a AS (SELECT 1 [returning]) DELETE FROM t WHERE 0',
+        'PRAGMA recursive_triggers(1)', 'PRAGMA user_version = 1', 'CREATE TRIGGER g AFTER DELETE ON t BEGIN SELECT 1; END;'];
+    assert.deepEqual([...readers, ...others].filter((text) => db.prepare(text).reader), readers);
+    for (const text of ['-- SELECT 1', ';', 'SELECT 1; /* */ SELECT 2'])
+        refused('INVALID', () => db.prepare(text));
+    const mixed = db.prepare(`SELECT 'é?' [:a], ${'?,'.repeat(20)} /* ? */ :é e, ?1 one, :é again`);
+    const row = mixed.get(...Array(20).keys(), {é: 'named'});
+    assert.deepEqual([row.e, row.one, row.again], ['named', 0n, 'named']);
+    assert.deepEqual(db.sql('; /* ; */ vAcUuM [MAIN] -- x\n;;'), []);
+}));
+
 test('a condition with nothing to do needs no writer', filled(async (db) => {
     const start = 'CREATE TABLE IF NOT EXISTS t(a); CREATE INDEX IF NOT EXISTS by_v ON t(v)';
     db.sql(start);

@@ -25,6 +25,7 @@ const READS = [
     ['SELECT ? a, ? b, ? c, ? d, ? e, ? f, ? g, ? h, ? i, ? j, ? k', [null, -(2n ** 63n), 1.5,
         'é\0\'; --', Buffer.from([0, 255]), '', Buffer.alloc(0), true, new Date(1500), -0, -Infinity]],
     ['SELECT 1 a, 2 a, 3 __proto__, \':none\' -- :none', {}],
+    ['/* :b; */ -- INSERT ?\nwItH "delete" AS (SELECT :é e) SELECT \'é:b\' [@b], e, $c(d) c FROM "delete"', {é: 1, b: {}, 'c(d)': 2}],
     ['SELECT * FROM items WHERE 0'],
     ['SELECT text, big, safe, real, yes, bytes, at, home FROM things'],
     ['SELECT count(*), avg(n), replace(min(name), \'a\', \'b\') FROM items'],
@@ -41,6 +42,8 @@ const WRITES = [
     ['UPDATE t SET v = replace(v, \'a\', \'z\') WHERE id < 3'],
     ['INSERT INTO t VALUES (7, \'d\'); DELETE FROM t WHERE id = 2; SELECT v FROM t ORDER BY v'],
     ['DELETE FROM t WHERE id = 7; INSERT INTO t VALUES (8, \'c\')'],
+    ['/* INSERT */ UPDATE t SET v = v AND 1 OR v WHERE id = 1 AND \'insert\' NOTNULL'], ['pragma user_version = 0x7'],
+    ['WITH "select" AS (SELECT 20) iNsErT INTO t SELECT *, \'w\' FROM "select"'], ['PRAGMA user_version'],
     ['INSERT INTO t VALUES (9, NULL)'], ['INSERT OR IGNORE INTO t VALUES (1, \'y\')'], ['BEGIN'],
     ['SELECT * FROM t ORDER BY id'],
 ];

@@ -3,7 +3,6 @@
 import contextlib
 import ctypes as ct
 import functools
-import re
 from collections.abc import Callable, Generator, Iterator, Sequence
 from typing import Any
 
@@ -15,7 +14,8 @@ from ._client_handles import Handle
 from ._export import TYPES_COLLECTION, Export, Exports, Once, declared_types
 from ._json import from_json
 from ._library import NotFoundError, StateError, lib, sized
-from ._sql import parameter, writes
+from ._sql import parameter
+from ._sql_text import writes
 
 Run = Callable[..., Any]  # as Handle.call of a client
 Split = Callable[[Batch], Any]  # as Client.split
@@ -47,8 +47,7 @@ def recall(run: Run, call: c.kiln_client_call, export: Export, text: str) -> Non
     """As arrow_out_recall for SQL."""
     export.recall(ct.c_void_p(), text, True)
     for name, types in _remembered(run, call, b"-", b"+"):
-        word = rb"(?<![\w\x80-\xff])" + re.escape(name) + rb"(?![\w\x80-\xff])"
-        if re.search(word, text.encode(), re.IGNORECASE):
+        if export.is_named(text, name):
             export.remember(types)
 
 

@@ -11,14 +11,8 @@ from ._client_export import declare
 from ._client_handles import Handle, Owner
 from ._export import Export
 from ._library import as_name, lib
-from ._sql import (TOKEN, Parameters, Row, Rows, _row_class, check_parameters, encode, parameter,
-                   writes)
-
-
-def _names(text: str, parameters: Mapping[str, object]) -> list[str]:
-    """The keys that the text uses.  The values of the other keys may have any type."""
-    used = dict.fromkeys(number or name for number, name in TOKEN.findall(text))
-    return [name for name in used if name and name in parameters]
+from ._sql import Parameters, Row, Rows, _row_class, check_parameters, parameter
+from ._sql_text import encode, text_of, writes
 
 
 class _Cursor:
@@ -83,7 +77,8 @@ def run_sql(client: Owner, options: c.kiln_client_call, text: str, parameters: P
     check_parameters(parameters)
     call.flags |= c.KILN_CLIENT_WRITE | c.KILN_CLIENT_KEEPS_PRAGMAS
     if not isinstance(parameters, (tuple, list)) and isinstance(parameters, Mapping):
-        names = _names(text, parameters)
+        # The values of the other keys may have any type.
+        names = [name for name in text_of(text).keys if name in parameters]
         array = (ct.c_char_p * (len(names) + 1))(*(as_name(name) for name in names))
         call.names, parameters = ct.addressof(array), [parameters[name] for name in names]
         vars(call)["kept"] = array  # a conversion to Arrow uses the call again

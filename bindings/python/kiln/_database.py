@@ -30,8 +30,8 @@ from ._library import (Callbacks, CanceledError, CorruptError, NotFoundError, Pa
                        interrupts, lib, milliseconds, number, sized, unsigned)
 from ._records import Container
 from ._secret import Secret, native_secret
-from ._sql import Parameters, Rows, is_conditional, run_query, run_simple, run_sql, writes
-from ._vacuum import AFTER_VACUUM, VACUUM
+from ._sql import AFTER_VACUUM, Parameters, Rows, run_query, run_simple, run_sql
+from ._sql_text import text_of
 
 if TYPE_CHECKING:
     from ._watch import Watcher
@@ -232,20 +232,21 @@ class Database:
         A write has committed when this returns.  A read holds its snapshot until its rows are
         exhausted, closed or collected.  A text that is only VACUUM runs outside a transaction.
         """
-        if not writes(text):
-            if (rows := run_query(self, text, parameters)) is not None:
+        parsed = text_of(text)
+        if not parsed.writes:
+            if (rows := run_query(self, parsed, parameters)) is not None:
                 return rows
-            if VACUUM.fullmatch(text):
+            if parsed.traits & c.KILN_SQL_IS_VACUUM:
                 self._handle.prepare_to_write()
                 check(self._handle.long_call(lib.kiln_vacuum, c.kiln_vacuum_progress(0), None))
-                text = AFTER_VACUUM
-            return run_sql(self.read(), text, parameters, owns=True)
-        if is_conditional(text):
+                parsed = text_of(AFTER_VACUUM)
+            return run_sql(self.read(), parsed, parameters, owns=True)
+        if parsed.traits & c.KILN_SQL_IS_CONDITIONAL:
             with contextlib.suppress(ReadOnlyError):
-                return run_sql(self.read(), text, parameters, owns=True)
+                return run_sql(self.read(), parsed, parameters, owns=True)
         with self.write() as transaction:
-            return (run_simple(transaction, text, parameters)
-                    or run_sql(transaction, text, parameters, owns=False))
+            return (run_simple(transaction, parsed, parameters)
+                    or run_sql(transaction, parsed, parameters, owns=False))
 
     def _begin(self, options: c.kiln_txn_options, timeout: float | None,
                label: str | None) -> "Transaction":
@@ -521,13 +522,14 @@ class Transaction:
         have several statements, and the result is that of the last.  A reader fetches its rows in
         batches while they are iterated; a writer fetches all at once.
         """
-        if self._handle.write and (rows := run_simple(self, text, parameters)) is not None:
+        parsed = text_of(text)
+        if self._handle.write and (rows := run_simple(self, parsed, parameters)) is not None:
             return rows
-        changes = self._handle.write and writes(text)
-        several = changes and ";" in text.rstrip("; \t\n")
+        changes = self._handle.write and parsed.writes
+        several = changes and len(parsed.statements) > 1
         try:
             with self.savepoint() if several else contextlib.nullcontext():
-                return run_sql(self, text, parameters, owns=False)
+                return run_sql(self, parsed, parameters, owns=False)
         finally:
             if changes:
                 self._jump()

@@ -11,6 +11,7 @@ import threading
 from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Self
 
+from . import _native as c
 from ._accelerate import accelerated, accelerator
 from ._dbapi_remote import RemoteSession, prepare_cached
 from ._dbapi_session import parse, translated
@@ -160,7 +161,7 @@ def _export(cursor: Cursor) -> Export:
     described, text = cursor._described, cursor._text
     if (once := cursor._exported) is None:
         has_rows = described is not None and described[0] is not None
-        declared = cursor._declared(has_rows and parse(text).verb != "PRAGMA")
+        declared = cursor._declared(has_rows and parse(text).verb != c.KILN_VERB_PRAGMA)
         if not has_rows:
             raise sqlite3.ProgrammingError("cannot convert to Arrow: the cursor has no result")
         new = Once()

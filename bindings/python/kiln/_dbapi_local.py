@@ -123,10 +123,10 @@ class _SessionHandle(Session):
             return sqlite3.ProgrammingError(message or self.ended)
         return failure(status, message or "", code)
 
-    def _trace(self, text: str, names: tuple[str | None, ...], values: tuple[object, ...]) -> None:
+    def _trace(self, text: str, values: tuple[object, ...]) -> None:
         """As in sqlite3, an error of the callback does not fail the statement."""
         if (owner := self.owner()) is not None and owner.tracer is not None:
-            statement = expanded(text.lstrip(), names, values)
+            statement = expanded(text.lstrip(), values)
             with contextlib.suppress(Exception):
                 owner.tracer(statement)
 

@@ -4,7 +4,6 @@ import contextlib
 import ctypes as ct
 import functools
 import itertools
-import re
 import sqlite3
 import threading
 from collections.abc import Callable, Iterable
@@ -19,26 +18,20 @@ from ._client_handles import Handle, Owner
 from ._dbapi_session import InDoubtError, failure, parse, translated
 from ._export import Export
 from ._library import CanceledError, Error, NotFoundError, interrupts, lib, milliseconds, sized
-from ._sql import TOKEN
+from ._sql_text import has_part, parameter_names
 
 # The rows, the names and declared types of the columns, and the count of changes.
 Result = tuple[list[tuple[Any, ...]], tuple[str, ...], tuple[str, ...], int]
 
-_TOKEN = re.compile(TOKEN.pattern + r"|\?", TOKEN.flags)
-# A parameter in the style of other drivers, where % cannot be an operator.
-_FORMAT = re.compile(r"(?:[=<>(,]|\b(?:AND|BETWEEN|IN|IS|LIKE|LIMIT|OR|SELECT))\s*%s\b",
-                     re.IGNORECASE)
-_LOCKS = re.compile("IMMEDIATE|EXCLUSIVE", re.IGNORECASE)
 _REQUEST_BYTES = 400 << 10  # of the values that executemany() sends at once
 _COMMIT_SETS_MIN = 4  # for fewer, a transaction around them saves no time
 _VALUES_BYTES_MAX, _TEXT_BYTES_MAX = 16 << 20, 1 << 20  # of kiln_client_session_sql
 _PACKED = b"/*packed_rows*/"  # BATCH_SQL_PACKED in batch/batch_sql.h
-_DML = frozenset(("INSERT", "UPDATE", "DELETE", "REPLACE"))
+_LASTING = (c.KILN_VERB_ATTACH, c.KILN_VERB_CREATE_TEMP, c.KILN_VERB_PRAGMA)  # see Connection._note
 _LISTS: tuple[type, ...] = (type(iter([])), type(iter(())))  # they cannot read the database
 # A transaction that is lost with one of these would fail again.
 _NOT_PASSING = (c.KILN_INTERNAL, c.KILN_CANCELED, c.KILN_INVALID, c.KILN_NOMEM, c.KILN_NOSPACE,
                 c.KILN_TOOBIG)
-_PARAMETERS_MAX = 250_000  # as in SQLite
 # What getlimit() reports: a node's own limits (sql/api/sql_guard.c), then SQLite's defaults.
 LIMITS = {sqlite3.SQLITE_LIMIT_LENGTH: _VALUES_BYTES_MAX, sqlite3.SQLITE_LIMIT_ATTACHED: 0,
           sqlite3.SQLITE_LIMIT_SQL_LENGTH: _TEXT_BYTES_MAX, sqlite3.SQLITE_LIMIT_VDBE_OP: 250_000,
@@ -46,31 +39,6 @@ LIMITS = {sqlite3.SQLITE_LIMIT_LENGTH: _VALUES_BYTES_MAX, sqlite3.SQLITE_LIMIT_A
           sqlite3.SQLITE_LIMIT_COLUMN: 2000, sqlite3.SQLITE_LIMIT_EXPR_DEPTH: 1000,
           sqlite3.SQLITE_LIMIT_COMPOUND_SELECT: 500, sqlite3.SQLITE_LIMIT_FUNCTION_ARG: 127,
           sqlite3.SQLITE_LIMIT_VARIABLE_NUMBER: 32766}
-
-
-def _parameter_names(text: str) -> list[str | None]:
-    """Numbers the parameters as SQLite does."""
-    names: dict[int, str] = {}
-    count, seen = 0, set()
-    for token in _TOKEN.finditer(text):
-        if token[1]:
-            number = min(int(token[1][:20]), _PARAMETERS_MAX)
-            count = max(count, number)
-            names.setdefault(number, token[0])
-        elif token[0] == "?":
-            count += 1
-        elif token[2] and token[0] not in seen:
-            count += 1
-            names[count] = token[0]
-            seen.add(token[0])
-    return [names.get(number) for number in range(1, count + 1)]
-
-
-def _check_format(text: str) -> None:
-    """The values are counted before a node compiles the text, and that would hide this error."""
-    if "%" in text and _FORMAT.search(
-            TOKEN.sub(lambda token: token[0] if token[0].isalpha() else "x", text)):
-        raise failure(c.KILN_INVALID, 'near "%": syntax error')
 
 
 def _as_dbapi(error: Error) -> Exception:
@@ -81,14 +49,17 @@ class RemoteStatement:
     """What the client must know of one statement.  The node keeps it compiled, by its text."""
 
     def __init__(self, sql: str) -> None:
-        self.encoded, verb, self.kind = parse(sql)
-        _check_format(source := self.encoded.decode())
-        self.names = tuple(_parameter_names(source))
-        self.is_dml = verb in _DML
-        self.may_last = verb in ("ATTACH", "CREATE", "PRAGMA")  # see Connection._note
-        self.locks = self.kind == c.KILN_SQL_WRITES or verb == "BEGIN" and bool(_LOCKS.search(sql))
+        self.encoded, verb, self.kind, _ = parse(sql)
+        # The values are counted before a node compiles the text, and that would hide this error.
+        if has_part(self.encoded, c.KILN_PART_FORMATS):
+            raise failure(c.KILN_INVALID, 'near "%": syntax error')
+        self.names = parameter_names(self.encoded)
+        self.is_dml = verb == c.KILN_VERB_CHANGE
+        self.may_last = verb in _LASTING
+        self.locks = self.kind == c.KILN_SQL_WRITES or verb == c.KILN_VERB_LOCK
         is_ordinary = self.is_dml or not self.may_last and self.kind == c.KILN_SQL_READS
-        if (is_ordinary or verb == "WITH") and len(_PACKED) + len(self.encoded) <= _TEXT_BYTES_MAX:
+        may_pack = is_ordinary or verb == c.KILN_VERB_WITH_CHANGE
+        if may_pack and len(_PACKED) + len(self.encoded) <= _TEXT_BYTES_MAX:
             self.encoded = _PACKED + self.encoded
         self.plan = self.encoded, self.names, self.is_dml, is_ordinary  # for accelerator_remote.c
 

@@ -1,16 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """The errors of kiln.dbapi, and what it knows of a statement's text."""
-import ctypes as ct
 import functools
-import re
 import sqlite3
-from collections.abc import Iterable
 from typing import NamedTuple
 
 from . import _library
 from . import _native as c
-
-_FIRST_WORD = re.compile(r"(?:\s|--[^\n]*|/\*.*?\*/)*+(\w*)", re.DOTALL)
+from ._library import lib
+from ._sql_text import places, statements
 
 # SQLite's primary result codes, from 1.
 _PRIMARY = ("ERROR INTERNAL PERM ABORT BUSY LOCKED NOMEM READONLY INTERRUPT IOERR CORRUPT NOTFOUND "
@@ -84,18 +81,9 @@ def translated(error: _library.Error) -> Exception:
 class Text(NamedTuple):
     """One statement."""
     encoded: bytes
-    verb: str  # its first word, in upper case
-    kind: int  # a kiln_sql_kind
-
-
-def split(script: bytes) -> Iterable[Text]:
-    """The statements of a script without zero bytes."""
-    used, start = ct.c_size_t(), 0
-    while kind := _library.lib.kiln_sql_classify(
-            ct.c_char_p(_library.address(script) + start), ct.byref(used)):
-        encoded, start = script[start:start + used.value], start + used.value
-        first = _FIRST_WORD.match(encoded.decode())
-        yield Text(encoded, first[1].upper() if first else "", kind)
+    verb: int     # a kiln_sql_verb
+    kind: int     # a kiln_sql_kind
+    setting: str  # the name of a pragma that changes the session, in lower case; or empty
 
 
 def parse(sql: str) -> Text:
@@ -108,8 +96,12 @@ def parse(sql: str) -> Text:
 def _parse(sql: str) -> Text:
     if "\0" in sql:
         raise sqlite3.ProgrammingError("the query contains a null character")
-    texts = iter(split(sql.encode()))
-    first = next(texts, Text(b"", "", 0))
+    texts = statements(sql.encode())
+    encoded, kind = next(texts, (b"", c.KILN_SQL_EMPTY))
     if next(texts, None) is not None:
         raise sqlite3.ProgrammingError("You can only execute one statement at a time.")
-    return first
+    verb, setting = lib.kiln_sql_verb_of(encoded), ""
+    if verb == c.KILN_VERB_PRAGMA:
+        for start, end, _ in places(encoded, c.KILN_PART_SETTING):
+            setting = encoded[start:end].lower().decode()
+    return Text(encoded, verb, kind, setting)

@@ -127,6 +127,11 @@ KILN_NOT_LEADER = 22
 KILN_OK = 0
 KILN_OPEN_READONLY = 4
 KILN_OS = 2
+KILN_PART_FORMATS = 1
+KILN_PART_PARAMETERS = 0
+KILN_PART_SETTING = 2
+KILN_PART_TABLES = 4
+KILN_PART_VARYING = 5
 KILN_POINTS_MAX = 65535
 KILN_PRUNE_DRY_RUN = 1
 KILN_PUT_INSERT = 1
@@ -143,6 +148,7 @@ KILN_SECONDARY = 4096
 KILN_SECRET_KEY_BYTES = 32
 KILN_SEEK_BEFORE = 0
 KILN_SHARED = 65536
+KILN_SQL_BEGIN = 3
 KILN_SQL_COMMIT = 4
 KILN_SQL_EMPTY = 0
 KILN_SQL_ENDS_DEFERRING = 128
@@ -150,6 +156,7 @@ KILN_SQL_HAS_NAMES = 1
 KILN_SQL_IS_CONDITIONAL = 64
 KILN_SQL_IS_PRIVATE = 32
 KILN_SQL_IS_SIMPLE = 8
+KILN_SQL_IS_VACUUM = 1024
 KILN_SQL_MAY_INSERT = 2
 KILN_SQL_MAY_WRITE = 1
 KILN_SQL_ONLY_QUERIES = 4
@@ -165,6 +172,17 @@ KILN_TRANSFORM_MASK = 0xffff00
 KILN_TRUNCATED = 18
 KILN_UNIQUE = 1
 KILN_UNSUPPORTED = 17
+KILN_VERB_ATTACH = 10
+KILN_VERB_CHANGE = 2
+KILN_VERB_CREATE_TEMP = 4
+KILN_VERB_DEFINE = 5
+KILN_VERB_DETACH = 11
+KILN_VERB_LOCK = 6
+KILN_VERB_PRAGMA = 9
+KILN_VERB_QUERY = 1
+KILN_VERB_SAVEPOINT = 7
+KILN_VERB_VACUUM = 12
+KILN_VERB_WITH_CHANGE = 3
 KILN_VERSION = 10
 KILN_VERSION_MAJOR = 0
 KILN_WRITE = 1
@@ -721,6 +739,14 @@ class kiln_secret(ct.Structure):
     ]
 
 
+class kiln_sql_place(ct.Structure):
+    _fields_ = [
+        ("start", ct.c_size_t),
+        ("end", ct.c_size_t),
+        ("number", ct.c_size_t),
+    ]
+
+
 class kiln_stall_stat(ct.Structure):
     _fields_ = [
         ("waits", ct.c_uint64),
@@ -1092,6 +1118,7 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_secret_stamp": (ct.c_uint64, [ct.c_char_p]),
     "kiln_settle": (ct.c_int, [ct.c_void_p, kiln_settle_progress, ct.c_void_p]),
     "kiln_sql_classify": (ct.c_int, [ct.c_char_p, ct.c_void_p]),
+    "kiln_sql_find": (ct.c_int64, [ct.c_char_p, ct.c_int, ct.c_void_p, ct.c_size_t]),
     "kiln_sql_load_calls": (ct.c_void_p, []),
     "kiln_sql_state_flags": (ct.c_uint32, [ct.c_void_p]),
     "kiln_sql_state_is_named": (ct.c_bool, [ct.c_void_p, ct.c_char_p]),
@@ -1099,6 +1126,7 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_sql_state_release": (None, [ct.c_void_p]),
     "kiln_sql_text_writes": (ct.c_bool, [ct.c_char_p]),
     "kiln_sql_traits": (ct.c_uint32, [ct.c_char_p]),
+    "kiln_sql_verb_of": (ct.c_int, [ct.c_char_p]),
     "kiln_stat_get": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
     "kiln_status_text": (ct.c_char_p, [ct.c_int]),
     "kiln_tasks_wait": (ct.c_int, [ct.c_void_p, ct.c_uint32]),
@@ -1143,7 +1171,8 @@ OPTIONAL = {"kiln_client_attach", "kiln_client_batch_free", "kiln_client_batch_n
     "kiln_node_close", "kiln_node_db", "kiln_node_db_drop", "kiln_node_db_import",
     "kiln_node_db_next", "kiln_node_db_restore", "kiln_node_demote", "kiln_node_info",
     "kiln_node_lead", "kiln_node_members", "kiln_node_open", "kiln_node_promote",
-    "kiln_node_reload", "kiln_node_remove", "kiln_sql_classify", "kiln_sql_load_calls",
-    "kiln_sql_state_flags", "kiln_sql_state_is_named", "kiln_sql_state_new",
-    "kiln_sql_state_release", "kiln_sql_text_writes", "kiln_sql_traits", "kiln_token_wait",
-    "kiln_txn_begin_after", "kiln_txn_begin_linearizable", "kiln_txn_commit_token"}
+    "kiln_node_reload", "kiln_node_remove", "kiln_sql_classify", "kiln_sql_find",
+    "kiln_sql_load_calls", "kiln_sql_state_flags", "kiln_sql_state_is_named", "kiln_sql_state_new",
+    "kiln_sql_state_release", "kiln_sql_text_writes", "kiln_sql_traits", "kiln_sql_verb_of",
+    "kiln_token_wait", "kiln_txn_begin_after", "kiln_txn_begin_linearizable",
+    "kiln_txn_commit_token"}

@@ -9,7 +9,6 @@ transaction, and this module has a digest of each query's result.  To *resume* i
 run those queries again.  If the results are the same, the program might as well have read them now.
 """
 import functools
-import re
 import sqlite3
 import weakref
 from collections.abc import Callable
@@ -18,17 +17,13 @@ from typing import Any, cast
 from . import _native as c
 from ._dbapi_remote import Query, RemoteSession
 from ._dbapi_session import RetryError, failure, parse
-from .dbapi import _SETTING, Connection
+from ._sql_text import has_part
+from .dbapi import Connection
 
 # SQLite has no such clauses.  As comments they survive subqueries and an ORM's cache of statements.
 FOR_UPDATE, FOR_SHARE = " /* kiln: FOR UPDATE */", " /* kiln: FOR SHARE */"
 _QUERIES_MAX = 10_000
-# Each place where a query can name a table.  It may match too much, which only costs a repetition.
-_READS_ROWS = re.compile(r"\b(FROM|JOIN)\b(?!\s*(\(SELECT|(\S+\.)?(sqlite_|pragma_\w+\()))"
-                         r"|\bFROM\b.*,\s*[^\s'?]|\bIN\b\s*[^\s(]", re.I | re.S)
-# A result that differs each time: a random one, or one that shows the time.
-_VARIES = re.compile(r"\brandom(blob)?\(|\A((?!\bWHERE\b).)*?"
-                     r"(current_time|'now'|(time|julianday|unixepoch)\([?, ]*\))", re.I | re.S)
+_NEED_NO_TRANSACTION = (c.KILN_VERB_VACUUM, c.KILN_VERB_ATTACH, c.KILN_VERB_DETACH)
 _CHANGED = "another writer has changed what this transaction has read; roll back and repeat it"
 
 
@@ -37,10 +32,10 @@ def begin_text(connection: Connection, sql: str) -> str:
 
 
 @functools.lru_cache(maxsize=512)
-def _result_traits(sql: str) -> tuple[bool, bool]:
+def _result_traits(text: bytes) -> tuple[bool, bool]:
     """Whether a query reads rows, and whether its result then differs each time."""
-    reads = bool(_READS_ROWS.search(sql))
-    return reads, reads and bool(_VARIES.search(sql))
+    reads = has_part(text, c.KILN_PART_TABLES)
+    return reads, reads and has_part(text, c.KILN_PART_VARYING)
 
 
 class Transactions:
@@ -68,12 +63,12 @@ class Transactions:
             keeps = (self._has_locked and sql == f"RELEASE {self._first}"
                      and self._connection._begin_text())
             return run("" if keeps else sql, parameters)
-        text, verb, kind = parse(sql)
-        if kind == c.KILN_SQL_READS and verb in ("SELECT", "WITH", "VALUES", "SAVEPOINT"):
+        text, verb, kind, setting = parse(sql)
+        if verb in (c.KILN_VERB_QUERY, c.KILN_VERB_SAVEPOINT):
             self._first = "BEGIN"
-            reads, varies = (_result_traits(sql) if len(sql) < 8192
-                             else _result_traits.__wrapped__(sql))
-            repeats = not (locks or verb == "SAVEPOINT" or varies
+            reads, varies = (_result_traits(text) if len(text) < 8192
+                             else _result_traits.__wrapped__(text))
+            repeats = not (locks or verb == c.KILN_VERB_SAVEPOINT or varies
                            or len(self._queries) == _QUERIES_MAX)
             if not session.in_transaction:
                 call(self._begin, sql, repeats)
@@ -82,16 +77,15 @@ class Transactions:
             if repeats and reads:
                 query.parameters = parameters
                 self._queries.append(query)
-        elif verb in ("CREATE", "DROP", "ALTER"):
+        elif verb in (c.KILN_VERB_DEFINE, c.KILN_VERB_CREATE_TEMP):
             self._define(lambda: run(sql, parameters), call)
-        elif verb in ("VACUUM", "ATTACH", "DETACH") or (
-                verb == "PRAGMA" and b"foreign_keys" in _SETTING.findall(text.lower())):
+        elif verb in _NEED_NO_TRANSACTION or setting == "foreign_keys":
             call(self._suspend)  # a transaction would refuse or ignore these
             run(sql, parameters)
-        elif verb == "BEGIN":
+        elif kind == c.KILN_SQL_BEGIN:
             call(self.resume, sql)
             self.forget()
-        elif verb in ("INSERT", "UPDATE", "DELETE", "REPLACE", "WITH"):
+        elif verb in (c.KILN_VERB_CHANGE, c.KILN_VERB_WITH_CHANGE):
             self._write(lambda: run(sql, parameters), call)
         else:
             run(sql, parameters)

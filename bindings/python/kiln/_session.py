@@ -53,7 +53,7 @@ class Session:
         _error(status, message, code) returns an exception.  A message of None means "closed".
         _poll() and _arguments(names, parameters), unless it serves kiln.dbapi.
         _before_write(), if it does.
-        _trace(text, names, values) before each run of a statement, while `traces` is set.
+        _trace(text, values) before each run of a statement, while `traces` is set.
     """
     in_transaction: bool
     is_open: bool

@@ -11,7 +11,6 @@ import contextlib
 import ctypes as ct
 import functools
 import operator
-import re
 import struct
 import types
 from collections.abc import Generator, Iterator, Mapping, Sequence
@@ -24,47 +23,21 @@ from ._export import Export, Exports, Once
 from ._finalizer import finalized
 from ._handles import Child, DbHandle, TxnHandle, reading
 from ._library import (CanceledError, Error, InvalidError, ReadOnlyError, StateError, as_bytes,
-                       error_of, interrupts, lib, microseconds, signed)
+                       error_of, interrupts, microseconds, signed)
 from ._session import Query, Session, load_sql
-from ._sql_state import Text
+from ._sql_text import Text
 
 Parameters = Sequence[object] | Mapping[str, object]
 
 _DATUM = struct.Struct("IIq")  # kiln_datum
-_POOLED, _NEEDS_MAIN = 1 << 24, "unsafe use of"  # sql/sql_pooled.h
+_POOLED, _SQLITE_AUTH = 1 << 24, 23  # sql/sql_pooled.h
 _IDLE_SESSIONS_MAX, _STATEMENTS_MAX = 4, 64  # the latter are cached in each session
-_CACHED_TEXT_MAX = 4096  # characters
-# A string, a quoted name, a comment, a parameter with its name, or a word.
-TOKEN = re.compile(r"""'[^']*'|"[^"]*"|`[^`]*`|\[[^]]*]|--[^\n]*|/\*.*?(?:\*/|\Z)
-                        |\?([0-9]+)|[:@$#]((?:[\w$]|[^\0-\x7f]|::)+)|(?:[\w$]|[^\0-\x7f])+""",
-                   re.DOTALL | re.VERBOSE)
+# It gives the result of a VACUUM, which has no columns and no rows.
+AFTER_VACUUM = "PRAGMA shrink_memory"
 
 
-def encode(text: str) -> bytes:
-    encoded = str.encode(text)
-    if b"\0" in encoded:
-        raise InvalidError("the SQL contains a zero byte")
-    return encoded
-
-
-@functools.lru_cache(maxsize=256)
-def _parse_short(text: str) -> Text:
-    return Text(encode(text))
-
-
-def _parse(text: str) -> Text:
-    return _parse_short(text) if len(text) <= _CACHED_TEXT_MAX else Text(encode(text))
-
-
-def writes(text: str) -> bool:
-    if len(text) <= _CACHED_TEXT_MAX:
-        return _parse_short(text).writes
-    return bool(lib.kiln_sql_text_writes(encode(text)))
-
-
-def is_conditional(text: str) -> bool:
-    """Is the text worth trying in a reader?"""
-    return bool(_parse(text).traits & c.KILN_SQL_IS_CONDITIONAL)
+class _NeedsMain(Exception):
+    """A query of the pool uses a view that calls a counter, such as changes()."""
 
 
 class Row(tuple[Any, ...]):
@@ -130,6 +103,8 @@ class _Session(Session):
         self.lease: _Lease | None = None
 
     def _error(self, status: int, message: str | None, code: int) -> Exception:
+        if code == _SQLITE_AUTH and self._flags & _POOLED:
+            return _NeedsMain()
         return error_of(status)(message or self._db.ended)
 
     def _poll(self) -> None:
@@ -459,11 +434,11 @@ def _run_simple(transaction: Any, text: str, parameters: Parameters) -> Query:
     return query
 
 
-def run_simple(transaction: Any, text: str, parameters: Parameters) -> Rows | None:
+def run_simple(transaction: Any, parsed: Text, parameters: Parameters) -> Rows | None:
     """Run one SELECT, INSERT, UPDATE or DELETE in a writer.  For another text, return None."""
-    parsed = _parse(text)
     if not parsed.is_simple:
         return None
+    text = parsed.source
     check_parameters(parameters)
     try:
         query = _run_simple(transaction, text, parameters)
@@ -476,9 +451,9 @@ def run_simple(transaction: Any, text: str, parameters: Parameters) -> Rows | No
     return rows
 
 
-def run_query(database: Any, text: str, parameters: Parameters) -> Rows | None:
+def run_query(database: Any, parsed: Text, parameters: Parameters) -> Rows | None:
     """Run a text that is one query, which any session can serve.  For another, return None."""
-    db, parsed = database._handle, _parse(text)
+    db, text = database._handle, parsed.source
     if len(parsed.statements) != 1 or db.sql.needs_main(parsed):
         return None
     check_parameters(parameters)
@@ -487,7 +462,7 @@ def run_query(database: Any, text: str, parameters: Parameters) -> Rows | None:
         query = db.call(session.start_alone, text, parameters)
     except BaseException as error:
         session.give_back()
-        if isinstance(error, Error) and _NEEDS_MAIN in str(error):
+        if isinstance(error, _NeedsMain):
             return None
         raise
     if not query.done:
@@ -496,12 +471,11 @@ def run_query(database: Any, text: str, parameters: Parameters) -> Rows | None:
     return Rows(query, _fetch(query), (_declare, db, text))
 
 
-def run_sql(transaction: Any, text: str, parameters: Parameters, owns: bool) -> Rows:
+def run_sql(transaction: Any, parsed: Text, parameters: Parameters, owns: bool) -> Rows:
     """A writer fetches all rows at once, because the caller may write between them."""
     handle, run = transaction._handle, None
     try:
         check_parameters(parameters)
-        parsed = _parse(text)
         statements = parsed.statements
         if not statements:
             raise InvalidError("the text contains no SQL statement")
@@ -514,9 +488,7 @@ def run_sql(transaction: Any, text: str, parameters: Parameters, owns: bool) -> 
             run = _Run(transaction, owns)
             try:
                 batch = run.start(statements, parameters, is_main=False)
-            except Error as error:
-                if _NEEDS_MAIN not in str(error):
-                    raise
+            except _NeedsMain:
                 run.release()
                 run = None
         if run is None:
@@ -533,4 +505,4 @@ def run_sql(transaction: Any, text: str, parameters: Parameters, owns: bool) -> 
         raise
     if run.last_id and not parsed.traits & c.KILN_SQL_MAY_INSERT:
         run.last_id = 0
-    return Rows(run, batch, (_declare, handle, text))
+    return Rows(run, batch, (_declare, handle, parsed.source))

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The SQL sessions of a Database, and what the library says about a text.
+"""The SQL sessions of a Database.
 
 The library gives every session the Database's pragmas (kiln_sql_state in kiln_sql_frontend.h).
 Temporary objects, attached files and counters such as changes() exist only in the *main session*,
@@ -7,40 +7,13 @@ which runs every text that may change or read them.  Only the other queries use 
 
 bindings/node/kiln_sql_state.js is its counterpart.
 """
-import ctypes as ct
 import threading
 import weakref
 from typing import Any
 
 from . import _native as c
-from ._library import InvalidError, address, lib
-
-
-def _split(text: bytes) -> list[bytes]:
-    used, start, statements = ct.c_size_t(), 0, []
-    while start < len(text) and lib.kiln_sql_classify(ct.c_char_p(address(text) + start),
-                                                      ct.byref(used)):
-        statements.append(text[start:start + used.value])
-        start += used.value
-    return statements
-
-
-class Text:
-    """What is known of a text without a database."""
-
-    def __init__(self, encoded: bytes) -> None:
-        self.encoded = encoded
-        self.traits = traits = lib.kiln_sql_traits(encoded)
-        self.writes = bool(traits & c.KILN_SQL_MAY_WRITE)
-        self.is_simple = bool(traits & c.KILN_SQL_IS_SIMPLE)
-        self.may_use_pool = (traits & (c.KILN_SQL_ONLY_QUERIES | c.KILN_SQL_IS_PRIVATE)
-                             == c.KILN_SQL_ONLY_QUERIES)
-        self.statements = [encoded] if self.is_simple else _split(encoded)
-
-    def refuse_lone_deferral(self) -> None:
-        if self.traits & c.KILN_SQL_ENDS_DEFERRING:
-            raise InvalidError("PRAGMA defer_foreign_keys lasts for one call; put the statements "
-                               "that need it after it in the same text")
+from ._library import lib
+from ._sql_text import Text
 
 
 class DatabaseState:

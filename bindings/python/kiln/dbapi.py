@@ -12,7 +12,6 @@ them works unchanged.  docs/reference/orms.md lists the differences.
 """
 import ctypes as ct
 import os
-import re
 import sqlite3
 import urllib.parse
 from collections.abc import Callable, Iterable
@@ -31,10 +30,10 @@ from ._database import Database
 from ._dbapi_cursor import Cursor, Row, describe
 from ._dbapi_local import LocalSession, open_directory, open_memory
 from ._dbapi_remote import LIMITS, Query, RemoteSession, RemoteStatement, prepare
-from ._dbapi_session import (BadSecretError, InDoubtError, RetryError, failure, parse, split,
-                             translated)
+from ._dbapi_session import BadSecretError, InDoubtError, RetryError, failure, parse, translated
 from ._secret import Secret, checked_secret
 from ._session import Session, load_sql
+from ._sql_text import statements
 from ._sqlite3_backup import with_types
 
 __all__ = [
@@ -56,13 +55,9 @@ globals().update({name: value for name, value in vars(sqlite3).items()
                   if name.startswith("SQLITE_")})
 
 _CREDENTIALS = frozenset(("user", "password", "tls_ca", "tls_cert", "tls_key"))
-_SETTING = re.compile(rb"PRAGMA\s+([\w.]+)\s*(?:=|\(\s*(?:on|off|true|false|\d+)\s*\))", re.I)
-# A quick test of whether _note() needs to parse a statement.
-_LASTING = re.compile(r"temp|attach|=|\(\s*(?:on|off|true|false|\d+)\s*\)", re.I)
 _NEEDS_KEYS_OFF = ("SELECT 1 FROM sqlite_master, pragma_sqlite_defaults "
                    "WHERE NOT sqlite_defaults AND sql LIKE '%references%' LIMIT 1")
-_SETS_LEVEL = re.compile(r"(?:synchronous|sqlite_defaults|flexible_types)\W*[=(]", re.I)
-_TEMPORARY = re.compile(rb"\bTEMP(ORARY)?\b", re.I)
+_SET_LEVEL = frozenset(("synchronous", "sqlite_defaults", "flexible_types"))  # pragmas
 _CONCURRENT = "?transactions=concurrent"
 _forks = 0  # between the process that imported the module and this one
 
@@ -246,16 +241,12 @@ class Connection(sqlite3.Connection):
 
     def _note(self, sql: str) -> None:
         """Remember what a forked child needs to know of a statement that has succeeded."""
-        if isinstance(self._session, LocalSession) and _SETS_LEVEL.search(sql):
-            self._session.correct_synchronous()
-        if not _LASTING.search(sql):
-            return
         text = parse(sql)
-        self._has_temporaries |= text.verb == "ATTACH" or (
-            text.verb == "CREATE" and _TEMPORARY.search(text.encoded.split(b"(")[0]) is not None)
-        if text.verb == "PRAGMA" and text.kind == c.KILN_SQL_READS and not self.in_transaction:
-            if setting := _SETTING.search(text.encoded):
-                self._settings[setting[1].lower()] = lambda self: self._control(sql)
+        if isinstance(self._session, LocalSession) and text.setting in _SET_LEVEL:
+            self._session.correct_synchronous()
+        self._has_temporaries |= text.verb in (c.KILN_VERB_ATTACH, c.KILN_VERB_CREATE_TEMP)
+        if text.setting and not self.in_transaction:
+            self._settings[c.KILN_VERB_PRAGMA, text.setting] = lambda self: self._control(sql)
 
     def close(self) -> None:
         """Roll back.  The last connection of a process to a directory also closes the database."""
@@ -345,8 +336,8 @@ class Connection(sqlite3.Connection):
             raise ValueError("embedded null character")
         if self._autocommit == LEGACY_TRANSACTION_CONTROL:
             self._control("COMMIT", True)
-        for text in split(script.encode()):
-            self._control(text.encoded.decode())
+        for text, _ in statements(script.encode()):
+            self._control(text.decode())
 
     def _remote(self, statement: RemoteStatement) -> RemoteSession:
         """The session, in the transaction that the statement needs.  A cursor has checked it."""
