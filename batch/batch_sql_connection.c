@@ -57,6 +57,7 @@ batch_sql_connect(const struct batch_sql_client *client, kiln_sql_options option
     ftk_status rc;
 
     options.flags = (options.flags & KILN_SQL_READONLY) | KILN_SQL_UNTRUSTED;
+    options.flags |= KILN_SQL_STALE; /* the batch's own reader, or the node, has asked a quorum */
     options.memory_bytes_max = BATCH_SQL_MEMORY_MAX;
     if (connection != NULL) {
         sql_reuse(connection->sql, &options);

@@ -23,21 +23,15 @@ client__spare_free(struct client_spare *spare)
     ftk_free(spare);
 }
 
-/* Wait until the replica has the commits that a read must see. */
+/* Wait until the replica has the commit that the batch names. */
 static ftk_status
-replica_await(const struct client_call *call, const struct batch *batch, kiln_db *db,
-              const struct api_replica_readers *readers)
+replica_await(const struct batch *batch, kiln_db *db, const struct api_replica_readers *readers)
 {
     kiln_txn *txn = NULL;
     ftk_status rc = FTK_OK;
 
-    if (!call->stale)
-        FTK_TRY(readers->linearizable(db, &txn));
-    kiln_txn_abort(txn);
-    txn = NULL;
     if (batch->after > 0)
         rc = readers->after(db, (kiln_token){0, batch->after}, batch_ms_left(batch), &txn);
-out:
     kiln_txn_abort(txn);
     return rc;
 }
@@ -88,7 +82,8 @@ request_run(const struct client_call *call, struct batch *batch, struct resp_out
     if (!batch->writes && call->node != NULL)
         FTK_TRY(FTK_FAIL(FTK_INVALID, "a database in this process has no node to read from"));
     if (!batch->writes && readers != NULL)
-        FTK_TRY(replica_await(call, batch, db, readers));
+        FTK_TRY(replica_await(batch, db, readers));
+    batch->stale = call->stale && !batch->writes;
     if (batch->may_wait)
         rc = waiting_run(batch, db, out);
     else

@@ -58,7 +58,7 @@ sign(kiln_db *db, const char *name)
     return status;
 }
 
-/* A reader of the local replica.  It works on every node, even without a quorum. */
+/* A stale reader sees the local replica.  It works on every node, even without a quorum. */
 static kiln_status
 list(kiln_db *db)
 {
@@ -68,7 +68,7 @@ list(kiln_db *db)
     kiln_item name;
     kiln_txn *txn;
     uint64_t id;
-    kiln_status status = kiln_txn_begin(db, KILN_READ, &txn);
+    kiln_status status = kiln_txn_begin(db, KILN_READ_STALE, &txn);
 
     if (status == KILN_OK)
         status = kiln_index_find(txn, "by_name", &index);

@@ -470,13 +470,13 @@ KILN_API kiln_status kiln_erase(kiln_db *db,
  * answer KILN_WOULDBLOCK instead, which changes nothing: a cursor that steps stays where it was.
  * But kiln_get_many may have called its function for some of the keys by then.  Nothing is fetched
  * because of it, so repeat the work in a KILN_READ on another thread.  It cannot be renewed
- * (KILN_STATE).
+ * (KILN_STATE).  KILN_READ_STALE is KILN_READ, but on a replica (kiln_cluster.h) it may lag.
  */
-enum { KILN_READ = 0, KILN_WRITE = 1, KILN_READ_NOWAIT = 2 };
+enum { KILN_READ = 0, KILN_WRITE = 1, KILN_READ_NOWAIT = 2, KILN_READ_STALE = 3 };
 
 typedef struct kiln_txn_options {
     size_t size;
-    uint32_t kind;              /* KILN_READ, KILN_WRITE or KILN_READ_NOWAIT */
+    uint32_t kind;              /* KILN_READ, KILN_WRITE, KILN_READ_NOWAIT or KILN_READ_STALE */
     kiln_durability durability; /* of this commit */
     uint32_t timeout_ms;        /* KILN_WRITE: wait for the writer lock; 0xffffffff: the database's;
                                    0: do not wait */
@@ -546,8 +546,8 @@ KILN_API void kiln_txn_abort(kiln_txn *txn);
 KILN_API kiln_status kiln_txn_rollback(kiln_txn *txn);
 /* Move a read transaction to the newest commit (cheaper than begin and abort, and next to nothing
  * while there is no newer one); its cursors go on from where they were, and what they have lent is
- * gone.  errors: KILN_STATE (KILN_WRITE, KILN_READ_NOWAIT); with KILN_SHARED also those of a begin,
- * after which it keeps its snapshot. */
+ * gone.  errors: KILN_STATE (KILN_WRITE, KILN_READ_NOWAIT); with KILN_SHARED or on a replica also
+ * those of a begin, after which it keeps its snapshot. */
 KILN_API kiln_status kiln_txn_renew(kiln_txn *txn);
 /* A number that grows with every commit; of the snapshot that a read transaction reads.  That of a
  * write transaction is higher, and may grow until its commit.  A recovery gives its result a number

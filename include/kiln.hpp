@@ -850,6 +850,7 @@ public:
     }
 
     Transaction begin_read() const { return begin(KILN_READ); }
+    Transaction begin_stale_read() const { return begin(KILN_READ_STALE); }
     Transaction begin_write(kiln_durability durability = KILN_DURABILITY_DEFAULT) const
     {
         return begin(KILN_WRITE, durability);

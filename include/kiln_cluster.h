@@ -18,9 +18,15 @@
  *     End that transaction soon, because the replica applies nothing while it is open.
  *   - A commit is KILN_IN_DOUBT if leadership is lost and no new leader is heard within four
  *     election times.  kiln_token_wait finds its outcome later.
- *   - A writer may read commits that a quorum has not confirmed yet.  Its own successful commit
- *     confirms what it has read, unless it is KILN_LAZY and changes nothing.
- *   - A reader sees a consistent snapshot of the local replica, which may lag behind the leader.
+ *   - A writer may read commits that a quorum has not confirmed yet.  Its successful commit or
+ *     kiln_txn_rollback confirms that its reads were committed and current.  The exception is a
+ *     KILN_LAZY commit that changes nothing.
+ *   - A reader sees every commit that returned on any node before its begin or kiln_txn_renew.
+ *     That costs one round trip to a quorum, and on a follower one more to the leader.  Concurrent
+ *     readers share both.  The call is KILN_NOT_LEADER if no quorum confirms it within ten seconds,
+ *     KILN_NOTFOUND if the database is dropped, and KILN_FAILED if the node has stopped.
+ *   - A KILN_READ_STALE reader asks no other node.  It sees a snapshot of the local replica, which
+ *     may be of any age.  KILN_READ_NOWAIT is always KILN_WOULDBLOCK.
  *   - kiln_txn_applied returns the sequence of the last commit that the transaction sees.
  *   - kiln_close releases the handle; the replica stays open until kiln_node_close.
  *
@@ -229,8 +235,8 @@ KILN_API kiln_status kiln_node_db_import(kiln_node *node, const char *name, kiln
 KILN_API kiln_status kiln_node_db_restore(kiln_node *node, const char *name,
                                           const kiln_restore_options *options, kiln_db **db_out);
 
-/* Drop a database on all members.  Open handles can still read, and keep its files until they are
- * closed.  errors: KILN_NOTFOUND, KILN_INVALID; KILN_TIMEOUT (it may still be dropped). */
+/* Drop a database on all members.  Open handles keep its files until they are closed, and allow
+ * KILN_READ_STALE.  errors: KILN_NOTFOUND, KILN_INVALID; KILN_TIMEOUT (it may still be dropped). */
 KILN_API kiln_status kiln_node_db_drop(kiln_node *node, const char *name);
 
 /* The first database whose name sorts after `after` (NULL at first), in this node's catalog.
@@ -262,22 +268,15 @@ KILN_API kiln_status kiln_txn_commit_token(kiln_txn *txn, kiln_token *token_out)
 KILN_API kiln_status kiln_token_wait(kiln_db *db, kiln_token token, uint32_t timeout_ms);
 
 /*
- * Begin a reader that sees the commit of `token`, waiting for it if the replica lags.  Only the
- * sequence is used, so that of kiln_txn_applied gives monotonic reads across nodes.
+ * Begin a KILN_READ_STALE reader that sees the commit of `token`, waiting for it if the replica
+ * lags.  Only the sequence is used, so that of kiln_txn_applied gives monotonic reads across nodes.
  *
  * errors: KILN_TIMEOUT, KILN_INVALID (not replicated), and those of kiln_txn_begin.
  */
 KILN_API kiln_status kiln_txn_begin_after(kiln_db *db, kiln_token token, uint32_t timeout_ms,
                                           kiln_txn **txn_out);
 
-/*
- * Begin a reader that sees every commit that returned before this call, on any node.  It works on
- * the leader, and costs one round trip to a quorum, which concurrent readers share.  With
- * KILN_SHARED it works on a follower too, for a further round trip to the leader.
- *
- * errors: KILN_NOT_LEADER, KILN_NOTFOUND (dropped), KILN_INVALID (not replicated), KILN_FAILED, and
- * those of kiln_txn_begin.
- */
+/* kiln_txn_begin with KILN_READ, but KILN_INVALID if the database is not replicated. */
 KILN_API kiln_status kiln_txn_begin_linearizable(kiln_db *db, kiln_txn **txn_out);
 
 #ifdef __cplusplus

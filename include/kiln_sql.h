@@ -44,7 +44,8 @@ enum { /* kiln_sql_options.flags */
                               json_tree, and pragmas that tune SQLite.  Lower
                               SQLite's limits on the size of a statement.  Set the three limits
                               below as well, and kiln_sql_heap_limit */
-    KILN_SQL_SQLITE_TYPES = 4 /* has no effect; PRAGMA sqlite_defaults selects the dialect */
+    KILN_SQL_SQLITE_TYPES = 4, /* has no effect; PRAGMA sqlite_defaults selects the dialect */
+    KILN_SQL_STALE = 8 /* the session's readers are KILN_READ_STALE, so on a replica they may lag */
 };
 
 typedef struct kiln_sql_options {

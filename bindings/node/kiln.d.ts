@@ -172,7 +172,7 @@ export interface Database {
     prepare<R = SqlRow>(text: string, options?: SqlOptions): Statement<R>;
 
     /** Calls the function with a snapshot, which ends when it returns.  It must not be async. */
-    read<T>(work: (txn: Transaction) => T): T;
+    read<T>(work: (txn: Transaction) => T, options?: Pick<ReadOptions, 'stale'>): T;
     readAsync<T>(work: (txn: Transaction) => T | PromiseLike<T>, options?: ReadOptions): Promise<T>;
     /**
      * Calls the function and commits, unless it throws or has ended the transaction.  It must not
@@ -183,7 +183,7 @@ export interface Database {
     writeAsync<T>(work: (txn: Transaction) => T | PromiseLike<T>, options?: WriteOptions):
         Promise<T>;
     /** Transactions that the program ends itself. */
-    beginRead(): Transaction;
+    beginRead(options?: Pick<ReadOptions, 'stale'>): Transaction;
     beginWrite(options?: WriteOptions): Transaction;
 
     /** These five run off the event loop.  Do not await them inside a write transaction. */
@@ -513,11 +513,13 @@ export interface Token {
     sequence: Integer;
 }
 
-/** For a replicated database.  Without them a reader sees the local replica, which may lag. */
+/** For a replicated database.  Without them a reader sees every commit that has returned. */
 export interface ReadOptions {
-    /** The reader sees every commit that has returned on any node.  Only on the leader. */
+    /** The reader asks no other node, and sees the local replica, which may be of any age. */
+    stale?: boolean;
+    /** Insists on the default. */
     linearizable?: boolean;
-    /** The reader sees this commit, and waits for it at most `timeoutMs` (default 30000). */
+    /** The reader is stale, but sees this commit.  It waits at most `timeoutMs` (default 30000). */
     after?: Token;
     timeoutMs?: number;
 }

@@ -324,6 +324,10 @@ function openNative(memory, path, options) {
 
 const READER = {durability: 0, timeoutMs: FOREVER};
 
+function readerOf(options) {
+    return known(options, ['stale']).stale ? K.READ_STALE : K.READ;
+}
+
 function writerOf(options) {
     const {durability, timeoutMs} = known(options, ['durability', 'timeoutMs']);
     return {
@@ -402,16 +406,16 @@ class Database {
         return {connection: this.#connection, txn, queued};
     }
 
-    beginRead() {
-        return this.#begin(K.READ, false);
+    beginRead(options = {}) {
+        return this.#begin(readerOf(options), false);
     }
 
     beginWrite(options = {}) {
         return this.#begin(K.WRITE, false, writerOf(options));
     }
 
-    read(work) {
-        const txn = this.#begin(K.READ, true);
+    read(work, options = {}) {
+        const txn = this.#begin(readerOf(options), true);
         try {
             return synchronous(runScope(this.#scope(txn), work), 'use readAsync');
         } finally {
@@ -420,10 +424,15 @@ class Database {
     }
 
     async readAsync(work, options = {}) {
-        const {linearizable, after} = known(options, ['linearizable', 'after', 'timeoutMs']);
-        const txn = linearizable || after !== undefined
-            ? await this.#replica().beginRead(options, (address) => this.#adopt(address, false, true))
-            : this.#begin(K.READ, true);
+        const {stale, linearizable, after, timeoutMs} =
+            known(options, ['stale', 'linearizable', 'after', 'timeoutMs']);
+        if (linearizable && (stale || after !== undefined))
+            throw new TypeError('a linearizable read takes neither stale nor after');
+        if (after !== undefined)
+            await this.#replica().reach(after, timeoutMs);
+        else if (linearizable || (this.#connection.isReplica && !stale))
+            await this.#replica().catchUp();
+        const txn = this.#begin(K.READ_STALE, true); // a replica has just been brought up to date
         try {
             return await runAsyncScope(this.#scope(txn), work);
         } finally {

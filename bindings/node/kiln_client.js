@@ -260,12 +260,12 @@ class Client {
         return iterable(this.#watch(sources, options));
     }
 
-    // Database.watch: the watcher has a client of its own, which reads this copy.
+    // Database.watch: the watcher has a client of its own.
     static watchAttached(connection, database, sources, options) {
         return iterable((async () => {
             const client = new Client(connection, {}, database), close = () => client.close();
             try {
-                return await client.#watch(sources, {...known(options, WATCH_OPTIONS), stale: true}, close);
+                return await client.#watch(sources, known(options, WATCH_OPTIONS), close);
             } catch (error) {
                 await close();
                 throw error;

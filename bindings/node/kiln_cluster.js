@@ -52,6 +52,8 @@ const structAt = (name, address) =>
 
 class ReplicaConnection extends Connection {
     isReplica = true;
+    #lastCatchUp = Promise.resolve();
+    #nextCatchUp = null;
 
     constructor(address, node, int) {
         super(address, int);
@@ -101,20 +103,31 @@ class ReplicaConnection extends Connection {
         }
     }
 
-    // `adopt` gets the new kiln_txn before the database can be closed.
-    async beginRead({linearizable, after, timeoutMs}, adopt) {
+    // Wait until this replica has every commit that has returned.  Readers that arrive during
+    // one confirmation share the next, so together they occupy one thread of the pool.
+    catchUp() {
+        this.#nextCatchUp ??= this.#lastCatchUp.then(() => {
+            this.#nextCatchUp = null;
+            const confirmed = this.#confirm();
+            this.#lastCatchUp = confirmed.catch(() => {});
+            return confirmed;
+        });
+        return this.#nextCatchUp;
+    }
+
+    async #confirm() {
         const memory = new Memory(8), txn = memory.word();
-        if (linearizable && after !== undefined)
-            throw new TypeError('a read takes either linearizable or after, not both');
-        if (linearizable) {
-            const call = this.node.offload(memory, c.txn_begin_linearizable, this.handle(),
-                txn.address);
-            return this.track(call.then(() => adopt(txn.read('ptr'))));
-        }
-        const token = nativeToken(after);
+        const call =
+            this.node.offload(memory, c.txn_begin_linearizable, this.handle(), txn.address);
+        await this.track(call.then(() => c.txn_abort(txn.read('ptr'))));
+    }
+
+    // Wait until this replica has the commit of a token.
+    reach(after, timeoutMs) {
+        const memory = new Memory(8), txn = memory.word(), token = nativeToken(after);
         return poll(() => {
             check(c.txn_begin_after(this.handle(), token, 0, txn.address));
-            return adopt(txn.read('ptr'));
+            c.txn_abort(txn.read('ptr'));
         }, timeoutMs);
     }
 

@@ -12,7 +12,6 @@
 #include "batch/batch_sql.h"
 #include "client/client_internal.h"
 #include "client/sql/client_sql_internal.h"
-#include "engine/api/api_replica.h"
 #include "ftk/mem.h"
 #include "internal/kiln_sql_frontend.h"
 #include "sql/sql_reuse.h"
@@ -103,7 +102,6 @@ client_sql_local_open(struct client_reading *reading, struct client_sql_local **
 {
     const struct client_call *call = reading->call;
     kiln_sql_options options = client_sql_options(reading);
-    const struct api_replica_readers *readers;
     struct client_directory *entry = NULL;
     kiln_db *db = call->client->attached;
     struct client_sql_local *local = NULL;
@@ -114,13 +112,12 @@ client_sql_local_open(struct client_reading *reading, struct client_sql_local **
     FTK_TRY(local_take(call->client, entry, &local));
     *local_out = local;
     local->reading = reading;
-    readers = call->stale ? NULL : api_replica_readers(db);
-    FTK_TRY(readers != NULL ? readers->linearizable(db, &local->txn)
-                            : kiln_txn_begin(db, KILN_READ, &local->txn));
+    FTK_TRY(kiln_txn_begin(db, call->stale ? KILN_READ_STALE : KILN_READ, &local->txn));
     if (local->session != NULL && kiln_txn_id(local->txn) != local->txn_id &&
         !sql_is_reusable(local->session))
         session_close(local);
     local->txn_id = kiln_txn_id(local->txn);
+    options.flags |= KILN_SQL_STALE; /* statements run in local->txn, which has asked a quorum */
     options.progress = is_late;
     options.progress_context = local;
     if (local->session == NULL)

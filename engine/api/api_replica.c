@@ -23,7 +23,7 @@ api_replica_readers(const kiln_db *db)
 }
 
 void
-api_replica_catch_up_set(kiln_db *db, kiln_status (*catch_up)(kiln_db *db))
+api_replica_catch_up_set(kiln_db *db, kiln_status (*catch_up)(kiln_db *db, uint64_t term))
 {
     FTK_ASSERT(db->sink != NULL);
     db->sink->catch_up = catch_up;

@@ -6,9 +6,8 @@
 
 #include "kiln_cluster.h"
 
-/* kiln_txn_begin_linearizable and kiln_txn_begin_after. */
+/* kiln_txn_begin_after. */
 struct api_replica_readers {
-    kiln_status (*linearizable)(kiln_db *db, kiln_txn **txn_out);
     kiln_status (*after)(kiln_db *db, kiln_token token, uint32_t timeout_ms, kiln_txn **txn_out);
 };
 
@@ -18,6 +17,6 @@ void api_replica_readers_set(const struct api_replica_readers *readers);
 const struct api_replica_readers *api_replica_readers(const kiln_db *db);
 
 /* The cluster library calls it before it returns `db`: see db_sink.catch_up. */
-void api_replica_catch_up_set(kiln_db *db, kiln_status (*catch_up)(kiln_db *db));
+void api_replica_catch_up_set(kiln_db *db, kiln_status (*catch_up)(kiln_db *db, uint64_t term));
 
 #endif

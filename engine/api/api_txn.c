@@ -5,6 +5,7 @@
 #include "engine/api/api_runtime.h"
 #include "engine/db/confirm.h"
 #include "engine/db/txn.h"
+#include "engine/txn/db_sink.h"
 #include "internal/kiln_frontend.h"
 
 static inline bool
@@ -13,12 +14,38 @@ is_bound(kiln_db *db)
     return FTK_UNLIKELY(atomic_load_explicit(&db->handle->binding, memory_order_relaxed) != NULL);
 }
 
+/* A transaction of a program's replica.  Its readers wait for the cluster before they begin. */
+FTK_NOINLINE ftk_status
+replica_begin(kiln_db *db, uint32_t kind, kiln_durability durability, uint32_t timeout_ms,
+              kiln_txn **txn_out)
+{
+    ftk_status rc;
+
+    if (kind == KILN_READ_NOWAIT)
+        return FTK_ANSWER(FTK_WOULDBLOCK, "a reader of a replica must wait for a quorum");
+    if (kind == KILN_READ)
+        FTK_TRY(db_catch_up(db));
+    FTK_TRY(txn_begin(db, kind, durability, timeout_ms, txn_out));
+    if (kind == KILN_READ)
+        (*txn_out)->reader.is_current = true;
+    else
+        (*txn_out)->writer.needs_quorum = true;
+out:
+    return rc;
+}
+
 static kiln_status
 begin(kiln_db *db, uint32_t kind, kiln_durability durability, uint32_t timeout_ms,
       kiln_txn **txn_out)
 {
-    ftk_status rc = txn_begin(db, kind, durability, timeout_ms, txn_out);
+    ftk_status rc;
 
+    if (kind == KILN_READ_STALE)
+        rc = txn_begin(db, KILN_READ, durability, timeout_ms, txn_out);
+    else if (db_is_programs_replica(db))
+        rc = replica_begin(db, kind, durability, timeout_ms, txn_out);
+    else
+        rc = txn_begin(db, kind, durability, timeout_ms, txn_out);
     if (rc == FTK_OK && is_bound(db) && (rc = binding_txn_add(*txn_out)) != FTK_OK) {
         txn_abort(*txn_out);
         *txn_out = NULL;

@@ -538,15 +538,10 @@ sink_wait(kiln_db *db, struct db_commit *commit)
 /* The wait ends with the term.  A fall-back needs the writer lock, and a later term gives the same
  * sequences to other commits. */
 static ftk_status
-sink_confirm(kiln_txn *txn, bool drops)
+base_await(struct changes *changes, uint64_t term, uint64_t sequence)
 {
-    struct changes *changes = changes_of(txn->db);
-    const uint64_t term = changes->writer_term, sequence = txn->snapshot.applied;
     bool confirmed;
 
-    FTK_ASSERT(!changes->sink.forwards); /* a borrower begins with a published snapshot */
-    if (drops)
-        txn_drop(txn);
     ftk_mutex_lock(&changes->mutex);
     while (changes->lead_term == term && changes_published(changes) < sequence &&
            changes__await(changes, &changes->changed, 0))
@@ -554,6 +549,28 @@ sink_confirm(kiln_txn *txn, bool drops)
     confirmed = changes->lead_term == term && changes_published(changes) >= sequence;
     ftk_mutex_unlock(&changes->mutex);
     return confirmed ? FTK_OK : FTK_ANSWER(FTK_NOT_LEADER, "leadership was lost");
+}
+
+static ftk_status
+sink_confirm(kiln_txn *txn, bool drops)
+{
+    struct changes *changes = changes_of(txn->db);
+    const uint64_t term = changes->writer_term, sequence = txn->snapshot.applied;
+    const bool borrows = changes->sink.forwards, needs_quorum = txn->writer.needs_quorum;
+    kiln_db *db = txn->db;
+    ftk_status rc = FTK_OK;
+
+    FTK_ASSERT(!borrows || needs_quorum); /* a borrower begins with a published snapshot */
+    if (drops)
+        txn_drop(txn);
+    if (!borrows)
+        FTK_TRY(base_await(changes, term, sequence));
+    if (needs_quorum)
+        FTK_TRY(changes->sink.catch_up(db, term));
+    if (!drops)
+        txn->writer.needs_quorum = false;
+out:
+    return rc;
 }
 
 ftk_status

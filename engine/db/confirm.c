@@ -19,6 +19,8 @@ base_may_fail(kiln_txn *txn)
 {
     if (txn_is_early(txn))
         return txn_is_deferred(txn);
+    if (txn->write && txn->writer.needs_quorum)
+        return true;
     return txn->write && txn->writer.logs && db_published_id(txn->db) < txn->snapshot.id;
 }
 

@@ -10,6 +10,8 @@
  * 3. A commit and a rollback confirm the base after they have released the writer lock.
  * 4. An error confirms it under that lock.  So publishing must never need the lock.
  * 5. A failure to confirm never looks like an error that depends on data, or a commit in doubt.
+ * 6. The base of a deposed leader is published, but out of date.  So on a program's replica, a
+ *    quorum must also confirm the writer's term, once for each transaction.
  */
 #ifndef ENGINE_CONFIRM_H
 #define ENGINE_CONFIRM_H

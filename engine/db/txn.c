@@ -95,7 +95,7 @@ catalog_set(kiln_txn *txn)
 static void
 txn_start(kiln_txn *txn)
 {
-    txn->inside = txn->reader.nowait = false;
+    txn->inside = txn->reader.nowait = txn->reader.is_current = false;
     txn->refusal = TXN_FIT;
     txn->error.status = FTK_OK;
     txn->error.text[0] = 0;
@@ -172,7 +172,7 @@ begin_blank(kiln_db *db, bool write, kiln_txn **txn_out)
 
     if (rc != FTK_OK)
         return rc;
-    txn->writer.confirms = txn->writer.doubts = false;
+    txn->writer.confirms = txn->writer.doubts = txn->writer.needs_quorum = false;
     txn->reader.beside = NULL;
     txn->snapshot = (struct db_snapshot){0};
     txn_start(txn);
@@ -415,8 +415,8 @@ txn_begin(kiln_db *db, uint32_t kind, kiln_durability durability, uint32_t timeo
                                              : begin_read_as_guest(db, kind, txn_out);
     if (kind != KILN_WRITE)
         return FTK_FAIL(FTK_INVALID,
-                        "the transaction kind must be KILN_READ, KILN_WRITE or "
-                        "KILN_READ_NOWAIT, not %u",
+                        "the transaction kind must be KILN_READ, KILN_WRITE, "
+                        "KILN_READ_NOWAIT or KILN_READ_STALE, not %u",
                         kind);
     if (FTK_UNLIKELY(db->sink != NULL) && db->sink->borrows)
         return db->sink->ops->begin(db, durability, timeout_ms, txn_out);
@@ -467,9 +467,9 @@ txn_begin_replay(kiln_db *db, kiln_txn **txn_out)
 }
 
 /*
- * Only a guest can fail here: trees are read again when they are used.  While nothing was published
- * since, all stays: the pin was never given back, so it protects what it did, and trees are as they
- * were.
+ * Only a guest or a replica can fail here: trees are read again when they are used.  While nothing
+ * was published since, all stays: the pin was never given back, so it protects what it did, and
+ * trees are as they were.
  */
 ftk_status
 txn_renew(kiln_txn *txn)
@@ -482,6 +482,8 @@ txn_renew(kiln_txn *txn)
         return FTK_FAIL(FTK_STATE, "a write transaction cannot be renewed");
     if (txn->reader.nowait)
         return FTK_FAIL(FTK_STATE, "a KILN_READ_NOWAIT transaction cannot be renewed");
+    if (FTK_UNLIKELY(txn->reader.is_current) && (rc = db_catch_up(txn->db)) != FTK_OK)
+        return rc;
     lent_end(&txn->reader.lent, txn->cache, txn->fast);
     if (FTK_UNLIKELY(txn->copies.used))
         lent_copies_end(&txn->copies);

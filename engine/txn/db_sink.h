@@ -48,9 +48,11 @@ struct db_sink {
     const struct db_sink_ops *ops;
     _Atomic bool cramped; /* this replica or a quorum is short of disk space, so builds wait */
     bool borrows;         /* it accepts writers as a follower too */
-    /* Wait until this replica has every commit that has returned on any member.  It is NULL unless
-     * a program has the database.  errors: FTK_NOT_LEADER, FTK_NOTFOUND. */
-    kiln_status (*_Atomic catch_up)(kiln_db *db);
+    /* Wait until this replica has every commit that has returned on any member.  A `term` other
+     * than 0 must still be the current one.  It is NULL unless a program has the database.  Neither
+     * the node's threads nor the database's worker may call it, because the node waits for them.
+     * errors: FTK_NOT_LEADER, FTK_NOTFOUND (dropped), FTK_FAILED. */
+    kiln_status (*_Atomic catch_up)(kiln_db *db, uint64_t term);
 
     /* Guarded by the writer lock. */
     bool forwards;   /* the open transaction commits on the leader, so its pages here are dropped */
@@ -60,13 +62,22 @@ struct db_sink {
     bool overflowed; /* and sets this */
 };
 
-/* A backup or a copy calls this first. */
+/* kilnd asks a quorum before it begins a reader.  For a program, the engine does that. */
+static inline bool
+db_is_programs_replica(const kiln_db *db)
+{
+    return FTK_UNLIKELY(db->sink != NULL) && db->sink->catch_up != NULL;
+}
+
+/* A program's reader, a backup and a copy call this first. */
 static inline ftk_status
 db_catch_up(kiln_db *db)
 {
-    if (db->sink == NULL || db->sink->catch_up == NULL)
+    if (!db_is_programs_replica(db))
         return FTK_OK;
-    return db->sink->catch_up(db);
+    const ftk_status rc = db_check_process(db); /* the child of a fork has no node */
+
+    return rc != FTK_OK ? rc : (ftk_status)db->sink->catch_up(db, 0);
 }
 
 #define DB_REPLICA_FILE "position" /* CHANGES_REPLICA_FILE */

@@ -119,6 +119,7 @@ struct txn_reader {
     uint64_t renewals;     /* trees of earlier ones are read again */
     struct txn_lent lent;  /* values that it lent, newest and before */
     bool nowait;           /* KILN_READ_NOWAIT: it starts no read and waits for none */
+    bool is_current;       /* of a program's replica: a renewal calls db_catch_up first */
 };
 
 /*
@@ -147,6 +148,7 @@ struct txn_writer {
     bool alters;  /* it creates, renames or drops a collection */
     bool confirms; /* its errors wait for the commits that it has read: engine/db/confirm.h */
     bool doubts;   /* such a wait has failed, and the program has got that error */
+    bool needs_quorum; /* no quorum has confirmed yet that its base is current: rule 6 there */
     kiln_durability durability;
     uint64_t birth;       /* of pages made now */
     uint64_t birth_floor; /* pages born at or after this are changed in place */

@@ -11,7 +11,6 @@ import json
 import os
 import re
 from collections.abc import Callable
-from functools import partial
 from http import HTTPStatus
 from itertools import islice
 from typing import TypeVar
@@ -33,7 +32,6 @@ Result = TypeVar("Result")
 path = os.environ.get("NOTES_DIR", "notes.db")
 if "NOTES_NODE" not in os.environ:
     db = kiln.open(path, shared=True)
-    read = partial(db.read)
 else:
     others = [] if os.path.exists(path) else os.environ.get("NOTES_FOUND", "").split()
     listen, tls = os.environ["NOTES_NODE"], os.environ.get("NOTES_TLS")
@@ -45,7 +43,6 @@ else:
         node.lead()
         node.add(address)
     db = node.database("notes", create=True)
-    read = partial(db.read, linearizable=True)  # sees the commits of all hosts
 
 
 def write(change: Callable[[kiln.Transaction], Result]) -> Result:
@@ -85,7 +82,7 @@ def list_notes(environ: WSGIEnvironment) -> Reply:
     if not all(re.fullmatch(ID, query.setdefault(name, "0")) for name in ("after", "skip")):
         raise ValueError("after must be the id of a note, and skip a count")
     after, skip = int(query["after"]), int(query["skip"])
-    with read() as txn:
+    with db.read() as txn:
         notes = txn.container("notes")
         if "q" in query:  # no pattern is malformed, so the user's words need no escaping
             rows = txn.sql(SEARCH, (query["q"], PAGE_NOTES, skip))
@@ -94,7 +91,7 @@ def list_notes(environ: WSGIEnvironment) -> Reply:
 
 
 def get_note(note_id: int) -> Reply:
-    with read() as txn:
+    with db.read() as txn:
         note = txn.container("notes").get(note_id)
     if note is None:
         return HTTPStatus.NOT_FOUND, "no such note"

@@ -20,6 +20,7 @@ struct database_call {
 struct barrier_call {
     struct call call;
     struct node_request request;
+    uint64_t term; /* that must still be current; 0: any */
     bool submitted, answered;
 };
 
@@ -54,7 +55,7 @@ change_await(struct database_call *call, struct node *node)
 
 /* ---- opening and creating ---- */
 
-static kiln_status replica_catch_up(kiln_db *db);
+static kiln_status replica_catch_up(kiln_db *db, uint64_t term);
 
 static ftk_status
 open_step(struct call *call, struct node *node)
@@ -247,7 +248,7 @@ kiln_txn_begin_after(kiln_db *db, kiln_token token, uint32_t timeout_ms, kiln_tx
     ftk_status rc = outcome_await(db, (kiln_token){0, token.sequence}, timeout_ms);
 
     *txn_out = NULL;
-    return rc != FTK_OK ? (kiln_status)rc : kiln_txn_begin(db, KILN_READ, txn_out);
+    return rc != FTK_OK ? (kiln_status)rc : kiln_txn_begin(db, KILN_READ_STALE, txn_out);
 }
 
 static void
@@ -263,44 +264,56 @@ static ftk_status
 barrier_step(struct call *call, struct node *node)
 {
     struct barrier_call *barrier = (struct barrier_call *)call;
+    struct node_group_status status;
 
-    if (barrier->answered && barrier->request.outcome == NODE_DONE)
-        return FTK_OK;
     if (barrier->submitted && !barrier->answered)
         return FTK_ANSWER(FTK_WOULDBLOCK, "the read barrier is not answered yet");
     if (!node_has_group(node, barrier->request.group))
         return FTK_ANSWER(FTK_NOTFOUND, "the database was dropped");
-    if (barrier->answered)
-        return call_not_leader(node, barrier->request.group);
-    barrier->submitted = node_submit(node, &barrier->request);
-    return FTK_ANSWER(FTK_WOULDBLOCK, "the read barrier is not answered yet");
+    if (barrier->term != 0) {
+        node_group_status(node, barrier->request.group, &status);
+        if (status.term != barrier->term)
+            return FTK_ANSWER(FTK_NOT_LEADER, "leadership was lost");
+        /* A deposed leader applies nothing while its writer is open, so it must not wait. */
+        barrier->request.relays = status.role != NODE_LEADER;
+    }
+    if (!barrier->answered) {
+        barrier->submitted = node_submit(node, &barrier->request);
+        return FTK_ANSWER(FTK_WOULDBLOCK, "the read barrier is not answered yet");
+    }
+    if (barrier->request.outcome == NODE_DONE)
+        return FTK_OK;
+    return FTK_ANSWER(FTK_NOT_LEADER, "no quorum has confirmed that this replica is current; "
+                                      "try again, or ask for a stale read");
 }
 
-/* With `relays`, a follower asks its leader instead of failing. */
-static ftk_status
-barrier_pass(kiln_db *db, bool relays)
+/* See db_sink.catch_up.  A node that does not lead asks the leader. */
+static kiln_status
+replica_catch_up(kiln_db *db, uint64_t term)
 {
     struct barrier_call barrier = {
         .call.step = barrier_step,
-        .request = {.kind = NODE_READ, .relays = relays, .done = barrier_done}};
+        .term = term,
+        .request = {.kind = NODE_READ, .relays = true, .done = barrier_done}};
+    kiln_node *owner;
     void *host;
-    ftk_status rc = database_identify(db, &barrier.request.group, &host);
+    ftk_status rc;
 
-    if (rc != FTK_OK)
-        return rc;
-    return call_run(((struct host *)host)->options.owner.context, &barrier.call, UINT32_MAX);
-}
-
-static kiln_status
-replica_catch_up(kiln_db *db)
-{
-    return barrier_pass(db, true);
+    FTK_TRY(database_identify(db, &barrier.request.group, &host));
+    owner = ((struct host *)host)->options.owner.context;
+    if (pthread_equal(pthread_self(), owner->thread.os))
+        return FTK_ANSWER(FTK_STATE, "cannot read a replica from a callback of its node");
+    rc = call_run(owner, &barrier.call, UINT32_MAX);
+out:
+    return rc;
 }
 
 kiln_status
 kiln_txn_begin_linearizable(kiln_db *db, kiln_txn **txn_out)
 {
-    const ftk_status rc = barrier_pass(db, database_borrows(db));
+    void *host;
+    uint32_t id;
+    const ftk_status rc = database_identify(db, &id, &host);
 
     *txn_out = NULL;
     return rc != FTK_OK ? (kiln_status)rc : kiln_txn_begin(db, KILN_READ, txn_out);

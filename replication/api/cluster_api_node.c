@@ -231,7 +231,7 @@ owner_lead(void *context, const char *name, const struct node_leadership *now)
                                       .name = name});
 }
 
-/* A node that has failed closes its connections at once; its replicas can still be read. */
+/* A node that has failed closes its connections at once; its replicas allow stale reads. */
 static void
 loop_run(void *context)
 {
@@ -374,8 +374,7 @@ node_free(kiln_node *owner)
 kiln_status
 kiln_node_open(const char *path, const kiln_node_options *options, kiln_node **node_out)
 {
-    static const struct api_replica_readers readers = {kiln_txn_begin_linearizable,
-                                                       kiln_txn_begin_after};
+    static const struct api_replica_readers readers = {kiln_txn_begin_after};
     kiln_node *owner = NULL;
     struct ftk_error error;
     ftk_status rc;

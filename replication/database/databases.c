@@ -658,14 +658,6 @@ databases_handles(struct databases *set)
     return handles;
 }
 
-bool
-database_borrows(const kiln_db *db)
-{
-    const struct database *database = changes_context(db);
-
-    return database != NULL && (database->set->options.database.flags & KILN_SHARED) != 0;
-}
-
 ftk_status
 database_identify(const kiln_db *db, uint32_t *id_out, void **context_out)
 {

@@ -72,7 +72,6 @@ ftk_status databases_position_read(const char *path, uint32_t id, uint64_t *inde
 
 /* The id of the database, and the `context` of its node.  errors: FTK_INVALID (not replicated). */
 ftk_status database_identify(const kiln_db *db, uint32_t *id_out, void **context_out);
-bool database_borrows(const kiln_db *db); /* it is replicated, and its node has KILN_SHARED */
 /*
  * Wait until this replica knows whether the commit with this term and sequence took effect.  With
  * term 0, wait for the sequence alone.  Returns:

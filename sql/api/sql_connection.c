@@ -169,7 +169,7 @@ options_read(const kiln_sql_options *given, kiln_sql_options *options_out)
         if (((const char *)given)[i] != 0)
             return sql_open_fail(KILN_INVALID, "kiln_sql_options has members of a later version");
     if ((given->flags & ~(uint32_t)(KILN_SQL_READONLY | KILN_SQL_UNTRUSTED | KILN_SQL_SQLITE_TYPES |
-                                    SQL_POOLED | SQL_SOLE_WRITER)) != 0 ||
+                                    KILN_SQL_STALE | SQL_POOLED | SQL_SOLE_WRITER)) != 0 ||
         (unsigned)given->durability > KILN_LAZY)
         return sql_open_fail(KILN_INVALID, "kiln_sql_options has an unknown flag or durability");
     if (given->memory_bytes_max != 0 && given->memory_bytes_max < MEMORY_BYTES_MIN)

@@ -37,7 +37,8 @@ sql_read(kiln_sql *sql)
 
     if (sql->txn != NULL)
         return KILN_OK;
-    kiln_status rc = sql_kiln(sql, kiln_txn_begin(sql->db, KILN_READ, &reader));
+    const uint32_t kind = (sql->options.flags & KILN_SQL_STALE) != 0 ? KILN_READ_STALE : KILN_READ;
+    kiln_status rc = sql_kiln(sql, kiln_txn_begin(sql->db, kind, &reader));
     if (rc == KILN_OK)
         txn_set(sql, reader, false);
     return rc;

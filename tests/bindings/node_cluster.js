@@ -68,6 +68,25 @@ test('shared followers write, and wait for commits', async (context) => {
     assert.deepEqual(await Promise.all(dbs.map(count)), [8, 8, 8]);
 });
 
+test('a follower reads every commit, or asks for less', async (context) => {
+    const {nodes} = await cluster(context, 2, 2000);
+    const leader = await nodes[0].database('shop', {create: true}), db = await nodes[1].database('shop');
+    await nodes[0].lead('shop', {timeoutMs});
+    const count = (txn) => names(txn).length, text = 'SELECT count(*) AS n FROM people';
+    const reads = [() => db.read(count), () => db.readAsync(count), () => Number(db.sql(text)[0].n),
+        async () => Math.min(...await Promise.all(Array.from({length: 50}, () => db.readAsync(count))))];
+    let n = 0;
+    while (n < 24) {
+        const earlier = db.readAsync(() => {}); // its confirmation must not serve the next reader
+        leader.write(addPerson('Ada'));
+        assert.equal(await reads[n % reads.length](), ++n);
+        await earlier;
+    }
+    await nodes[0].close();
+    assert.equal(db.read(count, {stale: true}), n);
+    assert.equal(await db.readAsync(count, {stale: true}), n);
+});
+
 test('a close ends the wait of a writer that has no leader', async (context) => {
     const {nodes} = await cluster(context, 2, 2000, true);
     await nodes[0].database('shop', {create: true});
@@ -92,7 +111,6 @@ test('replicas follow and take over', async (context) => {
     assert.deepEqual(await first.readAsync(names, {linearizable: true}), ['Ada']);
     const refusal = {code: 'KILN_NOT_LEADER', message: new RegExp(addresses[0])};
     await assert.rejects(second.writeAsync(addPerson('Eve')), refusal);
-    await assert.rejects(second.readAsync(names, {linearizable: true}), refusal);
     await assert.rejects(second.readAsync(names, {after: {term: 1, sequence: 99}, timeoutMs: 5}),
         {code: 'KILN_TIMEOUT'});
     assert.equal(nodes[1].info('shop').leader.address, addresses[0]);

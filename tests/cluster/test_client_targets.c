@@ -380,7 +380,7 @@ a_partitioned_database(void)
 
 /* Node 0 is cut off while it leads.  Its write is then in doubt, unless it has noticed already. */
 static void
-only_the_leader_of_embedded_nodes_serves(void)
+only_the_leader_of_embedded_nodes_writes(void)
 {
     kiln_client *clients[2];
     char text[URL_BYTES];
@@ -397,8 +397,8 @@ only_the_leader_of_embedded_nodes_serves(void)
     snprintf(text, sizeof(text), "AFTER %" PRId64 " KEYGET k a", reply->elements[1].integer);
     client = clients[1];
     CHECK_HAS(run("KEYPUT k a 2"), "NOT_LEADER ");
-    CHECK_HAS(run("KEYGET k a"), "NOT_LEADER ");
-    CHECK_HAS(sql("SELECT 1", NULL, 0, "rows"), "NOT_LEADER ");
+    CHECK_STR(run("KEYGET k a"), "(1)");
+    CHECK_STR(sql("SELECT 1", NULL, 0, "rows"), "((1))");
     call.flags = KILN_CLIENT_STALE;
     CHECK_STR(run(text), "(OK 1)");
     call.timeout_ms = 50;
@@ -421,4 +421,4 @@ only_the_leader_of_embedded_nodes_serves(void)
 
 TEST_MAIN("client_targets", TEST(a_directory), TEST(an_attached_database), TEST(an_embedded_node),
           TEST(a_replicated_database), TEST(a_partitioned_database),
-          TEST(only_the_leader_of_embedded_nodes_serves))
+          TEST(only_the_leader_of_embedded_nodes_writes))

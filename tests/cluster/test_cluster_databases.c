@@ -78,7 +78,7 @@ has(kiln_db *db, int key)
     kiln_txn *txn;
     bool found;
 
-    REQUIRE_OK(kiln_txn_begin(db, KILN_READ, &txn));
+    REQUIRE_OK(kiln_txn_begin(db, KILN_READ_STALE, &txn));
     found = kiln_coll_open(txn, "keys", 0, &coll) == KILN_OK &&
             kiln_get(txn, coll, &key, sizeof(key), &value) == KILN_OK;
     kiln_txn_abort(txn);
@@ -157,7 +157,7 @@ index_check(kiln_db *db, uint64_t entries)
     kiln_index index;
     kiln_txn *txn;
 
-    REQUIRE_OK(kiln_txn_begin(db, KILN_READ, &txn));
+    REQUIRE_OK(kiln_txn_begin(db, KILN_READ_STALE, &txn));
     CHECK_OK(kiln_index_find(txn, "by_amount", &index));
     CHECK_OK(kiln_index_count(txn, index, &count));
     CHECK_EQ(count, entries);
@@ -222,7 +222,7 @@ field_find(kiln_db *db, const char *name)
     kiln_type type;
     kiln_txn *txn;
 
-    REQUIRE_OK(kiln_txn_begin(db, KILN_READ, &txn));
+    REQUIRE_OK(kiln_txn_begin(db, KILN_READ_STALE, &txn));
     status = kiln_field_find(txn, name, &field, &type);
     kiln_txn_abort(txn);
     return status;

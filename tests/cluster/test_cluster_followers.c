@@ -69,7 +69,7 @@ counter_of(kiln_db *db, bool linearizable)
     int count;
 
     REQUIRE_OK(linearizable ? kiln_txn_begin_linearizable(db, &txn)
-                            : kiln_txn_begin(db, KILN_READ, &txn));
+                            : kiln_txn_begin(db, KILN_READ_STALE, &txn));
     count = counter_read(txn);
     kiln_txn_abort(txn);
     return count;
@@ -450,7 +450,7 @@ commit_wakes_a_waiter_on_every_replica(void)
             CHECK_EQ(close(events[n].fd), 0);
             for (int count = writer; count == writer;) { /* an election may wake it earlier */
                 REQUIRE_OK(kiln_commit_wait(embedded[n].db, seen[n], EMBEDDED_WAIT_MS, NULL));
-                REQUIRE_OK(kiln_txn_begin(embedded[n].db, KILN_READ, &txn));
+                REQUIRE_OK(kiln_txn_begin(embedded[n].db, KILN_READ_STALE, &txn));
                 REQUIRE(kiln_txn_id(txn) > seen[n]);
                 seen[n] = kiln_txn_id(txn);
                 count = counter_read(txn);

@@ -137,22 +137,23 @@ class ReplicatedDatabase(Database):
         assert isinstance(transaction, ReplicatedTransaction)
         return transaction
 
-    def read(self, *, label: str | None = None, linearizable: bool = False,
+    def read(self, *, label: str | None = None, stale: bool = False, linearizable: bool = False,
              after: tuple[int, int] | None = None, timeout: float | None = 30) -> Transaction:
-        """Begin a reader of the local replica, which may lag behind the leader.
+        """Begin a reader that sees every commit that has returned on any node.
 
-        linearizable: it sees every commit that has returned on any node.  On a follower this needs
-            `shared` in open_node().
-        after: it sees the commit of this token, and waits at most `timeout` seconds for that.
+        It raises NotLeaderError if no quorum confirms that within ten seconds.
+
+        stale: it asks no other node, and sees the local replica, which may be of any age.
+        linearizable: it insists on the default.
+        after: it is stale, but sees the commit of this token.  It waits at most `timeout` seconds.
         """
-        if linearizable and after is not None:
-            raise InvalidError("a read takes either linearizable or after, not both")
-        if not linearizable and after is None:
-            return super().read(label=label)
+        if linearizable and (stale or after is not None):
+            raise InvalidError("a linearizable read takes neither stale nor after")
+        if after is None:
+            kind = c.KILN_READ_STALE if stale else c.KILN_READ
+            return self._begin(sized(c.kiln_txn_options, kind=kind), 0, label)
 
         def begin(db: ct.c_void_p, txn: ct.c_void_p, timeout_ms: int) -> int:
-            if after is None:
-                return int(lib.kiln_txn_begin_linearizable(db, ct.byref(txn)))
             return int(lib.kiln_txn_begin_after(db, _native_token(after), timeout_ms,
                                                 ct.byref(txn)))
 

@@ -412,9 +412,9 @@ class Database:
 
     def watch(self, *sources: str, position: str | None = None, snapshot: bool = False,
               old: bool = False, wait: float | None = None) -> "Watcher":
-        """As Client.watch().  On a node it reads this copy, which may lag behind the leader."""
+        """As Client.watch()."""
         from ._client import connect  # that module imports this one
-        client = connect(self).options(stale=True)
+        client = connect(self)
         try:
             return client.watch(*sources, position=position, snapshot=snapshot, old=old, wait=wait)
         finally:

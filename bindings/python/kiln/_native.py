@@ -139,6 +139,7 @@ KILN_PUT_REPLACE = 0
 KILN_PUT_UPDATE = 2
 KILN_READ = 0
 KILN_READONLY = 11
+KILN_READ_STALE = 3
 KILN_RECORD_DEPTH_MAX = 32
 KILN_REQUIRED = 2
 KILN_RESTORE_DRY_RUN = 1
@@ -1135,7 +1136,6 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_transform_name": (ct.c_char_p, [ct.c_uint32]),
     "kiln_txn_abort": (None, [ct.c_void_p]),
     "kiln_txn_begin_after": (ct.c_int, [ct.c_void_p, kiln_token, ct.c_uint32, ct.c_void_p]),
-    "kiln_txn_begin_linearizable": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
     "kiln_txn_begin_with": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p]),
     "kiln_txn_commit": (ct.c_int, [ct.c_void_p]),
     "kiln_txn_commit_token": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
@@ -1174,5 +1174,4 @@ OPTIONAL = {"kiln_client_attach", "kiln_client_batch_free", "kiln_client_batch_n
     "kiln_node_reload", "kiln_node_remove", "kiln_sql_classify", "kiln_sql_find",
     "kiln_sql_load_calls", "kiln_sql_state_flags", "kiln_sql_state_is_named", "kiln_sql_state_new",
     "kiln_sql_state_release", "kiln_sql_text_writes", "kiln_sql_traits", "kiln_sql_verb_of",
-    "kiln_token_wait", "kiln_txn_begin_after", "kiln_txn_begin_linearizable",
-    "kiln_txn_commit_token"}
+    "kiln_token_wait", "kiln_txn_begin_after", "kiln_txn_commit_token"}

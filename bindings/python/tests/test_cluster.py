@@ -10,6 +10,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import kiln
+import kiln.dbapi
 from support import Case
 
 
@@ -72,8 +73,7 @@ class Cluster(Case):
         self.assertEqual(self.names(first.read(linearizable=True)), ["Bob"])
         self.assertEqual(list(second.sql("SELECT name FROM people")), [("Bob",)])
         self.assertEqual(first.sql("UPDATE people SET name = ?", ["Bob"]).changes, 1)
-        for refused in (second.write, lambda: second.read(linearizable=True),
-                        lambda: second.sql("DELETE FROM people")):
+        for refused in (second.write, lambda: second.sql("DELETE FROM people")):
             self.assertRaisesRegex(kiln.NotLeaderError, self.addresses[0], refused)
         with self.assertRaises(kiln.TimedOutError):
             second.read(after=(token.term, token.sequence + 100), timeout=0.01)
@@ -95,6 +95,30 @@ class Cluster(Case):
                 break
         self.assertEqual(event.name, "shop")
 
+    def test_follower_reads_every_commit_or_asks_for_less(self):
+        nodes = self.start(2, election_ms=2000)
+        leader, follower = nodes[0].database("shop", create=True), nodes[1].database("shop")
+        leader.sql("CREATE TABLE t(n INTEGER); INSERT INTO t VALUES (0)")
+
+        def record():
+            with follower.read() as txn:
+                return txn.container("t").get(1)["n"]
+
+        with kiln.connect(follower) as client:
+            connection = kiln.dbapi.connect(follower)
+            reads = [record, lambda: client.get("t", 1)["n"],
+                     *(lambda run=run: list(run("SELECT n FROM t"))[0][0]
+                       for run in (follower.sql, client.sql, connection.execute))]
+            for n, read in enumerate(reads * 10):
+                leader.sql("UPDATE t SET n = ?", [n])
+                self.assertEqual(read(), n, n % len(reads))
+            connection.close()
+            nodes[0].close()
+            self.assertEqual(client.options(stale=True).get("t", 1)["n"], n)
+        with follower.read(stale=True) as txn:
+            self.assertEqual(list(txn.sql("SELECT n FROM t")), [(n,)])
+        self.assertRaises(kiln.InvalidError, follower.read, stale=True, linearizable=True)
+
     def test_shared_followers_write(self):
         nodes = self.start(2, shared=True, election_ms=2000)
         dbs = [node.database("shop", create=True) for node in nodes]
@@ -115,7 +139,7 @@ class Cluster(Case):
         self.assertRaises(kiln.TimedOutError, dbs[1].write, timeout=0.01)
         with ThreadPoolExecutor(2) as pool:  # the close ends waits that nothing else would
             writer = pool.submit(dbs[1].write)
-            watcher = pool.submit(dbs[1].wait_for_commit, dbs[1].read().id, timeout=90)
+            watcher = pool.submit(dbs[1].wait_for_commit, dbs[1].read(stale=True).id, timeout=90)
             time.sleep(0.05)
             dbs[1].close()
             self.assertRaises((kiln.CanceledError, kiln.StateError), writer.result, 120)

@@ -143,7 +143,7 @@ work_prepare(kiln_db *db, uint32_t turn, struct work *work)
     uint64_t count;
     ftk_status rc;
 
-    FTK_TRY(kiln_txn_begin(db, KILN_READ, &txn));
+    FTK_TRY(kiln_txn_begin(db, KILN_READ_STALE, &txn));
     work->reader_id = kiln_txn_id(txn);
     FTK_TRY(expiry__clock_read(txn, &work->clock));
     FTK_TRY(expiry_setting_count(txn, &count));

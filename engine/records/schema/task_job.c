@@ -454,7 +454,7 @@ scan_step(kiln_db *db, struct stride *stride)
     kiln_txn *txn = NULL;
     ftk_status rc;
 
-    FTK_TRY(kiln_txn_begin(db, KILN_READ, &txn));
+    FTK_TRY(kiln_txn_begin(db, KILN_READ_STALE, &txn));
     FTK_TRY(records_enter(txn, &stride->state));
     rc = scan(stride);
 out:

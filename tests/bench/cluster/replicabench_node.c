@@ -106,7 +106,7 @@ records_get(kiln_db *db, uint64_t count, double seconds, struct ftk_random *rand
         kiln_container container;
         kiln_txn *txn;
 
-        CHECK(kiln_txn_begin(db, KILN_READ, &txn));
+        CHECK(kiln_txn_begin(db, KILN_READ_STALE, &txn));
         CHECK(kiln_container_find(txn, "item", &container));
         for (int i = 0; i < TXN_RECORDS; i++, gets++)
             CHECK(kiln_record_get(txn, container, 1 + ftk_random_below(random, count), record));

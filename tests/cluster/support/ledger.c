@@ -277,7 +277,7 @@ node_serve(kiln_node *node, struct replica *replica)
     for (;;) {
         kiln_txn *txn;
 
-        MUST_OK(kiln_txn_begin(replica->db, KILN_READ, &txn));
+        MUST_OK(kiln_txn_begin(replica->db, KILN_READ_STALE, &txn));
         must(transactions_count(txn) >= seen, "the replica has gone back", seen);
         ledger->seen[replica->place] = seen = transactions_count(txn);
         kiln_txn_abort(txn);
