@@ -161,7 +161,7 @@ column_take(struct rows *rows, struct schema_named *named, bool singly)
     FTK_TRY(kiln_column_describe(txn, container, column->field, &stored));
     if ((stored.flags & KILN_COLUMN_USED) != 0 && schema_named_merge(named, stored) != FTK_OK) {
         ftk_error_copy(&cause, FTK_CONFLICT);
-        return FTK_FAIL(BATCH_LOAD_RETYPED, "%s", cause.text);
+        FTK_TRY(FTK_FAIL(BATCH_LOAD_RETYPED, "%s", cause.text));
     }
     rows->renumbers |= column->type != 0 && column->type != stored.type && column->type != KILN_ANY;
     if (!singly)
