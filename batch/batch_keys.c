@@ -318,7 +318,7 @@ range_resume(struct range *range, bool backward, struct ftk_span after)
 }
 
 static ftk_status
-range_list(struct batch_step *step, bool backward, bool has_values)
+range_list(struct batch_step *step, bool backward)
 {
     kiln_status (*move)(kiln_cursor *) = backward ? kiln_cursor_prev : kiln_cursor_next;
     struct batch_list list = {0};
@@ -337,9 +337,9 @@ range_list(struct batch_step *step, bool backward, bool has_values)
         FTK_TRY(kiln_cursor_bounds(cursor, range.low, range.high));
     }
     while (cursor != NULL && !batch__list_is_full(&list) && (rc = move(cursor)) == FTK_OK) {
-        kiln_slice key, value = {"", 0};
+        kiln_slice key, value;
 
-        FTK_TRY(kiln_cursor_item(cursor, &key, has_values ? &value : NULL));
+        FTK_TRY(kiln_cursor_item(cursor, &key, &value));
         if (step->out.buffer->size + list.rows.size + value.size > BATCH_REPLY_MAX)
             FTK_TRY(batch__too_big());
         resp_array(list.out, 2);
@@ -357,13 +357,13 @@ out:
 static ftk_status
 run_range(struct batch_step *step)
 {
-    return range_list(step, false, true);
+    return range_list(step, false);
 }
 
 static ftk_status
 run_reverse_range(struct batch_step *step)
 {
-    return range_list(step, true, true);
+    return range_list(step, true);
 }
 
 /* A collection with a feed is a part of a partitioned database's schema, so it is only emptied. */
@@ -389,16 +389,62 @@ run_drop(struct batch_step *step)
 
 /* ---- only in a session ---- */
 
+/* A key is followed by its value's size plus 1, and the value; or by 0 if that is omitted. */
 static ftk_status
-run_keys(struct batch_step *step)
+pair_pack(kiln_cursor *cursor, bool wants_value, struct ftk_buffer *page)
 {
-    return range_list(step, false, false);
+    kiln_slice key, value = {"", 0};
+    ftk_status rc = kiln_cursor_item(cursor, &key, wants_value ? &value : NULL);
+    const bool is_omitted = rc == FTK_TOOBIG || value.size > BATCH_PACKED_BYTES;
+    uint8_t *at;
+
+    if (is_omitted) {
+        value = (kiln_slice){"", 0};
+        rc = kiln_cursor_item(cursor, &key, NULL);
+    }
+    if (rc != FTK_OK)
+        return rc;
+    at = ftk_buffer_reserve(page, 2 * (size_t)FTK_VARINT_MAX + key.size + value.size);
+    if (at == NULL)
+        return ftk_buffer_status(page);
+    at = mempcpy(ftk_varint_put(at, key.size), key.data, key.size);
+    at = ftk_varint_put(at, is_omitted ? 0 : value.size + 1);
+    if (value.size > 0)
+        at = mempcpy(at, value.data, value.size);
+    page->size = (size_t)(at - page->bytes);
+    return FTK_OK;
 }
 
+/* The range is followed by FIRST or LAST, by a limit, and by KEYS or VALUES. */
 static ftk_status
-run_reverse_keys(struct batch_step *step)
+run_packed(struct batch_step *step)
 {
-    return range_list(step, true, false);
+    const bool is_last = batch__is_word(step->arguments[3], "LAST");
+    const bool wants_values = !batch__is_word(step->arguments[5], "KEYS");
+    kiln_status (*move)(kiln_cursor *) = is_last ? kiln_cursor_prev : kiln_cursor_next;
+    struct ftk_buffer page = {0};
+    kiln_cursor *cursor = NULL;
+    struct range range;
+    uint64_t limit;
+    ftk_status rc;
+
+    FTK_TRY(batch__number(step->arguments[4], "a limit", INT64_MAX, &limit));
+    FTK_TRY(range_take(step, &range));
+    if (range.coll != 0) {
+        FTK_TRY(kiln_cursor_open(step->txn, range.coll, 0, &cursor));
+        FTK_TRY(kiln_cursor_bounds(cursor, range.low, range.high));
+    }
+    for (; cursor != NULL && limit > 0 && page.size < BATCH_PACKED_BYTES; limit--) {
+        if ((rc = move(cursor)) != FTK_OK)
+            break;
+        FTK_TRY(pair_pack(cursor, wants_values, &page));
+    }
+    FTK_TRY(rc == FTK_NOTFOUND ? FTK_OK : rc);
+    resp_bulk(step->out, page.bytes, page.size);
+out:
+    kiln_cursor_close(cursor);
+    ftk_buffer_release(&page);
+    return rc;
 }
 
 static ftk_status
@@ -428,53 +474,33 @@ out:
     return batch__ok_reply(step, rc);
 }
 
-static ftk_status
-piece_reply(struct batch_step *step, kiln_coll coll, kiln_slice key, uint64_t offset)
-{
-    struct ftk_buffer *piece = &step->text;
-    uint64_t size;
-    ftk_status rc;
-
-    ftk_buffer_clear(piece);
-    (void)ftk_buffer_reserve(piece, PIECE_BYTES);
-    FTK_TRY(ftk_buffer_status(piece));
-    FTK_TRY(kiln_value_size(step->txn, coll, key.data, key.size, &size));
-    if (offset < size)
-        FTK_TRY(kiln_value_read(step->txn, coll, key.data, key.size, offset, piece->bytes,
-                                PIECE_BYTES, &piece->size));
-    resp_array(step->out, 3);
-    resp_bulk(step->out, key.data, key.size);
-    resp_integer(step->out, (int64_t)size);
-    resp_bulk(step->out, piece->bytes, piece->size);
-out:
-    return rc;
-}
-
-/* The range is followed by FIRST or LAST, and by an offset in the value of that key. */
+/* The key is followed by an offset in its value. */
 static ftk_status
 run_piece(struct batch_step *step)
 {
-    const bool is_last = batch__is_word(step->arguments[3], "LAST");
-    uint8_t copy[KILN_KEY_MAX];
-    kiln_cursor *cursor = NULL;
-    struct range range;
-    kiln_slice key;
+    const struct ftk_span key = step->arguments[1];
+    struct ftk_buffer *piece = &step->text;
     int64_t offset;
+    uint64_t size;
+    kiln_coll coll;
     ftk_status rc;
 
-    FTK_TRY(range_take(step, &range));
-    if (!batch__integer(step->arguments[4], &offset) || offset < 0)
+    if (!batch__integer(step->arguments[2], &offset) || offset < 0)
         FTK_TRY(FTK_FAIL(FTK_INVALID, "an offset is a number from 0"));
-    if (range.coll == 0)
-        FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "the range has no key"));
-    FTK_TRY(kiln_cursor_open(step->txn, range.coll, 0, &cursor));
-    FTK_TRY(kiln_cursor_bounds(cursor, range.low, range.high));
-    FTK_TRY(is_last ? kiln_cursor_prev(cursor) : kiln_cursor_next(cursor));
-    FTK_TRY(kiln_cursor_item(cursor, &key, NULL));
-    key.data = memcpy(copy, key.data, key.size);
-    rc = piece_reply(step, range.coll, key, (uint64_t)offset);
+    FTK_TRY(collection_take(step, 0, &coll));
+    if (coll == 0)
+        FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "there is no such collection"));
+    ftk_buffer_clear(piece);
+    (void)ftk_buffer_reserve(piece, PIECE_BYTES);
+    FTK_TRY(ftk_buffer_status(piece));
+    FTK_TRY(kiln_value_size(step->txn, coll, key.bytes, key.size, &size));
+    if ((uint64_t)offset < size)
+        FTK_TRY(kiln_value_read(step->txn, coll, key.bytes, key.size, (uint64_t)offset,
+                                piece->bytes, PIECE_BYTES, &piece->size));
+    resp_array(step->out, 2);
+    resp_integer(step->out, (int64_t)size);
+    resp_bulk(step->out, piece->bytes, piece->size);
 out:
-    kiln_cursor_close(cursor);
     return rc;
 }
 
@@ -551,8 +577,7 @@ const batch_runner batch__key_runners[BATCH_OPS] = {
     [BATCH_OP_DROPCOLLECTION] = run_drop,
     [BATCH_OP_CLEARCOLLECTION] = run_clear,
     [BATCH_OP_RENAMECOLLECTION] = run_rename,
-    [BATCH_OP_KEYS] = run_keys,
-    [BATCH_OP_REVKEYS] = run_reverse_keys,
+    [BATCH_OP_KEYPAGE] = run_packed,
     [BATCH_OP_KEYPIECE] = run_piece,
     [BATCH_OP_UPLOAD] = run_upload,
     [BATCH_OP_KEYUPLOADED] = run_put_uploaded,

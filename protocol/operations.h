@@ -46,6 +46,9 @@ enum { CURSOR_IDLE_MS = 10 * 60 * 1000 }; /* after which an unused cursor loses 
 
 enum { BATCH_ARITY_MAX = 6 };
 
+/* A page of ITEMS or KEYPAGE ends with the entry that reaches this size. */
+enum { BATCH_PACKED_BYTES = 512 << 10 };
+
 /* Name, arity, scope and flags.  The most frequent come first. */
 #define BATCH_OPERATIONS(X)                                                                        \
     X(GET, 2, ID, BATCH_RECORD)                                                                    \
@@ -133,9 +136,8 @@ enum { BATCH_ARITY_MAX = 6 };
     X(CLEARCOLLECTION, 1, CLIENT, BATCH_SESSION | BATCH_REMOVES)                                   \
     X(RENAMECOLLECTION, 2, CLIENT, BATCH_SESSION | BATCH_REMOVES)                                  \
     X(ITEMS, 3, CLIENT, BATCH_SESSION | BATCH_RECORD)                                              \
-    X(KEYS, 4, CLIENT, BATCH_SESSION)                                                              \
-    X(REVKEYS, 4, CLIENT, BATCH_SESSION)                                                           \
-    X(KEYPIECE, 5, CLIENT, BATCH_SESSION)                                                          \
+    X(KEYPAGE, 6, CLIENT, BATCH_SESSION)                                                           \
+    X(KEYPIECE, 3, CLIENT, BATCH_SESSION)                                                          \
     X(ROWS, 4, CLIENT, BATCH_SESSION | BATCH_WRITES | BATCH_CONTAINER)                             \
     X(PAIRS, 3, CLIENT, BATCH_SESSION | BATCH_WRITES)                                              \
     X(IMPORT, 0, CLIENT, BATCH_SESSION | BATCH_WRITES)                                             \

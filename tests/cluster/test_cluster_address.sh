@@ -131,6 +131,12 @@ beyond_partitions() {
     k get DB3 big huge --raw | cksum
     k scan DB3 big --reverse | cksum
     k scan DB3 big --reverse --keys --to z
+    seq 100000 | sed 's/.*/&\t&/' | k load DB3 pages --create
+    k put DB3 pages 5 --file - < <(seq 100000)
+    k put DB3 pages 6 ''
+    k scan DB3 pages | cksum
+    k scan DB3 pages --keys | cksum
+    k scan DB3 pages --reverse --limit 70000 | cksum
     k get DB3 big huge --json | cksum
     k put DB3 big '' 1
     k get DB3 big absent

@@ -2,6 +2,7 @@
 /* utils/mirror/mirror_keys.c -- single keys, ranges and whole collections. */
 #include "load/base/kiln_text.h"
 #include "load/base/kiln_value.h"
+#include "protocol/operations.h"
 #include "utils/mirror/mirror_internal.h"
 
 static struct ftk_span
@@ -20,7 +21,9 @@ static struct ftk_span
 bound_set(struct bound *bound, kiln_slice key, uint8_t kind, uint8_t open)
 {
     bound->bytes[0] = key.data != NULL ? kind : open;
-    bound->size = 1 + (key.data == NULL ? 0 : key.size < KILN_KEY_MAX ? key.size : KILN_KEY_MAX);
+    bound->size = 1;
+    if (key.data != NULL)
+        bound->size += key.size < KILN_KEY_MAX ? key.size : KILN_KEY_MAX;
     if (bound->size > 1)
         memcpy(bound->bytes + 1, key.data, bound->size - 1);
     return (struct ftk_span){bound->bytes, bound->size};
@@ -30,34 +33,30 @@ bound_set(struct bound *bound, kiln_slice key, uint8_t kind, uint8_t open)
 
 struct large {
     const char *collection;
-    struct ftk_span ends[2]; /* of a range */
-    bool reverse;            /* the last pair of that range is wanted, and not the first */
-    uint64_t offset;         /* of the next piece */
+    kiln_slice key;
+    uint64_t offset; /* of the next piece */
     bool has_more;
-    struct ftk_buffer key, value;
+    struct ftk_buffer value;
 };
 
-/* Append the next piece to large->value.  errors: FTK_NOTFOUND (the range is empty). */
+/* Append the next piece to large->value.  errors: FTK_NOTFOUND (the key is absent). */
 static ftk_status
 piece_fetch(struct mirror *mirror, struct large *large)
 {
     char offset[LOAD_NUMBER_BYTES];
-    const kiln_reply *parts; /* the key, the size of its value, and a piece */
+    const kiln_reply *parts; /* the size of the value, and a piece */
     kiln_reply *reply = NULL;
     ftk_status rc;
 
-    MIRROR_ADD(mirror, load_text("KEYPIECE"), load_text(large->collection), large->ends[0],
-               large->ends[1], load_text(large->reverse ? "LAST" : "FIRST"),
+    MIRROR_ADD(mirror, load_text("KEYPIECE"), load_text(large->collection),
+               (struct ftk_span){large->key.data, large->key.size},
                load_number(offset, large->offset));
     FTK_TRY(mirror__split(mirror, &reply));
-    FTK_TRY(load_array_check(reply->elements, 3));
+    FTK_TRY(load_array_check(reply->elements, 2));
     parts = reply->elements->elements;
-    if (large->offset == 0)
-        ftk_buffer_add(&large->key, parts[0].data, parts[0].size);
-    ftk_buffer_add(&large->value, parts[2].data, parts[2].size);
-    large->offset += parts[2].size;
-    large->has_more = parts[2].size > 0 && large->offset < (uint64_t)parts[1].integer;
-    FTK_TRY(ftk_buffer_status(&large->key));
+    ftk_buffer_add(&large->value, parts[1].data, parts[1].size);
+    large->offset += parts[1].size;
+    large->has_more = parts[1].size > 0 && large->offset < (uint64_t)parts[0].integer;
     rc = ftk_buffer_status(&large->value);
 out:
     kiln_client_reply_free(reply);
@@ -73,13 +72,6 @@ large_fetch(struct mirror *mirror, struct large *large)
         rc = piece_fetch(mirror, large);
     while (rc == FTK_OK && large->has_more);
     return rc;
-}
-
-static void
-large_release(struct large *large)
-{
-    ftk_buffer_release(&large->key);
-    ftk_buffer_release(&large->value);
 }
 
 static kiln_slice
@@ -184,7 +176,6 @@ mirror__value_fetch(struct mirror *mirror, kiln_txn *txn)
     const bool needs_value = utils_given(call, UTILS_JSON);
     const bool needs_key = call->command->run == utils_delete || utils_given(call, UTILS_INSERT);
     struct large large = {.collection = call->arguments[1]};
-    struct bound bound;
     kiln_coll coll;
     ftk_status rc;
 
@@ -192,13 +183,13 @@ mirror__value_fetch(struct mirror *mirror, kiln_txn *txn)
     FTK_TRY(mirror__collection_fetch(mirror, txn));
     if (mirror->key.size == 0 || !(needs_value || needs_key))
         goto out;
-    large.ends[0] = large.ends[1] = bound_set(&bound, slice_of(&mirror->key), '[', 0);
+    large.key = slice_of(&mirror->key);
     FTK_TRY(needs_value ? large_fetch(mirror, &large) : piece_fetch(mirror, &large));
     FTK_TRY(kiln_coll_open(txn, large.collection, 0, &coll));
-    rc = kiln_put(txn, coll, large.key.bytes, large.key.size, large.value.bytes, large.value.size,
-                  0);
+    rc =
+        kiln_put(txn, coll, large.key.data, large.key.size, large.value.bytes, large.value.size, 0);
 out:
-    large_release(&large);
+    ftk_buffer_release(&large.value);
     return rc == FTK_NOTFOUND ? FTK_OK : rc;
 }
 
@@ -208,11 +199,10 @@ utils_mirror_value_print(struct utils_mirror *base,
 {
     struct mirror *mirror = mirror__of(base);
     struct large large = {.collection = mirror->call->arguments[1]};
-    struct bound bound;
     ftk_status rc;
 
     FTK_ASSERT(mirror->replicas != NULL && mirror->key.size > 0);
-    large.ends[0] = large.ends[1] = bound_set(&bound, slice_of(&mirror->key), '[', 0);
+    large.key = slice_of(&mirror->key);
     do {
         ftk_buffer_clear(&large.value);
         FTK_TRY(piece_fetch(mirror, &large));
@@ -221,7 +211,7 @@ utils_mirror_value_print(struct utils_mirror *base,
             print(stdout, large.value.bytes, large.value.size);
     } while (large.has_more && !ferror(stdout));
 out:
-    large_release(&large);
+    ftk_buffer_release(&large.value);
     return rc;
 }
 
@@ -342,78 +332,118 @@ utils_mirror_keys_delete(struct utils_mirror *base, kiln_slice low, kiln_slice h
     return partly_deleted(mirror, range_ask(mirror, "KEYDELETERANGE", low, high, count_out));
 }
 
-/* Visit the next pair of the range, and move that end past it. */
-static ftk_status
-large_visit(struct mirror *mirror, const char *collection, const struct utils_keys *keys,
-            struct ftk_span ends[2], struct bound *moved)
+/* A scan in progress.  Each page moves one end of its range. */
+struct scan {
+    struct mirror *mirror;
+    const char *collection;
+    const struct utils_keys *keys;
+    struct bound bounds[2];
+    struct ftk_span ends[2];
+    uint64_t left, rows; /* pairs that are still wanted; of the next page of partitions */
+};
+
+static void
+scan_advance(struct scan *scan, kiln_slice last)
 {
-    struct large large = {collection, {ends[0], ends[1]}, .reverse = keys->reverse};
+    const bool reverse = scan->keys->reverse;
+
+    scan->ends[reverse] = bound_set(&scan->bounds[reverse], last, '(', 0);
+}
+
+static ftk_status
+large_visit(const struct scan *scan, kiln_slice key)
+{
+    struct large large = {.collection = scan->collection, .key = key};
     ftk_status rc;
 
-    FTK_TRY(large_fetch(mirror, &large));
-    FTK_TRY(keys->visit(keys->context, slice_of(&large.key), slice_of(&large.value)));
-    ends[keys->reverse] = bound_set(moved, slice_of(&large.key), '(', 0);
+    FTK_TRY(large_fetch(scan->mirror, &large));
+    rc = scan->keys->visit(scan->keys->context, key, slice_of(&large.value));
 out:
-    large_release(&large);
+    ftk_buffer_release(&large.value);
     return rc;
 }
 
-/* The client has a thread for heartbeats, so each call of stdio would otherwise take the lock. */
+/* Replicas send a page as one string, which costs far less than a reply for each key and value. */
 static ftk_status
-page_visit(const struct utils_keys *keys, const kiln_reply *page, uint64_t limit)
+packed_visit(struct scan *scan, kiln_reply **reply_inout)
 {
-    ftk_status rc = FTK_OK;
+    const struct utils_keys *keys = scan->keys;
+    char limit[LOAD_NUMBER_BYTES];
+    struct ftk_reader page = {0};
+    kiln_slice key = {0};
+    ftk_status rc;
 
-    flockfile(stdout);
-    for (size_t i = 0; i < page->count && i < limit; i++) {
+    MIRROR_ADD(scan->mirror, load_text("KEYPAGE"), load_text(scan->collection), scan->ends[0],
+               scan->ends[1], load_text(keys->reverse ? "LAST" : "FIRST"),
+               load_number(limit, scan->left < INT64_MAX ? scan->left : INT64_MAX),
+               load_text(keys->is_keys_only ? "KEYS" : "VALUES"));
+    FTK_TRY(mirror__split(scan->mirror, reply_inout));
+    for (page.left = client_reply_span((*reply_inout)->elements); page.left.size > 0;) {
+        const struct ftk_span name = ftk_reader_span(&page, ftk_reader_varint(&page));
+        const uint64_t size = ftk_reader_varint(&page);
+        const struct ftk_span value = ftk_reader_span(&page, size > 0 ? size - 1 : 0);
+
+        if (page.failed || scan->left-- == 0)
+            FTK_TRY(FTK_FAIL(FTK_CORRUPT, "the node has sent a malformed page of keys"));
+        key = (kiln_slice){name.bytes, name.size};
+        if (size == 0)
+            FTK_TRY(large_visit(scan, key));
+        else
+            FTK_TRY(keys->visit(keys->context, key, (kiln_slice){value.bytes, value.size}));
+    }
+    if ((*reply_inout)->elements->size < BATCH_PACKED_BYTES)
+        scan->left = 0;
+    scan_advance(scan, key);
+out:
+    return rc;
+}
+
+/* The client merges the pages of all partitions. */
+static ftk_status
+merged_visit(struct scan *scan, kiln_reply **reply_inout)
+{
+    const struct utils_keys *keys = scan->keys;
+    const uint64_t rows = scan->left < scan->rows ? scan->left : scan->rows;
+    char limit[LOAD_NUMBER_BYTES];
+    const kiln_reply *page;
+    ftk_status rc;
+
+    MIRROR_ADD(scan->mirror, load_text(keys->reverse ? "KEYREVRANGE" : "KEYRANGE"),
+               load_text(scan->collection), scan->ends[0], scan->ends[1], load_number(limit, rows));
+    scan->rows = rows;
+    rc = mirror__split(scan->mirror, reply_inout);
+    if (load_page_shrinks(rc, &scan->rows))
+        return FTK_OK;
+    if (rc != FTK_OK)
+        return rc;
+    page = (*reply_inout)->elements;
+    for (size_t i = 0; i < page->count && i < rows; i++) {
         const kiln_reply *pair = page->elements[i].elements;
 
         FTK_TRY(load_array_check(&page->elements[i], 2));
         FTK_TRY(keys->visit(keys->context, mirror__slice(&pair[0]), mirror__slice(&pair[1])));
     }
+    scan->left = page->count < rows ? 0 : scan->left - rows;
+    scan->rows = mirror__page_grow(rows);
+    if (scan->left > 0)
+        scan_advance(scan, mirror__slice(page->elements[rows - 1].elements));
 out:
-    funlockfile(stdout);
     return rc;
 }
 
 ftk_status
 mirror__keys_visit(struct mirror *mirror, const char *collection, const struct utils_keys *keys)
 {
-    static const char *const operations[2][2] = {{"KEYRANGE", "KEYREVRANGE"}, {"KEYS", "REVKEYS"}};
-    const bool omits_values = keys->is_keys_only && mirror->replicas != NULL;
-    struct bound bounds[2];
-    struct ftk_span ends[] = {bound_set(&bounds[0], keys->low, '[', '-'),
-                              bound_set(&bounds[1], keys->high, '(', '+')};
-    uint64_t left = keys->limit, rows = LOAD_PAGE_ROWS;
-    char number[LOAD_NUMBER_BYTES];
+    struct scan scan = {mirror, collection, keys, .left = keys->limit, .rows = LOAD_PAGE_ROWS};
     kiln_reply *reply = NULL;
     ftk_status rc = FTK_OK;
 
-    while (left > 0 && !ferror(stdout)) {
-        const kiln_reply *page;
-
-        rows = left < rows ? left : rows;
-        MIRROR_ADD(mirror, load_text(operations[omits_values][keys->reverse]),
-                   load_text(collection), ends[0], ends[1], load_number(number, rows));
-        rc = mirror__split(mirror, &reply);
-        if (load_page_shrinks(rc, &rows))
-            continue;
-        if (rc == FTK_TOOBIG && mirror->replicas != NULL) {
-            FTK_TRY(large_visit(mirror, collection, keys, ends, &bounds[keys->reverse]));
-            left--;
-            continue;
-        }
-        FTK_TRY(rc);
-        page = reply->elements;
-        FTK_TRY(page_visit(keys, page, rows));
-        if (page->count < rows)
-            break;
-        left -= rows;
-        ends[keys->reverse] = bound_set(&bounds[keys->reverse],
-                                        mirror__slice(page->elements[rows - 1].elements), '(', 0);
-        rows = mirror__page_grow(rows);
-    }
-out:
+    scan.ends[0] = bound_set(&scan.bounds[0], keys->low, '[', '-');
+    scan.ends[1] = bound_set(&scan.bounds[1], keys->high, '(', '+');
+    flockfile(stdout); /* the client has a thread, so each call of stdio would take the lock */
+    while (rc == FTK_OK && scan.left > 0 && !ferror(stdout))
+        rc = mirror->replicas != NULL ? packed_visit(&scan, &reply) : merged_visit(&scan, &reply);
+    funlockfile(stdout);
     kiln_client_reply_free(reply);
     return rc;
 }
