@@ -21,7 +21,7 @@
 
 enum { DOUBLE_TEXT_MAX = 40, FEW_VALUES = 32 };
 
-/* A cursor keeps it while its last statement is suspended, and then sets `batch` and `step` again. */
+/* A cursor keeps it while its last statement is suspended.  Each page sets `batch` and `step`. */
 struct script {
     const struct batch *batch;
     struct batch_step *step;

@@ -20,8 +20,8 @@ enum { BATCH_SQL_RANGE_AFTER = 'r' };
 
 /* Parse the two arguments of a parameter.  Its bytes are borrowed.  errors: FTK_INVALID. */
 ftk_status batch_sql_value_read(struct ftk_span type, struct ftk_span value, kiln_datum *datum);
-/* If the text begins with BATCH_SQL_WITHIN, set the limit.  Returns the text after the number, or an
- * empty one. */
+/* If the text begins with BATCH_SQL_WITHIN, set the limit and return the text after it.  Otherwise
+ * return an empty text. */
 struct ftk_span batch_sql_within(struct ftk_span text, uint64_t *ms_inout);
 bool batch_sql_is_paged(struct ftk_span text); /* BATCH_SQL_PAGED */
 bool batch_sql_packs(struct ftk_span text);    /* BATCH_SQL_WITHIN may precede the comment */

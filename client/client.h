@@ -25,6 +25,7 @@ struct client_call {
     bool needs_workspace;            /* its SQL cannot be read in pages (client/sql/README.md) */
     bool is_typed;                   /* CLIENT_SQL_TYPED */
     struct arrow_out *arrow;         /* as in struct batch, for a database in this process */
+    struct client_cursor *cursor;    /* its request may open this (client_cursor.h); or NULL */
 
     /* See client_snapshot.h. */
     bool wants_snapshot, shares_snapshot;

@@ -6,7 +6,7 @@
  * is *busy* while one thread opens, closes or drops its database without the table's mutex.  Other
  * threads that need this directory wait.  A closed or dropped entry leaves the table, stays busy,
  * and is freed by its last client.  The hold of a cursor counts as a client, and as a call only while
- * the cursor reads.
+ * the cursor reads.  Between its pages the hold is *paused*, and a job ends it if that lasts too long.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -42,6 +42,7 @@ static struct {
 } table;
 
 unsigned client__forks;
+uint64_t client__hold_idle_ms = CURSOR_IDLE_MS;
 
 /* A forked child cannot use its parent's databases. */
 static void
@@ -169,13 +170,17 @@ entry_assign(kiln_client *client, struct client_directory *entry)
 static void
 hold_end(struct client_hold *hold)
 {
-    struct client_hold **link = &hold->entry->holds;
     struct ftk_interrupt outer = ftk_interrupt_set(NULL, NULL);
 
-    FTK_ASSERT(!hold->ended && hold->entry->db != NULL);
-    while (*link != hold)
-        link = &(*link)->next;
-    *link = hold->next;
+    FTK_ASSERT(!hold->ended);
+    if (hold->entry != NULL) {
+        struct client_hold **link = &hold->entry->holds;
+
+        FTK_ASSERT(hold->entry->db != NULL);
+        while (*link != hold)
+            link = &(*link)->next;
+        *link = hold->next;
+    }
     hold->ended = true;
     hold->end(hold);
     ftk_interrupt_set(outer.interrupted, outer.context);
@@ -371,11 +376,51 @@ client__hold_add(struct client_hold *hold)
     ftk_mutex_unlock(&table.mutex);
 }
 
+static uint64_t
+hold_expire(void *context)
+{
+    struct client_hold *hold = context;
+    uint64_t due_ns;
+
+    ftk_mutex_lock(&table.mutex);
+    due_ns = hold->ended ? 0 : hold->due_ns;
+    if (due_ns != 0 && ftk_clock_ns() >= due_ns) {
+        hold->has_expired = true;
+        hold_end(hold);
+        due_ns = 0;
+    }
+    ftk_mutex_unlock(&table.mutex);
+    return due_ns;
+}
+
+/* If no timer thread can be started, the next call tries again. */
+void
+client__hold_pause(struct client_hold *hold)
+{
+    const uint64_t due_ns = ftk_clock_ns() + client__hold_idle_ms * 1000000;
+
+    if (!hold->has_job)
+        hold->has_job =
+            ftk_job_open(&hold->job, "kiln-cursor", FTK_JOB_DELAYABLE, hold_expire, hold) == FTK_OK;
+    ftk_mutex_lock(&table.mutex);
+    hold->due_ns = due_ns;
+    ftk_mutex_unlock(&table.mutex);
+    if (hold->has_job)
+        ftk_job_wake_at(&hold->job, due_ns);
+}
+
 ftk_status
 client__hold_use(struct client_hold *hold, const char *path, uint64_t deadline_ms)
 {
     ftk_status rc = FTK_OK;
+    bool has_expired;
 
+    ftk_mutex_lock(&table.mutex);
+    hold->due_ns = 0;
+    has_expired = hold->has_expired;
+    ftk_mutex_unlock(&table.mutex);
+    if (has_expired)
+        return FTK_FAIL(FTK_CONFLICT, CURSOR_IDLE_TEXT);
     while (rc == FTK_OK && hold->entry != NULL && !entry_enter(hold->entry)) {
         bool ended;
 
@@ -391,8 +436,11 @@ client__hold_use(struct client_hold *hold, const char *path, uint64_t deadline_m
 void
 client__hold_remove(struct client_hold *hold)
 {
+    if (hold->has_job)
+        ftk_job_close(&hold->job);
     if (hold->entry == NULL) {
-        hold->end(hold);
+        if (!hold->ended)
+            hold->end(hold);
         return;
     }
     ftk_mutex_lock(&table.mutex);

@@ -8,6 +8,7 @@
 #include <stdio.h>
 
 #include "client/client_claims.h"
+#include "client/client_cursor.h"
 #include "client/client_snapshot.h"
 #include "ftk/interrupt.h"
 #include "ftk/mem.h"
@@ -237,6 +238,8 @@ attempt_report(struct client_exchange *exchange, struct client_job *job,
         has_crashed && is_outcome && job->line == NULL && client__job_writes(job);
     named = client__node(client, address);
     view = view_of(exchange, job);
+    if (is_outcome && exchange->call->cursor != NULL)
+        client__cursor_adopt(exchange->call, job, reply);
     if (job->line != NULL)
         line_note(client, job->line, connection, kind);
     client__attempt_end(exchange, job, node, reply != NULL && kind != ROUTE_UNSENT && !has_crashed);

@@ -3,7 +3,8 @@
  * client/client_groups.c -- combines the partial groups of a QUERY.
  *
  * They arrive in the order of their group keys, so the parts of a group are adjacent.  If the query
- * has an order of its own, all groups pass through, and only the first offset + limit are kept.
+ * has an order of its own, all groups pass through, and only the first offset + limit are kept.  A
+ * cursor keeps as many as its memory holds.
  */
 #include "client/client_groups.h"
 
@@ -27,7 +28,9 @@ struct kept {
     uint8_t bytes[]; /* the position, then the row */
 };
 
-struct groups {
+struct client_groups {
+    struct client_stream *stream;
+    struct client_row part; /* the next one */
     struct client_list *list;
     struct column *columns; /* the selected ones, then the keys of the order */
     uint64_t select_count, order_count;
@@ -35,10 +38,13 @@ struct groups {
     struct ftk_buffer scratch, position, row;
     struct ftk_buffer kept; /* pointers */
     size_t kept_bytes;
+    uint64_t wanted; /* of the sorted groups, so many are kept */
+    size_t listed;   /* of those */
+    bool is_sorted, is_truncated;
 };
 
 static ftk_status
-columns_read(struct groups *groups, struct ftk_reader head)
+columns_read(struct client_groups *groups, struct ftk_reader head)
 {
     ftk_status rc;
 
@@ -120,7 +126,7 @@ sum_to_double(kiln_datum *sum, uint64_t high)
 }
 
 static ftk_status
-part_add(struct groups *groups, struct ftk_span part)
+part_add(struct client_groups *groups, struct ftk_span part)
 {
     struct ftk_reader old = {.left = ftk_buffer_span(&groups->values)}, added = {.left = part};
     struct ftk_buffer sum = groups->scratch;
@@ -161,7 +167,7 @@ part_add(struct groups *groups, struct ftk_span part)
 
 /* Convert the combined group to its row and its position. */
 static ftk_status
-group_finish(struct groups *groups)
+group_finish(struct client_groups *groups)
 {
     struct ftk_reader values = {.left = ftk_buffer_span(&groups->values)};
     struct ftk_buffer *row = &groups->scratch;
@@ -195,7 +201,7 @@ out:
 
 /* Ties are ordered by the group keys, in the direction of the last key of the order. */
 static int
-positions_compare(struct groups *groups, struct ftk_span a, struct ftk_span b)
+positions_compare(struct client_groups *groups, struct ftk_span a, struct ftk_span b)
 {
     const struct column *key = groups->columns + groups->select_count;
     struct ftk_reader left = {.left = a}, right = {.left = b};
@@ -225,7 +231,7 @@ kept_compare(const void *left, const void *right, void *groups)
 
 /* Sort the kept groups, and free all but the first `wanted`. */
 static void
-kept_trim(struct groups *groups, uint64_t wanted)
+kept_trim(struct client_groups *groups, uint64_t wanted)
 {
     struct kept **kept = (struct kept **)(void *)groups->kept.bytes;
     size_t count = groups->kept.size / sizeof(void *);
@@ -241,11 +247,10 @@ kept_trim(struct groups *groups, uint64_t wanted)
 }
 
 static ftk_status
-group_keep(struct groups *groups)
+group_keep(struct client_groups *groups)
 {
     struct ftk_span position = ftk_buffer_span(&groups->position), after = groups->list->after;
     size_t size = sizeof(struct kept) + position.size + groups->row.size;
-    uint64_t wanted = groups->list->offset + groups->list->limit;
     struct kept *kept;
     ftk_status rc;
 
@@ -261,11 +266,18 @@ group_keep(struct groups *groups)
     memcpy(kept->bytes + position.size, groups->row.bytes, groups->row.size);
     ftk_buffer_add(&groups->kept, (const void *)&kept, sizeof(void *));
     groups->kept_bytes += size;
-    if (groups->kept.size / sizeof(void *) / 2 < wanted + KEPT_MARGIN &&
+    if (groups->kept.size / sizeof(void *) / 2 < groups->wanted + KEPT_MARGIN &&
         groups->kept_bytes <= 2 * (size_t)KEPT_BYTES_MAX)
         goto out;
-    kept_trim(groups, wanted);
-    if (groups->kept_bytes > KEPT_BYTES_MAX)
+    if (groups->list->page_bytes > 0) {
+        const uint64_t half = (groups->kept.size / sizeof(void *) + 1) / 2;
+
+        groups->is_truncated = true;
+        if (half < groups->wanted) /* it never grows, because the others are gone */
+            groups->wanted = half;
+    }
+    kept_trim(groups, groups->wanted);
+    if (groups->kept_bytes > KEPT_BYTES_MAX && !groups->is_truncated)
         rc = FTK_FAIL(FTK_TOOBIG,
                       "query: the groups up to the offset and limit exceed %d bytes; "
                       "use a position instead of an offset",
@@ -275,14 +287,16 @@ out:
 }
 
 static ftk_status
-kept_list(struct groups *groups)
+kept_list(struct client_groups *groups)
 {
     ftk_status rc = FTK_OK;
 
-    kept_trim(groups, groups->list->offset + groups->list->limit);
-    for (size_t i = 0;
-         i < groups->kept.size / sizeof(void *) && groups->list->count < groups->list->limit; i++) {
-        const struct kept *kept = ((struct kept **)(void *)groups->kept.bytes)[i];
+    if (!groups->is_sorted)
+        kept_trim(groups, groups->wanted);
+    groups->is_sorted = true;
+    while (groups->listed < groups->kept.size / sizeof(void *) &&
+           !client_list_is_full(groups->list)) {
+        const struct kept *kept = ((struct kept **)(void *)groups->kept.bytes)[groups->listed++];
 
         FTK_TRY(client_list_add(
             groups->list, (struct ftk_span){kept->bytes + kept->position_size, kept->row_size},
@@ -292,41 +306,72 @@ out:
     return rc;
 }
 
+/* ---- the list ---- */
+
 ftk_status
-client_groups_list(struct client_stream *stream, struct ftk_reader head, struct client_list *list)
+client_groups_open(struct client_stream *stream, struct ftk_reader head, struct client_list *list,
+                   struct client_groups **groups_out)
 {
-    struct groups groups = {.list = list};
-    struct client_row part;
+    struct client_groups *groups;
     ftk_status rc;
 
-    FTK_TRY(columns_read(&groups, head));
-    FTK_TRY(client_stream_next(stream, &part));
-    while (!part.ended && list->count < list->limit) {
-        ftk_buffer_clear(&groups.key);
-        ftk_buffer_clear(&groups.values);
-        ftk_buffer_add(&groups.key, part.key.bytes, part.key.size);
-        ftk_buffer_add(&groups.values, part.bytes.bytes, part.bytes.size);
-        FTK_TRY(ftk_buffer_status(&groups.values));
-        while ((rc = client_stream_next(stream, &part)) == FTK_OK && !part.ended &&
-               ftk_bytes_compare(part.key.bytes, part.key.size, groups.key.bytes,
-                                 groups.key.size) == 0)
-            FTK_TRY(part_add(&groups, part.bytes));
-        FTK_TRY(rc);
-        FTK_TRY(group_finish(&groups));
-        FTK_TRY(groups.order_count > 0
-                    ? group_keep(&groups)
-                    : client_list_add(list, ftk_buffer_span(&groups.row), PARTITION_PAGE_AFTER,
-                                      ftk_buffer_span(&groups.key)));
-    }
-    rc = kept_list(&groups);
+    FTK_TRY(FTK_NEW(groups_out));
+    groups = *groups_out;
+    groups->stream = stream;
+    groups->list = list;
+    groups->wanted = list->page_bytes > 0 ? UINT32_MAX : list->offset + list->limit;
+    FTK_TRY(columns_read(groups, head));
+    rc = client_stream_next(stream, &groups->part);
 out:
-    kept_trim(&groups, 0);
-    ftk_buffer_release(&groups.kept);
-    ftk_buffer_release(&groups.key);
-    ftk_buffer_release(&groups.values);
-    ftk_buffer_release(&groups.scratch);
-    ftk_buffer_release(&groups.position);
-    ftk_buffer_release(&groups.row);
-    ftk_free(groups.columns);
     return rc;
+}
+
+ftk_status
+client_groups_fill(struct client_groups *groups)
+{
+    struct client_row *part = &groups->part;
+    ftk_status rc;
+
+    while (!part->ended && !client_list_is_full(groups->list)) {
+        ftk_buffer_clear(&groups->key);
+        ftk_buffer_clear(&groups->values);
+        ftk_buffer_add(&groups->key, part->key.bytes, part->key.size);
+        ftk_buffer_add(&groups->values, part->bytes.bytes, part->bytes.size);
+        FTK_TRY(ftk_buffer_status(&groups->values));
+        while ((rc = client_stream_next(groups->stream, part)) == FTK_OK && !part->ended &&
+               ftk_bytes_compare(part->key.bytes, part->key.size, groups->key.bytes,
+                                 groups->key.size) == 0)
+            FTK_TRY(part_add(groups, part->bytes));
+        FTK_TRY(rc);
+        FTK_TRY(group_finish(groups));
+        FTK_TRY(groups->order_count > 0
+                    ? group_keep(groups)
+                    : client_list_add(groups->list, ftk_buffer_span(&groups->row),
+                                      PARTITION_PAGE_AFTER, ftk_buffer_span(&groups->key)));
+    }
+    rc = kept_list(groups);
+out:
+    return rc;
+}
+
+bool
+client_groups_are_truncated(const struct client_groups *groups)
+{
+    return groups != NULL && groups->is_truncated;
+}
+
+void
+client_groups_close(struct client_groups *groups)
+{
+    if (groups == NULL)
+        return;
+    kept_trim(groups, 0);
+    ftk_buffer_release(&groups->kept);
+    ftk_buffer_release(&groups->key);
+    ftk_buffer_release(&groups->values);
+    ftk_buffer_release(&groups->scratch);
+    ftk_buffer_release(&groups->position);
+    ftk_buffer_release(&groups->row);
+    ftk_free(groups->columns);
+    ftk_free(groups);
 }

@@ -6,6 +6,7 @@
 #include <sys/types.h>
 
 #include "client/client.h"
+#include "ftk/job.h"
 #include "ftk/random.h"
 #include "ftk/spin_poll.h"
 #include "ftk/thread.h"
@@ -196,6 +197,8 @@ void client__connection_return(kiln_client *client, struct client_connection *co
 void client__connections_close(kiln_client *client);
 /* With the mutex held.  The caller now owns this working connection, outside the pool's limits. */
 void client__connection_detach(kiln_client *client, struct client_connection *connection);
+/* With the mutex held.  The pool takes such a connection back, or frees it. */
+void client__connection_attach(kiln_client *client, struct client_connection *connection);
 void client__connection_free(struct client_connection *connection); /* a detached one */
 
 /* ---- paths to a node: client_paths.c ---- */
@@ -443,12 +446,20 @@ struct client_hold {
     struct client_hold *next;
     struct client_directory *entry;        /* NULL: it is not in a directory */
     void (*end)(struct client_hold *hold); /* releases the snapshot; called once, on any thread */
-    bool ended;
+    bool ended, has_expired;
+    uint64_t due_ns; /* when it expires; 0: it is in use */
+    struct ftk_job job;
+    bool has_job;
 };
+
+extern uint64_t client__hold_idle_ms; /* CURSOR_IDLE_MS, unless a test has lowered it */
 
 /* The caller is using hold->entry. */
 void client__hold_add(struct client_hold *hold);
-/* As client__directory_use, for hold->entry.  errors: FTK_NOTFOUND (dropped), FTK_TIMEOUT. */
+/* Start or restart its idle time, which lasts until its next use. */
+void client__hold_pause(struct client_hold *hold);
+/* As client__directory_use, for hold->entry.
+ * errors: FTK_NOTFOUND (dropped), FTK_CONFLICT (expired), FTK_TIMEOUT. */
 ftk_status client__hold_use(struct client_hold *hold, const char *path, uint64_t deadline_ms);
 /* End the hold, unless a drop has. */
 void client__hold_remove(struct client_hold *hold);

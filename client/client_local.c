@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client/client_local.c -- the in-process transport: it runs a request as a node would. */
 #include "batch/batch.h"
-#include "client/client_internal.h"
+#include "client/client_cursor.h"
 #include "engine/api/api_replica.h"
 #include "ftk/mem.h"
 
@@ -71,8 +71,11 @@ request_run(const struct client_call *call, struct batch *batch, struct resp_out
     const struct api_replica_readers *readers;
     struct client_directory *directory = NULL;
     kiln_db *db = client->attached;
+    const bool continues = batch->cursor != NULL && batch->cursor->txn != NULL;
     ftk_status rc = FTK_OK;
 
+    if (continues)
+        db = batch->cursor->db;
     if (db == NULL)
         FTK_TRY(client__directory_use(client, batch->deadline_ms, &directory, &db));
     readers = api_replica_readers(db);
@@ -86,6 +89,8 @@ request_run(const struct client_call *call, struct batch *batch, struct resp_out
     batch->stale = call->stale && !batch->writes;
     if (batch->may_wait)
         rc = waiting_run(batch, db, out);
+    else if (batch->cursor != NULL)
+        batch_cursor_run(batch, db, out);
     else
         batch_run(batch, db, out);
 out:
@@ -113,6 +118,8 @@ client__local_run(const struct client_call *call, const struct client_request *r
     if (spare == NULL && FTK_NEW(&spare) != FTK_OK)
         return NULL;
     batch.scratch = &spare->scratch;
+    if (call->cursor != NULL)
+        batch.cursor = &call->cursor->local;
     out = (struct resp_out){&spare->reply, true};
     for (size_t i = 0; i < request->count; i++)
         cost += CLIENT_WORD_BYTES + request->arguments[i].size;

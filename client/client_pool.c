@@ -58,6 +58,22 @@ node_connections_max(const kiln_client *client)
     return quarter < CLIENT_NODE_CONNECTIONS_MAX ? quarter : CLIENT_NODE_CONNECTIONS_MAX;
 }
 
+void
+client__connection_attach(kiln_client *client, struct client_connection *connection)
+{
+    const bool fits = client->connections < client->connections_max &&
+                      client->nodes[connection->node].connections < node_connections_max(client);
+
+    if (!fits) {
+        client__connection_free(connection);
+        return;
+    }
+    client->nodes[connection->node].connections++;
+    client->connections++;
+    client->busy++;
+    client__connection_return(client, connection, true);
+}
+
 /* A quarter of all connections is reserved for probes, which free those to silent nodes. */
 struct client_connection *
 client__connection_take(kiln_client *client, uint32_t node, bool is_probe)
@@ -345,11 +361,27 @@ output_send(struct client_connection *connection)
     return failed(connection, rc);
 }
 
+/* An idle connection may still await the reply to a cursor's CLOSE. */
+static bool
+is_alive(kiln_client *client, struct client_connection *connection)
+{
+    kiln_reply *reply = NULL;
+    bool works;
+
+    if (connection->stream.fd < 0)
+        return false;
+    if (connection->skips == 0)
+        return net_stream_is_quiet(&connection->stream);
+    works = client__connection_step(client, connection, &reply) == FTK_OK && reply == NULL;
+    kiln_client_reply_free(reply);
+    return works;
+}
+
 /* Close a connection that cannot carry the attempt, and choose a path if there is no connection. */
 static void
 path_prepare(kiln_client *client, struct client_connection *connection, bool may_relay)
 {
-    bool is_open = connection->stream.fd >= 0 && net_stream_is_quiet(&connection->stream);
+    bool is_open = is_alive(client, connection);
 
     if (is_open && !connection->path.relays)
         return;
@@ -358,8 +390,12 @@ path_prepare(kiln_client *client, struct client_connection *connection, bool may
     if (!is_open)
         client__path_choose(client, connection, may_relay);
     ftk_mutex_unlock(&client->mutex);
-    if (!is_open)
-        net_stream_close(&connection->stream);
+    if (is_open)
+        return;
+    net_stream_close(&connection->stream);
+    ftk_buffer_clear(&connection->input);
+    connection->scanner = (struct resp_scanner){0};
+    connection->scanned = connection->skips = 0;
 }
 
 /* Each connection uses the current contents of the files.  They are read into a copy of the
@@ -397,15 +433,16 @@ client__connection_begin(kiln_client *client, struct client_connection *connecti
     ftk_status rc;
 
     ftk_buffer_clear(&connection->output);
-    connection->message = message;
+    connection->message = (struct ftk_span){0};
     path_prepare(client, connection, may_relay);
+    connection->message = message;
     if (connection->stream.fd < 0) {
         /* Any node is the wanted one at a seed, so only other paths can fail their check. */
         connection->is_eager &= !connection->path.asks || connection->node < client->seed_count;
         FTK_TRY(failed(connection, connection_open(client, connection, read_only)));
     } else if (connection->read_only != read_only && !connection->path.relays) {
         mode_write(connection, read_only);
-        connection->skips = 1;
+        connection->skips++;
     }
     if (connection->is_probe) { /* its text is short-lived, so it is copied */
         size_t size = connection->output.size;

@@ -5,6 +5,7 @@
 #include <jansson.h>
 #include <strings.h>
 
+#include "batch/batch_cursor.h"
 #include "batch/batch_query_rows.h"
 #include "client/client_groups.h"
 #include "client/client_internal.h"
@@ -144,11 +145,21 @@ client_query_guard(const struct partition_schema *schema, const struct ftk_span 
 
 /* ---- lists ---- */
 
+static void
+list_position_set(struct client_list *list, uint8_t kind, struct ftk_span key)
+{
+    ftk_buffer_clear(&list->position);
+    ftk_buffer_u8(&list->position, kind);
+    ftk_buffer_add(&list->position, key.bytes, key.size);
+    list->rows.failed |= list->position.failed;
+}
+
 ftk_status
 client_list_add(struct client_list *list, struct ftk_span row, uint8_t kind, struct ftk_span key)
 {
     if (list->offset > 0) {
         list->offset--;
+        list_position_set(list, kind, key);
         return FTK_OK;
     }
     if (list->shortens && list->count > 0 &&
@@ -157,15 +168,12 @@ client_list_add(struct client_list *list, struct ftk_span row, uint8_t kind, str
         list->limit = list->count;
         return FTK_OK;
     }
-    if (list->rows.size + row.size > CLIENT_LIST_BYTES_MAX)
+    if (list->page_bytes == 0 && list->rows.size + row.size > CLIENT_LIST_BYTES_MAX)
         return FTK_FAIL(FTK_TOOBIG, "the reply of a batch is limited to %d bytes",
                         CLIENT_LIST_BYTES_MAX);
     list->count++;
     ftk_buffer_add(&list->rows, row.bytes, row.size);
-    ftk_buffer_clear(&list->position);
-    ftk_buffer_u8(&list->position, kind);
-    ftk_buffer_add(&list->position, key.bytes, key.size);
-    list->rows.failed |= list->position.failed;
+    list_position_set(list, kind, key);
     return ftk_buffer_status(&list->rows);
 }
 
@@ -261,68 +269,181 @@ query_rows_expected(struct ftk_span text, const struct client_list *list, uint32
     return rows;
 }
 
-static ftk_status
-list_fill(struct client_stream *stream, struct client_list *list)
-{
-    struct ftk_reader head = {.left = client_stream_head(stream)};
-    uint64_t offset = ftk_reader_varint(&head);
-    struct client_row row;
-    ftk_status rc = FTK_OK;
+/* One operation that lists rows, on all partitions. */
+struct client_merge {
+    struct client_reading reading;
+    const struct list_operation *operation;
+    struct ftk_span sent[CLIENT_STREAM_WORDS_MAX];
+    size_t count;
+    struct client_list list;
+    struct ftk_buffer after; /* for list.after, when a cursor needs a further stream */
+    struct client_stream *stream;
+    struct client_groups *groups; /* NULL: the rows are no groups */
+};
 
-    list->offset = list->after.size == 0 ? offset : 0;
+static void
+stream_close(struct client_merge *merge)
+{
+    client_groups_close(merge->groups);
+    client_stream_close(merge->stream);
+    merge->groups = NULL;
+    merge->stream = NULL;
+}
+
+static ftk_status
+stream_open(struct client_merge *merge)
+{
+    struct client_stream_options options = {.words = merge->sent, .count = merge->count};
+    const struct ftk_span name = merge->sent[0];
+    struct client_list *list = &merge->list;
+    struct ftk_reader head = {0};
+    uint64_t offset;
+    ftk_status rc;
+
+    if (list->after.size > 0 && list->after.bytes[0] == PARTITION_PAGE_AFTER)
+        options.continuation = list->after;
+    options.descending = is_word(name, "KEYREVRANGE") || is_word(name, "REVFIND");
+    options.rows_expected = list->limit;
+    if (is_word(name, "QUERY"))
+        options.rows_expected =
+            query_rows_expected(merge->sent[2], list, merge->reading.call->map->partition_count);
+    FTK_TRY(client_stream_open(&merge->reading, &options, &merge->stream));
+    head.left = client_stream_head(merge->stream);
+    offset = ftk_reader_varint(&head);
+    if (list->after.size == 0)
+        list->offset = offset;
     if (head.left.size > 0 && head.left.bytes[0] != 0)
-        return client_groups_list(stream, head, list);
-    while (list->count < list->limit) {
-        FTK_TRY(client_stream_next(stream, &row));
-        if (row.ended)
-            break;
-        FTK_TRY(client_list_add(list, row.bytes, PARTITION_PAGE_AFTER, row.key));
-    }
+        rc = client_groups_open(merge->stream, head, list, &merge->groups);
+out:
+    return rc;
+}
+
+static const struct list_operation *
+list_operation_find(struct ftk_span name)
+{
+    for (const struct list_operation *row = list_operations; row->name != NULL; row++)
+        if (is_word(name, row->name))
+            return row;
+    return NULL;
+}
+
+/* `page_bytes` is as in struct client_list.  Close the merge also after an error. */
+static ftk_status
+merge_open(struct client_call *call, const struct ftk_span *words, size_t count, size_t page_bytes,
+           struct client_merge **merge_out)
+{
+    struct client_merge *merge;
+    ftk_status rc;
+
+    FTK_TRY(FTK_NEW(merge_out));
+    merge = *merge_out;
+    merge->reading.call = call;
+    merge->operation = list_operation_find(words[0]);
+    merge->count = count;
+    merge->list.page_bytes = page_bytes;
+    merge->list.shortens = merge->operation->shortens && page_bytes == 0;
+    merge->list.packs = batch_query_packs((struct ftk_span[]){words[2]});
+    FTK_TRY(arguments_read(merge->operation, words, &merge->list));
+    memcpy(merge->sent, words, count * sizeof(*words));
+    if (merge->operation->position != 0)
+        merge->sent[merge->operation->position] = client__text("");
+    rc = stream_open(merge);
 out:
     return rc;
 }
 
 static ftk_status
-list_merge(struct client_reading *reading, const struct list_operation *operation,
-           const struct ftk_span *words, size_t count, struct resp_out out)
+list_fill(struct client_merge *merge)
 {
-    struct ftk_span sent[CLIENT_STREAM_WORDS_MAX];
-    struct client_stream_options options = {.words = sent, .count = count};
-    struct client_stream *stream = NULL;
-    struct client_list list = {.shortens = operation->shortens};
+    struct client_row row;
+    ftk_status rc = FTK_OK;
+
+    if (merge->groups != NULL)
+        return client_groups_fill(merge->groups);
+    while (!client_list_is_full(&merge->list)) {
+        FTK_TRY(client_stream_next(merge->stream, &row));
+        if (row.ended)
+            break;
+        FTK_TRY(client_list_add(&merge->list, row.bytes, PARTITION_PAGE_AFTER, row.key));
+    }
+out:
+    return rc;
+}
+
+ftk_status
+client_merge_open(struct client_call *call, const struct ftk_span *words, size_t count,
+                  struct client_merge **merge_out)
+{
+    return merge_open(call, words, count, BATCH_CURSOR_PAGE_BYTES, merge_out);
+}
+
+ftk_status
+client_merge_page(struct client_merge *merge, struct resp_out out)
+{
+    struct client_list *list = &merge->list;
     ftk_status rc;
 
-    FTK_TRY(arguments_read(operation, words, &list));
-    memcpy(sent, words, count * sizeof(*words));
-    list.packs = batch_query_packs((struct ftk_span[]){words[2]});
-    if (operation->position != 0)
-        sent[operation->position] = client__text("");
-    if (list.after.size > 0 && list.after.bytes[0] == PARTITION_PAGE_AFTER)
-        options.continuation = list.after;
-    options.descending = is_word(words[0], "KEYREVRANGE") || is_word(words[0], "REVFIND");
-    options.rows_expected =
-        is_word(words[0], "QUERY")
-            ? query_rows_expected(words[2], &list, reading->call->map->partition_count)
-            : list.limit;
-    FTK_TRY(client_stream_open(reading, &options, &stream));
-    FTK_TRY(list_fill(stream, &list));
-    if (operation->position != 0) {
-        struct ftk_span position = {list.position.bytes,
-                                    list.count == list.limit ? list.position.size : 0};
+    list->count = 0;
+    ftk_buffer_clear(&list->rows);
+    FTK_TRY(list_fill(merge));
+    while (!client_list_is_full(list) && client_groups_are_truncated(merge->groups)) {
+        stream_close(merge);
+        ftk_buffer_clear(&merge->after);
+        ftk_buffer_add(&merge->after, list->position.bytes, list->position.size);
+        FTK_TRY(ftk_buffer_status(&merge->after));
+        list->after = ftk_buffer_span(&merge->after);
+        FTK_TRY(stream_open(merge));
+        FTK_TRY(list_fill(merge));
+    }
+    resp_map(out, 2);
+    resp_text(out, "more");
+    resp_integer(out, client_list_is_full(list));
+    resp_text(out, "rows");
+    resp_array(out, list->count);
+    ftk_buffer_add(out.buffer, list->rows.bytes, list->rows.size);
+out:
+    return rc;
+}
+
+void
+client_merge_close(struct client_merge *merge)
+{
+    if (merge == NULL)
+        return;
+    stream_close(merge);
+    ftk_buffer_release(&merge->list.rows);
+    ftk_buffer_release(&merge->list.position);
+    ftk_buffer_release(&merge->after);
+    ftk_free(merge);
+}
+
+/* Write the reply that one database would give. */
+static ftk_status
+list_merge(struct client_call *call, const struct ftk_span *words, size_t count,
+           struct resp_out out)
+{
+    struct client_merge *merge = NULL;
+    const struct client_list *list;
+    ftk_status rc;
+
+    FTK_TRY(merge_open(call, words, count, 0, &merge));
+    FTK_TRY(list_fill(merge));
+    list = &merge->list;
+    if (merge->operation->position != 0) {
+        struct ftk_span position = {list->position.bytes,
+                                    list->count == list->limit ? list->position.size : 0};
 
         resp_array(out, 2);
         resp_bulk_begin(out, position.size > 0 ? CHECKSUM_BYTES + position.size : 0);
         if (position.size > 0)
-            ftk_buffer_u32(out.buffer, position_checksum(operation, words, position));
+            ftk_buffer_u32(out.buffer, position_checksum(merge->operation, words, position));
         ftk_buffer_add(out.buffer, position.bytes, position.size);
         resp_bulk_end(out);
     }
-    resp_array(out, list.count);
-    ftk_buffer_add(out.buffer, list.rows.bytes, list.rows.size);
+    resp_array(out, list->count);
+    ftk_buffer_add(out.buffer, list->rows.bytes, list->rows.size);
 out:
-    client_stream_close(stream);
-    ftk_buffer_release(&list.rows);
-    ftk_buffer_release(&list.position);
+    client_merge_close(merge);
     return rc;
 }
 
@@ -473,9 +594,8 @@ client_query_operation(struct client_call *call, const struct ftk_span *words, s
     struct client_answers answers = {0};
     ftk_status rc;
 
-    for (const struct list_operation *row = list_operations; row->name != NULL; row++)
-        if (is_word(words[0], row->name))
-            return list_merge(&reading, row, words, count, out);
+    if (list_operation_find(words[0]) != NULL)
+        return list_merge(call, words, count, out);
     if (!is_word(words[0], "SCHEMA") && !is_word(words[0], "COUNT") &&
         !is_word(words[0], "KEYCOUNT") && !is_word(words[0], "FINDCOUNT") &&
         !is_word(words[0], "EXPIRYCOUNT"))

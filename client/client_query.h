@@ -31,7 +31,15 @@ bool client_query_shorten(struct ftk_span *words, size_t count);
 ftk_status client_query_operation(struct client_call *call, const struct ftk_span *words,
                                   size_t count, struct resp_out out);
 
-/* Likewise for the arguments of KILN.SQL: the text, then a type and a value for each parameter. */
+/* All rows of an operation that lists them, in the pages of a cursor (batch/batch_cursor.h).  The
+ * call and the words must outlive the merge.  Close it also after an error; NULL is fine. */
+struct client_merge;
+ftk_status client_merge_open(struct client_call *call, const struct ftk_span *words, size_t count,
+                             struct client_merge **merge_out);
+ftk_status client_merge_page(struct client_merge *merge, struct resp_out out);
+void client_merge_close(struct client_merge *merge);
+
+/* As client_query_operation, for the arguments of KILN.SQL: the text, then a type and a value for each parameter. */
 ftk_status client_query_sql(struct client_call *call, const struct ftk_span *arguments,
                             size_t count, struct resp_out out);
 

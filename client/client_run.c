@@ -9,7 +9,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "batch/batch_query_rows.h"
 #include "client/client_internal.h"
 #include "client/client_query.h"
 #include "client/client_stream.h"
@@ -143,8 +142,7 @@ whole_send(struct run *run, enum client_command command, uint32_t partition, kil
 
 /*
  * Send SQL as one request.  If that exceeds the node's own time limit, it has had no effect, and is
- * sent again with the call's.  A read of a whole database is left to its cursor, which then takes
- * pages.
+ * sent again with the call's.
  */
 static ftk_status
 sql_send(struct run *run, uint32_t partition, kiln_reply **reply_out)
@@ -155,7 +153,7 @@ sql_send(struct run *run, uint32_t partition, kiln_reply **reply_out)
     struct ftk_buffer text = {0};
     struct ftk_span *words = NULL;
 
-    if ((!run->writes && !run->call->map->partitioned) || client__is_local(run->call->client) ||
+    if (run->call->cursor != NULL || client__is_local(run->call->client) ||
         !client_request_expired(run->call, rc) || run->call->client->interrupted)
         return rc;
     ftk_buffer_printf(&text, BATCH_SQL_WITHIN "%" PRIu64 "*/", run->call->deadline_ms - now_ms);
@@ -463,7 +461,7 @@ out:
 
 static kiln_status
 batch_submit(kiln_client *client, const kiln_client_batch *batch, const kiln_client_call *options,
-             enum client_mode mode, struct arrow_out *arrow, kiln_reply **reply_out)
+             enum client_mode mode, kiln_reply **reply_out)
 {
     const struct ftk_span *words;
     kiln_reply *reply = NULL;
@@ -475,13 +473,7 @@ batch_submit(kiln_client *client, const kiln_client_batch *batch, const kiln_cli
     client__enter();
     FTK_TRY(client__batch_words(batch, &words, &count));
     FTK_TRY(client__call_begin(client, options, &call, &pinned));
-    call.arrow = arrow;
-    FTK_TRY(client_run(&call, mode, pinned, words, count, &reply));
-    if (arrow != NULL && reply->count == 1 && reply->elements->count == 2 &&
-        (rc = batch_query_rows_take(&reply->elements->elements[1], arrow)) != FTK_OK) {
-        kiln_client_reply_free(reply);
-        reply = NULL;
-    }
+    rc = client_run(&call, mode, pinned, words, count, &reply);
 out:
     if (reply_out != NULL)
         *reply_out = reply;
@@ -494,19 +486,12 @@ kiln_status
 kiln_client_transact(kiln_client *client, const kiln_client_batch *batch,
                      const kiln_client_call *call, kiln_reply **reply_out)
 {
-    return batch_submit(client, batch, call, CLIENT_RUN_TRANSACT, NULL, reply_out);
+    return batch_submit(client, batch, call, CLIENT_RUN_TRANSACT, reply_out);
 }
 
 kiln_status
 kiln_client_split(kiln_client *client, const kiln_client_batch *batch, const kiln_client_call *call,
                   kiln_reply **reply_out)
 {
-    return batch_submit(client, batch, call, CLIENT_RUN_SPLIT, NULL, reply_out);
-}
-
-kiln_status
-kiln_client_query_arrow(kiln_client *client, const kiln_client_batch *batch,
-                        const kiln_client_call *call, void *result, kiln_reply **reply_out)
-{
-    return batch_submit(client, batch, call, CLIENT_RUN_SPLIT, result, reply_out);
+    return batch_submit(client, batch, call, CLIENT_RUN_SPLIT, reply_out);
 }

@@ -21,8 +21,8 @@
  *                    not a stale read; or an election interrupted a write, which had no effect
  *
  * Threads may share a client.  A batch, a reply or a loader is for one thread at a time.  The
- * library changes no signal disposition, and only an open directory or a SQL session starts
- * threads.  In a forked child, calls on the parent's client return KILN_STATE.
+ * library changes no signal disposition, and only an open directory, a cursor or a SQL session
+ * starts threads.  In a forked child, calls on the parent's client return KILN_STATE.
  */
 #ifndef KILN_CLIENT_H
 #define KILN_CLIENT_H
@@ -39,6 +39,7 @@ typedef struct kiln_client_batch kiln_client_batch;
 typedef struct kiln_client_cursor kiln_client_cursor;
 typedef struct kiln_client_feed kiln_client_feed;
 typedef struct kiln_client_loader kiln_client_loader;
+typedef struct kiln_client_rows kiln_client_rows;
 typedef struct kiln_client_session kiln_client_session;
 
 /* This thread's last failure of a kiln_client call.  It is borrowed until the thread's next such
@@ -181,7 +182,7 @@ KILN_API kiln_status kiln_client_batch_delete(kiln_client_batch *batch, const ch
 /* QUERY: filter, order, select and group, as docs/reference/commands.md describes.  Its reply is a
  * position and up to `limit` rows.  Pass the position back for the next page; it is empty at the
  * start and at the end.  A page has fewer rows if they are large, so only an empty position marks
- * the end. */
+ * the end.  Each such call reads a new state; kiln_client_rows_open reads all pages from one. */
 KILN_API kiln_status kiln_client_batch_query(kiln_client_batch *batch, const char *container,
                                              const char *json, uint32_t limit, const void *position,
                                              size_t position_size);
@@ -245,6 +246,36 @@ KILN_API kiln_status kiln_client_split(kiln_client *client, const kiln_client_ba
                                        const kiln_client_call *call, kiln_reply **reply_out);
 
 /*
+ * Open a *cursor*: read all rows of one operation, in pages, from one state of the database.
+ *
+ * The batch is one SCAN, SEARCH, ENTRIES, QUERY, KEYRANGE or KEYREVRANGE, and is copied.  Its limit
+ * is the most rows of a page.  The open reads the first page, so it returns most errors.  The
+ * timeout applies to each page.  A cursor is for one thread at a time.
+ *
+ * A cursor pins its state until its last page, an error or its close.  It loses that state if it is
+ * not used for 10 minutes.
+ *
+ * errors: those of the operation; KILN_INVALID (another batch); KILN_INUSE (the node has too many
+ * cursors).
+ */
+KILN_API kiln_status kiln_client_rows_open(kiln_client *client, const kiln_client_batch *batch,
+                                           const kiln_client_call *call,
+                                           kiln_client_rows **rows_out);
+/*
+ * The next page: a map of `more` (0 in the last page) and `rows`, which are as in the operation's
+ * own reply.  A page also ends at about 1 MiB.  The last page may have no rows.
+ *
+ * errors, which end the cursor: those of the operation, and
+ *   KILN_CONFLICT  it was not used for 10 minutes, or has lost its node; start the read again
+ *   KILN_NOTFOUND  the directory has been dropped
+ *   KILN_STATE     it has ended
+ */
+KILN_API kiln_status kiln_client_rows_next(kiln_client_rows *rows, kiln_reply **page_out);
+/* Count as a use, for a program that works on one page for minutes.  Frequent calls are cheap. */
+KILN_API void kiln_client_rows_keep(kiln_client_rows *rows);
+KILN_API void kiln_client_rows_close(kiln_client_rows *rows); /* NULL is fine */
+
+/*
  * Run statements as one transaction, as KILN.SQL does.  docs/reference/sql.md has the rules.  A
  * parameter has type KILN_TEXT, KILN_BYTES, KILN_INT, KILN_BOOL, KILN_DOUBLE or KILN_DATETIME,
  * which is bound as text; type 0 is NULL.  The reply has a map of `columns`, `rows`, `changes` and
@@ -257,11 +288,10 @@ KILN_API kiln_status kiln_client_sql(kiln_client *client, const char *text,
 /*
  * Read the rows of one SQL statement in pages.  The result may have any size.  The arguments are
  * those of kiln_client_sql, and are copied.  The timeout applies to the open and to each page.  A
- * cursor is for one thread at a time.  It holds one snapshot of a database in this process, and
- * of a cluster only with KILN_CLIENT_SNAPSHOT.  docs/reference/sql.md says what a long result sees.
+ * cursor is for one thread at a time.  It pins one state, as that of kiln_client_rows_open does.
  *
- * The open reads the first page, so it returns most errors.  A text that writes, or a call with
- * KILN_CLIENT_PARTITION, is one request: it may return 8 MiB, and take the call's timeout.
+ * The open reads the first page, so it returns most errors.  A text that writes is one request:
+ * it may return 8 MiB, and take the call's timeout.
  *
  * With KILN_CLIENT_WRITE the statement may write, and has committed when the call returns.  A text
  * without parameters may then have several statements.  They are one transaction, and the rows are
@@ -269,7 +299,7 @@ KILN_API kiln_status kiln_client_sql(kiln_client *client, const char *text,
  *
  * errors: KILN_READONLY (it writes without KILN_CLIENT_WRITE),
  * KILN_INVALID (it is malformed, empty or not alone; a value is missing or extra), KILN_STATE
- * (BEGIN, COMMIT or ROLLBACK), KILN_TOOBIG.
+ * (BEGIN, COMMIT or ROLLBACK), KILN_TOOBIG, KILN_INUSE (the node has too many cursors).
  */
 KILN_API kiln_status kiln_client_sql_open(kiln_client *client, const char *text,
                                           const kiln_item *parameters, size_t count,
@@ -283,10 +313,10 @@ KILN_API kiln_status kiln_client_sql_open(kiln_client *client, const char *text,
  * `changes`, `last_id`, and the totals so far of `requests` to partitions and `rows_received`.
  * `last_id` is 0 if `changes` is 0.  The last page may have no rows.
  *
- * errors: those of the statement, which end it; KILN_STATE (it has ended); KILN_NOTFOUND (the
- * directory has been dropped).
+ * errors: those of the statement, which end it, and those of kiln_client_rows_next.
  */
 KILN_API kiln_status kiln_client_sql_next(kiln_client_cursor *cursor, kiln_reply **page_out);
+KILN_API void kiln_client_sql_keep(kiln_client_cursor *cursor);  /* as kiln_client_rows_keep */
 KILN_API void kiln_client_sql_close(kiln_client_cursor *cursor); /* NULL is fine */
 
 /* ---- SQL sessions ---------------------------------------------------------------------------- */

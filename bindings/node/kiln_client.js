@@ -12,13 +12,13 @@ const {compressionMode} = require('./kiln_compression.js');
 const {feedMode, feedLimits} = require('./kiln_feed.js');
 const {openWatcher, iterable, WATCH_OPTIONS} = require('./kiln_watch.js');
 const {plainSecret} = require('./kiln_secret.js');
+const {readRows} = require('./kiln_client_rows.js');
 const {Rows, ClientStatement} = require('./kiln_client_sql.js');
 const {toJson, conditionToJson, recordFromJson, rowFromJson, asBuffer, asText} =
     require('./kiln_client_values.js');
 
 const TEXTS_MAX = 256, TEXT_LENGTH_MAX = 4096; // of the SQL that a client remembers
 const PAGE_ROWS = 1000;
-const SNAPSHOT_ROWS = 100000; // the longest page: a snapshot lasts for one call
 // The operations that never wait for the writer lock.  This only selects a queue of the pool.
 const READS = /^((KEY)?(GET|COUNT|EXPECT)|KEY(REV)?RANGE|KEYEQUALS|SCAN|SEARCH|ENTRIES|QUERY|SCHEMA|TOKEN|AFTER|ACROSS)$/i;
 // The reads whose work is small, and how many of them may run on the event loop.
@@ -204,28 +204,21 @@ class Client {
     async get(container, id, options) { return (await this.transact(new Batch().get(container, id), options))[0]; }
     async count(container, options) { return (await this.split(new Batch().count(container), options))[0]; }
 
-    async* #pages(read, options, ...words) {
-        const isWhole = callOptions(options, ['returnErrors']).snapshot, limit = isWhole ? SNAPSHOT_ROWS : PAGE_ROWS;
-        let position = '';
-        do {
-            const [[next, rows]] = await this.split(new Batch().operation(...words, limit, position), options);
-            if (isWhole && next.length > 0)
-                throw new KilnError(K.TOOBIG,
-                    'with a snapshot, the result must have fewer than 100,000 rows and 8 MiB; sql() has no such limit');
-            yield* rows.map((row) => read(row, this.#int));
-            position = next;
-        } while (position.length > 0);
+    #rows(read, options, ...words) {
+        const requestOf = () =>
+            ({values: [...words, PAGE_ROWS, ''].map(word), options: callOptions(options, ['returnErrors'])});
+        return readRows(this.#link, requestOf, (row) => read(row, this.#int));
     }
 
     search(index, range = {}, options = {}) {
         const {equal = {}, low = {}, high = {}} = known(range, ['equal', 'low', 'high']);
-        return this.#pages(recordFromJson, options, 'SEARCH', index, ...[equal, low, high].map(conditionToJson));
+        return this.#rows(recordFromJson, options, 'SEARCH', index, ...[equal, low, high].map(conditionToJson));
     }
 
     query(container, query = {}, options = {}) {
         const read = known(query, ['where', 'select', 'order', 'group']).select?.length ? rowFromJson : recordFromJson;
         const given = Object.entries(query).filter(([, value]) => value?.length !== 0 && value != null);
-        return this.#pages(read, options, 'QUERY', container, conditionToJson(Object.fromEntries(given)));
+        return this.#rows(read, options, 'QUERY', container, conditionToJson(Object.fromEntries(given)));
     }
 
     #sqlSettings(options) {

@@ -4,6 +4,7 @@
 
 const {K, KilnError} = require('./kiln_native.js');
 const {OPERATIONS} = require('./kiln_client_link.js');
+const {pieces} = require('./kiln_client_rows.js');
 const {objectRows} = require('./kiln_rows.js');
 const {statementParameters, parameterCopy, distinctNames, sqlResult, runResult} =
     require('./kiln_sql_shared.js');
@@ -74,12 +75,12 @@ class Execution {
     // A page may be short or empty before the end.
     async* pages() {
         try {
-            yield this.#rows();
             while (this.#page.more) {
+                yield* pieces(this.#rows(), this.#link, this.#cursor);
                 const next = await this.#link.call({operation: OPERATIONS.SQL_NEXT, handle: this.#cursor});
                 this.#page = pageOf(this.#text, next);
-                yield this.#rows();
             }
+            yield this.#rows();
         } finally {
             this.close();
         }

@@ -43,6 +43,7 @@
 #define CLIENT_FUNCTIONS(X) \
     X(kiln_client_batch_new) X(kiln_client_batch_words) X(kiln_client_batch_free) \
     X(kiln_client_reply_free) X(kiln_client_sql_open) X(kiln_client_sql_next) \
+    X(kiln_client_rows_open) X(kiln_client_rows_next) X(kiln_client_rows_close) \
     X(kiln_client_sql_close) X(kiln_client_session_sql)
 #define SQL_FUNCTIONS(X) \
     X(kiln_sql_open) X(kiln_sql_close) X(kiln_sql_use) X(kiln_sql_error) X(kiln_sql_error_code) \

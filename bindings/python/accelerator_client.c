@@ -155,6 +155,46 @@ accelerator_transact(PyObject *module, PyObject *args)
     return Py_BuildValue("iN", (int)status, value);
 }
 
+/* Take the client; the operations; the kiln_client_call; and a ctypes pointer that receives the
+ * cursor if the first page is not the last.  The caller must close the cursor. */
+static PyObject *
+accelerator_client_rows(PyObject *module, PyObject *args)
+{
+    kiln_client_batch *batch = NULL;
+    kiln_client_rows *rows = NULL;
+    kiln_reply *page = NULL;
+    kiln_client_call call;
+    PyObject *operations;
+    kiln_client *client;
+    Py_buffer out;
+
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O&O!O&w*", pointer_convert, &client, &PyList_Type, &operations,
+                          options_read, &call, &out))
+        return NULL;
+    assert(out.len == sizeof(void *));
+    kiln_status status = lib.kiln_client_batch_new(&batch);
+    bool ok = status != KILN_OK || batch_fill(batch, operations, &status);
+    if (ok && status == KILN_OK) {
+        PyThreadState *saved = PyEval_SaveThread();
+        if ((status = lib.kiln_client_rows_open(client, batch, &call, &rows)) == KILN_OK)
+            status = lib.kiln_client_rows_next(rows, &page);
+        if (status == KILN_OK && page->elements[1].integer == 0) { /* `more` comes first */
+            lib.kiln_client_rows_close(rows);
+            rows = NULL;
+        }
+        PyEval_RestoreThread(saved);
+    }
+    lib.kiln_client_batch_free(batch);
+    memcpy(out.buf, &rows, sizeof(void *));
+    PyBuffer_Release(&out);
+    PyObject *value = NULL;
+    if (ok)
+        value = page != NULL ? reply_convert(page, false, Py_None) : NONE;
+    lib.kiln_client_reply_free(page);
+    return Py_BuildValue("iN", (int)status, value);
+}
+
 /* `convert` returns a kiln_type and a value, for the types that are not built in.  The item borrows
  * from *owner_out. */
 static bool
@@ -289,6 +329,7 @@ accelerator_client_sql(PyObject *module, PyObject *args)
 PyMethodDef client_functions[] = {
     {"reply", accelerator_reply, METH_VARARGS, NULL},
     {"transact", accelerator_transact, METH_VARARGS, NULL},
+    {"client_rows", accelerator_client_rows, METH_VARARGS, NULL},
     {"client_sql", accelerator_client_sql, METH_VARARGS, NULL},
     {"client_sql_next", accelerator_client_sql_next, METH_O, NULL},
     {"page_rows", accelerator_page_rows, METH_O, NULL},

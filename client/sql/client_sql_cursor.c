@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client/sql/client_sql_cursor.c -- the public calls that run SQL.  README.md lists the sources
  * of a cursor's rows. */
-#include "client/client_internal.h"
+#include <inttypes.h>
+
+#include "client/client_cursor.h"
 #include "client/client_snapshot.h"
 #include "client/sql/client_sql_internal.h"
 #include "client/sql/client_sql_switches.h"
@@ -24,7 +26,8 @@ struct kiln_client_cursor {
     /* The source of the rows is one of these. */
     struct client_sql *sql;
     struct client_sql_local *local;
-    kiln_reply *whole; /* the reply to KILN.SQL */
+    kiln_reply *whole;           /* the reply to KILN.SQL, or to the last NEXT of `remote` */
+    struct client_cursor remote; /* open while the node has further rows */
 
     const kiln_reply *result; /* the last one in `whole` */
     int64_t changes, last_id;
@@ -110,6 +113,12 @@ out:
     return client_sql_paging_end(&paging, rc, &head, page_out);
 }
 
+static bool
+has_remote_rows(const kiln_client_cursor *cursor)
+{
+    return client_cursor_has_more(cursor->whole);
+}
+
 /* The public form of a typed page or, without one, of cursor->result. */
 static ftk_status
 page_print(const kiln_client_cursor *cursor, const struct client_sql_page *page,
@@ -134,7 +143,7 @@ page_print(const kiln_client_cursor *cursor, const struct client_sql_page *page,
         for (size_t i = 0; i < page->row_count; i++)
             batch_sql_row_write(out, page->values + i * page->width, (uint32_t)page->width, false);
     }
-    batch_sql_number(out, "more", page != NULL && page->has_more);
+    batch_sql_number(out, "more", page != NULL ? page->has_more : has_remote_rows(cursor));
     batch_sql_number(out, "requests", (int64_t)cursor->reading.requests);
     batch_sql_number(out, "rows_received", (int64_t)cursor->reading.rows);
     batch_sql_number(out, "changes", cursor->changes);
@@ -149,7 +158,9 @@ page_print(const kiln_client_cursor *cursor, const struct client_sql_page *page,
 static ftk_status
 page_read(kiln_client_cursor *cursor, kiln_reply **page_out)
 {
-    const struct client_sql_page head = {.changes = cursor->changes, .last_id = cursor->last_id};
+    const struct client_sql_page head = {.changes = cursor->changes,
+                                         .last_id = cursor->last_id,
+                                         .has_more = has_remote_rows(cursor)};
     struct client_sql_page *page = NULL;
     ftk_status rc = FTK_OK;
 
@@ -162,7 +173,7 @@ page_read(kiln_client_cursor *cursor, kiln_reply **page_out)
         *page_out = &page->reply;
     else
         FTK_TRY(page_print(cursor, page, page_out));
-    cursor->ended = page == NULL || !page->has_more;
+    cursor->ended = !(page != NULL ? page->has_more : head.has_more);
 out:
     if (cursor->call.outdated)
         client__map_expire(cursor->call.client);
@@ -171,12 +182,15 @@ out:
     return rc;
 }
 
-/* A cursor that has ended holds no snapshot. */
+/* Between two calls.  A cursor that has ended holds no snapshot, and any other's may expire. */
 static void
 snapshot_release(kiln_client_cursor *cursor)
 {
+    if (!cursor->ended && cursor->local != NULL)
+        client_sql_local_keep(cursor->local);
     if (!cursor->ended)
         return;
+    client_cursor_close(&cursor->remote, cursor->call.client);
     client__snapshot_end(&cursor->call);
     client_sql_local_close(cursor->local);
     cursor->local = NULL;
@@ -195,6 +209,40 @@ out:
     return rc;
 }
 
+/* The last result of cursor->whole has the rows of the next page. */
+static ftk_status
+result_take(kiln_client_cursor *cursor)
+{
+    const kiln_reply *whole = cursor->whole;
+    const kiln_reply *last = whole->count > 0 ? &whole->elements[whole->count - 1] : NULL;
+    const kiln_reply *changes = client_reply_find(last, "changes");
+    const kiln_reply *last_id = client_reply_find(last, "last_id");
+
+    if (client_reply_find(last, "columns") == NULL || client_reply_find(last, "rows") == NULL)
+        return client_answer_malformed();
+    if (changes == NULL || last_id == NULL)
+        return client_answer_malformed();
+    cursor->changes = changes->integer;
+    cursor->last_id = cursor->changes != 0 ? last_id->integer : 0;
+    cursor->result = last;
+    return FTK_OK;
+}
+
+static ftk_status
+remote_page_read(kiln_client_cursor *cursor, kiln_reply **page_out)
+{
+    ftk_status rc;
+
+    cursor->ended = true;
+    cursor->result = NULL;
+    kiln_client_reply_free(cursor->whole);
+    FTK_TRY(client_cursor_next(&cursor->remote, &cursor->call, &cursor->whole));
+    FTK_TRY(result_take(cursor));
+    rc = page_read(cursor, page_out);
+out:
+    return rc;
+}
+
 kiln_status
 kiln_client_sql_next(kiln_client_cursor *cursor, kiln_reply **page_out)
 {
@@ -208,6 +256,8 @@ kiln_client_sql_next(kiln_client_cursor *cursor, kiln_reply **page_out)
         *page_out = cursor->first;
     else if (cursor->ended)
         rc = FTK_FAIL(FTK_STATE, "the statement has ended");
+    else if (cursor->whole != NULL)
+        rc = remote_page_read(cursor, page_out);
     else if (cursor->local == NULL)
         rc = page_read(cursor, page_out);
     else
@@ -218,49 +268,61 @@ out:
     return client__leave(rc);
 }
 
+void
+kiln_client_sql_keep(kiln_client_cursor *cursor)
+{
+    if (cursor->ended || cursor->call.client->forks != client__forks)
+        return;
+    client__enter();
+    cursor->call.deadline_ms = client__now_ms() + cursor->timeout_ms;
+    client_cursor_keep(&cursor->remote, &cursor->call);
+    if (cursor->local != NULL)
+        client_sql_local_keep(cursor->local);
+    if (cursor->call.snapshot != NULL)
+        client_snapshot_renew(cursor->call.snapshot);
+    (void)client__leave(FTK_OK);
+}
+
 /* ---- opening ---- */
 
 static ftk_status
-whole_run(kiln_client_cursor *cursor, const struct client_sql_arguments *arguments, uint32_t pinned)
+whole_run(kiln_client_cursor *cursor, const struct client_sql_arguments *arguments, uint32_t pinned,
+          bool may_page)
 {
     const struct ftk_span given = arguments->words[0];
     struct ftk_buffer text = {0};
     ftk_status rc;
 
-    if (cursor->may_pack) {
-        ftk_buffer_add(&text, BATCH_SQL_PACKED, strlen(BATCH_SQL_PACKED));
-        ftk_buffer_add(&text, given.bytes, given.size + 1); /* with its zero */
-        FTK_TRY(ftk_buffer_status(&text));
-        arguments->words[0] = (struct ftk_span){text.bytes, text.size - 1};
-        cursor->has_packed = true;
+    if (may_page) {
+        ftk_buffer_printf(&text, BATCH_SQL_WITHIN "%" PRIu64 BATCH_SQL_PAGED, cursor->timeout_ms);
+        cursor->call.cursor = &cursor->remote;
     }
+    if (cursor->may_pack)
+        ftk_buffer_add(&text, BATCH_SQL_PACKED, strlen(BATCH_SQL_PACKED));
+    cursor->has_packed = cursor->may_pack && !may_page;
+    ftk_buffer_add(&text, given.bytes, given.size + 1); /* with its zero */
+    FTK_TRY(ftk_buffer_status(&text));
+    arguments->words[0] = (struct ftk_span){text.bytes, text.size - 1};
     rc = client_run(&cursor->call, CLIENT_RUN_SQL, pinned, arguments->words, arguments->count,
                     &cursor->whole);
 out:
+    cursor->call.cursor = NULL;
     arguments->words[0] = given;
     ftk_buffer_release(&text);
     return rc;
 }
 
-/* Run the text as one request, and keep the result of its last statement. */
+/* Run the text as one request, and keep the result of its last statement.  With `may_page`, the
+ * text only reads one database or partition, whose node keeps the rows that exceed a reply. */
 static ftk_status
 whole_open(kiln_client_cursor *cursor, const struct client_sql_arguments *arguments,
-           uint32_t pinned)
+           uint32_t pinned, bool may_page)
 {
-    const kiln_reply *last, *changes, *last_id;
-    ftk_status rc = whole_run(cursor, arguments, pinned);
+    ftk_status rc = whole_run(cursor, arguments, pinned, may_page);
 
     if (rc != FTK_OK)
         return client_error_unnumber(rc, "statement ");
-    last = cursor->whole->count > 0 ? &cursor->whole->elements[cursor->whole->count - 1] : NULL;
-    changes = client_reply_find(last, "changes");
-    last_id = client_reply_find(last, "last_id");
-    if (client_reply_find(last, "columns") == NULL || client_reply_find(last, "rows") == NULL ||
-        changes == NULL || last_id == NULL)
-        FTK_TRY(client_answer_malformed());
-    cursor->changes = changes->integer;
-    cursor->last_id = cursor->changes != 0 ? last_id->integer : 0;
-    cursor->result = last;
+    FTK_TRY(result_take(cursor));
     rc = page_read(cursor, &cursor->first);
 out:
     if (rc != FTK_OK && kiln_sql_text_writes((const char *)arguments->words[0].bytes))
@@ -319,18 +381,14 @@ remote_open(kiln_client_cursor *cursor, const struct client_sql_arguments *argum
     for (uint64_t round = 0;; round++) {
         if (call->map->partitioned || round > 0)
             FTK_TRY(client__map_take(call, round > 0 ? 0 : CLIENT_SCHEMA_AGE_MS));
-        if (!call->map->partitioned && !cursor->describes) {
-            rc = whole_open(cursor, arguments, PARTITION_NONE);
-            if (rc != FTK_TOOBIG && !client_request_expired(call, rc))
-                break;
-            FTK_TRY(client__map_take(call, UINT64_MAX));
-        }
+        if (!call->map->partitioned && !cursor->describes)
+            return whole_open(cursor, arguments, PARTITION_NONE, true);
         call->outdated = false;
         rc = steps_open(cursor, arguments);
         if (cursor->describes && rc == FTK_TOOBIG) /* SQLite in the client has declined it */
             return page_read(cursor, &cursor->first);
         if (rc != FTK_OK && call->needs_workspace)
-            return whole_open(cursor, arguments, PARTITION_NONE);
+            return whole_open(cursor, arguments, PARTITION_NONE, false);
         if (rc == FTK_OK || round == ROUNDS_MAX ||
             !(call->outdated || (round == 0 && call->map->partitioned && client_map_may_cause(rc))))
             break;
@@ -347,9 +405,10 @@ source_open(kiln_client_cursor *cursor, const char *text,
     bool is_local = client__is_local(cursor->call.client);
     ftk_status rc;
 
-    if (pinned != PARTITION_NONE || kiln_sql_text_writes(text) ||
-        (is_local && cursor->node != NULL))
-        return whole_open(cursor, arguments, pinned);
+    if (kiln_sql_text_writes(text) || (is_local && cursor->node != NULL))
+        return whole_open(cursor, arguments, pinned, false);
+    if (pinned != PARTITION_NONE)
+        return whole_open(cursor, arguments, pinned, !is_local);
     if (!is_local)
         return remote_open(cursor, arguments);
     FTK_TRY(client_sql_local_open(&cursor->reading, &cursor->local));
@@ -458,6 +517,7 @@ kiln_client_sql_close(kiln_client_cursor *cursor)
     if (cursor == NULL || cursor->call.client->forks != client__forks)
         return;
     client__enter();
+    client_cursor_close(&cursor->remote, cursor->call.client);
     client_sql_local_close(cursor->local);
     client_sql_close(cursor->sql);
     client__map_release(&cursor->call);

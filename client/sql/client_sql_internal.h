@@ -172,6 +172,7 @@ struct client_sql_local;
 ftk_status client_sql_local_open(struct client_reading *reading,
                                  struct client_sql_local **local_out);
 /* While it is paused, a drop may end the snapshot.  NULL is fine. */
+void client_sql_local_keep(struct client_sql_local *local); /* as client__hold_pause */
 void client_sql_local_pause(struct client_sql_local *local);
 ftk_status client_sql_local_resume(struct client_sql_local *local); /* it stays paused on error */
 /* These two are as client_sql_open and client_sql_row_next.  A statement replaces the previous one. */

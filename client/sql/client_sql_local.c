@@ -199,6 +199,12 @@ client_sql_local_row_next(struct client_sql_local *local, const kiln_datum **row
     return status == KILN_OK || status == KILN_NOTFOUND ? FTK_OK : checked(local, status);
 }
 
+void
+client_sql_local_keep(struct client_sql_local *local)
+{
+    client__hold_pause(&local->hold);
+}
+
 const kiln_sql_statement *
 client_sql_local_statement(const struct client_sql_local *local)
 {

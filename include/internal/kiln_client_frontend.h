@@ -31,11 +31,9 @@ KILN_API kiln_status kiln_client_watch_open(kiln_client *client, const char *con
 KILN_API kiln_status kiln_client_watch_page(kiln_client_feed *feed, uint32_t timeout_ms,
                                             const uint32_t *stop, kiln_reply **page_out);
 
-/* As kiln_client_split, for one QUERY.  It also adds the rows to `result`, a struct
- * arrow_out.  A database in this process replies a null for each. */
+/* Add all rows of one QUERY to `result`, a struct arrow_out, as kiln_client_rows_open reads them. */
 KILN_API kiln_status kiln_client_query_arrow(kiln_client *client, const kiln_client_batch *batch,
-                                             const kiln_client_call *call, void *result,
-                                             kiln_reply **reply_out);
+                                             const kiln_client_call *call, void *result);
 
 /* ---- SQL ------------------------------------------------------------------------------------- */
 

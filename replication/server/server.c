@@ -11,6 +11,7 @@
 #include "ftk/mem.h"
 #include "replication/server/server_internal.h"
 #include "replication/server/server_shell.h"
+#include "replication/server/server_cursors.h"
 #include "replication/server/server_snapshot.h"
 #include "replication/server/server_wait.h"
 
@@ -311,6 +312,7 @@ free_session(struct session *session)
     FTK_ASSERT(session->held_bytes == 0 && session->call_bytes == 0 && session->walkers == 0);
     server__stages_drop(session);
     server__pins_close(session);
+    server__cursor_close(session);
     link_leave(&session->turn);
     link_leave(&session->all);
     ftk_free(session->name);
@@ -536,6 +538,7 @@ server_turn(struct server *server)
     runs_due_ms = server__batches_start(server);
     runs_due_ms = holds_due_ms < runs_due_ms ? holds_due_ms : runs_due_ms;
     server__pins_turn(server);
+    server__cursors_turn(server);
     server__streams_turn(server);
     drivers_due_ms = drivers_turn(server);
     runs_due_ms = drivers_due_ms < runs_due_ms ? drivers_due_ms : runs_due_ms;

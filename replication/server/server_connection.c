@@ -4,6 +4,7 @@
 
 #include "ftk/mem.h"
 #include "replication/server/server_internal.h"
+#include "replication/server/server_cursors.h"
 #include "replication/server/server_snapshot.h"
 
 enum { LABEL_BYTES_MAX = 1024 }; /* of a client's name, its library's, and that one's version */
@@ -77,6 +78,7 @@ server__reset(struct command *command)
     server__stream_abandon(session);
     server__hold_abandon(session);
     server__pins_close(session);
+    server__cursor_close(session);
     ftk_free(session->name);
     session->name = NULL;
     session->resp3 = session->read_only = session->no_evict = command->silent = false;

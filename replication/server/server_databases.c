@@ -15,6 +15,7 @@
 
 #include "batch/batch_stage.h"
 #include "replication/server/server_crash.h"
+#include "replication/server/server_cursors.h"
 #include "replication/server/server_snapshot.h"
 #include "replication/server/server_wait.h"
 
@@ -352,6 +353,7 @@ hosted_run(struct node_job *job)
 {
     struct hosted *hosted = (struct hosted *)(void *)job;
     const uint64_t base = batch_token_base(&hosted->batch);
+    const bool opens_cursor = hosted->batch.cursor != NULL && hosted->batch.snapshot == NULL;
 
     if (!hosted->batch.writes && hosted->batch.after > base && hosted->host->await != NULL &&
         !hosted->task.canceled)
@@ -361,12 +363,15 @@ hosted_run(struct node_job *job)
     if (hosted->batch.writes)
         hosted->rest = batch_run_after(ftk_buffer_span(&hosted->deferred), &hosted->batch,
                                        &hosted->batch, hosted->db);
+    else if (hosted->batch.cursor != NULL)
+        batch_cursor_run(&hosted->batch, hosted->db, hosted->batch.out);
     else
         batch_run(&hosted->batch, hosted->db, hosted->batch.out);
     activity_attach(NULL);
     ftk_buffer_release(&hosted->deferred);
     batch_journal_release(hosted->batch.journal);
-    (void)kiln_close(hosted->db); /* it only releases the handle */
+    if (!opens_cursor || hosted->batch.cursor->db == NULL) /* else the cursor has the handle */
+        (void)kiln_close(hosted->db);                      /* it only releases the handle */
     hosted->db = NULL;
 }
 
@@ -409,6 +414,8 @@ hosted_end(struct call *call)
                     server__is_refusal(ftk_buffer_span(&call->request.reply.bytes)) &&
                     command_rebuild(call, batch, &command);
 
+    if (batch->cursor != NULL)
+        server__cursor_settle(session, reply_of(call));
     if (batch->prepares || batch_uploads(batch))
         commit_driver_watch(&session->server->commits, call->request.group);
     call->repeatable = !batch->writes;
@@ -805,6 +812,8 @@ hosted_begin(struct command *command, const struct target *target, struct hosted
 
     if (!writes && !server__pinned_txn(command, target->group, &hosted->batch.snapshot))
         return NULL;
+    if (!server__cursor_lend(command, target->group, &hosted->batch))
+        return NULL;
     if (hosted->batch.snapshot != NULL)
         hosted->batch.schema_version = 0; /* it will never have a newer schema */
     if (!server__may(command, users_span(target->name.database),
@@ -837,6 +846,8 @@ server__batch_is_elsewhere(const struct command *command, uint32_t *group_out, b
         memcpy(name, text.bytes, text.size);
     *group_out = 1;
     *reads_out = false;
+    if (command->session->cursor != NULL && command->count == 3)
+        return false; /* such as NEXT, which only this node can serve */
     if (!catalog_find(node_catalog(server->options.node), name, &entry))
         return server__scope(text).size == text.size && server__partitioned(server, text) == NULL &&
                node_leader(server->options.node, 1) != server->id;
@@ -872,6 +883,8 @@ server__batch(struct command *command)
              batch_check(&hosted->batch, command->out))
         call = hosted_begin(command, &target, hosted, bytes);
     if (call == NULL) {
+        if (hosted != NULL && hosted->batch.cursor != NULL)
+            server__cursor_settle(command->session, command->out);
         ftk_buffer_release(&bytes);
         return;
     }

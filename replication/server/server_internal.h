@@ -180,6 +180,7 @@ struct session {
     struct progress progress;
     struct transaction transaction;
     struct session_shell shell;
+    struct server_cursor *cursor; /* owned, or NULL */
     struct server_task *task; /* or NULL */
     uint8_t *doubted;         /* the element of server.doubted that counts it, or NULL */
     struct session *walk;     /* the last one that its CLIENT LIST or CLIENT KILL has seen */
@@ -254,6 +255,9 @@ struct server {
     struct backup_stream *streams; /* backups and restores */
     struct hold *holds;            /* these two are of server_snapshot.h */
     struct pin_set *pin_sets;
+    struct server_cursor *cursors; /* these three are of server_cursors.h */
+    size_t cursor_count;
+    uint64_t cursors_watch_ms;
     struct schema_driver schemas;
     struct commit_driver commits;
     struct batch_reservations reservations;

@@ -612,14 +612,11 @@ a_result_may_have_any_size(void)
                            0);
             MUST(operations_run(clients[i], json));
         }
-        /* Only a database in this process keeps a snapshot. */
         MUST(pages_read(clients[i], "SELECT n, s FROM t", "DELETE\tt\t35", &rows));
-        CHECK_EQ(rows, i == DIRECTORY ? 35 : 34);
+        CHECK_EQ(rows, i <= REPLICATED ? 35 : 34);
         CHECK_STATUS(
             pages_read(clients[i], "SELECT n, s FROM t", "DROPCONTAINER\tt\tCONTAINER\tt", &rows),
-            i == DIRECTORY ? KILN_OK : KILN_INVALID);
-        if (i == REPLICATED)
-            continue; /* it would keep the node busy */
+            i <= REPLICATED ? KILN_OK : KILN_INVALID);
         CHECK_STATUS(kiln_client_sql_open(clients[i], endless, NULL, 0, &brief, &cursor),
                      KILN_TIMEOUT);
         kiln_interrupt_set(interrupt_now, NULL);

@@ -33,15 +33,19 @@ enum operation {               /* its handle, and its values */
                  LOADER_FLUSH, /* a loader */
                  WATCH_OPEN,   /* a client; flags, the position, names */
                  WATCH_PAGE,   /* a feed */
-                 WATCH_STOP    /* a feed, whose job it cancels */
+                 WATCH_STOP,   /* a feed, whose job it cancels */
+                 ROWS_OPEN,    /* a client; words */
+                 ROWS_NEXT,    /* rows */
+                 KEEP          /* a cursor or rows */
 };
 enum { SHORT_ARRAY_MAX = 64 };
 enum { STACK_BYTES = 8 << 20 }; /* SQLite's recursion needs as much as in a main thread */
 
 struct handle {
     struct addon_link link; /* first */
-    kiln_client *client;    /* one of these four */
+    kiln_client *client;    /* one of these five */
     kiln_client_cursor *cursor;
+    kiln_client_rows *rows;
     kiln_client_loader *loader;
     kiln_client_feed *feed;
 };
@@ -72,6 +76,7 @@ static void
 handle_close(const struct addon_library *lib, struct handle *handle)
 {
     lib->kiln_client_sql_close(handle->cursor);
+    lib->kiln_client_rows_close(handle->rows);
     lib->kiln_client_loader_abort(handle->loader);
     lib->kiln_client_feed_close(handle->feed);
     lib->kiln_client_close(handle->client);
@@ -117,6 +122,12 @@ batch_run(struct job *job, kiln_client_batch **batch_out)
         return status;
     if (job->operation == LOADER_ADD)
         return lib->kiln_client_loader_add(job->handle.loader, *batch_out);
+    if (job->operation == ROWS_OPEN) {
+        status = lib->kiln_client_rows_open(job->handle.client, *batch_out, &job->options,
+                                            &job->opened.rows);
+        return status == KILN_OK ? lib->kiln_client_rows_next(job->opened.rows, &job->reply)
+                                 : status;
+    }
     return (job->operation == SPLIT ? lib->kiln_client_split : lib->kiln_client_transact)(
         job->handle.client, *batch_out, &job->options, &job->reply);
 }
@@ -196,6 +207,13 @@ operation_run(struct job *job, kiln_client_batch **batch_out)
         return lib->kiln_client_watch_page(job->handle.feed, job->options.timeout_ms, NULL,
                                            &job->reply);
     case WATCH_STOP: return KILN_OK;
+    case ROWS_NEXT: return lib->kiln_client_rows_next(job->handle.rows, &job->reply);
+    case KEEP:
+        if (job->handle.rows != NULL)
+            lib->kiln_client_rows_keep(job->handle.rows);
+        else
+            lib->kiln_client_sql_keep(job->handle.cursor);
+        return KILN_OK;
     default: return batch_run(job, batch_out);
     }
 }
@@ -212,8 +230,9 @@ job_run(struct job *job)
         job->os_errno = lib->kiln_client_error()->os_errno;
     }
     lib->kiln_client_batch_free(batch);
-    if (job->opened.cursor != NULL &&
-        (job->status != KILN_OK || entry_find(job->reply, "more")->integer == 0))
+    if (job->opened.cursor == NULL && job->opened.rows == NULL)
+        return;
+    if (job->status != KILN_OK || entry_find(job->reply, "more")->integer == 0)
         handle_close(lib, &job->opened);
 }
 
@@ -290,8 +309,7 @@ opened_adopt(struct job *job)
 {
     struct handle *handle = NULL;
 
-    if (job->opened.client != NULL || job->opened.cursor != NULL || job->opened.loader != NULL ||
-        job->opened.feed != NULL) {
+    if (memcmp(&job->opened, &(struct handle){0}, sizeof(struct handle)) != 0) {
         if ((handle = malloc(sizeof(*handle))) == NULL)
             return addon_no_memory(job->addon);
         *handle = job->opened;
@@ -318,6 +336,20 @@ page_convert(struct job *job)
     return addon_call(addon, addon->pack, 6, parts);
 }
 
+/* The rows, whether more follow, and the handle that has them. */
+static napi_value
+rows_convert(struct job *job)
+{
+    const struct addon *addon = job->addon;
+    napi_value parts[] = {reply_convert(addon, entry_find(job->reply, "rows"), false),
+                          addon_number(addon->env, (double)entry_find(job->reply, "more")->integer),
+                          NULL};
+
+    if (parts[0] == NULL || (parts[2] = opened_adopt(job)) == NULL)
+        return NULL;
+    return addon_call(addon, addon->pack, 3, parts);
+}
+
 /* The reply of a split has the errors of its parts. */
 static napi_value
 job_result(struct job *job)
@@ -328,6 +360,8 @@ job_result(struct job *job)
         return addon_throw(addon, addon->error_of, job->status, job->message, job->os_errno);
     if (job->operation == SQL_OPEN || job->operation == SQL_NEXT)
         return page_convert(job);
+    if (job->operation == ROWS_OPEN || job->operation == ROWS_NEXT)
+        return rows_convert(job);
     if (job->operation == WATCH_OPEN) {
         napi_value position =
             addon_text(addon->env, addon->lib.kiln_client_feed_position(job->opened.feed));

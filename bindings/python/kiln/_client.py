@@ -12,35 +12,26 @@ from ._arrow_load import ArrowData, opened
 from ._arrow_send import send
 from ._batch import Batch, Word, as_word
 from ._client_calls import ask, check, native_batch, transact
-from ._client_export import QueryRows, Split
+from ._client_export import QueryRows
 from ._client_handles import Handle, Owner
+from ._client_rows import PAGE_ROWS, read
 from ._client_sql import run_sql
 from ._collections import Pair, _bounds
 from ._database import Database
 from ._dictionary import Record, Values
 from ._exit import watch_forked_child
 from ._json import from_json, to_json
-from ._library import (Bytes, Error, ExistsError, InvalidError, NotFoundError, Path, TooBigError,
+from ._library import (Bytes, Error, ExistsError, InvalidError, NotFoundError, Path,
                        as_name, as_path, lib, milliseconds, sized, unsigned)
 from ._secret import Secret, native_secret
 from ._sql import Parameters, Rows
 from ._watch import Watcher
-
-_PAGE = 1000  # rows
-_SNAPSHOT_ROWS = 100000  # the longest page: a snapshot lasts for one call
-_SMALL_PAGE_BYTES = 1 << 20
 
 
 class Place(NamedTuple):
     """A partition, and the addresses of its copies with the presumed leader first."""
     partition: int
     nodes: list[str]
-
-
-def _check_whole(is_whole: bool) -> None:
-    if not is_whole:
-        raise TooBigError("with snapshot=True, the result must have fewer than 100,000 rows and "
-                          "8 MiB; sql() has no such limit")
 
 
 class Loader:
@@ -284,41 +275,13 @@ class Client:
                  prefix: Bytes | None = None, reverse: bool = False) -> Iterator[Pair]:
         """The (key, value) pairs from `start` up to but without `stop` that begin with `prefix`."""
         low, high = _bounds(start, stop, prefix)
-        return self._pairs(collection, [b"-" if low is None else b"[" + low,
-                                        b"+" if high is None else b"(" + high], reverse)
+        batch = Batch().operation("KEYREVRANGE" if reverse else "KEYRANGE", collection,
+                                  b"-" if low is None else b"[" + low,
+                                  b"+" if high is None else b"(" + high, PAGE_ROWS)
+        return ((key, value) for pairs in self._rows(batch) for key, value in pairs)
 
-    def _pairs(self, collection: str, bounds: list[bytes], reverse: bool) -> Iterator[Pair]:
-        """These operations return no position, so only an empty page ends the scan."""
-        name, limit = "KEYREVRANGE" if reverse else "KEYRANGE", _PAGE
-        if self._call.flags & c.KILN_CLIENT_SNAPSHOT:
-            pairs = self.split(Batch().operation(name, collection, *bounds, _SNAPSHOT_ROWS))[0]
-            _check_whole(len(pairs) < _SNAPSHOT_ROWS)
-            yield from ((key, value) for key, value in pairs)
-            return
-        while True:
-            try:
-                pairs = self.split(Batch().operation(name, collection, *bounds, limit))[0]
-            except TooBigError:
-                if limit == 1:
-                    raise
-                limit = max(limit // 8, 1)
-                continue
-            if not pairs:
-                return
-            yield from ((key, value) for key, value in pairs)
-            bounds[bool(reverse)] = b"(" + pairs[-1][0]
-            if sum(len(value) for _, value in pairs) < _SMALL_PAGE_BYTES:
-                limit = min(2 * limit, _PAGE)
-
-    def _pages(self, split: Split, name: str, *arguments: Word) -> Generator[bytes, None, None]:
-        position, snapshot = b"", self._call.flags & c.KILN_CLIENT_SNAPSHOT
-        limit = _SNAPSHOT_ROWS if snapshot else _PAGE
-        while True:
-            position, rows = split(Batch().operation(name, *arguments, limit, position))[0]
-            _check_whole(not (snapshot and position))
-            yield from rows
-            if not position:
-                return
+    def _rows(self, batch: Batch) -> Generator[list[Any], None, None]:
+        return read(self._owner, self._call, batch)
 
     def search(self, index: str, equal: Values | None = None, low: Values | None = None,
                high: Values | None = None) -> Iterator[Record]:
@@ -326,9 +289,9 @@ class Client:
 
         In a word index a value is one key.  To search for a pattern, use query() with "match".
         """
-        rows = self._pages(self.split, "SEARCH", index,
-                           *(to_json(part or {}) for part in (equal, low, high)))
-        return (from_json(row) for row in rows)
+        bounds = (to_json(part or {}) for part in (equal, low, high))
+        batch = Batch().operation("SEARCH", index, *bounds, PAGE_ROWS, b"")
+        return (from_json(row) for rows in self._rows(batch) for row in rows)
 
     def query(self, container: str, *, where: Sequence[Any] | None = None,
               select: Sequence[str] = (), order: Sequence[str] = (),
@@ -336,8 +299,7 @@ class Client:
         """Records, or with `select` lists of values.  See QUERY in docs/reference/commands.md."""
         members = {"where": where, "select": select, "order": order, "group": group}
         text = to_json({name: value for name, value in members.items() if value})
-        return QueryRows(lambda split: self._pages(split, "QUERY", container, text), self._handle,
-                         self._call, container, select)
+        return QueryRows(self._owner, self._call, container, text, select)
 
     def sql(self, text: str, parameters: Parameters = ()) -> Rows:
         """Run SQL in a transaction of its own, as Database.sql() does.

@@ -2,23 +2,23 @@
 """What a client's results need for Arrow: their declared and remembered types."""
 import contextlib
 import ctypes as ct
-import functools
-from collections.abc import Callable, Generator, Iterator, Sequence
+import itertools
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 from . import _native as c
 from ._accelerate import accelerator
 from ._batch import Batch
-from ._client_calls import ask, check, native_batch, transact
-from ._client_handles import Handle
+from ._client_calls import check, native_batch, transact
+from ._client_handles import Handle, Owner
+from ._client_rows import PAGE_ROWS, read
 from ._export import TYPES_COLLECTION, Export, Exports, Once, declared_types
-from ._json import from_json
+from ._json import from_json, values_from_json
 from ._library import NotFoundError, StateError, lib, sized
 from ._sql import parameter
 from ._sql_text import writes
 
 Run = Callable[..., Any]  # as Handle.call of a client
-Split = Callable[[Batch], Any]  # as Client.split
 
 _DESCRIBES = 1 << 24  # CLIENT_SQL_DESCRIBES in client/sql/client_sql_page.h
 _PACKED = b"\r\t\r \r\t\t\r"  # BATCH_QUERY_PACKED in batch/batch_query_rows.h
@@ -67,43 +67,42 @@ def declare(export: Export, run: Any, handle: Handle, call: c.kiln_client_call, 
     recall(handle.call, call, export, text.decode())
 
 
-def _query(client: ct.c_void_p, call: c.kiln_client_call, exports: list[Export],
-           batch: Batch) -> Any:
-    """The library adds the rows to an Export, so then only the position is returned."""
-    if not exports:
-        return transact(client, lib.kiln_client_split, batch, call, False)
-    name, container, text, *page = batch._operations[0]
-    # The rows of a snapshot must fit one reply, and packed ones may be longer.
-    query = text if call.flags & c.KILN_CLIENT_SNAPSHOT else _PACKED + text
-    with native_batch(Batch().operation(name.decode(), container, query, *page)) as native:
-        (position, _), = ask(lib.kiln_client_query_arrow, client, native, ct.byref(call),
-                             exports[0].address())
-    return [(position, ())]
-
-
 class QueryRows(Exports, Iterator[Any]):
     """The result of Client.query(): an iterator, and an Arrow stream of the remaining rows."""
 
-    def __init__(self, pages: Callable[[Split], Generator[bytes, None, None]], handle: Handle,
-                 call: c.kiln_client_call, container: str, select: Sequence[str]) -> None:
-        self._exports: list[Export] = []  # the one that is being filled
-        self._rows = pages(functools.partial(handle.call, _query, call, self._exports))
-        self._handle, self._call = handle, call
-        self._container, self._select = container, tuple(select)
+    def __init__(self, client: Owner, call: c.kiln_client_call, container: str, query: bytes,
+                 select: Sequence[str]) -> None:
+        self._handle, self._call = client.handle, call
+        self._container, self._query, self._select = container, query, tuple(select)
+        self._pieces = read(client, call, self._batch(query))
+        self._piece: list[bytes] | None = None  # None: the read has not begun
+        self._rest: list[Any] = []  # the rows of that piece that are still to come, in reverse
         self._once, self._end = Once(), ""
 
+    def _batch(self, query: bytes) -> Batch:
+        return Batch().operation("QUERY", self._container, query, PAGE_ROWS, b"")
+
     def __next__(self) -> Any:
+        return self._rest.pop() if self._rest else self._advance()
+
+    def _advance(self) -> Any:
         try:
-            return from_json(next(self._rows))
+            while not self._rest:
+                self._piece = piece = next(self._pieces)
+                self._rest = values_from_json(piece) if self._select else [*map(from_json, piece)]
+                self._rest.reverse()
         except StopIteration:
             raise
         except BaseException:
+            self._pieces.close()
             self._end = "reading them has failed"
             raise
+        return self._rest.pop()
 
     def close(self) -> None:
         """Discard the remaining rows."""
-        self._rows.close()
+        self._pieces.close()
+        self._rest = []
         self._end = "they are closed"
 
     def _fill(self, export: Export) -> None:
@@ -114,10 +113,16 @@ class QueryRows(Exports, Iterator[Any]):
         key = b"[" + self._container.encode()
         for _, types in _remembered(self._handle.call, self._call, key, key):
             export.remember(types)
-        self._exports.append(export)
-        with contextlib.closing(self._rows):  # no page may follow a failure
-            for row in self._rows:  # the rest of a page that the program has begun
-                export.add_json(row)
+        left, self._rest = len(self._rest), []
+        with contextlib.closing(self._pieces):  # no row may follow a failure
+            if self._piece is None:
+                with native_batch(self._batch(_PACKED + self._query)) as native:
+                    self._handle.call(lambda client: check(lib.kiln_client_query_arrow(
+                        client, native, ct.byref(self._call), export.address())))
+                return
+            for piece in itertools.chain([self._piece[len(self._piece) - left:]], self._pieces):
+                for row in piece:
+                    export.add_json(row)
 
     def _export(self) -> Export:
         return self._once.get(self._fill)

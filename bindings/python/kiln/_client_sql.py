@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """SQL through a client.  Parameters and rows are those of _sql.py."""
 import ctypes as ct
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 from . import _native as c
@@ -9,6 +9,7 @@ from ._accelerate import accelerator
 from ._client_calls import check, load_client
 from ._client_export import declare
 from ._client_handles import Handle, Owner
+from ._client_rows import adopt, pieces
 from ._export import Export
 from ._library import as_name, lib
 from ._sql import Parameters, Row, Rows, _row_class, check_parameters, parameter
@@ -22,6 +23,7 @@ class _Cursor:
     types: tuple[str, ...] | None = None  # a node sends none with unpacked rows
     changes, last_id, done = 0, 0, False
     _page: object = None  # it has arrived, and has not been read
+    _pieces: Iterator[list[Row]] = iter(())  # the rest of the page that is being read
     _has_more = False
 
     def start(self, native: ct.c_void_p, client: Owner, text: bytes, values: tuple[object, ...],
@@ -32,11 +34,8 @@ class _Cursor:
         try:
             self._keep(*accelerator.client_sql(native, text, values, parameter, call, cursor))
             if cursor:
-                handle = Handle("statement", lib.kiln_client_sql_close, client.handle)
-                self._handle, self._owner = handle, Owner(handle, client)
-                handle.pointer.value, cursor.value = cursor.value, None
-                if client.handle.canceled:  # before the handle was its child
-                    handle.end(client.handle.ended)
+                self._owner = adopt(cursor, lib.kiln_client_sql_close, "statement", client)
+                self._handle = self._owner.handle
             return Rows(self, [], (declare, client.handle, call, text, values))
         finally:
             if cursor:
@@ -61,9 +60,16 @@ class _Cursor:
         return page
 
     def next(self) -> list[Row]:
-        return list(map(_row_class(self.columns), accelerator.page_rows(self._take())))
+        if piece := next(self._pieces, None):
+            return piece
+        rows = list(map(_row_class(self.columns), accelerator.page_rows(self._take())))
+        if self.done or self._handle is None:
+            return rows
+        self._pieces = pieces(rows, self._handle, lib.kiln_client_sql_keep)
+        return next(self._pieces, [])
 
     def drain(self, export: Export) -> None:
+        export.add_tuples([row for piece in self._pieces for row in piece])
         while not self.done:
             export.add_page(self._take())
 

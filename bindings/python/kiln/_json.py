@@ -87,6 +87,13 @@ def _value(json_value: Any) -> Any:
                  for name, item in json_value.items())
 
 
+def values_from_json(rows: list[bytes]) -> list[Any]:
+    """Rows that are arrays.  One call of the decoder costs far less than one for each."""
+    text = b"[" + b",".join(rows) + b"]"
+    values: list[Any] = _decode(text.decode(errors="surrogatepass"))[0]
+    return _value(values) if b"{" in text else values
+
+
 def from_json(text: bytes | None) -> Any:
     members = None if text is None else _decode(text.decode(errors="surrogatepass"))[0]
     if not isinstance(members, dict) or "$id" not in members:
