@@ -33,23 +33,6 @@ is_in_other_schema(const struct sql_source *source)
     return source->schema.size > 0 && !sql_token_names(source->schema, "main");
 }
 
-/* SQLite would find a table of kiln in any schema that lacks its name. */
-static kiln_status
-schema_check(kiln_sql *sql, const struct sql_source *source)
-{
-    static const char *const listings[] = {"sqlite_sequence", "sqlite_stat1", "kiln_schema", NULL};
-    char schema[SQL_NAME_BYTES], name[SQL_NAME_BYTES];
-
-    if (!is_in_other_schema(source) || !sql_token_name(source->name, name))
-        return KILN_OK;
-    if (source->table == NULL && !sql_is_among(name, listings))
-        return KILN_OK;
-    (void)sql_token_name(source->schema, schema);
-    if (sql_schema_has(sql, schema, name))
-        return KILN_OK;
-    return sql_fail(sql, KILN_INVALID, "no such table: %s.%s", schema, name);
-}
-
 static kiln_status
 source_correct(kiln_sql *sql, const struct sql_source *source, struct sql_edits *edits)
 {
@@ -88,7 +71,7 @@ sources_correct(kiln_sql *sql, const char *text, char **text_out)
     for (uint32_t i = 0; i < sources.count && rc == KILN_OK; i++) {
         const struct sql_source *source = &sources.items[i];
 
-        SQL_TRY(schema_check(sql, source));
+        SQL_TRY(sql_source_schema_check(sql, source));
         rc = source->table != NULL ? source_correct(sql, source, &edits)
                                    : sql_allowed_source(sql, source);
     }

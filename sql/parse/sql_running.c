@@ -77,6 +77,7 @@ source_follow(struct sql_running *running, const struct sql_source *source)
     const bool is_function = sql_node_child(source->node, TREE_ROW) != NULL;
     char name[SQL_NAME_BYTES];
 
+    running->has_schema |= source->schema.size > 0;
     if (source->query != NULL || source->name.size == 0 || is_function ||
         sql_source_is_own(sql, source))
         return;
@@ -88,9 +89,10 @@ source_follow(struct sql_running *running, const struct sql_source *source)
     const bool is_in_main = schema_search(running, "main", name);
     const bool names_other = source->schema.size > 0 && !sql_token_names(source->schema, "main") &&
                              !sql_token_names(source->schema, "temp");
+    const bool is_found = is_in_temp || is_in_main || sql_name_is_reserved(name);
 
     if (!sql->owns_sqlite)
-        attached_search(running, name, names_other || !(is_in_temp || is_in_main));
+        attached_search(running, name, names_other || !is_found);
 }
 
 void
@@ -120,6 +122,22 @@ sql_running_free(struct sql_running *running)
     for (uint32_t i = 0; i < running->count; i++)
         sqlite3_free(running->texts[i]);
     sqlite3_free((void *)running->texts);
+}
+
+kiln_status
+sql_running_schemas_check(const struct sql_running *running)
+{
+    kiln_status rc = KILN_OK;
+
+    for (uint32_t i = 0; i < running->count && running->has_schema && rc == KILN_OK; i++) {
+        struct sql_sources sources;
+
+        if (sql_sources_find(running->sql, running->texts[i], &sources) == KILN_OK)
+            for (uint32_t s = 0; s < sources.count && rc == KILN_OK; s++)
+                rc = sql_source_schema_check(running->sql, &sources.items[s]);
+        sql_sources_free(&sources);
+    }
+    return rc;
 }
 
 static bool

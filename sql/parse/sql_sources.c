@@ -2,6 +2,8 @@
 /* sql/parse/sql_sources.c -- see sql/parse/sql_sources.h. */
 #include "sql/parse/sql_sources.h"
 
+#include "sql/api/sql_allowed.h"
+
 #include <stdlib.h>
 
 /* SQLite shows a table of one row under the name kiln$ and the number of its container. */
@@ -126,6 +128,27 @@ sql_source_is_own(kiln_sql *sql, const struct sql_source *source)
         return source->table != NULL && sql_token_names(source->schema, "main");
     return sql->db == NULL || !sql_token_names(source->name, source->table->name) ||
            !sql_name_is_native(sql, source->table->name);
+}
+
+kiln_status
+sql_source_schema_check(kiln_sql *sql, const struct sql_source *source)
+{
+    static const char *const listings[] = {"sqlite_sequence", "sqlite_stat1", "kiln_schema", NULL};
+    char schema[SQL_NAME_BYTES], name[SQL_NAME_BYTES];
+
+    if (source->schema.size == 0 || sql_token_names(source->schema, "main"))
+        return KILN_OK;
+    (void)sql_token_name(source->schema, schema);
+    if (!sql_token_name(source->name, name) ||
+        (source->table == NULL && !sql_is_among(name, listings)))
+        return KILN_OK;
+    /* A program's authorizer may hide sqlite_master, which only a view needs. */
+    const int code = sqlite3_table_column_metadata(sql->sqlite, schema, name, NULL, NULL, NULL,
+                                                   NULL, NULL, NULL);
+
+    if (code == SQLITE_OK || sql_schema_has(sql, schema, name))
+        return KILN_OK;
+    return sql_fail(sql, KILN_INVALID, "no such table: %s.%s", schema, name);
 }
 
 /* The alias of a join in parentheses names all of its sources. */

@@ -38,6 +38,9 @@ const struct sql_node *sql_scope_of(const struct sql_node *node);
 const struct sql_node *sql_scope_alias(const struct sql_node *scope, const struct sql_node *column);
 /* Is it a table of kiln that no temporary or attached one hides? */
 bool sql_source_is_own(kiln_sql *sql, const struct sql_source *source);
+/* SQLite finds a table of kiln in any schema that lacks its name.
+ * errors: KILN_INVALID (the source is such a table, with another schema than "main"). */
+kiln_status sql_source_schema_check(kiln_sql *sql, const struct sql_source *source);
 /* Does the qualifier of a column name the source?  One of size 0 names any. */
 bool sql_source_is_named(const struct sql_source *source, struct sql_token qualifier);
 /* The column of a loaded table of kiln that a value is.  NULL if it may be anything else. */

@@ -549,7 +549,7 @@ cursor_filter(sqlite3_vtab_cursor *base, int code_offset, const char *text, int 
         plan_leave(cursor);
         SQL_TRY(sql_plan_take(((struct sql_vtab *)base->pVtab)->table, code, &cursor->plan));
         cursor->inspection = (struct sql_inspection){0};
-        if ((cursor->plan->choice.flags & PLAN_INSPECTED) != 0)
+        if (!cursor->sql->owns_sqlite || (cursor->plan->choice.flags & PLAN_INSPECTED) != 0)
             SQL_TRY(sql_inspect(cursor->plan, code, &cursor->inspection));
         cursor->code = code;
     }

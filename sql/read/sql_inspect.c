@@ -106,6 +106,8 @@ conditions_inspect(const struct sql_running *running, const struct sql_plan *pla
     const uint32_t found = sql_running_hazards(running, sought);
     const bool has_draws = (found & SQL_HAZARD_RANDOM) != 0;
 
+    if (!sql->owns_sqlite)
+        SQL_TRY(sql_running_schemas_check(running));
     /* A session's own plans have left no such condition to SQLite. */
     if (has_draws && sql->owns_sqlite)
         SQL_TRY(sql_running_draws_check(sql, (choice->flags & SQL_PLAN_DRAWS) != 0));

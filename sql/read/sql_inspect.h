@@ -11,6 +11,7 @@
  *     an operand that gives another value each time   ignores it, so SQLite draws one for each row
  *     (a, b) IN (SELECT ...), with a number for a     refuses the statement, because SQLite's own
  *     text, or with COLLATE                           check of such a part loses rows
+ *     a table of kiln in another schema than main     refuses the statement
  */
 #ifndef SQL_INSPECT_H
 #define SQL_INSPECT_H

@@ -2,6 +2,7 @@
 /* sql/schema/sql_rows.c -- rows in memory, and the module of all listings. */
 #include "sql/schema/sql_rows.h"
 
+#include "sql/parse/sql_running.h"
 #include "sql/schema/sql_statistics.h"
 
 kiln_status
@@ -236,6 +237,19 @@ result_take(struct vtab *vtab, struct sql_scan *scan, struct result **result_out
     return rc;
 }
 
+/* As sql_inspect does for a table.  It is repeated for each cursor, because listings are rare. */
+static kiln_status
+schemas_check(kiln_sql *sql)
+{
+    struct sql_running running;
+
+    sql_running_read(sql, &running);
+    const kiln_status rc = sql_running_schemas_check(&running);
+
+    sql_running_free(&running);
+    return rc;
+}
+
 static int
 listing_filter(sqlite3_vtab_cursor *base, int number, const char *unused, int argc,
                sqlite3_value **argv)
@@ -248,6 +262,8 @@ listing_filter(sqlite3_vtab_cursor *base, int number, const char *unused, int ar
 
     (void)unused;
     (void)argc;
+    if (!scan.sql->owns_sqlite && !scan.listing->has_arguments && cursor->result == NULL)
+        SQL_TRY(schemas_check(scan.sql));
     result_set(&cursor->result, NULL);
     cursor->row = 0;
     for (int i = 0; i < 2; i++) {

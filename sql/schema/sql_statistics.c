@@ -142,7 +142,9 @@ sql_statistics_forget(kiln_sql *sql, enum sql_stat1_column column, const char *n
 kiln_status
 sql_statistics_fill(struct sql_scan *scan)
 {
-    return sql_has_file_defaults(scan->sql) ? rows_scan(scan->sql, scan->rows, 0, "") : KILN_OK;
+    if (scan->sql->owns_sqlite && !sql_has_file_defaults(scan->sql))
+        return KILN_OK;
+    return rows_scan(scan->sql, scan->rows, 0, "");
 }
 
 kiln_status

@@ -3,7 +3,8 @@
  * sql/schema/sql_statistics.h -- the table sqlite_stat1, which ANALYZE fills for programs to read.
  *
  * kiln's planner does not use it.  A session has it only if sql_has_file_defaults is true.  In any
- * other it is empty and ignores writes, so that a dump of a SQLite database still loads.
+ * other it is empty and ignores writes, so that a dump of a SQLite database still loads.  A
+ * program's own connection reads the stored rows.
  */
 #ifndef BINDINGS_SQL_STATISTICS_H
 #define BINDINGS_SQL_STATISTICS_H

@@ -657,6 +657,42 @@ a_stored_view_keeps_its_meaning(void)
 }
 
 static void
+a_table_is_found_only_in_its_own_schema(void)
+{
+    static const char *const misses[] = {"SELECT * FROM archive.t",
+                                         "SELECT count(*) FROM \"archive\" /**/ . [t] WHERE k = 7",
+                                         "SELECT * FROM t, archive.t other",
+                                         "SELECT 7 IN archive.t",
+                                         "SELECT * FROM over",
+                                         "INSERT INTO archive.both SELECT * FROM archive.t"};
+
+    start("CREATE TABLE t(k INTEGER PRIMARY KEY AUTOINCREMENT); INSERT INTO t VALUES (7);"
+          "CREATE TABLE both(k INT); CREATE TABLE shown(k INT)");
+    CHECK_STR(read_back("ATTACH ':memory:' AS archive; CREATE TABLE archive.both AS SELECT 1 AS k;"
+                        "CREATE VIEW archive.shown AS SELECT 2;"
+                        "CREATE TEMP VIEW over AS SELECT * FROM archive.t; SELECT * FROM main.t"),
+              "7");
+    for (size_t i = 0; i < COUNT(misses); i++)
+        CHECK_STR(read_back(misses[i]), "no such table: archive.t");
+    CHECK_STR(read_back("SELECT * FROM temp.t"), "no such table: temp.t");
+    CHECK_STR(read_back("SELECT * FROM absent.t"), "no such table: absent.t");
+    CHECK_STR(read_back("SELECT * FROM archive.sqlite_sequence"),
+              "no such table: archive.sqlite_sequence");
+    CHECK_STR(read_back("SELECT archive.k FROM t archive, archive.both, archive.shown"), "7");
+    CHECK_STR(read_back("SELECT seq FROM sqlite_sequence, archive.both"), "7");
+    finish();
+}
+
+static void
+the_statistics_of_analyze_are_read(void)
+{
+    start("PRAGMA sqlite_defaults = ON; CREATE TABLE t(a); CREATE INDEX by_a ON t(a);"
+          "INSERT INTO t VALUES (1), (1), (2); ANALYZE");
+    CHECK_STR(read_back("SELECT idx || ' ' || stat FROM sqlite_stat1"), "by_a 3 2");
+    finish();
+}
+
+static void
 an_index_gives_the_order_of_instants_until_one_is_far(void)
 {
     static const char last[] = "SELECT at FROM t ORDER BY at DESC LIMIT 1";
@@ -741,5 +777,6 @@ TEST_MAIN("sql_attach", TEST(generated_statements_give_the_rows_of_native_copies
           TEST(every_write_is_refused_with_the_alternative),
           TEST(the_calls_of_the_session_do_not_write_either),
           TEST(the_pragmas_that_describe_tables_work), TEST(a_stored_view_keeps_its_meaning),
+          TEST(a_table_is_found_only_in_its_own_schema), TEST(the_statistics_of_analyze_are_read),
           TEST(an_index_gives_the_order_of_instants_until_one_is_far),
           TEST(nocase_ends_at_a_nul_with_an_index_too), TEST(an_index_serves_the_usual_conditions))
