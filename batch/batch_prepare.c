@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "batch/batch_decided.h"
 #include "batch/batch_internal.h"
 #include "batch/batch_stage.h"
 #include "protocol/partitions/partition.h"
@@ -370,6 +371,48 @@ run_resolve(struct batch_step *step)
     resp_integer(step->out, known.is_committed);
 out:
     return rc;
+}
+
+ftk_status
+batch_decided_add(kiln_txn *txn, struct ftk_buffer *decided)
+{
+    const size_t prefix_size = strlen(BATCH_HOME_PREFIX);
+    kiln_cursor *cursor = NULL;
+    kiln_slice key, row;
+    kiln_coll coll;
+    ftk_status rc;
+
+    FTK_TRY(kiln_coll_open(txn, BATCH_RULES, 0, &coll));
+    FTK_TRY(kiln_cursor_open(txn, coll, 0, &cursor));
+    for (rc = kiln_cursor_seek(cursor, BATCH_HOME_PREFIX, prefix_size); rc == FTK_OK;
+         rc = kiln_cursor_next(cursor)) {
+        FTK_TRY(kiln_cursor_item(cursor, &key, NULL)); /* the next row may be a large part */
+        if (key.size != KEY_BYTES || memcmp(key.data, BATCH_HOME_PREFIX, prefix_size) != 0)
+            break;
+        FTK_TRY(kiln_cursor_item(cursor, &key, &row));
+        for (size_t at = 8; at + 8 <= row.size; at += 8) { /* after the floor */
+            ftk_buffer_u32(decided, ftk_get_le32((const uint8_t *)key.data + prefix_size));
+            ftk_buffer_add(decided, (const uint8_t *)row.data + at, 8);
+        }
+    }
+out:
+    kiln_cursor_close(cursor);
+    return rc == FTK_OK || rc == FTK_NOTFOUND ? ftk_buffer_status(decided) : rc;
+}
+
+bool
+batch_decided_has(struct ftk_span decided, uint32_t partition, struct batch_pending part)
+{
+    struct ftk_reader reader = {.left = decided};
+
+    while (reader.left.size > 0 && !reader.failed) {
+        const uint32_t named = ftk_reader_u32(&reader);
+        const uint64_t serial = ftk_reader_u64(&reader);
+
+        if (serial == 0 ? named == part.home : named == partition && serial == part.serial)
+            return true;
+    }
+    return false;
 }
 
 /* A server takes RENEW before it gets here (commit_driver.h). */

@@ -14,6 +14,33 @@
 #include "protocol/partitions/partition_map.h"
 #include "protocol/resp/resp_write.h"
 
+/* A set of partitions. */
+struct client_partitions {
+    uint8_t bits[PARTITIONS_MAX / 8];
+};
+
+static inline void
+client_partitions_add(struct client_partitions *set, uint32_t partition)
+{
+    set->bits[partition / 8] |= (uint8_t)(1U << partition % 8);
+}
+
+static inline bool
+client_partitions_have(const struct client_partitions *set, uint32_t partition)
+{
+    return set == NULL || (set->bits[partition / 8] >> partition % 8 & 1) != 0;
+}
+
+static inline uint32_t
+client_partitions_count(const struct client_partitions *set)
+{
+    uint32_t count = 0;
+
+    for (size_t i = 0; i < sizeof(set->bits); i++)
+        count += (uint32_t)__builtin_popcount(set->bits[i]);
+    return count;
+}
+
 /* It belongs to one thread. */
 struct client_call {
     kiln_client *client;
@@ -28,7 +55,12 @@ struct client_call {
     struct client_cursor *cursor;    /* its request may open this (client_cursor.h); or NULL */
 
     /* See client_snapshot.h. */
-    bool wants_snapshot, shares_snapshot;
+    bool wants_snapshot;              /* all that it reads must be one state */
+    bool asks_snapshot;               /* the program has said so, with KILN_CLIENT_SNAPSHOT */
+    bool shares_snapshot;             /* `snapshot` is borrowed */
+    bool has_read;                    /* it has read one partition once, without a snapshot */
+    bool reads_again;                 /* so even its first read needs one */
+    struct client_partitions reach;   /* that it has read, also in its earlier rounds */
     struct client_snapshot *snapshot; /* its reads use these pins; or NULL */
 
     /* A request id that the gateway's client chose; otherwise the library chooses ids. */

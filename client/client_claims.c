@@ -120,7 +120,7 @@ static bool
 commit_try(struct client_call *call, struct client_job *job, struct client_job **jobs)
 {
     const struct client_part *sent = job->original.words > 0 ? &job->original : &job->part;
-    struct client_commit commit = {jobs, job->partition, .writes = true, .claims = true};
+    struct client_commit commit = {jobs, job->partition, .claims = true};
     struct client_job copy = {
         .partition = job->partition,
         .part = {.words = sent->words, .operations = sent->operations, .cost = sent->cost},

@@ -146,7 +146,7 @@ is_refused(const struct client_job *job)
 static void
 jobs_await(struct attempt *attempt, struct client_exchange *exchange)
 {
-    while (exchange->pending > 0 && attempt->call->snapshot == NULL) {
+    while (exchange->pending > 0) {
         client__exchange_turn(exchange, true);
         for (struct client_job *job = exchange->first; job != NULL; job = job->next) {
             if (job == exchange->fetch || job == exchange->define || !is_refused(job))
@@ -375,7 +375,7 @@ decide_send(struct attempt *attempt, struct client_job *job, const struct ftk_sp
 
     name_add(&job->part, "DECIDE");
     client__part_words(&job->part, arguments, 2);
-    job->part.writes = attempt->commit->writes;
+    job->part.writes = true;
     attempt->call->id_client = attempt->id_client;
     do {
         struct client_exchange exchange = {.call = attempt->call};
@@ -547,8 +547,7 @@ client__commit(struct client_call *call, struct client_commit *commit)
     ftk_status rc;
 
     FTK_TRY(parts_list(&attempt));
-    if (commit->writes)
-        attempt.id_client = call->id_client;
+    attempt.id_client = call->id_client;
     call->id_client = (struct ftk_span){0};
     call->stale = call->may_defer = false;
     parts_prepare(&attempt, 0);

@@ -281,7 +281,7 @@ attempt_begin(struct client_exchange *exchange, struct client_job *job,
     bool is_probe = step.action == ROUTE_PROBE;
     struct client_connection *connection = NULL;
 
-    FTK_ASSERT(!client__job_is_pinned(exchange->call, job));
+    FTK_ASSERT(!client__snapshot_serves(exchange->call, job));
     if (is_probe || (has_share(exchange, job, step.node) && client__job_prepare(exchange, job)))
         connection = client__connection_take(exchange->call->client, step.node, is_probe);
     if (connection == NULL) { /* another copy may have a free connection */

@@ -384,12 +384,6 @@ client__job_is_plain(const struct client_job *job)
     return job->line != NULL && job->line->is_plain;
 }
 
-static inline bool
-client__job_is_pinned(const struct client_call *call, const struct client_job *job)
-{
-    return call->snapshot != NULL && job->command <= CLIENT_SQL && !job->part.writes;
-}
-
 /* The sequence of a new request id with a timed name (protocol/request_id.h).  The caller of the
  * second holds the mutex. */
 uint64_t client__sequence_take(kiln_client *client);
@@ -512,11 +506,10 @@ ftk_status client__job_redo(const struct client_call *call, struct client_job *j
 ftk_status client__across(struct client_call *call, const struct ftk_span *words, size_t count,
                           bool lenient, uint32_t home, kiln_reply **reply_out);
 
-/* client_commit.c: one attempt at that transaction.  The caller sets the first five members. */
+/* client_commit.c: one attempt at that transaction.  The caller sets the first four members. */
 struct client_commit {
     struct client_job **jobs; /* by partition, not sent yet; NULL: it has no part */
     uint32_t home;
-    bool writes;
     bool claims;            /* it commits with claims; an attempt sets this if the next one must */
     struct ftk_span unheld; /* with claims: the keys of those that must have no holder */
 

@@ -36,13 +36,13 @@ struct run {
     size_t count, operations;
     size_t scopes[BATCH_BY_SCHEMA + 1]; /* operations of each */
     size_t guards;                      /* that follow the operations in `words` */
-    size_t acrosses;                    /* operations that allow several partitions */
+    size_t acrosses;                    /* operations ACROSS, which are optional */
     bool writes;
     bool has_holder;    /* an operation is HOLDER */
     uint32_t partition; /* of its first write, or else of its first operation */
     bool is_written;    /* that partition is a write's */
     bool spans;         /* it has operations of several */
-    bool refused;       /* it may not */
+    bool refused;       /* it writes, and has an operation on all partitions */
     bool effect;        /* something may have changed */
     bool doubts_map;    /* the round's error may be due to an old schema */
 };
@@ -59,9 +59,10 @@ client__call_begin(kiln_client *client, const kiln_client_call *given, struct cl
         .deadline_ms =
             client__now_ms() + (options.timeout_ms != 0 ? options.timeout_ms : client->timeout_ms),
         .stale = (options.flags & KILN_CLIENT_STALE) != 0,
-        .wants_snapshot = (options.flags & KILN_CLIENT_SNAPSHOT) != 0,
+        .asks_snapshot = (options.flags & KILN_CLIENT_SNAPSHOT) != 0,
         .node = options.node};
-    call->snapshot = call->wants_snapshot ? client->shared : NULL;
+    call->wants_snapshot = call->asks_snapshot || !call->stale;
+    call->snapshot = call->asks_snapshot ? client->shared : NULL;
     call->shares_snapshot = call->snapshot != NULL;
     *pinned_out = options.flags & KILN_CLIENT_PARTITION ? options.partition : PARTITION_NONE;
     if (rc != FTK_OK || (rc = client__process_check(client)) != FTK_OK)
@@ -70,7 +71,7 @@ client__call_begin(kiln_client *client, const kiln_client_call *given, struct cl
         return FTK_FAIL(FTK_INVALID, "the call has unknown flags");
     if ((options.flags & KILN_CLIENT_PARTITION) && options.partition >= PARTITIONS_MAX)
         return FTK_FAIL(FTK_INVALID, "there is no partition %" PRIu32, options.partition);
-    if (call->node != NULL && call->wants_snapshot)
+    if (call->node != NULL && call->asks_snapshot)
         return FTK_FAIL(FTK_INVALID, "a call with KILN_CLIENT_SNAPSHOT cannot name a node");
     if (call->node != NULL && !call->stale)
         return FTK_FAIL(FTK_INVALID, "a call that names a node needs KILN_CLIENT_STALE");
@@ -189,19 +190,13 @@ partition_join(struct client_divider *divider, uint32_t partition,
 {
     struct run *run = (struct run *)(void *)divider;
 
-    bool differs =
-        partition != CLIENT_ANY && run->partition != CLIENT_ANY && partition != run->partition;
-
     (void)words;
-    run->spans |= differs;
-    if (partition == CLIENT_ALL || (differs && run->acrosses == 0)) {
-        run->refused = true;
-        return partition == CLIENT_ALL
-                   ? FTK_FAIL(FTK_INVALID, "concerns all partitions")
-                   : FTK_FAIL(FTK_INVALID,
-                              "needs partition %" PRIu32 ", but the transaction is in %" PRIu32
-                              ", and has no ACROSS",
-                              partition, run->partition);
+    run->spans |=
+        partition != CLIENT_ANY && run->partition != CLIENT_ANY && partition != run->partition;
+    if (partition == CLIENT_ALL) {
+        run->spans = true;
+        run->refused = run->writes;
+        return run->refused ? FTK_FAIL(FTK_INVALID, "concerns all partitions") : FTK_OK;
     }
     if (partition != CLIENT_ANY &&
         (run->partition == CLIENT_ANY || (operation->writes && !run->is_written))) {

@@ -2,15 +2,11 @@
 /*
  * client/client_snapshot.c -- see client_snapshot.h.
  *
- * 1. A round begins only after every node has answered the previous one.
- * 2. A snapshot counts only if every RELEASE has succeeded.  Otherwise all connections are closed,
- *    which ends all holds and pins.
- * 3. A node's pins end with its connection, so a lost connection is never opened again for a read.
- * 4. An export or a backup reads the schema after the pins, so it has every field that they use.
+ * 1. An attempt that fails closes all its connections, which ends its holds and pins.
+ * 2. A node's pins end with its connection, so a lost connection is never opened again for a read.
+ * 3. An export or a backup reads the schema after the pins, so it has every field that they use.
  *    If a change was prepared in between, the snapshot is taken again.  Other changes cannot
  *    invalidate a record.
- * 5. A hold does not delay a schema change, which the partitions apply one by one.  So pins that
- *    are read by name count only if all have the containers and indexes of the map.
  */
 #include "client/client_snapshot.h"
 
@@ -18,7 +14,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "client/client_internal.h"
+#include "client/client_snapshot_internal.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
 
@@ -29,23 +25,13 @@ enum {
     HOLD_MS_MAX = 4000,
     PAUSE_MS_FIRST = 4, /* the most between two attempts; it doubles */
     PAUSE_MS_MAX = 128,
-    STALL_MS = 250,             /* see client_stall.c */
-    PREFERRED_TIMEOUTS_MAX = 4, /* after so many, only leaders are sources */
+    STALL_MS = 250,              /* see client_stall.c */
+    PREFERRED_TIMEOUTS_MAX = 4,  /* after so many, only leaders are sources */
+    FREEZE_PARTITIONS_MAX = 128, /* the list of decided parts grows with their square */
+    SILENCE_MS = 1000,           /* after which a known leader is looked for again */
+    UNPIN_MS = 200,
     RENEW_MS = 10000,
     NS_PER_MS = 1000 * 1000,
-};
-
-struct snapshot_node {
-    struct client_channel channel;
-    uint32_t leads, serves; /* partitions whose leader it is; whose source */
-    uint64_t pin;
-    struct client_job *job; /* whose reply is due; or NULL */
-};
-
-struct snapshot_part {
-    char name[PARTITION_NAME_BYTES];
-    uint32_t leader, source; /* among the nodes */
-    uint64_t sequence;       /* the source must have this commit */
 };
 
 /* ---- requests ---- */
@@ -56,42 +42,39 @@ channel_new(const struct client_snapshot *snapshot)
     return (struct client_channel){.client = snapshot->client, .wait_ms = WAIT_MS, .reached = true};
 }
 
-/* FTK_NOMEM also means that other threads have all connections to the node. */
-static ftk_status
-outcome_note(struct client_snapshot *snapshot, const struct client_channel *channel,
-             ftk_status status)
+/* Any number of cursors may be open, so a connection counts in the pool only while it is in use. */
+static void
+node_park(kiln_client *client, struct snapshot_node *node, bool parks)
 {
-    snapshot->may_retry =
-        status == FTK_TIMEOUT || status == FTK_NOMEM || client_channel_may_retry(channel);
-    return status;
+    const uint32_t change = parks ? UINT32_MAX : 1;
+
+    if (node->channel.connection == NULL || node->is_parked == parks)
+        return;
+    node->is_parked = parks;
+    ftk_mutex_lock(&client->mutex);
+    client->busy += change;
+    client->connections += change;
+    client->nodes[node->channel.node].connections += change;
+    ftk_mutex_unlock(&client->mutex);
 }
 
-/* The waits of the channels end with this call.  NULL: with none. */
+/* Enclose every use of the channels in these.  No wait outlasts `call`, which may be NULL. */
 static void
-channels_bind(struct client_snapshot *snapshot, const struct client_call *call)
+channels_enter(struct client_snapshot *snapshot, const struct client_call *call)
 {
-    for (uint32_t i = 0; i < snapshot->node_count; i++)
+    for (uint32_t i = 0; i < snapshot->node_count; i++) {
         snapshot->nodes[i].channel.call = call;
-}
-
-/* Begin a command of `count` words, which the caller writes. */
-static struct resp_out
-command_begin(struct client_channel *channel, size_t count)
-{
-    struct resp_out out = {&channel->output, false};
-
-    channel->in_flight++;
-    resp_array(out, count);
-    return out;
+        node_park(snapshot->client, &snapshot->nodes[i], false);
+    }
 }
 
 static void
-number_write(struct resp_out out, uint64_t number)
+channels_leave(struct client_snapshot *snapshot)
 {
-    char text[24];
-
-    (void)snprintf(text, sizeof(text), "%" PRIu64, number);
-    resp_text(out, text);
+    for (uint32_t i = 0; i < snapshot->node_count; i++) {
+        snapshot->nodes[i].channel.call = NULL;
+        node_park(snapshot->client, &snapshot->nodes[i], true);
+    }
 }
 
 /* ---- the map and the schema ---- */
@@ -107,10 +90,11 @@ map_fetch(struct client_snapshot *snapshot)
 {
     const char *database = snapshot->client->database;
     struct partition_schema_state state;
+    const bool is_first_query = snapshot->use == CLIENT_SNAPSHOT_QUERY && snapshot->attempts == 0;
     ftk_status rc;
 
     snapshot->own.outdated = false;
-    FTK_TRY(client__map_take(&snapshot->own, 0));
+    FTK_TRY(client__map_take(&snapshot->own, is_first_query ? CLIENT_SCHEMA_AGE_MS : 0));
     if (!snapshot->own.map->partitioned)
         FTK_TRY(FTK_FAIL(FTK_STATE, "%s is no longer partitioned", database));
     FTK_TRY(state_of(&snapshot->own.map->schema, &state));
@@ -190,7 +174,9 @@ node_take(struct client_snapshot *snapshot, const char *address, uint32_t *index
         if (strcmp(nodes[*index_out].channel.address, address) == 0)
             return FTK_OK;
     FTK_ASSERT(snapshot->node_count < 2 * snapshot->map->partition_count);
-    nodes[snapshot->node_count++].channel = channel_new(snapshot);
+    nodes[snapshot->node_count].channel = channel_new(snapshot);
+    nodes[snapshot->node_count++].channel.reply_ms =
+        (snapshot->attempts == 0 ? SILENCE_MS : WAIT_MS) + snapshot->hold_ms;
     return client_channel_aim(&nodes[*index_out].channel, address);
 }
 
@@ -246,30 +232,39 @@ leader_get(struct client_snapshot *snapshot, struct client_call *call, uint32_t 
                : FTK_FAIL(FTK_TIMEOUT, "partition %" PRIu32 " has lost its leader", partition);
 }
 
-/* `token` is the partition's reply to TOKEN.  A sole partition needs only that commit, no hold. */
+/* A source must have the commit `sequence`. */
 static ftk_status
 part_locate(struct client_snapshot *snapshot, struct client_call *call, uint32_t partition,
-            const kiln_reply *token)
+            int64_t sequence)
 {
-    const struct partition_map *map = snapshot->map;
     struct snapshot_part *part = &snapshot->parts[partition];
     const char *preferred = preferred_address(snapshot, partition);
     char leader[NET_ADDRESS_MAX];
     ftk_status rc;
 
-    if (token->count != 1)
-        return FTK_FAIL(FTK_CORRUPT, "partition %" PRIu32 " has sent no token", partition);
     client__partition_name(call, partition, 0, part->name);
-    part->sequence = (uint64_t)token->elements[0].integer;
+    part->sequence = (uint64_t)sequence;
     FTK_TRY(leader_get(snapshot, call, partition, leader));
     FTK_TRY(node_take(snapshot, leader, &part->leader));
     part->source = part->leader;
     if (preferred != NULL && strcmp(preferred, leader) != 0 &&
-        copy_has(snapshot, preferred, part->name, token->elements[0].integer))
+        copy_has(snapshot, preferred, part->name, sequence))
         FTK_TRY(node_take(snapshot, preferred, &part->source));
-    snapshot->nodes[part->leader].leads += map->partition_count > 1;
+    snapshot->nodes[part->leader].leads++;
     snapshot->nodes[part->source].serves++;
 out:
+    return rc;
+}
+
+/* A freeze finds out by itself whether these are still the leaders. */
+static ftk_status
+parts_recall(struct client_snapshot *snapshot, struct client_call *call)
+{
+    ftk_status rc = FTK_OK;
+
+    for (uint32_t n = 0; rc == FTK_OK && n < snapshot->map->partition_count; n++)
+        if (client_partitions_have(&snapshot->scope, n))
+            rc = part_locate(snapshot, call, n, 0);
     return rc;
 }
 
@@ -278,24 +273,27 @@ static ftk_status
 parts_locate(struct client_snapshot *snapshot, struct client_call *call)
 {
     const struct ftk_span word = client__text("TOKEN");
-    uint32_t count = snapshot->map->partition_count;
     struct client_request *requests = NULL;
     bool stale = call->stale;
+    uint32_t count = 0;
     ftk_status rc;
 
-    FTK_TRY(FTK_NEW_ARRAY(&snapshot->parts, count));
-    FTK_TRY(FTK_NEW_ARRAY(&snapshot->nodes, 2 * (size_t)count));
-    FTK_TRY(FTK_NEW_ARRAY(&requests, count));
-    for (uint32_t n = 0; n < count; n++)
-        requests[n] = (struct client_request){
-            .command = CLIENT_TXN, .partition = n, .arguments = &word, .count = 1};
+    FTK_TRY(FTK_NEW_ARRAY(&requests, snapshot->map->partition_count));
+    for (uint32_t n = 0; n < snapshot->map->partition_count; n++)
+        if (client_partitions_have(&snapshot->scope, n))
+            requests[count++] = (struct client_request){
+                .command = CLIENT_TXN, .partition = n, .arguments = &word, .count = 1};
     call->stale = false;
     rc = client_send(call, requests, count);
     call->stale = stale;
     snapshot->may_retry = call->outdated && call == &snapshot->own;
     for (uint32_t n = 0; n < count; n++) {
+        const kiln_reply *token = requests[n].reply;
+
+        if (rc == FTK_OK && token->count != 1)
+            rc = FTK_FAIL(FTK_CORRUPT, "a partition has sent no token");
         if (rc == FTK_OK)
-            rc = part_locate(snapshot, call, n, requests[n].reply);
+            rc = part_locate(snapshot, call, requests[n].partition, token->elements[0].integer);
         kiln_client_reply_free(requests[n].reply);
     }
 out:
@@ -303,195 +301,55 @@ out:
     return rc;
 }
 
-/* Connect before any writer waits. */
-static ftk_status
-nodes_connect(struct client_snapshot *snapshot)
-{
-    for (uint32_t i = 0; i < snapshot->node_count; i++) {
-        struct client_channel *channel = &snapshot->nodes[i].channel;
-        ftk_status rc =
-            client_channel_call(channel, CLIENT_WORDS("KILN.SNAPSHOT", "HELP"), KILN_REPLY_ARRAY);
-
-        if (rc != FTK_OK)
-            return outcome_note(snapshot, channel, rc);
-        client_channel_wait(channel, WAIT_MS + snapshot->hold_ms);
-    }
-    return FTK_OK;
-}
-
-/* ---- the rounds: each of these queues one node's commands ---- */
-
-static void
-hold_write(struct client_snapshot *snapshot, uint32_t index)
-{
-    struct snapshot_node *node = &snapshot->nodes[index];
-    struct resp_out out;
-
-    if (node->leads == 0)
-        return;
-    out = command_begin(&node->channel, 3 + (size_t)node->leads);
-    resp_text(out, "KILN.SNAPSHOT");
-    resp_text(out, "HOLD");
-    number_write(out, snapshot->hold_ms);
-    for (uint32_t n = 0; n < snapshot->map->partition_count; n++)
-        if (snapshot->parts[n].leader == index)
-            resp_text(out, snapshot->parts[n].name);
-}
-
-static bool
-needs_token(const struct snapshot_part *part, uint32_t leader)
-{
-    return part->leader == leader && part->source != leader;
-}
-
-static void
-tokens_write(struct client_snapshot *snapshot, uint32_t index)
-{
-    for (uint32_t n = 0; n < snapshot->map->partition_count; n++)
-        if (needs_token(&snapshot->parts[n], index))
-            client_channel_add(&snapshot->nodes[index].channel,
-                               CLIENT_WORDS("KILN.TXN", snapshot->parts[n].name, "TOKEN"));
-}
-
-static void
-pin_write(struct client_snapshot *snapshot, uint32_t index)
-{
-    struct snapshot_node *node = &snapshot->nodes[index];
-    struct resp_out out;
-
-    if (node->serves == 0)
-        return;
-    out = command_begin(&node->channel, 4 + 2 * (size_t)node->serves);
-    resp_text(out, "KILN.SNAPSHOT");
-    resp_text(out, "PIN");
-    resp_text(out, snapshot->use == CLIENT_SNAPSHOT_BACKUP ? "BACKUP" : "READ");
-    number_write(out, snapshot->hold_ms);
-    for (uint32_t n = 0; n < snapshot->map->partition_count; n++) {
-        if (snapshot->parts[n].source != index)
-            continue;
-        resp_text(out, snapshot->parts[n].name);
-        number_write(out, snapshot->parts[n].sequence);
-    }
-}
-
-static void
-release_write(struct client_snapshot *snapshot, uint32_t index)
-{
-    if (snapshot->nodes[index].leads > 0)
-        client_channel_add(&snapshot->nodes[index].channel,
-                           CLIENT_WORDS("KILN.SNAPSHOT", "RELEASE"));
-}
-
-static void
-guards_write(struct client_snapshot *snapshot, uint32_t index)
-{
-    static const uint8_t place[8]; /* a node ignores it */
-
-    for (uint32_t n = 0; n < snapshot->map->partition_count; n++) {
-        struct resp_out out;
-
-        if (snapshot->parts[n].source != index)
-            continue;
-        out = command_begin(&snapshot->nodes[index].channel, 5);
-        resp_text(out, "KILN.TXN");
-        resp_text(out, snapshot->parts[n].name);
-        resp_text(out, "SQLGUARD");
-        resp_bulk(out, snapshot->guard, sizeof(snapshot->guard));
-        resp_bulk(out, place, sizeof(place));
-    }
-}
-
-/* ---- and each of these receives the replies of a node that has any ---- */
-
-static ftk_status
-status_read(struct client_snapshot *snapshot, uint32_t index)
-{
-    return client_channel_receive(&snapshot->nodes[index].channel, KILN_REPLY_STATUS);
-}
-
-static ftk_status
-tokens_read(struct client_snapshot *snapshot, uint32_t index)
-{
-    struct client_channel *channel = &snapshot->nodes[index].channel;
-    ftk_status rc = FTK_OK;
-
-    for (uint32_t n = 0; n < snapshot->map->partition_count; n++) {
-        if (!needs_token(&snapshot->parts[n], index))
-            continue;
-        FTK_TRY(client_channel_receive(channel, KILN_REPLY_ARRAY));
-        if (channel->reply->count != 1)
-            FTK_TRY(FTK_FAIL(FTK_INVALID, "%s has sent an unexpected reply", channel->address));
-        snapshot->parts[n].sequence = (uint64_t)channel->reply->elements[0].integer;
-    }
-out:
-    return rc;
-}
-
-static ftk_status
-pin_read(struct client_snapshot *snapshot, uint32_t index)
-{
-    struct snapshot_node *node = &snapshot->nodes[index];
-    ftk_status rc = client_channel_receive(&node->channel, KILN_REPLY_INT);
-
-    node->pin = rc == FTK_OK ? (uint64_t)node->channel.reply->integer : 0;
-    return rc;
-}
-
-static ftk_status
-guards_read(struct client_snapshot *snapshot, uint32_t index)
-{
-    struct client_channel *channel = &snapshot->nodes[index].channel;
-    ftk_status rc = FTK_OK;
-
-    while (rc == FTK_OK && channel->in_flight > 0)
-        rc = client_channel_receive(channel, KILN_REPLY_ARRAY);
-    return rc;
-}
-
-static const struct round {
-    void (*write)(struct client_snapshot *snapshot, uint32_t index);
-    ftk_status (*read)(struct client_snapshot *snapshot, uint32_t index);
-} rounds[] = {{hold_write, status_read},
-              {tokens_write, tokens_read}, /* only for sources that are followers */
-              {pin_write, pin_read},
-              {release_write, status_read}};
-
-/* All nodes work on a round at the same time. */
-static ftk_status
-round_run(struct client_snapshot *snapshot, const struct round *round)
-{
-    ftk_status rc;
-
-    for (uint32_t i = 0; i < snapshot->node_count; i++) {
-        struct client_channel *channel = &snapshot->nodes[i].channel;
-
-        FTK_ASSERT(channel->connection != NULL && channel->in_flight == 0);
-        round->write(snapshot, i);
-        if (channel->in_flight > 0 && (rc = client_channel_flush(channel)) != FTK_OK)
-            return outcome_note(snapshot, channel, rc);
-    }
-    for (uint32_t i = 0; i < snapshot->node_count; i++)
-        if (snapshot->nodes[i].channel.in_flight > 0 && (rc = round->read(snapshot, i)) != FTK_OK)
-            return outcome_note(snapshot, &snapshot->nodes[i].channel, rc);
-    return FTK_OK;
-}
-
 /* ---- taking a snapshot ---- */
 
 static void
 pins_close(struct client_snapshot *snapshot)
 {
-    while (snapshot->node_count > 0)
-        client_channel_close(&snapshot->nodes[--snapshot->node_count].channel);
+    channels_enter(snapshot, NULL);
+    while (snapshot->node_count > 0) {
+        struct snapshot_node *node = &snapshot->nodes[--snapshot->node_count];
+
+        client_channel_close(&node->channel);
+        ftk_buffer_release(&node->decided);
+    }
     ftk_free(snapshot->nodes);
     ftk_free(snapshot->parts);
     snapshot->nodes = NULL;
     snapshot->parts = NULL;
 }
 
-/* Rule 5.  A pin that lags causes another attempt, and one that is ahead also needs a new map. */
+/* A connection whose node confirms that it has no pins any more returns to the pool. */
+static void
+pins_return(struct client_snapshot *snapshot)
+{
+    kiln_client *client = snapshot->client;
+
+    channels_enter(snapshot, NULL);
+    for (uint32_t i = 0; i < snapshot->node_count; i++) {
+        struct client_channel *channel = &snapshot->nodes[i].channel;
+
+        if (channel->connection == NULL)
+            continue;
+        client_channel_wait(channel, UNPIN_MS);
+        client_channel_add(channel, CLIENT_WORDS("KILN.SNAPSHOT", "UNPIN"));
+        (void)client_channel_flush(channel);
+    }
+    for (uint32_t i = 0; i < snapshot->node_count; i++) {
+        struct client_channel *channel = &snapshot->nodes[i].channel;
+
+        if (channel->in_flight != 1 || client_channel_receive(channel, KILN_REPLY_STATUS) != FTK_OK)
+            continue;
+        ftk_mutex_lock(&client->mutex);
+        client__connection_return(client, channel->connection,
+                                  client->connections <= client->connections_max);
+        ftk_mutex_unlock(&client->mutex);
+        channel->connection = NULL;
+    }
+}
+
 static ftk_status
-schemas_confirm(struct client_snapshot *snapshot, struct client_call *call)
+guard_build(struct client_snapshot *snapshot, const struct client_call *call)
 {
     struct partition_schema_state state;
     uint64_t stamp;
@@ -501,38 +359,83 @@ schemas_confirm(struct client_snapshot *snapshot, struct client_call *call)
     FTK_TRY(partition_schema_stamp(&client__view(call)->schema, &stamp));
     ftk_put_le64(snapshot->guard, state.version);
     ftk_put_le64(snapshot->guard + 8, stamp);
-    rc = round_run(snapshot, &(const struct round){guards_write, guards_read});
-    if (rc == FTK_STATE) {
-        call->outdated = true;
-        snapshot->may_retry = call == &snapshot->own;
-        rc = FTK_FAIL(FTK_CONFLICT, "the schema changed while the snapshot was taken; try again");
-    }
 out:
     return rc;
+}
+
+static bool
+may_freeze(const struct client_snapshot *snapshot)
+{
+    const uint32_t count = client_partitions_count(&snapshot->scope);
+
+    if (snapshot->use == CLIENT_SNAPSHOT_BACKUP || snapshot->preferred != NULL)
+        return false;
+    return count > 1 && count <= FREEZE_PARTITIONS_MAX && !snapshot->has_old_node;
+}
+
+static bool
+knows_leaders(const struct client_call *call)
+{
+    kiln_client *client = call->client;
+    bool knows;
+
+    ftk_mutex_lock(&client->mutex);
+    knows = client__view(call)->serial == client->serial;
+    for (uint32_t n = 0; knows && n < call->map->partition_count; n++)
+        knows = client->groups[n].leader != ROUTE_NO_NODE;
+    ftk_mutex_unlock(&client->mutex);
+    return knows;
+}
+
+/* Only a snapshot of all partitions can be shared by all readers.  But a read must not wait for a
+ * partition that it does not need, so it tries that only once, and only with known leaders. */
+static void
+scope_choose(struct client_snapshot *snapshot, bool is_hopeful)
+{
+    const uint32_t needed = client_partitions_count(&snapshot->needed);
+    const uint32_t count = snapshot->map->partition_count;
+    const bool prefers_all = snapshot->prefers_all || needed > 1;
+    const bool shares = is_hopeful && prefers_all && count <= FREEZE_PARTITIONS_MAX;
+
+    snapshot->scope = (struct client_partitions){0};
+    for (uint32_t n = 0; n < count; n++)
+        if (needed == 0 || shares || client_partitions_have(&snapshot->needed, n))
+            client_partitions_add(&snapshot->scope, n);
 }
 
 static ftk_status
 attempt(struct client_snapshot *snapshot, struct client_call *call)
 {
+    bool is_hopeful;
     ftk_status rc;
 
     snapshot->may_retry = false;
     if (call == &snapshot->own)
         FTK_TRY(map_fetch(snapshot));
     snapshot->map = call->map;
-    FTK_TRY(parts_locate(snapshot, call));
-    channels_bind(snapshot, call);
-    FTK_TRY(nodes_connect(snapshot));
-    for (size_t i = 0; i < sizeof(rounds) / sizeof(rounds[0]); i++)
-        FTK_TRY(round_run(snapshot, &rounds[i]));
-    if (snapshot->use != CLIENT_SNAPSHOT_BACKUP && snapshot->map->partition_count > 1)
-        FTK_TRY(schemas_confirm(snapshot, call));
+    is_hopeful = snapshot->attempts == 0 && knows_leaders(call);
+    scope_choose(snapshot, is_hopeful);
+    is_hopeful &= may_freeze(snapshot);
+    if (snapshot->map->partitioned)
+        FTK_TRY(guard_build(snapshot, call));
+    FTK_TRY(FTK_NEW_ARRAY(&snapshot->parts, snapshot->map->partition_count));
+    FTK_TRY(FTK_NEW_ARRAY(&snapshot->nodes, 2 * (size_t)snapshot->map->partition_count));
+    FTK_TRY(is_hopeful ? parts_recall(snapshot, call) : parts_locate(snapshot, call));
+    channels_enter(snapshot, call);
+    rc = client__rounds_run(snapshot, may_freeze(snapshot));
+    snapshot->may_retry |= is_hopeful; /* the next attempt learns the cause from the partitions */
+    if (rc == FTK_STATE) {
+        call->outdated = true;
+        snapshot->may_retry = call == &snapshot->own;
+        rc = FTK_FAIL(FTK_CONFLICT, "the schema changed while the snapshot was taken; try again");
+    }
+    FTK_TRY(rc);
     snapshot->renew_ns = ftk_clock_ns() + (uint64_t)RENEW_MS * NS_PER_MS;
     snapshot->may_retry = true;
     if (snapshot->use != CLIENT_SNAPSHOT_QUERY)
         rc = schema_read(snapshot);
 out:
-    channels_bind(snapshot, NULL);
+    channels_leave(snapshot);
     return rc;
 }
 
@@ -564,8 +467,8 @@ attempts_run(struct client_snapshot *snapshot, struct client_call *call)
     ftk_status rc;
 
     snapshot->hold_ms = HOLD_MS_FIRST;
-    snapshot->timeouts = 0;
-    while ((rc = attempt(snapshot, call)) != FTK_OK) {
+    snapshot->attempts = snapshot->timeouts = 0;
+    for (; (rc = attempt(snapshot, call)) != FTK_OK; snapshot->attempts++) {
         bool is_late = rc == FTK_TIMEOUT && client__now_ms() >= call->deadline_ms;
 
         if (!is_late || cause.status == FTK_OK) /* else the previous cause says more */
@@ -592,7 +495,8 @@ client_snapshot_take(struct client_snapshot *snapshot, uint64_t patience_ms)
 {
     client_snapshot_release(snapshot);
     snapshot->own = (struct client_call){.client = snapshot->client,
-                                         .deadline_ms = client__now_ms() + patience_ms};
+                                         .deadline_ms = client__now_ms() + patience_ms,
+                                         .canceled = snapshot->canceled};
     return attempts_run(snapshot, &snapshot->own);
 }
 
@@ -607,24 +511,37 @@ client_snapshot_share(struct client_snapshot *snapshot)
 void
 client_snapshot_release(struct client_snapshot *snapshot)
 {
+    const struct ftk_error error = *ftk_error_last();
+
     if (snapshot->client != NULL && snapshot->client->shared == snapshot)
         snapshot->client->shared = NULL;
+    pins_return(snapshot);
     pins_close(snapshot);
     client__map_release(&snapshot->own);
     snapshot->map = NULL;
     ftk_buffer_release(&snapshot->schema);
+    ftk_error_set(&error);
 }
 
-ftk_status
-client__snapshot_need(struct client_call *call)
+bool
+client_snapshot_covers(const struct client_snapshot *snapshot,
+                       const struct client_partitions *partitions)
+{
+    for (uint32_t n = 0; n < snapshot->map->partition_count; n++)
+        if (client_partitions_have(partitions, n) && !client_partitions_have(&snapshot->scope, n))
+            return false;
+    return true;
+}
+
+static ftk_status
+call_snapshot_take(struct client_call *call)
 {
     struct client_snapshot *snapshot = NULL;
     ftk_status rc;
 
-    if (!call->wants_snapshot || call->snapshot != NULL || client__is_local(call->client))
-        return FTK_OK;
     FTK_TRY(FTK_NEW(&snapshot));
     snapshot->client = call->client;
+    snapshot->needed = call->reach;
     FTK_TRY(attempts_run(snapshot, call));
     call->snapshot = snapshot;
     snapshot = NULL;
@@ -633,11 +550,40 @@ out:
     return rc;
 }
 
+ftk_status
+client__snapshot_again(struct client_call *call)
+{
+    call->outdated = call->reads_again = true;
+    return FTK_FAIL(FTK_CONFLICT, "the read needs a wider snapshot; try again");
+}
+
+ftk_status
+client__snapshot_need(struct client_call *call, const struct client_partitions *partitions)
+{
+    if (!call->wants_snapshot || client__is_local(call->client))
+        return FTK_OK;
+    if (call->snapshot != NULL && client_snapshot_covers(call->snapshot, partitions))
+        return FTK_OK;
+    /* A call that outgrows several partitions takes all, so that it does not begin again for each. */
+    if (call->snapshot != NULL && client_partitions_count(&call->reach) > 1)
+        partitions = NULL;
+    for (uint32_t n = 0; n < call->map->partition_count; n++)
+        if (client_partitions_have(partitions, n))
+            client_partitions_add(&call->reach, n);
+    if (call->snapshot != NULL || call->has_read)
+        return client__snapshot_again(call);
+    if (call->reads_again || !call->map->partitioned || client_partitions_count(&call->reach) > 1)
+        return call_snapshot_take(call);
+    call->has_read = true;
+    return FTK_OK;
+}
+
 void
 client__snapshot_end(struct client_call *call)
 {
     struct client_snapshot *snapshot = call->snapshot;
 
+    call->has_read = false;
     if (snapshot == NULL || call->shares_snapshot)
         return;
     call->snapshot = NULL;
@@ -648,8 +594,8 @@ client__snapshot_end(struct client_call *call)
 /* ---- using it ---- */
 
 /* A node that fails has lost its pins, which matters only if one of them is still needed. */
-void
-client_snapshot_renew(struct client_snapshot *snapshot)
+static void
+pins_renew(struct client_snapshot *snapshot)
 {
     if (ftk_clock_ns() < snapshot->renew_ns)
         return;
@@ -663,6 +609,14 @@ client_snapshot_renew(struct client_snapshot *snapshot)
     }
 }
 
+void
+client_snapshot_renew(struct client_snapshot *snapshot)
+{
+    channels_enter(snapshot, NULL);
+    pins_renew(snapshot);
+    channels_leave(snapshot);
+}
+
 const char *
 client_snapshot_source(const struct client_snapshot *snapshot, uint32_t partition,
                        uint64_t *pin_out)
@@ -673,6 +627,15 @@ client_snapshot_source(const struct client_snapshot *snapshot, uint32_t partitio
     node = &snapshot->nodes[snapshot->parts[partition].source];
     *pin_out = node->pin;
     return node->channel.address;
+}
+
+bool
+client__snapshot_serves(const struct client_call *call, const struct client_job *job)
+{
+    const bool reads = job->command <= CLIENT_SQL && !job->part.writes;
+
+    return call->snapshot != NULL && reads &&
+           client_partitions_have(&call->snapshot->scope, job->partition);
 }
 
 /* End a job that its source has not served.  A call that has its own snapshot can begin again. */
@@ -716,7 +679,7 @@ next_send(struct client_exchange *exchange, uint32_t index, struct client_job *j
     ftk_status rc;
 
     for (; job != NULL; job = job->next) {
-        if (job->done || !client__job_is_pinned(exchange->call, job) ||
+        if (job->done || !client__snapshot_serves(exchange->call, job) ||
             snapshot->parts[job->partition].source != index)
             continue;
         if (exchange->reply_bytes_max != 0 && exchange->reply_bytes > exchange->reply_bytes_max)
@@ -752,8 +715,8 @@ client__snapshot_read(struct client_exchange *exchange)
     struct client_snapshot *snapshot = exchange->call->snapshot;
 
     FTK_ASSERT(client_snapshot_is_pinned(snapshot) && snapshot->map == exchange->call->map);
-    channels_bind(snapshot, exchange->call);
-    client_snapshot_renew(snapshot);
+    channels_enter(snapshot, exchange->call);
+    pins_renew(snapshot);
     for (uint32_t i = 0; i < snapshot->node_count; i++)
         next_send(exchange, i, exchange->first);
     for (bool any = true; any;) {
@@ -768,5 +731,5 @@ client__snapshot_read(struct client_exchange *exchange)
             any = true;
         }
     }
-    channels_bind(snapshot, NULL);
+    channels_leave(snapshot);
 }

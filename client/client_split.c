@@ -135,22 +135,32 @@ out:
     return rc;
 }
 
+/* The parts of a batch that writes are separate transactions, each with its own state. */
+static bool
+is_one_state(const struct split *split)
+{
+    const struct client_call *call = split->call;
+
+    return split->reads && call->wants_snapshot && (!split->writes || call->asks_snapshot);
+}
+
 /* One part is one snapshot by itself. */
 static ftk_status
 snapshot_take(struct split *split)
 {
-    uint32_t parts = 0;
+    struct client_partitions parts = {0};
 
-    if (!split->call->wants_snapshot || !split->reads)
+    if (!is_one_state(split))
         return FTK_OK;
     for (uint32_t p = 0; p < split->call->map->partition_count; p++)
-        parts += split->jobs[p] != NULL;
-    if (parts < 2 && !split->gathers)
+        if (split->jobs[p] != NULL || split->gathers)
+            client_partitions_add(&parts, p);
+    if (client_partitions_count(&parts) < 2)
         return FTK_OK;
     if (split->writes)
         return FTK_FAIL(FTK_INVALID, "CROSSPARTITION a batch that reads a snapshot of several "
                                      "partitions cannot write; use a transaction with ACROSS");
-    return client__snapshot_need(split->call);
+    return client__snapshot_need(split->call, &parts);
 }
 
 /* Returns true if a write may have taken effect.  Each redo has a newer map.  A part that stands
@@ -161,7 +171,7 @@ parts_send(struct split *split)
     struct client_exchange exchange = {
         .call = split->call, .reply_bytes_max = split->writes ? 0 : split->call->reply_bytes_max};
     uint32_t partitions = split->call->map->partition_count;
-    const bool is_snapshot = split->call->wants_snapshot && split->reads;
+    const bool is_snapshot = is_one_state(split);
     bool effect = false;
 
     for (uint32_t p = 0; p < partitions; p++)
@@ -423,15 +433,14 @@ across_try(struct split *split, const struct ftk_span *words, size_t count, kiln
     const kiln_reply *error = NULL;
     ftk_status rc;
 
-    split->diverts = has_write(words, count);
+    split->diverts = true;
     FTK_TRY(parts_build(split, words, count));
     commit.unheld = ftk_buffer_span(&split->unheld);
     commit.claims |= commit.unheld.size > 0;
     commit.jobs = split->jobs;
-    commit.writes = split->writes;
     FTK_TRY(client__commit(split->call, &commit));
     if (commit.failed == NULL)
-        return reply_build(split, words, count, split->writes, reply_out);
+        return reply_build(split, words, count, true, reply_out);
     errors_renumber(split);
     client__reply_worst(&error, commit.failed->reply);
     rc = client_reply_status(error);
@@ -458,6 +467,24 @@ client__back_off(struct client_call *call, unsigned attempts)
     return true;
 }
 
+/* A transaction that only reads needs no locks.  It is a split batch on a snapshot. */
+static ftk_status
+across_read(struct split *split, const struct ftk_span *words, size_t count, kiln_reply **reply_out)
+{
+    struct client_call *call = split->call;
+    const bool wanted = call->wants_snapshot;
+    ftk_status rc;
+
+    call->wants_snapshot = true;
+    rc = split_run(split, words, count, reply_out, &(bool){false});
+    call->wants_snapshot = wanted;
+    if (rc != FTK_OK) {
+        kiln_client_reply_free(*reply_out);
+        *reply_out = NULL;
+    }
+    return rc;
+}
+
 ftk_status
 client__across(struct client_call *call, const struct ftk_span *words, size_t count, bool lenient,
                uint32_t home, kiln_reply **reply_out)
@@ -468,6 +495,9 @@ client__across(struct client_call *call, const struct ftk_span *words, size_t co
     for (unsigned attempts = 0;; attempts++) {
         struct split split = split_of(call, lenient, home);
         bool again = false;
+
+        if (!has_write(words, count))
+            return across_read(&split, words, count, reply_out);
         ftk_status rc = across_try(&split, words, count, reply_out, &claims, &again);
 
         split_release(&split);

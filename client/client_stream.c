@@ -161,8 +161,6 @@ requests_send(struct client_reading *reading, struct client_request *requests, s
             FTK_TOOBIG,
             "a request of %zu bytes for each of %zu partitions exceeds the limit of %d bytes", size,
             count, ROUND_BYTES);
-    if ((rc = client__snapshot_need(reading->call)) != FTK_OK)
-        return rc;
     rc = reading->doubts_schema ? guarded_send(reading, requests, count)
                                 : client_send(reading->call, requests, count);
     reading->requests += count;
@@ -334,6 +332,7 @@ range_reduce(const struct client_stream *stream, struct source *source)
 static ftk_status
 spares_request(struct client_stream *stream, bool *again_out)
 {
+    struct client_partitions partitions = {0};
     size_t count = 0;
     ftk_status rc;
 
@@ -344,14 +343,18 @@ spares_request(struct client_stream *stream, bool *again_out)
         at->words[1] = client__text(at->rows_text);
         if (at->range_max != 0)
             range_limit(stream, at);
+        client_partitions_add(&partitions, at->partition);
         stream->requests[count++] = (struct client_request){.command = CLIENT_TXN,
                                                             .partition = at->partition,
                                                             .generation = at->generation,
                                                             .arguments = at->words,
                                                             .count = stream->word_count};
     }
-    rc = requests_send(stream->reading, stream->requests, count, stream->operations);
     *again_out = false;
+    if (count > 0 && !stream->options.reads_schema &&
+        (rc = client__snapshot_need(stream->reading->call, &partitions)) != FTK_OK)
+        return rc;
+    rc = requests_send(stream->reading, stream->requests, count, stream->operations);
     for (size_t i = 0, n = 0; n < count; i++) {
         struct source *source = &stream->sources[i];
         kiln_reply *reply = stream->requests[n].reply;

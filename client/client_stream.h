@@ -33,23 +33,6 @@ client_map_may_cause(ftk_status status)
 /* Has a request exceeded a node's time limit, while its call could continue? */
 bool client_request_expired(const struct client_call *call, ftk_status status);
 
-/* A set of partitions. */
-struct client_partitions {
-    uint8_t bits[PARTITIONS_MAX / 8];
-};
-
-static inline void
-client_partitions_add(struct client_partitions *set, uint32_t partition)
-{
-    set->bits[partition / 8] |= (uint8_t)(1U << partition % 8);
-}
-
-static inline bool
-client_partitions_have(const struct client_partitions *set, uint32_t partition)
-{
-    return set == NULL || (set->bits[partition / 8] >> partition % 8 & 1) != 0;
-}
-
 /*
  * A *guard* is the operation ROUTED.  It follows a read that a partition key has sent to only some
  * partitions, and fails with WRONGPARTITION if the partition has another key or index than the map.
@@ -77,7 +60,8 @@ struct client_answers {
 };
 
 /* Run an operation on these partitions; NULL means all.  It fails if any partition does.  Release
- * the answers also after an error.  `guard` may be NULL. */
+ * the answers also after an error.  `guard` may be NULL.  It reads the call's snapshot if there is
+ * one, but takes none. */
 ftk_status client_ask(struct client_reading *reading, const struct client_partitions *partitions,
                       const struct ftk_span *words, size_t count, const struct client_guard *guard,
                       struct client_answers *answers_out);
@@ -109,6 +93,7 @@ struct client_stream_options {
     struct ftk_span continuation;               /* for the first pages */
     uint64_t rows_expected;                     /* how many the caller will read; 0: all */
     bool descending;
+    bool reads_schema; /* and no data, so it needs no snapshot */
     /* For SQLPAGE, if it may read this table in ranges of ids: a page that takes too long is then
      * requested again for fewer records.  `records` is an estimate; 0: it may not. */
     struct ftk_span table;

@@ -198,9 +198,8 @@ enum { /* kiln_client_call.flags */
     KILN_CLIENT_STALE = 1,     /* any copy may serve reads; otherwise they are linearizable */
     KILN_CLIENT_PARTITION = 2, /* send all operations to `partition`, and see only its data */
     KILN_CLIENT_WRITE = 4,     /* kiln_client_sql_open may run statements that write */
-    /* All that the call or its cursor reads is one state of the database, and not stale.  Taking it
-     * briefly delays the writers of all partitions.  errors: KILN_CONFLICT (a cursor has lost a
-     * node, or was idle for a minute). */
+    /* All that a call or its cursor reads is one state of the database, unless the call is stale.
+     * This flag overrides KILN_CLIENT_STALE, and refuses a split batch that reads and writes. */
     KILN_CLIENT_SNAPSHOT = 8
 };
 
@@ -220,8 +219,8 @@ typedef struct kiln_client_call {
 static inline void kiln_client_call_init(kiln_client_call *call) { KILN_SIZED(call); }
 
 /*
- * Run a batch as one transaction.  All its operations must change the schema, or belong to one
- * partition unless one of them is ACROSS.  The reply is an array with one element for each
+ * Run a batch as one transaction.  It may span partitions.  There, a change of the schema cannot
+ * share a batch with other operations, nor a write with one on all partitions.  The reply is an array with one element for each
  * operation.  It is NULL after an error.  reply_out may be NULL.
  *
  * errors: KILN_INVALID with a message that begins with CROSSPARTITION; the error of the operation
@@ -231,8 +230,9 @@ KILN_API kiln_status kiln_client_transact(kiln_client *client, const kiln_client
                                           const kiln_client_call *call, kiln_reply **reply_out);
 
 /*
- * Divide a batch by partition, and run the parts in parallel.  Each part is a transaction, and the
- * batch as a whole is not.  A read of all partitions, such as COUNT or SEARCH, returns the merged
+ * Divide a batch by partition, and run the parts in parallel.  Each part is a transaction, and a
+ * batch that writes is not one as a whole.  A batch that only reads sees one state.
+ *  A read of all partitions, such as COUNT or SEARCH, returns the merged
  * result, and cannot share a batch with writes.
  *
  * The reply has one element for each operation, in the batch's order.  It is also set after an

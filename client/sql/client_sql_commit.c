@@ -272,7 +272,6 @@ out:
 static ftk_status
 checks_build(struct client_workspace *workspace, struct words *batch)
 {
-    client_words_texts(batch, "ACROSS", NULL);
     client_sql_checks_add(workspace, true, batch);
     return FTK_OK;
 }
@@ -349,17 +348,12 @@ batch_send(struct client_workspace *workspace,
     return client_workspace_failure_check(workspace, rc);
 }
 
-/* One read of one partition was true at an instant, and needs no check. */
 ftk_status
 client_sql_reads_check(struct client_workspace *workspace)
 {
-    bool is_empty;
-
     if (workspace->reads.size == 0)
         return client_workspace_schema_check(workspace, false);
-    if (client_sql_is_one_read(workspace) || workspace->only_queries)
-        return FTK_OK;
-    return batch_send(workspace, checks_build, &is_empty);
+    return client_sql_reads_confirm(workspace, true);
 }
 
 /* A partition has refused a duplicate.  The statement must report that itself, if it can. */
@@ -394,7 +388,7 @@ client_sql_commit(struct client_workspace *workspace)
         return client_workspace_conflict("a unique key");
     if (workspace->txn.has_defined) {
         if (workspace->reads.size > 0)
-            FTK_TRY(client_sql_reads_check(workspace));
+            FTK_TRY(batch_send(workspace, checks_build, &is_empty));
         return client_sql_define(workspace);
     }
     rc = batch_send(workspace, batch_build, &is_empty);

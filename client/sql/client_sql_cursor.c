@@ -357,6 +357,8 @@ steps_open(kiln_client_cursor *cursor, const struct client_sql_arguments *argume
             FTK_TRY(page_read(cursor, &cursor->first));
         } while (!is_last && !cursor->ended);
     }
+    if (cursor->sql != NULL && !cursor->ended)
+        rc = client_sql_pin(cursor->sql);
 out:
     if (rc != FTK_OK) {
         client_sql_close(cursor->sql);

@@ -115,29 +115,33 @@ check_add(const struct client_workspace *workspace, const struct workspace_read 
 }
 
 void
-client_sql_checks_add(const struct client_workspace *workspace, bool all, struct words *words)
+client_sql_check_add(const struct client_workspace *workspace, const struct workspace_read *read,
+                     struct words *words)
 {
     const struct partition_map *map = workspace->reading.call->map;
+
+    FTK_ASSERT(read->partition < map->partition_count);
+    if (read->is_claim) {
+        client_words_texts(words, "HOLDER", "NONE");
+        client_words_add(words, filter_of(workspace, read));
+        return;
+    }
+    check_add(workspace, read, read->partition, words);
+    if (partition_map_share(map, read->partition).modulus == read->share.modulus)
+        return;
+    for (uint32_t p = read->partition + 1; p < map->partition_count; p++)
+        if (partition_share_covers(read->share, partition_map_share(map, p)))
+            check_add(workspace, read, p, words);
+}
+
+void
+client_sql_checks_add(const struct client_workspace *workspace, bool all, struct words *words)
+{
     const struct workspace_read *reads = (const void *)workspace->reads.bytes;
 
-    for (size_t i = 0; i < workspace->reads.size / sizeof(*reads); i++) {
-        const struct workspace_read *read = &reads[i];
-
-        FTK_ASSERT(read->partition < map->partition_count);
-        if (read->is_implied && !all)
-            continue;
-        if (read->is_claim) {
-            client_words_texts(words, "HOLDER", "NONE");
-            client_words_add(words, filter_of(workspace, read));
-            continue;
-        }
-        check_add(workspace, read, read->partition, words);
-        if (partition_map_share(map, read->partition).modulus == read->share.modulus)
-            continue;
-        for (uint32_t p = read->partition + 1; p < map->partition_count; p++)
-            if (partition_share_covers(read->share, partition_map_share(map, p)))
-                check_add(workspace, read, p, words);
-    }
+    for (size_t i = 0; i < workspace->reads.size / sizeof(*reads); i++)
+        if (all || !reads[i].is_implied)
+            client_sql_check_add(workspace, &reads[i], words);
 }
 
 ftk_status
@@ -158,14 +162,6 @@ client_sql_checks_run(struct client_workspace *workspace)
         rc = rc == FTK_OK && digest != 0 ? FTK_CONFLICT : rc;
     }
     return rc;
-}
-
-bool
-client_sql_is_one_read(const struct client_workspace *workspace)
-{
-    const struct workspace_read *read = (const void *)workspace->reads.bytes;
-
-    return workspace->reads.size == sizeof(*read) && !read->is_paged;
 }
 
 /* ---- the filter ---- */
@@ -645,6 +641,17 @@ out:
     return rc;
 }
 
+/* The lookup of a unique value usually ends as one read. */
+static ftk_status
+pins_enter(const struct fetch *fetch)
+{
+    struct client_partitions set = {0};
+
+    if (!partitions_choose(fetch, &set))
+        return client_sql_pins_enter(fetch->workspace, NULL, !selects_one(fetch));
+    return client_sql_pins_enter(fetch->workspace, &set, client_partitions_count(&set) > 1);
+}
+
 static ftk_status
 requests_send(struct fetch *fetch)
 {
@@ -658,6 +665,7 @@ requests_send(struct fetch *fetch)
             fetch->container->id, .id = (uint64_t)fetch->filter.matches->value.list->integer};
     }
     FTK_TRY(client_workspace_map(workspace, UINT64_MAX));
+    FTK_TRY(pins_enter(fetch));
     do {
         round_release(fetch);
         rc = round_send(fetch);
@@ -776,6 +784,7 @@ read_note(struct client_workspace *workspace, struct workspace_read read)
 {
     if (workspace->base == NULL)
         read.share = partition_map_share(workspace->reading.call->map, read.partition);
+    read.is_pinned = workspace->txn.snapshot != NULL && workspace->reading.call->snapshot != NULL;
     workspace->txn.fetched_bytes += RECORD_BYTES;
     if (!workspace->filters.failed)
         ftk_buffer_add(&workspace->reads, &read, sizeof(read));
@@ -900,5 +909,5 @@ out:
     round_release(&fetch);
     ftk_buffer_release(&fetch.ids);
     ftk_buffer_release(&fetch.mark);
-    return rc;
+    return client_sql_pins_leave(workspace, rc);
 }

@@ -98,6 +98,8 @@ struct client_sql {
     uint32_t cache_count;
     struct ftk_error failure; /* of a callback from SQLite; status 0: none */
     bool returned;            /* a row */
+    bool is_by_holder;        /* see client_sql_unique_confirm */
+    uint64_t holder;          /* the id of that record; 0: there is none */
     bool mixed;               /* a partition may have another version of SQLite */
     struct ftk_buffer views;  /* their CREATE statements, each with a zero byte */
     struct ftk_buffer texts;  /* likewise `text`, and the views that it may use */
@@ -199,6 +201,9 @@ bool client_sql_is_builtin(const char *name);
 /* The next row, which is borrowed until the next call; NULL after the last.  After an error, only
  * close the statement. */
 ftk_status client_sql_row_next(struct client_sql *sql, const kiln_datum **row_out);
+/* The caller is about to deliver rows, and to read more later.  The statement cannot begin again
+ * then, so it needs its snapshot now.  errors: those of client__snapshot_need. */
+ftk_status client_sql_pin(struct client_sql *sql);
 /* Move sql->running to its next row. */
 ftk_status client_sql_step(struct client_sql *sql, bool *more_out);
 void client_sql_close(struct client_sql *sql); /* NULL is fine */

@@ -217,6 +217,7 @@ stream_open(struct cursor *cursor, uint32_t mask, uint64_t rows_expected)
 {
     const struct remote_table *table = cursor->scan->table;
     const struct split *split = &cursor->sql->split;
+    struct client_reading *reading = cursor->sql->reading;
     struct request request = {&cursor->before, &cursor->condition, &cursor->after, false};
     struct ftk_buffer *buffers[] = {&cursor->surveys, &cursor->before, &cursor->condition,
                                     &cursor->after, &cursor->values};
@@ -231,6 +232,7 @@ stream_open(struct cursor *cursor, uint32_t mask, uint64_t rows_expected)
 
     for (size_t i = 0; i < sizeof(buffers) / sizeof(buffers[0]); i++)
         ftk_buffer_clear(buffers[i]);
+    reading->call->reads_again |= cursor->sql->cursor_count > 1; /* it is a join */
     client_sql_surveys_write(cursor->sql, table->kind == REMOTE_SCHEMA ? NULL : table,
                              &cursor->surveys);
     client_scan_request_write(cursor->scan, cursor, mask, &request);
@@ -254,7 +256,7 @@ stream_open(struct cursor *cursor, uint32_t mask, uint64_t rows_expected)
 
         words[2] = (struct ftk_span){name.data, name.size};
     }
-    rc = client_stream_open(cursor->sql->reading, &options, &cursor->stream);
+    rc = client_stream_open(reading, &options, &cursor->stream);
 out:
     return rc;
 }
@@ -477,7 +479,8 @@ scan_filter(sqlite3_vtab_cursor *base, int number, const char *text, int argc, s
                             sql->split.kind != SPLIT_NONE ? sql->split.rows_expected : FIRST_ROWS));
         scan->cost += cost_so_far(sql) - cost;
     }
-    rc = row_next(cursor);
+    FTK_TRY(row_next(cursor));
+    rc = client_sql_unique_confirm(sql, cursor->row.ended ? 0 : (uint64_t)cursor->key);
 out:
     return report(sql, rc);
 }

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client/sql/client_sql_statement.c -- compiles and runs one statement in the client's SQLite. */
+#include "client/client_snapshot.h"
 #include "client/sql/client_sql_internal.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
@@ -98,8 +99,11 @@ error_explain(struct client_sql *sql, const struct ftk_error *error)
 {
     struct ftk_span words[CLIENT_STREAM_WORDS_MAX] = {client__text("SQLPAGE")};
     struct client_partitions first = {{1}};
-    struct client_stream_options options = {
-        .words = words, .count = CLIENT_STREAM_WORDS_MAX, .partitions = &first, .rows_expected = 1};
+    struct client_stream_options options = {.words = words,
+                                            .count = CLIENT_STREAM_WORDS_MAX,
+                                            .partitions = &first,
+                                            .rows_expected = 1,
+                                            .reads_schema = true};
     struct client_stream *stream = NULL;
     struct ftk_buffer surveys = {0};
 
@@ -134,8 +138,7 @@ error_resolve(struct client_sql *sql)
     FTK_TRY(client_sql_tables_survey(sql, NULL, &changed));
     if (changed)
         goto out;
-    /* A workspace cannot read a shared snapshot. */
-    if (has_double_quotes(sql) && !sql->reading->call->shares_snapshot)
+    if (has_double_quotes(sql))
         rc = client_sql_decline(sql, "a text in double quotes");
     else
         rc = error_explain(sql, &error);
@@ -509,6 +512,16 @@ client_sql_step(struct client_sql *sql, bool *more_out)
 out:
     *more_out = code == SQLITE_ROW;
     return rc;
+}
+
+ftk_status
+client_sql_pin(struct client_sql *sql)
+{
+    const bool is_routed = sql->split.kind != SPLIT_NONE;
+
+    if (sql->tables == NULL)
+        return FTK_OK;
+    return client__snapshot_need(sql->reading->call, is_routed ? &sql->split.partitions : NULL);
 }
 
 ftk_status

@@ -13,8 +13,11 @@ client_sql_stored_ask(void *statement, sqlite3_context *context, int argc, sqlit
     struct client_sql *sql = statement;
     struct ftk_span words[CLIENT_STREAM_WORDS_MAX] = {client__text("SQLPAGE")};
     const struct client_partitions first = {{1}};
-    const struct client_stream_options options = {
-        .words = words, .count = CLIENT_STREAM_WORDS_MAX, .partitions = &first, .rows_expected = 1};
+    const struct client_stream_options options = {.words = words,
+                                                  .count = CLIENT_STREAM_WORDS_MAX,
+                                                  .partitions = &first,
+                                                  .rows_expected = 1,
+                                                  .reads_schema = true};
     struct ftk_buffer surveys = {0}, values = {0};
     struct client_stream *stream = NULL;
     struct client_row row;

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 
 #include "client/client_internal.h"
+#include "client/client_snapshot.h"
 #include "client/sql/client_sql_internal.h"
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
@@ -349,10 +350,12 @@ surveys_merge(struct remote_table *table, const char *action,
 {
     struct ftk_span words[] = {client__text("SQLTABLE"), client__text(table->name),
                                client__text(action), client__text("")};
-    struct client_answers answers;
+    struct client_answers answers = {0};
     ftk_status rc;
 
     *records_out = 0;
+    if (partitions == NULL || client_partitions_count(partitions) > 1) /* it fits the rows then */
+        FTK_TRY(client__snapshot_need(table->sql->reading->call, partitions));
     FTK_TRY(client_ask(table->sql->reading, partitions, words, 4, &table->guard, &answers));
     for (size_t i = 0; i < answers.count; i++) {
         const kiln_reply *answer = client_answer(&answers, i);

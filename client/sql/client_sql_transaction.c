@@ -24,7 +24,7 @@ struct client_sql_session {
     struct ftk_buffer typed; /* the values, if the request has words */
     struct workspace_result result;
     bool has_paged;
-    bool needs_older_rows; /* it has a shared snapshot, which the workspace cannot read */
+    bool wants_snapshot; /* for a query outside a transaction; a workspace takes its own */
 };
 
 static ftk_status reply_build(struct client_sql_session *session, ftk_status status,
@@ -128,10 +128,6 @@ alone_run(void *context)
     if (status != FTK_OK &&
         ((status != FTK_EXISTS && status != FTK_CONSTRAINT) || is_rolled_back(session)))
         return client_sql_failure_check(workspace, status);
-    if (session->needs_older_rows && workspace->reads.size > 0)
-        return FTK_FAIL(FTK_UNSUPPORTED,
-                        "a snapshot of partitions cannot serve a statement that "
-                        "reads rows and has a pragma or INDEXED BY; omit the snapshot");
     if (status != FTK_OK)
         ftk_error_copy(&cause, status);
     if ((rc = client_sql_settle(workspace, &session->result)) != FTK_OK)
@@ -145,6 +141,16 @@ alone_run(void *context)
     if (status != FTK_OK)
         ftk_error_set(&cause);
     return status;
+}
+
+/* INSERT ... VALUES returns only what the program has given. */
+static bool
+shows_rows(const struct client_sql_session *session)
+{
+    if (session->result.width == 0)
+        return false;
+    return !sql_token_is(session->verb, "INSERT") || sql_contains(session->text, "SELECT") ||
+           sql_contains(session->text, "UPDATE");
 }
 
 static ftk_status
@@ -163,12 +169,13 @@ inside_run(void *context)
     /* A first statement that has asked no partition may have read or changed the schema. */
     if (workspace->txn.is_repeatable && workspace->reads.size == 0 && workspace->txn.changes == 0)
         rc = client_workspace_schema_check(workspace, true);
+    if (rc == FTK_OK && shows_rows(session))
+        rc = client_sql_reads_confirm(workspace, false);
     return rc;
 }
 
 /* A query on rows, outside a transaction, is that of a cursor.  So it may read any amount.  The
- * workspace has the schema, so it answers a query about that with fewer requests, unless the query
- * must read a shared snapshot. */
+ * workspace has the schema, so it answers a query about that with fewer requests. */
 static bool
 is_query(const struct client_sql_session *session, kiln_sql_kind kind)
 {
@@ -177,8 +184,6 @@ is_query(const struct client_sql_session *session, kiln_sql_kind kind)
 
     if (kind != KILN_SQL_READS || !sql_token_among(session->verb, verbs))
         return false;
-    if (session->workspace->reading.call->shares_snapshot)
-        return true;
     for (struct sql_token at = session->verb; at.kind != SQL_END; at = sql_token_after(at))
         if (at.text[0] != '\'' && sql_token_name(at, name) && client_sql_is_builtin(name))
             return false;
@@ -221,6 +226,8 @@ query_try(struct client_sql_session *session)
         pages ? PAGE_BYTES : (size_t)RESULT_BYTES_MAX * BATCH_SQL_GROWTH(result->packs);
 
     FTK_TRY(client_sql_result_read(sql, bytes, result, &more));
+    if (more && pages)
+        FTK_TRY(client_sql_pin(sql));
     while (more && pages) {
         FTK_TRY(page_deliver(session));
         FTK_TRY(client_sql_result_read(sql, bytes, result, &more));
@@ -447,16 +454,13 @@ statement_route(struct client_sql_session *session)
     if (session->in_txn)
         return transaction_step(session);
     if (is_query(session, kind)) {
+        workspace->reading.call->wants_snapshot = session->wants_snapshot;
         if ((rc = query_run(session)) == FTK_OK || !workspace->reading.call->needs_workspace)
             return rc;
-        workspace->only_queries = true;
     }
-    session->needs_older_rows = workspace->reading.call->shares_snapshot;
-    workspace->reading.call->stale = workspace->reading.call->wants_snapshot = false;
-    workspace->reading.call->shares_snapshot = false;
-    workspace->reading.call->snapshot = NULL;
+    client_workspace_prepare(workspace, kind == KILN_SQL_READS);
     rc = client_sql_attempts(workspace, true, alone_run, session);
-    workspace->only_queries = false;
+    workspace->skips_checks = false;
     state_keep(workspace);
     client_workspace_end(workspace);
     return rc;
@@ -515,6 +519,8 @@ client_sql_session_run(struct client_sql_session *session, struct client_call *c
     session->flags = request->page_take != NULL ? batch_sql_script_read(&text).flags : 0;
     session->values = request->values;
     session->has_paged = false;
+    session->wants_snapshot = call->wants_snapshot;
+    call->wants_snapshot = false;
     for (session->verb = sql_token_at(session->text); sql_token_is(session->verb, ";");)
         session->verb = sql_token_after(session->verb);
     rc = statement_route(session);

@@ -3,6 +3,7 @@
 #include "client/sql/client_sql_unique.h"
 
 #include "client/client_holders.h"
+#include "client/client_snapshot.h"
 
 enum { EQUALITIES_MAX = 32, YEAR_BYTES = 4 };
 
@@ -43,14 +44,25 @@ equality_read(const struct remote_table *table, const struct client_sql_equality
     for (; reader.left.size > 0; equality.count++) {
         const kiln_datum value = partition_datum_get(&reader);
 
-        if (!compares_as_stored(&table->columns[given->column], &value))
+        if (equality.count > 0 || !compares_as_stored(&table->columns[given->column], &value))
             equality.field = 0;
         ftk_buffer_add(values, &value, sizeof(value));
     }
     return equality;
 }
 
-/* A stale read must not need the owner's leader, and a snapshot has all partitions anyway. */
+/* A stale read must not need the owner's leader.  Only the lookup of one value, as the call's first
+ * read, is one state without a snapshot (client_sql_unique_confirm). */
+static bool
+may_route(const struct remote_table *table)
+{
+    const struct client_call *call = table->sql->reading->call;
+
+    if (!call->map->partitioned || call->stale || table->described == NULL)
+        return false;
+    return call->snapshot == NULL && !call->reads_again && !call->has_read;
+}
+
 ftk_status
 client_sql_unique_route(const struct remote_table *table, const struct client_sql_equality *given,
                         uint32_t count, struct client_partitions *set, bool *routed_out)
@@ -65,9 +77,7 @@ client_sql_unique_route(const struct remote_table *table, const struct client_sq
 
     FTK_REQUIRE(count <= EQUALITIES_MAX);
     *routed_out = false;
-    if (count == 0 || !reading->call->map->partitioned || reading->call->stale ||
-        reading->call->wants_snapshot || reading->call->snapshot != NULL ||
-        table->described == NULL)
+    if (count == 0 || !may_route(table))
         return FTK_OK;
     container =
         partition_container_find(holders.schema, client_reply_span(&table->described->elements[0]));
@@ -81,14 +91,32 @@ client_sql_unique_route(const struct remote_table *table, const struct client_sq
     claims = (const void *)holders.claims.bytes;
     reading->requests += holders.claims.size / sizeof(*claims);
     *routed_out = holders.used != 0;
-    for (size_t i = 0; *routed_out && i < holders.claims.size / sizeof(*claims); i++)
-        if (ftk_get_be64(claims[i].id) != 0)
-            client_partitions_add(
-                set, partition_map_of_id(reading->call->map, ftk_get_be64(claims[i].id)));
+    if (!*routed_out)
+        goto out;
+    FTK_TRY(FTK_CHECK(holders.claims.size <= sizeof(*claims)));
+    table->sql->is_by_holder = true;
+    table->sql->holder = holders.claims.size > 0 ? ftk_get_be64(claims->id) : 0;
+    if (table->sql->holder != 0)
+        client_partitions_add(set, partition_map_of_id(reading->call->map, table->sql->holder));
 out:
     ftk_buffer_release(&holders.claims);
     ftk_buffer_release(&values);
     return rc;
+}
+
+ftk_status
+client_sql_unique_confirm(struct client_sql *sql, uint64_t found)
+{
+    struct client_call *call = sql->reading->call;
+
+    if (!sql->is_by_holder)
+        return FTK_OK;
+    sql->is_by_holder = false;
+    if (call->snapshot == NULL && (sql->holder == 0 || sql->holder == found)) {
+        call->has_read = true;
+        return FTK_OK;
+    }
+    return client__snapshot_again(call);
 }
 
 bool

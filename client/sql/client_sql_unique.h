@@ -19,5 +19,12 @@ ftk_status client_sql_unique_route(const struct remote_table *table,
                                    struct client_partitions *set, bool *routed_out);
 /* Is the column a part of any index?  Only a partitioned database tells. */
 bool client_sql_has_index(const struct remote_table *table, uint32_t column);
+/*
+ * A scan has found the record `found` first, or with 0 none.  If the holder of a value has routed
+ * it, the answer is one state only if the value had no holder, or that record still has it.
+ *
+ * errors: those of client__snapshot_again.
+ */
+ftk_status client_sql_unique_confirm(struct client_sql *sql, uint64_t found);
 
 #endif

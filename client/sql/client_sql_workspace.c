@@ -435,6 +435,7 @@ client_workspace_end(struct client_workspace *workspace)
         workspace->sql = NULL;
     }
     kiln_txn_abort(workspace->txn.handle);
+    client_sql_pins_drop(workspace);
     workspace->txn = (struct workspace_txn){0};
     ftk_buffer_clear(&workspace->reads);
     ftk_buffer_release(&workspace->filters);

@@ -30,6 +30,7 @@ struct workspace_read {
     bool is_implied; /* it found no duplicate of a unique key, which storing the row checks too */
     bool is_claim;   /* its filter is the key of a claim that has no holder */
     bool is_paged;   /* its records are from several instants */
+    bool is_pinned, is_confirmed; /* see client_sql_pins.c */
     bool has_bookmark;
     uint8_t bookmark[WORKSPACE_BOOKMARK_BYTES]; /* of a large read (batch/batch_sql_reads.c) */
 };
@@ -79,6 +80,7 @@ struct workspace_kept {
     uint64_t cluster; /* with `generation`, the database of the sequences */
     uint32_t generation;
     uint32_t collisions; /* consecutive commits that may have failed because of a new key */
+    uint64_t eager_ms;   /* until then, even its first query takes a snapshot */
     struct ftk_buffer sequences;
     struct ftk_buffer keys; /* that the transaction has generated; it gets them again */
     struct workspace_reservations reservations;
@@ -111,7 +113,8 @@ struct workspace_trial {
 };
 
 struct workspace_txn {
-    kiln_txn *handle; /* NULL: there is no transaction */
+    kiln_txn *handle;                 /* NULL: there is no transaction */
+    struct client_snapshot *snapshot; /* see client_sql_pins.c; or NULL */
     uint64_t begin_ms;
     uint64_t fetched_bytes, changes, provisional_ids;
     uint64_t journaled;     /* the last number of a MARK_JOURNAL */
@@ -142,7 +145,7 @@ struct client_workspace {
     struct client_reading reading; /* it has the current call */
     struct workspace_base *base;   /* NULL: the records are in partitions */
     bool may_write;
-    bool only_queries; /* it stands in for a cursor, whose reads need no check at the end */
+    bool skips_checks;            /* its call is a stale read, or has borrowed a snapshot */
     uint32_t settings, applied;   /* as in sql_switches.h: those wanted, and those of `sql` */
     struct sql_counters counters; /* with which the next transaction begins */
     struct workspace_kept kept;
@@ -212,14 +215,28 @@ kiln_status client_sql_fetch(void *context, kiln_container container,
 /* Add SQLGUARD for a partition of the call's map. */
 void client_sql_guard_add(const struct client_workspace *workspace, uint32_t partition,
                           struct words *words);
-/* Add the operations that check the reads in the call's map; with `all`, also the implied ones. */
+/* Add the operations that check a read in the call's map. */
+void client_sql_check_add(const struct client_workspace *workspace,
+                          const struct workspace_read *read, struct words *words);
+/* The same for the transaction's reads; with `all`, also for the implied ones. */
 void client_sql_checks_add(const struct client_workspace *workspace, bool all, struct words *words);
 /* Repeat the reads in the base.  errors: FTK_CONFLICT. */
 ftk_status client_sql_checks_run(struct client_workspace *workspace);
-/* Has the transaction read only one partition, at one instant? */
-bool client_sql_is_one_read(const struct client_workspace *workspace);
 /* Has the schema all the fields of the items in workspace->items? */
 bool client_sql_items_are_known(const struct client_workspace *workspace);
+
+/* ---- client_sql_pins.c ---- */
+
+/* A fetch is about to read these partitions; NULL means all.  If it is a query's, and `spans`
+ * several or the transaction has a snapshot, the call reads that.  Leave also after an error. */
+ftk_status client_sql_pins_enter(struct client_workspace *workspace,
+                                 const struct client_partitions *needed, bool spans);
+/* Returns `status`, or the error of taking the current map again. */
+ftk_status client_sql_pins_leave(struct client_workspace *workspace, ftk_status status);
+void client_sql_pins_drop(struct client_workspace *workspace);
+/* Make sure that the reads are one state, which the database had during the transaction.
+ * errors: FTK_CONFLICT (they may not be). */
+ftk_status client_sql_reads_confirm(struct client_workspace *workspace, bool has_implied);
 
 /* ---- client_sql_prefetch.c ---- */
 
@@ -276,9 +293,9 @@ ftk_status client_sql_mixture_refuse(const struct client_workspace *workspace);
 kiln_status client_sql_change(void *context, kiln_container container, uint64_t id);
 /* errors: FTK_UNSUPPORTED (the transaction has changed rows, so it cannot change the schema). */
 ftk_status client_sql_may_define(struct client_workspace *workspace);
-/* errors: FTK_CONFLICT (something that the transaction has read has changed). */
+/* As client_sql_reads_confirm.  Without reads, it checks the schema. */
 ftk_status client_sql_reads_check(struct client_workspace *workspace);
-/* errors: the same, FTK_IN_DOUBT, and others, after which nothing has changed. */
+/* errors: FTK_CONFLICT, FTK_IN_DOUBT, and others, after which nothing has changed. */
 ftk_status client_sql_commit(struct client_workspace *workspace);
 /* Visit the changed records of a container, or with 0 of all, until `visit` fails. */
 ftk_status client_sql_changes_each(struct client_workspace *workspace, kiln_container container,
@@ -290,6 +307,9 @@ ftk_status client_sql_define(struct client_workspace *workspace);
 
 /* ---- client_sql_write.c ---- */
 
+/* Adapt the call for a text outside a transaction.  The workspace reads a snapshot that the call
+ * has borrowed, or else from leaders. */
+void client_workspace_prepare(struct client_workspace *workspace, bool only_reads);
 /* Run one statement in the transaction.  With `repeats`, it runs again while values remain. */
 ftk_status client_sql_execute(struct client_workspace *workspace, struct ftk_span text,
                               struct ftk_reader *values, bool repeats,

@@ -340,7 +340,6 @@ struct script {
     struct workspace_result result;
     struct ftk_buffer bytes;
     kiln_reply *reply;
-    bool needs_older_rows; /* the call reads a snapshot that an earlier call has taken */
 };
 
 static ftk_status
@@ -370,15 +369,26 @@ script_run(void *context)
                            (struct resp_out){&script->bytes, true}));
     if (script->values.left.size > 0)
         return FTK_FAIL(FTK_INVALID, "there are more values than parameters");
-    if (script->needs_older_rows && script->workspace->reads.size > 0)
-        return FTK_FAIL(FTK_UNSUPPORTED,
-                        "a snapshot of partitions cannot serve a statement that reads rows and "
-                        "has a pragma or INDEXED BY; use a call without that snapshot");
     FTK_TRY(client_sql_settle(script->workspace, &script->result));
     FTK_TRY(client_reply_parse(ftk_buffer_span(&script->bytes), &script->reply));
     return client_sql_commit(script->workspace);
 out:
     return client_sql_failure_check(script->workspace, rc);
+}
+
+void
+client_workspace_prepare(struct client_workspace *workspace, bool only_reads)
+{
+    struct client_call *call = workspace->reading.call;
+
+    client__snapshot_end(call);
+    call->shares_snapshot &= only_reads;
+    if (!call->shares_snapshot)
+        call->snapshot = NULL;
+    workspace->skips_checks =
+        call->shares_snapshot || (only_reads && call->stale && !call->asks_snapshot);
+    call->stale = call->may_defer = call->wants_snapshot = false;
+    call->node = NULL;
 }
 
 static ftk_status
@@ -418,7 +428,6 @@ client_sql_write(struct client_call *call, const struct ftk_span *arguments, siz
                  kiln_reply **reply_out)
 {
     struct script script = {.text = arguments[0], .result.bytes_max = BATCH_REPLY_MAX};
-    bool only_queries = call->needs_workspace && !call->wants_snapshot;
     struct ftk_buffer values = {0};
     ftk_status rc;
 
@@ -428,16 +437,11 @@ client_sql_write(struct client_call *call, const struct ftk_span *arguments, siz
         return FTK_FAIL(FTK_UNSUPPORTED, "SQL that writes to a partitioned database cannot have a "
                                          "request id; omit it, or use KILN.TXN");
     script.result.packs = batch_sql_packs(script.text);
-    script.needs_older_rows = call->needs_workspace && call->shares_snapshot;
-    client__snapshot_end(call); /* the check of the reads takes its place */
-    call->stale = call->may_defer = call->wants_snapshot = call->shares_snapshot = false;
-    call->node = NULL;
-    call->snapshot = NULL;
     FTK_TRY(client_sql_values_encode(arguments + 1, count - 1, &values));
     script.all_values = ftk_buffer_span(&values);
     FTK_TRY(workspace_take(call->client, &script.workspace));
     script.workspace->reading = (struct client_reading){.call = call};
-    script.workspace->only_queries = only_queries;
+    client_workspace_prepare(script.workspace, call->needs_workspace);
     rc = client_sql_attempts(script.workspace, true, script_run, &script);
     workspace_return(call->client, script.workspace);
     if (rc == FTK_OK) {

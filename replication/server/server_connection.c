@@ -85,7 +85,7 @@ server__reset(struct command *command)
     session->replies = REPLIES_ON;
     server__sign_out(session);
     server__forward_login(session, (struct ftk_span){0}, (struct ftk_span){0});
-    session->direct = session->snapshots = false;
+    session->direct = session->snapshots_on = session->snapshots_off = false;
     for (uint32_t n = 0; n < command->server->groups; n++)
         session->groups[n].after = session->groups[n].written;
     resp_status(command->out, "RESET");

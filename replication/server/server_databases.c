@@ -49,6 +49,7 @@ struct hosted {
     struct batch *rest; /* the first batch that has not run */
     atomic_bool full;   /* as in struct batch */
     struct batch_turn turn;
+    bool is_frozen;             /* it began during a freeze, so it commits no transaction */
     struct ftk_buffer deferred; /* the committed parts that it finishes first */
     uint64_t slow_ms;           /* when it becomes slow; 0: it was not seen executing yet */
     struct ftk_span arguments[];
@@ -56,8 +57,8 @@ struct hosted {
 
 struct batch_queue {
     uint32_t group, runs;
-    bool held;               /* by a snapshot (rule 22) */
-    size_t count, expected;  /* batches that it has; that it gathers */
+    struct server_holding held; /* by a snapshot (rule 22) */
+    size_t count, expected;     /* batches that it has; that it gathers */
     uint32_t skips, backoff; /* runs left that do not gather; how many after the next vain wait */
     uint64_t turns_ms;       /* until then it has one run at a time, of one user */
     uint64_t slow_user;      /* not 0: a run is slow, and none starts until all have ended */
@@ -474,6 +475,8 @@ run_end(struct server *server, struct hosted *hosted)
         place++;
     FTK_ASSERT(place < queue->runs);
     queue->running[place] = queue->running[--queue->runs];
+    if (queue->held.delays)
+        server__holds_wake(server);
     if (queue->runs > 0)
         return;
     if (queue->slow_user != 0 && queue_demote(queue, queue->slow_user))
@@ -555,11 +558,20 @@ queue_add(struct server *server, struct hosted *hosted)
     queue->count++;
 }
 
+/* May the batch run now (rule 22)? */
+static bool
+passes(const struct batch_queue *queue, const struct batch *batch)
+{
+    if (batch->decides)
+        return !queue->held.freezes;
+    return !queue->held.delays || batch->finishes || batch->prepares;
+}
+
 static bool
 queue_is_blocked(const struct batch_queue *queue, uint64_t now_ms)
 {
-    return queue->first == NULL || (queue->held && !queue->first->finishes) ||
-           queue->slow_user != 0 || queue->runs >= (now_ms < queue->turns_ms ? 1 : RUNS_MAX);
+    return queue->first == NULL || !passes(queue, queue->first) || queue->slow_user != 0 ||
+           queue->runs >= (now_ms < queue->turns_ms ? 1 : RUNS_MAX);
 }
 
 /* Two full runs overlap: one executes while the other waits for a quorum.  More are in flight only
@@ -569,6 +581,8 @@ run_is_due(const struct batch_queue *queue, uint64_t now_ms)
 {
     if (queue_is_blocked(queue, now_ms))
         return false;
+    if (queue->held.delays && queue->runs == 0) /* the delayed clients cannot add to the run */
+        return true;
     return now_ms >= queue->due_ms || (queue->runs < 2 && queue->count >= RUN_BATCHES_AIM) ||
            (queue->runs == 0 && queue->count >= queue->expected);
 }
@@ -579,7 +593,7 @@ run_start(struct server *server, struct batch_queue *queue)
     struct batch *first = queue->first, *last = first;
     struct hosted *leader = hosted_of(first);
 
-    if (queue->runs == 0 && queue->expected > 1) {
+    if (queue->runs == 0 && queue->expected > 1 && !queue->held.delays) {
         bool vain = queue->count < queue->expected && queue->count < RUN_BATCHES_AIM;
 
         queue->backoff = vain ? (2 * queue->backoff + 1) & RUN_SKIPS_MAX : queue->backoff / 2;
@@ -588,7 +602,7 @@ run_start(struct server *server, struct batch_queue *queue)
     queue->count--;
     for (size_t bytes = 0; last->next != NULL; last = last->next, queue->count--)
         if ((bytes += hosted_of(last)->call->bytes.size) >= RUN_BYTES_AIM ||
-            (queue->held && !last->next->finishes) ||
+            !passes(queue, last->next) ||
             (server->now_ms < queue->turns_ms && user_of(last->next) != user_of(first)))
             break;
     queue->first = last->next;
@@ -600,6 +614,7 @@ run_start(struct server *server, struct batch_queue *queue)
     FTK_ASSERT(!leader->turn.executes && leader->db == NULL);
     leader->rest = NULL; /* it may have led a run that yielded at once */
     leader->slow_ms = 0;
+    leader->is_frozen = queue->held.freezes;
     leader->turn.yields = false;
     leader->full = is_full(server, queue->group);
     leader->deferred = commit_driver_take(&server->commits, queue->group);
@@ -633,7 +648,7 @@ runs_watch(struct server *server, struct batch_queue *queue)
     queue->watch_ms = server->now_ms + SERVER_ROOM_MS;
 }
 
-/* Rule 22: refuse the batches that prepare, and move those that finish a part to the front. */
+/* Rule 22: refuse the batches that may not prepare, and move those that pass to the front. */
 static void
 queue_hold(struct batch_queue *queue)
 {
@@ -641,16 +656,16 @@ queue_hold(struct batch_queue *queue)
 
     queue->last = NULL;
     for (struct batch **link = &queue->first, *batch; (batch = *link) != NULL;) {
-        if (batch->finishes) {
-            *link = batch->next;
-            *passing_end = last_passing = batch;
-            passing_end = &batch->next;
-        } else if (batch->prepares) {
+        if (batch->prepares && queue->held.refuses_parts) {
             *link = batch->next;
             queue->count--;
             ftk_buffer_release(batch->out.buffer);
             resp_error(batch->out, "LOCKED the partition is held for a snapshot");
             hosted_end(hosted_of(batch)->call);
+        } else if (passes(queue, batch)) {
+            *link = batch->next;
+            *passing_end = last_passing = batch;
+            passing_end = &batch->next;
         } else {
             queue->last = batch;
             link = &batch->next;
@@ -663,11 +678,14 @@ queue_hold(struct batch_queue *queue)
 }
 
 bool
-server__is_writing(const struct server *server, uint32_t group)
+server__is_writing(const struct server *server, uint32_t group, bool commits)
 {
     const struct batch_queue *queue = queue_find(server, group);
 
-    return queue != NULL && queue->runs > 0;
+    for (uint32_t i = 0; queue != NULL && i < queue->runs; i++)
+        if (!commits || !queue->running[i]->is_frozen)
+            return true;
+    return false;
 }
 
 uint64_t
@@ -680,10 +698,15 @@ server__batches_start(struct server *server)
     for (size_t i = count; i-- > 0;) {
         struct batch_queue *queue = &queues[i];
 
-        if ((queue->held = server__is_held(server, queue->group)))
+        if (queue->held.delays && queue->first != NULL) /* they have waited long enough */
+            queue->due_ms = server->now_ms;
+        queue->held = server__holding(server, queue->group);
+        if (queue->held.delays)
             queue_hold(queue);
         while (run_is_due(queue, server->now_ms))
             run_start(server, queue);
+        if (queue->held.delays)
+            server__hold_observe(server, queue->group, queue->first != NULL, queue->runs > 0);
         if (queue->runs > 0 && server->now_ms >= queue->watch_ms)
             runs_watch(server, queue);
         if (queue->runs > 0 && queue->watch_ms < due_ms)
@@ -794,7 +817,7 @@ finish_defer(struct command *command, uint32_t group, const struct batch *batch)
         commit_driver_hurry(&server->commits, group);
     if (batch_renews(batch, &votes))
         commit_driver_renew(&server->commits, group, votes, server->now_ms);
-    else if (!batch_may_finish_later(batch, &part) || server__is_held(server, group) ||
+    else if (!batch_may_finish_later(batch, &part) || server__holding(server, group).delays ||
              !commit_driver_defer(&server->commits, group, part, server->now_ms))
         return false;
     resp_array(command->out, 1);

@@ -7,6 +7,12 @@
 
 #include "replication/server/server_partitions.h"
 
+static bool
+wants_snapshot(const struct session *session)
+{
+    return session->snapshots_on || (!session->snapshots_off && !session->read_only);
+}
+
 static void
 request_end(struct gateway_request *request)
 {
@@ -34,7 +40,7 @@ request_build(const struct command *command, const char *address, struct ftk_buf
         .sequence = command->head.sequence,
         .is_sql = name.size == 8 && strncasecmp((const char *)name.bytes, "KILN.SQL", 8) == 0,
         .stale = command->session->read_only,
-        .snapshot = command->session->snapshots,
+        .snapshot = wants_snapshot(command->session),
         .count = count,
         .end = request_end};
     request->task.kind = TASK_GATEWAY;
@@ -53,7 +59,8 @@ request_build(const struct command *command, const char *address, struct ftk_buf
 void
 server__snapshot_mode(struct command *command)
 {
-    command->session->snapshots = server__is(command->arguments[1].bytes, "on");
+    command->session->snapshots_on = server__is(command->arguments[1].bytes, "on");
+    command->session->snapshots_off = !command->session->snapshots_on;
     server__ok(command);
 }
 

@@ -6,8 +6,8 @@
  * valid: RELEASE succeeds only if the hold still exists, and a read barrier then shows that no
  * other node has led meanwhile.
  *
- * A partition has at most one hold.  After it, the partition *rests*: it refuses the next hold for
- * a while, so that readers cannot starve the writers.
+ * A partition has at most one active hold of each kind.  After it, the partition *rests*: the next
+ * hold of that kind waits for a while, so that readers cannot starve the writers.
  *
  * A hold is *limited* if its user lacks the right to write.  It is short, and the next limited hold
  * must wait longer than others.  So such users take at most a tenth of the writers' time, and leave
@@ -20,31 +20,9 @@
 #include "replication/server/server_snapshot.h"
 
 enum {
-    REST_FACTOR = 3,         /* a rest is so many times as long as its hold */
+    REST_FACTOR = 3,         /* a rest is so many times as long as the writers have lost */
     LIMITED_REST_FACTOR = 9, /* between two limited holds */
     LIMITED_HOLD_MS_MAX = 250,
-};
-
-#define SEALED_ERROR "TRYAGAIN A partition is being split"
-
-struct held {
-    struct node_request barrier; /* first; it names the group */
-    struct hold *hold;
-    uint64_t term;
-};
-
-struct hold {
-    struct hold *next;
-    struct session *session; /* NULL: it only rests, or waits for its barriers */
-    bool rests, is_limited;
-    bool deposed; /* a barrier has failed */
-    uint64_t begun_ms;
-    uint64_t until_ms;  /* when it expires; if it rests, when the rest ends */
-    uint64_t rested_ms; /* if it rests, when a hold that is not limited may begin */
-    uint32_t count;
-    uint32_t drained;  /* so many of the first partitions have no run and no prepared part */
-    uint32_t barriers; /* in flight */
-    struct held at[];  /* in the order of their groups */
 };
 
 static bool
@@ -63,19 +41,27 @@ hold_covers(const struct hold *hold, uint32_t group)
     return low < hold->count && hold->at[low].barrier.group == group;
 }
 
-/* Must a new hold of this group wait for an earlier one? */
-static bool
-hold_must_wait(const struct server *server, uint32_t group, bool is_limited)
+bool
+server__hold_is_resting(const struct hold *hold, bool is_limited, uint64_t now_ms)
 {
-    for (const struct hold *hold = server->holds; hold != NULL; hold = hold->next)
-        if (hold_covers(hold, group) &&
-            (!hold->rests || server->now_ms < (is_limited ? hold->until_ms : hold->rested_ms)))
+    return hold->phase == HOLD_RESTS && now_ms < (is_limited ? hold->until_ms : hold->rested_ms);
+}
+
+/* Must a new drain of this group wait for an earlier one? */
+static bool
+drain_must_wait(const struct server *server, uint32_t group, bool is_limited)
+{
+    for (const struct hold *hold = server->holds; hold != NULL; hold = hold->next) {
+        if (hold->freezes || !hold_covers(hold, group))
+            continue;
+        if (hold->phase == HOLD_ACTIVE || server__hold_is_resting(hold, is_limited, server->now_ms))
             return true;
+    }
     return false;
 }
 
-static struct hold *
-hold_of_session(const struct session *session)
+struct hold *
+server__hold_of(const struct session *session)
 {
     struct hold *hold = session->server->holds;
 
@@ -84,13 +70,38 @@ hold_of_session(const struct session *session)
     return hold;
 }
 
-bool
-server__is_held(const struct server *server, uint32_t group)
+struct server_holding
+server__holding(const struct server *server, uint32_t group)
 {
-    for (const struct hold *hold = server->holds; hold != NULL; hold = hold->next)
-        if (!hold->rests && hold_covers(hold, group))
-            return true;
-    return false;
+    struct server_holding holding = {0};
+
+    for (const struct hold *hold = server->holds; hold != NULL; hold = hold->next) {
+        if (hold->phase != HOLD_ACTIVE || !hold_covers(hold, group))
+            continue;
+        holding.delays = true;
+        holding.freezes |= hold->freezes;
+        holding.refuses_parts |= hold->refuses_parts;
+    }
+    return holding;
+}
+
+void
+server__hold_observe(struct server *server, uint32_t group, bool waiting, bool running)
+{
+    for (struct hold *hold = server->holds; hold != NULL; hold = hold->next) {
+        if (hold->phase != HOLD_ACTIVE || !hold_covers(hold, group))
+            continue;
+        hold->has_waiting |= waiting;
+        hold->has_running |= running;
+    }
+}
+
+void
+server__holds_wake(struct server *server)
+{
+    for (struct hold *hold = server->holds; hold != NULL; hold = hold->next)
+        if (hold->session != NULL && hold->session->waiting)
+            server__ready(hold->session);
 }
 
 /* A hold cannot delay the writes to the successors of a sealed source, which may already serve.
@@ -113,27 +124,53 @@ covers_sealed_source(const struct server *server, const struct hold *hold)
 
 /* ---- the end of a hold ---- */
 
+/* A drain costs the writers all its time.  A freeze costs them only the time in which a write waits
+ * although none is in flight, because they have to wait for their own commits anyway. */
 static void
-writes_resume(struct hold *hold, uint64_t now_ms)
+stall_count(struct hold *hold, uint64_t now_ms)
 {
-    uint64_t held_ms = (now_ms < hold->until_ms ? now_ms : hold->until_ms) - hold->begun_ms;
+    const uint64_t end_ms = now_ms < hold->until_ms ? now_ms : hold->until_ms;
 
-    if (hold->rests)
+    FTK_ASSERT(hold->phase == HOLD_ACTIVE && end_ms >= hold->counted_ms);
+    if (hold->refuses_parts || (hold->has_waiting && !hold->has_running))
+        hold->stalled_ms += end_ms - hold->counted_ms;
+    hold->counted_ms = end_ms;
+    hold->has_waiting = hold->has_running = false;
+}
+
+static void
+writes_resume(struct server *server, struct hold *hold)
+{
+    if (hold->phase == HOLD_RESTS)
         return;
-    hold->rests = true;
-    hold->rested_ms = now_ms + REST_FACTOR * held_ms;
-    hold->until_ms = hold->is_limited ? now_ms + LIMITED_REST_FACTOR * held_ms : hold->rested_ms;
+    if (hold->phase == HOLD_ACTIVE)
+        stall_count(hold, server->now_ms);
+    hold->phase = HOLD_RESTS;
+    hold->until_ms = hold->rested_ms = server->now_ms + REST_FACTOR * hold->stalled_ms;
+    if (hold->is_limited)
+        hold->until_ms = server->now_ms + LIMITED_REST_FACTOR * hold->stalled_ms;
+    server__holds_wake(server);
 }
 
 void
 server__hold_abandon(struct session *session)
 {
-    struct hold *hold = hold_of_session(session);
+    struct hold *hold = server__hold_of(session);
 
     if (hold == NULL)
         return;
-    writes_resume(hold, session->server->now_ms);
     hold->session = NULL;
+    writes_resume(session->server, hold);
+}
+
+bool
+server__hold_meets_seal(struct command *command, const struct hold *hold)
+{
+    if (!covers_sealed_source(command->server, hold))
+        return false;
+    server__hold_abandon(command->session);
+    resp_error(command->out, "TRYAGAIN A partition is being split");
+    return true;
 }
 
 static void
@@ -145,6 +182,7 @@ hold_free(struct hold **place)
     *place = hold->next;
     for (uint32_t i = 0; i < hold->count; i++)
         machine_reply_release(&hold->at[i].barrier.reply);
+    ftk_buffer_release(&hold->decided);
     ftk_free(hold);
 }
 
@@ -154,9 +192,13 @@ server__holds_turn(struct server *server)
     uint64_t due_ms = UINT64_MAX;
 
     for (struct hold **place = &server->holds, *hold; (hold = *place) != NULL;) {
-        if (!hold->rests && server->now_ms >= hold->until_ms)
+        if (hold->phase == HOLD_ACTIVE)
+            stall_count(hold, server->now_ms);
+        if (hold->phase != HOLD_RESTS && server->now_ms >= hold->until_ms)
             server__hold_abandon(hold->session);
-        if (!hold->rests && hold->until_ms < due_ms)
+        if (server->now_ms < hold->rested_ms && hold->rested_ms < due_ms)
+            due_ms = hold->rested_ms;
+        if (server->now_ms < hold->until_ms && hold->until_ms < due_ms)
             due_ms = hold->until_ms;
         if (hold->session == NULL && hold->barriers == 0 && server->now_ms >= hold->until_ms)
             hold_free(place);
@@ -171,6 +213,7 @@ server__holds_close(struct server *server)
 {
     while (server->holds != NULL) /* the node is closed, and has forgotten the barriers */
         hold_free(&server->holds);
+    server__spares_close(server);
 }
 
 /* ---- HOLD ---- */
@@ -209,7 +252,7 @@ partition_add(struct command *command, size_t n, struct hold *hold)
 
     if (group == 0 || !server__database_serves(command, group, true))
         return false;
-    if (hold_must_wait(command->server, group, hold->is_limited)) {
+    if (!hold->freezes && drain_must_wait(command->server, group, hold->is_limited)) {
         resp_error(command->out, "TRYAGAIN Another snapshot has just delayed the writes");
         return false;
     }
@@ -229,50 +272,64 @@ held_compare(const void *a, const void *b)
 }
 
 static bool
-is_limited(const struct command *command)
+is_limited(const struct command *command, size_t first)
 {
-    for (size_t n = 3; n < command->count; n++)
+    for (size_t n = first; n < command->count; n++)
         if (server__right_on(command->session, server__scope(command->arguments[n].bytes)) <
             USERS_WRITE)
             return true;
     return false;
 }
 
-/* KILN.SNAPSHOT HOLD MILLISECONDS PARTITION ...  Returns false after writing the error. */
-static bool
-hold_begin(struct command *command)
+struct hold *
+server__hold_add(struct command *command, size_t first, bool freezes)
 {
+    const size_t count = command->count - first;
     struct server *server = command->server;
     struct hold *hold = NULL;
     uint32_t limit_ms;
 
-    if (!server__number(command, 2, "the time limit", 1, SERVER_HOLD_MS_MAX, &limit_ms))
-        return false;
-    if (command->count - 3 > PARTITIONS_MAX)
+    if (!server__number(command, first - 1, "the time limit", 1, SERVER_HOLD_MS_MAX, &limit_ms))
+        return NULL;
+    if (count > PARTITIONS_MAX)
         resp_error(command->out, "INVALID a snapshot has at most %d partitions", PARTITIONS_MAX);
-    else if (hold_of_session(command->session) != NULL)
+    else if (server__hold_of(command->session) != NULL)
         resp_error(command->out, "STATE this connection already has a hold");
-    else if (ftk_alloc(sizeof(*hold) + (command->count - 3) * sizeof(struct held),
-                       (void **)&hold) != FTK_OK)
+    else if (ftk_alloc(sizeof(*hold) + count * sizeof(struct held), (void **)&hold) != FTK_OK)
         resp_error(command->out, "NOMEM out of memory for the hold");
     if (hold == NULL)
-        return false;
+        return NULL;
     *hold = (struct hold){.next = server->holds,
                           .session = command->session,
-                          .is_limited = is_limited(command),
-                          .begun_ms = server->now_ms};
-    hold->until_ms =
-        server->now_ms +
-        (hold->is_limited && limit_ms > LIMITED_HOLD_MS_MAX ? LIMITED_HOLD_MS_MAX : limit_ms);
-    for (size_t n = 3; n < command->count; n++) {
+                          .phase = HOLD_QUEUED,
+                          .freezes = freezes,
+                          .refuses_parts = !freezes,
+                          .is_limited = is_limited(command, first),
+                          .limit_ms = limit_ms,
+                          .until_ms = server->now_ms + limit_ms};
+    for (size_t n = first; n < command->count; n++) {
         if (!partition_add(command, n, hold)) {
             ftk_free(hold);
-            return false;
+            return NULL;
         }
     }
     qsort(hold->at, hold->count, sizeof(*hold->at), held_compare);
-    server->holds = hold;
-    return true;
+    return server->holds = hold;
+}
+
+void
+server__hold_activate(struct hold *hold)
+{
+    struct server *server = hold->session->server;
+
+    FTK_ASSERT(hold->phase < HOLD_ACTIVE);
+    if (hold->is_limited && hold->limit_ms > LIMITED_HOLD_MS_MAX)
+        hold->limit_ms = LIMITED_HOLD_MS_MAX;
+    hold->phase = HOLD_ACTIVE;
+    hold->counted_ms = server->now_ms;
+    hold->until_ms = server->now_ms + hold->limit_ms;
+    for (uint32_t i = 0; i < hold->count; i++) /* the hold waits for the deferred finishes */
+        commit_driver_hurry(&server->commits, hold->at[i].barrier.group);
 }
 
 /* A partition that is drained stays so, because it refuses to prepare.  After an error the hold
@@ -286,7 +343,7 @@ is_drained(const struct server *server, uint32_t group)
     bool pending = true;
     ftk_status rc;
 
-    if (server__is_writing(server, group))
+    if (server__is_writing(server, group, false))
         return false;
     FTK_TRY(host->database(host->context, group, &db));
     FTK_TRY(kiln_txn_begin(db, KILN_READ, &txn));
@@ -298,17 +355,18 @@ out:
     return rc == FTK_OK && !pending;
 }
 
+/* KILN.SNAPSHOT HOLD MILLISECONDS PARTITION ... */
 void
 server__snapshot_hold(struct command *command)
 {
-    struct hold *hold;
+    struct hold *hold = server__hold_of(command->session);
 
-    if (!command->session->waiting && !hold_begin(command))
-        return;
-    hold = hold_of_session(command->session);
-    if (hold != NULL && covers_sealed_source(command->server, hold)) {
-        server__hold_abandon(command->session);
-        resp_error(command->out, SEALED_ERROR);
+    if (!command->session->waiting) {
+        if ((hold = server__hold_add(command, 3, false)) == NULL)
+            return;
+        server__hold_activate(hold);
+    }
+    if (hold != NULL && server__hold_meets_seal(command, hold)) {
         server__snapshot_wait(command, false);
         return;
     }
@@ -365,17 +423,17 @@ barriers_submit(struct server *server, struct hold *hold)
 void
 server__snapshot_release(struct command *command)
 {
-    struct hold *hold = hold_of_session(command->session);
+    struct hold *hold = server__hold_of(command->session);
     struct server *server = command->server;
 
-    if (hold == NULL) {
+    if (hold == NULL || hold->phase < HOLD_ACTIVE) {
         FTK_ASSERT(!command->session->waiting);
         resp_error(command->out, "TIMEOUT this connection has no hold, or it has expired");
         return;
     }
-    if (!hold->rests) {
+    if (hold->phase == HOLD_ACTIVE) {
         FTK_ASSERT(hold->drained == hold->count && hold->barriers == 0);
-        writes_resume(hold, server->now_ms);
+        writes_resume(server, hold);
         barriers_submit(server, hold);
     }
     server__snapshot_wait(command, hold->barriers > 0);
@@ -383,11 +441,12 @@ server__snapshot_release(struct command *command)
         return;
     for (uint32_t i = 0; i < hold->count; i++)
         hold->deposed |= !still_leads(server, &hold->at[i]);
-    if (hold->deposed)
+    if (hold->deposed) {
         resp_error(command->out, "TRYAGAIN A partition's leader may have changed during the hold");
-    else if (covers_sealed_source(server, hold))
-        resp_error(command->out, SEALED_ERROR);
-    else
+    } else if (!server__hold_meets_seal(command, hold)) {
+        server__pins_confirm(server, hold->id);
         resp_status(command->out, "OK");
+    }
     hold->session = NULL;
+    server__holds_wake(server);
 }

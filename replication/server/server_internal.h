@@ -163,7 +163,7 @@ struct session {
     struct session_access *access; /* owned, or NULL */
     bool gave_password;            /* that of the default user */
     bool resp3, read_only, no_evict;
-    bool snapshots; /* after KILN.SNAPSHOT ON */
+    bool snapshots_on, snapshots_off; /* after KILN.SNAPSHOT ON; after OFF */
     enum { REPLIES_ON, REPLIES_OFF, REPLIES_SKIP } replies;
 
     /* Input. */

@@ -2,17 +2,17 @@
 /*
  * replication/server/server_pins.c -- KILN.SNAPSHOT PIN; see server_snapshot.h.
  *
- * A session has at most one set of pins.  The set ends only with its session or by RESET, so a
- * client never reads a newer state in place of a pinned one.
+ * A session has at most one set of pins.  The set ends only with its session, or by UNPIN or RESET,
+ * so a client never reads a newer state in place of a pinned one.  A spare set has no session yet.
  */
 #include "batch/batch.h"
 #include "ftk/mem.h"
 #include "replication/server/server_snapshot.h"
 
 enum {
-    SETS_MAX = 64,
-    USER_SETS_MAX = 8,
-    IDLE_MS = 60000, /* of the session; a pin keeps disk space */
+    SETS_MAX = 4096,
+    USER_SETS_MAX = 1024,
+    SPARE_MS = 2000, /* for which a spare set waits for its joiner */
 };
 
 struct pin {
@@ -25,9 +25,10 @@ struct pin {
 
 struct pin_set {
     struct pin_set *next;
-    struct session *session;
+    struct session *session; /* NULL: it is a spare */
     uint64_t id, user;
-    uint64_t until_ms; /* PIN waits no longer */
+    bool is_confirmed; /* a spare may be adopted */
+    uint64_t until_ms; /* PIN waits no longer; a spare ends */
     uint64_t watch_ms; /* when its copies are next checked */
     uint32_t count;
     struct pin at[];
@@ -58,7 +59,7 @@ pin_named(const struct server *server, uint64_t id, uint32_t group)
 {
     struct pin_set *set = server->pin_sets;
 
-    while (set != NULL && (set->id != id || id == 0))
+    while (set != NULL && (set->id != id || id == 0 || set->session == NULL))
         set = set->next;
     return pin_find(set, group);
 }
@@ -105,19 +106,50 @@ server__checkpoint_unpin(struct server *server, uint64_t id, uint32_t group)
         pin_release(pin);
 }
 
-void
-server__pins_close(struct session *session)
+static void
+set_free(struct pin_set **place)
 {
-    struct pin_set **place = &session->server->pin_sets, *set;
+    struct pin_set *set = *place;
 
-    while ((set = *place) != NULL && set->session != session)
-        place = &set->next;
-    if (set == NULL)
-        return;
     *place = set->next;
     for (uint32_t i = 0; i < set->count; i++)
         pin_release(&set->at[i]);
     ftk_free(set);
+}
+
+void
+server__pins_close(struct session *session)
+{
+    struct pin_set **place = &session->server->pin_sets;
+
+    while (*place != NULL && (*place)->session != session)
+        place = &(*place)->next;
+    if (*place != NULL)
+        set_free(place);
+}
+
+void
+server__snapshot_unpin(struct command *command)
+{
+    server__pins_close(command->session);
+    server__ok(command);
+}
+
+static void
+spares_expire(struct server *server, uint64_t now_ms)
+{
+    for (struct pin_set **place = &server->pin_sets, *set; (set = *place) != NULL;) {
+        if (set->session == NULL && now_ms >= set->until_ms)
+            set_free(place);
+        else
+            place = &set->next;
+    }
+}
+
+void
+server__spares_close(struct server *server)
+{
+    spares_expire(server, UINT64_MAX);
 }
 
 /* A pin would keep the files of a copy that was dropped or moved. */
@@ -133,13 +165,14 @@ has_lost_copy(const struct server *server, const struct pin_set *set)
 void
 server__pins_turn(struct server *server)
 {
+    spares_expire(server, server->now_ms);
     for (struct pin_set *set = server->pin_sets; set != NULL; set = set->next) {
         struct session *session = set->session;
 
-        if (server->now_ms < set->watch_ms || session->state >= SESSION_CUT)
+        if (session == NULL || server->now_ms < set->watch_ms || session->state >= SESSION_CUT)
             continue;
         set->watch_ms = server->now_ms + SERVER_TICK_MS;
-        if (session->task == NULL && server->now_ms >= session->active_ms + IDLE_MS)
+        if (session->task == NULL && server->now_ms >= session->active_ms + CURSOR_IDLE_MS)
             server__cut(session, "it has left a snapshot unused");
         else if (has_lost_copy(server, set))
             server__cut(session, "a partition of its snapshot has left this node");
@@ -148,33 +181,110 @@ server__pins_turn(struct server *server)
     }
 }
 
+/* ---- new sets ---- */
+
+/* May the session have a set, and the node `count` further ones?  errors: FTK_INUSE. */
+static ftk_status
+sets_admit(const struct session *session, uint64_t user, size_t count)
+{
+    size_t all = 0, own = 0;
+
+    if (set_of(session) != NULL)
+        return FTK_FAIL(FTK_INUSE, "this connection already has pins");
+    for (const struct pin_set *set = session->server->pin_sets; set != NULL; set = set->next) {
+        all++;
+        own += set->user == user;
+    }
+    if (all + count > SETS_MAX || own + count > USER_SETS_MAX)
+        return FTK_FAIL(FTK_INUSE, "The node already keeps %zu snapshots", all);
+    return FTK_OK;
+}
+
+/* Add a set without a session, which has space for `count` pins. */
+static ftk_status
+set_add(struct server *server, uint64_t user, size_t count, struct pin_set **set_out)
+{
+    ftk_status rc = ftk_alloc(sizeof(**set_out) + count * sizeof(struct pin), (void **)set_out);
+
+    if (rc != FTK_OK)
+        return rc;
+    **set_out = (struct pin_set){.next = server->pin_sets, .user = user};
+    server->pin_sets = *set_out;
+    return FTK_OK;
+}
+
+/* A set that fails halfway is a spare that is never confirmed. */
+ftk_status
+server__pins_cut(const struct hold *hold, uint32_t spares)
+{
+    struct server *server = hold->session->server;
+    const struct server_host *host = &server->options.host;
+    struct pin_set *set = NULL;
+    ftk_status rc;
+
+    FTK_ASSERT(hold->freezes && hold->phase == HOLD_ACTIVE && hold->id != 0);
+    FTK_TRY(sets_admit(hold->session, hold->user, 1 + spares));
+    for (uint32_t n = 0; n <= spares; n++) {
+        FTK_TRY(set_add(server, hold->user, hold->count, &set));
+        while (set->count < hold->count) {
+            struct pin *pin = &set->at[set->count];
+
+            *pin = (struct pin){.group = hold->at[set->count++].barrier.group};
+            FTK_TRY(host->database(host->context, pin->group, &pin->db));
+            FTK_TRY(kiln_txn_begin(pin->db, KILN_READ, &pin->txn));
+        }
+        set->id = hold->id;
+        set->until_ms = server->now_ms + SPARE_MS;
+    }
+    set->session = hold->session;
+out:
+    return rc;
+}
+
+void
+server__pins_confirm(struct server *server, uint64_t id)
+{
+    for (struct pin_set *set = server->pin_sets; set != NULL; set = set->next)
+        set->is_confirmed |= id != 0 && set->id == id;
+}
+
+bool
+server__pins_adopt(struct session *session, uint64_t id)
+{
+    const uint64_t user = server__owner(session, 0, false).user;
+
+    for (struct pin_set *set = session->server->pin_sets; set != NULL; set = set->next) {
+        const bool is_offered = set->session == NULL && set->is_confirmed;
+
+        if (!is_offered || set->id != id || set->user != user)
+            continue;
+        server__pins_close(session);
+        set->session = session;
+        return true;
+    }
+    return false;
+}
+
 /* ---- PIN ---- */
 
 /* NULL: the error is written. */
 static struct pin_set *
 set_new(struct command *command, size_t count)
 {
-    struct server *server = command->server;
     uint64_t user = server__owner(command->session, 0, false).user;
     struct pin_set *set = NULL;
-    size_t all = 0, own = 0;
 
-    for (const struct pin_set *other = server->pin_sets; other != NULL; other = other->next) {
-        all++;
-        own += other->user == user;
-    }
     if (count > PARTITIONS_MAX)
         resp_error(command->out, "INVALID a snapshot has at most %d partitions", PARTITIONS_MAX);
     else if (set_of(command->session) != NULL)
         resp_error(command->out, "STATE this connection already has pins");
-    else if (all >= SETS_MAX || own >= USER_SETS_MAX)
-        resp_error(command->out, "TRYAGAIN The node already keeps %zu snapshots", all);
-    else if (ftk_alloc(sizeof(*set) + count * sizeof(struct pin), (void **)&set) != FTK_OK)
+    else if (sets_admit(command->session, user, 1) != FTK_OK)
+        resp_error(command->out, "TRYAGAIN %s", ftk_error_last()->text);
+    else if (set_add(command->server, user, count, &set) != FTK_OK)
         resp_error(command->out, "NOMEM out of memory for the pins");
-    if (set == NULL)
-        return NULL;
-    *set = (struct pin_set){.next = server->pin_sets, .session = command->session, .user = user};
-    return server->pin_sets = set;
+    else
+        set->session = command->session;
+    return set;
 }
 
 /* Arguments n and n + 1 are a partition and a token.  Returns false after writing the error. */

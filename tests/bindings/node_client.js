@@ -43,7 +43,7 @@ test('a partitioned database', async (context) => {
         ['é', Buffer.from([255]), 0.5, 7])), [{n: 7n, t: 'é', b: Buffer.from([255]), r: 0.5}]);
 
     const both = new Batch().put('all', 1001, {}).expect('all', 1002, 'PRESENT').put('all', 1002, {});
-    await assert.rejects(client.transact(both), {code: 'KILN_INVALID', message: /CROSSPARTITION/});
+    await assert.rejects(client.transact(both), {code: 'KILN_CONFLICT'});
     assert.deepEqual((await client.split(both, {returnErrors: true})).map((result) => result.code ?? result),
         [true, 'KILN_CONFLICT', 'KILN_CONFLICT']);
     await assert.rejects(client.split(both), {code: 'KILN_CONFLICT'});

@@ -147,7 +147,7 @@ gateway_check(void)
         CHECK_STR(REDIS(place, "KILN.ONCE me 5 KILN.TXN shop %s", "ADD once '{\"new\":1}'"), first);
     CHECK_STR(REDIS(1, "KILN.TXN shop %s", "COUNT once GET person 1001 GET person 1002"),
               "1\n{\"$id\":1001,\"n\":1}\n{\"$id\":1002,\"n\":2}\n");
-    CHECK_HAS(REDIS(2, "KILN.TXN shop %s", "DELETE person 1001 DELETE person 1002"),
+    CHECK_HAS(REDIS(2, "KILN.TXN shop %s", "DELETE person 1001 COUNT person"),
               "CROSSPARTITION operation 2");
     CHECK_HAS(REDIS(2, "KILN.TXN shop %s", "GET person 1001 EXPECT person 1002 ABSENT"),
               "CONFLICT operation 2 (EXPECT)");
@@ -191,12 +191,7 @@ changed_key_check(void)
             for (size_t i = 0; i < count; i++)
                 sizes[i] = strlen((way == 1 ? query : words)[i]);
             (void)kiln_client_batch_words(batch, count, way == 1 ? query : words, sizes);
-            if (way == 2) {
-                CHECK_STATUS(run(false, 0, ""), KILN_INVALID);
-                CHECK_HAS(kiln_client_error()->text, "CROSSPARTITION");
-                continue;
-            }
-            MUST(run(true, 0, ""));
+            MUST(run(way != 2, 0, ""));
             CHECK_EQ(reply->elements[0].elements[1].count, 20);
             continue;
         }

@@ -226,13 +226,25 @@ utils_cluster_sql_rewind(struct utils_cluster_sql *sql)
 
 /* ---- opening and closing ---- */
 
-/* Replicas give every script one snapshot. */
+/* A single statement takes its own snapshot, and a frame is one state too. */
+static bool
+needs_snapshot(const struct utils_cluster_sql *sql)
+{
+    if (!client_session_is_partitioned(sql->session))
+        return false;
+    if (utils_given(sql->call, UTILS_SNAPSHOT))
+        return true;
+    if (sql->writes || sql->is_nested)
+        return false;
+    return !sql->is_single && !utils_given(sql->call, UTILS_STALE);
+}
+
 static int
 snapshot_take(struct utils_cluster_sql *sql)
 {
     ftk_status rc;
 
-    if (!utils_given(sql->call, UTILS_SNAPSHOT) || !client_session_is_partitioned(sql->session))
+    if (!needs_snapshot(sql))
         return UTILS_OK;
     if (sql->writes || sql->is_nested) {
         utils_complain(sql->call, "--snapshot is for SQL that only reads, outside a transaction; "

@@ -7,6 +7,7 @@
  *     the shell has a transaction    SAVEPOINT ... RELEASE
  *     it writes                      BEGIN ... COMMIT
  *     it only reads, from replicas   the same, for one snapshot
+ *     it only reads, from partitions none; it takes a snapshot in advance
  *     it is one query                none
  */
 #ifndef UTILS_KILN_CLUSTER_SQL_H

@@ -25,6 +25,7 @@ enum {
     ON_DISK = 32, /* it holds a whole database */
     PRINTS = 64,  /* it prints before its last request */
     WAITS = 128,  /* for the builds of indexes, before anything is fetched */
+    PAGES = 256,  /* it reads partitions with many calls */
     SCHEMA = FIELDS | INDEXES,
     ALL = SCHEMA | LISTING,
 };
@@ -70,7 +71,7 @@ static const struct plan plans[] = {
     {"get", 0, mirror__key_fetch, NULL},
     {"put", 0, mirror__key_fetch, mirror__key_send},
     {"delete", 0, mirror__key_fetch, mirror__key_send},
-    {"scan", LISTING, NULL, NULL},
+    {"scan", LISTING | PAGES, NULL, NULL},
     {"count", ALL, NULL, NULL},
     {"collection clear", LISTING, NULL, mirror__clear_send},
     {"collection drop", LISTING, NULL, mirror__collection_drop_send},
@@ -79,8 +80,8 @@ static const struct plan plans[] = {
     {"record put", FIELDS, mirror__records_fetch, mirror__records_send},
     {"record patch", FIELDS, mirror__records_fetch, mirror__records_send},
     {"record delete", FIELDS, mirror__records_fetch, mirror__records_send},
-    {"record dump", ALL | PRINTS, mirror__arrow_fetch, NULL},
-    {"index search", SCHEMA | TEXTS | PRINTS, NULL, NULL},
+    {"record dump", ALL | PRINTS | PAGES, mirror__arrow_fetch, NULL},
+    {"index search", SCHEMA | TEXTS | PRINTS | PAGES, NULL, NULL},
     {"index count", SCHEMA | TEXTS, NULL, NULL},
     {"container define", SCHEMA, NULL, mirror__schema_send},
     {"container drop", SCHEMA, NULL, mirror__drop_send},
@@ -91,7 +92,7 @@ static const struct plan plans[] = {
     {"index drop", SCHEMA, NULL, mirror__drop_send},
     {"index status", ALL, NULL, NULL},
     {"index wait", SCHEMA | WAITS, NULL, NULL},
-    {"dump", LISTING, NULL, NULL},
+    {"dump", LISTING | PAGES, NULL, NULL},
     {"load", LISTING, NULL, mirror__load_send},
     {"export", LISTING | ON_DISK, mirror__all_fetch, NULL},
     {"import", ALL | TEXTS | ON_DISK, NULL, mirror__all_send},
@@ -210,6 +211,20 @@ out:
     return rc;
 }
 
+/* Any other command reads its data with one call, which takes its own snapshot if it needs one. */
+static bool
+needs_snapshot(const struct mirror *mirror, const struct plan *plan)
+{
+    const struct utils_call *call = mirror->call;
+    const bool names_several = plan->fetch == mirror__records_fetch && call->argument_count > 3;
+
+    if (mirror->replicas != NULL || mirror->writes)
+        return false;
+    if (utils_given(call, UTILS_SNAPSHOT))
+        return true;
+    return !utils_given(call, UTILS_STALE) && ((plan->flags & PAGES) != 0 || names_several);
+}
+
 static ftk_status
 mirror_fill(struct mirror *mirror, const struct plan *plan, const char *dir)
 {
@@ -227,7 +242,7 @@ mirror_fill(struct mirror *mirror, const struct plan *plan, const char *dir)
     if (mirror->replicas != NULL && (plan->flags & FIELDS))
         FTK_TRY(mirror__dictionary_fetch(mirror, (plan->flags & INDEXES) != 0));
     FTK_TRY(kiln_txn_begin(mirror->base.db, KILN_WRITE, &txn));
-    if (mirror->replicas == NULL && utils_given(mirror->call, UTILS_SNAPSHOT))
+    if (needs_snapshot(mirror, plan))
         FTK_TRY(mirror__snapshot_take(mirror, CLIENT_SNAPSHOT_QUERY));
     if (plan->flags & LISTING) {
         FTK_TRY(mirror__listing_fetch(mirror));

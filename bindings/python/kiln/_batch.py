@@ -85,7 +85,7 @@ class Batch:
                          b"" if minimum is None else b"%d" % index(minimum))
 
     def across(self) -> "Batch":
-        """None.  The transaction may then span several partitions."""
+        """None.  A transaction may span partitions without it."""
         return self._add(_nothing, "ACROSS")
 
     def get(self, container: str, id: int) -> "Batch":

@@ -190,7 +190,7 @@ class Client:
                 for read, reply in zip(batch._readers, replies)]
 
     def transact(self, batch: Batch) -> list[Any]:
-        """Run a batch as one transaction.  It may span partitions only with Batch.across()."""
+        """Run a batch as one transaction.  It may span partitions."""
         return self._run(lib.kiln_client_transact, batch, False)
 
     def split(self, batch: Batch, *, return_errors: bool = False) -> list[Any]:

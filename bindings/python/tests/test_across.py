@@ -155,14 +155,14 @@ class Across(Nodes):
             list(done)
 
     def run_kiln(self, *words):
-        return subprocess.run([PROGRAMS + "kiln", *words, "--snapshot"], capture_output=True,
+        return subprocess.run([PROGRAMS + "kiln", *words], capture_output=True,
                               text=True, check=True).stdout
 
     def test_every_snapshot_balances(self):
         def gateway(*words):
-            return command(self.addresses[1], *words, first=["KILN.SNAPSHOT", "ON"])
+            return command(self.addresses[1], *words)
 
-        client, total = self.client.options(snapshot=True), "SELECT sum(n) FROM accounts"
+        client, total = self.client, "SELECT sum(n) FROM accounts"
         self.client.transact(Batch().define_index("accounts", "by_n", "n"))
         gets = Batch()
         for account in ACCOUNTS:
@@ -171,10 +171,14 @@ class Across(Nodes):
         agreeing = """SELECT 100 * count(*) FROM accounts WHERE n = 100 + 3 * (
             (SELECT count(*) FROM log WHERE b = accounts.rowid) -
             (SELECT count(*) FROM log WHERE a = accounts.rowid))"""
+        halves = f"{total} WHERE rowid < 7; {total} INDEXED BY by_n WHERE rowid >= 7"
         readers = [
             lambda: list(client.sql(total))[0][0],
             lambda: list(client.sql(agreeing))[0][0],
             lambda: sum(record["n"] for record in client.split(gets)),
+            lambda: sum(record["n"] for record in client.transact(gets)),
+            lambda: list(client.sql(total + " INDEXED BY by_n"))[0][0],
+            lambda: sum(int(n) for n in re.findall(r"\d+", self.run_kiln("sql", self.url, halves))),
             lambda: sum(record["n"] for record in client.search("by_n")),
             lambda: sum(record["n"] for record in client.query("accounts")),
             lambda: printed_sum(gateway("KILN.TXN", "bank", "SCAN", "accounts", "1", "99")),
@@ -188,11 +192,12 @@ class Across(Nodes):
                 sums = list(pool.map(lambda read: read(), readers))
                 self.assertEqual(sums, [1200] * len(readers))
         self.assertGreater(client.count("log"), 1)
-        self.assertRaisesRegex(kiln.InvalidError, "cannot write", client.split,
+        self.assertRaisesRegex(kiln.InvalidError, "cannot write",
+                               client.options(snapshot=True).split,
                                Batch().get("accounts", 1).delete("accounts", 2))
         self.assertRaisesRegex(kiln.InvalidError, "cannot name a node", self.client.options(
             snapshot=True, stale=True, node=self.addresses[0]).count, "log")
-        client.transact(transfer(2, 1, 0))  # the option does not hinder a transaction
+        client.options(snapshot=True).transact(transfer(2, 1, 0))  # the option does not hinder a transaction
         self.check_cursors()
 
     def check_cursors(self):
@@ -204,7 +209,7 @@ class Across(Nodes):
                 for id in range(first, first + 20):
                     batch.put("big", id, {"v": "x" * 60000})
                 client.split(batch)
-            return client.options(snapshot=True)
+            return client
 
         whole = self.enterContext(kiln.connect(self.url.replace("bank", "whole"), timeout=120))
         whole.create()
@@ -214,7 +219,6 @@ class Across(Nodes):
             self.assertEqual(next(rows)[0], 1)
             client.delete("big", 200)
             self.assertEqual([id for id, _ in rows], list(range(2, 201)))
-            self.assertRaisesRegex(kiln.TooBigError, "8 MiB", list, client.query("big"))
             client.key_put("c", b"k", b"v")
             self.assertEqual(list(client.key_scan("c")), [(b"k", b"v")])
 

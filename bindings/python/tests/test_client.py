@@ -38,7 +38,8 @@ class Client(Case):
         self.assertEqual([client.key_get("c", key) for key in (b"\0k", b"k")], [b"", None])
 
         both = kiln.Batch().put("all", 1001, {}).expect("all", 1002, "PRESENT")
-        self.assertRaisesRegex(kiln.InvalidError, "CROSSPARTITION", client.transact, both)
+        self.assertRaises(kiln.ConflictError, client.transact, both)
+        self.assertIsNone(client.get("all", 1001))
         self.assertEqual([type(result) for result in client.split(both, return_errors=True)],
                          [bool, kiln.ConflictError])
         self.assertRaises(kiln.ConflictError, client.split, both)

@@ -108,6 +108,8 @@ uint64_t sim_teller_sending(struct sim_process *process, struct sim_host *to,
 /* ---- sim_clerks.c: transfers between two accounts ---- */
 
 bool sim_clerk_sql(struct sim_teller *teller, uint32_t from, uint32_t to, int64_t amount);
+/* Read the accounts one by one, from `first` on, and roll back. */
+void sim_clerk_audit(struct sim_teller *teller, uint32_t first);
 void sim_clerk_staged(struct sim_teller *teller, uint32_t from, uint32_t to, int64_t amount);
 
 /* ---- sim_splits.c ---- */

@@ -132,6 +132,33 @@ out:
     return succeeded;
 }
 
+/* What it has read joins the serial order, even if a later statement fails. */
+void
+sim_clerk_audit(struct sim_teller *teller, uint32_t first)
+{
+    struct sim *sim = teller->process.sim;
+    struct transfer audit = {.teller = teller, .number = sim_book_add(sim)};
+    ftk_status rc;
+
+    FTK_TRY(client_sql_session_open(false, &audit.session));
+    FTK_TRY(statement_run(&audit, "BEGIN"));
+    for (uint32_t i = 0; i < sim->plan.bank.accounts; i++) {
+        const uint32_t account = (first + i) % sim->plan.bank.accounts;
+
+        FTK_TRY(statement_run(&audit, "SELECT n FROM item WHERE rowid = %" PRIu64,
+                              sim->bank->ids[account]));
+        sim_book_at(sim, audit.number)->at[account] =
+            sim_account_access(client_reply_find(audit.reply, "rows")->elements->elements->integer);
+        sim_process_sleep(&teller->process, sim_below(sim, 20 * SIM_MS));
+    }
+    FTK_TRY(statement_run(&audit, "ROLLBACK"));
+    sim->counters[SIM_BANK_AUDITS]++;
+out:
+    (void)transfer_end(&audit, rc == FTK_CONFLICT || rc == FTK_TIMEOUT ? FTK_OK : rc);
+    kiln_client_reply_free(audit.reply);
+    client_sql_session_close(audit.session);
+}
+
 /* ---- stages ---- */
 
 void

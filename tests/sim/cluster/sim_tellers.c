@@ -54,6 +54,8 @@ sim_teller_sending(struct sim_process *process, struct sim_host *to, struct ftk_
     uint64_t delay;
 
     sim->counters[SIM_BANK_PREPARES] += prepares;
+    sim->counters[SIM_BANK_SHARES] += has_word(bytes, "ADOPT");
+    sim->counters[SIM_BANK_SUBSETS] += has_word(bytes, "SOME");
     if (!sim->calm && has_word(bytes, "AFTER") && sim_chance(sim, 2)) { /* a source falls behind */
         to->slow_delay = 50 * SIM_MS;
         to->slow_until = sim->now + 300 * SIM_MS;
@@ -193,8 +195,8 @@ txn_send(struct sim_teller *teller, uint32_t number, const char *text, enum mann
     SIM_TRACE(sim, NULL, "teller %u: transaction %u is %s", teller->process.number, number, text);
     rc = batch_send(teller, number, text, manner, reply_out);
     sim->counters[SIM_BANK_CONFLICTS] += rc == KILN_CONFLICT;
-    if (rc != KILN_OK && rc != KILN_TIMEOUT && !(manner == SNAPSHOT && rc == KILN_CONFLICT) &&
-        !(sim_book_at(sim, number)->writes && (rc == KILN_CONFLICT || rc == KILN_IN_DOUBT)))
+    if (rc != KILN_OK && rc != KILN_TIMEOUT && rc != KILN_CONFLICT &&
+        !(sim_book_at(sim, number)->writes && rc == KILN_IN_DOUBT))
         sim_fail(sim, "transaction %u fails with %s: %s", number, kiln_client_status_name(rc),
                  ftk_error_last()->text);
     if (manner == ONCE && (rc == KILN_OK || rc == KILN_IN_DOUBT))
@@ -297,7 +299,7 @@ transact(struct sim_teller *teller, uint32_t used, uint32_t written)
     int64_t sum = 0;
 
     txn->writes = written != 0;
-    if (is_across)
+    if (is_across && sim_chance(sim, 2)) /* it is optional */
         operation_add(&draft, NO_OBJECT, "ACROSS");
     for (uint32_t i = 0; i < SIM_OBJECTS_MAX; i++) {
         uint32_t object = (first + i) % SIM_OBJECTS_MAX;
@@ -327,24 +329,6 @@ transact(struct sim_teller *teller, uint32_t used, uint32_t written)
 
 /* ---- reads of everything ---- */
 
-/* It is not one snapshot, so it stays out of the serial order. */
-static void
-scan(struct sim_teller *teller)
-{
-    struct sim *sim = teller->process.sim;
-    struct sim_census census = {.sim = sim, .number = sim_book_add(sim)};
-    kiln_reply *reply = NULL;
-
-    if (txn_send(teller, census.number, EVERYTHING, SPLIT, &reply)) {
-        sim_census_add(&census, reply);
-        sim_census_check_complete(&census);
-        sim->counters[SIM_BANK_SCANS]++;
-    }
-    sim_book_at(sim, census.number)->outcome = SIM_NO_EFFECT;
-    kiln_client_reply_free(reply);
-    sim_census_release(&census);
-}
-
 /* As for an incremental backup, some sources are followers. */
 static uint32_t
 source_choose(void *context, uint32_t partition)
@@ -355,9 +339,9 @@ source_choose(void *context, uint32_t partition)
     return sim->hosts[sim_below(sim, sim->plan.nodes)].id;
 }
 
-/* The call takes its own snapshot, or shares one that was taken in advance, as for an export. */
+/* The call has no option, or borrows a snapshot that was taken in advance, as for a backup. */
 static bool
-snapshot_take(struct sim_teller *teller, bool is_last)
+snapshot_take(struct sim_teller *teller, bool borrows, bool is_last)
 {
     struct sim *sim = teller->process.sim;
     struct sim_census census = {.sim = sim, .number = sim_book_add(sim)};
@@ -368,12 +352,13 @@ snapshot_take(struct sim_teller *teller, bool is_last)
     kiln_reply *reply = NULL;
     bool succeeded = true;
 
-    if (!is_last && sim_chance(sim, 2)) {
+    if (borrows) {
         succeeded = client_snapshot_take(&shared, 1000) == FTK_OK;
         if (succeeded)
             client_snapshot_share(&shared);
     }
-    succeeded = succeeded && txn_send(teller, census.number, EVERYTHING, SNAPSHOT, &reply);
+    if (succeeded)
+        succeeded = txn_send(teller, census.number, EVERYTHING, borrows ? SNAPSHOT : SPLIT, &reply);
     if (succeeded) {
         sim_census_add(&census, reply);
         sim_census_check_complete(&census);
@@ -412,6 +397,17 @@ some_objects(struct sim *sim, uint32_t (*choose)(struct sim *sim), uint32_t coun
     return objects;
 }
 
+/* Readers that begin at about the same time share a snapshot, and some just miss one. */
+static void
+crowd_join(struct sim_teller *teller)
+{
+    struct sim *sim = teller->process.sim;
+    const uint64_t period = 4 * sim->plan.think + 1;
+
+    sim_process_sleep(&teller->process, period - sim->now % period + sim_below(sim, 10 * SIM_MS));
+    (void)snapshot_take(teller, false, false);
+}
+
 static void
 step_run(struct sim_teller *teller)
 {
@@ -421,8 +417,8 @@ step_run(struct sim_teller *teller)
     uint32_t one = sim_chance(sim, 2) ? some_account(sim) : some_list(sim);
 
     switch (sim_below(sim, 10)) {
-    case 0: (void)snapshot_take(teller, false); break;
-    case 1: sim_chance(sim, 2) ? scan(teller) : (void)transact(teller, one, one); break;
+    case 0: (void)snapshot_take(teller, sim_chance(sim, 2), false); break;
+    case 1: sim_chance(sim, 2) ? crowd_join(teller) : (void)transact(teller, one, one); break;
     case 2: (void)transact(teller, one, 0); break;
     case 3: (void)transact(teller, accounts | lists, 0); break;
     case 4:
@@ -445,7 +441,9 @@ clerk_step_run(struct sim_teller *teller)
     const uint32_t to = (from + 1 + sim_below(sim, count - 1)) % count;
     const int64_t amount = (int64_t)sim_below(sim, 41) - 20;
 
-    if (sim_chance(sim, 3))
+    if (sim_chance(sim, 4))
+        sim_clerk_audit(teller, from);
+    else if (sim_chance(sim, 3))
         sim_clerk_staged(teller, from, to, amount);
     else
         (void)sim_clerk_sql(teller, from, to, amount);
@@ -573,7 +571,7 @@ sim_teller_audit(struct sim_process *process)
     uint32_t all = ((1u << sim->plan.bank.accounts) - 1) | lists;
 
     teller_connect(teller, PATIENCE_MS);
-    if (!transact(teller, all, 0) || !snapshot_take(teller, true))
+    if (!transact(teller, all, 0) || !snapshot_take(teller, false, true))
         sim_fail(sim, "all is healed, but the audit fails: %s", ftk_error_last()->text);
     if (sim->plan.bank.unique)
         claims_check(teller);

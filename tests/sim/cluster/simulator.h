@@ -150,7 +150,8 @@ enum {
     X(BANK_KEPT, "transactions in doubt that took effect")                                         \
     X(BANK_LOST, "transactions in doubt that were lost")                                           \
     X(BANK_REPEATS, "repetitions of a request id that succeeded")                                  \
-    X(BANK_SCANS, "scans of all partitions")                                                       \
+    X(BANK_SHARES, "snapshots adopted from another reader")                                        \
+    X(BANK_SUBSETS, "freezes of only some partitions")                                             \
     X(BANK_SNAPSHOTS, "snapshots that balance")                                                    \
     X(BANK_PREPARES, "parts sent to be prepared")                                                  \
     X(BANK_DEATHS, "clients killed at a step of a protocol")                                       \
@@ -161,6 +162,7 @@ enum {
     X(BANK_UNSEALS, "splits cancelled in their last step")                                         \
     X(BANK_MOVES, "moves under transactions")                                                      \
     X(BANK_SQL_COMMITS, "transactions of SQL sessions")                                            \
+    X(BANK_AUDITS, "those that read all accounts and rolled back")                                 \
     X(BANK_STAGED, "transactions that were uploaded in stages")
 
 #define SIM_COUNTER_ENUM(name, text) SIM_##name,

@@ -471,8 +471,8 @@ split_batch_reports_each_part(void)
     SCRIPT(0, "*2\r\n:10\r\n:11\r\n");
     SCRIPT(1, "-CONFLICT operation 2 (EXPECT): record 4 is absent\r\n");
     SCRIPT(2, ONE);
-    CHECK_STATUS(RUN("DELETE p 3 DELETE p 1"), FTK_INVALID);
-    CHECK_HAS(kiln_client_error()->text, "CROSSPARTITION operation 2 (DELETE)");
+    CHECK_STATUS(RUN("DELETE p 3 COUNT p"), FTK_INVALID);
+    CHECK_HAS(kiln_client_error()->text, "CROSSPARTITION operation 2 (COUNT)");
     CHECK_STATUS(RUN("CONTAINER p DELETE p 1"), FTK_INVALID);
     CHECK_STATUS(run(true, 0, 0, "DELETE p 1 COUNT p"), FTK_INVALID);
     CHECK_STATUS(RUN("DELETE p"), FTK_INVALID);

@@ -1,0 +1,134 @@
+# SPDX-License-Identifier: Apache-2.0
+"""With no option set, a read of partitions is one state.  Most tests commit between two reads."""
+import os
+import subprocess
+from concurrent.futures import ThreadPoolExecutor
+from unittest import mock
+
+import kiln
+from kiln import Batch, dbapi
+from nodes import PROGRAMS, Nodes, OneNode
+
+TABLE = "CREATE TABLE accounts(id INTEGER PRIMARY KEY, n INTEGER, note TEXT, mail TEXT UNIQUE)"
+ONE = "SELECT n FROM accounts WHERE id = ?"
+TOTAL = "SELECT sum(n) FROM accounts"
+
+
+def fill(client, count=12, padding=1):
+    client.sql(TABLE)
+    for id in range(1, count + 1):
+        client.sql("INSERT INTO accounts VALUES (?, 100, ?, ?)", [id, "x" * padding, f"m{id}"])
+
+
+def move(client, source, target):
+    client.sql("UPDATE accounts SET n = n + (CASE id WHEN ?1 THEN -7 ELSE 7 END) "
+               "WHERE id IN (?1, ?2)", [source, target])
+
+
+class Reads(OneNode):
+    def setUp(self):
+        super().setUp()
+        self.url = f"kiln://{self.address}/bank"
+        self.client = self.database(self.url, 4)
+
+    def begin(self):
+        connection = dbapi.connect(self.url, isolation_level=None)
+        self.addCleanup(connection.close)
+        connection.execute("BEGIN")
+        return lambda text, *values: connection.execute(text, values).fetchall()
+
+    def test_a_transaction_keeps_the_state_of_its_first_query(self):
+        fill(self.client)
+        ask = self.begin()
+        self.assertEqual(ask("SELECT sum(n) FROM accounts WHERE id IN (1, 2, 3)"), [(300,)])
+        move(self.client, 1, 4)
+        self.assertEqual((ask(ONE, 4), ask(TOTAL)), ([(100,)], [(1200,)]))
+        ask("COMMIT")
+
+    def test_a_transaction_never_shows_half_a_transfer(self):
+        fill(self.client)
+        for other in 2, 5:  # in another partition, and in the same
+            ask = self.begin()
+            ask(ONE, 1)
+            move(self.client, 1, other)
+            self.assertRaises(dbapi.RetryError, ask, ONE, other)
+            ask("ROLLBACK")
+
+            ask("BEGIN")  # the next attempt takes its snapshot at once
+            before = ask(ONE, 1)[0][0] + next(self.client.sql(ONE, [other]))[0]
+            move(self.client, 1, other)
+            self.assertEqual(ask(ONE, 1)[0][0] + ask(ONE, other)[0][0], before)
+
+    def test_a_query_after_a_write_fits_that_write(self):
+        fill(self.client)
+        ask = self.begin()
+        ask("UPDATE accounts SET note = 'mine' WHERE id = 1")
+        move(self.client, 1, 2)
+        self.assertEqual(ask(TOTAL), [(1200,)])
+        ask("COMMIT")
+        self.assertEqual(list(self.client.sql("SELECT n FROM accounts WHERE note = 'mine'")), [(93,)])
+
+    def test_open_cursors_keep_their_states_and_leave_connections(self):
+        fill(self.client, 16, 400000)
+        client = self.enterContext(kiln.connect(self.url, timeout=60))
+        cursors = []
+        for _ in range(70):  # more than the connections of a client to one node
+            cursors.append(client.sql("SELECT n, note FROM accounts WHERE id IN (1, 5, 9, 13)"))
+            move(client, 1, 13)
+        for moved in 0, 69:
+            self.assertEqual([row.n for row in cursors[moved]],
+                             [100 - 7 * moved, 100, 100, 100 + 7 * moved])
+
+    def test_a_unique_value_that_moves_is_always_found(self):
+        def swap():
+            for n in range(60):
+                self.client.sql(f"""UPDATE accounts SET mail = NULL WHERE mail = 'm1';
+                                    UPDATE accounts SET mail = 'm1' WHERE id = {1 + n % 2}""")
+
+        fill(self.client)
+        with ThreadPoolExecutor(1) as pool:
+            swapping = pool.submit(swap)
+            while not swapping.done():
+                for column, expected in ("n", 100), ("count(*)", 1):
+                    rows = self.client.sql(f"SELECT {column} FROM accounts WHERE mail = 'm1'")
+                    self.assertEqual(list(rows), [(expected,)])
+            swapping.result()
+
+
+class Cluster(Nodes):
+    def test_a_read_needs_only_its_own_partitions(self):
+        self.client.create(partitions=6, copies=1)
+        fill(self.client)
+        alive = [id for id in range(1, 13) if self.client.where(id=id).nodes != [self.addresses[2]]]
+        self.assertTrue(2 < len(alive) < 12)
+        self.assertEqual(list(self.client.sql(TOTAL)), [(1200,)])
+        self.nodes[2].kill()
+        self.nodes[2].wait()
+        gets = Batch()
+        for id in alive:
+            gets.get("accounts", id)
+        self.assertEqual([row["n"] for row in self.client.transact(gets)], [100] * len(alive))
+        some = f"{TOTAL} WHERE id IN {tuple(alive)}"
+        self.assertEqual(list(self.client.sql(some)), [(100 * len(alive),)])
+
+    def test_a_user_who_may_only_read(self):
+        def add(*words):
+            subprocess.run([PROGRAMS + "kiln", "cluster", "user", "add", ",".join(self.addresses[:3]),
+                            *words], input=b"secret\n", check=True, capture_output=True)
+
+        self.client.create(partitions=4, copies=3)
+        fill(self.client)
+        add("root", "@all=admin")
+        with mock.patch.dict(os.environ, KILN_USER="root", KILN_PASSWORD="secret"):
+            add("guest", "bank=read")
+        url = self.url.replace("//", "//guest:secret@")
+        client = self.enterContext(kiln.connect(url))
+        gets = Batch().across().get("accounts", 1).get("accounts", 2).count("accounts")
+        self.assertEqual(client.transact(gets)[-1], 12)
+        self.assertEqual(list(client.sql(TOTAL)), [(1200,)])
+        connection = dbapi.connect(url, isolation_level=None)
+        self.addCleanup(connection.close)
+        connection.execute("BEGIN")
+        self.assertEqual([connection.execute(ONE, [id]).fetchall() for id in (1, 2)], [[(100,)]] * 2)
+        self.assertEqual(connection.execute(TOTAL).fetchall(), [(1200,)])
+        connection.execute("COMMIT")
