@@ -192,28 +192,39 @@ programs_bytes(sqlite3 *sqlite, const sqlite3_stmt *older)
     return bytes;
 }
 
-/* A PRAGMA may take effect when it is compiled, even with EXPLAIN, so it is never cached. */
-static kiln_status
-statement_compile(struct batch_sql_connection *connection, struct batch_sql_statement *statement,
-                  uint64_t hash)
+kiln_status
+batch_sql_compile(struct batch_sql_connection *connection, struct ftk_span text,
+                  struct batch_sql_statement **statement_out)
 {
-    sqlite3 *sqlite = kiln_sql_sqlite(connection->sql);
-    const sqlite3_stmt *older = sqlite3_next_stmt(sqlite, NULL);
-    kiln_status status;
+    struct batch_sql_statement *statement;
+    const kiln_status status = ftk_zalloc(sizeof(*statement) + text.size + 1, (void **)&statement);
 
+    *statement_out = NULL;
+    if (status != KILN_OK)
+        return status;
+    *statement_out = statement;
+    memcpy(statement->text, text.bytes, statement->size = text.size);
     statement_classify(statement);
     connection->is_spent |=
         statement->kind == BATCH_SQL_OTHER && sql_switch_of(statement->text) == 0;
     batch__sql_pool_count(connection->client.pool, 0, 1);
-    status = kiln_sql_prepare(connection->sql, statement->text, statement->size, NULL,
-                              &statement->compiled);
-    if (statement->compiled == NULL || statement->kind == BATCH_SQL_OTHER ||
-        statement->size > BATCH_SQL_SMALL_BYTES || !sql_is_reusable(connection->sql))
-        return status;
-    statement->bytes = 2 * statement->size + programs_bytes(sqlite, older);
+    return kiln_sql_prepare(connection->sql, statement->text, statement->size, NULL,
+                            &statement->compiled);
+}
+
+/* A PRAGMA may take effect when it is compiled, even with EXPLAIN, so it is never cached. */
+static void
+cache_offer(struct batch_sql_connection *connection, struct batch_sql_statement *statement,
+            uint64_t hash, const sqlite3_stmt *older)
+{
+    if (statement->compiled == NULL || statement->kind == BATCH_SQL_OTHER)
+        return;
+    if (statement->size > BATCH_SQL_SMALL_BYTES || !sql_is_reusable(connection->sql))
+        return;
+    statement->bytes =
+        2 * statement->size + programs_bytes(kiln_sql_sqlite(connection->sql), older);
     if (statement->bytes <= BATCH_SQL_CACHE_BYTES / 4)
         cache_add(connection, statement, hash);
-    return status;
 }
 
 kiln_status
@@ -226,11 +237,12 @@ batch_sql_prepare(struct batch_sql_connection *connection, struct ftk_span text,
 
     *statement_out = NULL;
     if (statement == NULL) {
-        status = ftk_zalloc(sizeof(*statement) + text.size + 1, (void **)&statement);
-        if (status != KILN_OK)
+        const sqlite3_stmt *older = sqlite3_next_stmt(kiln_sql_sqlite(connection->sql), NULL);
+
+        status = batch_sql_compile(connection, text, &statement);
+        if (statement == NULL)
             return status;
-        memcpy(statement->text, text.bytes, statement->size = text.size);
-        status = statement_compile(connection, statement, hash);
+        cache_offer(connection, statement, hash, older);
     }
     statement->used = ++connection->uses;
     *statement_out = statement;

@@ -86,6 +86,9 @@ void batch_sql_disconnect(struct batch_sql_connection *connection);
  */
 kiln_status batch_sql_prepare(struct batch_sql_connection *connection, struct ftk_span text,
                               struct batch_sql_statement **statement_out);
+/* In place of batch_sql_prepare, for a text that is unlikely to recur.  It bypasses the cache. */
+kiln_status batch_sql_compile(struct batch_sql_connection *connection, struct ftk_span text,
+                              struct batch_sql_statement **statement_out);
 kiln_status batch_sql_refresh(struct batch_sql_connection *connection,
                               const struct batch_sql_statement *statement);
 /* After its last step has succeeded: update connection->settings. */

@@ -299,7 +299,10 @@ static ftk_status
 statement_run(struct run *run)
 {
     struct batch_sql_session *session = run->session;
-    ftk_status rc = batch_sql_prepare(session->connection, run->text, &run->statement);
+    /* A series of INSERTs has its values in its texts, and would only flush the cache. */
+    ftk_status rc = run->done_count > 0
+                        ? batch_sql_compile(session->connection, run->text, &run->statement)
+                        : batch_sql_prepare(session->connection, run->text, &run->statement);
     bool adds, locked = session->locks;
 
     if (rc != FTK_OK || run->statement->compiled == NULL)
@@ -337,8 +340,8 @@ statements_run(struct run *run)
     FTK_TRY(ftk_zalloc(all.size + 1, (void **)&copy));
     const char *at = memcpy(copy, all.bytes, all.size);
 
-    for (; may_precede(run, at); at += used, run->done_count++) {
-        (void)kiln_sql_classify(at, &used);
+    (void)kiln_sql_classify(at, &used);
+    for (; may_precede(run, at); at += used, used = next, run->done_count++) {
         if (kiln_sql_classify(at + used, &next) == KILN_SQL_EMPTY)
             break;
         run->text = (struct ftk_span){all.bytes + (at - copy), used};
