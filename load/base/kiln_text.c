@@ -112,10 +112,11 @@ escape_value(const char *from, size_t size, size_t *used_out)
 bool
 load_read_escaped(char *text, size_t size, size_t *size_out)
 {
-    size_t to = 0, used;
+    const char *first = size > 0 ? memchr(text, '\\', size) : NULL;
+    size_t to = first != NULL ? (size_t)(first - text) : size, used;
 
     *size_out = 0;
-    for (size_t i = 0; i < size; i++) {
+    for (size_t i = to; i < size; i++) {
         int value = (uint8_t)text[i];
         if (value == '\\') {
             value = escape_value(text + i + 1, size - i - 1, &used);
