@@ -114,6 +114,8 @@ parameters_scan(const char *text, size_t count_max, struct sql_parameters *list,
 {
     kiln_status rc = KILN_OK;
 
+    if (strpbrk(text, "?:@$#") == NULL) /* most texts of a dump need not be read as tokens */
+        return KILN_OK;
     for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at)) {
         const char *end = sql_statement_end(at.text);
         bool defines = sql_token_defines(at) && !creates_from_query(at);
