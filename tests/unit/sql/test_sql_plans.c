@@ -953,6 +953,7 @@ a_foreign_key_check_does_not_scan_the_parents_for_each_child(void)
 
     for (size_t i = 0; i < COUNT(types); i++) {
         start();
+        same("PRAGMA foreign_keys = OFF");
         same("CREATE TABLE p(k %s UNIQUE); CREATE TABLE c(k REFERENCES p(k))", types[i]);
         same(NUMBERS(9000) "INSERT INTO p SELECT i FROM n");
         same("INSERT INTO p VALUES ('Ann'), (2.5), ('09500'), (1e20), (''), (NULL)");
