@@ -429,3 +429,25 @@ client__rounds_run(struct client_snapshot *snapshot, bool freezes)
     snapshot->may_retry |= freezes && snapshot->has_old_node;
     return rc;
 }
+
+ftk_status
+client__pins_lend(struct client_snapshot *snapshot, struct snapshot_node *node,
+                  const struct client_partitions *partitions, struct snapshot_node *lane)
+{
+    const struct resp_out out =
+        command_begin(&node->channel, 2 + client_partitions_count(partitions));
+    char id[24];
+    ftk_status rc;
+
+    resp_text(out, "KILN.SNAPSHOT");
+    resp_text(out, "LEND");
+    for (uint32_t n = 0; n < snapshot->map->partition_count; n++)
+        if (client_partitions_have(partitions, n))
+            resp_text(out, snapshot->parts[n].name);
+    FTK_TRY(client_channel_receive(&node->channel, KILN_REPLY_INT));
+    (void)snprintf(id, sizeof(id), "%" PRId64, node->channel.reply->integer);
+    rc = client_channel_call(&lane->channel, CLIENT_WORDS("KILN.SNAPSHOT", "ADOPT", id),
+                             KILN_REPLY_STATUS);
+out:
+    return rc;
+}

@@ -30,6 +30,8 @@ enum {
     FREEZE_PARTITIONS_MAX = 128, /* the list of decided parts grows with their square */
     SILENCE_MS = 1000,           /* after which a known leader is looked for again */
     UNPIN_MS = 200,
+    SLOW_READ_MS = 10, /* after such a read, a node gets lanes */
+    LANES_MAX = 8,     /* connections to one node */
     RENEW_MS = 10000,
     NS_PER_MS = 1000 * 1000,
 };
@@ -690,6 +692,7 @@ next_send(struct client_exchange *exchange, uint32_t index, struct client_job *j
             break;
     }
     node->job = job;
+    node->sent_ms = client__now_ms();
 }
 
 static void
@@ -706,6 +709,58 @@ reply_receive(struct client_exchange *exchange, struct snapshot_node *node)
     exchange->reply_bytes += channel->connection->reply_bytes;
     client__job_end(exchange, node->job, channel->reply);
     channel->reply = NULL;
+}
+
+/* Returns false, and leaves the partitions to the node, if it cannot have a further connection. */
+static bool
+lane_add(struct client_snapshot *snapshot, uint32_t index,
+         const struct client_partitions *partitions)
+{
+    struct snapshot_node *node = &snapshot->nodes[index];
+    struct snapshot_node *lane = &snapshot->nodes[snapshot->node_count];
+    ftk_status rc;
+
+    FTK_ASSERT(snapshot->node_count < 2 * snapshot->map->partition_count);
+    *lane = (struct snapshot_node){.channel = channel_new(snapshot), .is_spread = true};
+    lane->channel.call = node->channel.call;
+    FTK_TRY(client_channel_aim(&lane->channel, node->channel.address));
+    FTK_TRY(client_channel_call(&lane->channel, CLIENT_WORDS("PING"), KILN_REPLY_NULL));
+    FTK_TRY(client__pins_lend(snapshot, node, partitions, lane));
+    for (uint32_t n = 0; n < snapshot->map->partition_count; n++)
+        if (client_partitions_have(partitions, n))
+            snapshot->parts[n].source = snapshot->node_count;
+    snapshot->node_count++;
+out:
+    if (rc != FTK_OK)
+        client_channel_close(&lane->channel);
+    return rc == FTK_OK;
+}
+
+/* A node runs the reads of a connection one by one.  If they are slow, it pays to spread its
+ * partitions over further connections, its *lanes*, which then count as nodes. */
+static void
+node_spread(struct client_exchange *exchange, uint32_t index)
+{
+    struct client_snapshot *snapshot = exchange->call->snapshot;
+    struct snapshot_node *node = &snapshot->nodes[index];
+    struct client_partitions lanes[LANES_MAX] = {0};
+    uint32_t count = 0;
+
+    node->is_spread = true;
+    for (uint32_t n = 0; n < snapshot->map->partition_count; n++)
+        if (client_partitions_have(&snapshot->scope, n) && snapshot->parts[n].source == index)
+            client_partitions_add(&lanes[count++ % LANES_MAX], n);
+    for (uint32_t i = 1; i < count && i < LANES_MAX && node->channel.connection != NULL; i++) {
+        if (!lane_add(snapshot, index, &lanes[i]))
+            break;
+        next_send(exchange, snapshot->node_count - 1, exchange->first);
+    }
+}
+
+static bool
+is_worth_spreading(const struct snapshot_node *node)
+{
+    return !node->is_spread && node->serves > 2 && client__now_ms() - node->sent_ms >= SLOW_READ_MS;
 }
 
 /* The nodes work at the same time, and each on one job, as a connection allows. */
@@ -727,6 +782,8 @@ client__snapshot_read(struct client_exchange *exchange)
             if (node->job == NULL)
                 continue;
             reply_receive(exchange, node);
+            if (is_worth_spreading(node))
+                node_spread(exchange, i);
             next_send(exchange, i, node->job->next);
             any = true;
         }

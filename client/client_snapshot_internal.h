@@ -12,6 +12,8 @@ struct snapshot_node {
     uint64_t pin;
     bool is_parked;            /* its connection does not count against the limits of the pool */
     struct ftk_buffer decided; /* its reply to FREEZE */
+    bool is_spread;            /* it has been divided into lanes, or is one */
+    uint64_t sent_ms;          /* of `job` */
     struct client_job *job;    /* whose reply is due; or NULL */
 };
 
@@ -28,5 +30,11 @@ struct snapshot_part {
  * errors: FTK_STATE (a pin has a newer schema than the map), and those of client_channel.h.
  */
 ftk_status client__rounds_run(struct client_snapshot *snapshot, bool freezes);
+
+/* Move the pins of these partitions from an idle node to `lane`, which has another connection to it.
+ * After an error they may be lost, so that their reads fail. */
+ftk_status client__pins_lend(struct client_snapshot *snapshot, struct snapshot_node *node,
+                             const struct client_partitions *partitions,
+                             struct snapshot_node *lane);
 
 #endif

@@ -265,6 +265,41 @@ server__pins_adopt(struct session *session, uint64_t id)
     return false;
 }
 
+/* KILN.SNAPSHOT LEND PARTITION ...  The session has no batch in flight, as for any local command. */
+void
+server__snapshot_lend(struct command *command)
+{
+    struct server *server = command->server;
+    struct pin_set *own = set_of(command->session), *spare;
+
+    if (own == NULL || command->count - 2 >= own->count) {
+        resp_error(command->out, "STATE this connection must keep one of its pins");
+        return;
+    }
+    if (set_add(server, own->user, command->count - 2, &spare) != FTK_OK) {
+        resp_error(command->out, "NOMEM out of memory for the pins");
+        return;
+    }
+    spare->id = ftk_random_next(&server->random) >> 1 | 1;
+    spare->until_ms = server->now_ms + SPARE_MS;
+    for (size_t n = 2; n < command->count; n++) {
+        const uint32_t group = server__snapshot_group(command, n, USERS_READ, false);
+        struct pin *pin = pin_find(own, group);
+
+        if (group == 0)
+            return;
+        if (pin == NULL || pin->txn == NULL) {
+            resp_error(command->out,
+                       "TRYAGAIN The snapshot of this connection lacks that partition");
+            return;
+        }
+        spare->at[spare->count++] = *pin;
+        *pin = own->at[--own->count];
+    }
+    spare->is_confirmed = true;
+    resp_integer(command->out, (int64_t)spare->id);
+}
+
 /* ---- PIN ---- */
 
 /* NULL: the error is written. */

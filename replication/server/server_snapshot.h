@@ -113,6 +113,7 @@ void server__snapshot_adopt(struct command *command);
 /* ---- server_pins.c ---- */
 
 void server__snapshot_pin(struct command *command);
+void server__snapshot_lend(struct command *command);
 void server__snapshot_unpin(struct command *command);
 /* Pin the present state of a freeze's partitions for its session, and for `spares` other readers.
  * errors: FTK_INUSE (the session has pins, or the node has too many), FTK_NOMEM. */

@@ -287,6 +287,8 @@ static const struct local_command commands[] = {
      NEEDS_LOGIN},
     {"kiln.snapshot|hold", -4, MANAGING | LOCAL_LARGE, server__snapshot_hold, NULL,
      "Internal: delay the writes to partitions: MILLISECONDS PARTITION ...", NEEDS_LOGIN},
+    {"kiln.snapshot|lend", -3, MANAGING | LOCAL_LARGE, server__snapshot_lend, NULL,
+     "Internal: offer some pins of this connection for ADOPT: PARTITION ...", NEEDS_LOGIN},
     {"kiln.snapshot|off", 2, OWN | LOCAL_CONNECTION | LOCAL_NO_MULTI, server__snapshot_mode, NULL,
      "Let the reads of this connection see each partition at its own time", NEEDS_LOGIN},
     {"kiln.snapshot|on", 2, OWN | LOCAL_CONNECTION | LOCAL_NO_MULTI, server__snapshot_mode, NULL,

@@ -613,10 +613,10 @@ a_result_may_have_any_size(void)
             MUST(operations_run(clients[i], json));
         }
         MUST(pages_read(clients[i], "SELECT n, s FROM t", "DELETE\tt\t35", &rows));
-        CHECK_EQ(rows, i <= REPLICATED ? 35 : 34);
+        CHECK_EQ(rows, 35);
         CHECK_STATUS(
             pages_read(clients[i], "SELECT n, s FROM t", "DROPCONTAINER\tt\tCONTAINER\tt", &rows),
-            i <= REPLICATED ? KILN_OK : KILN_INVALID);
+            KILN_OK);
         CHECK_STATUS(kiln_client_sql_open(clients[i], endless, NULL, 0, &brief, &cursor),
                      KILN_TIMEOUT);
         kiln_interrupt_set(interrupt_now, NULL);

@@ -134,12 +134,12 @@ for kind in directory replicas partitions; do
     is "{\"id\":3} $ok" sql --snapshot 'SELECT id FROM orders'
 done
 
-# A snapshot of partitions serves settings and the schema, and refuses to read rows outside itself.
+# A snapshot of partitions also serves settings, the schema, and pragmas that read rows.
 is "{\"id\":3} $ok" sql --snapshot 'PRAGMA foreign_keys = ON; SELECT id FROM orders'
 is "*\"who\"* $ok" sql --snapshot 'PRAGMA table_info(orders)'
 is "{\"id\":3} $ok" sql --snapshot "SELECT id FROM orders, sqlite_master WHERE name = 'orders'"
-is '*snapshot of partitions cannot serve* 1' sql --snapshot 'PRAGMA foreign_key_check(orders)'
-is '*snapshot of partitions cannot serve* 1' sql --snapshot 'BEGIN; PRAGMA foreign_key_check(orders); COMMIT'
+is "*$ok" sql --snapshot 'PRAGMA foreign_key_check(orders)'
+is "*$ok" sql --snapshot 'BEGIN; PRAGMA foreign_key_check(orders); COMMIT'
 is '*no such column*whom* 1' sql --snapshot 'SELECT "whom" FROM orders'
 
 # An address with a number reads one partition.

@@ -79,6 +79,13 @@ class Reads(OneNode):
             self.assertEqual([row.n for row in cursors[moved]],
                              [100 - 7 * moved, 100, 100, 100 + 7 * moved])
 
+    def test_slow_partitions_are_read_in_parallel_from_the_same_pins(self):
+        fill(self.client, 40, 400000)
+        rows = self.client.sql("SELECT n, note FROM accounts "
+                               "WHERE replace(hex(hex(note)), '3', '34') != ''")
+        move(self.client, 1, 40)
+        self.assertEqual([row.n for row in rows], [100] * 40)
+
     def test_a_unique_value_that_moves_is_always_found(self):
         def swap():
             for n in range(60):

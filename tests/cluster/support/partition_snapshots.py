@@ -214,6 +214,40 @@ def check_prepared_parts() -> None:
     expect(holder.ask("KILN.SNAPSHOT", "RELEASE"), "OK")
 
 
+def check_a_shared_freeze() -> None:
+    """One reader takes the turn, one joins in time, and one comes after a later commit."""
+    create("pair", 2, 1)
+    alter("CONTAINER log", "pair")
+    for name in "pair.0", "pair.1":
+        kiln("cluster", "place", ",".join(NODES), name, "1")
+    soon(lambda: leader("pair.0") == leader("pair.1") == next(iter(NODES)))
+    taker, joiner, late, lane, writer = (Client(leader("pair.0")) for _ in range(5))
+    join = ("KILN.SNAPSHOT", "JOIN", 7, 4000, "pair.0", "pair.1")
+    count = ("KILN.TXN", "pair.0", "COUNT", "log")
+    guards = (version.to_bytes(16, "little") for version in range(9))
+    guard = next(guard for guard in guards
+                 if writer.ask("KILN.TXN", "pair.0", "SQLGUARD", guard, bytes(8)) == ["OK"])
+    undecided = writer.ask("KILN.TXN", "pair.0", "PUT", "log", 2, "{}", "PREPARE", 1)[-1][0]
+    expect(taker.ask(*join), 0)
+    joiner.send(*join)
+    soon(lambda: writer.ask("CLIENT", "LIST").count(b"kiln.snapshot|join") == 2)
+    expect(taker.ask("KILN.SNAPSHOT", "FREEZE", 99, "ALL"), [1, b""])
+    writer.send("KILN.TXN", "pair.0", "PUT", "log", 4, "{}")
+    expect(taker.ask("KILN.SNAPSHOT", "CUT", 0, guard, ""), "OK")
+    expect(taker.ask("KILN.SNAPSHOT", "RELEASE"), "OK")
+    expect([joiner.read(), writer.read()], [99, [1]])
+    expect([taker.ask(*count), joiner.ask(*count)], [[0], [0]])
+    expect([late.ask(*join), late.ask("RESET")], [0, "RESET"])
+    expect(late.ask("KILN.SNAPSHOT", "ADOPT", 99), "-TRYAGAIN")
+    expect(lane.ask("KILN.SNAPSHOT", "ADOPT", joiner.ask("KILN.SNAPSHOT", "LEND", "pair.0")), "OK")
+    expect([lane.ask(*count), joiner.ask(*count)[:9]], [[0], "-TRYAGAIN"])
+    writer.ask("KILN.TXN", "pair.0", "FINISH", 1, undecided, "ABORT")
+    expect([taker.ask("KILN.SNAPSHOT", "UNPIN"), taker.ask(*count)], ["OK", [1]])
+    for words in ("FREEZE", 1, "ALL"), ("CUT", 0, guard, ""), ("RELEASE",):
+        expect(taker.ask("KILN.SNAPSHOT", *words), "-TIMEOUT")
+    expect(anywhere("KILN.DB", "DROP", "pair"), "OK")
+
+
 def check_a_sealed_source() -> None:
     """A prepared part keeps a split in its last step, so that the hold meets it."""
     create("halves", 2)
@@ -405,6 +439,7 @@ def main() -> None:
         create("shop", COUNT)
         alter("CONTAINER log")
         check_prepared_parts()
+        check_a_shared_freeze()
         check_a_sealed_source()
         check_a_replaced_container()
         check_under_writes()
