@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * client/client_rounds.c -- the commands that pin a snapshot (replication/server/server_snapshot.h).
+ * client/client_rounds.c -- the commands that pin a snapshot.
+ * replication/server/server_snapshot.h explains them.
  *
  * 1. A round begins only after every node has answered the previous one.
  * 2. A snapshot counts only if every RELEASE has succeeded, or for a joiner every ADOPT.
@@ -207,8 +208,8 @@ has_all(const struct client_snapshot *snapshot)
     return client_partitions_count(&snapshot->scope) == snapshot->map->partition_count;
 }
 
-/* Readers can share pins if they expect the same schema and partitions, on the same nodes.  A node's
- * address is no part of the key, because a node that lacks the pins refuses ADOPT or the read. */
+/* Readers can share pins if they expect the same schema and partitions, on the same nodes.
+ * The key has no addresses, because a node that lacks the pins refuses ADOPT or the read. */
 static uint64_t
 key_of(const struct client_snapshot *snapshot)
 {

@@ -566,7 +566,7 @@ client__snapshot_need(struct client_call *call, const struct client_partitions *
         return FTK_OK;
     if (call->snapshot != NULL && client_snapshot_covers(call->snapshot, partitions))
         return FTK_OK;
-    /* A call that outgrows several partitions takes all, so that it does not begin again for each. */
+    /* A call that outgrows several partitions takes all, instead of beginning again for each. */
     if (call->snapshot != NULL && client_partitions_count(&call->reach) > 1)
         partitions = NULL;
     for (uint32_t n = 0; n < call->map->partition_count; n++)

@@ -3,8 +3,8 @@
  * client/client_snapshot.h -- the state of the partitions of a database at one instant.
  *
  * This is the client of KILN.SNAPSHOT; replication/server/server_snapshot.h explains the protocol.
- * Each partition is pinned on one node, its *source*.  The pins belong to a connection, so all reads
- * of a source use that connection.  The partitions that a snapshot has are its *scope*.
+ * Each partition is pinned on one node, its *source*.  The pins belong to a connection, so all
+ * reads of a source use that connection.  The partitions that a snapshot has are its *scope*.
  *
  * A call that is not stale pays only for what it reads:
  *
@@ -14,7 +14,7 @@
  *                                  fails, one of only the partitions that the call needs.
  *
  * A call that finds that it needs more than it has taken sets `outdated`, and so begins again.  It
- * releases its snapshot with its map.  The kiln command takes one in advance, and lends it to calls.
+ * releases its snapshot with its map.  The kiln command takes one in advance, for many calls.
  *
  * A snapshot belongs to one thread, but any thread may call client_snapshot_source.
  */
@@ -94,8 +94,8 @@ struct client_exchange;
 struct client_job;
 
 /*
- * The call is about to read data in these partitions; NULL means all.  Take its snapshot if it needs
- * one now.
+ * The call is about to read data in these partitions; NULL means all.  Take its snapshot if it
+ * needs one now.
  *
  * errors: FTK_CONFLICT with call->outdated (it must begin again), those of client_snapshot_take.
  */

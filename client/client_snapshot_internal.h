@@ -31,7 +31,7 @@ struct snapshot_part {
  */
 ftk_status client__rounds_run(struct client_snapshot *snapshot, bool freezes);
 
-/* Move the pins of these partitions from an idle node to `lane`, which has another connection to it.
+/* Move the pins of these partitions from an idle node to `lane`, another connection to it.
  * After an error they may be lost, so that their reads fail. */
 ftk_status client__pins_lend(struct client_snapshot *snapshot, struct snapshot_node *node,
                              const struct client_partitions *partitions,

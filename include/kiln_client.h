@@ -220,8 +220,8 @@ static inline void kiln_client_call_init(kiln_client_call *call) { KILN_SIZED(ca
 
 /*
  * Run a batch as one transaction.  It may span partitions.  There, a change of the schema cannot
- * share a batch with other operations, nor a write with one on all partitions.  The reply is an array with one element for each
- * operation.  It is NULL after an error.  reply_out may be NULL.
+ * share a batch with other operations, nor a write with one on all partitions.  The reply is an
+ * array with one element for each operation.  It is NULL after an error.  reply_out may be NULL.
  *
  * errors: KILN_INVALID with a message that begins with CROSSPARTITION; the error of the operation
  * that failed.  Except after KILN_IN_DOUBT, nothing has changed.
@@ -231,9 +231,9 @@ KILN_API kiln_status kiln_client_transact(kiln_client *client, const kiln_client
 
 /*
  * Divide a batch by partition, and run the parts in parallel.  Each part is a transaction, and a
- * batch that writes is not one as a whole.  A batch that only reads sees one state.
- *  A read of all partitions, such as COUNT or SEARCH, returns the merged
- * result, and cannot share a batch with writes.
+ * batch that writes is not one as a whole.  A batch that only reads sees one state.  A read of all
+ * partitions, such as COUNT or SEARCH, returns the merged result, and cannot share a batch with
+ * writes.
  *
  * The reply has one element for each operation, in the batch's order.  It is also set after an
  * error, unless the whole batch was refused: free it in any case.  The operations of a part that

@@ -9,9 +9,9 @@
  *   - all are in one partition, and one request there finds them unchanged;
  *   - each is *pinned*: it was fetched from the transaction's snapshot, or found unchanged in it.
  *
- * A transaction takes its snapshot when a query needs several partitions.  Later queries read it, so
- * a transaction that begins with such a query, and only reads, has no conflict.  A statement that
- * writes fetches the current records, because its commit would fail with older ones.
+ * A transaction takes its snapshot when a query needs several partitions.  Later queries read it,
+ * so a transaction that begins with such a query, and only reads, has no conflict.  A statement
+ * that writes fetches the current records, because its commit would fail with older ones.
  */
 #include "client/client_snapshot.h"
 #include "client/sql/client_sql_workspace.h"

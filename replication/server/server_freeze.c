@@ -15,8 +15,8 @@
  * 2. FREEZE returns the parts that this node's partitions have committed as homes.  CUT gets those
  *    of the other nodes, and waits until its partitions have finished theirs.  No further part can
  *    commit meanwhile, so the pins have each transaction completely or not at all.
- * 3. A freeze of only *some* partitions knows nothing of the other homes.  So it refuses to prepare,
- *    and CUT also waits for all parts of those homes.
+ * 3. A freeze of only *some* partitions knows nothing of the other homes.  So it refuses to
+ *    prepare, and CUT also waits for all parts of those homes.
  * 4. The nodes rely on the client to keep the rounds apart.  So readers share only within one user.
  */
 #include <string.h>

@@ -265,7 +265,7 @@ server__pins_adopt(struct session *session, uint64_t id)
     return false;
 }
 
-/* KILN.SNAPSHOT LEND PARTITION ...  The session has no batch in flight, as for any local command. */
+/* KILN.SNAPSHOT LEND PARTITION ...  It runs only while the session has no batch in flight. */
 void
 server__snapshot_lend(struct command *command)
 {

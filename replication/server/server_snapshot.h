@@ -15,8 +15,8 @@
  *
  *   - A *freeze* serves reads (server_freeze.c).  It delays what commits a transaction, and lets
  *     parts be prepared and finished.  Its pins may have undecided parts, which no read sees.
- *   - A *drain* serves backups, whose pins must have no part.  Its rounds are HOLD, PIN and RELEASE.
- *     It refuses to prepare, and lets the prepared parts be decided and finished.
+ *   - A *drain* serves backups, whose pins must have no part.  Its rounds are HOLD, PIN and
+ *     RELEASE.  It refuses to prepare, and lets the prepared parts be decided and finished.
  */
 #ifndef REPLICATION_SERVER_SNAPSHOT_H
 #define REPLICATION_SERVER_SNAPSHOT_H

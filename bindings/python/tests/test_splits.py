@@ -206,12 +206,13 @@ class Splits(Nodes):
                 copy.sql("DELETE FROM users WHERE email = '3'")
                 copy.sql("INSERT INTO users(email) VALUES ('3')")
 
-    def test_cursors_and_loaders_continue(self):
+    def test_stale_cursors_and_loaders_continue(self):
         self.fill(30000, 300)
         queries = ["SELECT rowid, text FROM orders", "SELECT text, customer FROM orders ORDER BY 2",
                    "SELECT customer, max(text) FROM orders GROUP BY customer"]
         expected = [list(self.client.sql(query)) for query in queries]
-        cursors = [iter(self.client.sql(query)) for query in queries]
+        cursors = [iter(self.client.options(stale=True).sql(query)) for query in queries]
+        pinned = self.client.sql(queries[0])
         firsts = [next(cursor) for cursor in cursors]
         with self.client.loader() as loader:
             for n in range(20000):
@@ -222,6 +223,7 @@ class Splits(Nodes):
                              .add("accounts", {"n": n}))
         for first, cursor, rows in zip(firsts, cursors, expected):
             self.assertEqual([first, *cursor], rows)
+        self.assertRaisesRegex(kiln.ConflictError, "the snapshot has lost", list, pinned)
         self.assertEqual(sorted(n for n, in self.client.sql("SELECT n FROM accounts")),
                          list(range(20000)))
         self.assertEqual(dict(self.client.key_scan("keys")),
