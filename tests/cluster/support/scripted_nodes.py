@@ -10,6 +10,7 @@ from hosted_databases import BIN, NODES, expect, start
 
 DIE = b""  # run the command, and close the connection instead of replying
 SLOW = b"-TRYAGAIN after two seconds\r\n"
+MUTE = b"-ERR too late\r\n"  # it is sent once the client has closed the connection
 SCRIPT: dict[bytes, list[bytes]] = {}  # the next replies to the commands that contain the key
 SEEN: list[tuple[str, bytes]] = []
 
@@ -42,6 +43,8 @@ class Front(socketserver.StreamRequestHandler):
             real = message_read(back)
             reply = real if reply is None else reply
         time.sleep(2 if reply is SLOW else 0)
+        if reply is MUTE:
+            self.rfile.read()
         self.wfile.write(reply)
         return reply
 
@@ -92,7 +95,7 @@ def check_leader_commands():
     assert "may have run" in said and sent == [FIRST], (said, sent)
     # Both fronts lead to one node, so a command whose reply is late must not go to the other.
     both = f"{FIRST},{OTHER}"
-    expect(kiln(10, b"DROP", [SLOW], "cluster", "drop", both, "a", "--timeout", "1s")[1], [FIRST])
+    expect(kiln(10, b"DROP", [MUTE], "cluster", "drop", both, "a", "--timeout", "3s")[1], [FIRST])
     expect(kiln(0, b"REBALANCE", [SLOW], "cluster", "rebalance", both)[1], [FIRST, FIRST])
     # Only the code of an error counts.
     expect(kiln(1, b"CREATE", [b"-STATE no TRYAGAIN\r\n"], "cluster", "create", FIRST, "a")[1],
@@ -177,6 +180,7 @@ def check_streams():
 
 def check_silence():
     late, later = front(Late), front(Late)
+    expect(kiln(0, b"MAP", [], "count", f"kiln://{late},{FIRST}/shop", "p")[1][0], FIRST)
     expect(set(kiln(0, b"READ", [], "count", f"kiln://{late},{FIRST}/shop", "p")[1]), {FIRST})
     expect(kiln(0, b"STATUS", [], "cluster", "list", f"{late},{FIRST}")[1][0], FIRST)
     expect(kiln(0, b"BACKUP DATABASE", [], "backup", f"kiln://{late},{FIRST}/shop", "two")[1],
