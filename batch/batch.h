@@ -191,6 +191,7 @@ struct batch_rules {
     kiln_field key;               /* the partition key of batch_step.container; 0: none */
     bool has_global;              /* that container has a global index */
     bool lacks_fields;            /* the batch has defined fields, and must be rolled back */
+    bool is_guarded;              /* the batch has run SQLGUARD */
 };
 
 /* The locks of a partition, and how the running batch treats them (batch_locks.c). */
@@ -220,6 +221,9 @@ struct batch_locks {
     struct ftk_buffer wanted;
     struct ftk_buffer chosen;   /* the container (4) and id (8) of each new record without an id */
     struct ftk_reader replayed; /* what is left of those */
+    struct ftk_buffer operations; /* that the part will store (batch_table.c) */
+    struct ftk_buffer rewritten;  /* not empty: it replaces the running one's last argument */
+    uint64_t *enforced;           /* counts the running one's writes that SQL has made */
 };
 
 /* What the running batch does to the claims of global indexes (batch_claims.c). */

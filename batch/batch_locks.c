@@ -109,6 +109,8 @@ batch__locks_release(struct batch_locks *locks)
     ftk_buffer_release(&locks->parts);
     ftk_buffer_release(&locks->wanted);
     ftk_buffer_release(&locks->chosen);
+    ftk_buffer_release(&locks->operations);
+    ftk_buffer_release(&locks->rewritten);
     ftk_buffer_release(&locks->notes);
     *locks = (struct batch_locks){0};
 }

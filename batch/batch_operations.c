@@ -215,10 +215,13 @@ run_add(struct batch_step *step)
     ftk_status rc;
 
     FTK_TRY(record_take(step, step->arguments[1], &id));
+    const uint64_t given_id = id;
+
     FTK_TRY(step->rules.count > 0 ? record_place(step, false, &id)
                                   : batch_sql_id_choose(step, &id));
     FTK_TRY(batch_sql_key_fill(step, id));
     FTK_TRY(kiln_record_add(step->txn, step->container, step->records[0], &id));
+    FTK_TRY(batch__part_record(step, id, given_id));
     FTK_TRY(batch__claims_note(step, id, true));
     if (step->batch != NULL && step->batch->session != NULL)
         resp_integer(step->out, (int64_t)id); /* any id fits, as in FIND */
@@ -240,6 +243,7 @@ run_put(struct batch_step *step)
     FTK_TRY(batch_sql_key_fill(step, step->id));
     FTK_TRY(batch_fill_keep(step));
     FTK_TRY(kiln_record_upsert(step->txn, step->container, step->id, step->records[0], &added));
+    FTK_TRY(batch__part_record(step, step->id, 0));
     resp_integer(step->out, added);
 out:
     return rc;
@@ -299,7 +303,8 @@ run_patch(struct batch_step *step)
         }
         edits[fields - 1].item_count++;
     }
-    rc = patch(step, edits, fields);
+    FTK_TRY(patch(step, edits, fields));
+    rc = batch__part_patch(step);
 out:
     return rc;
 }
@@ -426,6 +431,7 @@ run_load(struct batch_step *step)
     if (step->rules.count > 0)
         FTK_TRY(batch_sql_id_last(step, &last));
     for (; reader.left.size > 0; added++) {
+        struct ftk_span given = reader.left;
         uint64_t id = varint_read(&reader), count = varint_read(&reader);
         kiln_item *items;
 
@@ -448,6 +454,8 @@ run_load(struct batch_step *step)
         FTK_TRY(batch_sql_id_choose(step, &id));
         FTK_TRY(batch_sql_key_fill(step, id));
         FTK_TRY(kiln_record_add(step->txn, step->container, step->records[0], &id));
+        given.size -= reader.left.size;
+        FTK_TRY(batch__part_loaded(step, id, given));
         FTK_TRY(batch__claims_note(step, id, true));
     }
     resp_integer(step->out, added);
@@ -783,6 +791,9 @@ static const batch_runner record_runners[BATCH_OPS] = {
     [BATCH_OP_INCREMENT] = run_increment,
     [BATCH_OP_DELETE] = run_delete,
     [BATCH_OP_LOAD] = run_load,
+    [BATCH_OP_COPYADD] = run_add,
+    [BATCH_OP_COPYPUT] = run_put,
+    [BATCH_OP_COPYLOAD] = run_load,
     [BATCH_OP_EXPECT] = run_expect,
     [BATCH_OP_COUNT] = run_count,
     [BATCH_OP_SCAN] = run_scan,
@@ -850,8 +861,8 @@ id_take(struct batch_step *step)
     return errno == 0 && *end == 0 && step->id != 0 ? FTK_OK : rc;
 }
 
-ftk_status
-batch_operation_run(const struct batch_operation *operation, struct batch_step *step)
+static ftk_status
+operation_run(const struct batch_operation *operation, struct batch_step *step)
 {
     bool changes_record = operation->scope == BATCH_BY_ID && operation->writes;
     const bool is_first = step->out.buffer->size <= HEADS_BYTES_MAX;
@@ -866,7 +877,7 @@ batch_operation_run(const struct batch_operation *operation, struct batch_step *
         FTK_TRY(id_take(step));
     if (step->rules.count > 0)
         FTK_TRY(batch__rules_check(operation, step));
-    if (changes_record || operation->id == BATCH_OP_ADD || operation->id == BATCH_OP_LOAD)
+    if (changes_record || operation->scope == BATCH_BY_JSON || operation->scope == BATCH_BY_RECORDS)
         FTK_TRY(batch_sql_key_load(step));
     /* Without partitions, a program may have stored a row under the id of another key. */
     if (changes_record && step->rules.count == 0)
@@ -880,6 +891,24 @@ batch_operation_run(const struct batch_operation *operation, struct batch_step *
         FTK_TRY(batch_sql_id_check(step));
     if (step->out.buffer->size > reply_limit(step, is_first))
         rc = batch__too_big();
+out:
+    return rc;
+}
+
+ftk_status
+batch_operation_run(const struct batch_operation *operation, struct batch_step *step)
+{
+    const bool names_container = (operation->flags & BATCH_CONTAINER) != 0;
+    ftk_status rc;
+
+    if (!operation->writes)
+        return operation_run(operation, step);
+    if (names_container && operation->scope != BATCH_BY_SCHEMA)
+        FTK_TRY(batch__table_run(operation, step, operation_run));
+    else
+        FTK_TRY(operation_run(operation, step));
+    if (step->locks.rehearses && operation->id != BATCH_OP_STAGED) /* it has added its own */
+        rc = batch__part_add(operation, step);
 out:
     return rc;
 }

@@ -8,7 +8,6 @@
 
 #include "batch/batch_decided.h"
 #include "batch/batch_internal.h"
-#include "batch/batch_stage.h"
 #include "protocol/partitions/partition.h"
 #include "protocol/resp/resp_parse.h"
 
@@ -100,8 +99,6 @@ static ftk_status
 part_store(struct batch_step *step, kiln_coll coll, uint64_t serial)
 {
     const struct ftk_buffer *chosen = &step->locks.chosen;
-    const struct ftk_span *words = step->batch->arguments;
-    const struct batch_operation *operation;
     struct ftk_buffer *row = &step->text;
     uint8_t key[KEY_BYTES];
     ftk_status rc;
@@ -113,17 +110,7 @@ part_store(struct batch_step *step, kiln_coll coll, uint64_t serial)
     ftk_buffer_clear(row);
     ftk_buffer_u32(row, (uint32_t)(chosen->size / CHOSEN_BYTES));
     ftk_buffer_add(row, chosen->bytes, chosen->size);
-    for (; (operation = batch_operation_find(*words))->id != BATCH_OP_PREPARE;
-         words += 1 + operation->arity) {
-        if (operation->id == BATCH_OP_STAGED) {
-            FTK_TRY(batch__staged_writes_copy(step, words + 1, row));
-            continue;
-        }
-        for (size_t i = 0; operation->writes && i <= operation->arity; i++) {
-            ftk_buffer_u32(row, (uint32_t)words[i].size);
-            ftk_buffer_add(row, words[i].bytes, words[i].size);
-        }
-    }
+    ftk_buffer_add(row, step->locks.operations.bytes, step->locks.operations.size);
     FTK_TRY(ftk_buffer_status(row));
     rc =
         kiln_put(step->txn, coll, key_of("part", serial, key), KEY_BYTES, row->bytes, row->size, 0);

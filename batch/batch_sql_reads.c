@@ -617,6 +617,7 @@ batch_sql_guard_run(struct batch_step *step)
         if (stamp != expected)
             FTK_TRY(FTK_FAIL(FTK_STATE, "the schema has changed"));
     }
+    step->rules.is_guarded = true;
     resp_status(step->out, "OK");
 out:
     partition_schema_release(&schema);

@@ -244,26 +244,3 @@ out:
     ftk_buffer_release(&bytes);
     return batch__ok_reply(step, rc);
 }
-
-ftk_status
-batch__staged_writes_copy(struct batch_step *step, const struct ftk_span *arguments,
-                          struct ftk_buffer *row)
-{
-    struct ftk_span words[1 + BATCH_ARITY_MAX];
-    const struct batch_operation *operation;
-    struct ftk_buffer bytes = {0};
-    struct ftk_reader reader;
-    ftk_status rc;
-
-    FTK_TRY(stage_load(step, arguments, &bytes));
-    for (reader = (struct ftk_reader){.left = ftk_buffer_span(&bytes)}; reader.left.size > 0;) {
-        const struct ftk_span before = reader.left;
-
-        FTK_TRY(operation_read(&reader, words, &operation));
-        if (operation->writes)
-            ftk_buffer_add(row, before.bytes, before.size - reader.left.size);
-    }
-out:
-    ftk_buffer_release(&bytes);
-    return rc;
-}

@@ -13,10 +13,6 @@ enum {
 ftk_status batch__stage_run(struct batch_step *step);
 ftk_status batch__staged_run(struct batch_step *step);
 ftk_status batch__unstage_run(struct batch_step *step);
-/* Append the writing operations of a stage to the row of a prepared part, which then no longer
- * depends on the stage.  `arguments` are those of STAGED. */
-ftk_status batch__staged_writes_copy(struct batch_step *step, const struct ftk_span *arguments,
-                                     struct ftk_buffer *row);
 
 bool batch_uploads(const struct batch *batch); /* Does it begin with STAGE? */
 /* Remove the stages that are abandoned at place->wall_us from the partition of `place`.  Returns

@@ -40,8 +40,7 @@ batch_sql_key_load(struct batch_step *step)
     key.field = batch__key_of(step, step->container | BATCH_SQL_ID_RULE);
     if (key.field == 0) {
         key.gives_id = !partitioned;
-        rc = sql_key_field(step->txn, partitioned ? BATCH_RULES : NULL, key.container, &key.field);
-        FTK_TRY(rc == FTK_NOMEM ? FTK_FAIL(rc, "out of memory for a table's definition") : rc);
+        FTK_TRY(kiln_table_key(step->txn, key.container, &key.field));
     }
     key.gives_id &= key.field != 0;
     step->sql_key = key;

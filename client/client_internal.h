@@ -255,6 +255,7 @@ struct client_part {
     bool writes;
     struct ftk_buffer load; /* the container and the records of a LOAD that can still grow */
     size_t load_name_size, load_tag;
+    const struct batch_operation *load_operation;
     bool loading;
 };
 

@@ -130,7 +130,7 @@ load_end(struct client_part *part)
         return;
     if (!load->failed) {
         const struct ftk_span words[] = {
-            client__text("LOAD"),
+            client__text(part->load_operation->name),
             {load->bytes, part->load_name_size},
             {load->bytes + part->load_name_size, load->size - part->load_name_size}};
 
@@ -163,7 +163,7 @@ bool
 client__part_add(struct client_part *part, const struct batch_operation *operation,
                  const struct ftk_span *words, size_t tag)
 {
-    bool merges = operation->scope == BATCH_BY_RECORDS && part->loading && !part->load.failed &&
+    bool merges = operation == part->load_operation && part->loading && !part->load.failed &&
                   part->load_tag == tag && part->load_name_size == words[1].size &&
                   memcmp(part->load.bytes, words[1].bytes, words[1].size) == 0;
 
@@ -181,6 +181,7 @@ client__part_add(struct client_part *part, const struct batch_operation *operati
         ftk_buffer_add(&part->load, words[1].bytes, words[1].size);
         part->load_name_size = words[1].size;
         part->load_tag = tag;
+        part->load_operation = operation;
         part->loading = true;
     }
     if ((part->cost += words[2].size) <= CLIENT_BATCH_BYTES_MAX)

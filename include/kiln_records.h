@@ -240,6 +240,9 @@ KILN_API kiln_status kiln_index_drop(kiln_txn *txn, kiln_index index);
  * Indexes are maintained in the same transaction as their records.  kiln buffers index changes and
  * applies them in sorted batches, at the latest when the index is read or the transaction commits.
  *
+ * A write to a table of SQL also obeys its defaults, constraints and triggers.  It returns
+ * KILN_CONSTRAINT if it breaks one, or if it needs libkiln-sql and the program lacks that.
+ *
  * Uniqueness is a deferred constraint, checked at commit.  Until then records may have duplicate
  * values, for example while two of them swap values.  Reads of the index see those duplicates.  A
  * commit that would leave one returns KILN_EXISTS, and commits nothing.

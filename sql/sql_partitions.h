@@ -92,10 +92,6 @@ sql_key_is_id(int64_t key)
 /* An unused record id, from SQL_KEYS_END on, for an INTEGER PRIMARY KEY that is no id. */
 kiln_status sql_spare_id(kiln_txn *txn, kiln_container container, int64_t key, kiln_record *scratch,
                          uint64_t *id_out);
-/* The field of a table's INTEGER PRIMARY KEY; 0 if it has none, or an earlier release created it.
- * `partition` is as for sql_partition_use, or NULL.  KILN_NOMEM may come without a message. */
-kiln_status sql_key_field(kiln_txn *txn, const char *partition, kiln_container container,
-                          kiln_field *field_out);
 /* The number that a new key must exceed: the last id that is not spare, or the counter of
  * AUTOINCREMENT. */
 kiln_status sql_key_last(kiln_txn *txn, kiln_container container, kiln_record *scratch,

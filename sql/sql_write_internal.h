@@ -241,6 +241,7 @@ struct sql_row {
     int mode;               /* as in sql_write */
     sqlite3_value **values; /* by column; NULL: it has `items`, or no statement gives values */
     const kiln_item *items; /* by column, as in sql_terms */
+    const kiln_record *source; /* or a program's record has the values; see sql_source.c */
     const bool *given;      /* by column; NULL: unknown */
     kiln_record *record, *old;
     uint64_t id, old_id; /* 0: kiln chooses; an insert */
@@ -365,6 +366,17 @@ unsigned sql_row_subtype(const struct sql_row *row, int column);
 kiln_status sql_record_value(const struct sql_table *table, const kiln_record *record, int column,
                              struct sql_arena *arena, kiln_datum *value_out);
 
+/* ---- sql_source.c ---------------------------------------------------------------------------- */
+
+/* Which columns does row->source name?  The array has a false for each column. */
+kiln_status sql_source_names(const struct sql_row *row, bool *given_out);
+/* As sql_record_build. */
+kiln_status sql_source_build(struct sql_row *row);
+/* Refuses a row that needs another one, which may be in another partition. */
+kiln_status sql_source_partition_check(struct sql_row *row);
+/* After the row's steps: makes it fail as a whole if it was not written. */
+kiln_status sql_source_end(struct sql_row *row, kiln_status rc);
+
 /* ---- sql_temp_triggers.c --------------------------------------------------------------------- */
 
 /* Does the statement give or assign this column? */
@@ -404,7 +416,7 @@ kiln_status sql_row_remove(struct sql_row *row, uint64_t id, bool fires);
 /* Updates a record by an assignment.  `row` has the proposed values.  `record` may be NULL. */
 kiln_status sql_row_assign(struct sql_row *row, struct sql_assignment *assignment, uint64_t id,
                            kiln_record *record);
-/* Writes a row whose items, and unless it is new whose old record, are set. */
+/* Writes a row whose items or source, and unless it is new whose old record, are set. */
 kiln_status sql_row_run(struct sql_row *row);
 /* After rows have been written.  `write` may be NULL. */
 void sql_rows_count(struct sql_table *table, struct sql_write *write, uint64_t count);
@@ -501,6 +513,9 @@ kiln_status sql_references_before(struct sql_row *row);
 kiln_status sql_references_after(struct sql_row *row);
 /* Checks the foreign keys of a column that ALTER TABLE has added. */
 kiln_status sql_references_add(struct sql_row *row, int column);
+/* sql_doubts_settle, but it forgets none. */
+kiln_status sql_doubts_check(kiln_sql *sql, bool all);
+bool sql_doubts_are_deferred(const kiln_sql *sql);
 /* Might the statement need a check at its end, or cascade? */
 kiln_status sql_references_involve(const struct sql_write *write, bool *involved_out);
 

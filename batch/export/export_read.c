@@ -365,7 +365,7 @@ container_read(struct import *import, const char *name)
         FTK_TRY(kiln_container_compress(import->txn, container, KILN_COMPRESS_ON));
     FTK_TRY(local_fields_read(import, container));
     FTK_TRY(columns_read(import, container));
-    kiln_txn_computes(import->txn, true); /* the stream has the computed values */
+    (void)kiln_txn_exempt(import->txn, true); /* the rows were committed */
     id_last = number_read(import, UINT64_MAX);
     FTK_TRY(settings_read(import, container, &versions));
     while ((distance = number_read(import, id_last - id)) != 0) {
@@ -379,7 +379,7 @@ container_read(struct import *import, const char *name)
     FTK_TRY(import->frames.status);
     FTK_TRY(kiln_container_id_reserve(import->txn, container, id_last));
 out:
-    kiln_txn_computes(import->txn, false);
+    (void)kiln_txn_exempt(import->txn, false);
     return rc;
 }
 

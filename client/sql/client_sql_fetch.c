@@ -739,7 +739,7 @@ record_take(struct fetch *fetch, uint64_t id, struct ftk_span bytes, uint64_t di
     }
     /* It may be the duplicate of a new row, and be deleted or changed before the commit. */
     workspace->txn.has_undone |= (workspace->txn.unique_tables >> container % 64 & 1) != 0;
-    kiln_txn_computes(txn, true);
+    (void)kiln_txn_exempt(txn, true); /* a workspace has only stored rows and those of SQL */
     FTK_TRY(kiln_record_add(txn, container, workspace->records[0], &id));
     rc = kiln_put(txn, workspace->marks, client_mark(MARK_SEEN, container, id, key), MARK_BYTES,
                   &digest, sizeof(digest), 0);

@@ -5,6 +5,7 @@
 #include "engine/db/api_lent.h"
 #include "engine/db/compress_hooks.h"
 #include "engine/db/confirm.h"
+#include "engine/db/extension_owner.h"
 #include "engine/db/txn.h"
 #include "engine/page/compress_format.h"
 #include "engine/tree/cursor_handle.h"
@@ -112,6 +113,12 @@ void **
 extension_db(kiln_txn *txn)
 {
     return &txn->db->extension;
+}
+
+kiln_db *
+extension_owner(const kiln_txn *txn)
+{
+    return txn->db;
 }
 
 ftk_status

@@ -7,6 +7,7 @@
 #define KILN_FRONTEND_H
 
 #include "internal/kiln_columns.h"
+#include "internal/kiln_rules.h"
 #include "kiln.h"
 
 /* clang-format off */ /* laid out by hand */
@@ -151,13 +152,6 @@ KILN_API kiln_status kiln_container_stamp(kiln_txn *txn, kiln_container containe
 /* For kiln_container_field_define and kiln_field_info: a local field whose values SQL computes. */
 enum { KILN_FIELD_COMPUTED = 4 };
 
-/*
- * Declare whether the records that the transaction writes from now on have the right values in
- * their computed fields (KILN_FIELD_COMPUTED).  A transaction begins with false.  While it is
- * false, adding, updating or patching a record of a container with such a field returns
- * KILN_CONSTRAINT.  Deleting is always allowed.
- */
-KILN_API void kiln_txn_computes(kiln_txn *txn, bool computes);
 /* Declare whether the transaction's updates from now on change only the computed keys of
  * indexes.  The change feed omits those updates.  A transaction begins with false. */
 KILN_API kiln_status kiln_txn_reindexes(kiln_txn *txn, bool reindexes);

@@ -364,6 +364,17 @@ out:
     return rc;
 }
 
+struct ftk_span
+sink__row_operation(enum sink_row kind, bool copies)
+{
+    static const char *const names[][2] = {[SINK_ROW_LOAD] = {"LOAD", "COPYLOAD"},
+                                           [SINK_ROW_ADD] = {"ADD", "COPYADD"},
+                                           [SINK_ROW_PUT] = {"PUT", "COPYPUT"}};
+
+    FTK_ASSERT(kind != SINK_ROW_NONE);
+    return load_text(names[kind][copies]);
+}
+
 /* It becomes a row of a round, or an item of the client's loader. */
 ftk_status
 load_sender_record(struct load_sender *sender, kiln_txn *txn, uint64_t id, bool replaces)
@@ -395,9 +406,9 @@ load_sender_record(struct load_sender *sender, kiln_txn *txn, uint64_t id, bool 
         goto out;
     }
     if (kind == SINK_ROW_PUT)
-        LOAD_ADD(sender, load_text("PUT"), name, load_number(number, id), bytes);
+        LOAD_ADD(sender, sink__row_operation(kind, sender->copies), name, load_number(number, id), bytes);
     else
-        LOAD_ADD(sender, load_text(kind == SINK_ROW_ADD ? "ADD" : "LOAD"), name, bytes);
+        LOAD_ADD(sender, sink__row_operation(kind, sender->copies), name, bytes);
     rc = item_queue(sender);
 out:
     return rc;

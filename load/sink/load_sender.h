@@ -33,6 +33,7 @@ struct load_sender {
     kiln_client_call options;
     FILE *messages;        /* may be NULL */
     const char *id_remedy; /* for an id that belongs to another partition than its record's key */
+    bool copies;           /* its records are rows that the partitions must store as they are */
 
     kiln_client_batch *batch;
     struct partition_map map;

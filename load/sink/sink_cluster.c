@@ -37,6 +37,7 @@ record_send(struct sink_cluster *cluster, const kiln_record *record, uint64_t id
             to, sink->txn, sink->target.container,
             own != NULL && own->key != 0 ? partition_field_of(&to->schema, own->key)->name : ""));
     }
+    to->copies = sink->target.is_table; /* SQL has checked the row */
     FTK_TRY(load_sender_check(to, record, id));
     FTK_TRY(sink__schema_send(cluster));
     rc = load_sender_record(to, sink->txn, id, replaces);
@@ -112,7 +113,9 @@ row_send(struct sink_cluster *cluster, const kiln_record *record, uint64_t id, b
     if (table->id_field != 0)
         FTK_TRY(key_adapt(cluster, txn, table->id_field, record, &id));
     FTK_TRY(record_send(cluster, cluster->row, id, replaces));
+    const bool was_exempt = kiln_txn_exempt(txn, true);
     rc = kiln_record_delete(txn, container, stored);
+    (void)kiln_txn_exempt(txn, was_exempt);
 out:
     kiln_record_cursor_close(cursor);
     return rc;

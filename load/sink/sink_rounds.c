@@ -39,6 +39,7 @@ struct round {
     uint64_t first, count; /* row numbers in the file */
     const char *name;      /* of the file, or NULL: load_place.name */
     const char *unit;      /* of the rows' lines; NULL: none has one */
+    bool copies;           /* as in load_sender */
 };
 
 struct part {
@@ -77,7 +78,7 @@ load_end(const struct sink_rounds *rounds, struct part *part)
 {
     if (part->loading == 0)
         return;
-    word_add(part, load_text("LOAD"));
+    word_add(part, sink__row_operation(SINK_ROW_LOAD, rounds->sending.copies));
     word_add(part, load_text(rounds->container));
     word_add(part, (struct ftk_span){NULL, part->loading});
     part->loading = 0;
@@ -95,7 +96,7 @@ row_add(const struct sink_rounds *rounds, struct part *part, struct row row, con
         return;
     }
     load_end(rounds, part);
-    word_add(part, load_text(row.kind == SINK_ROW_PUT ? "PUT" : "ADD"));
+    word_add(part, sink__row_operation(row.kind, rounds->sending.copies));
     word_add(part, load_text(rounds->container));
     if (row.kind == SINK_ROW_PUT)
         word_add(part, load_text((const char *)bytes));
@@ -365,6 +366,7 @@ sink__rounds_add(struct load_sender *sender, enum sink_row kind, uint64_t id, st
     memcpy(at + sizeof(row) + start, bytes.bytes, bytes.size);
     round->rows.size += sizeof(row) + row.size;
     round->count++;
+    round->copies = sender->copies;
     if (row.line != 0)
         round->unit = sender->unit;
     *part_cost += cost;

@@ -95,6 +95,8 @@ void sink__tallies_delete(struct sink_ledger *ledger, struct ftk_span head);
 /* ---- sink_rounds.c ---- */
 
 enum sink_row { SINK_ROW_NONE, SINK_ROW_LOAD, SINK_ROW_ADD, SINK_ROW_PUT };
+/* The operation that stores such a row.  `copies` is as in load_sender. */
+struct ftk_span sink__row_operation(enum sink_row kind, bool copies);
 
 /* End the current file, and begin `file` unless it is NULL.  Its head is appended to `head`. */
 ftk_status sink__rounds_file(struct load_sender *sender, const char *container,

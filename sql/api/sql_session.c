@@ -1,9 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sql/api/sql_session.c -- the public calls on a session. */
 #include "internal/kiln_sql_frontend.h"
+#include "sql/api/sql_enforcer.h"
 #include "sql/api/sql_state.h"
 #include "sql/parse/sql_functions.h"
 #include "sql/sql_internal.h"
+
+/* Every program that can open a session gets the rules for its records too. */
+__attribute__((constructor)) static void
+enforcer_offer(void)
+{
+    kiln_enforcer_offer(&sql_enforcer);
+}
 
 kiln_status
 kiln_sql_open(kiln_db *db, const kiln_sql_options *options, kiln_sql **sql_out)

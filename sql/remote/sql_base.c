@@ -77,11 +77,11 @@ sql_base_store(kiln_sql *workspace, kiln_container container, uint64_t id,
     SQL_REQUIRE(base, base->writes && own != NULL && table != NULL && (existed || record != NULL));
     SQL_TRY(sql_before_write(base));
     base->epoch++;
-    kiln_txn_computes(base->txn, true);
+    const bool was_exempt = kiln_txn_exempt(base->txn, true);
     rc = record == NULL ? kiln_record_delete(base->txn, container, id)
          : existed      ? kiln_record_update(base->txn, container, id, record)
                         : kiln_record_add(base->txn, container, record, &id);
-    kiln_txn_computes(base->txn, false);
+    (void)kiln_txn_exempt(base->txn, was_exempt);
     SQL_KILN(base, rc);
     SQL_TRY(sql_table_load(table));
     if (table->autoincrement) {

@@ -160,7 +160,10 @@ value_store(const struct sql_row *row, const char **obstacle_out)
     SQL_KILN(sql, kiln_record_cursor_open(sql->txn, container, 0, &cursor));
     while ((rc = kiln_record_cursor_next(cursor, &id, record)) == KILN_OK) {
         SQL_KILN(sql, kiln_record_edit(record, &append, 1));
-        SQL_KILN(sql, kiln_record_update(sql->txn, container, id, record));
+        const bool was_exempt = kiln_txn_exempt(sql->txn, true);
+        rc = kiln_record_update(sql->txn, container, id, record);
+        (void)kiln_txn_exempt(sql->txn, was_exempt);
+        SQL_KILN(sql, rc);
     }
     rc = rc == KILN_NOTFOUND ? KILN_OK : sql_kiln(sql, rc);
 out:

@@ -91,7 +91,10 @@ records_move(const struct move *move)
         if ((rc = record_move(move)) == KILN_NOTFOUND)
             continue;
         SQL_TRY(rc);
-        SQL_KILN(sql, kiln_record_update(sql->txn, container, id, sql->row));
+        const bool was_exempt = kiln_txn_exempt(sql->txn, true); /* the values stay the same */
+        rc = kiln_record_update(sql->txn, container, id, sql->row);
+        (void)kiln_txn_exempt(sql->txn, was_exempt);
+        SQL_KILN(sql, rc);
     }
     rc = sql_kiln(sql,
                   rc == KILN_NOTFOUND ? kiln_columns_set(sql->txn, container, columns + 2, 1) : rc);
@@ -224,9 +227,7 @@ column_change(struct sql_table *table, const struct sql_column *column,
             SQL_TRY(field_define(table,
                                  &(struct sql_column){.name = renamed->name, .type = column->type},
                                  (field.flags & KILN_FIELD_INFERRED) != 0, &move.to));
-        kiln_txn_computes(sql->txn, true); /* the values stay the same */
         rc = field_move(&move);
-        kiln_txn_computes(sql->txn, false);
     } else if (renamed != NULL) {
         rc = sql_kiln(sql, kiln_field_rename(sql->txn, move.from, renamed->name));
     } else {

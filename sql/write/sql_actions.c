@@ -108,7 +108,7 @@ list_settle(kiln_sql *sql, const struct sql_rows *list)
 }
 
 kiln_status
-sql_doubts_settle(kiln_sql *sql, bool all)
+sql_doubts_check(kiln_sql *sql, bool all)
 {
     kiln_status rc = KILN_OK;
 
@@ -116,9 +116,26 @@ sql_doubts_settle(kiln_sql *sql, bool all)
         SQL_TRY(list_settle(sql, &sql->writing->doubts[i].keys));
         SQL_TRY(list_settle(sql, &sql->writing->doubts[i].whole));
     }
-    sql_doubts_forget(sql, all);
 out:
     return rc;
+}
+
+kiln_status
+sql_doubts_settle(kiln_sql *sql, bool all)
+{
+    const kiln_status rc = sql_doubts_check(sql, all);
+
+    if (rc == KILN_OK)
+        sql_doubts_forget(sql, all);
+    return rc;
+}
+
+bool
+sql_doubts_are_deferred(const kiln_sql *sql)
+{
+    const struct sql_writing *writing = sql->writing;
+
+    return writing != NULL && writing->doubts[1].keys.count + writing->doubts[1].whole.count > 0;
 }
 
 kiln_status

@@ -53,7 +53,9 @@ clear_function(sqlite3_context *context, int argc, sqlite3_value **argv)
     if (needed)
         goto out;
     SQL_TRY(sql_before_write(sql));
+    const bool was_exempt = kiln_txn_exempt(sql->txn, true);
     rc = kiln_container_clear(sql->txn, write->table->container, &count);
+    (void)kiln_txn_exempt(sql->txn, was_exempt);
     needed = rc == KILN_UNSUPPORTED || rc == KILN_READONLY;
     SQL_KILN(sql, needed ? KILN_OK : rc);
     write->table->key_epoch = 0;

@@ -616,7 +616,9 @@ load_row(struct sql_load *load, const kiln_record *record, uint64_t *id_inout, b
         rc = kiln_record_find_unique(sql->txn, container, 0, 0, row, &(uint64_t){0});
     if (load->checks_unique && rc != KILN_NOTFOUND)
         return row_run(load, id_inout, replaces);
+    const bool was_exempt = kiln_txn_exempt(sql->txn, true);
     rc = kiln_record_add(sql->txn, container, row, &(uint64_t){(uint64_t)key});
+    (void)kiln_txn_exempt(sql->txn, was_exempt);
     if (rc == KILN_EXISTS || rc == KILN_CONSTRAINT)
         return row_run(load, id_inout, replaces);
     SQL_KILN(sql, rc);

@@ -573,7 +573,7 @@ nulls_check(struct sql_row *row, bool computed)
         struct sql_column *column = &table->columns[i];
         if (!column->not_null || (column->expression != NULL) != computed ||
             !is_null(row, column) ||
-            (row->verb == SQL_UPDATE && (row->values != NULL || row->items != NULL) && !computed &&
+            (row->verb == SQL_UPDATE && (row->values != NULL || row->given != NULL) && !computed &&
              !sql_row_names(row, (int)i)))
             continue;
         int action = row->mode != 0 ? row->mode : column->null_action;

@@ -104,7 +104,7 @@ record_store(struct sql_row *row)
         return rc;
     if ((rc = sql_remote_change(table, row->id)) != KILN_OK)
         return rc;
-    kiln_txn_computes(txn, true);
+    const bool was_exempt = kiln_txn_exempt(txn, true);
     if (row->old != NULL && row->old_id == row->id)
         rc = kiln_record_replace(txn, table->container, row->id, row->old, row->record);
     else if (previous != 0 && previous == row->id)
@@ -113,7 +113,7 @@ record_store(struct sql_row *row)
         rc = record_move(row, previous);
     else
         rc = kiln_record_add(txn, table->container, row->record, &row->id);
-    kiln_txn_computes(txn, false);
+    (void)kiln_txn_exempt(txn, was_exempt);
     int64_t key = table->key_column >= 0 ? row->key : (int64_t)row->id;
     if (previous != 0 && (previous != row->id || row->key != row->old_key))
         table->key_epoch = 0;
@@ -136,9 +136,11 @@ record_delete(struct sql_row *row)
     table->key_epoch = 0;
     if (rc != KILN_OK)
         return rc;
+    const bool was_exempt = kiln_txn_exempt(sql->txn, true);
     rc = row->old != NULL
              ? kiln_record_replace(sql->txn, table->container, row->old_id, row->old, NULL)
              : kiln_record_delete(sql->txn, table->container, row->old_id);
+    (void)kiln_txn_exempt(sql->txn, was_exempt);
     if (rc == KILN_OK && sql->remote != NULL)
         rc = sql_base_changed(table, row->old_id, 0, NULL);
     return sql_kiln(sql, rc);
@@ -209,15 +211,30 @@ out:
     return rc;
 }
 
+/* The unique keys of a program's records are checked at the commit, so that it can swap them. */
+static bool
+seeks_conflicts(const struct sql_row *row)
+{
+    if (row->source == NULL)
+        return true;
+    if (row->sql->partition != NULL) /* a batch there must not replace other records */
+        return false;
+    if (row->rules->has_actions)
+        return true;
+    return row->id == 0 && row->table->key_column >= 0 && !row->key_is_new;
+}
+
 static kiln_status
 row_store(struct sql_row *row)
 {
     kiln_status rc = sql_row_validate(row);
 
-    if (rc == KILN_OK && !row->skipped)
+    if (rc == KILN_OK && !row->skipped && seeks_conflicts(row))
         rc = sql_conflicts_resolve(row);
     if (rc != KILN_OK || row->skipped)
         return rc;
+    if (row->source != NULL && row->id != 0) /* the program has chosen its id */
+        return row_apply(row, true);
     if (row->sql->remote != NULL)
         rc = sql_remote_place(row);
     if (rc == KILN_OK && (row->sql->remote == NULL || row->sql->remote->base != NULL))
@@ -284,6 +301,21 @@ rowid_read(struct sql_row *row, sqlite3_value *value)
     return KILN_OK;
 }
 
+static kiln_status
+row_build(struct sql_row *row)
+{
+    return row->source != NULL ? sql_source_build(row) : sql_record_build(row);
+}
+
+/* A program's record gets an id that was never used, whatever the table. */
+static bool
+needs_rowid(const struct sql_row *row)
+{
+    if (row->id != 0 || row->source != NULL)
+        return false;
+    return row->table->key_column < 0 && row->table->exact_rowid;
+}
+
 /* `rowid` may be NULL. */
 static kiln_status
 row_insert(struct sql_row *row, sqlite3_value *rowid)
@@ -298,14 +330,14 @@ row_insert(struct sql_row *row, sqlite3_value *rowid)
         SQL_TRY(sql_sequence_get(table, &row->write->sequence));
         row->write->has_sequence = true;
     }
-    SQL_TRY(sql_record_build(row));
+    SQL_TRY(row_build(row));
     if (sql_triggers_exist(row, SQL_BEFORE)) {
         SQL_TRY(sql_row_compute(row));
         SQL_TRY(sql_triggers_fire(row, SQL_BEFORE));
         if (row->skipped)
             goto out;
     }
-    if (row->lacks_key || (table->key_column < 0 && table->exact_rowid && row->id == 0))
+    if (row->lacks_key || needs_rowid(row))
         SQL_TRY(sql_key_choose(row));
     /* The rows of its triggers must see the new counter, but a plain failure has no undo. */
     if (table->autoincrement && row->rules->triggers != NULL) {
@@ -331,14 +363,14 @@ row_update(struct sql_row *row, sqlite3_value *rowid)
         SQL_TRY(rowid_read(row, rowid));
     SQL_TRY(sql_record_take(sql, &row->record));
     SQL_KILN(sql, kiln_record_copy(row->record, row->old));
-    SQL_TRY(sql_record_build(row));
+    SQL_TRY(row_build(row));
     if (sql_triggers_exist(row, SQL_BEFORE)) {
         SQL_TRY(sql_row_compute(row));
         SQL_TRY(sql_triggers_fire(row, SQL_BEFORE));
         SQL_TRY(sql_row_read(row, row->record)); /* it keeps what they have changed */
         if (row->skipped)
             goto out;
-        SQL_TRY(sql_record_build(row));
+        SQL_TRY(row_build(row));
     }
     rc = row_store(row);
 out:
@@ -617,6 +649,8 @@ sql_row_run(struct sql_row *row)
         rc = row->verb == SQL_INSERT   ? row_insert(row, NULL)
              : row->verb == SQL_UPDATE ? row_update(row, NULL)
                                        : row_delete(row, true);
+    if (row->source != NULL)
+        rc = sql_source_end(row, rc);
     return sql_row_halt(row->sql, sql_row_leave(row, rc));
 }
 
@@ -715,9 +749,10 @@ records_extend(struct sql_row *row, const kiln_item *value, uint64_t *id_inout,
     kiln_record_clear(sql->record);
     SQL_KILN(sql, sql_item_append(sql->record, value));
     do {
-        kiln_txn_computes(sql->txn, true); /* no expression can use the new column yet */
+        /* No expression can use the new column yet. */
+        const bool was_exempt = kiln_txn_exempt(sql->txn, true);
         rc = kiln_records_extend(sql->txn, row->table->container, sql->record, id_inout, &count);
-        kiln_txn_computes(sql->txn, false);
+        (void)kiln_txn_exempt(sql->txn, was_exempt);
         SQL_KILN(sql, rc);
         if (count > 0)
             SQL_TRY(sql_poll(sql, *done_inout += count, total));

@@ -15,6 +15,7 @@
 #include "ftk/cpus.h"
 #include "ftk/json.h"
 #include "ftk/url.h"
+#include "internal/kiln_rules.h"
 #include "utils/base/kiln_address.h"
 #include "utils/base/kiln_beside.h"
 #include "utils/base/kiln_secret.h"
@@ -491,8 +492,12 @@ session_txn_begin(const struct utils_call *call, struct utils_session *session)
     kiln_status status;
 
     FTK_ASSERT(session->txn == NULL);
-    if (session->lent == NULL && (session->mirror != NULL || session->kind == KILN_WRITE))
-        return utils_writer_begin(call, session->db, &session->txn);
+    if (session->lent == NULL && (session->mirror != NULL || session->kind == KILN_WRITE)) {
+        status = utils_writer_begin(call, session->db, &session->txn);
+        if (status == KILN_OK && session->mirror != NULL) /* the cluster applies a table's rules */
+            (void)kiln_txn_exempt(session->txn, true);
+        return status;
+    }
     if (session->lent == NULL)
         return kiln_txn_begin(session->db, KILN_READ, &session->txn);
     status = session->kind == KILN_WRITE ? kiln_savepoint(session->lent) : KILN_OK;

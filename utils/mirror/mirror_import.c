@@ -296,6 +296,8 @@ mirror__all_send(struct mirror *mirror, kiln_txn *txn)
     rc = mirror__schema_send(mirror, txn);
     mirror->base.changed = rc == FTK_OK || rc == FTK_IN_DOUBT;
     copy.checks = false;
+    mirror->to.copies = kiln_coll_open(txn, SQL_DECLARATIONS, 0, &(kiln_coll){0}) == KILN_OK ||
+                        kiln_coll_open(txn, SQL_OBJECTS, 0, &(kiln_coll){0}) == KILN_OK;
     FTK_TRY(rc);
     FTK_TRY(items_send(&copy));
     rc = load_sender_flush(&mirror->to);

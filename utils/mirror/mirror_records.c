@@ -32,9 +32,9 @@ mirror__record_read(const struct utils_session *session, kiln_container containe
         goto out;
     if (reading.version != 0)
         FTK_TRY(kiln_container_keep_versions(txn, container, 0));
-    kiln_txn_computes(txn, true); /* the record has the values of its computed fields */
+    const bool was_exempt = kiln_txn_exempt(txn, true);
     rc = kiln_record_restore(txn, container, reading.id, record, reading.version);
-    kiln_txn_computes(txn, false);
+    (void)kiln_txn_exempt(txn, was_exempt);
 out:
     return rc;
 }

@@ -18,6 +18,7 @@ from datetime import date, datetime, timedelta, timezone
 
 import kiln
 from kiln import Batch
+from kiln._library import lib
 from test_cluster import free_addresses
 
 TIMEOUT = 120
@@ -378,6 +379,7 @@ class Attached(Cases, unittest.TestCase):
     def test_a_batch_refuses_a_record_whose_key_is_another(self):
         self.client.sql("CREATE TABLE mixed(id INTEGER PRIMARY KEY AUTOINCREMENT, n INTEGER)")
         with self.target.write() as txn:
+            lib["kiln_txn_exempt"](txn._txn, True)  # as an earlier release would store it
             self.assertEqual(txn.container("mixed").add({"id": 50, "n": 0}), 1)
         self.client.sql("INSERT INTO mixed VALUES (1, 0), (60, 0), (0, 0);"
                         "DELETE FROM mixed WHERE id = 60")

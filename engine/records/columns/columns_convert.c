@@ -173,6 +173,7 @@ columns_convert(kiln_txn *txn, kiln_container container, const struct column_cha
 {
     struct conversion conversion = {changes, .expiry = KILN_EXPIRY_INFO_INIT};
     kiln_record_cursor *cursor = NULL;
+    const bool was_exempt = kiln_txn_exempt(txn, true); /* a new type fires no trigger */
     uint64_t id;
     ftk_status rc;
 
@@ -191,6 +192,7 @@ columns_convert(kiln_txn *txn, kiln_container container, const struct column_cha
     }
     rc = rc == FTK_NOTFOUND ? FTK_OK : rc;
 out:
+    (void)kiln_txn_exempt(txn, was_exempt);
     kiln_record_cursor_close(cursor);
     record_release(&conversion.old);
     record_release(&conversion.record);

@@ -25,29 +25,22 @@ table_check(kiln_slice key, struct stored_sql *tokens, const char *table)
     return FTK_OK;
 }
 
-/* A trigger's row of kiln.schema has a number, its name, its table's name and its statement. */
 static ftk_status
 trigger_check(kiln_slice key, struct stored_sql *tokens, const char *table)
 {
-    const char *texts[3];
+    const char *name, *own;
 
     if (key.size < 8 || memcmp(key.data, "trigger/", 8) != 0)
         return FTK_OK;
-    for (size_t i = 0; i < 3; i++) {
-        const char *zero = memchr(tokens->at, '\0', (size_t)(tokens->end - tokens->at));
-
-        if (zero == NULL)
-            return FTK_OK;
-        texts[i] = tokens->at;
-        tokens->at = zero + 1;
-    }
-    while (stored_sql_names_match(texts[2], table) && stored_sql_next(tokens) &&
+    if (!stored_sql_object(tokens, &name, &own))
+        return FTK_OK;
+    while (stored_sql_names_match(own, table) && stored_sql_next(tokens) &&
            !stored_sql_is_keyword(tokens, "ON"))
         if (stored_sql_is_keyword(tokens, "DELETE"))
             return FTK_FAIL(FTK_STATE,
                             "'%.80s' cannot have both expiry and the DELETE trigger '%.80s', "
                             "because expiry fires no triggers",
-                            table, texts[1]);
+                            table, name);
     return FTK_OK;
 }
 

@@ -45,10 +45,14 @@ record_sweep(struct job *job, struct records_txn *state, const struct job_place 
 
     FTK_TRY(records_container(state, place->container, &container));
     FTK_TRY(records_read(state, container, place->id, &job->record));
-    if (job->task.kind == TASK_KIND_COLUMNS)
+    if (job->task.kind == TASK_KIND_COLUMNS) {
         rc = records_columns_cover(state, container, place->id, &job->record);
-    else if (stored->pruned) /* what readers see does not change, and so its version does not */
+    } else if (stored->pruned) { /* what readers see does not change, and so its version does not */
+        const bool was_exempt = kiln_txn_exempt(state->txn, true);
+
         rc = records_write(state, container, place->id, &job->record, stored, stored->version);
+        (void)kiln_txn_exempt(state->txn, was_exempt);
+    }
     if (rc == RECORDS_AGAIN)
         rc = records_columns_retry(state, NULL);
 out:

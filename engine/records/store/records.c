@@ -400,6 +400,7 @@ add_body(struct records_txn *state, const struct dict_container *container,
     bool whole = bytes <= RECORDS_WHOLE_BYTES_MAX || !records_go_in_parts(state, container, record);
     ftk_status rc;
 
+    FTK_ASSERT(records_is_admitted(state));
     if (id > gather->high && whole && bytes <= RECORDS_GATHER_BODY_MAX) {
         rc = gather_add(state, gather, id, record, version);
     } else {
@@ -411,6 +412,24 @@ add_body(struct records_txn *state, const struct dict_container *container,
     if (rc == FTK_OK && id > gather->high)
         gather->high = id;
     FTK_ASSERT(rc != FTK_OK || (id <= gather->high && state->pending_bytes > 0));
+    return rc;
+}
+
+/* SQL gives a row its next version, so it cannot restore one. */
+static ftk_status
+add_admit(struct records_txn *state, const struct dict_container *container, uint64_t version,
+          const struct kiln_record **record_inout, uint64_t *id_inout)
+{
+    kiln_row_write write = {KILN_ROW_INSERT, container->number, *id_inout, *record_inout};
+    const ftk_status rc = records_admit(state, container, &write);
+
+    *record_inout = write.record;
+    *id_inout = write.id;
+    if (rc == RECORDS_DIVERT && version != 0)
+        return FTK_FAIL(FTK_CONSTRAINT,
+                        "cannot restore a version into table %.64s, whose rules need SQL; pass "
+                        "version 0, or copy the database with kiln_copy",
+                        container->name);
     return rc;
 }
 
@@ -433,6 +452,7 @@ checked_add(struct records_txn *state, const struct dict_container *container,
         FTK_TRY(dict_record_scope_check(state->dict, container->number, record));
     if (!gather->known)
         FTK_TRY(gather_learn(state, container, gather));
+    FTK_TRY(add_admit(state, container, version, &record, &id));
     const uint64_t last = record_gather_last(gather);
     FTK_TRY(record_scan(state, container, id != 0 ? id : last + 1, &record));
     if (id == 0) {
@@ -647,8 +667,13 @@ records_replace(struct records_txn *state, const struct dict_container *containe
 {
     const struct index_plan *plan = dict_plan_of(state->dict, container);
     const struct kiln_record *old = &state->record_old;
+    kiln_row_write write = {KILN_ROW_UPDATE, container->number, id, record};
+    ftk_status rc = records_admit(state, container, &write);
+
+    if (rc != FTK_OK)
+        return rc;
+    record = write.record;
     const bool is_alike = are_alike(plan, old, record);
-    ftk_status rc;
 
     if (!is_alike) {
         FTK_TRY(dict_record_scope_check(state->dict, container->number, record));
@@ -765,6 +790,11 @@ remove_record(struct records_txn *state, const struct dict_container *container,
     ftk_status rc;
 
     FTK_TRY(old_read(state, container, id, version, known));
+    rc = records_admit(state, container,
+                       &(kiln_row_write){KILN_ROW_DELETE, container->number, id, NULL});
+    if (rc == RECORDS_DIVERT)
+        return records_enforce(state, NULL, NULL);
+    FTK_TRY(rc);
     FTK_TRY(old_scan(state, container, id));
     if (!gather->known)
         FTK_TRY(gather_learn(state, container, gather));

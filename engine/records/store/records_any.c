@@ -6,27 +6,14 @@
 #include "engine/records/store/records_state.h"
 #include "internal/kiln_frontend.h"
 
-void
-kiln_txn_computes(kiln_txn *txn, bool computes)
-{
-    struct records_txn *state;
-
-    if (txn == NULL)
-        return;
-    state = *extension_txn(txn).state;
-    if (state == NULL && computes) /* if this fails, so does the write */
-        (void)extension_answer(txn, records_enter(txn, &state));
-    state = *extension_txn(txn).state;
-    if (state != NULL)
-        state->computes = computes;
-}
-
 ftk_status
 records_computed_check(struct records_txn *state, kiln_container container)
 {
     ftk_status rc;
 
-    if (state->computes || state->dict->computed_count == 0 || state->plain_container == container)
+    if (state->dict->computed_count == 0 || state->rules.is_exempt)
+        return FTK_OK;
+    if (state->plain_container == container)
         return FTK_OK;
     rc = dict_computed_refuse(state->dict, container);
     if (rc == FTK_OK)

@@ -120,6 +120,8 @@ needs_no_writer(struct records_batch *batch, const struct kiln_record *record)
     const struct records_plan *plan = batch->plan;
     const struct column_list *columns = plan->container->columns;
 
+    if (plan->rules != NULL && !records_fit_columns(plan->rules, record))
+        return false;
     return plan->form != NULL && record->body_bytes <= RECORDS_WHOLE_BYTES_MAX &&
            dict_record_scope_check(plan->dict, plan->container->number, record) == FTK_OK &&
            index_scan(&batch->scan, plan->dict, plan->indexes, record) == FTK_OK &&

@@ -9,11 +9,19 @@ struct clearing {
 
 /* An index needs each deleted record if it has other entries too, or if a task works on it. */
 static ftk_status
-clearable_check(const struct records_txn *state, const struct dict_container *container)
+clearable_check(struct records_txn *state, const struct dict_container *container)
 {
     const struct index_plan *plan = dict_plan_of(state->dict, container);
     bool clearable = !container->versions && plan->refusing == NULL;
+    const struct table_rules *rules;
+    const ftk_status rc = records_rules_find(state, container, &rules);
 
+    if (rc != FTK_OK)
+        return rc;
+    if (rules != NULL && rules->needs[KILN_ROW_DELETE] != NULL)
+        return FTK_FAIL(FTK_UNSUPPORTED,
+                        "cannot clear table %.64s: it has %s; delete its records one by one",
+                        container->name, rules->needs[KILN_ROW_DELETE]);
     for (uint32_t u = 0; u < plan->use_count; u++) {
         const struct dict_index *index = plan->uses[u].index;
         clearable &= index->container == container->number && index->state == DICT_INDEX_READY;

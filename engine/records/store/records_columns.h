@@ -34,7 +34,11 @@ records_attempt(struct records_txn *state, kiln_container number, struct records
 
     if (rc == FTK_OK)
         rc = attempt.run(state, container, &attempt);
-    return FTK_UNLIKELY(rc == RECORDS_AGAIN) ? records_columns_retry(state, &attempt) : rc;
+    if (FTK_UNLIKELY(rc == RECORDS_AGAIN))
+        rc = records_columns_retry(state, &attempt);
+    if (FTK_UNLIKELY(rc == RECORDS_DIVERT))
+        rc = records_enforce(state, attempt.id_inout, attempt.version_inout);
+    return rc;
 }
 
 /* Make state->columns_next a list that covers the record.  Returns RECORDS_AGAIN or an error. */

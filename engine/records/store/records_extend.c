@@ -84,6 +84,7 @@ extend_run(struct records_txn *state, const struct dict_container *container,
     kiln_slice keys[EXTENDED_MAX], values[EXTENDED_MAX];
     ftk_status rc;
 
+    FTK_REQUIRE(state->rules.is_exempt);
     if (container->versions || plan->refusing != NULL || *attempt->id_inout == UINT64_MAX ||
         index_plan_root_find(plan, tail->items[0].field) != 0)
         return FTK_OK;

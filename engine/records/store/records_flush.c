@@ -159,6 +159,8 @@ records_before_commit(kiln_txn *txn)
     struct records_txn *state = *extension_txn(txn).state;
     ftk_status rc;
 
+    if (state != NULL)
+        FTK_TRY(records_deferred_check(state));
     FTK_TRY(settle(state));
     if (state != NULL && state->suspect_count > 0) {
         FTK_TRY(records_enter(txn, &state)); /* the dictionary may be gone, by a rollback */
@@ -231,6 +233,8 @@ kiln_records_flush(kiln_txn *txn)
         rc = records_flush(state);
     if (rc == FTK_OK && state != NULL)
         rc = records_unique_judge(state);
+    if (rc == FTK_OK && state != NULL)
+        rc = records_deferred_check(state);
     return extension_answer(txn, rc);
 }
 

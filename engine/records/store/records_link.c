@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/records/store/records_link.c -- the writer's part of a batch: records_batch.h. */
+#include <string.h>
+
 #include "engine/records/store/records_batch_internal.h"
 #include "ftk/mem.h"
 
@@ -13,6 +15,7 @@ records_plan_release(struct records_plan *plan)
     for (uint32_t u = 0; plan->index_forms != NULL && u < plan->indexes->use_count; u++)
         prepared_form_free(plan->index_forms[u]);
     ftk_free(plan->index_forms);
+    ftk_free(plan->rules);
     prepared_form_free(plan->form);
     dict_release(plan->dict);
     ftk_free(plan);
@@ -22,6 +25,12 @@ records_plan_release(struct records_plan *plan)
 static bool
 is_preparable(struct records_txn *state, const struct dict_container *container)
 {
+    const struct table_rules *rules;
+
+    if (records_rules_find(state, container, &rules) != FTK_OK)
+        return false;
+    if (rules != NULL && !rules->is_simple)
+        return false;
     return container->defaults.size == 0 && !container->versions &&
            !records_feeds(state, container) &&
            dict_plan_of(state->dict, container)->refusing == NULL &&
@@ -48,6 +57,13 @@ plan_make(struct records_txn *state, const struct dict_container *container,
                                   .references = 1};
     dict_retain(state->dict);
     if (is_preparable(state, container)) {
+        const struct table_rules *rules;
+
+        FTK_TRY(records_rules_find(state, container, &rules));
+        if (rules != NULL) {
+            FTK_TRY(ftk_alloc(table_rules_bytes(rules), (void **)&plan->rules));
+            memcpy(plan->rules, rules, table_rules_bytes(rules));
+        }
         FTK_TRY(prepared_form_read(state->txn, container->coll, &plan->form));
         FTK_TRY(FTK_NEW_ARRAY(&plan->index_forms, plan->indexes->use_count + 1));
         for (uint32_t u = 0; u < plan->indexes->use_count; u++)

@@ -560,6 +560,18 @@ edits_are_unusual(const struct patch *patch)
     return unusual;
 }
 
+/* The change feed and most rules of a table need the whole record. */
+static bool
+parts_suffice(const struct patch *patch)
+{
+    struct records_txn *state = patch->state;
+
+    if (edits_are_unusual(patch) || records_feeds(state, patch->container))
+        return false;
+    return records_computed_check(state, patch->container->number) == FTK_OK &&
+           records_admit_edits(state, patch->container, patch->edits.edits, patch->edits.count);
+}
+
 /* ---- the call -------------------------------------------------------------------------------- */
 
 static size_t
@@ -646,12 +658,8 @@ patch_run(struct records_txn *state, const struct dict_container *container,
     version = old->version;
     if (patch.edits.count > 0) {
         FTK_TRY(records_version_next(patch.container, old->version, &version));
-        FTK_TRY(records_computed_check(patch.state, patch.container->number));
-        /* The change feed needs the whole record. */
-        FTK_TRY(old->in_parts && !edits_are_unusual(&patch) &&
-                        !records_feeds(patch.state, patch.container)
-                    ? parts_patch(&patch, version)
-                    : whole_patch(&patch, version));
+        FTK_TRY(old->in_parts && parts_suffice(&patch) ? parts_patch(&patch, version)
+                                                       : whole_patch(&patch, version));
     }
     *attempt->version_inout = version;
 out:

@@ -109,11 +109,15 @@ records_run_learn(struct records_txn *state, const struct dict_container *contai
 {
     const struct index_plan *plan = dict_plan_of(state->dict, container);
     struct records_run *run = &state->run;
-    const bool continues =
-        run->changes + 1 == state->changes && run->container == container->number;
+    const struct records_rules_txn *rules = &state->rules;
+    const bool continues = run->changes + 1 == state->changes &&
+                           run->container == container->number &&
+                           run->is_exempt == rules->is_exempt;
 
     run->changes = state->changes;
     run->container = container->number;
+    run->is_exempt = rules->is_exempt;
+    run->has_rules = !rules->is_exempt && rules->table != NULL && !rules->table->is_simple;
     if (!continues)
         run->gather = NULL;
     if (continues && state->scan.record == record && is_plain(state, container))
@@ -263,16 +267,11 @@ records_run_append(const struct records_run *run, const struct kiln_record *reco
     return true;
 }
 
-bool
-records_run_add(struct records_txn *state, kiln_container container,
-                const struct kiln_record *record, uint64_t *id_inout)
+FTK_INLINE bool
+run_add(struct records_txn *state, const struct kiln_record *record, uint64_t *id_inout)
 {
     struct records_run *run = &state->run;
     struct record_gather *gather = run->gather;
-
-    if (run->changes != state->changes || run->container != container || gather == NULL)
-        return false;
-
     const uint64_t id = *id_inout != 0 ? *id_inout : record_gather_last(gather) + 1;
 
     FTK_ASSERT(gather->known);
@@ -293,4 +292,32 @@ records_run_add(struct records_txn *state, kiln_container container,
     *id_inout = id;
     record_gather_append(gather, id, record);
     return true;
+}
+
+/* The general path reports why a record is not admitted. */
+FTK_NOINLINE bool
+ruled_add(struct records_txn *state, const struct kiln_record *record, uint64_t *id_inout)
+{
+    kiln_row_write write = {KILN_ROW_INSERT, state->run.container, *id_inout, record};
+
+    if (record->depth != 0 || records_admit(state, state->run.gather->container, &write) != FTK_OK)
+        return false;
+    if (state->run.gather == NULL || !run_add(state, write.record, &write.id))
+        return false;
+    *id_inout = write.id;
+    return true;
+}
+
+bool
+records_run_add(struct records_txn *state, kiln_container container,
+                const struct kiln_record *record, uint64_t *id_inout)
+{
+    const struct records_run *run = &state->run;
+
+    if (run->changes != state->changes || run->container != container || run->gather == NULL)
+        return false;
+    if (run->is_exempt != state->rules.is_exempt)
+        return false;
+    return FTK_UNLIKELY(run->has_rules) ? ruled_add(state, record, id_inout)
+                                        : run_add(state, record, id_inout);
 }

@@ -9,7 +9,7 @@
  *
  * Invariants
  * 1. The run is current only while its `changes` are the transaction's.
- * 2. It buffers exactly what the general path would, or nothing.  It never allocates or flushes.
+ * 2. It buffers exactly what the general path would, or nothing.  It never flushes.
  */
 #ifndef ENGINE_RECORDS_RUN_H
 #define ENGINE_RECORDS_RUN_H
@@ -36,6 +36,8 @@ struct records_run {
     uint64_t changes;
     kiln_container container;
     struct record_gather *gather; /* NULL: the rest is not valid */
+    bool is_exempt;               /* as its adds were */
+    bool has_rules;               /* each record must be admitted, whatever its items */
     uint64_t indexed;             /* a bit for the place of each part */
     uint64_t repeatable;          /* likewise, of the other fields that a record has repeated */
     uint32_t part_count;

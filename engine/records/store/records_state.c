@@ -52,6 +52,7 @@ struct records_db {
     kiln_coll dict_coll;
     _Atomic(struct records_txn *) spare; /* an ended transaction's state with its memory */
     struct expiry_run *expiry_run;
+    struct records_rules_db rules;
 };
 
 /* ---- life ------------------------------------------------------------------------------------ */
@@ -140,6 +141,7 @@ records_db_end(void *db_state)
     if (db == NULL)
         return;
     FTK_ASSERT(db->given_count <= db->given_capacity && db->high_last < HIGHS);
+    records_rules_db_end(&db->rules);
     for (int i = 0; i < DICTS; i++)
         dict_release(db->dicts[i]);
     ftk_free(db->given);
@@ -153,6 +155,13 @@ struct expiry_run **
 expiry_run_slot(const struct records_txn *state)
 {
     return &state->db->expiry_run;
+}
+
+struct records_rules_db *
+records_rules_db_of(const struct records_txn *state)
+{
+    FTK_ASSERT(state->write);
+    return &state->db->rules;
 }
 
 static size_t
@@ -361,7 +370,7 @@ records_forget(struct records_txn *state)
     state->dict = NULL;
     state->dict_own = false;
     state->container_last = NULL;
-    state->parts_of = state->plain_container = 0;
+    state->parts_of = state->plain_container = state->rules.container = 0;
 }
 
 /* ---- highest ids ----------------------------------------------------------------------------- */
@@ -660,7 +669,8 @@ records_state_new(kiln_txn *txn, void **slot)
     state->write = extension_txn_writes(txn);
     state->recalls = true;
     state->entries_flushed = 0;
-    state->computes = state->reindexes = false;
+    state->reindexes = false;
+    state->rules = (struct records_rules_txn){0};
     state->dict_changed = false;
     state->coll_known = false;
     *slot = state;

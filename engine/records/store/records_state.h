@@ -28,6 +28,7 @@
 #include "engine/records/codec/record_parts.h"
 #include "engine/records/dict/dict.h"
 #include "engine/records/store/index_keys.h"
+#include "engine/records/store/records_rules.h"
 #include "engine/records/store/records_run.h"
 #include "ftk/bytes_short.h"
 #include "ftk/status.h"
@@ -134,7 +135,6 @@ struct records_txn {
     bool dict_own;     /* a definition is under way: dict is being made */
     bool dict_changed; /* this transaction has written to the dictionary */
     bool coll_known;
-    bool computes;                  /* kiln_txn_computes */
     bool reindexes;                 /* kiln_txn_reindexes */
     kiln_container plain_container; /* of dict: one that has no computed field, or 0 */
     bool recalls; /* what the last commit knew of highest ids and of the dictionary holds still */
@@ -170,6 +170,7 @@ struct records_txn {
     kiln_slice *slices; /* 2 * slice_capacity: keys, values */
     size_t slice_capacity;
     struct records_run run;
+    struct records_rules_txn rules;
 };
 
 /*
@@ -336,6 +337,13 @@ records_feeds(const struct records_txn *state, const struct dict_container *cont
     return FTK_UNLIKELY(state->gathers[container->position].feed != KILN_FEED_OFF);
 }
 
+/* Invariant 1 of records_rules.h, for the change that has begun. */
+static inline bool
+records_is_admitted(const struct records_txn *state)
+{
+    return state->rules.is_exempt || state->rules.admitted == state->changes;
+}
+
 /* records_any.c */
 /* Before a record of the container is added or changed.  errors: FTK_CONSTRAINT. */
 ftk_status records_computed_check(struct records_txn *state, kiln_container container);
@@ -396,6 +404,8 @@ ftk_status records_given_learn(struct records_txn *state, kiln_container contain
                                struct record_gather *gather);
 /* Of the holder of the writer's turn: the least number of this kind that was never taken. */
 uint32_t *records_numbers(struct records_txn *state, int kind);
+/* Likewise of the holder of the writer lock. */
+struct records_rules_db *records_rules_db_of(const struct records_txn *state);
 /* Is the container's row 0 well-formed?  errors: FTK_CORRUPT. */
 ftk_status records_high_check(struct records_txn *state, const struct dict_container *container);
 

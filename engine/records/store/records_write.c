@@ -247,6 +247,7 @@ records_write(struct records_txn *state, const struct dict_container *container,
 {
     struct writing writing = {state, container, id, version, record, old};
 
+    FTK_ASSERT(records_is_admitted(state));
     FTK_ASSERT(record == NULL ? old != NULL
                               : record->depth == 0 && (version != 0) == container->versions);
     if (FTK_LIKELY(record != NULL && old != NULL && !old->in_parts && version == 0 &&

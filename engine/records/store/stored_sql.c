@@ -76,3 +76,22 @@ stored_sql_is_keyword(const struct stored_sql *tokens, const char *keyword)
 {
     return !tokens->quoted && stored_sql_names_match(tokens->text, keyword);
 }
+
+/* The row begins with a number, the object's name and its table's name. */
+bool
+stored_sql_object(struct stored_sql *tokens, const char **name_out, const char **table_out)
+{
+    const char *texts[3];
+
+    for (size_t i = 0; i < 3; i++) {
+        const char *zero = memchr(tokens->at, '\0', (size_t)(tokens->end - tokens->at));
+
+        if (zero == NULL)
+            return false;
+        texts[i] = tokens->at;
+        tokens->at = zero + 1;
+    }
+    *name_out = texts[1];
+    *table_out = texts[2];
+    return true;
+}

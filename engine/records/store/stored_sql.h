@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/records/store/stored_sql.h -- the words of a stored SQL statement, for expiry and the
- * feed, which work without the SQL library.  SQLite has already accepted the statement.
+ * engine/records/store/stored_sql.h -- the words of a stored SQL statement, for the parts of
+ * the engine that work without the SQL library.  SQLite has already accepted the statement.
  */
 #ifndef ENGINE_STORED_SQL_H
 #define ENGINE_STORED_SQL_H
@@ -18,6 +18,9 @@ struct stored_sql {
 /* Advance to the next word or quoted text, past comments and punctuation. */
 bool stored_sql_next(struct stored_sql *tokens);
 bool stored_sql_is_keyword(const struct stored_sql *tokens, const char *keyword);
+/* In a row of kiln.schema, advance to the statement.  The names are borrowed from the row.
+ * False: the row is malformed. */
+bool stored_sql_object(struct stored_sql *tokens, const char **name_out, const char **table_out);
 bool stored_sql_names_match(const char *a, const char *b);
 
 #endif

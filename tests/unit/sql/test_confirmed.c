@@ -7,6 +7,7 @@
 
 #include "engine/changes/changes.h"
 #include "engine/db/txn.h"
+#include "internal/kiln_rules.h"
 #include "kiln_sql.h"
 #include "tests/unit/engine/engine_testing.h"
 
@@ -242,7 +243,9 @@ calls_succeed(void)
     CHECK_STATUS(kiln_delete(txn, coll, "never", 5), KILN_NOTFOUND);
     CHECK_STATUS(kiln_coll_open(txn, "never", 0, &other), KILN_NOTFOUND);
     OK(kiln_record_upsert(txn, table, seven_id, seven, NULL));
+    (void)kiln_txn_exempt(txn, true); /* a child refers to the row */
     OK(kiln_record_delete(txn, table, seven_id));
+    (void)kiln_txn_exempt(txn, false);
     OK(kiln_record_upsert(txn, table, gone_id, seven, NULL));
     CHECK_STATUS(kiln_record_get(txn, table, seven_id, seven), KILN_NOTFOUND);
     OK(change(txn, UPSERTS));

@@ -3,6 +3,7 @@
 #include <math.h>
 #include <stdlib.h>
 
+#include "internal/kiln_rules.h"
 #include "tests/unit/sql/sql_testing.h"
 
 #define NUMBERS(count) "WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < " #count ") "
@@ -48,7 +49,9 @@ json_add(kiln_txn *txn, const char *name, const char *json)
     REQUIRE_EQ(kiln_record_new(&record), KILN_OK);
     CHECK_EQ(kiln_container_define(txn, name, &reading.container), KILN_OK);
     CHECK_EQ(kiln_record_from_json(txn, json, strlen(json), &reading, record), KILN_OK);
+    (void)kiln_txn_exempt(txn, true); /* SQL must also read older rows that break a rule */
     CHECK_EQ(kiln_record_add(txn, reading.container, record, &id), KILN_OK);
+    (void)kiln_txn_exempt(txn, false);
     kiln_record_free(record);
 }
 

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * tests/unit/sql/test_sql_mirror.c -- a query takes the INTEGER PRIMARY KEY from the record id only
- * while every record agrees (engine/query/query_mirror.h).  A program writes those that do not.
+ * while every record agrees (engine/query/query_mirror.h).  Older rows may not.
  */
+#include "internal/kiln_rules.h"
 #include "kiln_query.h"
 #include "tests/unit/sql/sql_testing.h"
 
@@ -56,7 +57,9 @@ record_add(kiln_txn *txn, uint64_t id, int64_t value)
     kiln_record_clear(record);
     REQUIRE_OK(value != 0 ? kiln_record_int(record, key, value) : KILN_OK);
     REQUIRE_OK(kiln_record_int(record, group, 0));
+    (void)kiln_txn_exempt(txn, true);
     REQUIRE_OK(kiln_record_add(txn, table, record, &id));
+    (void)kiln_txn_exempt(txn, false);
 }
 
 /* SELECT id FROM t WHERE g = 0 ORDER BY id DESC, in pages. */

@@ -558,7 +558,7 @@ a_computed_field_admits_only_writers_that_compute(void)
     kiln_container plain;
 
     OK(kiln_container_define(w.txn, "plain", &plain));
-    kiln_txn_computes(w.txn, true);
+    kiln_txn_exempt(w.txn, true);
     OK(value_add(&w, 1, (kiln_item)INT(1)));
     OK(value_add(&w, 2, (kiln_item)INT(2)));
     OK(kiln_field_rename(w.txn, w.v, "$x1"));

@@ -1,0 +1,177 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * batch/batch_table.c -- how a batch's writes obey their SQL tables.
+ *
+ * The engine applies the rules (internal/kiln_rules.h).  This file says which writes are exempt,
+ * and what a prepared part stores.  A part cannot fail later, and a DEFAULT may differ from one
+ * evaluation to the next.  So it stores each record as the rules have left it, and is replayed
+ * without them.
+ */
+#include <string.h>
+
+#include "batch/batch_internal.h"
+#include "batch/schema_fill.h"
+#include "internal/kiln_frontend.h"
+
+static int
+is_late(void *step, uint64_t done, uint64_t total)
+{
+    (void)done, (void)total;
+    return batch__time_check(step) != FTK_OK;
+}
+
+/* SQL on partitions checks its rows in the client, and sends SQLGUARD before them. */
+static bool
+is_exempt(const struct batch_operation *operation, const struct batch_step *step)
+{
+    return (operation->flags & BATCH_COPIES) != 0 || step->rules.is_guarded ||
+           step->locks.mode == BATCH_REPLAYS;
+}
+
+ftk_status
+batch__table_run(const struct batch_operation *operation, struct batch_step *step,
+                 ftk_status (*run)(const struct batch_operation *, struct batch_step *))
+{
+    const bool is_partition = step->rules.count > 0;
+    kiln_rules_client client = {.partition = is_partition ? BATCH_RULES : NULL,
+                                .schema_version = step->rules.version,
+                                .memory_bytes_max = BATCH_SQL_MEMORY_MAX,
+                                .progress = step->batch != NULL ? is_late : NULL,
+                                .progress_context = step};
+    ftk_status rc;
+
+    if ((operation->flags & BATCH_COPIES) != 0 && !is_partition)
+        return FTK_FAIL(FTK_INVALID, "it is a step of a load into a partitioned database");
+    if ((rc = kiln_txn_client(step->txn, &client)) != FTK_OK)
+        return rc;
+    const bool was_exempt = kiln_txn_exempt(step->txn, is_exempt(operation, step));
+
+    step->locks.enforced = &client.enforced;
+    rc = run(operation, step);
+    step->locks.enforced = NULL;
+    (void)kiln_txn_exempt(step->txn, was_exempt);
+    (void)kiln_txn_client(step->txn, NULL);
+    if (rc == FTK_CANCELED && step->batch != NULL && is_late(step, 0, 0))
+        rc = batch__time_check(step);
+    return rc;
+}
+
+/* ---- what a prepared part stores ---- */
+
+/* Has SQL made a write since the last call, which a part must store in its final form? */
+static bool
+is_rewritten(struct batch_step *step)
+{
+    const bool is_enforced = *step->locks.enforced > 0;
+
+    *step->locks.enforced = 0;
+    return is_enforced && step->locks.mode == BATCH_PREPARES;
+}
+
+static ftk_status
+json_rewrite(struct batch_step *step, uint64_t shown_id)
+{
+    struct ftk_buffer *json = &step->locks.rewritten;
+    size_t size = 0;
+    ftk_status rc = batch_fill_conceal(step);
+
+    while (rc == FTK_OK || rc == FTK_TRUNCATED) {
+        if (ftk_buffer_reserve(json, size + 1) == NULL)
+            return ftk_buffer_status(json);
+        rc = kiln_record_to_json(step->txn, step->records[0], shown_id, (char *)json->bytes,
+                                 size + 1, &size);
+        if (rc == FTK_OK) {
+            json->size = size;
+            break;
+        }
+    }
+    return rc;
+}
+
+ftk_status
+batch__part_record(struct batch_step *step, uint64_t id, uint64_t given_id)
+{
+    ftk_status rc = FTK_OK;
+
+    if (!is_rewritten(step))
+        return rc;
+    FTK_TRY(kiln_record_get(step->txn, step->container, id, step->records[0]));
+    rc = json_rewrite(step, given_id);
+out:
+    return rc;
+}
+
+/* A declared type may have converted some of its values. */
+ftk_status
+batch__part_patch(struct batch_step *step)
+{
+    kiln_item stored, given;
+    kiln_walk walk;
+    ftk_status rc = FTK_OK;
+
+    if (!is_rewritten(step))
+        return rc;
+    FTK_TRY(kiln_record_get(step->txn, step->container, step->id, step->records[1]));
+    kiln_walk_begin(&walk, step->records[1]);
+    while (kiln_walk_next(&walk, &stored) == KILN_OK) {
+        if (stored.depth > 0 ||
+            kiln_record_find(step->records[0], stored.field, 0, &given) != KILN_OK)
+            continue;
+        if (given.type != stored.type && stored.type != KILN_GROUP)
+            FTK_TRY(kiln_record_set(step->records[0], &(kiln_step){stored.field, 0}, 1, &stored));
+    }
+    rc = json_rewrite(step, 0);
+out:
+    return rc;
+}
+
+ftk_status
+batch__part_loaded(struct batch_step *step, uint64_t id, struct ftk_span given)
+{
+    struct ftk_buffer *records = &step->locks.rewritten;
+    size_t count = 0, marked_count = 0;
+    ftk_status rc = FTK_OK;
+
+    if (!is_rewritten(step)) {
+        if (step->locks.mode == BATCH_PREPARES)
+            ftk_buffer_add(records, given.bytes, given.size);
+        return rc;
+    }
+    FTK_TRY(kiln_record_get(step->txn, step->container, id, step->records[0]));
+    FTK_TRY(batch_fill_conceal(step));
+    (void)kiln_record_items(step->records[0], NULL, 0, &count);
+    (void)kiln_record_items_marked(step->records[0], NULL, 0, &marked_count);
+    if (count != marked_count)
+        return FTK_FAIL(FTK_CONSTRAINT, "a binary record across partitions cannot get a DEFAULT "
+                                        "that is an array; add the record as JSON");
+    ftk_buffer_varint(records, ftk_reader_varint(&(struct ftk_reader){.left = given}));
+    rc = batch_sql_record_write(step->records[0], &step->items, records);
+out:
+    return rc;
+}
+
+static void
+word_add(struct ftk_buffer *row, struct ftk_span word)
+{
+    ftk_buffer_u32(row, (uint32_t)word.size);
+    ftk_buffer_add(row, word.bytes, word.size);
+}
+
+ftk_status
+batch__part_add(const struct batch_operation *operation, struct batch_step *step)
+{
+    struct batch_locks *locks = &step->locks;
+    const size_t skipped = (operation->flags & BATCH_COPIES) != 0 ? strlen("COPY") : 0;
+
+    FTK_ASSERT(locks->mode == BATCH_PREPARES && operation->writes);
+    word_add(&locks->operations, batch__text(operation->name + skipped));
+    for (size_t i = 0; i < operation->arity; i++) {
+        const bool is_record = i + 1 == operation->arity && locks->rewritten.size > 0;
+
+        word_add(&locks->operations,
+                 is_record ? ftk_buffer_span(&locks->rewritten) : step->arguments[i]);
+    }
+    locks->operations.failed |= locks->rewritten.failed;
+    ftk_buffer_clear(&locks->rewritten);
+    return ftk_buffer_status(&locks->operations);
+}
