@@ -40,6 +40,7 @@ struct edit {
     struct ftk_span current;               /* the schema before the change */
     const struct partition_schema *before; /* the same, decoded */
     uint64_t revision;                     /* of the next state */
+    bool is_from_sql;                      /* it has an operation SQLSCHEMA */
     struct ftk_buffer names;               /* of new definitions; it never grows */
 };
 
@@ -432,6 +433,7 @@ edit_sql(struct edit *edit)
     const struct schema_columns_edit columns = {&edit->schema, edit->before, edit->revision,
                                                 &edit->names};
 
+    edit->is_from_sql = true;
     if (schema_columns_is_action(edit->arguments[0]))
         return schema_columns_run(&columns, edit->arguments);
     return schema_change_sql(edit->current, edit->arguments, &edit->schema);
@@ -613,6 +615,7 @@ schema_change_begin(const struct partition_schema_state *state, const struct bat
     FTK_TRY(FTK_CHECK(edit.schema.id_last >= current.id_last));
     FTK_TRY(FTK_CHECK(edit.schema.field_last >= current.field_last));
     FTK_TRY(uniqueness_check(&edit.schema));
+    FTK_TRY(schema_statements_follow(&current, &edit.schema, edit.is_from_sql));
     FTK_TRY(schema_columns_check(&current, &edit.schema));
     FTK_TRY(schema_settings_check(&edit.schema));
     partition_schema_write(&edit.schema, &bytes);

@@ -63,6 +63,10 @@ bool schema_index_uses(const struct partition_index *index, uint32_t field);
 
 /* The schema then borrows the text's key and value.  An empty value deletes the text. */
 ftk_status schema_text_set(struct partition_schema *schema, struct partition_text text);
+/* schema_statements.c.  Refuse a change that would make one of SQL's statements untrue, and delete
+ * those of dropped indexes.  With `is_from_sql`, the client has done that for its drops. */
+ftk_status schema_statements_follow(const struct partition_schema *current,
+                                    struct partition_schema *next, bool is_from_sql);
 
 /* Apply the four arguments of SQLSCHEMA to `schema`, which then borrows from them.  `current` is
  * the encoded schema before the change.  errors: FTK_CONFLICT (the client expects another). */

@@ -163,12 +163,12 @@ KILN_API kiln_status kiln_field_name(kiln_txn *txn, kiln_field field, char *buff
                                      size_t buffer_size);
 
 /*
- * Define a container, look one up by name, or drop one.  A drop deletes the container's records and
- * indexes, and removes its entries from indexes that cover all containers.
+ * Define a container, look one up by name, or drop one.  A drop deletes its records, indexes and
+ * SQL definitions, and removes its entries from indexes that cover all containers.
  *
  * Returns:
- *   KILN_NOTFOUND  The container does not exist.
- *   KILN_INVALID   The name is invalid.
+ *   KILN_NOTFOUND  The container does not exist.      KILN_EXISTS  A SQL view has the name.
+ *   KILN_INVALID   The name is invalid.               KILN_STATE   A foreign key refers to it.
  */
 KILN_API kiln_status kiln_container_define(kiln_txn *txn, const char *name,
                                            kiln_container *container_out);
@@ -226,7 +226,7 @@ KILN_API kiln_status kiln_index_define(kiln_txn *txn, const kiln_index_options *
                                        kiln_index *index_out);
 
 /*
- * Look up an index by name, or drop one.
+ * Look up an index by name, or drop one.  KILN_STATE: expiry or a SQL definition needs the index.
  *
  * Returns:
  *   KILN_NOTFOUND  The index does not exist.

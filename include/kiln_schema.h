@@ -179,7 +179,7 @@ KILN_API kiln_status kiln_container_field_find(kiln_txn *txn, kiln_container con
 
 /*
  * Rename a field, container or index.  Its number stays the same and no record is rewritten.
- * Renaming it to its current name succeeds.
+ * Renaming it to its current name succeeds.  KILN_STATE: a SQL definition names it; use SQL.
  *
  * Returns:
  *   KILN_EXISTS    The name is taken, or a local field would shadow a shared field that its
@@ -200,7 +200,7 @@ KILN_API kiln_status kiln_index_rename(kiln_txn *txn, kiln_index index, const ch
  * The name becomes available for a new field of any type.  The number is not reused.
  *
  * Returns:
- *   KILN_STATE     An index uses the field, as a part or in a path.
+ *   KILN_STATE     An index uses the field, as a part or in a path; or a SQL definition does.
  *   KILN_NOTFOUND  The field does not exist.
  */
 KILN_API kiln_status kiln_field_drop(kiln_txn *txn, kiln_field field);

@@ -112,10 +112,11 @@ struct sql_table {
     struct sql_definition *definition; /* of that */
     struct sql_column *columns;
     uint32_t column_count, column_capacity;
-    bool inferred;  /* some columns come from the records */
-    bool is_listed; /* they are from the container's stored list, so they stay current */
-    char *refusal;  /* why it is read-only; NULL: it is not */
-    char *paths;    /* JSON paths that statements have named, each ended by a newline */
+    bool inferred;             /* some columns come from the records */
+    bool is_listed;            /* they are from the container's stored list, so they stay current */
+    char *refusal;             /* why it is read-only; NULL: it is not */
+    bool misfits, lacks_index; /* that is a misfit (sql_fit.c); a constraint has no index */
+    char *paths;               /* JSON paths that statements have named, each ended by a newline */
     uint64_t null_tests, null_tests_next; /* sql_null_tests.h: of this version, and of the next */
     bool exact_rowid; /* rowid is chosen as in SQLite; false for tables of earlier releases */
     bool has_unique, autoincrement, without_rowid, strict;

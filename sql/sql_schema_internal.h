@@ -104,11 +104,27 @@ kiln_status sql_declaration_compare(struct sql_table *table);
 /* False if no foreign key of the table can refer to a table of this name. */
 kiln_status sql_table_may_refer(struct sql_table *table, const char *parent, bool *may_out);
 
+/* ---- sql_fit.c ------------------------------------------------------------------------------- */
+
+/* Makes the table read-only.  `reason` is moved, and NULL means out of memory. */
+kiln_status sql_misfit_set(struct sql_table *table, char *reason);
+/* The last step of loading a table: does it hide a view, or lack the index of a constraint? */
+kiln_status sql_fit_check(struct sql_table *table);
+/* errors: KILN_INVALID (a constraint of the loaded table needs this index). */
+kiln_status sql_index_release_check(const struct sql_table *table, const kiln_index_info *index);
+/* ALTER TABLE name FORGET DEFINITION.  The table need not exist. */
+kiln_status sql_definition_forget(kiln_sql *sql, const char *name);
+
 /* ---- sql_objects.c --------------------------------------------------------------------------- */
 
 /* Makes the session's objects match the stored ones.  Nothing else changes them. */
 kiln_status sql_objects_sync(kiln_sql *sql);
 void sql_objects_free(kiln_sql *sql);
+kiln_status sql_objects_visit(kiln_sql *sql,
+                              kiln_status (*visit)(void *context, const struct sql_object *object),
+                              void *context);
+/* Do a stored view and a table both have this name?  sql_object_find then omits the view. */
+bool sql_view_is_hidden(const kiln_sql *sql, const char *name);
 /* Has any index had a WHERE? */
 bool sql_objects_have_partial_index(const kiln_sql *sql);
 

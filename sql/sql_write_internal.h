@@ -238,11 +238,11 @@ struct sql_row {
     struct sql_rules *rules;
     struct sql_write *write; /* NULL: the statement is not the session's own */
     enum sql_verb verb;
-    int mode;               /* as in sql_write */
-    sqlite3_value **values; /* by column; NULL: it has `items`, or no statement gives values */
-    const kiln_item *items; /* by column, as in sql_terms */
+    int mode;                  /* as in sql_write */
+    sqlite3_value **values;    /* by column; NULL: it has `items`, or no statement gives values */
+    const kiln_item *items;    /* by column, as in sql_terms */
     const kiln_record *source; /* or a program's record has the values; see sql_source.c */
-    const bool *given;      /* by column; NULL: unknown */
+    const bool *given;         /* by column; NULL: unknown */
     kiln_record *record, *old;
     uint64_t id, old_id; /* 0: kiln chooses; an insert */
     uint64_t replaced;   /* the one record that OR REPLACE removes; 0: none */
@@ -303,6 +303,11 @@ kiln_status sql_default_set(struct sql_row *row, const struct sql_column *column
 kiln_status sql_row_compute(struct sql_row *row);
 /* Applies NOT NULL and CHECK, and computes. */
 kiln_status sql_row_validate(struct sql_row *row);
+/* Each applies one kind of rule to a stored row, and changes nothing.  The last one skips a key that
+ * is mismatched. */
+kiln_status sql_row_nulls_check(struct sql_row *row);
+kiln_status sql_row_checks_apply(struct sql_row *row);
+kiln_status sql_row_parent_check(const struct sql_row *row, struct sql_reference *reference);
 /* Applies a conflict action to the violation in the session.  The row may be skipped. */
 kiln_status sql_row_violates(struct sql_row *row, int action);
 /* Is the list in parentheses at `at` that of the unique key?  A condition may follow, up to

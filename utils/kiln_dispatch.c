@@ -139,7 +139,7 @@ static const char arguments_help[] =
     "    kiln://HOST:PORT[,HOST:PORT...]/NAME       as in: kiln list kiln://db1:7379/shop\n"
     "\n"
     "One node is enough, because it names the others.  kiln(1) lists the commands that need a\n"
-    "directory, such as check and compact.  ADDRESS is the HOST:PORT of any node.\n";
+    "directory, such as compact and settle.  ADDRESS is the HOST:PORT of any node.\n";
 
 int
 utils_help(const struct utils_call *call)

@@ -34,8 +34,8 @@ const struct utils_command utils_commands[] = {
      "interval samples json stale timeout wait", utils_top,
      UTILS_NOT_IN_SHELL | UTILS_OWNS_TERMINAL},
     {"check", "DIR [--progress] [--json]",
-     "Check the integrity of a database, and print each finding, or \"ok\".", 1, 1,
-     LOCAL "json progress", utils_check, UTILS_NOT_IN_TXN | UTILS_ONLY_READS},
+     "Check the files and the tables' rules, and print each finding, or \"ok\".", 1, 1,
+     LOCAL "json progress", utils_check, UTILS_NOT_IN_TXN | READS},
 
     {.name = "Keys"},
     {"get", "DIR COLLECTION KEY [--raw | --json] [--hex]",

@@ -359,13 +359,13 @@ container_read(struct import *import, const char *name)
 
     if (rc != FTK_NOTFOUND)
         return rc != FTK_OK ? rc : FTK_FAIL(FTK_EXISTS, "container '%s' already exists", name);
+    (void)kiln_txn_exempt(import->txn, true); /* the container and its rows were committed */
     FTK_TRY(kiln_container_define(import->txn, name, &container));
     FTK_TRY(known_add(&import->containers, container, 0));
     if (compression_read(import))
         FTK_TRY(kiln_container_compress(import->txn, container, KILN_COMPRESS_ON));
     FTK_TRY(local_fields_read(import, container));
     FTK_TRY(columns_read(import, container));
-    (void)kiln_txn_exempt(import->txn, true); /* the rows were committed */
     id_last = number_read(import, UINT64_MAX);
     FTK_TRY(settings_read(import, container, &versions));
     while ((distance = number_read(import, id_last - id)) != 0) {

@@ -432,12 +432,12 @@ sql_statements_expire(kiln_sql *sql)
 }
 
 /* Its columns depend on more than the schema: on a survey or a scan, or on the collations and
- * functions of the connection. */
+ * functions of the connection.  Any change may also have repaired a misfit. */
 static bool
 is_unstable(const struct sql_table *table)
 {
-    return table->loaded && (table->imposed || (table->inferred && !table->is_listed) ||
-                             (table->stored.text != NULL && table->declaration == NULL));
+    return table->loaded &&
+           (table->imposed || (table->inferred && !table->is_listed) || table->refusal != NULL);
 }
 
 static kiln_status

@@ -6,6 +6,7 @@
  * attached tables.  A statement for kiln is interpreted (sql_definition.c) or runs on a shadow
  * (sql_shadow.c), and its effect is then repeated in the dictionary.
  */
+#include "internal/kiln_rules.h"
 #include "sql/api/sql_allowed.h"
 #include "sql/parse/sql_origin.h"
 #include "sql/schema/sql_statistics.h"
@@ -121,6 +122,8 @@ index_drop(const struct ddl *ddl)
 
     if (rc != KILN_OK || (index.index == 0 && ddl->conditional))
         return rc;
+    if (index.index == 0 && sql_object_find(ddl->sql, SQL_INDEX, ddl->name) != NULL)
+        return sql_object_delete(ddl->sql, SQL_INDEX, ddl->name); /* a misfit */
     if (index.index == 0)
         return sql_fail(ddl->sql, KILN_INVALID, "no such index: %s", ddl->name);
     return sql_index_drop(ddl->sql, &index);
@@ -172,6 +175,8 @@ object_drop(const struct ddl *ddl)
     kiln_sql *sql = ddl->sql;
     bool is_view = ddl->type == SQL_VIEW;
 
+    if (is_view && sql_view_is_hidden(sql, ddl->name))
+        return sql_object_delete(sql, SQL_VIEW, ddl->name);
     if (is_view && sql_table_find(sql, ddl->name) != NULL)
         return sql_fail(sql, KILN_INVALID, "use DROP TABLE to delete table %s", ddl->name);
     if (sql_object_find(sql, ddl->type, ddl->name) != NULL)
@@ -368,7 +373,8 @@ table_drop(struct sql_table *table)
     SQL_TRY(sql_sequence_save(sql));
     SQL_TRY(sql_declaration_put(sql, table->name, NULL, false));
     SQL_TRY(sql_kept_drop(table, false));
-    SQL_TRY(sql_objects_purge(sql, table->name));
+    if (!sql_view_is_hidden(sql, table->name))
+        SQL_TRY(sql_objects_purge(sql, table->name));
     SQL_TRY(sql_statistics_forget(sql, SQL_STAT1_TABLE, table->name));
     rc = sql_kiln(sql, kiln_container_drop(sql->txn, table->container));
 out:
@@ -384,6 +390,15 @@ drops_statistics(const struct ddl *ddl, bool *drops_out)
     return ddl->action == DROP_TABLE && sqlite3_stricmp(ddl->name, SQL_STAT1) == 0
                ? sql_statistics_exist(ddl->sql, drops_out)
                : KILN_OK;
+}
+
+static bool
+is_forget_definition(struct sql_token at)
+{
+    const struct sql_token next = sql_token_after(at);
+
+    return sql_token_is(at, "FORGET") && sql_token_is(next, "DEFINITION") &&
+           sql_token_after(next).kind == SQL_END;
 }
 
 /* DROP has no options, so a shadow would only check that nothing follows the name. */
@@ -419,6 +434,8 @@ dictionary_change(const struct ddl *ddl)
     }
     if (is_view)
         return sql_fail(sql, KILN_INVALID, "%s is a view, not a table", ddl->table);
+    if (ddl->action == ALTER_TABLE && is_forget_definition(ddl->rest))
+        return sql_definition_forget(sql, ddl->table);
     if (table == NULL && drops && ddl->conditional)
         return KILN_OK;
     if (table == NULL)
@@ -433,6 +450,17 @@ dictionary_change(const struct ddl *ddl)
         return rc != KILN_OK || done ? rc : sql_alter(table, ddl->text, ddl->rest);
     }
     return table_drop(table);
+}
+
+/* The engine refuses to rename or drop what a stored statement names, unless SQL asks for it. */
+static kiln_status
+exempt_change(const struct ddl *ddl)
+{
+    const bool was_exempt = kiln_txn_exempt(ddl->sql->txn, true);
+    const kiln_status rc = dictionary_change(ddl);
+
+    (void)kiln_txn_exempt(ddl->sql->txn, was_exempt);
+    return rc;
 }
 
 /* Other sessions reload their tables only when the dictionary changes, which a view or a
@@ -466,11 +494,11 @@ ddl_run(void *context)
     uint64_t stamp = sql->stamp;
     sql->defined = sql->defines = true;
     sql->redefined = ddl->action == ALTER_TABLE;
-    rc = dictionary_change(ddl);
+    rc = exempt_change(ddl);
     if (rc == KILN_INVALID && (ddl->action == CREATE_INDEX || ddl->action == ALTER_TABLE) &&
         sql->stamp == stamp && sql_look_harder(sql, ddl->text, -1) &&
         sql_sync(sql, NULL) == KILN_OK)
-        rc = dictionary_change(ddl);
+        rc = exempt_change(ddl);
     if (rc == KILN_INVALID)
         sql_suggest(sql, ddl->text);
     SQL_TRY(rc);

@@ -189,6 +189,10 @@ sql_index_columns_add(void *context, const kiln_index_info *index)
             SQL_TRY(sql_path_add(table, field.name, number));
         else if (text != NULL)
             SQL_TRY(key_column_add(table, text, p, field.name, number));
+        else
+            SQL_TRY(sql_misfit_set(
+                table, sqlite3_mprintf("an index has lost its expression; run DROP INDEX \"%w\"",
+                                       index->name)));
     }
 out:
     return rc;
@@ -517,6 +521,22 @@ out:
     return rc;
 }
 
+/* Drops the field if it only holds a computed key, and no other index uses it. */
+static kiln_status
+computed_key_drop(const struct sql_table *table, kiln_field number)
+{
+    kiln_field_info field = {.size = sizeof(field)};
+    kiln_status rc = kiln_field_describe(table->sql->txn, number, &field);
+
+    if (rc == KILN_OK && (field.flags & KILN_FIELD_COMPUTED) != 0) {
+        const int column = sql_column_find(table, field.name);
+
+        if (column < 0 || table->columns[column].hidden)
+            rc = kiln_field_drop(table->sql->txn, number);
+    }
+    return rc == KILN_STATE || rc == KILN_NOTFOUND ? KILN_OK : sql_kiln(table->sql, rc);
+}
+
 kiln_status
 sql_index_drop(kiln_sql *sql, const kiln_index_info *index)
 {
@@ -528,16 +548,13 @@ sql_index_drop(kiln_sql *sql, const kiln_index_info *index)
         if (sql_index_constraint(table, index) == 'p')
             SQL_TRY(sql_fail(sql, KILN_INVALID, "index %s is the PRIMARY KEY of table %s",
                              index->name, table->name));
+        SQL_TRY(sql_index_release_check(table, index));
     }
     SQL_TRY(sql_object_delete(sql, SQL_INDEX, index->name));
     SQL_TRY(sql_statistics_forget(sql, SQL_STAT1_INDEX, index->name));
     SQL_KILN(sql, kiln_index_drop(sql->txn, index->index));
-    for (uint32_t i = 0; table != NULL && i < table->column_count; i++) {
-        if (!table->columns[i].hidden || table->columns[i].expression == NULL)
-            continue;
-        rc = kiln_field_drop(sql->txn, table->columns[i].path[0]);
-        SQL_KILN(sql, rc == KILN_STATE ? KILN_OK : rc); /* another index uses it */
-    }
+    for (uint32_t p = 0; table != NULL && p < index->part_count; p++)
+        SQL_TRY(computed_key_drop(table, index->parts[p].field));
 out:
     return rc;
 }

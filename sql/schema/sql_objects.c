@@ -311,7 +311,27 @@ out:
     return rc;
 }
 
-/* A program without SQL may have dropped a trigger's table, or defined one that hides a view. */
+kiln_status
+sql_objects_visit(kiln_sql *sql,
+                  kiln_status (*visit)(void *context, const struct sql_object *object),
+                  void *context)
+{
+    kiln_status rc = KILN_OK;
+
+    for (uint32_t i = 0; i < sql->object_index->count && rc == KILN_OK; i++)
+        rc = visit(context, &sql->object_index->copies[i]->object);
+    return rc;
+}
+
+bool
+sql_view_is_hidden(const kiln_sql *sql, const char *name)
+{
+    uint32_t at;
+
+    return sql->object_count > 0 && copy_find(sql->object_index, SQL_VIEW, name, &at) &&
+           sql_table_find(sql, name) != NULL;
+}
+
 const struct sql_object *
 sql_object_find(const kiln_sql *sql, enum sql_object_type type, const char *name)
 {

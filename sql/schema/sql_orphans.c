@@ -149,7 +149,7 @@ sql_orphans_list(struct sql_table *table, struct sql_rows *rows)
     if (rc != KILN_OK || table->stored.parents == 0)
         return rc;
     SQL_TRY(sql_table_load(table));
-    if (table->refusal != NULL)
+    if (table->declaration == NULL)
         SQL_TRY(sql_fail(sql, KILN_INVALID, "table %s: %s", table->name, table->refusal));
     SQL_TRY(sql_remote_fetch_all(table));
     SQL_TRY(sql_read_note(sql, table->container)); /* a parent cannot have expiry */

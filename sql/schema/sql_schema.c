@@ -35,7 +35,7 @@ table_text(struct sql_table *table, char **text_out)
     kiln_status rc;
 
     SQL_TRY(sql_table_load(table));
-    if (table->declaration != NULL || table->refusal != NULL)
+    if (table->declaration != NULL || (table->refusal != NULL && !table->misfits))
         SQL_TRY(sql_declaration_get(table, text_out));
     else
         *text_out = sql_table_text(table, SQL_FORM_VISIBLE);

@@ -316,10 +316,15 @@ fields_find(struct sql_table *table)
     for (uint32_t i = 0; i < table->column_count; i++) {
         struct sql_column *column = &table->columns[i];
         kiln_type type;
-        SQL_KILN(sql, kiln_container_field_find(sql->txn, table->container, column->name,
-                                                &column->path[0], &type));
+        rc = kiln_container_field_find(sql->txn, table->container, column->name, &column->path[0],
+                                       &type);
+        if (rc == KILN_NOTFOUND)
+            SQL_TRY(sql_fail(sql, rc, "column %s has no field; give a field its name, or",
+                             column->name));
+        SQL_KILN(sql, rc);
         if (!sql_type_adopt(table, column, type))
-            SQL_TRY(sql_fail(sql, KILN_NOTFOUND, "field '%s' has another type", column->name));
+            SQL_TRY(sql_fail(sql, KILN_NOTFOUND, "the field of column %s has the type %s;",
+                             column->name, type == KILN_ANY ? "ANY" : sql_type_name(type)));
         column->path_count = 1;
         if (type != KILN_ANY &&
             (!table->exact_rowid || type == KILN_DATETIME || sql_column_is_json(column))) {
@@ -331,8 +336,8 @@ out:
     return rc;
 }
 
-/* A declaration that the dictionary no longer matches is ignored.  One that this SQLite cannot
- * compile makes the table read-only. */
+/* A declaration that does not fit the fields, or that this SQLite cannot compile, makes the table
+ * read-only.  Its columns then come from its records. */
 static kiln_status
 declared_load(struct sql_table *table)
 {
@@ -349,12 +354,15 @@ declared_load(struct sql_table *table)
     table->exact_rowid = sql_object_find(table->sql, SQL_TABLE, table->name) != NULL;
     if (rc == KILN_OK)
         rc = fields_find(table);
-    if (rc == KILN_INVALID || rc == KILN_NOTFOUND) {
-        sql_table_unload(table);
-        rc = rc == KILN_INVALID ? sql_copy(table->sql, table->sql->message, &table->refusal)
-                                : KILN_OK;
-    }
-    return rc;
+    if (rc != KILN_INVALID && rc != KILN_NOTFOUND)
+        return rc;
+    sql_table_unload(table);
+    if (rc == KILN_NOTFOUND)
+        return sql_misfit_set(table, sqlite3_mprintf("%s run ALTER TABLE \"%w\" FORGET DEFINITION",
+                                                     table->sql->message, table->name));
+    table->refusal =
+        sqlite3_mprintf("this SQLite cannot compile its declaration: %s", table->sql->message);
+    return table->refusal != NULL ? KILN_OK : sql_no_memory(table->sql);
 }
 
 /* A key of 0 or below is no record id, so these names must be columns.  A client that reads in
@@ -464,6 +472,7 @@ sql_table_load_from(struct sql_table *table, const struct sql_survey *survey)
     if (table->exact_rowid && table->key_column >= 0 && !sql_rowid_is_key(table))
         SQL_TRY(aliases_add(table, survey != NULL));
     SQL_KILN(sql, sql_indexes_each(table, index_note, table));
+    SQL_TRY(sql_fit_check(table));
     SQL_TRY(
         SQL_CHECK(sql, table->column_count > 0 && table->key_column < (int)table->column_count));
     SQL_KILN(sql, kiln_dictionary_stamp(sql->txn, &stamp));

@@ -243,11 +243,12 @@ parent_check(struct sql_row *row, struct sql_reference *reference)
     bool exists;
     kiln_status rc;
 
-    if (row->verb == SQL_UPDATE && !names_any(row, reference->from, reference->count) &&
-        (row->rules->computed_count == 0 ||
-         key_is_kept(row, reference->from, reference->count, false) ||
-         !key_read(row->table, row->record, reference->from, reference->count, key)))
-        return KILN_OK;
+    /* A generated column, or a key that is set through the rowid, changes without being named. */
+    if (row->verb == SQL_UPDATE && !names_any(row, reference->from, reference->count)) {
+        if (key_is_kept(row, reference->from, reference->count, false) ||
+            !key_read(row->table, row->record, reference->from, reference->count, key))
+            return KILN_OK;
+    }
     SQL_TRY(sql_reference_check(reference));
     if (!key_read(row->table, row->record, reference->from, reference->count, key) ||
         parent_is_indexed(reference, key))
@@ -257,6 +258,20 @@ parent_check(struct sql_row *row, struct sql_reference *reference)
         rc = doubt_add(row, reference, key);
 out:
     return rc;
+}
+
+kiln_status
+sql_row_parent_check(const struct sql_row *row, struct sql_reference *reference)
+{
+    kiln_datum key[KILN_INDEX_PARTS_MAX];
+    bool exists;
+
+    if (reference->mismatched ||
+        !key_read(row->table, row->record, reference->from, reference->count, key))
+        return KILN_OK;
+    const kiln_status rc = sql_parent_exists(reference, key, &exists);
+
+    return rc != KILN_OK || exists ? rc : reference_fail(reference);
 }
 
 kiln_status

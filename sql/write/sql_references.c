@@ -132,7 +132,7 @@ children_add(struct sql_rules *rules, struct sql_table *child)
     kiln_status rc;
 
     SQL_TRY(sql_parents_load(child));
-    if (child->refusal != NULL)
+    if (child->refusal != NULL && child->declaration == NULL)
         return sql_fail(child->sql, KILN_READONLY,
                         "the foreign keys of table %s are unreadable: %s", child->name,
                         child->refusal);

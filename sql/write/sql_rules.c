@@ -627,6 +627,20 @@ sql_row_column_check(struct sql_row *row, const struct sql_column *column)
 }
 
 kiln_status
+sql_row_nulls_check(struct sql_row *row)
+{
+    const kiln_status rc = nulls_check(row, false);
+
+    return rc == KILN_OK ? nulls_check(row, true) : rc;
+}
+
+kiln_status
+sql_row_checks_apply(struct sql_row *row)
+{
+    return row->rules->check != NULL ? check_apply(row, row->rules->check) : KILN_OK;
+}
+
+kiln_status
 sql_row_validate(struct sql_row *row)
 {
     kiln_status rc = nulls_check(row, false);
@@ -635,8 +649,8 @@ sql_row_validate(struct sql_row *row)
         SQL_TRY(sql_row_compute(row));
         SQL_TRY(nulls_check(row, true));
     }
-    if (rc == KILN_OK && !row->skipped && row->rules->check != NULL)
-        rc = check_apply(row, row->rules->check);
+    if (rc == KILN_OK && !row->skipped)
+        rc = sql_row_checks_apply(row);
 out:
     return rc;
 }

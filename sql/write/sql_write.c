@@ -617,11 +617,10 @@ row_write(struct sql_row *row, sqlite3_value **argv)
     kiln_sql *sql = row->sql;
     kiln_status rc;
 
-    if (table->refusal != NULL)
-        return sql_fail(sql, KILN_READONLY,
-                        "table %s is read-only, because this SQLite cannot compile its "
-                        "declaration: %s",
-                        table->name, table->refusal);
+    /* The repair of a lost index begins with deleting the duplicates. */
+    if (table->refusal != NULL && !(table->lacks_index && row->verb == SQL_DELETE))
+        return sql_fail(sql, KILN_READONLY, "table %s is read-only, because %s", table->name,
+                        table->refusal);
     SQL_TRY(sql_rules_load(table));
     row->rules = table->rules;
     if (row->verb != SQL_DELETE && (row->write == NULL || !row->write->finds_by_delete))

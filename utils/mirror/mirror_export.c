@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "ftk/mem.h"
+#include "internal/kiln_rules.h"
 #include "utils/base/kiln_names.h"
 #include "utils/base/kiln_streams.h"
 #include "utils/base/kiln_terminal.h"
@@ -22,6 +23,7 @@ struct part {
 struct fetch {
     struct mirror *mirror;
     struct utils_session session; /* its collection or container is the one being copied */
+    bool has_keys;                /* it copies the collections too */
     kiln_record *record;
     struct part *parts;
     uint32_t count;
@@ -177,7 +179,8 @@ contents_fetch(struct fetch *fetch)
     ftk_status rc;
 
     while ((rc = kiln_coll_next(txn, session->coll, name, sizeof(name), &session->coll)) == FTK_OK)
-        FTK_TRY(collection_fetch(fetch, name));
+        if (fetch->has_keys)
+            FTK_TRY(collection_fetch(fetch, name));
     FTK_TRY(rc == FTK_NOTFOUND ? schema_take(fetch->mirror) : rc);
     load_sender_inferred_mark(&fetch->mirror->to);
     FTK_TRY(client_mirror_fill(copy, txn, CLIENT_MIRROR_FIELDS | CLIENT_MIRROR_TEXTS));
@@ -195,14 +198,13 @@ out:
     return rc;
 }
 
-ftk_status
-mirror__all_fetch(struct mirror *mirror, kiln_txn *txn)
+static ftk_status
+partitions_fetch(struct mirror *mirror, kiln_txn *txn, bool has_keys)
 {
-    struct fetch fetch = {.mirror = mirror, .session = {.txn = txn, .mirror = &mirror->base}};
+    struct fetch fetch = {
+        .mirror = mirror, .session = {.txn = txn, .mirror = &mirror->base}, .has_keys = has_keys};
     ftk_status rc;
 
-    if (isatty(STDOUT_FILENO)) /* the command refuses it */
-        return FTK_OK;
     FTK_TRY(kiln_record_new(&fetch.record));
     FTK_TRY(parts_begin(&fetch));
     rc = contents_fetch(&fetch);
@@ -210,12 +212,67 @@ out:
     mirror->base.repeats = rc == FTK_CONFLICT && client_snapshot_is_pinned(&mirror->snapshot) &&
                            mirror->attempt < UTILS_SNAPSHOTS_MAX;
     if (mirror->base.repeats)
-        fprintf(stderr, "note: the export begins again: %s\n", ftk_error_last()->text);
+        fprintf(stderr, "note: the %s begins again: %s\n", mirror->call->command->name,
+                ftk_error_last()->text);
     mirror->to.options.flags &= ~(uint32_t)(KILN_CLIENT_PARTITION | KILN_CLIENT_SNAPSHOT);
     for (uint32_t n = 0; fetch.parts != NULL && n < fetch.count; n++)
         kiln_client_reply_free(fetch.parts[n].listing);
     ftk_free(fetch.parts);
     client_snapshot_release(&mirror->snapshot);
     kiln_record_free(fetch.record);
+    return rc;
+}
+
+ftk_status
+mirror__all_fetch(struct mirror *mirror, kiln_txn *txn)
+{
+    if (isatty(STDOUT_FILENO)) /* the command refuses it */
+        return FTK_OK;
+    return partitions_fetch(mirror, txn, true);
+}
+
+ftk_status
+mirror__partitions_records_fetch(struct mirror *mirror, kiln_txn *txn)
+{
+    return partitions_fetch(mirror, txn, false);
+}
+
+/* ---- replicas ---- */
+
+static ftk_status
+record_keep(void *context, const struct utils_met *met, struct ftk_buffer *out)
+{
+    const struct utils_session *session = context;
+
+    (void)out;
+    return kiln_record_restore(met->txn, session->container, met->id, met->record, 0);
+}
+
+static ftk_status
+nothing_take(void *context, struct ftk_span bytes, uint64_t count)
+{
+    (void)context;
+    (void)bytes;
+    (void)count;
+    return FTK_OK;
+}
+
+ftk_status
+mirror__replicas_records_fetch(struct mirror *mirror, kiln_txn *txn)
+{
+    struct utils_session session = {.txn = txn, .mirror = &mirror->base};
+    const struct utils_spans spans = {
+        .threads = 1, .write = record_keep, .take = nothing_take, .context = &session};
+    struct utils_numbers numbers = {{0}, {0}, {0}};
+    ftk_status rc = utils_numbers_take(txn, &numbers);
+    const uint64_t *containers = (const void *)numbers.containers.bytes;
+
+    (void)kiln_txn_exempt(txn, true);
+    for (size_t i = 0; i < numbers.containers.size / sizeof(*containers) && rc == FTK_OK; i++) {
+        session.container = (kiln_container)containers[i];
+        rc = utils_mirror_records_visit(&session, session.container, &spans, UINT64_MAX);
+    }
+    (void)kiln_txn_exempt(txn, false);
+    utils_numbers_release(&numbers);
     return rc;
 }

@@ -199,6 +199,9 @@ ftk_status mirror__record_check(struct mirror *mirror, kiln_txn *txn, kiln_conta
 /* ---- mirror_export.c, mirror_import.c ---- */
 
 ftk_status mirror__all_fetch(struct mirror *mirror, kiln_txn *txn);
+/* These copy the records of all containers, in one state. */
+ftk_status mirror__partitions_records_fetch(struct mirror *mirror, kiln_txn *txn);
+ftk_status mirror__replicas_records_fetch(struct mirror *mirror, kiln_txn *txn);
 ftk_status mirror__all_send(struct mirror *mirror, kiln_txn *txn);
 
 #endif

@@ -40,6 +40,7 @@ struct plan {
 /* A replicated database has its own plan where the command needs less there, or can do more. */
 static const struct plan replica_plans[] = {
     {"stat", FIELDS, mirror__collection_fetch, NULL},
+    {"check", SCHEMA | TEXTS | ON_DISK, mirror__replicas_records_fetch, NULL},
     {"get", 0, mirror__value_fetch, NULL},
     {"put", 0, mirror__value_fetch, NULL},
     {"delete", 0, mirror__value_fetch, mirror__key_send},
@@ -68,6 +69,7 @@ static const struct plan replica_plans[] = {
 
 static const struct plan plans[] = {
     {"list", ALL | SETTINGS | PRINTS, NULL, NULL},
+    {"check", ON_DISK, mirror__partitions_records_fetch, NULL},
     {"get", 0, mirror__key_fetch, NULL},
     {"put", 0, mirror__key_fetch, mirror__key_send},
     {"delete", 0, mirror__key_fetch, mirror__key_send},
@@ -131,7 +133,7 @@ utils_mirror_is_replicated(const struct utils_mirror *mirror)
 
 /* ---- refusals ---- */
 
-#define NO_RENAME "a partitioned database cannot rename anything; "
+#define NO_RENAME "a partitioned database cannot rename with this command; "
 
 static const struct {
     const char *command;
@@ -142,11 +144,15 @@ static const struct {
      "each partition has its own statistics; name one by adding .0, .1, ... to the address, or "
      "see kiln cluster status"},
     {"collection rename", UTILS_HELP, NO_RENAME "copy the keys with dump and load"},
-    {"container rename", UTILS_HELP, NO_RENAME "copy the records with record dump and record load"},
-    {"field rename", UTILS_HELP, NO_RENAME "export it, and rename the field in a directory"},
+    {"container rename", UTILS_HELP,
+     NO_RENAME "use ALTER TABLE ... RENAME TO, or record dump and record load"},
+    {"field rename", UTILS_HELP,
+     NO_RENAME
+     "use ALTER TABLE ... RENAME COLUMN, or export it and rename the field in a directory"},
     {"index rename", UTILS_HELP, NO_RENAME "drop the index and define it again"},
     {"field drop", UTILS_HELP,
-     "a partitioned database cannot drop a field; export it, and drop the field in a directory"},
+     "a partitioned database cannot drop a field with this command; use ALTER TABLE ... DROP "
+     "COLUMN, or export it and drop the field in a directory"},
     {"index suspend", UTILS_HELP, "a partitioned database cannot pause a build; drop the index"},
     {"index resume", UTILS_HELP,
      "a partitioned database cannot restart a build; drop the index and define it again"},

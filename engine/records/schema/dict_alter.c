@@ -5,6 +5,7 @@
  */
 #include <string.h>
 
+#include "engine/records/schema/dict_sql.h"
 #include "engine/records/schema/records_schema.h"
 #include "engine/records/store/task.h"
 
@@ -86,6 +87,22 @@ out:
 }
 
 static ftk_status
+rename_check(const struct alteration *wanted)
+{
+    struct records_txn *state = wanted->state;
+    ftk_status rc;
+
+    if (wanted->kind == DICT_KIND_CONTAINER)
+        return dict_sql_container_check(state, wanted->number, wanted->name);
+    if (wanted->kind == DICT_KIND_INDEX)
+        return dict_sql_index_check(state, wanted->number, wanted->name);
+    FTK_TRY(dict_sql_field_check(state, wanted->number, wanted->name));
+    rc = dict_field_rename_check(state, wanted->number, wanted->name);
+out:
+    return rc;
+}
+
+static ftk_status
 rename_one(kiln_txn *txn, int kind, uint32_t number, const char *name)
 {
     const char *what = kind == DICT_KIND_FIELD       ? "field"
@@ -111,8 +128,8 @@ rename_one(kiln_txn *txn, int kind, uint32_t number, const char *name)
         rc = FTK_FAIL(FTK_NOTFOUND, "there is no %s %u", what, number);
     else if (other != 0 && other != number)
         rc = FTK_FAIL(FTK_EXISTS, "another %s is already named '%s'", what, own);
-    else if (other == 0 && kind == DICT_KIND_FIELD)
-        rc = dict_field_rename_check(wanted.state, number, own);
+    else if (other == 0)
+        rc = rename_check(&wanted);
     if (rc == FTK_OK && other == 0)
         rc = records_define(wanted.state, kind == DICT_KIND_INDEX ? index_alter : name_alter,
                             &wanted);
@@ -178,6 +195,8 @@ kiln_field_drop(kiln_txn *txn, kiln_field field)
         if (dict_index_uses(dict->indexes[i], field))
             rc = FTK_FAIL(FTK_STATE, "index '%s' uses field '%s': drop the index first",
                           dict->indexes[i]->name, name->name);
+    if (rc == FTK_OK)
+        rc = dict_sql_field_check(wanted.state, field, NULL);
     if (rc == FTK_OK)
         rc = records_define(wanted.state, field_drop, &wanted);
 out:

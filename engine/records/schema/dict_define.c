@@ -2,6 +2,7 @@
 /* engine/records/schema/dict_define.c -- fields and containers: define, find, drop. */
 #include <string.h>
 
+#include "engine/records/schema/dict_sql.h"
 #include "engine/records/schema/records_schema.h"
 #include "engine/records/store/expiry_rows.h"
 #include "engine/records/store/records_columns.h"
@@ -254,6 +255,7 @@ kiln_container_define(kiln_txn *txn, const char *name, kiln_container *container
     number = dict_find(state->dict, DICT_KIND_CONTAINER, own, strlen(own));
     if (number == 0) {
         struct definition wanted = {.state = state, .name = own};
+        FTK_TRY(dict_sql_name_check(state, own));
         rc = records_define(state, container_define, &wanted);
         *container_out = rc == FTK_OK ? wanted.number : 0;
     } else {
@@ -400,6 +402,7 @@ container_drop(kiln_txn *txn, void *context)
 
     FTK_ASSERT(state->txn == txn);
     FTK_TRY(index_plan_admits(state->dict->plan, true));
+    FTK_TRY(dict_sql_container_forget(state, number));
     if (state->dict->plan->use_count > 0)
         FTK_TRY(index_entries_drop(state, number));
     FTK_TRY(records_dict_change(state));
@@ -431,6 +434,8 @@ kiln_container_drop(kiln_txn *txn, kiln_container container)
 
     if (rc == FTK_OK)
         rc = records_container(old.state, container, &found);
+    if (rc == FTK_OK)
+        rc = dict_sql_container_check(old.state, container, NULL);
     if (rc == FTK_OK)
         rc = records_define(old.state, removal, &old);
     return extension_change_answer(txn, rc);

@@ -5,6 +5,7 @@
 
 #include "engine/records/dict/index_condition.h"
 #include "engine/records/store/expiry_rows.h"
+#include "engine/records/schema/dict_sql.h"
 #include "engine/records/schema/records_schema.h"
 #include "engine/records/store/task.h"
 
@@ -323,15 +324,36 @@ out:
     return extension_answer(txn, rc);
 }
 
+struct dropping {
+    struct records_txn *state;
+    kiln_index number;
+};
+
+static ftk_status
+index_drop(kiln_txn *txn, void *context)
+{
+    const struct dropping *wanted = context;
+    ftk_status rc;
+
+    FTK_ASSERT(wanted->state->txn == txn);
+    extension_removes(txn, true); /* it must work on a full disk */
+    rc = dict_sql_index_forget(wanted->state, wanted->number);
+    extension_removes(txn, false);
+    return rc == FTK_OK ? dict_index_drop(wanted->state, wanted->number) : rc;
+}
+
 kiln_status
 kiln_index_drop(kiln_txn *txn, kiln_index index)
 {
-    struct records_txn *state;
-    ftk_status rc = records_enter_write(txn, &state);
+    struct dropping wanted = {.number = index};
+    const struct dict_index *found;
+    ftk_status rc;
 
-    if (rc == FTK_OK)
-        rc = expiry_index_release(state, index);
-    if (rc == FTK_OK)
-        rc = dict_index_drop(state, index);
+    FTK_TRY(records_enter_write(txn, &wanted.state));
+    FTK_TRY(records_index_any(wanted.state, index, &found));
+    FTK_TRY(dict_sql_index_check(wanted.state, index, NULL));
+    FTK_TRY(expiry_index_release(wanted.state, index));
+    rc = records_define(wanted.state, index_drop, &wanted);
+out:
     return extension_change_answer(txn, rc);
 }

@@ -361,7 +361,8 @@ static void
 a_small_table_is_checked_without_its_rules(void)
 {
     start();
-    CHECK_STR(ask(sql, "CREATE TABLE p(id INTEGER PRIMARY KEY, name TEXT UNIQUE);"
+    CHECK_STR(ask(sql, "CREATE TABLE p(id INTEGER PRIMARY KEY, name TEXT);"
+                       "CREATE UNIQUE INDEX names ON p(name);"
                        "CREATE TABLE c(id INTEGER REFERENCES p, name TEXT REFERENCES p(name));"
                        "INSERT INTO p VALUES (1, 'a'), (-2, 'b');"
                        "INSERT INTO c VALUES (1, 'b'), (1, NULL), (-2, 'b')"),
@@ -371,7 +372,7 @@ a_small_table_is_checked_without_its_rules(void)
     CHECK_STR(ask(sql, "PRAGMA foreign_keys = OFF; INSERT INTO c VALUES (3, 'a'), (1, 'B');"
                        "PRAGMA foreign_key_check"),
               "c|5|p|0;c|4|p|1");
-    CHECK(strstr(ask(sql, "DELETE FROM c; DROP INDEX p_name_key; PRAGMA foreign_key_check"),
+    CHECK(strstr(ask(sql, "DELETE FROM c; DROP INDEX names; PRAGMA foreign_key_check"),
                  "foreign key mismatch") != NULL);
     finish();
 }

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A table keeps its compression, feed and expiry when Django or Alembic rebuilds it."""
+"""A table keeps its settings and its children when Django or Alembic rebuilds it."""
+import contextlib
 import re
 import subprocess
 import sys
@@ -10,7 +11,8 @@ import sqlalchemy as sa
 from alembic.migration import MigrationContext
 from alembic.operations import Operations
 
-import kiln.sqlalchemy  # noqa: F401
+import kiln.dbapi
+import kiln.sqlalchemy
 
 # Django's settings are global, so it has a process of its own.
 DJANGO = """
@@ -75,3 +77,23 @@ class Rebuilds(unittest.TestCase):
                              [*names[:2], '"EXPIRE `at` AFTER 60 SECONDS"'])
             self.assertEqual([each["name"] for each in sa.inspect(connection).get_indexes("t")],
                              ["ix_t_at"])
+
+    def test_the_children_survive_a_rebuild_and_a_dump(self) -> None:
+        engine = sa.create_engine(f"kiln:///{self.target}")
+        self.addCleanup(engine.dispose)
+        with engine.begin() as connection:
+            run = connection.exec_driver_sql
+            run("CREATE TABLE users(id INTEGER PRIMARY KEY)")
+            run("CREATE TABLE orders(who INTEGER REFERENCES users(id) ON DELETE CASCADE)")
+            run("INSERT INTO users VALUES (1)")
+            run("INSERT INTO orders VALUES (1)")
+        with engine.begin() as connection:
+            op = Operations(MigrationContext.configure(connection))
+            with op.batch_alter_table("users", recreate="always") as batch:
+                batch.add_column(sa.Column("n", sa.Integer))
+        with contextlib.closing(kiln.dbapi.connect(self.target)) as source, \
+                contextlib.closing(kiln.dbapi.connect(":memory:")) as copy:
+            copy.executescript("\n".join(source.iterdump()))
+            self.assertEqual(copy.execute("SELECT * FROM orders").fetchall(), [(1,)])
+            self.assertRaises(kiln.dbapi.IntegrityError, copy.execute,
+                              "INSERT INTO orders VALUES (2)")
