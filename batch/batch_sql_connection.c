@@ -100,7 +100,11 @@ batch__sql_connection_close(struct batch_sql_connection *connection)
     if (connection->concurrent != NULL)
         connection->concurrent_end(connection->concurrent, true);
     batch_sql_shared_release(connection->shared);
-    kiln_sql_close(connection->sql); /* it finalizes the statements */
+    /* This finalizes the statements, and may look up the parents of deferred foreign keys. */
+    const struct ftk_error error = *ftk_error_last();
+
+    kiln_sql_close(connection->sql);
+    ftk_error_set(&error);
     for (size_t i = 0; i < connection->cached_count; i++)
         ftk_free(connection->cached[i]);
     if (connection->holds_db)
