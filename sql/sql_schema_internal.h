@@ -108,6 +108,7 @@ kiln_status sql_table_may_refer(struct sql_table *table, const char *parent, boo
 
 /* Makes the table read-only.  `reason` is moved, and NULL means out of memory. */
 kiln_status sql_misfit_set(struct sql_table *table, char *reason);
+kiln_status sql_expression_lost(struct sql_table *table, const kiln_index_info *index);
 /* The last step of loading a table: does it hide a view, or lack the index of a constraint? */
 kiln_status sql_fit_check(struct sql_table *table);
 /* errors: KILN_INVALID (a constraint of the loaded table needs this index). */

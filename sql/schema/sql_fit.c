@@ -98,6 +98,31 @@ out:
 /* ---- a table --------------------------------------------------------------------------------- */
 
 kiln_status
+sql_expression_lost(struct sql_table *table, const kiln_index_info *index)
+{
+    return sql_misfit_set(
+        table,
+        sqlite3_mprintf("an index has lost its expression; run DROP INDEX \"%w\"", index->name));
+}
+
+/* Without a declaration, no write would compute the keys. */
+static kiln_status
+undeclared_index_check(void *context, const kiln_index_info *index)
+{
+    struct sql_table *table = context;
+    kiln_field_info field = {.size = sizeof(field)};
+    kiln_status rc = KILN_OK;
+
+    for (uint32_t i = 0; i < index->part_count; i++) {
+        SQL_KILN(table->sql, kiln_field_describe(table->sql->txn, index->parts[i].field, &field));
+        if ((field.flags & KILN_FIELD_COMPUTED) != 0)
+            return sql_expression_lost(table, index);
+    }
+out:
+    return rc;
+}
+
+kiln_status
 sql_fit_check(struct sql_table *table)
 {
     char *columns = NULL;
@@ -109,6 +134,8 @@ sql_fit_check(struct sql_table *table)
                                                      table->name));
     if (table->definition != NULL)
         SQL_TRY(keys_check(table, 0, &columns));
+    else if (table->refusal == NULL)
+        SQL_TRY(sql_indexes_visit(table->sql, table, undeclared_index_check, table));
     if (columns == NULL)
         goto out;
     table->lacks_index = true;

@@ -190,9 +190,7 @@ sql_index_columns_add(void *context, const kiln_index_info *index)
         else if (text != NULL)
             SQL_TRY(key_column_add(table, text, p, field.name, number));
         else
-            SQL_TRY(sql_misfit_set(
-                table, sqlite3_mprintf("an index has lost its expression; run DROP INDEX \"%w\"",
-                                       index->name)));
+            SQL_TRY(sql_expression_lost(table, index));
     }
 out:
     return rc;
@@ -530,8 +528,9 @@ computed_key_drop(const struct sql_table *table, kiln_field number)
 
     if (rc == KILN_OK && (field.flags & KILN_FIELD_COMPUTED) != 0) {
         const int column = sql_column_find(table, field.name);
+        const bool is_key = strncmp(field.name, KEY_FIELD, strlen(KEY_FIELD)) == 0;
 
-        if (column < 0 || table->columns[column].hidden)
+        if (column < 0 || table->columns[column].hidden || (is_key && table->declaration == NULL))
             rc = kiln_field_drop(table->sql->txn, number);
     }
     return rc == KILN_STATE || rc == KILN_NOTFOUND ? KILN_OK : sql_kiln(table->sql, rc);

@@ -129,10 +129,13 @@ works sql "DELETE FROM t WHERE c = 'y'; CREATE UNIQUE INDEX again ON t(a); INSER
 refused 'cannot be dropped' sql 'DROP INDEX again'
 refused 'only for a definition that does not fit' sql 'ALTER TABLE t FORGET DEFINITION'
 
+works sql 'CREATE INDEX by_sum ON t(a + 1)'
 declare_as t 'a TEXT, c TEXT'
 declare_as gone 'a'
 refused 'table gone: its definition has no container*the field of column a has the type INTEGER' check
-works sql 'ALTER TABLE t FORGET DEFINITION; ALTER TABLE gone FORGET DEFINITION; INSERT INTO t(a) VALUES (3)'
+works sql 'ALTER TABLE t FORGET DEFINITION; ALTER TABLE gone FORGET DEFINITION'
+refused 'lost its expression' sql 'INSERT INTO t(a) VALUES (3)'
+works sql 'DROP INDEX by_sum; INSERT INTO t(a) VALUES (3)'
 ends 0 ok check
 
 printf '9\0t\0t\0CREATE VIEW t AS SELECT 7 a' >view.bin
