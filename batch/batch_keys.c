@@ -283,6 +283,18 @@ run_count(struct batch_step *step)
 }
 
 static ftk_status
+run_estimate(struct batch_step *step)
+{
+    struct range range;
+    uint64_t count = 0;
+    ftk_status rc = range_take(step, &range);
+
+    if (rc == FTK_OK && range.coll != 0)
+        rc = kiln_range_estimate(step->txn, range.coll, range.low, range.high, &count);
+    return batch__number_reply(step, rc, &count);
+}
+
+static ftk_status
 run_delete_range(struct batch_step *step)
 {
     struct range range;
@@ -573,6 +585,7 @@ const batch_runner batch__key_runners[BATCH_OPS] = {
     [BATCH_OP_KEYRANGE] = run_range,
     [BATCH_OP_KEYREVRANGE] = run_reverse_range,
     [BATCH_OP_KEYCOUNT] = run_count,
+    [BATCH_OP_KEYESTIMATE] = run_estimate,
     [BATCH_OP_KEYDELETERANGE] = run_delete_range,
     [BATCH_OP_DROPCOLLECTION] = run_drop,
     [BATCH_OP_CLEARCOLLECTION] = run_clear,

@@ -565,6 +565,18 @@ out:
 
 /* ---- the dispatcher ---- */
 
+static bool
+is_count(struct ftk_span name)
+{
+    static const char *const counts[] = {"COUNT", "KEYCOUNT", "KEYESTIMATE", "FINDCOUNT",
+                                         "EXPIRYCOUNT"};
+
+    for (size_t i = 0; i < sizeof(counts) / sizeof(counts[0]); i++)
+        if (is_word(name, counts[i]))
+            return true;
+    return false;
+}
+
 /* The answers are numbers, or arrays of numbers. */
 static void
 sums_write(const struct client_answers *answers, struct resp_out out)
@@ -596,9 +608,7 @@ client_query_operation(struct client_call *call, const struct ftk_span *words, s
 
     if (list_operation_find(words[0]) != NULL)
         return list_merge(call, words, count, out);
-    if (!is_word(words[0], "SCHEMA") && !is_word(words[0], "COUNT") &&
-        !is_word(words[0], "KEYCOUNT") && !is_word(words[0], "FINDCOUNT") &&
-        !is_word(words[0], "EXPIRYCOUNT"))
+    if (!is_word(words[0], "SCHEMA") && !is_count(words[0]))
         return FTK_FAIL(FTK_INVALID, "the operation cannot run on all partitions");
     FTK_TRY(client_ask(&reading, NULL, words, count, NULL, &answers));
     if (is_word(words[0], "SCHEMA")) {

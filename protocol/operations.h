@@ -101,6 +101,7 @@ enum { BATCH_PACKED_BYTES = 512 << 10 };
     X(KEYRANGE, 4, RANGE, BATCH_LISTS)                                                             \
     X(KEYREVRANGE, 4, RANGE, BATCH_LISTS)                                                          \
     X(KEYCOUNT, 3, RANGE, 0)                                                                       \
+    X(KEYESTIMATE, 3, RANGE, 0)                                                                    \
     X(KEYDELETERANGE, 3, RANGE, BATCH_REMOVES)                                                     \
     X(DROPCOLLECTION, 1, RANGE, BATCH_REMOVES)                                                     \
     X(SCHEMA, 0, RANGE, 0)                                                                         \

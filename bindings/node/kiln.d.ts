@@ -662,10 +662,7 @@ export class Batch {
 export interface CallOptions {
     /** Any copy may serve reads; otherwise they are linearizable within a partition. */
     stale?: boolean;
-    /**
-     * The call reads one state of all partitions.  `search` and `query` then fail with TOOBIG unless
-     * they have fewer than 100,000 rows and 8 MiB.
-     */
+    /** The call reads one current state, even with `stale`. */
     snapshot?: boolean;
     timeoutMs?: number;
 }
@@ -709,7 +706,10 @@ export interface Client {
     get(container: string, id: Integer, options?: CallOptions): Promise<Found | undefined>;
     delete(container: string, id: Integer): Promise<boolean>;
     count(container: string, options?: CallOptions): Promise<Integer>;
-    /** In index order.  `low` and `high` bound the fields after those of `equal`. */
+    /**
+     * In index order.  `low` and `high` bound the fields after those of `equal`.  Like `query`, it
+     * reads the state at its first step, and holds that until the loop ends.
+     */
     search(index: string, range?: {equal?: Fields; low?: Fields; high?: Fields},
         options?: CallOptions): AsyncGenerator<Found>;
     /** As QUERY in docs/reference/commands.md.  With `select`, each row is an array. */

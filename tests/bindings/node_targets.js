@@ -173,6 +173,17 @@ function cases(kind) {
         assert.deepEqual([await use(client), await use(model)], [expected, expected]);
     });
 
+    it('reads all pages of a query from one state', async () => {
+        await client.sql('CREATE TABLE accounts(id INTEGER PRIMARY KEY, balance INTEGER)');
+        await client.sql(`WITH RECURSIVE s(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM s LIMIT 2500)
+            INSERT INTO accounts SELECT i, 100 FROM s`);
+        const [rows, left] = [0, 1].map(() => client.query('accounts', {select: ['balance']}));
+        assert.deepEqual([(await rows.next()).value, (await left.next()).value], [[100n], [100n]]);
+        await client.sql('UPDATE accounts SET balance = 0');
+        assert.deepEqual(await all(rows), Array(2499).fill([100n]));
+        assert.deepEqual(await left.return(7), {done: true, value: 7});
+    });
+
     it('reads results that exceed one reply', async () => {
         const numbers = Array.from({length: 90}, (_, n) => BigInt(n));
         await client.load(numbers.map((n) => new Batch().add('pages', {n, text: PAGE_OF_TEXT})));

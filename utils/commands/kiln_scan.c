@@ -253,7 +253,8 @@ count_take(const struct utils_call *call, const struct utils_session *session,
                         "'%s' is a container and has no keys; use kiln index count for a range",
                         call->arguments[1]);
     if (session->mirror != NULL && session->container == 0)
-        return utils_mirror_keys_count(session->mirror, range->low, range->high, count_out);
+        return utils_mirror_keys_count(session->mirror, range->low, range->high,
+                                       utils_given(call, UTILS_ESTIMATE), count_out);
     if (session->mirror != NULL) {
         *count_out = utils_mirror_count(session->mirror, call->arguments[1], true);
         return FTK_OK;

@@ -74,7 +74,7 @@ ftk_status utils_mirror_value_write(struct utils_mirror *mirror, uint64_t size,
                                     int (*read)(void *context, void *buffer, size_t buffer_size),
                                     void *context);
 ftk_status utils_mirror_keys_count(struct utils_mirror *mirror, kiln_slice low, kiln_slice high,
-                                   uint64_t *count_out);
+                                   bool estimates, uint64_t *count_out);
 ftk_status utils_mirror_keys_delete(struct utils_mirror *mirror, kiln_slice low, kiln_slice high,
                                     uint64_t *count_out);
 

@@ -309,10 +309,11 @@ range_ask(struct mirror *mirror, const char *operation, kiln_slice low, kiln_sli
 }
 
 ftk_status
-utils_mirror_keys_count(struct utils_mirror *base, kiln_slice low, kiln_slice high,
+utils_mirror_keys_count(struct utils_mirror *base, kiln_slice low, kiln_slice high, bool estimates,
                         uint64_t *count_out)
 {
-    return range_ask(mirror__of(base), "KEYCOUNT", low, high, count_out);
+    return range_ask(mirror__of(base), estimates ? "KEYESTIMATE" : "KEYCOUNT", low, high,
+                     count_out);
 }
 
 static ftk_status

@@ -92,7 +92,7 @@ class Attached(OneState, Case):
 
 class Partitioned(OneState, OneNode):
     def connect(self):
-        return self.database(f"kiln://{self.address}/parts", 3).options(snapshot=True)
+        return self.database(f"kiln://{self.address}/parts", 3)
 
     def test_one_partition_has_a_cursor_too(self):
         client = fill(self.connect())
@@ -130,6 +130,17 @@ class Replicated(OneState, OneNode):
         self.assertEqual(len(list(client.key_scan("balances", prefix=b"0001"))), 10)
         self.assertEqual(len(list(scans.pop())), ROWS - 1)
         self.assertEqual(sum(READS["keys"](client)), TOTAL)
+
+    def test_an_estimate_reads_only_the_ends_of_its_range(self):
+        client, batch = self.connect(), kiln.Batch()
+        for key in range(6000):  # the pages between the ends hold far fewer keys
+            batch.key_put("uneven", b"%05d" % key, bytes(700 * (2500 <= key < 3500)))
+        client.transact(batch)
+        exact, estimate = (int(subprocess.check_output(
+            [PROGRAMS + "kiln", "count", f"kiln://{self.address}/copies", "uneven",
+             "--from", "01000", "--to", "05000", *options])) for options in ([], ["--estimate"]))
+        self.assertEqual(exact, 4000)
+        self.assertNotEqual(estimate, exact)
 
     def test_only_the_last_statement_has_rows(self):
         client = fill(self.connect())
