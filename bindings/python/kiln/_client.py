@@ -125,8 +125,7 @@ class Client:
         With `stale`, any copy may serve reads.  With `partition`, calls see only that partition.
         With both, `node` selects the copy at that address.
 
-        With `snapshot`, each call reads one state of all partitions.  search(), query() and
-        key_scan() then raise TooBigError unless they have fewer than 100,000 rows and 8 MiB.
+        With `snapshot`, each call reads one current state, even with `stale`.
         """
         flags = (c.KILN_CLIENT_STALE if stale else 0) | (c.KILN_CLIENT_SNAPSHOT if snapshot else 0)
         return Client(self._owner, sized(
