@@ -12,6 +12,22 @@ batch_suspended_release(struct batch_suspended *suspended)
     *suspended = (struct batch_suspended){0};
 }
 
+bool
+batch_continues_query(const struct batch *batch)
+{
+    const struct batch_operation *operation;
+    bool continues = false;
+
+    for (size_t n = 0; !batch->is_sql && n < batch->count; n += 1 + operation->arity) {
+        operation = batch_operation_find(batch->arguments[n]);
+        if (operation->id == BATCH_OP_PAGE)
+            continues = batch->arguments[n + 3].size > 0;
+        if (operation->id == BATCH_OP_QUERY)
+            return continues;
+    }
+    return false;
+}
+
 void
 batch_cursor_close(struct batch_cursor *cursor)
 {

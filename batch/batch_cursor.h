@@ -32,6 +32,9 @@ struct batch_suspended {
 
 void batch_suspended_release(struct batch_suspended *suspended);
 
+/* Does this checked batch ask for a later page of a QUERY, with PAGE? */
+bool batch_continues_query(const struct batch *batch);
+
 /* All zero is a new cursor. */
 struct batch_cursor {
     uint64_t sort_bytes; /* the memory of a QUERY, beyond which it spills; 0: the default */

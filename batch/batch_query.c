@@ -20,6 +20,7 @@
 #include "protocol/partitions/partition_page.h"
 
 enum { TIME_MS_MAX = 5000, PATH_FIELDS_MAX = KILN_RECORD_DEPTH_MAX + 1 };
+enum { MERGE_SORT_BYTES = 16 << 20 }; /* of a query that is suspended on a pin */
 
 struct spec {
     struct batch_step *step;
@@ -402,6 +403,15 @@ head_write(const struct spec *spec, struct ftk_buffer *head)
     }
 }
 
+/* Most merges need only their first page, which is found faster with a limit. */
+static bool
+may_suspend(const struct batch_list *list)
+{
+    if (!list->paged || list->step->batch->suspended == NULL)
+        return false;
+    return !list->merges || list->resumes;
+}
+
 static ftk_status
 query_compile(struct spec *spec, struct batch_list *list, kiln_query **query_out)
 {
@@ -424,6 +434,8 @@ query_compile(struct spec *spec, struct batch_list *list, kiln_query **query_out
 
     if (list->paged && !list->merges)
         options.memory_bytes = spec->step->batch->cursor->sort_bytes;
+    else if (may_suspend(list))
+        options.memory_bytes = MERGE_SORT_BYTES;
     FTK_TRY(kiln_query_new(spec->step->txn, &options, query_out));
     if (!list->merges || !spec->grouped)
         goto out;
@@ -502,15 +514,6 @@ row_write(struct spec *spec, const kiln_rows *row, struct batch_list *list)
         rc = batch__too_big();
 out:
     return rc;
-}
-
-/* Most merges need only their first page, which is found faster with a limit. */
-static bool
-may_suspend(const struct batch_list *list)
-{
-    if (!list->paged || list->step->batch->suspended == NULL)
-        return false;
-    return !list->merges || list->resumes;
 }
 
 static ftk_status

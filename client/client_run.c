@@ -23,8 +23,7 @@ enum {
     ROUNDS_MAX = 8,
     ROUND_PAUSE_MS = 5, /* it doubles with each round after the second */
     CALL_FLAGS = KILN_CLIENT_STALE | KILN_CLIENT_PARTITION | KILN_CLIENT_WRITE |
-                 KILN_CLIENT_SNAPSHOT | CLIENT_SQL_DESCRIBES | CLIENT_SQL_TYPED |
-                 KILN_CLIENT_KEEPS_PRAGMAS,
+                 KILN_CLIENT_SNAPSHOT | CLIENT_SQL_TYPED | KILN_CLIENT_KEEPS_PRAGMAS,
 };
 
 struct run {
@@ -61,7 +60,8 @@ client__call_begin(kiln_client *client, const kiln_client_call *given, struct cl
         .stale = (options.flags & KILN_CLIENT_STALE) != 0,
         .asks_snapshot = (options.flags & KILN_CLIENT_SNAPSHOT) != 0,
         .node = options.node};
-    call->wants_snapshot = call->asks_snapshot || !call->stale;
+    call->stale &= !call->asks_snapshot;
+    call->wants_snapshot = !call->stale;
     call->snapshot = call->asks_snapshot ? client->shared : NULL;
     call->shares_snapshot = call->snapshot != NULL;
     *pinned_out = options.flags & KILN_CLIENT_PARTITION ? options.partition : PARTITION_NONE;

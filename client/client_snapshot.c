@@ -418,8 +418,7 @@ attempt(struct client_snapshot *snapshot, struct client_call *call)
     is_hopeful = snapshot->attempts == 0 && knows_leaders(call);
     scope_choose(snapshot, is_hopeful);
     is_hopeful &= may_freeze(snapshot);
-    if (snapshot->map->partitioned)
-        FTK_TRY(guard_build(snapshot, call));
+    FTK_TRY(guard_build(snapshot, call));
     FTK_TRY(FTK_NEW_ARRAY(&snapshot->parts, snapshot->map->partition_count));
     FTK_TRY(FTK_NEW_ARRAY(&snapshot->nodes, 2 * (size_t)snapshot->map->partition_count));
     FTK_TRY(is_hopeful ? parts_recall(snapshot, call) : parts_locate(snapshot, call));
@@ -574,7 +573,7 @@ client__snapshot_need(struct client_call *call, const struct client_partitions *
             client_partitions_add(&call->reach, n);
     if (call->snapshot != NULL || call->has_read)
         return client__snapshot_again(call);
-    if (call->reads_again || !call->map->partitioned || client_partitions_count(&call->reach) > 1)
+    if (call->reads_again || client_partitions_count(&call->reach) > 1)
         return call_snapshot_take(call);
     call->has_read = true;
     return FTK_OK;

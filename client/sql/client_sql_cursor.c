@@ -20,7 +20,6 @@ struct kiln_client_cursor {
     char *node;
     kiln_reply *first; /* the open reads one page, so early errors are the open's everywhere */
     bool ended;        /* no further page can be read */
-    bool describes;    /* CLIENT_SQL_DESCRIBES */
     bool may_pack, has_packed; /* BATCH_SQL_PACKED */
 
     /* The source of the rows is one of these. */
@@ -90,7 +89,7 @@ static ftk_status
 page_fill(kiln_client_cursor *cursor, struct client_sql_page **page_out)
 {
     struct client_sql_paging paging = client_sql_paging_begin();
-    struct client_sql_page head = {.has_more = !cursor->describes};
+    struct client_sql_page head = {.has_more = true};
     const kiln_datum *row = NULL;
     ftk_status rc = FTK_OK;
 
@@ -128,14 +127,12 @@ page_print(const kiln_client_cursor *cursor, const struct client_sql_page *page,
     struct resp_out out = {&bytes, true};
     ftk_status rc;
 
-    resp_map(out, cursor->describes ? 6 : 7);
-    resp_text(out, cursor->describes ? "types" : "columns");
+    resp_map(out, 7);
+    resp_text(out, "columns");
     if (page == NULL) {
         client_reply_write(client_reply_find(cursor->result, "columns"), out);
         resp_text(out, "rows");
         client_reply_write(client_reply_find(cursor->result, "rows"), out);
-    } else if (cursor->describes) {
-        batch_sql_row_write(out, page->types, (uint32_t)page->width, false);
     } else {
         batch_sql_row_write(out, page->names, (uint32_t)page->width, false);
         resp_text(out, "rows");
@@ -383,16 +380,14 @@ remote_open(kiln_client_cursor *cursor, const struct client_sql_arguments *argum
     for (uint64_t round = 0;; round++) {
         if (call->map->partitioned || round > 0)
             FTK_TRY(client__map_take(call, round > 0 ? 0 : CLIENT_SCHEMA_AGE_MS));
-        if (!call->map->partitioned && !cursor->describes)
+        if (!call->map->partitioned)
             return whole_open(cursor, arguments, PARTITION_NONE, true);
         call->outdated = false;
         rc = steps_open(cursor, arguments);
-        if (cursor->describes && rc == FTK_TOOBIG) /* SQLite in the client has declined it */
-            return page_read(cursor, &cursor->first);
         if (rc != FTK_OK && call->needs_workspace)
             return whole_open(cursor, arguments, PARTITION_NONE, false);
         if (rc == FTK_OK || round == ROUNDS_MAX ||
-            !(call->outdated || (round == 0 && call->map->partitioned && client_map_may_cause(rc))))
+            !(call->outdated || (round == 0 && client_map_may_cause(rc))))
             break;
         ftk_clock_sleep_ns(round * ROUND_PAUSE_NS); /* a node's map may lag */
     }
@@ -485,7 +480,6 @@ kiln_client_sql_open(kiln_client *client, const char *text, const kiln_item *par
     FTK_TRY(client_sql_arguments_build(text, parameters, count, options.names, &arguments));
     cursor->reading.call = &cursor->call;
     cursor->call.is_typed = (options.flags & CLIENT_SQL_TYPED) != 0;
-    cursor->describes = (options.flags & CLIENT_SQL_DESCRIBES) != 0;
     cursor->timeout_ms = options.timeout_ms != 0 ? options.timeout_ms : client->timeout_ms;
     if (cursor->call.node != NULL)
         FTK_TRY(ftk_strdup(cursor->call.node, &cursor->node));

@@ -88,9 +88,8 @@ struct client_sql {
     sqlite3_stmt *original;   /* it gives the names of the columns and parameters */
     sqlite3_stmt *running;    /* the same, the corrected one, or the split's final one */
     struct ftk_buffer row;    /* the values of its current row */
-    struct partition_schema schema; /* without partitions, it has only names */
-    kiln_reply *listing;            /* the reply to SCHEMA, which then owns those */
-    char wanted[SQL_NAME_BYTES];    /* a table that SQLite has asked for; or empty */
+    struct partition_schema schema;
+    char wanted[SQL_NAME_BYTES]; /* a table that SQLite has asked for; or empty */
     struct remote_table *tables;
     struct split split;
     struct client_partitions *probe; /* if set, scans only add the partitions that they need */
@@ -245,8 +244,6 @@ ftk_status client__session_call(kiln_client_session *session, struct client_stat
 
 /* ---- client_sql_tables.c ---- */
 
-/* Set sql->schema, from the map or else from the database. */
-ftk_status client_sql_schema_load(struct client_sql *sql);
 /* Make a table known to SQLite, with cached columns if there are any. */
 ftk_status client_sql_table_add(struct client_sql *sql, const char *name);
 /* The same for every container that is not known yet. */

@@ -12,9 +12,6 @@
 #include "kiln_query.h"
 
 enum { /* internal flags of kiln_client_sql_open */
-       /* The text, which only reads, is compiled and not run.  Its one page has no rows, and has no
-     * columns either if the client cannot compile the text itself.  A public page gets `types`. */
-       CLIENT_SQL_DESCRIBES = 1 << 24,
        /* Each page of kiln_client_sql_next is a struct client_sql_page. */
        CLIENT_SQL_TYPED = 1 << 25
 };

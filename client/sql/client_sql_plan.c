@@ -69,17 +69,15 @@ random_condition_add(struct scan *scan, sqlite3_index_info *info, int number)
     const char *name = column < 0 ? table->rowid : table->columns[column].name;
     const uint32_t type = type_of(scan, column < 0 ? ROWID : column);
     const bool is_key = column < 0 || column == table->id_column;
-    const bool knows_indexes = table->sql->reading->call->map->partitioned;
     const bool is_list = sqlite3_vtab_in(info, number, -1);
-    const bool is_exact = (type == KILN_INT || type == KILN_DOUBLE) && !is_search(op) && !is_list &&
-                          (is_key || knows_indexes);
+    const bool is_exact = (type == KILN_INT || type == KILN_DOUBLE) && !is_search(op) && !is_list;
     const bool has_index = is_key || client_sql_has_index(table, (uint32_t)column);
     sqlite3_value *value;
 
     if (!has_operand(op) || sqlite3_vtab_rhs_value(info, number, &value) == SQLITE_OK)
         return condition_add(scan, info, number);
     if (client_sql_draws_for(table->sql, name, is_list)) {
-        if (knows_indexes && !has_index)
+        if (!has_index)
             return FTK_OK;
         if (!is_exact)
             return FTK_FAIL(FTK_UNSUPPORTED, SQL_DRAW_REFUSAL, name);

@@ -66,11 +66,8 @@ client_sql_decline(const struct client_sql *sql, const char *cause)
     struct client_call *call = sql->reading->call;
 
     FTK_REQUIRE(!sql->returned);
-    call->needs_workspace = call->map->partitioned;
-    return FTK_FAIL(FTK_TOOBIG,
-                    "a statement with %.64s is limited to the 8 MiB and 5 seconds of one request; "
-                    "select less",
-                    cause);
+    call->needs_workspace = true;
+    return FTK_FAIL(FTK_TOOBIG, "a statement with %.64s cannot be read in pages", cause);
 }
 
 bool
@@ -146,17 +143,6 @@ out:
     return rc;
 }
 
-static ftk_status
-search_refuse(const struct client_sql *sql)
-{
-    if (sql->reading->call->map->partitioned)
-        return FTK_FAIL(FTK_UNSUPPORTED,
-                        "kiln_search cannot rank the records of several partitions; use MATCH");
-    return FTK_FAIL(FTK_TOOBIG,
-                    "a statement with kiln_search is limited to the 8 MiB and 5 seconds "
-                    "of one request; use LIMIT, and index the words of each column");
-}
-
 /* Tables are added as SQLite asks for them. */
 static ftk_status
 original_compile(struct client_sql *sql)
@@ -177,7 +163,8 @@ original_compile(struct client_sql *sql)
             return client_sql_decline(sql, SQL_RECORD_COLUMN);
         if (sqlite3_stricmp(sql->wanted, "kiln_search") == 0 &&
             !client_sql_schema_has(sql, "kiln_search"))
-            return search_refuse(sql);
+            return FTK_FAIL(FTK_UNSUPPORTED,
+                            "kiln_search cannot rank the records of several partitions; use MATCH");
         if (client_sql_is_builtin(sql->wanted) && !client_sql_schema_has(sql, sql->wanted))
             return client_sql_decline(sql, sql->wanted);
         rc = sql->wanted[0] != 0 ? client_sql_table_add(sql, sql->wanted) : error_resolve(sql);
@@ -425,13 +412,10 @@ client_sql_open(struct client_reading *reading, struct ftk_span text, struct ftk
     sql->context = context != NULL ? *context : (struct client_sql_context){0};
     sql->now_ms = (int64_t)(ftk_clock_wall_ns() / 1000000);
     reading->doubts_schema = false;
-    if (reading->call->map->partitioned) { /* its schema has the views */
-        FTK_TRY(client_sql_schema_load(sql));
-        FTK_TRY(schema_doubt(sql));
-    }
+    FTK_TRY(FTK_CHECK(reading->call->map->partitioned));
+    FTK_TRY(partition_schema_decode(ftk_buffer_span(&reading->call->map->schema), &sql->schema));
+    FTK_TRY(schema_doubt(sql));
     FTK_TRY(connection_open(sql, text));
-    if (!reading->call->map->partitioned)
-        FTK_TRY(client_sql_schema_load(sql));
     FTK_TRY(client_sql_texts_examine(sql));
     if (sql->needs_catalog)
         FTK_TRY(client_sql_decline(sql, "INDEXED BY or a schema other than main"));

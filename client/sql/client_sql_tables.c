@@ -210,13 +210,11 @@ aliased_column(const kiln_reply *list)
     return -1;
 }
 
-/* Take the reply to SQLTABLE ... COLUMNS or DECLARED. */
+/* Take the reply to SQLTABLE ... COLUMNS. */
 static ftk_status
 columns_take(struct remote_table *table, struct ftk_span bytes)
 {
-    bool partitioned = table->sql->reading->call->map->partitioned;
     const struct partition_container *container;
-    struct partition_container numbered = {0};
     const kiln_reply *list;
     ftk_status rc;
 
@@ -227,17 +225,13 @@ columns_take(struct remote_table *table, struct ftk_span bytes)
     table->column_count = 0;
     table->key_column = table->id_column = -1;
     FTK_TRY(client_reply_parse(bytes, &table->described));
-    if (table->described->count != (partitioned ? 3 : 4))
+    if (table->described->count != 3)
         FTK_TRY(client_answer_malformed());
     table->declaration = table->described->elements[1].data;
     table->collated = has_collation(table->declaration);
     list = &table->described->elements[2];
     container = partition_container_find(&table->sql->schema,
                                          client_reply_span(&table->described->elements[0]));
-    if (!partitioned) {
-        numbered.id = (uint32_t)table->described->elements[3].integer;
-        container = &numbered;
-    }
     FTK_TRY(FTK_NEW_ARRAY(&table->columns, list->count + 1));
     for (; table->column_count < list->count; table->column_count++) {
         const kiln_reply *column = list->elements[table->column_count].elements;
@@ -255,8 +249,8 @@ columns_take(struct remote_table *table, struct ftk_span bytes)
             table->id_column = (int)table->column_count;
     }
     affinities_find(table);
-    FTK_TRY(partitioned && !table->declared ? FTK_OK
-                                            : client_sql_hidden_add(table, aliased_column(list)));
+    if (table->declared)
+        FTK_TRY(client_sql_hidden_add(table, aliased_column(list)));
     if (container != NULL)
         client_guard_init(&table->guard, container, NULL);
     table->rowid = rowid_name(table);
@@ -391,13 +385,11 @@ columns_ask(struct remote_table *table)
 {
     static const uint8_t place[8]; /* a node ignores it */
     struct client_reading *reading = table->sql->reading;
-    const bool partitioned = reading->call->map->partitioned;
-    const bool guards =
-        partitioned && table->declared && !reading->call->shares_snapshot && !reading->call->stale;
+    const bool guards = table->declared && !reading->call->shares_snapshot && !reading->call->stale;
     const struct ftk_span words[] = {
         client__text("SQLGUARD"),       {reading->schema, sizeof(reading->schema)},
         {place, sizeof(place)},         client__text("SQLTABLE"),
-        client__text(table->name),      client__text(partitioned ? "COLUMNS" : "DECLARED"),
+        client__text(table->name),      client__text("COLUMNS"),
         ftk_buffer_span(&table->survey)};
     struct client_partitions first = {0};
     struct ftk_span guard[CLIENT_GUARD_WORDS];
@@ -409,10 +401,6 @@ columns_ask(struct remote_table *table)
     reading->doubts_schema &= !guards;
     rc = client_ask(reading, &first, guards ? words : words + 3, guards ? 7 : 4, NULL, &answers);
     reading->call->outdated |= guards && rc == FTK_STATE;
-    if (rc == FTK_INVALID && !partitioned)
-        rc =
-            FTK_FAIL(FTK_TOOBIG, "the statement exceeds the 8 MiB or 5 seconds of one request, and "
-                                 "the node cannot read it in pages; use LIMIT");
     FTK_TRY(rc);
     client_reply_write(client_answer(&answers, 0) + guards, (struct resp_out){&bytes, true});
     FTK_TRY(ftk_buffer_status(&bytes));
@@ -464,8 +452,7 @@ table_survey(struct remote_table *table, bool *changed_out)
         *changed_out = true;
         FTK_TRY(columns_ask(table));
     }
-    if (table->sql->reading->call->map->partitioned)
-        cache_store(table);
+    cache_store(table);
 out:
     ftk_buffer_release(&survey);
     ftk_buffer_release(&merger.nodes);
@@ -612,7 +599,7 @@ table_add(struct client_sql *sql, const char *name)
     declaration_find(table);
     if (table->kind != REMOTE_RECORDS)
         FTK_TRY(builtin_load(table));
-    else if (sql->reading->call->map->partitioned)
+    else
         FTK_TRY(cache_load(table));
     /* Of a plain table, a survey gives only the size, and only a join needs that for its plan. */
     if (table->declaration == NULL && table->is_plain && table->next == NULL) {
@@ -648,45 +635,6 @@ client_sql_table_add(struct client_sql *sql, const char *name)
     return rc == FTK_OK && sql->tables->kind == REMOTE_SCHEMA ? client_sql_tables_add_all(sql) : rc;
 }
 
-static const char *
-entry_name(const kiln_reply *list, uint32_t index)
-{
-    const kiln_reply *name = client_reply_find(&list->elements[index], "name");
-
-    return name != NULL ? name->data : "";
-}
-
-ftk_status
-client_sql_schema_load(struct client_sql *sql)
-{
-    const struct partition_map *map = sql->reading->call->map;
-    const struct ftk_span word = client__text("SCHEMA");
-    struct partition_schema *schema = &sql->schema;
-    const kiln_reply *containers, *fields;
-    struct client_answers answers;
-    ftk_status rc;
-
-    if (map->partitioned)
-        return partition_schema_decode(ftk_buffer_span(&map->schema), schema);
-    FTK_TRY(client_ask(sql->reading, NULL, &word, 1, NULL, &answers));
-    containers = client_reply_find(client_answer(&answers, 0), "containers");
-    fields = client_reply_find(client_answer(&answers, 0), "fields");
-    sql->listing = answers.requests->reply;
-    answers.requests->reply = NULL;
-    if (containers == NULL || fields == NULL)
-        FTK_TRY(client_answer_malformed());
-    FTK_TRY(FTK_NEW_ARRAY(&schema->containers, containers->count + 1));
-    FTK_TRY(FTK_NEW_ARRAY(&schema->fields, fields->count + 1));
-    for (; schema->container_count < containers->count; schema->container_count++)
-        schema->containers[schema->container_count].name =
-            entry_name(containers, schema->container_count);
-    for (; schema->field_count < fields->count; schema->field_count++)
-        schema->fields[schema->field_count].name = entry_name(fields, schema->field_count);
-out:
-    client_answers_release(&answers);
-    return rc;
-}
-
 bool
 client_sql_lists_schema(const char *name)
 {
@@ -710,8 +658,6 @@ void
 client_sql_surveys_write(const struct client_sql *sql, const struct remote_table *only,
                          struct ftk_buffer *bytes)
 {
-    if (!sql->reading->call->map->partitioned)
-        ftk_buffer_u8(bytes, 0); /* as DECLARED; a node that would ignore this refuses it */
     for (const struct remote_table *table = sql->tables; table != NULL; table = table->next) {
         if (table->kind != REMOTE_RECORDS || (only != NULL && table != only))
             continue;
@@ -725,7 +671,7 @@ client_sql_revision_write(const struct remote_table *table, struct ftk_buffer *t
 {
     uint32_t container = (uint32_t)strtoul(table->guard.numbers[1], NULL, 10);
 
-    if (table->sql->reading->call->map->partitioned && table->kind == REMOTE_RECORDS)
+    if (table->kind == REMOTE_RECORDS)
         ftk_buffer_printf(text, " " PARTITION_REVISION_COMMENT "%" PRIu32 " %" PRIu64 "*/",
                           container, partition_revision_of(&table->sql->schema, container));
 }
@@ -744,5 +690,4 @@ client_sql_tables_free(struct client_sql *sql)
         ftk_free(table);
     }
     partition_schema_release(&sql->schema);
-    kiln_client_reply_free(sql->listing);
 }

@@ -58,7 +58,7 @@ may_route(const struct remote_table *table)
 {
     const struct client_call *call = table->sql->reading->call;
 
-    if (!call->map->partitioned || call->stale || table->described == NULL)
+    if (call->stale || table->described == NULL)
         return false;
     return call->snapshot == NULL && !call->reads_again && !call->has_read;
 }

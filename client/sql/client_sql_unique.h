@@ -17,7 +17,7 @@ struct client_sql_equality {
 ftk_status client_sql_unique_route(const struct remote_table *table,
                                    const struct client_sql_equality *equalities, uint32_t count,
                                    struct client_partitions *set, bool *routed_out);
-/* Is the column a part of any index?  Only a partitioned database tells. */
+/* Is the column a part of any index? */
 bool client_sql_has_index(const struct remote_table *table, uint32_t column);
 /*
  * A scan has found the record `found` first, or with 0 none.  If the holder of a value has routed

@@ -35,9 +35,10 @@ view_create(struct client_sql *sql, kiln_datum text)
 }
 
 /* The statement is the last of the four texts in a view's value. */
-static ftk_status
-stored_views_create(struct client_sql *sql, const struct partition_schema *schema)
+ftk_status
+client_sql_views_create(struct client_sql *sql)
 {
+    const struct partition_schema *schema = &sql->schema;
     static const char prefix[] = SQL_TEXT_OBJECT "view/";
     ftk_status rc = FTK_OK;
 
@@ -52,31 +53,6 @@ stored_views_create(struct client_sql *sql, const struct partition_schema *schem
                 (kiln_datum){KILN_TEXT, (uint32_t)(text->value.bytes + text->value.size - zero - 1),
                              .data = zero + 1});
     }
-    return rc;
-}
-
-ftk_status
-client_sql_views_create(struct client_sql *sql)
-{
-    const struct ftk_span words[CLIENT_STREAM_WORDS_MAX] = {
-        client__text("SQLPAGE"),
-        client__text(""),
-        client__text(""),
-        client__text("SELECT rowid, sql FROM kiln_schema WHERE type = 'view'"),
-        client__text(" AND rowid"),
-        client__text(" ORDER BY 1"),
-        client__text("")};
-    const struct client_stream_options options = {.words = words, .count = CLIENT_STREAM_WORDS_MAX};
-    struct client_stream *stream = NULL;
-    struct client_row row;
-    ftk_status rc;
-
-    if (sql->reading->call->map->partitioned)
-        return stored_views_create(sql, &sql->schema);
-    rc = client_stream_open(sql->reading, &options, &stream);
-    while (rc == FTK_OK && (rc = client_stream_next(stream, &row)) == FTK_OK && !row.ended)
-        rc = view_create(sql, partition_datum_get(&(struct ftk_reader){.left = row.bytes}));
-    client_stream_close(stream);
     return rc;
 }
 

@@ -31,7 +31,7 @@ KILN_API kiln_status kiln_client_watch_open(kiln_client *client, const char *con
 KILN_API kiln_status kiln_client_watch_page(kiln_client_feed *feed, uint32_t timeout_ms,
                                             const uint32_t *stop, kiln_reply **page_out);
 
-/* Add all rows of one QUERY to `result`, a struct arrow_out, as kiln_client_rows_open reads them. */
+/* Read all rows of one QUERY with a cursor, and add them to `result`, a struct arrow_out. */
 KILN_API kiln_status kiln_client_query_arrow(kiln_client *client, const kiln_client_batch *batch,
                                              const kiln_client_call *call, void *result);
 

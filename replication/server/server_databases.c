@@ -833,7 +833,7 @@ hosted_begin(struct command *command, const struct target *target, struct hosted
     struct server_task *task = &hosted->task;
     bool writes = hosted->batch.writes;
 
-    if (!writes && !server__pinned_txn(command, target->group, &hosted->batch.snapshot))
+    if (!writes && !server__pin_lend(command, target->group, &hosted->batch))
         return NULL;
     if (!server__cursor_lend(command, target->group, &hosted->batch))
         return NULL;

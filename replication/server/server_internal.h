@@ -255,6 +255,7 @@ struct server {
     struct backup_stream *streams; /* backups and restores */
     struct hold *holds;            /* these two are of server_snapshot.h */
     struct pin_set *pin_sets;
+    size_t suspensions; /* pins that may suspend a query */
     struct server_cursor *cursors; /* these three are of server_cursors.h */
     size_t cursor_count;
     uint64_t cursors_watch_ms;

@@ -5,11 +5,12 @@
  * A session has at most one set of pins.  The set ends only with its session, or by UNPIN or RESET,
  * so a client never reads a newer state in place of a pinned one.  A spare set has no session yet.
  */
-#include "batch/batch.h"
+#include "batch/batch_cursor.h"
 #include "ftk/mem.h"
 #include "replication/server/server_snapshot.h"
 
 enum {
+    SUSPENSIONS_MAX = 64, /* beyond so many, a query runs again for each page */
     SETS_MAX = 4096,
     USER_SETS_MAX = 1024,
     SPARE_MS = 2000, /* for which a spare set waits for its joiner */
@@ -21,6 +22,8 @@ struct pin {
     kiln_db *db;       /* NULL: it has been released */
     kiln_txn *txn;
     struct changes_pin *checkpoint;
+    struct batch_suspended suspended;
+    size_t *suspensions; /* the node's count, if the pin may suspend a query; or NULL */
 };
 
 struct pin_set {
@@ -65,15 +68,26 @@ pin_named(const struct server *server, uint64_t id, uint32_t group)
 }
 
 bool
-server__pinned_txn(struct command *command, uint32_t group, kiln_txn **txn_out)
+server__pin_lend(struct command *command, uint32_t group, struct batch *batch)
 {
     struct pin_set *set = set_of(command->session);
-    const struct pin *pin = pin_find(set, group);
+    struct pin *pin = pin_find(set, group);
+    size_t *suspensions = &command->server->suspensions;
 
-    *txn_out = pin != NULL ? pin->txn : NULL;
-    if (set != NULL && *txn_out == NULL)
+    if (set == NULL)
+        return true;
+    if (pin == NULL || pin->txn == NULL) {
         resp_error(command->out, "TRYAGAIN The snapshot of this connection lacks that partition");
-    return set == NULL || *txn_out != NULL;
+        return false;
+    }
+    if (pin->suspensions == NULL && *suspensions < SUSPENSIONS_MAX &&
+        batch_continues_query(batch)) {
+        pin->suspensions = suspensions;
+        ++*suspensions;
+    }
+    batch->snapshot = pin->txn;
+    batch->suspended = pin->suspensions != NULL ? &pin->suspended : NULL;
+    return true;
 }
 
 struct changes_pin *
@@ -89,6 +103,9 @@ server__pinned_checkpoint(const struct server *server, uint64_t id, uint32_t gro
 static void
 pin_release(struct pin *pin)
 {
+    batch_suspended_release(&pin->suspended);
+    if (pin->suspensions != NULL)
+        --*pin->suspensions;
     kiln_txn_abort(pin->txn);
     changes_pin_close(pin->checkpoint);
     if (pin->db != NULL)

@@ -122,9 +122,9 @@ ftk_status server__pins_cut(const struct hold *hold, uint32_t spares);
 void server__pins_confirm(struct server *server, uint64_t id);
 /* Give the session a confirmed spare with this id.  Returns false if there is none. */
 bool server__pins_adopt(struct session *session, uint64_t id);
-/* The transaction in which the session reads this group; NULL: it has no pins, and reads the
- * newest state.  Returns false after writing the error, if it has pins but not of this group. */
-bool server__pinned_txn(struct command *command, uint32_t group, kiln_txn **txn_out);
+/* If the session has pins, make a reading batch use that of this group.  Returns false after
+ * writing the error, if it has none of this group. */
+bool server__pin_lend(struct command *command, uint32_t group, struct batch *batch);
 /* The checkpoint of this group in the set of pins `id`, of any session; or NULL. */
 struct changes_pin *server__pinned_checkpoint(const struct server *server, uint64_t id,
                                               uint32_t group);

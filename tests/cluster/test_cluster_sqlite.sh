@@ -73,8 +73,8 @@ with kiln.connect(sys.argv[1] + "/long") as client:  # each result exceeds one r
     found = rows(client, """SELECT id, zeroblob(400000) FROM numbers, sqlite_schema
         WHERE "doc.k" = 'A' COLLATE NOCASE AND type = 'view' AND name = 'wide' ORDER BY id""")
     assert [row[0] for row in found] == list(range(-2, 28)), len(found)
-    assert "use LIMIT" in refusal(
-        client, "SELECT zeroblob(400000) FROM kiln_search('big', 't', '0000001')")
+    found = rows(client, "SELECT zeroblob(400000) FROM kiln_search('big', 't', '0000001')")
+    assert len(found) * 400000 > 8 << 20, len(found)
 END
 
 # ---- partitions get the rows, with their types ----

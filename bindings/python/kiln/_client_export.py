@@ -7,7 +7,6 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 from . import _native as c
-from ._accelerate import accelerator
 from ._batch import Batch
 from ._client_calls import check, native_batch, transact
 from ._client_handles import Handle, Owner
@@ -15,20 +14,17 @@ from ._client_rows import PAGE_ROWS, read
 from ._export import TYPES_COLLECTION, Export, Exports, Once, declared_types
 from ._json import from_json, values_from_json
 from ._library import NotFoundError, StateError, lib, sized
-from ._sql import parameter
-from ._sql_text import writes
 
 Run = Callable[..., Any]  # as Handle.call of a client
 
-_DESCRIBES = 1 << 24  # CLIENT_SQL_DESCRIBES in client/sql/client_sql_page.h
 _PACKED = b"\r\t\r \r\t\t\r"  # BATCH_QUERY_PACKED in batch/batch_query_rows.h
 _PAGE = 1000  # containers
 
 
-def _whole(call: c.kiln_client_call, flags: int = 0) -> c.kiln_client_call:
+def _whole(call: c.kiln_client_call) -> c.kiln_client_call:
     """The options for a request about the whole database."""
-    return sized(c.kiln_client_call, flags=call.flags & c.KILN_CLIENT_STALE | flags,
-                 timeout_ms=call.timeout_ms, names=call.names)
+    return sized(c.kiln_client_call, flags=call.flags & c.KILN_CLIENT_STALE,
+                 timeout_ms=call.timeout_ms)
 
 
 def _remembered(run: Run, call: c.kiln_client_call, low: bytes,
@@ -51,19 +47,10 @@ def recall(run: Run, call: c.kiln_client_call, export: Export, text: str) -> Non
             export.remember(types)
 
 
-def declare(export: Export, run: Any, handle: Handle, call: c.kiln_client_call, text: bytes,
-            values: tuple[object, ...]) -> None:
-    """If a node has sent the rows without types, the client compiles the text itself."""
-    def describe(client: ct.c_void_p) -> tuple[str, ...]:
-        status, page = accelerator.client_sql(client, text, values, parameter,
-                                              _whole(call, _DESCRIBES | c.KILN_CLIENT_WRITE),
-                                              ct.c_void_p())
-        check(status)
-        return tuple(page[2] or ())
-
-    if (types := run.types) is None:
-        types = () if writes(text.decode()) else handle.call(describe)
-    export.columns(run.columns, declared_types(run.columns, types))
+def declare(export: Export, run: Any, handle: Handle, call: c.kiln_client_call,
+            text: bytes) -> None:
+    """A result from a workspace, or a long one of a write, has no declared types."""
+    export.columns(run.columns, declared_types(run.columns, run.types or ()))
     recall(handle.call, call, export, text.decode())
 
 

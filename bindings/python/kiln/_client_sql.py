@@ -36,7 +36,7 @@ class _Cursor:
             if cursor:
                 self._owner = adopt(cursor, lib.kiln_client_sql_close, "statement", client)
                 self._handle = self._owner.handle
-            return Rows(self, [], (declare, client.handle, call, text, values))
+            return Rows(self, [], (declare, client.handle, call, text))
         finally:
             if cursor:
                 lib.kiln_client_sql_close(cursor)
@@ -87,7 +87,6 @@ def run_sql(client: Owner, options: c.kiln_client_call, text: str, parameters: P
         names = [name for name in text_of(text).keys if name in parameters]
         array = (ct.c_char_p * (len(names) + 1))(*(as_name(name) for name in names))
         call.names, parameters = ct.addressof(array), [parameters[name] for name in names]
-        vars(call)["kept"] = array  # a conversion to Arrow uses the call again
     if client.handle.database is not None and writes(text):
         client.handle.database.prepare_to_write()
     rows: Rows = client.handle.call(_Cursor().start, client, encoded, tuple(parameters), call)

@@ -94,6 +94,18 @@ class Partitioned(OneState, OneNode):
     def connect(self):
         return self.database(f"kiln://{self.address}/parts", 3)
 
+    def test_a_query_continues_on_each_partition(self):
+        client, count = self.connect(), 12000
+        client.sql("CREATE TABLE events(id INTEGER PRIMARY KEY, n INTEGER)")
+        client.sql("WITH RECURSIVE s(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM s LIMIT ?) "
+                   "INSERT INTO events SELECT i, i * 7919 % 6000 FROM s", [count])
+        groups = [[n, 2] for n in range(6000)]
+        self.assertEqual(list(client.query("events", select=["n"], order=["-n"])),
+                         [[n // 2] for n in reversed(range(count))])
+        self.assertEqual(list(client.query("events", select=["n", "count(*)"], group=["n"])), groups)
+        self.assertEqual(list(client.query("events", select=["n", "count(*)"], group=["n"],
+                                           order=["-n"])), groups[::-1])
+
     def test_one_partition_has_a_cursor_too(self):
         client = fill(self.connect())
         one = client.options(partition=0)

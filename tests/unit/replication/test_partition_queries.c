@@ -377,7 +377,7 @@ unusual_statements_equal_one_database(void)
     for (size_t i = 0; i < sizeof(lines) / sizeof(*lines); i++)
         sql_valid(lines[i], true);
     for (size_t i = 0; i < sizeof(declined) / sizeof(*declined); i++) {
-        refusal_check(declined[i], true, KILN_TOOBIG, "one request");
+        refusal_check(declined[i], true, KILN_TOOBIG, "read in pages");
         CU_ASSERT(world.call.needs_workspace);
         world.call.needs_workspace = false;
     }
