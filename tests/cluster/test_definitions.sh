@@ -108,7 +108,7 @@ for db in "$nodes/rows" "$PWD/rows.db"; do
     ends 1 "$findings" check
     works sql "UPDATE t SET email = 'b' WHERE id = 2; UPDATE t SET n = 1 WHERE id = 3; UPDATE t SET tags = 'x' WHERE id = 5"
     works 'record delete' t 4
-    works 'record put' t '{"$id":6,"id":6,"email":"f"}'
+    works 'record put' t "{\"\$id\":6,\"id\":6,\"email\":\"f\"}"
     ends 0 ok check
 done
 
