@@ -3,6 +3,7 @@
 import ctypes as ct
 import time
 from collections.abc import Callable, Generator
+from functools import partial
 from typing import Any, TypeVar
 
 from . import _native as c
@@ -61,7 +62,7 @@ def read(client: Owner, call: c.kiln_client_call, batch: Batch) -> Generator[lis
         try:
             while page["more"]:
                 yield from pieces(page["rows"], owner.handle, lib.kiln_client_rows_keep)
-                page = owner.handle.call(lambda rows: ask(lib.kiln_client_rows_next, rows))
+                page = owner.handle.call(partial(ask, lib.kiln_client_rows_next))
         finally:
             owner.handle.close()
     yield page["rows"]

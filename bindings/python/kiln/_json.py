@@ -91,7 +91,7 @@ def values_from_json(rows: list[bytes]) -> list[Any]:
     """Rows that are arrays.  One call of the decoder costs far less than one for each."""
     text = b"[" + b",".join(rows) + b"]"
     values: list[Any] = _decode(text.decode(errors="surrogatepass"))[0]
-    return _value(values) if b"{" in text else values
+    return [*map(_value, values)] if b"{" in text else values
 
 
 def from_json(text: bytes | None) -> Any:

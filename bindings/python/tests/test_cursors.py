@@ -19,7 +19,7 @@ READS = {
         "accounts", select=["sum(n)"], group=["id"], order=["-min(id)"])),
     "search": lambda client: (row["n"] for row in client.search("by_n")),
     "keys": lambda client: (int(value) for _, value in client.key_scan("balances")),
-    "reverse": lambda client: (int(value) for _, value in client.key_scan("balances", reverse=True)),
+    "reverse": lambda client: (int(n) for _, n in client.key_scan("balances", reverse=True)),
     "sql": lambda client: (row.n for row in client.sql(LARGE)),
 }
 
@@ -44,9 +44,13 @@ def transfer(client, amount):
                     .key_put("balances", b"%05d" % ROWS, b"%d" % (100 - amount)))
 
 
-def info(address, name):
+def connected(address):
     host, port = address.split(":")
-    with socket.create_connection((host, int(port))) as connection, connection.makefile() as lines:
+    return socket.create_connection((host, int(port)), timeout=120)
+
+
+def info(address, name):
+    with connected(address) as connection, connection.makefile() as lines:
         connection.sendall(b"INFO\r\nQUIT\r\n")
         return next(int(line.split(":")[1]) for line in lines if line.startswith(name + ":"))
 
@@ -84,6 +88,15 @@ class Directory(OneState, Case):
         client.create()
         return client
 
+    def test_another_process_writes_meanwhile(self):
+        client = fill(self.connect())
+        reads = [read(client) for read in READS.values()]
+        for values in reads:
+            next(values)
+        subprocess.run([PROGRAMS + "kiln", "sql", "bank.db", "DROP TABLE accounts"], check=True)
+        for values in reads:
+            self.assertEqual(list(values), [100] * (ROWS - 1))
+
 
 class Attached(OneState, Case):
     def connect(self):
@@ -102,7 +115,8 @@ class Partitioned(OneState, OneNode):
         groups = [[n, 2] for n in range(6000)]
         self.assertEqual(list(client.query("events", select=["n"], order=["-n"])),
                          [[n // 2] for n in reversed(range(count))])
-        self.assertEqual(list(client.query("events", select=["n", "count(*)"], group=["n"])), groups)
+        self.assertEqual(list(client.query("events", select=["n", "count(*)"], group=["n"])),
+                         groups)
         self.assertEqual(list(client.query("events", select=["n", "count(*)"], group=["n"],
                                            order=["-n"])), groups[::-1])
 
@@ -190,3 +204,19 @@ class Failover(Nodes):
         for values in lost:
             with self.assertRaisesRegex(kiln.ConflictError, "lost its node"):
                 list(values)
+
+    def test_a_follower_serves_a_stale_cursor_and_forwards_another(self):
+        follower = self.addresses[(self.leader() + 1) % 3]
+        stale = self.client.options(stale=True, node=follower)
+        self.eventually(lambda: len(list(stale.key_scan("balances"))) == ROWS)
+        reads = [read(stale) for read in READS.values()]
+        for values in reads:
+            next(values)
+        with connected(follower) as connection, connection.makefile() as lines:
+            connection.sendall(b"KILN.TXN bank CURSOR KEYREVRANGE balances - + 2499\r\n")
+            self.assertIn("00002\n", lines)
+            transfer(self.client, 50)
+            connection.sendall(b"KILN.TXN bank NEXT\r\nQUIT\r\n")
+            self.assertEqual(lines.read().split()[-4:], ["00001", "$3", "100", "+OK"])
+        for values in reads:
+            self.assertEqual(list(values), [100] * (ROWS - 1))
