@@ -295,7 +295,7 @@ def check_conversion():
     for name in ("shop", "parts", ""):
         kiln("backup", plain.url(name), f"before-{name}.backup")
     os.mkdir("after")
-    kiln("restore", "redis", "before-.backup")
+    kiln("restore", "redis", "before-.backup/redis.backup")
     kiln("copy", "redis", "after/db", "--new-key-file", "old.key")
     cluster = Cluster(Node("after", *OLD, new=True))
     expect(cluster.ask("GET", MARKER + "1-0"), MARKER)
