@@ -642,7 +642,7 @@ an_old_map_refuses_nothing(void)
 {
     const char *orders =
         "ADD\tt\t{\"a\":1,\"b\":7}\tADD\tt\t{\"a\":2,\"b\":7}\tADD\tt\t{\"a\":3,\"b\":7}\t"
-        "ADD\tt\t{\"a\":4,\"b\":7}\tADD\tt\t{\"a\":5,\"b\":7}";
+        "ADD\tt\t{\"a\":4,\"b\":7}\tADD\tt\t{\"a\":5,\"b\":7}\tTOKEN";
     const char *keyed = "CONTAINER\tt\tFIELD\ta\tint\tFIELD\tb\tint\tPARTITIONKEY\tt\ta";
     kiln_client *admin, *client;
     int64_t rows;
