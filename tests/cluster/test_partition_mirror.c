@@ -143,8 +143,9 @@ scan_reads_a_field_that_is_newer_than_its_schema(void)
 {
     begin();
     RIG_SHELL(0, "$KILN record put $DB r '{\"$id\":1,\"n\":0}' --create");
-    CHECK_EQ(race("record dump $DB r --stale",
-                  "$KILN record put $DB r '{\"$id\":2,\"m\":1}' --create"), 0);
+    CHECK_EQ(
+        race("record dump $DB r --stale", "$KILN record put $DB r '{\"$id\":2,\"m\":1}' --create"),
+        0);
     CHECK_STR(rig_shell_output(), "{\"$id\":1,\"n\":0}\n{\"$id\":2,\"m\":1}\n");
     CHECK_EQ(race("record dump $DB r", "$KILN record delete $DB r 1 2"), 0); /* it has a snapshot */
     CHECK_STR(rig_shell_output(), "{\"$id\":1,\"n\":0}\n{\"$id\":2,\"m\":1}\n");

@@ -10,6 +10,19 @@
 #include "utils/formats/kiln_record_json.h"
 #include "utils/mirror/mirror_internal.h"
 
+/* A snapshot's map is from before its pins, so it may lack a field that they have. */
+static ftk_status
+schema_renew(struct mirror *mirror)
+{
+    const uint32_t flags = mirror->to.options.flags;
+    ftk_status rc;
+
+    mirror->to.options.flags &= ~(uint32_t)KILN_CLIENT_SNAPSHOT;
+    rc = load_sender_schema_fetch(&mirror->to);
+    mirror->to.options.flags = flags;
+    return rc;
+}
+
 /* A field may be newer than the mirror's schema. */
 ftk_status
 mirror__record_read(const struct utils_session *session, kiln_container container, kiln_slice json,
@@ -21,7 +34,7 @@ mirror__record_read(const struct utils_session *session, kiln_container containe
     ftk_status rc = kiln_record_from_json(txn, json.data, json.size, &reading, record);
 
     if (rc == FTK_NOTFOUND && mirror->replicas == NULL) {
-        FTK_TRY(load_sender_schema_fetch(&mirror->to));
+        FTK_TRY(schema_renew(mirror));
         FTK_TRY(mirror__fields_copy(mirror, txn));
         rc = kiln_record_from_json(txn, json.data, json.size, &reading, record);
     }

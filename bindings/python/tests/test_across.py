@@ -197,7 +197,7 @@ class Across(Nodes):
                                Batch().get("accounts", 1).delete("accounts", 2))
         self.assertRaisesRegex(kiln.InvalidError, "cannot name a node", self.client.options(
             snapshot=True, stale=True, node=self.addresses[0]).count, "log")
-        client.options(snapshot=True).transact(transfer(2, 1, 0))  # the option does not hinder a transaction
+        client.options(snapshot=True).transact(transfer(2, 1, 0))  # a write ignores the option
         self.check_cursors()
 
     def check_cursors(self):

@@ -66,7 +66,8 @@ class Reads(OneNode):
         move(self.client, 1, 2)
         self.assertEqual(ask(TOTAL), [(1200,)])
         ask("COMMIT")
-        self.assertEqual(list(self.client.sql("SELECT n FROM accounts WHERE note = 'mine'")), [(93,)])
+        mine = self.client.sql("SELECT n FROM accounts WHERE note = 'mine'")
+        self.assertEqual(list(mine), [(93,)])
 
     def test_open_cursors_keep_their_states_and_leave_connections(self):
         fill(self.client, 16, 400000)
@@ -120,9 +121,10 @@ class Cluster(Nodes):
 
     def test_a_user_who_may_only_read(self):
         def add(*words):
-            subprocess.run([PROGRAMS + "kiln", "cluster", "user", "add", ",".join(self.addresses[:3]),
-                            *words], input=b"secret\n", check=True, capture_output=True)
+            subprocess.run([PROGRAMS + "kiln", "cluster", "user", "add", nodes, *words],
+                           input=b"secret\n", check=True, capture_output=True)
 
+        nodes = ",".join(self.addresses[:3])
         self.client.create(partitions=4, copies=3)
         fill(self.client)
         add("root", "@all=admin")
@@ -136,6 +138,7 @@ class Cluster(Nodes):
         connection = dbapi.connect(url, isolation_level=None)
         self.addCleanup(connection.close)
         connection.execute("BEGIN")
-        self.assertEqual([connection.execute(ONE, [id]).fetchall() for id in (1, 2)], [[(100,)]] * 2)
+        for id in 1, 2:
+            self.assertEqual(connection.execute(ONE, [id]).fetchall(), [(100,)])
         self.assertEqual(connection.execute(TOTAL).fetchall(), [(1200,)])
         connection.execute("COMMIT")

@@ -186,9 +186,11 @@ class Statements(OneNode):
             self.client.sql("WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 500) "
                             "INSERT INTO wide SELECT ? + i, printf('%.2000c', 'a'), 'b' FROM n",
                             [first])
-        rows = iter(self.client.sql("SELECT a FROM wide"))
+        pinned = self.client.sql("SELECT a FROM wide")
+        rows = iter(self.client.options(stale=True).sql("SELECT a FROM wide"))
         next(rows)
         self.client.sql("ALTER TABLE wide RENAME a TO c; ALTER TABLE wide RENAME b TO a")
+        self.assertEqual([row[0][0] for row in pinned], ["a"] * 6000)
         with self.assertRaisesRegex(kiln.Error, "renamed or dropped after the read began"):
             for row in rows:
                 self.assertEqual(row[0][0], "a")
