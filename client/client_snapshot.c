@@ -415,7 +415,8 @@ attempt(struct client_snapshot *snapshot, struct client_call *call)
     if (call == &snapshot->own)
         FTK_TRY(map_fetch(snapshot));
     snapshot->map = call->map;
-    is_hopeful = snapshot->attempts == 0 && knows_leaders(call);
+    /* An attempt that has only met an older node says nothing about the partitions. */
+    is_hopeful = snapshot->attempts == (uint32_t)snapshot->has_old_node && knows_leaders(call);
     scope_choose(snapshot, is_hopeful);
     is_hopeful &= may_freeze(snapshot);
     FTK_TRY(guard_build(snapshot, call));

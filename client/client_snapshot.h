@@ -103,6 +103,13 @@ ftk_status client__snapshot_need(struct client_call *call,
                                  const struct client_partitions *partitions);
 /* What the call has read is not one state.  Returns that FTK_CONFLICT. */
 ftk_status client__snapshot_again(struct client_call *call);
+/* Pins of several partitions are known to have the schema of the call's map. */
+static inline bool
+client__snapshot_is_guarded(const struct client_call *call)
+{
+    return call->snapshot != NULL && client_partitions_count(&call->snapshot->scope) > 1;
+}
+
 /* Does the job read the pins of this call? */
 bool client__snapshot_serves(const struct client_call *call, const struct client_job *job);
 /* Run such jobs of the exchange, until all are done. */

@@ -161,6 +161,7 @@ requests_send(struct client_reading *reading, struct client_request *requests, s
             FTK_TOOBIG,
             "a request of %zu bytes for each of %zu partitions exceeds the limit of %d bytes", size,
             count, ROUND_BYTES);
+    reading->doubts_schema &= !client__snapshot_is_guarded(reading->call);
     rc = reading->doubts_schema ? guarded_send(reading, requests, count)
                                 : client_send(reading->call, requests, count);
     reading->requests += count;

@@ -24,7 +24,10 @@
 #include "batch/batch_decided.h"
 #include "replication/server/server_snapshot.h"
 
-enum { JOINERS_MAX = 255 };
+enum {
+    JOINERS_MAX = 255,
+    QUEUE_MS = 750, /* that JOIN waits beyond its limit, so that it outlasts a freeze and its rest */
+};
 
 /* Is a freeze with this id yet to be confirmed? */
 static bool
@@ -107,6 +110,7 @@ server__snapshot_join(struct command *command)
         if (!id_read(command, &key) || (hold = server__hold_add(command, 4, true)) == NULL)
             return;
         hold->key = key;
+        hold->until_ms += QUEUE_MS;
         hold->user = server__owner(command->session, 0, false).user;
         hold->database = layout_find_group(layout, hold->at[0].barrier.group)->id;
     }
