@@ -59,6 +59,7 @@ struct client_call {
     bool asks_snapshot;               /* the program has said so, with KILN_CLIENT_SNAPSHOT */
     bool shares_snapshot;             /* `snapshot` is borrowed */
     bool has_read;                    /* it has read one partition once, without a snapshot */
+    bool has_crashed;                 /* a read of its pins has crashed a node */
     bool reads_again;                 /* so even its first read needs one */
     struct client_partitions reach;   /* that it has read, also in its earlier rounds */
     struct client_snapshot *snapshot; /* its reads use these pins; or NULL */

@@ -731,12 +731,33 @@ client__exchange_turn(struct client_exchange *exchange, bool waits)
     }
 }
 
+/* A call begins again if it loses its pins, but not if its own request has crashed their node. */
+static void
+pins_read(struct client_exchange *exchange)
+{
+    struct client_call *call = exchange->call;
+    const kiln_reply *crash = NULL;
+
+    client__snapshot_read(exchange);
+    for (const struct client_job *job = exchange->first; job != NULL; job = job->next)
+        if (client__reply_is(job->reply, "CRASHED"))
+            crash = job->reply;
+    call->has_crashed |= crash != NULL;
+    call->outdated &= !call->has_crashed;
+    for (struct client_job *job = exchange->first; job != NULL && crash != NULL; job = job->next) {
+        if (!client__reply_is(job->reply, "CONFLICT"))
+            continue;
+        kiln_client_reply_free(job->reply);
+        job->reply = client__reply_error("%s", crash->data);
+    }
+}
+
 /* A short call would otherwise always end before the map that it has asked for arrives. */
 void
 client__exchange_finish(struct client_exchange *exchange)
 {
     if (exchange->call->snapshot != NULL)
-        client__snapshot_read(exchange);
+        pins_read(exchange);
     while (exchange->pending > 0)
         client__exchange_turn(exchange, true);
     if (exchange->fetch != NULL)
