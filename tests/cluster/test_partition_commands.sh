@@ -254,7 +254,6 @@ prints 100 count "$db" part
 
 says 'both the schema and rows' sql "$db" 'DELETE FROM p; CREATE TABLE x(y)'
 says 'takes only SQL' shell "$db" <<<$'begin\nput c key value'
-says 'delete them one by one' record delete "$db" p 1 2
 says 'cannot rename' field rename "$db" age years
 says 'has no defaults' container define "$db" p --defaults '{"age":1}'
 says ':required' index define "$db" x p age:required

@@ -176,20 +176,6 @@ out:
     return rc;
 }
 
-/* Only a deletion names several records. */
-static ftk_status
-one_partition_check(const struct mirror *mirror)
-{
-    for (size_t i = 1; i < id_count(mirror); i++)
-        if (partition_map_of_id(&mirror->to.map, id_at(mirror, i)) !=
-            partition_map_of_id(&mirror->to.map, id_at(mirror, 0)))
-            return FTK_FAIL(FTK_INVALID,
-                            "records %" PRIu64 " and %" PRIu64 " are in different partitions, so "
-                            "they cannot be deleted atomically; delete them one by one",
-                            id_at(mirror, 0), id_at(mirror, i));
-    return FTK_OK;
-}
-
 /* The leader reads the JSON as the command has, so it defines the same fields. */
 static ftk_status
 text_send(struct mirror *mirror, uint64_t *id_inout)
@@ -227,8 +213,6 @@ mirror__records_send(struct mirror *mirror, kiln_txn *txn)
         return mirror->base.changed ? FTK_OK : FTK_FAIL(FTK_NOMEM, "out of memory for the id");
     if (mirror->replicas != NULL && mirror->call->command->run == utils_record_put)
         return text_send(mirror, &(uint64_t){id_at(mirror, 0)});
-    if (mirror->replicas == NULL)
-        FTK_TRY(one_partition_check(mirror));
     FTK_TRY(kiln_record_new(&record));
     FTK_TRY(kiln_container_find(txn, mirror->call->arguments[1], &container));
     if (mirror->call->command->run == utils_record_put) {

@@ -228,9 +228,17 @@ def check_a_shared_freeze() -> None:
     guard = next(guard for guard in guards
                  if writer.ask("KILN.TXN", "pair.0", "SQLGUARD", guard, bytes(8)) == ["OK"])
     undecided = writer.ask("KILN.TXN", "pair.0", "PUT", "log", 2, "{}", "PREPARE", 1)[-1][0]
-    expect(taker.ask(*join), 0)
-    joiner.send(*join)
-    soon(lambda: writer.ask("CLIENT", "LIST").count(b"kiln.snapshot|join") == 2)
+
+    def queue_up() -> None:
+        expect(taker.ask(*join), 0)
+        joiner.send(*join)
+        soon(lambda: writer.ask("CLIENT", "LIST").count(b"kiln.snapshot|join") == 2)
+
+    queue_up()  # pins that were never confirmed are not shared
+    expect(taker.ask("KILN.SNAPSHOT", "FREEZE", 98, "ALL"), [1, b""])
+    expect([taker.ask("KILN.SNAPSHOT", "CUT", 0, guard, ""), taker.ask("RESET")], ["OK", "RESET"])
+    expect([joiner.read(), joiner.ask("RESET")], [0, "RESET"])
+    queue_up()
     expect(taker.ask("KILN.SNAPSHOT", "FREEZE", 99, "ALL"), [1, b""])
     writer.send("KILN.TXN", "pair.0", "PUT", "log", 4, "{}")
     expect(taker.ask("KILN.SNAPSHOT", "CUT", 0, guard, ""), "OK")
