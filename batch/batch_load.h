@@ -38,7 +38,8 @@ enum { BATCH_ENTRIES_BYTES_MAX = 272 << 20 }; /* a batch of entries, and then on
 enum { /* the flags of BATCH_ENTRY_FIELD */
        BATCH_FIELD_LOCAL = 1,
        BATCH_FIELD_INFERRED = 2,
-       BATCH_FIELD_NEW = 4, /* the load has defined it */
+       BATCH_FIELD_NEW = 4,    /* the load has defined it */
+       BATCH_FIELD_WIDENED = 8 /* its nested values may have any type */
 };
 
 enum { /* the flags of ROWS and PAIRS, as a decimal number */

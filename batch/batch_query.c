@@ -17,6 +17,7 @@
 #include "engine/query/query_merging.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
+#include "internal/kiln_columns.h"
 #include "protocol/partitions/partition_page.h"
 
 enum { TIME_MS_MAX = 5000, PATH_FIELDS_MAX = KILN_RECORD_DEPTH_MAX + 1 };
@@ -122,6 +123,9 @@ path_read(struct spec *spec, struct ftk_span text, kiln_path *path, kiln_type *t
         }
         text = dot != NULL ? rest : first;
     }
+    if (path->count > 0)
+        FTK_TRY(kiln_member_type(spec->step->txn, spec->step->container, fields[path->count],
+                                 type_out));
     FTK_TRY(spec_alloc(spec, ++path->count * sizeof(*fields), &copy));
     path->fields = memcpy(copy, fields, path->count * sizeof(*fields));
 out:

@@ -135,6 +135,8 @@ field_take(struct rows *rows, struct batch_entry entry)
         field = 0;
     } else {
         FTK_TRY(rc);
+        if ((flags & BATCH_FIELD_WIDENED) != 0)
+            FTK_TRY(kiln_columns_set(step->txn, 0, &(kiln_column_info){.field = field}, 1));
         rows->renumbers |= field != entry.number || (stored != type && stored != KILN_ANY);
     }
     while (!rows->numbers.failed && rows->numbers.size / sizeof(field) <= entry.number)

@@ -116,6 +116,8 @@ item_convert(kiln_item *item, kiln_type type)
     return true;
 }
 
+enum { SLOT_ANY_MEMBERS = 128 }; /* added to the type in schema_types.slots */
+
 ftk_status
 schema_items_fit(kiln_txn *txn, kiln_container container, struct schema_types *types,
                  kiln_item *items, size_t count)
@@ -126,16 +128,24 @@ schema_items_fit(kiln_txn *txn, kiln_container container, struct schema_types *t
         if (*slot >> 8 != item->field) {
             kiln_field_info info = {.size = sizeof(info)};
             kiln_column_info column = {0};
+            kiln_type member;
 
             /* The engine reports a missing field. */
             if (types->fits_all ||
                 (kiln_field_describe(txn, item->field, &info) == KILN_OK && info.type == KILN_ANY))
                 (void)kiln_column_describe(txn, container, item->field, &column);
             *slot = item->field << 8 | (column.type != KILN_ANY ? column.type : 0);
+            if (*slot % 256 != 0 &&
+                kiln_member_type(txn, container, item->field, &member) == KILN_OK)
+                *slot |= member == KILN_ANY ? SLOT_ANY_MEMBERS : 0;
         }
-        const kiln_type type = (kiln_type)(uint8_t)*slot;
+        const kiln_type type = (kiln_type)(*slot % SLOT_ANY_MEMBERS);
 
-        if (type == 0 || type == item->type || item->type == KILN_MARK || item_convert(item, type))
+        if (type == 0 || type == item->type || item->type == KILN_MARK)
+            continue;
+        if (item->depth > 0 && (*slot & SLOT_ANY_MEMBERS) != 0)
+            continue;
+        if (item_convert(item, type))
             continue;
         char name[KILN_NAME_MAX + 1] = "";
 

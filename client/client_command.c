@@ -128,7 +128,7 @@ out:
 
 /* The survey of sql/sql_partitions.h. */
 static void
-survey_read(const kiln_reply *reply, struct ftk_buffer *fields)
+survey_read(const kiln_reply *reply, struct ftk_buffer *fields, struct ftk_buffer *nested)
 {
     if (reply->type != KILN_REPLY_ARRAY || reply->count != 1 || reply->elements->count != 2)
         return;
@@ -138,14 +138,14 @@ survey_read(const kiln_reply *reply, struct ftk_buffer *fields)
 
         for (size_t i = 0; i < 5; i++)
             numbers[i] = ftk_reader_varint(&reader);
-        ftk_buffer_u32(fields, (uint32_t)numbers[2]);
+        ftk_buffer_u32(numbers[1] == 0 ? fields : nested, (uint32_t)numbers[2]);
     }
 }
 
 /* SQL hides a container whose name differs from another's only in case, so INVALID is no error. */
 ftk_status
 client_fields_fetch(kiln_client *client, const kiln_client_call *options, const char *container,
-                    struct ftk_buffer *fields)
+                    struct ftk_buffer *fields, struct ftk_buffer *nested)
 {
     const struct ftk_span words[] = {client__text("SQLTABLE"), client__text(container),
                                      client__text("FEW"), client__text("")};
@@ -166,9 +166,10 @@ client_fields_fetch(kiln_client *client, const kiln_client_call *options, const 
 out:
     for (uint32_t i = 0; i < count; i++) {
         if (requests[i].reply != NULL)
-            survey_read(requests[i].reply, fields);
+            survey_read(requests[i].reply, fields, nested);
         kiln_client_reply_free(requests[i].reply);
     }
     ftk_free(requests);
+    fields->failed |= nested->failed;
     return rc == FTK_OK || rc == FTK_INVALID ? ftk_buffer_status(fields) : rc;
 }

@@ -20,7 +20,8 @@ ftk_status client_parts_send(kiln_client *client, const kiln_client_call *option
 /* Append the fields (kiln_field) that the partitions' records of a container have, at any depth and
  * with repetitions.  A table from CREATE TABLE may have none. */
 ftk_status client_fields_fetch(kiln_client *client, const kiln_client_call *options,
-                               const char *container, struct ftk_buffer *fields);
+                               const char *container, struct ftk_buffer *fields,
+                               struct ftk_buffer *nested);
 
 /* True if the nodes encrypt their files, or if none answers the question. */
 bool client_is_encrypted(kiln_client *client);

@@ -39,6 +39,9 @@ enum {
     "cannot write to kiln: the extension and kiln_sql_attach only read; use kiln sql, "            \
     "kiln.sqlite3 in Python, kiln's driver in Node, or kiln_sql_open in C"
 
+/* After the type of a column whose rows have scalars or arrays. */
+#define SQL_MAYBE_ARRAY " MAYBE ARRAY"
+
 /* It compares as BINARY does; sql_varying.h explains it. */
 #define SQL_DRAWN_COLLATION "kiln$drawn"
 
@@ -74,9 +77,10 @@ struct sql_column {
     kiln_field path[SQL_PATH_MAX];
     uint32_t path_count;
     kiln_type type;
-    bool repeated; /* its value is a JSON array */
-    bool hidden;   /* a nested path, an alias, or a computed key of an index */
-    bool alias;    /* rowid, oid or _rowid_, for the INTEGER PRIMARY KEY */
+    bool repeated;   /* it is declared as an array, so even a single value reads as one */
+    bool may_repeat; /* some row may have an array; this chooses plans, and changes no value */
+    bool hidden;     /* a nested path, an alias, or a computed key of an index */
+    bool alias;      /* rowid, oid or _rowid_, for the INTEGER PRIMARY KEY */
     bool not_null;
     bool is_stored;       /* a generated column that is STORED */
     int null_action;      /* its ON CONFLICT; 0: none */
@@ -114,9 +118,12 @@ struct sql_table {
     uint32_t column_count, column_capacity;
     bool inferred;             /* some columns come from the records */
     bool is_listed;            /* they are from the container's stored list, so they stay current */
+    bool is_partial;           /* see sql/schema/sql_named.h */
+    bool needs_scan;           /* no later version is partial */
+    bool is_full;              /* it may have more paths than columns */
     char *refusal;             /* why it is read-only; NULL: it is not */
     bool misfits, lacks_index; /* that is a misfit (sql_fit.c); a constraint has no index */
-    char *paths;               /* JSON paths that statements have named, each ended by a newline */
+    char *paths;               /* paths that statements have named, each ended by a newline */
     uint64_t null_tests, null_tests_next; /* sql_null_tests.h: of this version, and of the next */
     bool exact_rowid; /* rowid is chosen as in SQLite; false for tables of earlier releases */
     bool has_unique, autoincrement, without_rowid, strict;
@@ -207,6 +214,8 @@ struct kiln_sql {
     uint64_t stamp;              /* of that */
     bool stamp_known;            /* false: the next sql_sync compares the schema in any case */
     bool defines;              /* only the running DDL has changed the schema since the last one */
+    const char *naming;        /* the statement that tables are loaded for; NULL: any */
+    bool has_partial_tables;   /* some table may be partial */
     bool has_numbered_names;   /* a table's name ends with the number of its container */
     sqlite3 *checker;          /* an empty shadow; opened on demand */
     bool has_temp_names;       /* a temporary object may hide a table */
@@ -328,10 +337,18 @@ sql_rowid_is_key(const struct sql_table *table)
            !table->without_rowid;
 }
 
+/* Is every value JSON? */
+static inline bool
+sql_column_stores_json(const struct sql_column *column)
+{
+    return column->repeated || column->type == KILN_GROUP || column->json_path != NULL;
+}
+
+/* May a value be JSON?  Then it is read from its record, because a query has only the first. */
 static inline bool
 sql_column_is_json(const struct sql_column *column)
 {
-    return column->repeated || column->type == KILN_GROUP || column->json_path != NULL;
+    return column->may_repeat || sql_column_stores_json(column);
 }
 
 static inline bool
@@ -449,6 +466,10 @@ void sql_duplicate_explain(const struct sql_table *table, const kiln_index_optio
 /* If an invalid statement names a field that a table's survey may have missed, arranges for all
  * records to be read, and returns true.  `offset` is that of sqlite3_error_offset, or -1. */
 bool sql_look_harder(kiln_sql *sql, const char *text, int offset);
+/* The name, perhaps qualified, if the last error is about an unknown column; else NULL. */
+const char *sql_unknown_column(kiln_sql *sql);
+/* Has the table's next version get a column of this name.  False: that was asked for already. */
+bool sql_path_note(struct sql_table *table, const char *name);
 /* Might sql_look_harder give a loaded table a column of this name? */
 bool sql_table_may_gain(const struct sql_table *table, const char *name);
 /* Outdates each loaded table that lacks a column for a JSON path in the text.  False: none does. */
@@ -536,6 +557,8 @@ int sql_vtab_rollback_to(sqlite3_vtab *vtab, int savepoint);
 
 /* Makes the tables match the dictionary of sql->txn.  changed_out may be NULL. */
 kiln_status sql_sync(kiln_sql *sql, bool *changed_out);
+/* Replaces the outdated tables, without comparing the schema. */
+kiln_status sql_tables_renew(kiln_sql *sql);
 /* The same outside of a statement. */
 kiln_status sql_refresh(kiln_sql *sql);
 /* Has SQLite compile each statement again before its next run. */
@@ -643,9 +666,6 @@ kiln_status sql_infer_survey(struct sql_table *table, struct sql_survey *survey_
 /* Lists the table's columns in its container.  `added` may be NULL.  Otherwise it follows them, and
  * their types become declared, because a widened column would no longer match the declaration. */
 kiln_status sql_columns_store(const struct sql_table *table, const struct sql_column *added);
-/* Deletes the columns that an earlier release has kept for the table.  With `lists`, its container
- * gets them instead. */
-kiln_status sql_kept_drop(const struct sql_table *table, bool lists);
 
 /* ---- sql_shadow.c ---------------------------------------------------------------------------- */
 
@@ -753,6 +773,13 @@ kiln_status sql_json_write(kiln_sql *sql, const kiln_item *items, size_t count, 
                            char **json_out);
 kiln_status sql_json_of_column(kiln_sql *sql, const struct sql_column *column,
                                const kiln_record *record, char **json_out);
+/* A column's value, which depends on this record alone.  A scalar is borrowed from the record.  An
+ * array or a group is the text *json_out, which the caller frees; otherwise that is NULL. */
+kiln_status sql_value_of_column(kiln_sql *sql, const struct sql_column *column,
+                                const kiln_record *record, kiln_datum *value_out, char **json_out);
+/* Does the record have an array at this path, or at a group on the way? */
+kiln_status sql_path_has_array(kiln_sql *sql, const kiln_record *record, kiln_path path,
+                               bool *has_out);
 /* Parses a value of a JSON column into sql->part.  flags: 0 or KILN_JSON_DEFINE. */
 kiln_status sql_json_read(const struct sql_table *table, const struct sql_column *column,
                           sqlite3_value *value, uint32_t flags);

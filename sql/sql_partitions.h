@@ -36,7 +36,7 @@ struct sql_column_info {
     const char *name;
     kiln_type type;
     kiln_field field; /* 0 for a nested path */
-    bool repeated;
+    bool repeated;    /* it may have arrays, which `type` does not describe */
 };
 
 /* A partition has the rows of SQL_DECLARATIONS and SQL_OBJECTS in one collection.  Their keys there

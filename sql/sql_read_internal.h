@@ -114,6 +114,7 @@ struct sql_condition {
     bool literal;       /* the value is a constant of the statement */
     bool guarded;       /* the value may be a text from a column with numeric affinity */
     bool casts;         /* the value may have an affinity, as in a CAST */
+    bool misses_arrays; /* the column may have arrays, of which kiln sees only the first value */
     uint32_t collation; /* not 0: a text search, or a comparison that an index with it serves */
 };
 
@@ -121,7 +122,7 @@ struct sql_condition {
 static inline bool
 sql_condition_is_key(const struct sql_condition *condition)
 {
-    return condition->collation == 0 && !condition->literal &&
+    return condition->collation == 0 && !condition->literal && !condition->misses_arrays &&
            (condition->relation == SQLITE_INDEX_CONSTRAINT_EQ ||
             condition->relation == SQLITE_INDEX_CONSTRAINT_IS);
 }

@@ -115,8 +115,9 @@ column_declare(struct arrow_out *result, struct arrow_node *column, const char *
     for (size_t i = 0; given != NULL && given[i] != 0 && i < KILN_NAME_MAX; i++)
         declared[i] = (char)(given[i] >= 'a' && given[i] <= 'z' ? given[i] - 'a' + 'A' : given[i]);
     column->is_declared = declared[0] != 0;
-    bool is_array = strstr(declared, " ARRAY") != NULL || strstr(declared, "[]") != NULL;
-    const char *format = declared_format(declared, is_array);
+    const bool has_arrays = strstr(declared, " ARRAY") != NULL || strstr(declared, "[]") != NULL;
+    const bool is_array = has_arrays && strstr(declared, " MAYBE ARRAY") == NULL;
+    const char *format = declared_format(declared, has_arrays);
     if (is_array) {
         FTK_TRY(arrow__format_set(column, (struct ftk_text){"+l", 2}));
         FTK_TRY(arrow__element_get(result, column, &leaf));
@@ -127,6 +128,9 @@ column_declare(struct arrow_out *result, struct arrow_node *column, const char *
         column->reading = ARROW_READS_JSON;
     else if (column->target.kind == KILN_DATETIME)
         column->reading = ARROW_READS_DATETIME;
+    else if (has_arrays)
+        column->reading = ARROW_READS_ARRAYS;
+    column->may_be_array = has_arrays && column->reading != ARROW_READS_JSON;
 out:
     return rc;
 }
@@ -292,9 +296,32 @@ instant_parse(const kiln_datum *text, int64_t *time_out)
             (*time_out < YEAR_0 || *time_out >= YEAR_10000));
 }
 
+/* The first array makes a list of the column, whose elements keep the declared type. */
+static ftk_status
+array_add(struct arrow_out *result, struct arrow_node *column, const kiln_datum *text)
+{
+    ftk_status rc;
+
+    if (column->kind == 0 && column->target.kind != ARROW_KIND_LIST)
+        column->kind = column->target.kind;
+    FTK_TRY(arrow__push_json(result, column, text));
+    if (column->format == NULL)
+        rc = arrow__format_set(column, (struct ftk_text){"+l", 2});
+out:
+    return rc;
+}
+
+/* SQL returns a scalar boolean as a number, and one in an array as true or false. */
+static bool
+has_booleans(const struct arrow_node *column)
+{
+    return (column->element != NULL ? column->element : column)->target.kind == KILN_BOOL;
+}
+
 static ftk_status /* NOLINTNEXTLINE(*recursion): a list has no lists */
 value_add(struct arrow_out *result, struct arrow_node *column, const kiln_datum *value)
 {
+    const kiln_datum truth = {KILN_BOOL, .integer = value->integer != 0};
     kiln_datum time = {.type = KILN_DATETIME};
     struct arrow_node *taker = column;
     ftk_status rc = FTK_OK;
@@ -302,8 +329,14 @@ value_add(struct arrow_out *result, struct arrow_node *column, const kiln_datum 
     if (value->type == KILN_GROUP)
         return FTK_FAIL(FTK_INVALID,
                         "a selected value is a group; name its members, or omit \"select\"");
-    if (value->type == KILN_TEXT && column->reading == ARROW_READS_JSON)
+    if (value->type == KILN_TEXT && column->may_be_array) {
+        if (arrow__json_is_array(result, value))
+            return array_add(result, column, value);
+    } else if (value->type == KILN_TEXT && column->reading == ARROW_READS_JSON) {
         return arrow__push_json(result, column, value);
+    }
+    if (value->type == KILN_INT && column->may_be_array && has_booleans(column))
+        value = &truth;
     if (value->type == KILN_TEXT && column->reading == ARROW_READS_DATETIME &&
         instant_parse(value, &time.integer))
         value = &time;

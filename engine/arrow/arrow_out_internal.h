@@ -71,7 +71,7 @@ struct arrow_target {
 };
 
 /* What a text in a column of SQL stands for. */
-enum arrow_reading { ARROW_READS_TEXT, ARROW_READS_DATETIME, ARROW_READS_JSON };
+enum arrow_reading { ARROW_READS_TEXT, ARROW_READS_DATETIME, ARROW_READS_JSON, ARROW_READS_ARRAYS };
 
 struct arrow_node {
     struct arrow_part part; /* in the batch that is being built */
@@ -80,6 +80,7 @@ struct arrow_node {
     enum arrow_reading reading;
     bool is_element;
     bool is_declared, is_expression; /* of a column of SQL */
+    bool may_be_array;               /* likewise: a value is a scalar, or an array's JSON */
     bool is_remembered;              /* only the remembered types have named it so far */
     bool has_inexact;                /* it has an integer that no double equals */
     bool has_nulls;
@@ -190,6 +191,8 @@ arrow__append(struct arrow_out *result, struct arrow_node *column, const kiln_da
 ftk_status arrow__row_begin(struct arrow_out *result, uint64_t id);
 ftk_status arrow__row_end(struct arrow_out *result);
 void arrow__batch_release(struct arrow_batch *batch); /* NULL is fine */
+
+bool arrow__json_is_array(struct arrow_out *result, const kiln_datum *text); /* a valid one */
 
 /* Add the value of a column of SQL from its JSON text.  A text that is no array or object stays. */
 ftk_status arrow__push_json(struct arrow_out *result, struct arrow_node *node,

@@ -272,6 +272,17 @@ out:
     return rc;
 }
 
+bool
+arrow__json_is_array(struct arrow_out *result, const kiln_datum *text)
+{
+    struct parser parser;
+
+    if (text->size == 0 || *(const char *)text->data != '[')
+        return false;
+    return parser_begin(&parser, result, (kiln_slice){text->data, text->size}) == FTK_OK &&
+           value_read(&parser, NULL) == FTK_OK && parser_end(&parser) == FTK_OK;
+}
+
 /* A record begins with its id, which is a string from 2^53 on. */
 static uint64_t
 id_peek(const char *at)

@@ -357,6 +357,7 @@ member_wrap(struct arrow_out *result, struct arrow_node *member)
     *member = (struct arrow_node){.kind = ARROW_KIND_LIST,
                                   .kinds_seen = 1U << ARROW_KIND_LIST,
                                   .reading = old.reading,
+                                  .may_be_array = old.may_be_array,
                                   .number = fresh.number,
                                   .depth = old.depth,
                                   .field = old.field,

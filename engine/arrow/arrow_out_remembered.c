@@ -146,6 +146,8 @@ sql_agrees(const struct arrow_node *column, const struct arrow_target *target)
 {
     if (column->is_expression || column->format == NULL)
         return !column->is_expression;
+    if (column->may_be_array && target->kind == ARROW_KIND_LIST)
+        return true;
     if (column->target.kind == ARROW_KIND_LIST || column->target.kind == KILN_BOOL)
         return target->kind == column->target.kind;
     if (column->target.kind == KILN_TEXT && target->kind == KILN_DATETIME) /* it may have words */

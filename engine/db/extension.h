@@ -67,6 +67,11 @@ struct db_extension {
     /* A rescue has put into its collections what could be read, and nothing into those with
      * COLL_KEYS_ONLY: make them pass the check, and tell what that costs. */
     ftk_status (*mend)(kiln_txn *txn, const struct extension_mend_calls *calls);
+    /* Compute the lists of columns from the records, and store them.  With `differs_out`, it only
+     * sets that if some list would change, and a reader suffices.  An error of `poll` ends it. */
+    ftk_status (*relist)(kiln_txn *txn, bool *differs_out,
+                         kiln_status (*poll)(void *context, uint64_t done, uint64_t total),
+                         void *context);
     /* A loss in one of its collections: say what it means to a program. */
     void (*loss_explain)(kiln_loss *loss);
 };

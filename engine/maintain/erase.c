@@ -145,6 +145,37 @@ out:
     return rc;
 }
 
+static kiln_status
+relist_poll(void *erasure, uint64_t done, uint64_t total)
+{
+    (void)done, (void)total;
+    return report(erasure);
+}
+
+/* A reader looks first, so writers wait only if some list of columns changes. */
+static ftk_status
+columns_renew(struct erasure *erasure)
+{
+    kiln_txn *txn = NULL;
+    bool differs = false;
+    ftk_status rc;
+
+    FTK_TRY(txn_begin(erasure->db, KILN_READ, KILN_DURABILITY_DEFAULT, 0, &txn));
+    FTK_TRY(db_extension_records.relist(txn, &differs, relist_poll, erasure));
+    if (!differs)
+        goto out;
+    txn_abort(txn);
+    txn = NULL;
+    FTK_TRY(txn_begin(erasure->db, KILN_WRITE, KILN_DURABILITY_DEFAULT, UINT32_MAX, &txn));
+    FTK_TRY(db_extension_records.relist(txn, NULL, relist_poll, erasure));
+    rc = txn_commit(txn);
+    txn = NULL;
+out:
+    if (txn != NULL)
+        txn_abort(txn);
+    return rc;
+}
+
 static ftk_status
 contents_purge(struct erasure *erasure)
 {
@@ -153,6 +184,8 @@ contents_purge(struct erasure *erasure)
 
     /* A conversion that has begun may keep an old dictionary in use, so it ends first. */
     FTK_TRY(extension_tasks_await(db, UINT32_MAX, tasks_look, erasure));
+    rc = columns_renew(erasure);
+    FTK_TRY(rc == FTK_NOSPACE ? FTK_OK : rc); /* a full database needs the rest all the more */
     if (atomic_load(&db->compression.used)) {
         FTK_TRY(dictionaries_replace(db));
         FTK_TRY(extension_tasks_await(db, UINT32_MAX, tasks_look, erasure));

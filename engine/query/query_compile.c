@@ -70,7 +70,8 @@ slot_add(struct kiln_query *query, uint32_t parent, kiln_field field, uint8_t ty
     };
     struct query_slot *added = &slots[query->slot_count];
     if (type == KILN_ANY)
-        added->column = (uint8_t)dict_column_type(query->dict, query->container->number, field);
+        added->column = (uint8_t)(parent == QUERY_SLOT_ID ? dict_column_type : dict_member_type)(
+            query->dict, query->container->number, field);
     added->plain = type == KILN_ANY ? added->base : type;
     if (added->plain != 0 && added->plain < KILN_GROUP)
         added->plain_end = query_type_is_text(added->plain) ? RECORD_BYTES_MAX : 8 + 1;

@@ -127,6 +127,8 @@ dictionary_check(const struct kiln_query *query, bool starts)
     for (uint32_t slot = 1; slot < query->slot_count; slot++) {
         kiln_field field = query->slots[slot].field;
         kiln_type column = query->slots[slot].column;
+        if (column == KILN_ANY && query->slots[slot].parent != QUERY_SLOT_ID)
+            column = 0; /* it takes a parameter of any type */
         if (field >= dict->types.count || dict->types.types[field] != query->slots[slot].type ||
             (column != 0 && dict_column_type(dict, query->options.container, field) != column))
             return FTK_FAIL(FTK_STATE, "query: field '%.80s' has been %s",

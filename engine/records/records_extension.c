@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/records/records_extension.c -- the calls from engine/db into the records layer. */
 #include "engine/records/check/records_check.h"
+#include "engine/records/columns/columns_scan.h"
 #include "engine/records/schema/records_schema.h"
 #include "engine/records/store/records_state.h"
 #include "engine/records/store/task.h"
@@ -19,4 +20,5 @@ const struct db_extension db_extension_records = {.before_commit = records_befor
                                                   .step = job_step,
                                                   .job_end = job_end,
                                                   .mend = records_mend,
+                                                  .relist = columns_relist,
                                                   .loss_explain = records_loss_explain};

@@ -201,6 +201,13 @@ copy_options_read(const kiln_copy_options *given, kiln_copy_options *options_out
     return rc;
 }
 
+static kiln_status
+relist_poll(void *copy, uint64_t done, uint64_t total)
+{
+    (void)done, (void)total;
+    return tell(copy);
+}
+
 static ftk_status
 copy_run(struct copy *copy, const char *path)
 {
@@ -227,6 +234,8 @@ copy_run(struct copy *copy, const char *path)
     FTK_TRY(copy_fits(copy, path, &model));
     FTK_TRY(draft_begin(copy->draft, path, &model));
     FTK_TRY(colls_copy(copy));
+    FTK_TRY(draft_commit(copy->draft));
+    FTK_TRY(db_extension_records.relist(copy->draft->txn, NULL, relist_poll, copy));
     rc = draft_finish(copy->draft);
 out:
     draft_release(copy->draft);

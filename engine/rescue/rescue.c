@@ -154,6 +154,13 @@ out:
     return rc;
 }
 
+static kiln_status
+relist_poll(void *rescue, uint64_t done, uint64_t total)
+{
+    (void)done, (void)total;
+    return rescue__step(rescue, TELL_BYTES / 64); /* about the bytes since the last poll */
+}
+
 static ftk_status
 stages_run(struct rescue *rescue, const char *new_path)
 {
@@ -185,6 +192,7 @@ stages_run(struct rescue *rescue, const char *new_path)
     FTK_TRY(rescue__older_review(rescue));
     calls.lost = rescue->result.losses > 0;
     FTK_TRY(db_extension_records.mend(rescue->draft.txn, &calls));
+    FTK_TRY(db_extension_records.relist(rescue->draft.txn, NULL, relist_poll, rescue));
     FTK_TRY(feed_hooks.repair(rescue->draft.txn, rescue->result.losses > 0));
     FTK_TRY(draft_commit(&rescue->draft));
     FTK_TRY(layer_rows_count(rescue->draft.txn, &layer_rows));

@@ -9,6 +9,9 @@
  * Containers share fields, but each gives a field its own type.  A field that one container has
  * widened has the type KILN_ANY in kiln_field_describe, and keeps its former type in the others.
  * kiln_container_field_find returns the container's type.
+ *
+ * If a field is a top-level column, that type is the column's.  Its *members*, the values that it
+ * has inside groups, do not change it.  Once one has another type, they have the type KILN_ANY.
  */
 #ifndef KILN_COLUMNS_H
 #define KILN_COLUMNS_H
@@ -25,13 +28,18 @@ extern "C" {
 
 enum {                           /* kiln_column_info.flags; the first four are stored */
        KILN_COLUMN_DECLARED = 1, /* the type was chosen, so a value is converted or refused */
-       KILN_COLUMN_REPEATED = 2, /* some record has had several values, or an array */
+       KILN_COLUMN_REPEATED = 2, /* some record may have several values, or an array */
        KILN_COLUMN_TOP = 4,      /* it is at the top level */
        KILN_COLUMN_TABULAR = 8,  /* a load has matched its name in any case; the flag stays set */
        KILN_COLUMN_REMOVE = 16,  /* for kiln_columns_set; no record may have it at the top level */
        KILN_COLUMN_LAST = 32,    /* likewise; a new column follows all others */
-       KILN_COLUMN_USED = 64     /* the container has the field at some depth */
+       KILN_COLUMN_USED = 64,    /* the container has the field at some depth */
+       KILN_COLUMN_ANY_MEMBERS = 128 /* from kiln_column_describe: its members have the type any */
 };
+
+/* For kiln_container_field_define, with KILN_FIELD_WIDEN: the value is nested.  If the field is a
+ * top-level column, or the type is KILN_ANY, only the field is widened. */
+enum { KILN_FIELD_MEMBER = 256 };
 
 /* How a loader found the values written.  It decides whether they can become texts again. */
 enum {                       /* kiln_column_info.origin; they are stored */
@@ -71,8 +79,11 @@ typedef struct kiln_column_visitor {
 /*
  * List a container's columns.  A group precedes its members, and siblings are in their order.
  *
+ * A column lacks KILN_COLUMN_USED if it is *vacant*: VACUUM, a copy or a rescue has found it in no
+ * record, and none has had it since.
+ *
  * A container of an earlier release has no complete list until a task has read it, so its records
- * are scanned.  An error of a callback ends the call, and is returned.
+ * are scanned, except for damaged ones.  An error of a callback ends the call, and is returned.
  */
 KILN_API kiln_status kiln_columns_each(kiln_txn *txn, kiln_container container,
                                        kiln_column_visitor *visitor);
@@ -80,6 +91,10 @@ KILN_API kiln_status kiln_columns_each(kiln_txn *txn, kiln_container container,
 /* What a field is in a container, even if it is no column.  With container 0, its own type. */
 KILN_API kiln_status kiln_column_describe(kiln_txn *txn, kiln_container container, kiln_field field,
                                           kiln_column_info *column_out);
+
+/* The type for comparing the field's nested values.  It is the same in all partitions. */
+KILN_API kiln_status kiln_member_type(kiln_txn *txn, kiln_container container, kiln_field field,
+                                      kiln_type *type_out);
 
 /*
  * Set the type, the origin and KILN_COLUMN_DECLARED of some fields, for this container alone.  One

@@ -200,6 +200,10 @@ input_columns_add(struct input_columns *columns, const struct input_column *colu
                          "one with --type",
                          column->name, load_type_name(input_column_type(column)),
                          load_type_name(input_column_type(merged))));
+    if (!column->declared && !input_column_is_top(column) && input_column_is_top(merged))
+        goto out;
+    if (!merged->declared && !input_column_is_top(merged) && input_column_is_top(column))
+        *merged = (struct input_column){.holds = INPUT_HOLDS_ALL, .origin = KILN_ORIGIN_NONE};
     input_column_merge(merged, *column);
     if (entry->key != 0 && (merged->flags & INPUT_COLUMN_KEY) == 0)
         input_column_merge(&entry_at(columns, entry->key)->column, *column);

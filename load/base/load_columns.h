@@ -56,6 +56,13 @@ struct input_column {
     struct ftk_text word; /* for a message: a value that makes it text, or an empty one */
 };
 
+/* Otherwise it describes only nested values. */
+static inline bool
+input_column_is_top(const struct input_column *column)
+{
+    return (column->flags & (INPUT_COLUMN_TOP | INPUT_COLUMN_TABULAR | INPUT_COLUMN_KEY)) != 0;
+}
+
 struct input_columns;
 
 ftk_status input_columns_new(struct input_columns **columns_out);
@@ -63,7 +70,8 @@ void input_columns_free(struct input_columns *columns); /* NULL is fine */
 
 /* The next columns are those of another file. */
 void input_columns_file_begin(struct input_columns *columns);
-/* The column is copied.  Returns FTK_INVALID if two files declare different types for it. */
+/* The column is copied.  A nested key gives way to a column of its name.
+ * Returns FTK_INVALID if two files declare different types for it. */
 ftk_status input_columns_add(struct input_columns *columns, const struct input_column *column);
 /* The column of this name or, with `any_case`, of the same letters.  It is borrowed until the next
  * addition, and has no name.  NULL: there is none, or `columns` is NULL. */

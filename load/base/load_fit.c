@@ -18,9 +18,11 @@ struct fit {
     bool is_listed;        /* the container has no column that its list lacks */
     bool defers;           /* conversions wait for the end of the call, and then share one scan */
     struct load_names own; /* of the file's columns, as they are written */
-    struct load_names stored; /* of the container's columns, in any case */
-    struct ftk_buffer fields; /* kiln_field, by the index in `stored` */
-    struct ftk_buffer set;    /* kiln_column_info, for the end of the call */
+    struct load_names own_tops; /* those at the top level */
+    struct load_names stored;   /* of the container's columns, in any case */
+    struct ftk_buffer fields;   /* kiln_field, by the index in `stored` */
+    struct ftk_buffer tops;     /* kiln_field, of the file's top-level columns */
+    struct ftk_buffer set;      /* kiln_column_info, for the end of the call */
 };
 
 /* One column. */
@@ -76,8 +78,11 @@ names_take(struct fit *fit, const struct input_column *columns, size_t count)
     ftk_status rc = FTK_OK;
 
     fit->stored.folds = true;
-    for (size_t i = 0; i < count; i++)
+    for (size_t i = 0; i < count; i++) {
         FTK_TRY(load_names_add(&fit->own, columns[i].name, &(uint32_t){0}));
+        if (input_column_is_top(&columns[i]))
+            FTK_TRY(load_names_add(&fit->own_tops, columns[i].name, &(uint32_t){0}));
+    }
     FTK_TRY(fit->target->is_table ? kiln_field_each(fit->txn, local_note, fit)
                                   : kiln_columns_each(fit->txn, fit->target->container, &visitor));
     fit->is_listed = visitor.is_stored || fit->target->is_empty;
@@ -116,13 +121,21 @@ is_own(const struct choice *choice)
     return (choice->column.flags & KILN_COLUMN_USED) != 0 || choice->field.container != 0;
 }
 
-static bool
-is_given(const struct load_target *target, kiln_field field)
+kiln_field *
+load_field_among(const struct ftk_buffer *fields, kiln_field field)
 {
-    for (size_t at = 0; at < target->given.size; at += sizeof(field))
-        if (memcmp(target->given.bytes + at, &field, sizeof(field)) == 0)
-            return true;
-    return false;
+    for (size_t at = 0; at < fields->size; at += sizeof(field))
+        if (memcmp(fields->bytes + at, &field, sizeof(field)) == 0)
+            return (kiln_field *)(void *)(fields->bytes + at);
+    return NULL;
+}
+
+/* Does the container have the field at the top level? */
+static bool
+is_top(const struct fit *fit, const struct choice *choice)
+{
+    return (choice->column.flags & KILN_COLUMN_TOP) != 0 &&
+           load_field_among(&fit->target->members, choice->column.field) == NULL;
 }
 
 /* A name matches a column in another case, unless another name of the file does.  The keys of JSON
@@ -145,7 +158,8 @@ field_find(struct fit *fit, struct choice *choice)
         return FTK_OK;
     memcpy(&field, fit->fields.bytes + index * sizeof(field), sizeof(field));
     FTK_TRY(choice_describe(fit, &other, field));
-    if (load_names_find(&fit->own, other.field.name, &index) || is_given(target, field))
+    if (load_names_find(&fit->own, other.field.name, &index) ||
+        load_field_among(&target->given, field) != NULL)
         goto out;
     const bool matches = (own->flags & INPUT_COLUMN_TABULAR) != 0;
 
@@ -553,6 +567,9 @@ choice_begin(const struct fit *fit, const struct input_column *own, struct choic
     struct input_column *all = &choice->all;
 
     *choice = (struct choice){.own = own, .all = *own};
+    if (merged != NULL && !merged->declared &&
+        input_column_is_top(merged) != input_column_is_top(own))
+        merged = NULL;
     if (merged != NULL && has_values(merged) && (own->flags & INPUT_COLUMN_LATE) == 0)
         *all = *merged;
     else if ((own->doubtful & INPUT_HOLDS(input_column_type(own))) != 0)
@@ -610,6 +627,66 @@ column_list(struct fit *fit, const struct choice *choice)
         ftk_buffer_add(&fit->set, &column, sizeof(column));
 }
 
+/* Can a column and its members have different types? */
+static bool
+may_part(const struct fit *fit, const struct choice *choice)
+{
+    return fit->target->creates && !fit->target->is_table && !choice->all.declared;
+}
+
+/* A new column of a field that the container has only nested starts with its own type. */
+static ftk_status
+top_separate(const struct fit *fit, struct choice *choice)
+{
+    kiln_field *member = load_field_among(&fit->target->members, choice->column.field);
+    const uint8_t taken = KILN_COLUMN_USED | KILN_COLUMN_DECLARED;
+    const kiln_column_info column = {choice->column.field, .type = choice->wanted,
+                                     .flags = KILN_COLUMN_TOP | KILN_COLUMN_LAST,
+                                     .origin = KILN_ORIGIN_NONE};
+
+    if (is_top(fit, choice) || (choice->column.flags & taken) != KILN_COLUMN_USED)
+        return FTK_OK;
+    if (member != NULL)
+        *member = 0;
+    if (!fit->is_listed || choice->column.type == choice->wanted)
+        return FTK_OK;
+    const ftk_status rc = kiln_columns_set(fit->txn, fit->target->container, &column, 1);
+
+    return rc == FTK_OK ? choice_describe(fit, choice, column.field) : rc;
+}
+
+/* A nested key with the name of an inferred column leaves that alone.  Its values keep their own
+ * types unless they have the column's.  binding->field stays 0 for any other key. */
+static ftk_status
+member_fit(struct fit *fit, const struct input_column *own, struct input_binding *binding)
+{
+    struct load_target *target = fit->target;
+    struct choice choice;
+    ftk_status rc;
+
+    choice_begin(fit, own, &choice);
+    FTK_TRY(field_find(fit, &choice));
+    const kiln_column_info *column = &choice.column;
+    const bool is_column =
+        is_top(fit, &choice) || load_field_among(&fit->tops, column->field) != NULL;
+    const bool has_its_type = column->type == choice.wanted || !has_values(own);
+    const bool fits = has_its_type && (own->flags & INPUT_COLUMN_LATE) == 0;
+
+    if (!is_column || (column->flags & KILN_COLUMN_DECLARED) != 0)
+        goto out;
+    if (!fits) {
+        FTK_TRY(kiln_columns_set(fit->txn, 0, &(kiln_column_info){.field = column->field}, 1));
+        ftk_buffer_add(&target->widened, &column->field, sizeof(column->field));
+        FTK_TRY(ftk_buffer_status(&target->widened));
+    }
+    *binding = (struct input_binding){.field = column->field,
+                                      .type = fits ? column->type : KILN_ANY,
+                                      .base = (kiln_type)column->base,
+                                      .is_local = choice.field.container != 0};
+out:
+    return rc;
+}
+
 static ftk_status
 column_fit(struct fit *fit, const struct input_column *own, struct input_binding *binding)
 {
@@ -635,6 +712,10 @@ column_fit(struct fit *fit, const struct input_column *own, struct input_binding
         FTK_TRY((needs_type ? field_separate : blank_separate)(fit, &choice));
     if (choice.column.field == 0)
         goto out;
+    if (input_column_is_top(own))
+        ftk_buffer_add(&fit->tops, &choice.column.field, sizeof(kiln_field));
+    if (input_column_is_top(own) && needs_type && may_part(fit, &choice))
+        FTK_TRY(top_separate(fit, &choice));
     const kiln_type before = choice.column.type;
     const bool had_values = !is_placeholder(&choice.column) && !target->is_empty;
 
@@ -668,6 +749,37 @@ out:
     return rc;
 }
 
+/* Store what column_list has queued. */
+static ftk_status
+queue_store(struct fit *fit)
+{
+    const struct load_target *target = fit->target;
+    ftk_status rc;
+
+    fit->set.failed |= target->listed.failed || target->given.failed || target->notes.failed;
+    fit->set.failed |= fit->tops.failed;
+    FTK_TRY(ftk_buffer_status(&fit->set));
+    if (fit->set.size > 0)
+        rc = kiln_columns_set(fit->txn, target->container, (const void *)fit->set.bytes,
+                              fit->set.size / sizeof(kiln_column_info));
+    ftk_buffer_clear(&fit->set);
+out:
+    return rc;
+}
+
+/* Is it a nested key whose name some column has, in the file or in the container? */
+static bool
+may_be_member(const struct fit *fit, const struct input_column *own)
+{
+    uint32_t index;
+
+    if (input_column_is_top(own) || !may_part(fit, &(struct choice){.all = *own}))
+        return false;
+    return load_names_find(&fit->own_tops, own->name, &index) ||
+           load_names_find(&fit->stored, own->name, &index);
+}
+
+/* Such keys come last, when the columns have their types. */
 static ftk_status
 fit_attempt(struct load_target *target, struct fit fit, const struct input_column *columns,
             size_t count, struct input_binding *bindings, size_t *failed_out)
@@ -675,21 +787,28 @@ fit_attempt(struct load_target *target, struct fit fit, const struct input_colum
     ftk_status rc;
 
     FTK_TRY(names_take(&fit, columns, count));
-    for (*failed_out = 0; *failed_out < count; ++*failed_out) {
-        struct input_column own = columns[*failed_out];
-
-        FTK_TRY(name_respell(&fit, &own));
-        FTK_TRY(column_fit(&fit, &own, &bindings[*failed_out]));
-    }
     target->fits++;
-    fit.set.failed |= target->listed.failed || target->given.failed || target->notes.failed;
-    FTK_TRY(ftk_buffer_status(&fit.set));
-    if (fit.set.size > 0)
-        rc = kiln_columns_set(fit.txn, target->container, (const void *)fit.set.bytes,
-                              fit.set.size / sizeof(kiln_column_info));
+    for (int members = 0; members < 2; members++) {
+        for (*failed_out = 0; *failed_out < count; ++*failed_out) {
+            struct input_column own = columns[*failed_out];
+            struct input_binding *binding = &bindings[*failed_out];
+
+            if (may_be_member(&fit, &own) != members)
+                continue;
+            binding->field = 0;
+            FTK_TRY(name_respell(&fit, &own));
+            if (members)
+                FTK_TRY(member_fit(&fit, &own, binding));
+            if (binding->field == 0)
+                FTK_TRY(column_fit(&fit, &own, binding));
+        }
+        FTK_TRY(queue_store(&fit));
+    }
 out:
     load_names_release(&fit.own);
+    load_names_release(&fit.own_tops);
     load_names_release(&fit.stored);
+    ftk_buffer_release(&fit.tops);
     ftk_buffer_release(&fit.fields);
     ftk_buffer_release(&fit.set);
     return rc;
@@ -730,5 +849,7 @@ load_target_release(struct load_target *target)
 {
     ftk_buffer_release(&target->listed);
     ftk_buffer_release(&target->given);
+    ftk_buffer_release(&target->widened);
+    ftk_buffer_release(&target->members);
     ftk_buffer_release(&target->notes);
 }

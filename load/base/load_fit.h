@@ -37,16 +37,21 @@ struct load_target {
     /* Whether a column has a value, for a transaction that lacks the records. */
     bool (*is_filled)(void *context, const char *name);
 
-    struct ftk_buffer listed; /* kiln_field: the top-level columns of the file, in order */
-    struct ftk_buffer given;  /* kiln_field: those of them that every row has */
-    bool has_arrow_types;     /* the reader has stored them, for exports */
-    bool is_lenient;          /* a missing value may as well be an empty text */
-    uint64_t fits;            /* counts the changes of these three */
-    struct ftk_buffer notes;  /* lines of text */
+    struct ftk_buffer listed;  /* kiln_field: the top-level columns of the file, in order */
+    struct ftk_buffer given;   /* kiln_field: those of them that every row has */
+    struct ftk_buffer widened; /* kiln_field: those that were widened only for their members */
+    struct ftk_buffer members; /* kiln_field: those that a mirror lists, but that are only nested */
+    bool has_arrow_types;      /* the reader has stored them, for exports */
+    bool is_lenient;           /* a missing value may as well be an empty text */
+    uint64_t fits;             /* counts the changes of these three */
+    struct ftk_buffer notes;   /* lines of text */
 };
 
 /* Begin another file. */
 void load_target_restart(struct load_target *target);
+/* The place of a field in a buffer of kiln_field; NULL: it lacks the field. */
+kiln_field *load_field_among(const struct ftk_buffer *fields, kiln_field field);
+
 void load_target_release(struct load_target *target);
 
 /* Find, define or change a field for each column, and list the columns.  Returns FTK_NOTFOUND for a

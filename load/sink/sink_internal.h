@@ -35,6 +35,7 @@ struct sink_change {
     kiln_type type;            /* in the container */
     const kiln_field_info *field;
     bool is_new, is_retyped, is_listed; /* is_listed: the database must be told of `named` */
+    bool is_widened; /* the field is, for its members, and the column keeps its type */
 };
 
 bool sink__has_changes(const struct sink_known *known, const struct load_sink *sink);

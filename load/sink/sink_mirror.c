@@ -57,6 +57,7 @@ field_visit(struct changes *changes, const kiln_field_info *info, bool is_top)
     change.type = now->type;
     change.is_new = known->field == 0;
     change.is_retyped = !change.is_new && known->type != now->type;
+    change.is_widened = load_field_among(&sink->target.widened, info->field) != NULL;
     const bool differs = change.is_new || change.is_retyped || known->origin != now->origin ||
                          ((known->flags ^ now->flags) & KILN_COLUMN_DECLARED) != 0;
 
@@ -121,6 +122,7 @@ sink__changes_take(struct sink_known *known, struct load_sink *sink,
     rc = kiln_field_each(sink->txn, other_visit, &changes);
     FTK_TRY(changes.status != FTK_OK ? changes.status : rc);
     known->fits = sink->target.fits;
+    ftk_buffer_clear(&sink->target.widened);
     rc = kiln_dictionary_stamp(sink->txn, &known->stamp);
 out:
     ftk_buffer_release(&changes.seen);

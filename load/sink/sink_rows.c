@@ -36,6 +36,7 @@ change_note(void *context, const struct sink_change *change)
     field.flags |= change->is_new ? BATCH_FIELD_NEW : 0;
     field.flags |= info->container != 0 ? BATCH_FIELD_LOCAL : 0;
     field.flags |= (info->flags & KILN_FIELD_INFERRED) != 0 ? BATCH_FIELD_INFERRED : 0;
+    field.flags |= change->is_widened ? BATCH_FIELD_WIDENED : 0;
     ftk_buffer_add(&rows->fields, &field, sizeof(field));
     if (change->is_listed)
         schema_named_write(&rows->named, change->named);

@@ -71,10 +71,20 @@ static ftk_status
 fields_learn(struct sink_cluster *cluster, const char *name, kiln_container container)
 {
     struct load_sender *to = &cluster->to;
-    struct ftk_buffer fields = {0}, columns = {0};
+    struct ftk_buffer fields = {0}, nested = {0}, columns = {0};
     ftk_status rc;
 
-    FTK_TRY(client_fields_fetch(to->client, &to->options, name, &fields));
+    FTK_TRY(client_fields_fetch(to->client, &to->options, name, &fields, &nested));
+    for (size_t at = 0; at < nested.size; at += sizeof(kiln_field)) {
+        const kiln_field field = ftk_get_le32(nested.bytes + at);
+
+        if (load_field_among(&fields, field) != NULL)
+            continue;
+        ftk_buffer_u32(&fields, field);
+        if (strcmp(name, cluster->sink->name) == 0)
+            ftk_buffer_u32(&cluster->sink->target.members, field);
+    }
+    columns.failed |= fields.failed || cluster->sink->target.members.failed;
     for (size_t at = 0; at < fields.size; at += sizeof(kiln_field)) {
         const kiln_column_info column = {ftk_get_le32(fields.bytes + at), .flags = KILN_COLUMN_TOP};
         kiln_field_info info = {.size = sizeof(info)};
@@ -88,6 +98,7 @@ fields_learn(struct sink_cluster *cluster, const char *name, kiln_container cont
                               columns.size / sizeof(kiln_column_info));
 out:
     ftk_buffer_release(&fields);
+    ftk_buffer_release(&nested);
     ftk_buffer_release(&columns);
     return rc;
 }
@@ -270,6 +281,21 @@ struct alter {
     size_t inferred_count;            /* of new fields */
 };
 
+/* The column gets the type any and then its own again.  The partitions see only the result, which
+ * is a widened field. */
+static void
+widening_write(struct alter *alter, const struct sink_change *change)
+{
+    struct schema_named named = {.name = change->named.name};
+
+    named.column =
+        (kiln_column_info){.type = KILN_ANY, .flags = SCHEMA_NAMED_INFERRED | KILN_COLUMN_TOP};
+    schema_named_write(&alter->named, named);
+    named.column.type = change->type;
+    named.column.origin = change->named.column.origin;
+    schema_named_write(&alter->named, named);
+}
+
 static ftk_status
 change_note(void *context, const struct sink_change *change)
 {
@@ -277,10 +303,13 @@ change_note(void *context, const struct sink_change *change)
     struct alter *alter = context;
     struct schema_named named = change->named;
 
-    if (!change->is_listed)
-        return FTK_OK;
     named.column.flags |= is_inferred ? SCHEMA_NAMED_INFERRED : 0;
-    schema_named_write(&alter->named, named);
+    if (change->is_listed)
+        schema_named_write(&alter->named, named);
+    if (change->is_widened)
+        widening_write(alter, change);
+    if (!change->is_listed)
+        return ftk_buffer_status(&alter->named);
     if (change->type != named.former_type)
         schema_named_write(&alter->retyped, named);
     if (change->is_new && is_inferred && (named.column.flags & KILN_COLUMN_DECLARED) == 0)

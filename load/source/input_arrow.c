@@ -290,18 +290,6 @@ filling_of(const struct reader *reader, const kiln_arrow_field *field)
     return (enum arrow_filling)reader->fillings[field - reader->fields];
 }
 
-/* A column and a member of one name share their field, but must not convert each other. */
-static bool
-has_double_namesake(const struct reader *reader, const kiln_arrow_field *field)
-{
-    for (size_t i = 0; i < reader->field_count; i++)
-        if (reader->fields[i].natural == KILN_DOUBLE &&
-            reader->fields[i].is_column != field->is_column &&
-            strcmp(reader->fields[i].name, field->name) == 0)
-            return true;
-    return false;
-}
-
 /* Only the columns of a file are scanned for an integer that no double holds.  Elsewhere it widens
  * the field when it is converted, so the integers before it need their literals. */
 static bool
@@ -338,7 +326,7 @@ column_describe(const struct reader *reader, const kiln_arrow_field *field,
         column_out->holds = INPUT_HOLDS_ALL;
         column_out->origin = KILN_ORIGIN_NONE;
         column_out->preferred = field->natural;
-    } else if (field->natural == KILN_INT && !has_double_namesake(reader, field)) {
+    } else if (field->natural == KILN_INT) {
         column_out->adopts = INPUT_HOLDS(KILN_DOUBLE);
         if (filling != ARROW_FILLING_INEXACT)
             column_out->holds |= column_out->adopts;

@@ -48,25 +48,37 @@ input__field_name(const struct input_fields *fields, const struct input_field *f
 
 /* The slot that has the key, or else the free one for it. */
 static uint32_t *
-slot_find(const struct input_fields *fields, struct ftk_text key)
+slot_find(const struct input_fields *fields, struct ftk_text key, bool nested)
 {
     uint32_t *slots = (uint32_t *)(void *)fields->slots.bytes;
     size_t mask = fields->slots.size / sizeof(*slots) - 1;
     size_t at = (size_t)ftk_checksum(key.bytes, key.size, 0) & mask;
 
     for (; slots[at] != 0; at = (at + 1) & mask) {
-        struct ftk_text other = input__field_key(fields, input__field(fields, slots[at] - 1));
+        const struct input_field *field = input__field(fields, slots[at] - 1);
+        const struct ftk_text other = input__field_key(fields, field);
 
-        if (other.size == key.size && memcmp(other.bytes, key.bytes, key.size) == 0)
+        if (field->nested == nested && other.size == key.size &&
+            memcmp(other.bytes, key.bytes, key.size) == 0)
             break;
     }
     return &slots[at];
 }
 
 bool
+input__key_find(const struct input_fields *fields, struct ftk_text key, bool nested,
+                uint32_t *index_out)
+{
+    *index_out = (fields->slots.size > 0 ? *slot_find(fields, key, nested) : 0) - 1;
+    if (*index_out == UINT32_MAX && nested && input__field_find(fields, key, index_out))
+        return input__field(fields, *index_out)->declared;
+    return *index_out != UINT32_MAX;
+}
+
+bool
 input__field_find(const struct input_fields *fields, struct ftk_text key, uint32_t *index_out)
 {
-    *index_out = (fields->slots.size > 0 ? *slot_find(fields, key) : 0) - 1;
+    *index_out = (fields->slots.size > 0 ? *slot_find(fields, key, false) : 0) - 1;
     return *index_out != UINT32_MAX;
 }
 
@@ -83,22 +95,32 @@ slots_grow(struct input_fields *fields)
         return ftk_buffer_status(&fields->slots);
     fields->slots.size = size;
     memset(fields->slots.bytes, 0, size);
-    for (uint32_t i = 0; i < count; i++)
-        *slot_find(fields, input__field_key(fields, input__field(fields, i))) = i + 1;
+    for (uint32_t i = 0; i < count; i++) {
+        const struct input_field *field = input__field(fields, i);
+
+        *slot_find(fields, input__field_key(fields, field), field->nested) = i + 1;
+    }
     return FTK_OK;
 }
 
 ftk_status
 input__field_add(struct input_fields *fields, struct ftk_text key, uint32_t *index_out)
 {
+    return input__key_add(fields, key, false, index_out);
+}
+
+ftk_status
+input__key_add(struct input_fields *fields, struct ftk_text key, bool nested, uint32_t *index_out)
+{
     struct input_field field = {.key_offset = (uint32_t)fields->keys.size,
                                 .key_size = (uint32_t)key.size,
+                                .nested = nested,
                                 .evidence.readings = INPUT_AS_ANYTHING};
     char shown[INPUT_SHOWN_MAX];
     const char *stored;
     ftk_status rc;
 
-    if (input__field_find(fields, key, index_out))
+    if (input__key_find(fields, key, nested, index_out))
         return FTK_OK;
     if (input__field_count(fields) == INPUT_FIELDS_MAX)
         return FTK_FAIL(FTK_TOOBIG, "the input has more than the limit of %d field names",
@@ -119,7 +141,7 @@ input__field_add(struct input_fields *fields, struct ftk_text key, uint32_t *ind
     ftk_buffer_add(&fields->entries, &field, sizeof(field));
     FTK_TRY(ftk_buffer_status(&fields->entries));
     *index_out = input__field_count(fields) - 1;
-    *slot_find(fields, key) = *index_out + 1;
+    *slot_find(fields, key, nested) = *index_out + 1;
 out:
     return rc;
 }
@@ -269,7 +291,8 @@ input__evidence_merge(struct load_input *input, struct input_chunk *chunk)
 
         if (from->saw == 0)
             continue;
-        FTK_TRY(input__field_add(&input->fields, input__field_key(&chunk->fields, own), &index));
+        FTK_TRY(input__key_add(&input->fields, input__field_key(&chunk->fields, own), own->nested,
+                               &index));
         field = input__field(&input->fields, index);
         to = &field->evidence;
         if (field->place.line == 0)

@@ -121,7 +121,8 @@ struct input_field {
     uint32_t successor;            /* the key that last followed this one in JSON, from 1 */
     uint64_t object;               /* the JSON object in which the key last occurred */
     enum input_key kind;
-    bool plain; /* the key needs no escape in JSON */
+    bool plain;  /* the key needs no escape in JSON */
+    bool nested; /* it stands for the key inside groups, which does not give the column a type */
 
     kiln_field field;  /* 0: not bound yet */
     kiln_type type;    /* once it is bound or declared; of a tag, the type that it stands for */
@@ -235,6 +236,11 @@ const char *input__field_name(const struct input_fields *fields, const struct in
 bool input__field_find(const struct input_fields *fields, struct ftk_text key, uint32_t *index_out);
 /* Find a key or add it.  Returns FTK_INVALID or FTK_TOOBIG if no field can have it. */
 ftk_status input__field_add(struct input_fields *fields, struct ftk_text key, uint32_t *index_out);
+/* The same for a key at either level.  A declared key has one entry for both. */
+bool input__key_find(const struct input_fields *fields, struct ftk_text key, bool nested,
+                     uint32_t *index_out);
+ftk_status input__key_add(struct input_fields *fields, struct ftk_text key, bool nested,
+                          uint32_t *index_out);
 ftk_status input__fields_copy(struct input_fields *to, const struct input_fields *from);
 void input__evidence_clear(struct input_fields *fields);
 void input__fields_release(struct input_fields *fields);

@@ -95,7 +95,8 @@ key_predict(struct parser *parser, uint32_t *index_out)
     const char *at = parser->json.at + 1;
     struct ftk_text key;
 
-    if (successor == 0 || !field_at(parser, successor - 1)->plain)
+    if (successor == 0 || !field_at(parser, successor - 1)->plain ||
+        field_at(parser, successor - 1)->nested != (parser->depth > 0))
         return false;
     key = input__field_key(&parser->chunk->fields, field_at(parser, successor - 1));
     if ((size_t)(parser->json.end - at) <= key.size || at[key.size] != '"' ||
@@ -121,8 +122,8 @@ static ftk_status
 key_demote(struct parser *parser, uint32_t *index)
 {
     const char *key = field_at(parser, *index)->kind == INPUT_KEY_ID ? "$$id" : "$$version";
-    ftk_status rc =
-        input__field_add(&parser->chunk->fields, (struct ftk_text){key, strlen(key)}, index);
+    ftk_status rc = input__key_add(&parser->chunk->fields, (struct ftk_text){key, strlen(key)},
+                                   parser->depth > 0, index);
 
     if (rc == FTK_OK)
         key_place(parser, *index);
@@ -138,12 +139,12 @@ key_look_up(struct parser *parser, uint32_t *index_out)
     ftk_status rc;
 
     FTK_TRY(ftk_json_string(&parser->json, &chunk->unescaped, &key));
-    if (!input__field_find(&chunk->fields, key, index_out)) {
+    if (!input__key_find(&chunk->fields, key, parser->depth > 0, index_out)) {
         name = ftk_json_key_fit(key, fitted);
         parser->key_fitted = name.bytes != key.bytes;
         if (parser->key_fitted)
             input__event(chunk, INPUT_EVENT_KEY_CHANGED, chunk->start);
-        FTK_TRY(at_key(parser, input__field_add(&chunk->fields, name, index_out)));
+        FTK_TRY(at_key(parser, input__key_add(&chunk->fields, name, parser->depth > 0, index_out)));
     }
     key_place(parser, *index_out);
     if (parser->previous != 0)

@@ -40,6 +40,17 @@ field_detail(const struct input_field *field)
     return NULL;
 }
 
+/* A nested key is reported only if no column has its name. */
+static bool
+is_reported(const struct input_fields *fields, const struct input_field *field)
+{
+    uint32_t top;
+
+    if (field->nested && input__field_find(fields, input__field_key(fields, field), &top))
+        return field->field != 0 && input__field(fields, top)->field == 0;
+    return field->field != 0;
+}
+
 void
 load_input_report(const struct load_input *input, FILE *out)
 {
@@ -57,7 +68,7 @@ load_input_report(const struct load_input *input, FILE *out)
         const struct input_field *field = input__field(fields, i);
         const char *detail = field_detail(field);
 
-        if (field->field == 0)
+        if (!is_reported(fields, field))
             continue;
         fprintf(out, "field      %s: %s", input__field_name(fields, field),
                 load_type_name(field->type));
@@ -72,7 +83,7 @@ load_input_report_json(const struct load_input *input)
     json_t *types = json_object(), *report;
 
     for (uint32_t i = 0; i < input__field_count(fields); i++)
-        if (input__field(fields, i)->field != 0)
+        if (is_reported(fields, input__field(fields, i)))
             ftk_json_set(&types, input__field_name(fields, input__field(fields, i)),
                          json_string(load_type_name(input__field(fields, i)->type)));
     report = json_pack("{sssbss}", "format", format_name(input), "gzip",

@@ -256,24 +256,35 @@ field_describe(const struct load_input *input, const struct input_field *field, 
     return column;
 }
 
-/* A null has no field of its own, so a record does not show where its column belongs.  And
+/* Has a top-level key another type than the nested key of its name? */
+static bool
+has_other_namesake(const struct load_input *input, const struct input_field *field)
+{
+    uint32_t index;
+
+    return (field->evidence.saw & INPUT_SAW_TOP) != 0 &&
+           input__key_find(&input->fields, input__field_key(&input->fields, field), true, &index) &&
+           input__type_infer(input, field) !=
+               input__type_infer(input, input__field(&input->fields, index));
+}
+
+/* A namesake needs a listed column to leave alone.  A null has no field of its own, so a record does not show where its column belongs.  And
  * a record would insert a new column among those that the container has. */
 static bool
 lists_keys(const struct load_input *input)
 {
     const uint32_t top_null = INPUT_SAW_TOP | INPUT_SAW_NULL;
     size_t count = 0;
-    bool has_null = false;
+    bool needs_list = input->target != NULL && !input->target->is_empty && !input->target->is_table;
 
     for (uint32_t i = 0; i < input__field_count(&input->fields); i++) {
         const uint32_t saw = input__field(&input->fields, i)->evidence.saw;
 
         count += (saw & INPUT_SAW_TOP) != 0;
-        has_null |= (saw & top_null) == top_null;
+        needs_list |= (saw & top_null) == top_null ||
+                      has_other_namesake(input, input__field(&input->fields, i));
     }
-    return (has_null ||
-            (input->target != NULL && !input->target->is_empty && !input->target->is_table)) &&
-           count < KILN_COLUMNS_TOP_MAX;
+    return needs_list && count < KILN_COLUMNS_TOP_MAX;
 }
 
 bool
@@ -325,7 +336,8 @@ merged_adopt(const struct load_input *input, struct input_field *field)
 {
     const struct input_column *merged = input_columns_find(
         input->target->merged, input__field_name(&input->fields, field), field->column);
-    const kiln_type type = merged != NULL && !field->late ? input_column_type(merged) : 0;
+    const bool applies = merged != NULL && !(field->nested && input_column_is_top(merged));
+    const kiln_type type = applies && !field->late ? input_column_type(merged) : 0;
 
     if (type != 0 && type != KILN_ANY && type != KILN_TEXT &&
         (field->evidence.readings & ~merged->excluded) != 0 &&

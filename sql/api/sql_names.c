@@ -2,7 +2,7 @@
 /* sql/api/sql_names.c -- improves errors about unknown names and duplicate values. */
 #include <stdlib.h>
 
-#include "sql/sql_internal.h"
+#include "sql/schema/sql_named.h"
 
 enum { NAME_BYTES_MAX = 128 }; /* longer names get no suggestion */
 enum { PATHS_BYTES_MAX = 4096 };
@@ -67,15 +67,6 @@ text_after(const char *message, const char *marker)
     return found != NULL ? found + strlen(marker) : NULL;
 }
 
-/* The name in a message about an unknown column, which may be qualified; else NULL. */
-static const char *
-unknown_column(const char *message)
-{
-    const char *name = text_after(message, "no such column: ");
-
-    return name != NULL ? name : text_after(message, " has no column named ");
-}
-
 static const char *
 last_component(const char *name)
 {
@@ -128,13 +119,21 @@ hint_remove(kiln_sql *sql)
                     (int)(end - name), name);
 }
 
+const char *
+sql_unknown_column(kiln_sql *sql)
+{
+    hint_remove(sql);
+    const char *name = text_after(sql->message, "no such column: ");
+
+    return name != NULL ? name : text_after(sql->message, " has no column named ");
+}
+
 void
 sql_suggest(kiln_sql *sql, const char *text)
 {
-    hint_remove(sql);
+    const char *column = sql_unknown_column(sql);
     const char *table = text_after(sql->message, "no such table: ");
     const char *index = text_after(sql->message, "no such index: ");
-    const char *column = unknown_column(sql->message);
     struct nearest nearest = {.distance = SIZE_MAX};
 
     /* A program that was written for SQLite may compare the whole message. */
@@ -176,9 +175,9 @@ static bool
 may_be_missed(void *context, const char *column, const char *field)
 {
     const struct sql_table *table = context;
+    const bool is_unlisted = (table->inferred && !table->is_listed) || table->imposed;
 
-    return ((table->inferred && !table->is_listed) || table->imposed) &&
-           sql_column_find(table, column) < 0 &&
+    return (is_unlisted || table->is_full) && sql_column_find(table, column) < 0 &&
            kiln_field_each(table->sql->txn, field_match, (void *)&field) == KILN_CANCELED;
 }
 
@@ -187,6 +186,20 @@ sql_table_may_gain(const struct sql_table *table, const char *name)
 {
     return sql_path_owner(table, name) >= 0 ||
            may_be_missed((void *)(uintptr_t)table, name, last_component(name));
+}
+
+bool
+sql_path_note(struct sql_table *table, const char *name)
+{
+    const size_t size = strlen(name);
+
+    for (const char *at = table->paths; at != NULL && *at != '\0'; at = strchr(at, '\n') + 1)
+        if (strncmp(at, name, size) == 0 && at[size] == '\n')
+            return false;
+    if (strchr(name, '\n') != NULL)
+        return false;
+    table->paths = sqlite3_mprintf("%z%s\n", table->paths, name);
+    return table->paths != NULL;
 }
 
 /* Has the table's next version get all paths in JSON columns that a text names. */

@@ -3,6 +3,7 @@
 #include "internal/kiln_sql_frontend.h"
 #include "sql/api/sql_state.h"
 #include "sql/parse/sql_index_use.h"
+#include "sql/schema/sql_named.h"
 #include "sql/sql_pooled.h"
 #include "sql/sql_write_internal.h"
 
@@ -186,15 +187,30 @@ blamed(const kiln_sql_statement *statement)
     return offset < (int)strlen(statement->text) ? offset : -1;
 }
 
+/* Before the text is compiled again.  A write's parts are replaced by that. */
+static void
+compiled_drop(kiln_sql_statement *statement)
+{
+    if (statement->write != NULL)
+        return;
+    sqlite3_finalize(statement->compiled);
+    sqlite3_finalize(statement->original);
+    statement->compiled = statement->original = NULL;
+}
+
 /* The reader is held like a cursor's, so that the whole statement is planned on one snapshot. */
 static kiln_status
 statement_compile(kiln_sql_statement *statement)
 {
     kiln_sql *sql = statement->sql;
+    const char *outer = sql->naming;
     kiln_status rc = KILN_OK;
 
     sql->cursor_count++;
-    for (bool again = true, is_first = true; again; is_first = false) {
+    sql->naming = statement->text;
+    if (sql->has_partial_tables && statement->kind == PLAIN)
+        SQL_TRY(sql_named_expect(sql, statement->text));
+    for (bool again = true, is_first = true; again;) {
         if (statement->kind == PLAIN)
             SQL_TRY(sql_refresh(sql));
         if (statement->kind == PLAIN && sql->sqlite_defaults)
@@ -205,15 +221,18 @@ statement_compile(kiln_sql_statement *statement)
         rc = text_compile(statement);
         sql->has_plain_parameters = false;
         statement->may_convert = sql->unconverted_parameters != unconverted;
+        if (statement->kind == PLAIN && sql_named_resolve(sql, statement->text, rc)) {
+            compiled_drop(statement);
+            continue;
+        }
         again = is_first && rc == KILN_INVALID &&
                 sql_look_harder(sql, statement->text, blamed(statement));
         if (is_first && rc == KILN_OK && statement->write == NULL && was_known &&
             !sql->stamp_known) { /* it has asked for a null test (sql/read/sql_null_tests.h) */
-            sqlite3_finalize(statement->compiled);
-            sqlite3_finalize(statement->original);
-            statement->compiled = statement->original = NULL;
+            compiled_drop(statement);
             again = true;
         }
+        is_first = false;
     }
     if (rc == KILN_INVALID)
         sql_suggest(sql, statement->text);
@@ -239,6 +258,7 @@ statement_compile(kiln_sql_statement *statement)
     sql->has_native_names |= sql->has_attached;
     statement->direct = sql_direct_new(sql, statement->text, statement->compiled);
 out:
+    sql->naming = outer;
     sql_tree_forget(sql);
     sql_cursor_end(sql);
     return rc;
@@ -561,6 +581,8 @@ run_begin(kiln_sql_statement *statement)
         sql->epoch += (sql->options.flags & SQL_SOLE_WRITER) == 0;
         SQL_TRY(sql_external_begin(sql));
     }
+    if (sql->has_partial_tables && (statement->kind == PLAIN || statement->kind == DDL))
+        SQL_TRY(sql_named_expect(sql, statement->text));
     /* These must be checked against the schema before any method of a table is called: a rolled back
      * definition, a view, a corrected text, and a name that a temporary table may now hide. */
     if (statement->kind == PLAIN &&
@@ -748,6 +770,8 @@ row_step(kiln_sql_statement *statement)
         if (!direct && statement->direct != NULL)
             SQL_TRY(arguments_bind(statement));
         statement->state = direct ? RUNNING_DIRECT : RUNNING;
+        if (!direct) /* its first step may compile it again */
+            sql->naming = statement->text;
         sql->status = KILN_OK;
     }
     sql->deadline_ns = statement->deadline_ns;
@@ -766,8 +790,10 @@ row_step(kiln_sql_statement *statement)
         rc = run_end(statement, code, joined);
     }
     sql->running = false;
-    if (first)
+    if (first) {
+        sql->naming = NULL;
         sql_idle(sql);
+    }
     if (first && rc == KILN_OK)
         direct_renew(statement);
     if (first && rc == KILN_OK && statement->changes_state)

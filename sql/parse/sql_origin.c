@@ -117,6 +117,8 @@ types_of_column(const struct sql_column *column)
                                            [SQL_AFFINITY_REAL] = 1 << KILN_DOUBLE,
                                            [SQL_AFFINITY_TEXT] = 1 << KILN_TEXT};
 
+    if (column->may_repeat && column->type != KILN_TEXT)
+        return 0; /* an array is a text */
     return column->type == KILN_ANY ? of_affinity[column->affinity]
                                     : 1U << (column->type + (column->repeated ? KILN_ANY : 0));
 }

@@ -62,7 +62,7 @@ equal_add(const struct sql_sources *sources, const struct sql_node *value, struc
     uint32_t number = 0;
 
     found.column = sql_sources_resolve(sources, value, &found.source);
-    if (found.column == NULL || found.column->type != KILN_INT || found.column->repeated)
+    if (found.column == NULL || found.column->type != KILN_INT || sql_column_is_json(found.column))
         return -1;
     while (number < equals->count && (equals->items[number].source != found.source ||
                                       equals->items[number].column != found.column))

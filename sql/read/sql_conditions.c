@@ -352,6 +352,29 @@ has_nul(const kiln_datum *operand)
     return false;
 }
 
+static bool
+may_be_array(sqlite3_value *value)
+{
+    const unsigned char *text =
+        sqlite3_value_type(value) == SQLITE_TEXT ? sqlite3_value_text(value) : NULL;
+
+    return text != NULL && text[0] == '[';
+}
+
+/* Could an array satisfy the equality, or the IN? */
+static bool
+may_find_array(const struct sql_condition *condition, sqlite3_value *operand)
+{
+    sqlite3_value *value;
+
+    if (condition->relation != SQL_IN)
+        return may_be_array(operand);
+    int code = sqlite3_vtab_in_first(operand, &value);
+    while (code == SQLITE_OK && !may_be_array(value))
+        code = sqlite3_vtab_in_next(operand, &value);
+    return code != SQLITE_DONE;
+}
+
 kiln_status
 sql_operand_bind(const struct sql_binding *binding, const struct sql_table *table,
                  const struct sql_condition *condition, sqlite3_value *value, uint8_t *op_out,
@@ -360,6 +383,11 @@ sql_operand_bind(const struct sql_binding *binding, const struct sql_table *tabl
     kiln_type type = sql_type_of(table, condition->column);
     kiln_sql *sql = binding->sql;
 
+    if (condition->misses_arrays && value != NULL && may_find_array(condition, value)) {
+        *op_out = SQL_ALWAYS;
+        *datum_out = (kiln_datum){0};
+        return KILN_OK;
+    }
     if (type == KILN_DATETIME && !sql->owns_sqlite) {
         const uint8_t op = sql_op_of(condition->relation);
 

@@ -613,6 +613,7 @@ record_column(struct cursor *cursor, sqlite3_context *context, int column)
     struct sql_table *table = cursor->plan->table;
     kiln_sql *sql = cursor->sql;
     const struct sql_column *owner = &table->columns[column];
+    kiln_datum value;
     char *json;
     kiln_status rc;
 
@@ -627,17 +628,11 @@ record_column(struct cursor *cursor, sqlite3_context *context, int column)
         rc = sql_path_result(table, column, sql->record, context);
         goto out;
     }
-    if (!sql_column_is_json(&table->columns[column])) {
-        SQL_TRY(sql_occurrences(sql, sql->record, sql_path_of(table, column), &sql->found));
-        kiln_datum first =
-            sql->found.count > 0 ? sql_datum_of_item(sql->found.items) : (kiln_datum){0};
-        sql_result(context, &first);
-        if (first.type != KILN_GROUP)
-            goto out;
-    }
-    SQL_TRY(sql_json_of_column(sql, &table->columns[column], sql->record, &json));
+    SQL_TRY(sql_value_of_column(sql, &table->columns[column], sql->record, &value, &json));
     if (json != NULL)
         sqlite3_result_text(context, json, -1, sqlite3_free);
+    else
+        sql_result(context, &value);
 out:
     return sql_report(cursor->base.pVtab, rc);
 }

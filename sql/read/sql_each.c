@@ -192,7 +192,9 @@ path_resolve(struct cursor *cursor, const char *table, const char *path)
         size_t size = strcspn(at, ".");
         if (kiln_container_field_find(sql->txn, cursor->container, at, field, &cursor->type) ==
             KILN_OK)
-            return KILN_OK;
+            return at == path ? KILN_OK
+                              : sql_kiln(sql, kiln_member_type(sql->txn, cursor->container, *field,
+                                                               &cursor->type));
         sqlite3_snprintf(sizeof(name), name, "%.*s", (int)size, at);
         if (at[size] == '\0' ||
             kiln_container_field_find(sql->txn, cursor->container, name, field, NULL) != KILN_OK)

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sql/read/sql_json.c -- groups and repeated fields as JSON text. */
+#include "sql/schema/sql_rows.h"
 #include "sql/sql_internal.h"
 
 enum { JSON_BYTES_FIRST = 512 };
@@ -202,24 +203,71 @@ overflow_check(kiln_sql *sql, const struct sql_column *column)
                     SQL_COLUMNS_MAX);
 }
 
+/* Has some field of the path brackets, or several occurrences? */
+static bool
+has_array(const struct sql_items *list, kiln_path path)
+{
+    uint32_t matched = 0, deepest = 0;
+
+    for (const kiln_item *item = list->items; item != SQL_ITEMS_END(list); item++) {
+        matched = path_follow(path, matched, item);
+        if (matched != item->depth + 1)
+            continue;
+        if (item->type == KILN_MARK ? item->integer == KILN_MARK_OPEN : matched <= deepest)
+            return true;
+        if (item->type != KILN_MARK)
+            deepest = matched;
+    }
+    return false;
+}
+
 kiln_status
-sql_json_of_column(kiln_sql *sql, const struct sql_column *column, const kiln_record *record,
-                   char **json_out)
+sql_path_has_array(kiln_sql *sql, const kiln_record *record, kiln_path path, bool *has_out)
+{
+    const kiln_status rc = sql_items_get(sql, record, &sql->found);
+
+    *has_out = has_array(&sql->found, path);
+    return rc;
+}
+
+kiln_status
+sql_value_of_column(kiln_sql *sql, const struct sql_column *column, const kiln_record *record,
+                    kiln_datum *value_out, char **json_out)
 {
     kiln_path path = {.fields = column->path, .count = column->path_count};
     struct sql_items *list = &sql->found;
     bool changed;
     kiln_status rc;
 
+    *value_out = (kiln_datum){0};
     *json_out = NULL;
     SQL_TRY(overflow_check(sql, column));
     SQL_TRY(sql_items_get(sql, record, list));
     SQL_TRY(sql_items_bind(sql, list, path, &changed));
+    const bool is_single =
+        column->declared != NULL && !column->may_repeat; /* as a query reads it */
+    const bool is_array = column->repeated || (!is_single && has_array(list, path));
     path_select(list, path, true);
-    if (has_value(list))
-        rc = sql_json_write(sql, list->items, list->count, column->repeated, json_out);
+    if (!has_value(list))
+        goto out;
+    const kiln_item *first = list->items;
+    while (first->type == KILN_MARK && first + 1 != SQL_ITEMS_END(list))
+        first++;
+    if (is_array || first->type == KILN_GROUP) {
+        rc = sql_json_write(sql, list->items, list->count, is_array, json_out);
+        *value_out = sql_text_datum(*json_out);
+    } else if (first->type != KILN_MARK) {
+        *value_out = sql_datum_of_item(first);
+    }
 out:
     return rc;
+}
+
+kiln_status
+sql_json_of_column(kiln_sql *sql, const struct sql_column *column, const kiln_record *record,
+                   char **json_out)
+{
+    return sql_value_of_column(sql, column, record, &(kiln_datum){0}, json_out);
 }
 
 /*
@@ -283,7 +331,8 @@ part_parse(const struct sql_table *table, const struct sql_column *column, const
     SQL_KILN(sql, kiln_record_from_json(sql->txn, json, strlen(json), &reading, sql->part));
     if (reading.id != 0)
         SQL_TRY(sql_fail(sql, KILN_INVALID, "it is not one JSON value"));
-    rc = part_settle(table, field, table->declaration != NULL && !column->hidden, renamed);
+    const bool is_declared = table->declaration != NULL && !column->hidden && !column->may_repeat;
+    rc = part_settle(table, field, is_declared, renamed);
 out:
     sqlite3_free(json);
     return rc;

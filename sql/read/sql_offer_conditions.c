@@ -71,6 +71,19 @@ shown_time_fits(const struct sql_offer *offer, int number)
                                            sqlite3_stricmp(collation, SQL_TIME_COLLATION) == 0);
 }
 
+/* An equality finds all scalars of a column that may also have arrays.  SQLite checks its rows
+ * again, and a run ignores it if its value could be an array. */
+static bool
+finds_scalars(const struct sql_offer *offer, struct sql_condition *condition)
+{
+    const struct sql_column *column = &offer->table->columns[condition->column];
+
+    if (sql_column_stores_json(column))
+        return false;
+    condition->misses_arrays = true;
+    return condition->relation == SQLITE_INDEX_CONSTRAINT_EQ || condition->relation == SQL_IN;
+}
+
 /* In a session's own connection, a date-time column compares as instants, whichever operand it
  * is. */
 static bool
@@ -80,7 +93,8 @@ constraint_fits(struct sql_offer *offer, int number, struct sql_condition *condi
     kiln_type type = sql_type_of(offer->table, condition->column);
 
     if (condition->column != SQL_ROWID &&
-        sql_column_is_json(&offer->table->columns[condition->column]))
+        sql_column_is_json(&offer->table->columns[condition->column]) &&
+        !finds_scalars(offer, condition))
         return false;
     if (!constraint->usable) {
         if (type == KILN_DATETIME && offer->table->sql->owns_sqlite &&
@@ -217,9 +231,9 @@ sql_offer_conditions(struct sql_offer *offer)
             constraint_fits(offer, i, condition)
                 ? sql_varying_drawing(offer->table, condition, sqlite3_vtab_collation(info, i))
                 : SQL_DRAWS_EACH_ROW;
-        if (drawing == SQL_DRAWS_EACH_ROW ||
-            (!sql_column_has_index(offer->table, condition->column) &&
-             is_drawn(offer, condition))) {
+        const bool may_draw_once =
+            sql_column_has_index(offer->table, condition->column) && !condition->misses_arrays;
+        if (drawing == SQL_DRAWS_EACH_ROW || (!may_draw_once && is_drawn(offer, condition))) {
             if (constraint->usable && !pattern_note(offer, condition, *literal))
                 offer->share *= constraint_share(constraint->op);
             continue;
@@ -235,7 +249,7 @@ sql_offer_conditions(struct sql_offer *offer)
             !(condition->relation == SQLITE_INDEX_CONSTRAINT_NE && sql_type_has_texts(type)) &&
             (type != SQL_INFERRED || !sql_relation_has_value(condition->relation));
         condition->exact |= drawing == SQL_DRAWS_ONCE;
-        if (condition->collation != 0)
+        if (condition->collation != 0 || condition->misses_arrays)
             condition->exact = condition->relation == SQLITE_INDEX_CONSTRAINT_MATCH;
         kiln_sql *sql = offer->table->sql;
         const char *text = sql_text_compiled(sql);

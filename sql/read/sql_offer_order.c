@@ -83,7 +83,8 @@ order_choose(struct sql_offer *offer)
         /* Groups are hashed by their bytes, so a collation serves only a plain order. */
         if (!column_is_comparable(offer->table, choice->order[i]) &&
             (offer->table->columns[choice->order[i]].transform == 0 ||
-             offer->table->columns[choice->order[i]].repeated || !offer->is_plain_order))
+             sql_column_is_json(&offer->table->columns[choice->order[i]]) ||
+             !offer->is_plain_order))
             return;
         if (may_sort_otherwise(offer->table, choice->order[i]))
             return;

@@ -194,7 +194,8 @@ kind_of(const struct sql_condition *condition)
 {
     return (condition->exact ? 1u : 0) | (condition->folded ? 2u : 0) |
            (condition->literal ? 4u : 0) | (condition->guarded ? 8u : 0) |
-           (condition->casts ? 16u : 0) | condition->collation;
+           (condition->casts ? 16u : 0) | (condition->misses_arrays ? 32u : 0) |
+           condition->collation;
 }
 
 void
@@ -242,6 +243,7 @@ choice_read(kiln_sql *sql, char *at, struct sql_choice *choice)
         choice->conditions[i].literal = (kind & 4) != 0;
         choice->conditions[i].guarded = (kind & 8) != 0;
         choice->conditions[i].casts = (kind & 16) != 0;
+        choice->conditions[i].misses_arrays = (kind & 32) != 0;
     }
     for (uint32_t i = 0; i < choice->order_count; i++)
         choice->order[i] = (int)number_read(&at) - 1;
@@ -307,6 +309,7 @@ sql_growth_check(struct sql_table *table)
     uint64_t rows = 0;
     const kiln_status rc = kiln_container_count(table->sql->txn, table->container, &rows);
 
+    table->needs_scan |= table->is_partial; /* long runs are faster if the arrays are known */
     if (rc == KILN_OK && table->planned_rows != 0 &&
         rows / OUTGROWN_FACTOR >= table->planned_rows) {
         table->sql->has_outgrown_plans = true;

@@ -60,6 +60,10 @@ sql_type_choose(struct sql_column *column, bool strict)
     char *declared = column->declared;
 
     column->type = sql_type_fixed(declared);
+    column->may_repeat =
+        column->type != 0 && sqlite3_strlike("%" SQL_MAYBE_ARRAY, declared, 0) == 0;
+    if (column->may_repeat)
+        return;
     column->repeated = column->type != 0 && (sqlite3_strlike("% ARRAY", declared, 0) == 0 ||
                                              sqlite3_strlike("%[]", declared, 0) == 0);
     if (column->repeated)

@@ -103,6 +103,8 @@ sql_table_column(const kiln_sql *sql, const char *name, uint32_t index,
     *info_out =
         (struct sql_column_info){column->name, column->type,
                                  column->path_count == 1 ? column->path[0] : 0, column->repeated};
+    if (column->type != KILN_TEXT && column->type != KILN_ANY) /* those can hold an array's text */
+        info_out->repeated |= column->may_repeat;
     return true;
 }
 
@@ -188,6 +190,7 @@ bare_column(const struct sql_bare_column *given, struct sql_span item)
     for (struct sql_token at = type; at.kind != SQL_END && at.text < item.end;
          at = sql_token_after(at)) {
         column.repeated |= given->type == KILN_GROUP && sql_token_is(at, "ARRAY");
+        column.may_repeat |= given->type == KILN_GROUP && sql_token_is(at, "MAYBE");
         column.hidden |= sql_token_is(at, "HIDDEN");
         if (column.collation == NULL && sql_token_is(at, "COLLATE") &&
             sql_token_name(sql_token_after(at), name))
@@ -195,6 +198,7 @@ bare_column(const struct sql_bare_column *given, struct sql_span item)
     }
     if (column.repeated && sql_token_name(type, name))
         column.type = sql_type_fixed(name);
+    column.repeated &= !column.may_repeat;
     return column;
 }
 

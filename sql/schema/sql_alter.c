@@ -18,7 +18,6 @@ enum { POLL_RECORDS = 1024 };
 struct move {
     struct sql_table *table;
     kiln_field from, to;
-    bool repeated;
     kiln_status status;       /* of a callback */
     kiln_index_info *indexes; /* that use `from` */
     uint32_t index_count, index_capacity;
@@ -60,9 +59,8 @@ records_move(const struct move *move)
     kiln_container container = move->table->container;
     kiln_sql *sql = move->table->sql;
     kiln_record_cursor *cursor = NULL;
-    const uint8_t repeated = move->repeated ? KILN_COLUMN_REPEATED : 0;
     kiln_column_info columns[] = {{move->from, .flags = KILN_COLUMN_TOP},
-                                  {move->to, .flags = KILN_COLUMN_TOP | repeated},
+                                  {move->to, .flags = KILN_COLUMN_TOP},
                                   {move->from, .flags = KILN_COLUMN_REMOVE}};
     kiln_column_info old, next;
     uint64_t id, count;
@@ -209,7 +207,7 @@ column_change(struct sql_table *table, const struct sql_column *column,
 {
     kiln_sql *sql = table->sql;
     kiln_field_info field = {.size = sizeof(field)};
-    struct move move = {.table = table, .from = column->path[0], .repeated = column->repeated};
+    struct move move = {.table = table, .from = column->path[0]};
     kiln_status rc;
 
     for (uint32_t i = 0; i < table->column_count; i++)
@@ -451,7 +449,6 @@ difference_apply(struct sql_table *table, struct sql_table *after, sqlite3 *shad
     if (renames || (!adds && same < count))
         SQL_TRY(temporaries_check(sql, renames ? table->name : table->columns[same].name));
     SQL_TRY(txn_check(sql));
-    SQL_TRY(sql_kept_drop(table, true));
     if (renames)
         SQL_TRY(table_rename(table, after));
     else if (adds)

@@ -243,6 +243,7 @@ table_renew(struct sql_table *old)
     if (rc != KILN_OK)
         return rc;
     table->null_tests = old->null_tests | old->null_tests_next;
+    table->needs_scan = old->needs_scan;
     table->paths = old->paths;
     old->paths = NULL;
     table_remove(old);
@@ -506,6 +507,22 @@ sql_sync(kiln_sql *sql, bool *changed_out)
     if (changed_out != NULL)
         *changed_out = true;
 out:
+    return rc;
+}
+
+kiln_status
+sql_tables_renew(kiln_sql *sql)
+{
+    const uint64_t generation = sql->generation;
+    kiln_status rc = KILN_OK;
+
+    for (size_t i = 0; i < sql->table_count && sql->depth == 0 && rc == KILN_OK; i++)
+        if (sql->tables[i]->outdated)
+            rc = table_renew(sql->tables[i]);
+    if (sql->generation != generation) {
+        sql->views_known = false;
+        sql_statements_expire(sql);
+    }
     return rc;
 }
 

@@ -372,7 +372,6 @@ table_drop(struct sql_table *table)
     SQL_TRY(sql_references_release(table));
     SQL_TRY(sql_sequence_save(sql));
     SQL_TRY(sql_declaration_put(sql, table->name, NULL, false));
-    SQL_TRY(sql_kept_drop(table, false));
     if (!sql_view_is_hidden(sql, table->name))
         SQL_TRY(sql_objects_purge(sql, table->name));
     SQL_TRY(sql_statistics_forget(sql, SQL_STAT1_TABLE, table->name));

@@ -9,22 +9,30 @@
 #include <stdlib.h>
 
 #include "sql/schema/sql_indexes.h"
+#include "sql/schema/sql_named.h"
 #include "sql/sql_schema_internal.h"
 
 /* Node 0 is the record itself, so as a link 0 means none. */
 struct node {
     kiln_field field;
     uint32_t parent, child, sibling;
-    bool repeated, omitted;
+    bool repeated;  /* some record may have an array */
+    bool is_array;  /* its column is declared as one */
+    bool is_hidden; /* from SELECT *, because no record is known to have it */
+    bool is_named;  /* by a statement, so it is not omitted */
+    bool omitted;
     uint64_t id; /* of the record that brought it */
 };
 
 struct tree {
     struct sql_table *table;
     struct node *nodes;
-    uint32_t count, capacity;
+    uint32_t count, capacity, named_count;
     kiln_status status; /* of a callback */
 };
+
+enum { NAMED_MAX = SQL_COLUMNS_MAX / 2 };
+#define VACANT_ID UINT64_MAX /* in a survey, so that it gives way to any partition's record */
 
 /* A new node goes after its sibling `previous`, or with 0 before all siblings. */
 static kiln_status
@@ -65,6 +73,7 @@ defaults_learn(struct tree *tree)
         SQL_TRY(node_find(tree, groups[depth], before, item->field, &previous[depth]));
         tree->nodes[previous[depth]].repeated |=
             previous[depth] == before || item->type == KILN_MARK;
+        tree->nodes[previous[depth]].is_hidden = false;
         groups[depth + 1] = previous[depth];
         previous[depth + 1] = 0;
     }
@@ -94,6 +103,7 @@ index_learn(void *context, const kiln_index_info *index)
         for (uint32_t depth = 0, at = 0; depth <= part->path_count; depth++) {
             kiln_field field = depth < part->path_count ? part->path[depth] : part->field;
             SQL_TRY(node_find(tree, at, last_child(tree, at), field, &at));
+            tree->nodes[at].is_hidden = false;
         }
     }
 out:
@@ -101,41 +111,32 @@ out:
     return rc != KILN_OK;
 }
 
-/* ---- kept columns (docs/reference/format.md, 2.8) -------------------------------------------- */
-
-/* An earlier release has kept the columns that SQL wrote to, under the name with its terminating
- * zero.  A name that is no longer a field is skipped. */
+/* The names that statements have used (sql_named.h).  The list says nothing about their arrays. */
 static kiln_status
-kept_learn(struct tree *tree)
+names_learn(struct tree *tree)
 {
     const struct sql_table *table = tree->table;
-    kiln_sql *sql = table->sql;
-    uint32_t node = 0;
-    char *copy = NULL;
-    kiln_slice kept;
-    kiln_coll coll;
-    kiln_status rc = kiln_coll_open(sql->txn, SQL_DECLARATIONS, 0, &coll);
+    kiln_field fields[SQL_PATH_MAX];
+    char name[SQL_NAME_BYTES];
+    kiln_status rc = KILN_OK;
 
-    if (rc == KILN_OK)
-        rc = kiln_get(sql->txn, coll, table->name, strlen(table->name) + 1, &kept);
-    if (rc != KILN_OK)
-        return rc == KILN_NOTFOUND ? KILN_OK : sql_kiln(sql, rc);
-    copy = sql_alloc(kept.size + 1);
-    if (copy == NULL)
-        return sql_no_memory(sql);
-    memcpy(copy, kept.data, kept.size);
-    for (const char *at = copy; at < copy + kept.size && *at != '\0'; at += strlen(at) + 1) {
-        kiln_field field;
-        rc = kiln_container_field_find(sql->txn, table->container, at + 1, &field, NULL);
-        if (rc == KILN_NOTFOUND || rc == KILN_INVALID)
-            continue;
-        SQL_KILN(sql, rc);
-        SQL_TRY(node_find(tree, 0, node, field, &node));
-        tree->nodes[node].repeated |= *at == '*';
+    for (const char *at = table->paths; *at != '\0' && tree->named_count < NAMED_MAX;
+         at = strchr(at, '\n') + 1) {
+        sqlite3_snprintf(sizeof(name), name, "%.*s", (int)strcspn(at, "\n"), at);
+        const kiln_path path = sql_named_path(table, name, fields);
+
+        for (uint32_t depth = 0, node = 0; depth < path.count; depth++) {
+            const uint32_t first_new = tree->count;
+
+            SQL_TRY(node_find(tree, node, last_child(tree, node), path.fields[depth], &node));
+            struct node *named = &tree->nodes[node];
+            if (node >= first_new)
+                named->repeated = named->is_hidden = true;
+            tree->named_count += !named->is_named;
+            named->is_named = true;
+        }
     }
-    rc = KILN_OK;
 out:
-    sqlite3_free(copy);
     return rc;
 }
 
@@ -153,29 +154,14 @@ sql_columns_store(const struct sql_table *table, const struct sql_column *added)
     for (const struct sql_column *column = table->columns;
          column < table->columns + table->column_count && !column->hidden && column->path[0] != 0;
          column++)
-        columns[count++] =
-            (kiln_column_info){column->path[0], .type = declares ? column->type : 0,
-                               .flags = flags | (column->repeated ? KILN_COLUMN_REPEATED : 0)};
+        columns[count++] = (kiln_column_info){column->path[0], .type = declares ? column->type : 0,
+                                              .flags = flags};
     if (added != NULL)
         columns[count++] =
             (kiln_column_info){added->path[0], .type = declares ? added->type : 0, .flags = flags};
     rc = kiln_columns_set(table->sql->txn, table->container, columns, count);
     sqlite3_free(columns);
     return sql_kiln(table->sql, rc);
-}
-
-kiln_status
-sql_kept_drop(const struct sql_table *table, bool lists)
-{
-    kiln_sql *sql = table->sql;
-    kiln_coll coll;
-    kiln_status rc = kiln_coll_open(sql->txn, SQL_DECLARATIONS, 0, &coll);
-
-    if (rc == KILN_OK)
-        rc = kiln_delete(sql->txn, coll, table->name, strlen(table->name) + 1);
-    if (rc == KILN_OK && lists)
-        return sql_columns_store(table, NULL);
-    return rc == KILN_NOTFOUND ? KILN_OK : sql_kiln(sql, rc);
 }
 
 /* ---- surveys (sql_partitions.h) -------------------------------------------------------------- */
@@ -192,17 +178,20 @@ column_survey(void *context, const kiln_column_info *column)
 {
     struct surveyor *surveyor = context;
     struct sql_survey *survey = surveyor->survey;
+    uint64_t id = column->first_id - (column->first_id == VACANT_ID);
     uint32_t at = survey->count;
 
+    if ((column->flags & KILN_COLUMN_USED) == 0)
+        id = VACANT_ID;
     surveyor->status = sql_grow(surveyor->sql, (void *)&survey->nodes, sizeof(*survey->nodes),
                                 survey->count, &surveyor->capacity);
     if (surveyor->status != KILN_OK)
         return surveyor->status;
-    while (at > column->parent && (survey->nodes[at - 1].parent != column->parent ||
-                                   survey->nodes[at - 1].id > column->first_id))
+    while (at > column->parent &&
+           (survey->nodes[at - 1].parent != column->parent || survey->nodes[at - 1].id > id))
         at--;
     survey->nodes[survey->count] =
-        (struct sql_survey_node){.id = column->first_id,
+        (struct sql_survey_node){.id = id,
                                  .parent = column->parent,
                                  .field = column->field,
                                  .previous = at > column->parent ? survey->nodes[at - 1].field : 0,
@@ -219,15 +208,43 @@ survey_poll(void *context, uint64_t done, uint64_t total)
     return surveyor->status = sql_poll(surveyor->sql, done, total);
 }
 
-kiln_status
-sql_infer_survey(struct sql_table *table, struct sql_survey *survey_out)
+/* Without `scans`, an incomplete list gives only the columns that it has. */
+static kiln_status
+survey_make(struct sql_table *table, bool scans, struct sql_survey *survey_out)
 {
     struct surveyor surveyor = {.sql = table->sql, .survey = survey_out};
-    kiln_column_visitor visitor = {column_survey, survey_poll, .context = &surveyor};
+    kiln_column_visitor visitor = {column_survey, scans ? survey_poll : NULL, .context = &surveyor};
     kiln_status rc = kiln_columns_each(table->sql->txn, table->container, &visitor);
 
     survey_out->is_scanned = !visitor.is_stored;
     return surveyor.status != KILN_OK ? surveyor.status : sql_kiln(table->sql, rc);
+}
+
+kiln_status
+sql_infer_survey(struct sql_table *table, struct sql_survey *survey_out)
+{
+    return survey_make(table, true, survey_out);
+}
+
+/* The stored list, or a scan if that is incomplete and the statement needs all columns. */
+static kiln_status
+own_survey_make(struct sql_table *table, struct sql_survey *survey_out)
+{
+    kiln_status rc;
+
+    SQL_TRY(survey_make(table, false, survey_out));
+    table->is_listed = !survey_out->is_scanned;
+    table->is_partial = !table->is_listed && sql_named_suffices(table);
+    table->sql->has_partial_tables |= table->is_partial;
+    if (table->is_listed || table->is_partial)
+        goto out;
+    if (table->sql->remote != NULL)
+        SQL_TRY(sql_base_refuse(table->sql));
+    sqlite3_free(survey_out->nodes);
+    *survey_out = (struct sql_survey){0};
+    rc = survey_make(table, true, survey_out);
+out:
+    return rc;
 }
 
 /* A merged survey is sorted by id.  It comes from a client, so it is checked. */
@@ -253,7 +270,8 @@ survey_learn(struct tree *tree, const struct sql_survey *survey, bool is_merged)
         SQL_TRY(node_find(tree, given->parent, previous, given->field, &node));
         if (node != i + 1 || depth >= SQL_PATH_MAX)
             return sql_fail(sql, KILN_INVALID, "the survey repeats a path, or is too large");
-        tree->nodes[node].repeated = given->repeated;
+        tree->nodes[node].repeated = given->repeated || tree->table->is_partial;
+        tree->nodes[node].is_hidden = given->id == VACANT_ID;
         tree->nodes[node].id = given->id;
     }
 out:
@@ -278,6 +296,27 @@ name_note(struct names *names, const char *name)
     return *word == before;
 }
 
+/* Only a container's own, complete list knows whether the members have their column's type. */
+static kiln_status
+member_type(const struct tree *tree, const kiln_column_info *info, kiln_type *type_inout)
+{
+    const struct sql_table *table = tree->table;
+    kiln_field_info field = {.size = sizeof(field)};
+    uint32_t top = tree->nodes[0].child;
+
+    if ((info->flags & KILN_COLUMN_ANY_MEMBERS) != 0)
+        *type_inout = KILN_ANY;
+    if (table->is_listed || (info->flags & KILN_COLUMN_DECLARED) != 0)
+        return KILN_OK;
+    while (top != 0 && tree->nodes[top].field != info->field)
+        top = tree->nodes[top].sibling;
+    const kiln_status rc = kiln_field_describe(table->sql->txn, info->field, &field);
+
+    if (rc == KILN_OK && top != 0)
+        *type_inout = field.type;
+    return sql_kiln(table->sql, rc);
+}
+
 static kiln_status
 column_of_node(struct tree *tree, struct names *names, uint32_t node)
 {
@@ -291,12 +330,15 @@ column_of_node(struct tree *tree, struct names *names, uint32_t node)
     SQL_TRY(sql_column_add(table, &column));
     SQL_KILN(sql, kiln_column_describe(sql->txn, table->container, tree->nodes[node].field, &info));
     column->type = info.type;
-    column->hidden = tree->nodes[node].parent != 0;
+    if (tree->nodes[node].parent != 0)
+        SQL_TRY(member_type(tree, &info, &column->type));
+    column->hidden = tree->nodes[node].parent != 0 || tree->nodes[node].is_hidden;
     for (uint32_t at = node; at != 0; at = tree->nodes[at].parent)
         column->path_count++;
     for (uint32_t at = node, depth = column->path_count; at != 0; at = tree->nodes[at].parent) {
+        column->repeated |= tree->nodes[at].is_array;
         column->path[--depth] = tree->nodes[at].field;
-        column->repeated |= tree->nodes[at].repeated;
+        column->may_repeat |= tree->nodes[at].repeated;
         SQL_KILN(sql, kiln_field_name(sql->txn, tree->nodes[at].field, part, sizeof(part)));
         column->name = sqlite3_mprintf(at == node ? "%s" : "%s.%z", part, column->name);
         if (column->name == NULL)
@@ -321,13 +363,15 @@ nodes_omit(struct tree *tree, bool nested, uint32_t count_max)
         uint32_t count = 0;
 
         for (struct node *at = tree->nodes + 1; at < tree->nodes + tree->count; at++) {
-            if (at->omitted || (at->parent != 0) != nested)
+            if (at->omitted || at->is_hidden || (at->parent != 0) != nested)
                 continue;
             count++;
+            if (at->is_named)
+                continue;
             if (at->id != newest->id ? at->id > newest->id : at->field > newest->field)
                 newest = at;
         }
-        if (count <= count_max)
+        if (count <= count_max || newest == tree->nodes)
             return;
         newest->omitted = true;
     }
@@ -344,11 +388,12 @@ top_columns_add(struct tree *tree, struct names *names)
     kiln_status rc = KILN_OK;
 
     for (uint32_t at = tree->nodes[0].child; at != 0; at = tree->nodes[at].sibling)
-        count++;
-    const uint32_t kept = count > SQL_COLUMNS_MAX ? SQL_COLUMNS_MAX - 1 : count;
+        count += !tree->nodes[at].is_hidden;
+    const uint32_t count_max = SQL_COLUMNS_MAX - tree->named_count;
+    const uint32_t kept = count > count_max ? count_max - 1 : count;
     nodes_omit(tree, false, kept);
     for (uint32_t at = tree->nodes[0].child; at != 0; at = tree->nodes[at].sibling)
-        if (!tree->nodes[at].omitted && table->column_count < kept)
+        if (!tree->nodes[at].omitted && !tree->nodes[at].is_hidden && table->column_count < kept)
             SQL_TRY(column_of_node(tree, names, at));
     if (kept == count)
         goto out;
@@ -368,13 +413,38 @@ node_is_reachable(struct tree *tree, uint32_t node)
 
     while (tree->nodes[node].parent != 0)
         node = tree->nodes[node].parent;
-    for (uint32_t i = 0; i < table->column_count && !table->columns[i].hidden; i++) {
+    for (uint32_t i = 0; i < table->column_count; i++) {
         if (table->columns[i].path[0] == tree->nodes[node].field) {
-            tree->nodes[node].repeated |= table->columns[i].repeated;
+            tree->nodes[node].is_array = table->columns[i].repeated;
             return true;
         }
     }
     return false;
+}
+
+/* Named columns have the first claim to the remaining places, and vacant ones the last. */
+enum rank { RANK_NAMED, RANK_NESTED, RANK_VACANT, RANK_COUNT };
+
+static kiln_status
+hidden_columns_add(struct tree *tree, struct names *names, enum rank rank)
+{
+    struct sql_table *table = tree->table;
+    kiln_status rc = KILN_OK;
+
+    for (uint32_t at = 1; at < tree->count && table->column_count < SQL_COLUMNS_MAX; at++) {
+        const struct node *node = &tree->nodes[at];
+        enum rank own = node->is_hidden ? RANK_VACANT : RANK_NESTED;
+
+        if (node->is_named)
+            own = RANK_NAMED;
+        if (own != rank || node->omitted)
+            continue;
+        if (node->parent != 0 ? node_is_reachable(tree, at)
+                              : node->is_hidden && table->declaration == NULL)
+            SQL_TRY(column_of_node(tree, names, at));
+    }
+out:
+    return rc;
 }
 
 static kiln_status
@@ -389,15 +459,14 @@ columns_add(struct tree *tree)
         (void)name_note(&names, table->columns[i].name);
     if (table->declaration == NULL)
         SQL_TRY(top_columns_add(tree, &names));
-    nodes_omit(tree, true, SQL_COLUMNS_MAX - table->column_count);
-    for (uint32_t at = 1; at < tree->count && table->column_count < SQL_COLUMNS_MAX; at++)
-        if (tree->nodes[at].parent != 0 && !tree->nodes[at].omitted && node_is_reachable(tree, at))
-            SQL_TRY(column_of_node(tree, &names, at));
     if (table->column_count == 0) { /* SQLite needs a column; this one is the record id */
         SQL_TRY(sql_column_add(table, &column));
         column->type = KILN_INT;
         SQL_TRY(sql_copy(table->sql, "$id", &column->name));
     }
+    nodes_omit(tree, true, SQL_COLUMNS_MAX - table->column_count);
+    for (enum rank rank = 0; rank < RANK_COUNT; rank++)
+        SQL_TRY(hidden_columns_add(tree, &names, rank));
 out:
     return rc;
 }
@@ -418,18 +487,16 @@ sql_infer(struct sql_table *table, const struct sql_survey *given)
                  sql->remote->survey(sql->remote->context, table->container, table->name, &merged));
         survey = &merged;
     } else if (given == NULL) {
-        SQL_TRY(sql_infer_survey(table, &own));
-        if (own.is_scanned && sql->remote != NULL)
-            SQL_TRY(sql_base_refuse(sql));
+        SQL_TRY(own_survey_make(table, &own));
         survey = &own;
     }
-    table->is_listed = survey == &own && !own.is_scanned;
     SQL_TRY(survey_learn(&tree, survey, survey != &own));
-    if (table->declaration == NULL && survey == &own)
-        SQL_TRY(kept_learn(&tree));
     SQL_TRY(defaults_learn(&tree));
     rc = sql_indexes_each(table, index_learn, &tree);
     SQL_TRY(rc == KILN_CANCELED ? tree.status : sql_kiln(sql, rc));
+    table->is_full = tree.count > SQL_COLUMNS_MAX;
+    if (table->paths != NULL && sql_named_may_gain(table))
+        SQL_TRY(names_learn(&tree));
     rc = columns_add(&tree);
 out:
     sqlite3_free(own.nodes);

@@ -145,7 +145,7 @@ term_read(const struct sql_node *node, struct term *term_out)
 static bool
 holds_only_numbers(const struct sql_column *column)
 {
-    return !column->repeated &&
+    return !sql_column_is_json(column) &&
            (column->type == KILN_INT || column->type == KILN_DOUBLE || column->type == KILN_BOOL);
 }
 
@@ -154,7 +154,7 @@ holds_only_numbers(const struct sql_column *column)
 static bool
 has_truth_terms(const struct sql_column *column)
 {
-    return holds_only_numbers(column) || (!column->repeated && column->type == KILN_ANY);
+    return holds_only_numbers(column) || (!sql_column_is_json(column) && column->type == KILN_ANY);
 }
 
 /* ---- the condition of an index --------------------------------------------------------------- */

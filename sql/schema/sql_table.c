@@ -62,6 +62,7 @@ sql_table_unload(struct sql_table *table)
                                 .outdated = table->outdated,
                                 .stored = table->stored,
                                 .paths = table->paths,
+                                .needs_scan = table->needs_scan,
                                 .null_tests = table->null_tests,
                                 .key_column = -1};
 }
@@ -80,6 +81,15 @@ sql_table_release(void *released)
     sqlite3_free(table->paths);
     sqlite3_free(table->name);
     sqlite3_free(table);
+}
+
+/* A column of type any has no suffix, which would give it numeric affinity. */
+static const char *
+array_suffix(const struct sql_column *column)
+{
+    if (column->repeated)
+        return " ARRAY";
+    return column->may_repeat && column->type != KILN_ANY ? SQL_MAYBE_ARRAY : "";
 }
 
 char *
@@ -105,7 +115,7 @@ sql_table_text(const struct sql_table *table, enum sql_form form)
                                 column->type == KILN_ANY && hidden[0] != '\0'
                                     ? "BLOB" /* HIDDEN alone would have numeric affinity */
                                     : sql_type_name(column->type),
-                                time ? " TEXT" : "", column->repeated ? " ARRAY" : "", hidden);
+                                time ? " TEXT" : "", array_suffix(column), hidden);
         /* In a program's own connection, an instant is the text that it shows. */
         const char *collation =
             time && table->sql->owns_sqlite ? SQL_TIME_COLLATION : column->collation;

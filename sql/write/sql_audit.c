@@ -85,7 +85,7 @@ shape_check(const struct audit *audit, const kiln_item *item)
 
     if (column == NULL)
         return stray_field_fail(audit->sql, item->field);
-    if (column->repeated || column->type == KILN_GROUP)
+    if (column->repeated || column->may_repeat || column->type == KILN_GROUP)
         return KILN_OK;
     if (item->type == KILN_GROUP)
         return sql_fail(audit->sql, KILN_CONSTRAINT, "column %s has an object, but is no DOCUMENT",

@@ -332,7 +332,8 @@ sql_members_resolve(struct sql_table *table)
             sqlite3_free(name);
             continue;
         }
-        if (column.repeated || strchr(name, '"') != NULL || sql_column_find(table, name) >= 0) {
+        const bool is_in_array = column.repeated || column.may_repeat;
+        if (is_in_array || strchr(name, '"') != NULL || sql_column_find(table, name) >= 0) {
             sqlite3_free(name);
             continue;
         }

@@ -301,24 +301,86 @@ item_set(struct sql_row *row, const struct sql_column *column, const kiln_item *
                    : column_replace(row, column, item, NULL);
 }
 
+/* Is the column's shape left to each row? */
+static bool
+takes_arrays(const struct sql_table *table, const struct sql_column *column)
+{
+    if (column->expression != NULL)
+        return false;
+    return table->declaration == NULL || column->may_repeat || column->path_count > 1;
+}
+
+/* Does the value mean an array?  A column that can hold the text takes only an array that reads as
+ * the same text, so SQL always reads what it has written. */
+static kiln_status
+value_is_array(struct sql_row *row, const struct sql_column *column, sqlite3_value *value,
+               bool *is_array_out)
+{
+    const char *text = (const char *)sqlite3_value_text(value);
+    kiln_sql *sql = row->sql;
+    char *json = NULL;
+    kiln_status rc = KILN_OK;
+
+    *is_array_out = text != NULL && text[0] == '[';
+    if (!*is_array_out || (column->type != KILN_TEXT && column->type != KILN_ANY))
+        return rc;
+    rc = sql_json_read(row->table, column, value, 0);
+    if (rc == KILN_NOTFOUND) { /* its objects have new keys */
+        SQL_TRY(sql_row_guard(row));
+        rc = sql_json_read(row->table, column, value, KILN_JSON_DEFINE);
+    }
+    if (rc == KILN_OK)
+        SQL_TRY(sql_items_get(sql, sql->part, &sql->found));
+    if (rc == KILN_OK)
+        SQL_TRY(sql_json_write(sql, sql->found.items, sql->found.count, true, &json));
+    if (rc == KILN_CONSTRAINT || rc == KILN_TOOBIG)
+        rc = sql->status = KILN_OK;
+    *is_array_out = json != NULL && strcmp(json, text) == 0;
+out:
+    sqlite3_free(json);
+    return rc;
+}
+
+/* A path through an array has no single place for a value. */
+static kiln_status
+writable_check(const struct sql_row *row, const struct sql_column *column)
+{
+    bool is_fixed = column->path_count == 0 || (column->hidden && column->repeated);
+    kiln_status rc = KILN_OK;
+
+    if (!is_fixed && column->path_count > 1)
+        rc = sql_path_has_array(
+            row->sql, row->record,
+            (kiln_path){.fields = column->path, .count = column->path_count - 1}, &is_fixed);
+    if (is_fixed)
+        rc = sql_fail(row->sql, KILN_INVALID, "column %s.%s is read-only", row->table->name,
+                      column->name);
+    return rc;
+}
+
 static kiln_status
 value_set(struct sql_row *row, const struct sql_column *column, sqlite3_value *value, bool appends)
 {
     struct sql_table *table = row->table;
     int type = sqlite3_value_type(value); /* the conversion may change it */
+    bool is_json = sql_column_stores_json(column);
     kiln_item item;
+    kiln_status rc;
 
-    if (column->path_count == 0 || (column->hidden && column->repeated))
-        return sql_fail(row->sql, KILN_INVALID, "column %s.%s is read-only", table->name,
-                        column->name);
+    if (column->path_count != 1)
+        SQL_TRY(writable_check(row, column));
     if (type == SQLITE_NULL)
         return item_set(row, column, NULL, appends);
-    if (sql_column_is_json(column)) {
+    if (type == SQLITE_TEXT && !is_json && takes_arrays(table, column))
+        SQL_TRY(value_is_array(row, column, value, &is_json));
+    if (is_json) {
         row->checks_unique |= column->in_unique;
         return json_set(row, column, value);
     }
-    kiln_status rc = sql_item_of_value(table, column, value, &item);
-    return rc == KILN_OK ? item_set(row, column, &item, appends) : rc;
+    SQL_TRY(sql_item_of_value(table, column, value, &item));
+    rc = item_set(row, column, &item, appends);
+out:
+    return rc;
 }
 
 kiln_status
@@ -402,7 +464,6 @@ value_is_old(struct sql_row *row, const struct sql_column *column, sqlite3_value
              bool *old_out)
 {
     kiln_sql *sql = row->sql;
-    kiln_path path = {.fields = column->path, .count = column->path_count};
     kiln_datum old = {0}, now;
     char *json = NULL;
     kiln_status rc = KILN_OK;
@@ -412,15 +473,7 @@ value_is_old(struct sql_row *row, const struct sql_column *column, sqlite3_value
         return KILN_OK;
     if (!sql_datum_of_value(value, &now))
         return sql_no_memory(sql);
-    if (sql_column_is_json(column)) {
-        SQL_TRY(sql_json_of_column(sql, column, row->old, &json));
-        if (json != NULL)
-            old = (kiln_datum){.type = KILN_TEXT, .size = (uint32_t)strlen(json), .data = json};
-    } else {
-        SQL_TRY(sql_occurrences(sql, row->old, path, &sql->found));
-        if (sql->found.count > 0)
-            old = sql_datum_of_item(&sql->found.items[0]);
-    }
+    SQL_TRY(sql_value_of_column(sql, column, row->old, &old, &json));
     if (old.type == KILN_BOOL)
         old.type = KILN_INT;
     if (old.type == KILN_DATETIME && now.type == KILN_TEXT &&
@@ -515,23 +568,16 @@ sql_record_value(const struct sql_table *table, const kiln_record *record, int n
     *value_out = (kiln_datum){0};
     if (column->path_count == 0 || column->path[0] == 0)
         return KILN_OK;
-    if (!sql_column_is_json(column)) { /* an empty array is JSON without an occurrence */
+    if (!table->inferred && sql_column_is_plain(column)) {
         if (kiln_record_find(record, column->path[0], 0, &item) != KILN_OK)
             return KILN_OK;
-        if (column->path_count > 1) {
-            rc = sql_occurrences(sql, record, sql_path_of(table, number), &sql->found);
-            if (rc != KILN_OK || sql->found.count == 0)
-                return rc;
-            item = sql->found.items[0];
-        }
         if (item.type != KILN_GROUP) {
             *value_out = sql_datum_of_item(&item);
             return KILN_OK;
         }
     }
-    rc = sql_json_of_column(sql, column, record, &json);
-    *value_out = sql_text_datum(json);
-    if (!sql_arena_keep(arena, value_out))
+    rc = sql_value_of_column(sql, column, record, value_out, &json);
+    if (json != NULL && !sql_arena_keep(arena, value_out))
         rc = sql_no_memory(sql);
     sqlite3_free(json);
     return rc;

@@ -19,6 +19,7 @@ Values = Mapping[str, Any]
 _ITEM = struct.Struct("IIIqdPN16x")  # kiln_item
 _CONTROL = re.compile("[\0-\x1f\x7f]")
 _OTHER = "(other)"  # the field of every key that cannot be a name
+_FIELD_MEMBER = 256  # KILN_FIELD_MEMBER of kiln_columns.h
 _LISTS = list, tuple
 
 
@@ -274,7 +275,7 @@ class Dictionary:
         check(lib.kiln_field_describe(self._txn, field, ct.byref(info)))
         return info
 
-    def _field_for(self, name: str, value: Any, items: Items) -> tuple[int, int]:
+    def _field_for(self, name: str, value: Any, items: Items, depth: int) -> tuple[int, int]:
         """The field for a value, and the type of its item.
 
         A field that the value does not fit is widened if its type is inferred, or replaced with a
@@ -286,7 +287,8 @@ class Dictionary:
         except ConstraintError as error:
             try:
                 wanted = Type.ANY if items.has(field) else type_of(type(value))
-                new, kind = self.define(name, wanted, c.KILN_FIELD_INFERRED | c.KILN_FIELD_WIDEN)
+                flags = c.KILN_FIELD_INFERRED | c.KILN_FIELD_WIDEN
+                new, kind = self.define(name, wanted, flags | (_FIELD_MEMBER if depth else 0))
             except ExistsError:
                 raise error from None
         if new != field:
@@ -311,7 +313,7 @@ class Dictionary:
         if huge and self.knows(name):  # a declared type takes it as it is, or not at all
             info = self.describe(self.find(name)[0])
             huge = info.type == Type.ANY or bool(info.flags & c.KILN_FIELD_INFERRED)
-        field, kind = self._field_for(name, float(value) if huge else value, items)
+        field, kind = self._field_for(name, float(value) if huge else value, items, depth)
         items.add(field, kind, depth, value)
         if huge:
             items.add(field, c.KILN_MARK, depth, Mark(c.KILN_MARK_LITERAL, str(value)))

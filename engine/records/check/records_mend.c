@@ -10,7 +10,6 @@
 #include "engine/records/check/records_check.h"
 #include "engine/records/expiry/expiry.h"
 #include "engine/records/schema/records_schema.h"
-#include "engine/records/store/records_columns.h"
 #include "engine/records/store/task.h"
 #include "ftk/bytes.h"
 
@@ -22,7 +21,6 @@ struct mend {
     uint64_t id_lost;         /* the highest of those of which something is taken out; 0: none */
     uint32_t kept_of;         /* the last container of which a part was kept */
     uint32_t index;           /* that is being built */
-    struct column_list *list; /* of the current container; the stored one may be lost, or too old */
 };
 
 /* ---- what a loss means ----------------------------------------------------------------------- */
@@ -82,7 +80,6 @@ record_try(struct mend *mend, const struct dict_container *container, kiln_curso
         mend->version_max = mend->record.stored.version;
     FTK_TRY(record_check_texts(&mend->record));
     FTK_TRY(dict_record_scope_check(state->dict, container->number, &mend->record));
-    FTK_TRY(column_list_learn(state->dict, mend->list, *id_out, &mend->record));
     rc = index_scan_values(&state->scan, state->dict, dict_plan_of(state->dict, container),
                            &mend->record);
 out:
@@ -213,8 +210,6 @@ container_mend(struct mend *mend, const struct dict_container *container)
     ftk_status rc;
 
     mend->version_max = mend->id_lost = 0;
-    FTK_TRY(
-        column_list_copy(mend->state->dict, container->number, container->columns, &mend->list));
     FTK_TRY(container_sift(mend, container));
     FTK_TRY(parts_sift(mend, container));
     if (mend->id_lost != 0)
@@ -222,12 +217,7 @@ container_mend(struct mend *mend, const struct dict_container *container)
     rc = records_version_gone(mend->state, container, &gone);
     if (rc == FTK_CORRUPT || (rc == FTK_OK && mend->id_lost != 0 && gone < mend->version_max))
         rc = records_version_gone_set(mend->state, container, mend->version_max);
-    FTK_TRY(rc);
-    mend->list->complete = true;
-    if (!column_lists_equal(mend->list, container->columns))
-        rc = records_columns_store(mend->state, mend->list);
 out:
-    column_list_release(mend->list);
     return rc;
 }
 

@@ -87,12 +87,13 @@
  *                  value       text, bytes: a varint of size, and the bytes; else 8 bytes
  *
  *    Columns row (dict/column_list.h):
- *      0      1    form             DICT_ROW_FORM
+ *      0      1    form             DICT_ROW_FORM; DICT_COLUMNS_FORM_VACANT if a path is vacant
  *      1      1    flags            1 it is complete
  *      2           count            a varint
  *                  count paths, each:
  *                  field       varint
- *                  place       varint: twice the number of its parent, plus 1 if it is repeated
+ *                  place       varint: twice the number of its parent, plus 1 if it is repeated,
+ *                              8192 if it is tabular (if nested: of type any), and 16384 if vacant
  *                  first id    varint: see kiln_column_info
  *                  then traits up to the end, each:
  *                  field       varint
@@ -264,6 +265,7 @@
 #define DICT_FORMAT_COLUMNS 4u
 #define DICT_FORMAT DICT_FORMAT_COLUMNS
 #define DICT_COLUMNS_COMPLETE 1u
+#define DICT_COLUMNS_FORM_VACANT 2u
 #define DICT_INFERRED_BIT 0x80000000u
 #define DICT_ROW_FORM 1u
 #define DICT_INDEX_FORM_TEXT 2u

@@ -1,35 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/records/columns/columns_calls.c -- the calls of kiln_columns.h that may read records. */
 #include "engine/records/columns/columns_convert.h"
-#include "engine/records/store/records_columns.h"
-
-enum { POLL_RECORDS = 256 };
-
-/* Add the paths of the stored records to a list. */
-static ftk_status
-records_learn(struct records_txn *state, kiln_container container, struct column_list *list,
-              const kiln_column_visitor *visitor)
-{
-    kiln_record_cursor *cursor = NULL;
-    struct kiln_record record;
-    uint64_t count, id;
-    ftk_status rc;
-
-    record_init(&record);
-    FTK_TRY(kiln_container_count(state->txn, container, &count));
-    FTK_TRY(kiln_record_cursor_open(state->txn, container, 0, &cursor));
-    for (uint64_t n = 1; (rc = kiln_record_cursor_next(cursor, &id, NULL)) == FTK_OK; n++) {
-        FTK_TRY(kiln_record_get_fields(state->txn, container, id, NULL, 0, &record));
-        FTK_TRY(column_list_learn(state->dict, list, id, &record));
-        if (n % POLL_RECORDS == 0)
-            FTK_TRY(visitor->poll(visitor->context, n, count));
-    }
-    rc = rc == FTK_NOTFOUND ? FTK_OK : rc;
-out:
-    kiln_record_cursor_close(cursor);
-    record_release(&record);
-    return rc;
-}
+#include "engine/records/columns/columns_scan.h"
 
 kiln_status
 kiln_columns_each(kiln_txn *txn, kiln_container container, kiln_column_visitor *visitor)
@@ -44,14 +16,18 @@ kiln_columns_each(kiln_txn *txn, kiln_container container, kiln_column_visitor *
     FTK_TRY(column_list_copy(state->dict, container, found->columns, &list));
     visitor->is_stored = list->complete;
     if (!list->complete && visitor->poll != NULL)
-        FTK_TRY(records_learn(state, container, list, visitor));
+        FTK_TRY(columns_scan(state, list, true, visitor->poll, visitor->context));
     for (uint32_t number = 1; number <= list->path_count; number++) {
         const struct column_path *path = &list->paths[number];
         kiln_column_info column = columns_info(state->dict, list, path->field);
 
         column.parent = path->parent;
         column.first_id = path->first_id;
-        column.flags |= KILN_COLUMN_USED | (path->parent == 0 ? KILN_COLUMN_TOP : 0) | path->flags;
+        column.flags |= path->flags & (KILN_COLUMN_REPEATED | KILN_COLUMN_TABULAR);
+        if (path->parent == 0)
+            column.flags |= KILN_COLUMN_TOP;
+        if ((path->flags & COLUMN_PATH_VACANT) == 0)
+            column.flags |= KILN_COLUMN_USED;
         FTK_TRY(visitor->each(visitor->context, &column));
     }
 out:

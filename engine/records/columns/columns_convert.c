@@ -133,6 +133,8 @@ record_convert(struct conversion *conversion, uint64_t id)
                              items[i + 1].integer == KILN_MARK_LITERAL;
         const struct column_change *change = &conversion->changes[item.field];
 
+        if (item.depth > 0 && (change->flags & KILN_COLUMN_TOP) != 0)
+            change = &conversion->changes[0]; /* which is none */
         if (is_dropped(change, &item)) {
             conversion->changed++;
             continue;
@@ -159,7 +161,7 @@ record_convert(struct conversion *conversion, uint64_t id)
         item.depth = 0;
         FTK_TRY(item.type == KILN_GROUP ? kiln_record_group_begin(&conversion->record, item.field)
                                         : kiln_record_append(&conversion->record, &item, 1));
-        if (!spelled)
+        if (!spelled && change->type != 0)
             FTK_TRY(integer_keep(conversion, &items[i]));
     }
     while (conversion->record.depth > 0)

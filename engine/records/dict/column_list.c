@@ -9,7 +9,7 @@
 #include "ftk/mem.h"
 
 enum { PATHS_MAX = KILN_COLUMNS_TOP_MAX + KILN_COLUMNS_NESTED_MAX, SLOTS_MIN = 16 };
-enum { PLACE_TABULAR = 8192 }; /* in the stored number of a path's parent */
+enum { PLACE_TABULAR = 8192, PLACE_VACANT = 16384 }; /* in the stored number of a path's parent */
 static_assert(2 * PATHS_MAX < PLACE_TABULAR, "the flag lies above the number");
 
 /* ---- lookups --------------------------------------------------------------------------------- */
@@ -49,6 +49,18 @@ column_list_has(const struct column_list *list, uint32_t field)
 {
     for (uint32_t number = 1; list != NULL && number <= list->path_count; number++)
         if (list->paths[number].field == field)
+            return true;
+    return false;
+}
+
+bool
+column_list_has_any_members(const struct column_list *list, uint32_t field)
+{
+    if (list == NULL || list->top_count == list->path_count)
+        return false;
+    for (uint32_t number = 1; number <= list->path_count; number++)
+        if (list->paths[number].field == field &&
+            (list->paths[number].flags & COLUMN_PATH_ANY) != 0)
             return true;
     return false;
 }
@@ -94,6 +106,14 @@ column_list_type(const struct dict *dict, const struct column_list *list, uint32
         return KILN_ANY;
     traits = column_list_traits(list, field);
     return (kiln_type)(traits != NULL ? traits->type : dict->types.bases[field]);
+}
+
+static uint8_t
+path_type(const struct dict *dict, const struct column_list *list, const struct column_path *path)
+{
+    if ((path->flags & COLUMN_PATH_ANY) != 0 && dict->types.types[path->field] == KILN_ANY)
+        return KILN_ANY;
+    return (uint8_t)column_list_type(dict, list, path->field);
 }
 
 bool
@@ -240,7 +260,7 @@ column_list_copy(const struct dict *dict, uint32_t container, const struct colum
             (seen != path.field && column_list_find(list, path.parent, seen) != 0))
             continue;
         path.field = seen;
-        path.type = (uint8_t)column_list_type(dict, copy, seen);
+        path.type = path_type(dict, copy, &path);
         copy->paths[number] = path;
     }
     rc = list_compact(copy);
@@ -277,6 +297,30 @@ column_list_remove(struct column_list *list, uint32_t number)
     return list_compact(list);
 }
 
+void
+column_list_forget(struct column_list *list, bool vacates)
+{
+    for (uint32_t number = 1; number <= list->path_count; number++) {
+        struct column_path *path = &list->paths[number];
+
+        path->flags &= (uint8_t)~KILN_COLUMN_REPEATED;
+        if (vacates && (path->first_id != 0 || path->parent != 0))
+            path->flags |= COLUMN_PATH_VACANT;
+    }
+}
+
+ftk_status
+column_list_prune(struct column_list *list)
+{
+    for (uint32_t number = 1; number <= list->path_count; number++) {
+        struct column_path *path = &list->paths[number];
+
+        if ((path->flags & COLUMN_PATH_VACANT) != 0 && is_full(list, path->parent))
+            path->field = 0;
+    }
+    return list_compact(list);
+}
+
 ftk_status
 column_list_traits_set(struct column_list *list, struct column_traits traits)
 {
@@ -294,9 +338,17 @@ column_list_traits_set(struct column_list *list, struct column_traits traits)
                 (list->trait_count++ - at) * sizeof(traits));
     }
     list->traits[at] = traits;
-    for (uint32_t number = 1; number <= list->path_count; number++)
-        if (list->paths[number].field == traits.field)
-            list->paths[number].type = traits.type;
+    const bool is_top = column_list_find(list, 0, traits.field) != 0;
+
+    for (uint32_t number = 1; number <= list->path_count; number++) {
+        struct column_path *path = &list->paths[number];
+
+        if (path->field != traits.field)
+            continue;
+        if (is_top && path->parent != 0 && path->type != traits.type)
+            path->flags |= COLUMN_PATH_ANY;
+        path->type = (path->flags & COLUMN_PATH_ANY) != 0 ? KILN_ANY : traits.type;
+    }
     return FTK_OK;
 }
 
@@ -306,7 +358,8 @@ column_list_traits_set(struct column_list *list, struct column_traits traits)
 struct gap {
     uint32_t field, parent, previous;
     uint32_t number; /* of its path; 0: the list lacks that */
-    bool repeats;    /* otherwise its type differs */
+    uint8_t type;    /* of the item */
+    bool repeats;    /* otherwise its path is vacant, or its type differs */
 };
 
 FTK_INLINE bool
@@ -335,15 +388,16 @@ gap_find(const struct dict *dict, const struct column_list *list, const struct k
             const struct column_path *path = &list->paths[number];
             const bool repeats = (is_mark || seen[number] == groups[depth]) &&
                                  (path->flags & KILN_COLUMN_REPEATED) == 0;
+            const bool misfits = item->type != path->type && path->type != KILN_ANY && !is_mark;
 
-            if (repeats || (item->type != path->type && path->type != KILN_ANY && !is_mark)) {
+            if (repeats || misfits || (path->flags & COLUMN_PATH_VACANT) != 0) {
                 *gap_out = (struct gap){.field = field, .number = number, .repeats = repeats};
                 return true;
             }
             seen[number] = groups[depth];
             previous[depth] = number;
         } else if ((depth == 0 || parents[depth] != 0) && !is_full(list, parents[depth])) {
-            *gap_out = (struct gap){field, parents[depth], previous[depth], 0, false};
+            *gap_out = (struct gap){field, parents[depth], previous[depth], .type = item->type};
             return true;
         }
         parents[depth + 1] = number;
@@ -373,11 +427,33 @@ column_list_covers(const struct dict *dict, const struct column_list *list,
             continue;
         while (path != end && path->field != item->field)
             path++;
-        if (path == end || item->type != path->type || (item->depth | path->parent) != 0)
+        if (path == end || item->type != path->type ||
+            (item->depth | path->parent | (path->flags & COLUMN_PATH_VACANT)) != 0)
             break;
         path++;
     }
     return i == count || !gap_find(dict, list, record, &gap);
+}
+
+/* A field that was only nested gives its new top-level column the type of the first value. */
+static ftk_status
+path_learn(const struct dict *dict, struct column_list *list, uint64_t id, const struct gap *gap)
+{
+    const struct column_traits *traits = column_list_traits(list, gap->field);
+    const bool is_declared = traits != NULL && traits->flags != 0;
+    const bool was_nested = gap->parent == 0 && column_list_has(list, gap->field);
+    const uint64_t least = list->paths[gap->parent].first_id;
+    uint32_t number;
+    ftk_status rc;
+
+    FTK_TRY(column_list_insert(dict, list, gap->parent, gap->previous, gap->field, &number));
+    list->paths[number].first_id = id > least ? id : least;
+    if (!was_nested || is_declared || !dict_field_is_narrow(dict, gap->field))
+        goto out;
+    if (gap->type != KILN_MARK && gap->type != list->paths[number].type)
+        rc = column_list_traits_set(list, (struct column_traits){gap->field, .type = gap->type});
+out:
+    return rc;
 }
 
 ftk_status
@@ -389,12 +465,15 @@ column_list_learn(const struct dict *dict, struct column_list *list, uint64_t id
 
     while (rc == FTK_OK && gap_find(dict, list, record, &gap)) {
         if (gap.number == 0) {
-            const uint64_t least = list->paths[gap.parent].first_id;
-
-            rc = column_list_insert(dict, list, gap.parent, gap.previous, gap.field, &gap.number);
-            list->paths[gap.number].first_id = id > least ? id : least;
+            rc = path_learn(dict, list, id, &gap);
+        } else if ((list->paths[gap.number].flags & COLUMN_PATH_VACANT) != 0) {
+            list->paths[gap.number].flags &= (uint8_t)~COLUMN_PATH_VACANT;
         } else if (gap.repeats) {
             list->paths[gap.number].flags |= KILN_COLUMN_REPEATED;
+        } else if (list->paths[gap.number].parent != 0 &&
+                   column_list_find(list, 0, gap.field) != 0) {
+            list->paths[gap.number].flags |= COLUMN_PATH_ANY;
+            list->paths[gap.number].type = KILN_ANY;
         } else {
             FTK_ASSERT(dict->types.types[gap.field] == KILN_ANY);
             rc = column_list_traits_set(list, (struct column_traits){gap.field, .type = KILN_ANY});
@@ -405,19 +484,40 @@ column_list_learn(const struct dict *dict, struct column_list *list, uint64_t id
 
 /* ---- bytes ----------------------------------------------------------------------------------- */
 
+static const struct {
+    uint8_t flag;
+    uint16_t place;
+} place_flags[] = {{KILN_COLUMN_REPEATED, 1},
+                   {KILN_COLUMN_TABULAR, PLACE_TABULAR},
+                   {COLUMN_PATH_ANY, PLACE_TABULAR}, /* only a top-level path is tabular */
+                   {COLUMN_PATH_VACANT, PLACE_VACANT}};
+
+/* Nodes of 0.4.0 read only the first form.  A cluster never needs the second. */
+static uint8_t
+form_of(const struct column_list *list)
+{
+    for (uint32_t number = 1; number <= list->path_count; number++)
+        if ((list->paths[number].flags & COLUMN_PATH_VACANT) != 0)
+            return DICT_COLUMNS_FORM_VACANT;
+    return DICT_ROW_FORM;
+}
+
 void
 column_list_write(const struct column_list *list, struct ftk_buffer *row)
 {
-    ftk_buffer_u8(row, DICT_ROW_FORM);
+    ftk_buffer_u8(row, form_of(list));
     ftk_buffer_u8(row, list->complete ? DICT_COLUMNS_COMPLETE : 0);
     ftk_buffer_varint(row, list->path_count);
     for (uint32_t number = 1; number <= list->path_count; number++) {
         const struct column_path *path = &list->paths[number];
+        uint32_t place = 2u * path->parent;
 
         FTK_ASSERT(path->first_id >= list->paths[path->parent].first_id);
+        for (size_t i = 0; i < sizeof(place_flags) / sizeof(*place_flags); i++)
+            if ((path->flags & place_flags[i].flag) != 0)
+                place |= place_flags[i].place;
         ftk_buffer_varint(row, path->field);
-        ftk_buffer_varint(row, 2u * path->parent + ((path->flags & KILN_COLUMN_REPEATED) != 0) +
-                                   ((path->flags & KILN_COLUMN_TABULAR) != 0 ? PLACE_TABULAR : 0));
+        ftk_buffer_varint(row, place);
         ftk_buffer_varint(row, path->first_id);
     }
     for (uint32_t i = 0; i < list->trait_count; i++) {
@@ -448,19 +548,23 @@ column_list_read(const struct dict *dict, uint32_t container, struct ftk_span by
     struct column_list *list = NULL;
     ftk_status rc;
 
-    row.failed |= form != DICT_ROW_FORM || flags > DICT_COLUMNS_COMPLETE || count > PATHS_MAX;
+    row.failed |= flags > DICT_COLUMNS_COMPLETE || count > PATHS_MAX;
     FTK_TRY(list_new(container, row.failed ? 0 : (uint32_t)count, &list));
     list->complete = flags != 0;
     for (uint32_t number = 1; number <= list->path_count && !row.failed; number++) {
         const uint32_t field = field_read(dict, &row);
         const uint64_t place = ftk_reader_varint(&row), id = ftk_reader_varint(&row);
-        const uint64_t parent = (place & ~(uint64_t)PLACE_TABULAR) / 2;
-        const uint8_t own = (place % 2 != 0 ? KILN_COLUMN_REPEATED : 0) |
-                            ((place & PLACE_TABULAR) != 0 ? KILN_COLUMN_TABULAR : 0);
+        const uint64_t parent = (place & ~(uint64_t)(PLACE_TABULAR | PLACE_VACANT)) / 2;
+        uint8_t own = 0;
 
+        for (size_t i = 0; i < sizeof(place_flags) / sizeof(*place_flags); i++)
+            if ((place & place_flags[i].place) != 0)
+                own |= place_flags[i].flag;
+        own &= (uint8_t) ~(parent == 0 ? COLUMN_PATH_ANY : KILN_COLUMN_TABULAR);
         row.failed |= parent >= number || id < list->paths[parent].first_id;
         list->paths[number] = (struct column_path){id, field, (uint16_t)parent, 0, own};
     }
+    row.failed |= form != form_of(list);
     FTK_TRY(FTK_NEW_ARRAY(&list->traits, row.left.size / 4 + 1)); /* each has 4 bytes or more */
     for (uint32_t last = 0; row.left.size > 0 && !row.failed;) {
         struct column_traits traits = {.field = field_read(dict, &row)};
@@ -478,7 +582,7 @@ column_list_read(const struct dict *dict, uint32_t container, struct ftk_span by
     for (uint32_t number = 1; number <= list->path_count; number++) {
         struct column_path *path = &list->paths[number];
 
-        path->type = (uint8_t)column_list_type(dict, list, path->field);
+        path->type = path_type(dict, list, path);
         row.failed |= column_list_find(list, path->parent, path->field) != number;
     }
     if (row.failed || list->top_count > KILN_COLUMNS_TOP_MAX ||

@@ -14,7 +14,8 @@
  * Invariants
  * 1. A parent precedes its children, and no two paths have the same parent and field.
  * 2. A complete list *covers* every record of its container.  It has each path, unless its level is
- *    full.  It marks each repetition.  Each value has its path's type, unless that is KILN_ANY.
+ *    full.  No such path is vacant, and each repetition is marked.  Each value has its path's type,
+ *    unless that is KILN_ANY.
  * 3. The traits ascend by field.  There is a limit to those of unlisted, undeclared fields.
  */
 #ifndef ENGINE_COLUMN_LIST_H
@@ -25,12 +26,17 @@
 
 struct dict;
 
+enum {                           /* in column_path.flags */
+       COLUMN_PATH_VACANT = 128, /* no record has the path */
+       COLUMN_PATH_ANY = 64      /* it is nested, and has the type any, unlike its field's column */
+};
+
 struct column_path {
     uint64_t first_id; /* see kiln_column_info; it is not below its parent's */
     uint32_t field;
     uint16_t parent;
-    uint8_t type;  /* the field's in this container; it is not stored */
-    uint8_t flags; /* KILN_COLUMN_REPEATED and KILN_COLUMN_TABULAR */
+    uint8_t type;  /* the field's in this container, unless COLUMN_PATH_ANY; not stored */
+    uint8_t flags; /* KILN_COLUMN_REPEATED, KILN_COLUMN_TABULAR and COLUMN_PATH_* */
 };
 
 struct column_traits {
@@ -61,8 +67,9 @@ void column_list_release(struct column_list *list); /* NULL is fine */
 uint32_t column_list_find(const struct column_list *list, uint32_t parent, uint32_t field);
 
 /* In these, `list` may be NULL. */
-bool column_list_is_full(const struct column_list *list);                  /* at either level */
-bool column_list_has(const struct column_list *list, uint32_t field);      /* in some path */
+bool column_list_is_full(const struct column_list *list);             /* at either level */
+bool column_list_has(const struct column_list *list, uint32_t field); /* in some path */
+bool column_list_has_any_members(const struct column_list *list, uint32_t field);
 bool column_list_may_have(const struct column_list *list, uint32_t field); /* in some record */
 
 /* False: the field can get no traits (invariant 3).  If it is narrow, its type is KILN_ANY. */
@@ -73,6 +80,9 @@ const struct column_traits *column_list_traits(const struct column_list *list, u
 
 /* The type of a field in the container whose list this is.  `list` may be NULL. */
 kiln_type column_list_type(const struct dict *dict, const struct column_list *list, uint32_t field);
+
+/* The widest type that the field's nested values may have in any partition of the container. */
+kiln_type dict_member_type(const struct dict *dict, uint32_t container, uint32_t field);
 
 bool column_lists_equal(const struct column_list *a, const struct column_list *b); /* or NULL */
 bool column_list_covers(const struct dict *dict, const struct column_list *list,
@@ -87,8 +97,17 @@ ftk_status column_list_learn(const struct dict *dict, struct column_list *list, 
 ftk_status column_list_insert(const struct dict *dict, struct column_list *list, uint32_t parent,
                               uint32_t previous, uint32_t field, uint32_t *number_out);
 
+/* Before the list learns all records again: clear the repetitions.  With `vacates`, the paths that
+ * records have brought become vacant. */
+void column_list_forget(struct column_list *list, bool vacates);
+
+/* Remove the vacant paths of a level that is full. */
+ftk_status column_list_prune(struct column_list *list);
+
 /* Remove a path, and those below it. */
 ftk_status column_list_remove(struct column_list *list, uint32_t number);
+
+/* If that changes the type of a top-level column, the field's nested paths get the type any. */
 ftk_status column_list_traits_set(struct column_list *list, struct column_traits traits);
 
 void column_list_write(const struct column_list *list, struct ftk_buffer *row);

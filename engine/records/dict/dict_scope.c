@@ -33,6 +33,16 @@ dict_column_type(const struct dict *dict, uint32_t container, uint32_t field)
     return column_list_admits(list, field) ? column_list_type(dict, list, field) : KILN_ANY;
 }
 
+kiln_type
+dict_member_type(const struct dict *dict, uint32_t container, uint32_t field)
+{
+    const struct column_list *list = dict_container_of(dict, container)->columns;
+
+    if (list != NULL && column_list_find(list, 0, field) != 0)
+        return (kiln_type)dict->types.types[field];
+    return dict_column_type(dict, container, field);
+}
+
 ftk_status
 dict_field_scope_check(const struct dict *dict, uint32_t container, uint32_t field)
 {

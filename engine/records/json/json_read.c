@@ -234,11 +234,62 @@ field_find(struct reader *reader, const char *name, kiln_type type, kiln_field *
     return field_define(reader, name, type, field_out);
 }
 
+static bool
+has_declared_traits(const struct reader *reader, kiln_field field)
+{
+    const struct column_traits *traits = column_list_traits(
+        dict_container_of(reader->state->dict, reader->reading.container)->columns, field);
+
+    return traits != NULL && traits->flags != 0;
+}
+
+/*
+ * A column and its members do not give each other a type (kiln_columns.h).  If the field's type is
+ * from the other level than this value's, widen only the field, and set *is_apart_out.  The list of
+ * columns then learns the types from the record.
+ */
+static ftk_status
+namesake_part(struct reader *reader, const char *name, kiln_field field, bool *is_apart_out)
+{
+    const struct kiln_record *record = reader->record;
+    const bool is_wide = reader->state->dict->types.types[field] == KILN_ANY;
+    kiln_txn *txn = reader->state->txn;
+    kiln_column_info column;
+    ftk_status rc;
+
+    *is_apart_out = false;
+    if (reader->reading.container == 0)
+        return FTK_OK;
+    if (!is_wide && (reader->reading.flags & KILN_JSON_DEFINE) == 0)
+        return FTK_OK;
+    FTK_TRY(kiln_column_describe(txn, reader->reading.container, field, &column));
+    bool is_top = (column.flags & KILN_COLUMN_TOP) != 0;
+    bool is_used = (column.flags & KILN_COLUMN_USED) != 0;
+
+    for (uint32_t i = 0; i < record->item_count && !is_top; i++) {
+        is_used |= record->items[i].field == field;
+        is_top |= record->items[i].field == field && record->items[i].depth == 0;
+    }
+    /* A partition does not know which fields are inferred, but a load has then widened this one. */
+    const bool is_declared = (column.flags & KILN_COLUMN_DECLARED) != 0;
+    const bool is_free = !is_declared || (is_wide && is_top && !has_declared_traits(reader, field));
+
+    *is_apart_out = is_free && is_used && is_top == (record->depth > 0);
+    if (*is_apart_out && !is_wide)
+        rc = kiln_container_field_define(txn, reader->reading.container, name, KILN_ANY,
+                                         KILN_FIELD_INFERRED | KILN_FIELD_WIDEN | KILN_FIELD_MEMBER,
+                                         &field);
+out:
+    extension_enter(txn);
+    return rc;
+}
+
 /* A value does not fit *field_inout.  Widen that field if its type is inferred, or replace it with
  * a local one if it belongs to other containers.  Otherwise return the error that has just been
  * set. */
 static ftk_status
-field_replace(struct reader *reader, const char *name, kiln_type type, kiln_field *field_inout)
+field_replace(struct reader *reader, const char *name, kiln_type type, kiln_field *field_inout,
+              bool *is_apart_out)
 {
     const kiln_field old = *field_inout;
     struct ftk_error error;
@@ -246,6 +297,10 @@ field_replace(struct reader *reader, const char *name, kiln_type type, kiln_fiel
     ftk_status rc;
 
     ftk_error_copy(&error, FTK_INVALID);
+    rc = namesake_part(reader, name, old, is_apart_out);
+    if (rc != FTK_OK || *is_apart_out)
+        return rc;
+    ftk_error_set(&error);
     if ((reader->reading.flags & KILN_JSON_DEFINE) == 0)
         return error.status;
     for (uint32_t i = 0; i < reader->record->item_count; i++) {
@@ -263,7 +318,25 @@ field_replace(struct reader *reader, const char *name, kiln_type type, kiln_fiel
 static kiln_type
 type_of(const struct reader *reader, kiln_field field)
 {
-    return dict_column_type(reader->state->dict, reader->reading.container, field);
+    const struct dict *dict = reader->state->dict;
+    const kiln_type type = dict_column_type(dict, reader->reading.container, field);
+
+    if (FTK_LIKELY(type == dict->types.types[field]) || reader->record->depth == 0)
+        return type;
+    const struct column_list *list = dict_container_of(dict, reader->reading.container)->columns;
+
+    return column_list_has_any_members(list, field) ? KILN_ANY : type;
+}
+
+/* Does the list lack a top-level column of this field? */
+static bool
+is_no_column(const struct reader *reader, kiln_field field)
+{
+    const struct dict_container *container =
+        dict_container_of(reader->state->dict, reader->reading.container);
+
+    return container != NULL && container->columns != NULL &&
+           column_list_find(container->columns, 0, field) == 0;
 }
 
 /* NULL unless the container has inferred a type or an origin of its own for the field. */
@@ -312,13 +385,12 @@ keeps_integers(const struct reader *reader, kiln_field field)
  * *literal_out: the item needs its literal.  errors: FTK_INVALID (the value does not fit).
  */
 static ftk_status
-value_fit(struct reader *reader, const char *name, struct value value, kiln_item *item_inout,
-          bool *literal_out)
+value_fit(struct reader *reader, const char *name, struct value value, kiln_type type,
+          kiln_item *item_inout, bool *literal_out)
 {
     const struct json_scalar *scalar = &value.scalar;
     const bool string = scalar->kind == JSON_IS_STRING;
     const kiln_field field = item_inout->field;
-    kiln_type type = type_for(reader, field, &value);
     bool inferred = type == KILN_ANY;
     ftk_status rc = FTK_OK;
 
@@ -346,14 +418,20 @@ static ftk_status
 value_append(struct reader *reader, const char *name, const struct value *value)
 {
     kiln_item item = {.type = 0};
-    bool literal;
+    bool literal, is_apart = false;
     ftk_status rc;
 
     FTK_TRY(field_find(reader, name, value->type, &item.field));
-    rc = value_fit(reader, name, *value, &item, &literal);
+    const kiln_type type = type_for(reader, item.field, value);
+
+    if (type == KILN_DOUBLE && value->type == KILN_INT && reader->record->depth == 0 &&
+        is_no_column(reader, item.field))
+        FTK_TRY(namesake_part(reader, name, item.field, &is_apart));
+    rc = value_fit(reader, name, *value, is_apart ? KILN_ANY : type, &item, &literal);
     if (rc == FTK_INVALID && type_of(reader, item.field) != KILN_ANY) {
-        FTK_TRY(field_replace(reader, name, value->type, &item.field));
-        rc = value_fit(reader, name, *value, &item, &literal);
+        FTK_TRY(field_replace(reader, name, value->type, &item.field, &is_apart));
+        rc = value_fit(reader, name, *value,
+                       is_apart ? KILN_ANY : type_for(reader, item.field, value), &item, &literal);
     }
     FTK_TRY(rc);
     FTK_TRY(kiln_record_append(reader->record, &item, 1));
@@ -373,7 +451,7 @@ group_begin(struct reader *reader, const char *name)
     FTK_TRY(field_find(reader, name, KILN_GROUP, &field));
     if (type_of(reader, field) < KILN_GROUP) {
         (void)mismatch(name, type_of(reader, field), "group");
-        FTK_TRY(field_replace(reader, name, KILN_GROUP, &field));
+        FTK_TRY(field_replace(reader, name, KILN_GROUP, &field, &(bool){false}));
     }
     FTK_TRY(kiln_record_group_begin(reader->record, field));
 out:

@@ -48,6 +48,8 @@ columns_describe(struct records_txn *state, kiln_container container, kiln_field
         (inferred ? 0 : KILN_COLUMN_DECLARED) |
         (column_list_has(list, field) ? KILN_COLUMN_USED : 0) |
         (top != 0 ? KILN_COLUMN_TOP | (list->paths[top].flags & KILN_COLUMN_TABULAR) : 0);
+    if (state->dict->types.types[field] == KILN_ANY && column_list_has_any_members(list, field))
+        column_out->flags |= KILN_COLUMN_ANY_MEMBERS;
 out:
     return rc;
 }
@@ -62,6 +64,20 @@ kiln_column_describe(kiln_txn *txn, kiln_container container, kiln_field field,
     *column_out = (kiln_column_info){0};
     if (rc == FTK_OK)
         rc = columns_describe(state, container, field, column_out);
+    return extension_answer(txn, rc);
+}
+
+kiln_status
+kiln_member_type(kiln_txn *txn, kiln_container container, kiln_field field, kiln_type *type_out)
+{
+    struct records_txn *state;
+    kiln_column_info column;
+    ftk_status rc;
+
+    FTK_TRY(records_enter(txn, &state));
+    FTK_TRY(columns_describe(state, container, field, &column));
+    *type_out = container != 0 ? dict_member_type(state->dict, container, field) : column.type;
+out:
     return extension_answer(txn, rc);
 }
 
@@ -102,6 +118,7 @@ column_enter(const struct dict *dict, struct column_list *list, const kiln_colum
                                    column->field, &number));
     if ((column->flags & KILN_COLUMN_TOP) != 0 && number != 0) {
         list->paths[number].first_id = column->first_id;
+        list->paths[number].flags &= (uint8_t)~COLUMN_PATH_VACANT;
         *previous_inout = number;
     }
     if (number != 0)
@@ -185,6 +202,7 @@ column_retype(struct setting *setting, const kiln_column_info *to)
         goto out;
     setting->changes[to->field] =
         (struct column_change){(uint8_t)to->type, to->flags, from.origin, true};
+    setting->changes[to->field].flags |= from.flags & KILN_COLUMN_TOP;
     setting->converts = true;
 out:
     return rc;

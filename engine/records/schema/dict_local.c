@@ -207,6 +207,19 @@ out:
     return rc;
 }
 
+/* May a nested value widen the field, and leave the column's type to the list? */
+static ftk_status
+is_member_widened(struct records_txn *state, uint32_t container, uint32_t field, kiln_type type,
+                  bool *widens_out)
+{
+    kiln_column_info column = {0};
+    const ftk_status rc = columns_describe(state, container, field, &column);
+
+    *widens_out = (column.flags & KILN_COLUMN_DECLARED) == 0 &&
+                  ((column.flags & KILN_COLUMN_TOP) != 0 || type == KILN_ANY);
+    return rc;
+}
+
 static ftk_status
 field_ensure(struct records_txn *state, uint32_t container, const char *name, kiln_type type,
              uint32_t flags, kiln_field *field_out)
@@ -215,6 +228,7 @@ field_ensure(struct records_txn *state, uint32_t container, const char *name, ki
     bool local = seen != 0 && dict_field_container(state->dict, seen) != 0;
     bool may_share = (flags & (KILN_FIELD_LOCAL | KILN_FIELD_COMPUTED)) == 0;
     bool widens = (flags & KILN_FIELD_WIDEN) != 0 && (local || may_share);
+    bool is_member = false;
     kiln_type own;
     ftk_status rc = FTK_OK;
 
@@ -223,7 +237,11 @@ field_ensure(struct records_txn *state, uint32_t container, const char *name, ki
     if (local && (flags & KILN_FIELD_COMPUTED) != 0 && !dict_field_is_computed(state->dict, seen))
         return FTK_FAIL(FTK_EXISTS, "field '%.80s' already exists, and is not computed", name);
     own = dict_column_type(state->dict, container, seen);
-    if (widens && own == KILN_ANY) {
+    if ((flags & KILN_FIELD_MEMBER) != 0 && container != 0)
+        rc = is_member_widened(state, container, seen, type, &is_member);
+    if (is_member || rc != FTK_OK) {
+        rc = rc == FTK_OK ? dict_field_type_widen(state, seen, true) : rc;
+    } else if (widens && own == KILN_ANY) {
         if (container == 0 && (flags & KILN_FIELD_INFERRED) == 0)
             rc = dict_field_type_widen(state, seen, false);
     } else if ((own == type || (!widens && is_either(state->dict, container, seen, type))) &&
@@ -262,7 +280,7 @@ kiln_container_field_define(kiln_txn *txn, kiln_container container, const char 
     if (type < KILN_TEXT || type > KILN_ANY)
         return extension_answer(txn, FTK_FAIL(FTK_INVALID, "there is no type %d", (int)type));
     if ((flags & ~(uint32_t)(KILN_FIELD_LOCAL | KILN_FIELD_INFERRED | KILN_FIELD_COMPUTED |
-                             KILN_FIELD_WIDEN)) != 0)
+                             KILN_FIELD_WIDEN | KILN_FIELD_MEMBER)) != 0)
         return extension_answer(txn, FTK_FAIL(FTK_INVALID, "unknown flags 0x%x", flags));
     if (container == 0 && (flags & (KILN_FIELD_LOCAL | KILN_FIELD_COMPUTED)) != 0)
         return extension_answer(txn, FTK_FAIL(FTK_INVALID, "a local field needs a container"));

@@ -43,7 +43,7 @@ kiln_column_info columns_info(const struct dict *dict, const struct column_list 
                               kiln_field field);
 /* A column that gets another type. */
 struct column_change {
-    uint8_t type, flags; /* the new ones; type 0: its values stay */
+    uint8_t type, flags; /* the new ones; with type 0 its values stay, with TOP its members */
     uint8_t origin;      /* the former one */
     bool is_set;
 };

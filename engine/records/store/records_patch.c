@@ -462,6 +462,31 @@ out:
     return rc;
 }
 
+/* Read the pieces that have a top-level field of the changed piece, unless the list of columns
+ * already says that it repeats.  So a new repetition shows among the pieces that were read. */
+static ftk_status
+namesakes_read(struct patch *patch, const struct kiln_record *changed)
+{
+    const struct column_list *list = patch->container->columns;
+    ftk_status rc = FTK_OK;
+
+    for (uint32_t i = 0; list != NULL && i < changed->item_count; i++) {
+        const kiln_field field = changed->items[i].field;
+
+        if (field == 0 || changed->items[i].depth > 0 ||
+            (list->paths[column_list_find(list, 0, field)].flags & KILN_COLUMN_REPEATED) != 0)
+            continue;
+        for (size_t at = 0; at < pieces_count(patch); at++) {
+            struct piece *piece = piece_at(patch, at);
+
+            if (piece->record == NULL && piece_occurrences(piece, field) > 0)
+                FTK_TRY(piece_read(patch, piece));
+        }
+    }
+out:
+    return rc;
+}
+
 /* Steps 1 to 3. */
 static ftk_status
 pieces_change(struct patch *patch, struct kiln_record *view_old)
@@ -476,12 +501,13 @@ pieces_change(struct patch *patch, struct kiln_record *view_old)
     FTK_TRY(pieces_scan(patch, view_old, &state->scan_old));
     for (size_t e = 0; e < patch->edits.count; e++)
         FTK_TRY(pieces_edit(patch, &patch->edits.edits[e]));
+    for (size_t at = 0; at < pieces_count(patch); at++)
+        if (piece_at(patch, at)->changed)
+            FTK_TRY(namesakes_read(patch, piece_at(patch, at)->record));
     FTK_TRY(pieces_scan(patch, &state->record_new, &state->scan));
     for (uint32_t u = 0; u < plan->use_count; u++)
         if (records_edits_touch(&patch->edits, plan->uses[u].index))
             FTK_TRY(index_required_check(&state->scan, state->dict, &plan->uses[u]));
-
-    /* An edit reads a piece that has its field, so a new repetition shows among these. */
     rc = records_columns_cover(state, patch->container, patch->id, &state->record_new);
 out:
     return rc;

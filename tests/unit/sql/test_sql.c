@@ -588,7 +588,7 @@ nested_keys_hide_no_column(void)
     json_add(txn, "carts", "{\"coupon\":\"SPRING\"}");
     REQUIRE_EQ(kiln_txn_commit(txn), KILN_OK);
     CHECK_STR(ask(sql, "SELECT * FROM carts WHERE items IS NULL"), "SPRING|NULL");
-    CHECK_HAS(ask(sql, "SELECT \"items.p8099\" FROM carts"), "no such column");
+    CHECK_STR(ask(sql, "SELECT sum(\"items.p8099\") FROM carts"), "1");
     finish();
 }
 

@@ -475,7 +475,8 @@ the_keys_of_a_map_displace_no_earlier_column(void)
     }
     CHECK_STR(ask(sql, "SELECT max(id), max(home ->> 'zip') FROM t"), "7|8");
     CHECK_HAS(ask(sql, "SELECT * FROM t"), "TOOBIG");
-    CHECK_HAS(ask(sql, "SELECT late FROM t"), "limit of 2000 columns");
+    CHECK_STR(ask(sql, "SELECT late FROM t"), "NULL;1");
+    CHECK_HAS(ask(sql, "SELECT later FROM t"), "no such column");
     CHECK_STR(ask(sql, "SELECT max(\"home.zip\"), max(map ->> 'late') FROM n"), "8|1");
     finish();
 }

@@ -25,7 +25,12 @@ for db in sample imported rescued copied; do
     run 0 sql $db "SELECT * FROM returns WHERE day = '2025-01-30'"
     prints out.txt '{"id":1,"day":"2025-01-30","code":7}'
     run 0 sql $db 'SELECT * FROM docs'
-    prints out.txt '{"id":1,"tags":["a"],"home":{"city":"Oslo"},"gone":null}'
+    case $db in
+    rescued | copied) prints out.txt '{"id":1,"tags":["a"],"home":{"city":"Oslo"}}' ;;
+    *) prints out.txt '{"id":1,"tags":["a"],"home":{"city":"Oslo"},"gone":null}' ;;
+    esac
+    run 0 sql $db 'SELECT gone FROM docs'
+    prints out.txt '{"gone":null}'
 
     printf 'id,code\n3,x\n' >in.txt
     run 1 record load $db returns --csv --create

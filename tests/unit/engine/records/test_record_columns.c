@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tests/unit/engine/records/test_record_columns.c -- the columns of a container. */
 #include "engine/records/check/records_check.h"
+#include "engine/records/columns/columns_scan.h"
 #include "ftk/mem.h"
 #include "internal/kiln_frontend.h"
 #include "kiln_expiry.h"
@@ -400,6 +401,50 @@ step_ignore(void *context, uint64_t bytes)
     return FTK_OK;
 }
 
+static kiln_status
+poll_ignore(void *context, uint64_t done, uint64_t total)
+{
+    (void)context, (void)done, (void)total;
+    return KILN_OK;
+}
+
+/* The bytes are golden: a stored row of each form must stay readable. */
+static void
+row_is(kiln_txn *txn, kiln_slice wanted)
+{
+    struct ftk_buffer row = {0};
+    struct records_txn *state;
+    struct column_list *read;
+
+    OK(records_enter(txn, &state));
+    const struct column_list *list = dict_container_of(state->dict, 1)->columns;
+    column_list_write(list, &row);
+    CHECK(row.size == wanted.size && memcmp(row.bytes, wanted.data, row.size) == 0);
+    OK(column_list_read(state->dict, 1, (struct ftk_span){wanted.data, wanted.size}, &read));
+    CHECK(column_lists_equal(read, list));
+    column_list_release(read);
+    ftk_buffer_release(&row);
+}
+
+static void
+a_vacant_path_has_its_own_form(void)
+{
+    kiln_db *db = records_open();
+    kiln_txn *txn = records_begin(db, KILN_WRITE);
+    const kiln_container t = container_of(txn, "t");
+
+    OK(json_add(txn, t, 1, "{\"a\":1}"));
+    OK(json_add(txn, t, 2, "{\"a\":[1,2],\"b\":1}"));
+    OK(kiln_record_delete(txn, t, 2));
+    row_is(txn, (kiln_slice){"\1\1\2\1\1\1\2\0\2", 9});
+    OK(columns_relist(txn, NULL, poll_ignore, NULL));
+    row_is(txn, (kiln_slice){"\2\1\2\1\0\1\2\200\200\1\2", 11});
+    OK(json_add(txn, t, 3, "{\"b\":1}"));
+    row_is(txn, (kiln_slice){"\1\1\2\1\0\1\2\0\2", 9});
+    OK(kiln_txn_commit(txn));
+    records_close(db);
+}
+
 /* Deletes the list of container 1, and reopens the database without its tasks. */
 static kiln_db *
 list_lose(kiln_db *db, kiln_txn *txn)
@@ -428,6 +473,7 @@ a_rescue_lists_the_columns_again(void)
     txn = records_begin(db, KILN_WRITE);
     OK(records_mend(txn, &(struct extension_mend_calls){
                              .loss = loss_refuse, .step = step_ignore, .lost = true}));
+    OK(columns_relist(txn, NULL, poll_ignore, NULL));
     COLUMNS_ARE(txn, t, "a:any b:int");
     OK(kiln_txn_commit(txn));
     records_close(db);
@@ -494,7 +540,7 @@ the_format_shows_whether_all_containers_have_lists(void)
 }
 
 TEST_MAIN("record_columns", TEST(the_format_shows_whether_all_containers_have_lists),
-          TEST(a_writer_before_the_task_keeps_the_order),
+          TEST(a_writer_before_the_task_keeps_the_order), TEST(a_vacant_path_has_its_own_form),
           TEST(records_bring_their_columns_for_good), TEST(an_abort_takes_its_columns_back),
           TEST(a_new_type_concerns_one_container), TEST(a_conversion_is_exact_or_has_no_effect),
           TEST(the_keys_of_a_map_leave_room_for_columns), TEST(a_failed_call_changes_no_column),

@@ -1,0 +1,253 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The list of columns changes no answer.  A native SQLite table has the expected rows."""
+import contextlib
+import copy
+import itertools
+import json
+import pathlib
+import sqlite3
+import subprocess
+
+import kiln
+from nodes import PROGRAMS, OneNode
+from support import Case
+
+COLUMNS = {"city": "TEXT", "n": "INTEGER", "box.count": "INTEGER", "rare": "TEXT"}
+FIRST = {"city": "Oslo", "n": 0, "box": {"count": 0}, "rare": "x"}
+CITIES = ["Oslo", "Rome", "Bern", "[sic]", "7"]
+QUERIES = [
+    'SELECT rowid, city, n, "box.count", rare FROM t ORDER BY 1',
+    "SELECT rowid FROM t WHERE city = 'Oslo' ORDER BY 1",
+    "SELECT rowid FROM t WHERE city <> 'Oslo' ORDER BY 1",
+    """SELECT rowid FROM t WHERE city IN ('Rome', '["Bern"]', '[sic]') ORDER BY 1""",
+    """SELECT rowid FROM t WHERE city = '["Oslo","Rome"]' OR n = '[1]' ORDER BY 1""",
+    "SELECT rowid FROM t WHERE n = '2' ORDER BY 1",
+    "SELECT rowid FROM t WHERE n > 1 ORDER BY 1",
+    "SELECT rowid FROM t WHERE city IS NULL ORDER BY 1",
+    'SELECT rowid FROM t WHERE "box.count" = 1 ORDER BY 1',
+    "SELECT city FROM t ORDER BY city LIMIT 4",
+    "SELECT n, count(*) FROM t GROUP BY n ORDER BY n",
+    "SELECT count(*) FROM t a JOIN t b ON a.rare = b.rare AND b.city = 'Oslo' AND a.n = b.n",
+]
+
+
+def shown(value):
+    return json.dumps(value, separators=(",", ":")) if isinstance(value, list) else value
+
+
+def row_of(record):
+    box = record.get("box", {})
+    count = [each["count"] for each in box] if isinstance(box, list) else box.get("count")
+    return list(map(shown, (record.get("city"), record.get("n"), count, record.get("rare"))))
+
+
+class Model:
+    """Random records, and the comparison of a table with them."""
+
+    def maybe_list(self, make):
+        if self.random.random() < 0.85:
+            return make()
+        return [make() for _ in range(self.random.randint(1, 2))]
+
+    def record(self):
+        pick = self.random.choice
+        record = {"city": self.maybe_list(lambda: pick(CITIES)),
+                  "n": self.maybe_list(lambda: pick(range(4))),
+                  "box": self.maybe_list(lambda: {"count": pick(range(3))})}
+        del record[pick(list(record))]
+        if self.random.random() < 0.1:
+            record["rare"] = "x"
+        if self.random.random() < 0.3:  # it is stored in parts
+            record["body"] = "y" * 40000
+        return record
+
+    def compare(self, source, records):
+        with contextlib.closing(sqlite3.connect(":memory:")) as native:
+            columns = ", ".join(f'"{name}" {kind}' for name, kind in COLUMNS.items())
+            native.execute(f"CREATE TABLE t({columns})")
+            native.executemany(
+                'INSERT INTO t(rowid, city, n, "box.count", rare) VALUES (?, ?, ?, ?, ?)',
+                [[id, *row_of(record)] for id, record in records.items()])
+            for text in QUERIES:
+                self.assertEqual([tuple(row) for row in source.sql(text)],
+                                 native.execute(text).fetchall(), text)
+
+
+class Directory(Model, Case):
+    def setUp(self):
+        super().setUp()
+        self.db = self.enterContext(kiln.open("db"))
+        self.records = {1: dict(FIRST)}
+        with self.db.write() as txn:
+            txn.container("t", create=True).add(FIRST, id=1)
+
+    def change(self, txn, records):
+        table, id = txn.container("t"), self.random.randint(1, 8)
+        action = self.random.choice(["delete", "append", "update"])
+        if id not in records:
+            records[id] = self.record()
+            table.add(records[id], id=id)
+        elif action == "delete":
+            table.delete(id)
+            del records[id]
+        elif action == "append" and isinstance(records[id].get("city"), str):
+            table.patch(id, kiln.Patch().append("city", "Rome"))
+            records[id]["city"] = [records[id]["city"], "Rome"]
+        else:
+            records[id]["n"] = self.maybe_list(lambda: 1)
+            txn.sql("UPDATE t SET n = ? WHERE rowid = ?", [shown(records[id]["n"]), id])
+
+    def abort(self):
+        with contextlib.suppress(InterruptedError), self.db.write() as txn:
+            self.change(txn, copy.deepcopy(self.records))
+            if self.random.random() < 0.5:
+                txn.drop_field(self.random.choice(["n", "rare", "box"]))
+            else:
+                txn.container("t").drop()
+            raise InterruptedError
+
+    def test_random_histories(self):
+        for step in range(150):
+            if step == 60:
+                self.db.sql("CREATE INDEX by_city ON t(city)")
+            before = copy.deepcopy(self.records)
+            with self.db.read() as old:
+                self.abort()
+                with self.db.write() as txn:
+                    for _ in range(3):
+                        self.change(txn, self.records)
+                self.compare(old, before)
+            if step % 15 == 14:
+                self.db.sql("VACUUM")
+            self.compare(self.db, self.records)
+            self.db.check()
+
+    def test_a_patch_of_a_large_record_repeats_a_column(self):
+        with self.db.write() as txn:
+            txn.container("t")[1] = {"city": "Oslo", "body": "y" * 40000}
+            txn.container("t").patch(1, kiln.Patch().append("city", "Rome"))
+        self.compare(self.db, {1: {"city": ["Oslo", "Rome"]}})
+        self.db.check()
+
+    def stray(self, record):
+        with self.db.write() as txn:
+            txn.container("t").delete(txn.container("t").add(record))
+
+    def test_a_list_is_computed_again(self):
+        self.stray({"city": ["Bern", "Basel"], "gone": 1})
+        self.db.copy("copy")
+        self.db.close()
+        kiln.rescue("db", "rescued")
+        with kiln.open("db") as db:
+            db.sql("VACUUM")
+        for path in "db", "copy", "rescued":
+            with kiln.open(path) as db:
+                self.assertEqual(list(db.sql("SELECT name, type FROM pragma_table_info('t')")), [
+                    ("city", "TEXT"), ("n", "INTEGER"), ("box", "JSON"), ("rare", "TEXT")], path)
+                db.sql("UPDATE t SET gone = coalesce(gone, 5)")
+                self.assertIn(5, list(db.sql("SELECT * FROM t"))[0])
+                db.check()
+
+    def test_a_full_list_hides_no_named_column(self):
+        self.stray({f"key{number}": 1 for number in range(2500)})
+        with self.db.write() as txn:
+            txn.container("t").add({"email": ["a"]})
+        self.db.sql("INSERT INTO t(EMAIL) VALUES ('b')")
+        self.assertEqual(list(self.db.sql("SELECT email FROM t")), [(None,), ('["a"]',), ("b",)])
+        self.db.sql("VACUUM")
+        self.assertEqual(len(list(self.db.sql("SELECT * FROM t"))[0]), 5)
+
+    def test_declaring_the_columns_keeps_each_shape(self):
+        self.records[2] = {"city": ["Bern"], "n": [1, 2]}
+        with self.db.write() as txn:
+            txn.container("t").add(self.records[2], id=2)
+        self.db.sql("CREATE TABLE u AS SELECT city, n FROM t")
+        self.assertEqual(list(self.db.sql("SELECT * FROM u")), [("Oslo", 0), ('["Bern"]', "[1,2]")])
+        self.db.sql("ALTER TABLE t ADD COLUMN later INTEGER")
+        self.compare(self.db, self.records)
+
+    def test_a_text_reads_as_it_was_written(self):
+        self.stray({"city": ["Bern", "Basel"]})
+        for text in "Rome", "[sic]", '["a", "b"]', "[1]", '["a"],"n":1', '["a","b"]':
+            self.db.sql("UPDATE t SET city = ?", [text])
+            self.assertEqual(list(self.db.sql("SELECT city, n FROM t")), [(text, 0)])
+        self.assertEqual(list(self.db.sql("SELECT value FROM kiln_each('t', 'city')")),
+                         [("a",), ("b",)])
+
+    def test_a_member_leaves_its_column_alone(self):
+        with self.db.write() as txn:
+            txn.container("t").add({"n": 7, "box": {"n": "many"}})
+        self.assertEqual(list(self.db.sql("""SELECT n / 2, "box.n" FROM t WHERE n = '7'""")),
+                         [(3, "many")])
+        self.db.check()
+
+    def test_a_document_gives_a_column_its_own_type(self):
+        self.db.sql("""UPDATE t SET box = '{"count":0,"price":0.5,"n":"many"}'""")
+        with self.db.write() as txn:
+            txn.container("t").add({"price": "free"})
+        self.assertEqual(list(self.db.sql("""SELECT "box.n" FROM t WHERE n = '0'""")), [("many",)])
+        self.assertIn(("price", "TEXT"),
+                      list(self.db.sql("SELECT name, type FROM pragma_table_info('t')")))
+        self.db.check()
+
+
+class Everywhere(Model, OneNode):
+    def targets(self):
+        kiln.open("directory").close()
+        yield "directory", self.enterContext(kiln.connect("directory"))
+        url = f"kiln://{self.address}/whole"
+        client = self.enterContext(kiln.connect(url, timeout=120))
+        client.create()
+        self.addCleanup(client.drop)
+        yield url, client
+        url = f"kiln://{self.address}/split"
+        yield url, self.database(url, 3)
+
+    def load(self, url, container, *records):
+        path = pathlib.Path(f"{self.random.getrandbits(64)}.jsonl")
+        path.write_text("".join(json.dumps(each) + "\n" for each in records))
+        done = subprocess.run([PROGRAMS + "kiln", "record", "load", url, container, path,
+                               "--create"], capture_output=True, text=True)
+        self.assertEqual(done.returncode, 0, done.stderr)
+
+    def test_random_histories(self):
+        for url, client in self.targets():
+            self.load(url, "t", FIRST, {"body": "y"})
+            client.sql("DELETE FROM t")
+            records = {}
+            for _ in range(25):
+                id = self.random.randint(100, 108)
+                if records.pop(id, None) is None:
+                    records[id] = self.record()
+                    client.add("t", records[id], id)
+                else:
+                    client.delete("t", id)
+                self.compare(client, records)
+
+    def test_a_full_list_hides_no_named_column(self):
+        for url, client in itertools.islice(self.targets(), 2):  # partitions have fewer fields
+            self.load(url, "t", {f"key{number}": 1 for number in range(2500)})
+            client.sql("DELETE FROM t")
+            self.load(url, "t", {"email": "a"})
+            self.assertEqual(list(client.sql("SELECT email FROM t")), [("a",)])
+
+    def test_a_nested_key_leaves_its_column_alone(self):
+        inner = {"box": {"count": 0.5, "date": "soon"}}
+        outer = [{"count": 7, "date": "2024-01-05T23:00:00-05:00"},
+                 {"count": 9, "date": "2024-01-06T01:00:00Z"}]
+        orders = {"same": [[inner | outer[0], outer[1]]], "before": [[inner], outer],
+                  "after": [outer, [inner]]}
+        for url, client in self.targets():
+            for name, files in orders.items():
+                with self.subTest(url=url, order=name):
+                    for records in files:
+                        self.load(url, name, *records)
+                    self.assertEqual(
+                        list(client.sql(f"""SELECT count / 2 FROM "{name}"
+                                            WHERE count ORDER BY date""")), [(4,), (3,)])
+                    self.assertEqual(
+                        list(client.sql(f"""SELECT "box.count" FROM "{name}"
+                                            WHERE "box.date" = 'soon'""")), [(0.5,)])
+                    self.assertEqual(
+                        list(client.query(name, where=["=", "box.date", "soon"],
+                                          select=["box.count"])), [[0.5]])
