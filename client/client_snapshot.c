@@ -515,7 +515,9 @@ client_snapshot_release(struct client_snapshot *snapshot)
 {
     const struct ftk_error error = *ftk_error_last();
 
-    if (snapshot->client != NULL && snapshot->client->shared == snapshot)
+    if (snapshot->client == NULL) /* it was never taken */
+        return;
+    if (snapshot->client->shared == snapshot)
         snapshot->client->shared = NULL;
     pins_return(snapshot);
     pins_close(snapshot);

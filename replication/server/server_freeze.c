@@ -26,7 +26,7 @@
 
 enum {
     JOINERS_MAX = 255,
-    QUEUE_MS = 750, /* that JOIN waits beyond its limit, so that it outlasts a freeze and its rest */
+    QUEUE_MS = 750, /* that JOIN waits beyond its limit, to outlast a freeze and its rest */
 };
 
 /* Is a freeze with this id yet to be confirmed? */

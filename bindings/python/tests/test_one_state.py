@@ -70,7 +70,7 @@ class Reads(OneNode):
         self.assertEqual(list(mine), [(93,)])
 
     def test_open_cursors_keep_their_states_and_leave_connections(self):
-        fill(self.client, 16, 400000)
+        fill(self.client, 13, 750000)  # the last row is in the second page of its partition
         client = self.enterContext(kiln.connect(self.url, timeout=60))
         cursors = []
         for _ in range(70):  # more than the connections of a client to one node
