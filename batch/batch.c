@@ -464,6 +464,7 @@ step_close(struct batch_step *step, struct batch_scratch *kept)
     ftk_buffer_release(&step->notes);
     ftk_buffer_release(&step->writes);
     ftk_buffer_release(&step->rules.containers);
+    ftk_buffer_release(&step->rules.notes);
     batch__locks_release(&step->locks);
     batch__claims_release(&step->claims);
 }

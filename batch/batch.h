@@ -66,6 +66,7 @@ struct batch {
     struct partition_share share;        /* all zero: {partition_count, partition} */
     bool is_successor;                   /* the partition results from a split */
     uint64_t schema_version; /* of a partition: partition_schema_state.version in the catalog */
+    bool has_older_member;   /* of the cluster: it might not understand an inferred type */
     bool is_sql;             /* the arguments are those of KILN.SQL instead */
     bool writes;             /* set by batch_check */
     bool adds;               /* likewise: an operation may add data */
@@ -192,6 +193,8 @@ struct batch_rules {
     bool has_global;              /* that container has a global index */
     bool lacks_fields;            /* the batch has defined fields, and must be rolled back */
     bool is_guarded;              /* the batch has run SQLGUARD */
+    struct ftk_buffer notes;      /* of those fields (batch_fields.c) */
+    uint32_t retypings;           /* among the notes */
 };
 
 /* The locks of a partition, and how the running batch treats them (batch_locks.c). */

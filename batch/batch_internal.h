@@ -79,9 +79,11 @@ ftk_status batch__record_place(struct batch_step *step, const kiln_item *items, 
 /* Fail if these items, of a PUT or PATCH, give the stored record step->id another key. */
 ftk_status batch__key_keep(struct batch_step *step, const kiln_item *items, size_t count);
 ftk_status batch__key_change_refuse(struct batch_step *step);
-/* Call it before the batch defines a missing field.  The batch then fails with NOFIELD. */
+/* batch_fields.c.  Call the first before a trial defines or widens fields, and the second with the
+ * items that it has read.  The batch then fails with NOFIELD. */
 ftk_status batch__fields_try(struct batch_step *step);
-/* Write the fields that the batch has defined to step->text, as the error NOFIELD. */
+ftk_status batch__fields_note(struct batch_step *step, const kiln_item *items, size_t count);
+/* Write those notes to step->text, as the error NOFIELD. */
 ftk_status batch__fields_lacking(struct batch_step *step);
 
 ftk_status batch__routed_run(struct batch_step *step); /* also for any other database */

@@ -174,25 +174,33 @@ batch__ok_reply(struct batch_step *step, ftk_status status)
 
 /* ---- changes ---- */
 
-/* Read a record to store into step->records[0].  A partition defines missing fields only to learn
- * their names and types. */
+/* Read a record to store into step->records[0].  A partition changes its fields only in a trial
+ * (batch_fields.c). */
 static ftk_status
 record_take(struct batch_step *step, struct ftk_span json, uint64_t *id_out)
 {
-    if (step->rules.count > 0) {
-        ftk_status rc = json_take(step, json, 0, step->records[0], id_out);
+    kiln_item *items = NULL;
+    size_t count;
+    ftk_status rc;
 
-        if (rc != FTK_NOTFOUND || (rc = batch__fields_try(step)) != FTK_OK)
-            return rc;
-    }
-    return json_take(step, json, KILN_JSON_DEFINE, step->records[0], id_out);
+    if (step->rules.count == 0)
+        return json_take(step, json, KILN_JSON_DEFINE, step->records[0], id_out);
+    rc = json_take(step, json, 0, step->records[0], id_out);
+    if (rc != FTK_NOTFOUND && rc != FTK_INVALID)
+        return rc;
+    FTK_TRY(batch__fields_try(step));
+    FTK_TRY(json_take(step, json, KILN_JSON_DEFINE, step->records[0], id_out));
+    FTK_TRY(items_of(step, step->records[0], &items, &count));
+    rc = batch__fields_note(step, items, count);
+out:
+    return rc;
 }
 
 /* Apply a partition's rules to step->records[0], which is new or `replaces` record step->id. */
 static ftk_status
 record_place(struct batch_step *step, bool replaces, uint64_t *id_inout)
 {
-    kiln_item *items = NULL;
+    kiln_item *items = NULL, key;
     uint64_t last = 0;
     size_t count = 0;
     ftk_status rc = FTK_OK;
@@ -201,6 +209,9 @@ record_place(struct batch_step *step, bool replaces, uint64_t *id_inout)
         FTK_TRY(items_of(step, step->records[0], &items, &count));
     if (replaces)
         FTK_TRY(batch__key_keep(step, items, count));
+    if (*id_inout == 0 && step->sql_key.gives_id &&
+        kiln_record_find(step->records[0], step->sql_key.field, 0, &key) == KILN_OK)
+        *id_inout = partition_id_of_key(key.integer);
     if (*id_inout == 0)
         FTK_TRY(batch_sql_id_last(step, &last));
     rc = batch__record_place(step, items, count, last, id_inout);
@@ -335,8 +346,10 @@ counter_take(struct batch_step *step, struct ftk_span text, kiln_field *field_ou
     if (step->rules.count > 0)
         FTK_TRY(batch__fields_try(step));
     FTK_TRY(batch__name(text, name));
-    rc = kiln_container_field_define(step->txn, step->container, name, KILN_INT,
-                                     KILN_FIELD_INFERRED, field_out);
+    FTK_TRY(kiln_container_field_define(step->txn, step->container, name, KILN_INT,
+                                        KILN_FIELD_INFERRED, field_out));
+    if (step->rules.count > 0)
+        rc = batch__fields_note(step, &(kiln_item){.field = *field_out, .type = KILN_INT}, 1);
 out:
     return rc;
 }

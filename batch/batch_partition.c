@@ -10,12 +10,11 @@
 #include <string.h>
 
 #include "batch/batch_internal.h"
-#include "engine/records/schema/dict_numbers.h"
 #include "internal/kiln_frontend.h"
 #include "protocol/partitions/partition_schema.h"
 #include "protocol/resp/resp_parse.h"
 
-enum { RULE_BYTES = 9, NOFIELD_BYTES_MAX = 8 << 10 };
+enum { RULE_BYTES = 9 };
 
 struct rule {
     kiln_field key;
@@ -52,10 +51,12 @@ rules_read(const struct batch *batch, struct batch_step *step)
     *rules = (struct batch_rules){.partition = batch->partition,
                                   .count = batch->partition_count,
                                   .share = batch->share,
-                                  .containers = rules->containers};
+                                  .containers = rules->containers,
+                                  .notes = rules->notes};
     if (rules->share.modulus == 0)
         rules->share = (struct partition_share){rules->count, rules->partition};
     ftk_buffer_clear(&rules->containers);
+    ftk_buffer_clear(&rules->notes);
     batch__locks_release(&step->locks);
     batch__claims_release(&step->claims);
     FTK_TRY(kiln_coll_open(step->txn, BATCH_RULES, 0, &coll));
@@ -346,42 +347,4 @@ batch__key_keep(struct batch_step *step, const kiln_item *items, size_t count)
         rc = batch__key_change_refuse(step);
 out:
     return rc == FTK_NOTFOUND ? FTK_OK : rc;
-}
-
-/* ---- NOFIELD ---- */
-
-/* A partition that never had the schema's dropped fields would give their numbers again, and
- * lacking_add would take the new fields for defined ones. */
-ftk_status
-batch__fields_try(struct batch_step *step)
-{
-    step->rules.lacks_fields = true;
-    return dict_number_next_set(step->txn, DICT_NUMBERED_FIELD, step->rules.field_last + 1);
-}
-
-/* A list that is too long is truncated: the client's next attempt reports the rest. */
-static int
-lacking_add(void *context, const kiln_field_info *info)
-{
-    struct batch_step *step = context;
-
-    if (info->field > step->rules.field_last && info->container == 0 &&
-        step->text.size < NOFIELD_BYTES_MAX)
-        ftk_buffer_printf(&step->text, "%s%s %s", step->text.size > 0 ? "\t" : "",
-                          partition_type_name((enum partition_type)info->type), info->name);
-    return 0;
-}
-
-ftk_status
-batch__fields_lacking(struct batch_step *step)
-{
-    ftk_status rc;
-
-    ftk_buffer_clear(&step->text);
-    FTK_TRY(kiln_field_each(step->txn, lacking_add, step));
-    FTK_TRY(ftk_buffer_status(&step->text));
-    step->code = "NOFIELD";
-    rc = FTK_ANSWER(FTK_NOTFOUND, "the batch uses fields that are not defined");
-out:
-    return rc;
 }

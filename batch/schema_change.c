@@ -42,6 +42,8 @@ struct edit {
     uint64_t revision;                     /* of the next state */
     bool is_from_sql;                      /* it has an operation SQLSCHEMA */
     struct ftk_buffer names;               /* of new definitions; it never grows */
+    struct ftk_buffer marked;              /* named columns, for marks_store */
+    bool has_lists;                        /* the change says itself which types are inferred */
 };
 
 ftk_status
@@ -206,29 +208,72 @@ hiding_check(const struct edit *edit, const struct partition_field *shared)
                     edit->container->name, shared->name, partition_type_name(shared->type));
 }
 
-/* The arguments are the name and the type.  Container 0: the field is shared. */
+static struct schema_columns_edit
+columns_edit(struct edit *edit)
+{
+    return (struct schema_columns_edit){&edit->schema, edit->before, edit->revision, &edit->names};
+}
+
+/* Store the marks of the fields that `container` sees.  That rewrites a list, so the marks of
+ * shared fields are collected first. */
 static ftk_status
-field_define(struct edit *edit, uint32_t container, const struct ftk_span *arguments)
+marks_store(struct edit *edit, const char *container)
+{
+    const struct schema_columns_edit columns = columns_edit(edit);
+    ftk_status rc = ftk_buffer_status(&edit->marked);
+
+    if (rc == FTK_OK && edit->marked.size > 0)
+        rc = schema_lists_edit(&columns, batch__text(container), ftk_buffer_span(&edit->marked));
+    ftk_buffer_clear(&edit->marked);
+    return rc;
+}
+
+/* `mark` is SCHEMA_NAMED_INFERRED or SCHEMA_NAMED_DEFINED. */
+static ftk_status
+field_mark(struct edit *edit, const struct partition_field *field, uint8_t mark)
+{
+    ftk_status rc = field->container != 0 ? marks_store(edit, "") : FTK_OK;
+
+    schema_named_write(&edit->marked,
+                       (struct schema_named){.column.flags = mark, .name = field->name});
+    if (rc == FTK_OK && field->container != 0)
+        rc = marks_store(edit, partition_container_of(&edit->schema, field->container)->name);
+    return rc;
+}
+
+/* The field exists, and is defined again.  That declares a type which was inferred. */
+static ftk_status
+field_declare(struct edit *edit, const struct partition_field *field, enum partition_type type)
+{
+    const bool is_base = schema_lists_base(&edit->schema, field) == (kiln_type)type;
+
+    if (!is_base && field->type != type)
+        return FTK_FAIL(FTK_EXISTS, "field '%.80s' already exists with type %s", field->name,
+                        partition_type_name(field->type));
+    if (!is_base || edit->has_lists || !schema_lists_is_inferred(&edit->schema, 0, field))
+        return FTK_OK;
+    return field_mark(edit, field, SCHEMA_NAMED_DEFINED);
+}
+
+/* Container 0: the field is shared. */
+static ftk_status
+field_define(struct edit *edit, uint32_t container, struct ftk_span name, enum partition_type type)
 {
     struct partition_schema *schema = &edit->schema;
-    const struct partition_field *seen = partition_field_find(schema, container, arguments[0]);
-    struct partition_field field = {.container = container,
-                                    .type = partition_type_find(arguments[1])};
+    const struct partition_field *seen = partition_field_find(schema, container, name);
+    struct partition_field field = {.container = container, .type = type};
     ftk_status rc;
 
-    if (field.type == 0)
+    if (type == 0)
         return FTK_FAIL(FTK_INVALID,
                         "a type is text, int, double, bool, bytes, datetime, group or any");
     if (seen != NULL && seen->container == container)
-        return seen->type == field.type || schema_lists_base(schema, seen) == (kiln_type)field.type
-                   ? FTK_OK
-                   : FTK_FAIL(FTK_EXISTS, "field '%.80s' already exists with type %s", seen->name,
-                              partition_type_name(seen->type));
+        return field_declare(edit, seen, type);
     if (schema->field_last == PARTITION_SCHEMA_FIELD_MAX)
         return FTK_FAIL(FTK_NOSPACE, "all %d field numbers are used", PARTITION_SCHEMA_FIELD_MAX);
     if (seen != NULL)
         FTK_TRY(hiding_check(edit, seen));
-    FTK_TRY(schema_name_take(&edit->names, arguments[0], &field.name));
+    FTK_TRY(schema_name_take(&edit->names, name, &field.name));
     FTK_TRY(ftk_realloc((void **)&schema->fields, (schema->field_count + 1) * sizeof(field)));
     FTK_TRY(FTK_CHECK(schema->field_last < PARTITION_SCHEMA_FIELD_MAX));
     field.number = ++schema->field_last;
@@ -238,15 +283,76 @@ out:
 }
 
 static ftk_status
+inferred_define(struct edit *edit, uint32_t container, struct ftk_span name,
+                enum partition_type type)
+{
+    const ftk_status rc = field_define(edit, container, name, type);
+
+    if (rc != FTK_OK)
+        return rc;
+    return field_mark(edit, partition_field_find(&edit->schema, container, name),
+                      SCHEMA_NAMED_INFERRED);
+}
+
+/* Let a container take a value of this type.  An inferred field is widened, because some partition
+ * may have it in that container.  Otherwise the container gets a local field. */
+static ftk_status
+field_infer(struct edit *edit, uint32_t id, struct ftk_span name, enum partition_type type)
+{
+    const struct schema_columns_edit columns = columns_edit(edit);
+    const struct partition_container *container = partition_container_of(&edit->schema, id);
+    const struct partition_field *seen = partition_field_find(&edit->schema, id, name);
+    ftk_status rc;
+
+    if (container == NULL) /* it was dropped, as the batch will find */
+        return FTK_OK;
+    if (seen == NULL)
+        return inferred_define(edit, 0, name, type);
+    const kiln_type own = schema_lists_type(&edit->schema, id, seen);
+
+    if (own == (kiln_type)type || own == KILN_ANY)
+        return FTK_OK;
+    FTK_TRY(marks_store(edit, ""));
+    if (schema_lists_is_inferred(&edit->schema, id, seen)) {
+        rc = schema_lists_widen(&columns, container, seen);
+        if (rc != FTK_INVALID || type == PARTITION_ANY)
+            return rc;
+    }
+    edit->container = &edit->schema.containers[container - edit->schema.containers];
+    rc = inferred_define(edit, id, name, type);
+    if (rc == FTK_EXISTS) /* the client would take that for a race, and try again */
+        rc = FTK_FAIL(FTK_INVALID, "field '%.80s' is of type %s, which cannot hold this %s",
+                      seen->name, partition_type_name((enum partition_type)own),
+                      partition_type_name(type));
+out:
+    return rc;
+}
+
+static ftk_status
 edit_field(struct edit *edit)
 {
-    return field_define(edit, 0, edit->arguments);
+    const struct ftk_span name = edit->arguments[0], word = edit->arguments[1];
+    const uint8_t *mark =
+        word.size > 0 ? memchr(word.bytes, PARTITION_INFERRED_MARK, word.size) : NULL;
+    uint64_t id;
+    ftk_status rc;
+
+    if (mark == NULL)
+        return field_define(edit, 0, name, partition_type_find(word));
+    const struct ftk_span type = {word.bytes, (size_t)(mark - word.bytes)};
+
+    FTK_TRY(batch__number((struct ftk_span){mark + 1, word.size - type.size - 1},
+                          "a container's number", INT32_MAX, &id));
+    rc = field_infer(edit, (uint32_t)id, name, partition_type_find(type));
+out:
+    return rc;
 }
 
 static ftk_status
 edit_local_field(struct edit *edit)
 {
-    return field_define(edit, edit->container->id, edit->arguments + 1);
+    return field_define(edit, edit->container->id, edit->arguments[1],
+                        partition_type_find(edit->arguments[2]));
 }
 
 /* ---- indexes ---- */
@@ -430,8 +536,7 @@ uniqueness_check(const struct partition_schema *schema)
 static ftk_status
 edit_sql(struct edit *edit)
 {
-    const struct schema_columns_edit columns = {&edit->schema, edit->before, edit->revision,
-                                                &edit->names};
+    const struct schema_columns_edit columns = columns_edit(edit);
 
     edit->is_from_sql = true;
     if (schema_columns_is_action(edit->arguments[0]))
@@ -506,6 +611,9 @@ operations_run(struct edit *edit, const struct batch *batch)
     if (ftk_buffer_reserve(&edit->names, (names + 1) * PARTITION_SETTING_BYTES_MAX +
                                              SCHEMA_LISTS_BYTES_MAX) == NULL)
         return ftk_buffer_status(&edit->names);
+    for (size_t n = 0; n + 1 < batch->count; n++)
+        edit->has_lists |= batch__is_word(batch->arguments[n], "sqlschema") &&
+                           batch__is_word(batch->arguments[n + 1], "list");
     for (size_t n = 0, number = 1; n < batch->count; number++) {
         const struct batch_operation *operation = batch_operation_find(batch->arguments[n]);
         struct ftk_error cause;
@@ -522,7 +630,7 @@ operations_run(struct edit *edit, const struct batch *batch)
             return FTK_FAIL(rc, "operation %zu (%s): %.220s", number, operation->name, cause.text);
         }
     }
-    return FTK_OK;
+    return marks_store(edit, "");
 }
 
 /*
@@ -644,6 +752,7 @@ out:
     partition_schema_release(&current);
     partition_schema_release(&edit.schema);
     ftk_buffer_release(&edit.names);
+    ftk_buffer_release(&edit.marked);
     ftk_buffer_release(&bytes);
     return rc;
 }

@@ -4,7 +4,9 @@
 
 #include <string.h>
 
+#include "batch/batch_internal.h"
 #include "batch/schema_change.h"
+#include "engine/records/schema/dict_numbers.h"
 #include "ftk/mem.h"
 #include "internal/kiln_frontend.h"
 #include "protocol/partitions/partition_claim.h"
@@ -168,6 +170,27 @@ schema_lists_base(const struct partition_schema *schema, const struct partition_
     return (kiln_type)(base != NULL ? base->type & TYPE_MASK : (int)field->type);
 }
 
+bool
+schema_lists_is_inferred(const struct partition_schema *schema, uint32_t container,
+                         const struct partition_field *field)
+{
+    const struct partition_column *base = partition_column_of(schema, 0, field->number);
+    const struct partition_column *own = partition_column_of(schema, container, field->number);
+
+    if (own != NULL && (own->flags & KILN_COLUMN_DECLARED) != 0)
+        return false;
+    return base != NULL && (base->flags & KILN_COLUMN_DECLARED) == 0;
+}
+
+kiln_type
+schema_lists_type(const struct partition_schema *schema, uint32_t container,
+                  const struct partition_field *field)
+{
+    const struct partition_column *own = partition_column_of(schema, container, field->number);
+
+    return own != NULL ? (kiln_type)(own->type & TYPE_MASK) : schema_lists_base(schema, field);
+}
+
 /* A list while it is changed. */
 struct draft {
     uint32_t container;
@@ -236,7 +259,7 @@ field_widen(const struct schema_columns_edit *edit, uint32_t container,
             schema->containers[i].id_field == field->number)
             return FTK_FAIL(FTK_INVALID,
                             "cannot widen field '%.48s': it is the partition key of '%.48s'; "
-                            "load all files into a new container",
+                            "give it values of one type",
                             field->name, schema->containers[i].name);
     for (const struct partition_index *index = schema->indexes;
          index < schema->indexes + schema->index_count; index++)
@@ -245,7 +268,7 @@ field_widen(const struct schema_columns_edit *edit, uint32_t container,
             return FTK_FAIL(FTK_INVALID,
                             "cannot widen field '%.48s': the unique index '%.48s' has it "
                             "without the partition key; drop "
-                            "the index, and define it again after the load",
+                            "the index, and define it again afterwards",
                             field->name, index->name);
     schema->fields[field - schema->fields].type = PARTITION_ANY;
     return schema_columns_revise(edit, container);
@@ -340,6 +363,28 @@ out:
     return rc;
 }
 
+ftk_status
+schema_lists_widen(const struct schema_columns_edit *edit,
+                   const struct partition_container *container, const struct partition_field *field)
+{
+    const struct partition_column *own =
+        partition_column_of(edit->schema, container->id, field->number);
+    const struct schema_named named = {
+        .column.type = KILN_ANY,
+        .name = field->name,
+        .former_type = (uint8_t)schema_lists_type(edit->schema, container->id, field),
+        .former_origin = own != NULL ? own->type >> ORIGIN_SHIFT : 0};
+    struct ftk_buffer bytes = {0};
+    ftk_status rc;
+
+    schema_named_write(&bytes, named);
+    FTK_TRY(ftk_buffer_status(&bytes));
+    rc = schema_lists_edit(edit, batch__text(container->name), ftk_buffer_span(&bytes));
+out:
+    ftk_buffer_release(&bytes);
+    return rc;
+}
+
 /* ---- in a partition, or a mirror ------------------------------------------------------------- */
 
 /* A committed change cannot be refused.  A copy that has missed the trial, as a revived one may,
@@ -385,11 +430,30 @@ out:
     return rc;
 }
 
+/* It sets every entry, and not only the changed ones, because a stored partition may lack them. */
+static ftk_status
+bases_apply(kiln_txn *txn, const struct partition_schema *to)
+{
+    size_t count;
+    const struct partition_column *bases = partition_list_of(to, 0, &count);
+    ftk_status rc = FTK_OK;
+
+    for (size_t i = 0; i < count; i++) {
+        const uint32_t field = ftk_get_le16(bases[i].field);
+        const bool is_inferred = (bases[i].flags & KILN_COLUMN_DECLARED) == 0;
+
+        if (partition_field_of(to, field) != NULL)
+            FTK_TRY(dict_field_inferred_mark(txn, field, is_inferred));
+    }
+out:
+    return rc;
+}
+
 ftk_status
 schema_lists_apply(kiln_txn *txn, const struct partition_schema *from,
                    const struct partition_schema *to, bool is_trial)
 {
-    ftk_status rc = FTK_OK;
+    ftk_status rc = bases_apply(txn, to);
 
     for (uint32_t i = 0; i < to->container_count && rc == FTK_OK; i++)
         rc = list_apply(txn, from, to, to->containers[i].id, is_trial);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* batch/schema_lists.h -- the columns that loads set in a partitioned database: the actions LIST
- * and WIDEN of SQLSCHEMA, and their effect on a partition.  partition_columns.h has the lists. */
+/* batch/schema_lists.h -- the columns that loads and records set in a partitioned database: the
+ * action LIST of SQLSCHEMA, and its effect on a partition.  partition_columns.h has the lists. */
 #ifndef BATCH_SCHEMA_LISTS_H
 #define BATCH_SCHEMA_LISTS_H
 
@@ -48,6 +48,18 @@ ftk_status schema_items_fit(kiln_txn *txn, kiln_container container, struct sche
 /* Set named columns.  Without a container, they can only be defined. */
 ftk_status schema_lists_edit(const struct schema_columns_edit *edit, struct ftk_span container,
                              struct ftk_span named);
+
+/* May a value of another type widen this field in a container? */
+bool schema_lists_is_inferred(const struct partition_schema *schema, uint32_t container,
+                              const struct partition_field *field);
+/* The type of a field in a container. */
+kiln_type schema_lists_type(const struct partition_schema *schema, uint32_t container,
+                            const struct partition_field *field);
+/* Give a column the type any.  Returns FTK_INVALID if SQL has declared it, or if it decides a
+ * record's partition or claims; the schema is unchanged then. */
+ftk_status schema_lists_widen(const struct schema_columns_edit *edit,
+                              const struct partition_container *container,
+                              const struct partition_field *field);
 
 /* The type of a field in the containers that have not widened it. */
 kiln_type schema_lists_base(const struct partition_schema *schema,

@@ -4,6 +4,7 @@
 
 #include "client/client_channel.h"
 #include "client/client_internal.h"
+#include "client/client_stage.h"
 #include "client/sql/client_sql_internal.h"
 #include "ftk/mem.h"
 
@@ -71,6 +72,31 @@ client_parts_send(kiln_client *client, const kiln_client_call *options,
     if (call.outdated)
         client__map_expire(client);
     client__map_release(&call);
+out:
+    return rc;
+}
+
+ftk_status
+client_staged_send(kiln_client *client, const kiln_client_batch *batch,
+                   const kiln_client_call *options)
+{
+    enum { SPLITS_MAX = 4 };
+    const struct ftk_span *words;
+    struct client_call call;
+    uint32_t pinned;
+    size_t count;
+    ftk_status rc;
+
+    FTK_TRY(client__batch_words(batch, &words, &count));
+    FTK_TRY(client__call_begin(client, options, &call, &pinned));
+    for (int splits = 0; splits <= SPLITS_MAX; splits++) {
+        if ((rc = client__map_take(&call, UINT64_MAX)) == FTK_OK)
+            rc = client_stage_run(&call, words, count);
+        client__map_release(&call);
+        if (rc != FTK_CONFLICT)
+            break;
+        client__map_expire(client);
+    }
 out:
     return rc;
 }

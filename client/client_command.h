@@ -43,6 +43,9 @@ ftk_status client_session_batch(kiln_client_session *session, const kiln_client_
  * batch. */
 void client_batch_sql_schema(kiln_client_batch *batch, const char *action,
                              struct ftk_span container, struct ftk_span key, struct ftk_span value);
+/* Run a batch of writes as one transaction across partitions, as client_stage_run does. */
+ftk_status client_staged_send(kiln_client *client, const kiln_client_batch *batch,
+                              const kiln_client_call *options);
 /* Run a batch as one schema change.  Free *reply_out also after an error. */
 ftk_status client_schema_send(kiln_client *client, const kiln_client_batch *batch,
                               const kiln_client_call *options, kiln_reply **reply_out);

@@ -33,6 +33,25 @@ key_find(const struct client_divider *divider, struct ftk_span name,
 }
 
 static ftk_status
+json_place(struct client_divider *divider, struct ftk_span name, struct ftk_span json,
+           uint32_t *partition_out)
+{
+    const struct partition_schema *schema = &divider->view->schema;
+    const struct partition_container *container = partition_container_find(schema, name);
+    const struct partition_map *map = &divider->view->map;
+    const struct partition_field *key;
+    ftk_status rc;
+
+    if (container != NULL && container->id_field != 0)
+        return partition_of_row(json, partition_field_of(schema, container->id_field), map,
+                                &divider->scratch, partition_out);
+    FTK_TRY(key_find(divider, name, &key));
+    rc = partition_of_json(json, key, map, &divider->scratch, partition_out);
+out:
+    return rc;
+}
+
+static ftk_status
 records_divide(struct client_divider *divider, const struct batch_operation *operation,
                const struct ftk_span *words)
 {
@@ -64,7 +83,6 @@ client__divide(struct client_divider *divider, const struct batch_operation *ope
 {
     const struct partition_map *map = &divider->view->map;
     uint32_t partition = CLIENT_ANY;
-    const struct partition_field *key;
     int64_t id;
     ftk_status rc;
 
@@ -79,8 +97,7 @@ client__divide(struct client_divider *divider, const struct batch_operation *ope
             return FTK_FAIL(FTK_INVALID, "an id is a number from 1 to %" PRId64, INT64_MAX);
         partition = partition_map_of_id(map, (uint64_t)id);
     } else if (operation->scope == BATCH_BY_JSON) {
-        FTK_TRY(key_find(divider, words[1], &key));
-        FTK_TRY(partition_of_json(words[2], key, map, &divider->scratch, &partition));
+        FTK_TRY(json_place(divider, words[1], words[2], &partition));
     } else if (operation->scope == BATCH_BY_PLACE) {
         struct ftk_reader place = {.left = words[2]};
 

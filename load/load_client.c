@@ -38,6 +38,7 @@ frame_load(kiln_client *client, const kiln_client_call *options, kiln_client_loa
                              .host = {txn_lend, txn_keep, txn_leave, loading->txn},
                              .client = client,
                              .call = KILN_CLIENT_CALL_INIT,
+                             .is_atomic = true,
                              .target.is_strict = true};
     struct load *load = NULL;
     struct ftk_error error;

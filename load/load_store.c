@@ -433,8 +433,7 @@ load__store(struct load *load)
         FTK_TRY(load__begin(load));
     }
     load->batch = load->request.batch;
-    if (load->batch == 0 &&
-        (load->options.several || (load->options.frame != NULL && load->sink->cluster != NULL)))
+    if (load->batch == 0 && load->options.several)
         load->batch = BATCH_FIRST;
     if (load->batch == 0 && load->sink->spills_early)
         txn_spill_early(load->sink->txn); /* the close follows this one transaction */

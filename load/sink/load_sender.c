@@ -12,6 +12,7 @@
 #include "load/sink/sink_tallies.h"
 
 enum { WORDS_MAX = 8, FLUSH_ITEMS = 250000, ITEM_HEAD_BYTES = 16 };
+enum { HELD_PATIENCE_MS = 4 * LOAD_PATIENCE_MS };
 
 ftk_status
 load_sender_open(struct load_sender *sender)
@@ -28,6 +29,7 @@ load_sender_release(struct load_sender *sender)
     sink__rounds_close(sender);
     kiln_client_loader_abort(sender->loader);
     kiln_client_batch_free(sender->batch);
+    kiln_client_batch_free(sender->held);
     client_mirror_release(&sender->copy);
     partition_schema_release(&sender->schema);
     partition_map_release(&sender->map);
@@ -215,6 +217,22 @@ loader_status(struct load_sender *sender, ftk_status status)
     return status == FTK_IN_DOUBT ? status : load_plain(status);
 }
 
+static ftk_status
+held_commit(struct load_sender *sender)
+{
+    kiln_client_call options = sender->options;
+
+    if (options.timeout_ms == 0)
+        options.timeout_ms = HELD_PATIENCE_MS;
+    const ftk_status rc = client_staged_send(sender->client, sender->held, &options);
+
+    kiln_client_batch_clear(sender->held);
+    sender->held_bytes = 0;
+    if (rc != FTK_OK && rc != FTK_IN_DOUBT)
+        sender->queued = sender->committed;
+    return loader_status(sender, rc);
+}
+
 ftk_status
 load_sender_flush(struct load_sender *sender)
 {
@@ -223,10 +241,30 @@ load_sender_flush(struct load_sender *sender)
     FTK_TRY(load_sender_pairs_send(sender));
     if (sender->rounds != NULL)
         FTK_TRY(sink__rounds_flush(sender));
+    if (sender->held_bytes > 0)
+        FTK_TRY(held_commit(sender));
     if (sender->loader != NULL)
         rc = loader_status(sender, kiln_client_loader_flush(sender->loader));
     if (rc == FTK_OK)
         sender->committed = sender->queued;
+out:
+    return rc;
+}
+
+/* Keep one operation for the next flush. */
+static ftk_status
+item_hold(struct load_sender *sender, const struct ftk_span *words, size_t count)
+{
+    ftk_status rc = FTK_OK;
+
+    if (sender->held == NULL)
+        FTK_TRY(kiln_client_batch_new(&sender->held));
+    client_batch_add(sender->held, words, count);
+    for (size_t i = 0; i < count; i++)
+        sender->held_bytes += sizeof(uint32_t) + words[i].size;
+    sender->queued++;
+    if (sender->held_bytes >= LOAD_HELD_BYTES_MAX)
+        rc = load_sender_flush(sender);
 out:
     return rc;
 }
@@ -329,34 +367,17 @@ out:
     return rc;
 }
 
-/* Write the record in sender->items as JSON into sender->text.  A partition's field reads only the
- * standard form of a date-time, so their literals are left out. */
+/* Write the record in sender->items as JSON into sender->text. */
 static ftk_status
 json_write(struct load_sender *sender, kiln_txn *txn, uint64_t id)
 {
-    kiln_item *items = (void *)sender->items.bytes;
+    const kiln_item *items = (const void *)sender->items.bytes;
     kiln_record *record = NULL;
-    size_t kept = 0;
     ftk_status rc;
 
-    for (size_t i = 0; i < sender->items.size / sizeof(*items); i++) {
-        const bool literal = items[i].type == KILN_MARK && items[i].integer == KILN_MARK_LITERAL;
-        const kiln_item *last = literal && kept > 0 ? &items[kept - 1] : NULL;
-
-        if (last == NULL || (last->type != KILN_DATETIME &&
-                             (last->type != KILN_MARK || last->integer != KILN_MARK_NULL)))
-            items[kept++] = items[i];
-    }
-    if (kept < sender->items.size / sizeof(*items) && !sender->dates_noted &&
-        sender->messages != NULL) {
-        sender->dates_noted = true;
-        fputs("note: a partitioned database returns date-times in UTC, not as they were written; "
-              "loading them with --type NAME:text keeps the strings\n",
-              sender->messages);
-    }
     ftk_buffer_clear(&sender->text);
     FTK_TRY(kiln_record_new(&record));
-    FTK_TRY(kiln_record_append(record, items, kept));
+    FTK_TRY(kiln_record_append(record, items, sender->items.size / sizeof(*items)));
     FTK_TRY(load_record_json(&sender->text, txn, record, id));
     rc = load_size_check(sender->text.size);
 out:
@@ -404,6 +425,13 @@ load_sender_record(struct load_sender *sender, kiln_txn *txn, uint64_t id, bool 
     if (sender->has_file) {
         rc = sink__rounds_add(sender, kind, id, bytes);
         goto out;
+    }
+    if (sender->holds) {
+        const struct ftk_span words[] = {load_text(kind == SINK_ROW_ADD ? "ADD" : "LOAD"), name,
+                                         bytes};
+
+        FTK_ASSERT(kind != SINK_ROW_PUT); /* an atomic load replaces nothing */
+        return item_hold(sender, words, 3);
     }
     if (kind == SINK_ROW_PUT)
         LOAD_ADD(sender, sink__row_operation(kind, sender->copies), name, load_number(number, id), bytes);

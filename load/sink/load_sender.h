@@ -24,6 +24,7 @@ enum {
     LOAD_PATIENCE_MS = 30000, /* without a timeout */
     LOAD_PAGE_ROWS = 4096,
     LOAD_ITEM_BYTES_MAX = (2 << 20) - 4096, /* a transaction has 2 MiB, with its other words */
+    LOAD_HELD_BYTES_MAX = 64 << 20,         /* half of what a staged transaction may have */
     LOAD_NUMBER_BYTES = 24,
 };
 
@@ -42,11 +43,16 @@ struct load_sender {
     struct ftk_buffer defined; /* kiln_field: what each of those operations defines, or 0 */
     bool renumbers;            /* the database has given some field another number */
 
+    /* With `holds`, items wait in `held` until a flush, which commits all of them or none. */
+    bool holds;
+    kiln_client_batch *held;
+    size_t held_bytes;
+
     kiln_client_loader *loader;
     struct sink_rounds *rounds; /* they take the records instead, while a file is open */
     bool has_file;
     uint64_t queued, committed;
-    bool failed, dates_noted;
+    bool failed;
     uint64_t line;    /* for messages: of the next item, or 0; after a refused key, of that key */
     const char *unit; /* such as "line" or "row" */
 
@@ -102,8 +108,6 @@ ftk_status load_pair_check(kiln_slice key, kiln_slice value);
 /* ---- the schema ---- */
 
 ftk_status load_sender_schema_fetch(struct load_sender *sender);
-/* Mark the fields of that schema which its lists say are inferred. */
-void load_sender_inferred_mark(struct load_sender *sender);
 /* Add an operation of a schema change.  It is client_mirror.add. */
 void load_sender_define(void *sender, const struct ftk_span *words, size_t count, kiln_field field);
 /* Add the action LIST of SQLSCHEMA, with named columns (batch/schema_lists.h). */

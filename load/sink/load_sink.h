@@ -40,6 +40,7 @@ struct load_sink {
     const char *name; /* of the container */
     FILE *messages;   /* may be NULL */
     bool is_dry_run;
+    bool is_atomic;               /* partitions too should commit the records together */
     bool is_resumable;            /* the loader sets it before load_sink_start */
     kiln_sql_options sql_options; /* for a table from CREATE TABLE */
     const char *sql_settings;     /* its pragmas, or NULL */

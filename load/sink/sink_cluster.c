@@ -4,6 +4,7 @@
  *
  * Without partitions, a commit is one transaction of a spool (load_spool.h), and the leader's SQL
  * inserts the rows of a table.  With partitions, records are sent at once, and commit separately.
+ * Those of an atomic load are held back, and commit together.
  *
  * There, a row of a table is first inserted into the mirror's, which applies its defaults, types and
  * checks.  The partitions check the unique indexes.  Triggers, foreign keys and ON CONFLICT need the
@@ -18,7 +19,8 @@
 #include "load/sink/sink_internal.h"
 #include "load/sink/sink_tallies.h"
 
-enum { SESSION_ROWS = 4096 }; /* of one transaction */
+enum { SESSION_ROWS = 4096 };      /* of one transaction, unless the load is atomic */
+enum { SESSION_VALUE_BYTES = 64 }; /* that a value may add to a commit, with the check of a key */
 
 /* ---- records --------------------------------------------------------------------------------- */
 
@@ -140,6 +142,7 @@ session_run(void *context, const char *text, const kiln_datum *values, uint32_t 
             .type = values[i].type, .integer = values[i].integer, .real = values[i].real};
         if (values[i].type == KILN_TEXT || values[i].type == KILN_BYTES)
             items[i].data = (kiln_slice){values[i].data, values[i].size};
+        cluster->session_bytes += SESSION_VALUE_BYTES + items[i].data.size;
     }
     FTK_TRY(kiln_client_session_sql(cluster->session, text, items, count, &reply));
     changes = client_reply_find(reply, "changes");
@@ -162,6 +165,7 @@ session_commit(struct sink_cluster *cluster)
     else if (rc != FTK_IN_DOUBT)
         to->queued = to->committed;
     to->failed |= rc != FTK_OK;
+    cluster->session_bytes = 0;
     return rc;
 }
 
@@ -174,7 +178,9 @@ session_store(struct sink_cluster *cluster, const kiln_record *record, uint64_t 
     if (to->queued == to->committed)
         FTK_TRY(session_run(cluster, "BEGIN IMMEDIATE", NULL, 0, &(uint64_t){0}));
     FTK_TRY(sink__store_here(cluster->sink, record, id, replaces));
-    if (++to->queued - to->committed == SESSION_ROWS)
+    to->queued++;
+    if (to->holds ? cluster->session_bytes >= LOAD_HELD_BYTES_MAX
+                  : to->queued - to->committed == SESSION_ROWS)
         rc = session_commit(cluster);
 out:
     return rc;
@@ -330,7 +336,7 @@ sink__cluster_settle(struct sink_cluster *cluster, uint64_t *committed_out)
 {
     struct load_sender *to = &cluster->to;
 
-    if (cluster->sink->stores_early && cluster->session == NULL)
+    if (cluster->sink->stores_early && cluster->session == NULL && !to->holds)
         (void)load_sender_flush(to); /* the counts show its outcome */
     else if (!to->failed)
         to->queued = to->committed; /* their transaction never commits */
@@ -398,6 +404,7 @@ load_sink_connect(struct load_sink *sink, bool has_marks)
     sink->stores_early = cluster->to.map.partitioned;
     sink->wants_lines = !sink->stores_early;
     if (sink->stores_early) {
+        cluster->to.holds = sink->is_atomic;
         sink->failed = &cluster->to.failed;
         sink->target.users_learn = sink__users_learn;
     }

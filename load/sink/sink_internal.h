@@ -102,8 +102,9 @@ struct sink_cluster {
     bool is_compressed; /* the container, once the spool has committed */
 
     /* With partitions. */
-    bool knows_users; /* of the shared fields */
-    kiln_record *row; /* of a table */
+    bool knows_users;     /* of the shared fields */
+    kiln_record *row;     /* of a table */
+    size_t session_bytes; /* an estimate for its open transaction */
     struct sql_load_runner runner;
     kiln_client_session *session; /* it stores the rows of a table that needs the partitions' SQL */
     uint32_t tag;                 /* the container's id; 0: not known yet */

@@ -20,23 +20,12 @@ enum { OPERATIONS_MAX = 1000 };
 /* ---- in -------------------------------------------------------------------------------------- */
 
 static void
-inferred_set(struct partition_schema *schema, uint32_t number, bool is_inferred)
+inferred_set(struct partition_schema *schema, uint32_t number)
 {
     const struct partition_field *field = partition_field_of(schema, number);
 
     if (field != NULL)
-        schema->fields[field - schema->fields].inferred = is_inferred;
-}
-
-void
-load_sender_inferred_mark(struct load_sender *to)
-{
-    size_t count;
-    const struct partition_column *bases = partition_list_of(&to->schema, 0, &count);
-
-    for (size_t i = 0; i < count; i++)
-        inferred_set(&to->schema, ftk_get_le16(bases[i].field),
-                     (bases[i].flags & KILN_COLUMN_DECLARED) == 0);
+        schema->fields[field - schema->fields].inferred = true;
 }
 
 static ftk_status
@@ -55,10 +44,8 @@ inferred_fetch(struct load_sender *to)
     for (struct ftk_reader reader = {.left = ftk_buffer_span(&rows)}; reader.left.size > 0;) {
         (void)partition_span_get(&reader);
         inferred_set(&to->schema,
-                     ftk_reader_u32(&(struct ftk_reader){.left = partition_span_get(&reader)}),
-                     true);
+                     ftk_reader_u32(&(struct ftk_reader){.left = partition_span_get(&reader)}));
     }
-    load_sender_inferred_mark(to);
 out:
     sink__ledger_close(&ledger);
     ftk_buffer_release(&rows);
@@ -372,7 +359,7 @@ sink__schema_send(struct sink_cluster *cluster)
         return FTK_OK;
     to->options.timeout_ms = timeout_ms != 0 ? timeout_ms : LOAD_PATIENCE_MS;
     FTK_TRY(sink__changes_take(&cluster->known, cluster->sink, change_note, &alter));
-    if (alter.retyped.size > 0)
+    if (alter.retyped.size > 0 && !to->holds) /* partitions convert a held record themselves */
         FTK_TRY(load_sender_flush(to));
     rc = alter_try(cluster, ftk_buffer_span(&alter.named));
     if (rc == FTK_CONSTRAINT && alter.retyped.size > 0)

@@ -8,7 +8,7 @@
  *   dropped or widened one of its columns.
  *
  * - A container's *list* has the columns that loads have set (kiln_columns.h).  The list of
- *   container 0 has the fields that loads have defined or widened, with their base types.
+ *   container 0 has the fields that are inferred or were widened, with their base types.
  *
  * All are texts of the schema, of a kind that SQL ignores.  So a client that does not know them
  * still reads the schema, and sees from its stamp that it has changed.

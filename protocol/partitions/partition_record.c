@@ -11,6 +11,7 @@
 struct route {
     const struct partition_field *key;
     const struct partition_map *map;
+    bool gives_id; /* the key is an INTEGER PRIMARY KEY, which a record may omit */
     uint64_t id;
     uint32_t values;    /* of the key */
     uint32_t partition; /* of the last value */
@@ -21,6 +22,10 @@ route_end(const struct route *route, uint32_t *partition_out)
 {
     uint32_t of_id = route->id != 0 ? partition_map_of_id(route->map, route->id) : PARTITION_NONE;
 
+    if (route->gives_id) { /* the partition refuses a key that contradicts the id */
+        *partition_out = route->id == 0 && route->values > 0 ? route->partition : of_id;
+        return FTK_OK;
+    }
     *partition_out = route->key != NULL ? route->partition : of_id;
     if (route->key != NULL && route->values != 1)
         return FTK_FAIL(FTK_CONSTRAINT, "a record needs one value for the partition key '%.80s'",
@@ -167,7 +172,9 @@ key_convert(struct json_route *json, struct ftk_text text, bool is_string)
         if (!ftk_decimal_scan(text, FTK_DECIMAL_PLAIN, &number) ||
             !ftk_decimal_to_int(&number, 0, &integer))
             return wrong_type(route);
-        route->partition = partition_map_of_integer(route->map, integer);
+        route->partition = route->gives_id
+                               ? partition_map_of_id(route->map, partition_id_of_key(integer))
+                               : partition_map_of_integer(route->map, integer);
         return FTK_OK;
     }
     if (!is_string)
@@ -203,6 +210,8 @@ key_read(struct json_route *json)
     }
     first = ftk_json_peek(&json->scan);
     FTK_TRY(scalar_read(json, &text));
+    if (first == '"' && !tagged && json->route.key->type != PARTITION_TEXT)
+        FTK_TRY(wrong_type(&json->route));
     if (first != 'n')
         FTK_TRY(key_convert(json, text, first == '"'));
     if (tagged)
@@ -291,13 +300,12 @@ items_object_read(struct json_route *json)
     return object_read(json, NULL);
 }
 
-ftk_status
-partition_of_json(struct ftk_span json, const struct partition_field *key,
-                  const struct partition_map *map, struct ftk_buffer *scratch,
-                  uint32_t *partition_out)
+static ftk_status
+json_route(struct ftk_span json, struct route route, struct ftk_buffer *scratch,
+           uint32_t *partition_out)
 {
     static const char padding[FTK_JSON_PADDING];
-    struct json_route reader = {.route = {.key = key, .map = map}};
+    struct json_route reader = {.route = route};
     ftk_status rc;
 
     *partition_out = PARTITION_NONE;
@@ -313,4 +321,21 @@ out:
     ftk_buffer_release(&reader.unescaped);
     ftk_buffer_release(&reader.bytes);
     return rc;
+}
+
+ftk_status
+partition_of_json(struct ftk_span json, const struct partition_field *key,
+                  const struct partition_map *map, struct ftk_buffer *scratch,
+                  uint32_t *partition_out)
+{
+    return json_route(json, (struct route){.key = key, .map = map}, scratch, partition_out);
+}
+
+ftk_status
+partition_of_row(struct ftk_span json, const struct partition_field *id_field,
+                 const struct partition_map *map, struct ftk_buffer *scratch,
+                 uint32_t *partition_out)
+{
+    return json_route(json, (struct route){.key = id_field, .map = map, .gives_id = true}, scratch,
+                      partition_out);
 }

@@ -21,6 +21,10 @@
 ftk_status partition_of_json(struct ftk_span json, const struct partition_field *key,
                              const struct partition_map *map, struct ftk_buffer *scratch,
                              uint32_t *partition_out);
+/* The same for a table whose INTEGER PRIMARY KEY, `id_field`, gives the id. */
+ftk_status partition_of_row(struct ftk_span json, const struct partition_field *id_field,
+                            const struct partition_map *map, struct ftk_buffer *scratch,
+                            uint32_t *partition_out);
 /* Read one record, and leave the reader after it. */
 ftk_status partition_of_binary(struct ftk_reader *records, const struct partition_field *key,
                                const struct partition_map *map, uint32_t *partition_out);

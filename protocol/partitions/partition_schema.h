@@ -60,7 +60,7 @@ struct partition_field {
     uint32_t number;    /* the same in all partitions */
     uint32_t container; /* the id of the container that it is local to; 0: it is shared */
     enum partition_type type;
-    bool inferred; /* it is not stored; a load sets it for its mirror */
+    bool inferred; /* it is not stored; a load sets it from a guess (sink_schema.c) */
 };
 
 struct partition_index_part {
@@ -154,12 +154,14 @@ partition_id_of_key(int64_t key)
 /* ---- the error NOFIELD ---- */
 
 /*
- * The error is "NOFIELD " and a list of shared fields, separated by tabs.  Each is a type, a space
- * and a name: the arguments of FIELD.  Names contain no control characters.
+ * The error is "NOFIELD " and a list of fields, separated by tabs.  Each is a type, a space and a
+ * name: the arguments of FIELD.  Names contain no control characters.  A type such as "int@7" is
+ * inferred from a value for the container with the id 7.
  *
  * Read the next field.  `list` starts as the whole error, without RESP's '-' and line end.  Returns
  * false at the end, and for any other error.
  */
+enum { PARTITION_INFERRED_MARK = '@' };
 bool partition_nofield_next(struct ftk_span *list, struct ftk_span *name_out,
                             struct ftk_span *type_out);
 

@@ -275,6 +275,9 @@ void node_ask_lead(struct node *node, uint32_t group);
  */
 ftk_status node_identify(struct node *node, const char *peer_address, struct member *member_out);
 
+/* Is the node connected to a member of an earlier release, as during a rolling upgrade? */
+bool node_has_older_member(const struct node *node);
+
 /* ---- databases ---- */
 
 /*

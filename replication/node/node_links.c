@@ -83,6 +83,16 @@ peers_have_version(const struct node *node, uint32_t version)
     return true;
 }
 
+bool
+node_has_older_member(const struct node *node)
+{
+    for (const struct peer *peer = node->peers; peer < node->peers + node->peer_end; peer++) {
+        if (link_is_ready(peer->link) && peer->version < FRAME_VERSION_MAX)
+            return true;
+    }
+    return false;
+}
+
 /* The lower id dials first, by more than a greeting takes: two links that cross end each other. */
 static uint64_t
 dial_time(struct node *node, const struct peer *peer)

@@ -775,6 +775,7 @@ hosted_build(const struct command *command, const struct target *target, struct 
     if (target->layout != NULL) {
         server__batch_place(&hosted->batch, target->layout, target->name.partition);
         hosted->batch.stale = command->session->read_only;
+        hosted->batch.has_older_member = node_has_older_member(command->server->options.node);
         hosted->batch.await = host->await;
         hosted->batch.wall_us = host->wall_us(host->context);
         hosted->batch.group = target->group;

@@ -176,8 +176,6 @@ load strings '{"seen":5}'
 gives 'SELECT seen FROM strings' '2025-01-30 5'
 
 db=$at/parts
-ask 0 KILN.DB ALTER parts FIELD day datetime >out.log
-grep -qx '[0-9]\+' out.log || fault "a program defines its field again"
 
 # ALTER TABLE declares the loaded columns.
 load altered k,v 1,1 && run sql "$db" 'ALTER TABLE altered ADD COLUMN z INT'
@@ -212,6 +210,8 @@ for db in "$at"/{parts,restored,imported} directory; do
     load orders day,none unknown,1
     gives 'SELECT day, typeof(none) FROM orders ORDER BY day' ',null 2025-01-30,null unknown,integer'
 done
+ask 0 KILN.DB ALTER parts FIELD day datetime >out.log
+grep -qx '[0-9]\+' out.log || fault "a program defines its field again"
 
 db=$at/imported
 rows "$(seq -s, -f wide%g 1100)" "$(seq -s, 1100)" && wide=$file

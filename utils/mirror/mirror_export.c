@@ -182,7 +182,6 @@ contents_fetch(struct fetch *fetch)
         if (fetch->has_keys)
             FTK_TRY(collection_fetch(fetch, name));
     FTK_TRY(rc == FTK_NOTFOUND ? schema_take(fetch->mirror) : rc);
-    load_sender_inferred_mark(&fetch->mirror->to);
     FTK_TRY(client_mirror_fill(copy, txn, CLIENT_MIRROR_FIELDS | CLIENT_MIRROR_TEXTS));
     FTK_TRY(utils_numbers_take(txn, &numbers));
     containers = (const void *)numbers.containers.bytes;

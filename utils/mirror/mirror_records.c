@@ -201,6 +201,18 @@ out:
     return rc;
 }
 
+/* Define a missing container in partitions.  They ask for the fields of a record themselves. */
+static ftk_status
+container_send(struct mirror *mirror)
+{
+    const struct ftk_span words[] = {load_text("CONTAINER"), load_text(mirror->call->arguments[1])};
+
+    if (partition_container_find(&mirror->to.schema, words[1]) != NULL)
+        return FTK_OK;
+    load_sender_define(&mirror->to, words, 2, 0);
+    return load_sender_alter(&mirror->to, false);
+}
+
 ftk_status
 mirror__records_send(struct mirror *mirror, kiln_txn *txn)
 {
@@ -218,7 +230,7 @@ mirror__records_send(struct mirror *mirror, kiln_txn *txn)
     if (mirror->call->command->run == utils_record_put) {
         FTK_TRY(kiln_record_get(txn, container, id_at(mirror, 0), record));
         FTK_TRY(mirror__record_check(mirror, txn, container, record, id_at(mirror, 0)));
-        FTK_TRY(mirror__schema_send(mirror, txn));
+        FTK_TRY(container_send(mirror));
     }
     for (size_t i = 0; i < id_count(mirror); i++)
         FTK_TRY(change_add(mirror, txn, container, i, record));
@@ -240,7 +252,7 @@ utils_mirror_record_add(const struct utils_session *session, kiln_container cont
     if (mirror->replicas != NULL)
         return text_send(mirror, id_out);
     FTK_TRY(mirror__record_check(mirror, session->txn, container, record, 0));
-    FTK_TRY(mirror__schema_send(mirror, session->txn));
+    FTK_TRY(container_send(mirror));
     ftk_buffer_clear(&mirror->to.text);
     FTK_TRY(load_record_json(&mirror->to.text, session->txn, record, 0));
     MIRROR_ADD(mirror, load_text("ADD"), load_text(mirror->call->arguments[1]),

@@ -207,8 +207,8 @@ class Client:
     def load(self, container: str, data: ArrowData) -> int:
         """As Container.load().  A missing container is created.
 
-        In a directory it is one transaction.  A cluster commits the rows in parts, and an error
-        says how many are committed.
+        It is one transaction.  Only partitions commit more than 64 MiB in parts, and an error says
+        how many rows are committed.
         """
         with opened(data) as reader:
             return self._handle.call(send, self, container, reader)

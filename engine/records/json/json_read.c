@@ -4,8 +4,9 @@
  *
  * The recursion is bounded by KILN_JSON_DEPTH_MAX.
  *
- * A value that does not fit its field may give the container a local field of that name.  If the
- * record already uses the shared one, the reader starts again.  That happens once for each name.
+ * A value that does not fit its field may widen it, or give the container a local field of that
+ * name.  If the record already uses the field, the reader starts again, so that no earlier value
+ * stays converted.  That happens once for each name.
  */
 #include <math.h>
 #include <stdlib.h>
@@ -49,7 +50,7 @@ struct reader {
     struct kiln_record *record;
     kiln_json_reading reading;
     uint32_t depth;         /* open objects and arrays */
-    bool restarts;          /* the record has a field that a local one now hides */
+    bool restarts;          /* the record has a field that was just widened or hidden */
     struct ftk_buffer seen; /* struct key_seen: the keys of the open objects */
     struct ftk_buffer text; /* the input, with padding */
     struct ftk_buffer unescaped, scratch;
@@ -118,8 +119,7 @@ text_convert(struct reader *reader, const struct json_scalar *scalar, kiln_type 
     return kiln_item_from_text(type, scalar->text, scalar->size, scratch, item_out);
 }
 
-/* Does the number stand for the same thing as the text that it was read from?  "007" is a code,
- * and a double cannot hold every whole number. */
+/* Is the number exactly that of its literal?  A double cannot hold every whole number. */
 static bool
 number_is_faithful(const struct json_scalar *scalar, const kiln_item *item)
 {
@@ -128,8 +128,7 @@ number_is_faithful(const struct json_scalar *scalar, const kiln_item *item)
 
     if (!ftk_decimal_scan(text, FTK_DECIMAL_PLAIN, &number))
         return true; /* NaN, infinity, or a very long fraction */
-    return !number.padded && (item->type == KILN_INT || !number.whole || text.size <= 15 ||
-                              ftk_decimal_is_double(text, item->real));
+    return !number.whole || text.size <= 15 || ftk_decimal_is_double(text, item->real);
 }
 
 static ftk_status
@@ -147,7 +146,7 @@ is_convertible(const struct value *value, kiln_type type)
     if (type == KILN_GROUP || (value->tagged && value->type != type))
         return false;
     switch (value->scalar.kind) {
-    case JSON_IS_STRING: return true;
+    case JSON_IS_STRING: return type == value->type || type == KILN_DATETIME;
     case JSON_IS_BOOL: return type == KILN_BOOL;
     case JSON_IS_WHOLE: return type == KILN_INT || type == KILN_DOUBLE || type == KILN_DATETIME;
     case JSON_IS_REAL: return type == KILN_INT || type == KILN_DOUBLE;
@@ -186,7 +185,7 @@ value_convert(struct reader *reader, const char *name, const struct value *value
         ftk_error_copy(&error, rc);
         return FTK_FAIL(rc, "field '%s': %s", name, error.text);
     }
-    if ((type == KILN_INT || type == KILN_DOUBLE) && !value->tagged && !value->rounds &&
+    if (type == KILN_DOUBLE && !value->tagged && !value->rounds &&
         !number_is_faithful(scalar, item_out)) {
         return FTK_FAIL(FTK_INVALID, "field '%s' is of type %s, which cannot hold %.*s unchanged",
                         name, json__type_name(type), scalar->size < 40 ? (int)scalar->size : 40,
@@ -308,7 +307,7 @@ field_replace(struct reader *reader, const char *name, kiln_type type, kiln_fiel
         type = reader->record->items[i].field == old ? KILN_ANY : type;
     }
     rc = field_define(reader, name, type, field_inout);
-    reader->restarts = rc == FTK_OK && used && *field_inout != old;
+    reader->restarts = rc == FTK_OK && used;
     if (rc != FTK_EXISTS && !reader->restarts)
         return rc;
     ftk_error_set(&error);
@@ -379,8 +378,8 @@ keeps_integers(const struct reader *reader, kiln_field field)
 }
 
 /*
- * The value as an item of the field.  A declared type converts a string.  An inferred type does
- * not, except to a date-time, whose literal is then kept.
+ * The value as an item of the field.  A string is a text, or else a date-time, for which JSON has
+ * no other form.  If that type is only inferred, the string is kept as its literal.
  *
  * *literal_out: the item needs its literal.  errors: FTK_INVALID (the value does not fit).
  */
@@ -397,14 +396,14 @@ value_fit(struct reader *reader, const char *name, struct value value, kiln_type
     *literal_out = !value.tagged && !string &&
                    ftk_json_number_needs_literal((struct ftk_text){scalar->text, scalar->size});
     type = inferred ? value.type : type;
-    if (!inferred && (*literal_out || (string && !value.tagged && type != KILN_TEXT)))
+    const bool becomes_date = type == KILN_DATETIME && value.type != KILN_DATETIME;
+
+    if (!inferred && (*literal_out || becomes_date))
         FTK_TRY(field_is_inferred(reader, field, &inferred));
-    if (inferred && string && type != value.type) {
-        *literal_out = type == KILN_DATETIME;
-        if (!*literal_out && (reader->reading.flags & KILN_JSON_DEFINE) != 0)
-            FTK_TRY(mismatch(name, type, json__type_name(value.type)));
-    }
-    *literal_out &= string || type != KILN_DATETIME;
+    if (becomes_date && inferred && !string) /* only a declared type makes a number a time */
+        FTK_TRY(mismatch(name, type, json__type_name(value.type)));
+    if (becomes_date)
+        *literal_out = inferred;
     value.rounds = inferred && value.type == KILN_DOUBLE && !string;
     *literal_out |= type == KILN_DOUBLE && value.type == KILN_INT && !value.tagged && !string &&
                     keeps_integers(reader, field);

@@ -3,6 +3,7 @@
 #include "engine/records/schema/dict_numbers.h"
 
 #include "engine/records/codec/expiry_format.h"
+#include "engine/records/schema/records_schema.h"
 #include "engine/records/store/records_state.h"
 #include "ftk/bytes.h"
 
@@ -15,6 +16,41 @@ dict_number_next_set(kiln_txn *txn, enum dict_numbered kind, uint32_t number)
 
     if (rc == FTK_OK)
         *records_numbers(state, kinds[kind]) = number;
+    return extension_change_answer(txn, rc);
+}
+
+struct marking {
+    struct records_txn *state;
+    kiln_field field;
+    bool is_inferred;
+};
+
+static ftk_status
+inferred_store(kiln_txn *txn, void *context)
+{
+    const struct marking *marking = context;
+    ftk_status rc;
+
+    FTK_ASSERT(marking->state->txn == txn);
+    FTK_TRY(records_dict_change(marking->state));
+    rc = dict_field_inferred_set(marking->state, marking->field, marking->is_inferred);
+    rc = records_dict_changed(marking->state, rc);
+out:
+    return rc;
+}
+
+kiln_status
+dict_field_inferred_mark(kiln_txn *txn, kiln_field field, bool is_inferred)
+{
+    struct marking marking = {.field = field, .is_inferred = is_inferred};
+    bool was_inferred;
+    ftk_status rc;
+
+    FTK_TRY(records_enter_write(txn, &marking.state));
+    FTK_TRY(dict_field_inferred_get(marking.state, field, &was_inferred));
+    if (was_inferred != is_inferred)
+        rc = records_define(marking.state, inferred_store, &marking);
+out:
     return extension_change_answer(txn, rc);
 }
 

@@ -16,6 +16,9 @@ enum dict_numbered { DICT_NUMBERED_FIELD, DICT_NUMBERED_CONTAINER, DICT_NUMBERED
  */
 kiln_status dict_number_next_set(kiln_txn *txn, enum dict_numbered kind, uint32_t number);
 
+/* Set whether a field's type is inferred, as KILN_FIELD_INFERRED does for a new one. */
+kiln_status dict_field_inferred_mark(kiln_txn *txn, kiln_field field, bool is_inferred);
+
 /* Each includes the previous one. */
 enum dict_rows {
     DICT_ROWS_FIELDS,  /* with the containers */

@@ -105,7 +105,7 @@ def check_changes() -> None:
     assert definitions()["containers"][0][b"partition_key"] == b"customer"
     for customer in range(12):
         assert add(customer, item="tea")[0] % COUNT == where(customer)
-    expect(add(3, price=1.5), "-NOFIELD double price")
+    expect(add(3, price=1.5), "-NOFIELD double@1 price")
     expect(batch(0, "CONTAINER", "x"), "-INVALID CONTAINER cannot be sent to one partition")
     expect(alter("BUILDUNIQUE orders u item"), "-INVALID unique index 'u' lacks the partition key")
     add(3, item="tea")

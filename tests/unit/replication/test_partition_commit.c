@@ -119,7 +119,7 @@ a_part_locks_what_it_has_read_or_written(void)
     CU_ASSERT(has(run(1, "ADD users {\"k\":%d}", key_in(1, 0)), "-TRYAGAIN"));
     CU_ASSERT(has(run(1, "PUT accounts 1 {\"n\":[1,2]}"), "*1"));
     CU_ASSERT(has(run(1, "INCREMENT accounts 1 n 1 0"), "does not hold one integer"));
-    CU_ASSERT(has(run(1, "INCREMENT accounts 1 new 1 0"), "-NOFIELD int new"));
+    CU_ASSERT(has(run(1, "INCREMENT accounts 1 new 1 0"), "-NOFIELD int@"));
     shop_close();
 }
 
@@ -140,7 +140,7 @@ a_part_keeps_its_new_ids_and_unique_values(void)
     finish(vote, 0, true);
     CU_ASSERT(has(run(2, "GET log %" PRIu64, id), "\"n\":1"));
     CU_ASSERT(prepare(2, add, 0).serial == 0 && has((const char *)shop.reply.bytes, "-EXISTS"));
-    CU_ASSERT(has(run(2, "ADD log {\"new\":1} PREPARE 0"), "-NOFIELD int new"));
+    CU_ASSERT(has(run(2, "ADD log {\"new\":1} PREPARE 0"), "-NOFIELD int@"));
     CU_ASSERT(!any_resolve(2, 0));
     CHECK_STR(run(2, "COUNT log"), "*1\r\n:2\r\n");
     shop_close();

@@ -108,13 +108,13 @@ json_records_are_placed_as_the_client_routes_them(void)
         {"t", "{\"g\":[{", false},
         {"i", "{\"i\":-9223372036854775808}", true},
         {"i", "{\"i\":{\"$int\":\"9007199254740993\"}}", true},
-        {"i", "{\"i\":\"+17\"}", true},
+        {"i", "{\"i\":\"17\"}", false},
         {"i", "{\"i\":1.2e3}", true},
         {"i", "{\"i\":-0}", true},
         {"i", "{\"i\":1.5}", false},
         {"i", "{\"i\":[1,2]}", false},
         {"b", "{\"$$bytes\":{\"$bytes\":\"00Ff7a\"}}", true},
-        {"b", "{\"$$bytes\":\"c3\"}", true},
+        {"b", "{\"$$bytes\":\"c3\"}", false},
         {"b", "{\"$$bytes\":\"c\"}", false},
     };
     struct ftk_buffer scratch = {0};
@@ -146,9 +146,9 @@ missing_fields_are_reported_and_get_equal_numbers(void)
 
     shop_open("CONTAINER c FIELD n int");
     list = span_of(run(1, "ADD c {\"a\\u0020b\":1.5,\"n\":1} ADD c {\"g\":{\"x\":true}}") + 1);
-    CU_ASSERT(has((const char *)list.bytes, "NOFIELD double a b\tgroup g\tbool x\r\n"));
+    CU_ASSERT(has((const char *)list.bytes, "NOFIELD double@1 a b\tgroup@1 g\tbool@1 x\r\n"));
     list.size -= 2;
-    CU_ASSERT(partition_nofield_next(&list, &name, &type) && name.size == 3 && type.size == 6);
+    CU_ASSERT(partition_nofield_next(&list, &name, &type) && name.size == 3 && type.size == 8);
     CU_ASSERT(partition_nofield_next(&list, &name, &type) && name.bytes[0] == 'g');
     CU_ASSERT(partition_nofield_next(&list, &name, &type) && name.size == 1);
     CU_ASSERT(!partition_nofield_next(&list, &name, &type));
@@ -159,6 +159,32 @@ missing_fields_are_reported_and_get_equal_numbers(void)
     CU_ASSERT(has(run(1, "ADD c {\"n\":1}"), "*1"));
     CU_ASSERT(apply(ALL) == FTK_OK);
     CU_ASSERT(has(run(1, "SCHEMA"), "x\r\n$6\r\nnumber\r\n:2\r\n"));
+    shop_close();
+}
+
+static void
+inferred_fields_are_widened_by_the_schema(void)
+{
+    shop_open("CONTAINER c CONTAINER keyed FIELD n int@1 FIELD k int@2 PARTITIONKEY keyed k");
+    CHECK(has(run(1, "PUT c 1 {\"n\":1}"), "*1"));
+    CHECK_STR(run(1, "PUT c 1 {\"n\":\"1.10\",\"m\":[1,true]}"),
+              "-NOFIELD any@1 n\tint@1 m\tany@1 m\r\n");
+    CHECK_HAS(run(1, "GET c 1"), "\"n\":1}");
+    CHECK_OK(alter("FIELD n any@1 FIELD m int@1 FIELD m any@1"));
+    CHECK_HAS(run(1, "PUT c 1 {\"n\":\"1.10\",\"m\":[1,true]} GET c 1"),
+              "\"n\":\"1.10\",\"m\":[1,true]}");
+
+    /* A partition key keeps its type, so another container gets a field of its own. */
+    CHECK_STATUS(alter("FIELD k any@2"), FTK_INVALID);
+    CHECK_STATUS(alter("FIELD k text@2"), FTK_INVALID);
+    CHECK_OK(alter("FIELD k text@1"));
+    CHECK_HAS(run(1, "PUT c 1 {\"k\":\"7\"} GET c 1"), "\"k\":\"7\"}");
+
+    CHECK_OK(alter("FIELD late int@1"));
+    CHECK_OK(alter("FIELD late int"));
+    CHECK_HAS(run(1, "PUT c 1 {\"late\":\"7\"}"), "-INVALID");
+    CHECK_STATUS(alter("FIELD x int@"), FTK_INVALID);
+    CHECK_STATUS(alter("FIELD x number@1"), FTK_INVALID);
     shop_close();
 }
 
@@ -178,7 +204,7 @@ missing_fields_are_reported_after_skipped_numbers(void)
         REQUIRE_OK(kiln_open("new", &options, &shop.partitions[1]));
         CHECK_OK(apply(ALL));
         CHECK(has(run(1, "PUT c 1 {}"), "*1"));
-        CHECK_STR(run(1, "%s", batches[i]), "-NOFIELD int x\r\n");
+        CHECK_STR(run(1, "%s", batches[i]), "-NOFIELD int@1 x\r\n");
         CHECK_OK(alter("FIELD x int"));
         CHECK(has(run(1, "%s", batches[i]), "*1"));
         shop_close();
@@ -375,6 +401,7 @@ TEST_MAIN("partition_schema", TEST(a_partition_takes_only_its_own),
           TEST(binary_records_are_placed_as_the_client_routes_them),
           TEST(json_records_are_placed_as_the_client_routes_them),
           TEST(missing_fields_are_reported_and_get_equal_numbers),
+          TEST(inferred_fields_are_widened_by_the_schema),
           TEST(missing_fields_are_reported_after_skipped_numbers),
           TEST(invalid_changes_are_refused_at_once),
           TEST(a_change_that_fails_in_one_partition_is_undone_in_all),

@@ -338,11 +338,24 @@ class Clients(OneNode):
                              [(70000, 70000, 69999)])
             with self.assertRaises(kiln.DiskError) as caught:
                 client.load("t", batches(70000, lambda: 1 / 0))
-            added = client.count("t") - 70000
-            if client._handle.in_process:
-                self.assertEqual(added, 0)
-            else:
-                self.assertIn(f"; {added} rows are committed", str(caught.exception))
+            self.assertEqual(client.count("t"), 70000)
+            if not client._handle.in_process:
+                self.assertIn("; 0 rows are committed", str(caught.exception))
+
+    def test_a_refused_row_leaves_no_other(self):
+        for client in self.clients():
+            client.sql("CREATE TABLE plain(k INTEGER PRIMARY KEY)")
+            client.sql("CREATE TABLE named(k INTEGER UNIQUE)")
+            client.sql("CREATE TABLE child(k INTEGER PRIMARY KEY, parent INTEGER REFERENCES plain)")
+            for name, count in ("plain", 70000), ("named", 5000), ("child", 5000):
+                with self.assertRaises((kiln.ExistsError, kiln.ConstraintError), msg=name):
+                    client.load(name, pa.table({"k": [*range(1, count), 1]}))
+                self.assertEqual(client.count(name), 0, name)
+
+    def test_more_than_partitions_take_in_one_transaction(self):
+        for client in self.clients():
+            self.assertEqual(client.load("t", pa.table({"s": ["x" * 500_000] * 150})), 150)
+            self.assertEqual(list(client.sql("SELECT sum(length(s)) FROM t")), [(75_000_000,)])
 
     def test_another_type(self):
         for client in self.clients():
