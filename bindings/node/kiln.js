@@ -529,7 +529,10 @@ class Database {
         connection.hasStatements = true;
         return new Statement({
             current: () => accessOf(enclosingTransaction(connection)),
-            transact: (writes, work) => this[writes ? 'write' : 'read']((txn) => work(accessOf(txn)), writer),
+            transact: (writes, work) => {
+                const run = (txn) => work(accessOf(txn));
+                return writes ? this.write(run, writer) : this.read(run);
+            },
             beginRead: () => accessOf(this.beginRead()),
         }, connection, text, options);
     }

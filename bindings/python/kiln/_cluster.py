@@ -152,10 +152,10 @@ class ReplicatedDatabase(Database):
         if after is None:
             kind = c.KILN_READ_STALE if stale else c.KILN_READ
             return self._begin(sized(c.kiln_txn_options, kind=kind), 0, label)
+        token = _native_token(after)
 
         def begin(db: ct.c_void_p, txn: ct.c_void_p, timeout_ms: int) -> int:
-            return int(lib.kiln_txn_begin_after(db, _native_token(after), timeout_ms,
-                                                ct.byref(txn)))
+            return int(lib.kiln_txn_begin_after(db, token, timeout_ms, ct.byref(txn)))
 
         return self._begin_with(False, label, begin, lambda attempt: _wait(
             lambda timeout_ms: self._handle.call(attempt, timeout_ms), timeout))
