@@ -30,8 +30,8 @@ enum {
     FREEZE_PARTITIONS_MAX = 128, /* the list of decided parts grows with their square */
     SILENCE_MS = 1000,           /* after which a known leader is looked for again */
     UNPIN_MS = 200,
-    SLOW_READ_MS = 10, /* after such a read, a node gets lanes */
-    LANES_MAX = 8,     /* connections to one node */
+    SLOW_READ_MS = 100, /* after which the reads of one exchange get lanes */
+    LANES_MAX = 8,      /* connections to one node */
     RENEW_MS = 10000,
     NS_PER_MS = 1000 * 1000,
 };
@@ -694,7 +694,6 @@ next_send(struct client_exchange *exchange, uint32_t index, struct client_job *j
             break;
     }
     node->job = job;
-    node->sent_ms = client__now_ms();
 }
 
 static void
@@ -760,9 +759,9 @@ node_spread(struct client_exchange *exchange, uint32_t index)
 }
 
 static bool
-is_worth_spreading(const struct snapshot_node *node)
+is_worth_spreading(const struct snapshot_node *node, uint64_t begun_ms)
 {
-    return !node->is_spread && node->serves > 2 && client__now_ms() - node->sent_ms >= SLOW_READ_MS;
+    return !node->is_spread && node->serves > 2 && client__now_ms() - begun_ms >= SLOW_READ_MS;
 }
 
 /* The nodes work at the same time, and each on one job, as a connection allows. */
@@ -770,6 +769,7 @@ void
 client__snapshot_read(struct client_exchange *exchange)
 {
     struct client_snapshot *snapshot = exchange->call->snapshot;
+    const uint64_t begun_ms = client__now_ms();
 
     FTK_ASSERT(client_snapshot_is_pinned(snapshot) && snapshot->map == exchange->call->map);
     channels_enter(snapshot, exchange->call);
@@ -784,7 +784,7 @@ client__snapshot_read(struct client_exchange *exchange)
             if (node->job == NULL)
                 continue;
             reply_receive(exchange, node);
-            if (is_worth_spreading(node))
+            if (is_worth_spreading(node, begun_ms))
                 node_spread(exchange, i);
             next_send(exchange, i, node->job->next);
             any = true;

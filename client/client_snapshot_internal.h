@@ -13,7 +13,6 @@ struct snapshot_node {
     bool is_parked;            /* its connection does not count against the limits of the pool */
     struct ftk_buffer decided; /* its reply to FREEZE */
     bool is_spread;            /* it has been divided into lanes, or is one */
-    uint64_t sent_ms;          /* of `job` */
     struct client_job *job;    /* whose reply is due; or NULL */
 };
 
