@@ -82,8 +82,8 @@ class Reads(OneNode):
 
     def test_slow_partitions_are_read_in_parallel_from_the_same_pins(self):
         fill(self.client, 40, 400000)
-        rows = self.client.sql("SELECT n, note FROM accounts "
-                               "WHERE replace(hex(hex(note)), '3', '34') != ''")
+        slow = " AND ".join(f"replace(hex(hex(note)), '3', '{n}') != ''" for n in range(6))
+        rows = self.client.sql("SELECT n, note FROM accounts WHERE " + slow)
         move(self.client, 1, 40)
         self.assertEqual([row.n for row in rows], [100] * 40)
 
