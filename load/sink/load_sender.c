@@ -367,17 +367,48 @@ out:
     return rc;
 }
 
+/* Is `item` the literal of a date-time in a form that only the loader reads, such as 30/01/2025 or
+ * an empty text?  A partition would take it for a text, and widen the column. */
+static bool
+is_foreign_date(const kiln_item *before, const kiln_item *item)
+{
+    char scratch[64];
+    kiln_item parsed;
+
+    if (item->type != KILN_MARK || item->integer != KILN_MARK_LITERAL)
+        return false;
+    if (before->type == KILN_MARK)
+        return before->integer == KILN_MARK_NULL;
+    if (before->type != KILN_DATETIME)
+        return false;
+    return item->data.size >= sizeof(scratch) ||
+           kiln_item_from_text(KILN_DATETIME, item->data.data, item->data.size, scratch, &parsed) !=
+               KILN_OK ||
+           parsed.integer != before->integer;
+}
+
 /* Write the record in sender->items as JSON into sender->text. */
 static ftk_status
 json_write(struct load_sender *sender, kiln_txn *txn, uint64_t id)
 {
-    const kiln_item *items = (const void *)sender->items.bytes;
+    const size_t count = sender->items.size / sizeof(kiln_item);
+    kiln_item *items = (void *)sender->items.bytes;
     kiln_record *record = NULL;
+    size_t kept = 0;
     ftk_status rc;
 
+    for (size_t i = 0; i < count; i++)
+        if (kept == 0 || !is_foreign_date(&items[kept - 1], &items[i]))
+            items[kept++] = items[i];
+    if (kept < count && !sender->dates_noted && sender->messages != NULL) {
+        sender->dates_noted = true;
+        fputs("note: a partitioned database keeps the spelling of a date only if it is ISO 8601; "
+              "loading dates with --type NAME:text keeps every string\n",
+              sender->messages);
+    }
     ftk_buffer_clear(&sender->text);
     FTK_TRY(kiln_record_new(&record));
-    FTK_TRY(kiln_record_append(record, items, sender->items.size / sizeof(*items)));
+    FTK_TRY(kiln_record_append(record, items, kept));
     FTK_TRY(load_record_json(&sender->text, txn, record, id));
     rc = load_size_check(sender->text.size);
 out:
@@ -434,7 +465,8 @@ load_sender_record(struct load_sender *sender, kiln_txn *txn, uint64_t id, bool 
         return item_hold(sender, words, 3);
     }
     if (kind == SINK_ROW_PUT)
-        LOAD_ADD(sender, sink__row_operation(kind, sender->copies), name, load_number(number, id), bytes);
+        LOAD_ADD(sender, sink__row_operation(kind, sender->copies), name, load_number(number, id),
+                 bytes);
     else
         LOAD_ADD(sender, sink__row_operation(kind, sender->copies), name, bytes);
     rc = item_queue(sender);

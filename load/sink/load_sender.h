@@ -52,7 +52,7 @@ struct load_sender {
     struct sink_rounds *rounds; /* they take the records instead, while a file is open */
     bool has_file;
     uint64_t queued, committed;
-    bool failed;
+    bool failed, dates_noted;
     uint64_t line;    /* for messages: of the next item, or 0; after a refused key, of that key */
     const char *unit; /* such as "line" or "row" */
 

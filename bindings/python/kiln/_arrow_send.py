@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Loads Arrow data through a client: in one transaction, or much of it into partitions in several."""
+"""Loads Arrow data through a client: in one transaction, or on partitions one for 64 MiB."""
 import ctypes as ct
 from typing import TYPE_CHECKING
 

@@ -118,14 +118,16 @@ class SameData(unittest.TestCase):
                     client.transact(kiln.Batch().define_container("things"))
                 results[kind] = run(client, target)
         wanted = results.pop("directory")
-        differences = [f"{kind}, {call}: {got.get(call)!s:.300}, but {wanted[call]!s:.300} in a directory"
-                       for kind, got in results.items() for call in wanted if got.get(call) != wanted[call]]
+        differences = [f"{kind}, {call}: {got.get(call)!s:.300}, not {wanted[call]!s:.300}"
+                       for kind, got in results.items()
+                       for call in wanted if got.get(call) != wanted[call]]
         self.assertEqual(len(differences), 0, "\n" + "\n".join(differences[:20]))
         return wanted
 
     def test_a_field_that_a_value_has_defined_takes_any_other(self):
-        records = [{f"f{i}_{j}": first for i, first in enumerate(TYPED) for j in range(len(VALUES))},
-                   {f"f{i}_{j}": value for i in range(len(TYPED)) for j, value in enumerate(VALUES)},
+        pairs = list(itertools.product(range(len(TYPED)), range(len(VALUES))))
+        records = [{f"f{i}_{j}": TYPED[i] for i, j in pairs},
+                   {f"f{i}_{j}": VALUES[j] for i, j in pairs},
                    {f"new{j}": value for j, value in enumerate(VALUES)}]
         records.append(records[0])
 
@@ -138,7 +140,8 @@ class SameData(unittest.TestCase):
                 for key, value in given.items():
                     self.assertTrue(is_same(got[key], value), (target, key, got[key], value))
                 rows = client.sql("SELECT * FROM things WHERE rowid = ?", [id])
-                outcomes |= {f"SQL {n} {key}": repr(value) for key, value in zip(rows.columns, *rows)}
+                outcomes |= {f"SQL {n} {key}": repr(value)
+                             for key, value in zip(rows.columns, *rows)}
             return outcomes
 
         for add in ADDERS:
@@ -158,7 +161,7 @@ class SameData(unittest.TestCase):
             for record, (id, text) in zip(chosen, add(target, chosen), strict=True):
                 outcomes[repr(record)] = text
                 if id != 0 and "datetime" not in record:  # JSON has no other form for those
-                    self.assertTrue(is_same(client.get("things", id), record), (target, record, text))
+                    self.assertTrue(is_same(client.get("things", id), record), (target, record))
             return outcomes
 
         for add in ADDERS:
@@ -175,7 +178,8 @@ class SameData(unittest.TestCase):
             client.transact(kiln.Batch().define_index("things", "by_n", "n"))
             outcomes["other"] = stored("others", {"n": "1"})
             outcomes["indexed"] = stored("things", {"n": "2"})
-            outcomes["search"] = list(client.sql("SELECT n FROM things WHERE n IN (1, '2') ORDER BY n"))
+            outcomes["search"] = list(client.sql(
+                "SELECT n FROM things WHERE n IN (1, '2') ORDER BY n"))
             id = client.add("things", {"m": 2})
             client.patch("things", id, {"m": "3"})
             client.transact(kiln.Batch().increment("things", id, "visits", 1))
@@ -185,7 +189,8 @@ class SameData(unittest.TestCase):
             batch = kiln.Batch()
             for value in VALUES:
                 batch.add("things", {"each": value})
-            outcomes["batch"] = repr([client.get("things", id)["each"] for id in client.transact(batch)])
+            ids = client.transact(batch)
+            outcomes["batch"] = repr([client.get("things", id)["each"] for id in ids])
             client.transact(kiln.Batch().define_field("k", kiln.Type.INT))
             outcomes["declared"] = outcome(stored, "things", {"k": "5"})
             return outcomes
@@ -195,7 +200,8 @@ class SameData(unittest.TestCase):
                          ({"m": "3", "visits": 1}, "InvalidError"))
 
     def test_sql(self):
-        values = [json.dumps(value) if isinstance(value, (list, dict)) else value for value in VALUES]
+        values = [json.dumps(value) if isinstance(value, (list, dict)) else value
+                  for value in VALUES]
 
         def run(client, target):
             def stored(table, column, value):
@@ -221,7 +227,8 @@ class SameData(unittest.TestCase):
 
             client.sql("CREATE TABLE t(k INTEGER PRIMARY KEY, n INTEGER, s TEXT)")
             outcomes = {}
-            for words in (["put", '{"k":5,"n":1}'], ["put", '{"$id":6,"n":2}'], ["put", '{"$id":7,"k":8}'],
+            for words in (["put", '{"k":5,"n":1}'], ["put", '{"$id":6,"n":2}'],
+                          ["put", '{"$id":7,"k":8}'],
                           ["put", '{"k":9,"n":"1"}'], ["put", '{"k":9,"s":1}', "--create"],
                           ["patch", "5", "k=10"], ["patch", "5", "s=1.10"]):
                 is_done = command("record", words[0], target, "t", *words[1:]).returncode == 0
@@ -232,7 +239,8 @@ class SameData(unittest.TestCase):
 
     def test_load_of_json(self):
         documents = [{"k": 0, "at": "2024-05-01T10:00:00+02:00", "n": 1, "x": [1, "1"]},
-                     {"k": 1, "at": "2024-05-01", "n": "1.10", "x": {"at": "2024-05-01T10:00:00.50Z"}},
+                     {"k": 1, "at": "2024-05-01", "n": "1.10",
+                      "x": {"at": "2024-05-01T10:00:00.50Z"}},
                      {"k": 2, "at": "2024-05-01 10:00", "n": 2 ** 53 + 1, "x": None},
                      {"k": 3, "at": None, "n": "", "x": []}]
         text = "".join(json.dumps(document) + "\n" for document in documents)
@@ -240,7 +248,8 @@ class SameData(unittest.TestCase):
         def run(client, target):
             Path("documents.json").write_text(text)
             for arguments in [], ["documents.json"]:
-                loaded = command("record", "load", target, "things", "--create", *arguments, text=text)
+                loaded = command("record", "load", target, "things", "--create", *arguments,
+                                 text=text)
                 self.assertEqual(loaded.returncode, 0, loaded.stderr)
             client.add("things", {"k": 4, "at": "2024-05-02T10:00:00-01:00", "n": True})
             rows = list(client.sql("SELECT rowid, * FROM things ORDER BY k"))
