@@ -142,8 +142,8 @@ batch__part_loaded(struct batch_step *step, uint64_t id, struct ftk_span given)
     (void)kiln_record_items(step->records[0], NULL, 0, &count);
     (void)kiln_record_items_marked(step->records[0], NULL, 0, &marked_count);
     if (count != marked_count)
-        return FTK_FAIL(FTK_CONSTRAINT, "a binary record across partitions cannot get a DEFAULT "
-                                        "that is an array; add the record as JSON");
+        FTK_TRY(FTK_FAIL(FTK_CONSTRAINT, "a binary record across partitions cannot get a DEFAULT "
+                                         "that is an array; add the record as JSON"));
     ftk_buffer_varint(records, ftk_reader_varint(&(struct ftk_reader){.left = given}));
     rc = batch_sql_record_write(step->records[0], &step->items, records);
 out:

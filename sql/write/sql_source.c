@@ -36,8 +36,8 @@ sql_source_names(const struct sql_row *row, bool *given_out)
 {
     const struct sql_table *table = row->table;
     const struct sql_items *items = &row->sql->found;
-    kiln_status rc = row->old == NULL ? sql_items_get(row->sql, row->source, &row->sql->found)
-                                      : KILN_OK;
+    kiln_status rc =
+        row->old == NULL ? sql_items_get(row->sql, row->source, &row->sql->found) : KILN_OK;
 
     for (uint32_t i = 0; i < table->column_count && rc == KILN_OK; i++) {
         const struct sql_column *column = &table->columns[i];
@@ -48,7 +48,8 @@ sql_source_names(const struct sql_row *row, bool *given_out)
         if (row->old != NULL)
             SQL_TRY(column_differs(row, (int)i, row->source, &given_out[i]));
         for (size_t at = 0; row->old == NULL && at < items->count; at++)
-            given_out[i] |= items->items[at].field == column->path[0] && items->items[at].depth == 0;
+            given_out[i] |=
+                items->items[at].field == column->path[0] && items->items[at].depth == 0;
         if (column->expression == NULL || !given_out[i])
             continue;
         given_out[i] = false;

@@ -792,8 +792,10 @@ remove_record(struct records_txn *state, const struct dict_container *container,
     FTK_TRY(old_read(state, container, id, version, known));
     rc = records_admit(state, container,
                        &(kiln_row_write){KILN_ROW_DELETE, container->number, id, NULL});
-    if (rc == RECORDS_DIVERT)
-        return records_enforce(state, NULL, NULL);
+    if (rc == RECORDS_DIVERT) {
+        rc = records_enforce(state, NULL, NULL);
+        goto out;
+    }
     FTK_TRY(rc);
     FTK_TRY(old_scan(state, container, id));
     if (!gather->known)

@@ -11,7 +11,7 @@ struct records_plan {
     struct dict *dict;
     const struct dict_container *container;
     const struct index_plan *indexes;
-    struct table_rules *rules; /* a copy of its simple ones; NULL: it has none */
+    struct table_rules *rules;  /* a copy of its simple ones; NULL: it has none */
     struct prepared_form *form; /* of the container; NULL: all records are deferred */
     struct prepared_form **index_forms;
 

@@ -152,7 +152,8 @@ records_deferred_check(struct records_txn *state)
         void *session = records_rules_db_of(state)->sessions[i];
         const struct lending lending = txn_lend(state);
 
-        rc = txn_regain(state, lending, session, atomic_load(&enforcer)->check(session, state->txn));
+        rc =
+            txn_regain(state, lending, session, atomic_load(&enforcer)->check(session, state->txn));
     }
     return rc;
 }

@@ -288,7 +288,7 @@ misfit_judge(struct records_txn *state, const struct dict_container *container,
     if (write->verb == KILN_ROW_UPDATE) {
         FTK_TRY(old_complete(state, container, write->id));
         if (is_old_flaw(&state->record_old, field, is_column))
-            return rc;
+            goto out;
     }
     const int size = name.size < 64 ? (int)name.size : 64;
 

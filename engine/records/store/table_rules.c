@@ -427,12 +427,12 @@ row_find(kiln_txn *txn, kiln_coll coll, const char *key, kiln_cursor **cursor_ou
     ftk_status rc;
 
     if (coll == 0)
-        return FTK_NOTFOUND;
+        return FTK_ANSWER(FTK_NOTFOUND, "SQL has stored no such rows");
     FTK_TRY(kiln_cursor_open(txn, coll, 0, cursor_out));
     FTK_TRY(kiln_cursor_seek(*cursor_out, key, size));
     FTK_TRY(kiln_cursor_item(*cursor_out, &found, value_out));
     if (found.size != size || memcmp(found.data, key, size) != 0)
-        rc = FTK_NOTFOUND;
+        rc = FTK_ANSWER(FTK_NOTFOUND, "SQL has stored no such row");
 out:
     return rc;
 }

@@ -186,7 +186,8 @@ a_patch_of_a_large_record_obeys(void)
 static void
 other_objects_bind_the_table(void)
 {
-    static const char trigger[] = "2\0x\0T\0CREATE TRIGGER x AFTER INSERT ON T BEGIN DELETE FROM u; END";
+    static const char trigger[] =
+        "2\0x\0T\0CREATE TRIGGER x AFTER INSERT ON T BEGIN DELETE FROM u; END";
     static const char child[] = "CREATE TABLE u(p REFERENCES [T])";
     kiln_container other;
     uint64_t count;
