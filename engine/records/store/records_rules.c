@@ -437,7 +437,7 @@ lacking_refuse(const struct records_txn *state, const struct dict_container *con
                     name);
 }
 
-static ftk_status
+FTK_NOINLINE ftk_status
 table_admit(struct records_txn *state, const struct dict_container *container,
             kiln_row_write *write)
 {
@@ -474,6 +474,25 @@ out:
     return rc;
 }
 
+/* The usual write to a table without rules: single values, in the order of their columns. */
+static inline bool
+is_plain_row(const struct table_rules *rules, const kiln_row_write *write)
+{
+    const struct table_column *column = rules->columns, *const end = column + rules->column_count;
+
+    if (!rules->is_simple || rules->needs[write->verb] != NULL)
+        return false;
+    for (uint32_t i = 0; write->record != NULL && i < write->record->item_count; i++, column++) {
+        const struct record_item *item = &write->record->items[i];
+
+        while (column < end && column->field < item->field)
+            column++;
+        if (column == end || column->field != item->field || item->depth > 0)
+            return false;
+    }
+    return true;
+}
+
 ftk_status
 records_admit(struct records_txn *state, const struct dict_container *container,
               kiln_row_write *write)
@@ -484,7 +503,7 @@ records_admit(struct records_txn *state, const struct dict_container *container,
     FTK_ASSERT(write->container == container->number);
     FTK_ASSERT((write->record == NULL) == (write->verb == KILN_ROW_DELETE));
     FTK_TRY(records_rules_find(state, container, &rules));
-    if (rules != NULL)
+    if (rules != NULL && !is_plain_row(rules, write))
         FTK_TRY(table_admit(state, container, write));
     state->rules.admitted = state->changes;
 out:
