@@ -14,8 +14,9 @@ from support import Case
 from test_dbapi import TIMEOUT
 from test_table_settings import OWNER
 
-USERS = """CREATE TABLE users(id INTEGER PRIMARY KEY, email TEXT NOT NULL, role TEXT DEFAULT 'guest',
-                              cents INTEGER CHECK (cents >= 0), code NUMERIC)"""
+USERS = """
+    CREATE TABLE users(id INTEGER PRIMARY KEY, email TEXT NOT NULL, role TEXT DEFAULT 'guest',
+                       cents INTEGER CHECK (cents >= 0), code NUMERIC)"""
 RELATED = """
     CREATE TABLE orders(id INTEGER PRIMARY KEY, who INTEGER REFERENCES users ON DELETE CASCADE,
                         n INTEGER);
@@ -66,7 +67,7 @@ class Anywhere:
 
     def test_a_batch_for_several_partitions_stores_what_was_checked(self):
         db = self.open("""CREATE TABLE t(id INTEGER PRIMARY KEY, n NUMERIC, empty TEXT DEFAULT 'x',
-                                         token TEXT NOT NULL UNIQUE DEFAULT (hex(randomblob(8))))""")
+                            token TEXT NOT NULL UNIQUE DEFAULT (hex(randomblob(8))))""")
         batch = kiln.Batch().across()
         for id in range(1, 9):
             batch.put("t", id, {"empty": None}).patch("t", id, {"n": str(id)}).get("t", id)
@@ -204,7 +205,7 @@ class Unpartitioned(Anywhere):
         db.sql("DELETE FROM users")
         done = self.command("record", "load", self.target, "users", input=dump)
         self.assertEqual(done.returncode, 0, done.stderr)
-        self.assertEqual([json.loads(dump)["role"]], [row.role for row in db.sql("SELECT * FROM users")])
+        self.assertEqual(self.rows("SELECT role FROM users"), [(json.loads(dump)["role"],)])
 
 
 class Directory(Unpartitioned, Case):
@@ -239,8 +240,8 @@ class Directory(Unpartitioned, Case):
         self.assertEqual(subprocess.check_output([sys.executable, "-c", program]), b"guest\n")
 
     def test_a_function_of_the_program_needs_sql(self):
-        db = self.open("CREATE TABLE t(a); CREATE TRIGGER x AFTER INSERT ON t BEGIN SELECT own(); END;"
-                       "CREATE TABLE s(a NOT NULL ON CONFLICT IGNORE)")
+        db = self.open("""CREATE TABLE t(a); CREATE TABLE s(a NOT NULL ON CONFLICT IGNORE);
+                          CREATE TRIGGER x AFTER INSERT ON t BEGIN SELECT own(); END""")
         self.refused("own; write the row with SQL", db.add, "t", {"a": 1})
         self.refused("skips this row", db.add, "s", {})
         self.assertEqual((db.count("t"), db.count("s")), (0, 0))
