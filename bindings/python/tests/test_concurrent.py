@@ -229,6 +229,7 @@ class Replicas(Both, OneNode):
         self.assertEqual(run(self.a, "SELECT id FROM jobs WHERE rank < 0"), [(1,)])
 
     def test_containers_that_sql_has_not_defined(self):
+        self.client.sql("ALTER TABLE items ADD tags TEXT ARRAY")
         self.client.add("items", {"n": 1, "tags": ["x"]})
         self.client.transact(kiln.Batch().define_container("loose").add("loose", {"a": 1}))
         for db in self.a, self.b:

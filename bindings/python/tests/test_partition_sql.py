@@ -224,11 +224,12 @@ class PartitionSql(OneNode):
             self.assertIn("in 1 of 4 partitions", plan[0][3])
         for batch in (Batch().add("users", {"id": 10 ** 9}), Batch().patch("users", 17, {"id": 18}),
                       Batch().increment("users", 17, "id", 4)):
-            with self.assertRaisesRegex(kiln.ConstraintError, "must equal the record's id"):
+            with self.assertRaisesRegex(kiln.ConstraintError, "equal the record's id|refers to it"):
                 self.client.transact(batch)
         with self.assertRaisesRegex(kiln.ConstraintError, "needs its INTEGER PRIMARY KEY"):
             self.client.add("orders", {"who": 17})
-        self.client.add("orders", {"id": 5, "who": 17})
+        with self.assertRaisesRegex(kiln.ConstraintError, "has a foreign key"):
+            self.client.add("orders", {"id": 5, "who": 17})
 
     def test_a_random_limit_gives_the_first_rows(self):
         db = self.connect()
@@ -669,7 +670,7 @@ class PartitionSql(OneNode):
 
     def test_a_stray_field_must_go_before_its_column_is_added(self):
         self.client.sql("CREATE TABLE t(id INTEGER PRIMARY KEY, name TEXT)")
-        id = self.client.add("t", {"nmae": "ada"})
+        id, = self.client.transact(Batch().operation("COPYADD", "t", '{"nmae": "ada"}'))
         with self.assertRaisesRegex(kiln.ExistsError, "first remove it from the container's rec"):
             self.client.sql("ALTER TABLE t ADD COLUMN nmae TEXT")
         self.client.transact(Batch().unset("t", id, "nmae"))

@@ -10,6 +10,7 @@ import unittest
 from typing import Any
 
 import kiln.dbapi
+from kiln._library import lib
 
 ROWS = 20
 SCHEMA = f"""
@@ -138,11 +139,10 @@ class StoredNan(unittest.TestCase):
             connection.execute(f"CREATE TABLE t(id INTEGER PRIMARY KEY, g INTEGER, x {declared})")
         native.executemany("INSERT INTO t(g, x) VALUES (?, ?)",
                            [(g, x[0] if isinstance(x, list) else x) for g, x in rows])
-        with kiln.connect(path) as client:
-            batch = kiln.Batch()
-            for number, (g, x) in enumerate(rows, 1):
-                batch.put("t", number, {"g": g} if x is None else {"g": g, "x": x})
-            client.transact(batch)
+        with kiln.open(path, shared=True) as db, db.write() as txn:
+            lib["kiln_txn_exempt"](txn._txn, True)  # an earlier release may have stored a list
+            txn.container("t").add_many({"id": id, "g": g} | ({} if x is None else {"x": x})
+                                        for id, (g, x) in enumerate(rows, 1))
         expected = {text: native.execute(text).fetchall() for text in self.statements()}
         for index in self.INDEXES:
             ours.execute("DROP INDEX IF EXISTS i")
