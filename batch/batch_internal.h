@@ -152,8 +152,10 @@ ftk_status batch__prepare_cancel(struct batch_step *step, ftk_status status);
 ftk_status batch__table_run(const struct batch_operation *operation, struct batch_step *step,
                             ftk_status (*run)(const struct batch_operation *, struct batch_step *));
 /* Inside that, after each record of an ADD or PUT, a PATCH and a LOAD.  They may change
- * step->records.  `given_id` is the "$id" of the JSON, and `given` the record's bytes. */
-ftk_status batch__part_record(struct batch_step *step, uint64_t id, uint64_t given_id);
+ * step->records.  `given_id` is the "$id" of the JSON, and `has_key` says that it has the INTEGER
+ * PRIMARY KEY.  `given` is the record's bytes. */
+ftk_status batch__part_record(struct batch_step *step, uint64_t id, uint64_t given_id,
+                              bool has_key);
 ftk_status batch__part_patch(struct batch_step *step);
 ftk_status batch__part_loaded(struct batch_step *step, uint64_t id, struct ftk_span given);
 /* A part that is being prepared has run this write. */

@@ -222,17 +222,21 @@ out:
 static ftk_status
 run_add(struct batch_step *step)
 {
+    kiln_item key;
     uint64_t id;
     ftk_status rc;
 
     FTK_TRY(record_take(step, step->arguments[1], &id));
     const uint64_t given_id = id;
+    const bool has_key =
+        step->sql_key.field != 0 &&
+        kiln_record_find(step->records[0], step->sql_key.field, 0, &key) == KILN_OK;
 
     FTK_TRY(step->rules.count > 0 ? record_place(step, false, &id)
                                   : batch_sql_id_choose(step, &id));
     FTK_TRY(batch_sql_key_fill(step, id));
     FTK_TRY(kiln_record_add(step->txn, step->container, step->records[0], &id));
-    FTK_TRY(batch__part_record(step, id, given_id));
+    FTK_TRY(batch__part_record(step, id, given_id, has_key));
     FTK_TRY(batch__claims_note(step, id, true));
     if (step->batch != NULL && step->batch->session != NULL)
         resp_integer(step->out, (int64_t)id); /* any id fits, as in FIND */
@@ -254,7 +258,7 @@ run_put(struct batch_step *step)
     FTK_TRY(batch_sql_key_fill(step, step->id));
     FTK_TRY(batch_fill_keep(step));
     FTK_TRY(kiln_record_upsert(step->txn, step->container, step->id, step->records[0], &added));
-    FTK_TRY(batch__part_record(step, step->id, 0));
+    FTK_TRY(batch__part_record(step, step->id, 0, true));
     resp_integer(step->out, added);
 out:
     return rc;

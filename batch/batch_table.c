@@ -89,13 +89,17 @@ json_rewrite(struct batch_step *step, uint64_t shown_id)
 }
 
 ftk_status
-batch__part_record(struct batch_step *step, uint64_t id, uint64_t given_id)
+batch__part_record(struct batch_step *step, uint64_t id, uint64_t given_id, bool has_key)
 {
     ftk_status rc = FTK_OK;
 
     if (!is_rewritten(step))
         return rc;
     FTK_TRY(kiln_record_get(step->txn, step->container, id, step->records[0]));
+    /* A key would give the id, but the replay must take that from the part's chosen ones. */
+    if (step->sql_key.gives_id && !has_key)
+        FTK_TRY(
+            kiln_record_remove(step->records[0], &(kiln_step){step->sql_key.field, KILN_EVERY}, 1));
     rc = json_rewrite(step, given_id);
 out:
     return rc;

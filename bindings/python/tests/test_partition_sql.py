@@ -222,7 +222,7 @@ class PartitionSql(OneNode):
         for table, condition in ("users", "id = -5"), ("stock", "sku = 'a'"), ("orders", "who = 1"):
             plan = self.rows(f"EXPLAIN QUERY PLAN SELECT * FROM {table} WHERE {condition}")
             self.assertIn("in 1 of 4 partitions", plan[0][3])
-        for batch in (Batch().add("users", {"id": 10 ** 9}), Batch().patch("users", 17, {"id": 18}),
+        for batch in (Batch().put("users", 9, {"id": 10}), Batch().patch("users", 17, {"id": 18}),
                       Batch().increment("users", 17, "id", 4)):
             with self.assertRaisesRegex(kiln.ConstraintError, "equal the record's id|refers to it"):
                 self.client.transact(batch)
