@@ -184,6 +184,13 @@ a_patch_of_a_large_record_obeys(void)
 }
 
 static void
+commit(void)
+{
+    REQUIRE_OK(kiln_txn_commit(txn));
+    REQUIRE_OK(kiln_txn_begin(db, KILN_WRITE, &txn));
+}
+
+static void
 other_objects_bind_the_table(void)
 {
     static const char trigger[] =
@@ -194,9 +201,11 @@ other_objects_bind_the_table(void)
 
     table_open("CREATE TABLE t(a, b, c)");
     REQUIRE_OK(add("{}", 1));
+    commit();
     REQUIRE_OK(add("{}", 2));
     REQUIRE_OK(kiln_container_define(txn, "u", &other));
     row_put("kiln.schema", "trigger/x", trigger, sizeof(trigger) - 1);
+    commit();
     CHECK(is_refused(add("{}", 3), "a trigger"));
     REQUIRE_OK(kiln_record_delete(txn, table, 2));
     REQUIRE_OK(kiln_container_define(txn, "v", &other));
