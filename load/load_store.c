@@ -192,6 +192,26 @@ wants_line(const struct load_sink *sink, uint64_t id)
     return sink->wants_lines || (sink->stores_early && (id != 0 || sink->target.is_table));
 }
 
+/* The sink may find a bad record among earlier ones.  The position then returns to that record,
+ * and its error replaces `status`. */
+static ftk_status
+records_drain(struct load *load, ftk_status status)
+{
+    const struct ftk_error error = *ftk_error_last();
+    struct load_rewind rewind;
+    const ftk_status rc = load_sink_drain(load->sink, &rewind);
+
+    if (rewind.count > 0) {
+        load->position.rows -= rewind.count;
+        load->extent.after.count -= rewind.count;
+        load->digest = rewind.digest;
+    }
+    if (rc != FTK_OK)
+        return rc;
+    ftk_error_set(&error);
+    return status;
+}
+
 static ftk_status
 records_store(struct load *load)
 {
@@ -210,8 +230,10 @@ records_store(struct load *load)
             continue;
         id = load->request.renumbers ? 0 : id;
         load->has_ids |= id != 0;
-        if (wants_line(load->sink, id))
+        if (wants_line(load->sink, id)) {
             load->sink->line = load->source->place(load->reader, &load->sink->unit);
+            load->sink->digest = digest;
+        }
         rc = record_store(load, record, id, digest, &count);
         if (FTK_UNLIKELY(rc != FTK_OK) && load_sink_has_failed(load->sink))
             break;
@@ -225,11 +247,15 @@ records_store(struct load *load)
         load->extent.appends += id == 0 || !load->request.replaces ? count : 0;
         if (!has_asked && load->position.rows % CLOCK_STRIDE == 0)
             has_asked = load->sink->target.takes_blocks = takes_blocks(load);
-        if (batch_is_full(load, count))
+        const bool commits = batch_is_full(load, count);
+
+        if (commits || load->sink->is_full)
+            FTK_TRY(records_drain(load, FTK_OK));
+        if (commits)
             FTK_TRY(batch_commit(load));
     }
 out:
-    return rc;
+    return records_drain(load, rc);
 }
 
 /* Pass over the records that the mark counts.  *same_out: the file still starts with them. */
@@ -420,7 +446,7 @@ load__store(struct load *load)
     if (load->untidy && !load->resumable)
         FTK_TRY(load__marks_tidy(load));
     resumed = load->container;
-    load->sink->is_resumable = load->resumable;
+    load->sink->replaces = load->request.replaces;
     FTK_TRY(load_sink_start(load->sink, load->request.creates));
     load->container = load->sink->target.container;
     if (load->earlier > 0 && load->container != resumed && load->sink->cluster == NULL)

@@ -21,7 +21,12 @@ struct sql_load_runner {
 };
 
 /* Why an INSERT needs other rows, apart from checking its keys. */
-enum { SQL_LOAD_CONFLICTS = 1, SQL_LOAD_TRIGGERS = 2, SQL_LOAD_PARENTS = 4 };
+enum {
+    SQL_LOAD_CONFLICTS = 1,
+    SQL_LOAD_TRIGGERS = 2,
+    SQL_LOAD_PARENTS = 4,
+    SQL_LOAD_CHILDREN = 8, /* only for a row that replaces another: it may change their key */
+};
 
 /* A process may have several copies of this folder, and a session must stay with its own.
  * kiln_sql_load_calls returns these. */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client/sql/client_sql_commit.c -- turns the changes of a workspace into one batch. */
 #include "client/client_stage.h"
+#include "client/sql/client_sql_script.h"
 #include "client/sql/client_sql_workspace.h"
 #include "internal/kiln_frontend.h"
 
@@ -242,14 +243,24 @@ words_append(struct words *words, const struct words *more)
     client_sql_append(&words->spans, &more->spans);
 }
 
-/* The batch stays empty if no record has changed. */
+static void
+spans_append(struct words *words, const struct ftk_span *spans, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        client_words_add(words, spans[i]);
+}
+
+/* The batch stays empty if it would write nothing. */
 static ftk_status
 batch_build(struct client_workspace *workspace, struct words *batch)
 {
+    static const struct client_rider none;
+    const struct client_rider *rider = workspace->txn.rider != NULL ? workspace->txn.rider : &none;
     struct commit commit = {.workspace = workspace};
     ftk_status rc;
 
     FTK_TRY(client_sql_changes_each(workspace, 0, change_add, &commit));
+    spans_append(&commit.writes, rider->writes, rider->write_count);
     commit.writes.bytes.failed |= commit.removals.bytes.failed;
     FTK_TRY(ftk_buffer_status(&commit.writes.bytes));
     if (commit.removals.bytes.size + commit.writes.bytes.size == 0)
@@ -259,6 +270,7 @@ batch_build(struct client_workspace *workspace, struct words *batch)
         if (client_partitions_have(&commit.written, p))
             client_sql_guard_add(workspace, p, batch);
     client_sql_checks_add(workspace, workspace->txn.has_undone, batch);
+    spans_append(batch, rider->checks, rider->check_count);
     words_append(batch, &commit.removals);
     words_append(batch, &commit.writes);
 out:

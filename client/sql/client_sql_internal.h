@@ -226,6 +226,7 @@ struct client_sql_request {
     /* Receives the results that precede the reply, if the preamble asks for pages. */
     ftk_status (*page_take)(void *context, const kiln_reply *result);
     void *context;
+    const struct client_rider *rider; /* of a COMMIT; may be NULL */
 };
 /* As kiln_client_session_sql. */
 ftk_status client_sql_session_run(struct client_sql_session *session, struct client_call *call,

@@ -60,6 +60,15 @@ struct client_statement {
  */
 ftk_status client_session_run(kiln_client_session *session, struct client_statement *statement);
 
+/* Operations on keys, as their words, that commit together with a transaction on partitions. */
+struct client_rider {
+    const struct ftk_span *checks, *writes;
+    size_t check_count, write_count;
+};
+/* As COMMIT.  After FTK_CONFLICT it replays nothing, because one of the checks may have failed. */
+ftk_status client_session_commit_with(kiln_client_session *session,
+                                      const struct client_rider *rider);
+
 /* Does this error mean that the leader was not reached, so that a new attempt may succeed? */
 static inline bool
 client_is_unavailable(ftk_status status)

@@ -41,6 +41,7 @@ struct kiln_client_session {
     struct client_line line;
     struct client_presence presence;
     struct client_sql_session *partitioned; /* if it is set, the line has no connection */
+    const struct client_rider *rider;       /* of the running COMMIT, or NULL */
     bool may_write, in_txn;
     bool by_savepoint; /* SAVEPOINT began the transaction, so RELEASE may commit it */
     bool has_lock;     /* the transaction writes, so other writers wait for its round trips */
@@ -599,7 +600,8 @@ static ftk_status
 partitioned_run(kiln_client_session *session, kiln_reply **reply_out)
 {
     const struct client_sql_request request = {session->text, ftk_buffer_span(&session->values),
-                                               session->is_script ? page_take : NULL, session};
+                                               session->is_script ? page_take : NULL, session,
+                                               session->rider};
     const bool is_alone = !session->in_txn && !session->writes;
     kiln_client *client = session->client;
     kiln_client_call options = KILN_CLIENT_CALL_INIT;
@@ -736,6 +738,20 @@ client__session_call(kiln_client_session *session, struct client_statement *stat
         rc = page_take(session, reply);
     session->statement = NULL;
     *reply_out = reply;
+    return rc;
+}
+
+ftk_status
+client_session_commit_with(kiln_client_session *session, const struct client_rider *rider)
+{
+    kiln_reply *reply = NULL;
+
+    FTK_ASSERT(session->partitioned != NULL);
+    session->rider = rider;
+    const ftk_status rc = kiln_client_session_sql(session, "COMMIT", NULL, 0, &reply);
+
+    session->rider = NULL;
+    kiln_client_reply_free(reply);
     return rc;
 }
 

@@ -283,9 +283,12 @@ commit_run(struct client_sql_session *session)
         if (rc == FTK_CONSTRAINT &&
             (rc = client_sql_failure_check(session->workspace, rc)) == FTK_CONSTRAINT)
             return rc;
+        session->workspace->txn.rider = session->request->rider;
         if (rc == FTK_OK)
             rc = client_sql_commit(session->workspace);
-        if (rc == FTK_CONFLICT &&
+        const bool may_replay = rc == FTK_CONFLICT && session->request->rider == NULL;
+
+        if (may_replay &&
             client_sql_replay(&session->history, &session->workspace, commit_replay, session,
                               &rc) &&
             rc == FTK_CONSTRAINT)

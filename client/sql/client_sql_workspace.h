@@ -115,6 +115,7 @@ struct workspace_trial {
 struct workspace_txn {
     kiln_txn *handle;                 /* NULL: there is no transaction */
     struct client_snapshot *snapshot; /* see client_sql_pins.c; or NULL */
+    const struct client_rider *rider; /* of its commit; or NULL */
     uint64_t begin_ms;
     uint64_t fetched_bytes, changes, provisional_ids;
     uint64_t journaled;     /* the last number of a MARK_JOURNAL */

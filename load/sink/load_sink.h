@@ -41,9 +41,10 @@ struct load_sink {
     FILE *messages;   /* may be NULL */
     bool is_dry_run;
     bool is_atomic;               /* partitions too should commit the records together */
-    bool is_resumable;            /* the loader sets it before load_sink_start */
+    bool replaces;                /* the loader sets it before load_sink_start */
     kiln_sql_options sql_options; /* for a table from CREATE TABLE */
     const char *sql_settings;     /* its pragmas, or NULL */
+    bool ignores_references;      /* they only turn foreign keys off */
     /* The caller's own session, which already uses the transaction; or NULL. */
     kiln_sql *sql;
     const struct sql_load_calls *sql_calls;
@@ -65,6 +66,8 @@ struct load_sink {
     bool wants_lines;             /* the loader then sets `line` and `unit` before every record */
     uint64_t line;
     const char *unit; /* such as "line" or "row" */
+    uint64_t digest;  /* the loader's, of the records before this one; it is set with `line` */
+    bool is_full;     /* the loader must call load_sink_drain before the next record */
     uint64_t count;   /* in a cluster: the container's records, at the start or the last claim */
     struct ftk_buffer retyped; /* the columns whose type partitions have changed: " 'a' 'b'" */
 
@@ -99,6 +102,14 @@ ftk_status load_sink_number_learn(struct load_sink *sink);
  * unless the record `replaces`. */
 ftk_status load_sink_store(struct load_sink *sink, const kiln_record *record, uint64_t id,
                            bool replaces);
+
+/* The last `count` records are not stored, because the first of them is bad. */
+struct load_rewind {
+    uint64_t count;
+    uint64_t digest; /* of that record */
+};
+/* Store the rows that wait for a SQL session.  Call it before a mark counts them. */
+ftk_status load_sink_drain(struct load_sink *sink, struct load_rewind *rewind_out);
 
 /* True if a request has failed.  The last error then concerns some earlier record. */
 static inline bool

@@ -8,7 +8,7 @@
  *
  * There, a row of a table is first inserted into the mirror's, which applies its defaults, types and
  * checks.  The partitions check the unique indexes.  Triggers, foreign keys and ON CONFLICT need the
- * stored rows, so such a table gets its rows through a SQL session, unless the load is resumable.
+ * stored rows, so such a table gets its rows through a SQL session (sink_session.c).
  */
 #include <strings.h>
 
@@ -18,9 +18,6 @@
 #include "internal/kiln_frontend.h"
 #include "load/sink/sink_internal.h"
 #include "load/sink/sink_tallies.h"
-
-enum { SESSION_ROWS = 4096 };      /* of one transaction, unless the load is atomic */
-enum { SESSION_VALUE_BYTES = 64 }; /* that a value may add to a commit, with the check of a key */
 
 /* ---- records --------------------------------------------------------------------------------- */
 
@@ -123,110 +120,23 @@ out:
     return rc;
 }
 
-/* ---- through a SQL session ------------------------------------------------------------------- */
-
-static kiln_status
-session_run(void *context, const char *text, const kiln_datum *values, uint32_t count,
-            uint64_t *changes_out)
-{
-    struct sink_cluster *cluster = context;
-    struct ftk_buffer *buffer = &cluster->to.items;
-    kiln_item *items = (void *)ftk_buffer_reserve(buffer, (count + 1) * sizeof(*items));
-    const kiln_reply *changes;
-    kiln_reply *reply = NULL;
-    ftk_status rc;
-
-    FTK_TRY(ftk_buffer_status(buffer));
-    for (uint32_t i = 0; i < count; i++) {
-        items[i] = (kiln_item){
-            .type = values[i].type, .integer = values[i].integer, .real = values[i].real};
-        if (values[i].type == KILN_TEXT || values[i].type == KILN_BYTES)
-            items[i].data = (kiln_slice){values[i].data, values[i].size};
-        cluster->session_bytes += SESSION_VALUE_BYTES + items[i].data.size;
-    }
-    FTK_TRY(kiln_client_session_sql(cluster->session, text, items, count, &reply));
-    changes = client_reply_find(reply, "changes");
-    *changes_out = changes != NULL ? (uint64_t)changes->integer : 0;
-out:
-    kiln_client_reply_free(reply);
-    return rc;
-}
-
-static ftk_status
-session_commit(struct sink_cluster *cluster)
-{
-    struct load_sender *to = &cluster->to;
-    const ftk_status rc = to->queued > to->committed
-                              ? session_run(cluster, "COMMIT", NULL, 0, &(uint64_t){0})
-                              : FTK_OK;
-
-    if (rc == FTK_OK)
-        to->committed = to->queued;
-    else if (rc != FTK_IN_DOUBT)
-        to->queued = to->committed;
-    to->failed |= rc != FTK_OK;
-    cluster->session_bytes = 0;
-    return rc;
-}
-
-static ftk_status
-session_store(struct sink_cluster *cluster, const kiln_record *record, uint64_t id, bool replaces)
-{
-    struct load_sender *to = &cluster->to;
-    ftk_status rc;
-
-    if (to->queued == to->committed)
-        FTK_TRY(session_run(cluster, "BEGIN IMMEDIATE", NULL, 0, &(uint64_t){0}));
-    FTK_TRY(sink__store_here(cluster->sink, record, id, replaces));
-    to->queued++;
-    if (to->holds ? cluster->session_bytes >= LOAD_HELD_BYTES_MAX
-                  : to->queued - to->committed == SESSION_ROWS)
-        rc = session_commit(cluster);
-out:
-    return rc;
-}
-
-static ftk_status
-session_open(struct sink_cluster *cluster)
-{
-    struct load_sink *sink = cluster->sink;
-    kiln_client_call call = sink->call;
-    ftk_status rc;
-
-    call.flags |= KILN_CLIENT_WRITE;
-    FTK_TRY(load_session_open(sink->client, &call, sink->sql_settings, &cluster->session));
-    cluster->runner = (struct sql_load_runner){session_run, cluster};
-    sink->runner = &cluster->runner;
-    FTK_TRY(sink__table_close(sink));
-    rc = sink__table_open(sink);
-out:
-    return rc;
-}
-
 /* ---- the sink -------------------------------------------------------------------------------- */
 
 ftk_status
 sink__cluster_start(struct sink_cluster *cluster)
 {
     const struct load_sink *sink = cluster->sink;
-    const uint32_t needs = sink->needs;
+    uint32_t needs = sink->needs;
 
-    if (!sink->stores_early)
+    if (!sink->stores_early || sink->table == NULL || sink->is_dry_run)
         return FTK_OK;
-    if (sink->is_resumable && (needs & SQL_LOAD_TRIGGERS) != 0)
-        return FTK_FAIL(FTK_UNSUPPORTED,
-                        "a load of files into a partitioned database cannot apply the triggers of "
-                        "table %.64s; drop the triggers for the load, or load from a pipe",
-                        sink->name);
-    if (sink->is_resumable && (needs & SQL_LOAD_PARENTS) != 0 && sink->sql_settings == NULL)
-        return FTK_FAIL(FTK_UNSUPPORTED,
-                        "a load of files into a partitioned database cannot check the foreign keys "
-                        "of table %.64s; load from a pipe, or add --no-foreign-keys",
-                        sink->name);
-    if (sink->table != NULL && !sink->is_resumable && !sink->is_dry_run &&
-        (needs != 0 || sink->sql_settings != NULL))
-        return session_open(cluster);
-    return FTK_OK;
+    if (!sink->replaces)
+        needs &= ~(uint32_t)SQL_LOAD_CHILDREN;
+    if (sink->ignores_references)
+        needs &= ~(uint32_t)(SQL_LOAD_PARENTS | SQL_LOAD_CHILDREN);
+    else if (sink->sql_settings != NULL) /* only a session obeys them */
+        return sink__session_open(cluster);
+    return needs != 0 ? sink__session_open(cluster) : FTK_OK;
 }
 
 ftk_status
@@ -244,7 +154,7 @@ sink__cluster_store(struct sink_cluster *cluster, const kiln_record *record, uin
     if (sink->table == NULL)
         return record_send(cluster, record, id, replaces);
     if (cluster->session != NULL)
-        return session_store(cluster, record, id, replaces);
+        return sink__session_store(cluster, record, id, replaces);
     rc = sink__store_here(sink, record, id, replaces);
     return rc == FTK_OK ? row_send(cluster, record, id, replaces) : rc;
 }
@@ -271,6 +181,13 @@ types_send(struct sink_cluster *cluster)
     return rc;
 }
 
+static ftk_status
+queue_flush(struct sink_cluster *cluster)
+{
+    return cluster->session != NULL ? sink__session_flush(cluster->session)
+                                    : load_sender_flush(&cluster->to);
+}
+
 /* Afterwards the records and their columns are stored, or in the spool. */
 static ftk_status
 records_end(struct sink_cluster *cluster, struct ftk_span changes)
@@ -279,8 +196,7 @@ records_end(struct sink_cluster *cluster, struct ftk_span changes)
     ftk_status rc;
 
     if (cluster->sink->stores_early) {
-        FTK_TRY(cluster->session != NULL ? session_commit(cluster)
-                                         : load_sender_flush(&cluster->to));
+        FTK_TRY(queue_flush(cluster));
         return sink__schema_send(cluster);
     }
     sink__witness_key_find(cluster, changes, &witness);
@@ -336,8 +252,8 @@ sink__cluster_settle(struct sink_cluster *cluster, uint64_t *committed_out)
 {
     struct load_sender *to = &cluster->to;
 
-    if (cluster->sink->stores_early && cluster->session == NULL && !to->holds)
-        (void)load_sender_flush(to); /* the counts show its outcome */
+    if (cluster->sink->stores_early && !to->holds)
+        (void)queue_flush(cluster); /* the counts show its outcome */
     else if (!to->failed)
         to->queued = to->committed; /* their transaction never commits */
     load_spool_discard(&cluster->spool);
@@ -368,7 +284,7 @@ out:
 void
 sink__cluster_close(struct sink_cluster *cluster)
 {
-    kiln_client_session_close(cluster->session);
+    sink__session_close(cluster->session);
     load_sender_release(&cluster->to);
     load_spool_release(&cluster->spool);
     sink__rows_release(&cluster->rows);

@@ -102,11 +102,9 @@ struct sink_cluster {
     bool is_compressed; /* the container, once the spool has committed */
 
     /* With partitions. */
-    bool knows_users;     /* of the shared fields */
-    kiln_record *row;     /* of a table */
-    size_t session_bytes; /* an estimate for its open transaction */
-    struct sql_load_runner runner;
-    kiln_client_session *session; /* it stores the rows of a table that needs the partitions' SQL */
+    bool knows_users;             /* of the shared fields */
+    kiln_record *row;             /* of a table */
+    struct sink_session *session; /* it stores the rows of a table that needs the partitions' SQL */
     uint32_t tag;                 /* the container's id; 0: not known yet */
     struct ftk_buffer head_open, heads_ended; /* keys and values; the next commit deletes those */
     struct ftk_buffer heads;                  /* when the load began */
@@ -126,6 +124,17 @@ ftk_status sink__rows_add(struct sink_cluster *cluster, const kiln_record *recor
                           bool replaces);
 ftk_status sink__rows_end(struct sink_cluster *cluster, struct ftk_span witness);
 void sink__rows_release(struct sink_rows *rows);
+
+/* sink_session.c.  The rows that are stored wait in a queue, which a flush commits. */
+struct sink_file;
+ftk_status sink__session_open(struct sink_cluster *cluster);
+ftk_status sink__session_store(struct sink_cluster *cluster, const kiln_record *record, uint64_t id,
+                               bool replaces);
+ftk_status sink__session_flush(struct sink_session *session);
+/* As sink__rounds_file (sink_tallies.h). */
+ftk_status sink__session_file(struct sink_session *session, const struct sink_file *file,
+                              struct ftk_buffer *head);
+void sink__session_close(struct sink_session *session); /* NULL is fine */
 
 /* sink_schema.c.  The first fills the mirror. */
 ftk_status sink__schema_fetch(struct sink_cluster *cluster, bool has_marks);

@@ -207,6 +207,17 @@ out:
     return rc;
 }
 
+/* End the current file, and begin `file` unless it is NULL. */
+static ftk_status
+file_switch(struct sink_cluster *cluster, const struct sink_file *file, struct ftk_buffer *head)
+{
+    if (cluster->session != NULL)
+        return sink__session_file(cluster->session, file, head);
+    if (file == NULL && cluster->to.rounds == NULL)
+        return FTK_OK;
+    return sink__rounds_file(&cluster->to, cluster->sink->name, file, head);
+}
+
 ftk_status
 sink__progress_place(struct sink_cluster *cluster, const struct load_place *place)
 {
@@ -217,15 +228,14 @@ sink__progress_place(struct sink_cluster *cluster, const struct load_place *plac
     ftk_buffer_add(&cluster->heads_ended, cluster->head_open.bytes, cluster->head_open.size);
     ftk_buffer_clear(&cluster->head_open);
     if (place == NULL)
-        return cluster->to.rounds != NULL ? sink__rounds_file(&cluster->to, NULL, NULL, NULL)
-                                          : FTK_OK;
+        return file_switch(cluster, NULL, NULL);
     FTK_TRY(tag_learn(cluster));
     file = (struct sink_file){.head_key = key_write(cluster, 'h', span_of(place->key), &head_key),
                               .progress_key =
                                   key_write(cluster, 'p', span_of(place->key), &progress_key),
                               .place = place};
     FTK_TRY(sink__mark_known(cluster->sink->txn, span_of(place->key), &file.progress));
-    FTK_TRY(sink__rounds_file(&cluster->to, cluster->sink->name, &file, &head));
+    FTK_TRY(file_switch(cluster, &file, &head));
     partition_span_put(&cluster->head_open, file.head_key);
     partition_span_put(&cluster->head_open, ftk_buffer_span(&head));
     cluster->head_open.failed |= head.failed;

@@ -177,6 +177,23 @@ load_given(struct sql_load *load, const kiln_field *fields, size_t count, bool l
     }
 }
 
+/* A row keeps its INTEGER PRIMARY KEY when it is replaced.  After an error, the UPDATE decides. */
+static bool
+may_orphan(struct sql_table *table)
+{
+    if (sql_children_load(table) != KILN_OK) {
+        table->sql->status = KILN_OK;
+        return true;
+    }
+    for (uint32_t i = 0; i < table->rules->child_count; i++) {
+        const struct sql_reference *reference = table->rules->children[i];
+
+        if (reference->count > 1 || reference->to[0] != table->key_column)
+            return true;
+    }
+    return false;
+}
+
 static uint32_t
 load_needs(const struct sql_load *load)
 {
@@ -189,6 +206,8 @@ load_needs(const struct sql_load *load)
         needs |= SQL_LOAD_PARENTS;
     if (table->declaration != NULL && strcasestr(table->declaration, "CONFLICT") != NULL)
         needs |= SQL_LOAD_CONFLICTS;
+    if (may_orphan(load->table))
+        needs |= SQL_LOAD_CHILDREN;
     return needs;
 }
 

@@ -163,13 +163,43 @@ for db in "$whole" "$parts"; do
     run sql "$db" 'CREATE TABLE u(id INT, name TEXT, age INT); CREATE TABLE seen(name TEXT);
                    CREATE TRIGGER note AFTER INSERT ON u BEGIN INSERT INTO seen VALUES (new.name); END'
 done
-run record load "$whole" u t1.csv t2.csv
-gives "$whole" 'SELECT name FROM seen' 'a b c'
-refused 'triggers of table u' record load "$parts" u t1.csv t2.csv
+for db in "$whole" "$parts"; do
+    run record load "$db" u t1.csv t2.csv
+    gives "$db" 'SELECT name FROM seen ORDER BY name' 'a b c'
+done
 run sql "$parts" 'CREATE TABLE r(k TEXT PRIMARY KEY DEFAULT (hex(randomblob(8))), name TEXT)'
 refused "the partition key 'k' has only its default" record load "$parts" r t4.csv
 run record load "$parts" r - < <(cat t4.csv)
 gives "$parts" 'SELECT length(k), name FROM r' 16,a
+
+# ---- foreign keys on partitions ----
+
+run sql "$parts" "CREATE TABLE kinds(id INTEGER PRIMARY KEY, code TEXT UNIQUE);
+    CREATE TABLE things(n INT CHECK (n > 0), kind TEXT REFERENCES kinds(code));
+    CREATE TABLE staff(id INTEGER PRIMARY KEY, boss INT REFERENCES staff)"
+run sql "$parts" "INSERT INTO kinds VALUES (1, 'a')"
+{ echo n,kind && seq 6000 | sed 's/$/,a/; 100s/a/b/; 4500s/^/-/; 5000s/a/c/'; } >things.csv
+refused 'line 101: FOREIGN KEY' record load "$parts" things things.csv
+run sql "$parts" "INSERT INTO kinds VALUES (2, 'b')"
+refused 'line 4501: CHECK' record load "$parts" things things.csv
+sed -i 's/^-//' things.csv
+refused 'line 5001: FOREIGN KEY' record load "$parts" things things.csv
+sed -i 's/,c$/,a/' things.csv
+for _ in 1 2; do run record load "$parts" things things.csv; done
+gives "$parts" 'SELECT count(*), count(DISTINCT n) FROM things' 6000,6000
+printf 'id,code\n2,z\n' >kinds.csv
+refused 'FOREIGN KEY' record load "$parts" kinds kinds.csv --replace
+refused 'FOREIGN KEY' record load "$parts" kinds - --csv --replace < <(cat kinds.csv)
+printf 'id,boss\n1,2\n2,1\n' >staff.csv
+run record load "$parts" staff staff.csv
+# The rows commit with their tallies, so a kill doubles none.
+{ echo n,kind && seq 6001 30000 | sed 's/$/,a/'; } >more.csv
+"$kiln" record load "$parts" things more.csv >killed.log 2>&1 &
+soon has_at_least "$parts" things 6001
+kill -KILL $! 2>killed.log
+wait $! 2>killed.log
+run record load "$parts" things more.csv
+gives "$parts" 'SELECT count(*), count(DISTINCT n) FROM things' 30000,30000
 
 # ---- partitions that are ahead of the others ----
 

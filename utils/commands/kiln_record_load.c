@@ -319,7 +319,8 @@ command_begin(const struct utils_call *call, struct command *command)
                                          .is_dry_run = utils_given(call, UTILS_DRY_RUN),
                                          .sql_options = utils_sql_options(),
                                          .call = KILN_CLIENT_CALL_INIT}};
-    if (utils_given(call, UTILS_NO_FOREIGN_KEYS))
+    command->sink.ignores_references = utils_given(call, UTILS_NO_FOREIGN_KEYS);
+    if (command->sink.ignores_references)
         command->sink.sql_settings = "PRAGMA foreign_keys = OFF";
     if (call->argument_count > 2)
         command->call.values[UTILS_CREATE] = "";

@@ -384,7 +384,7 @@ def move_to_partitions(shop):
                    "EXPLAIN QUERY PLAN SELECT * FROM orders WHERE customer_id = 7")
     assert "in 1 of 2 partitions" in plan, plan
     shutil.rmtree("data")  # an export omits the list of loaded files
-    shop.load(3, piped="lines")  # partitions load a table with a trigger only from a pipe
+    shop.load(3, piped="lines")
     shop.serve()
     with shop.customers():
         shop.migrate("4")
