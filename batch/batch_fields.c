@@ -101,7 +101,7 @@ batch__fields_lacking(struct batch_step *step)
 
     FTK_TRY(ftk_buffer_status(notes));
     if (notes->size == 0) /* the reader was older than a change of the schema */
-        return FTK_ANSWER(FTK_NOT_LEADER, "the partition is changing its schema");
+        FTK_TRY(FTK_ANSWER(FTK_NOT_LEADER, "the partition is changing its schema"));
     ftk_buffer_clear(&step->text);
     ftk_buffer_add(&step->text, notes->bytes + 1, notes->size - 2);
     FTK_TRY(ftk_buffer_status(&step->text));

@@ -316,7 +316,7 @@ field_infer(struct edit *edit, uint32_t id, struct ftk_span name, enum partition
     if (schema_lists_is_inferred(&edit->schema, id, seen)) {
         rc = schema_lists_widen(&columns, container, seen);
         if (rc != FTK_INVALID || type == PARTITION_ANY)
-            return rc;
+            goto out;
     }
     edit->container = &edit->schema.containers[container - edit->schema.containers];
     rc = inferred_define(edit, id, name, type);

@@ -412,7 +412,8 @@ client_sql_open(struct client_reading *reading, struct ftk_span text, struct ftk
     sql->context = context != NULL ? *context : (struct client_sql_context){0};
     sql->now_ms = (int64_t)(ftk_clock_wall_ns() / 1000000);
     reading->doubts_schema = false;
-    FTK_TRY(FTK_CHECK(reading->call->map->partitioned));
+    if (!reading->call->map->partitioned) /* it was dropped, and created again */
+        FTK_TRY(FTK_FAIL(FTK_STATE, "the database is no longer partitioned"));
     FTK_TRY(partition_schema_decode(ftk_buffer_span(&reading->call->map->schema), &sql->schema));
     FTK_TRY(schema_doubt(sql));
     FTK_TRY(connection_open(sql, text));

@@ -134,7 +134,8 @@ class Both:
     def test_taking_a_job_does_not_fetch_the_queue(self):
         self.client.sql(series(50) + "INSERT INTO jobs(state) SELECT 'new' FROM c")
         self.a.execute("BEGIN")
-        self.assertEqual(self.a.execute(NEXT_JOB, ["new"]).fetchall(), [(1,)])
+        # With RETURNING, the statement would pin a snapshot for the later reads.
+        self.assertEqual(self.a.execute(NEXT_JOB.partition("RETURNING")[0], ["new"]).rowcount, 1)
         run(self.b, "UPDATE jobs SET rank = 1 WHERE id = 50")
         # On partitions, a row that had been fetched would be the old one.
         self.assertEqual(run(self.a, "SELECT rank FROM jobs WHERE id = 50" if self.layout else
