@@ -145,3 +145,25 @@ ftk_json_literal(struct ftk_json_scan *json, struct ftk_text *text_out)
         *text_out = (struct ftk_text){at - 1, 1};
     return FTK_OK;
 }
+
+/* ---- arrays ---------------------------------------------------------------------------------- */
+
+bool
+ftk_json_is_written_array(struct ftk_text text, bool has_texts)
+{
+    bool in_string = false;
+
+    if (text.size == 0 || text.bytes[0] != '[')
+        return false;
+    for (size_t i = 0; i < text.size; i++) {
+        const char c = text.bytes[i];
+
+        if (c == '"')
+            in_string = !in_string;
+        else if (in_string)
+            i += c == '\\';
+        else if ((uint8_t)c <= ' ' || (has_texts && strchr("[],null", c) == NULL))
+            return false;
+    }
+    return true;
+}

@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "batch/batch_sql.h"
+#include "ftk/json_scan.h"
 #include "ftk/mem.h"
 #include "ftk/temp_file.h"
 #include "ftk/text_decode.h"
@@ -181,6 +182,18 @@ is_json(const kiln_datum *datum)
     return value != NULL && memchr(datum->data, '\n', datum->size) == NULL;
 }
 
+/* A column that may have arrays also has scalars, whose texts may look like JSON. */
+static bool
+may_be_nested(const kiln_datum *text, const char *declared)
+{
+    if (strcasestr(declared, "JSON") != NULL)
+        return true;
+    if (strcasestr(declared, " MAYBE ARRAY") == NULL)
+        return strcasestr(declared, "ARRAY") != NULL;
+    return ftk_json_is_written_array((struct ftk_text){text->data, text->size},
+                                     strncasecmp(declared, "TEXT ", 5) == 0);
+}
+
 /* The declared type is only a hint: a UNION reports that of one of its arms. */
 static kiln_item
 item_of(const kiln_datum *datum, const char *declared)
@@ -199,8 +212,7 @@ item_of(const kiln_datum *datum, const char *declared)
         return item;
     if (item.type == KILN_INT && (uint64_t)item.integer <= 1 && strcasestr(declared, "BOOL"))
         item.type = KILN_BOOL;
-    if (item.type == KILN_TEXT && (strcasestr(declared, "JSON") || strcasestr(declared, "ARRAY")) &&
-        is_json(datum))
+    if (item.type == KILN_TEXT && may_be_nested(datum, declared) && is_json(datum))
         item.type = KILN_GROUP;
     return item;
 }

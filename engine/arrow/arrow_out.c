@@ -80,7 +80,8 @@ declared_format(const char *declared, bool is_array)
         const char *part;
         bool is_prefix;
         const char *format;
-    } types[] = {{"DATETIME TEXT", true, "tsu:UTC"},
+    } types[] = {{"ANY BLOB MAYBE ARRAY", true, NULL},
+                 {"DATETIME TEXT", true, "tsu:UTC"},
                  {"INSTANT", true, "tsu:UTC"},
                  {"INT", false, "l"},
                  {"CHAR", false, "U"},
@@ -130,6 +131,7 @@ column_declare(struct arrow_out *result, struct arrow_node *column, const char *
         column->reading = ARROW_READS_DATETIME;
     else if (has_arrays)
         column->reading = ARROW_READS_ARRAYS;
+    column->has_only_texts = strncmp(declared, "TEXT ", 5) == 0;
     column->may_be_array = has_arrays && column->reading != ARROW_READS_JSON;
 out:
     return rc;
@@ -330,7 +332,7 @@ value_add(struct arrow_out *result, struct arrow_node *column, const kiln_datum 
         return FTK_FAIL(FTK_INVALID,
                         "a selected value is a group; name its members, or omit \"select\"");
     if (value->type == KILN_TEXT && column->may_be_array) {
-        if (arrow__json_is_array(result, value))
+        if (arrow__json_is_array(result, value, column->has_only_texts))
             return array_add(result, column, value);
     } else if (value->type == KILN_TEXT && column->reading == ARROW_READS_JSON) {
         return arrow__push_json(result, column, value);

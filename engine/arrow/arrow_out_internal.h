@@ -81,6 +81,7 @@ struct arrow_node {
     bool is_element;
     bool is_declared, is_expression; /* of a column of SQL */
     bool may_be_array;               /* likewise: a value is a scalar, or an array's JSON */
+    bool has_only_texts;             /* likewise: its scalars and elements are texts */
     bool is_remembered;              /* only the remembered types have named it so far */
     bool has_inexact;                /* it has an integer that no double equals */
     bool has_nulls;
@@ -192,7 +193,8 @@ ftk_status arrow__row_begin(struct arrow_out *result, uint64_t id);
 ftk_status arrow__row_end(struct arrow_out *result);
 void arrow__batch_release(struct arrow_batch *batch); /* NULL is fine */
 
-bool arrow__json_is_array(struct arrow_out *result, const kiln_datum *text); /* a valid one */
+/* Is it a valid array that ftk_json_is_written_array accepts? */
+bool arrow__json_is_array(struct arrow_out *result, const kiln_datum *text, bool has_texts);
 
 /* Add the value of a column of SQL from its JSON text.  A text that is no array or object stays. */
 ftk_status arrow__push_json(struct arrow_out *result, struct arrow_node *node,

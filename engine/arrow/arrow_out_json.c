@@ -273,11 +273,11 @@ out:
 }
 
 bool
-arrow__json_is_array(struct arrow_out *result, const kiln_datum *text)
+arrow__json_is_array(struct arrow_out *result, const kiln_datum *text, bool has_texts)
 {
     struct parser parser;
 
-    if (text->size == 0 || *(const char *)text->data != '[')
+    if (!ftk_json_is_written_array((struct ftk_text){text->data, text->size}, has_texts))
         return false;
     return parser_begin(&parser, result, (kiln_slice){text->data, text->size}) == FTK_OK &&
            value_read(&parser, NULL) == FTK_OK && parser_end(&parser) == FTK_OK;

@@ -358,6 +358,7 @@ member_wrap(struct arrow_out *result, struct arrow_node *member)
                                   .kinds_seen = 1U << ARROW_KIND_LIST,
                                   .reading = old.reading,
                                   .may_be_array = old.may_be_array,
+                                  .has_only_texts = old.has_only_texts,
                                   .number = fresh.number,
                                   .depth = old.depth,
                                   .field = old.field,

@@ -27,7 +27,7 @@ ends_type(const struct stored_sql *tokens)
 }
 
 /* A type that ends with ARRAY or [] is an array, unless SQL has given it a field of any type.
- * The brackets are read as an empty quoted name. */
+ * With MAYBE ARRAY, each row has its own shape. */
 static void
 columns_read(const struct dict *dict, kiln_container container, struct stored_sql *tokens,
              struct ftk_buffer *columns)
@@ -42,9 +42,9 @@ columns_read(const struct dict *dict, kiln_container container, struct stored_sq
             field = dict_field_resolve(dict, container, tokens->text, strlen(tokens->text));
             if (field != 0 && dict_field_is_computed(dict, field))
                 ftk_buffer_add(columns, &(struct column){field, PLAIN}, sizeof(struct column));
-        } else if (field == 0 || ends_type(tokens)) {
+        } else if (field == 0 || ends_type(tokens) || stored_sql_is_maybe_array(tokens)) {
             field = 0;
-        } else if ((stored_sql_is_keyword(tokens, "ARRAY") || tokens->text[0] == '\0') &&
+        } else if (stored_sql_is_array(tokens) &&
                    dict_column_type(dict, container, field) != KILN_ANY) {
             ftk_buffer_add(columns, &(struct column){field, ARRAY}, sizeof(struct column));
         }

@@ -40,6 +40,8 @@ sql_type_fixed(const char *declared)
         {"%FLOA%", KILN_DOUBLE},  {"%DOUB%", KILN_DOUBLE},       {"NUM%", KILN_DOUBLE},
         {"DEC%", KILN_DOUBLE},    {"INSTANT%", KILN_DATETIME},   {"DOCUMENT%", KILN_GROUP}};
 
+    if (sqlite3_stricmp(declared, "ANY BLOB" SQL_MAYBE_ARRAY) == 0)
+        return KILN_ANY;
     for (size_t i = 0; i < sizeof(types) / sizeof(*types); i++)
         if (sqlite3_strlike(types[i].pattern, declared, 0) == 0)
             return types[i].type;

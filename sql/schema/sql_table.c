@@ -83,13 +83,21 @@ sql_table_release(void *released)
     sqlite3_free(table);
 }
 
-/* A column of type any has no suffix, which would give it numeric affinity. */
+/* For the type any, the word BLOB keeps a suffix from giving the column numeric affinity. */
+static const char *
+type_name(const struct sql_column *column, bool is_hidden)
+{
+    if (column->type == KILN_ANY && column->may_repeat && !column->repeated)
+        return "ANY BLOB";
+    return column->type == KILN_ANY && is_hidden ? "BLOB" : sql_type_name(column->type);
+}
+
 static const char *
 array_suffix(const struct sql_column *column)
 {
     if (column->repeated)
         return " ARRAY";
-    return column->may_repeat && column->type != KILN_ANY ? SQL_MAYBE_ARRAY : "";
+    return column->may_repeat ? SQL_MAYBE_ARRAY : "";
 }
 
 char *
@@ -111,10 +119,7 @@ sql_table_text(const struct sql_table *table, enum sql_form form)
         if (column->declared != NULL && column->declared[0] != '\0')
             sqlite3_str_appendf(text, " \"%w%s\"", column->declared, hidden);
         else /* the word TEXT gives a date-time the affinity of a text */
-            sqlite3_str_appendf(text, " %s%s%s%s",
-                                column->type == KILN_ANY && hidden[0] != '\0'
-                                    ? "BLOB" /* HIDDEN alone would have numeric affinity */
-                                    : sql_type_name(column->type),
+            sqlite3_str_appendf(text, " %s%s%s%s", type_name(column, hidden[0] != '\0'),
                                 time ? " TEXT" : "", array_suffix(column), hidden);
         /* In a program's own connection, an instant is the text that it shows. */
         const char *collation =

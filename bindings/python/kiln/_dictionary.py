@@ -19,8 +19,13 @@ Values = Mapping[str, Any]
 _ITEM = struct.Struct("IIIqdPN16x")  # kiln_item
 _CONTROL = re.compile("[\0-\x1f\x7f]")
 _OTHER = "(other)"  # the field of every key that cannot be a name
-_FIELD_MEMBER = 256  # KILN_FIELD_MEMBER of kiln_columns.h
 _LISTS = list, tuple
+_CONVERTING = c.KILN_DOUBLE, c.KILN_DATETIME  # the other types that take an int
+
+# From kiln_columns.h
+_FIELD_MEMBER = 256
+_COLUMN_DECLARED, _COLUMN_TOP, _COLUMN_USED, _COLUMN_ANY_MEMBERS = 1, 4, 64, 128
+_COLUMN_FLAGS = struct.Struct("12xB11x")  # in a kiln_column_info
 
 
 class Type(enum.IntEnum):
@@ -97,6 +102,9 @@ class Items:
 
     def has(self, field: int) -> bool:
         return any(row[0] == field and row[1] != c.KILN_MARK for row in self._rows)
+
+    def depths(self, field: int) -> set[int]:
+        return {row[2] for row in self._rows if row[0] == field and row[1] != c.KILN_MARK}
 
     def add(self, field: int, kind: int, depth: int, value: Any) -> None:
         integer, real, data = 0, 0.0, b""
@@ -234,8 +242,11 @@ class Dictionary:
         self._records: list[Child] = []
         self._items = (c.kiln_item * 32)()
         self._hidden: list[int] = []  # shared fields that a value has replaced with a local one
+        self._batch: list[Items] = []  # of flatten_all, so the list of columns lacks them
+        self._converting: set[tuple[int, int, bool]] = set()  # see _type_for_integer
 
     def forget(self) -> None:
+        self._converting.clear()
         self._fields.clear()
         self._names.clear()
 
@@ -275,6 +286,35 @@ class Dictionary:
         check(lib.kiln_field_describe(self._txn, field, ct.byref(info)))
         return info
 
+    def _column_flags(self, field: int) -> int:
+        info = ct.create_string_buffer(_COLUMN_FLAGS.size)
+        check(lib.kiln_column_describe(self._txn, ct.c_uint32(self._container),
+                                       ct.c_uint32(field), info))
+        flags: int = _COLUMN_FLAGS.unpack(info.raw)[0]
+        for depth in {depth for items in self._batch for depth in items.depths(field)}:
+            flags |= _COLUMN_USED | (0 if depth else _COLUMN_TOP)
+        return flags
+
+    def _type_for_integer(self, name: str, field: int, kind: int, depth: int) -> tuple[int, int]:
+        """The field and its type for an int, which a DOUBLE or a DATETIME would convert.
+
+        As in JSON, a column and its members give each other no type, and only a declared type
+        makes a time of a number.
+        """
+        place = self._container, field, depth == 0
+        if place in self._converting or self._container == 0:
+            return field, kind
+        flags, widen = self._column_flags(field), c.KILN_FIELD_INFERRED | c.KILN_FIELD_WIDEN
+        if flags & _COLUMN_DECLARED == 0:
+            if depth and flags & _COLUMN_ANY_MEMBERS:
+                return field, Type.ANY
+            if depth == 0 and flags & (_COLUMN_USED | _COLUMN_TOP) == _COLUMN_USED:
+                return self.define(name, Type.ANY, widen | _FIELD_MEMBER)
+            if kind == Type.DATETIME:
+                raise ConstraintError(f"field {name!r} has type DATETIME, not INT")
+        self._converting.add(place)
+        return field, kind
+
     def _field_for(self, name: str, value: Any, items: Items, depth: int) -> tuple[int, int]:
         """The field for a value, and the type of its item.
 
@@ -283,6 +323,8 @@ class Dictionary:
         """
         field, kind = self.find(name, value)
         try:
+            if type(value) is int and kind in _CONVERTING:
+                field, kind = self._type_for_integer(name, field, kind, depth)
             return field, fitting(name, kind, value)
         except ConstraintError as error:
             try:
@@ -358,9 +400,13 @@ class Dictionary:
         """The items of each record.  A value may hide a field that an earlier one has used."""
         while True:
             hidden, result = len(self._hidden), [Items() for _ in records]
-            for values, items in zip(records, result):
-                for key, given in values.items():
-                    self._member(key, given, items, 0, 1)
+            self._batch = result
+            try:
+                for values, items in zip(records, result):
+                    for key, given in values.items():
+                        self._member(key, given, items, 0, 1)
+            finally:
+                self._batch = []
             if len(self._hidden) == hidden:
                 return result
 

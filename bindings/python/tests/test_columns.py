@@ -2,6 +2,7 @@
 """The list of columns changes no answer.  A native SQLite table has the expected rows."""
 import contextlib
 import copy
+import datetime
 import itertools
 import json
 import pathlib
@@ -14,6 +15,7 @@ from support import Case
 
 COLUMNS = {"city": "TEXT", "n": "INTEGER", "box.count": "INTEGER", "rare": "TEXT"}
 FIRST = {"city": "Oslo", "n": 0, "box": {"count": 0}, "rare": "x"}
+NOON = datetime.datetime(2024, 1, 5, 12, tzinfo=datetime.timezone.utc)
 CITIES = ["Oslo", "Rome", "Bern", "[sic]", "7"]
 QUERIES = [
     'SELECT rowid, city, n, "box.count", rare FROM t ORDER BY 1',
@@ -148,6 +150,37 @@ class Directory(Model, Case):
                 self.assertIn(5, list(db.sql("SELECT * FROM t"))[0])
                 db.check()
 
+    def test_a_type_is_computed_again(self):
+        with self.db.write() as txn:
+            txn.container("t")[1] = FIRST | {"at": NOON, "ok": True}
+        self.db.sql("CREATE INDEX by_n ON t(n)")
+        self.stray({"city": 1, "n": "x", "at": "x", "ok": "x", "box": {"count": "x", "n": 0.5}})
+        self.db.sql("CREATE TABLE declared(n)")
+        self.db.sql("INSERT INTO declared VALUES (0.5)")
+        self.db.sql("VACUUM")
+        self.assertEqual(list(self.db.sql("""
+            SELECT city FROM t WHERE n = '0' AND at = '2024-01-05T13:00+01:00' AND ok = 'true'
+                                 AND "box.count" = '0'""")), [("Oslo",)])
+        with self.db.write() as txn:
+            txn.container("t").add({"n": "x"})
+            txn.container("declared").add({"n": 1})
+        self.db.sql("VACUUM")
+        self.assertEqual(list(self.db.sql("SELECT n FROM t ORDER BY n")), [(0,), ("x",)])
+        self.assertEqual(list(self.db.sql("SELECT typeof(n) FROM declared")),
+                         [("real",), ("integer",)])
+        self.db.check()
+
+    def test_views_and_triggers_keep_their_columns(self):
+        with self.db.write() as txn:
+            txn.container("log", create=True).add_many([{"a": 1, "b": 2}, {"b": 3}])
+        for text in ("CREATE VIEW v AS SELECT rare FROM (SELECT * FROM t)", "CREATE TABLE u(x)",
+                     "CREATE TRIGGER logs AFTER INSERT ON u BEGIN INSERT INTO log VALUES (4, 5); END",
+                     "UPDATE t SET rare = NULL", "DELETE FROM log WHERE a", "VACUUM",
+                     "INSERT INTO u VALUES (1)"):
+            self.db.sql(text)
+        self.assertEqual(list(self.db.sql("SELECT * FROM v")), [(None,)])
+        self.assertEqual(list(self.db.sql("SELECT * FROM log")), [(None, 3), (4, 5)])
+
     def test_a_full_list_hides_no_named_column(self):
         self.stray({f"key{number}": 1 for number in range(2500)})
         with self.db.write() as txn:
@@ -166,6 +199,28 @@ class Directory(Model, Case):
         self.db.sql("ALTER TABLE t ADD COLUMN later INTEGER")
         self.compare(self.db, self.records)
 
+    def test_a_column_of_several_types_keeps_its_arrays(self):
+        with self.db.write() as txn:
+            txn.container("t").add_many([{"n": [1, "a"]}, {"n": "0"}])
+        self.db.sql("CREATE TABLE u AS SELECT n FROM t")
+        self.db.sql("ALTER TABLE t ADD COLUMN later INTEGER")
+        for name in "t",:
+            with self.db.write() as txn:
+                txn.container(name).add({"n": [2, 3]})
+            self.assertEqual(list(self.db.sql(f"SELECT n FROM {name} WHERE n <> '0'")),
+                             [(0,), ('[1,"a"]',), ("[2,3]",)])
+        self.db.check()
+
+    def test_the_command_prints_each_shape(self):
+        records = [{"city": city, "n": [1, "a"]}
+                   for city in ("[1]", '["a", "b"]', '{"a":1}', ["a b", '"', None])]
+        with self.db.write() as txn:
+            txn.container("t").add_many(records)
+        self.db.close()
+        lines = subprocess.check_output(
+            [PROGRAMS + "kiln", "sql", "db", "--json", "SELECT city, n FROM t WHERE rowid > 1"])
+        self.assertEqual(list(map(json.loads, lines.splitlines())), records)
+
     def test_a_text_reads_as_it_was_written(self):
         self.stray({"city": ["Bern", "Basel"]})
         for text in "Rome", "[sic]", '["a", "b"]', "[1]", '["a"],"n":1', '["a","b"]':
@@ -180,6 +235,22 @@ class Directory(Model, Case):
         self.assertEqual(list(self.db.sql("""SELECT n / 2, "box.n" FROM t WHERE n = '7'""")),
                          [(3, "many")])
         self.db.check()
+
+    def test_an_integer_takes_no_type_from_a_member(self):
+        inner = {"box": {"a": 0.5, "b": NOON}}
+        for order in range(3):
+            with kiln.open(f"order{order}") as db:
+                outer = {"a": 7, "b": 7}
+                for batch in ([[inner], [outer]], [[inner, outer]], [[inner | outer]])[order]:
+                    with db.write() as txn:
+                        txn.container("t", create=True).add_many(batch)
+                self.assertEqual(list(db.sql("SELECT a / 2, b FROM t WHERE a = '7'")), [(3, 7)])
+                db.check()
+
+    def test_an_integer_becomes_no_inferred_time(self):
+        with self.db.write() as txn:
+            txn.container("t").add_many([{"at": NOON, "x": 0.5}, {"at": 7, "x": 7}])
+        self.assertEqual(list(self.db.sql("SELECT at, x / 2 FROM t WHERE x = '7'")), [(7, 3.5)])
 
     def test_a_document_gives_a_column_its_own_type(self):
         self.db.sql("""UPDATE t SET box = '{"count":0,"price":0.5,"n":"many"}'""")

@@ -31,7 +31,8 @@
  *    Header row, 32 bytes:
  *      OFFSET SIZE FIELD            MEANING
  *      0      4    format           DICT_FORMAT_FIRST to DICT_FORMAT; each only adds to the one
- *                                   before.  DICT_FORMAT_COLUMNS: every container has a list
+ *                                   before.  DICT_FORMAT_COLUMNS: every container has a list.
+ *                                   DICT_FORMAT_PATHS: see column_list_format
  *      4      4    field_gaps       so many numbers below field_next that no field has
  *      8      8    version          grows by one with every change of the dictionary
  *      16     4    field_next       the next number of a field ...
@@ -263,7 +264,8 @@
 #define DICT_FORMAT_ANY 2u
 #define DICT_FORMAT_TOTAL 3u
 #define DICT_FORMAT_COLUMNS 4u
-#define DICT_FORMAT DICT_FORMAT_COLUMNS
+#define DICT_FORMAT_PATHS 5u
+#define DICT_FORMAT DICT_FORMAT_PATHS
 #define DICT_COLUMNS_COMPLETE 1u
 #define DICT_COLUMNS_FORM_VACANT 2u
 #define DICT_INFERRED_BIT 0x80000000u

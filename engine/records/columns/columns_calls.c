@@ -16,7 +16,7 @@ kiln_columns_each(kiln_txn *txn, kiln_container container, kiln_column_visitor *
     FTK_TRY(column_list_copy(state->dict, container, found->columns, &list));
     visitor->is_stored = list->complete;
     if (!list->complete && visitor->poll != NULL)
-        FTK_TRY(columns_scan(state, list, true, visitor->poll, visitor->context));
+        FTK_TRY(columns_scan(state, list, visitor->poll, visitor->context));
     for (uint32_t number = 1; number <= list->path_count; number++) {
         const struct column_path *path = &list->paths[number];
         kiln_column_info column = columns_info(state->dict, list, path->field);

@@ -7,10 +7,10 @@
 
 typedef kiln_status columns_poll(void *context, uint64_t done, uint64_t total);
 
-/* Add the paths of the stored records to a list.  With `skips_damage`, that means the records that
- * can be read.  An error of `poll` ends the call. */
-ftk_status columns_scan(struct records_txn *state, struct column_list *list, bool skips_damage,
-                        columns_poll *poll, void *context);
+/* Add the paths of the stored records to a list.  Damaged records are skipped.  An error of
+ * `poll` ends the call. */
+ftk_status columns_scan(struct records_txn *state, struct column_list *list, columns_poll *poll,
+                        void *context);
 
 /* db_extension.relist. */
 ftk_status columns_relist(kiln_txn *txn, bool *differs_out, columns_poll *poll, void *context);

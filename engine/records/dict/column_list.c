@@ -352,6 +352,22 @@ column_list_traits_set(struct column_list *list, struct column_traits traits)
     return FTK_OK;
 }
 
+ftk_status
+column_list_narrow(struct column_list *list, struct column_traits traits, bool has_members)
+{
+    const ftk_status rc = column_list_traits_set(list, traits);
+
+    for (uint32_t number = 1; number <= list->path_count && has_members; number++) {
+        struct column_path *path = &list->paths[number];
+
+        if (path->field == traits.field) {
+            path->flags &= (uint8_t)~COLUMN_PATH_ANY;
+            path->type = traits.type;
+        }
+    }
+    return rc;
+}
+
 /* ---- records --------------------------------------------------------------------------------- */
 
 /* The first item of a record that a list does not cover. */
@@ -492,7 +508,6 @@ static const struct {
                    {COLUMN_PATH_ANY, PLACE_TABULAR}, /* only a top-level path is tabular */
                    {COLUMN_PATH_VACANT, PLACE_VACANT}};
 
-/* Nodes of 0.4.0 read only the first form.  A cluster never needs the second. */
 static uint8_t
 form_of(const struct column_list *list)
 {
@@ -500,6 +515,21 @@ form_of(const struct column_list *list)
         if ((list->paths[number].flags & COLUMN_PATH_VACANT) != 0)
             return DICT_COLUMNS_FORM_VACANT;
     return DICT_ROW_FORM;
+}
+
+uint32_t
+column_list_format(const struct dict *dict, const struct column_list *list)
+{
+    for (uint32_t number = 1; number <= list->path_count; number++) {
+        const struct column_path *path = &list->paths[number];
+
+        if ((path->flags & COLUMN_PATH_VACANT) != 0)
+            return DICT_FORMAT_PATHS;
+        if ((path->flags & COLUMN_PATH_ANY) != 0 &&
+            column_list_type(dict, list, path->field) != KILN_ANY)
+            return DICT_FORMAT_PATHS;
+    }
+    return DICT_FORMAT_COLUMNS;
 }
 
 void

@@ -110,6 +110,14 @@ ftk_status column_list_remove(struct column_list *list, uint32_t number);
 /* If that changes the type of a top-level column, the field's nested paths get the type any. */
 ftk_status column_list_traits_set(struct column_list *list, struct column_traits traits);
 
+/* The values of a field have only this type, so its column takes it.  With `has_members`, so do
+ * its nested paths. */
+ftk_status column_list_narrow(struct column_list *list, struct column_traits traits,
+                              bool has_members);
+
+/* The dictionary format that a reader of this list needs.  That is DICT_FORMAT_PATHS if a path is
+ * vacant, or a nested one has another type than its field's column. */
+uint32_t column_list_format(const struct dict *dict, const struct column_list *list);
 void column_list_write(const struct column_list *list, struct ftk_buffer *row);
 
 /* Also returns FTK_CORRUPT. */

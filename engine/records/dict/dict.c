@@ -614,7 +614,10 @@ ftk_status
 dict_set_columns(struct dict *dict, uint32_t number, struct column_list *list)
 {
     struct dict_container model = container_model(dict_container_of(dict, number));
+    const uint32_t format = column_list_format(dict, list);
 
+    if (format > dict->list_format)
+        dict->list_format = format;
     dict->listed_count += model.columns == NULL;
     model.columns = list;
     return container_replace(dict, &model);

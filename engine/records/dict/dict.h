@@ -112,6 +112,7 @@ struct dict {
     uint32_t field_capacity;
     uint32_t computed_count;
     uint32_t listed_count;        /* containers that have a list of columns */
+    uint32_t list_format;         /* the highest column_list_format so far */
     uint32_t local_count;         /* fields that are local to a container */
     struct dict_map fields;       /* by number: struct dict_name */
     struct dict_map containers;   /* by number */

@@ -106,7 +106,9 @@ dict_header_write(kiln_txn *txn, kiln_coll coll, struct dict *dict)
 
     FTK_ASSERT(dict->field_gaps < dict->field_next);
     FTK_ASSERT(dict->container_next > 0 && dict->index_next > 0);
-    ftk_put_le32(row.format, has_lists ? DICT_FORMAT : DICT_FORMAT_TOTAL);
+    ftk_put_le32(row.format, has_lists ? DICT_FORMAT_COLUMNS : DICT_FORMAT_TOTAL);
+    if (dict->list_format > DICT_FORMAT_COLUMNS)
+        ftk_put_le32(row.format, dict->list_format);
     ftk_put_le64(row.version, dict->version + 1);
     ftk_put_le32(row.field_gaps, dict->field_gaps);
     ftk_put_le32(row.field_next, dict->field_next);
@@ -581,6 +583,7 @@ dict_load_or_blame(kiln_txn *txn, kiln_coll coll, uint8_t key_out[5], struct dic
     FTK_TRY(dict_new(&reader.dict));
     FTK_TRY(header_row_read(txn, coll, &header));
     reader.dict->version = ftk_get_le64(header.version);
+    reader.dict->list_format = ftk_get_le32(header.format);
     reader.dict->field_next = ftk_get_le32(header.field_next);
     reader.dict->field_gaps = reader.gaps = ftk_get_le32(header.field_gaps);
     reader.dict->container_next = ftk_get_le32(header.container_next);

@@ -261,6 +261,27 @@ child_check(const struct change *change, const struct row *row)
 }
 
 static ftk_status
+mention_find(const struct change *change, const struct row *row)
+{
+    const bool has_query = strcmp(row->kind, "view") == 0 || strcmp(row->kind, "trigger") == 0;
+
+    if (has_query && mentions(row->tokens, change->table))
+        return FTK_ANSWER(FTK_EXISTS, "a definition names the table");
+    return FTK_OK;
+}
+
+ftk_status
+dict_sql_is_mentioned(struct records_txn *state, uint32_t number, bool *is_out)
+{
+    const struct change change = {state->txn, state->dict,
+                                  .table = dict_container_of(state->dict, number)->name};
+    const ftk_status rc = rows_visit(&change, OBJECTS, mention_find);
+
+    *is_out = rc == FTK_EXISTS;
+    return *is_out ? FTK_OK : rc;
+}
+
+static ftk_status
 rename_check(const struct change *change, const struct row *row)
 {
     const bool is_table = strcmp(row->kind, "table") == 0;

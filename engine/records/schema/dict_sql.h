@@ -21,6 +21,8 @@ ftk_status dict_sql_name_check(struct records_txn *state, const char *name);
 ftk_status dict_sql_container_check(struct records_txn *state, uint32_t number, const char *name);
 ftk_status dict_sql_field_check(struct records_txn *state, uint32_t number, const char *name);
 ftk_status dict_sql_index_check(struct records_txn *state, uint32_t number, const char *name);
+/* Does a view or a trigger have the container's name among its words? */
+ftk_status dict_sql_is_mentioned(struct records_txn *state, uint32_t number, bool *is_out);
 /* Delete the statements of an object before it is dropped.  Call them inside a definition. */
 ftk_status dict_sql_container_forget(struct records_txn *state, uint32_t number);
 ftk_status dict_sql_index_forget(struct records_txn *state, uint32_t number);

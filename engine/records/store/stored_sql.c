@@ -77,6 +77,29 @@ stored_sql_is_keyword(const struct stored_sql *tokens, const char *keyword)
     return !tokens->quoted && stored_sql_names_match(tokens->text, keyword);
 }
 
+static bool
+ends_with(const struct stored_sql *tokens, const char *end)
+{
+    const size_t size = strlen(tokens->text), end_size = strlen(end);
+
+    return size >= end_size && stored_sql_names_match(tokens->text + size - end_size, end);
+}
+
+/* Brackets are read as an empty quoted name. */
+bool
+stored_sql_is_array(const struct stored_sql *tokens)
+{
+    if (!tokens->quoted)
+        return stored_sql_is_keyword(tokens, "ARRAY");
+    return tokens->text[0] == '\0' || ends_with(tokens, " ARRAY") || ends_with(tokens, "[]");
+}
+
+bool
+stored_sql_is_maybe_array(const struct stored_sql *tokens)
+{
+    return stored_sql_is_keyword(tokens, "MAYBE") || ends_with(tokens, " MAYBE ARRAY");
+}
+
 /* The row begins with a number, the object's name and its table's name. */
 bool
 stored_sql_object(struct stored_sql *tokens, const char **name_out, const char **table_out)

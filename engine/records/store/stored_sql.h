@@ -18,6 +18,10 @@ struct stored_sql {
 /* Advance to the next word or quoted text, past comments and punctuation. */
 bool stored_sql_next(struct stored_sql *tokens);
 bool stored_sql_is_keyword(const struct stored_sql *tokens, const char *keyword);
+/* For a token of a declared type: is it ARRAY, or the brackets of TEXT[]?  CREATE TABLE AS quotes a
+ * whole type, so this and the next also accept a quoted text with that end. */
+bool stored_sql_is_array(const struct stored_sql *tokens);
+bool stored_sql_is_maybe_array(const struct stored_sql *tokens); /* the MAYBE of MAYBE ARRAY */
 /* In a row of kiln.schema, advance to the statement.  The names are borrowed from the row.
  * False: the row is malformed. */
 bool stored_sql_object(struct stored_sql *tokens, const char **name_out, const char **table_out);

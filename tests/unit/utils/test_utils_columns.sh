@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
-# The samples of dictionary format 4 and export format 7 keep their columns, also in copies.
+# The samples of dictionary formats 4 and 5 and export format 7 keep their columns, also in copies.
 # Loaded columns coexist with other containers, programs and SQL.
 set -u
 # shellcheck source=tests/unit/utils/utils_testing.sh
@@ -42,6 +42,16 @@ for db in sample imported rescued copied; do
     prints out.txt '{"n":2.5,"t":"real","code":"x"}'
     run 0 check $db
 done
+
+# Dictionary format 5: `gone` is vacant, and "box.n" has a text although the column n has integers.
+mkdir -p paths/rfl
+zcat "$golden/dict5/data.kdb.gz" >paths/data.kdb
+for file in "$golden"/dict5/*.rfl.gz; do
+    zcat "$file" >"paths/rfl/$(basename "$file" .gz)"
+done
+run 0 sql paths "SELECT *, gone FROM t WHERE n = '7' AND \"box.n\" = 'x'"
+prints out.txt '{"n":7,"box":{"n":"x"},"gone":null}'
+run 0 check paths
 
 # The column `name` of c is from a CSV file, and `key` from JSON.  Only the first has a fixed case.
 tar -xzf "$golden/dict4/tabular.tar.gz"

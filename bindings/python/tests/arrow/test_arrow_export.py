@@ -255,6 +255,15 @@ class Results(Tables):
             self.assertSame(run("SELECT * FROM t WHERE n > ?; -- none", [5]), expected[:0])
             self.assertEqual(list(run("SELECT n, n, 1+n FROM t WHERE 0").df()), ["n", "n", "1+n"])
 
+    def test_a_column_that_may_have_arrays(self):
+        texts = ["[1]", '["a", "b"]', '{"a":1}']
+        with self.db.write() as txn:
+            table = txn.container("t", create=True)
+            table.add_many([{"s": text, "v": ["a"]} for text in texts])
+            table.delete(table.add({"s": ["a"], "v": 1}))
+        self.assertEqual(pa.table(self.db.sql("SELECT s, v FROM t")).to_pydict(),
+                         {"s": texts, "v": [["a"]] * 3})
+
     def test_instants_before_the_year_0_and_after_9999(self):
         table = far_instants(150)  # more than a first batch
         with kiln.connect("results.db") as own:

@@ -520,7 +520,7 @@ the_format_shows_whether_all_containers_have_lists(void)
     kiln_txn *txn = records_begin(db, KILN_WRITE);
     const kiln_container t = container_of(txn, "t");
 
-    CHECK_EQ(format_of(txn), DICT_FORMAT);
+    CHECK_EQ(format_of(txn), DICT_FORMAT_COLUMNS);
     OK(json_add(txn, t, 0, "{\"a\":1}"));
     db = list_lose(db, txn);
     txn = records_begin(db, KILN_WRITE);
@@ -532,14 +532,39 @@ the_format_shows_whether_all_containers_have_lists(void)
     db = records_open();
     OK(kiln_tasks_wait(db, UINT32_MAX));
     txn = records_begin(db, KILN_READ);
-    CHECK_EQ(format_of(txn), DICT_FORMAT);
+    CHECK_EQ(format_of(txn), DICT_FORMAT_COLUMNS);
     COLUMNS_ARE(txn, t, "a:int");
     COLUMNS_ARE(txn, u, "");
     kiln_txn_abort(txn);
     records_close(db);
 }
 
-TEST_MAIN("record_columns", TEST(the_format_shows_whether_all_containers_have_lists),
+/* A reader of the earlier format takes a vacant path for damage, and misses such a member. */
+static void
+a_new_kind_of_path_raises_the_format(void)
+{
+    static const char *const strays[] = {"{\"b\":1}", "{\"g\":{\"a\":\"x\"}}"};
+
+    for (int is_member = 0; is_member <= 1; is_member++) {
+        kiln_db *db = records_open();
+        kiln_txn *txn = records_begin(db, KILN_WRITE);
+        const kiln_container t = container_of(txn, "t");
+
+        OK(json_add(txn, t, 1, "{\"a\":1,\"g\":{\"a\":1}}"));
+        OK(columns_relist(txn, NULL, poll_ignore, NULL));
+        CHECK_EQ(format_of(txn), DICT_FORMAT_COLUMNS);
+        OK(json_add(txn, t, 2, strays[is_member]));
+        CHECK_EQ(format_of(txn), is_member ? DICT_FORMAT_PATHS : DICT_FORMAT_COLUMNS);
+        OK(kiln_record_delete(txn, t, 2));
+        OK(columns_relist(txn, NULL, poll_ignore, NULL));
+        CHECK_EQ(format_of(txn), DICT_FORMAT_PATHS);
+        kiln_txn_abort(txn);
+        records_close(db);
+    }
+}
+
+TEST_MAIN("record_columns", TEST(a_new_kind_of_path_raises_the_format),
+          TEST(the_format_shows_whether_all_containers_have_lists),
           TEST(a_writer_before_the_task_keeps_the_order), TEST(a_vacant_path_has_its_own_form),
           TEST(records_bring_their_columns_for_good), TEST(an_abort_takes_its_columns_back),
           TEST(a_new_type_concerns_one_container), TEST(a_conversion_is_exact_or_has_no_effect),
