@@ -452,23 +452,22 @@ load_sender_record(struct load_sender *sender, kiln_txn *txn, uint64_t id, bool 
         FTK_TRY(ftk_buffer_status(&sender->text));
     }
     const struct ftk_span bytes = ftk_buffer_span(&sender->text);
+    const struct ftk_span operation = sink__row_operation(kind, sender->copies);
 
     if (sender->has_file) {
         rc = sink__rounds_add(sender, kind, id, bytes);
         goto out;
     }
     if (sender->holds) {
-        const struct ftk_span words[] = {load_text(kind == SINK_ROW_ADD ? "ADD" : "LOAD"), name,
-                                         bytes};
+        const struct ftk_span words[] = {operation, name, bytes};
 
         FTK_ASSERT(kind != SINK_ROW_PUT); /* an atomic load replaces nothing */
         return item_hold(sender, words, 3);
     }
     if (kind == SINK_ROW_PUT)
-        LOAD_ADD(sender, sink__row_operation(kind, sender->copies), name, load_number(number, id),
-                 bytes);
+        LOAD_ADD(sender, operation, name, load_number(number, id), bytes);
     else
-        LOAD_ADD(sender, sink__row_operation(kind, sender->copies), name, bytes);
+        LOAD_ADD(sender, operation, name, bytes);
     rc = item_queue(sender);
 out:
     return rc;

@@ -80,6 +80,18 @@ class Anywhere:
         for row in seen:
             self.assertRaises(kiln.ExistsError, db.add, "t", {"token": row["token"]})
 
+    def test_binary_records_for_several_partitions_store_what_was_checked(self):
+        db = self.open("""CREATE TABLE t(id INTEGER PRIMARY KEY,
+                            token TEXT NOT NULL UNIQUE DEFAULT (hex(randomblob(8))))""")
+        records = b"".join(bytes([id, 0]) for id in (101, 102, 103, 104, 0))  # without fields
+        batch = kiln.Batch().operation("LOAD", "t", records)
+        seen = db.transact(batch.get("t", 101).get("t", 102).add("t", {}))[1:3]
+        self.assertEqual(seen, [db.get("t", 101), db.get("t", 102)])
+        self.assertEqual(self.rows("SELECT count(DISTINCT token) FROM t"), [(6,)])
+        for id, token in self.rows("SELECT id, token FROM t"):
+            self.assertEqual(db.get("t", id), {"id": id, "token": token})
+            self.assertRaises(kiln.ExistsError, db.add, "t", {"token": token})
+
     def test_the_nulls_of_sql_and_of_loads_stay(self):
         db = self.open(USERS)
         db.sql("INSERT INTO users(id, email, role) VALUES (1, 'a', NULL), (2, 'b', NULL), "

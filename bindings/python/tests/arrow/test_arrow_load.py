@@ -352,6 +352,15 @@ class Clients(OneNode):
                     client.load(name, pa.table({"k": [*range(1, count), 1]}))
                 self.assertEqual(client.count(name), 0, name)
 
+    def test_a_null_does_not_become_the_default(self):
+        for client in self.clients():
+            client.sql("CREATE TABLE t(k INTEGER PRIMARY KEY, s TEXT DEFAULT 'x', a TEXT ARRAY)")
+            client.load("t", pa.table({"k": [1, 2, 3], "s": ["a", None, None],
+                                       "a": [None, None, ["one"]]}))
+            client.load("t", pa.table({"k": [4]}))
+            self.assertEqual([row.s for row in client.sql("SELECT s FROM t ORDER BY k")],
+                             ["a", None, None, "x"])
+
     def test_more_than_partitions_take_in_one_transaction(self):
         for client in self.clients():
             self.assertEqual(client.load("t", pa.table({"s": ["x" * 500_000] * 150})), 150)
