@@ -92,11 +92,12 @@ run 1 sql "$at/parts" "SELECT * FROM kiln_search('t', 'note', 'red')"
 says err.txt 'cannot rank the records of several partitions'
 run 0 sql "$at/parts" 'PRAGMA user_version = 1'
 
-# ---- partitions keep documents in fields of type any, and say what another type changes ----
+# ---- partitions keep documents as they were written ----
 
 echo '{"when":"2024-03-01T10:00:00+01:00","k":1,"l":[null]}' >dates.jsonl
 run 0 record load "$at/parts" dates dates.jsonl
-says err.txt 'not as they were written'
+run 0 record dump "$at/parts" dates
+says out.txt '"when":"2024-03-01T10:00:00+01:00","k":1,"l":[null]}'
 run 0 record load "$at/parts" kept dates.jsonl --type '*:any'
 run 0 record put "$at/parts" kept '{"k":"1","l":[2,null]}' --create
 [ ! -s err.txt ] || fault "a null in an array gets a warning"

@@ -116,6 +116,13 @@ node_knows_users(const struct node *node)
     return !node->lacks_users;
 }
 
+bool
+node_has_older_member(const struct node *node)
+{
+    (void)node;
+    return false;
+}
+
 ftk_status
 node_users_set(struct node *node, struct ftk_span users)
 {

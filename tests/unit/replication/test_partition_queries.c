@@ -355,7 +355,7 @@ unusual_statements_equal_one_database(void)
         "SELECT day, max(day) > '2021' FROM items GROUP BY day",
         "SELECT rowid, '2021' < coalesce(day, '2021'), day IN (SELECT day) FROM items",
         "SELECT count(*) FROM items a, items b WHERE a.n = b.n AND '2021' = ifnull(b.day, 0)",
-        "SELECT count(*) FROM items, json_each(tags) WHERE value = 'ada'",
+        "SELECT count(*) FROM items, json_each(tags) WHERE json_valid(tags) AND value = 'ada'",
         "SELECT count(*) FROM items a, items b WHERE a.day = b.day AND b.name MATCH 'fox'",
         "WITH r(k) AS (SELECT 0 UNION SELECT n + 1 FROM r JOIN items ON n = k) SELECT * FROM r"};
     static const char *const errors[] = {"SELECT nme FROM items",

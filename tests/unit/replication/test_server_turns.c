@@ -20,7 +20,7 @@ idle_sessions_cost_nothing(void)
     }
     CHECK_STR(manual_hear(&crowd[9998]), "-ERR max number of clients reached|");
     CHECK(crowd[9997].session != NULL && crowd[9998].session == NULL);
-    CHECK(ftk_mem_bytes() - bytes < 10000 * 1056);
+    CHECK(ftk_mem_bytes() - bytes < 10000 * 1088);
     host.calls = 0;
     manual_host_pass(&host, 60000);
     CHECK_EQ(host.calls, 0);

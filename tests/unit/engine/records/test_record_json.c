@@ -130,8 +130,11 @@ errors_name_their_cause_and_column(void)
         {"{\"$items\":[1]}", "array of objects", 2},
     };
     struct world w;
+    kiln_field field;
 
     world_open(&w);
+    OK(kiln_field_define(w.txn, "b", KILN_BOOL, &field));
+    OK(kiln_field_define(w.txn, "y", KILN_BYTES, &field));
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         STATUS(read_json(&w, cases[i].json), KILN_INVALID);
         CHECK_HAS(ftk_error_last()->text, cases[i].words);
