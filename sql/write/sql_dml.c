@@ -126,6 +126,13 @@ struct marking {
     bool found;
 };
 
+static bool
+is_key_name(const struct sql_table *table, int column)
+{
+    return column == table->key_column || table->columns[column].alias;
+}
+
+/* Of the names of the INTEGER PRIMARY KEY, only the last one counts. */
 static void
 name_mark(void *context, struct sql_token token)
 {
@@ -137,8 +144,12 @@ name_mark(void *context, struct sql_token token)
         return;
     }
     int column = sql_token_name(token, name) ? sql_column_find(marking->table, name) : -1;
-    if (column >= 0)
-        marking->given[column] = true;
+    if (column < 0)
+        return;
+    if (is_key_name(marking->table, column))
+        for (uint32_t i = 0; i < marking->table->column_count; i++)
+            marking->given[i] &= !is_key_name(marking->table, (int)i);
+    marking->given[column] = true;
 }
 
 static bool

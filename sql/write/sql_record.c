@@ -419,6 +419,19 @@ path_set(struct sql_row *row, int column, sqlite3_value *value)
 
 /* ---- building the record --------------------------------------------------------------------- */
 
+/* An INSERT may give the INTEGER PRIMARY KEY under a name of the rowid. */
+static sqlite3_value *
+key_value(const struct sql_row *row)
+{
+    const struct sql_table *table = row->table;
+    sqlite3_value *value = row->values[table->key_column];
+
+    for (uint32_t i = table->column_count - 1; table->columns[i].alias; i--)
+        if (row->given != NULL ? row->given[i] : sqlite3_value_type(value) == SQLITE_NULL)
+            value = row->values[i];
+    return value;
+}
+
 /* row->values is NULL only for a column whose item is null. */
 static kiln_status
 column_insert(struct sql_row *row, int number)
@@ -439,9 +452,8 @@ column_insert(struct sql_row *row, int number)
         return sql_fail(row->sql, KILN_INVALID, "cannot INSERT into generated column \"%s\"",
                         column->name);
     if (number == table->key_column) {
-        for (uint32_t i = table->column_count - 1;
-             is_null && value != NULL && table->columns[i].alias; i--)
-            is_null = sqlite3_value_type(value = row->values[i]) == SQLITE_NULL;
+        value = value != NULL ? key_value(row) : NULL;
+        is_null = value == NULL || sqlite3_value_type(value) == SQLITE_NULL;
         row->lacks_key = is_null;
         if (is_null) /* a BEFORE trigger may add rows first */
             return sql_triggers_exist(row, SQL_BEFORE) ? KILN_OK : sql_key_choose(row);
