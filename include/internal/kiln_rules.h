@@ -41,6 +41,11 @@ KILN_API kiln_status kiln_txn_client(kiln_txn *txn, kiln_rules_client *client);
  * older form, whose keys are not record ids.  The transaction must be a writer. */
 KILN_API kiln_status kiln_table_key(kiln_txn *txn, kiln_container container, kiln_field *key_out);
 
+/* Find the name of the definition that a container has lost, because it was renamed without it.
+ * The container must have no definition now.  `name_out` is empty if it has lost none. */
+KILN_API kiln_status kiln_table_former_name(kiln_txn *txn, kiln_container container,
+                                            char name_out[KILN_NAME_MAX + 1]);
+
 /* ---- the enforcer ---------------------------------------------------------------------------- */
 
 enum kiln_row_verb { KILN_ROW_INSERT, KILN_ROW_UPDATE, KILN_ROW_DELETE };

@@ -122,6 +122,25 @@ out:
     return rc;
 }
 
+static kiln_status
+undeclared_check(struct sql_table *table)
+{
+    kiln_sql *sql = table->sql;
+    char former[KILN_NAME_MAX + 1];
+    const kiln_status rc =
+        sql_kiln(sql, kiln_table_former_name(sql->txn, table->container, former));
+
+    if (rc != KILN_OK)
+        return rc;
+    if (former[0] == '\0')
+        return sql_indexes_visit(sql, table, undeclared_index_check, table);
+    return sql_misfit_set(table,
+                          sqlite3_mprintf("it was renamed without its definition; rename the "
+                                          "container to %s, or run ALTER TABLE \"%w\" "
+                                          "FORGET DEFINITION",
+                                          former, former));
+}
+
 kiln_status
 sql_fit_check(struct sql_table *table)
 {
@@ -135,7 +154,7 @@ sql_fit_check(struct sql_table *table)
     if (table->definition != NULL)
         SQL_TRY(keys_check(table, 0, &columns));
     else if (table->refusal == NULL)
-        SQL_TRY(sql_indexes_visit(table->sql, table, undeclared_index_check, table));
+        SQL_TRY(undeclared_check(table));
     if (columns == NULL)
         goto out;
     table->lacks_index = true;

@@ -172,11 +172,14 @@ table_audit(struct audit *audit, struct sql_table *table)
 {
     const struct sql_audit_reports *reports = audit->reports;
     kiln_sql *sql = audit->sql;
+    char former[KILN_NAME_MAX + 1] = "";
     const char *text;
     kiln_status rc;
 
     SQL_TRY(sql_declaration_peek(table, &text));
-    if (text == NULL && !sql_view_is_hidden(sql, table->name))
+    if (text == NULL)
+        SQL_KILN(sql, kiln_table_former_name(sql->txn, table->container, former));
+    if (text == NULL && former[0] == '\0' && !sql_view_is_hidden(sql, table->name))
         goto out;
     SQL_TRY(sql_table_load(table));
     if (table->refusal != NULL)
@@ -257,6 +260,64 @@ out:
     return rc;
 }
 
+/* ---- views ----------------------------------------------------------------------------------- */
+
+static kiln_status
+view_list(void *context, const struct sql_object *object)
+{
+    if (object->type == SQL_VIEW)
+        sqlite3_str_append(context, object->name, (int)strlen(object->name) + 1);
+    return KILN_OK;
+}
+
+/* A program may have a function or a collation that this session lacks. */
+static bool
+lacks_extension(const char *message)
+{
+    return strstr(message, "no such function") != NULL ||
+           strstr(message, "no such collation") != NULL;
+}
+
+static kiln_status
+view_audit(const struct audit *audit, const char *name)
+{
+    const struct sql_audit_reports *reports = audit->reports;
+    kiln_sql *sql = audit->sql;
+    char *query = sqlite3_mprintf("SELECT * FROM \"%w\"", name);
+    kiln_sql_statement *statement = NULL;
+    const kiln_status rc = query != NULL
+                               ? kiln_sql_prepare(sql, query, strlen(query), NULL, &statement)
+                               : sql_no_memory(sql);
+
+    if (rc == KILN_INVALID && lacks_extension(sql->message))
+        report(audit, reports->note, "view %s: it is not checked: %s", name, sql->message);
+    else if (rc == KILN_INVALID)
+        report(audit, reports->finding, "view %s: %s; use DROP VIEW, and create it again", name,
+               sql->message);
+    kiln_sql_finalize(statement);
+    sqlite3_free(query);
+    return rc == KILN_INVALID ? (sql->status = KILN_OK) : rc;
+}
+
+/* The names are copied first, because compiling a query may read the objects again. */
+static kiln_status
+views_audit(const struct audit *audit)
+{
+    sqlite3_str *names = sqlite3_str_new(NULL);
+    kiln_status rc = sql_objects_visit(audit->sql, view_list, names);
+
+    if (rc == KILN_OK && sqlite3_str_errcode(names) != SQLITE_OK)
+        rc = sql_no_memory(audit->sql);
+    for (size_t at = 0; rc == KILN_OK && at < (size_t)sqlite3_str_length(names);) {
+        const char *name = sqlite3_str_value(names) + at;
+
+        rc = view_audit(audit, name);
+        at += strlen(name) + 1;
+    }
+    sqlite3_free(sqlite3_str_finish(names));
+    return rc;
+}
+
 kiln_status
 sql_audit(kiln_sql *sql, const struct sql_audit_reports *reports)
 {
@@ -270,6 +331,8 @@ sql_audit(kiln_sql *sql, const struct sql_audit_reports *reports)
     for (size_t i = 0; i < sql->table_count && rc == KILN_OK; i++)
         rc = table_audit(&audit, sql->tables[i]);
     sql->depth--;
+    if (rc == KILN_OK)
+        rc = views_audit(&audit);
 out:
     sqlite3_free(audit.items.items);
     return rc;

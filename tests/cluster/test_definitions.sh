@@ -76,12 +76,19 @@ orphans() {
     ends 0 ok check
 }
 
+views() {
+    works sql 'CREATE TABLE brief(a); CREATE VIEW stale AS SELECT a FROM brief; DROP TABLE brief'
+    ends 1 'view stale: no such table*1 finding' check
+    works sql 'DROP VIEW stale'
+}
+
 for kind in directory replicas partitions; do
     db=$nodes/$kind
     [ $kind != directory ] || db=$PWD/shop.db
     drops
     [ $kind = partitions ] || renames
     orphans
+    views
 done
 
 # Earlier releases left such states.  Here they come from replacing the stored statements.
@@ -112,12 +119,30 @@ for db in "$nodes/rows" "$PWD/rows.db"; do
     ends 0 ok check
 done
 
+db=$PWD/renamed.db
+works sql --create 'CREATE TABLE people(a INTEGER NOT NULL, b TEXT, CHECK (a > 0)); CREATE VIEW own AS SELECT mine(1)'
+works 'record load' other --create <<<'{"a":1,"b":"x"}'
+works delete kiln.sql people
+works delete kiln.schema table/people
+declare_as users 'a INTEGER NOT NULL, b TEXT, CHECK (a > 0)'
+refused 'table people: it was renamed without its definition*2 findings' check
+refused 'rename the container to users' sql 'INSERT INTO people(a) VALUES (-1)'
+refused 'rename the container to users' 'record put' people '{"a":-1}'
+works 'record put' other '{"a":-1}'
+cp -r "$db" forgotten.db
+works 'container rename' people users
+refused 'CHECK constraint failed' sql 'ALTER TABLE users RENAME TO people; INSERT INTO people(a) VALUES (-1)'
+ends 0 '*view own: it is not checked*' check
+db=$PWD/forgotten.db
+works sql 'SELECT * FROM people; ALTER TABLE users FORGET DEFINITION; INSERT INTO people(a) VALUES (-1)'
+
 db=$PWD/misfits.db
 works sql --create "CREATE TABLE t(a INTEGER, b TEXT); INSERT INTO t VALUES (1, 'x'), (1, 'y')"
 
 declare_as t 'a INTEGER, c TEXT NOT NULL'
 refused 'table t: column c has no field' check
 refused 'read-only, because column c has no field' sql 'INSERT INTO t(a) VALUES (2)'
+refused 'column c has no field' 'record put' t '{"a":2}'
 ends 0 '{"n":2}' sql 'SELECT count(b) n FROM t'
 works 'field rename' b c --container t
 ends 0 ok check

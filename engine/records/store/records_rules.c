@@ -116,6 +116,18 @@ out:
     return extension_answer(txn, rc);
 }
 
+kiln_status
+kiln_table_former_name(kiln_txn *txn, kiln_container container, char name_out[KILN_NAME_MAX + 1])
+{
+    struct records_txn *state;
+    ftk_status rc;
+
+    FTK_TRY(records_enter(txn, &state));
+    rc = table_former_name(txn, state->dict, container, name_out);
+out:
+    return extension_answer(txn, rc);
+}
+
 /* ---- the fields of a record ------------------------------------------------------------------ */
 
 /* What a record has in the columns of its table.  The arrays have a bit for each column. */

@@ -180,6 +180,9 @@ table_catalog_close(struct table_catalog *catalog)
 
 enum { IN_PRIMARY_KEY = 1 << 8, IS_INTEGER = 1 << 9 }; /* further flags of a column */
 
+static const char *const table_constraints[] = {"CONSTRAINT", "PRIMARY", "UNIQUE",
+                                                "CHECK",      "FOREIGN", NULL};
+
 struct reading {
     const struct dict *dict;
     struct table_rules *rules; /* with space for TABLE_COLUMNS_MAX */
@@ -215,13 +218,11 @@ row_need(struct table_rules *rules, const char *need)
 static void
 definition_begin(struct reading *reading)
 {
-    static const char *const constraints[] = {"CONSTRAINT", "PRIMARY", "UNIQUE",
-                                              "CHECK",      "FOREIGN", NULL};
     struct table_rules *rules = reading->rules;
 
     reading->column = NULL;
     reading->in_type = false;
-    if (is_among(&reading->tokens, constraints) || rules->column_count == TABLE_COLUMNS_MAX)
+    if (is_among(&reading->tokens, table_constraints) || rules->column_count == TABLE_COLUMNS_MAX)
         return;
     reading->column = &rules->columns[rules->column_count++];
     *reading->column = (struct table_column){.field = field_named(reading)};
@@ -415,6 +416,59 @@ field_order(const void *left, const void *right)
     return (a->field > b->field) - (a->field < b->field);
 }
 
+/* ---- definitions that do not fit ------------------------------------------------------------- */
+
+/* SQL refuses such a write, and its message has the repair. */
+static const char misfit[] = "a definition that does not fit";
+
+/* CREATE TABLE gives each column a field that is local to its container, and a rename keeps those. */
+static bool
+has_own_columns(const struct dict *dict, kiln_container container, kiln_slice statement)
+{
+    struct stored_sql tokens = tokens_of(statement);
+    int definition = -1;
+
+    while (stored_sql_next(&tokens) && (tokens.depth > 0 || definition < 0)) {
+        if (tokens.depth != 1 || tokens.commas == definition)
+            continue;
+        definition = tokens.commas;
+        if (is_among(&tokens, table_constraints))
+            break;
+        if (dict_local_find(dict, container, tokens.text, strlen(tokens.text)) == 0)
+            return false;
+    }
+    return definition >= 0;
+}
+
+ftk_status
+table_former_name(kiln_txn *txn, const struct dict *dict, kiln_container container,
+                  char name_out[KILN_NAME_MAX + 1])
+{
+    kiln_cursor *cursor = NULL;
+    kiln_slice key, value;
+    kiln_coll coll;
+    ftk_status rc;
+
+    name_out[0] = '\0';
+    FTK_TRY(kiln_coll_open(txn, "kiln.sql", 0, &coll));
+    FTK_TRY(kiln_cursor_open(txn, coll, 0, &cursor));
+    for (rc = kiln_cursor_first(cursor); rc == FTK_OK; rc = kiln_cursor_next(cursor)) {
+        FTK_TRY(kiln_cursor_item(cursor, &key, &value));
+        const bool is_name = key.size <= KILN_NAME_MAX && memchr(key.data, 0, key.size) == NULL;
+
+        if (!is_name || dict_find(dict, DICT_KIND_CONTAINER, key.data, key.size) != 0)
+            continue;
+        if (has_own_columns(dict, container, value)) {
+            (void)snprintf(name_out, KILN_NAME_MAX + 1, "%.*s", (int)key.size,
+                           (const char *)key.data);
+            break;
+        }
+    }
+out:
+    kiln_cursor_close(cursor);
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
 /* ---- one table ------------------------------------------------------------------------------- */
 
 /* Leaves *cursor_out at the row, whose value is borrowed from it.  errors: FTK_NOTFOUND. */
@@ -455,7 +509,6 @@ key_form_read(const struct table_catalog *catalog, kiln_txn *txn, const char *ta
     return rc == FTK_NOTFOUND ? FTK_OK : rc;
 }
 
-/* As in SQL, a statement does not count if the container lacks one of its columns. */
 static ftk_status
 declaration_read(const struct table_catalog *catalog, kiln_txn *txn, const struct dict *dict,
                  const struct dict_container *container, struct table_rules *rules)
@@ -472,6 +525,7 @@ declaration_read(const struct table_catalog *catalog, kiln_txn *txn, const struc
     statement_read(&reading);
     if (reading.lacks_field || rules->column_count == 0) {
         *rules = (struct table_rules){.container = container->number};
+        row_need(rules, misfit);
         goto out;
     }
     rules->is_declared = true;
@@ -501,6 +555,7 @@ rules_read(const struct table_catalog *catalog, kiln_txn *txn, const struct dict
     const struct mention *mentions = (const void *)catalog->mentions.bytes;
     const uint64_t hash = name_hash(container->name);
     struct table_rules *rules = NULL;
+    char former[KILN_NAME_MAX + 1] = "";
     bool is_mentioned = false;
     ftk_status rc;
 
@@ -508,6 +563,10 @@ rules_read(const struct table_catalog *catalog, kiln_txn *txn, const struct dict
         ftk_alloc(sizeof(*rules) + TABLE_COLUMNS_MAX * sizeof(rules->columns[0]), (void **)&rules));
     *rules = (struct table_rules){.container = container->number};
     FTK_TRY(declaration_read(catalog, txn, dict, container, rules));
+    if (!rules->is_declared)
+        FTK_TRY(table_former_name(txn, dict, container->number, former));
+    if (former[0] != '\0')
+        row_need(rules, misfit);
     for (size_t i = 0; i < catalog->mentions.size / sizeof(*mentions); i++) {
         if (mentions[i].name_hash == hash) {
             rules->needs[mentions[i].verb] = mentions[i].need;
@@ -515,7 +574,7 @@ rules_read(const struct table_catalog *catalog, kiln_txn *txn, const struct dict
         }
     }
     rules->is_simple = is_simple(rules);
-    if (rules->is_declared || is_mentioned) {
+    if (rules->is_declared || is_mentioned || !rules->is_simple) {
         FTK_TRY(ftk_alloc(table_rules_bytes(rules), (void **)rules_out));
         memcpy(*rules_out, rules, table_rules_bytes(rules));
     }

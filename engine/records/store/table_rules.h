@@ -59,5 +59,8 @@ void table_catalog_close(struct table_catalog *catalog); /* NULL is fine */
 ftk_status table_catalog_find(struct table_catalog *catalog, kiln_txn *txn, const struct dict *dict,
                               const struct dict_container *container,
                               const struct table_rules **rules_out);
+/* As kiln_table_former_name. */
+ftk_status table_former_name(kiln_txn *txn, const struct dict *dict, kiln_container container,
+                             char name_out[KILN_NAME_MAX + 1]);
 
 #endif

@@ -107,7 +107,7 @@ statements_are_read_as_sqlite_does(void)
         {"(a, b, c, CONSTRAINT x CHECK (a))", "{\"a\":1}", "a CHECK constraint"},
         {"(a REFERENCES p ON DELETE SET DEFAULT, b, c)", "{\"a\":1}", "a foreign key"},
         {"(a INTEGER PRIMARY KEY AUTOINCREMENT, b, c)", "{\"a\":1}", "AUTOINCREMENT"},
-        {"(a NOT NULL, renamed, c)", "{\"stray\":1}", NULL},
+        {"(a NOT NULL, renamed, c)", "{\"stray\":1}", "does not fit"},
     };
 
     for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
