@@ -673,7 +673,7 @@ batch_run(const struct batch *batch, kiln_db *db, struct resp_out out)
     }
     FTK_TRY(step_open(&step, batch->scratch));
     if ((step.txn = batch->snapshot) == NULL)
-        FTK_TRY(kiln_txn_begin(db, batch->stale ? KILN_READ_STALE : KILN_READ, &step.txn));
+        FTK_TRY(batch_reader_begin(batch, db, &step.txn));
     rc = batch->partition_count > 0 ? partition_read(batch, &step) : operations_run(batch, &step);
 out:
     if (rc != FTK_OK)

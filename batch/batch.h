@@ -134,6 +134,8 @@ bool batch_check(struct batch *batch, struct resp_out out);
 /* Does the text of a KILN.SQL need a write transaction? */
 bool batch_sql_writes(struct ftk_span text);
 uint32_t batch_ms_left(const struct batch *batch); /* until its deadline; below UINT32_MAX */
+/* Begin its reader.  A program's replica waits for a quorum, but only until the batch must stop. */
+ftk_status batch_reader_begin(const struct batch *batch, kiln_db *db, kiln_txn **txn_out);
 /* Run a checked batch, and write its one reply to an empty buffer.  It waits for the commit. */
 void batch_run(const struct batch *batch, kiln_db *db, struct resp_out out);
 /*

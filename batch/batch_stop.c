@@ -102,3 +102,16 @@ batch__stop_end(struct batch_step *step, ftk_status status)
     step->code = status == FTK_NOSPACE ? "OOM" : NULL;
     return status;
 }
+
+ftk_status
+batch_reader_begin(const struct batch *batch, kiln_db *db, kiln_txn **txn_out)
+{
+    if (batch->stale)
+        return kiln_txn_begin(db, KILN_READ_STALE, txn_out);
+    if (batch->unreplicated || batch->deadline_ms == 0) /* kilnd has already asked a quorum */
+        return kiln_txn_begin(db, KILN_READ, txn_out);
+    struct batch_step step = {0};
+
+    batch__stop_begin(&step, batch);
+    return batch__stop_end(&step, kiln_txn_begin(db, KILN_READ, txn_out));
+}

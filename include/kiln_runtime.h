@@ -23,6 +23,7 @@ extern "C" {
  *   - kiln_open, while it waits for another process (wait_ms), replays the log itself or converts
  *     a database of format 1
  *   - every wait for the writer lock; the caller keeps its place in the queue
+ *   - a reader of a replica, while it waits for a quorum
  *   - kiln_checkpoint, kiln_backup and kiln_archive_now, while they wait for a checkpoint; the
  *     checkpoint continues in the background
  *   - kiln_index_define, while it builds the index; the index is then not defined

@@ -12,6 +12,7 @@
 #include "batch/batch_sql.h"
 #include "client/client_internal.h"
 #include "client/sql/client_sql_internal.h"
+#include "engine/api/api_replica.h"
 #include "ftk/mem.h"
 #include "internal/kiln_sql_frontend.h"
 #include "sql/sql_reuse.h"
@@ -46,6 +47,17 @@ static ftk_status
 checked(const struct client_sql_local *local, kiln_status status)
 {
     return client_sql_status(local->reading, local->session, status);
+}
+
+static ftk_status
+snapshot_begin(const struct client_call *call, kiln_db *db, kiln_txn **txn_out)
+{
+    const struct batch batch = {.stale = call->stale,
+                                .unreplicated = api_replica_readers(db) == NULL,
+                                .canceled = call->canceled,
+                                .deadline_ms = call->deadline_ms};
+
+    return batch_reader_begin(&batch, db, txn_out);
 }
 
 static void
@@ -112,7 +124,7 @@ client_sql_local_open(struct client_reading *reading, struct client_sql_local **
     FTK_TRY(local_take(call->client, entry, &local));
     *local_out = local;
     local->reading = reading;
-    FTK_TRY(kiln_txn_begin(db, call->stale ? KILN_READ_STALE : KILN_READ, &local->txn));
+    FTK_TRY(snapshot_begin(call, db, &local->txn));
     if (local->session != NULL && kiln_txn_id(local->txn) != local->txn_id &&
         !sql_is_reusable(local->session))
         session_close(local);

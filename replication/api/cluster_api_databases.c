@@ -295,6 +295,7 @@ replica_catch_up(kiln_db *db, uint64_t term)
         .call.step = barrier_step,
         .term = term,
         .request = {.kind = NODE_READ, .relays = true, .done = barrier_done}};
+    struct barrier_call *copy;
     kiln_node *owner;
     void *host;
     ftk_status rc;
@@ -302,8 +303,14 @@ replica_catch_up(kiln_db *db, uint64_t term)
     FTK_TRY(database_identify(db, &barrier.request.group, &host));
     owner = ((struct host *)host)->options.owner.context;
     if (pthread_equal(pthread_self(), owner->thread.os))
-        return FTK_ANSWER(FTK_STATE, "cannot read a replica from a callback of its node");
-    rc = call_run(owner, &barrier.call, UINT32_MAX);
+        FTK_TRY(FTK_ANSWER(FTK_STATE, "cannot read a replica from a callback of its node"));
+    if (term != 0) { /* the end of a writer is never interrupted */
+        rc = call_run(owner, &barrier.call, UINT32_MAX);
+    } else {
+        FTK_TRY(FTK_NEW(&copy));
+        *copy = barrier;
+        rc = call_run_interruptible(owner, &copy->call);
+    }
 out:
     return rc;
 }

@@ -7,7 +7,7 @@
 #include "kiln_cluster.h"
 #include "replication/host/host.h"
 
-/* The beginning of a call's own struct, which is on the caller's stack. */
+/* The beginning of a call's own struct, which is on the caller's stack unless it may be left. */
 struct call {
     /* Runs on the loop, around each turn, until it returns something other than FTK_WOULDBLOCK or
      * the time is up.  The message of the last FTK_WOULDBLOCK explains a timeout. */
@@ -17,6 +17,7 @@ struct call {
     uint64_t again_ms; /* call_may_ask */
     struct call *next;
     bool done;
+    bool is_left; /* its caller has returned, so the loop frees it */
     struct ftk_error error;
     struct ftk_cond finished;
 };
@@ -29,7 +30,7 @@ struct kiln_node {
     struct ftk_thread thread;
     _Atomic bool closing;
 
-    struct ftk_mutex mutex; /* guards `submitted`, the errors and each call's `done` */
+    struct ftk_mutex mutex; /* guards `submitted`, the errors and each call's two flags */
     struct call *submitted;
     struct ftk_error stopped;    /* status FTK_OK while the loop runs */
     struct ftk_error call_error; /* kiln_node_error */
@@ -39,6 +40,9 @@ struct kiln_node {
 
 /* Run a call on the loop and wait for it.  timeout_ms UINT32_MAX: no limit. */
 ftk_status call_run(kiln_node *owner, struct call *call, uint32_t timeout_ms);
+/* The same without a time limit, for a call on the heap, which this function takes.  If the thread
+ * is interrupted, it returns FTK_CANCELED, and the call runs to its end without a caller. */
+ftk_status call_run_interruptible(kiln_node *owner, struct call *call);
 /* Keep the thread's last error for kiln_node_error, unless status is FTK_OK.  Returns status. */
 ftk_status call_answer(kiln_node *owner, ftk_status status);
 /* FTK_WOULDBLOCK, with the message of the thread's last error. */

@@ -8,6 +8,9 @@
 
 #include "engine/api/api_replica.h"
 #include "engine/db/extension.h"
+#include "ftk/clock.h"
+#include "ftk/interrupt.h"
+#include "ftk/mem.h"
 #include "replication/api/cluster_api_internal.h"
 #include "replication/host/kilnd_address.h"
 #include "replication/node/node_partitions.h"
@@ -30,14 +33,21 @@ _Static_assert(KILN_ADDRESS_BYTES == MEMBERS_ADDRESS_MAX && KILN_MEMBERS_MAX == 
 static void
 call_finish(kiln_node *owner, struct call *call, ftk_status status)
 {
+    bool is_left;
+
     if (status != FTK_OK)
         ftk_error_copy(&call->error, status);
     if (owner->identifying == call)
         owner->identifying = NULL;
     ftk_mutex_lock(&owner->mutex);
     call->done = true;
+    is_left = call->is_left;
     ftk_cond_signal(&call->finished);
     ftk_mutex_unlock(&owner->mutex);
+    if (is_left) {
+        ftk_cond_release(&call->finished);
+        ftk_free(call);
+    }
 }
 
 static void
@@ -79,8 +89,8 @@ calls_step(kiln_node *owner)
     }
 }
 
-ftk_status
-call_run(kiln_node *owner, struct call *call, uint32_t timeout_ms)
+static void
+call_submit(kiln_node *owner, struct call *call, uint32_t timeout_ms)
 {
     call->owner = owner;
     call->begun_ms = host_now_ms(NULL);
@@ -95,6 +105,11 @@ call_run(kiln_node *owner, struct call *call, uint32_t timeout_ms)
     }
     ftk_mutex_unlock(&owner->mutex);
     eventfd_write(owner->bell, 1);
+}
+
+static ftk_status
+call_await(kiln_node *owner, struct call *call)
+{
     ftk_mutex_lock(&owner->mutex);
     while (!call->done)
         ftk_cond_wait(&call->finished, &owner->mutex);
@@ -103,6 +118,39 @@ call_run(kiln_node *owner, struct call *call, uint32_t timeout_ms)
     if (call->error.status != FTK_OK)
         ftk_error_set(&call->error);
     return call_answer(owner, call->error.status);
+}
+
+ftk_status
+call_run(kiln_node *owner, struct call *call, uint32_t timeout_ms)
+{
+    call_submit(owner, call, timeout_ms);
+    return call_await(owner, call);
+}
+
+ftk_status
+call_run_interruptible(kiln_node *owner, struct call *call)
+{
+    ftk_status rc = FTK_OK;
+    bool is_left;
+
+    call_submit(owner, call, UINT32_MAX);
+    ftk_mutex_lock(&owner->mutex);
+    while (!call->done && rc == FTK_OK && ftk_interrupt_is_set()) {
+        if (ftk_cond_wait_until(&call->finished, &owner->mutex,
+                                ftk_clock_ns() + FTK_INTERRUPT_POLL_NS))
+            continue;
+        ftk_mutex_unlock(&owner->mutex);
+        rc = ftk_interrupt_check();
+        ftk_mutex_lock(&owner->mutex);
+    }
+    is_left = call->is_left = rc != FTK_OK && !call->done;
+    ftk_mutex_unlock(&owner->mutex);
+    if (is_left)
+        return rc;
+    const ftk_status outcome = call_await(owner, call);
+
+    ftk_free(call);
+    return rc != FTK_OK ? FTK_FAIL(rc, "the call was interrupted") : outcome;
 }
 
 ftk_status

@@ -5,6 +5,7 @@
 #include "ftk/clock.h"
 #include "internal/kiln_frontend.h"
 #include "kiln_client.h"
+#include "kiln_runtime.h"
 #include "kiln_sql.h"
 #include "replication/api/cluster_api_internal.h"
 #include "tests/cluster/support/embedded.h"
@@ -159,6 +160,46 @@ leader_that_is_cut_off_gives_only_stale_reads(void)
     kiln_client_reply_free(reply);
     kiln_client_close(client);
     embedded_isolate(0, false);
+    embedded_close();
+}
+
+static int
+interrupts(void *context)
+{
+    (void)context;
+    return 1;
+}
+
+/* Without a quorum, each of these reads would be KILN_NOT_LEADER much later. */
+static void
+wait_for_a_quorum_ends_at_a_timeout_or_an_interrupt(void)
+{
+    const kiln_client_call call = {.size = sizeof(call), .timeout_ms = 1};
+    kiln_client_batch *batch;
+    kiln_client_cursor *cursor;
+    kiln_client *client;
+    kiln_reply *reply;
+    kiln_txn *txn;
+
+    cluster_open(0);
+    commit_on(0);
+    REQUIRE_OK(kiln_client_attach(embedded[1].db, NULL, &client));
+    REQUIRE_OK(kiln_client_batch_new(&batch));
+    REQUIRE_OK(kiln_client_batch_words(batch, 2, (const char *const[]){"COUNT", "t"}, NULL));
+    embedded_isolate(1, true);
+    CHECK_STATUS(kiln_client_transact(client, batch, &call, &reply), KILN_TIMEOUT);
+    CHECK_STATUS(kiln_client_sql_open(client, "SELECT 1", NULL, 0, &call, &cursor), KILN_TIMEOUT);
+    kiln_interrupt_set(interrupts, NULL);
+    CHECK_STATUS(kiln_txn_begin(embedded[1].db, KILN_READ, &txn), KILN_CANCELED);
+    CHECK_STATUS(kiln_client_transact(client, batch, NULL, &reply), KILN_CANCELED);
+    kiln_interrupt_set(NULL, NULL);
+    embedded_isolate(1, false);
+    CHECK(sequence_read(embedded[1].db, KILN_READ) != 0);
+
+    embedded_isolate(1, true); /* the node closes while it has the request */
+    CHECK_STATUS(kiln_client_transact(client, batch, &call, &reply), KILN_TIMEOUT);
+    kiln_client_batch_free(batch);
+    kiln_client_close(client);
     embedded_close();
 }
 
@@ -339,6 +380,7 @@ read_is_confirmed_once_and_a_commit_needs_no_round(void)
 
 TEST_MAIN("cluster_reads", TEST(follower_sees_every_commit_that_has_returned),
           TEST(leader_that_is_cut_off_gives_only_stale_reads),
+          TEST(wait_for_a_quorum_ends_at_a_timeout_or_an_interrupt),
           TEST(rollback_confirms_the_reads_of_a_writer),
           TEST(reader_does_not_wait_for_the_writer_of_its_own_thread),
           TEST(concurrent_readers_share_a_confirmation),
