@@ -124,6 +124,9 @@ cursor_open(kiln_client_rows *rows, uint32_t partition, bool is_routed)
     if ((rc = client_cursor_open(&rows->cursor, &rows->call, &request)) == FTK_OK)
         return page_take(rows, request.reply, &rows->first);
     kiln_client_reply_free(request.reply);
+    if (rc == FTK_INVALID && strstr(ftk_error_last()->text, "unknown operation 'CURSOR'") != NULL)
+        return FTK_FAIL(FTK_VERSION, "the node runs kiln 0.4.0, which has no cursors; upgrade the "
+                                     "nodes before their clients");
     return client_error_unnumber(rc, "operation ");
 }
 

@@ -317,6 +317,11 @@ whole_open(kiln_client_cursor *cursor, const struct client_sql_arguments *argume
 {
     ftk_status rc = whole_run(cursor, arguments, pinned, may_page);
 
+    /* A node that has cursors limits only a row. */
+    if (rc == FTK_TOOBIG && may_page && strstr(ftk_error_last()->text, "in pages") != NULL)
+        return FTK_FAIL(FTK_VERSION,
+                        "the result exceeds one reply, and the node runs kiln 0.4.0, "
+                        "which has no cursors; upgrade the nodes before their clients");
     if (rc != FTK_OK)
         return client_error_unnumber(rc, "statement ");
     FTK_TRY(result_take(cursor));

@@ -130,6 +130,19 @@ def features_check(cluster):
             execute(db, "ALTER TABLE accounts DROP renamed")
 
 
+def cursors_check(cluster):
+    """A node of 0.4.0 has no cursors, and the error has the remedy."""
+    with kiln.connect(cluster.url("whole"), timeout=60) as client:
+        for read in (lambda: client.query("accounts"),
+                     lambda: client.sql("SELECT zeroblob(1000000) FROM accounts LIMIT 10")):
+            try:
+                list(read())
+            except kiln.VersionError as error:
+                assert "upgrade the nodes" in str(error), error
+            else:
+                raise AssertionError("a node of 0.4.0 has served a cursor")
+
+
 def flood(cluster, count, *words):
     """Send one write from each of many clients, which evicts the client `first`."""
     def send(numbers):
@@ -261,6 +274,7 @@ def main():
     redis = RedisWriter(cluster)
     writers = [*programs, redis]
     lead(cluster, writers, 1)
+    cursors_check(cluster)
     first_node_upgrade(cluster, writers)
     second_node_upgrade(cluster, writers)
     last_node_upgrade(cluster, writers)
