@@ -13,7 +13,8 @@
  *
  * 1. A cursor is open only between a page with `more` and the next page, an error or its close.
  * 2. A scan or search continues after its last key.  A query or statement is *suspended* between
- *    pages, so it never sorts or groups twice.
+ *    pages, so it never groups twice, and sorts all rows at most once.  A query without groups
+ *    begins that run at its second page, because it finds the first one faster with a limit.
  * 3. A cursor is for one thread at a time.  Its owner limits its idle time.
  */
 #ifndef BATCH_CURSOR_H

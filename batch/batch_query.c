@@ -407,13 +407,14 @@ head_write(const struct spec *spec, struct ftk_buffer *head)
     }
 }
 
-/* Most merges need only their first page, which is found faster with a limit. */
+/* Many readers need only the first page, which is found faster with a limit.  So the query runs
+ * again for the other pages.  A cursor's groups are the exception: a limit saves little there. */
 static bool
-may_suspend(const struct batch_list *list)
+may_suspend(const struct spec *spec, const struct batch_list *list)
 {
     if (!list->paged || list->step->batch->suspended == NULL)
         return false;
-    return !list->merges || list->resumes;
+    return list->resumes || (spec->grouped && !list->merges);
 }
 
 static ftk_status
@@ -438,7 +439,7 @@ query_compile(struct spec *spec, struct batch_list *list, kiln_query **query_out
 
     if (list->paged && !list->merges)
         options.memory_bytes = spec->step->batch->cursor->sort_bytes;
-    else if (may_suspend(list))
+    else if (may_suspend(spec, list))
         options.memory_bytes = MERGE_SORT_BYTES;
     FTK_TRY(kiln_query_new(spec->step->txn, &options, query_out));
     if (!list->merges || !spec->grouped)
@@ -528,7 +529,7 @@ query_start(const struct spec *spec, const struct batch_list *list, kiln_query *
     kiln_query_args args = {.size = sizeof(args),
                             .values = (const void *)spec->values.bytes,
                             .value_count = (uint32_t)(spec->values.size / sizeof(kiln_datum)),
-                            .limit = may_suspend(list) ? 0 : list->limit};
+                            .limit = may_suspend(spec, list) ? 0 : list->limit};
     ftk_status rc;
 
     if (list->resumes) {
@@ -595,7 +596,7 @@ has_bytes(const struct ftk_buffer *buffer, struct ftk_span bytes)
 static struct query_run *
 run_resume(struct batch_step *step, const struct batch_list *list)
 {
-    struct batch_suspended *suspended = may_suspend(list) ? step->batch->suspended : NULL;
+    struct batch_suspended *suspended = list->resumes ? step->batch->suspended : NULL;
     struct query_run *run = suspended != NULL ? suspended->run : NULL;
 
     if (run == NULL || suspended->release != run_free || run->container != step->container)
@@ -615,7 +616,8 @@ run_begin(struct batch_step *step, struct batch_list *list, struct query_run **r
     struct query_run *run;
     ftk_status rc;
 
-    FTK_TRY(FTK_CHECK(list->merges || !list->resumes)); /* rule 2 of batch_cursor.h */
+    /* Rule 2 of batch_cursor.h. */
+    FTK_TRY(FTK_CHECK(list->merges || !list->resumes || step->batch->suspended->run == NULL));
     FTK_TRY(FTK_NEW(run_out));
     run = *run_out;
     run->spec.step = step;
@@ -669,7 +671,7 @@ batch__query_run(struct batch_step *step)
         resp_bulk(step->out, position.data, position.size);
     }
     FTK_TRY(batch__list_end(&list, rc));
-    if (may_suspend(&list) && list.next.size > 0) {
+    if (may_suspend(&run->spec, &list) && list.next.size > 0) {
         FTK_TRY(run_suspend(run, &list));
         run = NULL;
     }

@@ -114,7 +114,7 @@ static void
 all_pages_are_the_state_of_the_open(void)
 {
     static const char *const queries[] = {
-        "{}", "{\"order\":[\"-id\"],\"offset\":7}",
+        "{}", "{\"order\":[\"-id\"],\"offset\":7}", "{\"order\":[\"-n\"],\"offset\":2}",
         "{\"select\":[\"n\",\"count(*)\"],\"group\":[\"n\"],\"order\":[\"-count(*)\"]}"};
 
     pages_check(WORDS("SCAN", "t", "3", "5"), WORDS("SCAN", "t", "3", "99"), false);
