@@ -6,6 +6,7 @@ const assert = require('node:assert/strict');
 const {describe, it, before, after} = require('node:test');
 const {inspect} = require('node:util');
 const kiln = require('kiln');
+const {Link, OPERATIONS} = require('kiln/kiln_client_link.js');
 const {pathOf, freeAddress, startKilnd, all} = require('./node_support.js');
 
 const {Batch} = kiln;
@@ -194,6 +195,31 @@ function cases(kind) {
         assert.deepEqual(await rows.next(), {done: false, value: {n: 0n, text: PAGE_OF_TEXT}});
         assert.deepEqual(await rows.return(7), {done: true, value: 7});
         assert.equal((await rows.next()).done, true);
+    });
+
+    it('releases the cursor of a loop that ends early', async () => {
+        for (let loops = 0; loops < 300; loops++) { // more than a user may keep
+            for await (const row of client.query('accounts', {select: ['balance']})) {
+                assert.deepEqual(row, [0n]);
+                break;
+            }
+        }
+    });
+
+    it('keeps the cursor of a slow loop', async (context) => {
+        let nowMs = performance.now();
+        context.mock.method(performance, 'now', () => nowMs);
+        const {mock} = context.mock.method(Link.prototype, 'call');
+        for (const read of [() => client.query('accounts'), () => client.sql('SELECT zeroblob(5000) FROM accounts')]) {
+            let count = 0;
+            mock.resetCalls();
+            for await (const row of read()) {
+                nowMs += 1000;
+                count += Number(row !== undefined);
+            }
+            assert.equal(count, 2500);
+            assert.ok(mock.calls.filter((call) => call.arguments[0].operation === OPERATIONS.KEEP).length > 10);
+        }
     });
 }
 

@@ -37,6 +37,7 @@ _R = TypeVar("_R", bound="_Resource")
 
 _THREADS_MAX = 16
 _AHEAD_ROWS, _AHEAD_SECONDS = 1000, 0.01  # an iterator reads ahead until it reaches either
+_REFILL_SECONDS = 10  # a slow loop reads ahead this often, because a cursor expires without reads
 _CLOSED = "the client is closed"
 
 
@@ -167,11 +168,13 @@ class Results(_Resource, Generic[_T]):
         self._ready: deque[_T] = deque()
         self._end: Exception | None = None  # raised after the results that are ready
         self._interrupted = False
+        self._read_at = 0.0
 
     def _read_ahead(self) -> None:
-        deadline = time.monotonic() + _AHEAD_SECONDS
+        self._read_at = time.monotonic()
+        deadline = self._read_at + _AHEAD_SECONDS
         try:
-            for _ in range(_AHEAD_ROWS):
+            for _ in range(_AHEAD_ROWS - len(self._ready)):
                 self._ready.append(next(self._source))
                 if time.monotonic() > deadline:
                     return
@@ -202,7 +205,8 @@ class Results(_Resource, Generic[_T]):
         async with self._lock:
             if self._interrupted:
                 raise StateError("the iterator is closed, because a read from it was canceled")
-            if not self._ready and self._end is None:
+            is_due = not self._ready or time.monotonic() >= self._read_at + _REFILL_SECONDS
+            if is_due and self._end is None:
                 await self._fetch(self._read_ahead)
             if self._ready:
                 return self._ready.popleft()

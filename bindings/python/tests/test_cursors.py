@@ -1,11 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """A read in pages is one state, on every kind of database.  What it keeps on a node is released."""
+import asyncio
 import itertools
 import socket
 import subprocess
 from unittest import mock
 
 import kiln
+import kiln.aio
 from nodes import PROGRAMS, Nodes, OneNode
 from support import Case
 
@@ -88,6 +90,24 @@ class Directory(OneState, Case):
         client.create()
         return client
 
+    def test_a_slow_loop_of_asyncio_keeps_its_cursor(self):
+        """It does so while it takes the rows that were read ahead."""
+        async def loop():
+            async with kiln.aio.connect("bank.db") as client, client.query("accounts") as rows:
+                await anext(rows)
+                before = kept.call_count
+                for _ in range(300):
+                    await anext(rows)
+                self.assertGreaterEqual(kept.call_count, before + 2)
+                self.assertEqual(len([row async for row in rows]), ROWS - 301)
+
+        fill(self.connect())
+        with mock.patch("kiln._client_rows._KEEP_SECONDS", 0), \
+                mock.patch("kiln.aio._AHEAD_SECONDS", 120), \
+                mock.patch("kiln.aio._REFILL_SECONDS", 0), \
+                mock.patch.object(kiln._library.lib, "kiln_client_rows_keep") as kept:
+            asyncio.run(loop())
+
     def test_another_process_writes_meanwhile(self):
         client = fill(self.connect())
         reads = [read(client) for read in READS.values()]
@@ -156,6 +176,16 @@ class Replicated(OneState, OneNode):
         self.assertEqual(len(list(client.key_scan("balances", prefix=b"0001"))), 10)
         self.assertEqual(len(list(scans.pop())), ROWS - 1)
         self.assertEqual(sum(READS["keys"](client)), TOTAL)
+
+    def test_open_sql_cursors_have_their_own_limit(self):
+        client, text = fill(self.connect()), "SELECT zeroblob(1000000) FROM accounts LIMIT 10"
+        results = [client.sql(text) for _ in range(32)]
+        with self.assertRaisesRegex(kiln.InUseError, "32 for one user"):
+            client.sql(text)
+        self.assertEqual(list(client.sql("SELECT count(*) FROM accounts")), [(ROWS,)])
+        self.assertEqual(sum(READS["keys"](client)), TOTAL)
+        self.assertEqual(len(list(results.pop())), 10)
+        self.assertEqual(len(list(client.sql(text))), 10)
 
     def test_an_estimate_reads_only_the_ends_of_its_range(self):
         client, batch = self.connect(), kiln.Batch()
