@@ -157,7 +157,9 @@ listed_ask(const struct question *question)
     return rc;
 }
 
-/* It waits for an election, or for a member to catch up. */
+/* It waits for an election, or for a member to catch up.  client_channel_route cannot do that,
+ * because it repeats one command on any member.  A question may take several commands, and must
+ * try the listed members first. */
 static ftk_status
 members_ask(struct question question)
 {
