@@ -40,6 +40,7 @@ def measure(engine: str, table_count: int, count: int, rows: list[str]) -> dict[
             return found
 
         db, other = connect(), connect()
+        db.execute("PRAGMA foreign_keys = OFF")  # as in SQLite; the tables are dropped in any order
         db.execute("BEGIN")
         for number in range(table_count):
             create(db, number)

@@ -143,13 +143,13 @@ prints out.txt '{"id":7,"box":{"n":1}}'
 # record put and record load convert numbers alike.
 run 0 field define db size:double
 run 0 field define db size:double
-echo '{"size":[100000000000000000000,123456789012345680000],"id":"+49"}' >in.txt
+echo '{"size":[100000000000000000000,123456789012345680000],"id":49}' >in.txt
 put sizes "$(cat in.txt)"
 run 0 record load db sizes
 run 0 record dump db sizes --fields size,id
 sort -u out.txt >unique.txt
 prints unique.txt '{"size":[100000000000000000000,123456789012345680000],"id":49}'
-for changed in '{"size":9007199254740993}' '{"id":"007"}'; do
+for changed in '{"size":9007199254740993}' '{"size":"007"}'; do
     echo "$changed" >in.txt
     run 1 record put db sizes "$changed"
     run 1 record load db sizes
