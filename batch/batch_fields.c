@@ -30,16 +30,14 @@ batch__fields_try(struct batch_step *step)
 
 /* Each note has a tab on both sides.  Returns false if it is there already. */
 static bool
-note_add(struct batch_step *step, kiln_type type, const char *name)
+note_add(struct batch_step *step, const char *type, const char *name)
 {
     struct ftk_buffer *notes = &step->rules.notes;
     char note[KILN_NAME_MAX + 32], origin[16] = "";
 
     if (step->batch != NULL && !step->batch->has_older_member)
         snprintf(origin, sizeof(origin), "%c%" PRIu32, PARTITION_INFERRED_MARK, step->container);
-    const size_t size =
-        (size_t)snprintf(note, sizeof(note), "\t%s%s %s\t",
-                         partition_type_name((enum partition_type)type), origin, name);
+    const size_t size = (size_t)snprintf(note, sizeof(note), "\t%s%s %s\t", type, origin, name);
 
     if (notes->size == 0)
         ftk_buffer_u8(notes, '\t');
@@ -51,8 +49,9 @@ note_add(struct batch_step *step, kiln_type type, const char *name)
 
 /* `before` is a reader without the trial's changes. */
 static ftk_status
-field_note(struct batch_step *step, kiln_txn *before, kiln_field field)
+field_note(struct batch_step *step, kiln_txn *before, const kiln_item *item)
 {
+    const kiln_field field = item->field;
     struct batch_rules *rules = &step->rules;
     char name[KILN_NAME_MAX + 1];
     kiln_column_info column;
@@ -63,16 +62,21 @@ field_note(struct batch_step *step, kiln_txn *before, kiln_field field)
     FTK_TRY(kiln_column_describe(step->txn, step->container, field, &column));
     if (kiln_container_field_find(before, step->container, name, NULL, &type) != KILN_OK) {
         type = (kiln_type)column.base;
-        (void)note_add(step, type, name);
+        (void)note_add(step, partition_type_name((enum partition_type)type), name);
     }
-    if (type == column.type || rules->retypings == RETYPINGS_MAX)
+    const bool is_apart = column.type != KILN_ANY && column.type != item->type;
+    const char *wanted = partition_type_name((enum partition_type)column.type);
+
+    if (is_apart) /* a column and its members have different types (kiln_columns.h) */
+        wanted = item->depth > 0 ? PARTITION_MEMBERS : partition_type_name(PARTITION_ANY);
+    if ((type == column.type && !is_apart) || rules->retypings == RETYPINGS_MAX)
         goto out;
     if (step->batch != NULL && step->batch->has_older_member)
         FTK_TRY(FTK_FAIL(FTK_INVALID,
                          "field '%.80s' cannot take a value of another type until all nodes are "
                          "upgraded",
                          name));
-    rules->retypings += note_add(step, column.type, name);
+    rules->retypings += note_add(step, wanted, name);
 out:
     return rc;
 }
@@ -87,7 +91,7 @@ batch__fields_note(struct batch_step *step, const kiln_item *items, size_t count
     FTK_TRY(kiln_txn_begin(step->db, KILN_READ_STALE, &before));
     for (size_t i = 0; i < count && step->rules.notes.size < NOTES_BYTES_MAX; i++)
         if (items[i].type != KILN_MARK)
-            FTK_TRY(field_note(step, before, items[i].field));
+            FTK_TRY(field_note(step, before, &items[i]));
 out:
     kiln_txn_abort(before);
     return rc;

@@ -244,9 +244,14 @@ fields_widen(kiln_txn *txn, const struct decoded *from, const struct partition_s
         const struct partition_field *old = partition_field_of(&from->current, field->number);
         kiln_field number;
 
-        if (schema_lists_base(to, field) != KILN_ANY || /* otherwise a list widens it */
+        if (field->type != PARTITION_ANY ||
             (old != NULL ? old->type == PARTITION_ANY : !is_concealed(from, field->number)))
             continue;
+        if (schema_lists_base(to, field) != KILN_ANY) { /* each container keeps its type */
+            if (old != NULL)
+                FTK_TRY(kiln_columns_set(txn, 0, &(kiln_column_info){.field = field->number}, 1));
+            continue;
+        }
         FTK_TRY(kiln_container_field_define(txn, field->container, field->name, KILN_ANY,
                                             KILN_FIELD_WIDEN, &number));
         FTK_TRY(number_check(field->name, number, field->number));

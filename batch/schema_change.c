@@ -328,6 +328,27 @@ out:
     return rc;
 }
 
+/* Let the field's nested values have any type.  Its column keeps its own. */
+static ftk_status
+members_widen(struct edit *edit, uint32_t id, struct ftk_span name)
+{
+    const struct schema_columns_edit columns = columns_edit(edit);
+    const struct partition_field *seen = partition_field_find(&edit->schema, id, name);
+    ftk_status rc;
+
+    if (seen == NULL || seen->type == PARTITION_ANY)
+        return FTK_OK;
+    if (partition_container_of(&edit->schema, id) == NULL) /* as the batch will find */
+        return FTK_OK;
+    FTK_TRY(marks_store(edit, ""));
+    if (!schema_lists_is_inferred(&edit->schema, id, seen))
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "field '%.80s' is declared as %s", seen->name,
+                         partition_type_name(seen->type)));
+    rc = schema_field_widen(&columns, id, seen);
+out:
+    return rc;
+}
+
 static ftk_status
 edit_field(struct edit *edit)
 {
@@ -343,7 +364,10 @@ edit_field(struct edit *edit)
 
     FTK_TRY(batch__number((struct ftk_span){mark + 1, word.size - type.size - 1},
                           "a container's number", INT32_MAX, &id));
-    rc = field_infer(edit, (uint32_t)id, name, partition_type_find(type));
+    if (batch__is_word(type, PARTITION_MEMBERS))
+        rc = members_widen(edit, (uint32_t)id, name);
+    else
+        rc = field_infer(edit, (uint32_t)id, name, partition_type_find(type));
 out:
     return rc;
 }

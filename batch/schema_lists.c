@@ -248,9 +248,9 @@ draft_store(const struct schema_columns_edit *edit, const struct draft *draft)
 }
 
 /* Partition keys and claims are hashes of stored values, so their fields keep their types. */
-static ftk_status
-field_widen(const struct schema_columns_edit *edit, uint32_t container,
-            const struct partition_field *field)
+ftk_status
+schema_field_widen(const struct schema_columns_edit *edit, uint32_t container,
+                   const struct partition_field *field)
 {
     struct partition_schema *schema = edit->schema;
 
@@ -313,9 +313,12 @@ column_edit(const struct schema_columns_edit *edit, struct draft *bases, struct 
     if (column->type == 0)
         return FTK_OK;
     const bool retypes = (entry->type & TYPE_MASK) != column->type;
+    const bool is_member = base != NULL && ((base->flags | entry->flags) &
+                                            (KILN_COLUMN_TOP | KILN_COLUMN_DECLARED)) == 0;
+    const bool is_fixed = !is_member && is_table(edit->schema, list->container);
 
     /* SQL ignores a declaration that the types contradict.  An import sets those that it has. */
-    if (retypes && named->former_type != 0 && is_table(edit->schema, list->container))
+    if (retypes && named->former_type != 0 && is_fixed)
         return FTK_FAIL(FTK_INVALID, "SQL has declared the type of column '%.60s'", field->name);
     if (retypes && plain == 0 && base == NULL)
         return FTK_FAIL(FTK_CONSTRAINT, "'%.60s' was defined with the type any, and keeps it",
@@ -325,7 +328,7 @@ column_edit(const struct schema_columns_edit *edit, struct draft *bases, struct 
         (uint8_t)((entry->flags & ~KILN_COLUMN_DECLARED) | (column->flags & KILN_COLUMN_DECLARED));
     if (retypes && base == NULL)
         (void)draft_entry(bases, field->number, plain, KILN_COLUMN_DECLARED);
-    return retypes ? field_widen(edit, list->container, field) : FTK_OK;
+    return retypes ? schema_field_widen(edit, list->container, field) : FTK_OK;
 }
 
 ftk_status

@@ -61,6 +61,11 @@ ftk_status schema_lists_widen(const struct schema_columns_edit *edit,
                               const struct partition_container *container,
                               const struct partition_field *field);
 
+/* Give the type any to the field alone, so that each container keeps its type.  Returns FTK_INVALID
+ * if the field decides a record's partition or claims. */
+ftk_status schema_field_widen(const struct schema_columns_edit *edit, uint32_t container,
+                              const struct partition_field *field);
+
 /* The type of a field in the containers that have not widened it. */
 kiln_type schema_lists_base(const struct partition_schema *schema,
                             const struct partition_field *field);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client/sql/client_sql_commit.c -- turns the changes of a workspace into one batch. */
+#include "batch/schema_lists.h"
 #include "client/client_stage.h"
 #include "client/sql/client_sql_script.h"
 #include "client/sql/client_sql_workspace.h"
@@ -112,14 +113,30 @@ record_bytes(const struct commit *commit)
     return (struct ftk_span){bytes->bytes + commit->id_bytes, bytes->size - commit->id_bytes};
 }
 
-/* LOAD takes no marks, and defines no fields. */
+/* Has a member of a document another type than its field has in the partitions? */
 static bool
-can_load(const struct client_workspace *workspace)
+may_widen(const struct commit *commit, const kiln_item *item)
 {
+    const struct partition_schema *schema = &commit->workspace->schema;
+    const struct partition_field *field =
+        item->depth > 0 ? partition_field_of(schema, item->field) : NULL;
+
+    if (field == NULL)
+        return false;
+    const kiln_type type = schema_lists_type(schema, commit->container->id, field);
+
+    return type != KILN_ANY && type != item->type;
+}
+
+/* LOAD takes no marks, and neither defines nor widens fields. */
+static bool
+can_load(const struct commit *commit)
+{
+    const struct client_workspace *workspace = commit->workspace;
     const kiln_item *items = (const void *)workspace->items.bytes;
 
     for (size_t i = 0; i < workspace->items.size / sizeof(*items); i++)
-        if (items[i].type == KILN_MARK)
+        if (items[i].type == KILN_MARK || may_widen(commit, &items[i]))
             return false;
     return client_sql_items_are_known(workspace);
 }
@@ -168,7 +185,7 @@ delete_add(struct commit *commit, struct words *words)
 static ftk_status
 record_add(struct commit *commit, bool replaces)
 {
-    bool loads = can_load(commit->workspace), has_json = false;
+    bool loads = can_load(commit), has_json = false;
     ftk_status rc = replaces || !loads ? json_build(commit, &has_json) : FTK_OK;
 
     if (rc != FTK_OK)

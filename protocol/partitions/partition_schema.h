@@ -162,6 +162,7 @@ partition_id_of_key(int64_t key)
  * false at the end, and for any other error.
  */
 enum { PARTITION_INFERRED_MARK = '@' };
+#define PARTITION_MEMBERS "members" /* in place of a type: only the nested values need any type */
 bool partition_nofield_next(struct ftk_span *list, struct ftk_span *name_out,
                             struct ftk_span *type_out);
 

@@ -307,6 +307,21 @@ out:
     return rc;
 }
 
+/* A statement may widen the members of a column of groups, but not the column. */
+static kiln_status
+groups_check(kiln_sql *sql)
+{
+    const struct sql_items *list = &sql->found;
+    kiln_status rc;
+
+    SQL_TRY(sql_items_get(sql, sql->part, &sql->found));
+    for (const kiln_item *item = list->items; item != SQL_ITEMS_END(list); item++)
+        if (item->depth == 0 && item->type < KILN_GROUP)
+            SQL_TRY(sql_fail(sql, KILN_INVALID, "it has a value that is no object"));
+out:
+    return rc;
+}
+
 /* Parses a text into sql->part.  `renamed`: it is from sql_members_rename. */
 static kiln_status
 part_parse(const struct sql_table *table, const struct sql_column *column, const char *text,
@@ -331,11 +346,19 @@ part_parse(const struct sql_table *table, const struct sql_column *column, const
     SQL_KILN(sql, kiln_record_from_json(sql->txn, json, strlen(json), &reading, sql->part));
     if (reading.id != 0)
         SQL_TRY(sql_fail(sql, KILN_INVALID, "it is not one JSON value"));
+    if (flags != 0 && column->type == KILN_GROUP)
+        SQL_TRY(groups_check(sql));
     const bool is_declared = table->declaration != NULL && !column->hidden && !column->may_repeat;
     rc = part_settle(table, field, is_declared, renamed);
 out:
     sqlite3_free(json);
     return rc;
+}
+
+static bool
+has_members(const struct sql_column *column, const char *text)
+{
+    return column->type >= KILN_GROUP && text != NULL && strchr(text, '{') != NULL;
 }
 
 kiln_status
@@ -357,6 +380,8 @@ sql_json_read(const struct sql_table *table, const struct sql_column *column, sq
         if (renaming != KILN_OK || renamed != NULL)
             rc = renaming == KILN_OK ? part_parse(table, column, renamed, flags, true) : renaming;
     }
+    if (rc == KILN_INVALID && flags == 0 && has_members(column, text))
+        rc = KILN_NOTFOUND; /* a member's field may need widening */
     if (rc == KILN_INVALID || rc == KILN_EXISTS)
         rc = sql_fail(sql, KILN_CONSTRAINT, "cannot store this JSON in %s%s column %s.%s: %s",
                       sql_type_name(column->type), column->repeated ? " ARRAY" : "", table->name,

@@ -302,6 +302,33 @@ class Everywhere(Model, OneNode):
             self.load(url, "t", {"email": "a"})
             self.assertEqual(list(client.sql("SELECT email FROM t")), [("a",)])
 
+    def test_an_added_key_has_another_type_than_its_namesake(self):
+        for url, client in self.targets():
+            with self.subTest(url=url):
+                self.load(url, "t", {"n": 7, "box": {"m": "x"}})
+                for _ in range(6):
+                    client.add("t", {"n": 8, "box": {"n": "x"}, "m": 2})
+                    client.add("t", {"new": 1, "box": {"new": "x"}})
+                for condition in "n = '8' AND \"box.n\" = 'x'", "m = 2", "new = '1'":
+                    self.assertEqual(
+                        list(client.sql(f"SELECT count(*) FROM t WHERE {condition}")), [(6,)])
+                self.assertEqual(list(client.sql("""SELECT n FROM t WHERE "box.m" = 'x'""")), [(7,)])
+
+    def test_a_document_takes_a_member_of_another_type(self):
+        for url, client in self.targets():
+            with self.subTest(url=url):
+                client.sql("CREATE TABLE t(id INTEGER PRIMARY KEY, doc DOCUMENT)")
+                rows = list(enumerate(['{"k":1}', '{"k":"5"}', '{"j":[1,2.5,true]}'], 1))
+                for row in rows:
+                    client.sql("INSERT INTO t VALUES (?, ?)", row)
+                self.assertEqual(list(client.sql("SELECT * FROM t ORDER BY id")), rows)
+                self.load(url, "u", {"box": {"k": 1}})
+                for name, column in ("t", "doc"), ("u", "box"):
+                    with self.assertRaises(kiln.ConstraintError):
+                        client.sql(f"UPDATE {name} SET {column} = ?", ['[{"k":1},5]'])
+                self.assertEqual(list(client.sql("SELECT type FROM pragma_table_info('u')")),
+                                 [("JSON",)])
+
     def test_a_nested_key_leaves_its_column_alone(self):
         inner = {"box": {"count": 0.5, "date": "soon"}}
         outer = [{"count": 7, "date": "2024-01-05T23:00:00-05:00"},
