@@ -215,7 +215,7 @@ struct kiln_sql {
     bool stamp_known;            /* false: the next sql_sync compares the schema in any case */
     bool defines;              /* only the running DDL has changed the schema since the last one */
     const char *naming;        /* the statement that tables are loaded for; NULL: any */
-    bool has_partial_tables;   /* some table may be partial */
+    bool has_partial_tables;   /* some table may be partial, or full */
     bool has_numbered_names;   /* a table's name ends with the number of its container */
     sqlite3 *checker;          /* an empty shadow; opened on demand */
     bool has_temp_names;       /* a temporary object may hide a table */

@@ -495,6 +495,7 @@ sql_infer(struct sql_table *table, const struct sql_survey *given)
     rc = sql_indexes_each(table, index_learn, &tree);
     SQL_TRY(rc == KILN_CANCELED ? tree.status : sql_kiln(sql, rc));
     table->is_full = tree.count > SQL_COLUMNS_MAX;
+    sql->has_partial_tables |= table->is_full;
     if (table->paths != NULL && sql_named_may_gain(table))
         SQL_TRY(names_learn(&tree));
     rc = columns_add(&tree);

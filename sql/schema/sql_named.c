@@ -54,11 +54,75 @@ sql_named_path(const struct sql_table *table, const char *name, kiln_field field
     return (kiln_path){0};
 }
 
+/* SQL of 0.3.0 has kept columns without values in a row of its own (docs/reference/format.md). */
+static bool
+has_kept_columns(const struct sql_table *table)
+{
+    kiln_txn *txn = table->sql->txn;
+    kiln_coll coll;
+
+    return kiln_coll_open(txn, SQL_DECLARATIONS, 0, &coll) == KILN_OK &&
+           kiln_get(txn, coll, table->name, strlen(table->name) + 1, &(kiln_slice){0}) == KILN_OK;
+}
+
+static kiln_status
+top_count(void *count, const kiln_column_info *column)
+{
+    *(uint32_t *)count += column->parent == 0;
+    return KILN_OK;
+}
+
+/* Does the container's complete list turn away top-level fields? */
+static bool
+has_full_top(const struct sql_table *table)
+{
+    uint32_t count = 0;
+
+    if (!table->is_full || !table->is_listed || table->sql->remote != NULL)
+        return false;
+    (void)kiln_columns_each(table->sql->txn, table->container,
+                            &(kiln_column_visitor){top_count, .context = &count});
+    return count >= KILN_COLUMNS_TOP_MAX;
+}
+
+/* After an error the answer is true, so that the statement meets the error itself. */
+static bool
+some_record_has(const struct sql_table *table, kiln_field field)
+{
+    kiln_sql *sql = table->sql;
+    kiln_record_cursor *cursor = NULL;
+    kiln_status rc = kiln_record_cursor_open(sql->txn, table->container, 0, &cursor);
+    bool has = false;
+
+    while (rc == KILN_OK && !has) {
+        rc = kiln_record_cursor_next(cursor, &(uint64_t){0}, sql->record);
+        has = rc == KILN_OK && kiln_record_find(sql->record, field, 0, &(kiln_item){0}) == KILN_OK;
+    }
+    kiln_record_cursor_close(cursor);
+    return rc != KILN_NOTFOUND;
+}
+
+/* Fields are shared, so one that a complete list lacks may be another table's. */
+static bool
+may_have_top(const struct sql_table *table, kiln_field field)
+{
+    kiln_column_info column;
+
+    if (!table->is_listed || table->sql->remote != NULL || has_kept_columns(table))
+        return true;
+    if (kiln_column_describe(table->sql->txn, table->container, field, &column) == KILN_OK &&
+        (column.flags & KILN_COLUMN_TOP) != 0)
+        return true;
+    return has_full_top(table) && some_record_has(table, field);
+}
+
 static bool
 is_missing_field(const struct sql_table *table, const char *name)
 {
-    return sql_column_find(table, name) < 0 &&
-           sql_named_path(table, name, (kiln_field[SQL_PATH_MAX]){0}).count > 0;
+    kiln_field fields[SQL_PATH_MAX];
+
+    return sql_column_find(table, name) < 0 && sql_named_path(table, name, fields).count > 0 &&
+           may_have_top(table, fields[0]);
 }
 
 /* ---- statements that a partial table can serve ----------------------------------------------- */
@@ -157,23 +221,12 @@ sql_named_expect(kiln_sql *sql, const char *text)
 
         if (table->is_partial && !serves(table, text))
             table->outdated = table->needs_scan = true;
-        sql->has_partial_tables |= table->is_partial;
+        sql->has_partial_tables |= table->is_partial || table->is_full;
     }
     return sql_tables_renew(sql);
 }
 
 /* ---- names that a table lacks ---------------------------------------------------------------- */
-
-/* SQL of 0.3.0 has kept columns without values in a row of its own (docs/reference/format.md). */
-static bool
-has_kept_columns(const struct sql_table *table)
-{
-    kiln_txn *txn = table->sql->txn;
-    kiln_coll coll;
-
-    return kiln_coll_open(txn, SQL_DECLARATIONS, 0, &coll) == KILN_OK &&
-           kiln_get(txn, coll, table->name, strlen(table->name) + 1, &(kiln_slice){0}) == KILN_OK;
-}
 
 bool
 sql_named_may_gain(const struct sql_table *table)
@@ -210,6 +263,19 @@ may_be_mistaken(const struct sql_table *table, const char *text)
     return false;
 }
 
+/* SQLite takes the name of a missing column for an alias, or for a column of another table. */
+static bool
+names_add(struct sql_table *table, const char *text)
+{
+    char name[SQL_NAME_BYTES];
+    bool has_added = false;
+
+    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at))
+        if (at.text[0] != '\'' && sql_token_name(at, name) && is_missing_field(table, name))
+            has_added |= sql_path_note(table, name);
+    return has_added;
+}
+
 bool
 sql_named_resolve(kiln_sql *sql, const char *text, kiln_status status)
 {
@@ -229,6 +295,8 @@ sql_named_resolve(kiln_sql *sql, const char *text, kiln_status status)
             table->outdated = sql_named_may_gain(table) && name_add(table, unknown);
         else if (table->is_partial && may_be_mistaken(table, text))
             table->outdated = table->needs_scan = true;
+        else if (has_full_top(table) && sql_named_may_gain(table))
+            table->outdated = names_add(table, text);
         again |= table->outdated;
     }
     return again && sql_tables_renew(sql) == KILN_OK;

@@ -190,6 +190,20 @@ class Directory(Model, Case):
         self.db.sql("VACUUM")
         self.assertEqual(len(list(self.db.sql("SELECT * FROM t"))[0]), 5)
 
+    def test_a_full_list_confuses_no_tables(self):
+        query = "SELECT other FROM u WHERE EXISTS (SELECT 1 FROM t WHERE other = ?)"
+        with self.db.write() as txn:
+            txn.container("u", create=True).add({"other": 1})
+        keys = {f"key{number}": 1 for number in range(2500)}
+        for stray in {"box": keys}, keys:
+            self.stray(stray)
+            with self.assertRaisesRegex(kiln.InvalidError, "no such column"):
+                self.db.sql("SELECT other FROM t")
+            self.assertEqual(list(self.db.sql(query, [1])), [(1,)])
+        with self.db.write() as txn:
+            txn.container("t").add({"other": 5})
+        self.assertEqual(list(self.db.sql(query + " -- again", [5])), [(1,)])
+
     def test_declaring_the_columns_keeps_each_shape(self):
         self.records[2] = {"city": ["Bern"], "n": [1, 2]}
         with self.db.write() as txn:
