@@ -388,18 +388,21 @@ out:
 }
 
 bool
-batch_decided_has(struct ftk_span decided, uint32_t partition, struct batch_pending part)
+batch_may_be_decided(struct ftk_span decided, uint32_t partition, struct batch_pending part)
 {
     struct ftk_reader reader = {.left = decided};
+    bool knows_home = false;
 
     while (reader.left.size > 0 && !reader.failed) {
         const uint32_t named = ftk_reader_u32(&reader);
         const uint64_t serial = ftk_reader_u64(&reader);
 
-        if (serial == 0 ? named == part.home : named == partition && serial == part.serial)
+        if (serial == 0)
+            knows_home |= named == part.home;
+        else if (named == partition && serial == part.serial)
             return true;
     }
-    return false;
+    return !knows_home;
 }
 
 /* A server takes RENEW before it gets here (commit_driver.h). */

@@ -275,12 +275,6 @@ cut_write(struct client_snapshot *snapshot, uint32_t index)
         if (i != index)
             ftk_buffer_add(&decided, snapshot->nodes[i].decided.bytes,
                            snapshot->nodes[i].decided.size);
-    for (uint32_t n = 0; n < snapshot->map->partition_count; n++) {
-        if (client_partitions_have(&snapshot->scope, n))
-            continue;
-        ftk_buffer_u32(&decided, n);
-        ftk_buffer_u64(&decided, 0);
-    }
     resp_text(out, "KILN.SNAPSHOT");
     resp_text(out, "CUT");
     number_write(out, snapshot->joiners);
@@ -401,7 +395,8 @@ out:
     return rc;
 }
 
-/* A sole partition has no hold.  It needs only the commit that its leader has named. */
+/* A sole partition has no hold.  It needs only the commit that its leader has named, which
+ * follows the parts that were prepared before (parts_locate). */
 static ftk_status
 drain_run(struct client_snapshot *snapshot)
 {

@@ -270,11 +270,14 @@ parts_recall(struct client_snapshot *snapshot, struct client_call *call)
     return rc;
 }
 
-/* Only a leader answers a read that is not stale. */
+/* Only a leader answers a read that is not stale.  No hold finishes the committed parts of a sole
+ * partition, so its request begins with SCHEMA, which waits for the locks of all earlier parts. */
 static ftk_status
 parts_locate(struct client_snapshot *snapshot, struct client_call *call)
 {
-    const struct ftk_span word = client__text("TOKEN");
+    const struct ftk_span words[] = {client__text("SCHEMA"), client__text("TOKEN")};
+    const bool is_sole = client_partitions_count(&snapshot->scope) == 1;
+    const size_t word_count = is_sole ? 2 : 1;
     struct client_request *requests = NULL;
     bool stale = call->stale;
     uint32_t count = 0;
@@ -283,8 +286,10 @@ parts_locate(struct client_snapshot *snapshot, struct client_call *call)
     FTK_TRY(FTK_NEW_ARRAY(&requests, snapshot->map->partition_count));
     for (uint32_t n = 0; n < snapshot->map->partition_count; n++)
         if (client_partitions_have(&snapshot->scope, n))
-            requests[count++] = (struct client_request){
-                .command = CLIENT_TXN, .partition = n, .arguments = &word, .count = 1};
+            requests[count++] = (struct client_request){.command = CLIENT_TXN,
+                                                        .partition = n,
+                                                        .arguments = words + 2 - word_count,
+                                                        .count = word_count};
     call->stale = false;
     rc = client_send(call, requests, count);
     call->stale = stale;
@@ -292,10 +297,11 @@ parts_locate(struct client_snapshot *snapshot, struct client_call *call)
     for (uint32_t n = 0; n < count; n++) {
         const kiln_reply *token = requests[n].reply;
 
-        if (rc == FTK_OK && token->count != 1)
+        if (rc == FTK_OK && token->count != word_count)
             rc = FTK_FAIL(FTK_CORRUPT, "a partition has sent no token");
         if (rc == FTK_OK)
-            rc = part_locate(snapshot, call, requests[n].partition, token->elements[0].integer);
+            rc = part_locate(snapshot, call, requests[n].partition,
+                             token->elements[word_count - 1].integer);
         kiln_client_reply_free(requests[n].reply);
     }
 out:

@@ -16,7 +16,7 @@
  *    of the other nodes, and waits until its partitions have finished theirs.  No further part can
  *    commit meanwhile, so the pins have each transaction completely or not at all.
  * 3. A freeze of only *some* partitions knows nothing of the other homes.  So it refuses to
- *    prepare, and CUT also waits for all parts of those homes.
+ *    prepare, and CUT also waits for all parts of those homes.  The client's map may lack some.
  * 4. The nodes rely on the client to keep the rounds apart.  So readers share only within one user.
  */
 #include <string.h>
@@ -153,6 +153,8 @@ static ftk_status
 decided_add(void *context, const struct batch *place, kiln_db *db)
 {
     (void)db;
+    ftk_buffer_u32(context, place->partition);
+    ftk_buffer_u64(context, 0);
     return batch_decided_add(place->snapshot, context);
 }
 
@@ -226,8 +228,8 @@ server__snapshot_freeze(struct command *command)
 
 struct cut {
     struct ftk_span guard;
-    struct ftk_span decided[2]; /* by this node, and by the others */
-    struct ftk_buffer reply;    /* of the guard */
+    struct ftk_span decided;
+    struct ftk_buffer reply; /* of the guard */
 };
 
 /* Returns FTK_WOULDBLOCK while the partition has a part that has committed, or may have. */
@@ -241,8 +243,7 @@ parts_check(void *context, const struct batch *place, kiln_db *db)
 
     (void)db;
     for (size_t i = 0; rc == FTK_OK && i < list.size / sizeof(*parts); i++)
-        if (batch_decided_has(cut->decided[0], place->partition, parts[i]) ||
-            batch_decided_has(cut->decided[1], place->partition, parts[i]))
+        if (batch_may_be_decided(cut->decided, place->partition, parts[i]))
             rc = FTK_WOULDBLOCK;
     ftk_buffer_release(&list);
     return rc;
@@ -291,9 +292,10 @@ void
 server__snapshot_cut(struct command *command)
 {
     struct hold *hold = server__hold_of(command->session);
+    const struct ftk_span others = command->arguments[4].bytes;
     struct cut cut = {.guard = command->arguments[3].bytes};
-    ftk_status rc = FTK_OK;
     uint32_t spares;
+    ftk_status rc;
 
     if (hold == NULL || !hold->freezes || hold->phase != HOLD_ACTIVE) {
         freeze_fail(command, "TIMEOUT", "a committed transaction has outlasted the freeze");
@@ -302,8 +304,10 @@ server__snapshot_cut(struct command *command)
     if (!server__number(command, 2, "the number of joiners", 0, JOINERS_MAX, &spares))
         return;
     FTK_ASSERT(hold->drained == hold->count);
-    cut.decided[0] = ftk_buffer_span(&hold->decided);
-    cut.decided[1] = command->arguments[4].bytes;
+    if (!command->session->waiting)
+        ftk_buffer_add(&hold->decided, others.bytes, others.size);
+    cut.decided = ftk_buffer_span(&hold->decided);
+    rc = ftk_buffer_status(&hold->decided);
     for (uint32_t i = 0; rc == FTK_OK && i < hold->count; i++)
         rc = state_visit(hold, i, parts_check, &cut);
     for (uint32_t i = 0; rc == FTK_OK && i < hold->count; i++)

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """With no option set, a read of partitions is one state.  Most tests commit between two reads."""
 import os
+import socket
+import struct
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
@@ -101,6 +103,74 @@ class Reads(OneNode):
                     rows = self.client.sql(f"SELECT {column} FROM accounts WHERE mail = 'm1'")
                     self.assertEqual(list(rows), [(expected,)])
             swapping.result()
+
+
+class Steps(OneNode):
+    """The test sends the steps of a transaction itself, so it can stop between them."""
+
+    def create(self, partitions):
+        client = self.database(f"kiln://{self.address}/bank", partitions)
+        host, port = self.address.split(":")
+        connection = self.enterContext(socket.create_connection((host, int(port)), 60))
+        self.wire = self.enterContext(connection.makefile("rwb"))
+        return client
+
+    def reply(self):
+        line = self.wire.readline()
+        self.assertIn(line[:1], (b"*", b"$", b":", b"+"), line)
+        if line[:1] == b"*":
+            return [self.reply() for _ in range(int(line[1:]))]
+        if line[:1] == b"$":
+            return self.wire.read(int(line[1:]) + 2)[:-2]
+        return int(line[1:]) if line[:1] == b":" else line[1:-2]
+
+    def send(self, partition, *words):
+        words = ["KILN.TXN", f"bank.{partition}", *words]
+        self.wire.write(b"*%d\r\n" % len(words))
+        for word in words:
+            word = word if isinstance(word, bytes) else str(word).encode()
+            self.wire.write(b"$%d\r\n%s\r\n" % (len(word), word))
+        self.wire.flush()
+        return self.reply()[-1]
+
+    def commit(self, home, parts):
+        """Commit the operations of each partition, but finish none.  Returns their serials."""
+        votes = {n: self.send(n, *words, "PREPARE", home) for n, words in parts.items()}
+        self.send(home, "DECIDE",
+                  b"".join(struct.pack("<IQQ", n, *vote) for n, vote in votes.items()), "")
+        return {n: vote[0] for n, vote in votes.items()}
+
+    def test_a_pin_of_one_partition_has_a_part_that_is_committed(self):
+        client = self.create(4)
+        ids = range(1, 81, 4)  # of one partition, and enough for a transaction to pin it
+        client.sql(TABLE)
+        client.sql("INSERT INTO accounts(id, n) VALUES " + ", ".join(f"({id}, 100)" for id in ids))
+        connection = dbapi.connect(f"kiln://{self.address}/bank", isolation_level=None)
+        self.addCleanup(connection.close)
+        connection.execute("BEGIN")
+        connection.execute(ONE, [1]).fetchall()  # the session now knows the table
+        connection.execute("COMMIT")
+        partition = client.where(id=1).partition
+        self.commit((partition + 1) % 4, {partition: ["PATCH", "accounts", ids[-1], '{"n":93}']})
+        connection.execute("BEGIN")
+        self.assertEqual([connection.execute(ONE, [id]).fetchone()[0] for id in ids][-1], 93)
+
+    def test_more_partitions_than_a_freeze_takes(self):
+        client = self.create(129)
+        keys = {client.where(b"%d" % n).partition: b"%d" % n for n in range(2000)}
+        gets = Batch().key_get("keys", keys[0]).key_get("keys", keys[1])
+        client.transact(Batch().key_put("keys", keys[0], b"old").key_put("keys", keys[1], b"old"))
+
+        def half_finish(home, value):
+            serials = self.commit(home, {n: ["KEYPUT", "keys", keys[n], value] for n in (0, 1)})
+            self.send(0, "FINISH", home, serials[0], "COMMIT")
+
+        half_finish(2, "all")
+        self.assertEqual([value for _, value in client.key_scan("keys")], [b"all", b"all"])
+        subprocess.run([PROGRAMS + "kiln", "cluster", "split", self.address, "bank.3"],
+                       check=True, capture_output=True)
+        half_finish(129, "new")  # the client's map lacks this home
+        self.assertEqual(client.transact(gets), [b"new", b"new"])
 
 
 class Cluster(Nodes):
