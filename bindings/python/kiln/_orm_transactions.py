@@ -91,6 +91,10 @@ class Transactions:
             run(sql, parameters)
         return None
 
+    def may_begin(self) -> bool:
+        """Whether no transaction is open, and the ORM would commit one."""
+        return not self._connection.in_transaction and self._connection._begin_text() is not None
+
     def _begin(self, sql: str, repeats: bool) -> None:
         """On partitions, a query in a transaction fetches all rows, so it stays outside."""
         if self._is_partitioned is None:

@@ -15,6 +15,7 @@ from sqlalchemy import exc, pool, util
 from sqlalchemy.dialects import registry
 from sqlalchemy.dialects.sqlite.base import SQLiteCompiler
 from sqlalchemy.dialects.sqlite.pysqlite import SQLiteDialect_pysqlite
+from sqlalchemy.schema import DropTable
 
 from . import dbapi as _dbapi
 from ._orm_transactions import FOR_SHARE, FOR_UPDATE, Transactions
@@ -32,6 +33,11 @@ def _transactions(connection: Any) -> Transactions:
         connection._transactions = Transactions(connection)
     state: Transactions = connection._transactions
     return state
+
+
+def _drops_table(context: Any) -> bool:
+    compiled = getattr(context, "compiled", None)
+    return compiled is not None and isinstance(compiled.statement, DropTable)
 
 
 class _Compiler(SQLiteCompiler):
@@ -113,8 +119,15 @@ class KilnDialect(SQLiteDialect_pysqlite):
         return function(*arguments)
 
     def do_execute(self, cursor: Any, statement: str, parameters: Any, context: Any = None) -> None:
-        _transactions(cursor.connection).execute(cursor.execute, statement, parameters,
-                                                 partial(self._call, cursor))
+        transactions, call = _transactions(cursor.connection), partial(self._call, cursor)
+        try:
+            transactions.execute(cursor.execute, statement, parameters, call)
+        except _dbapi.IntegrityError:
+            # Tables in a cycle of foreign keys can be dropped only in one transaction.
+            if not (_drops_table(context) and transactions.may_begin()):
+                raise
+            transactions.execute(cursor.execute, "BEGIN IMMEDIATE", (), call)
+            transactions.execute(cursor.execute, statement, parameters, call)
 
     def do_executemany(self, cursor: Any, statement: str, sets: Any, context: Any = None) -> None:
         _transactions(cursor.connection).execute(cursor.executemany, statement, sets,
@@ -129,7 +142,7 @@ class KilnDialect(SQLiteDialect_pysqlite):
         connection.rollback()
 
     def do_execute_no_params(self, cursor: Any, statement: str, context: Any = None) -> None:
-        self.do_execute(cursor, statement, ())
+        self.do_execute(cursor, statement, (), context)
 
     def reset_isolation_level(self, connection: Any) -> None:
         """The default level is reported as SERIALIZABLE, also if the program has not chosen it."""

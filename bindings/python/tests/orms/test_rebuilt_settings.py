@@ -97,3 +97,19 @@ class Rebuilds(unittest.TestCase):
             self.assertEqual(copy.execute("SELECT * FROM orders").fetchall(), [(1,)])
             self.assertRaises(kiln.dbapi.IntegrityError, copy.execute,
                               "INSERT INTO orders VALUES (2)")
+
+    def test_tables_that_refer_to_each_other_are_dropped_together(self) -> None:
+        engine, tables = sa.create_engine(f"kiln:///{self.target}"), sa.MetaData()
+        self.addCleanup(engine.dispose)
+        for name, other in ("a", "b"), ("b", "a"):
+            sa.Table(name, tables, sa.Column("id", sa.Integer, primary_key=True),
+                     sa.Column("other", sa.ForeignKey(f"{other}.id", use_alter=name == "a")))
+        tables.create_all(engine)
+        with engine.begin() as connection:
+            connection.exec_driver_sql("INSERT INTO a VALUES (1, NULL)")
+            connection.exec_driver_sql("INSERT INTO b VALUES (1, 1)")
+            connection.exec_driver_sql("UPDATE a SET other = 1")
+        self.assertRaises(sa.exc.IntegrityError, tables.tables["a"].drop, engine)
+        self.assertEqual(sa.inspect(engine).get_table_names(), ["a", "b"])
+        tables.drop_all(engine)
+        self.assertEqual(sa.inspect(engine).get_table_names(), [])
