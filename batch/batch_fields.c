@@ -47,6 +47,18 @@ note_add(struct batch_step *step, const char *type, const char *name)
     return true;
 }
 
+/* Has a column another type than its members (kiln_columns.h), which the schema must allow? */
+static bool
+is_apart(kiln_txn *before, const kiln_item *item, kiln_type column_type)
+{
+    kiln_field_info info = {.size = sizeof(info)};
+
+    if (column_type == KILN_ANY || column_type == item->type)
+        return false;
+    return item->depth == 0 || kiln_field_describe(before, item->field, &info) != KILN_OK ||
+           info.type != KILN_ANY;
+}
+
 /* `before` is a reader without the trial's changes. */
 static ftk_status
 field_note(struct batch_step *step, kiln_txn *before, const kiln_item *item)
@@ -64,12 +76,13 @@ field_note(struct batch_step *step, kiln_txn *before, const kiln_item *item)
         type = (kiln_type)column.base;
         (void)note_add(step, partition_type_name((enum partition_type)type), name);
     }
-    const bool is_apart = column.type != KILN_ANY && column.type != item->type;
     const char *wanted = partition_type_name((enum partition_type)column.type);
 
-    if (is_apart) /* a column and its members have different types (kiln_columns.h) */
+    if (is_apart(before, item, column.type))
         wanted = item->depth > 0 ? PARTITION_MEMBERS : partition_type_name(PARTITION_ANY);
-    if ((type == column.type && !is_apart) || rules->retypings == RETYPINGS_MAX)
+    else if (type == column.type)
+        goto out;
+    if (rules->retypings == RETYPINGS_MAX)
         goto out;
     if (step->batch != NULL && step->batch->has_older_member)
         FTK_TRY(FTK_FAIL(FTK_INVALID,

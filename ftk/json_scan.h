@@ -57,8 +57,8 @@ ftk_status ftk_json_string(struct ftk_json_scan *json, struct ftk_buffer *buffer
  * integer, and is returned as "0". */
 ftk_status ftk_json_literal(struct ftk_json_scan *json, struct ftk_text *text_out);
 
-/* Could this JSON text be an array as kiln writes it?  That has no spaces outside its strings.  With
- * `has_texts`, all its values are strings or null.  The text needs no padding. */
+/* Could this JSON text be an array as kiln writes it?  That has no spaces outside its strings.
+ * With `has_texts`, all its values are strings or null.  The text needs no padding. */
 bool ftk_json_is_written_array(struct ftk_text text, bool has_texts);
 
 #endif

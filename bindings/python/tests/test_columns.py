@@ -218,7 +218,7 @@ class Directory(Model, Case):
             txn.container("t").add_many([{"n": [1, "a"]}, {"n": "0"}])
         self.db.sql("CREATE TABLE u AS SELECT n FROM t")
         self.db.sql("ALTER TABLE t ADD COLUMN later INTEGER")
-        for name in "t",:
+        for name in "t", "u":
             with self.db.write() as txn:
                 txn.container(name).add({"n": [2, 3]})
             self.assertEqual(list(self.db.sql(f"SELECT n FROM {name} WHERE n <> '0'")),

@@ -231,7 +231,6 @@ definition_begin(struct reading *reading)
     reading->type_words = 0;
 }
 
-/* The brackets of TEXT[] are read as an empty quoted name. */
 static void
 type_read(struct reading *reading)
 {
@@ -243,11 +242,11 @@ type_read(struct reading *reading)
         column->flags |= IS_INTEGER;
     if (column->field == 0)
         return;
-    if (follows(reading, "MAYBE")) /* ARRAY, whatever the type */
+    if (follows(reading, "MAYBE") || stored_sql_is_maybe_array(tokens)) /* whatever the type */
         column->flags |= COLUMN_ARRAY;
     else if (dict_column_type(reading->dict, reading->rules->container, column->field) == KILN_ANY)
         column->flags |= COLUMN_CONVERTS;
-    else if (stored_sql_is_keyword(tokens, "ARRAY") || tokens->text[0] == '\0')
+    else if (stored_sql_is_array(tokens))
         column->flags |= COLUMN_ARRAY;
 }
 
@@ -421,7 +420,7 @@ field_order(const void *left, const void *right)
 /* SQL refuses such a write, and its message has the repair. */
 static const char misfit[] = "a definition that does not fit";
 
-/* CREATE TABLE gives each column a field that is local to its container, and a rename keeps those. */
+/* CREATE TABLE gives each column a field that is local to its container.  A rename keeps it. */
 static bool
 has_own_columns(const struct dict *dict, kiln_container container, kiln_slice statement)
 {
