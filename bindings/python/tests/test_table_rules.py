@@ -251,6 +251,20 @@ class Directory(Unpartitioned, Case):
                 print(users[users.add({"email": "a"})]["role"])"""
         self.assertEqual(subprocess.check_output([sys.executable, "-c", program]), b"guest\n")
 
+    def test_the_sql_library_is_found_after_a_change_of_directory(self):
+        with kiln.open("db", create=True) as db:
+            db.sql(USERS)
+        os.symlink(os.path.dirname(os.environ["KILN_LIBRARY"]), "lib")
+        program = """if True:
+            import ctypes, os
+            ctypes.CDLL("lib/libkiln.so.0")
+            import kiln
+            os.chdir("db")
+            with kiln.open(os.getcwd()) as db, db.write() as txn:
+                users = txn.container("users")
+                print(users[users.add({"email": "a"})]["role"])"""
+        self.assertEqual(subprocess.check_output([sys.executable, "-c", program]), b"guest\n")
+
     def test_a_function_of_the_program_needs_sql(self):
         db = self.open("""CREATE TABLE t(a); CREATE TABLE s(a NOT NULL ON CONFLICT IGNORE);
                           CREATE TRIGGER x AFTER INSERT ON t BEGIN SELECT own(); END""")

@@ -4,6 +4,7 @@
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "engine/db/extension_owner.h"
 #include "engine/records/store/records_state.h"
@@ -20,23 +21,32 @@ kiln_enforcer_offer(const kiln_enforcer *offered)
 
 /* libkiln-sql offers its enforcer when it is loaded.  Only the shared libkiln loads it, from its
  * own folder.  In a program that contains the engine, it might bring a second one. */
-static void
-library_load(void)
+static char library_path[PATH_MAX]; /* empty: it is not to be loaded */
+
+/* libkiln's own path may be relative, so it is resolved before the program can change directory. */
+__attribute__((constructor)) static void
+library_locate(void)
 {
     static const char own[] = "libkiln.so";
-    char path[PATH_MAX];
+    char current[PATH_MAX] = "";
     Dl_info info = {0};
 
     if (dladdr(&enforcer, &info) == 0 || info.dli_fname == NULL)
         return;
     const char *slash = strrchr(info.dli_fname, '/');
     const char *file = slash != NULL ? slash + 1 : info.dli_fname;
+    const bool is_relative = info.dli_fname[0] != '/';
 
     if (strncmp(file, own, strlen(own)) != 0)
         return;
-    (void)snprintf(path, sizeof(path), "%.*slibkiln-sql.so.%d", (int)(file - info.dli_fname),
-                   info.dli_fname, KILN_VERSION_MAJOR);
-    (void)dlopen(path, RTLD_NOW | RTLD_LOCAL);
+    if (is_relative && getcwd(current, sizeof(current)) == NULL)
+        return;
+    const int size = snprintf(library_path, sizeof(library_path), "%s%s%.*slibkiln-sql.so.%d",
+                              current, is_relative ? "/" : "", (int)(file - info.dli_fname),
+                              info.dli_fname, KILN_VERSION_MAJOR);
+
+    if (size >= (int)sizeof(library_path))
+        library_path[0] = '\0';
 }
 
 bool
@@ -44,8 +54,8 @@ records_enforcer_exists(void)
 {
     static atomic_bool has_tried;
 
-    if (enforcer == NULL && !has_tried) {
-        library_load();
+    if (enforcer == NULL && library_path[0] != '\0' && !has_tried) {
+        (void)dlopen(library_path, RTLD_NOW | RTLD_LOCAL);
         has_tried = true;
     }
     return enforcer != NULL;
