@@ -79,6 +79,13 @@ ftk_status batch_sql_read_run(struct batch_step *step);
 ftk_status batch_sql_guard_run(struct batch_step *step);
 ftk_status batch_sql_schema_refuse(struct batch_step *step);
 
+enum { BATCH_COPY_GUARD_BYTES = 16 };
+
+/* The last word of COPYADD, COPYPUT and COPYLOAD, for rows that obey the table as a schema state
+ * defines it (batch_table.c). */
+ftk_status batch_copy_guard_make(struct ftk_span state, const char *table,
+                                 uint8_t guard_out[BATCH_COPY_GUARD_BYTES]);
+
 static inline void
 batch_sql_number(struct resp_out out, const char *name, int64_t number)
 {

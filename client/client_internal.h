@@ -253,8 +253,8 @@ struct client_part {
     size_t cost;    /* as a node counts it */
     bool is_claims; /* it begins with CLAIM, so it may exceed CLIENT_BATCH_BYTES_MAX */
     bool writes;
-    struct ftk_buffer load; /* the container and the records of a LOAD that can still grow */
-    size_t load_name_size, load_tag;
+    struct ftk_buffer load; /* the container, guard and records of a LOAD that can still grow */
+    size_t load_name_size, load_guard_size, load_tag;
     const struct batch_operation *load_operation;
     bool loading;
 };

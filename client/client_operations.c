@@ -51,11 +51,18 @@ out:
     return rc;
 }
 
+/* The last word of a COPYLOAD.  A LOAD has none. */
+static struct ftk_span
+load_guard(const struct batch_operation *operation, const struct ftk_span *words)
+{
+    return (operation->flags & BATCH_COPIES) != 0 ? words[3] : client__text("");
+}
+
 static ftk_status
 records_divide(struct client_divider *divider, const struct batch_operation *operation,
                const struct ftk_span *words)
 {
-    struct ftk_span piece[] = {words[0], words[1], words[2]};
+    struct ftk_span piece[] = {words[0], words[1], words[2], load_guard(operation, words)};
     struct ftk_reader records = {.left = words[2]};
     const struct partition_field *key;
     ftk_status rc;
@@ -146,12 +153,14 @@ load_end(struct client_part *part)
     if (!part->loading)
         return;
     if (!load->failed) {
+        const size_t head = part->load_name_size + part->load_guard_size;
         const struct ftk_span words[] = {
             client__text(part->load_operation->name),
             {load->bytes, part->load_name_size},
-            {load->bytes + part->load_name_size, load->size - part->load_name_size}};
+            {load->bytes + head, load->size - head},
+            {load->bytes + part->load_name_size, part->load_guard_size}};
 
-        words_write(part, words, 3);
+        words_write(part, words, 1 + part->load_operation->arity);
     }
     part->bytes.failed |= load->failed;
     part->loading = false;
@@ -176,13 +185,28 @@ client__part_words(struct client_part *part, const struct ftk_span *words, size_
         words_write(part, words, count);
 }
 
+/* Can these records join those of the part's last operation? */
+static bool
+load_continues(const struct client_part *part, const struct batch_operation *operation,
+               const struct ftk_span *words, size_t tag)
+{
+    if (!part->loading || part->load.failed)
+        return false;
+    if (operation != part->load_operation || tag != part->load_tag)
+        return false;
+    const struct ftk_span guard = load_guard(operation, words);
+    const uint8_t *name = part->load.bytes;
+
+    return ftk_bytes_compare(name, part->load_name_size, words[1].bytes, words[1].size) == 0 &&
+           ftk_bytes_compare(name + part->load_name_size, part->load_guard_size, guard.bytes,
+                             guard.size) == 0;
+}
+
 bool
 client__part_add(struct client_part *part, const struct batch_operation *operation,
                  const struct ftk_span *words, size_t tag)
 {
-    bool merges = operation == part->load_operation && part->loading && !part->load.failed &&
-                  part->load_tag == tag && part->load_name_size == words[1].size &&
-                  memcmp(part->load.bytes, words[1].bytes, words[1].size) == 0;
+    const bool merges = load_continues(part, operation, words, tag);
 
     part->writes |= operation->writes;
     part->operations += !merges;
@@ -191,12 +215,18 @@ client__part_add(struct client_part *part, const struct batch_operation *operati
         return true;
     }
     if (!merges) {
+        const struct ftk_span guard = load_guard(operation, words);
+
         load_end(part);
         cost_add(part, words, 2);
+        if ((operation->flags & BATCH_COPIES) != 0)
+            cost_add(part, &guard, 1);
         part->cost += CLIENT_WORD_BYTES;
         (void)ftk_buffer_reserve(&part->load, words[1].size + 1);
         ftk_buffer_add(&part->load, words[1].bytes, words[1].size);
+        ftk_buffer_add(&part->load, guard.bytes, guard.size);
         part->load_name_size = words[1].size;
+        part->load_guard_size = guard.size;
         part->load_tag = tag;
         part->load_operation = operation;
         part->loading = true;

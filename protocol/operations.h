@@ -28,7 +28,7 @@ enum { /* batch_operation.flags */
        BATCH_SESSION = 32,  /* it runs only in a session's transaction */
        BATCH_CURSOR = 64,   /* it opens or uses a cursor (batch/batch_cursor.h) */
        BATCH_LISTS = 128,   /* a cursor can list its rows */
-       BATCH_COPIES = 256,  /* as the operation named after COPY, but without a table's rules */
+       BATCH_COPIES = 256,  /* as the one named after COPY; a last word replaces a table's rules */
        BATCH_REMOVES = BATCH_WRITES | BATCH_FREES,
        BATCH_RECORD = BATCH_CONTAINER | BATCH_ID,
 };
@@ -68,9 +68,9 @@ enum { BATCH_PACKED_BYTES = 512 << 10 };
     X(KEYEQUALS, 3, KEY, 0)                                                                        \
     X(KEYWITNESS, 4, KEY, BATCH_WRITES)                                                            \
     X(KEYRESERVE, 4, KEY, BATCH_WRITES)                                                            \
-    X(COPYADD, 2, JSON, BATCH_WRITES | BATCH_CONTAINER | BATCH_COPIES)                             \
-    X(COPYPUT, 3, ID, BATCH_WRITES | BATCH_RECORD | BATCH_COPIES)                                  \
-    X(COPYLOAD, 2, RECORDS, BATCH_WRITES | BATCH_CONTAINER | BATCH_COPIES)                         \
+    X(COPYADD, 3, JSON, BATCH_WRITES | BATCH_CONTAINER | BATCH_COPIES)                             \
+    X(COPYPUT, 4, ID, BATCH_WRITES | BATCH_RECORD | BATCH_COPIES)                                  \
+    X(COPYLOAD, 3, RECORDS, BATCH_WRITES | BATCH_CONTAINER | BATCH_COPIES)                         \
     X(ACROSS, 0, OTHERS, 0)                                                                        \
     X(PREPARE, 1, CLIENT, BATCH_REMOVES | BATCH_LAST)                                              \
     X(DECIDE, 2, CLIENT, BATCH_REMOVES | BATCH_LAST)                                               \

@@ -458,16 +458,19 @@ load_sender_record(struct load_sender *sender, kiln_txn *txn, uint64_t id, bool 
         rc = sink__rounds_add(sender, kind, id, bytes);
         goto out;
     }
-    if (sender->holds) {
-        const struct ftk_span words[] = {operation, name, bytes};
+    struct ftk_span words[WORDS_MAX] = {operation, name};
+    size_t word_count = 2;
 
-        FTK_ASSERT(kind != SINK_ROW_PUT); /* an atomic load replaces nothing */
-        return item_hold(sender, words, 3);
-    }
     if (kind == SINK_ROW_PUT)
-        LOAD_ADD(sender, operation, name, load_number(number, id), bytes);
-    else
-        LOAD_ADD(sender, operation, name, bytes);
+        words[word_count++] = load_number(number, id);
+    words[word_count++] = bytes;
+    if (sender->copies)
+        words[word_count++] = sender->guard;
+    if (sender->holds) {
+        FTK_ASSERT(kind != SINK_ROW_PUT); /* an atomic load replaces nothing */
+        return item_hold(sender, words, word_count);
+    }
+    load_sender_add(sender, words, word_count);
     rc = item_queue(sender);
 out:
     return rc;

@@ -35,6 +35,7 @@ struct load_sender {
     FILE *messages;        /* may be NULL */
     const char *id_remedy; /* for an id that belongs to another partition than its record's key */
     bool copies;           /* its records are rows that the partitions must store as they are */
+    struct ftk_span guard; /* the last word of their operations (batch_copy_guard_make), or empty */
 
     kiln_client_batch *batch;
     struct partition_map map;

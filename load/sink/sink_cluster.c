@@ -320,6 +320,10 @@ load_sink_connect(struct load_sink *sink, bool has_marks)
     sink->stores_early = cluster->to.map.partitioned;
     sink->wants_lines = !sink->stores_early;
     if (sink->stores_early) {
+        /* The mirror gets the table later, so its rules are not older than the guard. */
+        FTK_TRY(batch_copy_guard_make(ftk_buffer_span(&cluster->to.map.schema), sink->name,
+                                      cluster->guard));
+        cluster->to.guard = (struct ftk_span){cluster->guard, sizeof(cluster->guard)};
         cluster->to.holds = sink->is_atomic;
         sink->failed = &cluster->to.failed;
         sink->target.users_learn = sink__users_learn;

@@ -3,6 +3,7 @@
 #ifndef LOAD_SINK_INTERNAL_H
 #define LOAD_SINK_INTERNAL_H
 
+#include "batch/batch_sql.h"
 #include "batch/schema_lists.h"
 #include "load/sink/load_sender.h"
 #include "load/sink/load_sink.h"
@@ -95,6 +96,7 @@ struct sink_cluster {
     struct load_sink *sink;
     struct sink_known known;
     bool is_settled;
+    uint8_t guard[BATCH_COPY_GUARD_BYTES]; /* of `to` */
 
     /* Without partitions. */
     struct load_spool spool;

@@ -40,6 +40,7 @@ struct round {
     const char *name;      /* of the file, or NULL: load_place.name */
     const char *unit;      /* of the rows' lines; NULL: none has one */
     bool copies;           /* as in load_sender */
+    struct ftk_span guard; /* likewise */
 };
 
 struct part {
@@ -72,6 +73,14 @@ word_add(struct part *part, struct ftk_span word)
     ftk_buffer_add(&part->words, &word, sizeof(word));
 }
 
+static void
+guard_add(const struct round *round, struct part *part)
+{
+    FTK_ASSERT(!round->copies || round->guard.size > 0); /* an import has no rounds */
+    if (round->copies)
+        word_add(part, round->guard);
+}
+
 /* The records of a LOAD may still move, so its word has NULL bytes until part_end. */
 static void
 load_end(const struct sink_rounds *rounds, struct part *part)
@@ -81,6 +90,7 @@ load_end(const struct sink_rounds *rounds, struct part *part)
     word_add(part, sink__row_operation(SINK_ROW_LOAD, rounds->sending.copies));
     word_add(part, load_text(rounds->container));
     word_add(part, (struct ftk_span){NULL, part->loading});
+    guard_add(&rounds->sending, part);
     part->loading = 0;
 }
 
@@ -101,6 +111,7 @@ row_add(const struct sink_rounds *rounds, struct part *part, struct row row, con
     if (row.kind == SINK_ROW_PUT)
         word_add(part, load_text((const char *)bytes));
     word_add(part, (struct ftk_span){bytes + start, row.size - start});
+    guard_add(&rounds->sending, part);
 }
 
 static void
@@ -367,6 +378,7 @@ sink__rounds_add(struct load_sender *sender, enum sink_row kind, uint64_t id, st
     round->rows.size += sizeof(row) + row.size;
     round->count++;
     round->copies = sender->copies;
+    round->guard = sender->guard;
     if (row.line != 0)
         round->unit = sender->unit;
     *part_cost += cost;

@@ -670,7 +670,7 @@ class PartitionSql(OneNode):
 
     def test_a_stray_field_must_go_before_its_column_is_added(self):
         self.client.sql("CREATE TABLE t(id INTEGER PRIMARY KEY, name TEXT)")
-        id, = self.client.transact(Batch().operation("COPYADD", "t", '{"nmae": "ada"}'))
+        id, = self.client.transact(Batch().operation("COPYADD", "t", '{"nmae": "ada"}', ""))
         with self.assertRaisesRegex(kiln.ExistsError, "first remove it from the container's rec"):
             self.client.sql("ALTER TABLE t ADD COLUMN nmae TEXT")
         self.client.transact(Batch().unset("t", id, "nmae"))

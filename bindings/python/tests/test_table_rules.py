@@ -7,6 +7,7 @@ import random
 import sqlite3
 import subprocess
 import sys
+import time
 
 import kiln
 from nodes import PROGRAMS, Nodes, OneNode
@@ -298,6 +299,29 @@ class Partitions(Anywhere, OneNode):
         client = self.enterContext(kiln.connect(self.target, timeout=TIMEOUT))
         client.create(partitions=2, copies=1)
         self.addCleanup(client.drop)
+
+    def load_around(self, change):
+        """Load a row into t, run the statement, and give the same load another row."""
+        self.db.sql("DROP TABLE IF EXISTS t; CREATE TABLE t(id INTEGER PRIMARY KEY, n INTEGER)")
+        load = self.enterContext(subprocess.Popen(
+            [os.path.join(PROGRAMS, "kiln"), "record", "load", self.target, "t", "--batch", "1"],
+            stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True))
+        print('{"id": 1, "n": 1}', file=load.stdin, flush=True)
+        for _ in range(600):
+            if self.db.count("t") == 1:
+                break
+            time.sleep(0.1)
+        self.db.sql(change)
+        return load.communicate('{"id": 2, "n": 2}', timeout=TIMEOUT)[1], self.db.count("t")
+
+    def test_a_load_stops_if_its_table_gets_a_rule(self):
+        self.open("CREATE TABLE other(n INTEGER)")
+        trigger = "CREATE TRIGGER x BEFORE INSERT ON {} BEGIN SELECT RAISE(ABORT, 'no'); END"
+        for change in "ALTER TABLE t ADD m INTEGER NOT NULL DEFAULT 3", trigger.format("T"):
+            message, count = self.load_around(change)
+            self.assertIn("table t has changed during the load", message)
+            self.assertEqual(count, 1)
+        self.assertEqual(self.load_around(trigger.format("other")), ("", 2))
 
     def test_a_write_that_needs_another_row_is_refused(self):
         db = self.open(f"{USERS}; {RELATED}")
