@@ -305,7 +305,7 @@ KILN_API kiln_status kiln_record_prefetch(kiln_txn *txn, kiln_container containe
                                           const uint64_t *ids, size_t count);
 
 /*
- * Apply the buffered index changes and check unique indexes now.
+ * Apply the buffered index changes and check unique indexes and deferred foreign keys now.
  *
  * After a violation the transaction keeps all its changes and can fix the duplicates.  Every later
  * check examines the unresolved duplicates again.  To test records one at a time, roll each
@@ -316,7 +316,7 @@ KILN_API kiln_status kiln_record_prefetch(kiln_txn *txn, kiln_container containe
  * case.
  *
  * Returns:
- *   KILN_EXISTS  Two records have the same values in a unique index.
+ *   KILN_EXISTS  A unique index has a duplicate.   KILN_CONSTRAINT  A foreign key has no parent.
  */
 KILN_API kiln_status kiln_records_flush(kiln_txn *txn);
 
