@@ -311,6 +311,16 @@ out:
 
 /* ---- taking a snapshot ---- */
 
+static bool
+may_freeze(const struct client_snapshot *snapshot)
+{
+    const uint32_t count = client_partitions_count(&snapshot->scope);
+
+    if (snapshot->use == CLIENT_SNAPSHOT_BACKUP || snapshot->preferred != NULL)
+        return false;
+    return count > 1 && count <= FREEZE_PARTITIONS_MAX && !snapshot->has_old_node;
+}
+
 static void
 pins_close(struct client_snapshot *snapshot)
 {
@@ -327,7 +337,8 @@ pins_close(struct client_snapshot *snapshot)
     snapshot->parts = NULL;
 }
 
-/* A connection whose node confirms that it has no pins any more returns to the pool. */
+/* A connection returns to the pool without its pins.  An older node refuses UNPIN, so the reply is
+ * awaited, unless a freeze has shown that there is none.  Then the next user skips it. */
 static void
 pins_return(struct client_snapshot *snapshot)
 {
@@ -346,7 +357,11 @@ pins_return(struct client_snapshot *snapshot)
     for (uint32_t i = 0; i < snapshot->node_count; i++) {
         struct client_channel *channel = &snapshot->nodes[i].channel;
 
-        if (channel->in_flight != 1 || client_channel_receive(channel, KILN_REPLY_STATUS) != FTK_OK)
+        if (channel->in_flight != 1)
+            continue;
+        if (may_freeze(snapshot))
+            channel->connection->skips++;
+        else if (client_channel_receive(channel, KILN_REPLY_STATUS) != FTK_OK)
             continue;
         ftk_mutex_lock(&client->mutex);
         client__connection_return(client, channel->connection,
@@ -369,16 +384,6 @@ guard_build(struct client_snapshot *snapshot, const struct client_call *call)
     ftk_put_le64(snapshot->guard + 8, stamp);
 out:
     return rc;
-}
-
-static bool
-may_freeze(const struct client_snapshot *snapshot)
-{
-    const uint32_t count = client_partitions_count(&snapshot->scope);
-
-    if (snapshot->use == CLIENT_SNAPSHOT_BACKUP || snapshot->preferred != NULL)
-        return false;
-    return count > 1 && count <= FREEZE_PARTITIONS_MAX && !snapshot->has_old_node;
 }
 
 static bool

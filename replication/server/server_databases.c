@@ -42,6 +42,7 @@ struct hosted {
     struct server_task task;
     struct batch batch;
     kiln_db *db;
+    bool borrows_db; /* from a pin */
     const struct server_host *host;
     struct batch_idle idle; /* these two are for a batch that may wait */
     struct server_wait wait;
@@ -350,6 +351,13 @@ hosted_starts(struct batch *batch)
 }
 
 static void
+handle_release(struct hosted *hosted)
+{
+    if (hosted->db != NULL && !hosted->borrows_db)
+        (void)kiln_close(hosted->db); /* it only releases the handle */
+}
+
+static void
 hosted_run(struct node_job *job)
 {
     struct hosted *hosted = (struct hosted *)(void *)job;
@@ -372,7 +380,7 @@ hosted_run(struct node_job *job)
     ftk_buffer_release(&hosted->deferred);
     batch_journal_release(hosted->batch.journal);
     if (!opens_cursor || hosted->batch.cursor->db == NULL) /* else the cursor has the handle */
-        (void)kiln_close(hosted->db);                      /* it only releases the handle */
+        handle_release(hosted);
     hosted->db = NULL;
 }
 
@@ -509,8 +517,10 @@ hosted_start(struct call *call)
 {
     const struct server_host *host = &call->session->server->options.host;
     struct hosted *hosted = (struct hosted *)(void *)call->bytes.bytes;
-    ftk_status rc = host->database(host->context, call->request.group, &hosted->db);
+    ftk_status rc = FTK_OK;
 
+    if (!hosted->borrows_db)
+        rc = host->database(host->context, call->request.group, &hosted->db);
     if (hosted->batch.idle != NULL) {
         server__wait_mark(call->session->server, &hosted->wait);
         ftk_buffer_release(hosted->batch.out.buffer);
@@ -528,8 +538,7 @@ hosted_start(struct call *call)
     resp_error(hosted->batch.out, "TRYAGAIN %s", ftk_error_last()->text);
     for (struct batch *batch = hosted->batch.next; batch != NULL; batch = batch->next)
         resp_error(batch->out, "TRYAGAIN %s", ftk_error_last()->text);
-    if (hosted->db != NULL)
-        (void)kiln_close(hosted->db);
+    handle_release(hosted);
     ftk_buffer_release(&hosted->deferred);
     batch_journal_release(hosted->batch.journal);
     hosted_done(&hosted->job);
@@ -834,8 +843,11 @@ hosted_begin(struct command *command, const struct target *target, struct hosted
     struct server_task *task = &hosted->task;
     bool writes = hosted->batch.writes;
 
-    if (!writes && !server__pin_lend(command, target->group, &hosted->batch))
+    if (writes && target->is_pinned && !server__resolve(command, 1, &(struct target){0}))
         return NULL;
+    if (!writes && !server__pin_lend(command, target->group, &hosted->batch, &hosted->db))
+        return NULL;
+    hosted->borrows_db = hosted->db != NULL;
     if (!server__cursor_lend(command, target->group, &hosted->batch))
         return NULL;
     if (hosted->batch.snapshot != NULL)
@@ -898,7 +910,9 @@ server__batch(struct command *command)
     struct hosted *hosted;
     struct call *call = NULL;
 
-    if (server__gateway(command) || !server__resolve(command, 1, &target))
+    if (server__gateway(command))
+        return;
+    if (!server__pin_resolve(command, 1, &target) && !server__resolve(command, 1, &target))
         return;
     if ((hosted = hosted_build(command, &target, &bytes)) == NULL)
         resp_error(command->out, "NOMEM out of memory for the batch");

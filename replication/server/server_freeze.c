@@ -244,7 +244,7 @@ parts_check(void *context, const struct batch *place, kiln_db *db)
     (void)db;
     for (size_t i = 0; rc == FTK_OK && i < list.size / sizeof(*parts); i++)
         if (batch_may_be_decided(cut->decided, place->partition, parts[i]))
-            rc = FTK_WOULDBLOCK;
+            rc = FTK_ANSWER(FTK_WOULDBLOCK, "a committed part is not finished");
     ftk_buffer_release(&list);
     return rc;
 }
@@ -265,7 +265,9 @@ guard_check(void *context, const struct batch *place, kiln_db *db)
     batch_run(&batch, db, (struct resp_out){&cut->reply, false});
     if (cut->reply.failed)
         return ftk_buffer_status(&cut->reply);
-    return cut->reply.bytes[0] == '-' ? FTK_STATE : FTK_OK;
+    if (cut->reply.bytes[0] == '-')
+        return FTK_ANSWER(FTK_STATE, "the partition has another schema");
+    return FTK_OK;
 }
 
 /* A schema change does not wait for a freeze.  But versions only grow, so a guard that holds before

@@ -9,8 +9,9 @@
 /* What a command's argument names: an unpartitioned database, or one partition. */
 struct target {
     struct partition_name name;
-    uint32_t group;                       /* this node has it */
+    uint32_t group;                       /* this node has it, unless it is pinned */
     const struct layout_database *layout; /* NULL: unpartitioned; borrowed like node_layout */
+    bool is_pinned;
 };
 
 /* ---- server_partitions.c ---- */

@@ -4,6 +4,9 @@
  *
  * A session has at most one set of pins.  The set ends only with its session, or by UNPIN or RESET,
  * so a client never reads a newer state in place of a pinned one.  A spare set has no session yet.
+ *
+ * A pin has a handle of its copy, so it stays readable after a split or a move has retired that
+ * copy.  The files are removed when the last such pin ends.
  */
 #include "batch/batch_cursor.h"
 #include "ftk/mem.h"
@@ -16,8 +19,17 @@ enum {
     SPARE_MS = 2000, /* for which a spare set waits for its joiner */
 };
 
+/* What the layout said about a partition when it was pinned. */
+struct pin_place {
+    uint32_t database; /* 0: it is unpartitioned */
+    uint32_t partition, partition_count, generation;
+    struct partition_share share;
+    bool is_successor;
+};
+
 struct pin {
     uint32_t group;
+    struct pin_place place;
     uint64_t sequence; /* the copy must have this commit */
     kiln_db *db;       /* NULL: it has been released */
     kiln_txn *txn;
@@ -67,8 +79,48 @@ pin_named(const struct server *server, uint64_t id, uint32_t group)
     return pin_find(set, group);
 }
 
+static struct pin
+pin_new(const struct server *server, uint32_t group)
+{
+    const struct layout_database *database =
+        layout_find_group(node_layout(server->options.node), group);
+    struct pin pin = {.group = group};
+    struct batch batch = {0};
+
+    if (database == NULL || layout_entry_of(database, group) >= database->partition_count)
+        return pin;
+    server__batch_place(&batch, database, layout_entry_of(database, group));
+    pin.place = (struct pin_place){.database = database->id,
+                                   .partition = batch.partition,
+                                   .partition_count = batch.partition_count,
+                                   .generation = layout_generation(database, batch.partition),
+                                   .share = batch.share,
+                                   .is_successor = batch.is_successor};
+    return pin;
+}
+
 bool
-server__pin_lend(struct command *command, uint32_t group, struct batch *batch)
+server__pin_resolve(const struct command *command, size_t n, struct target *target)
+{
+    const struct pin_set *set = set_of(command->session);
+
+    *target = (struct target){0};
+    if (set == NULL || partition_name_parse(command->arguments[n].bytes, &target->name) != FTK_OK)
+        return false;
+    target->layout = layout_find(node_layout(command->server->options.node), target->name.database);
+    for (uint32_t i = 0; target->layout != NULL && i < set->count; i++) {
+        const struct pin_place *place = &set->at[i].place;
+
+        if (place->database == target->layout->id && place->partition == target->name.partition &&
+            place->generation == target->name.generation)
+            target->group = set->at[i].group;
+    }
+    target->is_pinned = target->group != 0;
+    return target->is_pinned;
+}
+
+bool
+server__pin_lend(struct command *command, uint32_t group, struct batch *batch, kiln_db **db_out)
 {
     struct pin_set *set = set_of(command->session);
     struct pin *pin = pin_find(set, group);
@@ -85,6 +137,12 @@ server__pin_lend(struct command *command, uint32_t group, struct batch *batch)
         pin->suspensions = suspensions;
         ++*suspensions;
     }
+    if (pin->place.database != 0) {
+        batch->partition_count = pin->place.partition_count;
+        batch->share = pin->place.share;
+        batch->is_successor = pin->place.is_successor;
+    }
+    *db_out = pin->db;
     batch->snapshot = pin->txn;
     batch->suspended = pin->suspensions != NULL ? &pin->suspended : NULL;
     return true;
@@ -169,12 +227,22 @@ server__spares_close(struct server *server)
     spares_expire(server, UINT64_MAX);
 }
 
-/* A pin would keep the files of a copy that was dropped or moved. */
+/* A read may finish on a retired copy, unless its database was dropped.  A backup may not. */
+static bool
+is_lost(const struct server *server, const struct pin *pin)
+{
+    if (pin->db == NULL || node_has_group(server->options.node, pin->group))
+        return false;
+    if (pin->txn == NULL || pin->place.database == 0)
+        return true;
+    return layout_find_id(node_layout(server->options.node), pin->place.database) == NULL;
+}
+
 static bool
 has_lost_copy(const struct server *server, const struct pin_set *set)
 {
     for (const struct pin *pin = set->at; pin < set->at + set->count; pin++)
-        if (pin->db != NULL && !node_has_group(server->options.node, pin->group))
+        if (is_lost(server, pin))
             return true;
     return false;
 }
@@ -246,7 +314,7 @@ server__pins_cut(const struct hold *hold, uint32_t spares)
         while (set->count < hold->count) {
             struct pin *pin = &set->at[set->count];
 
-            *pin = (struct pin){.group = hold->at[set->count++].barrier.group};
+            *pin = pin_new(server, hold->at[set->count++].barrier.group);
             FTK_TRY(host->database(host->context, pin->group, &pin->db));
             FTK_TRY(kiln_txn_begin(pin->db, KILN_READ, &pin->txn));
         }
@@ -300,11 +368,11 @@ server__snapshot_lend(struct command *command)
     spare->id = ftk_random_next(&server->random) >> 1 | 1;
     spare->until_ms = server->now_ms + SPARE_MS;
     for (size_t n = 2; n < command->count; n++) {
-        const uint32_t group = server__snapshot_group(command, n, USERS_READ, false);
-        struct pin *pin = pin_find(own, group);
+        struct target target;
+        struct pin *pin = NULL;
 
-        if (group == 0)
-            return;
+        if (server__pin_resolve(command, n, &target))
+            pin = pin_find(own, target.group);
         if (pin == NULL || pin->txn == NULL) {
             resp_error(command->out,
                        "TRYAGAIN The snapshot of this connection lacks that partition");
@@ -356,7 +424,8 @@ pin_add(struct command *command, size_t n, bool for_backup, struct pin_set *set)
         resp_error(command->out, "INVALID a snapshot takes each partition once");
         return false;
     }
-    *pin = (struct pin){.group = group, .sequence = (uint64_t)sequence % BATCH_TOKEN_STEP};
+    *pin = pin_new(command->server, group);
+    pin->sequence = (uint64_t)sequence % BATCH_TOKEN_STEP;
     set->count++;
     rc = host->database(host->context, group, &pin->db);
     if (rc == FTK_OK && for_backup)

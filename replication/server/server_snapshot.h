@@ -122,9 +122,13 @@ ftk_status server__pins_cut(const struct hold *hold, uint32_t spares);
 void server__pins_confirm(struct server *server, uint64_t id);
 /* Give the session a confirmed spare with this id.  Returns false if there is none. */
 bool server__pins_adopt(struct session *session, uint64_t id);
-/* If the session has pins, make a reading batch use that of this group.  Returns false after
- * writing the error, if it has none of this group. */
-bool server__pin_lend(struct command *command, uint32_t group, struct batch *batch);
+/* Does argument n name a pin of the session, with its generation?  The node may have retired the
+ * target's group since. */
+bool server__pin_resolve(const struct command *command, size_t n, struct target *target_out);
+/* If the session has pins, make a reading batch use that of this group, and borrow its handle.
+ * Returns false after writing the error, if it has none of this group. */
+bool server__pin_lend(struct command *command, uint32_t group, struct batch *batch,
+                      kiln_db **db_out);
 /* The checkpoint of this group in the set of pins `id`, of any session; or NULL. */
 struct changes_pin *server__pinned_checkpoint(const struct server *server, uint64_t id,
                                               uint32_t group);

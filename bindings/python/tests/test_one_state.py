@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """With no option set, a read of partitions is one state.  Most tests commit between two reads."""
+import glob
 import os
 import socket
 import struct
@@ -188,6 +189,32 @@ class Cluster(Nodes):
         self.assertEqual([row["n"] for row in self.client.transact(gets)], [100] * len(alive))
         some = f"{TOTAL} WHERE id IN {tuple(alive)}"
         self.assertEqual(list(self.client.sql(some)), [(100 * len(alive),)])
+
+    def test_a_cursor_finishes_on_copies_that_were_split_or_moved(self):
+        def cluster(command, *words):
+            subprocess.run([PROGRAMS + "kiln", "cluster", command, self.addresses[0], *words],
+                           check=True, capture_output=True)
+
+        def is_drained():
+            with kiln.connect(self.url, timeout=60) as fresh:
+                return all(fresh.where(id=id).nodes != [self.addresses[2]] for id in range(1, 7))
+
+        def copies():
+            return len(glob.glob("node*/databases/bank.*"))
+
+        self.client.create(partitions=3, copies=1)
+        fill(self.client, 24, 500000)
+        rows = self.client.sql("SELECT id, n, note FROM accounts")
+        records = self.client.query("accounts")
+        next(records)
+        self.client.sql("UPDATE accounts SET n = 0, note = ''")
+        cluster("split", "bank.0")
+        cluster("drain", "3")
+        self.eventually(is_drained)
+        self.assertGreater(copies(), 4)
+        self.assertEqual([row[:2] for row in rows], [(id, 100) for id in range(1, 25)])
+        self.assertEqual([record["n"] for record in records], [100] * 23)
+        self.eventually(lambda: copies() == 4)
 
     def test_a_user_who_may_only_read(self):
         def add(*words):

@@ -223,7 +223,7 @@ class Splits(Nodes):
                              .add("accounts", {"n": n}))
         for first, cursor, rows in zip(firsts, cursors, expected):
             self.assertEqual([first, *cursor], rows)
-        self.assertRaisesRegex(kiln.ConflictError, "the snapshot has lost", list, pinned)
+        self.assertEqual(list(pinned), expected[0])
         self.assertEqual(sorted(n for n, in self.client.sql("SELECT n FROM accounts")),
                          list(range(20000)))
         self.assertEqual(dict(self.client.key_scan("keys")),
