@@ -10,7 +10,7 @@
 #include "sql/sql_schema_internal.h"
 #include "sql/sql_write_internal.h"
 
-enum { POLL_RECORDS = 1024 };
+enum { POLL_RECORDS = 1024, INNER_VIEWS_MAX = 100 };
 
 struct audit {
     kiln_sql *sql;
@@ -270,18 +270,63 @@ view_list(void *context, const struct sql_object *object)
     return KILN_OK;
 }
 
-/* A program may have a function or a collation that this session lacks. */
 static bool
-lacks_extension(const char *message)
+is_unknown_call(kiln_sql *sql, struct sql_token at, const char *name)
 {
-    return strstr(message, "no such function") != NULL ||
-           strstr(message, "no such collation") != NULL;
+    char query[3 * SQL_NAME_BYTES];
+
+    if (!sql_token_is(sql_token_after(at), "(") || sqlite3_keyword_check(at.text, (int)at.size))
+        return false;
+    sqlite3_snprintf(sizeof(query), query,
+                     "SELECT count(*) FROM pragma_function_list WHERE name = lower(%Q)", name);
+    return sql_ask(sql, query) <= 0;
+}
+
+/* It includes the views that this one names, up to *views_inout of them.  It errs towards true,
+ * because a name before a parenthesis need not be that of a function. */
+static bool
+calls_unknown_function(kiln_sql *sql, const struct sql_object *view, uint32_t *views_inout)
+{
+    char name[SQL_NAME_BYTES];
+
+    for (struct sql_token at = sql_keyword_find(sql_token_at(view->text), "AS"); at.kind != SQL_END;
+         at = sql_token_after(at)) {
+        if (!sql_token_is_name(at) || !sql_token_name(at, name))
+            continue;
+        if (is_unknown_call(sql, at, name))
+            return true;
+        const struct sql_object *inner = sql_object_find(sql, SQL_VIEW, name);
+
+        if (inner == NULL || inner == view || *views_inout == 0)
+            continue;
+        --*views_inout;
+        if (calls_unknown_function(sql, inner, views_inout))
+            return true;
+    }
+    return false;
+}
+
+/* A program may have a function or a collation that this session lacks. */
+static void
+view_report(const struct audit *audit, const char *name)
+{
+    const struct sql_audit_reports *reports = audit->reports;
+    kiln_sql *sql = audit->sql;
+    const struct sql_object *view = sql_object_find(sql, SQL_VIEW, name);
+
+    if (view == NULL) /* a table hides it, which has been reported */
+        return;
+    if (sql->code == SQLITE_ERROR_MISSING_COLLSEQ ||
+        calls_unknown_function(sql, view, &(uint32_t){INNER_VIEWS_MAX}))
+        report(audit, reports->note, "view %s: it is not checked: %s", name, sql->message);
+    else
+        report(audit, reports->finding, "view %s: %s; use DROP VIEW, and create it again", name,
+               sql->message);
 }
 
 static kiln_status
 view_audit(const struct audit *audit, const char *name)
 {
-    const struct sql_audit_reports *reports = audit->reports;
     kiln_sql *sql = audit->sql;
     char *query = sqlite3_mprintf("SELECT * FROM \"%w\"", name);
     kiln_sql_statement *statement = NULL;
@@ -289,11 +334,8 @@ view_audit(const struct audit *audit, const char *name)
                                ? kiln_sql_prepare(sql, query, strlen(query), NULL, &statement)
                                : sql_no_memory(sql);
 
-    if (rc == KILN_INVALID && lacks_extension(sql->message))
-        report(audit, reports->note, "view %s: it is not checked: %s", name, sql->message);
-    else if (rc == KILN_INVALID)
-        report(audit, reports->finding, "view %s: %s; use DROP VIEW, and create it again", name,
-               sql->message);
+    if (rc == KILN_INVALID)
+        view_report(audit, name);
     kiln_sql_finalize(statement);
     sqlite3_free(query);
     return rc == KILN_INVALID ? (sql->status = KILN_OK) : rc;

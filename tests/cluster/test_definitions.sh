@@ -77,7 +77,7 @@ orphans() {
 }
 
 views() {
-    works sql 'CREATE TABLE brief(a); CREATE VIEW stale AS SELECT a FROM brief; DROP TABLE brief'
+    works sql 'CREATE TABLE brief(a); CREATE VIEW stale AS SELECT count(a) FROM brief; DROP TABLE brief'
     ends 1 'view stale: no such table*1 finding' check
     works sql 'DROP VIEW stale'
 }
