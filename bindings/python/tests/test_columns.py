@@ -174,7 +174,7 @@ class Directory(Model, Case):
         with self.db.write() as txn:
             txn.container("log", create=True).add_many([{"a": 1, "b": 2}, {"b": 3}])
         for text in ("CREATE VIEW v AS SELECT rare FROM (SELECT * FROM t)", "CREATE TABLE u(x)",
-                     "CREATE TRIGGER logs AFTER INSERT ON u BEGIN INSERT INTO log VALUES (4, 5); END",
+                     "CREATE TRIGGER g AFTER INSERT ON u BEGIN INSERT INTO log VALUES (4, 5); END",
                      "UPDATE t SET rare = NULL", "DELETE FROM log WHERE a", "VACUUM",
                      "INSERT INTO u VALUES (1)"):
             self.db.sql(text)
@@ -326,7 +326,8 @@ class Everywhere(Model, OneNode):
                 for condition in "n = '8' AND \"box.n\" = 'x'", "m = 2", "new = '1'":
                     self.assertEqual(
                         list(client.sql(f"SELECT count(*) FROM t WHERE {condition}")), [(6,)])
-                self.assertEqual(list(client.sql("""SELECT n FROM t WHERE "box.m" = 'x'""")), [(7,)])
+                self.assertEqual(list(client.sql("""SELECT n FROM t WHERE "box.m" = 'x'""")),
+                                 [(7,)])
 
     def test_a_document_takes_a_member_of_another_type(self):
         for url, client in self.targets():

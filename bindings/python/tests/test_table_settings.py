@@ -170,6 +170,15 @@ class Directory(Unpartitioned, Case):
         self.assertEqual([row, next(changes).value],
                          [{"a": 1, "b,(": ["x"], "c": 3, "d": 4, "array": 5}, {"a": 1}])
 
+    def test_a_maybe_array_column_keeps_each_shape(self) -> None:
+        self.connect().executescript("""
+            CREATE TABLE t(a TEXT MAYBE ARRAY, b "TEXT MAYBE ARRAY", c "TEXT ARRAY",
+                CONSTRAINT change_feed);
+            INSERT INTO t VALUES ('x', 'y', '["z"]')""")
+        client = self.enterContext(kiln.connect("db"))
+        changes = self.enterContext(client.watch("t", snapshot=True))
+        self.assertEqual(next(changes).value, {"a": "x", "b": "y", "c": ["z"]})
+
     def test_a_new_setting_is_counted(self) -> None:
         with kiln.open("db", create=True) as db, db.write() as txn:
             txn.sql("""CREATE TABLE t(at); CREATE INDEX i ON t(at);
