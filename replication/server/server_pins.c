@@ -369,10 +369,13 @@ server__snapshot_lend(struct command *command)
     spare->until_ms = server->now_ms + SPARE_MS;
     for (size_t n = 2; n < command->count; n++) {
         struct target target;
-        struct pin *pin = NULL;
+        struct pin *pin;
 
-        if (server__pin_resolve(command, n, &target))
-            pin = pin_find(own, target.group);
+        if (!server__pin_resolve(command, n, &target))
+            target.group = server__snapshot_group(command, n, USERS_READ, false);
+        if (target.group == 0)
+            return;
+        pin = pin_find(own, target.group);
         if (pin == NULL || pin->txn == NULL) {
             resp_error(command->out,
                        "TRYAGAIN The snapshot of this connection lacks that partition");

@@ -90,6 +90,17 @@ class Reads(OneNode):
         move(self.client, 1, 40)
         self.assertEqual([row.n for row in rows], [100] * 40)
 
+    def test_the_pages_of_a_search_command_are_one_state(self):
+        self.client.sql(TABLE + "; CREATE INDEX by_n ON accounts(n)")
+        self.client.sql("""
+            WITH RECURSIVE s(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM s WHERE i < 4200)
+            INSERT INTO accounts(id, n, note) SELECT i, i, hex(zeroblob(200)) FROM s""")
+        with subprocess.Popen([PROGRAMS + "kiln", "index", "search", self.url, "by_n"],
+                              stdout=subprocess.PIPE) as search:
+            search.stdout.readline()  # the rest of the first page does not fit into the pipe
+            self.client.sql("UPDATE accounts SET n = 0 WHERE id = 4200")
+            self.assertEqual(len(search.stdout.readlines()), 4199)
+
     def test_a_unique_value_that_moves_is_always_found(self):
         def swap():
             for n in range(60):

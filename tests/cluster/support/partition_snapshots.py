@@ -235,11 +235,12 @@ def check_a_shared_freeze() -> None:
         soon(lambda: writer.ask("CLIENT", "LIST").count(b"kiln.snapshot|join") == 2)
 
     queue_up()  # pins that were never confirmed are not shared
-    expect(taker.ask("KILN.SNAPSHOT", "FREEZE", 98, "ALL"), [1, b""])
+    homes = b"".join(n.to_bytes(4, "little") + bytes(8) for n in range(2))
+    expect(taker.ask("KILN.SNAPSHOT", "FREEZE", 98, "ALL"), [1, homes])
     expect([taker.ask("KILN.SNAPSHOT", "CUT", 0, guard, ""), taker.ask("RESET")], ["OK", "RESET"])
     expect([joiner.read(), joiner.ask("RESET")], [0, "RESET"])
     queue_up()
-    expect(taker.ask("KILN.SNAPSHOT", "FREEZE", 99, "ALL"), [1, b""])
+    expect(taker.ask("KILN.SNAPSHOT", "FREEZE", 99, "ALL"), [1, homes])
     writer.send("KILN.TXN", "pair.0", "PUT", "log", 4, "{}")
     expect(taker.ask("KILN.SNAPSHOT", "CUT", 0, guard, ""), "OK")
     expect(taker.ask("KILN.SNAPSHOT", "RELEASE"), "OK")
