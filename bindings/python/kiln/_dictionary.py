@@ -22,11 +22,6 @@ _OTHER = "(other)"  # the field of every key that cannot be a name
 _LISTS = list, tuple
 _CONVERTING = c.KILN_DOUBLE, c.KILN_DATETIME  # the other types that take an int
 
-# From kiln_columns.h
-_FIELD_MEMBER = 256
-_COLUMN_DECLARED, _COLUMN_TOP, _COLUMN_USED, _COLUMN_ANY_MEMBERS = 1, 4, 64, 128
-_COLUMN_FLAGS = struct.Struct("12xB11x")  # in a kiln_column_info
-
 
 class Type(enum.IntEnum):
     """The type of a field: str, int, float, bool, bytes, datetime or a dict of further fields.
@@ -143,6 +138,11 @@ def fitting(name: str, wanted: int, value: Any) -> int:
     if kind == Type.INT and wanted == Type.DOUBLE and float(value) != value:
         raise ConstraintError(f"field {name!r} is a DOUBLE and cannot hold {value} exactly")
     return wanted
+
+
+def _is_far_time(kind: int, value: int) -> bool:
+    """Whether the int is how a time beyond the range of datetime reads, and is written back."""
+    return kind == Type.DATETIME and type(as_datetime(value)) is int
 
 
 def read_items(items: "ct.Array[c.kiln_item]", count: int) -> list[tuple[int, int, Any]]:
@@ -287,12 +287,11 @@ class Dictionary:
         return info
 
     def _column_flags(self, field: int) -> int:
-        info = ct.create_string_buffer(_COLUMN_FLAGS.size)
-        check(lib.kiln_column_describe(self._txn, ct.c_uint32(self._container),
-                                       ct.c_uint32(field), info))
-        flags: int = _COLUMN_FLAGS.unpack(info.raw)[0]
+        info = c.kiln_column_info()
+        check(lib.kiln_column_describe(self._txn, self._container, field, ct.byref(info)))
+        flags: int = info.flags
         for depth in {depth for items in self._batch for depth in items.depths(field)}:
-            flags |= _COLUMN_USED | (0 if depth else _COLUMN_TOP)
+            flags |= c.KILN_COLUMN_USED | (0 if depth else c.KILN_COLUMN_TOP)
         return flags
 
     def _type_for_integer(self, name: str, field: int, kind: int, depth: int) -> tuple[int, int]:
@@ -305,11 +304,11 @@ class Dictionary:
         if place in self._converting or self._container == 0:
             return field, kind
         flags, widen = self._column_flags(field), c.KILN_FIELD_INFERRED | c.KILN_FIELD_WIDEN
-        if flags & _COLUMN_DECLARED == 0:
-            if depth and flags & _COLUMN_ANY_MEMBERS:
+        if flags & c.KILN_COLUMN_DECLARED == 0:
+            if depth and flags & c.KILN_COLUMN_ANY_MEMBERS:
                 return field, Type.ANY
-            if depth == 0 and flags & (_COLUMN_USED | _COLUMN_TOP) == _COLUMN_USED:
-                return self.define(name, Type.ANY, widen | _FIELD_MEMBER)
+            if depth == 0 and flags & c.KILN_COLUMN_USED and not flags & c.KILN_COLUMN_TOP:
+                return self.define(name, Type.ANY, widen | c.KILN_FIELD_MEMBER)
             if kind == Type.DATETIME:
                 raise ConstraintError(f"field {name!r} has type DATETIME, not INT")
         self._converting.add(place)
@@ -323,14 +322,14 @@ class Dictionary:
         """
         field, kind = self.find(name, value)
         try:
-            if type(value) is int and kind in _CONVERTING:
+            if type(value) is int and kind in _CONVERTING and not _is_far_time(kind, value):
                 field, kind = self._type_for_integer(name, field, kind, depth)
             return field, fitting(name, kind, value)
         except ConstraintError as error:
             try:
                 wanted = Type.ANY if items.has(field) else type_of(type(value))
                 flags = c.KILN_FIELD_INFERRED | c.KILN_FIELD_WIDEN
-                new, kind = self.define(name, wanted, flags | (_FIELD_MEMBER if depth else 0))
+                new, kind = self.define(name, wanted, flags | (c.KILN_FIELD_MEMBER if depth else 0))
             except ExistsError:
                 raise error from None
         if new != field:

@@ -28,6 +28,10 @@ KILN_CLIENT_STALE = 1
 KILN_CLIENT_WRITE = 4
 KILN_COLLECTION_NAME_MAX = 255
 KILN_COLL_CREATE = 1
+KILN_COLUMN_ANY_MEMBERS = 128
+KILN_COLUMN_DECLARED = 1
+KILN_COLUMN_TOP = 4
+KILN_COLUMN_USED = 64
 KILN_COMPRESS_OFF = 0
 KILN_COMPRESS_ON = 1
 KILN_COMPRESS_RETRAIN = 2
@@ -71,6 +75,7 @@ KILN_FEED_SNAPSHOT = 1
 KILN_FEED_WITH_OLD = 2
 KILN_FIELD_INFERRED = 2
 KILN_FIELD_LOCAL = 1
+KILN_FIELD_MEMBER = 256
 KILN_FIELD_WIDEN = 8
 KILN_FOREIGN = 9
 KILN_FULL = 1
@@ -312,6 +317,18 @@ class kiln_coll_stat(ct.Structure):
         ("key_bytes", ct.c_uint64),
         ("value_bytes", ct.c_uint64),
         ("used_bytes", ct.c_uint64),
+    ]
+
+
+class kiln_column_info(ct.Structure):
+    _fields_ = [
+        ("field", ct.c_uint32),
+        ("parent", ct.c_uint32),
+        ("type", ct.c_int),
+        ("flags", ct.c_uint8),
+        ("origin", ct.c_uint8),
+        ("base", ct.c_uint8),
+        ("first_id", ct.c_uint64),
     ]
 
 
@@ -955,6 +972,7 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_coll_open": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_uint32, ct.c_void_p]),
     "kiln_coll_rename": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_char_p]),
     "kiln_coll_stat_get": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p]),
+    "kiln_column_describe": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint32, ct.c_void_p]),
     "kiln_commit_wait": (ct.c_int, [ct.c_void_p, ct.c_uint64, ct.c_uint32, ct.c_void_p]),
     "kiln_compact": (ct.c_int, [ct.c_void_p, kiln_compact_progress, ct.c_void_p]),
     "kiln_compare_swap": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t,
