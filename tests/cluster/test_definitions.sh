@@ -150,6 +150,7 @@ ends 0 ok check
 declare_as t 'a INTEGER UNIQUE, c TEXT'
 refused 'lost its index' check
 refused 'CREATE UNIQUE INDEX name ON "t"("a")' sql "INSERT INTO t VALUES (1, 'z')"
+refused 'CREATE UNIQUE INDEX name ON "t"("a")' 'record put' t '{"a":1}'
 works sql "DELETE FROM t WHERE c = 'y'; CREATE UNIQUE INDEX again ON t(a); INSERT INTO t VALUES (2, 'z')"
 refused 'cannot be dropped' sql 'DROP INDEX again'
 refused 'only for a definition that does not fit' sql 'ALTER TABLE t FORGET DEFINITION'

@@ -178,7 +178,8 @@ table_catalog_close(struct table_catalog *catalog)
 
 /* ---- a CREATE TABLE statement ---------------------------------------------------------------- */
 
-enum { IN_PRIMARY_KEY = 1 << 8, IS_INTEGER = 1 << 9 }; /* further flags of a column */
+/* Further flags of a column. */
+enum { IN_PRIMARY_KEY = 1 << 8, IN_UNIQUE = 1 << 9, IS_INTEGER = 1 << 10 };
 
 static const char *const table_constraints[] = {"CONSTRAINT", "PRIMARY", "UNIQUE",
                                                 "CHECK",      "FOREIGN", NULL};
@@ -190,7 +191,8 @@ struct reading {
     char previous[sizeof("CONSTRAINT")]; /* the keyword before this token, or empty */
     struct table_column *column;         /* that is being defined; NULL in a table constraint */
     uint32_t type_words;                 /* of that column so far */
-    bool in_type, in_primary_list;
+    uint32_t list_flag;                  /* for the columns that a table constraint lists, or 0 */
+    bool in_type;
     bool lacks_field, has_descending_key, has_rowid, is_strict;
 };
 
@@ -221,6 +223,7 @@ definition_begin(struct reading *reading)
     struct table_rules *rules = reading->rules;
 
     reading->column = NULL;
+    reading->list_flag = 0;
     reading->in_type = false;
     if (is_among(&reading->tokens, table_constraints) || rules->column_count == TABLE_COLUMNS_MAX)
         return;
@@ -250,6 +253,16 @@ type_read(struct reading *reading)
         column->flags |= COLUMN_ARRAY;
 }
 
+/* A PRIMARY KEY or UNIQUE applies to the current column, or to a list that follows. */
+static void
+key_begin(struct reading *reading, uint32_t flag)
+{
+    if (reading->column != NULL)
+        reading->column->flags |= flag;
+    else
+        reading->list_flag = flag;
+}
+
 static void
 constraint_read(struct reading *reading)
 {
@@ -257,7 +270,7 @@ constraint_read(struct reading *reading)
     struct table_rules *rules = reading->rules;
     struct table_column none = {0}, *column = reading->column != NULL ? reading->column : &none;
 
-    reading->in_primary_list = false;
+    reading->list_flag = 0;
     if (stored_sql_is_keyword(tokens, "NULL") && follows(reading, "NOT")) {
         column->flags |= COLUMN_NOT_NULL;
     } else if (stored_sql_is_keyword(tokens, "NULL") && follows(reading, "DEFAULT")) {
@@ -265,8 +278,9 @@ constraint_read(struct reading *reading)
     } else if (stored_sql_is_keyword(tokens, "DEFAULT") && !follows(reading, "SET")) {
         column->flags |= COLUMN_DEFAULT;
     } else if (stored_sql_is_keyword(tokens, "KEY") && follows(reading, "PRIMARY")) {
-        column->flags |= IN_PRIMARY_KEY;
-        reading->in_primary_list = reading->column == NULL;
+        key_begin(reading, IN_PRIMARY_KEY);
+    } else if (stored_sql_is_keyword(tokens, "UNIQUE")) {
+        key_begin(reading, IN_UNIQUE);
     } else if (stored_sql_is_keyword(tokens, "DESC") && follows(reading, "KEY")) {
         reading->has_descending_key = true; /* SQLite does not make that the rowid */
     } else if (stored_sql_is_keyword(tokens, "CONFLICT") && follows(reading, "ON")) {
@@ -286,13 +300,13 @@ nested_read(struct reading *reading)
 
     if (reading->in_type) /* INTEGER(8) */
         reading->column->flags &= ~(uint32_t)IS_INTEGER;
-    if (!reading->in_primary_list || follows(reading, "COLLATE"))
+    if (reading->list_flag == 0 || follows(reading, "COLLATE"))
         return;
     for (uint32_t i = 0; i < rules->column_count; i++) {
         const char *name = dict_field_name(reading->dict, rules->columns[i].field);
 
         if (name != NULL && stored_sql_names_match(name, reading->tokens.text))
-            rules->columns[i].flags |= IN_PRIMARY_KEY;
+            rules->columns[i].flags |= reading->list_flag;
     }
 }
 
@@ -420,6 +434,35 @@ field_order(const void *left, const void *right)
 /* SQL refuses such a write, and its message has the repair. */
 static const char misfit[] = "a definition that does not fit";
 
+static bool
+is_in_unique_index(const struct dict *dict, kiln_container container, kiln_field field)
+{
+    for (uint32_t i = 0; i < dict->index_count; i++) {
+        const struct dict_index *index = dict->indexes[i];
+
+        if (index == NULL || index->container != container || (index->flags & KILN_UNIQUE) == 0)
+            continue;
+        for (uint32_t part = 0; part < index->part_count; part++)
+            if (index->parts[part].field == field)
+                return true;
+    }
+    return false;
+}
+
+/* Has a PRIMARY KEY or UNIQUE lost its index?  The record's id needs none. */
+static bool
+lacks_key_index(const struct dict *dict, const struct table_rules *rules)
+{
+    for (uint32_t i = 0; i < rules->column_count; i++) {
+        const struct table_column *column = &rules->columns[i];
+        const bool is_key = (column->flags & (IN_PRIMARY_KEY | IN_UNIQUE)) != 0;
+
+        if (is_key && !is_in_unique_index(dict, rules->container, column->field))
+            return true;
+    }
+    return false;
+}
+
 /* CREATE TABLE gives each column a field that is local to its container.  A rename keeps it. */
 static bool
 has_own_columns(const struct dict *dict, kiln_container container, kiln_slice statement)
@@ -529,6 +572,9 @@ declaration_read(const struct table_catalog *catalog, kiln_txn *txn, const struc
     }
     rules->is_declared = true;
     primary_key_settle(&reading);
+    /* The unique indexes that span partitions are not in a partition's dictionary. */
+    if (catalog->declarations.prefix[0] == '\0' && lacks_key_index(dict, rules))
+        row_need(rules, misfit);
     FTK_TRY(extras_add(rules, dict, container));
     qsort(rules->columns, rules->column_count, sizeof(rules->columns[0]), field_order);
     if (rules->key != 0)

@@ -84,6 +84,24 @@ stored(uint64_t id)
     return json;
 }
 
+/* It covers a and c. */
+static void
+unique_index_define(void)
+{
+    kiln_index_part parts[2] = {{0}};
+    kiln_index_options options = KILN_INDEX_OPTIONS_INIT;
+    kiln_index index;
+
+    REQUIRE_OK(kiln_container_field_define(txn, table, "a", KILN_INT, 0, &parts[0].field));
+    REQUIRE_OK(kiln_container_field_define(txn, table, "c", KILN_TEXT, 0, &parts[1].field));
+    options.name = "key";
+    options.container = table;
+    options.parts = parts;
+    options.part_count = 2;
+    options.flags = KILN_UNIQUE;
+    REQUIRE_OK(kiln_index_define(txn, &options, &index));
+}
+
 static void
 statements_are_read_as_sqlite_does(void)
 {
@@ -108,6 +126,9 @@ statements_are_read_as_sqlite_does(void)
         {"(a REFERENCES p ON DELETE SET DEFAULT, b, c)", "{\"a\":1}", "a foreign key"},
         {"(a INTEGER PRIMARY KEY AUTOINCREMENT, b, c)", "{\"a\":1}", "AUTOINCREMENT"},
         {"(a NOT NULL, renamed, c)", "{\"stray\":1}", "does not fit"},
+        {"(a, b, c, UNIQUE(a, c), FOREIGN KEY(b) REFERENCES p)", "{}", "a foreign key"},
+        {"(a, b UNIQUE, c)", "{}", "does not fit"},
+        {"(a, b, c, PRIMARY KEY(a, b))", "{}", "does not fit"},
     };
 
     for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
@@ -116,6 +137,7 @@ statements_are_read_as_sqlite_does(void)
 
         (void)snprintf(declaration, sizeof(declaration), "CREATE TABLE t%s", cases[i].columns);
         table_open(declaration);
+        unique_index_define();
         const kiln_status status = add(cases[i].json, 0);
 
         if (cases[i].refusal == NULL ? status != KILN_OK : !is_refused(status, cases[i].refusal))
