@@ -231,6 +231,7 @@ class Failover(Nodes):
         for values in kept:
             self.assertEqual(list(values), [100] * (ROWS - 1))
         self.nodes[first].kill()
+        self.nodes[first].wait()
         for values in lost:
             with self.assertRaisesRegex(kiln.ConflictError, "lost its node"):
                 list(values)
