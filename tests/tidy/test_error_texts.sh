@@ -7,6 +7,8 @@ faults=0
 
 # These only reword a message, except that SQLite reports its limits in no other way.
 rewords='/(client_stream|client_sql_statement|mirror_requests|sql_(names|errors|conflicts))\.c:'
+# A node of 0.4.0 has no code for its lack of cursors, so two of its messages are reworded.
+rewords+='|/client_rows\.c:.*CURSOR|/client_sql_cursor\.c:.*"in pages"'
 if (cd "$KILN_SRC" && sh "$check" client batch replication protocol gigatest sql utils) |
     grep -vE "$rewords"; then
     echo "matches of an error's message, see above: use its status or code, or ask for the state"
