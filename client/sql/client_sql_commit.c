@@ -128,7 +128,19 @@ may_widen(const struct commit *commit, const kiln_item *item)
     return type != KILN_ANY && type != item->type;
 }
 
-/* LOAD takes no marks, and neither defines nor widens fields. */
+/* Nodes of an earlier release take marks only as JSON. */
+static bool
+has_marks(const struct client_workspace *workspace)
+{
+    const kiln_item *items = (const void *)workspace->items.bytes;
+
+    for (size_t i = 0; i < workspace->items.size / sizeof(*items); i++)
+        if (items[i].type == KILN_MARK)
+            return true;
+    return false;
+}
+
+/* LOAD neither defines nor widens fields. */
 static bool
 can_load(const struct commit *commit)
 {
@@ -136,7 +148,7 @@ can_load(const struct commit *commit)
     const kiln_item *items = (const void *)workspace->items.bytes;
 
     for (size_t i = 0; i < workspace->items.size / sizeof(*items); i++)
-        if (items[i].type == KILN_MARK || may_widen(commit, &items[i]))
+        if (items[i].type != KILN_MARK && may_widen(commit, &items[i]))
             return false;
     return client_sql_items_are_known(workspace);
 }
@@ -186,13 +198,14 @@ static ftk_status
 record_add(struct commit *commit, bool replaces)
 {
     bool loads = can_load(commit), has_json = false;
-    ftk_status rc = replaces || !loads ? json_build(commit, &has_json) : FTK_OK;
+    const bool prefers_json = replaces || !loads || has_marks(commit->workspace);
+    ftk_status rc = prefers_json ? json_build(commit, &has_json) : FTK_OK;
 
     if (rc != FTK_OK)
         return rc;
     if (!has_json && !loads)
         return FTK_FAIL(FTK_UNSUPPORTED,
-                        "a row of table %.64s has both an array or a new field and a value that "
+                        "a row of table %.64s has both a new field and a value that "
                         "JSON cannot hold, which cannot be sent to a partition",
                         commit->container->name);
     if (replaces && !has_json)

@@ -368,7 +368,7 @@ out:
 }
 
 /* Is `item` the literal of a date-time in a form that only the loader reads, such as 30/01/2025 or
- * an empty text?  A partition would take it for a text, and widen the column. */
+ * an empty text?  In JSON, a partition would take it for a text, and widen the column. */
 static bool
 is_foreign_date(const kiln_item *before, const kiln_item *item)
 {
@@ -392,23 +392,12 @@ static ftk_status
 json_write(struct load_sender *sender, kiln_txn *txn, uint64_t id)
 {
     const size_t count = sender->items.size / sizeof(kiln_item);
-    kiln_item *items = (void *)sender->items.bytes;
     kiln_record *record = NULL;
-    size_t kept = 0;
     ftk_status rc;
 
-    for (size_t i = 0; i < count; i++)
-        if (kept == 0 || !is_foreign_date(&items[kept - 1], &items[i]))
-            items[kept++] = items[i];
-    if (kept < count && !sender->dates_noted && sender->messages != NULL) {
-        sender->dates_noted = true;
-        fputs("note: a partitioned database keeps the spelling of a date only if it is ISO 8601; "
-              "loading dates with --type NAME:text keeps every string\n",
-              sender->messages);
-    }
     ftk_buffer_clear(&sender->text);
     FTK_TRY(kiln_record_new(&record));
-    FTK_TRY(kiln_record_append(record, items, kept));
+    FTK_TRY(kiln_record_append(record, (const void *)sender->items.bytes, count));
     FTK_TRY(load_record_json(&sender->text, txn, record, id));
     rc = load_size_check(sender->text.size);
 out:
@@ -436,18 +425,23 @@ load_sender_record(struct load_sender *sender, kiln_txn *txn, uint64_t id, bool 
     enum sink_row kind = id != 0 && replaces ? SINK_ROW_PUT : SINK_ROW_LOAD;
     kiln_item *items = (void *)sender->items.bytes;
     char number[LOAD_NUMBER_BYTES];
+    bool has_marks = false, needs_binary = false;
     ftk_status rc = FTK_OK;
 
-    for (size_t i = 0; i < count && kind == SINK_ROW_LOAD; i++)
-        if (items[i].type == KILN_MARK) /* LOAD takes no marks */
-            kind = SINK_ROW_ADD;
-    if (kind != SINK_ROW_LOAD) {
+    for (size_t i = 0; i < count; i++) {
+        has_marks |= items[i].type == KILN_MARK;
+        needs_binary |= i > 0 && is_foreign_date(&items[i - 1], &items[i]);
+    }
+    /* Nodes of an earlier release take marks only as JSON. */
+    if (kind == SINK_ROW_LOAD && has_marks && !needs_binary)
+        kind = SINK_ROW_ADD;
+    if (kind != SINK_ROW_LOAD && !needs_binary) {
         FTK_TRY(json_write(sender, txn, kind == SINK_ROW_ADD ? id : 0));
     } else {
         for (size_t i = 0; i < count && sender->renumbers; i++)
             items[i].field = client_mirror_field_number(&sender->copy, items[i].field);
         ftk_buffer_clear(&sender->text);
-        ftk_buffer_varint(&sender->text, id);
+        ftk_buffer_varint(&sender->text, kind == SINK_ROW_PUT ? 0 : id);
         batch_sql_items_write(items, count, &sender->text);
         FTK_TRY(ftk_buffer_status(&sender->text));
     }

@@ -32,7 +32,6 @@ enum {
 struct load_sender {
     kiln_client *client;
     kiln_client_call options;
-    FILE *messages;        /* may be NULL */
     const char *id_remedy; /* for an id that belongs to another partition than its record's key */
     bool copies;           /* its records are rows that the partitions must store as they are */
     struct ftk_span guard; /* the last word of their operations (batch_copy_guard_make), or empty */
@@ -53,7 +52,7 @@ struct load_sender {
     struct sink_rounds *rounds; /* they take the records instead, while a file is open */
     bool has_file;
     uint64_t queued, committed;
-    bool failed, dates_noted;
+    bool failed;
     uint64_t line;    /* for messages: of the next item, or 0; after a refused key, of that key */
     const char *unit; /* such as "line" or "row" */
 

@@ -305,8 +305,7 @@ load_sink_connect(struct load_sink *sink, bool has_marks)
     FTK_TRY(FTK_NEW(&cluster));
     sink->cluster = cluster;
     cluster->sink = sink;
-    cluster->to = (struct load_sender){
-        .client = sink->client, .options = sink->call, .messages = sink->messages};
+    cluster->to = (struct load_sender){.client = sink->client, .options = sink->call};
     cluster->spool = (struct load_spool){.client = sink->client,
                                          .outer = sink->outer,
                                          .settings = sink->sql_settings,

@@ -49,6 +49,15 @@ wrong_type(const struct route *route)
 
 /* ---- binary records ---- */
 
+enum { MARK = 9, MARK_WITH_TEXT = 4 }; /* KILN_MARK, and the first of its kinds that has a text */
+
+static void
+mark_skip(struct ftk_reader *records)
+{
+    if (ftk_reader_u8(records) >= MARK_WITH_TEXT)
+        (void)ftk_reader_span(records, ftk_reader_varint(records));
+}
+
 ftk_status
 partition_of_binary(struct ftk_reader *records, const struct partition_field *key,
                     const struct partition_map *map, uint32_t *partition_out)
@@ -59,6 +68,11 @@ partition_of_binary(struct ftk_reader *records, const struct partition_field *ke
     for (uint64_t items = ftk_reader_varint(records); items > 0 && !records->failed; items--) {
         uint64_t field = ftk_reader_varint(records);
         uint8_t type = ftk_reader_u8(records), depth = ftk_reader_u8(records);
+
+        if (type == MARK) {
+            mark_skip(records);
+            continue;
+        }
         bool sized = type == PARTITION_TEXT || type == PARTITION_BYTES;
         uint64_t size = type == PARTITION_GROUP ? 0 : type == PARTITION_BOOL ? 1 : 8;
         struct ftk_span value = ftk_reader_span(records, sized ? ftk_reader_varint(records) : size);

@@ -351,7 +351,6 @@ attempts(struct mirror model, const struct plan *plan, const char *dir)
         !model.writes && utils_given(call, UTILS_STALE) ? KILN_CLIENT_STALE : 0;
     if (is_bounded && call->command->run != utils_index_wait)
         model.to.options.timeout_ms = (uint32_t)call->timeout_ms;
-    model.to.messages = stderr;
     model.to.id_remedy = call->command->run == utils_record_put ? "omit \"$id\"" : NULL;
     for (uint64_t count = 1;; count++) {
         struct mirror mirror = model;

@@ -258,6 +258,34 @@ class SameData(unittest.TestCase):
 
         self.assertEqual(self.compare(run)["records"][:-1:2], documents)
 
+    def test_load_of_dates_in_other_spellings(self):
+        documents = [{"k": k, "at": at, "x": [None, {"y": []}], "none": None}
+                     for k, at in enumerate(["30/01/2025", "", "01/02/2025", None])]
+
+        def run(client, target):
+            def load(container, records, *words):
+                text = "".join(json.dumps(record) + "\n" for record in records)
+                Path(f"{container}.json").write_text(text)
+                loaded = command("record", "load", target, container, "--create", *words, text=text)
+                self.assertEqual(loaded.returncode, 0, loaded.stderr)
+
+            def read(container):
+                rows = list(client.sql(f"SELECT rowid, at FROM {container} ORDER BY k"))
+                return ([dict(client.get(container, id)) for id, _ in rows], [at for _, at in rows])
+
+            load("piped", documents)
+            load("filed", documents, "filed.json")
+            for records in documents[::-1], documents:
+                load("replaced", [{"$id": id} | each for id, each in enumerate(records, 1)],
+                     "--replace")
+            outcomes = {name: read(name) for name in ("piped", "filed", "replaced")}
+            client.sql("UPDATE piped SET k = k + 10")
+            client.patch("replaced", 1, {"k": -1})
+            return outcomes | {"updated": read("piped"), "patched": read("replaced")}
+
+        records, instants = self.compare(run, defines=False)["filed"]
+        self.assertEqual((records, instants[:2]), (documents, ["2025-01-30 00:00:00", None]))
+
     def test_import(self):
         records = [{"at": MOMENT, "n": 1}, {"at": "2024-05-01T10:00:00+02:00", "n": 2}]
         with kiln.open("source", create=True) as source, kiln.connect(source) as client:
