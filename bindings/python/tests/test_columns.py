@@ -261,6 +261,27 @@ class Directory(Model, Case):
                 self.assertEqual(list(db.sql("SELECT a / 2, b FROM t WHERE a = '7'")), [(3, 7)])
                 db.check()
 
+    def test_an_integer_takes_no_type_from_another_container(self):
+        with self.db.write() as txn:
+            txn.define_field("declared", float)
+            txn.container("t").add({"x": 0.5, "inner": 0.5, "declared": 0.5})
+            txn.container("u", create=True).add({"x": 7, "box": {"inner": 7}, "declared": 7})
+            txn.container("v", create=True).add_many([{"x": 0.5}, {"x": 7}])
+        self.assertEqual(list(self.db.sql('SELECT x / 2, "box.inner" / 2, declared / 2 FROM u')),
+                         [(3, 3, 3.5)])
+        self.assertEqual(list(self.db.sql("SELECT x / 2 FROM v WHERE x = '7'")), [(3.5,)])
+        with self.db.write() as txn:
+            txn.define_index("by_x", None, ["x"])
+            self.assertEqual(len(list(txn.index("by_x").range(7))), 2)
+        self.db.check()
+
+    def test_an_integer_takes_the_type_of_an_index(self):
+        with self.db.write() as txn:
+            table = txn.container("u", create=True)
+            txn.define_index("by_x", "u", [kiln.Part("x", type=float)])
+            table.add({"y": 0.5})
+            self.assertEqual(repr(dict(table[table.add({"x": 7, "y": 7})])), "{'x': 7.0, 'y': 7.0}")
+
     def test_an_integer_becomes_no_inferred_time(self):
         with self.db.write() as txn:
             txn.container("t").add_many([{"at": NOON, "x": 0.5}, {"at": 7, "x": 7}])
