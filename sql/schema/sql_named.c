@@ -102,18 +102,18 @@ some_record_has(const struct sql_table *table, kiln_field field)
     return rc != KILN_NOTFOUND;
 }
 
-/* Fields are shared, so one that a complete list lacks may be another table's. */
+/* Fields are shared, so one that the list lacks may be another table's. */
 static bool
 may_have_top(const struct sql_table *table, kiln_field field)
 {
     kiln_column_info column;
 
-    if (!table->is_listed || table->sql->remote != NULL || has_kept_columns(table))
+    if (table->sql->remote != NULL || has_kept_columns(table))
         return true;
     if (kiln_column_describe(table->sql->txn, table->container, field, &column) == KILN_OK &&
         (column.flags & KILN_COLUMN_TOP) != 0)
         return true;
-    return has_full_top(table) && some_record_has(table, field);
+    return (!table->is_listed || has_full_top(table)) && some_record_has(table, field);
 }
 
 static bool
@@ -257,7 +257,7 @@ may_be_mistaken(const struct sql_table *table, const char *text)
     for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at)) {
         if (at.text[0] == '\'' || !sql_token_name(at, name) || sql_table_of_token(table->sql, at))
             continue;
-        if (is_missing_field(table, name) && sql_mentions(at.text + at.size, name))
+        if (sql_mentions(at.text + at.size, name) && is_missing_field(table, name))
             return true;
     }
     return false;

@@ -4,11 +4,11 @@
  *
  * A list may lack columns: it is incomplete after an upgrade, or it is full.  A name that SQLite
  * does not find in such a table is looked up among the fields, and the table's next version has it
- * as a hidden column.  For a list that is full at the top level, a scan first confirms that some
- * record has the field.
+ * as a hidden column.  The field may be another table's, so the records are first read up to one
+ * that has it.
  *
- * A *partial* table has only those columns and the ones of an incomplete list, so loading it reads
- * no record.  It serves statements that name all the columns that they use.  Any other statement
+ * A *partial* table has only those columns and the ones of an incomplete list, so loading it needs
+ * no scan.  It serves statements that name all the columns that they use.  Any other statement
  * replaces it with a table from a scan.
  */
 #ifndef SQL_NAMED_H

@@ -96,6 +96,22 @@ an_alias_hides_no_column(void)
 }
 
 static void
+a_field_of_another_table_is_no_column(void)
+{
+    kiln_field field;
+    kiln_txn *txn;
+
+    start(NULL);
+    REQUIRE_OK(kiln_txn_begin(db, KILN_WRITE, &txn));
+    REQUIRE_OK(kiln_field_define(txn, "other", KILN_INT, &field));
+    REQUIRE_OK(kiln_txn_commit(txn));
+    CHECK_HAS(ask(sql, "SELECT other FROM t WHERE rowid = 1"), "no such column");
+    CHECK_HAS(ask(sql, "DELETE FROM t WHERE other IS NULL"), "no such column");
+    CHECK_STR(ask(sql, "SELECT late FROM t WHERE rowid = 3000"), "1");
+    finish();
+}
+
+static void
 a_listing_has_all_columns(void)
 {
     start(NULL);
@@ -115,4 +131,5 @@ a_bad_page_fails_only_its_readers(void)
 }
 
 TEST_MAIN("sql_named", TEST(named_columns_need_no_scan), TEST(an_alias_hides_no_column),
-          TEST(a_listing_has_all_columns), TEST(a_bad_page_fails_only_its_readers))
+          TEST(a_field_of_another_table_is_no_column), TEST(a_listing_has_all_columns),
+          TEST(a_bad_page_fails_only_its_readers))
