@@ -196,100 +196,6 @@ out:
     return rc;
 }
 
-/* Field numbers and sizes mostly have one byte. */
-static inline uint64_t
-varint_read(struct ftk_reader *reader)
-{
-    return reader->left.size > 0 && reader->left.bytes[0] < 0x80 ? ftk_reader_u8(reader)
-                                                                 : ftk_reader_varint(reader);
-}
-
-static ftk_status
-item_decode(struct ftk_reader *reader, kiln_item *item)
-{
-    uint64_t field = varint_read(reader), bits;
-    uint8_t type = ftk_reader_u8(reader), depth = ftk_reader_u8(reader);
-
-    *item = (kiln_item){.field = (kiln_field)field, .type = (kiln_type)type, .depth = depth};
-    if (type == KILN_MARK)
-        item->integer = ftk_reader_u8(reader);
-    if (type == KILN_TEXT || type == KILN_BYTES || item->integer >= KILN_MARK_KEY) {
-        struct ftk_span data = ftk_reader_span(reader, varint_read(reader));
-
-        item->data = (kiln_slice){data.bytes, data.size};
-    } else if (type == KILN_BOOL) {
-        item->integer = ftk_reader_u8(reader) != 0;
-    } else if (type < KILN_GROUP) {
-        bits = ftk_reader_u64(reader);
-        memcpy(type == KILN_DOUBLE ? (void *)&item->real : (void *)&item->integer, &bits, 8);
-    }
-    const bool is_known = type == KILN_MARK || (type != 0 && type <= KILN_GROUP);
-
-    if (reader->failed || field > UINT32_MAX || !is_known)
-        return FTK_FAIL(FTK_INVALID, "a binary record is truncated, or has a bad field or type");
-    return FTK_OK;
-}
-
-/* A node of an earlier release could not apply a record with marks. */
-static ftk_status
-mark_check(const struct batch_step *step)
-{
-    if (step->batch == NULL || !step->batch->has_older_member || step->locks.mode == BATCH_REPLAYS)
-        return FTK_OK;
-    return FTK_FAIL(FTK_INVALID, "a binary record cannot have marks, as for a date that is not "
-                                 "ISO 8601, until all nodes are upgraded");
-}
-
-/* Read what follows the id of a binary record.  The items are borrowed from step->items. */
-static ftk_status
-items_decode(struct batch_step *step, struct ftk_reader *reader, struct schema_types *types,
-             kiln_item **items_out, size_t *count_out)
-{
-    enum { ITEMS_MAX = 65536 };
-    const uint64_t count = varint_read(reader);
-    kiln_item *items;
-    ftk_status rc;
-
-    if (reader->failed || count > reader->left.size || count > ITEMS_MAX)
-        return FTK_FAIL(FTK_INVALID, "a binary record is truncated, or has over %d items",
-                        ITEMS_MAX);
-    ftk_buffer_clear(&step->items);
-    items = (void *)ftk_buffer_reserve(&step->items, (count + 1) * sizeof(*items));
-    FTK_TRY(ftk_buffer_status(&step->items));
-    for (size_t i = 0; i < count; i++) {
-        FTK_TRY(item_decode(reader, &items[i]));
-        if (items[i].type == KILN_MARK)
-            FTK_TRY(mark_check(step));
-    }
-    if (step->rules.count > 0) /* a column has one type in all partitions */
-        FTK_TRY(schema_items_fit(step->txn, step->container, types, items, count));
-    *items_out = items;
-    *count_out = count;
-out:
-    return rc;
-}
-
-/* Read the record of a PUT into step->records[0]: JSON, or a binary record with the id 0. */
-static ftk_status
-replacement_take(struct batch_step *step, struct ftk_span word)
-{
-    struct ftk_reader reader = {.left = word};
-    struct schema_types types = {0};
-    kiln_item *items = NULL;
-    size_t count = 0;
-    ftk_status rc;
-
-    if (word.size == 0 || ftk_reader_u8(&reader) != 0)
-        return record_take(step, word, NULL);
-    FTK_TRY(items_decode(step, &reader, &types, &items, &count));
-    if (!ftk_reader_ended(&reader))
-        FTK_TRY(FTK_FAIL(FTK_INVALID, "PUT takes one record"));
-    kiln_record_clear(step->records[0]);
-    rc = kiln_record_append(step->records[0], items, count);
-out:
-    return rc;
-}
-
 /* Apply a partition's rules to step->records[0], which is new or `replaces` record step->id. */
 static ftk_status
 record_place(struct batch_step *step, bool replaces, uint64_t *id_inout)
@@ -346,7 +252,7 @@ run_put(struct batch_step *step)
     bool added;
     ftk_status rc;
 
-    FTK_TRY(replacement_take(step, step->arguments[2]));
+    FTK_TRY(record_take(step, step->arguments[2], NULL));
     if (step->rules.count > 0)
         FTK_TRY(record_place(step, true, &step->id));
     FTK_TRY(batch_sql_key_fill(step, step->id));
@@ -499,9 +405,54 @@ run_delete(struct batch_step *step)
     return FTK_OK;
 }
 
+/* Field numbers and sizes mostly have one byte. */
+static inline uint64_t
+varint_read(struct ftk_reader *reader)
+{
+    return reader->left.size > 0 && reader->left.bytes[0] < 0x80 ? ftk_reader_u8(reader)
+                                                                 : ftk_reader_varint(reader);
+}
+
+static ftk_status
+item_decode(struct ftk_reader *reader, kiln_item *item)
+{
+    uint64_t field = varint_read(reader), bits;
+    uint8_t type = ftk_reader_u8(reader), depth = ftk_reader_u8(reader);
+
+    *item = (kiln_item){.field = (kiln_field)field, .type = (kiln_type)type, .depth = depth};
+    if (type == KILN_MARK)
+        item->integer = ftk_reader_u8(reader);
+    if (type == KILN_TEXT || type == KILN_BYTES || item->integer >= KILN_MARK_KEY) {
+        struct ftk_span data = ftk_reader_span(reader, varint_read(reader));
+
+        item->data = (kiln_slice){data.bytes, data.size};
+    } else if (type == KILN_BOOL) {
+        item->integer = ftk_reader_u8(reader) != 0;
+    } else if (type < KILN_GROUP) {
+        bits = ftk_reader_u64(reader);
+        memcpy(type == KILN_DOUBLE ? (void *)&item->real : (void *)&item->integer, &bits, 8);
+    }
+    const bool is_known = type == KILN_MARK || (type != 0 && type <= KILN_GROUP);
+
+    if (reader->failed || field > UINT32_MAX || !is_known)
+        return FTK_FAIL(FTK_INVALID, "a binary record is truncated, or has a bad field or type");
+    return FTK_OK;
+}
+
+/* A node of an earlier release could not apply a record with marks. */
+static ftk_status
+mark_check(const struct batch_step *step)
+{
+    if (step->batch == NULL || !step->batch->has_older_member || step->locks.mode == BATCH_REPLAYS)
+        return FTK_OK;
+    return FTK_FAIL(FTK_INVALID, "a binary record cannot have marks, as for a date that is not "
+                                 "ISO 8601, until all nodes are upgraded");
+}
+
 static ftk_status
 run_load(struct batch_step *step)
 {
+    enum { ITEMS_MAX = 65536 };
     struct ftk_reader reader = {.left = step->arguments[1]};
     uint64_t last = 0;
     int64_t added = 0;
@@ -512,11 +463,22 @@ run_load(struct batch_step *step)
         FTK_TRY(batch_sql_id_last(step, &last));
     for (; reader.left.size > 0; added++) {
         struct ftk_span given = reader.left;
-        uint64_t id = varint_read(&reader);
-        kiln_item *items = NULL;
-        size_t count = 0;
+        uint64_t id = varint_read(&reader), count = varint_read(&reader);
+        kiln_item *items;
 
-        FTK_TRY(items_decode(step, &reader, &types, &items, &count));
+        if (reader.failed || count > reader.left.size || count > ITEMS_MAX)
+            FTK_TRY(FTK_FAIL(FTK_INVALID, "a binary record is truncated, or has over %d items",
+                             ITEMS_MAX));
+        ftk_buffer_clear(&step->items);
+        items = (void *)ftk_buffer_reserve(&step->items, (count + 1) * sizeof(*items));
+        FTK_TRY(ftk_buffer_status(&step->items));
+        for (size_t i = 0; i < count; i++) {
+            FTK_TRY(item_decode(&reader, &items[i]));
+            if (items[i].type == KILN_MARK)
+                FTK_TRY(mark_check(step));
+        }
+        if (step->rules.count > 0) /* a column has one type in all partitions */
+            FTK_TRY(schema_items_fit(step->txn, step->container, &types, items, count));
         if (step->rules.count > 0)
             FTK_TRY(batch__record_place(step, items, count, last, &id));
         if (id > last && (!step->sql_key.gives_id || id < (uint64_t)PARTITION_KEYS_END))

@@ -213,9 +213,6 @@ origin_of(const struct fit *fit, const struct choice *choice, kiln_type type)
     const bool may_widen =
         choice->own->has_literals && !choice->own->has_date_format && fit->target->creates;
     const bool is_numeric = input_column_type(choice->own) == KILN_INT && !may_widen; /* 20250131 */
-    /* Without literals, the strings of JSON cannot be told from typed date-times. */
-    const bool is_blended = fit->target->is_partitioned && all->origin == KILN_ORIGIN_TYPED &&
-                            (all->flags & INPUT_COLUMN_CELLS) != 0;
     uint32_t doubts;
 
     if (!has_values(all))
@@ -226,8 +223,7 @@ origin_of(const struct fit *fit, const struct choice *choice, kiln_type type)
         doubts = all->holds & INPUT_HOLDS(KILN_DATETIME);
     else if (type == KILN_TEXT)
         doubts = choice->is_preferred ? 0 : all->holds & all->doubtful;
-    else if (type == KILN_DATETIME ? is_numeric || is_blended
-                                   : type == KILN_DOUBLE && choice->has_integers)
+    else if (type == KILN_DATETIME ? is_numeric : type == KILN_DOUBLE && choice->has_integers)
         doubts = INPUT_HOLDS(type);
     else
         doubts = (all->doubtful | origin_doubt(choice->column.origin)) & INPUT_HOLDS(type);
@@ -422,7 +418,11 @@ is_convertible(const struct fit *fit, const kiln_column_info *stored, kiln_type 
 {
     if (wider == KILN_TEXT)
         return stored_describe(stored).origin != KILN_ORIGIN_VARIOUS;
-    if (stored->type == KILN_TEXT || (stored->type == KILN_DATETIME && fit->target->is_partitioned))
+    /* An earlier release stored the dates of JSON in partitions like cells, without literals. */
+    const bool may_lack_literals = fit->target->is_partitioned && stored->type == KILN_DATETIME &&
+                                   stored->origin != KILN_ORIGIN_LITERAL;
+
+    if (stored->type == KILN_TEXT || may_lack_literals)
         return stored->origin == KILN_ORIGIN_TYPED;
     return stored->type == KILN_INT ? wider != KILN_DATETIME : origin_doubt(stored->origin) == 0;
 }
@@ -574,9 +574,6 @@ choice_begin(const struct fit *fit, const struct input_column *own, struct choic
         *all = *merged;
     else if ((own->doubtful & INPUT_HOLDS(input_column_type(own))) != 0)
         all->holds &= ~own->doubtful; /* only another file can settle that */
-    input_column_merge(all, (struct input_column){.holds = INPUT_HOLDS_ALL,
-                                                  .flags = own->flags,
-                                                  .origin = own->origin}); /* see is_partitioned */
     choice->is_preferred =
         own->preferred != 0 && !all->declared && has_values(own) == has_values(all);
     choice->wanted = choice->is_preferred ? own->preferred : input_column_type(all);

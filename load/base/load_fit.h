@@ -16,10 +16,10 @@
 /* The container that a load fills.  The loader sets it up, and the sources pass it on. */
 struct load_target {
     kiln_container container;
-    bool creates;                       /* the fields that the dictionary lacks */
-    bool is_empty;                      /* it has no records */
-    bool is_table;                      /* from CREATE TABLE */
-    bool is_partitioned;                /* so date-times of JSON lose their literals */
+    bool creates;  /* the fields that the dictionary lacks */
+    bool is_empty; /* it has no records */
+    bool is_table; /* from CREATE TABLE */
+    bool is_partitioned;
     bool has_old_digest;                /* of 0.3.0: values in file order, integers unmarked */
     bool is_strict;                     /* a table refuses what SQL would store as another type */
     const struct input_columns *merged; /* of all files of the load, or NULL */

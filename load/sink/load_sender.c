@@ -435,13 +435,13 @@ load_sender_record(struct load_sender *sender, kiln_txn *txn, uint64_t id, bool 
     /* Nodes of an earlier release take marks only as JSON. */
     if (kind == SINK_ROW_LOAD && has_marks && !needs_binary)
         kind = SINK_ROW_ADD;
-    if (kind != SINK_ROW_LOAD && !needs_binary) {
+    if (kind != SINK_ROW_LOAD) {
         FTK_TRY(json_write(sender, txn, kind == SINK_ROW_ADD ? id : 0));
     } else {
         for (size_t i = 0; i < count && sender->renumbers; i++)
             items[i].field = client_mirror_field_number(&sender->copy, items[i].field);
         ftk_buffer_clear(&sender->text);
-        ftk_buffer_varint(&sender->text, kind == SINK_ROW_PUT ? 0 : id);
+        ftk_buffer_varint(&sender->text, id);
         batch_sql_items_write(items, count, &sender->text);
         FTK_TRY(ftk_buffer_status(&sender->text));
     }

@@ -397,10 +397,6 @@ field_offer(const struct load_input *input, struct input_field *field, bool list
         field->style = style != FTK_DECIMAL_STYLE_COUNT ? style : FTK_DECIMAL_PLAIN;
         field->order = order_infer(input, field);
     }
-    if (column.origin == KILN_ORIGIN_LITERAL && input->target->is_partitioned) {
-        column.origin = input->sampled ? KILN_ORIGIN_VARIOUS : input__origin(&field->evidence, own);
-        column.flags |= INPUT_COLUMN_CELLS;
-    }
     column.has_literals = !field->column;
     column.has_date_format = input->options.date_format != NULL;
     column.word = (struct ftk_text){field->evidence.odd.text, field->evidence.odd.size};

@@ -275,13 +275,13 @@ class SameData(unittest.TestCase):
 
             load("piped", documents)
             load("filed", documents, "filed.json")
-            for records in documents[::-1], documents:
-                load("replaced", [{"$id": id} | each for id, each in enumerate(records, 1)],
-                     "--replace")
+            load("replaced", documents)
+            ids = [id for id, in client.sql("SELECT rowid FROM replaced ORDER BY k DESC")]
+            load("replaced", [{"$id": id} | each for id, each in zip(ids, documents)], "--replace")
             outcomes = {name: read(name) for name in ("piped", "filed", "replaced")}
             client.sql("UPDATE piped SET k = k + 10")
-            client.patch("replaced", 1, {"k": -1})
-            return outcomes | {"updated": read("piped"), "patched": read("replaced")}
+            load("filed", [{"k": 4, "at": True}])
+            return outcomes | {"updated": read("piped"), "widened": read("filed")}
 
         records, instants = self.compare(run, defines=False)["filed"]
         self.assertEqual((records, instants[:2]), (documents, ["2025-01-30 00:00:00", None]))
