@@ -220,10 +220,13 @@ class Failover(Nodes):
         return self.addresses.index(self.client.where(id=1).nodes[0])
 
     def test_a_cursor_outlasts_its_leader_but_not_its_node(self):
-        first = self.leader()
-        kept, lost = ([read(self.client) for read in READS.values()] for _ in range(2))
-        for values in kept + lost:
-            self.assertEqual(next(values), 100)
+        for _ in range(5):  # on a slow machine, the leader may change while they open
+            first = self.leader()
+            kept, lost = ([read(self.client) for read in READS.values()] for _ in range(2))
+            for values in kept + lost:
+                self.assertEqual(next(values), 100)
+            if self.leader() == first:
+                break
         self.eventually(lambda: subprocess.run(
             [PROGRAMS + "kiln", "cluster", "transfer", self.addresses[first]],
             capture_output=True) and self.leader() != first)
