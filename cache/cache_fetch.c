@@ -15,6 +15,7 @@
 #include <stdlib.h>
 
 #include "cache/cache_internal.h"
+#include "cache/cache_transient.h"
 #include "ftk/bytes.h"
 #include "ftk/mem.h"
 
@@ -190,7 +191,7 @@ try_pin(const struct cache__read *read, uint64_t page_id, uint32_t *state_out)
         if (FTK_UNLIKELY((state & (CACHE_RAW | CACHE_FREE)) != (read->raw ? CACHE_RAW : 0u)))
             return false;
         uint32_t wanted = (state | (read->scan ? 0u : CACHE_REF)) + CACHE_PIN_ONE;
-        if (!read->scan)
+        if (!read->scan && !read->raw) /* a stream fetches each page that it has read ahead */
             wanted &= ~(uint32_t)CACHE_SCANNED;
         if (kind == CACHE_EVICTING)
             wanted = (wanted & ~(uint32_t)CACHE_STATE_MASK) | CACHE_RESIDENT;
@@ -927,7 +928,7 @@ cache_read_runs(struct cache *cache, const struct cache_run *runs, size_t count)
     runs_claim(cache, runs, count, &claimed);
     if (claimed.count == 0)
         return;
-    reads_init(&reads, cache, false);
+    reads_init(&reads, cache, cache_thread_is_transient());
     reads.read.raw = reads.read.ahead = true;
     reads.read.verify = runs_verify;
     reads.read.context = &claimed;

@@ -166,9 +166,14 @@ struct compress_txn {
     uint64_t switches; /* of `open` */
     uint64_t swept_id; /* of the stamp at the last search for stale ones */
     struct ftk_zstd zstd, helpers[PACK_THREADS_MAX - 1];
-    struct ftk_buffer entry;        /* a stored value, copied from its leaf */
-    struct ftk_buffer block, piece; /* a piece as it is stored, and plain */
-    struct ftk_buffer value;        /* the result of a peek, or what a put stores */
+    struct ftk_buffer entry; /* a stored value, copied from its leaf */
+    struct ftk_buffer block; /* a piece as it is stored */
+    struct ftk_buffer value; /* the result of a peek, or what a put stores */
+    struct {                 /* the last piece of which only a part was wanted */
+        struct ftk_buffer block, plain;
+        size_t block_size, plain_size; /* 0: there is none */
+        uint64_t dictionary_hash;
+    } kept;
 };
 
 /* Room for `size` bytes, whose contents are undefined. */

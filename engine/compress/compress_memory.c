@@ -188,7 +188,8 @@ compress_txn_free(kiln_txn *txn)
         ftk_zstd_release(&memory->helpers[i]);
     ftk_buffer_release(&memory->entry);
     ftk_buffer_release(&memory->block);
-    ftk_buffer_release(&memory->piece);
+    ftk_buffer_release(&memory->kept.block);
+    ftk_buffer_release(&memory->kept.plain);
     ftk_buffer_release(&memory->value);
     ftk_free(memory);
     txn->compress = NULL;

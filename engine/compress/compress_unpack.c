@@ -2,7 +2,7 @@
 /*
  * engine/compress/compress_unpack.c -- reading a stored value of a compressed collection.
  *
- * Nothing in a stored value is trusted.  Whatever it says, this file needs memory for two pieces.
+ * Nothing in a stored value is trusted.  Whatever it says, this file needs memory for three pieces.
  */
 #include <string.h>
 
@@ -170,21 +170,44 @@ out:
 }
 
 static ftk_status
-piece_unpack(const struct stored *stored, uint64_t index, uint8_t *to)
+piece_unpack(const struct stored *stored, struct ftk_span piece, uint8_t *to, size_t size)
 {
-    const size_t size = piece_size(stored->size, index);
-    struct ftk_span piece;
     ftk_status rc;
 
-    FTK_TRY(stored_piece(stored, index, &piece));
     if (piece.size == size) {
         memcpy(to, piece.bytes, size);
-        goto out;
+        return FTK_OK;
     }
     rc = ftk_zstd_unpack(&stored->open->txn->compress->zstd,
                          method_dictionary(stored->open, stored->method), piece, to, size);
-    if (rc == FTK_CORRUPT)
-        rc = malformed(stored, "cannot be unpacked");
+    return rc == FTK_CORRUPT ? malformed(stored, "cannot be unpacked") : rc;
+}
+
+/*
+ * Unpack a piece into kept.plain, unless it is there.  So a caller with a small buffer unpacks each
+ * piece once.  The piece is recognized by its stored bytes, so no write needs to invalidate it.
+ */
+static ftk_status
+piece_keep(const struct stored *stored, struct ftk_span piece, size_t size)
+{
+    struct compress_txn *memory = stored->open->txn->compress;
+    const uint64_t hash =
+        stored->method == METHOD_ZSTD ? 0 : stored->open->state.dictionaries[stored->method].hash;
+    const bool same_sizes =
+        memory->kept.block_size == piece.size && memory->kept.plain_size == size;
+    ftk_status rc;
+
+    if (same_sizes && memory->kept.dictionary_hash == hash &&
+        memcmp(memory->kept.block.bytes, piece.bytes, piece.size) == 0)
+        return FTK_OK;
+    memory->kept.plain_size = 0;
+    FTK_TRY(scratch_reserve(&memory->kept.block, piece.size));
+    FTK_TRY(scratch_reserve(&memory->kept.plain, size));
+    FTK_TRY(piece_unpack(stored, piece, memory->kept.plain.bytes, size));
+    memcpy(memory->kept.block.bytes, piece.bytes, piece.size);
+    memory->kept.block_size = piece.size;
+    memory->kept.plain_size = size;
+    memory->kept.dictionary_hash = hash;
 out:
     return rc;
 }
@@ -192,7 +215,6 @@ out:
 ftk_status
 stored_read(const struct stored *stored, uint64_t offset, void *buffer, size_t size)
 {
-    struct ftk_buffer *whole = &stored->open->txn->compress->piece;
     uint8_t *to = buffer;
     ftk_status rc = FTK_OK;
 
@@ -203,13 +225,14 @@ stored_read(const struct stored *stored, uint64_t offset, void *buffer, size_t s
         const uint64_t index = offset / PIECE_BYTES;
         const size_t bytes = piece_size(stored->size, index), at = offset % PIECE_BYTES;
         const size_t wanted = bytes - at < size ? bytes - at : size;
+        struct ftk_span piece;
 
+        FTK_TRY(stored_piece(stored, index, &piece));
         if (wanted == bytes) {
-            FTK_TRY(piece_unpack(stored, index, to));
+            FTK_TRY(piece_unpack(stored, piece, to, bytes));
         } else {
-            FTK_TRY(scratch_reserve(whole, bytes));
-            FTK_TRY(piece_unpack(stored, index, whole->bytes));
-            memcpy(to, whole->bytes + at, wanted);
+            FTK_TRY(piece_keep(stored, piece, bytes));
+            memcpy(to, stored->open->txn->compress->kept.plain.bytes + at, wanted);
         }
         to += wanted;
         offset += wanted;

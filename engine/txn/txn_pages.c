@@ -2,6 +2,7 @@
 /* engine/txn/txn_pages.c -- pages of a write transaction: made, copied, retired. */
 #include <string.h>
 
+#include "cache/cache_portion.h"
 #include "engine/txn/db_share.h"
 #include "engine/txn/db_sink.h"
 #include "engine/txn/txn_spill.h"
@@ -111,6 +112,19 @@ txn_spill_early(kiln_txn *txn)
 {
     FTK_ASSERT(txn->write);
     txn->writer.spills_early = true;
+}
+
+ftk_status
+txn_spill_upload(kiln_txn *txn, uint64_t first, uint64_t count)
+{
+    const uint64_t limit = cache_limit();
+
+    if (cache_process_used_bytes() < limit / 4 * 3)
+        return FTK_OK;
+    cache_dead(txn->cache, first, count);
+    if (!db_writes_pages(txn->db) || is_confined(txn))
+        return FTK_OK;
+    return spill_pages(&txn->writer) * txn->db->page_bytes < limit / 16 ? FTK_OK : spill(txn);
 }
 
 /* Other puts may change a page again, which would then be written twice. */

@@ -22,11 +22,15 @@
  *    spread over its pages when it is closed.
  * 6. A value that would waste much of its last page goes to slabs instead (slab.h).
  *    The calls of this file pass it on.
+ * 7. A *long* value is one that cannot be held at once (rule 1).  Writing it, or reading it in
+ *    order, does not displace the working set: those pages are the first to be evicted.
  */
 #include <string.h>
 
+#include "cache/cache_transient.h"
 #include "engine/page/value_page.h"
 #include "engine/tree/values/slab.h"
+#include "engine/txn/txn_spill.h"
 #include "ftk/area.h"
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
@@ -35,6 +39,10 @@ enum {
     HOLD_BYTES_MAX = 4 << 20, /* read at a time, */
     HOLD_PART = 16,           /* but no more than this part of the cache */
     POPULATE_BYTES_MIN = 8192,
+    HISTORY_PAGES_MIN = 8,        /* see read_ahead */
+    HISTORY_PIECES_MIN = 3,       /* the same, in multiples of the caller's piece */
+    STREAM_BYTES_MIN = 128 << 10, /* a shorter read may be random, and is cached as usual */
+    AHEAD_IO_BYTES = 256 << 10,   /* a multiple of every page size */
 };
 
 /* ---- a run ----------------------------------------------------------------------------------- */
@@ -56,6 +64,23 @@ static uint64_t
 content_bytes(const kiln_db *db)
 {
     return is_framed(db) ? value_page_bytes(db->page_bytes) : db->page_bytes;
+}
+
+/* Data pages held at a time. */
+static uint32_t
+hold_pages(const kiln_txn *txn)
+{
+    uint64_t bytes = cache_limit() / HOLD_PART;
+    uint64_t pages = (bytes < HOLD_BYTES_MAX ? bytes : HOLD_BYTES_MAX) / txn->db->page_bytes;
+
+    return pages > 0 ? (uint32_t)pages : 1;
+}
+
+/* Rule 7. */
+static bool
+is_long(const kiln_txn *txn, uint64_t size)
+{
+    return size > (uint64_t)hold_pages(txn) * txn->db->page_bytes;
 }
 
 static struct value_run
@@ -304,6 +329,18 @@ part_close(kiln_txn *txn, struct value_writer *writer)
         cache_dirty_run(txn->cache, run->first + run->tail_at, run->pages - run->tail_at);
 }
 
+/* Rule 7, for the part that was closed last. */
+static ftk_status
+last_part_spill(kiln_txn *txn, const struct value_writer *writer)
+{
+    const uint64_t part = VALUE_PART_BYTES / txn->db->page_bytes;
+    const uint64_t end = (writer->run_done - 1) / content_bytes(txn->db) + 1;
+    const uint64_t from = (end - 1) / part * part;
+
+    FTK_ASSERT(writer->run_done > 0 && writer->part == 0);
+    return txn_spill_upload(txn, writer->run.first + from, end - from);
+}
+
 ftk_status
 value_writer_next(kiln_txn *txn, struct value_writer *writer, uint8_t **memory_out,
                   size_t *size_out)
@@ -317,7 +354,9 @@ value_writer_next(kiln_txn *txn, struct value_writer *writer, uint8_t **memory_o
         *size_out = writer->part = (uint32_t)left;
         return FTK_OK;
     }
-    if (!writer->open)
+    if (writer->done > 0 && is_long(txn, writer->size))
+        rc = last_part_spill(txn, writer);
+    if (rc == FTK_OK && !writer->open)
         rc = run_open(txn, writer, left < LARGE_PIECE_BYTES ? left : LARGE_PIECE_BYTES);
     if (rc == FTK_OK)
         rc = part_open(txn, writer);
@@ -483,16 +522,6 @@ run_release(kiln_txn *txn, const struct value_run *run, uint32_t from, uint32_t 
     span_release(txn, run, run->tail_at, run->pages);
 }
 
-/* Data pages held at a time. */
-static uint32_t
-hold_pages(const kiln_txn *txn)
-{
-    uint64_t bytes = cache_limit() / HOLD_PART;
-    uint64_t pages = (bytes < HOLD_BYTES_MAX ? bytes : HOLD_BYTES_MAX) / txn->db->page_bytes;
-
-    return pages > 0 ? (uint32_t)pages : 1;
-}
-
 /* Data pages from `from` up to *to_inout, or fewer.  The limit may fall while they are fetched. */
 static ftk_status
 part_hold(kiln_txn *txn, const struct value_run *run, uint32_t from, uint32_t *to_inout)
@@ -506,6 +535,90 @@ part_hold(kiln_txn *txn, const struct value_run *run, uint32_t from, uint32_t *t
         rc = run_hold(txn, run, from, *to_inout);
     } while (rc == FTK_NOMEM && (most = hold_pages(txn)) < *to_inout - from);
     return rc;
+}
+
+/* ---- read ahead ------------------------------------------------------------------------------ */
+
+/* The first page in [from, to) that is absent, or else that is not.  `to` if there is none. */
+static uint32_t
+page_find(const kiln_txn *txn, const struct value_run *run, uint32_t from, uint32_t to, bool absent)
+{
+    while (from < to && cache_is_absent(txn->fast, run->first + from) != absent)
+        from++;
+    return from;
+}
+
+/* The number of cached pages directly before `page`, up to `most`. */
+static uint32_t
+history_pages(const kiln_txn *txn, const struct value_run *run, uint32_t page, uint32_t most)
+{
+    uint32_t count = 0;
+
+    while (count < most && count < page &&
+           !cache_is_absent(txn->fast, run->first + page - count - 1))
+        count++;
+    return count;
+}
+
+/* Read pages [from, to), which lie before the tail, with several I/Os in flight.  Best effort. */
+static void
+span_read(kiln_txn *txn, const struct value_run *run, uint32_t from, uint32_t to, bool transient)
+{
+    const uint32_t each = AHEAD_IO_BYTES / txn->db->page_bytes;
+    struct cache_run spans[HOLD_BYTES_MAX / AHEAD_IO_BYTES];
+    struct verify verify = {txn, run};
+    size_t count = 0;
+
+    FTK_ASSERT(to <= run->tail_at && to - from <= HOLD_BYTES_MAX / txn->db->page_bytes);
+    for (uint32_t at = from; at < to; at += each)
+        spans[count++] = (struct cache_run){.first = run->first + at,
+                                            .count = to - at < each ? to - at : each,
+                                            .verify = page_verify,
+                                            .context = &verify};
+    if (span_hold(txn, run, run->tail_at, run->pages, run->pages - run->tail_at) != FTK_OK)
+        return;
+    const bool was_transient = cache_thread_transient(transient);
+    cache_read_runs(txn->cache, spans, count);
+    (void)cache_thread_transient(was_transient);
+    span_release(txn, run, run->tail_at, run->pages);
+}
+
+/*
+ * The caller is about to hold data pages [from, to).  If one is absent, read it together with those
+ * that the caller is likely to want next.
+ *
+ * The cached pages directly before the miss are its *history*.  A sequential reader leaves a long
+ * one, and a random reader does not.  The read covers twice the history, so it grows as long as the
+ * reader continues:
+ *
+ *     | history | miss, and read ahead  |
+ *     |#########|..|....................|.......
+ *
+ * No state is kept.  So this works for any number of readers, and if each piece has a transaction
+ * of its own.  If pages are evicted before their use, so is their history, and the reads shrink.
+ * Errors are left to the hold, so a damaged page fails only the piece that needs it.
+ */
+static void
+read_ahead(kiln_txn *txn, const struct value_run *run, uint32_t from, uint32_t to, bool long_value)
+{
+    const uint32_t needed_end = to < run->tail_at ? to : run->tail_at;
+    const uint32_t miss = page_find(txn, run, from, needed_end, true);
+
+    if (miss >= needed_end || txn->reader.nowait)
+        return;
+    const uint32_t most = hold_pages(txn), history = history_pages(txn, run, miss, most);
+    const bool sequential =
+        history >= HISTORY_PAGES_MIN && history >= HISTORY_PIECES_MIN * (to - from);
+    uint32_t count = sequential ? 2 * history : needed_end - miss;
+
+    if (count > most)
+        count = most;
+    if (count > run->tail_at - miss)
+        count = run->tail_at - miss;
+    count = page_find(txn, run, miss, miss + count, false) - miss;
+    const bool transient = long_value && count * txn->db->page_bytes >= STREAM_BYTES_MIN;
+    if (sequential || transient)
+        span_read(txn, run, miss, miss + count, transient);
 }
 
 /* ---- read ------------------------------------------------------------------------------------ */
@@ -573,6 +686,7 @@ value_read(kiln_txn *txn, const uint8_t *ref, uint64_t offset, void *buffer, siz
             return rc;
         most = run.bytes - at < size ? run.bytes - at : size;
         end = (uint32_t)((at + most + page - 1) / page);
+        read_ahead(txn, &run, first, end, is_long(txn, value_ref_size(ref)));
         rc = part_hold(txn, &run, first, &end);
         if (rc != FTK_OK)
             return rc;
