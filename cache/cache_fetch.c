@@ -932,6 +932,8 @@ cache_read_runs(struct cache *cache, const struct cache_run *runs, size_t count)
     reads.read.raw = reads.read.ahead = true;
     reads.read.verify = runs_verify;
     reads.read.context = &claimed;
+    if (reads.read.scan)
+        cache__zone_populate(cache, claimed.runs, claimed.count);
     batch.count = 0;
     since_ns = ftk_clock_ns();
     for (size_t i = 0; i < claimed.count;) {

@@ -327,6 +327,8 @@ bool cache__zone_try_hold(struct cache *cache, uint64_t last_page); /* evicts no
 void cache__zone_release(struct cache *cache, uint64_t page_id);
 /* As cache__memory_take, under a hold, and cache__memory_give. */
 void cache__zone_take(struct cache *cache, uint64_t page_id);
+/* The caller has just marked these runs READING.  They are in ascending order. */
+void cache__zone_populate(struct cache *cache, const struct cache_run *const *runs, size_t count);
 void cache__zone_give(struct cache *cache, const uint64_t *ids, size_t count);
 /* Under the pool's mutex: evict large values, and unmap the zones that have no users. */
 void cache__zones_vacate(struct cache *cache);

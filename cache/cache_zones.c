@@ -14,6 +14,8 @@
  * 4. Where a system page has several pages, it is discarded when the last of them is evicted.  The
  *    unused part is waste, which reduces the budget (cache_pool.c).
  * 5. The mutex guards mappings and `sharers`.  Nothing is waited for under it but system calls.
+ * 6. A block of 2 MiB that a scan reads at once gets a huge page, because its 512 page faults would
+ *    take longer than the read.  All of it is charged then, and its pages are evicted together.
  */
 #include "cache/cache_internal.h"
 #include "ftk/area.h"
@@ -209,6 +211,28 @@ cache__zone_take(struct cache *cache, uint64_t page_id)
     ftk_mutex_lock(&cache->zones.mutex);
     waste_add(cache, (*sharers_of(cache, page_id))++ == 0 ? (int64_t)cache->sharing - 1 : -1);
     ftk_mutex_unlock(&cache->zones.mutex);
+}
+
+/* Rule 6.  The advice is withdrawn at once, so that no later fault backs pages that are ABSENT. */
+void
+cache__zone_populate(struct cache *cache, const struct cache_run *const *runs, size_t count)
+{
+    const uint64_t block = cache__block_frames(cache);
+    uint64_t next = 0, end = 0; /* the next block, and the end of the runs that are adjacent */
+
+    for (size_t i = 0; i < count; i++) {
+        if (runs[i]->first != end)
+            next = (runs[i]->first + block - 1) / block * block;
+        end = runs[i]->first + runs[i]->count;
+        for (; next + block <= end; next += block) {
+            uint8_t *address = cache_run_address(&cache->fast, next);
+
+            FTK_ASSERT((uintptr_t)address % CACHE__BLOCK_BYTES == 0);
+            ftk_region_huge(address, CACHE__BLOCK_BYTES);
+            ftk_area_populate(address, CACHE__BLOCK_BYTES);
+            ftk_region_plain(address, CACHE__BLOCK_BYTES);
+        }
+    }
 }
 
 void

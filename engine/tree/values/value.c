@@ -607,12 +607,15 @@ read_ahead(kiln_txn *txn, const struct value_run *run, uint32_t from, uint32_t t
     if (miss >= needed_end || txn->reader.nowait)
         return;
     const uint32_t most = hold_pages(txn), history = history_pages(txn, run, miss, most);
+    const uint32_t block = FTK_AREA_UNIT / txn->db->page_bytes;
     const bool sequential =
         history >= HISTORY_PAGES_MIN && history >= HISTORY_PIECES_MIN * (to - from);
     uint32_t count = sequential ? 2 * history : needed_end - miss;
 
     if (count > most)
         count = most;
+    if (sequential && count >= block) /* so that later reads get huge pages (cache_zones.c) */
+        count -= (uint32_t)((run->first + miss + count) % block);
     if (count > run->tail_at - miss)
         count = run->tail_at - miss;
     count = page_find(txn, run, miss, miss + count, false) - miss;

@@ -4,9 +4,12 @@
  * for the device, how much it reads, and what remains of the working set.
  */
 #include <fcntl.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
 #include "engine/compress/compress_internal.h"
+#include "engine/db/trees.h"
+#include "engine/tree/values/value.h"
 #include "ftk/random.h"
 #include "kiln_encryption.h"
 #include "tests/unit/engine/api/guest_testing.h"
@@ -219,6 +222,45 @@ pieces_in_order_are_read_ahead(void)
     }
 }
 
+static ftk_status
+first_page_note(void *context, const struct value_run *run)
+{
+    uint64_t *first = context;
+
+    if (*first == 0)
+        *first = run->first;
+    return FTK_OK;
+}
+
+/* These reads fill whole blocks, which may get huge pages.  No other page may get memory. */
+static void
+a_large_cache_reads_megabytes_at_once(void)
+{
+    static uint8_t resident[12 * MIB / PAGE];
+    struct tree_look look = {0};
+    struct tree *tree;
+
+    world_begin(PLAIN);
+    OK(kiln_cache_limit(128 * MIB));
+    const struct cost before = cost_now();
+    for (uint64_t at = 0; at < 6 * MIB; at += PIECE)
+        OK(piece_read("a", at, PIECE));
+    CHECK(cost_since(before).waits < 25);
+
+    kiln_txn *txn = records_begin(world.db, KILN_READ);
+    uint64_t first = 0;
+    OK(txn_tree(txn, world.films, &tree));
+    OK(tree_look(txn, tree, (kiln_slice){"a", 1}, &look));
+    OK(value_each_run(txn, look.ref, first_page_note, &first));
+    if (sysconf(_SC_PAGESIZE) == PAGE) {
+        REQUIRE_EQ(mincore(cache_run_address(txn->fast, first), 12 * MIB, resident), 0);
+        for (size_t i = 0; i < sizeof(resident); i++)
+            REQUIRE((resident[i] & 1) == 0 || !cache_is_absent(txn->fast, first + i));
+    }
+    kiln_txn_abort(txn);
+    world_end();
+}
+
 static void
 two_readers_in_turns_are_both_read_ahead(void)
 {
@@ -330,6 +372,7 @@ a_compressed_piece_is_unpacked_once(void)
 }
 
 TEST_MAIN("engine_streams", TEST(pieces_in_order_are_read_ahead),
+          TEST(a_large_cache_reads_megabytes_at_once),
           TEST(two_readers_in_turns_are_both_read_ahead), TEST(random_pieces_are_not_read_ahead),
           TEST(transfers_leave_the_working_set), TEST(a_damaged_page_fails_only_its_piece),
           TEST(a_compressed_piece_is_unpacked_once))
