@@ -28,6 +28,15 @@ footprint_close(kiln_db *db)
     ftk_free(db->footprint);
 }
 
+uint64_t
+footprint_pages_live(kiln_db *db)
+{
+    struct space_stats space;
+
+    space_stats(db->space, &space);
+    return space.pages_live;
+}
+
 static void
 changes_count(kiln_db *db, const struct txn_writer *writer)
 {
@@ -38,6 +47,21 @@ changes_count(kiln_db *db, const struct txn_writer *writer)
                               atomic_load_explicit(&footprint->loose, memory_order_relaxed) +
                                   writer->op_count - writer->appends,
                               memory_order_relaxed);
+}
+
+/* Any commit, because a merge or a move also replaces pages that have been counted. */
+static void
+pages_count(kiln_db *db, const struct txn_writer *writer)
+{
+    struct db_footprint *footprint = db->footprint;
+    const uint64_t packed_id = atomic_load(&footprint->packed_id);
+    uint64_t pages = atomic_load(&footprint->changed_pages) + writer->born.list.count;
+    uint64_t gone = writer->retired_own.count;
+
+    for (size_t i = 0; i < writer->dead.count; i++)
+        gone += writer->dead.items[i].birth > packed_id;
+    pages -= gone < pages ? gone : pages;
+    atomic_store_explicit(&footprint->changed_pages, pages, memory_order_relaxed);
 }
 
 static bool
@@ -62,8 +86,10 @@ footprint_add(kiln_db *db, const struct txn_writer *writer)
         footprint->armed = true;
         ftk_job_wake_at(&footprint->job, ftk_clock_ns() + FOOTPRINT_IDLE_NS);
     }
-    if (writer != NULL)
+    if (writer != NULL) {
         changes_count(db, writer);
+        pages_count(db, writer);
+    }
     /* A replay, a merge and a compaction have their own checkpoints. */
     return db->newest.lsn - db->replay.lsn >= live_bytes + CHECKPOINT_BYTES && writer != NULL &&
            writer->logs && !is_tuned(&db->options);

@@ -25,7 +25,8 @@ struct db_footprint {
     uint64_t loose_stored;            /* the sum, as the file "lock" has it; the checkpointer's */
     _Atomic uint64_t packed_id;       /* the snapshot after the last fill, or at the open */
     _Atomic uint64_t packed_end; /* the pages that it shares with the newest lie before this one */
-    _Atomic uint64_t peak_pages; /* the most live ones since the last idle pass */
+    _Atomic uint64_t changed_pages; /* the live ones that it lacks; a large value counts as one */
+    _Atomic uint64_t peak_pages;    /* the most live ones since the last idle pass */
 
     /* engine/maintain/idle.h */
     struct ftk_job job;
@@ -47,6 +48,8 @@ struct db_footprint {
 /* errors: FTK_NOMEM. */
 ftk_status footprint_open(kiln_db *db);
 void footprint_close(kiln_db *db);
+/* The number of live pages.  It takes the space mutex. */
+uint64_t footprint_pages_live(kiln_db *db);
 /* Under the space mutex, when db->newest has been set.  True: a checkpoint is due.
  * writer: NULL where the log alone grew. */
 bool footprint_add(kiln_db *db, const struct txn_writer *writer);

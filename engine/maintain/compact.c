@@ -20,21 +20,21 @@
 
 enum {
     ROUNDS_MAX = 4,
-    ROUND_PART = 64,        /* of the file: for less no further round is begun */
-    RECLAIM_EXTENTS = 8192, /* of dead pages, in one turn */
+    ROUND_PART = 64,         /* of the file: for less no further round is begun */
+    RECLAIM_EXTENTS = 8192,  /* of dead pages, in one turn */
     REST_TIMES = 4,          /* beside writers it rests so many times as long as it has worked, */
     REST_NS_MAX = 100000000, /* and so long at a time */
     NAP_NS = 10000000,       /* while it waits for who holds an older state, */
     NAPS_MAX = 100,          /* which is four times as long as a secondary takes to follow */
     WALK_TIMES =
-        4,       /* a walk sees no more than so many times the pages that its tree can have had */
+        4, /* a walk sees no more than so many times the pages that its tree can have had */
     SAMPLE_LEAVES = 256, /* of a tree: see compact_fill */
     SLID_GAP_PART = 32,  /* of the live pages: smaller gaps are not worth sliding, */
     SLID_GAP_BYTES_MIN = 1 << 20,
-    KEPT_GAP_PART = 128, /* and it begins after gaps of this size */
-    WINDOW_PART = 8,     /* of the live pages: the size of a window, */
+    KEPT_GAP_PART = 128,                      /* and it begins after gaps of this size */
+    WINDOW_PART = 8,                          /* of the live pages: the size of a window, */
     WINDOW_BYTES_MIN = 2 * LARGE_PIECE_BYTES, /* half of which holds any run */
-    GROWTH_PART = 32,    /* of the live pages: the most that an idle pass adds to the file, */
+    GROWTH_PART = 32, /* of the live pages: the most that an idle pass adds to the file, */
     GROWTH_BYTES_MIN = 2 * TREE_MOVE_BYTES, /* but at least two steps */
     BLOCKED_PART = 8, /* of the live pages: unchanged pages move only to return this much */
 };
@@ -149,15 +149,6 @@ turn_take(const struct compaction *compaction)
     return compact_writer_lock(compaction->db, compaction->options);
 }
 
-static uint64_t
-pages_live(kiln_db *db)
-{
-    struct space_stats space;
-
-    space_stats(db->space, &space);
-    return space.pages_live;
-}
-
 /* Behind a piece of work with so many commits of its own.  Others that have committed meanwhile
  * get the turn, the device and the processor for most of the time. */
 static void
@@ -211,7 +202,7 @@ step_find(struct pass *pass, kiln_txn *txn, const struct tree *tree)
     struct tree_move *move = &compaction->move;
 
     if (pass->first) { /* README.md, "Compaction", 6.  A tree has no more leaves than keys. */
-        uint64_t pages = pages_live(compaction->db);
+        uint64_t pages = footprint_pages_live(compaction->db);
 
         if (compaction->filling && tree->keys < pages)
             pages = tree->keys;
@@ -383,7 +374,7 @@ layers_merge(struct compaction *compaction)
 {
     ftk_status rc;
 
-    compaction->live = pages_live(compaction->db);
+    compaction->live = footprint_pages_live(compaction->db);
     rc = merger_settle(compaction->db, settle_progress, compaction);
     return rc == FTK_NOSPACE ? FTK_OK : rc;
 }
@@ -400,10 +391,10 @@ leaves_fill(struct compaction *compaction)
     FTK_TRY(ftk_alloc(node_pack_memory(compaction->db->page_bytes), &move->pack_memory));
     compaction->filling = true;
     do {
-        before = pages_live(compaction->db);
+        before = footprint_pages_live(compaction->db);
         FTK_TRY(settle(compaction));
         rc = pass(compaction, false);
-    } while (rc == FTK_NOSPACE && pages_live(compaction->db) < before);
+    } while (rc == FTK_NOSPACE && footprint_pages_live(compaction->db) < before);
     if (rc == FTK_OK) {
         atomic_store(&compaction->db->footprint->loose, 0);
         atomic_store(&compaction->db->footprint->loose_inherited, 0);
@@ -431,23 +422,24 @@ slabs_repack(struct compaction *compaction)
 {
     const bool is_idle = compaction->options->yielding != NULL;
     struct repack_options options = {.moved_bytes_max = compaction->options->moved_bytes_max,
-                                           .since = compaction->options->since,
-                                           .converts = compaction->options->converts,
-                                           .lock = step_lock,
-                                           .poll = repack_poll,
-                                           .context = compaction};
+                                     .since = compaction->options->since,
+                                     .converts = compaction->options->converts,
+                                     .lock = step_lock,
+                                     .poll = repack_poll,
+                                     .context = compaction};
     bool more;
     ftk_status rc;
 
     do {
         FTK_TRY(settle(compaction));
-        const uint64_t before = pages_live(compaction->db), pages = idle_room(compaction) / 2;
+        const uint64_t before = footprint_pages_live(compaction->db),
+                       pages = idle_room(compaction) / 2;
 
         if (is_idle)
             options.moved_bytes_max = pages * compaction->db->page_bytes;
         rc = repack_run(compaction->db, &options, &more);
         if (is_idle)
-            more = pages_live(compaction->db) + pages / 8 < before;
+            more = footprint_pages_live(compaction->db) + pages / 8 < before;
     } while (more && (rc == FTK_OK || rc == FTK_NOSPACE));
 out:
     return rc == FTK_NOSPACE ? FTK_OK : rc;
@@ -457,7 +449,7 @@ static ftk_status
 rounds_run(struct compaction *compaction)
 {
     const struct space_plan *plan = &compaction->plan;
-    const uint64_t live = pages_live(compaction->db);
+    const uint64_t live = footprint_pages_live(compaction->db);
     ftk_status rc;
 
     /* The data has shrunk, so unchanged pages may keep the file long. */
@@ -540,7 +532,7 @@ static ftk_status
 slide(struct compaction *compaction)
 {
     kiln_db *db = compaction->db;
-    const uint64_t live = pages_live(db), end = compaction->plan.end;
+    const uint64_t live = footprint_pages_live(db), end = compaction->plan.end;
     uint64_t window = WINDOW_BYTES_MIN / db->page_bytes, first = 64;
     ftk_status rc = FTK_OK;
 
@@ -599,7 +591,8 @@ compact_packed_note(kiln_db *db, uint64_t snapshot)
     struct space_stats space;
 
     space_stats(db->space, &space);
-    atomic_store(&db->footprint->packed_id, snapshot);
+    if (atomic_exchange(&db->footprint->packed_id, snapshot) != snapshot)
+        atomic_store(&db->footprint->changed_pages, 0);
     atomic_store(&db->footprint->packed_end, space.pages_end);
 }
 
@@ -653,7 +646,7 @@ compact_run_claimed(kiln_db *db, const struct compact_options *options)
     FTK_TRY(turn_take(compaction));
     space_pack_begin(db->space);
     db_writer_unlock(db);
-    compaction->live = pages_live(db);
+    compaction->live = footprint_pages_live(db);
     compaction->filling = true; /* for the progress */
     if (options->converts || ((options->fills || options->repacks) && atomic_load(&db->slabs.used)))
         FTK_TRY(slabs_repack(compaction));

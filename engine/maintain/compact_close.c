@@ -186,14 +186,12 @@ static bool
 layers_merge(struct packing *packing)
 {
     kiln_db *db = packing->db;
-    struct space_stats space;
-
-    space_stats(db->space, &space);
-    const uint64_t live_bytes = space.pages_live * db->page_bytes;
+    const uint64_t pages_live = footprint_pages_live(db);
+    const uint64_t live_bytes = pages_live * db->page_bytes;
 
     return atomic_load(&db->merger.layers) > 0 && atomic_load(&db->compression.used) &&
            live_bytes >= BYTES_MIN && live_bytes <= SMALL_BYTES_MAX &&
-           atomic_load(&db->footprint->loose) >= space.pages_live / 2 &&
+           atomic_load(&db->footprint->loose) >= pages_live / 2 &&
            !(db->options.flags & (KILN_NO_COMPACT | KILN_EXTERNAL_LOG)) &&
            !compact_close_is_awaited(db) && !ftk_file_is_marked(db->data, 1, db_published_id(db)) &&
            merger_settle(db, arrival_poll, packing) == FTK_OK;
@@ -215,10 +213,7 @@ fill_is_due(kiln_db *db, uint64_t pages_live, bool owes)
 void
 compact_owed_record(kiln_db *db)
 {
-    struct space_stats space;
-
-    space_stats(db->space, &space);
-    if (fill_is_due(db, space.pages_live, false) && !compact_is_owed(db))
+    if (fill_is_due(db, footprint_pages_live(db), false) && !compact_is_owed(db))
         note_write(db, PACKING_BY_CLOSE);
 }
 
@@ -231,20 +226,18 @@ leaves_fill(struct packing *packing)
     kiln_db *db = packing->db;
     const struct compact_options options = {.progress = arrival_poll, .context = packing};
     const uint64_t portion = cache_portion(db->cache);
-    struct space_stats before, after;
+    const uint64_t before = footprint_pages_live(db);
 
-    space_stats(db->space, &before);
-    if (!fill_is_due(db, before.pages_live, packing->owes))
+    if (!fill_is_due(db, before, packing->owes))
         return false;
     packing->skipped = compact_close_is_awaited(db);
     if (packing->skipped || !may_rewrite(db))
         return false;
-    if (compact_fill(db, before.pages_live * db->page_bytes > portion, &options) != FTK_OK &&
+    if (compact_fill(db, before * db->page_bytes > portion, &options) != FTK_OK &&
         !packing->canceled)
         ftk_log(&db->log_to, FTK_LOG_WARNING, "%s: leaves not filled: %s", db->path,
                 ftk_error_last()->text);
-    space_stats(db->space, &after);
-    return after.pages_live != before.pages_live;
+    return footprint_pages_live(db) != before;
 }
 
 /* Only the part of the gap counts that moving `moved_bytes` can close. */

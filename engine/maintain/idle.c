@@ -58,22 +58,13 @@ keys_total(kiln_db *db)
     return keys;
 }
 
-static uint64_t
-pages_live(kiln_db *db)
-{
-    struct space_stats space;
-
-    space_stats(db->space, &space);
-    return space.pages_live;
-}
-
 /* Deletes log little.  But the space that they have freed is not about to be used again.  Data
  * that has come since the last pass may come again, so more of that must have gone. */
 static bool
 data_has_shrunk(kiln_db *db)
 {
     const uint64_t pages = db->footprint->passed_pages, keys = db->footprint->passed_keys;
-    const uint64_t live = pages_live(db);
+    const uint64_t live = footprint_pages_live(db);
 
     if (live < atomic_load(&db->footprint->peak_pages) / PEAK_PART)
         return true;
@@ -122,7 +113,7 @@ pass_charge(kiln_db *db, uint64_t cost_ns, bool interrupted, bool complete)
     else if (interrupted)
         footprint->attempts--;
     if (footprint->attempts == 0) {
-        footprint->passed_pages = pages_live(db);
+        footprint->passed_pages = footprint_pages_live(db);
         footprint->passed_keys = keys_total(db);
         atomic_store(&footprint->peak_pages, 0);
     }
@@ -143,6 +134,18 @@ gap_is_due(kiln_db *db, const struct space_stats *space, uint64_t gain_min)
            data_has_shrunk(db);
 }
 
+/* The most that a fill can return.  Many operations on the same pages loosen them only once. */
+static uint64_t
+loose_bytes(const kiln_db *db)
+{
+    const uint64_t changed = atomic_load(&db->footprint->changed_pages);
+    uint64_t pages = compact_loose_total(db);
+
+    if (changed < pages && atomic_load(&db->footprint->packed_id) != 0)
+        pages = changed;
+    return pages * db->page_bytes / LOOSE_PART;
+}
+
 static struct chores
 chores_find(kiln_db *db)
 {
@@ -156,7 +159,7 @@ chores_find(kiln_db *db)
     const uint64_t live = space.pages_live * db->page_bytes;
     const uint64_t file = (space.pages_file + space.pages_ahead) * db->page_bytes;
     const uint64_t gain_min = live / GAIN_PART + GAIN_BYTES_MIN;
-    const uint64_t loose = compact_loose_total(db) * db->page_bytes / LOOSE_PART;
+    const uint64_t loose = loose_bytes(db);
 
     chores.fills = live >= FILLED_BYTES_MIN && (loose >= gain_min || compact_is_owed(db));
     chores.repacks =
@@ -362,7 +365,7 @@ idle_begin(kiln_db *db)
     if (is_enabled(db))
         footprint->earned_lsn = rfl_lsn_end(db->log);
     footprint->commits_done = footprint->probed_id = UINT64_MAX;
-    footprint->trimmed_pages = pages_live(db); /* the merge thread may commit already */
+    footprint->trimmed_pages = footprint_pages_live(db); /* the merge thread may commit already */
     if (!is_enabled(db) || db->manual ||
         ftk_job_open(&footprint->job, "kiln-idle", FTK_JOB_DELAYABLE, job_run, db) != FTK_OK)
         return; /* the close returns the space */

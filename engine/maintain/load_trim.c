@@ -96,18 +96,19 @@ ftk_status
 load_trim_checkpoint(kiln_db *db)
 {
     struct db_footprint *footprint = db->footprint;
-    struct space_stats space;
 
     if (!is_enabled(db) || !ftk_mutex_try_lock(&footprint->working)) /* invariant 3 */
         return db_checkpoint_interruptible(db, false);
-    space_stats(db->space, &space);
-    if (space.pages_live < footprint->trimmed_pages)
-        footprint->trimmed_pages = space.pages_live;
-    if (atomic_load(&db->compacting) || !has_grown(db, space.pages_live)) {
+
+    const uint64_t pages_live = footprint_pages_live(db);
+
+    if (pages_live < footprint->trimmed_pages)
+        footprint->trimmed_pages = pages_live;
+    if (atomic_load(&db->compacting) || !has_grown(db, pages_live)) {
         ftk_mutex_unlock(&footprint->working);
         return db_checkpoint_interruptible(db, false);
     }
-    footprint->trimmed_pages = space.pages_live;
+    footprint->trimmed_pages = pages_live;
 
     const ftk_status rc = trim(db);
 

@@ -2,6 +2,7 @@
 /* engine/maintain/log_trim.c -- see engine/maintain/log_trim.h. */
 #include "engine/maintain/log_trim.h"
 
+#include "engine/db/footprint.h"
 #include "engine/db/txn.h"
 #include "rfl/rfl_size.h"
 
@@ -15,11 +16,8 @@ enum {
 static uint64_t
 live_bytes(kiln_db *db)
 {
-    struct space_stats space;
+    const uint64_t bytes = footprint_pages_live(db) * db->page_bytes;
 
-    space_stats(db->space, &space);
-
-    const uint64_t bytes = space.pages_live * db->page_bytes;
     return bytes > HEADER_REGION_BYTES ? bytes - HEADER_REGION_BYTES : 0;
 }
 

@@ -2,6 +2,7 @@
 /* engine/maintain/repack.c -- see engine/maintain/repack.h. */
 #include "engine/maintain/repack.h"
 
+#include "engine/db/footprint.h"
 #include "engine/db/txn.h"
 #include "engine/maintain/pass.h"
 #include "engine/tree/values/slab.h"
@@ -273,15 +274,6 @@ out:
     return rc;
 }
 
-static uint64_t
-pages_live(kiln_db *db)
-{
-    struct space_stats space;
-
-    space_stats(db->space, &space);
-    return space.pages_live;
-}
-
 static bool
 has_room_for_all(const struct repack *repack)
 {
@@ -297,7 +289,7 @@ static ftk_status
 sparse_empty(kiln_db *db, const struct repack_options *options, bool converts, bool *more_out,
              bool *ordered_out)
 {
-    const uint64_t pages_before = pages_live(db);
+    const uint64_t pages_before = footprint_pages_live(db);
     struct repack *repack = NULL;
     bool complete = true;
     ftk_status rc = FTK_OK;
@@ -324,7 +316,7 @@ sparse_empty(kiln_db *db, const struct repack_options *options, bool converts, b
     repack->move.borrows = true;
     repack->pass.since = options->since;
     rc = pass_run(&repack->pass);
-    *more_out = (!complete || rc == FTK_NOSPACE) && pages_live(db) < pages_before;
+    *more_out = (!complete || rc == FTK_NOSPACE) && footprint_pages_live(db) < pages_before;
     *ordered_out = repack->move.scattered > 0;
 out:
     repack_free(repack);

@@ -497,7 +497,8 @@ bytes_checkpointed(kiln_db *db)
 static void
 a_pass_leaves_unchanged_data_alone(void)
 {
-    uint64_t written[2];
+    enum { CHANGED_KEYS = 30000 }; /* enough for a pass beside either collection */
+    uint64_t written[2], visited[2];
 
     for (unsigned large = 0; large < 2; large++) {
         struct simdisk *disk = simdisk_new(NULL);
@@ -508,7 +509,7 @@ a_pass_leaves_unchanged_data_alone(void)
 
         cold_fill(db, large ? 100000 : 10000);
         OK(kiln_close(db));
-        db = wasteful(disk, FEW_KEYS);
+        db = wasteful(disk, CHANGED_KEYS);
         OK(kiln_checkpoint(db));
 
         const uint64_t visits = pages_read(db) + engine_stat(db).cache_hits;
@@ -517,12 +518,36 @@ a_pass_leaves_unchanged_data_alone(void)
         idle_for_a_minute(db);
         written[large] = bytes_checkpointed(db) - before;
         CHECK(written[large] > 0);
-        CHECK(pages_read(db) + engine_stat(db).cache_hits - visits < 3000);
-        keys_check(db, FEW_KEYS);
+        visited[large] = pages_read(db) + engine_stat(db).cache_hits - visits;
+        keys_check(db, CHANGED_KEYS);
         engine_end(disk, db);
     }
+    CHECK(visited[1] < visited[0] * 3 / 2);
     CHECK_MSG(written[1] < written[0] * 3 / 2, "%llu bytes against %llu",
               (unsigned long long)written[1], (unsigned long long)written[0]);
+}
+
+/* There are enough operations to loosen every leaf, but they all change the same few. */
+static void
+updates_of_a_small_collection_start_no_fill(void)
+{
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = open_plain(disk);
+
+    cold_fill(db, 100000);
+    change(db, 0, FEW_KEYS, BATCH, VALUE_BYTES);
+    OK(kiln_close(db));
+    db = open_plain(disk);
+    for (unsigned round = 0; round < 10; round++)
+        change(db, 0, FEW_KEYS, BATCH, VALUE_BYTES + round % 2 * 20);
+    OK(kiln_checkpoint(db));
+
+    const uint64_t live = footprint_pages_live(db), used = simdisk_used(disk);
+
+    idle_for_a_minute(db);
+    CHECK(simdisk_used(disk) < used); /* the log is trimmed */
+    CHECK_EQ(footprint_pages_live(db), live);
+    engine_end(disk, db);
 }
 
 /* Each burst needs the space again.  But deletes have their space returned at once. */
@@ -897,29 +922,28 @@ a_gap_stays_for_the_next_updates_but_not_after_deletes(void)
     engine_end(disk, db);
 }
 
-TEST_MAIN("engine_footprint", TEST(an_open_database_of_a_few_rows_is_small),
-          TEST(sustained_updates_keep_the_files_in_proportion),
-          TEST(a_checkpoint_for_space_writes_less_than_the_log_that_it_releases),
-          TEST(the_log_of_the_fastest_writer_is_bounded),
-          TEST(a_load_starts_no_checkpoint_for_space), TEST(explicit_options_keep_their_meaning),
-          TEST(a_close_and_a_compaction_pack_a_small_database),
-          TEST(a_close_merges_the_layers_of_a_small_compressed_database),
-          TEST(an_erasure_leaves_as_little_as_a_compaction),
-          TEST(a_log_that_has_failed_does_not_shrink),
-          TEST(a_close_repacks_the_slabs_that_updates_have_left_sparse),
-          TEST(an_idle_database_returns_space_and_then_does_nothing),
-          TEST(a_gap_stays_for_the_next_updates_but_not_after_deletes),
-          TEST(busy_readers_and_the_flag_postpone_it),
-          TEST(pages_are_not_moved_while_a_reader_or_secondary_holds_them),
-          TEST(the_file_does_not_grow_while_the_newest_checkpoint_is_held),
-          TEST(the_slabs_are_repacked_after_a_range_delete),
-          TEST(a_pass_leaves_unchanged_data_alone), TEST(the_pauses_of_a_writer_share_few_passes),
-          TEST(data_that_came_and_went_since_the_last_pass_is_returned),
-          TEST(the_file_hardly_grows_during_a_pass),
-          TEST(a_pass_yields_to_a_writer_and_continues_later),
-          TEST(a_commit_at_any_step_of_a_pass_leads_to_another),
-          TEST(writes_that_fit_before_a_pass_fit_after_any_part_of_it),
-          TEST(writers_compactions_and_a_close_may_meet_a_pass),
-          TEST(all_can_be_deleted_on_a_disk_that_fills_after_a_pass),
-          TEST(all_can_be_deleted_on_a_disk_that_fills_after_a_close),
-          TEST(the_power_may_fail_at_each_step_of_a_pass), TEST(the_calls_of_a_pass_may_fail))
+TEST_MAIN(
+    "engine_footprint", TEST(an_open_database_of_a_few_rows_is_small),
+    TEST(sustained_updates_keep_the_files_in_proportion),
+    TEST(a_checkpoint_for_space_writes_less_than_the_log_that_it_releases),
+    TEST(the_log_of_the_fastest_writer_is_bounded), TEST(a_load_starts_no_checkpoint_for_space),
+    TEST(explicit_options_keep_their_meaning), TEST(a_close_and_a_compaction_pack_a_small_database),
+    TEST(a_close_merges_the_layers_of_a_small_compressed_database),
+    TEST(an_erasure_leaves_as_little_as_a_compaction), TEST(a_log_that_has_failed_does_not_shrink),
+    TEST(a_close_repacks_the_slabs_that_updates_have_left_sparse),
+    TEST(an_idle_database_returns_space_and_then_does_nothing),
+    TEST(a_gap_stays_for_the_next_updates_but_not_after_deletes),
+    TEST(busy_readers_and_the_flag_postpone_it),
+    TEST(pages_are_not_moved_while_a_reader_or_secondary_holds_them),
+    TEST(the_file_does_not_grow_while_the_newest_checkpoint_is_held),
+    TEST(the_slabs_are_repacked_after_a_range_delete), TEST(a_pass_leaves_unchanged_data_alone),
+    TEST(updates_of_a_small_collection_start_no_fill),
+    TEST(the_pauses_of_a_writer_share_few_passes),
+    TEST(data_that_came_and_went_since_the_last_pass_is_returned),
+    TEST(the_file_hardly_grows_during_a_pass), TEST(a_pass_yields_to_a_writer_and_continues_later),
+    TEST(a_commit_at_any_step_of_a_pass_leads_to_another),
+    TEST(writes_that_fit_before_a_pass_fit_after_any_part_of_it),
+    TEST(writers_compactions_and_a_close_may_meet_a_pass),
+    TEST(all_can_be_deleted_on_a_disk_that_fills_after_a_pass),
+    TEST(all_can_be_deleted_on_a_disk_that_fills_after_a_close),
+    TEST(the_power_may_fail_at_each_step_of_a_pass), TEST(the_calls_of_a_pass_may_fail))
