@@ -15,7 +15,7 @@
  * and the write of a page: DIRTY -> DIRTY | SEALING -> WRITING -> clean, or DIRTY again when it
  * fails.
  * Other flags: REF (second chance), RAW (part of a large value: no page header, not sealed on
- * write, verified by who reads it), SCANNED, FREE (its life is over), WAITED; and a pin count.
+ * write, verified by who reads it), VALUES, SCANNED, FREE (its life is over), WAITED; and a pin count.
  *
  * Invariants
  * 1. A RESIDENT page stays where it is while it is pinned, DIRTY, SEALING, WRITING, or while any
@@ -60,6 +60,7 @@ enum {
     CACHE_REF = 1 << 5,
     CACHE_RAW = 1 << 6,
     CACHE_WAITED = 1 << 7,  /* someone sleeps until READING or LEAVING ends */
+    CACHE_VALUES = 1 << 8,  /* only while DIRTY: see cache_dirty_values */
     CACHE_SCANNED = 1 << 9, /* fetched by a scan, and by nobody else since: no second chance */
     CACHE_SEALING =
         1 << 10,          /* the write pass is in `seal`: microseconds, and it waits for nobody */
@@ -83,9 +84,9 @@ struct cache_slot {
     _Atomic uint64_t snapshot;           /* the engine's: the pinned snapshot's id, 0 when none */
     _Atomic uint64_t page;               /* of cache_slot_pin; 0: none */
     _Atomic uint64_t hits;               /* of all who have had it: cache_hit */
-    struct cache__board *board; /* where it hangs: see cache_slots.c */
-    uint32_t number;            /* on the board */
-    _Atomic uint32_t thread;    /* the engine's, as what follows: who pins, and since when */
+    struct cache__board *board;          /* where it hangs: see cache_slots.c */
+    uint32_t number;                     /* on the board */
+    _Atomic uint32_t thread; /* the engine's, as what follows: who pins, and since when */
     _Atomic uint64_t since_ns;
     _Atomic uint64_t label[CACHE_SLOT_LABEL_WORDS];
     _Atomic uint64_t root_mark; /* of `snapshot`, and set before it */
@@ -581,6 +582,12 @@ cache_dirty(struct cache *cache, const struct cache_fast *fast, uint64_t page_id
                        CACHE_DIRTY)))
         cache_dirty_slow(cache, page_id, 0);
 }
+/* As cache_dirty, for a new page that has only values.  No later commit replaces it with a copy. */
+static inline void
+cache_dirty_values(struct cache *cache, uint64_t page_id)
+{
+    cache_dirty_slow(cache, page_id, CACHE_VALUES);
+}
 /* RAW pages [first, first+count), filled, final: DIRTY | RAW. */
 void cache_dirty_run(struct cache *cache, uint64_t first, uint64_t count);
 /* RAW runs of the writer begin here: cache_new for each, flagged RAW, out of what was reserved.
@@ -605,6 +612,9 @@ struct cache_write_stats {
 };
 ftk_status cache_write_dirty(struct cache *cache, uint64_t limit,
                              struct cache_write_stats *stats_out);
+/* The same, but only the RAW pages and those of cache_dirty_values. */
+ftk_status cache_write_values(struct cache *cache, uint64_t limit,
+                              struct cache_write_stats *stats_out);
 
 /* Whether this thread does background work, whose reads yield to those of readers
  * (cache/cache_yield.c).  Returns the previous setting. */

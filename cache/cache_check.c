@@ -14,6 +14,7 @@ cache__check_state(uint32_t state)
     const uint32_t alive = CACHE_DIRTY | CACHE_RAW | CACHE_REF | CACHE_SCANNED;
 
     FTK_INVARIANT_COUNT("state of a cache page");
+    FTK_ASSERT((flags & (CACHE_VALUES | CACHE_DIRTY)) != CACHE_VALUES);
     switch (kind) {
     case CACHE_ABSENT: FTK_ASSERT((flags & ~(uint32_t)CACHE_FREE) == 0); break;
     case CACHE_READING: FTK_ASSERT((flags & ~(uint32_t)(CACHE_FREE | CACHE_WAITED)) == 0); break;

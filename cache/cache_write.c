@@ -40,6 +40,7 @@ enum {
 struct pass {
     struct cache *cache;
     uint64_t limit;
+    bool only_values;
     struct ftk_iobuf *buf; /* for the next run, with its bytes; NULL: none yet */
     uint64_t first, count; /* the run being collected: WRITING and not submitted */
     struct ftk_iogroup group;
@@ -207,7 +208,7 @@ seal_end(_Atomic uint32_t *word, bool sealed)
         taken = sealed && (state & CACHE_DIRTY) != 0;
         wanted = state & ~(uint32_t)CACHE_SEALING;
         if (taken)
-            wanted = (wanted & ~(uint32_t)CACHE_DIRTY) | CACHE_WRITING;
+            wanted = (wanted & ~(uint32_t)(CACHE_DIRTY | CACHE_VALUES)) | CACHE_WRITING;
     } while (!cache__move(word, &state, wanted));
     return taken;
 }
@@ -242,6 +243,13 @@ take_page(struct pass *pass, uint64_t page_id, bool *refused_out)
     return seal_end(word, sealed) ? memory : NULL;
 }
 
+static bool
+is_skipped(const struct pass *pass, uint64_t page_id)
+{
+    return pass->only_values && (atomic_load(cache_state(&pass->cache->fast, page_id)) &
+                                 (CACHE_RAW | CACHE_VALUES)) == 0;
+}
+
 static void
 take_word(struct pass *pass, uint64_t word)
 {
@@ -251,6 +259,10 @@ take_word(struct pass *pass, uint64_t word)
     for (; leaf != 0; leaf &= leaf - 1) {
         uint64_t bit = leaf & -leaf, id = word * 64 + (uint64_t)__builtin_ctzll(leaf);
         bool refused;
+        if (is_skipped(pass, id)) {
+            refused_bits |= bit;
+            continue;
+        }
         if (pass->count > 0 && (id != pass->first + pass->count || pass->count == pass->run_pages))
             submit_run(pass);
         if (pass->count == 0)
@@ -306,10 +318,10 @@ spill_file_ensure(struct cache *cache)
     return rc;
 }
 
-ftk_status
-cache_write_dirty(struct cache *cache, uint64_t limit, struct cache_write_stats *stats_out)
+static ftk_status
+pass_run(struct cache *cache, uint64_t limit, bool only_values, struct cache_write_stats *stats_out)
 {
-    struct pass pass = {.cache = cache, .limit = limit};
+    struct pass pass = {.cache = cache, .limit = limit, .only_values = only_values};
     uint64_t start_ns = ftk_clock_ns();
 
     ftk_mutex_lock(&cache->pass);
@@ -331,4 +343,16 @@ cache_write_dirty(struct cache *cache, uint64_t limit, struct cache_write_stats 
     if (stats_out != NULL)
         *stats_out = pass.stats;
     return rc;
+}
+
+ftk_status
+cache_write_dirty(struct cache *cache, uint64_t limit, struct cache_write_stats *stats_out)
+{
+    return pass_run(cache, limit, false, stats_out);
+}
+
+ftk_status
+cache_write_values(struct cache *cache, uint64_t limit, struct cache_write_stats *stats_out)
+{
+    return pass_run(cache, limit, true, stats_out);
 }

@@ -39,6 +39,8 @@
 #define SLEEP_NS_MAX 100000000u /* longest sleep of one call: it comes by again */
 #define RETRY_NS 100000000u     /* after an error that passes */
 #define NEWS_PART 8             /* little is new: changes are shorter than this part of the limit */
+#define FREED_PART 4            /* of the mark: a flush that frees less defers no checkpoint */
+#define PAID_PART 8             /* of the flushed bytes: so many tree pages are paid for */
 #define SHARE_SHIFT 18   /* dirty bytes are shared in units of 256 KiB, so that commits seldom do */
 #define X_MAX 0.98       /* the factor is at most 49; beyond that memory itself is the limit */
 #define RATE_FIRST 200e6 /* bytes/s, before anything was measured */
@@ -69,6 +71,8 @@ struct checkpointer {
     _Atomic uint64_t changed_ns;   /* time of the first change since the last begin; 0: none */
     _Atomic uint64_t trigger;      /* dirty bytes that start the next one */
     _Atomic uint64_t news;         /* see checkpointer_news */
+    _Atomic bool rewrites;         /* likewise */
+    _Atomic uint64_t flushed;      /* bytes, since the last begin */
     _Atomic uint64_t rate;         /* bytes cleaned per second, smoothed */
     _Atomic uint64_t seen_dirtied; /* net pages dirtied, as of the last throttle */
     _Atomic uint64_t shared;       /* its part of `process.dirty` */
@@ -122,6 +126,16 @@ mark_part(struct checkpointer *self, uint64_t mark)
                                                           : least;
 }
 
+static bool
+little_is_new(struct checkpointer *self)
+{
+    const uint64_t news = atomic_load_explicit(&self->news, memory_order_relaxed);
+
+    if (atomic_load_explicit(&self->flushed, memory_order_relaxed) > 0)
+        return true; /* what stays dirty after a flush is such pages */
+    return news > 0 && news < cache_limit() / NEWS_PART;
+}
+
 /*
  * Of dirty pages so many that a checkpoint is due.  Pages in which little has changed, as random
  * updates leave them, are likely to change again: so they stay dirty longer, for each checkpoint
@@ -130,17 +144,18 @@ mark_part(struct checkpointer *self, uint64_t mark)
 static uint64_t
 start_mark(struct checkpointer *self)
 {
-    uint64_t limit = cache_limit(), news = atomic_load_explicit(&self->news, memory_order_relaxed);
+    uint64_t limit = cache_limit();
 
     if (self->dirty_bytes_max != 0)
         return self->dirty_bytes_max;
-    return mark_part(self, news > 0 && news < limit / NEWS_PART ? limit / 4 * 3 : limit / 2);
+    return mark_part(self, little_is_new(self) ? limit / 4 * 3 : limit / 2);
 }
 
 void
-checkpointer_news(struct checkpointer *self, uint64_t bytes)
+checkpointer_news(struct checkpointer *self, uint64_t bytes, bool rewrites)
 {
     atomic_store_explicit(&self->news, bytes, memory_order_relaxed);
+    atomic_store_explicit(&self->rewrites, rewrites, memory_order_relaxed);
 }
 
 static bool
@@ -261,6 +276,7 @@ checkpoint(struct checkpointer *self)
     ftk_mutex_unlock(&self->mutex);
 
     atomic_store(&self->changed_ns, 0);
+    atomic_store(&self->flushed, 0);
     state_set(self, CHECKPOINTER_WRITING);
     ftk_status rc = hooks->begin(hooks->context, forced, &limit, &due);
     if (rc == FTK_OK && due) {
@@ -289,6 +305,53 @@ checkpoint(struct checkpointer *self)
     FTK_ASSERT(self->served <= ticket); /* one at a time */
     self->served = ticket;
     ftk_cond_broadcast(&self->served_more);
+}
+
+/* Only the dirty pages call for a checkpoint, and a flush may do instead.  The mutex is held. */
+static bool
+flush_is_due(struct checkpointer *self)
+{
+    if (self->hooks.write_values == NULL || self->dirty_bytes_max != 0)
+        return false;
+    if (self->asked > self->served || self->kicked || self->retry_ns != 0)
+        return false;
+    return atomic_load(&self->rewrites) && !interval_due(self, ftk_clock_ns());
+}
+
+/* Returns whether the checkpoint is still due.  The mutex is held, except during the writes. */
+static bool
+flush(struct checkpointer *self)
+{
+    const uint64_t mark = start_mark(self);
+    struct cache_write_stats written = {0};
+
+    ftk_mutex_unlock(&self->mutex);
+    state_set(self, CHECKPOINTER_WRITING);
+    const ftk_status rc = self->hooks.write_values(self->hooks.context, &written);
+    const uint64_t flushed = atomic_fetch_add(&self->flushed, written.bytes) + written.bytes;
+    const uint64_t left = cache_dirty_bytes(self->cache);
+
+    if (rc == FTK_OK)
+        learn(self, &written);
+    state_set(self, CHECKPOINTER_IDLE);
+    ftk_mutex_lock(&self->mutex);
+    if (rc != FTK_OK) {
+        failed(self, rc, true);
+        ftk_cond_broadcast(&self->served_more); /* a final error ends every wait */
+        return false;
+    }
+    self->stats.bytes += written.bytes;
+    self->stats.write_ns += written.ns;
+    self->stats.total_ns += written.ns;
+    return written.bytes < mark / FREED_PART || left <= flushed / PAID_PART;
+}
+
+/* Do what is due.  The mutex is held. */
+static void
+serve(struct checkpointer *self)
+{
+    if (!flush_is_due(self) || flush(self))
+        checkpoint(self);
 }
 
 static bool
@@ -328,7 +391,7 @@ job_run(void *context)
     ftk_mutex_lock(&self->turn);
     ftk_mutex_lock(&self->mutex);
     while (is_due(self) && (!self->closing || self->asked > self->served))
-        checkpoint(self);
+        serve(self);
     look_ns = next_look_ns(self);
     ftk_mutex_unlock(&self->mutex);
     ftk_mutex_unlock(&self->turn);
@@ -369,7 +432,7 @@ run_here(struct checkpointer *self)
     ftk_mutex_lock(&self->turn);
     ftk_mutex_lock(&self->mutex);
     if (self->error.status == FTK_OK)
-        checkpoint(self);
+        serve(self);
     if (self->threaded && self->retry_ns != 0)
         ftk_job_wake_at(&self->job, self->retry_ns);
     ftk_mutex_unlock(&self->mutex);
@@ -560,7 +623,7 @@ static void
 run_if_due(struct checkpointer *self)
 {
     if (checkpointer_is_due(self))
-        (void)checkpointer_run(self, false);
+        run_here(self);
 }
 
 ftk_status
@@ -582,7 +645,7 @@ checkpointer_throttle(struct checkpointer *self)
     if (!self->threaded)
         return FTK_OK;
     if (FTK_UNLIKELY(atomic_load(&self->state) == CHECKPOINTER_IDLE && dirty_due(self)))
-        checkpointer_kick(self);
+        (void)ftk_job_wake(&self->job);
     uint64_t fresh = newly_dirty(self);
     uint64_t owed = fresh > 0 ? owed_ns(self, dirty, fresh) : 0;
     if (FTK_UNLIKELY(owed > 0))

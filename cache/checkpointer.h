@@ -5,6 +5,10 @@
  *
  *     IDLE --due--> WRITING (begin, dirty pages) --> SYNCING --> HEADER --> IDLE
  *
+ * Scattered updates dirty the same tree pages again after each checkpoint, but a page of values is
+ * written only once.  So when such updates fill the cache, a *flush* first writes only the values.
+ * The checkpoint follows if that has freed too little, or if the flushed bytes have paid for it.
+ *
  * The cache knows neither log nor header: the engine hands in what to do at each step.
  */
 #ifndef CACHE_CHECKPOINTER_H
@@ -34,6 +38,8 @@ struct checkpointer_hooks {
     void (*end)(void *context, ftk_status status);
     /* Behind `end`; may be NULL.  It wrote so many bytes of pages, and took so long in all. */
     void (*ended)(void *context, ftk_status status, uint64_t bytes, uint64_t ns);
+    /* A flush: cache_write_values of what is committed.  It may be NULL. */
+    ftk_status (*write_values)(void *context, struct cache_write_stats *written_out);
     void *context;
 };
 
@@ -49,7 +55,8 @@ struct checkpointer_options {
 };
 
 struct checkpointer_stats {
-    uint64_t checkpoints, bytes, write_ns, total_ns; /* write_ns: in the WRITING phase */
+    uint64_t checkpoints, bytes, write_ns, total_ns; /* write_ns: in the WRITING phase; the
+                                                        last three include flushes */
     uint64_t last_bytes, last_write_ns, last_total_ns;
     uint64_t throttle_ns, throttles;
     enum checkpointer_state state;
@@ -81,8 +88,8 @@ ftk_status checkpointer_run_here(struct checkpointer *checkpointer);
 ftk_status checkpointer_run_polling(struct checkpointer *checkpointer, bool forced,
                                     ftk_status (*check)(void *context), void *context);
 /* By a writer: the changes since the last checkpoint are so many bytes long, about; 0 (as if it was
- * never called): nobody knows. */
-void checkpointer_news(struct checkpointer *checkpointer, uint64_t bytes);
+ * never called): nobody knows.  `rewrites`: they have copied many pages of that checkpoint. */
+void checkpointer_news(struct checkpointer *checkpointer, uint64_t bytes, bool rewrites);
 /* By a writer, without locks, once per commit (and now and then in a long transaction): notes that
  * something changed and sleeps as long as the amount of dirty pages demands: nothing below a soft
  * mark, then growing smoothly so that dirty pages never reach the hard mark.

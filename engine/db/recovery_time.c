@@ -14,7 +14,8 @@ enum {
     /* Unless a program has named a time, no checkpoint is begun for its sake that would write more
      * than so many times the bytes of the log that it saves. */
     AMPLIFICATION_MAX = 4,
-    REPLACED_PART = 4, /* see news_bytes */
+    REPLACED_PART = 4,  /* see news_bytes */
+    REWRITTEN_PART = 8, /* of the log: a checkpoint that rewrites less is not worth deferring */
     /* What an open costs that leaves the replay to a thread (engine/recovery/early.h). */
     INDEX_OP_NS = 30,
     INDEX_KIB_NS = 1024,
@@ -91,13 +92,9 @@ is_due(const kiln_db *db, uint64_t ns, uint64_t log_bytes)
 /* The bytes by which the commits count as new to the checkpointer.  Those that mostly replace data
  * count for less: a later checkpoint finds more of them replaced again, or in the same leaves. */
 static uint64_t
-news_bytes(kiln_db *db, uint64_t log_bytes)
+news_bytes(const kiln_db *db, uint64_t log_bytes)
 {
-    const uint64_t pages_live = space_pages_live(db->space);
-
-    if (db->replay.pages_live == 0) /* the open did not know it yet */
-        db->replay.pages_live = pages_live;
-    if (pages_live >= db->replay.pages_live + log_bytes / 2 / db->page_bytes)
+    if (db->replay.pages_read * db->page_bytes < log_bytes / 2)
         return log_bytes;
     return log_bytes / REPLACED_PART;
 }
@@ -121,7 +118,8 @@ recovery_time_add(kiln_db *db, const struct txn_writer *writer)
     ns = replay->ops * OP_NS + log_bytes / 1024 * LOG_KIB_NS + made_bytes / 1024 * PAGE_KIB_NS +
          checkpointer_device_ns(db->checkpointer, replay->pages_read * db->page_bytes);
     atomic_store_explicit(&replay->ns, ns, memory_order_relaxed);
-    checkpointer_news(db->checkpointer, news_bytes(db, log_bytes));
+    checkpointer_news(db->checkpointer, news_bytes(db, log_bytes),
+                      replay->pages_read * db->page_bytes > log_bytes / REWRITTEN_PART);
     if (FTK_UNLIKELY(footprint_add(db, writer) || is_due(db, ns, log_bytes)) &&
         atomic_load(&replay->due) == NOT_DUE)
         atomic_store(&replay->due, DUE);
@@ -136,7 +134,6 @@ recovery_time_restart(kiln_db *db)
     replay->lsn = db->newest.lsn;
     replay->ops = replay->pages_read = replay->pages_walked = replay->spliced_bytes = 0;
     replay->pages_made = 0;
-    replay->pages_live = db->space != NULL ? space_pages_live(db->space) : 0;
     atomic_fetch_add(&replay->before_ns, atomic_exchange(&replay->ns, 0));
     atomic_store(&replay->due, NOT_DUE);
 }

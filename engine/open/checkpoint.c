@@ -258,6 +258,22 @@ end(void *context, ftk_status status)
     warm_file_write_soon(db);
 }
 
+/* No snapshot is pinned, because a committed value never changes and no header reaches its pages. */
+static ftk_status
+write_values(void *context, struct cache_write_stats *written_out)
+{
+    kiln_db *db = context;
+    ftk_status rc = db_check_failed(db);
+
+    if (rc != FTK_OK)
+        return rc;
+    atomic_store(&db->wrote_early, true);
+    rc = cache_write_values(db->cache, db_published_id(db), written_out);
+    if (rc != FTK_OK)
+        (void)db_fail_if_final(db, rc);
+    return rc;
+}
+
 void
 checkpoint_hooks_init(kiln_db *db)
 {
@@ -267,5 +283,6 @@ checkpoint_hooks_init(kiln_db *db)
                                             .header = write_header,
                                             .end = end,
                                             .ended = ended,
+                                            .write_values = write_values,
                                             .context = db};
 }

@@ -102,7 +102,8 @@ seal_page(void *context, uint64_t page_id, void *memory, uint64_t limit)
 
     if (node_birth(page) > limit)
         return false;
-    FTK_ASSERT(node_birth(page) <= atomic_load(&db->window.above)); /* it cannot change meanwhile */
+    /* It cannot change meanwhile. */
+    FTK_ASSERT(page[PAGE_TYPE] == PAGE_SLAB || node_birth(page) <= atomic_load(&db->window.above));
     if (page[PAGE_TYPE] == PAGE_SLAB)
         slab_seal(&db->slabs, page_id, (struct node){page, db->node_bytes});
     else

@@ -164,7 +164,6 @@ struct db_warm {
 struct db_replay {
     uint64_t snapshot, lsn; /* of that checkpoint; guarded by the space mutex, as the sums */
     uint64_t ops;
-    uint64_t pages_live;    /* of that checkpoint */
     uint64_t pages_read;    /* of that checkpoint, and replaced */
     uint64_t pages_walked;  /* read ahead for walks */
     uint64_t spliced_bytes; /* of large values that short operations write anew */

@@ -163,7 +163,7 @@ rest_append(struct appending *appending, uint64_t first)
         uint8_t *slab = cache_address(txn->fast, page);
 
         ftk_put_le64(slab + PAGE_BIRTH, txn->writer.birth);
-        txn_page_born(txn, page); /* no other thread writes a page with this birth yet */
+        cache_dirty_values(txn->cache, page); /* no other thread writes this birth yet */
         memset(slab + PAGE_TYPE, 0, SLAB_HEADER_BYTES - PAGE_TYPE);
         slab[PAGE_TYPE] = PAGE_SLAB;
         slab[PAGE_FLAGS] = SLAB_ALL_LABELED;

@@ -221,7 +221,7 @@ much_dirt_with_little_news_starts_one_later(void)
 
     REQUIRE_OK(cache_limit_set(8 * MIB)); /* the marks are 1024 and 1536 pages */
     engine_open(&e, true, 0);
-    checkpointer_news(e.checkpointer, 100000);
+    checkpointer_news(e.checkpointer, 100000, false);
     REQUIRE_OK(commit(&e, 0, 1400));
     ftk_clock_sleep_ns(20000000);
     CHECK_EQ(e.begins, 0);
@@ -230,7 +230,7 @@ much_dirt_with_little_news_starts_one_later(void)
     REQUIRE_OK(commit(&e, 1550, 1030));
     ftk_clock_sleep_ns(20000000);
     CHECK_EQ(e.begins, 1);
-    checkpointer_news(e.checkpointer, 2 * MIB);
+    checkpointer_news(e.checkpointer, 2 * MIB, false);
     REQUIRE_OK(commit(&e, 2580, 1));
     CHECK(wait_for(&e.ends, 2));
     engine_close(&e);

@@ -117,8 +117,6 @@ updates_of_mixed_sizes_keep_one_dense_tree(void)
 
     CHECK_MSG(live_bytes(db) < data * 8 / 5, "%u %%", (unsigned)(live_bytes(db) * 100 / data));
     CHECK_EQ(stat.layers + stat.merges, 0);
-    /* Checkpoints wait for more than half of the cache, because the commits replace data. */
-    CHECK(stat.checkpoint_bytes / stat.checkpoints > (uint64_t)CACHE_BYTES / 8 * 5);
     engine_end(disk, db);
 }
 
