@@ -15,7 +15,7 @@
  * and the write of a page: DIRTY -> DIRTY | SEALING -> WRITING -> clean, or DIRTY again when it
  * fails.
  * Other flags: REF (second chance), RAW (part of a large value: no page header, not sealed on
- * write, verified by who reads it), VALUES, SCANNED, FREE (its life is over), WAITED; and a pin count.
+ * write, verified by who reads it), VALUES, SCANNED, FREE (its life is over), WAITED; a pin count.
  *
  * Invariants
  * 1. A RESIDENT page stays where it is while it is pinned, DIRTY, SEALING, WRITING, or while any

@@ -449,9 +449,8 @@ cache_free(struct cache *cache, uint64_t page_id)
             atomic_fetch_add(&cache->freed_reading, 1);
             counted = true;
         }
-        wanted = (state &
-                  ~(uint32_t)(CACHE_DIRTY | CACHE_VALUES | CACHE_RAW | CACHE_REF | CACHE_SCANNED)) |
-                 CACHE_FREE;
+        wanted = state & ~(uint32_t)(CACHE_DIRTY | CACHE_VALUES);
+        wanted = (wanted & ~(uint32_t)(CACHE_RAW | CACHE_REF | CACHE_SCANNED)) | CACHE_FREE;
         if ((state & CACHE_STATE_MASK) == CACHE_FRESH)
             wanted = (wanted & ~(uint32_t)CACHE_STATE_MASK) | CACHE_RESIDENT;
     } while (state != wanted && !cache__move(word, &state, wanted));

@@ -258,7 +258,7 @@ end(void *context, ftk_status status)
     warm_file_write_soon(db);
 }
 
-/* No snapshot is pinned, because a committed value never changes and no header reaches its pages. */
+/* It pins no snapshot: a committed value never changes, and no header reaches a dirty page. */
 static ftk_status
 write_values(void *context, struct cache_write_stats *written_out)
 {
