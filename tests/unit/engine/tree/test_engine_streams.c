@@ -33,7 +33,7 @@ static struct {
 } world;
 
 struct cost {
-    uint64_t waits, bytes;
+    uint64_t waits, bytes, ahead_bytes;
 };
 
 static struct cost
@@ -43,7 +43,8 @@ cost_since(struct cost before)
 
     OK(kiln_stat_get(world.db, &stat));
     return (struct cost){stat.stalls[KILN_STALL_READ].waits - before.waits,
-                         (stat.cache_misses + stat.cache_ahead) * PAGE - before.bytes};
+                         (stat.cache_misses + stat.cache_ahead) * PAGE - before.bytes,
+                         stat.cache_ahead * PAGE - before.ahead_bytes};
 }
 
 static struct cost
@@ -288,9 +289,10 @@ random_pieces_are_not_read_ahead(void)
 
         for (size_t i = 0; i < BYTES / piece; i++)
             OK(piece_read("a", ftk_random_below(&random, world.size - piece), piece));
-        const uint64_t bytes = cost_since(before).bytes;
-        CHECK_MSG(bytes < BYTES / piece * (piece + PAGE) * 11 / 10, "pieces of %zu: %llu bytes",
-                  piece, (unsigned long long)bytes);
+        const struct cost cost = cost_since(before);
+        CHECK(cost.bytes < BYTES / piece * (piece + PAGE));
+        CHECK_MSG(cost.ahead_bytes < cost.bytes / 8, "pieces of %zu: %llu bytes read ahead", piece,
+                  (unsigned long long)cost.ahead_bytes);
     }
     world_end();
 }
