@@ -92,8 +92,7 @@ ftk_status batch__routed_run(struct batch_step *step); /* also for any other dat
 ftk_status batch__sql_run(const struct batch *batch, struct batch_step *step);
 struct batch_sql_connection;
 /* Get a connection in the step's transaction.  Disconnect it also after an error. */
-ftk_status batch__sql_open(struct batch_step *step, bool writes, uint64_t result_bytes_max,
-                           struct batch_sql_connection **connection_out);
+ftk_status batch__sql_open(struct batch_step *step, struct batch_sql_connection **connection_out);
 /* Make the result of a call on that session the thread's last error. */
 ftk_status batch__sql_status(struct batch_step *step, const kiln_sql *sql, kiln_status status);
 

@@ -82,12 +82,15 @@ batch__sql_status(struct batch_step *step, const kiln_sql *sql, kiln_status stat
 }
 
 static ftk_status
-connection_open(struct batch_step *step, kiln_sql_options options,
+connection_open(struct batch_step *step, kiln_sql_options options, uint64_t pages_version,
                 struct batch_sql_connection **connection_out)
 {
     /* A partition's tables also depend on its rules, which are not part of the schema. */
-    const struct batch_sql_client client = {step->rules.count == 0 ? step->batch->sql_pool : NULL,
-                                            step->db, step->batch->user, false};
+    const bool is_pooled = step->rules.count == 0 || pages_version != 0;
+    const struct batch_sql_client client = {.pool = is_pooled ? step->batch->sql_pool : NULL,
+                                            .db = step->db,
+                                            .user = step->batch->user,
+                                            .pages_version = pages_version};
     kiln_sql *sql;
     ftk_status rc;
 
@@ -103,16 +106,15 @@ out:
 }
 
 ftk_status
-batch__sql_open(struct batch_step *step, bool writes, uint64_t result_bytes_max,
-                struct batch_sql_connection **connection_out)
+batch__sql_open(struct batch_step *step, struct batch_sql_connection **connection_out)
 {
     kiln_sql_options options = KILN_SQL_OPTIONS_INIT;
 
-    options.flags = writes ? 0 : KILN_SQL_READONLY;
-    options.result_bytes_max = result_bytes_max;
+    options.flags = KILN_SQL_READONLY;
+    options.result_bytes_max = 0;
     options.progress = is_late;
     options.progress_context = step;
-    return connection_open(step, options, connection_out);
+    return connection_open(step, options, step->rules.version + 1, connection_out);
 }
 
 static ftk_status
@@ -505,7 +507,7 @@ batch__sql_run(const struct batch *batch, struct batch_step *step)
     options.result_bytes_max = cursor != NULL ? 0 : 4 * (uint64_t)BATCH_REPLY_MAX;
     options.progress = script_is_late;
     options.progress_context = script;
-    FTK_TRY(connection_open(step, options, &script->connection));
+    FTK_TRY(connection_open(step, options, 0, &script->connection));
     FTK_TRY(batch_sql_each(batch->arguments[0], statement_run, script, step->out));
     if (script->next < batch->count)
         FTK_TRY(FTK_FAIL(FTK_INVALID, "there are %zu parameters, but %zu values", script->next / 2,

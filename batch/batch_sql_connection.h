@@ -36,6 +36,9 @@ struct batch_sql_client {
     kiln_db *db;
     uint64_t user;
     bool is_session; /* it has no changes() and total_changes(), which would restart at 0 */
+    /* 0 for statements.  For surveys and pages, whose tables no statement may have used, it is 1
+     * plus the version of the partition's schema, because a session does not notice its changes. */
+    uint64_t pages_version;
 };
 
 struct batch_sql_statement {

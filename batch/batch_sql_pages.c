@@ -48,8 +48,8 @@ session_open(struct session *session)
 
     if (session->step->writer)
         return FTK_FAIL(FTK_INVALID, "a batch that writes cannot run SQL");
-    FTK_TRY(batch__sql_open(session->step, false, 0, &session->connection));
-    session->connection->is_spent = true; /* a survey replaces its tables */
+    FTK_TRY(batch__sql_open(session->step, &session->connection));
+    session->connection->is_spent = true; /* an imposed survey replaces its tables */
     session->sql = session->connection->sql;
 out:
     return rc;
@@ -117,7 +117,10 @@ survey_reply(struct session *session)
     resp_array(step->out, 2);
     resp_integer(step->out, (int64_t)records);
     resp_bulk(step->out, step->text.bytes, step->text.size);
-    rc = ftk_buffer_status(&step->text);
+    FTK_TRY(ftk_buffer_status(&step->text));
+    /* The connection is still like a new one, so the page that follows need not open another. */
+    FTK_TRY(checked(session, kiln_sql_use(session->sql, NULL)));
+    session->connection->is_spent = false;
 out:
     sqlite3_free(survey.nodes);
     return rc;

@@ -59,6 +59,14 @@ unlink_at(struct batch_sql_pool *pool, struct batch_sql_connection **link)
     return connection;
 }
 
+static bool
+is_same_client(const struct batch_sql_client *a, const struct batch_sql_client *b)
+{
+    if (a->db != b->db || a->user != b->user)
+        return false;
+    return a->is_session == b->is_session && a->pages_version == b->pages_version;
+}
+
 /* A change of the settings makes SQLite compile all statements again, so equal ones are
  * preferred. */
 struct batch_sql_connection *
@@ -69,10 +77,7 @@ batch__sql_pool_take(const struct batch_sql_client *client, uint32_t settings)
 
     ftk_mutex_lock(&pool->mutex);
     for (struct batch_sql_connection **link = &pool->first; *link != NULL; link = &(*link)->next) {
-        const struct batch_sql_client *other = &(*link)->client;
-
-        if (other->db != client->db || other->user != client->user ||
-            other->is_session != client->is_session)
+        if (!is_same_client(&(*link)->client, client))
             continue;
         if (best == NULL || (*link)->settings == settings)
             best = link;

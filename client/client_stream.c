@@ -317,15 +317,37 @@ range_limit(const struct client_stream *stream, struct source *source)
     source->words[PAGE_WORDS + 2] = stream->options.table;
 }
 
+/* Begin with a fraction of the records in the source's partition.  Returns false if it cannot count
+ * them, unless it was split.  It keeps the last error. */
+static bool
+range_begin(const struct client_stream *stream, struct source *source)
+{
+    const struct ftk_error error = *ftk_error_last();
+    const struct ftk_span words[] = {client__text("COUNT"), stream->options.container};
+    struct client_request request = {.command = CLIENT_TXN,
+                                     .partition = source->partition,
+                                     .generation = source->generation,
+                                     .arguments = words,
+                                     .count = 2};
+    const ftk_status rc = requests_send(stream->reading, &request, 1, 1);
+
+    if (rc == FTK_OK)
+        source->range_max = (uint64_t)request.reply->elements[0].integer / RANGE_DIVISOR + 1;
+    source->retired |= request.retired;
+    kiln_client_reply_free(request.reply);
+    ftk_error_set(&error);
+    return rc == FTK_OK || request.retired;
+}
+
 /* Reduce the range of a source whose request has timed out.  False if it cannot be reduced. */
 static bool
 range_reduce(const struct client_stream *stream, struct source *source)
 {
-    uint64_t records = source->range_max != 0 ? source->range_max : stream->options.records;
-
-    if (records <= 1)
+    if (stream->options.container.size == 0 || source->range_max == 1)
         return false;
-    source->range_max = (records + RANGE_DIVISOR - 1) / RANGE_DIVISOR;
+    if (source->range_max == 0)
+        return range_begin(stream, source);
+    source->range_max = (source->range_max + RANGE_DIVISOR - 1) / RANGE_DIVISOR;
     return true;
 }
 

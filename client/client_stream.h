@@ -95,9 +95,8 @@ struct client_stream_options {
     bool descending;
     bool reads_schema; /* and no data, so it needs no snapshot */
     /* For SQLPAGE, if it may read this table in ranges of ids: a page that takes too long is then
-     * requested again for fewer records.  `records` is an estimate; 0: it may not. */
-    struct ftk_span table;
-    uint64_t records;
+     * requested again for fewer records of its container.  Both are empty if it may not. */
+    struct ftk_span table, container;
 };
 
 /* The spans are borrowed until the stream's next call. */

@@ -264,7 +264,7 @@ stream_open(struct cursor *cursor, uint32_t mask, uint64_t rows_expected)
     words[2] = client__text(request.aggregates ? table->name : "");
     if (table->kind == REMOTE_RECORDS && split->kind != SPLIT_TOP) {
         options.table = client__text(table->name);
-        options.records = table->records;
+        options.container = client_reply_span(&table->described->elements[0]);
     }
     if (table->kind == REMOTE_EACH) {
         struct ftk_reader argument = operand_reader(cursor, 0);

@@ -471,6 +471,15 @@ out:
     return rc;
 }
 
+/* Of a plain table, a survey gives only the size.  A split has one scan, and so no use for that. */
+static bool
+needs_survey(const struct remote_table *table)
+{
+    if (table->kind != REMOTE_RECORDS || table->is_surveyed)
+        return false;
+    return !table->is_plain || table->sql->split.kind == SPLIT_NONE;
+}
+
 ftk_status
 client_sql_tables_survey(struct client_sql *sql, const struct client_partitions *partitions,
                          bool *changed_out)
@@ -479,8 +488,7 @@ client_sql_tables_survey(struct client_sql *sql, const struct client_partitions 
 
     *changed_out = false;
     for (struct remote_table *table = sql->tables; table != NULL; table = table->next) {
-        bool confirmed = table->kind != REMOTE_RECORDS || table->is_surveyed ||
-                         (table->is_plain && partitions != NULL);
+        bool confirmed = !needs_survey(table);
 
         if (!confirmed && partitions != NULL)
             FTK_TRY(cache_confirm(table, partitions, &confirmed));

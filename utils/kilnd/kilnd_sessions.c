@@ -198,7 +198,7 @@ first_run(struct server_shell *shell, struct batch_sql_request request)
     ftk_status rc;
 
     session->client =
-        (struct batch_sql_client){shell->shells->sql_pool, shell->db, shell->owner.user, true};
+        (struct batch_sql_client){shell->shells->sql_pool, shell->db, shell->owner.user, true, 0};
     session->time_ms_max = (uint32_t)shell->shells->statement_ms_max;
     session->canceled = &shell->canceled;
     session->full = &shell->full;

@@ -13,7 +13,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor, wait
 from unittest import mock
 
-from kiln import connect, dbapi
+from kiln import Batch, connect, dbapi
 from kiln._accelerate import accelerator
 from served_nodes import CLOSED, ENDLESS, Client, Node, expect, kiln, run, soon
 
@@ -85,6 +85,36 @@ def statements_stay_compiled_for_all_clients():
             assert list(client.sql("SELECT count(*), ? FROM t", [i])) == [(0, i)]
     assert info("sql_connections_opened") - opened < 10
     assert info("sql_statements_compiled") - compiled < 10
+
+
+def a_read_of_partitions_opens_one_connection_for_each():
+    def cost(counter, table):
+        before = info(counter)
+        for _ in range(20):
+            assert list(client.sql(f"SELECT sum(n) FROM {table}")) == [(36,)]
+        return (info(counter) - before) / 20
+
+    def survey():
+        before = info("sql_connections_opened")
+        assert root.ask("KILN.TXN", "parts.0", "SQLTABLE", "declared", "ALL", "")[0][0] == 2
+        return info("sql_connections_opened") - before
+
+    with connect(f"kiln://{node.address}/parts") as client:
+        client.create(4, copies=1)
+        client.sql("CREATE TABLE declared(id INTEGER PRIMARY KEY, n INTEGER)")
+        client.transact(Batch().define_container("inferred"))
+        for n in range(1, 9):
+            client.add("declared", {"n": n}, n)
+            client.add("inferred", {"n": n}, n)
+        assert cost("sql_connections_opened", "inferred") < 6  # surveys and pages share them
+        # JOIN, FREEZE, CUT, RELEASE, four pages and UNPIN; surveys would be four more.
+        assert cost("total_commands_processed", "declared") < 12
+        survey()
+        assert survey() == 0
+        client.sql("CREATE VIEW v AS SELECT 1")  # the idle connection would not notice it
+        assert survey() == 1
+    root.change("KILN.DB", "DROP", "parts")
+    soon(lambda: not glob.glob("node/databases/parts.*"))
 
 
 def a_reused_connection_has_no_state_of_another_client():
@@ -371,6 +401,7 @@ def rights_hold_inside_a_transaction():
 node = Node("node", "--new")
 root = Client(node)
 run([statements_stay_compiled_for_all_clients, a_reused_connection_has_no_state_of_another_client,
+     a_read_of_partitions_opens_one_connection_for_each,
      cached_statements_follow_the_schema, the_cache_keeps_a_busy_statement_among_many,
      transactions_bypass_the_loop, requests_and_replies_of_any_size_keep_their_order,
      other_input_returns_to_the_loop, a_reply_that_the_kernel_does_not_take_arrives_whole,
