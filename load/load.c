@@ -72,6 +72,13 @@ is_bad_input(ftk_status status)
            status == FTK_EXISTS || status == FTK_CORRUPT || status == FTK_UNSUPPORTED;
 }
 
+/* After a timeout a partition may be down, and a schema change would then delay the others. */
+static bool
+may_undo(ftk_status status)
+{
+    return is_bad_input(status) || status == FTK_NOTFOUND || status == FTK_CANCELED;
+}
+
 /* A violation of a unique index has the same status as a taken id. */
 static const char *
 advice(const struct load *load, ftk_status status)
@@ -126,7 +133,7 @@ load_fail(struct load *load, ftk_status status)
                    (const char *)load->sink->retyped.bytes);
     if (load->resumable && load->sink->db != NULL && is_bad_input(status) && failure.whole == NULL)
         load__stop_record(load);
-    if (failure.committed == 0 && (is_bad_input(status) || status == FTK_NOTFOUND))
+    if (failure.committed == 0 && may_undo(status))
         load_sink_undo(load->sink);
     failure.remedy = remedy(load, status, failure.committed);
     return failure;

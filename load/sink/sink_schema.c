@@ -8,6 +8,7 @@
  */
 #include "batch/schema_lists.h"
 #include "engine/records/schema/dict_numbers.h"
+#include "ftk/interrupt.h"
 #include "ftk/mem.h"
 #include "internal/kiln_frontend.h"
 #include "load/base/kiln_value.h"
@@ -405,6 +406,8 @@ load_sink_undo(struct load_sink *sink)
 
     if (cluster == NULL || !cluster->has_defined)
         return;
+    const struct ftk_interrupt outer =
+        ftk_interrupt_set(NULL, NULL); /* it may have ended the load */
     struct load_sender *to = &cluster->to;
     const struct ftk_span name = load_text(sink->name);
     const bool is_new = partition_container_find(&to->schema, name) == NULL;
@@ -421,5 +424,6 @@ load_sink_undo(struct load_sink *sink)
     kiln_client_batch_clear(to->batch);
     kiln_client_reply_free(reply);
     ftk_buffer_release(&value);
+    (void)ftk_interrupt_set(outer.interrupted, outer.context);
     ftk_error_set(&error);
 }
