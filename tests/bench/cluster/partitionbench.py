@@ -23,6 +23,7 @@ from clusterbench import MIB, Table, number_of
 from clusterbench_systems import Failure, Node, run, until
 
 Options = argparse.Namespace
+Rounds = list[list[float]]  # each has a figure of this build, and one of --against if that is given
 
 ELECTION_MS = 300  # kilnd's default
 ZONES = 3
@@ -30,7 +31,7 @@ IDLE_COPIES = 64  # on each node
 IDLE_RECORDS = 2000  # in each partition
 TREE = os.path.abspath(__file__ + "/../../../..")
 CLIENT = TREE + "/tests/bench/cluster/partitionbench_client.py"
-ACCOUNTS = 1000  # as in that client
+ACCOUNTS = BATCH_RECORDS = 1000  # as in that client
 
 
 def scaled(options: Options, number: float) -> int:
@@ -258,35 +259,90 @@ def accounts_fill(build: str, url: str, count: int) -> None:
         INSERT INTO accounts SELECT i, i * 7919 % 1000003 FROM s"""])
 
 
-def bank_open(stack: contextlib.ExitStack, options: Options, build: str,
-              size: int) -> dict[str, list[Client]]:
-    system = stack.enter_context(Partitioned(Options(**{**vars(options), "build": build}), size))
-    run(system.command("create", "bench", "--partitions", 4, "--copies", size))
-    system.settle()
-    accounts_fill(build, system.url(), ACCOUNTS)
-    return {job: [stack.enter_context(Client(build, system.url(), job)) for _ in range(count)]
-            for job, count in (("sum", 8), ("transfers", 3), ("puts", 3))}
+def bank_open(stack: contextlib.ExitStack, options: Options, build: str, size: int,
+              partitions: int) -> str:
+    """The address of a new database with the tables of the clients.  Without nodes, a directory."""
+    if size == 0:
+        url = stack.enter_context(tempfile.TemporaryDirectory(dir=options.dir)) + "/bank"
+    else:
+        own = Options(**{**vars(options), "build": build})
+        system = stack.enter_context(Partitioned(own, size))
+        layout = ("--partitions", partitions, "--copies", size) if partitions else ()
+        run(system.command("create", "bench", *layout))
+        if partitions:
+            system.settle()
+        url = system.url()
+    accounts_fill(build, url, ACCOUNTS)
+    run([build + "/bin/kiln", "sql", url, "CREATE TABLE plain(n INTEGER, s TEXT)"])
+    with tempfile.NamedTemporaryFile("w", suffix=".csv", dir=options.dir) as file:
+        print("n", *range(ACCOUNTS), sep="\n", file=file, flush=True)
+        run([build + "/bin/kiln", "record", "load", url, "loaded", file.name, "--create"])
+    return url
 
 
-def bank_rates(bank: dict[str, list[Client]], jobs: list[str], seconds: float) -> dict[str, float]:
+Bank = dict[str, list[Client]]  # by job
+
+
+def banks_open(stack: contextlib.ExitStack, options: Options, size: int, partitions: int,
+               clients: dict[str, int]) -> list[Bank]:
+    """That of this build, and that of --against."""
+    urls = {build: bank_open(stack, options, build, size, partitions)
+            for build in (options.build, options.against) if build}
+    return [{job: [stack.enter_context(Client(build, url, job)) for _ in range(count)]
+             for job, count in clients.items()} for build, url in urls.items()]
+
+
+def bank_rates(bank: Bank, jobs: list[str], seconds: float) -> dict[str, float]:
     for job in jobs:
         for client in bank[job]:
             client.begin(seconds)
     return {job: sum(float(client.reply()) for client in bank[job]) for job in jobs}
 
 
+def banks_measure(options: Options, banks: list[Bank], jobs: list[str]) -> dict[str, Rounds]:
+    """Within a round the banks take short turns, so that both meet the same machine."""
+    rates: dict[str, Rounds] = {job: [] for job in jobs}
+    for _ in range(options.rounds):
+        turns = [[bank_rates(bank, jobs, options.seconds / 12) for bank in banks] for _ in range(3)]
+        for job in jobs:
+            rates[job].append([statistics.mean(turn[job] for turn in own) for own in zip(*turns)])
+    return rates
+
+
+def spread(values: Sequence[float], form: str) -> str:
+    return f"{statistics.median(values):{form}} ({min(values):{form}} to {max(values):{form}})"
+
+
+def add_rounds(table: Table, what: str, rounds: Rounds, least: float) -> None:
+    own, *against = zip(*rounds)
+    if not against:
+        table.add(what, spread(own, ",.0f"))
+        return
+    ratios = [new / old for new, old in rounds]
+    table.add(what, spread(own, ",.0f"), ("--against", spread(against[0], ",.0f")),
+              spread(ratios, ".2f"), f">= {least}", statistics.median(ratios) >= least)
+
+
 def row_readers(options: Options, table: Table) -> None:
-    builds = [build for build in (options.build, options.against) if build]
+    clients = {"sum": 8, "loaded": 8, "transfers": 3, "puts": 3}
     for size in COPIES, 1:
         with contextlib.ExitStack() as stack:
-            banks = [bank_open(stack, options, build, size) for build in builds]
-            for jobs in ["sum"], ["sum", "transfers"], ["sum", "puts"]:
-                rounds = [[bank_rates(bank, jobs, options.seconds / 3) for bank in banks]
-                          for _ in range(options.rounds)]
-                for job in jobs:
-                    table.add_rates(f"{size} node(s), {' with '.join(jobs)}: {job}",
-                                    [own[job] for own, *_ in rounds], "--against",
-                                    [rates[job] for each in rounds for rates in each[1:]], 0.8)
+            banks = banks_open(stack, options, size, 4, clients)
+            for jobs in ["sum"], ["loaded"], ["sum", "transfers"], ["sum", "puts"]:
+                for job, rounds in banks_measure(options, banks, jobs).items():
+                    what = f"{size} node(s), {' with '.join(jobs)}: {job}/s"
+                    add_rounds(table, what, rounds, 0.8)
+
+
+def row_single(options: Options, table: Table) -> None:
+    for where, size, partitions in (("a directory", 0, 0), ("replicas", COPIES, 0),
+                                    ("partitions", COPIES, 4)):
+        with contextlib.ExitStack() as stack:
+            banks = banks_open(stack, options, size, partitions, {"key": 1, "row": 1, "add": 1})
+            for job, items in ("key", 1), ("row", 1), ("add", BATCH_RECORDS):
+                rounds = banks_measure(options, banks, [job])[job]
+                add_rounds(table, f"one client, {where}: {job}/s",
+                           [[items * rate for rate in rates] for rates in rounds], 0.95)
 
 
 def job_cpu_seconds(client: Client, nodes: list[Node]) -> float:
@@ -304,17 +360,19 @@ def row_groups(options: Options, table: Table) -> None:
         for where, url, nodes in (("a directory", system.dir + "/groups", []),
                                   ("replicas", system.url(), system.nodes)):
             accounts_fill(options.build, url, count)
-            costs = []
-            for job in "query", "select":
-                with Client(options.build, url, job) as client:
-                    costs.append(statistics.median(job_cpu_seconds(client, nodes)
-                                                   for _ in range(options.rounds)))
-            add_ratio(table, f"CPU time of a query of {count:,} groups, {where}",
-                      (costs[0], costs[1]), "{:.2f} s", "its SELECT", 1.5)
+            with (Client(options.build, url, "query") as query,
+                  Client(options.build, url, "select") as select):
+                rounds = [[job_cpu_seconds(client, nodes) for client in (query, select)]
+                          for _ in range(options.rounds)]
+            own, other = zip(*rounds)
+            ratios = [cost / base for cost, base in rounds]
+            table.add(f"{count:,} groups, {where}: CPU seconds of a query", spread(own, ".3f"),
+                      ("its SELECT", spread(other, ".3f")), spread(ratios, ".2f"), "<= 1.5",
+                      statistics.median(ratios) <= 1.5)
 
 
 ROWS = {"scale": row_scale, "rate": row_rate, "grow": row_grow, "loss": row_loss, "idle": row_idle,
-        "readers": row_readers, "groups": row_groups}
+        "readers": row_readers, "single": row_single, "groups": row_groups}
 
 
 def numbers(text: str) -> list[int]:
@@ -330,7 +388,7 @@ def options_parse() -> Options:
                             default=os.environ.get("PARTITIONBENCH_" + name.upper(), default))
     add("build", os.path.abspath, "build", "where kiln was built")
     add("against", lambda path: path and os.path.abspath(path), "",
-        "the build folder of another tree, for the row readers")
+        "the build folder of another tree, for the rows readers and single")
     add("dir", str, "/var/tmp", "for the nodes' files")
     add("rows", lambda text: text.split(","), ",".join(ROWS), "which rows are measured")
     add("nodes", numbers, "3,6,12", "cluster sizes")
@@ -339,7 +397,7 @@ def options_parse() -> Options:
     add("txn", numbers, "1000,100", "records in a transaction; only scale and rate use all")
     add("scale", float, "1", "multiplies the numbers of records")
     add("seconds", float, "3", "the unit of the timed phases")
-    add("rounds", number_of(1000), "2", "of the rows rate, loss, readers and groups")
+    add("rounds", number_of(1000), "2", "of the rows rate, loss, readers, single and groups")
     add("cache", number_of(1024), "256m", "of each node")
     add("patience", number_of(1000), "300", "seconds for moves and elections")
     options = parser.parse_args()

@@ -3,6 +3,7 @@
 from typing import NamedTuple, Union
 
 from figures_delay import DELAY
+from figures_reads import READS
 from figures_rows import (PATTERN_MEASURES, Reader, amounts, client_gets, compared, engines_head,
                           gigatest, joined, lead, line, losses, metric, pattern_costs,
                           pattern_summary, per_second, query_costs, rates, reciprocals, results,
@@ -509,6 +510,8 @@ SECTIONS = {
             f"longest write, {run} run": joined(line(f"{name}: .*{run} #", "{:.0f} ms")
                                                 for name in ("idle", "export", "backup"))
             for run in ("median", "worst")}}),
+    "reads": Section([CLUSTER + "partitionbench.py --build build --rows readers,single,groups "
+                      "--rounds 3"], READS),
 }
 ONLY_IF_NAMED = {"arrow", "file-loads", "cores", "django", "largest", "billions",
                  "billions-random"}
