@@ -737,7 +737,7 @@ KILN_API kiln_status kiln_value_write(kiln_txn *txn, kiln_coll coll, const void 
  * end.  It looks at the pages where the range begins and ends, and takes those between for as full:
  * over items of very different sizes it can be wrong by as much as these.
  * While a collection has layers (kiln_settle), the count may read all its keys, once in a
- * transaction.  So does the first one after a large kiln_delete_range.  The estimate is cheap. */
+ * transaction.  Until a large deleted range is freed, it may read that.  The estimate is cheap. */
 KILN_API kiln_status kiln_coll_count(kiln_txn *txn, kiln_coll coll, uint64_t *count_out);
 KILN_API kiln_status kiln_range_estimate(kiln_txn *txn, kiln_coll coll, kiln_slice low,
                                          kiln_slice high, uint64_t *count_out);

@@ -96,8 +96,8 @@ KILN_API kiln_status kiln_get_many_into(kiln_txn *txn, kiln_coll coll, const kil
  * others are unlinked, and from about 1 MiB on freed in the background, unless the disk is full.
  * So the time does not grow with the range, except in a source of the change feed.
  *
- *  - `deleted_out`: receives the exact number of keys deleted, which reads every leaf of the range.
- *    May be NULL.  After a large range, the next kiln_coll_count then reads the other leaves.
+ *  - `deleted_out`: receives the exact number of keys deleted.  That reads every leaf of the range
+ *    while other writers wait, so pass NULL for a large one.  The collection's count stays exact.
  *
  * Returns:
  *   KILN_INVALID   A bound is too long, or low is greater than high.

@@ -264,8 +264,12 @@ extension_count_estimate(kiln_txn *txn, kiln_coll coll, uint64_t *count_out, boo
     *exact_out = false;
     if (rc != FTK_OK)
         return rc;
-    *count_out = tree->layers != NULL ? tree->layers->keys : tree->keys;
-    *exact_out = tree->layers != NULL ? tree->layers->exact : tree_is_counted(tree);
+    if (tree->layers == NULL) {
+        *exact_out = tree_is_counted(tree);
+        return tree_count_about(txn, tree, count_out);
+    }
+    *count_out = tree->layers->keys;
+    *exact_out = tree->layers->exact;
     return FTK_OK;
 }
 

@@ -330,11 +330,21 @@ check_page(struct check *check, struct page_ref ref, uint32_t level, const struc
     return rc;
 }
 
+/* False: the catalog has only an estimate, or a detached tree is damaged, which is found later. */
+static bool
+keys_expected(const struct check *check, const struct tree *tree, uint64_t *keys_out)
+{
+    *keys_out = tree->keys;
+    if (tree_is_counted(tree))
+        return true;
+    return tree->id != DETACHED_COLL && tree_count_pending(check->txn, tree, keys_out) == FTK_OK;
+}
+
 static ftk_status
 check_tree(struct check *check, const struct tree *tree, const char *name)
 {
     struct bounds none = {0};
-    uint64_t findings = check->findings;
+    uint64_t findings = check->findings, keys;
     ftk_status rc = FTK_OK;
 
     FTK_ASSERT(page_ref_is_none(tree->root) == (tree->height == 0));
@@ -344,9 +354,9 @@ check_tree(struct check *check, const struct tree *tree, const char *name)
         rc = check_page(check, tree->root, tree->height - 1u, &none);
     if (rc != FTK_OK || check->findings != findings)
         return rc;
-    if (tree_is_counted(tree) && check->keys != tree->keys)
+    if (keys_expected(check, tree, &keys) && check->keys != keys)
         finding(check, "%s: has %llu keys, but the catalog says %llu", name,
-                (unsigned long long)check->keys, (unsigned long long)tree->keys);
+                (unsigned long long)check->keys, (unsigned long long)keys);
     else if (check->large && (tree->flags & CATALOG_ALL_SMALL))
         finding(check, "%s: has a large value, but the catalog says it has none", name);
     return rc;

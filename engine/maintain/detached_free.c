@@ -21,6 +21,7 @@ struct freeing {
     bool background;
     uint32_t timeout_ms;     /* for the writer lock, unless it is in the background */
     uint64_t skipped, until; /* it frees the rows between these numbers */
+    uint64_t abandoned;      /* the last row that gets a second try, without its owner */
     struct ftk_error damage; /* why the last row was skipped */
     struct detached row;
     struct tree_measure measure;
@@ -94,11 +95,29 @@ freed_note(kiln_db *db, uint64_t snapshot)
         continue;
 }
 
+/* *owner_out is NULL if the row has no owner, or that was dropped. */
+static ftk_status
+owner_find(kiln_txn *txn, const struct detached *row, struct tree **owner_out)
+{
+    const ftk_status rc = row->owner != 0 ? txn_tree(txn, row->owner, owner_out) : FTK_NOTFOUND;
+
+    if (rc != FTK_OK)
+        *owner_out = NULL;
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+static bool
+count_is_pending(const struct tree *owner)
+{
+    return owner != NULL && !tree_is_counted(owner);
+}
+
 /* errors: FTK_NOTFOUND (no row is left). */
 static ftk_status
 front_measure(struct freeing *freeing)
 {
     const struct tree *tree = &freeing->row.tree;
+    struct tree *owner;
     kiln_txn *txn = NULL;
     bool reads;
     ftk_status rc;
@@ -111,7 +130,9 @@ front_measure(struct freeing *freeing)
     if (rc == FTK_OK && freeing->row.number >= freeing->until)
         rc = FTK_ANSWER(FTK_NOTFOUND, "the tree was detached later");
     FTK_TRY(rc);
-    reads = tree_may_have_large(tree) || births_matter(freeing->db, &freeing->row);
+    FTK_TRY(owner_find(txn, &freeing->row, &owner));
+    reads = tree_may_have_large(tree) || count_is_pending(owner) ||
+            births_matter(freeing->db, &freeing->row);
     tree_measure_begin(freeing->db, reads ? MEASURE_READ : MEASURE_UNREAD, &freeing->measure);
     FTK_TRY(tree_measure_add(txn, &freeing->measure, tree->root, tree->height - 1U, 0, UINT32_MAX));
     rc = ends_read(txn, tree, front_end(&freeing->measure));
@@ -127,7 +148,9 @@ static ftk_status
 front_free(const struct freeing *freeing)
 {
     struct detached row;
+    struct tree *owner;
     kiln_txn *txn = NULL;
+    uint64_t freed;
     ftk_status rc;
 
     FTK_TRY(write_begin(freeing, &txn));
@@ -136,11 +159,15 @@ front_free(const struct freeing *freeing)
         rc = rc == FTK_NOTFOUND ? FTK_OK : rc;
         goto out;
     }
+    FTK_TRY(owner_find(txn, &row, &owner));
     FTK_TRY(tree_free_below(txn, &row.tree, front_end(&freeing->measure),
-                            freeing->measure.leaves == MEASURE_READ));
+                            freeing->measure.leaves == MEASURE_READ || count_is_pending(owner),
+                            &freed));
     if (row.tree.root.bits == freeing->row.tree.root.bits) /* the next step would be the same */
         FTK_TRY(FTK_FAIL(FTK_CORRUPT, "the keys of a detached tree are out of order"));
-    rc = detached_store(txn, &row);
+    FTK_TRY(detached_store(txn, &row));
+    if (owner != NULL)
+        rc = tree_count_settle(txn, owner, freed, row.tree.height == 0 ? row.estimate : 0);
 out:
     return merge_write_end(txn, rc);
 }
@@ -163,6 +190,24 @@ out:
     return merge_write_end(txn, rc);
 }
 
+/* A row whose leaves cannot be counted may still be freed without a read.
+ * errors: FTK_NOTFOUND (it has no owner). */
+static ftk_status
+count_abandon(const struct freeing *freeing)
+{
+    struct tree *owner;
+    kiln_txn *txn = NULL;
+    ftk_status rc;
+
+    if (freeing->row.owner == 0)
+        return FTK_NOTFOUND;
+    FTK_TRY(write_begin(freeing, &txn));
+    FTK_TRY(txn_tree(txn, freeing->row.owner, &owner));
+    rc = tree_count_abandon(txn, owner);
+out:
+    return merge_write_end(txn, rc);
+}
+
 /* errors: FTK_NOTFOUND (nothing is left). */
 static ftk_status
 step(struct freeing *freeing)
@@ -176,7 +221,10 @@ step(struct freeing *freeing)
     if ((rc != FTK_CORRUPT && rc != FTK_IO) || freeing->row.number == 0)
         goto out;
     freeing->damage = *ftk_error_last();
-    freeing->skipped = freeing->row.number;
+    if (freeing->row.number != freeing->abandoned && count_abandon(freeing) == FTK_OK)
+        freeing->abandoned = freeing->row.number;
+    else
+        freeing->skipped = freeing->row.number;
     rc = FTK_OK;
 out:
     return rc;

@@ -300,7 +300,7 @@ enum {
  *      8    1 height  levels, at most TREE_HEIGHT_MAX; 0: empty
  *      9    1 flags   CATALOG_KEYS_ONLY, CATALOG_U64_KEYS, CATALOG_ALL_SMALL, CATALOG_COMPRESSED,
  *                     CATALOG_FEED, CATALOG_FEED_OLD, CATALOG_UNCOUNTED
- *     10    8 keys    number of keys; with CATALOG_UNCOUNTED an estimate, at least 1
+ *     10    8 keys    number of keys; with CATALOG_UNCOUNTED see engine/tree/tree_count.h
  *     18      name    the rest
  */
 enum { TREE_HEIGHT_MAX = 24, SLAB_TABLE_KEY = 's' };
@@ -327,11 +327,14 @@ enum {
 /*
  * Row of a detached tree (engine/tree/detached.h), from data format 10 on
  * OFFSET SIZE FIELD   MEANING
- *      0   18 tree    as the first CATALOG_NAME bytes of a catalog entry.  It is not empty, `keys`
- *                     is 0, and its flags are CATALOG_KEYS_ONLY, _U64_KEYS and _ALL_SMALL at most
+ *      0   18 tree    as the first CATALOG_NAME bytes of a catalog entry.  It is not empty, and its
+ *                     flags are CATALOG_KEYS_ONLY, _U64_KEYS and _ALL_SMALL at most.  `keys` is 0,
+ *                     except in an owner's first row: an estimate of the keys in all its rows
  *     18    8 birth   number of the transaction that detached it
+ *     26    4 owner   the collection whose `keys` may still include this tree's; 0: none
  */
-enum { DETACHED_KEY = 'd', DETACHED_KEY_BYTES = 9, DETACHED_BIRTH = 18, DETACHED_ROW_BYTES = 26 };
+enum { DETACHED_KEY = 'd', DETACHED_KEY_BYTES = 9 };
+enum { DETACHED_BIRTH = 18, DETACHED_OWNER = 26, DETACHED_ROW_BYTES = 30 };
 
 /*
  * Layer row (engine/tree/layers/layers.h).  Position 0 is the oldest layer, and the last is the

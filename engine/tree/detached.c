@@ -28,7 +28,9 @@ detached_store(kiln_txn *txn, const struct detached *row)
     page_ref_put(bytes + CATALOG_ROOT, row->tree.root);
     bytes[CATALOG_HEIGHT] = row->tree.height;
     bytes[CATALOG_FLAGS] = row->tree.flags & TREE_FLAGS;
+    ftk_put_le64(bytes + CATALOG_KEYS, row->estimate);
     ftk_put_le64(bytes + DETACHED_BIRTH, row->birth);
+    ftk_put_le32(bytes + DETACHED_OWNER, row->owner);
     txn->writer.removes = true; /* so the put may use the reserve */
     rc = tree_put(txn, &txn->catalog, key, sizeof(key), &value, KILN_PUT_REPLACE);
     txn->writer.removes = removes;
@@ -36,12 +38,14 @@ detached_store(kiln_txn *txn, const struct detached *row)
 }
 
 ftk_status
-detached_add(kiln_txn *txn, const struct tree *from, struct page_ref root, uint32_t height)
+detached_add(kiln_txn *txn, const struct tree *from, kiln_coll owner, struct page_ref root,
+             uint32_t height)
 {
     kiln_db *db = txn->db;
     const struct detached row = {
         .number = db_birth_take(db),
         .birth = txn->writer.birth,
+        .owner = owner,
         .tree = {.flags = from->flags, .height = (uint8_t)height, .root = root}};
 
     FTK_ASSERT(height > 0 && height <= from->height && from->id != DETACHED_COLL);
@@ -53,19 +57,24 @@ detached_add(kiln_txn *txn, const struct tree *from, struct page_ref root, uint3
 static bool
 row_decode(const kiln_txn *txn, kiln_slice value, struct detached *row)
 {
+    const uint64_t birth_max = txn->write ? txn->writer.birth : txn->snapshot.id;
     const uint8_t *bytes = value.data;
     struct tree *tree = &row->tree;
 
-    if (value.size != DETACHED_ROW_BYTES || ftk_get_le64(bytes + CATALOG_KEYS) != 0)
+    if (value.size != DETACHED_ROW_BYTES)
         return false;
     row->birth = ftk_get_le64(bytes + DETACHED_BIRTH);
+    row->owner = ftk_get_le32(bytes + DETACHED_OWNER);
+    row->estimate = ftk_get_le64(bytes + CATALOG_KEYS);
+    if (row->owner == 0 && row->estimate != 0)
+        return false;
     *tree = (struct tree){.id = DETACHED_COLL,
                           .flags = bytes[CATALOG_FLAGS] | CATALOG_UNCOUNTED,
                           .reserved = true,
                           .height = bytes[CATALOG_HEIGHT],
                           .root = page_ref_get(bytes + CATALOG_ROOT),
                           .keys = 1};
-    if ((bytes[CATALOG_FLAGS] & ~TREE_FLAGS) != 0 || row->birth > txn->snapshot.id)
+    if ((bytes[CATALOG_FLAGS] & ~TREE_FLAGS) != 0 || row->birth > birth_max)
         return false;
     if (tree->height == 0 || tree->height > TREE_HEIGHT_MAX)
         return false;
@@ -96,6 +105,54 @@ detached_next(kiln_txn *txn, uint64_t after, struct detached *row_out)
 out:
     cursor_close(cursor);
     return rc;
+}
+
+ftk_status
+detached_next_of(kiln_txn *txn, kiln_coll owner, uint64_t after, struct detached *row_out)
+{
+    ftk_status rc;
+
+    while ((rc = detached_next(txn, after, row_out)) == FTK_OK && row_out->owner != owner)
+        after = row_out->number;
+    return rc;
+}
+
+static ftk_status
+rows_disown(kiln_txn *txn, struct detached *row)
+{
+    const kiln_coll owner = row->owner;
+    ftk_status rc;
+
+    do {
+        row->owner = 0;
+        row->estimate = 0;
+        FTK_TRY(detached_store(txn, row));
+    } while ((rc = detached_next_of(txn, owner, row->number, row)) == FTK_OK);
+out:
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+ftk_status
+detached_disown(kiln_txn *txn, kiln_coll owner)
+{
+    const struct tree catalog = txn->catalog;
+    struct txn_scope scope;
+    struct detached row;
+    ftk_status rc;
+
+    if (!atomic_load(&txn->db->detached.used))
+        return FTK_OK;
+    FTK_TRY(detached_next_of(txn, owner, 0, &row));
+    txn_scope_begin(txn, &scope);
+    rc = rows_disown(txn, &row);
+    if (rc == FTK_OK) {
+        txn_scope_keep(txn, &scope);
+    } else {
+        txn_scope_take_back(txn, &scope);
+        tree_restore(&txn->catalog, &catalog);
+    }
+out:
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
 }
 
 void

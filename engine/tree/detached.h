@@ -14,7 +14,7 @@
  * 1. A detached tree is a valid tree, and its pages are live.  So checkpoints, backups, rollbacks
  *    and the integrity check treat it as any other tree that the catalog names.
  * 2. It owns its large values, and their pieces count in the slab table.
- * 3. Its number of keys is not known.
+ * 3. Its number of keys is not known.  Its *owner* may still count them (tree_count.h).
  * 4. Rows are not logged.  A replay and each replica detach and free their own pages.
  * 5. No page of a detached tree has changed since its row's birth, except on its left edge.
  */
@@ -27,18 +27,25 @@
 #define DETACHED_COLL UINT32_MAX
 
 struct detached {
-    uint64_t number; /* of its row; a later one has a higher number */
-    uint64_t birth;  /* snapshots before this one may have its pages in a collection */
+    uint64_t number;   /* of its row; a later one has a higher number */
+    uint64_t birth;    /* snapshots before this one may have its pages in a collection */
+    kiln_coll owner;   /* 0: none */
+    uint64_t estimate; /* in an owner's first row: of the keys in all its rows */
     struct tree tree;
 };
 
 /* Give a row to the pages under `root`, which are leaving `from`.  Inside a scope.
  * errors: those of a put. */
-ftk_status detached_add(kiln_txn *txn, const struct tree *from, struct page_ref root,
-                        uint32_t height);
+ftk_status detached_add(kiln_txn *txn, const struct tree *from, kiln_coll owner,
+                        struct page_ref root, uint32_t height);
 /* The first row with a number above `after`.  errors: FTK_NOTFOUND, FTK_CORRUPT (the number is then
  * set if the row is malformed), and those of reading. */
 ftk_status detached_next(kiln_txn *txn, uint64_t after, struct detached *row_out);
+/* The same, among the rows of one owner. */
+ftk_status detached_next_of(kiln_txn *txn, kiln_coll owner, uint64_t after,
+                            struct detached *row_out);
+/* No row keeps this owner; or all do, after an error.  errors: those of reading and of a put. */
+ftk_status detached_disown(kiln_txn *txn, kiln_coll owner);
 /* Write a row whose tree has been cut, or remove it if that is empty.  errors: those of a put. */
 ftk_status detached_store(kiln_txn *txn, const struct detached *row);
 /* The commit's snapshot has its id.  See that the trees which it has detached are freed. */

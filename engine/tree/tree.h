@@ -216,8 +216,9 @@ ftk_status tree_clear(kiln_txn *txn, struct tree *tree);
 ftk_status tree_delete_range(kiln_txn *txn, struct tree *tree, kiln_slice low, kiln_slice high,
                              bool counts, uint64_t *deleted_out);
 /* Free the keys of a detached tree below `high`.  Unless it `reads`, leaves that are not cached are
- * retired as if every snapshot had them. */
-ftk_status tree_free_below(kiln_txn *txn, struct tree *tree, kiln_slice high, bool reads);
+ * retired as if every snapshot had them, and *freed_out lacks their keys. */
+ftk_status tree_free_below(kiln_txn *txn, struct tree *tree, kiln_slice high, bool reads,
+                           uint64_t *freed_out);
 /* Remove the keys below `high`, which a merge has moved.  Their large values are not retired, and
  * sparse pages are left for the next cut. */
 ftk_status tree_cut_below(kiln_txn *txn, struct tree *tree, kiln_slice high, uint64_t *removed_out);

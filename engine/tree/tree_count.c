@@ -10,6 +10,7 @@
 #include "engine/tree/tree_count.h"
 
 #include "engine/tree/cursor.h"
+#include "engine/tree/detached.h"
 #include "engine/tree/layers/layers.h"
 
 enum {
@@ -123,7 +124,7 @@ tree_range_count(kiln_txn *txn, struct tree *tree, kiln_slice low, kiln_slice hi
                  uint64_t *count_out)
 {
     kiln_cursor *cursor = NULL;
-    uint64_t count = 0, estimate;
+    uint64_t count = 0, estimate = 0;
     bool done;
     ftk_status rc;
 
@@ -136,8 +137,9 @@ tree_range_count(kiln_txn *txn, struct tree *tree, kiln_slice low, kiln_slice hi
     FTK_TRY(leaves_add(cursor, low, high, SHORT_LEAVES, &count, &done));
     if (!done) {
         count = 0;
-        FTK_TRY(tree_range_estimate(txn, tree, low, high, &estimate));
-        FTK_TRY(estimate > tree->keys / 2 && tree_is_counted(tree)
+        if (tree_is_counted(tree))
+            FTK_TRY(tree_range_estimate(txn, tree, low, high, &estimate));
+        FTK_TRY(estimate > tree->keys / 2
                     ? outside_subtract(cursor, low, high, &count)
                     : leaves_add(cursor, low, high, UINT64_MAX, &count, &done));
     }
@@ -180,6 +182,119 @@ tree_count_if_small(kiln_txn *txn, struct tree *tree)
     cursor_close(cursor);
 }
 
+ftk_status
+tree_count_defer(kiln_txn *txn, const struct tree *tree, uint64_t estimate)
+{
+    struct detached first;
+    ftk_status rc;
+
+    rc = detached_next_of(txn, tree->id, 0, &first);
+    FTK_ASSERT(rc != FTK_NOTFOUND);
+    FTK_TRY(rc);
+    first.estimate += estimate;
+    rc = detached_store(txn, &first);
+out:
+    return rc;
+}
+
+/* A tree that an earlier writer has counted may come from memory.  Its entry is then written too,
+ * because that still needs the keys which are freed now. */
+ftk_status
+tree_count_settle(kiln_txn *txn, struct tree *tree, uint64_t freed, uint64_t carried)
+{
+    struct detached first;
+    ftk_status rc = FTK_OK;
+
+    tree->dirty = true;
+    if (tree_is_counted(tree))
+        goto out;
+    if (freed >= tree->keys)
+        FTK_TRY(FTK_FAIL(FTK_CORRUPT, "collection %u has lost more keys than its count of %llu",
+                         tree->id, (unsigned long long)tree->keys));
+    tree->keys -= freed;
+    atomic_store(&txn->db->detached.estimated, txn->writer.birth);
+    rc = detached_next_of(txn, tree->id, 0, &first);
+    if (rc == FTK_NOTFOUND) {
+        tree_count_set(tree, tree->keys);
+        rc = FTK_OK;
+    } else if (rc == FTK_OK) {
+        first.estimate += carried;
+        first.estimate -= freed < first.estimate ? freed : first.estimate;
+        rc = detached_store(txn, &first);
+    }
+out:
+    return rc;
+}
+
+ftk_status
+tree_count_abandon(kiln_txn *txn, struct tree *tree)
+{
+    uint64_t keys;
+    ftk_status rc;
+
+    FTK_TRY(tree_count_about(txn, tree, &keys));
+    FTK_TRY(detached_disown(txn, tree->id));
+    tree->dirty = true; /* as in tree_count_settle */
+    if (!tree_is_counted(tree))
+        tree_count_lose_about(txn, tree, tree->keys - keys);
+out:
+    return rc;
+}
+
+ftk_status
+tree_count_pending(kiln_txn *txn, const struct tree *tree, uint64_t *count_out)
+{
+    const kiln_slice open = {NULL, 0};
+    uint64_t gone = 0, keys;
+    struct detached row;
+    ftk_status rc;
+
+    FTK_ASSERT(!tree_is_counted(tree));
+    *count_out = 0;
+    FTK_TRY(detached_next_of(txn, tree->id, 0, &row));
+    do {
+        FTK_TRY(tree_range_count(txn, &row.tree, open, open, &keys));
+        gone += keys;
+    } while ((rc = detached_next_of(txn, tree->id, row.number, &row)) == FTK_OK);
+    if (rc == FTK_NOTFOUND) {
+        *count_out = gone < tree->keys ? tree->keys - gone : 0;
+        rc = FTK_OK;
+    }
+out:
+    return rc;
+}
+
+ftk_status
+tree_count_about(kiln_txn *txn, const struct tree *tree, uint64_t *count_out)
+{
+    struct detached first;
+    ftk_status rc;
+
+    *count_out = tree->keys;
+    if (tree_is_counted(tree) || tree->part)
+        return FTK_OK;
+    rc = detached_next_of(txn, tree->id, 0, &first);
+    if (rc == FTK_OK)
+        *count_out = first.estimate < tree->keys ? tree->keys - first.estimate : 1;
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+/* A damaged row does not prevent the count. */
+static ftk_status
+count_read(kiln_txn *txn, const struct tree *tree, uint64_t *count_out)
+{
+    const kiln_slice open = {NULL, 0};
+    struct tree copy = *tree;
+    uint64_t remaining;
+    ftk_status rc;
+
+    FTK_TRY(tree_count_about(txn, tree, &remaining));
+    if (remaining < tree->keys / 2 || tree_count_pending(txn, tree, count_out) != FTK_OK)
+        rc = tree_range_count(txn, &copy, open, open, count_out);
+out:
+    return rc;
+}
+
 static void
 count_offer(const kiln_txn *txn, const struct tree *tree, uint64_t count)
 {
@@ -219,19 +334,16 @@ offer_last(kiln_db *db)
 ftk_status
 tree_count_all(kiln_txn *txn, const struct tree *tree, uint64_t *count_out)
 {
-    const kiln_slice open = {NULL, 0};
     const struct db_count last = offer_last(txn->db);
-    struct tree copy;
     ftk_status rc;
 
     FTK_ASSERT(!tree_is_counted(tree) && tree->layers == NULL);
     *count_out = 0;
     FTK_TRY(in_place_end(txn)); /* before the tree is copied */
-    copy = *tree;
     if (last.coll == tree->id && offer_holds(txn, &last))
         *count_out = tree->keys + (uint64_t)last.error;
     else
-        FTK_TRY(tree_range_count(txn, &copy, open, open, count_out));
+        FTK_TRY(count_read(txn, tree, count_out));
     if (*count_out == 0)
         FTK_TRY(FTK_FAIL(FTK_CORRUPT, "collection %u has pages, but no keys", tree->id));
     count_offer(txn, tree, *count_out);

@@ -44,9 +44,11 @@ struct cut {
     kiln_txn *txn;
     struct tree *tree;
     enum cut_kind kind;
-    uint64_t keys;  /* that have gone; CUT_DETACH knows them before, and CUT_UNREAD never */
-    bool estimates; /* `keys` is an estimate */
-    uint32_t fork;  /* depth of the last page that the paths share */
+    uint64_t keys;     /* that have gone at once; CUT_UNREAD does not know them */
+    uint64_t in_range; /* CUT_DETACH: all that go */
+    bool estimates;    /* `in_range` is an estimate */
+    kiln_coll owner;   /* of the rows, if the count is to be pending (tree_count.h) */
+    uint32_t fork;     /* depth of the last page that the paths share */
     struct edge low, high;
 };
 
@@ -65,8 +67,7 @@ entries_retire(struct cut *cut, struct node leaf, uint32_t from, uint32_t to)
         FTK_TRY(value_retire_prepare(cut->txn, entry.value, 0, true));
         value_retire(cut->txn);
     }
-    if (cut->kind != CUT_DETACH)
-        cut->keys += to - from;
+    cut->keys += to - from;
 out:
     return rc;
 }
@@ -297,7 +298,7 @@ span_detach(const struct cut *cut, const struct edge *edge, uint32_t d)
     }
     cache_unpin(txn->fast, edge->path.page[d]);
     FTK_TRY(rc);
-    rc = detached_add(txn, cut->tree, root, level + 1);
+    rc = detached_add(txn, cut->tree, cut->owner, root, level + 1);
 out:
     return rc;
 }
@@ -381,10 +382,26 @@ range_cut(struct cut *cut)
     if (cut->fork + 1 < depth)
         FTK_TRY(edge_cut(cut, &cut->high));
     FTK_TRY(txn_check_ended(cut->txn));
+    if (cut->kind == CUT_DETACH && !cut->estimates)
+        cut->keys = cut->in_range;
     if (cut->estimates || !tree_is_counted(tree))
         goto out;
     if (cut->keys > tree->keys || (tree->height == 0) != (cut->keys == tree->keys))
         rc = contradiction(cut);
+out:
+    return rc;
+}
+
+/* Inside the scope. */
+static ftk_status
+pending_cut(struct cut *cut)
+{
+    ftk_status rc;
+
+    if (tree_is_counted(cut->tree))
+        FTK_TRY(detached_disown(cut->txn, cut->owner));
+    FTK_TRY(range_cut(cut));
+    rc = tree_count_defer(cut->txn, cut->tree, cut->in_range);
 out:
     return rc;
 }
@@ -397,7 +414,7 @@ whole_cut(struct cut *cut)
     ftk_status rc;
 
     FTK_TRY(cut->kind == CUT_DETACH
-                ? detached_add(cut->txn, tree, tree->root, tree->height)
+                ? detached_add(cut->txn, tree, 0, tree->root, tree->height)
                 : tree_each_page(cut->txn, tree->root, tree->height - 1U, page_retire, cut));
     tree->root = (struct page_ref){0};
     tree->height = 0;
@@ -525,17 +542,35 @@ static ftk_status
 range_share(const struct cut *cut, uint64_t *count_out)
 {
     const kiln_slice open = {NULL, 0}, low = cut->low.key, high = cut->high.key;
-    uint64_t before, inside, after = 0;
+    uint64_t all, before, inside, after = 0;
     ftk_status rc;
 
+    FTK_TRY(tree_count_about(cut->txn, cut->tree, &all));
     FTK_TRY(tree_range_estimate(cut->txn, cut->tree, open, low, &before));
     FTK_TRY(tree_range_estimate(cut->txn, cut->tree, low, high, &inside));
     if (high.data != NULL)
         FTK_TRY(tree_range_estimate(cut->txn, cut->tree, high, open, &after));
-    *count_out = 1 + (uint64_t)((double)cut->tree->keys * (double)inside /
+    *count_out = 1 + (uint64_t)((double)all * (double)inside /
                                 (double)(before + inside + after + 1));
 out:
     return rc;
+}
+
+/* A count can be pending only if it was exact or pending before, and is no layer's. */
+static ftk_status
+owner_choose(struct cut *cut)
+{
+    const struct tree *tree = cut->tree;
+    struct detached row;
+    ftk_status rc = FTK_OK;
+
+    if (!cut->estimates || tree->part)
+        return FTK_OK;
+    if (!tree_is_counted(tree))
+        rc = detached_next_of(cut->txn, tree->id, 0, &row);
+    if (rc == FTK_OK)
+        cut->owner = tree->id;
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
 }
 
 ftk_status
@@ -573,12 +608,13 @@ tree_delete_range(kiln_txn *txn, struct tree *tree, kiln_slice low, kiln_slice h
     FTK_TRY(kind_choose(&cut, &few));
     cut.estimates = !counts && !few;
     if (cut.kind == CUT_DETACH)
-        FTK_TRY(cut.estimates ? range_share(&cut, &cut.keys)
-                              : tree_range_count(txn, tree, low, high, &cut.keys));
-    FTK_TRY(cut_run(&cut, range_cut));
-    *deleted_out = cut.keys;
-    if (cut.estimates)
-        tree_count_lose_about(txn, tree, cut.keys);
+        FTK_TRY(cut.estimates ? range_share(&cut, &cut.in_range)
+                              : tree_range_count(txn, tree, low, high, &cut.in_range));
+    FTK_TRY(owner_choose(&cut));
+    FTK_TRY(cut_run(&cut, cut.owner != 0 ? pending_cut : range_cut));
+    *deleted_out = cut.estimates ? cut.in_range : cut.keys;
+    if (cut.estimates) /* a pending count loses only the keys that no row has */
+        tree_count_lose_about(txn, tree, cut.owner != 0 ? cut.keys : cut.in_range);
     else
         tree_count_lose(txn, tree, cut.keys);
     tree_rebalance_path(txn, tree, low);
@@ -607,12 +643,15 @@ out:
 }
 
 ftk_status
-tree_free_below(kiln_txn *txn, struct tree *tree, kiln_slice high, bool reads)
+tree_free_below(kiln_txn *txn, struct tree *tree, kiln_slice high, bool reads, uint64_t *freed_out)
 {
     struct cut cut = {.txn = txn, .tree = tree, .kind = reads ? CUT_FREE : CUT_UNREAD};
+    ftk_status rc;
 
     FTK_ASSERT(tree->id == DETACHED_COLL && txn->writer.born.list.count == 0);
-    return front_cut(&cut, high);
+    rc = front_cut(&cut, high);
+    *freed_out = cut.keys;
+    return rc;
 }
 
 ftk_status

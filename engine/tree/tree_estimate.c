@@ -42,9 +42,9 @@ place_find(kiln_txn *txn, const struct tree *tree, kiln_slice key, bool first, s
 
 /* Keys below one child of a page at each depth. */
 static void
-below_child(const struct tree *tree, const struct place *a, const struct place *b, uint64_t *below)
+below_child(uint64_t all, const struct place *a, const struct place *b, uint64_t *below)
 {
-    uint64_t keys = 1, most = tree->keys / a->count[0];
+    uint64_t keys = 1, most = all / a->count[0];
 
     for (uint32_t d = a->depth; d-- > 0;) {
         below[d] = keys < most && d > 0 ? keys : most;
@@ -85,7 +85,7 @@ ftk_status
 tree_range_estimate(kiln_txn *txn, const struct tree *tree, kiln_slice low, kiln_slice high,
                     uint64_t *count_out)
 {
-    uint64_t below[TREE_HEIGHT_MAX], count;
+    uint64_t below[TREE_HEIGHT_MAX], all, count;
     struct place from, to;
     ftk_status rc;
 
@@ -98,9 +98,10 @@ tree_range_estimate(kiln_txn *txn, const struct tree *tree, kiln_slice low, kiln
     FTK_TRY(place_find(txn, tree, high, false, &to));
     if (from.depth != to.depth || from.count[0] == 0)
         goto out; /* not the tree it says; kiln_check finds out */
-    below_child(tree, &from, &to, below);
-    count = are_the_ends(&from, &to) ? tree->keys : between(&from, &to, below);
-    *count_out = count < tree->keys ? count : tree->keys;
+    FTK_TRY(tree_count_about(txn, tree, &all));
+    below_child(all, &from, &to, below);
+    count = are_the_ends(&from, &to) ? all : between(&from, &to, below);
+    *count_out = count < all ? count : all;
 out:
     return rc;
 }

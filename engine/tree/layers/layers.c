@@ -287,6 +287,7 @@ layers_start(kiln_txn *txn, struct tree *tree, uint64_t base_bytes)
 
     FTK_ASSERT(tree->layers == NULL && !tree->part && !tree->building);
     FTK_TRY(in_place_end(txn));
+    FTK_TRY(tree_count_abandon(txn, tree));
     FTK_TRY(layers_new(txn, 2 + SPARE_LAYERS, &layers));
     layers->reshaped = true;
     layers->exact = tree_is_counted(tree);

@@ -120,6 +120,19 @@ layers_begin(uint64_t from, uint64_t to, uint32_t size)
     OK(kiln_txn_commit(txn));
 }
 
+/* The count of "c" becomes an estimate, as when its layers end after a large delete. */
+static void
+estimate_commit(uint64_t from, uint64_t to)
+{
+    kiln_txn *txn = writer();
+    struct tree *tree;
+
+    OK(range_delete(txn, from, to, NULL));
+    OK(txn_tree(txn, engine_coll(txn, "c"), &tree));
+    OK(tree_count_abandon(txn, tree));
+    OK(kiln_txn_commit(txn));
+}
+
 static struct tree
 tree_now(void)
 {
@@ -271,14 +284,93 @@ a_replay_detaches_too(void)
 
 /* ---- counts ---------------------------------------------------------------------------------- */
 
+static bool
+is_counted_as(uint64_t keys)
+{
+    const struct tree tree = tree_now();
+
+    return tree_is_counted(&tree) && tree.keys == keys;
+}
+
 static void
-a_count_is_exact_and_is_read_once(void)
+the_steps_leave_the_count_exact(void)
+{
+    for (unsigned crashes = 0; crashes < 3; crashes++) {
+        begin(16, KEYS);
+        range_commit(10, KEYS / 4);
+        fill(KEYS, KEYS + 7);
+        if (crashes == 2) /* between two steps */
+            OK(kiln_checkpoint(db));
+        range_commit(KEYS / 2, KEYS / 2 + 3333);
+        if (crashes > 0)
+            crash();
+        REQUIRE(rows(NULL) > 1);
+        engine_check(db);
+        OK(detached_free_all(db, NULL, NULL));
+        CHECK(is_counted_as(KEYS - (KEYS / 4 - 10) + 7 - 3333));
+        engine_end(disk, db);
+    }
+}
+
+static void
+a_pending_count_reads_the_smaller_side(void)
+{
+    for (uint64_t gone = KEYS / 20; gone < KEYS; gone += KEYS / 10 * 9) {
+        begin(16, KEYS);
+        kiln_txn *txn = writer();
+        uint64_t estimate;
+
+        OK(range_delete(txn, 0, gone, NULL));
+        OK(kiln_range_estimate(txn, engine_coll(txn, "c"), (kiln_slice){0}, (kiln_slice){0},
+                               &estimate));
+        CHECK(estimate > (KEYS - gone) / 2 && estimate < 2 * (KEYS - gone));
+        CHECK_EQ(count_in(txn), KEYS - gone);
+        CHECK_MSG(pages_read() < 300, "%llu pages", (unsigned long long)pages_read());
+        OK(kiln_txn_commit(txn));
+        engine_end(disk, db);
+    }
+}
+
+/* The first delete's rows are still there when its keys have left the count. */
+static void
+no_key_is_subtracted_twice(void)
+{
+    for (unsigned how = 0; how < 3; how++) {
+        begin(16, KEYS);
+        range_commit(0, KEYS / 4);
+        if (how == 0) {
+            kiln_txn *txn = writer();
+
+            CHECK_EQ(count_in(txn), KEYS / 4 * 3);
+            OK(engine_series(txn, engine_coll(txn, "other"), 0, 1, 1));
+            OK(kiln_txn_commit(txn));
+            engine_check(db);
+        } else if (how == 1) {
+            kiln_txn *txn = writer();
+
+            OK(kiln_coll_clear(txn, engine_coll(txn, "c")));
+            OK(engine_series(txn, engine_coll(txn, "c"), KEYS / 4, KEYS, VALUE_BYTES));
+            OK(kiln_txn_commit(txn));
+        } else {
+            layers_begin(KEYS / 4, KEYS / 4 + 5, VALUE_BYTES);
+        }
+        REQUIRE(rows(NULL) > 0);
+        range_commit(0, KEYS / 2);
+        engine_check(db);
+        OK(kiln_settle(db, NULL, NULL));
+        CHECK_EQ(count_of(db), KEYS / 2);
+        engine_end(disk, db);
+    }
+}
+
+static void
+an_estimate_is_replaced_by_the_first_count(void)
 {
     uint8_t low[8];
     uint64_t count;
 
     begin(0, KEYS);
-    range_commit(10, KEYS / 2);
+    estimate_commit(10, KEYS / 2);
     CHECK((tree_now().flags & CATALOG_UNCOUNTED) != 0);
     CHECK(tree_now().keys > KEYS / 4 && tree_now().keys < KEYS - KEYS / 4);
     kiln_txn *txn = engine_begin(db, KILN_READ);
@@ -303,7 +395,7 @@ the_count_of_an_open_range_is_stored_too(void)
     uint64_t count;
 
     begin(0, KEYS);
-    range_commit(10, KEYS / 2);
+    estimate_commit(10, KEYS / 2);
     kiln_txn *txn = engine_begin(db, KILN_READ);
 
     OK(kiln_range_count(txn, engine_coll(txn, "c"), &(kiln_slice){"", 0}, NULL, &count));
@@ -320,7 +412,7 @@ static void
 a_count_that_is_not_stored_is_remembered(void)
 {
     begin(0, KEYS);
-    range_commit(10, KEYS / 2);
+    estimate_commit(10, KEYS / 2);
     OK(kiln_close(db));
     db = engine_open(disk, KEPT_FLAGS | KILN_OPEN_READONLY);
     kiln_txn *first = engine_begin(db, KILN_READ);
@@ -338,7 +430,7 @@ static void
 a_remembered_count_holds_only_between_two_large_deletes(void)
 {
     begin(0, KEYS);
-    range_commit(0, KEYS / 4);
+    estimate_commit(0, KEYS / 4);
     kiln_txn *old = engine_begin(db, KILN_READ), *txn = writer();
 
     CHECK_EQ(count_of(db), KEYS / 4 * 3);
@@ -346,7 +438,7 @@ a_remembered_count_holds_only_between_two_large_deletes(void)
     CHECK_EQ(count_in(txn), KEYS / 2 - 123);
     kiln_txn_abort(txn);
     CHECK_EQ(count_of(db), KEYS / 4 * 3);
-    range_commit(0, KEYS / 2 + 77);
+    estimate_commit(0, KEYS / 2 + 77);
     CHECK_EQ(count_of(db), KEYS / 2 - 77);
     CHECK_EQ(count_in(old), KEYS / 4 * 3);
     kiln_txn_abort(old);
@@ -357,10 +449,10 @@ static void
 an_offer_from_before_another_large_delete_is_dropped(void)
 {
     begin(0, KEYS);
-    range_commit(0, KEYS / 4);
+    estimate_commit(0, KEYS / 4);
     kiln_txn *txn = engine_begin(db, KILN_READ);
 
-    range_commit(0, KEYS / 2 + 123);
+    estimate_commit(0, KEYS / 2 + 123);
     CHECK_EQ(count_in(txn), KEYS / 4 * 3);
     kiln_txn_abort(txn);
     cool();
@@ -397,7 +489,7 @@ a_range_that_a_reader_has_counted_is_not_read_again(void)
         if (how == 1)
             layers_begin(5, 50, 10);
         if (how == 2) /* no count is known, so none can be kept */
-            range_commit(KEYS - KEYS / 4, KEYS);
+            estimate_commit(KEYS - KEYS / 4, KEYS);
         cool();
         kiln_txn *txn = writer();
 
@@ -423,6 +515,7 @@ single_deletes_empty_an_uncounted_tree(void)
 
         OK(range_delete(txn, 2000, KEYS, NULL));
         OK(txn_tree(txn, engine_coll(txn, "c"), &tree));
+        OK(tree_count_abandon(txn, tree));
         REQUIRE(!tree_is_counted(tree));
         tree->keys = estimate;
         for (uint64_t i = 0; i < 2000; i++) {
@@ -442,7 +535,7 @@ the_estimate_of_a_queue_does_not_drift(void)
     begin(0, KEYS);
     for (uint64_t from = 0; from < 10 * (uint64_t)KEYS; from += KEYS / 4) {
         fill(from + KEYS, from + KEYS + KEYS / 4);
-        range_commit(0, from + KEYS / 4);
+        estimate_commit(0, from + KEYS / 4);
         CHECK_MSG(tree_now().keys > KEYS / 2 && tree_now().keys < 2 * (uint64_t)KEYS, "%llu keys",
                   (unsigned long long)tree_now().keys);
     }
@@ -666,6 +759,30 @@ a_damaged_tree_stays_and_the_others_are_freed(void)
 
 /* The lost root makes the rescue look for live pages that nothing reaches. */
 static void
+a_leaf_that_cannot_be_counted_is_still_freed(void)
+{
+    struct tree tallest;
+    struct tree_path path;
+    uint8_t key[8];
+
+    begin(256, KEYS);
+    range_commit(0, KEYS / 4 * 3);
+    REQUIRE(rows(&tallest) > 0);
+    kiln_txn *txn = engine_begin(db, KILN_READ);
+
+    engine_key(KEYS / 2 + 100, key);
+    OK(tree_descend(txn, &tallest, key, sizeof(key), 0, &path));
+    txn_leave(txn);
+    kiln_txn_abort(txn);
+    page_damage(path.ref[path.depth - 1]);
+    db = engine_open(disk, KEPT_FLAGS);
+    OK(detached_free_all(db, NULL, NULL));
+    CHECK_EQ(rows(NULL), 0);
+    CHECK_EQ(count_of(db), KEYS / 4);
+    engine_end(disk, db);
+}
+
+static void
 a_rescue_brings_no_detached_key_back(void)
 {
     const kiln_rescue_options options = KILN_RESCUE_OPTIONS_INIT;
@@ -767,7 +884,7 @@ golden_open(const char *directory, const char *path, const char *mode)
     return file;
 }
 
-/* "c" is uncounted, and has lost keys 100 to 999.  A dropped collection had large values. */
+/* The count of "c" is pending: it has lost keys 100 to 999.  A dropped collection had large values. */
 static void
 golden_make(const char *directory)
 {
@@ -834,9 +951,8 @@ the_golden_database_is_counted_and_freed(void)
     db = engine_open(disk, 0);
     CHECK(rows(NULL) >= 2 && (tree_now().flags & CATALOG_UNCOUNTED) != 0);
     engine_check(db);
-    CHECK_EQ(count_of(db), 1100);
     db = engine_reopen(disk, db);
-    CHECK(rows(NULL) == 0 && tree_now().keys == 1100);
+    CHECK(rows(NULL) == 0 && is_counted_as(1100));
     CHECK(live_bytes(db) < 140 * (uint64_t)db->page_bytes);
     engine_end(disk, db);
 }
@@ -844,7 +960,9 @@ the_golden_database_is_counted_and_freed(void)
 TEST_MAIN("engine_detached", TEST(the_writer_reads_no_more_of_ten_times_the_data),
           TEST(steps_read_no_leaf_of_small_values), TEST(a_small_range_is_freed_at_once),
           TEST(large_values_are_freed_in_steps), TEST(a_replay_detaches_too),
-          TEST(a_count_is_exact_and_is_read_once), TEST(the_count_of_an_open_range_is_stored_too),
+          TEST(the_steps_leave_the_count_exact), TEST(a_pending_count_reads_the_smaller_side),
+          TEST(no_key_is_subtracted_twice), TEST(an_estimate_is_replaced_by_the_first_count),
+          TEST(the_count_of_an_open_range_is_stored_too),
           TEST(a_count_that_is_not_stored_is_remembered),
           TEST(a_remembered_count_holds_only_between_two_large_deletes),
           TEST(an_offer_from_before_another_large_delete_is_dropped),
@@ -857,6 +975,7 @@ TEST_MAIN("engine_detached", TEST(the_writer_reads_no_more_of_ten_times_the_data
           TEST(a_backup_has_them_and_the_restored_database_frees_them),
           TEST(a_delete_gives_a_full_disk_space_at_once),
           TEST(a_damaged_tree_stays_and_the_others_are_freed),
+          TEST(a_leaf_that_cannot_be_counted_is_still_freed),
           TEST(a_rescue_brings_no_detached_key_back),
           TEST(a_rescue_places_no_page_that_may_be_detached),
           TEST(the_thread_frees_them_and_resumes_after_a_crash),
