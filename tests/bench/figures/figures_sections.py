@@ -350,8 +350,7 @@ SECTIONS = {
         rounds=3, programs="follow/programs"),
     "maintenance": Section(
         [BENCH + "usable/usable_" + command for command in (
-            "backup 512 --full", "compact --size 1G --scattered", "background_index 1000000",
-            "delete_range")],
+            "backup 512 --full", "compact --size 1G --scattered", "background_index 1000000")],
         {"|MB/s|share of the device's rate|a concurrent writer keeps": {
             "backup": line("backup of .*: # MB/s, the device alone #: # % ... the writer .*?: # %",
                            "{0:.0f}|{2}%|{3}%"),
@@ -368,10 +367,7 @@ SECTIONS = {
             **{f"a writer {verb} the indexed field": line(
                 f"a writer that {verb} .* takes # s ... it keeps # %", "{0} s|{1}%")
                for verb in ("keeps", "changes")},
-            "no writer": line(r"\d+ records, no writer: # s", "{} s|")},
-         "|in the cache|from the device": {
-            "range delete of 10 million keys":
-                line("in the cache # ms ... from the device # ms", "{0:.1f} ms|{1:.0f} ms")}}),
+            "no writer": line(r"\d+ records, no writer: # s", "{} s|")}}),
     "storage": Section(
         [BENCH + "storage/storagebench DIR"],
         {"compressed kiln: lead over RocksDB|packages|log lines|orders": {

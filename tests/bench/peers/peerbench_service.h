@@ -17,7 +17,8 @@ enum pb_keys {
     PB_KEYS_ASCENDING,
     PB_KEYS_RANDOM,
     PB_KEYS_RENAMED, /* random, and each version of a record has another key */
-    PB_KEYS_EVENTS   /* a period, a random source, and the record's number */
+    PB_KEYS_EVENTS,  /* a period, a random source, and the record's number */
+    PB_KEYS_PERIODS  /* the same with one source, so they ascend */
 };
 
 struct pb_set {
@@ -26,7 +27,7 @@ struct pb_set {
     unsigned collection;
     enum pb_keys keys;
     size_t size_min, size_max; /* of the values; the logarithm of the size is uniform */
-    uint64_t period;           /* records in a period, for PB_KEYS_EVENTS */
+    uint64_t period;           /* records in a period, if keys have one */
     uint64_t first, end;       /* the numbers of the records that exist */
     uint32_t *versions;        /* by number; NULL: all are 0 */
     uint64_t put_bytes;        /* of keys and values */

@@ -11,6 +11,7 @@
 #define BURSTS 12
 #define EVENTS_PER_STEP 1000
 #define DROP_PERIODS 100 /* dropped together; one more stays */
+#define DROP_VALUE_BYTES 400
 #define QUIET_TRIES_MAX 300
 
 static const double pauses_seconds[BURSTS] = {1, 1, 2, 2, 3, 3, 3, 3, 4, 6, 12, 60};
@@ -310,7 +311,11 @@ layers_work(struct pb_store *store)
 static void
 drop_plan(struct pb_store *store)
 {
-    events_shape(&store->main, (double)store->cell->data_bytes / DROP_PERIODS);
+    /* The work follows the number of leaves, so the keys may arrive in order, which loads fast. */
+    store->main.keys = PB_KEYS_PERIODS;
+    store->main.size_min = store->main.size_max = DROP_VALUE_BYTES;
+    store->main.period =
+        pb_set_records(&store->main, (double)store->cell->data_bytes / DROP_PERIODS);
     store->main.end = store->main.period * (DROP_PERIODS + 1);
     store->second.size_min = store->second.size_max = PB_VALUE_BYTES;
 }

@@ -30,7 +30,7 @@ size_of(const struct pb_set *set, uint64_t number)
 static struct peer_slice
 key_of(const struct pb_set *set, uint8_t *key, uint64_t number)
 {
-    uint64_t seed = set->ctx->options->seed, words[2];
+    uint64_t seed = set->ctx->options->seed, source, words[2];
 
     switch (set->keys) {
     case PB_KEYS_ASCENDING: pb_key_make(key, number, PB_ASCENDING, seed); break;
@@ -39,7 +39,9 @@ key_of(const struct pb_set *set, uint8_t *key, uint64_t number)
         pb_key_make(key, ((uint64_t)version_of(set, number) << 32) + number, PB_RANDOM, seed);
         break;
     case PB_KEYS_EVENTS:
-        words[0] = htobe64(((number / set->period) << 32) + pb_mix(number + seed) % SOURCES);
+    case PB_KEYS_PERIODS:
+        source = set->keys == PB_KEYS_EVENTS ? pb_mix(number + seed) % SOURCES : 0;
+        words[0] = htobe64(((number / set->period) << 32) + source);
         words[1] = htobe64(number);
         memcpy(key, words, sizeof(words));
         break;
