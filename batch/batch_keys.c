@@ -14,6 +14,7 @@
 #include "sql/sql_partitions.h"
 
 enum { PIECE_BYTES = 4 << 20 }; /* of a large value */
+enum { COUNTED_KEYS = 10000 };  /* by a range delete */
 
 _Static_assert(KILN_COLLECTION_NAME_MAX == KILN_NAME_MAX, "batch__name checks both");
 
@@ -314,22 +315,36 @@ run_estimate(struct batch_step *step)
     return batch__number_reply(step, rc, &count);
 }
 
+/* Other writers wait for a count, so a large range gets none. */
 static ftk_status
 run_delete_range(struct batch_step *step)
 {
     struct range range;
-    uint64_t count = 0;
-    ftk_status rc = range_take(step, CHANGES, &range);
+    uint64_t estimate, count = 0;
+    bool counts;
+    ftk_status rc;
 
-    if (rc == FTK_OK && range.coll != 0)
-        rc = kiln_delete_range(step->txn, range.coll, &range.low,
-                               range.high.data != NULL ? &range.high : NULL, &count);
-    if (count > 0)
+    FTK_TRY(range_take(step, CHANGES, &range));
+    if (range.coll == 0) {
+        resp_integer(step->out, 0);
+        goto out;
+    }
+    FTK_TRY(kiln_range_estimate(step->txn, range.coll, range.low, range.high, &estimate));
+    counts = estimate <= COUNTED_KEYS;
+    FTK_TRY(kiln_delete_range(step->txn, range.coll, &range.low,
+                              range.high.data != NULL ? &range.high : NULL,
+                              counts ? &count : NULL));
+    if (count > 0 || !counts)
         batch__note(step, (struct batch_note){.kind = BATCH_NOTE_RANGE,
                                               .collection = step->arguments[0],
                                               .key = {range.low.data, range.low.size},
                                               .end = {range.high.data, range.high.size}});
-    return batch__number_reply(step, rc, &count);
+    if (counts)
+        resp_integer(step->out, (int64_t)count);
+    else
+        resp_null(step->out);
+out:
+    return rc;
 }
 
 /* Replace the bound at which the list begins, so that it continues after a key. */

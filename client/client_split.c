@@ -235,6 +235,7 @@ pieces_combine(const struct split *split, const struct piece *first,
 {
     const struct piece *end = (const void *)(split->pieces.bytes + split->pieces.size), *at = first;
     const kiln_reply *worst = NULL, *element = NULL;
+    const kiln_reply *uncounted = NULL;
     int64_t sum = 0;
 
     for (; at < end && at->operation == first->operation; at++) {
@@ -245,11 +246,15 @@ pieces_combine(const struct split *split, const struct piece *first,
         } else {
             element = &reply->elements[at->position];
             sum += element->integer;
+            if (element->type == KILN_REPLY_NULL)
+                uncounted = element;
             client__reply_worst(&worst, element);
         }
     }
     if (worst != NULL || at == first + 1)
         client_reply_write(worst != NULL ? worst : element, out);
+    else if (uncounted != NULL)
+        client_reply_write(uncounted, out);
     else
         resp_integer(out, strcmp(operation->name, "DROPCOLLECTION") == 0 ? sum > 0 : sum);
     return at;

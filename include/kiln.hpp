@@ -423,10 +423,16 @@ public:
     {
         return detail::found(kiln_delete(raw(), n(coll), key.data(), key.size()));
     }
-    uint64_t erase_range(Collection coll, const Range &range)
+    // The number of keys, unless there were more than about 10,000.  Counting those reads them
+    // while other writers wait; call count first if you need that.
+    std::optional<uint64_t> erase_range(Collection coll, const Range &range)
     {
+        constexpr uint64_t counted_keys = 10000;
         kiln_slice low = detail::slice_if(range.low), high = detail::slice_if(range.high);
-        return ask<uint64_t>(kiln_delete_range, n(coll), &low, &high);
+        if (ask<uint64_t>(kiln_range_estimate, n(coll), low, high) <= counted_keys)
+            return ask<uint64_t>(kiln_delete_range, n(coll), &low, &high);
+        check(kiln_delete_range(raw(), n(coll), &low, &high, nullptr));
+        return std::nullopt;
     }
     uint64_t count(Collection coll) { return ask<uint64_t>(kiln_coll_count, n(coll)); }
     uint64_t count(Collection coll, const Range &range)

@@ -398,13 +398,12 @@ export interface Collection extends Iterable<[Buffer, Buffer]>, Compressible, Fe
     deleteMany(keys: Iterable<Bytes>): number;
     /** Like deleteMany without the count, which is much faster beyond the cache. */
     deleteBlind(keys: Iterable<Bytes>): void;
-    /** A bound that is named but undefined or null is a TypeError; `{}` is all keys. */
-    deleteRange(range: Range, options?: {count?: true}): number;
     /**
-     * Counting reads the range while other writers wait.  With `count: false` the call returns
-     * nothing, and its time does not grow with the range.  The next count() may read the other keys.
+     * A bound that is named but undefined or null is a TypeError; `{}` is all keys.  Returns the
+     * number of keys, or null if there were more than about 10,000.  Counting those reads them
+     * while other writers wait; call count(range) first if you need that.
      */
-    deleteRange(range: Range, options: {count: boolean}): number | undefined;
+    deleteRange(range: Range): number | null;
     count(range?: Range): number;
     entries(range?: Range & Walk): IterableIterator<[Buffer, Buffer]>;
     keys(range?: Range & Walk): IterableIterator<Buffer>;

@@ -126,7 +126,7 @@ const prototypes = {
     compare_swap: 'u32 ptr u32 ptr u64 ptr ptr', counter_add: 'u32 ptr u32 ptr u64 i64 ptr',
     delete_range: 'u32 ptr u32 ptr ptr ptr', range_count: 'u32 ptr u32 ptr ptr ptr',
     cursor_open: 'u32 ptr u32 u32 ptr', cursor_close: 'void ptr',
-    cursor_bounds: 'u32 ptr slice slice',
+    range_estimate: 'u32 ptr u32 slice slice ptr', cursor_bounds: 'u32 ptr slice slice',
     cursor_next_many: 'u32 ptr ptr', cursor_prev_many: 'u32 ptr ptr',
     key_int: 'u32 ptr i64 u32', key_uint: 'u32 ptr u64 u32', key_double: 'u32 ptr f64 u32',
     key_bool: 'u32 ptr u8 u32', key_datetime: 'u32 ptr i64 u32',

@@ -10,6 +10,7 @@ const {nativeFeedMode} = require('./kiln_feed.js');
 
 const GET_BYTES_FIRST = 1 << 16, GET_BYTES_MAX = 1 << 28; // of the buffer of getMany
 const BOUNDS = ['start', 'end', 'prefix'];
+const COUNTED_KEYS = 10000; // by a range delete
 const BATCH_FIRST = 16, BATCH_MAX = 1024, BATCH_BYTES = 1 << 17;
 
 // The least byte string above all that begin with a prefix, if there is one.
@@ -41,10 +42,11 @@ function boundsOf(memory, {start, end, prefix}) {
     return [memory.sliceIf(low), memory.sliceIf(high)];
 }
 
+const byValue = (bound) => ({data: bound.get('data'), size: bound.get('size')});
+
 function aim(cursor, range) {
     scope((memory) => {
-        const [low, high] = boundsOf(memory, range).map(
-            (bound) => ({data: bound.get('data'), size: bound.get('size')}));
+        const [low, high] = boundsOf(memory, range).map(byValue);
         check(c.cursor_bounds(cursor.handle(), low, high));
     });
 }
@@ -214,33 +216,34 @@ class Collection {
         });
     }
 
-    #overRange(call, range) {
+    #rangeCount(range) {
         return scope((memory) => {
             const [low, high] = boundsOf(memory, known(range, BOUNDS));
-            return this.#ask(memory, call, low.address, high.address).read('u64');
+            return this.#ask(memory, c.range_count, low.address, high.address).read('u64');
         });
     }
 
     // A variable that was never set must not widen what is deleted.
-    deleteRange(range, options = {}) {
-        const {count = true} = known(options, ['count']);
+    deleteRange(range) {
         known(range, BOUNDS);
         const bounds = BOUNDS.filter((name) => name in range).map((name) => [name, range[name]]);
         for (const [name, bound] of bounds) {
             if (bound == null)
                 throw new TypeError(`the bound ${name} is ${bound}; omit it for an open range`);
         }
-        if (count)
-            return this.#overRange(c.delete_range, Object.fromEntries(bounds));
         return scope((memory) => {
             const [low, high] = boundsOf(memory, Object.fromEntries(bounds));
+            const estimate = this.#ask(memory, c.range_estimate, byValue(low), byValue(high));
+            if (estimate.read('u64') <= COUNTED_KEYS)
+                return this.#ask(memory, c.delete_range, low.address, high.address).read('u64');
             check(this.#call(c.delete_range, low.address, high.address, 0));
+            return null;
         });
     }
 
     count(range) {
         return range === undefined ? scope((memory) => this.#ask(memory, c.coll_count).read('u64'))
-            : this.#overRange(c.range_count, range);
+            : this.#rangeCount(range);
     }
 
     clear() {

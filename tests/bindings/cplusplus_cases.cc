@@ -92,6 +92,9 @@ loops_go_through_ranges(Transaction &txn, Collection coll)
         if (value == "2" || value == "3")
             cursor.erase();
     EXPECT(txn.erase_range(coll, Range::from("d")) == 1 && keys_of(txn.scan(coll)) == "ac");
+    for (int i = 0; i < 40000; i++)
+        txn.put(coll, "d" + std::to_string(i), "");
+    EXPECT(!txn.erase_range(coll, Range::from("d")).has_value() && txn.count(coll) == 2);
 }
 
 static void

@@ -119,9 +119,7 @@ test('a collection answers as a model does', () => {
             if (draw(8) === 0) {
                 const gone = within(range).map((doomed) => model.delete(doomed));
                 const given = Object.entries(range).filter(([, bound]) => bound);
-                const count = draw(2) === 0;
-                assert.equal(coll.deleteRange(Object.fromEntries(given), {count}),
-                    count ? gone.length : undefined);
+                assert.equal(coll.deleteRange(Object.fromEntries(given)), gone.length);
             }
             compare(txn);
         });
@@ -151,7 +149,6 @@ test('bad arguments are refused', scratch((txn) => {
     circle.circle = circle;
     for (const work of [
         () => coll.put('a', 1), () => coll.get('\ud800'), () => coll.deleteRange({strat: 'a'}),
-        () => coll.deleteRange({}, {cuont: false}), () => coll.deleteRange({}, false),
         () => coll.deleteRange(), () => coll.deleteRange(Buffer.alloc(0)),
         () => coll.deleteMany('ab'), () => coll.putMany(['ab']), () => txn.collection('a\0b'),
         () => list.get(1.5), () => list.add({map: new Map()}),
@@ -432,6 +429,10 @@ test('a bound that was never set deletes nothing', scratch((txn) => {
     for (const range of [{prefix: undefined}, {start: null}, {start: 'a', end: undefined}])
         assert.throws(() => things(txn).deleteRange(range), TypeError);
     assert.equal(things(txn).deleteRange({}), 1);
+    things(txn).putMany(Array.from({length: 40000}, (_, i) => [String(100000 + i), '']));
+    assert.equal(things(txn).deleteRange({end: '105000'}), 5000);
+    assert.equal(things(txn).deleteRange({start: '105003'}), null);
+    assert.equal(things(txn).deleteRange({}), 3);
 }));
 
 test('a function that returns a promise of another make is not committed by halves', () => {

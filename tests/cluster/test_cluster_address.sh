@@ -47,6 +47,7 @@ scan c --keys
 abort
 record load q people.csv
 load c < pairs.txt
+delete c --from key11
 dump c > shell.dump
 count c
 scan
@@ -83,6 +84,7 @@ commands() {
     "$kiln" dump "$db" many | tee many.dump | cksum
     k load DB again --create <many.dump
     head -n 100 many.dump | k load DB cut --create
+    k delete DB again --from key11 # too many for a count under the lock
     k collection rename DB again twice
     k collection clear DB part
     k collection drop DB big

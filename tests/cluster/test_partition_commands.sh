@@ -70,6 +70,8 @@ keys() {
     k dump DB many | cksum
     k load DB none --create </dev/null
     k count DB none
+    seq 60000 | sed 's/.*/more&\t/' | k load DB many
+    k delete DB many --prefix more # too many for a count under the lock
     k collection clear DB many
     k count DB many
     k collection drop DB many

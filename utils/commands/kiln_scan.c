@@ -16,7 +16,7 @@
 #include "utils/mirror/kiln_mirror.h"
 
 enum { BATCH_ENTRIES = 1024, BATCH_BYTES = 256 << 10 };
-enum { LOCKED_KEYS_MAX = 8192 }; /* a delete counts so many under the writer lock */
+enum { LOCKED_KEYS_MAX = 10000 }; /* a delete counts so many under the writer lock */
 
 /* ---- the range of a command line ------------------------------------------------------------- */
 
@@ -323,8 +323,13 @@ range_delete(const struct utils_call *call, struct utils_session *session,
     if (session->mirror != NULL)
         return utils_mirror_keys_delete(session->mirror, *low, *high, count_out);
     FTK_TRY(kiln_range_estimate(session->txn, session->coll, *low, *high, &estimate));
-    if (estimate <= LOCKED_KEYS_MAX || utils_in_shell_txn(session)) {
+    if (estimate <= LOCKED_KEYS_MAX) {
         rc = kiln_delete_range(session->txn, session->coll, low, high, count_out);
+        goto out;
+    }
+    if (utils_in_shell_txn(session)) { /* which keeps the lock */
+        *count_out = UTILS_UNCOUNTED;
+        rc = kiln_delete_range(session->txn, session->coll, low, high, NULL);
         goto out;
     }
     FTK_TRY(kiln_txn_confirm(session->txn, KILN_OK));
@@ -361,7 +366,14 @@ utils_delete_range(const struct utils_call *call)
     if (result != UTILS_OK)
         return result;
     result = utils_end_with(call, &session, range_delete(call, &session, &range, &count));
-    return result != UTILS_OK ? result : utils_change_answer(call, "count", count);
+    if (result != UTILS_OK)
+        return result;
+    if (count != UTILS_UNCOUNTED)
+        return utils_change_answer(call, "count", count);
+    if (utils_given(call, UTILS_JSON))
+        return utils_json_print(call, json_pack("{sn}", "count"));
+    puts("not counted");
+    return UTILS_OK;
 }
 
 /* ---- whole collections ----------------------------------------------------------------------- */

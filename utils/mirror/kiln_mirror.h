@@ -75,6 +75,9 @@ ftk_status utils_mirror_value_write(struct utils_mirror *mirror, uint64_t size,
                                     void *context);
 ftk_status utils_mirror_keys_count(struct utils_mirror *mirror, kiln_slice low, kiln_slice high,
                                    bool estimates, uint64_t *count_out);
+/* Of a large range, *count_out is the number of its keys just before the delete.  In the shell's
+ * transaction it is UTILS_UNCOUNTED. */
+#define UTILS_UNCOUNTED UINT64_MAX
 ftk_status utils_mirror_keys_delete(struct utils_mirror *mirror, kiln_slice low, kiln_slice high,
                                     uint64_t *count_out);
 

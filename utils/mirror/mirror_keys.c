@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* utils/mirror/mirror_keys.c -- single keys, ranges and whole collections. */
+#include "client/sql/client_sql_script.h"
 #include "load/base/kiln_text.h"
 #include "load/base/kiln_value.h"
 #include "protocol/operations.h"
@@ -297,23 +298,21 @@ out:
 
 /* ---- ranges ---- */
 
-static ftk_status
-range_ask(struct mirror *mirror, const char *operation, kiln_slice low, kiln_slice high,
-          uint64_t *count_out)
+static void
+range_add(struct mirror *mirror, const char *operation, kiln_slice low, kiln_slice high)
 {
     struct bound bounds[2];
 
     MIRROR_ADD(mirror, load_text(operation), collection_of(mirror),
                bound_set(&bounds[0], low, '[', '-'), bound_set(&bounds[1], high, '(', '+'));
-    return mirror__number_ask(mirror, count_out);
 }
 
 ftk_status
 utils_mirror_keys_count(struct utils_mirror *base, kiln_slice low, kiln_slice high, bool estimates,
                         uint64_t *count_out)
 {
-    return range_ask(mirror__of(base), estimates ? "KEYESTIMATE" : "KEYCOUNT", low, high,
-                     count_out);
+    range_add(mirror__of(base), estimates ? "KEYESTIMATE" : "KEYCOUNT", low, high);
+    return mirror__number_ask(mirror__of(base), count_out);
 }
 
 static ftk_status
@@ -324,13 +323,42 @@ partly_deleted(const struct mirror *mirror, ftk_status status)
     return load_error_at(status, "some partitions may have deleted their keys");
 }
 
+/* In a reading transaction of its own, which delays no writer. */
+static ftk_status
+range_count_first(struct mirror *mirror, kiln_slice low, kiln_slice high, uint64_t *count_out)
+{
+    ftk_status rc;
+
+    FTK_ASSERT(mirror->writes && mirror->txn != MIRROR_NESTED);
+    if (mirror->replicas == NULL)
+        return utils_mirror_keys_count(&mirror->base, low, high, false, count_out);
+    mirror__transaction_end(mirror);
+    mirror->writes = false;
+    rc = utils_mirror_keys_count(&mirror->base, low, high, false, count_out);
+    mirror__transaction_end(mirror);
+    mirror->writes = true;
+    return rc;
+}
+
 ftk_status
 utils_mirror_keys_delete(struct utils_mirror *base, kiln_slice low, kiln_slice high,
                          uint64_t *count_out)
 {
     struct mirror *mirror = mirror__of(base);
+    kiln_reply *reply = NULL;
+    ftk_status rc;
 
-    return partly_deleted(mirror, range_ask(mirror, "KEYDELETERANGE", low, high, count_out));
+    *count_out = UTILS_UNCOUNTED;
+    if (mirror->replicas == NULL || mirror->txn == MIRROR_OWN ||
+        !client_session_in_transaction(mirror->replicas))
+        FTK_TRY(range_count_first(mirror, low, high, count_out));
+    range_add(mirror, "KEYDELETERANGE", low, high);
+    FTK_TRY(partly_deleted(mirror, mirror__split(mirror, &reply)));
+    if (reply->elements[0].type != KILN_REPLY_NULL)
+        *count_out = (uint64_t)reply->elements[0].integer;
+out:
+    kiln_client_reply_free(reply);
+    return rc;
 }
 
 /* A scan in progress.  Each page moves one end of its range. */

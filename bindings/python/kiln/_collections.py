@@ -8,7 +8,7 @@ from array import array
 from collections.abc import (Callable, ItemsView, Iterable, Iterator, Mapping, MutableMapping,
                              ValuesView)
 from itertools import accumulate, islice, pairwise
-from typing import TYPE_CHECKING, Any, BinaryIO, Literal, NoReturn, Self, TypeVar, overload
+from typing import TYPE_CHECKING, Any, BinaryIO, NoReturn, Self, TypeVar, overload
 
 from . import _native as c
 from ._accelerate import accelerated, accelerator
@@ -28,6 +28,7 @@ Bounds = tuple[bytes | None, bytes | None]
 
 _BATCH = 4096  # entries in one call of the library
 _BATCH_BYTES = 1 << 18
+_COUNTED_KEYS = 10_000  # by a range delete
 _SCAN_BATCH = 512  # more pairs at once would start the garbage collector
 _FIRST, _LAST, _SEEK, _SEEK_BEFORE = 0, 1, 4, 5  # as in accelerator_keys.c
 _ABSENT = ct.c_size_t(-1).value  # KILN_ABSENT
@@ -379,23 +380,16 @@ class Collection(MutableMapping[bytes, bytes]):
             return number(lib.kiln_range_estimate, self._txn, self._coll, low, high)
         return number(lib.kiln_range_count, self._txn, self._coll, ct.byref(low), ct.byref(high))
 
-    @overload
-    def delete_range(self, start: Bytes | None = None, stop: Bytes | None = None, *,
-                     prefix: Bytes | None = None, count: Literal[True] = True) -> int: ...
-    @overload
-    def delete_range(self, start: Bytes | None = None, stop: Bytes | None = None, *,
-                     prefix: Bytes | None = None, count: bool) -> int | None: ...
-
     @writing
     def delete_range(self, start: Bytes | None = None, stop: Bytes | None = None, *,
-                     prefix: Bytes | None = None, count: bool = True) -> int | None:
-        """Remove a range, and return the number of its keys.
+                     prefix: Bytes | None = None) -> int | None:
+        """Remove a range, in a time that does not grow with it.
 
-        Counting reads the range while other writers wait.  With count=False the call returns None,
-        and its time does not grow with the range.  The next len() may then read the other keys.
+        Returns the number of its keys, or None if there were more than about 10,000.  Counting
+        those reads them while other writers wait; call count() first if you need that.
         """
         low, high = (Slice(bound) for bound in _bounds(start, stop, prefix))
-        if not count:
+        if number(lib.kiln_range_estimate, self._txn, self._coll, low, high) > _COUNTED_KEYS:
             check(lib.kiln_delete_range(self._txn, self._coll, ct.byref(low), ct.byref(high), None))
             return None
         return number(lib.kiln_delete_range, self._txn, self._coll, ct.byref(low), ct.byref(high))

@@ -60,25 +60,24 @@ class Collections(Case):
                                  [key for key, _ in reversed(inside)])
                 self.assertEqual(coll.count(start, stop, prefix=prefix), len(inside))
                 if rng.random() < 0.1:
-                    counts = rng.random() < 0.5
-                    self.assertEqual(coll.delete_range(start, stop, prefix=prefix, count=counts),
-                                     len(inside) if counts else None)
+                    self.assertEqual(coll.delete_range(start, stop, prefix=prefix), len(inside))
                     model = dict(model.items() - inside)
             self.assertEqual(coll, model)
 
-    def test_a_range_delete_may_leave_the_counting_to_a_reader(self):
+    def test_a_large_range_is_counted_in_the_background(self):
         def visits(db):
             return db.stat()["cache_hits"] + db.stat()["cache_misses"]
 
         with kiln.open("db") as db:
             self.filled(db, 400_000)
             with db.write() as txn:
-                self.assertIsNone(txn.collection("c").delete_range(stop=b"190000", count=False))
+                self.assertEqual(txn.collection("c").delete_range(stop=b"005000"), 5000)
+                self.assertIsNone(txn.collection("c").delete_range(stop=b"190000"))
             db.settle()
             before = visits(db)
             with db.read() as txn:
                 self.assertEqual(len(txn.collection("c")), 210_000)
-            self.assertGreater(visits(db) - before, 100)  # so the delete has not counted
+            self.assertLess(visits(db) - before, 20)
 
     def test_a_batch_may_come_in_one_buffer(self):
         def refilled(count, buffer=bytearray(1)):

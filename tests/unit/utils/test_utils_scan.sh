@@ -86,6 +86,9 @@ run 0 delete wide c --to 040000
 prints out.txt 40000
 run 0 count wide c
 prints out.txt 160000
+printf '%s\n' begin 'delete c --to 040100' 'delete c --to 140000' 'delete c --from 150000 --json' \
+    'count c' abort | "$kiln" shell wide >out.txt 2>&1
+[ "$(tr -d ' \n' <out.txt)" = '100notcounted{"count":null}10000' ] || fault "the shell: $(cat out.txt)"
 # Every key that another process puts meanwhile is either counted or still there.
 for ((i = 0; i < 1500; i++)); do echo "put c 000000-$i v"; done | "$kiln" shell wide >shell.txt 2>&1 &
 writer=$!
