@@ -99,10 +99,12 @@ freed_note(kiln_db *db, uint64_t snapshot)
 static ftk_status
 owner_find(kiln_txn *txn, const struct detached *row, struct tree **owner_out)
 {
-    const ftk_status rc = row->owner != 0 ? txn_tree(txn, row->owner, owner_out) : FTK_NOTFOUND;
+    struct tree *owner = NULL;
+    ftk_status rc = FTK_OK;
 
-    if (rc != FTK_OK)
-        *owner_out = NULL;
+    if (row->owner != 0)
+        rc = txn_tree(txn, row->owner, &owner);
+    *owner_out = rc == FTK_OK ? owner : NULL;
     return rc == FTK_NOTFOUND ? FTK_OK : rc;
 }
 
@@ -200,7 +202,7 @@ count_abandon(const struct freeing *freeing)
     ftk_status rc;
 
     if (freeing->row.owner == 0)
-        return FTK_NOTFOUND;
+        return FTK_ANSWER(FTK_NOTFOUND, "the detached tree has no owner");
     FTK_TRY(write_begin(freeing, &txn));
     FTK_TRY(txn_tree(txn, freeing->row.owner, &owner));
     rc = tree_count_abandon(txn, owner);

@@ -11,7 +11,7 @@
  *
  * Invariants
  * 1. A step holds the writer lock for one budget (engine/tree/tree_measure.h), and logs nothing.
- * 2. A leaf without large values is read only for a pending count (engine/tree/tree_count.h), or for
+ * 2. A leaf without large values is read only for a pending count (tree/tree_count.h), or for
  *    its birth.  That matters only while a snapshot from before the row is in use, which would
  *    otherwise keep pages that it does not reach.
  * 3. A tree that cannot be read stays, and the following ones are still freed.

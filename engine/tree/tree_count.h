@@ -6,12 +6,12 @@
  * *uncounted* (CATALOG_UNCOUNTED).  There are two cases.
  *
  * The count is *pending* while rows of detached trees name the collection as their owner.  `keys`
- * then includes the keys of those trees.  The steps that free them (engine/maintain/detached_free.h)
+ * then includes the keys of those trees.  The steps that free them (maintain/detached_free.h)
  * subtract what they find, and the last one leaves the collection counted.  Meanwhile a transaction
  * that needs the count reads the detached leaves or the remaining ones, whichever are fewer.
  *
  * Otherwise `keys` is an estimate.  That concerns the trees of layers, a collection that has taken
- * one over, and one whose rows are damaged.  The first transaction that needs the count reads the remaining leaves.
+ * one over, and one whose rows are damaged.  The first count then reads the remaining leaves.
  *
  * In both cases the transaction *offers* its result, and the next step stores it.  A guest's view
  * takes no steps, so transactions also use the last offer directly.
@@ -60,8 +60,8 @@ ftk_status tree_count_defer(kiln_txn *txn, const struct tree *tree, uint64_t est
 /* A step has freed so many keys from a row of this collection, and stored the row.  `carried` is
  * the row's estimate, if it is gone.  errors: those of reading and of a put. */
 ftk_status tree_count_settle(kiln_txn *txn, struct tree *tree, uint64_t freed, uint64_t carried);
-/* The collection's rows lose their owner, and a pending count becomes an estimate.  errors: those of
- * detached_disown. */
+/* The collection's rows lose their owner, and a pending count becomes an estimate.
+ * errors: those of detached_disown. */
 ftk_status tree_count_abandon(kiln_txn *txn, struct tree *tree);
 /* The exact count of an uncounted collection, from its rows.  errors: FTK_NOTFOUND (it has none),
  * and those of reading. */

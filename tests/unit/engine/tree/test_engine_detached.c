@@ -315,7 +315,7 @@ the_steps_leave_the_count_exact(void)
 static void
 a_pending_count_reads_the_smaller_side(void)
 {
-    for (uint64_t gone = KEYS / 20; gone < KEYS; gone += KEYS / 10 * 9) {
+    for (uint64_t gone = KEYS / 20; gone < KEYS; gone += KEYS - KEYS / 10) {
         begin(16, KEYS);
         kiln_txn *txn = writer();
         uint64_t estimate;
@@ -766,7 +766,7 @@ a_leaf_that_cannot_be_counted_is_still_freed(void)
     uint8_t key[8];
 
     begin(256, KEYS);
-    range_commit(0, KEYS / 4 * 3);
+    range_commit(0, KEYS - KEYS / 4);
     REQUIRE(rows(&tallest) > 0);
     kiln_txn *txn = engine_begin(db, KILN_READ);
 
@@ -884,7 +884,7 @@ golden_open(const char *directory, const char *path, const char *mode)
     return file;
 }
 
-/* The count of "c" is pending: it has lost keys 100 to 999.  A dropped collection had large values. */
+/* "c" has lost keys 100 to 999, and its count is pending.  A dropped one had large values. */
 static void
 golden_make(const char *directory)
 {
