@@ -98,6 +98,13 @@ ftk_cancel_reply(int polled, uint32_t tag, uint32_t status)
         continue;
 }
 
+bool
+ftk_cancel_notify(int polled)
+{
+    return send(polled, "", 1, MSG_NOSIGNAL | MSG_DONTWAIT) >= 0 ||
+           (errno != EPIPE && errno != ECONNRESET);
+}
+
 void
 ftk_cancel_close(int descriptor)
 {

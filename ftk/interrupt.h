@@ -31,6 +31,8 @@ ftk_status ftk_cancel_check(int polled);
 void ftk_cancel_now(int polled);
 /* Send two words to the program, if it still listens. */
 void ftk_cancel_reply(int polled, uint32_t tag, uint32_t status);
+/* Make the program's socket readable, without blocking.  Returns false if that is closed. */
+bool ftk_cancel_notify(int polled);
 void ftk_cancel_close(int descriptor);
 
 #endif

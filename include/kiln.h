@@ -514,6 +514,51 @@ KILN_API kiln_status kiln_txn_begin_with(kiln_db *db, const kiln_txn_options *op
  * one that changes nothing returns when the promises of what it has read hold.
  */
 KILN_API kiln_status kiln_txn_commit(kiln_txn *txn);
+
+/* Stands for a commit of kiln_txn_commit_async.  Only the library allocates one. */
+typedef struct kiln_receipt {
+    uint64_t term, sequence; /* on a replica, the commit's kiln_token (kiln_cluster.h); else 0 */
+} kiln_receipt;
+
+/*
+ * Commit, but return once the writer lock is released.  The receipt gives the result later.
+ *
+ * One background thread finishes all such commits of a database, in the order of the calls, whether
+ * the program waits or not.  They share syncs.  The next KILN_WRITE transaction sees the commit at
+ * once.  Readers see it only when it has its durability, and at the latest when the receipt returns
+ * KILN_OK.  A crash before that may lose it, together with all later commits.
+ * The call waits while the unfinished commits have about 64 MiB of changed pages.  kiln_close
+ * finishes them all.
+ *
+ * The transaction is gone as after kiln_txn_commit.  The caller owns the receipt, which stays valid
+ * after kiln_close: free it with kiln_receipt_free.
+ * errors, with which there is no receipt: those of kiln_txn_commit, such as KILN_NOSPACE.
+ */
+KILN_API kiln_status kiln_txn_commit_async(kiln_txn *txn, kiln_receipt **receipt_out);
+/*
+ * Get the result of a commit.  Any number of threads may call this, any number of times, also
+ * during kiln_close.  timeout_ms 0: only check; 0xffffffff: forever.
+ *
+ * Returns:
+ *   KILN_OK          the commit has its durability, and readers see it
+ *   KILN_WOULDBLOCK  there is no result yet; the commit continues
+ *   KILN_STATE       the caller is the child of a fork
+ *   any other        what kiln_txn_commit would have returned: KILN_FAILED after a failed sync,
+ *                    KILN_IN_DOUBT, or the reason why an owner or a leader has rejected the commit
+ */
+KILN_API kiln_status kiln_receipt_wait(kiln_receipt *receipt, uint32_t timeout_ms);
+/* The commit continues if it has no result yet.  NULL is fine. */
+KILN_API void kiln_receipt_free(kiln_receipt *receipt);
+/*
+ * Get a socket for an event loop, which serves all receipts of the database.  The caller closes it.
+ *
+ * It becomes readable when a receipt for which kiln_receipt_wait has returned KILN_WOULDBLOCK gets
+ * its result.  Read and discard the bytes, and then check the receipts from the oldest on, until
+ * one returns KILN_WOULDBLOCK.  After kiln_close a read returns 0.
+ * errors: KILN_NOMEM, KILN_STATE (in the child of a fork).
+ */
+KILN_API kiln_status kiln_receipt_descriptor(kiln_db *db, int *descriptor_out);
+
 /*
  * The last call that failed on this transaction or its cursors; or on this database, which includes
  * the beginning and the commit of its transactions.  For languages whose tasks move between
@@ -549,6 +594,14 @@ KILN_API kiln_status kiln_txn_rollback(kiln_txn *txn);
  * gone.  errors: KILN_STATE (KILN_WRITE, KILN_READ_NOWAIT); with KILN_SHARED or on a replica also
  * those of a begin, after which it keeps its snapshot. */
 KILN_API kiln_status kiln_txn_renew(kiln_txn *txn);
+/*
+ * Begin another read transaction on the snapshot of `txn`, so that threads can read it in parallel.
+ *
+ * The clone has the same kind and kiln_txn_id, and no cursors.  Either may be used, renewed,
+ * cloned and ended without regard to the other.  The call uses `txn`, so no other thread may.
+ * errors: KILN_STATE (`txn` is not a reader; the child of a fork), KILN_NOMEM.
+ */
+KILN_API kiln_status kiln_txn_clone(kiln_txn *txn, kiln_txn **clone_out);
 /* A number that grows with every commit; of the snapshot that a read transaction reads.  That of a
  * write transaction is higher, and may grow until its commit.  A recovery gives its result a number
  * above those of all commits, which may be another one each time. */

@@ -5,6 +5,7 @@
 #include "engine/api/api_internal.h"
 #include "engine/api/api_runtime.h"
 #include "engine/api/api_unbound.h"
+#include "engine/db/receipts.h"
 #include "engine/db/txn.h"
 #include "engine/maintain/load_trim.h"
 #include "engine/open/log_place.h"
@@ -142,6 +143,7 @@ kiln_close(kiln_db *db)
     rc = db_check_caller(db);
     if (rc != FTK_OK)
         return db_answer(db, rc);
+    receipts_drain(db);
     binding = atomic_load(&db->binding);
     if (db->sink != NULL) { /* the node owns the database */
         db->sink->ops->release(db);

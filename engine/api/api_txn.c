@@ -129,6 +129,19 @@ kiln_txn_renew(kiln_txn *txn)
 }
 
 kiln_status
+kiln_txn_clone(kiln_txn *txn, kiln_txn **clone_out)
+{
+    *clone_out = NULL;
+    ftk_status rc = txn_clone(txn, clone_out);
+
+    if (rc == FTK_OK && is_bound(txn->db) && (rc = binding_txn_add(*clone_out)) != FTK_OK) {
+        txn_abort(*clone_out);
+        *clone_out = NULL;
+    }
+    return txn_answer(txn, rc);
+}
+
+kiln_status
 kiln_txn_label(kiln_txn *txn, const char *label)
 {
     if (label == NULL || strnlen(label, KILN_LABEL_MAX + 1) > KILN_LABEL_MAX)

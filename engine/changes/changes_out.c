@@ -541,6 +541,13 @@ sink_wait(kiln_db *db, struct db_commit *commit)
     return rc;
 }
 
+static void
+sink_token(const struct db_commit *commit, uint64_t *term_out, uint64_t *sequence_out)
+{
+    *term_out = commit->logged ? commit->term : 0;
+    *sequence_out = commit->logged ? commit->snapshot.applied : 0;
+}
+
 /* The wait ends with the term.  A fall-back needs the writer lock, and a later term gives the same
  * sequences to other commits. */
 static ftk_status
@@ -731,6 +738,7 @@ const struct db_sink_ops changes__sink_ops = {.begin = borrower__begin,
                                               .prepare = sink_prepare,
                                               .submit = sink_submit,
                                               .wait = sink_wait,
+                                              .token = sink_token,
                                               .confirm = sink_confirm,
                                               .checkpoint = sink_checkpoint,
                                               .failed = sink_failed,

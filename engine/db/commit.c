@@ -269,48 +269,42 @@ commit_wait(kiln_db *db, const struct txn_receipt *receipt, bool published)
 }
 
 /*
- * A writer begins with the newest snapshot, which may not be durable or published yet.  Wait until
- * all its commits have reached `durability` and their own levels.  Then publish it, so that no
- * later read sees less.
+ * A writer begins with the newest snapshot, which may not be durable or published yet.  This
+ * receipt waits until all its commits have reached `durability` and their own levels.  It then
+ * publishes that snapshot, so that no later read sees less.
  */
-static ftk_status
-base_await(kiln_txn *txn, kiln_durability durability, bool drops)
+static struct txn_receipt
+base_receipt(const kiln_db *db, kiln_durability durability)
 {
-    kiln_db *db = txn->db;
-    struct db_promise promise = db->promise; /* nobody adds to it before the turn is given up */
-    const struct db_snapshot seen = db->newest;
-    ftk_status rc = FTK_OK;
+    struct txn_receipt receipt = {db->newest, db->promise, .durability = KILN_LAZY};
 
     if (durability == KILN_FULL)
-        promise.lsn_full = seen.lsn_link;
+        receipt.promise.lsn_full = db->newest.lsn_link;
     else if (durability == KILN_OS)
-        promise.lsn_os = seen.lsn_link;
-    if (drops)
-        txn_drop(txn);
-    if (db->log != NULL)
-        rc = promises_wait(db, &promise, KILN_LAZY);
-    if (rc != FTK_OK)
-        return promise_failed(db, rc);
-    db_publish(db, &seen);
-    return FTK_OK;
+        receipt.promise.lsn_os = db->newest.lsn_link;
+    return receipt;
 }
 
 ftk_status
 txn_log_confirm(kiln_txn *txn, bool drops)
 {
-    return base_await(txn, KILN_LAZY, drops);
+    kiln_db *db = txn->db;
+    const struct txn_receipt receipt = base_receipt(db, KILN_LAZY);
+
+    if (drops)
+        txn_drop(txn);
+    return txn_receipt_publish(db, &receipt);
 }
 
 /* A commit without changes logs nothing, and gives the earlier commits its level. */
 static ftk_status
-commit_unchanged(kiln_txn *txn)
+commit_unchanged(kiln_txn *txn, struct pending_commit *pending)
 {
-    if (!txn->writer.logs)
-        return txn_log_confirm(txn, true);
-    const ftk_status rc = db_presence_check(txn->db, ftk_clock_wall_ns());
+    const bool logs = txn->writer.logs;
+    const ftk_status rc = logs ? db_presence_check(txn->db, ftk_clock_wall_ns()) : FTK_OK;
 
-    if (rc == FTK_OK)
-        return base_await(txn, txn->writer.durability, true);
+    pending->awaits = AWAITS_BASE;
+    pending->receipt = base_receipt(txn->db, logs ? txn->writer.durability : KILN_LAZY);
     txn_drop(txn);
     return rc;
 }
@@ -394,7 +388,7 @@ commit_window(kiln_txn *txn)
  * waits until the state that it has read is published.
  */
 static ftk_status
-commit_replicated(kiln_txn *txn)
+commit_replicated(kiln_txn *txn, struct pending_commit *pending)
 {
     kiln_db *db = txn->db;
     const struct db_sink_ops *sink = db->sink->ops;
@@ -417,10 +411,9 @@ commit_replicated(kiln_txn *txn)
         sink->submit(db, commit, NULL);
         txn_drop(txn);
     }
-    rc = sink->wait(db, commit);
-    if (rc == FTK_OK)
-        (void)checkpointer_throttle(db->checkpointer);
-    return rc;
+    pending->awaits = AWAITS_SINK;
+    pending->commit = commit;
+    return FTK_OK;
 }
 
 /* Log a prepared transaction, make its snapshot the newest, and release the writer lock.
@@ -457,18 +450,19 @@ txn_receipt_wait(kiln_db *db, const struct txn_receipt *receipt)
     return commit_wait(db, receipt, false);
 }
 
-/* The transaction is dropped or durable then, and still counts as open. */
+/* Do all that needs the writer lock, and release it.  The transaction still counts as open. */
 static ftk_status
-commit(kiln_txn *txn, struct txn_receipt *unsynced_out)
+commit(kiln_txn *txn, struct pending_commit *pending)
 {
     kiln_db *db = txn->db;
-    struct txn_receipt receipt;
-    bool published = false;
     ftk_status rc;
 
-    if (txn_is_deferred(txn))
-        return db_guest.commit(txn);
+    if (txn_is_deferred(txn)) {
+        pending->awaits = AWAITS_OWNER;
+        return db_guest.commit(txn, &pending->commit);
+    }
     if (txn_is_early(txn)) { /* what an early one has read is durable */
+        pending->awaits = AWAITS_NOTHING;
         txn_drop(txn);
         return FTK_OK;
     }
@@ -480,24 +474,69 @@ commit(kiln_txn *txn, struct txn_receipt *unsynced_out)
     if (rc != FTK_OK)
         return commit_failed(txn, rc);
     if (FTK_UNLIKELY(db->sink != NULL))
-        return commit_replicated(txn);
+        return commit_replicated(txn, pending);
     if (!changes_snapshot(txn) && txn->writer.ops_size == 0 && txn->writer.fragments == 0)
-        return commit_unchanged(txn);
-    const uint64_t lsn_before = db->newest.lsn;
-    const bool has_guests = db_has_host(db) && !db->upkeep;
+        return commit_unchanged(txn, pending);
+    pending->awaits = AWAITS_LOG;
+    pending->lsn_before = db->newest.lsn;
+    pending->has_guests = db_has_host(db) && !db->upkeep;
+    return commit_submit(txn, &pending->receipt, &pending->published);
+}
 
-    rc = commit_submit(txn, &receipt, &published);
-    /* An owner among several processes may close as soon as it has no transaction. */
-    if (FTK_UNLIKELY(unsynced_out != NULL) && rc == FTK_OK && receipt.durability == KILN_FULL &&
-        db->log != NULL && !has_guests && db->handle == db) {
-        *unsynced_out = receipt;
-        published = true;
+static ftk_status
+pending_await(const struct pending_commit *pending)
+{
+    kiln_db *db = pending->db;
+    ftk_status rc = FTK_OK;
+
+    switch (pending->awaits) {
+    case AWAITS_NOTHING: break;
+    case AWAITS_BASE: rc = txn_receipt_publish(db, &pending->receipt); break;
+    case AWAITS_OWNER: rc = db->sink->ops->wait(db, pending->commit); break;
+    case AWAITS_SINK:
+        FTK_TRY(db->sink->ops->wait(db, pending->commit));
+        (void)checkpointer_throttle(db->checkpointer);
+        break;
+    case AWAITS_LOG:
+        FTK_TRY(commit_wait(db, &pending->receipt, pending->published));
+        if (pending->has_guests)
+            db_host.committed(db, pending->receipt.snapshot.lsn - pending->lsn_before);
+        break;
     }
-    if (rc == FTK_OK)
-        rc = commit_wait(db, &receipt, published);
-    if (rc == FTK_OK && has_guests)
-        db_host.committed(db, receipt.snapshot.lsn - lsn_before);
+out:
     return rc;
+}
+
+static ftk_status
+pending_end(struct pending_commit *pending, ftk_status rc)
+{
+    kiln_db *db = pending->db;
+
+    rc = db_answer(db, rc); /* before the database may be closed */
+    if (FTK_UNLIKELY(pending->timed))
+        txn_timing_end(db, &pending->timing, rc);
+    if (pending->ends != NULL)
+        atomic_fetch_add(pending->ends, 1);
+    txn_gone(db);
+    return rc;
+}
+
+ftk_status
+txn_commit_start(kiln_txn *txn, struct pending_commit *pending_out)
+{
+    FTK_ASSERT(txn->write);
+    pending_out->db = txn->db;
+    pending_out->timed = timing_take(txn, &pending_out->timing);
+    pending_out->ends = txn->ends;
+    const ftk_status rc = commit(txn, pending_out);
+
+    return rc == FTK_OK ? FTK_OK : pending_end(pending_out, rc);
+}
+
+ftk_status
+txn_commit_finish(struct pending_commit *pending)
+{
+    return pending_end(pending, pending_await(pending));
 }
 
 ftk_status
@@ -515,21 +554,12 @@ txn_commit_submit(kiln_txn *txn, struct txn_receipt *receipt_out)
 }
 
 FTK_NOINLINE ftk_status
-writer_commit(kiln_txn *txn, struct txn_receipt *unsynced_out)
+writer_commit(kiln_txn *txn)
 {
-    kiln_db *db = txn->db;
-    struct txn_timing timing;
-    ftk_status rc;
+    struct pending_commit pending;
+    const ftk_status rc = txn_commit_start(txn, &pending);
 
-    bool timed = timing_take(txn, &timing);
-    _Atomic uint64_t *const ends = txn->ends;
-    rc = db_answer(db, commit(txn, unsynced_out)); /* before the database may be closed */
-    if (FTK_UNLIKELY(timed))
-        txn_timing_end(db, &timing, rc);
-    if (ends != NULL)
-        atomic_fetch_add(ends, 1);
-    txn_gone(db);
-    return rc;
+    return rc == FTK_OK ? txn_commit_finish(&pending) : rc;
 }
 
 ftk_status
@@ -543,7 +573,7 @@ txn_commit(kiln_txn *txn)
     if (rc != FTK_OK)
         return txn_answer(txn, rc); /* it is still there */
     if (txn->write)
-        return writer_commit(txn, NULL);
+        return writer_commit(txn);
     txn_reader_end(txn);
     return FTK_OK;
 }
@@ -551,9 +581,24 @@ txn_commit(kiln_txn *txn)
 ftk_status
 txn_commit_unsynced(kiln_txn *txn, struct txn_receipt *receipt_out)
 {
-    FTK_ASSERT(txn->write && txn_check_idle(txn) == FTK_OK);
+    kiln_db *db = txn->db;
+    struct pending_commit pending;
+    ftk_status rc;
+
+    FTK_ASSERT(txn_check_idle(txn) == FTK_OK);
     receipt_out->lsn_end = 0;
-    return writer_commit(txn, receipt_out);
+    FTK_TRY(txn_commit_start(txn, &pending));
+    const bool syncs =
+        pending.awaits == AWAITS_LOG && db->log != NULL && pending.receipt.durability == KILN_FULL;
+
+    /* An owner among several processes may close as soon as it has no transaction. */
+    if (syncs && !pending.has_guests && db->handle == db) {
+        *receipt_out = pending.receipt;
+        pending.published = true;
+    }
+    rc = txn_commit_finish(&pending);
+out:
+    return rc;
 }
 
 ftk_status

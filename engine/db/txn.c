@@ -498,6 +498,7 @@ txn_renew(kiln_txn *txn)
         early_values_free(txn);
         if (!early_is_done(txn->db))
             return FTK_OK;    /* there is nothing newer */
+        txn_clones_leave(txn);
         txn->snapshot.id = 0; /* it pins anew, as nobody's twin */
         atomic_store(&txn->slot->snapshot, 0);
         early_forget(txn);
@@ -509,6 +510,7 @@ txn_renew(kiln_txn *txn)
     if (db_published_id(txn->db) == before &&
         db_published_sequence(txn->db) == txn->snapshot.sequence)
         return FTK_OK;
+    txn_clones_leave(txn);
     db_pin(txn->db, txn->slot, &txn->snapshot, &txn->reader.beside);
     FTK_ASSERT(txn->snapshot.id >= before);
     catalog_set(txn);
@@ -550,6 +552,7 @@ txn_reader_end(kiln_txn *txn)
 
     FTK_DEBUG_ASSERT((txn_check(txn), true));
     txn_end_common(txn);
+    txn_clones_leave(txn);
     txn_idle(txn);
     if (counted != NULL)
         txn_gone(counted);

@@ -30,7 +30,8 @@ void txn_unpin(kiln_txn *txn);
 /* Another reader of a reader's snapshot.  It ends first: as long as the other one is there, what it
  * pins is pinned. */
 ftk_status txn_begin_twin(const kiln_txn *reader, kiln_txn **txn_out);
-/* The error is noted (db_answer): when it returns the database may be closed. */
+/* txn_clone.c: a twin that may outlive the reader.  errors: as kiln_txn_clone. */
+ftk_status txn_clone(kiln_txn *reader, kiln_txn **clone_out);
 /* A writer for the thread of engine/maintain/worker.h.  errors: FTK_CANCELED too. */
 ftk_status txn_begin_worker(kiln_db *db, kiln_durability durability, kiln_txn **txn_out);
 /* A logged writer, for a caller that has the writer lock.  After an error the lock is free. */
@@ -51,6 +52,28 @@ struct txn_receipt {
 };
 ftk_status txn_commit_submit(kiln_txn *txn, struct txn_receipt *receipt_out);
 ftk_status txn_receipt_wait(kiln_db *db, const struct txn_receipt *receipt);
+/* A commit that has released the writer lock.  Its transaction counts as open until it finishes. */
+struct pending_commit {
+    kiln_db *db;
+    enum {
+        AWAITS_NOTHING,
+        AWAITS_LOG,   /* its own record */
+        AWAITS_BASE,  /* it has no changes: the commits that it has read */
+        AWAITS_SINK,  /* a quorum, or the verdict of a guest's owner */
+        AWAITS_OWNER, /* that verdict, for a deferred writer */
+    } awaits;
+    struct txn_receipt receipt; /* of AWAITS_LOG and AWAITS_BASE */
+    struct db_commit *commit;   /* of AWAITS_SINK and AWAITS_OWNER */
+    uint64_t lsn_before;        /* of AWAITS_LOG, as the next two */
+    bool published, has_guests;
+    bool timed;
+    struct txn_timing timing;
+    _Atomic uint64_t *ends;
+};
+/* txn_commit of a writer, in two steps.  Unless the first fails, the second must follow, on any
+ * thread.  Both note their errors (db_answer). */
+ftk_status txn_commit_start(kiln_txn *txn, struct pending_commit *pending_out);
+ftk_status txn_commit_finish(struct pending_commit *pending);
 /* txn_commit of a writer, which may leave the sync to txn_receipt_publish, on any thread.  The
  * commit is complete if receipt_out->lsn_end is 0. */
 ftk_status txn_commit_unsynced(kiln_txn *txn, struct txn_receipt *receipt_out);

@@ -30,6 +30,16 @@ void txn_deferred_end(kiln_txn *txn);
 /* txn_move.c: part of a renewal.  If the reader has moved, it has no snapshot. */
 ftk_status txn_follow_guest(kiln_txn *txn);
 
+/* txn_clone.c: the reader is about to end or to pin another snapshot, and has nothing lent.  From
+ * here on its slot may not protect its snapshot. */
+void txn_clones_leave_slow(kiln_txn *txn);
+static inline void
+txn_clones_leave(kiln_txn *txn)
+{
+    if (FTK_UNLIKELY(txn->reader.clones != NULL))
+        txn_clones_leave_slow(txn);
+}
+
 /* The last that the call does with the database: from here on it may be closed. */
 static inline void
 txn_gone(kiln_db *db)

@@ -25,6 +25,7 @@ txn_move(kiln_txn *txn, kiln_db *db)
     compress_hooks.txn_free(txn);
     for (size_t i = 0; i < txn->tree_capacity && txn->trees[i] != NULL; i++)
         txn->trees[i]->committed = 0;
+    txn_clones_leave(txn);
     holder_begin(db, slot);
     holder_label_get(txn->slot, label);
     holder_label_set(slot, label);

@@ -10,6 +10,7 @@
 #include "engine/compress/compress.h"
 #include "engine/db/extension.h"
 #include "engine/db/footprint.h"
+#include "engine/db/receipts.h"
 #include "engine/db/recovery_time.h"
 #include "engine/db/txn.h"
 #include "engine/maintain/compact.h"
@@ -776,6 +777,7 @@ db_free(kiln_db *db)
 
     if (db == NULL)
         return;
+    receipts_close(db);
     db_monitor.end(db);
     db_host.pause(db);
     idle_stop(db);

@@ -202,7 +202,7 @@ extern const struct db_sink_ops view_sink_ops;
 ftk_status guest_begin_write(kiln_db *handle, kiln_durability durability, uint32_t timeout_ms,
                              kiln_txn **txn_out);
 ftk_status guest_catch_up(kiln_txn *txn);
-ftk_status guest_commit_deferred(kiln_txn *txn);
+ftk_status guest_commit_deferred(kiln_txn *txn, struct db_commit **commit_out);
 void guest_unlock(kiln_db *db);
 
 #endif

@@ -29,9 +29,11 @@
 struct guest_commit {
     struct view_commit *pending;
     uint64_t generation, sequence;
-    uint32_t timeout_ms;
+    struct guest_wait wait; /* it begins with the append, also if another thread waits later */
     kiln_durability durability;
     bool waits, appended;
+    bool deferred;
+    bool depends; /* on the outcome of `sequence` */
 };
 
 /* ---- begin ---- */
@@ -485,6 +487,7 @@ out:
 static ftk_status
 sink_prepare(kiln_txn *txn, bool logged, struct db_commit **commit_out)
 {
+    struct guest *guest = view_of(txn->db)->guest;
     struct guest_commit *commit = NULL;
     ftk_status rc;
 
@@ -492,13 +495,13 @@ sink_prepare(kiln_txn *txn, bool logged, struct db_commit **commit_out)
     FTK_TRY(FTK_NEW(&commit));
     FTK_TRY(FTK_NEW(&commit->pending));
     commit->generation = atomic_load(&view_of(txn->db)->generation);
-    commit->waits = txn->writer.logs;
+    commit->waits = commit->depends = txn->writer.logs;
     commit->durability = txn->writer.durability;
     commit->appended = txn->writer.logs && (txn->writer.ops_size > 0 || txn->writer.fragments > 0);
-    if (commit->waits)
-        commit->timeout_ms = view_of(txn->db)->guest->timeout_ms;
     if (commit->appended)
         FTK_TRY(commit_append(txn, commit->generation));
+    if (commit->waits)
+        commit->wait = guest_wait_begin(guest, guest->timeout_ms);
     commit->sequence = txn->snapshot.sequence;
     *commit_out = (struct db_commit *)commit;
     commit = NULL;
@@ -533,18 +536,16 @@ static ftk_status
 sink_wait(kiln_db *db, struct db_commit *opaque)
 {
     struct guest_commit *commit = (struct guest_commit *)opaque;
-    struct view *view = view_of(db);
     ftk_status rc = FTK_OK;
 
     FTK_ASSERT(commit->waits || !commit->appended); /* step 5 */
-    if (commit->waits) {
-        struct guest_wait wait = guest_wait_begin(view->guest, commit->timeout_ms);
-
-        rc = guest_outcome_await(&wait, commit->generation, commit->sequence, commit->appended);
-        if (rc == FTK_OK && !commit->appended)
-            rc = guest_level_await(&wait, commit->sequence, commit->durability);
-        view_publish(view);
-    }
+    if (commit->depends)
+        rc = guest_outcome_await(&commit->wait, commit->generation, commit->sequence,
+                                 commit->appended);
+    if (rc == FTK_OK && commit->waits && !commit->appended)
+        rc = guest_level_await(&commit->wait, commit->sequence, commit->durability);
+    if (commit->waits && !commit->deferred)
+        view_publish(view_of(db));
     ftk_free(commit->pending);
     ftk_free(commit);
     return rc;
@@ -576,7 +577,7 @@ out:
 /* Unless it has read, it depends on no commit that the owner may still reject, so any generation
  * will do.  If it has only read, it waits for those commits. */
 ftk_status
-guest_commit_deferred(kiln_txn *txn)
+guest_commit_deferred(kiln_txn *txn, struct db_commit **commit_out)
 {
     struct guest *guest = view_of(txn->db)->guest;
     const bool has_read = atomic_load(&guest->has_read);
@@ -584,20 +585,28 @@ guest_commit_deferred(kiln_txn *txn)
         has_read ? guest->read_generation : atomic_load(&guest->ring.shared->generation);
     const uint64_t head = atomic_load(&guest->ring.shared->head);
     const bool changes = txn->writer.ops_size > 0;
-    const kiln_durability durability = txn->writer.durability;
-    struct guest_wait wait = guest_wait_begin(guest, guest->timeout_ms);
-    ftk_status rc = FTK_OK;
+    struct guest_commit *commit = NULL;
+    ftk_status rc;
 
     FTK_ASSERT(txn_is_deferred(txn) && txn->writer.fragments == 0); /* step 2 */
+    FTK_TRY(FTK_NEW(&commit));
+    *commit = (struct guest_commit){.generation = generation,
+                                    .sequence = head + changes,
+                                    .wait = guest_wait_begin(guest, guest->timeout_ms),
+                                    .durability = txn->writer.durability,
+                                    .waits = true,
+                                    .appended = changes,
+                                    .deferred = true,
+                                    .depends = changes || has_read};
     txn->snapshot.sequence = head;
     if (changes)
-        rc = commit_append(txn, generation);
+        FTK_TRY(commit_append(txn, generation));
+    *commit_out = (struct db_commit *)commit;
+    commit = NULL;
+out:
+    ftk_free(commit);
     atomic_store(&guest->blind, changes || has_read);
     txn_drop(txn);
-    if (rc == FTK_OK && (changes || has_read))
-        rc = guest_outcome_await(&wait, generation, head + changes, changes);
-    if (rc == FTK_OK && !changes)
-        rc = guest_level_await(&wait, head, durability);
     return rc;
 }
 

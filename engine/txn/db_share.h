@@ -83,6 +83,8 @@ struct db_host_ops {
 };
 extern const struct db_host_ops db_host;
 
+struct db_commit; /* engine/txn/db_sink.h */
+
 struct db_guest_ops {
     /* Get the database that has every commit which has returned in any process.  It stays open
      * until `leave`, or while it has a transaction.  errors: FTK_WOULDBLOCK (only with `nowait`),
@@ -91,9 +93,10 @@ struct db_guest_ops {
     void (*leave)(kiln_db *db);
     ftk_status (*begin_write)(kiln_db *handle, kiln_durability durability, uint32_t timeout_ms,
                               kiln_txn **txn_out);
-    /* For a deferred writer.  `commit` drops it, and dropping it calls `unlock`. */
+    /* For a deferred writer.  `commit` drops it, and dropping it calls `unlock`.  After a commit
+     * that succeeds, db_sink_ops.wait must follow. */
     ftk_status (*catch_up)(kiln_txn *txn);
-    ftk_status (*commit)(kiln_txn *txn);
+    ftk_status (*commit)(kiln_txn *txn, struct db_commit **commit_out);
     void (*unlock)(kiln_db *view);
 };
 extern const struct db_guest_ops db_guest;

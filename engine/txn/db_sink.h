@@ -31,6 +31,8 @@ struct db_sink_ops {
     ftk_status (*prepare)(kiln_txn *txn, bool logged, struct db_commit **commit_out);
     void (*submit)(kiln_db *db, struct db_commit *commit, const struct space_extents *born);
     ftk_status (*wait)(kiln_db *db, struct db_commit *commit);
+    /* Between `submit` and `wait`: the commit's kiln_token, if it has one.  May be NULL. */
+    void (*token)(const struct db_commit *commit, uint64_t *term_out, uint64_t *sequence_out);
     /* Wait until the writer's base (engine/db/confirm.h) is published.  With `drops`, drop the
      * transaction before the wait. */
     ftk_status (*confirm)(kiln_txn *txn, bool drops);

@@ -376,6 +376,7 @@ struct kiln_db {
 
     struct db_early early;
     struct db_watch watch;
+    _Atomic(struct receipts *) receipts; /* of a handle: engine/db/receipts.h; NULL until used */
     struct db_warm warm;
     struct db_compression compression;
     struct db_slabs slabs;

@@ -119,6 +119,7 @@ struct txn_reader {
     struct window *beside; /* it began beside this one: leaves are settled before they are read */
     uint64_t renewals;     /* trees of earlier ones are read again */
     struct txn_lent lent;  /* values that it lent, newest and before */
+    struct clones *clones; /* NULL, unless it is a clone or has one: engine/db/txn_clone.c */
     bool nowait;           /* KILN_READ_NOWAIT: it starts no read and waits for none */
     bool is_current;       /* of a program's replica: a renewal calls db_catch_up first */
 };

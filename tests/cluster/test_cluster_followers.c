@@ -461,6 +461,57 @@ commit_wakes_a_waiter_on_every_replica(void)
     embedded_close();
 }
 
+/* An election may lose a commit or leave it in doubt.  Its token then has the outcome. */
+static bool
+receipt_collect(kiln_db *db, kiln_receipt *receipt)
+{
+    const kiln_token token = {receipt->term, receipt->sequence};
+    const kiln_status status = kiln_receipt_wait(receipt, EMBEDDED_WAIT_MS);
+
+    kiln_receipt_free(receipt);
+    REQUIRE(token.sequence != 0 && status != KILN_WOULDBLOCK);
+    if (status == KILN_OK)
+        CHECK_OK(kiln_token_wait(db, token, EMBEDDED_WAIT_MS));
+    if (status == KILN_IN_DOUBT)
+        return kiln_token_wait(db, token, EMBEDDED_WAIT_MS) == KILN_OK;
+    return status == KILN_OK;
+}
+
+static void
+commits_are_awaited_and_readers_are_cloned_on_every_replica(void)
+{
+    enum { COMMITS = 40 };
+    int total = 0;
+
+    cluster_open(3, 0);
+    for (int n = 0; n < 3; n++) {
+        kiln_db *db = embedded[n].db;
+        kiln_receipt *receipts[COMMITS];
+        kiln_txn *txn, *clone;
+        const int before = total;
+        int count = 0;
+
+        REQUIRE_OK(kiln_txn_begin(db, KILN_READ, &txn));
+        REQUIRE_OK(kiln_txn_clone(txn, &clone));
+        kiln_txn_abort(txn);
+        for (int i = 0; i < COMMITS; i++) {
+            REQUIRE_OK(kiln_txn_begin(db, KILN_WRITE, &txn));
+            if (counter_add(txn, 1) == KILN_OK)
+                count += kiln_txn_commit_async(txn, &receipts[count]) == KILN_OK;
+            else
+                kiln_txn_abort(txn);
+        }
+        for (int i = 0; i < count; i++)
+            total += receipt_collect(db, receipts[i]);
+        CHECK_EQ(counter_read(clone), before);
+        REQUIRE_OK(kiln_txn_renew(clone));
+        CHECK_EQ(counter_read(clone), total);
+        kiln_txn_abort(clone);
+    }
+    CHECK(total > COMMITS);
+    embedded_close();
+}
+
 static void
 guest_is_no_replica_but_can_be_imported(void)
 {
@@ -496,4 +547,5 @@ TEST_MAIN("cluster_followers", TEST(every_kind_of_change_commits_on_a_follower_a
           TEST(attached_client_writes_and_reads_sql_on_a_follower),
           TEST(dropped_database_refuses_writers_at_once),
           TEST(commit_wakes_a_waiter_on_every_replica),
+          TEST(commits_are_awaited_and_readers_are_cloned_on_every_replica),
           TEST(guest_is_no_replica_but_can_be_imported))
