@@ -342,6 +342,7 @@ no_key_is_subtracted_twice(void)
             kiln_txn *txn = writer();
 
             CHECK_EQ(count_in(txn), KEYS / 4 * 3);
+            atomic_store(&db->detached.counted, false); /* as if another offer had replaced it */
             OK(engine_series(txn, engine_coll(txn, "other"), 0, 1, 1));
             OK(kiln_txn_commit(txn));
             engine_check(db);
