@@ -21,6 +21,8 @@ enum {
     LOAD_RESHAPED_PART = 8,      /* if its reshaped leaves exceed this part of the written bytes */
     LOAD_BYTES = 128 << 10,      /* for so many bytes in a row: a few splits prove nothing */
     LOAD_DB_BYTES = 512 << 20,   /* and for a collection, only in a database of this size */
+    WIDE_PART = 5,               /* of a page: pairs above it get layers sooner, */
+    WIDE_LOAD_PART = 4,          /* at this part of those two sizes */
     SCATTERED_LEAVES = 32,       /* reshaped, before values in slabs start layers */
     DB_LAYERS_MAX = 1024, /* no further collection gets any: the merge thread visits them all */
     SAVING_NS_MIN = 1000, /* the least saving that is assumed for a write */
@@ -504,13 +506,27 @@ is_wasteful(const kiln_txn *txn, const struct tree *tree, const struct writes *w
            (misses_cache(txn, writes) || is_rarely_read(txn, tree, writes));
 }
 
+/* The size that stands for `bytes` in a random load.  A leaf has room for at most four wide pairs.
+ * Even full ones are then up to a quarter empty, so fewer of them may stay in one sparse tree. */
+static uint64_t
+load_bytes(const kiln_txn *txn, const struct tree *tree, const struct writes *writes,
+           uint64_t bytes)
+{
+    const bool is_wide = writes->bytes / writes->count > txn->db->page_bytes / WIDE_PART;
+
+    if (is_wide && (tree->flags & CATALOG_ALL_SMALL) != 0)
+        return bytes / WIDE_LOAD_PART;
+    return bytes;
+}
+
 /* The database is large, but too small for is_wasteful, and is hardly read. */
 static bool
 is_unread_in_cache(const kiln_txn *txn, const struct tree *tree, const struct writes *writes)
 {
     const uint64_t bytes = database_bytes(txn, writes);
 
-    if (bytes < LOAD_DB_BYTES || bytes > cache_portion(txn->cache) / 2)
+    if (bytes < load_bytes(txn, tree, writes, LOAD_DB_BYTES) ||
+        bytes > cache_portion(txn->cache) / 2)
         return false;
     return is_rarely_read(txn, tree, writes);
 }
@@ -537,11 +553,11 @@ is_random_load(const kiln_txn *txn, const struct tree *tree, const struct writes
 
 /* From this size on, a random load starts layers. */
 static uint64_t
-load_base_bytes(const kiln_txn *txn, const struct tree *tree)
+load_base_bytes(const kiln_txn *txn, const struct tree *tree, const struct writes *writes)
 {
     if (tree_is_index(tree))
         return least(INDEX_BASE_BYTES, cache_portion(txn->cache) / BASE_CACHE_PART);
-    return LOAD_BASE_BYTES;
+    return load_bytes(txn, tree, writes, LOAD_BASE_BYTES);
 }
 
 /* New keys with values in slabs arrive between old ones, and the database exceeds the cache.  Only
@@ -594,7 +610,7 @@ start_decide(kiln_txn *txn, const struct tree *tree, const struct writes *writes
         return 0;
     if (scatters && bytes >= cache_portion(txn->cache) / 2)
         return bytes;
-    if (loads && bytes >= load_base_bytes(txn, tree))
+    if (loads && bytes >= load_base_bytes(txn, tree, writes))
         return bytes;
     if (bytes < cache_portion(txn->cache) / BASE_CACHE_PART &&
         (pages < BASE_PAGES_MIN || !misses_cache(txn, writes)))

@@ -168,9 +168,9 @@ index_load(uint64_t multiplier, bool reads)
 
 /* Put keys between those of a collection, each after so many gets.  Returns its layers. */
 static uint64_t
-scattered_load(kiln_db *db, uint64_t count, uint64_t gets)
+scattered_load(kiln_db *db, uint64_t count, uint64_t gets, size_t size)
 {
-    static const uint8_t value[900];
+    static const uint8_t value[1000];
     static uint64_t draws;
     kiln_slice found;
     uint8_t key[9] = {0};
@@ -184,7 +184,7 @@ scattered_load(kiln_db *db, uint64_t count, uint64_t gets)
             if (i % (gets + 1) < gets)
                 OK(kiln_get(txn, coll, key, 8, &found));
             else
-                OK(kiln_put(txn, coll, key, sizeof(key), value, sizeof(value), 0));
+                OK(kiln_put(txn, coll, key, sizeof(key), value, size, 0));
         }
         OK(kiln_txn_commit(txn));
     }
@@ -205,15 +205,38 @@ only_a_large_unread_collection_gets_layers_in_the_cache(void)
 
     for (uint64_t count = 0; count < 4 * step; count += step) {
         if (count == 3 * step)
-            CHECK_EQ(scattered_load(db, count, 0), 0);
+            CHECK_EQ(scattered_load(db, count, 0, 700), 0);
 
         kiln_txn *txn = engine_begin(db, KILN_WRITE);
 
         OK(engine_series(txn, engine_coll(txn, "c"), count, count + step, 900));
         OK(kiln_txn_commit(txn));
     }
-    CHECK_EQ(scattered_load(db, 4 * step, 3), 0);
-    CHECK(scattered_load(db, 4 * step, 0) > 0);
+    CHECK_EQ(scattered_load(db, 4 * step, 3, 700), 0);
+    CHECK(scattered_load(db, 4 * step, 0, 700) > 0);
+    db_abandon(db);
+    simdisk_free(disk);
+    layers_test_seed = before;
+    OK(kiln_cache_limit(limit));
+}
+
+static void
+pairs_that_leave_leaves_sparse_get_layers_sooner(void)
+{
+    const uint64_t count = 1 << 17; /* keys, in 128 MiB of leaves */
+    const uint64_t limit = cache_limit(), before = layers_test_seed;
+    struct simdisk *disk = simdisk_new(NULL);
+
+    OK(kiln_cache_limit(UINT64_C(4) << 30));
+    layers_test_seed = 0;
+
+    kiln_db *db = engine_open(disk, KILN_CREATE | KILN_EXTERNAL_LOG);
+    kiln_txn *txn = engine_begin(db, KILN_WRITE);
+
+    OK(engine_series(txn, engine_coll(txn, "c"), 0, count, 900));
+    OK(kiln_txn_commit(txn));
+    CHECK_EQ(scattered_load(db, count, 0, 700), 0);
+    CHECK(scattered_load(db, count, 0, 1000) > 0);
     db_abandon(db);
     simdisk_free(disk);
     layers_test_seed = before;
@@ -239,4 +262,5 @@ TEST_MAIN("engine_appends", TEST(short_copies_and_comparisons_match_the_library)
           TEST(ascending_batches_are_stored_and_replayed),
           TEST(a_repeated_key_is_not_appended_twice),
           TEST(only_a_large_unread_collection_gets_layers_in_the_cache),
+          TEST(pairs_that_leave_leaves_sparse_get_layers_sooner),
           TEST(only_an_unread_index_with_scattered_keys_gets_layers_early))
