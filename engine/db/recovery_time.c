@@ -63,16 +63,27 @@ may_be_put_off(const kiln_db *db, uint64_t ns, uint64_t log_bytes)
            !db->replay.records && !db->appends_many;
 }
 
-/* Of changes here and there a later checkpoint would write several with one page.  A walk does not
- * come back to the leaves that it has replaced, so to write them early costs nothing. */
+/* A walk does not come back to the leaves that it has replaced, so writing them costs nothing. */
+static uint64_t
+pages_passed(const struct db_replay *replay)
+{
+    return replay->pages_walked < replay->pages_read ? replay->pages_walked : replay->pages_read;
+}
+
+/* Of the last checkpoint's pages, those that have been replaced and may be replaced again. */
+static uint64_t
+rewritten_bytes(const kiln_db *db)
+{
+    return (db->replay.pages_read - pages_passed(&db->replay)) * db->page_bytes;
+}
+
+/* Of changes here and there a later checkpoint would write several with one page. */
 static bool
 is_dear(const kiln_db *db, uint64_t log_bytes)
 {
     const struct db_replay *replay = &db->replay;
-    uint64_t passed =
-        replay->pages_walked < replay->pages_read ? replay->pages_walked : replay->pages_read;
 
-    return replay->pages_made - (int64_t)passed >
+    return replay->pages_made - (int64_t)pages_passed(replay) >
            (int64_t)(AMPLIFICATION_MAX * log_bytes / db->page_bytes);
 }
 
@@ -94,7 +105,7 @@ is_due(const kiln_db *db, uint64_t ns, uint64_t log_bytes)
 static uint64_t
 news_bytes(const kiln_db *db, uint64_t log_bytes)
 {
-    if (db->replay.pages_read * db->page_bytes < log_bytes / 2)
+    if (rewritten_bytes(db) < log_bytes / 2)
         return log_bytes;
     return log_bytes / REPLACED_PART;
 }
@@ -119,7 +130,7 @@ recovery_time_add(kiln_db *db, const struct txn_writer *writer)
          checkpointer_device_ns(db->checkpointer, replay->pages_read * db->page_bytes);
     atomic_store_explicit(&replay->ns, ns, memory_order_relaxed);
     checkpointer_news(db->checkpointer, news_bytes(db, log_bytes),
-                      replay->pages_read * db->page_bytes > log_bytes / REWRITTEN_PART);
+                      rewritten_bytes(db) > log_bytes / REWRITTEN_PART);
     if (FTK_UNLIKELY(footprint_add(db, writer) || is_due(db, ns, log_bytes)) &&
         atomic_load(&replay->due) == NOT_DUE)
         atomic_store(&replay->due, DUE);
