@@ -537,94 +537,7 @@ part_hold(kiln_txn *txn, const struct value_run *run, uint32_t from, uint32_t *t
     return rc;
 }
 
-/* ---- read ahead ------------------------------------------------------------------------------ */
-
-/* The first page in [from, to) that is absent, or else that is not.  `to` if there is none. */
-static uint32_t
-page_find(const kiln_txn *txn, const struct value_run *run, uint32_t from, uint32_t to, bool absent)
-{
-    while (from < to && cache_is_absent(txn->fast, run->first + from) != absent)
-        from++;
-    return from;
-}
-
-/* The number of cached pages directly before `page`, up to `most`. */
-static uint32_t
-history_pages(const kiln_txn *txn, const struct value_run *run, uint32_t page, uint32_t most)
-{
-    uint32_t count = 0;
-
-    while (count < most && count < page &&
-           !cache_is_absent(txn->fast, run->first + page - count - 1))
-        count++;
-    return count;
-}
-
-/* Read pages [from, to), which lie before the tail, with several I/Os in flight.  Best effort. */
-static void
-span_read(kiln_txn *txn, const struct value_run *run, uint32_t from, uint32_t to, bool transient)
-{
-    const uint32_t each = AHEAD_IO_BYTES / txn->db->page_bytes;
-    struct cache_run spans[HOLD_BYTES_MAX / AHEAD_IO_BYTES];
-    struct verify verify = {txn, run};
-    size_t count = 0;
-
-    FTK_ASSERT(to <= run->tail_at && to - from <= HOLD_BYTES_MAX / txn->db->page_bytes);
-    for (uint32_t at = from; at < to; at += each)
-        spans[count++] = (struct cache_run){.first = run->first + at,
-                                            .count = to - at < each ? to - at : each,
-                                            .verify = page_verify,
-                                            .context = &verify};
-    if (span_hold(txn, run, run->tail_at, run->pages, run->pages - run->tail_at) != FTK_OK)
-        return;
-    const bool was_transient = cache_thread_transient(transient);
-    cache_read_runs(txn->cache, spans, count);
-    (void)cache_thread_transient(was_transient);
-    span_release(txn, run, run->tail_at, run->pages);
-}
-
-/*
- * The caller is about to hold data pages [from, to).  If one is absent, read it together with those
- * that the caller is likely to want next.
- *
- * The cached pages directly before the miss are its *history*.  A sequential reader leaves a long
- * one, and a random reader does not.  The read covers twice the history, so it grows as long as the
- * reader continues:
- *
- *     | history | miss, and read ahead  |
- *     |#########|..|....................|.......
- *
- * No state is kept.  So this works for any number of readers, and if each piece has a transaction
- * of its own.  If pages are evicted before their use, so is their history, and the reads shrink.
- * Errors are left to the hold, so a damaged page fails only the piece that needs it.
- */
-static void
-read_ahead(kiln_txn *txn, const struct value_run *run, uint32_t from, uint32_t to, bool long_value)
-{
-    const uint32_t needed_end = to < run->tail_at ? to : run->tail_at;
-    const uint32_t miss = page_find(txn, run, from, needed_end, true);
-
-    if (miss >= needed_end || txn->reader.nowait)
-        return;
-    const uint32_t most = hold_pages(txn), history = history_pages(txn, run, miss, most);
-    const uint32_t block = FTK_AREA_UNIT / txn->db->page_bytes;
-    const bool sequential =
-        history >= HISTORY_PAGES_MIN && history >= HISTORY_PIECES_MIN * (to - from);
-    uint32_t count = sequential ? 2 * history : needed_end - miss;
-
-    if (count > most)
-        count = most;
-    if (sequential && count >= block) /* so that later reads get huge pages (cache_zones.c) */
-        count -= (uint32_t)((run->first + miss + count) % block);
-    if (count > run->tail_at - miss)
-        count = run->tail_at - miss;
-    count = page_find(txn, run, miss, miss + count, false) - miss;
-    const bool transient = long_value && count * txn->db->page_bytes >= STREAM_BYTES_MIN;
-    if (sequential || transient)
-        span_read(txn, run, miss, miss + count, transient);
-}
-
-/* ---- read ------------------------------------------------------------------------------------ */
+/* ---- find ------------------------------------------------------------------------------------ */
 
 static uint64_t
 ref_birth(const uint8_t *ref)
@@ -672,6 +585,110 @@ run_find(kiln_txn *txn, const uint8_t *ref, uint64_t offset, struct value_run *r
     return run_check(txn, run_out);
 }
 
+/* ---- read ahead ------------------------------------------------------------------------------ */
+
+/* The first page in [from, to) that is absent, or else that is not.  `to` if there is none. */
+static uint32_t
+page_find(const kiln_txn *txn, const struct value_run *run, uint32_t from, uint32_t to, bool absent)
+{
+    while (from < to && cache_is_absent(txn->fast, run->first + from) != absent)
+        from++;
+    return from;
+}
+
+/* The number of cached pages directly before `page`, up to `most`. */
+static uint32_t
+history_pages(const kiln_txn *txn, const struct value_run *run, uint32_t page, uint32_t most)
+{
+    uint32_t count = 0;
+
+    while (count < most && count < page &&
+           !cache_is_absent(txn->fast, run->first + page - count - 1))
+        count++;
+    return count;
+}
+
+/* The same for page 0 of the run that begins at `offset`. */
+static uint32_t
+history_of_previous_run(kiln_txn *txn, const uint8_t *ref, uint64_t offset, uint32_t most)
+{
+    struct value_run previous;
+
+    if (offset == 0 || run_find(txn, ref, offset - 1, &previous) != FTK_OK)
+        return 0;
+    return history_pages(txn, &previous, previous.tail_at, most);
+}
+
+/* Read pages [from, to), which lie before the tail, with several I/Os in flight.  Best effort. */
+static void
+span_read(kiln_txn *txn, const struct value_run *run, uint32_t from, uint32_t to, bool transient)
+{
+    const uint32_t each = AHEAD_IO_BYTES / txn->db->page_bytes;
+    struct cache_run spans[HOLD_BYTES_MAX / AHEAD_IO_BYTES];
+    struct verify verify = {txn, run};
+    size_t count = 0;
+
+    FTK_ASSERT(to <= run->tail_at && to - from <= HOLD_BYTES_MAX / txn->db->page_bytes);
+    for (uint32_t at = from; at < to; at += each)
+        spans[count++] = (struct cache_run){.first = run->first + at,
+                                            .count = to - at < each ? to - at : each,
+                                            .verify = page_verify,
+                                            .context = &verify};
+    if (span_hold(txn, run, run->tail_at, run->pages, run->pages - run->tail_at) != FTK_OK)
+        return;
+    const bool was_transient = cache_thread_transient(transient);
+    cache_read_runs(txn->cache, spans, count);
+    (void)cache_thread_transient(was_transient);
+    span_release(txn, run, run->tail_at, run->pages);
+}
+
+/*
+ * The caller is about to hold data pages [from, to).  If one is absent, read it together with those
+ * that the caller is likely to want next.
+ *
+ * The cached pages directly before the miss are its *history*.  A sequential reader leaves a long
+ * one, and a random reader does not.  The read covers twice the history, so it grows as long as the
+ * reader continues:
+ *
+ *     | history | miss, and read ahead  |
+ *     |#########|..|....................|.......
+ *
+ * No state is kept.  So this works for any number of readers, and if each piece has a transaction
+ * of its own.  If pages are evicted before their use, so is their history, and the reads shrink.
+ * Errors are left to the hold, so a damaged page fails only the piece that needs it.
+ */
+static void
+read_ahead(kiln_txn *txn, const uint8_t *ref, uint64_t run_offset, const struct value_run *run,
+           uint32_t from, uint32_t to)
+{
+    const uint32_t needed_end = to < run->tail_at ? to : run->tail_at;
+    const uint32_t miss = page_find(txn, run, from, needed_end, true);
+
+    if (miss >= needed_end || txn->reader.nowait)
+        return;
+    const uint32_t most = hold_pages(txn);
+    const uint32_t history = miss > 0 ? history_pages(txn, run, miss, most)
+                                      : history_of_previous_run(txn, ref, run_offset, most);
+    const uint32_t block = FTK_AREA_UNIT / txn->db->page_bytes;
+    const bool sequential =
+        history >= HISTORY_PAGES_MIN && history >= HISTORY_PIECES_MIN * (to - from);
+    uint32_t count = sequential ? 2 * history : needed_end - miss;
+
+    if (count > most)
+        count = most;
+    if (sequential && count >= block) /* so that later reads get huge pages (cache_zones.c) */
+        count -= (uint32_t)((run->first + miss + count) % block);
+    if (count > run->tail_at - miss)
+        count = run->tail_at - miss;
+    count = page_find(txn, run, miss, miss + count, false) - miss;
+    const bool transient =
+        is_long(txn, value_ref_size(ref)) && count * txn->db->page_bytes >= STREAM_BYTES_MIN;
+    if (sequential || transient)
+        span_read(txn, run, miss, miss + count, transient);
+}
+
+/* ---- read ------------------------------------------------------------------------------------ */
+
 ftk_status
 value_read(kiln_txn *txn, const uint8_t *ref, uint64_t offset, void *buffer, size_t size)
 {
@@ -689,7 +706,7 @@ value_read(kiln_txn *txn, const uint8_t *ref, uint64_t offset, void *buffer, siz
             return rc;
         most = run.bytes - at < size ? run.bytes - at : size;
         end = (uint32_t)((at + most + page - 1) / page);
-        read_ahead(txn, &run, first, end, is_long(txn, value_ref_size(ref)));
+        read_ahead(txn, ref, offset - at, &run, first, end);
         rc = part_hold(txn, &run, first, &end);
         if (rc != FTK_OK)
             return rc;

@@ -259,6 +259,12 @@ a_large_cache_reads_megabytes_at_once(void)
             REQUIRE((resident[i] & 1) == 0 || !cache_is_absent(txn->fast, first + i));
     }
     kiln_txn_abort(txn);
+
+    for (uint64_t at = 6 * MIB; at < LARGE_PIECE_BYTES; at += PIECE)
+        OK(piece_read("a", at, PIECE));
+    const struct cost first_run = cost_now();
+    OK(piece_read("a", LARGE_PIECE_BYTES, PIECE)); /* the second run continues at full size */
+    CHECK(cost_since(first_run).ahead_bytes >= 2 * MIB);
     world_end();
 }
 
