@@ -85,7 +85,7 @@ typedef enum kiln_status {
     KILN_TRUNCATED = 18,   /* the caller's buffer is too small; the needed size is told */
     KILN_CONSTRAINT = 19,  /* a record lacks a required field, or has a wrong type */
     KILN_WOULDBLOCK = 20,  /* a transaction of the kind KILN_READ_NOWAIT would have to wait */
-    KILN_CONFLICT = 21,    /* what was to be replaced is not what the caller expected */
+    KILN_CONFLICT = 21,    /* a value is not the expected one, or a read is out of date */
     KILN_NOT_LEADER = 22,  /* a replicated database takes writes on another node: kiln_cluster.h */
     KILN_IN_DOUBT = 23,    /* a shared or replicated commit may or may not take effect */
     KILN_BAD_SECRET = 24,  /* the key or passphrase is wrong or missing: kiln_encryption.h */
@@ -471,15 +471,43 @@ KILN_API kiln_status kiln_erase(kiln_db *db,
  * But kiln_get_many may have called its function for some of the keys by then.  Nothing is fetched
  * because of it, so repeat the work in a KILN_READ on another thread.  It cannot be renewed
  * (KILN_STATE).  KILN_READ_STALE is KILN_READ, but on a replica (kiln_cluster.h) it may lag.
+ *
+ * KILN_CONCURRENT is a writer that runs concurrently with all others.  It reads the snapshot of its
+ * begin, with its own writes, and keeps those private.  Only its commit takes the writer lock, to
+ * check its reads and apply its writes.  It is serializable.
+ * - Conflicts.  The commit returns KILN_CONFLICT, and stores nothing, if one of its reads would now
+ *   have another result.  Run the transaction again, and after several conflicts as KILN_WRITE.
+ *   A transaction that wrote nothing has no conflict, and takes no lock.
+ * - Reads.  These are gets, also of absent keys, the ranges that cursors have passed over, counts,
+ *   and the names of collections.  kiln_delete, kiln_delete_many, KILN_PUT_INSERT, KILN_PUT_UPDATE
+ *   and the changes of a value read their key.  A savepoint's rollback forgets no read.
+ *   kiln_range_estimate and kiln_range_split describe the snapshot, and are not checked.
+ * - Blind writes read nothing: KILN_PUT_REPLACE, kiln_value_write, kiln_delete_blind,
+ *   kiln_coll_clear, and kiln_delete_range without a count.  The last commit wins.  If their
+ *   collection has been dropped, the commit returns KILN_NOTFOUND.
+ * - It works on the keys of existing collections.  Records, indexes, queries, SQL, bulk builders,
+ *   and creating, renaming, configuring or dropping a collection return KILN_UNSUPPORTED.
+ * - Memory.  Values above 1 MiB, and those beyond the first 16 MiB, go to a temporary file, which
+ *   is encrypted if the database is.  Each key that is read or written takes about 100 bytes more
+ *   than its size.  Beyond 64 MiB in all, calls and the commit return KILN_TOOBIG.
+ * - Values are borrowed as in KILN_WRITE.  kiln_txn_id is that of the snapshot.
  */
-enum { KILN_READ = 0, KILN_WRITE = 1, KILN_READ_NOWAIT = 2, KILN_READ_STALE = 3 };
+enum {
+    KILN_READ = 0,
+    KILN_WRITE = 1,
+    KILN_READ_NOWAIT = 2,
+    KILN_READ_STALE = 3,
+    KILN_CONCURRENT = 4
+};
+/* After so many conflicts in a row, the bindings run a function under the writer lock instead. */
+#define KILN_CONFLICTS_MAX 3
 
 typedef struct kiln_txn_options {
     size_t size;
-    uint32_t kind;              /* KILN_READ, KILN_WRITE, KILN_READ_NOWAIT or KILN_READ_STALE */
+    uint32_t kind;              /* one of the above */
     kiln_durability durability; /* of this commit */
-    uint32_t timeout_ms;        /* KILN_WRITE: wait for the writer lock; 0xffffffff: the database's;
-                                   0: do not wait */
+    uint32_t timeout_ms;        /* wait for the writer lock, with KILN_CONCURRENT at the commit;
+                                   0xffffffff: the database's; 0: do not wait */
 } kiln_txn_options;
 #define KILN_TXN_OPTIONS_INIT {.size = sizeof(kiln_txn_options), .timeout_ms = 0xffffffffu}
 static inline void kiln_txn_options_init(kiln_txn_options *options)
@@ -491,7 +519,7 @@ static inline void kiln_txn_options_init(kiln_txn_options *options)
 /*
  * Begin a transaction.  Readers: any number, they see the newest commit and keep seeing it.  They
  * never take the writer lock, only brief mutexes.
- * Writers: one at a time, and those that wait are served in order of arrival.  Among short
+ * KILN_WRITE: one at a time, and those that wait are served in order of arrival.  Among short
  * transactions, a running thread may go ahead of a waiter during the first millisecond of its wait,
  * and for half a millisecond more for each waiter before it.
  * errors: KILN_TIMEOUT, KILN_READONLY, KILN_FAILED, KILN_NOMEM, KILN_WOULDBLOCK.
@@ -512,6 +540,7 @@ KILN_API kiln_status kiln_txn_begin_with(kiln_db *db, const kiln_txn_options *op
  * KILN_STATE (a bulk builder is at work) has ended the transaction like every other error.
  * A write transaction begins with the newest commit, which may still be waiting for its promise;
  * one that changes nothing returns when the promises of what it has read hold.
+ * KILN_CONCURRENT also returns KILN_CONFLICT, and the errors of a writer's begin and of its puts.
  */
 KILN_API kiln_status kiln_txn_commit(kiln_txn *txn);
 
@@ -591,7 +620,7 @@ KILN_API void kiln_txn_abort(kiln_txn *txn);
 KILN_API kiln_status kiln_txn_rollback(kiln_txn *txn);
 /* Move a read transaction to the newest commit (cheaper than begin and abort, and next to nothing
  * while there is no newer one); its cursors go on from where they were, and what they have lent is
- * gone.  errors: KILN_STATE (KILN_WRITE, KILN_READ_NOWAIT); with KILN_SHARED or on a replica also
+ * gone.  errors: KILN_STATE (a writer, KILN_READ_NOWAIT); with KILN_SHARED or on a replica also
  * those of a begin, after which it keeps its snapshot. */
 KILN_API kiln_status kiln_txn_renew(kiln_txn *txn);
 /*

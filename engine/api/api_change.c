@@ -5,12 +5,14 @@
 #include "engine/api/api_internal.h"
 #include "engine/compress/compress.h"
 #include "engine/db/api_lent.h"
+#include "engine/db/concurrent_hooks.h"
 #include "engine/tree/values/value.h"
 
 /* What a call works with.  Its key is a copy: it may have been lent, and other values are read
  * before it is put. */
 struct change {
-    struct tree *tree;
+    kiln_coll coll;
+    struct tree *tree; /* not set in a concurrent transaction */
     kiln_slice key;
     struct api_lent lent;
     uint8_t key_bytes[KILN_KEY_MAX];
@@ -25,7 +27,9 @@ change_begin(kiln_txn *txn, kiln_coll coll, kiln_slice key, struct change *chang
     change->lent = (struct api_lent){0};
     FTK_TRY(api_key_check(key.data, key.size));
     change->key = (kiln_slice){memcpy(change->key_bytes, key.data, key.size), key.size};
-    rc = api_write_begin(txn, coll, &change->tree);
+    change->coll = coll;
+    if (!txn_is_concurrent(txn))
+        rc = api_write_begin(txn, coll, &change->tree);
 out:
     return rc;
 }
@@ -85,8 +89,12 @@ splice_call(kiln_txn *txn, kiln_coll coll, struct value_splice splice, uint64_t 
     FTK_TRY(change_begin(txn, coll, splice.key, &change));
     FTK_TRY(values_take(txn, &change, &splice.bytes, 1));
     splice.key = change.key;
-    rc = api_key_change(txn, change.tree, change.key,
-                        (struct feed_operation){splice_run, &(struct splicing){&splice, &size}});
+    if (txn_is_concurrent(txn))
+        rc = concurrent_hooks.splice(txn, coll, splice, &size);
+    else
+        rc =
+            api_key_change(txn, change.tree, change.key,
+                           (struct feed_operation){splice_run, &(struct splicing){&splice, &size}});
 out:
     if (size_out != NULL)
         *size_out = size;
@@ -139,9 +147,12 @@ kiln_compare_swap(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_siz
 
     FTK_TRY(change_begin(txn, coll, (kiln_slice){key, key_size}, &change));
     FTK_TRY(values_take(txn, &change, values, 2));
-    rc = api_key_change(
-        txn, change.tree, change.key,
-        (struct feed_operation){swap_run, (kiln_slice[]){change.key, values[0], values[1]}});
+    if (txn_is_concurrent(txn))
+        rc = concurrent_hooks.swap(txn, coll, change.key, values[0], values[1]);
+    else
+        rc = api_key_change(
+            txn, change.tree, change.key,
+            (struct feed_operation){swap_run, (kiln_slice[]){change.key, values[0], values[1]}});
 out:
     return change_end(txn, &change, rc);
 }
@@ -167,6 +178,8 @@ change_merge(kiln_txn *txn, const struct change *change, const struct value_merg
 {
     struct merging merging = {change->key, merger};
 
+    if (txn_is_concurrent(txn))
+        return concurrent_hooks.merge(txn, change->coll, change->key, merger);
     return api_key_change(txn, change->tree, change->key,
                           (struct feed_operation){merge_run, &merging});
 }

@@ -7,6 +7,7 @@
 #include "engine/db/api_lent.h"
 #include "engine/db/coll.h"
 #include "engine/db/coll_write.h"
+#include "engine/db/concurrent_hooks.h"
 #include "engine/db/extension.h"
 #include "engine/db/feed_hooks.h"
 #include "engine/db/txn.h"
@@ -100,6 +101,8 @@ kiln_coll_clear(kiln_txn *txn, kiln_coll coll)
     struct tree *tree;
     ftk_status rc;
 
+    if (txn_is_concurrent(txn))
+        return kiln_delete_range(txn, coll, NULL, NULL, NULL);
     FTK_TRY(write_begin(txn, coll, PROGRAM, &tree));
     rc = tree_is_source(tree)
              ? feed_hooks.range_delete(txn, tree, (kiln_slice){NULL, 0}, (kiln_slice){NULL, 0},
@@ -109,6 +112,17 @@ out:
     return write_answer(txn, rc);
 }
 
+static ftk_status
+name_next(kiln_txn *txn, kiln_coll after, uint64_t skip, char *buffer, size_t buffer_size,
+          kiln_coll *coll_out)
+{
+    const ftk_status rc = txn_is_concurrent(txn) ? concurrent_hooks.colls_read(txn) : FTK_OK;
+
+    if (rc != FTK_OK)
+        return rc;
+    return coll_name_next(txn_for_hints(txn), after, skip, buffer, buffer_size, coll_out);
+}
+
 kiln_status
 kiln_coll_next(kiln_txn *txn, kiln_coll after, char *buffer, size_t buffer_size,
                kiln_coll *coll_out)
@@ -116,7 +130,7 @@ kiln_coll_next(kiln_txn *txn, kiln_coll after, char *buffer, size_t buffer_size,
     kiln_coll coll = 0;
     ftk_status rc;
 
-    rc = coll_name_next(txn, after, 0, buffer, buffer_size, &coll);
+    rc = name_next(txn, after, 0, buffer, buffer_size, &coll);
     FTK_ASSERT(rc != FTK_OK || coll > after); /* so that a walk ends */
     if (coll_out != NULL)
         *coll_out = coll;
@@ -135,7 +149,7 @@ kiln_coll_name(kiln_txn *txn, uint64_t n, char *buffer, size_t buffer_size, kiln
         last->renewals != txn->reader.renewals)
         *last =
             (struct txn_named){.changes = txn->catalog.changes, .renewals = txn->reader.renewals};
-    rc = coll_name_next(txn, last->coll, n - last->count, buffer, buffer_size, &coll);
+    rc = name_next(txn, last->coll, n - last->count, buffer, buffer_size, &coll);
     if (rc == FTK_OK) {
         FTK_ASSERT(coll > last->coll && n >= last->count);
         last->coll = coll;
@@ -165,6 +179,9 @@ kiln_get(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size, kiln_s
     ftk_status rc;
 
     *value_out = (kiln_slice){NULL, 0};
+    if (txn_is_early(txn) && txn_is_concurrent(txn))
+        return txn_answer(txn,
+                          concurrent_hooks.get(txn, coll, (kiln_slice){key, key_size}, value_out));
     if (txn_is_early(txn) && (txn_is_deferred(txn) ? guest_get : early_get)(
                                  txn, coll, (kiln_slice){key, key_size}, value_out))
         return early_answer(txn, value_out->data != NULL);
@@ -230,6 +247,10 @@ kiln_get_many(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys, size_t coun
     struct tree *tree;
     ftk_status rc;
 
+    if (txn_is_concurrent(txn))
+        return txn_answer(txn,
+                          concurrent_hooks.get_many(
+                              txn, coll, &(struct tree_gets){keys, count, each, context, NULL, 0}));
     if (txn_is_early(txn) && each != NULL) {
         kiln_slice *values = early_values(txn, coll, keys, count);
         if (values != NULL) {
@@ -264,6 +285,11 @@ kiln_value_size(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size,
     ftk_status rc;
 
     *size_out = 0;
+    if (txn_is_concurrent(txn)) {
+        rc = concurrent_hooks.value_read(txn, coll, (kiln_slice){key, key_size}, &look);
+        *size_out = look.size;
+        goto out;
+    }
     if (txn_is_early(txn) && early_look(txn, coll, (kiln_slice){key, key_size}, &look, &found)) {
         *size_out = look.size;
         return early_answer(txn, found);
@@ -287,6 +313,11 @@ kiln_value_read(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size,
     ftk_status rc;
 
     *read_out = 0;
+    if (txn_is_concurrent(txn)) {
+        rc = concurrent_hooks.value_read(txn, coll, (kiln_slice){key, key_size}, &look);
+        *read_out = look.copied;
+        goto out;
+    }
     if (txn_is_early(txn) && buffer != NULL &&
         early_look(txn, coll, (kiln_slice){key, key_size}, &look, &found)) {
         *read_out = look.copied;
@@ -344,6 +375,8 @@ kiln_coll_count(kiln_txn *txn, kiln_coll coll, uint64_t *count_out)
     ftk_status rc;
 
     *count_out = 0;
+    if (txn_is_concurrent(txn))
+        return kiln_range_count(txn, coll, NULL, NULL, count_out);
     FTK_TRY(txn_tree(txn, coll, &tree));
     FTK_TRY(tree_keys(txn, tree, count_out));
     if (!tree_is_counted(tree)) /* for the rest of this transaction */
@@ -360,8 +393,8 @@ kiln_range_estimate(kiln_txn *txn, kiln_coll coll, kiln_slice low, kiln_slice hi
     ftk_status rc;
 
     *count_out = 0;
-    FTK_TRY(txn_tree(txn, coll, &tree));
-    rc = tree_range_estimate(txn, tree, low, high, count_out);
+    FTK_TRY(txn_tree(txn_for_hints(txn), coll, &tree));
+    rc = tree_range_estimate(txn_for_hints(txn), tree, low, high, count_out);
     FTK_ASSERT(*count_out <= tree->keys || tree->layers != NULL);
 out:
     return txn_answer(txn, rc);
@@ -392,6 +425,8 @@ kiln_range_count(kiln_txn *txn, kiln_coll coll, const kiln_slice *low, const kil
     *count_out = 0;
     FTK_TRY(bound_take(low, low_copy, &from));
     FTK_TRY(bound_take(high, high_copy, &to));
+    if (txn_is_concurrent(txn))
+        return txn_answer(txn, concurrent_hooks.count(txn, coll, from, to, count_out));
     txn_unhold(txn);
     FTK_TRY(txn_tree(txn, coll, &tree));
     if (from.size == 0 && to.data == NULL)
@@ -426,18 +461,23 @@ kiln_value_write(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size
 {
     struct value_source source = {.read = read, .context = context};
     uint8_t lent[KILN_KEY_MAX], *small = NULL;
-    struct tree *tree;
+    struct tree *tree = NULL;
     ftk_status rc;
 
     if (key != NULL && key_size <= sizeof(lent)) /* `read` may call what lends another value */
         key = memcpy(lent, key, key_size);
-    FTK_TRY(write_begin(txn, coll, PROGRAM, &tree));
+    if (!txn_is_concurrent(txn))
+        FTK_TRY(write_begin(txn, coll, PROGRAM, &tree));
     FTK_TRY(check_key(key, key_size));
     if (size > KILN_VALUE_MAX)
         FTK_TRY(FTK_FAIL(FTK_TOOBIG, "a value of %llu bytes exceeds KILN_VALUE_MAX",
                          (unsigned long long)size));
     if (read == NULL && size > 0)
         FTK_TRY(FTK_FAIL(FTK_INVALID, "value_write: the read callback is NULL"));
+    if (tree == NULL) {
+        rc = concurrent_hooks.value_write(txn, coll, (kiln_slice){key, key_size}, size, &source);
+        goto out;
+    }
     if (tree_is_compressed(tree) || value_is_large(txn->db, key_size, size)) {
         struct streaming put = {{key, key_size}, size, &source};
 
@@ -467,8 +507,8 @@ kiln_range_split(kiln_txn *txn, kiln_coll coll, const kiln_slice *low, const kil
     if (points_inout->capacity > KILN_POINTS_MAX)
         FTK_TRY(FTK_FAIL(FTK_INVALID, "too many range points: the limit is %d", KILN_POINTS_MAX));
     FTK_TRY(range_read(low, high, &range));
-    FTK_TRY(txn_tree(txn, coll, &tree));
-    rc = tree_points(txn, tree, range.low, range.high, points_inout);
+    FTK_TRY(txn_tree(txn_for_hints(txn), coll, &tree));
+    rc = tree_points(txn_for_hints(txn), tree, range.low, range.high, points_inout);
     FTK_ASSERT(points_inout->count <= points_inout->capacity);
 out:
     return txn_answer(txn, rc);

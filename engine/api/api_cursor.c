@@ -6,6 +6,7 @@
 #include "engine/compress/compress.h"
 #include "engine/db/api_lent.h"
 #include "engine/db/coll.h"
+#include "engine/db/concurrent_hooks.h"
 #include "engine/tree/cursor_handle.h"
 #include "engine/tree/cursor_step.h"
 #include "ftk/mem.h"
@@ -23,6 +24,8 @@ kiln_cursor_open(kiln_txn *txn, kiln_coll coll, uint32_t flags, kiln_cursor **cu
         rc = FTK_FAIL(FTK_INVALID, "unknown flags 0x%x", flags);
         goto out;
     }
+    if (txn_is_concurrent(txn))
+        return txn_answer(txn, concurrent_hooks.cursor_open(txn, coll, flags, cursor_out));
     FTK_TRY(txn_tree(txn, coll, &tree));
     FTK_TRY(cursor_open_tree(txn, tree, flags, &cursor));
     FTK_ASSERT(cursor->txn == txn && cursor->tree == tree);
@@ -74,10 +77,19 @@ alive(const kiln_cursor *cursor)
     return FTK_ANSWER(FTK_STATE, "the cursor's transaction has ended");
 }
 
+FTK_NOINLINE kiln_status
+concurrent_move(kiln_cursor *cursor, enum cursor_move move, const void *key, size_t key_size)
+{
+    return answer(cursor, concurrent_hooks.cursor_move(cursor, move, (kiln_slice){key, key_size}));
+}
+
 kiln_status
 kiln_cursor_first(kiln_cursor *handle)
 {
     kiln_cursor *cursor = cursor_resolve(handle);
+
+    if (cursor_is_concurrent(cursor))
+        return concurrent_move(cursor, MOVE_FIRST, NULL, 0);
     ftk_status rc = ready_to_seek(cursor);
 
     return answer(cursor, FTK_LIKELY(rc == FTK_OK) ? cursor_first(cursor) : rc);
@@ -87,6 +99,9 @@ kiln_status
 kiln_cursor_last(kiln_cursor *handle)
 {
     kiln_cursor *cursor = cursor_resolve(handle);
+
+    if (cursor_is_concurrent(cursor))
+        return concurrent_move(cursor, MOVE_LAST, NULL, 0);
     ftk_status rc = ready_to_seek(cursor);
 
     return answer(cursor, FTK_LIKELY(rc == FTK_OK) ? cursor_last(cursor) : rc);
@@ -96,6 +111,8 @@ kiln_cursor_last(kiln_cursor *handle)
 static __attribute__((noinline)) kiln_status
 next_checked(kiln_cursor *cursor)
 {
+    if (cursor_is_concurrent(cursor))
+        return concurrent_move(cursor, MOVE_NEXT, NULL, 0);
     ftk_status rc = ready(cursor);
 
     return answer(cursor, FTK_LIKELY(rc == FTK_OK) ? cursor_next(cursor) : rc);
@@ -115,6 +132,9 @@ kiln_status
 kiln_cursor_prev(kiln_cursor *handle)
 {
     kiln_cursor *cursor = cursor_resolve(handle);
+
+    if (cursor_is_concurrent(cursor))
+        return concurrent_move(cursor, MOVE_PREV, NULL, 0);
     ftk_status rc = ready(cursor);
 
     return answer(cursor, FTK_LIKELY(rc == FTK_OK) ? cursor_prev(cursor) : rc);
@@ -125,7 +145,7 @@ check_seek(kiln_cursor *cursor, const void *key, size_t size)
 {
     if ((key == NULL && size > 0) || size > KILN_KEY_MAX)
         return FTK_FAIL(FTK_INVALID, "seek: a key of %zu bytes is too long or NULL", size);
-    return ready_to_seek(cursor);
+    return cursor_is_concurrent(cursor) ? FTK_OK : ready_to_seek(cursor);
 }
 
 kiln_status
@@ -135,6 +155,8 @@ kiln_cursor_seek(kiln_cursor *handle, const void *key, size_t key_size)
     uint8_t lent[KILN_KEY_MAX];
     ftk_status rc = check_seek(cursor, key, key_size);
 
+    if (rc == FTK_OK && cursor_is_concurrent(cursor))
+        return concurrent_move(cursor, MOVE_SEEK, key, key_size);
     if (FTK_LIKELY(rc == FTK_OK)) {
         key = key_size > 0 ? api_lent_key(cursor->txn, key, key_size, lent) : "";
         rc = cursor_seek(cursor, key, key_size);
@@ -149,6 +171,8 @@ kiln_cursor_seek_before(kiln_cursor *handle, const void *key, size_t key_size)
     uint8_t lent[KILN_KEY_MAX];
     ftk_status rc = check_seek(cursor, key, key_size);
 
+    if (rc == FTK_OK && cursor_is_concurrent(cursor))
+        return concurrent_move(cursor, MOVE_SEEK_BEFORE, key, key_size);
     if (FTK_LIKELY(rc == FTK_OK)) {
         key = key_size > 0 ? api_lent_key(cursor->txn, key, key_size, lent) : "";
         rc = cursor_seek_before(cursor, key, key_size);
@@ -198,6 +222,8 @@ item_get(kiln_cursor *cursor, kiln_slice *key_out, kiln_slice *value_out)
 static __attribute__((noinline)) kiln_status
 item_after_renewal(kiln_cursor *cursor, kiln_slice *key_out, kiln_slice *value_out)
 {
+    if (cursor_is_concurrent(cursor))
+        return answer(cursor, concurrent_hooks.cursor_item(cursor, key_out, value_out));
     ftk_status rc = ready(cursor);
 
     if (rc == FTK_OK)
@@ -248,6 +274,8 @@ many(kiln_cursor *handle, bool forward, kiln_entries *entries)
     ftk_status rc;
 
     FTK_TRY(api_entries_check(entries));
+    if (cursor_is_concurrent(cursor))
+        return answer(cursor, concurrent_hooks.cursor_many(cursor, forward, entries));
     FTK_TRY(ready(cursor));
     unpacks = tree_is_compressed(cursor->tree) && (entries->flags & KILN_ENTRIES_KEYS) == 0;
     rc = cursor_many(cursor, forward, entries, unpacks ? compress_cursor_copy : NULL);
@@ -275,10 +303,10 @@ kiln_cursor_delete(kiln_cursor *handle)
     kiln_slice key;
     ftk_status rc = alive(cursor);
 
-    if (rc == FTK_OK)
+    if (rc == FTK_OK && !cursor_is_concurrent(cursor))
         rc = txn_check_write(cursor->txn);
     if (rc == FTK_OK)
-        rc = cursor_item(cursor, &key, NULL);
+        rc = kiln_cursor_item(handle, &key, NULL);
     FTK_ASSERT(rc != FTK_OK || (cursor->txn->write && key.size > 0));
     if (rc == FTK_OK)
         rc = kiln_delete(cursor->txn, cursor->tree->id, key.data, key.size);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/api/api_receipt.c -- kiln.h: commits that can be awaited. */
 #include "engine/api/api_runtime.h"
+#include "engine/db/concurrent_hooks.h"
 #include "engine/db/receipts.h"
 
 kiln_status
@@ -17,7 +18,9 @@ kiln_txn_commit_async(kiln_txn *txn, kiln_receipt **receipt_out)
         return txn_answer(txn, rc); /* it is still there */
     if (atomic_load(&handle->binding) != NULL)
         binding_txn_remove(txn);
-    return receipts_commit(handle, txn, receipt_out);
+    if (txn_is_concurrent(txn))
+        rc = concurrent_hooks.apply(&txn);
+    return rc != FTK_OK ? rc : receipts_commit(handle, txn, receipt_out);
 }
 
 kiln_status

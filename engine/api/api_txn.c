@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "engine/api/api_runtime.h"
+#include "engine/db/concurrent_hooks.h"
 #include "engine/db/confirm.h"
 #include "engine/db/txn.h"
 #include "engine/txn/db_sink.h"
@@ -34,9 +35,9 @@ out:
     return rc;
 }
 
-static kiln_status
-begin(kiln_db *db, uint32_t kind, kiln_durability durability, uint32_t timeout_ms,
-      kiln_txn **txn_out)
+static inline ftk_status
+begin_unbound(kiln_db *db, uint32_t kind, kiln_durability durability, uint32_t timeout_ms,
+              kiln_txn **txn_out)
 {
     ftk_status rc;
 
@@ -46,14 +47,27 @@ begin(kiln_db *db, uint32_t kind, kiln_durability durability, uint32_t timeout_m
         rc = replica_begin(db, kind, durability, timeout_ms, txn_out);
     else
         rc = txn_begin(db, kind, durability, timeout_ms, txn_out);
-    if (rc == FTK_OK && is_bound(db) && (rc = binding_txn_add(*txn_out)) != FTK_OK) {
-        txn_abort(*txn_out);
-        *txn_out = NULL;
-    }
-    FTK_ASSERT((rc == FTK_OK) == (*txn_out != NULL));
     FTK_ASSERT(rc != FTK_OK || (*txn_out)->write == (kind == KILN_WRITE));
     if (rc == FTK_OK && kind == KILN_WRITE)
         (*txn_out)->writer.confirms = true;
+    return rc;
+}
+
+static kiln_status
+begin(kiln_db *db, uint32_t kind, kiln_durability durability, uint32_t timeout_ms,
+      kiln_txn **txn_out)
+{
+    ftk_status rc;
+
+    if (kind == KILN_CONCURRENT)
+        rc = concurrent_hooks.begin(begin_unbound, db, durability, timeout_ms, txn_out);
+    else
+        rc = begin_unbound(db, kind, durability, timeout_ms, txn_out);
+    if (rc == FTK_OK && is_bound(db) && (rc = binding_txn_add(*txn_out)) != FTK_OK) {
+        kiln_txn_abort(*txn_out);
+        *txn_out = NULL;
+    }
+    FTK_ASSERT((rc == FTK_OK) == (*txn_out != NULL));
     return db_answer(db, rc);
 }
 
@@ -86,6 +100,12 @@ kiln_txn_commit(kiln_txn *txn)
 {
     if (is_bound(txn->db))
         binding_txn_remove(txn);
+    if (txn_is_concurrent(txn)) {
+        const ftk_status rc = concurrent_hooks.apply(&txn);
+
+        if (rc != FTK_OK || txn == NULL)
+            return rc;
+    }
     return txn_commit(txn);
 }
 
@@ -96,15 +116,20 @@ kiln_txn_abort(kiln_txn *txn)
         return;
     if (is_bound(txn->db))
         binding_txn_remove(txn);
-    txn_abort(txn);
+    if (txn_is_concurrent(txn))
+        (void)concurrent_hooks.abort(txn);
+    else
+        txn_abort(txn);
 }
 
 kiln_status
 kiln_txn_rollback(kiln_txn *txn)
 {
-    if (txn != NULL && is_bound(txn->db))
+    if (txn == NULL)
+        return KILN_OK;
+    if (is_bound(txn->db))
         binding_txn_remove(txn);
-    return txn != NULL ? txn_rollback(txn) : KILN_OK;
+    return txn_is_concurrent(txn) ? concurrent_hooks.abort(txn) : txn_rollback(txn);
 }
 
 kiln_status
@@ -155,6 +180,8 @@ kiln_txn_label(kiln_txn *txn, const char *label)
 uint64_t
 kiln_txn_id(const kiln_txn *txn)
 {
+    if (txn_is_concurrent(txn))
+        txn = concurrent_hooks.snapshot(txn);
     if (txn_catch_up((kiln_txn *)(uintptr_t)txn) != FTK_OK) /* what it sees does not change */
         return 0;
     FTK_ASSERT(!txn->write || txn->writer.birth > txn->snapshot.id); /* it grows with commits */
@@ -205,6 +232,8 @@ no_builders(const kiln_txn *txn)
 kiln_status
 kiln_savepoint(kiln_txn *txn)
 {
+    if (txn_is_concurrent(txn))
+        return txn_answer(txn, concurrent_hooks.savepoint(txn));
     ftk_status rc = no_builders(txn);
 
     return txn_change_answer(txn, rc != FTK_OK ? rc : txn_savepoint(txn));
@@ -213,6 +242,8 @@ kiln_savepoint(kiln_txn *txn)
 kiln_status
 kiln_savepoint_release(kiln_txn *txn)
 {
+    if (txn_is_concurrent(txn))
+        return txn_answer(txn, concurrent_hooks.savepoint_end(txn, true));
     ftk_status rc = no_builders(txn);
 
     return txn_answer(txn, rc != FTK_OK ? rc : txn_savepoint_release(txn));
@@ -221,6 +252,8 @@ kiln_savepoint_release(kiln_txn *txn)
 kiln_status
 kiln_savepoint_rollback(kiln_txn *txn)
 {
+    if (txn_is_concurrent(txn))
+        return txn_answer(txn, concurrent_hooks.savepoint_end(txn, false));
     ftk_status rc = no_builders(txn);
 
     return txn_answer(txn, rc != FTK_OK ? rc : txn_savepoint_rollback(txn));
@@ -247,5 +280,5 @@ kiln_status
 kiln_txn_applied(kiln_txn *txn, uint64_t *index_out)
 {
     *index_out = txn->snapshot.applied;
-    return KILN_OK;
+    return txn_is_concurrent(txn) ? txn_answer(txn, txn_catch_up(txn)) : KILN_OK;
 }

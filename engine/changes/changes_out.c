@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "engine/changes/changes_internal.h"
+#include "engine/db/concurrent_hooks.h"
 #include "engine/maintain/merger.h"
 #include "engine/maintain/worker.h"
 #include "engine/space/space_revert.h"
@@ -589,13 +590,17 @@ out:
 ftk_status
 changes_commit(kiln_txn *txn, uint64_t *term_out, uint64_t *sequence_out)
 {
-    uint64_t term, sequence = txn->snapshot.applied + 1;
-    ftk_status rc;
+    ftk_status rc = FTK_OK;
 
     *term_out = *sequence_out = 0;
     if (txn->db->sink == NULL || txn->db->overlay || !txn->write)
         return kiln_txn_commit(txn); /* the database may be bound to a thread */
-    term = changes_of(txn->db)->writer_term;
+    if (txn_is_concurrent(txn))
+        rc = concurrent_hooks.apply(&txn);
+    if (rc != FTK_OK || txn == NULL)
+        return rc;
+    const uint64_t term = changes_of(txn->db)->writer_term, sequence = txn->snapshot.applied + 1;
+
     txn->writer.durability = KILN_FULL; /* so that it has a commit record, even with no changes */
     rc = txn_commit(txn);
     if (rc == FTK_OK || rc == FTK_IN_DOUBT) {

@@ -28,19 +28,6 @@ old_replace(kiln_txn *txn, struct tree *tree, kiln_slice key, bool found, kiln_s
     return found ? logged_delete(txn, tree, key) : FTK_OK;
 }
 
-static ftk_status
-splice_check(const struct value_splice *splice, const struct stored *old, bool found)
-{
-    if (!found && !splice->appends)
-        return FTK_ANSWER(FTK_NOTFOUND, "no such key");
-    if (splice->offset > old->size)
-        return FTK_FAIL(FTK_INVALID, "offset %llu is past the end of a value of %llu bytes",
-                        (unsigned long long)splice->offset, (unsigned long long)old->size);
-    if (splice->bytes.size > KILN_VALUE_MAX - splice->offset)
-        return FTK_FAIL(FTK_TOOBIG, "the value would exceed the limit of %u bytes", KILN_VALUE_MAX);
-    return FTK_OK;
-}
-
 ftk_status
 compress_splice(kiln_txn *txn, struct tree *tree, struct value_splice splice, uint64_t *size_out)
 {
@@ -48,18 +35,14 @@ compress_splice(kiln_txn *txn, struct tree *tree, struct value_splice splice, ui
     struct stored old;
     struct plain plain;
     struct ftk_span prefix = {NULL, 0};
-    uint64_t stored_size;
+    uint64_t size, stored_size;
     bool found, in_place;
     ftk_status rc;
 
     *size_out = 0;
     FTK_TRY(old_find(txn, tree, splice.key, &old, &found));
-    if (splice.appends)
-        splice.offset = old.size;
-    FTK_TRY(splice_check(&splice, &old, found));
-    plain =
-        (struct plain){splice.offset + splice.bytes.size, &old, splice.offset, splice.bytes, NULL};
-    plain.size = plain.size > old.size ? plain.size : old.size;
+    FTK_TRY(value_splice_check(&splice, found, old.size, &size));
+    plain = (struct plain){size, &old, splice.offset, splice.bytes, NULL};
     in_place = found && old.method == METHOD_PLAIN && old.size > PIECE_BYTES;
     if (found)
         target.form = form_of(&old.open->state, splice.key);
@@ -127,10 +110,7 @@ compress_merge(kiln_txn *txn, struct tree *tree, kiln_slice key, const struct va
     ftk_status rc;
 
     FTK_TRY(old_find(txn, tree, key, &old, &found));
-    if (old.size > merger->size_max)
-        FTK_TRY(FTK_FAIL(merger->too_long,
-                         "the value has %llu bytes; the limit for this operation is %zu",
-                         (unsigned long long)old.size, merger->size_max));
+    FTK_TRY(value_merger_check(merger, old.size));
     if (found) {
         FTK_TRY(ftk_alloc((size_t)old.size + 1, (void **)&whole));
         FTK_TRY(stored_read(&old, 0, whole, (size_t)old.size));

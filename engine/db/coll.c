@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "engine/db/coll.h"
+#include "engine/db/concurrent_hooks.h"
 #include "engine/db/early_hooks.h"
 #include "engine/db/layer_rows.h"
 #include "engine/db/trees.h"
@@ -339,6 +340,8 @@ coll_find(kiln_txn *txn, const void *name, size_t name_size, kiln_coll *coll_out
     uint32_t size = 0;
     ftk_status rc;
 
+    if (txn_is_concurrent(txn))
+        return concurrent_hooks.coll_find(txn, (kiln_slice){name, name_size}, coll_out);
     if (txn->early.catalog != NULL)
         txn = txn->early.catalog;
     if (txn_is_early(txn) && early_coll(txn, (kiln_slice){name, name_size}, coll_out))

@@ -4,6 +4,7 @@
 
 #include "engine/db/api_lent.h"
 #include "engine/db/compress_hooks.h"
+#include "engine/db/concurrent_hooks.h"
 #include "engine/db/extension.h"
 #include "engine/db/feed_hooks.h"
 #include "engine/tree/layers/layers_unsorted.h"
@@ -119,12 +120,58 @@ put_lent(kiln_txn *txn, kiln_coll coll, kiln_slice key, kiln_slice value, uint32
     return rc;
 }
 
+static ftk_status
+check_batch(const struct logged_batch *batch)
+{
+    if (batch->flags > KILN_PUT_UPDATE)
+        return FTK_FAIL(FTK_INVALID, "put: invalid flags %#x", batch->flags);
+    if (batch->values == NULL && batch->count > 0)
+        return FTK_FAIL(FTK_INVALID, "put_many: values is NULL");
+    for (size_t i = 0; i < batch->count; i++) {
+        if (batch->values[i].data == NULL && batch->values[i].size > 0)
+            return FTK_FAIL(FTK_INVALID, "put_many: key %zu has no value", i);
+    }
+    return check_keys(batch->keys, batch->count);
+}
+
+FTK_NOINLINE kiln_status
+concurrent_puts(kiln_txn *txn, kiln_coll coll, const struct logged_batch *batch, size_t *done_out)
+{
+    size_t done = 0;
+    ftk_status rc = check_batch(batch);
+
+    if (rc == FTK_OK)
+        rc = concurrent_hooks.put_many(txn, coll, batch, &done);
+    if (done_out != NULL)
+        *done_out = done;
+    return txn_answer(txn, rc);
+}
+
+/* With a NULL count it is blind. */
+FTK_NOINLINE kiln_status
+concurrent_deletes(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys, size_t count,
+                   uint64_t *deleted_out)
+{
+    ftk_status rc = check_keys(keys, count);
+
+    if (deleted_out != NULL)
+        *deleted_out = 0;
+    if (rc == FTK_OK)
+        rc = concurrent_hooks.delete_many(txn, coll, keys, count, deleted_out);
+    return txn_answer(txn, rc);
+}
+
 kiln_status
 kiln_put(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size, const void *value,
          size_t value_size, uint32_t flags)
 {
     const kiln_slice key_slice = {key, key_size}, value_slice = {value, value_size};
 
+    if (txn_is_concurrent(txn))
+        return concurrent_puts(txn, coll,
+                               &(struct logged_batch){&(kiln_slice){key, key_size},
+                                                      &(kiln_slice){value, value_size}, 1, flags},
+                               NULL);
     if (FTK_UNLIKELY(api_is_lent(txn, value) || api_is_lent(txn, key)))
         return put_lent(txn, coll, key_slice, value_slice, flags, PROGRAM);
     return put(txn, coll, key_slice, value_slice, flags, PROGRAM);
@@ -157,27 +204,21 @@ delete_key(kiln_txn *txn, kiln_coll coll, kiln_slice key, enum writer writer)
 kiln_status
 kiln_delete(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size)
 {
-    return delete_key(txn, coll, (kiln_slice){key, key_size}, PROGRAM);
+    uint64_t deleted;
+
+    if (!txn_is_concurrent(txn))
+        return delete_key(txn, coll, (kiln_slice){key, key_size}, PROGRAM);
+    const kiln_status rc = concurrent_deletes(txn, coll, &(kiln_slice){key, key_size}, 1, &deleted);
+
+    if (rc == KILN_OK && deleted == 0)
+        return txn_answer(txn, FTK_ANSWER(FTK_NOTFOUND, "no such key"));
+    return rc;
 }
 
 kiln_status
 extension_delete(kiln_txn *txn, kiln_coll coll, kiln_slice key)
 {
     return delete_key(txn, coll, key, EXTENSION);
-}
-
-static ftk_status
-check_batch(const struct logged_batch *batch)
-{
-    if (batch->flags > KILN_PUT_UPDATE)
-        return FTK_FAIL(FTK_INVALID, "put: invalid flags %#x", batch->flags);
-    if (batch->values == NULL && batch->count > 0)
-        return FTK_FAIL(FTK_INVALID, "put_many: values is NULL");
-    for (size_t i = 0; i < batch->count; i++) {
-        if (batch->values[i].data == NULL && batch->values[i].size > 0)
-            return FTK_FAIL(FTK_INVALID, "put_many: key %zu has no value", i);
-    }
-    return check_keys(batch->keys, batch->count);
 }
 
 static kiln_status
@@ -216,6 +257,8 @@ kiln_put_many(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys, const kiln_
 {
     struct logged_batch batch = {keys, values, count, flags};
 
+    if (txn_is_concurrent(txn))
+        return concurrent_puts(txn, coll, &batch, done_out);
     if (txn_is_deferred(txn) && flags == KILN_PUT_REPLACE &&
         txn_deferred_put(txn, coll, keys, values, count)) {
         if (done_out != NULL)
@@ -285,6 +328,11 @@ kiln_status
 kiln_delete_many(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys, size_t count,
                  uint64_t *deleted_out)
 {
+    uint64_t deleted;
+
+    if (txn_is_concurrent(txn))
+        return concurrent_deletes(txn, coll, keys, count,
+                                  deleted_out != NULL ? deleted_out : &deleted);
     return delete_many(txn, coll, keys, count, PROGRAM, deleted_out);
 }
 
@@ -296,6 +344,8 @@ kiln_delete_blind(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys, size_t 
     struct tree *tree;
     ftk_status rc;
 
+    if (txn_is_concurrent(txn))
+        return concurrent_deletes(txn, coll, keys, count, NULL);
     FTK_TRY(write_begin(txn, coll, PROGRAM, &tree));
     FTK_TRY(check_keys(keys, count));
     FTK_TRY(api_lent_copy(txn, &lent, count));
@@ -339,6 +389,11 @@ delete_range(kiln_txn *txn, kiln_coll coll, const kiln_slice *low, const kiln_sl
     deletion.counts = deleted_out != NULL;
     deletion.deleted = 0;
     FTK_TRY(range_read(low, high, range));
+    if (txn_is_concurrent(txn)) {
+        rc = concurrent_hooks.delete_range(txn, coll, range->low, range->high,
+                                           deletion.counts ? &deletion.deleted : NULL);
+        goto out;
+    }
     FTK_TRY(write_begin(txn, coll, writer, &tree));
     tree->shrunk = true;
     if (!range->empty)

@@ -416,7 +416,7 @@ txn_begin(kiln_db *db, uint32_t kind, kiln_durability durability, uint32_t timeo
     if (kind != KILN_WRITE)
         return FTK_FAIL(FTK_INVALID,
                         "the transaction kind must be KILN_READ, KILN_WRITE, "
-                        "KILN_READ_NOWAIT or KILN_READ_STALE, not %u",
+                        "KILN_READ_NOWAIT, KILN_READ_STALE or KILN_CONCURRENT, not %u",
                         kind);
     if (FTK_UNLIKELY(db->sink != NULL) && db->sink->borrows)
         return db->sink->ops->begin(db, durability, timeout_ms, txn_out);

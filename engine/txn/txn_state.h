@@ -206,8 +206,8 @@ struct txn_writer {
     struct txn_feed feed;
 };
 
-/* For a transaction that began during a background replay (engine/recovery/early.h), and for a
- * guest's deferred writer (engine/db/txn_deferred.c). */
+/* For a transaction that began during a background replay (engine/recovery/early.h), for a guest's
+ * deferred writer (engine/db/txn_deferred.c), and for a concurrent one, which never catches up. */
 struct txn_early {
     ftk_status (*catch_up)(kiln_txn *txn); /* gives it its snapshot; NULL: it has that */
     struct early_value *values;            /* that it has lent, newest first */
@@ -237,6 +237,7 @@ struct kiln_txn {
     size_t tree_slot_count;
     struct tree *tree_last; /* the one used last in the present scope */
     struct txn_early early;
+    struct concurrent *concurrent; /* NULL unless it is KILN_CONCURRENT: db/concurrent_hooks.h */
     struct txn_named named;
 
     kiln_cursor *cursors;
@@ -281,9 +282,14 @@ txn_is_early(const kiln_txn *txn)
     return FTK_UNLIKELY(txn->early.catch_up != NULL);
 }
 static inline bool
+txn_is_concurrent(const kiln_txn *txn)
+{
+    return FTK_UNLIKELY(txn->concurrent != NULL);
+}
+static inline bool
 txn_is_deferred(const kiln_txn *txn)
 {
-    return txn_is_early(txn) && !txn->early.counted;
+    return txn_is_early(txn) && !txn->early.counted && !txn_is_concurrent(txn);
 }
 /* Before its snapshot is looked at.  errors: those of the replay; it stays early then. */
 static inline ftk_status

@@ -145,6 +145,10 @@ struct value_splice {
     const struct tree *tree;
     bool logs_change; /* a large result is logged as OP_SPLICE */
 };
+/* Set the offset of an append, and find the size of the result.  An absent key has the size 0.
+ * errors: FTK_NOTFOUND, FTK_INVALID (offset), FTK_TOOBIG. */
+ftk_status value_splice_check(struct value_splice *splice, bool found, uint64_t old_size,
+                              uint64_t *size_out);
 /* *size_out: of the result.  errors: FTK_NOTFOUND, FTK_INVALID (offset), FTK_TOOBIG, a put's. */
 ftk_status value_splice(kiln_txn *txn, struct tree *tree, struct value_splice splice,
                         uint64_t *size_out);
@@ -161,6 +165,8 @@ struct value_merger {
     size_t size_max;     /* of the old value, */
     ftk_status too_long; /* or else this is the error */
 };
+/* errors: merger->too_long. */
+ftk_status value_merger_check(const struct value_merger *merger, uint64_t old_size);
 ftk_status value_merge(kiln_txn *txn, struct tree *tree, kiln_slice key,
                        const struct value_merger *merger);
 

@@ -121,6 +121,25 @@ out:
 }
 
 ftk_status
+value_splice_check(struct value_splice *splice, bool found, uint64_t old_size, uint64_t *size_out)
+{
+    *size_out = 0;
+    if (splice->appends)
+        splice->offset = old_size;
+    else if (!found)
+        return FTK_ANSWER(FTK_NOTFOUND, "no such key");
+    if (splice->offset > old_size)
+        return FTK_FAIL(FTK_INVALID, "offset %llu is past the end of a value of %llu bytes",
+                        (unsigned long long)splice->offset, (unsigned long long)old_size);
+    if (splice->bytes.size > KILN_VALUE_MAX - splice->offset)
+        return FTK_FAIL(FTK_TOOBIG, "the value would exceed the limit of %u bytes", KILN_VALUE_MAX);
+    const uint64_t end = splice->offset + splice->bytes.size;
+
+    *size_out = end > old_size ? end : old_size;
+    return FTK_OK;
+}
+
+ftk_status
 value_splice(kiln_txn *txn, struct tree *tree, struct value_splice splice, uint64_t *size_out)
 {
     const struct value_source source = {.splice = &splice};
@@ -131,18 +150,7 @@ value_splice(kiln_txn *txn, struct tree *tree, struct value_splice splice, uint6
     *size_out = 0;
     splice.tree = tree;
     FTK_TRY(old_find(txn, tree, splice.key, &old));
-    if (splice.appends)
-        splice.offset = old.size;
-    else if (!old.place.path.exact)
-        FTK_TRY(FTK_ANSWER(FTK_NOTFOUND, "no such key"));
-    if (splice.offset > old.size)
-        FTK_TRY(FTK_FAIL(FTK_INVALID, "offset %llu is past the end of a value of %llu bytes",
-                         (unsigned long long)splice.offset, (unsigned long long)old.size));
-    if (splice.bytes.size > KILN_VALUE_MAX - splice.offset)
-        FTK_TRY(
-            FTK_FAIL(FTK_TOOBIG, "the value would exceed the limit of %u bytes", KILN_VALUE_MAX));
-    size = splice.offset + splice.bytes.size;
-    size = size > old.size ? size : old.size;
+    FTK_TRY(value_splice_check(&splice, old.place.path.exact, old.size, &size));
     splice.logs_change = old.place.path.exact && splice.bytes.size <= VALUE_PART_BYTES;
     if (splice.bytes.size == 0 && old.place.path.exact)
         rc = FTK_OK;
@@ -203,6 +211,16 @@ out:
 /* ---- merge ----------------------------------------------------------------------------------- */
 
 ftk_status
+value_merger_check(const struct value_merger *merger, uint64_t old_size)
+{
+    if (old_size <= merger->size_max)
+        return FTK_OK;
+    return FTK_FAIL(merger->too_long,
+                    "the value has %llu bytes; the limit for this operation is %zu",
+                    (unsigned long long)old_size, merger->size_max);
+}
+
+ftk_status
 value_merge(kiln_txn *txn, struct tree *tree, kiln_slice key, const struct value_merger *merger)
 {
     uint8_t *whole = NULL, before;
@@ -211,10 +229,7 @@ value_merge(kiln_txn *txn, struct tree *tree, kiln_slice key, const struct value
     ftk_status rc;
 
     FTK_TRY(old_find(txn, tree, key, &old));
-    if (old.size > merger->size_max)
-        FTK_TRY(FTK_FAIL(merger->too_long,
-                         "the value has %llu bytes; the limit for this operation is %zu",
-                         (unsigned long long)old.size, merger->size_max));
+    FTK_TRY(value_merger_check(merger, old.size));
     if (!old.is_near) {
         FTK_TRY(ftk_alloc(old.size + 1, (void **)&whole));
         FTK_TRY(old_read(txn, tree, key, 0, whole, old.size));
