@@ -11,9 +11,11 @@
 #include <stdatomic.h>
 
 #include "internal/kiln_frontend.h"
+#include "sql/read/sql_tags.h"
 #include "sql/sql_assert.h"
 #include "sql/sql_base.h"
 #include "sql/sql_partitions.h"
+#include "sql/write/sql_copies.h"
 
 #define SQL_TRY(call)                                                                              \
     do {                                                                                           \
@@ -294,9 +296,12 @@ struct kiln_sql {
 
     /* sql_statement.c and sql_guard.c */
     kiln_sql_statement *statements;
-    bool running;            /* a statement is inside a step */
-    uint8_t shapes;          /* the kiln_shapes that this step has read */
-    bool keeps_shapes;       /* CREATE TABLE AS is storing its rows */
+    bool running;         /* a statement is inside a step */
+    uint8_t shapes;       /* the kiln_shapes that this step has read */
+    struct sql_tags tags; /* of the current run */
+    bool needs_tags;      /* see sql_tags_are_needed */
+    struct sql_copies copies;
+    bool copies_table;       /* CREATE TABLE AS is storing its rows */
     sqlite3_stmt *stepped;   /* NULL for DDL */
     sqlite3_stmt *innermost; /* in sql_step; it may be a trigger's or a foreign key's */
     uint64_t deadline_ns;    /* 0: none */
@@ -656,8 +661,9 @@ char *sql_path_text(const struct sql_table *table, uint32_t owner, const char *n
 kiln_status sql_path_add(struct sql_table *table, const char *name, kiln_field field);
 /* Adds the paths that statements have named; in a program's own connection, those of a sample. */
 kiln_status sql_paths_add(struct sql_table *table);
+/* *value_out is valid until the next call for the column. */
 kiln_status sql_path_result(struct sql_table *table, int column, const kiln_record *record,
-                            sqlite3_context *context);
+                            sqlite3_context *context, kiln_datum *value_out);
 /* The document of a record with the path set to a value.  Free it with sqlite3_value_free. */
 kiln_status sql_path_assign(struct sql_table *table, int column, const kiln_record *record,
                             sqlite3_value *value, sqlite3_value **document_out);

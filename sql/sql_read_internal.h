@@ -165,7 +165,8 @@ uint32_t sql_condition_terms(uint8_t op, kiln_path path, uint32_t parameter, kil
 _Static_assert((int)SQL_HINT_CONVERTED < (int)SQL_SEEK_CODE, "each hint has its own code");
 /* sql_operand_bind for a hint. */
 kiln_status sql_forms_bind(const struct sql_binding *binding, const struct sql_column *column,
-                           int hint, sqlite3_value *value, uint8_t *op_out, kiln_datum *datum_out);
+                           const struct sql_condition *condition, sqlite3_value *value,
+                           uint8_t *op_out, kiln_datum *datum_out);
 /* The boolean or instant that SQL may show as this value.  False: there is none. */
 bool sql_shown_twin(const kiln_datum *value, kiln_datum *twin_out);
 bool sql_text_is_number(const kiln_datum *text, double *real_out);
@@ -289,7 +290,7 @@ sql_type_of(const struct sql_table *table, int column)
     const struct sql_column *own = &table->columns[column];
     if (own->type != KILN_ANY)
         return own->type;
-    if (own->declared == NULL && own->expression == NULL)
+    if (sql_column_is_widened(own) || (own->declared == NULL && own->expression == NULL))
         return SQL_INFERRED;
     if (own->affinity == SQL_AFFINITY_TEXT)
         return SQL_TEXTUAL;

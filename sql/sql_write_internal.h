@@ -99,6 +99,11 @@ struct sql_write {
     bool clears;          /* it is a DELETE of all rows, whose `main` calls SQL_CLEAR_FUNCTION */
     uint32_t parameter_count;
 
+    /* sql_copies.c */
+    char *text;   /* of the statement */
+    bool is_step; /* of a trigger */
+    bool *copied; /* by column: it may get a copy; NULL: not known yet */
+
     /* sql_direct_write.c */
     bool is_direct;
     struct sql_arena arena;
@@ -367,7 +372,12 @@ kiln_status sql_column_supply(struct sql_row *row, const struct sql_column *colu
                               sqlite3_value *value);
 /* SQLite's subtype of the value that the statement gives a column, which marks JSON; else 0. */
 unsigned sql_row_subtype(const struct sql_row *row, int column);
-/* A text is borrowed from the record, or is in the arena. */
+/* Reads a column, and makes it the tagged result of `context`.  A text is borrowed from the record,
+ * or is in the arena. */
+kiln_status sql_record_result(const struct sql_table *table, const kiln_record *record, int column,
+                              struct sql_arena *arena, sqlite3_context *context,
+                              kiln_datum *value_out);
+/* The same without a result. */
 kiln_status sql_record_value(const struct sql_table *table, const kiln_record *record, int column,
                              struct sql_arena *arena, kiln_datum *value_out);
 

@@ -138,6 +138,13 @@ client_scan_request_write(const struct scan *scan, struct cursor *cursor, uint32
     }
     ftk_buffer_printf(request->before, "SELECT %s", table->rowid);
     columns_write(scan, ", ", request->before);
+    for (uint32_t i = 0; i < table->column_count; i++) {
+        if (!is_tagged(scan, i))
+            continue;
+        ftk_buffer_printf(request->before, ", " SQL_TAG_FUNCTION "(");
+        client_sql_name_write(request->before, table->columns[i].name);
+        ftk_buffer_printf(request->before, ")");
+    }
     ftk_buffer_printf(request->before, " FROM ");
     client_sql_name_write(request->before, table->name);
     client_scan_where_write(scan, cursor, mask, false, request->before);

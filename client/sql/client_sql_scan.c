@@ -313,6 +313,9 @@ row_next(struct cursor *cursor)
     for (uint32_t i = 0; i < count + cursor->sql->split.partial_count && !cursor->row.ended; i++)
         if (i >= count || is_used(scan, i))
             cursor->columns[i] = partition_datum_get(&row);
+    for (uint32_t i = 0; i < count && !cursor->row.ended; i++)
+        if (is_tagged(scan, i))
+            cursor->columns[count + i] = partition_datum_get(&row);
     if (!cursor->row.ended && row.left.size > 0)
         cursor->sql->shapes |= partition_datum_get(&row).integer & KILN_SHAPES_BOTH;
     if (row.failed)
@@ -528,8 +531,18 @@ scan_eof(sqlite3_vtab_cursor *base)
 static int
 scan_column(sqlite3_vtab_cursor *base, sqlite3_context *context, int column)
 {
-    sql_result(context, &((struct cursor *)base)->columns[column]);
-    return SQLITE_OK;
+    const struct cursor *cursor = (struct cursor *)base;
+    const struct remote_table *table = cursor->scan->table;
+    struct client_sql *sql = cursor->sql;
+
+    sql_result(context, &cursor->columns[column]);
+    if ((uint32_t)column >= table->column_count || !is_tagged(cursor->scan, (uint32_t)column))
+        return SQLITE_OK;
+    const int64_t tag = cursor->columns[table->column_count + (uint32_t)column].integer;
+    const kiln_status status =
+        sql_tag_note(sql->session, table->columns[column].name, (enum sql_tag)tag, context);
+
+    return report(sql, client_sql_status(sql->reading, sql->session, status));
 }
 
 static int
@@ -543,7 +556,7 @@ static int
 scan_open(sqlite3_vtab *vtab, sqlite3_vtab_cursor **cursor_out)
 {
     const struct remote_table *table = ((struct vtab *)vtab)->table;
-    size_t width = table->column_count + table->sql->split.partial_count;
+    size_t width = 2 * (size_t)table->column_count + table->sql->split.partial_count;
     struct cursor *cursor;
     ftk_status rc = ftk_zalloc(sizeof(*cursor) + width * sizeof(kiln_datum), (void **)&cursor);
 

@@ -5,6 +5,7 @@
 
 #include "client/sql/client_sql_internal.h"
 #include "sql/read/sql_forms.h"
+#include "sql/read/sql_tags.h"
 
 enum {
     CONDITIONS_MAX = 16,
@@ -60,7 +61,7 @@ struct cursor {
     struct client_stream *stream; /* NULL: the rows come from scan->lookup */
     struct client_row row;
     int64_t key;
-    kiln_datum columns[]; /* then the partial aggregates */
+    kiln_datum columns[]; /* then the partial aggregates, or else a tag for each column */
 };
 
 /* The texts for SQLPAGE, which puts `condition` and a range of ids between the other two. */
@@ -82,6 +83,14 @@ is_used(const struct scan *scan, uint32_t column)
 {
     return scan->table->kind == REMOTE_EACH ||
            (scan->used >> (column < LAST_USED_BIT ? column : LAST_USED_BIT) & 1) != 0;
+}
+
+/* Does a row end with the tag of this column?  A statement that needs tags is not split. */
+static inline bool
+is_tagged(const struct scan *scan, uint32_t column)
+{
+    return scan->table->columns[column].is_widened && is_used(scan, column) &&
+           sql_tags_are_needed(scan->table->sql->session);
 }
 
 static inline uint32_t

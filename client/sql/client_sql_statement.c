@@ -4,6 +4,7 @@
 #include "client/sql/client_sql_internal.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
+#include "sql/read/sql_tags.h"
 #include "sql/sql_switches.h"
 
 static ftk_status
@@ -324,8 +325,9 @@ running_compile(struct client_sql *sql, bool fully)
     ftk_status rc;
 
     FTK_TRY(comparisons_correct(sql, keeps_where));
-    /* A partial aggregate would lose the collation of its column. */
-    FTK_TRY(client_sql_split(sql, fully && (sql->tables == NULL || !sql->tables->collated)));
+    /* The rows of a split have no tags.  A partial aggregate would lose its column's collation. */
+    if (!sql_tags_are_needed(sql->session))
+        FTK_TRY(client_sql_split(sql, fully && (sql->tables == NULL || !sql->tables->collated)));
     if (sql->split.partial_count > 0)
         FTK_TRY(client_sql_table_register(sql->tables));
     if (sql->split.kind != SPLIT_NONE)

@@ -66,7 +66,7 @@ typedef struct kiln_column_info {
     uint8_t base; /* the type in a container that has not changed it */
     /* 1 << type for each type that no value has; doubles count as integers.  It is 0 if the type
      * any was declared.  Without a record of the types, as in kiln_column_describe, the column is
-     * taken to have its base type, numbers, texts and bytes. */
+     * taken to have them all. */
     uint8_t lacks;
     uint64_t first_id; /* of the record that added it; 0: it was set.  It orders merged lists. */
 } kiln_column_info;

@@ -7,6 +7,7 @@
 #include "sql/parse/sql_tree.h"
 #include "sql/read/sql_forms.h"
 #include "sql/read/sql_rank.h"
+#include "sql/read/sql_unconverted.h"
 #include "sql/sql_pooled.h"
 #include "sql/sql_schema_internal.h"
 
@@ -224,6 +225,9 @@ register_all(kiln_sql *sql)
     SQL_TRY(sql_sqlite(sql, sql->sqlite,
                        sqlite3_create_collation(sql->sqlite, SQL_DRAWN_COLLATION, SQLITE_UTF8, NULL,
                                                 sql_bytes_collate)));
+    SQL_TRY(sql_sqlite(sql, sql->sqlite,
+                       sqlite3_create_collation(sql->sqlite, SQL_WIDENED_COLLATION, SQLITE_UTF8,
+                                                NULL, sql_bytes_collate)));
     sql_collations_offer(sql->sqlite, SQL_COLLATIONS_SESSION);
     SQL_TRY(sql_listings_register(sql));
     if (sql->owns_sqlite)
@@ -235,6 +239,7 @@ register_all(kiln_sql *sql)
     SQL_TRY(
         sql_function_register(sql, SQL_STORED_FUNCTION, 4, SQL_STORED_FLAGS, sql_stored_function));
     SQL_TRY(sql_sqlite(sql, sql->sqlite, sql_forms_register(sql->sqlite)));
+    SQL_TRY(sql_tags_register(sql));
     if (!sql->owns_sqlite)
         SQL_TRY(sql_function_register(sql, "kiln_ddl", 1, SQLITE_DIRECTONLY, ddl_function));
 out:

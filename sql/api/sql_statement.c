@@ -41,6 +41,7 @@ struct kiln_sql_statement {
     bool names_savepoint; /* it is SAVEPOINT, RELEASE or ROLLBACK TO */
     bool changes_state;   /* it may change the session's kiln_sql_state */
     kiln_shapes shapes;   /* of the run */
+    struct sql_tags tags; /* likewise */
     uint32_t parameter_count;
     uint64_t generation; /* of the schema that a query was compiled for */
     uint64_t outgrowths; /* likewise */
@@ -278,7 +279,8 @@ only_statement_check(kiln_sql *sql, const char *rest, size_t size)
     return rc;
 }
 
-/* The internal functions would let a query write.  A client sends those of sql_compare.c. */
+/* The internal functions would let a query write.  A client sends those of sql_compare.c, and
+ * asks for tags. */
 static kiln_status
 names_check(kiln_sql *sql, const char *text)
 {
@@ -286,7 +288,7 @@ names_check(kiln_sql *sql, const char *text)
         return KILN_OK;
     for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at))
         if (at.text[0] != '\'' && !sql_token_is(at, SQL_STORED_FUNCTION) &&
-            !sql_token_is(at, "kiln$in") &&
+            !sql_token_is(at, "kiln$in") && !sql_token_is(at, SQL_TAG_FUNCTION) &&
             sqlite3_strnicmp(at.text + (at.kind == SQL_QUOTED), "kiln$", 5) == 0 &&
             sql_table_of_token(sql, at) == NULL && sql_token_after(at).text[0] == '(')
             return sql_fail(sql, KILN_INVALID, "names that begin with kiln$ are reserved");
@@ -596,6 +598,7 @@ run_begin(kiln_sql_statement *statement)
     statement->deadline_ns = time_ns != 0 ? sql_now_ns() + time_ns : 0;
     statement->result_bytes = statement->changes = 0;
     statement->shapes = KILN_SHAPES_NONE;
+    statement->tags = (struct sql_tags){0};
     if (sql->external) { /* the program may have changed anything */
         sql->epoch += (sql->options.flags & SQL_SOLE_WRITER) == 0;
         SQL_TRY(sql_external_begin(sql));
@@ -858,13 +861,17 @@ row_next(kiln_sql_statement *statement)
     if (statement->state == FINISHED)
         return KILN_NOTFOUND;
     const uint8_t outer_shapes = sql->shapes; /* a callback may step another statement */
+    const struct sql_tags outer_tags = sql->tags;
 
     sql->shapes = KILN_SHAPES_NONE;
+    sql->tags = statement->tags;
     kiln_status rc = statement->write == NULL && statement->kind == PLAIN && sql->pinned_time == 0
                          ? row_step(statement)
                          : change_step(statement);
     statement->shapes |= sql->shapes;
     sql->shapes = outer_shapes;
+    statement->tags = sql->tags;
+    sql->tags = outer_tags;
     return rc == KILN_OK || rc == KILN_NOTFOUND ? rc : sql_confirm(sql, rc);
 }
 

@@ -259,6 +259,8 @@ sql_cursor_begin(sqlite3_vtab *vtab)
         sql_idle(sql);
         return code;
     }
+    if (!sql->owns_sqlite && sql->cursor_count == 0) /* a run begins */
+        sql->tags = (struct sql_tags){0};
     sql->pinned |= inside && sql->joined;
     if (sql->pinned && table != NULL && sql_read_note(sql, table->container) != KILN_OK)
         return sql_report(vtab, sql->status);

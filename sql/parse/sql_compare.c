@@ -354,62 +354,25 @@ list_correct(struct corrector *corrector, const struct comparison *comparison)
 
 /* ---- USING and NATURAL ----------------------------------------------------------------------- */
 
-/* `join` is a USING, or the SOURCE after NATURAL. */
-static bool
-join_names(const struct sql_node *join, const char *name)
-{
-    SQL_EACH_CHILD (at, join)
-        if (sql_token_names(at->name, name))
-            return true;
-    return join->kind == TREE_SOURCE;
-}
-
-static kiln_status
-join_pair_check(kiln_sql *sql, const struct sql_node *at, struct sql_origins own,
-                struct sql_origins others)
-{
-    for (const struct sql_origin *it = own.items; it != SQL_ITEMS_END(&own); it++) {
-        enum sql_conversion conversion = sql_conversion_of(it->column);
-        if (it->name == NULL || !join_names(at, it->name))
-            continue;
-        const struct sql_origin *other = sql_origins_named(others, it->name);
-        if (other != NULL && sql_widened_join_check(sql, it, other) != KILN_OK)
-            return sql->status;
-        if (conversion == SQL_CONVERTS_NOTHING || conversion == SQL_CONVERTS_INSTANTS)
-            continue;
-        if (other != NULL && other->column != NULL && !other->column->repeated &&
-            sql_column_is_textual(other->column))
-            return sql_fail(sql, KILN_UNSUPPORTED,
-                            "USING and NATURAL cannot compare %s column %s.%s with a text; use ON",
-                            sql_type_name(it->column->repeated ? KILN_GROUP : it->column->type),
-                            it->table->name, it->column->name);
-    }
-    return KILN_OK;
-}
-
 /* These comparisons have no text that could be corrected. */
 static kiln_status
-join_check(struct corrector *corrector, const struct sql_node *at)
+joined_check(void *session, const struct sql_node *join, const struct sql_origin *own,
+             const struct sql_origin *other)
 {
-    const struct sql_sources *sources = &corrector->tracer.sources;
-    const struct sql_source *end = SQL_ITEMS_END(sources);
-    const struct sql_node *scope = sql_scope_of(at);
-    struct sql_origins own, others;
-    kiln_status rc = KILN_OK;
+    const enum sql_conversion conversion = sql_conversion_of(own->column);
+    const struct sql_column *text = other->column;
+    kiln_sql *sql = session;
+    const kiln_status rc = sql_widened_join_check(sql, own, other);
 
-    for (const struct sql_source *a = sources->items; a != end; a++) {
-        if (a->scope != scope)
-            continue;
-        SQL_TRY(sql_origins_of_source(&corrector->tracer, a, &own));
-        for (const struct sql_source *b = sources->items; b != end; b++) {
-            if (b == a || b->scope != scope)
-                continue;
-            SQL_TRY(sql_origins_of_source(&corrector->tracer, b, &others));
-            SQL_TRY(join_pair_check(corrector->sql, at, own, others));
-        }
-    }
-out:
-    return rc;
+    (void)join;
+    if (rc != KILN_OK || conversion == SQL_CONVERTS_NOTHING || conversion == SQL_CONVERTS_INSTANTS)
+        return rc;
+    if (text == NULL || text->repeated || !sql_column_is_textual(text))
+        return rc;
+    return sql_fail(sql, KILN_UNSUPPORTED,
+                    "USING and NATURAL cannot compare %s column %s.%s with a text; use ON",
+                    sql_type_name(own->column->repeated ? KILN_GROUP : own->column->type),
+                    own->table->name, own->column->name);
 }
 
 /* ---- UNION, INTERSECT and EXCEPT ------------------------------------------------------------- */
@@ -420,7 +383,7 @@ result_convert(struct corrector *corrector, struct part *part, struct sql_origin
 {
     const enum sql_conversion conversion = sql_conversion_of(to->column);
 
-    if (conversion == SQL_CONVERTS_NOTHING || !to->mixed)
+    if (!to->mixed)
         return KILN_OK;
     if (conversion != SQL_CONVERTS_INSTANTS)
         return sql_conversion_of(part->origin.column) == SQL_CONVERTS_NOTHING || part->origin.mixed
@@ -435,6 +398,31 @@ result_convert(struct corrector *corrector, struct part *part, struct sql_origin
         return part_enclose(corrector, part, sqlite3_mprintf(" "),
                             sqlite3_mprintf(" COLLATE " SQL_TIME_COLLATION " "));
     return KILN_OK;
+}
+
+/* The values of a widened column would each convert a text in their own way, so the run fails if
+ * one of them would.  A call in the first SELECT would hide from a frame that it has arrays. */
+static kiln_status
+result_check(struct corrector *corrector, struct part *part, const struct sql_origin *to,
+             bool is_first)
+{
+    const uint8_t tags = sql_widened_compound_tags(to, &part->origin, part->node);
+
+    if (tags == 0)
+        return KILN_OK;
+    const char *table = to->widened.table->name, *column = to->widened.column->name;
+
+    if (is_first && part->origin.column != NULL && part->origin.column->may_repeat)
+        return sql_fail(corrector->sql, KILN_UNSUPPORTED,
+                        "cannot compare column %s.%s with a text in UNION, INTERSECT or EXCEPT, "
+                        "because it has had values of several types; use IN, or CAST the column",
+                        table, column);
+    char *after = sqlite3_mprintf(", %d, '%q.%q') ", tags, table, column);
+
+    if (after != NULL && part->collation != NULL)
+        after = sqlite3_mprintf("%zCOLLATE \"%w\" ", after, part->collation);
+    corrector->sql->needs_tags = true;
+    return part_enclose(corrector, part, sqlite3_mprintf(" " SQL_MEETS_FUNCTION "("), after);
 }
 
 /* A * has no text for each column, and the tree lacks some rows of an INSERT's VALUES.  Such a row
@@ -465,8 +453,9 @@ row_convert(struct corrector *corrector, const struct sql_node *row, struct sql_
             part.node = item->kind == TREE_RESULT ? item->first : item;
             item = item->next;
         }
-        rc = sql_widened_compound_check(corrector->sql, &wanted.items[i], &part.origin, part.node);
-        if (rc == KILN_OK)
+        if (sql_conversion_of(wanted.items[i].column) == SQL_CONVERTS_NOTHING)
+            rc = result_check(corrector, &part, &wanted.items[i], is_first);
+        else
             rc = result_convert(corrector, &part, &wanted.items[i], is_first);
         part_end(&part, i, true);
         if (encloses && part.origin.name != NULL)
@@ -514,7 +503,7 @@ key_renumber(struct corrector *corrector, const struct sql_node *key, const stru
                 (value->qualifier.size > 0 &&
                  !sql_tokens_name_alike(value->qualifier, key->qualifier)))
                 continue;
-            if (wanted.items[place].mixed)
+            if (wanted.items[place].mixed || wanted.items[place].widened.column != NULL)
                 sql_edit_replace(&corrector->edits, key->span, sqlite3_mprintf(" %u ", place + 1));
             return;
         }
@@ -662,9 +651,7 @@ node_correct(struct corrector *corrector, const struct sql_node *node)
     kiln_status rc = KILN_OK;
 
     if (node->kind == TREE_USING || node->kind == TREE_SOURCE)
-        return node->kind == TREE_USING || (node->op & TREE_NATURAL) != 0
-                   ? join_check(corrector, node)
-                   : KILN_OK;
+        return sql_joined_pairs_each(&corrector->tracer, node, joined_check, corrector->sql);
     if (node->kind == TREE_IN)
         return node->last->kind == TREE_ROW
                    ? list_correct(corrector, &comparison)

@@ -170,7 +170,7 @@ sql_statement_hazards(kiln_sql *sql, const char *text, uint32_t sought)
     if (text == NULL) {
         struct sql_running running;
 
-        sql_running_read(sql, &running);
+        sql_running_read(sql, false, &running);
         const uint32_t found = sql_running_hazards(&running, sought);
 
         sql_running_free(&running);

@@ -145,6 +145,7 @@ origin_of_column(const struct sql_table *table, const struct sql_column *column)
                                 .column = column,
                                 .has_affinity = true,
                                 .inherits = true,
+                                .passes = SQL_PASSES_COLUMN,
                                 .types = types_of_column(column),
                                 .no_text = type == KILN_INT || type == KILN_DOUBLE ||
                                            type == KILN_BOOL || type == KILN_BYTES};
@@ -170,6 +171,21 @@ stored_types(const struct sql_origin *origin)
     return origin->types & SQL_TYPES_STORED;
 }
 
+static uint32_t
+other_types(const struct sql_origin *origin)
+{
+    return origin->widened.column != NULL ? origin->widened.other_types : stored_types(origin);
+}
+
+static bool
+has_several_widened(const struct sql_origin *a, const struct sql_origin *b)
+{
+    if (a->widened.column == NULL || b->widened.column == NULL)
+        return a->widened.has_several || b->widened.has_several;
+    return a->widened.column != b->widened.column || a->widened.has_several ||
+           b->widened.has_several;
+}
+
 /* Adds the values of `other`, which is a later argument or a later SELECT of a compound query. */
 static void
 origin_merge(struct sql_origin *origin, struct sql_origin other)
@@ -178,11 +194,16 @@ origin_merge(struct sql_origin *origin, struct sql_origin other)
     enum sql_conversion others = sql_conversion_of(other.column);
     const struct sql_origin before = *origin;
     const uint32_t widened_types = stored_types(&before) | stored_types(&other);
+    const uint32_t unwidened_types = other_types(&before) | other_types(&other);
+    const bool has_several = has_several_widened(&before, &other);
 
     origin->types = other.types =
         before.types != 0 && other.types != 0 ? before.types | other.types : 0;
     origin->widened = other.widened = (before.widened.column != NULL ? before : other).widened;
     origin->widened.types = other.widened.types = widened_types;
+    origin->widened.other_types = other.widened.other_types = unwidened_types;
+    origin->widened.has_several = other.widened.has_several = has_several;
+    origin->passes = other.passes |= before.passes;
     origin->draws = other.draws |= before.draws;
     origin->of_each = other.of_each |= before.of_each;
     if (other.settled && other.no_text)
@@ -698,6 +719,7 @@ column_trace(struct sql_tracer *tracer, const struct sql_node *column,
         origin_out->no_text = origin_out->settled || sql_token_names_rowid(token);
         origin_out->types = origin_out->no_text ? 1 << KILN_INT : 0;
         origin_out->has_affinity = sql_token_names_rowid(token);
+        origin_out->passes = SQL_PASSES_COLUMN; /* such as excluded.x */
     }
 out:
     return rc;
@@ -731,6 +753,8 @@ arguments_passed(const struct sql_node *call)
         return UINT32_MAX;
     if (sql_node_calls(call, shifting))
         return 1 << 0 | 1 << 2;
+    if (sql_token_is(call->name, "kiln$typed")) /* a column of NEW; see sql_triggers.c */
+        return 1 << 1;
     return sql_token_names(call->name, "iif") ? 1 << 1 | 1 << 2 : sql_node_calls(call, first);
 }
 
@@ -758,6 +782,7 @@ value_trace(struct sql_tracer *tracer, const struct sql_node *value, struct sql_
     switch (value->kind) {
     case TREE_COLUMN: return column_trace(tracer, value, origin_out);
     case TREE_CALL: return call_trace(tracer, value, origin_out);
+    case TREE_PARAMETER: origin_out->passes = SQL_PASSES_PARAMETER; return KILN_OK;
     case TREE_QUERY:
         rc = sql_origins_of_query(tracer, value, &origins);
         if (origins.count == 1)

@@ -20,17 +20,22 @@ enum {
     SQL_TYPES_NUMERIC = 1 << KILN_ANY,      /* whatever NUMERIC affinity stores */
 };
 
+enum { SQL_PASSES_COLUMN = 1, SQL_PASSES_PARAMETER = 2 };
+
 struct sql_origin {
     const char *name; /* of a result column; NULL: it has none */
     const struct sql_table *table;
     const struct sql_column *column; /* NULL: there is no origin */
     const struct sql_source *source; /* of a COLUMN: the one that has its name; NULL: none */
     uint8_t draws;                   /* from sql_tracer.draws_find, for a result */
+    uint8_t passes;                  /* SQL_PASSES_*: the values that it may return unchanged */
     uint32_t types;                  /* the set that its values have; 0: unknown */
     struct {
         const struct sql_table *table;
         const struct sql_column *column; /* NULL: no value comes from a widened column */
         uint32_t types;                  /* the set that those values may have */
+        uint32_t other_types;            /* the set of its values from anywhere else */
+        bool has_several;                /* other widened columns have a part too */
     } widened;
     bool has_affinity; /* as a column or a CAST has, even if it converts nothing */
     bool direct;       /* it is the column itself, with its collation */

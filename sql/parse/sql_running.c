@@ -96,14 +96,17 @@ source_follow(struct sql_running *running, const struct sql_source *source)
 }
 
 void
-sql_running_read(kiln_sql *sql, struct sql_running *running_out)
+sql_running_read(kiln_sql *sql, bool expands, struct sql_running *running_out)
 {
     *running_out = (struct sql_running){.sql = sql};
     for (sqlite3_stmt *at = NULL; (at = sqlite3_next_stmt(sql->sqlite, at)) != NULL;) {
         if (!sqlite3_stmt_busy(at) || sqlite3_sql(at) == NULL)
             continue;
         running_out->writes |= !sqlite3_stmt_readonly(at);
-        text_add(running_out, sqlite3_sql(at));
+        char *expanded = expands ? sqlite3_expanded_sql(at) : NULL;
+
+        text_add(running_out, expanded != NULL ? expanded : sqlite3_sql(at));
+        sqlite3_free(expanded);
     }
     for (uint32_t i = 0; i < running_out->count; i++) { /* the list grows meanwhile */
         struct sql_sources sources;

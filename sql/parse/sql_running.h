@@ -21,8 +21,9 @@ struct sql_running {
     bool is_partial; /* a definition is missing, as when an authorizer hides it */
 };
 
-/* Call sql_running_free afterwards.  An error sets is_partial. */
-void sql_running_read(kiln_sql *sql, struct sql_running *running_out);
+/* Call sql_running_free afterwards.  An error sets is_partial.  With `expands`, the values of the
+ * parameters take their places. */
+void sql_running_read(kiln_sql *sql, bool expands, struct sql_running *running_out);
 void sql_running_free(struct sql_running *running);
 /* Apply sql_source_schema_check to all texts.  A program's own connection has compiled them without
  * that, because SQLite does not tell a virtual table which schema a statement has named. */

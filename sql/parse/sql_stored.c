@@ -44,6 +44,8 @@ json_store(kiln_sql *sql, sqlite3_value **argv, char **json_out)
     struct sql_column column = number >= 0 ? table->columns[number] : (struct sql_column){0};
     if (sql_column_is_widened(&column)) { /* only its objects convert */
         SQL_TRY(may_be_object(value) ? KILN_OK : KILN_NOTFOUND);
+        if (column.json_of != 0) /* a path without a field stores them as its document does */
+            column = table->columns[column.json_of - 1];
         column.type = KILN_GROUP;
     }
     if (sql_conversion_of(&column) != SQL_CONVERTS_JSON)

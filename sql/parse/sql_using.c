@@ -294,3 +294,61 @@ sql_using_correct(struct sql_tracer *tracer, char **text_out)
 out:
     return sql_edits_finish(sources->sql, &edits, sources->tree, rc, text_out);
 }
+
+/* ---- the pairs of a join that stays ---------------------------------------------------------- */
+
+/* `join` is a USING, or the SOURCE after NATURAL. */
+static bool
+join_has_name(const struct sql_node *join, const char *name)
+{
+    SQL_EACH_CHILD (at, join)
+        if (sql_token_names(at->name, name))
+            return true;
+    return join->kind == TREE_SOURCE;
+}
+
+static kiln_status
+namesakes_visit(const struct sql_node *join, struct sql_origins own, struct sql_origins others,
+                sql_joined_visitor *visit, void *context)
+{
+    kiln_status rc = KILN_OK;
+
+    for (const struct sql_origin *it = own.items; it != SQL_ITEMS_END(&own); it++) {
+        if (it->name == NULL || !join_has_name(join, it->name))
+            continue;
+        const struct sql_origin *other = sql_origins_named(others, it->name);
+
+        if (other != NULL)
+            SQL_TRY(visit(context, join, it, other));
+    }
+out:
+    return rc;
+}
+
+kiln_status
+sql_joined_pairs_each(struct sql_tracer *tracer, const struct sql_node *join,
+                      sql_joined_visitor *visit, void *context)
+{
+    const struct sql_sources *sources = &tracer->sources;
+    const struct sql_source *end = SQL_ITEMS_END(sources);
+    struct sql_origins own, others;
+    kiln_status rc = KILN_OK;
+
+    if (join->kind == TREE_SOURCE && (join->op & TREE_NATURAL) == 0)
+        return rc;
+    const struct sql_node *scope = sql_scope_of(join);
+
+    for (const struct sql_source *a = sources->items; a != end; a++) {
+        if (a->scope != scope)
+            continue;
+        SQL_TRY(sql_origins_of_source(tracer, a, &own));
+        for (const struct sql_source *b = sources->items; b != end; b++) {
+            if (b == a || b->scope != scope)
+                continue;
+            SQL_TRY(sql_origins_of_source(tracer, b, &others));
+            SQL_TRY(namesakes_visit(join, own, others, visit, context));
+        }
+    }
+out:
+    return rc;
+}

@@ -18,4 +18,13 @@
  * errors: those of sql_origin_find. */
 kiln_status sql_using_correct(struct sql_tracer *tracer, char **text_out);
 
+typedef kiln_status sql_joined_visitor(void *context, const struct sql_node *join,
+                                       const struct sql_origin *own,
+                                       const struct sql_origin *other);
+
+/* Visits the pairs of columns that a USING or a SOURCE may compare, each in both orders.
+ * errors: those of `visit` and sql_origin_find. */
+kiln_status sql_joined_pairs_each(struct sql_tracer *tracer, const struct sql_node *join,
+                                  sql_joined_visitor *visit, void *context);
+
 #endif

@@ -3,6 +3,7 @@
 #include "sql/parse/sql_widened.h"
 
 #include "sql/parse/sql_edits.h"
+#include "sql/parse/sql_using.h"
 #include "sql/parse/sql_varying.h"
 #include "sql/read/sql_forms.h"
 
@@ -20,19 +21,21 @@ static const struct class {
     uint32_t type;
     const char *test;
     const char *cast; /* NULL: it has none */
+    enum sql_tag tag; /* of the values that pass the test and are no twins */
 } classes[] = {
-    {KILN_BOOL, "+@ IN (0, 1) AND typeof(@) = 'integer'", "NUMERIC"},
-    {KILN_INT, "+@ < ''", "NUMERIC"},
+    {KILN_BOOL, "+@ IN (0, 1) AND typeof(@) = 'integer'", "NUMERIC", SQL_TAG_BOOLEAN},
+    {KILN_INT, "+@ < ''", "NUMERIC", SQL_TAG_NONE},
     {KILN_DATETIME,
      "CASE length(@) WHEN 19 THEN @ GLOB '?\?\?\?-?\?-?? ??:??:?\?' WHEN 26 THEN "
      "@ GLOB '?\?\?\?-?\?-?? ??:??:??.*' AND @ NOT GLOB '*.000000' END AND typeof(@) = 'text'",
-     "TEXT"},
+     "TEXT", SQL_TAG_INSTANT},
     {FAR_TIME,
      "length(@) > 17 AND CAST(@ AS INTEGER) || '' = +@ AND "
      "CAST(@ AS INTEGER) NOT BETWEEN -62167219200000000 AND 253402300799999999",
-     "TEXT"},
-    {KILN_GROUP, "@ GLOB '{*' AND CASE WHEN json_valid(@) THEN json(@) = +@ END", NULL},
-    {KILN_TEXT, "typeof(@) = 'text'", "TEXT"}};
+     "TEXT", SQL_TAG_INSTANT},
+    {KILN_GROUP, "@ GLOB '{*' AND CASE WHEN json_valid(@) THEN json(@) = +@ END", NULL,
+     SQL_TAG_OBJECT},
+    {KILN_TEXT, "typeof(@) = 'text'", "TEXT", SQL_TAG_NONE}};
 enum { CLASS_COUNT = sizeof(classes) / sizeof(*classes) };
 
 /* One value of an operand, which may be a row value or a query. */
@@ -45,8 +48,9 @@ struct part {
 /* A widened part whose class matters. */
 struct subject {
     struct part part;
-    uint32_t classes;           /* a set of types */
-    const struct class *chosen; /* for the copy that is being written; NULL: any other value */
+    uint32_t classes;               /* a set of types */
+    const struct sql_node *operand; /* the only one, if it may be written twice; otherwise NULL */
+    const struct class *chosen;     /* for the copy that is being written; NULL: any other value */
 };
 
 struct comparison {
@@ -58,6 +62,8 @@ struct comparison {
 struct writer {
     struct sql_tracer *tracer;
     sqlite3_str *text;
+    sql_widened_visitor *visit; /* for sql_widened_pairs_each */
+    void *context;
 };
 
 /* ---- which conversions matter ---------------------------------------------------------------- */
@@ -157,17 +163,16 @@ sql_widened_join_check(kiln_sql *sql, const struct sql_origin *own, const struct
 }
 
 /* A compound query applies no affinity, and values of one column are never converted. */
-kiln_status
-sql_widened_compound_check(kiln_sql *sql, const struct sql_origin *own,
-                           const struct sql_origin *other, const struct sql_node *other_value)
+uint8_t
+sql_widened_compound_tags(const struct sql_origin *own, const struct sql_origin *other,
+                          const struct sql_node *other_value)
 {
     struct sql_origin plain = *own;
 
     plain.has_affinity = false;
-    if (other->widened.column != NULL || classes_find(&plain, other, other_value) == 0)
-        return KILN_OK;
-    return refuse(sql, own, "with a text in UNION, INTERSECT or EXCEPT",
-                  "use IN, or CAST the column");
+    if (other->widened.column != NULL)
+        return 0;
+    return sql_tags_of_types(classes_find(&plain, other, other_value));
 }
 
 /* ---- the pairs of values that a node compares ------------------------------------------------ */
@@ -263,7 +268,10 @@ subject_add(kiln_sql *sql, struct comparison *comparison, const struct part *own
                       "compare each by itself");
     if (at == end)
         comparison->subjects[comparison->count++] = (struct subject){.part = *own};
+    const bool is_simple = other->node->kind == TREE_PARAMETER || other->node->kind == TREE_COLUMN;
+
     at->classes |= found;
+    at->operand = at == end && own->width == 0 && is_simple ? other->node : NULL;
     return KILN_OK;
 }
 
@@ -304,6 +312,29 @@ pattern_write(struct writer *writer, const char *pattern, const struct part *par
         sqlite3_str_appendall(writer->text, ")");
     }
     sqlite3_str_appendall(writer->text, pattern);
+out:
+    return rc;
+}
+
+/* Writes the test for a class.  It needs the tag only if the subject may have twins. */
+static kiln_status
+test_write(struct writer *writer, const struct subject *subject, const struct class *class)
+{
+    const struct sql_origin *origin = &subject->part.origin;
+    const unsigned tags = sql_tags_of_types(origin->widened.types);
+    kiln_status rc;
+
+    SQL_TRY(pattern_write(writer, class->test, &subject->part));
+    if (class->tag == SQL_TAG_NONE || (tags >> class->tag & 2) == 0)
+        goto out;
+    writer->tracer->sources.sql->needs_tags = true;
+    SQL_TRY(pattern_write(writer, " AND " SQL_IS_FUNCTION "(@", &subject->part));
+    sqlite3_str_appendf(writer->text, ", %d, %d, '%q.%q'", class->tag,
+                        sql_tags_of_types(origin->widened.other_types), origin->widened.table->name,
+                        origin->widened.column->name);
+    if (subject->operand != NULL)
+        SQL_TRY(pattern_write(writer, ", @", &(struct part){.node = subject->operand}));
+    sqlite3_str_appendall(writer->text, ")");
 out:
     return rc;
 }
@@ -381,7 +412,7 @@ rows_write(struct writer *writer, const struct comparison *comparison, const str
         if ((subject = subject_find(comparison, column->node, i)) == NULL)
             continue;
         sqlite3_str_appendall(writer->text, " AND ");
-        SQL_TRY(pattern_write(writer, subject->chosen->test, &subject->part));
+        SQL_TRY(test_write(writer, subject, subject->chosen));
     }
     sqlite3_str_appendall(writer->text, ") ");
 out:
@@ -441,8 +472,10 @@ choice_write(struct writer *writer, struct comparison *comparison, uint32_t firs
             continue;
         if (!has_rows) {
             sqlite3_str_appendall(writer->text, " WHEN ");
-            SQL_TRY(
-                pattern_write(writer, is_rest(subject, class) ? "1" : class->test, &subject->part));
+            if (is_rest(subject, class))
+                sqlite3_str_appendall(writer->text, "1");
+            else
+                SQL_TRY(test_write(writer, subject, class));
             sqlite3_str_appendall(writer->text, " THEN ");
         }
         subject->chosen = class;
@@ -673,6 +706,54 @@ parameters_number(const struct sql_node *root, struct sql_span span, struct sql_
     SQL_EACH_NODE (at, root, TREE_BIT(TREE_PARAMETER))
         if (at->span.text >= span.text && at->span.end <= span.end)
             sql_edit_replace(edits, at->span, sqlite3_mprintf(" ?%u ", at->number));
+}
+
+static kiln_status
+pair_report(const struct writer *writer, const struct sql_node *node, const struct part *own,
+            const struct part *other)
+{
+    const struct sql_widened_pair pair = {node,
+                                          &own->origin,
+                                          &other->origin,
+                                          own->width == 0 ? own->node : NULL,
+                                          other->width == 0 ? other->node : NULL,
+                                          classes_find(&own->origin, &other->origin, other->node)};
+
+    return pair.classes != 0 ? writer->visit(writer->context, &pair) : KILN_OK;
+}
+
+static kiln_status
+pairs_report(struct writer *writer, struct comparison *comparison, const struct part *left,
+             const struct part *right)
+{
+    const kiln_status rc = pair_report(writer, comparison->node, left, right);
+
+    return rc == KILN_OK ? pair_report(writer, comparison->node, right, left) : rc;
+}
+
+static kiln_status
+joined_report(void *context, const struct sql_node *join, const struct sql_origin *own,
+              const struct sql_origin *other)
+{
+    return pair_report(context, join, &(struct part){.origin = *own},
+                       &(struct part){.origin = *other});
+}
+
+kiln_status
+sql_widened_pairs_each(struct sql_tracer *tracer, sql_widened_visitor *visit, void *context)
+{
+    const uint64_t joining = TREE_BIT(TREE_USING) | TREE_BIT(TREE_SOURCE);
+    struct writer writer = {.tracer = tracer, .visit = visit, .context = context};
+    kiln_status rc = KILN_OK;
+
+    SQL_EACH_NODE (at, tracer->sources.tree->root, COMPARING | joining) {
+        if ((TREE_BIT(at->kind) & joining) != 0)
+            SQL_TRY(sql_joined_pairs_each(tracer, at, joined_report, &writer));
+        else
+            SQL_TRY(pairs_visit(&writer, &(struct comparison){.node = at}, pairs_report));
+    }
+out:
+    return rc;
 }
 
 kiln_status

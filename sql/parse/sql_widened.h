@@ -11,13 +11,16 @@
  *                   WHEN n is a text     THEN CAST(n AS TEXT) < ?1
  *                   ELSE n < ?1 END
  *
+ * Where SQL has one value for two types that the column may have, the test also asks for the value's
+ * tag (sql/read/sql_tags.h).
+ *
  * A CAST brings an affinity.  A note (sql_type_note) gives the value one of kiln's own types, so
  * sql_compare.c must correct the text afterwards.  A row evaluates only one copy.
  *
  * In `x IN (SELECT n ...)`, each copy has the rows of one class, and OR joins the copies.
  * An equality also gets a condition that an index or a hash join can serve (sql/read/sql_forms.h).
  * USING, NATURAL and compound queries have no comparison to copy.  If a conversion could change
- * their result, they become an ON (sql_using.h) or are refused.
+ * their result, they become an ON (sql_using.h) or fail.
  */
 #ifndef SQL_WIDENED_H
 #define SQL_WIDENED_H
@@ -31,12 +34,25 @@ kiln_status sql_widened_correct(struct sql_tracer *tracer, bool keeps_where, cha
 /* Is `own` widened, and may it convert the values of the other column? */
 bool sql_widened_converts(const struct sql_origin *own, const struct sql_origin *other);
 
-/* These fail with KILN_UNSUPPORTED if `own` is widened, and may convert the other column's values.
- * `other_value` is that of one result, or NULL. */
+/* Fails with KILN_UNSUPPORTED if `own` is widened, and may convert the other column's values. */
 kiln_status sql_widened_join_check(kiln_sql *sql, const struct sql_origin *own,
                                    const struct sql_origin *other);
-kiln_status sql_widened_compound_check(kiln_sql *sql, const struct sql_origin *own,
-                                       const struct sql_origin *other,
-                                       const struct sql_node *other_value);
+/* The tags of those values of `own` that may convert a result of the same compound query.
+ * `other_value` is that result, or NULL. */
+uint8_t sql_widened_compound_tags(const struct sql_origin *own, const struct sql_origin *other,
+                                  const struct sql_node *other_value);
+
+/* Two values that a text compares, the first of which is widened and may convert the other. */
+struct sql_widened_pair {
+    const struct sql_node *comparison; /* or a USING, or the SOURCE after NATURAL */
+    const struct sql_origin *own, *other;
+    const struct sql_node *own_value, *other_value; /* NULL: it is a column of a query or a join */
+    uint32_t classes; /* the types that may convert; KILN_INT stands for all numbers */
+};
+typedef kiln_status sql_widened_visitor(void *context, const struct sql_widened_pair *pair);
+
+/* Visits the pairs of a text that is not corrected.  errors: those of `visit` and sql_origin_find. */
+kiln_status sql_widened_pairs_each(struct sql_tracer *tracer, sql_widened_visitor *visit,
+                                   void *context);
 
 #endif

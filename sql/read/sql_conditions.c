@@ -378,6 +378,15 @@ may_convert_digits(const kiln_datum *list)
 }
 
 static bool
+has_number_text(const kiln_datum *list)
+{
+    for (const kiln_datum *at = list->list; at < list->list + list->size; at++)
+        if (at->type == KILN_TEXT && sql_text_is_number(at, &(double){0}))
+            return true;
+    return false;
+}
+
+static bool
 may_be_array(sqlite3_value *value)
 {
     const unsigned char *text =
@@ -409,8 +418,8 @@ sql_operand_bind(const struct sql_binding *binding, const struct sql_table *tabl
     kiln_sql *sql = binding->sql;
 
     if (condition->hint != 0)
-        return sql_forms_bind(binding, &table->columns[condition->column], condition->hint, value,
-                              op_out, datum_out);
+        return sql_forms_bind(binding, &table->columns[condition->column], condition, value, op_out,
+                              datum_out);
     if (condition->misses_arrays && value != NULL && may_find_array(condition, value)) {
         *op_out = SQL_ALWAYS;
         *datum_out = (kiln_datum){0};
@@ -448,6 +457,9 @@ sql_operand_bind(const struct sql_binding *binding, const struct sql_table *tabl
         (condition->literal || sqlite3_value_frombind(value)))
         return integer_text_bind(binding, value, op_out, datum_out);
     if (condition->relation == SQL_IN) {
+        if (!sql->owns_sqlite && *op_out == KILN_OP_IN && has_number_text(datum_out) &&
+            sql_column_is_widened(&table->columns[condition->column]))
+            *op_out = SQL_ALWAYS; /* see sql/read/sql_unconverted.h */
         if (type >= SQL_UNTYPED && *op_out == KILN_OP_IN && may_convert_digits(datum_out))
             *op_out |= SQL_OR_DIGITS;
         return rc;

@@ -16,6 +16,7 @@
 #include "sql/read/sql_record_column.h"
 #include "sql/read/sql_seek.h"
 #include "sql/read/sql_shapes.h"
+#include "sql/read/sql_unconverted.h"
 #include "sql/sql_assert.h"
 
 enum source { DONE, QUERY, BLANK, GROUPS, JOIN };
@@ -42,6 +43,8 @@ struct cursor {
     bool is_long;       /* a run has needed a second batch */
     bool may_keep;      /* the statement may be an UPDATE of this table */
     bool measures;      /* SQL_PLAN_MEASURES */
+    bool tags;          /* its values need sql_value_tag */
+    bool has_checks;    /* `checks` has been found for this plan */
     uint32_t key_count; /* so many slots are in `key` instead of the row */
     const kiln_datum *key;
     const int *slots;
@@ -51,6 +54,7 @@ struct cursor {
     struct sql_plan *plan;
     const char *code;
     struct sql_inspection inspection;
+    struct sql_checks checks;
     kiln_query *query;  /* of the current run; NULL: it uses none */
     bool last;          /* the query has no further batch */
     uint64_t delivered; /* rows that the query has returned since its start */
@@ -435,6 +439,9 @@ run_begin(struct cursor *cursor, sqlite3_value **argv)
     SQL_TRY(conditions_bind(plan, argv, cursor->inspection, &never));
     if (never)
         goto out;
+    if (cursor->inspection.has_checks && !cursor->has_checks)
+        SQL_TRY(sql_checks_find(plan, &cursor->checks));
+    cursor->has_checks = cursor->inspection.has_checks;
     if (plan->choice.seek_count > 0)
         SQL_TRY(sql_seek_bind(plan, argv, &ties));
     if (joins)
@@ -517,6 +524,9 @@ plan_leave(struct cursor *cursor)
                      (sql->pinned || (sql->cursor_count > 1 && !sql->external));
         sql_plan_return(cursor->plan, !again);
     }
+    if (cursor->has_checks || cursor->checks.items != NULL)
+        sql_checks_free(&cursor->checks);
+    cursor->has_checks = false;
     cursor->plan = NULL;
     cursor->code = NULL;
 }
@@ -552,6 +562,7 @@ cursor_filter(sqlite3_vtab_cursor *base, int code_offset, const char *text, int 
         cursor->inspection = (struct sql_inspection){0};
         if (!cursor->sql->owns_sqlite || (cursor->plan->choice.flags & PLAN_INSPECTED) != 0)
             SQL_TRY(sql_inspect(cursor->plan, code, &cursor->inspection));
+        cursor->tags = cursor->sql->copies.is_noting || sql_plan_reads_widened(cursor->plan);
         cursor->code = code;
     }
     SQL_TRY(SQL_CHECK(cursor->sql, cursor->sql->cursor_count > 0));
@@ -607,6 +618,19 @@ first_touch(struct cursor *cursor)
     return sql_report(cursor->base.pVtab, rc);
 }
 
+/* Call it after setting the result.  `is_json`: the text stands for an object or an array. */
+__attribute__((noinline)) static kiln_status
+result_tag(const struct cursor *cursor, sqlite3_context *context, int column,
+           const kiln_datum *value, bool is_json)
+{
+    const struct sql_table *table = cursor->plan->table;
+    const kiln_status rc = sql_checks_apply(&cursor->checks, table, column, value);
+
+    if (rc != KILN_OK)
+        return rc;
+    return sql_value_tag(cursor->sql, &table->columns[column], value, is_json, context);
+}
+
 /* A value that the query does not have: JSON, or the text of a MATCH. */
 __attribute__((noinline)) static int
 record_column(struct cursor *cursor, sqlite3_context *context, int column)
@@ -626,15 +650,18 @@ record_column(struct cursor *cursor, sqlite3_context *context, int column)
         return SQLITE_OK; /* it was deleted while the statement was open */
     SQL_KILN(sql, rc);
     if (table->columns[column].json_path != NULL) {
-        rc = sql_path_result(table, column, sql->record, context);
+        SQL_TRY(sql_path_result(table, column, sql->record, context, &value));
+        rc = sql_checks_apply(&cursor->checks, table, column, &value);
         goto out;
     }
     SQL_TRY(sql_value_of_column(sql, &table->columns[column], sql->record, &value, &json));
     sql_shape_note(sql, &table->columns[column], &value, json != NULL);
     if (json != NULL)
-        sqlite3_result_text(context, json, -1, sqlite3_free);
+        sqlite3_result_text(context, json, -1, SQLITE_TRANSIENT);
     else
         sql_result(context, &value);
+    rc = result_tag(cursor, context, column, &value, json != NULL);
+    sqlite3_free(json);
 out:
     return sql_report(cursor->base.pVtab, rc);
 }
@@ -734,6 +761,8 @@ cursor_column(sqlite3_vtab_cursor *base, sqlite3_context *context, int column)
         sqlite3_result_text(context, value->data, -1, SQLITE_TRANSIENT);
     else
         sql_result(context, value);
+    if (cursor->tags)
+        return sql_report(base->pVtab, result_tag(cursor, context, column, value, false));
     return SQLITE_OK;
 }
 

@@ -443,7 +443,10 @@ each_column(sqlite3_vtab_cursor *base, sqlite3_context *context, int column)
                             SQLITE_TRANSIENT);
     } else if (item->type != KILN_GROUP) {
         kiln_datum datum = sql_datum_of_item(item);
+        const struct sql_column own = {.name = cursor->path_name};
+
         sql_result(context, &datum);
+        rc = sql_value_tag(cursor->sql, &own, &datum, false, context);
     } else {
         SQL_TRY(sql_read(cursor->sql));
         SQL_TRY(sql_json_write(cursor->sql, item, cursor->end - cursor->at, false, &json));

@@ -161,7 +161,8 @@ sql_forms_find(const char *name, void (**function_out)(sqlite3_context *, int, s
 
 /* The list begins with the value itself, which a hash join uses. */
 static kiln_status
-list_bind(const struct sql_binding *binding, sqlite3_value *value, kiln_datum *list_out)
+list_bind(const struct sql_binding *binding, sqlite3_value *value, int form_count,
+          kiln_datum *list_out)
 {
     kiln_datum *values = sql_arena_take(binding->arena, sizeof(*values) * 2 * SQL_FORMS);
     struct forms forms;
@@ -169,7 +170,7 @@ list_bind(const struct sql_binding *binding, sqlite3_value *value, kiln_datum *l
 
     if (values == NULL || !forms_find(value, &forms))
         return sql_no_memory(binding->sql);
-    for (kiln_datum *form = forms.values; form < forms.values + SQL_FORMS; form++) {
+    for (kiln_datum *form = forms.values; form < forms.values + form_count; form++) {
         if (form->type == KILN_DATUM_NULL)
             continue;
         if (!sql_arena_keep(binding->arena, form))
@@ -182,9 +183,12 @@ list_bind(const struct sql_binding *binding, sqlite3_value *value, kiln_datum *l
 }
 
 kiln_status
-sql_forms_bind(const struct sql_binding *binding, const struct sql_column *column, int hint,
-               sqlite3_value *value, uint8_t *op_out, kiln_datum *datum_out)
+sql_forms_bind(const struct sql_binding *binding, const struct sql_column *column,
+               const struct sql_condition *condition, sqlite3_value *value, uint8_t *op_out,
+               kiln_datum *datum_out)
 {
+    const int hint = condition->hint;
+
     if (!sql_datum_of_value(value, datum_out))
         return sql_no_memory(binding->sql);
     *op_out = datum_out->type == KILN_DATUM_NULL ? SQL_NEVER : SQL_ALWAYS;
@@ -198,9 +202,13 @@ sql_forms_bind(const struct sql_binding *binding, const struct sql_column *colum
     if (hint == SQL_HINT_CONVERTED && sql_shown_twin(datum_out, &(kiln_datum){0}))
         return KILN_OK; /* texts have many spellings for it */
     *op_out = KILN_OP_IN;
-    if (hint == SQL_HINT_CONVERTED && is_number(datum_out))
+    const bool lacks_affinity =
+        !binding->sql->owns_sqlite && sqlite3_value_frombind(value) && !condition->casts;
+
+    if (hint == SQL_HINT_CONVERTED && is_number(datum_out) && !lacks_affinity)
         *op_out |= SQL_OR_DIGITS;
-    return list_bind(binding, value, datum_out);
+    return list_bind(binding, value, condition->exact ? SQL_FORM_AFFINITY + 1 : SQL_FORMS,
+                     datum_out);
 }
 
 /* ---- hashing --------------------------------------------------------------------------------- */

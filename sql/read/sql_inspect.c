@@ -5,6 +5,7 @@
 #include "sql/parse/sql_functions.h"
 #include "sql/parse/sql_running.h"
 #include "sql/read/sql_offer.h"
+#include "sql/read/sql_unconverted.h"
 
 _Static_assert(SQL_CONDITIONS_MAX <= 16, "an inspection has 16 bits for the conditions");
 
@@ -89,6 +90,20 @@ row_part_inspect(const struct sql_running *running, const struct sql_plan *plan,
     return KILN_OK;
 }
 
+/* ---- widened columns ------------------------------------------------------------------------- */
+
+bool
+sql_plan_reads_widened(const struct sql_plan *plan)
+{
+    const struct sql_table *table = plan->table;
+
+    for (uint32_t i = 0; i < table->column_count; i++)
+        if (sql_column_is_widened(&table->columns[i]) &&
+            (plan->choice.used >> (i < SQL_LAST_USED_BIT ? i : SQL_LAST_USED_BIT) & 1) != 0)
+            return true;
+    return false;
+}
+
 /* ---- the inspection -------------------------------------------------------------------------- */
 
 static kiln_status
@@ -108,6 +123,8 @@ conditions_inspect(const struct sql_running *running, const struct sql_plan *pla
 
     if (!sql->owns_sqlite)
         SQL_TRY(sql_running_schemas_check(running));
+    if (!sql->owns_sqlite && sql_plan_reads_widened(plan))
+        inspection->has_checks = sql_checks_may_exist(running, table);
     /* A session's own plans have left no such condition to SQLite. */
     if (has_draws && sql->owns_sqlite)
         SQL_TRY(sql_running_draws_check(sql, (choice->flags & SQL_PLAN_DRAWS) != 0));
@@ -146,7 +163,7 @@ sql_inspect(const struct sql_plan *plan, const char *code, struct sql_inspection
     memcpy(inspection_out, kept, sizeof(*inspection_out));
     if (inspection_out->is_done)
         return KILN_OK;
-    sql_running_read(plan->table->sql, &running);
+    sql_running_read(plan->table->sql, false, &running);
     const kiln_status rc = conditions_inspect(&running, plan, inspection_out);
 
     sql_running_free(&running);

@@ -22,6 +22,7 @@
 struct sql_inspection {
     uint16_t ignored;
     uint16_t in_row; /* it may be a part of a row value before IN, so a number is refused */
+    bool has_checks; /* see sql/read/sql_unconverted.h */
     bool is_done;
 };
 
@@ -32,6 +33,7 @@ void sql_inspection_reserve(sqlite3_str *text);
  * errors: KILN_UNSUPPORTED (no run can be right). */
 kiln_status sql_inspect(const struct sql_plan *plan, const char *code,
                         struct sql_inspection *inspection_out);
+bool sql_plan_reads_widened(const struct sql_plan *plan);
 /* The error for a number in a condition that is `in_row`. */
 kiln_status sql_row_number_refuse(const struct sql_table *table, int column);
 /* May a running statement have a condition on the column whose operand is not deterministic?

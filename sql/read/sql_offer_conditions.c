@@ -230,6 +230,30 @@ hint_take(struct sql_offer *offer, int number)
         choice->flags |= SQL_PLAN_JOINS;
 }
 
+/* In a program's own connection, an equality on a widened column searches as a hint does
+ * (sql/read/sql_unconverted.h).  That is exact for a literal text that looks like a number. */
+static void
+unconverted_take(const struct sql_offer *offer, struct sql_condition *condition,
+                 sqlite3_value *literal)
+{
+    kiln_datum number = {0};
+
+    if (condition->relation != SQLITE_INDEX_CONSTRAINT_EQ || condition->column == SQL_ROWID)
+        return;
+    if (!sql_column_is_widened(&offer->table->columns[condition->column]))
+        return;
+    if (condition->collation != 0 || condition->folded)
+        return;
+    if (literal != NULL && sqlite3_value_type(literal) == SQLITE_TEXT)
+        (void)sql_number_of_value(literal, &number);
+    const bool has_slot =
+        !condition->misses_arrays && offer->table->columns[condition->column].json_path == NULL;
+
+    condition->exact = has_slot && (number.type == KILN_INT || number.type == KILN_DOUBLE);
+    condition->hint = condition->exact ? SQL_HINT_CONVERTS : SQL_HINT_CONVERTED;
+    condition->casts &= !condition->exact;
+}
+
 kiln_status
 sql_offer_conditions(struct sql_offer *offer)
 {
@@ -295,6 +319,8 @@ sql_offer_conditions(struct sql_offer *offer)
                 !condition->exact && sql_type_has_texts(type) &&
                 sql_parameter_may_convert(sql, text, &offer->table->columns[condition->column]);
         }
+        if (!sql->owns_sqlite)
+            unconverted_take(offer, condition, *literal);
         if (sql_condition_is_key(condition))
             choice->flags |= SQL_PLAN_JOINS;
         if (text == NULL && sql_condition_hazards(type, condition) != 0) {
@@ -309,6 +335,8 @@ sql_offer_conditions(struct sql_offer *offer)
         condition->exact &= condition->relation != SQL_IN &&
                             !needs_check(offer->table, condition) &&
                             (condition->collation == 0 || (choice->flags & SQL_PLAN_JOINS) == 0);
+        if (condition->hint != 0 && condition->exact) /* a hash table would find more rows */
+            choice->flags &= ~(uint32_t)SQL_PLAN_JOINS;
         SQL_REQUIRE(offer->table->sql,
                     !condition->exact || !(condition->folded || condition->guarded ||
                                            condition->casts)); /* invariant 5 */
@@ -316,7 +344,10 @@ sql_offer_conditions(struct sql_offer *offer)
         info->aConstraintUsage[offer->constraints[i]].omit = sql_probe_omits(
             sql_column_probe(offer->table->sql, offer->table, condition->column), condition->exact,
             sql_column_has_index(offer->table, condition->column));
-        if (condition->relation == SQLITE_INDEX_CONSTRAINT_EQ && condition->exact &&
+        const bool has_one_value =
+            condition->relation == SQLITE_INDEX_CONSTRAINT_EQ && condition->hint == 0;
+
+        if (has_one_value && condition->exact &&
             (condition->column == SQL_ROWID || offer->table->columns[condition->column].unique))
             info->idxFlags |= SQLITE_INDEX_SCAN_UNIQUE;
     }

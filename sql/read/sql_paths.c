@@ -168,16 +168,29 @@ out:
 
 kiln_status
 sql_path_result(struct sql_table *table, int number, const kiln_record *record,
-                sqlite3_context *context)
+                sqlite3_context *context, kiln_datum *value_out)
 {
     struct sql_column *column = &table->columns[number];
     kiln_status rc;
 
-    SQL_TRY(path_statement(table, "SELECT json_extract(?1, ?2)", &column->default_value));
+    SQL_TRY(path_statement(table, "SELECT json_extract(?1, ?2), json_type(?1, ?2)",
+                           &column->default_value));
     SQL_TRY(document_bind(table, record, (int)column->json_of - 1, column->default_value));
     sqlite3_bind_text(column->default_value, 2, column->json_path, -1, SQLITE_STATIC);
     SQL_TRY(sql_sqlite(table->sql, table->shadow, sqlite3_step(column->default_value)));
-    sqlite3_result_value(context, sqlite3_column_value(column->default_value, 0));
+    sqlite3_value *value = sqlite3_column_value(column->default_value, 0);
+    const char *type = (const char *)sqlite3_column_text(column->default_value, 1);
+
+    sqlite3_result_value(context, value);
+    SQL_TRY(sql_datum_of_value(value, value_out) ? KILN_OK : sql_no_memory(table->sql));
+    if (type == NULL)
+        goto out;
+    const bool is_json = strcmp(type, "object") == 0 || strcmp(type, "array") == 0;
+
+    if (strcmp(type, "true") == 0 || strcmp(type, "false") == 0)
+        value_out->type = KILN_BOOL;
+    /* JSON keeps SQLite's subtype, so that it stays JSON in a function. */
+    rc = sql_value_tag(table->sql, column, value_out, is_json, is_json ? NULL : context);
 out:
     return rc;
 }

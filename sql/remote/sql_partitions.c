@@ -150,7 +150,7 @@ sql_bare_guard(sqlite3 *sqlite, const kiln_sql_options *options, kiln_sql **sql_
     sql->running = sql->has_plain_parameters = true;
     if (sqlite3_create_function(sqlite, SQL_STORED_FUNCTION, 4, SQLITE_UTF8 | SQL_STORED_FLAGS, sql,
                                 sql_stored_function, NULL, NULL) != SQLITE_OK ||
-        sql_forms_register(sqlite) != SQLITE_OK)
+        sql_forms_register(sqlite) != SQLITE_OK || sql_tags_register_bare(sql) != SQLITE_OK)
         return KILN_NOMEM;
     return sql_guard(sql);
 }

@@ -9,7 +9,6 @@
 #include "internal/kiln_rules.h"
 #include "sql/api/sql_allowed.h"
 #include "sql/parse/sql_origin.h"
-#include "sql/schema/sql_marks.h"
 #include "sql/schema/sql_statistics.h"
 
 enum action {
@@ -303,13 +302,11 @@ copy_text(const char *table, const char *query)
                            table, query);
 }
 
-/* The copy of a widened column is widened too.  0: the source is anything else. */
-static uint8_t
-lacks_of_source(const struct sql_origin *origin)
+/* The copy of a widened column is widened too. */
+static bool
+is_widened(const struct sql_origin *source)
 {
-    if (origin->widened.column == NULL || !origin->has_affinity)
-        return 0;
-    return sql_mark_lacks(origin->widened.types);
+    return source->widened.column != NULL && source->has_affinity;
 }
 
 static kiln_status
@@ -348,8 +345,7 @@ table_create_as(const struct ddl *ddl)
                           sql_tracer_has_compound(&tracer) ? &set : NULL, column));
         column->type = KILN_ANY;
         if (is_traced && column->declared[0] == '\0')
-            column->lacks = lacks_of_source(&origins.items[i]);
-        column->is_marked = column->lacks != 0;
+            column->is_marked = is_widened(&origins.items[i]);
     }
     text = sql_table_text(&table, SQL_FORM_VISIBLE);
     if (text == NULL)
@@ -362,9 +358,10 @@ table_create_as(const struct ddl *ddl)
     select = NULL;
     SQL_TRY(sql_prepare_owned(sql, copy_text(ddl->name, query), &select));
     SQL_TRY(arguments_bind(ddl, select));
-    sql->keeps_shapes = true;
+    sql->copies_table = sql->copies.is_noting = true;
     rc = sql_sqlite(sql, sql->sqlite, sqlite3_step(select));
-    sql->keeps_shapes = false;
+    sql->copies_table = false;
+    sql_copies_free(&sql->copies);
     sqlite3_set_last_insert_rowid(sql->sqlite, last_id);
 out:
     sql_tracer_end(&tracer);

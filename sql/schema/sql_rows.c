@@ -243,7 +243,7 @@ schemas_check(kiln_sql *sql)
 {
     struct sql_running running;
 
-    sql_running_read(sql, &running);
+    sql_running_read(sql, false, &running);
     const kiln_status rc = sql_running_schemas_check(&running);
 
     sql_running_free(&running);

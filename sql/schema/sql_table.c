@@ -2,6 +2,7 @@
 /* sql/schema/sql_table.c -- the columns of a table, from its declaration or its records. */
 #include <stdlib.h>
 
+#include "sql/read/sql_unconverted.h"
 #include "sql/schema/sql_indexes.h"
 #include "sql/schema/sql_marks.h"
 #include "sql/sql_schema_internal.h"
@@ -101,6 +102,12 @@ array_suffix(const struct sql_column *column)
     return column->may_repeat ? SQL_MAYBE_ARRAY : "";
 }
 
+static bool
+is_unconverted(const struct sql_table *table, const struct sql_column *column)
+{
+    return !table->sql->owns_sqlite && sql_column_is_widened(column) && column->collation == NULL;
+}
+
 char *
 sql_table_text(const struct sql_table *table, enum sql_form form)
 {
@@ -117,7 +124,7 @@ sql_table_text(const struct sql_table *table, enum sql_form form)
             continue;
         sqlite3_str_appendf(text, "%s\"%w\"", i > 0 ? ", " : "", column->name);
         if (column->is_marked)
-            sql_mark_append(text, column->lacks);
+            sqlite3_str_appendall(text, SQL_MARK);
         const char *hidden = is_virtual && column->hidden ? " HIDDEN" : "";
         if (column->declared != NULL && column->declared[0] != '\0')
             sqlite3_str_appendf(text, " \"%w%s\"", column->declared, hidden);
@@ -127,6 +134,8 @@ sql_table_text(const struct sql_table *table, enum sql_form form)
         /* In a program's own connection, an instant is the text that it shows. */
         const char *collation =
             time && table->sql->owns_sqlite ? SQL_TIME_COLLATION : column->collation;
+        if (is_virtual && is_unconverted(table, column))
+            collation = SQL_WIDENED_COLLATION;
         if (collation != NULL)
             sqlite3_str_appendf(text, " COLLATE \"%w\"", collation);
     }

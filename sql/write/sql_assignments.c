@@ -345,9 +345,10 @@ excluded_function(sqlite3_context *context, int argc, sqlite3_value **argv)
         sqlite3_result_int64(context, (int64_t)row->id);
     if (row == NULL || row->record == NULL || column >= row->table->column_count)
         return;
-    kiln_status rc = sql_record_value(row->table, row->record, (int)column, &arena, &value);
-    sql_result(context, &value);
-    sqlite3_result_subtype(context, sql_row_subtype(row, (int)column));
+    kiln_status rc =
+        sql_record_result(row->table, row->record, (int)column, &arena, context, &value);
+    if (sql_row_subtype(row, (int)column) == SQL_JSON_SUBTYPE)
+        sqlite3_result_subtype(context, SQL_JSON_SUBTYPE);
     sql_arena_free(&arena);
     sql_function_end(context, sql, rc);
 }

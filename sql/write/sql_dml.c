@@ -619,6 +619,7 @@ sql_write_compile(kiln_sql *sql, const char *text, struct sql_write **write_out)
     if (write->writes)
         SQL_TRY(target_find(&source));
     if (write->writes && write->table != NULL) {
+        SQL_TRY(sql_copy(sql, text, &write->text));
         SQL_TRY(source_number(&source, &numbered));
         sqlite3_str *copy = sqlite3_str_new(NULL);
         rc = parts_compile(&source, copy);
@@ -652,6 +653,8 @@ sql_write_free(struct sql_write *write)
     sql_arena_free(&write->arena);
     sqlite3_free(write->upserts);
     sqlite3_free(write->given);
+    sqlite3_free(write->text);
+    sqlite3_free(write->copied);
     if (write->table != NULL)
         sql_table_release(write->table);
     sqlite3_free(write);

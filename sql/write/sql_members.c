@@ -304,17 +304,8 @@ sql_members_path_check(const struct sql_table *table, kiln_path path)
     return rc;
 }
 
-/* A path with a substitute is widened, so its values of the column's type compare as before. */
-static uint8_t
-member_lacks(const struct sql_table *table, const char *path)
-{
-    const int number = sql_column_find(table, strrchr(path, '.') + 1);
-    const bool has_booleans = number >= 0 && table->columns[number].type == KILN_BOOL;
-
-    return sql_mark_lacks(has_booleans ? 1 << KILN_BOOL : 0);
-}
-
-/* A path through an array gets no column, so naming it is an error. */
+/* A path with a substitute is widened, so its values compare as before.  One through an array gets
+ * no column, so naming it is an error. */
 kiln_status
 sql_members_resolve(struct sql_table *table)
 {
@@ -348,13 +339,11 @@ sql_members_resolve(struct sql_table *table)
             sqlite3_free(name);
             continue;
         }
-        const uint8_t lacks = member_lacks(table, name);
-
         table->columns[kept++] =
             (struct sql_column){.name = name,
                                 .type = KILN_ANY,
                                 .hidden = true,
-                                .lacks = lacks,
+                                .lacks = SQL_LACKS_NOTHING,
                                 .is_marked = true,
                                 .json_of = owner + 1,
                                 .json_path = sql_path_text(table, owner, name)};

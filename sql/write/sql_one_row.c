@@ -109,9 +109,9 @@ row_column(sqlite3_vtab_cursor *base, sqlite3_context *context, int column)
     if ((uint32_t)column == table->column_count)
         return SQLITE_OK;
     if (table->columns[column].json_path != NULL)
-        return sql_report(base->pVtab, sql_path_result(table, column, cursor->record, context));
-    rc = sql_record_value(table, cursor->record, column, &cursor->arena, &value);
-    sql_result(context, &value);
+        return sql_report(base->pVtab,
+                          sql_path_result(table, column, cursor->record, context, &value));
+    rc = sql_record_result(table, cursor->record, column, &cursor->arena, context, &value);
     if (cursor->source != NULL && value.type == KILN_TEXT &&
         sql_row_subtype(cursor->source, column) == SQL_JSON_SUBTYPE)
         sqlite3_result_subtype(context, SQL_JSON_SUBTYPE);

@@ -14,7 +14,10 @@ sql_row_subtype(const struct sql_row *row, int column)
         return SQL_JSON_SUBTYPE;
     if (row->values == NULL || (row->given != NULL && !row->given[column]))
         return 0;
-    unsigned subtype = sqlite3_value_subtype(row->values[column]);
+    const unsigned subtype = sqlite3_value_subtype(row->values[column]);
+
+    if (subtype != SQL_JSON_SUBTYPE) /* a tag describes the source, and not the stored value */
+        return 0;
     /* For a native table, such rows pass through a temporary table, which drops subtypes. */
     if (row->verb != SQL_UPDATE && row->write != NULL && row->write->copies_rows)
         return 0;
@@ -321,12 +324,14 @@ value_is_array(struct sql_row *row, const struct sql_column *column, sqlite3_val
     const char *text = (const char *)sqlite3_value_text(value);
     kiln_sql *sql = row->sql;
     char *json = NULL;
+    unsigned shapes;
     kiln_status rc = KILN_OK;
 
     *is_array_out = text != NULL && text[0] == '[';
     if (!*is_array_out || (column->type != KILN_TEXT && column->type != KILN_ANY))
         return rc;
-    if (sql->keeps_shapes && sql->shapes == KILN_SHAPES_SCALAR) {
+    SQL_TRY(sql_copy_shapes(row, column, value, &shapes));
+    if (shapes == KILN_SHAPES_SCALAR) {
         *is_array_out = false;
         return rc;
     }
@@ -342,11 +347,43 @@ value_is_array(struct sql_row *row, const struct sql_column *column, sqlite3_val
     if (rc == KILN_CONSTRAINT || rc == KILN_TOOBIG)
         rc = sql->status = KILN_OK;
     *is_array_out = json != NULL && strcmp(json, text) == 0;
-    if (*is_array_out && sql->keeps_shapes && sql->shapes == KILN_SHAPES_BOTH)
-        rc = sql_fail(sql, KILN_CONSTRAINT, "cannot copy column \"%.40s\": %s", column->name,
-                      KILN_SHAPES_AMBIGUOUS);
+    if (*is_array_out && shapes == KILN_SHAPES_BOTH)
+        rc = sql_fail(sql, KILN_CONSTRAINT,
+                      "cannot copy %.40s to column \"%.40s\": the statement reads it both as an "
+                      "array and as a text, which are equal in SQL; copy those rows separately, or "
+                      "write json(...) for an array",
+                      text, column->name);
 out:
     sqlite3_free(json);
+    return rc;
+}
+
+/* CREATE TABLE AS keeps the types of a widened column's values, for which SQL has only twins.
+ * item_out->type is 0 if the value has its own type in SQL. */
+static kiln_status
+copy_type_find(const struct sql_row *row, const struct sql_column *column, sqlite3_value *value,
+               kiln_item *item_out)
+{
+    enum sql_tag tag = SQL_TAG_OBJECT;
+    kiln_datum datum, twin = {.type = KILN_GROUP};
+    char shown[SQL_TIME_BYTES];
+    bool has_type = false;
+    kiln_status rc = KILN_OK;
+
+    if (!sql_datum_of_value(value, &datum))
+        return sql_no_memory(row->sql);
+    bool is_shown = datum.type == KILN_TEXT && *(const char *)datum.data == '{' &&
+                    ((const char *)datum.data)[datum.size - 1] == '}';
+
+    if (!is_shown && datum.type != KILN_DOUBLE && sql_shown_twin(&datum, &twin)) {
+        tag = twin.type == KILN_BOOL ? SQL_TAG_BOOLEAN : SQL_TAG_INSTANT;
+        is_shown = twin.type == KILN_BOOL || (sql_time_format(twin.integer, shown) == datum.size &&
+                                              memcmp(shown, datum.data, datum.size) == 0);
+    }
+    if (is_shown)
+        rc = sql_tag_resolve(row->sql, value, tag, column->name, &has_type);
+    *item_out = (kiln_item){.field = column->path[0], .integer = twin.integer};
+    item_out->type = has_type ? (kiln_type)twin.type : 0;
     return rc;
 }
 
@@ -373,7 +410,7 @@ value_set(struct sql_row *row, const struct sql_column *column, sqlite3_value *v
     struct sql_table *table = row->table;
     int type = sqlite3_value_type(value); /* the conversion may change it */
     bool is_json = sql_column_stores_json(column);
-    kiln_item item;
+    kiln_item item = {0};
     kiln_status rc;
 
     if (column->path_count != 1)
@@ -382,11 +419,14 @@ value_set(struct sql_row *row, const struct sql_column *column, sqlite3_value *v
         return item_set(row, column, NULL, appends);
     if (type == SQLITE_TEXT && !is_json && takes_arrays(table, column))
         SQL_TRY(value_is_array(row, column, value, &is_json));
-    if (is_json) {
+    if (row->sql->copies_table && sql_column_is_widened(column))
+        SQL_TRY(copy_type_find(row, column, value, &item));
+    if (is_json || item.type == KILN_GROUP) {
         row->checks_unique |= column->in_unique;
         return json_set(row, column, value);
     }
-    SQL_TRY(sql_item_of_value(table, column, value, &item));
+    if (item.type == 0)
+        SQL_TRY(sql_item_of_value(table, column, value, &item));
     rc = item_set(row, column, &item, appends);
 out:
     return rc;
@@ -502,6 +542,12 @@ value_is_old(struct sql_row *row, const struct sql_column *column, sqlite3_value
         now.type = KILN_DATETIME;
     *old_out = old.type == now.type && sql_datum_compare(&old, &now) == 0 &&
                (now.type != KILN_DATUM_NULL || !column->not_null);
+    if (*old_out && now.type == KILN_TEXT && *(const char *)now.data == '[') {
+        unsigned shapes; /* a copy may have the same text in another shape */
+
+        SQL_TRY(sql_copy_shapes(row, column, value, &shapes));
+        *old_out = shapes != (json != NULL ? KILN_SHAPES_SCALAR : KILN_SHAPES_ARRAY);
+    }
 out:
     sqlite3_free(json);
     return rc;
@@ -576,9 +622,18 @@ sql_record_build(struct sql_row *row)
     return rc;
 }
 
+static kiln_status
+value_return(kiln_sql *sql, const struct sql_column *column, const kiln_datum *value, bool is_json,
+             sqlite3_context *context)
+{
+    if (context != NULL)
+        sql_result(context, value);
+    return sql_value_tag(sql, column, value, is_json, context);
+}
+
 kiln_status
-sql_record_value(const struct sql_table *table, const kiln_record *record, int number,
-                 struct sql_arena *arena, kiln_datum *value_out)
+sql_record_result(const struct sql_table *table, const kiln_record *record, int number,
+                  struct sql_arena *arena, sqlite3_context *context, kiln_datum *value_out)
 {
     const struct sql_column *column = &table->columns[number];
     kiln_sql *sql = table->sql;
@@ -594,13 +649,22 @@ sql_record_value(const struct sql_table *table, const kiln_record *record, int n
             return KILN_OK;
         if (item.type != KILN_GROUP) {
             *value_out = sql_datum_of_item(&item);
-            return KILN_OK;
+            return value_return(sql, column, value_out, false, context);
         }
     }
     rc = sql_value_of_column(sql, column, record, value_out, &json);
     sql_shape_note(sql, column, value_out, json != NULL);
     if (json != NULL && !sql_arena_keep(arena, value_out))
         rc = sql_no_memory(sql);
+    if (rc == KILN_OK)
+        rc = value_return(sql, column, value_out, json != NULL, context);
     sqlite3_free(json);
     return rc;
+}
+
+kiln_status
+sql_record_value(const struct sql_table *table, const kiln_record *record, int number,
+                 struct sql_arena *arena, kiln_datum *value_out)
+{
+    return sql_record_result(table, record, number, arena, NULL, value_out);
 }

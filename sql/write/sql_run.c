@@ -115,12 +115,17 @@ run(struct sql_write *write, int mode, bool is_direct)
     sql_rows_clear(&write->rows);
     write->outer = writing->running;
     writing->running = write;
+    const bool was_noting = sql->copies.is_noting;
+
+    sql->copies.is_noting = true;
     if (!is_direct || !sql_direct_write_run(write, &rc)) {
         sql->stepped = is_direct ? write->main : sql->stepped;
         rc = main_run(write);
     }
     rc = run_end(write, rc);
     writing->running = write->outer;
+    if (!was_noting)
+        sql_copies_free(&sql->copies);
     if (write->table == NULL && write->writes)
         write->changes = (uint64_t)sqlite3_changes64(sql->sqlite);
     if (write->writes && !sql->recompiles) {

@@ -360,6 +360,7 @@ step_compile(const struct compiler *compiler, const char *prefix, struct sql_spa
         !sql_head_read(verb.text, &head))
         SQL_TRY(sql_fail(sql, KILN_INVALID, "the stored text of a trigger is malformed"));
     SQL_TRY(sql_write_compile(sql, text, step_out));
+    (*step_out)->is_step = true;
     if ((*step_out)->parameter_count > compiler->program->use_count)
         rc = sql_fail(sql, KILN_INVALID, "trigger cannot use variables");
 out:

@@ -3,6 +3,7 @@
 import datetime
 import json
 import pathlib
+import sqlite3
 import subprocess
 
 import kiln
@@ -12,15 +13,20 @@ NOON = datetime.datetime(2024, 1, 5, 12, tzinfo=datetime.timezone.utc)
 VALUES = {
     "integers": [0, 1, 7, 12, 2024],
     "reals": [2.5, 7.25],
-    "texts": ["7", "007", "x", "true", "1", "2024", "2.5", "2024-01-05T12:00Z, or so"],
+    "texts": ["7", "007", "x", "true", "1", "2024", "2.5", "2024-01-05T12:00Z, or so",
+              "2024-01-05 12:00:00", '{"a":1}'],
     "booleans": [True, False],
     "instants": [NOON, NOON + datetime.timedelta(hours=1, microseconds=5),
                  datetime.datetime(2024, 1, 1, tzinfo=datetime.timezone.utc)],
     "objects": [{"a": 1}, {"a": 2}],
 }
-# SQL cannot tell a boolean from an integer, so no table has both.
+# In m4, SQL has one value for true and 1, and for an instant or an object and its text.
 TABLES = {"m1": ["integers", "texts", "instants"], "m2": ["booleans", "texts", "reals"],
-          "m3": ["instants", "objects", "integers"]}
+          "m3": ["instants", "objects", "integers"],
+          "m4": ["integers", "booleans", "texts", "instants", "objects"]}
+AMBIGUOUS = "cannot tell the (booleans|instants|objects) of column .* use the column where"
+# These compare a value that has passed through a sorter or a subquery.
+LOSES_TYPES = "LIMIT 99", "GROUP BY", "(SELECT n FROM @ b", "(SELECT max(n)"
 TEXTS = ["7", "7.0", " 12", "007", "x", "true", "FALSE", "1", "2.5", "2024", "2024-01-05T12:30Z",
          "2024-01-05T13:00:00+01:00", "10000-01-01", '{"a": 1}']
 OPERANDS = TEXTS + [7, 0, 1, 2.5, 2024, None]
@@ -92,8 +98,13 @@ class Widened(OneNode):
             return [tuple(row) for row in client.sql(text.replace("@", table), values)]
 
         expected = [row for kind in kinds for row in rows(kind)]
-        self.assertEqual(sorted(rows(name), key=repr), sorted(expected, key=repr),
-                         (name, text, values))
+        try:
+            found = rows(name)
+        except kiln.Error as error:
+            self.assertRegex(str(error), AMBIGUOUS)
+            self.assertTrue(any(part in text for part in LOSES_TYPES), (name, text, values))
+            return
+        self.assertEqual(sorted(found, key=repr), sorted(expected, key=repr), (name, text, values))
 
     def compare_all(self, client, name, kinds, count):
         for text in self.random.sample(QUERIES, min(8 * count, len(QUERIES))):
@@ -144,8 +155,8 @@ class Widened(OneNode):
             for text in ["SELECT 1 FROM m1 FULL JOIN texts USING (n)",
                          "SELECT n FROM m2 INTERSECT SELECT 'true'",
                          "SELECT 1 FROM o WHERE (t, id) = (SELECT n, k FROM m1)"]:
-                with self.assertRaisesRegex(kiln.Error, r"column m[12]\.n .* several types; use"):
-                    client.sql(text)
+                with self.assertRaisesRegex(kiln.Error, r"column (m[12]\.)?n .* several types; use"):
+                    list(client.sql(text))
             self.compare(client, "m2", TABLES["m2"], "SELECT @.k FROM @ JOIN integers USING (n)")
             self.compare(client, "m1", ["m1"], "SELECT n FROM @ UNION SELECT 'x'")
 
@@ -193,6 +204,131 @@ class Widened(OneNode):
             client.sql("UPDATE t SET z = 7")
             self.assertEqual(list(client.sql("SELECT 1 FROM t WHERE z = '7'")), [], url)
 
+    def test_a_declared_column_converts_each_type_that_it_gets(self):
+        operands = {2: "true", 4: "2024-01-05T13:00:00+01:00", 6: '{"a": 1}'}
+        for url, client in self.targets():
+            self.create(url, client, "t", "integers")
+            client.add("t", {"k": 0, "n": "x"}, 9)
+            client.sql("ALTER TABLE t ADD z")
+            values = [1, True, "2024-01-05 12:00:00", NOON, '{"a":1}', {"a": 1}]
+            for key, value in enumerate(values, 1):
+                client.add("t", {"k": key, "n": value}, key)
+            tables = ["t"]
+            if not url.endswith("split"):
+                client.sql("CREATE TABLE copied AS SELECT * FROM t")
+                tables.append("copied")
+            for table in tables:
+                for key, text in operands.items():
+                    self.assertEqual(self.keys(client, f"{table} WHERE n = ?", text), [key], url)
+                self.assertEqual(self.keys(client, f"{table} WHERE n = ?", 1), [1, 2], url)
+
+    def keys(self, connection, rest, *values):
+        return sorted(row[0] for row in connection.sql(f"SELECT k FROM {rest}", values))
+
+    def test_only_a_value_that_may_have_two_types_is_refused(self):
+        text = "(SELECT k, n FROM t WHERE k <= ? ORDER BY -k LIMIT 9) WHERE n = ?"
+        for url, client in self.targets():
+            self.create(url, client, "t", "booleans")
+            for key, value in enumerate([True, 7, 1], 1):
+                client.add("t", {"k": key, "n": value}, key)
+            self.assertEqual(self.keys(client, text, 2, "true"), [1], url)
+            self.assertEqual(self.keys(client, text, 3, "1"), [1, 3], url)
+            with self.assertRaisesRegex(kiln.Error, AMBIGUOUS):
+                self.keys(client, text, 3, "true")
+            rows = client.sql("SELECT sum(n = 'true'), count(*) FROM t")
+            self.assertEqual([tuple(row) for row in rows], [(1, 3)], url)
+            client.sql("CREATE TABLE u(k INTEGER PRIMARY KEY, s TEXT)")
+            client.sql("INSERT INTO u VALUES (1, 'x'), (2, 'true')")
+            compound = "SELECT n FROM t UNION SELECT s FROM u WHERE k <= ? ORDER BY t.n"
+            self.assertEqual([row[0] for row in client.sql(compound, [1])], [1, 7, "x"], url)
+            with self.assertRaisesRegex(kiln.Error, "the booleans of column .* in UNION"):
+                list(client.sql(compound, [2]))
+
+    def test_a_copy_keeps_its_shape(self):
+        text, rows = '["a"]', [{"k": 1, "s": '["a"]'}, {"k": 2, "s": ["b"]}, {"k": 3, "s": "x"}]
+        for url, client in self.targets():
+            def check(statement, table, wanted, source=rows, trigger=None):
+                for name in "t", "u":
+                    client.transact(kiln.Batch().define_container(name))
+                    client.put(name, 1, {"k": 0, "s": "x", "other": "x"})
+                    client.sql(f"DELETE FROM {name}")
+                for row in source:
+                    client.put("t", row["k"], row)
+                if trigger:
+                    client.sql(f"CREATE TRIGGER noted AFTER UPDATE ON t BEGIN {trigger}; END")
+                client.sql(statement)
+                client.sql("DROP TRIGGER IF EXISTS noted")
+                ids = client.sql(f"SELECT rowid FROM {table} WHERE other NOT NULL ORDER BY k")
+                self.assertEqual([client.get(table, row[0])["other"] for row in list(ids)], wanted,
+                                 (url, statement))
+
+            copies = [row["s"] for row in rows]
+            check("UPDATE t SET other = s", "t", [text], rows[:1])  # s has never had an array
+            check("INSERT INTO u(k, other) SELECT k, s FROM t", "u", [text], rows[:1])
+            check("UPDATE t SET other = s", "t", copies)
+            check("UPDATE t SET (k, other) = (SELECT k, coalesce(s, 1))", "t", copies)
+            check("INSERT INTO u SELECT k, NULL, s FROM t ORDER BY -k", "u", copies)
+            check("INSERT INTO t(k, other) SELECT k + 9, s FROM t", "t", copies)
+            check("UPDATE t SET other = json(s) WHERE k = 1", "t", [["a"]])
+            check(f"UPDATE t SET other = '{text}' WHERE s = '{text}'", "t", [["a"]])
+            check("UPDATE t SET other = s", "t", [text], [{"k": 1, "s": text, "other": ["a"]}])
+            check("UPDATE t SET k = k + 9", "u", copies,
+                  trigger="INSERT INTO u(k, other) VALUES (new.k, new.s)")
+            with self.assertRaisesRegex(kiln.Error, "reads it both as an array and as a text"):
+                check("INSERT INTO u(k, other) SELECT k, s FROM t ORDER BY -k", "u", [],
+                      [rows[0], {"k": 2, "s": ["a"]}])
+
+    def test_the_extension_is_right_or_fails(self):
+        url, client = next(self.targets())
+        self.fill(url, client)
+        client.sql("CREATE INDEX m2_n ON m2(n)")
+        client.sql("CREATE INDEX m4_n ON m4(n)")
+        client.close()
+        connection = sqlite3.connect(":memory:")
+        self.addCleanup(connection.close)
+        connection.enable_load_extension(True)
+        connection.load_extension(PROGRAMS + "../lib/kiln_sqlite")
+        connection.execute("SELECT kiln_attach('directory')")
+
+        def is_answered(name, text, values=()):
+            def rows(table):
+                return connection.execute(text.replace("@", table), values).fetchall()
+
+            expected = [row for kind in TABLES[name] for row in rows(kind)]
+            try:
+                found = rows(name)
+            except sqlite3.Error as error:
+                self.assertRegex(str(error), "cannot compare .*column (m.\\.)?n ")
+                return False
+            self.assertEqual(sorted(found, key=repr), sorted(expected, key=repr),
+                             (name, text, values))
+            return True
+
+        others = ["n = ? AND n > 10", "n = ? AND n < 10", "n = ? AND k > 1", "n BETWEEN 3 AND ?"]
+        queries = QUERIES + [f"SELECT k FROM @ WHERE {condition}" for condition in others] + [
+            "SELECT k FROM (SELECT DISTINCT k, n FROM @) WHERE n = ?",
+            "SELECT k, id FROM o LEFT JOIN @ ON n = ? AND k = id WHERE k",
+            "SELECT k FROM @ NATURAL JOIN (SELECT ? AS n)"]
+        for name in TABLES:
+            for operand in OPERANDS:
+                literal = "NULL" if operand is None else repr(operand)
+                for text in self.random.sample(queries, 12):
+                    if "(n, 1) IN" in text:  # the extension refuses it for a column of texts
+                        continue
+                    is_answered(name, text, [operand])
+                    is_answered(name, text.replace("?1", "?").replace("?", literal))
+                if isinstance(operand, str):
+                    self.assertTrue(is_answered(name, f"SELECT k, n FROM @ WHERE n = {literal}"))
+            for text in JOINS:
+                for column in "tiuc":
+                    answered = is_answered(name, text.replace("#", column))
+                    self.assertTrue(answered or column != "i" or "||" in text, (name, text))
+            for operand in 12, "x":
+                self.assertTrue(is_answered(name, "SELECT k FROM @ WHERE n = ?", [operand]))
+            is_answered(name, "SELECT k FROM @ WHERE n = '7' AND n < 10")
+            self.assertTrue(is_answered(name, "SELECT * FROM @_view"))
+        self.assertFalse(is_answered("m1", "SELECT k FROM @ WHERE n = ?", ["7"]))
+
     def test_a_declared_any_converts_nothing(self):
         pathlib.Path("any.jsonl").write_text('{"n": 1}\n{"n": "x"}\n')
         for url, client in self.targets():
@@ -207,12 +343,14 @@ class Widened(OneNode):
         for url, client in self.targets():
             if url.endswith("split"):
                 continue
-            client.sql("CREATE TABLE t(id INTEGER, ok BOOLEAN, doc DOCUMENT)")
-            for document in {"id": 7, "ok": True}, {"id": "x", "ok": "x"}:
+            client.sql("CREATE TABLE t(id INTEGER, ok BOOLEAN, g DOCUMENT, doc DOCUMENT)")
+            for document in [{"id": 7, "ok": True, "g": {"a": 1}}, {"id": "x", "ok": "x", "g": 1},
+                             {"id": 7, "ok": 1, "g": '{"a":1}'}]:
                 client.sql("INSERT INTO t(doc) VALUES (?)", [json.dumps(document)])
-                rows = client.sql('SELECT 1 FROM t WHERE "doc.id" = ? AND "doc.ok" = ?',
-                                  ["7", "true"])
-                self.assertEqual(len(list(rows)), 1, url)
+                for condition, operand in ('"doc.ok"', "true"), ('"doc.g"', '{"a": 1}'):
+                    rows = client.sql(f'SELECT 1 FROM t WHERE "doc.id" = ? AND {condition} = ?',
+                                      ["7", operand])
+                    self.assertEqual(len(list(rows)), 1, (url, document, condition))
 
     def test_a_query_converts_a_string_for_instants(self):
         for url, client in self.targets():
@@ -244,7 +382,7 @@ class Widened(OneNode):
         client.sql("CREATE TRIGGER noted AFTER UPDATE ON m2 WHEN new.n = 'true' "
                    "BEGIN INSERT INTO log VALUES (new.k); END")
         client.sql("UPDATE m2 SET k = k + ? WHERE n = ? AND k > ?", [100, "true", 0])
-        self.assertEqual(sorted(row[0] for row in client.sql("SELECT k FROM log")), [111, 116])
+        self.assertEqual(sorted(row[0] for row in client.sql("SELECT k FROM log")), [111, 118])
         deleted = client.sql("DELETE FROM m1 WHERE :seven = n AND k > :zero RETURNING k",
                              {"zero": 0, "seven": "7"})
         self.assertEqual(sorted(row[0] for row in deleted), [3, 8])

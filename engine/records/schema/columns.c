@@ -4,8 +4,6 @@
 #include "engine/records/store/records_columns.h"
 #include "ftk/mem.h"
 
-enum { USUAL_TYPES = 1 << KILN_INT | 1 << KILN_TEXT | 1 << KILN_BYTES };
-
 /* ---- reading --------------------------------------------------------------------------------- */
 
 kiln_column_info
@@ -53,7 +51,7 @@ columns_describe(struct records_txn *state, kiln_container container, kiln_field
     if (state->dict->types.types[field] == KILN_ANY && column_list_has_any_members(list, field))
         column_out->flags |= KILN_COLUMN_ANY_MEMBERS;
     if ((column_out->flags & KILN_COLUMN_DECLARED) == 0)
-        column_out->lacks = column_types_other_than(USUAL_TYPES | 1u << column_out->base);
+        column_out->lacks = 1u << KILN_DOUBLE; /* it may have every type; see column_type_bit */
 out:
     return rc;
 }

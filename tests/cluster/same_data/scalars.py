@@ -67,7 +67,7 @@ class Scalars(Targets):
             check("SELECT CAST(s AS TEXT) AS s FROM things ORDER BY n", [text])
             if not target.endswith("p"):  # partitions refuse to create and fill a table at once
                 copy = "CREATE TABLE {} AS SELECT s FROM things WHERE n {} GROUP BY -n".format
-                with self.assertRaisesRegex(kiln.Error, 'column "s": .* both arrays and'):
+                with self.assertRaisesRegex(kiln.Error, 'column "s": .* both as an array and'):
                     client.sql(copy("both", ">= 3000"))
                 client.sql(copy("scalar", "= 3000"))
                 check("SELECT s FROM scalar", [text])

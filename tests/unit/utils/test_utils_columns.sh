@@ -135,4 +135,11 @@ run 0 record load widened c rows
 run 0 sql widened 'SELECT count(*) AS n, count(DISTINCT due) AS forms FROM c'
 prints out.txt '{"n":3,"forms":2}'
 
+# ---- 0.4.0 has stored 7, 1, true, an instant, its text, an object and its text in one column
+rm -r widened
+tar -xzf "$KILN_SRC/tests/golden/widened4/widened.tar.gz"
+run 0 sql widened "SELECT group_concat(k) AS keys FROM t
+    WHERE n IN ('7', 'true', '2024-01-05T13:00+01:00', '{\"a\": 1}')"
+prints out.txt '{"keys":"1,3,4,6"}'
+
 [ "$faults" -eq 0 ]

@@ -1,0 +1,174 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* sql/write/sql_copies.c -- see sql/write/sql_copies.h. */
+#include "sql/write/sql_copies.h"
+
+#include "internal/kiln_shapes.h"
+#include "sql/parse/sql_origin.h"
+#include "sql/sql_assert.h"
+#include "sql/sql_write_internal.h"
+
+enum { FIRST_CAPACITY = 64 };
+
+/* ---- the texts that a write has read --------------------------------------------------------- */
+
+/* FNV-1a, with room for the shapes. */
+static uint64_t
+text_hash(const kiln_datum *text)
+{
+    const uint8_t *bytes = text->data;
+    uint64_t hash = UINT64_C(0xcbf29ce484222325);
+
+    for (uint32_t i = 0; i < text->size; i++)
+        hash = (hash ^ bytes[i]) * UINT64_C(0x100000001b3);
+    return (hash ^ hash >> 32) << 2;
+}
+
+/* The slot that has the hash, or the empty one for it. */
+static uint64_t *
+slot_find(const struct sql_copies *copies, uint64_t hash)
+{
+    size_t at = hash >> 2;
+
+    SQL_ASSERT(copies->count < copies->capacity);
+    for (;; at++) {
+        uint64_t *slot = &copies->slots[at & (copies->capacity - 1)];
+
+        if (*slot == 0 || *slot >> 2 == hash >> 2)
+            return slot;
+    }
+}
+
+static bool
+slots_grow(struct sql_copies *copies)
+{
+    const struct sql_copies old = *copies;
+    const size_t capacity = old.capacity != 0 ? 2 * old.capacity : FIRST_CAPACITY;
+    uint64_t *slots = sql_alloc(capacity * sizeof(*slots));
+
+    if (slots == NULL)
+        return false;
+    copies->slots = slots;
+    copies->capacity = capacity;
+    for (size_t i = 0; i < old.capacity; i++)
+        if (old.slots[i] != 0)
+            *slot_find(copies, old.slots[i]) = old.slots[i];
+    sqlite3_free(old.slots);
+    return true;
+}
+
+bool
+sql_copies_note(struct sql_copies *copies, const kiln_datum *text, bool is_array)
+{
+    const uint64_t hash = text_hash(text);
+
+    if (2 * copies->count >= copies->capacity && !slots_grow(copies))
+        return false;
+    uint64_t *slot = slot_find(copies, hash);
+
+    copies->count += *slot == 0;
+    *slot |= hash | (is_array ? KILN_SHAPES_ARRAY : KILN_SHAPES_SCALAR);
+    return true;
+}
+
+void
+sql_copies_free(struct sql_copies *copies)
+{
+    sqlite3_free(copies->slots);
+    *copies = (struct sql_copies){0};
+}
+
+/* ---- the columns that get copies ------------------------------------------------------------- */
+
+/* In a trigger, a parameter stands for a column of NEW or OLD. */
+static void
+target_note(struct sql_write *write, int column, const struct sql_origin *origin)
+{
+    const bool is_copy = (origin->passes & SQL_PASSES_COLUMN) != 0 || origin->of_each ||
+                         ((origin->passes & SQL_PASSES_PARAMETER) != 0 && write->is_step);
+
+    if (column >= 0 && is_copy)
+        write->copied[column] = true;
+}
+
+/* `names` is NAMES, one NAME, or NULL for all columns that an INSERT gives. */
+static void
+targets_note(struct sql_write *write, const struct sql_node *names, struct sql_origins origins)
+{
+    const struct sql_table *table = write->table;
+    const struct sql_node *name = names != NULL && names->kind == TREE_NAMES ? names->first : names;
+    char word[SQL_NAME_BYTES];
+    uint32_t next = 0;
+
+    for (uint32_t i = 0; name != NULL && i < origins.count; i++, name = name->next)
+        if (sql_token_name(name->name, word))
+            target_note(write, sql_column_find(table, word), &origins.items[i]);
+    for (uint32_t i = 0; names == NULL && i < table->column_count && next < origins.count; i++)
+        if (!table->columns[i].hidden && table->columns[i].expression == NULL)
+            target_note(write, (int)i, &origins.items[next++]);
+}
+
+static kiln_status
+copied_find(struct sql_write *write)
+{
+    const uint64_t storing = TREE_BIT(TREE_INSERT) | TREE_BIT(TREE_ASSIGNMENT);
+    struct sql_tracer tracer = {0};
+    kiln_status rc;
+
+    write->copied = sql_alloc(write->table->column_count * sizeof(*write->copied));
+    if (write->copied == NULL)
+        return sql_no_memory(write->sql);
+    SQL_TRY(sql_tracer_begin(write->sql, write->text, &tracer));
+    SQL_EACH_NODE (at, tracer.sources.tree->root, storing) {
+        const bool inserts = at->kind == TREE_INSERT;
+        const struct sql_node *value = inserts ? sql_node_child(at, TREE_QUERY) : at->last;
+        struct sql_origin origin;
+        struct sql_origins origins = {&origin, 1};
+
+        if (value == NULL)
+            continue;
+        if (value->kind == TREE_QUERY)
+            SQL_TRY(sql_origins_of_query(&tracer, value, &origins));
+        else if (value->kind == TREE_ROW)
+            SQL_TRY(sql_origins_of_row(&tracer, value, &origins));
+        else
+            SQL_TRY(sql_origin_find(&tracer, value, &origin));
+        targets_note(write, inserts ? sql_node_child(at, TREE_NAMES) : at->first, origins);
+    }
+out:
+    sql_tracer_end(&tracer);
+    if (rc != KILN_OK) {
+        sqlite3_free(write->copied);
+        write->copied = NULL;
+    }
+    return rc;
+}
+
+kiln_status
+sql_copy_shapes(const struct sql_row *row, const struct sql_column *column, sqlite3_value *value,
+                unsigned *shapes_out)
+{
+    const struct sql_copies *copies = &row->sql->copies;
+    const enum sql_tag tag = sql_tag_of_value(value);
+    struct sql_write *write = row->write;
+    bool is_copy = row->sql->copies_table;
+    kiln_datum text;
+    kiln_status rc = KILN_OK;
+
+    *shapes_out = KILN_SHAPES_NONE;
+    if (copies->count == 0)
+        return rc;
+    if (!is_copy && write != NULL && write->table == row->table) {
+        SQL_TRY(write->copied != NULL ? KILN_OK : copied_find(write));
+        is_copy = write->copied[column - row->table->columns];
+    }
+    if (!is_copy || sqlite3_value_subtype(value) == SQL_JSON_SUBTYPE)
+        goto out;
+    if (tag != SQL_TAG_NONE)
+        *shapes_out = tag == SQL_TAG_ARRAY ? KILN_SHAPES_ARRAY : KILN_SHAPES_SCALAR;
+    else if (sql_datum_of_value(value, &text))
+        *shapes_out = *slot_find(copies, text_hash(&text)) & KILN_SHAPES_BOTH;
+    else
+        rc = sql_no_memory(row->sql);
+out:
+    return rc;
+}

@@ -1,0 +1,33 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * sql/write/sql_copies.h -- lets a copied text keep its shape: a scalar, or an array.
+ *
+ * A text that spells an array is stored as one where each row has its own shape.  That is wrong for
+ * a *copy*: a value that the statement passes on from a column (sql/parse/sql_origin.h).  A copy
+ * has a tag (sql/read/sql_tags.h), but SQLite drops that in the temporary table of most writes.  So
+ * a write also notes a hash of each such text that it reads, with the shapes that it had.  Only a
+ * text that it has read in both shapes is ambiguous.
+ */
+#ifndef SQL_COPIES_H
+#define SQL_COPIES_H
+
+#include "sql/sql_common.h"
+
+struct sql_copies {
+    bool is_noting;  /* a write is running */
+    uint64_t *slots; /* a hash table; each has a hash, with its shapes in the lowest bits */
+    size_t count, capacity;
+};
+
+struct sql_row;
+struct sql_column;
+
+/* Returns false if memory is short. */
+bool sql_copies_note(struct sql_copies *copies, const kiln_datum *text, bool is_array);
+void sql_copies_free(struct sql_copies *copies);
+/* Sets *shapes_out to the kiln_shapes that a text for this column may have had.  That is
+ * KILN_SHAPES_NONE unless it is a copy.  errors: those of sql_origin_find. */
+kiln_status sql_copy_shapes(const struct sql_row *row, const struct sql_column *column,
+                            sqlite3_value *value, unsigned *shapes_out);
+
+#endif
