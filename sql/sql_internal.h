@@ -661,7 +661,7 @@ char *sql_path_text(const struct sql_table *table, uint32_t owner, const char *n
 kiln_status sql_path_add(struct sql_table *table, const char *name, kiln_field field);
 /* Adds the paths that statements have named; in a program's own connection, those of a sample. */
 kiln_status sql_paths_add(struct sql_table *table);
-/* *value_out is valid until the next call for the column. */
+/* A text in *value_out is valid until the next call for the column, and a blob has no bytes. */
 kiln_status sql_path_result(struct sql_table *table, int column, const kiln_record *record,
                             sqlite3_context *context, kiln_datum *value_out);
 /* The document of a record with the path set to a value.  Free it with sqlite3_value_free. */

@@ -117,10 +117,13 @@ is_instant(const struct part *part)
     return sql_conversion_of(part->origin.column) == SQL_CONVERTS_INSTANTS;
 }
 
-/* In a program's own connection, no column has the collation of instants. */
+/* In a program's own connection, no column has the collation of instants.  SQLite also loses the
+ * collation of a HIDDEN column. */
 static bool
-columns_have_collation(const struct corrector *corrector)
+has_collation(const struct corrector *corrector, const struct sql_origin *origin)
 {
+    if (origin->column != NULL && origin->column->hidden)
+        return false;
     return corrector->sql->owns_sqlite || corrector->sql->db == NULL;
 }
 
@@ -131,7 +134,7 @@ instants_collate(struct corrector *corrector, struct part *left, struct part *ri
     struct part *part = is_instant(left) ? left : right;
 
     if (part->origin.collated ||
-        (part == left && left->origin.direct && columns_have_collation(corrector)))
+        (part == left && left->origin.direct && has_collation(corrector, &left->origin)))
         return KILN_OK;
     if (listed || part->side->results != NULL) /* IN looks only at the left operand */
         part = part == right || listed ? left : right;
@@ -390,7 +393,7 @@ result_convert(struct corrector *corrector, struct part *part, struct sql_origin
                    ? part_convert(corrector, part, to, 0)
                    : KILN_OK;
     const bool inherits =
-        is_instant(part) && part->origin.inherits && columns_have_collation(corrector);
+        is_instant(part) && part->origin.inherits && has_collation(corrector, &part->origin);
 
     if (is_first && (part->origin.collated || inherits))
         to->mixed = false;
@@ -590,7 +593,7 @@ value_collate(struct corrector *corrector, const struct sql_node *value, bool me
         value->parent->parent->parent->kind == TREE_QUERY)
         rc = key_trace(corrector, value, &part.origin);
     const bool may_drop =
-        !is_result && !(part.origin.inherits && columns_have_collation(corrector));
+        !is_result && !(part.origin.inherits && has_collation(corrector, &part.origin));
 
     while (is_result && part.node->kind == TREE_QUERY && part.node->first->kind == TREE_SELECT)
         part.node = sql_node_bare(part.node->first->first->first->first);

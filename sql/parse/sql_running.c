@@ -95,6 +95,16 @@ source_follow(struct sql_running *running, const struct sql_source *source)
         attached_search(running, name, names_other || !is_found);
 }
 
+/* A negative value directly after a minus sign would begin a comment. */
+static bool
+may_expand(const char *text)
+{
+    for (; (text = strchr(text, '-')) != NULL; text++)
+        if (text[1] != '\0' && strchr("?:@$", text[1]) != NULL)
+            return false;
+    return true;
+}
+
 void
 sql_running_read(kiln_sql *sql, bool expands, struct sql_running *running_out)
 {
@@ -103,7 +113,7 @@ sql_running_read(kiln_sql *sql, bool expands, struct sql_running *running_out)
         if (!sqlite3_stmt_busy(at) || sqlite3_sql(at) == NULL)
             continue;
         running_out->writes |= !sqlite3_stmt_readonly(at);
-        char *expanded = expands ? sqlite3_expanded_sql(at) : NULL;
+        char *expanded = expands && may_expand(sqlite3_sql(at)) ? sqlite3_expanded_sql(at) : NULL;
 
         text_add(running_out, expanded != NULL ? expanded : sqlite3_sql(at));
         sqlite3_free(expanded);

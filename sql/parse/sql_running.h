@@ -22,7 +22,7 @@ struct sql_running {
 };
 
 /* Call sql_running_free afterwards.  An error sets is_partial.  With `expands`, the values of the
- * parameters take their places. */
+ * parameters take their places, where that keeps the syntax. */
 void sql_running_read(kiln_sql *sql, bool expands, struct sql_running *running_out);
 void sql_running_free(struct sql_running *running);
 /* Apply sql_source_schema_check to all texts.  A program's own connection has compiled them without

@@ -254,6 +254,32 @@ unconverted_take(const struct sql_offer *offer, struct sql_condition *condition,
     condition->casts &= !condition->exact;
 }
 
+/* SQLite loses the collation of a HIDDEN column, so it would put an equality's constant into the
+ * column's other comparisons (sql/read/sql_unconverted.h). */
+static kiln_status
+propagation_check(const struct sql_offer *offer, int number)
+{
+    const struct sqlite3_index_constraint *all = offer->info->aConstraint, *own = &all[number];
+    const struct sql_table *table = offer->table;
+
+    if (own->op != SQLITE_INDEX_CONSTRAINT_EQ || own->iColumn < 0)
+        return KILN_OK;
+    const struct sql_column *column = &table->columns[own->iColumn];
+
+    if (!column->hidden || !sql_column_is_widened(column))
+        return KILN_OK;
+    for (int i = 0; i < offer->info->nConstraint; i++) {
+        const bool compares = op_compares(all[i].op) || all[i].op == SQLITE_INDEX_CONSTRAINT_NE;
+
+        if (i != number && all[i].iColumn == own->iColumn && compares)
+            return sql_fail(table->sql, KILN_UNSUPPORTED,
+                            "the extension cannot compare column %s.%s both with = and in another "
+                            "way, because it has had values of several types; CAST the column",
+                            table->name, column->name);
+    }
+    return KILN_OK;
+}
+
 kiln_status
 sql_offer_conditions(struct sql_offer *offer)
 {
@@ -272,6 +298,8 @@ sql_offer_conditions(struct sql_offer *offer)
             hint_take(offer, i);
             continue;
         }
+        if (!offer->table->sql->owns_sqlite && propagation_check(offer, i) != KILN_OK)
+            return KILN_UNSUPPORTED;
         *condition = (struct sql_condition){
             .column = constraint->iColumn < 0 ? SQL_ROWID : constraint->iColumn,
             .relation = sqlite3_vtab_in(info, i, -1) ? SQL_IN : constraint->op};

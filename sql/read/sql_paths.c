@@ -166,32 +166,73 @@ out:
     return rc;
 }
 
+enum { PATH_VALUE, PATH_TYPE, PATH_TAGS, PATH_TAG_COUNT = 4 };
+
+/* A document's text has an object such as {"$bytes": "00ff"} for a value that JSON lacks.  Returns
+ * that value, if the path's row has one.  *scratch_out then has its bytes. */
+static kiln_status
+member_unwrap(kiln_sql *sql, sqlite3_stmt *row, kiln_datum *value_inout, void **scratch_out)
+{
+    static const kiln_type types[PATH_TAG_COUNT] = {KILN_DATETIME, KILN_BYTES, KILN_INT,
+                                                    KILN_DOUBLE};
+    int tag = 0;
+
+    while (tag + 1 < PATH_TAG_COUNT && sqlite3_column_type(row, PATH_TAGS + tag) == SQLITE_NULL)
+        tag++;
+    const char *text = (const char *)sqlite3_column_text(row, PATH_TAGS + tag);
+    const size_t size = (size_t)sqlite3_column_bytes(row, PATH_TAGS + tag);
+    kiln_item item;
+
+    if (text == NULL)
+        return KILN_OK;
+    if ((*scratch_out = sql_alloc(size + 1)) == NULL)
+        return sql_no_memory(sql);
+    if (kiln_item_from_text(types[tag], text, size, *scratch_out, &item) == KILN_OK)
+        *value_inout = sql_datum_of_item(&item);
+    return KILN_OK;
+}
+
 kiln_status
 sql_path_result(struct sql_table *table, int number, const kiln_record *record,
                 sqlite3_context *context, kiln_datum *value_out)
 {
+    static const char query[] = "SELECT json_extract(?1, ?2), json_type(?1, ?2), "
+                                "iif(?3, json_extract(?1, ?2 || '.\"$datetime\"'), NULL), "
+                                "iif(?3, json_extract(?1, ?2 || '.\"$bytes\"'), NULL), "
+                                "iif(?3, json_extract(?1, ?2 || '.\"$int\"'), NULL), "
+                                "iif(?3, json_extract(?1, ?2 || '.\"$double\"'), NULL)";
     struct sql_column *column = &table->columns[number];
+    kiln_sql *sql = table->sql;
+    void *scratch = NULL;
     kiln_status rc;
 
-    SQL_TRY(path_statement(table, "SELECT json_extract(?1, ?2), json_type(?1, ?2)",
-                           &column->default_value));
-    SQL_TRY(document_bind(table, record, (int)column->json_of - 1, column->default_value));
-    sqlite3_bind_text(column->default_value, 2, column->json_path, -1, SQLITE_STATIC);
-    SQL_TRY(sql_sqlite(table->sql, table->shadow, sqlite3_step(column->default_value)));
-    sqlite3_value *value = sqlite3_column_value(column->default_value, 0);
-    const char *type = (const char *)sqlite3_column_text(column->default_value, 1);
+    SQL_TRY(path_statement(table, query, &column->default_value));
+    sqlite3_stmt *row = column->default_value;
+
+    SQL_TRY(document_bind(table, record, (int)column->json_of - 1, row));
+    sqlite3_bind_text(row, 2, column->json_path, -1, SQLITE_STATIC);
+    sqlite3_bind_int(row, 3, sql_column_is_widened(column)); /* so it is in a DOCUMENT */
+    SQL_TRY(sql_sqlite(sql, table->shadow, sqlite3_step(row)));
+    sqlite3_value *value = sqlite3_column_value(row, PATH_VALUE);
+    const char *type = (const char *)sqlite3_column_text(row, PATH_TYPE);
 
     sqlite3_result_value(context, value);
-    SQL_TRY(sql_datum_of_value(value, value_out) ? KILN_OK : sql_no_memory(table->sql));
+    SQL_TRY(sql_datum_of_value(value, value_out) ? KILN_OK : sql_no_memory(sql));
     if (type == NULL)
         goto out;
-    const bool is_json = strcmp(type, "object") == 0 || strcmp(type, "array") == 0;
-
     if (strcmp(type, "true") == 0 || strcmp(type, "false") == 0)
         value_out->type = KILN_BOOL;
+    SQL_TRY(member_unwrap(sql, row, value_out, &scratch));
+    if (scratch != NULL)
+        sql_result(context, value_out);
+    const bool is_json = value_out->type == KILN_TEXT && strcmp(type, "text") != 0;
+
     /* JSON keeps SQLite's subtype, so that it stays JSON in a function. */
-    rc = sql_value_tag(table->sql, column, value_out, is_json, is_json ? NULL : context);
+    rc = sql_value_tag(sql, column, value_out, is_json, is_json ? NULL : context);
+    if (value_out->type == KILN_BYTES)
+        *value_out = (kiln_datum){.type = KILN_BYTES};
 out:
+    sqlite3_free(scratch);
     return rc;
 }
 

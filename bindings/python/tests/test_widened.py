@@ -155,7 +155,7 @@ class Widened(OneNode):
             for text in ["SELECT 1 FROM m1 FULL JOIN texts USING (n)",
                          "SELECT n FROM m2 INTERSECT SELECT 'true'",
                          "SELECT 1 FROM o WHERE (t, id) = (SELECT n, k FROM m1)"]:
-                with self.assertRaisesRegex(kiln.Error, r"column (m[12]\.)?n .* several types; use"):
+                with self.assertRaisesRegex(kiln.Error, r"(m[12]\.| )n .* several types; use"):
                     list(client.sql(text))
             self.compare(client, "m2", TABLES["m2"], "SELECT @.k FROM @ JOIN integers USING (n)")
             self.compare(client, "m1", ["m1"], "SELECT n FROM @ UNION SELECT 'x'")
@@ -283,6 +283,9 @@ class Widened(OneNode):
         self.fill(url, client)
         client.sql("CREATE INDEX m2_n ON m2(n)")
         client.sql("CREATE INDEX m4_n ON m4(n)")
+        client.transact(kiln.Batch().define_container("nested"))
+        for value in 7, "x":
+            client.add("nested", {"g": {"m": value}})
         client.close()
         connection = sqlite3.connect(":memory:")
         self.addCleanup(connection.close)
@@ -327,6 +330,11 @@ class Widened(OneNode):
                 self.assertTrue(is_answered(name, "SELECT k FROM @ WHERE n = ?", [operand]))
             is_answered(name, "SELECT k FROM @ WHERE n = '7' AND n < 10")
             self.assertTrue(is_answered(name, "SELECT * FROM @_view"))
+        nested = """SELECT "g.m" FROM nested WHERE "g.m" = '7'"""
+        self.assertEqual(connection.execute(nested).fetchall(), [(7,)])
+        with self.assertRaisesRegex(sqlite3.Error, "both with = and in another way"):
+            connection.execute(nested + ' AND "g.m" < 10')
+        self.assertFalse(is_answered("m1", "SELECT k FROM @ WHERE k-? AND n = ?", [-1, "7"]))
         self.assertFalse(is_answered("m1", "SELECT k FROM @ WHERE n = ?", ["7"]))
 
     def test_a_declared_any_converts_nothing(self):
@@ -351,6 +359,16 @@ class Widened(OneNode):
                     rows = client.sql(f'SELECT 1 FROM t WHERE "doc.id" = ? AND {condition} = ?',
                                       ["7", operand])
                     self.assertEqual(len(list(rows)), 1, (url, document, condition))
+
+    def test_a_member_stays_an_instant_or_bytes(self):
+        text = """SELECT "doc.at", "doc.y" FROM t WHERE "doc.at" = '2024-01-05T13:00+01:00'"""
+        for url, client in self.targets():
+            client.sql("CREATE TABLE t(at INSTANT, y BLOB, doc DOCUMENT)")
+            client.put("t", 1, {"doc": {"at": NOON, "y": b"ab"}})
+            for document in [{}] if url.endswith("split") else [{}, {"at": "x", "y": 1}]:
+                client.sql("INSERT INTO t(doc) VALUES (?)", [json.dumps(document)])
+                self.assertEqual([tuple(row) for row in client.sql(text)],
+                                 [("2024-01-05 12:00:00", b"ab")], (url, document))
 
     def test_a_query_converts_a_string_for_instants(self):
         for url, client in self.targets():
