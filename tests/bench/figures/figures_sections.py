@@ -2,6 +2,7 @@
 """The sections of docs/reference/performance.md: their commands, and the rows of their tables."""
 from typing import NamedTuple, Union
 
+from figures_calls import CALLS
 from figures_delay import DELAY
 from figures_reads import READS
 from figures_rows import (PATTERN_MEASURES, Reader, amounts, client_gets, compared, engines_head,
@@ -10,7 +11,7 @@ from figures_rows import (PATTERN_MEASURES, Reader, amounts, client_gets, compar
                           shared_commits, short, waiters)
 from figures_service import SERVICE, UPKEEP
 from figures_suites import FOOTPRINT, FOOTPRINT_ENGINES, SWEEP
-from figures_ycsb import PARTS, part_tables
+from figures_ycsb import MODIFY, PARTS, SKEWED, part_tables
 
 Rows = dict[str, Reader]  # by title
 
@@ -143,6 +144,11 @@ SECTIONS = {
                        {engines_head: settled_load("outgrow_load")}),
     **{f"ycsb-{part}": Section([PEERBENCH + f"ycsb --parts {part} --touch 512M"],
                                part_tables(part), rounds=3) for part in PARTS},
+    "ycsb-skewed": Section([PEERBENCH + "ycsb --parts skewed --engines kiln,rocksdb"], SKEWED,
+                           rounds=3),
+    "ycsb-modify": Section([PEERBENCH + "ycsb --parts modify --engines kiln,rocksdb"], MODIFY,
+                           rounds=3),
+    "calls": Section([PEERBENCH + "calls --touch 256M"], CALLS, rounds=3),
     "sizes": Section([PEERBENCH + "sizes --engines kiln,lmdb,rocksdb --touch 512M"], SWEEP),
     "footprint": Section([PEERBENCH + "footprint --engines " + ",".join(FOOTPRINT_ENGINES)],
                          FOOTPRINT),

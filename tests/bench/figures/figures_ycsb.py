@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """The tables of YCSB's parts."""
 import re
-from typing import NamedTuple
+from statistics import geometric_mean
+from typing import NamedTuple, Union
 
 from figures_rows import ENGINES, Cells, Output, Reader, amount, from_short, lead, short
 from figures_suites import Tables
@@ -28,7 +29,7 @@ def results(output: Output, part: str, cell: str) -> list[Result]:
     """kiln, the best peer, and LMDB's mapping if the part has it."""
     found = {engine: Result(engine, *output.first(
         f"median {part} {cell} {engine}: # ops/s, from # to #, p99 # us"))
-        for engine in re.findall(rf"^median {part} {cell} (\w+):", output.text, re.M)}
+        for engine in re.findall(rf"^median {part} {cell} (?!locking)(\w+):", output.text, re.M)}
     own, mapping = found.pop("kiln"), [found.pop("mapping")] if part == "nosync" else []
     return [own, sorted(found.values(), key=lambda result: result.median)[-1], *mapping]
 
@@ -56,3 +57,45 @@ def part_tables(part: str) -> Tables:
     head = ("median operations/s|best peer|kiln|peer|lead|rounds overlap|kiln's p99|peer's p99"
             + "|LMDB's mapping|lead over the mapping" * (part == "nosync"))
     return {head: {title(cell): reader(cell) for cell in PARTS[part].split()}}
+
+
+SKEWED_CELLS = [f"{workload}:{size}:{threads}" for workload in "ABC" for size in (100, 1024)
+                for threads in (1, 8)]
+
+
+def sized_head(part: str, columns: str) -> Reader:
+    """A head that names the sizes of the run."""
+    def read(output: Output) -> Cells:
+        cache = output.first(f"cache {part}: # MiB")[0]
+        return [f"median operations/s, {10 * cache:,.0f} MiB of data, {cache:,.0f} MiB of memory",
+                *columns.split("|")]
+    return read
+
+
+def against_rocksdb(part: str, cell: str) -> Reader:
+    return lambda output: cells(*results(output, part, cell))[1:]
+
+
+def skewed_leads(output: Output) -> list[float]:
+    pairs = (results(output, "skewed", cell) for cell in SKEWED_CELLS)
+    return [own.median / peer.median for own, peer in pairs]
+
+
+def modify_row(cell: str) -> Reader:
+    def read(output: Output) -> Cells:
+        locking = output.first(f"median modify {cell} locking: #")[0]
+        return [*against_rocksdb("modify", cell)(output), short(locking)]
+    return read
+
+
+COLUMNS = "kiln|RocksDB|lead|rounds overlap|kiln's p99|RocksDB's p99"
+SKEWED: dict[Union[str, Reader], dict[str, Reader]] = {
+    sized_head("skewed", COLUMNS): {
+        title(cell): against_rocksdb("skewed", cell) for cell in SKEWED_CELLS},
+    "of these cells|lead": {
+        "geometric mean": lambda output: [lead(geometric_mean(skewed_leads(output)))],
+        "worst": lambda output: [lead(min(skewed_leads(output)))]}}
+MODIFY: dict[Union[str, Reader], dict[str, Reader]] = {
+    sized_head("modify", COLUMNS + "|kiln with the writer lock"): {
+        title(cell).removeprefix("RMW, "): modify_row(cell)
+        for cell in ("RMW:100:16", "RMW:1024:16")}}

@@ -29,7 +29,7 @@ mapfile -t sections < <(awk '
     /^\|/  { print > "expected.txt"; next }
     file   { print > file }' "$here/figures_samples.txt")
 # In each cell of YCSB, kiln's lead over RocksDB is 8 divided by the threads.
-for cell in {sync,nosync,beyond}' '{load,A,B,C,E}:{100,1024,4096}:{1,2,8}; do
+for cell in {sync,nosync,beyond,skewed}' '{load,A,B,C,E}:{100,1024,4096}:{1,2,8}; do
     for rate in 'kiln: 8000' "rocksdb: ${cell##*:}000" 'mapping: 4000'; do
         [[ $rate == mapping* && $cell != nosync* ]] ||
             echo "median $cell $rate ops/s, from 900 to 9000, p99 10.0 us, 100.0 bytes/op"

@@ -38,6 +38,8 @@ struct peer_options {
     bool plain_writes;      /* LMDB: no writable mapping */
     bool service;           /* has a second collection, and pauses */
     bool blobs;             /* most bytes are in values of many pages */
+    bool optimistic;        /* kiln, RocksDB: writers run concurrently, and a commit may conflict */
+    unsigned row_cache_percent; /* RocksDB, with single_operations: of cache_bytes */
 };
 
 struct peer_slice {
@@ -73,6 +75,7 @@ typedef bool peer_visit(void *ctx, struct peer_slice key, struct peer_slice valu
  * 1. open creates the store when the directory is empty and recovers it when it was not closed.
  * 2. put, put_many and del are called inside a write transaction; get, get_many and scan inside
  *    a read transaction of the same session.  A session holds one transaction at a time.
+ *    With `optimistic`, and always in kiln, get may also be called inside a write transaction.
  * 3. put_many takes the records in any order and may reorder them; of equal keys any may win.
  * 4. get gives a slice borrowed until the next call on the session; get_many calls visit once
  *    for every key found, in any order.

@@ -14,6 +14,7 @@ struct peer_db {
     kiln_db *db;
     kiln_coll colls[2];
     bool keeps_readers; /* a read transaction is renewed, instead of ended and begun */
+    uint32_t write_kind;
 };
 
 struct peer_session {
@@ -84,6 +85,7 @@ kiln_peer_open(const char *dir, const struct peer_options *options, struct peer_
     if (db == NULL)
         return peer_fail("kiln", "calloc", "out of memory");
     db->keeps_readers = !options->single_operations;
+    db->write_kind = options->optimistic ? KILN_CONCURRENT : KILN_WRITE;
     kiln_options_init(&kiln);
     kiln.flags = KILN_CREATE;
     if (options->cache_bytes != 0)
@@ -142,7 +144,7 @@ kiln_begin(struct peer_session *session, bool write)
         /* A reader kept for later would hold its snapshot's pages for as long. */
         kiln_txn_abort(session->reader);
         session->reader = NULL;
-        rc = kiln_txn_begin(session->db->db, KILN_WRITE, &session->txn);
+        rc = kiln_txn_begin(session->db->db, session->db->write_kind, &session->txn);
         return result_of("kiln_txn_begin", rc);
     }
     if (!session->db->keeps_readers)
@@ -158,9 +160,13 @@ static int
 kiln_commit(struct peer_session *session)
 {
     kiln_txn *txn = session->txn;
+    kiln_status rc;
 
     session->txn = NULL;
-    return txn == session->reader ? PEER_OK : result_of("kiln_txn_commit", kiln_txn_commit(txn));
+    if (txn == session->reader)
+        return PEER_OK;
+    rc = kiln_txn_commit(txn);
+    return rc == KILN_CONFLICT ? PEER_RETRY : result_of("kiln_txn_commit", rc);
 }
 
 static void

@@ -18,6 +18,8 @@
 
 struct peer_db {
     rocksdb_t *db;
+    rocksdb_optimistictransactiondb_t *optimistic; /* NULL, or `db` is its base */
+    rocksdb_optimistictransaction_options_t *txn_options;
     rocksdb_column_family_handle_t *families[2];
     int family_count;
     rocksdb_options_t *options;
@@ -33,6 +35,7 @@ struct peer_session {
     struct peer_db *db;
     rocksdb_column_family_handle_t *family;
     rocksdb_writebatch_t *batch;
+    rocksdb_transaction_t *txn; /* if optimistic: replaces the batch, and is reused */
     rocksdb_readoptions_t *read_options;
     const rocksdb_snapshot_t *snapshot; /* of the open read transaction */
     rocksdb_pinnableslice_t *pinned;    /* the value lent out by get */
@@ -89,8 +92,8 @@ memtable_options(rocksdb_options_t *o, const struct peer_options *options)
 
 /*
  * Settings for single gets and puts.  The memtables are charged to the block cache, which therefore
- * has all the memory that they do not use.  Indexes and filters stay outside it, and are never
- * evicted; cache_fit subtracts their size.
+ * has all the memory that they and a row cache do not use.  Indexes and filters stay outside it,
+ * and are never evicted; cache_fit subtracts their size.
  */
 static void
 single_operations_tune(struct peer_db *db, const struct peer_options *options,
@@ -101,13 +104,21 @@ single_operations_tune(struct peer_db *db, const struct peer_options *options,
 
     rocksdb_cache_destroy(db->cache);
     db->memory_bytes = options->cache_bytes;
+    if (options->row_cache_percent > 0) {
+        const uint64_t bytes = options->cache_bytes * options->row_cache_percent / 100;
+        rocksdb_cache_t *rows = rocksdb_cache_create_lru(bytes); /* a HyperClockCache cannot */
+
+        rocksdb_options_set_row_cache(db->options, rows);
+        rocksdb_cache_destroy(rows);
+        db->memory_bytes -= bytes;
+    }
     db->cache = rocksdb_cache_create_hyper_clock(db->memory_bytes, 0);
     manager =
-        rocksdb_write_buffer_manager_create_with_cache(db->memory_bytes / 2, db->cache, false);
+        rocksdb_write_buffer_manager_create_with_cache(options->cache_bytes / 2, db->cache, false);
     rocksdb_options_set_write_buffer_manager(db->options, manager);
     rocksdb_write_buffer_manager_destroy(manager);
     rocksdb_options_set_write_buffer_size(db->options,
-                                          clamp_u64(db->memory_bytes / 4, 1 << 20, 64 << 20));
+                                          clamp_u64(options->cache_bytes / 4, 1 << 20, 64 << 20));
 #else
     (void)options;
 #endif
@@ -192,6 +203,9 @@ options_make(struct peer_db *db, const struct peer_options *options)
         rocksdb_options_set_level0_file_num_compaction_trigger(o, 8);
     if (options->blobs)
         blobs_tune(db);
+    if (options->optimistic) /* by default, old memtables for the check could fill the cache */
+        rocksdb_options_set_max_write_buffer_size_to_maintain(
+            o, (int64_t)rocksdb_options_get_write_buffer_size(o));
     if (options->statistics)
         rocksdb_options_enable_statistics(o);
     rocksdb_block_based_options_set_block_cache(table, db->cache);
@@ -222,8 +236,13 @@ rocks_close(struct peer_db *db)
 {
     for (int f = 0; f < db->family_count; f++)
         rocksdb_column_family_handle_destroy(db->families[f]);
-    if (db->db != NULL)
+    if (db->optimistic != NULL) {
+        rocksdb_optimistictransaction_options_destroy(db->txn_options);
+        rocksdb_optimistictransactiondb_close_base_db(db->db);
+        rocksdb_optimistictransactiondb_close(db->optimistic);
+    } else if (db->db != NULL) {
         rocksdb_close(db->db);
+    }
     rocksdb_writeoptions_destroy(db->write_options);
     rocksdb_options_destroy(db->options);
     rocksdb_cache_destroy(db->cache);
@@ -245,8 +264,16 @@ rocks_open(const char *dir, const struct peer_options *options, struct peer_db *
     options_make(db, options);
     family_options[0] = family_options[1] = db->options;
     db->family_count = options->service ? 2 : 1;
-    db->db = rocksdb_open_column_families(db->options, dir, db->family_count, names, family_options,
-                                          db->families, &error);
+    if (options->optimistic)
+        db->optimistic = rocksdb_optimistictransactiondb_open_column_families(
+            db->options, dir, db->family_count, names, family_options, db->families, &error);
+    else
+        db->db = rocksdb_open_column_families(db->options, dir, db->family_count, names,
+                                              family_options, db->families, &error);
+    if (db->optimistic != NULL) {
+        db->db = rocksdb_optimistictransactiondb_get_base_db(db->optimistic);
+        db->txn_options = rocksdb_optimistictransaction_options_create();
+    }
     if (error != NULL) {
         db->db = NULL;
         db->family_count = 0;
@@ -299,15 +326,28 @@ rocks_session_close(struct peer_session *session)
     rocks_txn_abort(session);
     if (session->iterator != NULL)
         rocksdb_iter_destroy(session->iterator);
+    if (session->txn != NULL)
+        rocksdb_transaction_destroy(session->txn);
     rocksdb_writebatch_destroy(session->batch);
     rocksdb_readoptions_destroy(session->read_options);
     free(session);
 }
 
+static bool
+is_optimistic(const struct peer_session *session)
+{
+    return session->writing && session->db->optimistic != NULL;
+}
+
 static int
 rocks_txn_begin(struct peer_session *session, bool write)
 {
+    struct peer_db *db = session->db;
+
     session->writing = write;
+    if (is_optimistic(session))
+        session->txn = rocksdb_optimistictransaction_begin(db->optimistic, db->write_options,
+                                                           db->txn_options, session->txn);
     if (!write && session->db->snapshots) {
         session->snapshot = rocksdb_create_snapshot(session->db->db);
         rocksdb_readoptions_set_snapshot(session->read_options, session->snapshot);
@@ -315,11 +355,29 @@ rocks_txn_begin(struct peer_session *session, bool write)
     return PEER_OK;
 }
 
+/* The C API reports a status only as text. */
+static int
+optimistic_commit(struct peer_session *session)
+{
+    char *error = NULL;
+
+    value_release(session);
+    rocksdb_transaction_commit(session->txn, &error);
+    if (error == NULL)
+        return PEER_OK;
+    if (strstr(error, "Resource busy") == NULL && strstr(error, "Try again") == NULL)
+        return fail("rocksdb_transaction_commit", error);
+    rocksdb_free(error);
+    return PEER_RETRY;
+}
+
 static int
 rocks_txn_commit(struct peer_session *session)
 {
     char *error = NULL;
 
+    if (is_optimistic(session))
+        return optimistic_commit(session);
     if (session->writing)
         rocksdb_write(session->db->db, session->db->write_options, session->batch, &error);
     rocks_txn_abort(session); /* what the transaction held; the batch has been applied */
@@ -329,9 +387,16 @@ rocks_txn_commit(struct peer_session *session)
 static int
 rocks_put(struct peer_session *session, const struct peer_record *record)
 {
-    rocksdb_writebatch_put_cf(session->batch, session->family, record->key.data, record->key.size,
-                              record->value.data, record->value.size);
-    return PEER_OK;
+    char *error = NULL;
+
+    if (is_optimistic(session))
+        rocksdb_transaction_put_cf(session->txn, session->family, record->key.data,
+                                   record->key.size, record->value.data, record->value.size,
+                                   &error);
+    else
+        rocksdb_writebatch_put_cf(session->batch, session->family, record->key.data,
+                                  record->key.size, record->value.data, record->value.size);
+    return error == NULL ? PEER_OK : fail("rocksdb_transaction_put_cf", error);
 }
 
 static int
@@ -346,8 +411,12 @@ rocks_get(struct peer_session *session, struct peer_slice key, struct peer_slice
     char *error = NULL;
 
     value_release(session);
-    session->pinned = rocksdb_get_pinned_cf(session->db->db, session->read_options, session->family,
-                                            key.data, key.size, &error);
+    if (is_optimistic(session))
+        session->pinned = rocksdb_transaction_get_pinned_for_update_cf(
+            session->txn, session->read_options, session->family, key.data, key.size, 1, &error);
+    else
+        session->pinned = rocksdb_get_pinned_cf(session->db->db, session->read_options,
+                                                session->family, key.data, key.size, &error);
     if (error != NULL)
         return fail("rocksdb_get_pinned", error);
     if (session->pinned == NULL)

@@ -95,7 +95,7 @@ updates_run(struct pb_ctx *ctx, const struct pb_suite *suite, void *arg)
                bytes / (double)(records * (PB_KEY_BYTES + store.size)));
     }
     if (rc == PEER_OK)
-        rc = pb_sized_verify(&store, records);
+        rc = pb_sized_verify(&store, records, NULL);
     ctx->ops->session_close(store.session);
     return pb_suite_close(ctx, db, rc);
 }
@@ -126,7 +126,7 @@ small_use(struct pb_ctx *ctx, struct peer_db *db, bool load)
     if (rc != PEER_OK)
         return rc;
     rc = load ? pb_sized_load(&store, SMALL_RECORDS, NULL, 0)
-              : pb_sized_verify(&store, SMALL_RECORDS);
+              : pb_sized_verify(&store, SMALL_RECORDS, NULL);
     ctx->ops->session_close(store.session);
     return rc;
 }

@@ -39,7 +39,7 @@ static const char *const all_names[] = {"kiln",       "lmdb", "rocksdb", "leveld
 
 static const char usage_text[] =
     "usage: peerbench [options]\n"
-    "       peerbench ycsb|sizes|footprint [options]    (each has its own --help)\n"
+    "       peerbench ycsb|sizes|footprint|service|calls [options]    (each has its own --help)\n"
     "  --engines LIST     kiln,lmdb,rocksdb,leveldb,wiredtiger,bdb,sqlite (all compiled in)\n"
     "  --workloads LIST   names, or beginnings of names (default: all); --list shows them\n"
     "  --rounds R         rounds, engines alternating in each (3)\n"

@@ -83,6 +83,7 @@ struct scan {
     uint64_t first;  /* the number of the first record */
     uint64_t prefix; /* the first 8 bytes of the last key, which no other key has */
     uint64_t bound, below_bound;
+    uint64_t version_sum;
     bool wrong;
 };
 
@@ -106,6 +107,7 @@ scan_visit(void *context, struct peer_slice key, struct peer_slice value)
         scan->wrong = prefix <= scan->prefix;
     scan->prefix = prefix;
     scan->below_bound += number < scan->bound;
+    scan->version_sum += version;
     return !scan->wrong;
 }
 
@@ -144,7 +146,7 @@ pb_sized_scan(const struct pb_sized *store, uint64_t number, uint64_t limit)
 }
 
 int
-pb_sized_verify(const struct pb_sized *store, uint64_t count)
+pb_sized_verify(const struct pb_sized *store, uint64_t count, const uint64_t *version_sum)
 {
     struct scan scan = {.store = store, .bound = count};
     int rc = scan_run(&scan, (struct peer_slice){NULL, 0}, UINT64_MAX);
@@ -152,26 +154,41 @@ pb_sized_verify(const struct pb_sized *store, uint64_t count)
     if (rc == PEER_OK && scan.below_bound != count)
         return pb_wrong(store->ctx, "a full scan returned %llu of %llu records",
                         (unsigned long long)scan.below_bound, (unsigned long long)count);
+    if (rc == PEER_OK && version_sum != NULL && scan.version_sum != *version_sum)
+        return pb_wrong(store->ctx, "the versions add up to %llu after %llu increments",
+                        (unsigned long long)scan.version_sum, (unsigned long long)*version_sum);
     return rc;
 }
 
 /* ---- writing --------------------------------------------------------------------------------- */
 
+static int
+next_version_make(const struct pb_sized *store, uint8_t *buffer, uint64_t number)
+{
+    uint64_t version = 0;
+    int rc = pb_sized_get(store, number, &version);
+
+    pb_sized_make(buffer, store->size, number, version + 1);
+    return rc;
+}
+
 /* Unlike pb_store_put_txn, this updates no counter that the threads share. */
-int
-pb_sized_put(const struct pb_sized *store, uint8_t *buffer, uint64_t number, uint64_t version)
+static int
+record_write(const struct pb_sized *store, uint8_t *buffer, uint64_t number, bool increments)
 {
     const struct peer_ops *ops = store->ctx->ops;
     uint8_t key[PB_KEY_BYTES];
     struct peer_record record = {key_of(store, key, number), {buffer, store->size}};
 
-    pb_sized_make(buffer, store->size, number, version);
     for (unsigned tries = 0; tries < RETRIES_MAX; tries++) {
         int rc = ops->txn_begin(store->session, true);
 
         if (rc != PEER_OK)
             return rc;
-        rc = ops->put(store->session, &record);
+        if (increments)
+            rc = next_version_make(store, buffer, number);
+        if (rc == PEER_OK)
+            rc = ops->put(store->session, &record);
         if (rc == PEER_OK)
             rc = ops->txn_commit(store->session);
         else if (rc != PEER_RETRY)
@@ -181,6 +198,19 @@ pb_sized_put(const struct pb_sized *store, uint8_t *buffer, uint64_t number, uin
         (void)sched_yield(); /* the conflicting writer may be waiting for this core */
     }
     return peer_fail(ops->name, "transaction", "too many conflicts");
+}
+
+int
+pb_sized_put(const struct pb_sized *store, uint8_t *buffer, uint64_t number, uint64_t version)
+{
+    pb_sized_make(buffer, store->size, number, version);
+    return record_write(store, buffer, number, false);
+}
+
+int
+pb_sized_increment(const struct pb_sized *store, uint8_t *buffer, uint64_t number)
+{
+    return record_write(store, buffer, number, true);
 }
 
 int

@@ -56,7 +56,7 @@ store_visit(struct pb_ctx *ctx, const struct pb_suite *suite, const struct job *
         return pb_suite_close(ctx, db, rc);
     start = pb_now_ns();
     rc = first ? pb_sized_load(&store, job->records, NULL, 0)
-               : pb_sized_verify(&store, job->records);
+               : pb_sized_verify(&store, job->records, NULL);
     if (first)
         job->figures->load = (double)job->records / pb_seconds_since(start);
     else if (rc == PEER_OK)

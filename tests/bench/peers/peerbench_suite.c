@@ -19,7 +19,7 @@
 #define SERVICE_CHECKS "updates,layers,load,drop"
 
 static const char usage_text[] =
-    "usage: peerbench ycsb|sizes|footprint|service [options]\n"
+    "usage: peerbench ycsb|sizes|footprint|service|calls [options]\n"
     "  --engines LIST       (ycsb: all; otherwise " ENGINES_DEFAULT ")\n"
     "  --sizes LIST         bytes of a value, 16 to 1M (ycsb: see --cells; 22 sizes; 100)\n"
     "  --data BYTES         keys and values in the cache (34800000; 64M; 62000000)\n"
@@ -30,11 +30,13 @@ static const char usage_text[] =
     "  --touch BYTES        memory touched and freed before each store, as in peerbench (0)\n"
     "  --seed N             (1)\n"
     "ycsb:\n"
-    "  --parts LIST         sync,nosync,beyond; also plain\n"
+    "  --parts LIST         sync,nosync,beyond; also plain,skewed,modify\n"
     "  --cells LIST         WORKLOAD:BYTES:THREADS, such as A:100:1,load:1K:8 (the published)\n"
-    "                       workloads: load and A to F; threads: 1 to 16\n"
+    "                       workloads: load, A to F, U, and in modify RMW; threads: 1 to 16\n"
     "  --heat S             of the run that picks each cell's peer; 0: all peers stay (0.5)\n"
     "  --small-cache BYTES  the cache of beyond, whose data is ten times as large (32M)\n"
+    "  --row-cache PERCENT  of RocksDB's memory, up to 90 (skewed: see README.md; otherwise 0)\n"
+    "  --record-ranks       Zipfian ranks among the records, instead of YCSB's 10^10 ranks\n"
     "  --keep DIR           keep the stores in DIR, and reuse those that are there\n"
     "  --statistics         turn on RocksDB's statistics, and print each engine's memory\n"
     "footprint:\n"
@@ -48,7 +50,11 @@ static const char usage_text[] =
     "  --statistics         print where kiln's bytes go, and RocksDB's cache misses\n"
     "  --idle S             the longest pause; 3 shortens a round's pauses to 30 s (60)\n"
     "  --sizes LIST         of the values in load (100,300,1000,2100,4200,8K,64K)\n"
-    "  --seconds S          of each kind of read in layers; of the quiet that ends drop (2)\n";
+    "  --seconds S          of each kind of read in layers; of the quiet that ends drop (2)\n"
+    "calls (kiln; the median of 3 rounds):\n"
+    "  --parts LIST         receipts,stream\n"
+    "  --data BYTES         of the value in stream (100M)\n"
+    "  --cache BYTES        (1G)\n";
 
 static const struct kind {
     const char *name;
@@ -61,7 +67,7 @@ static const struct kind {
     const char *engines;            /* the default ones; NULL: all */
 } kinds[] = {
     {"ycsb", pb_ycsb, "100", 300000ull * PB_RECORD_BYTES, 2ull << 30, 5, 3, "sync,nosync,beyond",
-     "plain", NULL},
+     "plain,skewed,modify", NULL},
     /* Most sizes are just above 1/5, 1/4, 1/3, 1/2, 1 and 2 pages of 4, 16 and 32 KiB. */
     {"sizes", pb_sizes,
      "16,100,300,830,1030,1100,1370,2050,2100,3300,4100,4200,5500,6600,8200,11000,16400,20000,"
@@ -70,28 +76,17 @@ static const struct kind {
     {"footprint", pb_footprint, "100", 62000000, 256 << 20, 8, 1, "", "", ENGINES_DEFAULT},
     {"service", pb_service, "100,300,1000,2100,4200,8K,64K", 0, 16 << 20, 2, 3, SERVICE_PARTS,
      SERVICE_CHECKS, "kiln,rocksdb"},
+    {"calls", pb_calls, "100", 100 << 20, 1 << 30, 1, 3, "receipts,stream", "", "kiln"},
 };
 
 static const struct option long_options[] = {
-    {"engines", 1, NULL, 'e'},
-    {"sizes", 1, NULL, 's'},
-    {"data", 1, NULL, 'd'},
-    {"cache", 1, NULL, 'c'},
-    {"seconds", 1, NULL, 'S'},
-    {"rounds", 1, NULL, 'r'},
-    {"dir", 1, NULL, 'D'},
-    {"seed", 1, NULL, 'x'},
-    {"cells", 1, NULL, 'w'},
-    {"heat", 1, NULL, 't'},
-    {"parts", 1, NULL, 'p'},
-    {"keep", 1, NULL, 'k'},
-    {"small-cache", 1, NULL, 'C'},
-    {"statistics", 0, NULL, 'T'},
-    {"databases", 1, NULL, 'n'},
-    {"idle", 1, NULL, 'i'},
-    {"help", 0, NULL, 'h'},
-    {"touch", 1, NULL, 'm'},
-    {NULL, 0, NULL, 0},
+    {"engines", 1, NULL, 'e'},     {"sizes", 1, NULL, 's'},      {"data", 1, NULL, 'd'},
+    {"cache", 1, NULL, 'c'},       {"seconds", 1, NULL, 'S'},    {"rounds", 1, NULL, 'r'},
+    {"dir", 1, NULL, 'D'},         {"seed", 1, NULL, 'x'},       {"cells", 1, NULL, 'w'},
+    {"heat", 1, NULL, 't'},        {"parts", 1, NULL, 'p'},      {"keep", 1, NULL, 'k'},
+    {"small-cache", 1, NULL, 'C'}, {"statistics", 0, NULL, 'T'}, {"databases", 1, NULL, 'n'},
+    {"idle", 1, NULL, 'i'},        {"row-cache", 1, NULL, 'R'},  {"record-ranks", 0, NULL, 'z'},
+    {"help", 0, NULL, 'h'},        {"touch", 1, NULL, 'm'},      {NULL, 0, NULL, 0},
 };
 
 static volatile sig_atomic_t interrupted;
@@ -156,7 +151,7 @@ static bool
 option_store(struct pb_suite *suite, const struct kind *kind, int option, const char *text)
 {
     struct pb_options *o = &suite->options;
-    uint64_t rounds = 0;
+    uint64_t rounds = 0, percent = 0;
 
     switch (option) {
     case 'e': suite->plan.engine_count = 0; return pb_engines_choose(&suite->plan, text);
@@ -175,6 +170,12 @@ option_store(struct pb_suite *suite, const struct kind *kind, int option, const 
     case 'w': return pb_ycsb_cells_parse(text, &suite->cells);
     case 'p': suite->parts = text; return parts_are_known(text, kind);
     case 'T': suite->statistics = true; return true;
+    case 'z': suite->record_ranks = true; return true;
+    case 'R':
+        if (!pb_parse_count(text, &percent) || percent > 90)
+            return false;
+        suite->row_cache_percent = (int)percent;
+        return true;
     case 'k':
     case 'D':
         suite->keep = option == 'k';
@@ -203,6 +204,7 @@ defaults_set(struct pb_suite *suite, const struct kind *kind)
         .data_bytes = kind->data_bytes,
         .small_cache_bytes = 32 << 20,
         .databases = 200,
+        .row_cache_percent = -1,
         .idle_seconds = 60,
     };
     (void)option_store(suite, kind, 's', kind->sizes);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * peerbench_suite.h -- the suites `ycsb`, `sizes`, `footprint` and `service`.
+ * peerbench_suite.h -- the suites `ycsb`, `sizes`, `footprint`, `service` and `calls`.
  *
  * A suite is a subcommand of peerbench with its own report.  Unlike the plain workloads, a suite
  * varies the size of the values.  The method is in README.md.
@@ -43,8 +43,9 @@ struct pb_suite {
     uint64_t data_bytes;        /* of keys and values, in the cache */
     uint64_t small_cache_bytes; /* of the stores that exceed their cache */
     uint64_t databases;
+    int row_cache_percent; /* of RocksDB; -1: that of each part */
     double idle_seconds, heat_seconds;
-    bool keep, statistics;
+    bool keep, statistics, record_ranks;
 };
 
 /* Runs the suite that argv[0] names, and returns the exit status. */
@@ -84,6 +85,7 @@ bool pb_ycsb(const struct pb_suite *suite);
 bool pb_sizes(const struct pb_suite *suite);
 bool pb_footprint(const struct pb_suite *suite);
 bool pb_service(const struct pb_suite *suite);
+bool pb_calls(const struct pb_suite *suite);
 
 /* ---- peerbench_sized.c: records with values of any size -------------------------------------- */
 
@@ -105,10 +107,13 @@ struct pb_sized {
 int pb_sized_get(const struct pb_sized *store, uint64_t number, uint64_t *version_out);
 /* Scans up to `limit` records from record `number` on, in a transaction of its own. */
 int pb_sized_scan(const struct pb_sized *store, uint64_t number, uint64_t limit);
-/* Checks that a full scan returns each of the records 0 to count - 1. */
-int pb_sized_verify(const struct pb_sized *store, uint64_t count);
+/* Checks that a full scan returns each of the records 0 to count - 1, and that their versions add
+ * up to `version_sum`, which may be NULL. */
+int pb_sized_verify(const struct pb_sized *store, uint64_t count, const uint64_t *version_sum);
 /* Puts one record in a transaction of its own.  `buffer` has room for a value. */
 int pb_sized_put(const struct pb_sized *store, uint8_t *buffer, uint64_t number, uint64_t version);
+/* Reads a record and puts its next version in one transaction, repeated after a conflict. */
+int pb_sized_increment(const struct pb_sized *store, uint8_t *buffer, uint64_t number);
 /*
  * Puts `count` records in batches.  Without `rng` these are the records 0 to count - 1.  With it
  * they are random ones below `bound`.
@@ -127,7 +132,7 @@ void pb_zipf_init(struct pb_zipf *zipf, uint64_t items); /* at least 3 items */
 uint64_t pb_zipf_next(const struct pb_zipf *zipf, struct pb_rng *rng);
 
 #define PB_ZIPF_SCRAMBLED_ITEMS 10000000000ull
-/* A record below `count`, with the popular ones scattered.  `zipf` has PB_ZIPF_SCRAMBLED_ITEMS. */
+/* A record below `count`, with the popular ones scattered. */
 uint64_t pb_zipf_scrambled(const struct pb_zipf *zipf, struct pb_rng *rng, uint64_t count);
 /* A record below `count`, with the newest the most popular.  `zipf` follows `count` as it grows. */
 uint64_t pb_zipf_latest(struct pb_zipf *zipf, struct pb_rng *rng, uint64_t count);
@@ -138,6 +143,8 @@ struct pb_ycsb_workload {
     const char *name;
     unsigned read, update, modify, scan; /* in percent; the rest are inserts */
     bool latest;                         /* reads prefer new records */
+    bool uniform;                        /* all records are equally popular */
+    bool increments;                     /* an update is pb_sized_increment */
 };
 
 /* Returns NULL if there is none of this name. */
@@ -148,11 +155,13 @@ bool pb_ycsb_cells_parse(const char *text, struct pb_ycsb_cells *cells);
 struct pb_ycsb_store {
     struct pb_ctx *ctx;
     struct peer_db *db;
-    size_t size; /* of the values */
+    size_t size;       /* of the values */
+    bool record_ranks; /* Zipfian ranks are among the records, not PB_ZIPF_SCRAMBLED_ITEMS */
     struct {
-        uint64_t loaded;  /* records after the load */
-        uint64_t records; /* records now */
-        uint64_t runs;    /* calls of pb_ycsb_run so far */
+        uint64_t loaded;     /* records after the load */
+        uint64_t records;    /* records now */
+        uint64_t runs;       /* calls of pb_ycsb_run so far */
+        uint64_t increments; /* that have committed */
     } counts;
 };
 

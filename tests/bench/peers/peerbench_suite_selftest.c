@@ -142,11 +142,13 @@ wrong_scans_are_noticed(void)
     struct pb_sized store = {.ctx = &ctx, .size = VALUE_BYTES};
 
     listed_fill();
-    expect(pb_sized_verify(&store, RECORDS) == PEER_OK, "a complete store passes");
+    expect(pb_sized_verify(&store, RECORDS, NULL) == PEER_OK, "a complete store passes");
+    expect(pb_sized_verify(&store, RECORDS, &(uint64_t){0}) == PEER_OK, "the right sum passes");
+    expect(pb_sized_verify(&store, RECORDS, &(uint64_t){1}) != PEER_OK, "a lost increment fails");
     expect(pb_sized_scan(&store, listed[0], 50) == PEER_OK, "a good scan passes");
     expect(pb_sized_scan(&store, listed[1], 50) != PEER_OK, "a scan from another key fails");
     listed_count = 20;
-    expect(pb_sized_verify(&store, RECORDS) != PEER_OK, "an incomplete store fails");
+    expect(pb_sized_verify(&store, RECORDS, NULL) != PEER_OK, "an incomplete store fails");
     expect(pb_sized_scan(&store, listed[0], 50) != PEER_OK, "a scan that ends early fails");
     listed[5] = listed[3];
     expect(pb_sized_scan(&store, listed[0], 10) != PEER_OK, "a scan out of order fails");

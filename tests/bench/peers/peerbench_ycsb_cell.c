@@ -23,6 +23,8 @@ static const struct pb_ycsb_workload workloads[] = {
     {.name = "F", .read = 50, .modify = 50},
     {.name = "D", .read = 95, .latest = true},
     {.name = "E", .scan = 95},
+    {.name = "U", .read = 100, .uniform = true},
+    {.name = "RMW", .update = 100, .uniform = true, .increments = true},
 };
 
 struct client {
@@ -107,8 +109,12 @@ operate(struct client *client)
         return insert(client);
     if (mix->latest)
         number = pb_zipf_latest(&client->latest, &client->rng, atomic_load(&cell->acknowledged));
+    else if (mix->uniform)
+        number = pb_rng_below(&client->rng, cell->store->counts.loaded);
     else
         number = pb_zipf_scrambled(&client->scrambled, &client->rng, cell->store->counts.loaded);
+    if (mix->increments)
+        return pb_sized_increment(&client->store, client->buffer, number);
     if (choice < mix->read)
         return read_one(client, number, &version);
     if (choice < mix->read + mix->scan)
@@ -183,7 +189,8 @@ pb_ycsb_run(struct pb_ycsb_store *store, const struct pb_ycsb_workload *workload
             .rng = {pb_mix(store->ctx->options->seed + store->counts.runs * PB_THREADS_MAX + i)},
             .version = store->counts.runs << 32,
             .updated = NO_RECORD};
-        pb_zipf_init(&client->scrambled, PB_ZIPF_SCRAMBLED_ITEMS);
+        pb_zipf_init(&client->scrambled,
+                     store->record_ranks ? store->counts.loaded : PB_ZIPF_SCRAMBLED_ITEMS);
         workers[i] = (struct pb_worker){.run = client_run};
     }
     cell->store = store;
@@ -199,6 +206,8 @@ pb_ycsb_run(struct pb_ycsb_store *store, const struct pb_ycsb_workload *workload
         result->operations += cell->clients[i].operations;
     }
     store->counts.records = cell->next;
+    if (workload->increments)
+        store->counts.increments += result->operations;
     return rc;
 }
 

@@ -23,6 +23,9 @@ suite ycsb --parts sync,nosync --data 512K --rounds 1 >suites.txt
 suite ycsb --parts beyond --small-cache 8M --cells D:64K:3,F:64K:2 >>suites.txt
 [ "$(grep -c '^run .* kiln: [1-9][0-9]* ops/s' suites.txt)" -eq 19 ] || { cat suites.txt; exit 1; }
 read -r low median high < <(awk '/^run beyond F/ { print $5 }' suites.txt | sort -n | xargs)
+suite ycsb --parts skewed --small-cache 8M --cells C:64K:2,A:64K:2 --rounds 1 --record-ranks >>suites.txt
+suite ycsb --parts modify --small-cache 8M --cells RMW:256K:16 --rounds 2 >>suites.txt
+suite calls --data 1M --rounds 1 >>suites.txt
 suite sizes --sizes 16,1100,1M --data 1M >>suites.txt
 suite footprint --data 1M --idle 0.1 --databases 3 >>suites.txt
 suite service --data 1M --idle 0.001 --rounds 1 >>suites.txt
@@ -30,11 +33,12 @@ suite service --data 1M --parts updates,layers,load,drop --sizes 1000 --rounds 1
 for line in {events,documents,blobs}{,:tenfold}' kiln written: [0-9]' 'blobs:untouched kiln upkeep: .* ratio' \
     'updates kiln live' 'layers kiln gets' 'load:1000:ascending kiln files' 'drop kiln longest wait' \
     "median beyond F:65536:2 kiln: $median ops/s, from $low to $high," \
+    'median skewed A:65536:2 kiln' 'median modify RMW:262144:16 '{kiln,locking} 'receipts syncs' 'stream guest ratio' \
     'run 1048576 kiln: load' 'idle 100 kiln' 'small 3 databases'; do
     grep -q "^$line" suites.txt || { echo "the suites printed no line '$line'"; exit 1; }
 done
 for wrong in nosuch 'ycsb --cells '{G:100:1,A:100:17,A:100,A} 'ycsb --sizes 100' 'sizes --sizes 15' 'sizes --keep kept' \
-    'service --parts sync' 'ycsb --parts drop'; do
+    'service --parts sync' 'ycsb --parts drop' 'ycsb --cells RMW:100:1' 'ycsb --parts modify --cells A:100:1'; do
     # shellcheck disable=SC2086
     ! "$build/bin/peerbench" $wrong 2>/dev/null || { echo "'$wrong' passed"; exit 1; }
 done
