@@ -425,8 +425,10 @@ kiln_range_count(kiln_txn *txn, kiln_coll coll, const kiln_slice *low, const kil
     *count_out = 0;
     FTK_TRY(bound_take(low, low_copy, &from));
     FTK_TRY(bound_take(high, high_copy, &to));
-    if (txn_is_concurrent(txn))
-        return txn_answer(txn, concurrent_hooks.count(txn, coll, from, to, count_out));
+    if (txn_is_concurrent(txn)) {
+        rc = concurrent_hooks.count(txn, coll, from, to, count_out);
+        goto out;
+    }
     txn_unhold(txn);
     FTK_TRY(txn_tree(txn, coll, &tree));
     if (from.size == 0 && to.data == NULL)

@@ -274,8 +274,10 @@ many(kiln_cursor *handle, bool forward, kiln_entries *entries)
     ftk_status rc;
 
     FTK_TRY(api_entries_check(entries));
-    if (cursor_is_concurrent(cursor))
-        return answer(cursor, concurrent_hooks.cursor_many(cursor, forward, entries));
+    if (cursor_is_concurrent(cursor)) {
+        rc = concurrent_hooks.cursor_many(cursor, forward, entries);
+        goto out;
+    }
     FTK_TRY(ready(cursor));
     unpacks = tree_is_compressed(cursor->tree) && (entries->flags & KILN_ENTRIES_KEYS) == 0;
     rc = cursor_many(cursor, forward, entries, unpacks ? compress_cursor_copy : NULL);

@@ -79,15 +79,20 @@ concurrent_snapshot(const kiln_txn *txn)
 }
 
 ftk_status
+concurrent_too_big(void)
+{
+    return FTK_FAIL(FTK_TOOBIG,
+                    "a KILN_CONCURRENT transaction needs more than %d MiB for the keys that it "
+                    "reads and writes, so it stores nothing: split it, or use KILN_WRITE",
+                    CONCURRENT_BYTES_MAX >> 20);
+}
+
+ftk_status
 concurrent_check_failure(const struct concurrent *self)
 {
     switch (self->failure) {
     case FTK_OK: return FTK_OK;
-    case FTK_TOOBIG:
-        return FTK_FAIL(FTK_TOOBIG,
-                        "a KILN_CONCURRENT transaction needs more than %d MiB for the keys that it "
-                        "reads and writes, so it stores nothing: split it, or use KILN_WRITE",
-                        CONCURRENT_BYTES_MAX >> 20);
+    case FTK_TOOBIG: return concurrent_too_big();
     default:
         return FTK_FAIL(self->failure,
                         "a KILN_CONCURRENT transaction could not record a read or a write (%s), so "
@@ -105,10 +110,10 @@ concurrent_read_begin(struct concurrent *self, kiln_coll coll)
     FTK_TRY(concurrent_check_failure(self));
     rc = txn_tree(self->reader, coll, &tree);
     if (rc == FTK_OK && tree->reserved)
-        return call_refuse(&self->handle);
+        rc = call_refuse(&self->handle);
     if (rc == FTK_NOTFOUND) { /* a later commit may create it */
         FTK_TRY(reads_add(self, (struct position){coll, {"", 0}}, READ_PRESENCE));
-        rc = FTK_NOTFOUND;
+        rc = FTK_FAIL(FTK_NOTFOUND, "there is no collection %u", coll);
     }
 out:
     return rc;

@@ -141,7 +141,7 @@ long_value_check(const struct check *check, struct position position)
     rc = kiln_value_size(check->newer, coll, key.data, key.size, &new_size);
     FTK_TRY(presence_compare(coll, FTK_OK, rc));
     if (old_size != new_size)
-        return conflict(coll);
+        FTK_TRY(conflict(coll));
     FTK_TRY(ftk_alloc((size_t)2 * PIECE_BYTES, (void **)&pieces));
     for (uint64_t at = 0; at < old_size; at += PIECE_BYTES) {
         FTK_TRY(kiln_value_read(check->older, coll, key.data, key.size, at, pieces, PIECE_BYTES,
@@ -195,19 +195,14 @@ item_is_large(const kiln_cursor *handle)
 }
 
 static ftk_status
-item_compare(const struct check *check, kiln_cursor *older, kiln_cursor *newer, enum read_mark mark)
+item_values_compare(const struct check *check, kiln_cursor *older, kiln_cursor *newer,
+                    kiln_slice key)
 {
-    kiln_slice old_key, new_key, old_value, new_value;
+    kiln_slice old_value, new_value;
     ftk_status rc;
 
-    FTK_TRY(kiln_cursor_item(older, &old_key, NULL));
-    FTK_TRY(kiln_cursor_item(newer, &new_key, NULL));
-    if (!slices_equal(old_key, new_key))
-        return conflict(check->coll);
-    if (mark == READ_PRESENCE)
-        return FTK_OK;
     if (item_is_large(older) || item_is_large(newer))
-        return long_value_check(check, (struct position){check->coll, old_key});
+        return long_value_check(check, (struct position){check->coll, key});
     FTK_TRY(kiln_cursor_item(older, NULL, &old_value));
     FTK_TRY(kiln_cursor_item(newer, NULL, &new_value));
     if (!slices_equal(old_value, new_value))
@@ -221,6 +216,7 @@ static ftk_status
 range_compare(const struct check *check, kiln_slice low, kiln_slice high, enum read_mark mark)
 {
     kiln_cursor *older = NULL, *newer = NULL;
+    kiln_slice old_key, new_key;
     ftk_status rc;
 
     FTK_TRY(kiln_cursor_open(check->older, check->coll, 0, &older));
@@ -234,7 +230,12 @@ range_compare(const struct check *check, kiln_slice low, kiln_slice high, enum r
         FTK_TRY(presence_compare(check->coll, old_status, kiln_cursor_next(newer)));
         if (old_status == FTK_NOTFOUND)
             break;
-        FTK_TRY(item_compare(check, older, newer, mark));
+        FTK_TRY(kiln_cursor_item(older, &old_key, NULL));
+        FTK_TRY(kiln_cursor_item(newer, &new_key, NULL));
+        if (!slices_equal(old_key, new_key))
+            FTK_TRY(conflict(check->coll));
+        if (mark == READ_VALUE)
+            FTK_TRY(item_values_compare(check, older, newer, old_key));
     }
 out:
     kiln_cursor_close(older);
@@ -270,7 +271,9 @@ stretch_advance(struct check *check, struct position position)
     FTK_TRY(txn_tree(check->older, position.coll, &older));
     rc = txn_tree(check->newer, position.coll, &newer);
     FTK_TRY(presence_compare(position.coll, FTK_OK, rc));
-    rc = tree_stretch_find(check->older, older, newer, position.key, &check->stretch);
+    rc = tree_stretch_find((struct tree_version){check->older, older},
+                           (struct tree_version){check->newer, newer}, position.key,
+                           &check->stretch);
 out:
     return rc;
 }

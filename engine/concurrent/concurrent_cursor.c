@@ -19,6 +19,7 @@
  */
 #include "engine/concurrent/concurrent_internal.h"
 #include "engine/tree/cursor_handle.h"
+#include "engine/tree/tree_shared.h"
 #include "ftk/mem.h"
 
 struct bound {
@@ -60,17 +61,11 @@ bound_set(struct bound *bound, kiln_slice key)
         memmove(bound->bytes, key.data, key.size);
 }
 
-/* Set it to the least key above `key`. */
 static void
 bound_set_after(struct bound *bound, kiln_slice key)
 {
-    bound_set(bound, key);
-    if (key.size < KILN_KEY_MAX) {
-        bound->bytes[bound->size++] = 0;
-    } else {
-        bound->size = ftk_bytes_prefix_end(bound->bytes, bound->size, bound->bytes);
-        bound->is_open = bound->size == 0;
-    }
+    bound->size = key_successor(key, bound->bytes);
+    bound->is_open = bound->size == 0;
 }
 
 /* Data NULL is above every key. */
@@ -341,7 +336,7 @@ item_value(kiln_cursor *cursor, kiln_slice key, kiln_slice *value_out)
     FTK_TRY(base_start(merged, (struct start){key, merged->forward, true}));
     merged->is_placed = true;
     if (own.at == WRITE_DELETE || !base_is_at(merged, key))
-        return FTK_FAIL(FTK_STATE, "the cursor's item was deleted");
+        FTK_TRY(FTK_FAIL(FTK_STATE, "the cursor's item was deleted"));
     if (value_out != NULL)
         rc = kiln_cursor_item(merged->base, &merged->base_key, value_out);
     if (rc != FTK_OK)
@@ -386,7 +381,7 @@ entry_add(kiln_cursor *cursor, kiln_entries *entries)
     FTK_TRY(rc);
     if (key.size + look.size > entries->bytes_capacity - offsets[0]) {
         entries->bytes_needed = entries->count == 0 ? key.size + look.size : 0;
-        return FTK_ANSWER(FTK_TRUNCATED, "the next entry needs a larger buffer");
+        FTK_TRY(FTK_ANSWER(FTK_TRUNCATED, "the next entry needs a larger buffer"));
     }
     offsets[1] = offsets[0] + key.size;
     offsets[2] = offsets[1] + look.size;
@@ -468,7 +463,8 @@ concurrent_cursor_open(kiln_txn *txn, kiln_coll coll, uint32_t flags, kiln_curso
     cursor->renewed = true;
     cursor->owner = merged;
     cursor->owner_free = merged_free;
-    return FTK_OK;
+    cursor = NULL;
+    merged = NULL;
 out:
     cursor_close(cursor);
     if (merged != NULL)

@@ -46,6 +46,7 @@ struct concurrent {
  * stores records), the transaction's failure; for a write also FTK_STATE (inside a callback). */
 ftk_status concurrent_read_begin(struct concurrent *self, kiln_coll coll);
 ftk_status concurrent_write_begin(struct concurrent *self, kiln_coll coll);
+ftk_status concurrent_too_big(void); /* FTK_TOOBIG, with its message */
 /* Returns the transaction's failure, with its message, or FTK_OK. */
 ftk_status concurrent_check_failure(const struct concurrent *self);
 void concurrent_free(struct concurrent *self);

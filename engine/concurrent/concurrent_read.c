@@ -46,8 +46,9 @@ concurrent_get(kiln_txn *txn, kiln_coll coll, kiln_slice key, kiln_slice *value_
     FTK_TRY(check_key(key.data, key.size));
     FTK_TRY(own_find(self, (struct position){coll, key}, READ_VALUE, &own));
     if (own.at == UNWRITTEN)
-        return kiln_get(self->reader, coll, key.data, key.size, value_out);
-    rc = own_value_borrow(self, &own.value, &copy, value_out);
+        rc = kiln_get(self->reader, coll, key.data, key.size, value_out);
+    else
+        rc = own_value_borrow(self, &own.value, &copy, value_out);
     if (copy != NULL)
         lent_copies_push(&txn->copies, 1, copy);
 out:
@@ -69,6 +70,18 @@ snapshot_look(struct concurrent *self, struct position position, struct tree_loo
     return tree_value_read(self->reader, tree, position.key, look);
 }
 
+static ftk_status
+own_look(struct concurrent *self, const struct own_value *value, struct tree_look *look)
+{
+    const uint64_t left = look->offset < value->size ? value->size - look->offset : 0;
+    const size_t bytes = left < look->buffer_size ? (size_t)left : look->buffer_size;
+    const ftk_status rc = own_value_read(self, value, look->offset, look->buffer, bytes);
+
+    look->size = value->size;
+    look->copied = rc == FTK_OK ? bytes : 0;
+    return rc;
+}
+
 ftk_status
 concurrent_look(struct concurrent *self, struct position position, enum read_mark mark,
                 struct tree_look *look)
@@ -79,13 +92,9 @@ concurrent_look(struct concurrent *self, struct position position, enum read_mar
     look->copied = look->size = 0;
     FTK_TRY(own_find(self, position, mark, &own));
     if (own.at == UNWRITTEN)
-        return snapshot_look(self, position, look);
-    look->size = own.value.size;
-    const uint64_t left = look->offset < look->size ? look->size - look->offset : 0;
-    const size_t bytes = left < look->buffer_size ? (size_t)left : look->buffer_size;
-
-    FTK_TRY(own_value_read(self, &own.value, look->offset, look->buffer, bytes));
-    look->copied = bytes;
+        rc = snapshot_look(self, position, look);
+    else
+        rc = own_look(self, &own.value, look);
 out:
     return rc;
 }
@@ -98,7 +107,7 @@ concurrent_value_read(kiln_txn *txn, kiln_coll coll, kiln_slice key, struct tree
     FTK_TRY(concurrent_read_begin(txn->concurrent, coll));
     FTK_TRY(check_key(key.data, key.size));
     if (look->buffer == NULL && look->buffer_size > 0)
-        return FTK_FAIL(FTK_INVALID, "value_read: the buffer is NULL");
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "value_read: the buffer is NULL"));
     rc = concurrent_look(txn->concurrent, (struct position){coll, key}, READ_VALUE, look);
 out:
     return rc;
@@ -138,7 +147,7 @@ concurrent_get_many(kiln_txn *txn, kiln_coll coll, const struct tree_gets *gets)
     FTK_TRY(concurrent_read_begin(self, coll));
     FTK_TRY(check_keys(gets->keys, gets->count));
     if (gets->each == NULL && gets->count > 0)
-        return FTK_FAIL(FTK_INVALID, "get_many: the callback is NULL");
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "get_many: the callback is NULL"));
     FTK_TRY(FTK_NEW_ARRAY(&many.own, gets->count + 1));
     for (size_t i = 0; i < gets->count; i++) {
         rc = own_find(self, (struct position){coll, gets->keys[i]}, READ_VALUE, &many.own[i]);

@@ -14,7 +14,7 @@ static ftk_status
 memory_check(struct concurrent *self, size_t bytes)
 {
     if (self->arena.bytes + self->undo.size + self->savepoints.size + bytes > CONCURRENT_BYTES_MAX)
-        self->failure = FTK_TOOBIG;
+        self->failure = concurrent_too_big();
     return concurrent_check_failure(self);
 }
 

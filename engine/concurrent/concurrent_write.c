@@ -177,7 +177,7 @@ concurrent_delete_range(kiln_txn *txn, kiln_coll coll, kiln_slice low, kiln_slic
 
     FTK_TRY(concurrent_write_begin(txn->concurrent, coll));
     if (position_compare(start, position_of_end(coll, high)) == 0)
-        return FTK_OK;
+        goto out;
     if (deleted_out != NULL)
         FTK_TRY(concurrent_count(txn, coll, low, high, &count));
     FTK_TRY(writes_delete_range(txn->concurrent, start, high));
@@ -311,8 +311,9 @@ concurrent_swap(kiln_txn *txn, kiln_coll coll, kiln_slice key, kiln_slice expect
     if (found && equal)
         FTK_TRY(old_equals(self, position, expected, &equal));
     if (!equal)
-        return FTK_ANSWER(FTK_CONFLICT, "the key does not have the expected value");
-    rc = value_replace(self, position, found, desired);
+        rc = FTK_ANSWER(FTK_CONFLICT, "the key does not have the expected value");
+    else
+        rc = value_replace(self, position, found, desired);
 out:
     return rc;
 }

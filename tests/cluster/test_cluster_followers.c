@@ -477,6 +477,37 @@ receipt_collect(kiln_db *db, kiln_receipt *receipt)
     return status == KILN_OK;
 }
 
+/* An election may interrupt any commit, which then stores nothing. */
+static void
+concurrent_transactions_conflict_across_replicas(void)
+{
+    int total = 1, conflicts = 0;
+
+    cluster_open(3, 0);
+    REQUIRE_OK(transact(embedded[0].db, counter_add, 1));
+    for (int round = 0; round < 6; round++) {
+        kiln_db *db = embedded[round % 3].db;
+        kiln_txn *wins, *loses;
+        kiln_token token;
+
+        REQUIRE_OK(kiln_txn_begin(db, KILN_CONCURRENT, &wins));
+        REQUIRE_OK(kiln_txn_begin(embedded[(round + round / 3) % 3].db, KILN_CONCURRENT, &loses));
+        REQUIRE_OK(counter_add(wins, 1));
+        REQUIRE_OK(counter_add(loses, 100));
+        if (kiln_txn_commit_token(wins, &token) != KILN_OK) {
+            kiln_txn_abort(loses);
+            total = counter_of(db, true);
+            continue;
+        }
+        CHECK_OK(kiln_token_wait(embedded[2].db, token, EMBEDDED_WAIT_MS));
+        conflicts += kiln_txn_commit(loses) == KILN_CONFLICT;
+        CHECK_EQ(counter_of(db, true), ++total);
+    }
+    CHECK(conflicts > 0);
+    embedded_check_equal(0);
+    embedded_close();
+}
+
 static void
 commits_are_awaited_and_readers_are_cloned_on_every_replica(void)
 {
@@ -547,5 +578,6 @@ TEST_MAIN("cluster_followers", TEST(every_kind_of_change_commits_on_a_follower_a
           TEST(attached_client_writes_and_reads_sql_on_a_follower),
           TEST(dropped_database_refuses_writers_at_once),
           TEST(commit_wakes_a_waiter_on_every_replica),
+          TEST(concurrent_transactions_conflict_across_replicas),
           TEST(commits_are_awaited_and_readers_are_cloned_on_every_replica),
           TEST(guest_is_no_replica_but_can_be_imported))
