@@ -81,6 +81,8 @@ cache__check(struct cache *cache)
         }
         check_page(cache, id, &tally);
     }
+    cache__excerpts_check(cache);
+    tally.charged += cache__excerpts_pages(cache);
     FTK_ASSERT(tally.charged + atomic_load(&cache->reserved) == atomic_load(&cache->used_pages));
     FTK_ASSERT(tally.charged + frames->idle_count == atomic_load(&frames->backed));
     FTK_ASSERT(tally.framed + frames->idle_count + frames->bare_count == frames->end);

@@ -23,6 +23,7 @@
  */
 #include <assert.h>
 
+#include "cache/cache_excerpts.h"
 #include "cache/cache_internal.h"
 #include "cache/cache_portion.h"
 #include "ftk/spin.h"
@@ -70,6 +71,17 @@ cache_copied(struct cache *cache, uint64_t from, uint64_t to)
         atomic_store_explicit(cache__heat(cache, to),
                               heat + HEAT_GAIN < HEAT_MAX ? (uint8_t)(heat + HEAT_GAIN) : HEAT_MAX,
                               memory_order_relaxed);
+}
+
+void
+cache_cool(struct cache *cache, uint64_t page_id)
+{
+    _Atomic uint32_t *word = cache_state(&cache->fast, page_id);
+    uint32_t state = atomic_load(word);
+
+    while ((state & (CACHE_STATE_MASK | CACHE_REF)) == (CACHE_RESIDENT | CACHE_REF) &&
+           !cache__move(word, &state, state & ~(uint32_t)CACHE_REF))
+        continue;
 }
 
 /* RESIDENT -> EVICTING, or take the second chance away, which a dead page has not. */
@@ -201,6 +213,7 @@ mark_swept(struct cache *cache, struct cache__batch *batch, bool *wrapped_out)
     uint64_t word_end = (end + 63) / 64, word = cache->hand / 64;
     bool shrinking = cache->sharing > 1 && cache__over();
 
+    cache__balance_sweep(cache, batch->want - batch->count);
     while (batch->count < batch->want) {
         uint64_t leaf = cache__bits_next(&cache->resident, &word, word_end);
         if (leaf == 0) {
@@ -302,6 +315,8 @@ discard_all(struct cache *cache, struct cache__batch *batch)
             cache__state_move(cache, batch->ids[i], ~(uint32_t)CACHE_FREE, CACHE_ABSENT);
         /* Nobody has come to it meanwhile. */
         FTK_ASSERT((before & CACHE_STATE_MASK) == CACHE_LEAVING);
+        if ((before & (CACHE_FREE | CACHE_SCANNED)) == 0) /* more memory would have kept it */
+            cache__page_evicted(cache, batch->ids[i]);
     }
 }
 

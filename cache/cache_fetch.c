@@ -219,6 +219,7 @@ mark_reading(struct cache *cache, uint64_t page_id, bool raw)
         if (state != CACHE_ABSENT)
             return false;
     cache__memory_take(cache, page_id, raw);
+    cache__page_missed(cache, page_id);
     return true;
 }
 

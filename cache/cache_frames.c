@@ -15,9 +15,9 @@
  * 1. What pages may use is decided by their charges (cache_pool.c), before they come here, and a
  *    charge includes the frames' address space (cache_extents.c).  So taking a frame cannot fail,
  *    and waits for nothing but this file's mutex.
- * 2. Backed is what the system has given memory to: pages, and idle frames.  Whoever finds more
- *    backed than the budget trims idle frames, of any cache.  There are enough of them, for the
- *    pages alone are within the budget.
+ * 2. Backed is what the system has given memory to: pages, excerpts and idle frames.  Whoever
+ *    finds more backed than the budget trims idle frames, of any cache.  There are enough of them,
+ *    because the rest is within the budget.
  * 3. Frames below `plain_end` get no huge pages any more, since the system would back bare frames
  *    with them.  The first block never does, so that a small database costs no 2 MiB.
  * 4. Who touches a block first waits until it is zeroed, milliseconds where the machine itself has
@@ -145,6 +145,13 @@ cache__frames_trim(void)
         if (richest == NULL) /* the limit has fallen: who gives a frame back comes here again */
             return;
     }
+}
+
+void
+cache__frames_yield(struct cache *cache, int64_t pages)
+{
+    backed_add(cache, pages);
+    cache__frames_trim();
 }
 
 void

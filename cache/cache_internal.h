@@ -8,6 +8,7 @@
 #include <assert.h>
 
 #include "cache/cache.h"
+#include "cache/cache_excerpts_internal.h"
 #include "ftk/job.h"
 #include "ftk/thread.h"
 
@@ -227,6 +228,8 @@ struct cache {
     _Atomic uint64_t loose_pending;
     struct cache__read loose_read[2]; /* [scan] */
 
+    struct cache__excerpts excerpts;
+
     struct cache__ahead ahead;
     _Atomic uint32_t fills; /* under way, but for those of scans */
 
@@ -394,6 +397,8 @@ void cache__pool_waste(int64_t bytes); /* cache_zones.c, rule 4 */
 void cache__charge_meta(struct cache *cache, uint64_t page_id);
 /* Only where an eighth of the memory is left then; evicts nothing. */
 bool cache__charge_spare(struct cache *cache, uint64_t pages);
+bool cache__charge_free(struct cache *cache, uint64_t pages); /* evicts nothing either */
+struct ftk_mutex *cache__pool_mutex(void);
 
 /* ---- cache_frames.c ---- */
 /* See that so many charged pages can have frames.  False: no address space.  Legal anywhere. */
@@ -404,6 +409,8 @@ void cache__frames_close(struct cache *cache);
  * pages lose it, but not their charge.  Legal anywhere. */
 void cache__memory_take(struct cache *cache, uint64_t page_id, bool raw);
 void cache__memory_give(struct cache *cache, const uint64_t *ids, size_t count);
+/* Excerpts take the memory of so many charged pages, or return it. */
+void cache__frames_yield(struct cache *cache, int64_t pages);
 void cache__frames_trim(void); /* down to the budget, as far as frames are idle */
 void cache__frames_trim_all(struct cache *cache); /* its idle frames */
 /* One more block is made idle; false: that is not due. */

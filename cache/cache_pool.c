@@ -273,6 +273,12 @@ cache__pressure_hook(struct cache *cache, void (*pressure)(void *context), void 
     ftk_mutex_unlock(&pool.mutex);
 }
 
+struct ftk_mutex *
+cache__pool_mutex(void)
+{
+    return &pool.mutex;
+}
+
 void
 cache__pool_cleaned(uint64_t pages)
 {
@@ -307,6 +313,12 @@ bool
 cache__charge_spare(struct cache *cache, uint64_t pages)
 {
     return take_below(cache, pages, cache__budget() / 8 * 7);
+}
+
+bool
+cache__charge_free(struct cache *cache, uint64_t pages)
+{
+    return take(cache, pages);
 }
 
 void
@@ -392,7 +404,7 @@ evict_own(struct cache *cache)
         pages = cache__evict(cache, cache__evict_pages(cache), &wrapped);
         rounds += wrapped && !cache->batch.reprieved;
     }
-    return pages;
+    return pages > 0 ? pages : cache__balance_shrink(cache, true);
 }
 
 /* Rule 3. */
@@ -407,12 +419,26 @@ exceeds_request(struct cache *cache)
     return used > wanted + cache_dirty_bytes(cache) + cache_reserved_bytes(cache);
 }
 
+/* Under the mutex: cache__balance_shrink in the first cache where it frees something. */
+static uint64_t
+excerpts_shrink(bool needed)
+{
+    uint64_t pages = 0;
+
+    for (struct cache *cache = pool.caches; cache != NULL && pages == 0; cache = cache->next)
+        pages = cache__balance_shrink(cache, needed);
+    return pages;
+}
+
 /* Under the mutex: one eviction batch somewhere; pages discarded, 0 when there are none to give. */
 static uint64_t
 evict_somewhere(void)
 {
+    const uint64_t owed = excerpts_shrink(false);
     unsigned rounds = 0;
 
+    if (owed > 0)
+        return owed;
     for (struct cache *cache = pool.caches; cache != NULL; cache = cache->next) {
         const uint64_t pages = exceeds_request(cache) ? evict_own(cache) : 0;
         if (pages > 0)
@@ -432,7 +458,7 @@ evict_somewhere(void)
         if (pages > 0)
             return pages;
     }
-    return 0;
+    return excerpts_shrink(true);
 }
 
 /* Under the mutex: nothing can be evicted, and writers of other caches hold memory in reserve, from
@@ -497,6 +523,8 @@ make_room(struct cache *cache, uint64_t bytes)
         excess_review();
     if (atomic_load(&pool.used_bytes) + bytes > cache__budget()) { /* else it was done meanwhile */
         room = evict_somewhere() > 0 || (cache != NULL && recall_reserves(cache));
+        if (cache != NULL)
+            cache__balance_grow(cache);
     } else if (cache != NULL && lacks_frames(cache, bytes)) {
         room = evict_own(cache) > 0;
     }
@@ -774,6 +802,8 @@ cache_forget(struct cache *cache, const uint64_t *ids, size_t count)
         uint64_t left[CACHE__EVICT_PAGES];
         size_t some = count - at < CACHE__EVICT_PAGES ? count - at : CACHE__EVICT_PAGES;
 
+        for (size_t i = 0; i < some; i++)
+            cache__excerpts_drop(cache, ids[at + i]);
         some = present_pick(cache, ids + at, some, left);
         for (unsigned turns = 0, tries = 0; some > 0; tries++) {
             if (tries > FORGET_TURNS)

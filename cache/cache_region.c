@@ -137,6 +137,7 @@ fields_init(struct cache *cache, const struct cache_options *options)
     bucket_init(&cache->freed_read);
     ftk_mutex_init(&cache->pass);
     cache__ahead_init(cache);
+    cache__excerpts_init(cache);
     ftk_iogroup_init(&cache->loose, cache->bufs);
     for (int scan = 0; scan < 2; scan++) {
         cache__read_init(&cache->loose_read[scan], cache, scan != 0);
@@ -147,6 +148,7 @@ fields_init(struct cache *cache, const struct cache_options *options)
 static void
 cache_release(struct cache *cache)
 {
+    cache__excerpts_release(cache);
     cache__zones_close(cache);
     cache__extents_release(cache);
     cache__tables_release(cache);

@@ -264,6 +264,7 @@ new_page(struct cache *cache, uint64_t page_id, uint32_t flags)
     bool charged = false, reserved = true;
 
     FTK_ASSERT(page_id < cache->fast.pages_max);
+    cache__excerpts_drop(cache, page_id);
     for (unsigned turns = 0;;) {
         uint32_t state = atomic_load(word);
         if (FTK_UNLIKELY(is_busy(state))) {
@@ -416,6 +417,8 @@ cache_dirty_slow(struct cache *cache, uint64_t page_id, uint32_t flags)
         count_one(&cache->dirtied);
         cache__bits_set(&cache->dirty, page_id);
     }
+    if ((state & CACHE_STATE_MASK) != CACHE_FRESH)
+        cache__excerpts_drop(cache, page_id);
 }
 
 void
@@ -458,6 +461,7 @@ cache_free(struct cache *cache, uint64_t page_id)
         cache__freed_read_ended(cache);
     if (state == wanted)
         return;
+    cache__excerpts_drop(cache, page_id);
     if ((state & CACHE_DIRTY) != 0)
         count_one(&cache->freed_dirty);
     uint32_t kind = state & CACHE_STATE_MASK;

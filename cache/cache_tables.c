@@ -12,7 +12,7 @@
 #include "cache/cache_internal.h"
 #include "ftk/mem.h"
 
-enum { TABLES = 12, TABLE_ALIGN = 64, PAGE_ID_BITS = 48 };
+enum { TABLES = 13, TABLE_ALIGN = 64, PAGE_ID_BITS = 48 };
 
 struct shape {
     struct cache_table *table;
@@ -31,6 +31,7 @@ shapes_list(struct cache *cache, struct shape shapes[TABLES])
         shapes[n++] = (struct shape){&sets[i]->summary, UINT64_C(64) * 64, sizeof(uint64_t)};
     }
     shapes[n++] = (struct shape){&cache->unused, 64, sizeof(uint64_t)};
+    shapes[n++] = (struct shape){&cache->excerpts.listed, 64, sizeof(uint64_t)};
     shapes[n++] = (struct shape){&cache->heat, 1, 1};
     shapes[n++] = (struct shape){&cache->meta, CACHE__META_PAGES, 1};
     shapes[n++] =

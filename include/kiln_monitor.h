@@ -133,6 +133,9 @@ typedef struct kiln_stat {
      * the merges that have ended, and the bytes that merges wrote. */
     uint64_t layers, merges, merged_bytes;
     uint64_t encrypted; /* 1: it has a secret (kiln_encryption.h) */
+    /* Once the data outgrows the cache, it keeps hot values without the rest of their pages.  The
+     * part of cache_used_bytes that these *excerpts* take, and the part of cache_hits they gave. */
+    uint64_t cache_excerpt_bytes, cache_excerpt_hits;
 } kiln_stat;
 
 typedef enum kiln_checkpoint_state {

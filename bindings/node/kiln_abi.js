@@ -87,7 +87,8 @@ const declarations = {
         pages_pending in_place_changes in_place_returns recovered_txns recovered_ops recovery_ns
         heap_bytes cache_ahead cache_ahead_used stalls[80] recovery_estimate_ns cache_hits
         checkpoint_wall_ns checkpoints_held checkpoint_held_txn_id checkpoint_has_all commits_full
-        archive_waiting archive_failures layers merges merged_bytes encrypted`,
+        archive_waiting archive_failures layers merges merged_bytes encrypted
+        cache_excerpt_bytes cache_excerpt_hits`,
     kiln_compression_info: `u64 size u32 enabled pending
         u64 plain_bytes stored_bytes dictionary_bytes plain_space_bytes stored_space_bytes`,
     kiln_expiry_info: 'u64 size u32 field index u64 after_seconds containers lag_seconds',

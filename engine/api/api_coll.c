@@ -14,6 +14,7 @@
 #include "engine/recovery/early.h"
 #include "engine/share/guest_get.h"
 #include "engine/tree/layers/layers.h"
+#include "engine/tree/tree_excerpt.h"
 #include "engine/tree/values/value.h"
 #include "ftk/mem.h"
 
@@ -201,7 +202,7 @@ kiln_get(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size, kiln_s
         return KILN_OK;
     }
     txn_lend_run_next(txn);
-    rc = value_borrow(txn, ref, &run, value_out);
+    rc = value_get(txn, ref, &run, value_out);
     FTK_ASSERT(rc != FTK_OK || run.pages > 0);
     if (rc == FTK_OK)
         txn_lend_run(txn, run);

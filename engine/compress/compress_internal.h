@@ -211,6 +211,7 @@ struct stored {
     uint64_t stored_size, size;
     uint32_t tag_bytes; /* 0: it is bare, or long without the escape */
     uint8_t method;
+    bool is_get; /* it was looked up by its key, so it may get an excerpt */
 };
 /* Read the tag.  The entry needs a value, its size and `large`.  With `open` NULL it is bare. */
 ftk_status stored_open(struct compressed *open, kiln_slice key, const struct node_entry *entry,

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "engine/compress/compress_internal.h"
+#include "engine/tree/tree_excerpt.h"
 #include "engine/tree/values/value.h"
 
 static ftk_status
@@ -21,6 +22,8 @@ static ftk_status
 bytes_copy(const struct stored *stored, uint64_t offset, void *buffer, size_t size)
 {
     FTK_ASSERT(offset <= stored->stored_size && size <= stored->stored_size - offset);
+    if (stored->bytes == NULL && stored->is_get)
+        return value_get_part(stored->open->txn, stored->ref, offset, buffer, size);
     if (stored->bytes == NULL)
         return value_read(stored->open->txn, stored->ref, offset, buffer, size);
     memcpy(buffer, stored->bytes + offset, size);
@@ -77,10 +80,11 @@ escape_read(struct stored *stored)
     return rc;
 }
 
-ftk_status
-stored_open(struct compressed *open, kiln_slice key, const struct node_entry *entry,
+static ftk_status
+stored_init(struct compressed *open, kiln_slice key, const struct node_entry *entry, bool is_get,
             struct stored *stored)
 {
+    stored->is_get = is_get;
     stored->open = open;
     stored->bytes = entry->large ? NULL : entry->value;
     stored->stored_size = entry->large ? value_ref_size(entry->value) : entry->value_size;
@@ -98,6 +102,13 @@ stored_open(struct compressed *open, kiln_slice key, const struct node_entry *en
 }
 
 ftk_status
+stored_open(struct compressed *open, kiln_slice key, const struct node_entry *entry,
+            struct stored *stored_out)
+{
+    return stored_init(open, key, entry, false, stored_out);
+}
+
+ftk_status
 stored_find(kiln_txn *txn, const struct tree *tree, kiln_slice key, struct stored *stored_out)
 {
     struct compressed *open;
@@ -109,11 +120,11 @@ stored_find(kiln_txn *txn, const struct tree *tree, kiln_slice key, struct store
     look = (struct tree_look){.buffer = txn->compress->entry.bytes,
                               .buffer_size = txn->db->page_bytes};
     FTK_TRY(tree_look(txn, tree, key, &look));
-    rc = stored_open(open, key,
+    rc = stored_init(open, key,
                      &(struct node_entry){.value = look.large ? look.ref : look.buffer,
                                           .value_size = (uint32_t)look.copied,
                                           .large = look.large},
-                     stored_out);
+                     true, stored_out);
 out:
     return rc;
 }

@@ -217,17 +217,20 @@ extension_colls_each(kiln_txn *txn,
 ftk_status
 extension_peek(kiln_txn *txn, kiln_coll coll, kiln_slice key, struct extension_peek *peek)
 {
+    struct lent_run run = {0};
     struct tree *tree;
     ftk_status rc = txn_tree(txn, coll, &tree);
 
     if (FTK_UNLIKELY(rc != FTK_OK))
         return rc;
     FTK_ASSERT(key.size > 0 && key.size <= KILN_KEY_MAX);
-    if (tree_is_compressed(tree)) {
-        peek->page = 0;
-        return compress_hooks.peek(txn, tree, key, &peek->value);
-    }
-    return tree_peek(txn, tree, key, &peek->value, &peek->page);
+    if (tree_is_compressed(tree))
+        rc = compress_hooks.peek(txn, tree, key, &peek->value);
+    else
+        rc = tree_peek(txn, tree, key, &peek->value, &run);
+    peek->page = run.first;
+    peek->copy = run.copy;
+    return rc;
 }
 
 bool
@@ -241,6 +244,8 @@ extension_peek_end(kiln_txn *txn, const struct extension_peek *peek)
 {
     if (peek->page != 0)
         cache_unpin(txn->fast, peek->page);
+    else
+        lent_copy_drop(&txn->copies, peek->copy);
 }
 
 ftk_status

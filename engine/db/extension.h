@@ -177,7 +177,8 @@ ftk_status extension_colls_each(kiln_txn *txn,
  */
 struct extension_peek {
     kiln_slice value;
-    uint64_t page; /* pinned for it; 0: none */
+    uint64_t page;          /* pinned for it; 0: none */
+    struct lent_copy *copy; /* that has it; NULL: none */
 };
 ftk_status extension_peek(kiln_txn *txn, kiln_coll coll, kiln_slice key,
                           struct extension_peek *peek_out);

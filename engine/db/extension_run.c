@@ -6,6 +6,7 @@
 #include "engine/db/txn.h"
 #include "engine/page/node_run.h"
 #include "engine/tree/cursor_handle.h"
+#include "engine/tree/tree_excerpt.h"
 #include "engine/tree/values/value.h"
 
 /* Does the cursor's leaf alone hold the items that follow it? */
@@ -81,6 +82,26 @@ extension_get_many(kiln_txn *txn, kiln_coll coll, const struct extension_gets *g
         return rc;
     return tree_is_compressed(tree) ? compress_hooks.get_many(txn, tree, wanted)
                                     : tree_get_many_with(txn, tree, &wanted);
+}
+
+bool
+extension_cursor_only_key(kiln_cursor *cursor, kiln_coll coll, kiln_slice low, kiln_slice high,
+                          kiln_slice *key_out)
+{
+    uint8_t key[NODE_KEY_BUFFER];
+    struct tree *tree;
+    uint32_t size;
+
+    cursor = cursor_resolve(cursor);
+    if (cursor->txn == NULL || !cache_excerpts_are_active(cursor->txn->cache))
+        return false;
+    if (txn_tree(cursor->txn, coll, &tree) != FTK_OK ||
+        !tree_only_key(cursor->txn, tree, low, high, key, &size))
+        return false;
+    cursor_unposition(cursor);
+    cursor->prefix_page = 0;
+    *key_out = (kiln_slice){memcpy(cursor->key, key, size), size};
+    return true;
 }
 
 void

@@ -37,6 +37,14 @@ struct extension_gets {
 };
 ftk_status extension_get_many(kiln_txn *txn, kiln_coll coll, const struct extension_gets *gets);
 
+/*
+ * A shortcut in place of a seek, for a range [low, high) that is expected to have at most one key.
+ * True: *key_out is that key, or empty.  It is borrowed like that of kiln_cursor_item, but the
+ * cursor has no position.  False: seek as usual.  `coll` is the cursor's collection.
+ */
+bool extension_cursor_only_key(kiln_cursor *cursor, kiln_coll coll, kiln_slice low, kiln_slice high,
+                               kiln_slice *key_out);
+
 /* After a seek: only a few items will be read, so the next step prefetches nothing. */
 void extension_cursor_expect_few(kiln_cursor *cursor);
 

@@ -2,6 +2,7 @@
 /* engine/db/stat.c -- statistics: of the database, and the shape of one tree. */
 #include <string.h>
 
+#include "cache/cache_excerpts.h"
 #include "cache/cache_portion.h"
 #include "engine/db/layer_rows.h"
 #include "engine/db/recovery_time.h"
@@ -37,6 +38,7 @@ stat_cache(kiln_db *db, kiln_stat *stat)
 {
     const uint64_t reserved = cache_reserved_bytes(db->cache);
     struct cache_stats cache;
+    struct cache_excerpt_stats excerpts;
     struct checkpointer_stats check;
 
     cache_stats(db->cache, &cache);
@@ -49,6 +51,9 @@ stat_cache(kiln_db *db, kiln_stat *stat)
     stat->cache_ahead = cache.prefetches;
     stat->cache_hits = cache.hits;
     stat->cache_ahead_used = cache.prefetches_used;
+    cache_excerpt_stats(db->cache, &excerpts);
+    stat->cache_excerpt_bytes = excerpts.bytes;
+    stat->cache_excerpt_hits = excerpts.hits;
     checkpointer_stats(db->checkpointer, &check);
     stat->checkpoints = check.checkpoints;
     stat->checkpoint_bytes = check.bytes;

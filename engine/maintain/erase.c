@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/maintain/erase.c -- kiln_erase and kiln_vacuum: engine/maintain/README.md, "Erasing". */
+#include "cache/cache_excerpts.h"
 #include "engine/compress/compress.h"
 #include "engine/db/early_hooks.h"
 #include "engine/db/feed_hooks.h"
@@ -504,6 +505,7 @@ erasure_place(kiln_db *db, const struct db_job *job)
     erasure.total = space.pages_live * db->page_bytes;
     FTK_TRY(compaction_await(&erasure));
     rc = erasure_run(&erasure);
+    cache_excerpts_clear(db->cache);
     compact_unclaim(db);
 out:
     rc = db_answer(db, rc);

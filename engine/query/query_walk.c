@@ -28,6 +28,20 @@ query_walk_begin(struct kiln_query *query, struct query_walk *walk)
     return rc;
 }
 
+/* True if the span is known to have no other key than *key_out, which may be empty. */
+static bool
+only_key_find(const struct query_walk *walk, kiln_cursor *cursor, const struct query_span *span,
+              kiln_slice *key_out)
+{
+    const struct dict_index *index = walk->range->index->index;
+
+    if ((index->flags & KILN_UNIQUE) == 0 || walk->range->fixed < index->part_count)
+        return false;
+    return extension_cursor_only_key(cursor, index->coll,
+                                     (kiln_slice){span->start.bytes, span->start.size},
+                                     (kiln_slice){span->end.bytes, span->end.size}, key_out);
+}
+
 /* To the first key of a span in the walk's direction, or to one beyond the span. */
 static ftk_status
 span_enter(struct query_walk *walk, kiln_cursor *cursor, const struct query_span *span,
@@ -39,6 +53,9 @@ span_enter(struct query_walk *walk, kiln_cursor *cursor, const struct query_span
         0)
         return FTK_ANSWER(FTK_NOTFOUND, "the span is empty");
     walk->steps = 0;
+    walk->is_at_only_key = only_key_find(walk, cursor, span, key_out);
+    if (walk->is_at_only_key)
+        return key_out->size > 0 ? FTK_OK : FTK_ANSWER(FTK_NOTFOUND, "the span is empty");
     extension_cursor_scans(cursor, false);
     if (walk->backward)
         FTK_TRY(kiln_cursor_seek_before(cursor, span->end.bytes, span->end.size));
@@ -97,8 +114,12 @@ query_walk_next(struct kiln_query *query, struct query_walk *walk, struct ftk_sp
             FTK_TRY(FTK_ANSWER(FTK_NOTFOUND, "no further entry"));
         FTK_TRY(query_tick(query, 1));
         span = span_current(walk);
-        rc = cursor->stepping ? extension_cursor_step(cursor->handle, walk->backward, &key)
-                              : span_enter(walk, cursor->handle, span, &key);
+        if (!cursor->stepping)
+            rc = span_enter(walk, cursor->handle, span, &key);
+        else if (walk->is_at_only_key)
+            rc = FTK_ANSWER(FTK_NOTFOUND, "no further entry");
+        else
+            rc = extension_cursor_step(cursor->handle, walk->backward, &key);
         cursor->stepping = rc == FTK_OK && is_inside(walk, span, key);
         if (!cursor->stepping) {
             FTK_TRY(rc == FTK_NOTFOUND ? FTK_OK : rc);

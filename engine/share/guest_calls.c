@@ -313,6 +313,8 @@ own_figures_set(struct guest *guest, kiln_stat *stat)
     stat->cache_evictions = own.cache_evictions;
     stat->cache_ahead = own.cache_ahead;
     stat->cache_ahead_used = own.cache_ahead_used;
+    stat->cache_excerpt_bytes = own.cache_excerpt_bytes;
+    stat->cache_excerpt_hits = own.cache_excerpt_hits;
     stat->readers += own.readers;
     stat->heap_bytes = ftk_mem_bytes();
 }

@@ -231,9 +231,9 @@ ftk_status tree_cut_ahead(kiln_txn *txn, struct tree *tree, kiln_slice low, kiln
 ftk_status tree_get(kiln_txn *txn, const struct tree *tree, const void *key, size_t key_size,
                     uint8_t ref[LARGE_REF_BYTES], struct node_entry *entry_out);
 /* A small value where it stands, for the engine's own use: what is lent stays lent.  The caller
- * unpins *page_out, 0: none, when it has looked.  FTK_TOOBIG: it is large. */
+ * unpins the page of *run_out or drops its copy, if it has either.  FTK_TOOBIG: it is large. */
 ftk_status tree_peek(kiln_txn *txn, const struct tree *tree, kiln_slice key, kiln_slice *value_out,
-                     uint64_t *page_out);
+                     struct lent_run *run_out);
 /* What is asked of an entry, and the answer: nothing is lent. */
 struct tree_look {
     uint64_t offset; /* of a small value its bytes from here on are copied, */

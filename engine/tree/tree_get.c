@@ -4,21 +4,24 @@
 
 #include "engine/tree/cursor.h"
 #include "engine/tree/layers/layers.h"
+#include "engine/tree/tree_excerpt.h"
 #include "engine/tree/values/value.h"
 
-/* The entry with this key.  On FTK_OK inside an epoch.  (A call of it is 20 instructions.) */
+/* The entry with this key.  On FTK_OK inside an epoch.  *leaf_out 0: the entry is in the excerpt.
+ * (A call of it is 20 instructions.) */
 FTK_INLINE ftk_status
-find(kiln_txn *txn, const struct tree *tree, const void *key, size_t key_size,
+find(kiln_txn *txn, const struct tree *tree, kiln_slice key, struct tree_excerpt *excerpt,
      struct node_entry *entry, uint64_t *leaf_out)
 {
     struct tree_path path;
     uint64_t leaf;
     ftk_status rc;
 
+    excerpt->topic = TOPIC_KEY;
     if (FTK_LIKELY(tree->height > 0))
-        rc = tree_descend(txn, tree, key, key_size, 0, &path);
+        rc = tree_lookup(txn, tree, key, excerpt, &path);
     else if (tree->layers != NULL)
-        rc = layers_descend(txn, tree, (kiln_slice){key, key_size}, &path);
+        rc = layers_lookup(txn, tree, key, excerpt, &path);
     else
         return FTK_ANSWER(FTK_NOTFOUND, "no such key");
     if (rc != FTK_OK)
@@ -27,19 +30,37 @@ find(kiln_txn *txn, const struct tree *tree, const void *key, size_t key_size,
         txn_leave(txn);
         return FTK_ANSWER(FTK_NOTFOUND, "no such key");
     }
-    leaf = path.page[path.depth - 1];
+    *leaf_out = leaf = path.page[path.depth - 1];
+    if (FTK_UNLIKELY(leaf == 0)) {
+        leaf_excerpt_entry(excerpt->bytes, excerpt->size, entry);
+        return FTK_OK;
+    }
     FTK_DEBUG_ASSERT(path.pos[path.depth - 1] < node_count(cache_address(txn->fast, leaf)));
     node_entry(tree_node(txn, leaf), path.pos[path.depth - 1], entry);
-    *leaf_out = leaf;
     return FTK_OK;
+}
+
+/* The entry is in an excerpt, and gets a borrowed copy of its value. */
+static ftk_status
+excerpt_lend(kiln_txn *txn, struct node_entry *entry)
+{
+    struct lent_copy *copy;
+    ftk_status rc;
+
+    FTK_TRY(excerpt_copy(txn, entry->value, entry->value_size, &copy));
+    txn_lend_small_copy(txn, copy);
+    entry->value = copy->bytes;
+out:
+    return rc;
 }
 
 ftk_status
 tree_get(kiln_txn *txn, const struct tree *tree, const void *key, size_t key_size,
          uint8_t ref[LARGE_REF_BYTES], struct node_entry *entry)
 {
+    struct tree_excerpt excerpt;
     uint64_t leaf;
-    ftk_status rc = find(txn, tree, key, key_size, entry, &leaf);
+    ftk_status rc = find(txn, tree, (kiln_slice){key, key_size}, &excerpt, entry, &leaf);
 
     if (rc != FTK_OK)
         return rc;
@@ -47,6 +68,10 @@ tree_get(kiln_txn *txn, const struct tree *tree, const void *key, size_t key_siz
         entry->value = memcpy(ref, entry->value, LARGE_REF_BYTES);
         txn_leave(txn);
         return FTK_OK;
+    }
+    if (FTK_UNLIKELY(leaf == 0)) {
+        txn_leave(txn);
+        return excerpt_lend(txn, entry);
     }
     if (FTK_UNLIKELY(txn->window != NULL) && window_has(txn, leaf)) {
         memcpy(txn->window->value, entry->value, entry->value_size);
@@ -59,23 +84,30 @@ tree_get(kiln_txn *txn, const struct tree *tree, const void *key, size_t key_siz
 
 ftk_status
 tree_peek(kiln_txn *txn, const struct tree *tree, kiln_slice key, kiln_slice *value_out,
-          uint64_t *page_out)
+          struct lent_run *run_out)
 {
     struct node_entry entry;
+    struct tree_excerpt excerpt;
     uint64_t leaf;
-    ftk_status rc = find(txn, tree, key.data, key.size, &entry, &leaf);
+    ftk_status rc = find(txn, tree, key, &excerpt, &entry, &leaf);
 
-    *page_out = 0;
+    *run_out = (struct lent_run){0};
     if (rc != FTK_OK)
         return rc;
     if (FTK_UNLIKELY(entry.large)) {
         rc = FTK_ANSWER(FTK_TOOBIG, "a large value");
+    } else if (FTK_UNLIKELY(leaf == 0)) {
+        txn_leave(txn);
+        rc = excerpt_copy(txn, entry.value, entry.value_size, &run_out->copy);
+        if (rc == FTK_OK)
+            *value_out = (kiln_slice){run_out->copy->bytes, entry.value_size};
+        return rc;
     } else if (FTK_UNLIKELY(txn->window != NULL) && window_has(txn, leaf)) {
         *value_out = (kiln_slice){memcpy(txn->window->value, entry.value, entry.value_size),
                                   entry.value_size};
     } else {
         cache_pin(txn->fast, leaf);
-        *page_out = leaf;
+        *run_out = (struct lent_run){leaf, 1, NULL};
         *value_out = (kiln_slice){entry.value, entry.value_size};
     }
     txn_leave(txn);
@@ -95,8 +127,9 @@ ftk_status
 tree_look(kiln_txn *txn, const struct tree *tree, kiln_slice key, struct tree_look *look)
 {
     struct node_entry entry;
+    struct tree_excerpt excerpt;
     uint64_t leaf;
-    ftk_status rc = find(txn, tree, key.data, key.size, &entry, &leaf);
+    ftk_status rc = find(txn, tree, key, &excerpt, &entry, &leaf);
 
     look->copied = 0;
     if (rc != FTK_OK)
@@ -107,6 +140,11 @@ tree_look(kiln_txn *txn, const struct tree *tree, kiln_slice key, struct tree_lo
         memcpy(look->ref, entry.value, LARGE_REF_BYTES);
     } else if (look_bytes(look) > 0) {
         look->copied = look_bytes(look);
+        if (FTK_UNLIKELY(leaf == 0)) {
+            txn_leave(txn);
+            memcpy(look->buffer, entry.value + look->offset, look->copied);
+            return FTK_OK;
+        }
         if (FTK_UNLIKELY(txn->window != NULL)) { /* the leaf may be returned when it is let */
             memcpy(look->buffer, entry.value + look->offset, look->copied);
         } else { /* the buffer may be paged out: no epoch while it comes in */
@@ -130,7 +168,7 @@ tree_value_read(kiln_txn *txn, const struct tree *tree, kiln_slice key, struct t
     if (rc != FTK_OK || !look->large)
         return rc;
     bytes = look_bytes(look);
-    rc = value_read(txn, look->ref, look->offset, look->buffer, bytes);
+    rc = value_get_part(txn, look->ref, look->offset, look->buffer, bytes);
     if (rc == FTK_OK)
         look->copied = bytes;
     return rc;
@@ -189,7 +227,85 @@ struct get_group {
     struct node node[GROUP]; /* valid from group_search until the epoch is left */
     uint32_t pos[GROUP];
     bool exact[GROUP];
+    /* Sets of keys, a bit for each. */
+    uint32_t spared;                 /* an excerpt has answered, so the leaf is not used */
+    uint32_t offered, was_absent;    /* the leaf's answer becomes an excerpt; it is read for that */
+    struct lent_copy *answer[GROUP]; /* of a spared key */
 };
+
+static_assert(GROUP <= 32, "a set of keys is one word");
+
+static inline bool
+is_spared(const struct get_group *group, uint32_t i)
+{
+    return FTK_UNLIKELY(group->spared >> i & 1);
+}
+
+/* Of a key that exists.  Its leaf is pinned. */
+static inline void
+group_entry(const struct get_group *group, uint32_t i, struct node_entry *entry_out)
+{
+    if (is_spared(group, i))
+        leaf_excerpt_entry(group->answer[i]->bytes, group->answer[i]->size, entry_out);
+    else
+        node_entry(tree_node(group->txn, group->page[i]), group->pos[i], entry_out);
+}
+
+/* What keeps that entry's small value in memory. */
+static inline struct lent_run
+group_run(const struct get_group *group, uint32_t i)
+{
+    if (is_spared(group, i))
+        return lent_run_of_copy(group->txn->fast, group->answer[i]);
+    return (struct lent_run){group->page[i], 1, NULL};
+}
+
+/* The keys have reached their leaves: look for excerpts of those that are not warm.  Neighbours in
+ * one leaf do without, because the leaf serves them better. */
+FTK_NOINLINE void
+group_spare(struct get_group *group)
+{
+    kiln_txn *txn = group->txn;
+    struct tree_excerpt excerpt;
+
+    excerpt.topic = TOPIC_KEY;
+    for (uint32_t i = 0; i < group->count; i++) {
+        const uint64_t page = group->page[i];
+
+        if (i > 0 && page == group->page[i - 1])
+            continue;
+        if (cache_is_warm(cache_entry_checked(txn->fast, page)) ||
+            !cache_excerpts_apply(txn->cache, page))
+            continue;
+        if (!leaf_excerpt_find(txn, group->ref[i], group->keys[i], &excerpt, &group->exact[i])) {
+            group->offered |= UINT32_C(1) << i;
+            group->was_absent |= (uint32_t)cache_is_absent(txn->fast, page) << i;
+        } else if (excerpt_copy(txn, excerpt.bytes, excerpt.size, &group->answer[i]) == FTK_OK) {
+            group->spared |= UINT32_C(1) << i;
+        }
+    }
+}
+
+FTK_NOINLINE void
+group_offer(const struct get_group *group)
+{
+    struct tree_excerpt scratch;
+
+    scratch.topic = TOPIC_KEY;
+    for (uint32_t left = group->offered; left != 0; left &= left - 1) {
+        const int i = __builtin_ctz(left);
+        const struct leaf_place place = {group->ref[i], group->pos[i], group->exact[i]};
+
+        leaf_excerpt_offer(group->txn, place, group->keys[i], &scratch, group->was_absent >> i & 1);
+    }
+}
+
+static void
+group_answers_drop(struct get_group *group)
+{
+    for (; group->spared != 0; group->spared &= group->spared - 1)
+        lent_copy_drop(&group->txn->copies, group->answer[__builtin_ctz(group->spared)]);
+}
 
 static inline void
 group_enter(struct get_group *group, uint32_t i, struct page_ref ref)
@@ -214,7 +330,7 @@ group_use(struct get_group *group, bool *there_out)
             if (FTK_UNLIKELY(group->page[i] >= txn->fast->pages_max))
                 return FTK_FAIL(FTK_CORRUPT, "invalid reference to page %llu",
                                 (unsigned long long)group->page[i]);
-            if (FTK_UNLIKELY(!cache_use(txn->fast, group->page[i])))
+            if (!is_spared(group, i) && FTK_UNLIKELY(!cache_use(txn->fast, group->page[i])))
                 absent[n++] = group->page[i];
         }
         cache_hit(txn->slot, round == 0 ? group->count - n : 0);
@@ -253,6 +369,8 @@ group_search(struct get_group *group, uint32_t level)
     kiln_txn *txn = group->txn;
 
     for (uint32_t i = 0; i < group->count; i++) {
+        if (is_spared(group, i))
+            continue;
         const kiln_slice *key = &group->keys[i];
         struct node node = group->node[i] = tree_node(txn, group->page[i]);
         if (FTK_UNLIKELY(!tree_page_fits(node.page, group->ref[i], level)))
@@ -276,11 +394,14 @@ group_walk(struct get_group *group, bool *there_out)
     ftk_status rc = FTK_OK;
 
     FTK_ASSERT(height > 0 && group->count > 0 && group->count <= GROUP);
+    group->offered = group->was_absent = 0;
     for (uint32_t i = 0; i < group->count; i++)
         group_enter(group, i, group->tree->root);
     for (uint32_t level = height; level-- > 0;) {
         if (FTK_UNLIKELY(level == 0 && txn_is_beside(txn)))
             rc = group_settle(group);
+        if (rc == FTK_OK && level == 0 && cache_excerpts_are_active(txn->cache))
+            group_spare(group);
         if (rc == FTK_OK)
             rc = group_use(group, there_out);
         if (rc != FTK_OK || !*there_out)
@@ -295,7 +416,7 @@ group_walk(struct get_group *group, bool *there_out)
                 group_enter(group, i, node_child(node.page, group->pos[i]));
                 if (group->page[i] < txn->fast->pages_max)
                     tree_prefetch_frame(txn, group->page[i]);
-            } else {
+            } else if (!is_spared(group, i)) {
                 group->pos[i] =
                     node_lower_bound(node, key->data, (uint32_t)key->size, &group->exact[i]);
             }
@@ -304,6 +425,8 @@ group_walk(struct get_group *group, bool *there_out)
             if (group->page[i] < txn->fast->pages_max)
                 tree_prefetch(txn, group->page[i], level - 1);
     }
+    if (FTK_UNLIKELY(group->offered != 0))
+        group_offer(group);
     return FTK_OK;
 }
 
@@ -337,7 +460,7 @@ group_values_read(const struct get_group *group, uint32_t at, const struct tree_
         struct node_entry entry;
         if (!group->exact[i])
             continue;
-        node_entry(tree_node(txn, group->page[i]), group->pos[i], &entry);
+        group_entry(group, i, &entry);
         if (entry.large && !is_skipped(gets, &entry) && !value_batch_add(txn, &batch, entry.value))
             break;
     }
@@ -358,7 +481,7 @@ group_deliver(struct get_group *group, size_t base, const struct tree_gets *gets
         kiln_slice value = {NULL, 0};
         if (group->exact[i]) {
             struct node_entry entry;
-            node_entry(tree_node(txn, group->page[i]), group->pos[i], &entry);
+            group_entry(group, i, &entry);
             value = (kiln_slice){entry.value, entry.value_size};
             if (entry.large && !is_skipped(gets, &entry) && value_is_absent(txn, entry.value))
                 group_values_read(group, i, gets);
@@ -370,7 +493,7 @@ group_deliver(struct get_group *group, size_t base, const struct tree_gets *gets
                 rc = value_borrow(txn, entry.value, &run, &value);
         }
         if (lent != NULL && group->exact[i])
-            lent->shown = run.pages > 0 ? run : (struct lent_run){group->page[i], 1, NULL};
+            lent->shown = run.pages > 0 ? run : group_run(group, i);
         if (rc == FTK_OK && group_call(txn, gets->each, gets->context, base + i, value) != 0)
             rc = FTK_FAIL(FTK_CANCELED, "get_many: stopped by its callback");
         if (lent != NULL)
@@ -401,11 +524,12 @@ group_walk_first(struct get_group *group)
 }
 
 static void
-group_unpin(const struct get_group *group)
+group_unpin(struct get_group *group)
 {
     for (uint32_t i = 0; i < group->count; i++)
-        if (group->tree->height != 0 || group->exact[i])
+        if (!is_spared(group, i) && (group->tree->height != 0 || group->exact[i]))
             cache_unpin(group->txn->fast, group->page[i]);
+    group_answers_drop(group);
 }
 
 /* Key by key.  After the first miss, the pages of the other keys are read together.  Only the
@@ -454,14 +578,17 @@ group_find(struct get_group *group)
         return group->tree->layers != NULL ? group_find_in_layers(group) : FTK_OK;
     txn_enter(txn);
     rc = group_walk(group, &there);
-    if (rc != FTK_OK || !there)
+    if (rc != FTK_OK || !there) {
         txn_leave(txn);
+        group_answers_drop(group);
+    }
     if (FTK_UNLIKELY(!there))
         rc = group_walk_first(group);
     if (rc != FTK_OK)
         return rc;
     for (uint32_t i = 0; i < group->count; i++)
-        cache_pin(txn->fast, group->page[i]);
+        if (!is_spared(group, i))
+            cache_pin(txn->fast, group->page[i]);
     txn_leave(txn);
     return FTK_OK;
 }

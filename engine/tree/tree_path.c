@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "engine/tree/cursor_ahead.h"
-#include "engine/tree/tree.h"
+#include "engine/tree/tree_excerpt.h"
 #include "ftk/invariant.h"
 #include "ftk/mem.h"
 
@@ -14,6 +14,7 @@ enum {
 };
 
 enum edge { EDGE_NONE, EDGE_FIRST, EDGE_LAST };
+enum leaf_state { LEAF_WARM, LEAF_COLD, LEAF_READ }; /* as a descent has found it */
 
 ftk_status
 tree_misfit(const kiln_txn *txn, struct page_ref ref, uint32_t level)
@@ -150,16 +151,53 @@ leaf_settle(kiln_txn *txn, uint64_t leaf)
 }
 
 static inline void
-leaf_missed(kiln_txn *txn, const struct tree *tree, uint32_t level, uint64_t page)
+leaf_missed(kiln_txn *txn, const struct tree *tree, uint32_t level, uint64_t page,
+            enum leaf_state *state_out)
 {
-    if (level == 0 && txn->write)
+    if (level > 0)
+        return;
+    *state_out = LEAF_READ;
+    if (txn->write)
         tree_walk_missing(txn_walk(txn, tree), page);
 }
 
-FTK_INLINE ftk_status
-descend(kiln_txn *txn, const struct tree *tree, const void *key, size_t key_size, enum edge edge,
-        unsigned fetch_flags, struct tree_path *path)
+/* What a descent looks for.  It is inlined, so unused parts cost nothing. */
+struct aim {
+    kiln_slice key;
+    enum edge edge;
+    struct tree_excerpt *excerpt; /* NULL: the leaf itself is needed */
+};
+
+/* Returns whether an excerpt answers for the leaf, and then ends the path. */
+FTK_INLINE bool
+leaf_spared(kiln_txn *txn, struct page_ref ref, const struct cache_entry *entry, struct aim aim,
+            enum leaf_state *state_inout, struct tree_path *path)
 {
+    if (aim.excerpt == NULL || FTK_LIKELY(cache_is_warm(entry)) || *state_inout != LEAF_WARM)
+        return false;
+    *state_inout = LEAF_COLD;
+    if (!leaf_excerpt_find(txn, ref, aim.key, aim.excerpt, &path->exact))
+        return false;
+    path->page[path->depth - 1] = 0;
+    cache_hit(txn->slot, path->depth);
+    return true;
+}
+
+static inline uint32_t
+entry_pos(struct node node, uint32_t level, struct aim aim, bool *exact_out)
+{
+    if (aim.edge != EDGE_NONE)
+        return edge_pos(node.page, aim.edge);
+    if (level > 0)
+        return node_child_pos(node, aim.key.data, (uint32_t)aim.key.size);
+    return node_lower_bound(node, aim.key.data, (uint32_t)aim.key.size, exact_out);
+}
+
+FTK_INLINE ftk_status
+descend(kiln_txn *txn, const struct tree *tree, struct aim aim, unsigned fetch_flags,
+        struct tree_path *path)
+{
+    enum leaf_state leaf = LEAF_WARM;
     uint32_t node_bytes = txn->db->node_bytes;
     struct cache_entry *entry;
     struct page_ref ref;
@@ -185,6 +223,8 @@ restart:
                 goto fail;
             goto restart;
         }
+        if (level == 0 && leaf_spared(txn, ref, entry, aim, &leaf, path))
+            goto done;
         if (FTK_UNLIKELY(!cache_use_entry(txn->fast, entry, id))) {
             if (level == 0 && (fetch_flags & TREE_SKIP_ABSENT_LEAF) != 0) {
                 path->page[d] = 0;
@@ -193,7 +233,7 @@ restart:
             rc = walk_fetch(txn, tree, id, fetch_flags, &walk);
             if (rc != FTK_OK)
                 goto fail;
-            leaf_missed(txn, tree, level, id);
+            leaf_missed(txn, tree, level, id, &leaf);
             goto restart;
         }
         struct node node = {cache_frame_address(txn->fast, cache_entry_frame(entry)), node_bytes};
@@ -205,16 +245,12 @@ restart:
         }
         path->page[d] = id;
         path->ref[d] = ref;
-        if (level > 0) {
-            path->pos[d] = edge == EDGE_NONE ? node_child_pos(node, key, (uint32_t)key_size)
-                                             : (edge == EDGE_FIRST ? 0 : node_count(node.page) - 1);
+        path->pos[d] = entry_pos(node, level, aim, &path->exact);
+        if (level > 0)
             ref = child_ahead(txn, id, node.page, path->pos[d], &entry);
-        } else if (edge == EDGE_NONE) {
-            path->pos[d] = node_lower_bound(node, key, (uint32_t)key_size, &path->exact);
-        } else {
-            path->pos[d] = edge_pos(node.page, edge);
-        }
     }
+    if (aim.excerpt != NULL && FTK_UNLIKELY(leaf != LEAF_WARM))
+        leaf_excerpt_offer(txn, leaf_place_of(path), aim.key, aim.excerpt, leaf == LEAF_READ);
     FTK_DEBUG_ASSERT(tree_path_check(txn, tree, path));
     cache_hit(txn->slot, walk.rounds < path->depth ? path->depth - walk.rounds : 0);
     if (txn->write && path->depth > 0)
@@ -269,14 +305,22 @@ ftk_status
 tree_descend(kiln_txn *txn, const struct tree *tree, const void *key, size_t key_size,
              unsigned fetch_flags, struct tree_path *path)
 {
-    return descend(txn, tree, key, key_size, EDGE_NONE, fetch_flags, path);
+    return descend(txn, tree, (struct aim){.key = {key, key_size}}, fetch_flags, path);
+}
+
+ftk_status
+tree_lookup(kiln_txn *txn, const struct tree *tree, kiln_slice key, struct tree_excerpt *excerpt,
+            struct tree_path *path)
+{
+    return descend(txn, tree, (struct aim){.key = key, .excerpt = excerpt}, 0, path);
 }
 
 ftk_status
 tree_descend_edge(kiln_txn *txn, const struct tree *tree, bool last, unsigned fetch_flags,
                   struct tree_path *path)
 {
-    return descend(txn, tree, NULL, 0, last ? EDGE_LAST : EDGE_FIRST, fetch_flags, path);
+    return descend(txn, tree, (struct aim){.edge = last ? EDGE_LAST : EDGE_FIRST}, fetch_flags,
+                   path);
 }
 
 /* Pages one put or delete can make or retire: a copy and a split of every level, and a new root;

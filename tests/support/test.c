@@ -6,6 +6,7 @@
  * 2. Each case starts with no fault armed, no directory, and the generator of the run's seed.
  */
 #include "tests/support/test.h"
+#include "cache/cache_testing.h"
 #include "engine/tree/detached_testing.h"
 #include "tests/support/forced_compression.h"
 #include "tests/support/forced_encryption.h"
@@ -257,7 +258,8 @@ failed(const char *words, const char *file, int line, bool fatal, const char *te
 {
     static const char *const settings[] = {"KILN_TEST_LONG",    "KILN_TEST_SCALE",
                                            "KILN_TEST_LAYERS",  "KILN_TEST_COMPRESS",
-                                           "KILN_TEST_SHARING", "KILN_TEST_DETACH"};
+                                           "KILN_TEST_SHARING", "KILN_TEST_DETACH",
+                                           "KILN_TEST_EXCERPTS"};
     CU_pTest test = CU_get_current_test();
 
     run.failures++;
@@ -444,6 +446,7 @@ test_main(const char *suite_name, const struct test_case *cases, size_t count, i
     run.program = argv[0];
     run.seed = env_number("KILN_SEED", 1);
     layers_test_seed = env_number("KILN_TEST_LAYERS", 0);
+    cache_test_excerpts_force(env_number("KILN_TEST_EXCERPTS", 0) != 0);
     detached_test_budget = (uint32_t)env_number("KILN_TEST_DETACH", 0);
     test_encryption_reset();
     test_compression_set(false);

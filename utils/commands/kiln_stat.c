@@ -76,7 +76,7 @@ text_add(struct sheet *sheet, json_t *object, const char *name, const char *text
     X(io_write_bytes) X(io_busy_ns) X(io_out_of_order) X(io_waits) X(io_wait_ns)                   \
     X(io_wait_max_ns) X(io_pending) X(io_pending_max) X(rfl_appends) X(rfl_bytes) X(rfl_flushes)   \
     X(rfl_flush_bytes) X(rfl_syncs) X(rfl_sync_ns) X(commits_full) X(archive_failures)           \
-    X(merges) X(merged_bytes)
+    X(merges) X(merged_bytes) X(cache_excerpt_bytes) X(cache_excerpt_hits)
 /* clang-format on */
 
 static void

@@ -844,6 +844,8 @@ class kiln_stat(ct.Structure):
         ("merges", ct.c_uint64),
         ("merged_bytes", ct.c_uint64),
         ("encrypted", ct.c_uint64),
+        ("cache_excerpt_bytes", ct.c_uint64),
+        ("cache_excerpt_hits", ct.c_uint64),
     ]
 
 

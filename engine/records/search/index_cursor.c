@@ -8,6 +8,7 @@
  */
 #include "engine/records/search/index_cursor.h"
 
+#include "engine/db/extension_run.h"
 #include "engine/records/codec/keycode.h"
 #include "engine/records/search/records_search.h"
 #include "ftk/mem.h"
@@ -203,6 +204,30 @@ key_is_short_of(const struct index_span *span, const kiln_key *key, bool backwar
                     : index_key_compare(key, &span->start) < 0;
 }
 
+/* True if the span is known to have no other key than *key_out, which may be empty. */
+static bool
+only_key_find(kiln_index_cursor *cursor, const struct dict_index *index, kiln_slice *key_out)
+{
+    const struct index_span *span = &cursor->range->span;
+
+    if ((index->flags & KILN_UNIQUE) == 0 || cursor->range->asked.equal_count < index->part_count)
+        return false;
+    return extension_cursor_only_key(cursor->below, index->coll,
+                                     (kiln_slice){span->start.data, span->start.size},
+                                     (kiln_slice){span->end.data, span->end.size}, key_out);
+}
+
+/* A move from this side of `from` reaches the key. */
+static bool
+key_is_ahead(kiln_slice key, const kiln_key *from, enum place_side side, bool backward)
+{
+    const int order = ftk_bytes_compare(key.data, key.size, from->data, from->size);
+
+    if (order == 0)
+        return place_has_ahead(side, backward);
+    return (order < 0) == backward;
+}
+
 /* In the move's direction, to the nearest key beyond the place and not before the range. */
 static ftk_status
 key_search(kiln_index_cursor *cursor, const struct index_move *move, kiln_slice *key_out)
@@ -218,6 +243,11 @@ key_search(kiln_index_cursor *cursor, const struct index_move *move, kiln_slice 
     if (side == PLACE_NONE || key_is_short_of(span, from, move->backward)) {
         from = move->backward ? &span->end : &span->start;
         side = PLACE_BEFORE;
+    }
+    if (only_key_find(cursor, move->index, key_out)) {
+        if (key_out->size > 0 && key_is_ahead(*key_out, from, side, move->backward))
+            return FTK_OK;
+        return FTK_ANSWER(FTK_NOTFOUND, "no further entry");
     }
     FTK_TRY(move->backward ? kiln_cursor_seek_before(cursor->below, from->data, from->size)
                            : kiln_cursor_seek(cursor->below, from->data, from->size));

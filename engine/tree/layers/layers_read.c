@@ -3,6 +3,7 @@
 #include "engine/tree/layers/layers_scan.h"
 #include "engine/tree/layers/layers_unsorted.h"
 #include "engine/tree/layers/layers_usage.h"
+#include "engine/tree/tree_excerpt.h"
 #include "ftk/interrupt.h"
 #include "ftk/mem.h"
 
@@ -19,9 +20,14 @@ coll_of(const struct layers *layers)
 
 /* ---- one key --------------------------------------------------------------------------------- */
 
+struct lookup {
+    kiln_slice key;
+    struct tree_excerpt *excerpt; /* NULL: the leaves themselves are needed */
+};
+
 /* Inside an epoch if *found_out. */
 static ftk_status
-run_descend(kiln_txn *txn, const struct tree *run, kiln_slice key, struct tree_path *path,
+run_descend(kiln_txn *txn, const struct tree *run, struct lookup lookup, struct tree_path *path,
             bool *found_out)
 {
     ftk_status rc;
@@ -29,7 +35,7 @@ run_descend(kiln_txn *txn, const struct tree *run, kiln_slice key, struct tree_p
     *found_out = false;
     if (run->height == 0)
         return FTK_OK;
-    rc = tree_descend(txn, run, key.data, key.size, 0, path);
+    rc = tree_lookup(txn, run, lookup.key, lookup.excerpt, path);
     *found_out = rc == FTK_OK && path->exact;
     if (rc == FTK_OK && !path->exact)
         txn_leave(txn);
@@ -52,9 +58,10 @@ unsorted_descend(kiln_txn *txn, const struct layers *layers, uint32_t position, 
 
 /* In the oldest `count` layers.  Inside an epoch if *found_out. */
 static ftk_status
-visible_descend(kiln_txn *txn, const struct layers *layers, uint32_t count, kiln_slice key,
+visible_descend(kiln_txn *txn, const struct layers *layers, uint32_t count, struct lookup lookup,
                 struct tree_path *path, bool *found_out)
 {
+    const kiln_slice key = lookup.key;
     const bool samples = count < layers->count; /* for a merge */
     const uint64_t misses = txn->misses;
     uint64_t searches = 0;
@@ -74,9 +81,9 @@ visible_descend(kiln_txn *txn, const struct layers *layers, uint32_t count, kiln
         FTK_TRY(filter_test(txn, layer, key, &maybe));
         if (!maybe)
             continue;
-        FTK_TRY(run_descend(txn, &layer->trees[LAYER_PUTS], key, path, found_out));
+        FTK_TRY(run_descend(txn, &layer->trees[LAYER_PUTS], lookup, path, found_out));
         if (!*found_out)
-            FTK_TRY(run_descend(txn, &layer->trees[LAYER_DELETES], key, path, &deleted));
+            FTK_TRY(run_descend(txn, &layer->trees[LAYER_DELETES], lookup, path, &deleted));
     }
     if (deleted)
         txn_leave(txn);
@@ -91,12 +98,20 @@ out:
 }
 
 ftk_status
-layers_descend(kiln_txn *txn, const struct tree *tree, kiln_slice key, struct tree_path *path)
+layers_lookup(kiln_txn *txn, const struct tree *tree, kiln_slice key, struct tree_excerpt *excerpt,
+              struct tree_path *path)
 {
+    const struct lookup lookup = {key, excerpt};
     bool found;
-    ftk_status rc = visible_descend(txn, tree->layers, tree->layers->count, key, path, &found);
+    ftk_status rc = visible_descend(txn, tree->layers, tree->layers->count, lookup, path, &found);
 
     return rc != FTK_OK || found ? rc : FTK_ANSWER(FTK_NOTFOUND, "no such key");
+}
+
+ftk_status
+layers_descend(kiln_txn *txn, const struct tree *tree, kiln_slice key, struct tree_path *path)
+{
+    return layers_lookup(txn, tree, key, NULL, path);
 }
 
 ftk_status
@@ -104,7 +119,8 @@ layers_contain(kiln_txn *txn, const struct layers *layers, uint32_t count, kiln_
                bool *found_out)
 {
     struct tree_path path;
-    ftk_status rc = visible_descend(txn, layers, count, key, &path, found_out);
+    ftk_status rc =
+        visible_descend(txn, layers, count, (struct lookup){key, NULL}, &path, found_out);
 
     if (*found_out)
         txn_leave(txn);
@@ -204,7 +220,8 @@ run_search(kiln_txn *txn, const struct layer *layer, uint32_t kind, const struct
         bool *hit =
             kind == LAYER_PUTS ? &found[search->indexes[i]] : &search->hidden[search->indexes[i]];
 
-        FTK_TRY(run_descend(txn, &layer->trees[kind], search->keys[i], &path, hit));
+        FTK_TRY(run_descend(txn, &layer->trees[kind], (struct lookup){search->keys[i], NULL}, &path,
+                            hit));
         if (*hit)
             txn_leave(txn);
         if (txn->misses == misses || i < ahead)

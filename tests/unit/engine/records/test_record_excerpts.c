@@ -1,0 +1,169 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* tests/unit/engine/records/test_record_excerpts.c -- records and index entries from excerpts. */
+#include <stdio.h>
+
+#include "cache/cache_testing.h"
+#include "engine/tree/layers/layers_testing.h"
+#include "tests/support/record_testing.h"
+
+enum { PEOPLE = 2000 };
+
+static kiln_db *db;
+static struct people people;
+static kiln_index by_last;
+
+/* Person i has id i + 1 and the name 2 * i, so odd names are absent. */
+static kiln_item
+name_of(uint32_t number)
+{
+    static char name[16];
+
+    snprintf(name, sizeof(name), "%06u", number);
+    return text_item(name);
+}
+
+static void
+begin(void)
+{
+    kiln_txn *txn;
+
+    cache_test_excerpts_force(true);
+    layers_test_seed = 0;
+    db = records_open();
+    txn = records_begin(db, KILN_WRITE);
+    people = people_define(txn);
+    by_last = index_on(txn, "by_last", people.container, &people.last, 1, KILN_UNIQUE);
+    for (uint32_t i = 0; i < PEOPLE; i++)
+        (void)person_add(txn, &people, "Ann", name_of(2 * i).data.data, i);
+    OK(kiln_txn_commit(txn));
+    OK(kiln_checkpoint(db));
+}
+
+static void
+end(void)
+{
+    records_close(db);
+    cache_test_excerpts_force(false);
+}
+
+static uint64_t
+hits(void)
+{
+    kiln_stat stat = {.size = sizeof(stat)};
+
+    OK(kiln_stat_get(db, &stat));
+    return stat.cache_excerpt_hits;
+}
+
+/* Run it twice for each name.  The second time, nearly all lookups hit an excerpt. */
+static void
+names_each(void (*check)(kiln_txn *txn, uint32_t number))
+{
+    kiln_txn *txn = records_begin(db, KILN_READ);
+    uint64_t again = 0;
+
+    for (uint32_t number = 0; number <= 2 * PEOPLE; number++) {
+        check(txn, number);
+        const uint64_t before = hits();
+
+        check(txn, number);
+        again += hits() > before;
+    }
+    CHECK(again > 2 * PEOPLE * 9 / 10);
+    kiln_txn_abort(txn);
+}
+
+static bool
+is_present(uint32_t number)
+{
+    return number % 2 == 0 && number < 2 * PEOPLE;
+}
+
+static void
+record_check(kiln_txn *txn, uint32_t number)
+{
+    kiln_record *record;
+    kiln_item age;
+
+    OK(kiln_record_new(&record));
+    STATUS(kiln_record_get(txn, people.container, number + 1, record),
+           number < PEOPLE ? KILN_OK : KILN_NOTFOUND);
+    if (number < PEOPLE) {
+        OK(kiln_record_find(record, people.age, 0, &age));
+        REQUIRE_EQ(age.integer, number);
+    }
+    kiln_record_free(record);
+}
+
+static void
+records_are_got(void)
+{
+    begin();
+    names_each(record_check);
+    end();
+}
+
+static void
+cursor_check(kiln_txn *txn, uint32_t number)
+{
+    const kiln_item name = name_of(number);
+    const kiln_status expected = is_present(number) ? KILN_OK : KILN_NOTFOUND;
+    kiln_index_cursor *cursor;
+    uint64_t forward = 0, backward = 0, id;
+
+    OK(kiln_index_cursor_open(txn, by_last, &name, 1, &cursor));
+    REQUIRE_EQ(kiln_index_cursor_next(cursor, &forward, NULL, NULL, 0), expected);
+    REQUIRE_EQ(kiln_index_cursor_next(cursor, &id, NULL, NULL, 0), KILN_NOTFOUND);
+    REQUIRE_EQ(kiln_index_cursor_prev(cursor, &backward, NULL, NULL, 0), expected);
+    REQUIRE_EQ(kiln_index_cursor_prev(cursor, &id, NULL, NULL, 0), KILN_NOTFOUND);
+    REQUIRE_EQ(kiln_index_cursor_last(cursor, &id, NULL, NULL, 0), expected);
+    if (is_present(number))
+        REQUIRE(forward == number / 2 + 1 && backward == forward && id == forward);
+    kiln_index_cursor_close(cursor);
+}
+
+static void
+a_cursor_finds_the_entry_of_a_unique_index(void)
+{
+    begin();
+    names_each(cursor_check);
+    end();
+}
+
+static void
+query_check(kiln_txn *txn, uint32_t number)
+{
+    const kiln_term equal = {.op = KILN_OP_EQ, .path = {&people.last, 1, 0}};
+    const kiln_item name = name_of(number);
+    const kiln_datum value = {
+        .type = KILN_TEXT, .size = (uint32_t)name.data.size, .data = name.data.data};
+    const kiln_query_args args = {.size = sizeof(args), .values = &value, .value_count = 1};
+    const kiln_query_options options = {.size = sizeof(options),
+                                        .container = people.container,
+                                        .where = &equal,
+                                        .where_count = 1,
+                                        .index = by_last};
+    kiln_query *query;
+    kiln_rows rows;
+
+    OK(kiln_query_new(txn, &options, &query));
+    OK(kiln_query_start(query, txn, &args));
+    if (is_present(number)) {
+        OK(kiln_query_next(query, txn, number % 4, &rows));
+        REQUIRE(rows.count == 1 && rows.ids[0] == number / 2 + 1);
+    }
+    REQUIRE_EQ(kiln_query_next(query, txn, 0, &rows), KILN_NOTFOUND);
+    kiln_query_free(query);
+}
+
+static void
+a_query_finds_the_entry_of_a_unique_index(void)
+{
+    begin();
+    names_each(query_check);
+    end();
+}
+
+TEST_MAIN("record_excerpts", TEST(records_are_got),
+          TEST(a_cursor_finds_the_entry_of_a_unique_index),
+          TEST(a_query_finds_the_entry_of_a_unique_index))
