@@ -345,6 +345,17 @@ struct Compression : kiln_compression_info {
     }
 };
 
+// The result of Transaction::commit_async.  It may outlive its database.
+class Receipt : public detail::Handle<kiln_receipt, kiln_receipt_free> {
+public:
+    explicit Receipt(kiln_receipt *adopted = nullptr) noexcept : Handle(adopted) {}
+    // False if there is no result within the time.  Throws the error of a commit that has failed.
+    bool wait(uint32_t timeout_ms = UINT32_MAX) const
+    {
+        return detail::unless(KILN_WOULDBLOCK, kiln_receipt_wait(raw(), timeout_ms));
+    }
+};
+
 // Aborts when it goes, unless it was committed.  Inside one of its callbacks it must not be moved
 // or destroyed, and commit and abort are KILN_STATE.
 class [[nodiscard]] Transaction : public detail::Handle<kiln_txn, kiln_txn_abort> {
@@ -368,10 +379,18 @@ public:
         raw();
         check(kiln_txn_commit(take()));
     }
+    Receipt commit_async()
+    {
+        raw();
+        kiln_receipt *receipt = nullptr;
+        check(kiln_txn_commit_async(take(), &receipt));
+        return Receipt(receipt);
+    }
     void abort() { kiln_txn_abort(take()); }
     // Abort, and throw unless the commits that it has read are confirmed.
     void rollback() { check(kiln_txn_rollback(take())); }
     void renew() { check(kiln_txn_renew(raw())); }
+    Transaction clone() { return Transaction(ask<kiln_txn *>(kiln_txn_clone)); }
     uint64_t id() const { return kiln_txn_id(raw()); }
     Savepoint savepoint() { return Savepoint(savepoints()); }
 
@@ -879,6 +898,29 @@ public:
     auto read(Work &&work) const { return run(begin_read(), work); }
     template <class Work>
     auto write(Work &&work) const { return run(begin_write(), work); }
+    // The same in a KILN_CONCURRENT transaction.  It calls `work` again after a conflict of the
+    // commit, and under the writer lock after KILN_CONFLICTS_MAX of them.
+    template <class Work>
+    auto write_concurrent(Work &&work, kiln_durability durability = KILN_DURABILITY_DEFAULT) const
+    {
+        for (int conflicts = 0; conflicts < KILN_CONFLICTS_MAX; conflicts++) {
+            bool commits = false;
+            try {
+                return run(begin(KILN_CONCURRENT, durability), work, &commits);
+            } catch (const Error &error) {
+                if (!commits || error.status() != KILN_CONFLICT)
+                    throw;
+            }
+        }
+        return run(begin_write(durability), work);
+    }
+    // Owned: close(2) it.
+    int receipt_descriptor() const
+    {
+        int descriptor = -1;
+        check(kiln_receipt_descriptor(raw(), &descriptor));
+        return descriptor;
+    }
 
     void checkpoint() const { check(kiln_checkpoint(raw())); }
     void change_secret(const Secret &to) const { check(kiln_secret_change(raw(), to.raw())); }
@@ -929,16 +971,20 @@ public:
 
 private:
     template <class Work>
-    static auto run(Transaction txn, Work &work)
+    static auto run(Transaction txn, Work &work, bool *commits_out = nullptr)
     {
+        const auto finish = [&] {
+            if (commits_out != nullptr)
+                *commits_out = true;
+            if (txn)
+                txn.commit();
+        };
         if constexpr (std::is_void_v<std::invoke_result_t<Work &, Transaction &>>) {
             work(txn);
-            if (txn)
-                txn.commit();
+            finish();
         } else {
             auto result = work(txn);
-            if (txn)
-                txn.commit();
+            finish();
             return result;
         }
     }

@@ -179,8 +179,15 @@ export interface Database {
      * be async.  KILN_STATE while another write transaction is open or waits for its turn.
      */
     write<T>(work: (txn: Transaction) => T, options?: WriteOptions): T;
-    /** Waits for its turn, calls the function, and commits off the event loop. */
+    /** Waits for its turn, calls the function, and commits.  Commits share syncs, and hold no thread. */
     writeAsync<T>(work: (txn: Transaction) => T | PromiseLike<T>, options?: WriteOptions):
+        Promise<T>;
+    /**
+     * Calls the function in a transaction that holds no lock, so others write while it awaits.  If
+     * they have changed what it has read, it is called again; after three conflicts, as by
+     * writeAsync.  It can use the keys of existing collections; records and SQL are KILN_UNSUPPORTED.
+     */
+    writeConcurrent<T>(work: (txn: Transaction) => T | PromiseLike<T>, options?: WriteOptions):
         Promise<T>;
     /** Transactions that the program ends itself. */
     beginRead(options?: Pick<ReadOptions, 'stale'>): Transaction;

@@ -8,7 +8,7 @@ const {isMainThread} = require('node:worker_threads');
 const {c, K, Memory, KilnError, scope, textAt, check, found, integer, known} =
     require('./kiln_native.js');
 const {bindThread} = require('./kiln_exit.js');
-const {Connection, commitMustBlock, FOREVER} = require('./kiln_connection.js');
+const {Connection, poolIsFull, FOREVER} = require('./kiln_connection.js');
 const {waitForCommit} = require('./kiln_commit_wait.js');
 const {ClusterNode} = require('./kiln_cluster.js');
 const {runScope, runAsyncScope, enclosingTransaction, guardNesting} = require('./kiln_nesting.js');
@@ -52,10 +52,11 @@ class Session {
     failure;
     checkedWrites = 0;
 
-    constructor(connection, address, writes, scoped) {
+    constructor(connection, address, kind, scoped) {
         this.#address = address;
         this.connection = connection;
-        this.writes = writes;
+        this.locks = kind === K.WRITE; // it has the connection's Turn
+        this.writes = this.locks || kind === K.CONCURRENT;
         this.scoped = scoped; // a function of the binding will end it
         connection.sessions.add(this);
     }
@@ -93,19 +94,45 @@ class Session {
         try {
             return finish(address);
         } finally {
-            if (this.writes)
+            if (this.locks)
                 this.connection.writer.give();
         }
     }
 
-    commit(offload) {
+    #commitWith(commit) {
         try {
             this.handle();
         } catch (error) {
             this.abort();
             throw error;
         }
-        return this.end((address) => this.connection.commit(address, offload, this));
+        return this.end(commit);
+    }
+
+    get #isConcurrent() {
+        return this.writes && !this.locks;
+    }
+
+    commit() {
+        if (this.#isConcurrent && this.isOpen)
+            throw new KilnError(K.STATE, 'a concurrent transaction commits with commitAsync');
+        this.#commitWith((address) => this.connection.commit(address, this));
+    }
+
+    // verify() is called once a concurrent transaction has the Turn: see guardNesting.
+    async commitAsync(verify = () => {}) {
+        const {connection} = this;
+        if (!this.#isConcurrent)
+            return this.#commitWith((address) => connection.commitAsync(address, this));
+        let started;
+        await connection.writer.take(); // rule 3
+        try {
+            verify();
+            started = await this.#commitWith((address) => connection.commitConcurrent(address, this));
+        } finally {
+            connection.writer.give();
+        }
+        return started.durable;
     }
 
     rollback(offload) {
@@ -163,6 +190,12 @@ function synchronous(result, instead) {
     return result;
 }
 
+function unlessConflict(error) {
+    if (error.status !== K.CONFLICT)
+        throw error;
+    return false;
+}
+
 // It gives the result of a VACUUM, which has no columns and no rows.
 const AFTER_VACUUM = 'PRAGMA shrink_memory';
 
@@ -197,11 +230,11 @@ class Transaction {
     }
 
     commit() {
-        this.#session.commit(false);
+        this.#session.commit();
     }
 
-    async commitAsync() {
-        return this.#session.commit(!commitMustBlock());
+    commitAsync() {
+        return this.#session.commitAsync();
     }
 
     // Throws if a writer has read a commit that then fails.
@@ -358,8 +391,8 @@ class Database {
     }
 
     // A transaction that no scope ends is left to the garbage collector at the latest.
-    #adopt(address, writes, scoped) {
-        const access = new Access(this, new Session(this.#connection, address, writes, scoped));
+    #adopt(address, kind, scoped) {
+        const access = new Access(this, new Session(this.#connection, address, kind, scoped));
         if (!scoped)
             forgottenTransactions.register(access, access.session);
         return new Transaction(access);
@@ -382,7 +415,7 @@ class Database {
         });
         if (writes)
             writer.take();
-        return this.#adopt(address, writes, scoped);
+        return this.#adopt(address, kind, scoped);
     }
 
     // Rule 3.
@@ -399,7 +432,7 @@ class Database {
             connection.writer.give();
             throw error;
         }
-        return this.#adopt(txn.read('ptr'), true, true);
+        return this.#adopt(txn.read('ptr'), K.WRITE, true);
     }
 
     #scope(txn, queued = false) {
@@ -454,21 +487,42 @@ class Database {
         }
     }
 
+    async #writeLocked(work, writer, verify) {
+        const txn = await this.#beginWriteAsync(writer);
+        try {
+            verify();
+            const result = await runAsyncScope(this.#scope(txn, true), work);
+            if (txn.isOpen)
+                await txn.commitAsync();
+            return result;
+        } finally {
+            if (txn.isOpen) // a rollback may wait as long as a commit
+                await accessOf(txn).session.rollback(isMainThread && !poolIsFull());
+        }
+    }
+
     writeAsync(work, options = {}) {
-        const run = async (verify) => {
-            const txn = await this.#beginWriteAsync(writerOf(options));
-            try {
-                verify();
-                const result = await runAsyncScope(this.#scope(txn, true), work);
-                if (txn.isOpen)
-                    await txn.commitAsync();
-                return result;
-            } finally {
-                if (txn.isOpen) // a rollback may wait as long as a commit
-                    await accessOf(txn).session.rollback(isMainThread && !commitMustBlock());
-            }
-        };
+        const run = async (verify) => this.#writeLocked(work, writerOf(options), verify);
         return guardNesting(this.#connection, (verify) => this.#connection.track(run(verify)));
+    }
+
+    writeConcurrent(work, options = {}) {
+        const connection = this.#connection;
+        const run = async (verify) => {
+            const writer = writerOf(options);
+            for (let conflicts = 0; conflicts < K.CONFLICTS_MAX; conflicts++) {
+                const txn = this.#begin(K.CONCURRENT, true, writer);
+                try {
+                    const result = await runAsyncScope(this.#scope(txn), work);
+                    if (!txn.isOpen || await accessOf(txn).session.commitAsync(verify).then(() => true, unlessConflict))
+                        return result;
+                } finally {
+                    accessOf(txn).session.abort();
+                }
+            }
+            return this.#writeLocked(work, writer, verify);
+        };
+        return guardNesting(connection, (verify) => connection.track(run(verify)));
     }
 
     sql(source, parameters = [], options = {}) {

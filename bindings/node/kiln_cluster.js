@@ -15,6 +15,8 @@ const {nativeSecret} = require('./kiln_secret.js');
 const {msUntil, Connection} = require('./kiln_connection.js');
 const {integersOf} = require('./kiln_values.js');
 
+const withToken = (error, {token}) => error.status === K.IN_DOUBT ? Object.assign(error, {token}) : error;
+
 const TEXTS = {
     listen: 'listen', announce: 'announce', clientAddress: 'client_address',
     tlsCa: 'tls_ca', tlsCert: 'tls_cert', tlsKey: 'tls_key',
@@ -85,21 +87,26 @@ class ReplicaConnection extends Connection {
         }
     }
 
-    commit(address, offload, session) {
-        const memory = new Memory(16), token = memory.array('kiln_token', 1);
-        const keep = () => {
-            session.token = token.get('sequence') === 0 ? undefined : token.numbers();
-        };
-        const fail = (error) => {
-            keep();
-            throw error.status === K.IN_DOUBT ? Object.assign(error, {token: session.token}) : error;
-        };
+    commit(address, session) {
+        const token = new Memory(16).array('kiln_token', 1);
+        const status = c.txn_commit_token(address, token.address);
+        session.token = token.get('sequence') === 0 ? undefined : token.numbers();
         try {
-            const promise =
-                this.runNow(offload, memory, c.txn_commit_token, address, token.address);
-            return promise ? promise.then(keep, fail) : keep();
+            check(status);
         } catch (error) {
-            return fail(error);
+            throw withToken(error, session);
+        }
+    }
+
+    // A kiln_receipt begins with a token.
+    async awaitReceipt(receipt, session) {
+        const bytes = copyOf(receipt, 16);
+        const [term, sequence] = [0, 8].map((offset) => Number(bytes.readBigUInt64LE(offset)));
+        session.token = sequence === 0 ? undefined : {term, sequence};
+        try {
+            await super.awaitReceipt(receipt);
+        } catch (error) {
+            throw withToken(error, session);
         }
     }
 

@@ -6,8 +6,9 @@
 const {statSync, writeSync} = require('node:fs');
 const {setTimeout: pause} = require('node:timers/promises');
 const {isMainThread} = require('node:worker_threads');
-const {c, K, KilnError, check, unless, errorOf} = require('./kiln_native.js');
+const {c, K, Memory, KilnError, scope, check, unless, errorOf} = require('./kiln_native.js');
 const {startCall, onThreadExit} = require('./kiln_exit.js');
+const {Receipts} = require('./kiln_receipts.js');
 const {DatabaseState} = require('./kiln_sql_state.js');
 
 const FOREVER = 0xffffffff;
@@ -44,7 +45,7 @@ class Turn {
 const {UV_THREADPOOL_SIZE = '4'} = process.env;
 const POOL_THREADS = Math.max(1, parseInt(UV_THREADPOOL_SIZE, 10) || 1);
 const longWork = new Turn(Math.max(1, POOL_THREADS >> 1));
-// A quarter at most wait for another process, which may be waiting for a commit in this pool.
+// A quarter at most wait for another process, which may be waiting for a call in this pool.
 const lockWaits = new Turn(Math.max(1, POOL_THREADS >> 2));
 
 // The native side of a database (rule 1).
@@ -55,6 +56,7 @@ class Connection {
     #directory; // its device and inode
     #isShared = false;
     #beginning; // the word that receives the kiln_txn of a writer that waits in the pool
+    #receipts = new Receipts(this);
     sessions = new Set();
     pending = new Set(); // promises of asynchronous work
     inPool = 0; // calls that other threads are making
@@ -144,12 +146,41 @@ class Connection {
         return this.#await(promise, memory);
     }
 
-    // Commits on the event loop, or with `offload` in the pool.
-    commit(address, offload) {
-        return this.runNow(offload, null, c.txn_commit, address);
+    commit(address) {
+        check(c.txn_commit(address));
     }
 
-    // A commit cannot wait for a free thread: the next writer may block the event loop (rule 3).
+    // Releases the writer lock, and returns a promise of the result.
+    commitAsync(address, session) {
+        return this.awaitReceipt(scope((memory) => {
+            const out = memory.word();
+            check(c.txn_commit_async(address, out.address));
+            return out.read('ptr');
+        }), session);
+    }
+
+    awaitReceipt(receipt) {
+        return this.track(this.#receipts.add(receipt));
+    }
+
+    // The commit of a concurrent transaction waits for the writer lock, so it starts in the pool.
+    // This resolves once the lock is released, to {durable}: a promise of the rest.
+    async commitConcurrent(address, session) {
+        if (!isMainThread) { // the library's threads have only the blocking commit
+            await this.offload(null, c.txn_commit, address);
+            return {};
+        }
+        const memory = new Memory(16), out = memory.word();
+        await lockWaits.take();
+        try {
+            await this.offload(memory, c.txn_commit_async, address, out.address);
+        } finally {
+            lockWaits.give();
+        }
+        return {durable: this.awaitReceipt(out.read('ptr'), session)};
+    }
+
+    // A rollback cannot wait for a free thread: the next writer may block the event loop (rule 3).
     runNow(offload, memory, call, ...parameters) {
         const promise = offload && startCall(call, parameters);
         return promise ? this.track(this.#await(promise, memory)) : check(call(...parameters));
@@ -168,6 +199,7 @@ class Connection {
         for (const link of this.clients)
             link.release();
         this.sql.close();
+        this.#receipts.close();
         return c.close;
     }
 
@@ -224,7 +256,7 @@ class Connection {
     // A close writes a checkpoint and may compact the file, and a node hands over its leadership.
     // Returns nothing if the pool cannot take the call.  The exit waits for a close in the pool.
     #closeInPool() {
-        if (this.#address === 0 || this.isReplica || !isMainThread || commitMustBlock())
+        if (this.#address === 0 || this.isReplica || !isMainThread || poolIsFull())
             return undefined;
         const address = this.#address, promise = startCall(this.prepareClose(), [address]);
         if (!promise)
@@ -316,9 +348,9 @@ onThreadExit(() => {
         connection.closeAtExit();
 });
 
-// Rule 4: every thread of a small pool may be waiting for this commit.
-const commitMustBlock = () => longWork.taken + lockWaits.taken >= POOL_THREADS;
+// Rule 4: every thread of a small pool may be waiting for this call.
+const poolIsFull = () => longWork.taken + lockWaits.taken >= POOL_THREADS;
 
 const msUntil = (deadline, most) => Math.min(Math.max(Math.ceil(deadline - performance.now()), 0), most);
 
-module.exports = {Connection, commitMustBlock, msUntil, FOREVER};
+module.exports = {Connection, poolIsFull, msUntil, FOREVER};

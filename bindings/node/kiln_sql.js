@@ -9,7 +9,7 @@ const {setImmediate: yieldToLoop} = require('node:timers/promises');
 const {isMainThread} = require('node:worker_threads');
 const {c, K, Memory, KilnError, textAt, check, integer, known} = require('./kiln_native.js');
 const {addon, linkSql, outcome, RESET, DONE, DISCARD} = require('./kiln_addon.js');
-const {commitMustBlock} = require('./kiln_connection.js');
+const {poolIsFull} = require('./kiln_connection.js');
 const {integersOf, conversionOf} = require('./kiln_values.js');
 const {appendRows} = require('./kiln_rows.js');
 const {PooledSession, shapeOf} = require('./kiln_sql_pool.js');
@@ -138,7 +138,7 @@ class Run {
     // A statement makes all its changes in its first step.  Like a commit, that step holds the writer
     // lock, so it cannot wait for a free thread (rule 4).  Returns nothing if the run was closed.
     async firstAsync() {
-        const {memory, row} = this.#poolResults(), offload = isMainThread && !commitMustBlock();
+        const {memory, row} = this.#poolResults(), offload = isMainThread && !poolIsFull();
         row.write('ptr', STEPPING);
         const status = await statusOf(() =>
             this.#connection.runNow(offload, memory, c.sql_step, this.#compiled.handle, row.address));
@@ -297,7 +297,7 @@ function redo(access, work) {
     try {
         check(c.savepoint_rollback(access.handle()));
         const result = work();
-        access.session.commit(false);
+        access.session.commit();
         return () => result;
     } catch (error) {
         access.session.abort();

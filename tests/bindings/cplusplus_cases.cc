@@ -5,6 +5,7 @@
 #include <cstdio>
 #include <cstdlib>
 #include <map>
+#include <thread>
 #if __cplusplus >= 202002L
 static_assert(std::input_iterator<kiln::Cursor::iterator>);
 static_assert(std::input_iterator<kiln::RecordCursor::iterator>);
@@ -341,6 +342,70 @@ compression_has_a_ratio()
     EXPECT(!txn.compression(container).enabled);
 }
 
+static void
+concurrent_writers_are_repeated_and_never_starve()
+{
+    Database db = Database::in_memory();
+    const Collection coll =
+        db.write([](Transaction &txn) { return txn.collection("c", KILN_COLL_CREATE); });
+    const auto increment = [&](Transaction &txn) {
+        const int n = std::stoi(txn.get(coll, "n").value_or("0")) + 1;
+        txn.put(coll, "n", std::to_string(n));
+        return n;
+    };
+    std::vector<std::thread> threads;
+    for (int i = 0; i < 4; i++) {
+        threads.emplace_back([&] {
+            for (int n = 0; n < 200; n++)
+                db.write_concurrent(increment);
+        });
+    }
+    for (std::thread &thread : threads)
+        thread.join();
+
+    int calls = 0;
+    EXPECT(db.write_concurrent([&](Transaction &txn) {
+        const int n = increment(txn);
+        if (++calls <= KILN_CONFLICTS_MAX)
+            db.write(increment);
+        else
+            THROWS(KILN_TIMEOUT, db.begin(KILN_WRITE, KILN_FULL, 0));
+        return n;
+    }) == 801 + KILN_CONFLICTS_MAX);
+
+    calls = 0;
+    THROWS(KILN_CONFLICT, db.write_concurrent([&](Transaction &txn) {
+        calls++;
+        txn.put(coll, "lost", "");
+        throw Error(KILN_CONFLICT, "the program's own");
+    }));
+    EXPECT(calls == 1 && !db.begin_read().get(coll, "lost"));
+    THROWS(KILN_UNSUPPORTED,
+           db.write_concurrent([](Transaction &txn) { txn.define_container("r"); }));
+}
+
+static void
+receipts_and_clones_outlive_their_sources()
+{
+    Database db("awaited.db", KILN_CREATE);
+    Transaction txn = db.begin_write();
+    const Collection coll = txn.collection("c", KILN_COLL_CREATE);
+    THROWS(KILN_STATE, txn.clone());
+    txn.put(coll, "k", "1");
+    EXPECT(txn.commit_async().wait() && !txn);
+    THROWS(KILN_STATE, txn.commit_async());
+
+    Transaction clone = db.begin_read().clone();
+    const Receipt receipt = db.write_concurrent([&](Transaction &writer) {
+        writer.put(coll, "k", "2");
+        return writer.commit_async();
+    });
+    EXPECT(receipt.wait() && db.begin_read().get(coll, "k") == "2" && clone.get(coll, "k") == "1");
+    clone.abort();
+    db.close();
+    EXPECT(receipt.wait(0));
+}
+
 int
 main()
 {
@@ -356,5 +421,7 @@ main()
     a_database_keeps_what_was_committed();
     an_encrypted_database_needs_its_secret();
     compression_has_a_ratio();
+    concurrent_writers_are_repeated_and_never_starve();
+    receipts_and_clones_outlive_their_sources();
     return faults != 0;
 }

@@ -9,6 +9,7 @@ export KILN_MODEL_RUNS=${KILN_MODEL_RUNS:-$((12 / ${KILN_TEST_DIVISOR:-1}))}
 
 cases node_cases.js --expose-gc
 cases node_exits.js
+cases node_writers.js
 cases node_sql.js
 cases node_addon.js --expose-gc
 cases node_cluster.js

@@ -33,6 +33,7 @@ from ._library import (BadSecretError, CanceledError, ConflictError, ConstraintE
                        InDoubtError, InternalError, InUseError, InvalidError, NoMemoryError,
                        NoSpaceError, NotFoundError, NotLeaderError, ReadOnlyError, StateError,
                        TimedOutError, TooBigError, UnsupportedError, VersionError)
+from ._receipts import Receipt
 from ._records import Container, Patch
 from ._rescue import Loss, LossKind, rescue
 from ._secret import Secret
@@ -48,6 +49,7 @@ __all__ = [
     "InDoubtError", "InUseError", "Index", "IndexInfo", "IndexState", "InvalidError", "KeyFormat",
     "Loader", "Loss", "LossKind", "Member", "NoMemoryError", "NoSpaceError", "Node",
     "NotFoundError", "NotLeaderError", "Page", "Part", "Patch", "Place", "Range", "ReadOnlyError",
+    "Receipt",
     "Record", "ReplicatedDatabase", "ReplicatedTransaction", "RestoreReport", "Row", "Rows",
     "Secret", "StateError", "TimedOutError", "Token", "TooBigError", "Transaction", "Type",
     "Unsigned", "UnsupportedError", "VersionError", "Watcher", "backup_info", "cache_limit",

@@ -85,6 +85,11 @@ class _ReplicaTxnHandle(TxnHandle):
             error.token = self.token
             raise
 
+    def commit_pointer_async(self, receipt_out: ct.c_void_p) -> None:
+        super().commit_pointer_async(receipt_out)
+        receipt = c.kiln_receipt.from_address(receipt_out.value or 0)
+        self.token = Token(receipt.term, receipt.sequence) if receipt.sequence else None
+
 
 class _NodeHandle(DbHandle):
     """A node is owned like a database.  It closes the handles of its replicas first."""

@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from datetime import timedelta
 from types import BuiltinFunctionType
-from typing import TYPE_CHECKING, Any, BinaryIO, Self
+from typing import TYPE_CHECKING, Any, BinaryIO, Self, TypeVar
 
 from . import _native as c
 from ._backup import BackupInfo, write_backup
@@ -25,9 +25,10 @@ from ._feed import feed_limits
 from ._finalizer import finalized
 from ._handles import GREENLET_POLL, DbHandle, TxnHandle, databases, reading, writing
 from ._indexes import Index, Part
-from ._library import (Callbacks, CanceledError, CorruptError, NotFoundError, Path, Progress,
-                       ReadOnlyError, StateError, address, as_name, as_path, check, decode, found,
-                       interrupts, lib, milliseconds, number, sized, unsigned)
+from ._library import (Callbacks, CanceledError, ConflictError, CorruptError, NotFoundError, Path,
+                       Progress, ReadOnlyError, StateError, address, as_name, as_path, check,
+                       decode, found, interrupts, lib, milliseconds, number, sized, unsigned)
+from ._receipts import Receipt
 from ._records import Container
 from ._secret import Secret, native_secret
 from ._sql import AFTER_VACUUM, Parameters, Rows, run_query, run_simple, run_sql
@@ -36,6 +37,7 @@ from ._sql_text import text_of
 if TYPE_CHECKING:
     from ._watch import Watcher
 
+_T = TypeVar("_T")
 _SLICE_MS = 200  # a wait looks so often for signals and for the close
 
 
@@ -226,6 +228,31 @@ class Database:
                         durability=Durability(durability) if durability else 0)
         return self._begin(options, timeout, label)
 
+    def write_concurrent(self, function: "Callable[[Transaction], _T]", *,
+                         timeout: float | None = None, durability: Durability | None = None,
+                         label: str | None = None) -> _T:
+        """Call the function in a transaction that holds no lock, commit, and return its result.
+
+        If another commit has changed what the function has read, it is called again.  After three
+        conflicts it runs under the writer lock.  An exception aborts the transaction.
+        It can use the keys of existing collections; records and SQL raise UnsupportedError.
+        `timeout` limits each wait for the writer lock.
+        """
+        for _ in range(c.KILN_CONFLICTS_MAX):
+            options = sized(c.kiln_txn_options, kind=c.KILN_CONCURRENT,
+                            durability=Durability(durability) if durability else 0)
+            with self._begin(options, timeout, label) as transaction:
+                result = function(transaction)
+                if not transaction._txn:
+                    return result
+                self._handle.refuse_own_writer(may_wait=timeout is not None)
+                self._handle.await_greenlets(timeout)
+                with contextlib.suppress(ConflictError):
+                    transaction.commit()
+                    return result
+        with self.write(timeout=timeout, durability=durability, label=label) as transaction:
+            return function(transaction)
+
     def sql(self, text: str, parameters: Parameters = ()) -> Rows:
         """Run SQL in a transaction of its own; the arguments are those of Transaction.sql().
 
@@ -254,17 +281,19 @@ class Database:
             options.timeout_ms = timeout_ms
             return int(lib.kiln_txn_begin_with(db, ct.byref(options), ct.byref(txn)))
 
-        write = options.kind == c.KILN_WRITE
+        locks = options.kind == c.KILN_WRITE
+        write = locks or options.kind == c.KILN_CONCURRENT
         return self._begin_with(write, label, begin, lambda attempt: (
             self._handle.long_call(attempt, milliseconds(timeout)) if write
-            else self._handle.call(attempt, 0)))
+            else self._handle.call(attempt, 0)), locks)
 
     def _new_transaction(self, write: bool) -> "Transaction":
         return Transaction(self, TxnHandle(self._handle, write))
 
     def _begin_with(self, write: bool, label: str | None,
                     begin: Callable[[ct.c_void_p, ct.c_void_p, int], int],
-                    run: Callable[[Callable[[ct.c_void_p, int], int]], int]) -> "Transaction":
+                    run: Callable[[Callable[[ct.c_void_p, int], int]], int],
+                    locks: bool = False) -> "Transaction":
         """`run` makes the attempts, as calls of the handle.  Each one calls `begin`."""
         transaction = self._new_transaction(write)
         handle = transaction._handle
@@ -275,7 +304,7 @@ class Database:
             finally:
                 if handle.pointer:
                     self._handle.transactions.add(handle)
-                    if write:
+                    if locks:
                         self._handle.writers.open.add(handle)
 
         try:
@@ -479,6 +508,22 @@ class Transaction:
     def commit(self) -> None:
         """Commit.  The transaction has ended then, also after an error."""
         self._handle.end(commit=True)
+
+    def commit_async(self) -> Receipt:
+        """Commit, but return before the sync.  Wait for the receipt, or `await` it.
+
+        The next writer sees the commit at once, and readers when the receipt has its result.
+        """
+        receipt = Receipt(self._handle.db)
+        self._handle.end(commit=True, receipt_out=receipt._pointer)
+        return receipt
+
+    @reading
+    def clone(self) -> "Transaction":
+        """Another reader of the same snapshot, for another thread.  Each ends on its own."""
+        return self.database._begin_with(
+            False, None, lambda _, txn, __: int(lib.kiln_txn_clone(self._txn, ct.byref(txn))),
+            lambda attempt: self._handle.db.call(attempt, 0))
 
     def abort(self) -> None:
         """Drop all changes; after the end this does nothing.

@@ -110,7 +110,12 @@ class TxnHandle(TxnFields):
         for lease in list(self.leases):
             lease.close(self)
 
-    def end(self, commit: bool = False, confirm: bool = False) -> None:
+    def commit_pointer_async(self, receipt_out: ct.c_void_p) -> None:
+        pointer, self.pointer.value = self.pointer.value, None
+        check(lib.kiln_txn_commit_async(pointer, ct.byref(receipt_out)))
+
+    def end(self, commit: bool = False, confirm: bool = False,
+            receipt_out: ct.c_void_p | None = None) -> None:
         me = threading.get_ident()
         with self.lock:
             if self.busy:
@@ -127,6 +132,8 @@ class TxnHandle(TxnFields):
                     self.changes_at_end = self.changes
                 self.changes += 1
                 if commit and self.pointer and not self.is_taken:
+                    if receipt_out is not None:
+                        return self.commit_pointer_async(receipt_out)
                     return self.commit_pointer()
                 if commit:
                     raise StateError(self.ended)

@@ -35,7 +35,9 @@ KILN_COLUMN_USED = 64
 KILN_COMPRESS_OFF = 0
 KILN_COMPRESS_ON = 1
 KILN_COMPRESS_RETRAIN = 2
+KILN_CONCURRENT = 4
 KILN_CONFLICT = 21
+KILN_CONFLICTS_MAX = 3
 KILN_CONSTRAINT = 19
 KILN_CONTAINER_VERSIONS = 1
 KILN_COPY_DECRYPTED = 1
@@ -191,6 +193,7 @@ KILN_VERB_VACUUM = 12
 KILN_VERB_WITH_CHANGE = 3
 KILN_VERSION = 10
 KILN_VERSION_MAJOR = 0
+KILN_WOULDBLOCK = 20
 KILN_WRITE = 1
 
 
@@ -328,6 +331,7 @@ class kiln_column_info(ct.Structure):
         ("flags", ct.c_uint8),
         ("origin", ct.c_uint8),
         ("base", ct.c_uint8),
+        ("lacks", ct.c_uint8),
         ("first_id", ct.c_uint64),
     ]
 
@@ -671,6 +675,13 @@ class kiln_prune_options(ct.Structure):
         ("backup", ct.c_void_p),
         ("removed", kiln_prune_options_removed),
         ("context", ct.c_void_p),
+    ]
+
+
+class kiln_receipt(ct.Structure):
+    _fields_ = [
+        ("term", ct.c_uint64),
+        ("sequence", ct.c_uint64),
     ]
 
 
@@ -1104,6 +1115,9 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
         ct.c_void_p]),
     "kiln_range_split": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_void_p,
         ct.c_void_p]),
+    "kiln_receipt_descriptor": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
+    "kiln_receipt_free": (None, [ct.c_void_p]),
+    "kiln_receipt_wait": (ct.c_int, [ct.c_void_p, ct.c_uint32]),
     "kiln_record_add": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_void_p]),
     "kiln_record_add_many": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t,
         ct.c_void_p, ct.c_void_p]),
@@ -1161,7 +1175,9 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_txn_abort": (None, [ct.c_void_p]),
     "kiln_txn_begin_after": (ct.c_int, [ct.c_void_p, kiln_token, ct.c_uint32, ct.c_void_p]),
     "kiln_txn_begin_with": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p]),
+    "kiln_txn_clone": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
     "kiln_txn_commit": (ct.c_int, [ct.c_void_p]),
+    "kiln_txn_commit_async": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
     "kiln_txn_commit_token": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
     "kiln_txn_id": (ct.c_uint64, [ct.c_void_p]),
     "kiln_txn_label": (ct.c_int, [ct.c_void_p, ct.c_char_p]),

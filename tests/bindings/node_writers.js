@@ -1,0 +1,97 @@
+// SPDX-License-Identifier: Apache-2.0
+// Awaited commits and concurrent transactions of the Node binding.
+'use strict';
+
+const assert = require('node:assert/strict');
+const {once} = require('node:events');
+const {test} = require('node:test');
+const {setImmediate: turn} = require('node:timers/promises');
+const {Worker} = require('node:worker_threads');
+const kiln = require('kiln');
+const {pathOf} = require('./node_support.js');
+
+const countIn = (txn) => Number(txn.collection('c').get('n') ?? 0);
+const times = (count, start) => Promise.all(Array.from({length: count}, start));
+
+function increment(txn) {
+    const count = countIn(txn) + 1;
+    txn.collection('c').put('n', String(count));
+    return count;
+}
+
+function fresh(name, options) {
+    const db = kiln.open(pathOf(name), {create: true, ...options});
+    db.write((txn) => txn.collection('c', {create: true}));
+    return db;
+}
+
+test('more commits than the pool has threads wait at once, and are visible afterwards', async () => {
+    const db = fresh('awaited');
+    let begun = 0, most = 0, ended = 0;
+    await times(500, async () => {
+        const count = await db.writeAsync((txn) => {
+            most = Math.max(most, ++begun - ended);
+            return increment(txn);
+        });
+        ended++;
+        assert.ok(db.read(countIn) >= count);
+    });
+    assert.ok(most > 8, `${most} at once`);
+    db.close();
+});
+
+for (const shared of [false, true]) {
+    test(`concurrent writers that contend lose no update, shared: ${shared}`, async () => {
+        const db = fresh(`contended-${shared}`, {shared});
+        const slowly = async (txn) => turn(increment(txn));
+        const counts = await times(60, (_, n) => n % 5 ? db.writeConcurrent(slowly) : db.writeAsync(slowly));
+        assert.equal(new Set(counts).size, 60);
+        assert.equal(db.read(countIn), 60);
+        db.close();
+    });
+}
+
+test('others write while a concurrent function awaits, until its fourth call', async () => {
+    const db = fresh('fourth'), seen = [];
+    const result = await db.writeConcurrent(async (txn) => {
+        if (seen.push(increment(txn)) < 4)
+            await db.writeAsync(increment);
+        else
+            assert.throws(() => db.write(increment), {code: 'KILN_STATE'});
+        return seen.length;
+    });
+    assert.deepEqual([result, seen, db.read(countIn)], [4, [1, 2, 3, 4], 4]);
+    db.close();
+});
+
+test('an exception aborts a concurrent function, and records are refused by name', async () => {
+    const db = fresh('refused'), own = new kiln.KilnError(21, 'mine');
+    let calls = 0;
+    await assert.rejects(db.writeConcurrent((txn) => {
+        calls += increment(txn);
+        throw own;
+    }), own);
+    db.sql('CREATE TABLE t(n)');
+    for (const work of [(txn) => txn.container('t').add({n: 1}), (txn) => txn.sql('INSERT INTO t VALUES (1)')])
+        await assert.rejects(db.writeConcurrent(work), {code: 'KILN_UNSUPPORTED', message: /KILN_CONCURRENT/});
+    await assert.rejects(db.writeConcurrent((txn) => increment(txn) && txn.commit()), /commitAsync/);
+    await assert.rejects(db.writeAsync(() => db.writeConcurrent(increment).then(() => {})), /deadlock/);
+    await db.writeAsync(() => {});
+    assert.deepEqual([calls, db.read(countIn)], [1, 0]);
+    await db.closeAsync();
+});
+
+test('a worker awaits commits and runs concurrent functions', async () => {
+    fresh('worker').close();
+    const worker = new Worker(`
+        const db = require(${JSON.stringify(require.resolve('kiln'))}).open(${JSON.stringify(pathOf('worker'))});
+        const countIn = ${countIn}, increment = ${increment};
+        for (let i = 0; i < 10; i++) {
+            db.writeAsync(increment);
+            db.writeConcurrent(increment);
+        }`, {eval: true});
+    assert.deepEqual(await once(worker, 'exit'), [0]);
+    const db = kiln.open(pathOf('worker'));
+    assert.equal(db.read(countIn), 20);
+    db.close();
+});
