@@ -288,22 +288,26 @@ receipts_commit(kiln_db *handle, kiln_txn *txn, kiln_receipt **receipt_out)
 {
     struct receipt *receipt = NULL;
     struct receipts *queue;
-    ftk_status rc = queue_get(handle, &queue);
+    ftk_status rc;
 
-    if (rc == FTK_OK)
-        rc = FTK_NEW(&receipt);
-    rc = db_answer(handle, rc);
-    if (txn != NULL && txn->write && rc == FTK_OK)
-        rc = commit_start(txn, receipt);
-    else if (txn != NULL)
-        txn_abort(txn);
-    if (rc != FTK_OK) {
-        ftk_free(receipt);
-        return rc;
+    FTK_TRY(queue_get(handle, &queue));
+    FTK_TRY(FTK_NEW(&receipt));
+    if (txn != NULL && txn->write) {
+        kiln_txn *writer = txn;
+
+        txn = NULL; /* it is gone after an error too */
+        FTK_TRY(commit_start(writer, receipt));
     }
     queue_add(queue, receipt);
     *receipt_out = &receipt->public;
-    return FTK_OK;
+    receipt = NULL;
+out:
+    if (txn != NULL) { /* a reader, or a writer that has got no receipt */
+        rc = db_answer(handle, rc);
+        txn_abort(txn);
+    }
+    ftk_free(receipt);
+    return rc;
 }
 
 /* The mutex is held. */
