@@ -23,11 +23,10 @@ struct load_file {
     bool marked;
     bool verifies;   /* the stored records must first be compared with the file's */
     bool may_differ; /* if they differ, it is another file, and is loaded from its start */
-    bool apart;      /* its stored records were read without regard to other parts */
 
     bool unsaved; /* the database lacks its survey, which may be pending */
     /* Of the survey, while it is unsaved or the file is open. */
-    struct ftk_buffer columns, memo, parts;
+    struct ftk_buffer columns, memo;
 };
 
 /* The progress line. */
@@ -147,11 +146,9 @@ ftk_status load__file_check(const struct load *load);
 
 /* ---- resuming (load_resume.c) ---- */
 
-/* Compare the files with the marks, and add the columns and parts of the surveys that are still
+/* Compare the files with the marks, and add the columns of the surveys that are still
  * valid.  The load of a single file becomes resumable if the file may have a mark. */
 ftk_status load__resume(struct load *load);
-/* Add the columns and parts of the saved surveys, in a transaction. */
-ftk_status load__surveys_recall(struct load *load);
 /* Whether the file's bytes show that it starts with the stored records, whatever their types are now. */
 bool load__has_stored_start(const struct load *load, const struct load_file *file);
 /* Remove the marks whose records are gone, in a transaction. */

@@ -101,6 +101,28 @@ load_mark_is_of_several(struct ftk_span value)
            mark.position.rows > 0 && mark.load != 0;
 }
 
+/* docs/reference/format.md describes the parts. */
+bool
+load_mark_has_borrowed_header(const struct load_mark_tail *tail)
+{
+    enum { BEFORE_FLAGS_BYTES = 9, UNUSED_BYTES = 3, COUNTS = 3, FLAG_BORROWED = 4 };
+    struct ftk_reader reader = {.left = tail->parts};
+
+    while (reader.left.size > 0 && !reader.failed) {
+        (void)ftk_reader_span(&reader, BEFORE_FLAGS_BYTES);
+        if ((ftk_reader_u8(&reader) & FLAG_BORROWED) != 0)
+            return true;
+        (void)ftk_reader_span(&reader, UNUSED_BYTES);
+        for (size_t i = 0; i < COUNTS; i++)
+            (void)ftk_reader_varint(&reader);
+        const uint64_t name_size = ftk_reader_varint(&reader);
+        const uint64_t header_size = ftk_reader_varint(&reader);
+
+        (void)ftk_reader_span(&reader, name_size + header_size);
+    }
+    return false;
+}
+
 static void
 mark_encode(struct ftk_buffer *out, const struct load_mark *mark, const struct load_mark_tail *tail)
 {

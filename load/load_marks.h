@@ -63,7 +63,7 @@ struct load_mark {
 struct load_mark_tail {
     struct ftk_span path;          /* the real one */
     struct ftk_span columns, memo; /* of the survey; no columns: it was not kept */
-    struct ftk_span parts;         /* a log of input_parts.h */
+    struct ftk_span parts;         /* only in stored marks of earlier releases */
 };
 
 struct load_key load_key_of(const char *real_path);
@@ -79,6 +79,8 @@ struct load_stored_key load_key_build(const char *container, const struct load_k
 bool load_mark_is_open(struct ftk_span value);
 /* Is it the mark of a file of which a load of several files has stored records? */
 bool load_mark_is_of_several(struct ftk_span value);
+/* Was the file read under the header of another file?  A load would now read it differently. */
+bool load_mark_has_borrowed_header(const struct load_mark_tail *tail);
 
 /* These return the errors of the database, and FTK_VERSION for a mark that is malformed. */
 

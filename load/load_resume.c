@@ -65,8 +65,7 @@ load__mark_write(struct load *load, struct load_file *file)
     const struct load_mark_tail tail = {
         .path = {(const uint8_t *)file->real, strlen(file->real)},
         .columns = ftk_buffer_span(&file->columns),
-        .memo = {file->memo.bytes, load__is_done(file) ? 0 : file->memo.size},
-        .parts = ftk_buffer_span(&file->parts)};
+        .memo = {file->memo.bytes, load__is_done(file) ? 0 : file->memo.size}};
     struct load_mark *mark = &file->mark;
 
     file->marked = true;
@@ -85,7 +84,7 @@ load__mark_forget(struct load *load, struct load_file *file)
     const ftk_status rc = load->resumable ? load__place_move(load, &file->key, NULL) : FTK_OK;
 
     file->mark = (struct load_mark){0};
-    file->marked = file->verifies = file->may_differ = file->apart = false;
+    file->marked = file->verifies = file->may_differ = false;
     if (!load->options.several)
         load->has_extent = load->in_doubt = false;
     if (rc != FTK_OK || !load->resumable)
@@ -333,20 +332,6 @@ mark_assign(void *context, const struct load_entry *entry)
     return FTK_OK;
 }
 
-/* The parts of a file with records, unless this load stores it again. */
-static ftk_status
-mark_recall(void *context, const struct load_entry *entry)
-{
-    struct resume *resume = context;
-    const struct load_file *file = file_find(resume, &entry->key);
-
-    if (!load__has_records(&entry->mark) || (file != NULL && !file->marked))
-        return FTK_OK;
-    /* A zero byte precedes the parts, and ends the path. */
-    return input_parts_read(&resume->load->parts, (const char *)entry->tail.path.bytes,
-                            entry->tail.parts, true);
-}
-
 /* ---- deleted records ------------------------------------------------------------------------- */
 
 /* Forget each unfinished load of these files whose records have been deleted. */
@@ -515,8 +500,11 @@ file_resume(struct load *load, struct load_file *file)
                         "the file is already loaded, with other options; --restart loads it again, "
                         "in addition to its %" PRIu64 " stored records",
                         file->mark.position.rows);
-    if (!load__is_touched(file) &&
-        (load__is_done(file) || file->mark.options == load->request.options_hash))
+    FTK_TRY(load__mark_check(load, file, &tail));
+    const bool is_read_alike =
+        file->mark.options == load->request.options_hash && !load_mark_has_borrowed_header(&tail);
+
+    if (!load__is_touched(file) && (load__is_done(file) || is_read_alike))
         file->unsaved = false;
     else if (file->mark.position.rows > 0)
         FTK_TRY(change_check(load, file));
@@ -524,13 +512,13 @@ file_resume(struct load *load, struct load_file *file)
         FTK_TRY(load__mark_forget(load, file));
     FTK_TRY(load__mark_check(load, file, &tail));
     file->unsaved |= tail.columns.size == 0 && !load__is_done(file);
-    file->apart = file->mark.position.rows > 0 && tail.parts.size == 0;
 out:
     return rc;
 }
 
-ftk_status
-load__surveys_recall(struct load *load)
+/* Add the columns of the saved surveys. */
+static ftk_status
+surveys_recall(struct load *load)
 {
     struct load_mark_tail tail;
     ftk_status rc = FTK_OK;
@@ -543,8 +531,6 @@ load__surveys_recall(struct load *load)
         FTK_TRY(load__mark_check(load, file, &tail));
         if (load->columns != NULL)
             FTK_TRY(input_columns_read(load->columns, tail.columns));
-        if (!load__has_records(&file->mark))
-            FTK_TRY(input_parts_read(&load->parts, file->real, tail.parts, false));
     }
     load->file = NULL;
 out:
@@ -653,8 +639,7 @@ load__resume(struct load *load)
     if (load->resumable && !load->request.restarts)
         FTK_TRY(extents_check(&resume));
     FTK_TRY(files_resume(&resume));
-    FTK_TRY(marks_each(&resume, mark_recall));
-    FTK_TRY(load__surveys_recall(load));
+    FTK_TRY(surveys_recall(load));
     if (load->resumable)
         rc = load__commit(load);
 out:

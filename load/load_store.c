@@ -306,8 +306,7 @@ file_open(struct load *load)
     if (load->resumable && !file->unsaved) {
         ftk_buffer_add(&file->columns, tail.columns.bytes, tail.columns.size);
         ftk_buffer_add(&file->memo, tail.memo.bytes, tail.memo.size);
-        ftk_buffer_add(&file->parts, tail.parts.bytes, tail.parts.size);
-        FTK_TRY(ftk_buffer_status(file->parts.failed ? &file->parts : &file->columns));
+        FTK_TRY(ftk_buffer_status(&file->columns));
         FTK_TRY(ftk_buffer_status(&file->memo));
         file->unsaved = true;
     }

@@ -211,10 +211,8 @@ load__reader_open(struct load *load)
         return load->source->open(-1, &options, (struct ftk_span){0}, &load->reader);
     }
     options.name = options.folders = path;
-    options.real = load->file->real != NULL ? load->file->real : "";
-    options.parts = load->file->apart ? NULL : &load->parts;
+    options.parts = &load->parts;
     options.content = load->remembers && !load->meter.storing ? &load->file->content : NULL;
-    input_parts_begin(&load->parts);
     /* Among mixed files, an option of CSV or of JSON does not force its format on the others. */
     if (options.several && !load->request.forces_csv) {
         if (has_extension(path, ".json") || has_extension(path, ".ndjson"))
@@ -257,7 +255,6 @@ load__survey_release(struct load_file *file)
 {
     ftk_buffer_release(&file->columns);
     ftk_buffer_release(&file->memo);
-    ftk_buffer_release(&file->parts);
     file->unsaved = false;
 }
 
@@ -311,8 +308,6 @@ file_survey(struct load *load, struct load_file *file)
         goto out;
     if (load->remembers && file->content.hash == 0 && is_named(file->real))
         file->content = input_content_read(file->real, 0); /* the plug-in has the other pass */
-    ftk_buffer_add(&file->parts, load->parts.log.bytes, load->parts.log.size);
-    FTK_TRY(ftk_buffer_status(&file->parts));
     FTK_TRY(input_columns_new(&own));
     FTK_TRY(load->source->describe(load->reader, own, &file->memo));
     input_columns_write(own, &file->columns);
@@ -348,7 +343,7 @@ files_survey(struct load *load)
         FTK_TRY(file_survey(load, file));
         load__meter_pass(load, file);
         input_bytes += file->stamp.size;
-        bytes += file->columns.capacity + file->memo.capacity + file->parts.capacity;
+        bytes += file->columns.capacity + file->memo.capacity;
         if (!load->resumable || !load->options.several ||
             (bytes < UNSAVED_BYTES_MAX && input_bytes < UNSAVED_INPUT_BYTES_MAX &&
              ftk_clock_ns() - saved_ns < UNSAVED_MS_MAX * UINT64_C(1000000)))
@@ -364,49 +359,12 @@ out:
     return rc;
 }
 
-/* Discard the surveys of all files without records, and those that were not saved. */
-static ftk_status
-surveys_discard(struct load *load)
-{
-    bool saved = false;
-    ftk_status rc = FTK_OK;
-
-    load__reader_close(load);
-    for (struct load_file *file = load->files; file < load->files + load->file_count; file++) {
-        const bool again = file->unsaved || !load__has_records(&file->mark);
-
-        load__survey_release(file);
-        file->unsaved = again;
-        saved |= !again;
-    }
-    if (load->columns != NULL) {
-        input_columns_free(load->columns);
-        FTK_TRY(input_columns_new(&load->columns));
-    }
-    if (saved) {
-        FTK_TRY(load__begin(load));
-        rc = load__surveys_recall(load);
-        load_sink_abort(load->sink);
-    }
-out:
-    return rc;
-}
-
 ftk_status
 load__survey(struct load *load)
 {
-    const bool named = is_named(load->files->path);
-    const off_t start = named ? 0 : lseek(load->request.input, 0, SEEK_CUR);
     ftk_status rc;
 
     FTK_TRY(files_survey(load));
-    while (load->parts.unsettled && start >= 0) { /* a pipe has had only its first member */
-        load->parts.unsettled = false;
-        FTK_TRY(surveys_discard(load));
-        if (!named && lseek(load->request.input, start, SEEK_SET) < 0)
-            FTK_TRY(FTK_FAIL(FTK_IO, "%s", strerror(errno)));
-        FTK_TRY(files_survey(load));
-    }
     load->file = load->options.several ? NULL : load->files;
     FTK_TRY(input_parts_check(&load->parts));
     if (load->options.several) {

@@ -430,15 +430,34 @@ input__csv_cell(struct input_chunk *chunk, uint32_t index, struct ftk_text writt
     return cell.text.size > 0 || cell.quoted ? cell_read(chunk, index, &cell) : FTK_OK;
 }
 
+FTK_INLINE bool
+count_fits(const struct load_input *input, const struct input_split *split)
+{
+    if (FTK_UNLIKELY(input->trailing > 0))
+        return split->count == split->capacity + input->trailing && !split->surplus;
+    if (FTK_UNLIKELY(split->count > split->capacity))
+        return input->options.long_rows;
+    return split->count >= input->columns_min || input->options.short_rows;
+}
+
 static ftk_status
 count_refuse(struct input_chunk *chunk, const struct input_split *split)
 {
-    const char *remedy = split->surplus
-                             ? "quote a cell that contains the separator, or use --long-rows"
-                             : "--short-rows accepts that";
+    const size_t trailing = chunk->input->trailing;
+    const bool is_long = split->count > split->capacity;
+    const char *remedy = "--short-rows accepts that";
 
-    chunk->cause = split->surplus ? INPUT_CAUSE_LONG_ROW : INPUT_CAUSE_SHORT_ROW;
-    chunk->fault = split->cells[split->surplus ? split->capacity : split->count - 1].start;
+    chunk->cause = INPUT_CAUSE_SHORT_ROW;
+    if (is_long || trailing > 0) {
+        chunk->cause = INPUT_CAUSE_LONG_ROW;
+        remedy = "quote a cell that contains the separator, or use --long-rows";
+    }
+    chunk->fault = split->cells[is_long ? split->capacity : split->count - 1].start;
+    if (trailing > 0 && !split->surplus)
+        return FTK_FAIL(
+            FTK_INVALID,
+            "the row has %zu cells, the first row has %zu, and there are %zu columns; %s",
+            split->count, split->capacity + trailing, split->capacity, remedy);
     return FTK_FAIL(FTK_INVALID, "the row has %zu cells, and there are %zu columns; %s",
                     split->count, split->capacity, remedy);
 }
@@ -512,8 +531,7 @@ input__csv_record(struct input_chunk *chunk)
     rc = row_find(chunk, &split);
     if (rc != FTK_OK || chunk->start == NULL)
         return rc;
-    if (split.surplus ? !input->options.long_rows
-                      : split.count < input->columns_min && !input->options.short_rows)
+    if (!count_fits(input, &split))
         return count_refuse(chunk, &split);
     if (FTK_UNLIKELY(*chunk->start == '#') && chunk->start[1] == ' ')
         input__event(chunk, INPUT_EVENT_COMMENT_LOADED, chunk->start);

@@ -111,25 +111,6 @@ trial_run(struct input_head *head, char separator, struct trial *trial)
     }
 }
 
-/* Whether a row that starts with "#" is a comment, though it has the width of the table.  It has
- * several words, and the next row looks like a header: it has no numbers where the later rows
- * have, or it lacks the spaces that follow the commas of a sentence. */
-static bool
-is_sentence(const struct trial *trial, size_t index)
-{
-    const struct row *row = &trial->rows[index], *next = row + 1;
-    size_t later = trial->row_count - index - 2, typed = 0;
-
-    if (index + 2 >= trial->row_count || next->count != row->count || (next->typed & 1) != 0 ||
-        next->filled + 1 < next->count || memchr(row->first.bytes, ' ', row->first.size) == NULL)
-        return false;
-    for (size_t i = 0; i < later; i++)
-        typed += (row[2 + i].typed & ~next->typed) != 0;
-    return (2 * typed > later && next->typed == 0) ||
-           (row->spaced && !next->spaced && next->typed == 0 && row->start[1] == ' ' &&
-            memchr(row->start, ':', (size_t)(next->start - row->start)) != NULL);
-}
-
 /* The first row that can be the header: it has the usual width, is no comment, and either names
  * most of the columns in use or leaves the first one unnamed. */
 static size_t
@@ -143,8 +124,7 @@ header_find(const struct trial *trial)
         const struct row *row = &trial->rows[i];
 
         if (row->count == trial->width && (2 * row->filled > used || row->first.size == 0) &&
-            !(row->comment && i + 1 < trial->row_count &&
-              (row[1].comment || is_sentence(trial, i))))
+            !(row->comment && i + 1 < trial->row_count && row[1].comment))
             break;
     }
     return i;
@@ -308,14 +288,19 @@ is_padded_phrase(const struct row *row)
 
 /* Whether one of so many titles could as well be the header or a row.  An empty row after the titles
  * shows that they are none, and so does a header of words above numbers.  A header does not leave
- * several columns unnamed that the next row fills. */
+ * several columns unnamed that the next row fills.  A row that starts with "#" may be data. */
 static bool
 titles_are_doubtful(const struct trial *trial, size_t count)
 {
     const struct row *header = &trial->rows[count];
     const bool has_numbers_below = count + 1 < trial->row_count && header[1].typed != 0;
 
-    if (header->after_blank || (header->typed == 0 && has_numbers_below))
+    if (header->after_blank)
+        return false;
+    for (size_t i = 0; i < count; i++)
+        if (trial->rows[i].count == trial->width && trial->rows[i].filled > 1)
+            return true;
+    if (header->typed == 0 && has_numbers_below)
         return false;
     for (size_t i = 0; i < count; i++) {
         const bool is_title = is_padded_phrase(&trial->rows[i]) && header->filled == header->count;
@@ -424,17 +409,12 @@ input__csv_begin(struct load_input *input)
         separator = options->separator;
     if (input__is_copy(&input->dialect))
         separator = input->dialect.separator;
-    if (options->parts != NULL)
-        FTK_TRY(input__part_begin(&head, &separator));
     if (!input__is_copy(&input->dialect)) { /* every line of COPY text is a row */
         FTK_TRY(separator_choose(&head, separator, input->columns.size / sizeof(uint32_t)));
         FTK_TRY(ftk_buffer_status(&input->gutters));
-        FTK_TRY(titles_skip(&head, options->fields == NULL && !options->no_header &&
-                                       head.borrowed.bytes == NULL));
+        FTK_TRY(titles_skip(&head, options->fields == NULL && !options->no_header));
     }
     FTK_TRY(input__header_read(&head));
-    if (options->parts != NULL)
-        input__part_describe(&head);
 out:
     ftk_buffer_release(&head.cells);
     ftk_buffer_release(&head.cell);

@@ -311,6 +311,11 @@ advice_give(const struct search *search)
     if (search->condition != NULL)
         rc = FTK_FAIL(error->status, "%s; but if %s, use%s", error->text, search->condition,
                       (const char *)options.bytes);
+    else if (search->kept.options.long_rows != search->input->source.given.long_rows)
+        rc = FTK_FAIL(error->status,
+                      "%.*s; quote any cell that contains the separator, and if none does, the "
+                      "input can be read with%s",
+                      problem_size(error), error->text, (const char *)options.bytes);
     else
         rc = FTK_FAIL(error->status, "%.*s; the input can be read with%s", problem_size(error),
                       error->text, (const char *)options.bytes);
@@ -327,10 +332,15 @@ header_check(const struct load_input *input)
 {
     if (input->typed_header == 0 || input->repeats.typed || input->dumped)
         return FTK_OK;
-    if (input->options.skip_given || input__part_may_follow(input))
+    if (input->options.skip_given)
         return FTK_OK;
     const uint64_t line = input->typed_header;
 
+    if (!input->repeats.titled && input->options.several) /* the others may have a header */
+        return FTK_FAIL(FTK_INVALID,
+                        "line %" PRIu64 " may be the header or data; --skip 0 makes it the header, "
+                        "and --fields with the names of the columns loads it",
+                        line);
     if (!input->repeats.titled)
         return FTK_FAIL(FTK_INVALID,
                         "line %" PRIu64 " may be the header or data; --skip 0 makes it the header, "
@@ -342,8 +352,8 @@ header_check(const struct load_input *input)
                     line, line - 1, line - 1);
 }
 
-/* The line that seems to be a comment, because it is the only column name or makes a column text.
- * Returns 0 if there is none. */
+/* The line that may be a comment: a header such as "# made in May, by Ann", or a row that makes a
+ * column text.  Returns 0 if there is none. */
 static uint64_t
 comment_find(const struct load_input *input)
 {
@@ -352,7 +362,7 @@ comment_find(const struct load_input *input)
     const uint64_t line = input->event_lines[INPUT_EVENT_COMMENT_LOADED];
     const bool is_remark = name[0] == '#' && (name[1] == '#' || strchr(name, ' ') != NULL);
 
-    if (input->columns.size == sizeof(uint32_t) && is_remark && !input->options.skip_given)
+    if (is_remark && !input->options.skip_given && input->options.fields == NULL)
         return input->body_place.line - 1;
     for (uint32_t i = 0; line != 0 && i < input__field_count(&input->fields); i++)
         if (field[i].evidence.typed > 0 && field[i].evidence.odd.line == line)
@@ -398,6 +408,31 @@ quoted_rows_check(const struct load_input *input)
     return FTK_OK;
 }
 
+/* A single row cannot show that every row ends with a separator. */
+static ftk_status
+trailing_check(const struct load_input *input)
+{
+    if (input->trailing == 0 || input->surveyed != 1 || input->sampled)
+        return FTK_OK;
+    return FTK_FAIL(FTK_INVALID,
+                    "the only row has more cells than there are columns; quote any cell that "
+                    "contains the separator, and if none does, use --long-rows");
+}
+
+/* A file that is called CSV and has only spaces may be a list of values such as "555 1234". */
+static ftk_status
+spaces_check(const struct load_input *input)
+{
+    const bool has_single_spaces = input->dialect.gap == 1 && input->dialect.gutter_count == 0;
+
+    if (!has_single_spaces || input->options.separator != 0 || input->header_quoted)
+        return FTK_OK;
+    if (!input__has_extension(input, ".csv"))
+        return FTK_OK;
+    return FTK_FAIL(FTK_INVALID, "spaces may separate the cells; --separator spaces splits the "
+                                 "rows there, and --separator tab reads one column");
+}
+
 static ftk_status
 readings_check(const struct load_input *input)
 {
@@ -405,7 +440,10 @@ readings_check(const struct load_input *input)
 
     FTK_TRY(comments_check(input));
     FTK_TRY(header_check(input));
-    rc = quoted_rows_check(input);
+    FTK_TRY(quoted_rows_check(input));
+    FTK_TRY(trailing_check(input));
+    FTK_TRY(spaces_check(input));
+    rc = input__part_check(input);
 out:
     return rc;
 }

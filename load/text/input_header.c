@@ -348,31 +348,19 @@ static void
 header_observe(const struct input_head *head)
 {
     struct load_input *input = head->input;
-    const struct input_cell *first = &head->split.cells[0];
-    const char *name = input__field_name(&input->fields, input__field(&input->fields, 0));
-    const uint64_t line = input->body_place.line;
 
     if (input->options.row_names)
         return;
     for (size_t i = 0; i < head->split.count; i++)
         if (input__is_typed(input, head->split.cells[i].text))
-            input->typed_header = line;
-    if (first->text.size == 0 && head->split.filled > 0)
-        ftk_buffer_printf(&input->notes,
-                          "the first column has no name, as row names and an index have none, "
-                          "and is loaded as '%s'\n",
-                          name);
-    if (*first->start == '#' && first->text.size > 1)
-        ftk_buffer_printf(&input->notes,
-                          "the header starts with #; if it is a comment, use --skip %" PRIu64 "\n",
-                          line);
+            input->typed_header = input->body_place.line;
 }
 
-/* `text` starts with the header.  It is the pending text, unless the header is borrowed. */
 static ftk_status
-header_read(struct input_head *head, struct ftk_text text)
+header_read(struct input_head *head)
 {
     struct load_input *input = head->input;
+    const struct ftk_text text = input__pending(input);
     struct input_dialect dialect = input->dialect;
     struct ftk_text row = text;
     struct input_place place = input->body_place;
@@ -386,7 +374,7 @@ header_read(struct input_head *head, struct ftk_text text)
     FTK_TRY(row_split(head, &dialect, text, &place));
     input->header_quoted = head->split.cells[0].quoted;
     row.size = (size_t)(head->split.at - text.bytes);
-    if (row.size == text.size && !input->decoder.ended && head->borrowed.bytes == NULL &&
+    if (row.size == text.size && !input->decoder.ended &&
         text.bytes[text.size - 1] != input->dialect.line_end)
         FTK_TRY(FTK_FAIL(FTK_TOOBIG, "the header is longer than the limit of 16 MiB"));
     if ((valid = ftk_utf8_prefix(row.bytes, row.size)) < row.size)
@@ -401,8 +389,6 @@ header_read(struct input_head *head, struct ftk_text text)
     input->repeats.titled |= input->options.skip > 0;
     ftk_buffer_clear(&input->repeats.text);
     ftk_buffer_add(&input->repeats.text, row.bytes, row.size);
-    if (head->borrowed.bytes != NULL)
-        goto out;
     header_observe(head);
     input__skip(input, row.size);
     rule_skip(input);
@@ -474,6 +460,29 @@ out:
     return rc;
 }
 
+/* Some programs end each row with a separator, but not the header.  If the first row has empty
+ * cells after the last column, all rows must have as many.  Otherwise a cell such as 1,250 that
+ * lacks its quotes would shift the row unnoticed. */
+static void
+trailing_count(struct input_head *head)
+{
+    struct load_input *input = head->input;
+    const struct ftk_text text = input__pending(input);
+    const char *const end = text.bytes + text.size;
+    const size_t width = input->columns.size / sizeof(uint32_t);
+    struct input_split split = {.cells = head->split.cells, .capacity = width, .at = text.bytes};
+
+    if (width < 2 || width > head->split.capacity)
+        return;
+    if (input->options.long_rows || input->options.short_rows)
+        return;
+    while (split.filled == 0)
+        if (split.at == end || input__csv_split(&input->dialect, end, &split) != FTK_OK)
+            return;
+    if (split.count > width && !split.surplus)
+        input->trailing = split.count - width;
+}
+
 ftk_status
 input__header_read(struct input_head *head)
 {
@@ -481,11 +490,11 @@ input__header_read(struct input_head *head)
     ftk_status rc;
 
     if (input->options.fields == NULL && !input->dialect.script)
-        FTK_TRY(header_read(head,
-                            head->borrowed.bytes != NULL ? head->borrowed : input__pending(input)));
+        FTK_TRY(header_read(head));
     else if (!input->dialect.script)
         listed_header_skip(head);
     FTK_TRY(input__header_keep(head));
+    trailing_count(head);
     if (input->options.long_rows)
         FTK_TRY(surplus_add(head));
     rc = input__order_choose(input);

@@ -434,7 +434,6 @@ struct input_head {
     struct load_input *input;
     struct input_split split;
     struct ftk_buffer cells, cell, name;
-    struct ftk_text borrowed; /* the header of another part; bytes NULL: the input has its own */
 };
 
 /* Detect the dialect, and consume the title rows and the header. */
@@ -452,18 +451,10 @@ ftk_status input__header_read(struct input_head *head);
 /* Choose the order in which the cells of a row are read.  No chunk may be in flight. */
 ftk_status input__order_choose(struct load_input *input);
 
-/* ---- the parts of an export (input_parts.c); only with options.parts ------------------------- */
+/* ---- the files of a load (input_parts.c) ----------------------------------------------------- */
 
-/* Before the dialect is detected: take a leader's separator, unless it is set, and its header.
- * Returns FTK_CONFLICT if several headers fit, or the first row may be a header too. */
-ftk_status input__part_begin(struct input_head *head, char *separator_inout);
-/* After the header is read: complete input->part. */
-void input__part_describe(struct input_head *head);
-/* Whether a later part may give it a header.  input_parts_check then refuses it if none does. */
-bool input__part_may_follow(const struct load_input *input);
-/* After the survey: add the part to the table.
- * Returns FTK_CONFLICT if it shows that a stored part was misread. */
-ftk_status input__part_join(struct load_input *input);
+/* Refuse a first row that may be data under the header of another part, as split(1) leaves it. */
+ftk_status input__part_check(const struct load_input *input);
 
 /* ---- COPY text (input_copy.c) ---------------------------------------------------------------- */
 
@@ -659,6 +650,7 @@ struct load_input {
     struct ftk_buffer columns; /* of uint32_t: the field of each column */
     struct ftk_buffer order;   /* of uint32_t: the columns, in the order of a record's values */
     size_t columns_min;        /* later ones have no name and may be missing */
+    size_t trailing;           /* empty cells that every row has after the last column */
     uint32_t surplus_field;    /* for --long-rows */
     struct ftk_buffer gutters; /* of the dialect */
     struct input_repeats repeats;
@@ -677,7 +669,6 @@ struct load_input {
     uint64_t likely_skip;     /* lines above a later row that looks like the header */
     uint64_t typed_header;    /* the line of a header whose numbers or dates may be data, or 0 */
     bool header_quoted;
-    struct input_part part;   /* its header is borrowed from `repeats` */
     struct input_shape shape; /* of a file that is one JSON value */
     bool shape_is_whole;      /* the sample had all of that value */
     uint64_t surveyed;        /* records */

@@ -144,14 +144,16 @@ input__header_keep(struct input_head *head)
         split.count + input->options.row_names != split.capacity ||
         split.count >= head->split.capacity)
         goto out;
-    if (input->typed_header != 0 && names_are_periods(head, split.cells, split.count))
+    if (input->typed_header != 0 && names_are_periods(head, split.cells, split.count)) {
         input->typed_header = 0;
+        repeats->typed = true;
+    }
     for (size_t i = 0; i < split.count; i++)
         words += split.cells[i].text.size > 0 && !input__is_typed(input, split.cells[i].text);
     if (words == 0) /* it is more likely a row of data, which may well recur */
         goto out;
     repeats->count = split.count;
-    repeats->typed = rows_are_typed(head, split.cells, split.count);
+    repeats->typed |= rows_are_typed(head, split.cells, split.count);
     for (size_t i = 0; i < split.count; i++)
         filter_add(input, split.cells[i].text);
 out:

@@ -34,6 +34,8 @@ width_choose(const struct input_chunk *chunk)
         dialect->line_end != '\n' || dialect->separator == ' ' ||
         dialect->separator == dialect->quote || width < 2 || width > INPUT_RUN_CELLS_MAX / 2)
         return 0;
+    if (input->trailing > 0)
+        return 0;
     for (size_t i = 0; i < width; i++) {
         const struct input_field *field = input__field(&chunk->fields, columns[i]);
 

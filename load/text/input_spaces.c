@@ -204,8 +204,7 @@ resembles_one_column(const struct sample *sample)
     const struct ftk_text header = sample->lines[0];
     const char *space = memchr(header.bytes, ' ', header.size);
 
-    if (input__has_extension(input, ".csv") ||
-        (space != NULL && *header.bytes >= 'A' && *header.bytes <= 'Z' && space[1] >= 'a'))
+    if (space != NULL && *header.bytes >= 'A' && *header.bytes <= 'Z' && space[1] >= 'a')
         return true;
     return input__is_typed(input, sample->lines[1]) &&
            input__is_typed(input, sample->lines[sample->line_count - 1]);

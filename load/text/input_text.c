@@ -10,7 +10,10 @@
 #include "load/source/input_source.h"
 #include "load/text/input_internal.h"
 
-enum { SKIP_BYTES = 1 << 20 };
+enum {
+    SKIP_BYTES = 1 << 20,
+    RULES_VERSION = 1, /* raise it when the survey accepts other input, or reads it differently */
+};
 
 /* ---- the memo -------------------------------------------------------------------------------- */
 
@@ -26,7 +29,8 @@ struct memo_field {
     struct input_evidence evidence;
 };
 
-static const uint32_t build[4] = {KILN_VERSION_MAJOR << 16 | KILN_VERSION_MINOR, KILN_VERSION_PATCH,
+static const uint32_t build[4] = {KILN_VERSION_MAJOR << 16 | KILN_VERSION_MINOR,
+                                  RULES_VERSION << 16 | KILN_VERSION_PATCH,
                                   sizeof(struct memo_head), sizeof(struct memo_field)};
 
 /* Most bytes of the structs are zero.  A run of them is written as one zero and its length. */

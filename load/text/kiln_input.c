@@ -354,8 +354,6 @@ load_input_open(int fd, const struct load_input_options *options, struct load_in
         return rc;
     fields_interpret(*input_out);
     rc = input__guess(*input_out);
-    if (rc == FTK_OK && options->parts != NULL && (*input_out)->format == INPUT_CSV)
-        rc = input__part_join(*input_out);
     (*input_out)->source.replay.size_max = 0;
     return rc;
 }

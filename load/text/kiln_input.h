@@ -47,16 +47,14 @@ struct load_input_options {
     bool csv;
     bool several;     /* the load has other files, which may have the columns that `types` names */
     bool has_folders; /* so may its path */
-    const char *name; /* of the file, whose extension is a hint; may be NULL */
+    const char *name; /* of the file, or NULL; it never chooses between two readings */
     const char *folders;             /* the path, for input_folders_source */
     struct kiln_arrow_reader *frame; /* for input_frame_source */
     /* If not NULL, read this member of the input.  Otherwise a second member is an error. */
     struct input_members *members;
     uint64_t member_index;
     struct ftk_content *content; /* if not NULL, a text reader fills it in at the input's end */
-    /* If not NULL, CSV is read like the related parts of this table, and is added to it. */
-    struct input_parts *parts;
-    const char *real; /* the file's real path, or ""; only for `parts` */
+    struct input_parts *parts;   /* if not NULL, CSV is checked against the other files of a load */
     const char *encoding;
     const char *types;       /* NAME:TYPE,... */
     const char *nulls;       /* words that mean no value, separated by commas */

@@ -184,7 +184,6 @@ done
 both='{"a":1,"b":2}{"a":3,"b":4}'
 together 'a,b,c\n1,2,0\n' 'b,a\n4,3\n' '{"a":1,"b":2}{"b":4,"a":3}' --fields a,b
 together 'a,b,c\n1,2,0\n' 'a,c\n3,0\n' '{"a":1,"b":2}{"a":3}' --fields a,b
-together 'a,b,c\n1,2,0\n' '3,4,0\n' "$both" --fields b,a
 together 'title\na,b,c\n1,2,0\n' 'title\na,c,b\n3,0,4\n' "$both" --fields a,b --skip 1
 together 'a,b\n1,2\n' '3,4\n' "$both" --fields a,b
 together '{"a":1,"c":0,"b":2}' '[ {"a":3,"b":4}]' "$both" --fields a,b

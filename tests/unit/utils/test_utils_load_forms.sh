@@ -95,8 +95,8 @@ for text in '"item" "n"\n"1" "tea" 1\n"2" "rice" 2\n' 'item n\n1 tea 1\n2 rice 2
     'item;n\n1;tea;1\n2;rice;2\n'; do
     asks "$text" "$named" --row-names
 done
-gives '"","item","n"\n"1","tea",1\n"2","rice",2\n' "$named" 'row names'
-gives '  item n\n1  tea 1\n2 rice 2\n' "$named" 'row names'
+gives '"","item","n"\n"1","tea",1\n"2","rice",2\n' "$named" ''
+gives '  item n\n1  tea 1\n2 rice 2\n' "$named" 'aligned'
 asks 'id;item\n1;tea;EUR\n2;rice;EUR\n' '{"id":1,"item":"tea","surplus":"EUR"}{"id":2,"item":"rice","surplus":"EUR"}' --long-rows
 remedy 'a,b\n1,2,3\n4,5\n' '{"a":1,"b":2,"surplus":3}{"a":4,"b":5}'
 asks '"x"\n"a b" 5\n"c" 6\n' '{"column1":"a b","x":5}{"column1":"c","x":6}' --row-names
@@ -116,14 +116,15 @@ for text in '# c\nitem,n\ntea,1\n# a "b\nrice,2\n#end' 'item,n\ntea,1\n# x, y\nr
     remedy '' "$two"
 done
 gives '# c\n{"item":"tea","n":1}\n{"item":"rice","n":2}' "$two" 'comment'
-gives '# place: north, height: 2\nitem,n\ntea,1\nrice,2\n' "$two" 'skipped as a title'
+asks '# place: north, height: 2\nitem,n\ntea,1\nrice,2\n' "$two" "--comment '#'"
+asks '#id,a\n#1,tea\nx,y\nz,3\n' '{"#id":"#1","a":"tea"}{"#id":"x","a":"y"}{"#id":"z","a":"3"}' '--skip 0'
 asks '# my list\nname\nx\n' '{"name":"x"}' "--comment '#'"
 asks 'c,n\n#fff,w\n# note\n#000,b\n' '{"c":"#fff","n":"w"}{"c":"#000","n":"b"}' "--comment '# '"
 asks 'a,n\nx,3\n# of cups,no\n' '{"a":"x","n":"3"}{"a":"# of cups","n":"no"}' '--comment none'
 remedy 'n,a\n#1,tea\n#2,cup, large\n' '{"n":"#1","a":"tea"}{"n":"#2","a":"cup","surplus":" large"}'
 remedy 'k,a,b\nx,1,2\n%% change,5\n' '{"k":"x","a":1,"b":2}{"k":"% change","a":5}'
 gives '#,n\n1,x\n2,y\n' '{"#":1,"n":"x"}{"#":2,"n":"y"}' ''
-gives '# of cups,n\n1,x\n2,y\n' '{"# of cups":1,"n":"x"}{"# of cups":2,"n":"y"}' 'starts with #'
+asks '# of cups,n\n1,x\n2,y\n' '{"# of cups":1,"n":"x"}{"# of cups":2,"n":"y"}' '--comment none'
 gives '!a\nitem,n\ntea,1\n!b,c\nrice,2\n' "$two" '' '--comment !'
 refused 'a,b\n1,2\n# c\n' 'the row has 1 cells' --comment none
 remedy 'a,b\nx,y\n# c, d\n' '{"a":"x","b":"y"}'
@@ -137,7 +138,7 @@ remedy 'My list\nx,1,2\ny,3,4\n' \
 gives 'n,2024\n1,2\n' '{"n":1,"2024":2}' ''
 gives 'k,2020,2021\nx,5,1987\ny,6,7\n' '{"k":"x","2020":5,"2021":1987}{"k":"y","2020":6,"2021":7}' ''
 gives 'k;2020;2010;2000\nx;1;2;3\n' '{"k":"x","2020":1,"2010":2,"2000":3}' ''
-gives ',2020,2021\nx,5,6\n' '{"column1":"x","2020":5,"2021":6}' 'has no name'
+gives ',2020,2021\nx,5,6\n' '{"column1":"x","2020":5,"2021":6}' ''
 gives 'k,2024-01-31\nx,5\n' '{"k":"x","2024-01-31":5}' ''
 gives 'Sales of May,,\nk,2020,2021\nx,5,6\n' '{"k":"x","2020":5,"2021":6}' 'skipped as a title'
 gives 'Our staff,,\na,b,c\nd,e,f\n' '{"a":"d","b":"e","c":"f"}' 'skipped as a title'
@@ -178,6 +179,14 @@ counts 1502 --separator tab
 # ---- rows of the wrong width, empty rows, long names
 remedy 'Place,Oslo\nHeight,59\nh,t,w\n1,2,3\n4,5,6\n' '{"h":1,"t":2,"w":3}{"h":4,"t":5,"w":6}'
 remedy 'a,b\n1,2,3,4\n5\n6,7\n' '{"a":1,"b":2,"surplus":[3,4]}{"a":5}{"a":6,"b":7}'
+for text in '1,tea,950,\n2,desk,1,250,\n3,cup,12,2\n' '2,desk,1,250,\n1,tea,950,\n' '2,desk,1,250,\n' \
+    '1,tea,950,,\n2,desk,1,250,,\n' "$(printf '1,tea,950,\\n%.0s' {1..99})"'2,desk,1,250,\n'; do
+    refused "id,item,amount,discount\n$text" 'quote any cell that contains the separator'
+    refused '' 'contains the separator' --short-rows
+done
+remedy 'item,n\ntea,1\nrice,2,\n' "$two"
+remedy 'item,n\ntea,1,\nrice,2\n' "$two"
+remedy 'item,n\ntea,1,\n' '{"item":"tea","n":1}'
 remedy 'Stock\nitem;n\ntea;1\nrice;2\n' "$two"
 remedy 'name\nLi, A\nWu, B\n' '{"name":"Li, A"}{"name":"Wu, B"}'
 gives 's\na\n""\nb\n\n' '{"s":"a"}{"s":""}{"s":"b"}' ''
