@@ -57,10 +57,10 @@ leaf_excerpt_find(kiln_txn *txn, struct page_ref leaf, kiln_slice key, struct tr
 
 /* Write what the leaf answers.  False: that is too long. */
 static bool
-answer_make(const kiln_txn *txn, struct leaf_place place, struct tree_excerpt *excerpt)
+answer_make(const kiln_txn *txn, struct leaf_search search, struct tree_excerpt *excerpt)
 {
-    const struct node leaf = tree_node(txn, page_ref_id(place.leaf));
-    const uint32_t pos = place.pos;
+    const struct node leaf = tree_node(txn, page_ref_id(search.leaf));
+    const uint32_t pos = search.pos;
     uint8_t *const bytes = excerpt->bytes;
     struct node_entry entry;
 
@@ -72,7 +72,7 @@ answer_make(const kiln_txn *txn, struct leaf_place place, struct tree_excerpt *e
         bytes[0] = FORM_KEYS;
         ftk_put_le16(bytes + 1, (uint16_t)first);
         excerpt->size = KEYS_AT + first + node_key(leaf, pos + 1, bytes + KEYS_AT + first);
-    } else if (excerpt->topic == TOPIC_KEY && place.exact) {
+    } else if (excerpt->topic == TOPIC_KEY && search.exact) {
         node_entry(leaf, pos, &entry);
         if (entry.value_size >= sizeof(excerpt->bytes))
             return false;
@@ -84,12 +84,12 @@ answer_make(const kiln_txn *txn, struct leaf_place place, struct tree_excerpt *e
 }
 
 void
-leaf_excerpt_offer(kiln_txn *txn, struct leaf_place place, kiln_slice key,
+leaf_excerpt_offer(kiln_txn *txn, struct leaf_search search, kiln_slice key,
                    struct tree_excerpt *scratch, bool was_read)
 {
-    struct cache_excerpt excerpt = question_make(place.leaf, scratch->topic, key);
+    struct cache_excerpt excerpt = question_make(search.leaf, scratch->topic, key);
 
-    if (!cache_excerpts_apply(txn->cache, excerpt.page_id) || !answer_make(txn, place, scratch))
+    if (!cache_excerpts_apply(txn->cache, excerpt.page_id) || !answer_make(txn, search, scratch))
         return;
     excerpt.value = scratch->bytes;
     excerpt.value_size = scratch->size;
@@ -117,7 +117,7 @@ tree_only_key(kiln_txn *txn, const struct tree *tree, kiln_slice low, kiln_slice
     if (low.size > KILN_KEY_MAX || tree_lookup(txn, tree, low, &excerpt, &path) != FTK_OK)
         return false;
     if (path.page[path.depth - 1] != 0)
-        (void)answer_make(txn, leaf_place_of(&path), &excerpt);
+        (void)answer_make(txn, leaf_search_of(&path), &excerpt);
     txn_leave(txn);
     if (excerpt.bytes[0] != FORM_KEYS)
         return false;
@@ -217,7 +217,7 @@ out:
 ftk_status
 value_get(kiln_txn *txn, const uint8_t *ref, struct lent_run *run_out, kiln_slice *value_out)
 {
-    if (value_is_cold(txn, ref))
+    if (cache_excerpts_are_active(txn->cache) && value_is_cold(txn, ref))
         return cold_value_get(txn, ref, run_out, value_out);
     return value_borrow(txn, ref, run_out, value_out);
 }

@@ -40,18 +40,19 @@ ftk_status layers_lookup(kiln_txn *txn, const struct tree *tree, kiln_slice key,
 bool leaf_excerpt_find(kiln_txn *txn, struct page_ref leaf, kiln_slice key,
                        struct tree_excerpt *excerpt, bool *exact_out);
 /* Where the search of a leaf for a key has ended. */
-struct leaf_place {
+struct leaf_search {
     struct page_ref leaf;
     uint32_t pos;
     bool exact;
 };
-static inline struct leaf_place
-leaf_place_of(const struct tree_path *path)
+static inline struct leaf_search
+leaf_search_of(const struct tree_path *path)
 {
-    return (struct leaf_place){path->ref[path->depth - 1], path->pos[path->depth - 1], path->exact};
+    return (struct leaf_search){path->ref[path->depth - 1], path->pos[path->depth - 1],
+                                path->exact};
 }
 /* Inside the epoch in which the leaf has answered instead. */
-void leaf_excerpt_offer(kiln_txn *txn, struct leaf_place place, kiln_slice key,
+void leaf_excerpt_offer(kiln_txn *txn, struct leaf_search search, kiln_slice key,
                         struct tree_excerpt *scratch, bool was_read);
 /* The value in the answer for a key that exists.  It points into the answer. */
 void leaf_excerpt_entry(const uint8_t *answer, size_t size, struct node_entry *entry_out);

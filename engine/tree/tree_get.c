@@ -294,9 +294,10 @@ group_offer(const struct get_group *group)
     scratch.topic = TOPIC_KEY;
     for (uint32_t left = group->offered; left != 0; left &= left - 1) {
         const int i = __builtin_ctz(left);
-        const struct leaf_place place = {group->ref[i], group->pos[i], group->exact[i]};
+        const struct leaf_search search = {group->ref[i], group->pos[i], group->exact[i]};
 
-        leaf_excerpt_offer(group->txn, place, group->keys[i], &scratch, group->was_absent >> i & 1);
+        leaf_excerpt_offer(group->txn, search, group->keys[i], &scratch,
+                           group->was_absent >> i & 1);
     }
 }
 

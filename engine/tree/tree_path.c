@@ -250,7 +250,7 @@ restart:
             ref = child_ahead(txn, id, node.page, path->pos[d], &entry);
     }
     if (aim.excerpt != NULL && FTK_UNLIKELY(leaf != LEAF_WARM))
-        leaf_excerpt_offer(txn, leaf_place_of(path), aim.key, aim.excerpt, leaf == LEAF_READ);
+        leaf_excerpt_offer(txn, leaf_search_of(path), aim.key, aim.excerpt, leaf == LEAF_READ);
     FTK_DEBUG_ASSERT(tree_path_check(txn, tree, path));
     cache_hit(txn->slot, walk.rounds < path->depth ? path->depth - walk.rounds : 0);
     if (txn->write && path->depth > 0)

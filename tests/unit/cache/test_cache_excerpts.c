@@ -223,7 +223,7 @@ they_yield_to_a_writer_and_to_a_lower_limit(void)
     struct cache_stats stats;
 
     hot_keys_learn();
-    REQUIRE_OK(cache_reserve(f.cache, LIMIT_PAGES * 9 / 10));
+    REQUIRE(cache_try_reserve(f.cache, LIMIT_PAGES * 9 / 10, false));
     CHECK(excerpt_pages() < LIMIT_PAGES / 10);
     cache_unreserve(f.cache);
 
