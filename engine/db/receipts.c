@@ -236,7 +236,7 @@ receipts_close(kiln_db *handle)
 
 /* ---- the program's calls ---- */
 
-/* What a commit keeps until it is published.  One page stands for its receipt. */
+/* What a commit keeps until it is published.  The commit itself adds a page of the catalog. */
 static uint64_t
 commit_bytes(const kiln_txn *txn)
 {

@@ -4,6 +4,7 @@
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -82,9 +83,14 @@ static _Thread_local bool is_test_thread;
 static void
 disk_step(void *context, struct simdisk *disk, uint64_t step)
 {
+    char name[16] = "";
+
     (void)context;
     (void)disk;
     (void)step;
+    (void)prctl(PR_GET_NAME, name);
+    if (strcmp(name, "kiln-grower") == 0) /* a writer would wait for it */
+        return;
     for (int ms = 0; ms < PATIENCE_MS && disk_stands && !is_test_thread; ms++)
         ftk_clock_sleep_ns(1000000);
 }
@@ -399,7 +405,7 @@ stream_run(void *db)
         kiln_receipt_free(increment(db));
 }
 
-/* Each commit replaces a leaf and the catalog's root, so 64 MiB are about 5,400 commits. */
+/* Each commit replaces a leaf and the catalog's root, so 64 MiB are about 8,200 commits. */
 static void
 unfinished_commits_are_limited(void)
 {
@@ -410,7 +416,7 @@ unfinished_commits_are_limited(void)
     OK(ftk_thread_start(&thread, "stream", stream_run, db));
     for (size_t seen = SIZE_MAX; seen != started; ftk_clock_sleep_ns(200000000))
         seen = started;
-    CHECK(started < 6000);
+    CHECK(started < 8300);
     disk_stands = false;
     ftk_thread_join(&thread);
     OK(kiln_close(db));

@@ -105,6 +105,42 @@ commit_that_does_not_fit_gives_no_answer(void)
     handles_close();
 }
 
+static kiln_receipt *
+store_async(kiln_db *db, uint64_t key, size_t size)
+{
+    kiln_txn *txn = begin(db, KILN_WRITE);
+    kiln_receipt *receipt;
+
+    MUST(put_try(txn, key, key, size));
+    MUST(kiln_txn_commit_async(txn, &receipt));
+    return receipt;
+}
+
+static void
+receipt_reports_that_the_owner_has_no_space(void)
+{
+    kiln_status status = KILN_OK;
+
+    handles_open();
+    for (uint64_t key = 100; key < 1000 && status == KILN_OK; key++)
+        status = store_try(first, key, key, VALUE_BYTES, KILN_OS);
+    GIVES(status, KILN_NOSPACE);
+    AWAIT(ring_of(first)->published == ring_of(first)->head);
+    INSIST(load(first, 7) == 0);
+    child_stop(owner);
+    kiln_receipt *large = store_async(first, 7, 2 * (size_t)VALUE_BYTES);
+    kiln_receipt *later = store_async(first, 8, 8);
+
+    GIVES(kiln_receipt_wait(large, 1), KILN_WOULDBLOCK);
+    INSIST(kill(owner, SIGCONT) == 0);
+    GIVES(kiln_receipt_wait(later, PATIENCE_MS), KILN_NOSPACE);
+    GIVES(kiln_receipt_wait(large, 0), KILN_NOSPACE);
+    INSIST(load(first, 7) == 0 && load(first, 8) == 0);
+    kiln_receipt_free(large);
+    kiln_receipt_free(later);
+    handles_close();
+}
+
 /* The author of the commit is dead too, so the waiting writer has to take over. */
 static void
 author_body(void)
@@ -169,4 +205,5 @@ condition_of_a_batch_times_out(void)
 
 TEST_MAIN("share_confirmed", TEST(withdrawn_commit_gives_no_answer),
           TEST(duplicate_takes_over_from_a_dead_owner),
-          TEST(commit_that_does_not_fit_gives_no_answer), TEST(condition_of_a_batch_times_out))
+          TEST(commit_that_does_not_fit_gives_no_answer), TEST(condition_of_a_batch_times_out),
+          TEST(receipt_reports_that_the_owner_has_no_space))
