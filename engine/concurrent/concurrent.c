@@ -26,6 +26,7 @@ concurrent_begin(txn_beginner *begin, kiln_db *db, kiln_durability durability, u
         return db_write_refusal(db);
     FTK_TRY(FTK_NEW(&self));
     FTK_TRY(begin(db, KILN_READ, durability, timeout_ms, &self->reader));
+    self->misses_before = self->reader->misses;
     self->begin = begin;
     self->db = db;
     self->durability = durability;

@@ -323,6 +323,7 @@ reads_check(struct concurrent *self, kiln_txn *later)
     check.older = self->reader;
     check.newer = later;
     check.coll = 0;
+    check.stretch.end_size = 0;
     for (const struct key_node *node = self->reads.first[0]; node != NULL; node = node->next[0]) {
         FTK_ASSERT(node->marks.at >= node->marks.gap);
         if (node->marks.at > node->marks.gap)

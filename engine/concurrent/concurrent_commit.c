@@ -65,6 +65,8 @@ snapshot_advance(struct concurrent *self)
     FTK_TRY(self->begin(self->db, KILN_READ_STALE, self->durability, 0, &later));
     FTK_TRY(txn_catch_up(later));
     FTK_TRY(reads_check(self, later));
+    self->misses += self->reader->misses - self->misses_before;
+    self->misses_before = later->misses;
     txn_abort(self->reader);
     self->reader = later;
     later = NULL;
@@ -102,8 +104,9 @@ leaves_fetch(struct concurrent *self)
     const size_t most = tree_fetch_max(self->reader);
     const struct key_node *node = self->writes.first[0];
     struct batch batch;
+    size_t fetched = 0;
 
-    for (size_t fetched = 0; node != NULL && fetched < most;) {
+    while (node != NULL && fetched < most) {
         batch.coll = node->position.coll;
         batch.count = 0;
         for (; node != NULL && node->position.coll == batch.coll && batch.count < BATCH_KEYS;
@@ -113,6 +116,7 @@ leaves_fetch(struct concurrent *self)
         if (batch.count > 0)
             fetched += batch_fetch(self->reader, &batch);
     }
+    self->misses += fetched + self->reader->misses - self->misses_before;
 }
 
 /* ---- under the lock -------------------------------------------------------------------------- */
@@ -179,9 +183,21 @@ joins_batch(const struct key_node *node, const struct key_node *first)
     return writes_key(node) && node->marks.at == first->marks.at && !is_spooled(node);
 }
 
+/* Layers start when writes miss the cache (engine/tree/layers/layers_usage.h).  These writes have
+ * missed it in the reader, so the writer is told. */
+static void
+misses_charge(struct concurrent *self, kiln_txn *writer, const struct batch *batch)
+{
+    const uint64_t misses = self->misses < batch->count ? self->misses : batch->count;
+
+    if (!txn_is_early(writer))
+        tree_walk_at(writer->db->walks, batch->coll)->read += (uint32_t)misses;
+    self->misses -= misses;
+}
+
 /* Apply the puts or the deletes that begin at *node_inout, and advance it. */
 static ftk_status
-batch_apply(kiln_txn *writer, const struct key_node **node_inout)
+batch_apply(struct concurrent *self, kiln_txn *writer, const struct key_node **node_inout)
 {
     const struct key_node *first = *node_inout, *node = first;
     struct batch batch;
@@ -194,6 +210,7 @@ batch_apply(kiln_txn *writer, const struct key_node **node_inout)
     }
     FTK_ASSERT(batch.count > 0);
     *node_inout = node;
+    misses_charge(self, writer, &batch);
     if (first->marks.at == WRITE_DELETE)
         return kiln_delete_blind(writer, batch.coll, batch.keys, batch.count);
     if (batch.count == 1)
@@ -211,7 +228,7 @@ keys_apply(struct concurrent *self, kiln_txn *writer)
 
     while (node != NULL && rc == FTK_OK) {
         if (writes_key(node) && !is_spooled(node)) {
-            rc = batch_apply(writer, &node);
+            rc = batch_apply(self, writer, &node);
             continue;
         }
         if (is_spooled(node))

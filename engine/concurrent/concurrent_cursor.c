@@ -371,9 +371,10 @@ entry_add(kiln_cursor *cursor, kiln_entries *entries)
     size_t *offsets = entries->offsets + 2 * entries->count;
     const struct position position = {merged->coll, {cursor->key, cursor->key_size}};
     struct tree_look look = {0};
-    kiln_slice key, value = {NULL, 0};
+    const kiln_slice key = position.key;
+    kiln_slice value = {NULL, 0};
     ftk_status rc =
-        concurrent_cursor_item(cursor, &key, entries->flags & KILN_ENTRIES_KEYS ? NULL : &value);
+        concurrent_cursor_item(cursor, NULL, entries->flags & KILN_ENTRIES_KEYS ? NULL : &value);
 
     look.size = value.size;
     if (rc == FTK_TOOBIG)

@@ -28,7 +28,9 @@ struct concurrent {
     kiln_db *db; /* as the program named it */
     kiln_durability durability;
     uint32_t timeout_ms;
-    ftk_status failure; /* not FTK_OK: it cannot commit (rule 4) */
+    uint64_t misses_before; /* reader->misses at its begin */
+    uint64_t misses;        /* pages read for it that are not yet charged to a write */
+    ftk_status failure;     /* not FTK_OK: it cannot commit (rule 4) */
 
     struct arena arena;
     struct key_map reads, writes;

@@ -110,6 +110,16 @@ leaf_pin(struct tree_version version, uint32_t part, kiln_slice start, struct le
     return FTK_OK;
 }
 
+/* Returns false at the end of the leaf. */
+static bool
+key_load(struct leaf_place *place)
+{
+    if (place->pos >= place->count)
+        return false;
+    place->key_size = node_key(place->node, place->pos, place->key);
+    return true;
+}
+
 static bool
 values_equal(const struct leaf_place *older, const struct leaf_place *newer)
 {
@@ -127,13 +137,10 @@ values_equal(const struct leaf_place *older, const struct leaf_place *newer)
 static const struct leaf_place *
 difference_find(struct leaf_place *older, struct leaf_place *newer, bool is_compressed)
 {
-    for (; older->pos < older->count || newer->pos < newer->count; older->pos++, newer->pos++) {
-        if (older->pos < older->count)
-            older->key_size = node_key(older->node, older->pos, older->key);
-        if (newer->pos == newer->count)
-            return older;
-        newer->key_size = node_key(newer->node, newer->pos, newer->key);
-        if (older->pos == older->count)
+    for (;; older->pos++, newer->pos++) {
+        if (!key_load(newer))
+            return key_load(older) ? older : NULL;
+        if (!key_load(older))
             return newer;
         const int order =
             ftk_bytes_compare(older->key, older->key_size, newer->key, newer->key_size);
@@ -141,7 +148,6 @@ difference_find(struct leaf_place *older, struct leaf_place *newer, bool is_comp
         if (order != 0 || is_compressed || !values_equal(older, newer))
             return order < 0 ? older : newer;
     }
-    return NULL;
 }
 
 /* The stretch is shared up to the first difference, or is that one key. */

@@ -5,11 +5,12 @@
 #include "engine/concurrent/concurrent_internal.h"
 #include "engine/tree/layers/layers_testing.h"
 #include "ftk/temp_file.h"
+#include "kiln_expiry.h"
 #include "kiln_feed.h"
 #include "tests/support/forced_encryption.h"
 #include "tests/unit/engine/engine_testing.h"
 
-enum { MIB = 1 << 20 };
+#define MIB ((size_t)1 << 20)
 
 static kiln_db *db;
 static kiln_coll coll;
@@ -102,6 +103,8 @@ static void
 other_calls_are_refused_by_name(void)
 {
     kiln_coll_stat stat = {.size = sizeof(stat)};
+    kiln_compression_info compression = {.size = sizeof(compression)};
+    kiln_feed_info feed = {.size = sizeof(feed)};
     kiln_container container;
     kiln_record_cursor *records;
     kiln_record *record;
@@ -128,6 +131,11 @@ other_calls_are_refused_by_name(void)
     REFUSED(txn, kiln_coll_compress(txn, coll, KILN_COMPRESS_ON));
     REFUSED(txn, kiln_coll_feed(txn, coll, KILN_FEED_ON));
     REFUSED(txn, kiln_coll_stat_get(txn, coll, &stat));
+    REFUSED(txn, kiln_coll_compression(txn, coll, KILN_MEASURE_NONE, &compression));
+    REFUSED(txn, kiln_feed_keep(txn, 1, 1));
+    REFUSED(txn, kiln_feed_describe(txn, 0, coll, &feed));
+    REFUSED(txn, kiln_expiry_accept_clock(txn));
+    REFUSED(txn, kiln_records_flush(txn));
     REFUSED(txn, kiln_bulk_begin(txn, coll, &bulk));
     REFUSED(txn, kiln_tasks_count(txn, &number));
     REFUSED(txn, kiln_txn_set_applied(txn, 1));
@@ -203,7 +211,7 @@ upload_read(void *context, void *buffer, size_t size)
 static void
 upload_holds_neither_the_lock_nor_its_size(void)
 {
-    enum { BYTES = 20 * MIB };
+    enum { BYTES = 20 << 20 };
     static uint8_t whole[BYTES + 16];
     size_t offsets[3], size;
     kiln_entries entries = {sizeof(entries), KILN_ENTRIES_HERE, whole, 100, offsets, 1, 0, 0};
@@ -256,7 +264,7 @@ values_spill_and_too_many_keys_store_nothing(void)
 
     for (int i = 0; i < 2000; i++)
         OK(kiln_value_append(txn, coll, "grows", 5, &(kiln_slice){value, sizeof(value)}, NULL));
-    CHECK(txn->concurrent->spool_end < 4 * 2000 * sizeof(value));
+    CHECK(txn->concurrent->spool_end < sizeof(value) * 2000 * 4);
     for (uint64_t i = 0; i < 6000; i++) {
         engine_key(i, key);
         OK(kiln_put(txn, coll, key, 8, value, sizeof(value), KILN_PUT_REPLACE));
@@ -311,7 +319,7 @@ feed_and_receipt_get_an_ordinary_commit(void)
     OK(kiln_feed_next(feed, 0, &change));
     CHECK(change->type == KILN_CHANGE_PUT && change->flags == KILN_CHANGE_LAST);
     OK(kiln_txn_commit_async(engine_begin(db, KILN_CONCURRENT), &receipt));
-    OK(kiln_receipt_wait(receipt, 0));
+    OK(kiln_receipt_wait(receipt, UINT32_MAX));
     kiln_receipt_free(receipt);
     kiln_feed_close(feed);
     OK(kiln_close(db));
@@ -355,6 +363,35 @@ leaves_are_read_before_the_lock(void)
         }
         CHECK_EQ(engine_stat(db).cache_misses, misses);
     }
+    OK(kiln_close(db));
+}
+
+/* Otherwise each of these puts would read and write a page for good. */
+static void
+scattered_writes_beyond_the_cache_start_layers(void)
+{
+    enum { KEYS = 80000 };
+    kiln_options options = engine_options(KILN_CREATE);
+    struct ftk_random random = test_random();
+    static uint8_t value[100];
+    uint8_t key[8];
+
+    options.cache_bytes = 4 * MIB;
+    open_with(options);
+    kiln_txn *txn = engine_begin(db, KILN_WRITE);
+
+    for (uint64_t i = 0; i < KEYS; i++) {
+        engine_key(i, key);
+        OK(kiln_put(txn, coll, key, sizeof(key), value, sizeof(value), KILN_PUT_REPLACE));
+    }
+    OK(kiln_txn_commit(txn));
+    for (int i = 0; i < 6000 && engine_stat(db).layers == 0; i++) {
+        txn = engine_begin(db, KILN_CONCURRENT);
+        engine_key(ftk_random_below(&random, KEYS), key);
+        OK(kiln_put(txn, coll, key, sizeof(key), value, sizeof(value), KILN_PUT_REPLACE));
+        OK(kiln_txn_commit(txn));
+    }
+    CHECK(engine_stat(db).layers > 0);
     OK(kiln_close(db));
 }
 
@@ -421,4 +458,4 @@ TEST_MAIN("engine_concurrent", TEST(only_a_commit_that_wrote_takes_the_lock),
           TEST(upload_holds_neither_the_lock_nor_its_size),
           TEST(values_spill_and_too_many_keys_store_nothing),
           TEST(feed_and_receipt_get_an_ordinary_commit), TEST(leaves_are_read_before_the_lock),
-          TEST(any_allocation_may_fail))
+          TEST(scattered_writes_beyond_the_cache_start_layers), TEST(any_allocation_may_fail))
