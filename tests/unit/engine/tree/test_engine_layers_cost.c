@@ -810,6 +810,7 @@ a_compaction_does_not_evict_the_working_set(void)
     uint8_t end[8];
 
     OK(kiln_compact(world.db, NULL, NULL));
+    world.db = engine_reopen(world.disk, world.db); /* the load's pages leave the cache */
     txn = engine_begin(world.db, KILN_WRITE);
     engine_key((uint64_t)KEYS * STRIDE, end);
     OK(kiln_delete_range(txn, cold, NULL, &(kiln_slice){end, sizeof(end)}, NULL));
@@ -821,7 +822,7 @@ a_compaction_does_not_evict_the_working_set(void)
     OK(kiln_compact(world.db, NULL, NULL));
 
     const uint64_t evicted = misses_of_a_scan(world.coll, HOT_KEYS);
-    CHECK_MSG(evicted < 50, "%llu pages were evicted, and %llu had been read",
+    CHECK_MSG(evicted < 20, "%llu pages were evicted, and %llu had been read",
               (unsigned long long)evicted, (unsigned long long)pages);
     world_end();
 }
