@@ -379,6 +379,26 @@ limit_find(const struct select *select)
     return limit > 0 ? (uint64_t)limit + (offset > 0 ? (uint64_t)offset : 0) : 0;
 }
 
+/* Only the partitions correct the comparisons of a widened column in WHERE.  From `n = '7' AND
+ * n < 10`, this SQLite would derive `'7' < 10`, and ask no partition.  A plus sign prevents that. */
+static void
+probed_where_write(const struct select *select, struct ftk_buffer *text)
+{
+    struct sql_span rest = content_of(select->where);
+
+    ftk_buffer_printf(text, " WHERE ");
+    SQL_EACH_NODE (at, select->where, TREE_BIT(TREE_COLUMN)) {
+        const struct remote_column *column = column_of(select, at);
+
+        if (column == NULL || !column->is_widened)
+            continue;
+        span_write((struct sql_span){rest.text, at->span.text}, text);
+        ftk_buffer_printf(text, " +");
+        rest.text = at->span.text;
+    }
+    span_write(rest, text);
+}
+
 /* SQLite plans WHERE, and the scans note the partitions that they would ask.  Returns false if
  * WHERE depends on the rest of the statement, as on an alias. */
 static bool
@@ -392,13 +412,14 @@ source_write(struct select *select)
     split->has_where = select->where != NULL;
     ftk_buffer_printf(&split->source, " FROM ");
     span_write(select->from->span, &split->source);
+    ftk_buffer_printf(&text, "SELECT 1");
+    client_sql_append(&text, &split->source);
     if (select->where != NULL) {
         ftk_buffer_printf(&split->source, " WHERE (");
         span_write(content_of(select->where), &split->source);
         ftk_buffer_u8(&split->source, ')');
+        probed_where_write(select, &text);
     }
-    ftk_buffer_printf(&text, "SELECT 1");
-    client_sql_append(&text, &split->source);
     select->sql->probe = &split->partitions;
     statement = client_sql_try(select->sql, &text);
     valid = statement != NULL && client_sql_statement_step(select->sql, statement) == SQLITE_DONE;
