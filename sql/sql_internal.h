@@ -227,6 +227,7 @@ struct kiln_sql {
     bool has_attached;         /* a database has been attached */
     uint32_t view_hazards;     /* those that any view has had */
     bool has_outgrown_plans;   /* a table has far more rows than when a statement was compiled */
+    bool may_add_types;        /* the text in hand may run after a write of the same statement */
     bool keeps_where;          /* of a client: the partitions correct that for widened columns */
     uint64_t converting_plans; /* grows with each plan that reads a column that converts */
     uint64_t flexible_plans;   /* likewise for a flexible table */

@@ -731,5 +731,11 @@ out:
 kiln_status
 sql_comparisons_correct(kiln_sql *sql, const char *text, char **text_out)
 {
-    return corrector_run(&(struct corrector){.sql = sql}, text, text_out);
+    const bool did_add = sql->may_add_types;
+
+    sql->may_add_types |= sql_token_defines(sql_token_at(text)); /* a trigger may read a view */
+    const kiln_status rc = corrector_run(&(struct corrector){.sql = sql}, text, text_out);
+
+    sql->may_add_types = did_add;
+    return rc;
 }

@@ -606,10 +606,12 @@ sql_write_compile(kiln_sql *sql, const char *text, struct sql_write **write_out)
     struct sql_write *write = sql_alloc(sizeof(*write));
     struct source source = {.write = write, .text = text};
     char *main = NULL, *numbered = NULL;
+    const bool did_add = sql->may_add_types;
     kiln_status rc;
 
     if (write == NULL)
         return sql_no_memory(sql);
+    sql->may_add_types = true;
     write->sql = sql;
     write->generation = sql->generation;
     SQL_TRY(sql_writing_begin(sql));
@@ -633,6 +635,7 @@ sql_write_compile(kiln_sql *sql, const char *text, struct sql_write **write_out)
     *write_out = write;
     write = NULL;
 out:
+    sql->may_add_types = did_add;
     sqlite3_free(main);
     sqlite3_free(numbered);
     sql_write_free(write);
