@@ -8,6 +8,7 @@
 #include "batch/schema_change.h"
 #include "batch/schema_undo.h"
 #include "engine/records/schema/dict_numbers.h"
+#include "engine/records/store/stored_sql.h"
 #include "ftk/mem.h"
 #include "internal/kiln_frontend.h"
 #include "protocol/partitions/partition_claim.h"
@@ -285,6 +286,28 @@ is_table(const struct partition_schema *schema, uint32_t container)
     return false;
 }
 
+static bool
+declares_column(const struct partition_schema *schema, uint32_t container, const char *name)
+{
+    for (uint32_t i = 0; i < schema->text_count; i++) {
+        const struct partition_text *text = &schema->texts[i];
+
+        if (text->container != container || text->key.bytes[0] != SQL_TEXT_DECLARATION[0])
+            continue;
+        struct stored_sql tokens = {.at = (const char *)text->value.bytes};
+
+        tokens.end = tokens.at + text->value.size;
+        for (int definition = -1; stored_sql_next(&tokens);) {
+            if (tokens.depth != 1 || tokens.commas == definition)
+                continue;
+            definition = tokens.commas;
+            if (strcmp(tokens.text, name) == 0)
+                return true;
+        }
+    }
+    return false;
+}
+
 static ftk_status
 column_edit(const struct schema_columns_edit *edit, struct draft *bases, struct draft *list,
             const struct partition_field *field, struct schema_named *named)
@@ -316,7 +339,8 @@ column_edit(const struct schema_columns_edit *edit, struct draft *bases, struct 
     const bool retypes = (entry->type & TYPE_MASK) != column->type;
     const bool is_member = base != NULL && ((base->flags | entry->flags) &
                                             (KILN_COLUMN_TOP | KILN_COLUMN_DECLARED)) == 0;
-    const bool is_fixed = !is_member && is_table(edit->schema, list->container);
+    const bool is_fixed = is_member ? declares_column(edit->schema, list->container, field->name)
+                                    : is_table(edit->schema, list->container);
 
     /* SQL ignores a declaration that the types contradict.  An import sets those that it has. */
     if (retypes && named->former_type != 0 && is_fixed)
