@@ -33,6 +33,7 @@ struct operand {
 
 struct result {
     kiln_select fold;
+    int column;      /* of the table; a count has none */
     bool is_instant; /* by its declared type */
 };
 
@@ -51,7 +52,7 @@ struct sql_direct {
 
     /* The run. */
     kiln_rows rows;         /* from the current one on */
-    struct sql_arena times; /* the date-times of the current row, as texts */
+    struct sql_arena times; /* the date-times and objects of the current row, as texts */
     uint32_t row_max;
     uint64_t delivered;
     bool was_short; /* the last run had few rows, and they were all read */
@@ -121,6 +122,7 @@ aggregates_match(struct sql_direct *direct, const struct sql_node *results, kiln
         if (width > 1 && (sql_type_has_texts(type) || type == KILN_BYTES))
             return false; /* such a value ends with its batch */
         columns[i] = (kiln_column){.path = sql_path_of(table, column)};
+        direct->results[i].column = column;
         direct->results[i++].fold = fold;
     }
     if (width == 1 && direct->results[0].fold != KILN_SELECT_MIN)
@@ -155,6 +157,7 @@ columns_match(struct sql_direct *direct, const struct sql_node *results, kiln_co
                 continue;
             if (!is_scalar(table, i) || count == width)
                 return false;
+            direct->results[count].column = i;
             columns[count++] = (kiln_column){.path = sql_path_of(table, i)};
         }
     }
@@ -369,7 +372,7 @@ rows_fold(struct sql_direct *direct)
 {
     const uint32_t width = direct->options.column_count;
     kiln_datum *folded = direct->folded;
-    kiln_rows rows;
+    kiln_rows rows = {0};
     kiln_status rc;
 
     SQL_REQUIRE(direct->vtab.sql, direct->delivered == 0 && (width > 1 || direct->minimum));
@@ -391,7 +394,7 @@ rows_fold(struct sql_direct *direct)
             }
         }
     } while (rc == KILN_OK && !direct->minimum);
-    direct->rows = (kiln_rows){.values = folded, .count = 1, .last = 1};
+    direct->rows = (kiln_rows){.values = folded, .ids = rows.ids, .count = 1, .last = 1};
     return rc == KILN_NOTFOUND ? KILN_OK : rc;
 }
 
@@ -402,6 +405,7 @@ sql_direct_next(struct sql_direct *direct)
 
     if (direct->rows.count > 1) {
         direct->rows.count--;
+        direct->rows.ids++;
         direct->rows.values += direct->options.column_count;
         return KILN_OK;
     }
@@ -416,6 +420,38 @@ sql_direct_next(struct sql_direct *direct)
     direct->rows.last |= rc == KILN_NOTFOUND;
     direct->delivered += direct->rows.count;
     return rc == KILN_NOTFOUND ? rc : sql_query_status(sql, rc);
+}
+
+/* A column without a type may have an object from before its declaration.  A query lacks its text. */
+__attribute__((noinline)) static kiln_status
+object_read(const struct sql_direct *direct, int number, struct sql_arena *arena,
+            kiln_datum *value_out)
+{
+    const struct sql_table *table = direct->vtab.table;
+    kiln_sql *sql = direct->vtab.sql;
+    kiln_status rc;
+
+    *value_out = (kiln_datum){0};
+    SQL_TRY(sql_read(sql));
+    rc = kiln_record_get_fields(sql->txn, table->container, *direct->rows.ids,
+                                table->columns[number].path, 1, sql->record);
+    if (rc == KILN_NOTFOUND)
+        return KILN_OK; /* it was deleted while the statement was open */
+    SQL_KILN(sql, rc);
+    char *json;
+
+    rc = sql_value_of_column(sql, &table->columns[number], sql->record, value_out, &json);
+    if (rc == KILN_OK && json != NULL) {
+        char *copy = sql_arena_take(arena, (size_t)value_out->size + 1);
+
+        value_out->data = copy != NULL ? memcpy(copy, json, (size_t)value_out->size + 1) : NULL;
+        rc = copy != NULL ? KILN_OK : sql_no_memory(sql);
+    } else {
+        *value_out = (kiln_datum){0}; /* it was replaced meanwhile */
+    }
+    sqlite3_free(json);
+out:
+    return rc;
 }
 
 /* The values are those that SQLite would return: a text is followed by a zero, and NaN is null. */
@@ -453,6 +489,14 @@ sql_direct_read(struct sql_direct *direct, struct sql_arena *arena, bool keeps_i
             value.type = KILN_INT;
         } else if (value.type == KILN_DOUBLE && isnan(value.real)) {
             value = (kiln_datum){0};
+        } else if (value.type == KILN_GROUP) {
+            const kiln_status rc =
+                object_read(direct, direct->results[from - direct->rows.values].column,
+                            arena != NULL ? arena : &direct->times, row_out++);
+
+            if (rc != KILN_OK)
+                return rc;
+            continue;
         }
         *row_out++ = value;
     }

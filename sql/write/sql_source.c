@@ -77,18 +77,12 @@ field_take(struct sql_row *row, kiln_field field, const kiln_record *from)
 
 /* Store a value as a statement would that has it as a parameter. */
 static kiln_status
-affinity_apply(struct sql_row *row, const struct sql_column *column, const kiln_item *item)
+parameter_store(struct sql_row *row, const struct sql_column *column, kiln_datum value)
 {
-    const kiln_datum value = sql_datum_of_item(item);
     kiln_sql *sql = row->sql;
     sqlite3_stmt *query = NULL;
-    kiln_item stored = {0};
     kiln_status rc;
 
-    if (item->type != KILN_TEXT && item->type != KILN_INT && item->type != KILN_DOUBLE)
-        return KILN_OK;
-    if (sql_item_of_datum(column, &value, &stored) && stored.type == item->type)
-        return KILN_OK;
     SQL_TRY(sql_prepare(sql, "SELECT ?", &query));
     SQL_TRY(sql_sqlite(sql, sql->sqlite, sql_bind(query, 1, &value, SQLITE_TRANSIENT)));
     SQL_TRY(sql_sqlite(sql, sql->sqlite, sqlite3_step(query)));
@@ -96,6 +90,47 @@ affinity_apply(struct sql_row *row, const struct sql_column *column, const kiln_
 out:
     sqlite3_finalize(query);
     return rc;
+}
+
+static kiln_status
+affinity_apply(struct sql_row *row, const struct sql_column *column, const kiln_item *item)
+{
+    const kiln_datum value = sql_datum_of_item(item);
+    kiln_item stored = {0};
+
+    if (item->type != KILN_TEXT && item->type != KILN_INT && item->type != KILN_DOUBLE)
+        return KILN_OK;
+    if (sql_item_of_datum(column, &value, &stored) && stored.type == item->type)
+        return KILN_OK;
+    return parameter_store(row, column, value);
+}
+
+/* In a column that takes any value of SQL, a search would miss the types that SQL lacks. */
+static kiln_status
+foreign_apply(struct sql_row *row, const struct sql_column *column, const kiln_item *item)
+{
+    char time[SQL_TIME_BYTES];
+    kiln_datum shown = {KILN_INT, .integer = item->integer};
+
+    if (item->type == KILN_GROUP)
+        return sql_fail(row->sql, KILN_CONSTRAINT,
+                        "column %.64s.%.64s cannot hold an object; store it as JSON text, or "
+                        "declare the column as a DOCUMENT",
+                        row->table->name, column->name);
+    if (item->type == KILN_DATETIME)
+        shown =
+            (kiln_datum){KILN_TEXT, (uint32_t)sql_time_format(item->integer, time), .data = time};
+    return parameter_store(row, column, shown);
+}
+
+static bool
+is_foreign(const struct sql_table *table, int number, const kiln_item *item)
+{
+    const kiln_type type = sql_type_of(table, number);
+
+    if (type < SQL_NUMERIC || type == SQL_INFERRED || table->columns[number].may_repeat)
+        return false;
+    return item->type == KILN_BOOL || item->type == KILN_DATETIME || item->type == KILN_GROUP;
 }
 
 static kiln_status
@@ -107,6 +142,8 @@ given_apply(struct sql_row *row, const struct sql_column *column)
         return KILN_OK;
     if (item.type == KILN_DOUBLE && isnan(item.real)) /* SQL reads it as NULL */
         return column->not_null ? field_take(row, column->path[0], NULL) : KILN_OK;
+    if (is_foreign(row->table, (int)(column - row->table->columns), &item))
+        return foreign_apply(row, column, &item);
     return column->affinity != SQL_AFFINITY_NONE ? affinity_apply(row, column, &item) : KILN_OK;
 }
 

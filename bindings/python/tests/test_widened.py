@@ -244,6 +244,75 @@ class Widened(OneNode):
             with self.assertRaisesRegex(kiln.Error, "the booleans of column .* in UNION"):
                 list(client.sql(compound, [2]))
 
+    def test_an_equality_does_not_replace_the_column_in_another_comparison(self):
+        for url, client in self.targets():
+            self.create(url, client, "t", "integers")
+            for key, value in enumerate([7, True, "x", 1], 1):
+                client.add("t", {"k": key, "n": value}, key)
+            for condition, key in [("n = '7' AND n < 10", 1), ("t.n = 7 AND '007' = n", 1),
+                                   ("n = 1 AND (n = 'true')", 2),
+                                   ("rowid - 1 = n AND n = 'true'", 2)]:
+                self.assertEqual(self.keys(client, f"t WHERE {condition}"), [key], (url, condition))
+
+    def test_a_write_notices_the_type_that_it_adds(self):
+        noon = "'2024-01-05T12:00Z'"
+        cases = [([True, "x"], "1", "'true'", 0), ([NOON, 5], "'2024-01-05 12:00:00'", noon, 0),
+                 ([True, 5], "'7'", "7", 1), ([b"a", "x"], "7", "'7'", 1)]
+        for url, client in self.targets():
+            client.sql("CREATE TABLE log(found)")
+            for number, (values, added, operand, count) in enumerate(cases):
+                for t in f"returns{number}", f"fires{number}":
+                    client.transact(kiln.Batch().define_container(t))
+                    for key, value in enumerate(values, 1):
+                        client.add(t, {"k": key, "n": value}, key)
+                rows = client.sql(f"INSERT INTO returns{number} VALUES (3, {added}) "
+                                  f"RETURNING n = {operand}")
+                self.assertEqual([row[0] for row in rows], [count], (url, added))
+                client.sql(f"CREATE VIEW {t}_view AS SELECT n = {operand} FROM {t} WHERE k = 3")
+                client.sql(f"CREATE TRIGGER {t}_noted AFTER INSERT ON {t} BEGIN INSERT INTO log "
+                           f"VALUES (new.n = {operand}), ((SELECT * FROM {t}_view)); END")
+                client.sql(f"INSERT INTO {t} VALUES (3, {added})")
+                rows = client.sql("DELETE FROM log RETURNING found")
+                # As in SQLite, a column of NEW has no affinity.
+                self.assertEqual([row[0] for row in rows], [0, count], (url, added))
+
+    def test_a_record_cannot_widen_a_declared_column(self):
+        for url, client in self.targets():
+            for table in "kept", "emptied":
+                client.transact(kiln.Batch().define_container(table))
+                client.put(table, 1, {"k": 1, table: "x"})
+                client.sql(f"ALTER TABLE {table} ADD z")
+                client.sql("DELETE FROM emptied" if table == "emptied" else "SELECT 1")
+                with self.assertRaisesRegex(kiln.Error, "which cannot hold|SQL has declared"):
+                    client.put(table, 2, {"k": 2, table: 5})
+                with self.assertRaises(kiln.Error):
+                    client.put(table, 2, {"k": 2, table: True})
+                client.put(table, 3, {"k": 3, table: "y"})
+                self.assertEqual(self.keys(client, f"{table} WHERE {table} > 'x' AND z IS NULL"),
+                                 [3], url)
+
+    def test_a_search_finds_what_a_record_gives_a_column_without_a_type(self):
+        for url, client in self.targets():
+            for table, kind in ("untyped", ""), ("dated", "DATETIME"):
+                client.sql(f"CREATE TABLE {table}(k INTEGER, n {kind})")
+                for key, value in enumerate([True, NOON, "z", "z"], 1):
+                    client.put(table, key, {"k": key, "n": value})
+                client.patch(table, 4, {"n": True})
+                self.assertEqual(self.keys(client, f"{table} WHERE n = 1"), [1, 4], url)
+                self.assertEqual(self.keys(client, f"{table} WHERE n = '2024-01-05 12:00:00'"), [2])
+                with self.assertRaisesRegex(kiln.Error, "n cannot hold an object; store it as"):
+                    client.put(table, 5, {"n": {"a": 1}})
+
+    def test_an_object_from_before_the_declaration_reads_as_json(self):
+        pathlib.Path("any.jsonl").write_text('{"n": null}\n{"n": {"a": 1}}\n{"n": {"a": 2}}\n')
+        for url, client in self.targets():
+            subprocess.run([PROGRAMS + "kiln", "record", "load", url, "t", "any.jsonl", "--create",
+                            "--type", "n:any"], check=True, capture_output=True)
+            client.sql("ALTER TABLE t ADD z")
+            self.assertCountEqual([row[0] for row in client.sql("SELECT n FROM t")],
+                                  [None, '{"a":1}', '{"a":2}'], url)
+            self.assertEqual([row[0] for row in client.sql("SELECT min(n) FROM t")], ['{"a":1}'])
+
     def test_a_copy_keeps_its_shape(self):
         text, rows = '["a"]', [{"k": 1, "s": '["a"]'}, {"k": 2, "s": ["b"]}, {"k": 3, "s": "x"}]
         for url, client in self.targets():

@@ -196,6 +196,15 @@ may_convert(const struct table_rules *rules, const struct kiln_record *record,
     }
 }
 
+/* A search would miss such a value, because SQL shows it as an integer or a text. */
+static inline bool
+is_foreign(uint32_t column_flags, uint32_t type)
+{
+    const uint32_t foreign = 1 << KILN_BOOL | 1 << KILN_DATETIME | 1 << KILN_GROUP;
+
+    return (column_flags & COLUMN_ANY) != 0 && type < KILN_ANY && (foreign >> type & 1) != 0;
+}
+
 /* Count one top-level item.  False: it is no column's, or it makes a list of a single value. */
 static bool
 item_count(const struct table_rules *rules, const struct kiln_record *record, uint32_t number,
@@ -215,6 +224,8 @@ item_count(const struct table_rules *rules, const struct kiln_record *record, ui
         census->valued[place / 64] |= UINT64_C(1) << place % 64;
     if (mark == 0 && (flags & COLUMN_CONVERTS) != 0)
         census->may_convert |= may_convert(rules, record, item);
+    if (mark == 0 && is_foreign(flags, item->type))
+        census->may_convert = true;
     return !is_list || (flags & COLUMN_ARRAY) != 0;
 }
 
@@ -250,7 +261,9 @@ records_fit_columns(const struct table_rules *rules, const struct kiln_record *r
 
     FTK_ASSERT(rules->is_simple);
     census_begin(rules, &census);
-    return !rules->is_declared || census_continue(rules, record, 0, &census) == record->item_count;
+    if (!rules->is_declared)
+        return true;
+    return census_continue(rules, record, 0, &census) == record->item_count && !census.may_convert;
 }
 
 static ftk_status
@@ -503,6 +516,8 @@ is_plain_row(const struct table_rules *rules, const kiln_row_write *write)
             column++;
         if (column == end || column->field != item->field || item->depth > 0)
             return false;
+        if (is_foreign(column->flags, item->type))
+            return false;
     }
     return true;
 }
@@ -541,8 +556,10 @@ edit_is_harmless(const struct table_rules *rules, const kiln_edit *edit)
     if ((flags & COLUMN_CONVERTS) != 0 || (!is_single && (flags & COLUMN_ARRAY) == 0))
         return false;
     if (edit->path_count > 1 || edit->kind == KILN_EDIT_APPEND) /* inside a group */
-        return true;
+        return edit->path_count == 1 || !is_foreign(flags, KILN_GROUP);
     if (edit->kind == KILN_EDIT_INSERT || edit->item_count != 1)
+        return false;
+    if (is_foreign(flags, edit->items[0].type))
         return false;
     return edit->items[0].type != KILN_DOUBLE || !isnan(edit->items[0].real);
 }

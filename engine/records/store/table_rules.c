@@ -230,7 +230,10 @@ definition_begin(struct reading *reading)
         return;
     reading->column = &rules->columns[rules->column_count++];
     *reading->column = (struct table_column){.field = field_named(reading)};
-    reading->lacks_field |= reading->column->field == 0;
+    if (reading->column->field == 0)
+        reading->lacks_field = true;
+    else if (dict_column_type(reading->dict, rules->container, reading->column->field) == KILN_ANY)
+        reading->column->flags = COLUMN_ANY;
     reading->in_type = true;
     reading->type_words = 0;
 }

@@ -19,6 +19,7 @@ enum {
     COLUMN_DEFAULT = 2,
     COLUMN_ARRAY = 4,
     COLUMN_CONVERTS = 8, /* its field takes any type, and its declared type converts some values */
+    COLUMN_ANY = 16,     /* its field takes any type, also those that SQL lacks */
 };
 
 struct table_column {
