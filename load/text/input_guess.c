@@ -33,7 +33,6 @@ struct search {
     bool advises;
     struct ftk_error advised_error; /* the first that only advice has cured */
     const char *condition;          /* of the first change that has one */
-    struct input_shape shape;       /* advice borrows its path */
 };
 
 const char *
@@ -228,7 +227,8 @@ json_propose(struct search *search, ftk_status status)
 {
     const struct load_input *input = search->input;
     const struct load_input_options *kept = &search->kept.options;
-    struct load_input_options *options;
+    const bool is_too_big = status == FTK_TOOBIG && search->failure.cause == INPUT_CAUSE_NONE;
+    const bool is_first_object = input->format == INPUT_JSON_SEQUENCE && input->surveyed == 0;
 
     if (search->failure.cause == INPUT_CAUSE_ID && !search->kept.plain_ids) {
         (void)change_add(search, false, NULL);
@@ -236,18 +236,10 @@ json_propose(struct search *search, ftk_status status)
     }
     if (kept->member != NULL || kept->orient != LOAD_INPUT_ORIENT_DETECT)
         return;
-    if (input->shape.certain) {
-        if (input->reshape.active) /* the rest of the input does not have the shape of its start */
-            change_add(search, true, NULL)->orient = LOAD_INPUT_ORIENT_RECORDS;
-    } else if (status == FTK_TOOBIG && input->format == INPUT_JSON_SEQUENCE &&
-               search->failure.cause == INPUT_CAUSE_NONE && input->surveyed == 0) {
-        search->shape = input->shape; /* of an object that is too long, or has too many keys */
-        if (search->shape.orient == LOAD_INPUT_ORIENT_DETECT)
-            search->shape.orient = LOAD_INPUT_ORIENT_INDEX;
-        options = change_add(search, true, NULL);
-        options->orient = search->shape.orient;
-        options->member = search->shape.path[0] != 0 ? search->shape.path : NULL;
-    }
+    if (input->is_table) /* the rest of the input does not have the shape of its start */
+        change_add(search, true, NULL)->orient = LOAD_INPUT_ORIENT_RECORDS;
+    else if (is_too_big && is_first_object)
+        change_add(search, true, NULL)->orient = LOAD_INPUT_ORIENT_INDEX;
 }
 
 /* ---- advice ---------------------------------------------------------------------------------- */
@@ -259,7 +251,6 @@ advice_write(const struct search *search, struct ftk_buffer *out)
     static const char *const escapes[] = {"", "double", "backslash", "none", "postgres", "mysql"};
     const struct load_input_options *given = &search->input->source.given;
     const struct load_input_options *kept = &search->kept.options;
-    char shape[INPUT_QUOTED_MAX + 32];
 
     if (kept->skip != given->skip)
         ftk_buffer_printf(out, " --skip %" PRIu64, kept->skip);
@@ -283,10 +274,9 @@ advice_write(const struct search *search, struct ftk_buffer *out)
         ftk_buffer_printf(out, " --short-rows");
     if (kept->long_rows != given->long_rows)
         ftk_buffer_printf(out, " --long-rows");
-    if (search->shape.orient != LOAD_INPUT_ORIENT_DETECT)
-        ftk_buffer_printf(out, "%s", input__shape_options(shape, &search->shape));
-    else if (kept->orient != given->orient)
-        ftk_buffer_printf(out, " --orient records");
+    if (kept->orient != given->orient)
+        ftk_buffer_printf(out, " --orient %s",
+                          kept->orient == LOAD_INPUT_ORIENT_INDEX ? "index" : "records");
 }
 
 /* The size of the error's text without its remedy, which follows the last semicolon. */

@@ -536,13 +536,15 @@ enum { INPUT_SHAPE_BYTES = 8 << 20 }; /* from which a shape is detected */
 struct input_shape {
     enum load_input_orient orient; /* LOAD_INPUT_ORIENT_DETECT: it has none */
     char path[KILN_NAME_MAX + 1];  /* for --member, or "" */
-    bool certain;                  /* the value cannot well be one record */
+    bool certain;                  /* what the path leads to has only one reading */
 };
 
 /* Find the records in the start of a value.  `scratch` may fail. */
 struct input_shape input__shape_find(struct ftk_text value, struct ftk_buffer *scratch);
-/* The orient of a value that is known to hold the records. */
-enum load_input_orient input__orient_find(struct ftk_text value, struct ftk_buffer *scratch);
+/* The same for an object or array that holds the records itself. */
+struct input_shape input__own_shape(struct ftk_text value, struct ftk_buffer *scratch);
+/* Returns FTK_INVALID, with the options for each reading of an object that has this shape. */
+ftk_status input__shape_refuse(const struct input_shape *shape);
 /* Whether the first row of an array of arrays names the columns. */
 bool input__values_have_header(struct ftk_text value, struct ftk_buffer *scratch);
 /* The members "columns", "index" and "data" of the orient "split"; false if it is not that. */
@@ -589,10 +591,6 @@ bool input__has_extension(const struct load_input *input, const char *extension)
 bool input__counts_records(const struct load_input *input);
 /* `word` and `suffix` as one word of the shell, for an option in a message.  Returns `quoted`. */
 const char *input__quote(char quoted[INPUT_QUOTED_MAX], const char *word, const char *suffix);
-
-/* The options that read a shape, each after a space.  Returns `options`. */
-const char *input__shape_options(char options[INPUT_QUOTED_MAX + 32],
-                                 const struct input_shape *shape);
 
 /* The options of one attempt to read the input: the user's, or those that may become advice. */
 struct input_attempt {
@@ -669,9 +667,8 @@ struct load_input {
     uint64_t likely_skip;     /* lines above a later row that looks like the header */
     uint64_t typed_header;    /* the line of a header whose numbers or dates may be data, or 0 */
     bool header_quoted;
-    struct input_shape shape; /* of a file that is one JSON value */
-    bool shape_is_whole;      /* the sample had all of that value */
-    uint64_t surveyed;        /* records */
+    bool is_table;     /* the JSON is one value, and is rewritten without an option */
+    uint64_t surveyed; /* records */
 
     /* During a pass, these belong to the thread that has set is_reading. */
     struct ftk_decoder decoder;

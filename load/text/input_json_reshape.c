@@ -466,8 +466,13 @@ orient_choose(struct load_input *input, char open)
 
     if (input->options.batch == 0 && raw_text(state).size < sample)
         FTK_TRY(raw_fill(input, sample));
-    if (reshape->orient == LOAD_INPUT_ORIENT_DETECT)
-        reshape->orient = input__orient_find(raw_text(state), &state->scratch);
+    if (reshape->orient == LOAD_INPUT_ORIENT_DETECT) {
+        const struct input_shape shape = input__own_shape(raw_text(state), &state->scratch);
+
+        if (shape.orient != LOAD_INPUT_ORIENT_DETECT && !shape.certain)
+            return input__shape_refuse(&shape);
+        reshape->orient = shape.certain ? shape.orient : LOAD_INPUT_ORIENT_RECORDS;
+    }
     if (reshape->orient == LOAD_INPUT_ORIENT_INDEX && open == '{' && reshape->key_name == NULL)
         reshape->key_name = records_have_key(raw_text(state), &state->scratch) ? "_key" : "key";
     if (reshape->orient == LOAD_INPUT_ORIENT_VALUES && open == '[' &&
@@ -614,7 +619,7 @@ step(struct load_input *input)
     FTK_TRY(raw_peek(input, &next));
     if (state->depth == 0 && raw_text(state).size == 0 && state->after_item) {
         input->reshape.ended = true;
-    } else if (state->depth == 0 && state->after_item && input->shape.certain &&
+    } else if (state->depth == 0 && state->after_item && input->is_table &&
                next != '[') { /* the guess was that the input is one object */
         rc = expected(state, "nothing after the object");
     } else if (state->depth > 0 && next == close && (state->after_item || state->after_open)) {

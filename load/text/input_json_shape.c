@@ -2,10 +2,10 @@
 /*
  * load/text/input_json_shape.c -- find the records in a file that is one JSON value.
  *
- * Such a file may be one record, like an order with its lines, or a table in a wrapper, like the
- * answer of a web API.  A shape is certain if the first reading is implausible.  Otherwise the file
- * is loaded as one record, and a note gives the options for the other reading.  A table in a
- * wrapper is loaded only with --member, so if that shape is certain, the file is refused.
+ * An object may be one record, like an order with its lines, or a table in a wrapper, like the
+ * answer of a web API.  Only its author knows which, so such a file is refused, and the shape gives
+ * the options for the table.  A shape is certain, and is read without an option, only if it is an
+ * array or one of two forms that pandas writes.
  *
  * The text may be only the start of the value.
  */
@@ -13,11 +13,7 @@
 
 #include "load/text/input_internal.h"
 
-enum {
-    DEPTH_MAX = 5, /* of wrappers */
-    MANY = 50,     /* so many records outweigh whatever is stored next to them */
-    KEYS_MAX = 64, /* of the first inner object, that the others are compared with */
-};
+enum { DEPTH_MAX = 5 }; /* of wrappers */
 
 static bool
 is_container(struct ftk_text value)
@@ -55,24 +51,7 @@ elements_count(struct ftk_text value, char open, struct ftk_buffer *scratch)
 
 /* ---- objects of objects ---------------------------------------------------------------------- */
 
-enum { TYPE_STRING = 1, TYPE_OBJECT = 2, TYPE_ARRAY = 4, TYPE_BOOL = 8, TYPE_NUMBER = 16 };
-
-/* A bit for the type of a value; none for null. */
-static unsigned
-type_bit(struct ftk_text value)
-{
-    switch (*value.bytes) {
-    case 'n': return 0;
-    case '"': return TYPE_STRING;
-    case '{': return TYPE_OBJECT;
-    case '[': return TYPE_ARRAY;
-    case 't':
-    case 'f': return TYPE_BOOL;
-    default: return TYPE_NUMBER;
-    }
-}
-
-/* Whether a key has a digit, as ids and dates do.  With `first`, it must start with one. */
+/* Whether a string has a digit.  With `first`, it must start with one. */
 static bool
 key_has_digit(struct ftk_text key, bool first)
 {
@@ -82,96 +61,51 @@ key_has_digit(struct ftk_text key, bool first)
     return false;
 }
 
-/* An object whose members are all objects, the inner ones. */
-struct grid {
-    struct ftk_text keys[KEYS_MAX]; /* of the first inner object */
-    size_t count, inner_count;      /* inner objects, and members of the first */
-    size_t related;                 /* inner objects that share a key with the first */
-    bool outer_ids, outer_numbers, inner_numbers;
-    bool same_keys;
-    bool mixed; /* some inner object has values of several types, as a row may */
-    unsigned types;
-};
-
-static void
-grid_add(struct grid *grid, const struct input_items *outer)
+/* The first key of an object, or an empty text. */
+static struct ftk_text
+first_key(struct ftk_text object, struct ftk_buffer *scratch)
 {
-    struct input_items inner = input__items(outer->value, outer->scratch);
-    size_t count = 0, known = grid->inner_count < KEYS_MAX ? grid->inner_count : KEYS_MAX;
-    bool related = grid->count == 0;
-    unsigned types = 0;
+    struct input_items items = input__items(object, scratch);
 
-    for (; input__items_next(&inner); count++) {
-        types |= type_bit(inner.value);
-        grid->inner_numbers &= key_has_digit(inner.key, true);
-        if (grid->count == 0 && count < KEYS_MAX)
-            grid->keys[count] = inner.key;
-        grid->same_keys &= count >= known || texts_are_equal(inner.key, grid->keys[count]);
-        for (size_t i = 0; i < known && !related; i++)
-            related = texts_are_equal(inner.key, grid->keys[i]);
-    }
-    grid->inner_count = grid->count == 0 ? count : grid->inner_count;
-    grid->same_keys &= count == grid->inner_count || outer->partial;
-    grid->mixed |= (types & (types - 1)) != 0;
-    grid->types |= types;
-    grid->related += related;
-    grid->outer_ids &= key_has_digit(outer->key, false);
-    grid->outer_numbers &= key_has_digit(outer->key, true);
-    grid->count++;
+    return input__items_next(&items) ? items.key : (struct ftk_text){"", 0};
 }
 
-/* A column has one type.  Columns are numbered by row, differ in type, or are longer than rows. */
-static struct input_shape
-columns_shape(const struct grid *grid)
+static bool
+has_key(struct ftk_text object, struct ftk_text key, struct ftk_buffer *scratch)
 {
-    bool from_zero = texts_are_equal(grid->keys[0], (struct ftk_text){"\"0\"", 3});
-    bool several = grid->count > 1 && grid->inner_count > 1;
-    bool typed = several && !grid->mixed && (grid->types & (grid->types - 1)) != 0;
-    bool tall = several && !grid->mixed && !grid->outer_ids && grid->inner_count > grid->count;
-    bool numbered = grid->inner_numbers && (from_zero || !grid->outer_numbers);
-    bool wrapper = grid->count == 1 && (grid->types & TYPE_OBJECT) != 0;
-    struct input_shape shape = {.orient = LOAD_INPUT_ORIENT_DETECT};
+    struct input_items items = input__items(object, scratch);
 
-    if (grid->same_keys && !wrapper && (numbered || ((typed || tall) && !grid->outer_numbers))) {
-        shape.orient = LOAD_INPUT_ORIENT_COLUMNS;
-        shape.certain = from_zero || typed || (numbered && several) || grid->inner_count >= MANY;
-    }
-    return shape;
+    while (input__items_next(&items))
+        if (texts_are_equal(items.key, key))
+            return true;
+    return false;
 }
 
-/* A few objects under words, such as "home" and "work", may be parts of one record. */
-static struct input_shape
-index_shape(const struct grid *grid)
-{
-    bool alike = grid->mixed ? grid->same_keys || grid->count > 4
-                             : grid->same_keys && grid->count > 2 * grid->inner_count;
-    struct input_shape shape = {.orient = LOAD_INPUT_ORIENT_DETECT};
-
-    if (grid->count > 1 || grid->outer_numbers)
-        shape.orient = LOAD_INPUT_ORIENT_INDEX;
-    alike &= grid->count > 2 && grid->related == grid->count;
-    shape.certain = grid->count > 1 && (grid->outer_ids || grid->count >= MANY || alike);
-    return shape;
-}
-
-/* Records under their ids, or pandas' columns, which are the same with rows and columns swapped. */
+/* Objects with a common key may be records under their ids, or columns.  They are certainly
+ * columns if each starts with the row "0", as pandas writes them by default. */
 static struct input_shape
 grid_shape(struct ftk_text value, struct ftk_buffer *scratch)
 {
-    struct grid grid = {
-        .outer_ids = true, .outer_numbers = true, .inner_numbers = true, .same_keys = true};
+    const struct input_shape none = {.orient = LOAD_INPUT_ORIENT_DETECT};
+    const struct ftk_text zero = {"\"0\"", 3};
     struct input_items items = input__items(value, scratch);
-    struct input_shape shape = {.orient = LOAD_INPUT_ORIENT_DETECT};
+    bool is_related = false;
 
+    if (!input__items_next(&items) || *items.value.bytes != '{')
+        return none;
+    const struct ftk_text key = first_key(items.value, scratch);
+    bool is_counted = texts_are_equal(key, zero) && !texts_are_equal(items.key, zero);
+
+    is_counted &= *first_item(items.value, scratch).bytes != '{'; /* or it wraps records */
     while (input__items_next(&items)) {
         if (*items.value.bytes != '{')
-            return shape;
-        grid_add(&grid, &items);
+            return none;
+        is_related = is_related || has_key(items.value, key, scratch);
+        is_counted &= items.partial || texts_are_equal(first_key(items.value, scratch), zero);
     }
-    if (grid.inner_count == 0 || 5 * grid.related < 4 * grid.count)
-        return shape;
-    shape = columns_shape(&grid);
-    return shape.orient != LOAD_INPUT_ORIENT_DETECT ? shape : index_shape(&grid);
+    if (is_counted)
+        return (struct input_shape){.orient = LOAD_INPUT_ORIENT_COLUMNS, .certain = true};
+    return is_related ? (struct input_shape){.orient = LOAD_INPUT_ORIENT_INDEX} : none;
 }
 
 /* ---- arrays in an object --------------------------------------------------------------------- */
@@ -246,9 +180,8 @@ input__values_have_header(struct ftk_text value, struct ftk_buffer *scratch)
     return numbers;
 }
 
-/* The shape of a value that holds the records itself. */
-static struct input_shape
-own_shape(struct ftk_text value, struct ftk_buffer *scratch)
+struct input_shape
+input__own_shape(struct ftk_text value, struct ftk_buffer *scratch)
 {
     struct input_shape shape = {.orient = LOAD_INPUT_ORIENT_DETECT};
     struct ftk_text parts[3], first;
@@ -271,140 +204,63 @@ own_shape(struct ftk_text value, struct ftk_buffer *scratch)
     return shape;
 }
 
-enum load_input_orient
-input__orient_find(struct ftk_text value, struct ftk_buffer *scratch)
-{
-    enum load_input_orient orient =
-        is_container(value) ? own_shape(value, scratch).orient : LOAD_INPUT_ORIENT_DETECT;
-
-    return orient != LOAD_INPUT_ORIENT_DETECT ? orient : LOAD_INPUT_ORIENT_RECORDS;
-}
-
 /* ---- wrappers -------------------------------------------------------------------------------- */
 
-/* Whether a key is in a list, apart from case and punctuation.  "total*" stands for any ending. */
-static bool
-key_is_among(struct ftk_text key, const char *list)
-{
-    char word[32];
-    size_t size = 0;
-
-    for (size_t i = 0; i < key.size && size < sizeof(word); i++)
-        if ((key.bytes[i] | 0x20) >= 'a' && (key.bytes[i] | 0x20) <= 'z')
-            word[size++] = (char)(key.bytes[i] | 0x20);
-    for (const char *end; *list != 0; list = end + (*end != 0)) {
-        size_t length;
-
-        end = strchrnul(list, ' ');
-        length = (size_t)(end - list) - (end[-1] == '*');
-        if ((end[-1] == '*' ? size >= length : size == length) && memcmp(word, list, length) == 0)
-            return true;
-    }
-    return false;
-}
-
-static bool
-is_metadata(struct ftk_text key)
-{
-    return key_is_among(
-        key,
-        "meta* total* page* paging pagination next* prev* has* num* odata* count limit offset "
-        "skip start size perpage cursor links info status* success ok code message msg error* "
-        "warnings version apiversion schema kind type object etag took timedout shards maxscore "
-        "timestamp generated* updated lastupdated responseheader crs bbox incompleteresults "
-        "resultcount copyright license help range majordimension");
-}
-
-static struct input_shape shape_find(struct ftk_text value, struct ftk_buffer *scratch, int depth);
-
-/* The members of an object that may wrap the records. */
-struct wrapper {
-    struct input_shape best;
-    struct ftk_text key, value; /* of the member with the best shape */
-    size_t others, holders;     /* members that are no metadata, and those of them with records */
-    bool identified, named, partial;
-};
-
-static void
-wrapper_add(struct wrapper *wrapper, const struct input_items *member, int depth)
-{
-    bool metadata = is_metadata(member->key), holds;
-    struct input_shape shape = {.orient = LOAD_INPUT_ORIENT_DETECT};
-
-    if (is_container(member->value) && member->key.size > 2 &&
-        memchr(member->key.bytes, '\\', member->key.size) == NULL)
-        shape = shape_find(member->value, member->scratch, depth + 1);
-    holds = shape.orient != LOAD_INPUT_ORIENT_DETECT &&
-            member->key.size + strlen(shape.path) < sizeof(shape.path);
-    if (shape.orient == LOAD_INPUT_ORIENT_VALUES && shape.path[0] == 0) /* or coordinates */
-        shape.certain = key_is_among(member->key, "data rows values records results");
-    wrapper->identified |= key_is_among(member->key, "id uuid") && !is_container(member->value);
-    wrapper->named |= key_is_among(member->key, "name title");
-    wrapper->others += !metadata;
-    wrapper->holders += holds && !metadata && shape.certain;
-    if (!holds || (wrapper->key.size > 0 && (metadata != is_metadata(wrapper->key)
-                                                 ? metadata
-                                                 : member->value.size <= wrapper->value.size)))
-        return;
-    wrapper->best = shape;
-    wrapper->key = member->key;
-    wrapper->value = member->value;
-    wrapper->partial = member->partial;
-}
-
-static size_t
-items_count(struct ftk_text value, struct ftk_buffer *scratch)
-{
-    struct input_items items = input__items(value, scratch);
-    size_t count = 0;
-
-    while (count < MANY && input__items_next(&items))
-        count++;
-    return count;
-}
-
-static struct input_shape
-wrapper_shape(struct ftk_text value, struct ftk_buffer *scratch, int depth)
-{
-    struct input_items items = input__items(value, scratch);
-    struct wrapper wrapper = {.best.orient = LOAD_INPUT_ORIENT_DETECT};
-    struct input_shape shape;
-    size_t count, size;
-    bool usual;
-
-    while (input__items_next(&items))
-        wrapper_add(&wrapper, &items, depth);
-    shape = wrapper.best;
-    if (wrapper.key.size == 0)
-        return shape;
-    count = items_count(wrapper.value, scratch);
-    usual = key_is_among(wrapper.key, "features") ||
-            (!wrapper.named &&
-             key_is_among(wrapper.key, "data result results records rows hits docs value"));
-    shape.certain &=
-        !wrapper.identified && (*wrapper.value.bytes == '{' || count > 1) &&
-        wrapper.holders == !is_metadata(wrapper.key) &&
-        (wrapper.others == wrapper.holders || usual || count == MANY || wrapper.partial);
-    size = wrapper.key.size - 2;
-    memcpy(shape.path, wrapper.key.bytes + 1, size);
-    shape.path[size] = wrapper.best.path[0] != 0 ? '.' : 0;
-    memcpy(shape.path + size + 1, wrapper.best.path, strlen(wrapper.best.path) + 1);
-    return shape;
-}
-
+/* The value's own table, or else that of its largest member that has one. */
 static struct input_shape
 shape_find(struct ftk_text value, struct ftk_buffer *scratch, int depth)
 {
-    struct input_shape own = own_shape(value, scratch), nested;
+    struct input_shape best = input__own_shape(value, scratch);
+    struct input_items items = input__items(value, scratch);
+    size_t best_size = 0;
 
-    if (own.certain || *value.bytes != '{' || depth == DEPTH_MAX)
-        return own;
-    nested = wrapper_shape(value, scratch, depth);
-    return nested.certain || own.orient == LOAD_INPUT_ORIENT_DETECT ? nested : own;
+    if (best.orient != LOAD_INPUT_ORIENT_DETECT || !items.object || depth == DEPTH_MAX)
+        return best;
+    while (input__items_next(&items)) {
+        const struct ftk_text key = {items.key.bytes + 1, items.key.size - 2};
+        const bool is_nameable = key.size > 0 && memchr(key.bytes, '\\', key.size) == NULL;
+
+        if (!is_nameable || !is_container(items.value) || items.value.size <= best_size)
+            continue;
+        if (input__key_is(&items, "schema")) /* in pandas' orient "table", it lists the columns */
+            continue;
+        const struct input_shape inner = shape_find(items.value, scratch, depth + 1);
+        const size_t rest = strlen(inner.path);
+
+        if (inner.orient == LOAD_INPUT_ORIENT_DETECT || key.size + rest + 2 > sizeof(best.path))
+            continue;
+        best = inner;
+        best_size = items.value.size;
+        memcpy(best.path, key.bytes, key.size);
+        best.path[key.size] = rest > 0 ? '.' : 0;
+        memcpy(best.path + key.size + 1, inner.path, rest + 1);
+    }
+    return best;
 }
 
 struct input_shape
 input__shape_find(struct ftk_text value, struct ftk_buffer *scratch)
 {
     return shape_find(value, scratch, 0);
+}
+
+ftk_status
+input__shape_refuse(const struct input_shape *shape)
+{
+    char member[INPUT_QUOTED_MAX + 16] = "", quoted[INPUT_QUOTED_MAX];
+    const char *const problem =
+        "the object may hold a table; --orient records loads it as one record";
+
+    FTK_ASSERT(shape->orient != LOAD_INPUT_ORIENT_DETECT);
+    if (shape->path[0] != 0)
+        snprintf(member, sizeof(member), " --member %s", input__quote(quoted, shape->path, ""));
+    if (shape->certain)
+        return FTK_FAIL(FTK_INVALID, "%s, and%s loads only the table", problem, member);
+    if (shape->orient == LOAD_INPUT_ORIENT_COLUMNS)
+        return FTK_FAIL(FTK_INVALID, "%s, and%s --orient columns loads each array as a column",
+                        problem, member);
+    return FTK_FAIL(FTK_INVALID,
+                    "%s,%s --orient columns its objects as columns, and%s --orient index "
+                    "as records",
+                    problem, member, member);
 }

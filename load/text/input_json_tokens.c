@@ -143,65 +143,59 @@ preamble_skip(struct load_input *input)
                           input->body_place.line);
 }
 
-/* Set input->shape if the input is an array of arrays, or seems to be one object. */
+/* Find the shape of input that is an array of arrays, or seems to be one object. */
 static ftk_status
-shape_detect(struct load_input *input, struct ftk_buffer *scratch)
+shape_detect(struct load_input *input, struct ftk_buffer *scratch, struct input_shape *shape_out)
 {
     struct ftk_text text = input__pending(input);
     struct ftk_json_scan json = {text.bytes + 1, text.bytes + text.size};
+    const bool may_wait = input->options.batch != 0 && !input->decoder.ended;
+    const bool is_dump = strncmp(text.bytes, "{\"$id\":", 7) == 0;
     ftk_status rc = FTK_OK;
 
     if (*text.bytes == '[' && ftk_json_peek(&json) == '[')
-        input->shape = input__shape_find(text, scratch);
-    if (*text.bytes != '{' || (input->options.batch != 0 && !input->decoder.ended) ||
-        strncmp(text.bytes, "{\"$id\":", 7) == 0 || input__has_extension(input, ".jsonl") ||
-        input__has_extension(input, ".ndjson"))
+        *shape_out = input__shape_find(text, scratch);
+    if (*text.bytes != '{' || may_wait || is_dump)
         return FTK_OK;
     for (;;) {
         json = (struct ftk_json_scan){text.bytes, text.bytes + text.size};
-        if (input__json_skip(&json, scratch) == FTK_OK && ftk_json_peek(&json) != 0)
+        const bool is_complete = input__json_skip(&json, scratch) == FTK_OK;
+
+        if (is_complete && ftk_json_peek(&json) != 0) /* each of several objects is a record */
+            goto out;
+        if (!is_complete && input->decoder.ended) /* the parser reports the error */
             goto out;
         if (input->decoder.ended || text.size >= INPUT_SHAPE_BYTES)
             break;
         FTK_TRY(input__fill(input, 2 * text.size, false));
         text = input__pending(input);
     }
-    input->shape = input__shape_find(text, scratch);
-    input->shape_is_whole = input->decoder.ended;
+    *shape_out = input__shape_find(text, scratch);
 out:
     return rc;
-}
-
-/* A load of only the table would drop the other members. */
-static ftk_status
-wrapper_refuse(const struct input_shape *shape)
-{
-    char options[INPUT_QUOTED_MAX + 32];
-
-    return FTK_FAIL(FTK_INVALID,
-                    "the object holds a table; --orient records loads the object as one record, "
-                    "and%s loads only the table",
-                    input__shape_options(options, shape));
 }
 
 ftk_status
 input__json_begin(struct load_input *input)
 {
     const struct load_input_options *options = &input->options;
+    const bool is_lines =
+        input__has_extension(input, ".jsonl") || input__has_extension(input, ".ndjson");
     struct input_reshape *reshape = &input->reshape;
+    struct input_shape shape = {.orient = LOAD_INPUT_ORIENT_DETECT};
     struct ftk_buffer scratch = {0};
     ftk_status rc = FTK_OK;
 
     input->format = INPUT_JSON_SEQUENCE;
     preamble_skip(input);
     if (options->member == NULL && options->orient == LOAD_INPUT_ORIENT_DETECT)
-        FTK_TRY(shape_detect(input, &scratch));
+        FTK_TRY(shape_detect(input, &scratch, &shape));
     FTK_TRY(ftk_buffer_status(&scratch));
-    if (input->shape.certain && input->shape.path[0] != 0)
-        FTK_TRY(wrapper_refuse(&input->shape));
-    if (options->member != NULL || options->orient > LOAD_INPUT_ORIENT_RECORDS ||
-        input->shape.certain) {
-        reshape->orient = input->shape.certain ? input->shape.orient : options->orient;
+    input->is_table = shape.certain && shape.path[0] == 0;
+    if (shape.orient != LOAD_INPUT_ORIENT_DETECT && !input->is_table && !is_lines)
+        FTK_TRY(input__shape_refuse(&shape));
+    if (options->member != NULL || options->orient > LOAD_INPUT_ORIENT_RECORDS || input->is_table) {
+        reshape->orient = input->is_table ? shape.orient : options->orient;
         reshape->offset = input->body_offset;
         reshape->start = input->body_place;
         rc = input__reshape_begin(input);

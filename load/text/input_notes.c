@@ -26,20 +26,6 @@ input__quote(char quoted[INPUT_QUOTED_MAX], const char *word, const char *suffix
     return quoted;
 }
 
-static const char *const orients[] = {"", "records", "index", "columns", "split", "values"};
-
-const char *
-input__shape_options(char options[INPUT_QUOTED_MAX + 32], const struct input_shape *shape)
-{
-    bool oriented = shape->orient > LOAD_INPUT_ORIENT_RECORDS, nested = shape->path[0] != 0;
-    char quoted[INPUT_QUOTED_MAX];
-
-    snprintf(options, INPUT_QUOTED_MAX + 32, "%s%s%s%s", nested ? " --member " : "",
-             nested ? input__quote(quoted, shape->path, "") : "", oriented ? " --orient " : "",
-             oriented ? orients[shape->orient] : "");
-    return options;
-}
-
 /* The value of --type that gives the field a type. */
 static const char *
 type_quote(char quoted[INPUT_QUOTED_MAX], const struct load_input *input,
@@ -308,35 +294,6 @@ second_header_note(const struct load_input *input, FILE *out)
                 line, line - 1, line);
 }
 
-static void
-shape_notes(const struct load_input *input, FILE *out)
-{
-    const struct input_shape *shape = &input->shape;
-    const struct input_reshape *reshape = &input->reshape;
-    char options[INPUT_QUOTED_MAX + 32];
-    bool small = input->shape_is_whole && input->surveyed < INPUT_FIELDS_MAX / 2;
-    bool oriented = shape->orient > LOAD_INPUT_ORIENT_RECORDS;
-
-    input__shape_options(options, shape);
-    if (shape->certain && (!oriented || shape->orient == LOAD_INPUT_ORIENT_VALUES))
-        fprintf(out, "note: each inner array is read as %s\n",
-                oriented ? "a record" : "a list of records");
-    else if (shape->certain)
-        fprintf(out, "note: the input is read as with%s%s\n", options,
-                small ? "; --orient records loads it as one record" : "");
-    else if (shape->orient != LOAD_INPUT_ORIENT_DETECT && input->surveyed == 1)
-        fprintf(out, "note: the input is loaded as one record; if it holds a table, use%s\n",
-                options);
-    else if (input->options.orient == LOAD_INPUT_ORIENT_DETECT && input__counts_records(input))
-        fprintf(out, "note: the member is read as with --orient %s\n", orients[reshape->orient]);
-    if (reshape->header)
-        fputs("note: the first array names the fields; --orient values loads it as a record\n",
-              out);
-    if (reshape->key_name != NULL)
-        fprintf(out, "note: the %s of each record is loaded as the field '%s'\n",
-                reshape->orient == LOAD_INPUT_ORIENT_INDEX ? "key" : "index", reshape->key_name);
-}
-
 void
 load_input_notes(const struct load_input *input, FILE *out)
 {
@@ -347,7 +304,9 @@ load_input_notes(const struct load_input *input, FILE *out)
         fputs("note: \"$id\" or \"$version\" is not a number, so both are loaded as ordinary "
               "fields, and the records get new ids\n",
               out);
-    shape_notes(input, out);
+    if (input->reshape.header)
+        fputs("note: the first array names the fields; --orient values loads it as a record\n",
+              out);
     for (size_t at = 0; at < input->notes.size; at = (size_t)(end - notes) + 1) {
         end = memchr(notes + at, '\n', input->notes.size - at);
         fprintf(out, "note: %.*s\n", (int)(end - notes - (ptrdiff_t)at), notes + at);

@@ -153,10 +153,12 @@ refused_memory_is_an_error(void)
         "[{\"a\":\"\\n\",\"g\":{\"h\":{\"$bytes\":\"00\"}},\"m\":[[1]]},{\"a\":1}]",
         "a  b\n1  x\n2  y\n", "{\"a\":{\"0\":\"\\n\",\"2\":\"x\"},\"b\":{\"0\":1,\"2\":2}}",
         "{\"k1\":{\"a\":\"\\n\"},\"k2\":{\n\"a\":\n\"x\"}}"};
-    const struct load_input_options options = {0};
     struct ftk_buffer text = {0};
 
     for (size_t i = 0; i < sizeof(inputs) / sizeof(inputs[0]); i++) {
+        const bool is_keyed = strncmp(inputs[i], "{\"k1\"", 5) == 0;
+        const struct load_input_options options = {.orient = is_keyed ? LOAD_INPUT_ORIENT_INDEX
+                                                                      : LOAD_INPUT_ORIENT_DETECT};
         struct input_result wanted, result;
         uint64_t failures = 0;
 

@@ -46,8 +46,7 @@ printf 'item,n\r\ntea,1\r\nKöln,2\r\n' | iconv -f UTF-8 -t UTF-16 | gzip >f
 file_gives "$two"
 says notes.txt 'CSV, gzip'
 gives '{"by":[1],"rows":[{"item":"tea","n":1},{"item":"Köln","n":2}],"z":1}' "$two" --member rows
-gives '{"rows":[{"n":1}]}' '{"rows":[{"n":1}]}'
-says notes.txt "--member 'rows'"
+refused '{"rows":[{"n":1}]}' "--member 'rows'"
 gives 'Item,N\ntea,1\nKöln,2\n' "$two" --fields item,n
 says notes.txt 'skipped as a header'
 gives ',a,a,"b\r\nc"\n1,2,3,4\n' '{"column1":1,"a":2,"a_2":3,"b c":4}'

@@ -277,16 +277,29 @@ rows='[{"item":"tea","n":1},{"item":"rice","n":2}]'
 gives '[{"item":"tea","n":1}][]\n[{"item":"rice","n":2}]\n' "$two" 'another array'
 asks '{"meta":{"total":2},"data":{"items":'"$rows"'},"next":null}' "$two" "--member 'data.items'"
 asks '{"schema":{"fields":[{"name":"item"},{"name":"n"},{"name":"pad"}]},"data":'"$rows}" "$two" "--member 'data'"
-gives '{"item":{"0":"tea","1":"rice"},"n":{"0":1,"1":2}}' "$two" '--orient columns'
-gives '{"columns":["item","n"],"index":[0,1],"data":[["tea",1],["rice",2]]}' "$two" '--orient split'
+gives '{"item":{"0":"tea","1":"rice"},"n":{"0":1,"1":2}}' "$two" ''
+gives '{"columns":["item","n"],"index":[0,1],"data":[["tea",1],["rice",2]]}' "$two" ''
 gives '[["item","n"],\n["tea",1],["rice",2]]' "$two" 'names the fields'
-gives '[["tea",1]]' '{"column1":"tea","column2":1}' 'each inner array'
-gives '{"a":{"x":1,"y":null},"b":{"x":"p","y":"q"}}' \
-    '{"index":"x","a":1,"b":"p"}{"index":"y","a":null,"b":"q"}' "field 'index'"
-gives '{"u1": {\n"a":1},"u2":{"a":2,"key":3}}' '{"_key":"u1","a":1}{"_key":"u2","a":2,"key":3}' "'_key'"
+gives '[["tea",1]]' '{"column1":"tea","column2":1}' ''
+asks '{"a":{"x":1,"y":null},"b":{"x":"p","y":"q"}}' \
+    '{"index":"x","a":1,"b":"p"}{"index":"y","a":null,"b":"q"}' '--orient columns'
+asks '{"u1": {\n"a":1},"u2":{"a":2,"key":3}}' '{"_key":"u1","a":1}{"_key":"u2","a":2,"key":3}' '--orient index'
+remedy '{"n":1,"d":{"x":{"a":1},"y":{"a":2}}}' '{"key":"x","a":1}{"key":"y","a":2}'
+refused '' '--orient index' --member d
+remedy '{"range":"A1","cells":[["item","n"],["tea",1],["rice",2]]}' "$two"
 gives '{"d":{"i":[{"a":1}]}}\n{"d":{"i":null}}{"d.i":[{"a":2}]}' '{"a":1}{"a":2}' '' '--member d.i'
-gives '{"x":1,"y":2}' '{"key":"x","value":1}{"key":"y","value":2}' "'key'" '--orient index'
-gives '{"id":7,"items":[{"a":1},{"a":2}]}' '{"id":7,"items":[{"a":1},{"a":2}]}' 'as one record'
+gives '{"x":1,"y":2}' '{"key":"x","value":1}{"key":"y","value":2}' '' '--orient index'
+# Neither the words nor the number of its elements decide whether an object is a record.
+for key in lines data Zeilen; do
+    for count in 1 49 50; do
+        lines=$(yes '{"a":1}' | head -n $count | paste -sd ,)
+        refused "{\"id\":7,\"$key\":[$lines]}" "--orient records loads it as one record, and --member '$key'"
+    done
+done
+asks '{"id":7,"items":[{"a":1},{"a":2}]}' '{"id":7,"items":[{"a":1},{"a":2}]}' '--orient records'
+cp f one.jsonl
+run 0 record load none c one.jsonl --dry-run
+says out.txt 'records    1'
 gives '{"name":"x","home":{"town":"y"}}' '{"name":"x","home":{"town":"y"}}' ''
 gives '{"data":[{"a":1},{"a":2}]}\n{"b":1}' '{"data":[{"a":1},{"a":2}]}{"b":1}' ''
 gives '{"by":{"$ref":"u","$id":{"$oid":"1f"}}}' '{"by":{"$ref":"u","$id":{"$oid":"1f"}}}' ''
@@ -298,7 +311,7 @@ asks '{"data":[{"a":1},{"a":2}]}' '{"data":[{"a":1},{"a":2}]}' '--orient records
 remedy '[1,2]' '{"column1":1}{"column1":2}'
 refused '{"data":[{"a":1},\n{"a":2},\n {"a":x}]}' 'line 3, column 7: this is not JSON' --member data
 refused '{"é":0,"d":[{"a":1},{"a":"x"}]}' 'line 1, column 22: ' --member d --type a:int
-refused '{"k1":{"a":1},"k2":{"a":"x"}}' 'record 2: ' --type a:int
+refused '{"k1":{"a":1},"k2":{"a":"x"}}' 'record 2: ' --type a:int --orient index
 refused '{"d":[{"a":1}],"e":[' 'the text ends' --member d
 refused '{"d":[{"a":1}]}{"error":1}' 'no member "d"' --member d
 refused '{"a":{"0":1,"1":2},"b":{"1":1,"0":2}}' 'does not have the rows' --orient columns
@@ -306,7 +319,7 @@ refused '[{"a":1}][{"a":2}' "expected ',' or ']'"
 
 # Records under a key, or keyed by id, are streamed: the limit applies to each, not to the file.
 { echo '{"skipped":['; seq -f '%g,' 9000; echo '0],"data":{'; seq -f '"k%g":{"a":1},' 40000; echo '"k0":{}}}'; } >f
-counts 40001 --member data --max-record 1K
+counts 40001 --member data --orient index --max-record 1K
 { echo '{'; seq -f '"k%g":1,' 40000; echo '"k0":1}'; } >f
 refused '' 'can be read with --orient index'
 
