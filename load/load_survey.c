@@ -369,7 +369,9 @@ load__survey(struct load *load)
     FTK_TRY(input_parts_check(&load->parts));
     if (load->options.several) {
         FTK_TRY(fields_check(load, load->columns));
-        rc = input_columns_check(load->columns, load->options.types);
+        FTK_TRY(input_columns_check(load->columns, load->options.types));
+        if (load->options.date_format == NULL)
+            rc = input_columns_dates_check(load->columns);
     }
 out:
     return rc;

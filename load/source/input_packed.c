@@ -180,6 +180,8 @@ archive_survey(struct packed *packed)
     }
     if (packed->several && !packed->options.several)
         FTK_TRY(input_columns_check(packed->own, packed->options.types));
+    if (packed->several && packed->options.date_format == NULL)
+        FTK_TRY(input_columns_dates_check(packed->own));
     ftk_buffer_clear(&one);
     input_columns_write(packed->own, &one);
     FTK_TRY(ftk_buffer_status(one.failed ? &one : &memos));

@@ -306,7 +306,6 @@ input__evidence_merge(struct load_input *input, struct input_chunk *chunk)
         to->judged += from->judged;
         to->typed += from->typed;
         to->excluded |= from->excluded;
-        to->strings_excluded |= from->strings_excluded;
         words_merge(to, from);
         example_merge(input, &to->first, &from->first);
         if (to->readings == 0)

@@ -106,7 +106,6 @@ struct input_evidence {
     uint64_t judged, typed;          /* values that were classified, and those with a reading */
     struct input_example first, odd; /* odd: the value that left no reading */
     uint32_t excluded;               /* readings that some value lacks, though it has others */
-    uint32_t strings_excluded;       /* readings as a number that some JSON string lacks */
     uint64_t marked;                 /* values that are markers such as NA */
     uint32_t skips; /* so many of the next values of a text field are not classified */
     char words[INPUT_EXAMPLE_MAX]; /* the values without a reading, separated by commas */

@@ -227,13 +227,6 @@ scalar_observe(struct input_chunk *chunk, struct input_field *field, struct ftk_
         return;
     }
     field->evidence.saw |= string ? INPUT_SAW_TEXT : INPUT_SAW_LITERAL;
-    if (string && (~field->evidence.strings_excluded & INPUT_AS_NUMBER(FTK_DECIMAL_PLAIN)) != 0) {
-        uint32_t saw = 0;
-        uint32_t readings = input__readings(chunk->input, text,
-                                            dates ? INPUT_AS_NUMBER(FTK_DECIMAL_PLAIN) : 0, &saw);
-
-        field->evidence.strings_excluded |= (saw & INPUT_SAW_DIGITS) != 0 ? ~readings : UINT32_MAX;
-    }
     if (string && text.size == 8 && chunk->input->dates.pattern == NULL &&
         ftk_decimal_scan(text, FTK_DECIMAL_PLAIN, &number))
         dates = false; /* "20240229" may as well be a code */

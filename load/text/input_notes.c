@@ -58,27 +58,6 @@ resembles_date(const struct input_example *example)
            strchr(" T", text[size]) != NULL;
 }
 
-/* A number such as 007, or one with a currency sign or a percent sign, such as $1,200.50. */
-static bool
-resembles_number(const struct input_example *example)
-{
-    static const char *const signs[] = {"$", "%", "\u20ac", "\u00a3", "\u00a5"};
-    char text[INPUT_EXAMPLE_MAX + 1] = {0};
-    const char *at = text;
-    struct ftk_decimal number;
-
-    if (ftk_decimal_scan((struct ftk_text){example->text, example->size}, FTK_DECIMAL_PLAIN,
-                         &number))
-        return true;
-    memcpy(text, example->text, example->size);
-    at += strspn(at, "0123456789.,-+() ");
-    for (size_t i = 0; i < sizeof(signs) / sizeof(signs[0]); i++)
-        if (strncmp(at, signs[i], strlen(signs[i])) == 0)
-            return strpbrk(text, "0123456789") != NULL &&
-                   at[strlen(signs[i]) + strspn(at + strlen(signs[i]), "0123456789.,-() ")] == 0;
-    return false;
-}
-
 /* The field has values with a type, and others without one.  Returns false if it needs no note. */
 static bool
 mixture_note(const struct load_input *input, const struct input_field *field, const char *name,
@@ -92,9 +71,11 @@ mixture_note(const struct load_input *input, const struct input_field *field, co
 
     rest.evidence.readings = INPUT_AS_ANYTHING & ~evidence->excluded;
     if (evidence->typed > 0 && evidence->words[0] != 0 &&
-        (evidence->saw & (INPUT_SAW_MORE_WORDS | INPUT_SAW_CODE)) == 0 &&
+        (evidence->saw & INPUT_SAW_MORE_WORDS) == 0 &&
         strlen(nulls) + 1 + sizeof(evidence->words) < sizeof(words))
         type = input__type_infer(input, &rest);
+    if ((evidence->saw & INPUT_SAW_CODE) != 0) /* codes such as 09005 are meant as text */
+        return false;
     if (evidence->odd.size == 0 || evidence->typed == 0 ||
         (type == KILN_TEXT && 2 * evidence->typed + evidence->marked < evidence->judged))
         return false;
@@ -105,8 +86,6 @@ mixture_note(const struct load_input *input, const struct input_field *field, co
                  evidence->words);
         fprintf(out, "; with --null %s it is of type %s\n", input__quote(quoted, words, ""),
                 load_type_name(type));
-    } else if ((evidence->saw & INPUT_SAW_CODE) != 0) {
-        fputs("; a number would not keep all of its values as they are written\n", out);
     } else {
         fputs("; correct such values, or list all that mean no value in --null\n", out);
     }
@@ -134,9 +113,6 @@ text_note(const struct load_input *input, const struct input_field *field, const
     const struct input_evidence *evidence = &field->evidence;
     kiln_type inferred = input__type_infer(input, field);
     char shown[INPUT_SHOWN_MAX], quoted[INPUT_QUOTED_MAX];
-    bool numeric = (evidence->saw & INPUT_SAW_TEXT) == 0 ||
-                   (!input->dumped && resembles_number(&evidence->odd));
-    uint32_t strings = ~evidence->strings_excluded & INPUT_AS_NUMBER(FTK_DECIMAL_PLAIN);
 
     if (inferred != KILN_TEXT && !field->json) {
         const struct input_column *merged =
@@ -170,17 +146,6 @@ text_note(const struct load_input *input, const struct input_field *field, const
         marks_note(evidence, name, out);
     } else if (mixture_note(input, field, name, out)) {
         return;
-    } else if (!field->column && (evidence->saw & (INPUT_SAW_LITERAL | INPUT_SAW_EMPTY)) == 0 &&
-               strings != 0) {
-        fprintf(
-            out,
-            "note: '%s' is text, because its numbers are JSON strings; --type %s converts them\n",
-            name,
-            type_quote(quoted, input, field,
-                       (strings & INPUT_AS_INT(FTK_DECIMAL_PLAIN)) != 0 ? "int" : "double"));
-    } else if (evidence->odd.size > 0 && numeric) {
-        fprintf(out, "note: '%s' is text, because no other type holds %s unchanged\n", name,
-                example_show(shown, &evidence->odd));
     } else if (!input->dumped && resembles_date(&evidence->first)) {
         fprintf(out,
                 "note: '%s' is text; if \"%s\" is a date, give its pattern with "
@@ -215,7 +180,6 @@ field_notes(const struct load_input *input, const struct input_field *field, FIL
 {
     const char *name = input__field_name(&input->fields, field);
     const struct input_evidence *evidence = &field->evidence;
-    char quoted[INPUT_QUOTED_MAX];
 
     if (field->declared && field->field == 0 && !field->column && !input->options.several)
         fprintf(out, "note: --type names '%s', which has no value in the input\n", name);
@@ -234,10 +198,6 @@ field_notes(const struct load_input *input, const struct input_field *field, FIL
     spellings_note(input, field, name, out);
     if (field->type == KILN_TEXT)
         text_note(input, field, name, out);
-    if (field->type == KILN_INT && field->defined && evidence->judged > 0 &&
-        (evidence->readings & INPUT_AS_DATE) != 0)
-        fprintf(out, "note: '%s' is an int; if it holds dates, use --type %s\n", name,
-                type_quote(quoted, input, field, "datetime"));
 }
 
 /* ---- the input as a whole -------------------------------------------------------------------- */

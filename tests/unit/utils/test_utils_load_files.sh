@@ -45,7 +45,15 @@ together '' 'a,b\n3,y\n' '{"a":3,"b":"y"}'
 together 'a;b\n3,5;x\n' 'a,b\n2.5,y\n' '{"a":3.5,"b":"x"}{"a":2.5,"b":"y"}'
 together 'a;b\n3,500;x\n' 'a;b\n2,5;y\n' '{"a":3.5,"b":"x"}{"a":2.5,"b":"y"}'
 together 'a;b\n3,500;x\n' 'a,b\n2.5,y\n' '{"a":"3,500","b":"x"}{"a":"2.5","b":"y"}'
-together 'd,n\n01/02/2024,1\n' 'd,n\n13/02/2024,2\n' '{"d":@2024-02-01,"n":1}{"d":@2024-02-13,"n":2}'
+together 'd,n\n01/02/2024,1\n' 'd,n\n13/02/2024,2\n' ''
+says notes.txt 'use --date-format dmy or mdy'
+tar -cf dates.tar first second
+session_gives '' 'record load c dates.tar'
+says notes.txt 'use --date-format dmy or mdy'
+for input in 'first second' dates.tar; do
+    session_gives '{"d":@2024-02-01,"n":1}{"d":@2024-02-13,"n":2}' "record load c $input --date-format dmy"
+    session_gives '{"d":"01/02/2024","n":1}{"d":"13/02/2024","n":2}' "record load c $input --type d:text"
+done
 together 'd,n\n01/02/2024,1\n' 'd,n\n2024-02-13,2\n' '{"d":"01/02/2024","n":1}{"d":"2024-02-13","n":2}'
 together '\357\273\277a,b\né,1\n' 'a;b\né;2\n' '{"a":"é","b":1}{"a":"é","b":2}'
 
