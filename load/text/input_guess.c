@@ -151,7 +151,7 @@ widths_propose(struct search *search)
     if (detects && is_long && input->dialect.separator == '\t') /* aligned with several tabs */
         change_add(search, true, NULL)->separator = LOAD_INPUT_SPACES;
     if (detects && input->columns.size == sizeof(uint32_t)) /* its values have commas */
-        change_add(search, true, NULL)->separator = '\t';
+        change_add(search, true, "it is one column")->separator = '\t';
     if (is_long)
         change_add(search, false, NULL)->long_rows = true;
     else
@@ -288,6 +288,20 @@ problem_size(const struct ftk_error *error)
     return (int)(end != NULL ? (size_t)(end - error->text) : strlen(error->text));
 }
 
+/* Options that accept rows of the wrong width would accept shifted cells too. */
+static const char *
+advice_caution(const struct search *search)
+{
+    const struct load_input_options *given = &search->input->source.given;
+    const struct load_input_options *kept = &search->kept.options;
+
+    if (kept->long_rows != given->long_rows)
+        return "quote any cell that contains the separator, and if none does, ";
+    if (kept->short_rows != given->short_rows)
+        return "if only the last cells of rows are missing, ";
+    return "";
+}
+
 static ftk_status
 advice_give(const struct search *search)
 {
@@ -301,14 +315,9 @@ advice_give(const struct search *search)
     if (search->condition != NULL)
         rc = FTK_FAIL(error->status, "%s; but if %s, use%s", error->text, search->condition,
                       (const char *)options.bytes);
-    else if (search->kept.options.long_rows != search->input->source.given.long_rows)
-        rc = FTK_FAIL(error->status,
-                      "%.*s; quote any cell that contains the separator, and if none does, the "
-                      "input can be read with%s",
-                      problem_size(error), error->text, (const char *)options.bytes);
     else
-        rc = FTK_FAIL(error->status, "%.*s; the input can be read with%s", problem_size(error),
-                      error->text, (const char *)options.bytes);
+        rc = FTK_FAIL(error->status, "%.*s; %sthe input can be read with%s", problem_size(error),
+                      error->text, advice_caution(search), (const char *)options.bytes);
 out:
     ftk_buffer_release(&options);
     return rc;

@@ -184,6 +184,8 @@ for text in '1,tea,950,\n2,desk,1,250,\n3,cup,12,2\n' '2,desk,1,250,\n1,tea,950,
     refused "id,item,amount,discount\n$text" 'quote any cell that contains the separator'
     refused '' 'contains the separator' --short-rows
 done
+refused 'a,b,c\n1,2,3\n45,6\n' 'if only the last cells of rows are missing'
+refused 'name\nLi, A\n' 'if it is one column'
 remedy 'item,n\ntea,1\nrice,2,\n' "$two"
 remedy 'item,n\ntea,1,\nrice,2\n' "$two"
 remedy 'item,n\ntea,1,\n' '{"item":"tea","n":1}'
