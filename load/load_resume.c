@@ -501,10 +501,11 @@ file_resume(struct load *load, struct load_file *file)
                         "in addition to its %" PRIu64 " stored records",
                         file->mark.position.rows);
     FTK_TRY(load__mark_check(load, file, &tail));
-    const bool is_read_alike =
-        file->mark.options == load->request.options_hash && !load_mark_has_borrowed_header(&tail);
-
-    if (!load__is_touched(file) && (load__is_done(file) || is_read_alike))
+    /* As with other options, the stored records must be compared with the new reading. */
+    if (!load__is_done(file) && load_mark_has_borrowed_header(&tail))
+        file->mark.options = ~load->request.options_hash;
+    if (!load__is_touched(file) &&
+        (load__is_done(file) || file->mark.options == load->request.options_hash))
         file->unsaved = false;
     else if (file->mark.position.rows > 0)
         FTK_TRY(change_check(load, file));

@@ -65,10 +65,8 @@ rotated() {
 }
 
 parts_arrive_later() {
-    numbers 1 5 | split -l 3 && stores 2 xaa && stores 3 xab && rm xa? &&
-        printf '%s\n' a,b c,d >part-2.csv && stores 1 part-2.csv &&
-        printf '%s\n' k,v e,f >part-1.csv && declines 'part-2.csv.*--restart' part-1.csv &&
-        stores 1 part-1.csv --skip 0
+    numbers 1 5 | split -l 3 && stores 2 xaa && declines 'header or data' xab &&
+        stores 3 xab --fields "$(head -n 1 xaa)"
 }
 
 # identities_try DATABASE

@@ -337,7 +337,7 @@ prints out.txt 0
 mv golden/xaa golden/renamed
 run 0 record load without_content c golden # that load has added their content
 prints out.txt 0
-echo 6,x >golden/xab
+numbers 6 6 >golden/xab
 run 0 record load with_content c golden
 holds 6 with_content
 
@@ -350,5 +350,16 @@ prints out.txt 0
 echo '{"n":4,"v":4}' >>golden/a.jsonl
 run 0 record load grown c golden --allow-changes
 holds 4 grown
+
+# ---- 0.4.0 has stopped inside x01, which it read under the header of x00
+rm -rf golden/* db
+tar -xzf "$KILN_SRC/tests/golden/marks2/borrowed.tar.gz"
+printf 'k,t\na,b\n' >golden/x00
+printf 'c%s,d\n' {1..7} >golden/x01
+"$kiln" record load db c golden >out.txt 2>err.txt && fault "a file is continued under another header"
+says err.txt 'its first 5 records are not those that are stored'
+run 0 record load db c golden --fields k,t
+run 0 sql db 'SELECT group_concat(k) AS keys FROM c'
+prints out.txt '{"keys":"a,c1,c2,c3,c4,c5,c6,c7"}'
 
 exit $((faults > 0))
