@@ -173,8 +173,8 @@ def parts_load(draw, way, url, parts, forms, types=(), remedies=None):
                 break
             except (Fault, kiln.Error) as error:
                 advice = re.search(r"--type '(\w+):text'", str(error))
-                may_refuse = stored or "in some file, no date" in str(error)
-                if not advice or remedies is None or not may_refuse or advice[1].lower() in remedies:
+                expected = stored or "in some file, no date" in str(error)
+                if not advice or remedies is None or not expected or advice[1].lower() in remedies:
                     raise
                 remedy = draw.choice(re.findall(r":(text|any)\b", str(error)))
                 remedies[advice[1].lower()] = remedy
