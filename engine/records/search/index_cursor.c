@@ -212,6 +212,8 @@ only_key_find(kiln_index_cursor *cursor, const struct dict_index *index, kiln_sl
 
     if ((index->flags & KILN_UNIQUE) == 0 || cursor->range->asked.equal_count < index->part_count)
         return false;
+    if (cursor->range->cut) /* the whole text may differ, and the move then steps past its key */
+        return false;
     return extension_cursor_only_key(cursor->below, index->coll,
                                      (kiln_slice){span->start.data, span->start.size},
                                      (kiln_slice){span->end.data, span->end.size}, key_out);

@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "cache/cache_testing.h"
+#include "engine/records/search/index_cursor.h"
 #include "engine/tree/layers/layers_testing.h"
 #include "tests/support/record_testing.h"
 
@@ -164,6 +165,38 @@ a_query_finds_the_entry_of_a_unique_index(void)
     end();
 }
 
+/* The key of a long name ends with its checksum.  The test imitates two names with the same one, by
+ * changing the cursor's copy of the name after its key is made. */
+static void
+a_long_name_collides_with_the_only_entry(void)
+{
+    char name[2 * KILN_KEY_MAX] = {0};
+    kiln_index_cursor *cursor, *resolved;
+    kiln_txn *txn;
+    uint64_t id;
+
+    begin();
+    memset(name, '0', sizeof(name) - 1);
+    txn = records_begin(db, KILN_WRITE);
+    (void)person_add(txn, &people, "Ann", name, 0);
+    OK(kiln_txn_commit(txn));
+
+    const kiln_item item = text_item(name);
+
+    txn = records_begin(db, KILN_READ);
+    OK(kiln_index_cursor_open(txn, by_last, &item, 1, &cursor));
+    OK(kiln_index_cursor_first(cursor, &id, NULL, NULL, 0));
+    resolved = cursor;
+    OK(index_cursor_resolve(&resolved));
+    resolved->range->text_long[item.data.size - 1] = '1';
+    STATUS(kiln_index_cursor_first(cursor, &id, NULL, NULL, 0), KILN_NOTFOUND);
+    STATUS(kiln_index_cursor_last(cursor, &id, NULL, NULL, 0), KILN_NOTFOUND);
+    kiln_index_cursor_close(cursor);
+    kiln_txn_abort(txn);
+    end();
+}
+
 TEST_MAIN("record_excerpts", TEST(records_are_got),
           TEST(a_cursor_finds_the_entry_of_a_unique_index),
-          TEST(a_query_finds_the_entry_of_a_unique_index))
+          TEST(a_query_finds_the_entry_of_a_unique_index),
+          TEST(a_long_name_collides_with_the_only_entry))
