@@ -38,8 +38,8 @@ struct sql_load_calls {
     kiln_status (*use)(kiln_sql *sql, kiln_txn *txn);
 
     uint32_t (*needs)(const struct sql_load *load);
-    /* Of a column: KILN_INT, KILN_DOUBLE, KILN_TEXT, KILN_ANY without a declared type, or else 0. */
-    kiln_type (*affinity)(const struct sql_load *load, kiln_field field);
+    /* The type of a column as CREATE TABLE has spelled it, or "".  It is borrowed until `close`. */
+    const char *(*declared)(const struct sql_load *load, kiln_field field);
 
     /* The input has these columns from now on.  One that a record lacks is NULL, not its DEFAULT.
      * With `lenient`, a NOT NULL column still gets its DEFAULT. */

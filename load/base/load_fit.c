@@ -379,6 +379,10 @@ type_declare(const struct fit *fit, struct choice *choice)
                           (choice->field.flags & KILN_FIELD_INFERRED) != 0;
     ftk_status rc = FTK_OK;
 
+    if (fit->target->is_table && type == KILN_ANY && wanted != KILN_GROUP) {
+        choice->column.type = wanted; /* of this load's values, which SQL then stores */
+        return FTK_OK;
+    }
     if (fit->target->creates && !fit->target->is_table && (converts || wanted == KILN_ANY))
         rc = type_set(fit, choice, wanted);
     if (rc == FTK_CONSTRAINT || (rc == FTK_OK && choice->column.type != wanted))
@@ -724,7 +728,10 @@ column_fit(struct fit *fit, const struct input_column *own, struct input_binding
         input_column_merge(&choice.all, stored_describe(&choice.column));
     if (needs_type)
         FTK_TRY(type_fit(fit, &choice));
-    if (had_values && before != choice.column.type && choice.column.type != KILN_ANY &&
+    const bool is_converted =
+        before != choice.column.type && !(target->is_table && before == KILN_ANY);
+
+    if (had_values && is_converted && choice.column.type != KILN_ANY &&
         (own->flags & INPUT_COLUMN_LATE) == 0)
         ftk_buffer_printf(
             &fit->target->notes, "note: the stored values of '%s' are converted from %s to %s\n",
@@ -738,7 +745,7 @@ column_fit(struct fit *fit, const struct input_column *own, struct input_binding
                                            choice.all.declared || !target->creates,
                                .is_declared = choice.all.declared,
                                .is_new = choice.is_new,
-                               .is_converted = before != choice.column.type,
+                               .is_converted = is_converted,
                                .is_local = choice.field.container != 0};
     binding->is_widened = binding->type == KILN_ANY && !binding->is_declared &&
                           (!binding->is_fixed || choice.column.origin == KILN_ORIGIN_VARIOUS);

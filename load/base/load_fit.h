@@ -29,9 +29,8 @@ struct load_target {
 
     /* These may be NULL. */
     void *context;
-    /* Of a table's column: KILN_INT, KILN_DOUBLE, KILN_TEXT, KILN_ANY if it has no declared type,
-     * or else 0. */
-    kiln_type (*affinity)(void *context, kiln_field field);
+    /* The type of a table's column as CREATE TABLE has spelled it, or "". */
+    const char *(*declared)(void *context, kiln_field field);
     /* Make the transaction know which fields the other containers use. */
     ftk_status (*users_learn)(void *context);
     /* Whether a column has a value, for a transaction that lacks the records. */

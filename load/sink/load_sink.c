@@ -51,12 +51,12 @@ sink__table_close(struct load_sink *sink)
     return checked(sink, sink->sql_calls->use(sink->sql, NULL));
 }
 
-static kiln_type
-affinity_of(void *context, kiln_field field)
+static const char *
+declared_of(void *context, kiln_field field)
 {
     const struct load_sink *sink = context;
 
-    return sink->sql_calls->affinity(sink->table, field);
+    return sink->sql_calls->declared(sink->table, field);
 }
 
 static ftk_status
@@ -197,7 +197,7 @@ load_sink_start(struct load_sink *sink, bool creates)
     if (rc != FTK_NOTFOUND) {
         FTK_TRY(rc);
         target->is_table = true;
-        target->affinity = affinity_of;
+        target->declared = declared_of;
         FTK_TRY(sink__table_open(sink));
     }
     rc = sink->cluster != NULL ? sink__cluster_start(sink->cluster) : FTK_OK;

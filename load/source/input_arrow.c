@@ -355,12 +355,29 @@ arrow_describe(void *context, struct input_columns *columns, struct ftk_buffer *
     return rc;
 }
 
+/* KILN_INT, KILN_DOUBLE, KILN_TEXT, KILN_ANY without a declared type, or else 0. */
+static kiln_type
+affinity_of(const char *declared)
+{
+    static const struct {
+        const char *word;
+        kiln_type type;
+    } words[] = {{"INT", KILN_INT},     {"DATETIME", 0},      {"CHAR", KILN_TEXT},
+                 {"CLOB", KILN_TEXT},   {"TEXT", KILN_TEXT},  {"REAL", KILN_DOUBLE},
+                 {"FLOA", KILN_DOUBLE}, {"DOUB", KILN_DOUBLE}};
+
+    for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++)
+        if (strcasestr(declared, words[i].word) != NULL)
+            return words[i].type;
+    return declared[0] == 0 ? KILN_ANY : 0;
+}
+
 /* SQL would round a number that it converts, so the converter does that, or refuses.  A date is
  * stored as SQL writes one. */
 static kiln_type
 cell_type(const struct load_target *target, const kiln_arrow_field *field)
 {
-    const kiln_type affinity = target->affinity(target->context, field->field);
+    const kiln_type affinity = affinity_of(target->declared(target->context, field->field));
 
     if (field->is_repeated || field->natural == 0 || field->natural == KILN_GROUP ||
         field->natural == KILN_TEXT || field->natural == KILN_BYTES)

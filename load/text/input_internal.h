@@ -139,6 +139,8 @@ struct input_field {
     bool required;   /* bind it even if it has no value */
     bool defined;    /* by this load */
     bool widened;    /* a column of type any, whose cells try the type `base` first */
+    bool means_day;  /* SQL has declared it as DATE */
+    kiln_type meant; /* KILN_DOUBLE or KILN_DATETIME, if SQL's type says so but takes any value */
     kiln_type base;
     enum ftk_decimal_style style;
     enum ftk_date_order order;
@@ -170,7 +172,7 @@ uint32_t input__dump_readings(struct ftk_text value, uint32_t wanted, struct ftk
  * value or from `scratch`.  Returns false if the value does not fit. */
 bool input__convert(const struct load_input *input, struct input_field *field,
                     struct ftk_text value, struct ftk_buffer *scratch, kiln_item *item_out);
-/* Whether a decimal of 18 digits or more would lose some of them as a double. */
+/* Whether a number would lose digits as a double, and is no integer of 64 bits either. */
 bool input__loses_digits(struct ftk_text value, enum ftk_decimal_style style);
 /* The error for a value that does not fit. */
 ftk_status input__misfit(const struct load_input *input, const struct input_field *field,

@@ -23,7 +23,7 @@ struct parser {
     bool in_cell;
 };
 
-enum { LONG_NUMBER_BYTES = 18 }; /* no shorter decimal has 18 digits */
+enum { LONG_NUMBER_BYTES = 16 }; /* no number up to this size loses a digit */
 
 enum object_kind { OBJECT_RECORD, OBJECT_GROUP, OBJECT_RUN };
 
@@ -313,10 +313,13 @@ out:
     return rc;
 }
 
-/* Whether the number would lose digits, though the user has not chosen its type. */
+/* Whether the number would lose digits, though the user has not chosen its type.  A record of a
+ * dump, which has an id, was stored in this way before. */
 static bool
-would_round(const struct input_field *field, struct ftk_text text)
+would_round(const struct input_chunk *chunk, const struct input_field *field, struct ftk_text text)
 {
+    if (chunk->id != 0)
+        return false;
     if (field->declared || (field->type != KILN_DOUBLE && field->type != KILN_ANY))
         return false;
     return input__loses_digits(text, FTK_DECIMAL_PLAIN);
@@ -332,6 +335,19 @@ rounding_refuse(struct parser *parser, const struct input_field *field, struct f
                                    "%s has more digits than a double holds; --type '%.40s:double' "
                                    "rounds it, and --type '%.40s:text' keeps it",
                                    input__show(shown, text), name, name));
+}
+
+/* Whether a value is converted to what SQL's type of its column says.  A dump needs no conversion. */
+static bool
+is_meant(const struct input_chunk *chunk, const struct input_field *field, char first)
+{
+    const struct input_dates *dates = &chunk->input->dates;
+
+    if (chunk->id != 0 || first == 't' || first == 'f')
+        return false;
+    if (first == '"')
+        return true;
+    return field->meant == KILN_DATETIME && (dates->serial || dates->unit_digits != 0);
 }
 
 static inline ftk_status
@@ -356,8 +372,11 @@ scalar_read(struct parser *parser, uint32_t index, char first)
     }
     if (first == '"' && field->type == KILN_TEXT && field->field != 0)
         return kiln_record_text(chunk->record, field->field, text.bytes, text.size);
-    if (first != '"' && FTK_UNLIKELY(text.size > LONG_NUMBER_BYTES) && would_round(field, text))
+    if (first != '"' && FTK_UNLIKELY(text.size > LONG_NUMBER_BYTES) &&
+        would_round(chunk, field, text))
         return rounding_refuse(parser, field, text);
+    if (FTK_UNLIKELY(field->meant != 0) && is_meant(chunk, field, first))
+        return at_key(parser, input__append(chunk, field, text));
     if (field->widens || (field->type == KILN_ANY && field->field != 0))
         return exact_append(parser, index, text, first == '"');
     if (text.size == 0 && field->type == KILN_DATETIME)

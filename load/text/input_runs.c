@@ -315,7 +315,8 @@ double_append(const struct input_chunk *chunk, struct input_field *field, struct
     if (!input__numeral_scan(value, comma ? ',' : '.', &numeral))
         return false;
     digits = input__numeral_digits(&numeral);
-    if (digits > INPUT_EXACT_MAX && (numeral.places == 0 || digits >= INPUT_DIGITS_18))
+    if (FTK_UNLIKELY(digits >= INPUT_EXACT_MAX / 2) &&
+        (numeral.places == 0 || input__is_long_decimal(digits, (int)numeral.places)))
         return false;
     if (FTK_UNLIKELY(chunk->input->sampled)) { /* the survey may not have seen this cell */
         const struct input_numeral copy = numeral;

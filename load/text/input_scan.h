@@ -87,6 +87,18 @@ enum {
 #define INPUT_EXACT_MAX (UINT64_C(1) << 53)          /* a double holds every integer up to it */
 #define INPUT_DIGITS_18 UINT64_C(100000000000000000) /* 17 digits identify any double */
 
+/* Whether a double may change the decimal digits / 10^places.  With 16 or 17 digits and more than
+ * six places it counts as a printed double, because some programs print an inexact last digit. */
+static inline bool
+input__is_long_decimal(uint64_t digits, int places)
+{
+    enum { AMOUNT_PLACES_MAX = 6 };
+
+    if (digits < INPUT_EXACT_MAX / 2)
+        return false;
+    return digits >= INPUT_DIGITS_18 || (places > 0 && places <= AMOUNT_PLACES_MAX);
+}
+
 /* A number in its usual form, such as 12, -3 or 0.25: no plus, needless zero, group or exponent. */
 struct input_numeral {
     const char *first;    /* digit */

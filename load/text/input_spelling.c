@@ -161,10 +161,11 @@ input__numeral_spelling(const struct input_numeral *numeral)
 FTK_NOINLINE bool
 long_numeral_fits(struct input_numeral numeral, uint32_t readings)
 {
-    return input__numeral_digits(&numeral) <= (numeral.places > 0 ? INPUT_DIGITS_18 - 1
-                                               : (readings & INPUT_AS_ANY_DOUBLE) != 0
-                                                   ? INPUT_EXACT_MAX
-                                                   : INT64_MAX);
+    const uint64_t digits = input__numeral_digits(&numeral);
+
+    if (numeral.places > 0)
+        return !input__is_long_decimal(digits, (int)numeral.places);
+    return digits <= ((readings & INPUT_AS_ANY_DOUBLE) != 0 ? INPUT_EXACT_MAX : INT64_MAX);
 }
 
 /* `mark` is 0 if a fraction would change the readings. */

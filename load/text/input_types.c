@@ -419,6 +419,41 @@ is_scalar(kiln_type type)
     return type == KILN_INT || type == KILN_DOUBLE || type == KILN_BOOL || type == KILN_DATETIME;
 }
 
+/* What SQL's name of a type says about the values of a column that takes any.  The first match
+ * decides.  A dump has the values as they were stored, so it needs no conversion. */
+static void
+meaning_bind(const struct load_input *input, struct input_field *field)
+{
+    static const struct {
+        const char *word;
+        kiln_type meant;
+    } words[] = {{"ARRAY", 0},
+                 {"[]", 0},
+                 {"CHAR", 0},
+                 {"TEXT", 0},
+                 {"POINT", 0},
+                 {"INTERVAL", 0},
+                 {"RANGE", 0},
+                 {"DATE", KILN_DATETIME},
+                 {"TIMESTAMP", KILN_DATETIME},
+                 {"DEC", KILN_DOUBLE},
+                 {"NUM", KILN_DOUBLE},
+                 {"MONEY", KILN_DOUBLE},
+                 {"INT", KILN_DOUBLE},
+                 {"REAL", KILN_DOUBLE},
+                 {"FLOA", KILN_DOUBLE},
+                 {"DOUB", KILN_DOUBLE}};
+    const char *declared = input->target->declared(input->target->context, field->field);
+
+    for (size_t i = 0; !input->dumped && i < sizeof(words) / sizeof(words[0]); i++) {
+        if (strcasestr(declared, words[i].word) != NULL) {
+            field->meant = words[i].meant;
+            field->means_day = strcasecmp(declared, "DATE") == 0;
+            return;
+        }
+    }
+}
+
 /* Decide how a field takes values that do not fit.  A text field that cannot be widened takes
  * objects and nested arrays as their JSON text. */
 static void
@@ -451,6 +486,8 @@ field_bind(const struct load_input *input, struct input_field *field,
         field->base = !input->target->has_old_digest ? KILN_INT : binding->base;
     field->text_cells =
         field->type == KILN_ANY && binding->is_local && input->target->is_table && !field->declared;
+    if (field->text_cells)
+        meaning_bind(input, field);
     field->json &= field->type == KILN_TEXT;
     field->json |= field->type == KILN_TEXT && !field->widens &&
                    ((saw & INPUT_SAW_NESTED_ARRAY) != 0 ||
@@ -460,7 +497,8 @@ field_bind(const struct load_input *input, struct input_field *field,
 static ftk_status
 point_check(const struct load_input *input, const struct input_field *field)
 {
-    const bool is_number = field->type == KILN_INT || field->type == KILN_DOUBLE;
+    const bool is_number =
+        field->type == KILN_INT || field->type == KILN_DOUBLE || field->meant == KILN_DOUBLE;
 
     if (!is_number || !point_is_doubtful(input, field))
         return FTK_OK;

@@ -109,7 +109,7 @@ double_would_round(const struct ftk_decimal *number)
 static inline bool
 is_long_decimal(const struct ftk_decimal *number)
 {
-    return number->digits >= INPUT_DIGITS_18 && !number->whole;
+    return input__is_long_decimal(number->digits, -number->exponent) && !number->whole;
 }
 
 /* A program may print a double with more digits than it needs.  Those are not lost. */
@@ -117,18 +117,22 @@ bool
 input__loses_digits(struct ftk_text value, enum ftk_decimal_style style)
 {
     struct ftk_text mantissa = {value.bytes, 0};
-    struct ftk_decimal number;
+    struct ftk_decimal number, bare;
 
-    if (!ftk_decimal_scan(value, style, &number) || !is_long_decimal(&number))
+    if (!ftk_decimal_scan(value, style, &number))
+        return false;
+    if (number.whole)
+        return !ftk_decimal_to_int(&number, 0, &(int64_t){0}) &&
+               !ftk_decimal_is_double(value, number_to_double(&number, value, style));
+    if (!is_long_decimal(&number))
+        return false;
+    for (bare = number; bare.digits % 10 == 0; bare.exponent++) /* drop the trailing zeros */
+        bare.digits /= 10;
+    if (!number.truncated && !is_long_decimal(&bare))
         return false;
     while (mantissa.size < value.size && (value.bytes[mantissa.size] | 0x20) != 'e')
         mantissa.size++;
-    const bool has_17_digits =
-        !number.truncated &&
-        number.digits % (number.digits >= 10 * INPUT_DIGITS_18 ? 100 : 10) == 0;
-
-    return !has_17_digits &&
-           !ftk_decimal_is_double(mantissa, number_to_double(&number, value, style));
+    return !ftk_decimal_is_double(mantissa, number_to_double(&number, value, style));
 }
 
 /* Whether to infer a double.  A JSON number follows the rules of kiln_json(3).  A cell that would
@@ -394,6 +398,90 @@ input__dump_readings(struct ftk_text value, uint32_t wanted, struct ftk_buffer *
     return readings;
 }
 
+/* ---- columns of SQL that take any value ------------------------------------------------------ */
+
+static bool
+is_marked_number(struct ftk_text value)
+{
+    struct ftk_decimal number;
+
+    return ftk_decimal_scan(value, FTK_DECIMAL_COMMA, &number) ||
+           ftk_decimal_scan(value, FTK_DECIMAL_POINT, &number);
+}
+
+static bool
+is_ordered_date(struct ftk_text value)
+{
+    int64_t time;
+
+    return ftk_datetime_parse(value.bytes, value.size, FTK_DATE_DAY_FIRST, &time) ||
+           ftk_datetime_parse(value.bytes, value.size, FTK_DATE_MONTH_FIRST, &time);
+}
+
+/* A plain number stays as it is written, because the column's affinity converts that. */
+static bool
+meant_number_convert(const struct input_field *field, struct ftk_text value, kiln_item *item)
+{
+    struct ftk_decimal number;
+
+    if (!ftk_decimal_scan(value, field->style, &number))
+        return !is_marked_number(value);
+    if (number.digits >= INPUT_EXACT_MAX / 2 && input__loses_digits(value, field->style))
+        return false;
+    if (field->style == FTK_DECIMAL_PLAIN)
+        return true;
+    *item = (kiln_item){.type = KILN_INT};
+    if (ftk_decimal_to_int(&number, 0, &item->integer))
+        return true;
+    *item =
+        (kiln_item){.type = KILN_DOUBLE, .real = number_to_double(&number, value, field->style)};
+    return isfinite(item->real);
+}
+
+/* SQL writes a date-time as 2024-02-29 13:05:00.  A date is only the first part of that. */
+static bool
+meant_date_convert(const struct input_dates *dates, const struct input_field *field,
+                   struct ftk_text value, struct ftk_buffer *scratch, kiln_item *item)
+{
+    enum { DAY_BYTES = 10, WRITTEN_BYTES_MAX = 40 };
+    const bool counts = dates->serial || dates->unit_digits != 0;
+    kiln_item time = {.type = KILN_DATETIME};
+    struct ftk_decimal number;
+    char *written;
+
+    if (!counts && dates->pattern == NULL && ftk_decimal_scan(value, FTK_DECIMAL_PLAIN, &number))
+        return true; /* 20240229 is a number in a new column too */
+    if (!date_read(dates, field, value, &time.integer))
+        return !is_ordered_date(value);
+    if (time.integer < YEAR_0 || time.integer >= YEAR_10000)
+        return true;
+    const bool has_time = dates->unit_digits != 0 || memchr(value.bytes, ':', value.size) != NULL;
+
+    *item = time;
+    if (time.integer % DAY_MICROSECONDS != 0 || (has_time && !field->means_day))
+        return true;
+    ftk_buffer_clear(scratch);
+    written = (char *)ftk_buffer_reserve(scratch, WRITTEN_BYTES_MAX);
+    *item = (kiln_item){.type = KILN_TEXT, .data = {written, DAY_BYTES}};
+    return written != NULL &&
+           kiln_item_to_text(&time, written, WRITTEN_BYTES_MAX, &(size_t){0}) == KILN_OK;
+}
+
+/* The value is converted as in a new column, and a word stays as it is.  Returns false for a number
+ * or a date that has two readings, and for a number that would be rounded. */
+static bool
+meant_convert(const struct load_input *input, const struct input_field *field,
+              struct ftk_text value, struct ftk_buffer *scratch, kiln_item *item_out)
+{
+    FTK_DEBUG_ASSERT(field->type == KILN_ANY && !field->declared);
+    *item_out = (kiln_item){.type = KILN_TEXT, .data = {value.bytes, value.size}};
+    if (field->meant == KILN_DOUBLE)
+        return meant_number_convert(field, value, item_out);
+    return meant_date_convert(&input->dates, field, value, scratch, item_out);
+}
+
+/* ---- the conversion -------------------------------------------------------------------------- */
+
 /* Unless the user has declared the type, no conversion may drop a leading zero or digits. */
 static bool
 number_convert(const struct input_field *field, struct ftk_text value,
@@ -422,6 +510,8 @@ input__convert(const struct load_input *input, struct input_field *field, struct
     struct ftk_decimal number;
 
     item_out->type = field->type;
+    if (FTK_UNLIKELY(field->meant != 0))
+        return meant_convert(input, field, value, scratch, item_out);
     if (field->type == KILN_ANY) { /* a cell: a number, or else a text as it is */
         if (!field->text_cells && ftk_decimal_scan(value, FTK_DECIMAL_PLAIN, &number) &&
             load_value_read(KILN_ANY, value.bytes, value.size, scratch, item_out) == FTK_OK &&
@@ -457,7 +547,10 @@ misfit_reason(const struct load_input *input, const struct input_field *field,
     if (field->type == KILN_BOOL || field->type == KILN_BYTES)
         return field->type == KILN_BOOL ? "is not true or false"
                                         : "is not pairs of hexadecimal digits";
-    if (field->type == KILN_DATETIME) {
+    if (field->meant == KILN_DOUBLE && numeric)
+        return "has more digits than a double holds; --type NAME:double rounds it, and a TEXT "
+               "column keeps it";
+    if (field->type == KILN_DATETIME || field->meant == KILN_DATETIME) {
         if (input->options.date_format != NULL)
             return "is not a date-time in this --date-format";
         if (rounded_read(value, field->order, &time))
@@ -465,8 +558,7 @@ misfit_reason(const struct load_input *input, const struct input_field *field,
         if (numeric)
             return "is not a date-time without a unit: --date-format excel, unix, unix-ms "
                    "or unix-us";
-        if (ftk_datetime_parse(value.bytes, value.size, FTK_DATE_DAY_FIRST, &time) ||
-            ftk_datetime_parse(value.bytes, value.size, FTK_DATE_MONTH_FIRST, &time))
+        if (is_ordered_date(value))
             return "needs the order of day and month: --date-format dmy or mdy";
         return "is not a date-time such as 2024-02-29T13:05:00Z; see --date-format and --null";
     }
@@ -475,8 +567,7 @@ misfit_reason(const struct load_input *input, const struct input_field *field,
     if (numeric)
         return field->type == KILN_INT ? "is not a whole number of 64 bits"
                                        : "would change as a double; --type allows that";
-    if (ftk_decimal_scan(value, FTK_DECIMAL_COMMA, &number) ||
-        ftk_decimal_scan(value, FTK_DECIMAL_POINT, &number))
+    if (is_marked_number(value))
         return "needs its decimal mark named: --decimal comma or --decimal point";
     return field->type == KILN_INT ? "is not a whole number; --null names words for no value"
                                    : "is not a number; --null names words for no value";
@@ -495,6 +586,6 @@ input__misfit(const struct load_input *input, const struct input_field *field, c
             "hold \"%s\"; use --type, or load from a file",
             name, load_type_name(field->type), input__show(shown, value));
     return FTK_FAIL(FTK_INVALID, "field '%.40s' is of type %s: \"%s\" %s", name,
-                    load_type_name(field->type), input__show(shown, value),
-                    misfit_reason(input, field, value));
+                    load_type_name(field->meant != 0 ? field->meant : field->type),
+                    input__show(shown, value), misfit_reason(input, field, value));
 }

@@ -223,25 +223,13 @@ load_needs(const struct sql_load *load)
     return needs;
 }
 
-static kiln_type
-load_affinity(const struct sql_load *load, kiln_field field)
+static const char *
+load_declared(const struct sql_load *load, kiln_field field)
 {
-    static const struct {
-        const char *word;
-        kiln_type type;
-    } words[] = {{"INT", KILN_INT},     {"DATETIME", 0},      {"CHAR", KILN_TEXT},
-                 {"CLOB", KILN_TEXT},   {"TEXT", KILN_TEXT},  {"REAL", KILN_DOUBLE},
-                 {"FLOA", KILN_DOUBLE}, {"DOUB", KILN_DOUBLE}};
-    const char *declared = NULL;
-
-    for (uint32_t i = 0; i < load->count && declared == NULL; i++)
-        declared = load->cells[i].field == field ? load->table->columns[i].declared : NULL;
-    if (declared == NULL || declared[0] == 0)
-        return KILN_ANY;
-    for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++)
-        if (strcasestr(declared, words[i].word) != NULL)
-            return words[i].type;
-    return 0;
+    for (uint32_t i = 0; i < load->count; i++)
+        if (load->cells[i].field == field && load->table->columns[i].declared != NULL)
+            return load->table->columns[i].declared;
+    return "";
 }
 
 /* The JSON of a field's items is the only member in the JSON of a record that has just them. */
@@ -665,7 +653,7 @@ const void *
 kiln_sql_load_calls(void)
 {
     static const struct sql_load_calls calls = {load_open,  load_close,    kiln_sql_use,
-                                                load_needs, load_affinity, load_given,
+                                                load_needs, load_declared, load_given,
                                                 load_row,   kiln_sql_error};
 
     return &calls;

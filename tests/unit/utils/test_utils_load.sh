@@ -89,7 +89,7 @@ gives 'a;b\n1,234;1.234\n' '{"a":"1,234","b":"1.234"}'
 says notes.txt --decimal
 gives 'a;b\n1,234;1.234\n' '{"a":1.234,"b":1234}' --decimal comma
 gives 'a,b\n007,1\n' '{"a":7,"b":"1"}' --type 'a:int,*:text'
-gives '{"a":"20240229","b":18446744073709551615}' '{"a":"20240229","b":18446744073709551615}'
+gives '{"a":"20240229","b":18446744073709551615}' '{"a":"20240229","b":18446744073709551615}' --type b:any
 says notes.txt 'b: any'
 refused '["x"]' 'holds other values'
 refused '{"$id":0}' '$$id'
