@@ -431,17 +431,29 @@ is_map(const struct arrow_node *node)
            entry->members[0]->value_count == entry->value_count;
 }
 
-static ftk_status
-numbers_check(const struct arrow_node *node)
+/* Whether Arrow has no type for the node's values.  Parquet has no struct without members. */
+static bool
+lacks_type(const struct arrow_node *node)
 {
-    if ((node->kinds_seen & 1U << ARROW_KIND_DIGITS) != 0)
-        return arrow__column_refuse(node, "it has numbers that no single type holds; use "
-                                          "CAST(... AS TEXT) in SQL");
-    if (node->kind == KILN_DOUBLE && node->has_inexact)
-        return arrow__column_refuse(node,
-                                    "it has doubles, and an integer that no double equals; give it "
-                                    "one type with CAST in SQL");
-    return FTK_OK;
+    if (node->other != NULL)
+        return true;
+    switch (node->kind) {
+    case ARROW_KIND_LITERAL: return true;
+    case ARROW_KIND_LIST: return node->element->is_json;
+    case KILN_GROUP: return node->depth > 0 && node->member_count == 0;
+    default: return false;
+    }
+}
+
+/* Digits are kept only in the form of their node's target, so they cannot become text. */
+static bool
+has_digits(const struct arrow_node *node) /* NOLINT(*recursion) */
+{
+    bool found = (node->kinds_seen & 1U << ARROW_KIND_DIGITS) != 0;
+
+    for (uint32_t i = 0; i < node->member_count; i++)
+        found |= has_digits(node->members[i]);
+    return found || (node->element != NULL && has_digits(node->element));
 }
 
 static ftk_status
@@ -464,12 +476,20 @@ type_choose(struct arrow_out *result, struct arrow_node *node) /* NOLINT(*recurs
         FTK_TRY(arrow__element_get(result, node, &element));
         FTK_TRY(type_choose(result, element));
     }
-    if (node->target.conversion != ARROW_TO_NOTHING && !node->has_misfit &&
-        (node->target.conversion != ARROW_TO_MAP || is_map(node)))
+    if (node->other != NULL)
+        FTK_TRY(type_choose(result, node->other));
+    const bool fits = node->target.conversion != ARROW_TO_NOTHING && !node->has_misfit &&
+                      (node->target.conversion != ARROW_TO_MAP || is_map(node));
+
+    if (fits && !lacks_type(node))
         goto out;
-    FTK_TRY(numbers_check(node));
-    rc = arrow__format_set(node,
-                           (struct ftk_text){natural[node->kind], strlen(natural[node->kind])});
+    node->is_json = lacks_type(node) || (node->kind == KILN_DOUBLE && node->has_inexact);
+    if (node->is_json ? has_digits(node) : (node->kinds_seen & 1U << ARROW_KIND_DIGITS) != 0)
+        FTK_TRY(arrow__column_refuse(node, "it has numbers that no single type holds; use "
+                                           "CAST(... AS TEXT) in SQL"));
+    const char *format = natural[node->is_json ? KILN_TEXT : node->kind];
+
+    rc = arrow__format_set(node, (struct ftk_text){format, strlen(format)});
 out:
     return rc;
 }

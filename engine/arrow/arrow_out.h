@@ -16,7 +16,7 @@
  *
  * docs/reference/arrow.md has the types.  The calls that add rows, and arrow_out_finish, return:
  *
- *   FTK_CONSTRAINT  a column has no Arrow type; the message names the column and the row
+ *   FTK_CONSTRAINT  a value is not valid for its column, which the message names
  *   FTK_TOOBIG      there are too many columns, or they are nested too deeply
  *   FTK_NOMEM, and the errors of writing the temporary file
  *
@@ -25,6 +25,7 @@
 #ifndef ENGINE_ARROW_OUT_H
 #define ENGINE_ARROW_OUT_H
 
+#include "ftk/buffer.h"
 #include "ftk/status.h"
 #include "internal/kiln_arrow.h"
 #include "internal/kiln_shapes.h"
@@ -110,6 +111,11 @@ ftk_status arrow_out_stream(struct arrow_out *result, struct ArrowArrayStream *s
  */
 ftk_status arrow_types_write(const struct ArrowSchema *schema, char (*names)[KILN_NAME_MAX + 1],
                              kiln_slice earlier, char **text_out);
+/* Append `earlier` to `lines`, with another type for one column, whose name has no tab or line end.
+ * With `replaces`, the column gets `format`, or no type if that is NULL.  Otherwise only a type that
+ * it has is widened. */
+void arrow_types_change(kiln_slice earlier, const char *column, const char *format, bool replaces,
+                        struct ftk_buffer *lines);
 
 /* Some of these functions, for a binding: libkiln exports only kiln_arrow_out_calls.  The message
  * of a failure is in kiln_error_last. */

@@ -10,6 +10,8 @@
  *   - A part that is shorter than its parent's ends with nulls.  So a member can appear late.
  *   - A member that turns out to repeat is *wrapped* in a list.  Earlier batches follow when they
  *     are prepared for reading.
+ *   - A value of another kind than its node's goes to the node's `other`, at the same index.  The
+ *     nearest member above such a node leaves as JSON text (arrow_out_text.c).
  *
  * For the texts "ab", null and "c":    kinds  TEXT 0 TEXT    words  0 2 2 3    data  abc
  */
@@ -27,9 +29,18 @@
 /* The kind of a value is 0 for a null, a kiln_type, or one of these. */
 enum {
     ARROW_KIND_LIST = 8,
-    ARROW_KIND_DIGITS = 9 /* a number that is stored as text.  Its word is an offset in `data`,
-                             where it has the form of its node's target */
+    ARROW_KIND_DIGITS,  /* a number that is stored as text.  Its word is an offset in `data`,
+                           where it has the form of its node's target */
+    ARROW_KIND_LITERAL, /* the text of a number that fits neither an int nor a double */
+    ARROW_KIND_SINGLE,  /* in the part of a list: its first element was written without brackets */
+    ARROW_KIND_OTHER    /* in any part: the node's `other` has the value */
 };
+
+static inline bool
+arrow__has_data(uint32_t kind)
+{
+    return kind == KILN_TEXT || kind == KILN_BYTES || kind == ARROW_KIND_LITERAL;
+}
 
 enum {
     ARROW_OUT_DEPTH_MAX = 60,    /* pyarrow imports 64 levels */
@@ -79,6 +90,8 @@ struct arrow_node {
     uint16_t kinds_seen;    /* a bit for each */
     enum arrow_reading reading;
     bool is_element;
+    bool is_other;                   /* of its parent */
+    bool is_json;                    /* its final type is JSON text, whatever its kind */
     bool is_declared, is_expression; /* of a column of SQL */
     bool may_be_array;               /* likewise: a value is a scalar, or an array's JSON */
     bool has_only_texts;             /* likewise: its scalars and elements are texts */
@@ -95,7 +108,7 @@ struct arrow_node {
     char *name;
     char *format; /* remembered or declared; may be NULL.  The final one after arrow_out_finish */
     struct arrow_target target;
-    struct arrow_node *parent, *element;
+    struct arrow_node *parent, *element, *other;
     struct arrow_node **members;
     uint32_t member_count, member_next; /* the latter is where a search begins */
 };
@@ -150,7 +163,9 @@ void arrow__part_release(struct arrow_part *part);
 
 /* Append a value to a node.  A struct or a list is empty at first. */
 ftk_status arrow__push(struct arrow_out *result, struct arrow_node *node, const kiln_datum *value);
-/* Likewise for a number in JSON's form. */
+/* The node that holds the value that was last pushed to this one. */
+struct arrow_node *arrow__holder(struct arrow_node *node);
+/* Append a number in JSON's form. */
 ftk_status arrow__push_number(struct arrow_out *result, struct arrow_node *node,
                               struct ftk_text text);
 
@@ -188,7 +203,7 @@ arrow__append(struct arrow_out *result, struct arrow_node *column, const kiln_da
     return true;
 }
 
-/* ---- arrow_out.c, arrow_out_json.c, arrow_out_spill.c ---------------------------------------- */
+/* ---- arrow_out.c, arrow_out_json.c, arrow_out_text.c, arrow_out_spill.c ---------------------- */
 
 /* Around the values of one row.  `id` is for the column of ids. */
 ftk_status arrow__row_begin(struct arrow_out *result, uint64_t id);
@@ -201,6 +216,10 @@ bool arrow__json_is_array(struct arrow_out *result, const kiln_datum *text, bool
 /* Add the value of a column of SQL from its JSON text.  A text that is no array or object stays. */
 ftk_status arrow__push_json(struct arrow_out *result, struct arrow_node *node,
                             const kiln_datum *text);
+
+/* Replace the parts of the outermost nodes with is_json, from `node` down, by their JSON text. */
+ftk_status arrow__texts_write(const struct arrow_out *result, const struct arrow_node *node,
+                              struct arrow_batch *batch);
 
 /* Move a batch's parts to the temporary file; and read them into a new batch, on any thread. */
 ftk_status arrow__batch_spill(struct arrow_out *result, struct arrow_batch *batch);

@@ -166,6 +166,7 @@ object_read(struct parser *parser, struct arrow_node *node)
     if (node != NULL) {
         FTK_TRY(arrow__occurrence(parser->result, node, &node));
         FTK_TRY(arrow__push(parser->result, node, &(kiln_datum){.type = KILN_GROUP}));
+        node = arrow__holder(node);
     }
     rc = members_read(parser, node);
 out:

@@ -17,6 +17,8 @@ path_write(const struct arrow_node *node, char path_out[PATH_BYTES]) /* NOLINT(*
     path_out[0] = 0;
     if (node->depth > 1)
         path_write(node->parent, path_out);
+    if (node->is_other)
+        return;
     size_t size = strlen(path_out);
     (void)snprintf(path_out + size, PATH_BYTES - size, "%s%s",
                    node->is_element || node->depth <= 1 ? "" : ".",
@@ -193,28 +195,37 @@ is_number(uint32_t kind)
     return kind == KILN_INT || kind == KILN_DOUBLE || kind == ARROW_KIND_DIGITS;
 }
 
-static ftk_status
-kind_admit(const struct arrow_out *result, struct arrow_node *node, uint32_t kind)
+/* Let the node have values of this kind.  Returns false if it has others. */
+static bool
+kind_admit(struct arrow_node *node, uint32_t kind)
 {
-    static const char *const names[] = {
-        [KILN_TEXT] = "text",       [KILN_INT] = "an integer",    [KILN_DOUBLE] = "a double",
-        [KILN_BOOL] = "a boolean",  [KILN_BYTES] = "bytes",       [KILN_DATETIME] = "a date-time",
-        [KILN_GROUP] = "an object", [ARROW_KIND_LIST] = "a list", [ARROW_KIND_DIGITS] = "a number"};
+    const bool are_numbers = is_number(node->kind) && is_number(kind);
 
-    FTK_ASSERT(kind > 0 && kind <= ARROW_KIND_DIGITS);
-    if (node->kind != 0 && node->kind != kind && !(is_number(node->kind) && is_number(kind)))
-        return arrow__column_refuse(
-            node,
-            "row %llu has %s, but an earlier value is %s; give it one type, "
-            "as with CAST(... AS TEXT) in SQL",
-            (unsigned long long)result->row_count + 1, names[kind], names[node->kind]);
+    FTK_ASSERT(kind > 0 && kind <= ARROW_KIND_LITERAL);
+    if (node->kind != 0 && node->kind != kind && !are_numbers)
+        return false;
     if (node->kind == 0 || kind == KILN_DOUBLE)
         node->kind = (uint8_t)kind;
     node->kinds_seen |= (uint16_t)(1U << kind);
-    return FTK_OK;
+    return true;
 }
 
-ftk_status
+/* The node's last value is ARROW_KIND_OTHER. */
+static ftk_status /* NOLINTNEXTLINE(*recursion) */
+other_push(struct arrow_out *result, struct arrow_node *node, const kiln_datum *value)
+{
+    ftk_status rc;
+
+    if (node->other == NULL)
+        FTK_TRY(arrow__node_new(result, node, (struct ftk_text){"", 0}, &node->other));
+    node->other->is_other = true;
+    FTK_TRY(arrow__part_pad(&node->other->part, node->part.count - 1));
+    rc = arrow__push(result, node->other, value);
+out:
+    return rc;
+}
+
+ftk_status /* NOLINTNEXTLINE(*recursion) */
 arrow__push(struct arrow_out *result, struct arrow_node *node, const kiln_datum *value)
 {
     struct arrow_part *part = &node->part;
@@ -226,19 +237,27 @@ arrow__push(struct arrow_out *result, struct arrow_node *node, const kiln_datum 
         arrow__digits_convert(&node->target, (struct ftk_text){value->data, value->size}, number))
         kind = ARROW_KIND_DIGITS;
     if (kind != 0 && (node->kinds_seen & 1U << kind) == 0)
-        FTK_TRY(kind_admit(result, node, kind));
+        kind = kind_admit(node, kind) ? kind : ARROW_KIND_OTHER;
     if (part->count == part->capacity)
         FTK_TRY(arrow__part_reserve(part, part->count + 1));
     int64_t word = value->integer;
-    if (kind == KILN_TEXT || kind == KILN_BYTES) {
+    switch (kind) {
+    case KILN_TEXT:
+    case KILN_BYTES:
+    case ARROW_KIND_LITERAL:
         ftk_buffer_add(&part->data, value->data, value->size);
         result->batch_bytes += value->size;
         word = (int64_t)part->data.size;
-    } else if (kind == ARROW_KIND_DIGITS) {
+        break;
+    case ARROW_KIND_DIGITS:
         word = (int64_t)part->data.size;
         ftk_buffer_add(&part->data, number, node->target.bytes);
-    } else if (kind == 0 || kind == KILN_GROUP || kind == ARROW_KIND_LIST) {
-        word = part->words[part->count];
+        break;
+    case 0:
+    case KILN_GROUP:
+    case ARROW_KIND_LIST:
+    case ARROW_KIND_OTHER: word = part->words[part->count]; break;
+    default: break;
     }
     if (part->data.failed)
         FTK_TRY(ftk_buffer_status(&part->data));
@@ -249,8 +268,18 @@ arrow__push(struct arrow_out *result, struct arrow_node *node, const kiln_datum 
         node->parent->part.words[node->parent->part.count] = (int64_t)part->count;
         result->batch_bytes += (1 + sizeof(word)) * (1 + node->member_count);
     }
+    if (kind == ARROW_KIND_OTHER)
+        rc = other_push(result, node, value);
 out:
     return rc;
+}
+
+struct arrow_node *
+arrow__holder(struct arrow_node *node)
+{
+    while (node->part.kinds[node->part.count - 1] == ARROW_KIND_OTHER)
+        node = node->other;
+    return node;
 }
 
 ftk_status
@@ -268,14 +297,11 @@ arrow__push_number(struct arrow_out *result, struct arrow_node *node, struct ftk
     if (is_whole && arrow__digits_convert(&node->target, text, converted))
         return arrow__push(result, node,
                            &(kiln_datum){KILN_TEXT, (uint32_t)text.size, .data = text.bytes});
-    if (is_whole)
-        return arrow__column_refuse(node, "row %llu has the integer %.*s, which exceeds 64 bits",
-                                    (unsigned long long)result->row_count + 1,
-                                    text.size < 40 ? (int)text.size : 40, text.bytes);
-    if (text.size > FTK_DECIMAL_BYTES_MAX ||
+    if (is_whole || text.size > FTK_DECIMAL_BYTES_MAX ||
         kiln_item_from_text(KILN_DOUBLE, text.bytes, text.size, scratch, &item) != KILN_OK)
-        return arrow__column_refuse(node, "row %llu has a number that is no double",
-                                    (unsigned long long)result->row_count + 1);
+        return arrow__push(
+            result, node,
+            &(kiln_datum){ARROW_KIND_LITERAL, (uint32_t)text.size, .data = text.bytes});
     return arrow__push(result, node, &(kiln_datum){KILN_DOUBLE, .real = item.real});
 }
 
@@ -297,6 +323,8 @@ nulls_remove(struct arrow_node *node, const struct arrow_batch *batch, const uin
 
     for (uint32_t i = 0; node->kind == KILN_GROUP && i < node->member_count; i++)
         nulls_remove(node->members[i], batch, keeps);
+    if (node->other != NULL)
+        nulls_remove(node->other, batch, keeps);
     for (size_t i = 0; i < part->count; i++) {
         FTK_DEBUG_ASSERT(keeps[i] != 0 || part->kinds[i] == 0);
         if (keeps[i] != 0) {
@@ -319,7 +347,7 @@ parts_wrap(struct arrow_node *list, const struct arrow_batch *batch)
     FTK_ASSERT(part->count == 0);
     FTK_TRY(arrow__part_reserve(part, values->count));
     for (size_t i = 0; i < values->count; i++) {
-        part->kinds[i] = values->kinds[i] != 0 ? ARROW_KIND_LIST : 0;
+        part->kinds[i] = values->kinds[i] != 0 ? ARROW_KIND_SINGLE : 0;
         part->words[i + 1] = part->words[i] + (values->kinds[i] != 0);
     }
     part->count = values->count;
@@ -334,9 +362,13 @@ static uint32_t
 tree_deepen(struct arrow_node *node) /* NOLINT(*recursion) */
 {
     uint32_t deepest = node->depth = node->parent->depth + 1;
+    struct arrow_node *const further[] = {node->element, node->other};
 
-    for (uint32_t i = 0; i < node->member_count + (node->element != NULL); i++) {
-        struct arrow_node *child = i < node->member_count ? node->members[i] : node->element;
+    for (uint32_t i = 0; i < node->member_count + 2; i++) {
+        struct arrow_node *child =
+            i < node->member_count ? node->members[i] : further[i - node->member_count];
+        if (child == NULL)
+            continue;
         child->parent = node;
         uint32_t depth = tree_deepen(child);
         deepest = depth > deepest ? depth : deepest;
@@ -411,7 +443,7 @@ arrow__array_begin(struct arrow_out *result, struct arrow_node *node,
     }
     if (!has_value)
         FTK_TRY(arrow__push(result, node, &(kiln_datum){.type = ARROW_KIND_LIST}));
-    rc = arrow__element_get(result, node, element_out);
+    rc = arrow__element_get(result, arrow__holder(node), element_out);
 out:
     return rc;
 }
@@ -426,8 +458,11 @@ arrow__occurrence(struct arrow_out *result, struct arrow_node *node, struct arro
     if (node->is_element)
         return FTK_OK;
     FTK_TRY(member_align(node, &has_value));
-    if (has_value || node->element != NULL)
-        rc = arrow__array_begin(result, node, taker_out);
+    if (!has_value && node->element == NULL)
+        goto out;
+    FTK_TRY(arrow__array_begin(result, node, taker_out));
+    if (!has_value)
+        node->part.kinds[node->part.count - 1] = ARROW_KIND_SINGLE;
 out:
     return rc;
 }
@@ -444,6 +479,8 @@ tree_wrap(struct arrow_node *node, const struct arrow_batch *batch) /* NOLINT(*r
         FTK_TRY(tree_wrap(node->members[i], batch));
     if (node->kind == ARROW_KIND_LIST)
         FTK_TRY(tree_wrap(node->element, batch));
+    if (node->other != NULL)
+        FTK_TRY(tree_wrap(node->other, batch));
     if (batch->index < node->wrapped)
         rc = parts_wrap(node, batch);
 out:
@@ -460,6 +497,8 @@ tree_pad(struct arrow_node *node, const struct arrow_batch *batch, size_t count)
     FTK_TRY(arrow__part_pad(part, count));
     for (uint32_t i = 0; node->kind == KILN_GROUP && i < node->member_count; i++)
         FTK_TRY(tree_pad(node->members[i], batch, count));
+    if (node->other != NULL)
+        FTK_TRY(tree_pad(node->other, batch, count));
     if (node->kind == ARROW_KIND_LIST)
         rc = tree_pad(node->element, batch, (size_t)part->words[count]);
 out:
@@ -476,7 +515,8 @@ arrow__batch_prepare(const struct arrow_out *result, struct arrow_batch *batch)
     while (batch->part_count < result->node_count)
         batch->parts[batch->part_count++] = (struct arrow_part){0};
     FTK_TRY(tree_wrap(result->root, batch));
-    rc = tree_pad(result->root, batch, batch->row_count);
+    FTK_TRY(tree_pad(result->root, batch, batch->row_count));
+    rc = arrow__texts_write(result, result->root, batch);
 out:
     return rc;
 }

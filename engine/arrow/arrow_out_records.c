@@ -88,6 +88,17 @@ is_string(const struct walk *walk, uint32_t index)
             record_item_mark(walk->record, index) == KILN_MARK_NULL);
 }
 
+/* The element whose value is the array of this one.  It is NULL if the array is left out. */
+static struct arrow_node *
+element_above(const struct arrow_node *element)
+{
+    struct arrow_node *above = element != NULL ? element->parent : NULL;
+
+    while (above != NULL && above->is_other)
+        above = above->parent;
+    return above;
+}
+
 static ftk_status
 mark_add(struct walk *walk, struct level *level, uint32_t index)
 {
@@ -100,8 +111,7 @@ mark_add(struct walk *walk, struct level *level, uint32_t index)
         level->key = (struct ftk_text){(const char *)key.bytes, key.size};
         level->has_key = true;
     } else if (mark == KILN_MARK_CLOSE && level->array_count > 0) {
-        level->array =
-            --level->array_count > 0 && level->array != NULL ? level->array->parent : NULL;
+        level->array = --level->array_count > 0 ? element_above(level->array) : NULL;
     } else if (mark == KILN_MARK_OPEN || mark == KILN_MARK_NULL) {
         FTK_TRY(node_find(walk, level, record_item_owner(walk->record, index), &node));
         level->array_count += mark == KILN_MARK_OPEN;
@@ -140,13 +150,13 @@ value_add(struct walk *walk, struct level *level, uint32_t index)
     FTK_TRY(node_find(walk, level, record_item_owner(walk->record, index), &node));
     if (node != NULL)
         FTK_TRY(arrow__occurrence(walk->result, node, &node));
-    if (item->type == KILN_GROUP)
-        level[1] = (struct level){.group = node};
     /* Such a double may have rounded an integer. */
     if (node != NULL && literal.size > 0 && value.type == KILN_DOUBLE && fabs(value.real) >= 0x1p53)
         rc = arrow__push_number(walk->result, node, (struct ftk_text){literal.data, literal.size});
     else if (node != NULL)
         rc = arrow__push(walk->result, node, &value);
+    if (rc == FTK_OK && item->type == KILN_GROUP)
+        level[1] = (struct level){.group = node != NULL ? arrow__holder(node) : NULL};
 out:
     return rc;
 }

@@ -138,6 +138,32 @@ out:
     return rc;
 }
 
+void
+arrow_types_change(kiln_slice earlier, const char *column, const char *format, bool replaces,
+                   struct ftk_buffer *lines)
+{
+    bool is_missing = replaces;
+
+    FTK_ASSERT(strpbrk(column, "\t\n") == NULL && (replaces || format != NULL));
+    for (struct ftk_text rest = {earlier.data, earlier.size}; rest.size > 0;) {
+        struct ftk_text path = text_split(&rest, '\n'), own = text_split(&path, '\t');
+
+        if (path.size == 0)
+            continue;
+        if (text_equals(path, (struct ftk_text){column, strlen(column)})) {
+            is_missing = false;
+            if (format == NULL)
+                continue;
+            if (replaces || is_wider((struct ftk_text){format, strlen(format)}, own))
+                own = (struct ftk_text){format, strlen(format)};
+        }
+        ftk_buffer_printf(lines, "%.*s\t%.*s\n", (int)own.size, own.bytes, (int)path.size,
+                          path.bytes);
+    }
+    if (is_missing && format != NULL)
+        ftk_buffer_printf(lines, "%s\t%s\n", format, column);
+}
+
 /* ---- reading --------------------------------------------------------------------------------- */
 
 /* A column of SQL takes a remembered type only if its declared one has the same shape. */

@@ -16,10 +16,18 @@ struct stream {
     struct ftk_error error;
 };
 
+static uint8_t
+final_kind(const struct arrow_node *node)
+{
+    return node->is_json ? KILN_TEXT : node->kind;
+}
+
 static uint32_t
 child_count(const struct arrow_node *node)
 {
-    return node->kind == KILN_GROUP ? node->member_count : node->kind == ARROW_KIND_LIST;
+    const uint8_t kind = final_kind(node);
+
+    return kind == KILN_GROUP ? node->member_count : kind == ARROW_KIND_LIST;
 }
 
 static const struct arrow_node *
@@ -152,12 +160,13 @@ static ftk_status
 buffers_fill(const struct arrow_node *node, const struct arrow_part *part, struct ArrowArray *array)
 {
     static const int64_t no_data;
+    const uint8_t kind = final_kind(node);
     const bool has_data = strchr("uUzZ", node->format[0]) != NULL;
     struct array_memory *memory = array->private_data;
     ftk_status rc = FTK_OK;
 
     array->buffers = memory->buffers;
-    array->n_buffers = node->kind == 0 ? 0 : node->kind == KILN_GROUP ? 1 : 2 + has_data;
+    array->n_buffers = kind == 0 ? 0 : kind == KILN_GROUP ? 1 : 2 + has_data;
     if (array->n_buffers > 0 && part->null_count > 0) {
         FTK_TRY(ftk_zalloc(part->count / 8 + sizeof(uint64_t), (void **)&memory->validity));
         bits_pack(part->kinds, part->count, memory->validity);
@@ -165,7 +174,7 @@ buffers_fill(const struct arrow_node *node, const struct arrow_part *part, struc
     }
     memory->buffers[2] = part->data.bytes != NULL ? (const void *)part->data.bytes : &no_data;
     if (array->n_buffers > 1)
-        rc = values_fill(node, part, memory, has_data || node->kind == ARROW_KIND_LIST);
+        rc = values_fill(node, part, memory, has_data || kind == ARROW_KIND_LIST);
 out:
     return rc;
 }

@@ -348,8 +348,10 @@ arrow__part_fits(const struct arrow_target *target, const struct arrow_part *par
 
     if (conversion == ARROW_TO_SAME || conversion == ARROW_TO_OFFSETS ||
         conversion == ARROW_TO_MAP) {
+        const uint8_t twin = target->kind == ARROW_KIND_LIST ? ARROW_KIND_SINGLE : 0;
+
         for (size_t i = 0; i < part->count; i++)
-            fits &= part->kinds[i] == 0 || part->kinds[i] == target->kind;
+            fits &= part->kinds[i] == 0 || part->kinds[i] == target->kind || part->kinds[i] == twin;
         return fits && (conversion == ARROW_TO_SAME || part->count == 0 ||
                         part->words[part->count] <= INT32_MAX);
     }

@@ -309,8 +309,7 @@ class Results(Tables):
                 self.assertSame(rows, table.rename_columns(list(names))[taken:])
         with self.db.write() as txn:
             txn.container("t").add({"n": "text"})
-        with self.assertRaisesRegex(kiln.ConstraintError, 'column "n"'):
-            pa.table(self.client.query("t"))
+        self.assertEqual(pa.table(self.client.query("t"))["n"][-1].as_py(), '"text"')
 
     def test_no_row_of_a_client_is_printed_or_an_object(self):
         with self.db.write() as txn:
@@ -333,15 +332,19 @@ class Results(Tables):
                              [{"a": 69999, "b": None}, {"a": 0.5, "b": "x"}])
             self.assertEqual([len(batch) for batch in table.to_batches()], [65536, 4464])
 
+    def test_a_mixed_column_is_text(self):
+        for run in self.runners():
+            for last, text in (("'x'", "x"), ("x'00'", '{"$bytes":"00"}'),
+                               ("9007199254740993", "9007199254740993")):
+                frame = run(NUMBERS.format(3000, f"i, iif(i < 3000, 0.5, {last}) AS odd")).df()
+                self.assertEqual(list(frame.odd[-2:]), ["0.5", text])
+
     def test_refusals_name_the_column_and_are_final(self):
         for run in self.runners():
-            for last in ("'x'", "x'00'", "9007199254740993"):
-                rows = run(NUMBERS.format(3000, f"i, iif(i < 3000, 0.5, {last}) AS odd"))
-                for _ in range(2):
-                    with self.assertRaisesRegex((kiln.Error, dbapi.Error), 'column "odd"'):
-                        pa.table(rows)
-            with self.assertRaisesRegex((kiln.Error, dbapi.Error), '"bad".*UTF-8'):
-                run("SELECT CAST(x'ff' AS TEXT) AS bad").df()
+            rows = run(NUMBERS.format(3000, "iif(i < 3000, 'x', CAST(x'ff' AS TEXT)) AS bad"))
+            for _ in range(2):
+                with self.assertRaisesRegex((kiln.Error, dbapi.Error), '"bad".*UTF-8'):
+                    pa.table(rows)
 
     def test_a_failed_statement_gives_no_table(self):
         text = NUMBERS.format(200_000, "iif(i < 199000, i, abs(-9223372036854775807 - 1))")

@@ -310,16 +310,25 @@ a_type_may_widen_in_any_batch(void)
 }
 
 static void
-what_no_type_holds_is_refused_by_name(void)
+what_no_type_holds_is_json_text(void)
 {
-    records_check("", TEXTS("{\"a\":1}", "{}", "{}", "{\"a\":\"x\"}"),
-                  "!column \"a\" to Arrow: row 4 has text, but an earlier value is an integer");
-    records_check("", TEXTS("{\"g\":[{\"a\":true},{\"a\":1}]}"), "!column \"g[].a\"");
-    records_check("", TEXTS("{\"a\":[1,[2]]}"), "!column \"a[]\" to Arrow: row 1 has a list");
+    records_check("", TEXTS("{\"a\":1}", "{}", "{}", "{\"a\":\"x\"}", "{\"a\":[2,true]}"),
+                  "a=U {a:'1'} {} {} {a:'\"x\"'} {a:'[2,true]'}");
+    records_check("", TEXTS("{\"g\":[{\"a\":true},{\"a\":1}]}"),
+                  "g=+L<item=+s<a=U>> {g:[{a:'true'},{a:'1'}]}");
+    records_check("", TEXTS("{\"a\":[[0.5]]}", "{\"a\":[[[1.5],[]],null,[2.5]]}", "{\"a\":[3.5]}"),
+                  "a=U {a:'[[0.5]]'} {a:'[[[1.5],[]],null,[2.5]]'} {a:'[3.5]'}");
+    records_check("",
+                  TEXTS("{}", "{\"a\":\"x\"}", "{}", "{\"a\":{\"b\":1}}", "{\"a\":{\"b\":[2,3]}}",
+                        "{\"a\":[{\"c\":{}},4]}"),
+                  "a=U {} {a:'\"x\"'} {} {a:'{\"b\":1}'} {a:'{\"b\":[2,3]}'} {a:'[{\"c\":{}},4]'}");
+    records_check("", TEXTS("{\"a\":{}}", "{}"), "a=U {a:'{}'} {}");
     records_check("", TEXTS("{\"a\":9007199254740993}", "{}", "{}", "{\"a\":0.5}"),
-                  "!an integer that no double equals");
-    records_check("", TEXTS("{\"a\":18446744073709551617}"), "!18446744073709551617");
-    column_check(NULL, "", VALUES(REAL(0.5), INT(INT64_MAX)), "!no double equals");
+                  "a=U {a:'9007199254740993'} {} {} {a:'0.5'}");
+    records_check("", TEXTS("{\"a\":18446744073709551617}", "{\"a\":1}"),
+                  "a=U {a:'18446744073709551617'} {a:'1'}");
+    column_check(NULL, "", VALUES(REAL(0.5), INT(INT64_MAX), WORD("x")),
+                 "a=U {a:'0.5'} {a:'9223372036854775807'} {a:'x'}");
     column_check(NULL, "", VALUES(REAL(0.5), INT(INT64_C(1) << 55)),
                  "a=g {a:0.5} {a:36028797018963968}");
     column_check("TEXT", "", VALUES(WORD("\xc3"), WORD("\xa9")), "!a text is not UTF-8");
@@ -617,7 +626,7 @@ every_failure_is_reported(void)
 }
 
 TEST_MAIN("arrow_out", TEST(values_have_their_natural_types), TEST(a_type_may_widen_in_any_batch),
-          TEST(what_no_type_holds_is_refused_by_name), TEST(declared_types_are_kept),
+          TEST(what_no_type_holds_is_json_text), TEST(declared_types_are_kept),
           TEST(remembered_types_apply_only_if_exact), TEST(remembered_columns_keep_their_shape),
           TEST(sql_recalls_the_types_of_fields_that_it_names), TEST(the_types_of_loads_are_merged),
           TEST(fields_and_ids_can_be_selected), TEST(random_records_keep_their_values),
