@@ -204,39 +204,62 @@ origin_doubt(uint8_t origin)
                                            : 0;
 }
 
+/* INPUT_HOLDS of the types about which another file could still change the reading of the values. */
+static uint32_t
+doubts_of(const struct fit *fit, const struct choice *choice, kiln_type type)
+{
+    const struct input_column *all = &choice->all;
+    const uint32_t itself = INPUT_HOLDS(type);
+    const uint32_t settled = (all->doubtful | origin_doubt(choice->column.origin)) & itself;
+    /* A JSON number is not stored as a date-time by default: it widens the column instead. */
+    const bool may_widen =
+        choice->own->has_literals && !choice->own->has_date_format && fit->target->creates;
+    const bool is_numeric = input_column_type(choice->own) == KILN_INT && !may_widen;
+
+    switch (type) {
+    case KILN_INT: /* 20250131 may be a date */ return all->holds & INPUT_HOLDS(KILN_DATETIME);
+    case KILN_TEXT: /* 01/02/2025 may be a date, and 1,234 a number */
+        return choice->is_preferred ? 0 : all->holds & all->doubtful;
+    case KILN_DATETIME: return is_numeric ? itself : settled;         /* 20250131 may be a number */
+    case KILN_DOUBLE: return choice->has_integers ? itself : settled; /* 1 has become 1.0 */
+    default: return 0;
+    }
+}
+
 /* What the next load must know about the values, once they have this type. */
 static uint8_t
 origin_of(const struct fit *fit, const struct choice *choice, kiln_type type)
 {
     const struct input_column *all = &choice->all;
-    /* A JSON number is not stored as a date-time by default: it widens the column instead. */
-    const bool may_widen =
-        choice->own->has_literals && !choice->own->has_date_format && fit->target->creates;
-    const bool is_numeric = input_column_type(choice->own) == KILN_INT && !may_widen; /* 20250131 */
-    uint32_t doubts;
+    const uint32_t doubts = doubts_of(fit, choice, type);
+    const bool exceeds_doubles =
+        type == KILN_INT && all->holds == (INPUT_HOLDS(KILN_INT) | INPUT_HOLDS(KILN_TEXT));
+    const bool has_literals =
+        choice->own->has_literals || choice->column.origin == KILN_ORIGIN_LITERAL;
+    const struct {
+        bool applies;
+        uint8_t origin;
+    } cases[] = {
+        /* The first that applies decides. */
+        {!has_values(all), all->origin},
+        {type == KILN_ANY, KILN_ORIGIN_TYPED},
+        {all->declared, KILN_ORIGIN_TYPED},
+        {doubts == INPUT_HOLDS(KILN_DOUBLE), KILN_ORIGIN_GROUPED},
+        {doubts != 0, KILN_ORIGIN_DATELIKE},
+        {type == KILN_TEXT && (all->flags & INPUT_COLUMN_CELLS) != 0, KILN_ORIGIN_VARIOUS},
+        {type == KILN_TEXT, KILN_ORIGIN_TYPED},
+        {exceeds_doubles && all->origin == KILN_ORIGIN_STANDARD, KILN_ORIGIN_LONG},
+        {exceeds_doubles, KILN_ORIGIN_GROUPED},
+        {type == KILN_DOUBLE && all->origin == KILN_ORIGIN_TYPED && has_literals,
+         KILN_ORIGIN_LITERAL},
+        {true, all->origin},
+    };
+    size_t row = 0;
 
-    if (!has_values(all))
-        return all->origin;
-    if (type == KILN_ANY || all->declared)
-        return KILN_ORIGIN_TYPED;
-    if (type == KILN_INT)
-        doubts = all->holds & INPUT_HOLDS(KILN_DATETIME);
-    else if (type == KILN_TEXT)
-        doubts = choice->is_preferred ? 0 : all->holds & all->doubtful;
-    else if (type == KILN_DATETIME ? is_numeric : type == KILN_DOUBLE && choice->has_integers)
-        doubts = INPUT_HOLDS(type);
-    else
-        doubts = (all->doubtful | origin_doubt(choice->column.origin)) & INPUT_HOLDS(type);
-    if (doubts != 0)
-        return doubts == INPUT_HOLDS(KILN_DOUBLE) ? KILN_ORIGIN_GROUPED : KILN_ORIGIN_DATELIKE;
-    if (type == KILN_TEXT)
-        return (all->flags & INPUT_COLUMN_CELLS) != 0 ? KILN_ORIGIN_VARIOUS : KILN_ORIGIN_TYPED;
-    if (type == KILN_INT && all->holds == (INPUT_HOLDS(KILN_INT) | INPUT_HOLDS(KILN_TEXT)))
-        return all->origin == KILN_ORIGIN_STANDARD ? KILN_ORIGIN_LONG : KILN_ORIGIN_GROUPED;
-    if (type == KILN_DOUBLE && all->origin == KILN_ORIGIN_TYPED &&
-        (choice->own->has_literals || choice->column.origin == KILN_ORIGIN_LITERAL))
-        return KILN_ORIGIN_LITERAL;
-    return all->origin;
+    while (!cases[row].applies)
+        row++;
+    FTK_ASSERT(cases[row].origin < KILN_ORIGIN_COUNT);
+    return cases[row].origin;
 }
 
 /* The reverse of origin_of: the stored values, as if they were a file. */
@@ -526,37 +549,85 @@ adoption_note(const struct fit *fit, const struct choice *choice)
             type == KILN_BYTES ? "hexadecimal" : "microseconds since 1970", own->name);
 }
 
-/* The container has the field, or must take it. */
-static ftk_status
-type_fit(const struct fit *fit, struct choice *choice)
+/* What a load does about the type of a column that exists. */
+enum step {
+    STEP_KEEP,    /* the values are converted to the stored type, or refused */
+    STEP_DECLARE, /* the user has chosen a type */
+    STEP_REPLACE, /* the stored type says nothing about any value */
+    STEP_ADOPT,   /* the stored type suits the values */
+    STEP_WIDEN
+};
+
+/* With `may_replace` false, the column has turned out to have values. */
+static enum step
+step_of(const struct fit *fit, const struct choice *choice, bool may_replace)
 {
-    const struct load_target *target = fit->target;
     const struct input_column *own = choice->own;
     const kiln_type stored = choice->column.type;
     const bool is_late = (own->flags & INPUT_COLUMN_LATE) != 0;
     const bool is_first_cell = !own->has_literals && choice->column.origin == KILN_ORIGIN_NONE;
-    const bool may_change = target->creates || is_first_cell;
-    ftk_status rc;
+    const bool is_emptied = fit->target->is_empty && is_own(choice) && !choice->is_preferred;
+    const bool takes_integers = stored == KILN_DOUBLE && choice->wanted == KILN_INT;
+    const bool is_replaceable =
+        may_replace && !is_late && (stored != KILN_ANY || is_narrow(choice));
+    const struct {
+        bool applies;
+        enum step step;
+    } cases[] = {
+        /* The first that applies decides. */
+        {stored == choice->wanted && !is_late, STEP_KEEP},
+        {choice->all.declared, STEP_DECLARE},
+        {(choice->column.flags & KILN_COLUMN_DECLARED) != 0, STEP_KEEP},
+        {may_replace && !fit->target->creates && !is_first_cell, STEP_KEEP},
+        {is_replaceable && is_placeholder(&choice->column), STEP_REPLACE},
+        {is_replaceable && is_emptied && !takes_integers, STEP_REPLACE},
+        {stored == KILN_ANY, STEP_ADOPT},
+        {is_late, STEP_WIDEN},
+        {is_adopted(choice), STEP_ADOPT},
+        {true, STEP_WIDEN},
+    };
+    size_t row = 0;
 
-    if (stored == choice->wanted && !is_late)
+    while (!cases[row].applies)
+        row++;
+    return cases[row].step;
+}
+
+/* A transaction on a mirror lacks the records, so it asks whether a program has written a value. */
+static bool
+is_filled_since(const struct fit *fit, const struct choice *choice)
+{
+    const struct load_target *target = fit->target;
+
+    if (target->is_filled == NULL || target->is_empty || choice->column.type == KILN_ANY)
+        return false;
+    return is_placeholder(&choice->column) &&
+           target->is_filled(target->context, choice->field.name);
+}
+
+/* The container has the field, or must take it. */
+static ftk_status
+type_fit(const struct fit *fit, struct choice *choice)
+{
+    enum step step = step_of(fit, choice, true);
+
+    if (step == STEP_KEEP)
         return FTK_OK;
-    if (choice->all.declared)
+    if (step == STEP_DECLARE)
         return type_declare(fit, choice);
-    if ((choice->column.flags & KILN_COLUMN_DECLARED) != 0 || !may_change)
-        return FTK_OK;
-    if (is_placeholder(&choice->column) && stored != KILN_ANY && !target->is_empty &&
-        target->is_filled != NULL && target->is_filled(target->context, choice->field.name))
-        choice->column.origin = KILN_ORIGIN_TYPED;
-    if (!is_late && (is_narrow(choice) || stored != KILN_ANY) &&
-        (is_placeholder(&choice->column) ||
-         (target->is_empty && is_own(choice) && !choice->is_preferred &&
-          !(stored == KILN_DOUBLE && choice->wanted == KILN_INT))) &&
-        (rc = type_convert(fit, choice, choice->wanted)) != FTK_CONSTRAINT)
-        return rc;
+    FTK_ASSERT(!choice->all.declared && (choice->column.flags & KILN_COLUMN_DECLARED) == 0);
+    if (step == STEP_REPLACE && !is_filled_since(fit, choice)) {
+        const ftk_status rc = type_convert(fit, choice, choice->wanted);
+
+        if (rc != FTK_CONSTRAINT)
+            return rc;
+    }
     if (is_placeholder(&choice->column)) /* a program has written values since */
         choice->column.origin = KILN_ORIGIN_TYPED;
-    if (stored != KILN_ANY && (is_late || !is_adopted(choice)))
+    step = step_of(fit, choice, false);
+    if (step == STEP_WIDEN)
         return type_widen(fit, choice);
+    FTK_ASSERT(step == STEP_ADOPT);
     adoption_note(fit, choice);
     return FTK_OK;
 }
