@@ -82,7 +82,7 @@ descriptor_wait(struct ftk_unpacker *unpacker)
 {
     struct pollfd wanted = {.fd = unpacker->options.fd, .events = POLLIN};
 
-    while (!unpacker->canceled && !unpacker->options.interrupted()) {
+    while (!unpacker->options.interrupted()) {
         int ready = poll(&wanted, 1, WAIT_MS);
 
         if (ready > 0 || (ready < 0 && errno != EINTR))
@@ -92,25 +92,51 @@ descriptor_wait(struct ftk_unpacker *unpacker)
 }
 
 static ftk_status
-descriptor_read(struct ftk_unpacker *unpacker, uint8_t *to, size_t size, size_t *count_out)
+read_fail(void)
 {
-    const struct ftk_unpack_options *options = &unpacker->options;
-    off_t offset = options->offset + (off_t)unpacker->bytes_read;
-    ssize_t count;
+    return FTK_FAIL_OS(errno == EINTR ? FTK_CANCELED : FTK_IO, errno,
+                       "the input cannot be read: %s", strerror(errno));
+}
 
-    if (options->offset < 0 && options->interrupted != NULL && unpacker->depth > 0 &&
-        !descriptor_wait(unpacker))
-        return FTK_FAIL(FTK_CANCELED, "interrupted");
-    count =
-        options->offset < 0 ? read(options->fd, to, size) : pread(options->fd, to, size, offset);
+static ftk_status
+file_read(struct ftk_unpacker *unpacker, uint8_t *to, size_t size, size_t *count_out)
+{
+    const off_t offset = unpacker->options.offset + (off_t)unpacker->bytes_read;
+    const ssize_t count = pread(unpacker->options.fd, to, size, offset);
+
     if (count < 0)
-        return FTK_FAIL_OS(errno == EINTR ? FTK_CANCELED : FTK_IO, errno,
-                           "the input cannot be read: %s", strerror(errno));
-    if (count == 0 && options->offset >= 0) /* a later reader of the descriptor finds it consumed */
-        (void)lseek(options->fd, offset, SEEK_SET);
-    unpacker->bytes_read += (uint64_t)count;
+        return read_fail();
+    if (count == 0) /* a later reader of the descriptor finds it consumed */
+        (void)lseek(unpacker->options.fd, offset, SEEK_SET);
     *count_out = (size_t)count;
     return FTK_OK;
+}
+
+/* The spool grows only as far as the input is read, so a malformed pipe is refused early. */
+static ftk_status
+pipe_read(struct ftk_unpacker *unpacker, uint8_t *to, size_t size, size_t *count_out)
+{
+    struct ftk_pipe_spool *spool = unpacker->options.spool;
+    ssize_t count;
+
+    if (spool != NULL && (unpacker->bytes_read < spool->size || spool->is_complete))
+        return ftk_pipe_spool_read(spool, unpacker->bytes_read, to, size, count_out);
+    if (unpacker->options.interrupted != NULL && !descriptor_wait(unpacker))
+        return FTK_FAIL(FTK_CANCELED, "interrupted");
+    if ((count = read(unpacker->options.fd, to, size)) < 0)
+        return read_fail();
+    *count_out = (size_t)count;
+    return spool != NULL ? ftk_pipe_spool_add(spool, to, *count_out) : FTK_OK;
+}
+
+static ftk_status
+descriptor_read(struct ftk_unpacker *unpacker, uint8_t *to, size_t size, size_t *count_out)
+{
+    const bool is_file = unpacker->options.offset >= 0 && unpacker->options.spool == NULL;
+    const ftk_status rc = (is_file ? file_read : pipe_read)(unpacker, to, size, count_out);
+
+    unpacker->bytes_read += *count_out;
+    return rc;
 }
 
 /* Append new bytes of the layer, without regard to its head. */
@@ -128,7 +154,9 @@ layer_produce(struct ftk_unpack_layer *layer, struct ftk_buffer *out, size_t siz
     size = size < READ_BYTES_MAX ? size : READ_BYTES_MAX;
     if ((to = ftk_buffer_reserve(out, size)) == NULL)
         return ftk_buffer_status(out);
-    FTK_TRY(layer->format != NULL ? layer->format->read(layer, to, size, &count)
+    struct ftk_unpack_layer *source = layer->target != NULL ? layer->target : layer;
+
+    FTK_TRY(layer->format != NULL ? layer->format->read(source, to, size, &count)
                                   : descriptor_read(unpacker, to, size, &count));
     FTK_ASSERT(count <= size);
     out->size += count;
@@ -310,12 +338,21 @@ layer_push(struct ftk_unpacker *unpacker, const struct ftk_unpack_format *format
 }
 
 static void
+target_close(struct ftk_unpack_layer *layer) /* NOLINT(*recursion): a target has no target */
+{
+    if (layer->target != NULL)
+        ftk_unpack_close(layer->target->unpacker);
+    layer->target = NULL;
+}
+
+static void /* NOLINTNEXTLINE(*recursion) */
 layer_pop(struct ftk_unpacker *unpacker)
 {
     struct ftk_unpack_layer *layer = &unpacker->layers[unpacker->depth];
 
     FTK_ASSERT(unpacker->depth > 0);
     unpacker->hashed = layer == unpacker->hashed ? NULL : unpacker->hashed;
+    target_close(layer);
     layer->format->close(layer);
     ftk_buffer_release(&layer->head);
     unpacker->depth--;
@@ -418,6 +455,117 @@ path_check(struct ftk_unpacker *unpacker, const char *path, bool *data_out)
     return FTK_OK;
 }
 
+/* Append the names of a path to a string, each after a slash, and resolve "." and "..". */
+static void
+path_resolve(struct ftk_buffer *resolved, const char *path)
+{
+    ftk_buffer_printf(resolved, "%s", "");
+    for (size_t size; *path != 0 && !resolved->failed; path += size + (path[size] != 0)) {
+        char *last = strrchr((char *)resolved->bytes, '/');
+
+        size = strcspn(path, "/");
+        const bool is_parent = size == 2 && memcmp(path, "..", 2) == 0;
+
+        if (is_parent && last != NULL && strcmp(last, "/..") != 0) {
+            *last = 0;
+            resolved->size = (size_t)(last - (char *)resolved->bytes);
+        } else if (size > 1 || (size == 1 && *path != '.')) {
+            ftk_buffer_printf(resolved, "/%.*s", (int)size, path);
+        }
+    }
+}
+
+/* Read the archive again, with another unpacker, up to the file with this resolved path or the
+ * first file below it.  That becomes top->target.  Returns FTK_NOTFOUND if there is none. */
+static ftk_status
+target_find(struct ftk_unpack_layer *top, struct ftk_span wanted, bool *is_folder_out)
+{
+    struct ftk_unpack_options options = top->unpacker->options;
+    const struct ftk_unpack_format *format = NULL;
+    struct ftk_unpacker *second = NULL;
+    struct ftk_buffer path = {0};
+    const char *name;
+    ftk_status rc;
+
+    options.content = NULL;
+    FTK_TRY(ftk_unpack_open(&options, &second));
+    while (second->depth < top->unpacker->depth) {
+        FTK_TRY(format_detect(second, &format));
+        FTK_TRY(format != NULL ? layer_push(second, format)
+                               : FTK_FAIL(FTK_IO, "the input has changed while it was read"));
+    }
+    struct ftk_unpack_layer *archive = &second->layers[second->depth];
+
+    for (bool found = false; !found;) {
+        name = NULL;
+        if (archive->format == top->format)
+            FTK_TRY(archive->format->next(archive, &name));
+        FTK_TRY(name != NULL ? FTK_OK : FTK_ANSWER(FTK_NOTFOUND, "the link has no target"));
+        ftk_buffer_clear(&path);
+        path_resolve(&path, name);
+        FTK_TRY(ftk_buffer_status(&path));
+        *is_folder_out = path.size > wanted.size && path.bytes[wanted.size] == '/';
+        found = (*is_folder_out || path.size == wanted.size) &&
+                memcmp(path.bytes, wanted.bytes, wanted.size) == 0;
+    }
+    top->target = archive;
+    second = NULL;
+out:
+    ftk_unpack_close(second);
+    ftk_buffer_release(&path);
+    return rc;
+}
+
+static ftk_status
+link_refuse(const char *name, const char *problem)
+{
+    char kept[FTK_UNPACK_NAME_MAX + 1];
+
+    name_keep(kept, name);
+    return FTK_FAIL(FTK_INVALID,
+                    "%.60s is a link %s; unpack the archive, or pack it with tar -h "
+                    "--hard-dereference",
+                    kept, problem);
+}
+
+/*
+ * The archive's current file is a link with the name of a data file.  As in a folder:
+ *
+ *   - A hard link is a file of its own, with the bytes of its target.
+ *   - A symbolic link to data is skipped, because that data is loaded under its own name.
+ *   - Any other symbolic link has the bytes of its target.
+ */
+static ftk_status
+link_follow(struct ftk_unpack_layer *top, const char *name, bool *data_out)
+{
+    struct ftk_buffer wanted = {0};
+    bool is_folder = false, is_loaded = false;
+    ftk_status rc;
+
+    if (top->unpacker->options.offset < 0 || top->path_size > 0)
+        return link_refuse(name, "in an inner archive, or in a pipe that is loaded in batches");
+    if (top->is_symbolic) {
+        path_resolve(&wanted, name);
+        path_resolve(&wanted, "..");
+    }
+    path_resolve(&wanted, top->link);
+    FTK_TRY(ftk_buffer_status(&wanted));
+    rc = top->is_symbolic && top->link[0] == '/'
+             ? FTK_NOTFOUND
+             : target_find(top, ftk_buffer_span(&wanted), &is_folder);
+    FTK_TRY(rc == FTK_NOTFOUND ? link_refuse(name, "to a file outside of the archive") : rc);
+    if (top->is_symbolic)
+        FTK_TRY(path_check(top->target->unpacker, (const char *)wanted.bytes, &is_loaded));
+    *data_out = !is_loaded;
+    if (is_loaded)
+        target_close(top);
+    else if (is_folder || top->target->link != NULL)
+        rc = link_refuse(name, "to a skipped folder or to another link");
+out:
+    ftk_buffer_release(&wanted);
+    return rc;
+}
+
 /* Read an archive's current file to its end.  That verifies it, and counts it against the limit. */
 static ftk_status
 file_drain(struct ftk_unpack_layer *layer)
@@ -444,6 +592,7 @@ file_next(struct ftk_unpacker *unpacker, bool in_file)
 
         if (top->format->next != NULL) {
             FTK_TRY(in_file ? file_drain(top) : FTK_OK);
+            target_close(top);
             FTK_TRY(top->format->next(top, &name));
         }
         if (name == NULL) {
@@ -452,6 +601,8 @@ file_next(struct ftk_unpacker *unpacker, bool in_file)
         }
         top->ended = false;
         FTK_TRY(path_check(unpacker, name, &data));
+        if (data && top->link != NULL)
+            FTK_TRY(link_follow(top, name, &data));
         if (!data)
             continue;
         unpacker->path.size = top->path_size;
@@ -563,7 +714,7 @@ ftk_unpack_open(const struct ftk_unpack_options *options, struct ftk_unpacker **
 }
 
 void
-ftk_unpack_close(struct ftk_unpacker *unpacker)
+ftk_unpack_close(struct ftk_unpacker *unpacker) /* NOLINT(*recursion) */
 {
     if (unpacker == NULL)
         return;
@@ -573,12 +724,6 @@ ftk_unpack_close(struct ftk_unpacker *unpacker)
     ftk_buffer_release(&unpacker->path);
     (void)XXH3_freeState(unpacker->hasher);
     ftk_free(unpacker);
-}
-
-void
-ftk_unpack_cancel(struct ftk_unpacker *unpacker)
-{
-    unpacker->canceled = true;
 }
 
 ftk_status

@@ -16,10 +16,10 @@
 #ifndef FTK_UNPACK_H
 #define FTK_UNPACK_H
 
-#include <stdatomic.h>
 #include <sys/types.h>
 
 #include "ftk/buffer.h"
+#include "ftk/pipe_spool.h"
 
 enum {
     FTK_UNPACK_DEPTH_MAX = 6, /* layers above the descriptor */
@@ -48,7 +48,10 @@ enum ftk_name_kind ftk_name_kind(const char *name, bool is_folder);
 struct ftk_unpack_layer {
     const struct ftk_unpack_format *format; /* NULL: the descriptor */
     void *state;                            /* of the format */
+    const char *link; /* `next` sets it: the path to which the file links, or NULL */
+    bool is_symbolic;
 
+    struct ftk_unpack_layer *target; /* of that link, in an unpacker that this layer owns */
     struct ftk_unpacker *unpacker;
     struct ftk_buffer head; /* was read to detect the next layer, and is returned first */
     bool ended;
@@ -93,10 +96,11 @@ struct ftk_content {
 struct ftk_unpack_options {
     int fd;       /* the caller keeps it */
     off_t offset; /* of the input in a regular file; -1: read from the descriptor's position */
+    struct ftk_pipe_spool *spool; /* if not NULL, `fd` is a pipe, and `offset` is 0 in this spool */
     const struct ftk_unpack_format *const
         *formats; /* besides gzip; it ends with NULL, or is NULL */
     bool several; /* otherwise a second member is an error at the end of the first */
-    /* If not NULL, a wait for packed bytes of a pipe ends when it returns true, on any thread. */
+    /* If not NULL, a wait for a pipe ends when it returns true, on any thread. */
     bool (*interrupted)(void);
     /* If not NULL and its hash is 0, the thread that reads fills it in. */
     struct ftk_content *content;
@@ -120,7 +124,6 @@ struct ftk_unpacker {
     struct XXH3_state_s *hasher;
     uint64_t hashed_bytes;
     bool exhausted, has_empty;
-    atomic_bool canceled;
     struct ftk_error error; /* every later call returns it again */
 };
 
@@ -129,18 +132,16 @@ ftk_status ftk_unpack_open(const struct ftk_unpack_options *options,
                            struct ftk_unpacker **unpacker_out);
 void ftk_unpack_close(struct ftk_unpacker *unpacker); /* NULL is fine */
 
-/* End the present and all later waits as options.interrupted does.  Any thread may call it. */
-void ftk_unpack_cancel(struct ftk_unpacker *unpacker);
-
 /*
  * Move to the next member.
  *
  * Returns:
  *   FTK_NOTFOUND     the last member has been passed, and the input is complete
- *   FTK_INVALID      the data is damaged or truncated, exceeds a limit above, has no data file, or
- *                    is a Delta Lake table
+ *   FTK_INVALID      the data is damaged or truncated, exceeds a limit above, has no data file or
+ *                    a link that cannot be followed, or is a Delta Lake table
  *   FTK_UNSUPPORTED  the library for a format cannot be loaded
  *   FTK_CANCELED     a signal interrupted the read
+ *   FTK_NOSPACE      for the spool
  *   FTK_IO, FTK_NOMEM
  */
 ftk_status ftk_unpack_next(struct ftk_unpacker *unpacker);

@@ -10,7 +10,8 @@
 #include "load/source/kiln_archive.h"
 
 void
-input_members_init(struct input_members *members, int fd, bool several, struct ftk_content *content)
+input_members_init(struct input_members *members, int fd, bool several, bool streams,
+                   struct ftk_content *content)
 {
     off_t start = lseek(fd, 0, SEEK_CUR);
     struct stat info;
@@ -24,6 +25,9 @@ input_members_init(struct input_members *members, int fd, bool several, struct f
     if (start >= 0 && fstat(fd, &info) == 0 && S_ISREG(info.st_mode)) {
         members->options.offset = start;
         members->bytes = info.st_size > start ? (uint64_t)(info.st_size - start) : 0;
+    } else if (!streams) {
+        members->options.offset = 0;
+        members->options.spool = &members->spool;
     }
 }
 
@@ -34,6 +38,7 @@ input_members_release(struct input_members *members)
         ftk_unpack_close(members->unpackers[i]);
         members->unpackers[i] = NULL;
     }
+    ftk_pipe_spool_release(&members->spool);
 }
 
 /* The index of the first member that the unpacker can still read from its start. */

@@ -4,7 +4,10 @@
  *
  * An archive can only be read forwards, but a load reads each member of a regular file several
  * times.  So a few unpackers pass through the archive, one after the other, and the work does not
- * grow with the square of the number of members.  A pipe has one unpacker.
+ * grow with the square of the number of members.
+ *
+ * A pipe is spooled, and then read as a regular file is.  Only a pipe that is loaded in batches is
+ * a *stream*: it may never end, so it is read once, by one unpacker.
  */
 #ifndef LOAD_INPUT_MEMBERS_H
 #define LOAD_INPUT_MEMBERS_H
@@ -14,19 +17,20 @@
 enum { INPUT_UNPACKERS_MAX = 4 };
 
 struct input_members {
-    struct ftk_unpack_options options; /* the offset is -1 for a pipe */
+    struct ftk_unpack_options options; /* the offset is -1 for a stream */
     uint64_t bytes;                    /* of a regular file */
+    struct ftk_pipe_spool spool;
     struct ftk_unpacker *unpackers[INPUT_UNPACKERS_MAX];
 };
 
 /* Start at the descriptor's position.  Without `several`, a second member is an error.
- * `content` is as in ftk_unpack_options. */
-void input_members_init(struct input_members *members, int fd, bool several,
+ * With `streams`, a pipe is a stream.  `content` is as in ftk_unpack_options. */
+void input_members_init(struct input_members *members, int fd, bool several, bool streams,
                         struct ftk_content *content);
 void input_members_release(struct input_members *members);
 
 /*
- * An unpacker at the start of a member, borrowed until the next call.  For a pipe the index must
+ * An unpacker at the start of a member, borrowed until the next call.  For a stream the index must
  * not decrease, and a member that was begun is not started again.
  *
  * Returns the errors of ftk_unpack_next, with FTK_NOTFOUND and an unpacker after the last member.

@@ -3,8 +3,8 @@
  * load/source/input_packed.c -- compressed files and archives as a source of rows.
  *
  * The loader sees one file.  This source reads each member with a reader of the text source, so
- * each has its own format, dialect and header.  The members of a regular file are surveyed first,
- * and share their types as files do.  Those of a pipe are surveyed in their turn.
+ * each has its own format, dialect and header.  The members are surveyed first, and share their
+ * types as files do.  Those of a stream (input_members.h) are surveyed in their turn.
  *
  * The memo of an archive is a series of sized strings: its columns, then the memo of each member.
  */
@@ -44,7 +44,7 @@ struct packed {
 };
 
 static bool
-is_pipe(const struct packed *packed)
+is_stream(const struct packed *packed)
 {
     return packed->members.options.offset < 0;
 }
@@ -328,13 +328,13 @@ packed_open(int fd, const struct load_input_options *options, struct ftk_span me
 
     if (packed == NULL)
         return FTK_FAIL(FTK_NOMEM, "out of memory for the reader");
-    input_members_init(&packed->members, fd, true, options->content);
+    input_members_init(&packed->members, fd, true, options->batch != 0, options->content);
     packed->text = &input_text_source;
     packed->options = *options;
     packed->options.members = &packed->members;
     FTK_TRY(member_seek(packed, 0));
-    rc = packed->member.archive != NULL && !is_pipe(packed) ? archive_open(packed, memo)
-                                                            : member_open(packed, memo);
+    rc = packed->member.archive != NULL && !is_stream(packed) ? archive_open(packed, memo)
+                                                              : member_open(packed, memo);
 out:
     return rc;
 }
@@ -437,7 +437,7 @@ packed_skip(void *reader, struct input_position position, uint64_t *rows_out)
     struct packed *packed = reader;
 
     *rows_out = 0;
-    return packed->several || is_pipe(packed)
+    return packed->several || is_stream(packed)
                ? FTK_OK
                : packed->text->skip(packed->reader, position, rows_out);
 }

@@ -41,7 +41,9 @@ enum {
 /* packaging/bundle_libraries.sh reads this list. */
 #define FUNCTIONS(F)                                                                               \
     F(archive_entry_filetype)                                                                      \
+    F(archive_entry_hardlink)                                                                      \
     F(archive_entry_pathname)                                                                      \
+    F(archive_entry_symlink)                                                                       \
     F(archive_errno)                                                                               \
     F(archive_error_string)                                                                        \
     F(archive_filter_bytes)                                                                        \
@@ -194,7 +196,17 @@ reader_read(struct ftk_unpack_layer *layer, uint8_t *to, size_t size, size_t *co
     return count < 0 || reader->input_error.status != FTK_OK ? reader_fail(reader, NULL) : FTK_OK;
 }
 
-/* The name of the next regular file, or NULL. */
+/* Returns whether the entry is a regular file or a link. */
+static bool
+entry_take(struct ftk_unpack_layer *layer, struct archive_entry *entry)
+{
+    layer->is_symbolic = lib.archive_entry_filetype(entry) == AE_IFLNK;
+    layer->link =
+        layer->is_symbolic ? lib.archive_entry_symlink(entry) : lib.archive_entry_hardlink(entry);
+    return layer->link != NULL || lib.archive_entry_filetype(entry) == AE_IFREG;
+}
+
+/* The name of the next regular file or link, or NULL. */
 static ftk_status
 reader_next(struct reader *reader, const char **name_out)
 {
@@ -207,7 +219,7 @@ reader_next(struct reader *reader, const char **name_out)
         result = lib.archive_read_next_header(reader->archive, &entry);
         result = result == ARCHIVE_WARN ? ARCHIVE_OK : result;
         reader->file_count += result == ARCHIVE_OK;
-    } while (result == ARCHIVE_OK && lib.archive_entry_filetype(entry) != AE_IFREG);
+    } while (result == ARCHIVE_OK && !entry_take(reader->layer, entry));
     if (result == ARCHIVE_OK && (*name_out = lib.archive_entry_pathname(entry)) == NULL)
         *name_out = "?";
     uselocale(before);

@@ -27,7 +27,7 @@ enum {
     ROWS_MAX = 8192,                       /* records in memory for each chunk */
     KEPT_BYTES_MAX = 4 << 20,              /* a larger buffer is released after its chunk */
     KEPT_RECORD_MAX = 2 << 10,             /* and so is the record of a longer text */
-    SAMPLE_BYTES = 16 << 20                /* of a pipe, from which types are inferred */
+    SAMPLE_BYTES = 16 << 20                /* of a stream, from which types are inferred */
 };
 
 /* ---- places and errors ----------------------------------------------------------------------- */
@@ -453,18 +453,15 @@ chunk_read(struct load_input *input, struct input_chunk *chunk)
     chunk->end = chunk->at + size;
 }
 
-/* Read the chunks up to `last`, unless the earlier ones have too much text.  With `oldest`, only
- * wait for other threads to do so, and no longer than until that chunk is filled. */
+/* Read the chunks up to `last`, unless the earlier ones have too much text. */
 static void
-chunks_read(struct load_input *input, const struct input_chunk *last,
-            const struct input_chunk *oldest)
+chunks_read(struct load_input *input, const struct input_chunk *last)
 {
     ftk_mutex_lock(&input->mutex);
-    while (input->chunks_read <= last->number && input->ahead_bytes < AHEAD_BYTES_MAX &&
-           (oldest == NULL || !oldest->is_filled)) {
+    while (input->chunks_read <= last->number && input->ahead_bytes < AHEAD_BYTES_MAX) {
         struct input_chunk *chunk = &input->chunks[input->chunks_read % input->chunk_count];
 
-        if (input->is_reading || oldest != NULL) {
+        if (input->is_reading) {
             ftk_cond_wait(&input->changed, &input->mutex);
             continue;
         }
@@ -480,33 +477,18 @@ chunks_read(struct load_input *input, const struct input_chunk *last,
     ftk_mutex_unlock(&input->mutex);
 }
 
-/* Threads read a packed pipe.  Its earlier records and errors must not wait for later text. */
-static bool
-may_stall(const struct load_input *input)
-{
-    return input->source.fd_start < 0 && !input->caller_reads;
-}
-
 /* A chunk that cannot be read yet is left to chunk_take. */
 static void
 chunk_fill(void *context, struct ftk_task *task, uint32_t thread)
 {
     struct input_chunk *chunk = (void *)task;
     struct load_input *input = context;
-    const struct input_chunk *oldest =
-        thread == 0 && may_stall(input) && chunk->number % input->chunk_count != input->current
-            ? &input->chunks[input->current]
-            : NULL;
 
-    if (!input->caller_reads)
-        chunks_read(input, chunk, oldest);
+    (void)thread;
+    chunks_read(input, chunk);
     if (input->chunks_read > chunk->number)
         chunk_parse(chunk);
     task->items = chunk->records;
-    ftk_mutex_lock(&input->mutex);
-    chunk->is_filled = true;
-    ftk_cond_broadcast(&input->changed);
-    ftk_mutex_unlock(&input->mutex);
 }
 
 static void
@@ -525,7 +507,7 @@ chunk_take(struct load_input *input)
 
     if (input->pipeline != NULL)
         (void)ftk_pipeline_take(input->pipeline);
-    chunks_read(input, chunk, NULL);
+    chunks_read(input, chunk);
     FTK_ASSERT(input->chunks_read > chunk->number && !chunk->block.is_open);
     if (!chunk->is_parsed)
         chunk_parse(chunk);
@@ -536,7 +518,7 @@ chunk_take(struct load_input *input)
 static bool
 takes_blocks(const struct load_input *input)
 {
-    return input->target != NULL && input->target->takes_blocks && !may_stall(input);
+    return input->target != NULL && input->target->takes_blocks;
 }
 
 static void
@@ -548,7 +530,7 @@ chunk_submit(struct load_input *input, struct input_chunk *chunk, bool surveys)
     records_block_reset(&chunk->block, prepares ? &input->blocks : NULL,
                         chunk->task.first_item + chunk->task.items);
     chunk->number = input->submitted++;
-    chunk->is_parsed = chunk->is_filled = false;
+    chunk->is_parsed = false;
     chunk->input = input;
     chunk->surveys = surveys;
     chunk->window = input->chunk_bytes;
@@ -557,25 +539,23 @@ chunk_submit(struct load_input *input, struct input_chunk *chunk, bool surveys)
         ftk_error_copy(&chunk->failure, input__too_long(input, FTK_NOMEM));
         input__fields_release(&chunk->fields);
     }
-    if (input->caller_reads || chunk->number == 0)
-        chunks_read(input, chunk, NULL);
+    if (chunk->number == 0)
+        chunks_read(input, chunk);
     if (input->pipeline != NULL)
         ftk_pipeline_submit(input->pipeline, &chunk->task);
 }
 
-/* The caller reads a plain pipe itself, and also a sample, which it ends.  A wait for a packed pipe
- * can be canceled.  A pipe that is loaded in batches is not read ahead. */
+/* A stream is not read ahead, because its writer may send no more for a while. */
 static void
 chunks_start(struct load_input *input, bool surveys)
 {
     const size_t threads = input->options.batch == 0 ? input->options.threads : 1;
     const size_t slots = kiln_buffer_limit(INPUT_CHUNKS_MAX * (size_t)SLOT_BYTES) / SLOT_BYTES;
-    const bool blocks = input->source.fd_start < 0 && input->decoder.member.formats[0] == 0;
     struct ftk_pipeline_options options = {"kiln-parse", chunk_fill, .context = input};
 
     input->chunk_count = threads < 2 ? 1 : slots > 2 ? slots : 2;
-    input->caller_reads = blocks || input->keeps;
-    options.finish = surveys || may_stall(input) ? NULL : chunk_finish;
+    FTK_ASSERT(input->source.fd_start >= 0 || input->chunk_count == 1);
+    options.finish = surveys ? NULL : chunk_finish;
     input->submitted = 0;
     input->chunks_read = 0;
     input->ahead_bytes = 0;

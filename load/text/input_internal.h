@@ -78,6 +78,8 @@ enum {
     INPUT_SAW_DIGITS = 1 << 6, /* a number other than NaN and infinity */
     INPUT_SAW_FRACTION = 1 << 7,
     INPUT_SAW_EMPTY = 1 << 8,        /* a quoted empty cell */
+    INPUT_SAW_TIME = 1 << 9,         /* a date with a time of day */
+    INPUT_SAW_ZONE = 1 << 10,        /* and with a time zone */
     INPUT_SAW_TOTAL = 1 << 11,       /* the word, at the start of the last row */
     INPUT_SAW_QUOTED_ROWS = 1 << 12, /* a quoted cell of TSV with a tab and a line end */
     INPUT_SAW_TOP = 1 << 13,         /* a key of the record itself */
@@ -178,6 +180,14 @@ bool input__loses_digits(struct ftk_text value, enum ftk_decimal_style style);
 ftk_status input__misfit(const struct load_input *input, const struct input_field *field,
                          const char *name, struct ftk_text value);
 
+/* ---- dates for exports (input_dates.c) ------------------------------------------------------- */
+
+/* Whether the field is a column of dates, or of times without a zone. */
+bool input__is_zoneless(const struct load_input *input, const struct input_field *field);
+/* Store the Arrow type of a bound field of date-times.  `is_first`: it has no stored values. */
+ftk_status input__dates_remember(const struct load_input *input, const struct input_field *field,
+                                 bool is_first, kiln_txn *txn);
+
 /* ---- spellings (input_spelling.c) ------------------------------------------------------------ */
 
 /* Record how a value with these readings is written. */
@@ -258,7 +268,7 @@ struct input_row {
 struct input_chunk {
     _Alignas(128) struct ftk_task task; /* its items are its records */
     uint64_t number;                    /* in this pass */
-    bool is_parsed, is_filled;          /* the latter: its first stage has ended */
+    bool is_parsed;
     const struct load_input *input;
     struct input_fields fields; /* a private copy */
     struct ftk_buffer text;
@@ -630,10 +640,10 @@ enum input_format { INPUT_CSV, INPUT_JSON_SEQUENCE, INPUT_JSON_ARRAY };
 struct input_source {
     struct load_input_options given;
     int fd;
-    off_t fd_start; /* -1: not a regular file */
+    off_t fd_start; /* -1: a stream (input_members.h) */
     uint64_t fd_bytes;
     struct input_members *members, own_members;
-    struct ftk_decoder_replay replay; /* of a pipe */
+    struct ftk_decoder_replay replay; /* of a stream */
 };
 
 struct load_input {
@@ -682,7 +692,7 @@ struct load_input {
     struct input_place body_place;
     bool fed_any, fed_all, array_closed;
 
-    struct ftk_mutex mutex; /* for is_reading and is_filled; it is never held during a read */
+    struct ftk_mutex mutex; /* for is_reading; it is never held during a read */
     struct ftk_cond changed;
     bool is_reading;
     _Atomic uint64_t chunks_read, ahead_bytes; /* the latter of chunks that are not current yet */
@@ -691,8 +701,7 @@ struct load_input {
     struct records_blocks blocks;
     size_t chunk_count; /* 0: no pass is running */
     uint64_t submitted;
-    bool caller_reads; /* a read may block, so that its thread could not be joined */
-    bool is_in_block;  /* the last record that was returned */
+    bool is_in_block; /* the last record that was returned */
     size_t chunk_bytes, current;
     bool consuming;
     struct input_place place, cursor; /* of the current chunk, and of cursor_offset in it */

@@ -113,6 +113,25 @@ date_shape(struct ftk_text value)
     return shape | UINT64_C(1) << 63;
 }
 
+/* INPUT_SAW_TIME and INPUT_SAW_ZONE of a date.  A zone is Z, UTC, GMT or an offset. */
+static uint32_t
+date_parts(struct ftk_text value)
+{
+    enum { BASIC_DAY_BYTES = 8 }; /* of 20240229T130500 */
+    const char *at = memchr(value.bytes, ':', value.size), *end = value.bytes + value.size;
+
+    if (at == NULL && digits_skip(value.bytes, end) - value.bytes >= BASIC_DAY_BYTES)
+        at = value.bytes + BASIC_DAY_BYTES;
+    if (at == NULL)
+        at = memchr(value.bytes, 'T', value.size);
+    if (at == NULL || at == end || (*at == 'T' && (at + 1 == end || at[1] < '0' || at[1] > '9')))
+        return 0;
+    for (at++; at < end; at++)
+        if (is_sign((uint8_t)*at) || (*at | 0x20) == 'z' || (*at | 0x20) == 't')
+            return INPUT_SAW_TIME | INPUT_SAW_ZONE;
+    return INPUT_SAW_TIME;
+}
+
 static void
 shape_add(struct input_evidence *evidence, uint64_t shape)
 {
@@ -133,7 +152,13 @@ input__spelling_observe(struct input_evidence *evidence, struct ftk_text value, 
     } else if ((readings & INPUT_AS_BOOL) != 0) { /* the case of the first two letters */
         shape_add(evidence, 1u | (value.bytes[0] & 0x20u) | (value.bytes[1] & 0x20u) << 1);
     } else {
-        shape_add(evidence, date_shape(value));
+        const uint64_t shape = date_shape(value);
+        const bool is_known = shape == evidence->shape && shape >> 63 == 0;
+
+        if ((evidence->saw & INPUT_SAW_ZONE) == 0 &&
+            (!is_known || value.bytes[value.size - 1] > '9'))
+            evidence->saw |= date_parts(value);
+        shape_add(evidence, shape);
     }
 }
 

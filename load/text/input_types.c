@@ -269,7 +269,8 @@ has_other_namesake(const struct load_input *input, const struct input_field *fie
 }
 
 /* A namesake needs a listed column to leave alone.  A null has no field of its own, so a record does not show where its column belongs.  And
- * a record would insert a new column among those that the container has. */
+ * a record would insert a new column among those that the container has.  An export
+ * would put a column with a remembered type before those that are not listed. */
 static bool
 lists_keys(const struct load_input *input)
 {
@@ -282,7 +283,8 @@ lists_keys(const struct load_input *input)
 
         count += (saw & INPUT_SAW_TOP) != 0;
         needs_list |= (saw & top_null) == top_null ||
-                      has_other_namesake(input, input__field(&input->fields, i));
+                      has_other_namesake(input, input__field(&input->fields, i)) ||
+                      input__is_zoneless(input, input__field(&input->fields, i));
     }
     return needs_list && count < KILN_COLUMNS_TOP_MAX;
 }
@@ -574,7 +576,12 @@ input__fields_bind(struct load_input *input, kiln_txn *txn)
         field_bind(input, field, &bindings[i]);
         input->retypes += field->late && field->type != KILN_ANY;
         field->late = false;
-        rc = point_check(input, field);
+        FTK_TRY(point_check(input, field));
+        if (field->type == KILN_DATETIME && !input->target->is_table) {
+            const bool is_new = bindings[i].is_new || bindings[i].is_converted;
+
+            rc = input__dates_remember(input, field, is_new || input->target->is_empty, txn);
+        }
     }
 out:
     ftk_free(columns);

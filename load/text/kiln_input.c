@@ -5,7 +5,7 @@
 
 #include "load/text/input_internal.h"
 
-enum { REPLAY_BYTES_MAX = 24 << 20 }; /* more than the survey reads of a pipe with short records */
+enum { REPLAY_BYTES_MAX = 24 << 20 }; /* more than the survey reads of a stream of short rows */
 
 static bool
 starts_with(struct ftk_text text, const char *bytes)
@@ -173,8 +173,6 @@ limit_choose(struct load_input *input)
 static void
 state_release(struct load_input *input)
 {
-    if (input->chunk_count > 0 && !input->caller_reads && input->source.fd_start < 0)
-        ftk_unpack_cancel(input->decoder.unpacker); /* a thread may wait for the pipe */
     input__chunks_release(input);
     input__fields_release(&input->fields);
     ftk_decoder_release(&input->decoder);
@@ -260,7 +258,7 @@ input__create(int fd, const struct load_input_options *options, struct load_inpu
     *source = (struct input_source){.given = *options, .fd = fd, .members = options->members};
     if (source->members == NULL) {
         source->members = &source->own_members;
-        input_members_init(source->members, fd, false, options->content);
+        input_members_init(source->members, fd, false, options->batch != 0, options->content);
     }
     source->fd_start = source->members->options.offset;
     source->fd_bytes = source->members->bytes;

@@ -6,8 +6,8 @@
  *     load_input_bind    gives each field its type and its number in the dictionary
  *     load_input_next    converts the records, in the order of the input
  *
- * The survey reads all of a regular file, so a type holds for the last row too.  Of a pipe it reads
- * the start, and a later value that does not fit widens an inferred type.
+ * The survey reads all of a file or a pipe, so a type holds for the last row too.  A pipe with
+ * options.batch is a *stream*: the survey reads its start, and a later value may widen a type.
  * docs/reference/transfer.md has the rules.
  */
 #ifndef LOAD_KILN_INPUT_H
@@ -89,7 +89,7 @@ struct load_input;
 /*
  * Start reading at the descriptor's position.  The caller keeps the descriptor, and closes
  * *input_out also after an error.  A syntax error that the survey meets is returned here.
- * load_input_next returns a later one of a pipe, after the records that precede it.
+ * load_input_next returns a later one of a stream, after the records that precede it.
  *
  * Returns, as do the next two functions, with the line and column in the message:
  *   FTK_INVALID  the input is malformed or ambiguous, or a value does not fit its field

@@ -233,6 +233,30 @@ class Reading(Case):
             load(name, "--restart")
         self.assertEqual(dumped()["day"].to_pylist(), ["2025-01-30", "unknown", "2025-01-30"])
 
+    def test_dates_of_text_leave_as_dates(self):
+        Path("a.csv").write_text("n,day,local,zoned\n"
+                                 "1,25.03.2024,2024-03-25 10:00,2024-03-25T10:00Z\n")
+        Path("b.json").write_text('{"n":2,"day":"2024-03-26","local":"2024-03-26"}')
+        Path("c.csv").write_text("n,day,local\n3,2024-03-27 01:00,2024-03-27 01:00+01\n")
+        day, local, zoned = pa.date32(), pa.timestamp("us"), pa.timestamp("us", "UTC")
+        for name, types in (("b.json", [day, day]), ("a.csv", [day, local, zoned]),
+                            ("c.csv", [local, zoned, zoned])):
+            load(name)
+            self.assertEqual(dumped().schema.types, [pa.int64(), *types])
+            selected = run("sql", "db", "SELECT * FROM t", "--parquet").stdout
+            self.assertEqual(pq.read_table(io.BytesIO(selected)), dumped())
+
+    def test_json_without_an_arrow_type_leaves_as_text(self):
+        rows = [{"labels": {}, "shape": {"points": [[0.5, 1.5]]}, "n": 1},
+                {"labels": {}, "shape": {"points": [[[0.5, 1.5]]]}, "n": {"a": "x"}}]
+        Path("a.json").write_text(json.dumps(rows))
+        load("a.json")
+        selected = run("sql", "db", "SELECT * FROM t", "--parquet").stdout
+        for table in dumped(), pq.read_table(io.BytesIO(selected)):
+            self.assertEqual([{"labels": json.loads(row["labels"]), "n": json.loads(row["n"]),
+                               "shape": {"points": json.loads(row["shape"]["points"])}}
+                              for row in table.to_pylist()], rows)
+
     def test_long_numbers_need_a_declared_type(self):
         table = pa.table({"u": pa.array([(1 << 62) + 1, 10**19, (1 << 63) + 5], pa.uint64()),
                           "d": [decimal.Decimal(text) for text in

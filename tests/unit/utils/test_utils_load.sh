@@ -189,12 +189,12 @@ large() { printf "$1"; head -c 65M /dev/zero | tr '\0' x; printf "$2"; }
 large '{"$id":1,"a":"' '"}\n' | "$kiln" record load none c - --dry-run >out.txt 2>err.txt ||
     fault "$(cat err.txt)"
 
-# ---- a type that changes late: a file is read right, and a pipe widens its field
+# ---- a type that changes late: a file is read right, and a pipe in batches widens its field
 late() { echo n,pad; yes "1,$(printf '%0999d' 0)" | head -n 18000; echo 1.5,x; }
 late >f
 run 0 record load late c f --dry-run
 says out.txt 'n: double'
-late | "$kiln" record load late c - 2>err.txt >out.txt || fault "$(cat err.txt)"
+late | "$kiln" record load late c - --batch 100000 2>err.txt >out.txt || fault "$(cat err.txt)"
 says err.txt "'n' was inferred as int, and is widened to double"
 run 0 record get late c 18000 18001
 says out.txt '"n":1.0,'

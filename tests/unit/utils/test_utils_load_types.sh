@@ -69,4 +69,56 @@ says err.txt '--type NAME:double'
 run 0 record load db t f --type a:double
 has 'a = 90071992547409.9375' 1
 
+# ---- a pipe reads as its file does, also past the 16 MiB that stay in memory
+{ echo zip,pad; yes "10001,$(printf '%0999d' 0 | tr 0 x)" | head -n 18000; echo K1A 0B1,y; } >long.csv
+mkdir spool
+printf 'n\n1\n' >a.csv
+printf 'n\n1.50\nx\n' >b.csv
+tar -czf two.tgz a.csv b.csv
+for file in long.csv two.tgz; do
+    rm -rf named piped
+    run 0 record load named t $file
+    TMPDIR=spool run 0 record load piped t <(cat $file)
+    cmp -s <("$kiln" record dump named t) <("$kiln" record dump piped t) || fault "$file as a pipe"
+done
+
+mkfifo pipe
+TMPDIR=$PWD/spool "$kiln" record load none t pipe --dry-run >out.txt 2>err.txt &
+exec 3>pipe
+cat long.csv >&3
+spools=$(find "/proc/$!/fd" -lname "$PWD/spool/*")
+[ -n "$spools" ] || fault "there is no spool"
+grep -qa xxxxxxxx "${spools:-long.csv}" && fault "the spool is not encrypted"
+kill -TERM $!
+wait $! && fault "an interrupted load succeeds"
+exec 3>&-
+
+(
+    trap '' XFSZ
+    ulimit -f 256
+    TMPDIR=spool "$kiln" record load full t <(cat long.csv) >out.txt 2>err.txt
+) && fault "a spool without space is not noticed"
+says err.txt 'set TMPDIR to a directory with space for it, or add --batch'
+[ ! -e full ] || fault "a database is created for a pipe that was not read"
+
+# ---- an archive loads what its folder loads
+mkdir -p in/day=1 in/day=2 in/.store
+printf 'n\n1\n2\n' | gzip >in/day=1/a.csv.gz
+printf 'n\n3\n' >in/.store/blob
+ln in/day=1/a.csv.gz in/day=2/hard.csv.gz
+ln -s ../day=1/a.csv.gz in/day=2/soft.csv.gz
+ln -s ../.store/blob in/day=2/stored.csv
+tar --sort=name -czf in.tgz ./in
+for source in in in.tgz -; do
+    rm -rf db
+    "$kiln" record load db t $source < <(cat in.tgz) >out.txt 2>err.txt || fault "$(cat err.txt)"
+    has 'day * 10 + n' '11 12 21 22 23'
+done
+"$kiln" record load none t <(cat in.tgz) --batch 5 --dry-run >out.txt 2>err.txt && fault "a link is lost"
+says err.txt 'in a pipe that is loaded in batches'
+ln -s ../a.csv in/outside.csv
+tar -cf in.tar in
+run 1 record load none t in.tar --dry-run
+says err.txt 'in/outside.csv is a link to a file outside of the archive'
+
 exit $((faults > 0))
